@@ -285,39 +285,6 @@ func (b *Broker) Close() {
 	})
 }
 
-// Reload applies new options to the running broker. It returns the names of the settings that have
-// changed, and of those that differ but need a restart. Events and Logger stay as New got them.
-// Authenticator and Authorizer stay if o has none. A connection keeps the limits that its CONNACK
-// promised.
-func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
-	if err := o.Validate(); err != nil {
-		return nil, nil, fmt.Errorf("check options: %w", err)
-	}
-	old := b.options()
-	keepProgramOptions(old, &o)
-	o.setDefaults()
-	next := o.Listeners
-	for _, f := range restartOptions {
-		if !f.same(old, &o) {
-			needRestart = append(needRestart, f.name)
-		}
-		f.keep(old, &o)
-	}
-	if b.cluster != nil && o.Shared != old.Shared { // a node tells the cluster when it starts
-		needRestart, o.Shared = append(needRestart, "shared"), old.Shared
-	}
-	for _, f := range liveOptions {
-		if !f.same(old, &o) {
-			applied = append(applied, f.name)
-		}
-	}
-	if b.applyAccess(&o, next) {
-		applied = append(applied, "access")
-	}
-	b.opts.Store(&o)
-	return applied, needRestart, nil
-}
-
 // Disconnect ends a client's connection. MQTT 5 clients get the reason code. It returns false if
 // the client is not connected.
 func (b *Broker) Disconnect(clientID string, code packet.Reason) bool {

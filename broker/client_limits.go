@@ -1,6 +1,10 @@
 package broker
 
-import "github.com/myelin-mqtt/myelin/packet"
+import (
+	"reflect"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
 
 // Bounds are limits for one client. Each has the same meaning as the field of Options with its
 // name, and the lower of the two applies. 0 means that only Options limit it.
@@ -19,26 +23,13 @@ type Bounds struct {
 
 // effectiveBounds returns the lower of each limit in o and own.
 func (o *Options) effectiveBounds(own Bounds) Bounds {
-	return Bounds{
-		MaxPacketSize:     lower(o.MaxPacketSize, own.MaxPacketSize),
-		MaxKeepAlive:      lower(o.MaxKeepAlive, own.MaxKeepAlive),
-		ReceiveMaximum:    lower(o.ReceiveMaximum, own.ReceiveMaximum),
-		MaxInflight:       lower(o.MaxInflight, own.MaxInflight),
-		MaxInflightBytes:  lower(o.MaxInflightBytes, own.MaxInflightBytes),
-		TopicAliasMaximum: min(max(o.TopicAliasMaximum, 0), lower(1<<16, own.TopicAliasMaximum)), // 0 means none here
-		MaxTopicLevels:    lower(o.MaxTopicLevels, own.MaxTopicLevels),
-		MaxWillSize:       lower(o.MaxWillSize, own.MaxWillSize),
-		MaxSubscriptions:  lower(o.MaxSubscriptions, own.MaxSubscriptions),
-		MaxSessionExpiry:  lower(o.MaxSessionExpiry, own.MaxSessionExpiry),
+	for f, v := range reflect.ValueOf(&own).Elem().Fields() {
+		if all := reflect.ValueOf(o).Elem().FieldByName(f.Name); v.IsZero() || !all.IsZero() && numberIn(all) < numberIn(v) {
+			v.Set(all)
+		}
 	}
-}
-
-// lower returns the lower of two limits, of which 0 means no limit.
-func lower[T int | uint16 | uint32](a, b T) T {
-	if a == 0 || b != 0 && b < a {
-		return b
-	}
-	return a
+	own.TopicAliasMaximum = max(own.TopicAliasMaximum, 0) // from here on, 0 means none
+	return own
 }
 
 // bounds returns the limits of a client that is online.

@@ -1,6 +1,10 @@
 package broker
 
-import "github.com/myelin-mqtt/myelin/internal/transport"
+import (
+	"reflect"
+
+	"github.com/myelin-mqtt/myelin/internal/transport"
+)
 
 // LimitInfo is a limit of the broker and how much of it is used.
 type LimitInfo struct {
@@ -71,16 +75,9 @@ func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 			all = append(all, LimitInfo{Name: name, Limit: limit})
 		}
 	}
-	put("max_packet_size", int64(t.MaxPacketSize))
-	put("max_keep_alive", int64(t.MaxKeepAlive))
-	put("receive_maximum", int64(t.ReceiveMaximum))
-	put("max_inflight", int64(t.MaxInflight))
-	put("max_inflight_bytes", int64(t.MaxInflightBytes))
-	put("topic_alias_maximum", int64(t.TopicAliasMaximum))
-	put("max_topic_levels", int64(t.MaxTopicLevels))
-	put("max_will_size", int64(t.MaxWillSize))
-	put("max_subscriptions", int64(t.MaxSubscriptions))
-	put("max_session_expiry", int64(t.MaxSessionExpiry))
+	for f, v := range reflect.ValueOf(t.Bounds).Fields() {
+		put(optionName(f.Name), numberIn(v))
+	}
 	for i := range t.perSecond {
 		for k, x := range t.perSecond[i].list() {
 			put(quotaNames[i][k], int64(x))

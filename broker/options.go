@@ -45,142 +45,149 @@ const (
 )
 
 // Options configure a Broker. The zero value of each field means its default.
+//
+// The tags of a field say:
+//
+//	setting:"limits.memory"  the setting of `myelin serve` that fills it
+//	default:"64MiB"          the value that replaces 0
+//	range:"-1..65535"        the numbers that are allowed; either end may be open; without the tag, 0 or more
+//	reload:"restart"         Reload cannot apply a change; "-": Reload does not report it
 type Options struct {
 	// Listeners are opened by Serve. Default: DefaultListeners, or none if NoListeners is set.
-	Listeners   []Listener
-	NoListeners bool
+	Listeners   []Listener `reload:"restart"`
+	NoListeners bool       `reload:"-"`
 	// IO selects the connection layer: "reactor", which only Linux has, or "goroutine". Default:
 	// "auto", the reactor where there is one.
-	IO string
+	IO string `setting:"io" reload:"restart"`
 	// Loops is the number of loops of the reactor. Default: one for each processor.
-	Loops int
+	Loops int `setting:"loops" reload:"restart"`
 
 	// MaxMemory is how much memory the broker should use, in bytes. At 75 % it refuses new clients
 	// with reason code 0x89, and at 90 % it drops QoS 0 messages. It does the same when its loops
 	// are far behind. Default: Go's memory limit (GOMEMLIMIT), if there is one. -1: no limit.
-	MaxMemory int64
+	MaxMemory int64 `setting:"limits.memory" range:"-1.."`
 	// MaxConnections is the number of clients of all listeners together. Further clients are
 	// refused with reason code 0x89. Default: as many as the limit of file descriptors allows.
-	MaxConnections int
+	MaxConnections int `setting:"limits.max_connections" reload:"restart"`
 	// ReservedFiles is how many file descriptors the broker leaves to the rest of the program, in
 	// addition to those that are open when New is called. What its store needs is reserved anyway.
 	// Default: 32, but at most an eighth of the limit.
-	ReservedFiles int
+	ReservedFiles int `reload:"-"`
 	// ConnectTimeout is the time that a client has from the accept until its CONNECT is complete.
 	// Default: 10 s.
-	ConnectTimeout time.Duration
+	ConnectTimeout time.Duration `setting:"limits.connect_timeout" default:"10s" reload:"restart"`
 	// MaxConnecting is the number of connections that have not got their CONNACK yet, and
 	// MaxConnectingBytes is how much they may have sent. When half of that is in use, clients that
 	// the broker waits for have only a fifth of ConnectTimeout. At the limit new connections wait
 	// in the system's queue. Default: 10,000, but at most a quarter of the file descriptors, and 64
 	// MiB.
-	MaxConnecting      int
-	MaxConnectingBytes int64
+	MaxConnecting      int   `setting:"limits.max_connecting" reload:"restart"`
+	MaxConnectingBytes int64 `setting:"limits.max_connecting_bytes" default:"64MiB" reload:"restart"`
 	// MaxHandshakes is the number of TLS handshakes at the same time; others wait. Each needs about
 	// 50 KB. Default: 1024.
-	MaxHandshakes int
+	MaxHandshakes int `setting:"limits.max_handshakes" default:"1024" reload:"restart"`
 	// MaxPacketSize is the size of the largest packet that clients may send, in bytes with the
 	// fixed header. At most 268,435,460, default: 16 MiB. MQTT 5 clients that send a larger packet
 	// are disconnected. From older clients a larger PUBLISH is acknowledged and dropped, because
 	// they would send it again forever.
-	MaxPacketSize int
+	MaxPacketSize int `setting:"limits.max_packet_size" default:"16MiB" range:"0..268435460"`
 	// MaxPayloadSize is the size of the largest payload that clients may publish. Larger messages
 	// are acknowledged and dropped; MQTT 5 clients get reason code 0x97. Default: no limit.
-	MaxPayloadSize int
+	MaxPayloadSize int `setting:"limits.max_payload_size"`
 	// MaxPartialBytes is the memory for packets over 64 KiB that have arrived in part, of all
 	// clients together. Clients beyond that have to wait; there is always room for one packet.
 	// Default: 128 MiB.
-	MaxPartialBytes int64
+	MaxPartialBytes int64 `setting:"limits.max_partial_bytes" default:"128MiB"`
 	// MaxConnectSize is the size of the largest packet before a client is authenticated. Default:
 	// 128 KiB.
-	MaxConnectSize int
+	MaxConnectSize int `setting:"limits.max_connect_packet" default:"128KiB"`
 	// MaxKeepAlive is the longest keep alive interval, in seconds. MQTT 5 clients are told if they
 	// ask for more. It applies to older clients too, which cannot be told. Default: no limit.
-	MaxKeepAlive uint16
+	MaxKeepAlive uint16 `setting:"limits.max_keep_alive"`
 	// ReceiveMaximum is how many QoS 1 and 2 messages from an MQTT 5 client may be in flight.
 	// Default: 1024.
-	ReceiveMaximum uint16
+	ReceiveMaximum uint16 `setting:"limits.receive_maximum" default:"1024"`
 	// MaxInflight is how many QoS 1 and 2 messages to a client may be in flight, even if its
 	// Receive Maximum allows more. Default: 1024.
-	MaxInflight uint16
+	MaxInflight uint16 `setting:"limits.max_inflight" default:"1024"`
 	// MaxInflightBytes limits the topics and payloads of these messages together. Default: 4 MiB.
-	MaxInflightBytes int
+	MaxInflightBytes int `setting:"limits.max_inflight_bytes" default:"4MiB"`
 	// TopicAliasMaximum is how many topic aliases a client may use. Default: 64. -1: none.
-	TopicAliasMaximum int
+	TopicAliasMaximum int `setting:"limits.topic_alias_maximum" default:"64" range:"-1..65535"`
 	// TopicAliasOutbound is how many topic aliases the broker uses towards a client that allows
 	// them. Default: 32. -1: none.
-	TopicAliasOutbound int
+	TopicAliasOutbound int `setting:"limits.topic_alias_outbound" default:"32" range:"-1..65535"`
 	// MaxTopicLevels is the number of levels that topic names and filters may have. Default: no
 	// limit.
-	MaxTopicLevels int
+	MaxTopicLevels int `setting:"limits.max_topic_levels"`
 	// MaxWillSize is the size of the largest payload of a will, in bytes. Default: limited only by
 	// MaxConnectSize.
-	MaxWillSize int
+	MaxWillSize int `setting:"limits.max_will_size"`
 	// MaxReconnects is for clients that keep connecting and disturb others by it: they replace
 	// their own connection, or connect while others have to wait. Such a client may be this many
 	// connections ahead of one per second. After that each further one is delayed by a second.
 	// Default: 300. -1: no limit.
-	MaxReconnects int
+	MaxReconnects int `setting:"limits.max_reconnects" default:"300" range:"-1.."`
 	// MaxSubscriptions is the number of subscriptions of one session. Default: no limit.
-	MaxSubscriptions int
+	MaxSubscriptions int `setting:"limits.max_subscriptions"`
 	// MaxSessionExpiry is the longest session expiry interval, in seconds. MQTT 5 clients are told
 	// if they ask for more. Default: no limit.
-	MaxSessionExpiry uint32
+	MaxSessionExpiry uint32 `setting:"limits.max_session_expiry"`
 	// MaxOutboundBytes is how much may wait to be written to a client. Above that, QoS 0 messages
 	// to it are dropped. Default: 4 MiB.
-	MaxOutboundBytes int
+	MaxOutboundBytes int `setting:"limits.max_outbound_bytes" default:"4MiB"`
 	// RefuseEmptyClientID refuses clients that want the broker to assign a client identifier.
 	RefuseEmptyClientID bool
 
 	// Queue limits the messages that wait for sessions.
-	Queue QueueOptions
+	Queue QueueOptions `reload:"restart"`
 	// Quotas limit rates, and lower the limits above, for some clients or for all.
 	Quotas []Quota
 	// Shared chooses the members of shared subscriptions. Default: RoundRobin.
 	Shared Strategy
 	// Retain limits the retained messages.
-	Retain RetainOptions
+	Retain RetainOptions `reload:"restart"`
 
 	// DataDir is the directory for sessions, their queues and retained messages. It is created with
 	// mode 0700. Default: they are kept in memory.
-	DataDir string
+	DataDir string `setting:"data" reload:"restart"`
 	// Durability is what an acknowledgement promises if there is a DataDir. "fsync", the default:
 	// the message is on the disk. "async": it will be on the disk within a second. "memory":
 	// DataDir is not used, and nothing survives a restart.
-	Durability string
+	Durability string `reload:"restart"`
 
 	// MinFreeDisk is the free space, in bytes, below which the disk of DataDir counts as full.
 	// Messages that have to be stored are refused then, until there is a quarter more. Default: 64
 	// MiB, but at most an eighth of the disk. Negative: only when a write fails.
-	MinFreeDisk int64
+	MinFreeDisk int64 `setting:"disk.min_free" range:".." reload:"restart"`
 
 	// SysInterval is how often the $SYS topics are updated. Default: 10 s. Negative: never.
-	SysInterval time.Duration
+	SysInterval time.Duration `setting:"sys.interval" default:"10s" range:".." reload:"restart"`
 	// ShutdownGrace is how long Serve waits for connections to end after its context is done.
 	// Default: 10 s.
-	ShutdownGrace time.Duration
+	ShutdownGrace time.Duration `setting:"shutdown_grace" default:"10s"`
 	// ShutdownDisconnect makes Serve send a DISCONNECT with ServerShuttingDown to MQTT 5 clients at
 	// its end. By default it only closes their connections, as it does for older clients, because
 	// some clients do not reconnect after a DISCONNECT. Those that use libmosquitto before 2.0.15
 	// are among them.
-	ShutdownDisconnect bool
+	ShutdownDisconnect bool `setting:"shutdown_disconnect"`
 	// ResponseInformation is sent to MQTT 5 clients that ask for it. It is a prefix for response
 	// topics.
 	ResponseInformation string
 
 	// Authenticator decides who may connect. Default: everyone.
-	Authenticator Authenticator
+	Authenticator Authenticator `reload:"-"`
 	// Authorizer decides who may publish and subscribe to which topics. Default: everyone to all.
-	Authorizer Authorizer
+	Authorizer Authorizer `reload:"-"`
 	// Events are called when something happens.
-	Events Events
+	Events Events `reload:"-"`
 	// Logger gets a line for each refused connection and packet, and for each reason to drop a
 	// client's messages. Default: slog.Default().
-	Logger *slog.Logger
+	Logger *slog.Logger `reload:"-"`
 	// LimitLog keeps misbehaving clients from filling the log: a line that a client causes again
 	// and again is written once, and then once an hour with the number of those left out
 	// ("left_out").
-	LimitLog bool
+	LimitLog bool `reload:"-"`
 	// dataFS is the file system of DataDir, for tests. Default: the operating system's.
 	dataFS disk.FS
 	// wallClock replaces the machine's clock in tests.
@@ -198,24 +205,26 @@ type Options struct {
 	// wrapStore lets tests put something between the broker and its store.
 	wrapStore func(store.Engine) store.Engine
 	// Version is published as $SYS/broker/version. Default: "myelin".
-	Version string
+	Version string `reload:"restart"`
 }
 
 // QueueOptions limit the messages that wait for sessions.
 type QueueOptions struct {
 	// MaxMessages and MaxBytes (topics and payloads) are for one session. Default: 10,000 and 32
 	// MiB. -1: no limit.
-	MaxMessages, MaxBytes int
+	MaxMessages int `setting:"queue.max_messages" default:"10000" range:"-1.."`
+	MaxBytes    int `setting:"queue.max_bytes" default:"32MiB" range:"-1.."`
 	// TotalMessages and TotalBytes are for the queues of all durable sessions together. Default:
 	// 10,000,000 messages, and 1 GiB in memory or no limit on disk. -1: no limit. At these limits
 	// DropOldest takes from the longest queue, and the other policies prefer the sessions of
 	// connected clients.
-	TotalMessages, TotalBytes int
+	TotalMessages int `setting:"queue.total_messages" default:"10000000" range:"-1.."`
+	TotalBytes    int `setting:"queue.total_bytes" range:"-1.."`
 	// Policy decides what happens to a message for a full queue. Default: DropOldest.
 	Policy QueuePolicy
 	// QoS0 also queues QoS 0 messages for clients that are not connected, except those from shared
 	// subscriptions.
-	QoS0 bool
+	QoS0 bool `setting:"queue.qos0"`
 }
 
 // RetainOptions limit the retained messages.
@@ -224,8 +233,8 @@ type RetainOptions struct {
 	Disabled bool
 	// MaxMessages and MaxBytes (topics and payloads) are for all together. Further messages are
 	// delivered but not retained. Default: no limit.
-	MaxMessages int
-	MaxBytes    int64
+	MaxMessages int   `setting:"retain.max_messages"`
+	MaxBytes    int64 `setting:"retain.max_bytes"`
 }
 
 // Defaults of Options.
@@ -268,7 +277,7 @@ func (o *Options) Validate() error {
 	switch o.IO {
 	case "", "auto", "reactor", "goroutine":
 	default:
-		bad("IO: %q is none of auto, reactor, goroutine", o.IO)
+		bad("IO: %q is not one of auto, reactor, goroutine", o.IO)
 	}
 	for _, l := range o.Listeners {
 		if err := transport.CheckURL(l.URL); err != nil {
@@ -282,31 +291,7 @@ func (o *Options) Validate() error {
 			bad("Listeners: %s: TLS is for tls and wss", l.URL)
 		}
 	}
-	if o.MaxPacketSize < 0 || o.MaxPacketSize > MaxPacketSize {
-		bad("MaxPacketSize: %d is not between 1 and %d", o.MaxPacketSize, MaxPacketSize)
-	}
-	for _, x := range []struct {
-		name     string
-		is, from int
-	}{
-		{"Loops", o.Loops, 0}, {"MaxMemory", int(o.MaxMemory), -1}, {"MaxConnections", o.MaxConnections, 0},
-		{"ReservedFiles", o.ReservedFiles, 0}, {"ConnectTimeout", int(o.ConnectTimeout), 0},
-		{"MaxConnecting", o.MaxConnecting, 0}, {"MaxConnectingBytes", int(o.MaxConnectingBytes), 0},
-		{"MaxPartialBytes", int(o.MaxPartialBytes), 0}, {"MaxHandshakes", o.MaxHandshakes, 0},
-		{"MaxConnectSize", o.MaxConnectSize, 0}, {"MaxInflightBytes", o.MaxInflightBytes, 0},
-		{"MaxTopicLevels", o.MaxTopicLevels, 0}, {"MaxWillSize", o.MaxWillSize, 0},
-		{"MaxPayloadSize", o.MaxPayloadSize, 0}, {"MaxReconnects", o.MaxReconnects, -1},
-		{"MaxSubscriptions", o.MaxSubscriptions, 0}, {"MaxOutboundBytes", o.MaxOutboundBytes, 0},
-		{"ShutdownGrace", int(o.ShutdownGrace), 0}, {"TopicAliasMaximum", o.TopicAliasMaximum, -1},
-		{"TopicAliasOutbound", o.TopicAliasOutbound, -1}, {"Queue.MaxMessages", o.Queue.MaxMessages, -1},
-		{"Queue.MaxBytes", o.Queue.MaxBytes, -1}, {"Queue.TotalMessages", o.Queue.TotalMessages, -1},
-		{"Queue.TotalBytes", o.Queue.TotalBytes, -1}, {"Retain.MaxMessages", o.Retain.MaxMessages, 0},
-		{"Retain.MaxBytes", int(o.Retain.MaxBytes), 0},
-	} {
-		if x.is < x.from {
-			bad("%s: %d is below %d", x.name, x.is, x.from)
-		}
-	}
+	faults = append(faults, checkRanges("", o)...)
 	switch o.Durability {
 	case "", "memory":
 	case "fsync", "async":
@@ -314,10 +299,7 @@ func (o *Options) Validate() error {
 			bad("Durability: %q needs DataDir", o.Durability)
 		}
 	default:
-		bad("Durability: %q is none of fsync, async, memory", o.Durability)
-	}
-	if o.TopicAliasMaximum > 65535 || o.TopicAliasOutbound > 65535 {
-		bad("TopicAliasMaximum, TopicAliasOutbound: above 65535")
+		bad("Durability: %q is not one of fsync, async, memory", o.Durability)
 	}
 	if o.Shared > LeastInflight {
 		bad("Shared: there is no strategy %d", o.Shared)
@@ -326,9 +308,7 @@ func (o *Options) Validate() error {
 		if q.Over > Disconnect {
 			bad("Quotas: %d: there is no OverQuota %d", i, q.Over)
 		}
-		if min(q.MaxPacketSize, q.MaxInflightBytes, q.TopicAliasMaximum, q.MaxTopicLevels, q.MaxWillSize, q.MaxSubscriptions) < 0 {
-			bad("Quotas: %d: a bound is below 0", i)
-		}
+		faults = append(faults, checkRanges(fmt.Sprintf("Quotas: %d: ", i), &q.Bounds)...)
 	}
 	if o.Queue.Policy > Refuse {
 		bad("Queue.Policy: there is no policy %d", o.Queue.Policy)
@@ -344,25 +324,8 @@ func (o *Options) setDefaults() {
 	if limit := debug.SetMemoryLimit(-1); o.MaxMemory == 0 && limit < math.MaxInt64 { // -1 only reads the limit
 		o.MaxMemory = limit
 	}
-	def(&o.ConnectTimeout, DefaultConnectTimeout)
-	def(&o.MaxPacketSize, DefaultMaxPacketSize)
-	def(&o.MaxPartialBytes, DefaultMaxPartialBytes)
-	def(&o.MaxConnectSize, DefaultMaxConnectSize)
-	def(&o.MaxConnectingBytes, DefaultMaxConnectingBytes)
-	def(&o.MaxHandshakes, DefaultMaxHandshakes)
+	setTaggedDefaults(o)
 	def(&o.ReservedFiles, min(DefaultReservedFiles, transport.MaxFiles()/8))
-	def(&o.ReceiveMaximum, DefaultReceiveMaximum)
-	def(&o.MaxInflight, DefaultMaxInflight)
-	def(&o.MaxInflightBytes, DefaultMaxInflightBytes)
-	def(&o.TopicAliasMaximum, DefaultTopicAliasMaximum)
-	def(&o.TopicAliasOutbound, DefaultTopicAliasOutbound)
-	def(&o.MaxOutboundBytes, DefaultMaxOutboundBytes)
-	def(&o.MaxReconnects, DefaultMaxReconnects)
-	def(&o.Queue.MaxMessages, DefaultQueueMessages)
-	def(&o.Queue.MaxBytes, DefaultQueueBytes)
-	def(&o.Queue.TotalMessages, DefaultTotalMessages)
-	def(&o.SysInterval, DefaultSysInterval)
-	def(&o.ShutdownGrace, DefaultShutdownGrace)
 	if o.Durability == "" {
 		if o.Durability = "fsync"; o.DataDir == "" {
 			o.Durability = "memory"
@@ -373,12 +336,8 @@ func (o *Options) setDefaults() {
 	}
 	o.MaxConnectSize = min(o.MaxConnectSize, o.MaxPacketSize)
 	o.compileQuotas()
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	if o.Version == "" {
-		o.Version = "myelin"
-	}
+	def(&o.Logger, slog.Default())
+	def(&o.Version, "myelin")
 }
 
 // limits returns the queue limits as the session package has them: 0 is no limit.

@@ -1,29 +1,51 @@
 package broker
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/transport"
 )
 
-// option is one field of Options.
-type option struct {
-	name string
-	same func(a, b *Options) bool
-	keep func(from, to *Options)
-}
-
-func field[T any](name string, get func(o *Options) *T, same func(a, b T) bool) option {
-	return option{
-		name: name,
-		same: func(a, b *Options) bool { return same(*get(a), *get(b)) },
-		keep: func(from, to *Options) { *get(to) = *get(from) },
+// Reload applies new options to the running broker. It returns the names of the settings that have
+// changed, and of those that differ but need a restart. Events and Logger stay as New got them.
+// Authenticator and Authorizer stay if o has none. A connection keeps the limits that its CONNACK
+// promised.
+func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
+	if err := o.Validate(); err != nil {
+		return nil, nil, fmt.Errorf("check options: %w", err)
 	}
+	old := b.options()
+	keepProgramOptions(old, &o)
+	o.setDefaults()
+	next := o.Listeners
+	for f, v := range reflect.ValueOf(&o).Elem().Fields() {
+		before := reflect.ValueOf(old).Elem().FieldByIndex(f.Index)
+		switch tag := f.Tag.Get("reload"); {
+		case !f.IsExported() || tag == "-":
+		case tag == "restart" || f.Name == "Shared" && b.cluster != nil: // a node announces its strategy only when it starts
+			if !sameOption(before, v) {
+				needRestart = append(needRestart, optionName(f.Name))
+			}
+			v.Set(before)
+		case !sameOption(before, v):
+			applied = append(applied, optionName(f.Name))
+		}
+	}
+	if b.applyAccess(&o, next) {
+		applied = append(applied, "access")
+	}
+	b.opts.Store(&o)
+	return applied, needRestart, nil
 }
 
-func plain[T comparable](name string, get func(o *Options) *T) option {
-	return field(name, get, func(a, b T) bool { return a == b })
+func sameOption(a, b reflect.Value) bool {
+	if listeners, ok := a.Interface().([]Listener); ok {
+		others, _ := b.Interface().([]Listener)
+		return slices.EqualFunc(listeners, others, Listener.same)
+	}
+	return reflect.DeepEqual(a.Interface(), b.Interface())
 }
 
 // keepProgramOptions copies the options that a program sets in code and a configuration file cannot
@@ -39,54 +61,6 @@ func keepProgramOptions(from, to *Options) {
 	to.ReservedFiles = from.ReservedFiles
 	to.wrapStore, to.openCluster = from.wrapStore, from.openCluster
 	to.dataFS, to.tuneDisk = from.dataFS, from.tuneDisk
-}
-
-// restartOptions are those whose change needs a restart.
-var restartOptions = []option{
-	field("listeners", func(o *Options) *[]Listener { return &o.Listeners }, func(a, b []Listener) bool {
-		return slices.EqualFunc(a, b, Listener.same)
-	}),
-	plain("io", func(o *Options) *string { return &o.IO }),
-	plain("loops", func(o *Options) *int { return &o.Loops }),
-	plain("max_connections", func(o *Options) *int { return &o.MaxConnections }),
-	plain("max_connecting", func(o *Options) *int { return &o.MaxConnecting }),
-	plain("max_connecting_bytes", func(o *Options) *int64 { return &o.MaxConnectingBytes }),
-	plain("max_handshakes", func(o *Options) *int { return &o.MaxHandshakes }),
-	field("connect_timeout", func(o *Options) *int64 { return (*int64)(&o.ConnectTimeout) }, func(a, b int64) bool { return a == b }),
-	plain("data_dir", func(o *Options) *string { return &o.DataDir }),
-	plain("durability", func(o *Options) *string { return &o.Durability }),
-	plain("min_free_disk", func(o *Options) *int64 { return &o.MinFreeDisk }),
-	plain("queue", func(o *Options) *QueueOptions { return &o.Queue }),
-	plain("retain", func(o *Options) *RetainOptions { return &o.Retain }),
-	field("sys_interval", func(o *Options) *int64 { return (*int64)(&o.SysInterval) }, func(a, b int64) bool { return a == b }),
-	plain("version", func(o *Options) *string { return &o.Version }),
-}
-
-// liveOptions apply immediately, or to the next connection.
-var liveOptions = []option{
-	plain("max_packet_size", func(o *Options) *int { return &o.MaxPacketSize }),
-	plain("max_payload_size", func(o *Options) *int { return &o.MaxPayloadSize }),
-	plain("max_partial_bytes", func(o *Options) *int64 { return &o.MaxPartialBytes }),
-	plain("max_connect_size", func(o *Options) *int { return &o.MaxConnectSize }),
-	plain("max_memory", func(o *Options) *int64 { return &o.MaxMemory }),
-	plain("max_keep_alive", func(o *Options) *uint16 { return &o.MaxKeepAlive }),
-	plain("receive_maximum", func(o *Options) *uint16 { return &o.ReceiveMaximum }),
-	plain("max_inflight", func(o *Options) *uint16 { return &o.MaxInflight }),
-	plain("max_inflight_bytes", func(o *Options) *int { return &o.MaxInflightBytes }),
-	plain("topic_alias_maximum", func(o *Options) *int { return &o.TopicAliasMaximum }),
-	plain("topic_alias_outbound", func(o *Options) *int { return &o.TopicAliasOutbound }),
-	plain("max_topic_levels", func(o *Options) *int { return &o.MaxTopicLevels }),
-	plain("max_will_size", func(o *Options) *int { return &o.MaxWillSize }),
-	plain("max_reconnects", func(o *Options) *int { return &o.MaxReconnects }),
-	plain("max_subscriptions", func(o *Options) *int { return &o.MaxSubscriptions }),
-	plain("max_session_expiry", func(o *Options) *uint32 { return &o.MaxSessionExpiry }),
-	plain("max_outbound_bytes", func(o *Options) *int { return &o.MaxOutboundBytes }),
-	plain("refuse_empty_client_id", func(o *Options) *bool { return &o.RefuseEmptyClientID }),
-	field("quotas", func(o *Options) *[]Quota { return &o.Quotas }, func(a, b []Quota) bool { return reflect.DeepEqual(a, b) }),
-	plain("shared", func(o *Options) *Strategy { return &o.Shared }),
-	plain("response_information", func(o *Options) *string { return &o.ResponseInformation }),
-	plain("shutdown_disconnect", func(o *Options) *bool { return &o.ShutdownDisconnect }),
-	field("shutdown_grace", func(o *Options) *int64 { return (*int64)(&o.ShutdownGrace) }, func(a, b int64) bool { return a == b }),
 }
 
 // accessFinder returns a function that finds the new Access for a listener's URL, or returns the

@@ -180,10 +180,11 @@ func (k Key) parse(v string) int64 {
 	return n
 }
 
-// field points to the setting in c.
-func (k Key) field(c *Config) any {
-	return reflect.ValueOf(c).Elem().FieldByIndex(k.index).Addr().Interface()
-}
+// Value returns the field of c that holds the setting.
+func (k Key) Value(c *Config) reflect.Value { return reflect.ValueOf(c).Elem().FieldByIndex(k.index) }
+
+// field returns a pointer to the setting in c.
+func (k Key) field(c *Config) any { return k.Value(c).Addr().Interface() }
 
 // section splits the name into that of its section, "" for none, and the rest.
 func (k Key) section() (section, name string) {

@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -169,7 +168,7 @@ func (l *loader) settleTLS() {
 				merged.TLS.Key, merged.TLS.OCSP = nil, nil
 			}
 			for _, k := range own.keys {
-				reflect.ValueOf(k.field(&merged)).Elem().Set(reflect.ValueOf(k.field(&own.cfg)).Elem())
+				k.Value(&merged).Set(k.Value(&own.cfg))
 			}
 			o = own.at
 		}

@@ -228,7 +228,7 @@ func sameOwn(k Key, a, b Config) bool {
 		if i < 0 {
 			continue
 		}
-		of, then := x.settings(a), b.Listeners[i].settings(b)
+		of, then := x.Settings(a), b.Listeners[i].Settings(b)
 		if !reflect.DeepEqual(k.field(&of), k.field(&then)) {
 			return false
 		}
@@ -236,8 +236,8 @@ func sameOwn(k Key, a, b Config) bool {
 	return true
 }
 
-// settings are those of c with the listener's own sections in the place of those for all.
-func (n Listener) settings(c Config) Config {
+// Settings returns c with the listener's own sections in place of the general ones.
+func (n Listener) Settings(c Config) Config {
 	if n.TLS != nil {
 		c.TLS = *n.TLS
 	}

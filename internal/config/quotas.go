@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -33,7 +32,7 @@ func (l *loader) with(own ...*section) Config {
 	merged := l.cfg
 	for _, s := range own {
 		for _, k := range s.keys {
-			reflect.ValueOf(k.field(&merged)).Elem().Set(reflect.ValueOf(k.field(&s.cfg)).Elem())
+			k.Value(&merged).Set(k.Value(&s.cfg))
 		}
 	}
 	return merged
@@ -86,7 +85,7 @@ func (l *loader) checkBounds(s *section) {
 		if !ok {
 			continue
 		}
-		own, all := number(k.field(&s.cfg)), number(limit.field(&l.cfg))
+		own, all := k.Value(&s.cfg).Int(), limit.Value(&l.cfg).Int()
 		switch {
 		case own == 0:
 		case own < limit.min:
@@ -100,9 +99,6 @@ func (l *loader) checkBounds(s *section) {
 		}
 	}
 }
-
-// number is the value of a setting that is one.
-func number(p any) int64 { return reflect.ValueOf(p).Elem().Int() }
 
 // checkUser finds what a user cannot have.
 func (l *loader) checkUser(u userSection) {

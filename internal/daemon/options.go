@@ -1,100 +1,68 @@
 package daemon
 
 import (
+	"io/fs"
 	"net/netip"
 	"net/url"
+	"reflect"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/auth"
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// binding passes a setting to the broker's option. The table of bindings is the only place that knows both.
-type binding struct {
-	key    string // of package config
-	option string // what the broker's Reload calls it
-	// put sets the option. It is nil where the binding of another setting sets the whole option.
-	put func(o *broker.Options, c config.Config)
+// options translates a configuration. Most fields of broker.Options name their setting in a tag; only those that need more
+// than a copy appear here. The caller adds what does not come from a file.
+func options(c config.Config) broker.Options {
+	o := broker.Options{
+		RefuseEmptyClientID: !c.AllowEmptyClientID,
+		Quotas:              quotas(c),
+		Shared:              strategies()[c.Shared.Strategy],
+		Queue:               broker.QueueOptions{Policy: policies()[c.Queue.Policy]},
+		Retain:              broker.RetainOptions{Disabled: !c.Retain.Enabled},
+	}
+	copySettings(reflect.ValueOf(&o).Elem(), config.Keys(), &c)
+	if c.Durability != "fsync" { // the broker's default if there is a directory
+		o.Durability = c.Durability
+	}
+	for _, l := range c.Listeners {
+		own := l.Settings(c)
+		o.Listeners = append(o.Listeners, broker.Listener{
+			URL:                l.URL,
+			Access:             access(l, c),
+			Socket:             broker.Socket{Mode: fs.FileMode(own.Socket.FileMode()), Owner: own.Socket.Owner},
+			UsernameAsClientID: own.Access.UsernameAsClientID,
+		})
+	}
+	return o
 }
 
-func bindings() []binding {
-	return append(append(quotaBindings(), clientLimitBindings()...), []binding{
-		{"listeners", "listeners", func(o *broker.Options, c config.Config) {
-			o.Listeners = nil
-			for _, l := range c.Listeners {
-				a := c.Access
-				if l.Access != nil {
-					a = *l.Access
-				}
-				o.Listeners = append(o.Listeners, broker.Listener{
-					URL:                l.URL,
-					Access:             access(l, c),
-					Socket:             socket(l, c),
-					UsernameAsClientID: a.UsernameAsClientID,
-				})
+// copySettings fills the fields of a struct that name a setting in their tag.
+func copySettings(to reflect.Value, keys []config.Key, c *config.Config) {
+	for f, option := range to.Fields() {
+		name := f.Tag.Get("setting")
+		if name == "" {
+			if f.IsExported() && option.Kind() == reflect.Struct {
+				copySettings(option, keys, c)
 			}
-		}},
-		{"access.allow", "access", nil},
-		{"access.deny", "access", nil},
-		{"access.max_connections", "access", nil},
-		{"access.max_connections_per_address", "access", nil},
-		{"access.max_connecting_per_address", "access", nil},
-		{"access.rate", "access", nil},
-		{"access.rate_per_address", "access", nil},
-		{"access.proxies", "access", nil},
-		{"access.username_as_client_id", "listeners", nil},
-		{"socket.mode", "listeners", nil},
-		{"socket.owner", "listeners", nil},
-		{"access.origins", "access", nil},
-		{"access.paths", "access", nil},
-		{"io", "io", func(o *broker.Options, c config.Config) { o.IO = c.IO }},
-		{"loops", "loops", func(o *broker.Options, c config.Config) { o.Loops = c.Loops }},
-		{"data", "data_dir", func(o *broker.Options, c config.Config) { o.DataDir = c.Data }},
-		{"durability", "durability", func(o *broker.Options, c config.Config) {
-			if c.Durability != "fsync" { // the broker's default where there is a directory
-				o.Durability = c.Durability
-			}
-		}},
-		{"disk.min_free", "min_free_disk", func(o *broker.Options, c config.Config) { o.MinFreeDisk = int64(c.Disk.MinFree) }},
-		{"shutdown_grace", "shutdown_grace", func(o *broker.Options, c config.Config) { o.ShutdownGrace = c.ShutdownGrace }},
-		{"shutdown_disconnect", "shutdown_disconnect", func(o *broker.Options, c config.Config) { o.ShutdownDisconnect = c.ShutdownDisconnect }},
-		{"allow_empty_client_id", "refuse_empty_client_id", func(o *broker.Options, c config.Config) { o.RefuseEmptyClientID = !c.AllowEmptyClientID }},
-		{"limits.memory", "max_memory", func(o *broker.Options, c config.Config) { o.MaxMemory = int64(c.Limits.Memory) }},
-		{"limits.max_connections", "max_connections", func(o *broker.Options, c config.Config) { o.MaxConnections = c.Limits.MaxConnections }},
-		{"limits.connect_timeout", "connect_timeout", func(o *broker.Options, c config.Config) { o.ConnectTimeout = c.Limits.ConnectTimeout }},
-		{"limits.max_connecting", "max_connecting", func(o *broker.Options, c config.Config) { o.MaxConnecting = c.Limits.MaxConnecting }},
-		{"limits.max_connecting_bytes", "max_connecting_bytes", func(o *broker.Options, c config.Config) {
-			o.MaxConnectingBytes = int64(c.Limits.MaxConnectingBytes)
-		}},
-		{"limits.max_handshakes", "max_handshakes", func(o *broker.Options, c config.Config) { o.MaxHandshakes = c.Limits.MaxHandshakes }},
-		{"limits.max_partial_bytes", "max_partial_bytes", func(o *broker.Options, c config.Config) { o.MaxPartialBytes = int64(c.Limits.MaxPartialBytes) }},
-		{"limits.max_payload_size", "max_payload_size", func(o *broker.Options, c config.Config) { o.MaxPayloadSize = int(c.Limits.MaxPayloadSize) }},
-		{"limits.max_connect_packet", "max_connect_size", func(o *broker.Options, c config.Config) { o.MaxConnectSize = int(c.Limits.MaxConnectPacket) }},
-		{"limits.topic_alias_outbound", "topic_alias_outbound", func(o *broker.Options, c config.Config) {
-			o.TopicAliasOutbound = zeroIsNone(c.Limits.TopicAliasOutbound)
-		}},
-		{"limits.max_reconnects", "max_reconnects", func(o *broker.Options, c config.Config) { o.MaxReconnects = zeroIsNone(c.Limits.MaxReconnects) }},
-		{"limits.max_outbound_bytes", "max_outbound_bytes", func(o *broker.Options, c config.Config) { o.MaxOutboundBytes = int(c.Limits.MaxOutboundBytes) }},
-		{"queue.max_messages", "queue", func(o *broker.Options, c config.Config) { o.Queue.MaxMessages = zeroIsNone(c.Queue.MaxMessages) }},
-		{"queue.max_bytes", "queue", func(o *broker.Options, c config.Config) { o.Queue.MaxBytes = zeroIsNone(int(c.Queue.MaxBytes)) }},
-		{"queue.total_messages", "queue", func(o *broker.Options, c config.Config) {
-			o.Queue.TotalMessages = zeroIsNone(c.Queue.TotalMessages)
-		}},
-		{"queue.total_bytes", "queue", func(o *broker.Options, c config.Config) { o.Queue.TotalBytes = int(c.Queue.TotalBytes) }},
-		{"queue.policy", "queue", func(o *broker.Options, c config.Config) { o.Queue.Policy = policies()[c.Queue.Policy] }},
-		{"queue.qos0", "queue", func(o *broker.Options, c config.Config) { o.Queue.QoS0 = c.Queue.QoS0 }},
-		{"shared.strategy", "shared", func(o *broker.Options, c config.Config) { o.Shared = strategies()[c.Shared.Strategy] }},
-		{"retain.enabled", "retain", func(o *broker.Options, c config.Config) { o.Retain.Disabled = !c.Retain.Enabled }},
-		{"retain.max_messages", "retain", func(o *broker.Options, c config.Config) { o.Retain.MaxMessages = c.Retain.MaxMessages }},
-		{"retain.max_bytes", "retain", func(o *broker.Options, c config.Config) { o.Retain.MaxBytes = int64(c.Retain.MaxBytes) }},
-		{"sys.interval", "sys_interval", func(o *broker.Options, c config.Config) {
-			o.SysInterval = c.Sys.Interval
-			if c.Sys.Interval == 0 {
-				o.SysInterval = -1
-			}
-		}},
-	}...)
+			continue
+		}
+		k := keys[slices.IndexFunc(keys, func(k config.Key) bool { return k.Name == name })]
+		convert(option, k.Value(c))
+		if option.CanInt() && option.IsZero() && f.Tag.Get("default") != "" {
+			option.SetInt(-1) // 0 means "none" or "no limit" in a file, but would select the broker's default
+		}
+	}
+}
+
+// convert sets an option to the value of a setting. A duration becomes seconds if the option is a plain number.
+func convert(option, setting reflect.Value) {
+	if d, ok := setting.Interface().(time.Duration); ok && option.Type() != setting.Type() {
+		setting = reflect.ValueOf(d / time.Second)
+	}
+	option.Set(setting.Convert(option.Type()))
 }
 
 func policies() map[string]broker.QueuePolicy {
@@ -107,43 +75,9 @@ func strategies() map[string]broker.Strategy {
 	}
 }
 
-// zeroIsNone translates a setting whose zero means none to the broker's
-// options, whose zero means the default.
-func zeroIsNone(n int) int {
-	if n == 0 {
-		return -1
-	}
-	return n
-}
-
-// options translates a configuration. What does not come from a file is left to the caller.
-func options(c config.Config) broker.Options {
-	var o broker.Options
-	for _, l := range bindings() {
-		if l.put != nil { // else another binding applies it
-			l.put(&o, c)
-		}
-	}
-	return o
-}
-
-// keysOf returns the settings behind options that the broker's Reload returns.
-func keysOf(options []string) []string {
-	var keys []string
-	for _, l := range bindings() {
-		if slices.Contains(options, l.option) {
-			keys = append(keys, l.key)
-		}
-	}
-	return keys
-}
-
 // access says who may connect by a listener. Package config has checked the lists.
 func access(l config.Listener, c config.Config) broker.Access {
-	a := c.Access
-	if l.Access != nil {
-		a = *l.Access
-	}
+	a := l.Settings(c).Access
 	list := func(texts []string) (ps []netip.Prefix) {
 		for _, s := range texts {
 			if p, err := config.ParsePrefix(s); err == nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/config"
@@ -55,18 +56,23 @@ func TestReloadAccountsForEveryKey(t *testing.T) {
 		if err != nil {
 			t.Errorf("%s: %v", k.Name, err)
 		}
-		if now, later := slices.Contains(keysOf(applied), k.Name), slices.Contains(keysOf(fixed), k.Name); now == later || later != k.NeedsRestart {
+		if now, later := len(applied) > 0, len(fixed) > 0; now == later || later != k.NeedsRestart {
 			t.Errorf("%s: applied %v, needs restart %v; its key says %v", k.Name, applied, fixed, k.NeedsRestart)
 		}
 	}
 }
 
-// TestBindingsNameKeys: a link to a key that does not exist would never be used.
-func TestBindingsNameKeys(t *testing.T) {
-	for _, l := range bindings() {
-		if !slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return k.Name == l.key }) {
-			t.Errorf("no key %s", l.key)
-		}
+// TestLimitsAreConverted checks units, and that 0 in a file does not select the broker's default.
+func TestLimitsAreConverted(t *testing.T) {
+	c := config.Default()
+	c.Limits.MaxKeepAlive, c.Limits.TopicAliasMaximum, c.Queue.MaxBytes, c.Sys.Interval = time.Minute, 0, 0, 0
+	c.Quotas.MaxSessionExpiry, c.Quotas.MaxWillSize = time.Hour, 7
+	o := options(c)
+	if o.MaxKeepAlive != 60 || o.TopicAliasMaximum != -1 || o.Queue.MaxBytes != -1 || o.SysInterval != -1 || o.Queue.TotalBytes != 0 {
+		t.Errorf("options: %+v", o)
+	}
+	if got, want := o.Quotas[0].Bounds, (broker.Bounds{MaxSessionExpiry: 3600, MaxWillSize: 7}); got != want {
+		t.Errorf("quota: %+v, want %+v", got, want)
 	}
 }
 

@@ -97,7 +97,7 @@ func (d *daemon) commit(u *update) {
 	}
 	u.rules()
 	u.authenticator.Commit()
-	applied, fixed, err := d.broker.Reload(d.options(u.next))
+	_, fixed, err := d.broker.Reload(d.options(u.next))
 	if err != nil { // Check has validated them
 		d.log.Error("the broker refuses its new options", "err", err)
 	}
@@ -108,13 +108,11 @@ func (d *daemon) commit(u *update) {
 	if u.monitor != nil {
 		d.monitoring.replace(u.monitor)
 	}
-	live, later := keysOf(applied), keysOf(fixed)
+	var live, later []string
 	for _, k := range config.Keys() {
-		switch {
-		case slices.ContainsFunc(bindings(), func(b binding) bool { return b.key == k.Name }):
-		case k.NeedsRestart:
+		if k.NeedsRestart || k.Name == "shared.strategy" && slices.Contains(fixed, "shared") { // fixed only in a cluster
 			later = append(later, k.Name)
-		default:
+		} else {
 			live = append(live, k.Name)
 		}
 	}

@@ -1,0 +1,64 @@
+package broker
+
+import (
+	"reflect"
+	"strings"
+	"testing"
+)
+
+// TestOptionTags checks that the numbers in tags can be parsed, and agree with the exported constants.
+func TestOptionTags(t *testing.T) {
+	constants := Options{
+		ConnectTimeout:     DefaultConnectTimeout,
+		MaxPacketSize:      DefaultMaxPacketSize,
+		MaxPartialBytes:    DefaultMaxPartialBytes,
+		MaxConnectSize:     DefaultMaxConnectSize,
+		MaxConnectingBytes: DefaultMaxConnectingBytes,
+		MaxHandshakes:      DefaultMaxHandshakes,
+		ReceiveMaximum:     DefaultReceiveMaximum,
+		MaxInflight:        DefaultMaxInflight,
+		MaxInflightBytes:   DefaultMaxInflightBytes,
+		TopicAliasMaximum:  DefaultTopicAliasMaximum,
+		TopicAliasOutbound: DefaultTopicAliasOutbound,
+		MaxOutboundBytes:   DefaultMaxOutboundBytes,
+		MaxReconnects:      DefaultMaxReconnects,
+		SysInterval:        DefaultSysInterval,
+		ShutdownGrace:      DefaultShutdownGrace,
+		Queue:              QueueOptions{MaxMessages: DefaultQueueMessages, MaxBytes: DefaultQueueBytes, TotalMessages: DefaultTotalMessages},
+	}
+	eachNumber("", reflect.ValueOf(constants), func(name string, tag reflect.StructTag, v reflect.Value) {
+		for _, text := range append(strings.Split(tag.Get("range"), ".."), tag.Get("default")) {
+			if text != "" && text != "0" && parseTagNumber(text) == 0 {
+				t.Errorf("%s: cannot parse %q", name, text)
+			}
+		}
+		if got := parseTagNumber(tag.Get("default")); !v.IsZero() && got != numberIn(v) {
+			t.Errorf("%s: the default is %d, the constant %v", name, got, v)
+		}
+	})
+}
+
+func TestOptionRanges(t *testing.T) {
+	valid := Options{MaxPacketSize: MaxPacketSize, MaxMemory: -1, TopicAliasMaximum: 65535, SysInterval: -5, MinFreeDisk: -5}
+	if err := valid.Validate(); err != nil {
+		t.Error(err)
+	}
+	for want, o := range map[string]Options{
+		"MaxPacketSize: 268435461 is above 268435460": {MaxPacketSize: MaxPacketSize + 1},
+		"Loops: -1 is below 0":                        {Loops: -1},
+		"Queue.MaxBytes: -2 is below -1":              {Queue: QueueOptions{MaxBytes: -2}},
+		"Quotas: 0: MaxWillSize: -1 is below 0":       {Quotas: []Quota{{Bounds: Bounds{MaxWillSize: -1}}}},
+	} {
+		if err := o.Validate(); err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	}
+}
+
+func TestOptionName(t *testing.T) {
+	for field, want := range map[string]string{"IO": "io", "DataDir": "data_dir", "RefuseEmptyClientID": "refuse_empty_client_id"} {
+		if got := optionName(field); got != want {
+			t.Errorf("%s: got %s, want %s", field, got, want)
+		}
+	}
+}
