@@ -48,6 +48,18 @@ func (c *conn) completeClaim(t *worker, r *store.ClaimRequest) {
 // Evict implements store.ClusterSink.
 func (k *storeSink) Evict() { k.c.signal(sigEvict) }
 
+// HungUp implements store.ClusterSink.
+func (k *storeSink) HungUp() bool { return k.c.io.HungUp() }
+
+// refuseGivenUp refuses a CONNECT whose client has hung up, if it would evict a client that has not.
+// A node that has stalled finds several attempts of one client, and reads them in any order.
+func (c *conn) refuseGivenUp(t *worker) error {
+	if owner := c.b.registry.connected(c.connect.id); owner != nil && c.io.HungUp() && !owner.io.HungUp() {
+		return c.refuseConnect(t, packet.ServerUnavailable, "the client has hung up, and has another connection")
+	}
+	return nil
+}
+
 func (s *session) inCluster() store.ClusterSession { return s.store.(store.ClusterSession) }
 
 // returnSession gives a session back to the cluster when its connection has ended.
@@ -80,8 +92,8 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// awaitsSubscription reports whether a PUBLISH has to wait for an earlier SUBSCRIBE. Clients send a
-// request without waiting for the SUBACK, and would miss the response.
+// awaitsSubscription reports whether a PUBLISH or PINGREQ has to wait for an earlier SUBSCRIBE. Clients
+// send a request without waiting for the SUBACK, and would miss the response.
 func (c *conn) awaitsSubscription() bool {
 	return c.b.cluster != nil && c.calls != nil && c.calls.subscribes > 0
 }

@@ -294,6 +294,10 @@ func (c *conn) onPingreq(t *worker, b []byte, hdr int) error {
 	if len(b) != hdr {
 		return c.fail(t, packet.MalformedPacket, "PINGREQ with a body")
 	}
+	if c.awaitsSubscription() {
+		c.flags |= flagInputPaused
+		return errRetryPacket
+	}
 	t.answers = append(t.answers, byte(packet.PINGRESP)<<4, 0) // [MQTT-3.12.4-1]
 	t.counts.out[packet.PINGRESP]++
 	return nil

@@ -246,7 +246,10 @@ func (c *conn) advanceConnect(t *worker) error {
 			}
 		case stThrottled:
 			next = stWaitingForOwner
-			if err = c.throttle(t); err == nil {
+			if err = c.throttle(t); err == nil && c.b.cluster != nil {
+				err = c.refuseGivenUp(t)
+			}
+			if err == nil {
 				c.requestSession()
 			}
 		case stWaitingForOwner:

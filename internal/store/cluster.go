@@ -68,6 +68,8 @@ type ClusterSink interface {
 	Sink
 	// Evict asks the connection to end, because another node wants the session or has it.
 	Evict()
+	// HungUp reports whether the client has closed the connection. It may have connected again since.
+	HungUp() bool
 }
 
 // Forwarder sends QoS 0 messages directly to the nodes that have subscribers for them.

@@ -60,7 +60,7 @@ func dial() (net.Conn, error) {
 	if target.overWS {
 		return dialWS(target.ws, "mqtt")
 	}
-	return dialTCP(target.tcp)
+	return dialTCP(nextAddress())
 }
 
 // begin opens a connection, sends a CONNECT, and does not wait for the answer.

@@ -405,10 +405,8 @@ func pipelined(e *env) {
 		message{topic: topic, payload: "one", qos: 1, id: 2}.bytes(e.v), pingreq(), message{topic: topic, payload: "two"}.bytes(e.v))
 	c.welcome()
 	c.ackFor(tSUBACK, 1)
-	c.ackFor(tPUBACK, 2)
-	c.expect(tPINGRESP)
-	c.receive("one")
-	c.receive("two")
+	c.pubackAndPingresp(2)
+	c.receiveMixed("one", "two")
 }
 
 // splitEverywhere: packets arrive byte by byte.
@@ -422,8 +420,7 @@ func splitEverywhere(e *env) {
 	}
 	c.welcome()
 	c.ackFor(tSUBACK, 1)
-	c.ackFor(tPUBACK, 2)
-	c.expect(tPINGRESP)
+	c.pubackAndPingresp(2)
 	c.receive(strings.Repeat("p", 200))
 }
 

@@ -235,8 +235,10 @@ func disconnectWithMessagesBefore(e *env) {
 		c := e.dial()
 		c.id = e.unique()
 		b := connect{id: c.id}.bytes(e.v)
+		var payloads []string
 		for j := range 20 {
-			b = append(b, message{topic: e.topic("t"), payload: fmt.Sprint(i, j), qos: byte(j % 2), id: uint16(j + 1)}.bytes(e.v)...)
+			payloads = append(payloads, fmt.Sprint(i, j))
+			b = append(b, message{topic: e.topic("t"), payload: payloads[j], qos: byte(j % 2), id: uint16(j + 1)}.bytes(e.v)...)
 		}
 		if i == 0 {
 			b = append(b, disconnect()...)
@@ -247,11 +249,8 @@ func disconnectWithMessagesBefore(e *env) {
 		} else {
 			c.nc.(interface{ CloseWrite() error }).CloseWrite()
 		}
-		for j := range 20 {
-			if i == 2 && j == 0 {
-				break // a reset may overtake the data
-			}
-			sub.receive(fmt.Sprint(i, j))
+		if i < 2 { // a reset may overtake the data
+			sub.receiveMixed(payloads...)
 		}
 	}
 	e.healthy()

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -24,13 +25,16 @@ var (
 	tableFile = flag.String("table", "", "write the statements and their results to this file as Markdown")
 	rewrite   = flag.Bool("rewrite", false, "write testdata/malformed.tsv anew")
 	overWS    = flag.Bool("ws", false, "run the cases over WebSocket")
+	nodeCount = flag.Int("nodes", 1, "start a cluster of this many nodes, and connect to them in turn")
 	serveArgs = flag.String("serve", "", "more arguments for the program under test, such as \"--io goroutine\"")
 )
 
 // target is the server under test; TestMain sets it once, before the first test.
 var target struct {
-	tcp    string // host:port
-	ws     string // host:port/path, or "" when there is none
+	tcp    string     // host:port
+	ws     string     // host:port/path, or "" when there is none
+	nodes  []*process // of a cluster
+	turn   atomic.Uint32
 	overWS bool
 	run    string // random, part of every client identifier and topic
 	bin    string // the program, when it is ours
@@ -66,6 +70,9 @@ func runAll(m *testing.M) (int, error) {
 	defer os.RemoveAll(dir)
 	if target.bin, err = program(dir); err != nil {
 		return 1, err
+	}
+	if *nodeCount > 1 {
+		return runInCluster(m, dir)
 	}
 	p, err := start(dir)
 	if err != nil {

@@ -272,7 +272,7 @@ func retainHundredThousand(e *env) {
 			}
 			c.send(burst)
 		}
-		c.alive()
+		c.publish(message{topic: e.topic("last"), qos: 1})
 	}
 	all(strings.Repeat("x", 80))
 	defer all("")

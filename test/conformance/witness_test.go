@@ -20,11 +20,11 @@ type witness struct {
 // startWitness begins the exchange.
 func startWitness(t *testing.T) *witness {
 	w := &witness{end: make(chan struct{}), done: make(chan error, 1)}
-	a, err := net.Dial("tcp", target.tcp)
+	a, err := net.Dial("tcp", nextAddress())
 	if err != nil {
 		t.Fatalf("witness: %v", err)
 	}
-	b, err := net.Dial("tcp", target.tcp)
+	b, err := net.Dial("tcp", nextAddress())
 	if err != nil {
 		t.Fatalf("witness: %v", err)
 	}

@@ -133,8 +133,7 @@ func wsSeveralInOne(e *env) {
 	c.welcome()
 	c.ackFor(tSUBACK, 1)
 	c.expect(tPINGRESP)
-	c.ackFor(tPUBACK, 2)
-	c.expect(tPINGRESP)
+	c.pubackAndPingresp(2)
 	c.receive(strings.Repeat("m", 70000))
 }
 

@@ -9,6 +9,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
 )
 
 var errUnreachable = errors.New("the node cannot be reached")
@@ -67,11 +68,15 @@ type Node struct {
 	c        *Cluster
 	name     string
 	cut      bool
+	lag      time.Duration
 	handlers sync.Map
 }
 
 // Cut separates the node from the log and the others, or connects it again.
 func (n *Node) Cut(cut bool) { n.c.change(func() { n.cut = cut }) }
+
+// Lag makes the node wait before it applies each block.
+func (n *Node) Lag(d time.Duration) { n.c.change(func() { n.lag = d }) }
 
 func (n *Node) Name() string                   { return n.name }
 func (n *Node) LogID() string                  { return n.c.id }
@@ -133,7 +138,7 @@ func (n *Node) Append(block []byte) {
 func (n *Node) Follow(ctx context.Context, after uint64, apply func(uint64, []byte) error) (truncated bool, err error) {
 	for c := n.c; err == nil; {
 		c.mu.Lock()
-		cut, gone, blocks, changed := n.cut, after < c.truncated, c.blocks, c.changed
+		cut, lag, gone, blocks, changed := n.cut, n.lag, after < c.truncated, c.blocks, c.changed
 		c.mu.Unlock()
 		switch {
 		case cut || after >= uint64(len(blocks)):
@@ -145,6 +150,7 @@ func (n *Node) Follow(ctx context.Context, after uint64, apply func(uint64, []by
 		case gone:
 			return true, nil
 		default:
+			time.Sleep(lag)
 			after++
 			err = apply(after, blocks[after-1])
 		}

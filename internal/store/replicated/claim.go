@@ -12,10 +12,12 @@ import (
 const handoverTime = 1000
 
 // sameMoment is how many milliseconds younger than a claim another connection may be, and still be evicted by it. A
-// claim that is older comes from a node that was cut off or paused, and its client has connected elsewhere since.
+// claim that is older comes from a node that was cut off or paused, and its client has connected elsewhere since. This
+// matters if the node has not seen the client hang up.
 const sameMoment = 250
 
-// claim is a Claim in progress.
+// claim is a Claim in progress. It evicts only a connection that this node knew while the client had not hung up. So a
+// CONNECT that a client has given up cannot take the session from its next connection.
 type claim struct {
 	e        *Engine
 	request  store.ClaimRequest
@@ -38,8 +40,15 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	}
 	began := min(e.now(), e.confirmedAt.Load()+heartbeatPeriod) + e.offset.Load() // a paused node reads a CONNECT late
 	e.mu.Lock()
-	c := &claim{e: e, request: r, sink: s.(store.ClusterSink), began: began, seen: e.state.Load().serial}
+	st := e.state.Load()
+	c := &claim{e: e, request: r, sink: s.(store.ClusterSink), began: began, seen: st.serial}
+	existing := st.sessions[r.ClientID]
+	elsewhere := existing != nil && existing.node != nil && existing.node.name != st.self
 	e.mu.Unlock()
+	if elsewhere && c.sink.HungUp() {
+		s.Claimed(nil, nil, errOvertaken)
+		return
+	}
 	c.propose(claimPolitely)
 }
 
@@ -68,7 +77,7 @@ func (c *claim) applied(st *state, err error) {
 func (c *claim) Done(_ uint64, err error) {
 	switch {
 	case err == store.ErrConnected: // it is proposed again after the handover
-	case err == errOvertaken && !c.outdated:
+	case err == errOvertaken && !c.outdated && !c.sink.HungUp():
 		c.propose(claimPolitely)
 	case err == nil:
 		c.sink.Claimed(c.handle, c.state, nil)

@@ -42,6 +42,7 @@ type Engine struct {
 	writer     writer
 	forwarding forwarding
 	delivered  delivered
+	barrier    barrier
 	copies     copies
 
 	// mu guards the contents of state and of the handles, and the fields of this group. Only the goroutine that applies
@@ -83,13 +84,14 @@ const (
 func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
-	e.writer.wake, e.forwarding.wake = make(chan struct{}, 1), make(chan struct{}, 1)
+	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	if err := e.openDatabase(); err != nil {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
 	}
 	err := e.load()
 	if err == nil {
-		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("disconnect", e.serveDisconnect))
+		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive),
+			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect))
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
@@ -99,6 +101,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.running.Go(e.write)
 	e.running.Go(e.sendForwarded)
 	e.running.Go(e.watchClients)
+	e.running.Go(e.runBarrier)
 	e.running.Go(e.tidy)
 	select {
 	case <-e.firstJoin:

@@ -116,6 +116,7 @@ type testClient struct {
 	state   *store.State
 	claimed chan error
 	evicted atomic.Bool
+	hungUp  bool
 }
 
 func (c *testClient) Claimed(s store.Session, st *store.State, err error) {
@@ -124,8 +125,9 @@ func (c *testClient) Claimed(s store.Session, st *store.State, err error) {
 	c.claimed <- err
 }
 
-func (c *testClient) Ready() {}
-func (c *testClient) Evict() { c.evicted.Store(true) }
+func (c *testClient) Ready()       {}
+func (c *testClient) HungUp() bool { return c.hungUp }
+func (c *testClient) Evict()       { c.evicted.Store(true) }
 
 func (n *testNode) claim(r store.ClaimRequest) (*testClient, error) {
 	c := &testClient{n: n, claimed: make(chan error, 1)}
@@ -272,6 +274,42 @@ func TestALateClaimDoesNotEvictTheClient(t *testing.T) {
 			t.Errorf("the late claim ends with %v; the client is evicted: %v", err, s.evicted.Load())
 		}
 		s.expect("kept")
+	})
+}
+
+func TestAClientThatHasHungUpGetsOnlyAFreeSession(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		s := b.subscriber("s")
+		claim := func() error {
+			c := &testClient{claimed: make(chan error, 1), hungUp: true}
+			a.Claim(store.ClaimRequest{ClientID: "s"}, c)
+			return a.wait(c.claimed)
+		}
+		if err := claim(); err != errOvertaken || s.evicted.Load() {
+			t.Errorf("the claim ends with %v; the connected client is evicted: %v", err, s.evicted.Load())
+		}
+		s.Detach(3600, false, nil, 0)
+		synctest.Wait()
+		a.must(claim())
+	})
+}
+
+func TestASubscriptionWaitsForTheOtherNodes(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		a.link.Lag(100 * time.Millisecond)
+		b.subscriber("s")
+		a.NewForwarder().Forward(publishOf(packet.Message{Topic: "t"}), "")
+		if synctest.Wait(); len(b.arrived) != 1 {
+			t.Error("a message that was published after the SUBACK has not arrived")
+		}
+		a.link.Lag(2 * time.Second)
+		began := time.Now()
+		b.subscriber("waits in vain")
+		b.subscriber("does not wait")
+		if took := time.Since(began); took != barrierTime {
+			t.Errorf("a slow node has cost %v, want %v", took, barrierTime)
+		}
+		a.link.Lag(0)
 	})
 }
 

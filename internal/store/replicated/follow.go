@@ -74,10 +74,14 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		e.confirmedAt.Store(now)
 		e.join(st)
 		for _, w := range own.waiters {
-			w.completer.Done(w.token, w.err)
+			if w.listens {
+				e.barrier.hold(w, position)
+			} else {
+				w.completer.Done(w.token, w.err)
+			}
 		}
 	}
-	for _, h := range st.effects.evicted { // after the answers to claims
+	for _, h := range st.effects.evicted {
 		h.sink.Evict()
 	}
 	for _, c := range released {
@@ -106,8 +110,10 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 		if len(waiters) == 0 || waiters[0].index != i {
 			return
 		}
+		waiters[0].listens = r.kind == kindSubscribe
 		if c, ok := waiters[0].completer.(*claim); ok {
 			c.applied(st, err)
+			waiters[0].listens = c.state != nil && len(c.state.Subs) > 0
 		}
 		if r.kind == kindClaim || r.kind == kindSubscribe || r.msg != nil && r.msg.QoS() == 0 {
 			e.forwarding.after.Store(position)
@@ -147,13 +153,13 @@ func (e *Engine) report(x *effects) {
 	if len(x.arrivals) > 0 {
 		e.o.Deliver(x.arrivals)
 	}
-	e.delivered.advance(e.state.Load().position)
 	for _, h := range x.ready {
 		h.sink.Ready()
 	}
 	for _, d := range x.drops {
 		e.o.Dropped(d.clientID, d.msg, d.why)
 	}
+	e.delivered.advance(e.state.Load().position)
 	for range x.expired {
 		e.o.Expired()
 	}

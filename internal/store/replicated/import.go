@@ -172,3 +172,5 @@ func (s *blockingSink) Ready() {
 
 // Evict does nothing. If the session is taken, the next record fails.
 func (s *blockingSink) Evict() {}
+
+func (s *blockingSink) HungUp() bool { return false }

@@ -76,9 +76,9 @@ func (d *delivered) notify() {
 }
 
 // await waits for a condition, and reports whether it came in time. The caller holds the lock.
-func (d *delivered) await(reached func() bool) bool {
+func (d *delivered) await(limit time.Duration, reached func() bool) bool {
 	for began := time.Now(); !reached(); {
-		left := maxOrderWait - time.Since(began)
+		left := limit - time.Since(began)
 		if left <= 0 {
 			return false
 		}
@@ -103,10 +103,17 @@ func (d *delivered) advance(position uint64) {
 	d.notify()
 }
 
+// reaches waits for a position, and reports whether it came in time.
+func (d *delivered) reaches(position uint64, limit time.Duration) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.await(limit, func() bool { return d.position >= position })
+}
+
 func (d *delivered) awaitPosition(position uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.position >= d.missed && !d.await(func() bool { return d.position >= position }) {
+	if d.position >= d.missed && !d.await(maxOrderWait, func() bool { return d.position >= position }) {
 		d.missed = position
 	}
 }
@@ -132,7 +139,7 @@ func (e *Engine) awaitForwarded(node string, want progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	arrived := func() bool { return d.frames[node].stream == want.stream && d.frames[node].messages >= want.messages }
-	if !d.silent[node] && !d.await(arrived) {
+	if !d.silent[node] && !d.await(maxOrderWait, arrived) {
 		put(&d.silent, node, true)
 	}
 }

@@ -65,6 +65,7 @@ type waiter struct {
 	completer store.Completer
 	token     uint64
 	err       error
+	listens   bool // this node has new subscriptions; see barrier
 }
 
 // restart begins a new incarnation, and returns the blocks of the old one.

@@ -90,11 +90,12 @@ func testDelivery(k *kit) {
 	want := []store.Target{
 		{To: a.s, QoS: 1},
 		{To: a.s, QoS: 2, SubID: 7, Flags: store.Retain},
-		{To: a.s, QoS: 1, SubIDs: &ids, Flags: store.Shared},
+		{To: a.s, QoS: 1, SubIDs: &ids},
+		{To: a.s, QoS: 1, SubID: 5, Flags: store.Shared},
 		{To: a.s, QoS: 0},
 	}
 	for i, to := range want {
-		k.must(k.message(fmt.Sprint("t/", i), 0, payload(fmt.Sprint("p", i))), to)
+		k.must(k.message(fmt.Sprint("t/", i), 0, payload(fmt.Sprint("p", i)), retain), to)
 	}
 	got := a.drain(0)
 	if len(got) != len(want) {
@@ -367,8 +368,8 @@ func testNoLostWakeUp(k *kit) {
 	}
 }
 
-// testEnd checks that End discards the queue, but returns the messages from shared subscriptions in order.
-func testEnd(k *kit) {
+// halfShared returns a client with five messages in its queue. t/2 and t/4 are from shared subscriptions.
+func (k *kit) halfShared() *client {
 	a := k.session("a")
 	for i := range 6 {
 		to := a.target()
@@ -378,9 +379,20 @@ func testEnd(k *kit) {
 		k.must(k.message(fmt.Sprint("t/", i), 0), to)
 	}
 	a.next(1, 0)
+	return a
+}
+
+func testSharedDeliveries(k *kit) {
+	a := k.halfShared()
 	if got := topics(a.s.SharedDeliveries()); !slices.Equal(got, []string{"t/2", "t/4"}) {
 		k.Errorf("Shared returns %q, want t/2 and t/4", got)
 	}
+	a.expect("they stay in the queue", 0, "t/1", "t/2", "t/3", "t/4", "t/5")
+}
+
+// testEnd checks that End discards the queue, but returns the messages from shared subscriptions in order.
+func testEnd(k *kit) {
+	a := k.halfShared()
 	shared, _ := a.s.End(nil, 0)
 	if got := topics(shared); !slices.Equal(got, []string{"t/2", "t/4"}) {
 		k.Errorf("End returns %q, want t/2 and t/4", got)

@@ -53,6 +53,7 @@ func Run(t *testing.T, open func(t testing.TB, l Limits) store.Engine) {
 		{"TotalRefuse", Limits{TotalMessages: 40, Policy: Refuse}, testTotalRefuse},
 		{"Ready", Limits{}, testReady},
 		{"NoLostWakeUp", Limits{}, testNoLostWakeUp},
+		{"SharedDeliveries", Limits{}, testSharedDeliveries},
 		{"End", Limits{}, testEnd},
 		{"Handshakes", Limits{}, testHandshakes},
 		{"Churn", Limits{Messages: 50}, testChurn},

@@ -1,0 +1,10 @@
+//go:build !linux
+
+package transport
+
+// HungUp reports whether the connection has ended. Any goroutine may call it.
+func (c *Conn) HungUp() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.closed
+}

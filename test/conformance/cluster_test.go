@@ -1,0 +1,88 @@
+//go:build conformance
+
+package conformance
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/port"
+)
+
+// runInCluster runs the tests against a cluster. Cases that need other settings still start a single broker.
+func runInCluster(m *testing.M, dir string) (code int, err error) {
+	join := make([]string, *nodeCount)
+	for i := range join {
+		if join[i], err = port.Free(); err != nil {
+			return 1, err
+		}
+	}
+	nodes, errs := make([]*process, len(join)), make([]error, len(join))
+	each := func(f func(i int) error) error {
+		var all sync.WaitGroup
+		for i := range nodes {
+			all.Go(func() { errs[i] = f(i) })
+		}
+		all.Wait()
+		return errors.Join(errs...)
+	}
+	err = each(func(i int) error {
+		own, err := os.MkdirTemp(dir, "node")
+		if err == nil {
+			nodes[i], err = start(own, "--cluster-name", fmt.Sprint("n", i), "--cluster-listen", join[i], "--join", strings.Join(join, ","))
+		}
+		return err
+	})
+	if err != nil {
+		return 1, err
+	}
+	target.nodes, target.ws = nodes, nodes[0].ws
+	code = m.Run()
+	return code, each(func(i int) error { return nodes[i].stop() })
+}
+
+// nextAddress returns the address for a new connection.
+func nextAddress() string {
+	if target.nodes == nil {
+		return target.tcp
+	}
+	return target.nodes[int(target.turn.Add(1))%len(target.nodes)].tcp
+}
+
+// pubackAndPingresp expects both. The standard gives them no order, and in a cluster the PUBACK waits for other nodes.
+func (c *client) pubackAndPingresp(id uint16) {
+	c.e.Helper()
+	for acked, ponged := false, false; !acked || !ponged; {
+		switch p := c.next(); {
+		case p.typ == tPUBLISH:
+			c.inbox = append(c.inbox, p)
+		case p.typ == tPUBACK && p.id == id && !acked:
+			acked = true
+		case p.typ == tPINGRESP && !ponged && (acked || target.nodes != nil):
+			ponged = true
+		default:
+			c.e.Fatalf("%s: got %s, want PUBACK %d and PINGRESP", c.id, p, id)
+		}
+	}
+}
+
+// receiveMixed expects messages whose QoS alternates. A single broker keeps them all in order. A cluster keeps those with
+// the same QoS in order, which is what [MQTT-4.6.0-5] demands.
+func (c *client) receiveMixed(payloads ...string) {
+	c.e.Helper()
+	next := [2]int{0, 1}
+	for want := range payloads {
+		p := c.message()
+		c.finish(p)
+		i := slices.Index(payloads, p.payload)
+		if i < 0 || i != next[i%2] || target.nodes == nil && i != want {
+			c.e.Fatalf("%s: got %s as number %d of %q", c.id, p, want+1, payloads)
+		}
+		next[i%2] += 2
+	}
+}
