@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build deb run home home-faults test fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos bench bench-client docs reference clean help
+.PHONY: all check build deb run home home-faults test fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos bench bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## what to run before a commit
 
@@ -107,6 +107,9 @@ chaos: ## a thousand faults in each test that breaks a client's connections (CHA
 
 bench: build ## compare with other brokers, and write docs/reference/benchmarks.md (BENCH="-run q0" for a part, on the screen only)
 	$(GO) run ./internal/bench/cmd $(or $(BENCH),-md docs/reference/benchmarks.md)
+
+bench-cluster: build ## compare one, three and five nodes, and three of NATS with its own MQTT
+	$(GO) run ./internal/bench/cmd -clusters 1,3,5,nats -seconds 4 -rounds 3
 
 bench-client: build ## compare the client library with Eclipse Paho's (COUNT=5 for more runs, of which the best counts)
 	cd test/interop && $(GO) test -run '^$$' -bench 'BenchmarkClient|BenchmarkIdle' -benchtime 500ms -count $(or $(COUNT),3) -cpu 1 . | awk -f speed.awk

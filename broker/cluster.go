@@ -125,11 +125,7 @@ func (t *worker) distributeInCluster(m *publication) (outcome, error) {
 			return delivered, nil
 		}
 	}
-	p := m.msg
-	if p.Alias != 0 {
-		p = t.keepMessage(p)
-	}
-	if _, err := t.b.store.Publish(p, nil, m.inbound, m.completer, m.token); err != nil {
+	if _, err := t.b.store.Publish(m.msg, nil, m.inbound, m.completer, m.token); err != nil {
 		return 0, err
 	}
 	return pending, nil

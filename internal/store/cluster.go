@@ -13,7 +13,7 @@ import (
 //   - Every session is stored, also one that ends with its connection. Each Claim returns a new ClusterSession, which
 //     is valid until Detach. The broker forgets the session then, and Recover yields none.
 //   - Publish finds the subscribers itself and ignores its targets. Inbound.From is set for all messages of clients.
-//     The message may be a view, unless it has a topic alias.
+//     The message may be a view.
 //   - The engine ends sessions that expire, and publishes delayed wills and those of clients whose node has failed.
 //   - A call takes effect when it completes, and the calls of one node take effect in their order.
 type Cluster interface {

@@ -46,6 +46,7 @@ type options struct {
 	list      bool
 	paths     map[string]string // of the brokers' programs
 	mochiFrom string
+	clusters  string
 }
 
 func parse(args []string, errs io.Writer) (o options, err error) {
@@ -63,6 +64,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	mosquitto := f.String("mosquitto", "", "`path` of Mosquitto (default: where it is installed)")
 	mochi := f.String("mochi", "", "`path` of mochi's program (default: built from -mochi-source)")
 	f.StringVar(&o.mochiFrom, "mochi-source", filepath.Join("internal", "bench", "mochi"), "`folder` to build mochi from")
+	f.StringVar(&o.clusters, "clusters", "", "compare clusters instead: a `list` of numbers of nodes, and nats")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -103,6 +105,9 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 		return err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
+	if o.clusters != "" {
+		return compareClusters(ctx, o, dir, out)
+	}
 	brokers, env, err := find(ctx, o, dir)
 	if err != nil {
 		return err

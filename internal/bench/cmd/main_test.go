@@ -20,6 +20,7 @@ func TestBadFlags(t *testing.T) {
 		{"more", `unexpected argument "more"`},
 		{"-brokers other -run p2p-q0-v311", "the brokers are"},
 		{"-brokers myelin -myelin /nonexistent/myelin -run p2p-q0-v311", "find myelin"},
+		{"-clusters 2 -myelin /bin/true", "takes 1, 3 to 9"},
 		{"-nosuchflag", "not defined"},
 	} {
 		var out, errs strings.Builder

@@ -88,6 +88,9 @@ func (st *state) checkpoint(write func(key, value []byte)) {
 		row(key(keyGroup, name))
 	}
 	for _, m := range st.unsaved.messages {
+		if m == nil {
+			continue
+		}
 		if needed := m.references > 0; needed != m.saved {
 			if m.saved = needed; needed {
 				c.message(m)

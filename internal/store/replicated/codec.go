@@ -103,7 +103,7 @@ func list[T any](c *codec, all *[]T, each func(*codec, *T)) {
 func (c *codec) publish(m **packet.Publish) {
 	if !c.reading {
 		c.b = append(c.b, byte((*m).Version()))
-		c.bytes((*m).Bytes())
+		c.writePublish(*m)
 		return
 	}
 	var v packet.Version
@@ -112,6 +112,18 @@ func (c *codec) publish(m **packet.Publish) {
 	if *m, err = store.ParseMessage(c.bytes(nil), v); err != nil {
 		c.fail(err)
 	}
+}
+
+// writePublish replaces a topic alias with the topic.
+func (c *codec) writePublish(m *packet.Publish) {
+	if m.Alias == 0 {
+		c.bytes(m.Bytes())
+		return
+	}
+	o := packet.PublishOpts{QoS: m.QoS(), Retain: m.Retain(), ID: m.ID}
+	o.Expiry, _ = m.Expiry()
+	c.length(packet.SizePublish(m, m.Version(), o))
+	c.b = packet.AppendPublish(c.b, m, m.Version(), o)
 }
 
 func (c *codec) will(w **store.Will) {

@@ -41,6 +41,7 @@ type forwarding struct {
 type outbox struct {
 	frames            []*frame
 	bytes             int
+	spare             []byte // room for the next frame
 	dropped           uint64
 	posted, announced progress
 }
@@ -100,9 +101,6 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 			e.o.Dropped("", m, store.NoMember)
 		}
 	}
-	if m.Alias != 0 && len(f.to) > 0 {
-		m = m.Keep(0)
-	}
 	for i := range f.to {
 		if d := &f.to[i]; d.node == f.state.self {
 			members = d.members
@@ -148,16 +146,18 @@ func (f *forwarding) post(self string, d *destination, m *packet.Publish) {
 		return
 	}
 	if n, after := len(box.frames), f.after.Load(); n == 0 || len(box.frames[n-1].b) >= fullFrame || box.frames[n-1].after != after {
-		box.frames = append(box.frames, &frame{after: after})
+		box.frames = append(box.frames, &frame{codec: codec{b: box.spare}, after: after})
+		box.spare = nil
 		box.frames[n].frameHeader(&frameHeader{self, box.posted, after})
 		signal(f.wake)
 	}
 	last := box.frames[len(box.frames)-1]
+	before := len(last.b)
 	last.publish(&m)
 	list(&last.codec, &d.members, (*codec).member)
 	last.messages++
 	box.posted.messages++
-	box.bytes += len(m.Bytes())
+	box.bytes += len(last.b) - before
 }
 
 // sendForwarded empties the outboxes until the engine ends.
@@ -192,6 +192,11 @@ func (e *Engine) sendOutbox(node string) {
 			continue
 		}
 		f.sent.Add(x.messages)
+	}
+	if len(frames) > 0 && cap(frames[0].b) <= 2*fullFrame {
+		f.mu.Lock()
+		box.spare = frames[0].b[:0]
+		f.mu.Unlock()
 	}
 }
 

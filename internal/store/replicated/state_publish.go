@@ -17,6 +17,7 @@ type message struct {
 	at         int64
 	publish    *packet.Publish // with At by this node's clock
 	references int32
+	unsavedAt  int32 // its index in unsaved.messages, unless it is saved
 	saved      bool
 }
 
@@ -37,6 +38,7 @@ func (m *message) size() int { return int(store.MessageSize(m.publish)) }
 
 func (st *state) reference(m *message) {
 	if m.references++; m.references == 1 {
+		m.unsavedAt = int32(len(st.unsaved.messages))
 		st.unsaved.messages = append(st.unsaved.messages, m)
 	}
 }
@@ -46,8 +48,12 @@ func (st *state) unreference(m *message) {
 	if m == nil {
 		return
 	}
-	if m.references--; m.references == 0 && m.saved {
+	switch m.references--; {
+	case m.references > 0:
+	case m.saved:
 		st.unsaved.messages = append(st.unsaved.messages, m)
+	default:
+		st.unsaved.messages[m.unsavedAt] = nil // its memory is free before the next checkpoint
 	}
 }
 

@@ -49,10 +49,13 @@ type writer struct {
 	patience    int64 // how long after that the blocks are sent again
 	record      record
 	scratch     codec
+	spare       []byte // room for the records of the next block
+	lastWaiters int    // how many the last block had
 }
 
 type block struct {
-	records codec
+	records codec // until it is encoded
+	size    int   // of the records
 	count   int
 	waiters []waiter
 	urgent  bool
@@ -99,13 +102,13 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	if len(encoded) > maxRecord {
 		return errTooLarge
 	}
-	if n := len(w.blocks); n == w.inFlight || len(w.blocks[n-1].records.b) >= fullBlock {
-		w.blocks = append(w.blocks, new(block))
+	if n := len(w.blocks); n == w.inFlight || w.blocks[n-1].size >= fullBlock {
+		w.blocks = append(w.blocks, &block{records: codec{b: w.spare}, waiters: make([]waiter, 0, w.lastWaiters)})
+		w.spare = nil
 	}
 	b := w.blocks[len(w.blocks)-1]
-	w.bytes -= len(b.records.b)
 	b.records.bytes(encoded)
-	w.bytes += len(b.records.b)
+	w.bytes, b.size = w.bytes+len(b.records.b)-b.size, len(b.records.b)
 	if c != nil {
 		b.waiters = append(b.waiters, waiter{index: b.count, completer: c, token: token})
 	}
@@ -137,7 +140,7 @@ func (w *writer) oldest(h header) *block {
 func (w *writer) confirm(now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.bytes -= len(w.blocks[0].records.b)
+	w.bytes -= w.blocks[0].size
 	w.blocks[0] = nil
 	w.blocks, w.inFlight = w.blocks[1:], w.inFlight-1
 	w.progress, w.patience = now, firstResend
@@ -178,6 +181,10 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 		w.inFlight, w.numbered = w.inFlight+1, w.numbered+1
 		h.incarnation, h.number = w.incarnation, w.numbered
 		b.encoded = encodeBlock(h, b.records.b)
+		if room := cap(b.records.b); room > cap(w.spare) && room <= 2*fullBlock {
+			w.spare = b.records.b[:0]
+		}
+		b.records.b, w.lastWaiters = nil, len(b.waiters)
 		send = append(send, b.encoded)
 	}
 	return send
