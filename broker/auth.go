@@ -83,15 +83,15 @@ const (
 
 // Authorizer decides who may publish and subscribe to which topics.
 //
-// The broker remembers that a client may publish to a topic while the client stays with the topic
-// and Epoch returns the same. It asks again for all subscriptions when a session is resumed, when a
-// client authenticates again, and at Broker.Reauthorize. For a will it also asks when the will is
+// The broker remembers that a client may publish to a topic until the client uses another topic or
+// Epoch changes. It asks again for all subscriptions when a session is resumed, when a client
+// authenticates again, and at Broker.Reauthorize. For a will it also asks when the will is
 // published, if Epoch has changed.
 type Authorizer interface {
 	// Access must return immediately. If it does not know the answer, it returns Later, and calls
 	// done when it does. It must not keep q.
 	Access(q *AccessRequest, done func()) Decision
-	// Epoch returns another number each time that the rules have changed.
+	// Epoch returns a new number whenever the rules change.
 	Epoch() uint32
 }
 

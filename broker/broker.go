@@ -135,8 +135,8 @@ func (b *Broker) options() *Options { return b.opts.Load() }
 // Listen opens another listener. It returns its URL with the port that is in use.
 func (b *Broker) Listen(l Listener) (string, error) { return b.listen(l, false) }
 
-// sixTaken reports whether l is on localhost and another listener uses its port on ::1.
-func sixTaken(l Listener, all []Listener) bool {
+// ipv6PortTaken reports whether l is on localhost and another listener uses its port on ::1.
+func ipv6PortTaken(l Listener, all []Listener) bool {
 	u, err := url.Parse(l.URL)
 	return err == nil && strings.EqualFold(u.Hostname(), "localhost") && u.Port() != "0" && slices.ContainsFunc(all, func(o Listener) bool {
 		other, err := url.Parse(o.URL)
@@ -203,7 +203,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 	defer b.Close()
 	all := b.options().Listeners
 	for _, l := range all {
-		if _, err := b.listen(l, sixTaken(l, all)); err != nil {
+		if _, err := b.listen(l, ipv6PortTaken(l, all)); err != nil {
 			return err
 		}
 	}

@@ -52,7 +52,7 @@ func (u *pendingConnect) checkWillSize(b *Bounds) (packet.Reason, string) {
 	return packet.Success, ""
 }
 
-// grantLimits decides how much of what an authenticated client asks for it gets.
+// grantLimits applies the limits to the values that an authenticated client has requested.
 func (c *conn) grantLimits(t *worker, u *pendingConnect) (packet.Reason, string) {
 	own := &t.opts.defaultQuota
 	if len(t.opts.Quotas) > 0 {

@@ -14,7 +14,7 @@ import (
 type descriptors struct {
 	limit      int // how many the process may have
 	store      int // kept open by the store's database
-	scarceFrom int // the lowest of the descriptors that clients never get, whatever else the program has opened
+	scarceFrom int // descriptors from this number on are never given to clients
 	sockets    int // for connections in any state
 	clients    int // for clients; the other connections are in their handshake or are being refused
 }

@@ -54,7 +54,7 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 }
 
 // detach separates the session from the connection, because of err. The session stays until its
-// expiry, or is discarded. If done is false, the store has still to record that, and calls w, which
+// expiry, or is discarded. If done is false, the store has yet to record that, and calls w, which
 // may be nil.
 func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
 	s := c.s

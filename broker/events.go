@@ -75,7 +75,7 @@ const (
 	// DropTooLarge: it exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25],
 	// Options.MaxPayloadSize, or, from an MQTT 3.x client, Options.MaxPacketSize.
 	DropTooLarge
-	// DropDenied: the access rules forbid to publish or to receive it.
+	// DropDenied: the access rules forbid publishing or receiving it.
 	DropDenied
 	// DropRetainFull: it was not retained, because there are too many retained messages.
 	DropRetainFull

@@ -10,7 +10,7 @@ import (
 var (
 	errFailed   = errors.New("the store has failed, and no message that has to be stored is acknowledged until a restart")
 	errStarting = errors.New("the listeners are not open yet")
-	errDraining = errors.New("the broker shuts down")
+	errDraining = errors.New("the broker is shutting down")
 
 	errRedirecting = errors.New("clients are sent to another server")
 )

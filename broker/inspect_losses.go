@@ -109,8 +109,8 @@ func (l *losses) addMessage(x lostTopic) {
 	l.next = (l.next + 1) % maxLost
 }
 
-// LostMessages returns the last messages that clients have lost, or that were refused from them, the
-// latest first. It has those for which f returns true. The broker remembers 1024 messages.
+// LostMessages returns the latest lost or refused messages for which f returns true, newest first.
+// The broker remembers 1024 messages.
 func (b *Broker) LostMessages(f func(LostMessage) bool) []LostMessage {
 	l := &b.losses
 	l.mu.Lock()

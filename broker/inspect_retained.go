@@ -59,7 +59,7 @@ type RetainedLevel struct {
 	expired bool // the topic itself has a message that has expired, and will be removed
 }
 
-// Place is where the level stands among its siblings, for RetainedLevels.
+// Place is the position of the level among its siblings, for RetainedLevels.
 func (l *RetainedLevel) Place() string {
 	if l.Message != nil || l.expired {
 		return l.Topic
@@ -67,10 +67,10 @@ func (l *RetainedLevel) Place() string {
 	return l.Topic + "/"
 }
 
-// RetainedLevels returns up to limit levels of topic names, including $SYS. above is the beginning of
-// the names up to a separator, or empty for the first levels. after is the place of the last level
-// that is not wanted any more, or empty. A level whose messages have expired may be listed with 0
-// Topics.
+// RetainedLevels returns up to limit levels of topic names, including $SYS. above is the beginning
+// of the names up to a separator, or empty for the first levels. The list begins behind the level
+// whose Place is after, or at the start if that is empty. A level whose messages have expired may
+// be listed with 0 Topics.
 func (b *Broker) RetainedLevels(above, after string, limit int) []RetainedLevel {
 	var found []route.Level[*packet.Publish]
 	if strings.HasPrefix(above, string(sysPrefix)) {

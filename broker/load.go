@@ -59,7 +59,7 @@ type load struct {
 	memory         atomic.Int64 // see memoryInUse
 	state          atomic.Uint32
 	why            atomic.Pointer[string]
-	anyLag         bool // tests: a lag is no overload, because the machine may be slow
+	anyLag         bool // tests ignore lag, because the machine may be slow
 }
 
 // now returns the load level.

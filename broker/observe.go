@@ -37,8 +37,8 @@ const (
 )
 
 // Observe calls f for every message until stop is called; calls that have begun may end later. f is
-// called from any goroutine, must return immediately, and must not call the broker. While there is
-// no observer, messages take no longer.
+// called from any goroutine, must return immediately, and must not call the broker. Without an
+// observer there is no overhead.
 func (b *Broker) Observe(f func(Observation)) (stop func()) {
 	return b.observers.add(&observer{f})
 }

@@ -25,7 +25,8 @@ const (
 	RoundRobin Strategy = Strategy(route.RoundRobin)
 	// Random takes any member.
 	Random Strategy = Strategy(route.Random)
-	// Sticky always takes the same member for the same publisher, as far as members stay.
+	// Sticky always takes the same member for the same publisher, as long as the members do not
+	// change.
 	Sticky Strategy = Strategy(route.Sticky)
 	// LeastInflight takes the member with the fewest messages in flight.
 	LeastInflight Strategy = Strategy(route.LeastInflight)
@@ -123,10 +124,9 @@ type Options struct {
 	// MaxWillSize is the size of the largest payload of a will, in bytes. Default: limited only by
 	// MaxConnectSize.
 	MaxWillSize int `setting:"limits.max_will_size"`
-	// MaxReconnects is for clients that keep connecting and disturb others by it: they replace
-	// their own connection, or connect while others have to wait. Such a client may be this many
-	// connections ahead of one per second. After that each further one is delayed by a second.
-	// Default: 300. -1: no limit.
+	// MaxReconnects slows down clients that keep replacing their own connection, or keep connecting
+	// while others wait. Such a client may connect once per second, plus a burst of this size.
+	// After that, each connection is delayed by a second. Default: 300. -1: no limit.
 	MaxReconnects int `setting:"limits.max_reconnects" default:"300" range:"-1.."`
 	// MaxSubscriptions is the number of subscriptions of one session. Default: no limit.
 	MaxSubscriptions int `setting:"limits.max_subscriptions"`
@@ -177,7 +177,8 @@ type Options struct {
 
 	// Authenticator decides who may connect. Default: everyone.
 	Authenticator Authenticator `reload:"-"`
-	// Authorizer decides who may publish and subscribe to which topics. Default: everyone to all.
+	// Authorizer decides who may publish and subscribe to which topics. Default: everything is
+	// allowed.
 	Authorizer Authorizer `reload:"-"`
 	// Events are called when something happens.
 	Events Events `reload:"-"`

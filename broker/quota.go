@@ -25,7 +25,7 @@ type Quota struct {
 }
 
 // Rates are PUBLISH packets and bytes of all packets per second, from clients and to clients. 0: no
-// limit. What is allowed in a second may come at once.
+// limit. A second's worth may arrive in one burst.
 type Rates struct{ MessagesIn, BytesIn, MessagesOut, BytesOut float64 }
 
 func (r *Rates) list() [4]float64 {

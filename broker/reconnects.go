@@ -33,13 +33,13 @@ type connectHistory struct {
 	loggedAt   int64        // when the log last had a line about the client
 }
 
-// A client that is logAhead ahead of one connection per second is named in the log.
+// A client is logged when it exceeds one connection per second by a burst of logAhead.
 //
-// It is slowed down only for connections that disturb others: that replace another connection, or
-// come while other clients have to wait. If it is Options.MaxReconnects ahead with those, each
-// further one waits for throttleDelay. A client can get around that with several connections at a
-// time. So it is refused when it is twice as far ahead. Refusals do not count, so it still gets in
-// once per second. A script that connects for each message is never slowed down.
+// Only disruptive connections are throttled: those that replace another connection, or arrive while
+// other clients wait. After a burst of Options.MaxReconnects, each one waits for throttleDelay.
+// Parallel connections could evade the delay, so after twice that burst they are refused. Refusals
+// do not count, so the client still gets in once per second. A script that connects for each
+// message is never slowed down.
 const (
 	logAhead      = 15 * time.Second
 	throttleDelay = time.Second
@@ -50,9 +50,9 @@ const (
 // tooOften is returned by observe when the client must be refused.
 const tooOften = -1
 
-// observe counts a connection. A client may be most disruptive connections ahead. wait is how long
-// this one has to wait, or tooOften. tell means that the client should be named in the log; before
-// is the address of its last connection.
+// observe counts a connection. most is the allowed burst of disruptive connections. wait is how
+// long this one has to wait, or tooOften. tell means that the client should be named in the log;
+// before is the address of its last connection.
 func (v *reconnectLimiter) observe(who clientKey, from netip.Addr, now int64, most int, disruptive bool) (
 	before netip.Addr, tell bool, wait time.Duration) {
 	rate := quota.Per(1)

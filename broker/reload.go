@@ -9,7 +9,7 @@ import (
 )
 
 // Reload applies new options to the running broker. It returns the names of the settings that have
-// changed, and of those that differ but need a restart. Events and Logger stay as New got them.
+// changed, and of those that differ but need a restart. Events and Logger never change.
 // Authenticator and Authorizer stay if o has none. A connection keeps the limits that its CONNACK
 // promised.
 func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {

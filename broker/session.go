@@ -318,7 +318,7 @@ func (s *session) removeSubscription(i int) {
 
 // discardSession ends a session with its subscriptions and queued messages. It publishes the will,
 // and gives unacknowledged messages from shared subscriptions to other members. Only the owner may
-// call it, after the connection was detached. If done is false, the store has still to record the
+// call it, after the connection was detached. If done is false, the store has yet to record the
 // end, and calls c, which may be nil.
 func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done bool) {
 	done = true

@@ -49,8 +49,8 @@ const (
 	// MessageRouted: the recipients of a published message are known. Topic and Payload are those of
 	// the message.
 	MessageRouted
-	// MessageStored: the store has a message that was published with QoS 1 or 2, or refuses it. A
-	// message that it stores for nobody has no such event.
+	// MessageStored: the store has written a message that was published with QoS 1 or 2, or has
+	// refused it. A message that need not be stored has no such event.
 	MessageStored
 	// ConnectionEnded is the last event of a connection.
 	ConnectionEnded
@@ -69,10 +69,10 @@ type Recipient struct {
 // maxRecipients is the length of TapEvent.To.
 const maxRecipients = 100
 
-// Tap calls f for all packets of all clients, and for the way of their messages, until stop is
-// called; calls that have begun may end later. Passwords and payloads are in the packets. f is called
-// from any goroutine, must return immediately, and must not call the broker. While there is no tap,
-// packets take no longer.
+// Tap calls f for all packets of all clients, and for the path of their messages, until stop is
+// called; calls that have begun may end later. Passwords and payloads are in the packets. f is
+// called from any goroutine, must return immediately, and must not call the broker. Without a tap
+// there is no overhead.
 func (b *Broker) Tap(f func(*TapEvent)) (stop func()) {
 	return b.taps.add(&tap{f})
 }

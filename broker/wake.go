@@ -118,8 +118,8 @@ func (c *conn) yieldSession(t *worker) error {
 	return c.disconnect(t, packet.SessionTakenOver, "another connection with this client identifier")
 }
 
-// takeStoreResults sends the acknowledgements that waited for the store, and continues what else
-// did.
+// takeStoreResults sends the acknowledgements that waited for the store, and continues other work
+// that waited for it.
 func (c *conn) takeStoreResults(t *worker, sig uint32) error {
 	if sig&sigDetachStored != 0 && c.connect != nil {
 		if c.connect.oldSession = endDone; sig&sigDetachFailed != 0 {

@@ -98,7 +98,7 @@ func (c *Client) will() (*packet.Will, error) {
 	return &w, nil
 }
 
-// decrypt replaces the payload of a received message. If that fails, the message is not for handlers.
+// decrypt replaces the payload of a received message. If that fails, the message is not passed to handlers.
 func (m *Received) decrypt() bool {
 	sealed := m.Payload
 	payload, err := m.c.o.Encryption.Open(m.Topic, sealed, m.Retain)

@@ -57,8 +57,8 @@ const (
 	// twice as many each time, up to maxReserved.
 	reserved    = 1024
 	maxReserved = 1 << 17
-	// jump is how many numbers pass in each second since the key was created. A program never begins below that, so it
-	// repeats no number with a file that was restored from a copy, unless the device has sent even more messages.
+	// jump is how far the lowest message number advances per second since the key was created. So a device whose file
+	// was restored from a copy repeats no number, unless it has sent messages faster than that.
 	jump = 1 << 16
 )
 
@@ -178,7 +178,7 @@ func (d *Device) original(topic string) string {
 	return topic
 }
 
-// keyFor returns the filter whose keys count for a topic: the most specific one. It returns "" if there is none.
+// keyFor returns the filter whose keys apply to a topic: the most specific one. It returns "" if there is none.
 func (d *Device) keyFor(name string) (filter string, err error) {
 	if strings.HasPrefix(name, TopicOf("")) { // key messages have an encryption of their own
 		return "", nil
@@ -209,8 +209,8 @@ func (d *Device) keyFor(name string) (filter string, err error) {
 }
 
 // Seal encrypts a payload for a topic. It returns the payload itself if the topic has no key, or if the payload is
-// empty, since an empty message removes a retained one. It fails if the key was revoked, and before the device has got
-// its first keys, so that nothing is published in clear by mistake.
+// empty, since an empty message removes a retained one. It fails if the key was revoked, and before the device has
+// received its first keys, so that nothing is published unencrypted by mistake.
 func (d *Device) Seal(topic string, payload []byte) ([]byte, error) { return d.seal(topic, payload, 0) }
 
 // SealWill encrypts the payload of a will, which may be published long after it was sealed.
@@ -354,7 +354,7 @@ func (d *Device) sealer(h header, key *Key) (*sealer, error) {
 	return s, nil
 }
 
-// Update takes the keys from a key message. An older one than the last is no error.
+// Update takes the keys from a key message. An outdated message is ignored.
 func (d *Device) Update(message []byte) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -383,7 +383,7 @@ func (d *Device) updateKeys(message []byte) error {
 	return err
 }
 
-// replaceKeys sets the keys, and remembers the filters that have none any more.
+// replaceKeys sets the keys, and remembers the filters that no longer have one.
 func (f *deviceFile) replaceKeys(keys []Key) {
 	has := func(filter string) bool {
 		return slices.ContainsFunc(keys, func(k Key) bool { return k.Topics == filter })

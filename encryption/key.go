@@ -17,8 +17,8 @@ type Key struct {
 	Secret    []byte    `json:"secret"` // 32 bytes
 	// Sender is the number of the device in messages with this key. In an Authority it is 0.
 	Sender uint32 `json:"sender,omitempty"`
-	// From is when devices begin to seal with this key, and Until when they stop to accept new messages with it, after
-	// it was replaced. Retained messages can be opened for ever. A zero Until means that it was not replaced.
+	// From is when devices begin to seal with this key, and Until when they stop accepting new messages with it, after
+	// it was replaced. Retained messages can be opened forever. A zero Until means that it was not replaced.
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until,omitzero"`
 }
@@ -39,7 +39,7 @@ func (a *Algorithm) UnmarshalText(text []byte) error {
 	return fmt.Errorf("%q is not an algorithm: use AES-128-GCM, AES-256-GCM or ChaCha20-Poly1305", text)
 }
 
-// check returns what is wrong with a key that somebody else wrote.
+// check validates a key from a file or a message.
 func (k *Key) check() error {
 	switch {
 	case len(k.Secret) != secretBytes:
@@ -59,7 +59,7 @@ func (k *Key) check() error {
 	return nil
 }
 
-// append writes the key as it stands in a key message.
+// append encodes the key for a key message.
 func (k *Key) append(b []byte) []byte {
 	b = binary.BigEndian.AppendUint16(b, k.ID)
 	b = binary.BigEndian.AppendUint32(b, k.Sender)

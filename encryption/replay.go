@@ -70,7 +70,7 @@ func topicHash(topic string) uint64 {
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// add is accept for a message from the file of a memory, too.
+// add is like accept, but also works for messages read from the memory file.
 func (x *history) add(m arrived) bool {
 	x.clock = max(x.clock, m.at) // a clock that was set back must not change the order
 	if m.retained {

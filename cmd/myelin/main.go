@@ -18,11 +18,11 @@ import (
 var version, commit string
 
 func main() {
-	args := cli.Arguments(os.Args) // at once, as others see the process
+	args := cli.Arguments(os.Args) // immediately, because other users can see the arguments
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	// The first signal asks the program to end. A moment after that signals do
-	// what they do by default, so that another one kills it; not at once, for
-	// supervisors signal a process and its group, and both reach it.
+	// The first signal asks the program to end, and a later one kills it. The default handlers
+	// return only after a moment, because supervisors signal both a process and its group, so the
+	// first signal can arrive twice.
 	context.AfterFunc(ctx, func() { time.AfterFunc(time.Second/4, stop) })
 	os.Exit(cli.Run(ctx, cli.Process{
 		Name:   args[0],

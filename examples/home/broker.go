@@ -29,7 +29,7 @@ type brokerProcess struct {
 //go:embed monitor.yaml
 var monitorFile string
 
-// monitoring has what monitor.yaml leaves open.
+// monitoring holds the values for the placeholders in monitor.yaml.
 type monitoring struct {
 	Server, Service  string        // URLs
 	Interval, Rarely time.Duration // between runs of a probe

@@ -225,7 +225,7 @@ func (d *device) publish(ctx context.Context, c *client.Client, m *client.Messag
 	}
 }
 
-// status says whether the device is online, and later ones replace it.
+// status returns the message that says whether the device is online.
 func (d *device) status(text string) *client.Message {
 	return &client.Message{Topic: d.online(), Payload: []byte(text), QoS: 1, Retain: true}
 }

@@ -20,7 +20,7 @@ type home struct {
 	server    string        // URL of the broker
 	folder    string        // for keys, and for readings that wait for a connection
 	pace      time.Duration // between two reports of a device; a minute passes in the house
-	keepAlive time.Duration // after one and a half of it, a device that has disappeared counts as offline
+	keepAlive time.Duration // a silent device counts as offline after 1.5 times this
 
 	house      *house
 	devices    map[string]*device

@@ -59,7 +59,7 @@ func (x *notices) follow(ctx context.Context, c *client.Client) error {
 			return
 		}
 		over := n.State == "resolved"
-		if !over || firing[n.Probe] { // the end of an alert is retained, and no news to those who did not hear of its beginning
+		if !over || firing[n.Probe] { // the end of an alert is retained; skip it if its beginning was not seen
 			x.add("family", n)
 		}
 		firing[n.Probe] = !over

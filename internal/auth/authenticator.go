@@ -57,7 +57,7 @@ type Authenticator struct {
 	web      *httpRequests
 	verified *verified
 	key      []byte                             // see users
-	counts   map[string]*[results]atomic.Uint64 // by method; those that no method decided under none
+	counts   map[string]*[results]atomic.Uint64 // by method; noMethod counts the attempts that none decided
 
 	now atomic.Pointer[methodSet]
 

@@ -458,3 +458,12 @@ func TestFair(t *testing.T) {
 		g.Close()
 	})
 }
+
+func TestMethods(t *testing.T) {
+	for _, o := range []Options{{}, {Methods: []string{PasswordFile, Anonymous}, PasswordFile: users1}} {
+		g, _ := open(t, o)
+		if got := g.Methods("tcp://any"); got == nil || !slices.Equal(got, o.Methods) {
+			t.Errorf("got %#v, want %q", got, o.Methods)
+		}
+	}
+}

@@ -152,17 +152,17 @@ func parseHash(text string) (*hash, error) {
 
 // parseArgon2 parses the string format of the Password Hashing Competition.
 func (h *hash) parseArgon2(parts []string) error {
-	const wants = "argon2id: expected $argon2id$v=19$m=…,t=…,p=…$SALT$HASH"
+	const malformed = "argon2id: expected $argon2id$v=19$m=…,t=…,p=…$SALT$HASH"
 	h.scheme = argon2id
 	if len(parts) != 6 {
-		return errors.New(wants)
+		return errors.New(malformed)
 	}
 	if parts[2] != "v="+strconv.Itoa(argon2.Version) {
 		return errors.New("argon2id: only version 19 is supported")
 	}
 	costs := strings.Split(parts[3], ",")
 	if len(costs) != 3 {
-		return errors.New(wants)
+		return errors.New(malformed)
 	}
 	for i, c := range []struct {
 		name string
@@ -171,7 +171,7 @@ func (h *hash) parseArgon2(parts []string) error {
 	}{{"m=", &h.memory, maxArgonMemory}, {"t=", &h.n, maxArgonWork}, {"p=", &h.lanes, maxArgonLanes}} {
 		n, err := strconv.Atoi(strings.TrimPrefix(costs[i], c.name))
 		if err != nil || !strings.HasPrefix(costs[i], c.name) || n < 1 {
-			return errors.New(wants)
+			return errors.New(malformed)
 		}
 		if n > c.most {
 			return fmt.Errorf("argon2id: %s may be %d at most", strings.TrimSuffix(c.name, "="), c.most)

@@ -115,8 +115,7 @@ func (p *pool) enqueue(from string, do func(late bool)) bool {
 	return true
 }
 
-// dropLast removes the last job of the longest line that has more than the given number of jobs. The caller holds
-// mu.
+// dropLast removes the last job of the longest queue that has more than the given number of jobs. The caller holds mu.
 func (p *pool) dropLast(than int) (out job) {
 	var longest *addressQueue
 	for _, l := range p.order {

@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// The Proof of a client: what it was authenticated with. nil: only what broker.Client says. They take no memory of
-// their own for each client.
+// The types of Client.Proof, which records how a client was authenticated. It is nil if broker.Client has all that is
+// needed. They need no memory per client.
 type (
 	byPassword struct{ *hash }     // the hash that its password matched
 	bySCRAM    struct{ *hash }     //

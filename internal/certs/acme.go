@@ -40,7 +40,7 @@ type Issuer struct {
 }
 
 const (
-	issueFirst = time.Second     // until then the listeners open, which the authority connects to
+	issueFirst = time.Second     // lets the listeners open before the authority connects
 	issueAgain = 2 * time.Minute // after a failure, then doubled: authorities limit failures per hour
 	issueCheck = time.Hour       // time between two checks for newer certificates
 )

@@ -25,9 +25,9 @@ const (
 	Kept Status = "kept"
 	// Broken: it does not.
 	Broken Status = "broken"
-	// Absent: it is an optional feature, and the server says that it has it not.
+	// Absent: the feature is optional, and the server says that it does not support it.
 	Absent Status = "absent"
-	// Unknown: it could not be found out, such as where access is denied.
+	// Unknown: the check was inconclusive, for example because access is denied.
 	Unknown Status = "unknown"
 	// Skipped: it does not apply, or was not asked for.
 	Skipped Status = "skipped"
@@ -40,44 +40,40 @@ type Finding struct {
 	Status      Status
 	// Detail is a few words for a person: what was measured, or what was wrong.
 	Detail string
-	// Values are numbers and names out of Detail, for a program; nil: none.
+	// Values holds the numbers and names in Detail for programs. It may be nil.
 	Values map[string]any
 	// Packets are the last packets of a check that found a broken promise.
 	Packets []raw.Packet
-	// Took is how long the check ran, without its tidying up.
+	// Took is how long the check ran, without its cleanup.
 	Took time.Duration
 }
 
 // Options selects the server and configures the checks.
 type Options struct {
-	// Server is where it is, and Net how to get there.
+	// Server is the address of the server, and Net configures the connection.
 	Server dial.Target
 	Net    dial.Options
 	// Username and Password go into each CONNECT; nil Password: none.
 	Username string
 	Password []byte
-	// Version is the protocol that checks use where they do not say; 0: the best
-	// that the server has.
+	// Version is the default protocol version of the checks. 0: the highest that the server supports.
 	Version packet.Version
-	// Prefix is in front of every topic, and ends with a slash; empty:
-	// myelin-check/ and a part that no two runs share.
+	// Prefix begins every topic and ends with a slash. Default: myelin-check/ and a random part.
 	Prefix string
 	// MaxPayload is the longest payload to try, in bytes. 0: 1 MiB.
 	MaxPayload int
-	// IDPrefix is in front of every client identifier, for a server that lets in
-	// only such; empty: mc.
+	// IDPrefix begins every client identifier, for servers that require a prefix. Default: mc.
 	IDPrefix string
-	// ConnectTimeout limits the making of a connection below MQTT. 0: 10 s.
+	// ConnectTimeout limits the time to establish the network connection. 0: 10 s.
 	ConnectTimeout time.Duration
 	// Timeout ends a check. 0: 60 s.
 	Timeout time.Duration
 	// Patience is how long an answer is awaited. 0: 5 s.
 	Patience time.Duration
-	// Quiet is how long to listen for what must not come. 0: 250 ms, or four
-	// times a PINGREQ's way there and back where that is longer.
+	// Quiet is how long to listen for packets that must not arrive. 0: 250 ms, or four ping round trips if that is
+	// longer.
 	Quiet time.Duration
-	// Parallel is how many checks run at a time, those that measure times
-	// excepted. 0: 4.
+	// Parallel is how many checks run at a time. Checks that measure time run alone. 0: 4.
 	Parallel int
 	// Only and Skip are names of checks and groups. Empty Only: all.
 	Only, Skip []string
@@ -85,11 +81,11 @@ type Options struct {
 
 // Report contains all findings about a server.
 type Report struct {
-	// Version is the best protocol that it has, or the one that was asked for.
+	// Version is the requested protocol version, or else the highest that the server supports.
 	Version packet.Version
-	// Connack is its answer to a CONNECT of that version without wishes.
+	// Connack is the server's answer to a plain CONNECT of that version.
 	Connack packet.Connack
-	// Prefix is where the checks' topics were.
+	// Prefix is the prefix of the topics that the checks used.
 	Prefix string
 	// Findings are in the order of List.
 	Findings []Finding
@@ -323,7 +319,7 @@ func judge(err error) (Status, string) {
 	if e, ok := errors.AsType[*raw.EndError](err); ok && (e.Disconnect == nil || !forbidden(e.Disconnect.Code)) {
 		return Broken, err.Error()
 	}
-	// Whether one gets in is for the server to say.
+	// The server is free to refuse a client.
 	if e, ok := errors.AsType[*raw.RefusedError](err); ok && e.Packet != packet.CONNACK && !forbidden(e.Code) {
 		return Broken, err.Error()
 	}

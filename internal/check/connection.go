@@ -155,7 +155,7 @@ func pingPong(ctx context.Context, t *trial) error {
 
 // keepAlive checks that pings keep a connection open, and that silence closes it [MQTT-3.1.2-22].
 func keepAlive(ctx context.Context, t *trial) error {
-	// A server may look only now and then, and close later than it must.
+	// A server may check only periodically, and so close the connection late.
 	late := t.o.Patience + 2*time.Second
 	const ask = 1
 	c, err := t.Connect(ctx, packet.Connect{CleanStart: true, KeepAlive: ask})
@@ -216,7 +216,7 @@ func clientIDEmpty(ctx context.Context, t *trial) error {
 		t.setDetail("%.40q", c.Connack.AssignedClientID)
 		return nil
 	}
-	// Only where no session is asked for [MQTT3-3.1.3-8].
+	// This is allowed only with a clean session [MQTT3-3.1.3-8].
 	c, err = t.TryConnect(ctx, packet.Connect{})
 	if end, ok := errors.AsType[*raw.EndError](err); ok {
 		return broken("without clean session: %s and no CONNACK, which must be %v", end.How(), packet.ClientIdentifierNotValid)

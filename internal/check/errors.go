@@ -9,9 +9,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// misdeed is a protocol violation by the client. If it concerns the first packet, it gets a connection without a
+// violation is a protocol violation by the client. If it concerns the first packet, it gets a connection without a
 // CONNECT.
-type misdeed struct {
+type violation struct {
 	what string
 	on5  bool // 5.0 only
 	raw  bool
@@ -20,7 +20,7 @@ type misdeed struct {
 
 // bad returns a check for a violation: the server must close the connection [MQTT-4.13.1-1] and continue to serve
 // others.
-func bad(m func() misdeed) func(context.Context, *trial) error {
+func bad(m func() violation) func(context.Context, *trial) error {
 	return func(ctx context.Context, t *trial) error {
 		m := m()
 		if m.on5 && t.version < packet.V5 {
@@ -50,30 +50,30 @@ func bad(m func() misdeed) func(context.Context, *trial) error {
 	}
 }
 
-// send returns a misdeed that sends the given bytes.
-func (m misdeed) send(b func(t *trial, v packet.Version) []byte) misdeed {
+// send returns a violation that sends the given bytes.
+func (m violation) send(b func(t *trial, v packet.Version) []byte) violation {
 	m.do = func(ctx context.Context, t *trial, c *raw.Conn) error { return c.Write(ctx, b(t, c.Version)) }
 	return m
 }
 
 // secondConnect [MQTT-3.1.0-2].
-func secondConnect() misdeed {
-	return misdeed{what: "a second CONNECT"}.send(func(t *trial, v packet.Version) []byte {
+func secondConnect() violation {
+	return violation{what: "a second CONNECT"}.send(func(t *trial, v packet.Version) []byte {
 		k := packet.Connect{ClientID: t.id(), CleanStart: true, RequestProblemInfo: true}
 		return k.Append(nil, v)
 	})
 }
 
 // noConnect [MQTT-3.1.0-1].
-func noConnect() misdeed {
-	return misdeed{what: "PINGREQ as the first packet", raw: true}.send(func(_ *trial, v packet.Version) []byte {
+func noConnect() violation {
+	return violation{what: "PINGREQ as the first packet", raw: true}.send(func(_ *trial, v packet.Version) []byte {
 		return new(packet.Pingreq).Append(nil, v)
 	})
 }
 
 // firstConnect sends a CONNECT modified by change, which gets the bytes after the fixed header.
-func firstConnect(what string, change func([]byte)) misdeed {
-	m := misdeed{what: what, raw: true}
+func firstConnect(what string, change func([]byte)) violation {
+	m := violation{what: what, raw: true}
 	m.do = func(ctx context.Context, t *trial, c *raw.Conn) error {
 		k := packet.Connect{ClientID: t.id(), CleanStart: true, KeepAlive: 60, RequestProblemInfo: true}
 		b := k.Append(nil, c.Version)
@@ -99,18 +99,18 @@ func firstConnect(what string, change func([]byte)) misdeed {
 }
 
 // protocolName [MQTT-3.1.2-1].
-func protocolName() misdeed {
+func protocolName() violation {
 	return firstConnect("protocol name MQTZ", func(b []byte) { b[5] = 'Z' })
 }
 
 // connectFlag [MQTT-3.1.2-3].
-func connectFlag() misdeed {
+func connectFlag() violation {
 	return firstConnect("the reserved flag of CONNECT", func(b []byte) { b[2+len(b[2:2+int(b[1])])+1] |= 1 })
 }
 
 // reservedFlags [MQTT-3.8.1-1].
-func reservedFlags() misdeed {
-	return misdeed{what: "SUBSCRIBE with flags 0"}.send(func(t *trial, v packet.Version) []byte {
+func reservedFlags() violation {
+	return violation{what: "SUBSCRIBE with flags 0"}.send(func(t *trial, v packet.Version) []byte {
 		s := packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: t.topic("t")}}}
 		b := s.Append(nil, v)
 		b[0] &= 0xF0
@@ -119,8 +119,8 @@ func reservedFlags() misdeed {
 }
 
 // qos3 [MQTT-3.3.1-4].
-func qos3() misdeed {
-	return misdeed{what: "PUBLISH with QoS 3"}.send(func(t *trial, v packet.Version) []byte {
+func qos3() violation {
+	return violation{what: "PUBLISH with QoS 3"}.send(func(t *trial, v packet.Version) []byte {
 		b := publishOf(t.topic("t"), v, 1)
 		b[0] |= 6
 		return b
@@ -128,29 +128,29 @@ func qos3() misdeed {
 }
 
 // packetID0 [MQTT-2.2.1-3].
-func packetID0() misdeed {
-	return misdeed{what: "packet identifier 0"}.send(func(t *trial, v packet.Version) []byte {
+func packetID0() violation {
+	return violation{what: "packet identifier 0"}.send(func(t *trial, v packet.Version) []byte {
 		return publishOf(t.topic("t"), v, 0)
 	})
 }
 
 // noFilter [MQTT-3.8.3-2].
-func noFilter() misdeed {
-	return misdeed{what: "SUBSCRIBE without a filter"}.send(func(_ *trial, v packet.Version) []byte {
+func noFilter() violation {
+	return violation{what: "SUBSCRIBE without a filter"}.send(func(_ *trial, v packet.Version) []byte {
 		return (&packet.Subscribe{ID: 1}).Append(nil, v)
 	})
 }
 
 // nullCharacter [MQTT-1.5.4-2].
-func nullCharacter() misdeed {
-	return misdeed{what: "U+0000 in a topic name"}.send(func(t *trial, v packet.Version) []byte {
+func nullCharacter() violation {
+	return violation{what: "U+0000 in a topic name"}.send(func(t *trial, v packet.Version) []byte {
 		return publishOf(t.topic("a\x00b"), v, 1)
 	})
 }
 
 // unknownAlias uses an undefined topic alias, or one above the maximum if the server allows none.
-func unknownAlias() misdeed {
-	m := misdeed{what: "an undefined topic alias", on5: true}
+func unknownAlias() violation {
+	m := violation{what: "an undefined topic alias", on5: true}
 	return m.send(func(*trial, packet.Version) []byte {
 		return publishRaw("", []byte{3, byte(packet.PropTopicAlias), 0, 1}, 1)
 	})

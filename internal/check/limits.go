@@ -54,7 +54,7 @@ func (p *pair) delivers(ctx context.Context, m *packet.Message) (bool, error) {
 			return false, err
 		}
 	}
-	// A long payload takes its time on a slow line: 128 KiB/s are enough.
+	// Allow for a slow network of 128 KiB/s.
 	p.pub.Timeout = p.t.o.Patience + time.Duration(len(m.Payload)>>17)*time.Second
 	p.sub.Timeout = p.pub.Timeout
 	again := func(refusal string, code packet.Reason) (bool, error) {
@@ -265,7 +265,7 @@ func longestClientID(ctx context.Context, t *trial) error {
 	}
 	high, end := 65535, "the protocol's maximum"
 	if most := t.connack.MaxPacket; most != nil && int(*most) < 66<<10 {
-		// The rest of a CONNECT is not long, apart from who asks.
+		// The rest of a CONNECT is short, apart from the credentials.
 		high, end = max(int(*most)-64-len(t.o.Username)-len(t.o.Password), least), "the most that fits into the Maximum Packet Size"
 	}
 	n, err := search(least, high, works)
@@ -379,7 +379,7 @@ func receiveMaximumServer(ctx context.Context, t *trial) error {
 	if _, err := begin(); err != nil {
 		return err
 	}
-	// What the server does about one too many is its own affair.
+	// The server may handle one message too many as it likes.
 	next := "one more is accepted too"
 	if end, ok := errors.AsType[*raw.EndError](c.Ping(ctx)); ok {
 		next = "one more: " + end.How()

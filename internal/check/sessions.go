@@ -199,7 +199,7 @@ func sessionExpires(ctx context.Context, t *trial) error {
 		return broken("no session present within its interval")
 	}
 	c.Close(ctx)
-	// A server may look only now and then.
+	// A server may check for expired sessions only periodically.
 	for late := time.Duration(1); ; late *= 2 {
 		if err := wait(ctx, (seconds+late)*time.Second); err != nil {
 			return err
@@ -240,7 +240,7 @@ func sessionEnd(ctx context.Context, t *trial) error {
 		return err
 	}
 	c.Abort()
-	// That the connection is closed shows at the server a moment later.
+	// The server notices the closed connection a moment later.
 	if err := wait(ctx, t.o.Quiet); err != nil {
 		return err
 	}

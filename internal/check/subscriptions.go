@@ -33,7 +33,7 @@ func (t *trial) matches(ctx context.Context, filter string, yes, no []string) er
 			return err
 		}
 	}
-	// Topics have no order among them.
+	// Messages on different topics may arrive in any order.
 	left := slices.Clone(yes)
 	for len(left) > 0 {
 		m, err := sub.Receive(ctx)
@@ -82,7 +82,7 @@ func dollarTopics(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	// Not "#": it would bring all that goes through the server.
+	// Avoid "#", which would deliver all traffic of the server.
 	if _, err := wild.Subscribe(ctx, t.qos(1), "+/"+rest); err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func dollarTopics(ctx context.Context, t *trial) error {
 		return err
 	}
 	for _, topic := range []string{hidden, shown} {
-		// A refusal is the server's right; then there is nothing to hide.
+		// The server may refuse the message; then the wildcard cannot be tested with it.
 		_, _, err := pub.TryPublish(ctx, &packet.Message{Topic: topic, Payload: []byte(topic), QoS: t.qos(1)})
 		if _, ended := errors.AsType[*raw.EndError](err); ended && topic == hidden {
 			pub, err = t.clean(ctx)

@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// mourn creates a client with a will, and a subscriber for it.
-func (t *trial) mourn(ctx context.Context, k packet.Connect) (c, sub *raw.Conn, err error) {
+// watchWill creates a client with a will, and a subscriber for it.
+func (t *trial) watchWill(ctx context.Context, k packet.Connect) (c, sub *raw.Conn, err error) {
 	if sub, err = t.clean(ctx); err != nil {
 		return nil, nil, err
 	}
@@ -24,7 +24,7 @@ func (t *trial) mourn(ctx context.Context, k packet.Connect) (c, sub *raw.Conn, 
 // will interrupts the connection [MQTT-3.1.2-8].
 func will(ctx context.Context, t *trial) error {
 	for q := range t.qos(2) + 1 {
-		c, sub, err := t.mourn(ctx, packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: q}}})
+		c, sub, err := t.watchWill(ctx, packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: q}}})
 		if err != nil {
 			return err
 		}
@@ -46,7 +46,7 @@ func will(ctx context.Context, t *trial) error {
 
 // willDiscarded disconnects normally [MQTT-3.14.4-3].
 func willDiscarded(ctx context.Context, t *trial) error {
-	c, sub, err := t.mourn(ctx, packet.Connect{CleanStart: true, Will: new(packet.Will)})
+	c, sub, err := t.watchWill(ctx, packet.Connect{CleanStart: true, Will: new(packet.Will)})
 	if err != nil {
 		return err
 	}
@@ -61,7 +61,7 @@ func willDisconnect(ctx context.Context, t *trial) error {
 	if err := t.v5(); err != nil {
 		return err
 	}
-	c, sub, err := t.mourn(ctx, packet.Connect{CleanStart: true, Will: new(packet.Will)})
+	c, sub, err := t.watchWill(ctx, packet.Connect{CleanStart: true, Will: new(packet.Will)})
 	if err != nil {
 		return err
 	}
@@ -77,7 +77,7 @@ func willRetained(ctx context.Context, t *trial) error {
 	if err := t.canRetain(); err != nil {
 		return err
 	}
-	c, sub, err := t.mourn(ctx, packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: t.qos(1), Retain: true}}})
+	c, sub, err := t.watchWill(ctx, packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: t.qos(1), Retain: true}}})
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func willDelay(ctx context.Context, t *trial) error {
 	}
 	const delay = 2
 	k := packet.Connect{ClientID: t.id(), SessionExpiry: sessionExpiry, Will: &packet.Will{Delay: delay}}
-	c, sub, err := t.mourn(ctx, k)
+	c, sub, err := t.watchWill(ctx, k)
 	if err != nil {
 		return err
 	}
@@ -125,7 +125,7 @@ func willDelay(ctx context.Context, t *trial) error {
 		return err
 	}
 	took := time.Since(began)
-	// Whole seconds leave it open where in a second a server begins to count.
+	// A server that counts whole seconds may be up to a second early.
 	if took < (delay-1)*time.Second {
 		return broken("the will comes after %s, its delay is %d s", short(took), delay)
 	}

@@ -68,7 +68,7 @@ func newDropper(t *testing.T, upstream string, nth int64) *dropper {
 	return d
 }
 
-// copy passes packet after packet, but for one PUBLISH.
+// copy forwards all packets except one PUBLISH.
 func (d *dropper) copy(to io.Writer, from io.Reader) {
 	var b []byte
 	buf := make([]byte, 32<<10)
@@ -92,8 +92,7 @@ func (d *dropper) copy(to io.Writer, from io.Reader) {
 	}
 }
 
-// TestBenchLost: one message that is lost on its way, of a thousand, ends
-// `myelin bench` with 1 where its quality of service forbids it.
+// TestBenchLost checks that one lost message in a thousand gives exit code 1 if its QoS forbids the loss.
 func TestBenchLost(t *testing.T) {
 	upstream := benchBroker(t)
 	for qos, want := range map[string]struct {
@@ -133,8 +132,7 @@ func TestBenchLost(t *testing.T) {
 	}
 }
 
-// TestBenchInterrupted: the end of the context ends it at once, with what was
-// measured so far.
+// TestBenchInterrupted checks that an interrupted run ends at once and reports its partial results.
 func TestBenchInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -153,8 +151,7 @@ func TestBenchInterrupted(t *testing.T) {
 	}
 }
 
-// cancelling is standard error of a program that is interrupted when the first
-// message was sent.
+// cancelling is a standard error that interrupts the program after the first message was sent.
 type cancelling struct {
 	bytes.Buffer
 	cancel func()

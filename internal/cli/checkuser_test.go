@@ -5,7 +5,8 @@ import (
 	"testing/fstest"
 )
 
-// TestUnitUser: the unit's user counts for the file that the unit names, and an administrator has the last word.
+// TestUnitUser checks that the unit's user applies only to the unit's configuration file, and that drop-in files
+// override it.
 func TestUnitUser(t *testing.T) {
 	const file = "/etc/myelin/myelin.yaml"
 	unit := &fstest.MapFile{Data: []byte("[Service]\nExecStart=/usr/bin/myelin serve --config " + file + "\nUser=myelin\n")}

@@ -144,7 +144,7 @@ func (f *clientFlags) registerMosquitto(c *cobra.Command) {
 	g.toggle(&nodelay, "nodelay", "", "send small packets at once, which is always done")
 	g.add(&value{kind: "pem", words: []string{"pem"}, set: func(s string) error {
 		if s != "pem" {
-			return wants("pem, for keys in hardware are not supported", s)
+			return expected("pem, because keys in hardware are not supported", s)
 		}
 		return nil
 	}, show: func() string { return "" }}, "keyform", "", "form of the private key")
@@ -259,7 +259,7 @@ func (m *messageFlags) registerProperties(g flagGroup, prefix string) {
 	g.add(&value{kind: "seconds", set: func(s string) error {
 		d, err := parseSeconds(s)
 		if err != nil || d%time.Second != 0 || d > math.MaxUint32*time.Second {
-			return wants("whole seconds", s)
+			return expected("whole seconds", s)
 		}
 		m.expiry, m.hasExpiry = d, true
 		return nil
@@ -280,7 +280,7 @@ func (m *messageFlags) setFormat(s string) error {
 	case "bytes", "0":
 		m.payloadFormat = 0
 	default:
-		return wants("text or bytes", s)
+		return expected("text or bytes", s)
 	}
 	return nil
 }
@@ -294,7 +294,7 @@ func (f *clientFlags) setVersion(s string) error {
 	case "31", "mqttv31", "3.1":
 		f.version = "31"
 	default:
-		return wants("5, 311 or 31", s)
+		return expected("5, 311 or 31", s)
 	}
 	return nil
 }
@@ -302,7 +302,7 @@ func (f *clientFlags) setVersion(s string) error {
 func (t *tlsFlags) setVersion(s string) error {
 	v := strings.TrimPrefix(s, "tlsv")
 	if !slices.Contains([]string{"1.0", "1.1", "1.2", "1.3"}, v) {
-		return wants("1.2, 1.3, or for old servers 1.0 or 1.1", s)
+		return expected("1.2, 1.3, or for old servers 1.0 or 1.1", s)
 	}
 	t.version = v
 	return nil
@@ -316,7 +316,7 @@ func (f *clientFlags) setSessionExpiry(s string) error {
 	}
 	d, err := parseSeconds(s)
 	if err != nil || d%time.Second != 0 || d >= math.MaxUint32*time.Second {
-		return wants("whole seconds, or -1 for ever", s)
+		return expected("whole seconds, or -1 for no expiry", s)
 	}
 	f.sessionExpiry = d
 	return nil

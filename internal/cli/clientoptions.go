@@ -104,7 +104,7 @@ func (f *clientFlags) checkKey(topic string) error {
 	if f.device == nil || f.device.Encrypts(topic) {
 		return nil
 	}
-	return misuse("leave out --keys to publish it in clear", "--keys: %s has no key for %q", f.keys, topic)
+	return misuse("leave out --keys to publish it unencrypted", "--keys: %s has no key for %q", f.keys, topic)
 }
 
 // setServers reads -L, or makes a URL of host and port. A user name in a URL goes into the options, so that nothing
@@ -511,7 +511,7 @@ func (f *clientFlags) setDial(o *client.Options) error {
 
 func checkHeader(s string) error {
 	if k, _, ok := strings.Cut(s, ":"); !ok || strings.TrimSpace(k) == "" || strings.ContainsAny(s, "\r\n") {
-		return wants("NAME:VALUE", s)
+		return expected("NAME:VALUE", s)
 	}
 	return nil
 }

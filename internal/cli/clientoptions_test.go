@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// optionsOf are the options that a command line of `myelin pub` makes.
+// optionsOf returns the options for a command line of `myelin pub`.
 func optionsOf(t *testing.T, env []string, args ...string) (*publisher, client.Options) {
 	t.Helper()
 	x, err := filled(env, args...)
@@ -94,8 +94,8 @@ func TestWithPassword(t *testing.T) {
 	}
 }
 
-// TestSecrets: a password comes from a file, the environment or a URL of it, and
-// the servers that are shown do not have it.
+// TestSecrets checks that a password is read from a file, the environment or a URL, and never appears in the list of
+// servers.
 func TestSecrets(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	if err := os.WriteFile(file, []byte("from file\r\n"), 0o600); err != nil {
@@ -148,7 +148,7 @@ func TestOptions(t *testing.T) {
 	}
 }
 
-// TestBind: the connection comes from the address.
+// TestBind checks that the connection uses the given local address.
 func TestBind(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -166,7 +166,7 @@ func TestBind(t *testing.T) {
 	}
 }
 
-// TestPasswordWithSlash: what is wrong is told without the password.
+// TestPasswordWithSlash checks that the error does not show the password.
 func TestPasswordWithSlash(t *testing.T) {
 	x, err := filled([]string{"MYELIN_URL=mqtt://me:hu/sh@localhost/t"}, "-n")
 	if err != nil {
@@ -215,13 +215,13 @@ func TestBadOptions(t *testing.T) {
 	f("--will-qos is set, but the will has no topic", "--will-qos", "1")
 	f(`--will-topic: "a/#" is not a topic`, "--will-topic", "a/#")
 	f("is not an address", "-A", "localhost")
-	f("wants NAME:VALUE", "--header", "x")
-	f("wants whole seconds, or -1 for ever", "-x", "-2")
-	f("wants whole seconds, 0 to 65535", "-k", "0.5")
-	f("wants whole seconds, 0 to 65535", "-k", "20h")
-	f("wants text or bytes", "--payload-format", "2")
-	f("wants true or false", "--insecure=perhaps")
-	f("wants 1.2, 1.3", "--tls-version", "1.4")
+	f("expected NAME:VALUE", "--header", "x")
+	f("expected whole seconds, or -1 for no expiry", "-x", "-2")
+	f("expected whole seconds, 0 to 65535", "-k", "0.5")
+	f("expected whole seconds, 0 to 65535", "-k", "20h")
+	f("expected text or bytes", "--payload-format", "2")
+	f("expected true or false", "--insecure=perhaps")
+	f("expected 1.2, 1.3", "--tls-version", "1.4")
 	f("-4 and -6 exclude each other", "-4", "-6")
 	f("exclude each other", "-i", "a", "-I", "b")
 	f("exclude each other", "--p12", "a", "--cert", "b")

@@ -104,7 +104,7 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 		}
 		for _, other := range g.flag.Annotations[annotExcludes] {
 			if first, given := here[other]; given {
-				faults = append(faults, g.at.With(fmt.Sprintf("it and %s exclude each other", first.Place()), "take one of them out"))
+				faults = append(faults, g.at.With(fmt.Sprintf("it and %s exclude each other", first.Place()), "remove one of them"))
 			}
 		}
 		here[g.flag.Name] = g.at
@@ -118,7 +118,7 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 // put calls set with the values, and returns a fault for an invalid one.
 func (g given) put(set func(v string) error) *fault.Fault {
 	if v, ok := g.flag.Value.(*value); len(g.values) > 1 && (!ok || !v.list) {
-		return new(g.at.With(fileKey(g.flag)+": wants one value, got a list", "write one"))
+		return new(g.at.With(fileKey(g.flag)+": expected one value, got a list", "write one"))
 	}
 	for _, v := range g.values {
 		err := set(v)

@@ -28,7 +28,7 @@ func filled(env []string, args ...string) (*publisher, error) {
 	return x, c.ExecuteContext(context.Background())
 }
 
-// is says what a flag is, the values of a list with | between them.
+// is returns the value of a flag. The items of a list are separated by |.
 func is(x *publisher, flag string) string {
 	f := x.command.Flags().Lookup(flag)
 	if v := f.Value.(*value); v.all != nil {
@@ -46,9 +46,9 @@ func clientYAML(t *testing.T, text string) string {
 	return name
 }
 
-// TestStrength: a flag beats the command's name in the environment, that the
-// general one, that the command's section, and that the section all.
-func TestStrength(t *testing.T) {
+// TestFlagPrecedence checks the order: flag, the command's variable, the general variable, the command's section, section
+// all.
+func TestFlagPrecedence(t *testing.T) {
 	file := "MYELIN_CLIENT_CONFIG=" + clientYAML(t, "all:\n  id: all\n  username: all\n  topic: all\npub:\n  id: pub\n  topic: pub\n")
 	f := func(flag, want string, env []string, args ...string) {
 		t.Helper()
@@ -68,7 +68,7 @@ func TestStrength(t *testing.T) {
 	f("id", "y", []string{file, "MYELIN_ID=x", "MYELIN_PUB_ID=y"})
 	f("id", "z", []string{file, "MYELIN_ID=x", "MYELIN_PUB_ID=y"}, "-i", "z")
 	f("id", "pub", []string{file, "MYELIN_ID="})
-	// What excludes something stronger is left alone, in the other direction too.
+	// A value is ignored if it conflicts with one of higher precedence, whichever of the two declares the conflict.
 	f("host", "localhost", []string{"MYELIN_HOST=x"}, "-L", "mqtt://y/t")
 	f("url", "", []string{"MYELIN_URL=mqtt://y"}, "-h", "x")
 	f("host", "x", []string{"MYELIN_URL=mqtt://y"}, "-h", "x")
@@ -81,12 +81,11 @@ func TestStrength(t *testing.T) {
 	// Kubernetes sets this where a service is called myelin.
 	f("port", "0", []string{"MYELIN_PORT=tcp://10.0.0.1:1883"})
 	f("port", "1884", []string{"MYELIN_PORT=1884"})
-	// Names of the broker's settings are not the clients'.
+	// Variables of the broker's settings do not affect clients.
 	f("config", "", []string{"MYELIN_CONFIG=nothing.yaml"})
 }
 
-// TestClientFile: the file is found where it should be, and is in no other way
-// read than through its sections.
+// TestClientFile checks where the file is found, and that only its sections are read.
 func TestClientFile(t *testing.T) {
 	home := t.TempDir()
 	put := func(name, id string) {
@@ -124,7 +123,7 @@ func TestClientFile(t *testing.T) {
 	}
 }
 
-// TestClientFaults: everything that is wrong is told at once, the file's by line.
+// TestClientFaults checks that all errors are reported at once, those in the file ordered by line.
 func TestClientFaults(t *testing.T) {
 	file := clientYAML(t, `all:
   host: x
@@ -145,25 +144,25 @@ pub: {}
 	want := `myelin: error: FILE:3: unknown key "hots" in section all
 myelin: hint: did you mean host?
 myelin: error: FILE:4: it and FILE:2 exclude each other
-myelin: hint: take one of them out
-myelin: error: FILE:6: qos: wants a number of 0 to 2, got "7"
-` + hint + `myelin: error: FILE:7: topic: wants one value, got a list
+myelin: hint: remove one of them
+myelin: error: FILE:6: qos: expected a number from 0 to 2, got "7"
+` + hint + `myelin: error: FILE:7: topic: expected one value, got a list
 myelin: hint: write one
-myelin: error: FILE:8: user_property: wants NAME=VALUE, got "b"
+myelin: error: FILE:8: user_property: expected NAME=VALUE, got "b"
 ` + hint + `myelin: error: FILE:9: unknown section "pup"
 myelin: hint: did you mean pub?
 myelin: error: FILE:11: "pub" appears twice
 myelin: hint: first given at line 5
 myelin: error: MYELIN_PUB_QSO: no such setting
 myelin: hint: did you mean MYELIN_PUB_QOS?
-myelin: error: MYELIN_KEEPALIVE: keepalive: wants seconds, or a duration such as 1m30s, got "soon"
+myelin: error: MYELIN_KEEPALIVE: keepalive: expected seconds, or a duration such as 1m30s, got "soon"
 ` + hint
 	if got := strings.ReplaceAll(out.String(), file, "FILE"); got != want || code != exitUsage {
 		t.Errorf("exit code %d, got\n%s\nwant\n%s", code, got, want)
 	}
 }
 
-// TestSettingsText: the file that the help and docs/reference/cli.md show is one.
+// TestSettingsText checks that the example file in the help is valid.
 func TestSettingsText(t *testing.T) {
 	_, file, _ := strings.Cut(settingsText, "\n\n  all:")
 	file, _, _ = strings.Cut(file, "\n\n")
@@ -176,8 +175,8 @@ func TestSettingsText(t *testing.T) {
 	}
 }
 
-// TestOtherCommandsSections: a fault in another command's section is told, a
-// right value there changes nothing here.
+// TestOtherCommandsSections checks that errors in another command's section are reported, and that its values have no
+// effect.
 func TestOtherCommandsSections(t *testing.T) {
 	for _, other := range clientCommands(Process{}) {
 		if other.Name() == "pub" {
@@ -188,14 +187,14 @@ func TestOtherCommandsSections(t *testing.T) {
 			t.Errorf("%s: %v, id %q", other.Name(), err, is(c, "id"))
 		}
 		_, err = filled([]string{"MYELIN_CLIENT_CONFIG=" + clientYAML(t, other.Name()+":\n  keepalive: soon\n")})
-		if err == nil || !strings.Contains(err.Error(), "client.yaml:2: keepalive: wants seconds") {
+		if err == nil || !strings.Contains(err.Error(), "client.yaml:2: keepalive: expected seconds") {
 			t.Errorf("%s: %v", other.Name(), err)
 		}
 	}
 }
 
-// TestPasswordOnTheCommandLine: it is accepted, and beats a password file of the
-// configuration. The password of a key is refused, and not repeated.
+// TestPasswordOnTheCommandLine checks that it overrides a configured password file. A key's password is refused without
+// being printed.
 func TestPasswordOnTheCommandLine(t *testing.T) {
 	file := "MYELIN_CLIENT_CONFIG=" + clientYAML(t, "all:\n  password_file: gone\n")
 	for _, args := range [][]string{{"-P", "hush"}, {"-Phush"}, {"--password", "hush"}, {"--pw=hush"}} {
@@ -219,8 +218,8 @@ func TestPasswordOnTheCommandLine(t *testing.T) {
 	}
 }
 
-// TestNamesOfSettings: no flag of a client has the name in the environment of a
-// setting of the broker, the letters are Mosquitto's, and each flag has its title.
+// TestNamesOfSettings checks that client flags share no variable with the broker's settings, use Mosquitto's letters,
+// and belong to a group.
 func TestNamesOfSettings(t *testing.T) {
 	var keys []string
 	for _, k := range config.Keys() {
@@ -251,8 +250,7 @@ func TestNamesOfSettings(t *testing.T) {
 	}
 }
 
-// TestServerIgnoresClients: what the environment has for clients is no fault of
-// the broker's configuration, and what is for nobody is.
+// TestServerIgnoresClients checks that the broker ignores the clients' variables, and rejects unknown ones.
 func TestServerIgnoresClients(t *testing.T) {
 	env := serverEnv(Process{Env: []string{
 		"MYELIN_HOST=x", "MYELIN_PUB_QOS=1", "MYELIN_PUB_NONSENSE=1", "MYELIN_PASSWORD=x", "MYELIN_CLIENT_CONFIG=x", "MYELIN_CONFIG=x", "MYELIN_IO=auto", "MYELIN_NONSENSE=1", "HOME=/",

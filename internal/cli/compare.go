@@ -18,7 +18,7 @@ func compareCommand() *cobra.Command {
 		Long: "Do the same jobs over MQTT and over HTTP, and count what they cost on the network. Devices, broker and HTTP " +
 			"server run in this process and use only the loopback interface.\n\n" +
 			"The jobs:\n\n" + comparedJobs() + "\nThe transports:\n\n" + comparedTransports() +
-			"\nTransports that give the same guarantee stand together. Long polling and server-sent events bring commands to " +
+			"\nTransports that give the same guarantee are listed together. Long polling and server-sent events bring commands to " +
 			"a device; readings need a request each. Exit code 1: a transport broke its guarantee.",
 		Example: "  myelin compare\n" +
 			"  myelin compare --job report --transport mqtt5 --transport http --tls both\n" +
@@ -115,7 +115,7 @@ func (x *comparison) encrypted() []bool {
 	return []bool{false, true}
 }
 
-// compareProgress shows in one line of a terminal what is measured now. Nothing is written if out is nil.
+// compareProgress shows the current measurement on one line of a terminal. It writes nothing if out is nil.
 type compareProgress struct {
 	out       io.Writer
 	done, all int
@@ -171,7 +171,7 @@ func brokenGuarantees(all []*compare.Result) error {
 	return errors.New(strings.Join(broken, "; "))
 }
 
-// unknownName makes an error about a wrong name an error of the command line.
+// unknownName turns an error about an unknown name into a usage error.
 func unknownName(err error) error {
 	hint := ""
 	var e *compare.NameError

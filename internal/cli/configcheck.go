@@ -66,6 +66,6 @@ func checkCommand(p Process) *cobra.Command {
 		},
 	}
 	s.withFile(c, p)
-	c.Flags().StringVar(&name, "user", "", "check as the user of this `name` or number, which only root can")
+	c.Flags().StringVar(&name, "user", "", "check as the user with this `name` or number; needs root")
 	return c
 }

@@ -166,7 +166,7 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 		if c.HasSubCommands() {
 			return group(c, given)
 		}
-		return usage(fmt.Sprintf("%s wants %s, got %d", c.CommandPath(), count(least, "argument"), len(given)),
+		return usage(fmt.Sprintf("%s needs %s, got %d", c.CommandPath(), count(least, "argument"), len(given)),
 			fmt.Sprintf("write `myelin ctl %s`", use))
 	}
 	c.RunE = func(c *cobra.Command, given []string) error {

@@ -16,7 +16,7 @@ import (
 	past "github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// TestCtlWithTheMonitorsFile: --config may name the file of a monitor, as people save it, and of a broker.
+// TestCtlWithTheMonitorsFile checks that --config accepts a broker's file, or a monitor's file in any common encoding.
 func TestCtlWithTheMonitorsFile(t *testing.T) {
 	dir := t.TempDir()
 	h, err := past.Open(past.Options{Dir: filepath.Join(dir, "kept"), Logger: slog.New(slog.DiscardHandler)})

@@ -18,9 +18,9 @@ import (
 type printer struct {
 	out   io.Writer
 	json  bool
-	also  string            // a column that is shown although it is a wide one: what the rows are sorted by, or are of
-	table *tabwriter.Writer // nil: nothing is in it
-	below inner             // what the rows have in them
+	also  string            // a wide column that is shown anyway, because the rows are sorted or selected by it
+	table *tabwriter.Writer // nil while it is empty
+	below inner             // the lists inside the rows
 }
 
 // rows writes items of a list. A table is written when flush is called.
@@ -60,10 +60,10 @@ func (p *printer) flush() error {
 	return p.below.flush(p.out)
 }
 
-// longList is from when on a list of texts has a line for each, in characters.
+// longList is the length in characters from which a list is printed with one item per line.
 const longList = 100
 
-// one writes an answer that is no list: a line for each thing, and lists in it as tables below.
+// one prints an answer that is not a list: one line per field, followed by its lists as tables.
 func (p *printer) one(v reflect.Value) error {
 	if p.json {
 		return closedPipe(lines(p.out)(v.Interface()))

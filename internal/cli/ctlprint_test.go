@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/api"
 )
 
-// TestCells: people get units, and a dash where there is nothing to tell.
+// TestCells checks that values have units, and that a missing value is a dash.
 func TestCells(t *testing.T) {
 	payload := "a\x1bb"
 	for _, x := range []struct {
@@ -37,7 +37,7 @@ func TestCells(t *testing.T) {
 	}
 }
 
-// TestOneRun: what is long is below, a line for each, and figures have their names.
+// TestOneRun checks that long lists follow with one item per line, and that figures are labelled.
 func TestOneRun(t *testing.T) {
 	var b strings.Builder
 	r := api.RunInfo{Probe: "heater", Phases: map[string]float64{"tcp": 0.5, "dns": 12}, Packets: []string{strings.Repeat("x", longList), "a\x1bb"}}
@@ -51,8 +51,8 @@ func TestOneRun(t *testing.T) {
 	}
 }
 
-// TestBelow: lists in the rows of a table make one below it.
-func TestBelow(t *testing.T) {
+// TestNestedLists checks that lists inside rows are printed as a second table.
+func TestNestedLists(t *testing.T) {
 	var b strings.Builder
 	p := printer{out: &b}
 	all := []api.AgentInfo{{Location: "attic", Runs: []api.AgentWork{{Probe: "heater", State: "ok"}, {Probe: "pump", State: "new"}}}, {Location: "garage", Runs: []api.AgentWork{{Probe: "heater", State: "paused"}}}}

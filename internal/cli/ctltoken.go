@@ -80,7 +80,7 @@ func tokenEdit(p Process, use, short string, args int, do func(c *cobra.Command,
 		if len(given) == args {
 			return nil
 		}
-		return usage(fmt.Sprintf("%s wants %s, got %d", c.CommandPath(), count(args, "argument"), len(given)),
+		return usage(fmt.Sprintf("%s needs %s, got %d", c.CommandPath(), count(args, "argument"), len(given)),
 			"write `myelin ctl token "+use+"`")
 	}
 	c.RunE = func(c *cobra.Command, given []string) error {

@@ -95,7 +95,7 @@ func (r *redrawn) put(lines []string) error {
 	return err
 }
 
-// screenOf returns a function for the size of the terminal, or nil if out is no terminal.
+// screenOf returns a function for the size of the terminal, or nil if out is not a terminal.
 func screenOf(out io.Writer, env []string) func() (width, height int) {
 	file, ok := out.(*os.File)
 	if !ok || !term.IsTerminal(int(file.Fd())) || config.Getenv(env)("TERM") == "dumb" {

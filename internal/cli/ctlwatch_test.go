@@ -14,14 +14,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/api"
 )
 
-// TestRedrawn: a broker that goes away is waited for with its last answer, one that
-// refuses ends it, and so does the person who looks, without an error.
+// TestRedrawn checks that the last answer stays while the broker is away, that a refusal ends the command, and that an
+// interrupt is not an error.
 func TestRedrawn(t *testing.T) {
 	refusal := api.Problem{Status: 401, Detail: "this wants a token"}
 	gone := errors.New("nobody there")
 	for name, x := range map[string]struct {
 		answers []any
-		want    string // the line below the head, and what the head says of a fault
+		want    string // the line below the header, and the error in the header
 		err     error
 	}{
 		"it changes":      {[]any{"a", "b", "c"}, "a|b|c", nil},
@@ -62,7 +62,7 @@ func TestRedrawn(t *testing.T) {
 	}
 }
 
-// TestRedrawnScreen: no line is wider than the screen, and none is below it.
+// TestRedrawnScreen checks that the output fits the width and height of the screen.
 func TestRedrawnScreen(t *testing.T) {
 	var out bytes.Buffer
 	w := redrawn{out: &out, size: func() (int, int) { return 10, 3 }}

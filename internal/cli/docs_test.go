@@ -17,7 +17,7 @@ var rewrite = flag.Bool("rewrite", false, "write docs/reference/cli.md anew; rea
 
 const docsFile = "../../docs/reference/cli.md"
 
-// TestDocs: docs/reference/cli.md is what the commands say.
+// TestDocs checks that docs/reference/cli.md is up to date.
 func TestDocs(t *testing.T) {
 	want := markdown()
 	if *rewrite {
@@ -34,8 +34,7 @@ func TestDocs(t *testing.T) {
 	}
 }
 
-// TestManPages: there is one for each command, it names each flag, and no line
-// is a request of roff by accident.
+// TestManPages checks that each command has a page with all its flags, and that no text is mistaken for a roff request.
 func TestManPages(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "man1")
 	var out bytes.Buffer

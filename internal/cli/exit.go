@@ -184,7 +184,7 @@ func publishHint(r packet.Reason) string {
 	case packet.QuotaExceeded:
 		return "the server, or a queue on it, is full: send later or less"
 	case packet.PayloadFormatInvalid:
-		return "the payload is not UTF-8 text, or leave --payload-format out"
+		return "send UTF-8 text, or leave out --payload-format"
 	}
 	return "the server's log may say why"
 }

@@ -44,7 +44,7 @@ func sharedGroup(c *cobra.Command, title string) flagGroup {
 // value is a flag value whose errors name what is expected.
 type value struct {
 	kind  string               // placeholder in the help; "bool" prints nothing
-	set   func(v string) error // returns an error of wants
+	set   func(v string) error // returns an error of expected
 	show  func() string        // in the form that set reads
 	list  bool                 // it can be repeated
 	all   func() []string      // the values of a list; may be nil
@@ -55,12 +55,12 @@ func (v *value) Set(s string) error { return v.set(s) }
 func (v *value) String() string     { return v.show() }
 func (v *value) Type() string       { return v.kind }
 
-// wants returns the error for an invalid value, such as: wants seconds, got "soon".
-func wants(what, got string) error {
+// expected returns the error for an invalid value, such as: expected seconds, got "soon".
+func expected(what, got string) error {
 	if len(got) > 60 {
 		got = strings.ToValidUTF8(got[:57], "") + "..."
 	}
-	return fmt.Errorf("wants %s, got %q", what, got)
+	return fmt.Errorf("expected %s, got %q", what, got)
 }
 
 func (g flagGroup) add(v *value, name, short, doc string) *pflag.Flag {
@@ -128,7 +128,7 @@ func (g flagGroup) toggle(p *bool, name, short, doc string) {
 		set: func(s string) error {
 			b, err := strconv.ParseBool(s)
 			if err != nil {
-				return wants("true or false", s)
+				return expected("true or false", s)
 			}
 			*p = b
 			return nil
@@ -143,7 +143,7 @@ func (g flagGroup) choice(p *string, words []string, name, short, doc string) {
 		kind: strings.Join(words, "|"), words: words,
 		set: func(s string) error {
 			if !slices.Contains(words, s) {
-				return wants("one of "+strings.Join(words, ", "), s)
+				return expected("one of "+strings.Join(words, ", "), s)
 			}
 			*p = s
 			return nil
@@ -159,7 +159,7 @@ func number[T ~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64](g flagGroup,
 		set: func(s string) error {
 			n, err := strconv.ParseInt(s, 10, 64)
 			if err != nil || n < int64(least) || n > int64(most) {
-				return wants(fmt.Sprintf("a number of %d to %d", least, most), s)
+				return expected(fmt.Sprintf("a number from %d to %d", least, most), s)
 			}
 			*p = T(n)
 			return nil
@@ -197,7 +197,7 @@ func (g flagGroup) wholeSeconds(p *time.Duration, most uint32, name, short, doc 
 			case err != nil:
 				return err
 			case d%time.Second != 0 || d > time.Duration(most)*time.Second:
-				return wants(fmt.Sprintf("whole seconds, 0 to %d", most), s)
+				return expected(fmt.Sprintf("whole seconds, 0 to %d", most), s)
 			}
 			*p = d
 			return nil
@@ -211,12 +211,12 @@ func parseSeconds(s string) (time.Duration, error) {
 	if err != nil {
 		n, bad := strconv.ParseFloat(s, 64)
 		if bad != nil || !(n >= 0 && n < math.MaxInt64/float64(time.Second)) {
-			return 0, wants("seconds, or a duration such as 1m30s", s)
+			return 0, expected("seconds, or a duration such as 1m30s", s)
 		}
 		d = time.Duration(n * float64(time.Second))
 	}
 	if d < 0 {
-		return 0, wants("seconds, or a duration such as 1m30s", s)
+		return 0, expected("seconds, or a duration such as 1m30s", s)
 	}
 	return d, nil
 }

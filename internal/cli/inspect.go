@@ -142,7 +142,7 @@ func (i *inspection) check(args []string, in io.Reader) error {
 	case i.summary && i.stats:
 		return usage("--summary and --stats cannot be combined", "leave one of them out")
 	case slices.ContainsFunc(i.ports, func(p uint) bool { return p == 0 || p > 65_535 }):
-		return usage("--port wants numbers from 1 to 65535", "")
+		return usage("--port: expected numbers from 1 to 65535", "")
 	}
 	return nil
 }
@@ -156,7 +156,7 @@ func (i *inspection) options() (o wire.Options, err error) {
 	if i.version != "" {
 		versions := map[string]packet.Version{"5": packet.V5, "311": packet.V311, "31": packet.V31}
 		if o.Version = versions[strings.ReplaceAll(strings.TrimSuffix(i.version, ".0"), ".", "")]; o.Version == 0 {
-			return o, usage(fmt.Sprintf("--mqtt-version: wants 5, 311 or 31, got %q", i.version), "")
+			return o, usage(fmt.Sprintf("--mqtt-version: expected 5, 311 or 31, got %q", i.version), "")
 		}
 	}
 	if i.filter != "" {
@@ -360,7 +360,7 @@ func (i *inspection) packet(x *wire.Packet) {
 	}
 }
 
-// selected gets the packets that --follow leaves.
+// selected receives the packets that pass --follow.
 func (i *inspection) selected(x *wire.Packet) (err error) {
 	if i.matches != nil && !i.matches.Match(x) {
 		return nil

@@ -61,7 +61,7 @@ func wantArgs(least, most int) cobra.PositionalArgs {
 		if len(args) >= least && len(args) <= most {
 			return nil
 		}
-		return usage(fmt.Sprintf("%s wants %s, got %d", c.CommandPath(), count(least, "argument"), len(args)), "write `"+c.UseLine()+"`")
+		return usage(fmt.Sprintf("%s needs %s, got %d", c.CommandPath(), count(least, "argument"), len(args)), "write `"+c.UseLine()+"`")
 	}
 }
 
@@ -71,7 +71,7 @@ func newKeyCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use: "new FILTER", Short: "Create a key for the topics that match a filter", Args: wantArgs(1, 1),
 		Long: "Create a key for the topics that match a filter, and the authority if there is none.\n" +
-			"Of several filters the most specific one counts.",
+			"If several filters match, the most specific one applies.",
 	}
 	file.register(c)
 	c.Flags().TextVar(&algorithm, "algorithm", algorithm, "`algorithm`: AES-128-GCM, AES-256-GCM or ChaCha20-Poly1305")
@@ -168,7 +168,7 @@ func grantKeyCommand(p Process) *cobra.Command {
 		if err := a.Grant(args[1], d.PublicKey(), args[0]); err != nil {
 			return errors.Join(err, os.Remove(create)) // so that the corrected command can create it
 		}
-		// It has its keys before it was ever online.
+		// The device gets its keys without ever having been online.
 		messages, err := a.Messages()
 		for _, m := range messages {
 			if m.Device == args[1] {

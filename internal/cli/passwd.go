@@ -139,7 +139,7 @@ func (f passwdFlags) lines(r io.Reader) ([]auth.Change, error) {
 		}
 		user, password, ok := strings.Cut(line, ":")
 		if !ok {
-			return nil, fmt.Errorf("line %d of standard input: wants USER:PASSWORD, and there is no colon", n)
+			return nil, fmt.Errorf("line %d of standard input: expected USER:PASSWORD, but there is no colon", n)
 		}
 		changes = append(changes, auth.Change{User: user, Password: []byte(password), SCRAM: f.scram, Hash: f.hash})
 	}

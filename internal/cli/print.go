@@ -79,7 +79,7 @@ func (f *clientFlags) env(name string) string {
 
 // formatTopic returns the help page about output formats.
 func formatTopic() *cobra.Command {
-	return &cobra.Command{Use: "format", Short: "What -F, --json and --jq print of a message", Long: formatText}
+	return &cobra.Command{Use: "format", Short: "How -F, --json and --jq print a message", Long: formatText}
 }
 
 const formatText = `-F prints this text for each message, with these parts replaced. Missing fields are empty.

@@ -129,7 +129,7 @@ func (x *prober) registerRuns(g flagGroup) {
 	number(g, &x.count, 0, math.MaxInt32, "count", "", "number of runs; 0: until interrupted")
 	g.seconds(&x.interval, "interval", "", "time between the starts of two runs")
 	g.toggle(&x.watch, "watch", "", "update a summary after each run, until interrupted or for --count runs")
-	g.toggle(&x.json, "json", "", "one JSON object a line for each run, with durations in nanoseconds")
+	g.toggle(&x.json, "json", "", "print one line of JSON for each run, with durations in nanoseconds")
 	g.toggle(&x.nagios, "nagios", "", "print one line for Nagios or Icinga, with exit code 0, 1, 2 or 3")
 	g.list(new([]string), "[PHASE=]TIME", addThreshold(&x.warnings), "warning", "",
 		"with --nagios: a phase, or the whole run, that takes longer is a warning; can be repeated")
@@ -149,7 +149,7 @@ func readThreshold(s string) (threshold, error) {
 	if !ok {
 		value = s
 	} else if err := t.phase.UnmarshalText([]byte(name)); err != nil {
-		return t, wants("a phase such as delivery=200ms", s)
+		return t, expected("a phase such as delivery=200ms", s)
 	}
 	var err error
 	t.most, err = parseSeconds(value)
@@ -167,7 +167,7 @@ func addThreshold(to *[]threshold) func(string) error {
 func (x *prober) setTimeout(s string) error {
 	t, err := readThreshold(s)
 	if err == nil && !strings.Contains(s, "=") {
-		err = wants("a phase and its time, such as delivery=1m", s)
+		err = expected("a phase and its time, such as delivery=1m", s)
 	}
 	x.check.Timeouts[t.phase] = t.most
 	return err

@@ -86,14 +86,14 @@ func parseProperty(s string) (property, error) {
 	}
 	words := strings.SplitN(s, sep, 3)
 	if len(words) < 3 {
-		return property{}, wants("a command, a property and its value, such as publish content-type text/plain",
+		return property{}, expected("a command, a property and its value, such as publish content-type text/plain",
 			strings.ReplaceAll(s, propertySep, " "))
 	}
 	p := property{packet: words[0], name: words[1], value: words[2]}
 	if p.name == "user-property" {
 		key, v, ok := strings.Cut(p.value, sep)
 		if !ok {
-			return property{}, wants("a name and a value after user-property", p.value)
+			return property{}, expected("a name and a value after user-property", p.value)
 		}
 		p.key, p.value = key, v
 	}
@@ -126,7 +126,7 @@ func applyProperties(list []string, sinks map[string]map[string]sink) error {
 			return misuse("it can be "+strings.Join(sorted(names), ", "), "--property: no property %q of %s", p.name, p.packet)
 		}
 		if err := set(p); err != nil {
-			return misuse("`-D "+p.packet+" "+p.name+"` takes another value", "--property: %s of %s %v", p.name, p.packet, err)
+			return misuse("`-D "+p.packet+" "+p.name+"` takes another value", "--property: %s of %s: %v", p.name, p.packet, err)
 		}
 	}
 	return nil
@@ -156,7 +156,7 @@ func numberSink[T ~int | ~uint8 | ~uint16 | ~uint32](p *T, most uint64) sink {
 	return func(x property) error {
 		n, err := strconv.ParseUint(x.value, 10, 64)
 		if err != nil || n > most {
-			return wants(fmt.Sprintf("a number of 0 to %d", most), x.value)
+			return expected(fmt.Sprintf("a number from 0 to %d", most), x.value)
 		}
 		*p = T(n)
 		return nil
@@ -167,7 +167,7 @@ func numberSink[T ~int | ~uint8 | ~uint16 | ~uint32](p *T, most uint64) sink {
 func parseUser(s string) (packet.UserProperty, error) {
 	k, v, ok := strings.Cut(s, "=")
 	if !ok || k == "" {
-		return packet.UserProperty{}, wants("NAME=VALUE", s)
+		return packet.UserProperty{}, expected("NAME=VALUE", s)
 	}
 	return packet.UserProperty{Key: k, Value: v}, nil
 }

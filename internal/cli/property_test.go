@@ -9,8 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestFoldProperties: the words of a -D become one, and what only looks like one
-// is left alone.
+// TestFoldProperties checks that the words of a -D are joined, and that values which look like -D are unchanged.
 func TestFoldProperties(t *testing.T) {
 	c := pubCommand(Process{})
 	f := func(in string, want ...string) {
@@ -39,7 +38,7 @@ func TestFoldProperties(t *testing.T) {
 	f("-r -Z -D publish content-type x", "-r", "-Z", "-D", "publish/content-type/x")
 }
 
-// TestProperties: each -D goes where the long name goes.
+// TestProperties checks that each -D has the same effect as its long flag.
 func TestProperties(t *testing.T) {
 	x, o := optionsOf(t, nil,
 		"-t", "a", "-n", "--will-topic", "w", "--will-content-type", "old", "--will-user-property", "u=1",
@@ -71,10 +70,10 @@ func TestProperties(t *testing.T) {
 			t.Errorf("%q: %v, want %s", args, err, want)
 		}
 	}
-	f("wants a command, a property and its value", "-D", "publish", "content-type")
-	f("wants a name and a value after user-property", "-D", "publish", "user-property", "k")
+	f("expected a command, a property and its value", "-D", "publish", "content-type")
+	f("expected a name and a value after user-property", "-D", "publish", "user-property", "k")
 	f(`no property "colour" of publish`, "-D", "publish", "colour", "red")
 	f(`sets no property of "subscribe"`, "-D", "subscribe", "user-property", "k", "v")
-	f("receive-maximum of connect wants a number of 0 to 65535", "-D", "connect", "receive-maximum", "65536")
+	f("receive-maximum of connect: expected a number from 0 to 65535", "-D", "connect", "receive-maximum", "65536")
 	f("the will has no topic", "-D", "will", "content-type", "x")
 }

@@ -36,7 +36,7 @@ func newPublisher(p Process) *publisher {
 	x.source.register(c)
 	x.message.registerMessageProperties(c)
 	g := newGroup(c, "Output and time")
-	g.toggle(&x.json, "json", "", "one JSON object a line on standard output for each acknowledgement")
+	g.toggle(&x.json, "json", "", "print one line of JSON for each acknowledgement")
 	x.wait = 30 * time.Second
 	g.seconds(&x.wait, "wait", "W", "longest wait for an acknowledgement; 0: no limit")
 	x.clientFlags = newClient(c, p, x.run)

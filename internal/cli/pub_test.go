@@ -18,8 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// fakeBroker lets every client in and hands its other packets to f, which
-// answers on the connection. It tells its address.
+// fakeBroker accepts every client and passes its later packets to f, which answers them. It returns its address.
 func fakeBroker(t *testing.T, f func(p packet.Packet, c net.Conn)) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -84,7 +83,7 @@ func acknowledge(p packet.Packet, c net.Conn) {
 	}
 }
 
-// TestPubTimeout: an acknowledgement that does not come ends it with 27.
+// TestPubTimeout checks that a missing acknowledgement gives exit code 27.
 func TestPubTimeout(t *testing.T) {
 	at := fakeBroker(t, swallow)
 	code, _, stderr := ran(t.Context(), nil, "pub", "-L", "mqtt://"+at+"/t", "-m", "x", "-q", "1", "-W", "0.05")
@@ -93,7 +92,7 @@ func TestPubTimeout(t *testing.T) {
 	}
 }
 
-// counted counts what is read of it.
+// counted is a reader that counts the bytes read.
 type counted struct {
 	io.Reader
 	n atomic.Int64
@@ -105,7 +104,7 @@ func (c *counted) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// endless is the same line for ever.
+// endless is a reader that repeats one line forever.
 type endless string
 
 func (e endless) Read(b []byte) (int, error) {
@@ -123,7 +122,7 @@ func TestPubBackPressure(t *testing.T) {
 	var got atomic.Int64
 	at := fakeBroker(t, func(p packet.Packet, _ net.Conn) {
 		if p.Type() == packet.PUBLISH && got.Add(1) == inFlight {
-			time.AfterFunc(200*time.Millisecond, cancel) // time for what must not come
+			time.AfterFunc(200*time.Millisecond, cancel) // give unwanted messages time to arrive
 		}
 	})
 	line := endless(strings.Repeat("x", 127) + "\n")
@@ -137,8 +136,7 @@ func TestPubBackPressure(t *testing.T) {
 	}
 }
 
-// TestPubEndsWithoutInput: what ends the connection, or the program, ends a pub
-// that waits for its standard input.
+// TestPubEndsWithoutInput checks that a lost connection or an interrupt ends pub while it waits for input.
 func TestPubEndsWithoutInput(t *testing.T) {
 	f := func(name string, want int, broker func(p packet.Packet, c net.Conn), signal func(cancel func())) {
 		t.Run(name, func(t *testing.T) {
@@ -174,7 +172,7 @@ func TestPubEndsWithoutInput(t *testing.T) {
 	f("nonsense", exitProtocol, func(p packet.Packet, c net.Conn) { _, _ = c.Write([]byte{0xFF, 0xFF}) }, nothing)
 }
 
-// TestNoBroker: what takes the connection is no MQTT server.
+// TestNoBroker connects to a server that does not speak MQTT.
 func TestNoBroker(t *testing.T) {
 	f := func(want int, hint string, serve func(c net.Conn), args ...string) {
 		t.Helper()
@@ -205,7 +203,7 @@ func TestNoBroker(t *testing.T) {
 	})
 }
 
-// TestFlagsOfMosquitto: one that is not here has a hint of its own.
+// TestFlagsOfMosquitto checks the hints for Mosquitto's flags that are not supported.
 func TestFlagsOfMosquitto(t *testing.T) {
 	for _, n := range []string{"tls-engine", "psk", "psk-identity"} {
 		if code, _, stderr := ran(t.Context(), nil, "pub", "--"+n, "x"); code != exitUsage || !strings.Contains(stderr, "hint: "+mosquittoOnly(n)) {
@@ -217,8 +215,7 @@ func TestFlagsOfMosquitto(t *testing.T) {
 	}
 }
 
-// TestPubInput: what is wrong with standard input, and a standard output that
-// nobody reads.
+// TestPubInput checks errors of standard input, and a closed standard output.
 func TestPubInput(t *testing.T) {
 	at := fakeBroker(t, acknowledge)
 	f := func(want int, said string, in io.Reader, args ...string) {
@@ -273,7 +270,7 @@ func TestLineReader(t *testing.T) {
 	}
 }
 
-// TestPubDebug: -d tells of packets and steps, on standard error only.
+// TestPubDebug checks that -d prints packets and steps, only on standard error.
 func TestPubDebug(t *testing.T) {
 	at := fakeBroker(t, acknowledge)
 	code, stdout, stderr := ran(t.Context(), nil, "pub", "-L", "mqtt://"+at+"/t", "-m", "x", "-q", "1", "-d")

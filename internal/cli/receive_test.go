@@ -21,7 +21,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// screen is an output that takes so many bytes and then fails.
+// screen is an output that fails after a number of bytes.
 type screen struct {
 	text strings.Builder
 	room int
@@ -36,8 +36,8 @@ func (s *screen) Write(b []byte) (int, error) {
 	return s.text.Write(b)
 }
 
-// ears is a receiver with what it said and did.
-type ears struct {
+// recordingReceiver is a receiver that records its output and actions.
+type recordingReceiver struct {
 	receiver
 	out      screen
 	warnings []string
@@ -45,8 +45,8 @@ type ears struct {
 	removals []string
 }
 
-func newEars() *ears {
-	e := &ears{}
+func newEars() *recordingReceiver {
+	e := &recordingReceiver{}
 	e.receiver = receiver{
 		out:  &e.out,
 		warn: func(format string, args ...any) { e.warnings = append(e.warnings, fmt.Sprintf(format, args...)) },
@@ -65,8 +65,8 @@ func retained(topic, payload string) *client.Received {
 	return m
 }
 
-// hear gives the messages, and then a time that passes.
-func (e *ears) hear(t *testing.T, patience time.Duration, messages ...*client.Received) error {
+// deliver delivers the messages and then lets time pass.
+func (e *recordingReceiver) deliver(t *testing.T, patience time.Duration, messages ...*client.Received) error {
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), patience, errors.New("time is up"))
 	defer cancel()
@@ -83,10 +83,10 @@ func (e *ears) hear(t *testing.T, patience time.Duration, messages ...*client.Re
 func TestRemovalFails(t *testing.T) {
 	e := newEars()
 	e.remove = func(context.Context, string) error { return errors.New("no") }
-	e.check(t, e.hear(t, time.Minute, msg("a", "1"), retained("b", "2")), "no", "1\n", "a")
+	e.check(t, e.deliver(t, time.Minute, msg("a", "1"), retained("b", "2")), "no", "1\n", "a")
 }
 
-func (e *ears) check(t *testing.T, err error, wantErr, wantOut, wantAcks string) {
+func (e *recordingReceiver) check(t *testing.T, err error, wantErr, wantOut, wantAcks string) {
 	t.Helper()
 	if fmt.Sprint(err) != wantErr || e.out.text.String() != wantOut || strings.Join(e.acks, " ") != wantAcks {
 		t.Errorf("%v, printed %q, acknowledged %v, want %s, %q, %s", err, e.out.text.String(), e.acks, wantErr, wantOut, wantAcks)
@@ -104,40 +104,40 @@ func filter(t *testing.T, expr string) *jq.Filter {
 }
 
 func TestReceiver(t *testing.T) {
-	f := func(name string, set func(*ears), wantErr, wantOut, wantAcks string, messages ...*client.Received) {
+	f := func(name string, set func(*recordingReceiver), wantErr, wantOut, wantAcks string, messages ...*client.Received) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			t.Helper()
 			e := newEars()
 			set(e)
-			e.check(t, e.hear(t, time.Minute, messages...), wantErr, wantOut, wantAcks)
+			e.check(t, e.deliver(t, time.Minute, messages...), wantErr, wantOut, wantAcks)
 			if t.Failed() {
 				t.Error(name)
 			}
 		})
 	}
-	nothing := func(*ears) {}
+	nothing := func(*recordingReceiver) {}
 	f("all", nothing, "time is up", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"))
-	f("count", func(e *ears) { e.limit = 2 }, "<nil>", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"), msg("c", "3"))
-	f("fresh", func(e *ears) { e.sel.fresh, e.limit = true, 1 }, "<nil>", "2\n", "a b", retained("a", "1"), msg("b", "2"), msg("c", "3"))
-	f("without", func(e *ears) { e.sel.without = []string{"a/#", "+/x"}; e.limit = 1 }, "<nil>", "3\n", "a/b c/x c",
+	f("count", func(e *recordingReceiver) { e.limit = 2 }, "<nil>", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"), msg("c", "3"))
+	f("fresh", func(e *recordingReceiver) { e.sel.fresh, e.limit = true, 1 }, "<nil>", "2\n", "a b", retained("a", "1"), msg("b", "2"), msg("c", "3"))
+	f("without", func(e *recordingReceiver) { e.sel.without = []string{"a/#", "+/x"}; e.limit = 1 }, "<nil>", "3\n", "a/b c/x c",
 		msg("a/b", "1"), msg("c/x", "2"), msg("c", "3"))
-	f("retained only", func(e *ears) { e.sel.retainedOnly = true }, "<nil>", "1\n", "a", retained("a", "1"), msg("b", "2"), msg("c", "3"))
-	f("verbose", func(e *ears) { e.show.Style = show.Verbose }, "time is up", "a 1\n", "a", msg("a", "1"))
-	f("filter", func(e *ears) { e.filter, e.limit = filter(t, "select(.payload.t > 20).payload | .t, .s"), 1 }, "<nil>", "21\nx\n", "a b",
+	f("retained only", func(e *recordingReceiver) { e.sel.retainedOnly = true }, "<nil>", "1\n", "a", retained("a", "1"), msg("b", "2"), msg("c", "3"))
+	f("verbose", func(e *recordingReceiver) { e.show.Style = show.Verbose }, "time is up", "a 1\n", "a", msg("a", "1"))
+	f("filter", func(e *recordingReceiver) { e.filter, e.limit = filter(t, "select(.payload.t > 20).payload | .t, .s"), 1 }, "<nil>", "21\nx\n", "a b",
 		msg("a", `{"t":19}`), msg("b", `{"t":21,"s":"x"}`), msg("c", `{"t":22}`))
-	f("filter verbose", func(e *ears) {
+	f("filter verbose", func(e *recordingReceiver) {
 		e.filter, e.show.Style, e.show.Clean = filter(t, ".payload"), show.Verbose, true
 	}, "time is up", "a x\\x1b\n", "a", msg("a", "x\x1b"))
-	f("batch", func(e *ears) { e.limit = 1 }, "<nil>", strings.Repeat("x", flushAt)+"\n", "a", msg("a", strings.Repeat("x", flushAt)), msg("b", "2"))
+	f("batch", func(e *recordingReceiver) { e.limit = 1 }, "<nil>", strings.Repeat("x", flushAt)+"\n", "a", msg("a", strings.Repeat("x", flushAt)), msg("b", "2"))
 }
 
-// TestReceiverFaults: a message that does not fit is told of and ends nothing.
+// TestReceiverFaults checks that a message that does not fit the format is reported and does not end the command.
 func TestReceiverFaults(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEars()
 		e.filter = filter(t, ".payload.x")
-		err := e.hear(t, time.Second, msg("a\x1b", "text"), msg("b", `{"x":1}`))
+		err := e.deliver(t, time.Second, msg("a\x1b", "text"), msg("b", `{"x":1}`))
 		e.check(t, err, "time is up", "1\n", "a\x1b b")
 		if len(e.warnings) != 1 || !strings.HasPrefix(e.warnings[0], `a\x1b: expected an object`) {
 			t.Error(e.warnings)
@@ -145,7 +145,7 @@ func TestReceiverFaults(t *testing.T) {
 	})
 }
 
-// TestReceiverPipe: what was not written to its end is not acknowledged.
+// TestReceiverPipe checks that a partly written message is not acknowledged.
 func TestReceiverPipe(t *testing.T) {
 	for room, acks := range map[int]string{0: "", 1: "", 2: "a", 3: "a", 4: "a b", 5: "a b"} {
 		for _, fault := range []error{errPipe, syscall.ENOSPC} {
@@ -167,7 +167,7 @@ func TestReceiverPipe(t *testing.T) {
 	}
 }
 
-// TestReceiverAll: of many messages each is printed once, in order.
+// TestReceiverAll checks that many messages are each printed once, in order.
 func TestReceiverAll(t *testing.T) {
 	e := newEars()
 	var all []*client.Received
@@ -177,13 +177,12 @@ func TestReceiverAll(t *testing.T) {
 		fmt.Fprintln(&want, i)
 	}
 	e.limit = len(all)
-	if err := e.hear(t, time.Minute, all...); err != nil || e.out.text.String() != want.String() || len(e.acks) != len(all) {
+	if err := e.deliver(t, time.Minute, all...); err != nil || e.out.text.String() != want.String() || len(e.acks) != len(all) {
 		t.Errorf("%v, %d bytes of %d, %d acknowledged", err, e.out.text.Len(), want.Len(), len(e.acks))
 	}
 }
 
-// TestReceiverBusy: a stream of messages without a pause, none of which is
-// printed, does not keep it from ending.
+// TestReceiverBusy checks that the receiver can end during a constant stream of filtered messages.
 func TestReceiverBusy(t *testing.T) {
 	e := newEars()
 	e.sel.without = []string{"#"}
@@ -213,7 +212,7 @@ func TestReceiverEnds(t *testing.T) {
 	ended := make(chan struct{})
 	close(ended)
 	in := newIntake()
-	for range cap(in) { // what came before the end is printed
+	for range cap(in) { // messages that arrived before the end are printed
 		in <- msg("a", "1")
 	}
 	if err := e.run(t.Context(), in, ended); err != errEnded || e.out.text.Len() != 2*cap(in) {
@@ -226,10 +225,10 @@ func TestReceiverEnds(t *testing.T) {
 	}
 }
 
-// TestRemoveRetained: each is removed once, what comes back is not printed, and
-// the end comes when all came back and it is quiet.
+// TestRemoveRetained checks that each message is removed once, that confirmations are not printed, and that the command
+// ends after the last one.
 func TestRemoveRetained(t *testing.T) {
-	f := func(set func(*ears), unread int, wantErr, wantOut, wantRemovals string, messages ...*client.Received) {
+	f := func(set func(*recordingReceiver), unread int, wantErr, wantOut, wantRemovals string, messages ...*client.Received) {
 		t.Helper()
 		synctest.Test(t, func(t *testing.T) {
 			t.Helper()
@@ -239,7 +238,7 @@ func TestRemoveRetained(t *testing.T) {
 				return nil
 			}
 			set(e)
-			err := e.hear(t, time.Minute, messages...)
+			err := e.deliver(t, time.Minute, messages...)
 			if fmt.Sprint(err) != wantErr || e.out.text.String() != wantOut || strings.Join(e.removals, " ") != wantRemovals {
 				t.Errorf("%v, printed %q, removed %v", err, e.out.text.String(), e.removals)
 			}
@@ -248,13 +247,13 @@ func TestRemoveRetained(t *testing.T) {
 			}
 		})
 	}
-	only := func(e *ears) { e.sel.retainedOnly = true }
+	only := func(e *recordingReceiver) { e.sel.retainedOnly = true }
 	f(only, 0, "<nil>", "1\n2\n", "a b", retained("a", "1"), retained("b", "2"), msg("a", ""), msg("b", ""))
 	f(only, 0, "<nil>", "1\n2\n", "a b", retained("a", "1"), msg("a", ""), retained("b", "2"), msg("b", ""))
 	f(only, 0, "time is up", "1\n", "a", retained("a", "1"))
 	f(only, 1, "<nil>", "1\n", "a", retained("a", "1"), msg("c", "new"))
-	f(func(e *ears) { e.sel.fresh = true }, 0, "time is up", "\nnew\n", "a", retained("a", "1"), msg("b", ""), msg("a", ""), msg("a", "new"))
-	f(func(e *ears) { e.sel.without = []string{"a"} }, 0, "time is up", "2\n", "b", retained("a", "1"), retained("b", "2"), msg("b", ""))
+	f(func(e *recordingReceiver) { e.sel.fresh = true }, 0, "time is up", "\nnew\n", "a", retained("a", "1"), msg("b", ""), msg("a", ""), msg("a", "new"))
+	f(func(e *recordingReceiver) { e.sel.without = []string{"a"} }, 0, "time is up", "2\n", "b", retained("a", "1"), retained("b", "2"), msg("b", ""))
 }
 
 func newWatcher(out io.Writer, acks *int) *watcher {
@@ -300,8 +299,7 @@ func TestWatchPlain(t *testing.T) {
 	})
 }
 
-// TestWatchTerminal: it draws on the other screen, in the size of the moment,
-// and leaves the last table behind.
+// TestWatchTerminal checks that the table uses the alternate screen at its current size, and stays visible at the end.
 func TestWatchTerminal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder

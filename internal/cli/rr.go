@@ -72,7 +72,7 @@ func (x *rr) register(c *cobra.Command) {
 	number(g, &x.count, 1, 1<<31, "count", "C", "answers to each request (default 1), or with --latency number of requests (default 100)")
 	g.toggle(&x.fresh, "no-retained", "R", "ignore retained messages")
 	x.wait = 10 * time.Second
-	g.seconds(&x.wait, "wait", "W", "longest wait for the answers to a request, or with --serve for the command; 0: for ever")
+	g.seconds(&x.wait, "wait", "W", "longest wait for the answers to a request, or with --serve for the command; 0: forever")
 
 	g = newGroup(c, "Measure and answer")
 	g.toggle(&x.latency, "latency", "", "send requests one after the other and measure the answers")

@@ -43,8 +43,8 @@ func warnOfSecrets(p Process) {
 // secret is a part of an argument that other users must not see.
 type secret struct{ arg, from, to int }
 
-// secretsIn finds the passwords in a command line, which begins with the program's name. It may find some that are
-// none, such as the value of a message that begins with -P.
+// secretsIn finds the passwords in a command line, which begins with the program's name. It may return false matches,
+// such as the value of a message that begins with -P.
 func secretsIn(args []string) (found []secret) {
 	if len(args) < 2 {
 		return nil

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestArguments: passwords are overwritten in the original arguments, and there
-// in the copy.
+// TestArguments checks that passwords are overwritten in the original arguments and kept in the copy.
 func TestArguments(t *testing.T) {
 	for line, want := range map[string]string{
 		"myelin pub -t a -P hush -m b":                    "myelin pub -t a -P **** -m b",

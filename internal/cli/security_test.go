@@ -12,8 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// TestSecurityDocument: the configuration that docs/security.md has to paste is one
-// that `myelin config check` takes, and the tests that it names are there.
+// TestSecurityDocument checks that the configuration in docs/security.md is valid, and that the tests it names exist.
 func TestSecurityDocument(t *testing.T) {
 	text, err := os.ReadFile("../../docs/security.md")
 	if err != nil {

@@ -17,8 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
-// TestServiceFound: whoever names no directory, and stands in none, means the
-// service of the machine.
+// TestServiceFound checks that the service's data directory is used if none is given or found here.
 func TestServiceFound(t *testing.T) {
 	dir := t.TempDir()
 	t.Chdir(dir)
@@ -48,8 +47,7 @@ func TestServiceFound(t *testing.T) {
 	}
 }
 
-// TestFormatRefused: a directory of another version is refused by every command,
-// with what to do.
+// TestFormatRefused checks that every command refuses a directory of another version, with a hint.
 func TestFormatRefused(t *testing.T) {
 	for version, want := range map[byte]string{
 		250: "format version 250, and this program knows version",

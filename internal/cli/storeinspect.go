@@ -98,7 +98,7 @@ func printSummary(w io.Writer, dir string, s disk.Summary) {
 	fmt.Fprintf(w, "QoS 2: %s of publishers, %s in flight to clients\n", count(s.Inbound, "identifier"), count(s.Outbound, "message"))
 	fmt.Fprintf(w, "%s with %d bytes\n", count(s.Retained, "retained message"), s.RetainedBytes)
 	if s.Torn > 0 {
-		fmt.Fprintf(w, "%s at the end of a log were cut by a crash, of which nothing was acknowledged\n", count(int(s.Torn), "byte"))
+		fmt.Fprintf(w, "%s at the end of a log were cut off by a crash; none of them was acknowledged\n", count(int(s.Torn), "byte"))
 	}
 	if s.Leftovers > 0 {
 		fmt.Fprintf(w, "%s of ended sessions and delivered messages, which the broker will delete\n", count(s.Leftovers, "record"))
@@ -209,7 +209,7 @@ func storeQueuesCommand(p Process) *cobra.Command {
 		Args:    oneArg,
 		RunE: func(c *cobra.Command, args []string) error {
 			if sort != "bytes" && sort != "messages" {
-				return usage(fmt.Sprintf("--sort: %q is not a choice", sort), "write bytes or messages")
+				return usage(fmt.Sprintf("--sort: %q is not a valid choice", sort), "write bytes or messages")
 			}
 			if limit < 1 || limit > 10_000 {
 				return usage(fmt.Sprintf("--limit: %d is out of range", limit), "write 1 to 10000")

@@ -38,7 +38,7 @@ func asNobody(t *testing.T, args ...string) (out string, err error) {
 	return string(text), err
 }
 
-// open is a new folder that every user can enter.
+// open returns a new folder that every user can enter.
 func open(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "myelin-test-")
@@ -92,7 +92,7 @@ func TestStoreReadOnlyDirectory(t *testing.T) {
 	}
 }
 
-// TestStoreAsRoot: what root leaves in the directory of a service belongs to the service.
+// TestStoreAsRoot checks that files which root creates in a service's directory belong to the service.
 func TestStoreAsRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root can write to the directory of another user")

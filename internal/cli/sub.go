@@ -76,7 +76,7 @@ func subCommand(p Process) *cobra.Command {
 		set: func(v string) error {
 			no, err := strconv.ParseBool(v)
 			if err != nil {
-				return wants("true or false", v)
+				return expected("true or false", v)
 			}
 			f.reconnect = !no
 			return nil
@@ -111,7 +111,7 @@ func (s *sub) register(c *cobra.Command) {
 		set: func(text string) error {
 			n, err := strconv.ParseFloat(text, 64)
 			if err != nil || !(n > 0 && n <= 100) {
-				return wants("a number above 0, and 100 at most", text)
+				return expected("a number above 0, and 100 at most", text)
 			}
 			s.share = n
 			return nil
@@ -145,7 +145,7 @@ func checkFilter(s string) error {
 func checkPlainFilter(s string) error {
 	f, err := topic.ParseFilter(s)
 	if err == nil && f.Shared() {
-		return wants("a filter without $share", s)
+		return expected("a filter without $share", s)
 	}
 	return err
 }
@@ -207,7 +207,7 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	o.OnMessage = in.handler(handlers) // queued messages of the session
 	work, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
-	tellOfBreaks(&o, f.messages, stop)
+	reportReconnects(&o, f.messages, stop)
 	c, err := f.connect(ctx, o)
 	if err != nil {
 		return err
@@ -239,9 +239,9 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	return err
 }
 
-// tellOfBreaks reports when the connection breaks and when it is back, and calls stop if the server refuses the client
+// reportReconnects reports when the connection breaks and when it is back, and calls stop if the server refuses the client
 // when it reconnects.
-func tellOfBreaks(o *client.Options, w io.Writer, stop context.CancelCauseFunc) {
+func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFunc) {
 	next, broken := o.OnState, false
 	o.OnState = func(e client.StateEvent) {
 		if next != nil {

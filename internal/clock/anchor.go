@@ -27,7 +27,7 @@ func (c *Clock) Anchor() Anchor {
 
 // Continue sets the Clock to the time of a plus the time that has passed since then, or to last if
 // that is later. last is the latest time that is known to have passed. Call Continue before the
-// Clock is used. The zero Anchor only leaves last.
+// Clock is used. With the zero Anchor, only last is used.
 //
 // If the machine has not been restarted, the time that has passed is exact. After a restart it
 // comes from the wall clock. If that shows an earlier time than the Anchor, the Clock continues

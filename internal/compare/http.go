@@ -140,7 +140,7 @@ func (s *httpService) serveCommands(w http.ResponseWriter, r *http.Request) {
 	}
 	n, err := strconv.Atoi(have)
 	if err != nil || n < 0 {
-		http.Error(w, "after wants the number of the last command", http.StatusBadRequest)
+		http.Error(w, "after must be the number of the last command", http.StatusBadRequest)
 		return
 	}
 	switch s.transport.web {

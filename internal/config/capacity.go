@@ -2,7 +2,7 @@ package config
 
 import "time"
 
-// ClientLimits bound what one client may have at a time.
+// ClientLimits are the limits for a single client.
 type ClientLimits struct {
 	// Largest packet from a client. MQTT 5 clients learn it, and are disconnected if they exceed it. A larger message
 	// from an older client is acknowledged and dropped, because the client would send it again forever.
@@ -29,7 +29,7 @@ type ClientLimits struct {
 	MaxSessionExpiry time.Duration `key:"max_session_expiry,seconds" range:"0..1193046h28m14s"`
 }
 
-// Limits bound what one client, or all clients together, may take.
+// Limits are the limits for a single client and for all clients together.
 type Limits struct {
 	ClientLimits
 	// Memory for the whole program. When three quarters are used, new clients are refused (MQTT 5: reason code 0x89);
@@ -57,18 +57,20 @@ type Limits struct {
 	MaxConnectPacket Size `key:"max_connect_packet" default:"128KiB" range:"16..268435455"`
 	// Topic aliases that the broker sets for an MQTT 5 client that allows them. 0: none.
 	TopicAliasOutbound int `key:"topic_alias_outbound" default:"32" range:"0..65535"`
-	// Connections by which a client identifier may exceed one per second, before each further one waits a second. At
-	// twice the number they are refused (MQTT 5: reason code 0x9F). Only connections count that replace another one, as
-	// when two devices share an identifier, or that come while clients wait to connect. 0: no limit.
+	// A client identifier may connect once per second, plus a burst of this size. After that, each connection is
+	// delayed by a second. At twice the number they are refused (MQTT 5: reason code 0x9F). A connection counts only if
+	// it replaces another one, as when two devices share an identifier, or if it arrives while clients wait to connect.
+	// 0: no limit.
 	MaxReconnects int `key:"max_reconnects" default:"300" range:"0..1073741824"`
 	// Bytes that wait for the socket of a connection. Above it QoS 0 messages are dropped and counted; QoS 1 and 2
 	// messages wait in the queue.
 	MaxOutboundBytes Size `key:"max_outbound_bytes" default:"4MiB" range:"1KiB..1024GiB"`
 }
 
-// Rates count PUBLISH packets, and bytes of all packets. The name in place of $whose is that of the field with the Rates.
+// Rates count PUBLISH packets, and bytes of all packets. In the documentation, $whose is replaced by the tag `whose` of
+// the enclosing field.
 type Rates struct {
-	// Messages per second from $whose. Those of a whole second may come at once. 0: no limit.
+	// Messages per second from $whose. A second's worth may arrive in one burst. 0: no limit.
 	MessagesIn int `key:"messages_in" range:"0..1099511627776"`
 	// Bytes per second from $whose, in the same way.
 	BytesIn Size `key:"bytes_in" range:"0..1024GiB"`
@@ -78,7 +80,7 @@ type Rates struct {
 	BytesOut Size `key:"bytes_out" range:"0..1024GiB"`
 }
 
-// Quotas are what clients may take in a second, and have at a time.
+// Quotas are the rates and limits for a group of clients.
 type Quotas struct {
 	Client   Rates `prefix:"client_" whose:"a client"`
 	User     Rates `prefix:"user_" whose:"all clients of one user name together"`
@@ -88,18 +90,18 @@ type Quotas struct {
 	// (0x96). Listeners can have their own section `quotas`, and so can users and roles, by name below `users` and
 	// `roles`, see docs/limits.md.
 	Over string `key:"over" default:"slow" words:"slow refuse disconnect"`
-	// ClientLimits are lower than those of section limits; 0: that one counts.
+	// ClientLimits lower the values in section limits. 0 leaves a value unchanged.
 	ClientLimits `lower:"limits"`
 }
 
-// UserQuotas are the quotas of one user, or of everybody with a role of the access policy, at one listener; "": at all
-// listeners for which there are no others.
+// UserQuotas are the quotas of one user or role on one listener. If Listener is empty, they apply on all other
+// listeners.
 type UserQuotas struct {
 	User, Role, Listener string
 	Quotas
 }
 
-// Queue bounds what waits for clients that are away or slow.
+// Queue limits the messages that wait for absent or slow clients.
 type Queue struct {
 	// Messages that wait for a client that is absent or too slow. 0: no limit.
 	MaxMessages int `key:"max_messages,restart" default:"10000" range:"0..1073741824"`

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
-// checks are what a value must be besides of its kind and in its range, by the name that a field's tag has. Each
-// returns what is wrong with a value of the key name, and what to try; "" if nothing is.
+// checks returns the additional validations by the name in a field's `check` tag. Each returns an error text and a
+// hint, or "" if the value is valid.
 func checks() map[string]func(name, v string) (what, hint string) {
 	return map[string]func(name, v string) (what, hint string){
 		"data": checkData, "claim": checkClaim, "pprof": checkPprof, "http": checkHTTP, "web": checkWeb, "domain": checkDomain,
@@ -24,7 +24,7 @@ func checks() map[string]func(name, v string) (what, hint string) {
 // checkData refuses an empty path, which would be the working directory.
 func checkData(name, v string) (what, hint string) {
 	if v == "" {
-		return name + ": no directory is named", "name one, or write memory for durability to keep nothing"
+		return name + ": no directory is named", "name one, or set durability to memory to store nothing"
 	}
 	return "", ""
 }
@@ -44,7 +44,7 @@ func checkPprof(name, v string) (what, hint string) {
 	}
 	host, _, err := net.SplitHostPort(v)
 	if err != nil {
-		return name + ": wants host:port, got " + fault.Quote(v), try
+		return name + ": expected host:port, got " + fault.Quote(v), try
 	}
 	if !isLoopback(host) {
 		return name + ": " + fault.Quote(v) + " is not a loopback address", try
@@ -59,7 +59,7 @@ func checkHTTP(name, v string) (what, hint string) {
 	}
 	_, port, err := net.SplitHostPort(v)
 	if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil {
-		return name + ": wants host:port, got " + fault.Quote(v), "for example: 127.0.0.1:8090, auto or off"
+		return name + ": expected host:port, got " + fault.Quote(v), "for example: 127.0.0.1:8090, auto or off"
 	}
 	return "", ""
 }
@@ -87,7 +87,7 @@ func checkMode(name, v string) (what, hint string) {
 	return "", ""
 }
 
-// checkPrefix says what is wrong with an address or a network.
+// checkPrefix accepts an address or a network.
 func checkPrefix(name, v string) (what, hint string) {
 	if _, err := ParsePrefix(v); err != nil {
 		return name + ": " + fault.Quote(v) + " is not an address or a network", "for example: 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32"
@@ -95,7 +95,7 @@ func checkPrefix(name, v string) (what, hint string) {
 	return "", ""
 }
 
-// checkOrigin says what is wrong with the origin of web pages.
+// checkOrigin accepts a web origin or one of the keywords.
 func checkOrigin(name, v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if slices.Contains([]string{"*", "local", "same", "null"}, v) ||
@@ -105,20 +105,20 @@ func checkOrigin(name, v string) (what, hint string) {
 	return name + ": " + fault.Quote(v) + " is not an origin", "for example: https://app.example.org, without a path, or local, same or *"
 }
 
-// checkPath says what is wrong with a path of WebSocket clients.
+// checkPath accepts a WebSocket path.
 func checkPath(name, v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if err != nil || !strings.HasPrefix(v, "/") || u.Host != "" || u.EscapedPath() != v {
 		return name + ": " + fault.Quote(v) + " is not a path", "write it as in a URL, such as /mqtt, or /* for any"
 	}
 	if i := strings.Index(v, "*"); i >= 0 && (i < len(v)-1 || v[i-1] != '/') {
-		return name + ": " + fault.Quote(v) + " has a * that is not behind the last slash",
+		return name + ": " + fault.Quote(v) + " has a * that does not follow the last slash",
 			"write /* for any path, or /devices/* for all that begin with /devices/"
 	}
 	return "", ""
 }
 
-// checkTemplate says what is wrong with a template over a certificate.
+// checkTemplate accepts a template of certificate fields.
 func checkTemplate(name, v string) (what, hint string) {
 	if v == "" {
 		return "", ""

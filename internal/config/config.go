@@ -1,11 +1,9 @@
-// Package config turns a YAML file, the environment and the command line's
-// flags into one plain struct, and reports everything that is wrong with them
-// in one run, each fault with its place and what to try.
+// Package config reads a YAML file, the environment and the flags into one plain struct. It reports all errors at once,
+// each with its location and a hint.
 //
-// A setting is a field of Config, with its documentation as the comment, and its
-// name, default and range as tags. The file's keys, the environment's names, the
-// flags and docs/reference/configuration.md all come from that. A flag beats the environment,
-// the environment beats the file, the file beats the default.
+// A setting is a field of Config, with its documentation as the comment, and its name, default and range as tags. The
+// file's keys, the environment variables, the flags and docs/reference/configuration.md all come from that. Flags
+// override the environment, which overrides the file.
 //
 // The package does not know what the settings do: package daemon hands them to
 // the broker. It starts no goroutine and reads nothing but the file that it is
@@ -14,7 +12,8 @@ package config
 
 import "time"
 
-// Config is every setting of `myelin serve`, with defaults filled in. Each comment is the documentation of its setting.
+// Config holds every setting of `myelin serve`, with defaults filled in. Each comment is the documentation of its
+// setting.
 type Config struct {
 	// Addresses where clients connect: `tcp://host:port`, `tls://host:port`, `unix:///path/of/socket`,
 	// `ws://host:port/path` or `wss://host:port/path`. The default path is `/mqtt`; `/*` accepts any. Without a host,
@@ -45,18 +44,18 @@ type Config struct {
 	// Loopback address (`127.0.0.1:6060`) that serves Go's profiles under /debug/pprof/. Empty: off.
 	Pprof string `key:"pprof,restart" check:"pprof"`
 
-	Access         Access         `section:"access"` // of listeners that have none of their own
+	Access         Access         `section:"access"` // for listeners without a section of their own
 	Socket         Socket         `section:"socket"` // likewise
 	Authentication Authentication `section:"authentication"`
 	JWT            JWT            `section:"jwt"`
 	AuthHTTP       AuthHTTP       `section:"auth_http"`
 	Authorization  Authorization  `section:"authorization"`
-	TLS            TLS            `section:"tls"` // of listeners that have none of their own
+	TLS            TLS            `section:"tls"` // for listeners without a section of their own
 	ACME           ACME           `section:"acme"`
 	Disk           Disk           `section:"disk"`
 	Log            Log            `section:"log"`
 	Limits         Limits         `section:"limits"`
-	Quotas         Quotas         `section:"quotas"` // of clients whose listener or user has no others
+	Quotas         Quotas         `section:"quotas"` // unless the listener or the user overrides them
 	Queue          Queue          `section:"queue"`
 	Shared         Shared         `section:"shared"`
 	Retain         Retain         `section:"retain"`
@@ -66,23 +65,21 @@ type Config struct {
 	Tracing        Tracing        `section:"tracing"`
 	Monitor        Monitor        `section:"monitor"`
 
-	UserQuotas []UserQuotas // of section quotas, below users and roles
+	UserQuotas []UserQuotas // from quotas.users and quotas.roles
 }
 
 // Listener is one place where clients connect.
 type Listener struct {
 	URL string // tcp or tls://host:port, unix:///path, ws or wss://host:port/path
-	TLS *TLS   // of tls and wss; nil for the others. What it leaves out is section tls's.
-	// Systemd is the name of the socket that systemd has opened for it; "": one with
-	// its address, or none.
+	TLS *TLS   // merged with section tls; nil unless the scheme is tls or wss
+	// Systemd is the name of the socket that systemd has opened for the listener. If it is empty, sockets are matched
+	// by address.
 	Systemd string
-	// Access is the listener's own, with what it leaves out from section access;
-	// nil: it has none.
+	// Access is the listener's own section, merged with the general one. It is nil if the listener has none.
 	Access *Access
 	Socket *Socket // likewise
 	Quotas *Quotas // likewise
-	// Authentication is the methods of the listener's own; none: those of section
-	// authentication.
+	// Authentication lists the listener's own methods. If it is empty, section authentication applies.
 	Authentication []string
 }
 
@@ -90,8 +87,8 @@ type Listener struct {
 func Default() Config {
 	c := Config{Listeners: []Listener{{URL: "tcp://localhost:1883"}, {URL: "ws://localhost:8083/mqtt"}}}
 	for _, k := range Keys() {
-		if k.standard != "" {
-			k.set(&c, k.standard) // TestTags checks that it can be
+		if k.defaultText != "" {
+			k.set(&c, k.defaultText) // TestTags checks that the default is valid
 		}
 	}
 	return c

@@ -82,8 +82,7 @@ func TestNothingGivenIsTheDefault(t *testing.T) {
 	}
 }
 
-// TestExampleIsTheDefault: the file of the documentation loads, and says what
-// the program does without it.
+// TestExampleIsTheDefault checks that the documented example file gives the default configuration.
 func TestExampleIsTheDefault(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const file = "myelin.yaml"
@@ -97,7 +96,7 @@ func TestExampleIsTheDefault(t *testing.T) {
 	}
 }
 
-// TestKeysCoverConfig: every field of Config is the place of exactly one key.
+// TestKeysCoverConfig checks that every field of Config has exactly one key.
 func TestKeysCoverConfig(t *testing.T) {
 	var c Config
 	places := map[any]string{}
@@ -191,9 +190,9 @@ func TestEachKeyFromEachSource(t *testing.T) {
 	}
 }
 
-// TestDataStandsBesideTheFile: a relative path counts from the folder of the
-// file, unless the environment or a flag names it.
-func TestDataStandsBesideTheFile(t *testing.T) {
+// TestDataIsRelativeToTheFile checks that a path is relative to the file's folder, unless it comes from the environment
+// or a flag.
+func TestDataIsRelativeToTheFile(t *testing.T) {
 	dir := t.TempDir()
 	bare, named := filepath.Join(dir, "bare.yaml"), filepath.Join(dir, "named.yaml")
 	write(t, bare, "loops: 1\n")
@@ -222,7 +221,7 @@ func TestDataStandsBesideTheFile(t *testing.T) {
 	}
 }
 
-// other is a value that is not the default.
+// other returns a value that is not the default.
 func other(k Key) string {
 	switch k.Kind {
 	case Switch:
@@ -307,7 +306,7 @@ func TestPrecedence(t *testing.T) {
 	f("", env, flags[:1], 3, "tcp://env:1 tcp://env:2")
 }
 
-// TestAccessOfListeners: a listener's own section beats section access, key by key.
+// TestAccessOfListeners: a listener's own section overrides section access, key by key.
 func TestAccessOfListeners(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	write(t, file, `
@@ -347,9 +346,8 @@ listeners:
 	}
 }
 
-// TestQuotasOfOthers: each key of a quota is the user's, else the listener's, else
-// that of section quotas.
-func TestQuotasOfOthers(t *testing.T) {
+// TestQuotaPrecedence checks the order for each key: user, listener, section quotas.
+func TestQuotaPrecedence(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	write(t, file, `
 quotas:
@@ -408,16 +406,15 @@ listeners:
 	}
 }
 
-// TestQuotasThatNeverCount: a bound that section limits makes useless, one that no
-// client could live with, and what is no user's own are faults, at their lines.
-func TestQuotasThatNeverCount(t *testing.T) {
+// TestInvalidQuotas checks the errors for quotas that have no effect, are too small, or do not apply to users.
+func TestInvalidQuotas(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "m.yaml")
 	for text, want := range map[string]string{
-		"quotas:\n  max_packet_size: 32MiB":                                                            "m.yaml:2: quotas.max_packet_size: 32MiB never counts, as limits.max_packet_size is 16MiB",
+		"quotas:\n  max_packet_size: 32MiB":                                                            "m.yaml:2: quotas.max_packet_size: 32MiB has no effect, because limits.max_packet_size is 16MiB",
 		"quotas:\n  max_packet_size: 5":                                                                "m.yaml:2: quotas.max_packet_size: 5 is too little",
-		"limits:\n  topic_alias_maximum: 0\nquotas:\n  topic_alias_maximum: 3":                         "m.yaml:4: quotas.topic_alias_maximum: 3 never counts, as limits.topic_alias_maximum is 0",
-		"limits:\n  max_keep_alive: 1m\nquotas:\n  users:\n    a:\n      max_keep_alive: 2m":           "m.yaml:6: quotas.max_keep_alive: 2m never counts, as limits.max_keep_alive is 1m",
-		"listeners:\n  - url: tcp://:0\n    quotas:\n      max_will_size: 0\n      max_inflight: 5000": "m.yaml:5: quotas.max_inflight: 5000 never counts, as limits.max_inflight is 1024",
+		"limits:\n  topic_alias_maximum: 0\nquotas:\n  topic_alias_maximum: 3":                         "m.yaml:4: quotas.topic_alias_maximum: 3 has no effect, because limits.topic_alias_maximum is 0",
+		"limits:\n  max_keep_alive: 1m\nquotas:\n  users:\n    a:\n      max_keep_alive: 2m":           "m.yaml:6: quotas.max_keep_alive: 2m has no effect, because limits.max_keep_alive is 1m",
+		"listeners:\n  - url: tcp://:0\n    quotas:\n      max_will_size: 0\n      max_inflight: 5000": "m.yaml:5: quotas.max_inflight: 5000 has no effect, because limits.max_inflight is 1024",
 		"quotas:\n  users:\n    a:\n      listener_bytes_in: 3":                                        "m.yaml:4: listener_bytes_in is not for users or roles",
 		"quotas:\n  users:\n    '':\n      max_inflight: 3":                                            "m.yaml:3: section quotas: a user or role without a name",
 		"quotas:\n  roles:\n    a:\n      max_inflight: 3":                                             "m.yaml:3: section quotas: there is no role \"a\", as there are no access rules",
@@ -434,8 +431,8 @@ func TestQuotasThatNeverCount(t *testing.T) {
 	}
 }
 
-// TestTLSOfListeners: a listener's own section beats section tls, key by key, and
-// its certificate comes with its own key; files count from the configuration's.
+// TestTLSOfListeners checks that a listener's own section overrides section tls key by key, that its certificate does
+// not inherit the general key, and that paths are relative to the file.
 func TestTLSOfListeners(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "myelin.yaml")
@@ -489,14 +486,14 @@ listeners:
 	}
 }
 
-// TestAllSourcesReportTogether: a fault of one source hides none of another.
+// TestAllSourcesReportTogether checks that an error in one source does not hide errors in another.
 func TestAllSourcesReportTogether(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "m.yaml", "loops: many\nlisteners:\n  - url: tcp://127.0.0.1:1\n")
 	_, faults := Load("m.yaml",
 		[]string{"MYELIN_QEUE_POLICY=refuse", "MYELIN_CONFIG=m.yaml", "MYELIN_SERVICE_HOST=10.0.0.1", "MYELIN_PORT_1883_TCP=x", "MYELIN_IO=epoll"},
 		[]Flag{{"limits-receive-maximum", "0"}, {"listen", "tcp://a:1"}, {"listen", "ws://a:1/x"}, {"loop", "1"}})
-	want := `m.yaml:1: loops: wants a whole number, got the text "many"
+	want := `m.yaml:1: loops: expected a whole number, got the text "many"
     write digits, such as 0
 MYELIN_IO: io: "epoll" is not a choice
     write one of auto, reactor, goroutine
@@ -514,8 +511,8 @@ MYELIN_QEUE_POLICY: no such setting
 	}
 }
 
-// TestFilesAsPeopleWriteThem: truth values in capitals, numbers in quotes, and what
-// editors add give the same configuration. Another encoding is named.
+// TestFilesAsPeopleWriteThem: booleans in capitals, numbers in quotes, and the additions of editors give the same
+// configuration. Another encoding is named.
 func TestFilesAsPeopleWriteThem(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "myelin.yaml")
 	load := func(text string) (Config, Faults) {
@@ -629,8 +626,7 @@ func TestPprofOnLoopbackOnly(t *testing.T) {
 	}
 }
 
-// FuzzLoad: whatever a file holds, loading it ends, and each fault has a place
-// and says something.
+// FuzzLoad checks that loading any file terminates, and that each fault has a location and a text.
 func FuzzLoad(f *testing.F) {
 	files, _ := filepath.Glob("testdata/*.yaml")
 	for _, name := range files {

@@ -1,6 +1,9 @@
 package config
 
-import "time"
+import (
+	"strconv"
+	"time"
+)
 
 // Access says who may connect to a listener. Lists hold addresses and networks, such as 192.0.2.7 and 2001:db8::/32.
 type Access struct {
@@ -17,7 +20,7 @@ type Access struct {
 	// Number of those that have no CONNACK yet. Leave room for many devices behind one router that return at the same
 	// time. 0: no limit except `limits.max_connecting`.
 	MaxConnectingPerAddr int `key:"max_connecting_per_address" range:"0..1073741824"`
-	// New connections per second to a listener. Those of a whole second may come at once; further ones are closed. 0:
+	// New connections per second to a listener. A second's worth may arrive in one burst; further ones are closed. 0:
 	// no limit.
 	Rate int `key:"rate" range:"0..1073741824"`
 	// The same for connections from one address. 0: no limit.
@@ -45,6 +48,12 @@ type Socket struct {
 	// Owner of Unix sockets: `user`, `user:group` or `:group`, by name or number. Only root can choose another user.
 	// Empty: the user of the program.
 	Owner string `key:"owner,restart"`
+}
+
+// FileMode returns Mode as a number, or 0 if it is not set.
+func (s Socket) FileMode() uint32 {
+	n, _ := strconv.ParseUint(s.Mode, 8, 32) // was checked
+	return uint32(n)
 }
 
 // TLS says how connections are encrypted, and which clients may make them. Paths are ready to open.
@@ -91,7 +100,7 @@ type TLS struct {
 	Reload time.Duration `key:"reload,seconds" default:"5s" range:"0..1h"`
 }
 
-// ACME obtains the certificates of listeners that name none from an authority.
+// ACME configures automatic certificates for the listeners that name no certificate file.
 type ACME struct {
 	// Host names for which an authority issues and renews certificates (ACME), used by all TLS listeners without
 	// `cert`. By naming one you agree to the authority's terms. The authority connects to the host on port 443, where a

@@ -55,12 +55,12 @@ func TestDocsOfFields(t *testing.T) {
 	golden(t, "documentation.txt", b.String())
 }
 
-// TestTags checks what the tags of the settings say: a mistake in one would be silent.
+// TestTags validates the tags of the settings, in which a mistake would go unnoticed.
 func TestTags(t *testing.T) {
 	for _, k := range Keys() {
 		var c Config
-		if what, _ := k.set(&c, k.Default()); k.standard != "" && (what != "" || k.format(&c) != k.standard) {
-			t.Errorf("%s: the default %q is read as %q: %s", k.Name, k.standard, k.format(&c), what)
+		if what, _ := k.set(&c, k.Default()); k.defaultText != "" && (what != "" || k.format(&c) != k.defaultText) {
+			t.Errorf("%s: the default %q is read as %q: %s", k.Name, k.defaultText, k.format(&c), what)
 		}
 		if _, ranged := k.field(&c).(*string); !ranged && (k.Kind == Count || k.Kind == Bytes || k.Kind == Span) && k.max <= k.min {
 			t.Errorf("%s: its range is %d to %d", k.Name, k.min, k.max)

@@ -9,8 +9,7 @@ import (
 // Fault is one thing that is wrong with the settings.
 type Fault = fault.Fault
 
-// Faults is everything that is wrong: the file's faults by line, then the environment's by name, then the flags' in
-// their order.
+// Faults lists all errors: first the file's by line, then the environment's by name, then the flags' in their order.
 type Faults = fault.Faults
 
 // placed is a fault with the source that it is in.
@@ -33,7 +32,7 @@ func (l *loader) sorted() (all Faults) {
 	return all
 }
 
-// source says where a setting comes from; a later one beats an earlier one.
+// source says where a setting comes from. Later sources override earlier ones.
 type source uint8
 
 const (

@@ -189,7 +189,7 @@ func (f file) words(k Key, n *yaml.Node) {
 	var all []string
 	for _, item := range n.Content {
 		if item.Kind != yaml.ScalarNode || item.ShortTag() != "!!str" || strings.ContainsAny(item.Value, ", ") || item.Value == "" {
-			f.fault(item, fmt.Sprintf("%s: wants words, got %s", k.Name, yamlfile.Describe(item)), "write a list such as "+k.sample())
+			f.fault(item, fmt.Sprintf("%s: expected words, got %s", k.Name, yamlfile.Describe(item)), "write a list such as "+k.sample())
 			return
 		}
 		all = append(all, item.Value)
@@ -199,11 +199,11 @@ func (f file) words(k Key, n *yaml.Node) {
 
 // typed returns what is wrong with the type of a value, or "".
 func (k Key) typed(n *yaml.Node) (what, hint string) {
-	wants := map[Kind]string{Switch: "true or false", Count: "a whole number", Bytes: "a size", Span: "a duration"}[k.Kind]
-	if wants == "" {
-		wants = "text"
+	expected := map[Kind]string{Switch: "true or false", Count: "a whole number", Bytes: "a size", Span: "a duration"}[k.Kind]
+	if expected == "" {
+		expected = "text"
 	}
-	what = fmt.Sprintf("%s: wants %s, got %s", k.Name, wants, yamlfile.Describe(n))
+	what = fmt.Sprintf("%s: expected %s, got %s", k.Name, expected, yamlfile.Describe(n))
 	hint = "write one value, such as " + k.sample()
 	if n.Kind != yaml.ScalarNode {
 		return what, hint
@@ -211,13 +211,13 @@ func (k Key) typed(n *yaml.Node) (what, hint string) {
 	fits := false
 	switch n.ShortTag() {
 	case "!!null":
-		return k.Name + " has no value", "write one, such as " + k.sample() + ", or take the line out"
+		return k.Name + " has no value", "write one, such as " + k.sample() + ", or remove the line"
 	case "!!str":
 		fits = k.Kind != Switch && k.Kind != Count || k.Kind == Switch && truth(n.Value) != "" || k.Kind == Count && isNumber(n.Value)
 	case "!!bool":
 		fits = k.Kind == Switch
 	case "!!int":
-		fits = k.Kind == Count || k.Kind == Bytes || k.Kind == Span || k.Name == "socket.mode" // as it stands there
+		fits = k.Kind == Count || k.Kind == Bytes || k.Kind == Span || k.Name == "socket.mode" // the mode is read as text
 	case "!!float":
 		// A duration of 0.5s is text; a bare 0.5 has no unit and gets that hint.
 		fits = k.Kind == Bytes || k.Kind == Span || k.Kind == Count || slices.Contains(k.Values, n.Value) // a version
@@ -287,7 +287,7 @@ func (f file) likely(name, section string) string {
 		return fmt.Sprintf("write %s: and below it, indented, %s:", s, n)
 	}
 	if p := f.places(name); p != "" {
-		return "it stands " + p
+		return "it belongs " + p
 	}
 	var here, all []string
 	for _, k := range f.keys {
@@ -304,7 +304,7 @@ func (f file) likely(name, section string) string {
 		return "did you mean " + n + "?"
 	}
 	if n := fault.Nearest(name, all); n != "" {
-		return fmt.Sprintf("did you mean %s? It stands %s", n, f.places(n))
+		return fmt.Sprintf("did you mean %s? It belongs %s", n, f.places(n))
 	}
 	return "docs/reference/configuration.md lists the keys"
 }

@@ -16,16 +16,16 @@ type Key struct {
 	Env          string   // in the environment: "MYELIN_LIMITS_MAX_PACKET_SIZE"
 	Flag         string   // on the command line, without dashes: "limits-max-packet-size"
 	Doc          string   // one or two sentences, what it does and what zero means
-	Values       []string // the words it may be; nil: any value of its kind
+	Values       []string // the allowed words; nil: any value of its kind
 	Kind         Kind
 	NeedsRestart bool // a reload cannot apply a change
 
 	min, max int64                                    // bounds, in units, bytes or nanoseconds
 	whole    int64                                    // the value is a multiple of this
 	index    []int                                    // of its field in Config
-	standard string                                   // the default, as it is written
-	path     bool                                     // names files: in a file, relative to its folder
-	check    func(name, v string) (what, hint string) // what only this key demands; "": fine
+	defaultText string                                   // the default, as it is written
+	path     bool                                     // holds paths, which are relative to the configuration file
+	check    func(name, v string) (what, hint string) // additional validation; returns "" if the value is valid
 }
 
 // Kind says how a setting's value is written.
@@ -44,7 +44,7 @@ const (
 	Words              // some of Key.Values
 )
 
-// String names what a person writes.
+// String returns the name of the kind in the documentation.
 func (k Kind) String() string {
 	return [...]string{
 		"text", "word", "true or false", "number", "size", "duration",
@@ -75,12 +75,12 @@ type settings struct {
 	texts map[string]string
 }
 
-// place is where a struct stands in Config.
+// place is the position of a struct in Config.
 type place struct {
 	index   []int  // of its field
-	section string // with a dot behind it
+	section string // with a trailing dot
 	prefix  string // of the keys in the section
-	whose   string // rates they are
+	whose   string // replaces $whose in the documentation
 	lower   string // the section whose values these lower
 }
 
@@ -133,10 +133,10 @@ func (at place) key(f reflect.StructField, tag, text string) Key {
 	if least, most, ok := strings.Cut(f.Tag.Get("range"), ".."); ok {
 		k.min, k.max = k.parse(least), k.parse(most)
 	}
-	k.check, k.standard = checks()[f.Tag.Get("check")], f.Tag.Get("default")
+	k.check, k.defaultText = checks()[f.Tag.Get("check")], f.Tag.Get("default")
 	if at.lower != "" {
-		k.min, k.standard = 0, ""
-		k.Doc = "As `" + name + "` of section `" + at.lower + "`, of which the lower counts. 0: that one."
+		k.min, k.defaultText = 0, ""
+		k.Doc = "As `" + name + "` of section `" + at.lower + "`; the lower value applies. 0: no additional limit."
 	}
 	return k
 }
@@ -195,7 +195,7 @@ func (k Key) section() (section, name string) {
 	return s, n
 }
 
-// documentation.txt has the comment of each setting's field, by `make docs`.
+// documentation.txt holds the comment of each setting's field. `make reference` writes it.
 //
 //go:embed documentation.txt
 var documentationText string

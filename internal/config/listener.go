@@ -11,12 +11,11 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// listeners reads the list of listeners, each a URL, or a mapping with a url and
-// what else the listener has.
+// listeners reads the list of listeners. Each is a URL, or a mapping with `url` and further settings.
 func (f file) listeners(k Key, n *yaml.Node) {
 	const try = "write a list of lines such as `- tcp://127.0.0.1:1883`"
 	if n.Kind != yaml.SequenceNode {
-		f.fault(n, "listeners: wants a list, got "+yamlfile.Describe(n), try)
+		f.fault(n, "listeners: expected a list, got "+yamlfile.Describe(n), try)
 		return
 	}
 	if len(n.Content) == 0 {
@@ -31,12 +30,12 @@ func (f file) listeners(k Key, n *yaml.Node) {
 		case item.Kind == yaml.MappingNode:
 			f.listener(k, item)
 		default:
-			f.fault(item, "listeners: wants a URL, or `url: ...`, in each item, got "+yamlfile.Describe(item), try)
+			f.fault(item, "listeners: expected a URL, or `url: ...`, in each item, got "+yamlfile.Describe(item), try)
 		}
 	}
 }
 
-// listener reads one with more than its URL.
+// listener reads a listener that is written as a mapping.
 func (f file) listener(k Key, item *yaml.Node) {
 	own := map[string]*section{}
 	var methods []string
@@ -51,20 +50,20 @@ func (f file) listener(k Key, item *yaml.Node) {
 		case key.Value == "systemd" && val.Kind == yaml.ScalarNode && !isNull(val):
 			systemd = val.Value
 		case key.Value != "url":
-			urls++ // as it was meant, maybe
+			urls++ // it may be a misspelled url
 			f.fault(key, "unknown key "+fault.Quote(key.Value)+" of a listener",
 				fault.Suggest(key.Value, append(ownSections(), "url", "authentication", "systemd"),
 					"a listener has `url`, `authentication`, `systemd`, `"+strings.Join(ownSections(), "`, `")+"`"))
 		case val.Kind != yaml.ScalarNode || val.ShortTag() != "!!str":
 			urls++
-			f.fault(val, "listeners: url wants text, got "+yamlfile.Describe(val), "write a URL such as tcp://127.0.0.1:1883")
+			f.fault(val, "listeners: expected text for url, got "+yamlfile.Describe(val), "write a URL such as tcp://127.0.0.1:1883")
 		default:
 			urls++
 			f.put(k, val.Value, f.at(val))
 		}
 	})
 	if urls == 0 {
-		f.fault(item, "listeners: an item without `url`", "add `url: tcp://127.0.0.1:1883` to it, or take it out")
+		f.fault(item, "listeners: an item without `url`", "add `url: tcp://127.0.0.1:1883` to it, or remove it")
 	}
 	if len(f.cfg.Listeners) > before {
 		f.own[len(f.own)-1] = own
@@ -73,7 +72,7 @@ func (f file) listener(k Key, item *yaml.Node) {
 	}
 }
 
-// methods reads the methods of authentication of a listener's own.
+// methods reads a listener's own authentication methods.
 func (f file) methods(n *yaml.Node) []string {
 	k, _ := f.key("authentication.methods")
 	var all []string
@@ -83,8 +82,8 @@ func (f file) methods(n *yaml.Node) []string {
 		}
 	}
 	if len(all) == 0 {
-		f.fault(n, "authentication of a listener: wants a list of methods, got "+yamlfile.Describe(n),
-			"write one such as "+k.sample()+"; their settings stand in the sections of the file")
+		f.fault(n, "authentication of a listener: expected a list of methods, got "+yamlfile.Describe(n),
+			"write one such as "+k.sample()+"; each method is configured in its own section")
 		return nil
 	}
 	words, what, hint := k.words(strings.Join(all, ","))
@@ -94,10 +93,10 @@ func (f file) methods(n *yaml.Node) []string {
 	return words
 }
 
-// ownSections are those that a listener may have of its own.
+// ownSections returns the sections that a listener can override.
 func ownSections() []string { return []string{"tls", "access", "socket", "quotas"} }
 
-// ownSection reads a section of a listener: the keys of the section of that name.
+// ownSection reads a section of a listener or user. It has the same keys as the general section.
 func (f file) ownSection(name string, key, val *yaml.Node) *section {
 	s := &section{at: f.at(key), places: map[string]origin{}}
 	if isNull(val) {
@@ -121,12 +120,14 @@ func (f file) ownSection(name string, key, val *yaml.Node) *section {
 	return s
 }
 
-// settleAccess gives each listener with a section access what that leaves out.
-func (l *loader) settleAccess() {
+// mergeListeners merges the sections access and socket with each listener's own.
+func (l *loader) mergeListeners() {
 	for i, own := range l.own {
 		if s := own["access"]; s != nil {
-			a := l.with(s).Access
-			l.cfg.Listeners[i].Access = &a
+			l.cfg.Listeners[i].Access = new(l.with(s).Access)
+		}
+		if s := own["socket"]; s != nil {
+			l.cfg.Listeners[i].Socket = new(l.with(s).Socket)
 		}
 	}
 }
@@ -144,10 +145,9 @@ func ParsePrefix(s string) (netip.Prefix, error) {
 	return p.Masked(), nil
 }
 
-// settleTLS gives each listener with TLS its settings: those of section tls, but
-// for what its own section has. A certificate of its own comes with a key of its
-// own.
-func (l *loader) settleTLS() {
+// mergeTLS merges section tls with each TLS listener's own section. A listener with its own certificate does not
+// inherit the general key.
+func (l *loader) mergeTLS() {
 	for i := range l.cfg.Listeners {
 		n := &l.cfg.Listeners[i]
 		var own *section
@@ -157,8 +157,8 @@ func (l *loader) settleTLS() {
 		}
 		if !n.secure() {
 			if own != nil {
-				l.fault(own.at, fmt.Sprintf("listeners: %s has no TLS, but a section for it", fault.Quote(n.URL)),
-					"write tls:// for tcp://, and wss:// for ws://")
+				l.fault(own.at, fmt.Sprintf("listeners: %s has a section tls, but does not use TLS", fault.Quote(n.URL)),
+					"write tls:// instead of tcp://, or wss:// instead of ws://")
 			}
 			continue
 		}
@@ -182,12 +182,12 @@ func (n Listener) secure() bool {
 	return strings.HasPrefix(n.URL, "tls:") || strings.HasPrefix(n.URL, "wss:")
 }
 
-// checkTLS finds what only the settings together show.
+// checkTLS reports TLS settings that are incomplete or contradict each other.
 func (l *loader) checkTLS(o origin, n *Listener) {
 	t := n.TLS
 	bad := func(what, hint string) { l.fault(o, "listeners: "+fault.Quote(n.URL)+" "+what, hint) }
 	switch k, c, s := len(t.Key), len(t.Cert), len(t.OCSP); {
-	case c == 0 && len(l.cfg.ACME.Domains) > 0: // an authority makes them
+	case c == 0 && len(l.cfg.ACME.Domains) > 0: // ACME provides the certificates
 	case c == 0:
 		bad("has no certificate",
 			"give `cert` and `key` in a section `tls`, of the listener or for all, or with --tls-cert and --tls-key; "+
@@ -196,18 +196,18 @@ func (l *loader) checkTLS(o origin, n *Listener) {
 		bad("has a certificate or a key without a name", "name the file")
 	case k > 0 && k != c:
 		bad(fmt.Sprintf("has %d certificates and %d keys", c, k),
-			"give one key for each certificate, in the same order, or none where they stand in the certificates' files")
+			"give one key for each certificate, in the same order, or none if the keys are in the certificate files")
 	case s > 0 && s != c:
-		bad(fmt.Sprintf("has %d certificates and %d OCSP answers", c, s),
+		bad(fmt.Sprintf("has %d certificates and %d OCSP responses", c, s),
 			`give one for each certificate, in the same order, "" where there is none`)
 	}
 	switch {
 	case t.ClientCerts != "none" && t.ClientCA == "":
-		bad("asks clients for certificates and knows no authority", "name its file as `client_ca`")
+		bad("asks clients for certificates, but trusts no authority", "name its file as `client_ca`")
 	case t.ClientCerts == "none" && (t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""):
-		bad("has settings for clients' certificates and asks for none", "write required or optional for `client_certs`")
+		bad("has settings for client certificates, but does not ask for one", "write required or optional for `client_certs`")
 	case t.ClientCerts == "optional" && t.ClientIDFrom != "":
-		bad("takes client identifiers from certificates that are optional: who shows none could take a device's",
+		bad("takes client identifiers from optional certificates: a client without one could use a device's identifier",
 			"write `client_certs: required`, and another listener for clients without a certificate")
 	}
 	if t.MaxVersion < t.MinVersion {

@@ -17,10 +17,8 @@ type Flag struct {
 	Value string
 }
 
-// Load reads the settings: the defaults, then the file (none if its name is
-// empty), then the environment (NAME=value, as os.Environ gives it; an empty
-// value counts as none), then the flags, each beating what comes before it. Faults has everything that is
-// wrong; the Config is fit for use only if there are none.
+// Load reads the defaults, the file, the environment and the flags. Each overrides the ones before it. file may be "".
+// env has the form of os.Environ; empty values are ignored. The Config is valid only if there are no Faults.
 func Load(file string, env []string, flags []Flag) (Config, Faults) {
 	l := newLoader()
 	if file != "" {
@@ -28,16 +26,15 @@ func Load(file string, env []string, flags []Flag) (Config, Faults) {
 	}
 	l.readEnv(env)
 	l.readFlags(flags)
-	l.place(file, "authorization.policy", &l.cfg.Authorization.Policy)
-	l.place(file, "data", &l.cfg.Data)
-	l.place(file, "acme.cache", &l.cfg.ACME.Cache)
-	l.place(file, "authentication.password_file", &l.cfg.Authentication.PasswordFile)
+	l.resolvePath(file, "authorization.policy", &l.cfg.Authorization.Policy)
+	l.resolvePath(file, "data", &l.cfg.Data)
+	l.resolvePath(file, "acme.cache", &l.cfg.ACME.Cache)
+	l.resolvePath(file, "authentication.password_file", &l.cfg.Authentication.PasswordFile)
 	l.checkListeners()
 	l.checkCluster()
-	l.settleAccess()
-	l.settleSockets()
-	l.settleQuotas()
-	l.settleTLS()
+	l.mergeListeners()
+	l.mergeQuotas()
+	l.mergeTLS()
 	return l.cfg, l.sorted()
 }
 
@@ -45,10 +42,10 @@ func Load(file string, env []string, flags []Flag) (Config, Faults) {
 type loader struct {
 	cfg    Config
 	keys   []Key
-	set    map[string]source     // who set a key last
+	set    map[string]source     // the source that last set each key
 	places map[string]origin     // and where
 	origin []origin              // of each listener
-	own    []map[string]*section // sections of each listener's own, by name
+	own    []map[string]*section // each listener's own sections, by name
 	users  []userSection         // quotas of users
 	faults []placed
 }
@@ -57,7 +54,7 @@ func newLoader() *loader {
 	return &loader{cfg: Default(), keys: Keys(), set: map[string]source{}, places: map[string]origin{}}
 }
 
-// section is keys that were set in a section of a listener's own.
+// section holds the keys that a listener or user overrides.
 type section struct {
 	cfg    Config
 	keys   []Key
@@ -76,8 +73,7 @@ func (l *loader) fault(o origin, what, hint string) {
 	l.faults = append(l.faults, placed{Fault{Where: o.where, Line: o.line, What: what, Hint: hint}, o.source})
 }
 
-// put sets one key. A list is replaced by the first value of a stronger source
-// and grows by those that follow.
+// put sets one key. The first value from a source replaces a list; further values are appended.
 func (l *loader) put(k Key, v string, o origin) {
 	switch {
 	case k.Kind == URLs:
@@ -95,8 +91,8 @@ func (l *loader) put(k Key, v string, o origin) {
 	}
 }
 
-// place has a path that no stronger source names stand beside the file.
-func (l *loader) place(file, key string, path *string) {
+// resolvePath makes a path relative to the file's folder, unless it comes from the environment or a flag.
+func (l *loader) resolvePath(file, key string, path *string) {
 	if file != "" && *path != "" && l.set[key] <= fromFile && !filepath.IsAbs(*path) {
 		*path = filepath.Join(filepath.Dir(file), *path)
 	}
@@ -134,7 +130,7 @@ func (l *loader) readEnv(env []string) {
 	for _, e := range env {
 		name, v, _ := strings.Cut(e, "=")
 		if v == "" || !strings.HasPrefix(name, envPrefix) || foreignEnv(name) {
-			continue // an empty value is how some starters leave a name out
+			continue // some launchers unset a variable by making it empty
 		}
 		o := origin{where: name, source: fromEnv}
 		k, ok := l.byName(name, of)
@@ -151,9 +147,8 @@ func (l *loader) readEnv(env []string) {
 	}
 }
 
-// foreignEnv tells names that are not settings: those that package cli reads
-// itself, and those that Kubernetes sets in every container near a service that
-// is called myelin.
+// foreignEnv reports whether a variable is not a setting. Package cli reads some itself, and Kubernetes sets others if
+// there is a service called myelin.
 func foreignEnv(name string) bool {
 	switch name {
 	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_PORT":
@@ -175,7 +170,7 @@ func (l *loader) readFlags(flags []Flag) {
 	}
 }
 
-// checkListeners finds what only the whole list shows.
+// checkListeners reports addresses that appear twice.
 func (l *loader) checkListeners() {
 	seen := map[string]origin{}
 	for i, n := range l.cfg.Listeners {
@@ -185,7 +180,7 @@ func (l *loader) checkListeners() {
 		o := l.origin[i]
 		at := endpoint(n.URL)
 		if at == "" {
-			continue // port 0: another one each time
+			continue // port 0 selects a free port
 		}
 		if first, twice := seen[at]; twice {
 			hint := "first given by " + Fault{Where: first.where, Line: first.line}.Place()
@@ -221,7 +216,7 @@ func Changed(a, b Config) []string {
 	return names
 }
 
-// sameOwn says that no listener of both has another value of k, which may be its own.
+// sameOwn reports whether k has the same value for each listener that is in both configurations.
 func sameOwn(k Key, a, b Config) bool {
 	for _, x := range a.Listeners {
 		i := slices.IndexFunc(b.Listeners, func(y Listener) bool { return y.URL == x.URL })
@@ -253,7 +248,7 @@ func (n Listener) Settings(c Config) Config {
 	return c
 }
 
-// ownMethods are the methods of authentication of listeners that have their own.
+// ownMethods returns the listeners' own authentication methods, by URL.
 func ownMethods(c Config) map[string][]string {
 	own := map[string][]string{}
 	for _, l := range c.Listeners {

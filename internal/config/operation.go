@@ -29,14 +29,14 @@ type HTTP struct {
 	Open []string `key:"open,restart" words:"health metrics status"`
 }
 
-// Tracing says where the broker reports the way of single messages.
+// Tracing says where the broker sends traces of messages.
 type Tracing struct {
 	// Address of an OpenTelemetry collector that accepts OTLP over HTTP, such as `http://localhost:4318`. It gets spans for
 	// the messages whose user property `traceparent` asks for it, see docs/wire.md. Empty: none.
 	URL string `key:"url,restart" check:"web"`
 }
 
-// Monitor says what the broker monitors beside its work.
+// Monitor configures the monitor that runs inside the broker.
 type Monitor struct {
 	// File with probes that this program runs besides the broker, as `myelin monitor` does, see docs/monitoring.md. It
 	// is read again at SIGHUP. Empty: none.

@@ -26,8 +26,7 @@ type userSection struct {
 	own  *section
 }
 
-// with is the configuration with what own sections have in place of the same keys;
-// the last has the last word.
+// with returns the configuration with the keys of the given sections applied. Later sections override earlier ones.
 func (l *loader) with(own ...*section) Config {
 	merged := l.cfg
 	for _, s := range own {
@@ -38,10 +37,9 @@ func (l *loader) with(own ...*section) Config {
 	return merged
 }
 
-// settleQuotas gives listeners and users with sections of their own what those
-// leave out. A key comes from the user's section, or else from that of the role, else the
-// listener's, else the section's.
-func (l *loader) settleQuotas() {
+// mergeQuotas merges the quotas of listeners, users and roles with section quotas. The order of precedence is user,
+// role, listener, section.
+func (l *loader) mergeQuotas() {
 	all := section{cfg: l.cfg, places: l.places}
 	for _, k := range l.keys {
 		if s, _ := k.section(); s == "quotas" && l.set[k.Name] != 0 {
@@ -58,7 +56,7 @@ func (l *loader) settleQuotas() {
 	}
 	users := slices.DeleteFunc(slices.Clone(l.users), func(u userSection) bool { return u.role })
 	roles := slices.DeleteFunc(l.users, func(u userSection) bool { return !u.role })
-	for _, u := range append(users, roles...) { // the first that fits counts
+	for _, u := range append(users, roles...) { // the first match applies
 		l.checkBounds(u.own)
 		l.checkUser(u)
 		q := UserQuotas{User: u.name}
@@ -76,8 +74,7 @@ func (l *loader) settleQuotas() {
 	}
 }
 
-// checkBounds finds what never counts, as section limits allows less, and what
-// no client could live with.
+// checkBounds reports quotas that are too small to work, or that have no effect because section limits is lower.
 func (l *loader) checkBounds(s *section) {
 	for _, k := range s.keys {
 		_, name := k.section()
@@ -91,21 +88,21 @@ func (l *loader) checkBounds(s *section) {
 		case own < limit.min:
 			least, _ := limit.Bounds()
 			l.fault(s.places[k.Name], k.Name+": "+k.format(&s.cfg)+" is too little",
-				"write "+least+" or more, or 0 for that of section limits")
+				"write "+least+" or more, or 0 to use the value in section limits")
 		case own > all && (all > 0 || name == "topic_alias_maximum"):
 			l.fault(s.places[k.Name],
-				fmt.Sprintf("%s: %s never counts, as %s is %s", k.Name, k.format(&s.cfg), limit.Name, limit.format(&l.cfg)),
-				"raise "+limit.Name+", and bound everybody else in section quotas")
+				fmt.Sprintf("%s: %s has no effect, because %s is %s", k.Name, k.format(&s.cfg), limit.Name, limit.format(&l.cfg)),
+				"raise "+limit.Name+", and limit the other clients in section quotas")
 		}
 	}
 }
 
-// checkUser finds what a user cannot have.
+// checkUser reports errors in the quotas of a user or role.
 func (l *loader) checkUser(u userSection) {
 	switch {
 	case u.name == "":
 		l.fault(u.own.at, "section quotas: a user or role without a name",
-			"what is for clients without one stands in section quotas itself")
+			"quotas for clients without a user name belong directly in section quotas")
 	case u.role && l.cfg.Authorization.Policy == "":
 		l.fault(u.own.at, "section quotas: there is no role "+fault.Quote(u.name)+", as there are no access rules",
 			"name their file as policy in section authorization")
@@ -114,7 +111,7 @@ func (l *loader) checkUser(u userSection) {
 		if strings.HasPrefix(k.Name, "quotas.listener_") {
 			_, name := k.section()
 			l.fault(u.own.places[k.Name], name+" is not for users or roles",
-				"write it in section quotas, or in the listener's own: whoever comes by a listener shares it")
+				"write it in section quotas, or in the listener's own: all clients of a listener share it")
 		}
 	}
 }

@@ -9,16 +9,14 @@ import (
 
 // Entry is one key of a section of a file, see ReadSections.
 type Entry struct {
-	At           Fault // says only where it stands
+	At           Fault // only the location is set
 	Section, Key string
 	Values       []string // one, or those of a list
 	List         bool
 }
 
-// ReadSections reads a YAML file of sections that hold keys, whose meaning only
-// the caller knows: of each section its name and line is an Entry without a Key,
-// then come its keys. It finds everything that is wrong with the form of the
-// file.
+// ReadSections reads a YAML file of sections with keys, and checks only its structure. For each section it returns an
+// Entry without a Key, followed by one Entry per key.
 func ReadSections(name string) ([]Entry, Faults) {
 	f := file{loader: &loader{}, name: name}
 	root := f.document(name)
@@ -41,7 +39,7 @@ func ReadSections(name string) ([]Entry, Faults) {
 	return entries, f.sorted()
 }
 
-// entry reads the value of a key: one text, number or truth, or a list of them.
+// entry reads the value of a key: a scalar or a list of scalars.
 func (f file) entry(e *Entry, n *yaml.Node) bool {
 	items := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -49,8 +47,8 @@ func (f file) entry(e *Entry, n *yaml.Node) bool {
 	}
 	for _, item := range items {
 		if item.Kind != yaml.ScalarNode || item.ShortTag() == "!!null" {
-			f.fault(item, fmt.Sprintf("%s: wants a value, got %s", e.Key, yamlfile.Describe(item)),
-				"write one, or a list of them, or take the line out")
+			f.fault(item, fmt.Sprintf("%s: expected a value, got %s", e.Key, yamlfile.Describe(item)),
+				"write one, or a list of them, or remove the line")
 			return false
 		}
 		e.Values = append(e.Values, item.Value)

@@ -42,13 +42,13 @@ func TestReadSections(t *testing.T) {
 		{At: Fault{Line: 4}, Section: "sub"}, {At: Fault{Line: 5}, Section: "sub", Key: "c", Values: []string{"x y"}},
 	})
 	f("all:\n  a:\n  b: {c: 1}\n  d: [1, [2]]\n", []Entry{{At: Fault{Line: 1}, Section: "all"}},
-		"2: a: wants a value, got nothing", "3: b: wants a value, got a section", "4: d: wants a value, got a list")
-	f("all: x\n", []Entry{{At: Fault{Line: 1}, Section: "all"}}, `1: section all wants keys with values, got the text "x"`)
-	f("- a\n", nil, "1: the file wants keys with values, got a list")
+		"2: a: expected a value, got nothing", "3: b: expected a value, got a section", "4: d: expected a value, got a list")
+	f("all: x\n", []Entry{{At: Fault{Line: 1}, Section: "all"}}, `1: section all: expected keys with values, got the text "x"`)
+	f("- a\n", nil, "1: the file: expected keys with values, got a list")
 	f("all:\n  a: 1\n  a: 2\n", []Entry{{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}}, {At: Fault{Line: 3}, Section: "all", Key: "a", Values: []string{"2"}}},
 		`3: "a" appears twice`)
 	f("all:\n  a: &x 1\n  b: *x\n", []Entry{{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}}},
-		"3: b: wants a value, got an alias, *x")
+		"3: b: expected a value, got an alias, *x")
 
 	write(t, name, "all: [\n")
 	if _, bad := ReadSections(name); len(bad) != 1 || !strings.Contains(bad[0].What, "not valid YAML") {
@@ -59,7 +59,7 @@ func TestReadSections(t *testing.T) {
 	}
 }
 
-// A section may stand in another program's file: its faults have their lines there.
+// TestSectionElsewhere checks the line numbers of faults when a section is part of another file.
 func TestSectionElsewhere(t *testing.T) {
 	name := filepath.Join("etc", "monitor.yaml")
 	var doc yaml.Node

@@ -53,13 +53,13 @@ func (k Key) set(c *Config, v string) (what, hint string) {
 	case *bool:
 		b := truth(v)
 		if b == "" {
-			return k.wants("true or false", v), "write true or false"
+			return k.expected("true or false", v), "write true or false"
 		}
 		*p = b == "true"
 	case *int:
 		n, err := strconv.ParseInt(v, 10, 64)
 		if err != nil {
-			return k.wants("a whole number", v), "write digits only, such as " + k.example()
+			return k.expected("a whole number", v), "write digits only, such as " + k.example()
 		}
 		if what, hint := k.bounds(n, v); what != "" {
 			return what, hint
@@ -68,7 +68,7 @@ func (k Key) set(c *Config, v string) (what, hint string) {
 	case *Size:
 		n, ok := ParseSize(v)
 		if !ok {
-			return k.wants("a size", v), "write bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB, such as " + k.example()
+			return k.expected("a size", v), "write bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB, such as " + k.example()
 		}
 		if what, hint := k.bounds(n, v); what != "" {
 			return what, hint
@@ -77,7 +77,7 @@ func (k Key) set(c *Config, v string) (what, hint string) {
 	case *time.Duration:
 		d, err := time.ParseDuration(v)
 		if err != nil {
-			return k.wants("a duration", v), "write a number with a unit of ms, s, m or h, such as " + k.example()
+			return k.expected("a duration", v), "write a number with a unit of ms, s, m or h, such as " + k.example()
 		}
 		if what, hint := k.bounds(int64(d), v); what != "" {
 			return what, hint
@@ -125,7 +125,7 @@ func (k Key) words(v string) (words []string, what, hint string) {
 			what, hint = k.notOneOf(w)
 			return nil, what, hint
 		case slices.Contains(words, w):
-			return nil, fmt.Sprintf("%s: %s appears twice", k.Name, fault.Quote(w)), "the order is that of the first"
+			return nil, fmt.Sprintf("%s: %s appears twice", k.Name, fault.Quote(w)), "remove one of them"
 		}
 		words = append(words, w)
 	}
@@ -154,8 +154,8 @@ func (k Key) format(c *Config) string {
 
 // Default returns the default as it is written in a file.
 func (k Key) Default() string {
-	if k.standard != "" {
-		return k.standard
+	if k.defaultText != "" {
+		return k.defaultText
 	}
 	return k.format(new(Config))
 }
@@ -213,8 +213,8 @@ func (k Key) example() string {
 	return map[Kind]string{Bytes: "64KiB", Span: "30s"}[k.Kind]
 }
 
-func (k Key) wants(kind, v string) string {
-	return fmt.Sprintf("%s: wants %s, got %s", k.Name, kind, fault.Quote(v))
+func (k Key) expected(kind, v string) string {
+	return fmt.Sprintf("%s: expected %s, got %s", k.Name, kind, fault.Quote(v))
 }
 
 func (k Key) notOneOf(v string) (what, hint string) {
@@ -222,7 +222,7 @@ func (k Key) notOneOf(v string) (what, hint string) {
 	if n := fault.Nearest(strings.ToLower(v), k.Values); n != "" {
 		hint = fmt.Sprintf("did you mean %s? It can be %s", n, strings.Join(k.Values, ", "))
 	}
-	return fmt.Sprintf("%s: %s is not a choice", k.Name, fault.Quote(v)), hint
+	return fmt.Sprintf("%s: %s is not a valid choice", k.Name, fault.Quote(v)), hint
 }
 
 func (k Key) bounds(n int64, v string) (what, hint string) {
@@ -263,7 +263,7 @@ func checkURL(v string) (what, hint string) {
 		return checkHostURL(v, u)
 	case "unix":
 		if u.Host != "" || !filepath.IsAbs(u.Path) || strings.HasSuffix(u.Path, "/") {
-			return "no path of a socket in " + fault.Quote(v), "write three slashes, such as unix:///run/myelin.sock"
+			return "no socket path in " + fault.Quote(v), "write three slashes, such as unix:///run/myelin.sock"
 		}
 		return "", ""
 	case "mqtt":
@@ -287,7 +287,7 @@ func checkHostURL(v string, u *url.URL) (what, hint string) {
 			"wss": "wss://127.0.0.1:8084/mqtt",
 		}[u.Scheme]
 	case err != nil:
-		return fmt.Sprintf("port %s of %s is out of range", u.Port(), fault.Quote(v)), "write a port of 0 to 65535; 0 takes any free one"
+		return fmt.Sprintf("port %s of %s is out of range", u.Port(), fault.Quote(v)), "write a port from 0 to 65535; 0 selects a free one"
 	case u.User != nil || u.RawQuery != "" || u.Fragment != "":
 		return "a listener has no user, query or fragment, but " + fault.Quote(v) + " has", "write only scheme, host, port and path"
 	case (u.Scheme == "tcp" || u.Scheme == "tls") && u.Path != "":

@@ -16,14 +16,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
-// openIssuer returns what obtains certificates with ACME; nil: the configuration does not use it.
+// openIssuer returns the ACME issuer, or nil if the configuration does not use ACME.
 func openIssuer(cfg config.Config, log *slog.Logger) (*certs.Issuer, error) {
 	a := cfg.ACME
 	if len(a.Domains) == 0 {
 		return nil, nil
 	}
 	if !slices.ContainsFunc(cfg.Listeners, issued) {
-		return nil, fault.WithHint(errors.New("acme.domains: no listener takes certificates from there"),
+		return nil, fault.WithHint(errors.New("acme.domains: no listener uses these certificates"),
 			"add a listener such as tls://:8883, without `cert`")
 	}
 	i, err := certs.NewIssuer(certs.IssuerOptions{

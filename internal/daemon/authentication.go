@@ -48,7 +48,7 @@ func beyondLoopback(all []config.Listener) (urls []string) {
 	return urls
 }
 
-// authOptions translates section authentication, and what listeners have of it.
+// authOptions translates section authentication and the listeners' own methods.
 func authOptions(c config.Config) (auth.Options, error) {
 	a := c.Authentication
 	o := auth.Options{
@@ -102,7 +102,7 @@ func authOptions(c config.Config) (auth.Options, error) {
 	if slices.Contains(a.Methods, auth.Certificate) && !certified {
 		faults = append(faults,
 			authFault("authentication.methods: no listener takes user names from certificates",
-				"write username_from in section tls, or take certificate out"))
+				"write username_from in section tls, or remove the method certificate"))
 	}
 	return o, errors.Join(append(faults, checkMethods(c)...)...)
 }
@@ -118,7 +118,7 @@ func checkMethods(c config.Config) (faults []error) {
 	}{
 		{c.Authentication.PasswordFile != "", "authentication.password_file", []string{auth.PasswordFile, auth.SCRAM}, "`myelin passwd` makes the file"},
 		{len(c.JWT.Keys) > 0 || c.JWT.URL != "", "jwt.keys", []string{auth.JWT}, "or url of section jwt"},
-		{c.AuthHTTP.URL != "", "auth_http.url", []string{auth.Service}, "docs/authentication.md says what is asked there"},
+		{c.AuthHTTP.URL != "", "auth_http.url", []string{auth.Service}, "docs/authentication.md describes the requests"},
 	} {
 		switch used := usesMethod(c, x.methods...); {
 		case used && !x.set:
@@ -135,7 +135,7 @@ func checkMethods(c config.Config) (faults []error) {
 	return faults
 }
 
-// usesMethod reports whether a listener has one of the methods, or all have.
+// usesMethod reports whether one of the methods is configured, in general or for a listener.
 func usesMethod(c config.Config, names ...string) bool {
 	all := slices.Clone(c.Authentication.Methods)
 	for _, l := range c.Listeners {

@@ -60,8 +60,8 @@ func (d *daemon) openRules(c config.Config) error {
 // lookEvery is how often the file of access rules is checked for changes.
 const lookEvery = 2 * time.Second
 
-// followRules reads the file of access rules again when it has changed. One with an error changes nothing, and is tried
-// again at the next check.
+// followRules reads the file of access rules again when it has changed. A file with an error changes nothing, and is
+// tried again at the next check.
 func (d *daemon) followRules() {
 	if d.rulesFile.Name == "" || !d.rulesFile.Changed() {
 		return

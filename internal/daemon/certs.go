@@ -27,7 +27,8 @@ func (d *daemon) openCerts() (stop func(), err error) {
 	return func() {}, err
 }
 
-// openCerts reads the certificates of all listeners and of the HTTP server; nil: it has none. The error is a fault.Faults.
+// openCerts reads the certificates of all listeners and of the HTTP server. A set is nil if there is no TLS. The error
+// is a fault.Faults.
 func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all []listenerCerts, web *certs.Set, err error) {
 	var faults fault.Faults
 	open := func(name string, o certs.Options) *certs.Set {
@@ -45,7 +46,7 @@ func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all [
 	} else if cfg.HTTP.Key != "" {
 		faults = append(faults, fault.Fault{
 			Where: "http.key",
-			What:  "there is no certificate to the key",
+			What:  "the key has no certificate",
 			Hint:  "name it with `cert` in section http",
 		})
 	}
@@ -86,7 +87,7 @@ func certOptions(l config.Listener, issuer *certs.Issuer, log *slog.Logger) cert
 		Name:           l.URL,
 	}
 	if l.URL[0] == 'w' {
-		o.Protocols, o.OtherProtocols = []string{"http/1.1"}, false // WebSocket begins with it
+		o.Protocols, o.OtherProtocols = []string{"http/1.1"}, false // the WebSocket handshake needs it
 	}
 	if issued(l) {
 		o.Issuer = issuer
@@ -112,7 +113,7 @@ func tlsVersions() map[string]uint16 {
 	return map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
 }
 
-// certSets returns the open certificates of each listener; nil where there are none, which only a restart changes.
+// certSets returns the open certificates of each listener. An entry is nil if the listener had none at the start.
 func (d *daemon) certSets(c config.Config) []*certs.Set {
 	free := append([]listenerCerts(nil), d.certs...)
 	sets := make([]*certs.Set, len(c.Listeners))
@@ -132,11 +133,11 @@ func (d *daemon) addCertificates(ls []broker.Listener, c config.Config) {
 	for i, set := range d.certSets(c) {
 		switch l := c.Listeners[i]; {
 		case l.TLS == nil:
-		case set == nil: // a reload has it, and a restart opens it
+		case set == nil: // a reload added the listener; it opens after a restart
 			ls[i].TLS = &tls.Config{}
 		default:
 			ls[i].TLS, ls[i].Identify, ls[i].CertificateEnd, ls[i].RevocationEnd = set.Config(), set.Identify, set.NotAfter, set.ListsEnd
-			ls[i].Trusts = set.Trusts // also where clients show no certificate: a reload may ask for one
+			ls[i].Trusts = set.Trusts // even without client certificates, because a reload may require them
 			ls[i].CertificateFault = func() bool { return set.Stats().Faulty }
 		}
 	}
@@ -147,7 +148,7 @@ func (d *daemon) prepareCerts(next config.Config) (all []*certs.Prepared, err er
 	var faults fault.Faults
 	for i, set := range d.certSets(next) {
 		l := next.Listeners[i]
-		if set == nil || issued(l) && d.issuer == nil { // what makes its certificate begins with a restart
+		if set == nil || issued(l) && d.issuer == nil { // ACME starts only after a restart
 			continue
 		}
 		p, err := set.Prepare(certOptions(l, d.issuer, d.log))
@@ -163,7 +164,7 @@ func (d *daemon) prepareCerts(next config.Config) (all []*certs.Prepared, err er
 	return all, nil
 }
 
-// refreshCerts reads the certificates again that have changed, each listener's on its own.
+// refreshCerts reloads the changed certificates of each listener separately.
 func (d *daemon) refreshCerts() error {
 	var faults fault.Faults
 	for _, s := range d.certs {

@@ -40,7 +40,7 @@ func (l *logged) await(t *testing.T, pattern string) string {
 	return l.awaitAfter(t, 0, pattern)
 }
 
-// awaitAfter is await for what the log has behind so many bytes.
+// awaitAfter is like await, but skips the first bytes of the log.
 func (l *logged) awaitAfter(t *testing.T, after int, pattern string) string {
 	t.Helper()
 	re := regexp.MustCompile(pattern)
@@ -54,9 +54,8 @@ func (l *logged) awaitAfter(t *testing.T, after int, pattern string) string {
 	}
 }
 
-// TestServeTLS: the server that a configuration with certificates describes: who has
-// one is who it says, who has none stays out, and a new one is served without an end
-// to the connections that stand.
+// TestServeTLS checks that a certificate identifies its client, that clients without one are refused, and that
+// connections survive a new server certificate.
 func TestServeTLS(t *testing.T) {
 	for _, io := range []string{"auto", "goroutine"} {
 		t.Run(io, func(t *testing.T) { serveTLS(t, io) })
@@ -143,7 +142,7 @@ func serveTLS(t *testing.T, io string) {
 	}
 	say("after")
 
-	stranger, err := os.ReadFile(other.File) // who is trusted now is somebody else
+	stranger, err := os.ReadFile(other.File) // another authority is trusted now
 	if err == nil {
 		err = os.WriteFile(ca.File, stranger, 0o600)
 	}

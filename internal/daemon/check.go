@@ -45,7 +45,7 @@ func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	return errors.Join(faults...)
 }
 
-// checkTokens reads the file of those who may use the API. One that is not there has none yet.
+// checkTokens checks the API's token file. A missing file means that there are no tokens yet.
 func checkTokens(file string) error {
 	if file == "" {
 		return nil
@@ -57,7 +57,7 @@ func checkTokens(file string) error {
 	return fault.WithHint(err, cmp.Or(readable.Hint(file, err), "`myelin ctl token add` writes such lines"))
 }
 
-// checkOptions finds what the broker would refuse.
+// checkOptions validates the broker's options.
 func checkOptions(cfg config.Config) error {
 	o := options(cfg)
 	for i, l := range cfg.Listeners {

@@ -1,6 +1,6 @@
-// Package daemon runs the broker as a service: it translates the configuration for the broker, and starts and stops all
-// that runs beside it, such as the HTTP server, the monitor, the certificates and the reload at SIGHUP. It also runs a
-// monitor of its own, for `myelin monitor`.
+// Package daemon runs the broker as a service: it translates the configuration for the broker, and starts and stops
+// everything that runs beside it, such as the HTTP server, the monitor, the certificates and the reload at SIGHUP. It
+// also runs a standalone monitor, for `myelin monitor`.
 //
 // Start with Serve. Its services start in the order of the list in it, and stop in reverse.
 package daemon
@@ -31,24 +31,24 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/trends"
 )
 
-// Process is what the daemon needs of its process.
+// Process holds what the daemon needs from its process.
 type Process struct {
 	Env             []string // NAME=value
 	Stderr          io.Writer
 	Signals         <-chan os.Signal // see HangUps
 	Version, Commit string
-	// LoginLink gets a link to the web page once the broker listens; nil: there is none. The link logs in once.
+	// LoginLink, if not nil, receives a one-time login link to the web page once the broker listens.
 	LoginLink io.Writer
 }
 
 // service is a part of the daemon that is started once.
 type service struct {
-	name  string // for the log, where it does not stop in time
+	name  string // logged if the service does not stop in time
 	start func() (stop func(), err error)
 }
 
-// Serve runs the broker with its services until ctx ends, and some seconds after the grace time at the latest. Then the
-// error is ErrUnfinished, and the caller ends the process. A SIGHUP that comes during the start counts as soon as the
+// Serve runs the broker and its services until ctx ends. If they have not stopped a few seconds after the grace time,
+// it returns ErrUnfinished, and the caller must end the process. A SIGHUP during the start is handled once the
 // listeners are open.
 func Serve(ctx context.Context, p Process, c config.Config, load func() (config.Config, error)) error {
 	run, fail := context.WithCancelCause(ctx)
@@ -97,15 +97,15 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the authentication", d.openAuthentication},
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
 		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(p.Env), nil }},
-		{"the server of profiles", d.servePprof},
+		{"the profiling server", d.servePprof},
 		{"the figures for charts", func() (func(), error) { return d.keepTrends(ctx) }},
 		{"the HTTP server", func() (func(), error) { return d.openWeb(ctx) }},
 		{"the spans for the collector", func() (func(), error) { return d.exportSpans(ctx), nil }},
 		{"ACME", d.runIssuer},
-		{"the watch over certificates", d.watchCerts},
+		{"the certificate watcher", d.watchCerts},
 		{"the monitor", func() (func(), error) { return d.startMonitor(ctx, c, p.Env) }},
-		{"a reload", func() (func(), error) { return func() { d.following() }, nil }}, // it begins with the listeners
-		{"the files of the authentication", d.watchAuthentication},
+		{"a reload", func() (func(), error) { return func() { d.following() }, nil }}, // it starts when the listeners are open
+		{"the watcher of authentication files", d.watchAuthentication},
 		{"systemd", func() (func(), error) { return d.notifySystemd(ctx), nil }},
 	} {
 		stop, err := s.start()
@@ -118,7 +118,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	if err := d.broker.Serve(ctx); err != nil {
 		return ListenHint(err, "--listen")
 	}
-	loglimit.Close(log) // its counts come before the last line
+	loglimit.Close(log) // log the counts of omitted lines before the last line
 	log.Info("stopped")
 	return nil
 }
@@ -172,7 +172,7 @@ func startLog(c config.Log, stderr io.Writer) (*slog.Logger, *slog.LevelVar, *lo
 	return NewLogger(w, c.Format, level), level, file, nil
 }
 
-// NewLogger makes a logger that leaves out repeated lines: its owner ends it with loglimit.Close.
+// NewLogger returns a logger that omits repeated lines. Close it with loglimit.Close.
 func NewLogger(w io.Writer, format string, level slog.Leveler) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {
@@ -181,7 +181,7 @@ func NewLogger(w io.Writer, format string, level slog.Leveler) *slog.Logger {
 	return slog.New(loglimit.New(slog.NewTextHandler(w, o)))
 }
 
-// Levels are the log levels by their names.
+// Levels returns the log levels by name.
 func Levels() map[string]slog.Level {
 	return map[string]slog.Level{"debug": slog.LevelDebug, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError}
 }
@@ -199,7 +199,7 @@ type daemon struct {
 	version       string
 	manager       *systemd.Manager // nil: none
 	signals       <-chan os.Signal
-	// following ends the reloads at signals.
+	// following stops the goroutine that reloads on SIGHUP.
 	following func()
 	serving   bool
 	trends    *trends.Keeper
@@ -215,10 +215,10 @@ type daemon struct {
 	loggedRulesFault string      // the last error of that file that was logged; likewise
 	reloads          reloads
 
-	started config.Config                 // what it was started with
-	current atomic.Pointer[config.Config] // the last that was loaded
+	started config.Config                 // the configuration at the start
+	current atomic.Pointer[config.Config] // the configuration that was loaded last
 
-	monitoring monitoring // beside the broker, if it is wanted
+	monitoring monitoring // the monitor inside the broker, if configured
 }
 
 func (d *daemon) options(c config.Config) broker.Options {
@@ -235,7 +235,7 @@ func (d *daemon) options(c config.Config) broker.Options {
 	return o
 }
 
-// ListenHint adds what to try to an error of a listener.
+// ListenHint adds a hint to a listener's error.
 func ListenHint(err error, flag string) error {
 	hint := ""
 	var dns *net.DNSError
@@ -249,7 +249,7 @@ func ListenHint(err error, flag string) error {
 	case errors.Is(err, syscall.EACCES), errors.Is(err, syscall.EPERM):
 		hint = "this user may not listen there; ports below 1024 need root or the capability CAP_NET_BIND_SERVICE"
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		hint = "this machine has no such address; `tcp://:1883` listens on all that it has"
+		hint = "this machine has no such address; `tcp://:1883` listens on all its addresses"
 	case errors.Is(err, syscall.ENOENT):
 		hint = "make the socket's directory first"
 	case errors.As(err, &dns):

@@ -14,16 +14,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
-// otherData is what to try where the data directory cannot be used.
+// otherData is the hint for an unusable data directory.
 const otherData = "name another directory with --data, or keep nothing with --durability memory"
 
-// promises explains the acknowledgements of each durability: of QoS 1 and 2 messages for durable sessions, of retained
-// messages, and of the subscriptions of those sessions.
+// promises describes what an acknowledgement means for each durability. It applies to retained messages, and to the
+// subscriptions and QoS 1 and 2 messages of durable sessions.
 func promises() map[string]string {
 	return map[string]string{
-		"fsync":  "what is acknowledged is on the disk before: it survives a crash and a power cut",
-		"async":  "what is acknowledged is on the disk within a second: a crash or a power cut can cost the last second",
-		"memory": "what is acknowledged is in memory only: nothing survives the end of the program",
+		"fsync":  "acknowledged data is on disk: it survives a crash or a power cut",
+		"async":  "acknowledged data is on disk within a second: a crash or a power cut can lose the last second",
+		"memory": "acknowledged data is in memory only: nothing survives the end of the program",
 	}
 }
 
@@ -48,7 +48,7 @@ func openData(cfg config.Config, log *slog.Logger) error {
 // errNoDirectory says that the path of the data directory is a file.
 var errNoDirectory = errors.New("it is a file")
 
-// makeData makes the directory, with mode 0700, if it is not there.
+// makeData creates the directory with mode 0700 if it does not exist.
 func makeData(dir string) (made bool, err error) {
 	fi, err := os.Stat(dir)
 	switch {
@@ -74,7 +74,7 @@ func cause(err error) error {
 	return err
 }
 
-// DataHint adds what to try to an error of the data directory.
+// DataHint adds a hint to an error about the data directory.
 func DataHint(err error, dir string) error {
 	hint := ""
 	var used *disk.InUseError

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// TestDataDirectoryIsPrivate: it holds messages.
+// TestDataDirectoryIsPrivate checks that other users cannot read the stored messages.
 func TestDataDirectoryIsPrivate(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("no modes")

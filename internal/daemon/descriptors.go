@@ -9,13 +9,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// The Go runtime raises the soft limit of file descriptors to the hard one when the program starts. What is left to do
-// here is to divide them, and to say when they are few.
+// The Go runtime raises the soft limit of file descriptors to the hard one when the program starts. This file divides
+// the descriptors among their users, and warns if there are too few.
 
-// webConns is how many connections the HTTP server takes at a time, with so many file descriptors.
+// webConns returns the HTTP server's connection limit for a given limit of file descriptors.
 func webConns(limit int) int { return min(max(limit/32, 8), 256) }
 
-// reservedFiles is how many file descriptors the program needs for all but clients and the store.
+// reservedFiles returns how many file descriptors the program needs apart from clients and the store.
 func reservedFiles(c config.Config, limit int) int {
 	n := 16 // the control socket, and files of certificates, passwords and rules while they are read
 	if c.HTTP.Listen != "off" {
@@ -33,7 +33,7 @@ func reservedFiles(c config.Config, limit int) int {
 	return n
 }
 
-// fewClients is how many clients should fit where limits.max_connections says nothing.
+// fewClients is how many clients should fit if limits.max_connections is not set.
 const fewClients = 1000
 
 // warnFewFiles warns if the limit of file descriptors leaves room for fewer clients than are wanted.

@@ -9,25 +9,21 @@ import (
 	"time"
 )
 
-// gcPercent collects garbage when the heap has grown by half, where Go's own
-// default is twice: a broker's memory is live sessions and subscriptions, its
-// message path leaves little garbage, and so this costs no CPU that can be
-// measured and saves a quarter of the resident memory. While a data directory is
-// read nearly all that is allocated stays, and startPercent keeps the peak near
-// to what is needed after that. GOGC overrides both.
+// gcPercent starts a collection when the heap has grown by half; Go's default waits until it has doubled. The message
+// path leaves little garbage, so this costs no measurable CPU and saves a quarter of the resident memory. startPercent
+// applies while the data directory is read, and keeps the peak close to the memory needed afterwards. GOGC overrides
+// both.
 const (
 	gcPercent    = 50
 	startPercent = 25
 )
 
-// largeStart is a heap from which on it pays to tidy up after the start.
+// largeStart is the heap size from which it is worth releasing memory after the start.
 const largeStart = 64 << 20
 
-// tuneGC sets startPercent unless the environment says otherwise. ready sets
-// gcPercent when the start is over, and gives back to the system what reading a
-// large data directory took and left: without it the process stays at its peak
-// until the next collection, which an idle broker does not come to for minutes.
-// undo undoes it all.
+// tuneGC sets startPercent unless GOGC is set. Call ready after the start: it sets gcPercent and releases the memory
+// used for reading a large data directory, which an idle broker would otherwise hold for minutes. undo restores the
+// previous setting.
 func tuneGC(env []string) (ready, undo func()) {
 	ready, undo = settleHeap, func() {}
 	if !fixedGC(env) {
@@ -41,8 +37,8 @@ func tuneGC(env []string) (ready, undo func()) {
 	return ready, undo
 }
 
-// monitorPercent is for a monitor. It allocates for every run, from little that
-// lives, and where it has one core a collection delays the runs that are due.
+// monitorPercent makes collections rare in a monitor. It has a small live heap and allocates for every run, and on a
+// single core a collection delays the runs.
 const monitorPercent = 400
 
 // tuneMonitorGC sets monitorPercent unless the environment says otherwise.
@@ -66,18 +62,15 @@ func settleHeap() {
 	}
 }
 
-// tidyEvery is how often keepTidy looks, and tidySlack the least that it gives
-// back: a collection of a small heap is not worth its CPU.
+// tidyEvery is how often keepTidy checks the heap. tidySlack is the smallest amount that is worth a collection.
 const (
 	tidyEvery = 2 * time.Second
 	tidySlack = 4 << 20
 )
 
-// keepTidy gives memory back to the system when a surge is over, until the
-// function that it returns is called, which waits for it. The collector alone
-// keeps what it once had for as long as nothing is allocated, so that a broker
-// to which a million clients have just come would stay at twice its need. Who
-// sets GOGC chooses that slack, and keeps it.
+// keepTidy returns memory to the system after a surge, until the returned function is called. The collector does not
+// run while nothing is allocated, so a broker that has just accepted a million clients would keep twice the memory it
+// needs. keepTidy does nothing if GOGC is set.
 func keepTidy(env []string) (stop func()) {
 	if fixedGC(env) {
 		return func() {}
@@ -95,7 +88,7 @@ func keepTidy(env []string) (stop func()) {
 			case <-t.C:
 				if h.surplus(h.read()) {
 					debug.FreeOSMemory()
-					debug.FreeOSMemory() // what pools held outlives one collection
+					debug.FreeOSMemory() // pooled objects survive one collection
 					h.left = h.read().slack()
 				}
 			}
@@ -107,26 +100,25 @@ func keepTidy(env []string) (stop func()) {
 	}
 }
 
-// heapState is what the runtime says of the heap, in bytes.
+// heapState holds the runtime's heap statistics, in bytes.
 type heapState struct {
-	live    uint64 // what the last collection found in use
-	held    uint64 // what the heap has of the system, and has not given back
-	alloced uint64 // all that was ever allocated
+	live    uint64 // in use after the last collection
+	held    uint64 // obtained from the system and not yet released
+	alloced uint64 // total of all allocations
 }
 
-// slack is what the heap holds beyond what is in use.
+// slack returns the memory that the heap holds but does not use.
 func (s heapState) slack() uint64 { return s.held - min(s.live, s.held) }
 
 // heapWatch decides when memory is given back.
 type heapWatch struct {
 	samples []metrics.Sample
-	alloced uint64 // as it was at the last look
-	left    uint64 // the slack that the last giving back could not get rid of
+	alloced uint64 // at the previous check
+	left    uint64 // the slack that remained after the last release
 }
 
-// surplus reports whether it is worth it to collect now: the slack is a
-// sixteenth of what is in use, or grew by that since the last time, and hardly anything
-// is being allocated, so that it will not be used again at once.
+// surplus reports whether a collection is worthwhile now. The slack must have grown by a sixteenth of the live heap.
+// Allocation must also be low, or the memory would be needed again at once.
 func (h *heapWatch) surplus(s heapState) bool {
 	grown := s.alloced - min(h.alloced, s.alloced)
 	h.alloced = s.alloced

@@ -11,14 +11,14 @@ import (
 	"sync"
 )
 
-// logFile is where the log goes if it has a file. Its methods may be called from any goroutine.
+// logFile writes the log to a file. It is safe for concurrent use.
 type logFile struct {
 	name string
 	mu   sync.Mutex
 	to   *os.File
 }
 
-// openLog opens the file of the log, and makes it and its folder if they are not there. Without a name the log goes to stderr.
+// openLog opens the log file, and creates it and its folder if needed. Without a name the log goes to stderr.
 func openLog(name string, stderr io.Writer) (w io.Writer, file *logFile, err error) {
 	if name == "" {
 		return stderr, nil, nil
@@ -33,8 +33,8 @@ func openLog(name string, stderr io.Writer) (w io.Writer, file *logFile, err err
 	return file, file, nil
 }
 
-// reopen opens the file by its name, which may be another file now: a program such as logrotate has moved the old one away.
-// After an error the log stays where it was.
+// reopen opens the file by name again, after a program such as logrotate has moved it. After an error the old file
+// stays in use.
 func (l *logFile) reopen() error {
 	if l == nil {
 		return nil
@@ -67,7 +67,7 @@ func (l *logFile) close() {
 	}
 }
 
-// checkLog reports an error if the file of the log is there and cannot be written.
+// checkLog returns an error if the log file exists and cannot be written.
 func checkLog(name string) error {
 	if name == "" {
 		return nil

@@ -50,7 +50,7 @@ func groupMemory(root fs.FS) (least int64) {
 			}
 			base, file = "sys/fs/cgroup/memory", "memory.limit_in_bytes"
 		}
-		for group := path.Clean("/" + f[2]); ; group = path.Dir(group) { // each one above has a say
+		for group := path.Clean("/" + f[2]); ; group = path.Dir(group) { // the limits of parent groups also apply
 			note(path.Join(base, group, file))
 			if group == "/" {
 				break

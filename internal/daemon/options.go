@@ -75,7 +75,7 @@ func strategies() map[string]broker.Strategy {
 	}
 }
 
-// access says who may connect by a listener. Package config has checked the lists.
+// access translates a listener's section access. Package config has validated the lists.
 func access(l config.Listener, c config.Config) broker.Access {
 	a := l.Settings(c).Access
 	list := func(texts []string) (ps []netip.Prefix) {
@@ -100,9 +100,8 @@ func access(l config.Listener, c config.Config) broker.Access {
 	}
 }
 
-// origins returns the origins whose pages may connect. Where the configuration names none, a web page cannot use what
-// only the visitor's browser has: access to a listener on loopback without authentication, or a client certificate,
-// which browsers send by themselves.
+// origins returns the origins whose pages may connect. The default keeps other sites from using a visitor's browser to
+// reach a loopback listener without authentication, or to present the visitor's client certificate.
 func origins(l config.Listener, c config.Config, named []string) []string {
 	methods := l.Authentication
 	if len(methods) == 0 {

@@ -27,7 +27,7 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 	before := options(config.Default())
 	for _, k := range config.Keys() {
 		if k.Name == "authentication.methods" {
-			continue // it is both: who is asked for a password may come from any page
+			continue // it also changes the default origins
 		}
 		after := options(changed(t, k))
 		if same, ours := reflect.DeepEqual(before, after), isOwn(k); same != ours {
@@ -36,8 +36,8 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 	}
 }
 
-// TestReloadAccountsForEveryKey: whatever a person changes in the file, a reload
-// says that it is in effect, or that it needs a restart, and not both.
+// TestReloadAccountsForEveryKey checks that the broker either applies a changed setting or needs a restart, as the
+// key's tag says.
 func TestReloadAccountsForEveryKey(t *testing.T) {
 	for _, k := range config.Keys() {
 		if isOwn(k) {
@@ -76,10 +76,9 @@ func TestLimitsAreConverted(t *testing.T) {
 	}
 }
 
-// TestDefaultsAreTheBrokers: the program without configuration and the package
-// without options are the same broker, but for the disk, which a program that
-// embeds one has to name.
-func TestDefaultsAreTheBrokers(t *testing.T) {
+// TestDefaultsMatchTheBroker checks that the program and package broker have the same defaults, except for the data
+// directory.
+func TestDefaultsMatchTheBroker(t *testing.T) {
 	c := config.Default()
 	if c.Data == "" || c.Durability != "fsync" {
 		t.Errorf("by default the program keeps in %q with %s", c.Data, c.Durability)
@@ -91,9 +90,9 @@ func TestDefaultsAreTheBrokers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// The test's broker has no listeners, and so have these options.
+	// These options have no listeners.
 	fixed = slices.DeleteFunc(fixed, func(name string) bool { return name == "listeners" })
-	// The program keeps web pages from what listens on loopback; a program that embeds a broker says itself.
+	// Only the program restricts the origins of loopback listeners by default.
 	applied = slices.DeleteFunc(applied, func(name string) bool { return name == "access" })
 	if len(applied) > 0 || len(fixed) > 0 {
 		t.Errorf("these differ: %v %v", applied, fixed)
@@ -107,8 +106,8 @@ func TestDefaultsAreTheBrokers(t *testing.T) {
 	}
 }
 
-// TestWordsAreTheBrokers: every word of the configuration has its constant.
-func TestWordsAreTheBrokers(t *testing.T) {
+// TestEveryWordHasAConstant: every word of the configuration has its constant.
+func TestEveryWordHasAConstant(t *testing.T) {
 	for _, k := range config.Keys() {
 		for _, v := range k.Values {
 			known := true
@@ -131,7 +130,7 @@ func TestWordsAreTheBrokers(t *testing.T) {
 	}
 }
 
-// changed is the default configuration with another value of one key.
+// changed returns the default configuration with a different value for one key.
 func changed(t *testing.T, k config.Key) config.Config {
 	t.Helper()
 	v := map[config.Kind]string{
@@ -190,8 +189,7 @@ func quiet(c config.Config) broker.Options {
 	return o
 }
 
-// TestOrigins: what a browser has and the author of a page has not is for no page that
-// somebody visits.
+// TestOrigins checks that by default other sites cannot use a visitor's loopback access or client certificate.
 func TestOrigins(t *testing.T) {
 	asks, none := &config.TLS{ClientCerts: "optional"}, &config.TLS{ClientCerts: "none"}
 	for _, x := range []struct {

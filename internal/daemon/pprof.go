@@ -43,7 +43,7 @@ func startPprof(addr string, log *slog.Logger) (*debugServer, error) {
 	return d, nil
 }
 
-// stop ends the server and what it is doing, and waits for it.
+// stop closes the server and its requests, and waits for it.
 func (d *debugServer) stop() {
 	if d == nil {
 		return

@@ -15,8 +15,7 @@ func clientLimits(l config.ClientLimits) (b broker.Bounds) {
 	return b
 }
 
-// quotas are those of users, of roles, of listeners and of everybody else, in this order: the
-// first that fits a client counts.
+// quotas returns the quotas of users, roles, listeners and all other clients, in this order. The first match applies.
 func quotas(c config.Config) []broker.Quota {
 	var all []broker.Quota
 	for _, u := range c.UserQuotas {

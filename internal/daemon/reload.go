@@ -93,7 +93,7 @@ func (d *daemon) commit(u *update) {
 		c.Commit()
 	}
 	if d.web != nil {
-		_ = d.web.Reload() // a restart changes which files it has; it logs what is wrong with them
+		_ = d.web.Reload() // it logs its own errors; other file names need a restart
 	}
 	u.rules()
 	u.authenticator.Commit()
@@ -125,8 +125,8 @@ func (d *daemon) commit(u *update) {
 }
 
 // reject logs why the configuration stays as it was. Files that are watched on their own are still read: a deleted user
-// is out, whatever else is wrong. open: the rejected configuration requires authentication, and the one in effect does
-// not.
+// is disconnected despite other errors. open: the rejected configuration requires authentication, and the one in effect
+// does not.
 func (d *daemon) reject(err error, open bool) {
 	all := fault.Of(err)
 	for _, f := range fault.Of(d.refresh()) {
@@ -140,7 +140,7 @@ func (d *daemon) reject(err error, open bool) {
 	}
 	d.log.Error("configuration not reloaded", first...)
 	for _, f := range all[1:] {
-		d.log.Error("another fault of the configuration", "err", f.String(), "hint", f.Hint)
+		d.log.Error("another error in the configuration", "err", f.String(), "hint", f.Hint)
 	}
 	d.reloads.refused(time.Now(), all)
 }
@@ -180,10 +180,10 @@ type reloads struct {
 	failed uint64
 }
 
-// reloadState is the configuration in effect, and the last try to replace it.
+// reloadState describes the configuration in effect and the last attempt to replace it.
 type reloadState struct {
 	since  time.Time    // when it took effect
-	tried  time.Time    // when another one was refused; zero: none was since then
+	tried  time.Time    // when a reload was last rejected; zero: not since then
 	faults fault.Faults // of that
 }
 

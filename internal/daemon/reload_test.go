@@ -56,7 +56,7 @@ func startReloading(t *testing.T, more string) *reloading {
 	return r
 }
 
-// config is a configuration file with these sections.
+// config returns a configuration file with these sections.
 func (r *reloading) config(sections string) string {
 	return "durability: memory\nhttp: {listen: off}\nlisteners: ['tcp://127.0.0.1:0', 'tls://127.0.0.1:0']\n" + sections
 }
@@ -118,13 +118,14 @@ func (r *reloading) lets(what string, who map[string]bool, deep bool) {
 	}
 }
 
-// TestReloadIsWhole: a configuration with one fault changes nothing, and everything once the fault is mended.
-func TestReloadIsWhole(t *testing.T) {
+// TestReloadIsAtomic checks that a configuration with one error changes nothing, and applies completely once it is
+// corrected.
+func TestReloadIsAtomic(t *testing.T) {
 	const password = "authentication: {methods: [password_file], password_file: users}\n"
 	for name, x := range map[string]struct {
 		sections string            // beside the harmless changes
 		files    map[string]string // with the fault; "dir": a folder in place of the file
-		mended   map[string]string // those that are written to mend it; "users": a password file
+		mended   map[string]string // the files that correct it; "users": a password file
 		better   string            // sections in place of those with the fault
 		fault    string            // in the log
 	}{
@@ -217,7 +218,7 @@ func TestReloadIsWhole(t *testing.T) {
 	}
 }
 
-// TestReloadAsksForCertificates: a client that is connected without a certificate is out once the configuration asks for one.
+// TestReloadAsksForCertificates checks that a client without a certificate is disconnected when a reload requires one.
 func TestReloadAsksForCertificates(t *testing.T) {
 	r := startReloading(t, "")
 	conf, err := client.LoadTLS(client.TLSFiles{CAs: []string{r.path("ca.crt")}})

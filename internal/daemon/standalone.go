@@ -13,7 +13,8 @@ import (
 type MonitorOptions struct {
 	File string   // with the probes
 	Env  []string // NAME=value
-	// Hub is the URL of the hub's broker, and Location where the monitor is; "": as the file has it.
+	// Hub is the URL of the hub's broker, and Location names the monitor's site. If they are empty, the file's values
+	// apply.
 	Hub, Location string
 	Version       string
 	Signals       <-chan os.Signal // see HangUps; nil: the file is read once
@@ -30,7 +31,7 @@ func NewMonitor(o MonitorOptions) *Monitor {
 // Read reads the file.
 func (x *Monitor) Read() (*monitor.Config, error) { return x.m.read() }
 
-// Check finds what is wrong beyond what the file says: the certificate of the HTTP server, and the way to the hub.
+// Check tests the HTTP server's certificate and the connection to the hub.
 func (x *Monitor) Check(ctx context.Context, c *monitor.Config, log *slog.Logger) error {
 	warnIgnored(c, log)
 	if _, _, err := openCerts(webOf(c), nil, log); err != nil {

@@ -10,14 +10,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// ErrUnfinished says that something had not ended some seconds after the grace time. The log says what.
+// ErrUnfinished means that a service was still running a few seconds after the grace time. The log names it.
 var ErrUnfinished = errors.New("not everything has ended in time")
 
-// stopTime is how long the program may go on after the grace time: for what does not need the clients.
+// stopTime is the extra time after the grace time in which the remaining services must stop.
 const stopTime = 3 * time.Second
 
-// stopping bounds the stop of the program. What was acknowledged is stored before that, so the program may end whatever
-// still runs.
+// stopping limits how long the program takes to stop. Acknowledged data is already stored, so the program may exit
+// while services still run.
 type stopping struct {
 	fail  context.CancelCauseFunc // stops the program with an error
 	log   atomic.Pointer[slog.Logger]
@@ -25,8 +25,8 @@ type stopping struct {
 	step  atomic.Pointer[string]
 }
 
-// within runs the program, and returns some seconds after the grace time has passed since the end of ctx, even if
-// run has not. The caller ends the process then.
+// within calls run. After ctx ends, it waits at most the grace time plus stopTime. The caller must then end the
+// process.
 func (s *stopping) within(ctx context.Context, cfg config.Config, run func() error) error {
 	s.grace.Store(int64(cfg.ShutdownGrace))
 	done := make(chan error, 1)
@@ -43,12 +43,12 @@ func (s *stopping) within(ctx context.Context, cfg config.Config, run func() err
 		return err
 	case <-late.C:
 	}
-	s.complain()
+	s.logUnfinished()
 	return ErrUnfinished
 }
 
-// complain logs what the stop waits for, unless that is the log itself.
-func (s *stopping) complain() {
+// logUnfinished logs which service has not stopped, unless the log itself is blocked.
+func (s *stopping) logUnfinished() {
 	log, step := s.log.Load(), s.step.Load()
 	if log == nil {
 		return
@@ -68,7 +68,7 @@ func (s *stopping) complain() {
 	}
 }
 
-// part returns stop with a name for what it waits for.
+// part wraps stop, so that logUnfinished can name the service that hangs.
 func (s *stopping) part(name string, stop func()) func() {
 	return func() {
 		s.step.Store(&name)

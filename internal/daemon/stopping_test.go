@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// TestStopIsBounded: the program ends some seconds after the grace time, whatever still runs, and says what that is.
+// TestStopIsBounded checks that the program ends soon after the grace time, and logs the service that hangs.
 func TestStopIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer

@@ -26,9 +26,8 @@ func (d *daemon) notify(state ...string) {
 	}
 }
 
-// notifySystemd tells systemd how the broker is doing, until the function that it
-// returns is called. The watchdog is fed only while the broker's loops turn and its
-// store works: what it does then is what helps, a restart.
+// notifySystemd reports the broker's status to systemd until the returned function is called. It feeds the watchdog
+// only while the event loops and the store work, so that systemd restarts a broker that hangs.
 func (d *daemon) notifySystemd(ctx context.Context) (stop func()) {
 	if d.manager == nil {
 		return func() {}
@@ -57,7 +56,7 @@ func (d *daemon) notifySystemd(ctx context.Context) (stop func()) {
 	})
 }
 
-// isHealthy reports whether no loop of the broker lags by that much, and the store works.
+// isHealthy reports whether the store works and every event loop lags less than the given time.
 func isHealthy(b *broker.Broker, within time.Duration) bool {
 	return b.Healthy() == nil && b.Stats().LoopLag < within
 }
@@ -92,7 +91,7 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	for _, s := range sockets {
 		if s.Listener != nil {
 			err = errors.Join(err,
-				fmt.Errorf("no listener is for the socket %q on %s that systemd has opened", s.Name, s.Addr()),
+				fmt.Errorf("no listener matches the socket %q on %s that systemd has opened", s.Name, s.Addr()),
 				s.Close())
 		}
 	}
@@ -102,7 +101,7 @@ func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	return nil
 }
 
-// sameAddress tells whether a socket is where a listener is to be.
+// sameAddress reports whether a socket has the address of a listener.
 func sameAddress(listener string, at net.Addr) bool {
 	u, err := url.Parse(listener)
 	if err != nil {

@@ -17,8 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestServeTellsSystemd: the words of a run, with a reload and a watchdog.
-func TestServeTellsSystemd(t *testing.T) {
+// TestServeNotifiesSystemd checks the notifications of a run with a reload and a watchdog.
+func TestServeNotifiesSystemd(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("systemd is Linux's")
 	}
@@ -72,7 +72,7 @@ func TestServeTellsSystemd(t *testing.T) {
 	}
 }
 
-// TestIsHealthy: a loop that is held up starves the watchdog.
+// TestIsHealthy checks that the watchdog is not fed while an event loop is blocked.
 func TestIsHealthy(t *testing.T) {
 	hold := make(chan bool)
 	b, err := broker.New(broker.Options{
@@ -112,7 +112,7 @@ func TestIsHealthy(t *testing.T) {
 	}
 }
 
-// TestSameAddress: which socket is whose.
+// TestSameAddress checks how sockets are matched to listeners.
 func TestSameAddress(t *testing.T) {
 	tcp := func(s string) net.Addr {
 		a, err := net.ResolveTCPAddr("tcp", s)

@@ -25,7 +25,7 @@ func (d *daemon) exportSpans(ctx context.Context) (stop func()) {
 	var logged time.Time
 	failed := func(err error, spans int) {
 		if lost += spans; time.Since(logged) > time.Minute {
-			d.log.Warn("the collector does not take spans", "url", shown, "err", err, "lost", lost)
+			d.log.Warn("the collector does not accept spans", "url", shown, "err", err, "lost", lost)
 			logged, lost = time.Now(), 0
 		}
 	}

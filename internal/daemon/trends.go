@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/trends"
 )
 
-// trendStep is the time between two looks at the broker's counters.
+// trendStep is the time between two samples of the broker's counters.
 const trendStep = 10 * time.Second
 
 // keepTrends stores the figures of the broker for the charts of the web page. Without the file the charts begin with

@@ -77,14 +77,14 @@ func (d *daemon) printLoginLink() {
 
 // httpEndpoints are the listeners of an HTTP server.
 type httpEndpoints struct {
-	config.Config        // where the data is, and section http
+	config.Config        // for the data directory and section http
 	usual         string // address if `http.listen` is auto
 	certs         *certs.Set
 	log           *slog.Logger
 }
 
-// open makes the server listen on the control socket, which closes with ctx, and where section http says. After an
-// error the server is closed.
+// open makes the server listen on the control socket, which closes with ctx, and on the address in section http. After
+// an error the server is closed.
 func (d httpEndpoints) open(ctx context.Context, s *api.Server) error {
 	d.control(ctx, s)
 	ln, url, err := d.listen()
@@ -120,7 +120,7 @@ func loginFile(c config.Config) string {
 	return filepath.Join(c.Data, "login.key")
 }
 
-// publicPaths are those of what http.open names.
+// publicPaths returns the paths that http.open makes public.
 func publicPaths(open []string) (all []string) {
 	for _, name := range open {
 		all = append(all, map[string][]string{"health": {"/healthz", "/readyz"}, "metrics": {"/metrics"}, "status": {api.StatusPath}}[name]...)
@@ -128,7 +128,7 @@ func publicPaths(open []string) (all []string) {
 	return all
 }
 
-// TokenFile has those who may use the API; "": there is none.
+// TokenFile returns the path of the API's token file, or "" if there is none.
 func TokenFile(c config.Config) string {
 	if c.HTTP.Tokens == "" && c.Durability != "memory" {
 		return filepath.Join(c.Data, "tokens")
@@ -136,7 +136,7 @@ func TokenFile(c config.Config) string {
 	return c.HTTP.Tokens
 }
 
-// settings are those in effect: of what needs a restart, what it was started with.
+// settings returns the settings in effect. Those that need a restart have their values from the start.
 func (d *daemon) settings() []api.Setting {
 	all := []api.Setting{}
 	for _, k := range config.Keys() {
@@ -149,7 +149,7 @@ func (d *daemon) settings() []api.Setting {
 	return all
 }
 
-// lastReload is what the API says of the configuration file.
+// lastReload returns the result of the last reload for the API.
 func (d *daemon) lastReload() api.Reload {
 	now, _ := d.reloads.state()
 	r := api.Reload{Since: now.since.UTC().Truncate(time.Second), Failed: now.tried.UTC().Truncate(time.Second)}
@@ -159,8 +159,8 @@ func (d *daemon) lastReload() api.Reload {
 	return r
 }
 
-// control serves the control socket where there is a data directory. The socket closes before the directory does.
-// Without it the program still works.
+// control serves the control socket if there is a data directory. The socket closes before the directory does. Without
+// it the program still works.
 func (d httpEndpoints) control(ctx context.Context, s *api.Server) {
 	if d.Durability == "memory" {
 		return
@@ -174,7 +174,8 @@ func (d httpEndpoints) control(ctx context.Context, s *api.Server) {
 	context.AfterFunc(ctx, func() { _ = ln.Close() }) // it only removes the socket
 }
 
-// listen opens the HTTP server's listener; nil: it has none. A usual port that is in use does not prevent the start.
+// listen opens the HTTP server's listener, or returns nil if it has none. The program still starts if the default port
+// is in use.
 func (d httpEndpoints) listen() (ln net.Listener, url string, err error) {
 	at, auto := d.HTTP.Listen, d.HTTP.Listen == "auto"
 	switch {
@@ -206,7 +207,7 @@ func (d httpEndpoints) listen() (ln net.Listener, url string, err error) {
 	return ln, pageURL(scheme, ln.Addr()), nil
 }
 
-// webCerts are the options of the HTTP server's certificate.
+// webCerts returns the options of the HTTP server's certificate.
 func webCerts(c config.Config, log *slog.Logger) certs.Options {
 	return certs.Options{
 		Certificates: []certs.Pair{{Cert: c.HTTP.Cert, Key: c.HTTP.Key}}, Protocols: []string{"http/1.1"},

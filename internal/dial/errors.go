@@ -161,8 +161,8 @@ func printable(s string, most int) string {
 // errNotUpgraded replaces errors that quote an answer.
 var errNotUpgraded = errors.New("the answer is not a WebSocket upgrade")
 
-// WithoutAnswer returns err without the parts of an HTTP answer or of another protocol that it quotes. Use it if whoever
-// reads the error may choose the server, but may not read from it.
+// WithoutAnswer returns err without the parts of an HTTP answer or of another protocol that it quotes. Use it if the
+// reader of the error may choose the server, but may not read from it.
 func WithoutAnswer(err error) error {
 	e, ok := errors.AsType[*Error](err)
 	if !ok || e.Phase != WebSocket || e.Timeout() || errors.Is(err, ErrSubprotocol) || errors.Is(err, context.Canceled) {

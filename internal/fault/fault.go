@@ -1,5 +1,5 @@
-// Package fault describes what is wrong with the files and settings that people write. Everything that is wrong is
-// reported at once, each fault with its place and what to try.
+// Package fault describes errors in the files and settings that people write. All errors are reported at once, each
+// with its location and a hint.
 package fault
 
 import (

@@ -2,7 +2,7 @@ package fault
 
 import "errors"
 
-// hinted is an error with something to try.
+// hinted is an error with a hint.
 type hinted struct {
 	error
 	hint string
@@ -11,10 +11,10 @@ type hinted struct {
 func (h *hinted) Unwrap() error { return h.error }
 func (h *hinted) Hint() string  { return h.hint }
 
-// WithHint adds what to try to an error.
+// WithHint adds a hint to an error.
 func WithHint(err error, hint string) error { return &hinted{err, hint} }
 
-// Of returns the faults that an error has; none where it is nil. An error with a method Hint has it as the hint.
+// Of returns the faults in an error, or none for nil. If the error has a method Hint, that supplies the hint.
 func Of(err error) (all Faults) {
 	for _, err := range joined(err) {
 		var faults Faults
@@ -34,13 +34,13 @@ func Of(err error) (all Faults) {
 	return all
 }
 
-// joined are the errors that errors.Join has made one of.
+// joined returns the errors that errors.Join has combined.
 func joined(err error) (all []error) {
 	if err == nil {
 		return nil
 	}
 	many, ok := err.(interface{ Unwrap() []error })
-	if !ok || err.Error() != errors.Join(many.Unwrap()...).Error() { // one that says something about several
+	if !ok || err.Error() != errors.Join(many.Unwrap()...).Error() { // a message of its own that wraps several errors
 		return []error{err}
 	}
 	for _, e := range many.Unwrap() {

@@ -2,7 +2,7 @@ package fault
 
 import "strings"
 
-// Suggest returns the hint for a word that is none of names: the one that was most likely meant, or otherwise.
+// Suggest returns a hint with the name that is closest to word. If none is close, it returns otherwise.
 func Suggest(word string, names []string, otherwise string) string {
 	if n := Nearest(word, names); n != "" {
 		return "did you mean " + n + "?"
@@ -10,7 +10,7 @@ func Suggest(word string, names []string, otherwise string) string {
 	return otherwise
 }
 
-// Meant is Suggest with a list of the names as the alternative; "": there are none.
+// Meant is like Suggest, but lists the names if none is close. It returns "" if there are no names.
 func Meant(word string, names []string) string {
 	if len(names) == 0 {
 		return ""
@@ -18,8 +18,7 @@ func Meant(word string, names []string) string {
 	return Suggest(word, names, "there are "+strings.Join(names, ", "))
 }
 
-// Nearest returns the name that someone who wrote word most likely meant, ""
-// if none is near.
+// Nearest returns the name that is closest to word, or "" if none is close.
 func Nearest(word string, names []string) string {
 	if len(word) > 100 {
 		return ""

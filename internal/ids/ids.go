@@ -1,5 +1,5 @@
-// Package ids implements Set, which finds things by their client identifier and needs only about 12
-// bytes for each. It stores a pointer and one byte of the hash, because the things themselves have
+// Package ids implements Set, which finds elements by their client identifier and needs only about 12
+// bytes for each. It stores a pointer and one byte of the hash, because the elements themselves have
 // the identifier. A Go map with the identifier as its key needs three times as much, which matters
 // with a million sessions. Callers have to protect a Set with a lock. Start with Set.
 package ids
@@ -16,7 +16,7 @@ type Named interface {
 	ClientID() string
 }
 
-// Set finds things by their client identifier. Create it with New. It is not safe for concurrent
+// Set finds elements by their client identifier. Create it with New. It is not safe for concurrent
 // use.
 type Set[T Named] struct {
 	seed  maphash.Seed
@@ -34,7 +34,7 @@ type table[T Named] struct {
 
 const (
 	partBits  = 6
-	partsFrom = 4096 // number of things from which the set is divided, so that growing never takes long
+	partsFrom = 4096 // number of elements from which the set is divided, so that growing never takes long
 	minimum   = 8    // places in the smallest table
 )
 
@@ -47,10 +47,10 @@ func New[T Named](seed maphash.Seed) *Set[T] {
 // select one of several sets.
 func (s *Set[T]) Hash(id string) uint64 { return maphash.String(s.seed, id) }
 
-// Len returns the number of things.
+// Len returns the number of elements.
 func (s *Set[T]) Len() int { return s.n }
 
-// Reserve allocates memory for about n things in an empty set.
+// Reserve allocates memory for about n elements in an empty set.
 func (s *Set[T]) Reserve(n int) {
 	if s.n > 0 {
 		return
@@ -63,7 +63,7 @@ func (s *Set[T]) Reserve(n int) {
 	}
 }
 
-// Get returns the thing with an identifier, or the zero value.
+// Get returns the element with an identifier, or the zero value.
 func (s *Set[T]) Get(id string) (x T) {
 	h := s.Hash(id)
 	t := s.part(h)
@@ -73,7 +73,7 @@ func (s *Set[T]) Get(id string) (x T) {
 	return x
 }
 
-// Put adds x, or replaces the thing with the same identifier.
+// Put adds x, or replaces the element with the same identifier.
 func (s *Set[T]) Put(x T) {
 	id := x.ClientID()
 	h := s.Hash(id)
@@ -98,7 +98,7 @@ func (s *Set[T]) put(t *table[T], h uint64, x T) {
 	t.put(h, x)
 }
 
-// Delete removes the thing with an identifier, if there is one.
+// Delete removes the element with an identifier, if there is one.
 func (s *Set[T]) Delete(id string) {
 	h := s.Hash(id)
 	t := s.part(h)
@@ -114,7 +114,7 @@ func (s *Set[T]) Delete(id string) {
 	}
 }
 
-// All yields the things in no particular order. The set must not be changed meanwhile.
+// All yields the elements in no particular order. The set must not be changed meanwhile.
 func (s *Set[T]) All() iter.Seq[T] {
 	return func(yield func(T) bool) {
 		for i := range s.parts {
@@ -128,11 +128,11 @@ func (s *Set[T]) All() iter.Seq[T] {
 }
 
 // Parts returns the number of parts of the set, which all have about the same size. Use it with
-// Part to visit a large set without holding a lock all the time. Things stay in their part while
-// Parts returns the same.
+// Part to visit a large set without holding a lock all the time. Elements stay in their part while
+// the number of parts is unchanged.
 func (s *Set[T]) Parts() int { return len(s.parts) }
 
-// Part yields the things in one part. The set must not be changed meanwhile.
+// Part yields the elements in one part. The set must not be changed meanwhile.
 func (s *Set[T]) Part(i int) iter.Seq[T] {
 	return func(yield func(T) bool) {
 		t := &s.parts[i]
@@ -144,10 +144,10 @@ func (s *Set[T]) Part(i int) iter.Seq[T] {
 	}
 }
 
-// From yields the things in the part where a hash belongs, and returns the first hash of the next
+// From yields the elements in the part where a hash belongs, and returns the first hash of the next
 // part, or 0 after the last. Parts are in the order of their hashes. So a caller that continues
 // with next misses nothing, even if the number of parts has changed. The set must not be changed
-// while things are yielded.
+// while elements are yielded.
 func (s *Set[T]) From(h uint64) (things iter.Seq[T], next uint64) {
 	if len(s.parts) == 1 {
 		return s.Part(0), 0
@@ -225,7 +225,7 @@ func (t *table[T]) put(h uint64, x T) {
 	t.n++
 }
 
-// close empties a place, and moves those into it that a search would no longer find.
+// close empties a slot, and moves later elements into the gap so that a search still finds them.
 func (t *table[T]) close(gap int, hash func(T) uint64) {
 	size := len(t.tags)
 	for i := t.next(gap); t.tags[i] != 0; i = t.next(i) {

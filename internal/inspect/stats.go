@@ -60,7 +60,7 @@ func (s *Stats) Packet(x *wire.Packet) error {
 	return nil
 }
 
-// others counts the names that have no place of their own.
+// others counts the names that are not counted individually.
 const others = "(others)"
 
 func addTo(m map[string]*Volume, name string, size int) {

@@ -11,9 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// fake is a broker within the program, without a network: it delivers and
-// acknowledges each message after a delay, in their order, and does what its
-// functions say.
+// fake is an in-process broker without a network. It delivers and acknowledges messages in order
+// after a delay. Its function fields inject faults.
 type fake struct {
 	delay   time.Duration
 	copies  func(n int, m *client.Message) int // how often delivery n is made; nil: once
@@ -32,7 +31,7 @@ type fake struct {
 	turn     int
 	n, acks  int
 	conns    int
-	cut      int // so many of the connections are broken
+	cut      int // number of connections to break
 }
 
 type job struct {

@@ -21,7 +21,7 @@ type flow struct {
 
 	// Streams are numbered by publisher, then by topic.
 	seqs    []sequence
-	last    []uint64 // Shared: of a stream at a member, one more than its last number
+	last    []uint64 // Shared: the last number plus one, for each stream and member
 	stripes []sync.Mutex
 
 	began   int64 // when the workers started

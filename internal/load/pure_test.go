@@ -9,7 +9,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestSequence: what a sequence says of numbers is what a set of them says.
+// TestSequence compares a sequence with a plain set of numbers.
 func TestSequence(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		sent := uint64(rapid.IntRange(0, 60).Draw(t, "sent"))
@@ -43,8 +43,8 @@ func TestSequence(t *testing.T) {
 	})
 }
 
-// TestSequenceBound: holes without end take no memory without end, and all of
-// them count as lost.
+// TestSequenceBound checks that any number of gaps takes bounded memory, and that all count as
+// lost.
 func TestSequenceBound(t *testing.T) {
 	var s sequence
 	n := uint64(4 * maxGaps)
@@ -58,7 +58,7 @@ func TestSequenceBound(t *testing.T) {
 	if got := s.lost(math.MaxUint32 + 1); got != math.MaxUint32+1-n/2-1 {
 		t.Error(got)
 	}
-	// A wide hole that is filled every other number splits again and again.
+	// Receiving every other number splits a wide gap repeatedly.
 	s = sequence{}
 	s.see(n)
 	for i := uint64(1); i < n; i += 2 {

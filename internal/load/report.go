@@ -236,7 +236,7 @@ func generator(r *Result, line func(string, string, ...any)) {
 	if r.Busy >= 0 && r.Plan.Load != Idle {
 		s := fmt.Sprintf("busy %.0f %%", 100*r.Busy)
 		if r.Busy > 0.9 {
-			s += ": it may be what was measured"
+			s += ": it may be the bottleneck"
 		}
 		line("generator", "%s", s)
 	}

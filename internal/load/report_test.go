@@ -21,7 +21,7 @@ func spread(step time.Duration) *hdrhistogram.Histogram {
 	return h
 }
 
-// sample is a result with all that there can be.
+// sample returns a result with every field set.
 func sample(t *testing.T, words string) *Result {
 	p := plan(t, words)
 	r := &Result{
@@ -76,7 +76,7 @@ fan-out: fan-out, 1 -> 10, 256 B, QoS 0, open loop at 10,000/s on tcp://a:1883
   out of order  3
   strays        4
   broker        20 % of a core, 20.00 µs for each message; resident 5.0 MB, at most 6.0 MB, 4.0 KB for each connection
-  generator     busy 95 %: it may be what was measured
+  generator     busy 95 %: it may be the bottleneck
   too slow      the generator did not keep the rate: of 100000 messages that were due 10000 were not sent
 `)
 	r = sample(t, "load=offline subscribers=10 qos=2")
@@ -108,7 +108,7 @@ storm: connect, 100 clients, open loop at 100/s on tcp://a:1883
     connect, from when sent           500 µs   900 µs   950 µs   990 µs   999 µs  1.00 ms  1.00 ms
     generator's lag                  5.00 ms  9.00 ms  9.50 ms  9.90 ms  9.99 ms  10.0 ms  10.0 ms
   generator     busy 42 %
-  too slow      the generator did not keep the rate: one in a hundred left 9.9ms or more after it was due
+  too slow      the generator did not keep the rate: 1 %% were sent 9.9ms or more after they were due
 `)
 	r = sample(t, "load=idle")
 	r.Err, r.Measured = errors.New("connect: connection refused"), 0

@@ -160,7 +160,7 @@ func (r *Result) Behind() string {
 		return fmt.Sprintf("of %d %s that were due %d were not sent", r.Intended, r.Plan.unit(), short)
 	}
 	if late := time.Duration(r.Lag.ValueAtPercentile(99)); late > lagLimit {
-		return fmt.Sprintf("one in a hundred left %v or more after it was due", late.Round(10*time.Microsecond))
+		return fmt.Sprintf("1 %% were sent %v or more after they were due", late.Round(10*time.Microsecond))
 	}
 	return ""
 }

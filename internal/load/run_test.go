@@ -17,7 +17,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// plan makes one of "key=value" words.
+// plan builds a plan from "key=value" words.
 func plan(t *testing.T, words string) Plan {
 	t.Helper()
 	var settings []Setting
@@ -135,8 +135,7 @@ func TestOffline(t *testing.T) {
 	})
 }
 
-// TestFaults: what a broker does wrong is found, and fails the run where its
-// quality of service forbids it.
+// TestFaults checks that a broker's errors are detected, and fail the run if the QoS forbids them.
 func TestFaults(t *testing.T) {
 	f := func(words string, tune func(*fake), want Faulty, fails string) {
 		t.Helper()
@@ -212,7 +211,7 @@ func TestReordered(t *testing.T) {
 	}
 }
 
-// TestBroken: a connection that breaks is counted, and the first cause told.
+// TestBroken checks that broken connections are counted, and that the first cause is reported.
 func TestBroken(t *testing.T) {
 	try(t, "load=idle clients=3 duration=1s", func(b *fake) {
 		b.dialing = func(o client.Options) error {
@@ -226,7 +225,7 @@ func TestBroken(t *testing.T) {
 	})
 }
 
-// TestRefused: a broker that lets nobody in ends the run with what it said.
+// TestRefused checks that the run ends with the broker's reason if all clients are refused.
 func TestRefused(t *testing.T) {
 	for _, words := range []string{"load=p2p", "load=idle", "load=connect", "load=subscribe"} {
 		try(t, words, func(b *fake) {
@@ -265,8 +264,7 @@ func TestInterrupted(t *testing.T) {
 	}
 }
 
-// TestOmission: a broker that stops for a second is seen in what is corrected, and
-// next to not in what is not: the generator held back what was due.
+// TestOmission checks that a one-second stall shows in the corrected latencies, and hardly in the raw ones.
 func TestOmission(t *testing.T) {
 	p := plan(t, "load=p2p clients=1 rate=1000 duration=4s warm-up=0s")
 	synctest.Test(t, func(t *testing.T) {
@@ -291,7 +289,7 @@ func TestOmission(t *testing.T) {
 	})
 }
 
-// stalling takes nothing for a second.
+// stalling accepts no messages for a second.
 type stalling struct {
 	*fakeConn
 	at time.Time
@@ -304,9 +302,8 @@ func (s *stalling) PublishAsync(ctx context.Context, m *client.Message, done fun
 	return s.fakeConn.PublishAsync(ctx, m, done)
 }
 
-// TestOutage: of what was acknowledged before a broker went away everything has to
-// come, and of the rest nothing; where only some sessions come back only theirs
-// counts.
+// TestOutage checks that only messages acknowledged before an outage must arrive, and only for the sessions that
+// return.
 func TestOutage(t *testing.T) {
 	for _, x := range []struct {
 		words             string
@@ -324,7 +321,7 @@ func TestOutage(t *testing.T) {
 			r := &Runner{Target: b.target("fake"), pause: time.Sleep, Back: x.back}
 			r.Outage = func(context.Context) error {
 				b.mu.Lock()
-				b.queue, b.cut = nil, b.conns // what is under way is gone, but for the message in hand
+				b.queue, b.cut = nil, b.conns // messages in flight are lost, except the current one
 				b.mu.Unlock()
 				time.Sleep(2 * b.delay)
 				b.mu.Lock()

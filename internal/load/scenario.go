@@ -56,7 +56,7 @@ func (s *scenarioReader) top(root *yaml.Node) {
 	case list == nil:
 		s.loads = [][]Setting{defaults}
 	case list.Kind != yaml.SequenceNode || len(list.Content) == 0:
-		s.fault(list.Line, "loads: wants a list of loads", "write lines such as `- load: p2p`")
+		s.fault(list.Line, "loads: expected a list of loads", "write lines such as `- load: p2p`")
 	case len(list.Content) > maxLoads:
 		s.fault(list.Line, fmt.Sprintf("more than %d loads", maxLoads), "split the scenario")
 	default:
@@ -75,7 +75,7 @@ func (s *scenarioReader) keys(m *yaml.Node, what string, other func(key, val *ya
 		case !slices.ContainsFunc(Keys(), func(k Key) bool { return k.Name == key.Value }):
 			s.unknown(key, what)
 		case val.Kind != yaml.ScalarNode || val.ShortTag() == "!!null":
-			s.fault(val.Line, key.Value+": wants one value", "for example `clients: 100`")
+			s.fault(val.Line, key.Value+": expected one value", "for example `clients: 100`")
 		default:
 			all = append(all, Setting{Key: key.Value, Value: val.Value, Where: s.name, Line: val.Line})
 		}

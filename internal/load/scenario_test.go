@@ -50,7 +50,7 @@ loads:
 	}
 }
 
-// TestScenarioFaults: each fault is told with its line, all of them at once.
+// TestScenarioFaults checks that all faults are reported at once, each with its line.
 func TestScenarioFaults(t *testing.T) {
 	f := func(text string, want ...string) {
 		t.Helper()
@@ -69,18 +69,18 @@ func TestScenarioFaults(t *testing.T) {
 	f("", "bench.yaml: the scenario is empty")
 	f("# nothing\n", "bench.yaml: the scenario is empty")
 	f("load: [", "bench.yaml:1: not valid YAML: did not find expected node content")
-	f("- load: p2p", "bench.yaml:1: the scenario wants keys with values, got a list")
-	f("p2p", `bench.yaml:1: the scenario wants keys with values, got the text "p2p"`)
+	f("- load: p2p", "bench.yaml:1: the scenario: expected keys with values, got a list")
+	f("p2p", `bench.yaml:1: the scenario: expected keys with values, got the text "p2p"`)
 	f("load: p2p\n---\nload: p2p\n", "bench.yaml:2: a second document")
 	f("load: p2q", `bench.yaml:1: load: there is no load "p2q"`)
 	f("load: p2p\nlaod: p2p\nload: fan-in\n", `bench.yaml:2: unknown key "laod" of the scenario`, `bench.yaml:3: "load" appears twice`)
 	f("warm_up: 3s", `bench.yaml:1: unknown key "warm_up" of the scenario`)
-	f("clients:\n", "bench.yaml:1: clients: wants one value")
-	f("clients: {a: b}\n", "bench.yaml:1: clients: wants one value")
-	f("? [a, b]\n: c\n", "bench.yaml:1: the scenario wants plain keys, got a list")
-	f("loads: 3", "bench.yaml:1: loads: wants a list of loads")
-	f("loads: []", "bench.yaml:1: loads: wants a list of loads")
-	f("loads:\n- p2p\n- load: p2p\n  loads: 3\n", `bench.yaml:2: a load wants keys with values, got the text "p2p"`, `bench.yaml:4: unknown key "loads" of a load`)
+	f("clients:\n", "bench.yaml:1: clients: expected one value")
+	f("clients: {a: b}\n", "bench.yaml:1: clients: expected one value")
+	f("? [a, b]\n: c\n", "bench.yaml:1: the scenario: expected plain keys, got a list")
+	f("loads: 3", "bench.yaml:1: loads: expected a list of loads")
+	f("loads: []", "bench.yaml:1: loads: expected a list of loads")
+	f("loads:\n- p2p\n- load: p2p\n  loads: 3\n", `bench.yaml:2: a load: expected keys with values, got the text "p2p"`, `bench.yaml:4: unknown key "loads" of a load`)
 	f("clients: many\nqos: 3\nsize: 1e3\nrate: -1\nrate2: 3\nduration: soon\nwarm-up: -1s\ncount: 1.5\nwindow: 0\nloads:\n- load: p2p\n- load: fan-in\n",
 		`bench.yaml:1: clients: "many" is not a number`,
 		`bench.yaml:2: qos: "3" is not a quality of service`,
@@ -93,7 +93,7 @@ func TestScenarioFaults(t *testing.T) {
 		`bench.yaml:9: window: 0 is out of range`)
 	f("rate: 1e-9", "bench.yaml:1: rate: 1e-9 messages a second is out of range")
 	f("clients: 1000000000", "bench.yaml:1: clients: 1000000000 is out of range")
-	// What does not go together is told at the line of what gives it.
+	// A conflict is reported at the line of the setting that causes it.
 	f("load: p2p\nsize: 10\npublishers: 3\nsubscribers: 4\n",
 		"bench.yaml:2: a payload of 10 bytes is too small for what each message carries",
 		"bench.yaml:3: p2p needs as many publishers as subscribers, not 3 and 4")
@@ -110,7 +110,7 @@ func TestScenarioFaults(t *testing.T) {
 	f("loads:\n"+strings.Repeat("- load: p2p\n", maxLoads+1), "bench.yaml:2: more than 1000 loads")
 }
 
-// FuzzScenario: no input makes more of itself than faults.
+// FuzzScenario checks that bad input causes nothing worse than faults.
 func FuzzScenario(f *testing.F) {
 	f.Add("load: p2p\nclients: 3\nloads:\n- {load: idle}\n")
 	f.Add("a: &a [*a]\n")
@@ -126,7 +126,7 @@ func FuzzScenario(f *testing.F) {
 	})
 }
 
-// TestSides: whoever is not named is there in a sensible number.
+// TestSides checks the default numbers of publishers and subscribers.
 func TestSides(t *testing.T) {
 	for words, want := range map[string][2]int{
 		"load=p2p": {100, 100}, "load=p2p publishers=3": {3, 3}, "load=p2p subscribers=4": {4, 4}, "load=p2p clients=5": {5, 5},

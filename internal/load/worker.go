@@ -138,8 +138,8 @@ func (p *publisher) fill(ctx context.Context) bool {
 	return true
 }
 
-// Waits of an open loop. Timers are good for the long ones; a worker that is late
-// sends on for no longer than overtime when the time is over.
+// Waits of an open loop. Timers are used for the long ones. A late worker keeps sending for at most overtime after the
+// end.
 const (
 	precise  = 2 * time.Millisecond
 	overtime = 100 * time.Millisecond

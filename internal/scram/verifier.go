@@ -93,7 +93,7 @@ func Parse(text string) (Verifier, error) {
 	rest, ok := strings.CutPrefix(text, prefix)
 	parts := strings.Split(rest, "$")
 	if !ok || len(parts) != 3 {
-		return Verifier{}, errors.New("wants " + prefix + "i=…,s=…$…$…")
+		return Verifier{}, errors.New("expected " + prefix + "i=…,s=…$…$…")
 	}
 	i, s, ok := strings.Cut(parts[0], ",s=")
 	n, err := strconv.Atoi(strings.TrimPrefix(i, "i="))

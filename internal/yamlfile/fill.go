@@ -21,7 +21,7 @@ func Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
 		faults = append(faults, fault.Fault{Where: name, Line: n.Line, What: fmt.Sprintf(what, args...), Hint: hint})
 	}
 	if n.Kind != yaml.MappingNode {
-		wrong(n, "write lines such as `target: mqtt://localhost:1883`", "keys with values are wanted here")
+		wrong(n, "write lines such as `target: mqtt://localhost:1883`", "expected keys with values")
 		return faults
 	}
 	known := map[string]reflect.Value{}
@@ -58,8 +58,8 @@ func Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
 	return faults
 }
 
-// unquoted returns a copy of a value without its quotes, so that "1" is a number, and "" is no value. It writes truth
-// values in lower case.
+// unquoted returns a copy of a value without its quotes, so that "1" is a number, and "" is no value. It writes
+// booleans in lower case.
 func unquoted(n *yaml.Node) *yaml.Node {
 	c := *n
 	if c.Kind == yaml.ScalarNode && c.ShortTag() == "!!str" {
@@ -132,9 +132,9 @@ func reworded(err error) string {
 		wanted = "text"
 	}
 	if m[1] != "" {
-		return fmt.Sprintf("wants %s, got %s", wanted, m[1])
+		return fmt.Sprintf("expected %s, got %s", wanted, m[1])
 	}
-	return "wants " + wanted
+	return "expected " + wanted
 }
 
 var element = regexp.MustCompile(`^(\w+)(?:\[(\d+)\])?$`)
@@ -166,7 +166,7 @@ func Place(name string, n *yaml.Node, err error) error {
 	return faults
 }
 
-// At returns the node of a key of a mapping, and the mapping where it does not have it.
+// At returns the node of a key in a mapping, or the mapping itself if the key is missing.
 func At(n *yaml.Node, key string) *yaml.Node {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == key {

@@ -1,4 +1,4 @@
-// Package yamlfile reads YAML files that people write. It reports each fault with its line, and what to try.
+// Package yamlfile reads YAML files that people write. It reports each fault with its line and a hint.
 package yamlfile
 
 import (

@@ -61,7 +61,7 @@ func TestFaults(t *testing.T) {
 	for text, want := range map[string]string{
 		"nmae: x":                `f.yaml:1: unknown key "nmae"`,
 		"name: x\nname: y":       `f.yaml:2: "name" appears twice`,
-		"# the wait\nwait: long": "f.yaml:2: wait: wants a duration such as 10s, got long",
+		"# the wait\nwait: long": "f.yaml:2: wait: expected a duration such as 10s, got long",
 		"name: [":                "f.yaml:1: not valid YAML: did not find expected node content",
 		"name: x\n---\nname: y":  "f.yaml:2: a second document",
 		"name: x\n---\n--- y":    "f.yaml:3: a second document",

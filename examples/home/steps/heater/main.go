@@ -27,7 +27,7 @@ func main() {
 	}
 	c, err := client.Dial(ctx, server, client.Options{
 		ClientID:      room + "-heater",
-		SessionExpiry: time.Hour, // if the heater is away, commands wait for so long
+		SessionExpiry: time.Hour, // how long commands wait while the heater is away
 		OnMessage:     command,   // gets those that have waited
 	})
 	if err != nil {

@@ -37,7 +37,7 @@ func serveWith(t *testing.T, ctx context.Context, args ...string) (url string, e
 	}
 }
 
-// TestServeService: a server that asks a service by HTTP who may connect.
+// TestServeService checks authentication by an HTTP service.
 func TestServeService(t *testing.T) {
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var q struct{ Username, Password string }
@@ -71,7 +71,7 @@ func TestServeService(t *testing.T) {
 	}
 }
 
-// token is a JSON Web Token signed with a secret.
+// token returns a JSON Web Token signed with a secret.
 func token(secret, claims string) string {
 	b := base64.RawURLEncoding.EncodeToString
 	text := b([]byte(`{"alg":"HS256"}`)) + "." + b([]byte(claims))
@@ -80,8 +80,7 @@ func token(secret, claims string) string {
 	return text + "." + b(m.Sum(nil))
 }
 
-// TestServeTokens: a client shows a new token on the connection that stands, and has
-// its rules from then on.
+// TestServeTokens checks that a client can present a new token on an open connection, and then gets that token's rules.
 func TestServeTokens(t *testing.T) {
 	const secret = "an-example-secret-of-more-than-32-bytes"
 	file := filepath.Join(t.TempDir(), "secret")
@@ -116,7 +115,7 @@ func TestServeTokens(t *testing.T) {
 	}
 }
 
-// TestServeRevokes: who is taken out of the password file is out, and the others stay.
+// TestServeRevokes checks that only the user who was removed from the password file is disconnected.
 func TestServeRevokes(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
