@@ -148,7 +148,9 @@ func (auth *Authenticator) AllowsEveryone() bool { return auth.now.Load().allows
 func (auth *Authenticator) Methods(listener string) []string {
 	names := []string{}
 	for _, m := range auth.now.Load().methodsOf(listener) {
-		names = append(names, m.name())
+		if m.name() != noMethod {
+			names = append(names, m.name())
+		}
 	}
 	return names
 }
