@@ -19,8 +19,8 @@ type Connect struct {
 
 	// The remaining fields exist in 5.0 only.
 
-	// SessionExpiry is how long, in seconds, the session outlives the connection. 0 means not at all, 0xFFFFFFFF for
-	// ever.
+	// SessionExpiry is how long, in seconds, the session outlives the connection. 0 means not at all, 0xFFFFFFFF
+	// forever.
 	SessionExpiry uint32
 	// ReceiveMax is the number of QoS 1 and 2 messages that the client accepts concurrently. Parse sets it to 65,535 if
 	// it is absent; Append omits 0 and 65,535.

@@ -124,7 +124,9 @@ func TestReceiver(t *testing.T) {
 		msg("a/b", "1"), msg("c/x", "2"), msg("c", "3"))
 	f("retained only", func(e *recordingReceiver) { e.sel.retainedOnly = true }, "<nil>", "1\n", "a", retained("a", "1"), msg("b", "2"), msg("c", "3"))
 	f("verbose", func(e *recordingReceiver) { e.show.Style = show.Verbose }, "time is up", "a 1\n", "a", msg("a", "1"))
-	f("filter", func(e *recordingReceiver) { e.filter, e.limit = filter(t, "select(.payload.t > 20).payload | .t, .s"), 1 }, "<nil>", "21\nx\n", "a b",
+	f("filter", func(e *recordingReceiver) {
+		e.filter, e.limit = filter(t, "select(.payload.t > 20).payload | .t, .s"), 1
+	}, "<nil>", "21\nx\n", "a b",
 		msg("a", `{"t":19}`), msg("b", `{"t":21,"s":"x"}`), msg("c", `{"t":22}`))
 	f("filter verbose", func(e *recordingReceiver) {
 		e.filter, e.show.Style, e.show.Clean = filter(t, ".payload"), show.Verbose, true

@@ -150,7 +150,7 @@ func TestKeyNames(t *testing.T) {
 			t.Errorf("%s: documentation %q", k.Name, k.Doc)
 		}
 		if k.Kind == Word && !strings.Contains(" "+strings.Join(k.Values, " ")+" ", " "+k.Default()+" ") {
-			t.Errorf("%s: the default %q is not a choice", k.Name, k.Default())
+			t.Errorf("%s: the default %q is not a valid choice", k.Name, k.Default())
 		}
 	}
 }
@@ -495,7 +495,7 @@ func TestAllSourcesReportTogether(t *testing.T) {
 		[]Flag{{"limits-receive-maximum", "0"}, {"listen", "tcp://a:1"}, {"listen", "ws://a:1/x"}, {"loop", "1"}})
 	want := `m.yaml:1: loops: expected a whole number, got the text "many"
     write digits, such as 0
-MYELIN_IO: io: "epoll" is not a choice
+MYELIN_IO: io: "epoll" is not a valid choice
     write one of auto, reactor, goroutine
 MYELIN_QEUE_POLICY: no such setting
     did you mean MYELIN_QUEUE_POLICY?

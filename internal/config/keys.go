@@ -20,12 +20,12 @@ type Key struct {
 	Kind         Kind
 	NeedsRestart bool // a reload cannot apply a change
 
-	min, max int64                                    // bounds, in units, bytes or nanoseconds
-	whole    int64                                    // the value is a multiple of this
-	index    []int                                    // of its field in Config
+	min, max    int64                                    // bounds, in units, bytes or nanoseconds
+	whole       int64                                    // the value is a multiple of this
+	index       []int                                    // of its field in Config
 	defaultText string                                   // the default, as it is written
-	path     bool                                     // holds paths, which are relative to the configuration file
-	check    func(name, v string) (what, hint string) // additional validation; returns "" if the value is valid
+	path        bool                                     // holds paths, which are relative to the configuration file
+	check       func(name, v string) (what, hint string) // additional validation; returns "" if the value is valid
 }
 
 // Kind says how a setting's value is written.

@@ -11,7 +11,7 @@ import (
 // changeLog logs when a probe begins to fail, fails in another way, or succeeds again.
 type changeLog struct {
 	log *slog.Logger
-	bad map[series.Series]*probe.Result // the first failure of those that fail
+	bad map[series.Series]*probe.Result // the first failure of each failing probe
 }
 
 func (x *changeLog) report(r Report) {

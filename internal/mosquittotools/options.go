@@ -93,7 +93,7 @@ func sessionOptions() []option {
 			return nil
 		}, "seconds of silence before a ping; default: 60"},
 		{"-c --disable-clean-session", "psr", "", flag(func(s *settings) *bool { return &s.persistent }), "resume the session that the server has for this client, and leave it there"},
-		{"-x", "psr", "session expiry interval", (*settings).setExpiry, "seconds that the server keeps the session (MQTT 5); -1: for ever"},
+		{"-x", "psr", "session expiry interval", (*settings).setExpiry, "seconds that the server keeps the session (MQTT 5); -1: forever"},
 		{"-M", "psr", "number of messages", func(s *settings, v string) error {
 			n := leadingInt(v)
 			if n < 1 {

@@ -1,5 +1,5 @@
-// Package otlp sends spans to an OpenTelemetry collector, with OTLP over HTTP in JSON. It has what the broker needs and no
-// more: spans that have ended, in batches, given up when the collector does not take them.
+// Package otlp sends spans to an OpenTelemetry collector, with OTLP over HTTP in JSON. It sends only finished spans, in
+// batches, and drops those that the collector does not accept.
 package otlp
 
 import (
@@ -84,7 +84,7 @@ const (
 
 var (
 	errStopped = errors.New("the broker stops")
-	errFull    = errors.New("there are more spans than it takes")
+	errFull    = errors.New("spans arrive faster than the collector accepts them")
 )
 
 // New returns an Exporter for a collector such as http://localhost:4318. A URL with a path is used as it is.

@@ -160,7 +160,7 @@ func (t *deviceTable) remove(name string, d *device) {
 	if len(t.gone) <= 2*len(t.all)+100 {
 		return
 	}
-	// Many have returned since, or are forgotten. Those that left several times keep their last place.
+	// Drop the names that have returned or were forgotten. A name that appears several times keeps its last position.
 	var left []string
 	seen := make(map[string]bool, len(t.all))
 	for _, name := range slices.Backward(t.gone) {

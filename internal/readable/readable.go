@@ -16,7 +16,7 @@ import (
 func Hint(file string, err error) string {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return "check the path: a relative one in the configuration file counts from that file's folder"
+		return "check the path: in the configuration file it is relative to that file's folder"
 	case errors.Is(err, fs.ErrPermission):
 		return permission(file)
 	}

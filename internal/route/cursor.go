@@ -99,7 +99,7 @@ func (c *Cursor[M]) collect(limit int) {
 // one matches. Then jump is true, and c.from is the lowest name that can match, or empty if there
 // is none.
 //
-// Names with the same beginning stand together. If name differs from the filter at some level, only
+// Names with the same beginning are adjacent. If name differs from the filter at some level, only
 // names with the same levels before, and the filter's level there, can match. If there are none,
 // the search continues after all names with the same levels before.
 func (c *Cursor[M]) ahead(name string) (match, jump bool) {

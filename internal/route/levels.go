@@ -10,8 +10,8 @@ type Level[M any] struct {
 	Below   int  // number of longer names that begin with it
 }
 
-// Place returns where the level stands among its siblings, for Levels. A level without a message of
-// its own stands where the first name below it does.
+// Place returns the position of the level among its siblings, for Levels. A level without a message
+// of its own has the position of the first name below it.
 func (l *Level[M]) Place() string {
 	if l.Has {
 		return l.Name
@@ -20,8 +20,8 @@ func (l *Level[M]) Place() string {
 }
 
 // Levels returns up to limit levels below others. above ends with a separator, or is empty for the
-// first level. after is the place of the last level that is not wanted any more, or empty. The time
-// depends on the number of levels, but not on that of the names below them.
+// first level. The list begins behind the level whose Place is after, or at the start if that is
+// empty. The time depends on the number of levels, but not on that of the names below them.
 func (r *Retained[M]) Levels(above, after string, limit int) (all []Level[M]) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -64,7 +64,7 @@ func (l *list[T]) subs() []Sub[T] {
 	return l.one[:]
 }
 
-// extra returns what few lists have, nil if l is not one of them.
+// extra returns the rarely used fields, or nil if l has none.
 func (l *list[T]) extra() *extra[T] {
 	if l == nil || l.more == nil {
 		return nil

@@ -7,7 +7,7 @@ import (
 
 // sorted has items in the byte order of their names, in a list of chunks. A name is its own
 // position, so a search can be interrupted and continued, whatever has changed meanwhile. Names
-// with the same first levels stand together, so a search can skip them.
+// with the same first levels are adjacent, so a search can skip them.
 type sorted[M any] struct {
 	chunks []chunk[M]
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Choice says which packets a viewer wants. Empty fields want all.
+// Choice selects the packets for a viewer. An empty field matches all packets.
 type Choice struct {
 	Client  string // client identifier
 	User    string
@@ -61,8 +61,8 @@ func (c *Choice) wantsAddress(text string) bool {
 	return err == nil && network.Contains(from.Addr().Unmap())
 }
 
-// wantsPacket reports whether a packet has to do with the topics. It remembers the identifiers of messages, so that their
-// acknowledgements follow.
+// wantsPacket reports whether a packet concerns the selected topics. It remembers the identifiers of messages, so that
+// their acknowledgements follow.
 func (c *Choice) wantsPacket(conn *connection, e *broker.TapEvent) bool {
 	if c.Topic == "" {
 		return true

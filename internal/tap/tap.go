@@ -1,6 +1,6 @@
 // Package tap shows the packets of a running broker while they happen, and follows single messages through it.
 //
-// Tap in this file collects packets for one viewer. Tracer in trace.go joins packets to the way of a message.
+// Tap in this file collects packets for one viewer. Tracer in trace.go reconstructs the path of a message from packets.
 package tap
 
 import (
@@ -46,7 +46,7 @@ type connection struct {
 	connect *item // waits until the broker knows who the client is
 	shown   bool
 	aliases [2]map[uint16]string // those that a shown packet has set, by the client and by the broker
-	ids     [2]map[uint16]bool   // of the shown messages that are not acknowledged, by the same
+	ids     [2]map[uint16]bool   // identifiers of shown messages that are not acknowledged, for each side
 }
 
 // item is a packet for the viewer, or the end of a connection.
@@ -65,7 +65,7 @@ func New(c Choice, rate int) *Tap {
 	return &Tap{choice: c, rate: rate, queue: make(chan item, maxWaiting), conns: map[broker.TapConnection]*connection{}}
 }
 
-// Observe takes what the broker reports.
+// Observe processes an event from Broker.Tap.
 func (t *Tap) Observe(e *broker.TapEvent) {
 	if e.Kind != broker.PacketReceived && e.Kind != broker.PacketSent && e.Kind != broker.ConnectionEnded {
 		return
@@ -95,7 +95,7 @@ func (t *Tap) Observe(e *broker.TapEvent) {
 	x := item{from: e.Connection, client: c.client, at: now, fromClient: e.Kind == broker.PacketReceived}
 	if typ := packet.FrameType(e.Head); typ == packet.CONNECT && e.Client.ID == "" {
 		x.packet, x.fault = t.choice.copy(e), connectFault(e.Head)
-		c.client = asItSays(c.client, e.Head)
+		c.client = withConnectFields(c.client, e.Head)
 		c.connect = &x
 		return
 	}
@@ -111,7 +111,7 @@ func (t *Tap) Observe(e *broker.TapEvent) {
 	c.shown = true
 }
 
-// putConnect queues the CONNECT of a connection, now that its client is known as well as it will be. mu is held.
+// putConnect queues the CONNECT of a connection, once nothing more will be learned about its client. mu is held.
 func (t *Tap) putConnect(c *connection) {
 	if c.connect == nil {
 		return
@@ -133,8 +133,8 @@ func connectFault(b []byte) *dissect.Fault {
 	return fault
 }
 
-// asItSays adds what a CONNECT says about its client. The broker may know it under another name later.
-func asItSays(who broker.Client, b []byte) broker.Client {
+// withConnectFields adds what a CONNECT says about its client. The broker may know it under another name later.
+func withConnectFields(who broker.Client, b []byte) broker.Client {
 	_, hdr, err := packet.Frame(b, 0)
 	var p packet.Connect
 	if err == nil && p.Parse(b, hdr, 0) == nil {

@@ -83,9 +83,9 @@ const (
 	followedFor = 10 * time.Minute // after it was published
 )
 
-// Tracer joins the packets of a broker to the way of each message. A message on its way to a subscriber has no number, so
-// it is recognized by its topic and payload: among equal ones, a recipient gets the oldest first. A message is followed to
-// the first 100 recipients.
+// Tracer reconstructs the path of each message from the packets of a broker. A message on its way to a subscriber has
+// no number, so it is recognized by its topic and payload: among equal ones, a recipient gets the oldest first. A
+// message is followed to the first 100 recipients.
 type Tracer struct {
 	// OnlyTraced ignores messages without the user property traceparent.
 	OnlyTraced bool
@@ -125,7 +125,7 @@ func NewTracer(filter string, step func(Step)) *Tracer {
 	}
 }
 
-// Observe takes what Broker.Tap reports.
+// Observe processes an event from Broker.Tap.
 func (t *Tracer) Observe(e *broker.TapEvent) {
 	now := time.Now()
 	switch e.Kind {
@@ -152,7 +152,7 @@ func (t *Tracer) Observe(e *broker.TapEvent) {
 	}
 }
 
-// ObserveLoss takes what Broker.Observe reports.
+// ObserveLoss processes an event from Broker.Observe.
 func (t *Tracer) ObserveLoss(o broker.Observation) {
 	if o.Message == nil || o.Kind != broker.Lost && o.Kind != broker.Refused || !topic.Match(t.filter, string(o.Message.Topic())) {
 		return
@@ -274,7 +274,7 @@ func (t *Tracer) stored(e *broker.TapEvent, now time.Time) {
 	}
 }
 
-// find returns the oldest message with this hash that is so far on its way to a client. mu is held.
+// find returns the oldest message with this hash that has made the given progress towards a client. mu is held.
 func (t *Tracer) find(hash uint64, client string, at progress) *Message {
 	for _, m := range t.equal[hash] {
 		if now, ok := m.to[client]; ok && now == at {

@@ -24,7 +24,7 @@ func groupClients(names []string) map[string]string {
 	return groups
 }
 
-// groupCounted keeps names apart, except those of a group of which a part is only counted together.
+// groupCounted keeps names separate, unless some members of their group were only counted together.
 func groupCounted(names []string, pattern func(string) string) map[string]string {
 	groups := make(map[string]string, len(names))
 	for _, name := range names {

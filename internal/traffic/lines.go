@@ -28,8 +28,7 @@ type lineName struct{ topic, field string }
 // Line is a number in the payloads of a topic over time.
 type Line struct {
 	Topic string
-	// Field is the way to the number in a JSON or CBOR payload, such as a.b.0. It is empty if the payload is
-	// a number.
+	// Field is the path to the number in a JSON or CBOR payload, such as a.b.0. It is empty if the payload is a number.
 	Field  string
 	Points []Point
 	step   time.Duration // of the points; 0: each message is one
@@ -144,8 +143,8 @@ type number struct {
 // maxNumbers is how many numbers of a payload are followed.
 const maxNumbers = 32
 
-// numbersIn finds the numbers in a payload, which is one, or JSON or CBOR that has some. Text counts if it
-// is nothing but a number.
+// numbersIn finds the numbers in a payload: a plain number, or those inside JSON or CBOR. A string counts if it
+// contains only a number.
 func numbersIn(payload []byte) (all []number) {
 	if len(payload) > MaxJSON {
 		return nil
@@ -195,7 +194,7 @@ func numbersIn(payload []byte) (all []number) {
 	return all
 }
 
-// parseNumber parses a decimal number. Names such as Inf, and hexadecimal digits, are none.
+// parseNumber parses a decimal number. It rejects hexadecimal digits and names such as Inf.
 func parseNumber(text string) (float64, bool) {
 	if text == "" || len(text) > 64 || strings.Trim(text, "+-.0123456789eE") != "" || !strings.ContainsAny(text, "0123456789") {
 		return 0, false

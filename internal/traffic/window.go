@@ -6,7 +6,7 @@ import "time"
 const Period = time.Minute
 
 // window counts messages and bytes. Its rate is that of about the last Period: the counts of the
-// current period, and of the last one as far as it still belongs to the time.
+// current period, plus a proportional share of the previous one.
 type window struct {
 	period    int64 // number of the current period
 	now, last counts
@@ -28,7 +28,7 @@ func (c counts) times(f float64) counts { return counts{c.messages * f, c.bytes 
 
 func periodOf(now time.Time) int64 { return now.UnixNano() / int64(Period) }
 
-// turn makes the window that of now.
+// turn advances the window to the current period.
 func (w *window) turn(now time.Time) {
 	switch p := periodOf(now); p - w.period {
 	case 0:

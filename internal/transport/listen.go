@@ -192,7 +192,7 @@ func parseURL(rawURL string) (*url.URL, error) {
 		}
 		return u, nil
 	default:
-		return nil, fmt.Errorf("unknown scheme %q: want tcp, tls, ws, wss or unix", u.Scheme)
+		return nil, fmt.Errorf("unknown scheme %q: use tcp, tls, ws, wss or unix", u.Scheme)
 	}
 	if u.Port() == "" {
 		return nil, errors.New("port is missing")

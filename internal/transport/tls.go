@@ -137,7 +137,7 @@ func (l *tlsConn) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.wire) > maxWire {
-		return 0, errors.New("the peer has answers sent and does not read them")
+		return 0, errors.New("the peer does not read the answers to its TLS messages")
 	}
 	l.wire = append(l.wire, p...)
 	if l.hs != nil {

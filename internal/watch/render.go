@@ -68,11 +68,11 @@ func (t *Table) Lines(now time.Time, v View) []string {
 func (t *Table) rest(hidden int) string {
 	switch {
 	case hidden > 0 && t.others > 0:
-		return fmt.Sprintf("and %d topics more, and %d messages of others than the first %d", hidden, t.others, t.limit)
+		return fmt.Sprintf("and %d more topics, and %d messages of topics beyond the first %d", hidden, t.others, t.limit)
 	case hidden > 0:
-		return fmt.Sprintf("and %d topics more", hidden)
+		return fmt.Sprintf("and %d more topics", hidden)
 	case t.others > 0:
-		return fmt.Sprintf("and %d messages of other topics than the first %d", t.others, t.limit)
+		return fmt.Sprintf("and %d messages of topics beyond the first %d", t.others, t.limit)
 	}
 	return ""
 }

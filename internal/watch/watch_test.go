@@ -59,20 +59,20 @@ $x                     long long long long …    19s          1         -
 home/door              (empty)                  now          1     0.1/s
 home/kitchen/tempera…  29.5                     now         40     1.9/s
 home/漢字              値は\x1b[31m             17s          1         -
-and 2 messages of other topics than the first 4
+and 2 messages of topics beyond the first 4
 `)
 	same(t, lines(t, home(), 20.4, View{Width: 72, Height: 5, Order: ByRate, Bold: true}), `
 4 topics, 45 messages, 2.4/s, 20s
 TOPIC                  LAST VALUE               AGE      COUNT      RATE
 `+"\x1b[1m"+`home/kitchen/tempera…  29.5                     now         40     1.9/s`+"\x1b[m"+`
 `+"\x1b[1m"+`home/door              (empty)                  now          1     0.1/s`+"\x1b[m"+`
-and 2 topics more, and 2 messages of others than the first 4
+and 2 more topics, and 2 messages of topics beyond the first 4
 `)
 	same(t, lines(t, home(), 4000, View{Width: 20, Height: 4}), `
 4 topics, 45 messag…
 TOPIC  LAST VALUE   
 $x     long long lo…
-and 3 topics more, …
+and 3 more topics, …
 `)
 }
 

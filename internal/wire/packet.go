@@ -72,7 +72,7 @@ func (p *Packet) Keep() *Packet {
 }
 
 // frameSize returns the size of the packet at the start of b and of its fixed header, also if the packet is incomplete.
-// Both are 0 if the length is.
+// Both are 0 if the length field is incomplete.
 func frameSize(b []byte) (size, header int) {
 	size = packet.FrameSize(b)
 	if size == 0 {

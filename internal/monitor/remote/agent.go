@@ -132,7 +132,7 @@ func (a *Agent) close() error {
 	return errors.Join(a.c.Close(), a.file.Close())
 }
 
-// maxDetailed is the number of waiting results from which on good ones are sent without their packets.
+// maxDetailed is the number of waiting results above which successful ones are sent without their packets.
 const maxDetailed = 100
 
 // Ship sends results to the hub. It returns when they are stored on disk.
@@ -294,7 +294,7 @@ func (a *Agent) serve(ctx context.Context) error {
 	defer t.Stop()
 	for {
 		a.repeat()
-		a.obey(ctx, c)
+		a.subscribeToRequests(ctx, c)
 		a.beatOnce(ctx)
 		select {
 		case <-ctx.Done():
@@ -384,7 +384,7 @@ func (a *Agent) report(ctx context.Context, ended bool) {
 	var work []Work
 	if a.monitor != nil {
 		work = a.monitor.Work()
-		a.tellWork(ctx, c, work)
+		a.publishWork(ctx, c, work)
 	}
 	a.mu.Lock()
 	if a.monitor != nil {

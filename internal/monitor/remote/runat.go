@@ -47,8 +47,8 @@ const (
 	longestRun = 5 * time.Minute
 )
 
-// obey subscribes to run requests, once for each client.
-func (a *Agent) obey(ctx context.Context, c *client.Client) {
+// subscribeToRequests subscribes to run requests, once for each client.
+func (a *Agent) subscribeToRequests(ctx context.Context, c *client.Client) {
 	if a.monitor == nil || a.obeys == c {
 		return
 	}

@@ -44,8 +44,8 @@ func packWork(all []Work) ([]byte, error) {
 	}
 }
 
-// tellWork publishes the list of probes.
-func (a *Agent) tellWork(ctx context.Context, c *client.Client, work []Work) {
+// publishWork publishes the list of probes.
+func (a *Agent) publishWork(ctx context.Context, c *client.Client, work []Work) {
 	b, err := packWork(work)
 	if err == nil {
 		err = c.PublishAsync(ctx, &client.Message{

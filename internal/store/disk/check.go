@@ -425,7 +425,7 @@ func (c *checker) targets(key, val []byte) (want []expected, end uint64) {
 		s := c.sessions[sid]
 		switch {
 		case sid == 0 || sid > c.sid:
-			c.bad(key, fmt.Errorf("message %d is for session %d, which there never was", lsn, sid))
+			c.bad(key, fmt.Errorf("message %d is for session %d, which never existed", lsn, sid))
 		case h.qos > 2:
 			c.bad(key, fmt.Errorf("message %d is for session %d with QoS 3", lsn, sid))
 		case s == nil || s.done(lsn):

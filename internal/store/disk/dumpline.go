@@ -67,11 +67,11 @@ func eachLine(dump io.Reader, f func(line any) error) error {
 func parseLine(text []byte) (line any, err error) {
 	switch {
 	case bytes.IndexByte(text, 0) >= 0:
-		return nil, errors.New("it is no text in UTF-8; save the dump as UTF-8")
+		return nil, errors.New("it is not UTF-8 text; save the dump as UTF-8")
 	case !utf8.Valid(text):
 		return nil, errors.New("it has characters that are not UTF-8; a program has saved the dump in another encoding")
 	case text[0] != '{':
-		return nil, errors.New("it is no JSON object; a dump is what `myelin store dump` writes")
+		return nil, errors.New("it is not a JSON object; a dump is what `myelin store dump` writes")
 	}
 	var kind struct {
 		Type string `json:"type"`
@@ -110,7 +110,7 @@ func badJSON(err error) error {
 	case errors.Is(err, io.ErrUnexpectedEOF) || strings.Contains(err.Error(), "unexpected end of JSON input"):
 		return errors.New("its end is missing; the dump was cut")
 	}
-	return fmt.Errorf("it is no JSON object: %w", err)
+	return fmt.Errorf("it is not a JSON object: %w", err)
 }
 
 // seconds converts a time in a dump to Unix seconds. An empty text is 0.

@@ -33,12 +33,12 @@ func (e *DamageError) Error() string {
 
 // Hint suggests what to do.
 func (e *DamageError) Hint() string {
-	return "copy the directory, ask `myelin store check`, look at the disk, and restore a backup, or what `myelin store dump` can read"
+	return "copy the directory, run `myelin store check`, check the disk, and restore a backup or the output of `myelin store dump`"
 }
 
 // Values of DamageError.What.
 const (
-	whatFollowed = "a record cannot be read, and what follows it says that it was on the disk"
+	whatFollowed = "a record cannot be read, although later records show that it was written completely"
 	whatFlipped  = "a bit of a record has changed, or its length"
 	whatUnended  = "a closed log has no end"
 )

@@ -384,7 +384,7 @@ func (r *roomFS) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs
 const keptLogs = 5
 
 // ReuseForWrite implements vfs.FS. A log that a large group has made very long is deleted instead, as it would keep its
-// size for ever.
+// size forever.
 func (r *roomFS) ReuseForWrite(from, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
 	if fi, err := r.FS.Stat(from); err == nil && fi.Size() > r.s.logBytes {
 		if err := r.Remove(from); err != nil {
