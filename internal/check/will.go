@@ -77,7 +77,8 @@ func willRetained(ctx context.Context, t *trial) error {
 	if err := t.canRetain(); err != nil {
 		return err
 	}
-	c, sub, err := t.watchWill(ctx, packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: t.qos(1), Retain: true}}})
+	c, sub, err := t.watchWill(ctx,
+		packet.Connect{CleanStart: true, Will: &packet.Will{Message: packet.Message{QoS: t.qos(1), Retain: true}}})
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ storm: connect, 100 clients, open loop at 100/s on tcp://a:1883
     connect, from when sent           500 µs   900 µs   950 µs   990 µs   999 µs  1.00 ms  1.00 ms
     generator's lag                  5.00 ms  9.00 ms  9.50 ms  9.90 ms  9.99 ms  10.0 ms  10.0 ms
   generator     busy 42 %
-  too slow      the generator did not keep the rate: 1 %% were sent 9.9ms or more after they were due
+  too slow      the generator did not keep the rate: 1 % were sent 9.9ms or more after they were due
 `)
 	r = sample(t, "load=idle")
 	r.Err, r.Measured = errors.New("connect: connection refused"), 0
