@@ -68,7 +68,7 @@ func (c *conn) grantLimits(t *worker, u *pendingConnect) (packet.Reason, string)
 			u.agreedExpiry = neverExpires
 		}
 	}
-	if m := own.MaxSessionExpiry; m > 0 {
+	if m := own.MaxSessionExpiry; m > 0 && !c.isLeaf() {
 		u.agreedExpiry = min(u.agreedExpiry, m)
 	}
 	if m := own.MaxKeepAlive; m > 0 && (u.agreedKeepAlive == 0 || u.agreedKeepAlive > m) {

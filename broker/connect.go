@@ -138,7 +138,7 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 		return err
 	}
 	c.state = stAuthenticating
-	if auth := t.opts.Authenticator; auth == nil {
+	if auth := t.opts.Authenticator; auth == nil || c.isLeaf() {
 		u.answer.Store(&accepted)
 	} else {
 		c.authenticate(auth, &AuthRequest{
@@ -209,6 +209,8 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		u.id = "auto-" + rand.Text()[:16] // random, so that nobody can guess it and take the session
 	}
 	switch {
+	case (u.id == store.LeafID) != c.isLeaf():
+		return packet.ClientIdentifierNotValid, "the client identifier " + store.LeafID + " belongs to the broker"
 	case c.b.draining.Load():
 		return packet.ServerUnavailable, "server shuts down"
 	case c.b.redirection.Load() != nil:
@@ -545,6 +547,7 @@ func (c *conn) successConnack(t *worker) *packet.Connack {
 		a.SessionExpiry = &u.agreedExpiry
 	}
 	a.ReceiveMax, a.AliasMax = &c.receiveMax, &c.aliasMax
+	a.User = c.limitsForLeaf(t)
 	if c.maxPacket < MaxPacketSize {
 		a.MaxPacket = &c.maxPacket
 	}
@@ -604,7 +607,7 @@ func (c *conn) attach(t *worker, s *session) {
 	t.recordUnanswered(s)
 	t.flush(c)
 	s.storeHasMore = s.store != nil
-	s.recheckFilters = t.opts.Authorizer != nil
+	s.recheckFilters = t.opts.Authorizer != nil && !c.isLeaf()
 	s.shared = 0
 	for _, x := range s.subs() {
 		if strings.HasPrefix(x.filter(), "$share/") {

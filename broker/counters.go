@@ -64,6 +64,9 @@ func (t *worker) newCountsFor(ln *transport.Listener) *listenerCounts {
 	}
 	f := &t.counts.byListener[ln.Number()]
 	f.to = &ln.Data().(*listenerState).traffic
+	if ln.URL() == leafListener { // Stats does not list it
+		f.to = t.counts.byListener[0].to
+	}
 	return f
 }
 

@@ -308,25 +308,24 @@ func (t *worker) matchAgain(m *publication) {
 // QoS 0 message with a single subscriber is always copied.
 const refPayloadSize = 4096
 
-// viaStore reports whether a subscriber gets a message of this QoS from the store: if its session
+// viaStore reports whether a subscriber gets a message from the store: if its session
 // outlives its connection, for QoS 1 and 2. With Queue.QoS0 it gets QoS 0 messages from it too, even
 // while it is connected: otherwise such a message would overtake those that are queued.
-func (t *worker) viaStore(sub *route.Sub[*session], q packet.QoS) bool {
-	return sub.Opts&route.Durable != 0 && (sub.QoS > 0 && q > 0 || t.opts.Queue.QoS0)
+func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
+	return sub.Opts&route.Durable != 0 && (sub.QoS > 0 && p.QoS() > 0 || t.opts.Queue.QoS0 || p.Retain() && sub.To.isLeaf())
 }
 
 // addTargets adds the sessions that get the message from the store to t.targets.
 func (t *worker) addTargets(m *publication) {
-	q := m.msg.QoS()
-	if !t.opts.Queue.QoS0 && (q == 0 || m.entry.Durable == 0) {
+	if !t.opts.Queue.QoS0 && (m.msg.QoS() == 0 && !m.msg.Retain() || m.entry.Durable == 0) {
 		return
 	}
 	for i := range m.entry.Subs {
-		if !t.viaStore(&m.entry.Subs[i], q) {
+		if !t.viaStore(&m.entry.Subs[i], m.msg) {
 			continue
 		}
 		sub, ids, ok := subscriptionFor(m, &m.entry.Subs[i])
-		if !ok || !t.viaStore(sub, q) || sub.To.ended() || !t.mayRead(sub.To, m.msg.Topic()) {
+		if !ok || !t.viaStore(sub, m.msg) || sub.To.ended() || !t.mayRead(sub.To, m.msg.Topic()) {
 			continue
 		}
 		t.addTarget(sub, ids, m.msg, 0)
@@ -372,7 +371,7 @@ func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, b
 			return false
 		}
 	}
-	if !bypass && t.viaStore(sub, m.msg.QoS()) {
+	if !bypass && t.viaStore(sub, m.msg) {
 		return true
 	}
 	ok := t.deliver(sub, ids, m.msg, m.kept, 0)

@@ -112,6 +112,9 @@ func (o *Options) compileQuotas() {
 
 // quotaFor returns the quota that applies to a client.
 func (o *Options) quotaFor(c *Client) *compiledQuota {
+	if c.isLeaf() {
+		return &o.defaultQuota
+	}
 	var roles []string
 	if o.roles != nil {
 		roles = o.roles.Roles(c.Username)

@@ -17,6 +17,9 @@ type Revalidator interface {
 
 // stillValid reports whether the Authenticator would still accept a client, as far as it can tell.
 func stillValid(a Authenticator, c *Client) bool {
+	if c.isLeaf() {
+		return true
+	}
 	switch a := a.(type) {
 	case Revalidator:
 		return a.StillValid(c)

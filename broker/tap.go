@@ -161,7 +161,7 @@ func (t *worker) tapRouted(m *publication) {
 	}
 	for i := range m.entry.Subs {
 		sub, _, ok := subscriptionFor(m, &m.entry.Subs[i])
-		if ok && !t.viaStore(sub, m.msg.QoS()) && t.reaches(sub.To, e.Topic) {
+		if ok && !t.viaStore(sub, m.msg) && t.reaches(sub.To, e.Topic) {
 			e.To = append(e.To, Recipient{ClientID: sub.To.ClientID()})
 		}
 	}

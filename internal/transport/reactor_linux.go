@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"syscall"
@@ -487,6 +488,22 @@ func (d *reactor) accept(ln *Listener, so *socket) {
 		}
 		delay = ln.backOff(so, delay, fault)
 	}
+}
+
+func (d *reactor) adopt(ln *Listener, nc net.Conn) error {
+	defer nc.Close()
+	rc, err := nc.(*net.UnixConn).SyscallConn()
+	if err != nil {
+		return err
+	}
+	var dup int
+	if closed := rc.Control(func(fd uintptr) { dup, err = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) }); closed != nil {
+		return closed
+	}
+	if err == nil {
+		d.open(ln, dup, nil)
+	}
+	return err
 }
 
 // open creates a connection for a new socket and assigns it to a loop.

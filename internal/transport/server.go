@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"net/netip"
 	"runtime"
 	"sync"
@@ -143,7 +144,8 @@ type driver interface {
 	wake(l *loop)          // called when a sleeping loop has mail
 	stop(l *loop, e error) // ends all connections of the loop with e; errForce closes them at once, errExit ends the loop
 	listen(ln *Listener, so *socket) error
-	accept(ln *Listener, so *socket) // returns when the listener is closed
+	accept(ln *Listener, so *socket)       // returns when the listener is closed
+	adopt(ln *Listener, nc net.Conn) error // serves one end of a socketPair
 
 	own(c *Conn) // makes the caller, which runs the loop of c, the owner
 	disown(c *Conn)

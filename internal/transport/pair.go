@@ -1,0 +1,40 @@
+package transport
+
+import (
+	"net"
+	"net/netip"
+)
+
+// PrivateListener returns a listener without an address. Only Connect makes connections to it. name takes the place
+// of its URL, and data that of ListenOptions.Data.
+func (s *Server) PrivateListener(name string, data any) *Listener {
+	ln := &Listener{s: s, url: name, o: ListenOptions{Data: data}, unix: true, closing: make(chan struct{})}
+	ln.SetAccess(Access{})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.opened++
+	ln.number = s.opened
+	return ln
+}
+
+// Connect makes a connection within the process, and returns the client's end. It must not be called during or after
+// Server.Close.
+func (ln *Listener) Connect() (net.Conn, error) {
+	client, server, err := socketPair()
+	if err != nil {
+		return nil, err
+	}
+	if err := ln.s.drv.adopt(ln, server); err != nil {
+		_, _ = client.Close(), server.Close()
+		return nil, err
+	}
+	return client, nil
+}
+
+func (d *goroutines) adopt(ln *Listener, nc net.Conn) error {
+	p, err := d.s.admit(ln, netip.AddrPort{}, d.s.clock.Now())
+	if err == nil {
+		d.open(ln, nc, netip.AddrPort{}, p)
+	}
+	return err
+}
