@@ -53,6 +53,7 @@ var layers = []struct {
 	{"broker", []string{"packet", "topic", "internal/clock", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport"}},
 
 	{"internal/cluster", []string{"broker", "internal/atomicfile", "internal/clock", "internal/store", "internal/store/disk", "internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs"}},
+	{"internal/leaf", []string{"broker", "packet", "topic", "internal/dial", "internal/store"}},
 	{"internal/cluster/mesh", []string{"internal/atomicfile", "internal/readable", "github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
 
 	{"internal/scram", nil},
@@ -73,15 +74,15 @@ var layers = []struct {
 	{"internal/otlp", nil},
 	{"internal/tap", []string{"broker", "internal/otlp", "internal/show", "internal/wire", "internal/wire/dissect", "packet", "topic"}},
 	{"internal/trends", []string{"broker", "go.etcd.io/bbolt"}},
-	{"internal/api", []string{"internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect", "internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "internal/clock", "internal/atomicfile", "packet", "topic", "broker", "internal/control", "internal/store/disk", "internal/probe", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series"}},
+	{"internal/api", []string{"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect", "internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "internal/clock", "internal/atomicfile", "packet", "topic", "broker", "internal/control", "internal/store/disk", "internal/probe", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series"}},
 	{"internal/certs", []string{"internal/fault", "internal/readable", "golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
-	{"internal/metrics", []string{"internal/cluster", "broker", "packet", "internal/acl", "internal/auth", "internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/fault", "internal/probe", "github.com/prometheus/client_golang/prometheus", "github.com/prometheus/client_golang/prometheus/collectors", "github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go"}},
+	{"internal/metrics", []string{"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth", "internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/fault", "internal/probe", "github.com/prometheus/client_golang/prometheus", "github.com/prometheus/client_golang/prometheus/collectors", "github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go"}},
 	{"internal/config", []string{"internal/certs", "internal/fault", "internal/readable", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
 	{"internal/systemd", []string{"golang.org/x/sys/unix"}},
 	{"internal/mosquitto", []string{"internal/config", "go.yaml.in/yaml/v3"}},
 	{"internal/mosquittodb", []string{"packet", "topic", "internal/store/disk"}},
 	{"internal/acl", []string{"packet", "topic", "broker", "internal/fault", "internal/readable", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm"}},
-	{"internal/daemon", []string{"internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/fault", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/readable", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
+	{"internal/daemon", []string{"internal/leaf", "internal/dial", "internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/fault", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/readable", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
 	{"internal/cli", []string{ // one a line, as everybody adds to it
 		"client",
 		"encryption",

@@ -70,6 +70,7 @@ func brokerOperations() []Operation {
 		op("state", get, "/store", Read, "Show what the broker stores, and where.", state),
 		op("queues", get, "/store/queues", Read, "List the sessions with the largest queues.", queues),
 		op("backup", post, "/store/backup", Admin, "Copy the data directory while the broker runs.", backup),
+		op("leaf", get, "/leaf", Read, "Show the line from this leaf to its cluster, and how many messages wait.", leafStatus),
 		op("cluster", get, "/cluster", Read, "List the nodes of the cluster, with their roles, states and lag.", nodes),
 		op("cluster-drain", post, "/cluster/nodes/{node}/drain", Admin,
 			"Move the clients of a node to the others. It takes no clients until it is resumed or restarted.", drainNode),

@@ -16,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/cluster"
+	"github.com/myelin-mqtt/myelin/internal/leaf"
 	"github.com/myelin-mqtt/myelin/internal/trends"
 	"github.com/myelin-mqtt/myelin/web"
 )
@@ -24,6 +25,7 @@ import (
 type Options struct {
 	Broker  *broker.Broker // nil: only a monitor
 	Cluster *cluster.Node  // nil: the broker runs alone
+	Leaf    *leaf.Link     // nil: the broker is not a leaf
 	Logger  *slog.Logger
 	Tokens  string // file with API tokens; "": only the control socket can be used
 	Logins  string // file with the key that signs the sessions of browsers; "": they end with this program

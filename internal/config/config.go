@@ -62,6 +62,7 @@ type Config struct {
 	Sys            Sys            `section:"sys"`
 	HTTP           HTTP           `section:"http"`
 	Cluster        Cluster        `section:"cluster"`
+	Leaf           Leaf           `section:"leaf"`
 	Tracing        Tracing        `section:"tracing"`
 	Monitor        Monitor        `section:"monitor"`
 

@@ -42,6 +42,7 @@ func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	add(checkLog(cfg.Log.File))
 	add(checkOptions(cfg))
 	add(checkCluster(cfg))
+	add(checkLeaf(cfg))
 	return errors.Join(faults...)
 }
 

@@ -26,6 +26,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/follow"
+	"github.com/myelin-mqtt/myelin/internal/leaf"
 	"github.com/myelin-mqtt/myelin/internal/loglimit"
 	"github.com/myelin-mqtt/myelin/internal/systemd"
 	"github.com/myelin-mqtt/myelin/internal/trends"
@@ -96,6 +97,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the certificates", d.openCerts},
 		{"the authentication", d.openAuthentication},
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
+		{"the line to the cluster", func() (func(), error) { return d.openLeaf(ctx) }},
 		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(p.Env), nil }},
 		{"the profiling server", d.servePprof},
 		{"the figures for charts", func() (func(), error) { return d.keepTrends(ctx) }},
@@ -190,6 +192,7 @@ func Levels() map[string]slog.Level {
 type daemon struct {
 	broker        *broker.Broker
 	node          *cluster.Node // nil: the broker runs alone
+	leaf          *leaf.Link    // nil: the broker is not a leaf
 	authenticator *auth.Authenticator
 	log           *slog.Logger
 	logFile       *logFile // nil: it goes to standard error

@@ -18,7 +18,7 @@ import (
 var own = []string{"pprof", "tracing.url", "log.level", "log.file", "log.format", "authorization.policy", "authorization.format", "authorization.subscribe"}
 
 func isOwn(k config.Key) bool {
-	return slices.Contains(own, k.Name) || strings.HasPrefix(k.Name, "tls.") || strings.HasPrefix(k.Name, "authentication.") || strings.HasPrefix(k.Name, "jwt.") || strings.HasPrefix(k.Name, "auth_http.") || strings.HasPrefix(k.Name, "http.") || strings.HasPrefix(k.Name, "acme.") || strings.HasPrefix(k.Name, "monitor.") || strings.HasPrefix(k.Name, "cluster.")
+	return slices.Contains(own, k.Name) || strings.HasPrefix(k.Name, "tls.") || strings.HasPrefix(k.Name, "authentication.") || strings.HasPrefix(k.Name, "jwt.") || strings.HasPrefix(k.Name, "auth_http.") || strings.HasPrefix(k.Name, "http.") || strings.HasPrefix(k.Name, "acme.") || strings.HasPrefix(k.Name, "monitor.") || strings.HasPrefix(k.Name, "cluster.") || strings.HasPrefix(k.Name, "leaf.")
 }
 
 // TestEveryKeyHasAnEffect: each setting, changed alone, changes the broker's
@@ -154,7 +154,7 @@ func changed(t *testing.T, k config.Key) config.Config {
 		switch {
 		case k.Name == "access.origins":
 			v = "https://pages.example"
-		case k.Name == "cluster.join":
+		case k.Name == "cluster.join", k.Name == "leaf.join", k.Name == "leaf.out", k.Name == "leaf.in":
 			v = "127.0.0.1:1"
 		case k.Name == "access.paths":
 			v = "/*"

@@ -33,6 +33,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 	s := api.New(api.Options{
 		Broker:     d.broker,
 		Cluster:    d.node,
+		Leaf:       d.leaf,
 		Logger:     d.log,
 		Tokens:     TokenFile(c),
 		Logins:     loginFile(c),
@@ -51,6 +52,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{
 		Broker:  d.broker,
 		Cluster: d.node,
+		Leaf:    d.leaf,
 		Auth:    d.authenticator.Counts,
 		Rules:   d.rules.Counts,
 		Monitor: d.monitoring.figures,

@@ -17,12 +17,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/auth"
 	"github.com/myelin-mqtt/myelin/internal/cluster"
 	"github.com/myelin-mqtt/myelin/internal/histogram"
+	"github.com/myelin-mqtt/myelin/internal/leaf"
 )
 
 // Options configure the exported metrics.
 type Options struct {
 	Broker  *broker.Broker // nil: only a monitor
 	Cluster *cluster.Node  // nil: the broker runs alone
+	Leaf    *leaf.Link     // nil: the broker is not a leaf
 	// Auth counts authentications. nil: there is no authentication.
 	Auth func() []auth.Count
 	// Rules counts decisions of the access rules. nil: there are none.
@@ -72,6 +74,7 @@ type figures struct {
 	broker.Stats
 	inflight int
 	cluster  cluster.Figures
+	leaf     leaf.Status
 	auth     []auth.Count
 	rules    []acl.Count
 	reloads  *Reloads // nil: no reloads
@@ -90,6 +93,9 @@ func newCollector(o Options) *collector {
 	c := &collector{o: o}
 	if o.Broker != nil {
 		c.rows = append(c.rows, table...)
+	}
+	if o.Leaf != nil {
+		c.rows = append(c.rows, leafTable...)
 	}
 	if o.Cluster != nil {
 		c.rows = append(c.rows, clusterTable...)
@@ -116,6 +122,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	f := &figures{version: c.o.Version}
 	if c.o.Broker != nil {
 		f.Stats, f.inflight = c.o.Broker.Stats(), c.o.Broker.Inflight()
+	}
+	if c.o.Leaf != nil {
+		f.leaf = c.o.Leaf.Status()
 	}
 	if c.o.Cluster != nil {
 		f.cluster = c.o.Cluster.Figures()

@@ -178,7 +178,7 @@ func TestDocs(t *testing.T) {
 	}
 	about := metric{name: aboutName, help: aboutHelp, labels: []string{"probe", "kind", "target", "label_..."}}
 	text := string(old)
-	for name, rows := range map[string][]metric{"metrics": slices.Concat(table, clusterTable, commonTable), "monitor": append(slices.Clone(monitorTable), about)} {
+	for name, rows := range map[string][]metric{"metrics": slices.Concat(table, clusterTable, leafTable, commonTable), "monitor": append(slices.Clone(monitorTable), about)} {
 		text = fill(t, text, name, func(b *strings.Builder) {
 			b.WriteString("| metric | kind | labels | description |\n| --- | --- | --- | --- |\n")
 			for _, m := range rows {

@@ -165,7 +165,7 @@ func (c *conversion) checkBridges() {
 		if !b.addressed || !b.used {
 			c.fault(b.at, "a connection needs an address and a topic")
 		}
-		c.note(b.at, "Myelin has no bridges yet: keep a Mosquitto with this section and another one that connects it to this broker")
+		c.note(b.at, "bridges are not converted: the section leaf connects Myelin to one other broker, see docs/leaf.md")
 	}
 }
 

@@ -34,7 +34,7 @@ func importedLines() []moved {
 		{name: "anonymous access twice", in: "ada bob", conf: "listener 1883\nallow_anonymous true\nallow_anonymous false\npassword_file users\n"},
 		{name: "an empty value", in: "nobody", conf: open1883 + "password_file\n"},
 		{name: "an option of a bridge without one", in: "nobody", conf: open1883 + "username ada\n"},
-		{name: "a bridge", in: "everybody", conf: open1883 + "connection cloud\naddress 127.0.0.1:9\ntopic # both\nremote_password secret\nstart_type lazy\n", noted: "no bridges"},
+		{name: "a bridge", in: "everybody", conf: open1883 + "connection cloud\naddress 127.0.0.1:9\ntopic # both\nremote_password secret\nstart_type lazy\n", noted: "bridges are not converted"},
 		{name: "no retained messages", in: "everybody", conf: open1883 + "retain_available false\n"},
 		{name: "a limit of payloads", in: "everybody", conf: open1883 + "message_size_limit 1000\n"},
 		{name: "a limit of connections", in: "everybody", conf: "listener 1883\nallow_anonymous true\nmax_connections 12   # small box\n", crowd: 13},

@@ -101,8 +101,9 @@ func TestOpenAPI(t *testing.T) {
 		"/tap": "?period=1s", "/trace": "?topic=a/b&period=1s",
 	}
 	ask("GET", "/cluster", "", 404) // this broker runs alone
+	ask("GET", "/leaf", "", 404)
 	for path, operations := range about.Paths {
-		if operations["get"] != nil && !strings.Contains(path, "{") && path != "/cluster" && path != "/stream" { // that one does not end
+		if operations["get"] != nil && !strings.Contains(path, "{") && path != "/cluster" && path != "/leaf" && path != "/stream" { // that one does not end
 			ask("GET", path+query[path], "", 200)
 			looked++
 		}

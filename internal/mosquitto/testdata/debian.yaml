@@ -16,4 +16,4 @@ log:
 #     `myelin store import /var/lib/mosquitto/mosquitto.db` imports the retained messages, sessions and queues
 #
 # bridge.conf:1: connection cloud
-#     Myelin has no bridges yet: keep a Mosquitto with this section and another one that connects it to this broker
+#     bridges are not converted: the section leaf connects Myelin to one other broker, see docs/leaf.md

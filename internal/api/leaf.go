@@ -1,0 +1,57 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/leaf"
+)
+
+// Leaf describes the line from a leaf to its cluster.
+type Leaf struct {
+	Name          string    `json:"name" doc:"The client identifier in the cluster."`
+	State         string    `json:"state" doc:"up or down."`
+	Since         time.Time `json:"since" doc:"When the state last changed."`
+	Server        string    `json:"server,omitempty" doc:"Of this connection, or of the last attempt."`
+	Problem       string    `json:"problem,omitempty" doc:"Why the line is down, or why messages wait."`
+	DeniedFilters []string  `json:"denied_filters,omitempty" doc:"Subscriptions that the cluster has refused."`
+	Queued        int       `json:"queued" doc:"Messages that the cluster has not acknowledged yet."`
+	Out           LeafFlow  `json:"out" doc:"Messages to the cluster, since the start."`
+	In            LeafFlow  `json:"in" doc:"Messages from the cluster, since the start."`
+}
+
+// LeafFlow counts the messages of one direction.
+type LeafFlow struct {
+	Forwarded uint64            `json:"forwarded"`
+	Retries   uint64            `json:"retries" doc:"Refusals after which the message was kept."`
+	Dropped   map[string]uint64 `json:"dropped,omitempty" doc:"By reason."`
+}
+
+func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
+	if s.o.Leaf == nil {
+		return Leaf{}, Problem{Status: http.StatusNotFound, Detail: "this broker is not a leaf", Hint: "see docs/leaf.md"}
+	}
+	now := s.o.Leaf.Status()
+	out, in := now.Flows[leaf.Out], now.Flows[leaf.In]
+	l := Leaf{
+		Name: now.Name, State: "down", Since: now.Since.UTC().Truncate(time.Second), Server: now.Server,
+		Problem: cmp.Or(now.Problem, out.Problem, in.Problem), DeniedFilters: now.DeniedFilters,
+		Queued: now.Queued, Out: leafFlow(out), In: leafFlow(in),
+	}
+	if now.Up {
+		l.State = "up"
+	}
+	return l, nil
+}
+
+func leafFlow(s leaf.FlowStatus) LeafFlow {
+	f := LeafFlow{Forwarded: s.Forwarded, Retries: s.Retries, Dropped: map[string]uint64{}}
+	for why, n := range s.Dropped {
+		if n > 0 {
+			f.Dropped[leaf.Reason(why).String()] = n
+		}
+	}
+	return f
+}

@@ -1,0 +1,59 @@
+package leaf
+
+import (
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// newFlows returns flows without connections.
+func newFlows(t *testing.T, cluster packet.Connack) (out, in *flow) {
+	l, local, remote := &Link{o: Options{In: []string{"#"}, Logger: quiet}}, &peer{}, &peer{}
+	check(t, local.accept(&packet.Connack{}))
+	check(t, remote.accept(&cluster))
+	return l.newFlow(Out, local, remote, l.o.remoteTopic), l.newFlow(In, remote, local, l.o.localTopic)
+}
+
+func feed(b string, sends, receives *flow) error {
+	packets, _, err := parse([]byte(b), 0)
+	defer receives.advance()
+	return dispatch(batch{packets, err}, sends, receives)
+}
+
+func TestABrokerWithoutQoS2AndRetainedMessages(t *testing.T) {
+	out, in := newFlows(t, packet.Connack{MaxQoS: new(packet.QoS(1)), RetainAvailable: new(false)})
+	check(t, feed("\x35\x06\x00\x01t\x00\x07\x00", out, in)) // PUBLISH with QoS 2 and RETAIN
+	if len(out.from.unsent) > 0 {
+		t.Error("the message is acknowledged too early")
+	}
+	check(t, feed("\x40\x02\x00\x07", in, out)) // PUBACK
+	check(t, feed("\x62\x02\x00\x07", out, in)) // PUBREL
+	if string(out.to.unsent) != "\x32\x06\x00\x01t\x00\x07\x00" || string(out.from.unsent) != "\x50\x02\x00\x07\x70\x02\x00\x07" {
+		t.Errorf("the cluster gets % x, the leaf % x", out.to.unsent, out.from.unsent)
+	}
+}
+
+func TestDrops(t *testing.T) {
+	out, in := newFlows(t, packet.Connack{})
+	check(t, feed("\x3a\x0b\x00\x01t\x00\x06\x05\x02\x00\x00\x00\x00", out, in)) // no time is left
+	check(t, feed("\x32\x06\x00\x01t\x00\x07\x00", out, in))
+	check(t, feed("\x40\x03\x00\x07\x95", in, out))
+	out.to.unsent = make([]byte, maxUnsent+1)
+	check(t, feed("\x30\x04\x00\x01t\x00", out, in))
+	if got := out.link.status.Flows[Out]; got != (FlowStatus{Dropped: [reasons]uint64{Expired: 1, TooLarge: 1, Slow: 1}}) {
+		t.Errorf("got %+v", got)
+	}
+}
+
+// Whatever the cluster sends, the leaf's broker gets valid packets.
+func FuzzCluster(f *testing.F) {
+	f.Add("\x34\x06\x00\x01t\x00\x07\x00\x62\x02\x00\x07\x50\x03\x00\x07\x95\x70\x02\x00\x07")
+	f.Fuzz(func(t *testing.T, b string) {
+		out, in := newFlows(t, packet.Connack{})
+		check(t, feed("\x34\x06\x00\x01t\x00\x07\x00", out, in))
+		_ = feed(b, in, out)
+		if _, rest, err := parse(in.to.unsent, 0); err != nil || len(rest) > 0 {
+			t.Errorf("% x: %v", rest, err)
+		}
+	})
+}

@@ -1,0 +1,167 @@
+package leaf
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/fault"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
+)
+
+const patience = time.Minute
+
+var quiet = slog.New(slog.DiscardHandler)
+
+func check(t *testing.T, err error) {
+	if t.Helper(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func eventually(t *testing.T, what string, is func() bool) {
+	t.Helper()
+	for end := time.Now().Add(patience); !is(); time.Sleep(2 * time.Millisecond) {
+		if time.Now().After(end) {
+			t.Fatal("not in time: " + what)
+		}
+	}
+}
+
+// site is a broker at one end of the line.
+type site struct {
+	*broker.Broker
+	t   *testing.T
+	url string
+}
+
+func newSite(t *testing.T, o broker.Options) site {
+	o.MaxReconnects = -1
+	b, url := inprocess.Start(t, o, broker.Listener{URL: "tcp://127.0.0.1:0"})
+	return site{b, t, url}
+}
+
+func (s site) behind(plan fault.Plan) string {
+	proxy, err := fault.Listen(s.url, plan)
+	check(s.t, err)
+	s.t.Cleanup(func() { proxy.Close() })
+	return proxy.URL()
+}
+
+// open makes the site a leaf. Without filters in o, up/# goes out and down/# comes in.
+func (s site) open(o Options, join ...string) *Link {
+	if len(o.Out)+len(o.In) == 0 {
+		o.Out, o.In = []string{"up/#"}, []string{"down/#"}
+	}
+	o.Join, o.Name, o.KeepAlive, o.MaxPacket = join, "oslo", cmp.Or(o.KeepAlive, patience), 16<<20
+	o.Logger, o.pause = quiet, 200*time.Microsecond
+	o.Credentials = func() ([]byte, *tls.Config, error) { return nil, nil, nil }
+	l, err := Open(s.t.Context(), s.Broker, o)
+	check(s.t, err)
+	return l
+}
+
+// run returns when the line has come up.
+func run(t *testing.T, l *Link) (stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	before := l.Status().Connects
+	var wg sync.WaitGroup
+	wg.Go(func() { l.Run(ctx) })
+	t.Cleanup(func() {
+		if wg.Wait(); t.Failed() {
+			t.Logf("%+v", l.Status())
+		}
+	})
+	eventually(t, "the line is up", func() bool { return l.Status().Connects > before })
+	return func() { cancel(); wg.Wait() }
+}
+
+func (s site) publish(name string, q packet.QoS, payload string) {
+	s.t.Helper()
+	check(s.t, s.Publish(s.t.Context(), packet.Message{Topic: name, QoS: q, Payload: []byte(payload)}))
+}
+
+func (s site) retain(name string, q packet.QoS, payload string) {
+	s.t.Helper()
+	check(s.t, s.Publish(s.t.Context(), packet.Message{Topic: name, QoS: q, Payload: []byte(payload), Retain: true}))
+}
+
+func (s site) publishNumbers(name string, q packet.QoS, from, to int) {
+	for i := from; i < to; i++ {
+		s.publish(name, q, strconv.Itoa(i))
+	}
+}
+
+func (s site) awaitAbsence(id string) {
+	eventually(s.t, id+" is absent", func() bool { x, _ := s.Session(id); return !x.Connected })
+}
+
+func (s site) endSession(id string) {
+	eventually(s.t, "the session ends", func() bool { return s.EndSession(id) == nil })
+}
+
+type inbox struct {
+	t        *testing.T
+	messages chan *packet.Message
+}
+
+func (s site) watch(filter string) inbox {
+	in := inbox{s.t, make(chan *packet.Message, 1<<14)}
+	_, err := s.Subscribe(filter, broker.SubscribeOptions{Queue: 1 << 14, NoRetained: true}, func(m *packet.Message) { in.messages <- m })
+	check(s.t, err)
+	return in
+}
+
+// subscribe is like watch, with a durable session.
+func (s site) subscribe(filter string) (inbox, *client.Client) {
+	in := inbox{s.t, make(chan *packet.Message, 1<<14)}
+	c, err := client.Dial(s.t.Context(), s.url, client.Options{ClientID: "reader", SessionExpiry: time.Hour})
+	check(s.t, err)
+	s.t.Cleanup(func() { c.Close() })
+	_, err = c.Subscribe(s.t.Context(), func(m *client.Received) { in.messages <- &m.Message }, client.Filter(filter, 2))
+	check(s.t, err)
+	return in, c
+}
+
+func (in inbox) next() *packet.Message {
+	in.t.Helper()
+	select {
+	case m := <-in.messages:
+		return m
+	case <-time.After(patience):
+		in.t.Fatal("no message")
+		return nil
+	}
+}
+
+func (in inbox) expect(payloads ...string) (last *packet.Message) {
+	in.t.Helper()
+	for _, want := range payloads {
+		if last = in.next(); string(last.Payload) != want {
+			in.t.Fatalf("got %.40q to %s, want %.40q", last.Payload, last.Topic, want)
+		}
+	}
+	return last
+}
+
+// expectNumbers expects the numbers below n in order. Those with QoS 1 may come again.
+func (in inbox) expectNumbers(n int) {
+	in.t.Helper()
+	for want := 0; want < n; {
+		m := in.next()
+		if got, _ := strconv.Atoi(string(m.Payload)); got == want {
+			want++
+		} else if got > want || m.QoS == 2 {
+			in.t.Fatalf("got %d to %s, want %d", got, m.Topic, want)
+		}
+	}
+}
