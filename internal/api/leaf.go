@@ -11,22 +11,23 @@ import (
 
 // Leaf describes the line from a leaf to its cluster.
 type Leaf struct {
-	Name          string    `json:"name" doc:"The client identifier in the cluster."`
-	State         string    `json:"state" doc:"up or down."`
-	Since         time.Time `json:"since" doc:"When the state last changed."`
-	Server        string    `json:"server,omitempty" doc:"Of this connection, or of the last attempt."`
-	Problem       string    `json:"problem,omitempty" doc:"Why the line is down, or why messages wait."`
-	DeniedFilters []string  `json:"denied_filters,omitempty" doc:"Subscriptions that the cluster has refused."`
-	Queued        int       `json:"queued" doc:"Messages that the cluster has not acknowledged yet."`
-	Out           LeafFlow  `json:"out" doc:"Messages to the cluster, since the start."`
-	In            LeafFlow  `json:"in" doc:"Messages from the cluster, since the start."`
+	Name          string     `json:"name" doc:"The client identifier in the cluster."`
+	State         string     `json:"state" doc:"up or down."`
+	Since         time.Time  `json:"since" doc:"When the state last changed."`
+	Server        string     `json:"server,omitempty" doc:"Of this connection, or of the last attempt."`
+	Problem       string     `json:"problem,omitempty" doc:"Why the line is down, or why messages wait."`
+	DeniedFilters []string   `json:"denied_filters,omitempty" doc:"Subscriptions that the cluster has refused."`
+	Queued        int        `json:"queued" doc:"Messages that the cluster has not acknowledged yet."`
+	Directions    []LeafFlow `json:"directions"`
 }
 
-// LeafFlow counts the messages of one direction.
+// LeafFlow counts the messages of one direction since the start.
 type LeafFlow struct {
-	Forwarded uint64            `json:"forwarded"`
-	Retries   uint64            `json:"retries" doc:"Refusals after which the message was kept."`
-	Dropped   map[string]uint64 `json:"dropped,omitempty" doc:"By reason."`
+	Direction string   `json:"direction" doc:"out: to the cluster; in: from it."`
+	Forwarded uint64   `json:"forwarded"`
+	Retries   uint64   `json:"retries" doc:"Refusals after which the message was kept."`
+	Dropped   uint64   `json:"dropped"`
+	Reasons   []string `json:"reasons,omitempty" doc:"Why messages were dropped."`
 }
 
 func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
@@ -38,7 +39,7 @@ func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
 	l := Leaf{
 		Name: now.Name, State: "down", Since: now.Since.UTC().Truncate(time.Second), Server: now.Server,
 		Problem: cmp.Or(now.Problem, out.Problem, in.Problem), DeniedFilters: now.DeniedFilters,
-		Queued: now.Queued, Out: leafFlow(out), In: leafFlow(in),
+		Queued: now.Queued, Directions: []LeafFlow{leafFlow(leaf.Out, out), leafFlow(leaf.In, in)},
 	}
 	if now.Up {
 		l.State = "up"
@@ -46,11 +47,12 @@ func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
 	return l, nil
 }
 
-func leafFlow(s leaf.FlowStatus) LeafFlow {
-	f := LeafFlow{Forwarded: s.Forwarded, Retries: s.Retries, Dropped: map[string]uint64{}}
+func leafFlow(d leaf.Direction, s leaf.FlowStatus) LeafFlow {
+	f := LeafFlow{Direction: d.String(), Forwarded: s.Forwarded, Retries: s.Retries}
 	for why, n := range s.Dropped {
 		if n > 0 {
-			f.Dropped[leaf.Reason(why).String()] = n
+			f.Dropped += n
+			f.Reasons = append(f.Reasons, leaf.Reason(why).String())
 		}
 	}
 	return f

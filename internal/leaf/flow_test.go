@@ -1,8 +1,11 @@
 package leaf
 
 import (
+	"io"
 	"testing"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -56,4 +59,24 @@ func FuzzCluster(f *testing.F) {
 			t.Errorf("% x: %v", rest, err)
 		}
 	})
+}
+
+// Mosquitto closes the connection when it has refused a large message.
+func TestTheLastAnswerBeforeTheEndCounts(t *testing.T) {
+	t.Parallel()
+	edge := newSite(t, broker.Options{})
+	l := edge.open(Options{})
+	edge.publish("up", 1, "too large")
+	local, err := l.connectLocal(t.Context())
+	check(t, err)
+	defer local.close()
+	remote := &peer{received: make(chan batch), writes: make(chan []byte), interval: patience, heard: time.Now(), pinged: time.Now()}
+	check(t, remote.accept(&packet.Connack{}))
+	go func() {
+		<-remote.writes
+		remote.received <- batch{[]packet.Packet{&packet.Ack{Kind: packet.PUBACK, ID: 1, Code: packet.PacketTooLarge}}, io.EOF}
+	}()
+	if err := l.relay(t.Context(), local, remote); err != io.EOF || l.Status().Queued != 0 {
+		t.Errorf("got %v, and %d messages wait", err, l.Status().Queued)
+	}
 }

@@ -139,5 +139,7 @@ func (l *Link) relay(ctx context.Context, local, remote *peer) error {
 			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.retry(), in.retry())
 		}
 	}
+	out.advance() // the last answers count, or a message that ends the connection would be sent forever
+	local.disconnect(ctx)
 	return err
 }

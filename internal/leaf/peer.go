@@ -111,6 +111,22 @@ func explain(code packet.Reason, text string) string {
 	return strings.TrimSuffix(code.String()+": "+text, ": ")
 }
 
+// disconnect sends what is left and a DISCONNECT, and waits until the broker closes the connection.
+func (p *peer) disconnect(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	p.send(&packet.Disconnect{})
+	for open := true; open; {
+		select {
+		case <-ctx.Done():
+			return
+		case _, open = <-p.received:
+		case p.writer() <- p.unsent:
+			p.unsent = nil
+		}
+	}
+}
+
 // close ends the connection without a DISCONNECT, so that the will is published.
 func (p *peer) close() {
 	close(p.closed)
@@ -119,6 +135,7 @@ func (p *peer) close() {
 }
 
 func (p *peer) read(maxPacket int) {
+	defer close(p.received)
 	var buf []byte
 	for {
 		if len(buf) == cap(buf) { // never reused, because messages refer to it
