@@ -3,6 +3,8 @@ package broker
 import (
 	"context"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // now returns the time that all limits and timeouts of the broker use, in Unix nanoseconds. Unlike
@@ -28,14 +30,7 @@ type timeKeeper interface{ KeepTime() }
 
 // watchClock notices when the machine was suspended or its clock was set.
 func (b *Broker) watchClock(ctx context.Context) {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx.Done(), time.Second) {
 		b.checkClock()
 		b.disconnectSlowest()
 	}

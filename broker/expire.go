@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -244,14 +245,7 @@ func (b *Broker) expireRetained(ctx context.Context) {
 
 // sweepRetained calls expireRetained every minute.
 func (b *Broker) sweepRetained(ctx context.Context) {
-	tick := time.NewTicker(time.Minute)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range clock.Ticks(ctx.Done(), time.Minute) {
 		b.expireRetained(ctx)
 	}
 }

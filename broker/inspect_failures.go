@@ -3,8 +3,6 @@ package broker
 import (
 	"errors"
 	"io"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -25,41 +23,17 @@ type Failure struct {
 const maxFailures = 1024
 
 // failures remembers the last failures, to explain later why a client is missing.
-type failures struct {
-	mu   sync.Mutex
-	ring []Failure // when it is full, at is the oldest
-	at   int
-}
+type failures struct{ recent[Failure] }
 
 func (e *failures) add(x Failure) {
-	const longest = 256 // of a text, which may contain what the client has sent
-	if len(x.Text) > longest {
-		x.Text = strings.ToValidUTF8(x.Text[:longest], "")
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if len(e.ring) < maxFailures {
-		e.ring = append(e.ring, x)
-		return
-	}
-	e.ring[e.at] = x
-	e.at = (e.at + 1) % maxFailures
+	x.Text = truncateText(x.Text)
+	e.put(x, maxFailures)
 }
 
 // RecentFailures returns the last failures of a client, the latest first. An empty clientID selects
 // all clients. The broker remembers 1024 failures of all clients together.
 func (b *Broker) RecentFailures(clientID string) []Failure {
-	e := &b.failures
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	var all []Failure
-	for i := range e.ring {
-		x := &e.ring[(e.at+len(e.ring)-1-i)%len(e.ring)]
-		if clientID == "" || x.ClientID == clientID {
-			all = append(all, *x)
-		}
-	}
-	return all
+	return b.failures.latest(func(x Failure) bool { return clientID == "" || x.ClientID == clientID })
 }
 
 // recordFailure records the end of a connection that was online, unless the client wanted it.

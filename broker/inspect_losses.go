@@ -3,7 +3,6 @@ package broker
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -44,8 +43,7 @@ type losses struct {
 	at   int // the oldest entry if the ring is full
 	find map[lossKey]int
 
-	messages []lostTopic // the last ones; when it is full, next is the oldest
-	next     int
+	messages recent[lostTopic]
 }
 
 // lostTopic is a LostMessage.
@@ -69,14 +67,11 @@ type lossEntry struct {
 }
 
 func (l *losses) add(k lossKey, topic string, now int64) {
-	const longest = 256
-	if len(topic) > longest {
-		topic = strings.Clone(strings.ToValidUTF8(topic[:longest], ""))
-	}
+	topic = truncateText(topic)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if topic != "" {
-		l.addMessage(lostTopic{k, topic, now})
+		l.messages.put(lostTopic{k, topic, now}, maxLost)
 	}
 	if i, known := l.find[k]; known {
 		x := &l.ring[i]
@@ -99,25 +94,11 @@ func (l *losses) add(k lossKey, topic string, now int64) {
 	l.find[k] = i
 }
 
-// addMessage remembers a single message. mu is held.
-func (l *losses) addMessage(x lostTopic) {
-	if len(l.messages) < maxLost {
-		l.messages = append(l.messages, x)
-		return
-	}
-	l.messages[l.next] = x
-	l.next = (l.next + 1) % maxLost
-}
-
 // LostMessages returns the latest lost or refused messages for which f returns true, newest first.
 // The broker remembers 1024 messages.
 func (b *Broker) LostMessages(f func(LostMessage) bool) []LostMessage {
-	l := &b.losses
-	l.mu.Lock()
-	some := append(slices.Clone(l.messages[l.next:]), l.messages[:l.next]...)
-	l.mu.Unlock()
 	var all []LostMessage
-	for _, x := range slices.Backward(some) {
+	for _, x := range b.losses.messages.latest(func(lostTopic) bool { return true }) { // f runs without the lock
 		if m := (LostMessage{x.client, x.refused, x.why, x.topic, b.wall(x.at)}); f(m) {
 			all = append(all, m)
 		}

@@ -1,9 +1,6 @@
 package broker
 
 import (
-	"slices"
-	"strings"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -22,38 +19,15 @@ type RefusedSubscription struct {
 const maxRefused = 1024
 
 // refusedSubscriptions remembers the last ones.
-type refusedSubscriptions struct {
-	mu   sync.Mutex
-	ring []RefusedSubscription // when it is full, at is the oldest
-	at   int
-}
+type refusedSubscriptions struct{ recent[RefusedSubscription] }
 
 func (r *refusedSubscriptions) add(x RefusedSubscription) {
-	const longest = 256
-	if len(x.Filter) > longest {
-		x.Filter = strings.Clone(strings.ToValidUTF8(x.Filter[:longest], ""))
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(r.ring) < maxRefused {
-		r.ring = append(r.ring, x)
-		return
-	}
-	r.ring[r.at] = x
-	r.at = (r.at + 1) % maxRefused
+	x.Filter = truncateText(x.Filter)
+	r.put(x, maxRefused)
 }
 
 // RefusedSubscriptions returns the last refused subscriptions of a client, the latest first. The
 // broker remembers 1024 of all clients together.
 func (b *Broker) RefusedSubscriptions(clientID string) (all []RefusedSubscription) {
-	r := &b.refusedSubscriptions
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for _, x := range append(slices.Clone(r.ring[r.at:]), r.ring[:r.at]...) {
-		if x.ClientID == clientID {
-			all = append(all, x)
-		}
-	}
-	slices.Reverse(all)
-	return all
+	return b.refusedSubscriptions.latest(func(x RefusedSubscription) bool { return x.ClientID == clientID })
 }

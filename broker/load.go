@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/transport"
 )
 
@@ -159,17 +160,10 @@ func memoryInUse(samples []metrics.Sample) int64 {
 
 // watchLoad measures the load until ctx is done.
 func (b *Broker) watchLoad(ctx context.Context) {
-	tick := time.NewTicker(loadPeriod)
-	defer tick.Stop()
 	used := memorySamples()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-			b.updateLoad(b.net.Lag(), memoryInUse(used), b.net.ConnectLoad())
-			b.logFull(time.Now())
-		}
+	for range clock.Ticks(ctx.Done(), loadPeriod) {
+		b.updateLoad(b.net.Lag(), memoryInUse(used), b.net.ConnectLoad())
+		b.logFull(time.Now())
 	}
 }
 

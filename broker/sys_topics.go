@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -135,19 +136,13 @@ func (b *Broker) publishSys(ctx context.Context) {
 		return
 	}
 	rates := sysRates()
-	tick := time.NewTicker(interval)
-	defer tick.Stop()
-	for {
-		b.refreshSys(rates)
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	b.refreshSys(rates)
+	for range clock.Ticks(ctx.Done(), interval) {
 		s := b.Stats()
 		for _, r := range rates {
 			r.add(&s, interval)
 		}
+		b.refreshSys(rates)
 	}
 }
 

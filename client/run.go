@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -85,13 +86,7 @@ func (c *Client) run(first chan<- error) {
 		wait := backoff - time.Duration(mrand.Int64N(int64(backoff)/2+1))
 		backoff = min(2*backoff, c.o.MaxBackoff)
 		c.setState(StateEvent{State: Waiting, Err: err, Attempt: attempt, Retry: wait})
-		t := time.NewTimer(wait)
-		select {
-		case <-t.C:
-		case <-c.ctx.Done():
-			t.Stop()
-		}
-		if c.ctx.Err() != nil {
+		if clock.Sleep(c.ctx, wait) != nil || c.ctx.Err() != nil {
 			if !c.connectedBefore {
 				first <- err
 			}

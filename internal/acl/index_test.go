@@ -103,7 +103,7 @@ func TestIndexKeepsTheOrder(t *testing.T) {
 			} else if q.Topic = filters(t); rapid.Bool().Draw(t, "shared") {
 				q.Topic = "$share/group/" + q.Topic
 			}
-			if err := q.check(); err != nil {
+			if err := q.CheckTopic(); err != nil {
 				t.Fatalf("%q: %v", q.Topic, err)
 			}
 			got, want := p.Decide(q), decideInOrder(p, q)

@@ -2,11 +2,6 @@ package acl
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 
@@ -26,8 +21,9 @@ const (
 
 // Load reads a file of rules. It reports all errors at once.
 func Load(name, format string) (*Policy, fault.Faults) {
-	text, err := read(name)
+	text, err := readable.File(name, maxFile)
 	if err != nil {
+		err = readable.Cause(err)
 		return nil, fault.Faults{{Where: name, What: "cannot read the file: " + err.Error(), Hint: readable.Hint(name, err)}}
 	}
 	if len(bytes.TrimSpace(text)) == 0 { // probably truncated, and not meant to deny everything
@@ -54,31 +50,4 @@ func Parse(name, format string, text []byte) (*Policy, fault.Faults) {
 		return parseMosquitto(name, text)
 	}
 	return parseYAML(name, text)
-}
-
-var errTooLarge = fmt.Errorf("larger than %d MiB", maxFile>>20)
-
-func read(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, cause(err)
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	switch {
-	case err != nil:
-		return nil, cause(err)
-	case len(text) > maxFile:
-		return nil, errTooLarge
-	}
-	return text, nil
-}
-
-// cause returns the system's error without the path.
-func cause(err error) error {
-	var p *fs.PathError
-	if errors.As(err, &p) {
-		return p.Err
-	}
-	return err
 }

@@ -292,7 +292,7 @@ func (r *reader) test(n *yaml.Node) {
 	case err != nil:
 		r.fault(n, err.Error(), "for example `time: \"08:30\"` and `weekday: mon`")
 	default:
-		if err := x.q.check(); err != nil {
+		if err := x.q.CheckTopic(); err != nil {
 			r.fault(n, fmt.Sprintf("topic %q: %v", clip(x.q.Topic), err), "")
 		}
 	}
@@ -317,9 +317,9 @@ func moment(clock, weekday string) (time.Time, error) {
 	return day.Add(time.Duration(at.Hour())*time.Hour + time.Duration(at.Minute())*time.Minute), nil
 }
 
-// check returns an error if the topic is invalid: a topic name for publishing, a filter without $share for
-// subscribing.
-func (q *Query) check() error {
+// CheckTopic returns an error unless Topic is a valid topic name for publishing, or a valid filter
+// for subscribing. It removes $share and the share name from a filter.
+func (q *Query) CheckTopic() error {
 	if q.Publish {
 		return topic.CheckName(q.Topic)
 	}

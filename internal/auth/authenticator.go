@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"github.com/myelin-mqtt/myelin/internal/fault"
 	"log/slog"
 	"maps"
 	"runtime"
@@ -13,6 +12,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
 // Options configure an Authenticator.
@@ -225,14 +227,7 @@ const checkInterval = 2 * time.Second
 // Watch follows the files until ctx is done. It calls changed when users or keys have changed, because some
 // connected clients may no longer be allowed.
 func (auth *Authenticator) Watch(ctx context.Context, changed func()) {
-	t := time.NewTicker(checkInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	for range clock.Ticks(ctx.Done(), checkInterval) {
 		before := auth.files()
 		auth.reloadChanged()
 		if auth.files() != before {

@@ -109,7 +109,7 @@ func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error
 	if err != nil {
 		return created, err
 	}
-	old, err := readFile(file)
+	old, err := readable.File(file, maxFile)
 	if err != nil {
 		return created, fmt.Errorf("read password file: %w", err)
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/acl"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/follow"
+	"github.com/myelin-mqtt/myelin/internal/readable"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -84,19 +85,14 @@ func (m *jwt) read() (take func(), err error) {
 		f := &files[i]
 		f.Name = name
 		f.Read()
-		text, err := readFile(f.Name)
+		text, err := readable.File(f.Name, maxFile)
 		if err != nil {
 			faults = append(faults, readFault(f.Name, "the token keys", err)...)
 			continue
 		}
 		keys, err := parseTokenKeys(text)
 		if err != nil {
-			x := fault.Fault{Where: f.Name, What: err.Error()}
-			var a *hintedError
-			if errors.As(err, &a) {
-				x.Hint = a.hint
-			}
-			faults = append(faults, x)
+			faults = append(faults, fault.Fault{Where: f.Name, What: err.Error(), Hint: fault.Of(err)[0].Hint})
 			continue
 		}
 		if _, secret := keys[0].key.([]byte); secret && f.Open() {

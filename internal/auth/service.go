@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/follow"
+	"github.com/myelin-mqtt/myelin/internal/readable"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -80,7 +81,7 @@ func (s *service) read() (take func(), err error) {
 	}
 	file := follow.File{Name: s.o.TokenFile}
 	file.Read()
-	text, err := readFile(file.Name)
+	text, err := readable.File(file.Name, maxFile)
 	if err != nil {
 		return nil, readFault(file.Name, "the token of the service", err)
 	}

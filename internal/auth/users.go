@@ -7,10 +7,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 	"unicode"
@@ -26,12 +24,7 @@ const maxFile = 64 << 20
 // maxFaults bounds the errors that are reported for a password file.
 const maxFaults = 50
 
-// hintedError is an error with a hint.
-type hintedError struct{ what, hint string }
-
-func (a *hintedError) Error() string { return a.what }
-
-func hinted(what, hint string) error { return &hintedError{what, hint} }
+func hinted(what, hint string) error { return fault.WithHint(errors.New(what), hint) }
 
 // users are the users of a password file.
 type users struct {
@@ -51,11 +44,7 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 		if len(faults) == maxFaults {
 			return
 		}
-		f := fault.Fault{Where: name, Line: line, What: err.Error()}
-		if a, ok := errors.AsType[*hintedError](err); ok {
-			f.Hint = a.hint
-		}
-		faults = append(faults, f)
+		faults = append(faults, fault.Fault{Where: name, Line: line, What: err.Error(), Hint: fault.Of(err)[0].Hint})
 	}
 	text, _ := readable.Text(file) // a name that is not UTF-8 makes its line invalid
 	lines := map[string]int{}
@@ -158,36 +147,16 @@ func (u *users) decoy(name string) *hash {
 	return u.all[binary.BigEndian.Uint64(m.Sum(nil))%uint64(len(u.all))]
 }
 
-// readFile reads a file of at most maxFile bytes.
-func readFile(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err != nil {
-		return nil, err
-	}
-	if len(b) > maxFile {
-		return nil, fmt.Errorf("%s: larger than %d MiB", name, maxFile>>20)
-	}
-	return b, nil
-}
-
 // readFault returns the fault for a file that cannot be read.
 func readFault(file, what string, err error) fault.Faults {
-	var p *fs.PathError
-	if errors.As(err, &p) {
-		err = p.Err // without the name of the file, which is in Where
-	}
+	err = readable.Cause(err)
 	return fault.Faults{{Where: file, What: "cannot read " + what + ": " + err.Error(), Hint: readable.Hint(file, err)}}
 }
 
 // loadUsers reads a password file. An empty file is an error, because it is more likely truncated than meant to
 // refuse everybody; a comment says the latter.
 func loadUsers(name string, key []byte) (*users, error) {
-	text, err := readFile(name)
+	text, err := readable.File(name, maxFile)
 	if err != nil {
 		faults := readFault(name, "the password file", err)
 		if errors.Is(err, fs.ErrNotExist) {

@@ -16,6 +16,8 @@ import (
 
 	"golang.org/x/crypto/acme"
 	"golang.org/x/crypto/acme/autocert"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // IssuerOptions configure the certificates that an ACME authority issues.
@@ -101,22 +103,13 @@ func (i *Issuer) Challenges() http.Handler {
 // Run gets and renews certificates until ctx is done.
 func (i *Issuer) Run(ctx context.Context) {
 	i.life = ctx
-	timer := time.NewTimer(issueFirst)
-	defer timer.Stop()
-	again := issueAgain
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
+	wait, again := issueFirst, issueAgain
+	for clock.Sleep(ctx, wait) == nil {
 		if i.fetch() {
-			again = issueAgain
-			timer.Reset(issueCheck)
-			continue
+			wait, again = issueCheck, issueAgain
+		} else {
+			wait, again = again, min(2*again, issueCheck)
 		}
-		timer.Reset(again)
-		again = min(2*again, issueCheck)
 	}
 }
 

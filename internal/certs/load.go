@@ -8,11 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
-	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -117,32 +113,16 @@ func (l *loader) warn(format string, args ...any) {
 // read returns the content of a file. It returns nil after an error.
 func (l *loader) read(file string) []byte {
 	l.seen.look(file)
-	f, err := os.Open(file)
-	if err != nil {
-		l.fault(file, "cannot read it: "+cause(err).Error(), readable.Hint(file, err))
-		return nil
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
+	text, err := readable.File(file, maxFile)
 	switch {
 	case err != nil:
-		l.fault(file, "cannot read it: "+cause(err).Error(), "")
-		return nil
-	case len(text) > maxFile:
-		l.fault(file, "it is larger than 32 MiB", "check that it is the right file")
+		l.fault(file, "cannot read it: "+readable.Cause(err).Error(), readable.Hint(file, err))
 		return nil
 	case len(text) == 0:
 		l.fault(file, "it is empty", "")
 		return nil
 	}
 	return text
-}
-
-func cause(err error) error {
-	if p, ok := errors.AsType[*fs.PathError](err); ok {
-		return p.Err // without the path, which is reported anyway
-	}
-	return err
 }
 
 // blocks returns the PEM blocks of a text. ok is false after an error. A damaged block is an error; the decoder

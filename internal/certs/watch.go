@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"os"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 const (
@@ -50,15 +52,8 @@ func (m fileStates) same(o fileStates) bool {
 // written. After an error it tries again at each check. It also renews the keys for session tickets, and removes
 // expired OCSP responses.
 func (s *Set) Watch(ctx context.Context) {
-	timer := time.NewTimer(s.pause())
-	defer timer.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		timer.Reset(s.look())
+	for wait := s.pause(); clock.Sleep(ctx, wait) == nil; {
+		wait = s.look()
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -172,7 +173,7 @@ func keepAlive(ctx context.Context, t *trial) error {
 	}
 	keep := time.Duration(seconds) * time.Second
 	for range 3 {
-		if err := wait(ctx, keep*8/10); err != nil {
+		if err := clock.Sleep(ctx, keep*8/10); err != nil {
 			return err
 		}
 		if err := c.Ping(ctx); err != nil {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -376,7 +377,7 @@ func messageExpiry(ctx context.Context, t *trial) error {
 			return err
 		}
 	}
-	if err := wait(ctx, least*time.Second+500*time.Millisecond); err != nil {
+	if err := clock.Sleep(ctx, least*time.Second+500*time.Millisecond); err != nil {
 		return err
 	}
 	if sub, err = t.resume(ctx, id); err != nil {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -201,7 +202,7 @@ func sessionExpires(ctx context.Context, t *trial) error {
 	c.Close(ctx)
 	// A server may check for expired sessions only periodically.
 	for late := time.Duration(1); ; late *= 2 {
-		if err := wait(ctx, (seconds+late)*time.Second); err != nil {
+		if err := clock.Sleep(ctx, (seconds+late)*time.Second); err != nil {
 			return err
 		}
 		if c, err = t.Connect(ctx, k); err != nil {
@@ -241,7 +242,7 @@ func sessionEnd(ctx context.Context, t *trial) error {
 	}
 	c.Abort()
 	// The server notices the closed connection a moment later.
-	if err := wait(ctx, t.o.Quiet); err != nil {
+	if err := clock.Sleep(ctx, t.o.Quiet); err != nil {
 		return err
 	}
 	if c, err = t.Connect(ctx, packet.Connect{ClientID: id}); err != nil {

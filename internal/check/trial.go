@@ -71,18 +71,6 @@ func (e *env) qos(q packet.QoS) packet.QoS {
 	return q
 }
 
-// wait waits for a duration.
-func wait(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-timer.C:
-		return nil
-	}
-}
-
 // clean connects with a new session that ends with the connection.
 func (t *trial) clean(ctx context.Context) (*raw.Conn, error) {
 	return t.Connect(ctx, packet.Connect{CleanStart: true})

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -113,7 +114,7 @@ func willDelay(ctx context.Context, t *trial) error {
 	if !c.Connack.SessionPresent {
 		return broken("no session present after coming back")
 	}
-	if err := wait(ctx, delay*time.Second+t.o.Quiet); err != nil {
+	if err := clock.Sleep(ctx, delay*time.Second+t.o.Quiet); err != nil {
 		return err
 	}
 	if err := sub.ExpectSilence(ctx, "the will comes although the client was back in time"); err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/acl"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 func aclCommand() *cobra.Command {
@@ -52,7 +51,7 @@ func explainCommand() *cobra.Command {
 			}
 			q.QoS, q.Publish, q.Topic = packet.QoS(qos), args[0] == "publish", args[1]
 			q.TLS = acl.Encrypted(q.Listener)
-			if err := topicOf(&q); err != nil {
+			if err := q.CheckTopic(); err != nil {
 				return usage(err.Error(), "")
 			}
 			d, before := p.Explain(&q)
@@ -77,16 +76,6 @@ func explainCommand() *cobra.Command {
 	f.BoolVarP(&q.Retain, "retain", "r", false, "a retained message")
 	f.BoolVar(&asJSON, "json", false, "print JSON")
 	return c
-}
-
-// topicOf checks the topic, and removes $share from it.
-func topicOf(q *acl.Query) error {
-	if q.Publish {
-		return topic.CheckName(q.Topic)
-	}
-	f, err := topic.ParseFilter(q.Topic)
-	q.Topic = f.Filter
-	return err
 }
 
 func (e *explanation) print(c *cobra.Command, asJSON bool) error {

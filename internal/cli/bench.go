@@ -9,11 +9,11 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/load"
 )
@@ -238,7 +238,7 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan, targets []load
 	for _, p := range plans {
 		for round := range x.rounds {
 			for _, t := range targets {
-				if len(x.results) > 0 && !rest(ctx) {
+				if len(x.results) > 0 && clock.Sleep(ctx, load.Between) != nil {
 					return fmt.Errorf("interrupted: %w", context.Canceled)
 				}
 				r := (&load.Runner{Target: t, Round: round, Progress: x.showProgress()}).Run(ctx, p)
@@ -279,16 +279,6 @@ func (x *benchmark) ratios() []load.Ratio {
 		return nil
 	}
 	return load.Compare(x.results, x.names[0], x.names[1])
-}
-
-// rest waits between two runs, so that the broker finishes its work.
-func rest(ctx context.Context) bool {
-	select {
-	case <-time.After(load.Between):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // words returns the writer of the summary, which must not mix with CSV or JSON lines.

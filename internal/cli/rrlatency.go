@@ -10,6 +10,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // measure sends requests one after the other, and reports the round-trip times: from before the request is passed to
@@ -60,17 +61,10 @@ func (x *rr) measure(ctx context.Context, f *clientFlags, a *asker, m *client.Me
 
 // pause waits, unless ctx ends.
 func pause(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
+	if d > 0 && clock.Sleep(ctx, d) != nil {
 		return errInterrupted()
 	}
+	return nil
 }
 
 // latencies records round trips: percentiles with three digits, up to a minute, and exact values for the rest.

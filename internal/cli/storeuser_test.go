@@ -32,7 +32,7 @@ func asNobody(t *testing.T, args ...string) (out string, err error) {
 	}
 	c := exec.Command(program, "-test.run=^TestAsNobody$", "-test.v")
 	c.Dir = "/"
-	c.Env = []string{"MYELIN_TEST_ARGS=" + strings.Join(args, "\n")}
+	c.Env = []string{"MYELIN_TEST_ARGS=" + strings.Join(args, "\n"), "GORACE=atexit_sleep_ms=0"}
 	c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
 	text, err = c.CombinedOutput()
 	return string(text), err

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/jq"
 	"github.com/myelin-mqtt/myelin/internal/show"
 	"github.com/myelin-mqtt/myelin/internal/watch"
@@ -272,16 +273,9 @@ func watchReader(out io.Writer, stop context.CancelCauseFunc) (end func()) {
 	over := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		tick := time.NewTicker(200 * time.Millisecond)
-		defer tick.Stop()
-		for {
-			select {
-			case <-tick.C:
-				if readerGone(file) {
-					stop(errPipe)
-					return
-				}
-			case <-over:
+		for range clock.Ticks(over, 200*time.Millisecond) {
+			if readerGone(file) {
+				stop(errPipe)
 				return
 			}
 		}

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // httpService is an HTTP server whose program gets readings as POST requests, and offers commands in three ways: at
@@ -238,7 +240,7 @@ func (d *httpDevice) listen(ctx context.Context, command func([]byte)) {
 		defer close(d.ended)
 		for have := 0; ctx.Err() == nil; {
 			if err := d.receive(ctx, &have, command); err != nil {
-				sleep(ctx, retryAfter)
+				_ = clock.Sleep(ctx, retryAfter) // the next step notices the end of the context
 			}
 		}
 	}()
@@ -315,7 +317,7 @@ func (d *httpDevice) report(ctx context.Context, payload []byte) error {
 		if err == nil {
 			return a.Body.Close()
 		}
-		if !sleep(ctx, retryAfter) {
+		if clock.Sleep(ctx, retryAfter) != nil {
 			return fmt.Errorf("report a reading: %w", errors.Join(ctx.Err(), err))
 		}
 	}
@@ -368,14 +370,4 @@ func (s *httpService) idleWaiting(ctx context.Context, l *link, d time.Duration)
 		}
 	}
 	return nil
-}
-
-// sleep waits, and returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

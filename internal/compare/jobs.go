@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // Job is work that devices and a server do together.
@@ -157,7 +159,7 @@ func (t *trial) connect(command func([]byte)) (device, *link, error) {
 
 // pause lets the time d pass for a device, in much less time.
 func (t *trial) pause(l *link, d time.Duration) {
-	sleep(t.ctx, rest)
+	_ = clock.Sleep(t.ctx, rest) // the next step notices the end of the context
 	l.pause(d)
 }
 

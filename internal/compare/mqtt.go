@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -60,7 +61,7 @@ func (s *mqttService) close() {
 // ready waits until the broker has every acknowledgement.
 func (s *mqttService) ready(ctx context.Context, _ int) error {
 	for s.broker.Inflight() > 0 {
-		if !sleep(ctx, rest) {
+		if clock.Sleep(ctx, rest) != nil {
 			return fmt.Errorf("wait until all commands are acknowledged: %w", ctx.Err())
 		}
 	}

@@ -554,7 +554,7 @@ func TestUnreadableFiles(t *testing.T) {
 	}
 	f("gone.yaml", "gone.yaml: cannot read the file: no such file or directory")
 	f(".", ".: cannot read the file: is a directory")
-	f("big.yaml", "big.yaml: the file is larger than 1MiB")
+	f("big.yaml", "big.yaml: cannot read the file: it is larger than 1 MiB")
 }
 
 func TestSizes(t *testing.T) {

@@ -3,9 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -32,13 +30,13 @@ func (l *loader) readFile(name string) {
 
 // document returns the root of a file. It is nil if the file is empty or cannot be read.
 func (l *loader) document(name string) *yaml.Node {
-	text, err := readAtMost(name, maxFile<<20)
+	text, err := readable.File(name, maxFile<<20)
 	if err != nil {
 		hint := "check the path given with --config"
 		if errors.Is(err, fs.ErrPermission) {
 			hint = readable.Hint(name, err)
 		}
-		l.fault(origin{where: name, source: fromFile}, "cannot read the file: "+cause(err), hint)
+		l.fault(origin{where: name, source: fromFile}, "cannot read the file: "+readable.Cause(err).Error(), hint)
 		return nil
 	}
 	root, faults := yamlfile.Parse(name, text, maxFile)
@@ -46,16 +44,6 @@ func (l *loader) document(name string) *yaml.Node {
 		l.faults = append(l.faults, placed{f, fromFile})
 	}
 	return root
-}
-
-// readAtMost reads up to one byte more than most, so that the caller recognizes a longer file.
-func readAtMost(name string, most int64) ([]byte, error) {
-	r, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close() //nolint:errcheck // it was only read
-	return io.ReadAll(io.LimitReader(r, most+1))
 }
 
 // UTF8 returns the text of a file as UTF-8 without a byte-order mark. It accepts UTF-8 and UTF-16; another encoding is a
@@ -66,15 +54,6 @@ func UTF8(name string, file []byte) ([]byte, Faults) {
 		return nil, Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
 	}
 	return text, nil
-}
-
-// cause returns the system's error without the path, which the fault already has.
-func cause(err error) string {
-	var p *fs.PathError
-	if errors.As(err, &p) {
-		return p.Err.Error()
-	}
-	return err.Error()
 }
 
 // file reads the settings of one file.

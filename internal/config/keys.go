@@ -131,9 +131,13 @@ func (at place) key(f reflect.StructField, tag, text string) Key {
 		k.Values = strings.Fields(words)
 	}
 	if least, most, ok := strings.Cut(f.Tag.Get("range"), ".."); ok {
-		k.min, k.max = k.parse(least), k.parse(most)
+		k.min, _ = k.parse(least) // TestTags checks the ranges
+		k.max, _ = k.parse(most)
 	}
-	k.check, k.defaultText = checks()[f.Tag.Get("check")], f.Tag.Get("default")
+	k.defaultText = f.Tag.Get("default")
+	if check := f.Tag.Get("check"); check != "" {
+		k.check = checks()[check]
+	}
 	if at.lower != "" {
 		k.min, k.defaultText = 0, ""
 		k.Doc = "As `" + name + "` of section `" + at.lower + "`; the lower value applies. 0: no additional limit."
@@ -166,18 +170,17 @@ func kindOf(f reflect.StructField) Kind {
 	return Text
 }
 
-// parse reads a bound in a tag.
-func (k Key) parse(v string) int64 {
+// parse parses a number, size or duration, according to the kind of the key.
+func (k Key) parse(v string) (n int64, ok bool) {
 	switch k.Kind {
 	case Bytes:
-		n, _ := ParseSize(v) // TestTags reads all of them
-		return n
+		return ParseSize(v)
 	case Span:
-		d, _ := time.ParseDuration(v) // likewise
-		return int64(d)
+		d, err := time.ParseDuration(v)
+		return int64(d), err == nil
 	}
-	n, _ := strconv.ParseInt(v, 10, 64) // likewise
-	return n
+	n, err := strconv.ParseInt(v, 10, 64)
+	return n, err == nil
 }
 
 // Value returns the field of c that holds the setting.

@@ -56,33 +56,15 @@ func (k Key) set(c *Config, v string) (what, hint string) {
 			return k.expected("true or false", v), "write true or false"
 		}
 		*p = b == "true"
-	case *int:
-		n, err := strconv.ParseInt(v, 10, 64)
-		if err != nil {
-			return k.expected("a whole number", v), "write digits only, such as " + k.example()
-		}
-		if what, hint := k.bounds(n, v); what != "" {
-			return what, hint
-		}
-		*p = int(n)
-	case *Size:
-		n, ok := ParseSize(v)
+	case *int, *Size, *time.Duration:
+		n, ok := k.parse(v)
 		if !ok {
-			return k.expected("a size", v), "write bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB, such as " + k.example()
+			return k.notANumber(v)
 		}
 		if what, hint := k.bounds(n, v); what != "" {
 			return what, hint
 		}
-		*p = Size(n)
-	case *time.Duration:
-		d, err := time.ParseDuration(v)
-		if err != nil {
-			return k.expected("a duration", v), "write a number with a unit of ms, s, m or h, such as " + k.example()
-		}
-		if what, hint := k.bounds(int64(d), v); what != "" {
-			return what, hint
-		}
-		*p = d
+		k.Value(c).SetInt(n)
 	case *[]string:
 		if k.Kind == Words {
 			words, what, hint := k.words(v)
@@ -139,12 +121,8 @@ func (k Key) format(c *Config) string {
 		return *p
 	case *bool:
 		return strconv.FormatBool(*p)
-	case *int:
-		return strconv.Itoa(*p)
-	case *Size:
-		return p.String()
-	case *time.Duration:
-		return formatSpan(*p)
+	case *int, *Size, *time.Duration:
+		return k.write(k.Value(c).Int())
 	case *[]string:
 		return strings.Join(*p, ", ")
 	default:
@@ -215,6 +193,16 @@ func (k Key) example() string {
 
 func (k Key) expected(kind, v string) string {
 	return fmt.Sprintf("%s: expected %s, got %s", k.Name, kind, fault.Quote(v))
+}
+
+func (k Key) notANumber(v string) (what, hint string) {
+	switch k.Kind {
+	case Bytes:
+		return k.expected("a size", v), "write bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB, such as " + k.example()
+	case Span:
+		return k.expected("a duration", v), "write a number with a unit of ms, s, m or h, such as " + k.example()
+	}
+	return k.expected("a whole number", v), "write digits only, such as " + k.example()
 }
 
 func (k Key) notOneOf(v string) (what, hint string) {

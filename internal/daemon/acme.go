@@ -1,14 +1,12 @@
 package daemon
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
 	"net"
 	"net/http"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/certs"
@@ -48,26 +46,14 @@ func (d *daemon) runIssuer() (stop func(), err error) {
 	if d.issuer == nil {
 		return func() {}, nil
 	}
-	ctx, cancel := context.WithCancel(context.Background())
-	var wg sync.WaitGroup
-	server := http.Server{ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 << 10}
-	if addr := d.started.ACME.HTTP; addr != "" {
-		ln, err := net.Listen("tcp", addr)
-		if err != nil {
-			cancel()
-			return nil, ListenHint(fmt.Errorf("listen for acme.http: %w", err), "--acme-http")
-		}
-		server.Handler = d.issuer.Challenges()
-		wg.Go(func() {
-			if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
-				d.log.Error("acme.http ended", "err", err)
-			}
-		})
+	if d.started.ACME.HTTP == "" {
+		return background(d.issuer.Run), nil
 	}
-	wg.Go(func() { d.issuer.Run(ctx) })
-	return func() {
-		cancel()
-		_ = server.Close() // it only closes sockets
-		wg.Wait()
-	}, nil
+	ln, err := net.Listen("tcp", d.started.ACME.HTTP)
+	if err != nil {
+		return nil, ListenHint(fmt.Errorf("listen for acme.http: %w", err), "--acme-http")
+	}
+	server := &http.Server{ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 << 10}
+	server.Handler = d.issuer.Challenges()
+	return background(d.issuer.Run, d.httpTask("acme.http", server, ln)), nil
 }

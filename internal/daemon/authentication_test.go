@@ -39,6 +39,7 @@ func serveWith(t *testing.T, ctx context.Context, args ...string) (url string, e
 
 // TestServeService checks authentication by an HTTP service.
 func TestServeService(t *testing.T) {
+	t.Parallel()
 	web := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var q struct{ Username, Password string }
 		if err := json.NewDecoder(r.Body).Decode(&q); err != nil || r.Method != http.MethodPost {
@@ -82,6 +83,7 @@ func token(secret, claims string) string {
 
 // TestServeTokens checks that a client can present a new token on an open connection, and then gets that token's rules.
 func TestServeTokens(t *testing.T) {
+	t.Parallel()
 	const secret = "an-example-secret-of-more-than-32-bytes"
 	file := filepath.Join(t.TempDir(), "secret")
 	if err := os.WriteFile(file, []byte(secret), 0o600); err != nil {
@@ -117,6 +119,7 @@ func TestServeTokens(t *testing.T) {
 
 // TestServeRevokes checks that only the user who was removed from the password file is disconnected.
 func TestServeRevokes(t *testing.T) {
+	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	file := filepath.Join(t.TempDir(), "users")
@@ -126,7 +129,7 @@ func TestServeRevokes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	edit(auth.Change{User: "ada", Password: []byte("secret")}, auth.Change{User: "eve", Password: []byte("secret")})
+	edit(auth.Change{User: "ada", Password: []byte("secret"), Hash: auth.SHA512}, auth.Change{User: "eve", Password: []byte("secret"), Hash: auth.SHA512})
 	url, end := serveWith(t, ctx, "--authentication-methods", "password_file", "--authentication-password-file", file)
 	defer end()
 	dial := func(user string) *client.Client {

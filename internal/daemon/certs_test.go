@@ -57,8 +57,12 @@ func (l *logged) awaitAfter(t *testing.T, after int, pattern string) string {
 // TestServeTLS checks that a certificate identifies its client, that clients without one are refused, and that
 // connections survive a new server certificate.
 func TestServeTLS(t *testing.T) {
+	t.Parallel()
 	for _, io := range []string{"auto", "goroutine"} {
-		t.Run(io, func(t *testing.T) { serveTLS(t, io) })
+		t.Run(io, func(t *testing.T) {
+			t.Parallel()
+			serveTLS(t, io)
+		})
 	}
 }
 

@@ -1,12 +1,15 @@
 package daemon
 
 import (
+	"context"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // gcPercent starts a collection when the heap has grown by half; Go's default waits until it has doubled. The message
@@ -75,29 +78,16 @@ func keepTidy(env []string) (stop func()) {
 	if fixedGC(env) {
 		return func() {}
 	}
-	quit, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		t := time.NewTicker(tidyEvery)
-		defer t.Stop()
+	return background(func(ctx context.Context) {
 		h := heapWatch{samples: heapSamples()}
-		for {
-			select {
-			case <-quit:
-				return
-			case <-t.C:
-				if h.surplus(h.read()) {
-					debug.FreeOSMemory()
-					debug.FreeOSMemory() // pooled objects survive one collection
-					h.left = h.read().slack()
-				}
+		for range clock.Ticks(ctx.Done(), tidyEvery) {
+			if h.surplus(h.read()) {
+				debug.FreeOSMemory()
+				debug.FreeOSMemory() // pooled objects survive one collection
+				h.left = h.read().slack()
 			}
 		}
-	}()
-	return func() {
-		close(quit)
-		<-done
-	}
+	})
 }
 
 // heapState holds the runtime's heap statistics, in bytes.

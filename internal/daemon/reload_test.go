@@ -42,7 +42,7 @@ func startReloading(t *testing.T, more string) *reloading {
 	stop, end := context.WithCancel(ctx)
 	code := make(chan error, 1)
 	go func() {
-		code <- run(stop, r.log, nil, "--config", r.path("myelin.yaml"))
+		code <- run(stop, r.log, nil, "--config", r.path("myelin.yaml"), "--authentication-slow-down", "0")
 	}()
 	t.Cleanup(func() {
 		end()
@@ -73,7 +73,7 @@ func (r *reloading) write(name, text string) {
 // users writes a password file with one user, whose password is secret.
 func (r *reloading) users(name, user string) {
 	r.t.Helper()
-	if _, err := auth.Edit(r.path(name), []auth.Change{{User: user, Password: []byte("secret")}}); err != nil {
+	if _, err := auth.Edit(r.path(name), []auth.Change{{User: user, Password: []byte("secret"), Hash: auth.SHA512}}); err != nil {
 		r.t.Fatal(err)
 	}
 }

@@ -74,6 +74,7 @@ func TestServeNotifiesSystemd(t *testing.T) {
 
 // TestIsHealthy checks that the watchdog is not fed while an event loop is blocked.
 func TestIsHealthy(t *testing.T) {
+	t.Parallel()
 	hold := make(chan bool)
 	b, err := broker.New(broker.Options{
 		Loops: 1, Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0"}},

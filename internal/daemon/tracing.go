@@ -3,7 +3,6 @@ package daemon
 import (
 	"context"
 	"net/url"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/otlp"
@@ -11,7 +10,7 @@ import (
 )
 
 // exportSpans sends spans of traced messages to the collector, if there is one.
-func (d *daemon) exportSpans(ctx context.Context) (stop func()) {
+func (d *daemon) exportSpans() (stop func()) {
 	address := d.started.Tracing.URL
 	if address == "" {
 		return func() {}
@@ -34,13 +33,10 @@ func (d *daemon) exportSpans(ctx context.Context) (stop func()) {
 	t.OnlyTraced = true
 	untap := d.broker.Tap(t.Observe)
 	unobserve := d.broker.Observe(t.ObserveLoss)
-	run, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	running.Go(func() { e.Run(run, failed) })
+	stopSending := background(func(ctx context.Context) { e.Run(ctx, failed) })
 	return func() {
 		untap()
 		unobserve()
-		cancel()
-		running.Wait()
+		stopSending()
 	}
 }

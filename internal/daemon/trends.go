@@ -3,9 +3,9 @@ package daemon
 import (
 	"context"
 	"path/filepath"
-	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/trends"
 )
 
@@ -14,7 +14,7 @@ const trendStep = 10 * time.Second
 
 // keepTrends stores the figures of the broker for the charts of the web page. Without the file the charts begin with
 // the start of the program.
-func (d *daemon) keepTrends(ctx context.Context) (stop func(), err error) {
+func (d *daemon) keepTrends() (stop func(), err error) {
 	file := ""
 	if d.started.Durability != "memory" {
 		file = filepath.Join(d.started.Data, "figures.db")
@@ -27,27 +27,16 @@ func (d *daemon) keepTrends(ctx context.Context) (stop func(), err error) {
 		}
 	}
 	d.trends = k
-	watch, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var run sync.WaitGroup
-	run.Go(func() {
-		tick := time.NewTicker(trendStep)
-		defer tick.Stop()
-		for {
-			if err := k.Take(d.broker.Stats(), time.Now()); err != nil {
-				d.log.Warn("the broker's figures are not stored", "err", err)
-			}
-			select {
-			case <-tick.C:
-			case <-watch.Done():
-				return
-			}
-		}
-	})
-	return func() {
-		cancel()
-		run.Wait()
-		if err := k.Close(); err != nil {
+	warn := func(err error) {
+		if err != nil {
 			d.log.Warn("the broker's figures are not stored", "err", err)
 		}
-	}, nil
+	}
+	return background(func(ctx context.Context) {
+		warn(k.Take(d.broker.Stats(), time.Now()))
+		for range clock.Ticks(ctx.Done(), trendStep) {
+			warn(k.Take(d.broker.Stats(), time.Now()))
+		}
+		warn(k.Close())
+	}), nil
 }

@@ -1,8 +1,6 @@
 package inspect
 
 import (
-	"strings"
-
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -55,16 +53,4 @@ func reasons(p packet.Packet) []packet.Reason {
 		return []packet.Reason{p.Code}
 	}
 	return nil
-}
-
-// reasonName returns the name of a reason code in a packet of a type.
-func reasonName(t packet.Type, r packet.Reason) string {
-	switch {
-	case r == 0 && t == packet.SUBACK:
-		return "Granted QoS 0"
-	case r == 0 && t == packet.DISCONNECT:
-		return "Normal disconnection"
-	}
-	name, _, _ := strings.Cut(r.String(), " (0x")
-	return name
 }

@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/wire"
+	"github.com/myelin-mqtt/myelin/internal/wire/dissect"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -105,7 +106,7 @@ func (o *jsonPacket) decoded(p packet.Packet) {
 	o.ID, o.Filters = identifier(p), filters(p)
 	for _, r := range reasons(p) {
 		o.ReasonCodes = append(o.ReasonCodes, int(r))
-		o.Reasons = append(o.Reasons, reasonName(p.Type(), r))
+		o.Reasons = append(o.Reasons, dissect.ReasonName(r, p.Type()))
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // comeBack reconnects the sessions that were offline, waits for their queued messages, and then ends the sessions.
@@ -43,7 +45,7 @@ func (f *flow) comeBack(ctx context.Context) error {
 		if idle >= f.plan.Grace || f.kept() >= wanted && (f.Outage == nil || idle >= time.Second) {
 			break
 		}
-		if !wait(ctx, 2*time.Millisecond) {
+		if clock.Sleep(ctx, 2*time.Millisecond) != nil {
 			err = context.Cause(ctx)
 			break
 		}

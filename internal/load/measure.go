@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // measure sends messages for the planned time and then waits for those in flight.
@@ -226,7 +228,7 @@ func (f *flow) drain(ctx context.Context) error {
 	before.at = f.clock()
 	begin := before
 	for f.underway() > 0 && f.clock()-max(f.progressed(), begin.at) < int64(f.grace()) {
-		if !wait(ctx, time.Millisecond) {
+		if clock.Sleep(ctx, time.Millisecond) != nil {
 			break
 		}
 		if f.clock()-before.at > int64(time.Second) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // ops is a run of a load whose clients perform one operation after another, such as connecting or subscribing.
@@ -136,7 +137,7 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 			if to := o.to.Load(); to > 0 && due >= to {
 				return nil
 			}
-			if !wait(ctx, time.Duration(due-o.clock())) {
+			if clock.Sleep(ctx, time.Duration(due-o.clock())) != nil {
 				return nil
 			}
 		}
@@ -153,7 +154,7 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 			if o.failed.Add(1) >= hopeless && o.done.Load() == 0 {
 				return err
 			}
-			if !wait(ctx, 10*time.Millisecond) { // do not flood a broker that refuses
+			if clock.Sleep(ctx, 10*time.Millisecond) != nil { // do not flood a broker that refuses
 				return nil
 			}
 			continue

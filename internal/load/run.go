@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // Runner runs loads on one broker.
@@ -148,7 +150,7 @@ func parallel(ctx context.Context, n int, ramp time.Duration, do func(ctx contex
 		wg.Go(func() {
 			for i := int(next.Add(1)) - 1; i < n; i = int(next.Add(1)) - 1 {
 				due := begin.Add(time.Duration(float64(ramp) * float64(i) / float64(n)))
-				if !wait(ctx, time.Until(due)) {
+				if clock.Sleep(ctx, time.Until(due)) != nil {
 					return
 				}
 				if err := do(ctx, i); err != nil {
@@ -160,21 +162,6 @@ func parallel(ctx context.Context, n int, ramp time.Duration, do func(ctx contex
 	}
 	wg.Wait()
 	return context.Cause(ctx)
-}
-
-// wait waits for a duration. It returns false if ctx ends.
-func wait(ctx context.Context, d time.Duration) bool {
-	if d <= 0 {
-		return ctx.Err() == nil
-	}
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 // connectAll opens n connections, distributed over the plan's ramp. It reports progress and how long each took.
@@ -342,7 +329,7 @@ func (b *bench) idle(ctx context.Context) error {
 	stop := b.every(func(end, length time.Duration) Interval {
 		return Interval{Phase: PhaseMeasure, End: end, Length: length}
 	})
-	ended := !wait(ctx, b.plan.Duration)
+	ended := clock.Sleep(ctx, b.plan.Duration) != nil
 	stop()
 	to, err := b.read()
 	if err != nil {

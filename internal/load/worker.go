@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // worker is a goroutine that sends for many publishers.
@@ -181,7 +182,7 @@ func (w *worker) until(ctx context.Context, due int64) bool {
 	d := time.Duration(due - w.f.clock())
 	switch {
 	case d > precise:
-		return wait(ctx, d-precise)
+		return clock.Sleep(ctx, d-precise) == nil
 	case d > 0:
 		w.f.pause(d)
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
@@ -78,17 +79,10 @@ func (m *Monitor) saveDevicesOf(p *probe.Probe) error {
 // tendDevices saves the devices regularly until over is closed, and then once more.
 func (m *Monitor) tendDevices(over <-chan struct{}) {
 	m.sweepDevices()
-	t := time.NewTicker(keepDevices)
-	defer t.Stop()
-	for {
-		select {
-		case <-t.C:
-			m.saveDevices()
-		case <-over:
-			m.saveDevices()
-			return
-		}
+	for range clock.Ticks(over, keepDevices) {
+		m.saveDevices()
 	}
+	m.saveDevices()
 }
 
 // closeProbes closes connections that probes keep between runs.

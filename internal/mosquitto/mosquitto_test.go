@@ -80,7 +80,7 @@ func TestImportFails(t *testing.T) {
 		"listener 1883 localhost\nbind_address 127.0.0.1":                   "another listener has port 1883, because of a.conf:2",
 		"include_dir missing":                                               "no listener is left",
 		"listener 1883\nallow_anonymous false\nplugin /usr/lib/dynsec.so\n": "no listener is left",
-		strings.Repeat("#", maxFile+1):                                      "longer than",
+		strings.Repeat("#", maxFile+1):                                      "larger than",
 	} {
 		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

@@ -4,13 +4,14 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
 // maxFile limits the size of a file.
@@ -101,17 +102,9 @@ func encoding(text []byte) error {
 }
 
 func readFile(name string) ([]line, error) {
-	f, err := os.Open(name)
+	text, err := readable.File(name, maxFile)
 	if err != nil {
 		return nil, err
-	}
-	defer f.Close() //nolint:errcheck // it was only read
-	text, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(text) > maxFile:
-		return nil, fmt.Errorf("read %s: it is longer than %d bytes", name, maxFile)
 	}
 	return parse(name, text)
 }

@@ -3,9 +3,7 @@ package probe
 import (
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"math"
 	"os"
 	"path/filepath"
@@ -322,7 +320,7 @@ func (b *builder) payload() {
 	}
 	if p.MessageFile != "" {
 		var err error
-		if p.fixed, err = readFile(b.path(p.MessageFile), most); err != nil {
+		if p.fixed, err = readable.File(b.path(p.MessageFile), most); err != nil {
 			b.fault("message_file", "", "%v", err)
 		}
 	}
@@ -363,7 +361,7 @@ func (b *builder) secret(field, value, file, env string) string {
 		return ""
 	}
 	if file != "" {
-		text, err := readFile(b.path(file), maxSecret)
+		text, err := readable.File(b.path(file), maxSecret)
 		if err != nil {
 			b.fault(field+"_file", readable.Hint(b.path(file), err), "%v", err)
 		}
@@ -378,23 +376,6 @@ func (b *builder) secret(field, value, file, env string) string {
 		}
 	}
 	return value
-}
-
-// readFile reads a file of at most most bytes.
-func readFile(name string, most int) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, int64(most)+1))
-	if err == nil && len(b) > most {
-		err = errors.New("longer than " + fmt.Sprint(most) + " bytes")
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	return b, nil
 }
 
 // times processes timeouts.

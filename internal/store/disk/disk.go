@@ -271,14 +271,7 @@ func (e *Engine) begin() error {
 
 // tick commits pending changes that no caller waits for.
 func (e *Engine) tick() {
-	t := time.NewTicker(time.Second)
-	defer t.Stop()
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-t.C:
-		}
+	for range clock.Ticks(e.stop, time.Second) {
 		e.mu.Lock()
 		e.open.flush = e.unsynced && e.o.Durability == Async
 		e.open.due = e.open.due || e.open.flush || len(e.dirty) > 0 || len(e.dead) > 0

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // The sweeper runs in the background. It deletes the subscriptions of ended sessions, and finished messages in segments
@@ -19,14 +21,7 @@ const sweepEvery = 5 * time.Second
 const thinBelow = 5
 
 func (e *Engine) sweepLoop() {
-	t := time.NewTicker(sweepEvery)
-	defer t.Stop()
-	for {
-		select {
-		case <-e.stop:
-			return
-		case <-t.C:
-		}
+	for range clock.Ticks(e.stop, sweepEvery) {
 		if err := e.sweep(); err != nil {
 			e.log.Error("tidy the store", "err", err)
 		}

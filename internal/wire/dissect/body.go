@@ -84,12 +84,12 @@ func (d *dissector) reason() packet.Reason {
 	if !code.Allowed(d.t) {
 		d.fail(at, reasonRule(d.t), "the reason code 0x%02X is not allowed in a %v", b[0], d.t)
 	}
-	d.add(at, "Reason Code", fmt.Sprintf("0x%02X", b[0]), reasonName(code, d.t))
+	d.add(at, "Reason Code", fmt.Sprintf("0x%02X", b[0]), ReasonName(code, d.t))
 	return code
 }
 
-// reasonName returns the name of a reason code, without its number.
-func reasonName(code packet.Reason, t packet.Type) string {
+// ReasonName returns the name of a reason code, without its number.
+func ReasonName(code packet.Reason, t packet.Type) string {
 	switch {
 	case code == 0 && t == packet.SUBACK:
 		return "Granted QoS 0"
