@@ -101,7 +101,7 @@ standard output, exit codes, and option files, such as ~/.config/mosquitto_pub. 
 
 Differences:
 
-- Messages on standard error, and the output of --help and --version, have other words.
+- Messages on standard error, and the output of --help and --version, are worded differently.
 - TLS has no pre-shared keys, no engines, and no keys in hardware.
 - A subscriber acknowledges a message after printing it. A message that could not be printed is delivered again.
 - A subscriber also connects again after a DISCONNECT from an MQTT 5 server.

@@ -88,7 +88,7 @@ const formatText = `-F prints this text for each message, with these parts repla
   %x  payload in hexadecimal     %X  the same in capitals
   %l  bytes of the payload       %q  quality of service
   %r  1 if it was retained       %m  packet identifier
-  %j  JSON as mosquitto_sub has  %J  the same with a payload that is JSON
+  %j  JSON, like mosquitto_sub   %J  the same with a payload that is JSON
   %I  time, such as 2026-11-24T13:04:05+0100
   %U  seconds since 1970, with nanoseconds
   %%  a percent sign
@@ -99,7 +99,7 @@ const formatText = `-F prints this text for each message, with these parts repla
   %P  user properties            %R  response topic
   %S  subscription identifiers   %A  topic alias, always empty
 
-  @X  what strftime(3) has for %X, such as @Y-@m-@d @H:@M:@S
+  @X  %X of strftime(3), such as @Y-@m-@d @H:@M:@S
   @N  nanoseconds                @@  an at sign
 
   \n \r \t \v \a  as in C        \0  a zero byte

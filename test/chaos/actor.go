@@ -20,7 +20,7 @@ type actor struct {
 	handler client.Handler
 	store   *mortal
 	tape    tape
-	total   client.Stats // of former lives, and at the end of all
+	total   client.Stats // of earlier lives; after the run, of all lives
 }
 
 // life is an actor from one start to its end.

@@ -24,9 +24,9 @@ type Load struct {
 	// Graves is the average number of messages between two crashes of each client; 0 means no crashes. Clients that
 	// crash have a Store.
 	Graves int
-	// KeepAlive is 0 where only an end of the connection is to be noticed.
+	// KeepAlive is 0 if the client only has to notice closed connections.
 	KeepAlive time.Duration
-	// Damaged: bytes change on their way, so that nothing is promised of the messages.
+	// Damaged means that bytes are corrupted in transit, so there are no guarantees for the messages.
 	Damaged bool
 }
 
@@ -58,7 +58,7 @@ func (l Load) Test(t *testing.T, serve func(t *testing.T) (url string)) {
 	}
 }
 
-// number is a variable of the environment.
+// number reads a number from an environment variable.
 func number(t *testing.T, name string, otherwise int) int {
 	t.Helper()
 	s := os.Getenv(name)

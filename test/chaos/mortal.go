@@ -11,7 +11,7 @@ import (
 type mortal struct {
 	client.Store
 	mu     sync.Mutex
-	left   int // commits to go, 0: it lives
+	left   int // commits until the crash; 0: no crash
 	after  bool
 	failed bool
 	kept   uint32

@@ -63,7 +63,7 @@ type chaos struct {
 
 	came chan struct{} // something came
 	mu   sync.Mutex
-	got  []uint32 // what came, in order
+	got  []uint32 // the received messages, in order
 	bent int      // how many payloads were not as they were sent
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// tape keeps a client's last packets, to be read where a run fails.
+// tape keeps a client's last packets, to diagnose a failed run.
 type tape struct {
 	mu   sync.Mutex
 	n    int
@@ -21,7 +21,7 @@ type tape struct {
 	ends map[string]int // errors that ended connections
 }
 
-// ports are what differs in errors that are the same.
+// ports matches the port numbers in errors that are otherwise equal.
 var ports = regexp.MustCompile(`127\.0\.0\.1:\d+(->)?`)
 
 // add is a client.Trace's Packet.

@@ -93,9 +93,8 @@ func Script(steps ...Step) Plan {
 type Mix struct {
 	// Kinds are chosen from with equal chances: name one twice for twice as many.
 	Kinds []Kind
-	// Every is how many bytes lie between two faults of one direction, on
-	// average. How many they are for one connection differs, between a quarter of
-	// it and four times as many.
+	// Every is the average number of bytes between two faults of one direction. It varies by connection, from a quarter
+	// to four times as many.
 	Every int64
 	// Pause is the longest pause of a fault that has one.
 	Pause time.Duration

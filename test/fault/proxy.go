@@ -43,8 +43,7 @@ type Stats struct {
 	Up, Down int64
 	// Faults that happened, by their kind. Proxy.Cut's are among them.
 	Faults map[Kind]int
-	// Errors are what went wrong in the proxy itself: a broker that it could not
-	// reach, a port that it could not open again.
+	// Errors are failures of the proxy itself, such as an unreachable broker or a port that could not be reopened.
 	Errors []error
 }
 
@@ -88,7 +87,7 @@ func (p *Proxy) Stats() Stats {
 	return s
 }
 
-// Close ends the proxy and all connections, and waits until nothing of it runs.
+// Close ends the proxy and all connections, and waits for its goroutines.
 func (p *Proxy) Close() error {
 	p.mu.Lock()
 	if !p.shut {

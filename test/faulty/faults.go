@@ -4,8 +4,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Edit makes a Fault of a change to packets of one direction. A packet that it
-// returns nil for is lost.
+// Edit returns a Fault that changes the packets of one direction. If the function returns nil, the
+// packet is dropped.
 func Edit(fromServer bool, change func(w *Wire, p packet.Packet) packet.Packet) Fault {
 	return func(w *Wire, server bool, b []byte) [][]byte {
 		p, _, err := packet.Parse(b, 0, w.Version)
@@ -30,7 +30,7 @@ func Lose(fromServer bool, t packet.Type) Fault {
 	})
 }
 
-// OnConnect changes what the server gets to see of CONNECT.
+// OnConnect changes the CONNECT that the server receives.
 func OnConnect(change func(k *packet.Connect)) Fault {
 	return Edit(false, func(_ *Wire, p packet.Packet) packet.Packet {
 		if k, ok := p.(*packet.Connect); ok {
@@ -50,7 +50,7 @@ func OnConnack(change func(k *packet.Connack)) Fault {
 	})
 }
 
-// OnSubscribe changes what the server gets to see of subscriptions.
+// OnSubscribe changes the subscriptions that the server receives.
 func OnSubscribe(change func(s *packet.Subscribe, f *packet.Subscription)) Fault {
 	return Edit(false, func(_ *Wire, p packet.Packet) packet.Packet {
 		if s, ok := p.(*packet.Subscribe); ok {

@@ -22,7 +22,7 @@ type Wire struct {
 	// A fault can set Delay to delay the bytes that it returns, and Cut to close the connection after them.
 	Delay time.Duration
 	Cut   bool
-	// Count, Held and Back are the fault's to use.
+	// Count, Held and Back are state for the Fault's own use.
 	Count int
 	Held  []byte
 	Back  bool

@@ -4,10 +4,10 @@
 // It has no code besides its tests, and is a module of its own so that none of those clients becomes a dependency of
 // the product. deps.sh installs what the tests need; broker_test.go starts the program under test and is where to start
 // reading; then one file for each family of clients. chaos_test.go is the other way around: our client with Mosquitto's
-// broker. speed_test.go measures our client beside Paho's. check_test.go runs `myelin check` against Mosquitto's
-// broker and ours. import_test.go compares Mosquitto with what `myelin config import` makes of its configuration, each in
-// a network of its own, which wants root or `unshare -r`. prometheus_test.go has Prometheus scrape the broker, and its
-// tool test the alerts.
+// broker. speed_test.go measures our client beside Paho's. check_test.go runs `myelin check` against Mosquitto's broker
+// and ours. import_test.go compares Mosquitto with what `myelin config import` makes of its configuration, each in a
+// network of its own, which needs root or `unshare -r`. prometheus_test.go scrapes the broker with Prometheus, and
+// tests the alerts with its tool.
 //
 // Environment:
 //

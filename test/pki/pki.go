@@ -20,7 +20,7 @@ import (
 	"time"
 )
 
-// Authority signs certificates. Its own is in File.
+// Authority signs certificates. Its own certificate is in File.
 type Authority struct {
 	Cert *x509.Certificate
 	Key  *ecdsa.PrivateKey

@@ -16,7 +16,7 @@ import (
 
 const (
 	beat     = 100 * time.Millisecond // interval of each member's messages, and of new clients
-	patience = 30 * time.Second       // what has not come by then is lost
+	patience = 30 * time.Second       // a message that takes longer counts as lost
 )
 
 // crowd holds the well-behaved clients. They form a ring in which each publishes at QoS 1 to the next. New clients

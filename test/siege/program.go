@@ -138,7 +138,7 @@ type usage struct {
 	length time.Duration
 }
 
-// watch looks at the broker until the function that it returns is called.
+// watch samples the broker's resource usage until the returned function is called.
 func (p *program) watch() (stop func() usage) {
 	var u usage
 	start, cpu, end := time.Now(), processorTime(p.cmd.Process.Pid), make(chan struct{})
@@ -170,7 +170,7 @@ type reason struct {
 	n    int
 }
 
-// varies is what differs from one line to the next of the same reason.
+// varies matches the parts that differ between log lines with the same reason.
 var varies = regexp.MustCompile(`"[^"]*"|[0-9]+`)
 
 // refusals are the warnings of the log since the last time, the most frequent first.
@@ -187,7 +187,7 @@ func (p *program) refusals() ([]reason, error) {
 	for r := bufio.NewReader(f); ; {
 		line, err := r.ReadBytes('\n')
 		if err != nil {
-			break // and half a line is for the next time
+			break // an incomplete line is read next time
 		}
 		p.read += int64(len(line))
 		var x struct {

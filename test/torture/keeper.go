@@ -47,8 +47,8 @@ type due struct {
 	seen  bool
 }
 
-// read subscribes to all retained topics with a session of its own. With a deadline it stays until everything has come;
-// what has not by then is missing. Without one it stays as long as the broker runs.
+// read subscribes to all retained topics with a session of its own. With a deadline it waits for all messages, and
+// counts late ones as missing. Without one it stays as long as the broker runs.
 func (k *keeper) read(ctx context.Context, deadline time.Time) error {
 	k.n++
 	l, _, err := open(ctx, k.w.addr, &packet.Connect{
@@ -114,7 +114,7 @@ func (k *keeper) judge(all []due, p *packet.Publish) {
 	}
 }
 
-// missing lists what has not come and cannot have been deleted by a message since the last acknowledged one.
+// missing lists the retained messages that did not arrive, unless an unacknowledged message may have deleted them.
 func (k *keeper) missing(all []due) (list []due) {
 	for _, d := range all {
 		if d.seen || d.acked == 0 || d.erases != nil && k.erased(d) {

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// fault is a kind of thing that must not happen.
+// fault is a kind of broken guarantee.
 type fault int
 
 // The faults, in the order of the report.
@@ -45,7 +45,7 @@ type ledger struct {
 	round   int
 	counts  [faults]int
 	told    [faults][]string
-	resumed int // sessions that were there, as they must be
+	resumed int // sessions that were resumed as expected
 	receipt int // receipts of any kind; grows as long as something comes
 }
 
@@ -68,7 +68,7 @@ type reader struct {
 	ordered bool
 }
 
-// pair is what a reader has got of a stream.
+// pair records what a reader has received from a stream.
 type pair struct {
 	got       set
 	firsts    int // messages that came, each counted once
@@ -200,7 +200,7 @@ func (g *ledger) present() {
 	g.resumed++
 }
 
-// missing is how many deliveries are owed and have not come, and how many receipts there were so far.
+// missing returns the number of outstanding deliveries, and of receipts so far.
 func (g *ledger) missing() (owed, receipts int) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -210,16 +210,15 @@ func (g *ledger) missing() (owed, receipts int) {
 	return owed, g.receipt
 }
 
-// window is the range in which the value of a stream's retained message must be: the highest acknowledged and the
-// highest sent number. The first is good if it was asked for before the SUBSCRIBE, the second after the message came.
+// window returns the valid range for a stream's retained message: the highest acknowledged and the highest sent number.
+// Read the first before the SUBSCRIBE, and the second after the message has arrived.
 func (g *ledger) window(id int) (acked, sent uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.streams[id].last, g.streams[id].sent
 }
 
-// close counts what is lost: everything that was acknowledged and that a reader who expects it has not got. It is
-// called once, at the end.
+// close counts the acknowledged messages that a reader expected and did not receive. It is called once, at the end.
 func (g *ledger) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -11,7 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// patience is how long a broker that runs may take for anything.
+// patience is the timeout for any answer of a running broker.
 const patience = 30 * time.Second
 
 // link is one connection. Writes never block the caller: a goroutine of its own carries them.
@@ -30,7 +30,7 @@ type link struct {
 	unwatch    func() bool // ends the watch over the context
 }
 
-// open connects and waits for the CONNACK, which it gives even if it refuses.
+// open connects and returns the CONNACK, even if it is a refusal.
 func open(ctx context.Context, addr string, c *packet.Connect) (*link, *packet.Connack, error) {
 	d := net.Dialer{Timeout: patience}
 	conn, err := d.DialContext(ctx, "tcp", addr)

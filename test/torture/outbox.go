@@ -11,8 +11,8 @@ import (
 type outbox struct {
 	list []entry
 	next uint16
-	// highest is the last identifier before 1 comes again. A low one makes each of them come again soon: a broker that
-	// takes a finished one for one still in use drops messages. It must be above the number of messages under way.
+	// highest is the largest packet identifier. A low value reuses identifiers quickly, which exposes a broker that
+	// mistakes a finished one for one in use. It must exceed the number of messages in flight.
 	highest uint16
 }
 

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// prober sees whether subscriptions come and go as acknowledged. Its one session takes a new subscription and gives up
-// the old one, again and again: with an UNSUBSCRIBE, with a DISCONNECT that ends the session, or with a CONNECT that
+// prober checks that acknowledged changes of subscriptions survive. Its one session takes a new subscription and gives
+// up the old one, again and again: with an UNSUBSCRIBE, with a DISCONNECT that ends the session, or with a CONNECT that
 // begins a new one. After each restart it publishes to both topics.
 type prober struct {
 	client

@@ -124,7 +124,7 @@ func (p *program) logTail() string {
 	return string(b[max(0, len(b)-3000):])
 }
 
-// kill ends the process with SIGKILL, and waits for its end. That it had ended before is an error.
+// kill ends the process with SIGKILL, and waits for its end. It is an error if the process had already ended.
 func (r *process) kill() error {
 	select {
 	case err := <-r.done:

@@ -130,7 +130,7 @@ func (p *publisher) send(ctx context.Context, l *link, round, window int) {
 		p.mu.Unlock()
 		due -= float64(max(0, n))
 		if p.rate > 0 {
-			// Bursts: a broker that is killed between them, and in the middle of one, shows more than one under an even load.
+			// Kills during and between bursts reveal more errors than kills under an even load.
 			if !pause(ctx, time.Duration(1+p.rng.IntN(25))*time.Millisecond) {
 				return
 			}

@@ -69,7 +69,7 @@ func (t *torture) report(out io.Writer) {
 	}
 }
 
-// verdict is an error if the run did not go as it must.
+// verdict returns an error if the run has failed.
 func (t *torture) verdict() error {
 	n := t.faults()
 	switch {

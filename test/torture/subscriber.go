@@ -193,7 +193,7 @@ func (s *subscriber) answer(l *link, kind packet.Type, id uint16) {
 			s.held = append(s.held, owing{kind, id})
 			return
 		}
-		// What is held goes first.
+		// Send the delayed acknowledgements first.
 		for _, o := range s.held {
 			l.sendAck(o.kind, o.id)
 		}

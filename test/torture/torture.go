@@ -114,7 +114,7 @@ func (t *torture) addSubscriber(id string, reader int, qos packet.QoS, h habit, 
 // split returns a random generator for one client.
 func (t *torture) split() *rand.Rand { return rand.New(rand.NewPCG(t.rng.Uint64(), t.rng.Uint64())) }
 
-// run does all of it. An error says that the run has no result.
+// run performs all rounds. After an error there is no result.
 func (t *torture) run(ctx context.Context, out io.Writer) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var clients sync.WaitGroup

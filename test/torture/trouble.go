@@ -24,8 +24,7 @@ const (
 	troubles
 )
 
-// fileLimit leaves room for the clients of a run and some strangers, and strangers is more
-// than fit.
+// fileLimit leaves room for the clients of a run and a few other connections. strangers exceeds that room.
 const (
 	fileLimit = 256
 	strangers = 150

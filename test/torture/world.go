@@ -53,8 +53,8 @@ func (w *world) look() (round int, up, final bool, changed <-chan struct{}) {
 	return w.round, w.up, w.final, w.changed
 }
 
-// running waits for a run of the broker that is not the one before, which is -1 at first. It is false when the context
-// ends.
+// running waits for a run of the broker other than the given one, which is -1 at first. It returns false when the
+// context ends.
 func (w *world) running(ctx context.Context) (round int, ok bool) {
 	for {
 		round, up, _, changed := w.look()
@@ -82,7 +82,7 @@ func (w *world) alive(round int) bool {
 	return up && now == round
 }
 
-// client is what all of them have: a durable session under one identifier, which outlives the connections.
+// client is the common part of all clients: a durable session with its client identifier.
 type client struct {
 	w  *world
 	id string
