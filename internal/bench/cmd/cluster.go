@@ -27,7 +27,8 @@ func compareClusters(ctx context.Context, o options, dir string, out io.Writer) 
 		switch n, _ := strconv.Atoi(name); {
 		case name == "nats":
 			path := filepath.Join(dir, name)
-			if said, err := exec.CommandContext(ctx, "go", "build", "-o", path, "github.com/nats-io/nats-server/v2").CombinedOutput(); err != nil {
+			build := exec.CommandContext(ctx, "go", "build", "-o", path, "github.com/nats-io/nats-server/v2")
+			if said, err := build.CombinedOutput(); err != nil {
 				return fmt.Errorf("build NATS: %w: %s", err, said)
 			}
 			p.Clusters = append(p.Clusters, bench.NATSCluster(path))
