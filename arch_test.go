@@ -52,8 +52,9 @@ var layers = []struct {
 
 	{"broker", []string{"packet", "topic", "internal/clock", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport"}},
 
-	{"internal/cluster", []string{"broker", "internal/atomicfile", "internal/clock", "internal/store", "internal/store/disk", "internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs"}},
+	{"internal/cluster", []string{"internal/cluster/standby", "broker", "internal/atomicfile", "internal/clock", "internal/store", "internal/store/disk", "internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs"}},
 	{"internal/leaf", []string{"broker", "packet", "topic", "internal/dial", "internal/store"}},
+	{"internal/cluster/standby", []string{"internal/atomicfile", "internal/store/disk"}},
 	{"internal/cluster/mesh", []string{"internal/atomicfile", "internal/readable", "github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
 
 	{"internal/scram", nil},
@@ -82,7 +83,7 @@ var layers = []struct {
 	{"internal/mosquitto", []string{"internal/readable", "internal/config", "go.yaml.in/yaml/v3"}},
 	{"internal/mosquittodb", []string{"packet", "topic", "internal/store/disk"}},
 	{"internal/acl", []string{"packet", "topic", "broker", "internal/fault", "internal/readable", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm"}},
-	{"internal/daemon", []string{"internal/clock", "internal/leaf", "internal/dial", "internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/fault", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/readable", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
+	{"internal/daemon", []string{"internal/cluster/standby", "internal/clock", "internal/leaf", "internal/dial", "internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/fault", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/readable", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
 	{"internal/cli", []string{ // one a line, as everybody adds to it
 		"client",
 		"encryption",

@@ -30,6 +30,7 @@ var purposes = []struct{ folder, purpose string }{
 	{"internal/store/replicated", "storage of a cluster"},
 	{"internal/cluster", "a broker as a node"},
 	{"internal/cluster/mesh", "replicated log, with NATS"},
+	{"internal/cluster/standby", "moves the monitor"},
 	{"internal/leaf", "a broker as a leaf"},
 	{"internal/store/storetest", "tests for every storage engine"},
 	{"packet", "control packets, encoded and decoded"},

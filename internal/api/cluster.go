@@ -20,6 +20,7 @@ type Node struct {
 	State         string   `json:"state" doc:"ready, not ready, draining, drained or unreachable."`
 	Clients       *int64   `json:"clients,omitempty" doc:"Clients that are connected to it. Absent: it does not answer."`
 	Lag           *uint64  `json:"lag,omitempty" doc:"Blocks of the log that another node has applied, and it has not."`
+	Monitor       string   `json:"monitor,omitempty" doc:"runs, standby (it has a current copy of the history), behind or failed. Absent: it takes no part."`
 	Version       string   `json:"version,omitempty"`
 	PublicAddress string   `json:"public_address,omitempty" wide:"1"`
 	Differs       []string `json:"differs,omitempty" doc:"Settings that differ from those of the node that was asked."`
@@ -69,7 +70,7 @@ func nodes(ctx context.Context, s *Server, _ *none) (page Page[Node], err error)
 		for _, m := range here.Members(ctx) {
 			n := Node{
 				Name: m.Name, Here: m.Here, Role: m.Role, State: m.State, Version: m.Version, PublicAddress: m.PublicAddress,
-				Differs: m.Differs, Problem: m.Problem,
+				Differs: m.Differs, Problem: m.Problem, Monitor: m.Monitor,
 			}
 			if m.Answered() {
 				n.Clients, n.Lag = &m.Clients, &m.Lag

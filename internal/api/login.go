@@ -217,7 +217,7 @@ type Visitor struct {
 	Cluster bool   `json:"cluster,omitempty" doc:"The broker is a node of a cluster."`
 	Healthy bool   `json:"healthy" doc:"The broker accepts clients, or the monitor runs its probes."`
 	Broker  bool   `json:"broker" doc:"This program has a broker."`
-	Monitor bool   `json:"monitor" doc:"This program has a monitor."`
+	Monitor bool   `json:"monitor" doc:"This program or its cluster has a monitor."`
 	Version string `json:"version,omitempty" doc:"Only after a login."`
 }
 
@@ -228,7 +228,7 @@ func whoami(ctx context.Context, s *Server, _ *none) (Visitor, error) {
 		Name:    who.name,
 		Role:    who.role.String(),
 		Broker:  s.o.Broker != nil,
-		Monitor: noMonitor == nil,
+		Monitor: noMonitor == nil || errors.Is(noMonitor, errNoRunner),
 		Cluster: s.o.Cluster != nil,
 		Healthy: s.healthy() == nil && s.ready() == nil,
 	}

@@ -17,12 +17,21 @@ type Monitoring struct {
 	Hub     *remote.Hub // nil: no agents
 }
 
+var errNoRunner = Problem{
+	Status: http.StatusServiceUnavailable,
+	Detail: "the monitor is starting, or moving to another node",
+	Hint:   "try again in some seconds; `myelin ctl cluster` shows where it runs",
+}
+
 // monitoring returns the monitor, or a Problem if there is none.
 func (s *Server) monitoring() (Monitoring, error) {
 	if s.o.Monitor != nil {
 		if m := s.o.Monitor(); m != nil {
 			return *m, nil
 		}
+	}
+	if s.o.Cluster != nil && s.o.Cluster.Monitor.Configured() {
+		return Monitoring{}, errNoRunner
 	}
 	if s.o.Broker == nil {
 		return Monitoring{}, Problem{Status: http.StatusServiceUnavailable, Detail: "the monitor is starting or stopping"}

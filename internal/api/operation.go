@@ -88,6 +88,9 @@ func (o Operation) HasBody() bool {
 // Monitors reports whether the operation works without a broker: it is about the monitor, or about the API itself.
 func (o Operation) Monitors() bool { return ofMonitor(o.Path) }
 
+// needsMonitor reports whether only the program that runs the monitor can answer.
+func (o Operation) needsMonitor() bool { return strings.HasPrefix(o.Path, "/monitor/") }
+
 func ofMonitor(path string) bool {
 	return strings.HasPrefix(path, "/monitor/") || strings.HasPrefix(path, "/session") || path == "/stream"
 }

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -47,7 +48,9 @@ func (s *Server) published(ctx context.Context) (web.StatusPage, http.Handler, e
 		if p.page, p.err = s.publicStatus(ctx, now); p.err == nil {
 			p.html, p.err = p.page.Render()
 		}
-		p.until = time.Now().Add(statusAge)
+		if p.until = time.Now().Add(statusAge); errors.Is(p.err, errNoRunner) {
+			p.until = time.Now().Add(time.Second)
+		}
 	}
 	return p.page, p.html, p.err
 }
@@ -108,6 +111,9 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 
 // publicStatus returns what the public may know: only titles, states and times of probes that are marked for it.
 func (s *Server) publicStatus(ctx context.Context, now time.Time) (web.StatusPage, error) {
+	if node := s.runner(ctx); node != "" {
+		return s.statusFrom(ctx, node)
+	}
 	out := web.StatusPage{At: now}
 	m, err := s.monitoring()
 	if err != nil {

@@ -34,6 +34,10 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			})
 			return
 		}
+		if node := s.runner(r.Context()); node != "" && o.needsMonitor() {
+			s.forwardOperation(node, o, w, r)
+			return
+		}
 		in := reflect.New(o.in)
 		out, err := any(nil), o.read(r, in)
 		ctx, lines := withLines(w, r)
@@ -87,6 +91,9 @@ func sendJSON(w http.ResponseWriter, r *http.Request, answer any) {
 // audit logs who changed what, from where, and the result.
 func (s *Server) audit(r *http.Request, o Operation, in reflect.Value, p Problem) {
 	about := []any{"who", callerOf(r).name, "address", r.RemoteAddr, "operation", o.Name}
+	if node := r.Context().Value(viaKey{}); node != nil {
+		about = append(about, "via", node)
+	}
 	for _, x := range o.Params {
 		if v := in.FieldByIndex(x.index); !v.IsZero() && x.Name != "payload" && x.Name != "payload_base64" {
 			about = append(about, x.Name, fmt.Sprint(reflect.Indirect(v)))

@@ -59,6 +59,7 @@ type Server struct {
 	mux     *http.ServeMux
 	// operations are those with the method GET, for requests that stream makes.
 	operations *http.ServeMux
+	forNodes   http.ServeMux          // what other nodes may forward
 	page       atomic.Pointer[string] // URL of the web page; nil: SetAddress was not called
 	http       http.Server
 	tests      pace
@@ -126,6 +127,9 @@ func New(o Options) *Server {
 	}
 	for _, x := range Operations() {
 		h := s.serveOperation(x)
+		if x.needsMonitor() {
+			s.forNodes.Handle(x.Method+" "+Prefix+x.Path, permit(x.Need, h))
+		}
 		if x.Taps() { // a compressor would hold the packets back
 			s.Handle(x.Method+" "+Prefix+x.Path, x.Need, h)
 			continue
@@ -134,6 +138,10 @@ func New(o Options) *Server {
 		if x.Method == http.MethodGet && !x.Streams() {
 			s.operations.Handle(x.Method+" "+Prefix+x.Path, permit(x.Need, h))
 		}
+	}
+	if o.Cluster != nil {
+		s.forNodes.HandleFunc("GET "+StatusPath, s.serveStatusData)
+		o.Cluster.Monitor.Answer(s.serveNode)
 	}
 	return s
 }

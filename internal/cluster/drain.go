@@ -67,6 +67,7 @@ func (n *Node) setDrain(r *broker.Redirection) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.endDrain()
+	n.Monitor.SetDrained(r != nil)
 	if n.draining.Store(r != nil); r != nil {
 		n.endDrain = n.Broker.Redirect(*r)
 	}

@@ -38,6 +38,7 @@ type Report struct {
 	replicated.Status
 	State, Problem         string
 	Version, PublicAddress string
+	Monitor                string // see standby.Group.Role
 	Clients                int64
 	Settings               map[string]string
 }
@@ -45,7 +46,7 @@ type Report struct {
 func (n *Node) serveReport([]byte) ([]byte, error) {
 	r := Report{
 		Status: n.engine.Status(), State: Ready, Version: n.o.Version, PublicAddress: n.o.PublicAddress,
-		Clients: n.Broker.Stats().Connected, Settings: n.o.Settings(),
+		Clients: n.Broker.Stats().Connected, Settings: n.o.Settings(), Monitor: n.Monitor.Role(),
 	}
 	switch err, draining := n.Broker.Ready(), n.draining.Load(); {
 	case draining && r.Clients > 0:

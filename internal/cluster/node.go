@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/cluster/standby"
 	"github.com/myelin-mqtt/myelin/internal/store"
 	"github.com/myelin-mqtt/myelin/internal/store/replicated"
 )
@@ -38,6 +39,7 @@ type Options struct {
 	Data          *Data
 	Version       string
 	PublicAddress string
+	Monitors      bool // the node has a monitor, see standby.New
 	// Settings returns a fingerprint of each setting that should be the same on all nodes.
 	Settings func() map[string]string
 	Logger   *slog.Logger
@@ -45,7 +47,8 @@ type Options struct {
 
 // Node is a broker in a cluster.
 type Node struct {
-	Broker *broker.Broker
+	Broker  *broker.Broker
+	Monitor *standby.Group // the caller runs its Watch, which must outlast the broker
 
 	o        Options
 	net      Network
@@ -60,6 +63,9 @@ type Node struct {
 // cluster gets its contents. The caller serves or closes Node.Broker.
 func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 	n := &Node{o: o, net: net, endDrain: func() {}}
+	if n.Monitor, err = standby.New(net, o.Monitors, o.Logger); err != nil {
+		return nil, err
+	}
 	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
 		n.engine, err = replicated.Open(ctx, net, replicated.Options{Node: node, Dir: o.Data.stateDir(), Logger: o.Logger})
 		return n.engine, err
@@ -82,11 +88,16 @@ type Figures struct {
 	replicated.Status
 	Members, Reachable int
 	Leads, Available   bool
+	Monitors           bool
+	MonitorFailures    uint64
 }
 
 // Figures returns the figures for metrics.
 func (n *Node) Figures() Figures {
-	return Figures{n.engine.Status(), len(n.net.Roles()), len(n.net.Peers()) + 1, n.net.Leads(), n.engine.Available() == nil}
+	return Figures{
+		n.engine.Status(), len(n.net.Roles()), len(n.net.Peers()) + 1, n.net.Leads(), n.engine.Available() == nil,
+		n.Monitor.Role() == standby.Runs, n.Monitor.Failures(),
+	}
 }
 
 // Remove takes a stopped node out of the cluster for good.

@@ -79,6 +79,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	}
 	d.node, err = cluster.Open(ctx, network{m}, cluster.Options{
 		Broker: o, Data: data, Version: d.version, PublicAddress: c.Cluster.PublicAddress, Settings: d.sharedSettings, Logger: d.log,
+		Monitors: c.Monitor.Config != "" || c.Monitor.Self,
 	})
 	if err != nil {
 		closeMesh()
@@ -86,7 +87,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	}
 	d.broker = d.node.Broker
 	d.log.Info("joined the cluster", "node", m.Name(), "nodes", len(m.Members()))
-	stopNode := background(func(ctx context.Context) {
+	stopNode := background(d.node.Monitor.Watch, func(ctx context.Context) {
 		if err := d.node.Watch(ctx); err != nil {
 			d.fail(err)
 		}
@@ -122,7 +123,7 @@ func (n network) Roles() map[string]string {
 	return roles
 }
 
-// sharedSettings returns what should be the same on all nodes. For users and access rules it is a hash of their files.
+// sharedSettings returns what should be the same on all nodes. For users, access rules and probes it is a hash of their files.
 func (d *daemon) sharedSettings() map[string]string {
 	all := map[string]string{}
 	for _, s := range d.settings() {
@@ -134,6 +135,9 @@ func (d *daemon) sharedSettings() map[string]string {
 	c := d.current.Load()
 	all["authentication.password_file"] = hashFile(c.Authentication.PasswordFile)
 	all["authorization.policy"] = hashFile(c.Authorization.Policy)
+	if m := d.started.Monitor; m.Config != "" || m.Self { // not every node needs a monitor
+		all["monitor.config"] = hashFile(m.Config)
+	}
 	return all
 }
 

@@ -64,13 +64,12 @@ func (x *monitoring) parse(text []byte) (*monitor.Config, error) {
 // serve runs the probes until ctx ends.
 func (x *monitoring) serve(ctx context.Context, c *monitor.Config, log *slog.Logger) (err error) {
 	warnIgnored(c, log)
-	s, err := monitor.Open(c, x.version, log)
+	x.log = log
+	s, err := x.open(c)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.Close()) }()
-	x.log, x.service = log, s
-	x.seen.Store(&api.Monitoring{Monitor: s.Monitor, History: s.History, Alerts: s.Alerts, Hub: s.Hub})
 	defer x.seen.Store(nil)
 	if x.startHTTP != nil {
 		stop, err := x.startHTTP(ctx, c)
@@ -82,18 +81,37 @@ func (x *monitoring) serve(ctx context.Context, c *monitor.Config, log *slog.Log
 	if x.updates == nil {
 		defer onSignal(x.signals, x.reload, func() {})()
 	} else {
-		defer background(func(ctx context.Context) {
-			for {
-				select {
-				case c := <-x.updates:
-					x.apply(c)
-				case <-ctx.Done():
-					return
-				}
-			}
-		})()
+		defer x.onUpdate(x.apply)()
 	}
-	log.Info("monitoring", "probes", len(s.Monitor.States()), "location", c.Location, "history", c.Data)
+	return x.run(ctx, s, c)
+}
+
+// open opens the service, and shows it to the API.
+func (x *monitoring) open(c *monitor.Config) (*monitor.Service, error) {
+	s, err := monitor.Open(c, x.version, x.log)
+	if err == nil {
+		x.service = s
+		x.seen.Store(&api.Monitoring{Monitor: s.Monitor, History: s.History, Alerts: s.Alerts, Hub: s.Hub})
+	}
+	return s, err
+}
+
+// onUpdate calls apply with each configuration that replace gets.
+func (x *monitoring) onUpdate(apply func(*monitor.Config)) (stop func()) {
+	return background(func(ctx context.Context) {
+		for {
+			select {
+			case c := <-x.updates:
+				apply(c)
+			case <-ctx.Done():
+				return
+			}
+		}
+	})
+}
+
+func (x *monitoring) run(ctx context.Context, s *monitor.Service, c *monitor.Config) error {
+	x.log.Info("monitoring", "probes", len(s.Monitor.States()), "location", c.Location, "history", c.Data)
 	return s.Monitor.Run(ctx)
 }
 
@@ -177,6 +195,9 @@ func (d *daemon) startMonitor(ctx context.Context, c config.Config, env []string
 	ctx, cancel := context.WithCancel(ctx)
 	var run sync.WaitGroup
 	run.Go(func() {
+		if d.node != nil {
+			defer d.node.Monitor.Withdraw()
+		}
 		if !d.untilReady(ctx) {
 			return
 		}
@@ -195,12 +216,18 @@ func (d *daemon) startMonitor(ctx context.Context, c config.Config, env []string
 					defer os.RemoveAll(dir) //nolint:errcheck // what stays is small, and among temporary files
 				}
 			}
-			m.file, m.text = filepath.Join(dir, "self.yaml"), selfProbes(open)
+			names := open
+			if d.node != nil {
+				names = namesInCluster(open)
+			}
+			m.file, m.text = filepath.Join(dir, "self.yaml"), selfProbes(open, names)
 			if err == nil {
 				what, err = m.read()
 			}
 		}
-		if err == nil {
+		if err == nil && d.node != nil {
+			err = m.serveInCluster(ctx, d.node.Monitor, what, d.log)
+		} else if err == nil {
 			err = m.serve(ctx, what, d.log)
 		}
 		if err != nil {
@@ -249,11 +276,11 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 }
 
 // selfProbes returns the file with which a broker monitors itself: a round trip through each of its listeners.
-func selfProbes(listeners []string) []byte {
+func selfProbes(listeners, names []string) []byte {
 	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: 10s, insecure: true}\nprobes:\n")
-	for _, u := range listeners {
+	for i, u := range listeners {
 		target := strings.NewReplacer("//0.0.0.0:", "//127.0.0.1:", "//[::]:", "//127.0.0.1:").Replace(u)
-		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+u, target)
+		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+names[i], target)
 	}
 	return b
 }

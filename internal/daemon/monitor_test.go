@@ -21,3 +21,10 @@ func TestSplitByAuthentication(t *testing.T) {
 		t.Errorf("without methods open are %v", open)
 	}
 }
+
+func TestSelfProbesHaveTheSameNamesOnAllNodes(t *testing.T) {
+	got := namesInCluster([]string{"tcp://[::]:1883", "ws://192.0.2.1:80/mqtt", "ws://192.0.2.2:80/mqtt", "unix:///run/m"})
+	if want := []string{"tcp://[::]:1883", "ws://:80/mqtt", "ws://192.0.2.2:80/mqtt", "unix:///run/m"}; !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}

@@ -63,7 +63,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 			return metrics.Reloads{Successful: now.tried.IsZero(), Since: now.since, Failed: failed}
 		},
 	}))
-	s.Handle("GET /probe", api.Open, metrics.Prober(d.monitoring.figures, d.log))
+	s.HandleAtMonitor("GET /probe", api.Open, metrics.Prober(d.monitoring.figures, d.log))
 	return s.Close, httpEndpoints{c, webDefault, d.web, d.log}.open(ctx, s)
 }
 

@@ -24,6 +24,11 @@ var clusterTable = []metric{
 		name: "cluster_messages_lost_total", help: "QoS 0 messages lost between this node and another one. The log says why.",
 		read: one(func(f *figures) uint64 { return f.cluster.Lost }),
 	},
+	{name: "cluster_monitor", help: "1 if this node runs the monitor.", read: oneIf(func(f *figures) bool { return f.cluster.Monitors })},
+	{
+		name: "cluster_monitor_failures_total", help: "Failed attempts to start the monitor or to copy its history. The log says why.",
+		read: one(func(f *figures) uint64 { return f.cluster.MonitorFailures }),
+	},
 }
 
 // oneIf reads a metric that is 1 or 0.

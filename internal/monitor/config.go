@@ -46,6 +46,7 @@ type Config struct {
 	// Ignored describes the part of the file that has no effect, if any.
 	Ignored fault.Faults `yaml:"-"`
 
+	read        func() (*Config, error) // parses the same text again
 	links       []link
 	probes      []*entry
 	modules     map[string]*Module // by name
@@ -162,8 +163,12 @@ func Read(name string, text []byte, o Options) (*Config, error) {
 		return nil, r.faults
 	}
 	r.c.Ignored = faults // not errors, because the first release accepted such files
+	r.c.read = func() (*Config, error) { return Read(name, text, o) }
 	return r.c, nil
 }
+
+// Fresh returns the same configuration with probes that have never run. It reads the files that they name again.
+func (c *Config) Fresh() (*Config, error) { return c.read() }
 
 // reader parses a configuration and continues after errors.
 type reader struct {

@@ -3,14 +3,27 @@ package monitor
 import (
 	"cmp"
 	"path/filepath"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
 // defaultData is the default folder of the history.
 const defaultData = "monitor-data"
+
+// alertsFile has the states of the alerts, the silences and the notifications that wait.
+const alertsFile = "alerts.json"
+
+// Files returns patterns for the files with which another machine can continue the monitor. The database is first.
+func Files() []string {
+	return []string{series.File, series.Logs, alertsFile, devicesFolder + "/*.jsonl"}
+}
+
+// Covered returns roughly how much time the history covers, or 0 if there is none. The monitor must not run.
+func (c *Config) Covered() (time.Duration, error) { return series.Covered(c.Data) }
 
 // DataIn returns the folder of the history from a monitor's configuration without validating the file. ok is false
 // if it is another kind of file, such as a broker's configuration.

@@ -129,7 +129,7 @@ const primedFor = 15 * time.Minute
 func openAlerts(
 	c *Config, plan alert.Plan, h *series.Store, log *slog.Logger, quiet func(string, time.Time) bool,
 ) (*alert.Engine, error) {
-	e, err := alert.New(plan, alert.Options{Quiet: quiet, File: filepath.Join(c.Data, "alerts.json"), Logger: log}.WithHistory(h))
+	e, err := alert.New(plan, alert.Options{Quiet: quiet, File: filepath.Join(c.Data, alertsFile), Logger: log}.WithHistory(h))
 	if err != nil {
 		return nil, err
 	}

@@ -369,6 +369,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	one, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	err := route.Way.Send(one, all)
 	cancel()
+	defer s.save() // so that neither the next start nor another node sends it again
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

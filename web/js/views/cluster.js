@@ -60,8 +60,16 @@ function row(it) {
     h('td', name(it.version ?? '', 40)),
     h(
       'td',
+      it.monitor && h('p', monitor(it.monitor)),
       it.problem && h('p', name(it.problem, 400)),
       it.differs && state('warning', `other settings: ${it.differs.join(', ')}`),
     ),
   )
+}
+
+/** What a node does for the monitor. @param {string} role */
+function monitor(role) {
+  if (role === 'runs') return 'runs the monitor'
+  if (role === 'standby') return h('span.soft', 'can take over the monitor')
+  return state('warning', role === 'failed' ? 'cannot start the monitor' : 'has no current copy of the monitor’s history')
 }
