@@ -2,8 +2,11 @@ package main
 
 import (
 	"cmp"
+	"io"
 	"strings"
 	"testing"
+	"testing/iotest"
+	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -105,4 +108,43 @@ func TestRetained(t *testing.T) {
 		m := client.Message{Topic: c.topic, Payload: []byte(c.payload)}
 		wantError(t, c.name, checkRetained("node", &m, map[string]int{"a": 5}), c.want)
 	}
+}
+
+func TestWills(t *testing.T) {
+	w := newWills()
+	w.expect("died", true)
+	w.expect("left", false)
+	wantError(t, "missing", w.checkComplete(), "died was not published")
+	wantError(t, "once", cmp.Or(w.receive("died"), w.receive("no CONNACK"), w.checkComplete()), "")
+	wantError(t, "again", w.receive("died"), "twice")
+	wantError(t, "unwanted", w.receive("left"), "after a DISCONNECT")
+}
+
+func TestBeacons(t *testing.T) {
+	b := newBeacons([]*node{{name: "a"}})
+	wantError(t, "a gap", cmp.Or(b.receive("a", "a", 1), b.receive("a", "a", 3), b.checkFlow(2)), "")
+	wantError(t, "repeated", b.receive("a", "a", 3), "after message 3")
+	wantError(t, "overtaken", b.receive("a", "a", 2), "after message 3")
+	wantError(t, "stalled", b.checkFlow(3), "no QoS 0 messages flow")
+}
+
+func TestRelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		began := time.Now()
+		n := relay(io.Discard, iotest.OneByteReader(strings.NewReader(strings.Repeat("x", 1000))), time.Second, 0.2)
+		if took := time.Since(began); n < 700 || n > 900 || took != time.Second {
+			t.Errorf("%d packets arrived after %v, want about 800 after 1s", n, took)
+		}
+	})
+}
+
+func TestMissingRevision(t *testing.T) {
+	t.Setenv("GIT_DIR", t.TempDir())
+	o := options{faults: allFaults(), previous: previousRevision}
+	if flags, err := o.preparePrevious(); flags != nil || err != nil {
+		t.Errorf("got %v and %v, want a run without the upgrade", flags, err)
+	}
+	o.previous = "misspelled"
+	_, err := o.preparePrevious()
+	wantError(t, "named by the user", err, "cannot find the revision")
 }

@@ -20,7 +20,7 @@ const (
 	attemptTime = 20 * time.Second
 )
 
-// startClients starts a publisher, a subscriber and a contender for each node, and the clients that move.
+// startClients starts a publisher, a subscriber, a beacon and a contender for each node, and the clients that move.
 func (s *suite) startClients() {
 	homes := slices.Concat(s.nodes, make([]*node, 4))
 	for i := range homes {
@@ -42,7 +42,9 @@ func (s *suite) startClients() {
 			s.publishing.Go(func() { s.publish(c, i) })
 		}
 	}
+	s.listen(device{id: "heir", version: packet.V5}, "will/#", func(m *client.Received) error { return s.wills.receive(m.Topic) })
 	for _, n := range s.nodes {
+		s.startBeacon(n)
 		s.running.Go(func() {
 			for s.sleep(rand.N(2 * time.Second)) {
 				s.contend(n)
@@ -52,23 +54,27 @@ func (s *suite) startClients() {
 }
 
 func (s *suite) subscribe(d device, filter string, r *reader, member int) {
+	s.listen(d, filter, func(m *client.Received) error {
+		var stream, number int
+		if _, err := fmt.Sscanf(m.Topic+" "+string(m.Payload), "stream/%d %d", &stream, &number); err != nil {
+			return fmt.Errorf("%s got %q on %s, which was never sent", d.id, m.Payload, m.Topic)
+		}
+		return s.ledger.receive(r, member, stream, number)
+	})
+}
+
+// listen connects a device and subscribes. The run fails if judge returns an error.
+func (s *suite) listen(d device, filter string, judge func(*client.Received) error) *client.Client {
 	c := s.connect(d)
 	if c == nil {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(s.ctx, s.o.patience)
 	defer cancel()
-	_, err := c.Subscribe(ctx, func(m *client.Received) {
-		var stream, number int
-		if _, err := fmt.Sscanf(m.Topic+" "+string(m.Payload), "stream/%d %d", &stream, &number); err != nil {
-			s.fail(fmt.Errorf("%s got %q on %s, which was never sent", d.id, m.Payload, m.Topic))
-			return
-		}
-		s.check(s.ledger.receive(r, member, stream, number))
-	}, client.Filter(filter, 2))
-	if err != nil {
+	if _, err := c.Subscribe(ctx, func(m *client.Received) { s.check(judge(m)) }, client.Filter(filter, 2)); err != nil {
 		s.fail(fmt.Errorf("subscribe %s: %w", d.id, err))
 	}
+	return c
 }
 
 func streamTopic(stream int) string { return fmt.Sprint("stream/", stream) }

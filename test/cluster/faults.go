@@ -18,7 +18,7 @@ const (
 	beyondLog   = 45 * time.Second // the log is kept for a silent node for 30 s, and truncated every 5 s
 )
 
-const shortFaults = "kill-leader,kill-follower,kill-all,pause,partition,one-way,rolling-restart"
+const shortFaults = "upgrade,kill-leader,kill-follower,kill-all,pause,second-leader,one-way"
 
 // fault is something that happens to a healthy cluster. inject returns when it has removed the cause.
 type fault struct {
@@ -28,8 +28,10 @@ type fault struct {
 
 func allFaults() []fault {
 	return []fault{
+		{"upgrade", (*suite).upgrade},
 		{"kill-leader", func(s *suite) { s.kill(s.minority(true), brief) }},
 		{"kill-follower", func(s *suite) { s.kill(s.minority(false), brief) }},
+		{"kill-14s", func(s *suite) { s.kill(s.anyMinority(), beyondLease) }},
 		{"kill-45s", func(s *suite) { s.kill(s.anyMinority(), beyondLog) }},
 		{"kill-all", (*suite).killAll},
 		{"pause", func(s *suite) { s.pause(s.minority(true), brief) }},
@@ -39,14 +41,21 @@ func allFaults() []fault {
 		{"partition-14s", func(s *suite) { s.partition(s.anyMinority(), beyondLease) }},
 		{"partition-45s", func(s *suite) { s.partition(s.anyMinority(), beyondLog) }},
 		{"partition-all", (*suite).partitionAll},
+		{"second-leader", func(s *suite) { s.cutTwoLeaders(brief) }},
+		{"second-leader-14s", func(s *suite) { s.cutTwoLeaders(beyondLease) }},
 		{"one-way", func(s *suite) { s.cutOneWay(brief) }},
 		{"one-way-14s", func(s *suite) { s.cutOneWay(beyondLease) }},
 		{"one-link", func(s *suite) { s.cutOneLink(brief) }},
 		{"one-link-45s", func(s *suite) { s.cutOneLink(beyondLog) }},
+		{"delay", func(s *suite) { s.impair(s.nodes, 50*time.Millisecond, 0) }},
+		{"loss", func(s *suite) { s.impair(s.nodes, time.Millisecond, 0.03) }},
+		{"bad-line", func(s *suite) { s.impair(s.anyMinority(), 100*time.Millisecond, 0.15) }},
+		{"add-remove", (*suite).replaceNode},
 		{"wipe", (*suite).wipe},
 		{"rolling-restart", (*suite).restartInTurn},
 		{"full-disk", (*suite).fillDisk},
-		{"slow-disk", (*suite).slowDisks},
+		{"slow-disk", (*suite).slowOneDisk},
+		{"slow-majority", (*suite).slowMajority},
 		{"clock", (*suite).setClocks},
 	}
 }
@@ -96,13 +105,17 @@ func (s *suite) endure(d time.Duration) {
 }
 
 func (s *suite) kill(nodes []*node, d time.Duration) {
+	s.leaveWills(nodes[0])
 	s.stop(os.Kill, nodes...)
-	s.endure(d)
+	if s.endure(d); d >= beyondLease {
+		s.await(s.wills.checkComplete)
+	}
 	s.start(nodes...)
 }
 
 func (s *suite) killAll() {
 	s.endure(brief) // the absent subscriber's queue fills
+	s.leaveWills(s.leader)
 	s.stop(os.Kill, s.nodes...)
 	s.start(s.nodes...)
 }
@@ -114,6 +127,24 @@ func (s *suite) pause(nodes []*node, d time.Duration) {
 }
 
 func (s *suite) partition(nodes []*node, d time.Duration) { s.cut(nodes, s.others(nodes...), d) }
+
+// cutTwoLeaders cuts off the leader. As soon as it is connected again, ready or not, its successor is cut off. The
+// majority then needs the first leader, whose log ends in entries that were never committed.
+func (s *suite) cutTwoLeaders(d time.Duration) {
+	first := s.minority(true)
+	s.partition(first, d)
+	s.await(func() error {
+		members, err := s.members(first[0])
+		if err != nil {
+			return err
+		}
+		if slices.ContainsFunc(members, func(m member) bool { return m.State == "unreachable" }) {
+			return fmt.Errorf("%s is not connected again: %v", first[0].name, members)
+		}
+		return s.noteLeader(members)
+	})
+	s.partition(append(s.others(append(first, s.leader)...)[:len(first)-1], s.leader), 0)
+}
 
 func (s *suite) cutOneLink(d time.Duration) { s.cut([]*node{s.leader}, s.minority(false)[:1], d) }
 
@@ -153,18 +184,8 @@ func (s *suite) wipe() {
 
 // restartInTurn drains and restarts each node, as for an upgrade.
 func (s *suite) restartInTurn() {
-	for i, n := range s.nodes {
-		s.await(func() error {
-			_, err := s.ctl(n, "drain", n.name)
-			return err
-		})
-		s.await(func() error {
-			members, err := s.members(n)
-			if err == nil && members[i].State != "drained" {
-				return fmt.Errorf("%s is not drained: %v", n.name, members)
-			}
-			return err
-		})
+	for _, n := range s.nodes {
+		s.drain(n)
 		s.restartAs([]*node{n}, s.o.program)
 	}
 }
@@ -198,14 +219,28 @@ func (s *suite) fillDisk() {
 	s.start(n)
 }
 
-// slowDisks delays each sync of a majority, so that every commit has to wait. Reads and writes keep their speed. The
-// nodes restart together, because a slow node may never catch up with a fast majority; see the limits in docs/cluster.md.
-func (s *suite) slowDisks() {
+// withSlowDisk returns a command that delays each sync of the broker. Reads and writes keep their speed.
+func (s *suite) withSlowDisk() []string {
+	return []string{"strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--output=" + os.DevNull,
+		"--trace=fsync,fdatasync", "--inject=fsync,fdatasync:delay_enter=50ms", s.o.program}
+}
+
+// slowOneDisk restarts a node with a slow disk. It must catch up with the fast ones, and stay close enough to replace one.
+func (s *suite) slowOneDisk() {
+	slow := s.minority(false)[:1]
+	s.restartAs(slow, s.withSlowDisk()...)
+	s.endure(beyondLease)
+	s.kill(s.others(slow...)[:len(s.nodes)/2], brief)
+	s.awaitReady()
+	s.restartAs(slow, s.o.program)
+}
+
+// slowMajority makes every commit wait for a slow disk.
+func (s *suite) slowMajority() {
 	nodes := s.others(s.anyMinority()...)
 	s.stop(syscall.SIGTERM, nodes...)
 	for _, n := range nodes {
-		s.startAs(n, "strace", "--daemonize", "--follow-forks", "--seccomp-bpf", "--output="+os.DevNull,
-			"--trace=fsync,fdatasync", "--inject=fsync,fdatasync:delay_enter=50ms", s.o.program)
+		s.startAs(n, s.withSlowDisk()...)
 	}
 	s.endure(beyondLease)
 	s.stop(syscall.SIGTERM, nodes...)

@@ -1,5 +1,6 @@
 // Command cluster runs a cluster of real brokers through faults, and accounts for every acknowledged message.
-// `make cluster-torture` runs it. It needs Linux with unshare and ip, and strace for the slow disk.
+// `make cluster-torture` runs it. It needs Linux with unshare and ip, strace for the slow disks, and /dev/net/tun for
+// delay and loss. For the upgrade it builds the previous version from git, and starts the cluster with that.
 //
 // The command starts itself again in new network, mount and process namespaces, so no packet leaves them and no process
 // outlives it. There it is the router between the nodes, each of which has a network namespace of its own.
@@ -7,6 +8,8 @@
 // Clients publish and subscribe all the time. Some stay with one node, and others move. After each fault:
 //
 //   - Each subscriber and a shared subscription have every acknowledged message, in order, and at QoS 2 once.
+//   - QoS 0 messages flow between all nodes again. None came twice or out of order.
+//   - The wills of a killed node's clients were published once, and none after a DISCONNECT.
 //   - Each node has the retained messages.
 //   - No session was lost, and none had two owners at a time.
 //   - The hashes of the replicas agree.
@@ -35,7 +38,7 @@ func main() {
 	case isolated():
 		err = run(o)
 	default:
-		err = runIsolated()
+		err = runIsolated(o)
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "cluster: error:", err)
@@ -45,18 +48,21 @@ func main() {
 
 // options are the flags.
 type options struct {
-	program, clockjump, dir string
-	nodes, rounds, rate     int
-	seed                    uint64
-	faults                  []fault
-	duration, patience      time.Duration
-	keep                    bool
+	program, clockjump, dir   string
+	previous, previousProgram string
+	nodes, rounds, rate       int
+	seed                      uint64
+	faults                    []fault
+	duration, patience        time.Duration
+	keep                      bool
 }
 
 func parse(args []string) (o options, err error) {
 	f := flag.NewFlagSet("cluster", flag.ExitOnError)
 	f.StringVar(&o.program, "program", filepath.Join("bin", "myelin"), "`path` of the broker")
 	f.StringVar(&o.clockjump, "clockjump", "", "`path` of the broker built with -tags clockjump (default PROGRAM-clockjump)")
+	f.StringVar(&o.previous, "previous", previousRevision, "git `revision` or tag from which the upgrade starts")
+	f.StringVar(&o.previousProgram, "previous-program", "", "`path` of the broker from which the upgrade starts, instead of -previous")
 	f.StringVar(&o.dir, "dir", "bin", "`directory` in which a new one is made for data and logs")
 	f.BoolVar(&o.keep, "keep", false, "keep data and logs after a run that passes")
 	f.IntVar(&o.nodes, "nodes", 3, "3 or 5")
@@ -96,7 +102,7 @@ func (o *options) checkPrograms() error {
 	if hasFault(o.faults, "clock") {
 		needed = append(needed, o.clockjump)
 	}
-	if hasFault(o.faults, "slow-disk") {
+	if hasFault(o.faults, "slow-disk") || hasFault(o.faults, "slow-majority") {
 		needed = append(needed, "strace")
 	}
 	for _, program := range needed {

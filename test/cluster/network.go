@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 )
 
@@ -15,7 +16,7 @@ const isolatedVariable = "CLUSTER_TEST_ISOLATED"
 func isolated() bool { return os.Getpid() == 1 && os.Getenv(isolatedVariable) != "" }
 
 // runIsolated runs this command again in new namespaces. The kernel removes them and their contents when it ends.
-func runIsolated() error {
+func runIsolated(o options) error {
 	flags := []string{"--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"}
 	if os.Geteuid() != 0 {
 		flags = append(flags, "--map-root-user")
@@ -28,7 +29,11 @@ func runIsolated() error {
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command("unshare", append(append(flags, self), os.Args[1:]...)...)
+	previous, err := o.preparePrevious()
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command("unshare", slices.Concat(flags, []string{self}, previous, os.Args[1:])...)
 	cmd.Env = append(os.Environ(), isolatedVariable+"=1")
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = os.Stdout, os.Stderr, dieWithParent()
 	return cmd.Run()
@@ -50,7 +55,7 @@ func command(ctx context.Context, program string, args ...string) ([]byte, error
 func (s *suite) buildNetwork() {
 	s.execute("mount", "-t", "tmpfs", "tmpfs", "/run") // ip keeps the names of namespaces there
 	s.check(os.WriteFile("/proc/sys/net/ipv4/ip_forward", []byte("1"), 0o644))
-	for _, n := range s.nodes {
+	for _, n := range s.machines() {
 		s.ip("netns add %s", n.name)
 		s.ip("link add name %[1]s up type veth peer name eth0 netns %[1]s", n.name)
 		s.ip("address add %s/24 dev %s", n.router, n.name)
@@ -62,11 +67,14 @@ func (s *suite) buildNetwork() {
 }
 
 // block drops the packets from some nodes to others, without telling the sender. Clients still reach all nodes.
-func (s *suite) block(from, to []*node) (heal func()) {
+func (s *suite) block(from, to []*node) (heal func()) { return s.divert(from, to, "blackhole") }
+
+// divert applies the action of a routing rule to the packets from some nodes to others.
+func (s *suite) divert(from, to []*node, action string) (undo func()) {
 	rules := func(verb string) {
 		for _, a := range from {
 			for _, b := range to {
-				s.ip("rule %s from %s to %s priority 100 blackhole", verb, a.host, b.host)
+				s.ip("rule %s iif %s to %s priority 100 %s", verb, a.name, b.host, action)
 			}
 		}
 	}

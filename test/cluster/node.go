@@ -19,9 +19,24 @@ type node struct {
 	name, host, router string
 	disk               string // the directory that contains the data directory
 	mounted            bool   // disk is a file system of its own
+	program            string
+	generation         int // how often it was added to the running cluster
 
 	process          *os.Process
 	running, mayExit atomic.Bool
+}
+
+func newNode(o options, number int) *node {
+	name, network := fmt.Sprint("n", number), fmt.Sprint("10.0.", number)
+	return &node{name: name, host: network + ".2", router: network + ".1", disk: filepath.Join(o.dir, name), program: o.program}
+}
+
+// memberName returns the name in the cluster, which is new each time the node is added.
+func (n *node) memberName() string {
+	if n.generation == 0 {
+		return n.name
+	}
+	return fmt.Sprint(n.name, "-", n.generation)
 }
 
 func (n *node) data() string    { return filepath.Join(n.disk, "data") }
@@ -41,12 +56,17 @@ func (s *suite) secretFile() string { return filepath.Join(s.o.dir, "secret") }
 
 func (s *suite) start(nodes ...*node) {
 	for _, n := range nodes {
-		s.startAs(n, s.o.program)
+		s.startAs(n, n.program)
 	}
 }
 
 // startAs starts a node with a command that ends in the broker's path. The run fails if the node exits by itself.
 func (s *suite) startAs(n *node, program ...string) {
+	n.mayExit.Store(false)
+	s.launch(n, program...)
+}
+
+func (s *suite) launch(n *node, program ...string) {
 	log, err := os.OpenFile(n.logFile(), os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
 	if !s.check(err) {
 		return
@@ -58,7 +78,7 @@ func (s *suite) startAs(n *node, program ...string) {
 	}
 	cmd := exec.CommandContext(s.ctx, "ip", slices.Concat([]string{"netns", "exec", n.name}, program, []string{
 		"serve", "--data", n.data(), "--listen", "tcp://" + n.address(), "--authentication-methods", "anonymous", "--http-listen", "off",
-		"--cluster-name", n.name, "--cluster-listen", n.host + ":7883", "--join", strings.Join(join, ","),
+		"--cluster-name", n.memberName(), "--cluster-listen", n.host + ":7883", "--join", strings.Join(join, ","),
 		"--cluster-secret-file", s.secretFile(), "--queue-max-messages", "0", "--disk-min-free", "16MiB",
 	})...)
 	cmd.Stdout, cmd.Stderr = log, log
@@ -66,7 +86,6 @@ func (s *suite) startAs(n *node, program ...string) {
 		return
 	}
 	n.process = cmd.Process
-	n.mayExit.Store(false)
 	n.running.Store(true)
 	s.running.Go(func() {
 		if err := cmd.Wait(); !n.mayExit.Load() {
@@ -78,7 +97,9 @@ func (s *suite) startAs(n *node, program ...string) {
 
 func (s *suite) signal(sig os.Signal, nodes ...*node) {
 	for _, n := range nodes {
-		s.check(n.process.Signal(sig))
+		if s.ctx.Err() == nil {
+			s.check(n.process.Signal(sig))
+		}
 	}
 }
 
@@ -106,41 +127,57 @@ func (s *suite) awaitExit(n *node) {
 func (s *suite) ctl(n *node, args ...string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, time.Minute)
 	defer cancel()
-	return command(ctx, s.o.program, slices.Concat([]string{"ctl", "cluster"}, args, []string{"--json", "--data", n.data()})...)
+	return command(ctx, n.program, slices.Concat([]string{"ctl", "cluster"}, args, []string{"--json", "--data", n.data()})...)
 }
 
 // member is a row of `myelin ctl cluster`.
 type member struct{ Name, Role, State string }
 
-// members returns what one node knows about all, in the order of s.nodes.
+// members returns what one node knows about all.
 func (s *suite) members(asked *node) ([]member, error) {
 	out, err := s.ctl(asked)
 	if err != nil {
 		return nil, err
 	}
-	members, rows := make([]member, len(s.nodes)), json.NewDecoder(bytes.NewReader(out))
-	for i := range members {
-		if err := rows.Decode(&members[i]); err != nil {
-			return nil, fmt.Errorf("%s does not list %d nodes: %w: %s", asked.name, len(s.nodes), err, out)
+	var members []member
+	for rows := json.NewDecoder(bytes.NewReader(out)); rows.More(); {
+		var m member
+		if err := rows.Decode(&m); err != nil {
+			return nil, fmt.Errorf("read the members of %s: %w: %s", asked.name, err, out)
 		}
+		members = append(members, m)
 	}
 	return members, nil
 }
 
-// awaitReady waits until all nodes are ready and have a copy of the log, and notes the leader.
+// awaitReady waits until all members are ready and the log has all its copies, and notes the leader.
 func (s *suite) awaitReady() {
 	s.await(func() error {
 		members, err := s.members(s.nodes[0])
 		if err != nil {
 			return err
 		}
-		leader := slices.IndexFunc(members, func(m member) bool { return m.Role == "leader" })
-		if leader < 0 || slices.ContainsFunc(members, func(m member) bool { return m.State != "ready" || m.Role == "reader" }) {
+		ready := map[string]int{}
+		for _, m := range members {
+			if m.State == "ready" {
+				ready[m.Role]++
+			}
+		}
+		if len(members) != s.size || ready["follower"] != len(s.nodes)-1 || ready["reader"] != s.size-len(s.nodes) {
 			return fmt.Errorf("the cluster is not ready: %v", members)
 		}
-		s.leader = s.nodes[leader]
-		return nil
+		return s.noteLeader(members)
 	})
+}
+
+func (s *suite) noteLeader(members []member) error {
+	for _, n := range s.machines() {
+		if slices.Contains(members, member{n.memberName(), "leader", "ready"}) {
+			s.leader = n
+			return nil
+		}
+	}
+	return fmt.Errorf("no leader is ready: %v", members)
 }
 
 // verify compares the hashes of the replicas. It tries again unless they differ.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,11 +21,16 @@ type suite struct {
 	running sync.WaitGroup
 
 	nodes  []*node
+	spare  *node // runs only while another node is replaced
+	size   int   // how many members the cluster has now
 	leader *node // before the current fault
 
-	ledger  ledger
-	owners  owners
-	markers int // retained messages so far; see writeMarker
+	ledger    ledger
+	owners    owners
+	wills     *wills
+	beacons   *beacons
+	testators int // clients with wills so far
+	markers   int // retained messages so far; see writeMarker
 
 	inFault, finishing     atomic.Bool
 	publishing             sync.WaitGroup
@@ -33,14 +38,20 @@ type suite struct {
 }
 
 func newSuite(o options) *suite {
-	s := &suite{o: o, rng: rand.New(rand.NewPCG(o.seed, 0))}
+	s := &suite{o: o, size: o.nodes, wills: newWills(), rng: rand.New(rand.NewPCG(o.seed, 0))}
 	s.ctx, s.fail = context.WithCancelCause(context.Background())
 	for i := 1; i <= o.nodes; i++ {
-		name, network := fmt.Sprint("n", i), fmt.Sprint("10.0.", i)
-		s.nodes = append(s.nodes, &node{name: name, host: network + ".2", router: network + ".1", disk: filepath.Join(o.dir, name)})
+		n := newNode(o, i)
+		if hasFault(o.faults, "upgrade") && o.previousProgram != "" {
+			n.program = o.previousProgram
+		}
+		s.nodes = append(s.nodes, n)
 	}
+	s.spare, s.beacons = newNode(o, o.nodes+1), newBeacons(s.nodes)
 	return s
 }
+
+func (s *suite) machines() []*node { return append(slices.Clone(s.nodes), s.spare) }
 
 func (s *suite) run() error {
 	began := time.Now()
@@ -50,8 +61,8 @@ func (s *suite) run() error {
 	const row = "%-8v  %-20v  %-6v  %6v  %12v  %15v\n"
 	fmt.Printf(row, "time", "fault", "leader", "took", "acknowledged", "longest silence")
 	for round := 0; round < s.o.rounds || time.Since(began) < s.o.duration; round++ {
-		for _, i := range s.rng.Perm(len(s.o.faults)) {
-			f, at := s.o.faults[i], time.Now()
+		for _, f := range s.schedule() {
+			at := time.Now()
 			s.writeMarker()
 			s.awaitReady()
 			leader := s.leader.name
@@ -72,6 +83,7 @@ func (s *suite) run() error {
 	fmt.Printf("passed in %v: %s\n", time.Since(began).Round(time.Second), s.ledger.summary())
 	fmt.Printf("%d connections, of which %d were taken over by a CONNECT that their client had given up\n",
 		s.connections.Load(), s.takeovers.Load())
+	fmt.Printf("%d deliveries at QoS 0, %d wills\n", s.beacons.count(), s.wills.count())
 	fmt.Printf("%d owners of the contended session, one at a time\n", s.owners.count())
 	return nil
 }
@@ -79,7 +91,7 @@ func (s *suite) run() error {
 func (s *suite) setUp() {
 	s.buildNetwork()
 	s.execute(s.o.program, "cluster", "secret", s.secretFile())
-	for _, n := range s.nodes {
+	for _, n := range s.machines() {
 		s.check(os.Mkdir(n.disk, 0o755))
 	}
 	if n := s.nodes[0]; hasFault(s.o.faults, "full-disk") {
@@ -97,9 +109,11 @@ func (s *suite) setUp() {
 func (s *suite) checkRecovery() {
 	owners := s.owners.count()
 	s.awaitReady()
-	mark := s.ledger.mark()
+	mark, beacon := s.ledger.mark(), s.beacons.sent.Load()
 	s.await(func() error { return s.ledger.checkProgress(mark, len(mark)) })
 	s.await(func() error { return s.ledger.checkComplete(mark) })
+	s.await(func() error { return s.beacons.checkFlow(beacon) })
+	s.await(s.wills.checkComplete)
 	for _, n := range s.nodes {
 		s.await(func() error { return s.readRetained(n, mark) })
 	}

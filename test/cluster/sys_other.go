@@ -2,7 +2,11 @@
 
 package main
 
-import "syscall"
+import (
+	"errors"
+	"os"
+	"syscall"
+)
 
 // Other systems have no namespaces, so the command fails before it uses any of this.
 const (
@@ -11,3 +15,5 @@ const (
 )
 
 func dieWithParent() *syscall.SysProcAttr { return nil }
+
+func openTUN(string) (*os.File, error) { return nil, errors.ErrUnsupported }
