@@ -69,7 +69,7 @@ func TestProgress(t *testing.T) {
 	l.acknowledge(0, l.send(0), time.Unix(4, 0))
 	wantError(t, "one publisher", l.checkProgress(mark, 1), "")
 	wantError(t, "all publishers", l.checkProgress(mark, 2), "[1]")
-	if acks, silence := l.endPeriod(); acks != 2 || silence != 3*time.Second {
+	if acks, silence := l.endPeriod(); acks != 2 || silence.length != 3*time.Second {
 		t.Errorf("got %d acknowledgements and a silence of %v, want 2 and 3s", acks, silence)
 	}
 }

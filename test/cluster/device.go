@@ -10,7 +10,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -68,16 +67,20 @@ func (s *suite) dial(ctx context.Context, d device) (net.Conn, error) {
 	if d.home == nil { // some connections last long enough for a very slow machine
 		time.AfterFunc(time.Duration(rand.ExpFloat64()*float64(2*time.Second)), func() { conn.Close() })
 	}
-	return &disconnectFilter{Conn: conn, in: bufio.NewReader(conn), takeovers: &s.takeovers}, nil
+	return &disconnectFilter{Conn: conn, in: bufio.NewReader(conn), takenOver: func() {
+		// A device closes each connection before it opens the next, and no fault keeps that from a node.
+		if !s.previousRuns.Load() {
+			s.fail(fmt.Errorf("%s was taken over at %s by a CONNECT that it had given up", d.id, n.name))
+		}
+	}}, nil
 }
 
-// disconnectFilter turns a DISCONNECT into the end of the connection. A slow node may handle a CONNECT after its client
-// has moved on. That takes over the newer connection, and package client would not connect again.
+// disconnectFilter turns a DISCONNECT into the end of the connection, because package client would not connect again.
 type disconnectFilter struct {
 	net.Conn
 	in        *bufio.Reader
 	packet    bytes.Buffer
-	takeovers *atomic.Int64
+	takenOver func()
 }
 
 // Read implements io.Reader.
@@ -101,7 +104,7 @@ func (f *disconnectFilter) readPacket() error {
 	}
 	if packet.Type(first>>4) == packet.DISCONNECT {
 		if code, err := f.in.ReadByte(); err == nil && packet.Reason(code) == packet.SessionTakenOver {
-			f.takeovers.Add(1)
+			f.takenOver()
 		}
 		return io.EOF
 	}

@@ -17,7 +17,17 @@ type ledger struct {
 	deliveries, repeats int
 	lastAck             time.Time
 	periodAcks          int
-	periodSilence       time.Duration
+	periodSilence       silence
+}
+
+// silence is a time without acknowledgements.
+type silence struct {
+	from   time.Time
+	length time.Duration
+}
+
+func (s silence) String() string {
+	return fmt.Sprintf("%v from %s", s.length.Round(time.Millisecond), s.from.Format("15:04:05.000"))
 }
 
 // stream has the messages of one publisher, which are numbered from 1.
@@ -63,8 +73,8 @@ func (l *ledger) acknowledge(stream, number int, now time.Time) {
 	defer l.mu.Unlock()
 	s := l.streams[stream]
 	s.acknowledged = max(s.acknowledged, number)
-	if !l.lastAck.IsZero() {
-		l.periodSilence = max(l.periodSilence, now.Sub(l.lastAck))
+	if d := now.Sub(l.lastAck); !l.lastAck.IsZero() && d > l.periodSilence.length {
+		l.periodSilence = silence{l.lastAck, d}
 	}
 	l.lastAck = now
 	l.periodAcks++
@@ -143,12 +153,12 @@ func (l *ledger) checkComplete(mark []int) error {
 }
 
 // endPeriod returns the number of acknowledgements since the last call, and the longest time between two of them.
-func (l *ledger) endPeriod() (acks int, silence time.Duration) {
+func (l *ledger) endPeriod() (acks int, longest silence) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	acks, silence = l.periodAcks, l.periodSilence
-	l.periodAcks, l.periodSilence = 0, 0
-	return acks, silence
+	acks, longest = l.periodAcks, l.periodSilence
+	l.periodAcks, l.periodSilence = 0, silence{}
+	return acks, longest
 }
 
 func (l *ledger) summary() string {

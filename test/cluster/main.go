@@ -11,7 +11,7 @@
 //   - QoS 0 messages flow between all nodes again. None came twice or out of order.
 //   - The wills of a killed node's clients were published once, and none after a DISCONNECT.
 //   - Each node has the retained messages.
-//   - No session was lost, and none had two owners at a time.
+//   - No session was lost, had two owners at a time, or was taken over by a CONNECT that its client had given up.
 //   - The hashes of the replicas agree.
 //
 // The report shows the longest time in which no publisher got an acknowledgement. That time never fails a run: the

@@ -32,9 +32,10 @@ type suite struct {
 	testators int // clients with wills so far
 	markers   int // retained messages so far; see writeMarker
 
-	inFault, finishing     atomic.Bool
-	publishing             sync.WaitGroup
-	connections, takeovers atomic.Int64
+	inFault, finishing atomic.Bool
+	publishing         sync.WaitGroup
+	connections        atomic.Int64
+	previousRuns       atomic.Bool // a node has the previous version
 }
 
 func newSuite(o options) *suite {
@@ -44,6 +45,7 @@ func newSuite(o options) *suite {
 		n := newNode(o, i)
 		if hasFault(o.faults, "upgrade") && o.previousProgram != "" {
 			n.program = o.previousProgram
+			s.previousRuns.Store(true)
 		}
 		s.nodes = append(s.nodes, n)
 	}
@@ -58,7 +60,7 @@ func (s *suite) run() error {
 	if s.setUp(); s.ctx.Err() != nil {
 		return fmt.Errorf("start: %w", context.Cause(s.ctx))
 	}
-	const row = "%-8v  %-20v  %-6v  %6v  %12v  %15v\n"
+	const row = "%-8v  %-20v  %-6v  %6v  %12v  %25v\n"
 	fmt.Printf(row, "time", "fault", "leader", "took", "acknowledged", "longest silence")
 	for round := 0; round < s.o.rounds || time.Since(began) < s.o.duration; round++ {
 		for _, f := range s.schedule() {
@@ -74,16 +76,14 @@ func (s *suite) run() error {
 			}
 			count, silence := s.ledger.endPeriod()
 			took := time.Since(at).Round(time.Second)
-			fmt.Printf(row, at.Format(time.TimeOnly), f.name, leader, took, count, silence.Round(time.Millisecond))
+			fmt.Printf(row, at.Format(time.TimeOnly), f.name, leader, took, count, silence)
 		}
 	}
 	if s.finish(); s.ctx.Err() != nil {
 		return context.Cause(s.ctx)
 	}
 	fmt.Printf("passed in %v: %s\n", time.Since(began).Round(time.Second), s.ledger.summary())
-	fmt.Printf("%d connections, of which %d were taken over by a CONNECT that their client had given up\n",
-		s.connections.Load(), s.takeovers.Load())
-	fmt.Printf("%d deliveries at QoS 0, %d wills\n", s.beacons.count(), s.wills.count())
+	fmt.Printf("%d connections, %d deliveries at QoS 0, %d wills\n", s.connections.Load(), s.beacons.count(), s.wills.count())
 	fmt.Printf("%d owners of the contended session, one at a time\n", s.owners.count())
 	return nil
 }

@@ -69,7 +69,7 @@ func (s *suite) schedule() (faults []fault) {
 	for _, i := range s.rng.Perm(len(s.o.faults)) {
 		if f := s.o.faults[i]; f.name != "upgrade" {
 			faults = append(faults, f)
-		} else if s.nodes[0].program != s.o.program {
+		} else if s.previousRuns.Load() {
 			faults = slices.Insert(faults, 0, f)
 		}
 	}
@@ -89,4 +89,5 @@ func (s *suite) upgrade() {
 		n.program = s.o.program
 		s.restartAs([]*node{n}, n.program)
 	}
+	s.previousRuns.Store(false)
 }

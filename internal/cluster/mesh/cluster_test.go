@@ -25,7 +25,7 @@ const patience = 8 * time.Minute
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// cluster runs nodes in this process. Tests run one cluster at a time: on a busy machine, more would starve Raft.
+// cluster runs nodes in this process. A test with large blocks must run alone, because it can starve Raft.
 type cluster struct {
 	t       *testing.T
 	ctx     context.Context

@@ -9,6 +9,7 @@ import (
 
 const (
 	electionTime = 200 * time.Millisecond // how long a running election is left alone
+	campaignTime = 100 * time.Millisecond // how long Raft may take to begin an election
 	rankDelay    = 400 * time.Millisecond // how long a node waits for each better candidate
 	maxCampaigns = 3                      // after that Raft's own timers decide, which suit slow machines
 )
@@ -70,8 +71,10 @@ func (d *detector) due(now time.Time, own *candidacy, rivals []*candidacy) bool 
 		d.since, d.term = now, own.term
 	}
 	var delay time.Duration
-	if own.electing || d.campaigns > 0 {
+	if own.electing {
 		delay = electionTime << d.campaigns
+	} else if d.campaigns > 0 { // a late entry of the old leader cancels a campaign, and one that is not applied yet postpones it
+		delay = campaignTime
 	}
 	for _, r := range rivals {
 		if r.outranks(own) {
@@ -82,8 +85,20 @@ func (d *detector) due(now time.Time, own *candidacy, rivals []*candidacy) bool 
 		return false
 	}
 	d.since = now
-	d.campaigns++
+	if own.electing || d.campaigns == 0 {
+		d.campaigns++
+	}
 	return true
+}
+
+// prompt sends a Raft heartbeat if this node leads and its commits stand still. A follower asks to catch up, and confirms
+// what it has caught up on, only at the leader's next message. That would take up to 400 ms each time.
+func (m *Mesh) prompt(old, v *view) {
+	if g := v.raft; g.Leader == g.ID && g.Committed < g.PIndex && g.Committed == old.raft.Committed {
+		if n := lookupRaftNode(m.server, v.logGroup); n != nil {
+			n.SendHeartbeat()
+		}
+	}
 }
 
 // campaign must not use CampaignImmediately. That counts the votes of nodes without data, which could elect a leader

@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	fetchBlocks     = 1024
+	fetchBlocks     = 128 // the replica that answers applies no blocks meanwhile
+	maxQueuedBlocks = 8192
 	fetchBytes      = 4 << 20
 	minFetchTimeout = 500 * time.Millisecond
 	maxFetchTimeout = 4 * time.Second
@@ -29,13 +30,19 @@ func (m *Mesh) Follow(ctx context.Context, after uint64, apply func(position uin
 	defer cancel()
 	t := &tail{conn: m.logConn, apply: apply, next: after + 1, inbox: nats.NewInbox(), timer: time.NewTimer(0)}
 	defer t.timer.Stop()
+	look := time.NewTicker(watchInterval)
+	defer look.Stop()
 	announced, fetched, bounds := make(chan *nats.Msg), make(chan *nats.Msg), make(chan *nats.Msg)
 	for subject, to := range map[string]chan *nats.Msg{committedSubject: announced, t.inbox + ".*": fetched, t.inbox: bounds} {
 		if err := forward(ctx, m.logConn, subject, to); err != nil {
 			return false, fmt.Errorf("follow the log: %w", err)
 		}
 	}
-	for err == nil && !truncated {
+	for term := m.view.Load().term; err == nil && !truncated; {
+		if v := m.view.Load(); v.leader != "" && v.term != term { // the running fetch may have gone to the old leader
+			term = v.term
+			t.fetch()
+		}
 		news := announced
 		if t.ahead != nil {
 			news = nil
@@ -47,6 +54,7 @@ func (m *Mesh) Follow(ctx context.Context, after uint64, apply func(position uin
 			err = t.fetched(msg)
 		case msg := <-bounds:
 			truncated = firstPosition(msg) > t.next
+		case <-look.C:
 		case <-t.timer.C:
 			t.fetch()
 		case <-ctx.Done():
@@ -70,7 +78,7 @@ func forward(ctx context.Context, conn *nats.Conn, subject string, to chan<- *na
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = sub.Unsubscribe() }) // fails only if the connection is closed
-	return sub.SetPendingLimits(8*fetchBlocks, maxQueued)
+	return sub.SetPendingLimits(maxQueuedBlocks, maxQueued)
 }
 
 // tail is the state of one call of Follow. The leader announces each block after its commit, and the tail fetches from

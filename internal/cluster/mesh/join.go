@@ -87,7 +87,7 @@ func (m *Mesh) findLog(ctx context.Context) (string, error) {
 		}
 		return "", errors.New("found no cluster: a new one needs all nodes that are listed to join, and at least three")
 	case !v.admitted:
-		return "", errors.New("this node is not admitted yet: a majority must run, and a removed name is blocked for five minutes")
+		return "", errors.New("this node is not admitted yet: a majority must run, and the name must not be that of a removed node")
 	case v.connecting || len(v.members) < minNodes:
 		return "", errors.New("the connections to some nodes are incomplete")
 	}

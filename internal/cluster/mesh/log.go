@@ -42,15 +42,18 @@ func (m *Mesh) Leads() bool { return m.view.Load().own.Leads }
 func (m *Mesh) Current() bool { return m.view.Load().current }
 
 // Append proposes a block of up to 24 MiB for the log. It does not wait for the commit. The block may be lost,
-// committed twice, or overtaken by a later one.
+// committed twice, or overtaken by a later one. Append pauses for up to half a second while a replica cannot keep up.
 func (m *Mesh) Append(block []byte) {
 	if err := checkSize(block); err != nil {
 		m.fail(fmt.Errorf("append to the log: %w", err))
 		return
 	}
-	// A leader that is cut off would store blocks that never commit. When it returns, NATS needs seconds to remove each.
-	if m.view.Load().isolated || m.logConn.PublishRequest(appendSubject, m.refusals, block) != nil {
+	// A leader that is cut off would store blocks that never commit. When it returns, it must remove them one by one.
+	v := m.view.Load()
+	if v.isolated || m.logConn.PublishRequest(appendSubject, m.refusals, block) != nil {
 		m.refused.Store(true)
+	} else if v.pace > 0 {
+		_ = m.pause(m.ctx, v.pace) // ends early if the node stops
 	}
 }
 

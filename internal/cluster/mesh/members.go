@@ -52,7 +52,7 @@ func (m *Mesh) StepDown(ctx context.Context) error {
 }
 
 // Remove takes a stopped node out of the cluster, and waits until the log no longer depends on it. All other nodes must
-// be running, and at least three.
+// be running, and at least three. The name cannot be used again.
 func (m *Mesh) Remove(ctx context.Context, name string) error {
 	id, err := m.view.Load().removable(name)
 	if err != nil {
@@ -64,14 +64,13 @@ func (m *Mesh) Remove(ctx context.Context, name string) error {
 			if _, err := v.removable(name); err != nil {
 				return err
 			}
-			request := server.JSApiMetaServerRemoveRequest{Peer: id}
-			err := call(ctx, m.systemConn, server.JSApiRemoveServer, request, &server.ApiResponse{})
-			return cmp.Or(err, errors.New("it is still a member"))
+			return cmp.Or(m.removePeer(ctx, id), errors.New("it is still a member"))
 		}
+		m.roster.addRemoved(map[string]string{id: name})
 		if slices.Contains(v.replicas, id) || len(v.replicas) != v.wantedReplicas() {
 			return errors.New("it is removed, but the log is still moving")
 		}
-		return nil
+		return m.roster.save()
 	})
 }
 
@@ -105,14 +104,15 @@ func (v *view) wantedReplicas() int {
 	return minNodes
 }
 
-// maintain saves the roster and adapts the number of replicas to the number of members.
+// maintain saves the roster, and does the periodic work of the two leaders.
 func (m *Mesh) maintain() {
 	for m.pause(m.ctx, maintainInterval) == nil {
 		if err := m.roster.save(); err != nil {
 			m.fail(err)
 		}
-		if err := m.resize(m.view.Load()); err != nil {
-			m.logger.Debug("cannot change the number of replicas yet", "error", err)
+		v := m.view.Load()
+		if err := errors.Join(m.expel(v), m.resize(v), m.limitReplay(v)); err != nil {
+			m.logger.Debug("the upkeep of the cluster is postponed", "error", err)
 		}
 	}
 	if err := m.roster.save(); err != nil {

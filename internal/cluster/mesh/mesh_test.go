@@ -17,6 +17,7 @@ import (
 )
 
 func TestLogOutlastsFaults(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.options {
 		c.options[i].Join = []string{c.options[0].Listen}
@@ -24,6 +25,9 @@ func TestLogOutlastsFaults(t *testing.T) {
 	c.start(0, 1, 2)
 	id := c.nodes[0].LogID()
 	c.commit(0, []byte("first"))
+	if !c.nodes[0].restartCatchup(metaGroup) {
+		t.Error("the type of NATS' Raft node has changed")
+	}
 
 	for name, stop := range map[string]func(...int){"killed": c.kill, "closed": c.close} {
 		leader := c.leader()
@@ -59,6 +63,7 @@ func TestLogOutlastsFaults(t *testing.T) {
 }
 
 func TestGrowAndShrink(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 5)
 	c.start(0, 1, 2)
 	c.commit(0, []byte("three"))
@@ -85,7 +90,20 @@ func TestGrowAndShrink(t *testing.T) {
 		c.awaitMembers(size-1, 3, size-1)
 		c.commit(c.leader(), fmt.Append(nil, "removed ", gone))
 		c.verify(0)
+		for range 2 { // first the others tell it, then it remembers
+			_, err := Open(c.ctx, c.options[gone])
+			wantError(t, err, "was removed from the cluster")
+		}
 	}
+}
+
+// checkExpulsion checks that a node which is known as removed does not stay, although NATS has admitted it.
+func (c *cluster) checkExpulsion(index int) {
+	c.start(index)
+	c.nodes[0].roster.addRemoved(map[string]string{c.nodes[index].server.Node(): c.options[index].Name})
+	c.await("the refusal", func() bool { return len(c.nodes[index].Failed()) == 1 })
+	c.kill(index)
+	c.awaitMembers(3, 3, 3)
 }
 
 func (c *cluster) awaitMembers(members, replicas, reachable int) {
@@ -105,6 +123,7 @@ func (c *cluster) awaitMembers(members, replicas, reachable int) {
 }
 
 func TestTruncate(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.options {
 		c.options[i].Join = slices.Delete(slices.Clone(c.options[i].Join), i, i+1)
@@ -116,7 +135,11 @@ func TestTruncate(t *testing.T) {
 		c.nodes[0].Append(fmt.Append(nil, i))
 	}
 	c.commit(0, []byte("many"))
-	c.commit(0, []byte("last"))
+	for c.nodes[c.leader()].view.Load().raft.WAL.FirstSeq < maxReplay/2 { // until limitReplay has made a snapshot
+		if c.commit(0, fmt.Append(nil, "single ", len(c.blocks))); len(c.blocks) > 20*maxReplay {
+			t.Fatal("the leader keeps all entries for the stopped node")
+		}
+	}
 	check(t, c.nodes[0].Truncate(c.ctx, 0))
 	c.verify(0)
 
@@ -173,6 +196,7 @@ func (c *cluster) request(from, to int, kind string, data []byte) ([]byte, error
 }
 
 func TestMessages(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.start(0, 1, 2)
 	var received []byte
@@ -210,6 +234,7 @@ func TestMessages(t *testing.T) {
 		conn.Close()
 		t.Error("the client port accepts a connection without the password")
 	}
+	c.checkExpulsion(3)
 	check(t, c.nodes[2].server.ShutdownJetStream())
 	c.await("the report of the failure", func() bool { return len(c.nodes[2].Failed()) == 1 })
 }
@@ -229,6 +254,7 @@ func TestQueuesAreBounded(t *testing.T) {
 }
 
 func TestOpenSaysWhatItWaitsFor(t *testing.T) {
+	t.Parallel()
 	c := newCluster(t, 4)
 	c.options[1].TLS = newTLS(t)
 	ctx, cancel := context.WithCancel(c.ctx)
@@ -290,7 +316,6 @@ func TestRemovable(t *testing.T) {
 }
 
 func TestDetector(t *testing.T) {
-	const ms = time.Millisecond
 	own := &candidacy{ID: "b", LastIndex: 5, quorum: 2}
 	for name, c := range map[string]struct {
 		own    *candidacy
@@ -299,13 +324,13 @@ func TestDetector(t *testing.T) {
 	}{
 		"has a leader":  {nil, []*candidacy{{ID: "a"}, {ID: "c"}}, nil},
 		"alone":         {own, nil, nil},
-		"longest log":   {own, []*candidacy{{ID: "a", LastIndex: 4}}, []time.Duration{0, 400 * ms, 1200 * ms}},
-		"second choice": {own, []*candidacy{{ID: "a", LastIndex: 5}}, []time.Duration{400 * ms, 1200 * ms, 2400 * ms}},
+		"longest log":   {own, []*candidacy{{ID: "a", LastIndex: 4}}, []time.Duration{0, 100 * ms, 200 * ms, 300 * ms}},
+		"second choice": {own, []*candidacy{{ID: "a", LastIndex: 5}}, []time.Duration{400 * ms, 900 * ms, 1400 * ms, 1900 * ms}},
 		"electing":      {&candidacy{quorum: 2, electing: true}, []*candidacy{{ID: "a"}}, []time.Duration{200 * ms, 600 * ms, 1400 * ms}},
 	} {
 		var d detector
 		var got []time.Duration
-		for at := time.Duration(0); at < time.Minute; at += watchInterval {
+		for at := time.Duration(0); at < time.Minute && len(got) <= maxCampaigns; at += watchInterval {
 			if d.due(time.Unix(0, 0).Add(at), c.own, c.rivals) {
 				got = append(got, at)
 			}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"sync"
@@ -16,14 +17,17 @@ import (
 // roster is what a node remembers besides the log. Raft stores only the IDs of members. With their addresses, any
 // majority finds together after a restart, whatever Join says.
 type roster struct {
-	path  string
-	saved []byte // the content of the file
+	path string
+
+	saving sync.Mutex
+	saved  []byte // the content of the file
 
 	mu    sync.Mutex
 	state struct {
-		Name  string          `json:"name"`
-		LogID string          `json:"log_id"`
-		Nodes map[string]node `json:"nodes"` // by ID; replaced, never changed
+		Name    string            `json:"name"`
+		LogID   string            `json:"log_id"`
+		Nodes   map[string]node   `json:"nodes"`             // by ID; replaced, never changed
+		Removed map[string]string `json:"removed,omitempty"` // names by ID; replaced, never changed
 	}
 }
 
@@ -63,6 +67,22 @@ func (r *roster) setNodes(nodes map[string]node) {
 	r.state.Nodes = nodes
 }
 
+func (r *roster) removed() map[string]string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state.Removed
+}
+
+func (r *roster) addRemoved(names map[string]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(names) > 0 {
+		all := maps.Clone(names)
+		maps.Copy(all, r.state.Removed)
+		r.state.Removed = all
+	}
+}
+
 func (r *roster) logID() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -75,8 +95,10 @@ func (r *roster) setLogID(id string) {
 	r.state.LogID = id
 }
 
-// save writes the file if its content has changed. Calls must not overlap.
+// save writes the file if its content has changed.
 func (r *roster) save() error {
+	r.saving.Lock()
+	defer r.saving.Unlock()
 	r.mu.Lock()
 	content, err := json.Marshal(r.state)
 	r.mu.Unlock()

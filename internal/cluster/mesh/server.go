@@ -217,7 +217,7 @@ func (l serverLog) Errorf(format string, v ...any) {
 	level := slog.LevelDebug
 	switch {
 	case mentions("was removed from the cluster"):
-		l.m.fail(errors.New("this node was removed from the cluster"))
+		l.m.fail(l.m.removedError())
 	case mentions("critical write error", "will be disabled", "disabling jetstream"):
 		l.Fatalf("%s", text)
 	case mentions("has a duplicate name"):

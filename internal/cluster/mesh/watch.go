@@ -35,6 +35,12 @@ type beat struct {
 	Meta     *candidacy      `json:"meta,omitempty"`
 	Log      *candidacy      `json:"log,omitempty"`
 
+	// Nodes of the first version do not send these.
+	LogID   string            `json:"log_id,omitempty"`
+	Removed map[string]string `json:"removed,omitempty"` // names by ID
+	Index   uint64            `json:"index,omitempty"`   // of the last Raft entry
+	Pace    time.Duration     `json:"pace,omitempty"`    // see pacer
+
 	received time.Time
 }
 
@@ -47,7 +53,9 @@ type view struct {
 	admitted   bool // this node is a member
 
 	logExists bool
-	logGroup  string // "" if this node has no copy of the log
+	logGroup  string            // "" if this node has no copy of the log
+	raft      server.RaftzGroup // this node's state in that group
+	pace      time.Duration     // the pause after each block
 	leader    string
 	term      uint64
 	replicas  []string
@@ -70,9 +78,10 @@ func (m *Mesh) sendBeat() {
 
 func (m *Mesh) receiveBeat(msg *nats.Msg) {
 	b := beat{received: time.Now()}
-	if json.Unmarshal(msg.Data, &b) != nil || b.ID == "" || b.Name == m.Name() {
+	if json.Unmarshal(msg.Data, &b) != nil || b.ID == "" || b.Name == m.Name() || m.roster.removed()[b.ID] != "" {
 		return
 	}
+	m.learnRemovals(b)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.beats[b.ID] = b
@@ -81,6 +90,8 @@ func (m *Mesh) receiveBeat(msg *nats.Msg) {
 // watch keeps the view current, replaces lost leaders and signals Resend.
 func (m *Mesh) watch() {
 	var metaDetector, logDetector detector
+	var pacer pacer
+	var rewinder rewinder
 	var elected time.Time
 	for interval := time.Duration(0); m.pause(m.ctx, interval) == nil; {
 		if !m.server.JetStreamEnabled() {
@@ -88,8 +99,16 @@ func (m *Mesh) watch() {
 		}
 		old := m.view.Load()
 		v := m.observe(old)
-		m.view.Store(v)
 		now := time.Now()
+		if rewinder.due(now, v.raft) && m.restartCatchup(v.logGroup) {
+			m.logger.Debug("asking again to catch up", "index", v.own.Index)
+		}
+		v.own.Pace = pacer.update(now, v.own.Index, v.peers[v.leader].Index, 1+len(v.peers))
+		v.current = v.current && pacer.backlog() < maxBacklog
+		v.pace = min(v.slowest().Pace, maxPace)
+		m.view.Store(v)
+		m.reportPace(old, v)
+		m.prompt(old, v)
 		if v.leader != old.leader || v.term != old.term {
 			elected = now
 		}
@@ -119,6 +138,7 @@ func (m *Mesh) watch() {
 func (m *Mesh) observe(old *view) *view {
 	v := &view{replicas: old.replicas}
 	v.own = beat{ID: m.server.Node(), node: node{m.Name(), cmp.Or(m.options.Advertise, m.options.Listen)}}
+	v.own.LogID, v.own.Removed = m.LogID(), m.roster.removed()
 	v.peers, v.connecting = m.reachable()
 	if name, group := m.raftGroup(systemAccount); name != "" {
 		v.own.Meta = v.candidacy(group)
@@ -162,7 +182,7 @@ func (m *Mesh) observeLog(v *view) {
 	var group server.RaftzGroup
 	v.logGroup, group = m.raftGroup(logAccount)
 	v.own.KnowsLog = v.logGroup != "" || m.LogID() != ""
-	v.own.Term = group.Term
+	v.raft, v.own.Term, v.own.Index = group, group.Term, group.PIndex
 	if group.PIndex > 0 { // JetStream chooses the first leader
 		v.own.Log = v.candidacy(group)
 	}

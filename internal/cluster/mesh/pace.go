@@ -1,0 +1,89 @@
+package mesh
+
+import (
+	"slices"
+	"time"
+)
+
+// A follower syncs its disk for each Raft entry, also while it catches up, and the leader waits only for a majority. So
+// a follower with a slower disk would fall behind without limit. It therefore asks all nodes to pause after each block.
+// The blocks then become fewer and larger.
+const (
+	paceInterval = 500 * time.Millisecond
+	paceSamples  = 4 // for so many intervals a follower must lag before it asks, so that a short stall slows nothing down
+	minPace      = time.Millisecond
+	maxPace      = 500 * time.Millisecond
+	maxBacklog   = 2 * time.Second // a follower that needs longer for the entries it lacks is not current
+
+	// maxReplay is how many entries the leader keeps for a replica that is down. The replica gets older blocks with one sync.
+	maxReplay = 500
+)
+
+// pacer finds the pause that this node needs.
+type pacer struct {
+	sampled      time.Time
+	own, leaders uint64          // the last Raft indexes at that time
+	costs        []time.Duration // the time for one entry, in the last intervals in which this node lagged
+	pace         time.Duration
+}
+
+// update takes the last Raft indexes of this node and of the leader, and returns the pause for each writer.
+func (p *pacer) update(now time.Time, own, leaders uint64, writers int) time.Duration {
+	elapsed := now.Sub(p.sampled)
+	if elapsed < paceInterval {
+		return p.pace
+	}
+	lags := p.own < own && own < p.leaders // a pause would not help a node that stands still
+	if lags {
+		p.costs = append(p.costs[max(0, len(p.costs)-paceSamples+1):], elapsed/time.Duration(own-p.own))
+	}
+	p.sampled, p.own, p.leaders = now, own, leaders
+	switch {
+	case !lags:
+		if p.pace -= p.pace / 5; p.pace < minPace {
+			p.pace, p.costs = 0, nil
+		}
+	case len(p.costs) == paceSamples:
+		enough := slices.Min(p.costs) * time.Duration(writers)
+		p.pace = min(2*enough, maxPace) // half of the disk's time is for the backlog
+		if enough > maxPace {
+			p.pace = 0 // the others go on without this node
+		}
+	}
+	return p.pace
+}
+
+// backlog estimates how long this node needs to reach the leader. It is 0 unless the node has lagged for some time.
+func (p *pacer) backlog() time.Duration {
+	if len(p.costs) < paceSamples || p.own >= p.leaders {
+		return 0
+	}
+	return slices.Min(p.costs) * time.Duration(p.leaders-p.own)
+}
+
+// slowest returns the heartbeat that asks for the longest pause.
+func (v *view) slowest() beat {
+	slowest := v.own
+	for _, b := range v.peers {
+		if b.Pace > slowest.Pace {
+			slowest = b
+		}
+	}
+	return slowest
+}
+
+func (m *Mesh) reportPace(old, v *view) {
+	if v.pace > 0 && old.pace == 0 {
+		m.logger.Warn("a node writes the log too slowly, so acknowledgements are delayed", "node", v.slowest().Name, "delay", v.pace)
+	} else if v.pace == 0 && old.pace > 0 {
+		m.logger.Info("acknowledgements are no longer delayed for a slow node")
+	}
+}
+
+// limitReplay replaces Raft's entries by a snapshot while a replica is down. NATS does that only after 8 MiB or two minutes.
+func (m *Mesh) limitReplay(v *view) error {
+	if !v.own.Leads || v.raft.WAL.Msgs < maxReplay || !slices.ContainsFunc(v.replicas, func(id string) bool { return !v.reaches(id) }) {
+		return nil
+	}
+	return m.server.JetStreamSnapshotStream(logAccount, streamName)
+}
