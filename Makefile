@@ -95,7 +95,7 @@ torture: build ## kill the program a hundred times under load and other trouble,
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
 	$(GO) run ./test/torture $(TORTURE)
 
-cluster-torture: build ## run a cluster through faults, and account for every message (CLUSTER=-short, or "-nodes 5 -duration 2h")
+cluster-torture: build ## run a cluster through faults, and account for every message (CLUSTER=-short, "-nodes 5 -duration 2h", or "-previous TAG")
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
 	$(GO) run ./test/cluster $(CLUSTER)
 

@@ -153,7 +153,7 @@ var layers = []struct {
 	{"cmd/myelin", []string{"internal/cli"}},
 
 	{"internal/bench", []string{"packet", "client", "internal/load", "internal/bench", "test/pki", "test/port", "github.com/HdrHistogram/hdrhistogram-go", "github.com/prometheus/client_model/go", "github.com/prometheus/common/expfmt", "github.com/prometheus/common/model", "golang.org/x/sys/unix"}},
-	{"test", []string{"packet", "topic", "broker", "client", "test"}},
+	{"test", []string{"packet", "topic", "broker", "client", "test", "golang.org/x/sys/unix"}},
 	{"examples", public},
 }
 

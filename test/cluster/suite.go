@@ -63,7 +63,11 @@ func (s *suite) run() error {
 	const row = "%-8v  %-20v  %-6v  %6v  %12v  %25v\n"
 	fmt.Printf(row, "time", "fault", "leader", "took", "acknowledged", "longest silence")
 	for round := 0; round < s.o.rounds || time.Since(began) < s.o.duration; round++ {
-		for _, f := range s.schedule() {
+		faults := s.schedule()
+		if len(faults) == 0 {
+			break
+		}
+		for _, f := range faults {
 			at := time.Now()
 			s.writeMarker()
 			s.awaitReady()

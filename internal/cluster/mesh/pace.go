@@ -45,9 +45,13 @@ func (p *pacer) update(now time.Time, own, leaders uint64, writers int) time.Dur
 		}
 	case len(p.costs) == paceSamples:
 		enough := slices.Min(p.costs) * time.Duration(writers)
-		p.pace = min(2*enough, maxPace) // half of the disk's time is for the backlog
-		if enough > maxPace {
+		switch {
+		case enough > maxPace:
 			p.pace = 0 // the others go on without this node
+		case p.backlog() > 5*maxBacklog:
+			p.pace = min(4*enough, maxPace)
+		default:
+			p.pace = min(2*enough, maxPace) // half of the disk's time is for the backlog
 		}
 	}
 	return p.pace
