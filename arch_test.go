@@ -163,9 +163,8 @@ var public = []string{"packet", "topic", "broker", "client", "encryption"}
 // pure packages have no clock, no goroutine and no I/O.
 var pure = []string{"packet", "topic", "internal/ids", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/traffic", "internal/wire/dissect", "internal/wire/hextext"}
 
-// overBudget lists the files and functions that are longer than the budget and
-// better so, each with its reason: "broker/publish.go" or
-// "broker/publish.go:publish".
+// overBudget lists the files and functions that may exceed the length limit, each with its reason. A key is
+// "broker/publish.go" or "broker/publish.go:publish".
 var overBudget = map[string]string{}
 
 const (
@@ -235,7 +234,7 @@ func allowed(imported string, may []string) bool {
 	return slices.Contains(may, imported)
 }
 
-// TestPurePackages: no I/O is imported, no goroutine started, no clock read.
+// TestPurePackages checks that pure packages import no I/O, start no goroutine and read no clock.
 func TestPurePackages(t *testing.T) {
 	io := []string{"net", "os", "io/fs", "syscall", "log", "log/slog", "runtime", "context"}
 	clock := []string{"Now", "Since", "Until", "After", "AfterFunc", "Sleep", "NewTimer", "NewTicker", "Tick"}
@@ -262,8 +261,8 @@ func TestPurePackages(t *testing.T) {
 	}
 }
 
-// TestDurationsCountElapsedTime: what the broker and the client measure does not depend on
-// the wall clock, which people and NTP set. They use internal/clock instead.
+// TestDurationsCountElapsedTime checks that the broker and the client measure durations with internal/clock. People and NTP
+// can set the wall clock.
 func TestDurationsCountElapsedTime(t *testing.T) {
 	for folder, files := range packages(t) {
 		if !slices.Contains([]string{"broker", "client", "internal/transport", "internal/auth", "internal/store"}, folder) && !strings.HasPrefix(folder, "internal/store/") {
@@ -288,16 +287,15 @@ func TestDurationsCountElapsedTime(t *testing.T) {
 	}
 }
 
-// globalState lists the files that may hold a variable of the package that
-// changes, each with its reason.
+// globalState lists the files that may have a mutable package variable, each with its reason.
 var globalState = map[string]string{
 	"internal/cluster/mesh/timers.go":      "NATS keeps its election timers in variables of its package",
 	"internal/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of who owns each; built for tests only",
 	"internal/store/storetest/run.go":      "tokens that no two calls of one process share; imported by tests only",
 }
 
-// TestNoGlobalState: no function changes a variable of its package, none holds
-// what is made to change, and nothing happens before main. Tests are free.
+// TestNoGlobalState checks that no function changes a package variable, that no such variable has a mutable type, and that
+// no code runs before main. Tests are exempt.
 func TestNoGlobalState(t *testing.T) {
 	for folder, files := range packages(t) {
 		if folder == "cmd/myelin" {
@@ -330,7 +328,7 @@ func TestNoGlobalState(t *testing.T) {
 	}
 }
 
-// declared notes the names of a declaration of variables.
+// declared records the names in a variable declaration.
 func declared(t *testing.T, f file, g *ast.GenDecl, names map[string]bool) {
 	t.Helper()
 	for _, spec := range g.Specs {
@@ -355,8 +353,7 @@ func declared(t *testing.T, f file, g *ast.GenDecl, names map[string]bool) {
 	}
 }
 
-// assigned are the variables that a function changes, itself or a part of
-// them, and does not declare.
+// assigned returns the variables that a function changes, wholly or in part, but does not declare.
 func assigned(fn *ast.FuncDecl) []*ast.Ident {
 	local := map[string]bool{}
 	var changed []*ast.Ident
@@ -508,10 +505,9 @@ func tableRows(f file, table *ast.CompositeLit) (rows []int) {
 
 var citation = regexp.MustCompile(`\[(MQTT3?)-(\d[\d.-]*-\d+)\]`)
 
-// TestCitations: every statement that the code says it obeys exists. [MQTT-x]
-// is a statement of MQTT 5.0, or of 3.1.1 where 5.0 has none of that number;
-// [MQTT3-x] is one of 3.1.1. (3.1.1 prints one of its own as 3-8.3-4; 3.8.3-4 is
-// taken for it, too.)
+// TestCitations checks that every statement that the code cites exists. [MQTT-x] is a statement of MQTT 5.0, or of 3.1.1 if
+// 5.0 has none with that number; [MQTT3-x] is one of 3.1.1. That standard misprints 3.8.3-4 as 3-8.3-4, so both forms are
+// accepted.
 func TestCitations(t *testing.T) {
 	list, err := os.ReadFile("testdata/statements.txt")
 	if err != nil {
@@ -544,7 +540,7 @@ func TestCitations(t *testing.T) {
 	t.Logf("%d citations", cited)
 }
 
-// TestExamplesUsePublicPackages: what an example shows, everybody can do.
+// TestExamplesUsePublicPackages checks that examples import only packages that other modules can import.
 func TestExamplesUsePublicPackages(t *testing.T) {
 	for folder, files := range packages(t) {
 		for _, f := range slices.Concat(files.code, files.tests) {
@@ -564,7 +560,7 @@ func TestExamplesUsePublicPackages(t *testing.T) {
 // pkg is one folder's Go files, those of every system and build tag.
 type pkg struct{ code, tests []file }
 
-// orTests is the package's code, or its tests where it has nothing else.
+// orTests returns the package's code, or its tests if it has no other files.
 func (p pkg) orTests() []file {
 	if len(p.code) > 0 {
 		return p.code

@@ -55,7 +55,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-// anchors are the names that GitHub gives to the headings of a document.
+// anchors returns the names that GitHub gives to the headings of a document.
 func anchors(text string) (all []string) {
 	for _, m := range heading.FindAllStringSubmatch(fenced.ReplaceAllString(text, ""), -1) {
 		plain := markdownLink.ReplaceAllString(m[1], "]")
@@ -101,7 +101,7 @@ func TestHeadlineFigures(t *testing.T) {
 	}
 }
 
-// TestChangelogIsShort: CHANGELOG.md is merged by union, which can bring back lines that were removed.
+// TestChangelogIsShort limits the length of CHANGELOG.md. It is merged by union, which can bring back removed lines.
 func TestChangelogIsShort(t *testing.T) {
 	text, err := os.ReadFile("CHANGELOG.md")
 	if err != nil {
@@ -125,7 +125,7 @@ func TestArchitectureNamesFiles(t *testing.T) {
 	}
 }
 
-// filesOf reads the files of the repository whose names end so. Test data is not among them.
+// filesOf reads the files of the repository that have these suffixes, except test data.
 func filesOf(t *testing.T, endings ...string) map[string]string {
 	t.Helper()
 	all := map[string]string{}

@@ -156,7 +156,7 @@ func packageTable(t *testing.T) string {
 	return b.String()
 }
 
-// TestAllowedImportsExist: layers allows no import that nobody needs.
+// TestAllowedImportsExist checks that layers allows no unused import.
 func TestAllowedImportsExist(t *testing.T) {
 	used := map[string][]string{} // by the folder of the row that applies
 	for folder, p := range packages(t) {

@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 // thorough reports whether to run the long tests completely: in CI, where they run again without the race detector.
 func thorough() bool { return os.Getenv("CI") != "" && !raceEnabled }
 
-// childEnv is set in a process that apart has started.
+// childEnv is set in a process that inOwnProcess has started.
 const childEnv = "MYELIN_TEST_APART"
 
 // inOwnProcess runs a test in its own process. It returns false in the process that has started it. It is

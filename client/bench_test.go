@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// BenchmarkPublish is what the client does for a message, up to the network and
-// from it: with a callback for each acknowledgement, and waiting for each.
+// BenchmarkPublish measures the client's work for one message, without the network: with a callback for each
+// acknowledgement, and waiting for each.
 func BenchmarkPublish(b *testing.B) {
 	m := client.Message{Topic: "bench/some/topic", Payload: make([]byte, 64)}
 	for _, v := range versions {
@@ -50,8 +50,7 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// BenchmarkReceive is what the client does for a message that comes, up to the
-// handler's call and the acknowledgement.
+// BenchmarkReceive measures the client's work for an incoming message, including the handler's call and the acknowledgement.
 func BenchmarkReceive(b *testing.B) {
 	for _, inline := range []bool{false, true} {
 		for _, v := range versions {
@@ -82,7 +81,7 @@ func BenchmarkReceive(b *testing.B) {
 	}
 }
 
-// publishes are n PUBLISH packets as a server sends them.
+// publishes returns n PUBLISH packets as a server sends them.
 func publishes(t testing.TB, v packet.Version, q packet.QoS, n int) (b []byte) {
 	m, err := packet.NewPublish(&packet.Message{Topic: "bench/some/topic", Payload: make([]byte, 64)}, 0)
 	if err != nil {

@@ -13,8 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/fault"
 )
 
-// The tests of this file break connections, with the seeds and lengths that
-// package chaos tells.
+// The tests in this file break connections. Package chaos chooses their seeds and lengths.
 
 func TestChaosCuts(t *testing.T) {
 	for _, l := range []chaos.Load{
@@ -38,7 +37,7 @@ func TestChaosCutsStored(t *testing.T) {
 	}
 }
 
-// Clients die without a word, and others open their Stores.
+// Clients die suddenly, and new clients open their Stores.
 func TestChaosDeaths(t *testing.T) {
 	for _, l := range []chaos.Load{
 		{Name: "5.0", Version: packet.V5, QoS: 2},
@@ -50,7 +49,7 @@ func TestChaosDeaths(t *testing.T) {
 	}
 }
 
-// Packets come twice.
+// Packets arrive twice.
 func TestChaosDuplicates(t *testing.T) {
 	for _, l := range []chaos.Load{
 		{Name: "5.0", Version: packet.V5, QoS: 2},
@@ -78,10 +77,8 @@ func TestChaosStalls(t *testing.T) {
 	}
 }
 
-// Bytes change. Nothing can be promised of the messages then, not even that
-// those that come are whole: a payload has no checksum. But the clients live,
-// take no more memory than their limits, come back, and when the bytes are
-// right again, so is what they send.
+// Bytes are corrupted. Messages may then be lost or damaged, because a payload has no checksum. But the clients must
+// survive, stay within their memory limits, reconnect, and work correctly when the corruption ends.
 func TestChaosDamage(t *testing.T) {
 	for _, l := range []chaos.Load{
 		{Name: "5.0", Version: packet.V5, QoS: 2},
@@ -110,8 +107,7 @@ func onDisk(t *testing.T) (url string) {
 	return url
 }
 
-// A message that comes twice before its handler has ended is acknowledged once,
-// and holds nothing back behind it.
+// A message that arrives twice before its handler returns is acknowledged once, and does not block later messages.
 func TestTwiceBeforeAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()

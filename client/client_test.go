@@ -78,8 +78,8 @@ func TestAsyncOrder(t *testing.T) {
 	}
 }
 
-// TestReconnect: what was in flight when the connection broke arrives, and
-// subscriptions stand, whether the server had the session or not.
+// TestReconnect checks that messages in flight and subscriptions survive a broken connection, whether or not the server has
+// kept the session.
 func TestReconnect(t *testing.T) {
 	for _, v := range versions {
 		for _, expiry := range []time.Duration{0, time.Hour} {
@@ -165,8 +165,7 @@ func TestRequests(t *testing.T) {
 	}
 }
 
-// TestVersion31: the oldest version works as the others do, with an identifier
-// that every server takes.
+// TestVersion31 checks that MQTT 3.1 works like the other versions, with an identifier that every server accepts.
 func TestVersion31(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	c := connect(t, url, client.Options{Version: packet.V31})
@@ -182,8 +181,8 @@ func TestVersion31(t *testing.T) {
 	}
 }
 
-// TestSubscriptionIdentifier: the caller's is sent, the client's own avoid it, and
-// messages find their handlers.
+// TestSubscriptionIdentifier checks that the caller's identifier is sent, that the client does not assign it again, and that
+// messages reach their handlers.
 func TestSubscriptionIdentifier(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	c := connect(t, url, client.Options{Version: packet.V5})

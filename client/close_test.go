@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestCloseWaitsForHandler: what a handler was doing when the client was closed
-// is acknowledged to the Store, so that the message does not come again.
+// TestCloseWaitsForHandler checks that a message whose handler runs during Close is acknowledged in the Store, so that it is
+// not delivered again.
 func TestCloseWaitsForHandler(t *testing.T) {
 	store, err := client.OpenFile(t.TempDir(), client.FileOptions{})
 	if err != nil {
@@ -45,8 +45,8 @@ func TestCloseWaitsForHandler(t *testing.T) {
 	}
 }
 
-// TestLastMessages: what came before a connection ended for good is handed out,
-// but for what the server will send again.
+// TestLastMessages checks that messages that arrived before the last connection ended are delivered, except those that the
+// server will send again.
 func TestLastMessages(t *testing.T) {
 	for _, x := range []struct {
 		expiry time.Duration
@@ -72,8 +72,8 @@ func TestLastMessages(t *testing.T) {
 	}
 }
 
-// TestHandlerStays: one that never returns does not keep the client from its end,
-// with a Store or a connection that ended for good.
+// TestHandlerStays checks that a handler that never returns does not prevent the client from ending, with a Store or after
+// the last connection.
 func TestHandlerStays(t *testing.T) {
 	store, err := client.OpenFile(t.TempDir(), client.FileOptions{})
 	if err != nil {

@@ -12,9 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// echo is a server without a network: the connection of one client, which
-// answers each packet at once. It costs next to nothing and allocates nothing
-// for a message, so that what is measured is the client.
+// echo is a connection that answers each packet immediately, like a server without a network. It is cheap and does not
+// allocate, so benchmarks measure only the client.
 type echo struct {
 	version packet.Version
 
@@ -30,7 +29,7 @@ type echo struct {
 // echoFull is how many bytes may wait for the client.
 const echoFull = 64 << 10
 
-// connectEcho is a client of an echo.
+// connectEcho returns a client that is connected to an echo.
 func connectEcho(t testing.TB, o client.Options) (*client.Client, *echo) {
 	f := &echo{version: o.Version}
 	if f.version == 0 {
@@ -92,7 +91,7 @@ func (f *echo) take(b []byte, hdr int) {
 	}
 }
 
-// send gives b to the client, as soon as it has read what is there.
+// send passes b to the client when it has read the earlier bytes.
 func (f *echo) send(b []byte) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -103,7 +102,7 @@ func (f *echo) send(b []byte) {
 	f.cond.Broadcast()
 }
 
-// until waits until ok, which reads the counts.
+// until waits until ok returns true. ok may read the counters.
 func (f *echo) until(ok func() bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -33,8 +33,8 @@ func (reversed) Open(_ string, b []byte, _ bool) ([]byte, error) {
 	return reverse(b), nil
 }
 
-// TestEncryption passes payloads and the will through Options.Encryption. What it refuses reaches no handler, and is
-// acknowledged.
+// TestEncryption passes payloads and the will through Options.Encryption. A refused message is acknowledged, but reaches no
+// handler.
 func TestEncryption(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	refused := make(chan error, 10)

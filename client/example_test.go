@@ -11,8 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// A client that publishes, and hears what it publishes, with a broker in the
-// same program.
+// A client publishes a message and receives it, with a broker in the same program.
 func Example() {
 	b, err := broker.New(broker.Options{NoListeners: true, Logger: quiet()})
 	if err != nil {
@@ -46,7 +45,7 @@ func Example() {
 	// Output: heater/7/temperature: 21.5, at q1
 }
 
-// A device that answers requests, and somebody who asks it.
+// A device answers the request of another client.
 func ExampleClient_Request() {
 	b, err := broker.New(broker.Options{NoListeners: true, Logger: quiet()})
 	if err != nil {
@@ -86,8 +85,7 @@ func ExampleClient_Request() {
 	// Output: 21.5
 }
 
-// A publisher whose messages survive the death of the program: what was not
-// acknowledged is sent when it runs again.
+// The messages of this publisher survive a crash. Unacknowledged ones are sent when the program runs again.
 func ExampleOpenFile() {
 	dir, err := os.MkdirTemp("", "session")
 	if err != nil {

@@ -12,8 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// fake is a server that does what a test says, packet by packet, over pipes: the
-// clock of a synctest bubble rules it.
+// fake is a server that a test controls packet by packet. It uses pipes, so it works in a synctest bubble.
 type fake struct {
 	t     *testing.T
 	conns chan net.Conn
@@ -21,7 +20,7 @@ type fake struct {
 
 func newFake(t *testing.T) *fake { return &fake{t, make(chan net.Conn, 10)} }
 
-// options are those that connect to it.
+// options returns the options that connect a client to the server.
 func (f *fake) options(o client.Options) client.Options {
 	o.Servers = []string{"tcp://fake"}
 	o.Dial = func(context.Context, string, string) (net.Conn, error) {
@@ -32,7 +31,7 @@ func (f *fake) options(o client.Options) client.Options {
 	return o
 }
 
-// peer is a connection of it.
+// peer is one connection of a fake server.
 type peer struct {
 	t   *testing.T
 	c   net.Conn
@@ -40,7 +39,7 @@ type peer struct {
 	buf []byte
 }
 
-// accept takes a connection and answers its CONNECT.
+// accept accepts a connection and answers its CONNECT.
 func (f *fake) accept(ack packet.Connack) (*peer, *packet.Connect) {
 	f.t.Helper()
 	p := &peer{t: f.t, c: <-f.conns, v: packet.V5}
@@ -71,7 +70,7 @@ func (p *peer) sendMessage(m client.Message, o packet.PublishOpts) {
 	}
 }
 
-// next is the next packet, nil at the end of the connection.
+// next returns the next packet, or nil at the end of the connection.
 func (p *peer) next() packet.Packet {
 	p.t.Helper()
 	for {
@@ -92,7 +91,7 @@ func (p *peer) next() packet.Packet {
 	}
 }
 
-// expect is the next packet, which must be a T.
+// expect returns the next packet, which must be a T.
 func expect[T packet.Packet](p *peer) T {
 	p.t.Helper()
 	x := p.next()
@@ -115,7 +114,7 @@ func dialing(t *testing.T, o client.Options) (*client.Client, chan error) {
 	return c, done
 }
 
-// fixed is a client connected to a fake server.
+// fixed returns a client that is connected to a fake server.
 func fixed(t *testing.T, o client.Options, ack packet.Connack) (*fake, *client.Client, *peer) {
 	t.Helper()
 	f := newFake(t)
@@ -129,9 +128,8 @@ func fixed(t *testing.T, o client.Options, ack packet.Connack) (*fake, *client.C
 
 func ptr[T any](x T) *T { return &x }
 
-// TestKeepAlive: PINGREQ comes when this end was quiet, and when the other was;
-// it does not while there is traffic both ways; a server that does not answer is
-// given up.
+// TestKeepAlive checks that the client sends PINGREQ if either direction is idle, and not while both have traffic. It
+// disconnects from a server that does not answer.
 func TestKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, p := fixed(t, client.Options{KeepAlive: 100 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -157,7 +155,7 @@ func TestKeepAlive(t *testing.T) {
 			p.sendMessage(client.Message{Topic: "x"}, packet.PublishOpts{})
 			<-got
 		}
-		// It publishes, and hears nothing: that must be noticed.
+		// The client must notice that it publishes but receives nothing.
 		for range 2 {
 			time.Sleep(45 * time.Second)
 			go c.Publish(t.Context(), &client.Message{Topic: "y"})
@@ -176,7 +174,7 @@ func TestKeepAlive(t *testing.T) {
 	})
 }
 
-// slowConn comes back from a write a moment after the other end has what it wrote.
+// slowConn returns from Write a moment after the other end has received the bytes.
 type slowConn struct{ net.Conn }
 
 func (c slowConn) Write(b []byte) (int, error) {
@@ -185,8 +183,8 @@ func (c slowConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// TestQuickPingresp: an answer that is read before the write of its PINGREQ
-// returned, as happens on a busy machine, is one.
+// TestQuickPingresp checks that a PINGRESP counts even if it is read before the write of its PINGREQ returns. That happens
+// on a busy machine.
 func TestQuickPingresp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -209,7 +207,7 @@ func TestQuickPingresp(t *testing.T) {
 	})
 }
 
-// TestServerKeepAlive: the server's word counts, and 0 is none.
+// TestServerKeepAlive checks that the server's keep alive replaces the client's, and that 0 turns it off.
 func TestServerKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, p := fixed(t, client.Options{}, packet.Connack{ServerKeepAlive: ptr(uint16(10))})
@@ -229,8 +227,8 @@ func TestServerKeepAlive(t *testing.T) {
 	})
 }
 
-// TestAckOrder: acknowledgements leave in the order of the messages, whatever the
-// order of the handlers' words. [MQTT-4.6.0-2]
+// TestAckOrder checks that acknowledgements are sent in the order of the messages, in whatever order the handlers finish.
+// [MQTT-4.6.0-2]
 func TestAckOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
@@ -254,8 +252,8 @@ func TestAckOrder(t *testing.T) {
 	})
 }
 
-// TestExactlyOnceIn: a QoS 2 message that comes again, on the same connection or
-// the next, is handed out once and acknowledged; not before its handler says so.
+// TestExactlyOnceIn checks that a QoS 2 message that is repeated, on the same connection or the next, is delivered once. It
+// is acknowledged only after its handler has done so.
 func TestExactlyOnceIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
@@ -324,7 +322,7 @@ func TestExactlyOnceOut(t *testing.T) {
 		if err := <-done; err != nil {
 			t.Error(err)
 		}
-		// The server forgets the session while a message is in flight: it is new.
+		// The server loses the session while a message is in flight, so the message is sent as a new one.
 		go func() { _, err := c.Publish(t.Context(), &client.Message{Topic: "y", QoS: 2}); done <- err }()
 		expect[*packet.Publish](p)
 		p.c.Close()
@@ -333,7 +331,7 @@ func TestExactlyOnceOut(t *testing.T) {
 		if m.Dup() {
 			t.Errorf("%s", m)
 		}
-		// And after the PUBREC: the server has taken the message over.
+		// After the PUBREC it is not sent again, because the server owns it.
 		p.send(&packet.Ack{Kind: packet.PUBREC, ID: m.ID})
 		expect[*packet.Ack](p)
 		p.c.Close()
@@ -394,7 +392,7 @@ func TestReceiveMaximum(t *testing.T) {
 		if m := expect[*packet.Publish](p); m.ID != 4 {
 			t.Errorf("%s", m)
 		}
-		// A PUBREC gives no room, a PUBCOMP does. [MQTT-4.9.0-2]
+		// A PUBCOMP frees a place in the window, and a PUBREC does not. [MQTT-4.9.0-2]
 		p.send(&packet.Ack{Kind: packet.PUBREC, ID: 2})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL {
 			t.Errorf("%s", a)
@@ -409,7 +407,7 @@ func TestReceiveMaximum(t *testing.T) {
 		for id := range uint16(3) {
 			p.sendMessage(client.Message{Topic: "y", QoS: 1}, packet.PublishOpts{ID: id + 1})
 			if id < 2 {
-				// Nobody wants them, and they are acknowledged; so use QoS 2 from here.
+				// Messages without a handler are acknowledged immediately, so use QoS 2 from here.
 				expect[*packet.Ack](p)
 			}
 		}

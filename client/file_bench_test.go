@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// BenchmarkFileCommit keeps messages of 100 bytes, n in a commit, with their
-// identifiers and the end of those before.
+// BenchmarkFileCommit stores n messages of 100 bytes in each commit, with their identifiers, and completes those of the
+// previous commit.
 func BenchmarkFileCommit(b *testing.B) {
 	for _, o := range []FileOptions{{}, {NoSync: true}} {
 		for _, n := range []int{1, 100} {
@@ -33,8 +33,7 @@ func BenchmarkFileCommit(b *testing.B) {
 	}
 }
 
-// BenchmarkFileOpen opens and loads 100,000 messages of 100 bytes, of a program
-// that was killed: the log is written anew.
+// BenchmarkFileOpen loads 100,000 messages of 100 bytes that a killed program has left. That rewrites the log.
 func BenchmarkFileOpen(b *testing.B) {
 	d := newMemFolder()
 	f := mustOpenLog(b, d)

@@ -11,12 +11,11 @@ import (
 	"testing"
 )
 
-// memFolder is a disk in memory, which fails from a given operation on, and can
-// tell what a power cut may leave of it.
+// memFolder is a disk in memory. It fails from a given operation on, and simulates power cuts.
 type memFolder struct {
 	names   map[string]*memFile
 	durable map[string]*memFile         // the names at the last sync
-	pending []func(map[string]*memFile) // what happened to them since
+	pending []func(map[string]*memFile) // changes to the names since then
 	ops     int
 	failAt  int // the first operation that fails, 0: none
 	last    int // the last one that fails, 0: all that follow do
@@ -30,7 +29,7 @@ type memFile struct {
 	in      *memFolder
 	data    []byte
 	durable []byte
-	lost    bool // a sync has failed: the system takes what it had to write for written
+	lost    bool // a sync has failed, and the system treats its data as written
 }
 
 var errDisk = errors.New("disk failure")
@@ -50,7 +49,7 @@ func mustOpenLog(t testing.TB, d *memFolder) *File {
 
 func (d *memFolder) bytes(name string) []byte { return bytes.Clone(d.names[name].data) }
 
-// put has the file hold b, on the disk. Who has it open sees it.
+// put sets the synced content of a file to b. Open handles see the change.
 func (d *memFolder) put(name string, b []byte) {
 	if d.names[name] == nil {
 		d.names[name] = &memFile{in: d}
@@ -59,7 +58,7 @@ func (d *memFolder) put(name string, b []byte) {
 	d.names[name].data, d.names[name].durable = bytes.Clone(b), bytes.Clone(b)
 }
 
-// op counts an operation that changes something, and fails when it is its turn.
+// op counts an operation that changes something, and returns an error if it must fail.
 func (d *memFolder) op() error {
 	d.ops++
 	if d.failAt != 0 && d.ops >= d.failAt && (d.last == 0 || d.ops <= d.last) {
@@ -134,7 +133,7 @@ func (f *memFile) ReadAt(b []byte, off int64) (int, error) {
 	return n, nil
 }
 
-// WriteAt writes half of it when it fails.
+// WriteAt writes half of the bytes when it fails.
 func (f *memFile) WriteAt(b []byte, off int64) (int, error) {
 	err := f.in.op()
 	f.in.writes++
@@ -162,7 +161,7 @@ func (f *memFile) Sync() error {
 func (f *memFile) Close() error         { return nil }
 func (f *memFile) Size() (int64, error) { return int64(len(f.data)), nil }
 
-// killed is what the death of the program leaves: all that was done.
+// killed returns the disk after the program was killed. All writes survive.
 func (d *memFolder) killed() *memFolder {
 	c := newMemFolder()
 	for name, f := range d.names {
@@ -171,9 +170,8 @@ func (d *memFolder) killed() *memFolder {
 	return c
 }
 
-// cut is what a power cut may leave: of the names what was synced and some of
-// what happened then, in its order, and of each file what was synced and any
-// sectors of what was written then.
+// cut returns a possible disk after a power cut. Everything that was synced survives. So do the first few later changes to
+// names, and random sectors of later writes.
 func (d *memFolder) cut(r *rand.Rand) *memFolder {
 	names := maps.Clone(d.durable)
 	for _, f := range d.pending[:r.IntN(len(d.pending)+1)] {
@@ -197,8 +195,8 @@ func (d *memFolder) cut(r *rand.Rand) *memFolder {
 	return c
 }
 
-// crashWork commits records until one fails, and tells the states after each
-// commit, and how many commits did not fail. The log is written anew on the way.
+// crashWork commits records until a commit fails. It returns the state after each commit, and the number of successful
+// commits. The workload makes the File rewrite its log.
 func crashWork(d *memFolder) (states []State, done int) {
 	m := newModel()
 	states = append(states, m.state())
@@ -226,9 +224,8 @@ func crashWork(d *memFolder) (states []State, done int) {
 	return states, done
 }
 
-// TestFileCrash has the disk fail for good at each operation, and looks at what
-// the death of the program leaves then, and at what a power cut may leave: all
-// that was committed, and perhaps what was being committed, and nothing else.
+// TestFileCrash makes the disk fail permanently at each operation, and then simulates a kill and a power cut. The folder
+// must hold all completed commits, possibly the interrupted one, and nothing else.
 func TestFileCrash(t *testing.T) {
 	whole := newMemFolder()
 	if _, done := crashWork(whole); done != 24 {
@@ -272,8 +269,7 @@ func TestFileCrash(t *testing.T) {
 	}
 }
 
-// TestFileFails: after a failure all that is committed fails likewise, though
-// the disk is well again, and what was committed before is there in the end.
+// TestFileFails checks that all commits fail after a failure, even if the disk recovers, and that earlier commits survive.
 func TestFileFails(t *testing.T) {
 	for _, op := range []string{"write", "sync"} {
 		d := newMemFolder()
@@ -309,7 +305,7 @@ func TestFileFails(t *testing.T) {
 		if diffState(State{In: []uint16{1}}, s) != "" && diffState(State{In: []uint16{1, 2}}, s) != "" {
 			t.Errorf("%s: %+v", op, s)
 		}
-		// What was told survives, whatever became of what the failed sync was of.
+		// Confirmed commits survive, whatever happened to the data of the failed sync.
 		r := rand.New(rand.NewPCG(1, 2))
 		for range 10 {
 			if diff := diffState(s, mustLoad(t, mustOpenLog(t, d.cut(r)))); diff != "" {
@@ -319,8 +315,8 @@ func TestFileFails(t *testing.T) {
 	}
 }
 
-// TestFileNewLogFails: a new log that cannot be written is done without, and
-// tried again later. What cannot be said to be done or not ends the File.
+// TestFileNewLogFails checks that the File keeps its old log if it cannot write a new one, and tries again later. A failure
+// with an unknown outcome ends the File.
 func TestFileNewLogFails(t *testing.T) {
 	whole := newMemFolder()
 	f := mustOpenLog(t, whole)
@@ -332,7 +328,7 @@ func TestFileNewLogFails(t *testing.T) {
 	fill(whole, f)
 	before := whole.ops
 	mustCommit(t, f, Record{Kind: RecordReceived, ID: 1})
-	steps := whole.ops - before - 2 // but for the write and the sync of the commit
+	steps := whole.ops - before - 2 // except the write and the sync of the commit
 	if steps < 6 {
 		t.Fatalf("a new log takes %d operations", steps)
 	}
@@ -370,7 +366,7 @@ func TestFileNewLogFails(t *testing.T) {
 	}
 }
 
-// TestFileOpenFails: when the log cannot be written anew, nothing is lost.
+// TestFileOpenFails checks that nothing is lost if the log cannot be rewritten.
 func TestFileOpenFails(t *testing.T) {
 	d := newMemFolder()
 	mustCommit(t, mustOpenLog(t, d), Record{Kind: RecordReceived, ID: 1})
@@ -391,8 +387,8 @@ func TestFileOpenFails(t *testing.T) {
 	}
 }
 
-// TestFileNoSync: what Close was told of survives a power cut, and what a
-// program left that died is as good as synced when the folder is opened again.
+// TestFileNoSync checks that commits survive a power cut after Close, and that opening a folder syncs the data of a killed
+// program.
 func TestFileNoSync(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for _, closed := range []bool{false, true} {
@@ -421,8 +417,7 @@ func TestFileNoSync(t *testing.T) {
 	}
 }
 
-// TestFileCloseFails: a log that is not on the disk does not say that it was
-// closed.
+// TestFileCloseFails checks that a log is not marked as closed unless it is on the disk.
 func TestFileCloseFails(t *testing.T) {
 	for _, o := range []FileOptions{{}, {NoSync: true}} {
 		whole := newMemFolder()
@@ -457,7 +452,7 @@ func TestFileCloseFails(t *testing.T) {
 	}
 }
 
-// TestFileReadFails: what cannot be read is not taken for damaged or torn.
+// TestFileReadFails checks that a read error is not mistaken for a damaged or torn log.
 func TestFileReadFails(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)

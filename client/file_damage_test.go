@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// written makes a log of some commits, as a killed program leaves it, or a
-// closed one. states[i] is after i commits, and ends[i] where the log ended then.
+// written returns a log with some commits, from a killed program or a closed File. states[i] is the state after i commits,
+// and ends[i] the length of the log then.
 func written(t testing.TB, closed bool) (log []byte, states []State, ends []int) {
 	t.Helper()
 	d := newMemFolder()
@@ -38,8 +38,8 @@ func written(t testing.TB, closed bool) (log []byte, states []State, ends []int)
 	return d.bytes(logName), states, ends
 }
 
-// TestFileTorn cuts a log at each byte, and has it end in zeros or in what was
-// there before: what was committed is there, and what is cut off is told.
+// TestFileTorn truncates a log at each byte, and appends zeros or stale data. Completed commits must survive, and the
+// discarded tail must be reported.
 func TestFileTorn(t *testing.T) {
 	log, states, ends := written(t, true)
 	states, ends = append(states, states[len(states)-1]), append(ends, len(log))
@@ -47,7 +47,7 @@ func TestFileTorn(t *testing.T) {
 	for at := ends[0]; at <= len(log); at++ {
 		for _, tail := range [][]byte{nil, {0}, make([]byte, 3), make([]byte, 200), garbage} {
 			b := append(bytes.Clone(log[:at]), tail...)
-			same := at // the tail may happen to go on as the log did
+			same := at // the tail may equal the original bytes by chance
 			for same < min(len(b), len(log)) && b[same] == log[same] {
 				same++
 			}
@@ -86,8 +86,7 @@ func TestFileTorn(t *testing.T) {
 	}
 }
 
-// TestFileDamage changes each bit of a log that was closed, and clears some
-// bytes: it is refused, and nothing of it changed.
+// TestFileDamage flips each bit of a closed log, and clears some bytes. The log must be refused and left unchanged.
 func TestFileDamage(t *testing.T) {
 	log, _, _ := written(t, true)
 	f := func(what string, at int, b []byte) {
@@ -110,7 +109,7 @@ func TestFileDamage(t *testing.T) {
 			t.Fatalf("%s: what is damaged was changed", what)
 		}
 	}
-	last := len(log) - groupHeader // of what says that it was closed
+	last := len(log) - groupHeader // of the mark of a closed log
 	for at := range last {
 		for bit := range 8 {
 			b := bytes.Clone(log)
@@ -125,9 +124,7 @@ func TestFileDamage(t *testing.T) {
 	}
 }
 
-// TestFileEndDamaged: bytes of the last commit of a program that was killed are
-// not there as they were written. It could be a commit that never ended, so
-// that it is cut off.
+// TestFileEndDamaged damages the last commit of a killed program. That looks like an incomplete commit, so it is discarded.
 func TestFileEndDamaged(t *testing.T) {
 	log, states, ends := written(t, false)
 	n := len(ends) - 2
@@ -154,8 +151,7 @@ func TestFileEndDamaged(t *testing.T) {
 	}
 }
 
-// TestFileLogAsMessage: the bytes of a log in a commit that never ended are
-// messages, and no groups.
+// TestFileLogAsMessage checks that a payload that contains a log is not mistaken for groups if its commit is incomplete.
 func TestFileLogAsMessage(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -175,8 +171,7 @@ func TestFileLogAsMessage(t *testing.T) {
 	}
 }
 
-// TestFileFarGroup: the group that proves damage is found wherever it is in
-// what is read at a time.
+// TestFileFarGroup checks that the group that proves damage is found at any position in the read buffer.
 func TestFileFarGroup(t *testing.T) {
 	for _, n := range []int{1, windowSize - 100, windowSize, windowSize + 17, 3*windowSize - 60} {
 		for more := range 80 {
@@ -222,7 +217,7 @@ func TestFilePacketDamaged(t *testing.T) {
 	}
 }
 
-// TestFileBounds: no number is taken that is longer than what it is of can be.
+// TestFileBounds checks that numbers beyond the range of their field are refused.
 func TestFileBounds(t *testing.T) {
 	long := []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x01}
 	record := func(b ...[]byte) []byte { return bytes.Join(b, nil) }
@@ -266,9 +261,8 @@ func TestFileBounds(t *testing.T) {
 	}
 }
 
-// FuzzFileLog opens any bytes as a log, as they are and behind a good header:
-// it neither panics nor takes more memory than there are bytes, and what it
-// takes for good it finds again.
+// FuzzFileLog opens arbitrary bytes as a log, with and without a valid header. Opening must not panic or use more memory
+// than the input, and an accepted state must survive another opening.
 func FuzzFileLog(f *testing.F) {
 	log, _, ends := written(f, true)
 	f.Add(log)
@@ -304,7 +298,7 @@ func FuzzFileLog(f *testing.F) {
 	})
 }
 
-// FuzzRecord: what is read of a record is written as it was.
+// FuzzRecord checks that a parsed record is encoded to the same bytes.
 func FuzzRecord(f *testing.F) {
 	f.Add(appendRecord(nil, &Record{Kind: RecordMessage, Seq: 300, At: 5, Packet: []byte("abc")}))
 	f.Add(appendRecord(nil, &Record{Kind: RecordSent, Seq: 1, ID: 2}))

@@ -41,8 +41,7 @@ func TestFileContract(t *testing.T) {
 	}
 }
 
-// TestFileModel: whatever is committed, and whether the File is closed or only
-// left, as a program does that is killed, is there when it is opened again.
+// TestFileModel checks that all commits survive, whether the File is closed or abandoned.
 func TestFileModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		disk := newMemFolder()
@@ -166,7 +165,7 @@ func TestFileModes(t *testing.T) {
 	}
 }
 
-// TestFileDoesNotGrow: to open and close it leaves it as it is.
+// TestFileDoesNotGrow checks that opening and closing a File does not change it.
 func TestFileDoesNotGrow(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -192,8 +191,7 @@ func TestFileDoesNotGrow(t *testing.T) {
 	}
 }
 
-// TestFileNewLog: a log is written anew when it is long and more than half of
-// it is past, and not before.
+// TestFileNewLog checks that a log is rewritten only when it is long and more than half of it is obsolete.
 func TestFileNewLog(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -213,7 +211,7 @@ func TestFileNewLog(t *testing.T) {
 		if i%2 == 0 {
 			r.Kind = RecordReleased
 		}
-		if anew := logs(r); anew != (i == 15) { // it is looked at before a commit
+		if anew := logs(r); anew != (i == 15) { // the length is checked before a commit
 			t.Fatalf("written anew %v, with %d packets past", anew, i)
 		}
 		if i == 15 {
@@ -300,7 +298,7 @@ func TestFileRefusesRecords(t *testing.T) {
 	}
 }
 
-// TestFileLargeCommit: more than one group takes.
+// TestFileLargeCommit commits more data than fits in one group.
 func TestFileLargeCommit(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -324,7 +322,7 @@ func TestFileLargeCommit(t *testing.T) {
 	}
 }
 
-// TestFileCommitIsOneWrite: and one sync.
+// TestFileCommitIsOneWrite checks that a commit needs one write and one sync.
 func TestFileCommitIsOneWrite(t *testing.T) {
 	for _, o := range []FileOptions{{}, {NoSync: true}} {
 		d := newMemFolder()

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// granted answers the next SUBSCRIBE, whose identifiers it tells.
+// granted answers the next SUBSCRIBE, and returns its identifiers.
 func granted(p *peer) *packet.Subscribe {
 	p.t.Helper()
 	s := expect[*packet.Subscribe](p)
@@ -26,8 +26,8 @@ func granted(p *peer) *packet.Subscribe {
 	return s
 }
 
-// TestRoute: a message goes to the handlers of its Subscription Identifiers, each
-// once, and without one to those of all filters that match.
+// TestRoute checks that a message goes once to the handler of each of its Subscription Identifiers. Without an identifier it
+// goes to the handlers of all matching filters.
 func TestRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log string
@@ -66,7 +66,7 @@ func TestRoute(t *testing.T) {
 				t.Errorf("%s with %v went to %q, want %q", x.topic, x.ids, log, x.want)
 			}
 		}
-		// A filter that is asked again belongs to the new handler, whatever came to it before.
+		// Subscribing to a filter again replaces its handler.
 		log = ""
 		p.sendMessage(client.Message{Topic: "a/x"}, packet.PublishOpts{SubIDs: []uint32{ids["X"]}})
 		synctest.Wait()
@@ -81,7 +81,7 @@ func TestRoute(t *testing.T) {
 		if len(log) == 0 || log == "X " {
 			t.Errorf("after a new subscription: %q", log)
 		}
-		// One that is refused belongs to nobody.
+		// A refused filter has no handler.
 		done := make(chan error, 1)
 		go func() {
 			codes, err := c.Subscribe(t.Context(), name("R"), client.Filter("r", 1), client.Filter("q", 1))
@@ -105,8 +105,8 @@ func TestRoute(t *testing.T) {
 	})
 }
 
-// TestSubscribeAgain: on a server without the session, everything is asked again,
-// and what was not answered; on one with it, only that.
+// TestSubscribeAgain checks that the client repeats all subscriptions if the server has lost the session, and otherwise only
+// the unanswered ones.
 func TestSubscribeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, p := fixed(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -142,7 +142,7 @@ func TestSubscribeAgain(t *testing.T) {
 		}
 		p.sendMessage(client.Message{Topic: "b"}, packet.PublishOpts{SubIDs: []uint32{first.SubID}})
 		<-got
-		// One that nobody waits for any more is not asked.
+		// A request whose caller has stopped waiting is not sent.
 		p.c.Close()
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
@@ -158,8 +158,8 @@ func TestSubscribeAgain(t *testing.T) {
 	})
 }
 
-// TestBackPressure: while handlers are busy the client stops reading, and is not
-// given up for it; and a handler may publish and wait for the acknowledgement.
+// TestBackPressure checks that the client stops reading while handlers are busy, without losing its connection. A handler
+// may publish and wait for the acknowledgement.
 func TestBackPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hold := make(chan bool)
@@ -234,8 +234,8 @@ func TestCloseInHandler(t *testing.T) {
 	}
 }
 
-// TestInline: handlers run where the connection is read, in order, and their
-// messages are acknowledged after them.
+// TestInline checks that handlers run in order on the reading goroutine, and that each message is acknowledged after its
+// handler.
 func TestInline(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	c := connect(t, url, client.Options{Inline: true})
@@ -251,7 +251,7 @@ func TestInline(t *testing.T) {
 	}
 }
 
-// TestLend: what a handler does with the message that it is lent harms no other.
+// TestLend checks that a handler that changes a lent message does not affect others.
 func TestLend(t *testing.T) {
 	if _, err := client.New(client.Options{Servers: []string{"tcp://echo"}, Lend: true}); err == nil {
 		t.Error("messages are lent to handlers that run when they like")
@@ -278,8 +278,7 @@ func TestLend(t *testing.T) {
 	}
 }
 
-// TestTrace: every packet is told, as it is on the wire and in its order, and
-// each phase.
+// TestTrace checks that each phase and the bytes of each packet are reported in order.
 func TestTrace(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	var log []string
@@ -312,7 +311,7 @@ func TestTrace(t *testing.T) {
 	}
 }
 
-// TestWill: Close leaves the will to the server, Disconnect does not.
+// TestWill checks that the server publishes the will after Close, but not after Disconnect.
 func TestWill(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	w := connect(t, url, client.Options{})
@@ -336,7 +335,7 @@ func TestWill(t *testing.T) {
 	}
 }
 
-// proof is an authentication that says what the test wants.
+// proof is an authentication method that the test controls.
 type proof struct {
 	heard []string
 }
@@ -396,8 +395,8 @@ func TestAuthentication(t *testing.T) {
 	})
 }
 
-// TestProtocolErrors: what a server must not send ends the connection, with the
-// code where 5.0 has one, and the client comes back.
+// TestProtocolErrors checks that a forbidden packet from the server ends the connection, with a reason code in MQTT 5, and
+// that the client reconnects.
 func TestProtocolErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var last error
@@ -416,7 +415,7 @@ func TestProtocolErrors(t *testing.T) {
 			{[]byte{0xB0, 4, 0, 9, 0, 0}, packet.ProtocolError},  // UNSUBACK of nothing
 			{[]byte{0xC0, 0}, packet.ProtocolError},              // PINGREQ
 			{[]byte{0x20, 3, 0, 0, 0}, packet.ProtocolError},     // another CONNACK
-			{[]byte{0x30, 0xFF, 0xFF, 3}, packet.PacketTooLarge}, // longer than it takes
+			{[]byte{0x30, 0xFF, 0xFF, 3}, packet.PacketTooLarge}, // longer than the client accepts
 			{[]byte{0x30, 5, 0, 2, '+', '/', 0}, packet.TopicNameInvalid},
 			{[]byte{0x36, 6, 0, 1, 'a', 0, 1, 0}, packet.MalformedPacket}, // QoS 3
 		} {

@@ -16,8 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestIdleMemory: a connected client that is idle has at most 15 KB of heap, and
-// two goroutines, whatever it is connected through.
+// TestIdleMemory checks that an idle client has at most 15 KB of heap and two goroutines, with any transport.
 func TestIdleMemory(t *testing.T) {
 	if client.RaceEnabled {
 		t.Skip("the race detector takes memory of its own")
@@ -61,7 +60,7 @@ func TestIdleMemory(t *testing.T) {
 	}
 }
 
-// idle connects many clients to the server, and judges what they cost.
+// idle connects many clients to the server, and checks their cost.
 func idle(t *testing.T, url string) {
 	const clients = 200
 	o := client.Options{TLS: &tls.Config{InsecureSkipVerify: true}}
@@ -74,7 +73,7 @@ func idle(t *testing.T, url string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if all[i] = c; i == 0 { // what the first one needs, the others share
+		if all[i] = c; i == 0 { // the first client allocates what all share
 			heap, routines = heapNow()
 		}
 	}
@@ -92,8 +91,7 @@ func idle(t *testing.T, url string) {
 	}
 }
 
-// TestIdleMemoryAfterMuch: what a client took for many messages it gives back
-// when it has been silent for a while.
+// TestIdleMemoryAfterMuch checks that a client frees the memory of a burst after an idle period.
 func TestIdleMemoryAfterMuch(t *testing.T) {
 	if client.RaceEnabled {
 		t.Skip("the race detector takes memory of its own")
@@ -140,17 +138,17 @@ func TestIdleMemoryAfterMuch(t *testing.T) {
 	})
 }
 
-// heapNow is the heap in use, and the number of goroutines.
+// heapNow returns the heap in use and the number of goroutines.
 func heapNow() (bytes int64, goroutines int) {
 	var m runtime.MemStats
-	for range 3 { // what was pooled goes with the second
+	for range 3 { // the second collection empties the pools
 		runtime.GC()
 	}
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc), runtime.NumGoroutine()
 }
 
-// TestAllocations: what a message costs in allocations, until it is acknowledged.
+// TestAllocations limits the allocations of a message up to its acknowledgement.
 func TestAllocations(t *testing.T) {
 	if client.RaceEnabled {
 		t.Skip("the race detector allocates")
@@ -178,7 +176,7 @@ func TestAllocations(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			send() // what grows has grown
+			send() // until the buffers have reached their size
 			allocs := testing.AllocsPerRun(1, send) / n
 			t.Logf("v%s QoS %d: %.2f allocations to publish", v, q, allocs)
 			if allocs > most {
@@ -188,8 +186,8 @@ func TestAllocations(t *testing.T) {
 	}
 }
 
-// TestAllocationsReceived: a message that comes costs its payload and itself, and
-// one that is only lent nothing.
+// TestAllocationsReceived checks that an incoming message allocates itself and its payload, and that a lent message
+// allocates nothing.
 func TestAllocationsReceived(t *testing.T) {
 	if client.RaceEnabled {
 		t.Skip("the race detector allocates")

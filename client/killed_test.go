@@ -17,13 +17,12 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// childEnv tells a process that TestKilled has started what to do: the server's
-// URL, the folder of its session, and how many messages there are to be in all.
+// childEnv configures a process that TestKilled has started: the server's URL, the session folder, and the total number of
+// messages.
 const childEnv = "MYELIN_TEST_KILLED"
 
-// TestKilled: a program that publishes at QoS 2 is killed again and again, at any
-// moment, and started again on its folder. Every message that the library had
-// taken arrives exactly once, and in order.
+// TestKilled kills a QoS 2 publisher at random moments, and restarts it with its folder. Every message that the library has
+// accepted must arrive exactly once, and in order.
 func TestKilled(t *testing.T) {
 	if job := os.Getenv(childEnv); job != "" {
 		publisher(t, strings.Split(job, "|"))
@@ -52,7 +51,7 @@ func TestKilled(t *testing.T) {
 			t.Fatalf("message %d did not come", next)
 		}
 	}
-	given := 0 // messages that PublishAsync had taken, as the programs have told
+	given := 0 // messages that PublishAsync has accepted, as the programs report
 	for range lives {
 		p := child(t, url, dir, 1<<30)
 		if p.begin < given {
@@ -80,8 +79,8 @@ func TestKilled(t *testing.T) {
 	t.Logf("%d messages of %d programs", next, lives+1)
 }
 
-// publisher is the program that is killed. It tells how many messages the folder
-// has kept, and each that it has given to the library.
+// publisher is the program that is killed. It prints how many messages the folder has stored, and then each message that it
+// publishes.
 func publisher(t *testing.T, job []string) {
 	total, err := strconv.Atoi(job[2])
 	if err != nil {
@@ -106,7 +105,7 @@ func publisher(t *testing.T, job []string) {
 	}
 }
 
-// counted is a store that tells how many messages it has ever kept.
+// counted is a store that reports how many messages it has ever stored.
 type counted struct {
 	client.Store
 	n int
@@ -122,7 +121,7 @@ func (c *counted) Load() (client.State, error) {
 type program struct {
 	cmd   *exec.Cmd
 	begin int
-	given chan int // how many messages it had given when it ended
+	given chan int // the number of published messages when it ended
 }
 
 func child(t *testing.T, url, dir string, total int) *program {
@@ -155,7 +154,7 @@ func child(t *testing.T, url, dir string, total int) *program {
 	return p
 }
 
-// kill ends the program at once, and tells how many messages it had given.
+// kill kills the program, and returns how many messages it has published.
 func (p *program) kill() int {
 	p.cmd.Process.Kill()
 	given := <-p.given
@@ -163,7 +162,7 @@ func (p *program) kill() int {
 	return given
 }
 
-// wait waits for the program's own end.
+// wait waits until the program exits.
 func (p *program) wait() error {
 	<-p.given
 	return p.cmd.Wait()

@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long anything may take that is expected to come.
+// patience is how long a test waits for something that must happen.
 const patience = 20 * time.Second
 
 func ctx(t testing.TB) context.Context {
@@ -24,7 +24,7 @@ func ctx(t testing.TB) context.Context {
 	return c
 }
 
-// serve runs a broker, and tells its URL.
+// serve runs a broker, and returns its URL.
 func serve(t testing.TB, o broker.Options) (b *broker.Broker, url string) {
 	t.Helper()
 	o.NoListeners = true
@@ -50,7 +50,7 @@ func serve(t testing.TB, o broker.Options) (b *broker.Broker, url string) {
 	return b, url
 }
 
-// connect is a connected client, closed with the test.
+// connect returns a connected client, which is closed when the test ends.
 func connect(t testing.TB, url string, o client.Options) *client.Client {
 	t.Helper()
 	if o.MaxBackoff == 0 {
@@ -64,7 +64,7 @@ func connect(t testing.TB, url string, o client.Options) *client.Client {
 	return c
 }
 
-// inbox is a handler that keeps what comes.
+// inbox is a handler that collects messages.
 func inbox() (client.Handler, <-chan *client.Received) {
 	ch := make(chan *client.Received, 1<<16)
 	return func(m *client.Received) { ch <- m }, ch
@@ -86,7 +86,7 @@ func publish(t testing.TB, c *client.Client, topic, payload string, q packet.QoS
 	return r
 }
 
-// next is the next message.
+// next returns the next message.
 func next(t testing.TB, ch <-chan *client.Received) *client.Received {
 	t.Helper()
 	select {
@@ -98,7 +98,7 @@ func next(t testing.TB, ch <-chan *client.Received) *client.Received {
 	}
 }
 
-// none fails if there is a message. What might have come must have been waited for.
+// none fails the test if a message has arrived. It does not wait.
 func none(t testing.TB, ch <-chan *client.Received) {
 	t.Helper()
 	select {

@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestMaxFilters: ten filters go in three packets with one identifier, also when the server has lost the session, and the
-// answer is one for all.
+// TestMaxFilters checks that ten filters are sent in three packets with one identifier, also after the server has lost the
+// session, and that the caller gets one result.
 func TestMaxFilters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, p := fixed(t, client.Options{MaxFilters: 4, MinBackoff: time.Millisecond}, packet.Connack{})

@@ -37,8 +37,7 @@ func (m *memory) Commit(rs []client.Record) error {
 	return nil
 }
 
-// TestStore: a client that dies leaves its messages, handshakes and what it has
-// received to the next.
+// TestStore checks that a new client continues with the messages and handshakes of one that has died.
 func TestStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &memory{}
@@ -106,7 +105,7 @@ func TestStore(t *testing.T) {
 	})
 }
 
-// TestStoreFails: nothing leaves that could not be kept, and the client ends.
+// TestStoreFails checks that the client sends nothing that it could not store, and ends.
 func TestStoreFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &memory{}
@@ -133,8 +132,8 @@ func TestStoreOfAnother(t *testing.T) {
 	}
 }
 
-// TestRefused: the reason code and string of the server are in the error, in all
-// versions, and a server without 5.0 is spoken to in 3.1.1.
+// TestRefused checks that the error has the server's reason code and string in all versions, and that the client falls back
+// from 5.0 to 3.1.1.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -144,7 +143,7 @@ func TestRefused(t *testing.T) {
 		if err := <-done; !errors.As(err, &r) || r.Code != packet.NotAuthorized || r.Reason != "not you" || r.Packet != packet.CONNACK {
 			t.Errorf("%v", err)
 		}
-		// 5.0 is refused in its form and in that of 3.1.1.
+		// A server may refuse 5.0 with a CONNACK of either version.
 		for i := range 2 {
 			c, done := dialing(t, f.options(client.Options{ClientID: "c"}))
 			if i == 0 {
@@ -189,7 +188,7 @@ func TestTakenOver(t *testing.T) {
 	}
 }
 
-// TestServers: they are tried in order; each attempt and its end are told.
+// TestServers checks that servers are tried in order, and that each attempt and its result are reported.
 func TestServers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var tried []string
@@ -226,13 +225,13 @@ func TestServers(t *testing.T) {
 		if len(states) != 10 || states[9] != fmt.Sprint(client.Closed, "", 0, false) {
 			t.Errorf("states %q", states)
 		}
-		// Without RetryConnect one round is all.
+		// Without RetryConnect each server is tried once.
 		o.RetryConnect, tried = false, nil
 		_, done = dialing(t, o)
 		if err := <-done; err == nil || len(tried) != 2 {
 			t.Errorf("%v after %d attempts", err, len(tried))
 		}
-		// And it ends with the context of Connect.
+		// The attempts end with the context of Connect.
 		o.RetryConnect, tried = true, nil
 		o.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("nobody is there") }
 		c, err := client.New(o)
@@ -247,8 +246,7 @@ func TestServers(t *testing.T) {
 	})
 }
 
-// TestCleanStart: below 5.0 a session that lives on is begun anew in two steps,
-// and only at the first connection.
+// TestCleanStart checks that an MQTT 3.x client resets a durable session in two steps, and only on its first connection.
 func TestCleanStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -285,7 +283,7 @@ func TestCleanStart(t *testing.T) {
 	})
 }
 
-// TestConnectPacket: everything that Options say is in the CONNECT.
+// TestConnectPacket checks that the CONNECT reflects all Options.
 func TestConnectPacket(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -315,7 +313,7 @@ func TestConnectPacket(t *testing.T) {
 		}
 		c.Close()
 	})
-	// A user and password of the URL, and none below 5.0 without a user name.
+	// The user name and password come from the URL. MQTT 3.x sends no password without a user name.
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		o := f.options(client.Options{Version: packet.V311})
@@ -329,8 +327,8 @@ func TestConnectPacket(t *testing.T) {
 	})
 }
 
-// TestAliases: topics are sent once, also by the server, and wrong aliases end
-// the connection with the code for them.
+// TestAliases checks that each side sends a topic only once, and that a wrong alias ends the connection with its reason
+// code.
 func TestAliases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
@@ -349,7 +347,7 @@ func TestAliases(t *testing.T) {
 				t.Errorf("%s: sent as %q, alias %d", x.topic, m.Topic(), m.Alias)
 			}
 		}
-		for i := range 100 { // one that is not used gives way
+		for i := range 100 { // an unused alias is replaced
 			send(fmt.Sprint("other/", i))
 		}
 		if m := send("other/99"); len(m.Topic()) > 0 && m.Alias == 0 {
@@ -382,12 +380,12 @@ func TestAliases(t *testing.T) {
 	})
 }
 
-// TestLimitsOfServer: what the CONNACK forbids is refused here.
+// TestLimitsOfServer checks that the client enforces the limits in the CONNACK.
 func TestLimitsOfServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		c, done := dialing(t, f.options(client.Options{}))
-		var early []error // of messages that were taken before the limits were known
+		var early []error // for messages that were accepted before the limits were known
 		for _, m := range []client.Message{{Topic: "x", QoS: 2}, {Topic: "x", QoS: 1, Payload: make([]byte, 200)}, {Topic: "x", QoS: 1, HasExpiry: true, Expiry: 1}} {
 			if err := c.PublishAsync(t.Context(), &m, func(_ client.Receipt, err error) { early = append(early, err) }); err != nil {
 				t.Fatal(err)

@@ -37,7 +37,7 @@ func (m *memStore) Commit(rs []Record) error {
 
 func (m *memStore) Close() error { m.closed = true; return nil }
 
-// stateModel says plainly what a State is.
+// stateModel is a simple model of a State.
 type stateModel struct {
 	client string
 	next   uint64
@@ -94,7 +94,7 @@ func (m *stateModel) state() State {
 	return s
 }
 
-// diffState is empty where both are the same.
+// diffState returns the differences, or "" if there are none.
 func diffState(want, got State) string {
 	if want.ClientID == got.ClientID && want.Next == got.Next && slices.Equal(want.In, got.In) &&
 		slices.EqualFunc(want.Out, got.Out, func(a, b Kept) bool {
@@ -114,8 +114,7 @@ func diffState(want, got State) string {
 	return "(-want +got) " + cmp.Diff(short(want), short(got), cmpopts.EquateEmpty())
 }
 
-// drawRecord draws a record of a small world, so that records are often about
-// the same message.
+// drawRecord draws from few values, so that records often concern the same message.
 func drawRecord(t *rapid.T) Record {
 	r := Record{Kind: RecordKind(rapid.IntRange(int(RecordMessage), int(RecordSession)).Draw(t, "kind"))}
 	if r.Kind == RecordSession && rapid.IntRange(0, 3).Draw(t, "rare") > 0 {
@@ -175,7 +174,7 @@ func TestDeleteAt(t *testing.T) {
 	}
 }
 
-// BenchmarkStateApply is the life of one message, where n others are kept.
+// BenchmarkStateApply measures all records of one message while n others are stored.
 func BenchmarkStateApply(b *testing.B) {
 	for _, n := range []int{0, 100_000} {
 		b.Run(fmt.Sprintf("kept=%d", n), func(b *testing.B) {
@@ -200,8 +199,7 @@ func TestMemStoreContract(t *testing.T) {
 	})
 }
 
-// testStore is what each Store must do. open makes an empty one, and reopen
-// opens it again after Close.
+// testStore checks the contract of a Store. open returns an empty one, and reopen opens it again after Close.
 func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store)) {
 	message := func(seq uint64, packet string) Record {
 		return Record{Kind: RecordMessage, Seq: seq, At: uint32(1000 + seq), Packet: []byte(packet)}

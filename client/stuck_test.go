@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestServerTakesNothing: a server that does not read is given up, although
-// PINGREQ cannot leave.
+// TestServerTakesNothing checks that the client disconnects from a server that does not read, although it cannot send a
+// PINGREQ.
 func TestServerTakesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, _ := fixed(t, client.Options{KeepAlive: 10 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -28,8 +28,7 @@ func TestServerTakesNothing(t *testing.T) {
 	})
 }
 
-// TestSlowServer: a server that takes a long packet slowly, but takes it, is not
-// given up.
+// TestSlowServer checks that the client stays connected to a server that reads a long packet slowly.
 func TestSlowServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, p := fixed(t, client.Options{KeepAlive: 10 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -50,8 +49,7 @@ func TestSlowServer(t *testing.T) {
 	})
 }
 
-// TestLongWrite: what the client publishes does not keep it from reading, which
-// the server may wait for.
+// TestLongWrite checks that the client reads while a write is blocked, because the server may be waiting for that.
 func TestLongWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
@@ -71,8 +69,8 @@ func TestLongWrite(t *testing.T) {
 	})
 }
 
-// TestFlood: a server that asks for answers without end and does not read them
-// is not read any more. It costs no more memory than that.
+// TestFlood checks that the client stops reading from a server that provokes answers but does not read them. That bounds its
+// memory.
 func TestFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, p := fixed(t, client.Options{Version: packet.V311, KeepAlive: -1}, packet.Connack{})

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestHint: errors of files and of connections are told apart, and what to try.
+// TestHint checks that file errors and connection errors are distinguished, and have hints.
 func TestHint(t *testing.T) {
 	_, err := LoadTLS(TLSFiles{CAs: []string{"no such file"}})
 	if h := Hint(err); !strings.Contains(h, "path") {

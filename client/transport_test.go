@@ -85,7 +85,7 @@ func TestRefusedUpgrade(t *testing.T) {
 	}
 }
 
-// TestNotMQTT: a server with another protocol is told from one that is broken.
+// TestNotMQTT checks that a server with another protocol is distinguished from a broken one.
 func TestNotMQTT(t *testing.T) {
 	b, _ := serve(t, broker.Options{})
 	ws, err := b.Listen(broker.Listener{URL: "ws://127.0.0.1:0/mqtt"})
@@ -130,7 +130,7 @@ func TestNotMQTT(t *testing.T) {
 	f("ws"+strings.TrimPrefix(safe.URL, "https"), "HTTP 400 Bad Request: Client sent an HTTP request to an HTTPS server", "wss://")
 }
 
-// certificate is one for loopback, and who trusts it.
+// certificate returns a certificate for loopback, and a pool that trusts it.
 func certificate() (tls.Certificate, *x509.CertPool) {
 	s := httptest.NewTLSServer(nil)
 	defer s.Close()
@@ -139,7 +139,7 @@ func certificate() (tls.Certificate, *x509.CertPool) {
 	return s.TLS.Certificates[0], trust
 }
 
-// secured has TLS in front of the server, and tells where.
+// secured puts a TLS proxy in front of the server, and returns its address.
 func secured(t *testing.T, own tls.Certificate, url string) (address string) {
 	t.Helper()
 	_, to, _ := strings.Cut(url, "://")

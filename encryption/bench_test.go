@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// BenchmarkSeal and BenchmarkOpen are the cost of a message of 100 bytes.
+// BenchmarkSeal and BenchmarkOpen measure the cost of a message of 100 bytes.
 func BenchmarkSeal(b *testing.B) {
 	for _, a := range []Algorithm{AES128GCM, ChaCha20Poly1305} {
 		b.Run(a.String(), func(b *testing.B) {
@@ -36,7 +36,7 @@ func BenchmarkOpen(b *testing.B) {
 	}
 }
 
-// member is a device in memory with a key for home/#.
+// member returns a device in memory with a key for home/#.
 func member(b *testing.B, a Algorithm) *Device {
 	b.Helper()
 	private, err := kemX25519.GenerateKey()

@@ -24,7 +24,7 @@ func BenchmarkDelivery(b *testing.B) {
 					from.Encryption, to.Encryption = h.heater, h.grant("reader")
 				}
 				reader, writer := h.dial(to), h.dial(from)
-				underway := make(chan struct{}, 500) // a broker drops what a reader is too slow for
+				underway := make(chan struct{}, 500) // the broker would drop messages for a slow reader
 				h.subscribe(reader, func(*client.Received) { <-underway })
 				_ = h.raw.Close() // it would get all messages, too
 				m := &client.Message{Topic: "home/kitchen", Payload: bytes.Repeat([]byte("x"), size), QoS: 1}
@@ -45,7 +45,7 @@ func BenchmarkDelivery(b *testing.B) {
 	}
 }
 
-// processorTime returns what this process has used, which other programs hardly change.
+// processorTime returns the processor time of this process, which other programs hardly affect.
 func processorTime(b *testing.B) time.Duration {
 	b.Helper()
 	var u syscall.Rusage

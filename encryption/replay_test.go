@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestHistory compares it with a set of all numbers: a new message is accepted in any order, and none twice.
+// TestHistory compares the history with a set of all numbers. New messages are accepted in any order, and none twice.
 func TestHistory(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		x, received := newHistory(), map[uint64]bool{}

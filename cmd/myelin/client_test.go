@@ -162,7 +162,7 @@ func tlsfront(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], port)
 }
 
-// certificates makes an authority, as PEM, and a certificate of it for localhost.
+// certificates creates an authority, as PEM, and a certificate for localhost that it has signed.
 func certificates(ts *testscript.TestScript) (tls.Certificate, []byte) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	ts.Check(err)

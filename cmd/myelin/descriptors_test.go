@@ -24,8 +24,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestFewDescriptors fills a broker that may open few files with more clients than fit. What needs no
-// connection of a client goes on meanwhile: the store, the HTTP server and the control socket.
+// TestFewDescriptors connects more clients than the broker has file descriptors for. The store, the HTTP server and the
+// control socket must keep working.
 func TestFewDescriptors(t *testing.T) {
 	for _, x := range []struct {
 		io             string
@@ -81,7 +81,7 @@ type broker struct {
 	mqtt, web string
 }
 
-// limited starts a broker that may open as many files as the limit says.
+// limited starts a broker with a limit on open files.
 func limited(t *testing.T, dir, io string, limit int) *broker {
 	t.Helper()
 	b := &broker{t: t, file: filepath.Join(dir, "log")}
@@ -192,7 +192,8 @@ func (b *broker) ask(dir string) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// crowd connects n clients, many at a time. Each is let in, and stays, or told that the server is busy.
+// crowd connects n clients, many at a time. Each must be accepted and stay connected, or be refused because the server is
+// busy.
 func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 	var left atomic.Int64
 	left.Store(int64(n))
@@ -221,7 +222,7 @@ func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 	return in, refused
 }
 
-// enter sends a CONNECT, and returns what the CONNACK says.
+// enter sends a CONNECT, and returns the code of the CONNACK.
 func (b *broker) enter() (net.Conn, packet.Reason, error) {
 	c, err := net.DialTimeout("tcp", b.mqtt, patience)
 	if err != nil {
@@ -252,7 +253,7 @@ func (b *broker) enter() (net.Conn, packet.Reason, error) {
 	}
 }
 
-// expect connects the client of a session, and wants every message that was acknowledged, in order.
+// expect resumes a session, and expects every acknowledged message in order.
 func (b *broker) expect(session mqtt.Options, acked []int) {
 	b.t.Helper()
 	next := make([]int, len(acked))

@@ -130,7 +130,7 @@ func contentOf(t *testing.T, dir string) (all []byte) {
 	return all
 }
 
-// answers returns what the API says to all questions that need no further information.
+// answers returns the responses of all API operations that need no parameters.
 func answers(t *testing.T, data string) (all []byte) {
 	t.Helper()
 	c := http.Client{Timeout: patience, Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

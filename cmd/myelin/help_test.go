@@ -11,10 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/cli"
 )
 
-// TestExamples: each example in the help of these commands is run by a script,
-// as it stands there. A script may add flags at its end, such as -C 1, names
-// the port where the example has the usual one, and sets standard input before
-// the command.
+// TestExamples checks that a script runs each example in the help of these commands. The script may append flags such as -C
+// 1, name another port, and set standard input.
 func TestExamples(t *testing.T) {
 	run := regexp.MustCompile(`(?m)^(?:! )?(?:exec|until|exits \d+) (myelin .*)$`)
 	var lines []string
@@ -49,7 +47,7 @@ func TestExamples(t *testing.T) {
 	}
 }
 
-// examplesOf are the examples in a command's help.
+// examplesOf returns the examples in a command's help.
 func examplesOf(t *testing.T, command string) []string {
 	t.Helper()
 	var out bytes.Buffer

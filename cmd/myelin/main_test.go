@@ -102,7 +102,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// patience is how long a script waits for what must come.
+// patience is how long a script waits for something that must happen.
 const patience = time.Minute
 
 type daemonKey struct{}
@@ -158,7 +158,7 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Check(d.cmd.Start())
 	cmd, done := d.cmd, d.done
 	go func() {
-		_ = cmd.Wait() // its state is looked at below
+		_ = cmd.Wait() // its state is checked below
 		_ = log.Close()
 		close(done)
 	}()
@@ -168,7 +168,7 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 	})
 }
 
-// daemonProgram is what runs in the background. tools/test.sh names one with the race detector.
+// daemonProgram returns the program that runs in the background. tools/test.sh names one with the race detector.
 func daemonProgram() string { return cmp.Or(os.Getenv("DAEMON_PROGRAM"), "myelin") }
 
 func lookPath(name, path string) (string, error) {
@@ -250,8 +250,8 @@ func occupy(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], ln.Addr().String())
 }
 
-// connected sends a CONNECT of MQTT 3.1.1 without a keep alive and wants the CONNACK that lets it
-// in. The connection stays until the script ends.
+// connected connects with MQTT 3.1.1 and no keep alive, and expects success. The connection stays open until the script
+// ends.
 func connected(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 2 {
 		ts.Fatalf("usage: connected NETWORK ADDRESS")
@@ -358,7 +358,7 @@ func fetch(ts *testscript.TestScript, neg bool, args []string) {
 	}
 }
 
-// until is for what another program in the background brings about.
+// until waits for an effect of a program in the background.
 func until(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) == 0 {
 		ts.Fatalf("usage: until PROGRAM ARG...")

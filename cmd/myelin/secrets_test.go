@@ -11,8 +11,7 @@ import (
 	"time"
 )
 
-// TestProcessList: when a client connects, other users do not see its password
-// in the list of processes any more.
+// TestProcessList checks that a client has removed its password from the process list by the time it connects.
 func TestProcessList(t *testing.T) {
 	if _, err := os.Stat("/proc/self/cmdline"); err != nil {
 		t.Skip("there is no /proc: ", err)

@@ -17,9 +17,8 @@ import (
 	ports "github.com/myelin-mqtt/myelin/test/port"
 )
 
-// TestSockets: the program serves on sockets that were opened for it, found by their
-// address or by their names, and leaves them where they are. Systemd's own tool opens
-// them where there is one.
+// TestSockets checks that the program serves on inherited sockets, finds them by address or name, and does not remove them.
+// Systemd's tool opens them if it is installed.
 func TestSockets(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("systemd is Linux's")

@@ -79,7 +79,7 @@ func TestLive(t *testing.T) {
 	}
 }
 
-// folder is for what all tests share.
+// folder holds the files that all tests share.
 var folder string
 
 func TestMain(m *testing.M) {
@@ -134,7 +134,7 @@ func TestRemove(t *testing.T) {
 	if err := h.open(ctx); err != nil {
 		t.Fatal(err)
 	}
-	const messages = 7 + 7 + 5 // states, who is online, and what Home Assistant can read
+	const messages = 7 + 7 + 5 // states, presence, and the discovery topics of Home Assistant
 	for limit := time.Now().Add(patience); b.Stats().Retained < messages; time.Sleep(10 * time.Millisecond) {
 		if time.Now().After(limit) {
 			t.Fatalf("%d retained messages, want %d", b.Stats().Retained, messages)

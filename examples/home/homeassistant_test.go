@@ -83,8 +83,8 @@ var choices = map[string][]string{
 	"device_class":     {"temperature °C", "temperature °F", "battery %", "power W", "power kW", "energy Wh", "energy kWh", "door "},
 }
 
-// TestDiscovery: what the devices say to Home Assistant is what its documentation allows, and their states have what the
-// templates read.
+// TestDiscovery checks that the discovery messages follow Home Assistant's documentation, and that the states have the
+// fields that the templates read.
 func TestDiscovery(t *testing.T) {
 	for _, d := range newHouse().devices() {
 		m := d.discovery()

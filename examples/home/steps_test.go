@@ -23,7 +23,7 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the programs into docs/home.md anew")
 
-// patience is how long the tests wait for what must come.
+// patience is how long a test waits for something that must happen.
 const patience = 30 * time.Second
 
 // tutorial runs the programs of docs/home.md with a broker.
@@ -107,7 +107,7 @@ func (x *tutorial) monitor() {
 		says(`thermometers \(down\): . of 2 devices silent for more than 5s: .*kitchen`)
 }
 
-// ask runs the phone until it says what it should. On a busy machine its three seconds may be too short.
+// ask runs the phone until it prints the expected answer. On a busy machine its three seconds may be too short.
 func (x *tutorial) ask(room, want string) {
 	x.t.Helper()
 	var line string
@@ -247,7 +247,7 @@ func (x *tutorial) subscribe(c *client.Client, topic string) <-chan string {
 	return got
 }
 
-// program is a step that runs.
+// program is a running step of the tutorial.
 type program struct {
 	t     *testing.T
 	cmd   *exec.Cmd
@@ -282,7 +282,7 @@ func (x *tutorial) start(name string, args ...string) *program {
 	return p
 }
 
-// kill ends the program without a goodbye.
+// kill ends the program without a DISCONNECT.
 func (p *program) kill() {
 	_ = p.cmd.Process.Kill()
 	for range p.lines {

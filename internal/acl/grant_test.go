@@ -17,7 +17,7 @@ func granting(t testing.TB, text string) *Policy {
 	return p
 }
 
-// TestGrants: what either denies is denied, else one has to allow it.
+// TestGrants checks that a denial by either the grant or the policy wins. Otherwise one of them must allow the access.
 func TestGrants(t *testing.T) {
 	p := parsed(t, "p.yaml", `
 rules:

@@ -117,7 +117,7 @@ func TestIndexKeepsTheOrder(t *testing.T) {
 	})
 }
 
-// TestWorkIsBounded: a condition cannot loop for long, and looks at no names that are very long.
+// TestWorkIsBounded checks that a condition cannot loop for long, and does not evaluate very long names.
 func TestWorkIsBounded(t *testing.T) {
 	list := "[" + strings.TrimSuffix(strings.Repeat("1,", 60), ",") + "]"
 	forever := "true"
@@ -136,7 +136,7 @@ func TestWorkIsBounded(t *testing.T) {
 	}
 }
 
-// TestComputedPatterns: a client whose name is in a regular expression does not choose how long that takes.
+// TestComputedPatterns checks that a client cannot make a regular expression expensive through its name.
 func TestComputedPatterns(t *testing.T) {
 	p := parsed(t, "p.yaml", `rules:
   - {deny: both, topics: '#', when: "not (topic matches '^dev/' + client + '/[0-9]{2}$')"}

@@ -40,8 +40,8 @@ func TestCoversAndMeets(t *testing.T) {
 	}
 }
 
-// names are all topic names of up to five levels of few words: deeper than the
-// filters of the test by two, so that what two filters differ in shows.
+// names returns all topic names of up to five levels, from a few words. They are two levels deeper than the filters, which
+// exposes every difference between two filters.
 func names() (all []string) {
 	words := []string{"", "a", "b", "$s"}
 	row := append([]string(nil), words...)
@@ -60,7 +60,7 @@ func names() (all []string) {
 	return all
 }
 
-// TestPatternsAgainstAllNames: covers is a subset of names, meets a name in common.
+// TestPatternsAgainstAllNames checks that covers means a subset of the names, and meets a common name.
 func TestPatternsAgainstAllNames(t *testing.T) {
 	all := names()
 	filters := rapid.Custom(func(t *rapid.T) string {
@@ -71,7 +71,7 @@ func TestPatternsAgainstAllNames(t *testing.T) {
 				return "#"
 			}
 			f += "/#"
-			if f == "/#" { // its parent is the empty name, which nobody can publish to: it is taken for one, which errs to deny
+			if f == "/#" { // its parent is the empty name, which is invalid but counts as a name; that errs toward denial
 				f = "a/#"
 			}
 		}
@@ -106,7 +106,7 @@ func TestPatternsAgainstAllNames(t *testing.T) {
 	})
 }
 
-// TestPlaceholdersDoNotWiden: a name that is no plain word stands for nothing.
+// TestPlaceholdersDoNotWiden checks that a name with special characters matches nothing in a placeholder.
 func TestPlaceholdersDoNotWiden(t *testing.T) {
 	for _, x := range []struct {
 		pattern, client, user, filter string
@@ -124,8 +124,8 @@ func TestPlaceholdersDoNotWiden(t *testing.T) {
 	}
 }
 
-// TestNamesDoNotLeadPastDenials: a rule that denies something of a client's own is
-// not left aside because the client has a name that no pattern can hold.
+// TestNamesDoNotLeadPastDenials checks that a denial with a placeholder still applies to a client whose name cannot be part
+// of a pattern.
 func TestNamesDoNotLeadPastDenials(t *testing.T) {
 	for name, p := range map[string]*Policy{
 		"yaml":      parsed(t, "p.yaml", "rules: [{deny: both, topics: config/%u/#}, {allow: both, topics: \"#\"}]"),

@@ -167,8 +167,8 @@ pattern readwrite both/%c
 	}
 }
 
-// TestEncodings: a byte-order mark is no part of the first line, comments of a
-// Mosquitto file may have any encoding, and another one than UTF-8 is named.
+// TestEncodings checks that a byte-order mark is ignored, that comments in a Mosquitto file may have any encoding, and that
+// the error names an encoding other than UTF-8.
 func TestEncodings(t *testing.T) {
 	for name, text := range map[string]string{
 		"acl":       "\uFEFFtopic read a\r\n",

@@ -30,7 +30,7 @@ func TestPasswordFile(t *testing.T) {
 			t.Errorf("%s, %q: %v, want %v", user, password, got, want)
 		}
 	}
-	for range 2 { // the second time from what is remembered
+	for range 2 { // the second answer comes from the cache
 		f("ada", "secret", packet.Success)
 		f("ada", "Secret", packet.BadUserNameOrPassword)
 		f("nobody", "secret", packet.BadUserNameOrPassword)
@@ -53,7 +53,7 @@ func TestPasswordFile(t *testing.T) {
 	}
 }
 
-// TestAnonymous: it lets nobody in who shows wrong credentials.
+// TestAnonymous checks that anonymous access does not admit a client with wrong credentials.
 func TestAnonymous(t *testing.T) {
 	g, _ := open(t, Options{Methods: []string{PasswordFile, Anonymous}, PasswordFile: users1, Listeners: map[string][]string{"tcp://other": {}, "tcp://open": {Anonymous}}})
 	for _, x := range []struct {
@@ -92,8 +92,7 @@ func TestOpenRefuses(t *testing.T) {
 	}
 }
 
-// TestReload: a new file counts, also for what was remembered; one with a fault
-// changes nothing.
+// TestReload checks that a new file also overrides cached results, and that an invalid file changes nothing.
 func TestReload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := write(t, "users", "")
@@ -120,7 +119,7 @@ func TestReload(t *testing.T) {
 			t.Error(err)
 		}
 		f("two", packet.Success)
-		// It is seen without a signal, when it has come to rest.
+		// The file is reloaded without a signal when it has stopped changing.
 		set("ada:" + newHash([]byte("three")) + "\n#\n")
 		for range 2 {
 			if err := g.eachFile(reloadIfChanged); err != nil {
@@ -139,7 +138,7 @@ func TestReload(t *testing.T) {
 	})
 }
 
-// TestBusy: what waits for the hashers is bounded, and nobody waits for nothing.
+// TestBusy checks that the queue of the hashers is bounded, and that every waiting client gets an answer.
 func TestBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, Workers: 1, Queue: 2})
@@ -164,8 +163,8 @@ func TestBusy(t *testing.T) {
 	})
 }
 
-// TestLate: who has waited for too long is not worked for, so that those behind him
-// get in; and the authenticator says for how long they wait.
+// TestLate checks that a request that has waited too long is skipped, so that later ones succeed, and that the authenticator
+// reports the delay.
 func TestLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, Workers: 1, Patience: 4 * time.Second})
@@ -197,8 +196,8 @@ func TestLate(t *testing.T) {
 	})
 }
 
-// TestSlowDown: each refusal of a user takes twice as long as the one before, up
-// to the most; a right password takes no time; what is forgotten, is.
+// TestSlowDown checks that each refusal of a user takes twice as long as the last, up to a maximum. A correct password is
+// not delayed, and old refusals expire.
 func TestSlowDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, SlowDown: time.Second, SlowDownMax: 5 * time.Second})
@@ -213,17 +212,17 @@ func TestSlowDown(t *testing.T) {
 		for _, d := range []time.Duration{1, 2, 4, 5, 5} {
 			f("192.0.2.1", "ada", "x", d*time.Second)
 		}
-		f("192.0.2.2", "ada", "x", 5*time.Second) // the user, wherever from
+		f("192.0.2.2", "ada", "x", 5*time.Second) // the same user from any address
 		f("192.0.2.1", "ada", "secret", 0)
-		f("192.0.2.1", "bob", "x", 2*time.Second) // the address, its second beyond the free ones
+		f("192.0.2.1", "bob", "x", 2*time.Second) // the second delayed refusal of this address
 		f("192.0.2.1", "", "", 0)
 		time.Sleep(time.Hour)
 		f("192.0.2.1", "ada", "x", time.Second)
 	})
 }
 
-// TestManyAtOnce: an address with many refusals under way is not asked for more
-// passwords, and others are.
+// TestManyAtOnce checks that no more passwords are verified for an address with many pending refusals, and that other
+// addresses are not affected.
 func TestManyAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, SlowDown: time.Second, SlowDownMax: time.Minute})
@@ -293,8 +292,7 @@ func TestVerifiedIsForgotten(t *testing.T) {
 	})
 }
 
-// TestCreateAndHashPlain: a file is made anew, with each kind of hash, and plain
-// passwords are hashed once.
+// TestCreateAndHashPlain creates a file with each kind of hash, and checks that plain passwords are hashed only once.
 func TestCreateAndHashPlain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	if err := HashPlain(file, PBKDF2); !errors.Is(err, fs.ErrNotExist) {
@@ -404,7 +402,7 @@ func TestEdit(t *testing.T) {
 	}
 }
 
-// TestEditsAtOnce: nobody's change is lost.
+// TestEditsAtOnce checks that no concurrent change is lost.
 func TestEditsAtOnce(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	var wg sync.WaitGroup
@@ -421,8 +419,7 @@ func TestEditsAtOnce(t *testing.T) {
 	}
 }
 
-// TestFair: who comes with a thousand passwords at a time keeps nobody out but
-// himself, and does not have the others wait.
+// TestFair checks that a client that tries a thousand passwords at once neither locks out nor delays others.
 func TestFair(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const most = 100
@@ -431,7 +428,7 @@ func TestFair(t *testing.T) {
 		g.pool.enqueue("", func(bool) { <-held })
 		synctest.Wait()
 		var mu sync.Mutex
-		var order []string // who was answered, and how
+		var order []string // the answers by client
 		come := func(address, password string) {
 			r := &broker.AuthRequest{Client: &broker.Client{Username: "ada", Address: address + ":5000"}, Password: []byte(password)}
 			g.Auth(r, func(a broker.AuthAnswer) {

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// prove runs an exchange of SCRAM, and returns its end.
+// prove runs a SCRAM exchange, and returns its result.
 func prove(t *testing.T, g *Authenticator, who *broker.Client, again bool, user, password string) packet.Reason {
 	t.Helper()
 	c := scram.Client{User: user, Password: []byte(password)}
@@ -49,7 +49,7 @@ func TestSCRAM(t *testing.T) {
 	if got := prove(t, g, &broker.Client{Username: "eve"}, false, "ada", "secret"); got != packet.NotAuthorized {
 		t.Errorf("with another user name in the CONNECT: %v", got)
 	}
-	// Again on a connection: the same user only.
+	// Re-authentication accepts only the same user.
 	if got := prove(t, g, &broker.Client{Username: "ada"}, true, "ada", "secret"); got != packet.Success {
 		t.Error(got)
 	}

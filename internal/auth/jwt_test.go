@@ -74,8 +74,7 @@ func show(g *Authenticator, token string) broker.AuthAnswer {
 	return ask(g, &broker.AuthRequest{Client: &broker.Client{ID: "c", Version: packet.V5}, Password: []byte(token)})
 }
 
-// TestTokensOfAllKinds: each algorithm with its key, and no key with an algorithm
-// that is not its own.
+// TestTokensOfAllKinds checks that each algorithm works with its key, and that no key works with another algorithm.
 func TestTokensOfAllKinds(t *testing.T) {
 	r, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
@@ -120,7 +119,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 				}
 			}
 		}
-		// The file's text as a secret, which everybody may know.
+		// The public key's text must not work as a shared secret.
 		if k.name != "secret" {
 			for _, text := range []string{k.file, strings.TrimSpace(k.file)} {
 				if a := show(g, sign(t, jose.HS256, []byte(text), "", ada())); a.Code != packet.BadUserNameOrPassword {
@@ -197,7 +196,7 @@ func TestClaims(t *testing.T) {
 			t.Errorf("%q is let in", token)
 		}
 	}
-	// As the data of an enhanced authentication, and again, for the same user only.
+	// A token also works in enhanced authentication. Re-authentication accepts only the same user.
 	r := &broker.AuthRequest{Client: &broker.Client{ID: "c", Username: "ada"}, Method: TokenMethod, Data: []byte(sign(t, jose.HS256, []byte(secret), "", good()))}
 	if a := ask(g, r); a.Code != packet.Success {
 		t.Error(a)
@@ -238,8 +237,8 @@ func TestKeyFiles(t *testing.T) {
 	}
 }
 
-// TestKeysFromURL: they are fetched, kept while the server fails, and fetched again
-// for a key that is not known, but not for every token that names one.
+// TestKeysFromURL checks that keys are fetched, and kept while the server fails. An unknown key causes another fetch, at a
+// limited rate.
 func TestKeysFromURL(t *testing.T) {
 	_, one, _ := ed25519.GenerateKey(rand.Reader)
 	_, two, _ := ed25519.GenerateKey(rand.Reader)
@@ -279,7 +278,7 @@ func TestKeysFromURL(t *testing.T) {
 	}
 	f(one, "1", packet.ServerUnavailable) // fail closed
 	text.Store(set(map[string]ed25519.PrivateKey{"1": one}))
-	after(fetchGap / 2) // while there are no keys at all, they are asked for sooner
+	after(fetchGap / 2) // without any keys, the next fetch comes sooner
 	f(one, "1", packet.Success)
 	n := asked.Load()
 	for range 5 {
@@ -311,7 +310,7 @@ func TestKeysFromURL(t *testing.T) {
 	f(two, "", packet.Success)
 }
 
-// TestKeyFilesAreFollowed without a signal.
+// TestKeyFilesAreFollowed checks that changed key files are reloaded without a signal.
 func TestKeyFilesAreFollowed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		file := write(t, "s", secret)
@@ -333,7 +332,7 @@ func TestKeyFilesAreFollowed(t *testing.T) {
 	})
 }
 
-// FuzzToken: no token is let in but those that the keys have signed.
+// FuzzToken checks that only tokens signed with the keys are accepted.
 func FuzzToken(f *testing.F) {
 	good := sign(f, jose.HS256, []byte(secret), "", map[string]any{"sub": "ada", "exp": 1 << 39})
 	f.Add(good)
@@ -356,7 +355,7 @@ func FuzzToken(f *testing.F) {
 	})
 }
 
-// FuzzClaims: whatever is signed, reading it ends, and gives a name to who is let in.
+// FuzzClaims checks that parsing any signed claims terminates, and that an accepted client has a name.
 func FuzzClaims(f *testing.F) {
 	f.Add(`{"sub":"ada","exp":1e9,"nbf":1,"aud":["a"],"acl":[{"allow":"both","topics":["#"]}]}`)
 	f.Add(`{"sub":"","exp":1e999}`)

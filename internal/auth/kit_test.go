@@ -57,7 +57,7 @@ func ask(g *Authenticator, r *broker.AuthRequest) broker.AuthAnswer {
 	return <-done
 }
 
-// login shows a user name and a password.
+// login authenticates with a user name and a password.
 func login(g *Authenticator, user, password string) packet.Reason {
 	r := &broker.AuthRequest{Client: &broker.Client{ID: "c", Username: user, Version: packet.V5}}
 	if password != "" {

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestPrepareChangesNothing: before Commit, and where a part has a fault, the old methods and users count. A file that
-// was read for a change that did not come is still followed.
+// TestPrepareChangesNothing checks that the old methods and users apply before Commit, and after an error. A file that was
+// read for an abandoned change is still watched.
 func TestPrepareChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ada, eve := "ada:"+newHash([]byte("x"))+"\n", "eve:"+newHash([]byte("x"))+"\n"
@@ -48,8 +48,8 @@ func TestPrepareChangesNothing(t *testing.T) {
 	})
 }
 
-// TestFollowedFileWithFault: whatever becomes of the file, its users stay, and nobody else comes in; the log has one
-// line.
+// TestFollowedFileWithFault checks that the users stay the same when their file becomes unusable, and that this is logged
+// once.
 func TestFollowedFileWithFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for what, spoil := range map[string]func(file string) error{
@@ -79,7 +79,7 @@ func TestFollowedFileWithFault(t *testing.T) {
 	})
 }
 
-// TestDeleteLastUser: the file then says that there is nobody, which is no fault, and the user is out.
+// TestDeleteLastUser checks that deleting the last user leaves a valid file, and locks that user out.
 func TestDeleteLastUser(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users")
 	if _, err := Edit(file, []Change{{User: "ada", Password: []byte("x")}}); err != nil {
@@ -97,7 +97,8 @@ func TestDeleteLastUser(t *testing.T) {
 	}
 }
 
-// TestListenerThatIsLeftOut stays open until a restart, and never for more than the options allow.
+// TestListenerThatIsLeftOut checks that a removed listener, which stays open until a restart, admits no more clients than
+// the options allow.
 func TestListenerThatIsLeftOut(t *testing.T) {
 	const old = "tcp://127.0.0.1:1883"
 	for what, x := range map[string]struct {

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestStands: who is connected stays as long as what let him in does.
+// TestStands checks that a client stays connected as long as its credentials are valid.
 func TestStands(t *testing.T) {
 	const first, second = "an-example-secret-of-more-than-32-bytes", "another-example-secret-of-32-bytes-and-more"
 	ada, eve := "ada:"+newHash([]byte("one"))+"\n", "eve:"+newHash([]byte("one"))+"\n"
@@ -88,7 +88,7 @@ func TestStands(t *testing.T) {
 	check("no methods at all")
 }
 
-// TestStandsWhereEverybodyCould: who came while nobody was asked is, from then on.
+// TestStandsWhereEverybodyCould checks that clients that connected without authentication are checked once it is required.
 func TestStandsWhereEverybodyCould(t *testing.T) {
 	g, _ := open(t, Options{})
 	a := ask(g, &broker.AuthRequest{Client: &broker.Client{Username: "ada"}})

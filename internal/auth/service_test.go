@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// answering is a service without a network, for tests whose time is made.
+// answering is a service without a network, for tests with a simulated clock.
 type answering struct {
 	mu   sync.Mutex
 	text string // "": it fails
@@ -93,7 +93,7 @@ func TestService(t *testing.T) {
 			f(text, "p", packet.ServerUnavailable)
 			f(`{"allow":true}`, "p", packet.Success) // the breaker is closed
 		}
-		// What is remembered, as long as it says, and a minute at most.
+		// An answer is cached as long as the service says, and for a minute at most.
 		f(`{"allow":true,"cache":3600}`, "kept", packet.Success)
 		f(`{"allow":false}`, "kept", packet.Success)
 		f(`{"allow":false}`, "other", packet.BadUserNameOrPassword)
@@ -106,15 +106,15 @@ func TestService(t *testing.T) {
 	})
 }
 
-// TestServiceFails: nobody is let in, nobody waits long, and the service is left
-// alone until it works again.
+// TestServiceFails checks that clients are refused quickly while the service fails, and that the service is spared until it
+// works again.
 func TestServiceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &answering{hold: make(chan struct{})}
 		g, log := openService(t, s)
 		start := time.Now()
 		codes := make(chan packet.Reason, 100)
-		for range 11 { // two are asked, eight wait, one is told to come later
+		for range 11 { // two requests are sent, eight wait, and one is refused as busy
 			r := &broker.AuthRequest{Client: &broker.Client{Username: "ada"}, Password: []byte("p")}
 			g.Auth(r, func(a broker.AuthAnswer) { codes <- a.Code })
 		}
@@ -148,7 +148,7 @@ func TestServiceFails(t *testing.T) {
 	})
 }
 
-// FuzzDecision: an answer that is not understood lets nobody in.
+// FuzzDecision checks that an invalid answer admits no client.
 func FuzzDecision(f *testing.F) {
 	f.Add(`{"allow":true,"username":"a","rules":[{"deny":"both","topics":["#"]}],"cache":1e300,"expires":-1}`)
 	f.Fuzz(func(t *testing.T, text string) {

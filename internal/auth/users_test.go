@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/scram"
 )
 
-// TestHashesOfOthers: what mosquitto_passwd and htpasswd write.
+// TestHashesOfOthers verifies hashes that mosquitto_passwd and htpasswd have written.
 func TestHashesOfOthers(t *testing.T) {
 	u, err := loadUsers("testdata/mosquitto.users", nil)
 	if err != nil {
@@ -96,8 +96,8 @@ func TestFaultsOfUsers(t *testing.T) {
 	}
 }
 
-// TestBadLine: it costs its user, also where another line is good, and nobody else.
-// A byte-order mark and UTF-16 make no difference.
+// TestBadLine checks that a bad line locks out only its user, even one that also has a valid line. A byte-order mark and
+// UTF-16 make no difference.
 func TestBadLine(t *testing.T) {
 	one, two := newHash([]byte("one")), newHash([]byte("two"))
 	text := "ada:" + one + "\r\nbob:" + one + "\r\nbob:" + two + "\r\neve:" + one + "\r\neve:plain\r\ncat:$7$1\r\ncat:" + one + "\r\nnonsense\r\nk\xFCche:" + one + "\r\n"
@@ -125,7 +125,7 @@ func TestBadLine(t *testing.T) {
 	}
 }
 
-// wide is ASCII text as UTF-16.
+// wide encodes ASCII text as UTF-16.
 func wide(s string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {
@@ -134,8 +134,7 @@ func wide(s string) string {
 	return b.String()
 }
 
-// TestStandIn: who does not exist is held against the same hash each time, and
-// not all against one.
+// TestStandIn checks that an unknown user is always compared with the same hash, and that not all unknown users share one.
 func TestStandIn(t *testing.T) {
 	u, err := loadUsers("testdata/mosquitto.users", []byte("key"))
 	if err != nil {
@@ -155,8 +154,8 @@ func TestStandIn(t *testing.T) {
 	}
 }
 
-// FuzzUsers: whatever a password file holds, reading it ends, what is read can be
-// hashed against, and no fault shows a hash.
+// FuzzUsers checks that parsing any password file terminates, that the parsed hashes are usable, and that no error reveals a
+// hash.
 func FuzzUsers(f *testing.F) {
 	for _, name := range []string{"testdata/mosquitto.users", "testdata/faults.users"} {
 		text, err := os.ReadFile(name)

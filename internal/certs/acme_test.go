@@ -16,9 +16,8 @@ func TestCheckDomain(t *testing.T) {
 	}
 }
 
-// TestChallengeIsNobody: the connection that an authority makes to look at this
-// server has no client's certificate, whatever the listener asks for, and must not
-// pass for a client's.
+// TestChallengeIsNobody checks that an authority's challenge connection is not mistaken for a client. It has no client
+// certificate, whatever the listener requires.
 func TestChallengeIsNobody(t *testing.T) {
 	w := newWorld(t)
 	issuer, err := NewIssuer(IssuerOptions{Domains: []string{"a.example", "b.example"}, Cache: w.path("acme"), Logger: w.o.Logger})

@@ -27,7 +27,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// log is what a set logs.
+// log collects the log of a set.
 type log struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -86,7 +86,7 @@ func (w *world) write(name, text string) string {
 	return w.path(name)
 }
 
-// client is a client that trusts the authority and shows a certificate, nil: none.
+// client returns a client that trusts the authority and presents a certificate, unless that is nil.
 func (w *world) client(show *pki.Leaf) *tls.Config {
 	c := &tls.Config{RootCAs: pki.Pool(w.ca), ServerName: "localhost"}
 	if show != nil {
@@ -95,7 +95,7 @@ func (w *world) client(show *pki.Leaf) *tls.Config {
 	return c
 }
 
-// shake makes a handshake, and gives what both ends say about it.
+// shake runs a handshake, and returns the results of both ends.
 func shake(t *testing.T, s *Set, client *tls.Config) (server, peer tls.ConnectionState, refused, failed error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -152,8 +152,7 @@ func TestServerName(t *testing.T) {
 	}
 }
 
-// TestChain: clients are shown the authorities between a certificate and its root, although its file has the
-// certificate alone.
+// TestChain checks that clients get the intermediate certificates, even if the certificate's file lacks them.
 func TestChain(t *testing.T) {
 	w := newWorld(t)
 	sub := w.ca.Sub("sub")
@@ -221,7 +220,7 @@ func TestProtocolsAndVersions(t *testing.T) {
 	versions(0, tls.VersionTLS12, false, true, false)
 }
 
-// TestRSAKeyExchange: old modems have no other, and get it only where it is allowed.
+// TestRSAKeyExchange checks that RSA key exchange, which old modems need, works only if it is allowed.
 func TestRSAKeyExchange(t *testing.T) {
 	w := newWorld(t)
 	w.o.RSAKeyExchange = true
@@ -290,8 +289,8 @@ func TestClients(t *testing.T) {
 	}
 }
 
-// TestRevocation: what a list names is refused, and so is who cannot be looked up,
-// unless the set is lenient.
+// TestRevocation checks that revoked certificates are refused. So are those with an unknown status, unless the set is
+// lenient.
 func TestRevocation(t *testing.T) {
 	w := newWorld(t)
 	sub := w.ca.Sub("sub")
@@ -331,8 +330,8 @@ func TestRevocation(t *testing.T) {
 	}
 }
 
-// TestResumed: a session goes on over a reload of the server's certificate, and
-// not over one of what clients are judged by.
+// TestResumed checks that a TLS session survives a reload of the server's certificate, but not a change in how clients are
+// verified.
 func TestResumed(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		w := newWorld(t)
@@ -394,11 +393,11 @@ func TestResumed(t *testing.T) {
 		if err := s.Use(w.o); err != nil {
 			t.Fatal(err)
 		}
-		connect("after another authority", false, "") // the client has nothing to show that is asked for
+		connect("after another authority", false, "") // the client has no certificate that the server asks for
 	}
 }
 
-// TestFaults: every fault of a set is found in one go, and says where it is.
+// TestFaults checks that all errors of a set are reported together, with their places.
 func TestFaults(t *testing.T) {
 	w := newWorld(t)
 	other := w.ca.Server("other")
@@ -510,8 +509,7 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
-// TestBrokenSetIsRefused: the set before it stays, and the log and the figures say
-// so.
+// TestBrokenSetIsRefused checks that the previous set stays in use, and that the log and the statistics report that.
 func TestBrokenSetIsRefused(t *testing.T) {
 	w := newWorld(t)
 	s := w.open()
@@ -548,8 +546,8 @@ func TestBrokenSetIsRefused(t *testing.T) {
 	}
 }
 
-// TestWatch: files that are written in place, replaced, or exchanged by a link are
-// taken when they have come to rest; broken ones when they are whole.
+// TestWatch checks that files are reloaded when they have stopped changing, whether they are overwritten, replaced or
+// relinked. Broken files are reloaded when they are valid again.
 func TestWatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -591,7 +589,7 @@ func TestWatch(t *testing.T) {
 		link("3")
 		after("and another", 7*time.Second, 2, 0, false)
 		good, _ := os.ReadFile(w.path("3/tls.crt"))
-		for range 20 { // somebody writes and writes
+		for range 20 { // the file keeps changing
 			f, err := os.OpenFile(w.path("3/tls.crt"), os.O_APPEND|os.O_WRONLY, 0)
 			if err != nil {
 				t.Fatal(err)
@@ -618,7 +616,7 @@ func TestWatch(t *testing.T) {
 	})
 }
 
-// TestWatchOff: without an interval nothing but the clock has an effect.
+// TestWatchOff checks that files are not reloaded without an interval. Only the clock has an effect then.
 func TestWatchOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -647,7 +645,7 @@ func TestWatchOff(t *testing.T) {
 	})
 }
 
-// TestExpiryIsLogged while nobody touches the files: when they come near, and when they are there.
+// TestExpiryIsLogged checks that the log reports certificates that expire soon or have expired, even if no file changes.
 func TestExpiryIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -688,7 +686,7 @@ func TestExpiryIsLogged(t *testing.T) {
 	})
 }
 
-// answer is an OCSP answer; 0 is good, 1 revoked.
+// answer returns an OCSP response; 0 is good, 1 revoked.
 func answer(t testing.TB, serial *big.Int, status int, next time.Time) []byte {
 	t.Helper()
 	var b ocspBasic
@@ -751,8 +749,8 @@ func TestStaple(t *testing.T) {
 	f(answer(t, serial, 0, later), "for another certificate, but this one requires its own", "", false)
 }
 
-// TestRenewedWithoutAnswer: a renewed certificate is taken although the file beside it
-// has the answer for the old one.
+// TestRenewedWithoutAnswer checks that a renewed certificate is accepted while the OCSP file still has the response for the
+// old one.
 func TestRenewedWithoutAnswer(t *testing.T) {
 	w := newWorld(t)
 	w.o.Certificates[0].OCSP = w.write("ocsp.der", string(answer(t, w.server.X509.SerialNumber, 0, time.Now().Add(time.Hour))))
@@ -826,14 +824,14 @@ func TestTemplates(t *testing.T) {
 	}
 }
 
-// FuzzParse: whatever is in the files, reading them ends.
+// FuzzParse checks that parsing terminates for any content of the files.
 func FuzzParse(f *testing.F) {
 	f.Add([]byte("-----BEGIN CERTIFICATE-----\nAA==\n-----END CERTIFICATE-----\n"), "{cn}-{o}")
 	f.Add([]byte{0x30, 3, 0x0a, 1, 3}, "cn")
 	ca := pki.New(f.TempDir(), "ca")
 	bad := ca.Client("bad")
 	revoked := ca.Revoke("ca.crl", time.Now().Add(time.Hour), bad.X509)
-	for _, files := range [][]string{{ca.File, revoked}, {bad.Cert, bad.Key}} { // a list beside who signed it gets furthest
+	for _, files := range [][]string{{ca.File, revoked}, {bad.Cert, bad.Key}} { // a list together with its issuer reaches the most code
 		text, err := os.ReadFile(pki.Join(ca.File+".both", files...))
 		if err != nil {
 			f.Fatal(err)
@@ -858,8 +856,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// TestTrusts: who is connected stays while its authority is one, and its certificate is
-// not revoked; nothing else matters.
+// TestTrusts checks that a client stays connected exactly as long as its authority is trusted and its certificate is not
+// revoked.
 func TestTrusts(t *testing.T) {
 	w := newWorld(t)
 	other := pki.New(w.dir, "other")

@@ -35,7 +35,7 @@ func TestOwnBroker(t *testing.T) {
 	left(t, b)
 }
 
-// left says what is left in a broker when its connections are gone.
+// left describes the state that remains in a broker after its connections have ended.
 func left(t *testing.T, b *broker.Broker) {
 	t.Helper()
 	deadline := time.Now().Add(5 * time.Second)
@@ -50,7 +50,7 @@ func left(t *testing.T, b *broker.Broker) {
 	}
 }
 
-// TestOwnBrokerOtherwise: so it does over WebSocket, and with the older versions.
+// TestOwnBrokerOtherwise does the same over WebSocket, and with the older versions.
 func TestOwnBrokerOtherwise(t *testing.T) {
 	t.Parallel()
 	b, tcp := own(t, broker.Options{})
@@ -73,8 +73,8 @@ func TestOwnBrokerOtherwise(t *testing.T) {
 	left(t, b)
 }
 
-// TestAbsent: what a server says that it has not is absent, and it is found out
-// whether it holds to that.
+// TestAbsent checks that a feature that the server does not offer is reported as absent, and that the server is tested for
+// refusing it.
 func TestAbsent(t *testing.T) {
 	_, address := own(t, broker.Options{Retain: broker.RetainOptions{Disabled: true}, TopicAliasMaximum: -1, RefuseEmptyClientID: true})
 	found := judged(t, options(t, address, "retained", "retain-unavailable", "topic-alias", "alias-maximum", "client-id-empty", "connack", "will-retained"))
@@ -97,13 +97,13 @@ func TestAbsent(t *testing.T) {
 	}
 }
 
-// nobody may do anything.
+// nobody is an Authorizer that denies everything.
 type nobody struct{}
 
 func (nobody) Access(*broker.AccessRequest, func()) broker.Decision { return broker.Deny }
 func (nobody) Epoch() uint32                                        { return 0 }
 
-// TestDenied: that access is denied is no broken promise.
+// TestDenied checks that denied access does not count as a broken promise.
 func TestDenied(t *testing.T) {
 	_, address := own(t, broker.Options{Authorizer: nobody{}})
 	o := options(t, address)
@@ -132,7 +132,7 @@ func (gate) Auth(r *broker.AuthRequest, done func(broker.AuthAnswer)) {
 	done(broker.AuthAnswer{Code: packet.BadUserNameOrPassword, Reason: "no such user"})
 }
 
-// TestCredentials: a server that lets nobody in has no findings.
+// TestCredentials checks that a server that refuses all clients produces no findings.
 func TestCredentials(t *testing.T) {
 	_, address := own(t, broker.Options{Authenticator: gate{}})
 	o := options(t, address, "qos-0")
@@ -146,7 +146,7 @@ func TestCredentials(t *testing.T) {
 		t.Errorf("got %s: %s, %v", f.Status, f.Detail, f.Packets)
 	}
 
-	// The packets of a broken promise show how it came to that, and no password.
+	// The packets of a broken promise show its cause, but no password.
 	o = options(t, faulty.Server(t, address, faulty.Lose(true, packet.PUBACK)), "qos-1")
 	o.Username, o.Password, o.Patience = "anna", []byte("secret"), 100*time.Millisecond
 	text := ""
@@ -197,7 +197,7 @@ func TestSilentServer(t *testing.T) {
 	}
 }
 
-// TestFar: a server that is far away is no worse than one that is near.
+// TestFar checks that a distant server gets the same findings as a near one.
 func TestFar(t *testing.T) {
 	t.Parallel()
 	_, address := own(t, broker.Options{})
@@ -210,7 +210,7 @@ func TestFar(t *testing.T) {
 	}
 }
 
-// TestTimeLimit: a check that takes too long is not known, and leaves nothing.
+// TestTimeLimit checks that a check that takes too long has an unknown result, and leaves no state behind.
 func TestTimeLimit(t *testing.T) {
 	b, address := own(t, broker.Options{})
 	o := options(t, address, "session-expiry", "will-delay", "ping")
@@ -227,8 +227,7 @@ func TestTimeLimit(t *testing.T) {
 	left(t, b)
 }
 
-// TestInterrupted: the end of the context ends the run soon, with what was
-// found, and what was made is removed.
+// TestInterrupted checks that a cancelled run ends soon, returns its findings so far, and cleans up.
 func TestInterrupted(t *testing.T) {
 	b, address := own(t, broker.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
@@ -248,7 +247,7 @@ func TestInterrupted(t *testing.T) {
 	left(t, b)
 }
 
-// TestNoServer: nobody there, somebody else there, somebody who hangs up.
+// TestNoServer tries a closed port, a server with another protocol, and a server that closes the connection.
 func TestNoServer(t *testing.T) {
 	for name, x := range map[string]struct {
 		serve func(net.Conn)
@@ -357,7 +356,7 @@ func TestChoose(t *testing.T) {
 	}
 	seen := map[string]bool{}
 	for _, e := range List() {
-		// A check that has a group's name can be asked for as the group only.
+		// A check with the name of a group could only be selected with that group.
 		if seen[e.Name] || e.About == "" {
 			t.Errorf("%q appears twice, or says nothing", e.Name)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/faulty"
 )
 
-// TestBroken: a check finds the fault that it is there for, and says which it is.
+// TestBroken checks that each check finds and describes its fault.
 func TestBroken(t *testing.T) {
 	t.Parallel()
 	_, address := own(t, broker.Options{MaxPacketSize: 300 << 10, MaxConnectSize: 128 << 10})
@@ -105,7 +105,7 @@ func TestBroken(t *testing.T) {
 			return [][]byte{b}
 		}},
 		{"session-receive", "arrives twice", func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
-			// After coming back the message is another one.
+			// The message is different after the reconnect.
 			present := fromServer && packet.FrameType(b) == packet.CONNACK && b[2]&1 == 1
 			if w.Back = w.Back || present; w.Back && !fromServer && packet.FrameType(b) == packet.PUBLISH {
 				var p packet.Publish
@@ -175,7 +175,7 @@ func TestBroken(t *testing.T) {
 				return f, f.Status == Broken && strings.Contains(f.Detail, x.says) && len(f.Packets) > 0
 			}
 			f, ok := found()
-			for !ok && o.Patience < 15*time.Second { // on a busy machine more than what the fault holds back comes late
+			for !ok && o.Patience < 15*time.Second { // on a busy machine, other packets than the delayed one are late, too
 				o.Patience *= 4
 				o.Quiet *= 6 // a message that must not come may be late, too
 				f, ok = found()

@@ -22,7 +22,7 @@ func own(t testing.TB, o broker.Options) (b *broker.Broker, address string) {
 	return inprocess.Start(t, o, broker.Listener{URL: "tcp://127.0.0.1:0"})
 }
 
-// options are for a server that is near.
+// options returns the options for a nearby server.
 func options(t testing.TB, address string, only ...string) Options {
 	t.Helper()
 	target, err := dial.Parse(address)
@@ -47,7 +47,7 @@ func judged(t testing.TB, o Options) map[string]Finding {
 	return found
 }
 
-// far puts a line in front of a broker that takes its time each way.
+// far puts a proxy in front of a broker that delays both directions.
 func far(t testing.TB, address string, delay time.Duration) string {
 	t.Helper()
 	type piece struct {

@@ -19,8 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
-// secured puts TLS in front of a broker, with a certificate of its own that is
-// good until end.
+// secured puts TLS in front of a broker, with a self-signed certificate that is valid until end.
 func secured(t *testing.T, address string, end time.Time, change func(*tls.Config)) (url string, roots *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -99,7 +98,7 @@ func TestTLS(t *testing.T) {
 		t.Errorf("got %v", f.Values)
 	}
 
-	// Nobody should speak these any more, and nobody verifies here.
+	// These versions are obsolete, and the certificate is not verified here.
 	url, _ = secured(t, address, month, func(c *tls.Config) { c.MinVersion = tls.VersionTLS10 })
 	o = options(t, url, "tls")
 	o.Net.TLS = &tls.Config{InsecureSkipVerify: true}

@@ -107,7 +107,7 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// TestBreaks: five breaks lose a request, and five lose an answer, so that the device sends again what has arrived.
+// TestBreaks loses five requests and five responses. After a lost response the device repeats a message that has arrived.
 func TestBreaks(t *testing.T) {
 	r := run(t, "breaks", false)
 	for name, x := range r {

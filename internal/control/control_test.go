@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// TestSocket: its mode, one that a killed broker has left, and a directory whose
-// path is longer than an address of a socket may be.
+// TestSocket checks the socket's mode, a stale socket of a killed broker, and a directory whose path is too long for a
+// socket address.
 func TestSocket(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("modes and links of files")

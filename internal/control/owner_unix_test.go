@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// TestGive: what root makes in a broker's directory is the broker's.
+// TestGive checks that files that root creates in a broker's directory belong to the broker's user.
 func TestGive(t *testing.T) {
 	if os.Geteuid() != 0 {
 		t.Skip("only root gives files away")

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/transport/ws"
 )
 
-// BenchmarkWrite writes packets of some sizes to a server that reads them away.
+// BenchmarkWrite writes packets of several sizes to a server that discards them.
 func BenchmarkWrite(b *testing.B) {
 	for _, scheme := range []string{"tcp", "ws"} {
 		ln := serve(b, listen(b, "tcp", "127.0.0.1:0"), func(c net.Conn) {
@@ -68,7 +68,7 @@ func BenchmarkRead(b *testing.B) {
 				if err != nil {
 					b.Fatal(err)
 				}
-				p := make([]byte, 64<<10) // as the client has it when it hears much
+				p := make([]byte, 64<<10) // like the buffer of a busy client
 				b.SetBytes(int64(n))
 				b.ReportAllocs()
 				for have := 0; b.Loop(); have -= n {

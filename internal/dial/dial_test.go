@@ -17,7 +17,7 @@ import (
 	"time"
 )
 
-// where starts an echo for each scheme and tells its address.
+// where starts an echo server for each scheme, and returns its address.
 func where(t *testing.T, a *authority, scheme string) (address string) {
 	own := a.server(t)
 	switch scheme {
@@ -133,7 +133,7 @@ func exchange(t *testing.T, conn net.Conn) {
 	writer.Wait()
 }
 
-// TestCancel: in each phase the server accepts, and then says nothing.
+// TestCancel cancels each phase while the server is silent.
 func TestCancel(t *testing.T) {
 	a := newAuthority(t, "test authority")
 	own := a.server(t)
@@ -150,7 +150,7 @@ func TestCancel(t *testing.T) {
 						}
 						c = s
 					}
-					// It has heard the client, and does not answer.
+					// The server has read the request, and does not answer.
 					_, _ = c.Read(make([]byte, 1))
 					reached <- true
 					silent(c)

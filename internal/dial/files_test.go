@@ -21,7 +21,7 @@ import (
 	"software.sslmate.com/src/go-pkcs12"
 )
 
-// store is a folder with what a client may have.
+// store is a folder with a client's certificates and keys.
 type store struct {
 	folder             string
 	a, between         *authority
@@ -49,7 +49,7 @@ func newStore(t *testing.T) *store {
 	return s
 }
 
-// TestClientCertificate shows the certificate to a server that wants it.
+// TestClientCertificate presents the certificate to a server that requires it.
 func TestClientCertificate(t *testing.T) {
 	s := newStore(t)
 	server := &tls.Config{Certificates: []tls.Certificate{s.a.server(t)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: s.a.pool(), NextProtos: []string{"other", "mqtt"}}
@@ -171,7 +171,7 @@ func TestLoadTLSErrors(t *testing.T) {
 	}
 }
 
-// encryptedKey is the key as openssl pkey -aes256 writes it.
+// encryptedKey returns the key as openssl pkey -aes256 writes it.
 func encryptedKey(t *testing.T, s *store, password string) string {
 	t.Helper()
 	der, err := pkcs8.MarshalPrivateKey(s.own.PrivateKey, []byte(password), nil)
@@ -235,7 +235,7 @@ func TestAnyName(t *testing.T) {
 	}
 }
 
-// TestInsecure: who asks for it connects to anybody.
+// TestInsecure checks that an insecure client accepts any certificate.
 func TestInsecure(t *testing.T) {
 	c, err := LoadTLS(TLSFiles{Insecure: true})
 	if err != nil {

@@ -84,7 +84,7 @@ func TestPhaseOf(t *testing.T) {
 	f(io.EOF, 0)
 }
 
-// TestHintAlert: what the other end says of this client's certificate.
+// TestHintAlert checks the hints for the server's alerts about the client's certificate.
 func TestHintAlert(t *testing.T) {
 	f := func(text, hint string) {
 		t.Helper()

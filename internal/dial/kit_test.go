@@ -53,7 +53,7 @@ func newKey(t testing.TB) *ecdsa.PrivateKey {
 	return k
 }
 
-// sign makes a certificate; it is valid for an hour if it does not say when.
+// sign creates a certificate, which is valid for an hour by default.
 func (a *authority) sign(t testing.TB, c *x509.Certificate, key *ecdsa.PrivateKey) *x509.Certificate {
 	t.Helper()
 	c.SerialNumber = big.NewInt(time.Now().UnixNano())
@@ -155,7 +155,7 @@ func listen(t testing.TB, network, address string) net.Listener {
 
 func echo(c net.Conn) { _, _ = io.Copy(c, struct{ io.Reader }{c}) }
 
-// silent reads, and says nothing.
+// silent reads, and never answers.
 func silent(c net.Conn) { _, _ = io.Copy(io.Discard, c) }
 
 // web serves WebSockets with f, over TLS if there is a certificate.
@@ -212,7 +212,7 @@ func parse(t testing.TB, s string) Target {
 	return target
 }
 
-// await fails the test when nothing comes.
+// await fails the test if no value arrives.
 func await[T any](t testing.TB, c <-chan T, what string) T {
 	t.Helper()
 	select {
@@ -230,7 +230,7 @@ func testContext(t testing.TB) context.Context {
 	return ctx
 }
 
-// port is a listener's.
+// port returns the port of a listener.
 func port(ln net.Listener) string {
 	_, p, _ := net.SplitHostPort(ln.Addr().String())
 	return p

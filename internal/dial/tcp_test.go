@@ -74,7 +74,7 @@ func TestRace(t *testing.T) {
 					}
 					got = append(got, event{e.Address, e.Begin.Sub(start), e.End.Sub(start), e.Err})
 				})
-				// Which of two at one time comes first is open.
+				// The order of two simultaneous attempts is undefined.
 				byBegin := func(a, b event) int { return int(a.begin - b.begin) }
 				slices.SortStableFunc(got, byBegin)
 				slices.SortStableFunc(events, byBegin)
@@ -173,7 +173,7 @@ func TestResolve(t *testing.T) {
 	f("localhost", "tcp4", "127.0.0.1:5", DNS)
 }
 
-// TestResolver asks a name server of the test's own.
+// TestResolver queries a name server that the test provides.
 func TestResolver(t *testing.T) {
 	answer := func(t *testing.T, f func(net.Conn)) *net.Resolver {
 		// The name server's connection is one end of a pipe: a stream, as for TCP.
@@ -218,7 +218,7 @@ func TestResolver(t *testing.T) {
 		t.Errorf("events %+v", events)
 	}
 
-	// It says nothing.
+	// The name server does not answer.
 	asked := make(chan bool, 10)
 	o.Resolver = answer(t, func(c net.Conn) {
 		asked <- true

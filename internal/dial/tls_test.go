@@ -13,8 +13,7 @@ import (
 	"time"
 )
 
-// fails dials the server, which must fail in the phase, with text and hint; -
-// is no hint.
+// fails dials the server, and expects a failure with this phase, text and hint. "-" means no hint.
 func fails(t *testing.T, address string, o Options, phase Phase, text, hint string) (Event, error) {
 	t.Helper()
 	var last Event
@@ -111,12 +110,11 @@ func TestNoClientCertificate(t *testing.T) {
 	}
 }
 
-// TestCloseAfterFailedWrite does not wait to say goodbye over TLS to a server
-// that does not read.
+// TestCloseAfterFailedWrite checks that Close does not wait to send close_notify to a server that does not read.
 func TestCloseAfterFailedWrite(t *testing.T) {
 	a := newAuthority(t, "test authority")
 	own := a.server(t)
-	// On a pipe, what nobody reads is not written.
+	// A write to a pipe blocks until the other end reads.
 	near, far := net.Pipe()
 	defer far.Close()
 	go tls.Server(far, &tls.Config{Certificates: []tls.Certificate{own}, SessionTicketsDisabled: true}).Handshake()

@@ -20,8 +20,7 @@ import (
 
 func wsAddress(url string) string { return "ws" + strings.TrimPrefix(url, "http") }
 
-// pair is a connection and the server's end of it, which stays open until the
-// test ends.
+// pair returns a connection and the server's end of it, which stays open until the test ends.
 func pair(t testing.TB) (net.Conn, *websocket.Conn) {
 	t.Helper()
 	ends, over := make(chan *websocket.Conn, 1), make(chan bool)
@@ -81,7 +80,7 @@ func TestUpgradeRefused(t *testing.T) {
 	})
 }
 
-// TestUpgradeNonsense: what is there is no web server.
+// TestUpgradeNonsense connects to a server that does not speak HTTP.
 func TestUpgradeNonsense(t *testing.T) {
 	f := func(answer, text, hint string) {
 		t.Helper()
@@ -201,7 +200,7 @@ func TestWritesAreMessages(t *testing.T) {
 	}
 }
 
-// TestServerEnds: how the server may end a WebSocket.
+// TestServerEnds tries each way in which a server can end a WebSocket.
 func TestServerEnds(t *testing.T) {
 	f := func(name, want string, end func(*websocket.Conn)) {
 		t.Helper()
@@ -256,7 +255,7 @@ func TestReadDeadline(t *testing.T) {
 	}
 }
 
-// TestReadDeadlineMoves: one that is far away, and one that is taken back.
+// TestReadDeadlineMoves sets a distant deadline, and clears a deadline.
 func TestReadDeadlineMoves(t *testing.T) {
 	conn, server := pair(t)
 	for range 3 {
@@ -286,7 +285,7 @@ func TestWriteDeadline(t *testing.T) {
 	}
 }
 
-// TestClose ends a Read and a Write that wait, at once, and twice is no harm.
+// TestClose checks that Close interrupts a blocked Read and Write, and may be called twice.
 func TestClose(t *testing.T) {
 	conn, _ := pair(t) // the server neither reads nor writes
 	errs := make(chan error, 2)
@@ -341,13 +340,13 @@ func TestCloseSaysGoodbye(t *testing.T) {
 	}
 }
 
-// deadlineless is a connection through something that has no deadlines.
+// deadlineless is a connection that does not support deadlines.
 type deadlineless struct{ net.Conn }
 
 func (deadlineless) SetReadDeadline(time.Time) error  { return errors.ErrUnsupported }
 func (deadlineless) SetWriteDeadline(time.Time) error { return errors.ErrUnsupported }
 
-// TestCloseIsPrompt although the server does not answer, whatever is below.
+// TestCloseIsPrompt checks that Close returns quickly on any kind of connection, even if the server does not answer.
 func TestCloseIsPrompt(t *testing.T) {
 	for _, below := range []func(net.Conn) net.Conn{
 		func(c net.Conn) net.Conn { return c },
@@ -396,8 +395,7 @@ func TestManyWriters(t *testing.T) {
 	all.Wait()
 }
 
-// TestIdleMemory holds what an idle WebSocket costs on the heap, its end of the
-// network connection included.
+// TestIdleMemory limits the heap of an idle WebSocket, including its network connection.
 func TestIdleMemory(t *testing.T) {
 	const n = 200
 	over := make(chan bool)

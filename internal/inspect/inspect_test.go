@@ -54,7 +54,7 @@ func message(topic string, o packet.PublishOpts) packet.Packet {
 	return p
 }
 
-// TestSummary: phases, exchanges, what has no answer, what was sent again, and silences.
+// TestSummary checks phases, exchanges, unanswered and repeated packets, and silences.
 func TestSummary(t *testing.T) {
 	var s Summaries
 	var text string

@@ -66,8 +66,7 @@ func TestErrors(t *testing.T) {
 	f("error(\"no\")", "1", nil, "no")
 }
 
-// TestPatience: an expression without an end ends, and so does one whose
-// caller has no more interest.
+// TestPatience checks that an endless expression is stopped, and so is one whose caller has cancelled it.
 func TestPatience(t *testing.T) {
 	f, err := Compile("def f: f; f")
 	if err != nil {
@@ -111,8 +110,7 @@ func TestCompileErrors(t *testing.T) {
 	f(`include "x"; .`, `jq expression "include \"x\"; .": cannot load module: "x"`)
 }
 
-// FuzzRun: whatever the expression and the input, nothing panics and the limits
-// hold. Each run is given a moment only.
+// FuzzRun checks that no expression or input causes a panic or exceeds the limits. Each run has a short time limit.
 func FuzzRun(f *testing.F) {
 	for _, expr := range []string{".", ".a[0]", "select(.a>1)", "{a,b}", "..|numbers", "@base64", "tojson|fromjson", "limit(3;repeat(.))", ".[1:2]", "path(..)"} {
 		f.Add(expr, []byte(`{"a":[1,"x",null,1.5e300],"b":"\u00e9"}`))

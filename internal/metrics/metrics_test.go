@@ -22,8 +22,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/histogram"
 )
 
-// options are those of a broker on which a message was published, with a listener
-// whose certificate ends.
+// options returns the options for a broker with one published message, and a listener whose certificate expires.
 func options(t *testing.T) Options {
 	b, err := broker.New(broker.Options{NoListeners: true, DataDir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -70,7 +69,7 @@ func TestScrape(t *testing.T) {
 		`myelin_messages_received_total{listener="broker",qos="1"} 1`,
 		`myelin_payload_received_bytes_total{listener="broker",qos="1"} 4`,
 		`myelin_retained_messages 1`,
-		`myelin_messages_dropped_total{reason="queue full"} 0`, // a rate needs where it began
+		`myelin_messages_dropped_total{reason="queue full"} 0`, // a rate needs a starting value
 		`myelin_connections_refused_total{reason="not authorized"} 0`,
 		`myelin_store_state{state="ok"} 1`,
 		`myelin_delivery_duration_seconds_bucket{path="direct",le="+Inf"} 0`,
@@ -105,7 +104,7 @@ type broken struct{ http.ResponseWriter }
 
 func (broken) Write([]byte) (int, error) { return 0, syscall.EPIPE }
 
-// TestBrokenScrape expects no log lines when a client breaks off a scrape: there was one for each metric.
+// TestBrokenScrape expects no log lines when a client aborts a scrape.
 func TestBrokenScrape(t *testing.T) {
 	o := options(t)
 	var log strings.Builder
@@ -120,7 +119,7 @@ func TestBrokenScrape(t *testing.T) {
 	}
 }
 
-// gather are the metrics of the table, by name, checked by the library.
+// gather returns the metrics of the table by name, after the library has validated them.
 func gather(t *testing.T) map[string]*dto.MetricFamily {
 	t.Helper()
 	r := prometheus.NewPedanticRegistry()
@@ -144,7 +143,7 @@ func gather(t *testing.T) map[string]*dto.MetricFamily {
 	return byName
 }
 
-// What the broker has counted comes out of both forms of a histogram again.
+// Both forms of a histogram have the broker's counts.
 func TestHistogramForms(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var h histogram.Histogram

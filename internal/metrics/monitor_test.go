@@ -23,7 +23,7 @@ maintenance:
   - {probes: [bad], from: 2020-01-01T00:00:00Z, to: 2120-01-01T00:00:00Z}
 `
 
-// watching is a monitor that was brought a run that succeeded and one that failed.
+// watching returns a monitor with one successful and one failed run.
 func watching(t *testing.T) *Monitoring {
 	t.Helper()
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
@@ -67,7 +67,7 @@ func watching(t *testing.T) *Monitoring {
 	}}
 }
 
-// TestMonitor: what the monitor knows is there, beside a broker and without one.
+// TestMonitor checks the monitor's metrics, with and without a broker.
 func TestMonitor(t *testing.T) {
 	m := watching(t)
 	_, text := scrape(t, Options{Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler)}, "text/plain")
@@ -77,7 +77,7 @@ func TestMonitor(t *testing.T) {
 		`myelin_probe_runs_total{location="attic",probe="good"} 1`,
 		`myelin_probe_missed_total{location="attic",probe="good"} 1`,
 		`myelin_probe_failures_total{class="timeout",location="attic",probe="bad"} 1`,
-		`myelin_probe_failures_total{class="dns",location="attic",probe="good"} 0`, // a rate needs where it began
+		`myelin_probe_failures_total{class="dns",location="attic",probe="good"} 0`, // a rate needs a starting value
 		`myelin_probe_duration_seconds_bucket{location="attic",phase="total",probe="good",le="0.0078125"} 0`,
 		`myelin_probe_duration_seconds_bucket{location="attic",phase="total",probe="good",le="0.015625"} 1`,
 		`myelin_probe_duration_seconds_count{location="attic",phase="tcp",probe="bad"} 1`,

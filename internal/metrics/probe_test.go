@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// served is the address of a broker that lets everybody in.
+// served returns the address of a broker that accepts every client.
 func served(t *testing.T) (address string) {
 	t.Helper()
 	b, err := broker.New(broker.Options{NoListeners: true, SysInterval: -1, Logger: slog.New(slog.DiscardHandler)})
@@ -39,7 +39,7 @@ func served(t *testing.T) (address string) {
 	return strings.TrimPrefix(b.Addresses()[0], "tcp://")
 }
 
-// asker is a monitor that has these modules; it gives status and text.
+// asker returns a function that queries a monitor with these modules for status and text.
 func asker(t *testing.T, modules string) func(query string, headers ...string) (int, string) {
 	t.Helper()
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
@@ -118,8 +118,7 @@ func TestProbe(t *testing.T) {
 	}
 }
 
-// TestProbeKeepsSecrets: a module's credentials are for its own targets, whoever
-// asks for others.
+// TestProbeKeepsSecrets checks that a module's credentials are sent only to its own targets.
 func TestProbeKeepsSecrets(t *testing.T) {
 	at, other := served(t), served(t)
 	get := asker(t, fmt.Sprintf(`
@@ -142,8 +141,7 @@ modules:
 	}
 }
 
-// TestProbesAreBounded: one more than may be under way is refused, and none is when
-// they are over.
+// TestProbesAreBounded checks that a probe beyond the concurrency limit is refused, and accepted when the others have ended.
 func TestProbesAreBounded(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -70,7 +70,7 @@ func TestRules(t *testing.T) {
 	}
 }
 
-// TestDashboard: each panel asks for what there is, and says what it shows.
+// TestDashboard checks that each panel queries existing metrics, and has a description.
 func TestDashboard(t *testing.T) {
 	all := gather(t)
 	for _, name := range shipped() {
@@ -115,8 +115,7 @@ var (
 	matcher  = regexp.MustCompile(`(\w+)(=~|!~|!=|=)"([^"]*)"`)
 )
 
-// faults are what an expression asks for and the program does not have: a metric, a
-// label of it, or a value of a label whose values are known. promtool looks at the
+// faults returns the metrics, labels and label values in an expression that the program does not have. promtool checks the
 // rest.
 func faults(expr string, all map[string]*dto.MetricFamily) (faults []string) {
 	for _, s := range selector.FindAllStringSubmatch(expr, -1) {
@@ -134,7 +133,7 @@ func faults(expr string, all map[string]*dto.MetricFamily) (faults []string) {
 				continue
 			}
 			for _, v := range strings.Split(x[3], "|") {
-				if v[0] != '$' && !slices.Contains(known, v) { // a variable of the dashboard has what there is
+				if v[0] != '$' && !slices.Contains(known, v) { // a dashboard variable only has existing values
 					faults = append(faults, fmt.Sprintf("%s has no %s=%q, but %q", s[1], label, v, known))
 				}
 			}
@@ -154,7 +153,7 @@ func values(m *dto.MetricFamily, label string) (all []string) {
 	return all
 }
 
-// The check finds what it is there for.
+// The check must find such errors.
 func TestFaults(t *testing.T) {
 	all := gather(t)
 	for expr, want := range map[string]int{
@@ -227,7 +226,7 @@ func fill(t *testing.T, text, name string, write func(b *strings.Builder)) strin
 
 var value = regexp.MustCompile(`\{\{ \$labels\.(\w+) \}\}`)
 
-// plain is an annotation without its template.
+// plain returns an annotation without its template.
 func plain(s string) string {
 	return strings.ReplaceAll(value.ReplaceAllString(s, "*$1*"), "|", "\\|")
 }

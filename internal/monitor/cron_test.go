@@ -14,7 +14,7 @@ func TestClocksChange(t *testing.T) {
 		{"CRON_TZ=Europe/Berlin 30 2 * * *", "2026-03-27T12:00:00Z", "03-28 01:30, 03-29 01:30, 03-30 00:30"}, // 03:30 on the day itself
 		{"CRON_TZ=Europe/Berlin 30 2 * * *", "2026-10-23T12:00:00Z", "10-24 00:30, 10-25 00:30, 10-26 01:30"},
 		{"CRON_TZ=Europe/Berlin 0 3 * * *", "2026-03-28T12:00:00Z", "03-29 01:00, 03-30 01:00, 03-31 01:00"},
-		{"CRON_TZ=Europe/Berlin 0,30 2,3 * * *", "2026-03-28T12:00:00Z", "03-29 01:00, 03-29 01:30, 03-30 00:00"}, // two times fall together
+		{"CRON_TZ=Europe/Berlin 0,30 2,3 * * *", "2026-03-28T12:00:00Z", "03-29 01:00, 03-29 01:30, 03-30 00:00"}, // two times coincide
 		{"CRON_TZ=Europe/Berlin 0 * * * *", "2026-10-24T23:30:00Z", "10-25 00:00, 10-25 01:00, 10-25 02:00"},
 		{"CRON_TZ=Europe/Berlin 0 * * * *", "2026-03-28T23:30:00Z", "03-29 00:00, 03-29 01:00, 03-29 02:00"},
 		{"CRON_TZ=Europe/Berlin */30 0-6 * * *", "2026-10-25T00:10:00Z", "10-25 00:30, 10-25 01:00, 10-25 01:30"},
@@ -73,7 +73,8 @@ func TestTimesNeedAZone(t *testing.T) {
 	}
 }
 
-// TestPlacesTakeTurns: those in the list are far from each other, one more at the end moves none, and the first stays where it was.
+// TestPlacesTakeTurns checks that the locations run at well-spaced times, that appending one moves no other, and that the
+// first keeps its time.
 func TestPlacesTakeTurns(t *testing.T) {
 	const every = time.Minute
 	due := func(spread, location string) time.Time {

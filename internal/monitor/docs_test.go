@@ -35,7 +35,7 @@ func readGuide(t *testing.T) string {
 	return all.String()
 }
 
-// The other pieces of docs/monitoring.md and docs/alerts.md are one configuration that is taken.
+// The other snippets of docs/monitoring.md and docs/alerts.md form one valid configuration.
 func TestTheGuideIsTaken(t *testing.T) {
 	guide := readGuide(t)
 	var all strings.Builder
@@ -68,7 +68,7 @@ func TestTheGuideIsTaken(t *testing.T) {
 	}
 }
 
-// TestEveryKeyIsInTheGuide: what the file may have is told of.
+// TestEveryKeyIsInTheGuide checks that every key of the file is documented.
 func TestEveryKeyIsInTheGuide(t *testing.T) {
 	guide := readGuide(t)
 	var look func(t reflect.Type) []string

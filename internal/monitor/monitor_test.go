@@ -50,7 +50,7 @@ func history(t *testing.T) *series.Store {
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// took has a probe take so long and succeed, in place of what it does.
+// took replaces a probe by one that succeeds after the given duration.
 func took(e *entry, d time.Duration, runs *atomic.Int64) {
 	e.run = func(ctx context.Context, o probe.Occasion) probe.Result {
 		r := probe.Result{Probe: e.Name, Kind: e.Kind, Location: o.Location, Run: o.Run, Scheduled: o.Scheduled, Start: time.Now()}
@@ -101,7 +101,7 @@ func TestRunsOnSchedule(t *testing.T) {
 	if n := fast.Load(); n != 60 {
 		t.Errorf("%d runs in 10 minutes, want 60", n)
 	}
-	// Every other one finds the one before under way.
+	// Every second run finds the previous one still running.
 	if n := slow.Load(); n < 29 || n > 30 || missed != 30 {
 		t.Errorf("%d slow runs and %d missed ones, want 30 and 30", n, missed)
 	}
@@ -185,8 +185,7 @@ func TestLocations(t *testing.T) {
 	}
 }
 
-// TestReloadTakesNewFiles: the same words may name a file that has another password
-// now.
+// TestReloadTakesNewFiles checks that an unchanged configuration picks up a new password from its file.
 func TestReloadTakesNewFiles(t *testing.T) {
 	dir := t.TempDir()
 	secret, name := filepath.Join(dir, "password"), filepath.Join(dir, "monitor.yaml")

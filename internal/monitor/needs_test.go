@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// several are runs that end at a time, one every so often.
+// several returns evenly spaced runs that end at a given time.
 func several(n int, every time.Duration, end time.Time, change func(*probe.Result)) (all []probe.Result) {
 	for i := range n {
 		at := end.Add(-time.Duration(n-i) * every)
@@ -28,8 +28,7 @@ func lasting(d time.Duration) []probe.Span {
 	return []probe.Span{{Phase: probe.Delivery, Took: d}, {Phase: probe.Total, Took: d}}
 }
 
-// Each rule that docs/alerts.md has to choose from keeps still as long as it
-// should, and fires when it should.
+// Each rule that docs/alerts.md offers fires at the right time, and not before.
 func TestARuleForEachNeed(t *testing.T) {
 	_, text, _ := strings.Cut(readGuide(t), "```yaml\n"+toChoose)
 	text, _, _ = strings.Cut(text, "```")
@@ -52,7 +51,7 @@ func TestARuleForEachNeed(t *testing.T) {
 	sec := time.Second
 	for name, x := range map[string]struct {
 		still, fires []probe.Result
-		after        time.Duration // from one judgement to the next
+		after        time.Duration // between two evaluations
 		severity     string
 	}{
 		"refused":         {several(1, sec, before, fails(probe.FailTimeout)), several(1, sec, now, fails(probe.FailRefused)), 0, "critical"},

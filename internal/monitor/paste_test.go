@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestRulesCanBePasted: each piece of the guide that has no probes of its own is taken as it stands, beside any probe.
+// TestRulesCanBePasted checks that each snippet of the guide without probes is valid beside any probe.
 func TestRulesCanBePasted(t *testing.T) {
 	guide := readGuide(t)
 	dir := t.TempDir()

@@ -82,7 +82,7 @@ func start(t *testing.T, dir string, down *atomic.Bool, probes ...string) *progr
 	return p
 }
 
-// TestRestart: what people see of the past is the same after the program was started again.
+// TestRestart checks that the visible history is the same after a restart.
 func TestRestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -15,9 +15,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write the expected outcomes anew; read the diff before you commit it")
 
-// TestImport translates the files of testdata, which are like those that people
-// have. Beside each stands what is to come of it, and that is a configuration
-// without a fault.
+// TestImport translates the realistic files in testdata. Each result must equal the expected file, and be a valid
+// configuration.
 func TestImport(t *testing.T) {
 	t.Chdir("testdata")
 	files, err := filepath.Glob("*.conf")
@@ -46,8 +45,7 @@ func TestImport(t *testing.T) {
 	}
 }
 
-// loads fails for a configuration with a fault. The files that it names are not
-// looked at.
+// loads fails the test if a configuration is invalid. It does not read the files that the configuration names.
 func loads(t *testing.T, text []byte) config.Config {
 	t.Helper()
 	name := filepath.Join(t.TempDir(), "myelin.yaml")
@@ -134,8 +132,8 @@ func TestImportRoot(t *testing.T) {
 	}
 }
 
-// FuzzImport: whatever is in a file, the result is a configuration without a fault, and everybody gets in only where the
-// file says so, or where Mosquitto serves its own machine.
+// FuzzImport checks that any file results in a valid configuration. That allows anonymous access only if the file does, or
+// if Mosquitto would serve only its own machine.
 func FuzzImport(f *testing.F) {
 	files, _ := filepath.Glob("testdata/*.conf")
 	for _, name := range files {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// builder writes a mosquitto.db as a machine with its order of bytes would.
+// builder writes a mosquitto.db in a given byte order.
 type builder struct {
 	b       []byte
 	version uint32
@@ -22,7 +22,7 @@ func build(version uint32) *builder {
 	return f.put(kindConfig, make([]byte, 9), []byte{8}, make([]byte, 6))
 }
 
-// at is where the next record begins.
+// at returns the offset of the next record.
 func (f *builder) at() int { return len(f.b) }
 
 func (f *builder) put(kind uint32, parts ...[]byte) *builder {

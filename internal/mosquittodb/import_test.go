@@ -18,7 +18,7 @@ import (
 
 const never = 0xFFFFFFFF
 
-// taken imports a file into a directory, and lists what the store has then.
+// taken imports a file into a directory, and lists the contents of the store.
 func taken(t *testing.T, name, dir string, o Options) (Report, string) {
 	t.Helper()
 	r, err := Import(t.Context(), name, dir, o)
@@ -88,7 +88,7 @@ func same(t *testing.T, got, want string) {
 	}
 }
 
-// full has one of everything. later is a time that has not come.
+// full has one record of each kind. later is a time in the future.
 func full(f *builder, later int64) *builder {
 	f.message(1, 0, "state/lamp", "on", [2]byte{0, 1}, "")
 	f.message(5, later, "a/1", "first", [2]byte{2, 1}, "\x0d\x26\x00\x04unit\x00\x04grad")
@@ -117,7 +117,7 @@ func full(f *builder, later int64) *builder {
 	return f.retained(1).retained(5).retained(8)
 }
 
-// TestImportEverything: from each kind of machine.
+// TestImportEverything imports a file from each kind of machine.
 func TestImportEverything(t *testing.T) {
 	later := time.Now().Add(time.Hour).Unix()
 	for name, f := range map[string]*builder{
@@ -162,7 +162,7 @@ retained state/lamp=on
 	}
 }
 
-// TestImportVersion5: without users queues are for nobody, unless the client identifiers are trusted.
+// TestImportVersion5 checks that no client can resume a queue without a user, unless client identifiers are trusted.
 func TestImportVersion5(t *testing.T) {
 	f := build(5).message(1, 0, "t", "secret", [2]byte{1, 1}, "").client("c", "", 0, 0).delivery("c", 1, 1, 1, maxState, 0, 1, "").sub("c", "t", 0, 1, 0).retained(1)
 	r, got := taken(t, f.save(t), t.TempDir(), Options{})
@@ -176,7 +176,8 @@ func TestImportVersion5(t *testing.T) {
 	}
 }
 
-// TestImportForeignUsers: Mosquitto 2.0 writes the name of the client before for one that has none.
+// TestImportForeignUsers covers a bug of Mosquitto 2.0, which writes the previous client's user name for a client without
+// one.
 func TestImportForeignUsers(t *testing.T) {
 	f := build(6).message(1, 0, "t", "x", [2]byte{1, 0}, "")
 	for _, c := range [][2]string{
@@ -219,7 +220,7 @@ for sub2: x/1=m5 QoS 2 retain false subscriptions []
 `)
 }
 
-// TestImportIntoAStore: what is there stays, but for a retained message that is known to be older.
+// TestImportIntoAStore checks that existing data stays, except a retained message that is known to be older.
 func TestImportIntoAStore(t *testing.T) {
 	dir := t.TempDir()
 	old := build(6).message(1, 0, "r/1", "mine", [2]byte{1, 1}, "").message(idAt(2024), 0, "r/2", "mine", [2]byte{1, 1}, "").message(idAt(2026), 0, "r/3", "mine", [2]byte{1, 1}, "")
@@ -242,12 +243,13 @@ retained r/4=theirs
 	}
 }
 
-// idAt is an identifier that Mosquitto 2.1 gives a message.
+// idAt returns an identifier that Mosquitto 2.1 gives a message.
 func idAt(year int) int64 {
 	return (time.Date(year, 1, 2, 0, 0, 0, 0, time.UTC).Unix() - idEpoch) << 23
 }
 
-// TestImportRefuses: a file that is not whole, or something else, is named with the cause, and the directory stays as it is.
+// TestImportRefuses checks that an incomplete or foreign file is refused with the cause, and that the directory does not
+// change.
 func TestImportRefuses(t *testing.T) {
 	whole := full(build(6), time.Now().Add(time.Hour).Unix()).b
 	bad := build(6)
@@ -312,7 +314,7 @@ func TestImportRefuses(t *testing.T) {
 	}
 }
 
-// TestImportSkipsDamage: a damaged place costs what it held, and is listed.
+// TestImportSkipsDamage checks that only the damaged records are lost, and that they are listed.
 func TestImportSkipsDamage(t *testing.T) {
 	f := build(6)
 	at := map[string]int{}
@@ -358,7 +360,7 @@ func TestImportSkipsDamage(t *testing.T) {
 			b := &builder{b: x.damage(slices.Clone(f.b))}
 			name := b.save(t)
 			var damage *DamageError
-			silent := strings.HasPrefix(x.name, "a topic that is") // nothing in the file tells
+			silent := strings.HasPrefix(x.name, "a topic that is") // this damage cannot be detected
 			if _, err := Import(t.Context(), name, t.TempDir(), Options{}); errors.As(err, &damage) == silent {
 				t.Errorf("without the option: %v", err)
 			}

@@ -8,8 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestFormat has what mosquitto_sub 2.0.11 prints. test/interop asks the tool
-// itself, where it is installed.
+// TestFormat expects the output of mosquitto_sub 2.0.11. test/interop compares with the tool itself.
 func TestFormat(t *testing.T) {
 	m := &client.Received{
 		Message: client.Message{

@@ -59,7 +59,7 @@ func TestExporter(t *testing.T) {
 			t.Fatal("an empty queue is full")
 		}
 		ctx, cancel := context.WithCancel(t.Context())
-		cancel() // what is queued is sent nevertheless
+		cancel() // queued spans are still sent
 		var wg sync.WaitGroup
 		wg.Go(func() { e.Run(ctx, func(_ error, n int) { lost += n }) })
 		wg.Wait()
@@ -88,7 +88,7 @@ func TestExporter(t *testing.T) {
 	if lost != 0 {
 		t.Errorf("%d spans are lost", lost)
 	}
-	// All that waits is sent at the end, in several batches.
+	// All queued spans are sent at the end, in several batches.
 	e := New(s.URL, "v1")
 	for range maxBatch + 1 {
 		e.Add(span)

@@ -22,7 +22,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/faulty"
 )
 
-// BenchmarkRoundtrip is what a run costs, the broker's part included.
+// BenchmarkRoundtrip measures the cost of a run, including the broker's part.
 func BenchmarkRoundtrip(b *testing.B) {
 	p := compile(b, Check{Target: own(b, broker.Options{})})
 	b.ReportAllocs()
@@ -33,11 +33,10 @@ func BenchmarkRoundtrip(b *testing.B) {
 	}
 }
 
-// late makes something take its time, and knows how long it really was: a timer may
-// be late by more than what is measured here.
+// late adds a delay and records its real length, because a timer's error may exceed the accuracy under test.
 type late struct {
 	mu    sync.Mutex
-	added time.Duration // 0: nothing is to be added
+	added time.Duration // 0: no delay
 	took  time.Duration
 }
 
@@ -51,7 +50,7 @@ func (l *late) wait() {
 	l.took = time.Since(begin)
 }
 
-// slow is a connection whose first read takes its time.
+// slow is a connection whose first read is delayed.
 type slow struct {
 	net.Conn
 	l    *late
@@ -64,7 +63,7 @@ func (s *slow) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// nameServer says that every name is 127.0.0.1, when l lets it.
+// nameServer resolves every name to 127.0.0.1, after the delay of l.
 func nameServer(l *late) *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		a, b := net.Pipe() // a stream, as for TCP: each message has its length before it
@@ -109,7 +108,7 @@ func BenchmarkAccuracy(b *testing.B) {
 			if err != nil {
 				b.Fatal(err)
 			}
-			var own [2][]time.Duration // what the phase took by itself, without and with a delay
+			var own [2][]time.Duration // the phase's own duration, without and with a delay
 			for b.Loop() {
 				for i := range own {
 					l.added = time.Duration(i) * 10 * time.Millisecond

@@ -18,7 +18,7 @@ func TestWrongChecks(t *testing.T) {
 	dir := t.TempDir()
 	for _, x := range []struct {
 		check Check
-		want  string // all faults, one a line
+		want  string // all faults, one on each line
 	}{
 		{Check{Kind: "rondtrip", Version: "4"}, "kind: unknown kind \"rondtrip\"\nversion: unknown MQTT version \"4\"\ntarget: the probe has no target"},
 		{Check{Target: "http://h", QoS: new(packet.QoS(3))}, "qos: must be 0, 1 or 2, not 3\ntarget: unsupported scheme http: use ws:// for MQTT over WebSocket"},
@@ -86,7 +86,7 @@ func TestDocumented(t *testing.T) {
 	}
 }
 
-// TestListOfOne: what may be a list may be one value.
+// TestListOfOne checks that a single value is accepted in place of a list.
 func TestListOfOne(t *testing.T) {
 	p, err := Read("p.yaml", []byte("target: mqtt://localhost\nassert: connect < 1s\n"), Options{})
 	if err != nil {
@@ -97,7 +97,7 @@ func TestListOfOne(t *testing.T) {
 	}
 }
 
-// TestQuotedValues: a number or a truth value in quotes is what it would be without.
+// TestQuotedValues checks that quotes do not change the meaning of a number or a boolean.
 func TestQuotedValues(t *testing.T) {
 	if _, err := Read("p.yaml", []byte("\uFEFFtarget: mqtt://localhost\nqos: '1'\ncut: True\ninsecure: 'false'\nkind: qos\n"), Options{}); err != nil {
 		t.Error(err)

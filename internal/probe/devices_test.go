@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// heard has devices speak at a time.
+// heard records a message from each device at a given time.
 func heard(p *Probe, at time.Time, names ...string) {
 	p.listener.table.mu.Lock()
 	defer p.listener.table.mu.Unlock()
@@ -22,7 +22,7 @@ func heard(p *Probe, at time.Time, names ...string) {
 
 func known(p *Probe) []string { return slices.Sorted(maps.Keys(p.listener.table.all)) }
 
-// restart is a new probe that has read what the old one wrote.
+// restart returns a new probe that has loaded the state of the old one.
 func restart(t *testing.T, old *Probe, c Check) *Probe {
 	t.Helper()
 	var b bytes.Buffer
@@ -36,8 +36,8 @@ func restart(t *testing.T, old *Probe, c Check) *Probe {
 	return p
 }
 
-// TestDevicesSurviveARestart: the time in which nobody listened is no silence, and who
-// was reported before is back afterwards.
+// TestDevicesSurviveARestart checks that the monitor's downtime does not count as silence, and that the return of a reported
+// device is noticed.
 func TestDevicesSurviveARestart(t *testing.T) {
 	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
 	before := compile(t, c)
@@ -65,7 +65,7 @@ func TestDevicesSurviveARestart(t *testing.T) {
 	if err := r.roll(&p.listener.table, again.Add(3*time.Second)); err != nil || !strings.HasPrefix(r.Result.Message, "heard again: heater after 3h0m") {
 		t.Errorf("after the heater spoke: %v, %q", err, r.Result.Message)
 	}
-	// The lamp spoke every 40 to 50 s. It was silent for 10 s before the restart, and gets that time again.
+	// The lamp published every 40 to 50 s. It was silent for 10 s before the restart, and gets that time again.
 	heard(p, again.Add(100*time.Second), "heater")
 	if err := p.start(Occasion{}).roll(&p.listener.table, again.Add(90*time.Second)); err != nil {
 		t.Errorf("after a minute and a half: %v", err)
@@ -118,8 +118,7 @@ func TestOtherFilter(t *testing.T) {
 	}
 }
 
-// TestDamagedDevices: what stands before the damage is known, and a text that is none
-// is an error.
+// TestDamagedDevices checks that the devices before the damage are loaded, and that a file in another format is an error.
 func TestDamagedDevices(t *testing.T) {
 	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute}
 	old := compile(t, c)
@@ -141,7 +140,7 @@ func TestDamagedDevices(t *testing.T) {
 	}
 }
 
-// TestManyDevices: one that is gone makes room, and none costs much.
+// TestManyDevices checks that a device that is gone makes room, and that each needs little memory.
 func TestManyDevices(t *testing.T) {
 	p := compile(t, Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
 	begin := time.Now()

@@ -24,11 +24,11 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// found is what a probe must say of a fault.
+// found is the expected report of a fault.
 type found struct {
 	class   Class
 	phase   Phase
-	message string // a regular expression for all of it
+	message string // a regular expression for the whole text
 	code    packet.Reason
 }
 
@@ -49,10 +49,10 @@ func (f found) check(t *testing.T, name string, r Result) {
 	}
 }
 
-// short is the limit of a phase that hangs. All others have time.
+// short is the time limit of a phase that hangs. The other phases have long limits.
 const short = time.Second
 
-// impatient has a phase hang.
+// impatient shortens the time limit of a phase that will hang.
 func impatient(c Check, hangs Phase) Check {
 	c.Timeout, c.Timeouts = 2*time.Minute, map[Phase]time.Duration{}
 	for p := range Total {
@@ -64,7 +64,7 @@ func impatient(c Check, hangs Phase) Check {
 	return c
 }
 
-// answer makes an acknowledgement of another.
+// answer replaces an acknowledgement.
 func answer(t packet.Type, change func(a *packet.Ack)) faulty.Fault {
 	return faulty.Edit(true, func(_ *faulty.Wire, p packet.Packet) packet.Packet {
 		if a, ok := p.(*packet.Ack); ok && a.Kind == t {
@@ -83,7 +83,7 @@ func suback(code packet.Reason) faulty.Fault {
 	})
 }
 
-// cutAt ends the connection in place of a packet of the client's.
+// cutAt closes the connection instead of forwarding a packet of the client.
 func cutAt(t packet.Type, with ...byte) faulty.Fault {
 	return func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
 		if !fromServer && packet.FrameType(b) == t {
@@ -123,7 +123,7 @@ func altered(_ *faulty.Wire, b []byte) [][]byte {
 	return [][]byte{b}
 }
 
-// foreign puts a retained message of somebody else in place of the run's.
+// foreign replaces the run's retained message by that of another client.
 func foreign(w *faulty.Wire, b []byte) [][]byte {
 	var p packet.Publish
 	_, hdr, _ := packet.Frame(b, 0)
@@ -146,7 +146,7 @@ func retainedAfter(w *faulty.Wire, b []byte) [][]byte {
 	return [][]byte{b, packet.AppendPublish(nil, stale, w.Version, packet.PublishOpts{Retain: true})}
 }
 
-// TestFaults: what a broken broker does, and what the probe says of it.
+// TestFaults checks the probe's report for each fault of a broker.
 func TestFaults(t *testing.T) {
 	t.Parallel()
 	address := own(t, broker.Options{})
@@ -224,7 +224,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// silent is a server that takes connections and says what it is told to.
+// silent is a server that accepts connections and sends only the given bytes.
 func silent(t *testing.T, says string) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -249,7 +249,7 @@ func silent(t *testing.T, says string) string {
 	return ln.Addr().String()
 }
 
-// TestFaultsBelow: what goes wrong before anybody speaks MQTT.
+// TestFaultsBelow checks failures below the MQTT layer.
 func TestFaultsBelow(t *testing.T) {
 	t.Parallel()
 	ca := pki.New(t.TempDir(), "home")
@@ -319,8 +319,7 @@ func TestFaultsBelow(t *testing.T) {
 	}
 }
 
-// TestLate: where a server takes its time in one phase, that phase has it, and no
-// other before it.
+// TestLate checks that a server's delay counts for the right phase, and not for an earlier one.
 func TestLate(t *testing.T) {
 	t.Parallel()
 	address := own(t, broker.Options{})

@@ -16,7 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// heaterOf is a device that answers commands and speaks now and then, over a client of its own.
+// heaterOf starts a device with its own client, which answers commands and publishes periodically.
 func heaterOf(t testing.TB, address string) *client.Client {
 	t.Helper()
 	c, err := client.New(client.Options{Servers: []string{address}, ClientID: "heater"})
@@ -95,7 +95,7 @@ func TestSubscribe(t *testing.T) {
 	}
 }
 
-// TestTLS tells of certificates, and of a server's bad habits.
+// TestTLS checks that certificates and a server's weak settings are reported.
 func TestTLS(t *testing.T) {
 	ca := pki.New(t.TempDir(), "home")
 	leaf := ca.Server("localhost", "127.0.0.1").TLS

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// TestStateWords: what the usual devices say is understood without a setting.
+// TestStateWords checks that the payloads of common devices are understood by default.
 func TestStateWords(t *testing.T) {
 	usual := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status"})
 	own := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status", Offline: `text == "away" || payload.link == "none"`})
@@ -41,8 +41,8 @@ func TestStateWords(t *testing.T) {
 	}
 }
 
-// TestRollStates: each device is told of with how long it was offline, also one that
-// does not come back with the broker.
+// TestRollStates checks that each device is reported with its time offline, including one that does not return with the
+// broker.
 func TestRollStates(t *testing.T) {
 	p := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "tele/+/LWT", Devices: []string{"boiler"}})
 	begin := time.Now()
@@ -93,7 +93,7 @@ func TestRollStates(t *testing.T) {
 	}
 }
 
-// TestOnline: what a device says over a broker reaches the next run.
+// TestOnline checks that the next run sees the state that a device has published.
 func TestOnline(t *testing.T) {
 	address := own(t, broker.Options{})
 	c := Check{Kind: "online", Target: address, Subscribe: "tele/+/LWT", Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond}}

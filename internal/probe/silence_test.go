@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/faulty"
 )
 
-// TestRoll: who speaks is there, who does not is silent and later gone, and who is
-// named must speak though nobody heard it. Who speaks again is told of.
+// TestRoll checks that a device that stops publishing becomes silent and later gone, and that its return is reported. A
+// listed device is expected even if it was never seen.
 func TestRoll(t *testing.T) {
 	p := compile(t, Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute, Devices: []string{"boiler"}})
 	begin := time.Now()
@@ -51,7 +51,7 @@ func TestRoll(t *testing.T) {
 	}
 }
 
-// TestNobodySpeaks: a filter that matches nothing is told of.
+// TestNobodySpeaks checks that a filter that matches nothing is reported.
 func TestNobodySpeaks(t *testing.T) {
 	p := compile(t, Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
 	begin := time.Now()
@@ -77,8 +77,8 @@ func TestDeviceNames(t *testing.T) {
 	}
 }
 
-// TestSilence: one connection hears for several runs; that it broke is a failure of
-// the run that finds out, and the next one connects again.
+// TestSilence checks that several runs share one connection. The run that finds it broken fails, and the next one
+// reconnects.
 func TestSilence(t *testing.T) {
 	address := own(t, broker.Options{})
 	cut := make(chan struct{})

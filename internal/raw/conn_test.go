@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// pair is a connection of a visit, and the server's end of it.
+// pair returns a connection and the server's end of it.
 func pair(t *testing.T) (*Conn, net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -62,8 +62,7 @@ func message(q packet.QoS, id uint16, payload string) []byte {
 	return packet.AppendPublish(nil, m, packet.V5, packet.PublishOpts{QoS: q, ID: id})
 }
 
-// TestTimes: a packet keeps the time at which it came, also where another one was
-// awaited first, and where nobody was awaiting anything.
+// TestTimes checks that a packet keeps its arrival time, even if the caller was waiting for another packet or for none.
 func TestTimes(t *testing.T) {
 	c, server := pair(t)
 	say(t, server, message(0, 0, "first"))
@@ -101,8 +100,8 @@ func TestEach(t *testing.T) {
 	}
 }
 
-// TestPatience: it counts from Since where that is set, and what came before the
-// end of the connection is not lost.
+// TestPatience checks that the timeout counts from Since if that is set, and that packets from before the end of the
+// connection are not lost.
 func TestPatience(t *testing.T) {
 	c, server := pair(t)
 	c.Since, c.Timeout = time.Now().Add(-time.Hour), time.Minute
@@ -127,7 +126,7 @@ func TestPatience(t *testing.T) {
 	}
 }
 
-// TestKeepAliveOfABusyConnection: messages that come all the time are no sign of life for the server.
+// TestKeepAliveOfABusyConnection checks that a client that only receives still sends pings.
 func TestKeepAliveOfABusyConnection(t *testing.T) {
 	c, server := pair(t)
 	c.KeepAlive = 10 * time.Millisecond

@@ -8,7 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestTrace: it keeps the last packets and the first one, and says of each what it can.
+// TestTrace checks that a trace keeps and describes the first packet and the last ones.
 func TestTrace(t *testing.T) {
 	tr := &Trace{Began: time.Now(), First: 1}
 	c := &Conn{number: 3, Version: packet.V5}

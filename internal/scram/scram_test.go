@@ -96,8 +96,7 @@ func TestParse(t *testing.T) {
 	}
 }
 
-// FuzzServer: whatever a client sends, the server answers or refuses, and lets
-// nobody in.
+// FuzzServer checks that the server answers or refuses any input, and accepts none.
 func FuzzServer(f *testing.F) {
 	v := MadeUp([]byte("k"), "u", 4096, 16)
 	f.Add("n,,n=user,r=abc", "c=biws,r=abc,p=AAAA")
@@ -121,8 +120,7 @@ func FuzzServer(f *testing.F) {
 	})
 }
 
-// FuzzClient: whatever a server sends, the client answers or refuses, and takes no
-// server for the right one that does not know the password.
+// FuzzClient checks that the client answers or refuses any input, and accepts no server that does not know the password.
 func FuzzClient(f *testing.F) {
 	f.Add(",s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096", "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
 	f.Add("x,s=AAAA,i=4097,x=y", "e=other-error")
@@ -139,8 +137,7 @@ func FuzzClient(f *testing.F) {
 	})
 }
 
-// FuzzVerifier: what is read of a file costs a bounded time, and is written as it
-// was read.
+// FuzzVerifier checks that a parsed verifier has a bounded cost, and is encoded to the same text.
 func FuzzVerifier(f *testing.F) {
 	f.Add(MadeUp([]byte("k"), "u", 4096, 16).String())
 	f.Add(prefix + "i=4096,s=AAAA$$")

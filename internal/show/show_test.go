@@ -105,8 +105,7 @@ func TestFormatFaults(t *testing.T) {
 	f("%.10001t", `format "%.10001t", at 1: no field can be wider than 10000`)
 }
 
-// TestWeeks: the number of the week as the C library has it, around the turns
-// of years.
+// TestWeeks compares week numbers around New Year with those of the C library.
 func TestWeeks(t *testing.T) {
 	f := func(date, want string) {
 		t.Helper()
@@ -145,7 +144,7 @@ func TestJSON(t *testing.T) {
 		`"payload":"\u001b[2J\u009b\u202e\udb40\udc41\u2028\n\r\t\u007f","properties":{"correlation_data_base64":"/g=="}}`)
 }
 
-// TestValue: what jq gets is what the line says, but for a payload that is JSON.
+// TestValue checks that jq gets the same value as the JSON line, except for a payload that is itself JSON.
 func TestValue(t *testing.T) {
 	for _, m := range []*client.Received{full(), bare("text"), bare("\xff"), bare("")} {
 		value, err := json.Marshal(Value(m))
@@ -237,7 +236,7 @@ func TestFit(t *testing.T) {
 	f("", 2, true, "  ")
 }
 
-// quiet fails where text does something to a terminal.
+// quiet fails the test if text could control a terminal.
 func quiet(t *testing.T, s string) {
 	t.Helper()
 	if !utf8.ValidString(s) {
@@ -250,8 +249,7 @@ func quiet(t *testing.T, s string) {
 	}
 }
 
-// FuzzShow: whatever the format and the message, nothing panics, and what is
-// meant for a terminal does nothing to it.
+// FuzzShow checks that no format or message causes a panic, and that output for a terminal cannot control it.
 func FuzzShow(f *testing.F) {
 	f.Add("%10.3t %p @Y", "a/b", []byte("x\x1b[31m"), byte(1))
 	f.Add("%j|%J|%-05S", "é\u202e", []byte(`{"a":1}`), byte(6))

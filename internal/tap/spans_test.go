@@ -51,7 +51,7 @@ func TestSpans(t *testing.T) {
 	for _, parent := range []string{"", "nonsense", "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"} {
 		x.Step(Step{Kind: Published, At: begin, Message: &Message{Parent: parent}})
 	}
-	// One that nobody acknowledges ends after a while.
+	// The span of an unacknowledged message ends after a while.
 	late := *m
 	x.Step(Step{Kind: Published, At: begin, Message: &late})
 	n := len(got)

@@ -64,8 +64,8 @@ func FuzzNumbers(f *testing.F) {
 	})
 }
 
-// TestFollow collects numbers only while somebody asks, and keeps the extremes when there are too
-// many points.
+// TestFollow checks that numbers are collected only on request, and that the extremes are kept when there are too many
+// points.
 func TestFollow(t *testing.T) {
 	c, now := New(start), start
 	c.Add(now, published("p", "a/x", `{"t":1}`))

@@ -148,7 +148,7 @@ func TestUnits(t *testing.T) {
 	f(rate(9_999.6), "10k/s")
 }
 
-// TestLimits: what a table keeps has an end, whatever comes.
+// TestLimits checks that the memory of a table is bounded for any input.
 func TestLimits(t *testing.T) {
 	tab := New(100, start)
 	big := make([]byte, 100_000)
@@ -169,7 +169,7 @@ func TestFrame(t *testing.T) {
 	}
 }
 
-// FuzzLines: topics and payloads do nothing to the terminal, and lines fit.
+// FuzzLines checks that topics and payloads cannot control the terminal, and that lines fit.
 func FuzzLines(f *testing.F) {
 	f.Add("a/\u202eb", []byte("\x1b[2J漢\xff"), uint8(50), uint8(5))
 	f.Fuzz(func(t *testing.T, topic string, payload []byte, width, height uint8) {

@@ -30,7 +30,7 @@ type Load struct {
 	Damaged bool
 }
 
-// Cuts are connections that end at any byte, and are slow at times.
+// Cuts returns a mix in which connections end at any byte, and are sometimes slow.
 func Cuts() fault.Mix {
 	return fault.Mix{
 		Kinds: []fault.Kind{fault.Cut, fault.Cut, fault.Cut, fault.Reset, fault.Reset, fault.Halve, fault.Delay, fault.Refuse},

@@ -30,7 +30,7 @@ func (l Load) run(t *testing.T, url string, seed uint64, faults int) {
 	c.begin(c.sub)
 	c.subscribe()
 	c.calm.Store(false)
-	c.sub.proxy.Cut() // the next connection is one of the plan's
+	c.sub.proxy.Cut() // the next connection gets the plan's faults
 	c.begin(c.pub)
 
 	for c.happened() < faults && !t.Failed() {
@@ -47,7 +47,7 @@ func (l Load) run(t *testing.T, url string, seed uint64, faults int) {
 		c.pub.tape.breaks(), c.sub.tape.breaks())
 }
 
-// chaos is a run.
+// chaos is the state of one run.
 type chaos struct {
 	Load
 	t        *testing.T
@@ -57,7 +57,7 @@ type chaos struct {
 	proxies  [2]*fault.Proxy
 	calm     atomic.Bool // no more faults
 	pub, sub *actor
-	given    uint32 // the publisher has taken the messages below it
+	given    uint32 // the publisher has accepted all messages below this number
 	deaths   int
 	refused  atomic.Int64 // messages that ended with an error
 
@@ -67,7 +67,7 @@ type chaos struct {
 	bent int      // how many payloads were not as they were sent
 }
 
-// listen puts the proxies before the broker.
+// listen puts the proxies in front of the broker.
 func (c *chaos) listen(url string) {
 	c.t.Helper()
 	for i := range c.proxies {
@@ -103,7 +103,7 @@ func (c *chaos) happened() (n int) {
 	return n
 }
 
-// subscribe asks for everything.
+// subscribe subscribes to all messages.
 func (c *chaos) subscribe() {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -113,7 +113,7 @@ func (c *chaos) subscribe() {
 	}
 }
 
-// message is the message of that number: number, checksum, and some more bytes.
+// message returns the message with a given number. Its payload has the number, a checksum and padding.
 func (c *chaos) message(n uint32) *client.Message {
 	most := 200
 	switch {

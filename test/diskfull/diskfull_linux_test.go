@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// patience is how long the test waits for what must come.
+// patience is how long the test waits for something that must happen.
 const patience = 60 * time.Second
 
 // program is a running broker.
@@ -118,7 +118,7 @@ func (x *client) send(all ...packet.Packet) {
 	}
 }
 
-// read is the next packet.
+// read returns the next packet.
 func (x *client) read() (packet.Packet, error) {
 	chunk := make([]byte, 64<<10)
 	for {
@@ -148,7 +148,7 @@ func (x *client) next() packet.Packet {
 	return k
 }
 
-// publish sends a message of QoS 1 and gives the code of its PUBACK.
+// publish sends a QoS 1 message and returns the code of its PUBACK.
 func (x *client) publish(text string) packet.Reason {
 	x.t.Helper()
 	x.message(text, 1)
@@ -170,7 +170,7 @@ func (x *client) message(text string, q packet.QoS) {
 	}
 }
 
-// drain takes n messages, and expects them in order from the first number on.
+// drain receives n messages, and expects consecutive numbers.
 func (x *client) drain(first, n int) {
 	x.t.Helper()
 	for i := first; i < first+n; i++ {
@@ -182,9 +182,8 @@ func (x *client) drain(first, n int) {
 	}
 }
 
-// TestSmallDisk fills a disk of 256 MiB with messages, and then with another
-// file to the last byte; the messages are taken, and there is room again. At the
-// end the program is killed, and everything that it acknowledged is there.
+// TestSmallDisk fills a disk of 256 MiB with messages, and then completely with another file. Receiving the messages frees
+// space again. At the end the program is killed, and every acknowledged message must survive.
 func TestSmallDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes a while")
@@ -221,7 +220,7 @@ func TestSmallDisk(t *testing.T) {
 
 	pub, acked, code := p.connect(packet.V5, "pub", true), 0, packet.Success
 	for ; code == packet.Success; acked++ {
-		noise := make([]byte, 16<<10) // which no compression makes smaller
+		noise := make([]byte, 16<<10) // incompressible
 		rand.NewChaCha8([32]byte{byte(acked), byte(acked >> 8)}).Read(noise)
 		code = pub.publish(fmt.Sprint(acked, " ") + string(noise))
 	}
@@ -260,7 +259,7 @@ func TestSmallDisk(t *testing.T) {
 	}
 	s.drain(acked/2, acked-acked/2)
 	s.c.Close()
-	p.says("disk has free space again") // though nobody has helped but who took the messages
+	p.says("disk has free space again") // receiving the messages was enough to free space
 	again := 0
 	for ; again < 1000; again++ {
 		if code := pub.publish(fmt.Sprint(again, " again")); code != packet.Success {
@@ -289,7 +288,7 @@ func TestSmallDisk(t *testing.T) {
 	}
 }
 
-// zeros never ends.
+// zeros is an endless reader.
 type zeros struct{}
 
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }

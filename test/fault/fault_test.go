@@ -18,7 +18,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for what must come.
+// patience is how long a test waits for something that must happen.
 const patience = 20 * time.Second
 
 // bed is a proxy between a client's socket and a broker's.
@@ -64,7 +64,7 @@ func (b *bed) pair() (client, broker *net.TCPConn) {
 	return b.dial(), b.accept()
 }
 
-// accept takes the broker's end.
+// accept returns the broker's end.
 func (b *bed) accept() *net.TCPConn {
 	b.t.Helper()
 	if err := b.ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience)); err != nil {
@@ -112,7 +112,7 @@ func get(t *testing.T, c net.Conn, n int) []byte {
 	return b
 }
 
-// all reads to the end, which must be in order.
+// all reads to the end of the stream, and expects a clean close.
 func all(t *testing.T, c net.Conn) []byte {
 	t.Helper()
 	b, err := io.ReadAll(c)
@@ -122,7 +122,7 @@ func all(t *testing.T, c net.Conn) []byte {
 	return b
 }
 
-// silent: nothing comes.
+// silent expects no data.
 func silent(t *testing.T, c net.Conn) {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(50 * time.Millisecond))
@@ -134,7 +134,7 @@ func silent(t *testing.T, c net.Conn) {
 	}
 }
 
-// message is a PUBLISH of 5.0 with a payload of this size.
+// message returns an MQTT 5 PUBLISH with a payload of this size.
 func message(t *testing.T, size int) []byte {
 	t.Helper()
 	p, err := packet.NewPublish(&packet.Message{Topic: "t", Payload: bytes.Repeat([]byte{'x'}, size), QoS: 1}, 0)
@@ -283,8 +283,7 @@ func TestDelay(t *testing.T) {
 	})
 }
 
-// A direction that stalls is silent, its end included, while the other one goes
-// on, and both end with it.
+// A stalled direction passes neither data nor its end. The other direction keeps working, and its end closes both.
 func TestStall(t *testing.T) {
 	each(t, func(t *testing.T, d Direction) {
 		b := listen(t, Script(Step{0, d, Fault{Kind: Stall, At: 4}}))
@@ -335,7 +334,7 @@ func TestHalve(t *testing.T) {
 	})
 }
 
-// A packet is sent twice however it comes, and whichever of its bytes is meant.
+// A packet is duplicated however it is split, and whichever of its bytes the fault names.
 func TestDuplicate(t *testing.T) {
 	first, second, third := message(t, 3), message(t, 9), message(t, 200)
 	want := bytes.Join([][]byte{first, second, second, third}, nil)
@@ -358,7 +357,7 @@ func TestDuplicate(t *testing.T) {
 	}
 }
 
-// What is no packet passes, and is not sent twice.
+// Data that is not a packet passes, and is not duplicated.
 func TestNoPackets(t *testing.T) {
 	for _, head := range []string{"", string(message(t, 5)), string(message(t, 5)[:6])} {
 		b := listen(t, Script(Step{0, Up, Fault{Kind: Duplicate, At: 30}}))
@@ -403,7 +402,7 @@ func TestCutNow(t *testing.T) {
 	}
 }
 
-// Close ends what stalls, waits and refuses.
+// Close interrupts stalls, delays and refusals.
 func TestClose(t *testing.T) {
 	b := listen(t, Script(
 		Step{0, Up, Fault{Kind: Stall, At: 1}}, Step{0, Down, Fault{Kind: Stall}},

@@ -21,27 +21,25 @@ type Kind uint8
 
 // The kinds of faults.
 const (
-	// None: nothing happens any more.
+	// None means that no more faults follow.
 	None Kind = iota
 	// Cut closes the connection with FIN after At bytes. If At is 0, the proxy does not connect to the broker.
 	Cut
 	// Reset ends the connection after At bytes with RST, which may overtake the
 	// last of them.
 	Reset
-	// Refuse is Cut, and for Pause the port is closed, so that connections are
-	// refused.
+	// Refuse is like Cut, and also closes the port for Pause.
 	Refuse
-	// Delay holds what comes after At bytes for Pause.
+	// Delay holds back the data after At bytes for Pause.
 	Delay
-	// Stall holds what comes after At bytes until the other direction ends the
-	// connection: the end of this one is held too.
+	// Stall holds back the data after At bytes, and the end of the stream, until the other direction ends the connection.
 	Stall
 	// Halve ends a write after At bytes, and sends the next Size bytes one by one,
 	// with Pause before each.
 	Halve
 	// Duplicate sends the control packet that has the byte at offset At twice.
 	Duplicate
-	// Corrupt changes the byte at offset At: the bits of Mask, 0: all.
+	// Corrupt flips the bits of Mask in the byte at offset At, or all bits if Mask is 0.
 	Corrupt
 
 	kinds
@@ -91,7 +89,7 @@ func Script(steps ...Step) Plan {
 
 // Mix configures Seeded.
 type Mix struct {
-	// Kinds are chosen from with equal chances: name one twice for twice as many.
+	// Kinds are chosen with equal probability. List a kind twice to double its share.
 	Kinds []Kind
 	// Every is the average number of bytes between two faults of one direction. It varies by connection, from a quarter
 	// to four times as many.
@@ -139,8 +137,7 @@ func (m *Mix) fault(c chance, i, block int64) Fault {
 	return f
 }
 
-// chance is a generator of numbers that has no state but its last number
-// (SplitMix64's mixing).
+// chance is a random number generator whose only state is its last number. It mixes like SplitMix64.
 type chance uint64
 
 func (c chance) next() chance {

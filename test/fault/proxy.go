@@ -38,10 +38,9 @@ type Proxy struct {
 type Stats struct {
 	// Connections that were accepted.
 	Connections int
-	// Up and Down are the bytes that were passed on; what was sent twice counts
-	// twice.
+	// Up and Down count the forwarded bytes, including duplicates.
 	Up, Down int64
-	// Faults that happened, by their kind. Proxy.Cut's are among them.
+	// Faults counts the applied faults by kind, including those of Proxy.Cut.
 	Faults map[Kind]int
 	// Errors are failures of the proxy itself, such as an unreachable broker or a port that could not be reopened.
 	Errors []error
@@ -138,9 +137,8 @@ func (p *Proxy) accept() {
 	}
 }
 
-// reopen opens the port again; an error is noted, unless the proxy is closed.
-// Another program may have been given the port in between: it is tried for a
-// while.
+// reopen opens the port again. It retries for a while, because another program may have the port. It records an error unless
+// the proxy is closed.
 func (p *Proxy) reopen() (net.Listener, error) {
 	for late := time.Now().Add(reopening); ; {
 		ln, err := net.Listen("tcp", p.address)
@@ -201,7 +199,7 @@ func (p *Proxy) refuse(pause time.Duration) {
 	}
 }
 
-// wait waits; false: the proxy was closed.
+// wait pauses, and returns false if the proxy was closed.
 func (p *Proxy) wait(d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()
@@ -242,7 +240,7 @@ type link struct {
 	p      *Proxy
 	client *net.TCPConn
 	flows  [2]flow
-	over   chan struct{} // its end has begun: nothing is passed on any more
+	over   chan struct{} // it is closing, and forwards no more data
 
 	mu     sync.Mutex
 	ended  bool
@@ -363,7 +361,7 @@ func (l *link) close() {
 	}
 }
 
-// ends are the sockets.
+// ends returns the sockets.
 func (l *link) ends() []*net.TCPConn {
 	if l.broker == nil {
 		return []*net.TCPConn{l.client}

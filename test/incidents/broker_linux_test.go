@@ -24,7 +24,7 @@ func (s *stage) serve(scheme, config string) (p *process, address string) {
 	return p, address
 }
 
-// open is the configuration of a broker that lets in everybody on this machine.
+// open is the configuration of a broker that accepts every local client.
 const open = "limits: {}\n"
 
 // monitor starts a monitor that notifies a receiver of each kind.

@@ -30,7 +30,7 @@ func (s *stage) mailServer() string {
 				return
 			}
 			all.Go(func() {
-				defer c.Close() //nolint:errcheck // the other end has said goodbye, or is gone
+				defer c.Close() //nolint:errcheck // the client has quit or disconnected
 				s.smtp(textproto.NewConn(c))
 			})
 		}

@@ -39,7 +39,7 @@ func run(m *testing.M) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	defer os.RemoveAll(dir) //nolint:errcheck // what stays is among temporary files
+	defer os.RemoveAll(dir) //nolint:errcheck // any leftovers are in the temporary directory
 	myelin = filepath.Join(dir, "myelin")
 	if out, err := exec.Command("go", "build", "-o", myelin, "github.com/myelin-mqtt/myelin/cmd/myelin").CombinedOutput(); err != nil {
 		return 1, fmt.Errorf("build the program: %w\n%s", err, out)

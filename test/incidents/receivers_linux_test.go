@@ -26,7 +26,7 @@ var notifiers = []string{"webhook", "slack", "ntfy", "pagerduty", "alertmanager"
 // delivery is a notification as a receiver got it.
 type delivery struct {
 	notifier string
-	step     int // during which it came, from 1
+	step     int // the step in which it arrived, from 1
 	alerts   int // how many it reports
 	fields   []field
 }
@@ -91,7 +91,7 @@ type message struct {
 	Last                                         *struct{ Class, Phase, Message, Hint string }
 }
 
-// line is a message in a line.
+// line formats a message as one line.
 func (m *message) line() string {
 	all := fmt.Sprintf("%s %s: %s of %s", m.Severity, m.State, m.Rule, m.Probe)
 	if m.Last != nil && m.Last.Class != "ok" {
@@ -228,7 +228,7 @@ func (s *stage) alertBroker() string {
 // command, which posts its input to that URL.
 const commandURL = "MYELIN_INCIDENTS_COMMAND"
 
-// ran is what a command found.
+// ran is the input that a command has received.
 type ran struct {
 	Title, State, Severity string // in its environment
 	Input                  []byte

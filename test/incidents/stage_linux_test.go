@@ -32,7 +32,7 @@ type stage struct {
 	groupWait time.Duration // how long the monitor collects alerts for one notification
 
 	mu       sync.Mutex // guards what follows
-	changed  *sync.Cond // with mu: a message or a line of a log has come
+	changed  *sync.Cond // uses mu; signals a new message or log line
 	steps    []string
 	received []delivery
 }
@@ -132,11 +132,11 @@ type process struct {
 
 	// s.mu guards what follows.
 	lines []string // of its log
-	read  int      // how many of them says has looked at
+	read  int      // how many of them were searched
 	over  bool     // it has ended
 }
 
-// environment is that of the test without settings of the program.
+// environment returns the test's environment without the program's settings.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "MYELIN_") })
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 )
 
-// variable is what differs from run to run, and what the story has in its place.
+// variable lists the texts that differ between runs, with their replacements in the story.
 var variable = []struct {
 	text *regexp.Regexp
 	word string
@@ -79,7 +79,7 @@ func (s *stage) receivedBy(notifier string) []delivery {
 	return got
 }
 
-// compare ends the incident: what was received must be what the file says.
+// compare ends the incident, and compares the received notifications with the file.
 func (s *stage) compare(name string) {
 	s.t.Helper()
 	s.mu.Lock()

@@ -32,7 +32,7 @@ type authority struct {
 	ca        *pki.Authority
 }
 
-// startPebble runs one that looks for domains at the two addresses.
+// startPebble starts an authority that validates domains at the two addresses.
 func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 	t.Helper()
 	a := &authority{dir: t.TempDir()}
@@ -113,8 +113,8 @@ func (a *authority) root(t *testing.T) *x509.CertPool {
 	return pool
 }
 
-// TestACME: an authority looks at the TLS listener, or at a port for HTTP, and makes a certificate for it; after a restart
-// that is still there. A client that says it is the authority gets in nowhere.
+// TestACME obtains a certificate through the TLS listener or an HTTP port, and checks that it survives a restart. A client
+// that poses as the authority gets no access.
 func TestACME(t *testing.T) {
 	if os.Getenv("MYELIN_TCP") != "" {
 		t.Skip("a broker that runs already has certificates of its own")

@@ -68,8 +68,8 @@ func (x *bridged) startOther(t *testing.T, addr string) {
 	s.end(syscall.SIGKILL)
 }
 
-// TestMosquittoBridge: messages of every quality of service cross in both directions, once, with their RETAIN flag, and
-// those that one side takes while the other is away come later.
+// TestMosquittoBridge checks that messages of every QoS cross once in both directions, with their RETAIN flag. Messages that
+// one side accepts while the other is down arrive later.
 func TestMosquittoBridge(t *testing.T) {
 	for _, v := range []string{"mqttv31", "mqttv311", "mqttv50"} {
 		t.Run(v, func(t *testing.T) {

@@ -39,7 +39,7 @@ type broker struct {
 var under []*broker
 
 func TestMain(m *testing.M) {
-	// Pdeathsig counts from the thread that started the child, so this one has to stay.
+	// Pdeathsig fires when the thread that started the child ends, so this thread must stay.
 	runtime.LockOSThread()
 	os.Exit(run(m))
 }
@@ -85,7 +85,7 @@ func startAll() error {
 	return nil
 }
 
-// program is the one under test.
+// program returns the path of the program under test.
 func program() string {
 	if bin := os.Getenv("MYELIN_BIN"); bin != "" {
 		return bin
@@ -117,7 +117,7 @@ func start(driver string) (*broker, error) {
 	return b, b.serve([]string{tcp, ws}, "--data", b.data, "--io", driver, "--listen", "tcp://"+tcp, "--listen", b.ws)
 }
 
-// environment is that of the program: the tests' own variables are no settings, and nothing else should configure it.
+// environment returns the program's environment without MYELIN_ variables, which it would read as settings.
 func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "MYELIN_") })
 }
@@ -171,8 +171,8 @@ func (b *broker) accepts(addr string) error {
 	}
 }
 
-// stopAll asks every broker that was started to end and reports whether all ended well. It prints their logs if loud
-// or if one did not.
+// stopAll stops all started brokers, and reports whether they exited cleanly. It prints their logs if loud is set or one has
+// failed.
 func stopAll(loud bool) bool {
 	ok := true
 	for _, b := range under {
@@ -197,7 +197,7 @@ func (b *broker) stop() error {
 	_ = b.cmd.Process.Signal(syscall.SIGTERM)
 	select {
 	case err := <-b.done:
-		b.done <- err // for who asks again
+		b.done <- err // for the next call
 		return err
 	case <-time.After(patience):
 		_ = b.cmd.Process.Kill()

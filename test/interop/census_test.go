@@ -21,7 +21,7 @@ import (
 // facts are what a broker allows, each a sentence such as "ada@1883 publishes open, and bob@1883 gets it".
 type facts map[string]bool
 
-// without returns the facts that other has not.
+// without returns the facts that other lacks.
 func (f facts) without(other facts) facts {
 	rest := facts{}
 	for x := range f {
@@ -47,12 +47,12 @@ func people() []person {
 	}
 }
 
-// topics are published to by everybody who gets in.
+// topics are the topics to which every accepted client publishes.
 func topics() []string {
 	return []string{"open", "ada/x", "bob/x", "device/x", "id/ada@1883", "home/1/state"}
 }
 
-// census asks a broker who gets in by its listeners, and what they may do.
+// census finds out which clients each listener of a broker accepts, and what they may do.
 type census struct {
 	doors []dial.Target
 	roots *x509.CertPool
@@ -111,7 +111,7 @@ func (c *census) take() (facts, error) {
 	return c.facts, nil
 }
 
-// enter connects; nil: the broker refuses it.
+// enter connects, and returns nil if the broker refuses.
 func (c *census) enter(ctx context.Context, g *guest, id string) *raw.Conn {
 	if g.who.certificate && !encrypted(g.door) {
 		return nil
@@ -245,7 +245,7 @@ func (c *census) sizes(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// count finds out whether a listener takes so many connections more.
+// count finds out whether a listener accepts the given number of additional connections.
 func (c *census) count(ctx context.Context) {
 	g := c.guests[0]
 	for i := range c.crowd {

@@ -14,10 +14,9 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// Our client keeps its promises with Mosquitto, too, over connections that
-// break. MYELIN_CHAOS=1000 is a long run; see package chaos. Mosquitto 2.0.11
-// sends a client that comes back one message more than its Receive Maximum, so
-// that the client ends some of the connections by itself.
+// TestChaosMosquitto checks that our client keeps its promises with Mosquitto over connections that break. MYELIN_CHAOS=1000
+// is a long run; see package chaos. Mosquitto 2.0.11 exceeds the Receive Maximum of a returning client by one message, so
+// the client ends some connections itself.
 func TestChaosMosquitto(t *testing.T) {
 	for _, l := range []chaos.Load{
 		{Name: "qos 2 5.0", Version: packet.V5, QoS: 2},
@@ -54,7 +53,7 @@ func mosquittoWith(t *testing.T, dir, conf, addr string) *broker {
 	t.Helper()
 	path, err := exec.LookPath("mosquitto")
 	if err != nil {
-		path = "/usr/sbin/mosquitto" // which is not on everybody's path
+		path = "/usr/sbin/mosquitto" // which may not be in PATH
 	}
 	if os.Getuid() == 0 {
 		conf += "user root\n"

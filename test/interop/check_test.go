@@ -32,9 +32,8 @@ func TestCheckOwn(t *testing.T) {
 	})
 }
 
-// TestCheckMosquitto: of Mosquitto it finds the same, but for what Mosquitto is known for: 2.0 closes the connection of
-// a client that is taken over without a DISCONNECT, and acknowledges more than 20 QoS 2 messages that a 3.1.1 client has
-// in flight, but delivers only the first 20.
+// TestCheckMosquitto expects only Mosquitto's known faults. Version 2.0 sends no DISCONNECT at a takeover. It also
+// acknowledges more than 20 QoS 2 messages in flight from a 3.1.1 client, but delivers only the first 20.
 func TestCheckMosquitto(t *testing.T) {
 	t.Parallel()
 	bin, err := exec.LookPath("mosquitto")
@@ -77,7 +76,7 @@ func exists(name string) bool {
 	return err == nil
 }
 
-// runCheck runs `myelin check` and returns the names of what is broken. Its exit code must say whether anything is.
+// runCheck runs `myelin check` and returns the names of the broken checks. The exit code must agree with them.
 func runCheck(t *testing.T, url, version string) (broken []string) {
 	t.Helper()
 	if _, err := os.Stat(program()); err != nil {

@@ -22,11 +22,11 @@ type step struct {
 	stdin string
 	out   string
 	code  int
-	// theirs is the exit code of Mosquitto's tool, where that is another.
+	// theirs is the exit code of Mosquitto's tool, if it differs.
 	theirs int
 }
 
-// steps run one after the other. What is not printed is not awaited long.
+// steps returns the steps in order. Those that expect no output have short timeouts.
 func steps() []step {
 	return []step{
 		// Retained messages, and what is printed of them.
@@ -41,14 +41,14 @@ func steps() []step {
 		{tool: "sub", args: "-t TOPIC/# --retained-only -C 1 -W 10", out: "hello\n"},
 		{tool: "pub", args: "-t TOPIC/a -r -q 2 -s", stdin: "two\nlines"},
 		{tool: "sub", args: "-t TOPIC/a -N -C 1 -W 10", out: "two\nlines"},
-		// Theirs does not notice here that there are no more.
+		// Mosquitto's tool does not notice that no more retained messages follow.
 		{tool: "sub", args: "-t TOPIC/# --remove-retained --retained-only -W 2", out: "two\nlines\n", theirs: 27},
 		{tool: "sub", args: "-t TOPIC/a -W 1", code: 27},
 		{tool: "pub", args: "-t TOPIC/a -m again -r -q 1"},
 		{tool: "pub", args: "-t TOPIC/a -n -r -q 1"},
 		{tool: "sub", args: "-t TOPIC/a -W 1", code: 27},
 
-		// A session that waits.
+		// A session with queued messages.
 		{tool: "sub", args: "-t TOPIC/q -q 2 -c -i CLIENT -E"},
 		{tool: "pub", args: "-t TOPIC/q -q 1 -l", stdin: "1\n2\n3\n"},
 		{tool: "pub", args: "-t TOPIC/q -q 2 -m 4"},
@@ -70,7 +70,7 @@ func TestCommands(t *testing.T) {
 			for _, version := range []string{"mqttv311", "mqttv5"} {
 				for _, who := range [][2]string{{"ours", "ours"}, {"ours", "theirs"}, {"theirs", "ours"}} {
 					if b == under[0] && who[0] == who[1] {
-						continue // the program's own scripts have that
+						continue // the scripts in cmd/myelin cover this
 					}
 					t.Run(fmt.Sprintf("%s/%s/pub-%s-sub-%s", b.name, version, who[0], who[1]), func(t *testing.T) {
 						t.Parallel()
@@ -86,7 +86,7 @@ func TestCommands(t *testing.T) {
 	})
 }
 
-// binary is the program under test.
+// binary returns the path of the program under test.
 func binary(t *testing.T) string {
 	t.Helper()
 	bin := os.Getenv("MYELIN_BIN")
@@ -138,7 +138,7 @@ func runTool(t *testing.T, bin, whose, tool string, b *broker, version, stdin st
 	return stdout.String(), stderr.String(), cmd.ProcessState.ExitCode()
 }
 
-// TestCommandsRequest: Mosquitto's tool asks us, and we ask through its broker.
+// TestCommandsRequest answers a request of Mosquitto's tool, and sends one through Mosquitto's broker.
 func TestCommandsRequest(t *testing.T) {
 	bin := binary(t)
 	for _, b := range append(slices.Clone(under), &broker{name: "mosquitto", tcp: strings.TrimPrefix(mosquitto(t), "tcp://")}) {

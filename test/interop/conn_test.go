@@ -6,9 +6,8 @@ import (
 	"time"
 )
 
-// calm is a connection whose Close lets the other side finish: it waits (briefly) until the client's own reader has
-// seen the end of what the broker sends. A broker that has closed has also dealt with the DISCONNECT before, so what
-// the test does next cannot overtake it. To cut a connection, close the one inside.
+// calm is a connection whose Close waits briefly until the broker has closed its side. The broker has then handled the
+// DISCONNECT, so the test's next step cannot overtake it. To cut the connection, close the inner one.
 type calm struct {
 	net.Conn
 	once  sync.Once

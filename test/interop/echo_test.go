@@ -13,9 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// The echo is a server in a process of its own that answers each packet at once, and holds nothing: it routes no
-// message. One that is published to floodTopic has it send messages: how many, at which QoS, and of how many bytes is
-// what the payload says.
+// The echo is a server in its own process that answers each packet immediately, and routes no messages. A message to
+// floodTopic makes it send messages. The payload gives their number, QoS and size.
 
 const (
 	floodTopic  = "flood"
@@ -79,7 +78,7 @@ type echo struct {
 	v   packet.Version
 	out []byte
 
-	// What is to be sent.
+	// The messages that remain to be sent.
 	left, inflight int
 	qos            packet.QoS
 	payload        []byte
@@ -112,7 +111,7 @@ func (e *echo) serve() {
 			used += size
 		}
 		n = copy(buf, buf[used:n])
-		if n == len(buf) || used > len(buf)/2 && len(buf) < 64<<10 { // a client that says much
+		if n == len(buf) || used > len(buf)/2 && len(buf) < 64<<10 { // a client that sends a lot
 			buf = append(buf, make([]byte, max(64<<10, 2*len(buf))-len(buf))...)
 		}
 		for {
@@ -172,7 +171,7 @@ func (e *echo) take(b []byte, hdr int) error {
 	return nil
 }
 
-// flood appends what is to be sent, up to the window, and some at a time.
+// flood appends the next batch of messages that fits in the window.
 func (e *echo) flood() {
 	m := packet.Message{Topic: speedTopic, Payload: e.payload}
 	for e.left > 0 && len(e.out) < 32<<10 && (e.qos == 0 || e.inflight < floodWindow) {

@@ -24,12 +24,12 @@ import (
 type moved struct {
 	name string
 	conf string // mosquitto.conf
-	// files are others in its folder, by name; see newHome for those that are there anyway.
+	// files are additional files in its folder, by name. newHome lists the standard ones.
 	files map[string]string
 	// doors are the listeners to try, such as "1883 tcp6:1883 tls:8883"; empty: 1883.
 	doors string
 	crowd int // how many connections to try at a time
-	// in is who gets in by each listener of Mosquitto, such as "everybody; ada bob".
+	// in lists the clients that each listener of Mosquitto accepts, such as "everybody; ada bob".
 	in string
 	// noted is a part of the notes that say why Myelin allows less. Empty: it allows the same.
 	noted string
@@ -98,7 +98,7 @@ func (f facts) String() string {
 	return "  " + strings.Join(all, "\n  ")
 }
 
-// guests lists who gets in, by the listener: "everybody" without TLS are the six without a certificate.
+// guests lists the accepted clients by listener. Without TLS, "everybody" means the six clients without a certificate.
 func (f facts) guests(doors []dial.Target) string {
 	var all []string
 	for _, d := range doors {
@@ -193,11 +193,12 @@ func newHome(t *testing.T, x moved) *home {
 	return h
 }
 
-// mosquitto is its command. As root it would give up its rights to the files of the test.
+// mosquitto returns the command that starts Mosquitto. As root, Mosquitto would drop the privileges that it needs for the
+// test's files.
 func (h *home) mosquitto() *exec.Cmd {
 	path, err := exec.LookPath("mosquitto")
 	if err != nil {
-		path = "/usr/sbin/mosquitto" // which is not on everybody's path
+		path = "/usr/sbin/mosquitto" // which may not be in PATH
 	}
 	name := "mosquitto.conf"
 	if os.Getuid() == 0 {
@@ -255,7 +256,7 @@ func (x moved) targets() []dial.Target {
 	return all
 }
 
-// opens waits until the broker answers at one of the doors, and reports whether it does.
+// opens waits until the broker answers on one of the listeners, and reports whether it does.
 func (b *broker) opens(doors []dial.Target) bool {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
@@ -277,7 +278,7 @@ func (b *broker) opens(doors []dial.Target) bool {
 	}
 }
 
-// TestImportDebian: the files of Debian's package are taken as they are.
+// TestImportDebian checks that the files of Debian's package can be imported unchanged.
 func TestImportDebian(t *testing.T) {
 	bin := binary(t)
 	for _, name := range []string{"/etc/mosquitto/mosquitto.conf", "/usr/share/doc/mosquitto/examples/mosquitto.conf"} {

@@ -26,7 +26,7 @@ func TestImportDatabase(t *testing.T) {
 	type client struct{ version, qos, user string }
 	var clients []client
 	for _, v := range versions {
-		user := "ada" + v[5:] // Mosquitto 2.0 repeats the name of the client before for one that has none
+		user := "ada" + v[5:] // Mosquitto 2.0 writes the previous client's user name for a client without one
 		clients = append(clients, client{v, "1", user}, client{v, "2", user}, client{v, "2", ""})
 	}
 	args := func(c client) []string {

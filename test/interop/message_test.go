@@ -67,7 +67,7 @@ func unique(prefix string) string {
 	return prefix + strconv.Itoa(os.Getpid()) + "n" + strconv.FormatInt(made.Add(1), 10)
 }
 
-// numbered returns n payloads that tell their place.
+// numbered returns n payloads that contain their index.
 func numbered(n int) []string {
 	s := make([]string, n)
 	for i := range s {
@@ -89,9 +89,8 @@ func equal[T comparable](t *testing.T, what string, got, want []T) {
 	}
 }
 
-// alternating puts the even ones of numbered before the odd ones, and keeps the
-// order of each: messages of two topics and two qualities of service, whose
-// order among each other is open [MQTT-4.6.0-5].
+// alternating puts the even payloads of numbered before the odd ones, and keeps the order of each half. The halves differ in
+// topic and QoS, so they have no common order [MQTT-4.6.0-5].
 func alternating(s []string) (out []string) {
 	var odd []string
 	for _, x := range s {
@@ -112,7 +111,7 @@ func payloads(ms []message) []string {
 	return s
 }
 
-// split reads a line of fields that sep divides, the last of which may hold it too.
+// split divides a line at sep. The last field may contain sep.
 func split(line string, n int) ([]string, error) {
 	f := strings.SplitN(line, "|", n)
 	if len(f) != n {

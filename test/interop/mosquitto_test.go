@@ -113,7 +113,7 @@ func (o *tool) until(t *testing.T, prefix string) string {
 	}
 }
 
-// format makes mosquitto_sub tell topic, QoS, retain flag and payload in one line that debug lines differ from.
+// format makes mosquitto_sub print topic, QoS, retain flag and payload in a line that differs from its debug lines.
 const format = "got|%t|%q|%r|%p"
 
 // subscribe starts mosquitto_sub and returns when the broker has granted its subscription.
@@ -214,7 +214,7 @@ func TestMosquittoWill(t *testing.T) {
 		}
 		cut := subscribe(t, b, will...)
 		cut.end(syscall.SIGKILL)
-		publish(t, b, "-V", v, "-t", topic+"/sync", "-m", "x") // so that a will too many has its time
+		publish(t, b, "-V", v, "-t", topic+"/sync", "-m", "x") // gives an unwanted will time to arrive
 		equal(t, "after a kill", watch.messages(t, 1), []message{{topic, "gone", 2, false}})
 		publish(t, b, "-V", v, "-t", topic, "-m", "end", "-q", "2")
 		equal(t, "after it", watch.messages(t, 1), []message{{topic, "end", 2, false}})

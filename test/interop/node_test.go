@@ -21,7 +21,7 @@ func TestNode(t *testing.T) {
 	})
 }
 
-// cases tells how many outcomes a run must tell, by version, so that none can get lost in silence.
+// cases is the number of outcomes that a run must report, by version, so that a missing one is noticed.
 var cases = map[string]int{"4": 6, "5": 8}
 
 func runNode(t *testing.T, addr, version string) {

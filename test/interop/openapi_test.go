@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// TestOpenAPI: others' tool finds the description of the HTTP API right, and what
-// the program takes and answers to be what it says.
+// TestOpenAPI uses an independent validator to check the description of the HTTP API, and the program's requests and
+// responses against it.
 func TestOpenAPI(t *testing.T) {
 	t.Parallel()
 	var addrs [2]string // MQTT, HTTP
@@ -58,7 +58,7 @@ func TestOpenAPI(t *testing.T) {
 		}
 	}
 
-	open5(t, b, nil, nil) // somebody to look at
+	open5(t, b, nil, nil) // a client for the API to report
 	ask := func(method, path, body string, want int) {
 		t.Helper()
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+addrs[1]+prefix+path, strings.NewReader(body))

@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// TestProbe: `myelin probe` finds nothing wrong with our broker nor with Mosquitto, whatever it looks at, and says how
-// long it took.
+// TestProbe checks that every kind of `myelin probe` succeeds with our broker and with Mosquitto, and reports its duration.
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	if !exists(program()) {

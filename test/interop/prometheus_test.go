@@ -21,7 +21,7 @@ import (
 
 const deploy = "../../deploy"
 
-// promtool runs Prometheus' tool, which must be content.
+// promtool runs Prometheus' tool, and expects success.
 func promtool(t *testing.T, stdin string, args ...string) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), "promtool", args...)
@@ -37,7 +37,7 @@ func TestAlerts(t *testing.T) {
 	promtool(t, "", "test", "rules", filepath.Join(deploy, "prometheus", "myelin.rules.test.yml"), filepath.Join(deploy, "prometheus", "myelin-monitor.rules.test.yml"))
 }
 
-// TestDashboardsParse: Prometheus understands what the dashboards ask.
+// TestDashboardsParse checks that Prometheus can parse the queries of the dashboards.
 func TestDashboardsParse(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"myelin.json", "myelin-monitor.json"} {
@@ -81,8 +81,8 @@ func parses(t *testing.T, dashboard string) {
 	promtool(t, "", "check", "rules", file)
 }
 
-// TestPrometheus: a Prometheus that takes native histograms finds a message of ours
-// in them, and its tool has nothing against the names.
+// TestPrometheus checks that Prometheus finds a message in the native histograms, and that promtool accepts the metric
+// names.
 func TestPrometheus(t *testing.T) {
 	t.Parallel()
 	var addrs [3]string // MQTT, HTTP, Prometheus

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Each library is used as its documentation shows, with its defaults, but for what is said here.
+// Each library is used as its documentation shows, with its defaults unless a comment says otherwise.
 
 type myelin struct{ c *client.Client }
 
@@ -89,7 +89,7 @@ func (p *paho3) subscribe(filter string, qos byte, f func()) error {
 
 func (p *paho3) close() { p.c.Disconnect(0) }
 
-// paho5 has a Receive Maximum as our client has it: with the library's own, 65535, each client begins with half a
+// paho5 has the same Receive Maximum as our client. With the library's default of 65535, each client allocates half a
 // megabyte. Its window is the server's Receive Maximum.
 type paho5 struct {
 	c *paho.Client

@@ -14,7 +14,7 @@ import (
 // the echo of echo_test.go, which answers at once so that the client is what is measured, and the broker. Run them with
 // `make bench-client`.
 
-// speedWindow is how many messages are under way at once: a client's own limit where it has one.
+// speedWindow is the number of messages in flight. It is also the client's own limit, if it has one.
 const speedWindow = 1024
 
 const speedTopic = "speed/some/topic"
@@ -27,11 +27,11 @@ type subject struct {
 
 // driver is a connected client of a library.
 type driver interface {
-	// publish returns when the library says that the message is through.
+	// publish returns when the library reports that the message is complete.
 	publish(topic string, qos byte, payload []byte) error
 	// async returns earlier, with up to speedWindow messages under way.
 	async(topic string, qos byte, payload []byte) error
-	// subscribe has f called with each message.
+	// subscribe calls f with each message.
 	subscribe(filter string, qos byte, f func()) error
 	close()
 }
@@ -52,7 +52,7 @@ func speedServers() map[string]string {
 	return m
 }
 
-// BenchmarkClient measures messages a second (ns/op) and the processor time that this process, the client, has for each.
+// BenchmarkClient measures the elapsed time (ns/op) and the client's processor time for each message.
 func BenchmarkClient(b *testing.B) {
 	servers := speedServers()
 	payload, large := make([]byte, 64), make([]byte, 64<<10)
@@ -114,7 +114,7 @@ func stream(b *testing.B, d driver, qos byte, payload []byte) {
 	})
 }
 
-// together has a hundred goroutines publish and wait.
+// together publishes from a hundred goroutines, each of which waits for its acknowledgements.
 func together(b *testing.B, d driver, qos byte, payload []byte) {
 	var wg sync.WaitGroup
 	var n atomic.Int64
@@ -131,7 +131,7 @@ func together(b *testing.B, d driver, qos byte, payload []byte) {
 	wg.Wait()
 }
 
-// flood has the echo send messages as fast as the client takes them.
+// flood receives messages from the echo as fast as possible.
 func flood(b *testing.B, d driver, qos byte, size int) {
 	last := make(chan bool, 1)
 	n := 0
@@ -146,7 +146,7 @@ func flood(b *testing.B, d driver, qos byte, size int) {
 	})
 }
 
-// toItself has a client get its own messages back from the broker, with a hundred under way.
+// toItself sends messages through the broker back to their publisher, with a hundred in flight.
 func toItself(b *testing.B, d driver, qos byte, payload []byte) {
 	last, window := make(chan bool, 1), make(chan bool, 100)
 	n := 0
@@ -173,14 +173,14 @@ func await(b *testing.B, last <-chan bool, n *int) {
 	}
 }
 
-// cpuTime is the processor time of this process, in nanoseconds.
+// cpuTime returns the processor time of this process, in nanoseconds.
 func cpuTime() int64 {
 	var u syscall.Rusage
 	_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u)
 	return u.Utime.Nano() + u.Stime.Nano()
 }
 
-// idleClients is how many are connected to see what one costs.
+// idleClients is the number of clients over which the cost is averaged.
 const idleClients = 1000
 
 // TestIdleMemory: one of our clients that is connected and idle has at most 15 KB of heap and two goroutines, and not
@@ -246,7 +246,7 @@ func idle(t testing.TB, s subject) cost {
 
 // settle collects what is no longer used.
 func settle(m *runtime.MemStats) {
-	for range 3 { // a pool keeps things for two
+	for range 3 { // a pool keeps its items for two collections
 		runtime.GC()
 	}
 	runtime.ReadMemStats(m)

@@ -13,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// TestOpenSSL is what openssl s_client sees of each listener, and who it is taken for.
+// TestOpenSSL checks the output of openssl s_client for each listener, and the identity that the broker gives it.
 func TestOpenSSL(t *testing.T) {
 	eachSecure(t, func(t *testing.T, s *secure) {
 		s.ca.Client("anna")
@@ -61,8 +61,8 @@ func TestOpenSSL(t *testing.T) {
 	})
 }
 
-// TestOpenSSLResumes: a session is resumed with the identity that its client had, until clients are judged by another
-// authority. Then its ticket is worth nothing, whoever shows it.
+// TestOpenSSLResumes checks that a resumed session keeps its client's identity, and that its ticket becomes invalid when the
+// clients' authority changes.
 func TestOpenSSLResumes(t *testing.T) {
 	eachSecure(t, func(t *testing.T, s *secure) {
 		s.ca.Client("anna")
@@ -123,7 +123,7 @@ func TestCurl(t *testing.T) {
 	})
 }
 
-// at is the broker at one of its listeners, for a client that shows a certificate; nil: none.
+// at returns the broker as seen through one listener, by a client with an optional certificate.
 func (s *secure) at(listener string, show *pki.Leaf) *broker {
 	b := *s.broker
 	b.tcp, b.tls = s.listeners[listener], &tls.Config{RootCAs: pki.Pool(s.ca), ServerName: "localhost"}
@@ -160,8 +160,8 @@ func TestMosquittoTLS(t *testing.T) {
 	})
 }
 
-// TestReloadKeepsConnections: a hundred clients, over TLS and WebSocket, notice nothing of new certificates, nor of a set
-// with a fault: that is refused, and a log line and a figure say so.
+// TestReloadKeepsConnections checks that reloading certificates does not disturb a hundred clients over TLS and WebSocket.
+// An invalid set is refused, logged and counted.
 func TestReloadKeepsConnections(t *testing.T) {
 	eachSecure(t, func(t *testing.T, s *secure) {
 		trust := func(o *mqtt.ClientOptions) {

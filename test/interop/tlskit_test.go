@@ -17,14 +17,14 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// secure is a broker with a listener for each way to use certificates, and the authorities behind them. Who is in, may
-// read and write user/NAME of the own name, and open/#.
+// secure is a broker with a listener for each way to use certificates, and their authorities. A connected client may read
+// and write open/#, and user/NAME with its own name.
 type secure struct {
 	*broker
 	t         *testing.T
 	dir       string
 	ca        *pki.Authority
-	listeners map[string]string // address by what is special about it
+	listeners map[string]string // addresses by the kind of listener
 }
 
 // eachSecure runs f with a broker of its own for each driver.
@@ -86,7 +86,7 @@ func (s *secure) write(name, text string) string {
 	return s.file(name)
 }
 
-// renew gives the server another certificate, and has openssl write the authority's OCSP answer about it.
+// renew gives the server a new certificate, and writes its OCSP response with openssl.
 func (s *secure) renew() *pki.Leaf {
 	s.t.Helper()
 	leaf := s.ca.Server("localhost", "127.0.0.1")
@@ -109,7 +109,7 @@ func (s *secure) renew() *pki.Leaf {
 	return leaf
 }
 
-// reload sends SIGHUP, and waits until it has been seen to.
+// reload sends SIGHUP, and waits until the broker has handled it.
 func (s *secure) reload() {
 	s.t.Helper()
 	const done = `msg="configuration reloaded"`
@@ -120,7 +120,7 @@ func (s *secure) reload() {
 	s.logs(done, before+1)
 }
 
-// logs waits until a text stands in the log n times.
+// logs waits until the log contains a text n times.
 func (s *secure) logs(text string, n int) {
 	s.t.Helper()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -134,8 +134,8 @@ func (s *secure) logs(text string, n int) {
 	}
 }
 
-// run runs a program with the folder of the certificates as its own, and returns all that it writes. Whether it succeeds
-// is for its output to tell: s_client fails in many ways.
+// run runs a program in the folder of the certificates, and returns its output. It ignores the exit code, because s_client
+// fails in many ways.
 func (s *secure) run(stdin string, name string, args ...string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -149,7 +149,7 @@ func (s *secure) run(stdin string, name string, args ...string) string {
 	return string(out)
 }
 
-// What raw says with openssl s_client, in MQTT 3.1.1, and what it is answered.
+// The MQTT 3.1.1 packets that raw sends with openssl s_client, and their answers.
 const (
 	hello     = "\x10\x0d\x00\x04MQTT\x04\x02\x00\x3c\x00\x01x" // CONNECT
 	askAnna   = "\x82\x0e\x00\x01\x00\x09user/anna\x00"         // SUBSCRIBE
@@ -159,7 +159,7 @@ const (
 	isNotAnna = "\x90\x03\x00\x01\x80"
 )
 
-// raw connects to a listener with openssl s_client, asks for what is anna's only, and returns what was shown.
+// raw connects to a listener with openssl s_client, requests a topic that only anna may use, and returns the output.
 func (s *secure) raw(listener string, args ...string) string {
 	s.t.Helper()
 	return s.run(hello+askAnna+bye, "openssl", append([]string{

@@ -211,7 +211,7 @@ func TestTools(t *testing.T) {
 	wg.Wait()
 }
 
-// toolBroker starts a broker, and returns what the lines know of it.
+// toolBroker starts a broker, and returns the environment variables that the lines use.
 func toolBroker(t *testing.T) (env []string) {
 	dir := t.TempDir()
 	pki.New(dir, "ca").Server("localhost")
@@ -247,10 +247,10 @@ func toolBroker(t *testing.T) (env []string) {
 	return append(env, "CA="+filepath.Join(dir, "ca.crt"))
 }
 
-// different are parts of an output that are never the same twice: client identifiers and times.
+// different matches the parts of an output that differ between runs: client identifiers and times.
 var different = regexp.MustCompile(`(?m)^Client \S+|"tst":\s*"[^"]*"`)
 
-// runLine runs a line in a shell, and returns its standard output with the exit code, and what it complained of.
+// runLine runs a line in a shell, and returns its standard output with the exit code, and its standard error.
 func runLine(t *testing.T, line string, env []string, path string) (result, stderr string) {
 	home, err := os.MkdirTemp("", "tools")
 	if err != nil {

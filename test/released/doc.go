@@ -2,5 +2,5 @@
 // users and their programs. Its tests compile a use of each exported name of the Go API. The lists in testdata are
 // compared with the program by TestReleased in internal/cli, internal/config, internal/metrics, internal/api and broker.
 //
-// Nothing leaves these lists. What is renamed keeps its old name as an alias.
+// No name is ever removed from these lists. A renamed thing keeps its old name as an alias.
 package released

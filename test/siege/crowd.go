@@ -37,10 +37,10 @@ type crowd struct {
 type member struct {
 	c     *client.Client
 	acked atomic.Uint64 // its last message that the broker has acknowledged
-	heard atomic.Uint64 // the last that has come from it
+	heard atomic.Uint64 // its last message that has arrived
 }
 
-// sample is what the crowd has measured in a time.
+// sample holds the crowd's measurements for one period.
 type sample struct {
 	messages          int
 	median, slow      time.Duration // slow: 1 in 100 took longer
@@ -98,7 +98,7 @@ func (w *crowd) fault(format string, args ...any) {
 	w.mu.Unlock()
 }
 
-// talk publishes at each beat, the next message when the one before is acknowledged.
+// talk publishes at each beat, if the previous message was acknowledged.
 func (w *crowd) talk(ctx context.Context, m *member, topic string) {
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
@@ -163,7 +163,7 @@ func (w *crowd) welcome(ctx context.Context) {
 	}
 }
 
-// sample is what was measured since the last one.
+// sample returns the measurements since the last call.
 func (w *crowd) sample() sample {
 	w.mu.Lock()
 	delays, joins := w.delays, w.joins

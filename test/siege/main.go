@@ -1,10 +1,10 @@
 // Command siege attacks the real broker in every way that costs an attacker little, while a hundred well-behaved
 // clients go on talking. `make siege` runs it.
 //
-// They must lose nothing, none of their connections may break, others must still come in, and the broker's memory stays
-// within a bound: the exit code is 0 if so. Their latency and what the broker spends are in the report, attack by
-// attack, beside what they were in the calm before it; with -strict the median may be at most twice that. Attackers and
-// broker share this machine, so -strict is for one that is quiet otherwise.
+// The exit code is 0 if these clients lose no message and no connection, new clients can connect, and the broker's memory
+// stays bounded. The report compares their latency and the broker's resource usage before and during each attack. With
+// -strict the median latency may at most double. Attackers and broker share this machine, so use -strict only if it is
+// otherwise idle.
 //
 // Everything stays on loopback, and is bounded in time and numbers. The attackers come from an address of their own.
 //

@@ -75,7 +75,7 @@ func (p *program) start() error {
 	defer log.Close()
 	p.cmd = exec.Command(p.argv[0], p.argv[1:]...)
 	p.cmd.Stdout, p.cmd.Stderr = log, log
-	// Those are settings, and would be in addition to ours.
+	// The broker would read these variables as additional settings.
 	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "MYELIN_") })
 	p.cmd.SysProcAttr = dieWithUs()
 	if err := p.cmd.Start(); err != nil {
@@ -130,7 +130,7 @@ func (p *program) logTail() string {
 	return string(b[max(0, len(b)-3000):])
 }
 
-// usage is what the broker has used in a time: the most memory and descriptors, and all of its processor time.
+// usage is the broker's peak memory, peak descriptors and total processor time in one period.
 type usage struct {
 	memory int64 // resident bytes
 	files  int
@@ -173,7 +173,7 @@ type reason struct {
 // varies matches the parts that differ between log lines with the same reason.
 var varies = regexp.MustCompile(`"[^"]*"|[0-9]+`)
 
-// refusals are the warnings of the log since the last time, the most frequent first.
+// refusals returns the log's warnings since the last call, the most frequent first.
 func (p *program) refusals() ([]reason, error) {
 	f, err := os.Open(p.logName())
 	if err != nil {

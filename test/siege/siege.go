@@ -106,7 +106,7 @@ func assault(ctx context.Context, o options) error {
 	return attacks(o.sockets)[i].run(ctx, &attacker{tcp: at[0], tls: at[1], ws: at[2], ramp: o.attack / 4})
 }
 
-// verdict is nil if the crowd has noticed nothing.
+// verdict returns nil if no attack has affected the crowd.
 func (s *siege) verdict(all []outcome) error {
 	var errs []error
 	for _, r := range all {

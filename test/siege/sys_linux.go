@@ -43,7 +43,7 @@ func openFiles(pid int) int {
 	return len(names)
 }
 
-// processorTime is what a process has used, in the hundredths of a second that Linux counts in.
+// processorTime returns the processor time of a process, which Linux counts in hundredths of a second.
 func processorTime(pid int) time.Duration {
 	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	_, rest, _ := strings.Cut(string(b), ") ")

@@ -19,7 +19,7 @@ func yield() {}
 // from leaves the attackers' address to the system.
 func from() net.Addr { return nil }
 
-// What the broker uses is known on Linux only.
+// The broker's resource usage is only available on Linux.
 
 func residentMemory(int) int64        { return 0 }
 func openFiles(int) int               { return 0 }

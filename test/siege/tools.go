@@ -70,7 +70,7 @@ func (a *attacker) hold(ctx context.Context, addr string, n int, say func(contex
 	return nil
 }
 
-// connect is a CONNECT.
+// connect returns a CONNECT.
 func (a *attacker) connect(id, password string, keepAlive uint16) []byte {
 	p := packet.Connect{
 		ClientID:           id,

@@ -81,7 +81,7 @@ func TestOutbox(t *testing.T) {
 	}
 }
 
-// TestOutboxIdentifiers: none is given twice at a time, and never 0.
+// TestOutboxIdentifiers checks that no identifier is in use twice, and that none is 0.
 func TestOutboxIdentifiers(t *testing.T) {
 	o := outbox{highest: 5}
 	var ids []uint16
@@ -99,8 +99,8 @@ func TestOutboxIdentifiers(t *testing.T) {
 	}
 }
 
-// TestPublisherResends: after a restart it sends what is not acknowledged with the same identifiers in the same order,
-// PUBREL in place of a PUBLISH whose PUBREC has come.
+// TestPublisherResends checks that unacknowledged messages are resent after a restart, with the same identifiers and order.
+// After a PUBREC, the PUBREL is resent instead.
 func TestPublisherResends(t *testing.T) {
 	g := newLedger()
 	w := newWorld("", g)
@@ -138,8 +138,8 @@ func TestPublisherResends(t *testing.T) {
 	}
 }
 
-// TestSubscriberReceivesOnce: a PUBLISH with an identifier that is known is no second message, in whatever connection
-// it comes; one with another identifier is.
+// TestSubscriberReceivesOnce checks that a PUBLISH with a known identifier is a duplicate on any connection, and that one
+// with another identifier is a new message.
 func TestSubscriberReceivesOnce(t *testing.T) {
 	g := newLedger()
 	s := &subscriber{
@@ -232,7 +232,8 @@ func TestKeeperJudges(t *testing.T) {
 	}
 }
 
-// TestClientJudgesSessions: one whose CONNACK has come must be there the next time, and only a kill ends a connection.
+// TestClientJudgesSessions checks that a session must be present after its first CONNACK, and that only a kill may end a
+// connection.
 func TestClientJudgesSessions(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

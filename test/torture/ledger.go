@@ -17,7 +17,7 @@ const (
 	lost       fault = iota // acknowledged, but not delivered to a subscriber
 	duplicate               // a message of QoS 2 that came twice
 	order                   // a message that first arrived after a later one
-	stranger                // a message that was never sent, or not to this reader, or is not as it was sent
+	stranger                // a message that was never sent, went to the wrong reader, or is damaged
 	session                 // an acknowledged session is missing, or an ended one is present
 	retention               // a retained message older than the last acknowledged one, or none
 	subscribed              // a subscription that did not come or go as acknowledged
@@ -72,7 +72,7 @@ type reader struct {
 type pair struct {
 	got       set
 	firsts    int // messages that came, each counted once
-	again     int // receipts of one that had come already
+	again     int // receipts of duplicates
 	high      uint64
 	disorders int
 }
@@ -121,7 +121,7 @@ func (g *ledger) send(id int) (seq uint64) {
 	return s.sent
 }
 
-// ack notes that the broker has taken the responsibility: PUBACK or PUBREC came.
+// ack records that the broker has acknowledged a message with PUBACK or PUBREC.
 func (g *ledger) ack(id int, seq uint64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -132,8 +132,8 @@ func (g *ledger) ack(id int, seq uint64) {
 	}
 }
 
-// receive notes a message that came to a reader. At QoS 2 the caller has sorted out the copies with a packet identifier
-// that it knows: each receipt is one that an application sees.
+// receive records that a reader has received a message. At QoS 2 the caller has removed duplicates by their packet
+// identifier, as a client library would.
 func (g *ledger) receive(rd int, topic []byte, body []byte) (id int, seq uint64) {
 	id, seq, err := parseBody(body)
 	g.mu.Lock()
@@ -173,7 +173,7 @@ func (g *ledger) receive(rd int, topic []byte, body []byte) (id int, seq uint64)
 	return id, seq
 }
 
-// deliveredAt is the QoS at which a reader gets a stream. The caller holds the lock.
+// deliveredAt returns the QoS at which a reader gets a stream. The caller holds the lock.
 func (g *ledger) deliveredAt(rd, id int) packet.QoS {
 	return min(g.readers[rd].qos, g.streams[id].qos)
 }
@@ -185,7 +185,7 @@ func (g *ledger) note(f fault, format string, args ...any) {
 	g.fault(f, format, args...)
 }
 
-// fault counts, and keeps the first ones. The caller holds the lock.
+// fault counts a fault, and keeps the first ones as examples. The caller holds the lock.
 func (g *ledger) fault(f fault, format string, args ...any) {
 	g.counts[f]++
 	if len(g.told[f]) < examples {
@@ -239,13 +239,13 @@ func (g *ledger) close() {
 // row is the account of all pairs of reader and stream of one kind.
 type row struct {
 	owed      int // deliveries of acknowledged messages
-	delivered int // messages that came, each counted once for each reader; also such as were not acknowledged
+	delivered int // received messages, including unacknowledged ones, counted once for each reader
 	lost      int
 	again     int // came more than once
 	disorders int
 }
 
-// rows is the account for each QoS of publishing and, beneath it, of delivery.
+// rows returns the totals by the QoS of publishing, and then by the QoS of delivery.
 func (g *ledger) rows() (sent, acked map[packet.QoS]int, rows map[[2]packet.QoS]row) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -269,7 +269,7 @@ func (g *ledger) rows() (sent, acked map[packet.QoS]int, rows map[[2]packet.QoS]
 	return sent, acked, rows
 }
 
-// roundOf is the run of the broker in which a message was sent first.
+// roundOf returns the run of the broker in which a message was first sent.
 func (s *stream) roundOf(seq uint64) int {
 	i, found := slices.BinarySearch(s.newRound, seq)
 	if !found {
@@ -284,7 +284,7 @@ func (s *stream) roundOf(seq uint64) int {
 // set is a set of sequence numbers.
 type set []uint64
 
-// add puts n in, and says whether it is new.
+// add inserts n, and reports whether it is new.
 func (s *set) add(n uint64) bool {
 	for uint64(len(*s)) <= n/64 {
 		*s = append(*s, 0)

@@ -105,7 +105,7 @@ func TestLedgerFindsLoss(t *testing.T) {
 	}
 }
 
-// TestLedgerUnacknowledged: what was sent and not acknowledged may come or not.
+// TestLedgerUnacknowledged checks that an unacknowledged message may or may not arrive.
 func TestLedgerUnacknowledged(t *testing.T) {
 	b := newBook(t)
 	b.exchange(2, 1)
@@ -135,7 +135,7 @@ func TestLedgerFindsDisorder(t *testing.T) {
 	b := newBook(t)
 	b.exchange(1, 5)
 	b.exchange(2, 3)
-	b.get(1, 1, 1, 2, 3, 1, 2, 3, 4, 5) // the copies of a resent window are in no disorder
+	b.get(1, 1, 1, 2, 3, 1, 2, 3, 4, 5) // the copies of a resent window do not count as out of order
 	b.get(1, 2, 1, 2, 4, 3, 5)
 	b.get(2, 1, 1, 2, 3)
 	b.get(2, 2, 3, 2, 1)
@@ -194,7 +194,7 @@ func TestLedgerTellsTheRound(t *testing.T) {
 	}
 }
 
-// TestVerdict: a run fails for any fault, and one that expects loss for none.
+// TestVerdict checks that any fault fails a run, and that a run that expects loss fails without one.
 func TestVerdict(t *testing.T) {
 	for f := range faults {
 		clean := &torture{ledger: newLedger()}

@@ -24,7 +24,7 @@ type link struct {
 	out    []byte
 	closed bool
 
-	buf        []byte // what was read; from start to end it is not handled
+	buf        []byte // the input; the bytes from start to end are not handled yet
 	start, end int
 	writing    sync.WaitGroup
 	unwatch    func() bool // ends the watch over the context
@@ -130,8 +130,8 @@ func (l *link) write() {
 	}
 }
 
-// read hands one packet after the other to handle, until that returns false or an error, the deadline passes (zero:
-// none), or the connection ends, which is an error. A *packet.Publish is good until handle returns.
+// read passes packets to handle until that returns false or an error, the deadline passes (zero: none), or the connection
+// ends, which is an error. A *packet.Publish is valid until handle returns.
 func (l *link) read(deadline time.Time, handle func(packet.Packet) (more bool, err error)) error {
 	if err := l.conn.SetReadDeadline(deadline); err != nil {
 		return err

@@ -89,8 +89,8 @@ func (o *outbox) forget() {
 	o.list = kept
 }
 
-// inbox is a client's receiving half of QoS 2, which outlives its connections: the identifiers whose PUBREL has not
-// come, and what each stands for.
+// inbox is a client's QoS 2 receiver state across connections: the identifiers that wait for their PUBREL, with their
+// messages.
 type inbox map[uint16]ref
 
 // ref names a message.
@@ -111,5 +111,5 @@ func (n inbox) take(id uint16, r ref) (fresh bool, err error) {
 	return !known, nil
 }
 
-// release notes a PUBREL. One that is not known is answered all the same.
+// release records a PUBREL. An unknown one is answered, too.
 func (n inbox) release(id uint16) { delete(n, id) }

@@ -102,7 +102,7 @@ func (p *prober) probe(l *link, round int) error {
 	return err
 }
 
-// end ends the session with a DISCONNECT, or sees to it that the next CONNECT does.
+// end ends the session with a DISCONNECT, or makes the next CONNECT end it.
 func (p *prober) end(l *link, round int) error {
 	old := p.filter
 	// Until the end is confirmed, nothing is known of session and subscription.
@@ -176,8 +176,8 @@ func (p *prober) nextID() uint16 {
 	return p.id
 }
 
-// mourner leaves a will in each round: a session of its own, which is connected when the broker is killed and never
-// comes back, so that its will must be published after the restart.
+// mourner leaves a will in each round. Its client is connected when the broker is killed and never returns, so the will must
+// be published after the restart.
 type mourner struct {
 	w      *world
 	stream int

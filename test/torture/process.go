@@ -27,7 +27,7 @@ type program struct {
 	files int      // limit of file descriptors, 0: ours
 }
 
-// myelinProgram is the program at path, keeping everything in dir.
+// myelinProgram returns the program at path, with its data in dir.
 func myelinProgram(path, dir, addr, flags string) (*program, error) {
 	path, err := filepath.Abs(path)
 	if err != nil {
@@ -40,8 +40,8 @@ func myelinProgram(path, dir, addr, flags string) (*program, error) {
 	return &program{name: "myelin", dir: dir, addr: addr, path: path, argv: append(argv, strings.Fields(flags)...)}, nil
 }
 
-// mosquittoProgram is Mosquitto with persistence on, everything else as shipped, but without limits to its queues, and
-// with Myelin's number of messages under way: it ends the connection of a 3.1.1 client that sends more.
+// mosquittoProgram returns Mosquitto with persistence and unlimited queues. It gets Myelin's limit of messages in flight,
+// because it disconnects a 3.1.1 client that exceeds its own.
 func mosquittoProgram(path, dir, addr, flags string) (*program, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -69,7 +69,7 @@ func mosquittoProgram(path, dir, addr, flags string) (*program, error) {
 	}, nil
 }
 
-// version is the first line in which the program names its version.
+// version returns the first line in which the program names its version.
 func (p *program) version() string {
 	args := []string{"version"}
 	if p.name == "mosquitto" {
@@ -101,7 +101,7 @@ func (p *program) start(round int) (*process, error) {
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, log, log
-	// Those are settings, and would be in addition to ours.
+	// The broker would read these variables as additional settings.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(s string) bool { return strings.HasPrefix(s, "MYELIN_") })
 	cmd.Env = append(cmd.Env, p.env...)
 	cmd.SysProcAttr = dieWithUs()

@@ -16,7 +16,7 @@ func (t *torture) receipts() int {
 	return n
 }
 
-// faults is how many were found.
+// faults returns the number of faults found.
 func (t *torture) faults() (n int) {
 	t.ledger.mu.Lock()
 	defer t.ledger.mu.Unlock()

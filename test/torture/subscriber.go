@@ -122,7 +122,7 @@ func (s *subscriber) await(ctx context.Context) (round int, ok bool) {
 	}
 }
 
-// stay takes messages until the connection ends, or it is time to go: then the error is errLeft.
+// stay receives messages until the connection ends. It returns errLeft when it is time to disconnect.
 func (s *subscriber) stay(l *link) error {
 	var until time.Time
 	switch _, _, final, _ := s.w.look(); {

@@ -33,7 +33,7 @@ type torture struct {
 	restarts []time.Duration
 	early    int // kills during the start
 	trouble  trouble
-	suffered [troubles]int // how many lives had which trouble
+	suffered [troubles]int // the number of rounds with each kind of trouble
 }
 
 func newTorture(o options, p *program) *torture {
@@ -226,7 +226,7 @@ func (t *torture) start(ctx context.Context, round int) (*process, error) {
 	return r, nil
 }
 
-// finish waits for everything that is owed; after one more kill nothing may come again.
+// finish waits for all outstanding deliveries, and checks that none is repeated after one more kill.
 func (t *torture) finish(ctx context.Context, running **process) (err error) {
 	if err := t.drain(ctx); err != nil {
 		return err
@@ -249,7 +249,7 @@ func (t *torture) finish(ctx context.Context, running **process) (err error) {
 	return r.stop(ctx)
 }
 
-// drain waits until nothing is missing, or nothing comes any more.
+// drain waits until no message is missing, or no more arrive.
 func (t *torture) drain(ctx context.Context) error {
 	last, since := -1, time.Now()
 	for {

@@ -87,9 +87,9 @@ type client struct {
 	w  *world
 	id string
 	v  packet.Version
-	// established: a CONNACK for the session has come, so that it must be there the next time.
+	// established means that a CONNACK has arrived, so the session must be present next time.
 	established bool
-	// over: the session was ended, and the broker has confirmed it, so that it must not be there the next time.
+	// over means that the broker has confirmed the end of the session, so it must be absent next time.
 	over       bool
 	clean      bool // end the old session with the CONNECT
 	receiveMax uint16
@@ -141,7 +141,7 @@ func (c *client) ended(ctx context.Context, round int, err error) {
 	pause(ctx, 50*time.Millisecond)
 }
 
-// unexpected is the error of a packet that the client does not wait for.
+// unexpected returns the error for a packet that the client does not expect.
 func unexpected(p packet.Packet) error { return fmt.Errorf("the broker sent %v", p) }
 
 // pause waits. It returns false if the context has ended.

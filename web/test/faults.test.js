@@ -1,4 +1,4 @@
-// What the page shows when a part of it does not load, or when the API has an error: against a server that has them.
+// Checks the page against a server that fails to deliver parts of it, or whose API returns errors.
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'

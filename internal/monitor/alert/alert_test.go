@@ -27,8 +27,8 @@ import (
 
 var noon = time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 
-// The life of an alert, a line a judgement: when, whether the rule holds, whether it
-// is quiet, and what there is to tell.
+// The life of an alert. Each line is an evaluation: its time, whether the rule holds, whether the alert is silenced, and the
+// notification.
 func TestBook(t *testing.T) {
 	for _, x := range []struct {
 		name  string
@@ -136,10 +136,10 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// people note what they are told.
+// people is a notifier that records its messages.
 type people struct {
 	mu    sync.Mutex
-	fail  int // so many attempts fail
+	fail  int // the number of attempts that fail
 	tried int
 	got   []string
 	text  string // of the last messages
@@ -209,7 +209,7 @@ func TestEngine(t *testing.T) {
 		cancel()
 		run.Wait()
 
-		// After a restart nobody is told what they know.
+		// A restart does not repeat notifications.
 		if e, err = New(plan, o); err != nil {
 			t.Fatal(err)
 		}
@@ -251,7 +251,7 @@ func TestObjective(t *testing.T) {
 	}
 }
 
-// TestAimOverLatency: a run is good that got through the phase in time.
+// TestAimOverLatency checks that a run counts as good if it completes the phase in time.
 func TestAimOverLatency(t *testing.T) {
 	var f series.Figures
 	for i := range 100 {

@@ -39,7 +39,7 @@ func (s *alertmanagerServer) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// firing returns the alerts that stand after a while without any news.
+// firing returns the alerts that still fire after a period without updates.
 func (s *alertmanagerServer) firing(after time.Duration) string {
 	var all []string
 	for _, k := range slices.Sorted(maps.Keys(s.ends)) {
@@ -76,10 +76,10 @@ func TestAlertmanager(t *testing.T) {
 		t.Errorf("without the monitor %q stands on", got)
 	}
 	send("heater critical", message(Firing, "critical", "warning"))
-	// Its severity has sunk without a message before it ended.
+	// Its severity dropped without a message before it ended.
 	send("", message(Resolved, "warning", "critical"))
 
-	// A server that was restarted learns what has ended, for a while.
+	// For a while, a restarted server is also sent the resolved alerts.
 	clear(s.ends)
 	if err := w.Repeat(t.Context(), nil); err != nil || len(s.ends) == 0 || s.firing(0) != "" {
 		t.Errorf("it knows %v, %v", s.ends, err)
@@ -87,7 +87,7 @@ func TestAlertmanager(t *testing.T) {
 	if err := w.Repeat(t.Context(), []Message{message(Standing, "critical", "")}); err != nil || s.firing(0) != "heater critical" {
 		t.Errorf("it has %q, %v", s.firing(0), err)
 	}
-	// What came and went before it could be told is over.
+	// An alert that ended before it could be sent is resolved.
 	send("", message(Firing, "critical", ""), message(Resolved, "critical", "critical"))
 	w.(*Alertmanager).ended = nil
 	s.calls = 0
@@ -96,7 +96,7 @@ func TestAlertmanager(t *testing.T) {
 	}
 }
 
-// repeated is a way that has to be told again and again.
+// repeated is a notifier whose alerts must be resent regularly.
 type repeated struct {
 	letters
 	stand []string

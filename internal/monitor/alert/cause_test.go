@@ -24,7 +24,7 @@ func (x *inbox) Send(_ context.Context, ms []Message) error {
 	return nil
 }
 
-// take gives the titles and texts that came since the last call.
+// take returns the titles and texts that have arrived since the last call.
 func (x *inbox) take() string {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -50,10 +50,10 @@ func hears(t *testing.T, r *Rule, stale time.Duration, f func(t *testing.T, w *w
 	})
 }
 
-// groupWait is more than a message waits for others.
+// groupWait is longer than the time that a message waits for others.
 const groupWait = 12 * time.Second
 
-// look has the engine see a run that begins now.
+// look passes the engine a run that begins now.
 func (w *world) look(change func(*probe.Result)) {
 	r := result(time.Now(), probe.OK, time.Millisecond)
 	r.Probe, r.Target = "p", "mqtts://localhost"
@@ -74,7 +74,8 @@ func wants(t *testing.T, when, got string, want ...string) {
 	}
 }
 
-// TestCertificateAlert: it names the certificate's end, not an older failure, and does not end because the server was away.
+// TestCertificateAlert checks that the alert names the certificate's expiry and not an older failure, and keeps firing while
+// the server is unreachable.
 func TestCertificateAlert(t *testing.T) {
 	hears(t, &Rule{Name: "certificate", When: "certificate_days < 14", Severity: "warning"}, 0, func(t *testing.T, w *world, x *inbox) {
 		refused := func(r *probe.Result) { r.Class, r.Message = probe.FailConnection, "connection refused" }
@@ -96,7 +97,7 @@ func TestCertificateAlert(t *testing.T) {
 	})
 }
 
-// TestKeepFiringFor: who comes and goes is told of once.
+// TestKeepFiringFor checks that a flapping probe causes one notification.
 func TestKeepFiringFor(t *testing.T) {
 	hears(t, &Rule{Name: "down", When: "!ok", KeepFiringFor: time.Minute}, 0, func(t *testing.T, w *world, x *inbox) {
 		for range 10 {
@@ -113,7 +114,7 @@ func TestKeepFiringFor(t *testing.T) {
 	})
 }
 
-// TestEachSilentDeviceIsTold: also those that fall silent while others are.
+// TestEachSilentDeviceIsTold includes devices that fall silent while others already are.
 func TestEachSilentDeviceIsTold(t *testing.T) {
 	hears(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
 		silent := func(names ...string) {
@@ -156,7 +157,7 @@ func TestDeadAgent(t *testing.T) {
 	})
 }
 
-// TestRemovedProbe: who was told that it is down hears that it is gone.
+// TestRemovedProbe checks that the recipients of a probe's alert are notified of its removal.
 func TestRemovedProbe(t *testing.T) {
 	hears(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
 		w.look(func(r *probe.Result) { r.Class = probe.FailTimeout })
@@ -169,7 +170,7 @@ func TestRemovedProbe(t *testing.T) {
 	})
 }
 
-// TestValueOfADeadAgent: an alert over a value is over, too, when nothing measures it any more.
+// TestValueOfADeadAgent checks that an alert on a value also ends when no agent measures the value any more.
 func TestValueOfADeadAgent(t *testing.T) {
 	hears(t, &Rule{Name: "cold", When: `value("payload.t") < 15`}, time.Minute, func(t *testing.T, w *world, x *inbox) {
 		w.look(func(r *probe.Result) { r.Location, r.Values = "attic", map[string]float64{"payload.t": 12} })
@@ -180,7 +181,7 @@ func TestValueOfADeadAgent(t *testing.T) {
 	})
 }
 
-// TestAgentComesBack: what an agent found before it died says nothing about now, also when it is there again.
+// TestAgentComesBack checks that an agent's results from before its death do not count when it returns.
 func TestAgentComesBack(t *testing.T) {
 	hears(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Minute, func(t *testing.T, w *world, x *inbox) {
 		for range 3 {
@@ -196,7 +197,7 @@ func TestAgentComesBack(t *testing.T) {
 	})
 }
 
-// TestSilenceIsToldSoon: nobody waits half a minute to hear that nothing runs.
+// TestSilenceIsToldSoon checks that a lack of runs is reported in less than half a minute.
 func TestSilenceIsToldSoon(t *testing.T) {
 	hears(t, &Rule{Name: "dead", When: "silence() > 31s"}, 0, func(t *testing.T, w *world, x *inbox) {
 		w.look(func(*probe.Result) {})

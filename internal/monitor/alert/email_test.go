@@ -156,7 +156,7 @@ func (s *mailServer) serve(c net.Conn) {
 	}
 }
 
-// recipients returns who got each mail since the last call.
+// recipients returns the recipients of each mail since the last call.
 func (s *mailServer) recipients() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -242,7 +242,7 @@ func TestEmailRefusedRecipients(t *testing.T) {
 	if got := s.recipients(); got != "later@example.org; ops@example.org" {
 		t.Errorf("the mails went to %q", got)
 	}
-	// What is over is forgotten: the next message is for all.
+	// Completed deliveries are forgotten, so the next message goes to all recipients.
 	s.setRefuse(nil)
 	if err := w.Send(t.Context(), messages()); err != nil {
 		t.Error(err)

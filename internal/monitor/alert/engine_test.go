@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// letters is a way that notes what each message told, as "state probe, ...".
+// letters is a notifier that records each message as "state probe, ...".
 type letters struct {
 	mu   sync.Mutex
 	down bool
@@ -43,7 +43,7 @@ func (l *letters) setDown(down bool) {
 	l.down = down
 }
 
-// take gives what came since the last call.
+// take returns the messages since the last call.
 func (l *letters) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,7 +52,7 @@ func (l *letters) take() string {
 	return all
 }
 
-// world is an engine that runs, in a bubble.
+// world is a running engine in a synctest bubble.
 type world struct {
 	t      *testing.T
 	plan   Plan
@@ -92,7 +92,7 @@ func (w *world) stop() {
 	w.run.Wait()
 }
 
-// fails has the last run of probes fail, and works succeed.
+// fails makes the last run of the probes fail, and works makes it succeed.
 func (w *world) fails(names ...string) { w.see(probe.FailTimeout, names) }
 func (w *world) works(names ...string) { w.see(probe.OK, names) }
 
@@ -130,7 +130,7 @@ func TestAMessageTellsOfAGroup(t *testing.T) {
 		if d := l.at[0].Sub(begin); d != 30*time.Second {
 			t.Errorf("the first message comes after %v", d)
 		}
-		// What is new within the interval waits for its end, and comes with what stands.
+		// A new alert waits for the end of the interval, and is sent with those that still fire.
 		w.fails("b2")
 		w.works("a1")
 		time.Sleep(3 * time.Minute)
@@ -144,7 +144,7 @@ func TestAMessageTellsOfAGroup(t *testing.T) {
 		if d := l.at[2].Sub(l.at[0]); d != 5*time.Minute {
 			t.Errorf("the second message comes %v after the first", d)
 		}
-		// A group that is over begins anew.
+		// A resolved group starts afresh.
 		w.works("a2")
 		time.Sleep(5 * time.Minute)
 		w.fails("a2")
@@ -238,7 +238,7 @@ func TestSilences(t *testing.T) {
 	})
 }
 
-// An alert that another one explains is not told while that one fires.
+// An inhibited alert is not sent while its cause fires.
 func TestUnless(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -250,7 +250,7 @@ func TestUnless(t *testing.T) {
 		w := newWorld(t, dir, Plan{Rules: []*Rule{broker, other, devices, slow}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}}})
 		defer w.stop()
 		w.fails("b1", "a1", "a2")
-		time.Sleep(time.Minute + time.Second) // not when all rules are judged
+		time.Sleep(time.Minute + time.Second) // between the evaluations of all rules
 		if got := l.take(); got != "firing b1" {
 			t.Errorf("while the broker is down: %s", got)
 		}

@@ -24,7 +24,7 @@ func (d *diary) note(e series.Event) {
 	d.lines = append(d.lines, fmt.Sprintf("%s %s|%s|%s|%s|%s|%s", e.Kind, e.State, e.Alert, e.Probe, e.Location, strings.Trim(who, ","), e.Text))
 }
 
-// expect compares what came since the last call.
+// expect compares the events since the last call.
 func (d *diary) expect(t *testing.T, what string, want ...string) {
 	t.Helper()
 	d.mu.Lock()

@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// opener is a notifier as the configuration has it.
+// opener is the configuration of a notifier.
 type opener interface{ Open(Place) (Notifier, error) }
 
 func open(t *testing.T, o opener) Notifier {
@@ -150,7 +150,7 @@ func TestAnswersOfAServer(t *testing.T) {
 	}
 }
 
-// busy is a way that has to rest between attempts.
+// busy is a notifier that demands a pause between attempts.
 type busy struct {
 	letters
 	rest time.Duration // of the first attempt
@@ -299,7 +299,7 @@ func TestPagerDutyLimits(t *testing.T) {
 	}
 }
 
-// slow delivers three messages an attempt, as a way does that needs a request for each.
+// slow delivers three messages in each attempt, like a notifier that needs a request for each.
 type slow struct{ letters }
 
 func (s *slow) Send(ctx context.Context, ms []Message) error {
@@ -320,7 +320,7 @@ func TestWhatWasDeliveredIsNotSentAgain(t *testing.T) {
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops")}, Probes: probes, Notifiers: map[string]Route{"ops": {Way: s}}})
 		defer w.stop()
 		w.fails("0", "1", "2", "3", "4", "5", "6", "7")
-		time.Sleep(15 * time.Second) // the pauses do not grow while it goes on
+		time.Sleep(15 * time.Second) // the pauses do not grow while it makes progress
 		if got := s.take(); got != "firing 0, firing 1, firing 2; firing 3, firing 4, firing 5; firing 6, firing 7" {
 			t.Errorf("it was sent %q", got)
 		}

@@ -58,7 +58,7 @@ func TestMQTTKeepsHowThingsStand(t *testing.T) {
 		for _, step := range []struct{ state, severity, before, want string }{
 			{Firing, "warning", "", x.warning},
 			{Firing, "critical", "warning", x.critical},
-			{Removed, "warning", "critical", x.removed}, // its severity sank without a message
+			{Removed, "warning", "critical", x.removed}, // its severity dropped without a message
 		} {
 			m := messages()[0]
 			m.State, m.Severity, m.SeverityBefore = step.state, step.severity, step.before

@@ -11,12 +11,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// TestObjectiveOverHistory has a probe run every minute at three locations, which all see the same failures.
+// TestObjectiveOverHistory runs a probe every minute at three locations, which all see the same failures.
 func TestObjectiveOverHistory(t *testing.T) {
 	const month = 30 * 24 * time.Hour
 	for _, x := range []struct {
 		name         string
-		minutes      int // that there are in the history
+		minutes      int // in the history
 		failed       int // of them, the last ones
 		wantCause    string
 		wantLeft     float64

@@ -79,7 +79,7 @@ func TestRemovedIsNotResolved(t *testing.T) {
 	}
 }
 
-// A notifier that is new, or has another name now, hears of what fires already.
+// A new or renamed notifier gets the alerts that already fire.
 func TestNewNotifiersHearOfStandingAlerts(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -108,7 +108,7 @@ func TestNewNotifiersHearOfStandingAlerts(t *testing.T) {
 	})
 }
 
-// An alert that only a location had a reason for goes with the location.
+// An alert that only one location has caused ends when that location is removed.
 func TestRemovedLocation(t *testing.T) {
 	hears(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Hour, func(t *testing.T, w *world, x *inbox) {
 		at := func(places ...string) func(string, string) bool {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// TestAlertsStandAfterARestart: an alert that fired goes on until a run says otherwise, or nothing runs for too long.
+// TestAlertsStandAfterARestart checks that an alert keeps firing until a run resolves it, or no run happens for too long.
 func TestAlertsStandAfterARestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -65,7 +65,8 @@ func TestPendingAlertsStandAfterARestart(t *testing.T) {
 	})
 }
 
-// TestAlertsStandAfterAKill: an alert that somebody was notified of is stored before, so that its end is reported too.
+// TestAlertsStandAfterAKill checks that an alert is stored before its notification is sent, so that its end is reported,
+// too.
 func TestAlertsStandAfterAKill(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
@@ -91,7 +92,7 @@ func TestAlertsStandAfterAKill(t *testing.T) {
 		l.take()
 		w.works("a1")
 		time.Sleep(time.Minute)
-		// The first message may come again, since nobody knows whether it was sent before the kill.
+		// The first message may be repeated, because the engine cannot know whether it was sent before the kill.
 		if got := l.take(); !strings.HasSuffix(got, "resolved a1") {
 			t.Errorf("after the restart: %q", got)
 		}

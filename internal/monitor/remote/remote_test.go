@@ -116,7 +116,7 @@ func TestNothingIsLostWhileTheLineIsDown(t *testing.T) {
 	for i := range 10 {
 		a.Ship([]probe.Result{run(i)})
 	}
-	stop() // the agent's machine starts anew, with the hub still away
+	stop() // the agent's machine restarts while the hub is still unreachable
 	a, stop = agent()
 	a.Ship([]probe.Result{run(10), run(11)})
 
@@ -198,7 +198,7 @@ func TestMessagesAreBounded(t *testing.T) {
 func TestOffset(t *testing.T) {
 	at := time.Now()
 	s := time.Second
-	// The hub is 10 s ahead; there it took 1 s, back 3 s, and it thought for 2 s.
+	// The hub's clock is 10 s ahead. The request takes 1 s, the hub 2 s, and the response 3 s.
 	ahead, give := offset(at, at.Add(11*s), at.Add(13*s), at.Add(6*s))
 	if ahead != 9*s || give != 2*s {
 		t.Errorf("the offset is %v +- %v", ahead, give)
@@ -243,7 +243,7 @@ func TestBackAfterTakeover(t *testing.T) {
 	for i, id := range []string{"myelin-monitor-hub", "myelin-monitor-attic"} {
 		o := options(t, address)
 		o.ClientID, o.SessionExpiry = id, -1
-		o.ManualAck, o.OnMessage = true, func(*client.Received) {} // what it gets comes again
+		o.ManualAck, o.OnMessage = true, func(*client.Received) {} // its messages are delivered again
 		c, err := client.New(o)
 		if err != nil {
 			t.Fatal(err)

@@ -43,7 +43,7 @@ func until(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-// TestRunAt: the hub has a probe run at an agent's place, and sees what runs there, until the agent is stopped.
+// TestRunAt checks that the hub can start a probe at an agent and see its running probes, until the agent stops.
 func TestRunAt(t *testing.T) {
 	address, err := port.Free()
 	if err != nil {
@@ -116,7 +116,8 @@ func TestRunAt(t *testing.T) {
 	}
 }
 
-// TestStates: how an agent is follows from when it was heard of. The reports are those of the first release, too.
+// TestStates checks that an agent's state follows from the age of its last report. The reports have the format of the first
+// release.
 func TestStates(t *testing.T) {
 	const first = `{"location":"x","at":"2026-12-01T10:00:00Z","version":"v0.1","probes":3,"runs":7,"missed":1,"offset":1000000000,"uncertainty":20}`
 	h := NewHub(client.Options{}, nil, nil, slog.New(slog.DiscardHandler))
@@ -170,7 +171,7 @@ func TestMuchWorkIsBounded(t *testing.T) {
 	}
 }
 
-// TestWaiting: results that the broker does not have are counted, each one of a message.
+// TestWaiting checks that each result that has not reached the broker is counted, even if several share a message.
 func TestWaiting(t *testing.T) {
 	address, err := port.Free()
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// pages are all events of a query, page by page.
+// pages returns all events of a query, which it reads page by page.
 func pages(t testing.TB, s *Store, q EventQuery) (all []Event) {
 	t.Helper()
 	for {
@@ -31,7 +31,7 @@ func pages(t testing.TB, s *Store, q EventQuery) (all []Event) {
 	}
 }
 
-// TestEvents compares with a list what was noted, written or not, through restarts.
+// TestEvents compares the recorded events, written or not, with a list across restarts.
 func TestEvents(t *testing.T) {
 	rapid.Check(t, func(r *rapid.T) {
 		o := Options{Dir: t.TempDir()}
@@ -84,7 +84,7 @@ func TestEventsEnd(t *testing.T) {
 	if len(all) != maxNoted || len(all[0].Text) != maxText+3 {
 		t.Errorf("%d of too many events are kept, with texts of %d bytes", len(all), len(all[0].Text))
 	}
-	// As if there were more than the database may have of them.
+	// Simulate more events than the database may hold.
 	before := len(pages(t, s, EventQuery{Limit: 1000}))
 	must(t, s.db.Update(func(tx *bbolt.Tx) error { return setNumber(tx, metaEvents, maxEvents) }))
 	s.Note(Event{Time: day.Add(74 * time.Hour), Text: "new"})

@@ -7,8 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// Failed gives the same as leaving out the others, of results in the database, of those that wait, and where the
-// figures of the hour are gone already.
+// Failed is equivalent to filtering all results: for stored ones, pending ones, and those whose hourly figures have expired.
 func TestFailedOnly(t *testing.T) {
 	s := open(t, Options{Hours: time.Hour})
 	hours := func(begin int) (all []probe.Result) {

@@ -49,7 +49,7 @@ func must(t testing.TB, err error) {
 	}
 }
 
-// run is a result of a round trip that took so many milliseconds in all.
+// run returns the result of a round trip with the given duration in milliseconds.
 func run(name string, at time.Time, ms float64) probe.Result {
 	total := time.Duration(ms * float64(time.Millisecond)).Truncate(60 * time.Microsecond) // its parts are whole microseconds
 	return probe.Result{
@@ -237,7 +237,7 @@ func TestFiguresOfEveryPeriodAreThoseOfItsResults(t *testing.T) {
 	})
 }
 
-// reopen leaves a store as the death of its program does, and opens it again.
+// reopen abandons a store as a killed program would, and opens it again.
 func reopen(t testing.TB, s *Store, dir string) *Store {
 	t.Helper()
 	s.appending.Lock()
@@ -303,7 +303,7 @@ func TestWhatIsOldGoes(t *testing.T) {
 		}
 	}
 	days(32, 48)
-	// What comes late is added to an hour that has no minutes any more.
+	// A late result is added to an hour whose minutes have expired.
 	must(t, s.Append([]probe.Result{run("a", day.Add(10*time.Hour+5*time.Minute), 5)}))
 	must(t, s.Checkpoint())
 	if sum, err := s.Sum(q); err != nil || sum.Runs != 81 {
@@ -368,8 +368,7 @@ func TestExport(t *testing.T) {
 	}
 }
 
-// An export that is longer than a piece has everything once, in order, also where
-// two runs were due at the same time.
+// An export of several batches has every result once and in order, even if two runs were due at the same time.
 func TestLongExport(t *testing.T) {
 	s := open(t, Options{})
 	var all []probe.Result
@@ -451,8 +450,8 @@ func FuzzStored(f *testing.F) {
 	})
 }
 
-// BenchmarkStore keeps a million results a day, and tells what a month of them is
-// on the disk: two days of results, 30 of figures.
+// BenchmarkStore stores a million results a day, and reports the disk space for a month: two days of results and 30 of
+// figures.
 func BenchmarkStore(b *testing.B) {
 	const probes, hours = 116, 2
 	for b.Loop() {

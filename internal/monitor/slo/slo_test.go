@@ -23,7 +23,7 @@ func TestBudget(t *testing.T) {
 		{Counts{100_000, 50}, month, 99.95, 50, true},
 		{Counts{100_000, 100}, month, 99.9, 0, true},
 		{Counts{100_000, 200}, month, 99.8, -100, false},
-		// All runs of the first 21.6 minutes failed: half of the 43.2 that may, whatever the rest of the month brings.
+		// All runs of the first 21.6 minutes failed. That is half of the month's budget of 43.2 minutes.
 		{Counts{21, 21}, 1296 * time.Second, 0, 50, false},
 	} {
 		b := o.Budget(x.c, x.covered)
@@ -33,8 +33,8 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-// outage is a service that was down from so long ago until so long ago, with a run each ten seconds at each of some
-// locations, all of which fail while it was down. The history began some time ago.
+// outage describes a service that was down during a past interval. Each location probes it every ten seconds since the
+// beginning of the history.
 type outage struct {
 	from, to, began time.Duration
 	locations       uint64

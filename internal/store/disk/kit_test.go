@@ -7,7 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store"
 )
 
-// share returns how many of n similar cases a test tries: all in CI, and some at home. With the race detector it tries
+// share returns how many of n similar cases a test tries: all in CI, and otherwise a sample. With the race detector it tries
 // few, because such tests run again without it.
 func share(n int) int {
 	switch {

@@ -17,7 +17,7 @@ var (
 	start  = time.Unix(1_700_000_000, 0)
 )
 
-// log is a Handler that notes what it gets.
+// log is a Handler that records its calls.
 type log struct {
 	data   [2][]byte
 	events []string
@@ -40,7 +40,7 @@ func (l *log) Closed(c *Conn, _ time.Time, end End) {
 	l.conns = append(l.conns, c)
 }
 
-// up is a segment of the client, down one of the server.
+// up returns a segment of the client, and down one of the server.
 func up(seq uint32, payload string) Segment {
 	return Segment{From: client, To: server, Seq: seq, ACK: true, Payload: []byte(payload)}
 }

@@ -76,7 +76,7 @@ func TestDecode(t *testing.T) {
 	}
 }
 
-// TestFragments: in any order, also twice; overlapping ones do not change what is there.
+// TestFragments reassembles fragments in any order, with duplicates. Overlapping fragments do not change earlier data.
 func TestFragments(t *testing.T) {
 	whole := segmentBytes("0123456789abcdefghijklmnopqrstuvwxyz")
 	part := func(from, to int) []byte {
