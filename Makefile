@@ -1,9 +1,9 @@
-# Every step that CI runs is a target here. `make` is what to run before a commit.
+# Every step that CI runs is a target here. Run `make` before a commit.
 
 GO       ?= go
 PACKAGES ?= ./...
 
-# What goes into `myelin version`; empty where there is no git.
+# `myelin version` prints these. They are empty without git.
 VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null)
 COMMIT  ?= $(shell git rev-parse --short=12 HEAD 2>/dev/null)
 LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
@@ -14,15 +14,15 @@ TOOL = $(GO) tool -modfile=tools/go.mod
 .DEFAULT_GOAL := all
 .PHONY: all check build deb run home home-faults test fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos bench bench-cluster bench-client docs reference clean help
 
-all: fmt-check lint test ## what to run before a commit
+all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
-check: ## what a small change needs, in under a minute
+check: ## vet and test the changed packages, in under a minute
 	@tools/check.sh
 
 build: ## bin/myelin, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/myelin ./cmd/myelin
 
-# The program runs for the man pages, and goes into the package for ARCH.
+# The native program writes the man pages. The program for ARCH goes into the package.
 ARCH ?= $(shell $(GO) env GOARCH)
 
 deb: build ## packages for Debian and Ubuntu in bin (ARCH=arm64 for another machine)
@@ -40,7 +40,7 @@ home-faults: build ## pull plugs, cut lines and kill the broker of such a home, 
 	$(GO) build -o bin/home ./examples/home
 	./bin/home faults
 
-test: ## all tests of the module, both connection drivers, with the race detector where goroutines meet
+test: ## all tests of the module, both connection drivers, with the race detector for concurrent code
 	@GO=$(GO) tools/test.sh $(PACKAGES)
 
 fuzz: ## each fuzz target for a minute (FUZZTIME=10s for less)
@@ -52,7 +52,7 @@ fmt: ## format the code
 fmt-check:
 	@bad=$$(gofmt -l .); [ -z "$$bad" ] || { echo "not formatted, run make fmt:"; echo "$$bad"; exit 1; }
 
-lint: ## gofmt, vet for three systems and each build tag, staticcheck, code that nothing reaches, and the page
+lint: ## gofmt, vet for three systems and each build tag, staticcheck, unreachable code, and the page
 	tools/lint.sh
 
 CONFORMANCE = MYELIN_BIN=$(CURDIR)/bin/myelin $(GO) test -tags conformance -count=1 -timeout 30m ./test/conformance
@@ -72,19 +72,19 @@ conformance-memory:
 conformance-cluster:
 	$(CONFORMANCE) -nodes 3
 
-interop-deps: ## install other people's clients, for make interop
+interop-deps: ## install third-party clients, for make interop
 	test/interop/deps.sh
 
-interop: build ## the program with other people's clients
+interop: build ## test the program with third-party clients
 	cd test/interop && $(GO) test -count=1 -timeout 30m ./...
 
 web-deps: ## install Node.js, Chromium and the packages that check and test the page
 	web/deps.sh
 
-test-web: build ## the page in Chromium, against the real program
+test-web: build ## test the page in Chromium, against the real program
 	npm --prefix web test
 
-load-web: build ## how long the page keeps a browser busy with 100,000 sessions (SESSIONS=2000 PERIOD=1 for less)
+load-web: build ## measure how long the page keeps a browser busy with 100,000 sessions (SESSIONS=2000 PERIOD=1 for less)
 	cd web && SESSIONS=$(or $(SESSIONS),100000) PERIOD=$(or $(PERIOD),30) node test/load.js
 
 screenshots: build ## write the pictures in docs/images
@@ -122,7 +122,7 @@ reference: ## the quick part of docs: the references of settings, commands, API 
 	$(GO) test ./internal/config ./internal/cli ./internal/metrics ./internal/api -run 'TestDocs' -rewrite
 	$(GO) test . -run TestPackageTable -rewrite
 
-clean: ## remove what was built
+clean: ## remove the build output
 	rm -rf bin
 
 help: ## this list

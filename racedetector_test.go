@@ -13,20 +13,9 @@ import (
 // second time without it. Packages of the first kind start no goroutine, and their tests that do run with it, too. A test
 // that does less with the race detector is of the second kind.
 func TestRaceDetectorHidesNoTest(t *testing.T) {
-	script, err := os.ReadFile("tools/test.sh")
-	if err != nil {
-		t.Fatal(err)
-	}
-	setting := func(name string) string {
-		m := regexp.MustCompile(`(?m)^` + name + `='(.*)'$`).FindSubmatch(script)
-		if m == nil {
-			t.Fatalf("tools/test.sh does not set %s", name)
-		}
-		return string(m[1])
-	}
-	without := strings.Fields(setting("without_race"))
-	again, againIn := regexp.MustCompile(setting("again")), strings.Fields(setting("again_in"))
-	concurrentIn := strings.Fields(setting("concurrent_in"))
+	without := strings.Fields(scriptVariable(t, "without_race"))
+	again, againIn := regexp.MustCompile(scriptVariable(t, "again")), strings.Fields(scriptVariable(t, "again_in"))
+	concurrentIn := strings.Fields(scriptVariable(t, "concurrent_in"))
 	all := packages(t)
 	for _, folder := range without {
 		if len(all[folder].tests) == 0 {
@@ -40,7 +29,7 @@ func TestRaceDetectorHidesNoTest(t *testing.T) {
 				return true
 			})
 		}
-		if folder == "cmd/myelin" {
+		if folder == "cmd/myelin" || folder == "test/diskfull" {
 			continue // its goroutines wait for programs
 		}
 		for _, f := range all[folder].tests {
@@ -67,6 +56,45 @@ func TestRaceDetectorHidesNoTest(t *testing.T) {
 	if found == 0 {
 		t.Error("no test uses raceEnabled")
 	}
+}
+
+// TestBulkTestsRun checks that each test that tools/test.sh skips with the race detector runs without it.
+func TestBulkTestsRun(t *testing.T) {
+	folders := map[string][]string{} // by the name of a function
+	for folder, p := range packages(t) {
+		for _, f := range p.tests {
+			for _, d := range f.syntax.Decls {
+				if fn, ok := d.(*ast.FuncDecl); ok {
+					folders[fn.Name.Name] = append(folders[fn.Name.Name], folder)
+				}
+			}
+		}
+	}
+	covered := strings.Fields(scriptVariable(t, "again_in") + " " + scriptVariable(t, "without_race"))
+	for _, name := range strings.Fields(scriptVariable(t, "bulk")) {
+		if len(folders[name]) == 0 {
+			t.Errorf("tools/test.sh names %s, which does not exist", name)
+		}
+		for _, folder := range folders[name] {
+			if !slices.Contains(covered, folder) {
+				t.Errorf("tools/test.sh skips %s of %s: rename the test, or add the package to again_in", name, folder)
+			}
+		}
+	}
+}
+
+// scriptVariable returns the value of a variable in tools/test.sh.
+func scriptVariable(t *testing.T, name string) string {
+	t.Helper()
+	script, err := os.ReadFile("tools/test.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	m := regexp.MustCompile(`(?m)^` + name + `='([^']*)'$`).FindSubmatch(script)
+	if m == nil {
+		t.Fatalf("tools/test.sh does not set %s", name)
+	}
+	return string(m[1])
 }
 
 // startsGoroutine reports whether a function has a go statement, or calls WaitGroup.Go.

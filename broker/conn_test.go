@@ -28,7 +28,7 @@ func TestOutQueueOfAnswersIsBounded(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			const most = 1000
 			r := start(t, Options{IO: "goroutine", SysInterval: -1, MaxOutboundBytes: most})
-			r.leaveAlone(r.client("p"))
+			r.waitUntilLoopIdle(r.client("p"))
 			f := feeder{r: r, h: &handler{r.Broker}, tt: r.net.Borrow()}
 			defer r.net.Return(f.tt)
 			io := r.online("p")

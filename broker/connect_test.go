@@ -255,8 +255,8 @@ func (n *noClaims) Claim(r store.ClaimRequest, s store.Sink) {
 	n.Engine.Claim(r, s)
 }
 
-// TestConnectTimeoutTellsWhy checks that client and log are told what the broker was waiting for.
-func TestConnectTimeoutTellsWhy(t *testing.T) {
+// TestConnectTimeoutReportsCause checks that client and log are told what the broker was waiting for.
+func TestConnectTimeoutReportsCause(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
 		var why error

@@ -542,7 +542,7 @@ func (k *link) onAck(a *packet.Ack) {
 	if a.Code == packet.PacketIdentifierNotFound && f.rels == 1 && !l.faulty {
 		l.fault("%s: the identifier of %s, %d, is forgotten", c.id, f.m.name, f.id)
 	}
-	if a.Code == packet.NoMatchingSubscribers && slices.ContainsFunc(f.m.cands, func(x cand) bool { return x.gen == x.c.gens(x.sub) }) {
+	if a.Code == packet.NoMatchingSubscribers && slices.ContainsFunc(f.m.cands, func(x candidateSession) bool { return x.gen == x.c.gens(x.sub) }) {
 		l.fault("%s is told that nobody gets %s", c.id, f.m.name)
 	}
 	switch a.Kind {

@@ -43,13 +43,13 @@ type msg struct {
 	lo, hi            int // its position among the publisher's messages with this topic: when it was first and last sent
 	sent, acked       int // clocks; 0: not yet
 	until             int // clock from which it can no longer take effect; 0: it still can
-	cands             []cand
+	cands             []candidateSession
 	will              *will
 }
 
-// cand is a session that must get a message when it is acknowledged, unless its subscription
+// candidateSession is a session that must get a message when it is acknowledged, unless its subscription
 // changes before.
-type cand struct {
+type candidateSession struct {
 	c   *client
 	sub *sub
 	gen [2]int
@@ -169,7 +169,7 @@ func (l *ledger) owe(m *msg) {
 }
 
 // candidates returns the sessions that have to get a message that is sent now.
-func (l *ledger) candidates(name string, q packet.QoS) (all []cand) {
+func (l *ledger) candidates(name string, q packet.QoS) (all []candidateSession) {
 	if q == 0 {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (l *ledger) candidates(name string, q packet.QoS) (all []cand) {
 		}
 		for _, f := range slices.Sorted(maps.Keys(c.subs)) {
 			if s := c.subs[f]; s.certain() && topic.Match(f, name) {
-				all = append(all, cand{c, s, c.gens(s)})
+				all = append(all, candidateSession{c, s, c.gens(s)})
 				break
 			}
 		}

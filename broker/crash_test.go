@@ -162,7 +162,7 @@ func (w *world) failing(at int64, percent int) bool {
 	})
 	if ok {
 		w.work()
-		w.goesOn()
+		w.checkServesWithoutDisk()
 	}
 	w.mu.Lock()
 	hit := w.faulty
@@ -172,8 +172,8 @@ func (w *world) failing(at int64, percent int) bool {
 	return hit
 }
 
-// goesOn checks that the broker serves clients that need no disk, with QoS 0.
-func (w *world) goesOn() {
+// checkServesWithoutDisk checks that the broker serves clients that need no disk, with QoS 0.
+func (w *world) checkServesWithoutDisk() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	c := newClient(w.ledger, "zero", packet.V5)
@@ -198,20 +198,17 @@ func (w *world) goesOn() {
 func TestCrashSuiteSeesLoss(t *testing.T) {
 	t.Parallel()
 	for _, suffix := range []string{".log", ""} {
-		found := 0
-		for at := int64(20); at < 200; at += 7 {
+		found := false
+		for at := int64(20); at < 200 && !found; at += 7 {
 			w := newWorld(t, 1)
 			w.under = func(m *vfs.MemFS) vfs.FS { return lyingFS{m, suffix} }
 			w.live(at, 0)
 			w.under = func(m *vfs.MemFS) vfs.FS { return m }
 			w.finish()
-			if len(w.faults) > 0 {
-				found++
-			}
+			found = len(w.faults) > 0
 		}
-		if found == 0 {
+		if !found {
 			t.Errorf("a disk that does not sync files %q is not noticed", "*"+suffix)
 		}
-		t.Logf("*%s: noticed %d times", suffix, found)
 	}
 }

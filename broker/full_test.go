@@ -8,6 +8,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -17,6 +18,7 @@ func startSmallDisk(t *testing.T, o Options) (*running, *limitfs.FS) {
 	t.Helper()
 	fs := limitfs.New(vfs.NewMem(), 64<<20)
 	o.DataDir, o.dataFS, o.ShutdownGrace = "data", fs, 3*time.Second
+	o.tuneDisk = func(d *disk.Options) { d.ReserveBytes = 256 << 10 } // a large file is slow with the race detector
 	if o.SysInterval == 0 {
 		o.SysInterval = -1
 	}

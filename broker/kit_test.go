@@ -318,9 +318,9 @@ func eventually(t testing.TB, what string, f func() bool) {
 	}
 }
 
-// leaveAlone waits until the loop of the only client has nothing more to do for it, so that a test can
+// waitUntilLoopIdle waits until the loop of the only client has nothing more to do for it, so that a test can
 // play the loop.
-func (r *running) leaveAlone(p *peer) {
+func (r *running) waitUntilLoopIdle(p *peer) {
 	p.t.Helper()
 	eventually(p.t, "quiet", r.quiet)
 	before := r.Stats().PacketsIn

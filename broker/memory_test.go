@@ -24,9 +24,9 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// million returns the number of sessions or retained messages for these tests, from MYELIN_MEMORY.
+// populationSize returns the number of sessions or retained messages for these tests, from MYELIN_MEMORY.
 // Without it they are skipped. They need the Go command and a few hundred MB of disk.
-func million(t *testing.T) int {
+func populationSize(t *testing.T) int {
 	n, _ := strconv.Atoi(os.Getenv("MYELIN_MEMORY"))
 	if n == 0 {
 		t.Skip("MYELIN_MEMORY is not set")
@@ -37,7 +37,7 @@ func million(t *testing.T) int {
 // TestMemorySessions measures the program after a restart with many disconnected sessions, each
 // with a subscription.
 func TestMemorySessions(t *testing.T) {
-	n := million(t)
+	n := populationSize(t)
 	for _, x := range []struct {
 		name   string
 		filter string
@@ -252,7 +252,7 @@ func (p *program) heap() int {
 // TestMemoryRetained measures the program with many retained messages from the disk, while one
 // subscriber gets all of them and others exchange messages.
 func TestMemoryRetained(t *testing.T) {
-	n := million(t)
+	n := populationSize(t)
 	dir := filepath.Join(t.TempDir(), "data")
 	empty := serveProgram(t, filepath.Join(t.TempDir(), "empty"))
 	empty.rest()

@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -95,14 +94,14 @@ func TestGiantTopics(t *testing.T) {
 				t.Errorf("got a topic of %d bytes at QoS %d", len(m.Topic()), m.QoS())
 			}
 		}
-		begin := time.Now()
-		for range 50 {
+		n := 50 // with quadratic time, the ping after them would time out
+		if raceEnabled {
+			n = 2 // the race detector is slow by itself
+		}
+		for range n {
 			p.send(message(deep, "", 0, 0))
 		}
 		p.quiet()
-		if d := time.Since(begin); d > patience {
-			t.Errorf("50 deep topics took %v", d)
-		}
 	})
 }
 

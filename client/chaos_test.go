@@ -111,7 +111,7 @@ func onDisk(t *testing.T) (url string) {
 func TestTwiceBeforeAck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
-		_, c, p := fixed(t, client.Options{ManualAck: true, OnMessage: h}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{ManualAck: true, OnMessage: h}, packet.Connack{})
 		first := client.Message{Topic: "x", QoS: 2}
 		p.sendMessage(first, packet.PublishOpts{ID: 1})
 		p.sendMessage(first, packet.PublishOpts{ID: 1})

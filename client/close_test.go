@@ -20,7 +20,7 @@ func TestCloseWaitsForHandler(t *testing.T) {
 	defer store.Close()
 	synctest.Test(t, func(t *testing.T) {
 		handling, hold := make(chan bool, 2), make(chan bool)
-		_, c, p := fixed(t, client.Options{
+		_, c, p := connectToFake(t, client.Options{
 			ClientID: "c", SessionExpiry: time.Hour, Store: store, OnMessage: func(*client.Received) { handling <- true; <-hold },
 		}, packet.Connack{})
 		p.sendMessage(client.Message{Topic: "x", QoS: 2}, packet.PublishOpts{ID: 7})
@@ -54,7 +54,7 @@ func TestLastMessages(t *testing.T) {
 	}{{0, 30}, {time.Hour, 10}} {
 		synctest.Test(t, func(t *testing.T) {
 			handled := 0
-			_, c, p := fixed(t, client.Options{
+			_, c, p := connectToFake(t, client.Options{
 				ClientID: "c", NoReconnect: true, SessionExpiry: x.expiry, OnMessage: func(*client.Received) { time.Sleep(time.Second); handled++ },
 			}, packet.Connack{})
 			for i := range uint16(30) {
@@ -84,7 +84,7 @@ func TestHandlerStays(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			hold := make(chan bool)
 			o.OnMessage = func(*client.Received) { <-hold }
-			_, c, p := fixed(t, o, packet.Connack{})
+			_, c, p := connectToFake(t, o, packet.Connack{})
 			p.sendMessage(client.Message{Topic: "x"}, packet.PublishOpts{})
 			p.sendMessage(client.Message{Topic: "x"}, packet.PublishOpts{})
 			synctest.Wait()

@@ -102,8 +102,8 @@ func expect[T packet.Packet](p *peer) T {
 	return want
 }
 
-// dialing connects in the background.
-func dialing(t *testing.T, o client.Options) (*client.Client, chan error) {
+// dialInBackground connects in the background.
+func dialInBackground(t *testing.T, o client.Options) (*client.Client, chan error) {
 	t.Helper()
 	c, err := client.New(o)
 	if err != nil {
@@ -114,11 +114,11 @@ func dialing(t *testing.T, o client.Options) (*client.Client, chan error) {
 	return c, done
 }
 
-// fixed returns a client that is connected to a fake server.
-func fixed(t *testing.T, o client.Options, ack packet.Connack) (*fake, *client.Client, *peer) {
+// connectToFake returns a client that is connected to a fake server.
+func connectToFake(t *testing.T, o client.Options, ack packet.Connack) (*fake, *client.Client, *peer) {
 	t.Helper()
 	f := newFake(t)
-	c, done := dialing(t, f.options(o))
+	c, done := dialInBackground(t, f.options(o))
 	p, _ := f.accept(ack)
 	if err := <-done; err != nil {
 		t.Fatal(err)
@@ -132,7 +132,7 @@ func ptr[T any](x T) *T { return &x }
 // disconnects from a server that does not answer.
 func TestKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c, p := fixed(t, client.Options{KeepAlive: 100 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
+		f, c, p := connectToFake(t, client.Options{KeepAlive: 100 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
 		begin := time.Now()
 		expect[*packet.Pingreq](p)
 		if d := time.Since(begin); d < 90*time.Second || d > 100*time.Second {
@@ -194,7 +194,7 @@ func TestQuickPingresp(t *testing.T) {
 			conn, err := dial(ctx, network, address)
 			return slowConn{conn}, err
 		}
-		c, done := dialing(t, o)
+		c, done := dialInBackground(t, o)
 		p, _ := f.accept(packet.Connack{})
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -210,14 +210,14 @@ func TestQuickPingresp(t *testing.T) {
 // TestServerKeepAlive checks that the server's keep alive replaces the client's, and that 0 turns it off.
 func TestServerKeepAlive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c, p := fixed(t, client.Options{}, packet.Connack{ServerKeepAlive: ptr(uint16(10))})
+		_, c, p := connectToFake(t, client.Options{}, packet.Connack{ServerKeepAlive: ptr(uint16(10))})
 		begin := time.Now()
 		expect[*packet.Pingreq](p)
 		if d := time.Since(begin); d != 9*time.Second {
 			t.Errorf("PINGREQ after %s", d)
 		}
 		c.Close()
-		_, c, p = fixed(t, client.Options{KeepAlive: -1}, packet.Connack{})
+		_, c, p = connectToFake(t, client.Options{KeepAlive: -1}, packet.Connack{})
 		time.Sleep(24 * time.Hour)
 		synctest.Wait()
 		c.Close()
@@ -232,7 +232,7 @@ func TestServerKeepAlive(t *testing.T) {
 func TestAckOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
-		_, c, p := fixed(t, client.Options{ManualAck: true, OnMessage: h}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{ManualAck: true, OnMessage: h}, packet.Connack{})
 		var ms []*client.Received
 		for id := range uint16(4) {
 			q := packet.QoS(1 + id%2)
@@ -257,7 +257,7 @@ func TestAckOrder(t *testing.T) {
 func TestExactlyOnceIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
-		f, c, p := fixed(t, client.Options{
+		f, c, p := connectToFake(t, client.Options{
 			ClientID: "c", SessionExpiry: time.Hour, ManualAck: true, OnMessage: h, MinBackoff: time.Millisecond,
 		}, packet.Connack{})
 		m := client.Message{Topic: "x", QoS: 2}
@@ -299,7 +299,7 @@ func TestExactlyOnceIn(t *testing.T) {
 // PUBREC has come, PUBREL after that.
 func TestExactlyOnceOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c, p := fixed(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
+		f, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
 		done := make(chan error, 1)
 		go func() { _, err := c.Publish(t.Context(), &client.Message{Topic: "x", QoS: 2}); done <- err }()
 		m := expect[*packet.Publish](p)
@@ -347,7 +347,7 @@ func TestExactlyOnceOut(t *testing.T) {
 // in flight, nor a message that of a SUBSCRIBE. [MQTT-2.2.1-3]
 func TestIdentifiers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c, p := fixed(t, client.Options{}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{}, packet.Connack{})
 		h, _ := inbox()
 		taken := map[uint16]string{}
 		take := func(id uint16, by string) {
@@ -373,7 +373,7 @@ func TestIdentifiers(t *testing.T) {
 
 func TestReceiveMaximum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c, p := fixed(t, client.Options{ReceiveMaximum: 2, ManualAck: true}, packet.Connack{ReceiveMax: ptr(uint16(3))})
+		_, c, p := connectToFake(t, client.Options{ReceiveMaximum: 2, ManualAck: true}, packet.Connack{ReceiveMax: ptr(uint16(3))})
 		for i := range 10 {
 			if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: packet.QoS(1 + i%2)}, nil); err != nil {
 				t.Fatal(err)

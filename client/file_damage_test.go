@@ -8,9 +8,9 @@ import (
 	"testing"
 )
 
-// written returns a log with some commits, from a killed program or a closed File. states[i] is the state after i commits,
+// writeLog returns a log with some commits, from a killed program or a closed File. states[i] is the state after i commits,
 // and ends[i] the length of the log then.
-func written(t testing.TB, closed bool) (log []byte, states []State, ends []int) {
+func writeLog(t testing.TB, closed bool) (log []byte, states []State, ends []int) {
 	t.Helper()
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -41,7 +41,7 @@ func written(t testing.TB, closed bool) (log []byte, states []State, ends []int)
 // TestFileTorn truncates a log at each byte, and appends zeros or stale data. Completed commits must survive, and the
 // discarded tail must be reported.
 func TestFileTorn(t *testing.T) {
-	log, states, ends := written(t, true)
+	log, states, ends := writeLog(t, true)
 	states, ends = append(states, states[len(states)-1]), append(ends, len(log))
 	garbage := bytes.Repeat([]byte{0xA5, 0x5A, 0x00}, 50)
 	for at := ends[0]; at <= len(log); at++ {
@@ -88,7 +88,7 @@ func TestFileTorn(t *testing.T) {
 
 // TestFileDamage flips each bit of a closed log, and clears some bytes. The log must be refused and left unchanged.
 func TestFileDamage(t *testing.T) {
-	log, _, _ := written(t, true)
+	log, _, _ := writeLog(t, true)
 	f := func(what string, at int, b []byte) {
 		t.Helper()
 		d := newMemFolder()
@@ -126,7 +126,7 @@ func TestFileDamage(t *testing.T) {
 
 // TestFileEndDamaged damages the last commit of a killed program. That looks like an incomplete commit, so it is discarded.
 func TestFileEndDamaged(t *testing.T) {
-	log, states, ends := written(t, false)
+	log, states, ends := writeLog(t, false)
 	n := len(ends) - 2
 	for at := ends[n]; at < len(log); at++ {
 		b := bytes.Clone(log)
@@ -138,7 +138,7 @@ func TestFileEndDamaged(t *testing.T) {
 			t.Fatalf("byte %d: %d cut, %s", at, f.Cut(), diff)
 		}
 	}
-	log, states, _ = written(t, true)
+	log, states, _ = writeLog(t, true)
 	for at := len(log) - groupHeader; at < len(log); at++ {
 		b := bytes.Clone(log)
 		b[at] ^= 0x10
@@ -264,7 +264,7 @@ func TestFileBounds(t *testing.T) {
 // FuzzFileLog opens arbitrary bytes as a log, with and without a valid header. Opening must not panic or use more memory
 // than the input, and an accepted state must survive another opening.
 func FuzzFileLog(f *testing.F) {
-	log, _, ends := written(f, true)
+	log, _, ends := writeLog(f, true)
 	f.Add(log)
 	f.Add(log[ends[0]:])
 	f.Add(log[:len(log)-5])

@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// granted answers the next SUBSCRIBE, and returns its identifiers.
-func granted(p *peer) *packet.Subscribe {
+// grantSubscribe answers the next SUBSCRIBE, and returns its identifiers.
+func grantSubscribe(p *peer) *packet.Subscribe {
 	p.t.Helper()
 	s := expect[*packet.Subscribe](p)
 	a := packet.Suback{ID: s.ID}
@@ -32,13 +32,13 @@ func TestRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log string
 		name := func(s string) client.Handler { return func(m *client.Received) { log += s + " " } }
-		_, c, p := fixed(t, client.Options{OnMessage: name("other")}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{OnMessage: name("other")}, packet.Connack{})
 		ids := map[string]uint32{}
 		for s, fs := range map[string][]client.Subscription{
 			"A": {client.Filter("a/+", 1), client.Filter("b/#", 0)}, "S": {client.Filter("$share/g/a/+", 2)}, "X": {client.Filter("a/x", 0)},
 		} {
 			go c.Subscribe(t.Context(), name(s), fs...)
-			ids[s] = granted(p).SubID
+			ids[s] = grantSubscribe(p).SubID
 			synctest.Wait()
 		}
 		for _, x := range []struct {
@@ -74,7 +74,7 @@ func TestRoute(t *testing.T) {
 			t.Errorf("before a new subscription: %q", log)
 		}
 		go c.Subscribe(t.Context(), name("N"), client.Filter("a/x", 0))
-		granted(p)
+		grantSubscribe(p)
 		log = ""
 		p.sendMessage(client.Message{Topic: "a/x"}, packet.PublishOpts{SubIDs: []uint32{ids["X"]}})
 		synctest.Wait()
@@ -109,10 +109,10 @@ func TestRoute(t *testing.T) {
 // the unanswered ones.
 func TestSubscribeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c, p := fixed(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
+		f, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
 		h, got := inbox()
 		go c.Subscribe(t.Context(), h, client.Filter("a", 1), client.Subscription{Filter: "b", QoS: 2, NoLocal: true, RetainHandling: 2})
-		first := granted(p)
+		first := grantSubscribe(p)
 		synctest.Wait()
 		done := make(chan error, 1)
 		go func() { _, err := c.Subscribe(t.Context(), h, client.Filter("c", 0)); done <- err }()
@@ -126,7 +126,7 @@ func TestSubscribeAgain(t *testing.T) {
 		p, _ = f.accept(packet.Connack{})
 		filters := map[string]packet.SubOptions{}
 		for range 2 {
-			s := granted(p)
+			s := grantSubscribe(p)
 			for _, f := range s.Filters {
 				filters[f.Filter] = f.Options
 				if (s.SubID == first.SubID) != (f.Filter != "c") {
@@ -164,7 +164,7 @@ func TestBackPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hold := make(chan bool)
 		var handled atomic.Int32
-		f, c, p := fixed(t, client.Options{Inbox: 4, KeepAlive: 10 * time.Second, OnMessage: func(*client.Received) { <-hold; handled.Add(1) }}, packet.Connack{})
+		f, c, p := connectToFake(t, client.Options{Inbox: 4, KeepAlive: 10 * time.Second, OnMessage: func(*client.Received) { <-hold; handled.Add(1) }}, packet.Connack{})
 		var sent atomic.Int32
 		go func() {
 			for range 100 {
@@ -335,18 +335,18 @@ func TestWill(t *testing.T) {
 	}
 }
 
-// proof is an authentication method that the test controls.
-type proof struct {
+// scriptedAuth is an authentication method that the test controls.
+type scriptedAuth struct {
 	heard []string
 }
 
-func (p *proof) Method() string                        { return "PROOF" }
-func (p *proof) Start(context.Context) ([]byte, error) { return []byte("start"), nil }
-func (p *proof) Finish(_ context.Context, data []byte) error {
+func (p *scriptedAuth) Method() string                        { return "PROOF" }
+func (p *scriptedAuth) Start(context.Context) ([]byte, error) { return []byte("start"), nil }
+func (p *scriptedAuth) Finish(_ context.Context, data []byte) error {
 	p.heard = append(p.heard, "fin:"+string(data))
 	return nil
 }
-func (p *proof) Continue(_ context.Context, data []byte) ([]byte, error) {
+func (p *scriptedAuth) Continue(_ context.Context, data []byte) ([]byte, error) {
 	p.heard = append(p.heard, string(data))
 	return []byte("re:" + string(data)), nil
 }
@@ -354,8 +354,8 @@ func (p *proof) Continue(_ context.Context, data []byte) ([]byte, error) {
 func TestAuthentication(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		a := &proof{}
-		c, done := dialing(t, f.options(client.Options{Auth: a}))
+		a := &scriptedAuth{}
+		c, done := dialInBackground(t, f.options(client.Options{Auth: a}))
 		p := &peer{t: t, c: <-f.conns, v: packet.V5}
 		if x := expect[*packet.Connect](p); x.AuthMethod != "PROOF" || string(x.AuthData) != "start" {
 			t.Errorf("%s", x)
@@ -400,7 +400,7 @@ func TestAuthentication(t *testing.T) {
 func TestProtocolErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var last error
-		f, c, p := fixed(t, client.Options{MinBackoff: time.Millisecond, MaxBackoff: time.Millisecond, MaxPacket: 1000, OnState: func(e client.StateEvent) {
+		f, c, p := connectToFake(t, client.Options{MinBackoff: time.Millisecond, MaxBackoff: time.Millisecond, MaxPacket: 1000, OnState: func(e client.StateEvent) {
 			if e.State == client.Waiting {
 				last = e.Err
 			}

@@ -91,8 +91,8 @@ func idle(t *testing.T, url string) {
 	}
 }
 
-// TestIdleMemoryAfterMuch checks that a client frees the memory of a burst after an idle period.
-func TestIdleMemoryAfterMuch(t *testing.T) {
+// TestIdleMemoryAfterBurst checks that a client frees the memory of a burst after an idle period.
+func TestIdleMemoryAfterBurst(t *testing.T) {
 	if client.RaceEnabled {
 		t.Skip("the race detector takes memory of its own")
 	}

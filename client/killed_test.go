@@ -90,7 +90,7 @@ func publisher(t *testing.T, job []string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	kept := &counted{Store: f}
+	kept := &countingStore{Store: f}
 	c := connect(t, job[0], client.Options{ClientID: "killed", SessionExpiry: time.Hour, Store: kept, MaxInflight: 20, QueueMessages: 100})
 	fmt.Printf("begin %d\n", kept.n)
 	for n := kept.n; n < total; n++ {
@@ -105,13 +105,13 @@ func publisher(t *testing.T, job []string) {
 	}
 }
 
-// counted is a store that reports how many messages it has ever stored.
-type counted struct {
+// countingStore is a store that reports how many messages it has ever stored.
+type countingStore struct {
 	client.Store
 	n int
 }
 
-func (c *counted) Load() (client.State, error) {
+func (c *countingStore) Load() (client.State, error) {
 	s, err := c.Store.Load()
 	c.n = int(max(s.Next, 1) - 1) // the first message is number 1
 	return s, err

@@ -17,7 +17,7 @@ import (
 // session, and that the caller gets one result.
 func TestMaxFilters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c, p := fixed(t, client.Options{MaxFilters: 4, MinBackoff: time.Millisecond}, packet.Connack{})
+		f, c, p := connectToFake(t, client.Options{MaxFilters: 4, MinBackoff: time.Millisecond}, packet.Connack{})
 		var subs []client.Subscription
 		for i := range 10 {
 			subs = append(subs, client.Filter(fmt.Sprint("f", i), 1))

@@ -44,7 +44,7 @@ func TestStore(t *testing.T) {
 		o := client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: s}
 		h, got := inbox()
 		o.OnMessage = h
-		_, c, p := fixed(t, o, packet.Connack{ReceiveMax: ptr(uint16(3))})
+		_, c, p := connectToFake(t, o, packet.Connack{ReceiveMax: ptr(uint16(3))})
 		for i, q := range []packet.QoS{1, 2, 2, 1, 2} {
 			m := client.Message{Topic: "x", Payload: []byte{byte(i)}, QoS: q, Retain: i == 0}
 			if err := c.PublishAsync(t.Context(), &m, nil); err != nil {
@@ -63,7 +63,7 @@ func TestStore(t *testing.T) {
 
 		o.OnMessage = h
 		o.Store = &memory{s: s.s}
-		_, c, p = fixed(t, o, packet.Connack{SessionPresent: true})
+		_, c, p = connectToFake(t, o, packet.Connack{SessionPresent: true})
 		if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.ID != 2 {
 			t.Errorf("%s", a)
 		}
@@ -109,7 +109,7 @@ func TestStore(t *testing.T) {
 func TestStoreFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &memory{}
-		_, c, p := fixed(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: s}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: s}, packet.Connack{})
 		synctest.Wait()
 		s.err = errors.New("disk is full")
 		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: 1}, nil); !errors.Is(err, s.err) || !errors.Is(err, client.ErrClosed) {
@@ -137,7 +137,7 @@ func TestStoreOfAnother(t *testing.T) {
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		_, done := dialing(t, f.options(client.Options{}))
+		_, done := dialInBackground(t, f.options(client.Options{}))
 		f.accept(packet.Connack{Code: packet.NotAuthorized, ReasonString: "not you"})
 		var r *client.ReasonError
 		if err := <-done; !errors.As(err, &r) || r.Code != packet.NotAuthorized || r.Reason != "not you" || r.Packet != packet.CONNACK {
@@ -145,7 +145,7 @@ func TestRefused(t *testing.T) {
 		}
 		// A server may refuse 5.0 with a CONNACK of either version.
 		for i := range 2 {
-			c, done := dialing(t, f.options(client.Options{ClientID: "c"}))
+			c, done := dialInBackground(t, f.options(client.Options{ClientID: "c"}))
 			if i == 0 {
 				f.accept(packet.Connack{Code: packet.UnsupportedProtocolVersion})
 			} else {
@@ -159,7 +159,7 @@ func TestRefused(t *testing.T) {
 			}
 			c.Close()
 		}
-		_, done = dialing(t, f.options(client.Options{Version: packet.V5}))
+		_, done = dialInBackground(t, f.options(client.Options{Version: packet.V5}))
 		f.accept(packet.Connack{Code: packet.UnsupportedProtocolVersion})
 		if err := <-done; !errors.As(err, &r) || r.Code != packet.UnsupportedProtocolVersion {
 			t.Errorf("%v", err)
@@ -209,7 +209,7 @@ func TestServers(t *testing.T) {
 			return pipe(ctx, network, address)
 		}
 		begin := time.Now()
-		c, done := dialing(t, o)
+		c, done := dialInBackground(t, o)
 		f.accept(packet.Connack{})
 		if err := <-done; err != nil {
 			t.Fatal(err)
@@ -227,7 +227,7 @@ func TestServers(t *testing.T) {
 		}
 		// Without RetryConnect each server is tried once.
 		o.RetryConnect, tried = false, nil
-		_, done = dialing(t, o)
+		_, done = dialInBackground(t, o)
 		if err := <-done; err == nil || len(tried) != 2 {
 			t.Errorf("%v after %d attempts", err, len(tried))
 		}
@@ -251,7 +251,7 @@ func TestCleanStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
 		o := client.Options{Version: packet.V311, ClientID: "c", CleanStart: true, SessionExpiry: -1, MinBackoff: time.Millisecond}
-		c, done := dialing(t, f.options(o))
+		c, done := dialInBackground(t, f.options(o))
 		p, x := f.accept(packet.Connack{})
 		if !x.CleanStart {
 			t.Error("the first does not begin anew")
@@ -270,7 +270,7 @@ func TestCleanStart(t *testing.T) {
 		}
 		c.Close()
 		o.Version = packet.V5
-		c, done = dialing(t, f.options(o))
+		c, done = dialInBackground(t, f.options(o))
 		if p, x = f.accept(packet.Connack{}); !x.CleanStart || x.SessionExpiry != 0xFFFFFFFF {
 			t.Errorf("%s", x)
 		}
@@ -298,7 +298,7 @@ func TestConnectPacket(t *testing.T) {
 			},
 			MinBackoff: time.Millisecond,
 		})
-		c, done := dialing(t, o)
+		c, done := dialInBackground(t, o)
 		for i := 1; i <= 2; i++ {
 			p, x := f.accept(packet.Connack{AssignedClientID: "other"})
 			if x.ClientID != "c" || x.KeepAlive != 90 || x.SessionExpiry != 60 || x.ReceiveMax != 7 || x.MaxPacket != 5000 || x.AliasMax != 0 ||
@@ -318,7 +318,7 @@ func TestConnectPacket(t *testing.T) {
 		f := newFake(t)
 		o := f.options(client.Options{Version: packet.V311})
 		o.Servers = []string{"mqtt://a%40b:c%3Ad@host"}
-		c, done := dialing(t, o)
+		c, done := dialInBackground(t, o)
 		if _, x := f.accept(packet.Connack{}); x.Username != "a@b" || string(x.Password) != "c:d" || x.ClientID == "" {
 			t.Errorf("%s", x)
 		}
@@ -332,7 +332,7 @@ func TestConnectPacket(t *testing.T) {
 func TestAliases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
-		f, c, p := fixed(t, client.Options{OnMessage: h, MinBackoff: time.Millisecond}, packet.Connack{AliasMax: ptr(uint16(2))})
+		f, c, p := connectToFake(t, client.Options{OnMessage: h, MinBackoff: time.Millisecond}, packet.Connack{AliasMax: ptr(uint16(2))})
 		send := func(topic string) *packet.Publish {
 			if err := c.PublishAsync(t.Context(), &client.Message{Topic: topic}, nil); err != nil {
 				t.Fatal(err)
@@ -384,7 +384,7 @@ func TestAliases(t *testing.T) {
 func TestLimitsOfServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
-		c, done := dialing(t, f.options(client.Options{}))
+		c, done := dialInBackground(t, f.options(client.Options{}))
 		var early []error // for messages that were accepted before the limits were known
 		for _, m := range []client.Message{{Topic: "x", QoS: 2}, {Topic: "x", QoS: 1, Payload: make([]byte, 200)}, {Topic: "x", QoS: 1, HasExpiry: true, Expiry: 1}} {
 			if err := c.PublishAsync(t.Context(), &m, func(_ client.Receipt, err error) { early = append(early, err) }); err != nil {

@@ -10,11 +10,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestServerTakesNothing checks that the client disconnects from a server that does not read, although it cannot send a
+// TestServerDoesNotRead checks that the client disconnects from a server that does not read, although it cannot send a
 // PINGREQ.
-func TestServerTakesNothing(t *testing.T) {
+func TestServerDoesNotRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, c, _ := fixed(t, client.Options{KeepAlive: 10 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
+		f, c, _ := connectToFake(t, client.Options{KeepAlive: 10 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
 		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: 1}, nil); err != nil {
 			t.Fatal(err)
 		}
@@ -31,7 +31,7 @@ func TestServerTakesNothing(t *testing.T) {
 // TestSlowServer checks that the client stays connected to a server that reads a long packet slowly.
 func TestSlowServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c, p := fixed(t, client.Options{KeepAlive: 10 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{KeepAlive: 10 * time.Second, MinBackoff: time.Millisecond}, packet.Connack{})
 		m := &client.Message{Topic: "x", QoS: 1, Payload: make([]byte, 4<<20)}
 		if err := c.PublishAsync(t.Context(), m, nil); err != nil {
 			t.Fatal(err)
@@ -53,7 +53,7 @@ func TestSlowServer(t *testing.T) {
 func TestLongWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
-		_, c, p := fixed(t, client.Options{KeepAlive: -1, OnMessage: h}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{KeepAlive: -1, OnMessage: h}, packet.Connack{})
 		for range 2 { // one is being written, the other waits
 			m := &client.Message{Topic: "x", QoS: 1, Payload: make([]byte, 8<<20)}
 			if err := c.PublishAsync(t.Context(), m, nil); err != nil {
@@ -73,7 +73,7 @@ func TestLongWrite(t *testing.T) {
 // memory.
 func TestFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c, p := fixed(t, client.Options{Version: packet.V311, KeepAlive: -1}, packet.Connack{})
+		_, c, p := connectToFake(t, client.Options{Version: packet.V311, KeepAlive: -1}, packet.Connack{})
 		b := bytes.Repeat(packet.AppendAck(nil, packet.PUBREL, packet.V311, 7, 0), 1<<14)
 		taken := 0
 		if err := p.c.SetWriteDeadline(time.Now().Add(time.Hour)); err != nil {

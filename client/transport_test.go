@@ -59,8 +59,8 @@ func TestTransports(t *testing.T) {
 	}
 	f("tcp", tcp, "tcp")
 	f("ws", ws, "tcp", "websocket")
-	f("tls", "tls://"+secured(t, own, tcp), "tcp", "tls")
-	f("wss", "wss://"+secured(t, own, ws), "tcp", "tls", "websocket")
+	f("tls", "tls://"+tlsProxy(t, own, tcp), "tcp", "tls")
+	f("wss", "wss://"+tlsProxy(t, own, ws), "tcp", "tls", "websocket")
 	if runtime.GOOS != "windows" {
 		unix, err := b.Listen(broker.Listener{URL: "unix://" + filepath.Join(t.TempDir(), "s")})
 		if err != nil {
@@ -125,7 +125,7 @@ func TestNotMQTT(t *testing.T) {
 	f(says("HTTP/1.1 400 Bad Request\r\n\r\n"), "wait for CONNACK: the server speaks HTTP on this port", "use ws://")
 	f(says("\x15\x03\x01\x00\x02\x02\x46"), "wait for CONNACK: the server expects TLS on this port", "use mqtts://")
 	f("mqtt"+strings.TrimPrefix(safe.URL, "https"), "CONNACK", "")
-	f("mqtt://"+secured(t, own, ws), "CONNACK", "")
+	f("mqtt://"+tlsProxy(t, own, ws), "CONNACK", "")
 	f("ws"+strings.TrimPrefix(web.URL, "http")+"/x", "HTTP 404 Not Found", "path")
 	f("ws"+strings.TrimPrefix(safe.URL, "https"), "HTTP 400 Bad Request: Client sent an HTTP request to an HTTPS server", "wss://")
 }
@@ -139,8 +139,8 @@ func certificate() (tls.Certificate, *x509.CertPool) {
 	return s.TLS.Certificates[0], trust
 }
 
-// secured puts a TLS proxy in front of the server, and returns its address.
-func secured(t *testing.T, own tls.Certificate, url string) (address string) {
+// tlsProxy puts a TLS proxy in front of the server, and returns its address.
+func tlsProxy(t *testing.T, own tls.Certificate, url string) (address string) {
 	t.Helper()
 	_, to, _ := strings.Cut(url, "://")
 	to, _, _ = strings.Cut(to, "/")

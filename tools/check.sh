@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# What a small change needs, in under a minute: format, vet and the tests of the packages that it touches, without the
-# race detector, and the rules of the architecture. `make` does the whole.
+# Checks a small change in under a minute: the format, the rules of the architecture, and vet and tests of the changed
+# packages, without the race detector. `make` checks everything.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -12,6 +12,6 @@ fi
 go_files=$(grep '\.go$' <<<"$files" || true)
 bad=$([ -z "$go_files" ] || gofmt -l $go_files)
 [ -z "$bad" ] || { echo "not formatted, run make fmt:"; echo "$bad"; exit 1; }
-packages=$(xargs -r -n1 dirname <<<"$go_files" | grep -v '^test/interop\|/testdata\|^tools' | sort -u | sed 's|^|./|' || true)
+packages=$(xargs -r -n1 dirname <<<"$go_files" | grep -v '^test/interop\|^internal/bench/mochi\|/testdata\|^tools' | sort -u | sed 's|^|./|' || true)
 [ -z "$packages" ] || go vet $packages
-go test -short . $(grep -vx './\.' <<<"$packages" || true)
+go test -vet=off -short . $(grep -vx './\.' <<<"$packages" || true)

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Each check here is named with its reason. All of them run, so that one run shows everything.
+# Runs all static checks. It continues after a failure, so that one run reports every problem.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
 go=${GO:-go}
+export GOGC=${GOGC:-200} # the analyzers spend much of their time collecting garbage
 failed=0
 check() {
 	echo "lint: $*"
@@ -33,8 +34,8 @@ check "$go" vet ./...
 check "$go" vet -tags conformance ./test/...
 check "$go" vet -tags poison ./internal/transport
 check "$go" vet -tags clockjump ./internal/clock
-# The goroutine driver is all there is elsewhere, and must build there. A vet for build tags checks the types of everything
-# at little cost. Only packages with files for some systems differ from what was checked above.
+# The code must also build for other systems. Vetting only the build tags is a cheap way to check all types. The full vet is
+# only needed for packages with system-specific files.
 for system in darwin windows; do
 	there="env GOOS=$system CGO_ENABLED=0 $go"
 	check $there vet -buildtags ./...

@@ -1,64 +1,92 @@
 #!/usr/bin/env bash
-# All tests of the packages named (default: all), each where it finds most in its time: the race detector makes code five
-# to ten times slower. arch_test.go checks that no test is left out.
+# Runs all tests of the named packages (default: all). The race detector makes code five to ten times slower, so the lists
+# below say where it is left out. racedetector_test.go checks that they hide no test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 go=${GO:-go}
 module=$("$go" list -m)
 
-# Their own code starts no goroutine. Scripts of cmd/myelin run hundreds of short commands; the daemons that they start have
-# the race detector.
-without_race='. cmd/myelin packet topic internal/config internal/fault internal/histogram internal/ids internal/loglimit internal/monitor/series internal/mosquitto internal/qos internal/quota internal/readable internal/route internal/scram internal/session internal/traffic internal/trends internal/yamlfile'
+# The code of these packages starts no goroutine. The daemons that the scripts of cmd/myelin start have the race detector.
+without_race='
+	. cmd/myelin packet topic
+	internal/atomicfile internal/config internal/fault internal/histogram internal/ids internal/inspect internal/loglimit
+	internal/monitor/series internal/monitor/slo internal/mosquitto internal/qos internal/quota internal/readable internal/route
+	internal/scram internal/session internal/show internal/traffic internal/transport/ws internal/trends internal/watch
+	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/tcp internal/yamlfile
+	test/diskfull test/install test/released'
 # Their tests that start goroutines are named Concurrent, and run again with the race detector.
 concurrent_in='packet internal/histogram internal/loglimit internal/quota internal/route'
-# These tests count allocations and bytes, which the race detector changes, or try very many cases.
-again='Alloc|Garbage|Size|Memory|ManyRetained|ListedOnce|ManyFilters|Crash|DiskError|Flip|Torn|CloseAnswers|WriteFails|NoRoomAnywhere|QueueModel'
-again_in='broker client internal/cluster/mesh internal/store/disk internal/transport'
-# These play stories with processes that have deadlines of some seconds, as users set them. They mostly wait, and run when
-# the others do not keep the processors busy.
+# These tests run again without the race detector. They count allocations, which it changes, or try very many cases.
+again='Alloc|Garbage|Size|Memory|ManyRetained|ListedOnce|ManyFilters|Giant|Crash|DiskError|Flip|Torn|CloseAnswers|WriteFails|NoRoomAnywhere|QueueModel'
+again_in='broker client internal/cluster/mesh internal/probe internal/store/disk internal/transport'
+# These tests of the same packages process a lot of data. They always run without the race detector, and in CI also with it.
+bulk='
+	TestCrashAgain TestCrashChain TestLargestMessage TestManyMembersAreAway
+	TestFileFarGroup TestFileLargeCommit TestFileLogAsMessage TestFileTorn
+	TestManyDevices
+	TestCheckFindsBrokenReferences TestDumpDamagedTable TestFanOutSpace TestFlip TestIdleSpace TestInspectionChangesNothing
+	TestSegmentSize TestTorn'
+# These packages play stories with processes that have realistic deadlines of a few seconds. They mostly wait.
 stories='examples/home test/incidents'
+# These packages start first, so that no processor is idle at the end.
+slowest='broker internal/store/disk cmd/myelin internal/transport internal/daemon internal/cli internal/cluster/mesh client'
 
-packages=$("$go" list "${@:-./...}")
-# chosen prints those of the packages that are in a list.
-chosen() {
-	local p
-	for p in $1; do
-		p=$module/$p
-		grep -Fx "${p%/.}" <<<"$packages" || true
-	done
-}
-# Some packages mostly wait, so one more than there are processors runs at a time. `make lint` vets them all.
-at_once=$(($(getconf _NPROCESSORS_ONLN) + 1))
-run() {
-	local flags=$1
-	shift
-	[ $# = 0 ] || "$go" test $flags -p $at_once -vet=off -timeout 30m "$@" || failed=1
-}
+packages=$("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${@:-./...}")
+# paths prints the import path of each folder in a list.
+paths() { printf "$module/%s\n" $1 | sed 's|/\.$||'; }
+# among prints the chosen packages that are in a list, and except prints the others.
+among() { grep -Fx "$(paths "$1")" <<<"$packages" || true; }
+except() { grep -Fxv "$(paths "$1")" <<<"$packages" || true; }
+packages=$(for p in $slowest; do among "$p"; done; except "$slowest")
 
-# Several tests start the program. They would each build it.
-if grep -qE '/(internal/bench|test/diskfull|test/incidents)$' <<<"$packages"; then
-	"$go" build -o bin/myelin-tested ./cmd/myelin
-	export TESTED_PROGRAM=$PWD/bin/myelin-tested
-fi
-# By default, each process with the race detector sleeps for a second before it exits.
-export GORACE="atexit_sleep_ms=20 ${GORACE:-}"
-
-failed=0
-plain=$(chosen "$without_race")
-if [ "$("$go" env CGO_ENABLED)" = 1 ]; then
-	if grep -q '/cmd/myelin$' <<<"$plain"; then
-		"$go" build -race -o bin/myelin-race ./cmd/myelin
-		export DAEMON_PROGRAM=$PWD/bin/myelin-race
-	fi
-	story_packages=$(chosen "$stories")
-	run -race $(grep -Fxv "${plain:-none}" <<<"$packages" | grep -Fxv "${story_packages:-none}" || true)
-	run -race $story_packages
-	run '' $plain
-	run "-race -run Concurrent" $(chosen "$concurrent_in")
-	run "-run $again" $(chosen "$again_in")
-else
+processors=$(getconf _NPROCESSORS_ONLN)
+bulk_pattern="^($(echo $bulk | tr ' ' '|'))\$"
+race=-race
+if [ "$("$go" env CGO_ENABLED)" != 1 ]; then
 	echo "make: no C compiler, so the tests run without the race detector" >&2
-	run '' $packages
+	race=
 fi
-exit $failed
+# By default, the race detector sleeps for a second at each exit, and maps new pages for each large allocation.
+export GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=$((64 << 20)) ${GORACE:-}"
+
+# The compiler and the linker are faster with fewer garbage collections. The tests keep the default.
+build_flags=(-toolexec 'env GOGC=400' -ldflags '-s -w')
+# run PACKAGES FLAG... tests packages at low priority, unless niceness is set. `make lint` vets them.
+run() {
+	[ -z "$1" ] || nice -n "${niceness:-10}" "$go" test "${build_flags[@]}" -vet=off -timeout 30m "${@:2}" $1 || failed=1
+}
+# run_static builds as `make build` does. That shares its cache, and links faster without C code.
+run_static() { CGO_ENABLED=0 run "$@" -trimpath; }
+
+test_stories() { niceness=0 run "$(among "$stories")" $race; }
+
+test_with_race() {
+	local skip=$bulk_pattern
+	[ -z "${CI:-}" ] || skip=
+	run "$(except "$without_race $stories")" $race -skip="$skip" -p $((processors + 2)) # many of them mostly wait
+}
+
+test_without_race() {
+	if [ -n "$(among cmd/myelin)" ]; then
+		export DAEMON_PROGRAM=$PWD/bin/myelin-race
+		nice "$go" build "${build_flags[@]}" $race -o "$DAEMON_PROGRAM" ./cmd/myelin
+	fi
+	run_static "$(among "$without_race")"
+	run_static "$(among "$again_in")" -run "$again|$bulk_pattern"
+	run "$(among "$concurrent_in")" $race -run Concurrent
+}
+
+# Several packages start the program. They would each build it.
+if [ -n "$(among "$stories internal/bench test/diskfull")" ]; then
+	export TESTED_PROGRAM=$PWD/bin/myelin-tested
+	CGO_ENABLED=0 "$go" build "${build_flags[@]}" -trimpath -o "$TESTED_PROGRAM" ./cmd/myelin
+fi
+
+# The three groups run side by side. They form a pipeline because background jobs would ignore Ctrl-C.
+group() {
+	failed=0
+	"$1" </dev/null >&3 3>&-
+	return $failed
+}
+{ group test_stories | group test_with_race | group test_without_race; } 3>&1

@@ -9,12 +9,15 @@ import (
 	"testing"
 )
 
+// pageHandler is shared, because each handler compresses all files.
+var pageHandler = Handler()
+
 func get(t *testing.T, path string, header http.Header) *http.Response {
 	t.Helper()
 	r := httptest.NewRequest(http.MethodGet, path, nil)
 	r.Header = header
 	w := httptest.NewRecorder()
-	Handler().ServeHTTP(w, r)
+	pageHandler.ServeHTTP(w, r)
 	return w.Result()
 }
 

@@ -33,7 +33,7 @@ func TestFewDescriptors(t *testing.T) {
 	}{{"auto", 256, 500}, {"goroutine", 256, 500}, {"auto", 1024, 1200}} {
 		t.Run(fmt.Sprint(x.io, " ", x.limit), func(t *testing.T) {
 			dir := t.TempDir()
-			b := limited(t, dir, x.io, x.limit)
+			b := startWithFileLimit(t, dir, x.io, x.limit)
 			keeper := mqtt.Options{ClientID: "keeper", SessionExpiry: time.Hour, NoReconnect: true}
 			k := b.dial(keeper)
 			if _, err := k.Subscribe(t.Context(), func(*mqtt.Received) {}, mqtt.Filter("kept/#", 1)); err != nil {
@@ -67,7 +67,7 @@ func TestFewDescriptors(t *testing.T) {
 				t.Errorf("the log has %d lines", n)
 			}
 
-			b = limited(t, dir, x.io, x.limit)
+			b = startWithFileLimit(t, dir, x.io, x.limit)
 			b.expect(keeper, acked)
 		})
 	}
@@ -81,8 +81,8 @@ type broker struct {
 	mqtt, web string
 }
 
-// limited starts a broker with a limit on open files.
-func limited(t *testing.T, dir, io string, limit int) *broker {
+// startWithFileLimit starts a broker with a limit on open files.
+func startWithFileLimit(t *testing.T, dir, io string, limit int) *broker {
 	t.Helper()
 	b := &broker{t: t, file: filepath.Join(dir, "log")}
 	out, err := os.Create(b.file)
@@ -202,7 +202,7 @@ func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 	for range min(n, 100) {
 		wg.Go(func() {
 			for left.Add(-1) >= 0 {
-				c, code, err := b.enter()
+				c, code, err := b.sendConnect()
 				mu.Lock()
 				switch {
 				case err != nil:
@@ -222,8 +222,8 @@ func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 	return in, refused
 }
 
-// enter sends a CONNECT, and returns the code of the CONNACK.
-func (b *broker) enter() (net.Conn, packet.Reason, error) {
+// sendConnect sends a CONNECT, and returns the code of the CONNACK.
+func (b *broker) sendConnect() (net.Conn, packet.Reason, error) {
 	c, err := net.DialTimeout("tcp", b.mqtt, patience)
 	if err != nil {
 		return nil, 0, err

@@ -29,7 +29,7 @@ import (
 func TestBrokerHasNoClearText(t *testing.T) {
 	t.Setenv("MYELIN_LOG_LEVEL", "debug")
 	dir := t.TempDir()
-	b := limited(t, dir, "auto", 1024)
+	b := startWithFileLimit(t, dir, "auto", 1024)
 	device := member(t)
 	secret, open := "secret"+rand.Text(), "open"+rand.Text()
 

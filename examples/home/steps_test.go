@@ -46,7 +46,7 @@ func TestSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := &tutorial{t: t, folder: t.TempDir(), address: address}
-	build := exec.Command("go", "build", "-ldflags", "-X main.server=mqtt://"+address, "-o", filepath.Join(x.folder, "bin")+"/", "./steps/...")
+	build := exec.Command("go", "build", "-ldflags", "-s -w -X main.server=mqtt://"+address, "-o", filepath.Join(x.folder, "bin")+"/", "./steps/...")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
@@ -59,31 +59,31 @@ func TestSteps(t *testing.T) {
 	defer x.c.Close()
 
 	sensor := x.start("sensor")
-	sensor.says(`it is 2\d\.\d °C`)
+	sensor.awaitLine(`it is 2\d\.\d °C`)
 	display := x.start("display")
-	display.says(`home/kitchen/temperature: "2\d\.\d"`)
+	display.awaitLine(`home/kitchen/temperature: "2\d\.\d"`)
 	door := x.start("online")
-	display.says(`home/hall/online: "online"`)
+	display.awaitLine(`home/hall/online: "online"`)
 	door.kill()
-	display.says(`home/hall/online: "offline"`)
+	display.awaitLine(`home/hall/online: "offline"`)
 
 	heater := x.start("heater")
-	heater.says("the heater is ready")
+	heater.awaitLine("the heater is ready")
 	x.publish("home/kitchen/heater/set", "23")
-	heater.says("set to 23 °C")
+	heater.awaitLine("set to 23 °C")
 	x.ask("kitchen", "kitchen: 19.5 °C, on its way to 23 °C")
 	x.ask("attic", "there is no heater in the attic")
 	heater.kill()
 	x.ask("kitchen", "the heater in the kitchen sleeps")
 	x.publish("home/kitchen/heater/set", "24")
-	x.start("heater").says("set to 24 °C")
+	x.start("heater").awaitLine("set to 24 °C")
 
 	alarm := x.start("alarm")
-	alarm.says("the alarm is ready")
+	alarm.awaitLine("the alarm is ready")
 	x.publish("home/mode", "away")
 	x.publish("home/hall/door", "open")
-	alarm.says("ALARM")
-	display.says(`home/alarm: "the front door is open"`)
+	alarm.awaitLine("ALARM")
+	display.awaitLine(`home/alarm: "the front door is open"`)
 
 	x.bedroom(display)
 	sensor.kill()
@@ -104,7 +104,7 @@ func (x *tutorial) monitor() {
 	}
 	x.start(myelin(x.t), "monitor", "--config", "monitor.yaml")
 	x.start(myelin(x.t), "sub", "-p", x.port(), "-t", "alerts/#", "--jq", ".payload.summary").
-		says(`thermometers \(down\): . of 2 devices silent for more than 5s: .*kitchen`)
+		awaitLine(`thermometers \(down\): . of 2 devices silent for more than 5s: .*kitchen`)
 }
 
 // ask runs the phone until it prints the expected answer. On a busy machine its three seconds may be too short.
@@ -112,7 +112,7 @@ func (x *tutorial) ask(room, want string) {
 	x.t.Helper()
 	var line string
 	for limit := time.Now().Add(patience); line != want; {
-		if line = x.start("phone", room).says(""); time.Now().After(limit) {
+		if line = x.start("phone", room).awaitLine(""); time.Now().After(limit) {
 			x.t.Fatalf("the phone says %q, not %q", line, want)
 		}
 	}
@@ -145,8 +145,8 @@ func (x *tutorial) bedroom(display *program) {
 			x.t.Fatal(err)
 		}
 	}
-	x.start("bedroom").says("it is 17.5 °C")
-	if line := display.says("home/bedroom/temperature: "); strings.Contains(line, "17.5") {
+	x.start("bedroom").awaitLine("it is 17.5 °C")
+	if line := display.awaitLine("home/bedroom/temperature: "); strings.Contains(line, "17.5") {
 		x.t.Errorf("without a key the display shows %q", line)
 	}
 	keys, err := encryption.OpenDevice(filepath.Join(x.folder, "bin", "phone.keys"))
@@ -172,7 +172,7 @@ func (x *tutorial) meter() {
 	x.subscribed("accountant")
 	meter := x.start("meter")
 	next := func() int {
-		n, err := strconv.Atoi(accountant.says(""))
+		n, err := strconv.Atoi(accountant.awaitLine(""))
 		if err != nil {
 			x.t.Fatal(err)
 		}
@@ -182,12 +182,12 @@ func (x *tutorial) meter() {
 		x.t.Fatalf("the first readings are %d and %d", a, b)
 	}
 	x.server.Close()
-	last, err := strconv.Atoi(regexp.MustCompile(`\d+`).FindString(meter.says(`reading \d+, ([2-9]|\d\d+) wait for the broker`)))
+	last, err := strconv.Atoi(regexp.MustCompile(`\d+`).FindString(meter.awaitLine(`reading \d+, ([2-9]|\d\d+) wait for the broker`)))
 	if err != nil {
 		x.t.Fatal(err)
 	}
 	meter.kill()
-	x.start("meter").says(`reading 1, ([2-9]|\d\d+) wait for the broker`)
+	x.start("meter").awaitLine(`reading 1, ([2-9]|\d\d+) wait for the broker`)
 	x.serve()
 	n := 3
 	for got := next(); got != 1; got = next() { // 1 is the first one after the restart
@@ -289,8 +289,8 @@ func (p *program) kill() {
 	}
 }
 
-// says waits for a line and returns it.
-func (p *program) says(pattern string) string {
+// awaitLine waits for a line and returns it.
+func (p *program) awaitLine(pattern string) string {
 	p.t.Helper()
 	limit, seen := time.After(patience), []string{}
 	for {

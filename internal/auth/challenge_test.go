@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// prove runs a SCRAM exchange, and returns its result.
-func prove(t *testing.T, g *Authenticator, who *broker.Client, again bool, user, password string) packet.Reason {
+// runSCRAM runs a SCRAM exchange, and returns its result.
+func runSCRAM(t *testing.T, g *Authenticator, who *broker.Client, again bool, user, password string) packet.Reason {
 	t.Helper()
 	c := scram.Client{User: user, Password: []byte(password)}
 	r := &broker.AuthRequest{Client: who, Method: scram.Method, Data: c.First(), Reauthenticate: again}
@@ -42,18 +42,18 @@ func TestSCRAM(t *testing.T) {
 		user, password string
 		want           packet.Reason
 	}{{"ada", "secret", packet.Success}, {"ada", "wrong", packet.NotAuthorized}, {"eve", "secret", packet.NotAuthorized}, {"bob", "secret", packet.NotAuthorized}} {
-		if got := prove(t, g, nobody(), false, x.user, x.password); got != x.want {
+		if got := runSCRAM(t, g, nobody(), false, x.user, x.password); got != x.want {
 			t.Errorf("%+v: %v\n%s", x, got, log)
 		}
 	}
-	if got := prove(t, g, &broker.Client{Username: "eve"}, false, "ada", "secret"); got != packet.NotAuthorized {
+	if got := runSCRAM(t, g, &broker.Client{Username: "eve"}, false, "ada", "secret"); got != packet.NotAuthorized {
 		t.Errorf("with another user name in the CONNECT: %v", got)
 	}
 	// Re-authentication accepts only the same user.
-	if got := prove(t, g, &broker.Client{Username: "ada"}, true, "ada", "secret"); got != packet.Success {
+	if got := runSCRAM(t, g, &broker.Client{Username: "ada"}, true, "ada", "secret"); got != packet.Success {
 		t.Error(got)
 	}
-	if got := prove(t, g, nobody(), true, "ada", "secret"); got != packet.NotAuthorized {
+	if got := runSCRAM(t, g, nobody(), true, "ada", "secret"); got != packet.NotAuthorized {
 		t.Error(got)
 	}
 	if got := login(g, "ada", "secret"); got != packet.Success { // the same file serves both

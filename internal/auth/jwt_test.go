@@ -69,8 +69,8 @@ func public(t *testing.T, key crypto.PublicKey) string {
 	return string(pem.EncodeToMemory(&pem.Block{Type: "PUBLIC KEY", Bytes: der}))
 }
 
-// show logs in with a token as the password.
-func show(g *Authenticator, token string) broker.AuthAnswer {
+// loginWithToken logs in with a token as the password.
+func loginWithToken(g *Authenticator, token string) broker.AuthAnswer {
 	return ask(g, &broker.AuthRequest{Client: &broker.Client{ID: "c", Version: packet.V5}, Password: []byte(token)})
 }
 
@@ -113,7 +113,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 				if by.name == k.name {
 					want = packet.Success
 				}
-				a := show(g, sign(t, jose.SignatureAlgorithm(alg), by.key, "", ada()))
+				a := loginWithToken(g, sign(t, jose.SignatureAlgorithm(alg), by.key, "", ada()))
 				if a.Code != want || a.Code == packet.Success && a.Username != "ada" {
 					t.Errorf("%s with a key for %s: %+v\n%s", alg, k.name, a, log)
 				}
@@ -122,7 +122,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 		// The public key's text must not work as a shared secret.
 		if k.name != "secret" {
 			for _, text := range []string{k.file, strings.TrimSpace(k.file)} {
-				if a := show(g, sign(t, jose.HS256, []byte(text), "", ada())); a.Code != packet.BadUserNameOrPassword {
+				if a := loginWithToken(g, sign(t, jose.HS256, []byte(text), "", ada())); a.Code != packet.BadUserNameOrPassword {
 					t.Errorf("%s: its public key signs", k.name)
 				}
 			}
@@ -130,7 +130,7 @@ func TestTokensOfAllKinds(t *testing.T) {
 		part := func(s string) string { return base64.RawURLEncoding.EncodeToString([]byte(s)) }
 		claims, _ := json.Marshal(ada())
 		for _, alg := range []string{"none", "None", "", "HS256"} {
-			if a := show(g, part(`{"alg":"`+alg+`"}`)+"."+part(string(claims))+"."); a.Code != packet.BadUserNameOrPassword {
+			if a := loginWithToken(g, part(`{"alg":"`+alg+`"}`)+"."+part(string(claims))+"."); a.Code != packet.BadUserNameOrPassword {
 				t.Errorf("alg %q without a signature: %v", alg, a)
 			}
 		}
@@ -180,7 +180,7 @@ func TestClaims(t *testing.T) {
 		{good("acl", "all"), "claim acl: expected a list of rules"},
 		{good("acl", []any{map[string]any{"allow": "publish", "topics": []string{"a"}}}), ""},
 	} {
-		a := show(g, sign(t, jose.HS256, []byte(secret), "", x.claims))
+		a := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", x.claims))
 		if (a.Code == packet.Success) != (x.why == "") || !strings.Contains(log.String(), x.why) {
 			t.Errorf("%d: %v, want %q:\n%s", i, a, x.why, log)
 		}
@@ -192,7 +192,7 @@ func TestClaims(t *testing.T) {
 		}
 	}
 	for _, token := range []string{"", "secret", "ey..", "eyJ.a.b", sign(t, jose.HS512, []byte(secret), "", good()), sign(t, jose.HS256, []byte(secret), "", good()) + "x"} {
-		if a := show(g, token); a.Code == packet.Success {
+		if a := loginWithToken(g, token); a.Code == packet.Success {
 			t.Errorf("%q is let in", token)
 		}
 	}
@@ -272,7 +272,7 @@ func TestKeysFromURL(t *testing.T) {
 	later := func() { after(fetchGap) }
 	f := func(key ed25519.PrivateKey, kid string, want packet.Reason) {
 		t.Helper()
-		if a := show(g, sign(t, jose.EdDSA, key, kid, ada("aud", "m"))); a.Code != want {
+		if a := loginWithToken(g, sign(t, jose.EdDSA, key, kid, ada("aud", "m"))); a.Code != want {
 			t.Errorf("%s: %v, want %v", kid, a, want)
 		}
 	}
@@ -322,10 +322,10 @@ func TestKeyFilesAreFollowed(t *testing.T) {
 				t.Error(err)
 			}
 		}
-		if a := show(g, sign(t, jose.HS256, []byte(next), "", ada())); a.Code != packet.Success {
+		if a := loginWithToken(g, sign(t, jose.HS256, []byte(next), "", ada())); a.Code != packet.Success {
 			t.Error(a)
 		}
-		if a := show(g, sign(t, jose.HS256, []byte(secret), "", ada())); a.Code == packet.Success {
+		if a := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", ada())); a.Code == packet.Success {
 			t.Error("the old secret is good")
 		}
 		g.Close()

@@ -88,8 +88,8 @@ func TestStands(t *testing.T) {
 	check("no methods at all")
 }
 
-// TestStandsWhereEverybodyCould checks that clients that connected without authentication are checked once it is required.
-func TestStandsWhereEverybodyCould(t *testing.T) {
+// TestRevalidationOfAnonymousClients checks that clients that connected without authentication are checked once it is required.
+func TestRevalidationOfAnonymousClients(t *testing.T) {
 	g, _ := open(t, Options{})
 	a := ask(g, &broker.AuthRequest{Client: &broker.Client{Username: "ada"}})
 	if a.Code != packet.Success {

@@ -16,15 +16,15 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// answering is a service without a network, for tests with a simulated clock.
-type answering struct {
+// fakeService is a service without a network, for tests with a simulated clock.
+type fakeService struct {
 	mu   sync.Mutex
 	text string // "": it fails
 	hold chan struct{}
 	got  []serviceRequest
 }
 
-func (s *answering) RoundTrip(r *http.Request) (*http.Response, error) {
+func (s *fakeService) RoundTrip(r *http.Request) (*http.Response, error) {
 	var q serviceRequest
 	if err := json.NewDecoder(r.Body).Decode(&q); err != nil || r.Header.Get("Authorization") != "Bearer t0ken" {
 		return nil, err
@@ -45,19 +45,19 @@ func (s *answering) RoundTrip(r *http.Request) (*http.Response, error) {
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(s.text))}, nil
 }
 
-func (s *answering) say(text string) {
+func (s *fakeService) say(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.text = text
 }
 
-func (s *answering) asked() int {
+func (s *fakeService) asked() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.got)
 }
 
-func openService(t *testing.T, s *answering) (*Authenticator, *logged) {
+func openService(t *testing.T, s *fakeService) (*Authenticator, *logged) {
 	g, log := open(t, Options{Methods: []string{Service}, Service: ServiceOptions{
 		URL: "http://127.0.0.1/", TokenFile: write(t, "token", "t0ken\n"), Timeout: 2 * time.Second, Requests: 2, Cache: time.Minute,
 	}})
@@ -67,7 +67,7 @@ func openService(t *testing.T, s *answering) (*Authenticator, *logged) {
 
 func TestService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &answering{}
+		s := &fakeService{}
 		g, log := openService(t, s)
 		f := func(text, password string, want packet.Reason) broker.AuthAnswer {
 			t.Helper()
@@ -110,7 +110,7 @@ func TestService(t *testing.T) {
 // works again.
 func TestServiceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &answering{hold: make(chan struct{})}
+		s := &fakeService{hold: make(chan struct{})}
 		g, log := openService(t, s)
 		start := time.Now()
 		codes := make(chan packet.Reason, 100)

@@ -117,7 +117,7 @@ func TestBadLine(t *testing.T) {
 			t.Errorf("edited: %v, %v", u, err)
 		}
 	}
-	if u, err := loadUsers(write(t, "users", "\xFF\xFE"+wide("ada:"+one+"\r\n")), nil); err != nil || u.byName["ada"] == nil {
+	if u, err := loadUsers(write(t, "users", "\xFF\xFE"+toUTF16("ada:"+one+"\r\n")), nil); err != nil || u.byName["ada"] == nil {
 		t.Errorf("UTF-16: %v", err)
 	}
 	if _, err := loadUsers(write(t, "users", "nonsense\n# ada\n"), nil); err == nil {
@@ -125,8 +125,8 @@ func TestBadLine(t *testing.T) {
 	}
 }
 
-// wide encodes ASCII text as UTF-16.
-func wide(s string) string {
+// toUTF16 encodes ASCII text as UTF-16.
+func toUTF16(s string) string {
 	var b strings.Builder
 	for _, c := range []byte(s) {
 		b.Write([]byte{c, 0})

@@ -26,14 +26,14 @@ func TestChallengeIsNobody(t *testing.T) {
 	}
 	w.o.Certificates, w.o.Issuer, w.o.Clients, w.o.ClientCA = nil, issuer, Required, w.ca.File
 	s := w.open()
-	if _, _, refused, _ := shake(t, s, w.client(w.ca.Client("c"))); refused == nil {
+	if _, _, refused, _ := runHandshake(t, s, w.client(w.ca.Client("c"))); refused == nil {
 		t.Error("a handshake without a certificate of the server")
 	}
 	b := w.ca.Server("b.example")
 	issuer.certs.Store(&map[string]*tls.Certificate{"b.example": &b.TLS})
 	c := w.client(w.ca.Client("c"))
 	c.ServerName = "b.example"
-	if _, _, refused, failed := shake(t, s, c); refused != nil || failed != nil {
+	if _, _, refused, failed := runHandshake(t, s, c); refused != nil || failed != nil {
 		t.Errorf("%v, %v", refused, failed)
 	}
 	if got := s.NotAfter(); !got.Equal(b.X509.NotAfter) {
@@ -42,7 +42,7 @@ func TestChallengeIsNobody(t *testing.T) {
 	for _, protocols := range [][]string{{"acme-tls/1"}, {"acme-tls/1", "mqtt"}} {
 		c = w.client(nil)
 		c.NextProtos, c.ServerName = protocols, "b.example"
-		if _, _, refused, _ := shake(t, s, c); refused == nil {
+		if _, _, refused, _ := runHandshake(t, s, c); refused == nil {
 			t.Errorf("%q: a handshake without a certificate, while no authority looks", protocols)
 		}
 	}

@@ -95,8 +95,8 @@ func (w *world) client(show *pki.Leaf) *tls.Config {
 	return c
 }
 
-// shake runs a handshake, and returns the results of both ends.
-func shake(t *testing.T, s *Set, client *tls.Config) (server, peer tls.ConnectionState, refused, failed error) {
+// runHandshake runs a handshake, and returns the results of both ends.
+func runHandshake(t *testing.T, s *Set, client *tls.Config) (server, peer tls.ConnectionState, refused, failed error) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -145,7 +145,7 @@ func TestServerName(t *testing.T) {
 		"": "localhost", "localhost": "localhost", "other.example": "other.example", "a.wild.example": "other.example", "unknown.example": "localhost",
 	} {
 		c := &tls.Config{ServerName: name, InsecureSkipVerify: true}
-		_, peer, refused, failed := shake(t, s, c)
+		_, peer, refused, failed := runHandshake(t, s, c)
 		if refused != nil || failed != nil || peer.PeerCertificates[0].Subject.CommonName != want {
 			t.Errorf("%q: %v, %v, %v", name, peer.PeerCertificates, refused, failed)
 		}
@@ -166,7 +166,7 @@ func TestChain(t *testing.T) {
 	w.o.Certificates = []Pair{{Cert: w.write("alone", first+end), Key: leaf.Key}}
 	for _, chain := range []string{"", pki.Join(w.path("chain"), w.ca.File, sub.File)} {
 		w.o.Chain = chain
-		_, peer, _, failed := shake(t, w.open(), w.client(nil))
+		_, peer, _, failed := runHandshake(t, w.open(), w.client(nil))
 		if (failed == nil) != (chain != "") {
 			t.Errorf("chain %q: %v", chain, failed)
 		}
@@ -186,7 +186,7 @@ func TestProtocolsAndVersions(t *testing.T) {
 	}{{nil, "", true}, {[]string{"mqtt"}, "mqtt", true}, {[]string{"x", "mqtt"}, "mqtt", true}, {[]string{"h2"}, "", false}} {
 		c := w.client(nil)
 		c.NextProtos = x.offer
-		server, _, refused, failed := shake(t, s, c)
+		server, _, refused, failed := runHandshake(t, s, c)
 		if (refused == nil && failed == nil) != x.good || server.NegotiatedProtocol != x.got {
 			t.Errorf("%v: %q, %v, %v", x.offer, server.NegotiatedProtocol, refused, failed)
 		}
@@ -199,7 +199,7 @@ func TestProtocolsAndVersions(t *testing.T) {
 	}{{nil, ""}, {[]string{"x", "mqtt"}, "mqtt"}, {[]string{"x-amzn-mqtt-ca"}, ""}} {
 		c := w.client(nil)
 		c.NextProtos = x.offer
-		if server, _, refused, failed := shake(t, s, c); refused != nil || failed != nil || server.NegotiatedProtocol != x.got {
+		if server, _, refused, failed := runHandshake(t, s, c); refused != nil || failed != nil || server.NegotiatedProtocol != x.got {
 			t.Errorf("other protocols, %v: %q, %v, %v", x.offer, server.NegotiatedProtocol, refused, failed)
 		}
 	}
@@ -210,7 +210,7 @@ func TestProtocolsAndVersions(t *testing.T) {
 		for i, v := range []uint16{tls.VersionTLS11, tls.VersionTLS12, tls.VersionTLS13} {
 			c := w.client(nil)
 			c.MinVersion, c.MaxVersion = v, v
-			if _, _, refused, failed := shake(t, s, c); (refused == nil && failed == nil) != want[i] {
+			if _, _, refused, failed := runHandshake(t, s, c); (refused == nil && failed == nil) != want[i] {
 				t.Errorf("%s of %x to %x: %v, %v", tls.VersionName(v), low, high, refused, failed)
 			}
 		}
@@ -245,18 +245,18 @@ func TestRSAKeyExchange(t *testing.T) {
 		s := w.open()
 		for _, suite := range []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_GCM_SHA384} {
 			old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}
-			if _, peer, refused, failed := shake(t, s, old); (refused == nil && failed == nil) != allowed || allowed && peer.CipherSuite != suite {
+			if _, peer, refused, failed := runHandshake(t, s, old); (refused == nil && failed == nil) != allowed || allowed && peer.CipherSuite != suite {
 				t.Errorf("allowed %t: %s, %v, %v", allowed, tls.CipherSuiteName(peer.CipherSuite), refused, failed)
 			}
 		}
 		for _, suite := range []uint16{tls.TLS_RSA_WITH_RC4_128_SHA, tls.TLS_RSA_WITH_3DES_EDE_CBC_SHA} {
 			broken := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}
-			if _, _, refused, _ := shake(t, s, broken); refused == nil {
+			if _, _, refused, _ := runHandshake(t, s, broken); refused == nil {
 				t.Errorf("%s is taken", tls.CipherSuiteName(suite))
 			}
 		}
 		modern := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}
-		if _, peer, refused, _ := shake(t, s, modern); refused != nil || !strings.HasPrefix(tls.CipherSuiteName(peer.CipherSuite), "TLS_ECDHE_") {
+		if _, peer, refused, _ := runHandshake(t, s, modern); refused != nil || !strings.HasPrefix(tls.CipherSuiteName(peer.CipherSuite), "TLS_ECDHE_") {
 			t.Errorf("allowed %t: others get %s, %v", allowed, tls.CipherSuiteName(peer.CipherSuite), refused)
 		}
 	}
@@ -282,7 +282,7 @@ func TestClients(t *testing.T) {
 			if show.leaf != nil { // also if the server did not ask for one of that authority
 				c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &show.leaf.TLS, nil }
 			}
-			if _, _, refused, failed := shake(t, s, c); (refused == nil && failed == nil) != show.want {
+			if _, _, refused, failed := runHandshake(t, s, c); (refused == nil && failed == nil) != show.want {
 				t.Errorf("%d: %+v: %v, %v", x.clients, show.leaf, refused, failed)
 			}
 		}
@@ -322,7 +322,7 @@ func TestRevocation(t *testing.T) {
 			leaf *pki.Leaf
 			why  string
 		}{{good, x.good}, {bad, x.bad}, {below, x.below}} {
-			_, _, refused, failed := shake(t, s, w.client(c.leaf))
+			_, _, refused, failed := runHandshake(t, s, w.client(c.leaf))
 			if c.why == "" && (refused != nil || failed != nil) || c.why != "" && (refused == nil || failed == nil || !strings.Contains(refused.Error(), c.why)) {
 				t.Errorf("%s: %s: %v, %v; want %q", x.name, c.leaf.X509.Subject.CommonName, refused, failed, c.why)
 			}
@@ -343,7 +343,7 @@ func TestResumed(t *testing.T) {
 		c.MaxVersion, c.ClientSessionCache = version, tls.NewLRUClientSessionCache(1)
 		connect := func(what string, resumed bool, user string) {
 			t.Helper()
-			server, _, refused, failed := shake(t, s, c)
+			server, _, refused, failed := runHandshake(t, s, c)
 			if refused != nil || failed != nil {
 				t.Fatalf("%s: %v, %v", what, refused, failed)
 			}
@@ -385,7 +385,7 @@ func TestResumed(t *testing.T) {
 		connect("after another key", true, "device")
 		w.ca.Revoke("r.crl", time.Now().Add(time.Hour), show.X509)
 		reload()
-		if _, _, refused, _ := shake(t, s, c); refused == nil {
+		if _, _, refused, _ := runHandshake(t, s, c); refused == nil {
 			t.Error("let in after its certificate was revoked")
 		}
 		pki.Join(w.o.ClientCA, other.File)
@@ -520,7 +520,7 @@ func TestBrokenSetIsRefused(t *testing.T) {
 	if err := s.Reload(); err == nil || !strings.Contains(err.Error(), "does not match") {
 		t.Fatalf("%v", err)
 	}
-	if _, peer, _, failed := shake(t, s, w.client(nil)); failed != nil || peer.PeerCertificates[0].SerialNumber.Cmp(before) != 0 {
+	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || peer.PeerCertificates[0].SerialNumber.Cmp(before) != 0 {
 		t.Errorf("%v, %v", peer.PeerCertificates[0].SerialNumber, failed)
 	}
 	if st := s.Stats(); st.Refused != 1 || st.Reloads != 0 || !st.Faulty || st.Certificates[0].Name != "localhost" || !s.NotAfter().Equal(w.server.X509.NotAfter) {
@@ -538,7 +538,7 @@ func TestBrokenSetIsRefused(t *testing.T) {
 	if err := s.Reload(); err != nil {
 		t.Fatal(err)
 	}
-	if _, peer, _, failed := shake(t, s, w.client(nil)); failed != nil || !peer.PeerCertificates[0].Equal(next.X509) {
+	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || !peer.PeerCertificates[0].Equal(next.X509) {
 		t.Errorf("%v", failed)
 	}
 	if st := s.Stats(); st.Refused != 2 || st.Reloads != 1 || st.Faulty {
@@ -731,7 +731,7 @@ func TestStaple(t *testing.T) {
 		if warning != "" && !strings.Contains(w.log.String(), warning) {
 			t.Errorf("no word of %q in %s", warning, w.log)
 		}
-		if _, peer, _, failed := shake(t, s, w.client(nil)); failed != nil || bytes.Equal(peer.OCSPResponse, der) != stapled {
+		if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || bytes.Equal(peer.OCSPResponse, der) != stapled {
 			t.Errorf("stapled: %x, %v", peer.OCSPResponse, failed)
 		}
 	}
@@ -760,7 +760,7 @@ func TestRenewedWithoutAnswer(t *testing.T) {
 	if err := s.Use(w.o); err != nil {
 		t.Fatal(err)
 	}
-	_, peer, _, err := shake(t, s, w.client(nil))
+	_, peer, _, err := runHandshake(t, s, w.client(nil))
 	if err != nil || peer.PeerCertificates[0].SerialNumber.Cmp(fresh.X509.SerialNumber) != 0 || len(peer.OCSPResponse) > 0 {
 		t.Errorf("%v, serial %v, stapled %x", err, peer.PeerCertificates, peer.OCSPResponse)
 	}
@@ -868,7 +868,7 @@ func TestTrusts(t *testing.T) {
 	s.OnTrust(func() { heard++ })
 	anna, bert := w.ca.Client("anna"), other.Client("bert")
 	state := func(l *pki.Leaf) *tls.ConnectionState {
-		cs, _, refused, failed := shake(t, s, w.client(l))
+		cs, _, refused, failed := runHandshake(t, s, w.client(l))
 		if refused != nil || failed != nil {
 			t.Fatal(refused, failed)
 		}

@@ -26,17 +26,17 @@ func slow() []string {
 // left in it.
 func TestOwnBroker(t *testing.T) {
 	t.Parallel()
-	b, address := own(t, broker.Options{})
-	for _, f := range judged(t, options(t, address)) {
+	b, address := startBroker(t, broker.Options{})
+	for _, f := range runChecks(t, options(t, address)) {
 		if f.Status == Broken || f.Status == Unknown {
 			t.Errorf("%s: %s: %s", f.Name, f.Status, f.Detail)
 		}
 	}
-	left(t, b)
+	leftovers(t, b)
 }
 
-// left describes the state that remains in a broker after its connections have ended.
-func left(t *testing.T, b *broker.Broker) {
+// leftovers describes the state that remains in a broker after its connections have ended.
+func leftovers(t *testing.T, b *broker.Broker) {
 	t.Helper()
 	deadline := time.Now().Add(5 * time.Second)
 	for b.Stats().Connected > 0 && time.Now().Before(deadline) {
@@ -50,10 +50,10 @@ func left(t *testing.T, b *broker.Broker) {
 	}
 }
 
-// TestOwnBrokerOtherwise does the same over WebSocket, and with the older versions.
-func TestOwnBrokerOtherwise(t *testing.T) {
+// TestOwnBrokerVariants does the same over WebSocket, and with the older versions.
+func TestOwnBrokerVariants(t *testing.T) {
 	t.Parallel()
-	b, tcp := own(t, broker.Options{})
+	b, tcp := startBroker(t, broker.Options{})
 	ws, err := b.Listen(broker.Listener{URL: "ws://127.0.0.1:0/mqtt"})
 	if err != nil {
 		t.Fatal(err)
@@ -64,20 +64,20 @@ func TestOwnBrokerOtherwise(t *testing.T) {
 	}{{ws, 0}, {tcp, packet.V311}, {tcp, packet.V31}} {
 		o := options(t, x.address)
 		o.Version, o.Skip = x.version, slow()
-		for _, f := range judged(t, o) {
+		for _, f := range runChecks(t, o) {
 			if f.Status == Broken || f.Status == Unknown {
 				t.Errorf("%s, version %v: %s: %s: %s", x.address, x.version, f.Name, f.Status, f.Detail)
 			}
 		}
 	}
-	left(t, b)
+	leftovers(t, b)
 }
 
 // TestAbsent checks that a feature that the server does not offer is reported as absent, and that the server is tested for
 // refusing it.
 func TestAbsent(t *testing.T) {
-	_, address := own(t, broker.Options{Retain: broker.RetainOptions{Disabled: true}, TopicAliasMaximum: -1, RefuseEmptyClientID: true})
-	found := judged(t, options(t, address, "retained", "retain-unavailable", "topic-alias", "alias-maximum", "client-id-empty", "connack", "will-retained"))
+	_, address := startBroker(t, broker.Options{Retain: broker.RetainOptions{Disabled: true}, TopicAliasMaximum: -1, RefuseEmptyClientID: true})
+	found := runChecks(t, options(t, address, "retained", "retain-unavailable", "topic-alias", "alias-maximum", "client-id-empty", "connack", "will-retained"))
 	for name, want := range map[string]Finding{
 		"retained":           {Status: Absent, Detail: "CONNACK has Retain Available 0"},
 		"will-retained":      {Status: Absent, Detail: "CONNACK has Retain Available 0"},
@@ -97,19 +97,19 @@ func TestAbsent(t *testing.T) {
 	}
 }
 
-// nobody is an Authorizer that denies everything.
-type nobody struct{}
+// denyAll is an Authorizer that denies everything.
+type denyAll struct{}
 
-func (nobody) Access(*broker.AccessRequest, func()) broker.Decision { return broker.Deny }
-func (nobody) Epoch() uint32                                        { return 0 }
+func (denyAll) Access(*broker.AccessRequest, func()) broker.Decision { return broker.Deny }
+func (denyAll) Epoch() uint32                                        { return 0 }
 
 // TestDenied checks that denied access does not count as a broken promise.
 func TestDenied(t *testing.T) {
-	_, address := own(t, broker.Options{Authorizer: nobody{}})
+	_, address := startBroker(t, broker.Options{Authorizer: denyAll{}})
 	o := options(t, address)
 	o.Skip = slow()
 	unknown := 0
-	for _, f := range judged(t, o) {
+	for _, f := range runChecks(t, o) {
 		if f.Status == Broken {
 			t.Errorf("%s: %s", f.Name, f.Detail)
 		}
@@ -134,7 +134,7 @@ func (gate) Auth(r *broker.AuthRequest, done func(broker.AuthAnswer)) {
 
 // TestCredentials checks that a server that refuses all clients produces no findings.
 func TestCredentials(t *testing.T) {
-	_, address := own(t, broker.Options{Authenticator: gate{}})
+	_, address := startBroker(t, broker.Options{Authenticator: gate{}})
 	o := options(t, address, "qos-0")
 	_, err := Run(t.Context(), o, nil)
 	refused, ok := errors.AsType[*raw.RefusedError](err)
@@ -142,7 +142,7 @@ func TestCredentials(t *testing.T) {
 		t.Errorf("got %v (%v), want %s", err, refused, want)
 	}
 	o.Username, o.Password = "anna", []byte("secret")
-	if f := judged(t, o)["qos-0"]; f.Status != Kept || f.Packets != nil {
+	if f := runChecks(t, o)["qos-0"]; f.Status != Kept || f.Packets != nil {
 		t.Errorf("got %s: %s, %v", f.Status, f.Detail, f.Packets)
 	}
 
@@ -150,7 +150,7 @@ func TestCredentials(t *testing.T) {
 	o = options(t, faulty.Server(t, address, faulty.Lose(true, packet.PUBACK)), "qos-1")
 	o.Username, o.Password, o.Patience = "anna", []byte("secret"), 100*time.Millisecond
 	text := ""
-	for _, p := range judged(t, o)["qos-1"].Packets {
+	for _, p := range runChecks(t, o)["qos-1"].Packets {
 		text += p.String() + "\n"
 	}
 	if strings.Contains(text, "secret") {
@@ -167,7 +167,7 @@ func TestCredentials(t *testing.T) {
 // promises, each check comes to its end, and findings come in order.
 func TestSilentServer(t *testing.T) {
 	t.Parallel()
-	_, address := own(t, broker.Options{})
+	_, address := startBroker(t, broker.Options{})
 	o := options(t, faulty.Server(t, address, func(_ *faulty.Wire, fromServer bool, b []byte) [][]byte {
 		if fromServer && packet.FrameType(b) != packet.CONNACK {
 			return nil
@@ -200,10 +200,10 @@ func TestSilentServer(t *testing.T) {
 // TestFar checks that a distant server gets the same findings as a near one.
 func TestFar(t *testing.T) {
 	t.Parallel()
-	_, address := own(t, broker.Options{})
-	o := options(t, far(t, address, 60*time.Millisecond))
+	_, address := startBroker(t, broker.Options{})
+	o := options(t, delayingProxy(t, address, 60*time.Millisecond))
 	o.Skip, o.Quiet, o.Patience, o.Parallel = append(slow(), "qos-0", "qos-1", "qos-2", "ping"), 0, 5*time.Second, 64
-	for _, f := range judged(t, o) {
+	for _, f := range runChecks(t, o) {
 		if f.Status == Broken || f.Status == Unknown {
 			t.Errorf("%s: %s: %s", f.Name, f.Status, f.Detail)
 		}
@@ -212,10 +212,10 @@ func TestFar(t *testing.T) {
 
 // TestTimeLimit checks that a check that takes too long has an unknown result, and leaves no state behind.
 func TestTimeLimit(t *testing.T) {
-	b, address := own(t, broker.Options{})
+	b, address := startBroker(t, broker.Options{})
 	o := options(t, address, "session-expiry", "will-delay", "ping")
 	o.Timeout = 300 * time.Millisecond
-	found := judged(t, o)
+	found := runChecks(t, o)
 	for _, name := range []string{"session-expiry", "will-delay"} {
 		if f := found[name]; f.Status != Unknown || f.Detail != "not done after 300ms" {
 			t.Errorf("%s: got %s: %s", name, f.Status, f.Detail)
@@ -224,12 +224,12 @@ func TestTimeLimit(t *testing.T) {
 	if f := found["ping"]; f.Status != Kept {
 		t.Errorf("ping: got %s: %s", f.Status, f.Detail)
 	}
-	left(t, b)
+	leftovers(t, b)
 }
 
 // TestInterrupted checks that a cancelled run ends soon, returns its findings so far, and cleans up.
 func TestInterrupted(t *testing.T) {
-	b, address := own(t, broker.Options{})
+	b, address := startBroker(t, broker.Options{})
 	ctx, cancel := context.WithCancel(t.Context())
 	o := options(t, address)
 	began := time.Now()
@@ -244,7 +244,7 @@ func TestInterrupted(t *testing.T) {
 	if took := time.Since(began); took > 3*time.Second {
 		t.Errorf("it took %v", took)
 	}
-	left(t, b)
+	leftovers(t, b)
 }
 
 // TestNoServer tries a closed port, a server with another protocol, and a server that closes the connection.

@@ -16,7 +16,7 @@ import (
 // TestBroken checks that each check finds and describes its fault.
 func TestBroken(t *testing.T) {
 	t.Parallel()
-	_, address := own(t, broker.Options{MaxPacketSize: 300 << 10, MaxConnectSize: 128 << 10})
+	_, address := startBroker(t, broker.Options{MaxPacketSize: 300 << 10, MaxConnectSize: 128 << 10})
 	// They wait more than they compute.
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -171,7 +171,7 @@ func TestBroken(t *testing.T) {
 				return
 			}
 			found := func() (f Finding, ok bool) {
-				f = judged(t, o)[x.check]
+				f = runChecks(t, o)[x.check]
 				return f, f.Status == Broken && strings.Contains(f.Detail, x.says) && len(f.Packets) > 0
 			}
 			f, ok := found()

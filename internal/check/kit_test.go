@@ -16,8 +16,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// own starts our broker on a free port.
-func own(t testing.TB, o broker.Options) (b *broker.Broker, address string) {
+// startBroker starts our broker on a free port.
+func startBroker(t testing.TB, o broker.Options) (b *broker.Broker, address string) {
 	t.Helper()
 	return inprocess.Start(t, o, broker.Listener{URL: "tcp://127.0.0.1:0"})
 }
@@ -32,8 +32,8 @@ func options(t testing.TB, address string, only ...string) Options {
 	return Options{Server: target, Only: only, Patience: 20 * time.Second, Quiet: 50 * time.Millisecond, Parallel: 16}
 }
 
-// judged runs the checks.
-func judged(t testing.TB, o Options) map[string]Finding {
+// runChecks runs the checks.
+func runChecks(t testing.TB, o Options) map[string]Finding {
 	t.Helper()
 	r, err := Run(t.Context(), o, nil)
 	if err != nil {
@@ -47,8 +47,8 @@ func judged(t testing.TB, o Options) map[string]Finding {
 	return found
 }
 
-// far puts a proxy in front of a broker that delays both directions.
-func far(t testing.TB, address string, delay time.Duration) string {
+// delayingProxy puts a proxy in front of a broker that delays both directions.
+func delayingProxy(t testing.TB, address string, delay time.Duration) string {
 	t.Helper()
 	type piece struct {
 		b   []byte

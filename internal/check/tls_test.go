@@ -19,8 +19,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
-// secured puts TLS in front of a broker, with a self-signed certificate that is valid until end.
-func secured(t *testing.T, address string, end time.Time, change func(*tls.Config)) (url string, roots *x509.CertPool) {
+// tlsProxy puts TLS in front of a broker, with a self-signed certificate that is valid until end.
+func tlsProxy(t *testing.T, address string, end time.Time, change func(*tls.Config)) (url string, roots *x509.CertPool) {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -80,13 +80,13 @@ func secured(t *testing.T, address string, end time.Time, change func(*tls.Confi
 }
 
 func TestTLS(t *testing.T) {
-	_, address := own(t, broker.Options{})
+	_, address := startBroker(t, broker.Options{})
 	month := time.Now().Add(30*24*time.Hour + time.Hour)
 
-	url, roots := secured(t, address, month, func(c *tls.Config) { c.NextProtos = []string{"mqtt"} })
+	url, roots := tlsProxy(t, address, month, func(c *tls.Config) { c.NextProtos = []string{"mqtt"} })
 	o := options(t, url, "tls", "qos-2")
 	o.Net.TLS = &tls.Config{RootCAs: roots}
-	found := judged(t, o)
+	found := runChecks(t, o)
 	if f := found["qos-2"]; f.Status != Kept {
 		t.Errorf("qos-2: %s: %s", f.Status, f.Detail)
 	}
@@ -99,17 +99,17 @@ func TestTLS(t *testing.T) {
 	}
 
 	// These versions are obsolete, and the certificate is not verified here.
-	url, _ = secured(t, address, month, func(c *tls.Config) { c.MinVersion = tls.VersionTLS10 })
+	url, _ = tlsProxy(t, address, month, func(c *tls.Config) { c.MinVersion = tls.VersionTLS10 })
 	o = options(t, url, "tls")
 	o.Net.TLS = &tls.Config{InsecureSkipVerify: true}
-	if f := judged(t, o)["tls"]; f.Status != Kept || !strings.HasSuffix(f.Detail, "; not verified; ALPN none; also TLS 1.0 and TLS 1.1, which are obsolete") {
+	if f := runChecks(t, o)["tls"]; f.Status != Kept || !strings.HasSuffix(f.Detail, "; not verified; ALPN none; also TLS 1.0 and TLS 1.1, which are obsolete") {
 		t.Errorf("got %s: %s", f.Status, f.Detail)
 	}
 
-	url, _ = secured(t, address, time.Now().Add(-50*time.Hour), func(*tls.Config) {})
+	url, _ = tlsProxy(t, address, time.Now().Add(-50*time.Hour), func(*tls.Config) {})
 	o = options(t, url, "tls")
 	o.Net.TLS = &tls.Config{InsecureSkipVerify: true}
-	if f := judged(t, o)["tls"]; f.Status != Broken || !strings.HasPrefix(f.Detail, "the certificate expired on ") {
+	if f := runChecks(t, o)["tls"]; f.Status != Broken || !strings.HasPrefix(f.Detail, "the certificate expired on ") {
 		t.Errorf("got %s: %s", f.Status, f.Detail)
 	}
 }

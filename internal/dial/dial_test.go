@@ -17,8 +17,8 @@ import (
 	"time"
 )
 
-// where starts an echo server for each scheme, and returns its address.
-func where(t *testing.T, a *authority, scheme string) (address string) {
+// startEcho starts an echo server for each scheme, and returns its address.
+func startEcho(t *testing.T, a *authority, scheme string) (address string) {
 	own := a.server(t)
 	switch scheme {
 	case "tcp":
@@ -44,7 +44,7 @@ func TestSchemes(t *testing.T) {
 			if scheme == "unix" && runtime.GOOS == "windows" {
 				t.Skip("sockets are for others")
 			}
-			target := parse(t, where(t, a, scheme))
+			target := parse(t, startEcho(t, a, scheme))
 			if target.Host == "127.0.0.1" {
 				target.Host = "localhost"
 			}
@@ -201,7 +201,7 @@ func TestOwnDial(t *testing.T) {
 	a := newAuthority(t, "test authority")
 	refused := errors.New("no such route")
 	for _, scheme := range []string{"tcp", "tls", "ws", "wss", "unix"} {
-		to := parse(t, where(t, a, scheme))
+		to := parse(t, startEcho(t, a, scheme))
 		asked := to
 		if scheme != "unix" {
 			asked.Host, asked.Port = "far.invalid", "7"

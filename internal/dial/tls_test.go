@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// fails dials the server, and expects a failure with this phase, text and hint. "-" means no hint.
-func fails(t *testing.T, address string, o Options, phase Phase, text, hint string) (Event, error) {
+// expectDialError dials the server, and expects a failure with this phase, text and hint. "-" means no hint.
+func expectDialError(t *testing.T, address string, o Options, phase Phase, text, hint string) (Event, error) {
 	t.Helper()
 	var last Event
 	o.Phase = func(e Event) { last = e }
@@ -47,7 +47,7 @@ func TestCertificates(t *testing.T) {
 	f := func(name string, own tls.Certificate, text, hint string) {
 		t.Helper()
 		t.Run(name, func(t *testing.T) {
-			last, _ := fails(t, secure(t, &tls.Config{Certificates: []tls.Certificate{own}}), trust, TLS, text, hint)
+			last, _ := expectDialError(t, secure(t, &tls.Config{Certificates: []tls.Certificate{own}}), trust, TLS, text, hint)
 			if last.State == nil || len(last.State.PeerCertificates) != 1 || !last.State.PeerCertificates[0].Equal(own.Leaf) {
 				t.Errorf("state %+v", last.State)
 			}
@@ -76,23 +76,23 @@ func TestTLSErrors(t *testing.T) {
 		_, _ = c.Read(make([]byte, 100))
 		_, _ = c.Write([]byte("220 hello, this is not TLS"))
 	})
-	last, _ := fails(t, "mqtts://"+plain.Addr().String(), trust, TLS, `begins with "220 h"`, "mqtt:// instead of mqtts://")
+	last, _ := expectDialError(t, "mqtts://"+plain.Addr().String(), trust, TLS, `begins with "220 h"`, "mqtt:// instead of mqtts://")
 	if last.State != nil {
 		t.Errorf("state %+v", last.State)
 	}
 	for i, text := range []string{"reset", "the server closed the connection"} {
 		closer := serve(t, listen(t, "tcp", "127.0.0.1:0"), func(c net.Conn) { _, _ = c.Read(make([]byte, 1+9999*i)) })
-		fails(t, "mqtts://"+closer.Addr().String(), trust, TLS, text, "use TLS")
+		expectDialError(t, "mqtts://"+closer.Addr().String(), trust, TLS, text, "use TLS")
 	}
-	fails(t, "wss"+strings.TrimPrefix(web(t, nil, echoWeb).URL, "http"), trust, TLS, "does not use TLS", "ws:// instead of wss://")
+	expectDialError(t, "wss"+strings.TrimPrefix(web(t, nil, echoWeb).URL, "http"), trust, TLS, "does not use TLS", "ws:// instead of wss://")
 
 	old := secure(t, &tls.Config{Certificates: own, MaxVersion: tls.VersionTLS11, MinVersion: tls.VersionTLS10})
-	fails(t, old, trust, TLS, "protocol version", "version")
+	expectDialError(t, old, trust, TLS, "protocol version", "version")
 	alpn := trust.TLS.Clone()
 	alpn.NextProtos = []string{"x"}
-	fails(t, secure(t, &tls.Config{Certificates: own, NextProtos: []string{"mqtt"}}), Options{TLS: alpn}, TLS, "no application protocol", "ALPN")
+	expectDialError(t, secure(t, &tls.Config{Certificates: own, NextProtos: []string{"mqtt"}}), Options{TLS: alpn}, TLS, "no application protocol", "ALPN")
 	// Below 1.3 a missing certificate ends the handshake.
-	fails(t, secure(t, &tls.Config{Certificates: own, ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}), trust, TLS, "rejected by the server: handshake failure", "client certificate")
+	expectDialError(t, secure(t, &tls.Config{Certificates: own, ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}), trust, TLS, "rejected by the server: handshake failure", "client certificate")
 }
 
 // TestNoClientCertificate: with TLS 1.3 the refusal comes after the handshake,
@@ -162,7 +162,7 @@ func TestDialOptionsStay(t *testing.T) {
 	a := newAuthority(t, "test authority")
 	c := &tls.Config{RootCAs: a.pool()}
 	header := map[string][]string{"X-A": {"b"}}
-	conn, err := parse(t, where(t, a, "wss")).Dial(context.Background(), Options{TLS: c, Header: header})
+	conn, err := parse(t, startEcho(t, a, "wss")).Dial(context.Background(), Options{TLS: c, Header: header})
 	if err != nil {
 		t.Fatal(err)
 	}

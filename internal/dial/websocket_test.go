@@ -42,7 +42,7 @@ func TestUpgradeRefused(t *testing.T) {
 		t.Helper()
 		t.Run(name, func(t *testing.T) {
 			s := webHandler(t, nil, h)
-			_, err := fails(t, wsAddress(s.URL)+"/x?token=1", Options{}, WebSocket, text, hint)
+			_, err := expectDialError(t, wsAddress(s.URL)+"/x?token=1", Options{}, WebSocket, text, hint)
 			if want := "WebSocket upgrade at " + wsAddress(s.URL) + "/x?...: "; !strings.HasPrefix(err.Error(), want) {
 				t.Errorf("%v does not begin with %s", err, want)
 			}
@@ -88,7 +88,7 @@ func TestUpgradeNonsense(t *testing.T) {
 			_, _ = c.Read(make([]byte, 4000))
 			_, _ = io.WriteString(c, answer)
 		})
-		fails(t, "ws://"+ln.Addr().String(), Options{}, WebSocket, text, hint)
+		expectDialError(t, "ws://"+ln.Addr().String(), Options{}, WebSocket, text, hint)
 	}
 	f("", "the server closed the connection", "use WebSocket")
 	f("\x20\x02\x00\x01", `begins with " \x02\x00\x01"`, "mqtt://")
@@ -325,8 +325,8 @@ func TestClose(t *testing.T) {
 	}
 }
 
-// TestCloseSaysGoodbye: the server sees an orderly end.
-func TestCloseSaysGoodbye(t *testing.T) {
+// TestCloseSendsCloseFrame: the server sees an orderly end.
+func TestCloseSendsCloseFrame(t *testing.T) {
 	for range 20 {
 		conn, server := pair(t)
 		_, _ = conn.Write([]byte("bye"))

@@ -43,7 +43,7 @@ func options(t *testing.T) Options {
 	t.Cleanup(gate.Close)
 	rules := acl.NewAuthorizer(nil)
 	rules.Access(&broker.AccessRequest{Client: &broker.Client{ID: "c"}, Topic: "t"}, nil)
-	m := watching(t)
+	m := monitorWithRuns(t)
 	return Options{
 		Broker: b, Auth: gate.Counts, Rules: rules.Counts, Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler),
 		Reloads: func() Reloads { return Reloads{Successful: true, Since: end()} },

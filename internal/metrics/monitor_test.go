@@ -23,8 +23,8 @@ maintenance:
   - {probes: [bad], from: 2020-01-01T00:00:00Z, to: 2120-01-01T00:00:00Z}
 `
 
-// watching returns a monitor with one successful and one failed run.
-func watching(t *testing.T) *Monitoring {
+// monitorWithRuns returns a monitor with one successful and one failed run.
+func monitorWithRuns(t *testing.T) *Monitoring {
 	t.Helper()
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
 	c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), []byte(watchedFile), monitor.Options{})
@@ -69,7 +69,7 @@ func watching(t *testing.T) *Monitoring {
 
 // TestMonitor checks the monitor's metrics, with and without a broker.
 func TestMonitor(t *testing.T) {
-	m := watching(t)
+	m := monitorWithRuns(t)
 	_, text := scrape(t, Options{Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler)}, "text/plain")
 	for _, want := range []string{
 		`myelin_probe_up{location="attic",probe="good"} 1`,

@@ -18,8 +18,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// served returns the address of a broker that accepts every client.
-func served(t *testing.T) (address string) {
+// startBroker returns the address of a broker that accepts every client.
+func startBroker(t *testing.T) (address string) {
 	t.Helper()
 	b, err := broker.New(broker.Options{NoListeners: true, SysInterval: -1, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
@@ -39,8 +39,8 @@ func served(t *testing.T) (address string) {
 	return strings.TrimPrefix(b.Addresses()[0], "tcp://")
 }
 
-// asker returns a function that queries a monitor with these modules for status and text.
-func asker(t *testing.T, modules string) func(query string, headers ...string) (int, string) {
+// probeEndpoint returns a function that queries a monitor with these modules for status and text.
+func probeEndpoint(t *testing.T, modules string) func(query string, headers ...string) (int, string) {
 	t.Helper()
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
 	c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), []byte(modules), monitor.Options{Getenv: func(string) string { return "sesame" }})
@@ -71,13 +71,13 @@ func asker(t *testing.T, modules string) func(query string, headers ...string) (
 }
 
 func TestProbe(t *testing.T) {
-	at := served(t)
+	at := startBroker(t)
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	get := asker(t, "modules:\n  - {name: strict, assert: [delivery < 1ns]}\n")
+	get := probeEndpoint(t, "modules:\n  - {name: strict, assert: [delivery < 1ns]}\n")
 	for _, x := range []struct {
 		query, header string
 		want          []string // lines, as patterns
@@ -120,8 +120,8 @@ func TestProbe(t *testing.T) {
 
 // TestProbeKeepsSecrets checks that a module's credentials are sent only to its own targets.
 func TestProbeKeepsSecrets(t *testing.T) {
-	at, other := served(t), served(t)
-	get := asker(t, fmt.Sprintf(`
+	at, other := startBroker(t), startBroker(t)
+	get := probeEndpoint(t, fmt.Sprintf(`
 modules:
   - {name: garden, targets: ['mqtt://%s'], username: ann, password_env: X, user_properties: {key: "my own"}}
 `, at))
@@ -148,7 +148,7 @@ func TestProbesAreBounded(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	get := asker(t, "modules: [{name: x}]")
+	get := probeEndpoint(t, "modules: [{name: x}]")
 	var run sync.WaitGroup
 	var held []net.Conn
 	for range maxProbes {

@@ -73,9 +73,9 @@ func TestTimesNeedAZone(t *testing.T) {
 	}
 }
 
-// TestPlacesTakeTurns checks that the locations run at well-spaced times, that appending one moves no other, and that the
+// TestLocationsAreStaggered checks that the locations run at well-spaced times, that appending one moves no other, and that the
 // first keeps its time.
-func TestPlacesTakeTurns(t *testing.T) {
+func TestLocationsAreStaggered(t *testing.T) {
 	const every = time.Minute
 	due := func(spread, location string) time.Time {
 		c, err := Read("m.yaml", []byte("spread: ["+spread+"]\nprobes:\n  - {name: a, target: mqtt://localhost, interval: 1m}\n"), Options{Location: location})

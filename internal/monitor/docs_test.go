@@ -36,7 +36,7 @@ func readGuide(t *testing.T) string {
 }
 
 // The other snippets of docs/monitoring.md and docs/alerts.md form one valid configuration.
-func TestTheGuideIsTaken(t *testing.T) {
+func TestGuideConfigurationIsValid(t *testing.T) {
 	guide := readGuide(t)
 	var all strings.Builder
 	for _, m := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(guide, -1) {

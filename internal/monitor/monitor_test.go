@@ -50,8 +50,8 @@ func history(t *testing.T) *series.Store {
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }
 
-// took replaces a probe by one that succeeds after the given duration.
-func took(e *entry, d time.Duration, runs *atomic.Int64) {
+// succeedAfter replaces a probe by one that succeeds after the given duration.
+func succeedAfter(e *entry, d time.Duration, runs *atomic.Int64) {
 	e.run = func(ctx context.Context, o probe.Occasion) probe.Result {
 		r := probe.Result{Probe: e.Name, Kind: e.Kind, Location: o.Location, Run: o.Run, Scheduled: o.Scheduled, Start: time.Now()}
 		select {
@@ -80,8 +80,8 @@ func TestRunsOnSchedule(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		begin = time.Now()
 		c := read(t, two)
-		took(c.probes[0], 5*time.Millisecond, &fast)
-		took(c.probes[1], 14*time.Second, &slow) // longer than its interval
+		succeedAfter(c.probes[0], 5*time.Millisecond, &fast)
+		succeedAfter(c.probes[1], 14*time.Second, &slow) // longer than its interval
 		m := New(c, h, quiet(), func(r Report) {
 			for _, x := range r.Results {
 				if x.Missed {
@@ -141,21 +141,21 @@ func TestHangingServer(t *testing.T) {
 	}
 }
 
-func TestReloadLeavesAloneWhatIsTheSame(t *testing.T) {
+func TestReloadKeepsUnchangedProbes(t *testing.T) {
 	h := history(t)
 	synctest.Test(t, func(t *testing.T) {
 		var a, b, c atomic.Int64
 		first := read(t, two)
-		took(first.probes[0], time.Millisecond, &a)
-		took(first.probes[1], time.Millisecond, &b)
+		succeedAfter(first.probes[0], time.Millisecond, &a)
+		succeedAfter(first.probes[1], time.Millisecond, &b)
 		m := New(first, h, quiet())
 		ctx, cancel := context.WithCancel(t.Context())
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = m.Run(ctx) })
 		time.Sleep(time.Minute)
 		next := read(t, strings.Replace(two, "slow, target: mqtt://localhost, interval: 10s", "slow, target: mqtt://localhost, interval: 30s", 1))
-		took(next.probes[0], time.Millisecond, new(atomic.Int64)) // is not taken
-		took(next.probes[1], time.Millisecond, &c)
+		succeedAfter(next.probes[0], time.Millisecond, new(atomic.Int64)) // is not taken
+		succeedAfter(next.probes[1], time.Millisecond, &c)
 		m.SetConfig(next)
 		time.Sleep(time.Minute)
 		cancel()
@@ -218,8 +218,8 @@ func TestMaintenance(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		from := time.Now().UTC().Add(2 * time.Minute)
 		c := read(t, two+fmt.Sprintf("maintenance:\n  - {probes: ['f*'], from: %s, to: %s}\n", from.Format(time.RFC3339), from.Add(time.Minute).Format(time.RFC3339)))
-		took(c.probes[0], time.Millisecond, new(atomic.Int64))
-		took(c.probes[1], time.Millisecond, new(atomic.Int64))
+		succeedAfter(c.probes[0], time.Millisecond, new(atomic.Int64))
+		succeedAfter(c.probes[1], time.Millisecond, new(atomic.Int64))
 		excluded := map[string]int{}
 		m := New(c, h, quiet(), func(r Report) {
 			for i, x := range r.Results {

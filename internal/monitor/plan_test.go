@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
-func TestWaysGroupAsTheirFileSays(t *testing.T) {
+func TestNotifiersGroupAsConfigured(t *testing.T) {
 	c := read(t, `
 probes:
   - {name: a, target: mqtt://localhost, labels: {house: a}}

@@ -9,11 +9,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
-// some is a store that has a session and a retained message.
-type some struct{}
+// populatedStore is a store that has a session and a retained message.
+type populatedStore struct{}
 
-func (some) HasSession(id string) bool            { return id == "gone" }
-func (some) Retained(topic string) (uint32, bool) { return 1, topic == "state/lamp" }
+func (populatedStore) HasSession(id string) bool            { return id == "gone" }
+func (populatedStore) Retained(topic string) (uint32, bool) { return 1, topic == "state/lamp" }
 
 // FuzzFile checks that the readable part of any file yields lines in an order that a store accepts.
 func FuzzFile(f *testing.F) {
@@ -46,7 +46,7 @@ func lines(t *testing.T, f *file, now int64) error {
 	last, of := map[string]uint64{}, map[uint64]string{}
 	retained := map[string]bool{}
 	i := &importer{index: x, now: now, saved: now, Options: Options{TrustClientIDs: len(x.sessions)%2 == 0}}
-	return i.lines(some{}, func(line any) error {
+	return i.lines(populatedStore{}, func(line any) error {
 		switch l := line.(type) {
 		case *disk.SessionLine:
 			if _, twice := last[l.ClientID]; twice || l.ClientID == "" {

@@ -18,8 +18,8 @@ import (
 
 const never = 0xFFFFFFFF
 
-// taken imports a file into a directory, and lists the contents of the store.
-func taken(t *testing.T, name, dir string, o Options) (Report, string) {
+// importAndList imports a file into a directory, and lists the contents of the store.
+func importAndList(t *testing.T, name, dir string, o Options) (Report, string) {
 	t.Helper()
 	r, err := Import(t.Context(), name, dir, o)
 	if err != nil {
@@ -125,7 +125,7 @@ func TestImportEverything(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f.version, f.b = 6, build(6).b
-			r, got := taken(t, full(f, later).save(t), filepath.Join(t.TempDir(), "new"), Options{})
+			r, got := importAndList(t, full(f, later).save(t), filepath.Join(t.TempDir(), "new"), Options{})
 			if name == "big" { // its identifiers have another order here
 				lines := strings.Split(got, "\n")
 				slices.Sort(lines)
@@ -165,12 +165,12 @@ retained state/lamp=on
 // TestImportVersion5 checks that no client can resume a queue without a user, unless client identifiers are trusted.
 func TestImportVersion5(t *testing.T) {
 	f := build(5).message(1, 0, "t", "secret", [2]byte{1, 1}, "").client("c", "", 0, 0).delivery("c", 1, 1, 1, maxState, 0, 1, "").sub("c", "t", 0, 1, 0).retained(1)
-	r, got := taken(t, f.save(t), t.TempDir(), Options{})
+	r, got := importAndList(t, f.save(t), t.TempDir(), Options{})
 	same(t, got, "session c of \"\", 4294967295; t 0 1 false false; held []\nretained t=secret\n")
 	if len(r.Left) != 1 || r.Left[0].N != 1 || !strings.Contains(r.Left[0].Why, "--trust-client-ids") {
 		t.Errorf("%+v", r)
 	}
-	_, got = taken(t, f.save(t), t.TempDir(), Options{TrustClientIDs: true})
+	_, got = importAndList(t, f.save(t), t.TempDir(), Options{TrustClientIDs: true})
 	if !strings.Contains(got, "for c: t=secret") {
 		t.Error(got)
 	}
@@ -185,7 +185,7 @@ func TestImportForeignUsers(t *testing.T) {
 	} {
 		f.client(c[0], c[1], 0, never).delivery(c[0], 1, 1, 1, maxState, 0, 1, "")
 	}
-	r, got := taken(t, f.save(t), t.TempDir(), Options{})
+	r, got := importAndList(t, f.save(t), t.TempDir(), Options{})
 	same(t, got, `
 session a of "ada", 4294967295; held []
 session b of "", 4294967295; held []
@@ -200,7 +200,7 @@ for e: t=x QoS 1 retain false subscriptions []
 	if len(r.Left) != 1 || r.Queued != 4 {
 		t.Errorf("%+v", r)
 	}
-	_, got = taken(t, f.save(t), t.TempDir(), Options{TrustClientIDs: true})
+	_, got = importAndList(t, f.save(t), t.TempDir(), Options{TrustClientIDs: true})
 	if strings.Count(got, `of ""`) != 5 || strings.Count(got, "for ") != 5 {
 		t.Error(got)
 	}
@@ -208,7 +208,7 @@ for e: t=x QoS 1 retain false subscriptions []
 
 // TestImportSaved: a file that Debian's Mosquitto has saved.
 func TestImportSaved(t *testing.T) {
-	_, got := taken(t, "testdata/2.0.11.db", t.TempDir(), Options{})
+	_, got := importAndList(t, "testdata/2.0.11.db", t.TempDir(), Options{})
 	same(t, got, `
 session sub2 of "ada", 4294967295; x/# 0 2 false false; sent 1 true; sent 2 false; sent 3 false; held []
 session pub2 of "", 4294967295; held [5]
@@ -224,10 +224,10 @@ for sub2: x/1=m5 QoS 2 retain false subscriptions []
 func TestImportIntoAStore(t *testing.T) {
 	dir := t.TempDir()
 	old := build(6).message(1, 0, "r/1", "mine", [2]byte{1, 1}, "").message(idAt(2024), 0, "r/2", "mine", [2]byte{1, 1}, "").message(idAt(2026), 0, "r/3", "mine", [2]byte{1, 1}, "")
-	taken(t, old.client("c", "ada", 0, never).sub("c", "mine", 0, 1, 0).retained(1).retained(idAt(2024)).retained(idAt(2026)).save(t), dir, Options{})
+	importAndList(t, old.client("c", "ada", 0, never).sub("c", "mine", 0, 1, 0).retained(1).retained(idAt(2024)).retained(idAt(2026)).save(t), dir, Options{})
 	f := build(6).message(1, 0, "r/1", "theirs", [2]byte{1, 1}, "").message(idAt(2025), 0, "r/2", "theirs", [2]byte{1, 1}, "").message(idAt(2025)+1, 0, "r/3", "theirs", [2]byte{1, 1}, "")
 	f.message(4, 0, "r/4", "theirs", [2]byte{1, 0}, "").client("c", "eve", 0, never).client("d", "eve", 0, never).sub("c", "theirs", 0, 1, 0)
-	r, got := taken(t, f.retained(1).retained(idAt(2025)).retained(idAt(2025)+1).retained(4).save(t), dir, Options{})
+	r, got := importAndList(t, f.retained(1).retained(idAt(2025)).retained(idAt(2025)+1).retained(4).save(t), dir, Options{})
 	same(t, got, `
 session c of "ada", 4294967295; mine 0 1 false false; held []
 session d of "eve", 4294967295; held []
@@ -364,7 +364,7 @@ func TestImportSkipsDamage(t *testing.T) {
 			if _, err := Import(t.Context(), name, t.TempDir(), Options{}); errors.As(err, &damage) == silent {
 				t.Errorf("without the option: %v", err)
 			}
-			r, got := taken(t, name, t.TempDir(), Options{SkipDamaged: true})
+			r, got := importAndList(t, name, t.TempDir(), Options{SkipDamaged: true})
 			same(t, got, x.want)
 			if !reflect.DeepEqual(r.Left, x.left) || (r.Damage.N != 1) != silent {
 				t.Errorf("%+v, %v", r, r.Damage.Faults)

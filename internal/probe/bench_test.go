@@ -24,7 +24,7 @@ import (
 
 // BenchmarkRoundtrip measures the cost of a run, including the broker's part.
 func BenchmarkRoundtrip(b *testing.B) {
-	p := compile(b, Check{Target: own(b, broker.Options{})})
+	p := compile(b, Check{Target: startBroker(b, broker.Options{})})
 	b.ReportAllocs()
 	for b.Loop() {
 		if r := p.Run(b.Context(), Occasion{}); r.Class != OK {
@@ -99,7 +99,7 @@ func nameServer(l *late) *net.Resolver {
 //
 //	go test ./internal/probe -run '^$' -bench Accuracy -benchtime 200x
 func BenchmarkAccuracy(b *testing.B) {
-	address := own(b, broker.Options{})
+	address := startBroker(b, broker.Options{})
 	web := httptest.NewTLSServer(http.NotFoundHandler())
 	b.Cleanup(web.Close)
 	measure := func(phase Phase, l *late, c Check, o dial.Options) {
@@ -142,7 +142,7 @@ func BenchmarkAccuracy(b *testing.B) {
 	_, port, _ := strings.Cut(address, "127.0.0.1")
 	measure(DNS, &l, Check{Target: "tcp://broker.example" + port, Kind: "connect"}, dial.Options{Resolver: nameServer(&l)})
 	measure(TCP, &l, Check{Target: address, Kind: "connect"}, dialer(func(c net.Conn) net.Conn { l.wait(); return c }))
-	measure(WebSocket, &l, Check{Target: own(b, broker.Options{}, "ws://127.0.0.1:0"), Kind: "connect"}, slowed)
+	measure(WebSocket, &l, Check{Target: startBroker(b, broker.Options{}, "ws://127.0.0.1:0"), Kind: "connect"}, slowed)
 	measure(TLS, &l, Check{Target: "https://" + web.Listener.Addr().String(), Kind: "http", Assert: []string{"status == 404"}}, slowed)
 	for _, x := range []struct {
 		phase Phase

@@ -94,22 +94,22 @@ func TestEncrypted(t *testing.T) {
 		name  string
 		check Check
 		fault faulty.Fault
-		want  found
+		want  expectedFault
 	}{
-		{"roundtrip", Check{Message: `{"secret": 5}`, Assert: []string{"payload.secret == 5"}}, intact, found{}},
-		{"roundtrip with 3.1.1", Check{Version: "3.1.1"}, intact, found{}},
-		{"publish", Check{Kind: "publish"}, intact, found{}},
-		{"retained", Check{Kind: "retained"}, intact, found{}},
-		{"will", Check{Kind: "will"}, intact, found{}},
-		{"session", Check{Kind: "session"}, intact, found{}},
-		{"shared", Check{Kind: "shared"}, intact, found{}},
-		{"qos", Check{Kind: "qos", Cut: true}, intact, found{}},
-		{"a changed byte", Check{}, every(1, altered), found{FailResponse, Delivery, "the payload was changed", 0}},
-		{"messages that were changed", Check{Kind: "qos", Count: 10}, every(10, altered), found{FailResponse, Delivery, "1 of 10 messages did not arrive intact, such as: the payload was changed", 0}},
-		{"a replay", Check{Kind: "qos", QoS: q0}, every(50, repeat), found{FailResponse, Delivery, "2 of 100 messages were received more than once at QoS 0", 0}},
-		{"a secret value", Check{Message: `{"secret": 5}`, Assert: []string{"payload.secret > 6"}}, intact, found{FailAssertion, Total, "payload.secret > 6: not fulfilled", 0}},
+		{"roundtrip", Check{Message: `{"secret": 5}`, Assert: []string{"payload.secret == 5"}}, intact, expectedFault{}},
+		{"roundtrip with 3.1.1", Check{Version: "3.1.1"}, intact, expectedFault{}},
+		{"publish", Check{Kind: "publish"}, intact, expectedFault{}},
+		{"retained", Check{Kind: "retained"}, intact, expectedFault{}},
+		{"will", Check{Kind: "will"}, intact, expectedFault{}},
+		{"session", Check{Kind: "session"}, intact, expectedFault{}},
+		{"shared", Check{Kind: "shared"}, intact, expectedFault{}},
+		{"qos", Check{Kind: "qos", Cut: true}, intact, expectedFault{}},
+		{"a changed byte", Check{}, every(1, altered), expectedFault{FailResponse, Delivery, "the payload was changed", 0}},
+		{"messages that were changed", Check{Kind: "qos", Count: 10}, every(10, altered), expectedFault{FailResponse, Delivery, "1 of 10 messages did not arrive intact, such as: the payload was changed", 0}},
+		{"a replay", Check{Kind: "qos", QoS: q0}, every(50, repeat), expectedFault{FailResponse, Delivery, "2 of 100 messages were received more than once at QoS 0", 0}},
+		{"a secret value", Check{Message: `{"secret": 5}`, Assert: []string{"payload.secret > 6"}}, intact, expectedFault{FailAssertion, Total, "payload.secret > 6: not fulfilled", 0}},
 	} {
-		address := own(t, broker.Options{}) // on a shared broker, the wildcard would match the messages of other cases
+		address := startBroker(t, broker.Options{}) // on a shared broker, the wildcard would match the messages of other cases
 		wg.Go(func() {
 			room <- struct{}{}
 			defer func() { <-room }()
@@ -117,7 +117,7 @@ func TestEncrypted(t *testing.T) {
 			if strings.Contains(x.want.message, "did not arrive") {
 				hangs = Delivery
 			}
-			c := impatient(x.check, hangs)
+			c := shortTimeout(x.check, hangs)
 			c.Publish, c.Subscribe, c.Keys, c.Target = to.Publish, to.Subscribe, to.Keys, faulty.Server(t, address, x.fault)
 			p, err := Compile(c, Options{Location: "attic"})
 			if err != nil {
@@ -147,7 +147,7 @@ func TestEncrypted(t *testing.T) {
 // TestEncryptedDevice waits for encrypted messages of a device, which are foreign, repeated or clear.
 func TestEncryptedDevice(t *testing.T) {
 	t.Parallel()
-	address := own(t, broker.Options{})
+	address := startBroker(t, broker.Options{})
 	k, other := newKeyring(t), newKeyring(t)
 	heater, stranger := k.grant(t, "heater", true), other.grant(t, "heater", true)
 	k.grant(t, "probe", false) // it gets its keys from the broker
@@ -155,7 +155,7 @@ func TestEncryptedDevice(t *testing.T) {
 	for _, m := range k.messages(t) {
 		publishRaw(t, c, m.Topic, m.Payload, true)
 	}
-	p := compile(t, impatient(Check{Kind: "subscribe", Target: address, Subscribe: "home/kitchen", Keys: filepath.Join(k.dir, "probe.keys")}, Total))
+	p := compile(t, shortTimeout(Check{Kind: "subscribe", Target: address, Subscribe: "home/kitchen", Keys: filepath.Join(k.dir, "probe.keys")}, Total))
 	seal := func(d *encryption.Device, topic string) []byte {
 		b, err := d.Seal(topic, []byte("21.5"))
 		if err != nil {

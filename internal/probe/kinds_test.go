@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// heaterOf starts a device with its own client, which answers commands and publishes periodically.
-func heaterOf(t testing.TB, address string) *client.Client {
+// startHeater starts a device with its own client, which answers commands and publishes periodically.
+func startHeater(t testing.TB, address string) *client.Client {
 	t.Helper()
 	c, err := client.New(client.Options{Servers: []string{address}, ClientID: "heater"})
 	if err != nil {
@@ -33,8 +33,8 @@ func heaterOf(t testing.TB, address string) *client.Client {
 // TestKinds runs every kind against our broker, in each version and quality of
 // service that it can have.
 func TestKinds(t *testing.T) {
-	address := own(t, broker.Options{})
-	heater := heaterOf(t, address)
+	address := startBroker(t, broker.Options{})
+	heater := startHeater(t, address)
 	if _, err := heater.Subscribe(t.Context(), func(m *client.Received) {
 		answer := &client.Message{Topic: "heater/state", Payload: []byte(`{"temperature": 21.5}`), Correlation: m.Correlation}
 		if m.ResponseTopic != "" {
@@ -74,8 +74,8 @@ func TestKinds(t *testing.T) {
 
 // TestSubscribe waits for a device.
 func TestSubscribe(t *testing.T) {
-	address := own(t, broker.Options{})
-	heater := heaterOf(t, address)
+	address := startBroker(t, broker.Options{})
+	heater := startHeater(t, address)
 	if _, err := heater.Publish(t.Context(), &client.Message{Topic: "heater/state", Payload: []byte("20"), QoS: 1, Retain: true}); err != nil {
 		t.Fatal(err)
 	}

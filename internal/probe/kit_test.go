@@ -11,8 +11,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// own starts our broker on a free port, for TCP if no URL says otherwise.
-func own(t testing.TB, o broker.Options, url ...string) (address string) {
+// startBroker starts our broker on a free port, for TCP if no URL says otherwise.
+func startBroker(t testing.TB, o broker.Options, url ...string) (address string) {
 	t.Helper()
 	_, address = inprocess.Start(t, o, broker.Listener{URL: append(url, "tcp://127.0.0.1:0")[0]})
 	return address

@@ -95,12 +95,12 @@ func TestRollStates(t *testing.T) {
 
 // TestOnline checks that the next run sees the state that a device has published.
 func TestOnline(t *testing.T) {
-	address := own(t, broker.Options{})
+	address := startBroker(t, broker.Options{})
 	c := Check{Kind: "online", Target: address, Subscribe: "tele/+/LWT", Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond}}
 	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
 		t.Errorf("without devices: %+v", r)
 	}
-	heater := heaterOf(t, address)
+	heater := startHeater(t, address)
 	say := func(state string) {
 		if _, err := heater.Publish(t.Context(), &client.Message{Topic: "tele/heater/LWT", Payload: []byte(state), QoS: 1, Retain: true}); err != nil {
 			t.Fatal(err)
@@ -134,13 +134,13 @@ func TestOnline(t *testing.T) {
 
 // TestRetainedMessage: a probe judges the message that is retained, whatever else comes.
 func TestRetainedMessage(t *testing.T) {
-	address := own(t, broker.Options{})
+	address := startBroker(t, broker.Options{})
 	c := Check{Kind: "subscribe", Retained: true, Target: address, Subscribe: "boiler/config", Assert: []string{"payload.max < 70"}, Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond}}
 	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
 		t.Errorf("without a message: %+v", r)
 	}
 	c.Timeouts = map[Phase]time.Duration{Response: 30 * time.Second}
-	boiler := heaterOf(t, address)
+	boiler := startHeater(t, address)
 	for payload, want := range map[string]Class{`{"max": 60}`: OK, `{"max": 90}`: FailAssertion} {
 		if _, err := boiler.Publish(t.Context(), &client.Message{Topic: "boiler/config", Payload: []byte(payload), QoS: 1, Retain: true}); err != nil {
 			t.Fatal(err)

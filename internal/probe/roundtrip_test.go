@@ -8,7 +8,7 @@ import (
 )
 
 func TestRoundtrip(t *testing.T) {
-	address := own(t, broker.Options{})
+	address := startBroker(t, broker.Options{})
 	for q := range packet.QoS(3) {
 		r := once(t, Check{Target: address, QoS: &q, Assert: []string{"delivery < 30s", "granted_qos == " + string(rune('0'+q))}})
 		if r.Class != OK {

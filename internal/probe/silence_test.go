@@ -51,8 +51,8 @@ func TestRoll(t *testing.T) {
 	}
 }
 
-// TestNobodySpeaks checks that a filter that matches nothing is reported.
-func TestNobodySpeaks(t *testing.T) {
+// TestNoDevicePublishes checks that a filter that matches nothing is reported.
+func TestNoDevicePublishes(t *testing.T) {
 	p := compile(t, Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
 	begin := time.Now()
 	p.listener.table.begin(begin, p.Subscribe, nil)
@@ -80,7 +80,7 @@ func TestDeviceNames(t *testing.T) {
 // TestSilence checks that several runs share one connection. The run that finds it broken fails, and the next one
 // reconnects.
 func TestSilence(t *testing.T) {
-	address := own(t, broker.Options{})
+	address := startBroker(t, broker.Options{})
 	cut := make(chan struct{})
 	line := faulty.Server(t, address, func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
 		w.Cut = strings.Contains(string(b), "home/cut")
@@ -89,7 +89,7 @@ func TestSilence(t *testing.T) {
 		}
 		return [][]byte{b}
 	})
-	heater := heaterOf(t, address)
+	heater := startHeater(t, address)
 	p := compile(t, Check{Kind: "silence", Target: line, Subscribe: "home/#", Silent: 30 * time.Second})
 	phases := func(r Result) (all []Phase) {
 		for _, s := range r.Spans {

@@ -13,7 +13,7 @@ import (
 // then on.
 func TestVersionIsFound(t *testing.T) {
 	var newer atomic.Int64
-	line := faulty.Server(t, own(t, broker.Options{}), func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
+	line := faulty.Server(t, startBroker(t, broker.Options{}), func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {
 		if !fromServer && bytes.Contains(b, []byte("MQTT\x05")) {
 			newer.Add(1)
 			w.Cut = true

@@ -49,8 +49,8 @@ func crowd(t *testing.T, ln *Listener, n int, what []byte) {
 	}
 }
 
-// doorman admits connections that have sent a complete message.
-func doorman() *echo {
+// admittingEcho admits connections that have sent a complete message.
+func admittingEcho() *echo {
 	return &echo{keep: -1, feed: func(t *Turn, c *Conn, b []byte) (int, error) {
 		if message(b) > 0 {
 			c.KeepAlive(t, 0)
@@ -81,7 +81,7 @@ func TestCrowd(t *testing.T) {
 				t.Parallel()
 				o := x.o
 				o.Driver, o.ConnectTimeout, o.Linger = driver, 3*time.Second, 10*time.Millisecond
-				s, ln := serve(t, doorman(), x.scheme, o)
+				s, ln := serve(t, admittingEcho(), x.scheme, o)
 				before := dial(t, ln)
 				send(t, before, frame(1, 40))
 				expect(t, before, frame(1, 40))
@@ -109,7 +109,7 @@ func TestMaxSockets(t *testing.T) {
 	t.Parallel()
 	eachDriver(t, func(t *testing.T, driver string) {
 		t.Parallel()
-		s, ln := serve(t, doorman(), "tcp", Options{Driver: driver, MaxSockets: 3, ConnectTimeout: 5 * time.Second,
+		s, ln := serve(t, admittingEcho(), "tcp", Options{Driver: driver, MaxSockets: 3, ConnectTimeout: 5 * time.Second,
 			Linger: 10 * time.Millisecond})
 		var in []net.Conn
 		enter := func() {
@@ -171,7 +171,7 @@ func TestScarce(t *testing.T) {
 func TestPendingCounters(t *testing.T) {
 	t.Parallel()
 	eachTransport(t, func(t *testing.T, driver, scheme string) {
-		s, ln := serve(t, doorman(), scheme, Options{Driver: driver, Linger: 10 * time.Millisecond})
+		s, ln := serve(t, admittingEcho(), scheme, Options{Driver: driver, Linger: 10 * time.Millisecond})
 		nc := dial(t, ln)
 		b := frame(1, 30_000)
 		send(t, nc, b[:10_000])

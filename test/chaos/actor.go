@@ -18,7 +18,7 @@ type actor struct {
 	*client.Client
 	*life
 	handler client.Handler
-	store   *mortal
+	store   *crashingStore
 	tape    tape
 	total   client.Stats // of earlier lives; after the run, of all lives
 }
@@ -49,7 +49,7 @@ func (c *chaos) begin(a *actor) {
 		if err != nil {
 			c.t.Fatalf("open the store of the %s: %v", a.id, err)
 		}
-		a.store = &mortal{Store: f}
+		a.store = &crashingStore{Store: f}
 		o.Store, o.ManualAck = a.store, true
 	}
 	var err error

@@ -34,7 +34,7 @@ func (l Load) run(t *testing.T, url string, seed uint64, faults int) {
 	c.begin(c.pub)
 
 	for c.happened() < faults && !t.Failed() {
-		c.give()
+		c.publishNext()
 		c.mayDie()
 	}
 	c.calm.Store(true)
@@ -133,8 +133,8 @@ func (c *chaos) message(n uint32) *client.Message {
 
 func checksum(b []byte) uint32 { return crc32.ChecksumIEEE(b[:4]) ^ crc32.ChecksumIEEE(b[8:]) }
 
-// give publishes the next message. It restarts the publisher if that has crashed.
-func (c *chaos) give() {
+// publishNext publishes the next message. It restarts the publisher if that has crashed.
+func (c *chaos) publishNext() {
 	wait := patience
 	if c.Damaged {
 		wait = 5 * time.Second
@@ -160,7 +160,7 @@ func (c *chaos) give() {
 		c.pub.proxy.Cut()
 	case c.pub.store != nil && c.pub.store.dead():
 		<-c.pub.Done()
-		c.bury()
+		c.restartPublisher()
 		if c.pub.store.messages() == c.given+1 { // it was stored, but the crash came before the confirmation
 			c.given++
 		}
@@ -181,14 +181,14 @@ func (c *chaos) mayDie() {
 	}
 	switch c.chance.IntN(2 * c.Graves) {
 	case 0:
-		c.bury()
+		c.restartPublisher()
 	case 1:
 		c.pub.store.dieIn(1+c.chance.IntN(30), c.chance.IntN(2) == 0)
 	}
 }
 
-// bury replaces the publisher, which may have crashed already.
-func (c *chaos) bury() {
+// restartPublisher replaces the publisher, which may have crashed already.
+func (c *chaos) restartPublisher() {
 	c.t.Helper()
 	c.finish(c.pub)
 	c.begin(c.pub)
@@ -231,8 +231,8 @@ func (c *chaos) end() {
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	m := c.message(c.given)
-	for c.pub.store != nil && c.pub.store.stay() { // it was about to die
-		c.bury()
+	for c.pub.store != nil && c.pub.store.cancelCrash() { // it was about to die
+		c.restartPublisher()
 	}
 	if _, err := c.pub.Publish(ctx, m); err != nil {
 		c.t.Fatalf("publish the last message: %v", err)

@@ -61,13 +61,13 @@ func serve(t *testing.T, bin, data string) *program {
 			p.lines <- r.Text()
 		}
 	}()
-	_, url, _ := strings.Cut(p.says("msg=listening"), "url=tcp://")
+	_, url, _ := strings.Cut(p.awaitLog("msg=listening"), "url=tcp://")
 	p.addr = strings.TrimSpace(url)
 	return p
 }
 
-// says waits for a line of the log.
-func (p *program) says(what string) string {
+// awaitLog waits for a line of the log.
+func (p *program) awaitLog(what string) string {
 	p.t.Helper()
 	end := time.After(patience)
 	for {
@@ -229,7 +229,7 @@ func TestSmallDisk(t *testing.T) {
 		t.Fatalf("PUBACK %v", code)
 	}
 	t.Logf("%d messages of 16 KiB fit", acked)
-	p.says("disk is full")
+	p.awaitLog("disk is full")
 	old := p.connect(packet.V311, "old", true)
 	old.message("x", 1)
 	if k, err := old.read(); err != io.EOF {
@@ -259,7 +259,7 @@ func TestSmallDisk(t *testing.T) {
 	}
 	s.drain(acked/2, acked-acked/2)
 	s.c.Close()
-	p.says("disk has free space again") // receiving the messages was enough to free space
+	p.awaitLog("disk has free space again") // receiving the messages was enough to free space
 	again := 0
 	for ; again < 1000; again++ {
 		if code := pub.publish(fmt.Sprint(again, " again")); code != packet.Success {

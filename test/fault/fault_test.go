@@ -21,14 +21,14 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // patience is how long a test waits for something that must happen.
 const patience = 20 * time.Second
 
-// bed is a proxy between a client's socket and a broker's.
-type bed struct {
+// fixture is a proxy between a client's socket and a broker's.
+type fixture struct {
 	t  *testing.T
 	p  *Proxy
 	ln net.Listener
 }
 
-func listen(t *testing.T, plan Plan) *bed {
+func listen(t *testing.T, plan Plan) *fixture {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -45,11 +45,11 @@ func listen(t *testing.T, plan Plan) *bed {
 			t.Errorf("proxy: %v", err)
 		}
 	})
-	return &bed{t, p, ln}
+	return &fixture{t, p, ln}
 }
 
 // dial makes the client's end.
-func (b *bed) dial() *net.TCPConn {
+func (b *fixture) dial() *net.TCPConn {
 	b.t.Helper()
 	c, err := net.Dial("tcp", strings.TrimPrefix(b.p.URL(), "tcp://"))
 	if err != nil {
@@ -59,13 +59,13 @@ func (b *bed) dial() *net.TCPConn {
 }
 
 // pair makes both ends.
-func (b *bed) pair() (client, broker *net.TCPConn) {
+func (b *fixture) pair() (client, broker *net.TCPConn) {
 	b.t.Helper()
 	return b.dial(), b.accept()
 }
 
 // accept returns the broker's end.
-func (b *bed) accept() *net.TCPConn {
+func (b *fixture) accept() *net.TCPConn {
 	b.t.Helper()
 	if err := b.ln.(*net.TCPListener).SetDeadline(time.Now().Add(patience)); err != nil {
 		b.t.Fatal(err)
@@ -77,7 +77,7 @@ func (b *bed) accept() *net.TCPConn {
 	return b.patient(c)
 }
 
-func (b *bed) patient(c net.Conn) *net.TCPConn {
+func (b *fixture) patient(c net.Conn) *net.TCPConn {
 	b.t.Cleanup(func() { c.Close() })
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
 		b.t.Fatal(err)
@@ -86,7 +86,7 @@ func (b *bed) patient(c net.Conn) *net.TCPConn {
 }
 
 // ends makes both ends: the sender and the receiver of a direction.
-func (b *bed) ends(d Direction) (from, to *net.TCPConn) {
+func (b *fixture) ends(d Direction) (from, to *net.TCPConn) {
 	b.t.Helper()
 	client, broker := b.pair()
 	if d == Up {

@@ -107,10 +107,10 @@ func Seeded(seed uint64, m Mix) Plan {
 			return Fault{}
 		}
 		// The bytes are cut into blocks; each has one fault, somewhere.
-		c := (chance(seed).next() ^ chance(conn)<<1 ^ chance(d)).next()
+		c := (splitMix(seed).next() ^ splitMix(conn)<<1 ^ splitMix(d)).next()
 		block := max(m.Every>>2<<(c%5), 1)
 		for i := max(offset-m.Spare, 0) / block; ; i++ {
-			f := m.fault(chance(uint64(c)^uint64(i)), i, block)
+			f := m.fault(splitMix(uint64(c)^uint64(i)), i, block)
 			if f.At >= offset {
 				return f
 			}
@@ -119,7 +119,7 @@ func Seeded(seed uint64, m Mix) Plan {
 }
 
 // fault is the fault of the block i.
-func (m *Mix) fault(c chance, i, block int64) Fault {
+func (m *Mix) fault(c splitMix, i, block int64) Fault {
 	draw := func(n int64) int64 {
 		c = c.next()
 		return int64(uint64(c) % uint64(n))
@@ -137,10 +137,10 @@ func (m *Mix) fault(c chance, i, block int64) Fault {
 	return f
 }
 
-// chance is a random number generator whose only state is its last number. It mixes like SplitMix64.
-type chance uint64
+// splitMix is a random number generator whose only state is its last number. It mixes like SplitMix64.
+type splitMix uint64
 
-func (c chance) next() chance {
+func (c splitMix) next() splitMix {
 	c += 0x9E3779B97F4A7C15
 	c = (c ^ c>>30) * 0xBF58476D1CE4E5B9
 	c = (c ^ c>>27) * 0x94D049BB133111EB

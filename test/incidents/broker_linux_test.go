@@ -20,7 +20,7 @@ func (s *stage) serve(scheme, config string) (p *process, address string) {
 	address = s.address("broker:1883")
 	s.write("broker.yaml", "%s", config)
 	p = s.start("broker", "serve", "--config", "broker.yaml", "--listen", scheme+"://"+address, "--http-listen", "127.0.0.1:0", "--durability", "memory")
-	p.says("msg=listening")
+	p.awaitLog("msg=listening")
 	return p, address
 }
 
@@ -92,10 +92,10 @@ alerts: [{name: down, when: failed(3) >= 1, for: 1m}]
 	m.succeeds("")
 	s.step("The broker is stopped, and a run of the probe fails.")
 	b.end(syscall.SIGTERM)
-	m.says("probe fails")
+	m.awaitLog("probe fails")
 	s.step("The broker is started again, and the probe succeeds.")
 	b.start()
-	m.says("probe succeeds again")
+	m.awaitLog("probe succeeds again")
 	m.end(syscall.SIGTERM)
 	s.compare("broker_restarted")
 }
@@ -139,9 +139,9 @@ alerts: [{name: down, when: failed(3) >= 2, keep_firing_for: 20s}]
 	for range 3 {
 		s.step("The line is there for a moment, and lost again.")
 		lost(false)
-		m.says("probe succeeds again")
+		m.awaitLog("probe succeeds again")
 		lost(true)
-		m.says("probe fails")
+		m.awaitLog("probe fails")
 	}
 	s.step("The line is there, and stays.")
 	lost(false)

@@ -25,7 +25,7 @@ alerts: [{name: down, when: failed(3) >= 2}]
 	s.step("The monitor is restarted.")
 	m.end(syscall.SIGTERM)
 	m.start()
-	m.says("probe fails")
+	m.awaitLog("probe fails")
 	s.step("The broker is started again.")
 	b.start()
 	s.notified(1)
@@ -97,7 +97,7 @@ alerts: [{name: silent, when: failed(1) > 0}]
 func (s *stage) hub() string {
 	s.t.Helper()
 	address := s.address("hub:1883")
-	s.start("hub's broker", "serve", "--listen", "tcp://"+address, "--http-listen", "127.0.0.1:0", "--durability", "memory").says("msg=listening")
+	s.start("hub's broker", "serve", "--listen", "tcp://"+address, "--http-listen", "127.0.0.1:0", "--durability", "memory").awaitLog("msg=listening")
 	return address
 }
 
@@ -140,7 +140,7 @@ func TestAgentDies(t *testing.T) {
 	s.notified(2)
 	s.step("The broker and the agent are started again.")
 	b.start()
-	b.says("msg=listening")
+	b.awaitLog("msg=listening")
 	a.start()
 	s.notified(1)
 	m.end(syscall.SIGTERM)
@@ -164,17 +164,17 @@ alerts: [{name: down, when: failed(3) >= 2, for: 5s}]
 	s.step("The line is lost. The broker is stopped and started again while nobody can know.")
 	lost(true)
 	b.end(syscall.SIGTERM)
-	a.says("probe fails")
+	a.awaitLog("probe fails")
 	b.start()
-	a.says("probe succeeds again")
+	a.awaitLog("probe succeeds again")
 	s.step("The line is there again, and the monitor hears of what is over.")
 	lost(false)
-	m.says("probe succeeds again")
+	m.awaitLog("probe succeeds again")
 	m.succeeds("attic") // if two runs have failed, the alert is pending until two have succeeded
 	s.step("The line is lost. The broker is stopped.")
 	lost(true)
 	b.end(syscall.SIGTERM)
-	a.says("probe fails")
+	a.awaitLog("probe fails")
 	s.step("The line is there again, and the broker is still away.")
 	lost(false)
 	s.notified(1)

@@ -203,8 +203,8 @@ func (p *process) end(x syscall.Signal) {
 	<-p.done
 }
 
-// says waits for the next line of the log that has all the words, and returns it.
-func (p *process) says(words ...string) (line string) {
+// awaitLog waits for the next line of the log that has all the words, and returns it.
+func (p *process) awaitLog(words ...string) (line string) {
 	p.s.t.Helper()
 	p.s.await(fmt.Sprintf("a line of the %s with %q", p.name, words), func() bool {
 		for p.read < len(p.lines) {
@@ -229,8 +229,8 @@ func (p *process) says(words ...string) (line string) {
 // monitoring waits until a monitor has started.
 func (p *process) monitoring() {
 	p.s.t.Helper()
-	_, p.url, _ = strings.Cut(p.says(`msg="serving HTTP"`), " url=")
-	p.says("msg=monitoring")
+	_, p.url, _ = strings.Cut(p.awaitLog(`msg="serving HTTP"`), " url=")
+	p.awaitLog("msg=monitoring")
 }
 
 // succeeds waits until a monitor has a new, successful run of its probe at a location. An incident that begins then

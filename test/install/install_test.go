@@ -42,7 +42,7 @@ func TestGoCommand(t *testing.T) {
 	repository := filepath.Join(dir, "myelin.git")
 	git := []string{"GIT_DIR=" + repository, "GIT_WORK_TREE=" + source}
 	run(t, dir, nil, "git", "init", "--quiet", "--bare", repository)
-	run(t, source, git, "git", "add", "--all")
+	run(t, source, git, "git", "-c", "core.compression=0", "add", "--all")
 	run(t, source, git, "git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message", "all files")
 	run(t, source, git, "git", "tag", "v1.2.3")
 

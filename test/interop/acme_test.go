@@ -72,7 +72,7 @@ func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 		t.Fatal(err)
 	}
 	program := filepath.Join(a.dir, "pebble")
-	if out, err := exec.Command("go", "build", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble").CombinedOutput(); err != nil {
 		t.Fatalf("build pebble: %v: %s", err, out)
 	}
 	said := new(logBuffer)

@@ -3,6 +3,7 @@ package interop
 import (
 	"bytes"
 	"crypto/tls"
+	"flag"
 	"fmt"
 	"net"
 	"os"
@@ -35,12 +36,16 @@ type broker struct {
 	done chan error // yields what Wait returned
 }
 
-// under lists the brokers that every test runs against. TestMain fills it once, before any test runs.
-var under []*broker
+// brokersUnderTest lists the brokers that every test runs against. TestMain fills it once, before any test runs.
+var brokersUnderTest []*broker
 
 func TestMain(m *testing.M) {
 	// Pdeathsig fires when the thread that started the child ends, so this thread must stay.
 	runtime.LockOSThread()
+	// Most tests wait for other programs. The flag -parallel replaces this number.
+	if err := flag.Set("test.parallel", "8"); err != nil {
+		panic(err)
+	}
 	os.Exit(run(m))
 }
 
@@ -67,7 +72,7 @@ func run(m *testing.M) int {
 
 func startAll() error {
 	if tcp := os.Getenv("MYELIN_TCP"); tcp != "" {
-		under = []*broker{{name: "external", tcp: tcp, ws: os.Getenv("MYELIN_WS")}}
+		brokersUnderTest = []*broker{{name: "external", tcp: tcp, ws: os.Getenv("MYELIN_WS")}}
 		return nil
 	}
 	if _, err := os.Stat(program()); err != nil {
@@ -76,7 +81,7 @@ func startAll() error {
 	for _, d := range drivers() {
 		b, err := start(d)
 		if b != nil {
-			under = append(under, b)
+			brokersUnderTest = append(brokersUnderTest, b)
 		}
 		if err != nil {
 			return fmt.Errorf("start myelin with io %s: %w", d, err)
@@ -175,7 +180,7 @@ func (b *broker) accepts(addr string) error {
 // failed.
 func stopAll(loud bool) bool {
 	ok := true
-	for _, b := range under {
+	for _, b := range brokersUnderTest {
 		if b.cmd == nil {
 			continue
 		}
@@ -210,7 +215,7 @@ func (b *broker) stop() error {
 func each(t *testing.T, f func(t *testing.T, b *broker)) {
 	t.Helper()
 	t.Parallel()
-	for _, b := range under {
+	for _, b := range brokersUnderTest {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			f(t, b)

@@ -168,18 +168,18 @@ func gone(err error) bool {
 // messages finds out which topics each guest may publish, and who receives them.
 func (c *census) messages(ctx context.Context) error {
 	for _, g := range c.guests {
-		g.say(ctx, func(t string) string { return g.name + " publishes " + t }, false)
+		g.publishAll(ctx, func(t string) string { return g.name + " publishes " + t }, false)
 	}
 	for _, g := range c.guests {
-		for _, m := range g.hear(ctx) {
+		for _, m := range g.receiveAll(ctx) {
 			c.facts[fmt.Sprintf("%s, and %s gets it", m.Payload(), g.name)] = true
 		}
 	}
 	return ctx.Err()
 }
 
-// say publishes a message to each topic and waits until the broker has dealt with them.
-func (g *guest) say(ctx context.Context, payload func(topic string) string, retain bool) {
+// publishAll publishes a message to each topic and waits until the broker has dealt with them.
+func (g *guest) publishAll(ctx context.Context, payload func(topic string) string, retain bool) {
 	if g.conn == nil {
 		return
 	}
@@ -194,8 +194,8 @@ func (g *guest) say(ctx context.Context, payload func(topic string) string, reta
 	}
 }
 
-// hear returns the messages that the broker has sent.
-func (g *guest) hear(ctx context.Context) []*packet.Publish {
+// receiveAll returns the messages that the broker has sent.
+func (g *guest) receiveAll(ctx context.Context) []*packet.Publish {
 	if g.conn == nil || g.conn.Ping(ctx) != nil {
 		return nil
 	}
@@ -206,12 +206,12 @@ func (g *guest) hear(ctx context.Context) []*packet.Publish {
 // retained finds out which messages the broker keeps for later subscribers.
 func (c *census) retained(ctx context.Context) error {
 	for _, g := range c.guests {
-		g.say(ctx, func(t string) string { return g.name + " keeps a message in " + t }, true)
-		g.hear(ctx)
+		g.publishAll(ctx, func(t string) string { return g.name + " keeps a message in " + t }, true)
+		g.receiveAll(ctx)
 		if g.conn != nil {
 			_, _ = g.conn.Subscribe(ctx, 0, "#")
 		}
-		for _, m := range g.hear(ctx) {
+		for _, m := range g.receiveAll(ctx) {
 			if !m.Retain() {
 				continue
 			}
@@ -235,8 +235,8 @@ func (c *census) sizes(ctx context.Context) error {
 					_, _ = g.conn.Subscribe(ctx, 0, t)
 				}
 			}
-			g.say(ctx, func(string) string { return strings.Repeat("x", n) }, false)
-			if slices.ContainsFunc(g.hear(ctx), func(m *packet.Publish) bool { return len(m.Payload()) == n }) {
+			g.publishAll(ctx, func(string) string { return strings.Repeat("x", n) }, false)
+			if slices.ContainsFunc(g.receiveAll(ctx), func(m *packet.Publish) bool { return len(m.Payload()) == n }) {
 				c.facts[fmt.Sprintf("messages of %d bytes pass", n)] = true
 				break
 			}

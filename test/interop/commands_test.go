@@ -66,10 +66,10 @@ func TestCommands(t *testing.T) {
 	bin := binary(t)
 	debian := strings.TrimPrefix(mosquitto(t), "tcp://")
 	t.Run("all", func(t *testing.T) { // Debian's broker stays until its tests have ended
-		for _, b := range []*broker{under[0], {name: "mosquitto", tcp: debian}} {
+		for _, b := range []*broker{brokersUnderTest[0], {name: "mosquitto", tcp: debian}} {
 			for _, version := range []string{"mqttv311", "mqttv5"} {
 				for _, who := range [][2]string{{"ours", "ours"}, {"ours", "theirs"}, {"theirs", "ours"}} {
-					if b == under[0] && who[0] == who[1] {
+					if b == brokersUnderTest[0] && who[0] == who[1] {
 						continue // the scripts in cmd/myelin cover this
 					}
 					t.Run(fmt.Sprintf("%s/%s/pub-%s-sub-%s", b.name, version, who[0], who[1]), func(t *testing.T) {
@@ -141,7 +141,7 @@ func runTool(t *testing.T, bin, whose, tool string, b *broker, version, stdin st
 // TestCommandsRequest answers a request of Mosquitto's tool, and sends one through Mosquitto's broker.
 func TestCommandsRequest(t *testing.T) {
 	bin := binary(t)
-	for _, b := range append(slices.Clone(under), &broker{name: "mosquitto", tcp: strings.TrimPrefix(mosquitto(t), "tcp://")}) {
+	for _, b := range append(slices.Clone(brokersUnderTest), &broker{name: "mosquitto", tcp: strings.TrimPrefix(mosquitto(t), "tcp://")}) {
 		topic := unique("echo")
 		host, port, err := net.SplitHostPort(b.tcp)
 		if err != nil {

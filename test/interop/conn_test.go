@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// calm is a connection whose Close waits briefly until the broker has closed its side. The broker has then handled the
+// gracefulConn is a connection whose Close waits briefly until the broker has closed its side. The broker has then handled the
 // DISCONNECT, so the test's next step cannot overtake it. To cut the connection, close the inner one.
-type calm struct {
+type gracefulConn struct {
 	net.Conn
 	once  sync.Once
 	ended chan struct{} // the reader got an error
@@ -16,9 +16,9 @@ type calm struct {
 
 const calmWait = time.Second
 
-func newCalm(c net.Conn) *calm { return &calm{Conn: c, ended: make(chan struct{})} }
+func newCalm(c net.Conn) *gracefulConn { return &gracefulConn{Conn: c, ended: make(chan struct{})} }
 
-func (c *calm) Read(p []byte) (int, error) {
+func (c *gracefulConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if err != nil {
 		c.once.Do(func() { close(c.ended) })
@@ -26,7 +26,7 @@ func (c *calm) Read(p []byte) (int, error) {
 	return n, err
 }
 
-func (c *calm) Close() error {
+func (c *gracefulConn) Close() error {
 	if tcp, ok := c.Conn.(*net.TCPConn); ok {
 		_ = tcp.CloseWrite()
 	}

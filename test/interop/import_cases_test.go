@@ -10,8 +10,8 @@ const (
 )
 
 // importedLines are about how lines are read.
-func importedLines() []moved {
-	return []moved{
+func importedLines() []importCase {
+	return []importCase{
 		{name: "everybody", in: "everybody", conf: open1883},
 		{name: "anonymous access with a comment", in: "everybody", conf: "listener 1883\nallow_anonymous true   # home network\n"},
 		{name: "digits for truth", in: "everybody", conf: "listener 1883\nallow_anonymous 1\nretain_available 1\n"},
@@ -43,8 +43,8 @@ func importedLines() []moved {
 }
 
 // importedListeners are about which listeners there are, and what belongs to them.
-func importedListeners() []moved {
-	return []moved{
+func importedListeners() []importCase {
+	return []importCase{
 		{name: "no configuration", in: "everybody", conf: "\n"},
 		{name: "no listener, but passwords", in: "anybody ada bob", conf: "password_file users\n"},
 		{name: "no listener, passwords and rules", in: "anybody ada bob", conf: "allow_anonymous false\npassword_file users\nacl_file rules\n", noted: "Mosquitto ignores this line"},
@@ -91,9 +91,9 @@ func importedListeners() []moved {
 }
 
 // importedTLS are about certificates.
-func importedTLS() []moved {
+func importedTLS() []importCase {
 	const tls = "listener 8883\n" + secured
-	return []moved{
+	return []importCase{
 		{name: "TLS", in: "everybody", conf: tls + "allow_anonymous true\n", doors: "tls:8883"},
 		{name: "TLS with passwords", in: "ada bob ada+cert", conf: tls + "password_file users\n", doors: "tls:8883"},
 		{name: "a certificate without a key", in: "anybody ada wrong mute bob eve; everybody", conf: "listener 8883\ncertfile server.crt\nallow_anonymous true\n", doors: "tls:8883 8883"},
@@ -117,16 +117,16 @@ func importedTLS() []moved {
 }
 
 // importedRules are about access rules.
-func importedRules() []moved {
-	rules := func(name, text string) moved {
-		return moved{name: name, in: "anybody ada bob", conf: "listener 1883\nallow_anonymous true\npassword_file users\nacl_file rules\n", files: map[string]string{"rules": text}}
+func importedRules() []importCase {
+	rules := func(name, text string) importCase {
+		return importCase{name: name, in: "anybody ada bob", conf: "listener 1883\nallow_anonymous true\npassword_file users\nacl_file rules\n", files: map[string]string{"rules": text}}
 	}
-	broken := func(name, text string) moved {
+	broken := func(name, text string) importCase {
 		x := rules(name, text)
 		x.in = "nobody"
 		return x
 	}
-	return []moved{
+	return []importCase{
 		rules("rules of the user", "user ada\ntopic readwrite ada/#\n"),
 		rules("rules of clients without a name", "topic open\nuser ada\ntopic read bob/x\n"),
 		rules("read and write", "user ada\ntopic read open\ntopic write bob/x\nuser bob\ntopic read bob/#\ntopic write open\n"),

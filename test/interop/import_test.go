@@ -20,8 +20,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// moved is a configuration of Mosquitto that is imported.
-type moved struct {
+// importCase is a configuration of Mosquitto that is imported.
+type importCase struct {
 	name string
 	conf string // mosquitto.conf
 	// files are additional files in its folder, by name. newHome lists the standard ones.
@@ -55,7 +55,7 @@ func TestImport(t *testing.T) {
 	}
 }
 
-func (x moved) compare(t *testing.T, bin string) {
+func (x importCase) compare(t *testing.T, bin string) {
 	h := newHome(t, x)
 	var theirs, ours facts
 	inSandbox(t, func() (err error) {
@@ -164,7 +164,7 @@ var certificates = sync.OnceValue(func() *keys {
 
 // newHome makes the folder of a case. Beside its own files it has certificates, a password file `users` with ada and bob,
 // and the access rules `rules`.
-func newHome(t *testing.T, x moved) *home {
+func newHome(t *testing.T, x importCase) *home {
 	t.Helper()
 	h := &home{dir: t.TempDir(), keys: certificates(), log: new(logBuffer)}
 	if err := os.CopyFS(h.dir, os.DirFS(h.keys.dir)); err != nil {
@@ -215,7 +215,7 @@ func (h *home) mosquitto() *exec.Cmd {
 }
 
 // census starts a broker and asks it. A broker that does not start allows nothing.
-func (h *home) census(x moved, cmd *exec.Cmd) (facts, error) {
+func (h *home) census(x importCase, cmd *exec.Cmd) (facts, error) {
 	b := &broker{cmd: cmd, log: h.log, done: make(chan error, 1)}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = h.dir, h.log, h.log
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "MYELIN_") })
@@ -236,7 +236,7 @@ func (h *home) census(x moved, cmd *exec.Cmd) (facts, error) {
 }
 
 // targets are the listeners to try.
-func (x moved) targets() []dial.Target {
+func (x importCase) targets() []dial.Target {
 	if x.doors == "" {
 		x.doors = "1883"
 	}

@@ -12,7 +12,7 @@ func TestProbe(t *testing.T) {
 	if !exists(program()) {
 		t.Skip("there is no program to probe with")
 	}
-	for name, url := range map[string]string{"mosquitto": mosquitto(t), "own": "tcp://" + under[0].tcp} {
+	for name, url := range map[string]string{"mosquitto": mosquitto(t), "own": "tcp://" + brokersUnderTest[0].tcp} {
 		for _, version := range []string{"5", "311"} {
 			for _, probe := range [][]string{
 				{"roundtrip", "-q", "0"}, {"roundtrip", "-q", "2", "--size", "100000"}, {"connect"}, {"publish"}, {"retained"}, {"will"},

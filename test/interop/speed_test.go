@@ -46,7 +46,7 @@ var subjects = []subject{
 // speedServers are where the clients connect to.
 func speedServers() map[string]string {
 	m := map[string]string{"echo": echoAddr}
-	for _, b := range under[:min(1, len(under))] {
+	for _, b := range brokersUnderTest[:min(1, len(brokersUnderTest))] {
 		m["broker"] = b.tcp
 	}
 	return m

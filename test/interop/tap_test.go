@@ -16,7 +16,7 @@ import (
 
 // TestTsharkReadsTap: tshark finds every packet of a connection in what `myelin ctl tap --pcapng` writes while it happens.
 func TestTsharkReadsTap(t *testing.T) {
-	b := under[0]
+	b := brokersUnderTest[0]
 	if b.data == "" {
 		t.Skip("the tap needs the control socket of the broker")
 	}
@@ -58,11 +58,11 @@ func TestTsharkReadsTap(t *testing.T) {
 		want += len(seen)
 	}
 	wait("the capture has the ends of all connections", func() bool { return endedIn(t, name) == len(versions) })
-	got := tsharked(t, name)
+	got := runTshark(t, name)
 	if len(got) != want {
 		t.Errorf("tshark finds %d packets, want %d", len(got), want)
 	}
-	samePackets(t, inspected(t, name), got)
+	samePackets(t, runInspect(t, name), got)
 }
 
 // endedIn counts the connections that have ended in a capture, which may still grow.

@@ -84,12 +84,12 @@ func TestTshark(t *testing.T) {
 					t.Fatal(err)
 				}
 				written := filepath.Join(dir, fmt.Sprintf("%d.pcapng", segment))
-				got := inspected(t, "--tls-keylog", keylog.Name(), "--write", written, file)
+				got := runInspect(t, "--tls-keylog", keylog.Name(), "--write", written, file)
 				if len(got) < 60 {
 					t.Errorf("only %d packets", len(got))
 				}
-				samePackets(t, got, tsharked(t, file, append(x.flags, "-o", "tls.keylog_file:"+keylog.Name())...))
-				samePackets(t, got, tsharked(t, written))
+				samePackets(t, got, runTshark(t, file, append(x.flags, "-o", "tls.keylog_file:"+keylog.Name())...))
+				samePackets(t, got, runTshark(t, written))
 			}
 		})
 	}
@@ -126,8 +126,8 @@ func samePackets(t *testing.T, got, want []wirePacket) {
 	}
 }
 
-// inspected runs `myelin inspect --json`.
-func inspected(t *testing.T, args ...string) (all []wirePacket) {
+// runInspect runs `myelin inspect --json`.
+func runInspect(t *testing.T, args ...string) (all []wirePacket) {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), program(), append([]string{"inspect", "--json"}, args...)...).Output()
 	if err != nil {
@@ -160,8 +160,8 @@ type pdmlField struct {
 	Fields []pdmlField `xml:"field"`
 }
 
-// tsharked runs tshark.
-func tsharked(t *testing.T, file string, args ...string) (all []wirePacket) {
+// runTshark runs tshark.
+func runTshark(t *testing.T, file string, args ...string) (all []wirePacket) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), "tshark", append([]string{"-r", file, "-Y", "mqtt", "-T", "pdml"}, args...)...)
 	out, err := c.Output()

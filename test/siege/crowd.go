@@ -63,7 +63,7 @@ func gather(ctx context.Context, p *program, n int) (*crowd, error) {
 	for i, m := range w.members {
 		next := w.members[(i+1)%n]
 		filter := fmt.Sprintf("crowd/%d", i)
-		if _, err := next.c.Subscribe(ctx, func(r *client.Received) { w.hear(m, r) }, client.Filter(filter, 1)); err != nil {
+		if _, err := next.c.Subscribe(ctx, func(r *client.Received) { w.checkSequence(m, r) }, client.Filter(filter, 1)); err != nil {
 			w.leave()
 			return nil, err
 		}
@@ -71,7 +71,7 @@ func gather(ctx context.Context, p *program, n int) (*crowd, error) {
 	for i, m := range w.members {
 		w.wg.Go(func() { w.talk(ctx, m, fmt.Sprintf("crowd/%d", i)) })
 	}
-	w.wg.Go(func() { w.welcome(ctx) })
+	w.wg.Go(func() { w.connectNewcomers(ctx) })
 	return w, nil
 }
 
@@ -122,8 +122,8 @@ func (w *crowd) talk(ctx context.Context, m *member, topic string) {
 	}
 }
 
-// hear checks that a member's message is the next in its sequence.
-func (w *crowd) hear(m *member, r *client.Received) {
+// checkSequence checks that a member's message is the next in its sequence.
+func (w *crowd) checkSequence(m *member, r *client.Received) {
 	now := time.Since(w.p.started)
 	n := binary.BigEndian.Uint64(r.Payload)
 	if last := m.heard.Swap(n); n != last+1 {
@@ -134,8 +134,8 @@ func (w *crowd) hear(m *member, r *client.Received) {
 	w.mu.Unlock()
 }
 
-// welcome connects one new client at each beat.
-func (w *crowd) welcome(ctx context.Context) {
+// connectNewcomers connects one new client at each beat.
+func (w *crowd) connectNewcomers(ctx context.Context) {
 	tick := time.NewTicker(beat)
 	defer tick.Stop()
 	for {

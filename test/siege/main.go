@@ -90,7 +90,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 		return err
 	}
 	if o.as != "" {
-		return assault(ctx, o)
+		return attackerMain(ctx, o)
 	}
 	if err := os.MkdirAll(o.dir, 0o755); err != nil {
 		return err

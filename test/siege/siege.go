@@ -41,7 +41,7 @@ func (s *siege) run(ctx context.Context, out io.Writer) error {
 		if !s.o.only.MatchString(a.name) {
 			continue
 		}
-		r, err := s.suffer(ctx, crowd, a)
+		r, err := s.measureAttack(ctx, crowd, a)
 		if err != nil {
 			return fmt.Errorf("%s: %w", a.name, err)
 		}
@@ -54,8 +54,8 @@ func (s *siege) run(ctx context.Context, out io.Writer) error {
 	return s.verdict(all)
 }
 
-// suffer measures the crowd before and during an attack.
-func (s *siege) suffer(ctx context.Context, crowd *crowd, a attack) (r outcome, err error) {
+// measureAttack measures the crowd before and during an attack.
+func (s *siege) measureAttack(ctx context.Context, crowd *crowd, a attack) (r outcome, err error) {
 	r.name = a.name
 	crowd.sample()
 	if err := sleep(ctx, s.o.calm); err != nil {
@@ -93,8 +93,8 @@ func launch(ctx context.Context, o options, p *program, name string) error {
 	return nil
 }
 
-// assault is the main function of the attacking process.
-func assault(ctx context.Context, o options) error {
+// attackerMain is the main function of the attacking process.
+func attackerMain(ctx context.Context, o options) error {
 	yield()
 	at := strings.Split(o.at, ",")
 	i := slices.IndexFunc(attacks(o.sockets), func(a attack) bool { return a.name == o.as })

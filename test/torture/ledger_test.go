@@ -174,7 +174,7 @@ func TestLedgerFindsStrangers(t *testing.T) {
 	b.want(map[fault]int{stranger: 10})
 }
 
-func TestLedgerTellsTheRound(t *testing.T) {
+func TestLedgerReportsTheRound(t *testing.T) {
 	b := newBook(t)
 	b.exchange(1, 2)
 	b.setRound(3)

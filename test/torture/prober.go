@@ -59,7 +59,7 @@ func (p *prober) session(l *link, round int) error {
 			return err
 		}
 	}
-	if _, _, final, _ := p.w.look(); !final {
+	if _, _, final, _ := p.w.snapshot(); !final {
 		if p.filter != "" && p.endedIn != round && p.n%3 != 0 {
 			p.endedIn = round
 			return p.end(l, round)
@@ -176,19 +176,19 @@ func (p *prober) nextID() uint16 {
 	return p.id
 }
 
-// mourner leaves a will in each round. Its client is connected when the broker is killed and never returns, so the will must
+// willClient leaves a will in each round. Its client is connected when the broker is killed and never returns, so the will must
 // be published after the restart.
-type mourner struct {
+type willClient struct {
 	w      *world
 	stream int
 	topic  string
 	wills  int // acknowledged, and due
 }
 
-func (m *mourner) run(ctx context.Context) {
+func (m *willClient) run(ctx context.Context) {
 	for n := 0; ; n++ {
 		round, ok := m.w.running(ctx)
-		if _, _, final, _ := m.w.look(); !ok || final {
+		if _, _, final, _ := m.w.snapshot(); !ok || final {
 			return
 		}
 		c := &client{w: m.w, id: fmt.Sprintf("mourner-%d", n), v: packet.V5}

@@ -10,20 +10,20 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// habit determines when a subscriber is connected.
-type habit int
+// presence determines when a subscriber is connected.
+type presence int
 
-// The habits.
+// The kinds of presence.
 const (
-	always   habit = iota // from each start to each kill
-	lazy                  // like always, but acknowledges late, in batches
-	flapping              // comes and goes
-	rare                  // connects briefly in some rounds
-	absent                // comes once to subscribe, and at the end
+	always   presence = iota // from each start to each kill
+	lazy                     // like always, but acknowledges late, in batches
+	flapping                 // comes and goes
+	rare                     // connects briefly in some rounds
+	absent                   // comes once to subscribe, and at the end
 	habits
 )
 
-func (h habit) String() string {
+func (h presence) String() string {
 	return [habits]string{"always there", "acknowledging late", "coming and going", "rarely there", "away till the end"}[h]
 }
 
@@ -33,14 +33,14 @@ type subscriber struct {
 	reader int
 	qos    packet.QoS
 	filter string
-	habit  habit
+	habit  presence
 	rng    *rand.Rand
 	in     inbox
-	held   []owing // acknowledgements of a lazy one
+	held   []pendingAck // acknowledgements of a lazy one
 }
 
-// owing is an acknowledgement that was not sent yet.
-type owing struct {
+// pendingAck is an acknowledgement that was not sent yet.
+type pendingAck struct {
 	kind packet.Type
 	id   uint16
 }
@@ -105,7 +105,7 @@ func (s *subscriber) await(ctx context.Context) (round int, ok bool) {
 	}
 	seen := -1
 	for {
-		round, up, final, changed := s.w.look()
+		round, up, final, changed := s.w.snapshot()
 		comes := s.habit != absent && s.habit != rare || final
 		if s.habit == rare && up && round != seen {
 			seen = round
@@ -125,7 +125,7 @@ func (s *subscriber) await(ctx context.Context) (round int, ok bool) {
 // stay receives messages until the connection ends. It returns errLeft when it is time to disconnect.
 func (s *subscriber) stay(l *link) error {
 	var until time.Time
-	switch _, _, final, _ := s.w.look(); {
+	switch _, _, final, _ := s.w.snapshot(); {
 	case final:
 	case s.habit == flapping, s.habit == rare:
 		until = time.Now().Add(time.Duration(20+s.rng.IntN(400)) * time.Millisecond)
@@ -189,8 +189,8 @@ func (s *subscriber) take(l *link, p *packet.Publish) error {
 
 func (s *subscriber) answer(l *link, kind packet.Type, id uint16) {
 	if s.habit == lazy {
-		if _, _, final, _ := s.w.look(); !final {
-			s.held = append(s.held, owing{kind, id})
+		if _, _, final, _ := s.w.snapshot(); !final {
+			s.held = append(s.held, pendingAck{kind, id})
 			return
 		}
 		// Send the delayed acknowledgements first.

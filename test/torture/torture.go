@@ -25,7 +25,7 @@ type torture struct {
 	publishers  []*publisher
 	subscribers []*subscriber
 	prober      *prober
-	mourner     *mourner // nil: wills are not expected to survive
+	mourner     *willClient // nil: wills are not expected to survive
 	keeper      *keeper
 	witness     *client // resumes its session to detect that the broker is back
 
@@ -50,15 +50,15 @@ func newTorture(o options, p *program) *torture {
 	}
 	for i := range o.subscribers {
 		qos := packet.QoS(1 + i/int(habits)%2)
-		name := fmt.Sprintf("s%d, QoS %d, %v", i, qos, habit(i%int(habits)))
-		s := t.addSubscriber(fmt.Sprintf("s%d", i), t.ledger.addReader(name, qos, true), qos, habit(i%int(habits)), "torture/m/#")
+		name := fmt.Sprintf("s%d, QoS %d, %v", i, qos, presence(i%int(habits)))
+		s := t.addSubscriber(fmt.Sprintf("s%d", i), t.ledger.addReader(name, qos, true), qos, presence(i%int(habits)), "torture/m/#")
 		s.v = []packet.Version{packet.V5, packet.V311}[i/(2*int(habits))%2]
 		if s.habit == lazy {
 			s.receiveMax = 64
 		}
 	}
 	shared := t.ledger.addReader("the shared subscription", packet.ExactlyOnce, false)
-	for i, h := range []habit{always, flapping, flapping} {
+	for i, h := range []presence{always, flapping, flapping} {
 		t.addSubscriber(fmt.Sprintf("g%d", i), shared, packet.ExactlyOnce, h, "$share/g/torture/m/#")
 	}
 	for _, p := range t.publishers {
@@ -70,7 +70,7 @@ func newTorture(o options, p *program) *torture {
 	}
 	if !o.mosquitto {
 		const topic = "torture/will"
-		t.mourner = &mourner{w: t.w, topic: topic, stream: t.ledger.addStream(topic, packet.ExactlyOnce, false, nil)}
+		t.mourner = &willClient{w: t.w, topic: topic, stream: t.ledger.addStream(topic, packet.ExactlyOnce, false, nil)}
 		heir := t.ledger.addReader("the heir", packet.ExactlyOnce, false)
 		t.ledger.expect(heir, t.mourner.stream)
 		t.addSubscriber("heir", heir, packet.ExactlyOnce, always, topic)
@@ -102,7 +102,7 @@ func (t *torture) addPublisher(i int) {
 	t.publishers = append(t.publishers, p)
 }
 
-func (t *torture) addSubscriber(id string, reader int, qos packet.QoS, h habit, filter string) *subscriber {
+func (t *torture) addSubscriber(id string, reader int, qos packet.QoS, h presence, filter string) *subscriber {
 	s := &subscriber{
 		client: client{w: t.w, id: id, v: packet.V5}, reader: reader, qos: qos, habit: h, filter: filter,
 		rng: t.split(), in: inbox{},
@@ -150,7 +150,7 @@ func (t *torture) run(ctx context.Context, out io.Writer) (err error) {
 	// The last kill is for finish: by then everything has been delivered.
 	for n := range t.o.kills - 1 {
 		life := t.o.shortest + time.Duration(t.rng.Int64N(int64(t.o.longest-t.o.shortest)))
-		if err := t.suffer(ctx, running, life); err != nil {
+		if err := t.applyTrouble(ctx, running, life); err != nil {
 			return err
 		}
 		if n == t.o.kills-2 {
@@ -174,7 +174,7 @@ func (t *torture) again(ctx context.Context, running *process, round int) (*proc
 		return nil, err
 	}
 	if t.prepare(); round == t.o.kills-1 {
-		t.calm() // everything is delivered now
+		t.clearTrouble() // everything is delivered now
 	}
 	if t.rng.IntN(8) == 0 {
 		short, err := t.program.start(round)

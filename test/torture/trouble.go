@@ -59,14 +59,14 @@ func (t *torture) prepare() {
 	t.suffered[t.trouble]++
 }
 
-// calm undoes prepare.
-func (t *torture) calm() {
+// clearTrouble undoes prepare.
+func (t *torture) clearTrouble() {
 	t.suffered[t.trouble]--
 	t.trouble, t.program.argv[0], t.program.env, t.program.files = noTrouble, t.program.path, nil, 0
 }
 
-// suffer applies the chosen trouble to the running broker for a while.
-func (t *torture) suffer(ctx context.Context, running *process, life time.Duration) error {
+// applyTrouble applies the chosen trouble to the running broker for a while.
+func (t *torture) applyTrouble(ctx context.Context, running *process, life time.Duration) error {
 	switch t.trouble {
 	case fewFiles:
 		t.crowd(ctx, life)

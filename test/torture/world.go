@@ -46,8 +46,8 @@ func (w *world) change(f func()) {
 	w.changed = make(chan struct{})
 }
 
-// look returns the current state, and a channel that is closed when it changes.
-func (w *world) look() (round int, up, final bool, changed <-chan struct{}) {
+// snapshot returns the current state, and a channel that is closed when it changes.
+func (w *world) snapshot() (round int, up, final bool, changed <-chan struct{}) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.round, w.up, w.final, w.changed
@@ -57,7 +57,7 @@ func (w *world) look() (round int, up, final bool, changed <-chan struct{}) {
 // context ends.
 func (w *world) running(ctx context.Context) (round int, ok bool) {
 	for {
-		round, up, _, changed := w.look()
+		round, up, _, changed := w.snapshot()
 		if up {
 			return round, ctx.Err() == nil
 		}
@@ -78,7 +78,7 @@ func (w *world) full() bool {
 
 // alive reports whether that run of the broker is still the current one.
 func (w *world) alive(round int) bool {
-	now, up, _, _ := w.look()
+	now, up, _, _ := w.snapshot()
 	return up && now == round
 }
 

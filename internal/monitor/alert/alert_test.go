@@ -136,8 +136,8 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// people is a notifier that records its messages.
-type people struct {
+// fakeNotifier is a notifier that records its messages.
+type fakeNotifier struct {
 	mu    sync.Mutex
 	fail  int // the number of attempts that fail
 	tried int
@@ -145,7 +145,7 @@ type people struct {
 	text  string // of the last messages
 }
 
-func (p *people) Send(_ context.Context, ms []Message) error {
+func (p *fakeNotifier) Send(_ context.Context, ms []Message) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.tried++; p.tried <= p.fail {
@@ -162,7 +162,7 @@ func TestEngine(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		quiet := slog.New(slog.DiscardHandler)
-		broken, well := &people{fail: 1 << 30}, &people{fail: 2}
+		broken, well := &fakeNotifier{fail: 1 << 30}, &fakeNotifier{fail: 2}
 		down, gone := &Rule{Name: "down", When: "failed(3) >= 2", To: []string{"broken", "well"}}, &Rule{Name: "silent", When: "silence() > 5m", To: []string{"well"}}
 		for _, r := range []*Rule{down, gone} {
 			if err := r.Compile(); err != nil {
@@ -225,7 +225,7 @@ func TestObjective(t *testing.T) {
 		t.Fatal(err)
 	}
 	var bad uint64
-	p := &people{}
+	p := &fakeNotifier{}
 	e, err := New(Plan{Rules: []*Rule{r}, Notifiers: map[string]Route{"well": {Way: p}}, Probes: map[string]map[string]string{"heater": nil}}, Options{
 		Past: func(string, time.Time, time.Time) (series.Figures, error) {
 			f := series.Figures{Runs: 100}
@@ -251,8 +251,8 @@ func TestObjective(t *testing.T) {
 	}
 }
 
-// TestAimOverLatency checks that a run counts as good if it completes the phase in time.
-func TestAimOverLatency(t *testing.T) {
+// TestLatencyObjective checks that a run counts as good if it completes the phase in time.
+func TestLatencyObjective(t *testing.T) {
 	var f series.Figures
 	for i := range 100 {
 		r := result(noon, probe.OK, 100*time.Millisecond)

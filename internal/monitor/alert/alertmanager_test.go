@@ -98,7 +98,7 @@ func TestAlertmanager(t *testing.T) {
 
 // repeated is a notifier whose alerts must be resent regularly.
 type repeated struct {
-	letters
+	summaryNotifier
 	stand []string
 }
 
@@ -113,7 +113,7 @@ func (r *repeated) Repeat(_ context.Context, ms []Message) error {
 	return nil
 }
 
-func TestStandingAlertsAreRepeated(t *testing.T) {
+func TestFiringAlertsAreRepeated(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		r := &repeated{}

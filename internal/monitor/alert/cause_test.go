@@ -36,8 +36,8 @@ func (x *inbox) take() string {
 	return b.String()
 }
 
-// hears runs an engine with one rule for the probe p.
-func hears(t *testing.T, r *Rule, stale time.Duration, f func(t *testing.T, w *world, x *inbox)) {
+// startWithRule runs an engine with one rule for the probe p.
+func startWithRule(t *testing.T, r *Rule, stale time.Duration, f func(t *testing.T, w *world, x *inbox)) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		x := &inbox{}
@@ -53,8 +53,8 @@ func hears(t *testing.T, r *Rule, stale time.Duration, f func(t *testing.T, w *w
 // groupWait is longer than the time that a message waits for others.
 const groupWait = 12 * time.Second
 
-// look passes the engine a run that begins now.
-func (w *world) look(change func(*probe.Result)) {
+// observeRun passes the engine a run that begins now.
+func (w *world) observeRun(change func(*probe.Result)) {
 	r := result(time.Now(), probe.OK, time.Millisecond)
 	r.Probe, r.Target = "p", "mqtts://localhost"
 	change(&r)
@@ -77,21 +77,21 @@ func wants(t *testing.T, when, got string, want ...string) {
 // TestCertificateAlert checks that the alert names the certificate's expiry and not an older failure, and keeps firing while
 // the server is unreachable.
 func TestCertificateAlert(t *testing.T) {
-	hears(t, &Rule{Name: "certificate", When: "certificate_days < 14", Severity: "warning"}, 0, func(t *testing.T, w *world, x *inbox) {
+	startWithRule(t, &Rule{Name: "certificate", When: "certificate_days < 14", Severity: "warning"}, 0, func(t *testing.T, w *world, x *inbox) {
 		refused := func(r *probe.Result) { r.Class, r.Message = probe.FailConnection, "connection refused" }
 		end := time.Now().Add(4 * 24 * time.Hour)
-		w.look(refused)
-		w.look(func(r *probe.Result) { r.CertificateEnd = end })
+		w.observeRun(refused)
+		w.observeRun(func(r *probe.Result) { r.CertificateEnd = end })
 		time.Sleep(groupWait)
 		got := x.take()
 		wants(t, "at first", got, "WARNING: p (certificate)", "cause: the certificate of mqtts://localhost ends on "+end.UTC().Format(time.DateTime))
 		if strings.Contains(got, "refused") {
 			t.Errorf("it quotes a run that has nothing to do with it:\n%s", got)
 		}
-		w.look(refused)
+		w.observeRun(refused)
 		time.Sleep(time.Minute)
 		wants(t, "while the server is away", x.take())
-		w.look(func(r *probe.Result) { r.CertificateEnd = end.Add(1000 * time.Hour) })
+		w.observeRun(func(r *probe.Result) { r.CertificateEnd = end.Add(1000 * time.Hour) })
 		time.Sleep(groupWait)
 		wants(t, "with a new certificate", x.take(), "RESOLVED: p (certificate)")
 	})
@@ -99,11 +99,11 @@ func TestCertificateAlert(t *testing.T) {
 
 // TestKeepFiringFor checks that a flapping probe causes one notification.
 func TestKeepFiringFor(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "!ok", KeepFiringFor: time.Minute}, 0, func(t *testing.T, w *world, x *inbox) {
+	startWithRule(t, &Rule{Name: "down", When: "!ok", KeepFiringFor: time.Minute}, 0, func(t *testing.T, w *world, x *inbox) {
 		for range 10 {
-			w.look(func(r *probe.Result) { r.Class = probe.FailTimeout })
+			w.observeRun(func(r *probe.Result) { r.Class = probe.FailTimeout })
 			time.Sleep(10 * time.Second)
-			w.look(func(*probe.Result) {})
+			w.observeRun(func(*probe.Result) {})
 			time.Sleep(50 * time.Second)
 		}
 		if got := x.take(); strings.Count(got, "\nsince ") != 1 || strings.Contains(got, "RESOLVED") {
@@ -114,11 +114,11 @@ func TestKeepFiringFor(t *testing.T) {
 	})
 }
 
-// TestEachSilentDeviceIsTold includes devices that fall silent while others already are.
-func TestEachSilentDeviceIsTold(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
+// TestEachSilentDeviceIsReported includes devices that fall silent while others already are.
+func TestEachSilentDeviceIsReported(t *testing.T) {
+	startWithRule(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
 		silent := func(names ...string) {
-			w.look(func(r *probe.Result) {
+			w.observeRun(func(r *probe.Result) {
 				r.Class, r.Silent, r.Message = probe.FailTimeout, names, "silent: "+strings.Join(names, ", ")
 			})
 			time.Sleep(groupWait)
@@ -131,7 +131,7 @@ func TestEachSilentDeviceIsTold(t *testing.T) {
 		wants(t, "the second", x.take(), "CRITICAL, CHANGED: p (down)", "silent: one, two")
 		silent("two")
 		wants(t, "one is back", x.take(), "CRITICAL, CHANGED: p (down)", "silent: two")
-		w.look(func(r *probe.Result) { r.Returned = []probe.Return{{Device: "two", After: 14 * time.Minute}} })
+		w.observeRun(func(r *probe.Result) { r.Returned = []probe.Return{{Device: "two", After: 14 * time.Minute}} })
 		time.Sleep(groupWait)
 		wants(t, "all are back", x.take(), "RESOLVED: p (down)", "\nrecovered: two after 14m0s\n")
 	})
@@ -140,18 +140,18 @@ func TestEachSilentDeviceIsTold(t *testing.T) {
 // TestDeadAgent: the last results of an agent that died do not keep an alert firing. The alert ends as resolved only if
 // another location measures.
 func TestDeadAgent(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "failed(3) >= 1"}, time.Minute, func(t *testing.T, w *world, x *inbox) {
+	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 1"}, time.Minute, func(t *testing.T, w *world, x *inbox) {
 		fails := func(r *probe.Result) { r.Class, r.Location = probe.FailTimeout, "attic" }
-		w.look(fails)
+		w.observeRun(fails)
 		time.Sleep(groupWait)
 		wants(t, "at first", x.take(), "CRITICAL: p (down)", "1 of the last 3 runs failed at attic")
 		time.Sleep(2 * time.Minute)
 		wants(t, "nobody looks", x.take(), "NO LONGER MEASURED: p (down)", "no longer measured at: attic")
-		w.look(fails)
+		w.observeRun(fails)
 		time.Sleep(50 * time.Second)
-		w.look(func(r *probe.Result) { r.Location = "cellar" })
+		w.observeRun(func(r *probe.Result) { r.Location = "cellar" })
 		time.Sleep(20 * time.Second)
-		w.look(func(r *probe.Result) { r.Location = "cellar" })
+		w.observeRun(func(r *probe.Result) { r.Location = "cellar" })
 		time.Sleep(groupWait)
 		wants(t, "another place looks", x.take(), "RESOLVED: p (down)", "no longer measured at: attic")
 	})
@@ -159,8 +159,8 @@ func TestDeadAgent(t *testing.T) {
 
 // TestRemovedProbe checks that the recipients of a probe's alert are notified of its removal.
 func TestRemovedProbe(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
-		w.look(func(r *probe.Result) { r.Class = probe.FailTimeout })
+	startWithRule(t, &Rule{Name: "down", When: "!ok"}, 0, func(t *testing.T, w *world, x *inbox) {
+		w.observeRun(func(r *probe.Result) { r.Class = probe.FailTimeout })
 		time.Sleep(groupWait)
 		wants(t, "at first", x.take(), "CRITICAL: p (down)")
 		w.plan.Probes = nil
@@ -172,8 +172,8 @@ func TestRemovedProbe(t *testing.T) {
 
 // TestValueOfADeadAgent checks that an alert on a value also ends when no agent measures the value any more.
 func TestValueOfADeadAgent(t *testing.T) {
-	hears(t, &Rule{Name: "cold", When: `value("payload.t") < 15`}, time.Minute, func(t *testing.T, w *world, x *inbox) {
-		w.look(func(r *probe.Result) { r.Location, r.Values = "attic", map[string]float64{"payload.t": 12} })
+	startWithRule(t, &Rule{Name: "cold", When: `value("payload.t") < 15`}, time.Minute, func(t *testing.T, w *world, x *inbox) {
+		w.observeRun(func(r *probe.Result) { r.Location, r.Values = "attic", map[string]float64{"payload.t": 12} })
 		time.Sleep(groupWait)
 		wants(t, "at first", x.take(), "CRITICAL: p (cold)", "cause: payload.t is 12 at attic")
 		time.Sleep(2 * time.Minute)
@@ -183,24 +183,24 @@ func TestValueOfADeadAgent(t *testing.T) {
 
 // TestAgentComesBack checks that an agent's results from before its death do not count when it returns.
 func TestAgentComesBack(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Minute, func(t *testing.T, w *world, x *inbox) {
+	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Minute, func(t *testing.T, w *world, x *inbox) {
 		for range 3 {
-			w.look(func(r *probe.Result) { r.Class = probe.FailTimeout })
+			w.observeRun(func(r *probe.Result) { r.Class = probe.FailTimeout })
 			time.Sleep(groupWait)
 		}
 		wants(t, "at first", x.take(), "CRITICAL: p (down)")
 		time.Sleep(2 * time.Minute)
 		wants(t, "nobody looks", x.take(), "NO LONGER MEASURED: p (down)")
-		w.look(func(*probe.Result) {})
+		w.observeRun(func(*probe.Result) {})
 		time.Sleep(groupWait)
 		wants(t, "it works", x.take())
 	})
 }
 
-// TestSilenceIsToldSoon checks that a lack of runs is reported in less than half a minute.
-func TestSilenceIsToldSoon(t *testing.T) {
-	hears(t, &Rule{Name: "dead", When: "silence() > 31s"}, 0, func(t *testing.T, w *world, x *inbox) {
-		w.look(func(*probe.Result) {})
+// TestSilenceIsReportedSoon checks that a lack of runs is reported in less than half a minute.
+func TestSilenceIsReportedSoon(t *testing.T) {
+	startWithRule(t, &Rule{Name: "dead", When: "silence() > 31s"}, 0, func(t *testing.T, w *world, x *inbox) {
+		w.observeRun(func(*probe.Result) {})
 		time.Sleep(31*time.Second + quickTick + groupWait)
 		wants(t, "nobody looks", x.take(), "CRITICAL: p (dead)")
 	})
@@ -209,21 +209,21 @@ func TestSilenceIsToldSoon(t *testing.T) {
 // TestHowLongItLasted: an outage begins with the first failure, and ends with the first run that succeeds everywhere,
 // whenever the alert began and ended.
 func TestHowLongItLasted(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: 10 * time.Minute}, time.Hour, func(t *testing.T, w *world, x *inbox) {
+	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: 10 * time.Minute}, time.Hour, func(t *testing.T, w *world, x *inbox) {
 		fails := func(r *probe.Result) {
 			r.Location, r.Class, r.Message, r.Hint = "attic", probe.FailConnection, "connection refused", "does it run?"
 		}
 		begin := time.Now().UTC()
 		at := func(minute int) string { return begin.Add(time.Duration(minute) * time.Minute).Format(inUTC) }
 		for range 2 {
-			w.look(func(*probe.Result) {}) // in the cellar
-			w.look(fails)
+			w.observeRun(func(*probe.Result) {}) // in the cellar
+			w.observeRun(fails)
 			time.Sleep(time.Minute)
 		}
 		wants(t, "at first", x.take(), "CRITICAL: p (down): connection refused\n", "\nsince "+at(0)+"\n",
 			"\ncause: connection refused (2 of the last 3 runs failed at attic)\n", "\nserver: mqtts://localhost, seen from attic; it works from cellar\n", "\ntry: does it run?\n")
 		for range 20 {
-			w.look(func(r *probe.Result) { r.Location = "attic" })
+			w.observeRun(func(r *probe.Result) { r.Location = "attic" })
 			time.Sleep(time.Minute)
 		}
 		wants(t, "at the end", x.take(), "RESOLVED: p (down), after 2m0s\n", "\nit lasted 2m0s, from "+at(0)+" to "+at(2)+"\n", "\nit was: connection refused (2 of")

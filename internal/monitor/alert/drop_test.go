@@ -19,7 +19,7 @@ func (hanging) Send(ctx context.Context, _ []Message) error {
 }
 
 // expectGivenUp checks that each message that was dropped is an event, and that the drops were counted.
-func expectGivenUp(t *testing.T, d *diary, w *world, messages int, lost uint64) {
+func expectGivenUp(t *testing.T, d *eventLog, w *world, messages int, lost uint64) {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -32,7 +32,7 @@ func expectGivenUp(t *testing.T, d *diary, w *world, messages int, lost uint64) 
 }
 
 func TestDroppedMessagesAreRecorded(t *testing.T) {
-	start := func(t *testing.T, d *diary, p Plan) *world {
+	start := func(t *testing.T, d *eventLog, p Plan) *world {
 		w := newWorld(t, t.TempDir(), p)
 		w.stop()
 		w.o.Note = d.note
@@ -42,8 +42,8 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	}
 	t.Run("too many are waiting", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			var d diary
-			p := Plan{Rules: []*Rule{down("ops")}, Probes: map[string]map[string]string{}, Notifiers: map[string]Route{"ops": {Way: &letters{down: true}}}}
+			var d eventLog
+			p := Plan{Rules: []*Rule{down("ops")}, Probes: map[string]map[string]string{}, Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{down: true}}}}
 			var names []string
 			for i := range maxWaiting + 2 {
 				names = append(names, fmt.Sprintf("p%d", i))
@@ -57,7 +57,7 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	})
 	t.Run("a removed notifier hangs", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			var d diary
+			var d eventLog
 			w := start(t, &d, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: hanging{}, Grouping: Grouping{By: []string{LabelProbe}, Wait: time.Hour}}}})
 			defer w.stop()
 			w.fails("a1", "a2", "b1")
@@ -68,8 +68,8 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 		})
 	})
 	t.Run("a notifier is removed before the engine runs", func(t *testing.T) {
-		var d diary
-		w := &world{t: t, plan: Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &letters{}}}}, o: Options{Note: d.note, Logger: slog.New(slog.DiscardHandler)}}
+		var d eventLog
+		w := &world{t: t, plan: Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}}}}, o: Options{Note: d.note, Logger: slog.New(slog.DiscardHandler)}}
 		if err := w.plan.Rules[0].Compile(); err != nil {
 			t.Fatal(err)
 		}
@@ -83,8 +83,8 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	})
 	t.Run("the notifier was removed while the monitor was stopped", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
-			var d diary
-			w := newWorld(t, t.TempDir(), Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &letters{down: true}}}})
+			var d eventLog
+			w := newWorld(t, t.TempDir(), Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{down: true}}}})
 			w.fails("a1")
 			time.Sleep(time.Minute)
 			w.stop()
@@ -99,9 +99,9 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 func TestEventOfARemovedLocation(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		var d diary
+		var d eventLog
 		w := newWorld(t, dir, Plan{
-			Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &letters{}}},
+			Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}}},
 			RunsAt: func(string, string) bool { return true },
 		})
 		w.stop()

@@ -15,15 +15,15 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// letters is a notifier that records each message as "state probe, ...".
-type letters struct {
+// summaryNotifier is a notifier that records each message as "state probe, ...".
+type summaryNotifier struct {
 	mu   sync.Mutex
 	down bool
 	got  []string
 	at   []time.Time
 }
 
-func (l *letters) Send(_ context.Context, ms []Message) error {
+func (l *summaryNotifier) Send(_ context.Context, ms []Message) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.down {
@@ -37,14 +37,14 @@ func (l *letters) Send(_ context.Context, ms []Message) error {
 	return nil
 }
 
-func (l *letters) setDown(down bool) {
+func (l *summaryNotifier) setDown(down bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.down = down
 }
 
 // take returns the messages since the last call.
-func (l *letters) take() string {
+func (l *summaryNotifier) take() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	all := strings.Join(l.got, "; ")
@@ -111,10 +111,10 @@ func houses() map[string]map[string]string {
 	return map[string]map[string]string{"a1": {"house": "a"}, "a2": {"house": "a"}, "b1": {"house": "b"}, "b2": {"house": "b"}}
 }
 
-func TestAMessageTellsOfAGroup(t *testing.T) {
+func TestOneMessagePerGroup(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{
 			"ops": {l, Grouping{By: []string{"house"}, Wait: 30 * time.Second, Interval: 5 * time.Minute}},
 		}})
@@ -155,14 +155,14 @@ func TestAMessageTellsOfAGroup(t *testing.T) {
 	})
 }
 
-func TestWhatIsNotDeliveredOutlivesReloadAndRestart(t *testing.T) {
+func TestUndeliveredMessagesSurviveReloadAndRestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l, gone := &letters{down: true}, &letters{down: true}
+		l, gone := &summaryNotifier{down: true}, &summaryNotifier{down: true}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops", "old")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}, "old": {Way: gone}}})
 		w.fails("a1")
 		time.Sleep(time.Minute) // several attempts
-		next := &letters{down: true}
+		next := &summaryNotifier{down: true}
 		w.plan.Rules, w.plan.Notifiers = []*Rule{down("ops")}, map[string]Route{"ops": {Way: next}}
 		if err := w.plan.Rules[0].Compile(); err != nil {
 			t.Fatal(err)
@@ -191,7 +191,7 @@ func TestWhatIsNotDeliveredOutlivesReloadAndRestart(t *testing.T) {
 func TestSilences(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}}})
 		now := time.Now()
 		for _, x := range []Silence{
@@ -242,7 +242,7 @@ func TestSilences(t *testing.T) {
 func TestUnless(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		broker := &Rule{Name: "broker", When: "!ok", Probes: []string{"b1"}, To: []string{"ops"}}
 		devices := &Rule{Name: "device", When: "!ok", Probes: []string{"a*"}, To: []string{"ops"}, Unless: []string{"broker"}}
 		slow := &Rule{Name: "slow", When: "failed(2) >= 1", Probes: []string{"b*"}, To: []string{"ops"}, Unless: []string{"broker", "other"}}
@@ -262,10 +262,10 @@ func TestUnless(t *testing.T) {
 	})
 }
 
-func TestNobodyIsToldDuringMaintenance(t *testing.T) {
+func TestNoNotificationsDuringMaintenance(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}}})
 		w.stop()
 		end := time.Now().Add(10 * time.Minute)

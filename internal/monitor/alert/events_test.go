@@ -11,13 +11,13 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// diary collects events as lines.
-type diary struct {
+// eventLog collects events as lines.
+type eventLog struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (d *diary) note(e series.Event) {
+func (d *eventLog) note(e series.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	who := strings.Join(append(e.Notifiers, e.Who), ",")
@@ -25,7 +25,7 @@ func (d *diary) note(e series.Event) {
 }
 
 // expect compares the events since the last call.
-func (d *diary) expect(t *testing.T, what string, want ...string) {
+func (d *eventLog) expect(t *testing.T, what string, want ...string) {
 	t.Helper()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -38,8 +38,8 @@ func (d *diary) expect(t *testing.T, what string, want ...string) {
 func TestEventsOfAlerts(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		var d diary
-		ops := &letters{down: true}
+		var d eventLog
+		ops := &summaryNotifier{down: true}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{{Name: "down", When: "failed(1) > 0", To: []string{"ops"}, Remind: time.Hour}}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: ops}}})
 		w.stop()
 		w.o.Note = d.note
@@ -80,7 +80,7 @@ func TestEventsOfAlerts(t *testing.T) {
 func TestEventsOfSilences(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		var d diary
+		var d eventLog
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down()}, Probes: houses()})
 		w.stop()
 		w.o.Note = d.note

@@ -152,12 +152,12 @@ func TestAnswersOfAServer(t *testing.T) {
 
 // busy is a notifier that demands a pause between attempts.
 type busy struct {
-	letters
+	summaryNotifier
 	rest time.Duration // of the first attempt
 }
 
 func (b *busy) Send(ctx context.Context, ms []Message) error {
-	if err := b.letters.Send(ctx, ms); err != nil || b.rest == 0 {
+	if err := b.summaryNotifier.Send(ctx, ms); err != nil || b.rest == 0 {
 		return err
 	}
 	rest := b.rest
@@ -300,16 +300,16 @@ func TestPagerDutyLimits(t *testing.T) {
 }
 
 // slow delivers three messages in each attempt, like a notifier that needs a request for each.
-type slow struct{ letters }
+type slow struct{ summaryNotifier }
 
 func (s *slow) Send(ctx context.Context, ms []Message) error {
-	if err := s.letters.Send(ctx, ms[:min(3, len(ms))]); err != nil || len(ms) <= 3 {
+	if err := s.summaryNotifier.Send(ctx, ms[:min(3, len(ms))]); err != nil || len(ms) <= 3 {
 		return err
 	}
 	return Partly(context.DeadlineExceeded, 3)
 }
 
-func TestWhatWasDeliveredIsNotSentAgain(t *testing.T) {
+func TestDeliveredMessagesAreNotResent(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		s := &slow{}

@@ -48,7 +48,7 @@ func startBroker(t *testing.T, o broker.Options) (address string, retained func(
 	}
 }
 
-func TestMQTTKeepsHowThingsStand(t *testing.T) {
+func TestMQTTRetainsAlertStates(t *testing.T) {
 	for _, x := range []struct{ topic, warning, critical, removed string }{
 		{"", "myelin/alerts/down/heater firing", "myelin/alerts/down/heater firing", "myelin/alerts/down/heater removed"},
 		{"{severity}/{probe}", "warning/heater firing", "critical/heater firing, warning/heater resolved", "critical/heater removed, warning/heater resolved"},

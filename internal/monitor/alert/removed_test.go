@@ -13,7 +13,7 @@ import (
 func TestRemovedAlertsAreClosed(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		ops, old := &letters{}, &letters{}
+		ops, old := &summaryNotifier{}, &summaryNotifier{}
 		compiled := func(r *Rule) *Rule {
 			if err := r.Compile(); err != nil {
 				t.Fatal(err)
@@ -80,10 +80,10 @@ func TestRemovedIsNotResolved(t *testing.T) {
 }
 
 // A new or renamed notifier gets the alerts that already fire.
-func TestNewNotifiersHearOfStandingAlerts(t *testing.T) {
+func TestNewNotifiersGetFiringAlerts(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		old, ops := &letters{}, &letters{}
+		old, ops := &summaryNotifier{}, &summaryNotifier{}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("old")}, Probes: houses(), Notifiers: map[string]Route{"old": {Way: old}}})
 		defer w.stop()
 		w.fails("a1", "b1")
@@ -110,7 +110,7 @@ func TestNewNotifiersHearOfStandingAlerts(t *testing.T) {
 
 // An alert that only one location has caused ends when that location is removed.
 func TestRemovedLocation(t *testing.T) {
-	hears(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Hour, func(t *testing.T, w *world, x *inbox) {
+	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2"}, time.Hour, func(t *testing.T, w *world, x *inbox) {
 		at := func(places ...string) func(string, string) bool {
 			return func(_, place string) bool { return slices.Contains(places, place) }
 		}
@@ -118,7 +118,7 @@ func TestRemovedLocation(t *testing.T) {
 		w.e.SetPlan(w.plan)
 		for range 3 {
 			for _, place := range []string{"attic", "cellar", "garage"} {
-				w.look(func(r *probe.Result) {
+				w.observeRun(func(r *probe.Result) {
 					if r.Location = place; place != "cellar" {
 						r.Class, r.Message = probe.FailTimeout, "no answer"
 					}

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// TestAlertsStandAfterARestart checks that an alert keeps firing until a run resolves it, or no run happens for too long.
-func TestAlertsStandAfterARestart(t *testing.T) {
+// TestAlertsSurviveARestart checks that an alert keeps firing until a run resolves it, or no run happens for too long.
+func TestAlertsSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{
 			Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}},
 			Stale: map[string]time.Duration{"a1": time.Minute, "a2": time.Minute}, // b1 runs by cron
@@ -41,11 +41,11 @@ func TestAlertsStandAfterARestart(t *testing.T) {
 	})
 }
 
-// TestPendingAlertsStandAfterARestart: the time that a condition was true before a restart counts.
-func TestPendingAlertsStandAfterARestart(t *testing.T) {
+// TestPendingAlertsSurviveARestart: the time that a condition was true before a restart counts.
+func TestPendingAlertsSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{
 			Rules: []*Rule{{Name: "down", When: "!ok", For: 3 * time.Hour, To: []string{"ops"}}}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}},
 			Stale: map[string]time.Duration{"a1": 4 * time.Hour}, // it runs every hour
@@ -65,12 +65,12 @@ func TestPendingAlertsStandAfterARestart(t *testing.T) {
 	})
 }
 
-// TestAlertsStandAfterAKill checks that an alert is stored before its notification is sent, so that its end is reported,
+// TestAlertsSurviveAKill checks that an alert is stored before its notification is sent, so that its end is reported,
 // too.
-func TestAlertsStandAfterAKill(t *testing.T) {
+func TestAlertsSurviveAKill(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
-		l := &letters{}
+		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{
 			Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l, Grouping: Grouping{Wait: time.Second}}},
 		})

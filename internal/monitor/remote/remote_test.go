@@ -57,14 +57,14 @@ func run(n int) probe.Result {
 	return probe.Result{Probe: "heater", Location: "a lie", Run: uint64(n), Scheduled: at, Start: at, Class: probe.OK}
 }
 
-// shelf keeps results, and fails at first.
-type shelf struct {
+// resultStore keeps results, and fails at first.
+type resultStore struct {
 	mu    sync.Mutex
 	fails int
 	runs  map[uint64]string
 }
 
-func (s *shelf) keep(rs []probe.Result) error {
+func (s *resultStore) keep(rs []probe.Result) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fails--; s.fails >= 0 {
@@ -76,7 +76,7 @@ func (s *shelf) keep(rs []probe.Result) error {
 	return nil
 }
 
-func (s *shelf) has(t *testing.T, n int) {
+func (s *resultStore) has(t *testing.T, n int) {
 	t.Helper()
 	for end := time.Now().Add(30 * time.Second); ; time.Sleep(5 * time.Millisecond) {
 		s.mu.Lock()
@@ -121,7 +121,7 @@ func TestNothingIsLostWhileTheLineIsDown(t *testing.T) {
 	a.Ship([]probe.Result{run(10), run(11)})
 
 	end := serve(t, address)
-	s := &shelf{fails: 2, runs: map[uint64]string{}}
+	s := &resultStore{fails: 2, runs: map[uint64]string{}}
 	h := NewHub(options(t, address), []string{"attic"}, s.keep, quiet)
 	ctx, cancel := context.WithCancel(context.Background())
 	var hub sync.WaitGroup
@@ -150,7 +150,7 @@ func TestNothingIsLostWhileTheLineIsDown(t *testing.T) {
 	end()
 }
 
-func TestWhatIsNoResultIsLeftOut(t *testing.T) {
+func TestInvalidResultsAreSkipped(t *testing.T) {
 	h := NewHub(client.Options{}, []string{"attic"}, nil, slog.New(slog.DiscardHandler))
 	late := run(1)
 	late.Scheduled = time.Now().AddDate(1, 0, 0)
@@ -229,7 +229,7 @@ func TestBackAfterTakeover(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &shelf{runs: map[uint64]string{}}
+	s := &resultStore{runs: map[uint64]string{}}
 	h := NewHub(options(t, address), nil, s.keep, quiet)
 	a.again, h.again = time.Millisecond, time.Millisecond
 	ctx, cancel := context.WithCancel(t.Context())

@@ -15,14 +15,14 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// place is a monitor with one probe, heater, which runs until its context ends where slow is set.
-type place struct{ slow bool }
+// fakeMonitor is a monitor with one probe, heater, which runs until its context ends where slow is set.
+type fakeMonitor struct{ slow bool }
 
-func (place) Work() []Work {
+func (fakeMonitor) Work() []Work {
 	return []Work{{Probe: "heater", State: "ok", Last: time.Unix(1_800_000_000, 0).UTC(), Next: time.Unix(1_800_000_060, 0).UTC()}}
 }
 
-func (p place) Now(ctx context.Context, name string) (probe.Result, error) {
+func (p fakeMonitor) Now(ctx context.Context, name string) (probe.Result, error) {
 	if name != "heater" {
 		return probe.Result{}, ErrNoProbe
 	}
@@ -82,13 +82,13 @@ func TestRunAt(t *testing.T) {
 		}
 		return s
 	}
-	stopAttic, stopCellar, stopOld := agent("attic", place{}), agent("cellar", place{slow: true}), agent("old", nil)
+	stopAttic, stopCellar, stopOld := agent("attic", fakeMonitor{}), agent("cellar", fakeMonitor{slow: true}), agent("old", nil)
 	defer stopCellar()
 	defer stopOld()
 	until(t, "what the agents say", func() bool {
 		return state("attic").State == Connected && state("attic").Work != nil && state("cellar").State == Connected && state("old").State == Connected
 	})
-	if s := state("attic"); len(s.Work) != 1 || s.Work[0] != (place{}).Work()[0] || s.Probes != 1 || s.Since.IsZero() || time.Since(s.Since) > time.Minute || s.Version != "2.0" {
+	if s := state("attic"); len(s.Work) != 1 || s.Work[0] != (fakeMonitor{}).Work()[0] || s.Probes != 1 || s.Since.IsZero() || time.Since(s.Since) > time.Minute || s.Version != "2.0" {
 		t.Errorf("the attic is %+v", s)
 	}
 	r, err := h.RunAt(ctx, "attic", "heater")
@@ -192,7 +192,7 @@ func TestWaiting(t *testing.T) {
 	defer cancel()
 	over.Go(func() { _ = a.Run(ctx) })
 	defer serve(t, address)()
-	s := &shelf{runs: map[uint64]string{}}
+	s := &resultStore{runs: map[uint64]string{}}
 	h := NewHub(options(t, address), nil, s.keep, slog.New(slog.DiscardHandler))
 	over.Go(func() { _ = h.Run(ctx) })
 	s.has(t, 4)

@@ -264,7 +264,7 @@ func TestACutEndIsLeftOut(t *testing.T) {
 	}
 }
 
-func TestWhatIsOldGoes(t *testing.T) {
+func TestOldDataIsPurged(t *testing.T) {
 	s := open(t, Options{Results: 5 * time.Hour, Failed: 10 * time.Hour, Minutes: 20 * time.Hour, Hours: 40 * time.Hour})
 	for i := range 48 {
 		at := day.Add(time.Duration(i) * time.Hour)

@@ -105,7 +105,7 @@ func TestCannotWrite(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			t.Parallel()
 			log, disk := new(logged), &brokenFS{FS: vfs.NewMem(), writes: x.writes}
-			e := tight(t, disk, Options{MemTableBytes: 64 << 10, Logger: slog.New(slog.NewTextHandler(log, nil))})
+			e := openWithLimitedSpace(t, disk, Options{MemTableBytes: 64 << 10, Logger: slog.New(slog.NewTextHandler(log, nil))})
 			a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 			y, made := new(tally), uint64(0)
 			publish := func() error {
@@ -139,7 +139,7 @@ func TestCannotWrite(t *testing.T) {
 				t.Errorf("%d errors were logged", n)
 			}
 			disk.fail(nil)
-			e.becomes(t, store.Healthy)
+			e.awaitState(t, store.Healthy)
 			eventually(t, "all are acknowledged", func() bool { _, open := y.count(); return open == 0 })
 			if err := e.push(t, message(t, "t", "last", 1, false), a.s); err != nil {
 				t.Errorf("publish: %v", err)

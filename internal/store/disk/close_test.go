@@ -19,7 +19,7 @@ func (a *answers) Done(uint64, error) { a.n.Add(1) }
 
 // TestCloseAnswers checks that every call of Publish during Close is completed.
 func TestCloseAnswers(t *testing.T) {
-	for range max(10, share(100)) {
+	for range max(10, sampleSize(100)) {
 		e := open(t, Options{Dir: "data", FS: vfs.NewMem()}, storetest.Limits{})
 		c := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 		m := message(t, "t", "x", 1, false)

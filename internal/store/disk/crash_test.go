@@ -291,7 +291,7 @@ func (w *world) ack(l *life) {
 // reopen compares the contents of fs with the expected ones, and continues with that store.
 func (w *world) reopen(fs vfs.FS) {
 	t := w.t
-	sound(t, "data", fs)
+	expectNoFaults(t, "data", fs)
 	e, err := Open(Options{Dir: "data", FS: fs, CacheBytes: 2000})
 	if err != nil {
 		t.Fatal(err)
@@ -378,7 +378,7 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 
 // TestCrash simulates power failures at random times. Unsynced data is lost completely or in part.
 func TestCrash(t *testing.T) {
-	for seed := range uint64(max(10, share(60))) {
+	for seed := range uint64(max(10, sampleSize(60))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 7))

@@ -47,7 +47,7 @@ func within(old, now any) bool {
 // TestOldStore reads a data directory of an earlier release.
 func TestOldStore(t *testing.T) {
 	dir := storetest.OldStore(t)
-	sum := sound(t, dir, nil)
+	sum := expectNoFaults(t, dir, nil)
 	if sum.Sessions != 4 || sum.Subscriptions != 6 || sum.Messages != 12 || sum.Queued != 25 || sum.Inbound != 1 ||
 		sum.Outbound != 2 || sum.Retained != 3 {
 		t.Errorf("%+v", sum)

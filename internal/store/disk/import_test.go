@@ -36,18 +36,18 @@ func newcomer(t *testing.T, yield func(any) error) error {
 	return nil
 }
 
-func furnished(t *testing.T) string {
+func populated(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	shut(e)
 	return dir
 }
 
 // TestImportAddsToAStore checks that the existing contents are unchanged and the new ones complete.
 func TestImportAddsToAStore(t *testing.T) {
-	dir := furnished(t)
+	dir := populated(t)
 	before := strings.SplitAfter(string(dumped(t, dir)), "\n")
 	for round := range 2 {
 		n, err := Import(t.Context(), dir, func(was Contents, yield func(any) error) error {
@@ -62,7 +62,7 @@ func TestImportAddsToAStore(t *testing.T) {
 		if want := (Restored{Sessions: 1, Subscriptions: 1, Messages: 3, Queued: 3, Retained: 2}); err != nil || round == 0 && n != want {
 			t.Fatalf("%+v, %v", n, err)
 		}
-		sound(t, dir, nil)
+		expectNoFaults(t, dir, nil)
 		after := string(dumped(t, dir))
 		for _, line := range before {
 			if !strings.Contains(after, line) && !strings.Contains(line, `"topic":"kept"`) {
@@ -105,7 +105,7 @@ func TestImportAddsToAStore(t *testing.T) {
 
 // TestImportAllOrNothing checks that an error or a kill during Import leaves the store unchanged.
 func TestImportAllOrNothing(t *testing.T) {
-	dir, killed := furnished(t), filepath.Join(t.TempDir(), "killed")
+	dir, killed := populated(t), filepath.Join(t.TempDir(), "killed")
 	before := string(dumped(t, dir))
 	broken := errors.New("broken")
 	_, err := Import(t.Context(), dir, func(_ Contents, yield func(any) error) error {

@@ -128,7 +128,7 @@ func fill(t testing.TB, fs vfs.FS) *Engine {
 // content returns the contents of the store as text, and everything that it reports as missing.
 func content(t testing.TB, fs vfs.FS) (text string, said string, err error) {
 	var b strings.Builder
-	words := new(safe)
+	words := new(logCollector)
 	o := Options{Dir: "data", FS: fs, Logger: slog.New(slog.NewTextHandler(words, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	e, err := Open(o)
 	if err != nil {
@@ -162,19 +162,19 @@ func content(t testing.TB, fs vfs.FS) (text string, said string, err error) {
 	return b.String(), words.String(), nil
 }
 
-// safe collects the log.
-type safe struct {
+// logCollector collects the log.
+type logCollector struct {
 	mu sync.Mutex
 	b  strings.Builder
 }
 
-func (s *safe) Write(p []byte) (int, error) {
+func (s *logCollector) Write(p []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.Write(p)
 }
 
-func (s *safe) String() string {
+func (s *logCollector) String() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.b.String()
@@ -218,7 +218,7 @@ func flipAll(t *testing.T, all, other files) {
 		if strings.HasSuffix(name, ".sst") { // Pebble needs some time to find the changed bit
 			places = 40
 		}
-		step := max(1, len(b)/share(places))
+		step := max(1, len(b)/sampleSize(places))
 		if step > 1 {
 			step |= 1
 		}
@@ -262,8 +262,8 @@ func TestTorn(t *testing.T) {
 	name := all.last(".log")
 	b := all[name]
 	starts := records(name, b)
-	starts = starts[len(starts)-max(4, share(12)):]
-	places := max(2, share(10))
+	starts = starts[len(starts)-max(4, sampleSize(12)):]
+	places := max(2, sampleSize(10))
 	old := bytes.Repeat([]byte("what an older log left "), len(b)/20) // the file was used before
 	for i, from := range starts {
 		want, said, err := content(t, all.write(t, name, b[:from]))
@@ -323,7 +323,7 @@ func records(name string, b []byte) (at []int) {
 func TestUnreadable(t *testing.T) {
 	fs := vfs.NewMem()
 	shut(fill(t, fs))
-	words := new(safe)
+	words := new(logCollector)
 	lost := map[store.Reason]int{}
 	o := Options{Dir: "data", FS: fs, CacheBytes: 1, Logger: slog.New(slog.NewTextHandler(words, nil)),
 		OnDrop: func(_ string, _ *packet.Publish, why store.Reason) { lost[why]++ }}

@@ -7,9 +7,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store"
 )
 
-// share returns how many of n similar cases a test tries: all in CI, and otherwise a sample. With the race detector it tries
+// sampleSize returns how many of n similar cases a test tries: all in CI, and otherwise a sample. With the race detector it tries
 // few, because such tests run again without it.
-func share(n int) int {
+func sampleSize(n int) int {
 	switch {
 	case raceEnabled:
 		return 1 + n/40

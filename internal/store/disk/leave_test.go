@@ -10,10 +10,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store/storetest"
 )
 
-// word is a Completer that can be waited for.
-type word chan error
+// waitableCompleter is a Completer that can be waited for.
+type waitableCompleter chan error
 
-func (w word) Done(_ uint64, err error) { w <- err }
+func (w waitableCompleter) Done(_ uint64, err error) { w <- err }
 
 // TestLeave checks that the result of a completed Detach or End survives a crash: the expiry, and that the will or the
 // session is removed.
@@ -33,7 +33,7 @@ func TestLeave(t *testing.T) {
 	for i := range 20 { // in different positions of a group
 		id := fmt.Sprint("detach", i)
 		c := claim(t, e, store.ClaimRequest{ClientID: id, Expiry: 100, Will: will})
-		w := make(word, 1)
+		w := make(waitableCompleter, 1)
 		if !c.s.Detach(7, i%2 == 0, w, 0) {
 			if err := <-w; err != nil {
 				t.Fatal(err)

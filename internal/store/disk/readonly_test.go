@@ -38,7 +38,7 @@ func refuseWrites(in vfs.FS) vfs.FS {
 func TestReadOnlyFileSystem(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	shut(e)
 	for _, locked := range []bool{true, false} {
 		if !locked {
@@ -47,7 +47,7 @@ func TestReadOnlyFileSystem(t *testing.T) {
 			}
 		}
 		in := refuseWrites(vfs.Default)
-		if sum := sound(t, dir, in); sum.Sessions != 2 {
+		if sum := expectNoFaults(t, dir, in); sum.Sessions != 2 {
 			t.Errorf("%+v", sum)
 		}
 		v, err := OpenView(dir, in)

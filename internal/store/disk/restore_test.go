@@ -37,7 +37,7 @@ func restore(t testing.TB, dump io.Reader) (string, Restored) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sound(t, dir, nil)
+	expectNoFaults(t, dir, nil)
 	return dir, n
 }
 
@@ -45,7 +45,7 @@ func restore(t testing.TB, dump io.Reader) (string, Restored) {
 func TestRestoreIsTheSame(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	shut(e)
 	for name, dir := range map[string]string{"today's": dir, "an earlier one": storetest.OldStore(t)} {
 		want := dumped(t, dir)
@@ -77,7 +77,7 @@ func TestRestoreOldDump(t *testing.T) {
 		"Windows":         strings.ReplaceAll(text, "\n", "\r\n"),
 		"empty lines":     "\n  \n" + strings.ReplaceAll(text, "\n", "\n\n"),
 		"no last newline": strings.TrimSpace(text),
-		"UTF-16":          wide(text),
+		"UTF-16":          toUTF16(text),
 	} {
 		dir, _ := restore(t, iotest.OneByteReader(strings.NewReader(changed)))
 		if got := dumped(t, dir); renumbered(got) != renumbered([]byte(text)) {
@@ -86,8 +86,8 @@ func TestRestoreOldDump(t *testing.T) {
 	}
 }
 
-// wide encodes text in UTF-16, as PowerShell does.
-func wide(text string) string {
+// toUTF16 encodes text in UTF-16, as PowerShell does.
+func toUTF16(text string) string {
 	b := []byte{0xFF, 0xFE}
 	for _, x := range utf16.Encode([]rune(text)) {
 		b = append(b, byte(x), byte(x>>8))
@@ -113,7 +113,7 @@ func TestRestoreRefuses(t *testing.T) {
 		{aSession + queued("")[:50], "line 2: its end is missing"},
 		{aSession + "client,topic\n", "line 2: it is not a JSON object"},
 		{aSession + "{\"type\":\"retained\",\"topic\":\"\xe4\"}", "line 2: it has characters that are not UTF-8"},
-		{wide(aSession)[2:], "line 1: it is not UTF-8 text"},
+		{toUTF16(aSession)[2:], "line 1: it is not UTF-8 text"},
 		{`{"type":"retained","topic":"a/#","qos":1,"received":"2026-01-02T03:04:05Z","payload":"x"}`, "line 1: "},
 		{`{"type":"retained","topic":"a","qos":1,"received":"yesterday","payload":"x"}`, `line 1: received: "yesterday"`},
 		{`{"type":"retained","topic":"a","qos":1,"received":"2026-01-02T03:04:05Z"}`, "line 1: a retained message needs a payload"},

@@ -130,7 +130,7 @@ func TestDumpDamagedTable(t *testing.T) {
 func TestDumpDamagedRecords(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	shut(e)
 	db, err := pebble.Open(dir, &pebble.Options{FormatMajorVersion: databaseFormat, Logger: discardLog{}})
 	if err != nil {

@@ -29,8 +29,8 @@ func eventually(t testing.TB, what string, f func() bool) {
 	}
 }
 
-// tight opens an engine on a file system with limited space.
-func tight(t testing.TB, fs vfs.FS, o Options) *Engine {
+// openWithLimitedSpace opens an engine on a file system with limited space.
+func openWithLimitedSpace(t testing.TB, fs vfs.FS, o Options) *Engine {
 	t.Helper()
 	o.Dir, o.FS, o.pause = "data", fs, time.Millisecond
 	if o.MinFreeBytes == 0 {
@@ -47,8 +47,8 @@ func tight(t testing.TB, fs vfs.FS, o Options) *Engine {
 	return e
 }
 
-// becomes waits for a state of the engine.
-func (e *Engine) becomes(t testing.TB, h store.Health) {
+// awaitState waits for a state of the engine.
+func (e *Engine) awaitState(t testing.TB, h store.Health) {
 	t.Helper()
 	eventually(t, "the store is "+h.String(), func() bool {
 		e.space.wake()
@@ -102,7 +102,7 @@ func TestDiskFull(t *testing.T) {
 	fs, log := limitfs.New(vfs.NewMem(), 100<<20), new(logged)
 	var mu sync.Mutex
 	var dropped []string
-	e := tight(t, fs, Options{Logger: slog.New(slog.NewTextHandler(log, nil)), OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
+	e := openWithLimitedSpace(t, fs, Options{Logger: slog.New(slog.NewTextHandler(log, nil)), OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
 		mu.Lock()
 		defer mu.Unlock()
 		dropped = append(dropped, fmt.Sprint(string(m.Topic()), " ", why))
@@ -117,7 +117,7 @@ func TestDiskFull(t *testing.T) {
 		}
 	}
 	fs.SetFree(1<<20 - 1)
-	e.becomes(t, store.Full)
+	e.awaitState(t, store.Full)
 	for what, err := range map[string]error{
 		"a target": e.push(t, message(t, "t", "2", 1, false), a.s),
 		"retained": e.push(t, message(t, "r/1", "2", 1, true)),
@@ -163,7 +163,7 @@ func TestDiskFull(t *testing.T) {
 		t.Errorf("delivered %q", got)
 	}
 	fs.SetLimit(100 << 20)
-	e.becomes(t, store.Healthy)
+	e.awaitState(t, store.Healthy)
 	if err := e.push(t, message(t, "t", "4", 1, false), a.s, b.s); err != nil {
 		t.Errorf("room again: %v", err)
 	}
@@ -174,7 +174,7 @@ func TestDiskFull(t *testing.T) {
 		}
 	}
 	shut(e)
-	e = tight(t, fs, Options{})
+	e = openWithLimitedSpace(t, fs, Options{})
 	if got := bodies(claim(t, e, store.ClaimRequest{ClientID: "b", Expiry: 100}).s); !slices.Equal(got, []string{"will", "4"}) {
 		t.Errorf("after a restart %q", got)
 	}
@@ -183,37 +183,37 @@ func TestDiskFull(t *testing.T) {
 // TestDiskFullHysteresis checks that slightly more free space than the minimum is not enough.
 func TestDiskFullHysteresis(t *testing.T) {
 	fs := limitfs.New(vfs.NewMem(), 100<<20)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	fs.SetFree(1<<20 - 1)
-	e.becomes(t, store.Full)
+	e.awaitState(t, store.Full)
 	fs.SetFree(1<<20 + 1<<18 - 1)
 	e.space.update()
 	if e.Stats().State != store.Full {
 		t.Error("it has recovered too early")
 	}
 	fs.SetFree(1<<20 + 1<<18)
-	e.becomes(t, store.Healthy)
+	e.awaitState(t, store.Healthy)
 }
 
-// patience is a DelayObserver.
-type patience struct {
+// delayRecorder is a DelayObserver.
+type delayRecorder struct {
 	done chan error
 	late chan struct{}
 }
 
-func (p *patience) Done(_ uint64, err error) { p.done <- err }
-func (p *patience) Delayed(uint64) {
+func (p *delayRecorder) Done(_ uint64, err error) { p.done <- err }
+func (p *delayRecorder) Delayed(uint64) {
 	select {
 	case p.late <- struct{}{}:
 	default:
 	}
 }
 
-// stick publishes a message while there is no space at all.
-func stick(t *testing.T, e *Engine, fs *limitfs.FS, s store.Session) *patience {
+// publishWithoutSpace publishes a message while there is no space at all.
+func publishWithoutSpace(t *testing.T, e *Engine, fs *limitfs.FS, s store.Session) *delayRecorder {
 	t.Helper()
 	fs.FailAfter(1)
-	p := &patience{make(chan error, 2), make(chan struct{}, 1)}
+	p := &delayRecorder{make(chan error, 2), make(chan struct{}, 1)}
 	if done, err := e.Publish(message(t, "t", "stuck", 2, false), []store.Target{{To: s, QoS: 1}},
 		store.Inbound{From: s, ID: 5}, p, 0); done {
 		t.Fatalf("publish: done, %v", err)
@@ -226,12 +226,12 @@ func stick(t *testing.T, e *Engine, fs *limitfs.FS, s store.Session) *patience {
 // callers are notified, and everything continues when there is space.
 func TestStuck(t *testing.T) {
 	fs := limitfs.New(vfs.NewMem(), 100<<20)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	if err := e.push(t, message(t, "t", "1", 1, false), a.s); err != nil {
 		t.Fatal(err)
 	}
-	p := stick(t, e, fs, a.s)
+	p := publishWithoutSpace(t, e, fs, a.s)
 	if _, err := fs.Stat("data/" + reserveName); err == nil {
 		t.Error("the reserve is there")
 	}
@@ -273,7 +273,7 @@ func TestStuck(t *testing.T) {
 	if err := await(t, released); err != nil {
 		t.Errorf("release: %v", err)
 	}
-	e.becomes(t, store.Healthy)
+	e.awaitState(t, store.Healthy)
 	if err := e.push(t, message(t, "t", "3", 1, false), a.s); err != nil {
 		t.Errorf("publish: %v", err)
 	}
@@ -289,19 +289,19 @@ func TestStuck(t *testing.T) {
 func TestStuckClose(t *testing.T) {
 	mem := vfs.NewCrashableMem()
 	fs := limitfs.New(mem, 100<<20)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	if err := e.push(t, message(t, "t", "1", 1, false), a.s); err != nil {
 		t.Fatal(err)
 	}
-	p := stick(t, e, fs, a.s)
+	p := publishWithoutSpace(t, e, fs, a.s)
 	if err := e.Close(timeoutContext()); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("close: %v", err)
 	}
 	if err := await(t, p.done); !errors.Is(err, ErrFailed) {
 		t.Errorf("publish: %v", err)
 	}
-	e = tight(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
+	e = openWithLimitedSpace(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
 	if got := bodies(claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100}).s); !slices.Equal(got, []string{"1"}) {
 		t.Errorf("after a restart %q", got)
 	}
@@ -310,7 +310,7 @@ func TestStuckClose(t *testing.T) {
 // TestSyncFindsNoRoom checks that nothing is acknowledged after a failed sync, even if the reason is a full disk.
 func TestSyncFindsNoRoom(t *testing.T) {
 	fs := limitfs.New(vfs.NewMem(), 100<<20)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	fs.FailSyncs(syscall.ENOSPC)
 	if err := e.push(t, message(t, "t", "1", 1, false), a.s); !errors.Is(err, ErrFailed) {
@@ -337,7 +337,7 @@ func TestTableSyncFails(t *testing.T) {
 		defer mu.Unlock()
 		return broken && strings.HasSuffix(name, ".sst")
 	}}
-	e := tight(t, fs, Options{MemTableBytes: 64 << 10})
+	e := openWithLimitedSpace(t, fs, Options{MemTableBytes: 64 << 10})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	mu.Lock()
 	broken = true
@@ -387,7 +387,7 @@ func (f *syncFile) SyncData() error {
 func TestHiddenQuota(t *testing.T) {
 	fs := limitfs.New(vfs.NewMem(), 100<<20)
 	fs.Hide(true)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	fs.SetFree(10_000)
 	big := strings.Repeat("x", 20_000)
@@ -403,7 +403,7 @@ func TestHiddenQuota(t *testing.T) {
 		t.Errorf("the state is %v", h)
 	}
 	fs.SetLimit(100 << 20)
-	e.becomes(t, store.Healthy)
+	e.awaitState(t, store.Healthy)
 	if err := e.push(t, message(t, "t", "small", 1, false), a.s); err != nil {
 		t.Error(err)
 	}
@@ -413,14 +413,14 @@ func TestHiddenQuota(t *testing.T) {
 func TestOpenOnAFullDisk(t *testing.T) {
 	mem := vfs.NewMem()
 	fs := limitfs.New(mem, 100<<20)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	if err := e.push(t, message(t, "t", "1", 1, false), a.s); err != nil {
 		t.Fatal(err)
 	}
 	shut(e)
 	fs.SetFree(0)
-	e = tight(t, fs, Options{})
+	e = openWithLimitedSpace(t, fs, Options{})
 	if h := e.Stats().State; h != store.Full {
 		t.Errorf("the state is %v", h)
 	}
@@ -447,7 +447,7 @@ func TestOpenOnAFullDisk(t *testing.T) {
 // error and does not make the disk count as full.
 func TestOtherDisk(t *testing.T) {
 	fs := limitfs.New(vfs.NewMem(), 100<<20)
-	e := tight(t, fs, Options{})
+	e := openWithLimitedSpace(t, fs, Options{})
 	fs.FailAfter(1)
 	if _, err := e.space.wrap().Create("database/x", vfs.WriteCategoryUnspecified); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("create: %v", err)
@@ -465,7 +465,7 @@ func TestNoRoomAnywhere(t *testing.T) {
 		last = 40
 	}
 	passed := 0
-	for n := 1; n <= last; n += 1 + n/max(2, share(20)) {
+	for n := 1; n <= last; n += 1 + n/max(2, sampleSize(20)) {
 		if !noRoomFrom(t, n) {
 			break
 		}
@@ -506,7 +506,7 @@ func (y *tally) count() (acked, open int) {
 func noRoomFrom(t *testing.T, n int) bool {
 	mem := vfs.NewCrashableMem()
 	fs := limitfs.New(mem, 1<<40)
-	e := tight(t, fs, Options{MemTableBytes: 64 << 10})
+	e := openWithLimitedSpace(t, fs, Options{MemTableBytes: 64 << 10})
 	a := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 	fs.FailAfter(n)
 	y, refused, made := new(tally), 0, uint64(0)
@@ -538,7 +538,7 @@ func noRoomFrom(t *testing.T, n int) bool {
 	if refused == 0 {
 		return false
 	}
-	e.becomes(t, store.Healthy)
+	e.awaitState(t, store.Healthy)
 	before, _ := y.count()
 	for range 100 {
 		publish()
@@ -548,7 +548,7 @@ func noRoomFrom(t *testing.T, n int) bool {
 		t.Fatalf("%d: %d acknowledged, then %d; %v", n, before, after, y.other)
 	}
 	acked := y.acked // in the order of publishing
-	again := tight(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
+	again := openWithLimitedSpace(t, mem.CrashClone(vfs.CrashCloneCfg{}), Options{})
 	var got []uint64
 	for _, s := range bodies(claim(t, again, store.ClaimRequest{ClientID: "a", Expiry: 100}).s) {
 		var k uint64

@@ -92,8 +92,8 @@ func TestStraggler(t *testing.T) {
 	}
 }
 
-// TestSubscriptionsGo checks that the subscriptions of an ended session are deleted, also after a restart.
-func TestSubscriptionsGo(t *testing.T) {
+// TestSubscriptionsAreDeleted checks that the subscriptions of an ended session are deleted, also after a restart.
+func TestSubscriptionsAreDeleted(t *testing.T) {
 	fs := vfs.NewMem()
 	e := open(t, Options{Dir: "data", FS: fs}, storetest.Limits{})
 	defer func() { shut(e) }()

@@ -21,8 +21,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// sound checks that a store has no faults.
-func sound(t testing.TB, dir string, in FS) Summary {
+// expectNoFaults checks that a store has no faults.
+func expectNoFaults(t testing.TB, dir string, in FS) Summary {
 	t.Helper()
 	sum, err := Check(context.Background(), dir, in, func(f Fault) { t.Errorf("%+v", f) })
 	if err != nil {
@@ -45,9 +45,9 @@ func faults(t testing.TB, dir string) string {
 	return strings.Join(all, "\n")
 }
 
-// furnish adds all kinds of records to a store: 300 messages for two sessions, one of them with QoS 2 messages in both
+// populate adds all kinds of records to a store: 300 messages for two sessions, one of them with QoS 2 messages in both
 // directions.
-func furnish(t testing.TB, e *Engine) {
+func populate(t testing.TB, e *Engine) {
 	t.Helper()
 	will := &store.Will{Msg: message(t, "will", "gone", 1, false), Delay: 5}
 	a, b := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100, Will: will}), claim(t, e,
@@ -99,12 +99,12 @@ func hashes(t testing.TB, dir string) string {
 	return b.String()
 }
 
-// TestLookingChangesNothing checks that check, dump, holders and backup do not modify any file, not even the log of a
+// TestInspectionChangesNothing checks that check, dump, holders and backup do not modify any file, not even the log of a
 // killed process.
-func TestLookingChangesNothing(t *testing.T) {
+func TestInspectionChangesNothing(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	killed := filepath.Join(t.TempDir(), "killed")
 	if err := os.CopyFS(killed, os.DirFS(dir)); err != nil { // the files after a SIGKILL
 		t.Fatal(err)
@@ -122,7 +122,7 @@ func TestLookingChangesNothing(t *testing.T) {
 	f.Close()
 	for _, dir := range []string{dir, killed} {
 		before := hashes(t, dir)
-		sum := sound(t, dir, nil)
+		sum := expectNoFaults(t, dir, nil)
 		if (sum.Torn > 0) != (dir == killed) {
 			t.Errorf("%d bytes are torn", sum.Torn)
 		}
@@ -149,7 +149,7 @@ func TestLookingChangesNothing(t *testing.T) {
 		if after := hashes(t, dir); after != before {
 			t.Errorf("before:\n%s\nafter:\n%s", before, after)
 		}
-		if copied := sound(t, to, nil); copied != sum {
+		if copied := expectNoFaults(t, to, nil); copied != sum {
 			t.Errorf("the copy has %+v, want %+v", copied, sum)
 		}
 	}
@@ -159,7 +159,7 @@ func TestLookingChangesNothing(t *testing.T) {
 func TestDump(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	shut(e)
 	v, err := OpenView(dir, nil)
 	if err != nil {
@@ -218,7 +218,7 @@ func TestDump(t *testing.T) {
 func TestCheckFindsBrokenReferences(t *testing.T) {
 	whole := t.TempDir()
 	e := open(t, Options{Dir: whole}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	shut(e)
 	for name, x := range map[string]struct {
 		harm func(b *pebble.Batch)
@@ -280,12 +280,12 @@ func mustRecord(id string) []byte {
 func TestCheckFindsFlippedBytes(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	if err := e.db.Flush(); err != nil {
 		t.Fatal(err)
 	}
 	shut(e)
-	sound(t, dir, nil)
+	expectNoFaults(t, dir, nil)
 	tables, _ := filepath.Glob(filepath.Join(dir, "*.sst"))
 	if len(tables) == 0 {
 		t.Fatal("there is no table")
@@ -294,7 +294,7 @@ func TestCheckFindsFlippedBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at := 0; at < len(text); at += 1 + len(text)/share(97) {
+	for at := 0; at < len(text); at += 1 + len(text)/sampleSize(97) {
 		bad := append([]byte(nil), text...)
 		bad[at] ^= 0x10
 		if err := os.WriteFile(tables[0], bad, 0o600); err != nil {
@@ -316,7 +316,7 @@ func TestCheckFindsFlippedBytes(t *testing.T) {
 func TestCheckFindsDamagedLogs(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})
-	furnish(t, e)
+	populate(t, e)
 	for _, pattern := range []string{"*.log", "MANIFEST-*"} {
 		killed := filepath.Join(t.TempDir(), "killed")
 		if err := os.CopyFS(killed, os.DirFS(dir)); err != nil {
@@ -426,7 +426,7 @@ func TestBackup(t *testing.T) {
 		}
 		close(stop)
 		run.Wait()
-		sound(t, to, nil)
+		expectNoFaults(t, to, nil)
 		if left, _ := filepath.Glob(filepath.Join(filepath.Dir(to), ".*")); len(left) > 0 {
 			t.Errorf("%v is left", left)
 		}
@@ -451,8 +451,8 @@ func TestBackup(t *testing.T) {
 	}
 }
 
-// TestDumpTellsWallTime sets the clock after the store was created.
-func TestDumpTellsWallTime(t *testing.T) {
+// TestDumpReportsWallTime sets the clock after the store was created.
+func TestDumpReportsWallTime(t *testing.T) {
 	dir, set := t.TempDir(), time.Duration(0)
 	wall := func() time.Time { return time.Now().Round(0).Add(set) }
 	c := clock.NewWith(wall)

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// mortal is a store that simulates a crash: after a number of commits, every commit fails.
-type mortal struct {
+// crashingStore is a store that simulates a crash: after a number of commits, every commit fails.
+type crashingStore struct {
 	client.Store
 	mu     sync.Mutex
 	left   int // commits until the crash; 0: no crash
@@ -20,28 +20,28 @@ type mortal struct {
 var errDead = errors.New("the client is dead")
 
 // dieIn makes the nth commit from now the last. The client does not learn whether it was stored.
-func (m *mortal) dieIn(n int, kept bool) {
+func (m *crashingStore) dieIn(n int, kept bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.left, m.after = n, kept
 }
 
-// stay cancels the crash. It returns true if the crash has already happened.
-func (m *mortal) stay() bool {
+// cancelCrash cancels the crash. It returns true if the crash has already happened.
+func (m *crashingStore) cancelCrash() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.left = 0
 	return m.failed
 }
 
-func (m *mortal) dead() bool {
+func (m *crashingStore) dead() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.failed
 }
 
 // Load implements client.Store.
-func (m *mortal) Load() (client.State, error) {
+func (m *crashingStore) Load() (client.State, error) {
 	s, err := m.Store.Load()
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -50,14 +50,14 @@ func (m *mortal) Load() (client.State, error) {
 }
 
 // messages returns the number of messages ever stored, as of the last Load.
-func (m *mortal) messages() uint32 {
+func (m *crashingStore) messages() uint32 {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.kept
 }
 
 // Commit implements client.Store.
-func (m *mortal) Commit(r []client.Record) error {
+func (m *crashingStore) Commit(r []client.Record) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.left > 0 {
