@@ -152,14 +152,18 @@ func TestAllocations(t *testing.T) {
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			f := newFlow(t, x)
-			for range 2000 { // until pools and windows have reached their size
+			rounds := 2000
+			if x.targets > 1 && !thorough() {
+				rounds = 200 // each target costs a system call
+			}
+			for range rounds { // until pools and windows have reached their size
 				f.once(t)
 			}
 			want := 0.0
 			if x.q > 0 {
 				want = 2
 			}
-			if got := testing.AllocsPerRun(2000, func() { f.once(t) }); got > want {
+			if got := testing.AllocsPerRun(rounds, func() { f.once(t) }); got > want {
 				t.Errorf("%v allocations a message, want at most %v", got, want)
 			}
 		})

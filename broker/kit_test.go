@@ -310,11 +310,12 @@ func pub(m packet.Message, id uint16) *packet.Publish {
 // eventually waits until f returns true.
 func eventually(t testing.TB, what string, f func() bool) {
 	t.Helper()
-	for end := time.Now().Add(patience); !f(); {
-		if time.Now().After(end) {
+	for begin := time.Now(); !f(); {
+		waited := time.Since(begin)
+		if waited > patience {
 			t.Fatalf("%s: never", what)
 		}
-		time.Sleep(time.Millisecond)
+		time.Sleep(time.Millisecond + min(waited/50, 9*time.Millisecond)) // long waits poll less often
 	}
 }
 

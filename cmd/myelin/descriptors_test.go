@@ -32,6 +32,9 @@ func TestFewDescriptors(t *testing.T) {
 		limit, clients int
 	}{{"auto", 256, 500}, {"goroutine", 256, 500}, {"auto", 1024, 1200}} {
 		t.Run(fmt.Sprint(x.io, " ", x.limit), func(t *testing.T) {
+			if x.clients > 1000 && os.Getenv("CI") == "" {
+				t.Skip("the largest case runs with CI=1")
+			}
 			dir := t.TempDir()
 			b := startWithFileLimit(t, dir, x.io, x.limit)
 			keeper := mqtt.Options{ClientID: "keeper", SessionExpiry: time.Hour, NoReconnect: true}
