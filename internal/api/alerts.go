@@ -15,16 +15,17 @@ import (
 
 // AlertInfo is a pending or firing alert.
 type AlertInfo struct {
-	Rule     string    `json:"rule"`
-	Probe    string    `json:"probe"`
-	Severity string    `json:"severity"`
-	State    string    `json:"state" doc:"pending or firing."`
-	Since    time.Time `json:"since"`
-	Told     time.Time `json:"told,omitzero" doc:"Time of the last notification."`
-	Quiet    bool      `json:"quiet" doc:"No notifications are sent, because it is silenced, its probe is in maintenance, or another alert explains it."`
-	Cause    string    `json:"cause,omitempty" doc:"Why it fires."`
-	Fires    time.Time `json:"fires_at,omitzero" wide:"1" doc:"When a pending alert fires, if its condition stays true."`
-	Notified []string  `json:"notified,omitempty" wide:"1" doc:"Names of the notifiers that reported it. deliveries shows the results."`
+	Rule        string    `json:"rule"`
+	Probe       string    `json:"probe"`
+	Severity    string    `json:"severity"`
+	State       string    `json:"state" doc:"pending or firing."`
+	Since       time.Time `json:"since"`
+	Told        time.Time `json:"told,omitzero" doc:"Time of the last notification."`
+	Quiet       bool      `json:"quiet" doc:"No notifications are sent, because it is silenced, its probe is in maintenance, or another alert explains it."`
+	Cause       string    `json:"cause,omitempty" doc:"Why it fires."`
+	Fires       time.Time `json:"fires_at,omitzero" wide:"1" doc:"When a pending alert fires, if its condition stays true."`
+	Notified    []string  `json:"notified,omitempty" wide:"1" doc:"Names of the notifiers that reported it. deliveries shows the results."`
+	Undelivered []string  `json:"undelivered,omitempty" wide:"1" doc:"Those of notified that lack the last notification: it waits, fails or was given up."`
 	// The reason for Quiet.
 	Reason string    `json:"quiet_reason,omitempty" wide:"1" doc:"Why no notifications are sent: silence, maintenance or alert (another one explains it)."`
 	Until  time.Time `json:"quiet_until,omitzero" wide:"1" doc:"End of the silence."`
@@ -37,6 +38,7 @@ func alerts(_ context.Context, s *Server, _ *none) (Page[AlertInfo], error) {
 	if err != nil {
 		return page, err
 	}
+	undelivered := m.Alerts.Undelivered()
 	for _, a := range m.Alerts.Alerts() {
 		why := m.Alerts.Muted(a.Key)
 		x := AlertInfo{
@@ -53,7 +55,7 @@ func alerts(_ context.Context, s *Server, _ *none) (Page[AlertInfo], error) {
 			By:       why.Cause,
 		}
 		if a.Firing() {
-			x.State, x.Notified = alert.Firing, a.To
+			x.State, x.Notified, x.Undelivered = alert.Firing, a.To, undelivered[a.Key]
 		} else if !x.Quiet {
 			x.Fires = a.Since.Add(m.Alerts.FiresAfter(a.Rule))
 		}

@@ -25,6 +25,7 @@ type ProblemInfo struct {
 	Cause       string            `json:"cause"`
 	Hint        string            `json:"hint,omitempty" wide:"1" doc:"What to do."`
 	Notified    []string          `json:"notified,omitempty" doc:"Names of the notifiers that reported it. deliveries shows the results."`
+	Undelivered []string          `json:"undelivered,omitempty" doc:"Those of notified that lack the last notification: it waits, fails or was given up."`
 	At          time.Time         `json:"notified_at,omitzero" wide:"1" doc:"Time of the last notification."`
 	Quiet       bool              `json:"quiet" wide:"1" doc:"No notifications are sent, because the probe is in maintenance, or each of its alerts is silenced or explained by another one."`
 	Alerts      []string          `json:"alerts,omitempty" wide:"1" doc:"Names of the firing alerts."`
@@ -47,9 +48,14 @@ func problems(_ context.Context, s *Server, _ *none) (Page[ProblemInfo], error) 
 			firing[a.Probe] = append(firing[a.Probe], a)
 		}
 	}
-	now := time.Now()
+	now, undelivered := time.Now(), m.Alerts.Undelivered()
 	for _, x := range m.Monitor.States() {
 		if p, is := problemWith(&x, firing[x.Probe], now, m.Alerts.Quiet); is {
+			for _, a := range firing[x.Probe] {
+				p.Undelivered = append(p.Undelivered, undelivered[a.Key]...)
+			}
+			slices.Sort(p.Undelivered)
+			p.Undelivered = slices.Compact(p.Undelivered)
 			page.Items = append(page.Items, p)
 		}
 	}

@@ -123,7 +123,7 @@ func TestState(t *testing.T) {
 		t.Errorf("readyz before Serve: %s %s", a.Status, body)
 	}
 	s.o.Broker.Close()
-	if a, body := ask(t, "GET", "http://"+at+"/readyz"); a.StatusCode != 503 || !strings.Contains(body, "shuts down") {
+	if a, body := ask(t, "GET", "http://"+at+"/readyz"); a.StatusCode != 503 || !strings.Contains(body, "shutting down") {
 		t.Errorf("readyz after Close: %s %s", a.Status, body)
 	}
 }

@@ -33,7 +33,11 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
 
   await page.goto(String((await nodes[0].ctl('open')).match(/http\S+/)?.[0]))
   await page.locator('.rail a[href="#/cluster"]').click()
-  await shows('All 3 nodes are ready', 'n0 (this one) ready', 'other settings: monitor.config, queue.max_messages')
+  await shows(
+    'All 3 nodes are ready',
+    'n0 (this one) ready',
+    'other settings: monitor.config, queue.max_messages',
+  )
   await shows('runs the monitor', 'can take over the monitor')
   await until('a drain begins', () => nodes[0].ctl('cluster', 'drain', 'n2').then(() => true)) // not during an election
   await shows('2 of 3 nodes are ready', 'n2 drained')

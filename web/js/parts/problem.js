@@ -121,6 +121,14 @@ const places = (all, which, hour) => [
 
 /** @param {Problem} it @param {Page} page */
 function told(it, page) {
+  if (it.undelivered?.length) {
+    const reached = it.notified?.filter((way) => !it.undelivered?.includes(way)) ?? []
+    return [
+      reached.length > 0 && ['Notified: ', h('span.name', name(reached.join(', '))), '. '],
+      'Not delivered so far: ',
+      h('span.name', name(it.undelivered.join(', '))),
+    ]
+  }
   if (it.notified?.length)
     return [
       'Notified: ',

@@ -160,7 +160,8 @@ const age = (at, page) => (page.now.getTime() - new Date(at).getTime()) / 1000
 
 /** Who was notified, and why notifications stopped or have not begun. @param {Alert} it @param {Page} page */
 function who(it, page) {
-  const names = it.notified?.length ? h('span.name', name(it.notified.join(', '))) : 'nobody'
+  const reached = it.notified?.filter((way) => !it.undelivered?.includes(way))
+  const names = reached?.length ? h('span.name', name(reached.join(', '))) : 'nobody'
   const why =
     it.quiet_reason === 'silence'
       ? ['silenced until ', time(it.quiet_until ?? page.now, page.now)]
@@ -171,7 +172,11 @@ function who(it, page) {
           : it.fires_at
             ? ['fires at ', time(it.fires_at, page.now), ' if it lasts']
             : !it.notified?.length && 'no notifier is configured'
-  return [names, why && h('small.soft', why)]
+  return [
+    names,
+    it.undelivered && h('small.soft', 'not delivered so far: ', name(it.undelivered.join(', '))),
+    why && h('small.soft', why),
+  ]
 }
 
 /** The objective with the least budget comes first. @param {Objective} a @param {Objective} b */

@@ -71,5 +71,8 @@ function row(it) {
 function monitor(role) {
   if (role === 'runs') return 'runs the monitor'
   if (role === 'standby') return h('span.soft', 'can take over the monitor')
-  return state('warning', role === 'failed' ? 'cannot start the monitor' : 'has no current copy of the monitor’s history')
+  return state(
+    'warning',
+    role === 'failed' ? 'cannot start the monitor' : 'has no current copy of the monitor’s history',
+  )
 }
