@@ -67,6 +67,9 @@ func (g *Group) Serve(ctx context.Context, o Options) error {
 	defer rounds.Stop()
 	for ctx.Err() == nil {
 		v := g.view()
+		if !v.best(named(c.unreadable)).Open { // it has gone, and its history counts again when it returns
+			c.unreadable = ""
+		}
 		if own := v.best(named(g.net.Name())); f.monitor != nil {
 			c.run(own, v)
 		} else {

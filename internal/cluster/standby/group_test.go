@@ -61,7 +61,7 @@ func (n *node) record(word string) {
 }
 
 func (n *node) Request(ctx context.Context, to, kind string, data []byte) ([]byte, error) {
-	if n.w.brokenLink.Load() == min(n.name, to)+max(n.name, to) {
+	if n.w.brokenLink.Load() == min(n.name, to)+max(n.name, to) || kind == kindCopy && n.w.noCopies.Load() {
 		return nil, errors.New("the link is broken")
 	}
 	return n.Node.Request(ctx, to, kind, data)
@@ -120,6 +120,7 @@ type world struct {
 	nodes      []*node
 	starts     atomic.Int32
 	brokenLink atomic.Value // the names of two nodes
+	noCopies   atomic.Bool
 }
 
 // stopped runs a test with three nodes that have not started.
@@ -278,6 +279,23 @@ func TestAStaleMajorityDoesNotWin(t *testing.T) {
 		a.start()
 		w.after(5, "a").have("12", a, b, c)
 		b.kept("1 stale")
+	})
+}
+
+func TestALongHistoryReturnsAfterABrokenFirstCopy(t *testing.T) {
+	stopped(t, func(w *world, a, b, c *node) {
+		a.record("long")
+		w.start(a)
+		w.after(8, "a").noCopies.Store(true)
+		w.start(b, c)
+		w.after(2, "a")
+		a.kill()
+		w.noCopies.Store(false)
+		w.after(10, "b")
+		b.record("short")
+		a.start()
+		w.after(5, "a").have("long", a, b, c)
+		b.kept("short")
 	})
 }
 
