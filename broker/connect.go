@@ -215,7 +215,7 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		return packet.ServerUnavailable, "server shuts down"
 	case c.b.redirection.Load() != nil:
 		return c.b.redirection.Load().code(), errRedirecting.Error()
-	case c.b.load.now() >= Busy:
+	case c.b.load.now() >= Busy && !c.isLeaf(): // its backlog may be what fills the memory
 		return packet.ServerBusy, "server is busy: " + c.b.load.reason()
 	case u.HasAuthMethod && t.opts.Authenticator == nil: // [MQTT-4.12.0-1]
 		return packet.BadAuthenticationMethod, "authentication method " + strconv.Quote(u.AuthMethod) + " is not supported"

@@ -21,7 +21,7 @@ const leafListener = "leaf"
 // LeafSession is the durable session "$leaf", in which a leaf keeps messages for its cluster. It is meant for
 // `myelin serve`; see docs/leaf.md. Its methods must not be called concurrently. It differs from other sessions:
 //
-//   - Only Dial connects to it. Authentication, access rules and quotas do not apply.
+//   - Only Dial connects to it. Authentication, access rules and quotas do not apply, and a busy broker accepts it.
 //   - It never expires, and only the limits for all queues together apply to its queue.
 //   - It also queues retained messages with QoS 0. It sends all that it has queued with at least QoS 1.
 type LeafSession struct {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/dial"
@@ -53,7 +54,7 @@ func leafOptions(c config.Config) (o leaf.Options, err error) {
 	if len(o.Out)+len(o.In) == 0 {
 		o.Out = []string{"#"}
 	}
-	switch o.StateTopic {
+	switch strings.ToLower(o.StateTopic) {
 	case "":
 		o.StateTopic = o.Prefix + "leaf/" + o.Name + "/state"
 	case "off":
@@ -64,7 +65,7 @@ func leafOptions(c config.Config) (o leaf.Options, err error) {
 
 func leafCredentials(l config.Leaf) (password []byte, t *tls.Config, err error) {
 	if l.PasswordFile != "" {
-		if password, err = os.ReadFile(l.PasswordFile); err == nil {
+		if password, err = readable.File(l.PasswordFile, 1<<20); err == nil {
 			password, err = readable.Text(password)
 		}
 		if err != nil {
@@ -72,6 +73,9 @@ func leafCredentials(l config.Leaf) (password []byte, t *tls.Config, err error) 
 		}
 		if password = bytes.TrimRight(password, "\r\n"); len(password) == 0 || len(password) > 65535 {
 			return nil, nil, fmt.Errorf("leaf.password_file: %s must contain a password of 1 to 65,535 bytes", l.PasswordFile)
+		}
+		if bytes.ContainsAny(password, "\r\n") {
+			return nil, nil, fmt.Errorf("leaf.password_file: %s has more than one line; it must contain only the password", l.PasswordFile)
 		}
 	}
 	files := dial.TLSFiles{Cert: l.Cert, Key: l.Key}

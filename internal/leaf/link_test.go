@@ -189,6 +189,19 @@ func TestTheLocalSessionBelongsToTheLink(t *testing.T) {
 	}
 }
 
+// The backlog may be what fills the memory, and only the line can free it.
+func TestABusyLeafStillForwards(t *testing.T) {
+	t.Parallel()
+	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
+	there, l := hub.watch("up"), edge.open(Options{}, hub.url)
+	edge.publish("up", 1, "kept")
+	_, _, err := edge.Reload(broker.Options{NoListeners: true, MaxMemory: 1})
+	check(t, err)
+	eventually(t, "the leaf is busy", func() bool { return edge.Stats().Load >= broker.Busy })
+	run(t, l)
+	there.expect("kept")
+}
+
 func TestOtherSettingsAfterARestart(t *testing.T) {
 	t.Parallel()
 	o := broker.Options{DataDir: t.TempDir()}

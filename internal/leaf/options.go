@@ -52,9 +52,12 @@ func (o *Options) Check() error {
 	}
 	checkFilters := func(key string, filters []string) {
 		for _, filter := range filters {
-			if f, err := topic.ParseFilter(filter); err != nil {
+			switch f, err := topic.ParseFilter(filter); {
+			case strings.Contains(filter, ","): // commas separate the addresses of leaf.join, so this is probably a list
+				bad("%s: %q has a comma; write a list or repeat the flag, and use + for a level with a comma", key, filter)
+			case err != nil:
 				bad("%s: %q: %w", key, filter, err)
-			} else if f.Share != "" || strings.HasPrefix(filter, "$SYS/") {
+			case f.Share != "" || strings.HasPrefix(filter, "$SYS/"):
 				bad("%s: %q: a leaf forwards neither shared subscriptions nor $SYS", key, filter)
 			}
 		}

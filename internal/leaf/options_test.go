@@ -17,6 +17,7 @@ func TestCheck(t *testing.T) {
 		"leaf.out":         {Out: []string{"#/a"}},
 		"shared":           {In: []string{"$share/g/a"}},
 		"overlap":          {In: []string{"a/+", "+/b"}},
+		"comma":            {Out: []string{"a/b,c/#"}},
 	} {
 		if err := o.Check(); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "secret") {
 			t.Errorf("got %v, want %q", err, want)
