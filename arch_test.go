@@ -440,22 +440,29 @@ func TestSizeBudget(t *testing.T) {
 	}
 }
 
-// maxWidth is the longest line of code, in columns; a tab counts as 4.
-const maxWidth = 140
+// The longest lines of code and of comments, in columns. A tab counts as 4.
+const (
+	maxWidth        = 140
+	maxCommentWidth = 120
+)
 
-// TestLineWidth: lines of code fit on a screen. Exempt are tests, generated files, and lines that cannot be broken or
-// read better whole: struct tags, raw strings, and rows of tables.
+// TestLineWidth checks that lines fit on a screen. It skips generated files, and lines that cannot be broken or read
+// better whole: struct tags, raw strings, and rows of tables.
 func TestLineWidth(t *testing.T) {
 	for _, files := range packages(t) {
-		for _, f := range files.code {
+		for _, f := range slices.Concat(files.code, files.tests) {
 			if ast.IsGenerated(f.syntax) {
 				continue
 			}
 			exempt := exemptLines(f)
 			for i, line := range strings.Split(string(f.text), "\n") {
 				width := utf8.RuneCountInString(line) + 3*strings.Count(line, "\t")
-				if width > maxWidth && !exempt[i+1] {
-					t.Errorf("%s:%d has %d columns, the limit is %d", f.name, i+1, width, maxWidth)
+				limit := maxWidth
+				if strings.HasPrefix(strings.TrimSpace(line), "// ") {
+					limit = maxCommentWidth
+				}
+				if width > limit && !exempt[i+1] {
+					t.Errorf("%s:%d has %d columns, the limit is %d", f.name, i+1, width, limit)
 				}
 			}
 		}

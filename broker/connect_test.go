@@ -44,9 +44,9 @@ func TestUsernameAsClientID(t *testing.T) {
 	}
 }
 
-// TestAssignedIdentifiersTellNothing checks that assigned identifiers do not reveal those of other
+// TestAssignedIdentifiersAreUnpredictable checks that assigned identifiers do not reveal those of other
 // clients, whose sessions could be taken over.
-func TestAssignedIdentifiersTellNothing(t *testing.T) {
+func TestAssignedIdentifiersAreUnpredictable(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
 	seen := map[string]bool{}

@@ -303,7 +303,7 @@ type Holder struct {
 
 func queues(_ context.Context, s *Server, in *queuesIn) (Queues, error) {
 	if in.Limit < 0 || in.Limit > 10_000 {
-		return Queues{}, badRequest("limit: wants 0 to 10000", "")
+		return Queues{}, badRequest("limit: expected 0 to 10000", "")
 	}
 	order := broker.ByBytes
 	if in.Sort == "messages" {

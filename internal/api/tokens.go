@@ -54,7 +54,7 @@ func parseTokens(file string, text []byte) (all []Token, err error) {
 		}
 		parts := strings.Split(s, ":")
 		if len(parts) != 3 {
-			return nil, fmt.Errorf("%s:%d: wants NAME:ROLE:HASH", file, n)
+			return nil, fmt.Errorf("%s:%d: expected NAME:ROLE:HASH", file, n)
 		}
 		t := Token{Name: parts[0]}
 		if t.Role, err = ParseRole(parts[1]); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestStands checks that a client stays connected as long as its credentials are valid.
-func TestStands(t *testing.T) {
+// TestStillValid checks that a client stays connected as long as its credentials are valid.
+func TestStillValid(t *testing.T) {
 	const first, second = "an-example-secret-of-more-than-32-bytes", "another-example-secret-of-32-bytes-and-more"
 	ada, eve := "ada:"+newHash([]byte("one"))+"\n", "eve:"+newHash([]byte("one"))+"\n"
 	users, keys := write(t, "users", ada+eve), write(t, "keys", first)

@@ -16,9 +16,9 @@ func TestCheckDomain(t *testing.T) {
 	}
 }
 
-// TestChallengeIsNobody checks that an authority's challenge connection is not mistaken for a client. It has no client
+// TestAChallengeIsNoClient checks that an authority's challenge connection is not mistaken for a client. It has no client
 // certificate, whatever the listener requires.
-func TestChallengeIsNobody(t *testing.T) {
+func TestAChallengeIsNoClient(t *testing.T) {
 	w := newWorld(t)
 	issuer, err := NewIssuer(IssuerOptions{Domains: []string{"a.example", "b.example"}, Cache: w.path("acme"), Logger: w.o.Logger})
 	if err != nil {

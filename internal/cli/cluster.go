@@ -28,7 +28,7 @@ func clusterCommand() *cobra.Command {
 		Example: "  myelin cluster secret cluster.secret",
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return usage("myelin cluster secret wants the name of a file", "write `myelin cluster secret cluster.secret`")
+				return usage("myelin cluster secret needs the name of a file", "write `myelin cluster secret cluster.secret`")
 			}
 			if err := writeSecret(args[0]); err != nil {
 				return err

@@ -42,7 +42,7 @@ func splitAddresses(list string) []string { return strings.Fields(strings.Replac
 func checkAddress(name, v string) (what, hint string) {
 	_, port, err := net.SplitHostPort(v)
 	if n, bad := strconv.ParseUint(port, 10, 16); v != "" && (err != nil || bad != nil || n == 0) {
-		return name + ": wants host:port, got " + fault.Quote(v), "write an address such as node1.example.org:7883"
+		return name + ": expected host:port, got " + fault.Quote(v), "write an address such as node1.example.org:7883"
 	}
 	return "", ""
 }

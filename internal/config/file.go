@@ -46,16 +46,6 @@ func (l *loader) document(name string) *yaml.Node {
 	return root
 }
 
-// UTF8 returns the text of a file as UTF-8 without a byte-order mark. It accepts UTF-8 and UTF-16; another encoding is a
-// fault.
-func UTF8(name string, file []byte) ([]byte, Faults) {
-	text, err := readable.Text(file)
-	if e, ok := errors.AsType[*readable.Encoding](err); ok {
-		return nil, Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
-	}
-	return text, nil
-}
-
 // file reads the settings of one file.
 type file struct {
 	*loader

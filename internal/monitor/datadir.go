@@ -7,8 +7,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
 // defaultData is the default folder of the history.
@@ -28,12 +28,12 @@ func (c *Config) Covered() (time.Duration, error) { return series.Covered(c.Data
 // DataIn returns the folder of the history from a monitor's configuration without validating the file. ok is false
 // if it is another kind of file, such as a broker's configuration.
 func DataIn(name string, text []byte) (dir string, ok bool) {
-	text, wrong := config.UTF8(name, text)
+	root, _ := yamlfile.Parse(name, text, maxFile)
 	var file struct {
 		Data            string    `yaml:"data"`
 		Probes, Modules yaml.Node `yaml:",omitempty"`
 	}
-	if len(wrong) > 0 || yaml.Unmarshal(text, &file) != nil || file.Probes.Kind == 0 && file.Modules.Kind == 0 {
+	if root == nil || root.Decode(&file) != nil || file.Probes.Kind == 0 && file.Modules.Kind == 0 {
 		return "", false
 	}
 	return dataFolder(name, file.Data), true
