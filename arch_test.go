@@ -20,11 +20,9 @@ import (
 
 const module = "github.com/myelin-mqtt/myelin"
 
-// layers says what a package may import besides the standard library: packages
-// of this module by folder, and other modules' by prefix. A package that is not
-// here fails the test; so does an arrow that points upwards. The last row that
-// is the package's folder, or a parent of it, counts. packages_test.go makes the
-// table in ARCHITECTURE.md of it.
+// layers says what a package may import besides the standard library: packages of this module by folder, and other
+// modules' by prefix. A package that is not here fails the test; so does an arrow that points upwards. The last row
+// that is the package's folder, or a parent of it, counts. packages_test.go makes the table in ARCHITECTURE.md of it.
 var layers = []struct {
 	folder string
 	may    []string
@@ -161,7 +159,10 @@ var layers = []struct {
 var public = []string{"packet", "topic", "broker", "client", "encryption"}
 
 // pure packages have no clock, no goroutine and no I/O.
-var pure = []string{"packet", "topic", "internal/ids", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/traffic", "internal/wire/dissect", "internal/wire/hextext"}
+var pure = []string{
+	"packet", "topic", "internal/ids", "internal/qos", "internal/quota", "internal/route",
+	"internal/session", "internal/traffic", "internal/wire/dissect", "internal/wire/hextext",
+}
 
 // overBudget lists the files and functions that may exceed the length limit, each with its reason. A key is
 // "broker/publish.go" or "broker/publish.go:publish".
@@ -223,8 +224,7 @@ func layer(folder string) (may []string, known bool) {
 func allowed(imported string, may []string) bool {
 	if own, ours := strings.CutPrefix(imported, module+"/"); ours {
 		return slices.ContainsFunc(may, func(m string) bool {
-			// Only folders whose packages stand apart name themselves, and mean
-			// all below them.
+			// Only folders whose packages stand apart name themselves, and mean all below them.
 			return own == m || (m == "test" || m == "internal/bench") && strings.HasPrefix(own, m+"/")
 		})
 	}
@@ -261,11 +261,12 @@ func TestPurePackages(t *testing.T) {
 	}
 }
 
-// TestDurationsCountElapsedTime checks that the broker and the client measure durations with internal/clock. People and NTP
-// can set the wall clock.
+// TestDurationsCountElapsedTime checks that the broker and the client measure durations with internal/clock. People and
+// NTP can set the wall clock.
 func TestDurationsCountElapsedTime(t *testing.T) {
 	for folder, files := range packages(t) {
-		if !slices.Contains([]string{"broker", "client", "internal/transport", "internal/auth", "internal/store"}, folder) && !strings.HasPrefix(folder, "internal/store/") {
+		if !slices.Contains([]string{"broker", "client", "internal/transport", "internal/auth", "internal/store"}, folder) &&
+			!strings.HasPrefix(folder, "internal/store/") {
 			continue
 		}
 		for _, f := range files.code {
@@ -289,13 +290,14 @@ func TestDurationsCountElapsedTime(t *testing.T) {
 
 // globalState lists the files that may have a mutable package variable, each with its reason.
 var globalState = map[string]string{
-	"internal/cluster/mesh/timers.go":      "NATS keeps its election timers in variables of its package",
-	"internal/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of who owns each; built for tests only",
-	"internal/store/storetest/run.go":      "tokens that no two calls of one process share; imported by tests only",
+	"internal/cluster/mesh/timers.go": "NATS keeps its election timers in variables of its package",
+	"internal/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
+		"who owns each; built for tests only",
+	"internal/store/storetest/run.go": "tokens that no two calls of one process share; imported by tests only",
 }
 
-// TestNoGlobalState checks that no function changes a package variable, that no such variable has a mutable type, and that
-// no code runs before main. Tests are exempt.
+// TestNoGlobalState checks that no function changes a package variable, that no such variable has a mutable type, and
+// that no code runs before main. Tests are exempt.
 func TestNoGlobalState(t *testing.T) {
 	for folder, files := range packages(t) {
 		if folder == "cmd/myelin" {
@@ -512,9 +514,9 @@ func tableRows(f file, table *ast.CompositeLit) (rows []int) {
 
 var citation = regexp.MustCompile(`\[(MQTT3?)-(\d[\d.-]*-\d+)\]`)
 
-// TestCitations checks that every statement that the code cites exists. [MQTT-x] is a statement of MQTT 5.0, or of 3.1.1 if
-// 5.0 has none with that number; [MQTT3-x] is one of 3.1.1. That standard misprints 3.8.3-4 as 3-8.3-4, so both forms are
-// accepted.
+// TestCitations checks that every statement that the code cites exists. [MQTT-x] is a statement of MQTT 5.0, or of
+// 3.1.1 if 5.0 has none with that number; [MQTT3-x] is one of 3.1.1. That standard misprints 3.8.3-4 as 3-8.3-4, so
+// both forms are accepted.
 func TestCitations(t *testing.T) {
 	list, err := os.ReadFile("testdata/statements.txt")
 	if err != nil {
@@ -598,8 +600,8 @@ func (f file) imports(t *testing.T) []string {
 	return all
 }
 
-// packages returns this module's packages, by folder. Modules of their own, such
-// as test/interop, follow their own rules.
+// packages returns this module's packages, by folder. Modules of their own, such as test/interop, follow their own
+// rules.
 func packages(t *testing.T) map[string]pkg {
 	t.Helper()
 	all, err := parsePackages()

@@ -9,9 +9,9 @@ import (
 	"testing"
 )
 
-// TestRaceDetectorHidesNoTest checks tools/test.sh, which runs some packages without the race detector, and some tests a
-// second time without it. Packages of the first kind start no goroutine, and their tests that do run with it, too. A test
-// that does less with the race detector is of the second kind.
+// TestRaceDetectorHidesNoTest checks tools/test.sh, which runs some packages without the race detector, and some tests
+// a second time without it. Packages of the first kind start no goroutine, and their tests that do run with it, too. A
+// test that does less with the race detector is of the second kind.
 func TestRaceDetectorHidesNoTest(t *testing.T) {
 	without := strings.Fields(scriptVariable(t, "without_race"))
 	again, againIn := regexp.MustCompile(scriptVariable(t, "again")), strings.Fields(scriptVariable(t, "again_in"))
@@ -36,7 +36,8 @@ func TestRaceDetectorHidesNoTest(t *testing.T) {
 			for _, d := range f.syntax.Decls {
 				fn, ok := d.(*ast.FuncDecl)
 				if ok && startsGoroutine(fn) && !(strings.Contains(fn.Name.Name, "Concurrent") && slices.Contains(concurrentIn, folder)) {
-					t.Errorf("%s: %s starts a goroutine: name it Concurrent, and add %s to concurrent_in in tools/test.sh", f.at(fn.Pos()), fn.Name.Name, folder)
+					t.Errorf("%s: %s starts a goroutine: name it Concurrent, and add %s to concurrent_in in tools/test.sh",
+						f.at(fn.Pos()), fn.Name.Name, folder)
 				}
 			}
 		}

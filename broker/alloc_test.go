@@ -15,8 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// feeder passes packets to the handler from the test's goroutine, like the loop of a connection
-// whose socket is silent.
+// feeder passes packets to the handler from the test's goroutine, like the loop of a connection whose socket is silent.
 type feeder struct {
 	r  *running
 	h  *handler
@@ -128,8 +127,8 @@ func (f *flow) once(tb testing.TB) {
 	f.tt.Flush()
 }
 
-// TestAllocations limits the allocations of the message path: none for QoS 0, at most two for a QoS
-// 1 or 2 PUBLISH with any number of subscribers, and none for an acknowledgement.
+// TestAllocations limits the allocations of the message path: none for QoS 0, at most two for a QoS 1 or 2 PUBLISH with
+// any number of subscribers, and none for an acknowledgement.
 func TestAllocations(t *testing.T) {
 	skipOnDisk(t)
 	if raceEnabled {
@@ -188,8 +187,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// BenchmarkFeed measures the broker's work for one delivery, with acknowledgements and one write
-// per turn.
+// BenchmarkFeed measures the broker's work for one delivery, with acknowledgements and one write per turn.
 func BenchmarkFeed(b *testing.B) {
 	for _, x := range []shape{
 		{name: "p2p-q0-v4", pub: 4, sub: 4, targets: 1},

@@ -6,15 +6,15 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Authenticator decides who may connect. Auth is called for each CONNECT, and for each AUTH packet
-// of an enhanced authentication. It must return immediately, and call done exactly once, from any
-// goroutine, before or after it returns. Until then nothing is read from the client.
+// Authenticator decides who may connect. Auth is called for each CONNECT, and for each AUTH packet of an enhanced
+// authentication. It must return immediately, and call done exactly once, from any goroutine, before or after it
+// returns. Until then nothing is read from the client.
 type Authenticator interface {
 	Auth(r *AuthRequest, done func(AuthAnswer))
 }
 
-// DelayReporter is an Authenticator that can tell how long clients currently wait for an answer.
-// The broker asks several times a second, and uses it for its Load.
+// DelayReporter is an Authenticator that can tell how long clients currently wait for an answer. The broker asks
+// several times a second, and uses it for its Load.
 type DelayReporter interface {
 	Authenticator
 	Wait() time.Duration
@@ -35,8 +35,8 @@ type AuthRequest struct {
 
 // AuthAnswer is the answer to an AuthRequest.
 type AuthAnswer struct {
-	// Code is packet.Success, a failure, or packet.ContinueAuthentication. The latter sends Data to
-	// the client, and waits for its AUTH packet [MQTT-4.12.0-2].
+	// Code is packet.Success, a failure, or packet.ContinueAuthentication. The latter sends Data to the client, and
+	// waits for its AUTH packet [MQTT-4.12.0-2].
 	Code packet.Reason
 	// Data is sent in the AUTH or CONNACK packet of an enhanced authentication.
 	Data []byte
@@ -46,14 +46,12 @@ type AuthAnswer struct {
 	Username string
 	// State is passed to the next step.
 	State any
-	// Grant becomes Client.Grant. It can tell the Authorizer what the credentials allow. The broker
-	// does not use it.
+	// Grant becomes Client.Grant. It can tell the Authorizer what the credentials allow. The broker does not use it.
 	Grant any
-	// Proof becomes Client.Proof. It can remind a Revalidator why the client was accepted. The
-	// broker does not use it.
+	// Proof becomes Client.Proof. It can remind a Revalidator why the client was accepted. The broker does not use it.
 	Proof any
-	// Expires is when the credentials expire. The client is disconnected then, with reason code
-	// 0xA0, unless it has authenticated again. Zero: never.
+	// Expires is when the credentials expire. The client is disconnected then, with reason code 0xA0, unless it has
+	// authenticated again. Zero: never.
 	Expires time.Time
 }
 
@@ -64,17 +62,16 @@ type Action uint8
 const (
 	Publish Action = iota
 	Subscribe
-	// Receive means that a message is about to be delivered to the client. Only a ReadFilter gets
-	// it. The answer applies to all messages with this topic until Epoch changes, unless Once is
-	// set. Later counts as Deny. Access must not call the broker, and Client.TLS returns nil.
+	// Receive means that a message is about to be delivered to the client. Only a ReadFilter gets it. The answer
+	// applies to all messages with this topic until Epoch changes, unless Once is set. Later counts as Deny. Access
+	// must not call the broker, and Client.TLS returns nil.
 	Receive
 )
 
 // Decision is the answer of an Authorizer.
 type Decision uint8
 
-// The decisions. After Later the client is paused until done is called. Then the same question is
-// asked again.
+// The decisions. After Later the client is paused until done is called. Then the same question is asked again.
 const (
 	Deny Decision = iota
 	Allow
@@ -83,25 +80,23 @@ const (
 
 // Authorizer decides who may publish and subscribe to which topics.
 //
-// The broker remembers that a client may publish to a topic until the client uses another topic or
-// Epoch changes. It asks again for all subscriptions when a session is resumed, when a client
-// authenticates again, and at Broker.Reauthorize. For a will it also asks when the will is
-// published, if Epoch has changed.
+// The broker remembers that a client may publish to a topic until the client uses another topic or Epoch changes. It
+// asks again for all subscriptions when a session is resumed, when a client authenticates again, and at
+// Broker.Reauthorize. For a will it also asks when the will is published, if Epoch has changed.
 type Authorizer interface {
-	// Access must return immediately. If it does not know the answer, it returns Later, and calls
-	// done when it does. It must not keep q.
+	// Access must return immediately. If it does not know the answer, it returns Later, and calls done when it does. It
+	// must not keep q.
 	Access(q *AccessRequest, done func()) Decision
 	// Epoch returns a new number whenever the rules change.
 	Epoch() uint32
 }
 
-// UnknownGrant is the Grant of a client that has not connected since the broker was started, if it
-// had a Grant before. An Authorizer gets it when the will of such a client is due. The will was
-// allowed when the client connected.
+// UnknownGrant is the Grant of a client that has not connected since the broker was started, if it had a Grant before.
+// An Authorizer gets it when the will of such a client is due. The will was allowed when the client connected.
 type UnknownGrant struct{}
 
-// RoleProvider is an Authorizer that knows the roles of users, for Quota.Roles. They may only
-// change together with Epoch.
+// RoleProvider is an Authorizer that knows the roles of users, for Quota.Roles. They may only change together with
+// Epoch.
 type RoleProvider interface {
 	Authorizer
 	Roles(username string) []string
@@ -113,8 +108,8 @@ type AccessRequest struct {
 	Action Action
 	// Topic is a topic name, or for Subscribe a topic filter without $share and the share name.
 	Topic string
-	// QoS is what the client asks for. To grant a subscription with a lower QoS, the Authorizer
-	// lowers it [MQTT-3.8.4-7].
+	// QoS is what the client asks for. To grant a subscription with a lower QoS, the Authorizer lowers it
+	// [MQTT-3.8.4-7].
 	QoS    packet.QoS
 	Retain bool
 
@@ -122,7 +117,6 @@ type AccessRequest struct {
 	Rule string
 	// Once makes the answer apply to this message only.
 	Once bool
-	// Work is the number of rules that were checked. A client that causes much work has to take
-	// turns with others.
+	// Work is the number of rules that were checked. A client that causes much work has to take turns with others.
 	Work int
 }

@@ -275,8 +275,8 @@ func TestUnknownDecisionDenies(t *testing.T) {
 	}
 }
 
-// TestAccessRulesAreAskedOnce checks that the broker waits for a late answer, and does not ask
-// again because of other events on the connection.
+// TestAccessRulesAreAskedOnce checks that the broker waits for a late answer, and does not ask again because of other
+// events on the connection.
 func TestAccessRulesAreAskedOnce(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestBackup starts a broker from a copy that was made under load. It must have everything that was
-// acknowledged before.
+// TestBackup starts a broker from a copy that was made under load. It must have everything that was acknowledged
+// before.
 func TestBackup(t *testing.T) {
 	t.Parallel()
 	for _, durability := range []string{"fsync", "async"} {

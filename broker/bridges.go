@@ -7,9 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A bridge reports whether it is connected with a retained message and a will to
-// $SYS/broker/connection/NAME/state. Every client may do so for its own client identifier, because
-// MQTT 5 bridges do not say that they are bridges.
+// A bridge reports whether it is connected with a retained message and a will to $SYS/broker/connection/NAME/state.
+// Every client may do so for its own client identifier, because MQTT 5 bridges do not say that they are bridges.
 const (
 	bridgePrefix = "$SYS/broker/connection/"
 	bridgeSuffix = "/state"
@@ -39,8 +38,8 @@ func (c *conn) onBridgeState(t *worker, p *packet.Publish, v sess.Verdict) error
 	return nil
 }
 
-// setBridgeState retains and publishes the state with the broker's own topics. It returns false if
-// there are too many bridges.
+// setBridgeState retains and publishes the state with the broker's own topics. It returns false if there are too many
+// bridges.
 func (t *worker) setBridgeState(p *packet.Publish) bool {
 	name := string(p.Topic())
 	if _, known := t.b.sys.Get(name); !known && t.b.bridges.Add(1) > maxBridges {
@@ -51,8 +50,8 @@ func (t *worker) setBridgeState(p *packet.Publish) bool {
 	return true
 }
 
-// asBridge adds the options to an MQTT 3.x bridge's subscriptions that MQTT 5 bridges ask for: No
-// Local and Retain As Published.
+// asBridge adds the options to an MQTT 3.x bridge's subscriptions that MQTT 5 bridges ask for: No Local and Retain As
+// Published.
 func asBridge(filters []packet.Subscription) {
 	for i := range filters {
 		f := &filters[i]

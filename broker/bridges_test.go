@@ -46,8 +46,7 @@ func TestBridgeState(t *testing.T) {
 	})
 }
 
-// TestBridgeStateOfOthers checks that a client may publish its own state below $SYS, but nothing
-// else there.
+// TestBridgeStateOfOthers checks that a client may publish its own state below $SYS, but nothing else there.
 func TestBridgeStateOfOthers(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -85,8 +84,7 @@ func TestBridgeStateNeedsTheRight(t *testing.T) {
 	}
 }
 
-// TestBridgeStatesAreBounded checks that many client identifiers do not fill the memory with
-// states.
+// TestBridgeStatesAreBounded checks that many client identifiers do not fill the memory with states.
 func TestBridgeStatesAreBounded(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -112,8 +110,7 @@ func TestBridgeStatesAreBounded(t *testing.T) {
 	}
 }
 
-// TestBridgeDelivery checks that a bridge gets messages with their original RETAIN flag, and not
-// its own messages.
+// TestBridgeDelivery checks that a bridge gets messages with their original RETAIN flag, and not its own messages.
 func TestBridgeDelivery(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -137,8 +134,8 @@ func TestBridgeDelivery(t *testing.T) {
 	})
 }
 
-// TestOldDevices checks identifiers over 23 bytes, which MQTT 3.1 devices use, and a Remaining
-// Length with a fixed number of bytes.
+// TestOldDevices checks identifiers over 23 bytes, which MQTT 3.1 devices use, and a Remaining Length with a fixed
+// number of bytes.
 func TestOldDevices(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -73,14 +73,13 @@ type Broker struct {
 var (
 	// ErrClosed is returned by calls on a broker that is shutting down or has ended.
 	ErrClosed = errors.New("broker is closed")
-	// ErrQuota is returned by Publish if the message is refused: a subscriber's queue is full and
-	// the policy is Refuse, or the disk is full.
+	// ErrQuota is returned by Publish if the message is refused: a subscriber's queue is full and the policy is Refuse,
+	// or the disk is full.
 	ErrQuota = store.ErrQuota
 )
 
-// New creates a broker and loads its data directory. The listeners are opened by Serve. A broker
-// that is not served has to be closed, because New starts goroutines. If options are invalid, the
-// error lists all of them.
+// New creates a broker and loads its data directory. The listeners are opened by Serve. A broker that is not served has
+// to be closed, because New starts goroutines. If options are invalid, the error lists all of them.
 func New(o Options) (*Broker, error) {
 	if err := o.Validate(); err != nil {
 		return nil, fmt.Errorf("check options: %w", err)
@@ -188,11 +187,10 @@ func (b *Broker) Addresses() []string {
 	return urls
 }
 
-// Serve opens the listeners of the options and runs the broker until ctx is done. Then it stops
-// accepting connections, ends those that exist, and closes what is left after
-// Options.ShutdownGrace. It normally returns when all goroutines of the broker have ended. If an
-// Authorizer, an event function or the disk blocks one of them, Serve logs that and returns a few
-// seconds after the grace time. It can be called once.
+// Serve opens the listeners of the options and runs the broker until ctx is done. Then it stops accepting connections,
+// ends those that exist, and closes what is left after Options.ShutdownGrace. It normally returns when all goroutines
+// of the broker have ended. If an Authorizer, an event function or the disk blocks one of them, Serve logs that and
+// returns a few seconds after the grace time. It can be called once.
 func (b *Broker) Serve(ctx context.Context) error {
 	switch {
 	case b.isClosed():
@@ -237,8 +235,8 @@ func (b *Broker) Serve(ctx context.Context) error {
 	return nil
 }
 
-// closeTime is how long the shutdown waits for the broker's own goroutines, and for the store if
-// the connections have used up the grace time. Everything that was acknowledged is stored already.
+// closeTime is how long the shutdown waits for the broker's own goroutines, and for the store if the connections have
+// used up the grace time. Everything that was acknowledged is stored already.
 const closeTime = time.Second
 
 // drain ends all connections, and waits for that during the grace time.
@@ -274,8 +272,8 @@ func (b *Broker) drain() {
 	b.closeStore(max(time.Until(end), closeTime))
 }
 
-// Close shuts the broker down in the same way as the end of Serve's context does, and waits for it.
-// It may be called more than once.
+// Close shuts the broker down in the same way as the end of Serve's context does, and waits for it. It may be called
+// more than once.
 func (b *Broker) Close() {
 	b.closing.Do(func() {
 		b.apiCalls.Lock()
@@ -285,8 +283,8 @@ func (b *Broker) Close() {
 	})
 }
 
-// Disconnect ends a client's connection. MQTT 5 clients get the reason code. It returns false if
-// the client is not connected.
+// Disconnect ends a client's connection. MQTT 5 clients get the reason code. It returns false if the client is not
+// connected.
 func (b *Broker) Disconnect(clientID string, code packet.Reason) bool {
 	return b.disconnectHere(clientID, code) || b.cluster != nil && b.cluster.Disconnect(clientID, code)
 }

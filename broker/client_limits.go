@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Bounds are limits for one client. Each has the same meaning as the field of Options with its
-// name, and the lower of the two applies. 0 means that only Options limit it.
+// Bounds are limits for one client. Each has the same meaning as the field of Options with its name, and the lower of
+// the two applies. 0 means that only Options limit it.
 type Bounds struct {
 	MaxPacketSize     int
 	MaxKeepAlive      uint16

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// boundsOfTwo returns options with one quota for a user and another for all others. For some limits
-// Options are higher, for others lower.
+// boundsOfTwo returns options with one quota for a user and another for all others. For some limits Options are higher,
+// for others lower.
 func boundsOfTwo() Options {
 	return Options{
 		SysInterval: -1, MaxKeepAlive: 100, MaxSessionExpiry: 1000, MaxInflight: 9, MaxTopicLevels: 4,
@@ -22,8 +22,7 @@ func boundsOfTwo() Options {
 	}
 }
 
-// TestBoundsAreAnnounced checks that MQTT 5 clients are told the lower limit of Options and their
-// quota.
+// TestBoundsAreAnnounced checks that MQTT 5 clients are told the lower limit of Options and their quota.
 func TestBoundsAreAnnounced(t *testing.T) {
 	t.Parallel()
 	r := start(t, boundsOfTwo())
@@ -71,8 +70,8 @@ func TestLimitsOf(t *testing.T) {
 	}
 }
 
-// TestBoundsOfUsers checks that exceeding a limit is refused with the code of the standard, and
-// that other users are not affected.
+// TestBoundsOfUsers checks that exceeding a limit is refused with the code of the standard, and that other users are
+// not affected.
 func TestBoundsOfUsers(t *testing.T) {
 	t.Parallel()
 	r := start(t, boundsOfTwo())
@@ -137,8 +136,8 @@ func TestBoundsOfInflight(t *testing.T) {
 	expect[*packet.Publish](small)
 }
 
-// TestBoundsAfterReload checks that limits that are not announced change immediately, while others
-// stay as the CONNACK promised.
+// TestBoundsAfterReload checks that limits that are not announced change immediately, while others stay as the CONNACK
+// promised.
 func TestBoundsAfterReload(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -171,8 +170,8 @@ func (r *roles) Roles(user string) []string {
 	return nil
 }
 
-// TestQuotaOfRoles checks that a quota for a role follows changes of the rules, and that a user's
-// own quota comes first.
+// TestQuotaOfRoles checks that a quota for a role follows changes of the rules, and that a user's own quota comes
+// first.
 func TestQuotaOfRoles(t *testing.T) {
 	t.Parallel()
 	rules := new(roles)

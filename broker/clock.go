@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
-// now returns the time that all limits and timeouts of the broker use, in Unix nanoseconds. Unlike
-// the wall clock it never jumps; see package clock.
+// now returns the time that all limits and timeouts of the broker use, in Unix nanoseconds. Unlike the wall clock it
+// never jumps; see package clock.
 func (b *Broker) now() int64 {
 	if at := b.testNow.Load(); at != 0 {
 		return at
@@ -19,8 +19,7 @@ func (b *Broker) now() int64 {
 // wall converts a result of now to the wall clock's time.
 func (b *Broker) wall(at int64) time.Time { return b.clock.Wall(at) }
 
-// wallSecond is wall for a time in Unix seconds. It returns the same second each time, unless the
-// wall clock is set.
+// wallSecond is wall for a time in Unix seconds. It returns the same second each time, unless the wall clock is set.
 func (b *Broker) wallSecond(at uint32) time.Time {
 	return b.wall(int64(at)*1e9 + 5e8).Truncate(time.Second)
 }

@@ -118,8 +118,7 @@ func (v validUntil) Auth(_ *AuthRequest, done func(AuthAnswer)) {
 	done(AuthAnswer{Expires: time.Time(v)})
 }
 
-// TestCredentialsEndByTheWallClock checks that credentials expire at a time of the wall clock, as
-// tokens do.
+// TestCredentialsEndByTheWallClock checks that credentials expire at a time of the wall clock, as tokens do.
 func TestCredentialsEndByTheWallClock(t *testing.T) {
 	t.Parallel()
 	m := new(machine)

@@ -10,12 +10,12 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// In a cluster the store has all sessions, and the broker only those whose clients are connected to
-// it. It takes a session from the store at the CONNECT, and forgets it when the connection ends. The
-// store finds the subscribers that get a message with QoS 1 or 2, and the broker those with QoS 0.
+// In a cluster the store has all sessions, and the broker only those whose clients are connected to it. It takes a
+// session from the store at the CONNECT, and forgets it when the connection ends. The store finds the subscribers that
+// get a message with QoS 1 or 2, and the broker those with QoS 0.
 
-// NewNode is New for a node of a cluster, whose store open returns. It is for `myelin serve`, and
-// other modules cannot use it.
+// NewNode is New for a node of a cluster, whose store open returns. It is for `myelin serve`, and other modules cannot
+// use it.
 func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, error) {
 	o.openCluster = open
 	return New(o)
@@ -51,8 +51,8 @@ func (k *storeSink) Evict() { k.c.signal(sigEvict) }
 // HungUp implements store.ClusterSink.
 func (k *storeSink) HungUp() bool { return k.c.io.HungUp() }
 
-// refuseGivenUp refuses a CONNECT whose client has hung up, if it would evict a client that has not.
-// A node that has stalled finds several attempts of one client, and reads them in any order.
+// refuseGivenUp refuses a CONNECT whose client has hung up, if it would evict a client that has not. A node that has
+// stalled finds several attempts of one client, and reads them in any order.
 func (c *conn) refuseGivenUp(t *worker) error {
 	if owner := c.b.registry.connected(c.connect.id); owner != nil && c.io.HungUp() && !owner.io.HungUp() {
 		return c.refuseConnect(t, packet.ServerUnavailable, "the client has hung up, and has another connection")
@@ -92,14 +92,14 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// awaitsSubscription reports whether a PUBLISH or PINGREQ has to wait for an earlier SUBSCRIBE. Clients
-// send a request without waiting for the SUBACK, and would miss the response.
+// awaitsSubscription reports whether a PUBLISH or PINGREQ has to wait for an earlier SUBSCRIBE. Clients send a request
+// without waiting for the SUBACK, and would miss the response.
 func (c *conn) awaitsSubscription() bool {
 	return c.b.cluster != nil && c.calls != nil && c.calls.subscribes > 0
 }
 
-// distributeInCluster is distribute for a node of a cluster. A message that goes through the store
-// comes back to deliverArrivals, on every node.
+// distributeInCluster is distribute for a node of a cluster. A message that goes through the store comes back to
+// deliverArrivals, on every node.
 func (t *worker) distributeInCluster(m *publication) (outcome, error) {
 	if t.forwarder == nil {
 		t.forwarder = t.b.cluster.NewForwarder()

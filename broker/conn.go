@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// conn is one network connection. Only its owner in transport uses it. Other goroutines may
-// use io, the atomic fields, and the methods whose comments say so.
+// conn is one network connection. Only its owner in transport uses it. Other goroutines may use io, the atomic fields,
+// and the methods whose comments say so.
 type conn struct {
 	b       *Broker
 	io      *transport.Conn
@@ -75,8 +75,7 @@ const (
 	flagTapped                                 // the packet that waits was reported to the taps
 )
 
-// closeError ends a connection on the broker's decision. Everything that the client has to be told
-// has been sent.
+// closeError ends a connection on the broker's decision. Everything that the client has to be told has been sent.
 type closeError struct {
 	code    packet.Reason
 	text    string
@@ -90,8 +89,7 @@ func (e *closeError) Error() string {
 	return e.text + ": " + e.code.String()
 }
 
-// Is makes a shutdown match transport.ErrServerClosed, so that WebSocket clients get the status
-// "going away".
+// Is makes a shutdown match transport.ErrServerClosed, so that WebSocket clients get the status "going away".
 func (e *closeError) Is(target error) bool {
 	return target == transport.ErrServerClosed && e.code == packet.ServerShuttingDown
 }
@@ -200,8 +198,8 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 	}
 }
 
-// withoutDup clears the DUP flag that MQTT 3.1 allows on a repeated PUBREL, SUBSCRIBE or
-// UNSUBSCRIBE. Later versions reject it.
+// withoutDup clears the DUP flag that MQTT 3.1 allows on a repeated PUBREL, SUBSCRIBE or UNSUBSCRIBE. Later versions
+// reject it.
 func withoutDup(first byte) byte {
 	switch packet.Type(first >> 4) {
 	case packet.PUBREL, packet.SUBSCRIBE, packet.UNSUBSCRIBE:
@@ -213,15 +211,14 @@ func withoutDup(first byte) byte {
 }
 
 const (
-	// maxStoreCalls is how many subscription changes and PUBRELs of one client may wait for the
-	// store.
+	// maxStoreCalls is how many subscription changes and PUBRELs of one client may wait for the store.
 	maxStoreCalls = 1024
 	// maxPendingAcks is how many acknowledgements to one client may wait for the store.
 	maxPendingAcks = 4096
 )
 
-// pauseIfCongested stops reading from a client that does not read the broker's answers, and from
-// one that sends faster than the store can work. This bounds what waits for one client.
+// pauseIfCongested stops reading from a client that does not read the broker's answers, and from one that sends faster
+// than the store can work. This bounds what waits for one client.
 func (c *conn) pauseIfCongested(t *worker) error {
 	switch {
 	case c.state != stOnline:
@@ -245,8 +242,8 @@ func (c *conn) congestionOver(t *worker) bool {
 		(c.s.in == nil || c.s.in.Waiting() < maxPendingAcks/2)
 }
 
-// wakeWhenDrained wakes the connection when its out-queue is empty. If the queue is empty already,
-// the client waits for the store, which wakes the connection itself.
+// wakeWhenDrained wakes the connection when its out-queue is empty. If the queue is empty already, the client waits for
+// the store, which wakes the connection itself.
 func (c *conn) wakeWhenDrained() {
 	if c.io.Queued() > 0 {
 		c.io.NotifyDrained()
@@ -303,8 +300,8 @@ func (c *conn) onPingreq(t *worker, b []byte, hdr int) error {
 	return nil
 }
 
-// failMalformed ends the connection because of a packet that cannot be parsed, with the reason code
-// that the error carries.
+// failMalformed ends the connection because of a packet that cannot be parsed, with the reason code that the error
+// carries.
 func (c *conn) failMalformed(t *worker, b []byte, err error) error {
 	code, text := packet.MalformedPacket, err.Error()
 	var e *packet.Error
@@ -317,8 +314,8 @@ func (c *conn) failMalformed(t *worker, b []byte, err error) error {
 	return c.fail(t, code, text)
 }
 
-// fail ends the connection because the client broke the protocol. MQTT 5 clients are told why.
-// [MQTT-4.13.1-1], [MQTT-3.14.0-1]
+// fail ends the connection because the client broke the protocol. MQTT 5 clients are told why. [MQTT-4.13.1-1],
+// [MQTT-3.14.0-1]
 func (c *conn) fail(t *worker, code packet.Reason, text string) error {
 	if c.state != stOnline {
 		return c.refuseConnect(t, code, text)
@@ -329,8 +326,8 @@ func (c *conn) fail(t *worker, code packet.Reason, text string) error {
 	return c.disconnect(t, code, text)
 }
 
-// endConnection ends the connection of a client that has kept to the protocol, but cannot be served
-// further. MQTT 5 clients are told why. Use fail for a packet that the standard forbids.
+// endConnection ends the connection of a client that has kept to the protocol, but cannot be served further. MQTT 5
+// clients are told why. Use fail for a packet that the standard forbids.
 func (c *conn) endConnection(t *worker, code packet.Reason, text string) error {
 	c.b.log.Warn("connection ended",
 		"client", c.s.ClientID(), "address", c.io.RemoteAddr(), "code", code.String(), "err", text)
@@ -457,8 +454,7 @@ func (c *conn) describe() *Client {
 	return i
 }
 
-// sharedClient returns the same Client each time, which has room for what the broker remembers
-// about it.
+// sharedClient returns the same Client each time, which has room for what the broker remembers about it.
 func (c *conn) sharedClient() *Client {
 	if i := c.client.Load(); i != nil && i.authorizerDone != nil {
 		return i

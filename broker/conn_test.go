@@ -12,8 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestOutQueueOfAnswersIsBounded checks that the broker stops reading from a client that does not
-// read its answers.
+// TestOutQueueOfAnswersIsBounded checks that the broker stops reading from a client that does not read its answers.
 func TestOutQueueOfAnswersIsBounded(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
@@ -44,8 +43,8 @@ func TestOutQueueOfAnswersIsBounded(t *testing.T) {
 	}
 }
 
-// TestCongestionEndsWhereMoreIsQueuedMeanwhile checks that the broker reads from a congested client
-// again, even if more is queued just when the client has read everything.
+// TestCongestionEndsWhereMoreIsQueuedMeanwhile checks that the broker reads from a congested client again, even if more
+// is queued just when the client has read everything.
 func TestCongestionEndsWhereMoreIsQueuedMeanwhile(t *testing.T) {
 	t.Parallel()
 	const big, more = 16 << 20, 5000
@@ -82,8 +81,7 @@ func TestCongestionEndsWhereMoreIsQueuedMeanwhile(t *testing.T) {
 	read(2)
 }
 
-// TestKeepAliveOfAClientThatDoesNotRead checks that the keep alive ends the connection of a client
-// that only sends.
+// TestKeepAliveOfAClientThatDoesNotRead checks that the keep alive ends the connection of a client that only sends.
 func TestKeepAliveOfAClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// onConnect checks a CONNECT, and reserveSlot (descriptors.go) counts the client. Then advanceConnect
-// takes the connection from state to state until it is online:
+// onConnect checks a CONNECT, and reserveSlot (descriptors.go) counts the client. Then advanceConnect takes the
+// connection from state to state until it is online:
 //
 //	state              functions                      they wait for
 //	stAuthenticating   authenticated                  the Authenticator
@@ -28,9 +28,9 @@ import (
 //	stOpeningSession   goOnline                       the store, and the Authorizer for the subscriptions
 //	                                                  (reauthorize.go)
 //
-// A function that has to wait returns transport.ErrPaused, and is called again when the connection is
-// woken. When the wait is over, it starts what the next state waits for. A function that refuses the
-// client calls refuseConnect (refuse.go), which gives back the session.
+// A function that has to wait returns transport.ErrPaused, and is called again when the connection is woken. When the
+// wait is over, it starts what the next state waits for. A function that refuses the client calls refuseConnect
+// (refuse.go), which gives back the session.
 
 // pendingConnect is what a connection needs from its CONNECT until its CONNACK.
 type pendingConnect struct {
@@ -86,8 +86,8 @@ var (
 
 const otherUsersSession = "the session of this client identifier belongs to another user"
 
-// newPendingConnect returns an empty pendingConnect. Together with recycle it saves an allocation
-// for each CONNECT that does not have to wait.
+// newPendingConnect returns an empty pendingConnect. Together with recycle it saves an allocation for each CONNECT that
+// does not have to wait.
 func (t *worker) newPendingConnect() *pendingConnect {
 	u := t.spareConnect
 	t.spareConnect = nil
@@ -148,8 +148,7 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 	return c.advanceOrPause(t)
 }
 
-// identify determines the client identifier and the user name, from the client's certificate if the
-// listener says so.
+// identify determines the client identifier and the user name, from the client's certificate if the listener says so.
 func (c *conn) identify(u *pendingConnect) (packet.Reason, string) {
 	u.id = u.ClientID
 	if err := c.checkTrust(); err != nil { // the TLS handshake may be some time ago
@@ -170,8 +169,8 @@ func (c *conn) identify(u *pendingConnect) (packet.Reason, string) {
 	return packet.Success, ""
 }
 
-// mayOmitID reports whether the standard allows the client to send an empty client identifier.
-// [MQTT-3.1.3-6], [MQTT3-3.1.3-7]
+// mayOmitID reports whether the standard allows the client to send an empty client identifier. [MQTT-3.1.3-6],
+// [MQTT3-3.1.3-7]
 func (u *pendingConnect) mayOmitID() bool {
 	return u.Version >= packet.V5 || u.Version == packet.V311 && u.CleanStart
 }
@@ -364,8 +363,8 @@ func (c *conn) userTag(t *worker) uint32 {
 	return c.b.userTag(c.connect.Username)
 }
 
-// requestSession asks the registry for the session. If another connection has it, that one is
-// disconnected, and this one waits.
+// requestSession asks the registry for the session. If another connection has it, that one is disconnected, and this
+// one waits.
 func (c *conn) requestSession() {
 	u := c.connect
 	if s := c.b.registry.acquire(u.id, c, newSession); s != nil {
@@ -390,9 +389,9 @@ func (c *conn) openSession(t *worker) error {
 	return c.claimSession(t, s, userStored)
 }
 
-// settleOldSession does what is due before the client continues its session: the expirer may be late,
-// after a restart for example. It replaces a session that has expired or that the client does not
-// want. userStored means that the store knows whose session it is.
+// settleOldSession does what is due before the client continues its session: the expirer may be late, after a restart
+// for example. It replaces a session that has expired or that the client does not want. userStored means that the store
+// knows whose session it is.
 func (c *conn) settleOldSession(t *worker, s *session) (_ *session, userStored bool, err error) {
 	u := c.connect
 	willDue, sessionDue := s.dueTimes()
@@ -534,8 +533,8 @@ func (c *conn) countConnected() {
 	}
 }
 
-// successConnack returns the CONNACK of success. It has the properties that differ from the
-// protocol's defaults, and always the Maximum Packet Size.
+// successConnack returns the CONNACK of success. It has the properties that differ from the protocol's defaults, and
+// always the Maximum Packet Size.
 func (c *conn) successConnack(t *worker) *packet.Connack {
 	u := c.connect
 	a := &t.connack
@@ -578,8 +577,8 @@ func (c *conn) sendConnack(t *worker, sessionPresent bool) {
 	*a = packet.Connack{}
 }
 
-// attach connects the session to this connection: messages go to it from now on, beginning with
-// those that the last connection has not acknowledged.
+// attach connects the session to this connection: messages go to it from now on, beginning with those that the last
+// connection has not acknowledged.
 func (c *conn) attach(t *worker, s *session) {
 	u := c.connect
 	s.expiry.Store(u.agreedExpiry)

@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestUsernameAsClientID checks that the user name replaces the client identifier, and that clients
-// without one are refused.
+// TestUsernameAsClientID checks that the user name replaces the client identifier, and that clients without one are
+// refused.
 func TestUsernameAsClientID(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -44,8 +44,8 @@ func TestUsernameAsClientID(t *testing.T) {
 	}
 }
 
-// TestAssignedIdentifiersAreUnpredictable checks that assigned identifiers do not reveal those of other
-// clients, whose sessions could be taken over.
+// TestAssignedIdentifiersAreUnpredictable checks that assigned identifiers do not reveal those of other clients, whose
+// sessions could be taken over.
 func TestAssignedIdentifiersAreUnpredictable(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -60,8 +60,7 @@ func TestAssignedIdentifiersAreUnpredictable(t *testing.T) {
 	}
 }
 
-// TestOneLineForARefusal checks that each refused connection or packet causes one log line, one
-// count and one event.
+// TestOneLineForARefusal checks that each refused connection or packet causes one log line, one count and one event.
 func TestOneLineForARefusal(t *testing.T) {
 	t.Parallel()
 	con := func(id string) []byte {
@@ -118,8 +117,8 @@ func TestOneLineForARefusal(t *testing.T) {
 	}
 }
 
-// TestConnackThatExceedsTheMaximum checks that a client whose Maximum Packet Size is too small for
-// the CONNACK is refused, and that its session does not change.
+// TestConnackThatExceedsTheMaximum checks that a client whose Maximum Packet Size is too small for the CONNACK is
+// refused, and that its session does not change.
 func TestConnackThatExceedsTheMaximum(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -156,8 +155,7 @@ func TestConnackThatExceedsTheMaximum(t *testing.T) {
 	})
 }
 
-// TestRefusalThatExceedsTheMaximum checks that no refusal exceeds the client's Maximum Packet Size
-// [MQTT-3.1.2-24].
+// TestRefusalThatExceedsTheMaximum checks that no refusal exceeds the client's Maximum Packet Size [MQTT-3.1.2-24].
 func TestRefusalThatExceedsTheMaximum(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -281,8 +279,8 @@ type silentAuth struct{}
 
 func (silentAuth) Auth(*AuthRequest, func(AuthAnswer)) {}
 
-// TestTimeoutBeforeConnack ends a connection when the store has opened its session but no
-// CONNACK was sent. No session may be left.
+// TestTimeoutBeforeConnack ends a connection when the store has opened its session but no CONNACK was sent. No session
+// may be left.
 func TestTimeoutBeforeConnack(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

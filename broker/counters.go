@@ -10,8 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// counts are the counters of one turn. They are not atomic, and are added to the broker's before
-// the turn writes.
+// counts are the counters of one turn. They are not atomic, and are added to the broker's before the turn writes.
 type counts struct {
 	in, out     [packetTypes]uint64 // control packets
 	direct      uint64              // messages that were sent in the turn in which they arrived
@@ -76,17 +75,16 @@ func (f *listenerCounts) countReceived(p *packet.Publish) {
 	f.BytesIn[p.QoS()] += uint64(len(p.Payload()))
 }
 
-// delayedSends collects the delays of messages that had to wait, as long as they belong to the same
-// bucket of the histogram.
+// delayedSends collects the delays of messages that had to wait, as long as they belong to the same bucket of the
+// histogram.
 type delayedSends struct {
 	key int
 	n   uint64
 	sum float64 // seconds
 }
 
-// countDelayed counts a message from the store or from a queue that is sent now. It leaves out
-// messages from before the connection, which waited for the client, and those read from the disk,
-// which do not have their time of arrival.
+// countDelayed counts a message from the store or from a queue that is sent now. It leaves out messages from before the
+// connection, which waited for the client, and those read from the disk, which do not have their time of arrival.
 func (t *worker) countDelayed(s *session, m *packet.Publish) {
 	if m.Nano == 0 || m.At <= s.since {
 		return
@@ -129,8 +127,8 @@ func (h *handler) Flushing(tt *transport.Turn) {
 	}
 }
 
-// Flushed implements transport.Handler. It measures how long the messages of the turn took. Reading
-// the clock costs a tenth of a message, so turns with few messages share one measurement.
+// Flushed implements transport.Handler. It measures how long the messages of the turn took. Reading the clock costs a
+// tenth of a message, so turns with few messages share one measurement.
 func (h *handler) Flushed(tt *transport.Turn) {
 	n := &tt.Local.(*worker).counts
 	if n.direct == 0 || n.direct < 16 && tt.Now-n.clockReadAt < int64(time.Millisecond) {
@@ -176,8 +174,7 @@ func (s *stats) refusals(net transport.Stats, p *clientSlots) map[string]uint64 
 	return all
 }
 
-// Inflight returns the number of QoS 1 and 2 messages that were sent and are not fully
-// acknowledged, for all sessions.
+// Inflight returns the number of QoS 1 and 2 messages that were sent and are not fully acknowledged, for all sessions.
 func (b *Broker) Inflight() (n int) {
 	b.registry.eachSession(func(s *session) {
 		s.mu.Lock()

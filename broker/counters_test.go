@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestTraffic checks that messages count for the listener of their client, with the QoS that each
-// side uses, and that messages of the program count for no listener.
+// TestTraffic checks that messages count for the listener of their client, with the QoS that each side uses, and that
+// messages of the program count for no listener.
 func TestTraffic(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -62,8 +62,8 @@ func TestTraffic(t *testing.T) {
 	})
 }
 
-// TestDelayIsMeasured checks the measured delays: from the turn if a message is sent on
-// immediately, from its arrival if it waits, and none if its subscriber was not connected.
+// TestDelayIsMeasured checks the measured delays: from the turn if a message is sent on immediately, from its arrival
+// if it waits, and none if its subscriber was not connected.
 func TestDelayIsMeasured(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -102,8 +102,8 @@ func TestDelayIsMeasured(t *testing.T) {
 	eventually(t, "the turn is measured", func() bool { return r.Stats().Direct.Count == 1 })
 }
 
-// TestRefusalsHaveReasons checks that a refused connection is counted under its reason, and that
-// all reasons are listed from the beginning.
+// TestRefusalsHaveReasons checks that a refused connection is counted under its reason, and that all reasons are listed
+// from the beginning.
 func TestRefusalsHaveReasons(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, RefuseEmptyClientID: true})

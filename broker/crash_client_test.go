@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// client is a client identifier with what it is doing and what it was promised. Its methods are
-// called with the ledger's lock held.
+// client is a client identifier with what it is doing and what it was promised. Its methods are called with the
+// ledger's lock held.
 type client struct {
 	l    *ledger
 	id   string
@@ -44,8 +44,8 @@ type order struct {
 	qos         packet.QoS
 }
 
-// sub is what is known about a subscription. The first value was valid when no request was pending,
-// and the others were requested since.
+// sub is what is known about a subscription. The first value was valid when no request was pending, and the others were
+// requested since.
 type sub struct {
 	vals []value
 	gen  int // counts the moments at which it may have ended
@@ -157,8 +157,8 @@ func (c *client) answered(filter string, req int) {
 	}
 }
 
-// connect sends a CONNECT on a new connection, and ignores the old one. A client that does not know
-// whether it has a session must begin a new one, because it could not continue an unknown session.
+// connect sends a CONNECT on a new connection, and ignores the old one. A client that does not know whether it has a
+// session must begin a new one, because it could not continue an unknown session.
 func (c *client) connect(conn net.Conn, p packet.Connect) *link {
 	l := c.l
 	if c.transient && !c.be { // its session has ended with the connection
@@ -263,8 +263,7 @@ func (k *link) read() {
 	}
 }
 
-// listens reports whether the client still uses the connection, and the broker has not been
-// stopped.
+// listens reports whether the client still uses the connection, and the broker has not been stopped.
 func (k *link) listens() bool { return k.c.link == k && !k.c.l.cut && k.life == k.c.l.life }
 
 // end records that the broker has closed the connection.
@@ -401,8 +400,7 @@ func (c *client) fresh() {
 	}
 }
 
-// decides returns a random decision of the client, which is the same in each run with the same
-// seed.
+// decides returns a random decision of the client, which is the same in each run with the same seed.
 func (c *client) decides(about string) bool {
 	h := fnv.New64a()
 	h.Write([]byte(c.id + " " + about))
@@ -542,7 +540,8 @@ func (k *link) onAck(a *packet.Ack) {
 	if a.Code == packet.PacketIdentifierNotFound && f.rels == 1 && !l.faulty {
 		l.fault("%s: the identifier of %s, %d, is forgotten", c.id, f.m.name, f.id)
 	}
-	if a.Code == packet.NoMatchingSubscribers && slices.ContainsFunc(f.m.cands, func(x candidateSession) bool { return x.gen == x.c.gens(x.sub) }) {
+	if a.Code == packet.NoMatchingSubscribers && slices.ContainsFunc(f.m.cands,
+		func(x candidateSession) bool { return x.gen == x.c.gens(x.sub) }) {
 		l.fault("%s is told that nobody gets %s", c.id, f.m.name)
 	}
 	switch a.Kind {

@@ -11,8 +11,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 )
 
-// powerFS is a file system in memory that can lose its power. It counts operations, and calls hit
-// before each one that changes something. hit returns the operation's error.
+// powerFS is a file system in memory that can lose its power. It counts operations, and calls hit before each one that
+// changes something. hit returns the operation's error.
 type powerFS struct {
 	vfs.FS
 	mem *vfs.MemFS
@@ -33,15 +33,13 @@ func newPlug(mem *vfs.MemFS, under vfs.FS, hit func(n int64, op errorfs.Op) erro
 	return p
 }
 
-// after returns the disk as it is after a power cut now: with everything that was synced, and
-// percent of the rest.
+// after returns the disk as it is after a power cut now: with everything that was synced, and percent of the rest.
 func (p *powerFS) after(percent int, seed uint64) *vfs.MemFS {
 	return p.mem.CrashClone(vfs.CrashCloneCfg{UnsyncedDataPercent: percent, RNG: rand.New(rand.NewPCG(seed, 3))})
 }
 
-// journal is a file system that keeps the order in which files are created and removed, like file
-// systems with a journal. The database relies on that. Without it a crash keeps either all names
-// that were not synced, or none.
+// journal is a file system that keeps the order in which files are created and removed, like file systems with a
+// journal. The database relies on that. Without it a crash keeps either all names that were not synced, or none.
 type journal struct{ vfs.FS }
 
 func (j journal) keep(name string, err error) error {

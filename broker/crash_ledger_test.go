@@ -14,9 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// ledger has what all clients know, and therefore what the broker has promised. The power is cut
-// while its lock is held: what a client received before was promised, and nothing is received after
-// that.
+// ledger has what all clients know, and therefore what the broker has promised. The power is cut while its lock is
+// held: what a client received before was promised, and nothing is received after that.
 type ledger struct {
 	mu      sync.Mutex // guards everything here and in the clients
 	news    *sync.Cond // signalled after each change
@@ -126,8 +125,7 @@ func (l *ledger) crash(what string, f func()) {
 	}
 }
 
-// wait waits until f returns true. It returns false if the life has ended. Waiting too long is a
-// fault.
+// wait waits until f returns true. It returns false if the life has ended. Waiting too long is a fault.
 func (l *ledger) wait(what string, f func() bool) bool {
 	late := false
 	stop := time.AfterFunc(patience, func() {
@@ -203,8 +201,8 @@ func (l *ledger) publish(from, name string, q packet.QoS, retain, empty bool) *m
 	return m
 }
 
-// retainable returns the messages that may be retained for a topic, with "" for none. Messages that
-// were certainly replaced are not included.
+// retainable returns the messages that may be retained for a topic, with "" for none. Messages that were certainly
+// replaced are not included.
 func (l *ledger) retainable(name string) map[string]bool {
 	var replaced int // what took effect before this clock was replaced
 	for _, m := range l.kept[name] {

@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// crashSeeds returns the seeds of the workloads: few, or as many as MYELIN_CRASH says, beginning
-// with MYELIN_CRASH_FROM.
+// crashSeeds returns the seeds of the workloads: few, or as many as MYELIN_CRASH says, beginning with
+// MYELIN_CRASH_FROM.
 func crashSeeds(few int) (seeds []uint64) {
 	from, _ := strconv.ParseUint(os.Getenv("MYELIN_CRASH_FROM"), 10, 64)
 	if n, err := strconv.Atoi(os.Getenv("MYELIN_CRASH")); err == nil {
@@ -27,8 +27,8 @@ func crashSeeds(few int) (seeds []uint64) {
 	return seeds
 }
 
-// crashStep is the distance between the tested operations of the file system. It is 1 in CI,
-// without the race detector, and with MYELIN_CRASH, so that none is left out.
+// crashStep is the distance between the tested operations of the file system. It is 1 in CI, without the race detector,
+// and with MYELIN_CRASH, so that none is left out.
 func crashStep() int64 {
 	if thorough() || os.Getenv("MYELIN_CRASH") != "" {
 		return 1
@@ -67,8 +67,8 @@ func everyShape(t *testing.T, few int, f func(t *testing.T, seed uint64, fresh f
 	}
 }
 
-// TestCrashEverywhere cuts the power before each operation of the file system that changes
-// something; see crashStep. Everything that was acknowledged must survive.
+// TestCrashEverywhere cuts the power before each operation of the file system that changes something; see crashStep.
+// Everything that was acknowledged must survive.
 func TestCrashEverywhere(t *testing.T) {
 	t.Parallel()
 	everyShape(t, 1, func(t *testing.T, _ uint64, fresh func(testing.TB) *world) {
@@ -124,8 +124,8 @@ func TestCrashChain(t *testing.T) {
 	})
 }
 
-// TestDiskErrorEverywhere lets each operation that changes something fail once. Later
-// acknowledgements must be true, and the broker must continue.
+// TestDiskErrorEverywhere lets each operation that changes something fail once. Later acknowledgements must be true,
+// and the broker must continue.
 func TestDiskErrorEverywhere(t *testing.T) {
 	t.Parallel()
 	everyShape(t, 1, func(t *testing.T, _ uint64, fresh func(testing.TB) *world) {
@@ -147,8 +147,8 @@ func TestDiskErrorEverywhere(t *testing.T) {
 	})
 }
 
-// failing runs the broker while operation at fails, and cuts the power at the end. It returns false
-// if there were fewer operations.
+// failing runs the broker while operation at fails, and cuts the power at the end. It returns false if there were fewer
+// operations.
 func (w *world) failing(at int64, percent int) bool {
 	ok := w.boot(percent, func(n int64, op errorfs.Op) error {
 		if n != at {

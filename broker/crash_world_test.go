@@ -46,9 +46,8 @@ func newWorld(t testing.TB, seed uint64) *world {
 	return w
 }
 
-// live runs the broker and the workload until the power is cut before operation at of the file
-// system, or at the end of the workload. It returns the number of operations, and whether the power
-// was cut before the end.
+// live runs the broker and the workload until the power is cut before operation at of the file system, or at the end of
+// the workload. It returns the number of operations, and whether the power was cut before the end.
 func (w *world) live(at int64, percent int) (n int64, cut bool) {
 	cutNow := func(what string) {
 		w.crash(what, func() { w.disk = w.plug.after(percent, w.seed+uint64(at)) })
@@ -70,8 +69,8 @@ func (w *world) live(at int64, percent int) (n int64, cut bool) {
 	return w.plug.n.Load(), cut
 }
 
-// boot starts a broker. A crash of its disk keeps percent of what was not synced. It returns false
-// if hit prevents the start.
+// boot starts a broker. A crash of its disk keeps percent of what was not synced. It returns false if hit prevents the
+// start.
 func (w *world) boot(percent int, hit func(n int64, op errorfs.Op) error) bool {
 	w.mu.Lock()
 	w.life++
@@ -371,8 +370,7 @@ func (w *world) probe() bool {
 	return true
 }
 
-// compareProbe checks that a client got the message if it is certainly subscribed, and not if it
-// certainly is not.
+// compareProbe checks that a client got the message if it is certainly subscribed, and not if it certainly is not.
 func (w *world) compareProbe(c *client, m *msg) {
 	maybe, certain, most := false, false, packet.QoS(0)
 	for f, s := range c.subs {

@@ -21,8 +21,8 @@ type sendOptions struct {
 	kept   *packet.Publish // the message, if it outlives the turn: then its payload may be queued by reference
 }
 
-// deliver sends a message to one session, without the store. t.enc must have been reset with p. It
-// returns false if the session has no connection, or if its client may not read the message.
+// deliver sends a message to one session, without the store. t.enc must have been reset with p. It returns false if the
+// session has no connection, or if its client may not read the message.
 func (t *worker) deliver(sub *route.Sub[*session], more []uint32, p, kept *packet.Publish, flags uint8) bool {
 	s := sub.To
 	f := sendOptions{qos: min(p.QoS(), packet.QoS(sub.QoS)), subID: sub.ID, kept: kept} // [MQTT-3.8.4-8]
@@ -103,11 +103,11 @@ func (t *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, fl
 // keepSubIDs stores the identifiers where they outlive the call.
 func keepSubIDs(ids []uint32) *[]uint32 { return &ids }
 
-// send queues a PUBLISH for a connected session. It returns false if the packet exceeds the
-// client's Maximum Packet Size [MQTT-3.1.2-24].
+// send queues a PUBLISH for a connected session. It returns false if the packet exceeds the client's Maximum Packet
+// Size [MQTT-3.1.2-24].
 //
-// t.enc must have been reset with p. The caller holds s.mu from choosing the packet identifier on,
-// so that messages cannot overtake each other.
+// t.enc must have been reset with p. The caller holds s.mu from choosing the packet identifier on, so that messages
+// cannot overtake each other.
 func (t *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	payload := p.Payload()
 	if s.ver < packet.V5 || f.subID == 0 && f.subIDs == nil && s.aliases == nil {
@@ -146,8 +146,8 @@ func (t *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	return true
 }
 
-// encodeHead encodes the packet without its payload for one session only, because it has
-// subscription identifiers [MQTT-3.3.4-4] or a topic alias [MQTT-3.3.2-11].
+// encodeHead encodes the packet without its payload for one session only, because it has subscription identifiers
+// [MQTT-3.3.4-4] or a topic alias [MQTT-3.3.2-11].
 func (t *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool {
 	o := packet.PublishOpts{QoS: f.qos, Retain: f.retain, Dup: f.dup, ID: f.id, Expiry: t.expiry, NoPayload: true}
 	switch {
@@ -178,15 +178,13 @@ func (t *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool 
 	return true
 }
 
-// aliases are the topic aliases that the broker has assigned on one connection, to the first topics
-// of its messages.
+// aliases are the topic aliases that the broker has assigned on one connection, to the first topics of its messages.
 type aliases struct {
 	max     uint16
 	byTopic map[string]uint16
 }
 
-// find returns the alias of a topic. fresh means that it has to be assigned now. 0: no alias is
-// left.
+// find returns the alias of a topic. fresh means that it has to be assigned now. 0: no alias is left.
 func (a *aliases) find(name []byte) (alias uint16, fresh bool) {
 	if alias, ok := a.byTopic[string(name)]; ok {
 		return alias, false
@@ -204,8 +202,8 @@ func (a *aliases) add(name []byte) {
 	a.byTopic[string(name)] = uint16(len(a.byTopic) + 1)
 }
 
-// pump sends what waits for the session, as far as its window allows: first what an earlier
-// connection has not finished, then the queue in memory, then the store's.
+// pump sends what waits for the session, as far as its window allows: first what an earlier connection has not
+// finished, then the queue in memory, then the store's.
 func (t *worker) pump(s *session) {
 	var lost []lostMessage
 	s.mu.Lock()
@@ -230,8 +228,7 @@ type lostMessage struct {
 	why DropReason
 }
 
-// pumpWindow sends unacknowledged messages again, and those queued in memory. The caller holds
-// s.mu.
+// pumpWindow sends unacknowledged messages again, and those queued in memory. The caller holds s.mu.
 func (t *worker) pumpWindow(s *session, lost []lostMessage) []lostMessage {
 	for {
 		id, x, ok := s.out.Send.Next()
@@ -268,8 +265,8 @@ func (s *session) drop(id uint16, x *qos.Slot, why DropReason, lost []lostMessag
 	return append(lost, lostMessage{x.Msg, why})
 }
 
-// recordPublish lets the store record the packet identifier of a QoS 2 message. pumpWindow sends
-// the message after that. The caller holds s.mu.
+// recordPublish lets the store record the packet identifier of a QoS 2 message. pumpWindow sends the message after
+// that. The caller holds s.mu.
 func (t *worker) recordPublish(s *session, id uint16, lsn uint64) {
 	if s.store.RecordPublish(lsn, id, &qos2Recorder{t.b, s, s.io}, uint64(id)) {
 		s.out.Send.Hold(id, qos.Sent)
@@ -286,8 +283,7 @@ func (t *worker) sendSlot(s *session, x *qos.Slot, id uint16, left uint32) bool 
 		id: id, subID: x.SubID, subIDs: x.SubIDs, kept: x.Msg})
 }
 
-// pumpStore takes messages from the store and sends them, as many as the window has room for. The
-// caller holds s.mu.
+// pumpStore takes messages from the store and sends them, as many as the window has room for. The caller holds s.mu.
 func (t *worker) pumpStore(s *session, lost []lostMessage) []lostMessage {
 	if s.storeReady.Swap(false) {
 		s.storeHasMore = true
@@ -319,8 +315,8 @@ func (t *worker) pumpStore(s *session, lost []lostMessage) []lostMessage {
 	return lost
 }
 
-// recordUnanswered repeats the calls of recordPublish and RecordPubrec that the store did not finish
-// for the last connection. The caller holds s.mu.
+// recordUnanswered repeats the calls of recordPublish and RecordPubrec that the store did not finish for the last
+// connection. The caller holds s.mu.
 func (t *worker) recordUnanswered(s *session) {
 	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
 		switch {
@@ -370,8 +366,8 @@ func (t *worker) sendStored(s *session, d *store.Delivery, lost []lostMessage) [
 	return lost
 }
 
-// qos2Recorder gets the store's results for the outgoing QoS 2 messages of a session. The token is
-// the packet identifier, plus pubrecToken for a PUBREC.
+// qos2Recorder gets the store's results for the outgoing QoS 2 messages of a session. The token is the packet
+// identifier, plus pubrecToken for a PUBREC.
 type qos2Recorder struct {
 	b  *Broker
 	s  *session

@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestSlowConsumer checks that a subscriber that does not read loses only its own QoS 0 messages,
-// which are counted and logged once.
+// TestSlowConsumer checks that a subscriber that does not read loses only its own QoS 0 messages, which are counted and
+// logged once.
 func TestSlowConsumer(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -77,8 +77,8 @@ func TestSlowConsumer(t *testing.T) {
 	})
 }
 
-// TestLargePayloadsToASlowReader checks that payloads that are queued by reference do not change
-// until a slow subscriber reads them.
+// TestLargePayloadsToASlowReader checks that payloads that are queued by reference do not change until a slow
+// subscriber reads them.
 func TestLargePayloadsToASlowReader(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -113,8 +113,8 @@ func TestLargePayloadsToASlowReader(t *testing.T) {
 	})
 }
 
-// TestQueueFullIsReported checks that messages dropped from the queue of a disconnected client
-// cause events with its name, and one log line.
+// TestQueueFullIsReported checks that messages dropped from the queue of a disconnected client cause events with its
+// name, and one log line.
 func TestQueueFullIsReported(t *testing.T) {
 	t.Parallel()
 	var mu sync.Mutex
@@ -138,7 +138,8 @@ func TestQueueFullIsReported(t *testing.T) {
 	if n := strings.Count(r.logs.String(), "message dropped"); n != 1 {
 		t.Errorf("%d lines:\n%s", n, r.logs)
 	}
-	if l := r.RecentLosses("sub"); len(l) != 1 || l[0].Messages != 3 || l[0].Why != DropQueueFull || l[0].Topic != "a" || l[0].Refused || l[0].Last.Before(l[0].First) {
+	if l := r.RecentLosses("sub"); len(l) != 1 || l[0].Messages != 3 || l[0].Why != DropQueueFull ||
+		l[0].Topic != "a" || l[0].Refused || l[0].Last.Before(l[0].First) {
 		t.Errorf("losses: %+v", l)
 	}
 }
@@ -153,7 +154,8 @@ func TestRecentLossesAreBounded(t *testing.T) {
 		}
 	}
 	all := r.RecentLosses("")
-	if len(all) != maxLosses || len(r.losses.find) != maxLosses || all[0].ClientID != fmt.Sprint(maxLosses+4) || all[0].Messages != 2 || all[0].Topic != strings.Repeat("€", 256/3) {
+	if len(all) != maxLosses || len(r.losses.find) != maxLosses || all[0].ClientID != fmt.Sprint(maxLosses+4) ||
+		all[0].Messages != 2 || all[0].Topic != strings.Repeat("€", 256/3) {
 		t.Errorf("%d losses, %d found, the first is %+v", len(all), len(r.losses.find), all[0])
 	}
 	if l := r.RecentLosses("4"); len(l) != 0 {
@@ -161,8 +163,8 @@ func TestRecentLossesAreBounded(t *testing.T) {
 	}
 }
 
-// TestRecordOfQoS2FailsOnce lets the store fail once to record a QoS 2 message. That ends the
-// connection, and the next one gets everything.
+// TestRecordOfQoS2FailsOnce lets the store fail once to record a QoS 2 message. That ends the connection, and the next
+// one gets everything.
 func TestRecordOfQoS2FailsOnce(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"sent2", "received2"} {
@@ -201,8 +203,8 @@ func TestRecordOfQoS2FailsOnce(t *testing.T) {
 	}
 }
 
-// TestStoredSubIDs checks that messages from the disk have the identifiers of all matching
-// subscriptions [MQTT-3.3.4-4], even for a client without topic aliases.
+// TestStoredSubIDs checks that messages from the disk have the identifiers of all matching subscriptions
+// [MQTT-3.3.4-4], even for a client without topic aliases.
 func TestStoredSubIDs(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, DataDir: "data", dataFS: vfs.NewMem()})

@@ -20,8 +20,8 @@ type descriptors struct {
 }
 
 const (
-	// storeFiles is how many files the store needs in addition to those that its database keeps
-	// open: logs, directories, and files for compactions and backups.
+	// storeFiles is how many files the store needs in addition to those that its database keeps open: logs,
+	// directories, and files for compactions and backups.
 	storeFiles = 24
 	// fewestSockets is the number for connections if the limit is too low for everything else.
 	fewestSockets = 16
@@ -62,8 +62,8 @@ func (b *Broker) maxClients() (int64, error) {
 	return int64(b.files.clients), errNoDescriptors
 }
 
-// reserveSlot counts the client, or refuses it if there are too many. A client that replaces its
-// own connection is always accepted.
+// reserveSlot counts the client, or refuses it if there are too many. A client that replaces its own connection is
+// always accepted.
 func (c *conn) reserveSlot(t *worker, u *pendingConnect) error {
 	p := &c.b.slots
 	most, full := c.b.maxClients()

@@ -7,8 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestDivide checks that no part is too large, and that clients get nearly all descriptors if there
-// are many.
+// TestDivide checks that no part is too large, and that clients get nearly all descriptors if there are many.
 func TestDivide(t *testing.T) {
 	for _, durability := range []string{"fsync", "memory"} {
 		o := &Options{Durability: durability, ReservedFiles: 30, Listeners: make([]Listener, 3), Loops: 2}
@@ -27,8 +26,8 @@ func TestDivide(t *testing.T) {
 	}
 }
 
-// TestFull checks that one client too many is told that the server is busy. A client may replace
-// its own connection, and one that disconnects makes room for another.
+// TestFull checks that one client too many is told that the server is busy. A client may replace its own connection,
+// and one that disconnects makes room for another.
 func TestFull(t *testing.T) {
 	for _, x := range []struct {
 		reason string

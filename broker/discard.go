@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// An MQTT 3.x client whose PUBLISH is refused sends it again whenever it reconnects, forever. So a
-// PUBLISH that is too large is skipped without storing it, and then acknowledged.
+// An MQTT 3.x client whose PUBLISH is refused sends it again whenever it reconnects, forever. So a PUBLISH that is too
+// large is skipped without storing it, and then acknowledged.
 
 // discardedPublish is a PUBLISH that is being skipped.
 type discardedPublish struct {
@@ -16,8 +16,7 @@ type discardedPublish struct {
 	head []byte // the packet without its payload
 }
 
-// mayDiscard reports whether to skip the packet at the front of in, for which packet.Frame has
-// returned err.
+// mayDiscard reports whether to skip the packet at the front of in, for which packet.Frame has returned err.
 func (c *conn) mayDiscard(err error, in []byte) bool {
 	return c.ver < packet.V5 && c.state == stOnline && packet.FrameType(in) == packet.PUBLISH && packet.IsTooLarge(err)
 }
@@ -43,8 +42,8 @@ func (c *conn) beginDiscard(t *worker, in []byte) (used int, err error) {
 	return n + used, err
 }
 
-// discard skips more of the packet. It handles the PUBLISH before it uses the last byte, so that
-// the packet can be handled again if it has to wait.
+// discard skips more of the packet. It handles the PUBLISH before it uses the last byte, so that the packet can be
+// handled again if it has to wait.
 func (c *conn) discard(t *worker, in []byte) (used int, err error) {
 	v, _ := t.b.discarded.Load(c)
 	x := v.(*discardedPublish)

@@ -40,8 +40,7 @@ func (c *conn) onDisconnect(t *worker, b []byte, hdr int) error {
 	return nil
 }
 
-// detachWaiter is a connection that waits until the store has recorded the end or the detachment of
-// a session.
+// detachWaiter is a connection that waits until the store has recorded the end or the detachment of a session.
 type detachWaiter conn
 
 // Done implements store.Completer. It may be called from any goroutine.
@@ -53,9 +52,8 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 	}
 }
 
-// detach separates the session from the connection, because of err. The session stays until its
-// expiry, or is discarded. If done is false, the store has yet to record that, and calls w, which
-// may be nil.
+// detach separates the session from the connection, because of err. The session stays until its expiry, or is
+// discarded. If done is false, the store has yet to record that, and calls w, which may be nil.
 func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
 	s := c.s
 	s.mu.Lock()
@@ -96,8 +94,8 @@ func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
 	return done
 }
 
-// startAway begins the time without a connection: the session's timers run from now, in Unix
-// nanoseconds, and memory that only connections need is freed.
+// startAway begins the time without a connection: the session's timers run from now, in Unix nanoseconds, and memory
+// that only connections need is freed.
 func (b *Broker) startAway(s *session, now int64) {
 	s.awaySince.Store(uint32((now + 1e9 - 1) / 1e9))
 	s.dropIdleState()

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestOnlyBadPacketsCountAsBad checks that Stats.BadPackets leaves out connections that end although
-// the client has kept to the protocol, and that the log says why they end.
+// TestOnlyBadPacketsCountAsBad checks that Stats.BadPackets leaves out connections that end although the client has
+// kept to the protocol, and that the log says why they end.
 func TestOnlyBadPacketsCountAsBad(t *testing.T) {
 	t.Parallel()
 	refuseAgain := authFunc(func(q *AuthRequest) AuthAnswer {

@@ -13,15 +13,13 @@ type Client struct {
 	ID string
 	// Username is the user name that was authenticated.
 	Username string
-	// FromCertificate means that Username comes from the client's certificate; see
-	// Listener.Identify.
+	// FromCertificate means that Username comes from the client's certificate; see Listener.Identify.
 	FromCertificate bool
 	// Grant is AuthAnswer.Grant.
 	Grant any
 	// Proof is AuthAnswer.Proof.
 	Proof any
-	// Address is the client's network address, and Listener the URL of the listener that it has
-	// connected to.
+	// Address is the client's network address, and Listener the URL of the listener that it has connected to.
 	Address, Listener string
 	// Version is the protocol version.
 	Version packet.Version
@@ -39,15 +37,15 @@ func (c *Client) TLS() *tls.ConnectionState {
 	return c.io.TLS()
 }
 
-// Events are functions that are called when something happens. All are optional. They are called
-// from any goroutine, must return immediately, and must not call the broker.
+// Events are functions that are called when something happens. All are optional. They are called from any goroutine,
+// must return immediately, and must not call the broker.
 type Events struct {
 	// Started is called when Serve has opened all listeners of the options.
 	Started func()
 	// Connected is called after a successful CONNACK. resumed means that there was a session.
 	Connected func(c *Client, resumed bool)
-	// Disconnected is called when the connection of such a client has ended. code is that of the
-	// DISCONNECT, whoever sent it, and err says more.
+	// Disconnected is called when the connection of such a client has ended. code is that of the DISCONNECT, whoever
+	// sent it, and err says more.
 	Disconnected func(c *Client, code packet.Reason, err error)
 	// Refused is called for a connection that ends without a successful CONNACK.
 	Refused func(address string, code packet.Reason, err error)
@@ -56,8 +54,7 @@ type Events struct {
 	// Subscribed and Unsubscribed are called for each filter.
 	Subscribed   func(c *Client, filter string, qos packet.QoS)
 	Unsubscribed func(c *Client, filter string)
-	// Dropped is called for each message that is lost. clientID is empty if that affects no
-	// particular session.
+	// Dropped is called for each message that is lost. clientID is empty if that affects no particular session.
 	Dropped func(clientID string, topic string, why DropReason)
 }
 
@@ -72,8 +69,8 @@ const (
 	DropSlow
 	// DropExpired: its expiry interval had passed.
 	DropExpired
-	// DropTooLarge: it exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25],
-	// Options.MaxPayloadSize, or, from an MQTT 3.x client, Options.MaxPacketSize.
+	// DropTooLarge: it exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25], Options.MaxPayloadSize, or, from
+	// an MQTT 3.x client, Options.MaxPacketSize.
 	DropTooLarge
 	// DropDenied: the access rules forbid publishing or receiving it.
 	DropDenied
@@ -83,8 +80,7 @@ const (
 	DropNoMember
 	// DropSessionEnded: it was queued in a session that has ended.
 	DropSessionEnded
-	// DropRefused: it was refused, because a queue is full or the store has failed. Its publisher
-	// was told.
+	// DropRefused: it was refused, because a queue is full or the store has failed. Its publisher was told.
 	DropRefused
 	// DropUnreadable: it cannot be read from the disk.
 	DropUnreadable

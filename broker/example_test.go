@@ -7,9 +7,9 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// A program with a broker of its own: it listens on a free port of the loopback, and the program
-// publishes and subscribes in process. This broker keeps everything in memory; one with a DataDir
-// stores messages on disk before it acknowledges them.
+// A program with a broker of its own: it listens on a free port of the loopback, and the program publishes and
+// subscribes in process. This broker keeps everything in memory; one with a DataDir stores messages on disk before it
+// acknowledges them.
 func Example() {
 	b, err := broker.New(broker.Options{Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0"}}})
 	if err != nil {

@@ -10,9 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// expirer ends sessions that have expired, and publishes wills whose delay is over. It only keeps
-// the deadlines of the next hour in memory, and scans all sessions for others every half hour:
-// sessions that wait for a week cost it nothing.
+// expirer ends sessions that have expired, and publishes wills whose delay is over. It only keeps the deadlines of the
+// next hour in memory, and scans all sessions for others every half hour: sessions that wait for a week cost it
+// nothing.
 type expirer struct {
 	mu           sync.Mutex // guards the fields up to scannedUntil
 	due          deadlines
@@ -20,8 +20,7 @@ type expirer struct {
 	peak         int           // the highest length of bySession
 	scannedUntil int64         // all deadlines until then are in due, in Unix nanoseconds
 	wake         chan struct{} // buffered, for one wake-up
-	// owner stands for the expirer in the registry while it works on a session. It has no
-	// connection.
+	// owner stands for the expirer in the registry while it works on a session. It has no connection.
 	owner conn
 }
 
@@ -72,8 +71,8 @@ func (e *expirer) init() {
 	e.bySession = map[*session]*deadline{}
 }
 
-// dueTimes returns when the will of a session without an owner is published, and when the session
-// expires, in Unix nanoseconds. 0: never.
+// dueTimes returns when the will of a session without an owner is published, and when the session expires, in Unix
+// nanoseconds. 0: never.
 func (s *session) dueTimes() (will, end int64) {
 	if s.liveState != nil && s.will != nil {
 		will = s.willAt
@@ -84,8 +83,7 @@ func (s *session) dueTimes() (will, end int64) {
 	return will, end
 }
 
-// schedule adds the session's next deadline, if it is within the horizon. The caller owns the
-// session.
+// schedule adds the session's next deadline, if it is within the horizon. The caller owns the session.
 func (b *Broker) schedule(s *session) {
 	at, end := s.dueTimes()
 	if end != 0 && (at == 0 || end < at) {

@@ -13,8 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestExpirerSleeps checks that a will and the end of a session, an hour apart, happen at their
-// time.
+// TestExpirerSleeps checks that a will and the end of a session, an hour apart, happen at their time.
 func TestExpirerSleeps(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -66,8 +65,8 @@ func TestExpirerSleeps(t *testing.T) {
 	})
 }
 
-// TestExpirerIsLateForASession lets a client reconnect and disconnect after the expirer has taken
-// its deadline, but before it owns the session.
+// TestExpirerIsLateForASession lets a client reconnect and disconnect after the expirer has taken its deadline, but
+// before it owns the session.
 func TestExpirerIsLateForASession(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -80,8 +79,7 @@ func TestExpirerIsLateForASession(t *testing.T) {
 	}
 }
 
-// TestVoidDeadlinesAreRemoved checks that old deadlines do not accumulate or keep sessions in
-// memory.
+// TestVoidDeadlinesAreRemoved checks that old deadlines do not accumulate or keep sessions in memory.
 func TestVoidDeadlinesAreRemoved(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -101,8 +99,8 @@ func TestVoidDeadlinesAreRemoved(t *testing.T) {
 	}
 }
 
-// TestDueBeforeReconnect checks that a due will [MQTT-3.1.2-8] and a due end of the session
-// [MQTT-4.1.0-2] happen before the client continues, even if the expirer is late.
+// TestDueBeforeReconnect checks that a due will [MQTT-3.1.2-8] and a due end of the session [MQTT-4.1.0-2] happen
+// before the client continues, even if the expirer is late.
 func TestDueBeforeReconnect(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})

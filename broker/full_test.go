@@ -57,8 +57,8 @@ func (p *peer) publishAccepted(m *packet.Publish, o packet.PublishOpts) {
 	}
 }
 
-// TestDiskIsFull checks that QoS 1 and 2 messages are refused, while QoS 0 messages and deliveries
-// continue, and that everything works again when there is space.
+// TestDiskIsFull checks that QoS 1 and 2 messages are refused, while QoS 0 messages and deliveries continue, and that
+// everything works again when there is space.
 func TestDiskIsFull(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -150,8 +150,8 @@ func TestDiskIsFullQoS0(t *testing.T) {
 	}
 }
 
-// TestDiskIsStuck lets a commit wait for space. Its publisher is told, and no QoS 2 message is lost
-// or duplicated. [MQTT-4.3.3-9], [MQTT-4.3.3-10]
+// TestDiskIsStuck lets a commit wait for space. Its publisher is told, and no QoS 2 message is lost or duplicated.
+// [MQTT-4.3.3-9], [MQTT-4.3.3-10]
 func TestDiskIsStuck(t *testing.T) {
 	t.Parallel()
 	for io, v := range map[string]packet.Version{"reactor": packet.V311, "goroutine": packet.V5} {
@@ -207,8 +207,8 @@ func stuck(t *testing.T, io string, v packet.Version) {
 	}
 }
 
-// TestDiskIsStuckQoS1 checks that a QoS 1 message that waits for space is refused after a while,
-// and that its publisher can continue.
+// TestDiskIsStuckQoS1 checks that a QoS 1 message that waits for space is refused after a while, and that its publisher
+// can continue.
 func TestDiskIsStuckQoS1(t *testing.T) {
 	t.Parallel()
 	r, fs := startSmallDisk(t, Options{})

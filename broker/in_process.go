@@ -17,9 +17,9 @@ import (
 // Message is an application message. See package packet for its fields.
 type Message = packet.Message
 
-// Publish publishes a message like a client. The access rules do not apply. It returns when the
-// message is as durable as one that was acknowledged to a client, or with an error if the message
-// was refused. If ctx ends earlier, the message may have been published.
+// Publish publishes a message like a client. The access rules do not apply. It returns when the message is as durable
+// as one that was acknowledged to a client, or with an error if the message was refused. If ctx ends earlier, the
+// message may have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
 	p, err := packet.NewPublish(&m, uint32(b.now()/1e9))
 	if err != nil {
@@ -82,16 +82,15 @@ type Subscription struct {
 
 // SubscribeOptions configure an in-process subscription.
 type SubscribeOptions struct {
-	// Queue is how many messages may wait for the function. Further messages are dropped. Default:
-	// 1024.
+	// Queue is how many messages may wait for the function. Further messages are dropped. Default: 1024.
 	Queue int
 	// NoRetained leaves out the retained messages, which otherwise come first.
 	NoRetained bool
 }
 
-// Subscribe calls f for every message that matches the filter, one at a time, from its own
-// goroutine. f may keep and change the message. The subscription ends with Close, or when the
-// broker is closed, which does not wait for f to return.
+// Subscribe calls f for every message that matches the filter, one at a time, from its own goroutine. f may keep and
+// change the message. The subscription ends with Close, or when the broker is closed, which does not wait for f to
+// return.
 func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) (*Subscription, error) {
 	if b.isClosed() {
 		return nil, ErrClosed
@@ -130,8 +129,7 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 	return l, nil
 }
 
-// deliverRetained calls f for the retained messages. It returns false if the subscription has
-// ended.
+// deliverRetained calls f for the retained messages. It returns false if the subscription has ended.
 func (l *Subscription) deliverRetained(f func(*Message)) bool {
 	b := l.b
 	c := b.store.Retained(l.filter.Filter)

@@ -51,8 +51,8 @@ func (b *Broker) clusterSubscriptions(clientID string) (subs []subscription) {
 	return subs
 }
 
-// absentSessions stand in for sessions of the cluster that lose messages while they are not on this
-// node. They remember which losses were logged.
+// absentSessions stand in for sessions of the cluster that lose messages while they are not on this node. They remember
+// which losses were logged.
 type absentSessions struct {
 	mu   sync.Mutex
 	byID map[string]*session

@@ -6,13 +6,13 @@ import (
 	"slices"
 )
 
-// SessionCursor is a position in the list of all sessions. It is valid until the broker ends. 0 is
-// the beginning. Sessions do not change their position, so one that exists all the time is listed
-// exactly once, even if others come and go.
+// SessionCursor is a position in the list of all sessions. It is valid until the broker ends. 0 is the beginning.
+// Sessions do not change their position, so one that exists all the time is listed exactly once, even if others come
+// and go.
 type SessionCursor uint64
 
-// place returns the position of the session with this hash. The sessions are ordered by shard, and
-// within a shard as in its set, so that each step locks only a small part.
+// place returns the position of the session with this hash. The sessions are ordered by shard, and within a shard as in
+// its set, so that each step locks only a small part.
 func place(hash uint64) SessionCursor { return SessionCursor(bits.RotateLeft64(hash, -shardBits)) }
 
 func (p SessionCursor) hash() uint64 { return bits.RotateLeft64(uint64(p), shardBits) }
@@ -24,8 +24,8 @@ type visitedSession struct {
 	c  *conn
 }
 
-// walk calls f for the sessions from a position on, without holding a lock, until f returns false.
-// It returns the position of that session, or 0 at the end.
+// walk calls f for the sessions from a position on, without holding a lock, until f returns false. It returns the
+// position of that session, or 0 at the end.
 func (r *registry) walk(from SessionCursor, f func(m visitedSession) bool) (next SessionCursor) {
 	var some []visitedSession
 	for {
@@ -42,8 +42,8 @@ func (r *registry) walk(from SessionCursor, f func(m visitedSession) bool) (next
 	}
 }
 
-// page appends the sessions of one part of a shard, from a position on. There are a few hundred if
-// the broker has a million. next is the position of the next part.
+// page appends the sessions of one part of a shard, from a position on. There are a few hundred if the broker has a
+// million. next is the position of the next part.
 func (r *registry) page(to []visitedSession, from SessionCursor) (_ []visitedSession, next SessionCursor) {
 	h := from.hash()
 	shard := h % uint64(len(r.shards))

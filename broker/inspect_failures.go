@@ -8,8 +8,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Failure is a connection that was refused, or that ended without a normal DISCONNECT from the
-// client.
+// Failure is a connection that was refused, or that ended without a normal DISCONNECT from the client.
 type Failure struct {
 	At       time.Time
 	ClientID string // empty if the client did not send it
@@ -30,8 +29,8 @@ func (e *failures) add(x Failure) {
 	e.put(x, maxFailures)
 }
 
-// RecentFailures returns the last failures of a client, the latest first. An empty clientID selects
-// all clients. The broker remembers 1024 failures of all clients together.
+// RecentFailures returns the last failures of a client, the latest first. An empty clientID selects all clients. The
+// broker remembers 1024 failures of all clients together.
 func (b *Broker) RecentFailures(clientID string) []Failure {
 	return b.failures.latest(func(x Failure) bool { return clientID == "" || x.ClientID == clientID })
 }

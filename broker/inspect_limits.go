@@ -8,8 +8,8 @@ import (
 
 // LimitInfo is a limit of the broker and how much of it is used.
 type LimitInfo struct {
-	// Name is that of the setting. "descriptors" are the file descriptors of the process, and
-	// "descriptors.clients" the clients that they are enough for.
+	// Name is that of the setting. "descriptors" are the file descriptors of the process, and "descriptors.clients" the
+	// clients that they are enough for.
 	Name        string
 	Limit, Used int64 // Limit is 0 if there is none
 }
@@ -34,12 +34,11 @@ func (b *Broker) Limits() []LimitInfo {
 // DescriptorLimit returns how many file descriptors the process may have.
 func DescriptorLimit() int { return transport.MaxFiles() }
 
-// Descriptors returns how many file descriptors the process may have, and how many clients they are
-// enough for.
+// Descriptors returns how many file descriptors the process may have, and how many clients they are enough for.
 func (b *Broker) Descriptors() (limit, clients int) { return b.files.limit, b.files.clients }
 
-// SlowClientBacklog returns how much is queued in memory for connected clients that are slower than
-// their publishers: messages, and bytes of topics and payloads. Durable sessions are not included.
+// SlowClientBacklog returns how much is queued in memory for connected clients that are slower than their publishers:
+// messages, and bytes of topics and payloads. Durable sessions are not included.
 func (b *Broker) SlowClientBacklog() (messages, bytes int64) {
 	return b.memoryQueues.messages.Load(), b.memoryQueues.bytes.Load()
 }
@@ -58,8 +57,8 @@ func (b *Broker) QueueLimits() (all []LimitInfo) {
 	return all
 }
 
-// LimitsOf returns the limits of a connected client, from Options and its Quota. The names are
-// those of the settings. Settings without a limit are omitted, and Used is not set.
+// LimitsOf returns the limits of a connected client, from Options and its Quota. The names are those of the settings.
+// Settings without a limit are omitted, and Used is not set.
 func (b *Broker) LimitsOf(clientID string) (all []LimitInfo) {
 	c := b.registry.connected(clientID)
 	if c == nil {

@@ -10,8 +10,8 @@ import (
 // Loss describes messages that one client has lost for one reason.
 type Loss struct {
 	ClientID string
-	// Refused reports whether the client published the messages, and the broker did not accept them.
-	// Otherwise it should have received them.
+	// Refused reports whether the client published the messages, and the broker did not accept them. Otherwise it
+	// should have received them.
 	Refused  bool
 	Why      DropReason
 	Topic    string // of the last message, at most 256 bytes; empty if it was only on the disk
@@ -94,8 +94,8 @@ func (l *losses) add(k lossKey, topic string, now int64) {
 	l.find[k] = i
 }
 
-// LostMessages returns the latest lost or refused messages for which f returns true, newest first.
-// The broker remembers 1024 messages.
+// LostMessages returns the latest lost or refused messages for which f returns true, newest first. The broker remembers
+// 1024 messages.
 func (b *Broker) LostMessages(f func(LostMessage) bool) []LostMessage {
 	var all []LostMessage
 	for _, x := range b.losses.messages.latest(func(lostTopic) bool { return true }) { // f runs without the lock
@@ -106,9 +106,8 @@ func (b *Broker) LostMessages(f func(LostMessage) bool) []LostMessage {
 	return all
 }
 
-// RecentLosses returns the messages that a client has lost, the latest loss first. An empty clientID
-// selects all clients. The broker remembers 1024 combinations of client and reason, and forgets those
-// that began first.
+// RecentLosses returns the messages that a client has lost, the latest loss first. An empty clientID selects all
+// clients. The broker remembers 1024 combinations of client and reason, and forgets those that began first.
 func (b *Broker) RecentLosses(clientID string) []Loss {
 	l := &b.losses
 	l.mu.Lock()

@@ -14,8 +14,8 @@ type UnacknowledgedMessage struct {
 	Published time.Time // when the broker got it
 }
 
-// UnacknowledgedMessages calls f for the messages that a client has not acknowledged, in the order of
-// sending, until f returns false. f must not call the broker.
+// UnacknowledgedMessages calls f for the messages that a client has not acknowledged, in the order of sending, until f
+// returns false. f must not call the broker.
 func (b *Broker) UnacknowledgedMessages(clientID string, f func(UnacknowledgedMessage) bool) error {
 	s := b.registry.lookup(clientID)
 	if s == nil {
@@ -32,8 +32,8 @@ func (b *Broker) UnacknowledgedMessages(clientID string, f func(UnacknowledgedMe
 	return nil
 }
 
-// SharedMembers returns the client identifiers of the members of a shared subscription, in their
-// order. The filter begins with $share.
+// SharedMembers returns the client identifiers of the members of a shared subscription, in their order. The filter
+// begins with $share.
 func (b *Broker) SharedMembers(filter string) (members []string) {
 	f, err := topic.ParseFilter(filter)
 	if err != nil || f.Share == "" {

@@ -5,8 +5,7 @@ import (
 	"slices"
 )
 
-// SessionQueue tells how many messages a session has: those that are queued, and those in flight to
-// its client.
+// SessionQueue tells how many messages a session has: those that are queued, and those in flight to its client.
 type SessionQueue struct {
 	ClientID  string
 	Messages  int
@@ -31,8 +30,8 @@ type QueueReport struct {
 	Top      []SessionQueue // the sessions with the longest queues
 }
 
-// Queues reports the queues of all sessions. Top has at most limit sessions, and at most 10,000.
-// The broker continues meanwhile, so the figures are not from a single moment.
+// Queues reports the queues of all sessions. Top has at most limit sessions, and at most 10,000. The broker continues
+// meanwhile, so the figures are not from a single moment.
 func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 	limit = max(0, min(limit, 10_000))
 	compare := func(x, y SessionQueue) int {

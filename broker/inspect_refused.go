@@ -26,8 +26,8 @@ func (r *refusedSubscriptions) add(x RefusedSubscription) {
 	r.put(x, maxRefused)
 }
 
-// RefusedSubscriptions returns the last refused subscriptions of a client, the latest first. The
-// broker remembers 1024 of all clients together.
+// RefusedSubscriptions returns the last refused subscriptions of a client, the latest first. The broker remembers 1024
+// of all clients together.
 func (b *Broker) RefusedSubscriptions(clientID string) (all []RefusedSubscription) {
 	return b.refusedSubscriptions.latest(func(x RefusedSubscription) bool { return x.ClientID == clientID })
 }

@@ -22,9 +22,9 @@ type RetainedInfo struct {
 	Message func() *Message
 }
 
-// Retained calls f for the retained messages that match a filter, ordered by topic, until f returns
-// false. It begins after the topic after, or with the first if that is empty. An empty filter
-// selects all topics except $SYS, including others that begin with $.
+// Retained calls f for the retained messages that match a filter, ordered by topic, until f returns false. It begins
+// after the topic after, or with the first if that is empty. An empty filter selects all topics except $SYS, including
+// others that begin with $.
 func (b *Broker) Retained(filter, after string, f func(RetainedInfo) bool) error {
 	if filter != "" {
 		if p, err := topic.ParseFilter(filter); err != nil || p.Share != "" {
@@ -67,10 +67,9 @@ func (l *RetainedLevel) Place() string {
 	return l.Topic + "/"
 }
 
-// RetainedLevels returns up to limit levels of topic names, including $SYS. above is the beginning
-// of the names up to a separator, or empty for the first levels. The list begins behind the level
-// whose Place is after, or at the start if that is empty. A level whose messages have expired may
-// be listed with 0 Topics.
+// RetainedLevels returns up to limit levels of topic names, including $SYS. above is the beginning of the names up to a
+// separator, or empty for the first levels. The list begins behind the level whose Place is after, or at the start if
+// that is empty. A level whose messages have expired may be listed with 0 Topics.
 func (b *Broker) RetainedLevels(above, after string, limit int) []RetainedLevel {
 	var found []route.Level[*packet.Publish]
 	if strings.HasPrefix(above, string(sysPrefix)) {
@@ -118,8 +117,8 @@ func (b *Broker) retainedLevel(l route.Level[*packet.Publish], now uint32) Retai
 	return x
 }
 
-// ClearRetained removes the retained messages of topics. It publishes empty messages, as a client
-// would. When it returns without an error, the removal is as durable as an acknowledged message.
+// ClearRetained removes the retained messages of topics. It publishes empty messages, as a client would. When it
+// returns without an error, the removal is as durable as an acknowledged message.
 func (b *Broker) ClearRetained(ctx context.Context, topics []string) error {
 	for i, t := range topics {
 		m := Message{Topic: t, Retain: true}

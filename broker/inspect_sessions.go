@@ -33,10 +33,9 @@ type SessionInfo struct {
 	Node                        string       // in a cluster: the node that the client is connected to
 }
 
-// Sessions calls f for each session, beginning at a cursor, until f returns false. It returns the
-// cursor of that session, so that a later call can continue with it, or 0 at the end. The first
-// call uses 0. The order has no meaning. Sessions may begin and end meanwhile: no lock is held
-// while f runs.
+// Sessions calls f for each session, beginning at a cursor, until f returns false. It returns the cursor of that
+// session, so that a later call can continue with it, or 0 at the end. The first call uses 0. The order has no meaning.
+// Sessions may begin and end meanwhile: no lock is held while f runs.
 func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next SessionCursor) {
 	if b.cluster != nil {
 		return b.walkCluster(from, func(s store.SessionInfo) bool { return f(b.clusterInfo(s)) })
@@ -44,8 +43,8 @@ func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next Se
 	return b.registry.walk(from, func(m visitedSession) bool { return f(b.info(m.s, m.c)) })
 }
 
-// ClientMessages calls f with the messages from and to each connected client since it connected. It is
-// faster than Sessions.
+// ClientMessages calls f with the messages from and to each connected client since it connected. It is faster than
+// Sessions.
 func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 	b.registry.walk(0, func(m visitedSession) bool {
 		if m.c == nil || m.c.io == nil {
@@ -138,10 +137,9 @@ type SubscriptionInfo struct {
 	Options  packet.SubOptions
 }
 
-// Subscriptions calls f for the subscriptions of the sessions from a cursor on, until f returns
-// false. Those of one session are ordered by filter. To continue, pass the results to the next
-// call: next is the cursor, 0 at the end, and last is the last filter of that session for which f
-// returned true. The first call uses 0 and "".
+// Subscriptions calls f for the subscriptions of the sessions from a cursor on, until f returns false. Those of one
+// session are ordered by filter. To continue, pass the results to the next call: next is the cursor, 0 at the end, and
+// last is the last filter of that session for which f returned true. The first call uses 0 and "".
 func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(SubscriptionInfo) bool) (next SessionCursor, last string) {
 	visit := func(at SessionCursor, clientID string, subs []subscription) bool {
 		if last = ""; at == from {
@@ -168,8 +166,7 @@ func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(Subscri
 	return next, last
 }
 
-// SubscriptionsOf calls f for the subscriptions of one session, ordered by filter, until f returns
-// false.
+// SubscriptionsOf calls f for the subscriptions of one session, ordered by filter, until f returns false.
 func (b *Broker) SubscriptionsOf(clientID string, f func(SubscriptionInfo) bool) error {
 	var subs []subscription
 	if s := b.registry.lookup(clientID); s != nil {
@@ -203,8 +200,7 @@ var (
 	ErrConnected = store.ErrConnected
 )
 
-// EndSession ends the session of a client that is not connected, including its subscriptions and
-// queued messages.
+// EndSession ends the session of a client that is not connected, including its subscriptions and queued messages.
 func (b *Broker) EndSession(clientID string) error {
 	if b.inCluster(clientID) {
 		return b.cluster.EndSession(clientID)
@@ -218,8 +214,7 @@ func (b *Broker) EndSession(clientID string) error {
 	if s == nil {
 		return ErrNoSession
 	}
-	// The expirer's owner can be shared, because it does the same. A client that connects now
-	// waits.
+	// The expirer's owner can be shared, because it does the same. A client that connects now waits.
 	if !b.registry.tryAcquire(s, &b.expirer.owner) {
 		return ErrConnected
 	}

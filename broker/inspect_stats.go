@@ -39,8 +39,8 @@ type Stats struct {
 	Connected, ConnectedMax int64  // clients now, and the most at any time
 	Connects, Refused       uint64 // successful CONNACKs, and connections without one
 	Takeovers               uint64
-	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts
-	// those that were closed early, because too many had sent nothing.
+	// Connecting is the number of connections that have not got their CONNACK yet. Crowded counts those that were
+	// closed early, because too many had sent nothing.
 	Connecting            int64
 	Crowded               uint64
 	Sessions              int    // with or without a connection
@@ -59,58 +59,54 @@ type Stats struct {
 	Listeners []ListenerStats
 	// Own are the messages of the broker itself, such as wills, and of the program that embeds it.
 	Own Traffic
-	// Direct and Later are the times from the arrival of a message until it was written to a
-	// subscriber, in seconds. Direct has the messages that were sent on immediately. Later has
-	// those that waited for the store or for the subscriber, while it was connected.
+	// Direct and Later are the times from the arrival of a message until it was written to a subscriber, in seconds.
+	// Direct has the messages that were sent on immediately. Later has those that waited for the store or for the
+	// subscriber, while it was connected.
 	Direct, Later Histogram
-	// Commits are the times that the store needed to write a group of messages to the disk, in
-	// seconds, and Committed the numbers of messages in these groups. Both are empty without a data
-	// directory.
+	// Commits are the times that the store needed to write a group of messages to the disk, in seconds, and Committed
+	// the numbers of messages in these groups. Both are empty without a data directory.
 	Commits, Committed Histogram
-	// MostClients is how many clients may be connected: Options.MaxConnections, or fewer if there
-	// are not enough file descriptors.
+	// MostClients is how many clients may be connected: Options.MaxConnections, or fewer if there are not enough file
+	// descriptors.
 	MostClients int64
 	// Sockets are the connections in any state, and Handshakes the successful TLS handshakes.
 	Sockets    int64
 	Handshakes uint64
-	// RefusedFor counts refused connections by reason, and has all reasons. Dropped counts lost
-	// messages by DropReason, and has only those that occurred.
+	// RefusedFor counts refused connections by reason, and has all reasons. Dropped counts lost messages by DropReason,
+	// and has only those that occurred.
 	RefusedFor, Dropped map[string]uint64
 	SessionsExpired     uint64
-	// DeniedPublishes and DeniedSubscriptions are the messages, wills and topic filters that the
-	// Authorizer has denied. Revoked are subscriptions that it had allowed before.
+	// DeniedPublishes and DeniedSubscriptions are the messages, wills and topic filters that the Authorizer has denied.
+	// Revoked are subscriptions that it had allowed before.
 	DeniedPublishes, DeniedSubscriptions, Revoked uint64
-	// Slowed is how often the broker stopped reading from a client that was over its quota, and
-	// OverQuota how many clients were disconnected for that. Messages that were refused or dropped
-	// for it are in Dropped.
+	// Slowed is how often the broker stopped reading from a client that was over its quota, and OverQuota how many
+	// clients were disconnected for that. Messages that were refused or dropped for it are in Dropped.
 	Slowed, OverQuota uint64
-	// Flapping is how often a client had to wait because it reconnects too often; see
-	// Options.MaxReconnects.
+	// Flapping is how often a client had to wait because it reconnects too often; see Options.MaxReconnects.
 	Flapping uint64
-	// Load is the load level, and LoadReason explains it unless it is Normal. Memory is the memory
-	// in use, in bytes; see Options.MaxMemory.
+	// Load is the load level, and LoadReason explains it unless it is Normal. Memory is the memory in use, in bytes;
+	// see Options.MaxMemory.
 	Load       Load
 	LoadReason string
 	Memory     int64
-	// Store is "ok", "full" if the disk is full or cannot be written to, so that messages that have
-	// to be stored are refused, or "failed" if none will be acknowledged until a restart.
+	// Store is "ok", "full" if the disk is full or cannot be written to, so that messages that have to be stored are
+	// refused, or "failed" if none will be acknowledged until a restart.
 	Store string
-	// CertificateEnd is when the first certificate of a listener expires. It is zero if there is
-	// none, or if the time is not known.
+	// CertificateEnd is when the first certificate of a listener expires. It is zero if there is none, or if the time
+	// is not known.
 	CertificateEnd time.Time
-	// LoopLag is how long the slowest loop took to begin with new work, a moment ago. Each message
-	// waits that long. It is 0 if the broker is not served.
+	// LoopLag is how long the slowest loop took to begin with new work, a moment ago. Each message waits that long. It
+	// is 0 if the broker is not served.
 	LoopLag time.Duration
-	// CertificateFaults is the number of listeners that use old certificates because their files
-	// have an error now.
+	// CertificateFaults is the number of listeners that use old certificates because their files have an error now.
 	CertificateFaults int
-	// DiskFree is the free space on the disk of the data directory, in bytes. It is -1 if that is
-	// not known, or if everything is in memory.
+	// DiskFree is the free space on the disk of the data directory, in bytes. It is -1 if that is not known, or if
+	// everything is in memory.
 	DiskFree int64
 }
 
-// Histogram counts values in buckets. Each bound is higher than the last one by the eighth root of
-// two, which is 9 %. These are the buckets of Prometheus' native histograms with schema 3.
+// Histogram counts values in buckets. Each bound is higher than the last one by the eighth root of two, which is 9 %.
+// These are the buckets of Prometheus' native histograms with schema 3.
 type Histogram struct {
 	Count   uint64
 	Sum     float64
@@ -194,16 +190,15 @@ func (b *Broker) Stats() Stats {
 	return r
 }
 
-// recordDrop counts a lost message and calls Events.Dropped. For each reason it logs the first loss
-// on a connection. If s is nil, no particular session is affected, and it logs one loss per hour.
-// The caller may hold any lock.
+// recordDrop counts a lost message and calls Events.Dropped. For each reason it logs the first loss on a connection. If
+// s is nil, no particular session is affected, and it logs one loss per hour. The caller may hold any lock.
 func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
 	b.observeDrop(Lost, s, m, why)
 	b.countDrop(Lost, s, m, why, "")
 }
 
-// recordRefusal is recordDrop for a message that is not accepted from its publisher s. blame is the
-// access rule, quota or setting that caused it, or empty. That and more are added to the log line.
+// recordRefusal is recordDrop for a message that is not accepted from its publisher s. blame is the access rule, quota
+// or setting that caused it, or empty. That and more are added to the log line.
 func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
 	b.observeDrop(Refused, s, m, why)
 	b.countDrop(Refused, s, m, why, blame, more...)

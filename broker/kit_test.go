@@ -329,8 +329,8 @@ func (r *running) waitUntilLoopIdle(p *peer) {
 	eventually(p.t, "its own goroutine is through", func() bool { return r.Stats().PacketsIn > before })
 }
 
-// quiet reports whether no connection has a pending signal. Loops wake each other, so an answered
-// ping does not prove that they are idle.
+// quiet reports whether no connection has a pending signal. Loops wake each other, so an answered ping does not prove
+// that they are idle.
 func (r *running) quiet() bool {
 	var all []*session
 	for i := range r.registry.shards {

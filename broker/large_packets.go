@@ -7,9 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// largePackets limits the memory for large packets that have arrived in part. If there is none
-// left, the broker stops reading from the client until others have finished. There is always room
-// for one packet.
+// largePackets limits the memory for large packets that have arrived in part. If there is none left, the broker stops
+// reading from the client until others have finished. There is always room for one packet.
 type largePackets struct {
 	mu       sync.Mutex
 	used     int64 // the sizes of the packets that have memory
@@ -32,8 +31,8 @@ const (
 	slowPacketTimeout = 10 * time.Second
 )
 
-// reserveLargePacket is called with the beginning of an incomplete packet. It pauses the client if
-// there is no memory for the rest.
+// reserveLargePacket is called with the beginning of an incomplete packet. It pauses the client if there is no memory
+// for the rest.
 func (c *conn) reserveLargePacket(t *worker, b []byte) error {
 	size := packet.FrameSize(b)
 	if size <= smallPacket || c.state != stOnline {
@@ -104,8 +103,8 @@ func (r *largePackets) release(c *conn, budget, now int64) {
 	r.waiting = still
 }
 
-// slowest returns the client whose packet arrives at the lowest rate, if another one has waited too
-// long for memory, or nil.
+// slowest returns the client whose packet arrives at the lowest rate, if another one has waited too long for memory, or
+// nil.
 func (r *largePackets) slowest(now int64) (c *conn) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -26,8 +26,8 @@ func (r *running) partial() (holders, waiting int) {
 	return len(r.largePackets.arriving), len(r.largePackets.waiting)
 }
 
-// TestTooLargeMessageOfOldClient checks that a large image does not end the connection of an MQTT
-// 3.x client, which would send it again forever.
+// TestTooLargeMessageOfOldClient checks that a large image does not end the connection of an MQTT 3.x client, which
+// would send it again forever.
 func TestTooLargeMessageOfOldClient(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -65,8 +65,8 @@ func TestTooLargeMessageOfOldClient(t *testing.T) {
 	})
 }
 
-// TestTooLargeMessageInPieces does the same with a topic that arrives byte by byte, no payload, and
-// access rules that answer later.
+// TestTooLargeMessageInPieces does the same with a topic that arrives byte by byte, no payload, and access rules that
+// answer later.
 func TestTooLargeMessageInPieces(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -100,8 +100,7 @@ func TestTooLargeMessageOfNewClient(t *testing.T) {
 	}
 }
 
-// TestPartialPacketsShareMemory checks that large packets wait for memory, and that all of them
-// arrive.
+// TestPartialPacketsShareMemory checks that large packets wait for memory, and that all of them arrive.
 func TestPartialPacketsShareMemory(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -126,8 +125,7 @@ func TestPartialPacketsShareMemory(t *testing.T) {
 	})
 }
 
-// TestLargestMessage checks that the default limits let a client receive everything that others may
-// send.
+// TestLargestMessage checks that the default limits let a client receive everything that others may send.
 func TestLargestMessage(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -22,9 +22,9 @@ type Load uint8
 const (
 	// Normal: everyone may connect.
 	Normal Load = iota
-	// Crowded: clients that connect have to wait for a TLS handshake, for their password to be
-	// checked, or for their turn to send a CONNECT. None are refused yet. Otherwise ten thousand
-	// strangers who connect and send nothing could keep everyone else out.
+	// Crowded: clients that connect have to wait for a TLS handshake, for their password to be checked, or for their
+	// turn to send a CONNECT. None are refused yet. Otherwise ten thousand strangers who connect and send nothing could
+	// keep everyone else out.
 	Crowded
 	// Busy: new connections are refused with reason code 0x89.
 	Busy
@@ -35,8 +35,8 @@ const (
 // String returns the name that logs and $SYS use.
 func (l Load) String() string { return [...]string{"ok", "crowded", "busy", "shedding"}[l] }
 
-// loadSamples is the number of consecutive measurements that have to show an overload. A moment in
-// which the machine does something else does not count.
+// loadSamples is the number of consecutive measurements that have to show an overload. A moment in which the machine
+// does something else does not count.
 const loadSamples = 12
 
 // sustained has the last samples of a value.
@@ -74,8 +74,8 @@ func (l *load) reason() string {
 	return ""
 }
 
-// Thresholds: the lag of the loops, memory in percent of MaxMemory, and waiting clients in percent
-// of the limit for them. A level ends well below the threshold at which it begins.
+// Thresholds: the lag of the loops, memory in percent of MaxMemory, and waiting clients in percent of the limit for
+// them. A level ends well below the threshold at which it begins.
 const (
 	crowdedAt                  = 100
 	crowdedWait                = time.Second // a wait for the Authenticator that counts as 100 %
@@ -118,8 +118,7 @@ func assessLoad(was Load, f loadFigures) (is Load, why string) {
 	return Normal, ""
 }
 
-// crowd returns how close the clients that connect are to one of their limits, in percent, and
-// explains it.
+// crowd returns how close the clients that connect are to one of their limits, in percent, and explains it.
 func crowd(c transport.ConnectLoad, wait time.Duration) (percent int64, why string) {
 	for _, x := range []struct {
 		percent int64
@@ -147,8 +146,8 @@ func memorySamples() []metrics.Sample {
 	}
 }
 
-// memoryInUse returns the heap that the last garbage collection found in use, and all memory
-// outside the heap. Garbage does not count, because it is collected when memory is needed.
+// memoryInUse returns the heap that the last garbage collection found in use, and all memory outside the heap. Garbage
+// does not count, because it is collected when memory is needed.
 func memoryInUse(samples []metrics.Sample) int64 {
 	metrics.Read(samples)
 	n := samples[0].Value.Uint64() + samples[1].Value.Uint64()

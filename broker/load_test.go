@@ -71,8 +71,8 @@ func TestLagMustLast(t *testing.T) {
 	}
 }
 
-// TestCrowd checks that each shortage for connecting clients is reported as a crowd, and that
-// memory and lag come first.
+// TestCrowd checks that each shortage for connecting clients is reported as a crowd, and that memory and lag come
+// first.
 func TestCrowd(t *testing.T) {
 	room := transport.ConnectLoad{MaxConnecting: 100, MaxHandshakes: 10}
 	for _, x := range []struct {
@@ -108,8 +108,7 @@ type slowGate struct{ wait atomic.Int64 }
 func (g *slowGate) Auth(_ *AuthRequest, done func(AuthAnswer)) { done(AuthAnswer{}) }
 func (g *slowGate) Wait() time.Duration                        { return time.Duration(g.wait.Load()) }
 
-// TestCrowdShutsNobodyOut checks that a lasting crowd is reported, and that clients can still
-// connect.
+// TestCrowdShutsNobodyOut checks that a lasting crowd is reported, and that clients can still connect.
 func TestCrowdShutsNobodyOut(t *testing.T) {
 	g := new(slowGate)
 	r := start(t, Options{SysInterval: -1, Authenticator: g})
@@ -126,8 +125,8 @@ func TestCrowdShutsNobodyOut(t *testing.T) {
 	}
 }
 
-// TestOverload checks that a busy broker refuses new clients and serves the others, and that an
-// overloaded one drops QoS 0 messages too.
+// TestOverload checks that a busy broker refuses new clients and serves the others, and that an overloaded one drops
+// QoS 0 messages too.
 func TestOverload(t *testing.T) {
 	each(t, func(t *testing.T, io string) {
 		r := start(t, Options{IO: io, SysInterval: -1, MaxMemory: 1})

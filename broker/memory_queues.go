@@ -6,15 +6,14 @@ import (
 	sess "github.com/myelin-mqtt/myelin/internal/session"
 )
 
-// memoryQueues limits what is queued in memory for connected clients that are slower than their
-// publishers, for all of them together. The queues of durable sessions are in the store, which
-// limits them itself.
+// memoryQueues limits what is queued in memory for connected clients that are slower than their publishers, for all of
+// them together. The queues of durable sessions are in the store, which limits them itself.
 type memoryQueues struct {
 	messages, bytes atomic.Int64
 }
 
-// limits returns the current limits of a session's queue. If all queues together are full, none may
-// grow: a slow client loses its own messages. The caller holds s.mu.
+// limits returns the current limits of a session's queue. If all queues together are full, none may grow: a slow client
+// loses its own messages. The caller holds s.mu.
 func (h *memoryQueues) limits(o *Options, s *session) sess.Limits {
 	l := o.limits()
 	bytes := l.TotalBytes

@@ -7,9 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestMemoryQueuesAreLimited checks the limit for everything that is queued in memory for slow
-// clients: a slow client loses its own oldest messages, and others get the room when it catches up
-// or disconnects.
+// TestMemoryQueuesAreLimited checks the limit for everything that is queued in memory for slow clients: a slow client
+// loses its own oldest messages, and others get the room when it catches up or disconnects.
 func TestMemoryQueuesAreLimited(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {

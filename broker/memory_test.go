@@ -34,8 +34,7 @@ func populationSize(t *testing.T) int {
 	return n
 }
 
-// TestMemorySessions measures the program after a restart with many disconnected sessions, each
-// with a subscription.
+// TestMemorySessions measures the program after a restart with many disconnected sessions, each with a subscription.
 func TestMemorySessions(t *testing.T) {
 	n := populationSize(t)
 	for _, x := range []struct {
@@ -249,8 +248,8 @@ func (p *program) heap() int {
 	return 0
 }
 
-// TestMemoryRetained measures the program with many retained messages from the disk, while one
-// subscriber gets all of them and others exchange messages.
+// TestMemoryRetained measures the program with many retained messages from the disk, while one subscriber gets all of
+// them and others exchange messages.
 func TestMemoryRetained(t *testing.T) {
 	n := populationSize(t)
 	dir := filepath.Join(t.TempDir(), "data")

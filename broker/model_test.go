@@ -26,16 +26,15 @@ type modelClient struct {
 	held    []packet.Packet       // acknowledgements that it holds back
 }
 
-// orderKey identifies messages that must arrive in order: those with the same topic and QoS
-// [MQTT-4.6.0-5].
+// orderKey identifies messages that must arrive in order: those with the same topic and QoS [MQTT-4.6.0-5].
 type orderKey struct {
 	topic string
 	qos   packet.QoS
 }
 
-// TestModel lets random clients connect, resume, lose connections, subscribe, publish and
-// acknowledge late, and compares the deliveries with a model. QoS 1 messages must arrive at least
-// once and QoS 2 messages exactly once, in the order of publishing.
+// TestModel lets random clients connect, resume, lose connections, subscribe, publish and acknowledge late, and
+// compares the deliveries with a model. QoS 1 messages must arrive at least once and QoS 2 messages exactly once, in
+// the order of publishing.
 func TestModel(t *testing.T) {
 	t.Parallel()
 	for _, io := range []string{"reactor", "goroutine", "late"} {

@@ -13,9 +13,8 @@ type Observation struct {
 	Kind ObservationKind
 	// Why says why the message was lost. It is only set for Lost and Refused.
 	Why DropReason
-	// ClientID is the publisher of a message that was Published or Refused, and otherwise the
-	// subscriber. It is empty if the broker or the program published the message, and if the loss
-	// affects no particular session.
+	// ClientID is the publisher of a message that was Published or Refused, and otherwise the subscriber. It is empty
+	// if the broker or the program published the message, and if the loss affects no particular session.
 	ClientID string
 	// Message is valid until the function returns. It is nil if a lost message was only on the disk.
 	Message *packet.Publish
@@ -36,9 +35,8 @@ const (
 	Refused
 )
 
-// Observe calls f for every message until stop is called; calls that have begun may end later. f is
-// called from any goroutine, must return immediately, and must not call the broker. Without an
-// observer there is no overhead.
+// Observe calls f for every message until stop is called; calls that have begun may end later. f is called from any
+// goroutine, must return immediately, and must not call the broker. Without an observer there is no overhead.
 func (b *Broker) Observe(f func(Observation)) (stop func()) {
 	return b.observers.add(&observer{f})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestObserve follows messages from their publishers to their subscribers, including those that are
-// lost, queued or refused.
+// TestObserve follows messages from their publishers to their subscribers, including those that are lost, queued or
+// refused.
 func TestObserve(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestOldStore opens a data directory of an earlier release, and one that was restored from its
-// dump. Clients must get their queued messages.
+// TestOldStore opens a data directory of an earlier release, and one that was restored from its dump. Clients must get
+// their queued messages.
 func TestOldStore(t *testing.T) {
 	t.Parallel()
 	restored := filepath.Join(t.TempDir(), "restored")

@@ -10,8 +10,8 @@ import (
 	"unicode"
 )
 
-// eachNumber calls visit for the exported integer fields of a struct, and of the structs in it.
-// Their names look like "Queue.MaxBytes".
+// eachNumber calls visit for the exported integer fields of a struct, and of the structs in it. Their names look like
+// "Queue.MaxBytes".
 func eachNumber(prefix string, s reflect.Value, visit func(name string, tag reflect.StructTag, v reflect.Value)) {
 	for f, v := range s.Fields() {
 		switch {
@@ -47,8 +47,8 @@ func setTaggedDefaults(o *Options) {
 	})
 }
 
-// parseTagNumber parses a duration, or a number that may end in KiB or MiB. It returns 0 for
-// anything else, which TestOptionTags reports.
+// parseTagNumber parses a duration, or a number that may end in KiB or MiB. It returns 0 for anything else, which
+// TestOptionTags reports.
 func parseTagNumber(text string) int64 {
 	if d, err := time.ParseDuration(text); err == nil {
 		return int64(d)

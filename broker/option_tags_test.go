@@ -24,7 +24,9 @@ func TestOptionTags(t *testing.T) {
 		MaxReconnects:      DefaultMaxReconnects,
 		SysInterval:        DefaultSysInterval,
 		ShutdownGrace:      DefaultShutdownGrace,
-		Queue:              QueueOptions{MaxMessages: DefaultQueueMessages, MaxBytes: DefaultQueueBytes, TotalMessages: DefaultTotalMessages},
+		Queue: QueueOptions{
+			MaxMessages: DefaultQueueMessages, MaxBytes: DefaultQueueBytes, TotalMessages: DefaultTotalMessages,
+		},
 	}
 	eachNumber("", reflect.ValueOf(constants), func(name string, tag reflect.StructTag, v reflect.Value) {
 		for _, text := range append(strings.Split(tag.Get("range"), ".."), tag.Get("default")) {

@@ -53,8 +53,7 @@ func promises() []promise {
 	sub := &packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "s", Options: 1}}}
 	unsub := &packet.Unsubscribe{ID: 1, Filters: []string{"s"}}
 	bye := &packet.Disconnect{}
-	// taken is a QoS 2 message that has got its PUBREC, and given one that waits for the client's
-	// PUBREC.
+	// taken is a QoS 2 message that has got its PUBREC, and given one that waits for the client's PUBREC.
 	taken := func(_ *running, p *peer) {
 		p.send(message("nobody", "x", 2, 9))
 		expect[*packet.Ack](p)
@@ -104,8 +103,8 @@ func promises() []promise {
 	}
 }
 
-// TestPromise checks that packets that promise that something is on the disk are sent when it is,
-// and not earlier. If the store fails, the client is told.
+// TestPromise checks that packets that promise that something is on the disk are sent when it is, and not earlier. If
+// the store fails, the client is told.
 func TestPromise(t *testing.T) {
 	t.Parallel()
 	for _, x := range promises() {
@@ -183,8 +182,8 @@ func TestPromiseNothing(t *testing.T) {
 	}
 }
 
-// TestPromiseDelivery checks that connected subscribers get a message before it is on the disk, and
-// that its publisher gets the acknowledgement after that.
+// TestPromiseDelivery checks that connected subscribers get a message before it is on the disk, and that its publisher
+// gets the acknowledgement after that.
 func TestPromiseDelivery(t *testing.T) {
 	t.Parallel()
 	r, s := startScripted(t, Options{})
@@ -205,8 +204,8 @@ func TestPromiseDelivery(t *testing.T) {
 	}
 }
 
-// TestPromiseTakeover checks that the next connection gets the session while the DISCONNECT of the
-// last one is not on the disk yet.
+// TestPromiseTakeover checks that the next connection gets the session while the DISCONNECT of the last one is not on
+// the disk yet.
 func TestPromiseTakeover(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -254,8 +253,7 @@ func testPromiseTakeover(t *testing.T, io string, clean, ends bool) {
 	}
 }
 
-// TestPromiseCut cuts connections. One whose DISCONNECT is not on the disk yet ends immediately,
-// and so does any other.
+// TestPromiseCut cuts connections. One whose DISCONNECT is not on the disk yet ends immediately, and so does any other.
 func TestPromiseCut(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -272,8 +270,7 @@ func TestPromiseCut(t *testing.T) {
 	})
 }
 
-// TestPromiseKeepAlive checks that a store that does not answer keeps a connection no longer than
-// the keep alive.
+// TestPromiseKeepAlive checks that a store that does not answer keeps a connection no longer than the keep alive.
 func TestPromiseKeepAlive(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -288,8 +285,8 @@ func TestPromiseKeepAlive(t *testing.T) {
 	})
 }
 
-// TestPromiseReleasedTwice checks that a repeated PUBREL is not answered before the first one is on
-// the disk. Otherwise the client would reuse the identifier too early. [MQTT-4.3.3-11]
+// TestPromiseReleasedTwice checks that a repeated PUBREL is not answered before the first one is on the disk. Otherwise
+// the client would reuse the identifier too early. [MQTT-4.3.3-11]
 func TestPromiseReleasedTwice(t *testing.T) {
 	t.Parallel()
 	r, s := startScripted(t, Options{})

@@ -15,23 +15,17 @@ import (
 
 // The way of a PUBLISH and its acknowledgement:
 //
-//  1. onPublish checks the packet: its topic, the access rules, the limits, whether it is a
-//     duplicate.
-//  2. conn.publishAndAck calls worker.distribute, which finds the subscribers, gives the message to
-//     the store for sessions that outlive their connections and for retained messages, and delivers
-//     it to everyone else.
-//  3. If the store is done when its call returns, or has nothing to do, conn.ack sends the PUBACK or
-//     PUBREC.
-//  4. Otherwise the outcome is pending. The session remembers that the acknowledgement is due
-//     (In.Wait), and the client is served further. The store writes the message to the disk together
-//     with others, and calls session.Done from its own goroutine, which leaves the result in the
-//     session and wakes the connection.
-//  5. onWake calls onCommitted. It marks the message as stored (In.Commit), and sendReadyAcks sends
-//     every acknowledgement that no earlier one holds back: they leave in the order of the
-//     PUBLISHes.
+//  1. onPublish checks the packet: its topic, the access rules, the limits, whether it is a duplicate.
+//  2. conn.publishAndAck calls worker.distribute, which finds the subscribers, gives the message to the store for
+//     sessions that outlive their connections and for retained messages, and delivers it to everyone else.
+//  3. If the store is done when its call returns, or has nothing to do, conn.ack sends the PUBACK or PUBREC.
+//  4. Otherwise the outcome is pending. The session remembers that the acknowledgement is due (In.Wait), and the client
+//     is served further. The store writes the message to the disk together with others, and calls session.Done from its
+//     own goroutine, which leaves the result in the session and wakes the connection.
+//  5. onWake calls onCommitted. It marks the message as stored (In.Commit), and sendReadyAcks sends every
+//     acknowledgement that no earlier one holds back: they leave in the order of the PUBLISHes.
 //
-// If the connection ends before step 5, no acknowledgement is sent, and the client publishes the
-// message again.
+// If the connection ends before step 5, no acknowledgement is sent, and the client publishes the message again.
 
 var sysPrefix = []byte("$SYS/")
 
@@ -120,8 +114,7 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 	return c.publishAndAck(t, p, e, v)
 }
 
-// parsePublish parses the packet, and ends the connection if the standard or the CONNACK does not
-// allow it.
+// parsePublish parses the packet, and ends the connection if the standard or the CONNACK does not allow it.
 func (c *conn) parsePublish(t *worker, p *packet.Publish, b []byte, hdr int) error {
 	if err := p.Parse(b, hdr, c.ver); err != nil {
 		return c.failMalformed(t, b, err)
@@ -143,8 +136,8 @@ func (c *conn) parsePublish(t *worker, p *packet.Publish, b []byte, hdr int) err
 	return nil
 }
 
-// mayPublish asks the Authorizer. It remembers the last topic that was allowed, by the address of
-// its route entry, until the access rules change.
+// mayPublish asks the Authorizer. It remembers the last topic that was allowed, by the address of its route entry,
+// until the access rules change.
 func (c *conn) mayPublish(t *worker, p *packet.Publish, e *route.Entry[*session]) Decision {
 	epoch := t.opts.Authorizer.Epoch()
 	if c.allowedTopic == e && e != nil && e.Cached() && c.allowedEpoch == epoch && p.QoS() <= c.allowedQoS && !p.Retain() {
@@ -192,8 +185,7 @@ func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*sessi
 	return nil
 }
 
-// sessionToBlame returns the session whose full queue has caused the store to refuse a message, or
-// the publisher's.
+// sessionToBlame returns the session whose full queue has caused the store to refuse a message, or the publisher's.
 func (b *Broker) sessionToBlame(from *session, err error) *session {
 	var q *store.QuotaError
 	if errors.As(err, &q) {
@@ -204,9 +196,9 @@ func (b *Broker) sessionToBlame(from *session, err error) *session {
 	return from
 }
 
-// distribute sends a message to everyone who has subscribed to it. Sessions that outlive their
-// connections, and retained messages, come first: the store has to accept the message for them. If
-// it refuses, no subscriber gets the message, and distribute returns the store's error.
+// distribute sends a message to everyone who has subscribed to it. Sessions that outlive their connections, and
+// retained messages, come first: the store has to accept the message for them. If it refuses, no subscriber gets the
+// message, and distribute returns the store's error.
 func (t *worker) distribute(m *publication) (outcome, error) {
 	if t.b.cluster != nil {
 		return t.distributeInCluster(m)
@@ -263,8 +255,8 @@ func (t *worker) distribute(m *publication) (outcome, error) {
 	return delivered, nil
 }
 
-// storeMessage gives the message to the store, with t.targets. bypass means that the disk is full
-// but the message has QoS 0, and is delivered directly to those who are connected.
+// storeMessage gives the message to the store, with t.targets. bypass means that the disk is full but the message has
+// QoS 0, and is delivered directly to those who are connected.
 func (t *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	if m.kept == nil {
 		m.kept = t.keepMessage(m.msg)
@@ -285,9 +277,9 @@ func (t *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	return done, bypass, nil
 }
 
-// matchAgain finds the subscribers of a retained message again, because the subscriptions have
-// changed since. A new subscriber would otherwise miss the message, as it came too late for the
-// first search and too early to find the message retained.
+// matchAgain finds the subscribers of a retained message again, because the subscriptions have changed since. A new
+// subscriber would otherwise miss the message, as it came too late for the first search and too early to find the
+// message retained.
 func (t *worker) matchAgain(m *publication) {
 	m.entry = t.find(m.msg.Topic())
 	n := len(t.targets)
@@ -304,14 +296,13 @@ func (t *worker) matchAgain(m *publication) {
 	}
 }
 
-// refPayloadSize is the size from which payloads are queued by reference instead of being copied. A
-// QoS 0 message with a single subscriber is always copied.
+// refPayloadSize is the size from which payloads are queued by reference instead of being copied. A QoS 0 message with
+// a single subscriber is always copied.
 const refPayloadSize = 4096
 
-// viaStore reports whether a subscriber gets a message from the store: if its session
-// outlives its connection, for QoS 1 and 2. With Queue.QoS0 it gets QoS 0 messages from it too, even
-// while it is connected: otherwise such a message would overtake those that are queued. A
-// LeafSession also gets all retained messages from it.
+// viaStore reports whether a subscriber gets a message from the store: if its session outlives its connection, for QoS
+// 1 and 2. With Queue.QoS0 it gets QoS 0 messages from it too, even while it is connected: otherwise such a message
+// would overtake those that are queued. A LeafSession also gets all retained messages from it.
 func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
 	return sub.Opts&route.Durable != 0 && (sub.QoS > 0 && p.QoS() > 0 || t.opts.Queue.QoS0 || p.Retain() && sub.To.isLeaf())
 }
@@ -347,9 +338,8 @@ func (t *worker) addTarget(sub *route.Sub[*session], ids []uint32, p *packet.Pub
 	t.targets = append(t.targets, x)
 }
 
-// subscriptionFor returns the subscription through which a session gets a message, and the
-// identifiers of all that match. The publisher does not get it through those with No Local.
-// [MQTT-3.8.3-3]
+// subscriptionFor returns the subscription through which a session gets a message, and the identifiers of all that
+// match. The publisher does not get it through those with No Local. [MQTT-3.8.3-3]
 func subscriptionFor(m *publication, sub *route.Sub[*session]) (_ *route.Sub[*session], ids []uint32, ok bool) {
 	if sub.To == m.from {
 		if sub.Opts&route.NoLocal != 0 {
@@ -362,8 +352,8 @@ func subscriptionFor(m *publication, sub *route.Sub[*session]) (_ *route.Sub[*se
 	return sub, m.entry.More[sub.To], true
 }
 
-// deliverToSubscriber delivers a message to one session, unless the store does. With bypass the
-// store does not, and sessions without a connection lose the message.
+// deliverToSubscriber delivers a message to one session, unless the store does. With bypass the store does not, and
+// sessions without a connection lose the message.
 func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, bypass bool) bool {
 	var ids []uint32
 	if sub.To == m.from || m.entry.More != nil {
@@ -382,8 +372,7 @@ func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, b
 	return ok
 }
 
-// ack acknowledges a PUBLISH. If earlier acknowledgements still wait for the store, it leaves after
-// them.
+// ack acknowledges a PUBLISH. If earlier acknowledgements still wait for the store, it leaves after them.
 func (c *conn) ack(t *worker, typ packet.Type, id uint16, code packet.Reason) {
 	in := c.s.in
 	if in.Waiting() > 0 {
@@ -401,8 +390,8 @@ func (c *conn) sendAck(t *worker, typ packet.Type, id uint16, code packet.Reason
 	t.counts.out[typ]++
 }
 
-// onCommitted handles what the store has reported about the client's messages since the last call,
-// and sends the acknowledgements that this allows.
+// onCommitted handles what the store has reported about the client's messages since the last call, and sends the
+// acknowledgements that this allows.
 func (c *conn) onCommitted(t *worker) error {
 	results := c.s.takeResults()
 	if results == nil || c.s.in == nil { // without in, they belong to an earlier connection
@@ -431,8 +420,8 @@ func (c *conn) onCommitted(t *worker) error {
 		case errors.Is(r.err, store.ErrQuota):
 			code = packet.QuotaExceeded
 		case errors.Is(r.err, disk.ErrFailed) && c.waitsForPubrec(r.token):
-			// The message may be stored nevertheless. Its identifier must stay in use, so it cannot
-			// be refused; see refuseDelayed.
+			// The message may be stored nevertheless. Its identifier must stay in use, so it cannot be refused; see
+			// refuseDelayed.
 			fatal = r.err
 			continue
 		case r.err != nil:
@@ -452,18 +441,17 @@ func (c *conn) onCommitted(t *worker) error {
 	return c.endConnection(t, packet.UnspecifiedError, "it is not known whether a message is stored") // the store has logged why
 }
 
-// waitsForPubrec reports whether the token belongs to a QoS 2 message that the store records with
-// its packet identifier.
+// waitsForPubrec reports whether the token belongs to a QoS 2 message that the store records with its packet
+// identifier.
 func (c *conn) waitsForPubrec(tok uint64) bool {
 	typ, waits := c.s.in.AckFor(tok)
 	return waits && typ == packet.PUBREC && c.s.store != nil
 }
 
-// refuseDelayed refuses a message that waits for room on the disk. It may still be stored and
-// delivered later. At QoS 2 that rules out a refusal: the client would use the packet identifier for
-// another message, which would be taken for a duplicate of this one [MQTT-4.3.3-9]. Then
-// refuseDelayed returns false, and the connection has to end: the client will send the message
-// again with the same identifier.
+// refuseDelayed refuses a message that waits for room on the disk. It may still be stored and delivered later. At QoS 2
+// that rules out a refusal: the client would use the packet identifier for another message, which would be taken for a
+// duplicate of this one [MQTT-4.3.3-9]. Then refuseDelayed returns false, and the connection has to end: the client
+// will send the message again with the same identifier.
 func (c *conn) refuseDelayed(t *worker, tok uint64) bool {
 	switch typ, waits := c.s.in.AckFor(tok); {
 	case !waits:
@@ -494,8 +482,8 @@ func (c *conn) sendReadyAcks(t *worker) error {
 	}
 }
 
-// refuseMessage tells the publisher that its message is not accepted. MQTT 3.x has no reason code for
-// that: the connection is closed without an acknowledgement.
+// refuseMessage tells the publisher that its message is not accepted. MQTT 3.x has no reason code for that: the
+// connection is closed without an acknowledgement.
 func (c *conn) refuseMessage(t *worker, p *packet.Publish, v sess.Verdict, err error) error {
 	code := packet.UnspecifiedError
 	if errors.Is(err, store.ErrQuota) {
@@ -520,8 +508,8 @@ func (c *conn) denyPublish(t *worker, p *packet.Publish, v sess.Verdict) error {
 	return nil
 }
 
-// ackDropped acknowledges a PUBLISH that is dropped. MQTT 3.x has no reason codes: its clients get
-// the usual acknowledgement.
+// ackDropped acknowledges a PUBLISH that is dropped. MQTT 3.x has no reason codes: its clients get the usual
+// acknowledgement.
 func (c *conn) ackDropped(t *worker, p *packet.Publish, v sess.Verdict, code packet.Reason) {
 	if c.ver < packet.V5 {
 		code = packet.Success

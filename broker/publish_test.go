@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestQueueRefusesThePublisher checks the policy Refuse: an MQTT 5 publisher gets 0x97, and the
-// connection of an older one is closed.
+// TestQueueRefusesThePublisher checks the policy Refuse: an MQTT 5 publisher gets 0x97, and the connection of an older
+// one is closed.
 func TestQueueRefusesThePublisher(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -71,8 +71,7 @@ func TestQueueOfQoS0(t *testing.T) {
 	}
 }
 
-// TestGiantTopics checks that the longest and deepest topics do not crash the broker or slow others
-// down.
+// TestGiantTopics checks that the longest and deepest topics do not crash the broker or slow others down.
 func TestGiantTopics(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -105,8 +104,7 @@ func TestGiantTopics(t *testing.T) {
 	})
 }
 
-// TestMaxPayloadSize checks that messages with a larger payload are dropped, and that their
-// publisher stays connected.
+// TestMaxPayloadSize checks that messages with a larger payload are dropped, and that their publisher stays connected.
 func TestMaxPayloadSize(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, MaxPayloadSize: 10})
@@ -133,8 +131,8 @@ func TestMaxPayloadSize(t *testing.T) {
 	}
 }
 
-// TestRefuseKeepsItsPromise checks that a session with room for one message that must get a message
-// twice gets it twice: the policy Refuse refuses a message before it is delivered, or not at all.
+// TestRefuseKeepsItsPromise checks that a session with room for one message that must get a message twice gets it
+// twice: the policy Refuse refuses a message before it is delivered, or not at all.
 func TestRefuseKeepsItsPromise(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, Queue: QueueOptions{MaxMessages: 1, Policy: Refuse}})
@@ -152,8 +150,8 @@ func TestRefuseKeepsItsPromise(t *testing.T) {
 	}
 }
 
-// TestRepeatOfAMessageThatIsNotCommitted sends a QoS 2 message again on a new connection while its
-// commit is pending. It must be acknowledged when the commit is done, and not earlier.
+// TestRepeatOfAMessageThatIsNotCommitted sends a QoS 2 message again on a new connection while its commit is pending.
+// It must be acknowledged when the commit is done, and not earlier.
 func TestRepeatOfAMessageThatIsNotCommitted(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{nil, errDisk} {
@@ -237,8 +235,8 @@ func TestCommitFailsWhileThePublisherIsAway(t *testing.T) {
 	})
 }
 
-// TestLateFailureOfAnEarlierConnection checks that the failure of a call for an earlier connection
-// does not end the current one.
+// TestLateFailureOfAnEarlierConnection checks that the failure of a call for an earlier connection does not end the
+// current one.
 func TestLateFailureOfAnEarlierConnection(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -263,8 +261,7 @@ func TestLateFailureOfAnEarlierConnection(t *testing.T) {
 	})
 }
 
-// TestNoBusyLoopBehindASlowStore checks that the loop sleeps while a client has to wait for the
-// store.
+// TestNoBusyLoopBehindASlowStore checks that the loop sleeps while a client has to wait for the store.
 func TestNoBusyLoopBehindASlowStore(t *testing.T) {
 	t.Parallel()
 	r, x := startScripted(t, Options{IO: "reactor", Loops: 1})

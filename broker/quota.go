@@ -12,36 +12,35 @@ import (
 
 // Quota limits some clients, or all.
 type Quota struct {
-	// Users, Roles and Listeners (their URLs) select the clients. An empty list selects all. Roles
-	// need an Authorizer that is a RoleProvider. For each client the first Quota in Options.Quotas
-	// that selects it applies.
+	// Users, Roles and Listeners (their URLs) select the clients. An empty list selects all. Roles need an Authorizer
+	// that is a RoleProvider. For each client the first Quota in Options.Quotas that selects it applies.
 	Users, Roles, Listeners []string
-	// Client is for each client, User for all clients with the same user name together, and
-	// Listener for all clients of a listener together.
+	// Client is for each client, User for all clients with the same user name together, and Listener for all clients of
+	// a listener together.
 	Client, User, Listener Rates
 	// Over decides what happens to a client that sends more.
 	Over OverQuota
 	Bounds
 }
 
-// Rates are PUBLISH packets and bytes of all packets per second, from clients and to clients. 0: no
-// limit. A second's worth may arrive in one burst.
+// Rates are PUBLISH packets and bytes of all packets per second, from clients and to clients. 0: no limit. A second's
+// worth may arrive in one burst.
 type Rates struct{ MessagesIn, BytesIn, MessagesOut, BytesOut float64 }
 
 func (r *Rates) list() [4]float64 {
 	return [4]float64{r.MessagesIn, r.BytesIn, r.MessagesOut, r.BytesOut}
 }
 
-// OverQuota is what happens to a client that sends more than its quota. Messages that it cannot
-// receive because of its quota are queued, or dropped if they have QoS 0.
+// OverQuota is what happens to a client that sends more than its quota. Messages that it cannot receive because of its
+// quota are queued, or dropped if they have QoS 0.
 type OverQuota uint8
 
 // What happens to a client that is over its quota.
 const (
 	// Slow stops reading from the client until it is within its quota again.
 	Slow OverQuota = iota
-	// RefuseMessages refuses its QoS 1 and 2 messages with reason code 0x97, and drops those with
-	// QoS 0. MQTT 3.x clients cannot be told, and are slowed down instead.
+	// RefuseMessages refuses its QoS 1 and 2 messages with reason code 0x97, and drops those with QoS 0. MQTT 3.x
+	// clients cannot be told, and are slowed down instead.
 	RefuseMessages
 	// Disconnect ends its connection with reason code 0x96.
 	Disconnect
@@ -94,8 +93,7 @@ func (o *Options) compileQuota(q *Quota) *compiledQuota {
 	return t
 }
 
-// compileQuotas derives the fields that the message path uses. If no quota has rates, messages are
-// not metered.
+// compileQuotas derives the fields that the message path uses. If no quota has rates, messages are not metered.
 func (o *Options) compileQuotas() {
 	o.compiledQuotas, o.metered, o.roles = nil, false, nil
 	o.readFilter, _ = o.Authorizer.(ReadFilter)
@@ -130,8 +128,8 @@ func (o *Options) quotaFor(c *Client) *compiledQuota {
 	return &o.defaultQuota
 }
 
-// meter measures one connection. Its owner creates it, and replaces it when options, user name or
-// roles change. Other loops that deliver to the client use it under the lock of the session.
+// meter measures one connection. Its owner creates it, and replaces it when options, user name or roles change. Other
+// loops that deliver to the client use it under the lock of the session.
 type meter struct {
 	*compiledQuota
 	accounts   [scopes]*account
@@ -139,8 +137,8 @@ type meter struct {
 	user       string
 	rolesEpoch uint32
 	logged     bool // the log has a line that the client is over its quota
-	// window is the size of the session's window, saved while that is closed because the client has
-	// received more than its quota. 0: the window is open.
+	// window is the size of the session's window, saved while that is closed because the client has received more than
+	// its quota. 0: the window is open.
 	window uint16
 }
 
@@ -158,8 +156,8 @@ func (m *meter) charge(messages, bytes int, in bool, now int64) (debt time.Durat
 	return debt
 }
 
-// debt returns how long it takes until the client is within its quota again, and the name of the
-// quota that it exceeds most.
+// debt returns how long it takes until the client is within its quota again, and the name of the quota that it exceeds
+// most.
 func (m *meter) debt(in bool, now int64) (debt time.Duration, name string) {
 	kind := messagesOut
 	if in {
@@ -175,8 +173,7 @@ func (m *meter) debt(in bool, now int64) (debt time.Duration, name string) {
 	return debt, name
 }
 
-// accounts are those that connections share, by scope and name. An account exists while a
-// connection uses it.
+// accounts are those that connections share, by scope and name. An account exists while a connection uses it.
 type accounts struct {
 	mu          sync.Mutex
 	all         map[accountKey]weak.Pointer[account]
@@ -327,8 +324,7 @@ func (c *conn) resumeWithinQuota(t *worker) {
 	}
 }
 
-// meter returns the meter of the session's client, or nil if it has no rates. The caller holds
-// s.mu.
+// meter returns the meter of the session's client, or nil if it has no rates. The caller holds s.mu.
 func (s *session) meter() *meter {
 	c, ok := s.io.Data.(*conn)
 	if !ok {
@@ -340,15 +336,14 @@ func (s *session) meter() *meter {
 	return nil
 }
 
-// overQuota reports whether a client has received too much to get a QoS 0 message now. The caller
-// holds s.mu.
+// overQuota reports whether a client has received too much to get a QoS 0 message now. The caller holds s.mu.
 func (t *worker) overQuota(s *session) bool {
 	m := s.meter()
 	return m != nil && m.window != 0
 }
 
-// chargeOut counts a message to a client. If it exceeds the quota, the session's window is closed,
-// until resumeWithinQuota opens it. The caller holds s.mu.
+// chargeOut counts a message to a client. If it exceeds the quota, the session's window is closed, until
+// resumeWithinQuota opens it. The caller holds s.mu.
 func (t *worker) chargeOut(s *session, bytes int) {
 	m := s.meter()
 	if m == nil || m.charge(1, bytes, false, t.nowNano) == 0 || m.window != 0 {

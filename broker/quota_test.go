@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestQuotaSlows checks that a client over its quota is slowed down without losing messages, and
-// that others are not affected.
+// TestQuotaSlows checks that a client over its quota is slowed down without losing messages, and that others are not
+// affected.
 func TestQuotaSlows(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -40,8 +40,7 @@ func TestQuotaSlows(t *testing.T) {
 	})
 }
 
-// TestQuotaRefuses checks that messages over the quota get a reason code, and that later ones are
-// accepted again.
+// TestQuotaRefuses checks that messages over the quota get a reason code, and that later ones are accepted again.
 func TestQuotaRefuses(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, Quotas: []Quota{{Client: Rates{MessagesIn: 1}, Over: RefuseMessages}}})
@@ -79,8 +78,8 @@ func TestQuotaDisconnects(t *testing.T) {
 	}
 }
 
-// TestQuotaDisconnectsEverybody checks that for every version, even if other packets between two
-// messages would give the client time to recover.
+// TestQuotaDisconnectsEverybody checks that for every version, even if other packets between two messages would give
+// the client time to recover.
 func TestQuotaDisconnectsEverybody(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, Quotas: []Quota{{Client: Rates{MessagesIn: 1}, Over: Disconnect}}})
@@ -142,8 +141,8 @@ func TestQuotaDelaysDeliveries(t *testing.T) {
 	})
 }
 
-// TestQuotaOfUsers checks that all connections of a user share a quota, that other users have their
-// own, and that new quotas apply to connected clients.
+// TestQuotaOfUsers checks that all connections of a user share a quota, that other users have their own, and that new
+// quotas apply to connected clients.
 func TestQuotaOfUsers(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})

@@ -2,9 +2,8 @@ package broker
 
 import "hash/maphash"
 
-// ReadFilter is an Authorizer that can deny single messages to a subscriber. While Filters returns
-// true, the broker asks Access with the action Receive before it delivers a message, and drops what
-// is denied.
+// ReadFilter is an Authorizer that can deny single messages to a subscriber. While Filters returns true, the broker
+// asks Access with the action Receive before it delivers a message, and drops what is denied.
 type ReadFilter interface {
 	Authorizer
 	// Filters may only change together with Epoch.
@@ -22,8 +21,7 @@ type readPermission struct {
 }
 
 const (
-	// maxDecisions is the number of topics that are remembered for each client. It is a power of
-	// two.
+	// maxDecisions is the number of topics that are remembered for each client. It is a power of two.
 	maxDecisions = 256
 	// probes is the number of slots that each topic can use.
 	probes = 4
@@ -44,8 +42,8 @@ func (t *worker) beginReadCheck(topic []byte) {
 	}
 }
 
-// mayReadLocked reports whether the client of a session may read messages with the topic that was
-// passed to beginReadCheck. The caller holds s.mu.
+// mayReadLocked reports whether the client of a session may read messages with the topic that was passed to
+// beginReadCheck. The caller holds s.mu.
 func (t *worker) mayReadLocked(s *session, topic []byte) bool {
 	if !t.readCheck.on || s.liveState == nil || s.permission == nil || s.permission.who == nil {
 		return true // if the client has not connected since the broker was started, pump asks when it does
@@ -96,8 +94,7 @@ func (r *readPermission) place(topic uint64) (free *uint64) {
 	return free
 }
 
-// remember stores a decision. If no slot is free, it doubles the number of slots, up to
-// maxDecisions.
+// remember stores a decision. If no slot is free, it doubles the number of slots, up to maxDecisions.
 func (r *readPermission) remember(topic uint64, allowed bool) {
 	if r.decisions == nil {
 		r.decisions = make([]uint64, probes)

@@ -9,8 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// ownTopics is a ReadFilter. A user may read topics that begin with its name, and with "all" once
-// that is open.
+// ownTopics is a ReadFilter. A user may read topics that begin with its name, and with "all" once that is open.
 type ownTopics struct {
 	epoch atomic.Uint32
 	open  atomic.Bool
@@ -51,8 +50,7 @@ func (p *peer) expectPayloads(payloads ...string) {
 	p.quiet()
 }
 
-// TestReadFilter checks that a client only gets the messages that it may read, on every path that a
-// message can take.
+// TestReadFilter checks that a client only gets the messages that it may read, on every path that a message can take.
 func TestReadFilter(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -117,8 +115,7 @@ func TestReadFilter(t *testing.T) {
 	})
 }
 
-// TestReadFilterShared checks that a member that may not read a message does not get it, but
-// another member does.
+// TestReadFilterShared checks that a member that may not read a message does not get it, but another member does.
 func TestReadFilterShared(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, Authorizer: &ownTopics{}})
@@ -131,8 +128,8 @@ func TestReadFilterShared(t *testing.T) {
 	}
 }
 
-// TestReadDecisionsAreRemembered checks that decisions about a few topics are remembered whatever their
-// hashes, and that the memory is limited.
+// TestReadDecisionsAreRemembered checks that decisions about a few topics are remembered whatever their hashes, and
+// that the memory is limited.
 func TestReadDecisionsAreRemembered(t *testing.T) {
 	t.Parallel()
 	r := &readPermission{}

@@ -30,8 +30,8 @@ func (c *conn) endsAt(t *worker, at time.Time) {
 	c.auth.timer = time.AfterFunc(at.Sub(c.b.wall(t.nowNano)), func() { c.signal(sigCredentialsExpired) })
 }
 
-// expired reports whether the credentials have expired. If not, because the wall clock was set or
-// the timer was early, it starts the timer again.
+// expired reports whether the credentials have expired. If not, because the wall clock was set or the timer was early,
+// it starts the timer again.
 func (c *conn) expired(t *worker) bool {
 	if c.auth == nil || c.auth.ends.IsZero() {
 		return false
@@ -44,8 +44,8 @@ func (c *conn) expired(t *worker) bool {
 	return true
 }
 
-// onAuth handles an AUTH packet, which continues the authentication of the CONNECT or belongs to a
-// re-authentication. [MQTT-4.12.0-7], [MQTT-4.12.1-1]
+// onAuth handles an AUTH packet, which continues the authentication of the CONNECT or belongs to a re-authentication.
+// [MQTT-4.12.0-7], [MQTT-4.12.1-1]
 func (c *conn) onAuth(t *worker, b []byte, hdr int) error {
 	if c.ver < packet.V5 {
 		return c.fail(t, packet.ProtocolError, "AUTH in "+c.ver.String())

@@ -65,8 +65,8 @@ type byName struct{}
 
 func (byName) Auth(r *AuthRequest, done func(AuthAnswer)) { done(AuthAnswer{Username: string(r.Data)}) }
 
-// TestReauthenticationForgetsWhatWasAllowed checks that permissions of one user do not apply to the
-// next one on the same connection.
+// TestReauthenticationForgetsWhatWasAllowed checks that permissions of one user do not apply to the next one on the
+// same connection.
 func TestReauthenticationForgetsWhatWasAllowed(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -6,10 +6,10 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reauthorize asks the Authorizer again for all subscriptions and wills of connected clients. Call
-// it after the access rules have changed. Subscriptions that are now denied are removed, and what
-// is queued for them is not delivered. For other clients the Authorizer is asked when they
-// reconnect or when their will is due. Reauthorize returns before the work is done.
+// Reauthorize asks the Authorizer again for all subscriptions and wills of connected clients. Call it after the access
+// rules have changed. Subscriptions that are now denied are removed, and what is queued for them is not delivered. For
+// other clients the Authorizer is asked when they reconnect or when their will is due. Reauthorize returns before the
+// work is done.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {
 		return
@@ -23,16 +23,15 @@ func (t *worker) accessRequest(who *Client, a Action, name string, q packet.QoS)
 	return &t.access
 }
 
-// maxWorkPerFeed is the work that a client may cause before other clients get their turn, in rules
-// that the Authorizer checks. It takes about 200 µs.
+// maxWorkPerFeed is the work that a client may cause before other clients get their turn, in rules that the Authorizer
+// checks. It takes about 200 µs.
 const maxWorkPerFeed = 10_000
 
-// deliveriesPerWork is how many deliveries count as one rule. They take longer than that, but each
-// turn writes to a subscriber only once, so shorter turns would need many more writes.
+// deliveriesPerWork is how many deliveries count as one rule. They take longer than that, but each turn writes to a
+// subscriber only once, so shorter turns would need many more writes.
 const deliveriesPerWork = 8
 
-// maxReauthorizeWork is the work in one turn of a loop to authorize subscriptions again, for all
-// clients together.
+// maxReauthorizeWork is the work in one turn of a loop to authorize subscriptions again, for all clients together.
 const maxReauthorizeWork = 50 * maxWorkPerFeed
 
 // authorize asks the Authorizer and counts its work.
@@ -77,9 +76,8 @@ type revocation struct {
 	low    bool // only the QoS is lowered
 }
 
-// reauthorizeSubscriptions asks the Authorizer for the subscriptions of a session that this
-// connection owns, and removes those that it denies. It returns false if the Authorizer needs time;
-// then done will be called.
+// reauthorizeSubscriptions asks the Authorizer for the subscriptions of a session that this connection owns, and
+// removes those that it denies. It returns false if the Authorizer needs time; then done will be called.
 func (c *conn) reauthorizeSubscriptions(t *worker, s *session, done func()) bool {
 	if t.opts.Authorizer == nil {
 		return true
@@ -110,8 +108,8 @@ func (c *conn) reauthorizeSubscriptions(t *worker, s *session, done func()) bool
 	return true
 }
 
-// revoke removes subscriptions or lowers their QoS. If the store cannot record that, it is repeated
-// when the session is resumed.
+// revoke removes subscriptions or lowers their QoS. If the store cannot record that, it is repeated when the session is
+// resumed.
 func (c *conn) revoke(t *worker, s *session, taken []revocation) {
 	jobs := c.retainedJobs
 	if c.s == nil && s.liveState != nil {
@@ -188,8 +186,8 @@ func (c *conn) reauthorize(t *worker) {
 	c.reauthorizeSubscriptions(t, c.s, again)
 }
 
-// matchesSubscription reports whether a queued message still matches a subscription of the session.
-// The caller holds s.mu.
+// matchesSubscription reports whether a queued message still matches a subscription of the session. The caller holds
+// s.mu.
 func (t *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 	name := string(m.Topic())
 	subs := s.subs()
@@ -215,8 +213,8 @@ func (t *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 	return false
 }
 
-// afterPump is called when queued messages were sent. If none are left, later messages need no
-// check by matchesSubscription. The caller holds s.mu.
+// afterPump is called when queued messages were sent. If none are left, later messages need no check by
+// matchesSubscription. The caller holds s.mu.
 func (t *worker) afterPump(s *session) {
 	t.waitingFilters = nil
 	if s.recheckFilters && !s.storeHasMore && s.out.Send.Queued() == 0 && !s.out.Send.Pending() {
@@ -224,8 +222,7 @@ func (t *worker) afterPump(s *session) {
 	}
 }
 
-// denySubscription counts a subscription that the access rules forbid, and logs the first one of
-// each connection.
+// denySubscription counts a subscription that the access rules forbid, and logs the first one of each connection.
 func (c *conn) denySubscription(t *worker, filter string) {
 	c.b.stats.deniedSubs.Add(1)
 	c.b.refusedSubscriptions.add(RefusedSubscription{c.s.ClientID(), filter, packet.NotAuthorized, t.decidingRule(), c.b.wall(t.nowNano)})

@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestReauthorize checks that subscriptions are authorized again when the rules change, and that
-// messages for denied ones are not delivered.
+// TestReauthorize checks that subscriptions are authorized again when the rules change, and that messages for denied
+// ones are not delivered.
 func TestReauthorize(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -59,8 +59,7 @@ func TestReauthorize(t *testing.T) {
 	})
 }
 
-// TestReauthorizeTakesTurns checks that all subscriptions are authorized again, even if that takes
-// several turns.
+// TestReauthorizeTakesTurns checks that all subscriptions are authorized again, even if that takes several turns.
 func TestReauthorizeTakesTurns(t *testing.T) {
 	t.Parallel()
 	var denied atomic.Bool

@@ -10,9 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// reconnectLimiter remembers which clients have connected recently, to find those that reconnect
-// all the time. It distinguishes users with the same client identifier, so that nobody can be
-// slowed down by others.
+// reconnectLimiter remembers which clients have connected recently, to find those that reconnect all the time. It
+// distinguishes users with the same client identifier, so that nobody can be slowed down by others.
 type reconnectLimiter struct {
 	mu          sync.Mutex
 	histories   map[clientKey]*connectHistory
@@ -35,11 +34,10 @@ type connectHistory struct {
 
 // A client is logged when it exceeds one connection per second by a burst of logAhead.
 //
-// Only disruptive connections are throttled: those that replace another connection, or arrive while
-// other clients wait. After a burst of Options.MaxReconnects, each one waits for throttleDelay.
-// Parallel connections could evade the delay, so after twice that burst they are refused. Refusals
-// do not count, so the client still gets in once per second. A script that connects for each
-// message is never slowed down.
+// Only disruptive connections are throttled: those that replace another connection, or arrive while other clients wait.
+// After a burst of Options.MaxReconnects, each one waits for throttleDelay. Parallel connections could evade the delay,
+// so after twice that burst they are refused. Refusals do not count, so the client still gets in once per second. A
+// script that connects for each message is never slowed down.
 const (
 	logAhead      = 15 * time.Second
 	throttleDelay = time.Second
@@ -50,9 +48,9 @@ const (
 // tooOften is returned by observe when the client must be refused.
 const tooOften = -1
 
-// observe counts a connection. most is the allowed burst of disruptive connections. wait is how
-// long this one has to wait, or tooOften. tell means that the client should be named in the log;
-// before is the address of its last connection.
+// observe counts a connection. most is the allowed burst of disruptive connections. wait is how long this one has to
+// wait, or tooOften. tell means that the client should be named in the log; before is the address of its last
+// connection.
 func (v *reconnectLimiter) observe(who clientKey, from netip.Addr, now int64, most int, disruptive bool) (
 	before netip.Addr, tell bool, wait time.Duration) {
 	rate := quota.Per(1)
@@ -77,8 +75,8 @@ func (v *reconnectLimiter) observe(who clientKey, from netip.Addr, now int64, mo
 	return before, tell, wait
 }
 
-// history returns a client's history, and creates it if necessary. It returns nil if there are too
-// many. The caller holds mu.
+// history returns a client's history, and creates it if necessary. It returns nil if there are too many. The caller
+// holds mu.
 func (v *reconnectLimiter) history(who clientKey, now int64) *connectHistory {
 	if x := v.histories[who]; x != nil {
 		return x
@@ -102,8 +100,7 @@ func (v *reconnectLimiter) history(who clientKey, now int64) *connectHistory {
 	return x
 }
 
-// throttle delays clients that reconnect too often, before they take the session from another
-// connection.
+// throttle delays clients that reconnect too often, before they take the session from another connection.
 func (c *conn) throttle(t *worker) error {
 	u := c.connect
 	if u.notBefore == 0 {
@@ -123,8 +120,8 @@ func (c *conn) throttle(t *worker) error {
 	return nil
 }
 
-// countReconnect counts the connection, logs clients that reconnect all the time, and returns how
-// long this one has to wait, or tooOften.
+// countReconnect counts the connection, logs clients that reconnect all the time, and returns how long this one has to
+// wait, or tooOften.
 func (c *conn) countReconnect(t *worker) (wait time.Duration) {
 	id, user := c.connect.id, c.userTag(t)
 	other := c.b.registry.connected(id)

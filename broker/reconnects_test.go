@@ -58,8 +58,7 @@ func TestVisits(t *testing.T) {
 	}
 }
 
-// TestManyConnectionsOfOneClient checks that a script that connects for each message is not slowed
-// down.
+// TestManyConnectionsOfOneClient checks that a script that connects for each message is not slowed down.
 func TestManyConnectionsOfOneClient(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, MaxReconnects: 2})
@@ -111,8 +110,8 @@ func TestTwoClientsWithOneIdentifier(t *testing.T) {
 	})
 }
 
-// TestConnectionRateExceeded checks that a client that keeps connecting too often is refused with
-// the code of the standard, and that the connected one stays.
+// TestConnectionRateExceeded checks that a client that keeps connecting too often is refused with the code of the
+// standard, and that the connected one stays.
 func TestConnectionRateExceeded(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, MaxReconnects: 2})

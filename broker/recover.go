@@ -68,8 +68,7 @@ func (b *Broker) recover() error {
 	return errors.Join(append(faults, err)...)
 }
 
-// adopt creates a session from what the store has kept. Its timers run from the end of its last
-// connection.
+// adopt creates a session from what the store has kept. Its timers run from the end of its last connection.
 func (b *Broker) adopt(st *store.StoredSession) error {
 	s := newSession(st.ClientID)
 	s.store, s.userTag = st.Session, b.userTag(st.User)

@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// restarts runs both halves of a test with a restart between them, for every way in which a broker
-// can end. The second broker gets what is on the disk.
+// restarts runs both halves of a test with a restart between them, for every way in which a broker can end. The second
+// broker gets what is on the disk.
 func restarts(t *testing.T, before func(r *running), after func(r *running, crashed bool)) {
 	o := Options{DataDir: "data", SysInterval: -1, ShutdownGrace: 3 * time.Second}
 	t.Run("Close", func(t *testing.T) {
@@ -66,8 +66,8 @@ func (p *peer) publishAcked(m *packet.Publish) {
 	}
 }
 
-// TestRestart checks that everything that was acknowledged survives a restart: subscriptions,
-// queued messages in their order, and retained messages.
+// TestRestart checks that everything that was acknowledged survives a restart: subscriptions, queued messages in their
+// order, and retained messages.
 func TestRestart(t *testing.T) {
 	t.Parallel()
 	restarts(t, func(r *running) {
@@ -122,8 +122,8 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// TestRestartQoS2 checks that QoS 2 messages in every phase of their handshake arrive exactly once,
-// in both directions. [MQTT-4.3.3-7], [MQTT-4.3.3-10]
+// TestRestartQoS2 checks that QoS 2 messages in every phase of their handshake arrive exactly once, in both directions.
+// [MQTT-4.3.3-7], [MQTT-4.3.3-10]
 func TestRestartQoS2(t *testing.T) {
 	t.Parallel()
 	var sent, recorded uint16
@@ -179,8 +179,8 @@ func TestRestartQoS2(t *testing.T) {
 	})
 }
 
-// TestRestartWill checks that a delayed will is published once after a restart, and so is the will
-// of a client that was connected during a crash. [MQTT-3.1.2-8]
+// TestRestartWill checks that a delayed will is published once after a restart, and so is the will of a client that was
+// connected during a crash. [MQTT-3.1.2-8]
 func TestRestartWill(t *testing.T) {
 	t.Parallel()
 	restarts(t, func(r *running) {
@@ -233,8 +233,8 @@ func TestRestartExpiry(t *testing.T) {
 	})
 }
 
-// TestStoreFails checks that after a failed sync nothing that has to be stored is acknowledged, and
-// that the rest works.
+// TestStoreFails checks that after a failed sync nothing that has to be stored is acknowledged, and that the rest
+// works.
 func TestStoreFails(t *testing.T) {
 	t.Parallel()
 	if !inOwnProcess(t) {
@@ -289,9 +289,9 @@ func TestStoreFails(t *testing.T) {
 	}
 }
 
-// TestStoreFailsQoS2 checks that a QoS 2 message is not refused after a failed sync, which may have
-// written it. Otherwise its identifier would be used for another message, which would be taken for
-// a duplicate after a restart. [MQTT-4.3.3-9]
+// TestStoreFailsQoS2 checks that a QoS 2 message is not refused after a failed sync, which may have written it.
+// Otherwise its identifier would be used for another message, which would be taken for a duplicate after a restart.
+// [MQTT-4.3.3-9]
 func TestStoreFailsQoS2(t *testing.T) {
 	t.Parallel()
 	if !inOwnProcess(t) {

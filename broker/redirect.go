@@ -18,9 +18,9 @@ type Redirection struct {
 	Rate int
 }
 
-// Redirect refuses new clients and disconnects the others one by one, until stop is called. Then the
-// broker accepts clients again, and Redirect may be called again. Connected clients get a DISCONNECT
-// only with Options.ShutdownDisconnect.
+// Redirect refuses new clients and disconnects the others one by one, until stop is called. Then the broker accepts
+// clients again, and Redirect may be called again. Connected clients get a DISCONNECT only with
+// Options.ShutdownDisconnect.
 func (b *Broker) Redirect(r Redirection) (stop func()) {
 	if r.Rate <= 0 {
 		r.Rate = 100
@@ -75,8 +75,7 @@ func (b *Broker) serverReference(code packet.Reason) string {
 	return r.Servers[b.redirected.Add(1)%uint64(len(r.Servers))]
 }
 
-// sendAway ends the connection of a client that should connect again. Some clients never do that
-// after a DISCONNECT.
+// sendAway ends the connection of a client that should connect again. Some clients never do that after a DISCONNECT.
 func (c *conn) sendAway(t *worker, code packet.Reason, text string) error {
 	if !t.opts.ShutdownDisconnect {
 		return c.close(code, text)

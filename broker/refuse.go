@@ -8,14 +8,13 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// refuseConnect answers a CONNECT with a failure, and ends the connection.
-// [MQTT-3.2.2-7], [MQTT-3.2.2-6]
+// refuseConnect answers a CONNECT with a failure, and ends the connection. [MQTT-3.2.2-7], [MQTT-3.2.2-6]
 func (c *conn) refuseConnect(t *worker, code packet.Reason, text string) error {
 	return c.refuseConnectFor(t, code, text, text)
 }
 
-// refuseConnectFor is refuseConnect with another text for the log, which may name things that the
-// client should not learn.
+// refuseConnectFor is refuseConnect with another text for the log, which may name things that the client should not
+// learn.
 func (c *conn) refuseConnectFor(t *worker, code packet.Reason, toClient, toLog string) error {
 	c.sendFailedConnack(t, code, toClient)
 	return c.connectFailed(&closeError{code: code, text: toLog})
@@ -54,8 +53,8 @@ func (c *conn) sendFailedConnack(t *worker, code packet.Reason, text string) {
 	}
 }
 
-// connectFailed is the way out for every connection that ends without a successful CONNACK. It gives
-// back the session, counts and logs the refusal, and returns err.
+// connectFailed is the way out for every connection that ends without a successful CONNACK. It gives back the session,
+// counts and logs the refusal, and returns err.
 func (c *conn) connectFailed(err error) error {
 	c.state = stClosed
 	c.giveBackSession()
@@ -115,8 +114,8 @@ func (c *conn) giveBackSession() {
 	c.b.registry.release(s, s.store == nil, newSession)
 }
 
-// dropOpenedSession releases a session that the store has opened for a connection that has ended. A
-// new session is discarded, because its client was never told about it.
+// dropOpenedSession releases a session that the store has opened for a connection that has ended. A new session is
+// discarded, because its client was never told about it.
 func (b *Broker) dropOpenedSession(s *session, opened store.Session) {
 	if b.cluster != nil {
 		if b.forgetSession(s); opened != nil {

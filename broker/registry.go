@@ -8,10 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/ids"
 )
 
-// registry has all sessions by client identifier, and their owners. A session has at most one
-// owner, normally its connection. If another connection wants the session, the owner is asked to
-// leave, and the new connection waits until it has. So two connections never use a session at the
-// same time. [MQTT-3.1.4-3]
+// registry has all sessions by client identifier, and their owners. A session has at most one owner, normally its
+// connection. If another connection wants the session, the owner is asked to leave, and the new connection waits until
+// it has. So two connections never use a session at the same time. [MQTT-3.1.4-3]
 type registry struct {
 	seed   maphash.Seed
 	shards [1 << shardBits]shard
@@ -49,9 +48,8 @@ func (r *registry) shard(id string) *shard {
 	return &r.shards[maphash.String(r.seed, id)%uint64(len(r.shards))]
 }
 
-// userTag returns a hash that stands for a user name, because sessions have no room for the name.
-// Its seed is random, so that nobody can search for a name with another user's tag. The tags of
-// users are odd.
+// userTag returns a hash that stands for a user name, because sessions have no room for the name. Its seed is random,
+// so that nobody can search for a name with another user's tag. The tags of users are odd.
 func (b *Broker) userTag(name string) uint32 {
 	if name == "" {
 		return noUser
@@ -84,8 +82,7 @@ func (r *registry) bind(s *session, user uint32) bool {
 	return true
 }
 
-// ownedByOther reports whether the session is connected and belongs to another user. That client is
-// not evicted.
+// ownedByOther reports whether the session is connected and belongs to another user. That client is not evicted.
 func (r *registry) ownedByOther(id string, user uint32) bool {
 	sh := r.shard(id)
 	sh.mu.Lock()
@@ -94,8 +91,8 @@ func (r *registry) ownedByOther(id string, user uint32) bool {
 	return s != nil && s.owner != nil && s.belongsToOther(user)
 }
 
-// acquire makes o the owner of a client identifier's session. It returns nil if there is another
-// owner. That one is asked to leave, and o will be granted the session.
+// acquire makes o the owner of a client identifier's session. It returns nil if there is another owner. That one is
+// asked to leave, and o will be granted the session.
 func (r *registry) acquire(id string, o *conn, fresh func(id string) *session) *session {
 	sh := r.shard(id)
 	sh.mu.Lock()
@@ -130,8 +127,7 @@ func (r *registry) tryAcquire(s *session, o *conn) bool {
 	return true
 }
 
-// replace puts a new session in the place of one that has ended. The owner and the waiting
-// connections stay.
+// replace puts a new session in the place of one that has ended. The owner and the waiting connections stay.
 func (r *registry) replace(old, s *session) {
 	sh := r.shard(old.ClientID())
 	sh.mu.Lock()
@@ -161,8 +157,8 @@ func (sh *shard) setWaiting(s *session, line []*conn) {
 	}
 }
 
-// release ends the ownership of a session, and grants it to the next connection that waits. If the
-// session has ended, that connection gets a new one.
+// release ends the ownership of a session, and grants it to the next connection that waits. If the session has ended,
+// that connection gets a new one.
 func (r *registry) release(s *session, ended bool, fresh func(id string) *session) {
 	sh := r.shard(s.ClientID())
 	sh.mu.Lock()
@@ -258,8 +254,7 @@ func (r *registry) eachConnected(f func(c *conn)) {
 	}
 }
 
-// eachSession calls f for every session, without holding a lock. Some of the sessions may have
-// ended.
+// eachSession calls f for every session, without holding a lock. Some of the sessions may have ended.
 func (r *registry) eachSession(f func(s *session)) {
 	var all []*session
 	for i := range r.shards {
@@ -273,8 +268,8 @@ func (r *registry) eachSession(f func(s *session)) {
 	}
 }
 
-// eachAway calls f for every session without an owner, and prevents it from getting one meanwhile.
-// f must not call the registry.
+// eachAway calls f for every session without an owner, and prevents it from getting one meanwhile. f must not call the
+// registry.
 func (r *registry) eachAway(f func(s *session)) {
 	for i := range r.shards {
 		sh := &r.shards[i]

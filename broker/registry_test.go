@@ -9,8 +9,8 @@ import (
 // acceptAll is an Authenticator that accepts every user name.
 func acceptAll(*AuthRequest) AuthAnswer { return AuthAnswer{} }
 
-// TestSessionsBelongToUsers checks that only its user can resume or end a session, get its messages, or
-// disconnect its client, even after a restart.
+// TestSessionsBelongToUsers checks that only its user can resume or end a session, get its messages, or disconnect its
+// client, even after a restart.
 func TestSessionsBelongToUsers(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -8,10 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/transport"
 )
 
-// Reload applies new options to the running broker. It returns the names of the settings that have
-// changed, and of those that differ but need a restart. Events and Logger never change.
-// Authenticator and Authorizer stay if o has none. A connection keeps the limits that its CONNACK
-// promised.
+// Reload applies new options to the running broker. It returns the names of the settings that have changed, and of
+// those that differ but need a restart. Events and Logger never change. Authenticator and Authorizer stay if o has
+// none. A connection keeps the limits that its CONNACK promised.
 func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("check options: %w", err)
@@ -48,8 +47,8 @@ func sameOption(a, b reflect.Value) bool {
 	return reflect.DeepEqual(a.Interface(), b.Interface())
 }
 
-// keepProgramOptions copies the options that a program sets in code and a configuration file cannot
-// contain. The Authenticator and the Authorizer can be replaced but not removed.
+// keepProgramOptions copies the options that a program sets in code and a configuration file cannot contain. The
+// Authenticator and the Authorizer can be replaced but not removed.
 func keepProgramOptions(from, to *Options) {
 	to.NoListeners, to.Events, to.Logger, to.LimitLog = from.NoListeners, from.Events, from.Logger, from.LimitLog
 	if to.Authenticator == nil {
@@ -63,8 +62,8 @@ func keepProgramOptions(from, to *Options) {
 	to.dataFS, to.tuneDisk = from.dataFS, from.tuneDisk
 }
 
-// accessFinder returns a function that finds the new Access for a listener's URL, or returns the
-// current one. If several listeners have the same URL, it pairs them in their order.
+// accessFinder returns a function that finds the new Access for a listener's URL, or returns the current one. If
+// several listeners have the same URL, it pairs them in their order.
 func accessFinder(next []Listener) func(url string, now Access) Access {
 	left := slices.Clone(next)
 	return func(url string, now Access) Access {
@@ -78,8 +77,8 @@ func accessFinder(next []Listener) func(url string, now Access) Access {
 	}
 }
 
-// applyAccess sets the Access of the listeners in o, and of those that are open, to that in next.
-// It reports whether anything in o has changed.
+// applyAccess sets the Access of the listeners in o, and of those that are open, to that in next. It reports whether
+// anything in o has changed.
 func (b *Broker) applyAccess(o *Options, next []Listener) (changed bool) {
 	o.Listeners = slices.Clone(o.Listeners)
 	find := accessFinder(next)

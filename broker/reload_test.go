@@ -34,8 +34,7 @@ func TestReload(t *testing.T) {
 	}
 }
 
-// TestReloadKeepsTheAccessRules checks that options from a file do not remove what the program has
-// passed to New.
+// TestReloadKeepsTheAccessRules checks that options from a file do not remove what the program has passed to New.
 func TestReloadKeepsTheAccessRules(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, Authorizer: accessFunc(noPublishing)})

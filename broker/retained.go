@@ -11,9 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// retainedJob delivers the retained messages for a new subscription, in portions and at a limited
-// rate, so that other messages do not have to wait. The store has the messages; see
-// internal/store/retained.go.
+// retainedJob delivers the retained messages for a new subscription, in portions and at a limited rate, so that other
+// messages do not have to wait. The store has the messages; see internal/store/retained.go.
 type retainedJob struct {
 	filter      string
 	qos         packet.QoS
@@ -36,9 +35,9 @@ const (
 	retainedAhead = 256       // messages in the session's queue above which it waits
 )
 
-// pace limits how many retained messages a loop sends per millisecond, to all its clients, so that
-// new messages need not wait for the processor. A few thousand may go at once. A message with QoS 1
-// or 2 counts three times, and a large one more often.
+// pace limits how many retained messages a loop sends per millisecond, to all its clients, so that new messages need
+// not wait for the processor. A few thousand may go at once. A message with QoS 1 or 2 counts three times, and a large
+// one more often.
 type pace struct {
 	at   int64 // Unix nanoseconds
 	left int   // how many more may be sent
@@ -64,8 +63,8 @@ func (p *pace) room(now int64) bool {
 // sent counts a message.
 func (p *pace) sent(q packet.QoS, bytes int) { p.left -= 1 + 2*int(min(q, 1)) + bytes/paceBytes }
 
-// mayContinueRetained reports whether the loop may send another retained message now. If not, the
-// connection will be woken when it may.
+// mayContinueRetained reports whether the loop may send another retained message now. If not, the connection will be
+// woken when it may.
 func (c *conn) mayContinueRetained(t *worker, j *retainedJob) bool {
 	if t.pace.room(t.turn.Now) {
 		return true
@@ -114,9 +113,9 @@ func (b *Broker) addRetained(first, j *retainedJob) *retainedJob {
 	return first
 }
 
-// finishRetainedJob continues with the next job. The messages for a durable subscription are in the
-// store by now, and RetainedQueued records that, so that they are not sent again after a restart.
-// It is not recorded while a call of the client is pending, which could be for the same filter.
+// finishRetainedJob continues with the next job. The messages for a durable subscription are in the store by now, and
+// RetainedQueued records that, so that they are not sent again after a restart. It is not recorded while a call of the
+// client is pending, which could be for the same filter.
 func (c *conn) finishRetainedJob() {
 	j := c.retainedJobs
 	if c.s.store != nil && j.qos > 0 && (c.calls == nil || len(c.calls.pending) == 0) {
@@ -132,8 +131,7 @@ func (c *conn) finishRetainedJob() {
 	c.retainedJobs = j.next
 }
 
-// stop ends the job for a filter that the client has unsubscribed from, if it is j or a later one
-// [MQTT-3.10.4-2].
+// stop ends the job for a filter that the client has unsubscribed from, if it is j or a later one [MQTT-3.10.4-2].
 func (j *retainedJob) stop(filter string) {
 	if j != nil && j.filter != filter {
 		j = j.byFilter[filter]
@@ -143,8 +141,8 @@ func (j *retainedJob) stop(filter string) {
 	}
 }
 
-// continueRetained sends retained messages as far as there is room. It is called again when the
-// out-queue is empty or the window has room, and after each portion.
+// continueRetained sends retained messages as far as there is room. It is called again when the out-queue is empty or
+// the window has room, and after each portion.
 func (c *conn) continueRetained(t *worker) {
 	for c.retainedJobs != nil {
 		j := c.retainedJobs
@@ -175,8 +173,8 @@ func (c *conn) continueRetained(t *worker) {
 	}
 }
 
-// hasRetainedRoom reports whether the client can take another retained message now. If not, the
-// connection will be woken when it can.
+// hasRetainedRoom reports whether the client can take another retained message now. If not, the connection will be
+// woken when it can.
 func (c *conn) hasRetainedRoom(t *worker, j *retainedJob) bool {
 	if c.io.Queued() > retainedRoom {
 		c.io.NotifyDrained()
@@ -198,9 +196,9 @@ func (c *conn) hasRetainedRoom(t *worker, j *retainedJob) bool {
 	return s.out.Send.Queued() == 0 && (s.out.Send.Room() > 0 || s.out.Send.Live() == 0)
 }
 
-// sendRetained sends the current retained message of a topic, with RETAIN set [MQTT-3.3.1-8], and
-// returns the size of its payload. It reads the message under the lock of the session or its queue.
-// Since new messages are retained before they are delivered, the client gets the newest one last.
+// sendRetained sends the current retained message of a topic, with RETAIN set [MQTT-3.3.1-8], and returns the size of
+// its payload. It reads the message under the lock of the session or its queue. Since new messages are retained before
+// they are delivered, the client gets the newest one last.
 func (c *conn) sendRetained(t *worker, j *retainedJob, name string) int {
 	s := c.s
 	if t.beginReadCheck([]byte(name)); !t.mayRead(s, []byte(name)) {

@@ -49,8 +49,8 @@ func TestPace(t *testing.T) {
 	}
 }
 
-// TestPacedRetained checks that all retained messages arrive at the limited rate, even if the
-// client reconnects meanwhile.
+// TestPacedRetained checks that all retained messages arrive at the limited rate, even if the client reconnects
+// meanwhile.
 func TestPacedRetained(t *testing.T) {
 	t.Parallel()
 	skipOnDisk(t)
@@ -91,8 +91,7 @@ func TestPacedRetained(t *testing.T) {
 	})
 }
 
-// TestManyRetained subscribes to very many retained messages. All must arrive, while other clients
-// exchange messages.
+// TestManyRetained subscribes to very many retained messages. All must arrive, while other clients exchange messages.
 func TestManyRetained(t *testing.T) {
 	t.Parallel()
 	skipOnDisk(t)
@@ -218,9 +217,8 @@ func TestRetainedMessagesAreNotQueuedTwice(t *testing.T) {
 	})
 }
 
-// TestSubscriptionBetweenMatchAndRetaining subscribes after the subscribers of a retained message
-// were found, but before it is retained. The client must get the message once, whatever else it has
-// subscribed to.
+// TestSubscriptionBetweenMatchAndRetaining subscribes after the subscribers of a retained message were found, but
+// before it is retained. The client must get the message once, whatever else it has subscribed to.
 func TestSubscriptionBetweenMatchAndRetaining(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {
@@ -263,8 +261,8 @@ func TestSubscriptionBetweenMatchAndRetaining(t *testing.T) {
 	}
 }
 
-// TestRetainedMessagesAcrossConnections checks that a durable session gets the rest of its retained
-// messages on the next connection, and none after an UNSUBSCRIBE.
+// TestRetainedMessagesAcrossConnections checks that a durable session gets the rest of its retained messages on the
+// next connection, and none after an UNSUBSCRIBE.
 func TestRetainedMessagesAcrossConnections(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -315,8 +313,8 @@ func TestRetainedMessagesAcrossConnections(t *testing.T) {
 	})
 }
 
-// TestSubscribeAgainAndAgainBehindAClosedWindow subscribes to the same retained messages many times
-// before acknowledging the first one. Every SUBSCRIBE is answered, and all messages arrive.
+// TestSubscribeAgainAndAgainBehindAClosedWindow subscribes to the same retained messages many times before
+// acknowledging the first one. Every SUBSCRIBE is answered, and all messages arrive.
 func TestSubscribeAgainAndAgainBehindAClosedWindow(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -366,8 +364,7 @@ func TestExpiredRetainedMessagesAreRemoved(t *testing.T) {
 	}
 }
 
-// TestRetainedMessagesInProcess checks that programs get the rest of the expiry interval, and the
-// $SYS topics.
+// TestRetainedMessagesInProcess checks that programs get the rest of the expiry interval, and the $SYS topics.
 func TestRetainedMessagesInProcess(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: time.Hour, Version: "test"})

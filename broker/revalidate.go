@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Revalidator is an Authenticator that can tell whether a client that it has accepted would still be
-// accepted. It does not get the credentials again, but the Proof that it left in its answer.
+// Revalidator is an Authenticator that can tell whether a client that it has accepted would still be accepted. It does
+// not get the credentials again, but the Proof that it left in its answer.
 type Revalidator interface {
 	Authenticator
 	// StillValid must return immediately, and must not keep c.
@@ -29,10 +29,9 @@ func stillValid(a Authenticator, c *Client) bool {
 	return true
 }
 
-// RevalidateClients disconnects the clients that would no longer be accepted, with reason code 0x87.
-// Call it after the rules about who may connect have changed. It asks the Authenticator, if that is a
-// Revalidator, and checks Listener.Access and Listener.Trusts. It returns before the clients are
-// disconnected.
+// RevalidateClients disconnects the clients that would no longer be accepted, with reason code 0x87. Call it after the
+// rules about who may connect have changed. It asks the Authenticator, if that is a Revalidator, and checks
+// Listener.Access and Listener.Trusts. It returns before the clients are disconnected.
 func (b *Broker) RevalidateClients() {
 	auth := b.options().Authenticator
 	b.revalidations.Add(1) // first, so that clients still connecting notice it; see revalidateIfMissed
@@ -75,8 +74,7 @@ func (c *conn) checkTrust() error {
 	return nil
 }
 
-// revalidateIfMissed revalidates a client that was still connecting during the last call of
-// RevalidateClients.
+// revalidateIfMissed revalidates a client that was still connecting during the last call of RevalidateClients.
 func (c *conn) revalidateIfMissed(u *pendingConnect) {
 	if u.revalidations != c.b.revalidations.Load() {
 		c.signal(sigRevalidate)

@@ -90,8 +90,8 @@ func TestRevalidateClients(t *testing.T) {
 	})
 }
 
-// TestAddressesAfterReload checks that clients from addresses that are no longer allowed are
-// disconnected and refused. Others stay, and so do listeners that the new options do not have.
+// TestAddressesAfterReload checks that clients from addresses that are no longer allowed are disconnected and refused.
+// Others stay, and so do listeners that the new options do not have.
 func TestAddressesAfterReload(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

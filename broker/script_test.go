@@ -20,9 +20,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected output of testdata/script")
 
-// TestScripts runs testdata/script/*.txt. Lines that begin with a letter are commands, which are
-// the methods of script. Lines that begin with two spaces are what the clients received after a
-// command. The rest is comment.
+// TestScripts runs testdata/script/*.txt. Lines that begin with a letter are commands, which are the methods of script.
+// Lines that begin with two spaces are what the clients received after a command. The rest is comment.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	skipOnDisk(t)
@@ -45,8 +44,8 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// runScript runs one script. If seed is not 0, the store answers late and in random order, so that
-// the packets after a command may come in another order.
+// runScript runs one script. If seed is not 0, the store answers late and in random order, so that the packets after a
+// command may come in another order.
 func runScript(t *testing.T, file, io string, seed uint64) {
 	want, err := os.ReadFile(file)
 	if err != nil {
@@ -329,15 +328,13 @@ func (s *script) advance(d time.Duration) {
 	}
 }
 
-// settle waits until nothing is in progress, and returns what the clients received. Loops wake each
-// other, so an answered ping alone proves nothing: no connection may have a pending signal before
-// and after a round of pings.
+// settle waits until nothing is in progress, and returns what the clients received. Loops wake each other, so an
+// answered ping alone proves nothing: no connection may have a pending signal before and after a round of pings.
 func (s *script) settle() (out []string) {
 	got := map[string][]string{}
 	s.ping(got) // the broker has read the command by now
-	// quiet does not see a connection that is being handled, but ping waits for it. After two
-	// rounds without any event, nothing is left, and no connection has passed work to one that was
-	// checked before.
+	// quiet does not see a connection that is being handled, but ping waits for it. After two rounds without any event,
+	// nothing is left, and no connection has passed work to one that was checked before.
 	for still := 0; still < 2; still++ {
 		eventually(s.t, "quiet", s.quiet)
 		made := s.made()

@@ -11,8 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// scriptedStore is a store that holds calls back. The test finishes them in any order and with any
-// result.
+// scriptedStore is a store that holds calls back. The test finishes them in any order and with any result.
 type scriptedStore struct {
 	store.Engine
 	mu   sync.Mutex

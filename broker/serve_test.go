@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestDrain checks the shutdown: no new connections, the others are closed, with 0x8B for MQTT 5 if
-// that is configured, wills are published, and Serve returns.
+// TestDrain checks the shutdown: no new connections, the others are closed, with 0x8B for MQTT 5 if that is configured,
+// wills are published, and Serve returns.
 func TestDrain(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -82,8 +82,7 @@ func TestServeAfterClose(t *testing.T) {
 	}
 }
 
-// TestWillsOfTheEndReachTheProgram checks that an in-process subscriber gets the wills of the
-// shutdown.
+// TestWillsOfTheEndReachTheProgram checks that an in-process subscriber gets the wills of the shutdown.
 func TestWillsOfTheEndReachTheProgram(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -150,8 +149,8 @@ func TestStopWithADeadDisk(t *testing.T) {
 	r.stop()
 }
 
-// TestStopWithAStuckAuthorizer checks that Serve returns even if a call of the Authorizer does not,
-// and that the store is closed after that call.
+// TestStopWithAStuckAuthorizer checks that Serve returns even if a call of the Authorizer does not, and that the store
+// is closed after that call.
 func TestStopWithAStuckAuthorizer(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

@@ -16,9 +16,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// session is what the broker knows about a client identifier, connected or not. The subscription
-// table refers to it. There may be a million sessions whose clients are not connected, so
-// everything that these do not need is in liveState.
+// session is what the broker knows about a client identifier, connected or not. The subscription table refers to it.
+// There may be a million sessions whose clients are not connected, so everything that these do not need is in
+// liveState.
 type session struct {
 	mu          sync.Mutex    // guards liveState, its fields and the subscriptions; never held together with another session's
 	*liveState                // nil if the client is not connected, and nothing is queued or in flight
@@ -42,9 +42,8 @@ type session struct {
 	owner   *conn
 }
 
-// liveState is what a session needs while it is connected or has something in memory. The owner
-// creates and removes it. The session's lock guards all fields, except those that only the owner
-// uses.
+// liveState is what a session needs while it is connected or has something in memory. The owner creates and removes it.
+// The session's lock guards all fields, except those that only the owner uses.
 type liveState struct {
 	io           *transport.Conn // nil: not connected
 	out          sess.Out
@@ -95,8 +94,8 @@ func (s *session) ensureLive() {
 	}
 }
 
-// dropIdleState removes liveState if nothing in it is needed. Only the owner may call it, when the
-// session is not connected.
+// dropIdleState removes liveState if nothing in it is needed. Only the owner may call it, when the session is not
+// connected.
 func (s *session) dropIdleState() {
 	a := s.liveState
 	if a == nil {
@@ -144,9 +143,9 @@ func (s *session) lastWill() *sessionWill {
 	return s.liveState.will
 }
 
-// Done implements store.Completer for the messages that the client has published. It may be called
-// from any goroutine. The result goes to the current connection, even if the message came on an
-// earlier one. Without liveState it is dropped, because no acknowledgement is waiting.
+// Done implements store.Completer for the messages that the client has published. It may be called from any goroutine.
+// The result goes to the current connection, even if the message came on an earlier one. Without liveState it is
+// dropped, because no acknowledgement is waiting.
 func (s *session) Done(tok uint64, err error) {
 	s.mu.Lock()
 	a := s.liveState
@@ -163,8 +162,7 @@ func (s *session) Done(tok uint64, err error) {
 	}
 }
 
-// errDelayed is a result that is not final: the message waits for space on the disk, and Done will
-// be called again.
+// errDelayed is a result that is not final: the message waits for space on the disk, and Done will be called again.
 var errDelayed = errors.New("late")
 
 // Delayed implements store.DelayObserver. The store repeats the call for a later connection.
@@ -191,8 +189,8 @@ func (s *session) takeResults() []storeResult {
 
 const neverExpires = 0xFFFFFFFF
 
-// subscription is one topic filter of a session. It has a pointer and a length of 2 bytes instead
-// of a string, to save memory.
+// subscription is one topic filter of a session. It has a pointer and a length of 2 bytes instead of a string, to save
+// memory.
 type subscription struct {
 	text    *byte // the filter as the client sent it, including $share
 	id      uint32
@@ -232,8 +230,7 @@ func (s *session) ended() bool { return s.load.Load() <= route.Never }
 
 func (s *session) durable() bool { return s.store != nil }
 
-// wake is called by the store when messages are queued. The loop that owns the connection will
-// fetch them.
+// wake is called by the store when messages are queued. The loop that owns the connection will fetch them.
 func (s *session) wake() {
 	s.mu.Lock()
 	a := s.liveState
@@ -260,8 +257,7 @@ func (s *session) updateLoad() {
 	}
 }
 
-// findSubscription returns the index of the subscription with exactly this filter [MQTT-3.10.4-1],
-// or -1.
+// findSubscription returns the index of the subscription with exactly this filter [MQTT-3.10.4-1], or -1.
 func (s *session) findSubscription(filter string) int {
 	subs := s.subs()
 	if s.set != nil && s.set.index != nil {
@@ -316,10 +312,9 @@ func (s *session) removeSubscription(i int) {
 	}
 }
 
-// discardSession ends a session with its subscriptions and queued messages. It publishes the will,
-// and gives unacknowledged messages from shared subscriptions to other members. Only the owner may
-// call it, after the connection was detached. If done is false, the store has yet to record the
-// end, and calls c, which may be nil.
+// discardSession ends a session with its subscriptions and queued messages. It publishes the will, and gives
+// unacknowledged messages from shared subscriptions to other members. Only the owner may call it, after the connection
+// was detached. If done is false, the store has yet to record the end, and calls c, which may be nil.
 func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done bool) {
 	done = true
 	var again []store.Delivery
@@ -368,9 +363,9 @@ func (b *Broker) forgetSubscriptions(s *session) {
 	}
 }
 
-// takeUndelivered returns the messages in memory that were not acknowledged. Those in again came
-// through shared subscriptions and may go to another member. QoS 2 messages that were sent must not
-// [MQTT-4.8.2-5]. The caller holds mu.
+// takeUndelivered returns the messages in memory that were not acknowledged. Those in again came through shared
+// subscriptions and may go to another member. QoS 2 messages that were sent must not [MQTT-4.8.2-5]. The caller holds
+// mu.
 func (s *session) takeUndelivered() (again []store.Delivery, lost []*packet.Publish) {
 	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
 		if x.Flags&qos.Shared != 0 && x.Msg != nil && (id == 0 || x.QoS == 1) {

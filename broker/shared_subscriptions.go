@@ -15,8 +15,8 @@ type picked struct {
 	found  bool
 }
 
-// pickMember chooses a member. If it gets the message from the store, it becomes a target, else
-// deliverToMember serves it after the store has accepted the message.
+// pickMember chooses a member. If it gets the message from the store, it becomes a target, else deliverToMember serves
+// it after the store has accepted the message.
 func (t *worker) pickMember(g *route.Group[*session], m *publication) {
 	p := m.msg
 	sub, ok := g.Pick(route.Strategy(t.opts.Shared), t.memberKey(m.from, g), rank)
@@ -62,8 +62,7 @@ func (t *worker) deliverToMember(k *picked, m *publication) bool {
 	return false
 }
 
-// redistribute gives the messages that s has not processed to other members of its shared
-// subscriptions.
+// redistribute gives the messages that s has not processed to other members of its shared subscriptions.
 func (t *worker) redistribute(s *session, unprocessed []store.Delivery) {
 	for _, d := range unprocessed {
 		left, expired := d.Msg.Left(t.now)

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// TestMemberUnsubscribesAndEnds lets a member unsubscribe and end with a message in flight. If
-// nobody else can get the message, it is counted.
+// TestMemberUnsubscribesAndEnds lets a member unsubscribe and end with a message in flight. If nobody else can get the
+// message, it is counted.
 func TestMemberUnsubscribesAndEnds(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -33,8 +33,7 @@ func TestMemberUnsubscribesAndEnds(t *testing.T) {
 	})
 }
 
-// TestEndOfASessionAfterPubrec checks that a QoS 2 message that the subscriber has received does
-// not count as lost.
+// TestEndOfASessionAfterPubrec checks that a QoS 2 message that the subscriber has received does not count as lost.
 func TestEndOfASessionAfterPubrec(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -52,8 +51,7 @@ func TestEndOfASessionAfterPubrec(t *testing.T) {
 	}
 }
 
-// TestLeastInflightSpreadsABatch checks that messages are distributed by load, even if members get
-// them from the store.
+// TestLeastInflightSpreadsABatch checks that messages are distributed by load, even if members get them from the store.
 func TestLeastInflightSpreadsABatch(t *testing.T) {
 	t.Parallel()
 	for _, expiry := range []uint32{0, 100} {
@@ -96,8 +94,7 @@ func TestLeastInflightSpreadsABatch(t *testing.T) {
 	}
 }
 
-// TestManyMembersAreAway checks that many disconnected members do not make a QoS 0 message
-// expensive.
+// TestManyMembersAreAway checks that many disconnected members do not make a QoS 0 message expensive.
 func TestManyMembersAreAway(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -119,8 +116,8 @@ func TestManyMembersAreAway(t *testing.T) {
 	}
 }
 
-// TestSharedIsGivenAwayBeforeTheEnd checks that another member gets a message before the session of
-// the first one is deleted, so that a crash between the two loses nothing.
+// TestSharedIsGivenAwayBeforeTheEnd checks that another member gets a message before the session of the first one is
+// deleted, so that a crash between the two loses nothing.
 func TestSharedIsGivenAwayBeforeTheEnd(t *testing.T) {
 	t.Parallel()
 	r, x := startScripted(t, Options{})

@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store"
 )
 
-// storeCalls are a connection's calls of the store for anything but a PUBLISH: subscription changes
-// and PUBRELs. The answers to the client leave in the order of the calls.
+// storeCalls are a connection's calls of the store for anything but a PUBLISH: subscription changes and PUBRELs. The
+// answers to the client leave in the order of the calls.
 type storeCalls struct {
 	mu      sync.Mutex
 	results []storeResult // left by other goroutines, guarded by mu
@@ -40,8 +40,8 @@ func (c *conn) ensureCalls() *storeCalls {
 	return c.calls
 }
 
-// callStore begins a call of the store, and runs then when it and all calls before it are done:
-// immediately, or in a later turn.
+// callStore begins a call of the store, and runs then when it and all calls before it are done: immediately, or in a
+// later turn.
 func (c *conn) callStore(t *worker, begin func(tok uint64) (done bool), then func(t *worker, err error) error) error {
 	a := c.ensureCalls()
 	a.lastToken++

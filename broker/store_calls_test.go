@@ -6,8 +6,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestStoreAnswersInAnotherOrder checks that SUBSCRIBEs and UNSUBSCRIBEs take effect in the
-// client's order.
+// TestStoreAnswersInAnotherOrder checks that SUBSCRIBEs and UNSUBSCRIBEs take effect in the client's order.
 func TestStoreAnswersInAnotherOrder(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -29,8 +28,7 @@ func TestStoreAnswersInAnotherOrder(t *testing.T) {
 	})
 }
 
-// TestStoreIsDoneAtOnceBehindACall checks that a call that is done immediately still waits for
-// earlier ones.
+// TestStoreIsDoneAtOnceBehindACall checks that a call that is done immediately still waits for earlier ones.
 func TestStoreIsDoneAtOnceBehindACall(t *testing.T) {
 	t.Parallel()
 	r, x := startScripted(t, Options{})
@@ -46,8 +44,7 @@ func TestStoreIsDoneAtOnceBehindACall(t *testing.T) {
 	}
 }
 
-// TestFailedSubscribe checks that a SUBSCRIBE is refused if the store fails, and that nothing is
-// left of it.
+// TestFailedSubscribe checks that a SUBSCRIBE is refused if the store fails, and that nothing is left of it.
 func TestFailedSubscribe(t *testing.T) {
 	t.Parallel()
 	r, x := startScripted(t, Options{})

@@ -92,8 +92,8 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 	})
 }
 
-// begunSubscribe has the decisions on the first filters of a SUBSCRIBE that was interrupted to let
-// other clients have their turn.
+// begunSubscribe has the decisions on the first filters of a SUBSCRIBE that was interrupted to let other clients have
+// their turn.
 type begunSubscribe struct {
 	rules   uint32 // the epoch of the access rules
 	results []filterResult
@@ -146,8 +146,8 @@ func (c *conn) fits(t *worker, answer interface{ Length(packet.Version) int }) e
 	return nil
 }
 
-// logRefused writes a log line if filters were refused. Those that the access rules forbid are
-// logged by denySubscription.
+// logRefused writes a log line if filters were refused. Those that the access rules forbid are logged by
+// denySubscription.
 func (c *conn) logRefused(t *worker, p *packet.Subscribe, codes []packet.Reason) {
 	refused, first := 0, 0
 	for i, code := range codes {
@@ -164,8 +164,8 @@ func (c *conn) logRefused(t *worker, p *packet.Subscribe, codes []packet.Reason)
 	}
 }
 
-// maySubscribe decides on one filter. It returns the granted QoS or the reason for the refusal, or
-// wait if the Authorizer needs time. newFilters are those before it in the same packet.
+// maySubscribe decides on one filter. It returns the granted QoS or the reason for the refusal, or wait if the
+// Authorizer needs time. newFilters are those before it in the same packet.
 func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[string]bool) (code packet.Reason, wait bool) {
 	filter, err := topic.ParseFilter(f.Filter)
 	most := c.bounds(t)
@@ -190,8 +190,7 @@ func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[st
 	return packet.Reason(f.Options.QoS()), false // [MQTT-3.8.4-7]
 }
 
-// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained
-// messages.
+// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages.
 func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason) {
 	s := c.s
 	if s.permission == nil && t.opts.readFilter != nil { // the Authorizer may have begun to filter messages since the CONNECT
@@ -228,14 +227,14 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 	}
 }
 
-// bringsRetained reports whether the client gets retained messages for a subscription. fresh means
-// that it had none with this filter. [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
+// bringsRetained reports whether the client gets retained messages for a subscription. fresh means that it had none
+// with this filter. [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
 func (c *conn) bringsRetained(f *packet.Subscription, fresh bool) bool {
 	return !strings.HasPrefix(f.Filter, "$share/") && (f.Options.RetainHandling() == 0 || f.Options.RetainHandling() == 1 && fresh)
 }
 
-// keepSubscription adds a subscription to the session, or replaces the one with the same filter.
-// fresh means that there was none. [MQTT-3.8.4-3]
+// keepSubscription adds a subscription to the session, or replaces the one with the same filter. fresh means that there
+// was none. [MQTT-3.8.4-3]
 func (c *conn) keepSubscription(sub subscription, f topic.Filter) (fresh bool) {
 	s := c.s
 	i := s.findSubscription(sub.filter())
@@ -272,8 +271,8 @@ func (s *session) routeFlags(o packet.SubOptions) (bits uint8) {
 	return bits
 }
 
-// onUnsubscribe handles an UNSUBSCRIBE. Messages that were sent already are still completed.
-// [MQTT-3.10.4-2], [MQTT-3.10.4-3], [MQTT-3.10.4-4]
+// onUnsubscribe handles an UNSUBSCRIBE. Messages that were sent already are still completed. [MQTT-3.10.4-2],
+// [MQTT-3.10.4-3], [MQTT-3.10.4-4]
 func (c *conn) onUnsubscribe(t *worker, b []byte, hdr int) error {
 	var p packet.Unsubscribe
 	if err := p.Parse(b, hdr, c.ver); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestLimitOfSubscriptions checks that a filter counts once if a packet has it several times, and
-// that the limit does not bypass the access rules.
+// TestLimitOfSubscriptions checks that a filter counts once if a packet has it several times, and that the limit does
+// not bypass the access rules.
 func TestLimitOfSubscriptions(t *testing.T) {
 	t.Parallel()
 	rules := func(r *AccessRequest, _ func()) Decision {
@@ -41,8 +41,7 @@ func TestLimitOfSubscriptions(t *testing.T) {
 	}
 }
 
-// TestManyFiltersInAPacket checks that the time for a SUBSCRIBE grows only linearly with its
-// length.
+// TestManyFiltersInAPacket checks that the time for a SUBSCRIBE grows only linearly with its length.
 func TestManyFiltersInAPacket(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1, MaxPacketSize: 4 << 20})
@@ -69,8 +68,7 @@ func TestManyFiltersInAPacket(t *testing.T) {
 	}
 }
 
-// TestOneLineForARefusedSubscribe checks that a SUBSCRIBE with many refused filters causes one log
-// line and one event.
+// TestOneLineForARefusedSubscribe checks that a SUBSCRIBE with many refused filters causes one log line and one event.
 func TestOneLineForARefusedSubscribe(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})

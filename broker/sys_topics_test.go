@@ -7,8 +7,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestSysReachesDurableSessions checks that durable sessions get $SYS topics, even if QoS 0
-// messages are queued.
+// TestSysReachesDurableSessions checks that durable sessions get $SYS topics, even if QoS 0 messages are queued.
 func TestSysReachesDurableSessions(t *testing.T) {
 	t.Parallel()
 	for _, queued := range []bool{false, true} {

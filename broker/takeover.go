@@ -5,9 +5,8 @@ import (
 	"time"
 )
 
-// takeovers finds client identifiers that two devices use at the same time. Each device is
-// disconnected when the other connects, and reconnects after the delay of its client library,
-// between a second and two minutes.
+// takeovers finds client identifiers that two devices use at the same time. Each device is disconnected when the other
+// connects, and reconnects after the delay of its client library, between a second and two minutes.
 type takeovers struct {
 	mu  sync.Mutex
 	all map[takeoverKey]takeoverRun
@@ -35,8 +34,8 @@ const (
 	maxTakeovers   = 4096              // series that are remembered
 )
 
-// add counts a takeover. It returns the number of takeovers since the last log line if it is time
-// for another one: there were many, or often says so, and the last line is an hour old.
+// add counts a takeover. It returns the number of takeovers since the last log line if it is time for another one:
+// there were many, or often says so, and the last line is an hour old.
 func (o *takeovers) add(k takeoverKey, now time.Time, often bool) (fresh int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -62,8 +61,7 @@ func (o *takeovers) add(k takeoverKey, now time.Time, often bool) (fresh int) {
 	return fresh
 }
 
-// logTakeovers logs the addresses of two connections that replace each other, always in the same
-// order.
+// logTakeovers logs the addresses of two connections that replace each other, always in the same order.
 func (c *conn) logTakeovers(other *conn, n int) {
 	a, b := c.io, other.io
 	if b.Peer().Addr().Less(a.Peer().Addr()) {

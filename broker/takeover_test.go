@@ -14,9 +14,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestTakeoverStorm lets many connections compete for one client identifier while messages are
-// published to its session. Each connection must get its CONNACK, each displaced one exactly one
-// DISCONNECT with 0x8E, and no message may be lost.
+// TestTakeoverStorm lets many connections compete for one client identifier while messages are published to its
+// session. Each connection must get its CONNACK, each displaced one exactly one DISCONNECT with 0x8E, and no message
+// may be lost.
 func TestTakeoverStorm(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -105,8 +105,7 @@ func TestTakeoverStorm(t *testing.T) {
 	})
 }
 
-// TestWaitingConnectionLeaves checks that a connection that ends while it waits for a session does
-// not block others.
+// TestWaitingConnectionLeaves checks that a connection that ends while it waits for a session does not block others.
 func TestWaitingConnectionLeaves(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -126,8 +125,8 @@ func TestWaitingConnectionLeaves(t *testing.T) {
 	})
 }
 
-// TestTakeoversOfTwoDevices checks that two devices with one identifier are found whatever their
-// reconnect delay is, and that a device that replaces its own connection now and then is not.
+// TestTakeoversOfTwoDevices checks that two devices with one identifier are found whatever their reconnect delay is,
+// and that a device that replaces its own connection now and then is not.
 func TestTakeoversOfTwoDevices(t *testing.T) {
 	t.Parallel()
 	for _, x := range []struct {

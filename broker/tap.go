@@ -5,26 +5,23 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TapEvent is a control packet that the broker has received or sent, or what it does with a message
-// in between. Its slices are valid until the function that got it returns.
+// TapEvent is a control packet that the broker has received or sent, or what it does with a message in between. Its
+// slices are valid until the function that got it returns.
 type TapEvent struct {
 	Kind TapKind
-	// Connection identifies the connection. It can be compared, and is zero for messages of the
-	// program itself.
+	// Connection identifies the connection. It can be compared, and is zero for messages of the program itself.
 	Connection TapConnection
-	// Client describes the client as far as it is known: before its CONNECT, only Address and
-	// Listener are.
+	// Client describes the client as far as it is known: before its CONNECT, only Address and Listener are.
 	Client Client
-	// Head and Payload together are the packet. Payload is nil for a packet that is not a PUBLISH
-	// to a client. A packet that is too large lacks its end.
+	// Head and Payload together are the packet. Payload is nil for a packet that is not a PUBLISH to a client. A packet
+	// that is too large lacks its end.
 	Head, Payload []byte
 	// Topic is that of a PUBLISH, even if the packet has only a topic alias.
 	Topic []byte
-	// Token joins MessageRouted and MessageStored of one message on one connection. 0: the message
-	// has QoS 0.
+	// Token joins MessageRouted and MessageStored of one message on one connection. 0: the message has QoS 0.
 	Token uint64
-	// To has the first recipients of a MessageRouted, at most 100. Recipients is the number of all.
-	// Subscriptions of the program itself are left out.
+	// To has the first recipients of a MessageRouted, at most 100. Recipients is the number of all. Subscriptions of
+	// the program itself are left out.
 	To         []Recipient
 	Recipients int
 	// QoS and Retain are those of the message of a MessageRouted.
@@ -32,8 +29,7 @@ type TapEvent struct {
 	Retain bool
 	// Will means that the message of a MessageRouted is the will of Client, of which only ID is known.
 	Will bool
-	// Err is why a packet cannot be parsed, why the store has refused a message, or why a connection
-	// has ended.
+	// Err is why a packet cannot be parsed, why the store has refused a message, or why a connection has ended.
 	Err error
 }
 
@@ -46,11 +42,10 @@ const (
 	PacketReceived TapKind = iota
 	// PacketSent: the packet is queued for the client. The system may still be sending it.
 	PacketSent
-	// MessageRouted: the recipients of a published message are known. Topic and Payload are those of
-	// the message.
+	// MessageRouted: the recipients of a published message are known. Topic and Payload are those of the message.
 	MessageRouted
-	// MessageStored: the store has written a message that was published with QoS 1 or 2, or has
-	// refused it. A message that need not be stored has no such event.
+	// MessageStored: the store has written a message that was published with QoS 1 or 2, or has refused it. A message
+	// that need not be stored has no such event.
 	MessageStored
 	// ConnectionEnded is the last event of a connection.
 	ConnectionEnded
@@ -69,10 +64,9 @@ type Recipient struct {
 // maxRecipients is the length of TapEvent.To.
 const maxRecipients = 100
 
-// Tap calls f for all packets of all clients, and for the path of their messages, until stop is
-// called; calls that have begun may end later. Passwords and payloads are in the packets. f is
-// called from any goroutine, must return immediately, and must not call the broker. Without a tap
-// there is no overhead.
+// Tap calls f for all packets of all clients, and for the path of their messages, until stop is called; calls that have
+// begun may end later. Passwords and payloads are in the packets. f is called from any goroutine, must return
+// immediately, and must not call the broker. Without a tap there is no overhead.
 func (b *Broker) Tap(f func(*TapEvent)) (stop func()) {
 	return b.taps.add(&tap{f})
 }
@@ -93,8 +87,8 @@ func (c *conn) tapClient() Client {
 	return Client{ID: who.ID, Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver}
 }
 
-// tapReceived reports a packet before it is handled. A packet that was handled in part and is handled
-// again is reported once.
+// tapReceived reports a packet before it is handled. A packet that was handled in part and is handled again is reported
+// once.
 func (c *conn) tapReceived(t *worker, b []byte, hdr int) {
 	if c.flags&flagTapped != 0 {
 		c.flags &^= flagTapped

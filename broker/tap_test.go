@@ -29,8 +29,8 @@ func tapped(e *TapEvent) string {
 	return e.Client.ID + " ends"
 }
 
-// TestTap follows a message through all packets of its clients: the publisher uses a topic alias, one
-// subscriber is away, and two share a subscription.
+// TestTap follows a message through all packets of its clients: the publisher uses a topic alias, one subscriber is
+// away, and two share a subscription.
 func TestTap(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -95,8 +95,8 @@ func TestTap(t *testing.T) {
 	})
 }
 
-// TestTapUnreadable checks that a tap gets bytes that are not a packet, and that the first packet of a
-// connection tells whose it is only through its bytes.
+// TestTapUnreadable checks that a tap gets bytes that are not a packet, and that the first packet of a connection tells
+// whose it is only through its bytes.
 func TestTapUnreadable(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
@@ -131,8 +131,8 @@ func BenchmarkTap(b *testing.B) {
 	}
 }
 
-// TestTapOrder checks that a tap gets a message before its client can answer, and the end of a connection when nothing more
-// is sent there. Recipients are those that get the message, and a will has its QoS and its client.
+// TestTapOrder checks that a tap gets a message before its client can answer, and the end of a connection when nothing
+// more is sent there. Recipients are those that get the message, and a will has its QoS and its client.
 func TestTapOrder(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})

@@ -5,8 +5,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Bits of conn.signals. Other goroutines set them to tell the loop that owns the connection what
-// has happened.
+// Bits of conn.signals. Other goroutines set them to tell the loop that owns the connection what has happened.
 const (
 	sigEvict              uint32 = 1 << iota // another connection wants the session
 	sigSessionGranted                        // the registry has granted the session
@@ -56,15 +55,14 @@ func (h *handler) Woken(tt *transport.Turn, tc *transport.Conn) error {
 	return c.onWake(t)
 }
 
-// onWake handles what has happened elsewhere since the last call: signals, results of the store, a
-// drained out-queue. The order of the steps matters:
+// onWake handles what has happened elsewhere since the last call: signals, results of the store, a drained out-queue.
+// The order of the steps matters:
 //
-//  1. Results of the store come first, so that a client gets its acknowledgements even if the next
-//     step ends the connection.
+//  1. Results of the store come first, so that a client gets its acknowledgements even if the next step ends the
+//     connection.
 //  2. Reasons to end the connection: nothing below is needed then.
 //  3. The handshake, which may bring the connection online.
-//  4. An eviction waits until the connection is online: only then can the session be detached, and
-//     the client told why.
+//  4. An eviction waits until the connection is online: only then can the session be detached, and the client told why.
 //  5. Deliveries. Changed access rules are applied to the subscriptions first.
 //  6. Reading goes on last, when it is known whether a reason to pause is left.
 func (c *conn) onWake(t *worker) error {
@@ -118,8 +116,7 @@ func (c *conn) yieldSession(t *worker) error {
 	return c.disconnect(t, packet.SessionTakenOver, "another connection with this client identifier")
 }
 
-// takeStoreResults sends the acknowledgements that waited for the store, and continues other work
-// that waited for it.
+// takeStoreResults sends the acknowledgements that waited for the store, and continues other work that waited for it.
 func (c *conn) takeStoreResults(t *worker, sig uint32) error {
 	if sig&sigDetachStored != 0 && c.connect != nil {
 		if c.connect.oldSession = endDone; sig&sigDetachFailed != 0 {

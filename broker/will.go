@@ -15,8 +15,8 @@ type sessionWill struct {
 
 const neverAllowed = -1
 
-// newWill returns the will of a CONNECT for the store. It includes what the Authorizer needs to
-// know, because the will may be due after a restart.
+// newWill returns the will of a CONNECT for the store. It includes what the Authorizer needs to know, because the will
+// may be due after a restart.
 func (c *conn) newWill(m *packet.Publish) *store.Will {
 	who := c.describe()
 	return &store.Will{Msg: m, Delay: c.connect.Will.Delay, Address: who.Address, Listener: who.Listener, Granted: who.Grant != nil}
@@ -47,9 +47,8 @@ func (c *Client) withoutConnection() *Client {
 	}
 }
 
-// publishWill publishes the session's will if it has one and the access rules allow it. It returns
-// Later if the Authorizer has no answer yet. With last, that counts as Deny. [MQTT-3.1.2-8],
-// [MQTT-3.1.2-10]
+// publishWill publishes the session's will if it has one and the access rules allow it. It returns Later if the
+// Authorizer has no answer yet. With last, that counts as Deny. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
 func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 	w := s.lastWill()
 	if w == nil {
@@ -86,8 +85,7 @@ func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 	return Allow
 }
 
-// reauthorizeWill asks the Authorizer whether the will may be published, unless the same rules have
-// allowed it before.
+// reauthorizeWill asks the Authorizer whether the will may be published, unless the same rules have allowed it before.
 func (t *worker) reauthorizeWill(w *sessionWill, who *Client, done func()) Decision {
 	a := t.opts.Authorizer
 	if a == nil {

@@ -13,8 +13,7 @@ func willing(id, topic string, delay uint32) packet.Connect {
 	return c
 }
 
-// TestDelayedWillIsAuthorizedWhenDue checks that a delayed will is not published if the access rules
-// deny it by then.
+// TestDelayedWillIsAuthorizedWhenDue checks that a delayed will is not published if the access rules deny it by then.
 func TestDelayedWillIsAuthorizedWhenDue(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -47,8 +46,7 @@ func TestDelayedWillIsAuthorizedWhenDue(t *testing.T) {
 	})
 }
 
-// TestStoredWillIsAuthorized checks that the Authorizer gets the same information about a client after
-// a restart.
+// TestStoredWillIsAuthorized checks that the Authorizer gets the same information about a client after a restart.
 func TestStoredWillIsAuthorized(t *testing.T) {
 	t.Parallel()
 	var asked []Client
@@ -86,8 +84,8 @@ func TestStoredWillIsAuthorized(t *testing.T) {
 	})
 }
 
-// TestWillOfATemporarySession checks that the will of a session that is not stored is published if
-// the device and the broker lose power at the same time.
+// TestWillOfATemporarySession checks that the will of a session that is not stored is published if the device and the
+// broker lose power at the same time.
 func TestWillOfATemporarySession(t *testing.T) {
 	t.Parallel()
 	restarts(t, func(r *running) {

@@ -8,9 +8,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// worker is what a loop needs to handle packets: scratch memory and a cache of routes. Goroutines
-// of the broker borrow one to deliver messages. It belongs to a transport.Turn. Only the cache
-// keeps its content from one call of the transport to the next.
+// worker is what a loop needs to handle packets: scratch memory and a cache of routes. Goroutines of the broker borrow
+// one to deliver messages. It belongs to a transport.Turn. Only the cache keeps its content from one call of the
+// transport to the next.
 type worker struct {
 	b       *Broker
 	opts    *Options // the same during a call
@@ -57,8 +57,8 @@ func (b *Broker) newWorker() *worker {
 	return t
 }
 
-// find returns the subscriptions that match a topic. It sets t.epoch, so that later changes of the
-// subscriptions can be noticed.
+// find returns the subscriptions that match a topic. It sets t.epoch, so that later changes of the subscriptions can be
+// noticed.
 func (t *worker) find(name []byte) *route.Entry[*session] {
 	t.epoch = t.b.table.Epoch()
 	return t.routes.Find(name)

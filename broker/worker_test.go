@@ -38,8 +38,7 @@ func (d *expensiveRules) Access(q *AccessRequest, _ func()) Decision {
 	return Allow
 }
 
-// TestFanOutTakesTurns checks that a client with many subscribers does not block others on its
-// loop.
+// TestFanOutTakesTurns checks that a client with many subscribers does not block others on its loop.
 func TestFanOutTakesTurns(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {
@@ -71,8 +70,8 @@ func TestFanOutTakesTurns(t *testing.T) {
 	}
 }
 
-// TestExpensiveDecisionsTakeTurns checks that a client whose packets need expensive access rules
-// does not block others on its loop.
+// TestExpensiveDecisionsTakeTurns checks that a client whose packets need expensive access rules does not block others
+// on its loop.
 func TestExpensiveDecisionsTakeTurns(t *testing.T) {
 	t.Parallel()
 	if runtime.GOOS != "linux" {

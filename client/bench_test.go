@@ -50,7 +50,8 @@ func BenchmarkPublish(b *testing.B) {
 	}
 }
 
-// BenchmarkReceive measures the client's work for an incoming message, including the handler's call and the acknowledgement.
+// BenchmarkReceive measures the client's work for an incoming message, including the handler's call and the
+// acknowledgement.
 func BenchmarkReceive(b *testing.B) {
 	for _, inline := range []bool{false, true} {
 		for _, v := range versions {

@@ -78,8 +78,8 @@ func TestAsyncOrder(t *testing.T) {
 	}
 }
 
-// TestReconnect checks that messages in flight and subscriptions survive a broken connection, whether or not the server has
-// kept the session.
+// TestReconnect checks that messages in flight and subscriptions survive a broken connection, whether or not the server
+// has kept the session.
 func TestReconnect(t *testing.T) {
 	for _, v := range versions {
 		for _, expiry := range []time.Duration{0, time.Hour} {
@@ -159,7 +159,8 @@ func TestRequests(t *testing.T) {
 	c := connect(t, url, client.Options{})
 	for _, q := range []packet.QoS{1, 2} {
 		var r *client.ReasonError
-		if _, err := c.Request(ctx(t), &client.Message{Topic: "nobody", QoS: q}); !errors.As(err, &r) || r.Code != packet.NoMatchingSubscribers {
+		if _, err := c.Request(ctx(t), &client.Message{Topic: "nobody", QoS: q}); !errors.As(err, &r) ||
+			r.Code != packet.NoMatchingSubscribers {
 			t.Errorf("nobody answers at %s: %v", q, err)
 		}
 	}
@@ -181,8 +182,8 @@ func TestVersion31(t *testing.T) {
 	}
 }
 
-// TestSubscriptionIdentifier checks that the caller's identifier is sent, that the client does not assign it again, and that
-// messages reach their handlers.
+// TestSubscriptionIdentifier checks that the caller's identifier is sent, that the client does not assign it again, and
+// that messages reach their handlers.
 func TestSubscriptionIdentifier(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	c := connect(t, url, client.Options{Version: packet.V5})

@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestCloseWaitsForHandler checks that a message whose handler runs during Close is acknowledged in the Store, so that it is
-// not delivered again.
+// TestCloseWaitsForHandler checks that a message whose handler runs during Close is acknowledged in the Store, so that
+// it is not delivered again.
 func TestCloseWaitsForHandler(t *testing.T) {
 	store, err := client.OpenFile(t.TempDir(), client.FileOptions{})
 	if err != nil {
@@ -45,8 +45,8 @@ func TestCloseWaitsForHandler(t *testing.T) {
 	}
 }
 
-// TestLastMessages checks that messages that arrived before the last connection ended are delivered, except those that the
-// server will send again.
+// TestLastMessages checks that messages that arrived before the last connection ended are delivered, except those that
+// the server will send again.
 func TestLastMessages(t *testing.T) {
 	for _, x := range []struct {
 		expiry time.Duration
@@ -55,7 +55,8 @@ func TestLastMessages(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			handled := 0
 			_, c, p := connectToFake(t, client.Options{
-				ClientID: "c", NoReconnect: true, SessionExpiry: x.expiry, OnMessage: func(*client.Received) { time.Sleep(time.Second); handled++ },
+				ClientID: "c", NoReconnect: true, SessionExpiry: x.expiry,
+				OnMessage: func(*client.Received) { time.Sleep(time.Second); handled++ },
 			}, packet.Connack{})
 			for i := range uint16(30) {
 				p.sendMessage(client.Message{Topic: "x", QoS: packet.QoS(i % 3)}, packet.PublishOpts{ID: i + 1})
@@ -72,8 +73,8 @@ func TestLastMessages(t *testing.T) {
 	}
 }
 
-// TestHandlerStays checks that a handler that never returns does not prevent the client from ending, with a Store or after
-// the last connection.
+// TestHandlerStays checks that a handler that never returns does not prevent the client from ending, with a Store or
+// after the last connection.
 func TestHandlerStays(t *testing.T) {
 	store, err := client.OpenFile(t.TempDir(), client.FileOptions{})
 	if err != nil {

@@ -33,12 +33,14 @@ func (reversed) Open(_ string, b []byte, _ bool) ([]byte, error) {
 	return reverse(b), nil
 }
 
-// TestEncryption passes payloads and the will through Options.Encryption. A refused message is acknowledged, but reaches no
-// handler.
+// TestEncryption passes payloads and the will through Options.Encryption. A refused message is acknowledged, but
+// reaches no handler.
 func TestEncryption(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	refused := make(chan error, 10)
-	reader := connect(t, url, client.Options{Encryption: reversed{}, OnUndecryptable: func(_ *client.Received, err error) { refused <- err }})
+	reader := connect(t, url, client.Options{
+		Encryption: reversed{}, OnUndecryptable: func(_ *client.Received, err error) { refused <- err },
+	})
 	h, got := inbox()
 	subscribe(t, reader, h, client.Filter("t/#", 1))
 	plain := connect(t, url, client.Options{})

@@ -183,8 +183,8 @@ func (c slowConn) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// TestQuickPingresp checks that a PINGRESP counts even if it is read before the write of its PINGREQ returns. That happens
-// on a busy machine.
+// TestQuickPingresp checks that a PINGRESP counts even if it is read before the write of its PINGREQ returns. That
+// happens on a busy machine.
 func TestQuickPingresp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -227,8 +227,8 @@ func TestServerKeepAlive(t *testing.T) {
 	})
 }
 
-// TestAckOrder checks that acknowledgements are sent in the order of the messages, in whatever order the handlers finish.
-// [MQTT-4.6.0-2]
+// TestAckOrder checks that acknowledgements are sent in the order of the messages, in whatever order the handlers
+// finish. [MQTT-4.6.0-2]
 func TestAckOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
@@ -252,8 +252,8 @@ func TestAckOrder(t *testing.T) {
 	})
 }
 
-// TestExactlyOnceIn checks that a QoS 2 message that is repeated, on the same connection or the next, is delivered once. It
-// is acknowledged only after its handler has done so.
+// TestExactlyOnceIn checks that a QoS 2 message that is repeated, on the same connection or the next, is delivered
+// once. It is acknowledged only after its handler has done so.
 func TestExactlyOnceIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h, got := inbox()
@@ -295,8 +295,7 @@ func TestExactlyOnceIn(t *testing.T) {
 	})
 }
 
-// TestExactlyOnceOut: PUBLISH is sent again with DUP and its identifier until the
-// PUBREC has come, PUBREL after that.
+// TestExactlyOnceOut: PUBLISH is sent again with DUP and its identifier until the PUBREC has come, PUBREL after that.
 func TestExactlyOnceOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -343,8 +342,8 @@ func TestExactlyOnceOut(t *testing.T) {
 	})
 }
 
-// TestIdentifiers: SUBSCRIBE never has the packet identifier of a message that is
-// in flight, nor a message that of a SUBSCRIBE. [MQTT-2.2.1-3]
+// TestIdentifiers: SUBSCRIBE never has the packet identifier of a message that is in flight, nor a message that of a
+// SUBSCRIBE. [MQTT-2.2.1-3]
 func TestIdentifiers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, p := connectToFake(t, client.Options{}, packet.Connack{})

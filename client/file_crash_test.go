@@ -170,8 +170,8 @@ func (d *memFolder) killed() *memFolder {
 	return c
 }
 
-// cut returns a possible disk after a power cut. Everything that was synced survives. So do the first few later changes to
-// names, and random sectors of later writes.
+// cut returns a possible disk after a power cut. Everything that was synced survives. So do the first few later changes
+// to names, and random sectors of later writes.
 func (d *memFolder) cut(r *rand.Rand) *memFolder {
 	names := maps.Clone(d.durable)
 	for _, f := range d.pending[:r.IntN(len(d.pending)+1)] {
@@ -224,8 +224,8 @@ func crashWork(d *memFolder) (states []State, done int) {
 	return states, done
 }
 
-// TestFileCrash makes the disk fail permanently at each operation, and then simulates a kill and a power cut. The folder
-// must hold all completed commits, possibly the interrupted one, and nothing else.
+// TestFileCrash makes the disk fail permanently at each operation, and then simulates a kill and a power cut. The
+// folder must hold all completed commits, possibly the interrupted one, and nothing else.
 func TestFileCrash(t *testing.T) {
 	whole := newMemFolder()
 	if _, done := crashWork(whole); done != 24 {
@@ -260,7 +260,8 @@ func TestFileCrash(t *testing.T) {
 					return
 				}
 			}
-			t.Fatalf("operation %d fails, then %s: what is there is not the state after %d commits nor what follows: %d messages, %v", at, what, done, len(s.Out), s.In)
+			t.Fatalf("operation %d fails, then %s: what is there is not the state after %d commits nor what follows: %d messages, %v",
+				at, what, done, len(s.Out), s.In)
 		}
 		look("a death", d.killed())
 		for i := range 4 {
@@ -269,7 +270,8 @@ func TestFileCrash(t *testing.T) {
 	}
 }
 
-// TestFileFails checks that all commits fail after a failure, even if the disk recovers, and that earlier commits survive.
+// TestFileFails checks that all commits fail after a failure, even if the disk recovers, and that earlier commits
+// survive.
 func TestFileFails(t *testing.T) {
 	for _, op := range []string{"write", "sync"} {
 		d := newMemFolder()
@@ -315,8 +317,8 @@ func TestFileFails(t *testing.T) {
 	}
 }
 
-// TestFileNewLogFails checks that the File keeps its old log if it cannot write a new one, and tries again later. A failure
-// with an unknown outcome ends the File.
+// TestFileNewLogFails checks that the File keeps its old log if it cannot write a new one, and tries again later. A
+// failure with an unknown outcome ends the File.
 func TestFileNewLogFails(t *testing.T) {
 	whole := newMemFolder()
 	f := mustOpenLog(t, whole)
@@ -387,8 +389,8 @@ func TestFileOpenFails(t *testing.T) {
 	}
 }
 
-// TestFileNoSync checks that commits survive a power cut after Close, and that opening a folder syncs the data of a killed
-// program.
+// TestFileNoSync checks that commits survive a power cut after Close, and that opening a folder syncs the data of a
+// killed program.
 func TestFileNoSync(t *testing.T) {
 	r := rand.New(rand.NewPCG(5, 6))
 	for _, closed := range []bool{false, true} {

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// writeLog returns a log with some commits, from a killed program or a closed File. states[i] is the state after i commits,
-// and ends[i] the length of the log then.
+// writeLog returns a log with some commits, from a killed program or a closed File. states[i] is the state after i
+// commits, and ends[i] the length of the log then.
 func writeLog(t testing.TB, closed bool) (log []byte, states []State, ends []int) {
 	t.Helper()
 	d := newMemFolder()
@@ -124,7 +124,8 @@ func TestFileDamage(t *testing.T) {
 	}
 }
 
-// TestFileEndDamaged damages the last commit of a killed program. That looks like an incomplete commit, so it is discarded.
+// TestFileEndDamaged damages the last commit of a killed program. That looks like an incomplete commit, so it is
+// discarded.
 func TestFileEndDamaged(t *testing.T) {
 	log, states, ends := writeLog(t, false)
 	n := len(ends) - 2
@@ -151,7 +152,8 @@ func TestFileEndDamaged(t *testing.T) {
 	}
 }
 
-// TestFileLogAsMessage checks that a payload that contains a log is not mistaken for groups if its commit is incomplete.
+// TestFileLogAsMessage checks that a payload that contains a log is not mistaken for groups if its commit is
+// incomplete.
 func TestFileLogAsMessage(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -192,8 +194,8 @@ func TestFileFarGroup(t *testing.T) {
 	}
 }
 
-// TestFilePacketDamaged: a message that changes on the disk while the File is
-// open is neither loaded nor written into a new log.
+// TestFilePacketDamaged: a message that changes on the disk while the File is open is neither loaded nor written into a
+// new log.
 func TestFilePacketDamaged(t *testing.T) {
 	d := newMemFolder()
 	f := mustOpenLog(t, d)
@@ -261,8 +263,8 @@ func TestFileBounds(t *testing.T) {
 	}
 }
 
-// FuzzFileLog opens arbitrary bytes as a log, with and without a valid header. Opening must not panic or use more memory
-// than the input, and an accepted state must survive another opening.
+// FuzzFileLog opens arbitrary bytes as a log, with and without a valid header. Opening must not panic or use more
+// memory than the input, and an accepted state must survive another opening.
 func FuzzFileLog(f *testing.F) {
 	log, _, ends := writeLog(f, true)
 	f.Add(log)
@@ -313,7 +315,8 @@ func FuzzRecord(f *testing.F) {
 			t.Fatalf("%d of %d bytes", n, len(b))
 		}
 		again, _, err := parseRecord(appendRecord(nil, &r))
-		if err != nil || again.Kind != r.Kind || again.ID != r.ID || again.Seq != r.Seq || again.At != r.At || !bytes.Equal(again.Packet, r.Packet) || again.ClientID != r.ClientID {
+		if err != nil || again.Kind != r.Kind || again.ID != r.ID || again.Seq != r.Seq ||
+			again.At != r.At || !bytes.Equal(again.Packet, r.Packet) || again.ClientID != r.ClientID {
 			t.Fatalf("%+v became %+v, %v", r, again, err)
 		}
 	})

@@ -20,7 +20,9 @@ func TestFileOfFirstRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	publish := func(topic, payload string, q packet.QoS) []byte {
-		m, err := packet.NewPublish(&packet.Message{Topic: topic, Payload: []byte(payload), QoS: q, User: []packet.UserProperty{{Key: "a", Value: "1"}}}, 0)
+		m, err := packet.NewPublish(&packet.Message{
+			Topic: topic, Payload: []byte(payload), QoS: q, User: []packet.UserProperty{{Key: "a", Value: "1"}},
+		}, 0)
 		if err != nil {
 			t.Fatal(err)
 		}

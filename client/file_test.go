@@ -96,8 +96,7 @@ func TestFileModel(t *testing.T) {
 	})
 }
 
-// TestFileKilled copies the folder after each commit, as if the program were
-// killed there.
+// TestFileKilled copies the folder after each commit, as if the program were killed there.
 func TestFileKilled(t *testing.T) {
 	dir := t.TempDir()
 	f := openFile(t, dir, FileOptions{NoSync: true})
@@ -257,8 +256,11 @@ func TestFileFolders(t *testing.T) {
 	}, "not a directory")
 	refused("empty", func(dir string) { write(dir, logName, nil) }, "session is damaged at byte 0")
 	refused("short", func(dir string) { write(dir, logName, newer[:logHeader-1]) }, "session is damaged at byte 0")
-	refused("something else", func(dir string) { write(dir, logName, []byte("# my session\n\nto do today: ...")) }, "session is damaged at byte 0")
-	refused("newer", func(dir string) { write(dir, logName, newer) }, "session has format version 2, but this program supports only version 1")
+	refused("something else", func(dir string) {
+		write(dir, logName, []byte("# my session\n\nto do today: ..."))
+	}, "session is damaged at byte 0")
+	refused("newer", func(dir string) { write(dir, logName, newer) },
+		"session has format version 2, but this program supports only version 1")
 	refused("header", func(dir string) { write(dir, logName, wrong) }, "session is damaged at byte 0: wrong checksum")
 	refused("a folder as lock", func(dir string) {
 		if err := os.MkdirAll(filepath.Join(dir, "s", lockName), 0o700); err != nil {

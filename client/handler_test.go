@@ -26,8 +26,8 @@ func grantSubscribe(p *peer) *packet.Subscribe {
 	return s
 }
 
-// TestRoute checks that a message goes once to the handler of each of its Subscription Identifiers. Without an identifier it
-// goes to the handlers of all matching filters.
+// TestRoute checks that a message goes once to the handler of each of its Subscription Identifiers. Without an
+// identifier it goes to the handlers of all matching filters.
 func TestRoute(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log string
@@ -105,8 +105,8 @@ func TestRoute(t *testing.T) {
 	})
 }
 
-// TestSubscribeAgain checks that the client repeats all subscriptions if the server has lost the session, and otherwise only
-// the unanswered ones.
+// TestSubscribeAgain checks that the client repeats all subscriptions if the server has lost the session, and otherwise
+// only the unanswered ones.
 func TestSubscribeAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -158,13 +158,15 @@ func TestSubscribeAgain(t *testing.T) {
 	})
 }
 
-// TestBackPressure checks that the client stops reading while handlers are busy, without losing its connection. A handler
-// may publish and wait for the acknowledgement.
+// TestBackPressure checks that the client stops reading while handlers are busy, without losing its connection. A
+// handler may publish and wait for the acknowledgement.
 func TestBackPressure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hold := make(chan bool)
 		var handled atomic.Int32
-		f, c, p := connectToFake(t, client.Options{Inbox: 4, KeepAlive: 10 * time.Second, OnMessage: func(*client.Received) { <-hold; handled.Add(1) }}, packet.Connack{})
+		f, c, p := connectToFake(t, client.Options{
+			Inbox: 4, KeepAlive: 10 * time.Second, OnMessage: func(*client.Received) { <-hold; handled.Add(1) },
+		}, packet.Connack{})
 		var sent atomic.Int32
 		go func() {
 			for range 100 {
@@ -234,8 +236,8 @@ func TestCloseInHandler(t *testing.T) {
 	}
 }
 
-// TestInline checks that handlers run in order on the reading goroutine, and that each message is acknowledged after its
-// handler.
+// TestInline checks that handlers run in order on the reading goroutine, and that each message is acknowledged after
+// its handler.
 func TestInline(t *testing.T) {
 	_, url := serve(t, broker.Options{})
 	c := connect(t, url, client.Options{Inline: true})
@@ -362,7 +364,8 @@ func TestAuthentication(t *testing.T) {
 		}
 		step := func(data string) {
 			p.send(&packet.Auth{Code: packet.ContinueAuthentication, Method: "PROOF", Data: []byte(data)})
-			if x := expect[*packet.Auth](p); string(x.Data) != "re:"+data || x.Code != packet.ContinueAuthentication || x.Method != "PROOF" {
+			if x := expect[*packet.Auth](p); string(x.Data) != "re:"+data || x.Code != packet.ContinueAuthentication ||
+				x.Method != "PROOF" {
 				t.Errorf("%s", x)
 			}
 		}
@@ -395,16 +398,17 @@ func TestAuthentication(t *testing.T) {
 	})
 }
 
-// TestProtocolErrors checks that a forbidden packet from the server ends the connection, with a reason code in MQTT 5, and
-// that the client reconnects.
+// TestProtocolErrors checks that a forbidden packet from the server ends the connection, with a reason code in MQTT 5,
+// and that the client reconnects.
 func TestProtocolErrors(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var last error
-		f, c, p := connectToFake(t, client.Options{MinBackoff: time.Millisecond, MaxBackoff: time.Millisecond, MaxPacket: 1000, OnState: func(e client.StateEvent) {
-			if e.State == client.Waiting {
-				last = e.Err
-			}
-		}}, packet.Connack{})
+		f, c, p := connectToFake(t,
+			client.Options{MinBackoff: time.Millisecond, MaxBackoff: time.Millisecond, MaxPacket: 1000, OnState: func(e client.StateEvent) {
+				if e.State == client.Waiting {
+					last = e.Err
+				}
+			}}, packet.Connack{})
 		for _, x := range []struct {
 			b    []byte
 			code packet.Reason

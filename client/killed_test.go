@@ -17,12 +17,12 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 )
 
-// childEnv configures a process that TestKilled has started: the server's URL, the session folder, and the total number of
-// messages.
+// childEnv configures a process that TestKilled has started: the server's URL, the session folder, and the total number
+// of messages.
 const childEnv = "MYELIN_TEST_KILLED"
 
-// TestKilled kills a QoS 2 publisher at random moments, and restarts it with its folder. Every message that the library has
-// accepted must arrive exactly once, and in order.
+// TestKilled kills a QoS 2 publisher at random moments, and restarts it with its folder. Every message that the library
+// has accepted must arrive exactly once, and in order.
 func TestKilled(t *testing.T) {
 	if job := os.Getenv(childEnv); job != "" {
 		publisher(t, strings.Split(job, "|"))
@@ -79,8 +79,8 @@ func TestKilled(t *testing.T) {
 	t.Logf("%d messages of %d programs", next, lives+1)
 }
 
-// publisher is the program that is killed. It prints how many messages the folder has stored, and then each message that it
-// publishes.
+// publisher is the program that is killed. It prints how many messages the folder has stored, and then each message
+// that it publishes.
 func publisher(t *testing.T, job []string) {
 	total, err := strconv.Atoi(job[2])
 	if err != nil {

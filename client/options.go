@@ -119,7 +119,8 @@ type Options struct {
 	OnMessage Handler
 
 	// Encryption, if set, encrypts the payloads of published messages and of the will, and decrypts received ones.
-	// Package encryption provides it. It passes on only the first copy of a message, so subscriptions should not overlap.
+	// Package encryption provides it. It passes on only the first copy of a message, so subscriptions should not
+	// overlap.
 	Encryption Encryption
 	// OnUndecryptable receives messages that Encryption cannot decrypt, with the reason. No other handler gets them.
 	// They are acknowledged, and counted in Stats.Undecryptable.

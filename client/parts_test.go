@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestMaxFilters checks that ten filters are sent in three packets with one identifier, also after the server has lost the
-// session, and that the caller gets one result.
+// TestMaxFilters checks that ten filters are sent in three packets with one identifier, also after the server has lost
+// the session, and that the caller gets one result.
 func TestMaxFilters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, c, p := connectToFake(t, client.Options{MaxFilters: 4, MinBackoff: time.Millisecond}, packet.Connack{})
@@ -27,7 +27,8 @@ func TestMaxFilters(t *testing.T) {
 		go func() {
 			codes, err := c.Subscribe(context.Background(), func(*client.Received) { calls++ }, subs...)
 			var s *client.SubscribeError
-			if !errors.As(err, &s) || len(codes) != 10 || len(s.Filters) != 10 || !s.Codes[5].Failed() || codes[4].Failed() || codes[9].Failed() {
+			if !errors.As(err, &s) || len(codes) != 10 || len(s.Filters) != 10 || !s.Codes[5].Failed() ||
+				codes[4].Failed() || codes[9].Failed() {
 				t.Errorf("%v, %v", codes, err)
 			}
 			done <- err

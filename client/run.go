@@ -134,8 +134,7 @@ func (c *Client) open(s server) (*connection, error) {
 	ctx, cancel := context.WithTimeout(c.ctx, c.o.ConnectTimeout)
 	defer cancel()
 	if c.version < packet.V5 && c.o.CleanStart && c.o.SessionExpiry != 0 && !c.connectedBefore {
-		// Before MQTT 5.0, starting a new session that outlives its connection takes two connections.
-		// [MQTT3-3.1.2-6]
+		// Before MQTT 5.0, starting a new session that outlives its connection takes two connections. [MQTT3-3.1.2-6]
 		conn, err := c.dial(ctx, s, true)
 		if err != nil {
 			return nil, err

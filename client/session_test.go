@@ -112,7 +112,8 @@ func TestStoreFails(t *testing.T) {
 		_, c, p := connectToFake(t, client.Options{ClientID: "c", SessionExpiry: time.Hour, Store: s}, packet.Connack{})
 		synctest.Wait()
 		s.err = errors.New("disk is full")
-		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: 1}, nil); !errors.Is(err, s.err) || !errors.Is(err, client.ErrClosed) {
+		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: 1}, nil); !errors.Is(err, s.err) ||
+			!errors.Is(err, client.ErrClosed) {
 			t.Errorf("%v", err)
 		}
 		if x := p.next(); x != nil {
@@ -127,13 +128,14 @@ func TestStoreFails(t *testing.T) {
 
 func TestStoreOfAnother(t *testing.T) {
 	s := &memory{s: client.State{ClientID: "a"}}
-	if _, err := client.New(client.Options{Servers: []string{"x"}, ClientID: "b", Store: s}); err == nil || !strings.Contains(err.Error(), `"a"`) {
+	if _, err := client.New(client.Options{Servers: []string{"x"}, ClientID: "b", Store: s}); err == nil ||
+		!strings.Contains(err.Error(), `"a"`) {
 		t.Errorf("%v", err)
 	}
 }
 
-// TestRefused checks that the error has the server's reason code and string in all versions, and that the client falls back
-// from 5.0 to 3.1.1.
+// TestRefused checks that the error has the server's reason code and string in all versions, and that the client falls
+// back from 5.0 to 3.1.1.
 func TestRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -246,7 +248,8 @@ func TestServers(t *testing.T) {
 	})
 }
 
-// TestCleanStart checks that an MQTT 3.x client resets a durable session in two steps, and only on its first connection.
+// TestCleanStart checks that an MQTT 3.x client resets a durable session in two steps, and only on its first
+// connection.
 func TestCleanStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newFake(t)
@@ -289,7 +292,8 @@ func TestConnectPacket(t *testing.T) {
 		f := newFake(t)
 		asked := 0
 		o := f.options(client.Options{
-			ClientID: "c", KeepAlive: 90 * time.Second, SessionExpiry: time.Minute, ReceiveMaximum: 7, MaxPacket: 5000, TopicAliasMaximum: -1,
+			ClientID: "c", KeepAlive: 90 * time.Second, SessionExpiry: time.Minute, ReceiveMaximum: 7,
+			MaxPacket: 5000, TopicAliasMaximum: -1,
 			Will: &packet.Will{Message: packet.Message{Topic: "w", Payload: []byte("gone"), QoS: 1, Retain: true}, Delay: 5},
 			User: []packet.UserProperty{{Key: "a", Value: "b"}},
 			Credentials: func(context.Context) (string, []byte, error) {
@@ -301,7 +305,8 @@ func TestConnectPacket(t *testing.T) {
 		c, done := dialInBackground(t, o)
 		for i := 1; i <= 2; i++ {
 			p, x := f.accept(packet.Connack{AssignedClientID: "other"})
-			if x.ClientID != "c" || x.KeepAlive != 90 || x.SessionExpiry != 60 || x.ReceiveMax != 7 || x.MaxPacket != 5000 || x.AliasMax != 0 ||
+			if x.ClientID != "c" || x.KeepAlive != 90 || x.SessionExpiry != 60 || x.ReceiveMax != 7 ||
+				x.MaxPacket != 5000 || x.AliasMax != 0 ||
 				x.Will == nil || x.Will.Topic != "w" || x.Will.Delay != 5 || x.Will.QoS != 1 || !x.Will.Retain ||
 				x.Username != "anna" || string(x.Password) != fmt.Sprint("secret", i) || len(x.User) != 1 {
 				t.Errorf("%s", x)
@@ -393,7 +398,8 @@ func TestLimitsOfServer(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		p, _ := f.accept(packet.Connack{
-			MaxQoS: ptr(packet.QoS(1)), RetainAvailable: ptr(false), MaxPacket: ptr(uint32(100)), SharedAvailable: ptr(false), WildcardAvailable: ptr(false),
+			MaxQoS: ptr(packet.QoS(1)), RetainAvailable: ptr(false), MaxPacket: ptr(uint32(100)),
+			SharedAvailable: ptr(false), WildcardAvailable: ptr(false),
 		})
 		<-done
 		h, _ := inbox()
@@ -404,7 +410,8 @@ func TestLimitsOfServer(t *testing.T) {
 			t.Errorf("retain: %v", err)
 		}
 		for q := range packet.QoS(2) {
-			if _, err := c.Publish(t.Context(), &client.Message{Topic: "x", Payload: make([]byte, 96), QoS: q}); !errors.Is(err, client.ErrTooLong) {
+			if _, err := c.Publish(t.Context(),
+				&client.Message{Topic: "x", Payload: make([]byte, 96), QoS: q}); !errors.Is(err, client.ErrTooLong) {
 				t.Errorf("too long at QoS %d: %v", q, err)
 			}
 		}

@@ -290,7 +290,9 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 		m := newModel()
 		big := bytes.Repeat([]byte("0123456789"), 2000)
 		for i := range uint64(400) {
-			rs := []Record{message(i, string(big[i:])), {Kind: RecordSent, Seq: i, ID: uint16(i + 1)}, {Kind: RecordReceived, ID: uint16(i * 7)}}
+			rs := []Record{
+				message(i, string(big[i:])), {Kind: RecordSent, Seq: i, ID: uint16(i + 1)}, {Kind: RecordReceived, ID: uint16(i * 7)},
+			}
 			if i%3 != 0 {
 				rs = append(rs, Record{Kind: RecordDone, Seq: i / 2})
 			}

@@ -69,8 +69,8 @@ func TestLongWrite(t *testing.T) {
 	})
 }
 
-// TestFlood checks that the client stops reading from a server that provokes answers but does not read them. That bounds its
-// memory.
+// TestFlood checks that the client stops reading from a server that provokes answers but does not read them. That
+// bounds its memory.
 func TestFlood(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, c, p := connectToFake(t, client.Options{Version: packet.V311, KeepAlive: -1}, packet.Connack{})

@@ -129,7 +129,8 @@ func randomNumber() uint32 {
 }
 
 const (
-	// lead is how long devices know a new key before they use it, so that each connected one can open the first message.
+	// lead is how long devices know a new key before they use it, so that each connected one can open the first
+	// message.
 	lead = time.Minute
 	// grace is how long devices accept messages with a key that was replaced because a device was revoked. Others may
 	// get the new key a little later.

@@ -53,8 +53,8 @@ type deviceFile struct {
 type counters struct{ next, end, size uint64 }
 
 const (
-	// reserved is how many numbers a program reserves at first. Those that it does not use are lost. A busy one reserves
-	// twice as many each time, up to maxReserved.
+	// reserved is how many numbers a program reserves at first. Those that it does not use are lost. A busy one
+	// reserves twice as many each time, up to maxReserved.
 	reserved    = 1024
 	maxReserved = 1 << 17
 	// jump is how far the lowest message number advances per second since the key was created. So a device whose file
@@ -396,8 +396,8 @@ func (f *deviceFile) replaceKeys(keys []Key) {
 	f.Keys, f.Revoked = keys, slices.DeleteFunc(f.Revoked, has)
 }
 
-// Follow subscribes to the key messages of this device, and returns when the current one was read. Each message that the
-// client receives passes through Open, which takes the keys from it.
+// Follow subscribes to the key messages of this device, and returns when the current one was read. Each message that
+// the client receives passes through Open, which takes the keys from it.
 func (d *Device) Follow(ctx context.Context, c *client.Client) error {
 	filters := []client.Subscription{client.Filter(TopicOf(d.name), 1)}
 	if d.bridge.prefix != "" && d.bridge.original == "" {

@@ -185,8 +185,8 @@ func (d *Device) Remember(file string) (io.Closer, error) {
 	return m, nil
 }
 
-// Done says that a message was processed, with the arguments that Open got. Only then is it recognized after a restart, so
-// that none is lost if the program ends in between.
+// Done says that a message was processed, with the arguments that Open got. Only then is it recognized after a restart,
+// so that none is lost if the program ends in between.
 func (d *Device) Done(topic string, payload []byte, retained bool) {
 	m := d.memory.Load()
 	if m == nil {

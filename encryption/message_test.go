@@ -164,7 +164,8 @@ func TestErrors(t *testing.T) {
 		{"the message", "home/kitchen", m, nil},
 		{"a replay", "home/kitchen", m, ErrReplay},
 	} {
-		if got, err := display.Open(x.topic, x.payload, false); !errors.Is(err, x.want) || err != nil && got != nil || err == nil && string(got) != "21.5" {
+		if got, err := display.Open(x.topic, x.payload, false); !errors.Is(err, x.want) ||
+			err != nil && got != nil || err == nil && string(got) != "21.5" {
 			t.Errorf("%s: %q, %v", x.name, got, err)
 		}
 	}

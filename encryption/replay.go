@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// history recognizes messages that were received before. It remembers the numbers of each sender's messages, and the last
-// ones on each topic for retained messages, which a broker sends again and again.
+// history recognizes messages that were received before. It remembers the numbers of each sender's messages, and the
+// last ones on each topic for retained messages, which a broker sends again and again.
 type history struct {
 	senders map[sender]*seen
 	blocks  int // of all senders
@@ -45,8 +45,8 @@ const (
 	// maxBlocks limits the blocks of 64 numbers that are remembered. Queues keep messages back while newer ones arrive,
 	// so many are needed.
 	maxBlocks = 1 << 18
-	// replaced is how many seconds after another one a message still counts as the last on its topic. Brokers may deliver
-	// messages of several senders in another order than they retain them.
+	// replaced is how many seconds after another one a message still counts as the last on its topic. Brokers may
+	// deliver messages of several senders in another order than they retain them.
 	replaced = 60
 )
 

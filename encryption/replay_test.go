@@ -43,7 +43,8 @@ func TestHistoryIsBounded(t *testing.T) {
 	}
 }
 
-// TestRetainedOfSeveral refuses a retained message that another sender replaced, but not one that came at the same time.
+// TestRetainedOfSeveral refuses a retained message that another sender replaced, but not one that came at the same
+// time.
 func TestRetainedOfSeveral(t *testing.T) {
 	x, now := newHistory(), time.Now()
 	one, two := header{sender: 1, counter: 10}, header{sender: 2, counter: 5}
@@ -69,7 +70,8 @@ func TestRetainedOfSeveral(t *testing.T) {
 	}
 }
 
-// TestQueueAfterRetained receives a retained message before the queued ones that led to it. The last one must come last.
+// TestQueueAfterRetained receives a retained message before the queued ones that led to it. The last one must come
+// last.
 func TestQueueAfterRetained(t *testing.T) {
 	_, all := group(t, "heater", "display")
 	var sealed [][]byte

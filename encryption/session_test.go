@@ -199,13 +199,14 @@ func TestUnprocessedAfterRestart(t *testing.T) {
 func TestRedelivery(t *testing.T) {
 	h := newHome(t)
 	conns := make(chan net.Conn, 10)
-	x := h.display(client.Options{ManualAck: true, ReceiveMaximum: 1, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-		c, err := new(net.Dialer).DialContext(ctx, network, address)
-		if err == nil {
-			conns <- c
-		}
-		return c, err
-	}})
+	x := h.display(client.Options{ManualAck: true, ReceiveMaximum: 1,
+		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := new(net.Dialer).DialContext(ctx, network, address)
+			if err == nil {
+				conns <- c
+			}
+			return c, err
+		}})
 	h.subscribe(x.Client, func(m *client.Received) { x.got <- m })
 	h.publish("21")
 	h.publish("22")

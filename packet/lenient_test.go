@@ -84,7 +84,8 @@ func FuzzPublishHead(f *testing.F) {
 		}
 		if got := head.Parse(h, hhdr, V311); (got == nil) != (err == nil) {
 			t.Fatalf("%x: %v; whole: %v", h, got, err)
-		} else if err == nil && (string(head.Topic()) != string(whole.Topic()) || head.ID != whole.ID || len(head.Payload()) != 0 || len(whole.Payload()) != n-at) {
+		} else if err == nil && (string(head.Topic()) != string(whole.Topic()) || head.ID != whole.ID ||
+			len(head.Payload()) != 0 || len(whole.Payload()) != n-at) {
 			t.Fatalf("%x is the head of %x", h, b[:n])
 		}
 	})

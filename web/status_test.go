@@ -43,7 +43,9 @@ func TestStatusBars(t *testing.T) {
 }
 
 func TestPercentNeverRoundsUp(t *testing.T) {
-	for p, want := range map[float64]string{100: "100 %", 99.99999: "99.999 %", 99.996: "99.996 %", 99.989: "99.98 %", 50.26: "50.2 %", 0: "0 %"} {
+	for p, want := range map[float64]string{
+		100: "100 %", 99.99999: "99.999 %", 99.996: "99.996 %", 99.989: "99.98 %", 50.26: "50.2 %", 0: "0 %",
+	} {
 		if got := percent(p); got != want {
 			t.Errorf("%v is %q, want %q", p, got, want)
 		}

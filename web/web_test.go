@@ -35,7 +35,8 @@ func TestFiles(t *testing.T) {
 	if err != nil || !strings.Contains(string(text), `src="js/app.js"`) {
 		t.Errorf("%v: %s", err, text)
 	}
-	if policy := first.Header.Get("Content-Security-Policy"); strings.Contains(policy, "unsafe") || !strings.Contains(policy, "script-src 'self'") {
+	if policy := first.Header.Get("Content-Security-Policy"); strings.Contains(policy, "unsafe") ||
+		!strings.Contains(policy, "script-src 'self'") {
 		t.Error(policy)
 	}
 	again := get(t, "/", http.Header{"If-None-Match": {first.Header.Get("ETag")}})
@@ -43,7 +44,8 @@ func TestFiles(t *testing.T) {
 		t.Errorf("with the same ETag: %s", again.Status)
 	}
 	script := get(t, "/js/app.js", http.Header{})
-	if plain, err := io.ReadAll(script.Body); err != nil || !strings.HasPrefix(script.Header.Get("Content-Type"), "text/javascript") || !strings.Contains(string(plain), "import") {
+	if plain, err := io.ReadAll(script.Body); err != nil || !strings.HasPrefix(script.Header.Get("Content-Type"), "text/javascript") ||
+		!strings.Contains(string(plain), "import") {
 		t.Errorf("%v, %v: %.100s", err, script.Header, plain)
 	}
 	for _, path := range []string{"/package.json", "/js/", "/web.go", "/js/../web.go"} {

@@ -73,7 +73,8 @@ func examples(ts *testscript.TestScript, neg bool, args []string) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "sudo ") {
 			continue
 		}
-		run := strings.NewReplacer("://localhost:1884", "://"+ts.Getenv("ADDR2"), "://localhost", "://"+ts.Getenv("ADDR"), "-p 8883", "-p "+ts.Getenv("TLSPORT")).Replace(line)
+		run := strings.NewReplacer("://localhost:1884", "://"+ts.Getenv("ADDR2"), "://localhost",
+			"://"+ts.Getenv("ADDR"), "-p 8883", "-p "+ts.Getenv("TLSPORT")).Replace(line)
 		run = hundreds.ReplaceAllString(run, "$1")
 		code := 0
 		if exit, ok := errors.AsType[*exec.ExitError](ts.Exec("sh", "-c", run)); ok {
@@ -178,7 +179,8 @@ func certificates(ts *testscript.TestScript) (tls.Certificate, []byte) {
 	}
 	der, err := x509.CreateCertificate(rand.Reader, leaf, ca, key.Public(), key)
 	ts.Check(err)
-	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key}, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority})
+	return tls.Certificate{Certificate: [][]byte{der}, PrivateKey: key},
+		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: authority})
 }
 
 // TestExamplesRun: a script runs the examples of each command.
@@ -205,7 +207,9 @@ func TestExamplesRun(t *testing.T) {
 		case !strings.Contains(text, "\nExamples:\n"):
 			continue
 		case slices.Contains([]string{
-			"serve", "version", "bench", "check", "compare", "sub", "rr", "store backup", "store check", "store dump", "store import", "store queues", "store restore", "passwd", "acl explain", "monitor", "monitor export", "monitor export-events", "monitor test-notify", "ctl", "ctl token add", "probe",
+			"serve", "version", "bench", "check", "compare", "sub", "rr", "store backup", "store check",
+			"store dump", "store import", "store queues", "store restore", "passwd", "acl explain",
+			"monitor", "monitor export", "monitor export-events", "monitor test-notify", "ctl", "ctl token add", "probe",
 		}, name):
 			continue // scripts of their own: their examples need other brokers, times, folders or input
 		}

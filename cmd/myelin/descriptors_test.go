@@ -94,7 +94,8 @@ func startWithFileLimit(t *testing.T, dir, io string, limit int) *broker {
 	}
 	defer out.Close()
 	b.cmd = exec.Command("sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, limit), "sh",
-		daemonProgram(), "serve", "--io", io, "--listen", "tcp://127.0.0.1:0", "--http-listen", "127.0.0.1:0", "--data", filepath.Join(dir, "data"))
+		daemonProgram(), "serve", "--io", io, "--listen", "tcp://127.0.0.1:0", "--http-listen",
+		"127.0.0.1:0", "--data", filepath.Join(dir, "data"))
 	b.cmd.Env = append(os.Environ(), "MYELIN_QUEUE_MAX_MESSAGES=0", "MYELIN_QUEUE_MAX_BYTES=0")
 	b.cmd.Stderr = out
 	if err := b.cmd.Start(); err != nil {
@@ -195,8 +196,8 @@ func (b *broker) ask(dir string) (stop func()) {
 	return func() { cancel(); wg.Wait() }
 }
 
-// crowd connects n clients, many at a time. Each must be accepted and stay connected, or be refused because the server is
-// busy.
+// crowd connects n clients, many at a time. Each must be accepted and stay connected, or be refused because the server
+// is busy.
 func (b *broker) crowd(n int) (in []net.Conn, refused int) {
 	var left atomic.Int64
 	left.Store(int64(n))

@@ -24,8 +24,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestBrokerHasNoClearText publishes encrypted messages, which the broker retains, queues, delivers and logs, and searches
-// for their text in its data directory, log, API and memory. A message in clear shows that the search finds it there.
+// TestBrokerHasNoClearText publishes encrypted messages, which the broker retains, queues, delivers and logs, and
+// searches for their text in its data directory, log, API and memory. A message in clear shows that the search finds it
+// there.
 func TestBrokerHasNoClearText(t *testing.T) {
 	t.Setenv("MYELIN_LOG_LEVEL", "debug")
 	dir := t.TempDir()

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/cli"
 )
 
-// TestExamples checks that a script runs each example in the help of these commands. The script may append flags such as -C
-// 1, name another port, and set standard input.
+// TestExamples checks that a script runs each example in the help of these commands. The script may append flags such
+// as -C 1, name another port, and set standard input.
 func TestExamples(t *testing.T) {
 	run := regexp.MustCompile(`(?m)^(?:! )?(?:exec|until|exits \d+) (myelin .*)$`)
 	var lines []string

@@ -34,8 +34,7 @@ func TestMain(m *testing.M) {
 	})
 }
 
-// TestScripts runs the real main from testdata/script. Besides testscript's own
-// commands the scripts have:
+// TestScripts runs the real main from testdata/script. Besides testscript's own commands the scripts have:
 //
 //	exits CODE PROGRAM ARG...  run it to its end and check the exit code
 //	start ARG...    run myelin in the background, its standard error in the file log

@@ -17,8 +17,8 @@ import (
 	ports "github.com/myelin-mqtt/myelin/test/port"
 )
 
-// TestSockets checks that the program serves on inherited sockets, finds them by address or name, and does not remove them.
-// Systemd's tool opens them if it is installed.
+// TestSockets checks that the program serves on inherited sockets, finds them by address or name, and does not remove
+// them. Systemd's tool opens them if it is installed.
 func TestSockets(t *testing.T) {
 	if runtime.GOOS == "windows" {
 		t.Skip("systemd is Linux's")
@@ -31,7 +31,8 @@ func TestSockets(t *testing.T) {
 			dir := t.TempDir()
 			at := [3]string{free(t), free(t), filepath.Join(dir, "s")}
 			conf := filepath.Join(dir, "myelin.yaml")
-			text := fmt.Sprintf("listeners:\n  - {url: 'tcp://:1', systemd: mqtt}\n  - {url: 'unix:///nowhere', systemd: local}\n  - tcp://%s\ndurability: memory\nhttp: {listen: off}\n", at[0])
+			text := fmt.Sprintf("listeners:\n  - {url: 'tcp://:1', systemd: mqtt}\n"+
+				"  - {url: 'unix:///nowhere', systemd: local}\n  - tcp://%s\ndurability: memory\nhttp: {listen: off}\n", at[0])
 			if err := os.WriteFile(conf, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
 			}

@@ -11,9 +11,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// documented has the keys of discovery messages by their type, as Home Assistant's documentation lists them on the pages
-// mqtt, climate.mqtt, sensor.mqtt and binary_sensor.mqtt of https://www.home-assistant.io/integrations. A star marks keys
-// that are required, at least in a message that describes a whole device.
+// documented has the keys of discovery messages by their type, as Home Assistant's documentation lists them on the
+// pages mqtt, climate.mqtt, sensor.mqtt and binary_sensor.mqtt of https://www.home-assistant.io/integrations. A star
+// marks keys that are required, at least in a message that describes a whole device.
 var documented = map[string]map[string]string{
 	"message": {
 		"object":   "device* origin* components*",
@@ -103,15 +103,24 @@ func TestDiscovery(t *testing.T) {
 
 func TestDiscoveryFaults(t *testing.T) {
 	for payload, want := range map[string]string{
-		`{"origin": {"name": "x"}, "components": {}}`:                                                                                "message: device is missing",
-		`{"device": {"identifiers": ["x"]}, "origin": {}, "components": {}}`:                                                         "origin: name is missing",
-		`{"device": {"identifiers": ["x"], "colour": "red"}, "origin": {"name": "x"}, "components": {}}`:                             "device: colour is not documented",
-		component(`"platform": "sensor", "unique_id": "x"`):                                                                          "sensor: state_topic is missing",
-		component(`"platform": "sensor", "unique_id": 7, "state_topic": "x"`):                                                        "sensor: unique_id is not of the type text",
-		component(`"platform": "sensor", "unique_id": "x", "state_topic": "a/+"`):                                                    "sensor: state_topic is not of the type topic",
-		component(`"platform": "sensor", "unique_id": "x", "state_topic": "a", "device_class": "power", "unit_of_measurement": "V"`): "sensor: device_class cannot be power V",
-		component(`"platform": "climate", "unique_id": "x", "modes": ["hot"]`):                                                       "climate: modes cannot be hot",
-		component(`"platform": "climate", "unique_id": "x", "value_template": "{{ value_json.b }}"`):                                 "climate: value_template reads b, which the state does not have",
+		`{"origin": {"name": "x"},` +
+			` "components": {}}`: "message: device is missing",
+		`{"device": {"identifiers": ["x"]}, "origin": {}, ` +
+			`"components": {}}`: "origin: name is missing",
+		`{"device": {"identifiers": ["x"], "colour": "red"}, "origin": {"name": "x"}, ` +
+			`"components": {}}`: "device: colour is not documented",
+		component(`"platform": "sensor",` +
+			` "unique_id": "x"`): "sensor: state_topic is missing",
+		component(`"platform": "sensor", "unique_id": 7,` +
+			` "state_topic": "x"`): "sensor: unique_id is not of the type text",
+		component(`"platform": "sensor", "unique_id": "x",` +
+			` "state_topic": "a/+"`): "sensor: state_topic is not of the type topic",
+		component(`"platform": "sensor", "unique_id": "x", "state_topic": "a", "device_class": "power", ` +
+			`"unit_of_measurement": "V"`): "sensor: device_class cannot be power V",
+		component(`"platform": "climate", "unique_id": "x", ` +
+			`"modes": ["hot"]`): "climate: modes cannot be hot",
+		component(`"platform": "climate", "unique_id": "x", "value_template": "{{ ` +
+			`value_json.b }}"`): "climate: value_template reads b, which the state does not have",
 	} {
 		if got := checkDiscovery([]byte(payload), []byte(`{"a": 1}`)); !slices.Equal(got, []string{want}) {
 			t.Errorf("%s: %q, want %q", payload, got, want)

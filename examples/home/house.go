@@ -163,7 +163,8 @@ type meterState struct {
 	Energy  float64 `json:"energy"` // kWh
 }
 
-// meter measures the electricity. Someone pays for each reading, so none may be lost, although the signal in the cellar is bad.
+// meter measures the electricity. Someone pays for each reading, so none may be lost, although the signal in the cellar
+// is bad.
 func (h *house) meter() *device {
 	last := time.Now()
 	return &device{

@@ -1,5 +1,5 @@
-// Command home is a home full of MQTT devices, with a broker, its monitor and its web page. Everything else in this folder
-// uses only the public packages.
+// Command home is a home full of MQTT devices, with a broker, its monitor and its web page. Everything else in this
+// folder uses only the public packages.
 //
 // Read device.go first: it connects a device and keeps it connected. house.go has what each device does, controller.go
 // the rules of the home, and phone.go and display.go what people use. faults.go breaks everything and checks that it

@@ -46,13 +46,16 @@ func TestSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := &tutorial{t: t, folder: t.TempDir(), address: address}
-	build := exec.Command("go", "build", "-ldflags", "-s -w -X main.server=mqtt://"+address, "-o", filepath.Join(x.folder, "bin")+"/", "./steps/...")
+	build := exec.Command("go", "build", "-ldflags", "-s -w -X main.server=mqtt://"+address, "-o",
+		filepath.Join(x.folder, "bin")+"/", "./steps/...")
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	x.serve()
 	defer func() { x.server.Close() }()
-	x.c, err = client.Dial(t.Context(), "mqtt://"+address, client.Options{ClientID: "test", SessionExpiry: time.Hour, MaxBackoff: time.Second})
+	x.c, err = client.Dial(t.Context(), "mqtt://"+address, client.Options{
+		ClientID: "test", SessionExpiry: time.Hour, MaxBackoff: time.Second,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -22,8 +22,8 @@ func TestPatternsAndWildcardNames(t *testing.T) {
 	}
 }
 
-// TestFilter checks that a read filter grants every subscription, and passes only topics that the client could subscribe to
-// individually.
+// TestFilter checks that a read filter grants every subscription, and passes only topics that the client could
+// subscribe to individually.
 func TestFilter(t *testing.T) {
 	a := NewAuthorizer(nil)
 	p := parsed(t, "rules", "user ada\ntopic read a/+\ntopic deny a/secret\ntopic write w\n")

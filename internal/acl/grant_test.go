@@ -24,7 +24,8 @@ rules:
   - {deny: both, topics: secret/#}
   - {allow: subscribe, topics: [public/#, both/#], qos: 0}
 `)
-	g := granting(t, `[{"name":"not","deny":"both","topics":["public/no"]},{"allow":"both","topics":["own/%c","secret/#","both/#"],"qos":1,"retain":false}]`)
+	g := granting(t, `[{"name":"not","deny":"both","topics":["public/no"]},{"allow":"both","topics":["own/%c",`+
+		`"secret/#","both/#"],"qos":1,"retain":false}]`)
 	for _, x := range []struct {
 		policy, grant *Policy
 		action        broker.Action

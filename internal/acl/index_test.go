@@ -75,7 +75,8 @@ func policies(t *rapid.T) string {
 		if verb == "allow" {
 			b.WriteString(one("qos", "", "    qos: 1\n"))
 		}
-		b.WriteString(one("when", "", "", "", "    when: retain\n", "    when: client == 'a'\n", "    when: time < '12:00' && topic startsWith 'a'\n",
+		b.WriteString(one("when", "", "", "", "    when: retain\n", "    when: client == 'a'\n",
+			"    when: time < '12:00' && topic startsWith 'a'\n",
 			"    when: user in ['ada', 'a'] || qos > 0\n",
 			"    when: int(user) > 0\n", "    when: \"any(split(topic, '/'), # == 'b')\"\n"))
 	}

@@ -13,9 +13,7 @@ import (
 
 // parseMosquitto reads Mosquitto's ACL file:
 //
-// topic [read|write|readwrite|deny] FILTER
-// user NAME
-// pattern [read|write|readwrite|deny] FILTER
+// topic [read|write|readwrite|deny] FILTER user NAME pattern [read|write|readwrite|deny] FILTER
 //
 // `topic` lines before the first `user` apply to clients without a user name, later ones to that user. `pattern`
 // lines apply to everybody; only they have the placeholders %c and %u.

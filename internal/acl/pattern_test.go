@@ -40,8 +40,8 @@ func TestCoversAndMeets(t *testing.T) {
 	}
 }
 
-// names returns all topic names of up to five levels, from a few words. They are two levels deeper than the filters, which
-// exposes every difference between two filters.
+// names returns all topic names of up to five levels, from a few words. They are two levels deeper than the filters,
+// which exposes every difference between two filters.
 func names() (all []string) {
 	words := []string{"", "a", "b", "$s"}
 	row := append([]string(nil), words...)
@@ -124,8 +124,8 @@ func TestPlaceholdersDoNotWiden(t *testing.T) {
 	}
 }
 
-// TestNamesDoNotLeadPastDenials checks that a denial with a placeholder still applies to a client whose name cannot be part
-// of a pattern.
+// TestNamesDoNotLeadPastDenials checks that a denial with a placeholder still applies to a client whose name cannot be
+// part of a pattern.
 func TestNamesDoNotLeadPastDenials(t *testing.T) {
 	for name, p := range map[string]*Policy{
 		"yaml":      parsed(t, "p.yaml", "rules: [{deny: both, topics: config/%u/#}, {allow: both, topics: \"#\"}]"),

@@ -90,8 +90,7 @@ type Decision struct {
 	Once bool
 	// Rule is the name and line of the rule that decided. It is "no rule" if none matched, which denies.
 	Rule string
-	// Work is the cost of the decision: the number of rules that were checked. A condition counts as
-	// workOfCondition.
+	// Work is the cost of the decision: the number of rules that were checked. A condition counts as workOfCondition.
 	Work int
 }
 

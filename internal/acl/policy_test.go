@@ -95,18 +95,23 @@ func TestExplain(t *testing.T) {
 
 func TestFaults(t *testing.T) {
 	for text, want := range map[string]string{
-		"rules: [{allow: publish}]":                                               "p.yaml:1: a rule needs topics",
-		"rules: [{topics: a}]":                                                    "p.yaml:1: a rule needs either allow or deny",
-		"rules: [{allow: all, topics: a}]":                                        "p.yaml:1: allow must be publish, subscribe or both",
-		"rules: [{allow: both, topics: a/#/b}]":                                   `p.yaml:1: topic filter "a/#/b": parse filter: # is not alone in the last level of the filter`,
-		"rules: [{allow: both, topics: a, users: []}]":                            "p.yaml:1: users is empty",
-		"rules: [{allow: both, topics: a, roles: x}]":                             `p.yaml:1: role "x" is not listed in roles`,
-		"users: {a: x}":                                                           `p.yaml:1: user "a" has the role "x", which is not listed in roles`,
-		"rules: [{deny: both, topics: a, qos: 1}]":                                "p.yaml:1: qos and retain are not possible in a rule that denies",
-		"rules: [{allow: both, topics: a, when: usr == 'x'}]":                     "p.yaml:1: when: unknown name usr (1:1)",
-		"rules: [{allow: both, topics: a, when: qos}]":                            "p.yaml:1: when: expected bool, but got int",
-		"rules: [{allow: both, topics: a, when: 'within(address, \"x\")'}]":       `p.yaml:1: when: "x" is not a network such as 10.0.0.0/8`,
-		"rules: [{allow: both, topics: a/%c-%u}]":                                 `p.yaml:1: topic filter "a/%c-%u": one level can contain only one of %c and %u: put a / between them`,
+		"rules: [{allow: publish}]":        "p.yaml:1: a rule needs topics",
+		"rules: [{topics: a}]":             "p.yaml:1: a rule needs either allow or deny",
+		"rules: [{allow: all, topics: a}]": "p.yaml:1: allow must be publish, subscribe or both",
+		"rules: [{allow: both, topics: a/#/b}]": `p.yaml:1: topic filter ` +
+			`"a/#/b": parse filter: # is not alone in the last level of the filter`,
+		"rules: [{allow: both, topics: a, users: []}]": "p.yaml:1: users is empty",
+		"rules: [{allow: both, topics: a, roles: x}]":  `p.yaml:1: role "x" is not listed in roles`,
+		"users: {a: x}": `p.yaml:1: user "a" ` +
+			`has the role "x", which is not listed in roles`,
+		"rules: [{deny: both, topics: a, qos: 1}]": "p.yaml:1: qos and " +
+			"retain are not possible in a rule that denies",
+		"rules: [{allow: both, topics: a, when: usr == 'x'}]": "p.yaml:1: when: unknown name usr (1:1)",
+		"rules: [{allow: both, topics: a, when: qos}]":        "p.yaml:1: when: expected bool, but got int",
+		"rules: [{allow: both, topics: a, when: " +
+			"'within(address, \"x\")'}]": `p.yaml:1: when: "x" is not a network such as 10.0.0.0/8`,
+		"rules: [{allow: both, topics: a/%c-%u}]": `p.yaml:1: topic filter ` +
+			`"a/%c-%u": one level can contain only one of %c and %u: put a / between them`,
 		"rules: [{deny: both, topics: a, users: [null, bob]}]":                    "p.yaml:1: users has an item without a value",
 		"rules: [{deny: both, topics: [a, ~]}]":                                   "p.yaml:1: topics has an item without a value",
 		"rules: [{allow: both, topics: a, qos: ''}]":                              "p.yaml:1: qos has no value",
@@ -127,7 +132,8 @@ func TestFaults(t *testing.T) {
 // TestUserWithoutRoles accepts a user without roles, also one whose roles are commented out.
 func TestUserWithoutRoles(t *testing.T) {
 	for _, none := range []string{"", "~", "[]", "# operator"} {
-		p := parsed(t, "p.yaml", "roles: [operator]\nusers:\n  ada: "+none+"\n  bob: operator\nrules: [{allow: both, topics: a, roles: operator}]\n")
+		p := parsed(t, "p.yaml",
+			"roles: [operator]\nusers:\n  ada: "+none+"\n  bob: operator\nrules: [{allow: both, topics: a, roles: operator}]\n")
 		if p.Decide(&Query{User: "ada", Topic: "a"}).Allow || !p.Decide(&Query{User: "bob", Topic: "a"}).Allow {
 			t.Errorf("%q: only bob has the role", none)
 		}
@@ -162,13 +168,14 @@ pattern readwrite both/%c
 			t.Errorf("%+v: %+v", x, d)
 		}
 	}
-	if _, faults := Parse("acl", Auto, []byte("topic reed a\nuser\nallow x\ntopic a/#/b")); len(faults) != 4 || faults[0].Place() != "acl:1" {
+	if _, faults := Parse("acl", Auto, []byte("topic reed a\nuser\nallow x\ntopic a/#/b")); len(faults) != 4 ||
+		faults[0].Place() != "acl:1" {
 		t.Error(faults)
 	}
 }
 
-// TestEncodings checks that a byte-order mark is ignored, that comments in a Mosquitto file may have any encoding, and that
-// the error names an encoding other than UTF-8.
+// TestEncodings checks that a byte-order mark is ignored, that comments in a Mosquitto file may have any encoding, and
+// that the error names an encoding other than UTF-8.
 func TestEncodings(t *testing.T) {
 	for name, text := range map[string]string{
 		"acl":       "\uFEFFtopic read a\r\n",
@@ -184,8 +191,11 @@ func TestEncodings(t *testing.T) {
 			t.Errorf("%s: %+v", name, d)
 		}
 	}
-	for name, text := range map[string]string{"acl": "topic read a\ntopic read K\xFCche\n", "acl.yaml": "rules: # mine\n  - {allow: both, topics: K\xFCche}\n"} {
-		if _, faults := Parse(name, Auto, []byte(text)); len(faults) != 1 || !strings.HasPrefix(faults[0].String(), name+":2: it is not UTF-8") || faults[0].Hint == "" {
+	for name, text := range map[string]string{
+		"acl": "topic read a\ntopic read K\xFCche\n", "acl.yaml": "rules: # mine\n  - {allow: both, topics: K\xFCche}\n",
+	} {
+		if _, faults := Parse(name, Auto, []byte(text)); len(faults) != 1 ||
+			!strings.HasPrefix(faults[0].String(), name+":2: it is not UTF-8") || faults[0].Hint == "" {
 			t.Errorf("%s: %v", name, faults)
 		}
 	}

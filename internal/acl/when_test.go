@@ -2,7 +2,8 @@ package acl
 
 import "testing"
 
-// TestDefaultListenerKeepsItsName: the default listeners were on 127.0.0.1 before they were on localhost, and rules name them so.
+// TestDefaultListenerKeepsItsName: the default listeners were on 127.0.0.1 before they were on localhost, and rules
+// name them so.
 func TestDefaultListenerKeepsItsName(t *testing.T) {
 	for _, x := range []struct {
 		when, listener string

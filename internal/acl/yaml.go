@@ -317,8 +317,8 @@ func moment(clock, weekday string) (time.Time, error) {
 	return day.Add(time.Duration(at.Hour())*time.Hour + time.Duration(at.Minute())*time.Minute), nil
 }
 
-// CheckTopic returns an error unless Topic is a valid topic name for publishing, or a valid filter
-// for subscribing. It removes $share and the share name from a filter.
+// CheckTopic returns an error unless Topic is a valid topic name for publishing, or a valid filter for subscribing. It
+// removes $share and the share name from a filter.
 func (q *Query) CheckTopic() error {
 	if q.Publish {
 		return topic.CheckName(q.Topic)

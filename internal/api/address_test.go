@@ -19,14 +19,16 @@ func TestAddress(t *testing.T) {
 		{"target": "mqtt://ann:sesame@" + at, "password": "sesame"}, {"target": at, "kind": "will", "username": "ann", "password": "sesame"}, {"target": "tcp://" + at, "topic": "a/b"},
 	} {
 		x := must[RunInfo](w, "test", told)
-		if x.Class != "ok" || x.Total <= 0 || x.Phases["connect"] <= 0 || len(x.Trace) < 6 || x.Trace[0].Phase != "connect" || x.Location != "cellar" {
+		if x.Class != "ok" || x.Total <= 0 || x.Phases["connect"] <= 0 || len(x.Trace) < 6 ||
+			x.Trace[0].Phase != "connect" || x.Location != "cellar" {
 			t.Errorf("%v: %+v", told, x)
 		}
 		if topic, ok := told["topic"].(string); ok && !strings.Contains(strings.Join(x.Packets, "\n"), topic) {
 			t.Errorf("no packet has the topic: %s", x.Packets)
 		}
 	}
-	if s := w.log.String(); strings.Count(s, "operation=test") != 3 || strings.Contains(s, "sesame") || !strings.Contains(s, "target=mqtt://"+at) {
+	if s := w.log.String(); strings.Count(s, "operation=test") != 3 || strings.Contains(s, "sesame") ||
+		!strings.Contains(s, "target=mqtt://"+at) {
 		t.Errorf("the log is %s", s)
 	}
 	for _, told := range []map[string]any{
@@ -67,13 +69,16 @@ func TestAddressShowsNoAnswers(t *testing.T) {
 		}
 	}()
 	at := strings.TrimPrefix(web.URL, "http://")
-	for _, target := range []string{"ws://" + at, "ws://" + at + "/moved", "mqtt://" + plain.Addr().String(), "ws://" + plain.Addr().String()} {
+	for _, target := range []string{
+		"ws://" + at, "ws://" + at + "/moved", "mqtt://" + plain.Addr().String(), "ws://" + plain.Addr().String(),
+	} {
 		x := must[RunInfo](w, "test", map[string]any{"target": target, "kind": "connect"})
 		b, err := json.Marshal(x)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if s := string(b); x.Class == "ok" || x.Message == "" || strings.Contains(s, text[:5]) || strings.Contains(s, hex.EncodeToString([]byte(text[:5]))) {
+		if s := string(b); x.Class == "ok" || x.Message == "" || strings.Contains(s, text[:5]) ||
+			strings.Contains(s, hex.EncodeToString([]byte(text[:5]))) {
 			t.Errorf("%s: %s", target, s)
 		}
 	}

@@ -17,7 +17,8 @@ func TestPlaces(t *testing.T) {
 	w := newWorld(t)
 	w.watch()
 	all := must[Page[AgentInfo]](w, "agents", nil).Items
-	if len(all) != 1 || all[0].Location != "cellar" || all[0].State != "here" || all[0].Probes != 2 || len(all[0].Runs) != 2 || all[0].Runs[0].Probe != "bad" || all[0].Runs[0].State != "new" || all[0].Runs[0].Next.IsZero() || all[0].RunRate != nil {
+	if len(all) != 1 || all[0].Location != "cellar" || all[0].State != "here" || all[0].Probes != 2 || len(all[0].Runs) != 2 ||
+		all[0].Runs[0].Probe != "bad" || all[0].Runs[0].State != "new" || all[0].Runs[0].Next.IsZero() || all[0].RunRate != nil {
 		t.Errorf("places are %+v", all)
 	}
 	if all = must[Page[AgentInfo]](w, "agents", map[string]any{"location": "attic"}).Items; len(all) != 0 {

@@ -43,7 +43,8 @@ func TestTraffic(t *testing.T) {
 	var l watchedClients
 	begin := time.Unix(1e9, 0)
 	measure := func(after time.Duration, since time.Time, in uint64, queued int) Traffic {
-		return l.measure(&broker.SessionInfo{ClientID: "a", Since: since, PublishIn: in, PublishOut: 2 * in, Queued: queued}, begin.Add(after))
+		return l.measure(&broker.SessionInfo{ClientID: "a", Since: since, PublishIn: in, PublishOut: 2 * in, Queued: queued},
+			begin.Add(after))
 	}
 	if x := measure(0, begin, 100, 0); len(x.In) != 0 {
 		t.Errorf("after the first measurement: %+v", x)
@@ -55,7 +56,8 @@ func TestTraffic(t *testing.T) {
 		!slices.Equal(x.Seconds, []float64{10, 20}) || !x.From.Equal(begin) {
 		t.Errorf("%+v", x)
 	}
-	if x = measure(21*time.Second+trafficSpan, begin.Add(11*time.Second), 30, 0); len(x.In) != 1 || !x.From.Equal(begin.Add(20*time.Second)) {
+	if x = measure(21*time.Second+trafficSpan, begin.Add(11*time.Second), 30, 0); len(x.In) != 1 ||
+		!x.From.Equal(begin.Add(20*time.Second)) {
 		t.Errorf("later: %+v", x)
 	}
 	for i := range maxTraffic + 5 {
@@ -111,7 +113,8 @@ func TestTrouble(t *testing.T) {
 		must[Done](w, "publish", map[string]any{"topic": "q", "payload": "x", "qos": 1})
 	}
 	all := must[Page[Trouble]](w, "trouble", nil).Items
-	if len(all) != 2 || all[0].ClientID != "slow" || all[0].Kind != "lost" || all[0].Count != 2 || all[0].Text != "q" || all[0].Reason != "queue full" ||
+	if len(all) != 2 || all[0].ClientID != "slow" || all[0].Kind != "lost" || all[0].Count != 2 ||
+		all[0].Text != "q" || all[0].Reason != "queue full" ||
 		all[1].ClientID != "breaks" || all[1].Kind != "unstable" || all[1].Count != fewBreaks+1 {
 		t.Errorf("%+v", all)
 	}
@@ -125,13 +128,17 @@ func TestTrouble(t *testing.T) {
 func someAccess() *Access {
 	return &Access{
 		Rules: func() AccessRules {
-			return AccessRules{Page: Page[AccessRule]{Items: []AccessRule{{Place: "r:1", Topics: []string{"a"}}}}, Authentication: []AccessCheck{}}
+			return AccessRules{
+				Page: Page[AccessRule]{Items: []AccessRule{{Place: "r:1", Topics: []string{"a"}}}}, Authentication: []AccessCheck{},
+			}
 		},
 		Users: func() []AccessUser {
 			return []AccessUser{{Name: "ada", Roles: []string{"operator"}}, {Name: "bob"}, {Name: "eve", Password: true}}
 		},
 		Explain: func(q AccessQuestion) Explanation {
-			return Explanation{Allowed: q.Publish, QoS: int(q.QoS), Rule: q.Topic, User: q.User, Address: q.Address, Before: []RuleMismatch{}}
+			return Explanation{
+				Allowed: q.Publish, QoS: int(q.QoS), Rule: q.Topic, User: q.User, Address: q.Address, Before: []RuleMismatch{},
+			}
 		},
 	}
 }
@@ -154,7 +161,9 @@ func (w *world) checkAccess(client, user string) {
 	if e.Allowed || e.QoS != 1 || e.Rule != "a/#" || e.User != user || e.Address == "" {
 		w.t.Errorf("as the client: %+v", e)
 	}
-	if e = must[Explanation](w, "explain", map[string]any{"action": "publish", "topic": "a", "client": client, "user": "eve"}); !e.Allowed || e.User != "eve" || e.Address != "" {
+	if e = must[Explanation](w, "explain", map[string]any{
+		"action": "publish", "topic": "a", "client": client, "user": "eve",
+	}); !e.Allowed || e.User != "eve" || e.Address != "" {
 		w.t.Errorf("as another user: %+v", e)
 	}
 	for _, bad := range []map[string]any{{"action": "publish", "topic": "a/#"}, {"action": "subscribe", "topic": "a/#/b"}, {"action": "publish", "topic": "a", "qos": 3}} {

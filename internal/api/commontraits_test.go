@@ -36,7 +36,8 @@ func TestCommonTraits(t *testing.T) {
 			[]CommonTrait{{"topic", "home/hall/", 89, 5}, {"network", "10.0.7.0/24", 89, 5}, {"since", "2026-12-22T12:00:07Z", 100, 0}},
 		},
 		"an agent with many others": {
-			[]traits{{3, map[string][]string{"location": {"attic"}}, time.Time{}, 0}}, []traits{{97, map[string][]string{"location": {"attic"}}, time.Time{}, 0}}, nil,
+			[]traits{{3, map[string][]string{"location": {"attic"}}, time.Time{}, 0}},
+			[]traits{{97, map[string][]string{"location": {"attic"}}, time.Time{}, 0}}, nil,
 		},
 	} {
 		if got := commonTraits(x.silent, x.others); !reflect.DeepEqual(got, x.want) {
@@ -58,7 +59,8 @@ func TestLateDevicesShare(t *testing.T) {
 		t.Fatal(err)
 	}
 	hall := CommonTrait{"topic", "tele/hall/", 100, 0}
-	if got := must[LateDevices](w, "late-devices", map[string]any{"limit": 1}); got.Silent != 4 || !slices.Equal(got.Shared, []CommonTrait{hall}) {
+	if got := must[LateDevices](w, "late-devices", map[string]any{"limit": 1}); got.Silent != 4 ||
+		!slices.Equal(got.Shared, []CommonTrait{hall}) {
 		t.Errorf("since when they are offline is not known: %+v", got)
 	}
 	for _, state := range []string{"Online", "Offline"} {

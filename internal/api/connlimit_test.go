@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// TestConnLimiter: who comes when all places are taken gets that of the connection which
-// has asked for nothing for the longest time.
+// TestConnLimiter: who comes when all places are taken gets that of the connection which has asked for nothing for the
+// longest time.
 func TestConnLimiter(t *testing.T) {
 	x := newConnLimiter(3)
 	there := map[string]net.Conn{}

@@ -13,10 +13,11 @@ import (
 	"time"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write openapi.json and the end of docs/reference/api.md anew; read the diff before you commit it")
+var rewrite = flag.Bool("rewrite", false,
+	"write openapi.json and the end of docs/reference/api.md anew; read the diff before you commit it")
 
-// TestDocs: the description that is served, and the list in docs/reference/api.md, are what
-// the code does, each operation, parameter and field.
+// TestDocs: the description that is served, and the list in docs/reference/api.md, are what the code does, each
+// operation, parameter and field.
 func TestDocs(t *testing.T) {
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
@@ -26,7 +27,8 @@ func TestDocs(t *testing.T) {
 		t.Fatal(err)
 	}
 	same(t, "openapi.json", b.String())
-	const docs, mark = "../../docs/reference/api.md", "<!-- What follows is written by internal/api from its table of operations: run make docs. -->\n"
+	const docs, mark = "../../docs/reference/api.md", "<!-- What follows is written by internal/api from " +
+		"its table of operations: run make docs. -->\n"
 	text, err := os.ReadFile(docs)
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +76,9 @@ func description() object {
 		}
 		x := object{
 			"operationId": o.Name, "summary": o.Doc, "description": "Role: " + o.Need.String() + ".",
-			"responses": object{"200": good, "default": answer("Not done, and why.", "application/problem+json", reflect.TypeFor[Problem]())},
+			"responses": object{
+				"200": good, "default": answer("Not done, and why.", "application/problem+json", reflect.TypeFor[Problem]()),
+			},
 		}
 		var params []any
 		body, required := object{}, []string{}

@@ -58,12 +58,12 @@ func (w *world) publisher() func(topic, payload string, retain bool) {
 	}
 }
 
-// TestDevices: each device is there with its state, page by page, also those that an
-// agent misses.
+// TestDevices: each device is there with its state, page by page, also those that an agent misses.
 func TestDevices(t *testing.T) {
 	w := newWorld(t)
 	w.watch()
-	m := w.watchDevices("{name: sensors, kind: silence, subscribe: home/+, silent: 10m}, {name: plugs, kind: online, subscribe: tele/+/LWT}")
+	m := w.watchDevices("{name: sensors, kind: silence, subscribe: home/+, silent: 10m}, {name: plugs," +
+		" kind: online, subscribe: tele/+/LWT}")
 	say := w.publisher()
 	say("tele/lamp/LWT", "Offline", true)
 	say("tele/plug/LWT", "Online", true)
@@ -75,14 +75,20 @@ func TestDevices(t *testing.T) {
 	say("home/Heater", "21", false)
 	say("home/lamp", "on", false)
 	now := time.Now()
-	if err := m.Take([]probe.Result{{Probe: "sensors", Kind: "silence", Location: "attic", Scheduled: now, Start: now, Class: probe.FailTimeout, Silent: []string{"fan", "lamp"}}}); err != nil {
+	if err := m.Take([]probe.Result{
+		{
+			Probe: "sensors", Kind: "silence", Location: "attic", Scheduled: now, Start: now,
+			Class: probe.FailTimeout, Silent: []string{"fan", "lamp"},
+		},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	list := func(told map[string]any) (string, string) {
 		page := must[Page[DeviceInfo]](w, "devices", told)
 		var all []string
 		for _, d := range page.Items {
-			if d.State == probe.DeviceHeard != (time.Since(d.Heard) < time.Hour) || d.State == probe.DeviceOffline == d.Offline.IsZero() || d.Probe == "sensors" && d.Limit != 600 {
+			if d.State == probe.DeviceHeard != (time.Since(d.Heard) < time.Hour) ||
+				d.State == probe.DeviceOffline == d.Offline.IsZero() || d.Probe == "sensors" && d.Limit != 600 {
 				t.Errorf("got %+v", d)
 			}
 			all = append(all, d.Probe+" "+d.Location+" "+d.Device+" "+d.State)
@@ -109,7 +115,8 @@ func TestDevices(t *testing.T) {
 		}
 	}
 	late := must[LateDevices](w, "late-devices", nil)
-	if late.Devices != 4 || late.Silent != 1 || len(late.Latest) != 4 || late.Latest[0].Device != "lamp" || late.Latest[0].Topic != "tele/lamp/LWT" || late.Spread != nil {
+	if late.Devices != 4 || late.Silent != 1 || len(late.Latest) != 4 || late.Latest[0].Device != "lamp" ||
+		late.Latest[0].Topic != "tele/lamp/LWT" || late.Spread != nil {
 		t.Errorf("late devices are %+v", late)
 	}
 	late = must[LateDevices](w, "late-devices", map[string]any{"probe": "sensors", "limit": 1})
@@ -124,7 +131,8 @@ func TestDevices(t *testing.T) {
 			break
 		}
 	}
-	if got := strings.Join(pages, "; "); got != "plugs cellar lamp offline, plugs cellar plug online; sensors attic fan silent, sensors attic lamp silent; sensors cellar Heater heard, sensors cellar lamp heard" {
+	if got := strings.Join(pages, "; "); got != "plugs cellar lamp offline, plugs cellar plug online; "+
+		"sensors attic fan silent, sensors attic lamp silent; sensors cellar Heater heard, sensors cellar lamp heard" {
 		t.Errorf("the pages are %s", got)
 	}
 	for _, told := range []map[string]any{{"cursor": "x"}, {"limit": 0}, {"limit": 1001}} {

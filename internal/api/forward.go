@@ -169,7 +169,8 @@ func (w *nodeWriter) Write(p []byte) (int, error) {
 	return w.to.Write(p)
 }
 
-// statusFrom fetches the data of the status page. Each node renders and caches it, so visitors cause no traffic between nodes.
+// statusFrom fetches the data of the status page. Each node renders and caches it, so visitors cause no traffic between
+// nodes.
 func (s *Server) statusFrom(ctx context.Context, node string) (page web.StatusPage, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, StatusPath, http.NoBody)
 	if err != nil {

@@ -52,7 +52,8 @@ func TestIncidents(t *testing.T) {
 	}
 	var got []string
 	for _, x := range all {
-		got = append(got, fmt.Sprintf("%s at %s from %s to %s, ongoing %v, %d failures, %s in %s: %s, %s", x.Probe, strings.Join(x.Locations, "+"), now.Sub(x.From), now.Sub(x.To), x.Ongoing, x.Failures, x.Class, x.Phase, x.Message, x.Hint))
+		got = append(got, fmt.Sprintf("%s at %s from %s to %s, ongoing %v, %d failures, %s in %s: %s, %s", x.Probe,
+			strings.Join(x.Locations, "+"), now.Sub(x.From), now.Sub(x.To), x.Ongoing, x.Failures, x.Class, x.Phase, x.Message, x.Hint))
 	}
 	want := `heater at attic+cellar from 12m0s to 4m0s, ongoing true, 4 failures, refused in connect: refused at attic, look at it
 heater at attic from 1h0m0s to 1h0m0s, ongoing false, 1 failures, dns in connect: dns at attic, look at it

@@ -201,7 +201,8 @@ func TestLoginLinkAtStart(t *testing.T) {
 	s.SetAddress("http://" + at)
 	_, code, _ := strings.Cut(s.LoginLink(), "#code=")
 	var login Login
-	if got := request(t, "POST", "http://"+at+Prefix+"/session", "", `{"code":"`+code+`"}`, &login); got != http.StatusOK || login.Token == "" {
+	if got := request(t, "POST", "http://"+at+Prefix+"/session", "", `{"code":"`+code+`"}`, &login); got != http.StatusOK ||
+		login.Token == "" {
 		t.Errorf("%d, %+v", got, login)
 	}
 }

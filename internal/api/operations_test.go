@@ -176,8 +176,7 @@ func ids(p Page[Client]) (all []string) {
 	return all
 }
 
-// TestOperations does everything that there is, and holds each answer against the
-// description.
+// TestOperations does everything that there is, and holds each answer against the description.
 func TestOperations(t *testing.T) {
 	w := newWorld(t)
 	w.connect("here/1 é", "a/#", "b", "c")
@@ -223,7 +222,8 @@ func TestOperations(t *testing.T) {
 			t.Errorf("by %s, in pages: %s", order, got)
 		}
 	}
-	if d := must[ClientDetail](w, "client", map[string]any{"client_id": "here/1 é"}); d.User != "user-of-here/1 é" || d.Subscriptions != 3 || d.Version != "5.0" {
+	if d := must[ClientDetail](w, "client", map[string]any{"client_id": "here/1 é"}); d.User != "user-of-here/1 é" ||
+		d.Subscriptions != 3 || d.Version != "5.0" {
 		t.Errorf("%+v", d)
 	}
 
@@ -263,14 +263,17 @@ func TestOperations(t *testing.T) {
 	must[Done](w, "publish", map[string]any{"topic": "r/bytes", "payload_base64": "/wA=", "retain": true, "expiry": 1000})
 	must[Done](w, "publish", map[string]any{"topic": "r/long", "payload": strings.Repeat("x", 5000), "retain": true})
 	r := must[Page[Retained]](w, "retained", map[string]any{"filter": "r/#"}).Items
-	if len(r) != 3 || r[0].Base64 != "/wA=" || r[0].Expiry < 900 || r[1].Size != 5000 || r[1].Payload != nil || r[2].Payload == nil || *r[2].Payload != "21.5" {
+	if len(r) != 3 || r[0].Base64 != "/wA=" || r[0].Expiry < 900 || r[1].Size != 5000 ||
+		r[1].Payload != nil || r[2].Payload == nil || *r[2].Payload != "21.5" {
 		t.Errorf("%+v", r)
 	}
-	if p := must[Page[Retained]](w, "retained", map[string]any{"limit": 2}); len(p.Items) != 2 || must[Page[Retained]](w, "retained", map[string]any{"cursor": p.Next}).Items[0].Topic != "r/text" {
+	if p := must[Page[Retained]](w, "retained", map[string]any{"limit": 2}); len(p.Items) != 2 ||
+		must[Page[Retained]](w, "retained", map[string]any{"cursor": p.Next}).Items[0].Topic != "r/text" {
 		t.Errorf("pages: %+v", p)
 	}
 	for _, dry := range []bool{true, false} {
-		if g := must[Removed](w, "clear-retained", map[string]any{"filter": "r/+", "dry_run": dry}); g.Count != 3 || g.Bytes != 5006 || g.DryRun != dry {
+		if g := must[Removed](w, "clear-retained", map[string]any{"filter": "r/+", "dry_run": dry}); g.Count != 3 ||
+			g.Bytes != 5006 || g.DryRun != dry {
 			t.Errorf("%+v", g)
 		}
 		if n := w.b.Stats().Retained; n != map[bool]int{true: 3, false: 0}[dry] {
@@ -416,15 +419,16 @@ func TestBadRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		var p Problem
-		if err := json.NewDecoder(a.Body).Decode(&p); err != nil || a.StatusCode != x.want || p.Status != x.want || p.Detail == "" || a.Header.Get("Content-Type") != "application/problem+json" {
+		if err := json.NewDecoder(a.Body).Decode(&p); err != nil || a.StatusCode != x.want ||
+			p.Status != x.want || p.Detail == "" || a.Header.Get("Content-Type") != "application/problem+json" {
 			t.Errorf("%s: %s %+v %v, want %d", name, a.Status, p, err, x.want)
 		}
 		a.Body.Close()
 	}
 }
 
-// TestClientTraffic: what has come from a client and gone to it counts from the
-// beginning of its connection, and is nothing when it is away.
+// TestClientTraffic: what has come from a client and gone to it counts from the beginning of its connection, and is
+// nothing when it is away.
 func TestClientTraffic(t *testing.T) {
 	w := newWorld(t)
 	w.connect("other", "t/#")

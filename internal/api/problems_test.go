@@ -15,14 +15,16 @@ import (
 func (w *world) now() {
 	w.t.Helper()
 	all := must[Page[ProblemInfo]](w, "problems", nil).Items
-	if len(all) != 1 || all[0].Probe != "bad" || all[0].Severity != "critical" || all[0].Cause != "it did not come" || all[0].Locations[0] != "attic" || all[0].Alerts[0] != "down" || all[0].Quiet {
+	if len(all) != 1 || all[0].Probe != "bad" || all[0].Severity != "critical" || all[0].Cause != "it did not come" ||
+		all[0].Locations[0] != "attic" || all[0].Alerts[0] != "down" || all[0].Quiet {
 		w.t.Errorf("problems are %+v", all)
 	}
 	plans := must[Page[MaintenanceInfo]](w, "maintenance", map[string]any{"ahead": "2h"}).Items
 	if len(plans) != 1 || plans[0].Running || plans[0].Probes[0] != "good" || !plans[0].From.After(time.Now()) {
 		w.t.Errorf("maintenance is %+v", plans)
 	}
-	if plans = must[Page[MaintenanceInfo]](w, "maintenance", map[string]any{"from": "2020-01-01", "to": "2020-02-01"}).Items; len(plans) != 0 {
+	if plans = must[Page[MaintenanceInfo]](w, "maintenance", map[string]any{"from": "2020-01-01", "to": "2020-02-01"}).
+		Items; len(plans) != 0 {
 		w.t.Errorf("maintenance was %+v", plans)
 	}
 	for _, told := range []map[string]any{{"from": "soon"}, {"to": "soon"}, {"to": "2020-01-01"}, {"ahead": "-1h"}} {
@@ -42,8 +44,14 @@ func TestProblems(t *testing.T) {
 		return monitor.Place{Location: location, Since: now.Add(-since), Last: r}
 	}
 	const s, m, h = time.Second, time.Minute, time.Hour
-	down := alert.Alert{Key: alert.Key{Rule: "down"}, Severity: "critical", Since: now.Add(-20 * m), Fired: now, Told: now.Add(-m), To: []string{"ops", "night"}}
-	slow := alert.Alert{Key: alert.Key{Rule: "slow"}, Severity: "warning", Since: now.Add(-30 * m), Fired: now, Told: now.Add(-2 * m), To: []string{"ops"}, Cause: "it took 2s"}
+	down := alert.Alert{
+		Key: alert.Key{Rule: "down"}, Severity: "critical", Since: now.Add(-20 * m), Fired: now,
+		Told: now.Add(-m), To: []string{"ops", "night"},
+	}
+	slow := alert.Alert{
+		Key: alert.Key{Rule: "slow"}, Severity: "warning", Since: now.Add(-30 * m), Fired: now,
+		Told: now.Add(-2 * m), To: []string{"ops"}, Cause: "it took 2s",
+	}
 	for name, x := range map[string]struct {
 		places     []monitor.Place
 		firing     []alert.Alert
@@ -61,10 +69,12 @@ func TestProblems(t *testing.T) {
 		"half silenced":          {places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow, down}, quiet: "slow", want: "alert [attic] works at [] critical since 30m0s: , it took 2s, ; [ops night] quiet false"},
 		"maintained":             {places: []monitor.Place{at("attic", m, s, probe.FailTLS)}, maintained: true, want: "failing [attic] works at []  since 1m0s: tls, no answer at attic, look at it; [] quiet true"},
 	} {
-		p, is := problemWith(&monitor.State{Elsewhere: true, Places: x.places, Maintained: x.maintained, StaleAfter: 5 * m}, x.firing, now, func(k alert.Key) bool { return k.Rule == x.quiet })
+		p, is := problemWith(&monitor.State{Elsewhere: true, Places: x.places, Maintained: x.maintained, StaleAfter: 5 * m},
+			x.firing, now, func(k alert.Key) bool { return k.Rule == x.quiet })
 		got := ""
 		if is {
-			got = fmt.Sprintf("%s %v works at %v %s since %s: %s, %s, %s; %v quiet %v", p.State, p.Locations, p.Works, p.Severity, now.Sub(p.Since), p.Class, p.Cause, p.Hint, p.Notified, p.Quiet)
+			got = fmt.Sprintf("%s %v works at %v %s since %s: %s, %s, %s; %v quiet %v",
+				p.State, p.Locations, p.Works, p.Severity, now.Sub(p.Since), p.Class, p.Cause, p.Hint, p.Notified, p.Quiet)
 		}
 		if got != x.want {
 			t.Errorf("%s:\ngot  %q\nwant %q", name, got, x.want)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// An operation that takes long can show its answer while it grows. A client that accepts jsonLines gets a line whenever it
-// has changed. The last line is the answer.
+// An operation that takes long can show its answer while it grows. A client that accepts jsonLines gets a line whenever
+// it has changed. The last line is the answer.
 const (
 	jsonLines    = "application/jsonl"
 	progressStep = 100 * time.Millisecond // between two looks at the answer

@@ -43,7 +43,8 @@ func TestPublicStatus(t *testing.T) {
 		}
 	}
 	a, page := ask(t, http.MethodGet, shown+"/status")
-	if policy := a.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") || strings.Contains(policy, "unsafe") {
+	if policy := a.Header.Get("Content-Security-Policy"); !strings.Contains(policy, "default-src 'none'") ||
+		strings.Contains(policy, "unsafe") {
 		t.Errorf("the policy is %q", policy)
 	}
 	_, state := ask(t, http.MethodGet, shown+badge)

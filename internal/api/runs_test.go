@@ -58,7 +58,8 @@ func (w *world) neighbours() {
 	w.t.Helper()
 	list := must[Page[RunInfo]](w, "runs", map[string]any{"probe": "good"}).Items
 	last := must[RunDetails](w, "run", map[string]any{"key": list[0].Key})
-	if len(list[0].Packets) != 1 || len(last.Packets) != 1 || last.Trace[0].Text != "CONNECT" || last.Later != "" || last.Earlier != list[1].Key || last.Kind != "roundtrip" {
+	if len(list[0].Packets) != 1 || len(last.Packets) != 1 || last.Trace[0].Text != "CONNECT" ||
+		last.Later != "" || last.Earlier != list[1].Key || last.Kind != "roundtrip" {
 		w.t.Errorf("the last run is %+v", last)
 	}
 	before := must[RunDetails](w, "run", map[string]any{"key": last.Earlier})
@@ -70,7 +71,12 @@ func (w *world) neighbours() {
 		w.t.Errorf("the first run is %+v", first)
 	}
 	at := last.Scheduled.Add(time.Minute) // what is usual is known by the minute
-	if err := w.monitor.History.Append([]probe.Result{{Probe: "good", Location: "barn", Scheduled: at}, {Probe: "good", Location: "barn", Scheduled: at.Add(-time.Hour), Spans: []probe.Span{{Phase: probe.TLS, Took: 8 * time.Millisecond}}}}); err != nil {
+	if err := w.monitor.History.Append([]probe.Result{
+		{Probe: "good", Location: "barn", Scheduled: at}, {
+			Probe: "good", Location: "barn", Scheduled: at.Add(-time.Hour),
+			Spans: []probe.Span{{Phase: probe.TLS, Took: 8 * time.Millisecond}},
+		},
+	}); err != nil {
 		w.t.Fatal(err)
 	}
 	key := keyOf(&probe.Result{Probe: "good", Location: "barn", Scheduled: at}).String()

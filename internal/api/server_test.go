@@ -104,7 +104,8 @@ func TestForeign(t *testing.T) {
 		}
 		for name, want := range map[string]string{
 			"Cache-Control": "no-store", "X-Content-Type-Options": "nosniff", "Cross-Origin-Resource-Policy": "same-origin",
-			"X-Frame-Options": "DENY", "Referrer-Policy": "no-referrer", "Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
+			"X-Frame-Options": "DENY", "Referrer-Policy": "no-referrer",
+			"Content-Security-Policy": "default-src 'none'; frame-ancestors 'none'",
 		} {
 			if got := a.Header.Get(name); got != want {
 				t.Errorf("%s %v: %s is %q", x.method, x.heads, name, got)
@@ -133,8 +134,7 @@ type elsewhere struct{ net.Listener }
 
 func (elsewhere) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
 
-// TestPublic: elsewhere than on loopback only what is public goes without a token,
-// and what is not open never does.
+// TestPublic: elsewhere than on loopback only what is public goes without a token, and what is not open never does.
 func TestPublic(t *testing.T) {
 	s, _ := serve(t, "127.0.0.1:0")
 	s.o.Public = []string{"/healthz", "/secret"}

@@ -30,8 +30,8 @@ func sortKeys() map[string]func(i *broker.SessionInfo) int64 {
 	}
 }
 
-// A sorted page needs a look at all sessions. So that this takes little of the broker's time, however many people look, they
-// share what was seen for restOfLists times as long as the look took.
+// A sorted page needs a look at all sessions. So that this takes little of the broker's time, however many people look,
+// they share what was seen for restOfLists times as long as the look took.
 const (
 	restOfLists = 20
 	maxLists    = 8
@@ -108,7 +108,8 @@ func compareRows(a, b listCursor) int {
 	return cmp.Or(cmp.Compare(b.Key, a.Key), cmp.Compare(a.ID, b.ID))
 }
 
-// sortedClients returns a page of a sorted list. The order may be a little older than what the page says of each client.
+// sortedClients returns a page of a sorted list. The order may be a little older than what the page says of each
+// client.
 func (s *Server) sortedClients(
 	ctx context.Context, in *clientsIn, rates *rates, meant func(*broker.SessionInfo) bool,
 ) (Page[Client], error) {

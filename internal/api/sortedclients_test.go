@@ -65,8 +65,8 @@ func TestClientLists(t *testing.T) {
 	})
 }
 
-// BenchmarkSortedClients asks for the clients with the longest queues, with a new list and with the one that others have
-// just asked for.
+// BenchmarkSortedClients asks for the clients with the longest queues, with a new list and with the one that others
+// have just asked for.
 func BenchmarkSortedClients(b *testing.B) {
 	quiet := slog.New(slog.DiscardHandler)
 	k, err := broker.New(broker.Options{NoListeners: true, SysInterval: -1, Logger: quiet})

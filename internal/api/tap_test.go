@@ -157,7 +157,9 @@ func TestTap(t *testing.T) {
 // TestTapLimits checks what is refused, and that a tap says when its period is over.
 func TestTapLimits(t *testing.T) {
 	w := newWorld(t)
-	for _, short := range []*follower{w.follow("tap", map[string]any{"period": "10ms"}), w.follow("trace", map[string]any{"topic": "a", "period": "10ms"})} {
+	for _, short := range []*follower{
+		w.follow("tap", map[string]any{"period": "10ms"}), w.follow("trace", map[string]any{"topic": "a", "period": "10ms"}),
+	} {
 		short.has(t, "ended after 10ms")
 	}
 	small := w.follow("tap", map[string]any{"size": 1})

@@ -19,7 +19,10 @@ func TestTimeline(t *testing.T) {
 	add := func(name string, minute int, ms int, change func(*probe.Result)) {
 		at := day.Add(time.Duration(minute) * time.Minute)
 		total := time.Duration(ms) * time.Millisecond
-		r := probe.Result{Probe: name, Kind: "roundtrip", Location: "barn", Scheduled: at, Start: at, Spans: []probe.Span{{Phase: probe.Connect, Took: total / 2}, {Phase: probe.Total, Took: total}}}
+		r := probe.Result{
+			Probe: name, Kind: "roundtrip", Location: "barn", Scheduled: at, Start: at,
+			Spans: []probe.Span{{Phase: probe.Connect, Took: total / 2}, {Phase: probe.Total, Took: total}},
+		}
 		if change != nil {
 			change(&r)
 		}
@@ -36,7 +39,10 @@ func TestTimeline(t *testing.T) {
 	if err := w.monitor.Monitor.Take(all); err != nil {
 		t.Fatal(err)
 	}
-	told := map[string]any{"from": day.Add(time.Minute).Format(time.RFC3339), "to": day.Add(59 * time.Minute).Format(time.RFC3339), "location": "barn", "by": "probe,location"}
+	told := map[string]any{
+		"from": day.Add(time.Minute).Format(time.RFC3339), "to": day.Add(59 * time.Minute).
+			Format(time.RFC3339), "location": "barn", "by": "probe,location",
+	}
 	for _, durations := range []bool{false, true} {
 		told["durations"], told["phases"], told["spread"] = durations, durations, durations
 		x := must[Timeline](w, "timeline", told)
@@ -44,7 +50,8 @@ func TestTimeline(t *testing.T) {
 			t.Fatalf("%+v", x)
 		}
 		bad, good := x.Groups[0], x.Groups[1]
-		if got := fmt.Sprint(good.Of, good.By["location"], good.Runs, good.Errors, good.Availability, good.OK, good.Failed, good.Excluded, good.Missed); got != "good, barnbarn6 2 75 [2 1 0 0] [0 0 0 1] [0 0 0 2] []" {
+		if got := fmt.Sprint(good.Of, good.By["location"], good.Runs, good.Errors, good.Availability,
+			good.OK, good.Failed, good.Excluded, good.Missed); got != "good, barnbarn6 2 75 [2 1 0 0] [0 0 0 1] [0 0 0 2] []" {
 			t.Errorf("the good one: %s", got)
 		}
 		if fmt.Sprint(bad.OK, bad.Missed) != "[] [0 0 0 1]" {
@@ -70,7 +77,8 @@ func TestTimeline(t *testing.T) {
 		if len(good.Phases) != 1 {
 			t.Errorf("the phases are %v", good.Phases)
 		}
-		if len(x.Limits) < 10 || x.Limits[0] != 2 || len(good.Spread[2]) != 0 || good.Spread[0][4]+good.Spread[0][5] != 2 || len(good.Spread[0]) != len(x.Limits) {
+		if len(x.Limits) < 10 || x.Limits[0] != 2 || len(good.Spread[2]) != 0 ||
+			good.Spread[0][4]+good.Spread[0][5] != 2 || len(good.Spread[0]) != len(x.Limits) {
 			t.Errorf("the spread is %v, with the limits %v", good.Spread, x.Limits)
 		}
 	}
@@ -88,7 +96,10 @@ func TestSummary(t *testing.T) {
 	now := time.Now().UTC()
 	var all []probe.Result
 	for i, back := range []time.Duration{90 * time.Minute, 91 * time.Minute, 30 * time.Hour, 31 * time.Hour, 32 * time.Hour} {
-		r := probe.Result{Probe: "good", Location: "attic", Scheduled: now.Add(-back), Start: now.Add(-back), Spans: []probe.Span{{Phase: probe.Total, Took: 20 * time.Millisecond}}}
+		r := probe.Result{
+			Probe: "good", Location: "attic", Scheduled: now.Add(-back), Start: now.Add(-back),
+			Spans: []probe.Span{{Phase: probe.Total, Took: 20 * time.Millisecond}},
+		}
 		if i%2 == 0 {
 			r.Class, r.Spans = probe.FailDNS, nil
 		}

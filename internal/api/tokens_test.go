@@ -9,8 +9,7 @@ import (
 	"testing"
 )
 
-// TestTokens: each role may do what it may, a wrong token nothing at all, and one
-// that is taken away no more.
+// TestTokens: each role may do what it may, a wrong token nothing at all, and one that is taken away no more.
 func TestTokens(t *testing.T) {
 	w := newWorld(t)
 	file := w.tokens
@@ -23,7 +22,8 @@ func TestTokens(t *testing.T) {
 		secrets[r] = secret
 	}
 	text, err := os.ReadFile(file)
-	if fi, errStat := os.Stat(file); err != nil || errStat != nil || fi.Mode().Perm() != 0o600 || strings.Contains(string(text), secrets[Read]) {
+	if fi, errStat := os.Stat(file); err != nil || errStat != nil || fi.Mode().Perm() != 0o600 ||
+		strings.Contains(string(text), secrets[Read]) {
 		t.Errorf("%s %v %v", text, err, errStat)
 	}
 	for _, o := range Operations() {
@@ -60,7 +60,8 @@ func TestTokens(t *testing.T) {
 	if err := RemoveToken(file, "read"); !errors.Is(err, ErrNoToken) {
 		t.Error(err)
 	}
-	if a, _ := ask(t, "GET", "http://"+w.url+Prefix+"/stats", "Authorization: Bearer "+secrets[Read]); a.StatusCode != http.StatusUnauthorized {
+	if a, _ := ask(t, "GET", "http://"+w.url+Prefix+"/stats",
+		"Authorization: Bearer "+secrets[Read]); a.StatusCode != http.StatusUnauthorized {
 		t.Errorf("taken away: %s", a.Status)
 	}
 	// While the file has a fault, the tokens before it count, and no others.
@@ -121,8 +122,7 @@ func FuzzParseTokens(f *testing.F) {
 	})
 }
 
-// TestAudit: who has changed what, from where, and how it went; nothing of who only
-// looked, and no payload.
+// TestAudit: who has changed what, from where, and how it went; nothing of who only looked, and no payload.
 func TestAudit(t *testing.T) {
 	w := newWorld(t)
 	must[Stats](w, "stats", nil)
@@ -131,7 +131,10 @@ func TestAudit(t *testing.T) {
 		t.Error("nobody was connected")
 	}
 	got := w.log.String()
-	for _, want := range []string{`msg=audit who="control socket" address=@ operation=publish topic=t outcome=ok`, `operation=disconnect client_id=nobody code=152 outcome="the client \"nobody\" is not connected"`} {
+	for _, want := range []string{
+		`msg=audit who="control socket" address=@ operation=publish topic=t outcome=ok`,
+		`operation=disconnect client_id=nobody code=152 outcome="the client \"nobody\" is not connected"`,
+	} {
 		if !strings.Contains(got, want) {
 			t.Errorf("no %s in\n%s", want, got)
 		}

@@ -100,11 +100,13 @@ func TestTopicHistory(t *testing.T) {
 		all = must[Page[TopicField]](w, "topic-history", map[string]any{"filter": "s/+"}).Items
 		return len(all) == 3 && len(all[0].Points) == 2
 	})
-	if x := all[0]; x.Field != "t" || x.Points[0].Value != 2 || x.Value != 3 || x.Points[1].High != 3 || all[1].Field != "u.v" || all[2].Topic != "s/2" {
+	if x := all[0]; x.Field != "t" || x.Points[0].Value != 2 || x.Value != 3 || x.Points[1].High != 3 ||
+		all[1].Field != "u.v" || all[2].Topic != "s/2" {
 		t.Errorf("%+v", all)
 	}
 	later := time.Now().Add(time.Hour).UTC().Format(time.RFC3339)
-	if x := must[Page[TopicField]](w, "topic-history", map[string]any{"filter": "s/1", "field": "t", "from": later}).Items; len(x) != 1 || len(x[0].Points) != 0 {
+	if x := must[Page[TopicField]](w, "topic-history", map[string]any{"filter": "s/1", "field": "t", "from": later}).
+		Items; len(x) != 1 || len(x[0].Points) != 0 {
 		t.Errorf("from %s: %+v", later, x)
 	}
 }
@@ -122,7 +124,8 @@ func TestFlows(t *testing.T) {
 		f = must[Flows](w, "flows", nil)
 		return len(f.Topics) == 2 && len(f.Subscribers) == 1
 	})
-	if f.Publishers[0].Name != "writer" || f.Publishers[0].RateOut <= 0 || f.Subscribers[0].Name != "reader" || f.Topics[0].Name != "a/1" || len(f.Published) != 2 || len(f.Delivered) != 1 || f.Delivered[0].Rate <= 0 {
+	if f.Publishers[0].Name != "writer" || f.Publishers[0].RateOut <= 0 || f.Subscribers[0].Name != "reader" ||
+		f.Topics[0].Name != "a/1" || len(f.Published) != 2 || len(f.Delivered) != 1 || f.Delivered[0].Rate <= 0 {
 		t.Errorf("%+v", f)
 	}
 	if f = must[Flows](w, "flows", map[string]any{"open": "topics", "row": "b"}); len(f.Topics) != 1 || len(f.Subscribers) != 0 {

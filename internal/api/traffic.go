@@ -27,8 +27,8 @@ type Traffic struct {
 	Queued  []int     `json:"queued" doc:"Messages in its queue at the end."`
 }
 
-// watchedClients has the traffic of the clients for which there were requests. Each request measures, so there is no cost
-// without requests.
+// watchedClients has the traffic of the clients for which there were requests. Each request measures, so there is no
+// cost without requests.
 type watchedClients struct {
 	mu sync.Mutex
 	of map[string]*watchedClient

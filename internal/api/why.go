@@ -175,7 +175,8 @@ func (d *Delivery) refusedSubscription(b *broker.Broker, in *whyIn) {
 	}
 }
 
-// distance says how near a filter is to a topic that it does not match, and what is wrong. 0: they have nothing in common.
+// distance says how near a filter is to a topic that it does not match, and what is wrong. 0: they have nothing in
+// common.
 func distance(filter, name string) (near int, wrong string) {
 	if strings.EqualFold(filter, name) || topic.Match(strings.ToLower(filter), strings.ToLower(name)) {
 		return 1000, "upper and lower case differ"

@@ -7,8 +7,8 @@ import (
 	"path/filepath"
 )
 
-// Replace replaces the file name by what write puts into a new one, whose mode is 0600 unless write changes it. After an
-// error the old file is still there. The new content is on the disk when Replace returns without an error.
+// Replace replaces the file name by what write puts into a new one, whose mode is 0600 unless write changes it. After
+// an error the old file is still there. The new content is on the disk when Replace returns without an error.
 func Replace(name string, write func(*os.File) error) error {
 	dir := filepath.Dir(name)
 	f, err := os.CreateTemp(dir, "."+filepath.Base(name)+".*")

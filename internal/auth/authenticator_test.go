@@ -41,7 +41,8 @@ func TestPasswordFile(t *testing.T) {
 	}
 	if text := log.String(); strings.Contains(text, "Secret") || strings.Contains(text, "$7$") {
 		t.Error("a secret in the log")
-	} else if !strings.Contains(text, `user=ada client=c address=192.0.2.1:5000 listener="" method=password_file code="Bad user name or password (0x86)" err="wrong password"`) {
+	} else if !strings.Contains(text, `user=ada client=c address=192.0.2.1:5000 listener="" method=password_file `+
+		`code="Bad user name or password (0x86)" err="wrong password"`) {
 		t.Error(text)
 	}
 	got := map[string]uint64{}
@@ -55,7 +56,10 @@ func TestPasswordFile(t *testing.T) {
 
 // TestAnonymous checks that anonymous access does not admit a client with wrong credentials.
 func TestAnonymous(t *testing.T) {
-	g, _ := open(t, Options{Methods: []string{PasswordFile, Anonymous}, PasswordFile: users1, Listeners: map[string][]string{"tcp://other": {}, "tcp://open": {Anonymous}}})
+	g, _ := open(t, Options{
+		Methods: []string{PasswordFile, Anonymous}, PasswordFile: users1,
+		Listeners: map[string][]string{"tcp://other": {}, "tcp://open": {Anonymous}},
+	})
 	for _, x := range []struct {
 		listener, user, password string
 		want                     packet.Reason
@@ -163,8 +167,8 @@ func TestBusy(t *testing.T) {
 	})
 }
 
-// TestLate checks that a request that has waited too long is skipped, so that later ones succeed, and that the authenticator
-// reports the delay.
+// TestLate checks that a request that has waited too long is skipped, so that later ones succeed, and that the
+// authenticator reports the delay.
 func TestLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, Workers: 1, Patience: 4 * time.Second})
@@ -196,8 +200,8 @@ func TestLate(t *testing.T) {
 	})
 }
 
-// TestSlowDown checks that each refusal of a user takes twice as long as the last, up to a maximum. A correct password is
-// not delayed, and old refusals expire.
+// TestSlowDown checks that each refusal of a user takes twice as long as the last, up to a maximum. A correct password
+// is not delayed, and old refusals expire.
 func TestSlowDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, SlowDown: time.Second, SlowDownMax: 5 * time.Second})
@@ -228,7 +232,8 @@ func TestManyAtOnce(t *testing.T) {
 		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, SlowDown: time.Second, SlowDownMax: time.Minute})
 		auth := func(addr, password string) <-chan packet.Reason {
 			c := make(chan packet.Reason, 1)
-			g.Auth(&broker.AuthRequest{Client: &broker.Client{Username: "ada", Address: addr}, Password: []byte(password)}, func(a broker.AuthAnswer) { c <- a.Code })
+			g.Auth(&broker.AuthRequest{Client: &broker.Client{Username: "ada", Address: addr}, Password: []byte(password)},
+				func(a broker.AuthAnswer) { c <- a.Code })
 			synctest.Wait()
 			return c
 		}
@@ -306,7 +311,8 @@ func TestCreateAndHashPlain(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(u.all) != 1 || !strings.HasPrefix(u.all[0].text, c.begin) || !u.all[0].matches([]byte("x")) || u.all[0].matches([]byte("y")) {
+		if len(u.all) != 1 || !strings.HasPrefix(u.all[0].text, c.begin) || !u.all[0].matches([]byte("x")) ||
+			u.all[0].matches([]byte("y")) {
 			t.Errorf("%s: %q", c.hash, u.all[0].text)
 		}
 	}
@@ -369,12 +375,14 @@ func TestEdit(t *testing.T) {
 	if err := os.Chmod(file, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	edit(nil, Change{User: "eve", Password: []byte("3"), SCRAM: true}, Change{User: "bob", Delete: true}, Change{User: "ada", Password: []byte("2")})
+	edit(nil, Change{User: "eve", Password: []byte("3"), SCRAM: true}, Change{User: "bob", Delete: true},
+		Change{User: "ada", Password: []byte("2")})
 	u, err := loadUsers(file, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(u.all) != 2 || !u.byName["ada"].matches([]byte("2")) || !u.byName["eve"].matches([]byte("3")) || !strings.HasPrefix(read(), "# mine\nada:$argon2id$") {
+	if len(u.all) != 2 || !u.byName["ada"].matches([]byte("2")) || !u.byName["eve"].matches([]byte("3")) ||
+		!strings.HasPrefix(read(), "# mine\nada:$argon2id$") {
 		t.Error(read())
 	}
 	if fi, err = os.Stat(file); err != nil || fi.Mode().Perm() != 0o640 {

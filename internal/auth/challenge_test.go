@@ -59,7 +59,9 @@ func TestSCRAM(t *testing.T) {
 	if got := login(g, "ada", "secret"); got != packet.Success { // the same file serves both
 		t.Error(got)
 	}
-	if a := ask(g, &broker.AuthRequest{Client: nobody(), Method: scram.Method, Data: []byte("p=tls-unique,,n=ada,r=x")}); a.Code != packet.NotAuthorized {
+	if a := ask(g, &broker.AuthRequest{
+		Client: nobody(), Method: scram.Method, Data: []byte("p=tls-unique,,n=ada,r=x"),
+	}); a.Code != packet.NotAuthorized {
 		t.Error(a)
 	}
 }

@@ -139,7 +139,8 @@ func TestTokensOfAllKinds(t *testing.T) {
 
 func TestClaims(t *testing.T) {
 	o := Options{Methods: []string{JWT}, JWT: JWTOptions{
-		Keys: []string{write(t, "s", secret)}, Algorithms: []string{"HS256"}, Issuer: "me", Audience: []string{"mqtt", "iot"}, Leeway: time.Minute,
+		Keys: []string{write(t, "s", secret)}, Algorithms: []string{"HS256"}, Issuer: "me",
+		Audience: []string{"mqtt", "iot"}, Leeway: time.Minute,
 		Username: "name", ClientID: "device", Rules: "acl",
 	}}
 	g, log := open(t, o)
@@ -191,13 +192,19 @@ func TestClaims(t *testing.T) {
 			t.Errorf("%d: grant %v", i, a.Grant)
 		}
 	}
-	for _, token := range []string{"", "secret", "ey..", "eyJ.a.b", sign(t, jose.HS512, []byte(secret), "", good()), sign(t, jose.HS256, []byte(secret), "", good()) + "x"} {
+	for _, token := range []string{
+		"", "secret", "ey..", "eyJ.a.b", sign(t, jose.HS512, []byte(secret), "", good()),
+		sign(t, jose.HS256, []byte(secret), "", good()) + "x",
+	} {
 		if a := loginWithToken(g, token); a.Code == packet.Success {
 			t.Errorf("%q is let in", token)
 		}
 	}
 	// A token also works in enhanced authentication. Re-authentication accepts only the same user.
-	r := &broker.AuthRequest{Client: &broker.Client{ID: "c", Username: "ada"}, Method: TokenMethod, Data: []byte(sign(t, jose.HS256, []byte(secret), "", good()))}
+	r := &broker.AuthRequest{
+		Client: &broker.Client{ID: "c", Username: "ada"}, Method: TokenMethod,
+		Data: []byte(sign(t, jose.HS256, []byte(secret), "", good())),
+	}
 	if a := ask(g, r); a.Code != packet.Success {
 		t.Error(a)
 	}
@@ -225,8 +232,10 @@ func TestKeyFiles(t *testing.T) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: private})): "the file contains a private key, not a public key",
 		`{"keys":[]}`:              "no key for signatures: the set is empty",
 		`{"kty":"oct","k":"AAAA"}`: "no key for signatures: the secret has 3 bytes; at least 32 are required",
-		`{"kty":"OKP","crv":"Ed25519","use":"enc","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`:   "no key for signatures: the key is not for signatures",
-		`{"kty":"OKP","crv":"Ed25519","alg":"HS256","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`: `no key for signatures: the key does not match its algorithm "HS256"`,
+		`{"kty":"OKP","crv":"Ed25519","use":"enc",` +
+			`"x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`: "no key for signatures: the key is not for signatures",
+		`{"kty":"OKP","crv":"Ed25519","alg":"HS256",` +
+			`"x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`: `no key for signatures: the key does not match its algorithm "HS256"`,
 	} {
 		if keys, err := parseTokenKeys([]byte(text)); err == nil || err.Error() != want {
 			t.Errorf("%q: %v %v, want %s", text, keys, err, want)
@@ -237,8 +246,8 @@ func TestKeyFiles(t *testing.T) {
 	}
 }
 
-// TestKeysFromURL checks that keys are fetched, and kept while the server fails. An unknown key causes another fetch, at a
-// limited rate.
+// TestKeysFromURL checks that keys are fetched, and kept while the server fails. An unknown key causes another fetch,
+// at a limited rate.
 func TestKeysFromURL(t *testing.T) {
 	_, one, _ := ed25519.GenerateKey(rand.Reader)
 	_, two, _ := ed25519.GenerateKey(rand.Reader)
@@ -262,7 +271,9 @@ func TestKeysFromURL(t *testing.T) {
 		}
 	}))
 	defer server.Close()
-	g, _ := open(t, Options{Methods: []string{JWT}, JWT: JWTOptions{URL: server.URL, Audience: []string{"m"}, Refresh: time.Hour, Username: "sub"}})
+	g, _ := open(t, Options{
+		Methods: []string{JWT}, JWT: JWTOptions{URL: server.URL, Audience: []string{"m"}, Refresh: time.Hour, Username: "sub"},
+	})
 	web := g.now.Load().methods[JWT].(*jwt).web
 	after := func(d time.Duration) { // as if it had passed
 		web.mu.Lock()
@@ -349,7 +360,8 @@ func FuzzToken(f *testing.F) {
 	f.Fuzz(func(t *testing.T, token string) {
 		done := make(chan answer, 1)
 		m.check(&request{AuthRequest: &broker.AuthRequest{Client: &broker.Client{}, Password: []byte(token)}}, func(a answer) { done <- a })
-		if a := <-done; a.verdict == yes && strings.TrimRight(token, "=") != good && token[:strings.LastIndex(token, ".")] != good[:strings.LastIndex(good, ".")] {
+		if a := <-done; a.verdict == yes && strings.TrimRight(token, "=") != good &&
+			token[:strings.LastIndex(token, ".")] != good[:strings.LastIndex(good, ".")] {
 			t.Errorf("%q is let in", token)
 		}
 	})

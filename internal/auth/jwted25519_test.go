@@ -46,7 +46,9 @@ func TestEd25519Name(t *testing.T) {
 			{token(`{"alg":"Ed25519","crit":["b64"],"b64":false}`, private), nil, packet.BadUserNameOrPassword},
 			{good[:len(good)-4] + "AAAA", nil, packet.BadUserNameOrPassword},
 		} {
-			g, log := open(t, Options{Methods: []string{JWT}, JWT: JWTOptions{Keys: []string{write(t, "key", jwk)}, Username: "sub", Algorithms: x.allowed}})
+			g, log := open(t, Options{
+				Methods: []string{JWT}, JWT: JWTOptions{Keys: []string{write(t, "key", jwk)}, Username: "sub", Algorithms: x.allowed},
+			})
 			if a := loginWithToken(g, x.token); a.Code != x.want {
 				t.Errorf("%s of a key%s, allowed %v: %v, want %v\n%s", x.token[:30], alg, x.allowed, a.Code, x.want, log)
 			}

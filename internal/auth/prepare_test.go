@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestPrepareChangesNothing checks that the old methods and users apply before Commit, and after an error. A file that was
-// read for an abandoned change is still watched.
+// TestPrepareChangesNothing checks that the old methods and users apply before Commit, and after an error. A file that
+// was read for an abandoned change is still watched.
 func TestPrepareChangesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ada, eve := "ada:"+newHash([]byte("x"))+"\n", "eve:"+newHash([]byte("x"))+"\n"
@@ -48,8 +48,8 @@ func TestPrepareChangesNothing(t *testing.T) {
 	})
 }
 
-// TestFollowedFileWithFault checks that the users stay the same when their file becomes unusable, and that this is logged
-// once.
+// TestFollowedFileWithFault checks that the users stay the same when their file becomes unusable, and that this is
+// logged once.
 func TestFollowedFileWithFault(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for what, spoil := range map[string]func(file string) error{
@@ -68,7 +68,8 @@ func TestFollowedFileWithFault(t *testing.T) {
 			for range 5 {
 				g.reloadChanged()
 			}
-			if a, b, c := login(g, "ada", "x"), login(g, "eve", "x"), login(g, "", ""); a != packet.Success || b == packet.Success || c == packet.Success {
+			if a, b, c := login(g, "ada", "x"), login(g, "eve", "x"), login(g, "", ""); a != packet.Success ||
+				b == packet.Success || c == packet.Success {
 				t.Errorf("%s: %v, %v, %v", what, a, b, c)
 			}
 			if n := strings.Count(log.String(), "authentication not reloaded"); n != 1 {
@@ -97,8 +98,8 @@ func TestDeleteLastUser(t *testing.T) {
 	}
 }
 
-// TestListenerThatIsLeftOut checks that a removed listener, which stays open until a restart, admits no more clients than
-// the options allow.
+// TestListenerThatIsLeftOut checks that a removed listener, which stays open until a restart, admits no more clients
+// than the options allow.
 func TestListenerThatIsLeftOut(t *testing.T) {
 	const old = "tcp://127.0.0.1:1883"
 	for what, x := range map[string]struct {
@@ -118,7 +119,8 @@ func TestListenerThatIsLeftOut(t *testing.T) {
 			t.Fatal(err)
 		}
 		in := func(user, password string) bool {
-			return ask(g, &broker.AuthRequest{Client: &broker.Client{Username: user, Listener: old}, Password: []byte(password)}).Code == packet.Success
+			return ask(g, &broker.AuthRequest{Client: &broker.Client{Username: user, Listener: old}, Password: []byte(password)}).
+				Code == packet.Success
 		}
 		if a, b := in("", ""), in("ada", "secret"); a != x.acceptAnonymous || b != x.user {
 			t.Errorf("%s: without a name %v, with a password %v", what, a, b)

@@ -14,7 +14,10 @@ func TestStillValid(t *testing.T) {
 	const first, second = "an-example-secret-of-more-than-32-bytes", "another-example-secret-of-32-bytes-and-more"
 	ada, eve := "ada:"+newHash([]byte("one"))+"\n", "eve:"+newHash([]byte("one"))+"\n"
 	users, keys := write(t, "users", ada+eve), write(t, "keys", first)
-	all := Options{Methods: []string{Certificate, PasswordFile, JWT, Anonymous}, PasswordFile: users, JWT: JWTOptions{Keys: []string{keys}, Username: "sub"}}
+	all := Options{
+		Methods: []string{Certificate, PasswordFile, JWT, Anonymous}, PasswordFile: users,
+		JWT: JWTOptions{Keys: []string{keys}, Username: "sub"},
+	}
 	g, _ := open(t, all)
 	in := func(c broker.Client, password string) *broker.Client {
 		t.Helper()
@@ -88,7 +91,8 @@ func TestStillValid(t *testing.T) {
 	check("no methods at all")
 }
 
-// TestRevalidationOfAnonymousClients checks that clients that connected without authentication are checked once it is required.
+// TestRevalidationOfAnonymousClients checks that clients that connected without authentication are checked once it is
+// required.
 func TestRevalidationOfAnonymousClients(t *testing.T) {
 	g, _ := open(t, Options{})
 	a := ask(g, &broker.AuthRequest{Client: &broker.Client{Username: "ada"}})

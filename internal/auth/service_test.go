@@ -72,7 +72,9 @@ func TestService(t *testing.T) {
 		f := func(text, password string, want packet.Reason) broker.AuthAnswer {
 			t.Helper()
 			s.say(text)
-			a := ask(g, &broker.AuthRequest{Client: &broker.Client{ID: "c", Username: "ada", Version: packet.V5}, Password: []byte(password)})
+			a := ask(g, &broker.AuthRequest{
+				Client: &broker.Client{ID: "c", Username: "ada", Version: packet.V5}, Password: []byte(password),
+			})
 			if a.Code != want {
 				t.Errorf("%s: %v, want %v\n%s", text, a, want, log)
 			}
@@ -82,14 +84,18 @@ func TestService(t *testing.T) {
 		if _, granted := a.Grant.(*acl.Policy); !granted || a.Username != "Ada" || time.Until(a.Expires) != time.Minute {
 			t.Errorf("%+v", a)
 		}
-		if q := s.got[0]; q != (serviceRequest{Username: "ada", Password: "p", ClientID: "c", Address: "192.0.2.1", Protocol: packet.V5.String()}) {
+		if q := s.got[0]; q != (serviceRequest{
+			Username: "ada", Password: "p", ClientID: "c", Address: "192.0.2.1", Protocol: packet.V5.String(),
+		}) {
 			t.Errorf("%+v", q)
 		}
 		f(`{"allow":false,"reason":"barred"}`, "p", packet.BadUserNameOrPassword)
 		if !strings.Contains(log.String(), "the service refused: barred") {
 			t.Error(log)
 		}
-		for _, text := range []string{`{}`, `{"allow":"true"}`, `[]`, `true`, `{"allow":true,"rules":"all"}`, `{"allow":true,"username":"\u0000"}`} {
+		for _, text := range []string{
+			`{}`, `{"allow":"true"}`, `[]`, `true`, `{"allow":true,"rules":"all"}`, `{"allow":true,"username":"\u0000"}`,
+		} {
 			f(text, "p", packet.ServerUnavailable)
 			f(`{"allow":true}`, "p", packet.Success) // the breaker is closed
 		}
@@ -106,8 +112,8 @@ func TestService(t *testing.T) {
 	})
 }
 
-// TestServiceFails checks that clients are refused quickly while the service fails, and that the service is spared until it
-// works again.
+// TestServiceFails checks that clients are refused quickly while the service fails, and that the service is spared
+// until it works again.
 func TestServiceFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeService{hold: make(chan struct{})}

@@ -96,18 +96,20 @@ func TestFaultsOfUsers(t *testing.T) {
 	}
 }
 
-// TestBadLine checks that a bad line locks out only its user, even one that also has a valid line. A byte-order mark and
-// UTF-16 make no difference.
+// TestBadLine checks that a bad line locks out only its user, even one that also has a valid line. A byte-order mark
+// and UTF-16 make no difference.
 func TestBadLine(t *testing.T) {
 	one, two := newHash([]byte("one")), newHash([]byte("two"))
-	text := "ada:" + one + "\r\nbob:" + one + "\r\nbob:" + two + "\r\neve:" + one + "\r\neve:plain\r\ncat:$7$1\r\ncat:" + one + "\r\nnonsense\r\nk\xFCche:" + one + "\r\n"
+	text := "ada:" + one + "\r\nbob:" + one + "\r\nbob:" + two + "\r\neve:" + one +
+		"\r\neve:plain\r\ncat:$7$1\r\ncat:" + one + "\r\nnonsense\r\nk\xFCche:" + one + "\r\n"
 	for _, file := range []string{text, "\uFEFF" + text} {
 		name := write(t, "users", file)
 		u, err := loadUsers(name, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if len(u.all) != 2 || len(u.bad) != 6 || !u.byName["ada"].matches([]byte("one")) || !u.byName["bob"].matches([]byte("two")) || u.byName["eve"] != nil || u.byName["cat"] != nil {
+		if len(u.all) != 2 || len(u.bad) != 6 || !u.byName["ada"].matches([]byte("one")) ||
+			!u.byName["bob"].matches([]byte("two")) || u.byName["eve"] != nil || u.byName["cat"] != nil {
 			t.Errorf("%v\n%v", u.byName, u.bad)
 		}
 		if _, err := Edit(name, []Change{{User: "eve", Password: []byte("three")}, {User: "bob", Delete: true}}); err != nil {
@@ -134,7 +136,8 @@ func toUTF16(s string) string {
 	return b.String()
 }
 
-// TestStandIn checks that an unknown user is always compared with the same hash, and that not all unknown users share one.
+// TestStandIn checks that an unknown user is always compared with the same hash, and that not all unknown users share
+// one.
 func TestStandIn(t *testing.T) {
 	u, err := loadUsers("testdata/mosquitto.users", []byte("key"))
 	if err != nil {
@@ -154,8 +157,8 @@ func TestStandIn(t *testing.T) {
 	}
 }
 
-// FuzzUsers checks that parsing any password file terminates, that the parsed hashes are usable, and that no error reveals a
-// hash.
+// FuzzUsers checks that parsing any password file terminates, that the parsed hashes are usable, and that no error
+// reveals a hash.
 func FuzzUsers(f *testing.F) {
 	for _, name := range []string{"testdata/mosquitto.users", "testdata/faults.users"} {
 		text, err := os.ReadFile(name)

@@ -4,8 +4,8 @@
 // Most loads come from package load, like those of `myelin bench`. The others use package client directly. A run fails
 // if a message is lost, duplicated or out of order.
 //
-// Start reading at loads.go (what is measured), then run.go (in which order) and trial.go (what outlives connections and
-// the process: kill -9, restarts; away.go has sessions that are away and TLS connections, retained.go the retained
-// messages). broker.go starts the brokers, proc.go reads /proc, report.go writes the tables. The program is cmd. All of it
-// is for Linux only.
+// Start reading at loads.go (what is measured), then run.go (in which order) and trial.go (what outlives connections
+// and the process: kill -9, restarts; away.go has sessions that are away and TLS connections, retained.go the retained
+// messages). broker.go starts the brokers, proc.go reads /proc, report.go writes the tables. The program is cmd. All of
+// it is for Linux only.
 package bench

@@ -68,7 +68,8 @@ func TestMarkdown(t *testing.T) {
 		{Load: "h", Broker: "myelin", Each: 779}, {Load: "h", Broker: "other", Each: 1558},
 	}
 	var b strings.Builder
-	if err := Markdown(&b, Env{Rounds: 2, Seconds: 2, Command: "make bench", Brokers: map[string]string{"other": "2.0"}}, loads, brokers, rs); err != nil {
+	if err := Markdown(&b, Env{Rounds: 2, Seconds: 2, Command: "make bench", Brokers: map[string]string{"other": "2.0"}},
+		loads, brokers, rs); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
@@ -178,7 +179,9 @@ func TestRunEndsWithItsContext(t *testing.T) {
 
 func TestRunHasALimit(t *testing.T) {
 	deaf := Broker{Name: "deaf", Command: func(Setup) ([]string, error) { return []string{"sleep", "60"}, nil }}
-	rs := Run(context.Background(), Plan{Loads: Loads()[:1], Brokers: []Broker{deaf}, Rounds: 1, Core: -1, Timing: Timing{Limit: 100 * time.Millisecond}})
+	rs := Run(context.Background(), Plan{
+		Loads: Loads()[:1], Brokers: []Broker{deaf}, Rounds: 1, Core: -1, Timing: Timing{Limit: 100 * time.Millisecond},
+	})
 	if len(rs) != 1 || rs[0].Error == "" {
 		t.Errorf("got %+v, want one failed run", rs)
 	}
@@ -192,7 +195,8 @@ func TestLoadsAreSound(t *testing.T) {
 		}
 		seen[l.Name] = true
 		if l.Trial == nil {
-			if l.Plan.Messages() && (l.Plan.Window > 0 || l.Plan.Open()) && l.Plan.Size >= load.HeaderSize || l.holds() && l.Plan.Topics > 0 {
+			if l.Plan.Messages() && (l.Plan.Window > 0 || l.Plan.Open()) && l.Plan.Size >= load.HeaderSize ||
+				l.holds() && l.Plan.Topics > 0 {
 				continue
 			}
 			t.Errorf("%s: %+v", l.Name, l.Plan)

@@ -71,8 +71,8 @@ type Plan struct {
 }
 
 // Run runs every load on every broker, as often as there are rounds, with the brokers of a round one after the other.
-// The rounds after the first are for the first of the brokers, and not for what only holds connections: that takes long.
-// A load that is Heavy runs once, and like one that is Alone on the first of the brokers only.
+// The rounds after the first are for the first of the brokers, and not for what only holds connections: that takes
+// long. A load that is Heavy runs once, and like one that is Alone on the first of the brokers only.
 // It returns what it has when ctx ends.
 func Run(ctx context.Context, p Plan) []Result {
 	var all []Result

@@ -35,11 +35,14 @@ func TestMyelin(t *testing.T) {
 		}
 		return l
 	}
-	timing := Timing{Warm: 10 * time.Millisecond, Measure: time.Second, Stall: 30 * time.Second, Settle: 10 * time.Millisecond, Limit: time.Minute}
+	timing := Timing{
+		Warm: 10 * time.Millisecond, Measure: time.Second, Stall: 30 * time.Second, Settle: 10 * time.Millisecond, Limit: time.Minute,
+	}
 	var loads []Load
 	for _, l := range Loads() {
 		switch l.Name {
-		case "p2p-q0-tls", "p2p-q1-durable", "paced-q0", "subs", "monitor-1000", "store-q1", "store-alone", "heavy-sessions", "heavy-retained":
+		case "p2p-q0-tls", "p2p-q1-durable", "paced-q0", "subs", "monitor-1000",
+			"store-q1", "store-alone", "heavy-sessions", "heavy-retained":
 			loads = append(loads, small(l))
 		}
 	}

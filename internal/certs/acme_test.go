@@ -8,7 +8,8 @@ import (
 func TestCheckDomain(t *testing.T) {
 	for d, good := range map[string]bool{
 		"mqtt.example.org": true, "a-b.example": true,
-		"": false, "localhost": false, "*.example.org": false, "192.0.2.7": false, "2001:db8::1": false, "https://example.org": false, "example.org:443": false, "Example.org": false,
+		"": false, "localhost": false, "*.example.org": false, "192.0.2.7": false, "2001:db8::1": false,
+		"https://example.org": false, "example.org:443": false, "Example.org": false,
 	} {
 		if err := CheckDomain(d); (err == nil) != good {
 			t.Errorf("%q: %v", d, err)
@@ -16,8 +17,8 @@ func TestCheckDomain(t *testing.T) {
 	}
 }
 
-// TestAChallengeIsNoClient checks that an authority's challenge connection is not mistaken for a client. It has no client
-// certificate, whatever the listener requires.
+// TestAChallengeIsNoClient checks that an authority's challenge connection is not mistaken for a client. It has no
+// client certificate, whatever the listener requires.
 func TestAChallengeIsNoClient(t *testing.T) {
 	w := newWorld(t)
 	issuer, err := NewIssuer(IssuerOptions{Domains: []string{"a.example", "b.example"}, Cache: w.path("acme"), Logger: w.o.Logger})

@@ -45,8 +45,7 @@ func (l *log) String() string {
 	return l.b.String()
 }
 
-// world is a folder with an authority, and the options of a set with one server
-// certificate.
+// world is a folder with an authority, and the options of a set with one server certificate.
 type world struct {
 	t      *testing.T
 	dir    string
@@ -142,7 +141,8 @@ func TestServerName(t *testing.T) {
 	w.o.Certificates = append(w.o.Certificates, Pair{Cert: other.Cert, Key: other.Key})
 	s := w.open()
 	for name, want := range map[string]string{
-		"": "localhost", "localhost": "localhost", "other.example": "other.example", "a.wild.example": "other.example", "unknown.example": "localhost",
+		"": "localhost", "localhost": "localhost", "other.example": "other.example",
+		"a.wild.example": "other.example", "unknown.example": "localhost",
 	} {
 		c := &tls.Config{ServerName: name, InsecureSkipVerify: true}
 		_, peer, refused, failed := runHandshake(t, s, c)
@@ -232,7 +232,10 @@ func TestRSAKeyExchange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	text := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "localhost"}, DNSNames: []string{"localhost"}, NotAfter: time.Now().Add(time.Hour)}
+	text := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "localhost"}, DNSNames: []string{"localhost"},
+		NotAfter: time.Now().Add(time.Hour),
+	}
 	der, err := x509.CreateCertificate(rand.Reader, text, text, private.Public(), private)
 	if err != nil {
 		t.Fatal(err)
@@ -245,7 +248,8 @@ func TestRSAKeyExchange(t *testing.T) {
 		s := w.open()
 		for _, suite := range []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA, tls.TLS_RSA_WITH_AES_256_GCM_SHA384} {
 			old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12, CipherSuites: []uint16{suite}}
-			if _, peer, refused, failed := runHandshake(t, s, old); (refused == nil && failed == nil) != allowed || allowed && peer.CipherSuite != suite {
+			if _, peer, refused, failed := runHandshake(t, s, old); (refused == nil && failed == nil) != allowed ||
+				allowed && peer.CipherSuite != suite {
 				t.Errorf("allowed %t: %s, %v, %v", allowed, tls.CipherSuiteName(peer.CipherSuite), refused, failed)
 			}
 		}
@@ -256,7 +260,8 @@ func TestRSAKeyExchange(t *testing.T) {
 			}
 		}
 		modern := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}
-		if _, peer, refused, _ := runHandshake(t, s, modern); refused != nil || !strings.HasPrefix(tls.CipherSuiteName(peer.CipherSuite), "TLS_ECDHE_") {
+		if _, peer, refused, _ := runHandshake(t, s, modern); refused != nil ||
+			!strings.HasPrefix(tls.CipherSuiteName(peer.CipherSuite), "TLS_ECDHE_") {
 			t.Errorf("allowed %t: others get %s, %v", allowed, tls.CipherSuiteName(peer.CipherSuite), refused)
 		}
 	}
@@ -323,15 +328,16 @@ func TestRevocation(t *testing.T) {
 			why  string
 		}{{good, x.good}, {bad, x.bad}, {below, x.below}} {
 			_, _, refused, failed := runHandshake(t, s, w.client(c.leaf))
-			if c.why == "" && (refused != nil || failed != nil) || c.why != "" && (refused == nil || failed == nil || !strings.Contains(refused.Error(), c.why)) {
+			if c.why == "" && (refused != nil || failed != nil) ||
+				c.why != "" && (refused == nil || failed == nil || !strings.Contains(refused.Error(), c.why)) {
 				t.Errorf("%s: %s: %v, %v; want %q", x.name, c.leaf.X509.Subject.CommonName, refused, failed, c.why)
 			}
 		}
 	}
 }
 
-// TestResumed checks that a TLS session survives a reload of the server's certificate, but not a change in how clients are
-// verified.
+// TestResumed checks that a TLS session survives a reload of the server's certificate, but not a change in how clients
+// are verified.
 func TestResumed(t *testing.T) {
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		w := newWorld(t)
@@ -464,7 +470,8 @@ func TestFaults(t *testing.T) {
 	many.Certificates = []Pair{{Cert: w.path("gone.crt"), Key: other.Key}, {Cert: other.Cert, Key: w.server.Key}}
 	many.Clients, many.ClientCA, many.CRL = Required, w.path("wrong.crt"), []string{w.path("gone.crl")}
 	many.Username = "{cx}"
-	f(many, "gone.crt: cannot", "localhost.key: the key does not match", "wrong.crt: certificate 1", "gone.crl: cannot", `user name: unknown field "cx"`)
+	f(many, "gone.crt: cannot", "localhost.key: the key does not match", "wrong.crt: certificate 1",
+		"gone.crl: cannot", `user name: unknown field "cx"`)
 	crl := func(files ...string) Options {
 		o := w.o
 		o.Clients, o.ClientCA, o.CRL = Required, w.ca.File, files
@@ -499,7 +506,10 @@ func TestWarnings(t *testing.T) {
 	pki.Join(w.path("twisted.crt"), below.Cert, w.server.Cert)
 	w.o.Certificates = []Pair{{Cert: ended.Cert, Key: ended.Key}, {Cert: w.path("twisted.crt"), Key: below.Key}}
 	w.open()
-	for _, want := range []string{"ended expired at", "ended has no host name", "below expires in 23 hours", "certificate 2 (sub) was not issued by the next one (localhost)"} {
+	for _, want := range []string{
+		"ended expired at", "ended has no host name", "below expires in 23 hours",
+		"certificate 2 (sub) was not issued by the next one (localhost)",
+	} {
 		if !strings.Contains(w.log.String(), want) {
 			t.Errorf("no word of %q in\n%s", want, w.log)
 		}
@@ -523,7 +533,8 @@ func TestBrokenSetIsRefused(t *testing.T) {
 	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || peer.PeerCertificates[0].SerialNumber.Cmp(before) != 0 {
 		t.Errorf("%v, %v", peer.PeerCertificates[0].SerialNumber, failed)
 	}
-	if st := s.Stats(); st.Refused != 1 || st.Reloads != 0 || !st.Faulty || st.Certificates[0].Name != "localhost" || !s.NotAfter().Equal(w.server.X509.NotAfter) {
+	if st := s.Stats(); st.Refused != 1 || st.Reloads != 0 || !st.Faulty || st.Certificates[0].Name != "localhost" ||
+		!s.NotAfter().Equal(w.server.X509.NotAfter) {
 		t.Errorf("%+v", st)
 	}
 	if !strings.Contains(w.log.String(), "certificates not reloaded") {
@@ -645,7 +656,8 @@ func TestWatchOff(t *testing.T) {
 	})
 }
 
-// TestExpiryIsLogged checks that the log reports certificates that expire soon or have expired, even if no file changes.
+// TestExpiryIsLogged checks that the log reports certificates that expire soon or have expired, even if no file
+// changes.
 func TestExpiryIsLogged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
@@ -695,7 +707,8 @@ func answer(t testing.TB, serial *big.Int, status int, next time.Time) []byte {
 	b.Algorithm = pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
 	b.Signature = asn1.BitString{Bytes: []byte{1}, BitLength: 8}
 	x := ocspSingle{This: time.Now().UTC(), Next: next.UTC(), Status: asn1.RawValue{Class: asn1.ClassContextSpecific, Tag: status}}
-	x.ID.Hash, x.ID.Name, x.ID.Key, x.ID.Serial = pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 3, 14, 3, 2, 26}}, []byte{1}, []byte{2}, serial
+	x.ID.Hash, x.ID.Name, x.ID.Key, x.ID.Serial = pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 3, 14, 3, 2, 26}},
+		[]byte{1}, []byte{2}, serial
 	b.Data.Single = []ocspSingle{x}
 	inner, err := asn1.Marshal(b)
 	if err != nil {
@@ -749,8 +762,8 @@ func TestStaple(t *testing.T) {
 	f(answer(t, serial, 0, later), "for another certificate, but this one requires its own", "", false)
 }
 
-// TestRenewedWithoutAnswer checks that a renewed certificate is accepted while the OCSP file still has the response for the
-// old one.
+// TestRenewedWithoutAnswer checks that a renewed certificate is accepted while the OCSP file still has the response for
+// the old one.
 func TestRenewedWithoutAnswer(t *testing.T) {
 	w := newWorld(t)
 	w.o.Certificates[0].OCSP = w.write("ocsp.der", string(answer(t, w.server.X509.SerialNumber, 0, time.Now().Add(time.Hour))))
@@ -856,8 +869,8 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-// TestTrusts checks that a client stays connected exactly as long as its authority is trusted and its certificate is not
-// revoked.
+// TestTrusts checks that a client stays connected exactly as long as its authority is trusted and its certificate is
+// not revoked.
 func TestTrusts(t *testing.T) {
 	w := newWorld(t)
 	other := pki.New(w.dir, "other")

@@ -32,12 +32,17 @@ func TestScope(t *testing.T) {
 		}
 		return c
 	}
-	ca := &x509.Certificate{SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}, IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1}}
+	ca := &x509.Certificate{
+		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "ca"}, IsCA: true,
+		BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign, SubjectKeyId: []byte{1},
+	}
 	ca = made(ca, ca)
 	serial := int64(1)
 	leaf := func(urls ...string) *x509.Certificate {
 		serial++
-		return made(&x509.Certificate{SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "device"}, CRLDistributionPoints: urls}, ca)
+		return made(&x509.Certificate{
+			SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: "device"}, CRLDistributionPoints: urls,
+		}, ca)
 	}
 	point := func(p issuingPoint, urls ...string) []pkix.Extension {
 		for _, u := range urls {
@@ -50,9 +55,12 @@ func TestScope(t *testing.T) {
 		return []pkix.Extension{{Id: issuingPointID, Critical: true, Value: b}}
 	}
 	write := func(e []pkix.Extension, revoked ...*x509.Certificate) []byte {
-		r := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: now.Add(-time.Hour), NextUpdate: now.Add(time.Hour), ExtraExtensions: e}
+		r := &x509.RevocationList{
+			Number: big.NewInt(1), ThisUpdate: now.Add(-time.Hour), NextUpdate: now.Add(time.Hour), ExtraExtensions: e,
+		}
 		for _, c := range revoked {
-			r.RevokedCertificateEntries = append(r.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
+			r.RevokedCertificateEntries = append(r.RevokedCertificateEntries,
+				x509.RevocationListEntry{SerialNumber: c.SerialNumber, RevocationTime: now})
 		}
 		der, err := x509.CreateRevocationList(rand.Reader, r, ca, key)
 		if err != nil {
@@ -79,7 +87,8 @@ func TestScope(t *testing.T) {
 	}
 	for want, all := range map[string][]*x509.Certificate{"": {good1, good2}, "is revoked": {bad1, bad2}, "other distribution points": {other, none}} {
 		for _, c := range all {
-			if err := ls.chain([]*x509.Certificate{c, ca}, now); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			if err := ls.chain([]*x509.Certificate{c, ca}, now); (err == nil) != (want == "") ||
+				err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("a certificate with %v: %v, want %q", c.CRLDistributionPoints, err, want)
 			}
 		}

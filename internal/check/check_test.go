@@ -22,8 +22,7 @@ func slow() []string {
 	return []string{"keep-alive", "message-expiry", "session-expiry", "will-delay"}
 }
 
-// TestOwnBroker: our broker keeps every promise, and nothing of the checks is
-// left in it.
+// TestOwnBroker: our broker keeps every promise, and nothing of the checks is left in it.
 func TestOwnBroker(t *testing.T) {
 	t.Parallel()
 	b, address := startBroker(t, broker.Options{})
@@ -73,11 +72,14 @@ func TestOwnBrokerVariants(t *testing.T) {
 	leftovers(t, b)
 }
 
-// TestAbsent checks that a feature that the server does not offer is reported as absent, and that the server is tested for
-// refusing it.
+// TestAbsent checks that a feature that the server does not offer is reported as absent, and that the server is tested
+// for refusing it.
 func TestAbsent(t *testing.T) {
-	_, address := startBroker(t, broker.Options{Retain: broker.RetainOptions{Disabled: true}, TopicAliasMaximum: -1, RefuseEmptyClientID: true})
-	found := runChecks(t, options(t, address, "retained", "retain-unavailable", "topic-alias", "alias-maximum", "client-id-empty", "connack", "will-retained"))
+	_, address := startBroker(t, broker.Options{
+		Retain: broker.RetainOptions{Disabled: true}, TopicAliasMaximum: -1, RefuseEmptyClientID: true,
+	})
+	found := runChecks(t, options(t, address, "retained", "retain-unavailable", "topic-alias",
+		"alias-maximum", "client-id-empty", "connack", "will-retained"))
 	for name, want := range map[string]Finding{
 		"retained":           {Status: Absent, Detail: "CONNACK has Retain Available 0"},
 		"will-retained":      {Status: Absent, Detail: "CONNACK has Retain Available 0"},
@@ -156,15 +158,18 @@ func TestCredentials(t *testing.T) {
 	if strings.Contains(text, "secret") {
 		t.Errorf("the password is in the trace:\n%s", text)
 	}
-	for _, want := range []string{` ms  1 -> CONNECT 5.0 "mc`, ` user "anna" password`, ` ms  1 <- SUBACK m1 q1`, ` ms  2 -> PUBLISH q1 r0 d0 m1 "myelin-check/`, ` ms  1 <- PUBLISH q1`} {
+	for _, want := range []string{
+		` ms  1 -> CONNECT 5.0 "mc`, ` user "anna" password`, ` ms  1 <- SUBACK m1 q1`,
+		` ms  2 -> PUBLISH q1 r0 d0 m1 "myelin-check/`, ` ms  1 <- PUBLISH q1`,
+	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("the trace has no %q:\n%s", want, text)
 		}
 	}
 }
 
-// TestSilentServer: a server that falls silent after its CONNACK has broken
-// promises, each check comes to its end, and findings come in order.
+// TestSilentServer: a server that falls silent after its CONNACK has broken promises, each check comes to its end, and
+// findings come in order.
 func TestSilentServer(t *testing.T) {
 	t.Parallel()
 	_, address := startBroker(t, broker.Options{})
@@ -308,7 +313,9 @@ func TestSearch(t *testing.T) {
 func TestRoom(t *testing.T) {
 	for _, v := range []packet.Version{packet.V311, packet.V5} {
 		for q := range packet.ExactlyOnce + 1 {
-			for _, most := range []int{50, 127, 128, 129, 130, 131, 200, 16384, 16385, 16386, 16387, 16388, 16389, 20000, 2097155, 2097156, 2097157, 2097158} {
+			for _, most := range []int{
+				50, 127, 128, 129, 130, 131, 200, 16384, 16385, 16386, 16387, 16388, 16389, 20000, 2097155, 2097156, 2097157, 2097158,
+			} {
 				tr := (&env{version: v, connack: packet.Connack{MaxPacket: new(uint32(most))}}).trial(row{})
 				m := &packet.Message{Topic: "some/topic", QoS: q}
 				n, told := tr.room(m)
@@ -321,7 +328,8 @@ func TestRoom(t *testing.T) {
 					return packet.SizePublish(p, v, packet.PublishOpts{QoS: q})
 				}
 				if !told || length(n) > most || length(n+1) <= most {
-					t.Errorf("version %v, QoS %d, %d bytes: %d, which makes %d, and one more makes %d", v, q, most, n, length(n), length(n+1))
+					t.Errorf("version %v, QoS %d, %d bytes: %d, which makes %d, and one more makes %d",
+						v, q, most, n, length(n), length(n+1))
 				}
 			}
 		}

@@ -154,8 +154,7 @@ func (t *trial) room(m *packet.Message) (n int, announced bool) {
 	if p := t.connack.MaxPacket; p != nil {
 		most, announced = int(*p), true
 	}
-	// Topic, identifier and properties, and the fixed header with the shortest
-	// length that fits.
+	// Topic, identifier and properties, and the fixed header with the shortest length that fits.
 	rest := 2 + len(m.Topic)
 	if m.QoS > 0 {
 		rest += 2

@@ -233,8 +233,7 @@ func utf8Topics(ctx context.Context, t *trial) error {
 	if err != nil {
 		return err
 	}
-	// An é in one code point and in two, empty levels, a blank, a byte order mark
-	// [MQTT-1.5.4-3], four bytes.
+	// An é in one code point and in two, empty levels, a blank, a byte order mark [MQTT-1.5.4-3], four bytes.
 	for _, name := range []string{"caf\u00e9", "cafe\u0301", "a//b/", " ", "\ufeffbom", "\U0001F321/\u6E29\u5EA6"} {
 		m := &packet.Message{Topic: t.topic(name), Payload: []byte(name)}
 		if err := pub.Publish(ctx, m); err != nil {

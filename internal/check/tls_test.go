@@ -91,7 +91,8 @@ func TestTLS(t *testing.T) {
 		t.Errorf("qos-2: %s: %s", f.Status, f.Detail)
 	}
 	f := found["tls"]
-	if want := "TLS 1.3 TLS_AES_128_GCM_SHA256; broker.example by broker.example, chain of 1, 30 days left; ALPN mqtt"; f.Status != Kept || f.Detail != want {
+	if want := "TLS 1.3 TLS_AES_128_GCM_SHA256; broker.example by broker.example, chain of 1, 30 days " +
+		"left; ALPN mqtt"; f.Status != Kept || f.Detail != want {
 		t.Errorf("got %s: %s; want %s", f.Status, f.Detail, want)
 	}
 	if f.Values["days_left"] != 30 || f.Values["verified"] != true || f.Values["alpn"] != "mqtt" {
@@ -102,7 +103,8 @@ func TestTLS(t *testing.T) {
 	url, _ = tlsProxy(t, address, month, func(c *tls.Config) { c.MinVersion = tls.VersionTLS10 })
 	o = options(t, url, "tls")
 	o.Net.TLS = &tls.Config{InsecureSkipVerify: true}
-	if f := runChecks(t, o)["tls"]; f.Status != Kept || !strings.HasSuffix(f.Detail, "; not verified; ALPN none; also TLS 1.0 and TLS 1.1, which are obsolete") {
+	if f := runChecks(t, o)["tls"]; f.Status != Kept ||
+		!strings.HasSuffix(f.Detail, "; not verified; ALPN none; also TLS 1.0 and TLS 1.1, which are obsolete") {
 		t.Errorf("got %s: %s", f.Status, f.Detail)
 	}
 

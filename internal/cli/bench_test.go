@@ -107,7 +107,10 @@ func TestBenchLost(t *testing.T) {
 		name := filepath.Join(t.TempDir(), "out.json")
 		var out, errs bytes.Buffer
 		code := Run(t.Context(), Process{
-			Args:   []string{"bench", "p2p", "-L", "mqtt://" + d.ln.Addr().String(), "-n", "4", "--count", "1000", "--warm-up", "0s", "--grace", "300ms", "-q", qos, "--json", name},
+			Args: []string{
+				"bench", "p2p", "-L", "mqtt://" + d.ln.Addr().String(), "-n", "4", "--count", "1000",
+				"--warm-up", "0s", "--grace", "300ms", "-q", qos, "--json", name,
+			},
 			Stdout: &out, Stderr: &errs,
 		})
 		if first, _, _ := strings.Cut(errs.String(), "myelin: hint"); code != want.code || first != want.says {
@@ -137,7 +140,10 @@ func TestBenchInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	out := &cancelling{cancel: cancel}
-	args := []string{"bench", "p2p", "-L", "mqtt://" + benchBroker(t), "-n", "2", "--rate", "100", "--duration", "1h", "--progress", "--csv", filepath.Join(t.TempDir(), "x.csv")}
+	args := []string{
+		"bench", "p2p", "-L", "mqtt://" + benchBroker(t), "-n", "2", "--rate", "100", "--duration",
+		"1h", "--progress", "--csv", filepath.Join(t.TempDir(), "x.csv"),
+	}
 	var words bytes.Buffer
 	if code := Run(ctx, Process{Args: args, Stdout: &words, Stderr: out}); code != exitInterrupted {
 		t.Errorf("exit code %d\n%s%s", code, words.String(), out.String())

@@ -67,8 +67,7 @@ func TestEveryKeyHasAFlag(t *testing.T) {
 	}
 }
 
-// TestServeEndsWithItsContext also shows, through goleak, that nothing is left
-// running.
+// TestServeEndsWithItsContext also shows, through goleak, that nothing is left running.
 func TestServeEndsWithItsContext(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -151,8 +151,7 @@ func (f *clientFlags) registerMosquitto(c *cobra.Command) {
 	g.set.Lookup("nodelay").Hidden, g.set.Lookup("keyform").Hidden = true, true
 }
 
-// noHelpLetter adds --help before cobra does, which would give it the letter of
-// --host.
+// noHelpLetter adds --help before cobra does, which would give it the letter of --host.
 func (f *clientFlags) noHelpLetter(c *cobra.Command) {
 	c.Flags().Bool("help", false, "this help; -h is the host")
 	sharedGroup(c, "Other").annotate(c.Flags().Lookup("help"), annotGroup, "Other")

@@ -85,8 +85,10 @@ func TestTopicOfURL(t *testing.T) {
 
 func TestWithPassword(t *testing.T) {
 	for u, want := range map[string]bool{
-		"mqtt://me:pw@h/t": true, "mqtt://me:p/w@h/t": true, "mqtt://me:p?w@h": true, "me:pw@h": true, "wss://me:@h/mqtt": true, "mqtt://me:p@ss@h": true,
-		"mqtt://me@h/t": false, "mqtt://h/t": false, "mqtt://h:1883/a@b": false, "mqtt://h/a:b@c": false, "h:1883": false, "mqtt://": false, "": false,
+		"mqtt://me:pw@h/t": true, "mqtt://me:p/w@h/t": true, "mqtt://me:p?w@h": true, "me:pw@h": true,
+		"wss://me:@h/mqtt": true, "mqtt://me:p@ss@h": true,
+		"mqtt://me@h/t": false, "mqtt://h/t": false, "mqtt://h:1883/a@b": false, "mqtt://h/a:b@c": false,
+		"h:1883": false, "mqtt://": false, "": false,
 	} {
 		if got := withPassword(u); got != want {
 			t.Errorf("%s: %t", u, got)
@@ -126,11 +128,14 @@ func TestSecrets(t *testing.T) {
 
 func TestOptions(t *testing.T) {
 	_, o := optionsOf(t, nil)
-	if !o.CleanStart || o.SessionExpiry != 0 || o.KeepAlive != time.Minute || !o.NoReconnect || o.Version != 0 || o.Will != nil || o.TLS != nil || o.Trace.Packet != nil {
+	if !o.CleanStart || o.SessionExpiry != 0 || o.KeepAlive != time.Minute || !o.NoReconnect ||
+		o.Version != 0 || o.Will != nil || o.TLS != nil || o.Trace.Packet != nil {
 		t.Errorf("%+v", o)
 	}
-	_, o = optionsOf(t, nil, "-c", "-i", "me", "-k", "0", "-V", "mqttv311", "--reconnect", "-d", "--topic-aliases", "0", "-6", "--header", "X-A: b", "--insecure")
-	if o.CleanStart || o.SessionExpiry != -1 || o.KeepAlive != -1 || o.Version != packet.V311 || o.NoReconnect || o.ClientID != "me" || o.SendAliases != -1 ||
+	_, o = optionsOf(t, nil, "-c", "-i", "me", "-k", "0", "-V", "mqttv311", "--reconnect", "-d",
+		"--topic-aliases", "0", "-6", "--header", "X-A: b", "--insecure")
+	if o.CleanStart || o.SessionExpiry != -1 || o.KeepAlive != -1 || o.Version != packet.V311 ||
+		o.NoReconnect || o.ClientID != "me" || o.SendAliases != -1 ||
 		o.Network != "tcp6" || o.Header.Get("X-A") != "b" || o.Trace.Packet == nil || !o.TLS.InsecureSkipVerify {
 		t.Errorf("%+v", o)
 	}

@@ -46,8 +46,8 @@ func clientYAML(t *testing.T, text string) string {
 	return name
 }
 
-// TestFlagPrecedence checks the order: flag, the command's variable, the general variable, the command's section, section
-// all.
+// TestFlagPrecedence checks the order: flag, the command's variable, the general variable, the command's section,
+// section all.
 func TestFlagPrecedence(t *testing.T) {
 	file := "MYELIN_CLIENT_CONFIG=" + clientYAML(t, "all:\n  id: all\n  username: all\n  topic: all\npub:\n  id: pub\n  topic: pub\n")
 	f := func(flag, want string, env []string, args ...string) {
@@ -91,7 +91,8 @@ func TestClientFile(t *testing.T) {
 	put := func(name, id string) {
 		t.Helper()
 		name = filepath.Join(home, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700), os.WriteFile(name, []byte("pub:\n  id: "+id+"\n"), 0o600)); err != nil {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(name), 0o700),
+			os.WriteFile(name, []byte("pub:\n  id: "+id+"\n"), 0o600)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -208,10 +209,14 @@ func TestPasswordOnTheCommandLine(t *testing.T) {
 	}
 	_, err := filled(nil, "--key-password", "hush")
 	var out bytes.Buffer
-	if code := report(&out, nil, err); code != exitUsage || !strings.Contains(out.String(), "on the command line") || strings.Contains(out.String(), "hush") {
+	if code := report(&out, nil, err); code != exitUsage || !strings.Contains(out.String(), "on the command line") ||
+		strings.Contains(out.String(), "hush") {
 		t.Errorf("exit code %d, %s", code, out.String())
 	}
-	for _, e := range []string{"MYELIN_PASSWORD=hush", "MYELIN_URL=mqtt://me:hush@localhost/t", "MYELIN_CLIENT_CONFIG=" + clientYAML(t, "all:\n  password: hush\n")} {
+	for _, e := range []string{
+		"MYELIN_PASSWORD=hush", "MYELIN_URL=mqtt://me:hush@localhost/t",
+		"MYELIN_CLIENT_CONFIG=" + clientYAML(t, "all:\n  password: hush\n"),
+	} {
 		if _, err := filled([]string{e}); err != nil {
 			t.Errorf("%s: %v", e, err)
 		}
@@ -240,8 +245,10 @@ func TestNamesOfSettings(t *testing.T) {
 	}
 	c := pubCommand(Process{})
 	for letter, name := range map[string]string{
-		"h": "host", "p": "port", "t": "topic", "m": "message", "f": "file", "l": "stdin-line", "s": "stdin-file", "n": "null-message", "q": "qos",
-		"r": "retain", "u": "username", "i": "id", "I": "id-prefix", "k": "keepalive", "V": "protocol-version", "c": "disable-clean-session", "W": "wait",
+		"h": "host", "p": "port", "t": "topic", "m": "message", "f": "file", "l": "stdin-line",
+		"s": "stdin-file", "n": "null-message", "q": "qos",
+		"r": "retain", "u": "username", "i": "id", "I": "id-prefix", "k": "keepalive",
+		"V": "protocol-version", "c": "disable-clean-session", "W": "wait",
 		"L": "url", "x": "session-expiry-interval", "D": "property", "d": "debug", "A": "bind", "M": "max-inflight", "P": "password",
 	} {
 		if f := c.Flags().ShorthandLookup(letter); f == nil || f.Name != name {
@@ -253,7 +260,8 @@ func TestNamesOfSettings(t *testing.T) {
 // TestServerIgnoresClients checks that the broker ignores the clients' variables, and rejects unknown ones.
 func TestServerIgnoresClients(t *testing.T) {
 	env := serverEnv(Process{Env: []string{
-		"MYELIN_HOST=x", "MYELIN_PUB_QOS=1", "MYELIN_PUB_NONSENSE=1", "MYELIN_PASSWORD=x", "MYELIN_CLIENT_CONFIG=x", "MYELIN_CONFIG=x", "MYELIN_IO=auto", "MYELIN_NONSENSE=1", "HOME=/",
+		"MYELIN_HOST=x", "MYELIN_PUB_QOS=1", "MYELIN_PUB_NONSENSE=1", "MYELIN_PASSWORD=x",
+		"MYELIN_CLIENT_CONFIG=x", "MYELIN_CONFIG=x", "MYELIN_IO=auto", "MYELIN_NONSENSE=1", "HOME=/",
 	}})
 	if want := []string{"MYELIN_CONFIG=x", "MYELIN_IO=auto", "MYELIN_NONSENSE=1", "HOME=/"}; !slices.Equal(env, want) {
 		t.Errorf("%q", env)

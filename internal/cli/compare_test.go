@@ -20,7 +20,8 @@ func TestCompare(t *testing.T) {
 		return stdout.String(), stderr.String()
 	}
 	out, _ := f(0, "--short", "--job", "report", "--transport", "mqtt5-qos1", "--transport", "http1", "--tls", "both")
-	if strings.Count(out, "\n  mqtt5-qos1 ") != 2 || strings.Count(out, "\n  http1-new ") != 2 || !strings.Contains(out, "\nsent, received: ") {
+	if strings.Count(out, "\n  mqtt5-qos1 ") != 2 || strings.Count(out, "\n  http1-new ") != 2 ||
+		!strings.Contains(out, "\nsent, received: ") {
 		t.Errorf("output:\n%s", out)
 	}
 	out, _ = f(0, "--short", "--job", "idle", "--transport", "events", "--tls", "off", "--json")

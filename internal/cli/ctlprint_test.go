@@ -31,7 +31,8 @@ func TestCells(t *testing.T) {
 		}
 	}
 	for _, c := range columnsOf(reflect.TypeFor[api.Client](), false, "") {
-		if got := c.cell(reflect.ValueOf(api.Client{Expiry: math.MaxUint32})); c.name == "session_expiry" && got != "for ever" || c.name == "lost" && got != "-" {
+		if got := c.cell(reflect.ValueOf(api.Client{Expiry: math.MaxUint32})); c.name == "session_expiry" && got != "for ever" ||
+			c.name == "lost" && got != "-" {
 			t.Errorf("%s: %s", c.name, got)
 		}
 	}
@@ -40,7 +41,9 @@ func TestCells(t *testing.T) {
 // TestOneRun checks that long lists follow with one item per line, and that figures are labelled.
 func TestOneRun(t *testing.T) {
 	var b strings.Builder
-	r := api.RunInfo{Probe: "heater", Phases: map[string]float64{"tcp": 0.5, "dns": 12}, Packets: []string{strings.Repeat("x", longList), "a\x1bb"}}
+	r := api.RunInfo{
+		Probe: "heater", Phases: map[string]float64{"tcp": 0.5, "dns": 12}, Packets: []string{strings.Repeat("x", longList), "a\x1bb"},
+	}
 	if err := (&printer{out: &b}).one(reflect.ValueOf(r)); err != nil {
 		t.Fatal(err)
 	}
@@ -55,14 +58,18 @@ func TestOneRun(t *testing.T) {
 func TestNestedLists(t *testing.T) {
 	var b strings.Builder
 	p := printer{out: &b}
-	all := []api.AgentInfo{{Location: "attic", Runs: []api.AgentWork{{Probe: "heater", State: "ok"}, {Probe: "pump", State: "new"}}}, {Location: "garage", Runs: []api.AgentWork{{Probe: "heater", State: "paused"}}}}
+	all := []api.AgentInfo{
+		{Location: "attic", Runs: []api.AgentWork{{Probe: "heater", State: "ok"}, {Probe: "pump", State: "new"}}},
+		{Location: "garage", Runs: []api.AgentWork{{Probe: "heater", State: "paused"}}},
+	}
 	if err := p.rows(reflect.ValueOf(all)); err != nil {
 		t.Fatal(err)
 	}
 	if err := p.flush(); err != nil {
 		t.Fatal(err)
 	}
-	const want = "\n\nLOCATION  PROBE   STATE   LAST  NEXT\nattic     heater  ok      -     -\nattic     pump    new     -     -\ngarage    heater  paused  -     -\n"
+	const want = "\n\nLOCATION  PROBE   STATE   LAST  NEXT\nattic     heater  ok      -     -\n" +
+		"attic     pump    new     -     -\ngarage    heater  paused  -     -\n"
 	if !strings.HasSuffix(b.String(), want) || strings.Contains(b.String(), "RUNS") {
 		t.Errorf("it is\n%s", b.String())
 	}

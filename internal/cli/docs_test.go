@@ -69,7 +69,9 @@ func TestManPages(t *testing.T) {
 	if _, err := os.Stat(filepath.Join(dir, "myelin.1")); err != nil {
 		t.Error(err)
 	}
-	if code := Run(context.Background(), Process{Args: []string{"docs", "man", filepath.Join(dir, "myelin.1")}, Stdout: &out, Stderr: &out}); code != exitFailure {
+	if code := Run(context.Background(), Process{
+		Args: []string{"docs", "man", filepath.Join(dir, "myelin.1")}, Stdout: &out, Stderr: &out,
+	}); code != exitFailure {
 		t.Errorf("a file as the folder: exit code %d", code)
 	}
 }

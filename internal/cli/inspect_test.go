@@ -15,7 +15,9 @@ import (
 func TestInspectPipe(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "a.pcapng")
 	var out bytes.Buffer
-	if code := Run(t.Context(), Process{Args: []string{"inspect", "--hex", "c000 d000", "--write", file}, Stdout: &out, Stderr: &out}); code != 0 {
+	if code := Run(t.Context(), Process{
+		Args: []string{"inspect", "--hex", "c000 d000", "--write", file}, Stdout: &out, Stderr: &out,
+	}); code != 0 {
 		t.Fatalf("exit code %d: %s", code, out.String())
 	}
 	written, err := os.ReadFile(file)

@@ -43,8 +43,10 @@ func TestProperties(t *testing.T) {
 	x, o := optionsOf(t, nil,
 		"-t", "a", "-n", "--will-topic", "w", "--will-content-type", "old", "--will-user-property", "u=1",
 		"-D", "publish", "content-type", "text/plain", "-D", "publish", "response-topic", "r", "-D", "publish", "correlation-data", "",
-		"-D", "publish", "message-expiry-interval", "0", "-D", "publish", "payload-format-indicator", "1", "-D", "publish", "user-property", "a b", "c d",
-		"-D", "connect", "receive-maximum", "7", "-D", "connect", "maximum-packet-size", "1000", "-D", "connect", "topic-alias-maximum", "0",
+		"-D", "publish", "message-expiry-interval", "0", "-D", "publish", "payload-format-indicator",
+		"1", "-D", "publish", "user-property", "a b", "c d",
+		"-D", "connect", "receive-maximum", "7", "-D", "connect", "maximum-packet-size", "1000",
+		"-D", "connect", "topic-alias-maximum", "0",
 		"-D", "connect", "session-expiry-interval", "90", "-D", "connect", "user-property", "k", "v",
 		"-D", "will", "content-type", "new", "-D", "will", "will-delay-interval", "5", "-D", "will", "user-property", "u", "2",
 	)
@@ -52,9 +54,16 @@ func TestProperties(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := client.Message{Topic: "a", ContentType: "text/plain", ResponseTopic: "r", Correlation: []byte{}, HasExpiry: true, PayloadFormat: 1, User: []packet.UserProperty{{Key: "a b", Value: "c d"}}}
+	want := client.Message{
+		Topic: "a", ContentType: "text/plain", ResponseTopic: "r", Correlation: []byte{}, HasExpiry: true,
+		PayloadFormat: 1, User: []packet.UserProperty{{Key: "a b", Value: "c d"}},
+	}
 	same(t, "message", *m, want)
-	same(t, "will", *o.Will, packet.Will{Message: packet.Message{Topic: "w", Payload: []byte{}, ContentType: "new", User: []packet.UserProperty{{Key: "u", Value: "1"}, {Key: "u", Value: "2"}}}, Delay: 5})
+	same(t, "will", *o.Will, packet.Will{
+		Message: packet.Message{
+			Topic: "w", Payload: []byte{}, ContentType: "new", User: []packet.UserProperty{{Key: "u", Value: "1"}, {Key: "u", Value: "2"}},
+		}, Delay: 5,
+	})
 	same(t, "user", o.User, []packet.UserProperty{{Key: "k", Value: "v"}})
 	if o.ReceiveMaximum != 7 || o.MaxPacket != 1000 || o.TopicAliasMaximum != -1 || o.SessionExpiry.Seconds() != 90 {
 		t.Errorf("%+v", o)

@@ -87,7 +87,8 @@ func acknowledge(p packet.Packet, c net.Conn) {
 func TestPubTimeout(t *testing.T) {
 	at := fakeBroker(t, swallow)
 	code, _, stderr := ran(t.Context(), nil, "pub", "-L", "mqtt://"+at+"/t", "-m", "x", "-q", "1", "-W", "0.05")
-	if code != exitTimeout || !strings.Contains(stderr, "1 of 1 messages are not acknowledged within 50ms") || !strings.Contains(stderr, "hint: ") {
+	if code != exitTimeout || !strings.Contains(stderr, "1 of 1 messages are not acknowledged within 50ms") ||
+		!strings.Contains(stderr, "hint: ") {
 		t.Errorf("exit code %d: %s", code, stderr)
 	}
 }
@@ -186,7 +187,8 @@ func TestNoBroker(t *testing.T) {
 				serve(c)
 			}
 		}()
-		code, _, stderr := ran(t.Context(), nil, append([]string{"pub", "-L", "mqtt://" + ln.Addr().String() + "/t", "-m", "x"}, args...)...)
+		code, _, stderr := ran(t.Context(), nil,
+			append([]string{"pub", "-L", "mqtt://" + ln.Addr().String() + "/t", "-m", "x"}, args...)...)
 		if code != want || !strings.Contains(stderr, "myelin: hint: "+hint) {
 			t.Errorf("exit code %d, want %d and the hint %q: %s", code, want, hint, stderr)
 		}
@@ -206,7 +208,8 @@ func TestNoBroker(t *testing.T) {
 // TestFlagsOfMosquitto checks the hints for Mosquitto's flags that are not supported.
 func TestFlagsOfMosquitto(t *testing.T) {
 	for _, n := range []string{"tls-engine", "psk", "psk-identity"} {
-		if code, _, stderr := ran(t.Context(), nil, "pub", "--"+n, "x"); code != exitUsage || !strings.Contains(stderr, "hint: "+mosquittoOnly(n)) {
+		if code, _, stderr := ran(t.Context(), nil, "pub", "--"+n, "x"); code != exitUsage ||
+			!strings.Contains(stderr, "hint: "+mosquittoOnly(n)) {
 			t.Errorf("--%s: exit code %d, %s", n, code, stderr)
 		}
 	}
@@ -277,7 +280,9 @@ func TestPubDebug(t *testing.T) {
 	if code != 0 || stdout != "" {
 		t.Errorf("exit code %d: %s", code, stdout)
 	}
-	for _, want := range []string{"tcp " + at + " took", "-> CONNECT", "<- CONNACK", "connected to tcp://" + at, "-> PUBLISH", "<- PUBACK", "-> DISCONNECT"} {
+	for _, want := range []string{
+		"tcp " + at + " took", "-> CONNECT", "<- CONNACK", "connected to tcp://" + at, "-> PUBLISH", "<- PUBACK", "-> DISCONNECT",
+	} {
 		if !strings.Contains(stderr, want) {
 			t.Errorf("it does not tell of %q:\n%s", want, stderr)
 		}

@@ -119,10 +119,12 @@ func TestReceiver(t *testing.T) {
 	nothing := func(*recordingReceiver) {}
 	f("all", nothing, "time is up", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"))
 	f("count", func(e *recordingReceiver) { e.limit = 2 }, "<nil>", "1\n2\n", "a b", msg("a", "1"), msg("b", "2"), msg("c", "3"))
-	f("fresh", func(e *recordingReceiver) { e.sel.fresh, e.limit = true, 1 }, "<nil>", "2\n", "a b", retained("a", "1"), msg("b", "2"), msg("c", "3"))
+	f("fresh", func(e *recordingReceiver) { e.sel.fresh, e.limit = true, 1 }, "<nil>", "2\n", "a b",
+		retained("a", "1"), msg("b", "2"), msg("c", "3"))
 	f("without", func(e *recordingReceiver) { e.sel.without = []string{"a/#", "+/x"}; e.limit = 1 }, "<nil>", "3\n", "a/b c/x c",
 		msg("a/b", "1"), msg("c/x", "2"), msg("c", "3"))
-	f("retained only", func(e *recordingReceiver) { e.sel.retainedOnly = true }, "<nil>", "1\n", "a", retained("a", "1"), msg("b", "2"), msg("c", "3"))
+	f("retained only", func(e *recordingReceiver) { e.sel.retainedOnly = true }, "<nil>", "1\n",
+		"a", retained("a", "1"), msg("b", "2"), msg("c", "3"))
 	f("verbose", func(e *recordingReceiver) { e.show.Style = show.Verbose }, "time is up", "a 1\n", "a", msg("a", "1"))
 	f("filter", func(e *recordingReceiver) {
 		e.filter, e.limit = filter(t, "select(.payload.t > 20).payload | .t, .s"), 1
@@ -131,7 +133,8 @@ func TestReceiver(t *testing.T) {
 	f("filter verbose", func(e *recordingReceiver) {
 		e.filter, e.show.Style, e.show.Clean = filter(t, ".payload"), show.Verbose, true
 	}, "time is up", "a x\\x1b\n", "a", msg("a", "x\x1b"))
-	f("batch", func(e *recordingReceiver) { e.limit = 1 }, "<nil>", strings.Repeat("x", flushAt)+"\n", "a", msg("a", strings.Repeat("x", flushAt)), msg("b", "2"))
+	f("batch", func(e *recordingReceiver) { e.limit = 1 }, "<nil>", strings.Repeat("x", flushAt)+"\n",
+		"a", msg("a", strings.Repeat("x", flushAt)), msg("b", "2"))
 }
 
 // TestReceiverFaults checks that a message that does not fit the format is reported and does not end the command.
@@ -254,8 +257,10 @@ func TestRemoveRetained(t *testing.T) {
 	f(only, 0, "<nil>", "1\n2\n", "a b", retained("a", "1"), msg("a", ""), retained("b", "2"), msg("b", ""))
 	f(only, 0, "time is up", "1\n", "a", retained("a", "1"))
 	f(only, 1, "<nil>", "1\n", "a", retained("a", "1"), msg("c", "new"))
-	f(func(e *recordingReceiver) { e.sel.fresh = true }, 0, "time is up", "\nnew\n", "a", retained("a", "1"), msg("b", ""), msg("a", ""), msg("a", "new"))
-	f(func(e *recordingReceiver) { e.sel.without = []string{"a"} }, 0, "time is up", "2\n", "b", retained("a", "1"), retained("b", "2"), msg("b", ""))
+	f(func(e *recordingReceiver) { e.sel.fresh = true }, 0, "time is up", "\nnew\n", "a",
+		retained("a", "1"), msg("b", ""), msg("a", ""), msg("a", "new"))
+	f(func(e *recordingReceiver) { e.sel.without = []string{"a"} }, 0, "time is up", "2\n", "b",
+		retained("a", "1"), retained("b", "2"), msg("b", ""))
 }
 
 func newWatcher(out io.Writer, acks *int) *watcher {

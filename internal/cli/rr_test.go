@@ -39,7 +39,8 @@ p99      990.380 ms
 p99.9    999.293 ms
 max     1000.000 ms
 `, thousand...)
-	f(0, true, `{"count":2,"lost":0,"max_ms":3600000.000,"mean_ms":1800000.000,"min_ms":0.000,"p50_ms":0.001,"p90_ms":60028.879,"p99_9_ms":60028.879,"p99_ms":60028.879}
+	f(0, true, `{"count":2,"lost":0,"max_ms":3600000.000,"mean_ms":1800000.000,"min_ms":0.000,`+
+		`"p50_ms":0.001,"p90_ms":60028.879,"p99_9_ms":60028.879,"p99_ms":60028.879}
 `, -1, time.Hour)
 	f(3, false, "0 round trips, 3 without an answer\n")
 	f(3, true, `{"count":0,"lost":3}`+"\n")
@@ -65,8 +66,8 @@ func TestPause(t *testing.T) {
 	})
 }
 
-// TestCommandEnv: a command does not get our settings, one of which may be a
-// password, and a request cannot set what it likes.
+// TestCommandEnv: a command does not get our settings, one of which may be a password, and a request cannot set what it
+// likes.
 func TestCommandEnv(t *testing.T) {
 	m := &client.Received{Message: packet.Message{Topic: "a\nPATH=x", ContentType: "text/plain", QoS: 1}}
 	got := commandEnv([]string{"PATH=/bin", "MYELIN_PASSWORD=secret", "REQUEST_TOPIC=old", "HOME=/"}, m)

@@ -37,7 +37,9 @@ func TestSecurityDocument(t *testing.T) {
 		t.Fatal(leaf.Cert)
 	}
 	var out bytes.Buffer
-	if code := Run(t.Context(), Process{Args: []string{"config", "check", "--config", filepath.Join(dir, "myelin.yaml")}, Stdout: &out, Stderr: &out}); code != 0 {
+	if code := Run(t.Context(), Process{
+		Args: []string{"config", "check", "--config", filepath.Join(dir, "myelin.yaml")}, Stdout: &out, Stderr: &out,
+	}); code != 0 {
 		t.Errorf("%d: %s", code, &out)
 	}
 

@@ -106,7 +106,8 @@ func TestDumpOfDamage(t *testing.T) {
 	}
 	var out, errs bytes.Buffer
 	code := Run(t.Context(), Process{Args: []string{"store", "dump", dir}, Stdout: &out, Stderr: &errs})
-	if code != 1 || !strings.Contains(out.String(), `"payload":"x"`) || !strings.Contains(out.String(), `{"type":"fault","key":"72746f706963"`) ||
+	if code != 1 || !strings.Contains(out.String(), `"payload":"x"`) ||
+		!strings.Contains(out.String(), `{"type":"fault","key":"72746f706963"`) ||
 		!strings.Contains(errs.String(), `fault: retained message of "topic": damaged record`) {
 		t.Errorf("exit code %d\n%s\n%s", code, out.String(), errs.String())
 	}
@@ -127,11 +128,16 @@ const smallDump = `{"type":"session","client_id":"a","session":1,"expiry":9,"sub
 
 func TestPrintQueues(t *testing.T) {
 	var out bytes.Buffer
-	q := api.Queues{Holders: 2, Messages: 12, Bytes: 345, Top: []api.Holder{{ClientID: "a b", Messages: 11, Bytes: 300, Connected: true}, {ClientID: "c", Messages: 1, Bytes: 45}}}
+	q := api.Queues{
+		Holders: 2, Messages: 12, Bytes: 345, Top: []api.Holder{
+			{ClientID: "a b", Messages: 11, Bytes: 300, Connected: true}, {ClientID: "c", Messages: 1, Bytes: 45},
+		},
+	}
 	if err := printQueues(&out, q, true); err != nil {
 		t.Fatal(err)
 	}
-	want := "CLIENT          MESSAGES  BYTES  CONNECTED\n\"a b\"           11        300    yes\n\"c\"             1         45     no\nall 2 sessions  12        345    \n"
+	want := "CLIENT          MESSAGES  BYTES  CONNECTED\n\"a b\"           11        300    yes\n" +
+		"\"c\"             1         45     no\nall 2 sessions  12        345    \n"
 	if out.String() != want {
 		t.Errorf("got:\n%s\nwant:\n%s", out.String(), want)
 	}

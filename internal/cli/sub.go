@@ -240,8 +240,8 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	return err
 }
 
-// reportReconnects reports when the connection breaks and when it is back, and calls stop if the server refuses the client
-// when it reconnects.
+// reportReconnects reports when the connection breaks and when it is back, and calls stop if the server refuses the
+// client when it reconnects.
 func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFunc) {
 	next, broken := o.OnState, false
 	o.OnState = func(e client.StateEvent) {

@@ -2,15 +2,15 @@ package clock
 
 import "time"
 
-// Anchor has the readings of the machine's clocks at one moment. A later process can find out from
-// a stored Anchor how much time has passed.
+// Anchor has the readings of the machine's clocks at one moment. A later process can find out from a stored Anchor how
+// much time has passed.
 type Anchor struct {
 	// Time is the reading of the Clock in Unix nanoseconds.
 	Time int64 `json:"time"`
 	// Wall is the reading of the wall clock, or 0 if that could not be trusted.
 	Wall int64 `json:"wall,omitempty"`
-	// Boot identifies the last start of the machine, and Up is the time since then in nanoseconds.
-	// Boot is empty if the system does not provide it.
+	// Boot identifies the last start of the machine, and Up is the time since then in nanoseconds. Boot is empty if the
+	// system does not provide it.
 	Boot string `json:"boot,omitempty"`
 	Up   int64  `json:"up,omitempty"`
 }
@@ -25,14 +25,13 @@ func (c *Clock) Anchor() Anchor {
 	return a
 }
 
-// Continue sets the Clock to the time of a plus the time that has passed since then, or to last if
-// that is later. last is the latest time that is known to have passed. Call Continue before the
-// Clock is used. With the zero Anchor, only last is used.
+// Continue sets the Clock to the time of a plus the time that has passed since then, or to last if that is later. last
+// is the latest time that is known to have passed. Call Continue before the Clock is used. With the zero Anchor, only
+// last is used.
 //
-// If the machine has not been restarted, the time that has passed is exact. After a restart it
-// comes from the wall clock. If that shows an earlier time than the Anchor, the Clock continues
-// with the Anchor's time, because a session that lives too long does less harm than one that ends
-// too soon.
+// If the machine has not been restarted, the time that has passed is exact. After a restart it comes from the wall
+// clock. If that shows an earlier time than the Anchor, the Clock continues with the Anchor's time, because a session
+// that lives too long does less harm than one that ends too soon.
 func (c *Clock) Continue(a Anchor, last int64) {
 	wall := c.wall().UnixNano()
 	boot, up := sinceBoot()
@@ -52,8 +51,7 @@ func (c *Clock) Continue(a Anchor, last int64) {
 	c.offset.Store(wall - now)
 }
 
-// Follows reports whether a still leads to the current time, so that no new Anchor has to be
-// stored.
+// Follows reports whether a still leads to the current time, so that no new Anchor has to be stored.
 func (c *Clock) Follows(a Anchor) bool {
 	b := c.Anchor()
 	near := func(x, y int64) bool { return time.Duration(x-y).Abs() < minJump }

@@ -1,10 +1,9 @@
-// Package clock measures how much time has passed, independently of the wall clock. Computers
-// without a battery-backed clock start in the past, and jump when they reach a time server. People
-// set clocks by hand.
+// Package clock measures how much time has passed, independently of the wall clock. Computers without a battery-backed
+// clock start in the past, and jump when they reach a time server. People set clocks by hand.
 //
-// A Clock returns Unix time, which can be stored and compared, but only elapsed time changes it,
-// including the time for which the machine was suspended. Start with it. An Anchor continues a
-// Clock after a restart. A Mark measures a single duration.
+// A Clock returns Unix time, which can be stored and compared, but only elapsed time changes it, including the time for
+// which the machine was suspended. Start with it. An Anchor continues a Clock after a restart. A Mark measures a single
+// duration.
 package clock
 
 import (
@@ -12,8 +11,8 @@ import (
 	"time"
 )
 
-// Clock counts elapsed time in Unix nanoseconds. It begins with the time of the wall clock and
-// ignores all later changes of it. Its methods may be called from any goroutine.
+// Clock counts elapsed time in Unix nanoseconds. It begins with the time of the wall clock and ignores all later
+// changes of it. Its methods may be called from any goroutine.
 type Clock struct {
 	wall      func() time.Time
 	origin    time.Time     // for its monotonic reading
@@ -24,8 +23,7 @@ type Clock struct {
 	untrusted atomic.Bool   // the wall clock shows an earlier time than one that was recorded
 }
 
-// earliest is a time that has certainly passed. A machine that shows an earlier one has not got the
-// time yet.
+// earliest is a time that has certainly passed. A machine that shows an earlier one has not got the time yet.
 const earliest = 1_767_225_600 * int64(time.Second) // 2026-01-01
 
 // New returns a Clock with the time of the wall clock, or the beginning of 2026 if that is later.
@@ -48,8 +46,8 @@ func (c *Clock) Now() int64 {
 // Elapsed returns the time since the Clock was created.
 func (c *Clock) Elapsed() time.Duration { return time.Since(c.origin) + time.Duration(c.slept.Load()) }
 
-// Wall converts a time of the Clock to the time that the wall clock would have shown, if it had
-// always been set as it is now.
+// Wall converts a time of the Clock to the time that the wall clock would have shown, if it had always been set as it
+// is now.
 func (c *Clock) Wall(at int64) time.Time {
 	return c.wall().Round(0).Add(time.Duration(at - c.Now())).UTC()
 }
@@ -62,12 +60,12 @@ type Change struct {
 	Slept time.Duration
 }
 
-// minJump is the smallest change of the wall clock that counts as a jump. Time servers make smaller
-// corrections all the time.
+// minJump is the smallest change of the wall clock that counts as a jump. Time servers make smaller corrections all the
+// time.
 const minJump = time.Second
 
-// Check takes suspensions into account, and returns what has changed since the last call. One
-// goroutine should call it about once per second.
+// Check takes suspensions into account, and returns what has changed since the last call. One goroutine should call it
+// about once per second.
 func (c *Clock) Check() Change {
 	var x Change
 	if slept := int64(suspended() - c.sleep); slept-c.slept.Load() >= int64(minJump/10) {

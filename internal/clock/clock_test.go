@@ -89,8 +89,8 @@ func TestContinue(t *testing.T) {
 	}
 }
 
-// TestClockThatFellBehind checks that a wall clock that shows an earlier time than before is not
-// trusted until it is set.
+// TestClockThatFellBehind checks that a wall clock that shows an earlier time than before is not trusted until it is
+// set.
 func TestClockThatFellBehind(t *testing.T) {
 	m := &machine{}
 	m.set = time.Duration(earliest + int64(100*time.Hour) - time.Now().UnixNano())

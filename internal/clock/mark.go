@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Mark is a moment from which a duration is measured, including time for which the machine was
-// suspended. The zero Mark is infinitely long ago.
+// Mark is a moment from which a duration is measured, including time for which the machine was suspended. The zero Mark
+// is infinitely long ago.
 type Mark struct {
 	at    time.Time
 	slept time.Duration // how long the machine had been suspended

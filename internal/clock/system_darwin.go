@@ -12,8 +12,8 @@ func read(id int32) time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// suspended returns how long the machine has been suspended since its boot. Go's monotonic clock
-// stops during that time.
+// suspended returns how long the machine has been suspended since its boot. Go's monotonic clock stops during that
+// time.
 func suspended() time.Duration { return read(unix.CLOCK_MONOTONIC_RAW) - read(unix.CLOCK_UPTIME_RAW) }
 
 // sinceBoot returns nothing, so that the wall clock is used after a restart.

@@ -14,12 +14,11 @@ func read(id int32) time.Duration {
 	return time.Duration(t.Nano())
 }
 
-// suspended returns how long the machine has been suspended since its boot. Go's monotonic clock
-// stops during that time.
+// suspended returns how long the machine has been suspended since its boot. Go's monotonic clock stops during that
+// time.
 func suspended() time.Duration { return read(unix.CLOCK_BOOTTIME) - read(unix.CLOCK_MONOTONIC) }
 
-// sinceBoot identifies the last start of the machine, and returns the time since then, including
-// suspensions.
+// sinceBoot identifies the last start of the machine, and returns the time since then, including suspensions.
 func sinceBoot() (boot string, up time.Duration) {
 	b, err := os.ReadFile("/proc/sys/kernel/random/boot_id")
 	if err != nil {

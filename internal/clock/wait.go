@@ -21,8 +21,8 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
-// Ticks yields after each period until done is closed. Like a time.Ticker, it skips ticks that the
-// loop is too slow for.
+// Ticks yields after each period until done is closed. Like a time.Ticker, it skips ticks that the loop is too slow
+// for.
 func Ticks(done <-chan struct{}, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {
 		t := time.NewTicker(period)

@@ -96,7 +96,8 @@ func TestUpdate(t *testing.T) {
 	expect(t, r, "devices", func(r *Result) int { return r.Devices }, map[string]int{"mqtt3-qos0": 5, "long-poll": 5})
 }
 
-// TestIdle: a device that the server can reach exchanges something every five minutes. One that polls does so every minute.
+// TestIdle: a device that the server can reach exchanges something every five minutes. One that polls does so every
+// minute.
 func TestIdle(t *testing.T) {
 	r := run(t, "idle", false)
 	expect(t, r, "wake-ups", wakeUps, map[string]int{"mqtt5-qos1": 13, "long-poll": 13, "events": 13, "http1": 60, "http2": 60})
@@ -107,7 +108,8 @@ func TestIdle(t *testing.T) {
 	}
 }
 
-// TestBreaks loses five requests and five responses. After a lost response the device repeats a message that has arrived.
+// TestBreaks loses five requests and five responses. After a lost response the device repeats a message that has
+// arrived.
 func TestBreaks(t *testing.T) {
 	r := run(t, "breaks", false)
 	for name, x := range r {

@@ -20,8 +20,8 @@ type Cluster struct {
 	Name string `key:"name,restart"`
 	// Address at which the other nodes reach this one, if it differs from `listen`, as in a container.
 	Advertise string `key:"advertise,restart" check:"address"`
-	// Address at which clients reach this node, such as `mqtt1.example.org:8883`. A node that is drained gives it to its
-	// MQTT 5 clients.
+	// Address at which clients reach this node, such as `mqtt1.example.org:8883`. A node that is drained gives it to
+	// its MQTT 5 clients.
 	PublicAddress string `key:"public_address,restart"`
 	// File from `myelin cluster secret`, the same on all nodes. They derive their TLS certificates from it.
 	SecretFile string `key:"secret_file,restart,file"`

@@ -5,9 +5,8 @@
 // file's keys, the environment variables, the flags and docs/reference/configuration.md all come from that. Flags
 // override the environment, which overrides the file.
 //
-// The package does not know what the settings do: package daemon hands them to
-// the broker. It starts no goroutine and reads nothing but the file that it is
-// given. Start reading at Load.
+// The package does not know what the settings do: package daemon hands them to the broker. It starts no goroutine and
+// reads nothing but the file that it is given. Start reading at Load.
 package config
 
 import "time"

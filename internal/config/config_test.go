@@ -14,10 +14,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the expected reports and docs/reference/configuration.md anew; read the diff before you commit it")
+var rewrite = flag.Bool("rewrite", false,
+	"write the expected reports and docs/reference/configuration.md anew; read the diff before you commit it")
 
-// TestInvalidFiles reads each testdata/invalid-*.yaml and compares the whole
-// report with the .want beside it.
+// TestInvalidFiles reads each testdata/invalid-*.yaml and compares the whole report with the .want beside it.
 func TestInvalidFiles(t *testing.T) {
 	files, err := filepath.Glob("testdata/invalid-*.yaml")
 	if err != nil || len(files) < 10 {
@@ -155,8 +155,8 @@ func TestKeyNames(t *testing.T) {
 	}
 }
 
-// TestEachKeyFromEachSource sets every key to something else than its default
-// from the file, the environment and a flag in turn.
+// TestEachKeyFromEachSource sets every key to something else than its default from the file, the environment and a flag
+// in turn.
 func TestEachKeyFromEachSource(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const file = "myelin.yaml"
@@ -325,7 +325,11 @@ listeners:
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
-	want := []Listener{{URL: "tcp://:1883"}, {URL: "tcp://:1884", Access: &Access{Allow: []string{"10.0.0.0/8", "2001:db8::/32"}, Rate: 100, RatePerAddr: 5}}}
+	want := []Listener{
+		{URL: "tcp://:1883"}, {
+			URL: "tcp://:1884", Access: &Access{Allow: []string{"10.0.0.0/8", "2001:db8::/32"}, Rate: 100, RatePerAddr: 5},
+		},
+	}
 	if d := cmp.Diff(want, got.Listeners); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
@@ -381,7 +385,10 @@ listeners:
 	}
 	want := []Listener{{URL: "tcp://:1883"}, {
 		URL: "unix:///tmp/s", Socket: &Socket{Mode: "0660", Owner: "root:users"},
-		Quotas: &Quotas{Client: Rates{MessagesIn: 10}, Over: "disconnect", ClientLimits: ClientLimits{MaxSubscriptions: 5, MaxKeepAlive: 2 * time.Minute}},
+		Quotas: &Quotas{
+			Client: Rates{MessagesIn: 10}, Over: "disconnect",
+			ClientLimits: ClientLimits{MaxSubscriptions: 5, MaxKeepAlive: 2 * time.Minute},
+		},
 	}}
 	if d := cmp.Diff(want, got.Listeners); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
@@ -410,15 +417,22 @@ listeners:
 func TestInvalidQuotas(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "m.yaml")
 	for text, want := range map[string]string{
-		"quotas:\n  max_packet_size: 32MiB":                                                            "m.yaml:2: quotas.max_packet_size: 32MiB has no effect, because limits.max_packet_size is 16MiB",
-		"quotas:\n  max_packet_size: 5":                                                                "m.yaml:2: quotas.max_packet_size: 5 is too little",
-		"limits:\n  topic_alias_maximum: 0\nquotas:\n  topic_alias_maximum: 3":                         "m.yaml:4: quotas.topic_alias_maximum: 3 has no effect, because limits.topic_alias_maximum is 0",
-		"limits:\n  max_keep_alive: 1m\nquotas:\n  users:\n    a:\n      max_keep_alive: 2m":           "m.yaml:6: quotas.max_keep_alive: 2m has no effect, because limits.max_keep_alive is 1m",
-		"listeners:\n  - url: tcp://:0\n    quotas:\n      max_will_size: 0\n      max_inflight: 5000": "m.yaml:5: quotas.max_inflight: 5000 has no effect, because limits.max_inflight is 1024",
-		"quotas:\n  users:\n    a:\n      listener_bytes_in: 3":                                        "m.yaml:4: listener_bytes_in is not for users or roles",
-		"quotas:\n  users:\n    '':\n      max_inflight: 3":                                            "m.yaml:3: section quotas: a user or role without a name",
-		"quotas:\n  roles:\n    a:\n      max_inflight: 3":                                             "m.yaml:3: section quotas: there is no role \"a\", as there are no access rules",
-		"quotas:\n  max_subscriptions: 100000\n  max_session_expiry: 720h\n  max_packet_size: 1MiB":    "",
+		"quotas:\n  max_packet_size: 32MiB": "m.yaml:2: quotas.max_packet_size: 32MiB has no effect," +
+			" because limits.max_packet_size is 16MiB",
+		"quotas:\n  max_packet_size: 5": "m.yaml:2: quotas.max_packet_size: 5 is too little",
+		"limits:\n  topic_alias_maximum: 0\nquotas:\n" +
+			"  topic_alias_maximum: 3": "m.yaml:4: quotas.topic_alias_maximum: 3 has no effect, because limits.topic_alias_maximum is 0",
+		"limits:\n  max_keep_alive: 1m\nquotas:\n  users:\n    a:\n" +
+			"      max_keep_alive: 2m": "m.yaml:6: quotas.max_keep_alive: 2m has no effect, because limits.max_keep_alive is 1m",
+		"listeners:\n  - url: tcp://:0\n    quotas:\n      max_will_size: 0\n" +
+			"      max_inflight: 5000": "m.yaml:5: quotas.max_inflight: 5000 has no effect, because limits.max_inflight is 1024",
+		"quotas:\n  users:\n    a:\n" +
+			"      listener_bytes_in: 3": "m.yaml:4: listener_bytes_in is not for users or roles",
+		"quotas:\n  users:\n    '':\n      max_inflight: 3": "m.yaml:3: section " +
+			"quotas: a user or role without a name",
+		"quotas:\n  roles:\n    a:\n      max_inflight: 3": "m.yaml:3: section " +
+			"quotas: there is no role \"a\", as there are no access rules",
+		"quotas:\n  max_subscriptions: 100000\n  max_session_expiry: 720h\n  max_packet_size: 1MiB": "",
 	} {
 		write(t, file, text+"\n")
 		_, faults := Load(file, nil, nil)
@@ -491,7 +505,10 @@ func TestAllSourcesReportTogether(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "m.yaml", "loops: many\nlisteners:\n  - url: tcp://127.0.0.1:1\n")
 	_, faults := Load("m.yaml",
-		[]string{"MYELIN_QEUE_POLICY=refuse", "MYELIN_CONFIG=m.yaml", "MYELIN_SERVICE_HOST=10.0.0.1", "MYELIN_PORT_1883_TCP=x", "MYELIN_IO=epoll"},
+		[]string{
+			"MYELIN_QEUE_POLICY=refuse", "MYELIN_CONFIG=m.yaml", "MYELIN_SERVICE_HOST=10.0.0.1",
+			"MYELIN_PORT_1883_TCP=x", "MYELIN_IO=epoll",
+		},
 		[]Flag{{"limits-receive-maximum", "0"}, {"listen", "tcp://a:1"}, {"listen", "ws://a:1/x"}, {"loop", "1"}})
 	want := `m.yaml:1: loops: expected a whole number, got the text "many"
     write digits, such as 0
@@ -534,7 +551,8 @@ func TestFilesAsPeopleWriteThem(t *testing.T) {
 		}
 	}
 	_, faults = load("# mine\nmonitor: {self: true} # K\xFCche\n")
-	if got := report(faults); !strings.Contains(got, "myelin.yaml:2: it is not UTF-8, but probably Windows-1252") || !strings.Contains(got, "iconv") {
+	if got := report(faults); !strings.Contains(got, "myelin.yaml:2: it is not UTF-8, but probably Windows-1252") ||
+		!strings.Contains(got, "iconv") {
 		t.Error(got)
 	}
 	_, faults = load("queue: {max_messages: 'many'}\nmonitor: {self: 'yes'}\n")
@@ -606,8 +624,10 @@ func TestURLs(t *testing.T) {
 		}
 	}
 	for _, bad := range []string{
-		"", "127.0.0.1:1883", "1883", "tcp://127.0.0.1", "tcp://127.0.0.1:", "tcp://h:70000", "tcp://h:1/x", "tcp://u@h:1", "ws://h:1?x=1", "ws://h",
-		"unix://run/x", "unix:///", "unix://", "mqtt://h:1883", "mqtts://h:1", "ssl://h:1", "wss://h", "tls://h:1/x", "http://h:1", "tcp://h:x", "tcp://[::1:1883", "tcp:// h:1",
+		"", "127.0.0.1:1883", "1883", "tcp://127.0.0.1", "tcp://127.0.0.1:", "tcp://h:70000",
+		"tcp://h:1/x", "tcp://u@h:1", "ws://h:1?x=1", "ws://h",
+		"unix://run/x", "unix:///", "unix://", "mqtt://h:1883", "mqtts://h:1", "ssl://h:1", "wss://h",
+		"tls://h:1/x", "http://h:1", "tcp://h:x", "tcp://[::1:1883", "tcp:// h:1",
 	} {
 		if what, hint := checkURL(bad); what == "" || hint == "" {
 			t.Errorf("%q: %q, %q", bad, what, hint)

@@ -19,8 +19,8 @@ import (
 // maxFile is the largest size of a configuration file, in MiB.
 const maxFile = 1
 
-// readFile reads the settings of a YAML file. It walks the file's nodes and not a decoded struct, so that one fault does
-// not hide the next.
+// readFile reads the settings of a YAML file. It walks the file's nodes and not a decoded struct, so that one fault
+// does not hide the next.
 func (l *loader) readFile(name string) {
 	root := l.document(name)
 	if root != nil {

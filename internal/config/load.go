@@ -194,8 +194,7 @@ func (l *loader) checkListeners() {
 	}
 }
 
-// Changed names the keys that differ between two configurations, for all listeners or
-// for one.
+// Changed names the keys that differ between two configurations, for all listeners or for one.
 func Changed(a, b Config) []string {
 	var names []string
 	for _, k := range Keys() {

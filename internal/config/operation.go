@@ -24,15 +24,15 @@ type HTTP struct {
 	// `tokens` in the `data` directory, if it exists.
 	Tokens string `key:"tokens,restart,file"`
 	// What other machines may read without a token: `health`: /healthz and /readyz, for load balancers; `metrics`:
-	// /metrics, for Prometheus; `status`: /status, the public status page with its badges. None: nothing. On this machine
-	// none of them needs a token.
+	// /metrics, for Prometheus; `status`: /status, the public status page with its badges. None: nothing. On this
+	// machine none of them needs a token.
 	Open []string `key:"open,restart" words:"health metrics status"`
 }
 
 // Tracing says where the broker sends traces of messages.
 type Tracing struct {
-	// Address of an OpenTelemetry collector that accepts OTLP over HTTP, such as `http://localhost:4318`. It gets spans for
-	// the messages whose user property `traceparent` asks for it, see docs/wire.md. Empty: none.
+	// Address of an OpenTelemetry collector that accepts OTLP over HTTP, such as `http://localhost:4318`. It gets spans
+	// for the messages whose user property `traceparent` asks for it, see docs/wire.md. Empty: none.
 	URL string `key:"url,restart" check:"web"`
 }
 

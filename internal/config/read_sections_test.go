@@ -47,7 +47,9 @@ func TestReadSections(t *testing.T) {
 	f("- a\n", nil, "1: the file: expected keys with values, got a list")
 	f("all:\n  a: 1\n  a: 2\n", []Entry{{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}}, {At: Fault{Line: 3}, Section: "all", Key: "a", Values: []string{"2"}}},
 		`3: "a" appears twice`)
-	f("all:\n  a: &x 1\n  b: *x\n", []Entry{{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}}},
+	f("all:\n  a: &x 1\n  b: *x\n", []Entry{
+		{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}},
+	},
 		"3: b: expected a value, got an alias, *x")
 
 	write(t, name, "all: [\n")

@@ -27,7 +27,8 @@ func serveWith(t *testing.T, ctx context.Context, args ...string) (url string, e
 	var log logged
 	code := make(chan error, 1)
 	go func() {
-		code <- run(stop, &log, nil, append([]string{"--durability", "memory", "--listen", "tcp://127.0.0.1:0", "--http-listen", "off"}, args...)...)
+		code <- run(stop, &log, nil,
+			append([]string{"--durability", "memory", "--listen", "tcp://127.0.0.1:0", "--http-listen", "off"}, args...)...)
 	}()
 	return log.await(t, `msg=listening url=(tcp://[0-9.:]+)`), func() {
 		cancel()
@@ -46,7 +47,8 @@ func TestServeService(t *testing.T) {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
-		fmt.Fprintf(w, `{"allow": %v, "username": "%s!", "rules": [{"allow": "publish", "topics": ["%%u/#"]}]}`, q.Password == "right", q.Username)
+		fmt.Fprintf(w, `{"allow": %v, "username": "%s!", "rules": [{"allow": "publish", "topics": ["%%u/#"]}]}`,
+			q.Password == "right", q.Username)
 	}))
 	defer web.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -129,7 +131,8 @@ func TestServeRevokes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	edit(auth.Change{User: "ada", Password: []byte("secret"), Hash: auth.SHA512}, auth.Change{User: "eve", Password: []byte("secret"), Hash: auth.SHA512})
+	edit(auth.Change{User: "ada", Password: []byte("secret"), Hash: auth.SHA512},
+		auth.Change{User: "eve", Password: []byte("secret"), Hash: auth.SHA512})
 	url, end := serveWith(t, ctx, "--authentication-methods", "password_file", "--authentication-password-file", file)
 	defer end()
 	dial := func(user string) *client.Client {

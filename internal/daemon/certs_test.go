@@ -71,8 +71,10 @@ func serveTLS(t *testing.T, io string) {
 	ca, other := pki.New(dir, "ca"), pki.New(dir, "other")
 	server := ca.Server("localhost", "127.0.0.1")
 	file := filepath.Join(dir, "myelin.yaml")
-	text := "durability: memory\nio: " + io + "\ntls:\n  cert: [" + server.Cert + "]\n  key: [" + server.Key + "]\n  client_ca: " + ca.File +
-		"\n  client_certs: required\n  username_from: cn\n  reload: 1s\nlisteners:\n  - url: tls://127.0.0.1:0\n  - url: wss://127.0.0.1:0/mqtt\n"
+	text := "durability: memory\nio: " + io + "\ntls:\n  cert: [" + server.Cert + "]\n  key: [" +
+		server.Key + "]\n  client_ca: " + ca.File +
+		"\n  client_certs: required\n  username_from: cn\n  reload: 1s\nlisteners:\n  - url: tls://127.0.0.1:0\n" +
+		"  - url: wss://127.0.0.1:0/mqtt\n"
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

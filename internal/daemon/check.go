@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
-// Check finds every fault of a configuration and of the files that it names. The start, a reload and `myelin config check` all
-// use it.
+// Check finds every fault of a configuration and of the files that it names. The start, a reload and `myelin config
+// check` all use it.
 func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	var faults []error
 	add := func(err error) { faults = append(faults, err) }

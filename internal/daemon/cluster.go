@@ -123,7 +123,8 @@ func (n network) Roles() map[string]string {
 	return roles
 }
 
-// sharedSettings returns what should be the same on all nodes. For users, access rules and probes it is a hash of their files.
+// sharedSettings returns what should be the same on all nodes. For users, access rules and probes it is a hash of their
+// files.
 func (d *daemon) sharedSettings() map[string]string {
 	all := map[string]string{}
 	for _, s := range d.settings() {

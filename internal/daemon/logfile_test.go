@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// TestLogFile: after the file was moved away and opened again, new lines are in a new file. A file that cannot be opened changes nothing.
+// TestLogFile: after the file was moved away and opened again, new lines are in a new file. A file that cannot be
+// opened changes nothing.
 func TestLogFile(t *testing.T) {
 	dir := t.TempDir()
 	name := filepath.Join(dir, "log", "myelin.log")

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// limitMemory sets the memory limit of the garbage collector to limits.memory, or to nine tenths of what the control group
-// allows. The broker uses the same limit. GOMEMLIMIT overrides both.
+// limitMemory sets the memory limit of the garbage collector to limits.memory, or to nine tenths of what the control
+// group allows. The broker uses the same limit. GOMEMLIMIT overrides both.
 func limitMemory(c config.Config, env []string, root fs.FS) (undo func()) {
 	most := int64(c.Limits.Memory)
 	if most == 0 {

@@ -19,7 +19,8 @@ func TestGroupMemory(t *testing.T) {
 		"container": {fstest.MapFS{"proc/self/cgroup": file("0::/\n"), "sys/fs/cgroup/memory.max": file("1000\n")}, 1000},
 		"no limit":  {fstest.MapFS{"proc/self/cgroup": file("0::/a\n"), "sys/fs/cgroup/a/memory.max": file("max\n")}, 0},
 		"unit of a slice": {fstest.MapFS{
-			"proc/self/cgroup": file("0::/s.slice/m.service\n"), "sys/fs/cgroup/s.slice/m.service/memory.max": file("3000\n"), "sys/fs/cgroup/s.slice/memory.max": file("2000\n"),
+			"proc/self/cgroup": file("0::/s.slice/m.service\n"), "sys/fs/cgroup/s.slice/m.service/memory.max": file("3000\n"),
+			"sys/fs/cgroup/s.slice/memory.max": file("2000\n"),
 		}, 2000},
 		"version 1": {fstest.MapFS{
 			"proc/self/cgroup": file("5:cpu,cpuacct:/x\n4:memory:/x\n"), "sys/fs/cgroup/memory/x/memory.limit_in_bytes": file("4000\n"),

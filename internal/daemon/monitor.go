@@ -139,7 +139,8 @@ func (x *monitoring) reload() {
 	x.apply(c)
 }
 
-// replace gives the monitor beside a broker a new configuration. A monitor that is still starting applies it afterwards.
+// replace gives the monitor beside a broker a new configuration. A monitor that is still starting applies it
+// afterwards.
 func (x *monitoring) replace(c *monitor.Config) {
 	select {
 	case <-x.updates: // an older one that it has not come to

@@ -11,12 +11,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 )
 
-// monitorWeb is the address of the HTTP server of a monitor without a broker. It differs from webDefault, so that both can
-// run on one machine.
+// monitorWeb is the address of the HTTP server of a monitor without a broker. It differs from webDefault, so that both
+// can run on one machine.
 const monitorWeb = "127.0.0.1:8091"
 
-// openWeb starts the HTTP server of a monitor without a broker. It has the same settings, tokens and control socket as that
-// of a broker.
+// openWeb starts the HTTP server of a monitor without a broker. It has the same settings, tokens and control socket as
+// that of a broker.
 func (x *monitoring) openWeb(ctx context.Context, c *monitor.Config) (stop func(), err error) {
 	cfg := webOf(c)
 	x.web = c.HTTP

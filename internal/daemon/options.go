@@ -13,8 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// options translates a configuration. Most fields of broker.Options name their setting in a tag; only those that need more
-// than a copy appear here. The caller adds what does not come from a file.
+// options translates a configuration. Most fields of broker.Options name their setting in a tag; only those that need
+// more than a copy appear here. The caller adds what does not come from a file.
 func options(c config.Config) broker.Options {
 	o := broker.Options{
 		RefuseEmptyClientID: !c.AllowEmptyClientID,

@@ -13,16 +13,21 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// own are the keys that this package acts on itself; the scripts of cmd/myelin
-// show what they do.
-var own = []string{"pprof", "tracing.url", "log.level", "log.file", "log.format", "authorization.policy", "authorization.format", "authorization.subscribe"}
-
-func isOwn(k config.Key) bool {
-	return slices.Contains(own, k.Name) || strings.HasPrefix(k.Name, "tls.") || strings.HasPrefix(k.Name, "authentication.") || strings.HasPrefix(k.Name, "jwt.") || strings.HasPrefix(k.Name, "auth_http.") || strings.HasPrefix(k.Name, "http.") || strings.HasPrefix(k.Name, "acme.") || strings.HasPrefix(k.Name, "monitor.") || strings.HasPrefix(k.Name, "cluster.") || strings.HasPrefix(k.Name, "leaf.")
+// own are the keys that this package acts on itself; the scripts of cmd/myelin show what they do.
+var own = []string{
+	"pprof", "tracing.url", "log.level", "log.file", "log.format", "authorization.policy",
+	"authorization.format", "authorization.subscribe",
 }
 
-// TestEveryKeyHasAnEffect: each setting, changed alone, changes the broker's
-// options, or is one that this package acts on.
+func isOwn(k config.Key) bool {
+	return slices.Contains(own, k.Name) || strings.HasPrefix(k.Name, "tls.") ||
+		strings.HasPrefix(k.Name, "authentication.") || strings.HasPrefix(k.Name, "jwt.") ||
+		strings.HasPrefix(k.Name, "auth_http.") || strings.HasPrefix(k.Name, "http.") || strings.HasPrefix(k.Name, "acme.") ||
+		strings.HasPrefix(k.Name, "monitor.") || strings.HasPrefix(k.Name, "cluster.") || strings.HasPrefix(k.Name, "leaf.")
+}
+
+// TestEveryKeyHasAnEffect: each setting, changed alone, changes the broker's options, or is one that this package acts
+// on.
 func TestEveryKeyHasAnEffect(t *testing.T) {
 	before := options(config.Default())
 	for _, k := range config.Keys() {

@@ -129,22 +129,28 @@ func TestReloadIsAtomic(t *testing.T) {
 		better   string            // sections in place of those with the fault
 		fault    string            // in the log
 	}{
-		"password file missing":    {sections: password, mended: map[string]string{"users": ""}, fault: "users: "},
-		"password file unreadable": {sections: password, files: map[string]string{"users": "dir"}, mended: map[string]string{"users": ""}, fault: "users: "},
-		"password file empty":      {sections: password, files: map[string]string{"users": "\n"}, mended: map[string]string{"users": ""}, fault: "users: "},
-		"not YAML":                 {sections: password + "log: {level\n", better: password, fault: "not valid YAML"},
-		"unknown key":              {sections: password + "colour: blue\n", better: password, fault: "colour"},
-		"out of range":             {sections: password + "queue: {max_messages: -5}\n", better: password, fault: "max_messages"},
+		"password file missing": {sections: password, mended: map[string]string{"users": ""}, fault: "users: "},
+		"password file unreadable": {
+			sections: password, files: map[string]string{"users": "dir"}, mended: map[string]string{"users": ""}, fault: "users: ",
+		},
+		"password file empty": {
+			sections: password, files: map[string]string{"users": "\n"}, mended: map[string]string{"users": ""}, fault: "users: ",
+		},
+		"not YAML":     {sections: password + "log: {level\n", better: password, fault: "not valid YAML"},
+		"unknown key":  {sections: password + "colour: blue\n", better: password, fault: "colour"},
+		"out of range": {sections: password + "queue: {max_messages: -5}\n", better: password, fault: "max_messages"},
 		"quota": {
 			sections: password + "quotas: {client_messages_in: plenty}\n", better: password, fault: "client_messages_in",
 		},
 		"quota of no role": {
 			sections: password + "authorization: {policy: rules.yaml}\nquotas: {roles: {none: {client_messages_in: 5}}}\n",
-			files:    map[string]string{"rules.yaml": "rules: [{allow: both, topics: '#'}]\n"}, better: password, fault: "quotas.roles.none",
+			files:    map[string]string{"rules.yaml": "rules: [{allow: both, topics: '#'}]\n"},
+			better:   password, fault: "quotas.roles.none",
 		},
 		"rules": {
-			sections: password + "authorization: {policy: rules.yaml}\n", files: map[string]string{"rules.yaml": "rules: [{topics: '#'}]\n"},
-			mended: map[string]string{"rules.yaml": "rules: [{allow: both, topics: '#'}]\n"}, fault: "rules.yaml:1: ",
+			sections: password + "authorization: {policy: rules.yaml}\n",
+			files:    map[string]string{"rules.yaml": "rules: [{topics: '#'}]\n"},
+			mended:   map[string]string{"rules.yaml": "rules: [{allow: both, topics: '#'}]\n"}, fault: "rules.yaml:1: ",
 		},
 		"certificate": {
 			sections: password + "tls: {cert: none.crt}\n", better: password + "CERTIFICATE", fault: "none.crt: ",
@@ -154,16 +160,18 @@ func TestReloadIsAtomic(t *testing.T) {
 			mended:   map[string]string{"none.key": "an-example-secret-of-more-than-32-bytes"}, fault: "none.key: ",
 		},
 		"token of the service": {
-			sections: "authentication: {methods: [password_file, http], password_file: users}\nauth_http: {url: 'http://127.0.0.1:1/', token_file: none.token}\n",
-			mended:   map[string]string{"none.token": "x"}, fault: "none.token: ",
+			sections: "authentication: {methods: [password_file, http], password_file: users}\n" +
+				"auth_http: {url: 'http://127.0.0.1:1/', token_file: none.token}\n",
+			mended: map[string]string{"none.token": "x"}, fault: "none.token: ",
 		},
 		"tokens of the API": {
 			sections: password + "http: {listen: off, tokens: api.tokens}\n", files: map[string]string{"api.tokens": "ann:queen\n"},
 			mended: map[string]string{"api.tokens": "# none\n"}, fault: "api.tokens:1: ",
 		},
 		"monitor": {
-			sections: password + "monitor: {config: monitor.yaml}\n", files: map[string]string{"monitor.yaml": "probes: [{name: x, target: 'nowhere://x'}]\n"},
-			mended: map[string]string{"monitor.yaml": "probes: [{name: x, target: 'unix://none.sock'}]\n"}, fault: "monitor.yaml:1: ",
+			sections: password + "monitor: {config: monitor.yaml}\n",
+			files:    map[string]string{"monitor.yaml": "probes: [{name: x, target: 'nowhere://x'}]\n"},
+			mended:   map[string]string{"monitor.yaml": "probes: [{name: x, target: 'unix://none.sock'}]\n"}, fault: "monitor.yaml:1: ",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

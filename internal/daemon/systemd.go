@@ -69,8 +69,8 @@ func (d *daemon) status() string {
 	return text
 }
 
-// takeSockets gives the listeners the sockets that systemd has opened for them: by
-// the name that a listener has in `systemd`, else by its address.
+// takeSockets gives the listeners the sockets that systemd has opened for them: by the name that a listener has in
+// `systemd`, else by its address.
 func takeSockets(to []broker.Listener, c config.Config, env []string) error {
 	sockets, err := systemd.Sockets(config.Getenv(env), os.Getpid())
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestTracing sends a message with a traceparent, and expects spans for the broker and for the subscriber. Other messages
-// have none.
+// TestTracing sends a message with a traceparent, and expects spans for the broker and for the subscriber. Other
+// messages have none.
 func TestTracing(t *testing.T) {
 	type span struct{ TraceID, SpanID, ParentSpanID, Name string }
 	spans := make(chan span, 10)

@@ -109,7 +109,9 @@ func TestSchemes(t *testing.T) {
 func exchange(t *testing.T, conn net.Conn) {
 	t.Helper()
 	var want []byte
-	sizes := []int{1, 2, 125, 126, 127, 4000, keptBuf - 14, keptBuf - 13, 4096, 65535, maxFrame, maxFrame + 1, 2 * maxFrame, 3 << 20, 5, 70_000, 10}
+	sizes := []int{
+		1, 2, 125, 126, 127, 4000, keptBuf - 14, keptBuf - 13, 4096, 65535, maxFrame, maxFrame + 1, 2 * maxFrame, 3 << 20, 5, 70_000, 10,
+	}
 	for i, n := range sizes {
 		want = append(want, bytes.Repeat([]byte{byte(i), 7, 9}, n/3+1)[:n]...)
 	}
@@ -190,7 +192,9 @@ func TestEnded(t *testing.T) {
 	ln := serve(t, listen(t, "tcp", "127.0.0.1:0"), silent)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	for _, s := range []string{"mqtt://" + ln.Addr().String(), "mqtt://localhost:" + port(ln), "ws://" + ln.Addr().String(), "unix:///none"} {
+	for _, s := range []string{
+		"mqtt://" + ln.Addr().String(), "mqtt://localhost:" + port(ln), "ws://" + ln.Addr().String(), "unix:///none",
+	} {
 		if conn, err := parse(t, s).Dial(ctx, Options{}); !errors.Is(err, context.Canceled) {
 			t.Errorf("%s: %v, %v", s, conn, err)
 		}
@@ -207,7 +211,9 @@ func TestOwnDial(t *testing.T) {
 			asked.Host, asked.Port = "far.invalid", "7"
 		}
 		var phases []Phase
-		o := Options{TLS: &tls.Config{RootCAs: a.pool(), ServerName: "localhost"}, Phase: func(e Event) { phases = append(phases, e.Phase) }}
+		o := Options{
+			TLS: &tls.Config{RootCAs: a.pool(), ServerName: "localhost"}, Phase: func(e Event) { phases = append(phases, e.Phase) },
+		}
 		o.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			want := "far.invalid:7"
 			if scheme == "unix" {
@@ -231,7 +237,8 @@ func TestOwnDial(t *testing.T) {
 
 		o.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, refused }
 		_, err = asked.Dial(testContext(t), o)
-		if e, ok := errors.AsType[*Error](err); !ok || e.Phase != TCP || !errors.Is(err, refused) || !strings.HasSuffix(e.Error(), ": no such route") {
+		if e, ok := errors.AsType[*Error](err); !ok || e.Phase != TCP || !errors.Is(err, refused) ||
+			!strings.HasSuffix(e.Error(), ": no such route") {
 			t.Errorf("%s: %v", scheme, err)
 		}
 	}

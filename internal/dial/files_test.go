@@ -34,8 +34,12 @@ func newStore(t *testing.T) *store {
 	t.Helper()
 	s := &store{folder: t.TempDir(), a: newAuthority(t, "test authority")}
 	s.between = &authority{key: newKey(t)}
-	s.between.cert = s.a.sign(t, &x509.Certificate{Subject: pkix.Name{CommonName: "between"}, IsCA: true, BasicConstraintsValid: true}, s.between.key)
-	s.own = s.between.issue(t, &x509.Certificate{Subject: pkix.Name{CommonName: "client"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	s.between.cert = s.a.sign(t, &x509.Certificate{
+		Subject: pkix.Name{CommonName: "between"}, IsCA: true, BasicConstraintsValid: true,
+	}, s.between.key)
+	s.own = s.between.issue(t, &x509.Certificate{
+		Subject: pkix.Name{CommonName: "client"}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	})
 	s.ca = write(t, s.folder, "ca.pem", "a comment\n"+certPEM(s.a.cert))
 	s.cert = write(t, s.folder, "cert.pem", certPEM(s.own.Leaf, s.between.cert))
 	s.key = write(t, s.folder, "key.pem", keyPEM(t, s.own.PrivateKey))
@@ -52,7 +56,10 @@ func newStore(t *testing.T) *store {
 // TestClientCertificate presents the certificate to a server that requires it.
 func TestClientCertificate(t *testing.T) {
 	s := newStore(t)
-	server := &tls.Config{Certificates: []tls.Certificate{s.a.server(t)}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: s.a.pool(), NextProtos: []string{"other", "mqtt"}}
+	server := &tls.Config{
+		Certificates: []tls.Certificate{s.a.server(t)}, ClientAuth: tls.RequireAndVerifyClientCert,
+		ClientCAs: s.a.pool(), NextProtos: []string{"other", "mqtt"},
+	}
 	address := secure(t, server)
 	f := func(name string, files TLSFiles) {
 		t.Helper()
@@ -106,7 +113,8 @@ func TestAuthorities(t *testing.T) {
 		}
 		f("folder with a link", "true", other)
 	}
-	if c, err := LoadTLS(TLSFiles{}); err != nil || c.RootCAs != nil || c.InsecureSkipVerify || c.MinVersion != tls.VersionTLS12 || c.MaxVersion != 0 {
+	if c, err := LoadTLS(TLSFiles{}); err != nil || c.RootCAs != nil || c.InsecureSkipVerify ||
+		c.MinVersion != tls.VersionTLS12 || c.MaxVersion != 0 {
 		t.Errorf("nothing: %+v, %v", c, err)
 	}
 }
@@ -126,8 +134,11 @@ func TestLoadTLSErrors(t *testing.T) {
 	none := filepath.Join(s.folder, "none.pem")
 	f("no CA file", TLSFiles{CAs: []string{none}}, "read CA certificate "+none+": ", "path")
 	f("no certificate", TLSFiles{CAs: []string{s.key}}, s.key+": the file contains no certificate", "BEGIN CERTIFICATE")
-	f("no certificate at all", TLSFiles{CAs: []string{write(t, s.folder, "text", "hello")}}, "the file contains no certificate", "BEGIN CERTIFICATE")
-	f("broken certificate", TLSFiles{CAs: []string{write(t, s.folder, "broken", certPEM(s.a.cert)+"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")}}, "certificate 2 in the file: x509", "")
+	f("no certificate at all", TLSFiles{CAs: []string{write(t, s.folder, "text", "hello")}},
+		"the file contains no certificate", "BEGIN CERTIFICATE")
+	f("broken certificate", TLSFiles{
+		CAs: []string{write(t, s.folder, "broken", certPEM(s.a.cert)+"-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")},
+	}, "certificate 2 in the file: x509", "")
 	f("empty folder", TLSFiles{CAs: []string{t.TempDir()}}, "no file in the folder contains a certificate", "")
 	f("endless", TLSFiles{CAs: []string{write(t, s.folder, "long", strings.Repeat("x", maxFile+1))}}, "larger than 4 MiB", "")
 
@@ -136,16 +147,23 @@ func TestLoadTLSErrors(t *testing.T) {
 	f("key alone", TLSFiles{Key: s.key}, "without a client certificate", "")
 	f("cert alone", TLSFiles{Cert: s.cert}, s.cert+": the file contains no PEM key", "BEGIN PRIVATE KEY")
 	f("swapped", TLSFiles{Cert: s.key, Key: s.cert}, "the file contains no PEM certificate", "")
-	f("DER", TLSFiles{Cert: write(t, s.folder, "c.der", string(s.own.Leaf.Raw)), Key: s.key}, "the file contains no PEM certificate", "openssl x509 -inform der")
+	f("DER", TLSFiles{Cert: write(t, s.folder, "c.der", string(s.own.Leaf.Raw)), Key: s.key},
+		"the file contains no PEM certificate", "openssl x509 -inform der")
 	f("other key", TLSFiles{Cert: s.cert, Key: s.otherKey}, "private key does not match", "another certificate")
 	block := func(kind string, headers map[string]string) string {
 		b := string(pem.EncodeToMemory(&pem.Block{Type: kind, Headers: headers, Bytes: []byte("x")}))
 		return write(t, s.folder, "block", b)
 	}
-	f("encrypted", TLSFiles{Cert: s.cert, Key: block("ENCRYPTED PRIVATE KEY", nil)}, "block: the file is encrypted and no password is given", "give the password")
-	f("encrypted in another way", TLSFiles{Cert: s.cert, Key: block("ENCRYPTED PRIVATE KEY", nil), Password: "x"}, "block: cannot decrypt the key", "openssl pkey -in")
-	f("encrypted with another password", TLSFiles{Cert: s.cert, Key: write(t, s.folder, "enc.key", encryptedKey(t, s, "right")), Password: "x"}, "enc.key: wrong password", "give the password")
-	f("encrypted as of old", TLSFiles{Cert: s.cert, Key: block("RSA PRIVATE KEY", map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "x"})}, "the file is encrypted", "give the password")
+	f("encrypted", TLSFiles{Cert: s.cert, Key: block("ENCRYPTED PRIVATE KEY", nil)},
+		"block: the file is encrypted and no password is given", "give the password")
+	f("encrypted in another way", TLSFiles{Cert: s.cert, Key: block("ENCRYPTED PRIVATE KEY", nil), Password: "x"},
+		"block: cannot decrypt the key", "openssl pkey -in")
+	f("encrypted with another password", TLSFiles{
+		Cert: s.cert, Key: write(t, s.folder, "enc.key", encryptedKey(t, s, "right")), Password: "x",
+	}, "enc.key: wrong password", "give the password")
+	f("encrypted as of old", TLSFiles{
+		Cert: s.cert, Key: block("RSA PRIVATE KEY", map[string]string{"Proc-Type": "4,ENCRYPTED", "DEK-Info": "x"}),
+	}, "the file is encrypted", "give the password")
 	f("ssh", TLSFiles{Cert: s.cert, Key: block("OPENSSH PRIVATE KEY", nil)}, "OpenSSH", "TLS needs")
 	f("broken key", TLSFiles{Cert: s.cert, Key: block("PRIVATE KEY", nil)}, "failed to parse private key", "")
 

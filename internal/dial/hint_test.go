@@ -35,7 +35,8 @@ func TestHint(t *testing.T) {
 	}
 	of := func(p Phase, err error) error { return &Error{Phase: p, Address: "h:1", Err: err} }
 
-	f(of(DNS, &net.DNSError{Err: "no such host", Name: "h", Server: "9.9.9.9:53", IsNotFound: true}), "look up h:1: no such host (according to 9.9.9.9:53)", "nslookup h")
+	f(of(DNS, &net.DNSError{Err: "no such host", Name: "h", Server: "9.9.9.9:53", IsNotFound: true}),
+		"look up h:1: no such host (according to 9.9.9.9:53)", "nslookup h")
 	f(of(DNS, &net.DNSError{Err: "server misbehaving", Name: "h", IsTemporary: true}), "look up h:1: server misbehaving", "name server")
 	f(of(DNS, context.DeadlineExceeded), "look up h:1: timed out", "name server")
 	f(of(DNS, errors.New("x")), "look up h:1: x", "")
@@ -138,7 +139,8 @@ func TestNotMQTT(t *testing.T) {
 	f("", "bad packet", "")
 	f("\x15", "bad packet", "")
 	f("\x15\x03\x03\x00\x02", "the server expects TLS on this port: bad packet", "use mqtts:// instead of mqtt://")
-	f("HTTP/1.1 400 Bad Request", "the server speaks HTTP on this port: bad packet", "use ws:// instead of mqtt://, or wss:// instead of mqtts://")
+	f("HTTP/1.1 400 Bad Request", "the server speaks HTTP on this port: bad packet",
+		"use ws:// instead of mqtt://, or wss:// instead of mqtts://")
 	f("HTTP", "bad packet", "")
 }
 

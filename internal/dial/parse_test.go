@@ -40,7 +40,8 @@ func TestParse(t *testing.T) {
 	f("mqtt://u:@h", Target{Scheme: "tcp", Host: "h", Port: "1883", User: "u", HasPassword: true})
 	f("mqtt://:p@h", Target{Scheme: "tcp", Host: "h", Port: "1883", Password: "p", HasPassword: true})
 	f("mqtt://@h", Target{Scheme: "tcp", Host: "h", Port: "1883"})
-	f("mqtt://a%40b:c%3A%2F%00%FF+@h:5", Target{Scheme: "tcp", Host: "h", Port: "5", User: "a@b", Password: "c:/\x00\xFF+", HasPassword: true})
+	f("mqtt://a%40b:c%3A%2F%00%FF+@h:5",
+		Target{Scheme: "tcp", Host: "h", Port: "5", User: "a@b", Password: "c:/\x00\xFF+", HasPassword: true})
 	f("mqtt://a@b:c:d@e@h", Target{Scheme: "tcp", Host: "h", Port: "1883", User: "a@b", Password: "c:d@e", HasPassword: true})
 	f("mqtts://ü:ß@h", Target{Scheme: "tls", Host: "h", Port: "8883", User: "ü", Password: "ß", HasPassword: true})
 
@@ -131,7 +132,10 @@ func TestTargetString(t *testing.T) {
 
 // FuzzParse: whatever is read can be printed and read again.
 func FuzzParse(f *testing.F) {
-	for _, s := range []string{"localhost:1883", "mqtt://u:p@h:1", "wss://[fe80::1%25e]:1/a?b", "unix://@a@b%20/%40", "unix:/a", "::1", "ws://h?x", "mqtt://a%40:b@[::1]/"} {
+	for _, s := range []string{
+		"localhost:1883", "mqtt://u:p@h:1", "wss://[fe80::1%25e]:1/a?b", "unix://@a@b%20/%40",
+		"unix:/a", "::1", "ws://h?x", "mqtt://a%40:b@[::1]/",
+	} {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, in string) {

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// socks is a SOCKS5 proxy that wants a user name and a password, and connects
-// every name to the same address. It reports the name that it was asked for.
+// socks is a SOCKS5 proxy that wants a user name and a password, and connects every name to the same address. It
+// reports the name that it was asked for.
 func socks(t *testing.T, password, to string, asked chan<- string) net.Listener {
 	return serve(t, listen(t, "tcp", "127.0.0.1:0"), func(c net.Conn) {
 		r := bufio.NewReader(c)

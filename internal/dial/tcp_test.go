@@ -98,13 +98,18 @@ func TestRace(t *testing.T) {
 		event{"a", 0, 100 * ms, nil})
 	f("second is faster", &fakeNet{delays: map[string]time.Duration{"a": time.Hour, "b": 10 * ms}}, time.Minute, "b",
 		event{"b", 250 * ms, 260 * ms, nil}, event{"a", 0, 260 * ms, ErrSlower})
-	f("first fails", &fakeNet{delays: map[string]time.Duration{"a": 10 * ms, "b": 200 * ms}, errs: map[string]error{"a": refused}}, time.Minute, "b",
+	f("first fails", &fakeNet{
+		delays: map[string]time.Duration{"a": 10 * ms, "b": 200 * ms}, errs: map[string]error{"a": refused},
+	}, time.Minute, "b",
 		event{"a", 0, 10 * ms, refused}, event{"b", 10 * ms, 210 * ms, nil})
 	f("late success is closed", &fakeNet{delays: map[string]time.Duration{"a": 400 * ms, "b": 10 * ms}, late: true}, time.Minute, "b",
 		event{"b", 250 * ms, 260 * ms, nil}, event{"a", 0, 400 * ms, ErrSlower})
-	f("all in turn", &fakeNet{delays: map[string]time.Duration{"a": 600 * ms, "b": time.Hour, "c": time.Hour}, errs: map[string]error{"a": refused}}, time.Second,
+	f("all in turn", &fakeNet{
+		delays: map[string]time.Duration{"a": 600 * ms, "b": time.Hour, "c": time.Hour}, errs: map[string]error{"a": refused},
+	}, time.Second,
 		"connect to a: timed out",
-		event{"a", 0, 600 * ms, refused}, event{"b", 250 * ms, time.Second, context.DeadlineExceeded}, event{"c", 500 * ms, time.Second, context.DeadlineExceeded})
+		event{"a", 0, 600 * ms, refused}, event{"b", 250 * ms, time.Second, context.DeadlineExceeded},
+		event{"c", 500 * ms, time.Second, context.DeadlineExceeded})
 	f("all fail", &fakeNet{errs: map[string]error{"a": refused, "b": refused, "c": refused}}, time.Minute,
 		"connect to a: a: refused; b: refused; c: refused",
 		event{"a", 0, 0, refused}, event{"b", 0, 0, refused}, event{"c", 0, 0, refused})
@@ -119,7 +124,8 @@ func TestRaceErrors(t *testing.T) {
 	if !ok || e.Phase != TCP || e.Address != "a" || !errors.Is(err, refused) || !errors.Is(err, other) {
 		t.Errorf("%#v", err)
 	}
-	if _, err := race(t.Context(), "tcp", []string{"a"}, func(context.Context, string, string) (net.Conn, error) { return nil, nil }, nil); err == nil {
+	if _, err := race(t.Context(), "tcp", []string{"a"}, func(context.Context, string, string) (net.Conn, error) { return nil, nil },
+		nil); err == nil {
 		t.Error("a dial without a connection succeeds")
 	}
 	var many failures
@@ -214,7 +220,8 @@ func TestResolver(t *testing.T) {
 	if h := Hint(err); !strings.Contains(h, "spelled correctly") {
 		t.Errorf("hint %q", h)
 	}
-	if len(events) != 1 || events[0].Phase != DNS || events[0].Address != "broker.invalid" || events[0].Err == nil || events[0].End.Before(events[0].Begin) {
+	if len(events) != 1 || events[0].Phase != DNS || events[0].Address != "broker.invalid" ||
+		events[0].Err == nil || events[0].End.Before(events[0].Begin) {
 		t.Errorf("events %+v", events)
 	}
 

@@ -48,8 +48,8 @@ func (t Target) tlsConfig(c *tls.Config) *tls.Config {
 	return c
 }
 
-// brittleConn refuses to write after a failed write, because the TLS stream then has a gap. Otherwise
-// tls.Conn.Close would wait for a timeout to send its closing alert.
+// brittleConn refuses to write after a failed write, because the TLS stream then has a gap. Otherwise tls.Conn.Close
+// would wait for a timeout to send its closing alert.
 type brittleConn struct {
 	net.Conn
 	broken atomic.Pointer[error]

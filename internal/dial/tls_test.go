@@ -58,14 +58,17 @@ func TestCertificates(t *testing.T) {
 	f("unknown authority", other.server(t), "signed by an unknown authority", "(CA)")
 	f("other name", a.issue(t, &x509.Certificate{DNSNames: []string{"a.example", "b.example"}}),
 		"issued for a.example, b.example, not for 127.0.0.1", "server name")
-	f("other names", a.issue(t, &x509.Certificate{DNSNames: strings.Fields("a b c d e f g")}), "for a, b, c, d, e and 2 more", "server name")
-	f("common name", a.issue(t, &x509.Certificate{Subject: pkix.Name{CommonName: "127.0.0.1"}}), "the common name 127.0.0.1 is ignored", "subject alternative name")
+	f("other names", a.issue(t, &x509.Certificate{DNSNames: strings.Fields("a b c d e f g")}),
+		"for a, b, c, d, e and 2 more", "server name")
+	f("common name", a.issue(t, &x509.Certificate{Subject: pkix.Name{CommonName: "127.0.0.1"}}),
+		"the common name 127.0.0.1 is ignored", "subject alternative name")
 	f("no name", a.issue(t, &x509.Certificate{}), "no name", "subject alternative name")
 	f("expired", a.issue(t, &x509.Certificate{IPAddresses: loopback, NotBefore: time.Now().Add(-2 * day), NotAfter: time.Now().Add(-day)}),
 		"the certificate expired at "+time.Now().Add(-day).UTC().Format(time.DateOnly), "new certificate")
 	f("not yet", a.issue(t, &x509.Certificate{IPAddresses: loopback, NotBefore: time.Now().Add(day), NotAfter: time.Now().Add(2 * day)}),
 		"not valid before "+time.Now().Add(day).UTC().Format(time.DateOnly), "clock")
-	f("of a client", a.issue(t, &x509.Certificate{IPAddresses: loopback, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}), "certificate", "another certificate")
+	f("of a client", a.issue(t, &x509.Certificate{IPAddresses: loopback, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}}),
+		"certificate", "another certificate")
 }
 
 func TestTLSErrors(t *testing.T) {
@@ -84,19 +87,21 @@ func TestTLSErrors(t *testing.T) {
 		closer := serve(t, listen(t, "tcp", "127.0.0.1:0"), func(c net.Conn) { _, _ = c.Read(make([]byte, 1+9999*i)) })
 		expectDialError(t, "mqtts://"+closer.Addr().String(), trust, TLS, text, "use TLS")
 	}
-	expectDialError(t, "wss"+strings.TrimPrefix(web(t, nil, echoWeb).URL, "http"), trust, TLS, "does not use TLS", "ws:// instead of wss://")
+	expectDialError(t, "wss"+strings.TrimPrefix(web(t, nil, echoWeb).URL, "http"), trust, TLS,
+		"does not use TLS", "ws:// instead of wss://")
 
 	old := secure(t, &tls.Config{Certificates: own, MaxVersion: tls.VersionTLS11, MinVersion: tls.VersionTLS10})
 	expectDialError(t, old, trust, TLS, "protocol version", "version")
 	alpn := trust.TLS.Clone()
 	alpn.NextProtos = []string{"x"}
-	expectDialError(t, secure(t, &tls.Config{Certificates: own, NextProtos: []string{"mqtt"}}), Options{TLS: alpn}, TLS, "no application protocol", "ALPN")
+	expectDialError(t, secure(t, &tls.Config{Certificates: own, NextProtos: []string{"mqtt"}}),
+		Options{TLS: alpn}, TLS, "no application protocol", "ALPN")
 	// Below 1.3 a missing certificate ends the handshake.
-	expectDialError(t, secure(t, &tls.Config{Certificates: own, ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}), trust, TLS, "rejected by the server: handshake failure", "client certificate")
+	expectDialError(t, secure(t, &tls.Config{Certificates: own, ClientAuth: tls.RequireAnyClientCert, MaxVersion: tls.VersionTLS12}),
+		trust, TLS, "rejected by the server: handshake failure", "client certificate")
 }
 
-// TestNoClientCertificate: with TLS 1.3 the refusal comes after the handshake,
-// from the connection.
+// TestNoClientCertificate: with TLS 1.3 the refusal comes after the handshake, from the connection.
 func TestNoClientCertificate(t *testing.T) {
 	a := newAuthority(t, "test authority")
 	address := secure(t, &tls.Config{Certificates: []tls.Certificate{a.server(t)}, ClientAuth: tls.RequireAnyClientCert})

@@ -108,7 +108,8 @@ func TestUpgradeRequest(t *testing.T) {
 		t.Helper()
 		_, err := parse(t, wsAddress(s.URL)+path).Dial(testContext(t), Options{Header: header})
 		r := await(t, requests, "request")
-		if r.Header.Get("Sec-WebSocket-Protocol") != "mqtt" || r.Header.Get("X-Token") != header.Get("X-Token") || r.Host != host || r.RequestURI != path || r.Header.Get("Authorization") != "" {
+		if r.Header.Get("Sec-WebSocket-Protocol") != "mqtt" || r.Header.Get("X-Token") != header.Get("X-Token") ||
+			r.Host != host || r.RequestURI != path || r.Header.Get("Authorization") != "" {
 			t.Errorf("%s %s %v, then %v", r.Host, r.RequestURI, r.Header, err)
 		}
 	}

@@ -35,8 +35,7 @@ func Nearest(word string, names []string) string {
 	return best
 }
 
-// distance counts the letters to insert, delete, replace or swap with their
-// neighbour to make a into b.
+// distance counts the letters to insert, delete, replace or swap with their neighbour to make a into b.
 func distance(a, b string) int {
 	before := make([]int, len(b)+1)
 	row := make([]int, len(b)+1)

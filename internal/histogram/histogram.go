@@ -1,7 +1,6 @@
-// Package histogram counts values, such as durations, in buckets. Each bound is higher than the
-// last one by the eighth root of two, which is 9 %. These are the buckets of Prometheus' native
-// histograms with schema 3. Any goroutine may count. On a hot path, collect values that belong to
-// the same bucket and add them together.
+// Package histogram counts values, such as durations, in buckets. Each bound is higher than the last one by the eighth
+// root of two, which is 9 %. These are the buckets of Prometheus' native histograms with schema 3. Any goroutine may
+// count. On a hot path, collect values that belong to the same bucket and add them together.
 package histogram
 
 import (
@@ -17,13 +16,12 @@ const (
 	PerOctave = 1 << Schema
 
 	octaves = 40
-	// First is the key of the lowest bucket, which also counts all smaller values. For seconds its
-	// bound is a microsecond.
+	// First is the key of the lowest bucket, which also counts all smaller values. For seconds its bound is a
+	// microsecond.
 	First = -20 * PerOctave
 )
 
-// A Histogram counts values between 2⁻²⁰ and 2²⁰. Values outside count in the nearest bucket. The
-// zero value is empty.
+// A Histogram counts values between 2⁻²⁰ and 2²⁰. Values outside count in the nearest bucket. The zero value is empty.
 type Histogram struct {
 	buckets [octaves*PerOctave + 1]atomic.Uint64
 	sum     atomic.Uint64 // the bits of a float64
@@ -70,8 +68,7 @@ type Snapshot struct {
 	Buckets []Bucket // those that are not empty, in ascending order
 }
 
-// Observe counts one value. A Snapshot is smaller but slower than a Histogram, and not safe for
-// concurrent use.
+// Observe counts one value. A Snapshot is smaller but slower than a Histogram, and not safe for concurrent use.
 func (s *Snapshot) Observe(v float64) {
 	k := Key(v)
 	i, found := slices.BinarySearchFunc(s.Buckets, k, func(b Bucket, k int) int { return b.Key - k })

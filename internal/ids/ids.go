@@ -1,7 +1,7 @@
-// Package ids implements Set, which finds elements by their client identifier and needs only about 12
-// bytes for each. It stores a pointer and one byte of the hash, because the elements themselves have
-// the identifier. A Go map with the identifier as its key needs three times as much, which matters
-// with a million sessions. Callers have to protect a Set with a lock. Start with Set.
+// Package ids implements Set, which finds elements by their client identifier and needs only about 12 bytes for each.
+// It stores a pointer and one byte of the hash, because the elements themselves have the identifier. A Go map with the
+// identifier as its key needs three times as much, which matters with a million sessions. Callers have to protect a Set
+// with a lock. Start with Set.
 package ids
 
 import (
@@ -9,23 +9,22 @@ import (
 	"iter"
 )
 
-// Named is what a Set holds: a pointer to something with a client identifier, which must not change
-// while it is in the set.
+// Named is what a Set holds: a pointer to something with a client identifier, which must not change while it is in the
+// set.
 type Named interface {
 	comparable
 	ClientID() string
 }
 
-// Set finds elements by their client identifier. Create it with New. It is not safe for concurrent
-// use.
+// Set finds elements by their client identifier. Create it with New. It is not safe for concurrent use.
 type Set[T Named] struct {
 	seed  maphash.Seed
 	parts []table[T] // one table, or several that are selected by the highest bits of the hash
 	n     int
 }
 
-// table is a hash table with open addressing. Its length need not be a power of two, so that it is
-// always at least three quarters full.
+// table is a hash table with open addressing. Its length need not be a power of two, so that it is always at least
+// three quarters full.
 type table[T Named] struct {
 	tags  []uint8 // one byte of each hash; 0: empty
 	items []T
@@ -43,8 +42,8 @@ func New[T Named](seed maphash.Seed) *Set[T] {
 	return &Set[T]{seed: seed, parts: make([]table[T], 1)}
 }
 
-// Hash returns the hash of an identifier. Its lowest six bits are not used by the set, and may
-// select one of several sets.
+// Hash returns the hash of an identifier. Its lowest six bits are not used by the set, and may select one of several
+// sets.
 func (s *Set[T]) Hash(id string) uint64 { return maphash.String(s.seed, id) }
 
 // Len returns the number of elements.
@@ -127,9 +126,8 @@ func (s *Set[T]) All() iter.Seq[T] {
 	}
 }
 
-// Parts returns the number of parts of the set, which all have about the same size. Use it with
-// Part to visit a large set without holding a lock all the time. Elements stay in their part while
-// the number of parts is unchanged.
+// Parts returns the number of parts of the set, which all have about the same size. Use it with Part to visit a large
+// set without holding a lock all the time. Elements stay in their part while the number of parts is unchanged.
 func (s *Set[T]) Parts() int { return len(s.parts) }
 
 // Part yields the elements in one part. The set must not be changed meanwhile.
@@ -144,10 +142,9 @@ func (s *Set[T]) Part(i int) iter.Seq[T] {
 	}
 }
 
-// From yields the elements in the part where a hash belongs, and returns the first hash of the next
-// part, or 0 after the last. Parts are in the order of their hashes. So a caller that continues
-// with next misses nothing, even if the number of parts has changed. The set must not be changed
-// while elements are yielded.
+// From yields the elements in the part where a hash belongs, and returns the first hash of the next part, or 0 after
+// the last. Parts are in the order of their hashes. So a caller that continues with next misses nothing, even if the
+// number of parts has changed. The set must not be changed while elements are yielded.
 func (s *Set[T]) From(h uint64) (things iter.Seq[T], next uint64) {
 	if len(s.parts) == 1 {
 		return s.Part(0), 0
@@ -201,8 +198,7 @@ func (t *table[T]) next(i int) int {
 	return i
 }
 
-// find returns the place of an identifier, or the empty place where it belongs. A table is never
-// full.
+// find returns the place of an identifier, or the empty place where it belongs. A table is never full.
 func (t *table[T]) find(h uint64, id string) (i int, ok bool) {
 	if t.n == 0 {
 		return 0, false

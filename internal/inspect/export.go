@@ -11,9 +11,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Exporter writes packets to a pcapng file that Wireshark decodes without settings: as plain TCP connections to port 1883,
-// without TLS, WebSocket and PROXY headers. Each connection begins with its CONNECT and CONNACK, because they tell the
-// version. If they were not captured, the Exporter makes them.
+// Exporter writes packets to a pcapng file that Wireshark decodes without settings: as plain TCP connections to port
+// 1883, without TLS, WebSocket and PROXY headers. Each connection begins with its CONNECT and CONNACK, because they
+// tell the version. If they were not captured, the Exporter makes them.
 type Exporter struct {
 	to    *capture.Writer
 	conns map[*wire.Conversation]*exported
@@ -134,7 +134,8 @@ func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 		c.ends[0] = netip.AddrPortFrom(c.ends[0].Addr(), c.ends[0].Port()+1)
 	}
 	e.used[c.ends] = true
-	// Wireshark takes a SYN with a known sequence number for a repeated one, if the ports are those of an earlier connection.
+	// Wireshark takes a SYN with a known sequence number for a repeated one, if the ports are those of an earlier
+	// connection.
 	e.begun++
 	c.next = [2]uint32{e.begun << 16, e.begun << 16}
 	for _, step := range []struct {
@@ -164,7 +165,8 @@ func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 	return e.send(c, x.Time, 1, c.connack, len(c.connack))
 }
 
-// send writes a packet in as many frames as it needs. size is its length on the wire, of which b may be only the beginning.
+// send writes a packet in as many frames as it needs. size is its length on the wire, of which b may be only the
+// beginning.
 func (e *Exporter) send(c *exported, at time.Time, from int, b []byte, size int) error {
 	for sent := 0; sent < size; sent += maxSegment {
 		n := min(maxSegment, size-sent)

@@ -74,8 +74,8 @@ func NewFilter(source string) (*Filter, error) {
 	return &Filter{condition: c, payload: strings.Contains(source, "payload") || strings.Contains(source, "text")}, nil
 }
 
-// Match reports whether the expression is true for a packet. It is false if the expression needs something that the packet
-// does not have, such as a field of a JSON payload.
+// Match reports whether the expression is true for a packet. It is false if the expression needs something that the
+// packet does not have, such as a field of a JSON payload.
 func (f *Filter) Match(x *wire.Packet) bool {
 	yes, err := f.condition.Holds(f.facts(x))
 	return err == nil && yes

@@ -47,7 +47,8 @@ func (t *talk) say(fromClient bool, after time.Duration, p packet.Packet) {
 }
 
 func message(topic string, o packet.PublishOpts) packet.Packet {
-	p, _, err := packet.Parse(packet.AppendMessage(nil, &packet.Message{Topic: topic, Payload: []byte(`{"t": 21}`)}, packet.V5, o), 0, packet.V5)
+	p, _, err := packet.Parse(packet.AppendMessage(nil, &packet.Message{Topic: topic, Payload: []byte(`{"t": 21}`)}, packet.V5, o),
+		0, packet.V5)
 	if err != nil {
 		panic(err)
 	}
@@ -161,7 +162,8 @@ func TestFollow(t *testing.T) {
 		talk.c.Close(talk.at)
 	}
 	want := []string{
-		`CONNECT 5.0 "" keep-alive 0 s`, `CONNACK Success (0x00) assigned "auto-1"`, `PUBLISH q0 r0 d0 "a" 9 B alias 1`, `PUBLISH q0 r0 d0 "a" 9 B alias 1`,
+		`CONNECT 5.0 "" keep-alive 0 s`, `CONNACK Success (0x00) assigned "auto-1"`,
+		`PUBLISH q0 r0 d0 "a" 9 B alias 1`, `PUBLISH q0 r0 d0 "a" 9 B alias 1`,
 	}
 	if !slices.Equal(got, want) || len(f.held) > 0 {
 		t.Errorf("got %q, want %q; %d conversations are held", got, want, len(f.held))
@@ -188,7 +190,9 @@ func TestExport(t *testing.T) {
 			all = append(all, x.Keep())
 		}, Version: packet.V5}, packet.V5)
 		if !midway {
-			talk.say(true, 0, &packet.Connect{Version: 5, ClientID: "k", HasPassword: true, Password: []byte("secret"), RequestProblemInfo: true})
+			talk.say(true, 0, &packet.Connect{
+				Version: 5, ClientID: "k", HasPassword: true, Password: []byte("secret"), RequestProblemInfo: true,
+			})
 			talk.say(false, 0, &packet.Connack{SessionPresent: true})
 		}
 		talk.say(true, 0, message("a/b", packet.PublishOpts{Alias: 1}))
@@ -203,7 +207,8 @@ func TestExport(t *testing.T) {
 		if midway {
 			want[0], want[1] = `CONNECT 5.0 "" clean keep-alive 0 s`, "CONNACK Success (0x00)"
 		}
-		if got, c := read(t, file.Bytes()); !slices.Equal(got, want) || c.Server.Port() != 1883 || c.Client != talk.c.Client || c.Ended != wire.ByClose {
+		if got, c := read(t, file.Bytes()); !slices.Equal(got, want) || c.Server.Port() != 1883 ||
+			c.Client != talk.c.Client || c.Ended != wire.ByClose {
 			t.Errorf("got %q, want %q; %+v", got, want, c)
 		}
 		if bytes.Contains(file.Bytes(), []byte("secret")) {

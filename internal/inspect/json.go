@@ -135,8 +135,8 @@ func utc(t time.Time) string {
 	return t.UTC().Format(time.RFC3339Nano)
 }
 
-// writeJSON writes an object as a line. Characters that change the direction of text are escaped, so that the line is safe
-// for a terminal.
+// writeJSON writes an object as a line. Characters that change the direction of text are escaped, so that the line is
+// safe for a terminal.
 func writeJSON(to io.Writer, o any) error {
 	b, err := json.Marshal(o)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Package inspect shows packets from the wire: one line a packet, every field, or JSON. It filters them, follows one
 // client, joins requests with their answers, counts, and writes packets to a file for Wireshark.
 //
-// Start with Printer in this file. Each type has a method Packet, which gets every packet in its order: Filter, Follower,
-// Summaries, Stats and Exporter.
+// Start with Printer in this file. Each type has a method Packet, which gets every packet in its order: Filter,
+// Follower, Summaries, Stats and Exporter.
 package inspect
 
 import (

@@ -112,7 +112,9 @@ func TestCompileErrors(t *testing.T) {
 
 // FuzzRun checks that no expression or input causes a panic or exceeds the limits. Each run has a short time limit.
 func FuzzRun(f *testing.F) {
-	for _, expr := range []string{".", ".a[0]", "select(.a>1)", "{a,b}", "..|numbers", "@base64", "tojson|fromjson", "limit(3;repeat(.))", ".[1:2]", "path(..)"} {
+	for _, expr := range []string{
+		".", ".a[0]", "select(.a>1)", "{a,b}", "..|numbers", "@base64", "tojson|fromjson", "limit(3;repeat(.))", ".[1:2]", "path(..)",
+	} {
 		f.Add(expr, []byte(`{"a":[1,"x",null,1.5e300],"b":"\u00e9"}`))
 	}
 	f.Fuzz(func(t *testing.T, expr string, input []byte) {

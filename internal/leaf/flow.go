@@ -79,7 +79,8 @@ func (f *flow) onPublish(p *packet.Publish) error {
 	t := &transfer{Publish: p, arrived: time.Now()}
 	switch {
 	case p.QoS() > 0:
-		// Some brokers exceed the Receive Maximum when they resume a session, so only the packet identifiers are a limit.
+		// Some brokers exceed the Receive Maximum when they resume a session, so only the packet identifiers are a
+		// limit.
 		if f.bytes += len(p.Bytes()); f.bytes > maxHeld || len(f.queue) >= 1<<16 {
 			return fmt.Errorf("%s has too many messages in flight", f.from.name)
 		}

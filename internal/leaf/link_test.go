@@ -50,7 +50,8 @@ func TestALineThatIsCutAgainAndAgain(t *testing.T) {
 		edge := newSite(t, broker.Options{MaxInflight: 50})
 		hub := newSite(t, broker.Options{MaxInflight: 50, ReceiveMaximum: 20})
 		here, there := edge.watch("down"), hub.watch("up")
-		l := edge.open(Options{}, hub.behind(fault.Seeded(1, fault.Mix{Kinds: []fault.Kind{fault.Cut, fault.Reset}, Every: 2000, Spare: 200})))
+		l := edge.open(Options{},
+			hub.behind(fault.Seeded(1, fault.Mix{Kinds: []fault.Kind{fault.Cut, fault.Reset}, Every: 2000, Spare: 200})))
 		edge.publishNumbers("up", q, 0, n)
 		run(t, l)
 		hub.publishNumbers("down", q, 0, n)
@@ -150,7 +151,9 @@ func TestAMessageThatIsRefusedForGoodBlocksNothing(t *testing.T) {
 func TestAPassingRefusalIsRetried(t *testing.T) {
 	t.Parallel()
 	for d, name := range map[Direction]string{Out: "up", In: "down"} {
-		from, to := newSite(t, broker.Options{}), newSite(t, broker.Options{Queue: broker.QueueOptions{MaxMessages: 5, Policy: broker.Refuse}})
+		from, to := newSite(t, broker.Options{}), newSite(t, broker.Options{
+			Queue: broker.QueueOptions{MaxMessages: 5, Policy: broker.Refuse},
+		})
 		_, reader := to.subscribe(name)
 		reader.Close()
 		to.awaitAbsence("reader")

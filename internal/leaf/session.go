@@ -105,7 +105,8 @@ func (l *Link) pair(ctx context.Context, remote *peer) (denied []string, err err
 	if e := remote.connack.SessionExpiry; e != nil && *e != math.MaxUint32 {
 		l.o.Logger.Warn("leaf: the cluster keeps this leaf's session for a limited time", "expiry", time.Duration(*e)*time.Second)
 	}
-	// A new session reuses packet identifiers. If the other one still held them, it would take new messages for duplicates.
+	// A new session reuses packet identifiers. If the other one still held them, it would take new messages for
+	// duplicates.
 	if !joined || !present {
 		err = l.session.Release(ctx)
 	}

@@ -15,8 +15,8 @@ func serve(t testing.TB) string {
 	return "tcp://" + inprocess.Serve(t, broker.Listener{URL: "tcp://127.0.0.1:0"})
 }
 
-// TestBroker runs every load against our broker with each QoS and version. No message may be lost,
-// duplicated or reordered.
+// TestBroker runs every load against our broker with each QoS and version. No message may be lost, duplicated or
+// reordered.
 func TestBroker(t *testing.T) {
 	url := serve(t)
 	for _, v := range []packet.Version{packet.V311, packet.V5} {

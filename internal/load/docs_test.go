@@ -7,8 +7,7 @@ import (
 	"testing"
 )
 
-// TestDocs: docs/client.md has every load and every key, and its scenarios are
-// right.
+// TestDocs: docs/client.md has every load and every key, and its scenarios are right.
 func TestDocs(t *testing.T) {
 	b, err := os.ReadFile("../../docs/client.md")
 	if err != nil {

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// fake is an in-process broker without a network. It delivers and acknowledges messages in order
-// after a delay. Its function fields inject faults.
+// fake is an in-process broker without a network. It delivers and acknowledges messages in order after a delay. Its
+// function fields inject faults.
 type fake struct {
 	delay   time.Duration
 	copies  func(n int, m *client.Message) int // how often delivery n is made; nil: once

@@ -43,8 +43,7 @@ func TestSequence(t *testing.T) {
 	})
 }
 
-// TestSequenceBound checks that any number of gaps takes bounded memory, and that all count as
-// lost.
+// TestSequenceBound checks that any number of gaps takes bounded memory, and that all count as lost.
 func TestSequenceBound(t *testing.T) {
 	var s sequence
 	n := uint64(4 * maxGaps)
@@ -117,7 +116,8 @@ func TestStamp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := stamp{
 			run: rapid.Uint32().Draw(t, "run"), stream: rapid.Uint32().Draw(t, "stream"),
-			seq: rapid.Uint64Range(0, max48).Draw(t, "seq"), due: rapid.Int64().Draw(t, "due"), waited: rapid.Int64Range(0, max48).Draw(t, "waited"),
+			seq: rapid.Uint64Range(0, max48).Draw(t, "seq"), due: rapid.Int64().Draw(t, "due"),
+			waited: rapid.Int64Range(0, max48).Draw(t, "waited"),
 		}
 		b := make([]byte, rapid.IntRange(HeaderSize, 2*HeaderSize).Draw(t, "size"))
 		want.put(b)
@@ -138,12 +138,17 @@ func TestStamp(t *testing.T) {
 }
 
 func TestNumbers(t *testing.T) {
-	for v, want := range map[float64]string{0: "0", 0.5: "0.50", 7: "7", 12.34: "12.3", 999.99: "1,000", 1000: "1,000", 1234567.8: "1,234,568"} {
+	for v, want := range map[float64]string{
+		0: "0", 0.5: "0.50", 7: "7", 12.34: "12.3", 999.99: "1,000", 1000: "1,000", 1234567.8: "1,234,568",
+	} {
 		if got := number(v); got != want {
 			t.Errorf("%v: %s, want %s", v, got, want)
 		}
 	}
-	for ns, want := range map[int64]string{0: "0 ns", 999: "999 ns", 1000: "1.00 µs", 9994: "9.99 µs", 9996: "10.0 µs", 99949: "99.9 µs", 99951: "100 µs", 999499: "999 µs", 999999: "1.00 ms", 61e9: "61.0 s"} {
+	for ns, want := range map[int64]string{
+		0: "0 ns", 999: "999 ns", 1000: "1.00 µs", 9994: "9.99 µs", 9996: "10.0 µs", 99949: "99.9 µs",
+		99951: "100 µs", 999499: "999 µs", 999999: "1.00 ms", 61e9: "61.0 s",
+	} {
 		if got := lasted(ns); got != want {
 			t.Errorf("%d: %s, want %s", ns, got, want)
 		}

@@ -6,8 +6,7 @@ import (
 	"time"
 )
 
-// Histograms go to an hour, in nanoseconds, with 3 digits, or to 64 ns where that
-// is more.
+// Histograms go to an hour, in nanoseconds, with 3 digits, or to 64 ns where that is more.
 const (
 	shortest = 100
 	longest  = int64(time.Hour)

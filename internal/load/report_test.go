@@ -27,7 +27,8 @@ func sample(t *testing.T, words string) *Result {
 	r := &Result{
 		Plan: p, Broker: "tcp://a:1883", Connections: 200, Opening: 50 * time.Millisecond, Opened: spread(time.Microsecond),
 		Whole: true, Measured: 10 * time.Second, Sent: 100_000, Acked: 99_990, Received: 99_980, Busy: 0.42,
-		Latency: Times{spread(2 * time.Microsecond), spread(time.Microsecond)}, Ack: Times{spread(4 * time.Microsecond), spread(3 * time.Microsecond)},
+		Latency: Times{spread(2 * time.Microsecond), spread(time.Microsecond)},
+		Ack:     Times{spread(4 * time.Microsecond), spread(3 * time.Microsecond)},
 	}
 	if p.Open() {
 		r.Intended, r.Lag = 100_000, spread(10*time.Nanosecond)
@@ -127,11 +128,15 @@ func TestProgressLine(t *testing.T) {
 	}
 	i.Acked, i.Received, i.Duplicated, i.Reordered, i.Broken = 999, 998, 1, 2, 3
 	i.Corrected = quantiles(spread(time.Microsecond))
-	want = "p2p measure   3.0s  sent 1,000/s  acked 999/s  received 998/s  p50 500 µs  p99 990 µs  max 1.00 ms  duplicated 1  out of order 2  broken connections 3"
+	want = "p2p measure   3.0s  sent 1,000/s  acked 999/s  received 998/s  p50 500 µs  p99 990 µs  max " +
+		"1.00 ms  duplicated 1  out of order 2  broken connections 3"
 	if got := ProgressLine(i); got != want {
 		t.Error(got)
 	}
-	i = Interval{Load: "idle", Phase: PhaseConnect, End: time.Second, Length: time.Second / 2, Connections: 70, Corrected: quantiles(spread(time.Microsecond))}
+	i = Interval{
+		Load: "idle", Phase: PhaseConnect, End: time.Second, Length: time.Second / 2, Connections: 70,
+		Corrected: quantiles(spread(time.Microsecond)),
+	}
 	if got := ProgressLine(i); !strings.HasPrefix(got, "idle connect   1.0s  70 connections, 2,000/s  p50") {
 		t.Error(got)
 	}
@@ -142,7 +147,9 @@ func TestWriteJSON(t *testing.T) {
 	r.Faults.Lost = 3
 	r.Return, r.Usage = &Return{Sessions: 1, Received: 2, Took: time.Second}, &Usage{CPU: time.Second, Message: 1500}
 	var b bytes.Buffer
-	if err := WriteJSON(&b, []*Result{r, sample(t, "load=idle")}, []Ratio{{Load: "p2p", What: "rate", Rounds: []float64{1, 2}, Median: 1.5, Least: 1, Most: 2}}); err != nil {
+	if err := WriteJSON(&b, []*Result{r, sample(t, "load=idle")}, []Ratio{
+		{Load: "p2p", What: "rate", Rounds: []float64{1, 2}, Median: 1.5, Least: 1, Most: 2},
+	}); err != nil {
 		t.Fatal(err)
 	}
 	var got struct {
@@ -181,7 +188,10 @@ func TestWriteCSV(t *testing.T) {
 	r := sample(t, "load=p2p")
 	r.Intervals = []Interval{
 		{Load: "p2p", Broker: "a,b", Round: 1, Phase: PhaseWarmUp, End: time.Second, Length: time.Second, CPU: -1, RSS: -1},
-		{Load: "p2p", Broker: "a,b", Round: 1, Phase: PhaseMeasure, End: 2 * time.Second, Length: time.Second, Sent: 7, CPU: time.Second, RSS: 4096, Corrected: quantiles(spread(2000)), Raw: quantiles(spread(1000))},
+		{
+			Load: "p2p", Broker: "a,b", Round: 1, Phase: PhaseMeasure, End: 2 * time.Second,
+			Length: time.Second, Sent: 7, CPU: time.Second, RSS: 4096, Corrected: quantiles(spread(2000)), Raw: quantiles(spread(1000)),
+		},
 	}
 	var b bytes.Buffer
 	if err := WriteCSV(&b, []*Result{r}); err != nil {
@@ -193,7 +203,10 @@ func TestWriteCSV(t *testing.T) {
 	}
 	want := []map[string]string{
 		{"load": "p2p", "broker": "a,b", "round": "2", "phase": "warm-up", "sent": "0", "p50_us": "", "broker_rss_bytes": ""},
-		{"phase": "measure", "end_seconds": "2.000000", "sent": "7", "p50_us": "1000.4", "p50_uncorrected_us": "500.2", "broker_cpu_seconds": "1.000000", "broker_rss_bytes": "4096"},
+		{
+			"phase": "measure", "end_seconds": "2.000000", "sent": "7", "p50_us": "1000.4",
+			"p50_uncorrected_us": "500.2", "broker_cpu_seconds": "1.000000", "broker_rss_bytes": "4096",
+		},
 	}
 	for n, m := range want {
 		for i, name := range rows[0] {
@@ -206,7 +219,8 @@ func TestWriteCSV(t *testing.T) {
 			t.Errorf("no columns %v", m)
 		}
 	}
-	if WriteCSV(broken{}, []*Result{r}) == nil || WriteJSON(broken{}, nil, nil) == nil || (&Series{Latency: r.Latency}).WriteHgrm(broken{}) == nil {
+	if WriteCSV(broken{}, []*Result{r}) == nil || WriteJSON(broken{}, nil, nil) == nil ||
+		(&Series{Latency: r.Latency}).WriteHgrm(broken{}) == nil {
 		t.Error("a write that fails is no error")
 	}
 }
@@ -233,7 +247,8 @@ func TestMerge(t *testing.T) {
 		t.Fatal(err)
 	}
 	text := out.String()
-	if !strings.HasPrefix(text, "#[load \"p2p\" on \"tcp://a:1883\", latency in microseconds]\n") || !strings.Contains(text, "Percentile") || !strings.Contains(text, "#[Max     =   200") {
+	if !strings.HasPrefix(text, "#[load \"p2p\" on \"tcp://a:1883\", latency in microseconds]\n") ||
+		!strings.Contains(text, "Percentile") || !strings.Contains(text, "#[Max     =   200") {
 		t.Error(text)
 	}
 }

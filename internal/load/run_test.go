@@ -67,7 +67,8 @@ func TestLoads(t *testing.T) {
 			if r.Sent != sent || r.Received != received {
 				t.Errorf("%s: sent %d and received %d, want %d and %d", words, r.Sent, r.Received, sent, received)
 			}
-			if got := r.Latency.Corrected.ValueAtPercentile(50); received > 0 && (got < int64(latency)*99/100 || got > int64(latency)*101/100) {
+			if got := r.Latency.Corrected.ValueAtPercentile(50); received > 0 &&
+				(got < int64(latency)*99/100 || got > int64(latency)*101/100) {
 				t.Errorf("%s: median %v, want %v", words, time.Duration(got), latency)
 			}
 		})
@@ -240,7 +241,10 @@ func TestRefused(t *testing.T) {
 
 // TestInterrupted: the end of the context ends the run, and nothing counts as lost.
 func TestInterrupted(t *testing.T) {
-	for _, words := range []string{"load=p2p qos=1 rate=100", "load=p2p qos=1 rate=1", "load=fan-out", "load=idle", "load=connect", "load=subscribe", "load=offline duration=10s", "load=offline ramp=100s subscribers=50"} {
+	for _, words := range []string{
+		"load=p2p qos=1 rate=100", "load=p2p qos=1 rate=1", "load=fan-out", "load=idle", "load=connect",
+		"load=subscribe", "load=offline duration=10s", "load=offline ramp=100s subscribers=50",
+	} {
 		t.Log(words)
 		p := plan(t, words+" clients=2 warm-up=0s")
 		synctest.Test(t, func(t *testing.T) {

@@ -35,7 +35,8 @@ loads:
 	}
 	var got []string
 	for _, p := range plans {
-		got = append(got, fmt.Sprintf("%s %s %d->%d %d B q%d %g/s w%d %v %v n%d", p.Name, p.Load, p.Publishers, p.Subscribers, p.Size, p.QoS, p.Rate, p.Window, p.Duration, p.WarmUp, p.Count))
+		got = append(got, fmt.Sprintf("%s %s %d->%d %d B q%d %g/s w%d %v %v n%d",
+			p.Name, p.Load, p.Publishers, p.Subscribers, p.Size, p.QoS, p.Rate, p.Window, p.Duration, p.WarmUp, p.Count))
 	}
 	want := []string{
 		"p2p p2p 3->3 64 B q1 1000.5/s w20 10s 500ms n0",
@@ -45,7 +46,8 @@ loads:
 	if !slices.Equal(got, want) {
 		t.Errorf("%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
-	if plans, faults := read("load: idle\nclients: 5"); len(faults) > 0 || len(plans) != 1 || plans[0].Clients != 5 || plans[0].Topics != 0 {
+	if plans, faults := read("load: idle\nclients: 5"); len(faults) > 0 || len(plans) != 1 ||
+		plans[0].Clients != 5 || plans[0].Topics != 0 {
 		t.Errorf("%+v, %v", plans, faults)
 	}
 }
@@ -80,8 +82,10 @@ func TestScenarioFaults(t *testing.T) {
 	f("? [a, b]\n: c\n", "bench.yaml:1: the scenario: expected plain keys, got a list")
 	f("loads: 3", "bench.yaml:1: loads: expected a list of loads")
 	f("loads: []", "bench.yaml:1: loads: expected a list of loads")
-	f("loads:\n- p2p\n- load: p2p\n  loads: 3\n", `bench.yaml:2: a load: expected keys with values, got the text "p2p"`, `bench.yaml:4: unknown key "loads" of a load`)
-	f("clients: many\nqos: 3\nsize: 1e3\nrate: -1\nrate2: 3\nduration: soon\nwarm-up: -1s\ncount: 1.5\nwindow: 0\nloads:\n- load: p2p\n- load: fan-in\n",
+	f("loads:\n- p2p\n- load: p2p\n  loads: 3\n", `bench.yaml:2: a load: expected keys with values, got the text "p2p"`,
+		`bench.yaml:4: unknown key "loads" of a load`)
+	f("clients: many\nqos: 3\nsize: 1e3\nrate: -1\nrate2: 3\nduration: soon\nwarm-up: -1s\ncount: 1.5\n"+
+		"window: 0\nloads:\n- load: p2p\n- load: fan-in\n",
 		`bench.yaml:1: clients: "many" is not a number`,
 		`bench.yaml:2: qos: "3" is not a quality of service`,
 		`bench.yaml:3: size: "1e3" is not a number`,
@@ -105,7 +109,8 @@ func TestScenarioFaults(t *testing.T) {
 	f("load: idle\nduration: 0s\ncount: 7\n", "bench.yaml:2: idle connections have nothing to count")
 	f("topic: a/+\n", `bench.yaml:1: "a/+" cannot begin a topic`)
 	f("topic: ''\n", `bench.yaml:1: "" cannot begin a topic`)
-	f("load: fan-out\nclients: 100000\npublishers: 10000\n", "bench.yaml:1: too many pairs of publisher, topic and subscriber to follow each")
+	f("load: fan-out\nclients: 100000\npublishers: 10000\n",
+		"bench.yaml:1: too many pairs of publisher, topic and subscriber to follow each")
 	f("load: p2p\n"+strings.Repeat("#", MaxScenario<<20), "bench.yaml: the file is larger than 1MiB")
 	f("loads:\n"+strings.Repeat("- load: p2p\n", maxLoads+1), "bench.yaml:2: more than 1000 loads")
 }

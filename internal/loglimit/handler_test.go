@@ -93,7 +93,8 @@ func TestMisbehavingDevices(t *testing.T) {
 		{"expired certificate", 10 * time.Second, func(log *slog.Logger, i int) {
 			log.Warn("connection refused", "address", fmt.Sprint("192.0.2.7:", 1024+i), "err",
 				fmt.Errorf("tls handshake: %w",
-					errors.New("x509: certificate has expired: current time "+time.Now().Format(time.RFC3339)+" is after 2020-01-01T00:00:00Z")))
+					errors.New("x509: certificate has expired: current time "+time.Now().
+						Format(time.RFC3339)+" is after 2020-01-01T00:00:00Z")))
 		}},
 	} {
 		t.Run(x.name, func(t *testing.T) {

@@ -45,7 +45,8 @@ func options(t *testing.T) Options {
 	rules.Access(&broker.AccessRequest{Client: &broker.Client{ID: "c"}, Topic: "t"}, nil)
 	m := monitorWithRuns(t)
 	return Options{
-		Broker: b, Auth: gate.Counts, Rules: rules.Counts, Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler),
+		Broker: b, Auth: gate.Counts, Rules: rules.Counts, Monitor: func() *Monitoring { return m },
+		Version: "v1", Logger: slog.New(slog.DiscardHandler),
 		Reloads: func() Reloads { return Reloads{Successful: true, Since: end()} },
 	}
 }
@@ -90,8 +91,9 @@ func TestScrape(t *testing.T) {
 		t.Error("a message was stored, and no commit is counted")
 	}
 	for accept, want := range map[string]string{
-		"application/openmetrics-text;version=1.0.0":                                                            "application/openmetrics-text",
-		"application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;encoding=delimited,text/plain": "application/vnd.google.protobuf",
+		"application/openmetrics-text;version=1.0.0": "application/openmetrics-text",
+		"application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;" +
+			"encoding=delimited,text/plain": "application/vnd.google.protobuf",
 	} {
 		if got, _ := scrape(t, o, accept); !strings.HasPrefix(got, want) {
 			t.Errorf("asked for %s, it is %s", want, got)

@@ -45,7 +45,8 @@ func monitorWithRuns(t *testing.T) *Monitoring {
 		t.Fatal(err)
 	}
 	a, err := alert.New(alert.Plan{
-		Rules: []*alert.Rule{down}, Probes: map[string]map[string]string{"good": nil, "bad": nil}, Notifiers: map[string]alert.Route{"ops": {}},
+		Rules: []*alert.Rule{down}, Probes: map[string]map[string]string{"good": nil, "bad": nil},
+		Notifiers: map[string]alert.Route{"ops": {}},
 	}, alert.Options{Logger: quiet})
 	if err != nil {
 		t.Fatal(err)
@@ -58,7 +59,10 @@ func monitorWithRuns(t *testing.T) *Monitoring {
 			Spans: []probe.Span{{Phase: probe.TLS, Took: 3 * time.Millisecond}, {Phase: probe.Total, Took: 10 * time.Millisecond}},
 		},
 		{Probe: "good", Location: "attic", Scheduled: at.Add(time.Second), Missed: true},
-		{Probe: "bad", Location: "attic", Scheduled: at, Start: at, Class: probe.FailTimeout, Spans: []probe.Span{{Phase: probe.TCP, Took: time.Millisecond}}},
+		{
+			Probe: "bad", Location: "attic", Scheduled: at, Start: at, Class: probe.FailTimeout,
+			Spans: []probe.Span{{Phase: probe.TCP, Took: time.Millisecond}},
+		},
 	}); err != nil {
 		t.Fatal(err)
 	}
@@ -70,7 +74,8 @@ func monitorWithRuns(t *testing.T) *Monitoring {
 // TestMonitor checks the monitor's metrics, with and without a broker.
 func TestMonitor(t *testing.T) {
 	m := monitorWithRuns(t)
-	_, text := scrape(t, Options{Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler)}, "text/plain")
+	_, text := scrape(t, Options{Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler)},
+		"text/plain")
 	for _, want := range []string{
 		`myelin_probe_up{location="attic",probe="good"} 1`,
 		`myelin_probe_up{location="attic",probe="bad"} 0`,
@@ -104,7 +109,8 @@ func TestMonitor(t *testing.T) {
 	if t.Failed() {
 		t.Log(text[strings.Index(text, "myelin_"):])
 	}
-	if _, text := scrape(t, Options{Monitor: func() *Monitoring { return nil }, Logger: slog.New(slog.DiscardHandler)}, "text/plain"); strings.Contains(text, "myelin_monitor") {
+	if _, text := scrape(t, Options{Monitor: func() *Monitoring { return nil }, Logger: slog.New(slog.DiscardHandler)},
+		"text/plain"); strings.Contains(text, "myelin_monitor") {
 		t.Error("no monitor has figures")
 	}
 }

@@ -29,8 +29,8 @@ const (
 	longestProbe = 50 * time.Second
 )
 
-// Prober runs a probe for each request, like Prometheus' blackbox_exporter:
-// /probe?target=mqtt://host&module=roundtrip. With debug=true the log of the run precedes the metrics.
+// Prober runs a probe for each request, like Prometheus' blackbox_exporter: /probe?target=mqtt://host&module=roundtrip.
+// With debug=true the log of the run precedes the metrics.
 func Prober(m func() *Monitoring, log *slog.Logger) http.Handler {
 	free := make(chan struct{}, maxProbes)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

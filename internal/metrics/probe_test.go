@@ -43,7 +43,8 @@ func startBroker(t *testing.T) (address string) {
 func probeEndpoint(t *testing.T, modules string) func(query string, headers ...string) (int, string) {
 	t.Helper()
 	quiet, dir := slog.New(slog.DiscardHandler), t.TempDir()
-	c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), []byte(modules), monitor.Options{Getenv: func(string) string { return "sesame" }})
+	c, err := monitor.Read(filepath.Join(dir, "monitor.yaml"), []byte(modules),
+		monitor.Options{Getenv: func(string) string { return "sesame" }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -134,14 +135,18 @@ modules:
 			t.Errorf("the log shows secrets: %s", text)
 		}
 	}
-	for _, target := range []string{other, "mqtt://" + other, "ws://" + at, "mqtts://" + at, "mqtt://" + at + "@" + other, "mqtt://localhost:1"} {
-		if status, text := get("module=garden&target=" + url.QueryEscape(target)); status != 400 || !strings.Contains(text, "it is not in `targets`") {
+	for _, target := range []string{
+		other, "mqtt://" + other, "ws://" + at, "mqtts://" + at, "mqtt://" + at + "@" + other, "mqtt://localhost:1",
+	} {
+		if status, text := get("module=garden&target=" + url.QueryEscape(target)); status != 400 ||
+			!strings.Contains(text, "it is not in `targets`") {
 			t.Errorf("%s: %d %s", target, status, text)
 		}
 	}
 }
 
-// TestProbesAreBounded checks that a probe beyond the concurrency limit is refused, and accepted when the others have ended.
+// TestProbesAreBounded checks that a probe beyond the concurrency limit is refused, and accepted when the others have
+// ended.
 func TestProbesAreBounded(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -17,8 +17,7 @@ import (
 
 const docsFile = "../../docs/reference/metrics.md"
 
-// shipped are the names of the rules and dashboards: those of the broker, and those
-// of the monitor.
+// shipped are the names of the rules and dashboards: those of the broker, and those of the monitor.
 func shipped() []string { return []string{"myelin", "myelin-monitor"} }
 
 var rewrite = flag.Bool("rewrite", false, "write the tables of docs/reference/metrics.md anew; read the diff before you commit it")
@@ -115,8 +114,8 @@ var (
 	matcher  = regexp.MustCompile(`(\w+)(=~|!~|!=|=)"([^"]*)"`)
 )
 
-// faults returns the metrics, labels and label values in an expression that the program does not have. promtool checks the
-// rest.
+// faults returns the metrics, labels and label values in an expression that the program does not have. promtool checks
+// the rest.
 func faults(expr string, all map[string]*dto.MetricFamily) (faults []string) {
 	for _, s := range selector.FindAllStringSubmatch(expr, -1) {
 		m := all[s[1]]
@@ -177,7 +176,9 @@ func TestDocs(t *testing.T) {
 	}
 	about := metric{name: aboutName, help: aboutHelp, labels: []string{"probe", "kind", "target", "label_..."}}
 	text := string(old)
-	for name, rows := range map[string][]metric{"metrics": slices.Concat(table, clusterTable, leafTable, commonTable), "monitor": append(slices.Clone(monitorTable), about)} {
+	for name, rows := range map[string][]metric{
+		"metrics": slices.Concat(table, clusterTable, leafTable, commonTable), "monitor": append(slices.Clone(monitorTable), about),
+	} {
 		text = fill(t, text, name, func(b *strings.Builder) {
 			b.WriteString("| metric | kind | labels | description |\n| --- | --- | --- | --- |\n")
 			for _, m := range rows {
@@ -195,7 +196,8 @@ func TestDocs(t *testing.T) {
 		text = fill(t, text, mark, func(b *strings.Builder) {
 			b.WriteString("| alert | severity | what it means | what to do |\n| --- | --- | --- | --- |\n")
 			for _, r := range rules(t, name) {
-				fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n", r.Alert, r.Labels["severity"], plain(r.Annotations["summary"]), plain(r.Annotations["action"]))
+				fmt.Fprintf(b, "| `%s` | %s | %s | %s |\n",
+					r.Alert, r.Labels["severity"], plain(r.Annotations["summary"]), plain(r.Annotations["action"]))
 			}
 		})
 	}

@@ -39,9 +39,9 @@ type AddressError struct{ What, Hint string }
 
 func (e *AddressError) Error() string { return e.What }
 
-// Test tests an address once, from this monitor's location. The result is not stored. It has the packets, but nothing else
-// that the server sent, because the address may belong to a server that the caller cannot reach. For the same reason the
-// test uses no secrets or files of the monitor, and no Unix sockets.
+// Test tests an address once, from this monitor's location. The result is not stored. It has the packets, but nothing
+// else that the server sent, because the address may belong to a server that the caller cannot reach. For the same
+// reason the test uses no secrets or files of the monitor, and no Unix sockets.
 func (m *Monitor) Test(ctx context.Context, a Address) (probe.Result, error) {
 	const such = "for example mqtt://broker.example:1883"
 	t, err := dial.Parse(a.Target)

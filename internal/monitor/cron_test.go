@@ -41,9 +41,11 @@ func TestClocksChange(t *testing.T) {
 	}
 }
 
-// TestWindowsWhenClocksChange: a maintenance window has its length on each day, and lies at the same local time in summer and winter.
+// TestWindowsWhenClocksChange: a maintenance window has its length on each day, and lies at the same local time in
+// summer and winter.
 func TestWindowsWhenClocksChange(t *testing.T) {
-	c := read(t, "probes:\n  - {name: a, target: mqtt://localhost}\nmaintenance:\n  - {cron: 'CRON_TZ=Europe/Berlin 30 2 * * *', for: 1h}\n")
+	c := read(t, "probes:\n  - {name: a, target: mqtt://localhost}\nmaintenance:\n"+
+		"  - {cron: 'CRON_TZ=Europe/Berlin 30 2 * * *', for: 1h}\n")
 	for day, want := range map[string]string{
 		"2026-01-15": "01:30 60", "2026-07-15": "00:30 60", "2026-03-29": "01:30 60", "2026-10-25": "00:30 60",
 	} {
@@ -67,18 +69,20 @@ func TestWindowsWhenClocksChange(t *testing.T) {
 }
 
 func TestTimesNeedAZone(t *testing.T) {
-	_, err := Read("m.yaml", []byte("probes:\n  - {name: a, target: mqtt://localhost}\nmaintenance:\n  - {from: 2026-12-24T20:00:00, to: 2026-12-24T22:00:00Z}\nsilences:\n  - {alerts: [a], until: 2026-12-24T20:00}\n"), Options{})
+	_, err := Read("m.yaml", []byte("probes:\n  - {name: a, target: mqtt://localhost}\nmaintenance:\n"+
+		"  - {from: 2026-12-24T20:00:00, to: 2026-12-24T22:00:00Z}\nsilences:\n  - {alerts: [a], until: 2026-12-24T20:00}\n"), Options{})
 	if err == nil || strings.Count(err.Error(), "is not a time with a time zone") != 2 {
 		t.Errorf("times without a zone: %v", err)
 	}
 }
 
-// TestLocationsAreStaggered checks that the locations run at well-spaced times, that appending one moves no other, and that the
-// first keeps its time.
+// TestLocationsAreStaggered checks that the locations run at well-spaced times, that appending one moves no other, and
+// that the first keeps its time.
 func TestLocationsAreStaggered(t *testing.T) {
 	const every = time.Minute
 	due := func(spread, location string) time.Time {
-		c, err := Read("m.yaml", []byte("spread: ["+spread+"]\nprobes:\n  - {name: a, target: mqtt://localhost, interval: 1m}\n"), Options{Location: location})
+		c, err := Read("m.yaml", []byte("spread: ["+spread+"]\nprobes:\n  - {name: a, target: mqtt://localhost, interval: 1m}\n"),
+			Options{Location: location})
 		if err != nil {
 			t.Fatal(err)
 		}

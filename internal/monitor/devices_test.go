@@ -16,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// TestDevicesAreKept checks that a probe's devices survive a restart, and a reload that changes another field. If their file
-// is damaged, the monitor learns them again.
+// TestDevicesAreKept checks that a probe's devices survive a restart, and a reload that changes another field. If their
+// file is damaged, the monitor learns them again.
 func TestDevicesAreKept(t *testing.T) {
 	b, err := broker.New(broker.Options{NoListeners: true, SysInterval: -1, Logger: quiet()})
 	if err != nil {
@@ -49,10 +49,13 @@ func TestDevicesAreKept(t *testing.T) {
 
 	h := history(t)
 	config := func(more string) *Config {
-		return read(t, fmt.Sprintf("probes:\n  - {name: home, kind: silence, target: '%s', subscribe: home/+, silent: 1h, interval: 1s%s}\n", address, more))
+		return read(t,
+			fmt.Sprintf("probes:\n  - {name: home, kind: silence, target: '%s', subscribe: home/+, silent: 1h, interval: 1s%s}\n",
+				address, more))
 	}
 	var log bytes.Buffer
-	// monitored runs a monitor until a result has the given number of devices, and then does so with another configuration.
+	// monitored runs a monitor until a result has the given number of devices, and then does so with another
+	// configuration.
 	monitored := func(devices float64, speak bool, then *Config) (first probe.Result) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()

@@ -59,11 +59,13 @@ func TestGuideConfigurationIsValid(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	c, err := Read(filepath.Join(dir, "monitor.yaml"), []byte(all.String()), Options{Getenv: func(string) string { return "https://hooks.example/1" }})
+	c, err := Read(filepath.Join(dir, "monitor.yaml"), []byte(all.String()),
+		Options{Getenv: func(string) string { return "https://hooks.example/1" }})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if p := c.Plan(); len(c.probes) != 3 || len(p.Rules) != 4 || len(p.Notifiers) != 2 || len(p.Silences) != 1 || len(c.maintenance) != 2 || c.Agents == nil || len(c.modules) != 2 {
+	if p := c.Plan(); len(c.probes) != 3 || len(p.Rules) != 4 || len(p.Notifiers) != 2 ||
+		len(p.Silences) != 1 || len(c.maintenance) != 2 || c.Agents == nil || len(c.modules) != 2 {
 		t.Errorf("it has %d probes and the plan %+v", len(c.probes), p)
 	}
 }

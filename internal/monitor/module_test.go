@@ -10,7 +10,8 @@ import (
 
 func TestModuleFaults(t *testing.T) {
 	for text, want := range map[string]string{
-		"{name: a, username: x}":                                           "monitor.yaml:2: the module \"a\" has username and must list its targets",
+		"{name: a, username: x}": "monitor.yaml:2: the module " +
+			"\"a\" has username and must list its targets",
 		"{name: a, user_properties: {token: x}}":                           "has user_properties",
 		"{name: a, password_env: X}":                                       "has password",
 		"{name: a, interval: 5s}":                                          "unknown key \"interval\"",

@@ -122,7 +122,10 @@ func TestHangingServer(t *testing.T) {
 		c := read(t, "probes: [{name: p, target: mqtt://localhost, interval: 2s}]")
 		c.probes[0].run = func(_ context.Context, o probe.Occasion) probe.Result {
 			time.Sleep(9 * time.Second)
-			return probe.Result{Probe: "p", Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled, Class: probe.FailTimeout, Phase: probe.Connect, Message: "no CONNACK"}
+			return probe.Result{
+				Probe: "p", Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled, Class: probe.FailTimeout,
+				Phase: probe.Connect, Message: "no CONNACK",
+			}
 		}
 		m := New(c, h, quiet(), func(r Report) { all = append(all, r.Results...) })
 		ctx, cancel := context.WithTimeout(t.Context(), 41*time.Second)
@@ -153,7 +156,8 @@ func TestReloadKeepsUnchangedProbes(t *testing.T) {
 		var wg sync.WaitGroup
 		wg.Go(func() { _ = m.Run(ctx) })
 		time.Sleep(time.Minute)
-		next := read(t, strings.Replace(two, "slow, target: mqtt://localhost, interval: 10s", "slow, target: mqtt://localhost, interval: 30s", 1))
+		next := read(t, strings.Replace(two, "slow, target: mqtt://localhost, interval: 10s",
+			"slow, target: mqtt://localhost, interval: 30s", 1))
 		succeedAfter(next.probes[0], time.Millisecond, new(atomic.Int64)) // is not taken
 		succeedAfter(next.probes[1], time.Millisecond, &c)
 		m.SetConfig(next)
@@ -217,7 +221,8 @@ func TestMaintenance(t *testing.T) {
 	h := history(t)
 	synctest.Test(t, func(t *testing.T) {
 		from := time.Now().UTC().Add(2 * time.Minute)
-		c := read(t, two+fmt.Sprintf("maintenance:\n  - {probes: ['f*'], from: %s, to: %s}\n", from.Format(time.RFC3339), from.Add(time.Minute).Format(time.RFC3339)))
+		c := read(t, two+fmt.Sprintf("maintenance:\n  - {probes: ['f*'], from: %s, to: %s}\n",
+			from.Format(time.RFC3339), from.Add(time.Minute).Format(time.RFC3339)))
 		succeedAfter(c.probes[0], time.Millisecond, new(atomic.Int64))
 		succeedAfter(c.probes[1], time.Millisecond, new(atomic.Int64))
 		excluded := map[string]int{}
@@ -331,8 +336,10 @@ maintenance:
 		t.Fatalf("got %v", err)
 	}
 	want := []string{
-		"monitor.yaml:1: unknown key \"locaton\"", "monitor.yaml:2: keep: ", "monitor.yaml:6: a: timeout: 20s", "monitor.yaml:9: two probes have the name",
-		"monitor.yaml:11: a probe has no name", "monitor.yaml:13: target: ", "monitor.yaml:14: kind: unknown kind", "monitor.yaml:17: assert: ", "monitor.yaml:18: d: interval: 100ms",
+		"monitor.yaml:1: unknown key \"locaton\"", "monitor.yaml:2: keep: ", "monitor.yaml:6: a: timeout: 20s",
+		"monitor.yaml:9: two probes have the name",
+		"monitor.yaml:11: a probe has no name", "monitor.yaml:13: target: ", "monitor.yaml:14: kind: unknown kind",
+		"monitor.yaml:17: assert: ", "monitor.yaml:18: d: interval: 100ms",
 		"monitor.yaml:21: ", "monitor.yaml:25: probes: there is no probe named", "monitor.yaml:26: a maintenance window ends before",
 	}
 	for i, w := range want {

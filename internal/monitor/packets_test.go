@@ -63,7 +63,8 @@ func TestPacketsOfAgents(t *testing.T) {
 		t.Fatal(err)
 	}
 	all := m.Packets(series.Series{Probe: "fast", Location: "attic"}, r.Scheduled)
-	if len(all) != maxPackets || all[maxPackets-1].Text != "the end" || all[0].Text != strings.Repeat("é", longPacket/2)+"..." || len(r.Packets[0].Text) != 2000 {
+	if len(all) != maxPackets || all[maxPackets-1].Text != "the end" ||
+		all[0].Text != strings.Repeat("é", longPacket/2)+"..." || len(r.Packets[0].Text) != 2000 {
 		t.Errorf("of an agent's run there are %d packets: %v", len(all), all)
 	}
 }

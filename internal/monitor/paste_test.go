@@ -24,7 +24,8 @@ func TestRulesCanBePasted(t *testing.T) {
 		}
 		pieces++
 		text := "probes:\n  - {name: any, target: mqtt://localhost}\n" + m[1]
-		if _, err := Read(filepath.Join(dir, "monitor.yaml"), []byte(text), Options{Getenv: func(string) string { return "https://hooks.example/1" }}); err != nil {
+		if _, err := Read(filepath.Join(dir, "monitor.yaml"), []byte(text),
+			Options{Getenv: func(string) string { return "https://hooks.example/1" }}); err != nil {
 			first, _, _ := strings.Cut(m[1], "\n")
 			t.Errorf("the piece that begins with %q: %v", first, err)
 		}

@@ -30,19 +30,27 @@ notify:
 
 func TestFaultsOfAlerts(t *testing.T) {
 	for text, want := range map[string]string{
-		"notify:\n  - {name: x, command: {run: [go]}, group_by: [hose]}":                                  `6: notify: group_by: no probe has the label "hose"`,
+		"notify:\n  - {name: x, command: {run: [go]}, " +
+			"group_by: [hose]}": `6: notify: group_by: no probe has the label "hose"`,
 		"notify:\n  - {name: x, command: {run: [go]}, group_wait: soon}":                                  `6: group_wait: `,
 		"notify:\n  - {name: x, command: {run: [go]}, group_weight: 1s}":                                  `6: unknown key "group_weight"`,
 		"notify:\n  - {name: x, slack: {url: {env: NONE}}}\nalerts:\n  - {name: y, when: '!ok', to: [x]}": `6: slack: url: `,
-		"alerts:\n  - {name: x, when: '!ok', unless: [y]}":                                                `6: x: unless: there is no other alert "y"`,
-		"alerts:\n  - {name: x, when: '!ok', unless: [x]}":                                                `6: x: unless: there is no other alert "x"`,
-		"silences:\n  - {probes: [a]}":                                                                    `6: silences: a silence needs an end: set until`,
-		"silences:\n  - {probe: a, until: 2026-12-20T08:00:00Z}":                                          `6: unknown key "probe"`,
-		"silences:\n  - {probes: [b], until: 2026-12-20T08:00:00Z}":                                       `6: silences: there is no probe named "b"`,
-		"silences:\n  - {labels: {house: b}, until: 2026-12-20T08:00:00Z}":                                `6: silences: no probe has these labels`,
-		"alerts:\n  - {name: x, when: '!ok'}\nsilences:\n  - {alerts: [y], until: 2026-12-20T08:00:00Z}":  `8: silences: there is no alert named "y"`,
+		"alerts:\n  - {name: x, when: '!ok', unless: [y]}": `6: x: unless: ` +
+			`there is no other alert "y"`,
+		"alerts:\n  - {name: x, when: '!ok', unless: [x]}": `6: x: unless: ` +
+			`there is no other alert "x"`,
+		"silences:\n  - {probes: [a]}": `6: silences: ` +
+			`a silence needs an end: set until`,
+		"silences:\n  - {probe: a, until: 2026-12-20T08:00:00Z}": `6: unknown key "probe"`,
+		"silences:\n" +
+			"  - {probes: [b], until: 2026-12-20T08:00:00Z}": `6: silences: there is no probe named "b"`,
+		"silences:\n" +
+			"  - {labels: {house: b}, until: 2026-12-20T08:00:00Z}": `6: silences: no probe has these labels`,
+		"alerts:\n  - {name: x, when: '!ok'}\nsilences:\n" +
+			"  - {alerts: [y], until: 2026-12-20T08:00:00Z}": `8: silences: there is no alert named "y"`,
 	} {
-		_, err := Read("m.yaml", []byte("# one\nprobes:\n  - {name: a, target: mqtt://localhost, labels: {house: a}}\n\n"+text+"\n"), Options{})
+		_, err := Read("m.yaml", []byte("# one\nprobes:\n  - {name: a, target: mqtt://localhost, labels: {house: a}}\n\n"+text+"\n"),
+			Options{})
 		var faults fault.Faults
 		if !errors.As(err, &faults) || len(faults) != 1 || !strings.HasPrefix(faults[0].String(), "m.yaml:"+want) {
 			t.Errorf("%s\nhas the faults %v, want %s", text, err, want)
@@ -50,7 +58,8 @@ func TestFaultsOfAlerts(t *testing.T) {
 	}
 }
 
-// TestResultsOutliveTheGapsOfTheSchedule: a result is valid until the third run after it is overdue, also over a weekend.
+// TestResultsOutliveTheGapsOfTheSchedule: a result is valid until the third run after it is overdue, also over a
+// weekend.
 func TestResultsOutliveTheGapsOfTheSchedule(t *testing.T) {
 	c, err := Read("monitor.yaml", []byte(`probes:
   - {name: steady, target: 'mqtt://localhost', interval: 1m, timeout: 10s}

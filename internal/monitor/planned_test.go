@@ -19,9 +19,11 @@ maintenance:
   - {probes: [heater], cron: "CRON_TZ=Europe/Berlin 0 4 21 12 *", for: 30m}
 `), history(t), quiet())
 	for period, want := range map[[2]string]string{
-		{"2026-12-20T04:30:00Z", "2026-12-27T03:00:00Z"}: `20 03:00-05:00 [garden 1 garden 2] false; 21 03:00-03:30 [heater] false; 24 19:00-21:00 [garden 1 garden 2 heater] true`,
+		{"2026-12-20T04:30:00Z", "2026-12-27T03:00:00Z"}: `20 03:00-05:00 [garden 1 garden 2] false; 21 ` +
+			`03:00-03:30 [heater] false; 24 19:00-21:00 [garden 1 garden 2 heater] true`,
 		{"2026-12-20T05:00:00Z", "2026-12-21T03:00:00Z"}: ``,
-		{"2026-12-24T20:59:00Z", "2026-12-27T03:00:01Z"}: `24 19:00-21:00 [garden 1 garden 2 heater] true; 27 03:00-05:00 [garden 1 garden 2] false`,
+		{"2026-12-24T20:59:00Z",
+			"2026-12-27T03:00:01Z"}: `24 19:00-21:00 [garden 1 garden 2 heater] true; 27 03:00-05:00 [garden 1 garden 2] false`,
 		{"2026-12-24T21:00:00Z", "2026-12-25T00:00:00Z"}: ``,
 	} {
 		var at [2]time.Time

@@ -40,7 +40,9 @@ func start(t *testing.T, dir string, down *atomic.Bool, probes ...string) *progr
 	c := read(t, file)
 	for _, e := range c.probes {
 		e.run = func(_ context.Context, o probe.Occasion) probe.Result {
-			r := probe.Result{Probe: e.Name, Kind: "roundtrip", Location: o.Location, Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled}
+			r := probe.Result{
+				Probe: e.Name, Kind: "roundtrip", Location: o.Location, Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled,
+			}
 			if down.Load() {
 				r.Class, r.Phase, r.Message = probe.FailTimeout, probe.Connect, "no CONNACK"
 			}
@@ -102,7 +104,8 @@ func TestRestart(t *testing.T) {
 
 		p = start(t, dir, &down, "heater")
 		after := p.m.States()[0]
-		if after.Last == nil || !after.Since.Equal(before.Since) || !after.Last.Scheduled.Equal(before.Last.Scheduled) || after.Last.Message != "no CONNACK" {
+		if after.Last == nil || !after.Since.Equal(before.Since) || !after.Last.Scheduled.Equal(before.Last.Scheduled) ||
+			after.Last.Message != "no CONNACK" {
 			t.Errorf("the probe is %+v, and was %+v", after, before)
 		}
 		if x := after.Places; len(x) != 1 || x[0].Location != "attic" || !x[0].Since.Equal(at) || x[0].Last.Class != probe.FailRefused {
@@ -116,7 +119,9 @@ func TestRestart(t *testing.T) {
 		if x := p.m.States()[0]; !x.Since.After(after.Last.Scheduled) || x.Last.Class != probe.OK {
 			t.Errorf("after more runs the probe is %+v", x)
 		}
-		if _, err := p.alerts.Silence(alert.Silence{Probes: []string{"heater"}, Until: time.Now().Add(time.Hour), Who: "bea", Why: "new pipes"}); err != nil {
+		if _, err := p.alerts.Silence(alert.Silence{
+			Probes: []string{"heater"}, Until: time.Now().Add(time.Hour), Who: "bea", Why: "new pipes",
+		}); err != nil {
 			t.Error(err)
 		}
 		p.stop()

@@ -50,7 +50,9 @@ func TestUpgrade(t *testing.T) {
 
 		down.Store(false)
 		time.Sleep(time.Minute)
-		all, _, err := p.history.Events(series.EventQuery{Limit: 100, OldestFirst: true, Match: func(e *series.Event) bool { return e.Kind == series.DeliveryEvent }})
+		all, _, err := p.history.Events(series.EventQuery{
+			Limit: 100, OldestFirst: true, Match: func(e *series.Event) bool { return e.Kind == series.DeliveryEvent },
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -59,22 +59,24 @@ func loads(t *testing.T, text []byte) config.Config {
 	return c
 }
 
-// TestImportFails: a file that Mosquitto does not start with has no result, and the error names the place and the cause.
+// TestImportFails: a file that Mosquitto does not start with has no result, and the error names the place and the
+// cause.
 func TestImportFails(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "a.conf")
 	for text, want := range map[string]string{
-		"listener 1883\nallow_anonymous yes":                                "a.conf:2: allow_anonymous: the value is true or false",
-		"listener 1883\nalow_anonymous true":                                "a.conf:2: alow_anonymous: there is no such option",
-		"listener 1883\nallow_anonymous true\npassword=hunter2":             "a.conf:3: password...: there is no such option",
-		"listener 1883\npassword_file a\npassword_file b":                   "a.conf:3: password_file: it appears twice",
-		"allow_anonymous true\nper_listener_settings true":                  "a.conf:2: per_listener_settings: it must come before",
-		"listener 1883\nallow_anonymous true\nusername x":                   "a.conf:3: username: it must follow a `connection` line",
-		"listener 1883\npassword_file b\xfccher":                            "Windows-1252",
-		"\xff\xfel\x00i\x00s\x00":                                           "UTF-16",
-		"\xef\xbb\xbflistener 1883":                                         "byte-order mark",
-		"listener 1883":                                                     "no listener is left",
-		"max_connections 9\nlistener 1883\nallow_anonymous true":            "a.conf:2: listener: another listener has port 1883, because of a.conf:1",
+		"listener 1883\nallow_anonymous yes":                    "a.conf:2: allow_anonymous: the value is true or false",
+		"listener 1883\nalow_anonymous true":                    "a.conf:2: alow_anonymous: there is no such option",
+		"listener 1883\nallow_anonymous true\npassword=hunter2": "a.conf:3: password...: there is no such option",
+		"listener 1883\npassword_file a\npassword_file b":       "a.conf:3: password_file: it appears twice",
+		"allow_anonymous true\nper_listener_settings true":      "a.conf:2: per_listener_settings: it must come before",
+		"listener 1883\nallow_anonymous true\nusername x":       "a.conf:3: username: it must follow a `connection` line",
+		"listener 1883\npassword_file b\xfccher":                "Windows-1252",
+		"\xff\xfel\x00i\x00s\x00":                               "UTF-16",
+		"\xef\xbb\xbflistener 1883":                             "byte-order mark",
+		"listener 1883":                                         "no listener is left",
+		"max_connections 9\nlistener 1883\nallow_anonymous true": "a.conf:2: listener: another " +
+			"listener has port 1883, because of a.conf:1",
 		"listener 1883 localhost\nbind_address 127.0.0.1":                   "another listener has port 1883, because of a.conf:2",
 		"include_dir missing":                                               "no listener is left",
 		"listener 1883\nallow_anonymous false\nplugin /usr/lib/dynsec.so\n": "no listener is left",
@@ -126,14 +128,15 @@ func TestImportRoot(t *testing.T) {
 	users := write("mosquitto/config/users", "ada:$7$...\n")
 	for _, root := range []string{"", dir} {
 		r, err := Import(conf, Options{Root: root})
-		if err != nil || slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Where != "" }) || !strings.Contains(string(r.YAML), "password_file: "+users) {
+		if err != nil || slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Where != "" }) ||
+			!strings.Contains(string(r.YAML), "password_file: "+users) {
 			t.Errorf("%q: %v, %v, %s", root, err, r.Notes, r.YAML)
 		}
 	}
 }
 
-// FuzzImport checks that any file results in a valid configuration. That allows anonymous access only if the file does, or
-// if Mosquitto would serve only its own machine.
+// FuzzImport checks that any file results in a valid configuration. That allows anonymous access only if the file does,
+// or if Mosquitto would serve only its own machine.
 func FuzzImport(f *testing.F) {
 	files, _ := filepath.Glob("testdata/*.conf")
 	for _, name := range files {
@@ -143,7 +146,8 @@ func FuzzImport(f *testing.F) {
 		}
 		f.Add(text)
 	}
-	f.Add([]byte("listener 1883 a b\nlog_type\npersistent_client_expiration \nmax_keepalive 99999999999999999999\ncertfile \xff\x85\"'{: #"))
+	f.Add([]byte("listener 1883 a b\nlog_type\npersistent_client_expiration \nmax_keepalive 99999999999999999999\n" +
+		"certfile \xff\x85\"'{: #"))
 	f.Add([]byte("allow_anonymous true\nlistener 1883\ncertfile a\nkeyfile b\npersistent_client_expiration 9y\nmax_connections -1"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		lines, err := parse("a.conf", text)

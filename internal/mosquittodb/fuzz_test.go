@@ -20,8 +20,10 @@ func FuzzFile(f *testing.F) {
 	const now = 1_800_000_000
 	for version := range uint32(2) { // small seeds, because the fuzzer minimizes each finding before it continues
 		f.Add(build(5+version).message(1, now+9, "r", "x", [2]byte{1, 1}, "\x03\x03\x00\x00").retained(1).b)
-		f.Add(build(5+version).message(1, 0, "a", "", [2]byte{2, 1}, "").client("c", "u", now+9, 9).sub("c", "#", 1, 2, 0).delivery("c", 1, 1, 2, waitPubrec, 0, 1, "\x02\x0b\x07").b)
-		f.Add(build(5+version).message(1, 0, "a", "", [2]byte{2, 1}, "").client("c", "u\x00", 0, 9).delivery("c", 1, 1, 2, waitPubrel, 0, 0, "").sub("c", "$share/g/a", 1, 2, 0).b)
+		f.Add(build(5+version).message(1, 0, "a", "", [2]byte{2, 1}, "").client("c", "u", now+9, 9).
+			sub("c", "#", 1, 2, 0).delivery("c", 1, 1, 2, waitPubrec, 0, 1, "\x02\x0b\x07").b)
+		f.Add(build(5+version).message(1, 0, "a", "", [2]byte{2, 1}, "").client("c", "u\x00", 0, 9).
+			delivery("c", 1, 1, 2, waitPubrel, 0, 0, "").sub("c", "$share/g/a", 1, 2, 0).b)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		file, err := newFile(bytes.NewReader(b), int64(len(b)))

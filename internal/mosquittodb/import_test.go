@@ -54,7 +54,8 @@ func listed(t *testing.T, dir string) string {
 			}
 			fmt.Fprintf(&b, "; held %v\n", l.Inbound)
 		case *disk.QueuedLine:
-			fmt.Fprintf(&b, "for %s: %s QoS %d retain %t subscriptions %v\n", l.ClientID, text(&l.MessageLine), l.DeliveryQoS, l.DeliveryRetain, l.SubscriptionIDs)
+			fmt.Fprintf(&b, "for %s: %s QoS %d retain %t subscriptions %v\n",
+				l.ClientID, text(&l.MessageLine), l.DeliveryQoS, l.DeliveryRetain, l.SubscriptionIDs)
 		case *disk.RetainedLine:
 			fmt.Fprintf(&b, "retained %s\n", text(&l.MessageLine))
 		}
@@ -164,7 +165,8 @@ retained state/lamp=on
 
 // TestImportVersion5 checks that no client can resume a queue without a user, unless client identifiers are trusted.
 func TestImportVersion5(t *testing.T) {
-	f := build(5).message(1, 0, "t", "secret", [2]byte{1, 1}, "").client("c", "", 0, 0).delivery("c", 1, 1, 1, maxState, 0, 1, "").sub("c", "t", 0, 1, 0).retained(1)
+	f := build(5).message(1, 0, "t", "secret", [2]byte{1, 1}, "").client("c", "", 0, 0).
+		delivery("c", 1, 1, 1, maxState, 0, 1, "").sub("c", "t", 0, 1, 0).retained(1)
 	r, got := importAndList(t, f.save(t), t.TempDir(), Options{})
 	same(t, got, "session c of \"\", 4294967295; t 0 1 false false; held []\nretained t=secret\n")
 	if len(r.Left) != 1 || r.Left[0].N != 1 || !strings.Contains(r.Left[0].Why, "--trust-client-ids") {
@@ -176,8 +178,8 @@ func TestImportVersion5(t *testing.T) {
 	}
 }
 
-// TestImportForeignUsers covers a bug of Mosquitto 2.0, which writes the previous client's user name for a client without
-// one.
+// TestImportForeignUsers covers a bug of Mosquitto 2.0, which writes the previous client's user name for a client
+// without one.
 func TestImportForeignUsers(t *testing.T) {
 	f := build(6).message(1, 0, "t", "x", [2]byte{1, 0}, "")
 	for _, c := range [][2]string{
@@ -223,10 +225,14 @@ for sub2: x/1=m5 QoS 2 retain false subscriptions []
 // TestImportIntoAStore checks that existing data stays, except a retained message that is known to be older.
 func TestImportIntoAStore(t *testing.T) {
 	dir := t.TempDir()
-	old := build(6).message(1, 0, "r/1", "mine", [2]byte{1, 1}, "").message(idAt(2024), 0, "r/2", "mine", [2]byte{1, 1}, "").message(idAt(2026), 0, "r/3", "mine", [2]byte{1, 1}, "")
-	importAndList(t, old.client("c", "ada", 0, never).sub("c", "mine", 0, 1, 0).retained(1).retained(idAt(2024)).retained(idAt(2026)).save(t), dir, Options{})
-	f := build(6).message(1, 0, "r/1", "theirs", [2]byte{1, 1}, "").message(idAt(2025), 0, "r/2", "theirs", [2]byte{1, 1}, "").message(idAt(2025)+1, 0, "r/3", "theirs", [2]byte{1, 1}, "")
-	f.message(4, 0, "r/4", "theirs", [2]byte{1, 0}, "").client("c", "eve", 0, never).client("d", "eve", 0, never).sub("c", "theirs", 0, 1, 0)
+	old := build(6).message(1, 0, "r/1", "mine", [2]byte{1, 1}, "").message(idAt(2024), 0, "r/2", "mine", [2]byte{1, 1}, "").
+		message(idAt(2026), 0, "r/3", "mine", [2]byte{1, 1}, "")
+	importAndList(t, old.client("c", "ada", 0, never).sub("c", "mine", 0, 1, 0).retained(1).
+		retained(idAt(2024)).retained(idAt(2026)).save(t), dir, Options{})
+	f := build(6).message(1, 0, "r/1", "theirs", [2]byte{1, 1}, "").message(idAt(2025), 0, "r/2", "theirs", [2]byte{1, 1}, "").
+		message(idAt(2025)+1, 0, "r/3", "theirs", [2]byte{1, 1}, "")
+	f.message(4, 0, "r/4", "theirs", [2]byte{1, 0}, "").client("c", "eve", 0, never).client("d", "eve", 0, never).
+		sub("c", "theirs", 0, 1, 0)
 	r, got := importAndList(t, f.retained(1).retained(idAt(2025)).retained(idAt(2025)+1).retained(4).save(t), dir, Options{})
 	same(t, got, `
 session c of "ada", 4294967295; mine 0 1 false false; held []
@@ -237,7 +243,8 @@ retained r/3=mine
 retained r/4=theirs
 `)
 	if want := (Report{Retained: 2, Sessions: 1, Left: []Left{
-		{1, "session", "the store has sessions with these client identifiers"}, {2, "retained message", "the store has others for these topics"},
+		{1, "session", "the store has sessions with these client identifiers"},
+		{2, "retained message", "the store has others for these topics"},
 	}}); !reflect.DeepEqual(r, want) {
 		t.Errorf("%+v", r)
 	}
@@ -248,8 +255,8 @@ func idAt(year int) int64 {
 	return (time.Date(year, 1, 2, 0, 0, 0, 0, time.UTC).Unix() - idEpoch) << 23
 }
 
-// TestImportRefuses checks that an incomplete or foreign file is refused with the cause, and that the directory does not
-// change.
+// TestImportRefuses checks that an incomplete or foreign file is refused with the cause, and that the directory does
+// not change.
 func TestImportRefuses(t *testing.T) {
 	whole := full(build(6), time.Now().Add(time.Hour).Unix()).b
 	bad := build(6)
@@ -309,7 +316,8 @@ func TestImportRefuses(t *testing.T) {
 		})
 	}
 	var wrong *FileError
-	if _, err := Import(t.Context(), t.TempDir(), t.TempDir(), Options{}); !errors.As(err, &wrong) || !strings.Contains(err.Error(), "directory") {
+	if _, err := Import(t.Context(), t.TempDir(), t.TempDir(), Options{}); !errors.As(err, &wrong) ||
+		!strings.Contains(err.Error(), "directory") {
 		t.Errorf("directory: %v", err)
 	}
 }
@@ -345,16 +353,30 @@ func TestImportSkipsDamage(t *testing.T) {
 		left   []Left
 	}{
 		{"cut in the list of retained messages", func(b []byte) []byte { return b[:at["retained"]+20] }, session + queue + retained, nil},
-		{"cut before the subscriptions", func(b []byte) []byte { return b[:at["sub"]+3] }, strings.Replace(session, " r/+ 0 1 false false;", "", 1) + queue + retained, nil},
-		{"a topic with a wildcard", func(b []byte) []byte { b[at["r/2"]+recordHead+messageSize+5] = '#'; return b }, session + queue + "retained r/1=new\nretained r/3=new\nretained r/4=new\n",
+		{
+			"cut before the subscriptions", func(b []byte) []byte { return b[:at["sub"]+3] },
+			strings.Replace(session, " r/+ 0 1 false false;", "", 1) + queue + retained, nil,
+		},
+		{"a topic with a wildcard", func(b []byte) []byte {
+			b[at["r/2"]+recordHead+messageSize+5] = '#'
+			return b
+		}, session + queue + "retained r/1=new\nretained r/3=new\nretained r/4=new\n",
 			[]Left{{1, "retained message", "the file does not have them"}}},
-		{"a topic that is another one's", func(b []byte) []byte { b[at["r/2"]+recordHead+messageSize+7] = '1'; return b }, session + queue + "retained r/1=new\nretained r/3=new\nretained r/4=new\n",
+		{"a topic that is another one's", func(b []byte) []byte {
+			b[at["r/2"]+recordHead+messageSize+7] = '1'
+			return b
+		}, session + queue + "retained r/1=new\nretained r/3=new\nretained r/4=new\n",
 			[]Left{{1, "retained message", "the file has others for these topics"}}},
-		{"zeros over two messages", func(b []byte) []byte { clear(b[at["r/2"]:at["r/4"]]); return b }, session + queue + "retained r/1=new\nretained r/4=new\n",
+		{"zeros over two messages", func(b []byte) []byte { clear(b[at["r/2"]:at["r/4"]]); return b },
+			session + queue + "retained r/1=new\nretained r/4=new\n",
 			[]Left{{2, "retained message", "the file does not have them"}}},
-		{"a length", func(b []byte) []byte { b[at["r/3"]+4] = 1; return b }, session + queue + "retained r/1=new\nretained r/2=new\nretained r/4=new\n",
+		{"a length", func(b []byte) []byte { b[at["r/3"]+4] = 1; return b },
+			session + queue + "retained r/1=new\nretained r/2=new\nretained r/4=new\n",
 			[]Left{{1, "retained message", "the file does not have them"}}},
-		{"the client", func(b []byte) []byte { clear(b[at["client"]:at["queued"]]); return b }, retained, []Left{{3, "record", "their clients have no session"}}},
+		{"the client", func(b []byte) []byte {
+			clear(b[at["client"]:at["queued"]])
+			return b
+		}, retained, []Left{{3, "record", "their clients have no session"}}},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			b := &builder{b: x.damage(slices.Clone(f.b))}

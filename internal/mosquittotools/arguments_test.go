@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestOptionsFile: it comes before the command line, and a value is the rest of
-// its line. Editors may add a byte-order mark or save it as UTF-16.
+// TestOptionsFile: it comes before the command line, and a value is the rest of its line. Editors may add a byte-order
+// mark or save it as UTF-16.
 func TestOptionsFile(t *testing.T) {
 	const text = "# mine\r\n\r\n-h broker.example\r\n  -u  two words \r\n-t a/#\r\n-q 1\r\n"
 	var wide strings.Builder
@@ -53,7 +53,8 @@ func TestURL(t *testing.T) {
 		"mqtt://[::1]/a/b":           {host: "::1", port: 1883},
 	} {
 		s := newSettings("mosquitto_pub")
-		if err := s.setURL(url); err != nil || s.host != want.host || s.port != want.port || s.username != want.username || s.password != want.password || s.tls != want.tls || s.topics[0] != "a/b" {
+		if err := s.setURL(url); err != nil || s.host != want.host || s.port != want.port ||
+			s.username != want.username || s.password != want.password || s.tls != want.tls || s.topics[0] != "a/b" {
 			t.Errorf("%s: %+v, %v", url, s, err)
 		}
 	}
@@ -66,17 +67,22 @@ func TestURL(t *testing.T) {
 
 // TestProperties: -D makes the client one of MQTT 5, and has four or five words.
 func TestProperties(t *testing.T) {
-	args := strings.Fields("-D PUBLISH content-type text/plain -D publish user-property a b -D subscribe subscription-identifier 5 -D will will-delay-interval 6 -D connect session-expiry-interval 4294967295 -i me -t a -m b --will-topic w")
+	args := strings.Fields("-D PUBLISH content-type text/plain -D publish user-property a b -D subscribe " +
+		"subscription-identifier 5 -D will will-delay-interval 6 -D connect session-expiry-interval " +
+		"4294967295 -i me -t a -m b --will-topic w")
 	s, err := readSettings("mosquitto_pub", Process{Args: args, Env: []string{"XDG_CONFIG_HOME=" + t.TempDir()}})
 	if err != nil {
 		t.Fatal(err)
 	}
 	p := &s.properties
-	if s.version != packet.V5 || p.publish.ContentType != "text/plain" || len(p.publish.User) != 1 || p.subscriptionID != 5 || p.will.Delay != 6 || s.expiry != -1 || s.topics[0] != "a" {
+	if s.version != packet.V5 || p.publish.ContentType != "text/plain" || len(p.publish.User) != 1 ||
+		p.subscriptionID != 5 || p.will.Delay != 6 || s.expiry != -1 || s.topics[0] != "a" {
 		t.Errorf("%+v", s)
 	}
 	for _, line := range []string{"-D publish", "-D publish user-property a", "-D paint colour red", "-D publish colour red", "-D"} {
-		if _, err := readSettings("mosquitto_pub", Process{Args: strings.Fields(line), Env: []string{"XDG_CONFIG_HOME=" + t.TempDir()}}); err == nil {
+		if _, err := readSettings("mosquitto_pub", Process{
+			Args: strings.Fields(line), Env: []string{"XDG_CONFIG_HOME=" + t.TempDir()},
+		}); err == nil {
 			t.Errorf("%s was accepted", line)
 		}
 	}

@@ -29,7 +29,9 @@ func TestFormat(t *testing.T) {
 		"@%|@Q":                         "%|%Q",
 		`\\|\0|\a|\e|\n|\r|\t|\v`:       "\\|\x00|\a|\x1b|\n|\r|\t|\v",
 		"a %J b":                        "a  b",
-		"%j":                            `{"tst":"2026-12-22T21:05:09.012345Z+0100","topic":"home/door","qos":1,"retain":1,"payloadlen":5,"mid":7,"properties":{"content-type":"text/plain","user-properties":{"a":"b c","d":"e"},"message-expiry-interval":9},"payload":"hello"}`,
+		"%j": `{"tst":"2026-12-22T21:05:09.012345Z+0100","topic":"home/door",` +
+			`"qos":1,"retain":1,"payloadlen":5,"mid":7,"properties":{"content-type":"text/plain",` +
+			`"user-properties":{"a":"b c","d":"e"},"message-expiry-interval":9},"payload":"hello"}`,
 	} {
 		f, err := parseFormat(format)
 		if err != nil {
@@ -48,13 +50,18 @@ func TestFormat(t *testing.T) {
 }
 
 func TestParsedPayload(t *testing.T) {
-	m := &client.Received{Message: client.Message{Topic: "a", Payload: []byte(` {"b": [1, 27.0, 1e3, 0.1, 1e20, 3.141592653589793], "c": {}, "a": ["\u00e4\/\n", null, true]} `)}}
+	m := &client.Received{
+		Message: client.Message{
+			Topic: "a", Payload: []byte(` {"b": [1, 27.0, 1e3, 0.1, 1e20, 3.141592653589793], "c": {}, "a": ["\u00e4\/\n", null, true]} `),
+		},
+	}
 	v, ok := describeMessage(m, true)
 	if !ok {
 		t.Fatal("it is JSON")
 	}
 	payload := v.members[len(v.members)-1]
-	if got, want := string(payload.append(nil, false, 0)), `{"b":[1,27,1000,0.1,1e+20,3.1415926535897931],"c":{},"a":["ä/\n",null,true]}`; got != want {
+	if got, want := string(payload.append(nil, false, 0)),
+		`{"b":[1,27,1000,0.1,1e+20,3.1415926535897931],"c":{},"a":["ä/\n",null,true]}`; got != want {
 		t.Errorf("got  %s\nwant %s", got, want)
 	}
 	const pretty = "{\n\t\"b\":\t[1, 27, 1000, 0.1, 1e+20, 3.1415926535897931],\n\t\"c\":\t{\n\t},\n\t\"a\":\t[\"ä/\\n\", null, true]\n}"

@@ -51,7 +51,10 @@ func TestExporter(t *testing.T) {
 	defer s.Close()
 	p, _ := ParseParent(parent)
 	begin := time.Unix(1, 5)
-	span := Span{Parent: p, ID: "0102030405060708", Name: "publish a", Kind: Server, Begin: begin, End: begin.Add(time.Second), Attributes: map[string]any{"n": 3}}
+	span := Span{
+		Parent: p, ID: "0102030405060708", Name: "publish a", Kind: Server, Begin: begin,
+		End: begin.Add(time.Second), Attributes: map[string]any{"n": 3},
+	}
 	lost := 0
 	run := func() map[string]any {
 		e := New(s.URL+"/", "v1")

@@ -8,7 +8,10 @@ import (
 
 // TestAssertions checks assertions that hold, and the messages for those that fail or are not conditions.
 func TestAssertions(t *testing.T) {
-	f := &Facts{Delivery: 200 * time.Millisecond, Total: time.Second, GrantedQoS: 1, Text: `{"rooms": [{"t": 21.5}], "state": "on"}`, Topic: "home/heater", User: map[string]string{"unit": "C"}}
+	f := &Facts{
+		Delivery: 200 * time.Millisecond, Total: time.Second, GrantedQoS: 1,
+		Text: `{"rooms": [{"t": 21.5}], "state": "on"}`, Topic: "home/heater", User: map[string]string{"unit": "C"},
+	}
 	if err := json.Unmarshal([]byte(f.Text), &f.Payload); err != nil {
 		t.Fatal(err)
 	}

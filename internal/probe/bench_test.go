@@ -94,8 +94,8 @@ func nameServer(l *late) *net.Resolver {
 	}}
 }
 
-// BenchmarkAccuracy adds about 10 ms to one phase of every other run, and reports by
-// how much the probe's figures differ from what was added, at the median.
+// BenchmarkAccuracy adds about 10 ms to one phase of every other run, and reports by how much the probe's figures
+// differ from what was added, at the median.
 //
 //	go test ./internal/probe -run '^$' -bench Accuracy -benchtime 200x
 func BenchmarkAccuracy(b *testing.B) {
@@ -130,13 +130,14 @@ func BenchmarkAccuracy(b *testing.B) {
 	}
 	var l late
 	dialer := func(wrap func(net.Conn) net.Conn) dial.Options {
-		return dial.Options{TLS: &tls.Config{InsecureSkipVerify: true}, Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-			c, err := new(net.Dialer).DialContext(ctx, network, address)
-			if err != nil {
-				return nil, err
-			}
-			return wrap(c), nil
-		}}
+		return dial.Options{TLS: &tls.Config{InsecureSkipVerify: true},
+			Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+				c, err := new(net.Dialer).DialContext(ctx, network, address)
+				if err != nil {
+					return nil, err
+				}
+				return wrap(c), nil
+			}}
 	}
 	slowed := dialer(func(c net.Conn) net.Conn { return &slow{Conn: c, l: &l} })
 	_, port, _ := strings.Cut(address, "127.0.0.1")

@@ -35,8 +35,8 @@ type Options struct {
 	Getenv func(name string) string
 	// Folder is the base for relative file names. The default is the working directory.
 	Folder string
-	// Location is the name of this location, for Check.Keys. Elsewhere means that the probe does not run here, so that its
-	// keys are not needed.
+	// Location is the name of this location, for Check.Keys. Elsewhere means that the probe does not run here, so that
+	// its keys are not needed.
 	Location  string
 	Elsewhere bool
 	// Target, if set, replaces the target of the Check.

@@ -42,8 +42,7 @@ func TestWrongChecks(t *testing.T) {
 	}
 }
 
-// TestSecrets: user name and password come from a file, from the environment, or
-// from the URL, and are in no result.
+// TestSecrets: user name and password come from a file, from the environment, or from the URL, and are in no result.
 func TestSecrets(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "pw"), []byte("secret\n"), 0o600); err != nil {
@@ -99,13 +98,16 @@ func TestListOfOne(t *testing.T) {
 
 // TestQuotedValues checks that quotes do not change the meaning of a number or a boolean.
 func TestQuotedValues(t *testing.T) {
-	if _, err := Read("p.yaml", []byte("\uFEFFtarget: mqtt://localhost\nqos: '1'\ncut: True\ninsecure: 'false'\nkind: qos\n"), Options{}); err != nil {
+	if _, err := Read("p.yaml", []byte("\uFEFFtarget: mqtt://localhost\nqos: '1'\ncut: True\ninsecure: 'false'\nkind: qos\n"),
+		Options{}); err != nil {
 		t.Error(err)
 	}
-	if _, err := Read("p.yaml", []byte("target: mqtt://localhost\nqos: 'one'\n"), Options{}); err == nil || !strings.Contains(err.Error(), "p.yaml:2: qos: wants a number") {
+	if _, err := Read("p.yaml", []byte("target: mqtt://localhost\nqos: 'one'\n"), Options{}); err == nil ||
+		!strings.Contains(err.Error(), "p.yaml:2: qos: wants a number") {
 		t.Error(err)
 	}
-	if _, err := Read("p.yaml", []byte("target: mqtt://localhost # K\xFCche\n"), Options{}); err == nil || !strings.Contains(err.Error(), "p.yaml:1: it is not UTF-8") {
+	if _, err := Read("p.yaml", []byte("target: mqtt://localhost # K\xFCche\n"), Options{}); err == nil ||
+		!strings.Contains(err.Error(), "p.yaml:1: it is not UTF-8") {
 		t.Error(err)
 	}
 }
@@ -119,7 +121,8 @@ func TestALPN(t *testing.T) {
 	if a := p.net.TLS.NextProtos; len(a) != 1 || a[0] != "x-amzn-mqtt-ca" {
 		t.Errorf("it offers %q", a)
 	}
-	if _, err = Compile(Check{Target: "mqtts://localhost", ALPN: []string{""}}, Options{}); err == nil || !strings.Contains(err.Error(), "alpn") {
+	if _, err = Compile(Check{Target: "mqtts://localhost", ALPN: []string{""}}, Options{}); err == nil ||
+		!strings.Contains(err.Error(), "alpn") {
 		t.Errorf("an empty protocol: %v", err)
 	}
 }

@@ -38,8 +38,8 @@ const (
 // Missing reports whether the device is silent or offline.
 func (d *DeviceState) Missing() bool { return d.State == DeviceSilent || d.State == DeviceOffline }
 
-// Share returns how long the device has been silent or offline at now, divided by how long it may be. It is above 1 only
-// for a missing device, and infinite if it was never heard.
+// Share returns how long the device has been silent or offline at now, divided by how long it may be. It is above 1
+// only for a missing device, and infinite if it was never heard.
 func (d *DeviceState) Share(now time.Time) float64 {
 	since := d.Heard
 	switch d.State {

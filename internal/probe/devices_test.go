@@ -36,8 +36,8 @@ func restart(t *testing.T, old *Probe, c Check) *Probe {
 	return p
 }
 
-// TestDevicesSurviveARestart checks that the monitor's downtime does not count as silence, and that the return of a reported
-// device is noticed.
+// TestDevicesSurviveARestart checks that the monitor's downtime does not count as silence, and that the return of a
+// reported device is noticed.
 func TestDevicesSurviveARestart(t *testing.T) {
 	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
 	before := compile(t, c)
@@ -62,7 +62,8 @@ func TestDevicesSurviveARestart(t *testing.T) {
 	}
 	heard(p, again.Add(2*time.Second), "heater")
 	r = p.start(Occasion{})
-	if err := r.roll(&p.listener.table, again.Add(3*time.Second)); err != nil || !strings.HasPrefix(r.Result.Message, "heard again: heater after 3h0m") {
+	if err := r.roll(&p.listener.table, again.Add(3*time.Second)); err != nil ||
+		!strings.HasPrefix(r.Result.Message, "heard again: heater after 3h0m") {
 		t.Errorf("after the heater spoke: %v, %q", err, r.Result.Message)
 	}
 	// The lamp published every 40 to 50 s. It was silent for 10 s before the restart, and gets that time again.
@@ -70,15 +71,18 @@ func TestDevicesSurviveARestart(t *testing.T) {
 	if err := p.start(Occasion{}).roll(&p.listener.table, again.Add(90*time.Second)); err != nil {
 		t.Errorf("after a minute and a half: %v", err)
 	}
-	if err := p.start(Occasion{}).roll(&p.listener.table, again.Add(101*time.Second)); err == nil || !strings.Contains(err.Error(), ": lamp") {
+	if err := p.start(Occasion{}).roll(&p.listener.table, again.Add(101*time.Second)); err == nil ||
+		!strings.Contains(err.Error(), ": lamp") {
 		t.Errorf("the lamp is dead, and the run says %v", err)
 	}
 }
 
-// TestNamedDevice: one that was never heard stays reported after a restart, until the
-// configuration does not name it any more.
+// TestNamedDevice: one that was never heard stays reported after a restart, until the configuration does not name it
+// any more.
 func TestNamedDevice(t *testing.T) {
-	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute, Devices: []string{"boiler"}}
+	c := Check{
+		Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute, Devices: []string{"boiler"},
+	}
 	old := compile(t, c)
 	now := time.Now()
 	old.listener.table.begin(now.Add(-2*time.Minute), c.Subscribe, c.Devices)
@@ -100,7 +104,8 @@ func TestOtherFilter(t *testing.T) {
 	old.listener.table.begin(time.Now(), c.Subscribe, nil)
 	heard(old, time.Now(), "heater/state", "lamp/state", "lamp/power")
 	for filter, want := range map[string]string{
-		"home/+/+": "heater/state lamp/power lamp/state", "home/+/state": "heater lamp", "home/lamp/#": "power state", "$share/a/+/lamp/power": "home", "garden/#": "",
+		"home/+/+": "heater/state lamp/power lamp/state", "home/+/state": "heater lamp",
+		"home/lamp/#": "power state", "$share/a/+/lamp/power": "home", "garden/#": "",
 	} {
 		c.Subscribe = filter
 		taken := compile(t, c)
@@ -118,7 +123,8 @@ func TestOtherFilter(t *testing.T) {
 	}
 }
 
-// TestDamagedDevices checks that the devices before the damage are loaded, and that a file in another format is an error.
+// TestDamagedDevices checks that the devices before the damage are loaded, and that a file in another format is an
+// error.
 func TestDamagedDevices(t *testing.T) {
 	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute}
 	old := compile(t, c)
@@ -130,7 +136,8 @@ func TestDamagedDevices(t *testing.T) {
 	}
 	lines := strings.SplitAfter(b.String(), "\n")
 	for text, want := range map[string]int{
-		"": 0, "{": 0, "nonsense": 0, `{"version":2}`: 0, lines[0]: 0, lines[0] + lines[1] + lines[2]: 2, lines[0] + lines[1] + "\x00\x00": 1,
+		"": 0, "{": 0, "nonsense": 0, `{"version":2}`: 0, lines[0]: 0, lines[0] + lines[1] + lines[2]: 2,
+		lines[0] + lines[1] + "\x00\x00": 1,
 		lines[0] + `{"name":"x","heard":-5,"listened":99999999999999999,"gaps":[1,2,3,4,5,6,7,8,9]}`: 1,
 	} {
 		p := compile(t, c)
@@ -183,7 +190,8 @@ func TestManyDevices(t *testing.T) {
 		t.Errorf("got %+v", r.Result)
 	}
 	heard(p, begin.Add(11*time.Minute), "one more")
-	if r := p.start(Occasion{}); r.roll(table, begin.Add(11*time.Minute)) != nil || r.Result.Values["devices"] != 2 || len(table.all) != maxDevices {
+	if r := p.start(Occasion{}); r.roll(table, begin.Add(11*time.Minute)) != nil ||
+		r.Result.Values["devices"] != 2 || len(table.all) != maxDevices {
 		t.Errorf("got %+v, and %d devices", r.Result, len(table.all))
 	}
 }
@@ -207,7 +215,8 @@ func TestRemovedDeviceIsNamed(t *testing.T) {
 	p := compile(t, c)
 	p.TakeDevices(before)
 	p.listener.table.begin(now, c.Subscribe, c.Devices)
-	if err := p.start(Occasion{}).roll(&p.listener.table, now.Add(2*time.Minute)); err == nil || !strings.HasSuffix(err.Error(), ": heater, lamp") {
+	if err := p.start(Occasion{}).roll(&p.listener.table, now.Add(2*time.Minute)); err == nil ||
+		!strings.HasSuffix(err.Error(), ": heater, lamp") {
 		t.Errorf("the run says %v", err)
 	}
 }

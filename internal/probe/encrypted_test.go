@@ -155,7 +155,8 @@ func TestEncryptedDevice(t *testing.T) {
 	for _, m := range k.messages(t) {
 		publishRaw(t, c, m.Topic, m.Payload, true)
 	}
-	p := compile(t, shortTimeout(Check{Kind: "subscribe", Target: address, Subscribe: "home/kitchen", Keys: filepath.Join(k.dir, "probe.keys")}, Total))
+	p := compile(t,
+		shortTimeout(Check{Kind: "subscribe", Target: address, Subscribe: "home/kitchen", Keys: filepath.Join(k.dir, "probe.keys")}, Total))
 	seal := func(d *encryption.Device, topic string) []byte {
 		b, err := d.Seal(topic, []byte("21.5"))
 		if err != nil {

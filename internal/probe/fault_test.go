@@ -39,7 +39,8 @@ func (f expectedFault) check(t *testing.T, name string, r Result) {
 		code = packet.Reason(*r.Code)
 	}
 	if r.Class != f.class || r.Phase != f.phase || !regexp.MustCompile("^"+f.message+"$").MatchString(r.Message) || code != f.code {
-		t.Errorf("%s: got %v in %v, code %v: %s\nwant %v in %v, code %v: %s", name, r.Class, r.Phase, code, r.Message, f.class, f.phase, f.code, f.message)
+		t.Errorf("%s: got %v in %v, code %v: %s\nwant %v in %v, code %v: %s",
+			name, r.Class, r.Phase, code, r.Message, f.class, f.phase, f.code, f.message)
 	}
 	if _, there := r.Took(f.phase); there && f.class != FailAssertion {
 		t.Errorf("%s: the phase that failed has a duration", name)
@@ -183,7 +184,10 @@ func TestFaults(t *testing.T) {
 		{"DISCONNECT in place of PUBACK", trip, Total, faulty.On(true, packet.PUBACK, func(w *faulty.Wire, _ []byte) [][]byte {
 			w.Cut = true
 			return [][]byte{(&packet.Disconnect{Code: packet.ServerBusy}).Append(nil, packet.V5)}
-		}), expectedFault{FailRefused, Publish, `the server closed the connection before sending PUBACK with DISCONNECT Server busy \(0x89\)`, packet.ServerBusy}},
+		}), expectedFault{
+			FailRefused, Publish, `the server closed the connection before sending PUBACK with DISCONNECT Server busy \(0x89\)`,
+			packet.ServerBusy,
+		}},
 
 		{"message lost", trip, Delivery, every(1, drop), expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s", 0}},
 		{"message altered", trip, Total, every(1, altered), expectedFault{FailResponse, Delivery, `the payload has changed: received ".{12}" of 12 bytes instead of ".{12}" of 12`, 0}},
@@ -273,7 +277,9 @@ func TestFaultsBelow(t *testing.T) {
 	hang := func(ctx context.Context, _, _ string) (net.Conn, error) { <-ctx.Done(); return nil, ctx.Err() }
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	mute := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network") }}
+	mute := &net.Resolver{
+		PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("no network") },
+	}
 	for _, x := range []struct {
 		name, target string
 		hangs        Phase
@@ -356,7 +362,10 @@ func TestTidy(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	v := &raw.Client{Server: target, ConnectTimeout: time.Minute, Timeout: time.Minute, Quiet: 50 * time.Millisecond, Version: packet.V5, MaxPacket: 1 << 20}
+	v := &raw.Client{
+		Server: target, ConnectTimeout: time.Minute, Timeout: time.Minute, Quiet: 50 * time.Millisecond,
+		Version: packet.V5, MaxPacket: 1 << 20,
+	}
 	c, err := v.TryConnect(t.Context(), packet.Connect{ClientID: "probe"})
 	if err != nil {
 		t.Fatal(err)

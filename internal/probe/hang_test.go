@@ -21,7 +21,10 @@ func TestHangingServer(t *testing.T) {
 		says  string
 	}{
 		{Check{Target: target, Timeout: 300 * time.Millisecond}, FailLimit, "no answer to CONNECT after 300ms"},
-		{Check{Target: target, Timeouts: map[Phase]time.Duration{Connect: 300 * time.Millisecond}}, FailTimeout, "CONNACK did not arrive within 300ms"},
+		{
+			Check{Target: target, Timeouts: map[Phase]time.Duration{Connect: 300 * time.Millisecond}},
+			FailTimeout, "CONNACK did not arrive within 300ms",
+		},
 	} {
 		r := once(t, c.check)
 		if r.Class != c.class || r.Phase != Connect || r.Message != c.says || !strings.Contains(r.Hint, "does not answer") {

@@ -30,8 +30,7 @@ func startHeater(t testing.TB, address string) *client.Client {
 	return c
 }
 
-// TestKinds runs every kind against our broker, in each version and quality of
-// service that it can have.
+// TestKinds runs every kind against our broker, in each version and quality of service that it can have.
 func TestKinds(t *testing.T) {
 	address := startBroker(t, broker.Options{})
 	heater := startHeater(t, address)
@@ -76,10 +75,15 @@ func TestKinds(t *testing.T) {
 func TestSubscribe(t *testing.T) {
 	address := startBroker(t, broker.Options{})
 	heater := startHeater(t, address)
-	if _, err := heater.Publish(t.Context(), &client.Message{Topic: "heater/state", Payload: []byte("20"), QoS: 1, Retain: true}); err != nil {
+	if _, err := heater.Publish(t.Context(), &client.Message{
+		Topic: "heater/state", Payload: []byte("20"), QoS: 1, Retain: true,
+	}); err != nil {
 		t.Fatal(err)
 	}
-	p := compile(t, Check{Kind: "subscribe", Target: address, Subscribe: "heater/#", Timeouts: map[Phase]time.Duration{Response: 30 * time.Second}, Assert: []string{"payload == 21"}})
+	p := compile(t, Check{
+		Kind: "subscribe", Target: address, Subscribe: "heater/#", Timeouts: map[Phase]time.Duration{Response: 30 * time.Second},
+		Assert: []string{"payload == 21"},
+	})
 	done := make(chan Result)
 	go func() { done <- p.Run(t.Context(), Occasion{}) }()
 	for {
@@ -107,11 +111,16 @@ func TestTLS(t *testing.T) {
 	web.StartTLS()
 	t.Cleanup(web.Close)
 	place := web.Listener.Addr().String()
-	r := once(t, Check{Kind: "tls", Target: "mqtts://" + place, CA: []string{ca.File}, Assert: []string{"tls_version >= 1.2", "certificate_days >= 0"}})
+	r := once(t, Check{
+		Kind: "tls", Target: "mqtts://" + place, CA: []string{ca.File}, Assert: []string{"tls_version >= 1.2", "certificate_days >= 0"},
+	})
 	if r.Class != OK || r.CertificateEnd.IsZero() || r.Values["obsolete_tls"] != 1 {
 		t.Errorf("got %+v", r)
 	}
-	r = once(t, Check{Kind: "http", Target: "https://" + place + "/echo", CA: []string{ca.File}, Message: `{"t": 21}`, Assert: []string{"payload.t == 21", "status == 200", `user["Content-Length"] == "9"`}})
+	r = once(t, Check{
+		Kind: "http", Target: "https://" + place + "/echo", CA: []string{ca.File}, Message: `{"t": 21}`,
+		Assert: []string{"payload.t == 21", "status == 200", `user["Content-Length"] == "9"`},
+	})
 	if r.Class != OK || r.PublishBytes != 9 || r.SubscribeBytes != 9 || r.Values["wire_sent"] < 100 {
 		t.Errorf("got %+v", r)
 	}

@@ -13,7 +13,9 @@ import (
 // TestStateWords checks that the payloads of common devices are understood by default.
 func TestStateWords(t *testing.T) {
 	usual := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status"})
-	own := compile(t, Check{Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status", Offline: `text == "away" || payload.link == "none"`})
+	own := compile(t, Check{
+		Kind: "online", Target: "mqtt://localhost", Subscribe: "+/status", Offline: `text == "away" || payload.link == "none"`,
+	})
 	for _, x := range []struct {
 		p    *Probe
 		says string
@@ -96,13 +98,17 @@ func TestRollStates(t *testing.T) {
 // TestOnline checks that the next run sees the state that a device has published.
 func TestOnline(t *testing.T) {
 	address := startBroker(t, broker.Options{})
-	c := Check{Kind: "online", Target: address, Subscribe: "tele/+/LWT", Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond}}
+	c := Check{
+		Kind: "online", Target: address, Subscribe: "tele/+/LWT", Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond},
+	}
 	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
 		t.Errorf("without devices: %+v", r)
 	}
 	heater := startHeater(t, address)
 	say := func(state string) {
-		if _, err := heater.Publish(t.Context(), &client.Message{Topic: "tele/heater/LWT", Payload: []byte(state), QoS: 1, Retain: true}); err != nil {
+		if _, err := heater.Publish(t.Context(), &client.Message{
+			Topic: "tele/heater/LWT", Payload: []byte(state), QoS: 1, Retain: true,
+		}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -117,7 +123,8 @@ func TestOnline(t *testing.T) {
 	for r.Class == OK && t.Context().Err() == nil {
 		r = p.Run(t.Context(), Occasion{})
 	}
-	if r.Class != FailAssertion || !strings.HasPrefix(r.Message, "1 of 1 devices offline: heater for ") || !slices.Equal(r.Silent, []string{"heater"}) {
+	if r.Class != FailAssertion || !strings.HasPrefix(r.Message, "1 of 1 devices offline: heater for ") ||
+		!slices.Equal(r.Silent, []string{"heater"}) {
 		t.Errorf("offline: %+v", r)
 	}
 	if r := once(t, c); r.Class != FailAssertion || !strings.HasPrefix(r.Message, "1 of 1 devices offline: heater") {
@@ -135,14 +142,19 @@ func TestOnline(t *testing.T) {
 // TestRetainedMessage: a probe judges the message that is retained, whatever else comes.
 func TestRetainedMessage(t *testing.T) {
 	address := startBroker(t, broker.Options{})
-	c := Check{Kind: "subscribe", Retained: true, Target: address, Subscribe: "boiler/config", Assert: []string{"payload.max < 70"}, Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond}}
+	c := Check{
+		Kind: "subscribe", Retained: true, Target: address, Subscribe: "boiler/config",
+		Assert: []string{"payload.max < 70"}, Timeouts: map[Phase]time.Duration{Response: 100 * time.Millisecond},
+	}
 	if r := once(t, c); r.Class != FailTimeout || !strings.Contains(r.Hint, "retained") {
 		t.Errorf("without a message: %+v", r)
 	}
 	c.Timeouts = map[Phase]time.Duration{Response: 30 * time.Second}
 	boiler := startHeater(t, address)
 	for payload, want := range map[string]Class{`{"max": 60}`: OK, `{"max": 90}`: FailAssertion} {
-		if _, err := boiler.Publish(t.Context(), &client.Message{Topic: "boiler/config", Payload: []byte(payload), QoS: 1, Retain: true}); err != nil {
+		if _, err := boiler.Publish(t.Context(), &client.Message{
+			Topic: "boiler/config", Payload: []byte(payload), QoS: 1, Retain: true,
+		}); err != nil {
 			t.Fatal(err)
 		}
 		if r := once(t, c); r.Class != want {

@@ -11,9 +11,11 @@ import (
 func TestResultsSurviveJSON(t *testing.T) {
 	at := time.Date(2026, 12, 17, 10, 0, 0, 123456789, time.UTC)
 	code := uint8(0x87)
-	want := Result{Probe: "heater", Kind: "roundtrip", Location: "cellar", Run: 7, Scheduled: at, Start: at.Add(time.Millisecond), Target: "mqtt://h:1883",
+	want := Result{Probe: "heater", Kind: "roundtrip", Location: "cellar", Run: 7, Scheduled: at,
+		Start: at.Add(time.Millisecond), Target: "mqtt://h:1883",
 		Spans: []Span{{DNS, 0, time.Millisecond}, {Connect, 2 * time.Millisecond, 3 * time.Millisecond}},
-		Class: FailRefused, Phase: Subscribe, Message: "SUBACK: Not authorized", Code: &code, CertificateEnd: at.AddDate(1, 0, 0), Values: map[string]float64{"t": 21.5},
+		Class: FailRefused, Phase: Subscribe, Message: "SUBACK: Not authorized", Code: &code,
+		CertificateEnd: at.AddDate(1, 0, 0), Values: map[string]float64{"t": 21.5},
 		Packets: []Packet{{At: time.Millisecond, Conn: 1, Sent: true, Size: 20, Text: "CONNECT"}}}
 	b, err := json.Marshal(want)
 	if err != nil {

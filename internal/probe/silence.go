@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// deviceListener contains what a probe of the kind silence or online keeps between runs: a connection that receives messages
-// continuously, and the known devices.
+// deviceListener contains what a probe of the kind silence or online keeps between runs: a connection that receives
+// messages continuously, and the known devices.
 type deviceListener struct {
 	table deviceTable
 

@@ -14,7 +14,9 @@ import (
 // TestRoll checks that a device that stops publishing becomes silent and later gone, and that its return is reported. A
 // listed device is expected even if it was never seen.
 func TestRoll(t *testing.T) {
-	p := compile(t, Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute, Devices: []string{"boiler"}})
+	p := compile(t, Check{
+		Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute, Devices: []string{"boiler"},
+	})
 	begin := time.Now()
 	table := &p.listener.table
 	table.begin(begin, p.Subscribe, p.Devices)
@@ -45,8 +47,10 @@ func TestRoll(t *testing.T) {
 		table.mu.Unlock()
 		r := p.start(Occasion{})
 		err := r.roll(table, now)
-		if got := r.Result; (err == nil) != (s.failure == "") || err != nil && err.Error() != s.failure || got.Message != s.message || r.facts.Devices != s.devices {
-			t.Errorf("after %v: %v, %q, %d devices; want %q, %q, %d", s.after, err, got.Message, r.facts.Devices, s.failure, s.message, s.devices)
+		if got := r.Result; (err == nil) != (s.failure == "") || err != nil && err.Error() != s.failure ||
+			got.Message != s.message || r.facts.Devices != s.devices {
+			t.Errorf("after %v: %v, %q, %d devices; want %q, %q, %d",
+				s.after, err, got.Message, r.facts.Devices, s.failure, s.message, s.devices)
 		}
 	}
 }
@@ -56,7 +60,9 @@ func TestNoDevicePublishes(t *testing.T) {
 	p := compile(t, Check{Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute})
 	begin := time.Now()
 	p.listener.table.begin(begin, p.Subscribe, nil)
-	for after, want := range map[time.Duration]string{time.Minute: "", 61 * time.Second: "no message from any device under home/+/state for 1m0s"} {
+	for after, want := range map[time.Duration]string{
+		time.Minute: "", 61 * time.Second: "no message from any device under home/+/state for 1m0s",
+	} {
 		err := p.start(Occasion{}).roll(&p.listener.table, begin.Add(after))
 		if (err == nil) != (want == "") || err != nil && err.Error() != want {
 			t.Errorf("after %v: %v, want %q", after, err, want)

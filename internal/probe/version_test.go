@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/faulty"
 )
 
-// TestVersionIsFound checks that a server that closes MQTT 5 connections counts as healthy, and is probed with 3.1.1 from
-// then on.
+// TestVersionIsFound checks that a server that closes MQTT 5 connections counts as healthy, and is probed with 3.1.1
+// from then on.
 func TestVersionIsFound(t *testing.T) {
 	var newer atomic.Int64
 	line := faulty.Server(t, startBroker(t, broker.Options{}), func(w *faulty.Wire, fromServer bool, b []byte) [][]byte {

@@ -190,8 +190,7 @@ func (e *ends) cut() {
 	e.pump()
 }
 
-// step handles one packet, acknowledgement or answer from the store. It returns false if there is
-// none.
+// step handles one packet, acknowledgement or answer from the store. It returns false if there is none.
 func (e *ends) step(which int) bool {
 	for i := range 4 {
 		switch (which + i) % 4 {
@@ -224,9 +223,9 @@ func (e *ends) step(which int) bool {
 	return false
 }
 
-// TestEnds connects a Sender and a Receiver, and cuts the connection at random moments. QoS 1
-// messages must arrive at least once and QoS 2 messages exactly once, both in the order of sending.
-// [MQTT-4.3.3-10], [MQTT-4.4.0-1], [MQTT-4.6.0-1], [MQTT-4.6.0-6]
+// TestEnds connects a Sender and a Receiver, and cuts the connection at random moments. QoS 1 messages must arrive at
+// least once and QoS 2 messages exactly once, both in the order of sending. [MQTT-4.3.3-10], [MQTT-4.4.0-1],
+// [MQTT-4.6.0-1], [MQTT-4.6.0-6]
 func TestEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := rapid.SampledFrom([]uint16{1, 2, 5, 20}).Draw(t, "max")

@@ -1,7 +1,7 @@
 package qos
 
-// Receiver is the receiving half. It knows the identifiers of QoS 2 messages that wait for their
-// PUBREL, and counts the messages in flight on this connection. The zero value is ready for use.
+// Receiver is the receiving half. It knows the identifiers of QoS 2 messages that wait for their PUBREL, and counts the
+// messages in flight on this connection. The zero value is ready for use.
 type Receiver struct {
 	set  []uint32 // open addressing, the length is a power of two; an identifier with flags, or 0
 	n    int      // identifiers in set
@@ -13,9 +13,8 @@ type Receiver struct {
 // current marks identifiers whose PUBLISH came on this connection.
 const current = 1 << 16
 
-// Publish handles the PUBLISH of a QoS 2 message. dup means that its identifier is in use, so the
-// message has been received before [MQTT-4.3.3-10]. ok is false if the peer exceeds the Receive
-// Maximum [MQTT-3.3.4-7].
+// Publish handles the PUBLISH of a QoS 2 message. dup means that its identifier is in use, so the message has been
+// received before [MQTT-4.3.3-10]. ok is false if the peer exceeds the Receive Maximum [MQTT-3.3.4-7].
 func (r *Receiver) Publish(id uint16) (dup, ok bool) {
 	if i, held := r.find(id); held {
 		if r.set[i]&current == 0 { // sent again on a new connection
@@ -38,8 +37,8 @@ func (r *Receiver) Publish(id uint16) (dup, ok bool) {
 	return false, true
 }
 
-// Begin counts a message in flight. It returns false if the peer exceeds the Receive Maximum. Call
-// Begin and End for QoS 1 messages; Publish calls it for QoS 2.
+// Begin counts a message in flight. It returns false if the peer exceeds the Receive Maximum. Call Begin and End for
+// QoS 1 messages; Publish calls it for QoS 2.
 func (r *Receiver) Begin() bool {
 	if r.Max != 0 && r.used >= int(r.Max) {
 		return false
@@ -55,8 +54,8 @@ func (r *Receiver) End() {
 	}
 }
 
-// Release frees an identifier after a PUBREL, or because the message was refused. It returns false
-// if the identifier is unknown [MQTT-4.3.3-11].
+// Release frees an identifier after a PUBREL, or because the message was refused. It returns false if the identifier is
+// unknown [MQTT-4.3.3-11].
 func (r *Receiver) Release(id uint16) (held bool) {
 	i, held := r.find(id)
 	if !held {

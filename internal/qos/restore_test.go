@@ -8,8 +8,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestRestore checks that stored messages keep their identifiers and their order, and are sent
-// again with DUP or by their PUBREL, before new messages.
+// TestRestore checks that stored messages keep their identifiers and their order, and are sent again with DUP or by
+// their PUBREL, before new messages.
 func TestRestore(t *testing.T) {
 	for _, first := range []uint16{1, 7, 65533} {
 		t.Run(fmt.Sprint(first), func(t *testing.T) {

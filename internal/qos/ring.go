@@ -1,7 +1,6 @@
 package qos
 
-// ring is a queue of slots in a ring buffer. It grows by doubling, and frees its memory when it is
-// empty.
+// ring is a queue of slots in a ring buffer. It grows by doubling, and frees its memory when it is empty.
 type ring struct {
 	slots []Slot // the length is a power of two or 0
 	head  int32

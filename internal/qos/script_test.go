@@ -15,8 +15,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "write what the scripts in testdata print into them; read the diff before you commit it")
 
-// TestScripts runs testdata/*.txt. A line that begins with > is what the command before it prints,
-// and is compared or, with -rewrite, written. Lines with # and empty ones are kept.
+// TestScripts runs testdata/*.txt. A line that begins with > is what the command before it prints, and is compared or,
+// with -rewrite, written. Lines with # and empty ones are kept.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {

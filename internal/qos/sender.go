@@ -9,8 +9,8 @@ type State uint8
 const (
 	// Free means that the handshake is finished.
 	Free State = iota
-	// Held has a packet identifier, and waits for the store before it may be sent. Hold and Settle
-	// end the wait, and Next returns it then.
+	// Held has a packet identifier, and waits for the store before it may be sent. Hold and Settle end the wait, and
+	// Next returns it then.
 	Held
 	// Sent waits for a PUBACK (QoS 1) or a PUBREC (QoS 2).
 	Sent
@@ -28,8 +28,8 @@ const (
 	Shared
 	// Durable marks messages from the store, which has to know when the handshake is finished.
 	Durable
-	// Resend marks messages that were sent on an earlier connection. They are sent again with the
-	// DUP flag [MQTT-3.3.1-1].
+	// Resend marks messages that were sent on an earlier connection. They are sent again with the DUP flag
+	// [MQTT-3.3.1-1].
 	Resend
 	// counted marks slots that count for the Receive Maximum on this connection.
 	counted
@@ -58,8 +58,8 @@ func (x *Slot) size() int {
 
 // Sender is the sending half. The zero value is ready for use when Max is set.
 //
-// Packet identifiers are assigned in sequence, so that the slot of an identifier can be computed.
-// The window is in the order of sending, in which messages are also sent again [MQTT-4.6.0-1].
+// Packet identifiers are assigned in sequence, so that the slot of an identifier can be computed. The window is in the
+// order of sending, in which messages are also sent again [MQTT-4.6.0-1].
 type Sender struct {
 	win   ring // from the oldest unacknowledged message to the newest
 	queue ring // messages that wait for room in the window
@@ -96,9 +96,8 @@ func (s *Sender) Queued() int { return int(s.queue.n) }
 // Pending reports whether the window has slots that still have to be sent on this connection.
 func (s *Sender) Pending() bool { return s.next < uint16(s.win.n) }
 
-// Send assigns a packet identifier to x. If the window is full or other messages are queued, it
-// queues x and returns 0. A message that got an identifier must be sent immediately, unless it is
-// Held. [MQTT-2.2.1-4], [MQTT-4.9.0-2]
+// Send assigns a packet identifier to x. If the window is full or other messages are queued, it queues x and returns 0.
+// A message that got an identifier must be sent immediately, unless it is Held. [MQTT-2.2.1-4], [MQTT-4.9.0-2]
 func (s *Sender) Send(x Slot) (id uint16) {
 	if s.queue.n > 0 || s.Room() == 0 {
 		s.QueueBytes += x.size()
@@ -119,9 +118,9 @@ func (s *Sender) Upcoming() uint16 {
 	return s.id(int(s.win.n))
 }
 
-// Skip reserves the upcoming packet identifier for another kind of packet. It returns 0 if all are
-// in use. The Sender will assign the same identifier again after all others. Callers have to skip
-// it then if it is still in use [MQTT-2.2.1-3].
+// Skip reserves the upcoming packet identifier for another kind of packet. It returns 0 if all are in use. The Sender
+// will assign the same identifier again after all others. Callers have to skip it then if it is still in use
+// [MQTT-2.2.1-3].
 func (s *Sender) Skip() (id uint16) {
 	if id = s.Upcoming(); id == 0 {
 		return 0
@@ -132,12 +131,12 @@ func (s *Sender) Skip() (id uint16) {
 	return id
 }
 
-// Next returns the next message to send: first those in the window that were not sent on this
-// connection yet, in their order, then the oldest from the queue.
+// Next returns the next message to send: first those in the window that were not sent on this connection yet, in their
+// order, then the oldest from the queue.
 //
-// ok is false if there is none, if the window is full, or if the next one is Held, because messages
-// must not overtake each other. Only a message from the queue may be returned as Held: it has just
-// got its identifier, which the caller has to store.
+// ok is false if there is none, if the window is full, or if the next one is Held, because messages must not overtake
+// each other. Only a message from the queue may be returned as Held: it has just got its identifier, which the caller
+// has to store.
 func (s *Sender) Next() (id uint16, x Slot, ok bool) {
 	if s.Pending() {
 		p := s.win.at(int(s.next))
@@ -239,9 +238,8 @@ func (s *Sender) slot(id uint16) *Slot {
 	return p
 }
 
-// Ack finishes a handshake: with a PUBACK for a QoS 1 message, or a PUBCOMP for a QoS 2 message
-// that is Released. It returns the slot. ok is false if the identifier does not wait for this
-// acknowledgement.
+// Ack finishes a handshake: with a PUBACK for a QoS 1 message, or a PUBCOMP for a QoS 2 message that is Released. It
+// returns the slot. ok is false if the identifier does not wait for this acknowledgement.
 func (s *Sender) Ack(t packet.Type, id uint16) (x Slot, ok bool) {
 	p := s.slot(id)
 	if p == nil {
@@ -288,9 +286,8 @@ const (
 	Ended
 )
 
-// Record handles a PUBREC. failed means that its reason code is 0x80 or higher. The message itself
-// is dropped, because only the PUBREL may be sent again [MQTT-4.3.3-6]. Record returns the slot as
-// it was before.
+// Record handles a PUBREC. failed means that its reason code is 0x80 or higher. The message itself is dropped, because
+// only the PUBREL may be sent again [MQTT-4.3.3-6]. Record returns the slot as it was before.
 func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 	p := s.slot(id)
 	switch {
@@ -313,12 +310,12 @@ func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 	return Slot{}, Unknown
 }
 
-// Hold lets a message wait for the store, or ends that wait. Use Held and then Sent for its
-// PUBLISH, and Recorded and then Released for its PUBREL.
+// Hold lets a message wait for the store, or ends that wait. Use Held and then Sent for its PUBLISH, and Recorded and
+// then Released for its PUBREL.
 //
-// A PUBLISH that may be sent is returned by Next when it is its turn, because the store may answer
-// in another order than that of the messages [MQTT-4.6.0-5]. The PUBREL has to be sent by the
-// caller. ok is false if the identifier is not in flight.
+// A PUBLISH that may be sent is returned by Next when it is its turn, because the store may answer in another order
+// than that of the messages [MQTT-4.6.0-5]. The PUBREL has to be sent by the caller. ok is false if the identifier is
+// not in flight.
 func (s *Sender) Hold(id uint16, st State) (x Slot, ok bool) {
 	p := s.slot(id)
 	if p == nil {
@@ -331,8 +328,8 @@ func (s *Sender) Hold(id uint16, st State) (x Slot, ok bool) {
 	return *p, true
 }
 
-// Settle ends the wait for the store: Held becomes Sent, and Recorded becomes Released. ok is false
-// if the message is not waiting, for example because the store has answered twice.
+// Settle ends the wait for the store: Held becomes Sent, and Recorded becomes Released. ok is false if the message is
+// not waiting, for example because the store has answered twice.
 func (s *Sender) Settle(id uint16, from State) (ok bool) {
 	p := s.slot(id)
 	if p == nil || p.State != from {
@@ -367,9 +364,9 @@ func (s *Sender) trim() {
 	s.win.shrink()
 }
 
-// Resume begins a new connection with the peer's Receive Maximum. Everything in the window has to
-// be sent again. Next returns the messages, and release is called for each identifier whose PUBREL
-// has to be sent now, in order. [MQTT-4.4.0-1], [MQTT-3.3.4-10]
+// Resume begins a new connection with the peer's Receive Maximum. Everything in the window has to be sent again. Next
+// returns the messages, and release is called for each identifier whose PUBREL has to be sent now, in order.
+// [MQTT-4.4.0-1], [MQTT-3.3.4-10]
 func (s *Sender) Resume(receiveMax uint16, release func(id uint16)) {
 	s.Max, s.inFlight, s.next, s.resumed = max(receiveMax, 1), 0, 0, uint16(s.win.n)
 	for i := range int(s.win.n) {
@@ -385,9 +382,8 @@ func (s *Sender) Resume(receiveMax uint16, release func(id uint16)) {
 	s.skipSent()
 }
 
-// Restore adds a stored QoS 2 message with its identifier to the window, as Sent, or as Released
-// without its message. Call it in the order of sending, before the Sender is used. It returns false
-// if the identifier is 0 or in use.
+// Restore adds a stored QoS 2 message with its identifier to the window, as Sent, or as Released without its message.
+// Call it in the order of sending, before the Sender is used. It returns false if the identifier is 0 or in use.
 func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 	switch {
 	case id == 0:
@@ -409,8 +405,7 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 	return true
 }
 
-// Unacked yields everything in the window in the order of sending, and then what is queued, with
-// the identifier 0.
+// Unacked yields everything in the window in the order of sending, and then what is queued, with the identifier 0.
 func (s *Sender) Unacked(yield func(id uint16, x *Slot) bool) {
 	for i := range int(s.win.n) {
 		if p := s.win.at(i); p.State != Free && !yield(s.id(i), p) {

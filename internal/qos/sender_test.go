@@ -19,8 +19,8 @@ func TestSizes(t *testing.T) {
 	f("Receiver", unsafe.Sizeof(Receiver{}), 48)
 }
 
-// TestEveryIdentifier checks that identifiers are assigned in sequence, with 1 after 65535, and
-// never one that is in flight. [MQTT-2.2.1-4]
+// TestEveryIdentifier checks that identifiers are assigned in sequence, with 1 after 65535, and never one that is in
+// flight. [MQTT-2.2.1-4]
 func TestEveryIdentifier(t *testing.T) {
 	s := Sender{Max: 65535}
 	m := message(t, "a", 1)
@@ -45,8 +45,8 @@ func TestEveryIdentifier(t *testing.T) {
 	}
 }
 
-// TestOneIsNeverAcknowledged checks that the window stops before an identifier would be assigned
-// twice, even if few are in flight, and continues after the acknowledgement.
+// TestOneIsNeverAcknowledged checks that the window stops before an identifier would be assigned twice, even if few are
+// in flight, and continues after the acknowledgement.
 func TestOneIsNeverAcknowledged(t *testing.T) {
 	f := func(first uint16) {
 		t.Helper()
@@ -84,8 +84,8 @@ func TestOneIsNeverAcknowledged(t *testing.T) {
 	f(65535)
 }
 
-// TestAcknowledgedBeforeSentAgain checks that messages from an earlier connection can be
-// acknowledged before they are sent again, and do not count for the new Receive Maximum.
+// TestAcknowledgedBeforeSentAgain checks that messages from an earlier connection can be acknowledged before they are
+// sent again, and do not count for the new Receive Maximum.
 func TestAcknowledgedBeforeSentAgain(t *testing.T) {
 	s := Sender{Max: 3}
 	m := message(t, "a", 1)

@@ -1,6 +1,6 @@
-// Package quota implements token buckets, which limit rates. A bucket is a single number: the time
-// at which it will be full again. So it needs 8 bytes and no timer, and goroutines can share it.
-// Callers pass the current time in Unix nanoseconds. Start with Bucket.
+// Package quota implements token buckets, which limit rates. A bucket is a single number: the time at which it will be
+// full again. So it needs 8 bytes and no timer, and goroutines can share it. Callers pass the current time in Unix
+// nanoseconds. Start with Bucket.
 package quota
 
 import (
@@ -15,8 +15,8 @@ type Rate struct {
 	capacity int64   // nanoseconds to fill an empty bucket
 }
 
-// Per returns a rate in tokens per second. 0 means no limit. A bucket has room for the tokens of
-// one second, and for at least one.
+// Per returns a rate in tokens per second. 0 means no limit. A bucket has room for the tokens of one second, and for at
+// least one.
 func Per(second float64) Rate {
 	if second <= 0 {
 		return Rate{}
@@ -34,8 +34,8 @@ const longest = int64(24 * time.Hour)
 // Bucket holds tokens. The zero value is full.
 type Bucket struct{ full atomic.Int64 }
 
-// Charge takes n tokens, even if there are fewer. It returns how long it takes until the missing
-// ones are made up for, or 0.
+// Charge takes n tokens, even if there are fewer. It returns how long it takes until the missing ones are made up for,
+// or 0.
 func (b *Bucket) Charge(r Rate, n int, now int64) (debt time.Duration) {
 	if !r.Limits() {
 		return 0

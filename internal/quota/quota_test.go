@@ -9,8 +9,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestRate checks that Charge allows no more than the rate, a full bucket and one last portion, and
-// no less than the rate.
+// TestRate checks that Charge allows no more than the rate, a full bucket and one last portion, and no less than the
+// rate.
 func TestRate(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		rate := rapid.Float64Range(0.01, 1e9).Draw(t, "rate")
@@ -78,8 +78,7 @@ func TestTake(t *testing.T) {
 	})
 }
 
-// TestNoOverflow checks that very large portions and times neither fill a bucket nor keep it empty
-// for more than a day.
+// TestNoOverflow checks that very large portions and times neither fill a bucket nor keep it empty for more than a day.
 func TestNoOverflow(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		r, b := Per(rapid.Float64Range(0, 1e12).Draw(t, "rate")), Bucket{}

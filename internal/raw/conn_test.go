@@ -83,13 +83,13 @@ func TestTimes(t *testing.T) {
 	}
 }
 
-// TestEach: a message of QoS 2 that comes again before its PUBREL is the same one,
-// also over the next connection.
+// TestEach: a message of QoS 2 that comes again before its PUBREL is the same one, also over the next connection.
 func TestEach(t *testing.T) {
 	c, server := pair(t)
 	c.Unreleased = map[uint16]bool{}
 	release := packet.AppendAck(nil, packet.PUBREL, packet.V5, 7, 0)
-	say(t, server, message(2, 7, "a"), message(2, 7, "a"), release, message(2, 7, "b"), message(1, 8, "c"), message(1, 8, "c"), message(0, 0, "end"))
+	say(t, server, message(2, 7, "a"), message(2, 7, "a"), release, message(2, 7, "b"), message(1, 8, "c"),
+		message(1, 8, "c"), message(0, 0, "end"))
 	var got []string
 	err := c.Each(t.Context(), func(p *packet.Publish) bool {
 		got = append(got, string(p.Payload()))

@@ -21,7 +21,8 @@ func TestTrace(t *testing.T) {
 	}
 	tr.noteEnd(c, true)
 	got := tr.Packets()
-	if len(got) != defaultEvents || got[0].String() != "     0.00 ms  3 -> DISCONNECT Normal disconnection (0x00)" || got[1].String() != "     0.00 ms  3 <- PINGRESP" {
+	if len(got) != defaultEvents || got[0].String() != "     0.00 ms  3 -> DISCONNECT Normal disconnection (0x00)" ||
+		got[1].String() != "     0.00 ms  3 <- PINGRESP" {
 		t.Errorf("%d kept, the first %v", len(got), got[:2])
 	}
 	for i, want := range []string{

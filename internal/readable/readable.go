@@ -1,5 +1,5 @@
-// Package readable helps with files that people write: File reads one of limited size, Text handles
-// encodings, and Hint names the command that makes a file readable for this program.
+// Package readable helps with files that people write: File reads one of limited size, Text handles encodings, and Hint
+// names the command that makes a file readable for this program.
 package readable
 
 import (

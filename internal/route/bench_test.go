@@ -20,8 +20,8 @@ func heap() int64 {
 	return int64(m.HeapAlloc)
 }
 
-// fillings are contents of which the memory is measured. most is the limit in bytes for each entry,
-// including the text of filters and names.
+// fillings are contents of which the memory is measured. most is the limit in bytes for each entry, including the text
+// of filters and names.
 var fillings = []struct {
 	what string
 	most int64

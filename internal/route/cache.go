@@ -16,8 +16,8 @@ type Entry[T comparable] struct {
 	cached bool
 }
 
-// Cached reports whether the entry belongs to one topic name permanently, so that its address
-// identifies the name. Other entries are overwritten by the next Find.
+// Cached reports whether the entry belongs to one topic name permanently, so that its address identifies the name.
+// Other entries are overwritten by the next Find.
 func (e *Entry[T]) Cached() bool { return e.cached }
 
 // Name returns the topic name of a cached entry, or "".
@@ -33,19 +33,18 @@ const (
 	cacheSlots = 8192
 	// maxCachedName is the length of the longest name that is cached, in bytes.
 	maxCachedName = 1024
-	// maxCachedSubs is the number of subscribers in all entries together. Entries share the lists
-	// of the table if possible, but an outdated list only exists for the entries that have it.
-	// Without this limit a few thousand topics with a few thousand subscribers each would fill the
-	// memory.
+	// maxCachedSubs is the number of subscribers in all entries together. Entries share the lists of the table if
+	// possible, but an outdated list only exists for the entries that have it. Without this limit a few thousand topics
+	// with a few thousand subscribers each would fill the memory.
 	maxCachedSubs = 1 << 20
-	// maxCachedEntry is the number of subscribers in one entry. With more, finding them takes
-	// little time compared to the deliveries.
+	// maxCachedEntry is the number of subscribers in one entry. With more, finding them takes little time compared to
+	// the deliveries.
 	maxCachedEntry = maxCachedSubs / 16
 )
 
-// Cache caches the results for one loop. It is direct-mapped. An entry is made when a name is used
-// for the second time, so that names that are used once do not replace others. Entries are valid
-// until the table's epoch changes. A Cache is not safe for concurrent use.
+// Cache caches the results for one loop. It is direct-mapped. An entry is made when a name is used for the second time,
+// so that names that are used once do not replace others. Entries are valid until the table's epoch changes. A Cache is
+// not safe for concurrent use.
 type Cache[T comparable] struct {
 	t       *Table[T]
 	entries []*Entry[T]
@@ -57,8 +56,7 @@ type Cache[T comparable] struct {
 	scratch Entry[T]
 }
 
-// NewCache returns a cache of t for the given number of names, rounded up to a power of two. 0:
-// 8192.
+// NewCache returns a cache of t for the given number of names, rounded up to a power of two. 0: 8192.
 func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 	if slots <= 0 {
 		slots = cacheSlots
@@ -70,8 +68,8 @@ func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 	return &Cache[T]{t: t, entries: make([]*Entry[T], n), seen: make([]uint32, n), walker: walker[T]{seed: t.seed}}
 }
 
-// Find returns who gets a message with this topic name. The entry is valid until the next Find, and
-// does not refer to name. Find takes no lock, and allocates nothing if the name is cached.
+// Find returns who gets a message with this topic name. The entry is valid until the next Find, and does not refer to
+// name. Find takes no lock, and allocates nothing if the name is cached.
 func (c *Cache[T]) Find(name []byte) *Entry[T] {
 	h := maphash.Bytes(c.t.seed, name)
 	epoch := c.t.epoch.Load() // before the search: if the table changes meanwhile, the result is outdated but not wrong
@@ -91,8 +89,8 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64) *Entry[T] {
 	i, tag := int(h&uint64(len(c.entries)-1)), uint32(h>>32)|1
 	old := c.entries[i]
 	known := old != nil && old.name == string(name)
-	// The search compares strings. This one is not used after the search, and the caller's bytes do
-	// not change meanwhile.
+	// The search compares strings. This one is not used after the search, and the caller's bytes do not change
+	// meanwhile.
 	c.walker.walk(c.t, unsafe.String(&name[0], len(name)), h)
 	c.walker.name = ""
 	if known && slices.Equal(old.from, c.walker.lists) { // lists are immutable, so the change of the table was elsewhere
@@ -147,8 +145,8 @@ func (c *Cache[T]) turn() int {
 	return i
 }
 
-// Sweep removes outdated entries from the next n slots, so that names that are no longer used do
-// not keep ended sessions in memory. The loop calls it regularly.
+// Sweep removes outdated entries from the next n slots, so that names that are no longer used do not keep ended
+// sessions in memory. The loop calls it regularly.
 func (c *Cache[T]) Sweep(n int) {
 	epoch := c.t.epoch.Load()
 	for range min(n, len(c.entries)) {

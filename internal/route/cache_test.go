@@ -52,8 +52,7 @@ func TestCache(t *testing.T) {
 	}
 }
 
-// TestCacheIsBounded checks that neither long names nor many overlapping subscribers make a cache
-// large.
+// TestCacheIsBounded checks that neither long names nor many overlapping subscribers make a cache large.
 func TestCacheIsBounded(t *testing.T) {
 	table := NewTable[*sess]()
 	for i := range 3000 {

@@ -7,10 +7,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Cursor visits the retained messages that a filter matches, in the byte order of their topic
-// names. It works in limited steps, and the index may change between them. A name that exists all
-// the time is visited exactly once, with its current message. A Cursor is not safe for concurrent
-// use.
+// Cursor visits the retained messages that a filter matches, in the byte order of their topic names. It works in
+// limited steps, and the index may change between them. A name that exists all the time is visited exactly once, with
+// its current message. A Cursor is not safe for concurrent use.
 type Cursor[M any] struct {
 	r      *Retained[M]
 	filter string
@@ -20,8 +19,8 @@ type Cursor[M any] struct {
 	all    bool // include names with $ that the filter would not match
 }
 
-// Cursor returns a cursor for the names that match filter, which must not have a share name. A
-// filter without wildcards needs only one lookup.
+// Cursor returns a cursor for the names that match filter, which must not have a share name. A filter without wildcards
+// needs only one lookup.
 func (r *Retained[M]) Cursor(filter string) *Cursor[M] { return &Cursor[M]{r: r, filter: filter} }
 
 // After makes a new cursor begin after a name.
@@ -30,8 +29,8 @@ func (c *Cursor[M]) After(name string) { c.from = append(append(c.from[:0], name
 // All returns a cursor for all names, including those with $.
 func (r *Retained[M]) All() *Cursor[M] { return &Cursor[M]{r: r, filter: "#", all: true} }
 
-// Next visits up to limit names, and reports whether there may be more. yield is called without a
-// lock, so it may use the index. If yield returns false, the next call continues after that name.
+// Next visits up to limit names, and reports whether there may be more. yield is called without a lock, so it may use
+// the index. If yield returns false, the next call continues after that name.
 func (c *Cursor[M]) Next(limit int, yield func(name string, m M) bool) (more bool) {
 	if c.done {
 		return false
@@ -95,13 +94,12 @@ func (c *Cursor[M]) collect(limit int) {
 	c.from = append(c.from[:0], it.name...)
 }
 
-// ahead reports whether the filter matches name. If not, it may know that no name before another
-// one matches. Then jump is true, and c.from is the lowest name that can match, or empty if there
-// is none.
+// ahead reports whether the filter matches name. If not, it may know that no name before another one matches. Then jump
+// is true, and c.from is the lowest name that can match, or empty if there is none.
 //
-// Names with the same beginning are adjacent. If name differs from the filter at some level, only
-// names with the same levels before, and the filter's level there, can match. If there are none,
-// the search continues after all names with the same levels before.
+// Names with the same beginning are adjacent. If name differs from the filter at some level, only names with the same
+// levels before, and the filter's level there, can match. If there are none, the search continues after all names with
+// the same levels before.
 func (c *Cursor[M]) ahead(name string) (match, jump bool) {
 	if !c.all && strings.HasPrefix(name, "$") && (c.filter[0] == '+' || c.filter[0] == '#') { // [MQTT-4.7.2-1]
 		c.from = append(c.from[:0], '$'+1)
@@ -128,8 +126,7 @@ func (c *Cursor[M]) ahead(name string) (match, jump bool) {
 	}
 }
 
-// jumpTo sets c.from to where the level want could follow name[:begin]. deeper means that the
-// filter has more levels.
+// jumpTo sets c.from to where the level want could follow name[:begin]. deeper means that the filter has more levels.
 func (c *Cursor[M]) jumpTo(name string, begin int, want string, deeper bool) bool {
 	c.from = append(append(c.from[:0], name[:begin]...), want...)
 	if text(c.from) > name {

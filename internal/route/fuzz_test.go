@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// FuzzTable subscribes a session to each line of filters, removes every third subscription, and
-// compares the results with topic.Match.
+// FuzzTable subscribes a session to each line of filters, removes every third subscription, and compares the results
+// with topic.Match.
 func FuzzTable(f *testing.F) {
 	f.Add("a/b\na/+\n#\n+/#\na/b/c/+/#", "a/b")
 	f.Add("$share/g/a/#\n$SYS/#\n+\n/+\n//", "$SYS/x")

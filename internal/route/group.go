@@ -17,24 +17,21 @@ const (
 	LeastInflight                 // the one with the lowest rank, in turn if several have it
 )
 
-// Results of a rank function for members that are not connected. For others it returns how busy
-// they are, from 0.
+// Results of a rank function for members that are not connected. For others it returns how busy they are, from 0.
 const (
 	Offline = -1 // chosen only if nobody is online
 	Never   = -2 // the session has ended: never chosen
 )
 
-// leastWindow is the number of members that LeastInflight compares at most. In larger groups that
-// is enough.
+// leastWindow is the number of members that LeastInflight compares at most. In larger groups that is enough.
 const leastWindow = 64
 
-// stickyTries is how many other members Sticky tries for a key before it takes the next one that is
-// online.
+// stickyTries is how many other members Sticky tries for a key before it takes the next one that is online.
 const stickyTries = 8
 
-// Group is a shared subscription. The same Group exists from its first member to its last. Its
-// filter finds a later group with the same name, so that unacknowledged QoS 1 messages of an ended
-// member can go to another one. The standard forbids that for QoS 2. [MQTT-4.8.2-5]
+// Group is a shared subscription. The same Group exists from its first member to its last. Its filter finds a later
+// group with the same name, so that unacknowledged QoS 1 messages of an ended member can go to another one. The
+// standard forbids that for QoS 2. [MQTT-4.8.2-5]
 type Group[T comparable] struct {
 	filter  topic.Filter
 	members atomic.Pointer[list[T]] // nil: it has ended
@@ -47,8 +44,7 @@ func (g *Group[T]) Name() string { return g.filter.Share }
 // Filter returns the filter with the share name.
 func (g *Group[T]) Filter() topic.Filter { return g.filter }
 
-// Len returns the number of members, some of which may have ended. 0: the shared subscription has
-// ended.
+// Len returns the number of members, some of which may have ended. 0: the shared subscription has ended.
 func (g *Group[T]) Len() int { return len(g.Members()) }
 
 // Members returns the members, some of which may have ended. The slice must not be changed.
@@ -59,10 +55,9 @@ func (g *Group[T]) Members() []Sub[T] {
 	return nil
 }
 
-// Pick chooses the member that gets the next message. key is a random number for Random, and a hash
-// of the publisher or the topic for Sticky. rank returns how busy a member is, or Offline or Never;
-// if it is nil, all members are equal. It is called without a lock, possibly for all members. Pick
-// returns false if no member can be chosen.
+// Pick chooses the member that gets the next message. key is a random number for Random, and a hash of the publisher or
+// the topic for Sticky. rank returns how busy a member is, or Offline or Never; if it is nil, all members are equal. It
+// is called without a lock, possibly for all members. Pick returns false if no member can be chosen.
 func (g *Group[T]) Pick(st Strategy, key uint64, rank func(T) int) (Sub[T], bool) {
 	l := g.Members()
 	if len(l) == 0 {
@@ -86,8 +81,8 @@ func (g *Group[T]) Pick(st Strategy, key uint64, rank func(T) int) (Sub[T], bool
 // next returns the index where the next search begins.
 func (g *Group[T]) next(n int) int { return int((g.turn.Add(1) - 1) % uint32(n)) }
 
-// scan searches from member i on until it has seen at least window members and one that is online.
-// It returns the least busy one. Offline members are only chosen if all were seen.
+// scan searches from member i on until it has seen at least window members and one that is online. It returns the least
+// busy one. Offline members are only chosen if all were seen.
 func scan[T comparable](l []Sub[T], i, window int, rank func(T) int) (Sub[T], bool) {
 	best, at := Never, -1
 	for n := range l {
@@ -109,9 +104,8 @@ func scan[T comparable](l []Sub[T], i, window int, rank func(T) int) (Sub[T], bo
 	return l[at], true
 }
 
-// sticky returns the member for a key. If that one is not online, it tries others, so that its keys
-// spread over all members and return to it later. If nobody is online, the first choice gets the
-// message.
+// sticky returns the member for a key. If that one is not online, it tries others, so that its keys spread over all
+// members and return to it later. If nobody is online, the first choice gets the message.
 func sticky[T comparable](l []Sub[T], key uint64, rank func(T) int) (Sub[T], bool) {
 	own := -1
 	for try := range uint64(stickyTries) {
@@ -139,8 +133,8 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// jump is the jump consistent hash. It distributes keys evenly over n places, and moves only one
-// key in n if n changes by one.
+// jump is the jump consistent hash. It distributes keys evenly over n places, and moves only one key in n if n changes
+// by one.
 func jump(key uint64, n int) int {
 	at, next := int64(-1), int64(0)
 	for next < int64(n) {

@@ -49,8 +49,7 @@ func TestPickRandom(t *testing.T) {
 	}
 }
 
-// TestPickOnline checks that every strategy prefers members that are online, and never chooses
-// those that have ended.
+// TestPickOnline checks that every strategy prefers members that are online, and never chooses those that have ended.
 func TestPickOnline(t *testing.T) {
 	_, g, _ := groupOf(100)
 	state := map[int]int{}
@@ -82,8 +81,7 @@ func TestPickOnline(t *testing.T) {
 	}
 }
 
-// TestPickSticky checks that a key keeps its member while others come and go, and returns to it
-// after an absence.
+// TestPickSticky checks that a key keeps its member while others come and go, and returns to it after an absence.
 func TestPickSticky(t *testing.T) {
 	const keys = 10_000
 	table, g, all := groupOf(10)
@@ -161,8 +159,7 @@ func TestPickLeastInflight(t *testing.T) {
 	}
 }
 
-// TestGroupComesBack checks that a group that has ended is found by its filter again when it has
-// members.
+// TestGroupComesBack checks that a group that has ended is found by its filter again when it has members.
 func TestGroupComesBack(t *testing.T) {
 	table, g, all := groupOf(2)
 	gone := func(s *sess) bool { return s.gone }

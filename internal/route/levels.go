@@ -10,8 +10,8 @@ type Level[M any] struct {
 	Below   int  // number of longer names that begin with it
 }
 
-// Place returns the position of the level among its siblings, for Levels. A level without a message
-// of its own has the position of the first name below it.
+// Place returns the position of the level among its siblings, for Levels. A level without a message of its own has the
+// position of the first name below it.
 func (l *Level[M]) Place() string {
 	if l.Has {
 		return l.Name
@@ -19,9 +19,9 @@ func (l *Level[M]) Place() string {
 	return l.Name + "/"
 }
 
-// Levels returns up to limit levels below others. above ends with a separator, or is empty for the
-// first level. The list begins behind the level whose Place is after, or at the start if that is
-// empty. The time depends on the number of levels, but not on that of the names below them.
+// Levels returns up to limit levels below others. above ends with a separator, or is empty for the first level. The
+// list begins behind the level whose Place is after, or at the start if that is empty. The time depends on the number
+// of levels, but not on that of the names below them.
 func (r *Retained[M]) Levels(above, after string, limit int) (all []Level[M]) {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -6,10 +6,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// list has the subscribers of one filter or the members of one group. It is immutable after it was
-// published, with two exceptions that readers do not notice: subscribers may be appended to
-// more.subs beyond the length that readers know, and the writers' part of extra may change. A nil
-// list is empty.
+// list has the subscribers of one filter or the members of one group. It is immutable after it was published, with two
+// exceptions that readers do not notice: subscribers may be appended to more.subs beyond the length that readers know,
+// and the writers' part of extra may change. A nil list is empty.
 type list[T comparable] struct {
 	one  [1]Sub[T] // used if more is nil, because most filters have only one subscriber
 	more *more[T]
@@ -38,8 +37,7 @@ const (
 	deadFactor = 4  // remove ended sessions when one in four has ended
 )
 
-// newList returns a list of subs, or nil if it would be empty. It takes over the spare capacity of
-// subs.
+// newList returns a list of subs, or nil if it would be empty. It takes over the spare capacity of subs.
 func newList[T comparable](subs []Sub[T], x *extra[T]) *list[T] {
 	switch {
 	case len(subs) == 0 && (x == nil || len(x.groups) == 0):
@@ -72,8 +70,7 @@ func (l *list[T]) extra() *extra[T] {
 	return l.more.extra
 }
 
-// add returns the list with s, and 1 if s.To is new in it. fresh means that the caller knows that
-// it is.
+// add returns the list with s, and 1 if s.To is new in it. fresh means that the caller knows that it is.
 func (l *list[T]) add(s Sub[T], fresh bool) (nl *list[T], added int) {
 	if l == nil {
 		return newList([]Sub[T]{s}, nil), 1
@@ -88,10 +85,10 @@ func (l *list[T]) add(s Sub[T], fresh bool) (nl *list[T], added int) {
 	return newList(append(l.subs(), s), l.extra()), 1
 }
 
-// forget returns the list without to, and by how much the number of subscribers has changed. In a
-// long list an ended session is only counted, and the same list returned, until there are enough of
-// them. Then all sessions that gone recognises are removed together. Some of them may still have to
-// be forgotten and are counted twice then, so each cleaning corrects the number.
+// forget returns the list without to, and by how much the number of subscribers has changed. In a long list an ended
+// session is only counted, and the same list returned, until there are enough of them. Then all sessions that gone
+// recognises are removed together. Some of them may still have to be forgotten and are counted twice then, so each
+// cleaning corrects the number.
 func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 	if gone != nil && len(l.subs()) > shortList {
 		x := l.extra()
@@ -118,8 +115,7 @@ func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 	return l.without(func(o Sub[T]) bool { return o.To == to })
 }
 
-// cleaned returns the list without to and all ended sessions, and how many more were removed than
-// had been counted.
+// cleaned returns the list without to and all ended sessions, and how many more were removed than had been counted.
 func (l *list[T]) cleaned(to T) (nl *list[T], more int) {
 	x := l.extra()
 	dead, gone := x.dead, x.gone
@@ -128,9 +124,8 @@ func (l *list[T]) cleaned(to T) (nl *list[T], more int) {
 	return nl, removed - dead
 }
 
-// without returns the list without the subscribers for which drop returns true, and their number.
-// It returns the same list if there are none. The last subscribers fill the gaps, so that few
-// members of a group move.
+// without returns the list without the subscribers for which drop returns true, and their number. It returns the same
+// list if there are none. The last subscribers fill the gaps, so that few members of a group move.
 func (l *list[T]) without(drop func(Sub[T]) bool) (nl *list[T], removed int) {
 	first := slices.IndexFunc(l.subs(), drop)
 	if first < 0 {
@@ -220,8 +215,7 @@ func (x *extra[T]) indexGroups() {
 	}
 }
 
-// leave returns the list without to in the group, and by how much the number of members has
-// changed.
+// leave returns the list without to in the group, and by how much the number of members has changed.
 func (l *list[T]) leave(name string, to T, gone func(T) bool, count *counters) (nl *list[T], removed int) {
 	g := l.group(name)
 	if g == nil || g.members.Load() == nil {

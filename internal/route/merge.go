@@ -4,10 +4,9 @@ import "slices"
 
 // Result tells who gets the messages with one topic name. It is immutable.
 type Result[T comparable] struct {
-	// Subs has each session once. The QoS is the highest of its matching subscriptions
-	// [MQTT-3.3.4-2]. NoLocal is set if all of them have it, RetainAsPublished and Durable if any
-	// does. It may be the table's own list, so it must not be changed, and it may contain sessions
-	// that have ended.
+	// Subs has each session once. The QoS is the highest of its matching subscriptions [MQTT-3.3.4-2]. NoLocal is set
+	// if all of them have it, RetainAsPublished and Durable if any does. It may be the table's own list, so it must not
+	// be changed, and it may contain sessions that have ended.
 	Subs    []Sub[T]
 	Groups  []*Group[T]    // shared subscriptions; some may have no members left
 	More    map[T][]uint32 // the subscription identifiers of sessions that have several [MQTT-3.3.4-4]; others have Sub.ID
@@ -15,8 +14,8 @@ type Result[T comparable] struct {
 	Durable int            // the number of Subs that are Durable and have a QoS above 0
 }
 
-// Own replaces a session's Sub and identifiers for messages that it has published itself. It is the
-// result of its subscriptions without NoLocal. [MQTT-3.8.3-3]
+// Own replaces a session's Sub and identifiers for messages that it has published itself. It is the result of its
+// subscriptions without NoLocal. [MQTT-3.8.3-3]
 type Own[T comparable] struct {
 	Sub Sub[T]
 	IDs []uint32 // nil unless there are several, as in Result.More
@@ -37,8 +36,8 @@ type merger[T comparable] struct {
 	own    map[T]Own[T]
 }
 
-// merge returns the result. owned means that it is only valid until the next call. Otherwise it may
-// share the memory of the lists.
+// merge returns the result. owned means that it is only valid until the next call. Otherwise it may share the memory of
+// the lists.
 func (m *merger[T]) merge(lists []*list[T]) (r Result[T], owned bool) {
 	switch len(lists) {
 	case 0:
@@ -114,8 +113,8 @@ func (m *merger[T]) join(a *Sub[T], b Sub[T]) {
 	}
 }
 
-// joinOwn combines the subscriptions for messages that the session has published itself. mixed
-// means that some before b had NoLocal and some did not.
+// joinOwn combines the subscriptions for messages that the session has published itself. mixed means that some before b
+// had NoLocal and some did not.
 func (m *merger[T]) joinOwn(own Own[T], mixed bool, a, b Sub[T]) {
 	switch {
 	case !mixed && a.Opts&NoLocal != 0:
@@ -144,8 +143,8 @@ func union[T comparable](a *Sub[T], b Sub[T]) {
 	a.Opts = a.Opts&b.Opts&NoLocal | (a.Opts|b.Opts)&^NoLocal
 }
 
-// withID adds an identifier to those of a session's earlier subscriptions. They are in ids if there
-// are several, else it is first. The same identifier may appear several times.
+// withID adds an identifier to those of a session's earlier subscriptions. They are in ids if there are several, else
+// it is first. The same identifier may appear several times.
 func withID(ids []uint32, first, id uint32) []uint32 {
 	if id == 0 {
 		return ids

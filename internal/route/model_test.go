@@ -335,8 +335,7 @@ func (m *model) checkAll(t *rapid.T, table *Table[*sess]) {
 	checkNodes(t, &table.wild.root, 0)
 }
 
-// checkNodes checks the nodes below k: their labels must be adjacent, and no node may be
-// unnecessary.
+// checkNodes checks the nodes below k: their labels must be adjacent, and no node may be unnecessary.
 func checkNodes(t interface{ Fatalf(string, ...any) }, k *kids[*sess], from int) (nodes int) {
 	f := frame[*sess]{k: k, s: k.other.Load()}
 	for n, more := f.child(); more; n, more = f.child() {

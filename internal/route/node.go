@@ -9,9 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// node has the subscribers of one filter, or is where filters branch. Its label is one or more
-// levels. So a filter needs at most two nodes, however many levels it has, and a search is limited
-// by the number and length of the filters.
+// node has the subscribers of one filter, or is where filters branch. Its label is one or more levels. So a filter
+// needs at most two nodes, however many levels it has, and a search is limited by the number and length of the filters.
 type node[T comparable] struct {
 	text *byte  // the key: all levels from the root to the end of the label
 	size uint32 // length of the key
@@ -22,14 +21,13 @@ type node[T comparable] struct {
 
 const isTombstone = math.MaxUint32
 
-// newNode returns a node. It has the address and a short length of key, which saves memory compared
-// to a string.
+// newNode returns a node. It has the address and a short length of key, which saves memory compared to a string.
 func newNode[T comparable](key string, from uint32) *node[T] {
 	return &node[T]{text: unsafe.StringData(key), size: uint32(len(key)), from: from}
 }
 
-// kids are the children of a node or of a root. Their address stays the same when a node is split
-// or merged, so readers that still have the old node see the same children.
+// kids are the children of a node or of a root. Their address stays the same when a node is split or merged, so readers
+// that still have the old node see the same children.
 type kids[T comparable] struct {
 	plus  atomic.Pointer[node[T]]  // its label begins with +
 	hash  atomic.Pointer[node[T]]  // its label is #
@@ -137,8 +135,7 @@ type frame[T comparable] struct {
 	wild int                       // how many of + and # were visited
 }
 
-// each yields the subscriptions of all nodes below k. Its memory depends on the depth of the tree,
-// not on its width.
+// each yields the subscriptions of all nodes below k. Its memory depends on the depth of the tree, not on its width.
 func (k *kids[T]) each(yield func(topic.Filter, Sub[T]) bool) bool {
 	stack := []frame[T]{{k: k, s: k.other.Load()}}
 	for len(stack) > 0 {
@@ -184,8 +181,7 @@ func (f *frame[T]) child() (n *node[T], ok bool) {
 	return n, true
 }
 
-// common returns the length of the complete levels at the beginning of both a and b. Their first
-// levels are equal.
+// common returns the length of the complete levels at the beginning of both a and b. Their first levels are equal.
 func common(a, b string) int {
 	for n := 0; ; n++ {
 		la, _, ma := topic.Cut(a[n:])

@@ -2,8 +2,8 @@ package route
 
 import "sync"
 
-// Retained has the retained messages by topic name. The zero value is empty. All methods may be
-// called from any goroutine.
+// Retained has the retained messages by topic name. The zero value is empty. All methods may be called from any
+// goroutine.
 type Retained[M any] struct {
 	mu    sync.RWMutex
 	names map[string]*item[M] // for exact names

@@ -80,8 +80,7 @@ func TestRetained(t *testing.T) {
 	}
 }
 
-// TestCursorStops checks that nothing is lost if yield returns false, and that yield may change the
-// index.
+// TestCursorStops checks that nothing is lost if yield returns false, and that yield may change the index.
 func TestCursorStops(t *testing.T) {
 	var r Retained[int]
 	var want []string
@@ -108,8 +107,8 @@ func TestCursorStops(t *testing.T) {
 	}
 }
 
-// TestCursorLooks checks that a cursor skips names that cannot match, and that each step is limited
-// even if it finds nothing.
+// TestCursorLooks checks that a cursor skips names that cannot match, and that each step is limited even if it finds
+// nothing.
 func TestCursorLooks(t *testing.T) {
 	var r Retained[int]
 	for i := range 100 {
@@ -312,8 +311,7 @@ func sortedEdges(t *testing.T, third int) {
 	}
 }
 
-// TestCursorConcurrent checks that names that exist all the time are visited once while others
-// change.
+// TestCursorConcurrent checks that names that exist all the time are visited once while others change.
 func TestCursorConcurrent(t *testing.T) {
 	var r Retained[int]
 	var want []string

@@ -5,13 +5,13 @@ import (
 	"sync/atomic"
 )
 
-// slots is a hash table of nodes with open addressing. Readers need no lock: a place gets its node
-// first and then its hash, and after that only the node changes. A removed node is replaced by a
-// mark, because an empty place would hide those after it.
+// slots is a hash table of nodes with open addressing. Readers need no lock: a place gets its node first and then its
+// hash, and after that only the node changes. A removed node is replaced by a mark, because an empty place would hide
+// those after it.
 //
-// Writers hold the lock of the shard. They publish a new table when this one is full or nearly
-// empty. A large table is divided into parts, so that no writer has to copy all of it. The length
-// need not be a power of two, so that a table is at least half full unless nodes were removed.
+// Writers hold the lock of the shard. They publish a new table when this one is full or nearly empty. A large table is
+// divided into parts, so that no writer has to copy all of it. The length need not be a power of two, so that a table
+// is at least half full unless nodes were removed.
 type slots[T comparable] struct {
 	hashes []atomic.Uint32 // 0: the place is empty
 	nodes  []atomic.Pointer[node[T]]
@@ -33,8 +33,7 @@ func newSlots[T comparable](n uint32) *slots[T] {
 	return &slots[T]{hashes: make([]atomic.Uint32, size), nodes: make([]atomic.Pointer[node[T]], size)}
 }
 
-// home returns the place where the search for a hash begins. In a part all hashes have the same
-// highest bits.
+// home returns the place where the search for a hash begins. In a part all hashes have the same highest bits.
 func (s *slots[T]) home(h uint32) uint32 {
 	return uint32(uint64(stored(h)*0x9e3779b1) * uint64(len(s.hashes)) >> 32)
 }
@@ -173,8 +172,8 @@ func (s *slots[T]) put(h uint32, n *node[T]) {
 	s.live++
 }
 
-// remove replaces the node at a place by a tombstone. It returns the table to publish, which is nil if
-// it was the last node.
+// remove replaces the node at a place by a tombstone. It returns the table to publish, which is nil if it was the last
+// node.
 func (s *slots[T]) remove(h uint32, at *atomic.Pointer[node[T]], tombstone *node[T]) *slots[T] {
 	s.live--
 	if s.live == 0 {

@@ -5,9 +5,9 @@ import (
 	"sort"
 )
 
-// sorted has items in the byte order of their names, in a list of chunks. A name is its own
-// position, so a search can be interrupted and continued, whatever has changed meanwhile. Names
-// with the same first levels are adjacent, so a search can skip them.
+// sorted has items in the byte order of their names, in a list of chunks. A name is its own position, so a search can
+// be interrupted and continued, whatever has changed meanwhile. Names with the same first levels are adjacent, so a
+// search can skip them.
 type sorted[M any] struct {
 	chunks []chunk[M]
 }
@@ -18,8 +18,7 @@ type chunk[M any] struct {
 	items []*item[M]
 }
 
-// maxChunk is the number of items at which a chunk is divided. An insertion moves half of them on
-// average.
+// maxChunk is the number of items at which a chunk is divided. An insertion moves half of them on average.
 const maxChunk = 256
 
 // pos is the position of an item. It is valid until the next change.
@@ -35,8 +34,7 @@ func (s *sorted[M]) seek(key string) pos {
 	return pos{c, sort.Search(len(items), func(i int) bool { return items[i].name >= key })}
 }
 
-// at returns the item at p and its position. If p is after the end of its chunk, it returns the
-// next item, or nil.
+// at returns the item at p and its position. If p is after the end of its chunk, it returns the next item, or nil.
 func (s *sorted[M]) at(p pos) (*item[M], pos) {
 	if p.chunk < len(s.chunks) && p.item >= len(s.chunks[p.chunk].items) {
 		p = pos{chunk: p.chunk + 1}

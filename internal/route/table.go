@@ -25,12 +25,10 @@ type Sub[T comparable] struct {
 	Opts uint8
 }
 
-// shardBits is the logarithm of the number of shards, which writers of different filters can use at
-// the same time.
+// shardBits is the logarithm of the number of shards, which writers of different filters can use at the same time.
 const shardBits = 6
 
-// Table has all subscriptions. Create it with NewTable. All methods may be called from any
-// goroutine.
+// Table has all subscriptions. Create it with NewTable. All methods may be called from any goroutine.
 type Table[T comparable] struct {
 	seed      maphash.Seed
 	epoch     atomic.Uint64
@@ -41,16 +39,15 @@ type Table[T comparable] struct {
 	wild      shard[T]                 // those whose first level is a wildcard
 }
 
-// shard is a part of the table with a lock for writers. It fills a cache line, so that writers do
-// not slow down readers of another shard.
+// shard is a part of the table with a lock for writers. It fills a cache line, so that writers do not slow down readers
+// of another shard.
 type shard[T comparable] struct {
 	mu   sync.Mutex
 	root kids[T]
 	_    [32]byte
 }
 
-// counters are the sizes of the table. They are exact except for ended sessions in long lists; see
-// list.forget.
+// counters are the sizes of the table. They are exact except for ended sessions in long lists; see list.forget.
 type counters struct{ subs, shared, groups atomic.Int64 }
 
 // NewTable returns an empty table.
@@ -58,9 +55,8 @@ func NewTable[T comparable]() *Table[T] {
 	return &Table[T]{seed: maphash.MakeSeed(), tombstone: &node[T]{from: isTombstone}}
 }
 
-// Subscribe adds s to filter f, or replaces the subscription of s.To. fresh means that the caller
-// knows that there is none. Then the cost does not depend on the number of subscribers. The table
-// keeps references to f.Filter and f.Share.
+// Subscribe adds s to filter f, or replaces the subscription of s.To. fresh means that the caller knows that there is
+// none. Then the cost does not depend on the number of subscribers. The table keeps references to f.Filter and f.Share.
 func (t *Table[T]) Subscribe(f topic.Filter, s Sub[T], fresh bool) {
 	sp := t.spot(f.Filter)
 	sp.Lock()
@@ -77,18 +73,16 @@ func (t *Table[T]) Subscribe(f topic.Filter, s Sub[T], fresh bool) {
 	t.epoch.Add(1)
 }
 
-// Unsubscribe removes the subscription of a session that has not ended, and reports whether there
-// was one. A Find that begins after it has returned does not see it. The cost grows with the number
-// of subscribers of f.
+// Unsubscribe removes the subscription of a session that has not ended, and reports whether there was one. A Find that
+// begins after it has returned does not see it. The cost grows with the number of subscribers of f.
 func (t *Table[T]) Unsubscribe(f topic.Filter, to T) bool { return t.Forget(f, to, nil) }
 
 // Forget removes the subscription of a session that has ended, and reports whether there was one.
 //
-// The cost does not depend on the number of subscribers. In a long list the session is only
-// counted, until a quarter of the list has ended. Until then Find still returns it, so callers must
-// skip ended sessions. gone must return true for every ended session. It is called with a lock
-// held, and must not call the table. A session must not subscribe again after Forget. With gone ==
-// nil, Forget is the same as Unsubscribe.
+// The cost does not depend on the number of subscribers. In a long list the session is only counted, until a quarter of
+// the list has ended. Until then Find still returns it, so callers must skip ended sessions. gone must return true for
+// every ended session. It is called with a lock held, and must not call the table. A session must not subscribe again
+// after Forget. With gone == nil, Forget is the same as Unsubscribe.
 func (t *Table[T]) Forget(f topic.Filter, to T, gone func(T) bool) bool {
 	sp := t.spot(f.Filter)
 	sp.Lock()
@@ -115,12 +109,11 @@ func (t *Table[T]) Forget(f topic.Filter, to T, gone func(T) bool) bool {
 	return removed != 0
 }
 
-// Epoch returns a number that changes with the table. A result that was computed after a call of
-// Epoch is valid as long as Epoch returns the same.
+// Epoch returns a number that changes with the table. A result that was computed after a call of Epoch is valid as long
+// as Epoch returns the same.
 func (t *Table[T]) Epoch() uint64 { return t.epoch.Load() }
 
-// Group returns the shared subscription with this filter and share name, or nil if it has no
-// members.
+// Group returns the shared subscription with this filter and share name, or nil if it has no members.
 func (t *Table[T]) Group(f topic.Filter) *Group[T] {
 	sp := t.spot(f.Filter)
 	sp.Lock()
@@ -142,16 +135,15 @@ type Stats struct {
 	Groups        int // shared subscriptions
 }
 
-// Stats returns the sizes of the table. Ended sessions are not counted, even if the table still has
-// them.
+// Stats returns the sizes of the table. Ended sessions are not counted, even if the table still has them.
 func (t *Table[T]) Stats() Stats {
 	c := &t.count
 	shared := int(max(c.shared.Load(), 0))
 	return Stats{Subscriptions: int(max(c.subs.Load(), 0)) + shared, Shared: shared, Groups: int(c.groups.Load())}
 }
 
-// All yields every subscription in no particular order, without holding a lock. It may miss or
-// include subscriptions that change meanwhile, and include those of ended sessions.
+// All yields every subscription in no particular order, without holding a lock. It may miss or include subscriptions
+// that change meanwhile, and include those of ended sessions.
 func (t *Table[T]) All() iter.Seq2[topic.Filter, Sub[T]] {
 	return func(yield func(topic.Filter, Sub[T]) bool) {
 		for i := range t.exact {

@@ -46,8 +46,7 @@ func TestSizes(t *testing.T) {
 	}
 }
 
-// TestFind checks the examples in section 4.7 of the standard, and labels with several levels that
-// are split.
+// TestFind checks the examples in section 4.7 of the standard, and labels with several levels that are split.
 func TestFind(t *testing.T) {
 	table, filters := NewTable[*sess](), []string{
 		"sport/tennis/player1/#", "sport/#", "#", "sport/tennis/+", "sport/+", "+/+", "/+", "+", "/finance",
@@ -130,8 +129,7 @@ func TestMerge(t *testing.T) {
 	}
 }
 
-// TestGroupAndPlain checks that a client with both a shared and a normal subscription gets both
-// messages. [MQTT-4.8.2]
+// TestGroupAndPlain checks that a client with both a shared and a normal subscription gets both messages. [MQTT-4.8.2]
 func TestGroupAndPlain(t *testing.T) {
 	table, a := NewTable[*sess](), &sess{n: 1}
 	shared := filter(t, "$share/g/x/+")
@@ -207,8 +205,7 @@ func TestManyGroups(t *testing.T) {
 	}
 }
 
-// TestForgetLongList ends the sessions of a long list in three ways, and checks the counts and the
-// memory.
+// TestForgetLongList ends the sessions of a long list in three ways, and checks the counts and the memory.
 func TestForgetLongList(t *testing.T) {
 	for _, what := range []string{"#", "a/b", "$share/g/a/#"} {
 		table, f := NewTable[*sess](), filter(t, what)
@@ -361,8 +358,8 @@ func TestChurn(t *testing.T) {
 	}
 }
 
-// TestConcurrent checks that a subscription that exists all the time is always found, and a removed
-// one never, while filters around them change the same nodes.
+// TestConcurrent checks that a subscription that exists all the time is always found, and a removed one never, while
+// filters around them change the same nodes.
 func TestConcurrent(t *testing.T) {
 	table := NewTable[*sess]()
 	stay := map[int]string{1: "a/b/c/d", 2: "a/b/+/d", 3: "a/#", 4: "#", 5: "+/b/c/d/#", 6: "a/+/+/d"}

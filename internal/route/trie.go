@@ -85,8 +85,7 @@ func (t *Table[T]) grow(sp spot[T], filter string) *node[T] {
 	}
 }
 
-// split returns the replacement for n: a node that ends where key ends, with the rest of n below
-// it.
+// split returns the replacement for n: a node that ends where key ends, with the rest of n below it.
 func (t *Table[T]) split(n *node[T], key string) *node[T] {
 	top, k := newNode[T](key, n.from), new(kids[T])
 	low := n.replaced(n.key(), uint32(len(key)+1))
@@ -97,9 +96,8 @@ func (t *Table[T]) split(n *node[T], key string) *node[T] {
 	return top
 }
 
-// prune removes the node of a filter that has lost its last subscriber, and nodes above it that are
-// no longer needed. A node that has only one child left and no subscribers is merged with it, so
-// that no chains remain.
+// prune removes the node of a filter that has lost its last subscriber, and nodes above it that are no longer needed. A
+// node that has only one child left and no subscribers is merged with it, so that no chains remain.
 func (t *Table[T]) prune(sp spot[T], filter string) {
 	if sp.exact {
 		place[T]{k: sp.root, at: sp.root.other.Load().whole(sp.hash, filter), hash: sp.hash}.remove(t.tombstone)

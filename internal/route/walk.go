@@ -7,9 +7,9 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// walker collects the lists of all filters that match a topic name. It visits each node at most
-// once, and has at most one waiting step for each level. So its work is limited by the number and
-// length of the filters, and its memory by the levels of the name.
+// walker collects the lists of all filters that match a topic name. It visits each node at most once, and has at most
+// one waiting step for each level. So its work is limited by the number and length of the filters, and its memory by
+// the levels of the name.
 type walker[T comparable] struct {
 	seed   maphash.Seed
 	name   string
@@ -81,8 +81,8 @@ func (w *walker[T]) below(k *kids[T], at int) {
 	}
 }
 
-// enter compares the label of n with the name, beginning with level at. known means that the first
-// level is known to match.
+// enter compares the label of n with the name, beginning with level at. known means that the first level is known to
+// match.
 func (w *walker[T]) enter(n *node[T], at int, known bool) {
 	if n.tombstone() { // it was just removed
 		return

@@ -65,14 +65,14 @@ func TestExchange(t *testing.T) {
 	}
 }
 
-// TestRFC7677 is the example of the standard: the client's nonce is the only
-// thing that is given.
+// TestRFC7677 is the example of the standard: the client's nonce is the only thing that is given.
 func TestRFC7677(t *testing.T) {
 	c := Client{User: "user", Password: []byte("pencil")}
 	c.First()
 	c.nonce, c.bare = "rOprNGfwEbeRWgbNEkqO", "n=user,r=rOprNGfwEbeRWgbNEkqO"
 	m, err := c.Final([]byte("r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096"))
-	if err != nil || string(m) != "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=" {
+	if err != nil ||
+		string(m) != "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=" {
 		t.Errorf("%s %v", m, err)
 	}
 	if err := c.Finish([]byte("v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")); err != nil {
@@ -89,7 +89,10 @@ func TestParse(t *testing.T) {
 	if err != nil || got.String() != v.String() || !got.Matches([]byte("x")) || got.Matches([]byte("y")) {
 		t.Error(got, err)
 	}
-	for _, bad := range []string{"", prefix, strings.Replace(v.String(), "i=4096", "i=1", 1), v.String() + "$", v.String()[:60], strings.Replace(v.String(), "s=", "t=", 1)} {
+	for _, bad := range []string{
+		"", prefix, strings.Replace(v.String(), "i=4096", "i=1", 1), v.String() + "$", v.String()[:60],
+		strings.Replace(v.String(), "s=", "t=", 1),
+	} {
 		if _, err := Parse(bad); err == nil {
 			t.Error(bad)
 		}
@@ -120,7 +123,8 @@ func FuzzServer(f *testing.F) {
 	})
 }
 
-// FuzzClient checks that the client answers or refuses any input, and accepts no server that does not know the password.
+// FuzzClient checks that the client answers or refuses any input, and accepts no server that does not know the
+// password.
 func FuzzClient(f *testing.F) {
 	f.Add(",s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096", "v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4=")
 	f.Add("x,s=AAAA,i=4097,x=y", "e=other-error")

@@ -5,8 +5,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// In is the receiving half of a session. The identifiers of QoS 2 messages outlive the connection.
-// Aliases and waiting acknowledgements do not.
+// In is the receiving half of a session. The identifiers of QoS 2 messages outlive the connection. Aliases and waiting
+// acknowledgements do not.
 type In struct {
 	Recv    qos.Receiver
 	aliases [][]byte // topics by alias-1; they are replaced, never overwritten
@@ -16,13 +16,12 @@ type In struct {
 	AliasMax uint16
 }
 
-// NewIn returns the receiving half of a session. Its tokens begin with first. Choose numbers that
-// no earlier In of the session has used, because the store may still finish commits with their
-// tokens. The zero In is ready for use too.
+// NewIn returns the receiving half of a session. Its tokens begin with first. Choose numbers that no earlier In of the
+// session has used, because the store may still finish commits with their tokens. The zero In is ready for use too.
 func NewIn(first uint64) *In { return &In{first: first} }
 
-// Idle reports whether the next connection needs nothing from here: there are no QoS 2 identifiers
-// and no waiting acknowledgements.
+// Idle reports whether the next connection needs nothing from here: there are no QoS 2 identifiers and no waiting
+// acknowledgements.
 func (s *In) Idle() bool {
 	return s.Recv.Len() == 0 && s.Waiting() == 0 && (s.acks == nil || len(s.acks.orphans) == 0)
 }
@@ -55,8 +54,8 @@ func (s *In) Register(p *packet.Publish) Verdict {
 	return Verdict{Duplicate: dup, Ack: packet.PUBREC} // [MQTT-4.3.3-8], [MQTT-4.3.3-10]
 }
 
-// Acked is called when the acknowledgement of a PUBLISH is sent. If a QoS 2 message was refused,
-// its identifier is free again [MQTT-4.3.3-9].
+// Acked is called when the acknowledgement of a PUBLISH is sent. If a QoS 2 message was refused, its identifier is free
+// again [MQTT-4.3.3-9].
 func (s *In) Acked(t packet.Type, id uint16, code packet.Reason) {
 	switch {
 	case t == packet.PUBACK:
@@ -74,9 +73,9 @@ func (s *In) Release(id uint16) packet.Reason {
 	return packet.PacketIdentifierNotFound
 }
 
-// Resolve handles the topic alias of a PUBLISH. It stores the alias if the packet has a topic, and
-// otherwise sets the topic. If the result is not Success, it is the reason code for a DISCONNECT.
-// [MQTT-3.3.2-8], [MQTT-3.3.2-9], [MQTT-3.3.2-12]
+// Resolve handles the topic alias of a PUBLISH. It stores the alias if the packet has a topic, and otherwise sets the
+// topic. If the result is not Success, it is the reason code for a DISCONNECT. [MQTT-3.3.2-8], [MQTT-3.3.2-9],
+// [MQTT-3.3.2-12]
 func (s *In) Resolve(p *packet.Publish) packet.Reason {
 	if p.Alias == 0 || p.Alias > s.AliasMax {
 		return packet.TopicAliasInvalid
@@ -98,9 +97,8 @@ func (s *In) Resolve(p *packet.Publish) packet.Reason {
 	return packet.Success
 }
 
-// Resume begins a new connection. Topic aliases [MQTT-3.3.2-7] and waiting acknowledgements are
-// gone. Tokens are not reused: when a QoS 2 message of the old connection is committed, Commit
-// still decides about its identifier.
+// Resume begins a new connection. Topic aliases [MQTT-3.3.2-7] and waiting acknowledgements are gone. Tokens are not
+// reused: when a QoS 2 message of the old connection is committed, Commit still decides about its identifier.
 func (s *In) Resume(receiveMax, aliasMax uint16) {
 	s.Recv.Resume()
 	s.Recv.Max, s.AliasMax = receiveMax, aliasMax
@@ -129,8 +127,8 @@ type Ack struct {
 	ID   uint16
 }
 
-// acks sends acknowledgements in the order of the PUBLISHes, although their commits finish in any
-// order [MQTT-4.6.0-2], [MQTT-4.6.0-3].
+// acks sends acknowledgements in the order of the PUBLISHes, although their commits finish in any order [MQTT-4.6.0-2],
+// [MQTT-4.6.0-3].
 type acks struct {
 	first     uint64 // the token of q[head]
 	head      int    // q[:head] has been sent
@@ -153,8 +151,7 @@ type orphan struct {
 
 func (a *acks) waiting() []waiting { return a.q[a.head:] }
 
-// Waiting returns the number of acknowledgements that wait for a commit, or for another
-// acknowledgement.
+// Waiting returns the number of acknowledgements that wait for a commit, or for another acknowledgement.
 func (s *In) Waiting() int {
 	if s.acks == nil {
 		return 0
@@ -162,8 +159,8 @@ func (s *In) Waiting() int {
 	return len(s.acks.waiting())
 }
 
-// NextToken returns the token that the next call of Wait will use. It does not reserve the token:
-// nothing may call Wait in between.
+// NextToken returns the token that the next call of Wait will use. It does not reserve the token: nothing may call Wait
+// in between.
 func (s *In) NextToken() uint64 {
 	if s.acks == nil {
 		s.acks = &acks{first: max(s.first, 1)}
@@ -177,8 +174,8 @@ func (s *In) Wait(t packet.Type, id uint16) {
 	s.acks.q = append(s.acks.q, waiting{Ack: Ack{Type: t, ID: id}})
 }
 
-// PendingCommit returns the token of the commit that a QoS 2 duplicate has to wait for. ok is false
-// if the original message has been committed.
+// PendingCommit returns the token of the commit that a QoS 2 duplicate has to wait for. ok is false if the original
+// message has been committed.
 func (s *In) PendingCommit(id uint16) (tok uint64, ok bool) {
 	if s.acks == nil {
 		return 0, false
@@ -196,8 +193,7 @@ func (s *In) PendingCommit(id uint16) (tok uint64, ok bool) {
 	return 0, false
 }
 
-// WaitForCommit adds the acknowledgement of a duplicate that waits for the commit of the original
-// message.
+// WaitForCommit adds the acknowledgement of a duplicate that waits for the commit of the original message.
 func (s *In) WaitForCommit(t packet.Type, id uint16, tok uint64) {
 	s.Wait(t, id)
 	s.acks.q[len(s.acks.q)-1].commitOf = tok

@@ -116,8 +116,8 @@ func TestResolve(t *testing.T) {
 	f("a", 1, packet.TopicAliasInvalid, "")
 }
 
-// TestResolvedTopicStays checks that neither a new topic for the alias nor the next packet in the
-// read buffer overwrites the topic of a message.
+// TestResolvedTopicStays checks that neither a new topic for the alias nor the next packet in the read buffer
+// overwrites the topic of a message.
 func TestResolvedTopicStays(t *testing.T) {
 	var s In
 	s.Resume(0, 1)
@@ -133,8 +133,8 @@ func TestResolvedTopicStays(t *testing.T) {
 	}
 }
 
-// TestAcksModel checks that acknowledgements are sent in the order of their messages, whatever the
-// order of the commits. [MQTT-4.6.0-2], [MQTT-4.6.0-3]
+// TestAcksModel checks that acknowledgements are sent in the order of their messages, whatever the order of the
+// commits. [MQTT-4.6.0-2], [MQTT-4.6.0-3]
 func TestAcksModel(t *testing.T) {
 	type entry struct {
 		Ack
@@ -266,8 +266,8 @@ func TestManyAliases(t *testing.T) {
 	}
 }
 
-// TestDuplicateWaitsForItsCommit checks that a duplicate is acknowledged when the original message
-// is committed, on the same or the next connection. If the commit fails, the identifier is free.
+// TestDuplicateWaitsForItsCommit checks that a duplicate is acknowledged when the original message is committed, on the
+// same or the next connection. If the commit fails, the identifier is free.
 func TestDuplicateWaitsForItsCommit(t *testing.T) {
 	f := func(name string, reconnect bool, code packet.Reason) {
 		t.Helper()
@@ -317,8 +317,8 @@ func TestDuplicateWaitsForItsCommit(t *testing.T) {
 	f("next, failed", true, packet.QuotaExceeded)
 }
 
-// TestCommitFailsBetweenConnections checks that a commit that fails while the client is not
-// connected frees the identifier.
+// TestCommitFailsBetweenConnections checks that a commit that fails while the client is not connected frees the
+// identifier.
 func TestCommitFailsBetweenConnections(t *testing.T) {
 	var s In
 	s.Register(incoming(t, "t", 2, 7, 0))

@@ -14,8 +14,7 @@ const (
 	DropOldest Policy = iota
 	// DropNew drops the new message.
 	DropNew
-	// Refuse refuses the message with reason code 0x97. For a client that is connected but slow it
-	// works like DropNew.
+	// Refuse refuses the message with reason code 0x97. For a client that is connected but slow it works like DropNew.
 	Refuse
 )
 
@@ -28,8 +27,7 @@ type Limits struct {
 	TotalMessages, TotalBytes int64
 }
 
-// Full reports whether a queue with n messages of have bytes has no room for another one of size
-// bytes.
+// Full reports whether a queue with n messages of have bytes has no room for another one of size bytes.
 func (l *Limits) Full(n, have, size int) bool {
 	return l.Messages > 0 && n >= l.Messages || l.Bytes > 0 && n > 0 && have+size > l.Bytes
 }
@@ -60,8 +58,7 @@ type Delivery struct {
 	Drops int
 }
 
-// Deliver returns a packet identifier to send a QoS 1 or 2 message with, or queues the message
-// within the limits l.
+// Deliver returns a packet identifier to send a QoS 1 or 2 message with, or queues the message within the limits l.
 func (o *Out) Deliver(x qos.Slot, l *Limits) Delivery {
 	s := &o.Send
 	if s.Queued() == 0 && s.Room() > 0 {
@@ -94,8 +91,8 @@ type Reply struct {
 	Slot     qos.Slot
 }
 
-// Acked handles a PUBACK, PUBREC or PUBCOMP from the subscriber. For unknown identifiers it only
-// answers a PUBREC, with PUBREL and reason code 0x92.
+// Acked handles a PUBACK, PUBREC or PUBCOMP from the subscriber. For unknown identifiers it only answers a PUBREC, with
+// PUBREL and reason code 0x92.
 func (o *Out) Acked(t packet.Type, id uint16, code packet.Reason) Reply {
 	if t != packet.PUBREC {
 		x, ok := o.Send.Ack(t, id)

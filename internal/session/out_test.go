@@ -35,8 +35,7 @@ func TestFull(t *testing.T) {
 	f(Limits{Messages: 5, Bytes: 10}, 4, 10, 1, true)
 }
 
-// TestDeliver queues messages of different sizes while the window is full, and checks what happens
-// to the last one.
+// TestDeliver queues messages of different sizes while the window is full, and checks what happens to the last one.
 func TestDeliver(t *testing.T) {
 	f := func(what string, l Limits, sizes []int, drops int, dropped int, left ...int) {
 		t.Helper()
@@ -77,8 +76,7 @@ func TestDeliver(t *testing.T) {
 	f("new, by bytes", Limits{Bytes: 6, Policy: DropNew}, []int{1, 2, 9}, 1, 9, 1, 2)
 }
 
-// TestDeliverBehindQueue checks that new messages are queued after others, even if the window has
-// room.
+// TestDeliverBehindQueue checks that new messages are queued after others, even if the window has room.
 func TestDeliverBehindQueue(t *testing.T) {
 	var o Out
 	o.Send.Max = 1
@@ -150,8 +148,8 @@ func TestAcked(t *testing.T) {
 	}
 }
 
-// TestDeliverModel checks that the queue keeps its order and limits, and that each message is sent,
-// queued or counted as dropped.
+// TestDeliverModel checks that the queue keeps its order and limits, and that each message is sent, queued or counted
+// as dropped.
 func TestDeliverModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		l := Limits{

@@ -59,17 +59,22 @@ func TestFormat(t *testing.T) {
 
 	// Time.
 	f("@Y-@m-@d @H:@M:@S.@N @@ @z @s @j", full(), "2026-11-24 13:04:05.123456789 @ +0100 1795521845 328")
-	f("@a @A @b @B @h|@c|@C|@D|@e|@F|@g|@G", full(), "Tue Tuesday Nov November Nov|Tue Nov 24 13:04:05 2026|20|11/24/26|24|2026-11-24|26|2026")
-	f("@I@k@l@p@P@r|@R|@T|@u@w|@U|@V|@W|@x|@X|@y|@Z@n@t", full(), "0113 1PMpm01:04:05 PM|13:04|13:04:05|22|47|48|47|11/24/26|13:04:05|26|CET\n\t")
+	f("@a @A @b @B @h|@c|@C|@D|@e|@F|@g|@G", full(),
+		"Tue Tuesday Nov November Nov|Tue Nov 24 13:04:05 2026|20|11/24/26|24|2026-11-24|26|2026")
+	f("@I@k@l@p@P@r|@R|@T|@u@w|@U|@V|@W|@x|@X|@y|@Z@n@t", full(),
+		"0113 1PMpm01:04:05 PM|13:04|13:04:05|22|47|48|47|11/24/26|13:04:05|26|CET\n\t")
 
 	f(`\\\0\a\e\n\r\t\v`, full(), "\\\x00\a\x1b\n\r\t\v")
 	f("é%q€", bare(""), "é0€")
 
 	f("%j", full(), `{"tst":"2026-11-24T13:04:05.123456+0100","topic":"a/bé","qos":1,"retain":1,"payloadlen":9,"mid":7,`+
-		`"properties":{"content-type":"text/plain","user-properties":{"k1":"v1","k1":"v2"},"response-topic":"re/x","correlation-data":"c1",`+
+		`"properties":{"content-type":"text/plain","user-properties":{"k1":"v1","k1":"v2"},"response-topic":"re/x",`+
+		`"correlation-data":"c1",`+
 		`"payload-format-indicator":1,"message-expiry-interval":60,"subscription-identifier":3},"payload":"hello \"w\""}`)
-	f("%j", bare("\xff"), `{"tst":"2026-11-24T13:04:05.123456+0100","topic":"t","qos":0,"retain":0,"payloadlen":1,"payload":"`+"\uFFFD"+`"}`)
-	f("%J", bare(" {\"a\": [1,\n2]}"), `{"tst":"2026-11-24T13:04:05.123456+0100","topic":"t","qos":0,"retain":0,"payloadlen":14,"payload":{"a":[1,2]}}`)
+	f("%j", bare("\xff"),
+		`{"tst":"2026-11-24T13:04:05.123456+0100","topic":"t","qos":0,"retain":0,"payloadlen":1,"payload":"`+"\uFFFD"+`"}`)
+	f("%J", bare(" {\"a\": [1,\n2]}"),
+		`{"tst":"2026-11-24T13:04:05.123456+0100","topic":"t","qos":0,"retain":0,"payloadlen":14,"payload":{"a":[1,2]}}`)
 }
 
 func TestFormatNotJSON(t *testing.T) {
@@ -113,7 +118,8 @@ func TestWeeks(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := string(AppendTime(append(AppendTime(append(AppendTime(append(AppendTime(nil, 'U', day), ' '), 'W', day), ' '), 'V', day), ' '), 'G', day))
+		got := string(AppendTime(append(AppendTime(append(AppendTime(append(AppendTime(nil, 'U', day), ' '), 'W', day), ' '), 'V', day),
+			' '), 'G', day))
 		if got != want {
 			t.Errorf("%s: %s, want %s", date, got, want)
 		}

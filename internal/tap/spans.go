@@ -10,8 +10,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Spans turns the steps of messages with a traceparent into spans: one for the broker's work until the publisher has its
-// acknowledgement, and below it one for each subscriber until that has acknowledged the message.
+// Spans turns the steps of messages with a traceparent into spans: one for the broker's work until the publisher has
+// its acknowledgement, and below it one for each subscriber until that has acknowledged the message.
 type Spans struct {
 	add func(otlp.Span) bool
 

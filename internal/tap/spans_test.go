@@ -16,7 +16,9 @@ func TestSpans(t *testing.T) {
 	var got []otlp.Span
 	x := NewSpans(func(s otlp.Span) bool { got = append(got, s); return true })
 	begin := time.Unix(1e9, 0)
-	m := &Message{Number: 1, Topic: "a", Publisher: "pub", QoS: 1, Begin: begin, Parent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"}
+	m := &Message{
+		Number: 1, Topic: "a", Publisher: "pub", QoS: 1, Begin: begin, Parent: "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01",
+	}
 	for i, s := range []Step{
 		{Kind: Published, Client: "pub", QoS: 1},
 		{Kind: Routed, Recipients: 4, To: make([]broker.Recipient, 4)},
@@ -34,12 +36,15 @@ func TestSpans(t *testing.T) {
 	}
 	var names []string
 	for _, s := range got {
-		names = append(names, fmt.Sprintf("%s %v %g %g %s", s.Name, s.Attributes["messaging.client.id"], s.Begin.Sub(begin).Seconds(), s.End.Sub(begin).Seconds(), s.Err))
+		names = append(names, fmt.Sprintf("%s %v %g %g %s",
+			s.Name, s.Attributes["messaging.client.id"], s.Begin.Sub(begin).Seconds(), s.End.Sub(begin).Seconds(), s.Err))
 		if s.Parent.Trace != "4bf92f3577b34da6a3ce929d0e0e4736" || s.ID != got[0].ID && s.Parent.Span != got[0].ID {
 			t.Errorf("%s has the parent %v", s.Name, s.Parent)
 		}
 	}
-	want := []string{"publish a pub 0 2 ", "deliver a zero 1 3 ", "deliver a one 1 7 ", "deliver a lost 1 8 queue full", "deliver a two 1 9 "}
+	want := []string{
+		"publish a pub 0 2 ", "deliver a zero 1 3 ", "deliver a one 1 7 ", "deliver a lost 1 8 queue full", "deliver a two 1 9 ",
+	}
 	if !slices.Equal(names, want) {
 		t.Errorf("got %q\nwant %q", names, want)
 	}

@@ -179,8 +179,8 @@ func (t *Tap) takeMissed() uint64 {
 	return n
 }
 
-// Run passes the packets to the functions of o until ctx ends. Between two packets it calls idle about once a second, with
-// the number of packets that could not be shown since the last call. It ends if that returns false.
+// Run passes the packets to the functions of o until ctx ends. Between two packets it calls idle about once a second,
+// with the number of packets that could not be shown since the last call. It ends if that returns false.
 func (t *Tap) Run(ctx context.Context, o *wire.Options, idle func(missed uint64) bool) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -240,7 +240,8 @@ func conversation(o *wire.Options, who *broker.Client) *wire.Conversation {
 	return c
 }
 
-// hidePayloads overwrites the payload of a message or of a will, also in a malformed packet. Call it after dissect.Redact.
+// hidePayloads overwrites the payload of a message or of a will, also in a malformed packet. Call it after
+// dissect.Redact.
 func hidePayloads(b []byte, v packet.Version) {
 	if len(b) == 0 {
 		return

@@ -40,7 +40,8 @@ func TestPayloadsStayHidden(t *testing.T) {
 	}
 }
 
-// TestOtherProtocols checks that a token of a client that speaks HTTP cannot be read, with the flags of a PUBREC or invalid ones.
+// TestOtherProtocols checks that a token of a client that speaks HTTP cannot be read, with the flags of a PUBREC or
+// invalid ones.
 func TestOtherProtocols(t *testing.T) {
 	for _, method := range []string{"GET", "POST"} {
 		e := broker.TapEvent{Head: []byte(method + " / HTTP/1.1\r\nAuthorization: Bearer secret\r\n\r\n")}
@@ -53,7 +54,9 @@ func TestOtherProtocols(t *testing.T) {
 // TestMalformedConnect checks that the fault is that of the packet, and not that of its overwritten bytes.
 func TestMalformedConnect(t *testing.T) {
 	x := New(Choice{}, MaxRate)
-	connect := (&packet.Connect{Version: packet.V5, ClientID: "c", Username: "\xFF", HasUsername: true, Password: []byte("secret"), HasPassword: true}).Append(nil, 0)
+	connect := (&packet.Connect{
+		Version: packet.V5, ClientID: "c", Username: "\xFF", HasUsername: true, Password: []byte("secret"), HasPassword: true,
+	}).Append(nil, 0)
 	x.Observe(&broker.TapEvent{Head: connect})
 	x.Observe(&broker.TapEvent{Kind: broker.ConnectionEnded})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
@@ -71,8 +74,8 @@ func TestMalformedConnect(t *testing.T) {
 	}
 }
 
-// TestUnansweredConnect checks that a CONNECT is shown although the broker ends the connection without an answer, and so is
-// a packet whose end is missing.
+// TestUnansweredConnect checks that a CONNECT is shown although the broker ends the connection without an answer, and
+// so is a packet whose end is missing.
 func TestUnansweredConnect(t *testing.T) {
 	x := New(Choice{Client: "c"}, MaxRate)
 	who := broker.Client{Address: "10.0.0.7:1234"}

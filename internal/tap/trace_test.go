@@ -41,7 +41,9 @@ func (x *traced) message(kind broker.TapKind, client, topic string, o packet.Pub
 }
 
 func (x *traced) routed(client, topic string, to ...string) {
-	e := broker.TapEvent{Kind: broker.MessageRouted, Client: broker.Client{ID: client}, Topic: []byte(topic), Payload: []byte(topic), Recipients: len(to)}
+	e := broker.TapEvent{
+		Kind: broker.MessageRouted, Client: broker.Client{ID: client}, Topic: []byte(topic), Payload: []byte(topic), Recipients: len(to),
+	}
 	for _, id := range to {
 		e.To = append(e.To, broker.Recipient{ClientID: id})
 	}
@@ -56,8 +58,8 @@ func (x *traced) want(steps ...string) {
 	x.steps = nil
 }
 
-// TestEqualMessages: of messages with the same topic and payload, a client gets those that were routed to it, a retained one
-// if it subscribes, and one again that it has not acknowledged.
+// TestEqualMessages: of messages with the same topic and payload, a client gets those that were routed to it, a
+// retained one if it subscribes, and one again that it has not acknowledged.
 func TestEqualMessages(t *testing.T) {
 	x := newTraced(t)
 	publish := func(o packet.PublishOpts, to ...string) {
@@ -84,7 +86,9 @@ func TestEqualMessages(t *testing.T) {
 	x.want("4 published pub", "4 refused pub")
 
 	// The broker reports a message that is too large without its payload.
-	x.Observe(&broker.TapEvent{Client: broker.Client{ID: "old", Version: packet.V311}, Topic: []byte("a"), Head: []byte{0x30, 0x83, 0x10, 0, 1, 'a'}})
+	x.Observe(&broker.TapEvent{
+		Client: broker.Client{ID: "old", Version: packet.V311}, Topic: []byte("a"), Head: []byte{0x30, 0x83, 0x10, 0, 1, 'a'},
+	})
 	if m := x.messages[len(x.messages)-1]; m.Size != 2048 {
 		t.Errorf("the message has %d bytes", m.Size)
 	}

@@ -24,8 +24,8 @@ const (
 	cborBreak      = 0xff // ends an item of indefinite length
 )
 
-// decodeCBOR returns a CBOR array or map with the types of decoded JSON. Values that cannot contain
-// a number are nil. It returns false if the payload is something else.
+// decodeCBOR returns a CBOR array or map with the types of decoded JSON. Values that cannot contain a number are nil.
+// It returns false if the payload is something else.
 func decodeCBOR(payload []byte) (any, bool) {
 	if len(payload) == 0 || payload[0]>>5 < cborArray {
 		return nil, false // much short text is also a CBOR number or string

@@ -2,8 +2,8 @@ package traffic
 
 import "time"
 
-// flows counts the messages between clients and topics in one direction. Pairs for which there is
-// no room are counted in groups, which have patterns for names.
+// flows counts the messages between clients and topics in one direction. Pairs for which there is no room are counted
+// in groups, which have patterns for names.
 type flows struct {
 	pairs  map[pair]*flow
 	list   []*flow // the same in any order, to choose one that is replaced

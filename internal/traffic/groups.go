@@ -44,9 +44,9 @@ type filter struct {
 	topics []string
 }
 
-// groupTopics finds a topic filter for each topic, so that there are at most MaxRows if possible.
-// First levels with many siblings become +, then the last levels become #. The groups depend on
-// the names only, so they stay while the rates change.
+// groupTopics finds a topic filter for each topic, so that there are at most MaxRows if possible. First levels with
+// many siblings become +, then the last levels become #. The groups depend on the names only, so they stay while the
+// rates change.
 func groupTopics(names []string) map[string]string {
 	if len(names) <= MaxRows {
 		return groupCounted(names, general)
@@ -122,8 +122,7 @@ func mergeSiblings(all *[]filter, least int) []filter {
 	return *all
 }
 
-// siblingKeys returns a key for each of the first levels. It is the same for filters that differ only
-// there.
+// siblingKeys returns a key for each of the first levels. It is the same for filters that differ only there.
 func siblingKeys(levels []string) []uint64 {
 	all := uint64(len(levels))
 	parts := make([]uint64, len(levels))

@@ -44,8 +44,8 @@ type Point struct {
 // followedFor is how long a filter is followed after it was last asked for.
 const followedFor = 5 * time.Minute
 
-// Follow returns the numbers that have come for the topics that match a filter, and collects
-// further ones for some minutes. field selects one of the numbers in each payload; empty selects all.
+// Follow returns the numbers that have come for the topics that match a filter, and collects further ones for some
+// minutes. field selects one of the numbers in each payload; empty selects all.
 func (c *Collector) Follow(now time.Time, filter, field string) (found []Line, ok bool) {
 	c.lines.expire(now)
 	if _, has := c.filters[filter]; !has && len(c.filters) >= maxFilters {

@@ -111,8 +111,8 @@ func TestFollow(t *testing.T) {
 	}
 }
 
-// TestSampler checks that sampled events stand for about as many as there were, and that all are
-// collected again when there are few.
+// TestSampler checks that sampled events stand for about as many as there were, and that all are collected again when
+// there are few.
 func TestSampler(t *testing.T) {
 	var s Sampler
 	r := rand.New(rand.NewPCG(1, 2))

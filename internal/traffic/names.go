@@ -2,8 +2,8 @@ package traffic
 
 import "strings"
 
-// Pattern returns a client identifier with a star for each part that numbers things: digits,
-// hexadecimal numbers, UUIDs and random text. So it is the same for all clients of a kind.
+// Pattern returns a client identifier with a star for each part that numbers things: digits, hexadecimal numbers, UUIDs
+// and random text. So it is the same for all clients of a kind.
 func Pattern(name string) string {
 	const most = 1 << 10 // the rest of a longer name is ignored
 	if len(name) > most {

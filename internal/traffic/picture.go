@@ -76,8 +76,8 @@ func (f *flows) edges(now time.Time) (all []edge) {
 	return all
 }
 
-// Picture returns the flow of messages. If open is not nil, it shows only what passes through the
-// row of that name, and what this row consists of.
+// Picture returns the flow of messages. If open is not nil, it shows only what passes through the row of that name, and
+// what this row consists of.
 func (c *Collector) Picture(now time.Time, column Column, open *string) Picture {
 	published, delivered := c.published.edges(now), c.delivered.edges(now)
 	p := newPainter(c, now, published, delivered)
@@ -193,8 +193,7 @@ func (d *division) divide(c Column) {
 	d.limit()
 }
 
-// split divides the names of one row that was opened. If they would be in one row again, each has
-// its own.
+// split divides the names of one row that was opened. If they would be in one row again, each has its own.
 func (d *division) split(c Column) {
 	groups := map[string]bool{}
 	for _, group := range d.group {

@@ -61,7 +61,8 @@ func TestHome(t *testing.T) {
 	add("front", "doors/front", 2)
 	add("phone-1", "lights/hall/set", 1)
 	p := c.Picture(now, Topics, nil)
-	if got, want := names(&p, Topics), "energy/grid(1) energy/house(1) energy/solar(1) sensors/+/state(6) homeassistant/light/+/config(10) homeassistant/sensor/+/config(10) doors/front(1) lights/hall/set(1)"; got != want {
+	if got, want := names(&p, Topics), "energy/grid(1) energy/house(1) energy/solar(1) sensors/+/state(6) "+
+		"homeassistant/light/+/config(10) homeassistant/sensor/+/config(10) doors/front(1) lights/hall/set(1)"; got != want {
 		t.Errorf("topics: %s\nwant %s", got, want)
 	}
 	if got := names(&p, Publishers); !strings.HasPrefix(got, "meter(1) home-assistant(1) solar(1)") || len(p.Rows[Publishers]) != 11 {
@@ -69,7 +70,8 @@ func TestHome(t *testing.T) {
 	}
 	row := "sensors/+/state"
 	p = c.Picture(now, Topics, &row)
-	if got, want := names(&p, Topics), "sensors/bathroom/state(1) sensors/boiler/state(1) sensors/garden/state(1) sensors/hall/state(1) sensors/kitchen/state(1) sensors/living-room/state(1)"; got != want {
+	if got, want := names(&p, Topics), "sensors/bathroom/state(1) sensors/boiler/state(1) sensors/garden/state(1) "+
+		"sensors/hall/state(1) sensors/kitchen/state(1) sensors/living-room/state(1)"; got != want {
 		t.Errorf("opened: %s\nwant %s", got, want)
 	}
 	inner := "energy/+" // no row has this name, as when a row inside another one is opened
@@ -114,7 +116,8 @@ func TestFleet(t *testing.T) {
 		t.Error("the row of a subscriber is wrong")
 	}
 	p = c.Picture(now, Publishers, &fleet.Name)
-	if rows := p.Rows[Publishers]; len(rows) != MaxRows || !strings.HasPrefix(rows[0].Name, "cp-") || rows[0].Members != 1 || rows[MaxRows-1].Name != "" {
+	if rows := p.Rows[Publishers]; len(rows) != MaxRows || !strings.HasPrefix(rows[0].Name, "cp-") ||
+		rows[0].Members != 1 || rows[MaxRows-1].Name != "" {
 		t.Errorf("opened: %s", names(&p, Publishers))
 	}
 	received := 0.0

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Sampler chooses which events are collected when there are too many. It may be used from any
-// goroutine. The zero value collects every event.
+// Sampler chooses which events are collected when there are too many. It may be used from any goroutine. The zero value
+// collects every event.
 type Sampler struct {
 	every  atomic.Uint64 // one of so many is collected, a power of two; 0: all
 	begin  atomic.Int64  // of the current interval, in nanoseconds
@@ -18,8 +18,8 @@ const (
 	maxSampled     = 1000 // events in an interval
 )
 
-// Weight returns how many events this one stands for, or 0 if it is not collected. random is any
-// random number, and clock returns nanoseconds.
+// Weight returns how many events this one stands for, or 0 if it is not collected. random is any random number, and
+// clock returns nanoseconds.
 func (s *Sampler) Weight(random uint64, clock func() int64) int {
 	every := max(s.every.Load(), 1)
 	if random&(every-1) != 0 {

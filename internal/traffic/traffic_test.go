@@ -56,8 +56,7 @@ func TestTopics(t *testing.T) {
 	}
 }
 
-// TestWatchedLevelsHavePrecedence checks that a level that is looked at gets its topics even if
-// there is no room.
+// TestWatchedLevelsHavePrecedence checks that a level that is looked at gets its topics even if there is no room.
 func TestWatchedLevelsHavePrecedence(t *testing.T) {
 	c, now := New(start), start
 	for i := range 2 * maxNodes {
@@ -80,8 +79,8 @@ func TestWatchedLevelsHavePrecedence(t *testing.T) {
 	}
 }
 
-// TestBounds adds random events, with names that devices should not have. The memory stays bounded,
-// each level has the messages of those below it, and no message is missing from the picture.
+// TestBounds adds random events, with names that devices should not have. The memory stays bounded, each level has the
+// messages of those below it, and no message is missing from the picture.
 func TestBounds(t *testing.T) {
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -102,7 +101,10 @@ func TestBounds(t *testing.T) {
 		var want counts
 		for range 12_000 {
 			topic := word() + "/" + word() + "/" + word()
-			e := &Event{Kind: Kind(r.IntN(4)), Weight: 1 + r.IntN(2), Client: "c" + word(), Topic: topic, Payload: make([]byte, r.IntN(2000)), Size: 2000}
+			e := &Event{
+				Kind: Kind(r.IntN(4)), Weight: 1 + r.IntN(2), Client: "c" + word(), Topic: topic,
+				Payload: make([]byte, r.IntN(2000)), Size: 2000,
+			}
 			c.Add(now, e)
 			switch e.Kind {
 			case Published:
@@ -114,7 +116,8 @@ func TestBounds(t *testing.T) {
 				c.Topics(now, topic[:strings.IndexByte(topic, '/')+1])
 			}
 		}
-		if len(c.nodes) > maxNodes || len(c.published.pairs) != len(c.published.list) || len(c.published.list) > maxFlows || len(c.published.groups) > maxGroups+1 {
+		if len(c.nodes) > maxNodes || len(c.published.pairs) != len(c.published.list) ||
+			len(c.published.list) > maxFlows || len(c.published.groups) > maxGroups+1 {
 			t.Errorf("%d nodes, %d pairs, %d groups", len(c.nodes), len(c.published.pairs), len(c.published.groups))
 		}
 		bytes := 0

@@ -6,8 +6,7 @@ import (
 	"unicode/utf8"
 )
 
-// tree has the levels of topics. Each node counts the messages of all topics below it, also of
-// those that have no node.
+// tree has the levels of topics. Each node counts the messages of all topics below it, also of those that have no node.
 type tree struct {
 	root  *node
 	nodes []*node // without root, in any order
@@ -119,8 +118,8 @@ func (c *Collector) grow(now time.Time, below *node, topic string, begin, end in
 	return n
 }
 
-// makeRoom removes a node without children that Topics has not listed recently. With urgent it may
-// be one that still gets messages.
+// makeRoom removes a node without children that Topics has not listed recently. With urgent it may be one that still
+// gets messages.
 func (c *Collector) makeRoom(now time.Time, urgent bool) bool {
 	var found *node
 	for range 16 {
@@ -171,9 +170,9 @@ func (t *tree) find(topic string) *node {
 	return at
 }
 
-// Topics returns the levels below a topic in any order, and the rate of the messages for which
-// there was no room. below ends with a separator, or is empty for the first level. For half a
-// minute the topics in this place have precedence over others.
+// Topics returns the levels below a topic in any order, and the rate of the messages for which there was no room. below
+// ends with a separator, or is empty for the first level. For half a minute the topics in this place have precedence
+// over others.
 func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rates) {
 	at := c.root
 	if below != "" {

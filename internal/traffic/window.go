@@ -5,8 +5,8 @@ import "time"
 // Period is what rates are averaged over.
 const Period = time.Minute
 
-// window counts messages and bytes. Its rate is that of about the last Period: the counts of the
-// current period, plus a proportional share of the previous one.
+// window counts messages and bytes. Its rate is that of about the last Period: the counts of the current period, plus a
+// proportional share of the previous one.
 type window struct {
 	period    int64 // number of the current period
 	now, last counts

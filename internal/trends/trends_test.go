@@ -16,7 +16,9 @@ var start = time.Unix(1_800_000_000, 0).Truncate(time.Hour)
 func run(t *testing.T, k *Keeper, from time.Time, long time.Duration) {
 	t.Helper()
 	for at := time.Duration(0); at <= long; at += 10 * time.Second {
-		s := broker.Stats{Connected: 7, PublishIn: uint64(10 * at.Seconds()), Dropped: map[string]uint64{"queue_full": uint64(at.Minutes())}}
+		s := broker.Stats{
+			Connected: 7, PublishIn: uint64(10 * at.Seconds()), Dropped: map[string]uint64{"queue_full": uint64(at.Minutes())},
+		}
 		s.Commits.Buckets = []broker.Bucket{{Key: -80, N: uint64(at.Seconds()) * 99}, {Key: 0, N: uint64(at.Seconds())}}
 		if err := k.Take(s, from.Add(at)); err != nil {
 			t.Fatal(err)

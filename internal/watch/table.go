@@ -1,7 +1,6 @@
-// Package watch keeps a table of topics with their last values and draws it:
-// the model in table.go, the lines in render.go, and what redraws them in place
-// on a terminal in screen.go. It takes the time and the size of the screen from
-// its caller, and writes to buffers only.
+// Package watch keeps a table of topics with their last values and draws it: the model in table.go, the lines in
+// render.go, and what redraws them in place on a terminal in screen.go. It takes the time and the size of the screen
+// from its caller, and writes to buffers only.
 //
 // Start with Table.
 package watch

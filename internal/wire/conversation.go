@@ -35,8 +35,8 @@ type Conversation struct {
 	Version  packet.Version
 	Guessed  bool // the version is a guess, because the CONNECT was not captured
 
-	// Opened, Accepted and Ready are the times of the TCP handshake. Upgraded is the end of the WebSocket handshake, and
-	// Decrypted the first decrypted data of a TLS connection. They are zero if the capture lacks them.
+	// Opened, Accepted and Ready are the times of the TCP handshake. Upgraded is the end of the WebSocket handshake,
+	// and Decrypted the first decrypted data of a TLS connection. They are zero if the capture lacks them.
 	Opened, Accepted, Ready, Decrypted, Upgraded time.Time
 	// First and Last are the times of the first and last packet.
 	First, Last time.Time
@@ -68,8 +68,8 @@ type Conversation struct {
 	version versionGuess
 }
 
-// NewConversation returns a conversation for a program that sees the streams itself, without TCP and TLS. The options are
-// shared and must not change.
+// NewConversation returns a conversation for a program that sees the streams itself, without TCP and TLS. The options
+// are shared and must not change.
 func NewConversation(o *Options, client, server netip.AddrPort) *Conversation {
 	return &Conversation{options: o, memory: &memory{}, Client: client, Server: server, sure: true, onPort: true}
 }

@@ -12,8 +12,8 @@ import (
 
 // Options says how to decode, and what to call.
 type Options struct {
-	// Ports are the ports of servers that speak MQTT. On other ports, connections count if they begin with a CONNECT, or
-	// with an upgrade to MQTT over WebSocket.
+	// Ports are the ports of servers that speak MQTT. On other ports, connections count if they begin with a CONNECT,
+	// or with an upgrade to MQTT over WebSocket.
 	Ports []uint16
 	// Version is the version of connections whose CONNECT was not captured. 0 means to guess it.
 	Version packet.Version

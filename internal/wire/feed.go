@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// FeedPacket processes a packet, for a program that does not see the bytes below it. The end of the packet may be missing. A
-// conversation gets either packets or bytes. It may change b.
+// FeedPacket processes a packet, for a program that does not see the bytes below it. The end of the packet may be
+// missing. A conversation gets either packets or bytes. It may change b.
 func (c *Conversation) FeedPacket(fromClient bool, at time.Time, b []byte) {
 	c.decided = true
 	end := c.client

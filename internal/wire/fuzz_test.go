@@ -54,10 +54,14 @@ func conversation(client, server io.Writer, web bool) {
 		_, _ = to.Write(b)
 	}
 	if web {
-		_, _ = io.WriteString(client, "GET /mqtt HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")
+		_, _ = io.WriteString(client,
+			"GET /mqtt HTTP/1.1\r\nHost: h\r\nConnection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")
 		_, _ = io.WriteString(server, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nSec-WebSocket-Protocol: mqtt\r\n\r\n")
 	}
-	connect := packet.Connect{Version: 5, ClientID: "c", Username: "ada", HasUsername: true, Password: []byte("secret"), HasPassword: true, RequestProblemInfo: true}
+	connect := packet.Connect{
+		Version: 5, ClientID: "c", Username: "ada", HasUsername: true, Password: []byte("secret"),
+		HasPassword: true, RequestProblemInfo: true,
+	}
 	send(true, connect.Append(nil, 0))
 	send(false, (&packet.Connack{AssignedClientID: "d"}).Append(nil, 5))
 	m := packet.Message{Topic: "a", Payload: []byte("b"), ContentType: "c"}

@@ -1,8 +1,9 @@
-// Package wire finds MQTT packets in captured traffic: in TCP streams, behind PROXY headers, TLS and WebSocket. It reads
-// no files and no clock, and its memory is bounded.
+// Package wire finds MQTT packets in captured traffic: in TCP streams, behind PROXY headers, TLS and WebSocket. It
+// reads no files and no clock, and its memory is bounded.
 //
-// Start with Decoder in decoder.go, which takes frames. Conversation in conversation.go is one connection; a program that
-// sees the streams of its own connections can feed one without frames. Both pass each Packet to functions in Options.
+// Start with Decoder in decoder.go, which takes frames. Conversation in conversation.go is one connection; a program
+// that sees the streams of its own connections can feed one without frames. Both pass each Packet to functions in
+// Options.
 package wire
 
 import (

@@ -9,8 +9,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestHeaderApart finds the packets of a server that sends the header of each frame in a segment of its own, in a capture
-// that begins later.
+// TestHeaderApart finds the packets of a server that sends the header of each frame in a segment of its own, in a
+// capture that begins later.
 func TestHeaderApart(t *testing.T) {
 	for _, size := range []int{1, 300, 70_000} {
 		for _, clientFirst := range []bool{false, true} {

@@ -15,7 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
-// Fill fills the struct that to points to from a YAML mapping, by its yaml tags. It returns all faults with their lines.
+// Fill fills the struct that to points to from a YAML mapping, by its yaml tags. It returns all faults with their
+// lines.
 func Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
 	wrong := func(n *yaml.Node, hint, what string, args ...any) {
 		faults = append(faults, fault.Fault{Where: name, Line: n.Line, What: fmt.Sprintf(what, args...), Hint: hint})
@@ -139,8 +140,8 @@ func reworded(err error) string {
 
 var element = regexp.MustCompile(`^(\w+)(?:\[(\d+)\])?$`)
 
-// Place sets the file and line of the faults in err, whose Where is a key of the mapping. It returns other errors and nil
-// unchanged.
+// Place sets the file and line of the faults in err, whose Where is a key of the mapping. It returns other errors and
+// nil unchanged.
 func Place(name string, n *yaml.Node, err error) error {
 	var faults fault.Faults
 	if !errors.As(err, &faults) {

@@ -30,7 +30,8 @@ func TestReadAsPeopleSaveIt(t *testing.T) {
 			continue
 		}
 		var got settings
-		if faults := Fill("f.yaml", root, &got); len(faults) > 0 || got.Name != "küche" || len(got.Ports) != 1 || got.Ports[0] != 1883 || got.Wait != 10*time.Second {
+		if faults := Fill("f.yaml", root, &got); len(faults) > 0 || got.Name != "küche" ||
+			len(got.Ports) != 1 || got.Ports[0] != 1883 || got.Wait != 10*time.Second {
 			t.Errorf("%s: %+v, %v", name, got, faults)
 		}
 	}

@@ -106,7 +106,8 @@ func TestDisorder(t *testing.T) {
 			}
 		}
 		for i := 20; i+1 < len(frames); i++ { // after the handshake of the first connection
-			if a, b := frames[i], frames[i+1]; a.Payload > 0 && b.Payload > 0 || random.IntN(5) == 0 && a.Data[33]&3 == 0 && b.Data[33]&3 == 0 {
+			if a, b := frames[i], frames[i+1]; a.Payload > 0 && b.Payload > 0 ||
+				random.IntN(5) == 0 && a.Data[33]&3 == 0 && b.Data[33]&3 == 0 {
 				frames[i], frames[i+1] = b, a
 			}
 		}
@@ -190,8 +191,8 @@ func dialed(t testing.TB, address string, c *tls.Config) (net.Conn, error) {
 	return target.Dial(t.Context(), dial.Options{TLS: c})
 }
 
-// TestTLS: each supported cipher suite is decrypted with the key log of the client, also with WebSocket inside and a PROXY
-// header outside.
+// TestTLS: each supported cipher suite is decrypted with the key log of the client, also with WebSocket inside and a
+// PROXY header outside.
 func TestTLS(t *testing.T) {
 	authority := pki.New(t.TempDir(), "authority")
 	identity := &tls.Config{Certificates: []tls.Certificate{authority.Server("localhost", "127.0.0.1").TLS}}
@@ -220,7 +221,8 @@ func TestTLS(t *testing.T) {
 				}
 			}
 			got := decode(t, r.Frames(recorder.Options{Port: 8883}), wire.Options{})
-			if len(got.packets) > 0 || len(got.notes) != 3 || got.notes[0] != "encrypted with "+name[:7]+", and the key log has no keys for it" {
+			if len(got.packets) > 0 || len(got.notes) != 3 ||
+				got.notes[0] != "encrypted with "+name[:7]+", and the key log has no keys for it" {
 				t.Errorf("without keys: %d packets, notes %q", len(got.packets), got.notes)
 			}
 		})
@@ -234,7 +236,9 @@ func TestTLSLostFrames(t *testing.T) {
 	server := inprocess.Serve(t, broker.Listener{URL: "wss://127.0.0.1:0/mqtt", TLS: identity, Access: broker.Access{Proxies: loopback}})
 	for _, version := range []uint16{tls.VersionTLS12, tls.VersionTLS13} {
 		var keylog bytes.Buffer
-		c := &tls.Config{KeyLogWriter: &keylog, RootCAs: pki.Pool(authority), MinVersion: version, MaxVersion: version, ServerName: "localhost"}
+		c := &tls.Config{
+			KeyLogWriter: &keylog, RootCAs: pki.Pool(authority), MinVersion: version, MaxVersion: version, ServerName: "localhost",
+		}
 		r, want := record(t, server, func(address string) (net.Conn, error) { return proxied(t, "wss://"+address+"/mqtt", c) })
 		var keys decrypt.Keys
 		keys.Add(keylog.Bytes())

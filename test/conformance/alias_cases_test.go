@@ -30,7 +30,8 @@ func aliasAccepted(e *env) {
 		if a == 0 || a > limit {
 			continue
 		}
-		pub.send(aliased(e.topic("one"), "set", a), aliased("", "used", a), aliased(e.topic("two"), "set again", a), aliased("", "used again", a))
+		pub.send(aliased(e.topic("one"), "set", a), aliased("", "used", a), aliased(e.topic("two"), "set again", a),
+			aliased("", "used again", a))
 		for i, payload := range []string{"set", "used", "set again", "used again"} {
 			if p := sub.receive(payload); p.topic != e.topic([]string{"one", "one", "two", "two"}[i]) {
 				e.Errorf("alias %d: got %s", a, p)
@@ -86,7 +87,8 @@ func aliasPerConnection(e *env) {
 	sub.quiet()
 }
 
-// aliasNotForwarded: the publisher's alias means nothing to subscribers, neither at once, nor retained, nor through a queue.
+// aliasNotForwarded: the publisher's alias means nothing to subscribers, neither at once, nor retained, nor through a
+// queue.
 func aliasNotForwarded(e *env) {
 	pub, sub := e.pair(e.topic("t"), 1)
 	if pub.hello.number(pAliasMax, 0) == 0 {

@@ -18,7 +18,8 @@ func authCases() []testCase {
 	}
 }
 
-// authMethodUnsupported: a method that the server does not know ends the connection, and what follows the CONNECT is not processed.
+// authMethodUnsupported: a method that the server does not know ends the connection, and what follows the CONNECT is
+// not processed.
 func authMethodUnsupported(e *env) {
 	sub := e.client()
 	sub.want(e.topic("behind"), 0)
@@ -51,7 +52,8 @@ func authBeforeConnect(e *env) {
 	c.drain(nil)
 }
 
-// authNotOffered: a client without a method gets neither AUTH nor a method. (Every case reads with a decoder that would see an AUTH.)
+// authNotOffered: a client without a method gets neither AUTH nor a method. (Every case reads with a decoder that would
+// see an AUTH.)
 func authNotOffered(e *env) {
 	user, password := "user", "password"
 	c := e.connect(connect{user: &user, password: &password})
@@ -84,7 +86,8 @@ func responseInformation(e *env) {
 	e.connect(connect{props: [][]byte{pByte(pResponseInfoReq, 1)}}).alive()
 }
 
-// problemInformation: a client that does not want it gets no reason string and no user property, whatever it does wrong.
+// problemInformation: a client that does not want it gets no reason string and no user property, whatever it does
+// wrong.
 func problemInformation(e *env) {
 	c := e.connect(connect{props: [][]byte{pByte(pProblemInfo, 0)}})
 	check := func(p *packet) {
@@ -106,7 +109,8 @@ func problemInformation(e *env) {
 	check(c.ackFor(tPUBREL, 78))
 }
 
-// maximumQoS: a server that announces no Maximum QoS serves all of them, in wills too; one that does still grants or lowers each.
+// maximumQoS: a server that announces no Maximum QoS serves all of them, in wills too; one that does still grants or
+// lowers each.
 func maximumQoS(e *env) {
 	c := e.client()
 	highest := byte(c.hello.number(pMaximumQoS, 2))

@@ -80,7 +80,8 @@ func badHugeLengthNoConnect(e *env) {
 func badDollarTopic(e *env) {
 	for _, name := range []string{"$", "$/", "$foo/bar", "$SYS", "$SYS/x", "$share", "$share/a", "$SHARE/a/b", "$queue/x", "$$"} {
 		c := e.client()
-		c.write(subscribe(e.v, 1, nil, filter{"$foo/#", 1}, filter{"$/+", 1}), message{topic: name, payload: "x", qos: 1, id: 2, retain: true}.bytes(e.v),
+		c.write(subscribe(e.v, 1, nil, filter{"$foo/#", 1}, filter{"$/+", 1}),
+			message{topic: name, payload: "x", qos: 1, id: 2, retain: true}.bytes(e.v),
 			message{topic: name, qos: 1, id: 3, retain: true}.bytes(e.v))
 		c.ackFor(tSUBACK, 1)
 		for { // the server may take it, refuse it, or end the connection
@@ -104,7 +105,9 @@ func badWildcardNames(e *env) {
 }
 
 func badConnackFromClient(e *env) {
-	for _, b := range [][]byte{raw(0x20, 2, 0, 0), raw(0x20, 3, 0, 0, 0), raw(0x20, 0), raw(0x20, 2, 1, 0x84), raw(0x20, 8, 0, 0, 5, 0x27, 0, 0, 0, 1)} {
+	for _, b := range [][]byte{
+		raw(0x20, 2, 0, 0), raw(0x20, 3, 0, 0, 0), raw(0x20, 0), raw(0x20, 2, 1, 0x84), raw(0x20, 8, 0, 0, 5, 0x27, 0, 0, 0, 1),
+	} {
 		e.refuses(b, 0x81, 0x82)
 		c := e.dial()
 		c.send(b)
@@ -241,7 +244,8 @@ func badRaces(e *env) {
 				k.resume = j%3 > 0
 				name := e.topic(fmt.Sprint(j % 4))
 				c := newClient(e, e.v, nc)
-				parts := [][]byte{k.bytes(e.v), subscribe(e.v, 1, nil, filter{name, 2}), message{topic: name, qos: byte(j % 3), id: 9}.bytes(e.v),
+				parts := [][]byte{k.bytes(e.v), subscribe(e.v, 1, nil, filter{name, 2}),
+					message{topic: name, qos: byte(j % 3), id: 9}.bytes(e.v),
 					unsubscribe(e.v, 2, name), disconnect()}
 				b := cat(parts[:1+(i+j)%5]...)
 				c.write(b[:len(b)-j%3])
@@ -260,7 +264,8 @@ func badRaces(e *env) {
 	}
 }
 
-// usable tells whether an identifier serves in the end: connections that were cut off before may still be read, and take it over.
+// usable tells whether an identifier serves in the end: connections that were cut off before may still be read, and
+// take it over.
 func (e *env) usable(id string) bool {
 	e.Helper()
 	for range 50 {
@@ -278,7 +283,8 @@ func (e *env) usable(id string) bool {
 
 // badCutStreams: a conversation that ends after each of its bytes.
 func badCutStreams(e *env) {
-	all := cat(connect{id: e.unique(), will: &will{topic: e.topic("will"), payload: "w"}}.bytes(e.v), subscribe(e.v, 1, nil, filter{e.topic("t"), 2}),
+	all := cat(connect{id: e.unique(), will: &will{topic: e.topic("will"), payload: "w"}}.bytes(e.v),
+		subscribe(e.v, 1, nil, filter{e.topic("t"), 2}),
 		message{topic: e.topic("t"), payload: "m", qos: 2, id: 2}.bytes(e.v), ack(tPUBREL, 2), pingreq())
 	for n := range all {
 		nc, err := dial()
@@ -304,7 +310,8 @@ func badHalfRead(e *env) {
 	lazy.nc.Close()
 }
 
-// badWrongAcks: acknowledgements of the wrong kind for what is in flight. The server may ignore them or end the connection.
+// badWrongAcks: acknowledgements of the wrong kind for what is in flight. The server may ignore them or end the
+// connection.
 func badWrongAcks(e *env) {
 	for qos := byte(1); qos <= 2; qos++ {
 		for _, t := range []byte{tPUBACK, tPUBREC, tPUBREL, tPUBCOMP} {

@@ -12,7 +12,8 @@ import (
 	"testing"
 )
 
-// testCase is one behaviour that a server is held to, in the versions named. Its result is the result of the statements that cite it.
+// testCase is one behaviour that a server is held to, in the versions named. Its result is the result of the statements
+// that cite it.
 type testCase struct {
 	name     string
 	versions []byte
@@ -154,8 +155,8 @@ func allCases() []testCase {
 		configCases(), edgeCases(), tableCases())
 }
 
-// TestCases runs every case in every version that it is for, all in parallel, beside a pair of clients that must not notice, and then
-// judges the statements.
+// TestCases runs every case in every version that it is for, all in parallel, beside a pair of clients that must not
+// notice, and then judges the statements.
 func TestCases(t *testing.T) {
 	res := &results{list: map[string]string{}}
 	watch := startWitness(t)

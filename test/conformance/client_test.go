@@ -168,8 +168,9 @@ func (c *client) receive(payload string) *packet {
 	return p
 }
 
-// receiveOf takes messages with these payloads and acknowledges them. Those of the same topic and quality of service come in this order
-// [MQTT-4.6.0-5]; others need not, for one of QoS 2 may have to wait for the disk while the next of QoS 1 is on its way.
+// receiveOf takes messages with these payloads and acknowledges them. Those of the same topic and quality of service
+// come in this order [MQTT-4.6.0-5]; others need not, for one of QoS 2 may have to wait for the disk while the next of
+// QoS 1 is on its way.
 func (c *client) receiveOf(payloads ...string) map[string]*packet {
 	c.e.Helper()
 	got, last := map[string]*packet{}, map[string]int{}
@@ -252,7 +253,8 @@ func (c *client) unsubscribe(names ...string) *packet {
 	return c.ackFor(tUNSUBACK, id)
 }
 
-// alive proves that the connection is served, and that the server has sent nothing but PUBLISH packets before the answer.
+// alive proves that the connection is served, and that the server has sent nothing but PUBLISH packets before the
+// answer.
 func (c *client) alive() {
 	c.e.Helper()
 	c.send(pingreq())
@@ -268,8 +270,8 @@ func (c *client) quiet() {
 	}
 }
 
-// nothing proves that no message from another client is under way: one more message of the same quality of service, sent after all that
-// from has sent, comes first.
+// nothing proves that no message from another client is under way: one more message of the same quality of service,
+// sent after all that from has sent, comes first.
 func (c *client) nothing(from *client, qos byte) {
 	c.e.Helper()
 	topic := c.fence()
@@ -286,7 +288,8 @@ func (c *client) nothing(from *client, qos byte) {
 // fence is a topic that no wildcard of a case matches.
 func (c *client) fence() string { return "fence/" + c.e.prefix + "/" + c.id }
 
-// closed waits for the end of the connection. In 5.0, when codes are given, a DISCONNECT with one of them must come before it.
+// closed waits for the end of the connection. In 5.0, when codes are given, a DISCONNECT with one of them must come
+// before it.
 func (c *client) closed(codes ...byte) {
 	c.e.Helper()
 	if c.v < v5 {
@@ -295,7 +298,8 @@ func (c *client) closed(codes ...byte) {
 	c.drain(codes)
 }
 
-// drain reads to the end of the connection: PUBLISH packets are let pass, one DISCONNECT must come last if codes are given.
+// drain reads to the end of the connection: PUBLISH packets are let pass, one DISCONNECT must come last if codes are
+// given.
 func (c *client) drain(codes []byte) {
 	c.e.Helper()
 	var last *packet

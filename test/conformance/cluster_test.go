@@ -71,8 +71,8 @@ func (c *client) pubackAndPingresp(id uint16) {
 	}
 }
 
-// receiveMixed expects messages whose QoS alternates. A single broker keeps them all in order. A cluster keeps those with
-// the same QoS in order, which is what [MQTT-4.6.0-5] demands.
+// receiveMixed expects messages whose QoS alternates. A single broker keeps them all in order. A cluster keeps those
+// with the same QoS in order, which is what [MQTT-4.6.0-5] demands.
 func (c *client) receiveMixed(payloads ...string) {
 	c.e.Helper()
 	next := [2]int{0, 1}

@@ -116,7 +116,8 @@ func protocolLevel(e *env) {
 	}
 }
 
-// malformedConnect sends a CONNECT that is refused: in 5.0 with one of the codes, in 3.x without an answer [MQTT3-3.1.4-1].
+// malformedConnect sends a CONNECT that is refused: in 5.0 with one of the codes, in 3.x without an answer
+// [MQTT3-3.1.4-1].
 func (e *env) malformedConnect(b []byte, codes ...byte) {
 	e.Helper()
 	c := e.dial()
@@ -133,7 +134,8 @@ func connectReservedFlag(e *env) {
 	e.malformedConnect(connect{id: e.unique(), orFlags: 1}.bytes(e.v), 0x81)
 }
 
-// connectPayloadOrder: every field is there, and the server finds each in its place: the will arrives, and the identifier is the session's.
+// connectPayloadOrder: every field is there, and the server finds each in its place: the will arrives, and the
+// identifier is the session's.
 func connectPayloadOrder(e *env) {
 	pub, sub := e.pair(e.topic("will"), 1)
 	defer pub.disconnect()
@@ -284,7 +286,8 @@ func clientIDEmptyUnclean(e *env) {
 
 // clientIDOdd: identifiers that a server may refuse, but if it does then properly.
 func clientIDOdd(e *env) {
-	for _, id := range []string{e.unique() + " with space", e.unique() + "/slash", e.unique() + "\u00e9\u4e16", e.unique() + strings.Repeat("x", 300),
+	for _, id := range []string{e.unique() + " with space", e.unique() + "/slash", e.unique() + "\u00e9\u4e16",
+		e.unique() + strings.Repeat("x", 300),
 		e.unique() + strings.Repeat("y", 65000), "\ufeff" + e.unique()} {
 		c := e.begin(connect{id: id})
 		c.id = id[:8]
@@ -354,7 +357,8 @@ func connackOnce(e *env) {
 	c.closed(0x82) // and not a second CONNACK
 }
 
-// connackRefusal: session present is off in a refusal even though there is a session, the connection ends, and the session is unharmed.
+// connackRefusal: session present is off in a refusal even though there is a session, the connection ends, and the
+// session is unharmed.
 func connackRefusal(e *env) {
 	c := e.connect(lasting(e.unique()))
 	c.disconnect()
@@ -424,8 +428,8 @@ func splitEverywhere(e *env) {
 	c.receive(strings.Repeat("p", 200))
 }
 
-// keepAliveTimeout: one and a half times the keep alive after the last packet the connection ends, and the will is sent. A server keep
-// alive in CONNACK counts instead.
+// keepAliveTimeout: one and a half times the keep alive after the last packet the connection ends, and the will is
+// sent. A server keep alive in CONNACK counts instead.
 func keepAliveTimeout(e *env) {
 	pub, sub := e.pair(e.topic("will"), 0)
 	pub.alive()

@@ -33,7 +33,8 @@ func clientIDEmpty31(e *env) {
 	e.begin(connect{noID: true, resume: true}).refused(2)
 }
 
-// expiryBehindWindow: a message whose time passes while it waits for room in the window of a connected client does not come.
+// expiryBehindWindow: a message whose time passes while it waits for room in the window of a connected client does not
+// come.
 func expiryBehindWindow(e *env) {
 	for _, k := range []connect{narrow(e.unique(), 1), {props: [][]byte{pU16(pReceiveMax, 1)}}} {
 		pub, sub := e.client(), e.connect(k)
@@ -77,7 +78,8 @@ func packetSizeBehindWindow(e *env) {
 	}
 }
 
-// packetSizeToTheByte: with subscription identifiers and aliases of the server, every message that fits comes, and none that does not.
+// packetSizeToTheByte: with subscription identifiers and aliases of the server, every message that fits comes, and none
+// that does not.
 func packetSizeToTheByte(e *env) {
 	const limit = 120
 	pub := e.client()
@@ -128,8 +130,8 @@ func sysTopics(e *env) {
 	}
 }
 
-// answersNotRead: a million requests whose answers are not read: the server stops reading rather than keeping the answers, and gives every
-// one in the end.
+// answersNotRead: a million requests whose answers are not read: the server stops reading rather than keeping the
+// answers, and gives every one in the end.
 func answersNotRead(e *env) {
 	p := e.own("--limits-max-outbound-bytes", "64KiB")
 	c := p.at(e)
@@ -204,7 +206,8 @@ func sharedAllAway(e *env) {
 	}
 }
 
-// sessionBothWays: flows in both directions are cut off together and go on together; their identifiers have nothing to do with each other.
+// sessionBothWays: flows in both directions are cut off together and go on together; their identifiers have nothing to
+// do with each other.
 func sessionBothWays(e *env) {
 	c, other := e.connect(lasting(e.unique())), e.client()
 	c.want(e.topic("in"), 2)
@@ -227,7 +230,8 @@ func sessionBothWays(e *env) {
 	c.quiet()
 }
 
-// disconnectWithMessagesBefore: what a client sent before its DISCONNECT, in the same segment, is processed, however it then goes.
+// disconnectWithMessagesBefore: what a client sent before its DISCONNECT, in the same segment, is processed, however it
+// then goes.
 func disconnectWithMessagesBefore(e *env) {
 	sub := e.client()
 	sub.want(e.topic("t"), 2)

@@ -17,7 +17,8 @@ func errorCases() []testCase {
 	}
 }
 
-// errorCloses: malformed packets and protocol errors end the connection; what follows in the same segment is not processed.
+// errorCloses: malformed packets and protocol errors end the connection; what follows in the same segment is not
+// processed.
 func errorCloses(e *env) {
 	sub := e.client()
 	sub.want(e.topic("t"), 0)
@@ -128,7 +129,8 @@ func disconnectCodeUnknown(e *env) {
 // noDisconnectBeforeConnack: whatever is wrong with a first packet, no DISCONNECT answers it.
 func noDisconnectBeforeConnack(e *env) {
 	for _, b := range [][]byte{
-		message{topic: e.topic("#")}.bytes(e.v), raw(0xF0, 0), raw(0, 0), raw(tCONNECT<<4, 0xFF, 0xFF, 0xFF, 0xFF, 1), raw(tCONNECT<<4|4, 0),
+		message{topic: e.topic("#")}.bytes(e.v), raw(0xF0, 0), raw(0, 0), raw(tCONNECT<<4, 0xFF, 0xFF, 0xFF, 0xFF, 1),
+		raw(tCONNECT<<4|4, 0),
 		frame(tCONNECT<<4, str("nonsense"), raw(9)), frame(tCONNECT<<4, protocol(e.v)), []byte("GET / HTTP/1.1\r\nHost: x\r\n\r\n"),
 	} {
 		c := e.dial()

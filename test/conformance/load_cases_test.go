@@ -46,7 +46,8 @@ func same(got, want string) string {
 
 var sizes = []int{100, 4095, 4096, 4097, 8192, 16384, 65535, 65536, 200000}
 
-// integrityDirect: several publishers and subscribers at once, with payloads around every size at which a server may treat them differently.
+// integrityDirect: several publishers and subscribers at once, with payloads around every size at which a server may
+// treat them differently.
 func integrityDirect(e *env) {
 	var publishers, readers sync.WaitGroup
 	for i := range 4 {
@@ -139,8 +140,8 @@ func relay(pub, sub *client, topic, text string, qos byte) error {
 	return nil
 }
 
-// integrityKept: payloads that a server keeps: for a session that is away, retained, sent again, as a will. In between the connection from
-// which they came is used for others.
+// integrityKept: payloads that a server keeps: for a session that is away, retained, sent again, as a will. In between
+// the connection from which they came is used for others.
 func integrityKept(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t/+"), 2)
@@ -186,7 +187,9 @@ func slowReader(e *env) {
 	for i := 0; i < n; i += batch {
 		var burst []byte
 		for j := range batch {
-			burst = append(burst, message{topic: e.topic("t"), payload: fmt.Sprintf("%d %s", i+j, strings.Repeat("x", 500)), qos: 1, id: uint16(j + 1)}.bytes(e.v)...)
+			burst = append(burst, message{
+				topic: e.topic("t"), payload: fmt.Sprintf("%d %s", i+j, strings.Repeat("x", 500)), qos: 1, id: uint16(j + 1),
+			}.bytes(e.v)...)
 		}
 		pub.send(burst)
 		for j := range batch {
@@ -203,7 +206,8 @@ func slowReader(e *env) {
 	sub.nothing(pub, 1)
 }
 
-// lazyPublisher: a publisher that does not read its acknowledgements for a while gets all of them, in order, and nothing of it is lost.
+// lazyPublisher: a publisher that does not read its acknowledgements for a while gets all of them, in order, and
+// nothing of it is lost.
 func lazyPublisher(e *env) {
 	pub, sub := e.pair(e.topic("t"), 0)
 	n := int(min(pub.hello.number(pReceiveMax, 1000), 1000))
@@ -290,8 +294,8 @@ func manyConnections(e *env) {
 	}
 }
 
-// badMutations: conversations with bytes changed, taken out, put in, or repeated, at random but the same in every run. Whatever the server
-// makes of them, it answers with well-formed packets or the end, and serves others.
+// badMutations: conversations with bytes changed, taken out, put in, or repeated, at random but the same in every run.
+// Whatever the server makes of them, it answers with well-formed packets or the end, and serves others.
 func badMutations(e *env) {
 	r := rand.New(rand.NewPCG(5, uint64(e.v)))
 	user := "user"
@@ -304,7 +308,9 @@ func badMutations(e *env) {
 	}
 	if e.v == v5 {
 		good[1] = subscribe(e.v, 1, [][]byte{pVar(pSubscriptionID, 7), pUserPair("k", "v")}, filter{e.topic("a/+"), 2 | retainAsPublished})
-		good[2] = message{topic: e.topic("a/b"), payload: "payload", qos: 1, id: 2, props: append(forwardedProps(), pU16(pAlias, 1))}.bytes(e.v)
+		good[2] = message{
+			topic: e.topic("a/b"), payload: "payload", qos: 1, id: 2, props: append(forwardedProps(), pU16(pAlias, 1)),
+		}.bytes(e.v)
 		good[3] = message{payload: "payload", qos: 2, id: 3, props: [][]byte{pU16(pAlias, 1)}}.bytes(e.v)
 		good = append(good, ackCode(tPUBACK, 1, 0, pStr(pReasonString, "r")), ackCode(tPUBREC, 2, 0x10))
 	}

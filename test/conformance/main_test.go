@@ -109,7 +109,8 @@ type process struct {
 	over    bool // it was asked to end already
 }
 
-// start runs the program on free ports and waits until it listens; it tries again when somebody else was faster at a port.
+// start runs the program on free ports and waits until it listens; it tries again when somebody else was faster at a
+// port.
 func start(dir string, args ...string) (p *process, err error) {
 	for range 3 {
 		if p, err = startOnce(dir, args...); err == nil {

@@ -110,7 +110,8 @@ func (g *generator) lengths(b []byte, add func(name string, b []byte)) {
 	add("length-not-minimal-4", cat(b[:1], raw(n|0x80, 0x80, 0x80, 0), body))
 }
 
-// cuts adds a row for each length at which the body is cut and the packet is no packet any more; whole are the lengths at which it is one.
+// cuts adds a row for each length at which the body is cut and the packet is no packet any more; whole are the lengths
+// at which it is one.
 func (g *generator) cuts(typ byte, name string, b []byte, whole []int, codes ...byte) {
 	body := b[2:]
 	for n := range body {
@@ -260,7 +261,8 @@ func (g *generator) publishes() {
 			g.both(tPUBLISH, fmt.Sprint("id-0-qos", qos), m.bytes(g.v), 0x81, 0x82)
 		}
 		for _, topic := range []string{"#", "+", "a/#", "a/+/b", "a#", "+a"} {
-			g.later(tPUBLISH, fmt.Sprintf("topic-%s-qos%d", topic, qos), message{topic: topic, payload: "p", qos: qos, id: 9}.bytes(g.v), 0x90)
+			g.later(tPUBLISH, fmt.Sprintf("topic-%s-qos%d", topic, qos),
+				message{topic: topic, payload: "p", qos: qos, id: 9}.bytes(g.v), 0x90)
 		}
 		g.later(tPUBLISH, fmt.Sprint("topic-empty-qos", qos), message{payload: "p", qos: qos, id: 9}.bytes(g.v), 0x81, 0x82, 0x90)
 		g.later(tPUBLISH, fmt.Sprint("topic-and-payload-empty-qos", qos), message{qos: qos, id: 9}.bytes(g.v), 0x81, 0x82, 0x90)
@@ -291,7 +293,9 @@ func (g *generator) acks() {
 		long := ackCode(t, 9, 0, pStr(pReasonString, text), pUserPair("k", "v"))
 		g.cuts(t, "long", long, []int{2, 3}, 0x81)
 		g.later(t, "trailing-byte", frame(long[0], long[2:], raw(0)), 0x81)
-		for _, code := range []byte{1, 2, 3, 4, 0x0F, 0x10, 0x11, 0x18, 0x19, 0x7F, 0x80, 0x81, 0x82, 0x87, 0x8E, 0x92, 0x98, 0x9A, 0xA2, 0xFE, 0xFF} {
+		for _, code := range []byte{
+			1, 2, 3, 4, 0x0F, 0x10, 0x11, 0x18, 0x19, 0x7F, 0x80, 0x81, 0x82, 0x87, 0x8E, 0x92, 0x98, 0x9A, 0xA2, 0xFE, 0xFF,
+		} {
 			if !slices.Contains(serverCodes[t], code) {
 				g.later(t, fmt.Sprintf("code-%02x", code), frame(long[0], u16(9), raw(code)), 0x81, 0x82)
 			}
@@ -384,7 +388,8 @@ func (g *generator) plain() {
 	for _, code := range []byte{1, 2, 3, 5, 0x10, 0x18, 0x7F, 0x84, 0x85, 0x86, 0x8A, 0x91, 0x92, 0xA3, 0xFF} {
 		g.later(tDISCONNECT, fmt.Sprintf("code-%02x", code), frame(b[0], raw(code)), 0x81, 0x82)
 	}
-	auth := frame(tAUTH<<4, raw(0x18), properties(pStr(pAuthMethod, "m"), pStr(pAuthData, "d"), pStr(pReasonString, text), pUserPair("k", "v")))
+	auth := frame(tAUTH<<4, raw(0x18),
+		properties(pStr(pAuthMethod, "m"), pStr(pAuthData, "d"), pStr(pReasonString, text), pUserPair("k", "v")))
 	g.flags(tAUTH, auth, 0x81)
 	g.lengths(auth, func(name string, b []byte) { g.later(tAUTH, name, b, 0x81) })
 	g.cuts(tAUTH, "unasked", auth, nil, 0x81, 0x82)
@@ -447,7 +452,9 @@ func (g *generator) beforeConnect() {
 	for t := byte(0); t <= tAUTH; t++ {
 		if b, ok := list[t]; ok {
 			g.rows = append(g.rows, row{g.v, "first", lower(t), "before-connect", b, expectClose})
-			g.rows = append(g.rows, row{g.v, "first", lower(t), "before-connect-then-connect", cat(b, connect{id: "client"}.bytes(g.v)), expectClose})
+			g.rows = append(g.rows, row{
+				g.v, "first", lower(t), "before-connect-then-connect", cat(b, connect{id: "client"}.bytes(g.v)), expectClose,
+			})
 		}
 	}
 }

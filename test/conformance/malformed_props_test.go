@@ -24,7 +24,8 @@ func sample(id byte) []byte {
 	return pStr(id, text)
 }
 
-var allProperties = []byte{pPayloadFormat, pMessageExpiry, pContentType, pResponseTopic, pCorrelation, pSubscriptionID, pSessionExpiry, pAssignedID,
+var allProperties = []byte{pPayloadFormat, pMessageExpiry, pContentType, pResponseTopic, pCorrelation,
+	pSubscriptionID, pSessionExpiry, pAssignedID,
 	pServerKeepAlive, pAuthMethod, pAuthData, pProblemInfo, pWillDelay, pResponseInfoReq, pResponseInfo, pServerReference, pReasonString,
 	pReceiveMax, pAliasMax, pAlias, pMaximumQoS, pRetainAvailable, pUser, pMaximumPacket, pWildcards, pSubIDs, pShared}
 
@@ -43,7 +44,9 @@ func places() []place {
 	connectHead := cat(protocol(v5), raw(2), u16(60))
 	willHead := cat(protocol(v5), raw(6), u16(60), raw(0), str("client"))
 	list := []place{
-		{tCONNECT, "", []byte{pSessionExpiry, pReceiveMax, pMaximumPacket, pAliasMax, pResponseInfoReq, pProblemInfo, pUser, pAuthMethod, pAuthData},
+		{tCONNECT, "", []byte{
+			pSessionExpiry, pReceiveMax, pMaximumPacket, pAliasMax, pResponseInfoReq, pProblemInfo, pUser, pAuthMethod, pAuthData,
+		},
 			[]byte{pAuthMethod}, nil, func(b []byte) []byte { return frame(tCONNECT<<4, connectHead, b, str("client")) }},
 		{tCONNECT, "will-", []byte{pWillDelay, pPayloadFormat, pMessageExpiry, pContentType, pResponseTopic, pCorrelation, pUser},
 			[]byte{pContentType, pResponseTopic}, nil,
@@ -69,7 +72,8 @@ func places() []place {
 	return list
 }
 
-// propertyFaults adds, for every place where properties may stand, every property that may not, the others twice, cut, and with bad values.
+// propertyFaults adds, for every place where properties may stand, every property that may not, the others twice, cut,
+// and with bad values.
 func (g *generator) propertyFaults() {
 	if g.v < v5 {
 		return

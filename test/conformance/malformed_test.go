@@ -24,7 +24,8 @@ type row struct {
 	expect  string
 }
 
-// The answers that a row may expect. Those with codes are followed by them, in hexadecimal: one of them must be the reason code.
+// The answers that a row may expect. Those with codes are followed by them, in hexadecimal: one of them must be the
+// reason code.
 const (
 	expectClose      = "close"      // the end, without a packet
 	expectTurnedAway = "turnedaway" // the end; a CONNACK with an error, in any form, may come first
@@ -53,7 +54,8 @@ func parseRow(line string) (r row, err error) {
 
 var malformedFile = filepath.Join("testdata", "malformed.tsv")
 
-const malformedHead = "# version\tstage\tpacket\tname\tbytes\texpect (written by go test -tags conformance -run TestMalformedTable -rewrite)\n"
+const malformedHead = "# version\tstage\tpacket\tname\tbytes\texpect (written by go test -tags conformance " +
+	"-run TestMalformedTable -rewrite)\n"
 
 // TestMalformedTable compares the table with what generates it.
 func TestMalformedTable(t *testing.T) {

@@ -92,8 +92,9 @@ func takeoverReceiveMaximum(e *env) {
 	}
 }
 
-// receiveMaximumPubrel: a flow of an earlier connection, of which only PUBREL is sent again, gives no room in the window of the new one when
-// it ends. (Whether it takes any is the server's choice: the quota begins anew with each connection.)
+// receiveMaximumPubrel: a flow of an earlier connection, of which only PUBREL is sent again, gives no room in the
+// window of the new one when it ends. (Whether it takes any is the server's choice: the quota begins anew with each
+// connection.)
 func receiveMaximumPubrel(e *env) {
 	k := narrow(e.unique(), 1)
 	pub, sub := e.client(), e.connect(k)
@@ -150,7 +151,8 @@ func willExpiry(e *env) {
 	}
 }
 
-// queueKeepsOptions: what waits for a session comes with the identifiers of all its subscriptions, and with RETAIN as published.
+// queueKeepsOptions: what waits for a session comes with the identifiers of all its subscriptions, and with RETAIN as
+// published.
 func queueKeepsOptions(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("a/+"), 1|retainAsPublished, pVar(pSubscriptionID, 1))
@@ -234,8 +236,8 @@ func clientIDLong(e *env) {
 	}
 }
 
-// packetSizeLimit: a packet of just the size that the server announces (to clients of 5.0) is served; one byte more ends the connection of a
-// client of 5.0, and is dropped for an older one.
+// packetSizeLimit: a packet of just the size that the server announces (to clients of 5.0) is served; one byte more
+// ends the connection of a client of 5.0, and is dropped for an older one.
 func packetSizeLimit(e *env) {
 	probe := e.dialVersion(v5)
 	probe.hail(connect{})
@@ -260,7 +262,8 @@ func packetSizeLimit(e *env) {
 	sub.quiet()
 }
 
-// retainHundredThousand: a wildcard over very many retained messages brings all of them, once each, while others are served.
+// retainHundredThousand: a wildcard over very many retained messages brings all of them, once each, while others are
+// served.
 func retainHundredThousand(e *env) {
 	c := e.client()
 	const n = 100000
@@ -268,7 +271,8 @@ func retainHundredThousand(e *env) {
 		for i := 0; i < n; i += 1000 {
 			var burst []byte
 			for j := i; j < i+1000; j++ {
-				burst = append(burst, message{topic: e.topic(fmt.Sprintf("r/%d/%d", j%10, j)), payload: payload, retain: true}.bytes(e.v)...)
+				burst = append(burst,
+					message{topic: e.topic(fmt.Sprintf("r/%d/%d", j%10, j)), payload: payload, retain: true}.bytes(e.v)...)
 			}
 			c.send(burst)
 		}
@@ -341,7 +345,8 @@ func qos2Interleaved(e *env) {
 	}
 }
 
-// unsubscribeOverlap: of two subscriptions that match, one is given up: the other stays, with its own quality of service.
+// unsubscribeOverlap: of two subscriptions that match, one is given up: the other stays, with its own quality of
+// service.
 func unsubscribeOverlap(e *env) {
 	pub, sub := e.pair(e.topic("a"), 2)
 	sub.want(e.topic("+"), 0)
@@ -353,8 +358,8 @@ func unsubscribeOverlap(e *env) {
 	sub.nothing(pub, 2)
 }
 
-// noLocalRetained: no local is about messages as they are published; whether a client's own retained message comes for a new subscription is
-// the server's choice, but another's comes.
+// noLocalRetained: no local is about messages as they are published; whether a client's own retained message comes for
+// a new subscription is the server's choice, but another's comes.
 func noLocalRetained(e *env) {
 	c, other := e.client(), e.client()
 	other.retained(e.topic("other"), "other")
@@ -384,7 +389,8 @@ func sharedQoS2Spread(e *env) {
 	}
 }
 
-// identifiersWrap: more than 65535 messages on one connection: identifiers begin again, without 0, and never one that is in use.
+// identifiersWrap: more than 65535 messages on one connection: identifiers begin again, without 0, and never one that
+// is in use.
 func identifiersWrap(e *env) {
 	pub, sub := e.pair(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "held", qos: 2})

@@ -163,8 +163,8 @@ func expiryPassed(e *env) {
 	sub.nothing(pub, 1)
 }
 
-// expiryNotInFlight: once it was sent, a message is sent again after its expiry all the same, and its flow goes on to the end; so does the
-// flow from a publisher.
+// expiryNotInFlight: once it was sent, a message is sent again after its expiry all the same, and its flow goes on to
+// the end; so does the flow from a publisher.
 func expiryNotInFlight(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)

@@ -32,7 +32,8 @@ func publishCases() []testCase {
 	}
 }
 
-// refuses sends one packet on a fresh connection, which must be ended by it: in 5.0 with DISCONNECT and one of the codes.
+// refuses sends one packet on a fresh connection, which must be ended by it: in 5.0 with DISCONNECT and one of the
+// codes.
 func (e *env) refuses(b []byte, codes ...byte) {
 	e.Helper()
 	c := e.client()
@@ -133,7 +134,9 @@ func publishNoSubscriber(e *env) {
 // publishPayload: any bytes, none, and many.
 func publishPayload(e *env) {
 	pub, sub := e.pair(e.topic("t"), 2)
-	for _, payload := range []string{"", "\x00", "\xff\xfe\x00\xc0", strings.Repeat("p", 127), strings.Repeat("p", 16384), strings.Repeat("q", 300000)} {
+	for _, payload := range []string{
+		"", "\x00", "\xff\xfe\x00\xc0", strings.Repeat("p", 127), strings.Repeat("p", 16384), strings.Repeat("q", 300000),
+	} {
 		for qos := byte(0); qos <= 2; qos++ {
 			pub.publish(message{topic: e.topic("t"), payload: payload, qos: qos})
 			sub.receive(payload)
@@ -141,7 +144,8 @@ func publishPayload(e *env) {
 	}
 }
 
-// publishOrder: the messages of one client on one topic and quality of service come in its order, to exact and wildcard subscriptions.
+// publishOrder: the messages of one client on one topic and quality of service come in its order, to exact and wildcard
+// subscriptions.
 func publishOrder(e *env) {
 	for qos := byte(0); qos <= 2; qos++ {
 		topic := e.topic(fmt.Sprint("t", qos))
@@ -204,7 +208,9 @@ func publishByteOrderMark(e *env) {
 
 // publishNotNormalized: topics that look alike are different: case, spaces, composed characters, slashes, dots.
 func publishNotNormalized(e *env) {
-	names := []string{"a", "A", " a", "a ", "a/", "/a", "a//b", "a/b", "\u00e9", "e\u0301", "\u212b", "\u00c5", "a/../b", "a/./b", "%61", "\U0001f600"}
+	names := []string{
+		"a", "A", " a", "a ", "a/", "/a", "a//b", "a/b", "\u00e9", "e\u0301", "\u212b", "\u00c5", "a/../b", "a/./b", "%61", "\U0001f600",
+	}
 	sub := e.client()
 	for _, n := range names {
 		sub.want(e.topic(n), 0)
@@ -226,7 +232,8 @@ func publishToSelf(e *env) {
 	c.receive("m")
 }
 
-// overlapHighestQoS: however many subscriptions of a client match, it gets the message at the highest quality of service, once.
+// overlapHighestQoS: however many subscriptions of a client match, it gets the message at the highest quality of
+// service, once.
 func overlapHighestQoS(e *env) {
 	pub, sub := e.client(), e.client()
 	sub.want(e.topic("a/+"), 2)

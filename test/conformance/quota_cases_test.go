@@ -24,7 +24,8 @@ func quotaCases() []testCase {
 	}
 }
 
-// receiveMaximumExceeded: one message in flight more than the server allows ends the connection with 0x93. As many as allowed do not.
+// receiveMaximumExceeded: one message in flight more than the server allows ends the connection with 0x93. As many as
+// allowed do not.
 func receiveMaximumExceeded(e *env) {
 	c := e.client()
 	limit := int(c.hello.number(pReceiveMax, 65535))
@@ -53,7 +54,8 @@ func narrow(id string, n uint16) connect {
 	return k
 }
 
-// receiveMaximumOfClient: never more in flight than the client takes; PUBACK, PUBCOMP and a failing PUBREC give room for one more.
+// receiveMaximumOfClient: never more in flight than the client takes; PUBACK, PUBCOMP and a failing PUBREC give room
+// for one more.
 func receiveMaximumOfClient(e *env) {
 	pub, sub := e.client(), e.connect(narrow(e.unique(), 2))
 	sub.want(e.topic("t"), 2)
@@ -108,7 +110,8 @@ func receiveMaximumAfterResume(e *env) {
 	}
 }
 
-// receiveMaximumOtherPackets: without room for a PUBLISH everything else goes on: QoS 0, SUBACK, PINGRESP, acknowledgements.
+// receiveMaximumOtherPackets: without room for a PUBLISH everything else goes on: QoS 0, SUBACK, PINGRESP,
+// acknowledgements.
 func receiveMaximumOtherPackets(e *env) {
 	pub, sub := e.client(), e.connect(narrow(e.unique(), 1))
 	sub.want(e.topic("t"), 2)
@@ -139,8 +142,8 @@ func (e *env) limited(k connect, size uint32) *client {
 	return c.welcome()
 }
 
-// maximumPacketSize: a message that is too large for a client is as good as sent: the next ones come, the window is free, and it does not
-// come after a reconnect either.
+// maximumPacketSize: a message that is too large for a client is as good as sent: the next ones come, the window is
+// free, and it does not come after a reconnect either.
 func maximumPacketSize(e *env) {
 	k := narrow(e.unique(), 1)
 	pub, sub, other := e.client(), e.limited(k, 150), e.client()
@@ -164,7 +167,8 @@ func maximumPacketSize(e *env) {
 	sub.quiet()
 }
 
-// maximumPacketSizeShared: in a shared group a message that is too large for one may go to another or to nobody, but the rest is served.
+// maximumPacketSizeShared: in a shared group a message that is too large for one may go to another or to nobody, but
+// the rest is served.
 func maximumPacketSizeShared(e *env) {
 	pub, small, big := e.client(), e.limited(connect{}, 150), e.client()
 	name := "$share/g/" + e.topic("t")
@@ -199,8 +203,8 @@ func maximumPacketSizeRetained(e *env) {
 	c.retained(e.topic("small"), "")
 }
 
-// maximumPacketSizeAcks: no acknowledgement is larger than the client takes, not even one with an error: what does not fit of reason string
-// and user properties stays away.
+// maximumPacketSizeAcks: no acknowledgement is larger than the client takes, not even one with an error: what does not
+// fit of reason string and user properties stays away.
 func maximumPacketSizeAcks(e *env) {
 	for _, limit := range []uint32{32, 40, 64} {
 		c := e.limited(connect{}, limit)
@@ -235,7 +239,8 @@ func maximumPacketSizeZero(e *env) {
 	e.begin(connect{props: [][]byte{pU32(pMaximumPacket, 0)}}).refused(0x82)
 }
 
-// maximumPacketSizeOfServer: a packet larger than the server announced is refused by its length alone, before its body is there.
+// maximumPacketSizeOfServer: a packet larger than the server announced is refused by its length alone, before its body
+// is there.
 func maximumPacketSizeOfServer(e *env) {
 	c := e.client()
 	limit := int(c.hello.number(pMaximumPacket, 0))

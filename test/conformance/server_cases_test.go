@@ -65,8 +65,8 @@ func transports(e *env) {
 	wsServes(e)
 }
 
-// shutdown: asked to end, the server closes the connections, tells clients of 5.0 so with 0x8B where that is wanted, and
-// ends well.
+// shutdown: asked to end, the server closes the connections, tells clients of 5.0 so with 0x8B where that is wanted,
+// and ends well.
 func shutdown(e *env) {
 	for _, disconnect := range []bool{false, true} {
 		p := e.own(fmt.Sprintf("--shutdown-disconnect=%t", disconnect))

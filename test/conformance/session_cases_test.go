@@ -213,8 +213,8 @@ func sessionAcrossVersions(e *env) {
 	c.receive("two")
 }
 
-// offlineQueueInOrder: what waited comes in the order in which it was published, also when it is more than the client takes at once, and
-// before what is published afterwards.
+// offlineQueueInOrder: what waited comes in the order in which it was published, also when it is more than the client
+// takes at once, and before what is published afterwards.
 func offlineQueueInOrder(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
@@ -248,8 +248,8 @@ func takeover(e *env) {
 	b.quiet()
 }
 
-// takeoverResends: the newcomer gets what the old connection did not acknowledge, with the old identifiers and in the old order, before
-// anything else.
+// takeoverResends: the newcomer gets what the old connection did not acknowledge, with the old identifiers and in the
+// old order, before anything else.
 func takeoverResends(e *env) {
 	pub, a := e.client(), e.connect(lasting(e.unique()))
 	a.want(e.topic("t"), 2)

@@ -136,7 +136,8 @@ func sharedCompletesAtReconnect(e *env) {
 	e.connect(lasting(sub.id)).receive("meantime")
 }
 
-// sharedSessionTerminates: a QoS 2 message that a member had begun to receive goes to nobody else when its session ends.
+// sharedSessionTerminates: a QoS 2 message that a member had begun to receive goes to nobody else when its session
+// ends.
 func sharedSessionTerminates(e *env) {
 	pub, name := e.client(), "$share/group/"+e.topic("t")
 	for _, recorded := range []bool{false, true} {

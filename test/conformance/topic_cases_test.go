@@ -18,7 +18,8 @@ func topicCases() []testCase {
 
 // topicMatch: each filter alone gets just the names that it matches.
 func topicMatch(e *env) {
-	names := []string{"sport", "sport/", "sport/tennis", "sport/tennis/", "sport/tennis/one", "sport//one", "/sport", "/", "//", "sports", "Sport",
+	names := []string{"sport", "sport/", "sport/tennis", "sport/tennis/", "sport/tennis/one",
+		"sport//one", "/sport", "/", "//", "sports", "Sport",
 		"sport/$x", "a/b/c/d/e/f"}
 	matches := map[string]string{
 		"sport":           "sport",
@@ -56,7 +57,8 @@ func topicMatch(e *env) {
 		for _, p := range subs[f].collect(pub) {
 			got = append(got, p.payload)
 		}
-		// "+" and "#" alone stand behind the prefix of the case here, so that the first level's special rule is topic-dollar's.
+		// "+" and "#" alone stand behind the prefix of the case here, so that the first level's special rule is
+		// topic-dollar's.
 		if s := strings.Join(got, " "); s != want {
 			e.Errorf("%q matched %q, want %q", f, s, want)
 		}
@@ -82,7 +84,8 @@ func topicDollar(e *env) {
 		}
 	}
 	plus.quiet()
-	// The client with # gets the messages of all cases, and loses some of QoS 0 while it does not read: the last one is repeated.
+	// The client with # gets the messages of all cases, and loses some of QoS 0 while it does not read: the last one is
+	// repeated.
 	end := message{topic: e.topic("end"), payload: "end " + e.prefix}
 	pub.publish(end)
 	sent := time.Now()

@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// witness is a pair of well-behaved clients that exchange messages during all that is done to the server, and must notice nothing.
+// witness is a pair of well-behaved clients that exchange messages during all that is done to the server, and must
+// notice nothing.
 type witness struct {
 	end  chan struct{}
 	done chan error
@@ -57,7 +58,8 @@ func (w *witness) run(pub, sub *client, topic string) error {
 	}
 }
 
-// exchange sends one message and waits for its delivery and its acknowledgement; it runs outside of the test's goroutine.
+// exchange sends one message and waits for its delivery and its acknowledgement; it runs outside of the test's
+// goroutine.
 func (w *witness) exchange(pub, sub *client, topic string) error {
 	w.sent++
 	qos := byte(w.sent % 2)

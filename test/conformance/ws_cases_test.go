@@ -172,7 +172,8 @@ func wsUnmasked(e *env) {
 	c.ended()
 }
 
-// wsLengthBeyondFrame: a remaining length that goes beyond the frame waits for more frames; it reads nothing that is not there.
+// wsLengthBeyondFrame: a remaining length that goes beyond the frame waits for more frames; it reads nothing that is
+// not there.
 func wsLengthBeyondFrame(e *env) {
 	c, w := e.ws()
 	c.hail(connect{})
@@ -233,7 +234,8 @@ func wsBadFrames(e *env) {
 func wsBadUpgrade(e *env) {
 	e.ws() // or skip
 	host, path, _ := strings.Cut(target.ws, "/")
-	good := []string{"GET /" + path + " HTTP/1.1", "Host: " + host, "Upgrade: websocket", "Connection: Upgrade", "Sec-WebSocket-Version: 13",
+	good := []string{"GET /" + path + " HTTP/1.1", "Host: " + host, "Upgrade: websocket",
+		"Connection: Upgrade", "Sec-WebSocket-Version: 13",
 		"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", "Sec-WebSocket-Protocol: mqtt"}
 	with := func(i int, line string) string {
 		list := append([]string(nil), good...)

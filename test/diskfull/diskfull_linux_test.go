@@ -182,8 +182,8 @@ func (x *client) drain(first, n int) {
 	}
 }
 
-// TestSmallDisk fills a disk of 256 MiB with messages, and then completely with another file. Receiving the messages frees
-// space again. At the end the program is killed, and every acknowledged message must survive.
+// TestSmallDisk fills a disk of 256 MiB with messages, and then completely with another file. Receiving the messages
+// frees space again. At the end the program is killed, and every acknowledged message must survive.
 func TestSmallDisk(t *testing.T) {
 	if testing.Short() {
 		t.Skip("it takes a while")

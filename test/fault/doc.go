@@ -5,6 +5,5 @@
 // from its seed. Of MQTT the proxy knows only the length of packets. Other protocols, such as TLS, pass too, but their
 // packets cannot be duplicated.
 //
-// Start with Plan in plan.go, then Listen in proxy.go; flow.go is what happens
-// to the bytes of one direction.
+// Start with Plan in plan.go, then Listen in proxy.go; flow.go is what happens to the bytes of one direction.
 package fault

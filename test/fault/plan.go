@@ -25,17 +25,16 @@ const (
 	None Kind = iota
 	// Cut closes the connection with FIN after At bytes. If At is 0, the proxy does not connect to the broker.
 	Cut
-	// Reset ends the connection after At bytes with RST, which may overtake the
-	// last of them.
+	// Reset ends the connection after At bytes with RST, which may overtake the last of them.
 	Reset
 	// Refuse is like Cut, and also closes the port for Pause.
 	Refuse
 	// Delay holds back the data after At bytes for Pause.
 	Delay
-	// Stall holds back the data after At bytes, and the end of the stream, until the other direction ends the connection.
+	// Stall holds back the data after At bytes, and the end of the stream, until the other direction ends the
+	// connection.
 	Stall
-	// Halve ends a write after At bytes, and sends the next Size bytes one by one,
-	// with Pause before each.
+	// Halve ends a write after At bytes, and sends the next Size bytes one by one, with Pause before each.
 	Halve
 	// Duplicate sends the control packet that has the byte at offset At twice.
 	Duplicate

@@ -137,8 +137,8 @@ func (p *Proxy) accept() {
 	}
 }
 
-// reopen opens the port again. It retries for a while, because another program may have the port. It records an error unless
-// the proxy is closed.
+// reopen opens the port again. It retries for a while, because another program may have the port. It records an error
+// unless the proxy is closed.
 func (p *Proxy) reopen() (net.Listener, error) {
 	for late := time.Now().Add(reopening); ; {
 		ln, err := net.Listen("tcp", p.address)

@@ -4,8 +4,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Edit returns a Fault that changes the packets of one direction. If the function returns nil, the
-// packet is dropped.
+// Edit returns a Fault that changes the packets of one direction. If the function returns nil, the packet is dropped.
 func Edit(fromServer bool, change func(w *Wire, p packet.Packet) packet.Packet) Fault {
 	return func(w *Wire, server bool, b []byte) [][]byte {
 		p, _, err := packet.Parse(b, 0, w.Version)

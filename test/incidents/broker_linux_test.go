@@ -19,7 +19,8 @@ func (s *stage) serve(scheme, config string) (p *process, address string) {
 	s.t.Helper()
 	address = s.address("broker:1883")
 	s.write("broker.yaml", "%s", config)
-	p = s.start("broker", "serve", "--config", "broker.yaml", "--listen", scheme+"://"+address, "--http-listen", "127.0.0.1:0", "--durability", "memory")
+	p = s.start("broker", "serve", "--config", "broker.yaml", "--listen", scheme+"://"+address,
+		"--http-listen", "127.0.0.1:0", "--durability", "memory")
 	p.awaitLog("msg=listening")
 	return p, address
 }

@@ -11,7 +11,8 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "update the expected messages; read the diff before you commit it")
 
-// myelin is the path of the program under test, that of TESTED_PROGRAM or a new one; TestMain sets it before the first test.
+// myelin is the path of the program under test, that of TESTED_PROGRAM or a new one; TestMain sets it before the first
+// test.
 var myelin string
 
 func TestMain(m *testing.M) {

@@ -47,7 +47,8 @@ func (s *stage) device(address, name string) (stop func()) {
 		t := time.NewTicker(500 * time.Millisecond)
 		defer t.Stop()
 		for {
-			if _, err := c.Publish(ctx, &client.Message{Topic: "home/" + name + "/state", Payload: []byte("ok")}); err != nil && ctx.Err() == nil {
+			if _, err := c.Publish(ctx, &client.Message{Topic: "home/" + name + "/state", Payload: []byte("ok")}); err != nil &&
+				ctx.Err() == nil {
 				s.t.Errorf("the device in the %s: %v", name, err)
 				return
 			}
@@ -97,7 +98,8 @@ alerts: [{name: silent, when: failed(1) > 0}]
 func (s *stage) hub() string {
 	s.t.Helper()
 	address := s.address("hub:1883")
-	s.start("hub's broker", "serve", "--listen", "tcp://"+address, "--http-listen", "127.0.0.1:0", "--durability", "memory").awaitLog("msg=listening")
+	s.start("hub's broker", "serve", "--listen", "tcp://"+address, "--http-listen", "127.0.0.1:0", "--durability", "memory").
+		awaitLog("msg=listening")
 	return address
 }
 

@@ -45,8 +45,8 @@ func (s *stage) record(notifier string, alerts int, fields ...field) {
 // alertsIn counts the alerts in the text of a notification. Each has one paragraph.
 func alertsIn(text string) int { return 1 + strings.Count(text, "\n\n") }
 
-// notify starts a receiver for each kind of notifier, and returns the section notify
-// of a monitor's file that leads to them.
+// notify starts a receiver for each kind of notifier, and returns the section notify of a monitor's file that leads to
+// them.
 func (s *stage) notify() string {
 	s.t.Helper()
 	mux := http.NewServeMux()
@@ -134,7 +134,8 @@ func (s *stage) slack(_ http.Header, body []byte) error {
 }
 
 func (s *stage) ntfy(h http.Header, body []byte) error {
-	s.record("ntfy", alertsIn(string(body)), field{"title", h.Get("Title")}, field{"priority", h.Get("Priority")}, field{"tags", h.Get("Tags")}, field{"text", string(body)})
+	s.record("ntfy", alertsIn(string(body)), field{"title", h.Get("Title")}, field{"priority", h.Get("Priority")},
+		field{"tags", h.Get("Tags")}, field{"text", string(body)})
 	return nil
 }
 
@@ -149,7 +150,8 @@ func (s *stage) pagerDuty(_ http.Header, body []byte) error {
 	}
 	err := json.Unmarshal(body, &x)
 	p := x.Payload
-	s.record("pagerduty", 1, field{"event", x.Action + " " + x.Key}, field{"title", p.Summary}, field{"severity", p.Severity}, field{"source", p.Source}, field{"text", p.Details.Text})
+	s.record("pagerduty", 1, field{"event", x.Action + " " + x.Key}, field{"title", p.Summary},
+		field{"severity", p.Severity}, field{"source", p.Source}, field{"text", p.Details.Text})
 	return err
 }
 
@@ -186,7 +188,8 @@ func (a *alertmanager) post(_ http.Header, body []byte) error {
 		}
 		a.s.mu.Unlock()
 		if !repeated {
-			a.s.record("alertmanager", 1, field{"alert", state + " " + key}, field{"summary", x.Annotations["summary"]}, field{"text", text})
+			a.s.record("alertmanager", 1, field{"alert", state + " " + key}, field{"summary", x.Annotations["summary"]},
+				field{"text", text})
 		}
 	}
 	return err
@@ -196,7 +199,10 @@ func (a *alertmanager) post(_ http.Header, body []byte) error {
 func (s *stage) alertBroker() string {
 	s.t.Helper()
 	listening := make(chan struct{})
-	b, err := broker.New(broker.Options{Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler), Events: broker.Events{Started: func() { close(listening) }}})
+	b, err := broker.New(broker.Options{
+		Listeners: []broker.Listener{{URL: "tcp://127.0.0.1:0"}}, Logger: slog.New(slog.DiscardHandler),
+		Events: broker.Events{Started: func() { close(listening) }},
+	})
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -224,8 +230,8 @@ func (s *stage) alertBroker() string {
 	return "mqtt://" + strings.TrimPrefix(b.Addresses()[0], "tcp://")
 }
 
-// commandURL is the variable of the environment that makes this program a notifier's
-// command, which posts its input to that URL.
+// commandURL is the variable of the environment that makes this program a notifier's command, which posts its input to
+// that URL.
 const commandURL = "MYELIN_INCIDENTS_COMMAND"
 
 // ran is the input that a command has received.
@@ -238,7 +244,9 @@ func runCommand(url string) int {
 	input, err := io.ReadAll(os.Stdin)
 	if err == nil {
 		var body []byte
-		body, err = json.Marshal(ran{os.Getenv("MYELIN_ALERT_TITLE"), os.Getenv("MYELIN_ALERT_STATE"), os.Getenv("MYELIN_ALERT_SEVERITY"), input})
+		body, err = json.Marshal(ran{
+			os.Getenv("MYELIN_ALERT_TITLE"), os.Getenv("MYELIN_ALERT_STATE"), os.Getenv("MYELIN_ALERT_SEVERITY"), input,
+		})
 		if err == nil {
 			_, err = http.Post(url, "application/json", bytes.NewReader(body)) //nolint:bodyclose // the program ends
 		}
@@ -254,6 +262,7 @@ func (s *stage) command(_ http.Header, body []byte) error {
 	var r ran
 	var x notification
 	err := cmp.Or(json.Unmarshal(body, &r), json.Unmarshal(r.Input, &x))
-	s.record("command", len(x.Messages), append([]field{{"environment", fmt.Sprintf("%s, %s: %s", r.State, r.Severity, r.Title)}}, x.fields()...)...)
+	s.record("command", len(x.Messages),
+		append([]field{{"environment", fmt.Sprintf("%s, %s: %s", r.State, r.Severity, r.Title)}}, x.fields()...)...)
 	return err
 }

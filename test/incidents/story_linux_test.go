@@ -32,8 +32,8 @@ func (s *stage) plain(text string) string {
 	return text
 }
 
-// story describes what happened, and what each receiver got; mu is held. A text that the
-// webhook had as well is printed there only.
+// story describes what happened, and what each receiver got; mu is held. A text that the webhook had as well is printed
+// there only.
 func (s *stage) story() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s\n\n", s.title)
@@ -66,8 +66,8 @@ func (s *stage) story() string {
 	return b.String()
 }
 
-// receivedBy returns what a notifier got. Those that get each alert by itself promise no order between alerts, so they are
-// sorted by alert within a step.
+// receivedBy returns what a notifier got. Those that get each alert by itself promise no order between alerts, so they
+// are sorted by alert within a step.
 func (s *stage) receivedBy(notifier string) []delivery {
 	got := slices.DeleteFunc(slices.Clone(s.received), func(d delivery) bool { return d.notifier != notifier })
 	if notifier == "pagerduty" || notifier == "alertmanager" {

@@ -22,7 +22,8 @@ func Serve(t testing.TB, l broker.Listener) string {
 	return u.Host
 }
 
-// Start is like Serve, with options. It returns the broker and the listener's URL. The broker has no log and no $SYS topics.
+// Start is like Serve, with options. It returns the broker and the listener's URL. The broker has no log and no $SYS
+// topics.
 func Start(t testing.TB, o broker.Options, l broker.Listener) (*broker.Broker, string) {
 	t.Helper()
 	o.NoListeners, o.Logger, o.SysInterval = true, slog.New(slog.DiscardHandler), -1

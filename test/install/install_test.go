@@ -46,13 +46,16 @@ func TestGoCommand(t *testing.T) {
 	run(t, source, git, "git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message", "all files")
 	run(t, source, git, "git", "tag", "v1.2.3")
 
-	// Myelin comes directly from the repository, and its dependencies from the module cache that this test was built with.
+	// Myelin comes directly from the repository, and its dependencies from the module cache that this test was built
+	// with.
 	bin, home := filepath.Join(dir, "bin"), filepath.Join(dir, "home")
 	cache := filepath.ToSlash(run(t, source, nil, "go", "env", "GOMODCACHE"))
 	env := []string{
 		"GOPROXY=file:///" + strings.TrimPrefix(cache, "/") + "/cache/download", "GONOPROXY=" + module, "GOSUMDB=off", "GOWORK=off",
-		"GOMODCACHE=" + filepath.Join(dir, "modules"), "GOFLAGS=-modcacherw -trimpath", "GOBIN=" + bin, "CGO_ENABLED=0", "GOTOOLCHAIN=local",
-		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + filepath.ToSlash(repository) + ".insteadOf", "GIT_CONFIG_VALUE_0=https://" + module,
+		"GOMODCACHE=" + filepath.Join(dir, "modules"), "GOFLAGS=-modcacherw -trimpath", "GOBIN=" + bin,
+		"CGO_ENABLED=0", "GOTOOLCHAIN=local",
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://" + filepath.ToSlash(repository) + ".insteadOf",
+		"GIT_CONFIG_VALUE_0=https://" + module,
 	}
 	if err := os.Mkdir(home, 0o755); err != nil {
 		t.Fatal(err)
@@ -92,7 +95,8 @@ func TestDebianVersion(t *testing.T) {
 	dir := t.TempDir()
 	run(t, dir, nil, "git", "init", "--quiet")
 	commit := func() {
-		run(t, dir, nil, "git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--allow-empty", "--message", "x")
+		run(t, dir, nil, "git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit",
+			"--quiet", "--allow-empty", "--message", "x")
 	}
 	var versions []string
 	add := func(described string) { versions = append(versions, run(t, dir, nil, script, described)) }
@@ -105,7 +109,9 @@ func TestDebianVersion(t *testing.T) {
 	for range 8 {
 		commit()
 	}
-	for _, described := range []string{"0000000", "v0.9.0", "v1.0.0-rc1", "v1.0.0-rc1-2-gfff", "v1.0.0-rc2", "v1.0.0", "v1.0.0-9-gfff", "v1.0.0-10-gaaa", "v1.0.1"} {
+	for _, described := range []string{
+		"0000000", "v0.9.0", "v1.0.0-rc1", "v1.0.0-rc1-2-gfff", "v1.0.0-rc2", "v1.0.0", "v1.0.0-9-gfff", "v1.0.0-10-gaaa", "v1.0.1",
+	} {
 		add(described)
 	}
 	older := "0.0.0+fedcba9" // how packages were numbered before

@@ -72,7 +72,8 @@ func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 		t.Fatal(err)
 	}
 	program := filepath.Join(a.dir, "pebble")
-	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble").CombinedOutput(); err != nil {
+	if out, err := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "github.com/letsencrypt/pebble/v2/cmd/pebble").
+		CombinedOutput(); err != nil {
 		t.Fatalf("build pebble: %v: %s", err, out)
 	}
 	said := new(logBuffer)
@@ -99,7 +100,9 @@ func startPebble(t *testing.T, tlsAddr, httpAddr string) *authority {
 // root is the authority that a client has to trust.
 func (a *authority) root(t *testing.T) *x509.CertPool {
 	t.Helper()
-	c := http.Client{Timeout: patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pki.Pool(a.ca)}, DisableKeepAlives: true}}
+	c := http.Client{
+		Timeout: patience, Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: pki.Pool(a.ca)}, DisableKeepAlives: true},
+	}
 	r, err := c.Get(a.roots)
 	if err != nil {
 		t.Fatal(err)
@@ -113,8 +116,8 @@ func (a *authority) root(t *testing.T) *x509.CertPool {
 	return pool
 }
 
-// TestACME obtains a certificate through the TLS listener or an HTTP port, and checks that it survives a restart. A client
-// that poses as the authority gets no access.
+// TestACME obtains a certificate through the TLS listener or an HTTP port, and checks that it survives a restart. A
+// client that poses as the authority gets no access.
 func TestACME(t *testing.T) {
 	if os.Getenv("MYELIN_TCP") != "" {
 		t.Skip("a broker that runs already has certificates of its own")
@@ -131,7 +134,8 @@ func TestACME(t *testing.T) {
 	var known *x509.CertPool
 	for i, x := range []struct{ driver, domain, http string }{{"reactor", "alpn.example", ""}, {"goroutine", "http.example", addrs[2]}} {
 		s := &secure{broker: &broker{name: x.driver}, t: t, dir: t.TempDir()}
-		conf := s.write("myelin.yaml", fmt.Sprintf("durability: memory\nio: %s\nlisteners: ['tls://%s']\nacme: {domains: %s, directory: '%s', directory_ca: %s, http: '%s'}\n",
+		conf := s.write("myelin.yaml", fmt.Sprintf("durability: memory\nio: %s\nlisteners: ['tls://%s']\n"+
+			"acme: {domains: %s, directory: '%s', directory_ca: %s, http: '%s'}\n",
 			x.driver, addrs[i], x.domain, a.directory, a.ca.File, x.http))
 		var first string
 		for _, run := range []string{"made", "kept"} {
@@ -153,7 +157,8 @@ func TestACME(t *testing.T) {
 			} else if serial != first {
 				t.Errorf("%s: another certificate after a restart", x.domain)
 			}
-			c, err = tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", addrs[i], &tls.Config{ServerName: x.domain, InsecureSkipVerify: true, NextProtos: []string{"acme-tls/1"}})
+			c, err = tls.DialWithDialer(&net.Dialer{Timeout: patience}, "tcp", addrs[i],
+				&tls.Config{ServerName: x.domain, InsecureSkipVerify: true, NextProtos: []string{"acme-tls/1"}})
 			if err == nil {
 				_ = c.SetDeadline(time.Now().Add(patience))
 				_, _ = io.WriteString(c, hello)

@@ -68,8 +68,8 @@ func (x *bridged) startOther(t *testing.T, addr string) {
 	s.end(syscall.SIGKILL)
 }
 
-// TestMosquittoBridge checks that messages of every QoS cross once in both directions, with their RETAIN flag. Messages that
-// one side accepts while the other is down arrive later.
+// TestMosquittoBridge checks that messages of every QoS cross once in both directions, with their RETAIN flag. Messages
+// that one side accepts while the other is down arrive later.
 func TestMosquittoBridge(t *testing.T) {
 	for _, v := range []string{"mqttv31", "mqttv311", "mqttv50"} {
 		t.Run(v, func(t *testing.T) {
@@ -115,7 +115,8 @@ func TestMosquittoBridge(t *testing.T) {
 			if err := x.own.serve([]string{x.own.tcp}, x.args...); err != nil {
 				t.Fatal(err)
 			}
-			sameMessages(t, "after a restart of the program", subscribe(t, x.own, wait...).messages(t, 1), []message{{"out/later", "7", 2, false}})
+			sameMessages(t, "after a restart of the program", subscribe(t, x.own, wait...).messages(t, 1),
+				[]message{{"out/later", "7", 2, false}})
 
 			if v == "mqttv50" {
 				return // Mosquitto 2.0 asks for no session expiry there, so nothing waits for it
@@ -126,7 +127,8 @@ func TestMosquittoBridge(t *testing.T) {
 			}
 			publish(t, x.own, "-t", "in/later", "-m", "8", "-q", "2")
 			x.startOther(t, x.other.tcp)
-			sameMessages(t, "after a restart of Mosquitto", subscribe(t, x.other, wait...).messages(t, 1), []message{{"in/later", "8", 2, false}})
+			sameMessages(t, "after a restart of Mosquitto", subscribe(t, x.other, wait...).messages(t, 1),
+				[]message{{"in/later", "8", 2, false}})
 		})
 	}
 }

@@ -176,8 +176,8 @@ func (b *broker) accepts(addr string) error {
 	}
 }
 
-// stopAll stops all started brokers, and reports whether they exited cleanly. It prints their logs if loud is set or one has
-// failed.
+// stopAll stops all started brokers, and reports whether they exited cleanly. It prints their logs if loud is set or
+// one has failed.
 func stopAll(loud bool) bool {
 	ok := true
 	for _, b := range brokersUnderTest {

@@ -120,7 +120,10 @@ func (c *census) enter(ctx context.Context, g *guest, id string) *raw.Conn {
 	if err != nil {
 		return nil
 	}
-	v := &raw.Client{Server: g.door, ConnectTimeout: patience, Version: packet.V311, Timeout: patience, Quiet: time.Millisecond, MaxPacket: 1 << 20, NoRetain: true}
+	v := &raw.Client{
+		Server: g.door, ConnectTimeout: patience, Version: packet.V311, Timeout: patience,
+		Quiet: time.Millisecond, MaxPacket: 1 << 20, NoRetain: true,
+	}
 	v.Net.Dial = func(context.Context, string, string) (net.Conn, error) { return nc, nil }
 	if v.Net.TLS = (&tls.Config{RootCAs: c.roots}); g.who.certificate {
 		v.Net.TLS.Certificates = []tls.Certificate{c.card}

@@ -14,9 +14,9 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// TestChaosMosquitto checks that our client keeps its promises with Mosquitto over connections that break. MYELIN_CHAOS=1000
-// is a long run; see package chaos. Mosquitto 2.0.11 exceeds the Receive Maximum of a returning client by one message, so
-// the client ends some connections itself.
+// TestChaosMosquitto checks that our client keeps its promises with Mosquitto over connections that break.
+// MYELIN_CHAOS=1000 is a long run; see package chaos. Mosquitto 2.0.11 exceeds the Receive Maximum of a returning
+// client by one message, so the client ends some connections itself.
 func TestChaosMosquitto(t *testing.T) {
 	for _, l := range []chaos.Load{
 		{Name: "qos 2 5.0", Version: packet.V5, QoS: 2},
@@ -31,8 +31,7 @@ func TestChaosMosquitto(t *testing.T) {
 	}
 }
 
-// mosquitto starts the broker, as it is shipped but without limits to its
-// queues, until the test ends.
+// mosquitto starts the broker, as it is shipped but without limits to its queues, until the test ends.
 func mosquitto(t *testing.T) (url string) {
 	t.Helper()
 	addr, err := port.Free()
@@ -43,12 +42,12 @@ func mosquitto(t *testing.T) (url string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	mosquittoWith(t, t.TempDir(), fmt.Sprintf("listener %s %s\nallow_anonymous true\nmax_queued_messages 0\nmax_queued_bytes 0\n", port, host), addr)
+	mosquittoWith(t, t.TempDir(), fmt.Sprintf("listener %s %s\nallow_anonymous true\nmax_queued_messages 0\nmax_queued_bytes 0\n",
+		port, host), addr)
 	return "tcp://" + addr
 }
 
-// mosquittoWith starts the broker with a configuration, which it finds in the
-// folder, and waits until it listens.
+// mosquittoWith starts the broker with a configuration, which it finds in the folder, and waits until it listens.
 func mosquittoWith(t *testing.T, dir, conf, addr string) *broker {
 	t.Helper()
 	path, err := exec.LookPath("mosquitto")

@@ -48,7 +48,8 @@ func TestCheckMosquitto(t *testing.T) {
 	}
 	_, port, _ := strings.Cut(addr, ":")
 	config := filepath.Join(t.TempDir(), "mosquitto.conf")
-	if err := os.WriteFile(config, fmt.Appendf(nil, "listener %s 127.0.0.1\nallow_anonymous true\npersistence false\n", port), 0o644); err != nil {
+	if err := os.WriteFile(config, fmt.Appendf(nil, "listener %s 127.0.0.1\nallow_anonymous true\npersistence false\n",
+		port), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	m := &broker{name: "mosquitto", tcp: addr, log: new(logBuffer), done: make(chan error, 1)}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// gracefulConn is a connection whose Close waits briefly until the broker has closed its side. The broker has then handled the
-// DISCONNECT, so the test's next step cannot overtake it. To cut the connection, close the inner one.
+// gracefulConn is a connection whose Close waits briefly until the broker has closed its side. The broker has then
+// handled the DISCONNECT, so the test's next step cannot overtake it. To cut the connection, close the inner one.
 type gracefulConn struct {
 	net.Conn
 	once  sync.Once

@@ -70,18 +70,25 @@ func importedListeners() []importCase {
 		{name: "settings for all listeners", in: "anybody ada bob; anybody ada bob", conf: "listener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n", doors: "1883 1884"},
 		{name: "two files of passwords", in: "ada bob; nobody", conf: perListener + "listener 1883\npassword_file users\nlistener 1884\npassword_file others\n", files: map[string]string{"others": ""}, doors: "1883 1884"},
 		{name: "an included listener", in: "everybody; everybody", conf: open1883 + "include_dir conf.d\n", files: map[string]string{"conf.d/a.conf": "listener 1884\n"}, doors: "1883 1884"},
-		{name: "a line behind an included listener", in: "nobody; ada bob", conf: perListener + "listener 1883\ninclude_dir conf.d\nallow_anonymous true\n",
+		{name: "a line behind an included listener", in: "nobody; ada bob",
+			conf:  perListener + "listener 1883\ninclude_dir conf.d\nallow_anonymous true\n",
 			files: map[string]string{"conf.d/a.conf": "listener 1884\npassword_file users\n"}, doors: "1883 1884"},
-		{name: "certificates behind an included listener", in: "everybody; everybody", conf: perListener + open1883 + "include_dir conf.d\n" + secured + "require_certificate true\n",
-			files: map[string]string{"conf.d/a.conf": "listener 1884\nallow_anonymous true\n"}, doors: "1883 1884", noted: "loses such lines"},
+		{name: "certificates behind an included listener", in: "everybody; everybody",
+			conf:  perListener + open1883 + "include_dir conf.d\n" + secured + "require_certificate true\n",
+			files: map[string]string{"conf.d/a.conf": "listener 1884\nallow_anonymous true\n"},
+			doors: "1883 1884", noted: "loses such lines"},
 		{name: "an included line for each", in: "nobody", conf: perListener + "listener 1883\ninclude_dir conf.d\n", files: map[string]string{"conf.d/a.conf": "allow_anonymous true\n"}},
 		{name: "an included line for all", in: "ada bob", conf: open1883 + "include_dir conf.d\n", files: map[string]string{"conf.d/a.conf": "password_file users\nallow_anonymous false\n"}},
 		{name: "the order of included files", in: "ada bob", conf: "listener 1883\npassword_file users\ninclude_dir conf.d\n",
 			files: map[string]string{"conf.d/B.conf": "allow_anonymous false\n", "conf.d/a.conf": "allow_anonymous true\n"}},
 		{name: "an include in an included file", in: "ada bob", conf: "listener 1883\npassword_file users\ninclude_dir conf.d\n",
 			files: map[string]string{"conf.d/a.conf": "include_dir more\n", "more/a.conf": "allow_anonymous true\n"}},
-		{name: "hidden and other files beside included ones", in: "anybody ada bob", conf: "listener 1883\npassword_file users\ninclude_dir conf.d\n",
-			files: map[string]string{"conf.d/.a.conf": "allow_anonymous true\n", "conf.d/b.CONF": "allow_anonymous true\n", "conf.d/.conf": "allow_anonymous true\n"}},
+		{name: "hidden and other files beside included ones", in: "anybody ada bob",
+			conf: "listener 1883\npassword_file users\ninclude_dir conf.d\n",
+			files: map[string]string{
+				"conf.d/.a.conf": "allow_anonymous true\n", "conf.d/b.CONF": "allow_anonymous true\n",
+				"conf.d/.conf": "allow_anonymous true\n",
+			}},
 		{name: "an included folder with the name of a file", in: "nobody", conf: open1883 + "include_dir conf.d\n", files: map[string]string{"conf.d/a.conf/b.conf": "\n"}},
 		{name: "a plugin", in: "nobody", conf: "listener 1883\nallow_anonymous false\nplugin /usr/lib/x86_64-linux-gnu/mosquitto_dynamic_security.so\nplugin_opt_config_file dynsec.json\n"},
 		{name: "client identifiers with a prefix", in: "ada", conf: open1883 + "clientid_prefixes ada\n", noted: "have this prefix"},
@@ -101,10 +108,12 @@ func importedTLS() []importCase {
 		{name: "certificates for devices only", in: "device ada+cert", conf: tls + "allow_anonymous true\nrequire_certificate true   # devices only\n", doors: "tls:8883"},
 		{name: "a certificate and a password", in: "ada+cert", conf: tls + "password_file users\nrequire_certificate true\n", doors: "tls:8883"},
 		{name: "a certificate and nothing else", in: "nobody", conf: tls + "require_certificate true\n", doors: "tls:8883"},
-		{name: "names from certificates", in: "device ada+cert", conf: tls + "require_certificate true\nuse_identity_as_username true\nacl_file rules\n", doors: "tls:8883",
+		{name: "names from certificates", in: "device ada+cert",
+			conf: tls + "require_certificate true\nuse_identity_as_username true\nacl_file rules\n", doors: "tls:8883",
 			files: map[string]string{"rules": "user device\ntopic device/#\n"}},
 		{name: "names from certificates that are not required", in: "nobody", conf: tls + "use_identity_as_username true\nallow_anonymous true\n", doors: "tls:8883"},
-		{name: "subjects of certificates as names", in: "device ada+cert", conf: tls + "require_certificate true\nuse_subject_as_username true\nacl_file rules\n", doors: "tls:8883",
+		{name: "subjects of certificates as names", in: "device ada+cert",
+			conf: tls + "require_certificate true\nuse_subject_as_username true\nacl_file rules\n", doors: "tls:8883",
 			files: map[string]string{"rules": "user device\ntopic device/#\n"}, noted: "left out"},
 		{name: "a revoked certificate", in: "nobody", conf: tls + "require_certificate true\nallow_anonymous true\ncrlfile revoked.crl\n", doors: "tls:8883"},
 		{name: "another authority of clients", in: "nobody", conf: "listener 8883\ncertfile server.crt\nkeyfile server.key\ncafile stranger.crt\nrequire_certificate true\nallow_anonymous true\n", doors: "tls:8883"},
@@ -119,7 +128,10 @@ func importedTLS() []importCase {
 // importedRules are about access rules.
 func importedRules() []importCase {
 	rules := func(name, text string) importCase {
-		return importCase{name: name, in: "anybody ada bob", conf: "listener 1883\nallow_anonymous true\npassword_file users\nacl_file rules\n", files: map[string]string{"rules": text}}
+		return importCase{
+			name: name, in: "anybody ada bob", conf: "listener 1883\nallow_anonymous true\npassword_file users\nacl_file rules\n",
+			files: map[string]string{"rules": text},
+		}
 	}
 	broken := func(name, text string) importCase {
 		x := rules(name, text)
@@ -139,12 +151,21 @@ func importedRules() []importCase {
 		rules("indented rules", "user ada\n  topic open\n"),
 		rules("a user twice", "user ada\ntopic open\nuser bob\ntopic open\nuser ada\ntopic ada/x\n"),
 		rules("only a comment", "# nothing yet\n"),
-		{name: "an empty file of rules", in: "everybody", conf: open1883 + "acl_file rules\n", files: map[string]string{"rules": ""}, noted: "does not start with an empty file"},
+		{
+			name: "an empty file of rules", in: "everybody", conf: open1883 + "acl_file rules\n",
+			files: map[string]string{"rules": ""}, noted: "does not start with an empty file",
+		},
 		broken("an unknown word", "user ada\ntopic readonly open\n"),
 		broken("rules with tabs", "user ada\ntopic\tread\topen\n"),
 		rules("rules of Windows", "user ada\r\ntopic open\r\n"),
-		{name: "patterns and a name with a wildcard", in: "everybody", conf: "listener 8883\nallow_anonymous true\nacl_file rules\n" + secured, files: map[string]string{"rules": "pattern open\n"}, doors: "tls:8883"},
-		{name: "rules of one listener", in: "everybody; everybody", conf: perListener + open1883 + "acl_file rules\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "apply to this one, too"},
+		{
+			name: "patterns and a name with a wildcard", in: "everybody", conf: "listener 8883\nallow_anonymous true\nacl_file rules\n" +
+				secured, files: map[string]string{"rules": "pattern open\n"}, doors: "tls:8883",
+		},
+		{
+			name: "rules of one listener", in: "everybody; everybody", conf: perListener + open1883 +
+				"acl_file rules\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "apply to this one, too",
+		},
 		{name: "a name that nobody checks", in: "everybody", conf: open1883 + "acl_file rules\n"},
 	}
 }

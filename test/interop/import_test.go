@@ -65,10 +65,12 @@ func (x importCase) compare(t *testing.T, bin string) {
 	if got := theirs.guests(x.targets()); got != x.in {
 		t.Errorf("Mosquitto lets in %q, and the case says %q", got, x.in)
 	}
-	notes, err := exec.Command(bin, "config", "import", filepath.Join(h.dir, "mosquitto.conf"), "-o", filepath.Join(h.dir, "myelin.yaml")).CombinedOutput()
+	notes, err := exec.Command(bin, "config", "import", filepath.Join(h.dir, "mosquitto.conf"), "-o",
+		filepath.Join(h.dir, "myelin.yaml")).CombinedOutput()
 	if exists(filepath.Join(h.dir, "myelin.yaml")) {
 		inSandbox(t, func() (err error) {
-			ours, err = h.census(x, exec.Command(bin, "serve", "--config", "myelin.yaml", "--authentication-slow-down", "0", "--http-listen", "off", "--durability", "memory"))
+			ours, err = h.census(x, exec.Command(bin, "serve", "--config", "myelin.yaml",
+				"--authentication-slow-down", "0", "--http-listen", "off", "--durability", "memory"))
 			return err
 		})
 	} else if err == nil {
@@ -162,8 +164,8 @@ var certificates = sync.OnceValue(func() *keys {
 	return &keys{dir: dir, roots: pki.Pool(ca), card: card.TLS}
 })
 
-// newHome makes the folder of a case. Beside its own files it has certificates, a password file `users` with ada and bob,
-// and the access rules `rules`.
+// newHome makes the folder of a case. Beside its own files it has certificates, a password file `users` with ada and
+// bob, and the access rules `rules`.
 func newHome(t *testing.T, x importCase) *home {
 	t.Helper()
 	h := &home{dir: t.TempDir(), keys: certificates(), log: new(logBuffer)}
@@ -193,8 +195,8 @@ func newHome(t *testing.T, x importCase) *home {
 	return h
 }
 
-// mosquitto returns the command that starts Mosquitto. As root, Mosquitto would drop the privileges that it needs for the
-// test's files.
+// mosquitto returns the command that starts Mosquitto. As root, Mosquitto would drop the privileges that it needs for
+// the test's files.
 func (h *home) mosquitto() *exec.Cmd {
 	path, err := exec.LookPath("mosquitto")
 	if err != nil {
@@ -295,7 +297,8 @@ func TestImportDebian(t *testing.T) {
 			t.Fatal(err)
 		}
 		b := &broker{}
-		if err := b.serve([]string{addr}, "--config", yaml, "--data", t.TempDir(), "--log-file", "", "--listen", "tcp://"+addr); err != nil {
+		if err := b.serve([]string{addr}, "--config", yaml, "--data", t.TempDir(), "--log-file", "",
+			"--listen", "tcp://"+addr); err != nil {
 			t.Fatalf("%s: %v: %s", name, err, b.log)
 		}
 		if err := b.stop(); err != nil {

@@ -38,13 +38,15 @@ func TestImportDatabase(t *testing.T) {
 	}
 	want := numbered(20)
 	t.Run("theirs", func(t *testing.T) {
-		mosquittoWith(t, dir, fmt.Sprintf("listener %s 127.0.0.1\nallow_anonymous true\npersistence true\npersistence_location %s/\n", own, dir), addr)
+		mosquittoWith(t, dir, fmt.Sprintf("listener %s 127.0.0.1\nallow_anonymous true\npersistence true\npersistence_location %s/\n",
+			own, dir), addr)
 		b := &broker{tcp: addr}
 		for _, c := range clients {
 			subscribe(t, b, args(c)...).end(syscall.SIGTERM)
 		}
 		for _, q := range []string{"1", "2"} {
-			cmd := exec.Command("mosquitto_pub", "-h", "127.0.0.1", "-p", own, "-V", "mqttv5", "-t", "queue/"+q+"/a", "-q", q, "-l", "-D", "publish", "content-type", "text/plain")
+			cmd := exec.Command("mosquitto_pub", "-h", "127.0.0.1", "-p", own, "-V", "mqttv5", "-t",
+				"queue/"+q+"/a", "-q", q, "-l", "-D", "publish", "content-type", "text/plain")
 			cmd.Stdin = strings.NewReader(strings.Join(want, "\n") + "\n")
 			if out, err := cmd.CombinedOutput(); err != nil {
 				t.Fatalf("%v: %s", err, out)
@@ -55,7 +57,8 @@ func TestImportDatabase(t *testing.T) {
 		}
 	})
 	out, err := exec.Command(bin, "store", "import", filepath.Join(dir, "mosquitto.db"), "--data", data).CombinedOutput()
-	if err != nil || !strings.Contains(string(out), "imported 3 retained messages, and 9 sessions with 9 subscriptions and 180 queued messages") {
+	if err != nil ||
+		!strings.Contains(string(out), "imported 3 retained messages, and 9 sessions with 9 subscriptions and 180 queued messages") {
 		t.Fatalf("%v: %s", err, out)
 	}
 	b := &broker{tcp: addr}

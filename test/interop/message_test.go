@@ -89,8 +89,8 @@ func equal[T comparable](t *testing.T, what string, got, want []T) {
 	}
 }
 
-// alternating puts the even payloads of numbered before the odd ones, and keeps the order of each half. The halves differ in
-// topic and QoS, so they have no common order [MQTT-4.6.0-5].
+// alternating puts the even payloads of numbered before the odd ones, and keeps the order of each half. The halves
+// differ in topic and QoS, so they have no common order [MQTT-4.6.0-5].
 func alternating(s []string) (out []string) {
 	var odd []string
 	for _, x := range s {

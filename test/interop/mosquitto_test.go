@@ -53,8 +53,8 @@ func launch(t *testing.T, b *broker, name string, args ...string) *tool {
 	return o
 }
 
-// end sends a signal and waits for the end. A SIGTERM that comes while mosquitto_sub 2.0.11 handles a packet can make it
-// wait for ever, so the tool is killed after a while.
+// end sends a signal and waits for the end. A SIGTERM that comes while mosquitto_sub 2.0.11 handles a packet can make
+// it wait for ever, so the tool is killed after a while.
 func (o *tool) end(sig syscall.Signal) {
 	if o.ended {
 		return

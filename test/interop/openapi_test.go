@@ -103,7 +103,8 @@ func TestOpenAPI(t *testing.T) {
 	ask("GET", "/cluster", "", 404) // this broker runs alone
 	ask("GET", "/leaf", "", 404)
 	for path, operations := range about.Paths {
-		if operations["get"] != nil && !strings.Contains(path, "{") && path != "/cluster" && path != "/leaf" && path != "/stream" { // that one does not end
+		// that one does not end
+		if operations["get"] != nil && !strings.Contains(path, "{") && path != "/cluster" && path != "/leaf" && path != "/stream" {
 			ask("GET", path+query[path], "", 200)
 			looked++
 		}

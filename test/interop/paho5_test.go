@@ -101,7 +101,8 @@ func TestPaho5QoS(t *testing.T) {
 			sub.sub(t, 0, paho.SubscribeOptions{Topic: topic + "/#", QoS: qos})
 			want := numbered(200)
 			for _, p := range want {
-				if _, err := pub.PublishWithOptions(limit(t), text(topic+"/a", p, qos), paho.PublishOptions{Method: paho.PublishMethod_AsyncSend}); err != nil {
+				if _, err := pub.PublishWithOptions(limit(t), text(topic+"/a", p, qos),
+					paho.PublishOptions{Method: paho.PublishMethod_AsyncSend}); err != nil {
 					t.Fatalf("publish: %v", err)
 				}
 			}
@@ -137,7 +138,8 @@ func TestPaho5Properties(t *testing.T) {
 		p.Properties = props
 		pub.pub(t, p)
 		got := sub.in.take(t, 1)[0].Properties
-		if string(got.CorrelationData) != string(props.CorrelationData) || got.ContentType != props.ContentType || got.ResponseTopic != props.ResponseTopic {
+		if string(got.CorrelationData) != string(props.CorrelationData) || got.ContentType != props.ContentType ||
+			got.ResponseTopic != props.ResponseTopic {
 			t.Errorf("got correlation %q, content type %q, response topic %q", got.CorrelationData, got.ContentType, got.ResponseTopic)
 		}
 		if got.PayloadFormat == nil || *got.PayloadFormat != 1 {
@@ -271,7 +273,8 @@ func TestPaho5Resume(t *testing.T) {
 		got := again.in.take(t, len(want))
 		equal(t, "kept while away", alternating(payloads(plain(got))), alternating(want))
 		for _, p := range got {
-			if p.Properties.User.Get("i") != string(p.Payload) || p.Properties.SubscriptionIdentifier == nil || *p.Properties.SubscriptionIdentifier != 7 {
+			if p.Properties.User.Get("i") != string(p.Payload) || p.Properties.SubscriptionIdentifier == nil ||
+				*p.Properties.SubscriptionIdentifier != 7 {
 				t.Fatalf("the properties of a kept message are wrong: %v", p)
 			}
 		}

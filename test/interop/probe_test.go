@@ -6,7 +6,8 @@ import (
 	"testing"
 )
 
-// TestProbe checks that every kind of `myelin probe` succeeds with our broker and with Mosquitto, and reports its duration.
+// TestProbe checks that every kind of `myelin probe` succeeds with our broker and with Mosquitto, and reports its
+// duration.
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	if !exists(program()) {

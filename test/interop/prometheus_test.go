@@ -34,7 +34,8 @@ func promtool(t *testing.T, stdin string, args ...string) {
 // TestAlerts: the alerts fire when they should, and not when they should not.
 func TestAlerts(t *testing.T) {
 	t.Parallel()
-	promtool(t, "", "test", "rules", filepath.Join(deploy, "prometheus", "myelin.rules.test.yml"), filepath.Join(deploy, "prometheus", "myelin-monitor.rules.test.yml"))
+	promtool(t, "", "test", "rules", filepath.Join(deploy, "prometheus", "myelin.rules.test.yml"),
+		filepath.Join(deploy, "prometheus", "myelin-monitor.rules.test.yml"))
 }
 
 // TestDashboardsParse checks that Prometheus can parse the queries of the dashboards.
@@ -120,17 +121,18 @@ func TestPrometheus(t *testing.T) {
 	}
 }
 
-// startPrometheus runs a server that scrapes one target each second, until the test
-// ends.
+// startPrometheus runs a server that scrapes one target each second, until the test ends.
 func startPrometheus(t *testing.T, addr, target string) {
 	t.Helper()
 	dir := t.TempDir()
 	conf := filepath.Join(dir, "prometheus.yml")
-	if err := os.WriteFile(conf, fmt.Appendf(nil, "scrape_configs: [{job_name: myelin, scrape_interval: 1s, static_configs: [{targets: ['%s']}]}]\n", target), 0o600); err != nil {
+	if err := os.WriteFile(conf, fmt.Appendf(nil,
+		"scrape_configs: [{job_name: myelin, scrape_interval: 1s, static_configs: [{targets: ['%s']}]}]\n", target), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	log := new(logBuffer)
-	p := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+dir, "--web.listen-address="+addr, "--enable-feature=native-histograms")
+	p := exec.Command("prometheus", "--config.file="+conf, "--storage.tsdb.path="+dir,
+		"--web.listen-address="+addr, "--enable-feature=native-histograms")
 	p.Stdout, p.Stderr = log, log
 	p.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := p.Start(); err != nil {

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// inSandbox runs f in a network namespace of its own, which has a loopback interface and nothing else. So each broker has
-// the ports that its configuration names, and a listener on all addresses is reachable by the test only.
+// inSandbox runs f in a network namespace of its own, which has a loopback interface and nothing else. So each broker
+// has the ports that its configuration names, and a listener on all addresses is reachable by the test only.
 //
 // Programs that f starts are in the namespace, and so are the connections that f makes in its own goroutine. f must not
 // call t.FailNow.

@@ -14,7 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/recorder"
 )
 
-// TestTsharkReadsTap: tshark finds every packet of a connection in what `myelin ctl tap --pcapng` writes while it happens.
+// TestTsharkReadsTap: tshark finds every packet of a connection in what `myelin ctl tap --pcapng` writes while it
+// happens.
 func TestTsharkReadsTap(t *testing.T) {
 	b := brokersUnderTest[0]
 	if b.data == "" {

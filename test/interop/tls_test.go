@@ -61,8 +61,8 @@ func TestOpenSSL(t *testing.T) {
 	})
 }
 
-// TestOpenSSLResumes checks that a resumed session keeps its client's identity, and that its ticket becomes invalid when the
-// clients' authority changes.
+// TestOpenSSLResumes checks that a resumed session keeps its client's identity, and that its ticket becomes invalid
+// when the clients' authority changes.
 func TestOpenSSLResumes(t *testing.T) {
 	eachSecure(t, func(t *testing.T, s *secure) {
 		s.ca.Client("anna")
@@ -102,7 +102,8 @@ func TestCurl(t *testing.T) {
 	eachSecure(t, func(t *testing.T, s *secure) {
 		ask := func(args ...string) string {
 			return s.run("", "curl", append([]string{
-				"-isSN", "--http1.1", "--cacert", "ca.crt", "-H", "Connection: Upgrade", "-H", "Upgrade: websocket", "-H", "Sec-WebSocket-Version: 13",
+				"-isSN", "--http1.1", "--cacert", "ca.crt", "-H", "Connection: Upgrade", "-H",
+				"Upgrade: websocket", "-H", "Sec-WebSocket-Version: 13",
 				"-H", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==", "--max-time", "2",
 			}, args...)...)
 		}
@@ -139,7 +140,9 @@ func TestMosquittoTLS(t *testing.T) {
 		anna := s.ca.Client("anna")
 		b := s.at("required", anna)
 		for _, v := range []string{"tlsv1.2", "tlsv1.3"} {
-			args := []string{"--cafile", s.ca.File, "--cert", anna.Cert, "--key", anna.Key, "--tls-version", v, "--tls-alpn", "mqtt", "-q", "1"}
+			args := []string{
+				"--cafile", s.ca.File, "--cert", anna.Cert, "--key", anna.Key, "--tls-version", v, "--tls-alpn", "mqtt", "-q", "1",
+			}
 			sub := subscribe(t, b, append(args, "-t", "user/anna")...)
 			publish(t, b, append(args, "-t", "user/anna", "-m", v)...)
 			equal(t, v, sub.messages(t, 1), []message{{"user/anna", v, 1, false}})
@@ -160,8 +163,8 @@ func TestMosquittoTLS(t *testing.T) {
 	})
 }
 
-// TestReloadKeepsConnections checks that reloading certificates does not disturb a hundred clients over TLS and WebSocket.
-// An invalid set is refused, logged and counted.
+// TestReloadKeepsConnections checks that reloading certificates does not disturb a hundred clients over TLS and
+// WebSocket. An invalid set is refused, logged and counted.
 func TestReloadKeepsConnections(t *testing.T) {
 	eachSecure(t, func(t *testing.T, s *secure) {
 		trust := func(o *mqtt.ClientOptions) {

@@ -17,8 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// secure is a broker with a listener for each way to use certificates, and their authorities. A connected client may read
-// and write open/#, and user/NAME with its own name.
+// secure is a broker with a listener for each way to use certificates, and their authorities. A connected client may
+// read and write open/#, and user/NAME with its own name.
 type secure struct {
 	*broker
 	t         *testing.T
@@ -50,7 +50,8 @@ func startSecure(t *testing.T, driver string) *secure {
 	s.renew()
 	s.write("acl", "pattern readwrite user/%u\npattern readwrite open/#\npattern read $SYS/#\n")
 	conf := fmt.Sprintf("durability: memory\nio: %s\nsys: {interval: 1s}\nauthorization: {policy: acl, format: mosquitto}\n", driver) +
-		"tls: {cert: [localhost.crt, other.example.crt], key: [localhost.key, other.example.key], ocsp: [localhost.ocsp, ''], reload: 0s}\nlisteners:\n"
+		"tls: {cert: [localhost.crt, other.example.crt], key: [localhost.key, other.example.key], ocsp: " +
+		"[localhost.ocsp, ''], reload: 0s}\nlisteners:\n"
 	const clients = "client_ca: clients.crt, crl: ca.crl, username_from: cn"
 	var addrs []string
 	for _, l := range []struct{ name, url, tls string }{
@@ -95,10 +96,14 @@ func (s *secure) renew() *pki.Leaf {
 		s.t.Fatal(err)
 	}
 	s.write("ca.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key})))
-	s.write("index.txt", fmt.Sprintf("V\t%s\t\t%04X\tunknown\t/CN=localhost\n", leaf.X509.NotAfter.UTC().Format("060102150405Z"), leaf.X509.SerialNumber))
+	s.write("index.txt", fmt.Sprintf("V\t%s\t\t%04X\tunknown\t/CN=localhost\n",
+		leaf.X509.NotAfter.UTC().Format("060102150405Z"), leaf.X509.SerialNumber))
 	for _, args := range [][]string{
 		{"-issuer", "ca.crt", "-cert", "localhost.crt", "-reqout", "request"},
-		{"-index", "index.txt", "-CA", "ca.crt", "-rsigner", "ca.crt", "-rkey", "ca.key", "-reqin", "request", "-respout", "localhost.ocsp", "-ndays", "1"},
+		{
+			"-index", "index.txt", "-CA", "ca.crt", "-rsigner", "ca.crt", "-rkey", "ca.key", "-reqin",
+			"request", "-respout", "localhost.ocsp", "-ndays", "1",
+		},
 	} {
 		c := exec.Command("openssl", append([]string{"ocsp"}, args...)...)
 		c.Dir = s.dir
@@ -134,8 +139,8 @@ func (s *secure) logs(text string, n int) {
 	}
 }
 
-// run runs a program in the folder of the certificates, and returns its output. It ignores the exit code, because s_client
-// fails in many ways.
+// run runs a program in the folder of the certificates, and returns its output. It ignores the exit code, because
+// s_client fails in many ways.
 func (s *secure) run(stdin string, name string, args ...string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)

@@ -227,8 +227,11 @@ func toolBroker(t *testing.T) (env []string) {
 	for name, text := range map[string]string{
 		"acl":   "topic readwrite #\nuser ann\ntopic readwrite ok/#\n",
 		"users": "ann:$7$101$RJYmGl9fHoWmmA4j$lNFZOirAScXDTOzUMX1qIAzzHrMEMntcHn6NdwmIlcPVKU5eNwdNRd2f8UYz3DhTZm8Hs1LjtnNuUnXQtH4Qcg==\n",
-		"myelin.yaml": fmt.Sprintf("durability: memory\nhttp: {listen: off}\nauthentication: {methods: [anonymous], password_file: users}\nauthorization: {policy: acl, format: mosquitto}\n"+
-			"listeners:\n  - tcp://%s\n  - {url: 'tcp://%s', authentication: [password_file]}\n  - {url: 'tls://:%s', tls: {cert: localhost.crt, key: localhost.key}}\n", addrs[0], addrs[1], strings.TrimPrefix(env[2], "S=")),
+		"myelin.yaml": fmt.Sprintf("durability: memory\nhttp: {listen: off}\n"+
+			"authentication: {methods: [anonymous], password_file: users}\nauthorization: {policy: acl, format: mosquitto}\n"+
+			"listeners:\n  - tcp://%s\n  - {url: 'tcp://%s', authentication: [password_file]}\n"+
+			"  - {url: 'tls://:%s', tls: {cert: localhost.crt, key: localhost.key}}\n", addrs[0],
+			addrs[1], strings.TrimPrefix(env[2], "S=")),
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
 			t.Fatal(err)

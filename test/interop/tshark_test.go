@@ -22,8 +22,9 @@ import (
 	"github.com/myelin-mqtt/myelin/test/recorder"
 )
 
-// TestTshark: `myelin inspect` and tshark find the same packets, types, topics, lengths and reason codes in captures of all
-// versions, over TCP, WebSocket and TLS, whole and cut into small segments. tshark also understands what inspect writes.
+// TestTshark: `myelin inspect` and tshark find the same packets, types, topics, lengths and reason codes in captures of
+// all versions, over TCP, WebSocket and TLS, whole and cut into small segments. tshark also understands what inspect
+// writes.
 func TestTshark(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("MYELIN_TCP") != "" {

@@ -1,6 +1,5 @@
-// Package pki makes authorities, certificates and revocation lists in files, for
-// the tests of any package. Keys are ECDSA P-256, and everything is valid from an
-// hour ago until tomorrow, unless a test says otherwise.
+// Package pki makes authorities, certificates and revocation lists in files, for the tests of any package. Keys are
+// ECDSA P-256, and everything is valid from an hour ago until tomorrow, unless a test says otherwise.
 //
 // It is for tests only, and panics where something fails. Start reading at New.
 package pki
@@ -55,8 +54,7 @@ func (a *Authority) Sub(name string) *Authority {
 	return s
 }
 
-// Server makes a certificate for host names and addresses, in files called after
-// the first.
+// Server makes a certificate for host names and addresses, in files called after the first.
 func (a *Authority) Server(names ...string) *Leaf {
 	return a.Leaf(names[0], func(c *x509.Certificate) {
 		for _, n := range names {
@@ -95,8 +93,7 @@ func (a *Authority) Leaf(cn string, change func(*x509.Certificate)) *Leaf {
 	return l
 }
 
-// Revoke writes a list of revoked certificates, out of date at next, to a file of
-// a's folder.
+// Revoke writes a list of revoked certificates, out of date at next, to a file of a's folder.
 func (a *Authority) Revoke(file string, next time.Time, revoked ...*x509.Certificate) string {
 	t := &x509.RevocationList{Number: big.NewInt(a.next()), ThisUpdate: time.Now().Add(-2 * time.Hour), NextUpdate: next}
 	for _, c := range revoked {

@@ -1,5 +1,5 @@
-// Package port finds ports for tests that must know an address before anything listens on it. Where the
-// test itself opens the listener, port 0 is better.
+// Package port finds ports for tests that must know an address before anything listens on it. Where the test itself
+// opens the listener, port 0 is better.
 package port
 
 import (
@@ -11,9 +11,9 @@ import (
 	"time"
 )
 
-// Free returns a loopback address that nothing listens on. Its port is below those that Linux gives to
-// listeners on port 0 and to outgoing connections: one of them could take the port before it is used,
-// and a connection to a port without a listener could be given the same port and connect to itself.
+// Free returns a loopback address that nothing listens on. Its port is below those that Linux gives to listeners on
+// port 0 and to outgoing connections: one of them could take the port before it is used, and a connection to a port
+// without a listener could be given the same port and connect to itself.
 //
 // On Linux no other call returns the same address, in this process or another, until this process ends or an
 // hour has passed. So a test can stop its server and start it again.

@@ -10,9 +10,9 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Exercise is a conversation with every type of packet that a version has, in both directions if the protocol allows it.
-// The server must accept the user ada with the password "secret". conn is closed at the end. It returns the packets that
-// were sent and received, in the order of the client.
+// Exercise is a conversation with every type of packet that a version has, in both directions if the protocol allows
+// it. The server must accept the user ada with the password "secret". conn is closed at the end. It returns the packets
+// that were sent and received, in the order of the client.
 func Exercise(conn net.Conn, v packet.Version) (all []Seen, err error) {
 	defer conn.Close() //nolint:errcheck // the server may have closed it before
 	_ = conn.SetDeadline(time.Now().Add(30 * time.Second))

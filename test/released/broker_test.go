@@ -119,7 +119,8 @@ func TestBrokerAPI(*testing.T) {
 		var _ func(from broker.Place, f func(broker.SessionInfo) bool) (next broker.Place) = x.Sessions
 		var _ func() broker.Stats = x.Stats
 		var _ func(filter string, o broker.SubscribeOptions, f func(*broker.Message)) (*broker.Subscription, error) = x.Subscribe
-		var _ func(from broker.Place, behind string, f func(broker.SubscriptionInfo) bool) (next broker.Place, last string) = x.Subscriptions
+		var _ func(from broker.Place, behind string,
+			f func(broker.SubscriptionInfo) bool) (next broker.Place, last string) = x.Subscriptions
 		var _ func(clientID string, f func(broker.SubscriptionInfo) bool) error = x.SubscriptionsOf
 	}
 	_ = func(x *broker.Client) {

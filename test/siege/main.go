@@ -1,10 +1,10 @@
 // Command siege attacks the real broker in every way that costs an attacker little, while a hundred well-behaved
 // clients go on talking. `make siege` runs it.
 //
-// The exit code is 0 if these clients lose no message and no connection, new clients can connect, and the broker's memory
-// stays bounded. The report compares their latency and the broker's resource usage before and during each attack. With
-// -strict the median latency may at most double. Attackers and broker share this machine, so use -strict only if it is
-// otherwise idle.
+// The exit code is 0 if these clients lose no message and no connection, new clients can connect, and the broker's
+// memory stays bounded. The report compares their latency and the broker's resource usage before and during each
+// attack. With -strict the median latency may at most double. Attackers and broker share this machine, so use -strict
+// only if it is otherwise idle.
 //
 // Everything stays on loopback, and is bounded in time and numbers. The attackers come from an address of their own.
 //

@@ -99,8 +99,8 @@ func TestOutboxIdentifiers(t *testing.T) {
 	}
 }
 
-// TestPublisherResends checks that unacknowledged messages are resent after a restart, with the same identifiers and order.
-// After a PUBREC, the PUBREL is resent instead.
+// TestPublisherResends checks that unacknowledged messages are resent after a restart, with the same identifiers and
+// order. After a PUBREC, the PUBREL is resent instead.
 func TestPublisherResends(t *testing.T) {
 	g := newLedger()
 	w := newWorld("", g)
@@ -138,8 +138,8 @@ func TestPublisherResends(t *testing.T) {
 	}
 }
 
-// TestSubscriberReceivesOnce checks that a PUBLISH with a known identifier is a duplicate on any connection, and that one
-// with another identifier is a new message.
+// TestSubscriberReceivesOnce checks that a PUBLISH with a known identifier is a duplicate on any connection, and that
+// one with another identifier is a new message.
 func TestSubscriberReceivesOnce(t *testing.T) {
 	g := newLedger()
 	s := &subscriber{
@@ -232,8 +232,8 @@ func TestKeeperJudges(t *testing.T) {
 	}
 }
 
-// TestClientJudgesSessions checks that a session must be present after its first CONNACK, and that only a kill may end a
-// connection.
+// TestClientJudgesSessions checks that a session must be present after its first CONNACK, and that only a kill may end
+// a connection.
 func TestClientJudgesSessions(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

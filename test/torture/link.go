@@ -130,8 +130,8 @@ func (l *link) write() {
 	}
 }
 
-// read passes packets to handle until that returns false or an error, the deadline passes (zero: none), or the connection
-// ends, which is an error. A *packet.Publish is valid until handle returns.
+// read passes packets to handle until that returns false or an error, the deadline passes (zero: none), or the
+// connection ends, which is an error. A *packet.Publish is valid until handle returns.
 func (l *link) read(deadline time.Time, handle func(packet.Packet) (more bool, err error)) error {
 	if err := l.conn.SetReadDeadline(deadline); err != nil {
 		return err

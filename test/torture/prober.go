@@ -176,8 +176,8 @@ func (p *prober) nextID() uint16 {
 	return p.id
 }
 
-// willClient leaves a will in each round. Its client is connected when the broker is killed and never returns, so the will must
-// be published after the restart.
+// willClient leaves a will in each round. Its client is connected when the broker is killed and never returns, so the
+// will must be published after the restart.
 type willClient struct {
 	w      *world
 	stream int

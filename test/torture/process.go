@@ -40,8 +40,8 @@ func myelinProgram(path, dir, addr, flags string) (*program, error) {
 	return &program{name: "myelin", dir: dir, addr: addr, path: path, argv: append(argv, strings.Fields(flags)...)}, nil
 }
 
-// mosquittoProgram returns Mosquitto with persistence and unlimited queues. It gets Myelin's limit of messages in flight,
-// because it disconnects a 3.1.1 client that exceeds its own.
+// mosquittoProgram returns Mosquitto with persistence and unlimited queues. It gets Myelin's limit of messages in
+// flight, because it disconnects a 3.1.1 client that exceeds its own.
 func mosquittoProgram(path, dir, addr, flags string) (*program, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

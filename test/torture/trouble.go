@@ -30,8 +30,7 @@ const (
 	strangers = 150
 )
 
-// The configuration of the broker, and one that would drop messages if any of it took
-// effect.
+// The configuration of the broker, and one that would drop messages if any of it took effect.
 const (
 	goodConfig  = "queue:\n  max_messages: 0\n  max_bytes: 0\n"
 	faultConfig = "queue:\n  max_messages: 1\n  max_bytes: 100\n  policy: drop_new\nlimits:\n  max_conections: 1\n"

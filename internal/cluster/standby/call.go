@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// The network handles one request at a time, so a call runs in a goroutine, and the caller fetches its answer in pieces.
+// The network handles one request at a time, so a call runs in a goroutine, and the caller fetches its answer in
+// pieces.
 const (
 	maxCalls     = 256
 	pieceSize    = 4 << 10
@@ -58,7 +59,8 @@ func (g *Group) Answer(h Handler) {
 	g.calls.handler = h
 }
 
-// Call passes a question to the Handler of a node, at most once, and returns the answer as it comes. The caller closes it.
+// Call passes a question to the Handler of a node, at most once, and returns the answer as it comes. The caller closes
+// it.
 func (g *Group) Call(ctx context.Context, node string, question []byte) io.ReadCloser {
 	return &caller{g: g, ctx: ctx, node: node, next: callRequest{ID: rand.Text(), From: g.net.Name(), Question: question}}
 }

@@ -27,8 +27,8 @@ import (
 
 var noon = time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 
-// The life of an alert. Each line is an evaluation: its time, whether the rule holds, whether the alert is silenced, and the
-// notification.
+// The life of an alert. Each line is an evaluation: its time, whether the rule holds, whether the alert is silenced,
+// and the notification.
 func TestBook(t *testing.T) {
 	for _, x := range []struct {
 		name  string
@@ -129,7 +129,10 @@ func TestConditions(t *testing.T) {
 			t.Errorf("%s: got %v, %v, %v", when, got, err, fault)
 		}
 	}
-	for _, when := range []string{`failed(0) > 1`, `failed(101) > 1`, `failed_as("lunch", 3) > 1`, `percentile(95, "lunch", 1h) > 1s`, `failed("x") > 1`, `failed(3)`, `delivery > 1s`, ``} {
+	for _, when := range []string{
+		`failed(0) > 1`, `failed(101) > 1`, `failed_as("lunch", 3) > 1`, `percentile(95, "lunch", 1h) > 1s`,
+		`failed("x") > 1`, `failed(3)`, `delivery > 1s`, ``,
+	} {
 		if (&Rule{Name: "r", When: when}).Compile() == nil {
 			t.Errorf("%q is taken", when)
 		}
@@ -163,14 +166,22 @@ func TestEngine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		quiet := slog.New(slog.DiscardHandler)
 		broken, well := &fakeNotifier{fail: 1 << 30}, &fakeNotifier{fail: 2}
-		down, gone := &Rule{Name: "down", When: "failed(3) >= 2", To: []string{"broken", "well"}}, &Rule{Name: "silent", When: "silence() > 5m", To: []string{"well"}}
+		down, gone := &Rule{
+			Name: "down", When: "failed(3) >= 2", To: []string{"broken", "well"},
+		}, &Rule{Name: "silent", When: "silence() > 5m", To: []string{"well"}}
 		for _, r := range []*Rule{down, gone} {
 			if err := r.Compile(); err != nil {
 				t.Fatal(err)
 			}
 		}
-		plan := Plan{Rules: []*Rule{down, gone}, Notifiers: map[string]Route{"broken": {Way: broken}, "well": {Way: well}}, Probes: map[string]map[string]string{"heater": nil}, About: map[string]string{"heater": "it warms the cellar"}}
-		o := Options{Past: func(string, time.Time, time.Time) (series.Figures, error) { return series.Figures{}, nil }, File: filepath.Join(dir, "alerts.json"), Logger: quiet}
+		plan := Plan{
+			Rules: []*Rule{down, gone}, Notifiers: map[string]Route{"broken": {Way: broken}, "well": {Way: well}},
+			Probes: map[string]map[string]string{"heater": nil}, About: map[string]string{"heater": "it warms the cellar"},
+		}
+		o := Options{
+			Past: func(string, time.Time, time.Time) (series.Figures, error) { return series.Figures{}, nil },
+			File: filepath.Join(dir, "alerts.json"), Logger: quiet,
+		}
 		e, err := New(plan, o)
 		if err != nil {
 			t.Fatal(err)
@@ -226,7 +237,9 @@ func TestObjective(t *testing.T) {
 	}
 	var bad uint64
 	p := &fakeNotifier{}
-	e, err := New(Plan{Rules: []*Rule{r}, Notifiers: map[string]Route{"well": {Way: p}}, Probes: map[string]map[string]string{"heater": nil}}, Options{
+	e, err := New(Plan{
+		Rules: []*Rule{r}, Notifiers: map[string]Route{"well": {Way: p}}, Probes: map[string]map[string]string{"heater": nil},
+	}, Options{
 		Past: func(string, time.Time, time.Time) (series.Figures, error) {
 			f := series.Figures{Runs: 100}
 			f.Failed[probe.FailTimeout] = bad
@@ -246,7 +259,8 @@ func TestObjective(t *testing.T) {
 		t.Errorf("alerts are %+v", all)
 	}
 	all, err := e.Objectives(noon)
-	if err != nil || len(all) != 1 || all[0].Probe != "heater" || all[0].Met || math.Abs(all[0].Good-70) > 1e-9 || math.Abs(all[0].Left+2900) > 1e-6 || math.Abs(all[0].Burn-30) > 1e-6 {
+	if err != nil || len(all) != 1 || all[0].Probe != "heater" || all[0].Met || math.Abs(all[0].Good-70) > 1e-9 ||
+		math.Abs(all[0].Left+2900) > 1e-6 || math.Abs(all[0].Burn-30) > 1e-6 {
 		t.Errorf("objectives are %+v, %v", all, err)
 	}
 }
@@ -287,7 +301,9 @@ func messages() []Message {
 	last := result(noon, probe.FailTimeout, 0)
 	last.Message, last.Hint = "PUBACK did not arrive within 5s", "is it there?"
 	a := Alert{Key: Key{"down", "heater"}, Severity: "critical", Since: noon, Fired: noon}
-	return []Message{{State: Firing, Alert: a, At: noon, Summary: "the heater is silent", Last: &last, Labels: map[string]string{"house": "1"}}}
+	return []Message{
+		{State: Firing, Alert: a, At: noon, Summary: "the heater is silent", Last: &last, Labels: map[string]string{"house": "1"}},
+	}
 }
 
 func TestWaysOverHTTP(t *testing.T) {
@@ -350,8 +366,10 @@ func TestWaysOverHTTP(t *testing.T) {
 		}
 	}
 	for _, o := range []interface{ Open(Place) (Notifier, error) }{
-		Webhook{}, Webhook{URL: Secret{Env: "NONE"}}, Webhook{URL: Secret{File: "none"}}, Webhook{URL: Secret{Text: s.URL}, Template: "{{"}, PagerDuty{}, Ntfy{}, Alertmanager{},
-		Email{Server: "x"}, Email{Server: "x:25", From: "a@b"}, Email{Server: "x:25", From: "a@b", To: []string{"nobody"}}, MQTT{}, MQTT{URL: "mqtt://x", Topic: "a/#"}, Command{}, Command{Run: []string{"no-such-program"}},
+		Webhook{}, Webhook{URL: Secret{Env: "NONE"}}, Webhook{URL: Secret{File: "none"}},
+		Webhook{URL: Secret{Text: s.URL}, Template: "{{"}, PagerDuty{}, Ntfy{}, Alertmanager{},
+		Email{Server: "x"}, Email{Server: "x:25", From: "a@b"}, Email{Server: "x:25", From: "a@b", To: []string{"nobody"}},
+		MQTT{}, MQTT{URL: "mqtt://x", Topic: "a/#"}, Command{}, Command{Run: []string{"no-such-program"}},
 	} {
 		if _, err := o.Open(place); err == nil {
 			t.Errorf("%+v is taken", o)
@@ -361,11 +379,14 @@ func TestWaysOverHTTP(t *testing.T) {
 
 func TestCommand(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "out")
-	w, err := Command{Run: []string{"sh", "-c", `cat > "$0"; echo "$MYELIN_ALERT_STATE $MYELIN_ALERT_TITLE" >&2; exit 3`, file}}.Open(Place{})
+	w, err := Command{
+		Run: []string{"sh", "-c", `cat > "$0"; echo "$MYELIN_ALERT_STATE $MYELIN_ALERT_TITLE" >&2; exit 3`, file},
+	}.Open(Place{})
 	if err != nil {
 		t.Skip("there is no shell")
 	}
-	if err := w.Send(t.Context(), messages()); err == nil || !strings.Contains(err.Error(), "exit status 3: firing CRITICAL: heater (down)") {
+	if err := w.Send(t.Context(), messages()); err == nil ||
+		!strings.Contains(err.Error(), "exit status 3: firing CRITICAL: heater (down)") {
 		t.Errorf("got %v", err)
 	}
 	b, err := (Place{}).Find(Secret{File: file})

@@ -43,7 +43,8 @@ func startWithRule(t *testing.T, r *Rule, stale time.Duration, f func(t *testing
 		x := &inbox{}
 		r.To = []string{"ops"}
 		w := newWorld(t, dir, Plan{
-			Rules: []*Rule{r}, Probes: map[string]map[string]string{"p": nil}, Stale: map[string]time.Duration{"p": stale}, Notifiers: map[string]Route{"ops": {Way: x}},
+			Rules: []*Rule{r}, Probes: map[string]map[string]string{"p": nil},
+			Stale: map[string]time.Duration{"p": stale}, Notifiers: map[string]Route{"ops": {Way: x}},
 		})
 		defer w.stop()
 		f(t, w, x)
@@ -74,27 +75,29 @@ func wants(t *testing.T, when, got string, want ...string) {
 	}
 }
 
-// TestCertificateAlert checks that the alert names the certificate's expiry and not an older failure, and keeps firing while
-// the server is unreachable.
+// TestCertificateAlert checks that the alert names the certificate's expiry and not an older failure, and keeps firing
+// while the server is unreachable.
 func TestCertificateAlert(t *testing.T) {
-	startWithRule(t, &Rule{Name: "certificate", When: "certificate_days < 14", Severity: "warning"}, 0, func(t *testing.T, w *world, x *inbox) {
-		refused := func(r *probe.Result) { r.Class, r.Message = probe.FailConnection, "connection refused" }
-		end := time.Now().Add(4 * 24 * time.Hour)
-		w.observeRun(refused)
-		w.observeRun(func(r *probe.Result) { r.CertificateEnd = end })
-		time.Sleep(groupWait)
-		got := x.take()
-		wants(t, "at first", got, "WARNING: p (certificate)", "cause: the certificate of mqtts://localhost ends on "+end.UTC().Format(time.DateTime))
-		if strings.Contains(got, "refused") {
-			t.Errorf("it quotes a run that has nothing to do with it:\n%s", got)
-		}
-		w.observeRun(refused)
-		time.Sleep(time.Minute)
-		wants(t, "while the server is away", x.take())
-		w.observeRun(func(r *probe.Result) { r.CertificateEnd = end.Add(1000 * time.Hour) })
-		time.Sleep(groupWait)
-		wants(t, "with a new certificate", x.take(), "RESOLVED: p (certificate)")
-	})
+	startWithRule(t, &Rule{Name: "certificate", When: "certificate_days < 14", Severity: "warning"},
+		0, func(t *testing.T, w *world, x *inbox) {
+			refused := func(r *probe.Result) { r.Class, r.Message = probe.FailConnection, "connection refused" }
+			end := time.Now().Add(4 * 24 * time.Hour)
+			w.observeRun(refused)
+			w.observeRun(func(r *probe.Result) { r.CertificateEnd = end })
+			time.Sleep(groupWait)
+			got := x.take()
+			wants(t, "at first", got, "WARNING: p (certificate)", "cause: the certificate of mqtts://localhost ends on "+end.UTC().
+				Format(time.DateTime))
+			if strings.Contains(got, "refused") {
+				t.Errorf("it quotes a run that has nothing to do with it:\n%s", got)
+			}
+			w.observeRun(refused)
+			time.Sleep(time.Minute)
+			wants(t, "while the server is away", x.take())
+			w.observeRun(func(r *probe.Result) { r.CertificateEnd = end.Add(1000 * time.Hour) })
+			time.Sleep(groupWait)
+			wants(t, "with a new certificate", x.take(), "RESOLVED: p (certificate)")
+		})
 }
 
 // TestKeepFiringFor checks that a flapping probe causes one notification.
@@ -209,23 +212,26 @@ func TestSilenceIsReportedSoon(t *testing.T) {
 // TestHowLongItLasted: an outage begins with the first failure, and ends with the first run that succeeds everywhere,
 // whenever the alert began and ended.
 func TestHowLongItLasted(t *testing.T) {
-	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: 10 * time.Minute}, time.Hour, func(t *testing.T, w *world, x *inbox) {
-		fails := func(r *probe.Result) {
-			r.Location, r.Class, r.Message, r.Hint = "attic", probe.FailConnection, "connection refused", "does it run?"
-		}
-		begin := time.Now().UTC()
-		at := func(minute int) string { return begin.Add(time.Duration(minute) * time.Minute).Format(inUTC) }
-		for range 2 {
-			w.observeRun(func(*probe.Result) {}) // in the cellar
-			w.observeRun(fails)
-			time.Sleep(time.Minute)
-		}
-		wants(t, "at first", x.take(), "CRITICAL: p (down): connection refused\n", "\nsince "+at(0)+"\n",
-			"\ncause: connection refused (2 of the last 3 runs failed at attic)\n", "\nserver: mqtts://localhost, seen from attic; it works from cellar\n", "\ntry: does it run?\n")
-		for range 20 {
-			w.observeRun(func(r *probe.Result) { r.Location = "attic" })
-			time.Sleep(time.Minute)
-		}
-		wants(t, "at the end", x.take(), "RESOLVED: p (down), after 2m0s\n", "\nit lasted 2m0s, from "+at(0)+" to "+at(2)+"\n", "\nit was: connection refused (2 of")
-	})
+	startWithRule(t, &Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: 10 * time.Minute},
+		time.Hour, func(t *testing.T, w *world, x *inbox) {
+			fails := func(r *probe.Result) {
+				r.Location, r.Class, r.Message, r.Hint = "attic", probe.FailConnection, "connection refused", "does it run?"
+			}
+			begin := time.Now().UTC()
+			at := func(minute int) string { return begin.Add(time.Duration(minute) * time.Minute).Format(inUTC) }
+			for range 2 {
+				w.observeRun(func(*probe.Result) {}) // in the cellar
+				w.observeRun(fails)
+				time.Sleep(time.Minute)
+			}
+			wants(t, "at first", x.take(), "CRITICAL: p (down): connection refused\n", "\nsince "+at(0)+"\n",
+				"\ncause: connection refused (2 of the last 3 runs failed at attic)\n",
+				"\nserver: mqtts://localhost, seen from attic; it works from cellar\n", "\ntry: does it run?\n")
+			for range 20 {
+				w.observeRun(func(r *probe.Result) { r.Location = "attic" })
+				time.Sleep(time.Minute)
+			}
+			wants(t, "at the end", x.take(), "RESOLVED: p (down), after 2m0s\n",
+				"\nit lasted 2m0s, from "+at(0)+" to "+at(2)+"\n", "\nit was: connection refused (2 of")
+		})
 }

@@ -43,7 +43,10 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	t.Run("too many are waiting", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var d eventLog
-			p := Plan{Rules: []*Rule{down("ops")}, Probes: map[string]map[string]string{}, Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{down: true}}}}
+			p := Plan{
+				Rules: []*Rule{down("ops")}, Probes: map[string]map[string]string{},
+				Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{down: true}}},
+			}
 			var names []string
 			for i := range maxWaiting + 2 {
 				names = append(names, fmt.Sprintf("p%d", i))
@@ -58,7 +61,11 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	t.Run("a removed notifier hangs", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var d eventLog
-			w := start(t, &d, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: hanging{}, Grouping: Grouping{By: []string{LabelProbe}, Wait: time.Hour}}}})
+			w := start(t, &d, Plan{
+				Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{
+					"ops": {Way: hanging{}, Grouping: Grouping{By: []string{LabelProbe}, Wait: time.Hour}},
+				},
+			})
 			defer w.stop()
 			w.fails("a1", "a2", "b1")
 			w.plan.Rules, w.plan.Notifiers = nil, nil
@@ -69,7 +76,11 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	})
 	t.Run("a notifier is removed before the engine runs", func(t *testing.T) {
 		var d eventLog
-		w := &world{t: t, plan: Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}}}}, o: Options{Note: d.note, Logger: slog.New(slog.DiscardHandler)}}
+		w := &world{
+			t: t, plan: Plan{
+				Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}}},
+			}, o: Options{Note: d.note, Logger: slog.New(slog.DiscardHandler)},
+		}
 		if err := w.plan.Rules[0].Compile(); err != nil {
 			t.Fatal(err)
 		}
@@ -84,7 +95,9 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 	t.Run("the notifier was removed while the monitor was stopped", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var d eventLog
-			w := newWorld(t, t.TempDir(), Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{down: true}}}})
+			w := newWorld(t, t.TempDir(), Plan{
+				Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{down: true}}},
+			})
 			w.fails("a1")
 			time.Sleep(time.Minute)
 			w.stop()

@@ -199,7 +199,8 @@ func TestEmail(t *testing.T) {
 	}
 	from, _ := m.Header.AddressList("From")
 	to, err := m.Header.AddressList("To")
-	if err != nil || len(from) != 1 || from[0].Name != "Wächter" || len(to) != 2 || to[0].Name != "Jürgen Groß" || to[1].Address != "ops@example.org" {
+	if err != nil || len(from) != 1 || from[0].Name != "Wächter" || len(to) != 2 || to[0].Name != "Jürgen Groß" ||
+		to[1].Address != "ops@example.org" {
 		t.Errorf("from %v to %v, %v", from, to, err)
 	}
 	if subject, err := new(mime.WordDecoder).DecodeHeader(m.Header.Get("Subject")); err != nil || subject != Title(ms) {
@@ -216,14 +217,17 @@ func TestEmail(t *testing.T) {
 }
 
 func TestEmailRefusedRecipients(t *testing.T) {
-	s := startMailServer(t, &mailServer{refuse: map[string]string{"gone@example.org": "550 5.1.1 no such user", "later@example.org": "450 4.2.0 greylisted"}})
+	s := startMailServer(t, &mailServer{
+		refuse: map[string]string{"gone@example.org": "550 5.1.1 no such user", "later@example.org": "450 4.2.0 greylisted"},
+	})
 	w := open(t, Email{Server: s.address, From: "m@example.org", To: []string{"gone@example.org", "later@example.org", "ops@example.org"}})
 
 	err := w.Send(t.Context(), messages())
 	if got := s.recipients(); got != "ops@example.org" {
 		t.Errorf("the mail went to %q", got)
 	}
-	if err == nil || errors.As(err, new(permanent)) || !strings.Contains(err.Error(), "gone@example.org") || !strings.Contains(err.Error(), "greylisted") {
+	if err == nil || errors.As(err, new(permanent)) || !strings.Contains(err.Error(), "gone@example.org") ||
+		!strings.Contains(err.Error(), "greylisted") {
 		t.Errorf("one has to get it later: %v", err)
 	}
 	// Another alert has joined those that wait.
@@ -234,7 +238,8 @@ func TestEmailRefusedRecipients(t *testing.T) {
 	}
 	s.mu.Lock()
 	for _, m := range s.mails {
-		if n := strings.Count(m.text, "the heater is silent"); n != 1 && slices.Contains(m.to, "ops@example.org") || n != 2 && slices.Contains(m.to, "later@example.org") {
+		if n := strings.Count(m.text, "the heater is silent"); n != 1 && slices.Contains(m.to, "ops@example.org") ||
+			n != 2 && slices.Contains(m.to, "later@example.org") {
 			t.Errorf("%q are told of %d alerts", m.to, n)
 		}
 	}
@@ -250,7 +255,10 @@ func TestEmailRefusedRecipients(t *testing.T) {
 	if got := s.recipients(); got != "gone@example.org later@example.org ops@example.org" {
 		t.Errorf("the mail went to %q", got)
 	}
-	s.setRefuse(map[string]string{"gone@example.org": "554 relay access denied", "later@example.org": "554 relay access denied", "ops@example.org": "554 relay access denied"})
+	s.setRefuse(map[string]string{
+		"gone@example.org": "554 relay access denied", "later@example.org": "554 relay access denied",
+		"ops@example.org": "554 relay access denied",
+	})
 	if err := w.Send(t.Context(), messages()); err == nil || errors.As(err, new(permanent)) {
 		t.Errorf("a server that takes no mail at all is not asked again: %v", err)
 	}
@@ -274,7 +282,10 @@ func TestEmailLogin(t *testing.T) {
 		{"XOAUTH2", secure, ""},
 	} {
 		s := startMailServer(t, &mailServer{auth: x.auth, tls: x.tls})
-		w := open(t, Email{Server: s.address, From: "m@example.org", To: []string{"ops@example.org"}, Username: "monitor", Password: Secret{Text: "s3cret"}})
+		w := open(t, Email{
+			Server: s.address, From: "m@example.org", To: []string{"ops@example.org"}, Username: "monitor",
+			Password: Secret{Text: "s3cret"},
+		})
 		w.(*Email).roots = roots
 		err := w.Send(t.Context(), messages())
 		got := ""

@@ -159,7 +159,9 @@ func TestUndeliveredMessagesSurviveReloadAndRestart(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {
 		l, gone := &summaryNotifier{down: true}, &summaryNotifier{down: true}
-		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops", "old")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}, "old": {Way: gone}}})
+		w := newWorld(t, dir, Plan{
+			Rules: []*Rule{down("ops", "old")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}, "old": {Way: gone}},
+		})
 		w.fails("a1")
 		time.Sleep(time.Minute) // several attempts
 		next := &summaryNotifier{down: true}
@@ -245,9 +247,13 @@ func TestUnless(t *testing.T) {
 		l := &summaryNotifier{}
 		broker := &Rule{Name: "broker", When: "!ok", Probes: []string{"b1"}, To: []string{"ops"}}
 		devices := &Rule{Name: "device", When: "!ok", Probes: []string{"a*"}, To: []string{"ops"}, Unless: []string{"broker"}}
-		slow := &Rule{Name: "slow", When: "failed(2) >= 1", Probes: []string{"b*"}, To: []string{"ops"}, Unless: []string{"broker", "other"}}
+		slow := &Rule{
+			Name: "slow", When: "failed(2) >= 1", Probes: []string{"b*"}, To: []string{"ops"}, Unless: []string{"broker", "other"},
+		}
 		other := &Rule{Name: "other", When: "!ok", Probes: []string{"b2"}, To: []string{"ops"}}
-		w := newWorld(t, dir, Plan{Rules: []*Rule{broker, other, devices, slow}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}}})
+		w := newWorld(t, dir, Plan{
+			Rules: []*Rule{broker, other, devices, slow}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}},
+		})
 		defer w.stop()
 		w.fails("b1", "a1", "a2")
 		time.Sleep(time.Minute + time.Second) // between the evaluations of all rules

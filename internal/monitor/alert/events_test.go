@@ -21,7 +21,8 @@ func (d *eventLog) note(e series.Event) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	who := strings.Join(append(e.Notifiers, e.Who), ",")
-	d.lines = append(d.lines, fmt.Sprintf("%s %s|%s|%s|%s|%s|%s", e.Kind, e.State, e.Alert, e.Probe, e.Location, strings.Trim(who, ","), e.Text))
+	d.lines = append(d.lines, fmt.Sprintf("%s %s|%s|%s|%s|%s|%s",
+		e.Kind, e.State, e.Alert, e.Probe, e.Location, strings.Trim(who, ","), e.Text))
 }
 
 // expect compares the events since the last call.
@@ -40,7 +41,10 @@ func TestEventsOfAlerts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var d eventLog
 		ops := &summaryNotifier{down: true}
-		w := newWorld(t, dir, Plan{Rules: []*Rule{{Name: "down", When: "failed(1) > 0", To: []string{"ops"}, Remind: time.Hour}}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: ops}}})
+		w := newWorld(t, dir, Plan{
+			Rules:  []*Rule{{Name: "down", When: "failed(1) > 0", To: []string{"ops"}, Remind: time.Hour}},
+			Probes: houses(), Notifiers: map[string]Route{"ops": {Way: ops}},
+		})
 		w.stop()
 		w.o.Note = d.note
 		w.start()
@@ -85,13 +89,18 @@ func TestEventsOfSilences(t *testing.T) {
 		w.stop()
 		w.o.Note = d.note
 		begin := time.Now() // 2000-01-01
-		w.plan.Silences = []Silence{{Alerts: []string{"down"}, Until: begin.Add(time.Hour), Why: "the new line"}, {Probes: []string{"a1", "a2"}, Until: begin.Add(48 * time.Hour)}}
+		w.plan.Silences = []Silence{
+			{Alerts: []string{"down"}, Until: begin.Add(time.Hour), Why: "the new line"},
+			{Probes: []string{"a1", "a2"}, Until: begin.Add(48 * time.Hour)},
+		}
 		w.start()
 		defer func() { w.stop() }()
 		d.expect(t, "at the start",
 			"silence began|down||||alerts down; until 2000-01-01 01:00:00 UTC: the new line",
 			"silence began|||||probes a1, a2; until 2000-01-03 00:00:00 UTC")
-		one, err := w.e.Silence(Silence{Probes: []string{"b*"}, Labels: map[string]string{"house": "b"}, Until: begin.Add(2 * time.Hour), Who: "bea", Why: "new pipes"})
+		one, err := w.e.Silence(Silence{
+			Probes: []string{"b*"}, Labels: map[string]string{"house": "b"}, Until: begin.Add(2 * time.Hour), Who: "bea", Why: "new pipes",
+		})
 		if err != nil {
 			t.Fatal(err)
 		}

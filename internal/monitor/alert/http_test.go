@@ -72,14 +72,16 @@ func TestRedirects(t *testing.T) {
 		{"/loop", "redirects"},
 	} {
 		clear(got)
-		err := open(t, Webhook{URL: Secret{Text: s.URL + x.path}, Template: "fire", Header: map[string]string{"X-Key": "k"}}).Send(t.Context(), messages())
+		err := open(t, Webhook{URL: Secret{Text: s.URL + x.path}, Template: "fire", Header: map[string]string{"X-Key": "k"}}).
+			Send(t.Context(), messages())
 		if x.err == "" {
 			if err != nil || got["/new"] != "POST fire k" {
 				t.Errorf("%s: %v, the new address got %q", x.path, err, got)
 			}
 			continue
 		}
-		if err == nil || !strings.Contains(err.Error(), x.err) || !strings.Contains(err.Error(), "url") || strings.Contains(err.Error(), "/secret") || len(got) > 0 {
+		if err == nil || !strings.Contains(err.Error(), x.err) || !strings.Contains(err.Error(), "url") ||
+			strings.Contains(err.Error(), "/secret") || len(got) > 0 {
 			t.Errorf("%s: %v, another address got %q", x.path, err, got)
 		}
 	}
@@ -242,7 +244,8 @@ func TestSlackText(t *testing.T) {
 	if err := w.Send(t.Context(), ms); err != nil {
 		t.Fatal(err)
 	}
-	if strings.ContainsAny(got.Text, "<>") || !strings.Contains(got.Text, "&lt;!channel&gt; &amp; &lt;https://evil.example|click&gt;") || !strings.Contains(got.Text, "&lt;!here&gt;") {
+	if strings.ContainsAny(got.Text, "<>") || !strings.Contains(got.Text, "&lt;!channel&gt; &amp; &lt;https://evil.example|click&gt;") ||
+		!strings.Contains(got.Text, "&lt;!here&gt;") {
 		t.Errorf("Slack got\n%s", got.Text)
 	}
 	if err := w.Send(t.Context(), outage(40)); err != nil {
@@ -267,7 +270,8 @@ func pagerDutyServer(t *testing.T) (url string, got *[]string) {
 		b, _ := io.ReadAll(r.Body)
 		err := json.Unmarshal(b, &e)
 		known := slices.Contains([]string{"critical", "error", "warning", "info"}, e.Payload.Severity)
-		if err != nil || len(b) > 512<<10 || len(e.DedupKey) > 255 || utf8.RuneCountInString(e.Payload.Summary) > 1024 || e.Payload.Source == "" || !known {
+		if err != nil || len(b) > 512<<10 || len(e.DedupKey) > 255 || utf8.RuneCountInString(e.Payload.Summary) > 1024 ||
+			e.Payload.Source == "" || !known {
 			w.WriteHeader(http.StatusBadRequest)
 			_, _ = io.WriteString(w, `{"status":"invalid event","message":"Event object is invalid"}`)
 			return
@@ -294,7 +298,8 @@ func TestPagerDutyLimits(t *testing.T) {
 	if err := w.Send(t.Context(), ms); err != nil {
 		t.Fatal(err)
 	}
-	if len(*got) != 4 || strings.TrimPrefix((*got)[0], "trigger") != strings.TrimPrefix((*got)[2], "resolve") || (*got)[3] != "resolve myelin/down/heater 1" {
+	if len(*got) != 4 || strings.TrimPrefix((*got)[0], "trigger") != strings.TrimPrefix((*got)[2], "resolve") ||
+		(*got)[3] != "resolve myelin/down/heater 1" {
 		t.Errorf("it got %q", *got)
 	}
 }

@@ -51,7 +51,10 @@ func startBroker(t *testing.T, o broker.Options) (address string, retained func(
 func TestMQTTRetainsAlertStates(t *testing.T) {
 	for _, x := range []struct{ topic, warning, critical, removed string }{
 		{"", "myelin/alerts/down/heater firing", "myelin/alerts/down/heater firing", "myelin/alerts/down/heater removed"},
-		{"{severity}/{probe}", "warning/heater firing", "critical/heater firing, warning/heater resolved", "critical/heater removed, warning/heater resolved"},
+		{
+			"{severity}/{probe}", "warning/heater firing", "critical/heater firing, warning/heater resolved",
+			"critical/heater removed, warning/heater resolved",
+		},
 	} {
 		address, retained := startBroker(t, broker.Options{})
 		w := open(t, MQTT{URL: address, Topic: x.topic})

@@ -11,7 +11,9 @@ func TestMutedSaysWhy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		broker := &Rule{Name: "broker", When: "!ok", Probes: []string{"b1"}, To: []string{"ops"}}
 		device := &Rule{Name: "device", When: "!ok", For: time.Minute, To: []string{"ops"}, Unless: []string{"broker"}}
-		w := newWorld(t, dir, Plan{Rules: []*Rule{broker, device}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}}}})
+		w := newWorld(t, dir, Plan{
+			Rules: []*Rule{broker, device}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: &summaryNotifier{}}},
+		})
 		w.stop()
 		w.o.Quiet = func(name string, _ time.Time) bool { return name == "a2" }
 		w.start()

@@ -25,15 +25,18 @@ func TestObjectiveOverHistory(t *testing.T) {
 		{name: "one failure is seen from three locations", minutes: 60, failed: 1, wantLeft: 97.7},
 		{
 			name: "an outage in an old history", minutes: 180, failed: 10, wantLeft: 76.9, wantSeverity: slo.Critical,
-			wantCause: "23 % of the error budget for 30 days was spent in the last hour, and 77 % is left (objective: 99.9 % of the runs succeed)",
+			wantCause: "23 % of the error budget for 30 days was spent in the last hour, and 77 % is left " +
+				"(objective: 99.9 % of the runs succeed)",
 		},
 		{
 			name: "an outage in a young history", minutes: 12, failed: 12, wantLeft: 72.2, wantSeverity: slo.Critical,
-			wantCause: "28 % of the error budget for 30 days was spent in the last hour, and 72 % is left (objective: 99.9 % of the runs succeed)",
+			wantCause: "28 % of the error budget for 30 days was spent in the last hour, and 72 % is left " +
+				"(objective: 99.9 % of the runs succeed)",
 		},
 		{
 			name: "an outage that takes more than the budget", minutes: 180, failed: 58, wantLeft: -34.3, wantSeverity: slo.Critical,
-			wantCause: "1.3 times the error budget for 30 days was spent in the last hour, and nothing is left (objective: 99.9 % of the runs succeed)",
+			wantCause: "1.3 times the error budget for 30 days was spent in the last hour, and nothing is " +
+				"left (objective: 99.9 % of the runs succeed)",
 		},
 	} {
 		t.Run(x.name, func(t *testing.T) {
@@ -66,7 +69,8 @@ func TestObjectiveOverHistory(t *testing.T) {
 			if err := r.Compile(); err != nil {
 				t.Fatal(err)
 			}
-			e, err := New(Plan{Rules: []*Rule{r}, Probes: map[string]map[string]string{"heater": nil}}, Options{Logger: slog.New(slog.DiscardHandler)}.WithHistory(h))
+			e, err := New(Plan{Rules: []*Rule{r}, Probes: map[string]map[string]string{"heater": nil}},
+				Options{Logger: slog.New(slog.DiscardHandler)}.WithHistory(h))
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -89,7 +93,8 @@ func TestObjectiveOverHistory(t *testing.T) {
 func TestSpendingNamesThePhase(t *testing.T) {
 	a := ProbeObjective{Objective: slo.Objective{Goal: 95, Window: 36 * time.Hour}, Phase: probe.Delivery, Within: 300 * time.Millisecond}
 	got := a.spending(slo.Burning{Severity: slo.Warning, Within: 24 * time.Hour, Spent: 0.5}, slo.Budget{Left: 12})
-	if want := "complete delivery within 300ms"; !strings.Contains(got, want) || !strings.Contains(got, "in the last day") || !strings.Contains(got, "for 36 hours") {
+	if want := "complete delivery within 300ms"; !strings.Contains(got, want) ||
+		!strings.Contains(got, "in the last day") || !strings.Contains(got, "for 36 hours") {
 		t.Errorf("got %s", got)
 	}
 }

@@ -21,7 +21,9 @@ func TestRemovedAlertsAreClosed(t *testing.T) {
 			return r
 		}
 		all := houses()
-		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops", "old")}, Probes: all, Notifiers: map[string]Route{"ops": {Way: ops}, "old": {Way: old}}})
+		w := newWorld(t, dir, Plan{
+			Rules: []*Rule{down("ops", "old")}, Probes: all, Notifiers: map[string]Route{"ops": {Way: ops}, "old": {Way: old}},
+		})
 		defer func() { w.stop() }()
 		w.fails("a1", "a2", "b1", "b2")
 		time.Sleep(time.Minute)
@@ -74,7 +76,8 @@ func TestRemovedIsNotResolved(t *testing.T) {
 		t.Errorf("the text is\n%s", got)
 	}
 	url, got := pagerDutyServer(t)
-	if err := open(t, PagerDuty{Key: Secret{Text: "k"}, URL: url}).Send(t.Context(), ms); err != nil || len(*got) != 1 || (*got)[0] != "resolve myelin/down/heater" {
+	if err := open(t, PagerDuty{Key: Secret{Text: "k"}, URL: url}).Send(t.Context(), ms); err != nil ||
+		len(*got) != 1 || (*got)[0] != "resolve myelin/down/heater" {
 		t.Errorf("PagerDuty got %q, %v", *got, err)
 	}
 }

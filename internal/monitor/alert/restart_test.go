@@ -47,7 +47,8 @@ func TestPendingAlertsSurviveARestart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{
-			Rules: []*Rule{{Name: "down", When: "!ok", For: 3 * time.Hour, To: []string{"ops"}}}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}},
+			Rules:  []*Rule{{Name: "down", When: "!ok", For: 3 * time.Hour, To: []string{"ops"}}},
+			Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l}},
 			Stale: map[string]time.Duration{"a1": 4 * time.Hour}, // it runs every hour
 		})
 		defer func() { w.stop() }()
@@ -72,7 +73,8 @@ func TestAlertsSurviveAKill(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{
-			Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{"ops": {Way: l, Grouping: Grouping{Wait: time.Second}}},
+			Rules: []*Rule{down("ops")}, Probes: houses(),
+			Notifiers: map[string]Route{"ops": {Way: l, Grouping: Grouping{Wait: time.Second}}},
 		})
 		defer func() { w.stop() }()
 		w.fails("a1")

@@ -11,15 +11,19 @@ import (
 
 func TestSendTest(t *testing.T) {
 	pager, events := pagerDutyServer(t)
-	if err := SendTest(t.Context(), open(t, PagerDuty{Key: Secret{Text: "k"}, URL: pager})); err != nil || strings.Join(*events, ", ") != "trigger myelin/test/monitor, resolve myelin/test/monitor" {
+	if err := SendTest(t.Context(), open(t, PagerDuty{Key: Secret{Text: "k"}, URL: pager})); err != nil ||
+		strings.Join(*events, ", ") != "trigger myelin/test/monitor, resolve myelin/test/monitor" {
 		t.Errorf("PagerDuty got %q, %v", *events, err)
 	}
 	topic, text := ntfyServer(t)
-	if err := SendTest(t.Context(), open(t, Ntfy{URL: Secret{Text: topic}})); err != nil || !strings.HasPrefix(*text, "WARNING: monitor (test)\nthis is a test") {
+	if err := SendTest(t.Context(), open(t, Ntfy{URL: Secret{Text: topic}})); err != nil ||
+		!strings.HasPrefix(*text, "WARNING: monitor (test)\nthis is a test") {
 		t.Errorf("ntfy got %q, %v", *text, err)
 	}
 	mails := startMailServer(t, &mailServer{})
-	if err := SendTest(t.Context(), open(t, Email{Server: mails.address, From: "m@example.org", To: []string{"ops@example.org"}})); err != nil || mails.recipients() != "ops@example.org" {
+	if err := SendTest(t.Context(), open(t, Email{
+		Server: mails.address, From: "m@example.org", To: []string{"ops@example.org"},
+	})); err != nil || mails.recipients() != "ops@example.org" {
 		t.Errorf("there is not one mail: %v", err)
 	}
 	address, retained := startBroker(t, broker.Options{})
@@ -29,7 +33,8 @@ func TestSendTest(t *testing.T) {
 	s := &alertmanagerServer{ends: map[string]time.Time{}}
 	web := httptest.NewServer(s)
 	defer web.Close()
-	if err := SendTest(t.Context(), open(t, Alertmanager{URL: Secret{Text: web.URL}})); err != nil || s.firing(0) != "monitor warning" || s.firing(10*time.Minute) != "" {
+	if err := SendTest(t.Context(), open(t, Alertmanager{URL: Secret{Text: web.URL}})); err != nil ||
+		s.firing(0) != "monitor warning" || s.firing(10*time.Minute) != "" {
 		t.Errorf("Alertmanager has %v, %v", s.ends, err)
 	}
 	web.Close()

@@ -25,7 +25,10 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // serve runs a broker at an address until the function is called.
 func serve(t *testing.T, address string) (stop func()) {
 	t.Helper()
-	b, err := broker.New(broker.Options{Listeners: []broker.Listener{{URL: "tcp://" + address}}, SysInterval: -1, Logger: slog.New(slog.DiscardHandler), ShutdownGrace: time.Second})
+	b, err := broker.New(broker.Options{
+		Listeners: []broker.Listener{{URL: "tcp://" + address}}, SysInterval: -1,
+		Logger: slog.New(slog.DiscardHandler), ShutdownGrace: time.Second,
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -216,8 +219,8 @@ func TestLocations(t *testing.T) {
 	}
 }
 
-// TestBackAfterTakeover: another client connects with the client identifier of the hub, then with that of the agent. Both
-// connect again, and no result is lost.
+// TestBackAfterTakeover: another client connects with the client identifier of the hub, then with that of the agent.
+// Both connect again, and no result is lost.
 func TestBackAfterTakeover(t *testing.T) {
 	address, err := port.Free()
 	if err != nil {

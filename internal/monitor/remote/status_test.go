@@ -86,9 +86,11 @@ func TestRunAt(t *testing.T) {
 	defer stopCellar()
 	defer stopOld()
 	until(t, "what the agents say", func() bool {
-		return state("attic").State == Connected && state("attic").Work != nil && state("cellar").State == Connected && state("old").State == Connected
+		return state("attic").State == Connected && state("attic").Work != nil && state("cellar").
+			State == Connected && state("old").State == Connected
 	})
-	if s := state("attic"); len(s.Work) != 1 || s.Work[0] != (fakeMonitor{}).Work()[0] || s.Probes != 1 || s.Since.IsZero() || time.Since(s.Since) > time.Minute || s.Version != "2.0" {
+	if s := state("attic"); len(s.Work) != 1 || s.Work[0] != (fakeMonitor{}).Work()[0] || s.Probes != 1 ||
+		s.Since.IsZero() || time.Since(s.Since) > time.Minute || s.Version != "2.0" {
 		t.Errorf("the attic is %+v", s)
 	}
 	r, err := h.RunAt(ctx, "attic", "heater")
@@ -116,14 +118,17 @@ func TestRunAt(t *testing.T) {
 	}
 }
 
-// TestStates checks that an agent's state follows from the age of its last report. The reports have the format of the first
-// release.
+// TestStates checks that an agent's state follows from the age of its last report. The reports have the format of the
+// first release.
 func TestStates(t *testing.T) {
-	const first = `{"location":"x","at":"2026-12-01T10:00:00Z","version":"v0.1","probes":3,"runs":7,"missed":1,"offset":1000000000,"uncertainty":20}`
+	const first = `{"location":"x","at":"2026-12-01T10:00:00Z","version":"v0.1","probes":3,"runs":7,` +
+		`"missed":1,"offset":1000000000,"uncertainty":20}`
 	h := NewHub(client.Options{}, nil, nil, slog.New(slog.DiscardHandler))
 	at := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	hear := func(payload string, retained bool) {
-		m := &client.Received{Message: packet.Message{Topic: root + "attic" + aboutAgent, Payload: []byte(payload), Retain: retained}, At: at}
+		m := &client.Received{
+			Message: packet.Message{Topic: root + "attic" + aboutAgent, Payload: []byte(payload), Retain: retained}, At: at,
+		}
 		h.beat(m)
 	}
 	check := func(want string, since time.Time) {

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// BenchmarkStatus asks for 90 days of 200 probes, as a status page and a report do.
-// Their history has the figures of each hour, and minutes for 30 days.
+// BenchmarkStatus asks for 90 days of 200 probes, as a status page and a report do. Their history has the figures of
+// each hour, and minutes for 30 days.
 func BenchmarkStatus(b *testing.B) {
 	const probes, days = 200, 90
 	s := open(b, Options{})

@@ -38,7 +38,10 @@ func TestEvents(t *testing.T) {
 		s := open(t, o)
 		var all []Event
 		for i := range rapid.IntRange(0, 40).Draw(r, "events") {
-			e := Event{Time: day.Add(time.Duration(rapid.IntRange(0, 9).Draw(r, "second")) * time.Second), Kind: ProbeEvent, State: ProbeOK, Probe: fmt.Sprint("p", i%3), Text: fmt.Sprint(i)}
+			e := Event{
+				Time: day.Add(time.Duration(rapid.IntRange(0, 9).Draw(r, "second")) * time.Second),
+				Kind: ProbeEvent, State: ProbeOK, Probe: fmt.Sprint("p", i%3), Text: fmt.Sprint(i),
+			}
 			s.Note(e)
 			all = append(all, e)
 			switch rapid.IntRange(0, 9).Draw(r, "then") {
@@ -101,7 +104,10 @@ func TestEventsEnd(t *testing.T) {
 
 func TestExportEvents(t *testing.T) {
 	s := open(t, Options{})
-	want := Event{Time: day, Kind: AlertEvent, State: "firing", Probe: "=1+1", Location: "-attic", Alert: "@down", Severity: "critical", Notifiers: []string{"+ops", "night"}, Who: "=bea", Text: "=HYPERLINK(\"x\")\n2 < 3"}
+	want := Event{
+		Time: day, Kind: AlertEvent, State: "firing", Probe: "=1+1", Location: "-attic", Alert: "@down",
+		Severity: "critical", Notifiers: []string{"+ops", "night"}, Who: "=bea", Text: "=HYPERLINK(\"x\")\n2 < 3",
+	}
 	s.Note(want)
 	for i := range 2500 {
 		s.Note(Event{Time: day.Add(time.Duration(i+1) * time.Second), Kind: ProbeEvent, State: ProbeOK, Text: "it works"})
@@ -110,13 +116,15 @@ func TestExportEvents(t *testing.T) {
 	must(t, s.ExportEvents(t.Context(), &b, EventQuery{}, false))
 	table, err := csv.NewReader(strings.NewReader(b.String())).ReadAll()
 	must(t, err)
-	if got := strings.Join(table[1], "|"); len(table) != 2502 || got != "2026-12-17T00:00:00Z|alert|firing|'=1+1|'-attic|'@down|critical|'+ops, night|'=bea|'=HYPERLINK(\"x\")\n2 < 3" {
+	if got := strings.Join(table[1], "|"); len(table) != 2502 ||
+		got != "2026-12-17T00:00:00Z|alert|firing|'=1+1|'-attic|'@down|critical|'+ops, night|'=bea|'=HYPERLINK(\"x\")\n2 < 3" {
 		t.Errorf("%d lines, the second is %s", len(table), got)
 	}
 	b.Reset()
 	must(t, s.ExportEvents(t.Context(), &b, EventQuery{To: day.Add(time.Second)}, true))
 	var got Event
-	if err := json.Unmarshal([]byte(b.String()), &got); err != nil || !reflect.DeepEqual(got, want) || strings.Count(b.String(), "\n") != 1 {
+	if err := json.Unmarshal([]byte(b.String()), &got); err != nil || !reflect.DeepEqual(got, want) ||
+		strings.Count(b.String(), "\n") != 1 {
 		t.Errorf("%s %v", &b, err)
 	}
 }

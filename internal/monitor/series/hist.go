@@ -117,8 +117,8 @@ func (h *Hist) Above(v int64) (n uint64) {
 	return n
 }
 
-// Split returns the number of values up to each limit and above the previous one. The last number also counts all larger
-// values. The limits are in ascending order.
+// Split returns the number of values up to each limit and above the previous one. The last number also counts all
+// larger values. The limits are in ascending order.
 func (h *Hist) Split(limits []int64) []uint64 {
 	all := make([]uint64, len(limits))
 	i := 0

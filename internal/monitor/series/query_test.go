@@ -7,7 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// Failed is equivalent to filtering all results: for stored ones, pending ones, and those whose hourly figures have expired.
+// Failed is equivalent to filtering all results: for stored ones, pending ones, and those whose hourly figures have
+// expired.
 func TestFailedOnly(t *testing.T) {
 	s := open(t, Options{Hours: time.Hour})
 	hours := func(begin int) (all []probe.Result) {

@@ -53,7 +53,8 @@ func must(t testing.TB, err error) {
 func run(name string, at time.Time, ms float64) probe.Result {
 	total := time.Duration(ms * float64(time.Millisecond)).Truncate(60 * time.Microsecond) // its parts are whole microseconds
 	return probe.Result{
-		Probe: name, Kind: "roundtrip", Location: "cellar", Run: uint64(at.Sub(day) / time.Second), Scheduled: at, Start: at.Add(50 * time.Microsecond),
+		Probe: name, Kind: "roundtrip", Location: "cellar", Run: uint64(at.Sub(day) / time.Second),
+		Scheduled: at, Start: at.Add(50 * time.Microsecond),
 		Target: "mqtt://broker.example:1883", Address: "192.0.2.7:1883", Version: "5.0",
 		Spans: []probe.Span{
 			{Phase: probe.DNS, Took: total / 20}, {Phase: probe.TCP, Begin: total / 20, Took: total / 10}, {Phase: probe.Connect, Begin: total / 6, Took: total / 5},
@@ -146,7 +147,10 @@ func TestResultsComeBackAsTheyWere(t *testing.T) {
 	s := open(t, Options{})
 	ok, bad := run("heater", day.Add(10*time.Second), 12.5), failed("heater", day.Add(20*time.Second), probe.FailTimeout)
 	ok.CertificateEnd, ok.Values = day.AddDate(0, 3, 0), map[string]float64{"temperature": 21.5, "a": -1}
-	missed := probe.Result{Probe: "heater", Location: "cellar", Kind: "roundtrip", Scheduled: day.Add(30 * time.Second), Start: day.Add(30 * time.Second), Missed: true}
+	missed := probe.Result{
+		Probe: "heater", Location: "cellar", Kind: "roundtrip", Scheduled: day.Add(30 * time.Second),
+		Start: day.Add(30 * time.Second), Missed: true,
+	}
 	want := []probe.Result{ok, bad, missed}
 	must(t, s.Append(want))
 	q := Query{From: day, To: day.Add(time.Hour)}
@@ -279,7 +283,8 @@ func TestOldDataIsPurged(t *testing.T) {
 		must(t, err)
 		for i := range want {
 			if len(points) != len(want) || points[i].Runs != want[i] {
-				t.Errorf("the days have %d points, of which one has %d runs, want %v", len(points), points[min(i, len(points)-1)].Runs, want)
+				t.Errorf("the days have %d points, of which one has %d runs, want %v",
+					len(points), points[min(i, len(points)-1)].Runs, want)
 			}
 		}
 	}
@@ -363,7 +368,8 @@ func TestExport(t *testing.T) {
 		t.Errorf("JSON lines are\n%s", &js)
 	}
 	lines := strings.Split(strings.TrimSpace(table.String()), "\n")
-	if len(lines) != 3 || !strings.Contains(lines[1], ",ok,") || !strings.Contains(lines[1], ",4.980,") || !strings.HasSuffix(lines[1], ","+good.CertificateEnd.Format(time.RFC3339)) || !strings.Contains(lines[2], ",'=a,") {
+	if len(lines) != 3 || !strings.Contains(lines[1], ",ok,") || !strings.Contains(lines[1], ",4.980,") ||
+		!strings.HasSuffix(lines[1], ","+good.CertificateEnd.Format(time.RFC3339)) || !strings.Contains(lines[2], ",'=a,") {
 		t.Errorf("CSV is\n%s", &table)
 	}
 }
@@ -463,7 +469,8 @@ func BenchmarkStore(b *testing.B) {
 				ms := 5 + float64(i) + random.ExpFloat64()*2
 				some[i] = run(fmt.Sprintf("probe %d", i), at.Add(time.Duration(i)*80*time.Millisecond), ms)
 				for j := range some[i].Spans {
-					some[i].Spans[j].Took = time.Duration(float64(some[i].Spans[j].Took) * (0.8 + 0.4*random.Float64())).Truncate(time.Microsecond)
+					some[i].Spans[j].Took = time.Duration(float64(some[i].Spans[j].Took) * (0.8 + 0.4*random.Float64())).
+						Truncate(time.Microsecond)
 				}
 				if random.IntN(200) == 0 {
 					some[i] = failed(some[i].Probe, some[i].Scheduled, probe.FailTimeout)
@@ -478,7 +485,10 @@ func BenchmarkStore(b *testing.B) {
 		var parts [3]float64 // MB a day
 		must(b, s.view(Query{}, func(v *view) error {
 			for i, name := range [][]byte{bucketResults, bucketMinutes, bucketHours} {
-				must(b, v.tx.Bucket(name).ForEach(func(k, val []byte) error { parts[i] += float64(len(k)+len(val)) / 1e6 * 24 / hours; return nil }))
+				must(b, v.tx.Bucket(name).ForEach(func(k, val []byte) error {
+					parts[i] += float64(len(k)+len(val)) / 1e6 * 24 / hours
+					return nil
+				}))
 			}
 			return nil
 		}))

@@ -81,7 +81,8 @@ func TestBurning(t *testing.T) {
 	if _, err := o.Burning(outage{from: time.Hour, began: ever, locations: 1, err: broken}); !errors.Is(err, broken) {
 		t.Errorf("got %v", err)
 	}
-	if (Objective{Goal: 100, Window: month}).Check() == nil || (Objective{Goal: 99, Window: time.Minute}).Check() == nil || o.Check() != nil {
+	if (Objective{Goal: 100, Window: month}).Check() == nil || (Objective{Goal: 99, Window: time.Minute}).Check() == nil ||
+		o.Check() != nil {
 		t.Error("objectives are checked wrongly")
 	}
 }

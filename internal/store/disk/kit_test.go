@@ -7,8 +7,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/store"
 )
 
-// sampleSize returns how many of n similar cases a test tries: all in CI, and otherwise a sample. With the race detector it tries
-// few, because such tests run again without it.
+// sampleSize returns how many of n similar cases a test tries: all in CI, and otherwise a sample. With the race
+// detector it tries few, because such tests run again without it.
 func sampleSize(n int) int {
 	switch {
 	case raceEnabled:

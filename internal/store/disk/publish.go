@@ -6,8 +6,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// deferredCalls collects calls that must wait until the engine's lock is released: OnDrop for dropped messages, and Ready for
-// sessions.
+// deferredCalls collects calls that must wait until the engine's lock is released: OnDrop for dropped messages, and
+// Ready for sessions.
 type deferredCalls struct {
 	lost        []loss
 	wake        []store.Sink

@@ -100,7 +100,8 @@ const aSession = `{"type":"session","client_id":"a","session":1,"expiry":9,"subs
 // TestRestoreRefuses checks the error for each kind of invalid line, and that no files are left.
 func TestRestoreRefuses(t *testing.T) {
 	queued := func(more string) string {
-		return `{"type":"queued","client_id":"a","session":1,"message":4,"delivery_qos":1,"topic":"t","qos":1,"received":"2026-01-02T03:04:05Z"` + more + "}\n"
+		return `{"type":"queued","client_id":"a","session":1,"message":4,"delivery_qos":1,"topic":"t",` +
+			`"qos":1,"received":"2026-01-02T03:04:05Z"` + more + "}\n"
 	}
 	for _, x := range []struct{ text, want string }{
 		{aSession + aSession, `line 2: client "a" has a session already`},

@@ -102,11 +102,12 @@ func TestDiskFull(t *testing.T) {
 	fs, log := limitfs.New(vfs.NewMem(), 100<<20), new(logged)
 	var mu sync.Mutex
 	var dropped []string
-	e := openWithLimitedSpace(t, fs, Options{Logger: slog.New(slog.NewTextHandler(log, nil)), OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
-		mu.Lock()
-		defer mu.Unlock()
-		dropped = append(dropped, fmt.Sprint(string(m.Topic()), " ", why))
-	}})
+	e := openWithLimitedSpace(t, fs,
+		Options{Logger: slog.New(slog.NewTextHandler(log, nil)), OnDrop: func(_ string, m *packet.Publish, why store.Reason) {
+			mu.Lock()
+			defer mu.Unlock()
+			dropped = append(dropped, fmt.Sprint(string(m.Topic()), " ", why))
+		}})
 	if _, err := fs.Stat("data/" + reserveName); err != nil {
 		t.Errorf("there is no reserve: %v", err)
 	}

@@ -99,8 +99,8 @@ func hashes(t testing.TB, dir string) string {
 	return b.String()
 }
 
-// TestInspectionChangesNothing checks that check, dump, holders and backup do not modify any file, not even the log of a
-// killed process.
+// TestInspectionChangesNothing checks that check, dump, holders and backup do not modify any file, not even the log of
+// a killed process.
 func TestInspectionChangesNothing(t *testing.T) {
 	dir := t.TempDir()
 	e := open(t, Options{Dir: dir}, storetest.Limits{})

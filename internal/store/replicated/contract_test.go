@@ -29,9 +29,9 @@ func TestContractOnThreeNodes(t *testing.T) {
 	})
 }
 
-// trio presents three nodes as one store.Engine. Claims and messages go to the nodes in turn. It bridges the differences
-// that store.Cluster lists: targets become subscriptions, and each call waits until all nodes have applied it. The
-// clocks of the nodes stand still at 0.
+// trio presents three nodes as one store.Engine. Claims and messages go to the nodes in turn. It bridges the
+// differences that store.Cluster lists: targets become subscriptions, and each call waits until all nodes have applied
+// it. The clocks of the nodes stand still at 0.
 type trio struct {
 	*Engine // answers for the retained messages
 	t       testing.TB

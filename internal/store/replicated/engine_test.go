@@ -349,7 +349,8 @@ func TestQoS2StateSurvivesItsNode(t *testing.T) {
 		synctest.Wait()
 		c.crash()
 		got := a.subscriber("s").state
-		if !slices.Equal(got.Inbound, []uint16{8}) || got.Queued != 0 || len(got.Out) != 2 || !got.Out[0].PubrecSeen || got.Out[1].PubrecSeen {
+		if !slices.Equal(got.Inbound, []uint16{8}) || got.Queued != 0 || len(got.Out) != 2 ||
+			!got.Out[0].PubrecSeen || got.Out[1].PubrecSeen {
 			t.Errorf("got %+v, want 8 unreleased, 1 received and 2 sent", got)
 		}
 		c.must(c.start())

@@ -16,7 +16,8 @@ const (
 	firstTime = 1 << 42
 	// lease is how long a node may be silent before its clients count as disconnected.
 	lease = 10_000
-	// maxUptimeStep is how much of a gap between two blocks counts against leases. A longer gap is the fault of the log.
+	// maxUptimeStep is how much of a gap between two blocks counts against leases. A longer gap is the fault of the
+	// log.
 	maxUptimeStep = 1500
 )
 

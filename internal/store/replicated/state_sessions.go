@@ -57,7 +57,8 @@ func (st *state) addSession(s *session) {
 	st.byNumber = append(st.byNumber, s)
 }
 
-// claim gives a session to a new connection of the block's node. seen is state.serial as that node knew it. [MQTT-3.1.4-3]
+// claim gives a session to a new connection of the block's node. seen is state.serial as that node knew it.
+// [MQTT-3.1.4-3]
 func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error {
 	s := st.sessions[r.ClientID]
 	switch {

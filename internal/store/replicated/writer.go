@@ -16,7 +16,8 @@ const (
 	maxRecord = MaxPacket + 1<<20
 	// fullBlock is the size from which a block takes no more records.
 	fullBlock = 256 << 10
-	// maxInFlight is small because a block costs the same whatever its size. Records collect while others are committed.
+	// maxInFlight is small because a block costs the same whatever its size. Records collect while others are
+	// committed.
 	maxInFlight = 2
 	// maxWaiting is the number of bytes waiting for the log from which messages are refused.
 	maxWaiting = 256 << 20

@@ -154,7 +154,8 @@ func TestOpenServer(t *testing.T) {
 			if string(plain) != x.plain || err == nil && r.Within() != x.within {
 				t.Fatalf("%s, cut at %d: got %q, within a message: %v", x.name, size, plain, r.Within())
 			}
-			if x.pong == "" && len(out) > 0 || x.pong != "" && (len(out) != 6+len(x.pong) || out[0] != 0x8A || out[1] != 0x80|byte(len(x.pong))) {
+			if x.pong == "" && len(out) > 0 ||
+				x.pong != "" && (len(out) != 6+len(x.pong) || out[0] != 0x8A || out[1] != 0x80|byte(len(x.pong))) {
 				t.Fatalf("%s, cut at %d: the answer is %x", x.name, size, out)
 			}
 		}
@@ -209,7 +210,8 @@ func TestOpenAllocatesNothing(t *testing.T) {
 // FuzzOpen splits the input anywhere. Data, replies and error must not depend on that.
 func FuzzOpen(f *testing.F) {
 	f.Add(frame(0x82, []byte("hello")), uint64(1))
-	f.Add(join(frame(0x02, []byte("a")), frame(0x89, []byte("P")), frame(0x80, make([]byte, 300)), frame(0x88, []byte("\x03\xe8bye"))), uint64(2))
+	f.Add(join(frame(0x02, []byte("a")), frame(0x89, []byte("P")), frame(0x80, make([]byte, 300)), frame(0x88, []byte("\x03\xe8bye"))),
+		uint64(2))
 	f.Add(join(frame(0x82, make([]byte, 70000)), frame(0x81, nil)), uint64(3))
 	f.Add([]byte{0x82, 0xFF, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF, 1, 2, 3, 4}, uint64(4))
 	f.Fuzz(func(t *testing.T, b []byte, seed uint64) {

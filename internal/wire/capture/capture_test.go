@@ -112,8 +112,8 @@ func block(order binary.AppendByteOrder, kind uint32, parts ...any) []byte {
 	return order.AppendUint32(append(b, body...), size)
 }
 
-// TestPcapng: several sections with their own byte order, interfaces with their own link types and times, and all kinds of
-// blocks.
+// TestPcapng: several sections with their own byte order, interfaces with their own link types and times, and all kinds
+// of blocks.
 func TestPcapng(t *testing.T) {
 	var file []byte
 	var want []Record
@@ -129,7 +129,8 @@ func TestPcapng(t *testing.T) {
 		file = slices.Concat(file,
 			block(order, blockSection, sectionMagic, uint16(1), uint16(0), -1, -1),
 			block(order, blockInterface, uint16(Ethernet), uint16(0), 4, uint16(2), uint16(3), "lan", 0), // with a name
-			block(order, blockInterface, uint16(Raw), uint16(0), 0, uint16(optionTimeRes), uint16(1), "\x8A", uint16(optionTimeOff), uint16(8), u64(1000)),
+			block(order, blockInterface, uint16(Raw), uint16(0), 0, uint16(optionTimeRes), uint16(1),
+				"\x8A", uint16(optionTimeOff), uint16(8), u64(1000)),
 			block(order, 5, 0, "statistics"),
 			block(order, blockSecrets, secretsTLS, 5, "keys\n"),
 			block(order, blockPacket, 0, int(stamp>>32), int(uint32(stamp)), 3, 3, "one", uint16(1), uint16(4), "note", 0),

@@ -1,5 +1,5 @@
-// Package decrypt decrypts captured TLS connections with the keys that one side wrote to a key log file, in the format of
-// SSLKEYLOGFILE. It supports TLS 1.3, and TLS 1.2 with AES-GCM and ChaCha20-Poly1305.
+// Package decrypt decrypts captured TLS connections with the keys that one side wrote to a key log file, in the format
+// of SSLKEYLOGFILE. It supports TLS 1.3, and TLS 1.2 with AES-GCM and ChaCha20-Poly1305.
 //
 // Start with Session in session.go. Keys in this file reads the key log.
 package decrypt

@@ -68,8 +68,8 @@ type side struct {
 // NewSession returns a Session that takes its keys from k.
 func NewSession(k *Keys) *Session { return &Session{keys: k} }
 
-// Feed adds captured bytes of one side, and appends the decrypted ones of that side to plain. After an error the Session
-// must not be used.
+// Feed adds captured bytes of one side, and appends the decrypted ones of that side to plain. After an error the
+// Session must not be used.
 //
 // Data may wait for keys: call Feed for the other side without bytes afterwards.
 func (s *Session) Feed(plain []byte, fromClient bool, b []byte) ([]byte, error) {
@@ -114,8 +114,8 @@ func (s *Session) Feed(plain []byte, fromClient bool, b []byte) ([]byte, error) 
 	return plain, nil
 }
 
-// Skip reports n bytes of one side that the capture lacks. Decryption continues at a later record. It returns an error if
-// that is impossible.
+// Skip reports n bytes of one side that the capture lacks. Decryption continues at a later record. It returns an error
+// if that is impossible.
 func (s *Session) Skip(fromClient bool, n int) error {
 	d := s.side(fromClient)
 	if !d.opened {

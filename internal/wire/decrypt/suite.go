@@ -146,8 +146,8 @@ func (d *direction) open(record []byte, seq uint64) (plain []byte, ok bool) {
 	return plain, err == nil
 }
 
-// content returns the application data in a decrypted record of a type. In TLS 1.3 the real type is the last byte that is
-// not 0. [RFC 8446 5.2]
+// content returns the application data in a decrypted record of a type. In TLS 1.3 the real type is the last byte that
+// is not 0. [RFC 8446 5.2]
 func (d *direction) content(kind byte, text []byte) []byte {
 	if d.secret != nil {
 		text = bytes.TrimRight(text, "\x00")

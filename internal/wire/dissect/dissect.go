@@ -1,6 +1,6 @@
-// Package dissect names every field of a control packet: where it is, what it holds and what that means. For a malformed
-// packet it names the statement of the standard that the packet breaks. Package packet decides what is malformed; a test
-// compares the two.
+// Package dissect names every field of a control packet: where it is, what it holds and what that means. For a
+// malformed packet it names the statement of the standard that the packet breaks. Package packet decides what is
+// malformed; a test compares the two.
 //
 // Start with Packet in this file. Redact in redact.go overwrites passwords and tokens.
 package dissect
@@ -37,8 +37,8 @@ type Fault struct {
 // String returns a text such as "MQTT 5.0 [MQTT-3.3.1-4]: QoS 3".
 func (f *Fault) String() string { return fmt.Sprintf("MQTT %v %s: %s", f.Version, f.Statement, f.Text) }
 
-// Packet returns the fields of the packet in b, of a connection of version v. For a malformed packet, these are the fields
-// up to the fault. A PUBLISH may lack the end of its payload; size is the length of the whole packet.
+// Packet returns the fields of the packet in b, of a connection of version v. For a malformed packet, these are the
+// fields up to the fault. A PUBLISH may lack the end of its payload; size is the length of the whole packet.
 func Packet(b []byte, size int, v packet.Version) ([]Field, *Fault) {
 	d := &dissector{b: b, end: len(b), v: v, size: size}
 	if len(b) == 0 {

@@ -108,7 +108,8 @@ func check(t *testing.T, b []byte, v packet.Version) {
 	}
 }
 
-// TestAgreesWithPackage: the dissector and package packet reject the same packets. Each byte of each packet is changed, too.
+// TestAgreesWithPackage: the dissector and package packet reject the same packets. Each byte of each packet is changed,
+// too.
 func TestAgreesWithPackage(t *testing.T) {
 	for _, g := range goldens(t) {
 		for _, v := range versions {
@@ -174,7 +175,9 @@ func TestStatements(t *testing.T) {
 
 // TestFields: names, values and meanings.
 func TestFields(t *testing.T) {
-	m := packet.Message{Topic: "a", Payload: []byte("21.5"), HasExpiry: true, Expiry: 60, User: []packet.UserProperty{{Key: "k", Value: "ü"}}}
+	m := packet.Message{
+		Topic: "a", Payload: []byte("21.5"), HasExpiry: true, Expiry: 60, User: []packet.UserProperty{{Key: "k", Value: "ü"}},
+	}
 	b := packet.AppendMessage(nil, &m, packet.V5, packet.PublishOpts{QoS: 1, ID: 7, Retain: true, Expiry: 60})
 	fields, fault := Packet(b, len(b), packet.V5)
 	if fault != nil {
@@ -196,7 +199,8 @@ func TestFields(t *testing.T) {
 // TestRedact: no secret of a connection stays, wherever a malformed packet has it.
 func TestRedact(t *testing.T) {
 	c := packet.Connect{
-		Version: 5, ClientID: "id", Username: "ada", HasUsername: true, Password: []byte("secret"), HasPassword: true, RequestProblemInfo: true,
+		Version: 5, ClientID: "id", Username: "ada", HasUsername: true, Password: []byte("secret"),
+		HasPassword: true, RequestProblemInfo: true,
 		HasAuthMethod: true, AuthMethod: "m", AuthData: []byte("secret"), User: []packet.UserProperty{{Key: "X-Token", Value: "secret"}},
 	}
 	b := c.Append(nil, 0)

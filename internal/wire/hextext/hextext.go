@@ -26,8 +26,8 @@ var ErrEmpty = errors.New("no hexadecimal bytes in the text")
 // maxBytes limits the result, because a dump can say that a line is repeated.
 const maxBytes = 64 << 20
 
-// Parse returns the blocks of bytes in a text. A dump with offsets has a new block wherever the offsets begin again, and
-// other text has a new one after each empty line.
+// Parse returns the blocks of bytes in a text. A dump with offsets has a new block wherever the offsets begin again,
+// and other text has a new one after each empty line.
 func Parse(text string) (blocks [][]byte, err error) {
 	r := &reader{}
 	for i, line := range strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n") {
@@ -168,8 +168,8 @@ func (r *reader) dumpLine(offset string, colon bool, rest string) error {
 	return nil
 }
 
-// dumpRow reads the bytes of a line after its offset, up to the column with their characters. words means that all groups
-// have two bytes.
+// dumpRow reads the bytes of a line after its offset, up to the column with their characters. words means that all
+// groups have two bytes.
 func dumpRow(rest string, colon bool) (row []byte, words bool) {
 	words = true
 	for len(row) < 64 {

@@ -19,8 +19,8 @@ const (
 	maxFrame     = 256 << 10
 )
 
-// Run captures the frames of an interface until ctx ends, and calls frame for each. "any" means all interfaces. It calls
-// ready when it sees all frames that follow. It returns how many were dropped because frame was too slow.
+// Run captures the frames of an interface until ctx ends, and calls frame for each. "any" means all interfaces. It
+// calls ready when it sees all frames that follow. It returns how many were dropped because frame was too slow.
 func Run(ctx context.Context, name string, ready func(), frame func(capture.Record)) (dropped int, err error) {
 	loopback, fd, err := open(name)
 	if err != nil {

@@ -93,7 +93,8 @@ func onlyPort(t *testing.T, fd int, port uint16) {
 		{Code: unix.BPF_RET, K: maxFrame},
 		{Code: unix.BPF_RET, K: 0},
 	}
-	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+	err := unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,
+		&unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -51,7 +51,8 @@ func down(ack uint32) Segment {
 
 func opened(seq uint32) []Segment {
 	return []Segment{
-		{From: client, To: server, Seq: seq - 1, SYN: true}, {From: server, To: client, Seq: 499, Ack: seq, SYN: true, ACK: true}, up(seq, ""),
+		{From: client, To: server, Seq: seq - 1, SYN: true}, {From: server, To: client, Seq: 499, Ack: seq, SYN: true, ACK: true},
+		up(seq, ""),
 	}
 }
 

@@ -21,7 +21,8 @@ func segmentBytes(payload string) []byte {
 }
 
 func ip4(flags int, protocol byte, inner []byte) []byte {
-	b := []byte{0x46, 0, 0, 0, 0, 9, byte(flags >> 8), byte(flags), 64, protocol, 0, 0, 192, 0, 2, 7, 192, 0, 2, 1, 1, 1, 1, 1} // with an option
+	// with an option
+	b := []byte{0x46, 0, 0, 0, 0, 9, byte(flags >> 8), byte(flags), 64, protocol, 0, 0, 192, 0, 2, 7, 192, 0, 2, 1, 1, 1, 1, 1}
 	binary.BigEndian.PutUint16(b[2:], uint16(24+len(inner)))
 	return append(b, inner...)
 }
@@ -59,7 +60,8 @@ func TestDecode(t *testing.T) {
 	} {
 		var d Decoder
 		s, ok := d.Decode(capture.Record{Link: x.link, Data: x.data, Size: len(x.data)})
-		if !ok || string(s.Payload) != "hello" || s.From != netip.MustParseAddrPort(x.from) || s.To.Port() != 1883 || s.Seq != 7 || !s.ACK || s.SYN || s.Missing != 0 {
+		if !ok || string(s.Payload) != "hello" || s.From != netip.MustParseAddrPort(x.from) ||
+			s.To.Port() != 1883 || s.Seq != 7 || !s.ACK || s.SYN || s.Missing != 0 {
 			t.Errorf("%s: %+v, %v", name, s, ok)
 		}
 		for n := range x.data { // cut frames
