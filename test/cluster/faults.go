@@ -225,7 +225,8 @@ func (s *suite) withSlowDisk() []string {
 		"--trace=fsync,fdatasync", "--inject=fsync,fdatasync:delay_enter=50ms", s.o.program}
 }
 
-// slowOneDisk restarts a node with a slow disk. It must catch up with the fast ones, and stay close enough to replace one.
+// slowOneDisk restarts a node with a slow disk. It must catch up with the fast ones, and stay close enough to replace
+// one.
 func (s *suite) slowOneDisk() {
 	slow := s.minority(false)[:1]
 	s.restartAs(slow, s.withSlowDisk()...)

@@ -8,7 +8,8 @@ import (
 	"syscall"
 )
 
-// replaceNode adds the spare node and removes another one. Then it does the reverse, so that clients find their node again.
+// replaceNode adds the spare node and removes another one. Then it does the reverse, so that clients find their node
+// again.
 func (s *suite) replaceNode() {
 	n := s.nodes[1+s.rng.IntN(len(s.nodes)-1)] // the first one answers `ctl`
 	s.add(s.spare)

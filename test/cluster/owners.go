@@ -10,9 +10,9 @@ import (
 // owners checks that the connections of one client identifier have owned its session one after the other.
 //
 // An operation takes effect between its request and its acknowledgement. So a connection became the owner before its
-// CONNACK arrived, and was the owner at some time after it began its last acknowledged operation. If A's CONNACK arrived
-// before B began that operation, A was the earlier owner. The history is linearizable unless two connections are each
-// earlier than the other. This is the test of Gibbons and Korach for a register whose writes are unique.
+// CONNACK arrived, and was the owner at some time after it began its last acknowledged operation. If A's CONNACK
+// arrived before B began that operation, A was the earlier owner. The history is linearizable unless two connections
+// are each earlier than the other. This is the test of Gibbons and Korach for a register whose writes are unique.
 type owners struct {
 	mu      sync.Mutex
 	tenures []*tenure

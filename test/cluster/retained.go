@@ -26,8 +26,8 @@ func (s *suite) visit(n *node, f func(context.Context, *client.Client) error) er
 	return f(ctx, c)
 }
 
-// writeMarker publishes a retained message that is never replaced, and deletes an old one. The streams are retained, too,
-// but their next messages would hide a loss.
+// writeMarker publishes a retained message that is never replaced, and deletes an old one. The streams are retained,
+// too, but their next messages would hide a loss.
 func (s *suite) writeMarker() {
 	s.markers++
 	changes := map[string]string{markerTopic(s.markers): strconv.Itoa(s.markers), markerTopic(s.markers - keptMarkers): ""}

@@ -30,7 +30,8 @@ func (o *options) preparePrevious() (flags []string, err error) {
 	return []string{"-previous-program", program}, err
 }
 
-// buildRevision builds the broker of a revision in dir, unless it is there. It builds like `make build`, to share Go's cache.
+// buildRevision builds the broker of a revision in dir, unless it is there. It builds like `make build`, to share Go's
+// cache.
 func buildRevision(revision, dir string) (program string, err error) {
 	ctx := context.Background()
 	out, err := command(ctx, "git", "rev-parse", "--verify", "--short=12", "--end-of-options", revision+"^{commit}")

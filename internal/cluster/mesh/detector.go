@@ -91,8 +91,8 @@ func (d *detector) due(now time.Time, own *candidacy, rivals []*candidacy) bool 
 	return true
 }
 
-// prompt sends a Raft heartbeat if this node leads and its commits stand still. A follower asks to catch up, and confirms
-// what it has caught up on, only at the leader's next message. That would take up to 400 ms each time.
+// prompt sends a Raft heartbeat if this node leads and its commits stand still. A follower asks to catch up, and
+// confirms what it has caught up on, only at the leader's next message. That would take up to 400 ms each time.
 func (m *Mesh) prompt(old, v *view) {
 	if g := v.raft; g.Leader == g.ID && g.Committed < g.PIndex && g.Committed == old.raft.Committed {
 		if n := lookupRaftNode(m.server, v.logGroup); n != nil {

@@ -23,8 +23,8 @@ const (
 )
 
 // Follow calls apply for each committed block after a position, in order and without gaps. Positions begin with 1.
-// apply may keep the block. Follow outlasts faults of the network and of other nodes. It returns an error when ctx ends,
-// apply fails or the node stops, and sets truncated if the log no longer has the next block.
+// apply may keep the block. Follow outlasts faults of the network and of other nodes. It returns an error when ctx
+// ends, apply fails or the node stops, and sets truncated if the log no longer has the next block.
 func (m *Mesh) Follow(ctx context.Context, after uint64, apply func(position uint64, block []byte) error) (truncated bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -73,7 +73,8 @@ func (m *Mesh) interrupted(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// findLog returns the ID of the log, or the reason why this node cannot use it yet. In a new cluster it creates the log.
+// findLog returns the ID of the log, or the reason why this node cannot use it yet. In a new cluster it creates the
+// log.
 func (m *Mesh) findLog(ctx context.Context) (string, error) {
 	v := m.view.Load()
 	switch {

@@ -74,7 +74,8 @@ func (m *Mesh) Remove(ctx context.Context, name string) error {
 	})
 }
 
-// removable returns the ID of a member, or the reason why it must stay. Changes of membership during faults can lose data.
+// removable returns the ID of a member, or the reason why it must stay. Changes of membership during faults can lose
+// data.
 func (v *view) removable(name string) (string, error) {
 	var found, down string
 	for id, n := range v.own.Nodes {

@@ -1,5 +1,5 @@
-// Package mesh connects the nodes of a cluster. It provides one replicated log and messages from node to node. It embeds
-// a NATS server for both, and is the only package that knows NATS.
+// Package mesh connects the nodes of a cluster. It provides one replicated log and messages from node to node. It
+// embeds a NATS server for both, and is the only package that knows NATS.
 //
 // Start with [Open]. server.go configures NATS, and join.go waits for the cluster. log.go and follow.go use a JetStream
 // stream as the log. In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster.

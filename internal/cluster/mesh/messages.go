@@ -53,8 +53,8 @@ func (m *Mesh) Request(ctx context.Context, node, kind string, data []byte) ([]b
 	return answer.Data, nil
 }
 
-// Handle sets the handler of a kind, which is a word in lower case. It is called for one message at a time, and may keep
-// data. Up to 64 MiB wait for it. Beyond that, messages are dropped and requests fail.
+// Handle sets the handler of a kind, which is a word in lower case. It is called for one message at a time, and may
+// keep data. Up to 64 MiB wait for it. Beyond that, messages are dropped and requests fail.
 func (m *Mesh) Handle(kind string, handler func(data []byte) (answer []byte, err error)) error {
 	if kind == "" || strings.ContainsAny(kind, ".*> \t\r\n") {
 		return fmt.Errorf("message kind %q is not a word", kind)

@@ -15,7 +15,8 @@ const (
 	maxPace      = 500 * time.Millisecond
 	maxBacklog   = 2 * time.Second // a follower that needs longer for the entries it lacks is not current
 
-	// maxReplay is how many entries the leader keeps for a replica that is down. The replica gets older blocks with one sync.
+	// maxReplay is how many entries the leader keeps for a replica that is down. The replica gets older blocks with one
+	// sync.
 	maxReplay = 500
 )
 
@@ -84,7 +85,8 @@ func (m *Mesh) reportPace(old, v *view) {
 	}
 }
 
-// limitReplay replaces Raft's entries by a snapshot while a replica is down. NATS does that only after 8 MiB or two minutes.
+// limitReplay replaces Raft's entries by a snapshot while a replica is down. NATS does that only after 8 MiB or two
+// minutes.
 func (m *Mesh) limitReplay(v *view) error {
 	if !v.own.Leads || v.raft.WAL.Msgs < maxReplay || !slices.ContainsFunc(v.replicas, func(id string) bool { return !v.reaches(id) }) {
 		return nil

@@ -32,8 +32,8 @@ func NewSecret() string {
 	return secretPrefix + hex.EncodeToString(secret) + hex.EncodeToString(checksum(secret))
 }
 
-// TLSFromSecret returns a configuration for mutual TLS 1.3 between nodes that have the same secret. Each node derives the
-// authority's key from it and proves that it has this key. Host names and clocks do not matter.
+// TLSFromSecret returns a configuration for mutual TLS 1.3 between nodes that have the same secret. Each node derives
+// the authority's key from it and proves that it has this key. Host names and clocks do not matter.
 func TLSFromSecret(fileContent []byte) (*tls.Config, error) {
 	secret, err := parseSecret(fileContent)
 	if err != nil {
@@ -63,8 +63,8 @@ func TLSFromSecret(fileContent []byte) (*tls.Config, error) {
 	}), nil
 }
 
-// TLSFromFiles returns a configuration for mutual TLS 1.3 from three PEM files. Every valid certificate of the authority
-// counts as a node, whatever its names and usages.
+// TLSFromFiles returns a configuration for mutual TLS 1.3 from three PEM files. Every valid certificate of the
+// authority counts as a node, whatever its names and usages.
 func TLSFromFiles(cert, key, ca string) (*tls.Config, error) {
 	var texts [3][]byte
 	for i, file := range []string{cert, key, ca} {

@@ -14,8 +14,8 @@ type Network interface {
 	LogID() string
 	// Majority returns how many nodes must store a block before it is committed.
 	Majority() int
-	// Append proposes a block of up to 24 MiB for the log. It does not wait for the commit. The block may be lost,
-	// committed twice, or overtaken by a later one.
+	// Append proposes a block of up to 24 MiB for the log. It does not wait for the commit, but may wait for half a
+	// second if another node is slow. The block may be lost, committed twice, or overtaken by a later one.
 	Append(block []byte)
 	// Resend receives a value when proposed blocks were probably lost, as after a change of the leader.
 	Resend() <-chan struct{}
