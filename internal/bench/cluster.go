@@ -21,15 +21,16 @@ import (
 
 // Cluster is a number of nodes of one program.
 type Cluster struct {
-	Name  string
-	Nodes int
+	Name   string
+	Nodes  int
+	window int // QoS 1 messages in flight for each publisher
 	// command starts node i. peers has the addresses at which the nodes find each other.
 	command func(s Setup, i int, peers []string) (argv []string, err error)
 }
 
 // MyelinCluster returns nodes with TLS between them, or a single broker.
 func MyelinCluster(path string, nodes int) Cluster {
-	return Cluster{product, nodes, func(s Setup, i int, peers []string) ([]string, error) {
+	return Cluster{product, nodes, 20, func(s Setup, i int, peers []string) ([]string, error) {
 		argv, err := Myelin(path).Command(s)
 		if nodes == 1 || err != nil {
 			return argv, err
@@ -44,7 +45,7 @@ func MyelinCluster(path string, nodes int) Cluster {
 }
 
 // NATSCluster returns three NATS servers with their own MQTT. They sync before they acknowledge, like Myelin, but have
-// no TLS between them.
+// no TLS between them. Their window is smaller, because they close connections if too many messages wait.
 func NATSCluster(path string) Cluster {
 	const settings = `server_name: n%d
 listen: "127.0.0.1:-1"
@@ -52,7 +53,7 @@ jetstream {store_dir: %q, sync_interval: always}
 cluster {name: bench, listen: %q, routes: ["nats://%s"]}
 mqtt {listen: %q, stream_replicas: 3}
 `
-	return Cluster{"nats", 3, func(s Setup, i int, peers []string) ([]string, error) {
+	return Cluster{"nats", 3, 5, func(s Setup, i int, peers []string) ([]string, error) {
 		file := filepath.Join(s.Dir, "nats.conf")
 		text := fmt.Appendf(nil, settings, i, s.Dir, peers[i], strings.Join(peers, `", "nats://`), s.Addr)
 		return []string{path, "-c", file}, os.WriteFile(file, text, 0o600)

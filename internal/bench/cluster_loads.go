@@ -53,7 +53,9 @@ func (p ClusterPlan) measure(ctx context.Context, c Cluster) (cells []string, er
 		return nil, err
 	}
 	for _, plan := range []load.Plan{
-		{Publishers: 100, Window: 20, QoS: 1, Durable: true}, {Publishers: 100, Window: 20}, {Publishers: 1, Window: 1, QoS: 1, Durable: true},
+		{Publishers: 100, Window: c.window, QoS: 1, Durable: true},
+		{Publishers: 100, Window: 20},
+		{Publishers: 1, Window: 1, QoS: 1, Durable: true},
 	} {
 		plan.Load, plan.Subscribers, plan.Size, plan.Topics, plan.Topic = load.P2P, plan.Publishers, 256, 1, "bench"
 		plan.Duration, plan.WarmUp, plan.Grace = p.Measure, p.Measure/3, time.Minute

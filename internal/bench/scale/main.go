@@ -1,0 +1,41 @@
+// Command scale prints the table of docs/scale.md. It places a hundred million devices on clusters in several ways,
+// routes a sample of their messages, and applies measured costs to the result.
+package main
+
+import (
+	"fmt"
+	"math"
+	"strings"
+)
+
+func main() { fmt.Print(table()) }
+
+func table() string {
+	const devices, customers = 100_000_000, 10_000
+	whole, grouped := newFleet(devices, customers, devices), newFleet(devices, customers, 10_000)
+	columns := []outcome{simulate(whole, 1), simulate(whole, 100), simulate(grouped, 25), simulate(grouped, 100)}
+	var b strings.Builder
+	b.WriteString("| | one cell | 100 cells, whole customers | 25 cells, groups | 100 cells, groups |\n| --- | --- | --- | --- | --- |\n")
+	row := func(title string, digits int, of func(outcome) float64) {
+		b.WriteString("| " + title)
+		for _, o := range columns {
+			if math.IsInf(of(o), 1) {
+				b.WriteString(" | never")
+			} else {
+				fmt.Fprintf(&b, " | %.*f", digits, of(o))
+			}
+		}
+		b.WriteString(" |\n")
+	}
+	row("million devices in the largest cell", 1, func(o outcome) float64 { return o.devices / 1e6 })
+	row("thousand messages per second in its log", 0, func(o outcome) float64 { return o.logRate / 1e3 })
+	row("applying the log, % of one core", 0, func(o outcome) float64 { return 100 * o.logBusy })
+	row("its leader sends, Gbit/s", 1, func(o outcome) float64 { return 8 * o.leaderSends / 1e9 })
+	row("memory of a node with empty queues, GB", 0, func(o outcome) float64 { return o.memory / 1e9 })
+	row("a failed node's devices are back after, s", 0, func(o outcome) float64 { return o.reconnect })
+	row("the log pauses if they stay away, s", 1, func(o outcome) float64 { return o.pause })
+	row("traffic between all nodes, Gbit/s", 0, func(o outcome) float64 { return 8 * o.traffic / 1e9 })
+	row("messages that cross cells, %", 1, func(o outcome) float64 { return 100 * o.crossingShare })
+	row("devices that move to an added cell, %", 1, func(o outcome) float64 { return 100 * o.movingShare })
+	return b.String()
+}

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"math/rand/v2"
+	"slices"
+)
+
+// The load of one device.
+const (
+	messagesPerSecond = 1.0 / 60
+	connectsPerSecond = 1.0 / 3600
+	toOtherDevice     = 0.05 // of its messages; the others go to its customer's application
+)
+
+// Measured costs, in bytes and seconds. docs/scale.md says where they come from.
+const (
+	sessionBytes    = 1250 * 1.5 // with the garbage collector's reserve
+	connectionBytes = 5500
+	messageBytes    = 303
+	applyMessage    = 5.7e-6
+	applyConnect    = 17.5e-6
+	applyRelease    = 6.8e-6
+	handshakeTime   = 450e-6
+)
+
+// A cell. Node 0 leads.
+const (
+	nodes        = 5
+	coresPerNode = 8
+)
+
+// samples is the number of messages that are routed.
+const samples = 500_000
+
+// outcome describes a placement. Each figure is that of the worst cell, unless it is a share.
+type outcome struct {
+	devices       float64
+	memory        float64 // bytes of a node, after another has failed
+	logRate       float64 // messages per second
+	logBusy       float64 // the part of its time that the goroutine needs which applies the log
+	leaderSends   float64 // bytes per second
+	pause         float64 // seconds for which the log stands still when the clients of a node are released
+	reconnect     float64 // seconds until the clients of a failed node are back
+	crossingShare float64 // of all messages, those that go to another cell
+	movingShare   float64 // of all devices, those that move when a cell is added
+	traffic       float64 // bytes per second between all nodes
+}
+
+// simulate places the fleet, and routes a sample of its messages.
+func simulate(f *fleet, cells int) (o outcome) {
+	cellOf, afterGrowth := f.place(cells), f.place(cells+1)
+	devices, logged := make([]float64, cells), make([]float64, cells)
+	for i, g := range f.groups {
+		if devices[cellOf[i]] += float64(g.devices); afterGrowth[i] != cellOf[i] {
+			o.movingShare += float64(g.devices) / float64(f.devices())
+		}
+	}
+
+	const copiesFromLeader = 2 * (nodes - 1) // once to be stored, and once to be applied
+	r, rate := rand.New(rand.NewPCG(1, 1)), float64(f.devices())*messagesPerSecond/samples
+	publish := func(cell int) {
+		copies := copiesFromLeader
+		if r.IntN(nodes) != 0 { // the publisher's node sends it to the leader
+			copies++
+		}
+		logged[cell] += rate
+		o.traffic += float64(copies) * rate * messageBytes
+	}
+	for range samples {
+		from := f.groupOf(r.IntN(f.devices()))
+		publish(cellOf[from])
+		if r.Float64() >= toOtherDevice {
+			continue
+		}
+		if to := f.groupOf(f.anyDeviceOf(f.groups[from].customer, r)); cellOf[to] != cellOf[from] {
+			o.crossingShare += 1.0 / samples
+			publish(cellOf[to])
+		}
+	}
+
+	o.devices, o.logRate = slices.Max(devices), slices.Max(logged)
+	o.memory = o.devices*sessionBytes + o.devices/(nodes-1)*connectionBytes
+	o.logBusy = o.logRate*applyMessage + o.devices*connectsPerSecond*applyConnect
+	o.leaderSends = o.logRate * messageBytes * copiesFromLeader
+	o.pause = o.devices / nodes * applyRelease
+	o.reconnect = o.devices / nodes * max(handshakeTime/((nodes-1)*coresPerNode/2), applyConnect/max(0, 1-o.logBusy))
+	return o
+}
