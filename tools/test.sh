@@ -10,6 +10,7 @@ module=$("$go" list -m)
 # The code of these packages starts no goroutine. The daemons that the scripts of cmd/myelin start have the race detector.
 without_race='
 	. cmd/myelin packet topic
+	internal/bench/scale
 	internal/atomicfile internal/config internal/fault internal/histogram internal/ids internal/inspect internal/loglimit
 	internal/monitor/series internal/monitor/slo internal/mosquitto internal/qos internal/quota internal/readable internal/route
 	internal/scram internal/session internal/show internal/traffic internal/transport/ws internal/trends internal/watch

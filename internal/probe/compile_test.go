@@ -103,7 +103,7 @@ func TestQuotedValues(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := Read("p.yaml", []byte("target: mqtt://localhost\nqos: 'one'\n"), Options{}); err == nil ||
-		!strings.Contains(err.Error(), "p.yaml:2: qos: wants a number") {
+		!strings.Contains(err.Error(), "p.yaml:2: qos: expected a number") {
 		t.Error(err)
 	}
 	if _, err := Read("p.yaml", []byte("target: mqtt://localhost # K\xFCche\n"), Options{}); err == nil ||

@@ -15,9 +15,9 @@ func (rejectsAll) Send(context.Context, []Message) error { return Permanent(erro
 
 func TestUndelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		late := &letters{down: true}
+		late := &summaryNotifier{down: true}
 		w := newWorld(t, t.TempDir(), Plan{Rules: []*Rule{down("good", "late", "never")}, Probes: houses(), Notifiers: map[string]Route{
-			"good": {Way: &letters{}}, "late": {Way: late}, "never": {Way: rejectsAll{}, Grouping: Grouping{By: []string{"house"}}},
+			"good": {Way: &summaryNotifier{}}, "late": {Way: late}, "never": {Way: rejectsAll{}, Grouping: Grouping{By: []string{"house"}}},
 		}})
 		defer w.stop()
 		after := func(d time.Duration, want ...string) {
