@@ -56,10 +56,10 @@ lint: ## gofmt, vet for three systems and each build tag, staticcheck, unreachab
 	tools/lint.sh
 
 CONFORMANCE = MYELIN_BIN=$(CURDIR)/bin/myelin $(GO) test -tags conformance -count=1 -timeout 30m ./test/conformance
-CONFORMANCE_RUNS = conformance-default conformance-goroutine conformance-websocket conformance-memory conformance-cluster
-.PHONY: $(CONFORMANCE_RUNS)
+CONFORMANCE_RUNS = conformance-default conformance-goroutine conformance-websocket conformance-memory
+.PHONY: $(CONFORMANCE_RUNS) conformance-cluster
 
-conformance: build ## one case for each normative statement, against the real program: both drivers, WebSocket, no disk, a cluster
+conformance: build ## one case for each normative statement, against the real program: both drivers, WebSocket, and without a disk
 	@$(MAKE) --no-print-directory -j1 $(CONFORMANCE_RUNS) # side by side they miss time limits
 conformance-default:
 	$(CONFORMANCE)
@@ -69,8 +69,9 @@ conformance-websocket:
 	$(CONFORMANCE) -ws
 conformance-memory:
 	$(CONFORMANCE) -serve "--durability memory"
-conformance-cluster:
-	$(CONFORMANCE) -nodes 3
+
+conformance-cluster: build ## the same cases across three nodes; some have time limits that need an idle machine
+	$(CONFORMANCE) -nodes 3 -parallel 16
 
 interop-deps: ## install third-party clients, for make interop
 	test/interop/deps.sh

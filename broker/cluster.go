@@ -92,10 +92,29 @@ func (b *Broker) forgetSession(s *session) {
 	b.forgetSubscriptions(s)
 }
 
-// awaitsSubscription reports whether a PUBLISH or PINGREQ has to wait for an earlier SUBSCRIBE. Clients send a request
+// awaitsSubscription reports whether a PUBLISH has to wait for an earlier SUBSCRIBE. Clients send a request
 // without waiting for the SUBACK, and would miss the response.
 func (c *conn) awaitsSubscription() bool {
 	return c.b.cluster != nil && c.calls != nil && c.calls.subscribes > 0
+}
+
+// answerPingInOrder sends a PINGRESP when the client's earlier packets have taken effect. Clients use it to learn that,
+// for example after a retained message with QoS 0. The ping of an idle client does not use the log.
+func (c *conn) answerPingInOrder(t *worker) error {
+	published := c.flags&flagPublishStored != 0
+	c.flags &^= flagPublishStored
+	if !published && (c.calls == nil || len(c.calls.pending) == 0) {
+		t.sendPingresp()
+		return nil
+	}
+	begin := func(tok uint64) bool { return !published || c.s.inCluster().Flush(c, tok) }
+	return c.callStore(t, begin, func(t *worker, _ error) error {
+		err := c.onCommitted(t)
+		if err == nil {
+			t.sendPingresp()
+		}
+		return err
+	})
 }
 
 // distributeInCluster is distribute for a node of a cluster. A message that goes through the store comes back to

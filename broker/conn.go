@@ -73,6 +73,7 @@ const (
 	flagAwaitsMemory                           // paused until there is memory for a large packet
 	flagDiscarding                             // a PUBLISH that is too large is being skipped
 	flagTapped                                 // the packet that waits was reported to the taps
+	flagPublishStored                          // a message has gone to the store since the last PINGREQ
 )
 
 // closeError ends a connection on the broker's decision. Everything that the client has to be told has been sent.
@@ -291,13 +292,16 @@ func (c *conn) onPingreq(t *worker, b []byte, hdr int) error {
 	if len(b) != hdr {
 		return c.fail(t, packet.MalformedPacket, "PINGREQ with a body")
 	}
-	if c.awaitsSubscription() {
-		c.flags |= flagInputPaused
-		return errRetryPacket
+	if c.b.cluster != nil {
+		return c.answerPingInOrder(t)
 	}
+	t.sendPingresp()
+	return nil
+}
+
+func (t *worker) sendPingresp() {
 	t.answers = append(t.answers, byte(packet.PINGRESP)<<4, 0) // [MQTT-3.12.4-1]
 	t.counts.out[packet.PINGRESP]++
-	return nil
 }
 
 // failMalformed ends the connection because of a packet that cannot be parsed, with the reason code that the error

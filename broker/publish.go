@@ -166,6 +166,9 @@ func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*sessi
 		}
 	}
 	out, err := t.distribute(&m)
+	if out == pending {
+		c.flags |= flagPublishStored
+	}
 	switch {
 	case err != nil:
 		if s := t.b.sessionToBlame(c.s, err); s != c.s {

@@ -171,6 +171,18 @@ func TestAPublishWaitsForTheSubscribeBeforeIt(t *testing.T) {
 	c.expect("echo")
 }
 
+func TestAPingWaitsForThePublishBeforeIt(t *testing.T) {
+	link := simulated.New("log").Join("a")
+	a := startNode(t, link, t.TempDir(), "auto")
+	c := connect(t, a.Broker, "c")
+	link.Lag(100 * time.Millisecond)
+	c.publish(0, true, "kept")
+	check(t, c.Ping(t.Context()))
+	if a.engine.RetainedMessage("t") == nil {
+		t.Error("the PINGRESP has come before the message was retained")
+	}
+}
+
 func TestSharedSubscriptionsAndWills(t *testing.T) {
 	a, b := twoNodes(t)
 	will := &packet.Will{Message: packet.Message{Topic: "t/will", QoS: 1, Payload: []byte("gone")}}

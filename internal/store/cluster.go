@@ -55,6 +55,8 @@ type ClusterSession interface {
 	Session
 	// RecordUnacknowledged stores the packet identifier of a QoS 1 message for the next connection.
 	RecordUnacknowledged(lsn uint64, id uint16)
+	// Flush completes when the calls before it have taken effect.
+	Flush(c Completer, tok uint64) (done bool)
 	// DropWill removes the will.
 	DropWill()
 	// Abandon is Detach for a connection that has ended before its CONNACK.

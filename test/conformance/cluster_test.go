@@ -54,23 +54,6 @@ func nextAddress() string {
 	return target.nodes[int(target.turn.Add(1))%len(target.nodes)].tcp
 }
 
-// pubackAndPingresp expects both. The standard gives them no order, and in a cluster the PUBACK waits for other nodes.
-func (c *client) pubackAndPingresp(id uint16) {
-	c.e.Helper()
-	for acked, ponged := false, false; !acked || !ponged; {
-		switch p := c.next(); {
-		case p.typ == tPUBLISH:
-			c.inbox = append(c.inbox, p)
-		case p.typ == tPUBACK && p.id == id && !acked:
-			acked = true
-		case p.typ == tPINGRESP && !ponged && (acked || target.nodes != nil):
-			ponged = true
-		default:
-			c.e.Fatalf("%s: got %s, want PUBACK %d and PINGRESP", c.id, p, id)
-		}
-	}
-}
-
 // receiveMixed expects messages whose QoS alternates. A single broker keeps them all in order. A cluster keeps those
 // with the same QoS in order, which is what [MQTT-4.6.0-5] demands.
 func (c *client) receiveMixed(payloads ...string) {

@@ -409,7 +409,8 @@ func pipelined(e *env) {
 		message{topic: topic, payload: "one", qos: 1, id: 2}.bytes(e.v), pingreq(), message{topic: topic, payload: "two"}.bytes(e.v))
 	c.welcome()
 	c.ackFor(tSUBACK, 1)
-	c.pubackAndPingresp(2)
+	c.ackFor(tPUBACK, 2)
+	c.expect(tPINGRESP)
 	c.receiveMixed("one", "two")
 }
 
@@ -424,7 +425,8 @@ func splitEverywhere(e *env) {
 	}
 	c.welcome()
 	c.ackFor(tSUBACK, 1)
-	c.pubackAndPingresp(2)
+	c.ackFor(tPUBACK, 2)
+	c.expect(tPINGRESP)
 	c.receive(strings.Repeat("p", 200))
 }
 

@@ -276,7 +276,7 @@ func retainHundredThousand(e *env) {
 			}
 			c.send(burst)
 		}
-		c.publish(message{topic: e.topic("last"), qos: 1})
+		c.alive()
 	}
 	all(strings.Repeat("x", 80))
 	defer all("")

@@ -133,7 +133,8 @@ func wsSeveralInOne(e *env) {
 	c.welcome()
 	c.ackFor(tSUBACK, 1)
 	c.expect(tPINGRESP)
-	c.pubackAndPingresp(2)
+	c.ackFor(tPUBACK, 2)
+	c.expect(tPINGRESP)
 	c.receive(strings.Repeat("m", 70000))
 }
 

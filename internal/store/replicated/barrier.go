@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -11,10 +12,10 @@ import (
 )
 
 const (
-	// barrierTime is how long a SUBACK waits for another node.
-	barrierTime = 400 * time.Millisecond
+	// barrierTime is how long a SUBACK waits for a node that is alive, but behind.
+	barrierTime = 3 * time.Second
 	// disregardFor is for how many milliseconds no SUBACK waits for a node that was too slow.
-	disregardFor = 3000
+	disregardFor = 30_000
 )
 
 var errBehind = errors.New("the node has not reached that position")
@@ -56,7 +57,8 @@ func (e *Engine) runBarrier() {
 				continue
 			}
 			asking.Go(func() {
-				if e.awaitNode(node, position) != nil {
+				if tooSlow := e.awaitNode(node, position); tooSlow {
+					e.o.Logger.Warn("a node is behind, so new subscriptions may miss its first QoS 0 messages", "node", node)
 					failedAt.Store(node, e.now())
 				}
 			})
@@ -68,12 +70,27 @@ func (e *Engine) runBarrier() {
 	}
 }
 
-// awaitNode waits until another node has applied the log up to a position.
-func (e *Engine) awaitNode(node string, position uint64) error {
+// awaitNode waits until another node has applied the log up to a position, or cannot be reached.
+func (e *Engine) awaitNode(node string, position uint64) (tooSlow bool) {
+	began := time.Now()
 	ctx, cancel := context.WithTimeout(e.life, barrierTime)
+	var asking sync.WaitGroup
+	defer asking.Wait()
 	defer cancel()
-	_, err := e.net.Request(ctx, node, "barrier", binary.AppendUvarint(nil, position))
-	return err
+	asking.Go(func() {
+		defer cancel()
+		_, _ = e.net.Request(ctx, node, "barrier", binary.AppendUvarint(nil, position)) // an older version has no handler
+	})
+	for {
+		select {
+		case <-ctx.Done():
+			return time.Since(began) >= barrierTime
+		case <-time.After(tick):
+			if !slices.Contains(e.net.Peers(), node) {
+				return false
+			}
+		}
+	}
 }
 
 func (e *Engine) serveBarrier(request []byte) ([]byte, error) {

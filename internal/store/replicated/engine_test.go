@@ -296,13 +296,13 @@ func TestAClientThatHasHungUpGetsOnlyAFreeSession(t *testing.T) {
 
 func TestASubscriptionWaitsForTheOtherNodes(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
-		a.link.Lag(100 * time.Millisecond)
+		a.link.Lag(300 * time.Millisecond)
 		b.subscriber("s")
 		a.NewForwarder().Forward(publishOf(packet.Message{Topic: "t"}), "")
 		if synctest.Wait(); len(b.arrived) != 1 {
 			t.Error("a message that was published after the SUBACK has not arrived")
 		}
-		a.link.Lag(2 * time.Second)
+		a.link.Lag(barrierTime + time.Second)
 		began := time.Now()
 		b.subscriber("waits in vain")
 		b.subscriber("does not wait")

@@ -128,6 +128,9 @@ func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, do
 	return nil, h.Detach(0, false, c, tok)
 }
 
+// Flush writes a record that changes nothing.
+func (h *handle) Flush(c store.Completer, tok uint64) (done bool) { return h.Unsubscribe(nil, c, tok) }
+
 func (h *handle) DropWill() { h.propose(record{kind: kindDropWill}, nil, 0) }
 
 // Abandon ends a new session, because its client was never told about it.
