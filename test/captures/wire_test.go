@@ -25,7 +25,7 @@ import (
 func record(t *testing.T, server string, open func(address string) (net.Conn, error)) (r *recorder.Recorder, want []recorder.Seen) {
 	t.Helper()
 	r = recorder.Start(t, server)
-	for _, v := range versions {
+	for i, v := range versions {
 		conn, err := open(r.Addr)
 		if err != nil {
 			t.Fatal(err)
@@ -35,8 +35,8 @@ func record(t *testing.T, server string, open func(address string) (net.Conn, er
 			t.Fatal(err)
 		}
 		want = append(want, seen...)
+		r.Await(t, i+1) // so that the connections also end in order
 	}
-	r.Await(t, len(versions))
 	return r, want
 }
 
