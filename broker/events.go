@@ -44,8 +44,8 @@ type Events struct {
 	Started func()
 	// Connected is called after a successful CONNACK. resumed means that there was a session.
 	Connected func(c *Client, resumed bool)
-	// Disconnected is called when the connection of such a client has ended. code is that of the DISCONNECT, whoever
-	// sent it, and err says more.
+	// Disconnected is called when the connection of such a client has ended. code is that of the DISCONNECT, whichever
+	// side sent it, and err says more.
 	Disconnected func(c *Client, code packet.Reason, err error)
 	// Refused is called for a connection that ends without a successful CONNACK.
 	Refused func(address string, code packet.Reason, err error)

@@ -3,7 +3,7 @@ package broker
 import "hash/maphash"
 
 // filterIndex finds a filter among the many subscriptions of one session. It is an open-addressing hash table with 4
-// bytes per entry. The hash has a random seed, so that nobody can choose filters that collide.
+// bytes per entry. The hash has a random seed, so that a client cannot choose filters that collide.
 type filterIndex struct {
 	seed  maphash.Seed
 	slots []uint32 // index in the subscriptions plus 1; 0 is empty; the length is a power of two

@@ -11,7 +11,7 @@ import (
 )
 
 // reconnectLimiter remembers which clients have connected recently, to find those that reconnect all the time. It
-// distinguishes users with the same client identifier, so that nobody can be slowed down by others.
+// distinguishes users with the same client identifier, so that one user cannot slow down another.
 type reconnectLimiter struct {
 	mu          sync.Mutex
 	histories   map[clientKey]*connectHistory

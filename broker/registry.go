@@ -49,7 +49,7 @@ func (r *registry) shard(id string) *shard {
 }
 
 // userTag returns a hash that stands for a user name, because sessions have no room for the name. Its seed is random,
-// so that nobody can search for a name with another user's tag. The tags of users are odd.
+// so that a client cannot search for a name with another user's tag. The tags of users are odd.
 func (b *Broker) userTag(name string) uint32 {
 	if name == "" {
 		return noUser

@@ -11,8 +11,8 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// TestMemberUnsubscribesAndEnds lets a member unsubscribe and end with a message in flight. If nobody else can get the
-// message, it is counted.
+// TestMemberUnsubscribesAndEnds lets a member unsubscribe and end with a message in flight. If no other member can get
+// the message, it is counted.
 func TestMemberUnsubscribesAndEnds(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {

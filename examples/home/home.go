@@ -54,7 +54,7 @@ func (h *home) open(ctx context.Context) error {
 func (h *home) close() {
 	for _, d := range h.devices {
 		<-d.done
-		d.line.mend() // whoever waits for it ends
+		d.line.mend() // ends the calls that wait for the line
 	}
 	_ = h.controller.c.Close()
 }

@@ -3,5 +3,5 @@
 // Receiver recognises QoS 2 duplicates, and enforces its own Receive Maximum.
 //
 // The package has no clock, lock, goroutine or I/O. Callers protect a Sender with their own lock. A Receiver belongs to
-// whoever reads the connection. Start with Sender.Send and Sender.Next in sender.go.
+// the goroutine that reads the connection. Start with Sender.Send and Sender.Next in sender.go.
 package qos

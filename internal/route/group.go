@@ -19,7 +19,7 @@ const (
 
 // Results of a rank function for members that are not connected. For others it returns how busy they are, from 0.
 const (
-	Offline = -1 // chosen only if nobody is online
+	Offline = -1 // chosen only if no member is online
 	Never   = -2 // the session has ended: never chosen
 )
 
@@ -105,7 +105,7 @@ func scan[T comparable](l []Sub[T], i, window int, rank func(T) int) (Sub[T], bo
 }
 
 // sticky returns the member for a key. If that one is not online, it tries others, so that its keys spread over all
-// members and return to it later. If nobody is online, the first choice gets the message.
+// members and return to it later. If no member is online, the first choice gets the message.
 func sticky[T comparable](l []Sub[T], key uint64, rank func(T) int) (Sub[T], bool) {
 	own := -1
 	for try := range uint64(stickyTries) {

@@ -208,7 +208,7 @@ func (ln *Listener) open(rawURL string) error {
 	switch u.Scheme {
 	case "unix":
 		if ln.unix = true; ln.o.Open != nil {
-			break // whoever opened the socket removes the file
+			break // the process that opened the socket removes the file
 		}
 		return ln.openUnix(u.Host + u.Path)
 	case "ws", "wss":

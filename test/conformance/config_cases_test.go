@@ -203,7 +203,7 @@ func configQueueQoS0(e *env) {
 }
 
 // configOutboundBytes: for a client that does not read, QoS 0 messages are dropped, whole ones: what it reads in the
-// end is well formed and in order, and nobody waits for it.
+// end is well formed and in order, and no other client waits for it.
 func configOutboundBytes(e *env) {
 	p := e.own("--limits-max-outbound-bytes", "64KiB")
 	pub, lazy, good := p.in(e, connect{}), p.in(e, connect{}), p.in(e, connect{})

@@ -105,7 +105,7 @@ func (v *view) wantedReplicas() int {
 	return minNodes
 }
 
-// maintain saves the roster, and does the periodic work of the two leaders.
+// maintain saves the roster, and does the periodic work of the leaders of both Raft groups.
 func (m *Mesh) maintain() {
 	for m.pause(m.ctx, maintainInterval) == nil {
 		if err := m.roster.save(); err != nil {

@@ -35,7 +35,7 @@ type beat struct {
 	Meta     *candidacy      `json:"meta,omitempty"`
 	Log      *candidacy      `json:"log,omitempty"`
 
-	// Nodes of the first version do not send these.
+	// Older nodes do not send these.
 	LogID   string            `json:"log_id,omitempty"`
 	Removed map[string]string `json:"removed,omitempty"` // names by ID
 	Index   uint64            `json:"index,omitempty"`   // of the last Raft entry
