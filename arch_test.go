@@ -42,46 +42,48 @@ var layers = []struct {
 	{"internal/session", []string{"packet", "internal/qos"}},
 	{"internal/store", []string{"packet", "internal/histogram", "internal/route", "internal/qos", "internal/session"}},
 	{"internal/store/mem", []string{"packet", "internal/qos", "internal/session", "internal/store"}},
-	{"internal/store/disk", []string{"packet", "topic", "internal/clock", "internal/control", "internal/histogram", "internal/ids", "internal/session", "internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs", "github.com/cockroachdb/pebble/v2/vfs/atomicfs", "github.com/cockroachdb/pebble/v2/sstable", "github.com/cockroachdb/pebble/v2/sstable/block", "github.com/cockroachdb/pebble/v2/sstable/colblk", "github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider", "golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}},
+	{"internal/store/disk", []string{"packet", "topic", "internal/control", "internal/histogram", "internal/ids", "internal/session", "internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs", "github.com/cockroachdb/pebble/v2/vfs/atomicfs", "github.com/cockroachdb/pebble/v2/sstable", "github.com/cockroachdb/pebble/v2/sstable/block", "github.com/cockroachdb/pebble/v2/sstable/colblk", "github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider", "golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}},
 	{"internal/store/replicated", []string{"packet", "topic", "internal/route", "internal/session", "internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs"}},
 	{"internal/store/storetest", []string{"packet", "topic", "internal/route", "internal/store"}},
-	{"internal/transport", []string{"internal/clock", "internal/quota", "internal/transport/ws", "golang.org/x/sys/unix"}},
+	{"internal/transport", []string{"internal/quota", "internal/transport/ws", "golang.org/x/sys/unix"}},
 	{"internal/transport/ws", nil},
 
-	{"broker", []string{"packet", "topic", "internal/clock", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport"}},
+	{"broker", []string{"packet", "topic", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport"}},
 
-	{"internal/cluster", []string{"internal/cluster/standby", "broker", "internal/atomicfile", "internal/clock", "internal/store", "internal/store/disk", "internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs"}},
+	{"internal/cluster", []string{"internal/cluster/standby", "broker", "internal/store", "internal/store/disk", "internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs"}},
 	{"internal/leaf", []string{"broker", "packet", "topic", "internal/dial", "internal/store"}},
-	{"internal/cluster/standby", []string{"internal/atomicfile", "internal/store/disk"}},
-	{"internal/cluster/mesh", []string{"internal/atomicfile", "internal/readable", "github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
+	{"internal/cluster/standby", []string{"internal/store/disk"}},
+	{"internal/cluster/mesh", []string{"github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
 
 	{"internal/scram", nil},
 	{"internal/follow", nil},
+	{"internal/background", nil},
+	{"internal/phrase", nil},
 	{"internal/fault", nil},
 	{"internal/atomicfile", nil},
-	{"internal/yamlfile", []string{"internal/fault", "internal/readable", "go.yaml.in/yaml/v3"}},
+	{"internal/yamlfile", []string{"go.yaml.in/yaml/v3"}},
 	{"internal/readable", nil},
-	{"internal/auth", []string{"internal/atomicfile", "packet", "broker", "internal/acl", "internal/clock", "internal/fault", "internal/follow", "internal/readable", "internal/scram", "github.com/go-jose/go-jose/v4", "golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"}},
+	{"internal/auth", []string{"packet", "broker", "internal/acl", "internal/follow", "internal/scram", "github.com/go-jose/go-jose/v4", "golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"}},
 
 	{"internal/dial", []string{"internal/transport/ws", "golang.org/x/net/proxy", "github.com/youmark/pkcs8", "software.sslmate.com/src/go-pkcs12"}},
-	{"client", []string{"packet", "topic", "internal/clock", "internal/qos", "internal/dial", "internal/scram"}},
+	{"client", []string{"packet", "topic", "internal/qos", "internal/dial", "internal/scram"}},
 
-	{"encryption", []string{"client", "topic", "internal/atomicfile", "golang.org/x/crypto/chacha20poly1305"}},
+	{"encryption", []string{"client", "topic", "golang.org/x/crypto/chacha20poly1305"}},
 
 	{"internal/control", nil},
 	{"web", nil},
 	{"internal/otlp", nil},
 	{"internal/tap", []string{"broker", "internal/otlp", "internal/show", "internal/wire", "internal/wire/dissect", "packet", "topic"}},
 	{"internal/trends", []string{"broker", "go.etcd.io/bbolt"}},
-	{"internal/api", []string{"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect", "internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "internal/clock", "internal/atomicfile", "packet", "topic", "broker", "internal/control", "internal/store/disk", "internal/probe", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series"}},
-	{"internal/certs", []string{"internal/clock", "internal/fault", "internal/readable", "golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
-	{"internal/metrics", []string{"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth", "internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/fault", "internal/probe", "github.com/prometheus/client_golang/prometheus", "github.com/prometheus/client_golang/prometheus/collectors", "github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go"}},
-	{"internal/config", []string{"internal/certs", "internal/fault", "internal/readable", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
+	{"internal/api", []string{"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect", "internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "packet", "topic", "broker", "internal/control", "internal/store/disk", "internal/probe", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series"}},
+	{"internal/certs", []string{"golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
+	{"internal/metrics", []string{"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth", "internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/probe", "github.com/prometheus/client_golang/prometheus", "github.com/prometheus/client_golang/prometheus/collectors", "github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go"}},
+	{"internal/config", []string{"internal/certs", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
 	{"internal/systemd", []string{"golang.org/x/sys/unix"}},
-	{"internal/mosquitto", []string{"internal/readable", "internal/config", "go.yaml.in/yaml/v3"}},
+	{"internal/mosquitto", []string{"internal/config", "go.yaml.in/yaml/v3"}},
 	{"internal/mosquittodb", []string{"packet", "topic", "internal/store/disk"}},
-	{"internal/acl", []string{"packet", "topic", "broker", "internal/fault", "internal/readable", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm"}},
-	{"internal/daemon", []string{"internal/cluster/standby", "internal/clock", "internal/leaf", "internal/dial", "internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/fault", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/readable", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
+	{"internal/acl", []string{"packet", "topic", "broker", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm"}},
+	{"internal/daemon", []string{"internal/cluster/standby", "internal/leaf", "internal/dial", "internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
 	{"internal/cli", []string{ // one a line, as everybody adds to it
 		"client",
 		"encryption",
@@ -89,14 +91,12 @@ var layers = []struct {
 		"internal/api",
 		"internal/auth",
 		"internal/check",
-		"internal/clock",
 		"internal/cluster/mesh",
 		"internal/compare",
 		"internal/config",
 		"internal/control",
 		"internal/daemon",
 		"internal/dial",
-		"internal/fault",
 		"internal/inspect",
 		"internal/jq",
 		"internal/load",
@@ -109,7 +109,6 @@ var layers = []struct {
 		"internal/mosquittotools",
 		"internal/probe",
 		"internal/raw",
-		"internal/readable",
 		"internal/show",
 		"internal/store/disk",
 		"internal/watch",
@@ -135,18 +134,18 @@ var layers = []struct {
 	{"internal/wire/live", []string{"internal/wire/capture", "golang.org/x/sys/unix"}},
 	{"internal/inspect", []string{"internal/wire/dissect", "packet", "internal/probe", "internal/show", "internal/wire", "internal/wire/capture"}},
 	{"internal/show", []string{"packet", "client"}},
-	{"internal/mosquittotools", []string{"client", "packet", "topic", "internal/auth", "internal/dial", "internal/readable", "internal/show", "golang.org/x/term"}},
+	{"internal/mosquittotools", []string{"client", "packet", "topic", "internal/auth", "internal/dial", "internal/show", "golang.org/x/term"}},
 	{"internal/jq", []string{"internal/show", "github.com/itchyny/gojq"}},
 	{"internal/watch", []string{"internal/show"}},
-	{"internal/load", []string{"internal/clock", "packet", "topic", "client", "internal/fault", "internal/yamlfile", "github.com/HdrHistogram/hdrhistogram-go", "go.yaml.in/yaml/v3"}},
+	{"internal/load", []string{"packet", "topic", "client", "internal/yamlfile", "github.com/HdrHistogram/hdrhistogram-go", "go.yaml.in/yaml/v3"}},
 	{"internal/raw", []string{"packet", "internal/dial"}},
-	{"internal/check", []string{"internal/clock", "packet", "internal/dial", "internal/raw"}},
-	{"internal/compare", []string{"internal/clock", "packet", "broker", "client", "internal/dial", "internal/fault", "internal/raw", "golang.org/x/sys/unix"}},
-	{"internal/probe", []string{"encryption", "packet", "topic", "internal/fault", "internal/readable", "internal/yamlfile", "internal/dial", "internal/raw", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/file", "github.com/expr-lang/expr/vm"}},
-	{"internal/monitor", []string{"internal/atomicfile", "client", "internal/clock", "internal/config", "internal/dial", "internal/fault", "internal/yamlfile", "internal/histogram", "internal/monitor/remote", "internal/monitor/alert", "internal/monitor/slo", "internal/probe", "internal/monitor/series", "github.com/robfig/cron/v3", "go.yaml.in/yaml/v3"}},
+	{"internal/check", []string{"packet", "internal/dial", "internal/raw"}},
+	{"internal/compare", []string{"packet", "broker", "client", "internal/dial", "internal/raw", "golang.org/x/sys/unix"}},
+	{"internal/probe", []string{"encryption", "packet", "topic", "internal/yamlfile", "internal/dial", "internal/raw", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/file", "github.com/expr-lang/expr/vm"}},
+	{"internal/monitor", []string{"client", "internal/config", "internal/dial", "internal/yamlfile", "internal/histogram", "internal/monitor/remote", "internal/monitor/alert", "internal/monitor/slo", "internal/probe", "internal/monitor/series", "github.com/robfig/cron/v3", "go.yaml.in/yaml/v3"}},
 	{"internal/monitor/slo", nil},
 	{"internal/monitor/remote", []string{"client", "packet", "topic", "internal/probe", "internal/monitor/alert"}},
-	{"internal/monitor/alert", []string{"internal/atomicfile", "client", "packet", "topic", "internal/fault", "internal/probe", "internal/monitor/series", "internal/monitor/slo", "go.yaml.in/yaml/v3"}},
+	{"internal/monitor/alert", []string{"client", "packet", "topic", "internal/probe", "internal/monitor/series", "internal/monitor/slo", "go.yaml.in/yaml/v3"}},
 	{"internal/monitor/series", []string{"internal/probe", "go.etcd.io/bbolt", "go.etcd.io/bbolt/errors", "github.com/klauspost/compress/zstd"}},
 	{"cmd/myelin", []string{"internal/cli"}},
 
@@ -155,12 +154,18 @@ var layers = []struct {
 	{"examples", public},
 }
 
+// basics are small packages that layers does not repeat. Every package may import them, except that a pure package
+// imports only pure ones, and test and examples import none.
+var basics = []string{
+	"internal/atomicfile", "internal/background", "internal/clock", "internal/fault", "internal/phrase", "internal/readable",
+}
+
 // public are the packages that other modules can import.
 var public = []string{"packet", "topic", "broker", "client", "encryption"}
 
 // pure packages have no clock, no goroutine and no I/O.
 var pure = []string{
-	"packet", "topic", "internal/ids", "internal/qos", "internal/quota", "internal/route",
+	"packet", "topic", "internal/ids", "internal/phrase", "internal/qos", "internal/quota", "internal/route",
 	"internal/session", "internal/traffic", "internal/wire/dissect", "internal/wire/hextext",
 }
 
@@ -204,7 +209,7 @@ func TestImportLayers(t *testing.T) {
 		}
 		for _, f := range files.code {
 			for _, imported := range f.imports(t) {
-				if !allowed(imported, may) {
+				if !allowed(imported, may) && !allowedBasic(folder, strings.TrimPrefix(imported, module+"/")) {
 					t.Errorf("%s imports %s, which its layer may not", f.name, imported)
 				}
 			}
@@ -219,6 +224,13 @@ func layer(folder string) (may []string, known bool) {
 		}
 	}
 	return may, known
+}
+
+func allowedBasic(folder, imported string) bool {
+	if top, _, _ := strings.Cut(folder, "/"); top == "test" || top == "examples" {
+		return false
+	}
+	return slices.Contains(basics, imported) && (slices.Contains(pure, imported) || !slices.Contains(pure, folder))
 }
 
 func allowed(imported string, may []string) bool {

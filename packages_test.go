@@ -82,6 +82,8 @@ var purposes = []struct{ folder, purpose string }{
 	{"internal/watch", "live table of topics"},
 
 	{"internal/clock", "elapsed time"},
+	{"internal/background", "starts and stops goroutines"},
+	{"internal/phrase", "numbers and text in messages"},
 	{"internal/atomicfile", "replaces a file as a whole"},
 	{"internal/fault", "errors in files and settings that people write"},
 	{"internal/yamlfile", "reads YAML files by struct tags"},
@@ -142,6 +144,9 @@ func packageTable(t *testing.T) string {
 		purpose := p.purpose
 		if slices.Contains(public, p.folder) {
 			purpose += ", *public*"
+		}
+		if slices.Contains(basics, p.folder) {
+			purpose += ", *basic*"
 		}
 		if slices.Contains(pure, p.folder) {
 			purpose += ", *pure*"

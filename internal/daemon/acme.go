@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/certs"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
@@ -47,7 +49,7 @@ func (d *daemon) runIssuer() (stop func(), err error) {
 		return func() {}, nil
 	}
 	if d.started.ACME.HTTP == "" {
-		return background(d.issuer.Run), nil
+		return background.Start(context.Background(), d.issuer.Run), nil
 	}
 	ln, err := net.Listen("tcp", d.started.ACME.HTTP)
 	if err != nil {
@@ -55,5 +57,5 @@ func (d *daemon) runIssuer() (stop func(), err error) {
 	}
 	server := &http.Server{ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 << 10}
 	server.Handler = d.issuer.Challenges()
-	return background(d.issuer.Run, d.httpTask("acme.http", server, ln)), nil
+	return background.Start(context.Background(), d.issuer.Run, d.httpTask("acme.http", server, ln)), nil
 }

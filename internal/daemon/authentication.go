@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/auth"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 )
@@ -148,5 +149,5 @@ func authFault(what, hint string) error { return fault.WithHint(errors.New(what)
 
 // watchAuthentication reads the files of the authenticator again when they change.
 func (d *daemon) watchAuthentication() (stop func(), err error) {
-	return background(func(ctx context.Context) { d.authenticator.Watch(ctx, d.broker.RevalidateClients) }), nil
+	return background.Start(context.Background(), func(ctx context.Context) { d.authenticator.Watch(ctx, d.broker.RevalidateClients) }), nil
 }

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/certs"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
@@ -189,5 +190,5 @@ func (d *daemon) watchCerts() (stop func(), err error) {
 	if d.web != nil {
 		watch = append(watch, d.web.Watch)
 	}
-	return background(watch...), nil
+	return background.Start(context.Background(), watch...), nil
 }

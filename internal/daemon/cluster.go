@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/cluster"
 	"github.com/myelin-mqtt/myelin/internal/cluster/mesh"
 	"github.com/myelin-mqtt/myelin/internal/config"
@@ -65,7 +66,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	if err != nil {
 		return nil, errors.Join(ListenHint(err, "--cluster-listen"), data.Close())
 	}
-	stopWatching := background(func(ctx context.Context) {
+	stopWatching := background.Start(context.Background(), func(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 		case err := <-m.Failed():
@@ -87,7 +88,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	}
 	d.broker = d.node.Broker
 	d.log.Info("joined the cluster", "node", m.Name(), "nodes", len(m.Members()))
-	stopNode := background(d.node.Monitor.Watch, func(ctx context.Context) {
+	stopNode := background.Start(context.Background(), d.node.Monitor.Watch, func(ctx context.Context) {
 		if err := d.node.Watch(ctx); err != nil {
 			d.fail(err)
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
@@ -78,7 +79,7 @@ func keepTidy(env []string) (stop func()) {
 	if fixedGC(env) {
 		return func() {}
 	}
-	return background(func(ctx context.Context) {
+	return background.Start(context.Background(), func(ctx context.Context) {
 		h := heapWatch{samples: heapSamples()}
 		for range clock.Ticks(ctx.Done(), tidyEvery) {
 			if h.surplus(h.read()) {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/fault"
@@ -105,7 +106,7 @@ func (d *daemon) openLeaf(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(ctx) // the line ends as soon as the shutdown begins
-	wait := background(func(context.Context) { d.leaf.Run(ctx) })
+	wait := background.Start(context.Background(), func(context.Context) { d.leaf.Run(ctx) })
 	return func() {
 		cancel()
 		wait()

@@ -3,12 +3,13 @@ package daemon
 import (
 	"errors"
 	"fmt"
-	"github.com/myelin-mqtt/myelin/internal/fault"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
+
+	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
 // logFile writes the log to a file. It is safe for concurrent use.

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -98,7 +99,7 @@ func (x *monitoring) open(c *monitor.Config) (*monitor.Service, error) {
 
 // onUpdate calls apply with each configuration that replace gets.
 func (x *monitoring) onUpdate(apply func(*monitor.Config)) (stop func()) {
-	return background(func(ctx context.Context) {
+	return background.Start(context.Background(), func(ctx context.Context) {
 		for {
 			select {
 			case c := <-x.updates:
@@ -161,7 +162,7 @@ func (x *monitoring) apply(c *monitor.Config) {
 
 // onSignal calls reload at each signal, and look every lookEvery.
 func onSignal(signals <-chan os.Signal, reload, look func()) (stop func()) {
-	return background(func(ctx context.Context) {
+	return background.Start(context.Background(), func(ctx context.Context) {
 		t := time.NewTicker(lookEvery)
 		defer t.Stop()
 		for {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
@@ -68,7 +69,7 @@ func startCluster(t *testing.T, probes string) (nodes [3]*testNode) {
 			}
 			args = append(args, "--monitor-config", file)
 		}
-		n.stop = background(func(ctx context.Context) {
+		n.stop = background.Start(context.Background(), func(ctx context.Context) {
 			if err := run(ctx, &n.log, nil, args...); err != nil {
 				t.Log(err)
 			}

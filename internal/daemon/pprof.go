@@ -1,11 +1,14 @@
 package daemon
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/http"
 	httppprof "net/http/pprof"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/background"
 )
 
 // servePprof serves Go's profiles under /debug/pprof/. The configuration allows only a loopback address.
@@ -24,5 +27,6 @@ func (d *daemon) servePprof() (stop func(), err error) {
 	mux.HandleFunc("/debug/pprof/symbol", httppprof.Symbol)
 	mux.HandleFunc("/debug/pprof/trace", httppprof.Trace)
 	d.log.Info("serving profiles", "url", "http://"+ln.Addr().String()+"/debug/pprof/")
-	return background(d.httpTask("pprof", &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, ln)), nil
+	return background.Start(context.Background(),
+		d.httpTask("pprof", &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}, ln)), nil
 }

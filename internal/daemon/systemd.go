@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/systemd"
@@ -36,7 +37,7 @@ func (d *daemon) notifySystemd(ctx context.Context) (stop func()) {
 	if w := d.manager.Watchdog(); w > 0 {
 		every = min(every, w/3)
 	}
-	return background(func(stopped context.Context) {
+	return background.Start(context.Background(), func(stopped context.Context) {
 		tick := time.NewTicker(max(every, time.Millisecond))
 		defer tick.Stop()
 		for leaving := ctx.Done(); ; {

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/otlp"
 	"github.com/myelin-mqtt/myelin/internal/tap"
 )
@@ -33,7 +34,7 @@ func (d *daemon) exportSpans() (stop func()) {
 	t.OnlyTraced = true
 	untap := d.broker.Tap(t.Observe)
 	unobserve := d.broker.Observe(t.ObserveLoss)
-	stopSending := background(func(ctx context.Context) { e.Run(ctx, failed) })
+	stopSending := background.Start(context.Background(), func(ctx context.Context) { e.Run(ctx, failed) })
 	return func() {
 		untap()
 		unobserve()

@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/trends"
 )
@@ -32,7 +33,7 @@ func (d *daemon) keepTrends() (stop func(), err error) {
 			d.log.Warn("the broker's figures are not stored", "err", err)
 		}
 	}
-	return background(func(ctx context.Context) {
+	return background.Start(context.Background(), func(ctx context.Context) {
 		warn(k.Take(d.broker.Stats(), time.Now()))
 		for range clock.Ticks(ctx.Done(), trendStep) {
 			warn(k.Take(d.broker.Stats(), time.Now()))

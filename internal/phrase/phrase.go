@@ -1,0 +1,58 @@
+// Package phrase formats numbers and untrusted text for messages, logs and tables.
+package phrase
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Cut returns the first bytes of s, at most limit, without splitting a character. A shortened result is a copy, so it
+// does not keep s in memory.
+func Cut(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	end := limit
+	for end > max(0, limit-utf8.UTFMax+1) && !utf8.RuneStart(s[end]) {
+		end--
+	}
+	return strings.Clone(s[:end])
+}
+
+// Shorten is like Cut, and appends "..." if it removed something.
+func Shorten(s string, limit int) string {
+	if len(s) <= limit {
+		return s
+	}
+	return Cut(s, limit) + "..."
+}
+
+// Printable replaces control characters, line separators and invalid UTF-8 with question marks.
+func Printable(s string) string {
+	return strings.Map(func(r rune) rune {
+		if r == utf8.RuneError || unicode.In(r, unicode.Cc, unicode.Zl, unicode.Zp) {
+			return '?'
+		}
+		return r
+	}, s)
+}
+
+// Count returns a number with its noun, such as "1 byte" or "2 bytes".
+func Count[T ~int | ~int64 | ~uint16 | ~uint32 | ~uint64](n T, noun string) string {
+	if n != 1 {
+		noun += "s"
+	}
+	return fmt.Sprintf("%d %s", n, noun)
+}
+
+// Grouped inserts commas into the number that s begins with: "-1234.5 ms" becomes "-1,234.5 ms".
+func Grouped(s string) string {
+	digits := strings.TrimPrefix(s, "-")
+	start, end := len(s)-len(digits), len(s)-len(strings.TrimLeft(digits, "0123456789"))
+	for i := end - 3; i > start; i -= 3 {
+		s = s[:i] + "," + s[i:]
+	}
+	return s
+}
