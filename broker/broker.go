@@ -30,7 +30,9 @@ type Broker struct {
 	table                *route.Table[*session]
 	registry             registry
 	store                store.Engine
-	cluster              store.Cluster // the store, if the broker is a node of a cluster
+	cluster              store.Cluster  // the store, if the broker is a node of a cluster
+	isLeaf               atomic.Bool    // see LeafSession.Reserve
+	leafMark             store.LeafMark // it is a leaf, or still has the session from when it was one
 	absent               absentSessions
 	redirection          atomic.Pointer[Redirection]
 	redirected           atomic.Uint64

@@ -208,7 +208,7 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		u.id = "auto-" + rand.Text()[:16] // random, so that nobody can guess it and take the session
 	}
 	switch {
-	case (u.id == store.LeafID) != c.isLeaf():
+	case c.b.leafMark.Covers(u.id) != c.isLeaf():
 		return packet.ClientIdentifierNotValid, "the client identifier " + store.LeafID + " belongs to the broker"
 	case c.b.draining.Load():
 		return packet.ServerUnavailable, "server shuts down"

@@ -334,7 +334,7 @@ func (t *worker) recordUnanswered(s *session) {
 
 // sendStored sends a message from the store.
 func (t *worker) sendStored(s *session, d *store.Delivery, lost []lostMessage) []lostMessage {
-	if d.QoS == 0 && s.isLeaf() { // without acknowledgements a backlog would overrun the line
+	if d.QoS == 0 && t.b.leafMark.Covers(s.ClientID()) { // without acknowledgements a backlog would overrun the line
 		d.QoS = 1
 	}
 	x := qos.Slot{Msg: d.Msg, SubIDs: d.SubIDs, LSN: d.LSN, SubID: d.SubID, QoS: d.QoS, Flags: d.Flags | qos.Durable}

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/qos"
 	"github.com/myelin-mqtt/myelin/internal/store"
 	"github.com/myelin-mqtt/myelin/internal/transport"
@@ -34,6 +35,27 @@ func NewLeafSession(b *Broker) *LeafSession {
 	return &LeafSession{b, b.net.PrivateListener(leafListener, &listenerState{})}
 }
 
+// Reserve takes the client identifier away from clients for as long as the broker runs. Call it before the broker
+// accepts clients. It fails if a client has subscriptions or messages under that identifier.
+func (l *LeafSession) Reserve() error {
+	if s, ok := l.b.Session(store.LeafID); ok && !l.Reserved() {
+		if s.Subscriptions+s.Queued+s.Inflight > 0 {
+			return fault.WithHint(errors.New("a client has the session "+store.LeafID+", which a leaf needs for itself"),
+				"start without leaf.join, give the client another identifier, and run: myelin ctl end-session '"+store.LeafID+"'")
+		}
+		if err := l.b.EndSession(store.LeafID); err != nil {
+			return err
+		}
+	}
+	l.b.isLeaf.Store(true)
+	l.b.leafMark.Store(true)
+	return nil
+}
+
+// Reserved reports whether Reserve was called, or the broker still has the session from when it was a leaf. Dial,
+// Subscribe and Release require that.
+func (l *LeafSession) Reserved() bool { return l.b.leafMark.Load() }
+
 // Dial returns a connection within the process. The caller speaks MQTT 5 on it, with the client identifier "$leaf".
 func (l *LeafSession) Dial() (net.Conn, error) {
 	l.b.apiCalls.RLock()
@@ -47,7 +69,6 @@ func (l *LeafSession) Dial() (net.Conn, error) {
 // Subscribe replaces the subscriptions, and queues the retained messages that only the new ones match. It waits until
 // the session has no connection.
 func (l *LeafSession) Subscribe(ctx context.Context, filters []string) error {
-	const options = 2 | packet.NoLocal | packet.RetainAsPublished
 	return l.edit(ctx, func(s *session) error {
 		var before []string
 		for _, x := range s.subs() {
@@ -64,14 +85,14 @@ func (l *LeafSession) Subscribe(ctx context.Context, filters []string) error {
 			}
 			l.queueRetained(s, filter, covered) // first, so that a crash cannot leave them out
 			covered = append(covered, filter)
-			subs := []store.Sub{{Filter: filter, Options: options}}
+			subs := []store.Sub{{Filter: filter, Options: store.LeafOptions}}
 			if err := awaitStore(ctx, func(c store.Completer) bool { return s.store.Subscribe(subs, c, 0) }); err != nil {
 				return err
 			}
 			s.mu.Lock()
-			s.addSubscription(newSubscription(filter, 0, options))
+			s.addSubscription(newSubscription(filter, 0, store.LeafOptions))
 			s.mu.Unlock()
-			l.b.table.Subscribe(parsed, s.routeSub(0, options), true)
+			l.b.table.Subscribe(parsed, s.routeSub(0, store.LeafOptions), true)
 		}
 		for _, filter := range before {
 			if slices.Contains(filters, filter) {
@@ -132,6 +153,8 @@ func (l *LeafSession) edit(ctx context.Context, f func(*session) error) error {
 		return ErrClosed
 	case b.cluster != nil:
 		return errors.New("a node of a cluster cannot be a leaf")
+	case !l.Reserved():
+		return errors.New("the client identifier " + store.LeafID + " is not reserved")
 	}
 	for ctx.Err() == nil {
 		switch s := b.registry.lookup(store.LeafID); {
@@ -194,9 +217,6 @@ func (c *conn) isLeaf() bool { return c.io.Listener().URL() == leafListener }
 
 // isLeaf reports whether LeafSession.Dial has made the client's connection.
 func (c *Client) isLeaf() bool { return c.Listener == leafListener }
-
-// isLeaf reports whether this is the LeafSession.
-func (s *session) isLeaf() bool { return s.ClientID() == store.LeafID }
 
 // limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf. Without
 // them a leaf could not tell a payload that is too large from a full disk, and would send it again forever.

@@ -307,7 +307,8 @@ const refPayloadSize = 4096
 // 1 and 2. With Queue.QoS0 it gets QoS 0 messages from it too, even while it is connected: otherwise such a message
 // would overtake those that are queued. A LeafSession also gets all retained messages from it.
 func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
-	return sub.Opts&route.Durable != 0 && (sub.QoS > 0 && p.QoS() > 0 || t.opts.Queue.QoS0 || p.Retain() && sub.To.isLeaf())
+	return sub.Opts&route.Durable != 0 &&
+		(sub.QoS > 0 && p.QoS() > 0 || t.opts.Queue.QoS0 || p.Retain() && t.b.leafMark.Covers(sub.To.ClientID()))
 }
 
 // addTargets adds the sessions that get the message from the store to t.targets.

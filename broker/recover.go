@@ -22,7 +22,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	}
 	if o.Durability == "memory" {
 		e = mem.Open(mem.Options{
-			Limits: o.limits(), OnDrop: b.storeDropped,
+			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		})
 	} else {
@@ -32,7 +32,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		}
 		do := disk.Options{
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
-			Limits: o.limits(), OnDrop: b.storeDropped, Logger: o.Logger, Clock: b.clock,
+			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Logger: o.Logger, Clock: b.clock,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		}
 		if o.tuneDisk != nil {
@@ -55,13 +55,18 @@ func (b *Broker) recover() error {
 	n, started := 0, time.Now()
 	b.registry.reserve(b.store.Stats().Sessions)
 	var faults []error
+	var leaf store.StoredSession
 	err := b.store.Recover(func(st *store.StoredSession) bool {
 		n++
+		if st.ClientID == store.LeafID {
+			leaf = *st
+		}
 		if err := b.adopt(st); err != nil {
 			faults = append(faults, err)
 		}
 		return true
 	})
+	b.leafMark.Store(leaf.OfLeaf())
 	if n > 0 {
 		b.log.Info("sessions recovered", "sessions", n, "took", time.Since(started))
 	}

@@ -348,6 +348,9 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 	s.mu.Unlock()
 	s.dropIdleState()
 	b.expirer.cancel(s)
+	if s.ClientID() == store.LeafID {
+		b.leafMark.Store(b.isLeaf.Load())
+	}
 	if f := b.options().Events.SessionEnded; f != nil {
 		f(s.ClientID())
 	}

@@ -52,6 +52,9 @@ func Open(ctx context.Context, b *broker.Broker, o Options) (*Link, error) {
 		server, _ := dial.Parse(url) // Check has parsed it
 		l.servers = append(l.servers, server)
 	}
+	if err := l.session.Reserve(); err != nil {
+		return nil, err
+	}
 	return l, l.save(ctx, readNotes(b))
 }
 

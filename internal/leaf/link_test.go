@@ -1,7 +1,6 @@
 package leaf
 
 import (
-	"errors"
 	"reflect"
 	"slices"
 	"strings"
@@ -9,7 +8,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/cluster"
 	"github.com/myelin-mqtt/myelin/internal/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -179,10 +177,7 @@ func TestTheLocalSessionBelongsToTheLink(t *testing.T) {
 	hub := newSite(t, broker.Options{})
 	here, there := edge.watch("down/a"), hub.watch("up")
 	run(t, edge.open(Options{}, hub.url))
-	_, err := client.Dial(t.Context(), edge.url, client.Options{ClientID: store.LeafID})
-	if e, ok := errors.AsType[*client.ReasonError](err); !ok || e.Code != packet.ClientIdentifierNotValid {
-		t.Errorf("a client with the link's identifier gets %v", err)
-	}
+	edge.expectReserved()
 	edge.publish("up", 1, "out")
 	hub.publish("down/a", 1, "in")
 	there.expect("out")

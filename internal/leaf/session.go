@@ -46,11 +46,12 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 
 // Retire stops a broker that is no longer a leaf from keeping further messages. Those that it has kept stay.
 func Retire(ctx context.Context, b *broker.Broker, log *slog.Logger) error {
-	if _, ok := b.Session(store.LeafID); !ok {
+	session := broker.NewLeafSession(b)
+	if !session.Reserved() {
 		return nil
 	}
 	log.Warn("leaf: this broker was a leaf; set leaf.join to go on, or end the session", "session", store.LeafID, "queued", queued(b))
-	return broker.NewLeafSession(b).Subscribe(ctx, readNotes(b))
+	return session.Subscribe(ctx, readNotes(b))
 }
 
 func (l *Link) connectLocal(ctx context.Context) (*peer, error) {

@@ -20,10 +20,6 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// LeafID is the client identifier of the session in which a leaf keeps messages for its cluster. Only the limits for
-// all queues together apply to it.
-const LeafID = "$leaf"
-
 // ErrQuota rejects a message because the queue of a session that must receive it is full, or all queues together are.
 // The publisher gets reason code 0x97.
 var ErrQuota = errors.New("quota exceeded")

@@ -146,7 +146,7 @@ func (q *queue) save() {
 func (q *queue) refuses(size int) error {
 	if lim := &q.e.o.Limits; q.sink() == nil && !q.ended {
 		switch {
-		case lim.Full(q.n(), q.bytes(), size) && q.ClientID() != store.LeafID:
+		case lim.Full(q.n(), q.bytes(), size) && !q.e.o.Leaf.Covers(q.ClientID()):
 			return &store.QuotaError{ClientID: q.ClientID()}
 		case lim.Over(q.e.queued, q.e.queuedBytes, size):
 			return &store.QuotaError{ClientID: q.ClientID(), Total: true}
@@ -162,7 +162,7 @@ func (q *queue) enqueue(m *packet.Publish, t *store.Target, lsn uint64, size uin
 	}
 	lim := &q.e.o.Limits
 	promised := lim.Policy == session.Refuse && q.sink() == nil // publish has checked the limits
-	for !promised && lim.Full(q.n(), q.bytes(), int(size)) && q.ClientID() != store.LeafID {
+	for !promised && lim.Full(q.n(), q.bytes(), int(size)) && !q.e.o.Leaf.Covers(q.ClientID()) {
 		if lim.Policy != session.DropOldest {
 			l.lost = append(l.lost, loss{q, m})
 			return false

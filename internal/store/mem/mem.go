@@ -16,6 +16,8 @@ import (
 type Options struct {
 	// Limits apply to the queues of the sessions.
 	Limits session.Limits
+	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
+	Leaf *store.LeafMark
 	// MaxRetained and MaxRetainedBytes limit the retained messages; 0 means no limit. A message above a limit is
 	// delivered, but not retained; OnDrop is called, and the message that it should have replaced is removed.
 	MaxRetained      int

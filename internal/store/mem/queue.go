@@ -39,7 +39,7 @@ func (q *queue) refuses(m *packet.Publish) error {
 	defer q.mu.Unlock()
 	if n := int(store.MessageSize(m)); q.sink == nil {
 		switch {
-		case q.e.o.Limits.Full(q.n(), q.bytes, n) && q.id != store.LeafID:
+		case q.e.o.Limits.Full(q.n(), q.bytes, n) && !q.e.o.Leaf.Covers(q.id):
 			return &store.QuotaError{ClientID: q.id}
 		case q.e.over(n):
 			return &store.QuotaError{ClientID: q.id, Total: true}
@@ -73,7 +73,7 @@ func (q *queue) putNow(m *packet.Publish, name string, t *store.Target, lsn uint
 	}
 	l, n := &q.e.o.Limits, int(store.MessageSize(m))
 	promised := l.Policy == session.Refuse && q.sink == nil // Publish has accepted it, but others may have been faster
-	for !promised && l.Full(q.n(), q.bytes, n) && q.id != store.LeafID {
+	for !promised && l.Full(q.n(), q.bytes, n) && !q.e.o.Leaf.Covers(q.id) {
 		if l.Policy != session.DropOldest {
 			q.mu.Unlock()
 			q.e.dropped.Add(1)

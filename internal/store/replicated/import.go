@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -30,6 +31,14 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	})
 	if err != nil {
 		return 0, err
+	}
+	// In a cluster, any client could take the session of a leaf.
+	if i := slices.IndexFunc(sessions, func(s store.StoredSession) bool { return s.OfLeaf() }); i >= 0 {
+		if sessions[i].Messages() > 0 {
+			return 0, errors.New("it has messages from its time as a leaf: " +
+				"start it as a leaf to forward them, or end the session " + store.LeafID)
+		}
+		sessions = slices.Delete(sessions, i, i+1)
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
