@@ -8,6 +8,8 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // securityFor returns the security options that apply to a listener.
@@ -42,64 +44,54 @@ func (c *conversion) anonymous(l *listener) bool {
 	return implicit || l == c.first && c.perListener
 }
 
-// access translates the authentication and access rules of a listener. It returns false if the listener is left out.
-func (c *conversion) access(l *listener, x *item) bool {
+// access translates the authentication and access rules of a listener.
+func (c *conversion) access(l *listener) *obstacle {
 	s := c.securityFor(l)
 	users := s["password_file"]
-	named := l.secure() && (l.own.is("use_identity_as_username") || l.own.is("use_subject_as_username"))
-	anybody := c.anonymous(l)
+	anonymous := c.anonymous(l)
 	for _, key := range []string{"plugin", "auth_plugin", "global_plugin"} {
 		if p := s[key]; p.key != "" {
-			_, ok := c.leaveOut(l, p,
-				"a plugin controls its authentication and access. Create a password file for `authentication` with "+
-					"`myelin passwd`, and write access rules (docs/authorization.md)")
-			return ok
+			return &obstacle{p, "a plugin controls its authentication and access. Create a password file for `authentication` with " +
+				"`myelin passwd`, and write access rules (docs/authorization.md)"}
 		}
 	}
 	switch subject := l.own["use_subject_as_username"]; {
-	case named && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
-		_, ok := c.leaveOut(l, subject,
-			"its access rules use whole certificate subjects as user names, and Myelin uses a part of them. See "+
-				"`username_from` in docs/tls.md, and adapt the rules")
-		return ok
-	case named:
-		x.methods = []string{"certificate"}
+	case l.named() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
+		return &obstacle{subject, "its access rules use whole certificate subjects as user names, and Myelin uses a part of them. See " +
+			"`username_from` in docs/tls.md, and adapt the rules"}
+	case l.named():
+		l.methods = []string{"certificate"}
 	case users.key != "":
 		file := scalar(c.file(users))
 		if c.empty(users) {
 			c.note(users, "Myelin does not start with an empty password file: add a user with `myelin passwd`, or remove the line")
 		}
 		if before, other := c.settings["authentication.password_file"]; other && before.value != file {
-			_, ok := c.leaveOut(l, users,
-				"Myelin has only one password file, "+before.value+". Add the users of this file there with `myelin passwd`")
-			return ok
+			return &obstacle{users, "Myelin has only one password file, " + before.value + ". " +
+				"Add the users of this file there with `myelin passwd`"}
 		}
 		c.set("authentication.password_file", file, users)
-		x.methods = []string{"password_file"}
-		if anybody {
-			x.methods = append(x.methods, "anonymous")
+		l.methods = []string{"password_file"}
+		if anonymous {
+			l.methods = append(l.methods, "anonymous")
 		}
-	case !anybody:
-		_, ok := c.leaveOut(l, l.at,
-			"Mosquitto accepts no client on it, because there is neither a password_file nor `allow_anonymous true`. "+
-				"Set in `authentication` who may connect")
-		return ok
+	case !anonymous:
+		return &obstacle{l.at, "Mosquitto accepts no client on it, because there is neither a password_file nor `allow_anonymous true`. " +
+			"Set in `authentication` who may connect"}
 	}
 	return c.rules(l, s["acl_file"])
 }
 
 // rules translates the access rules of a listener. Myelin has only one file of them.
-func (c *conversion) rules(l *listener, at line) bool {
+func (c *conversion) rules(l *listener, at line) *obstacle {
 	if at.key == "" {
-		return true
+		return nil
 	}
 	file := scalar(c.file(at))
 	before, other := c.settings["authorization.policy"]
 	if other && before.value != file {
-		_, ok := c.leaveOut(l, at,
-			"Myelin has only one file of access rules, "+before.value+". A policy can have rules for single "+
-				"listeners, with `when: listener == ...` (docs/authorization.md)")
-		return ok
+		return &obstacle{at, "Myelin has only one file of access rules, " + before.value + ". A policy can have rules for single " +
+			"listeners, with `when: listener == ...` (docs/authorization.md)"}
 	}
 	if !other {
 		if c.empty(at) {
@@ -112,37 +104,37 @@ func (c *conversion) rules(l *listener, at line) bool {
 		c.set("authorization.format", "mosquitto", at)
 		c.set("authorization.subscribe", "filter", at)
 	}
-	return true
+	return nil
 }
 
 // finishMethods sets the authentication methods globally if all listeners have the same.
 func (c *conversion) finishMethods() {
-	if !slices.ContainsFunc(c.items, func(x item) bool { return slices.Contains(x.methods, "password_file") }) {
+	if !slices.ContainsFunc(c.open, func(l *listener) bool { return slices.Contains(l.methods, "password_file") }) {
 		delete(c.settings, "authentication.password_file")
 	}
-	same := !slices.ContainsFunc(c.items, func(x item) bool { return !slices.Equal(x.methods, c.items[0].methods) })
-	if m := c.items[0].methods; same && len(m) > 0 {
+	same := !slices.ContainsFunc(c.open, func(l *listener) bool { return !slices.Equal(l.methods, c.open[0].methods) })
+	if m := c.open[0].methods; same && len(m) > 0 {
 		c.set("authentication.methods", "["+strings.Join(m, ", ")+"]", line{})
 	}
-	for i := range c.items {
-		switch x := &c.items[i]; {
+	for _, l := range c.open {
+		switch {
 		case same:
-			x.methods = nil
-		case len(x.methods) == 0:
-			x.methods = []string{"anonymous"}
+			l.methods = nil
+		case len(l.methods) == 0:
+			l.methods = []string{"anonymous"}
 			why := "other listeners check user names, so a client that sends one is refused here"
 			if c.settings["authentication.password_file"].value != "" {
-				x.methods = []string{"password_file", "anonymous"}
+				l.methods = []string{"password_file", "anonymous"}
 				why = "other listeners check passwords, so a client that sends a user name needs the right password here, too"
 			}
-			c.note(x.from, "%s", why)
+			c.note(l.at, "%s", why)
 		}
 	}
 }
 
 // finishShared translates options that are global in Myelin, but belong to a listener in Mosquitto.
-func (c *conversion) finishShared(open []*listener) {
-	for _, l := range open {
+func (c *conversion) finishShared() {
+	for _, l := range c.open {
 		s := c.securityFor(l)
 		if file, ok := c.settings["authorization.policy"]; ok && s["acl_file"].key == "" {
 			c.note(l.at, "access rules apply to all listeners: those of %s apply to this one, too", file.value)
@@ -175,15 +167,12 @@ func certificatesOf(file string) (all []*x509.Certificate) {
 	if err != nil {
 		return nil
 	}
-	for {
-		var b *pem.Block
-		if b, text = pem.Decode(text); b == nil {
-			return all
-		}
+	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
 		if a, err := x509.ParseCertificate(b.Bytes); err == nil {
 			all = append(all, a)
 		}
 	}
+	return all
 }
 
 // unrooted returns why Mosquitto accepts no certificate of some authorities in a file, or "". Mosquitto requires each
@@ -194,7 +183,7 @@ func unrooted(file string) string {
 		if !slices.ContainsFunc(all, func(issuer *x509.Certificate) bool { return a.CheckSignatureFrom(issuer) == nil }) {
 			return fmt.Sprintf("%s lacks an authority that has signed another one in it (%s), so Mosquitto accepts no "+
 				"certificate of that one. Add the missing authority to the file",
-				printable(file), printable(a.Issuer.String()))
+				phrase.Printable(file), phrase.Printable(a.Issuer.String()))
 		}
 	}
 	return ""

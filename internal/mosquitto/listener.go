@@ -1,22 +1,15 @@
 package mosquitto
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
 	"unicode"
-)
 
-// item is an entry of the translated list of listeners.
-type item struct {
-	url     string
-	from    line
-	methods []string // of authentication; none: everyone may connect
-	access  []string // settings of its section access
-	every   string   // 0.0.0.0 or :: if it is for all addresses of only IPv4 or IPv6
-	tls     [][2]string
-}
+	"github.com/myelin-mqtt/myelin/internal/phrase"
+)
 
 // opened returns the listeners that Mosquitto opens, except one that it opens by accident.
 func (c *conversion) opened() []*listener {
@@ -26,10 +19,7 @@ func (c *conversion) opened() []*listener {
 		c.note(c.lacking, "this file has no listener, and the missing files may have some")
 	case cause.key == "port", cause.key == "bind_address", cause.key != "" && len(all) == 0:
 		c.first.at = cause
-		c.first.port, c.first.host = "1883", c.first.own["bind_address"].text()
-		if p := c.first.own["port"]; p.key != "" {
-			c.first.port = p.word()
-		}
+		c.first.port, c.first.host = cmp.Or(c.first.own["port"].word(), "1883"), c.first.own["bind_address"].text()
 		all = append([]*listener{c.first}, all...)
 	case cause.key != "":
 		c.checkPorts(append([]*listener{{at: cause, port: "1883", own: options{}}}, all...))
@@ -56,14 +46,15 @@ func (c *conversion) checkPorts(all []*listener) {
 func (l *listener) overlaps(other *listener) bool {
 	for _, a := range l.addresses() {
 		for _, b := range other.addresses() {
-			every := slices.Contains([]string{"0.0.0.0", "::"}, a) || slices.Contains([]string{"0.0.0.0", "::"}, b)
-			if a == b || every && strings.Contains(a, ":") == strings.Contains(b, ":") {
+			if a == b || (unspecified(a) || unspecified(b)) && strings.Contains(a, ":") == strings.Contains(b, ":") {
 				return true
 			}
 		}
 	}
 	return false
 }
+
+func unspecified(address string) bool { return address == "0.0.0.0" || address == "::" }
 
 // addresses returns the addresses that a listener opens.
 func (l *listener) addresses() []string {
@@ -82,54 +73,47 @@ func (l *listener) addresses() []string {
 
 // finishListeners translates the listeners, when all lines have been read.
 func (c *conversion) finishListeners(all []*listener) {
-	if l, ok := c.general["clientid_prefixes"]; ok {
-		for _, x := range all {
-			c.leaveOut(x, l,
-				"only clients whose identifiers have this prefix may connect, and Myelin has no such setting. Remove "+
-					"the line, and write a policy with `when: client startsWith \"...\"` (docs/authorization.md)")
-		}
-		return
-	}
-	var open []*listener
 	for _, l := range all {
-		if x, ok := c.listener(l); ok {
-			c.items, open = append(c.items, x), append(open, l)
+		switch o := c.listener(l); {
+		case o == nil:
+			c.open = append(c.open, l)
+		case l.port == "0":
+			c.note(o.at, "the listener on the socket %s is left out: %s", phrase.Printable(l.host), o.why)
+		default:
+			c.note(o.at, "the listener on port %s is left out: %s", l.port, o.why)
 		}
 	}
-	if len(open) > 0 {
-		open = c.joinFamilies(open)
+	if len(c.open) > 0 {
+		c.joinFamilies()
 		c.finishMethods()
-		c.finishShared(open)
+		c.finishShared()
 	}
 }
 
 // joinFamilies joins two listeners with the same port, one for IPv4 and one for IPv6. A listener for only one of them
 // is closed to the other with an access rule, because 0.0.0.0 and :: mean both in Myelin.
-func (c *conversion) joinFamilies(open []*listener) []*listener {
-	var items []item
+func (c *conversion) joinFamilies() {
 	var kept []*listener
-	for i, x := range c.items {
-		j := slices.IndexFunc(kept, func(l *listener) bool { return l.port == open[i].port })
-		if x.every == "" || j < 0 || items[j].every == "" {
-			items, kept = append(items, x), append(kept, open[i])
+	for _, l := range c.open {
+		i := slices.IndexFunc(kept, func(other *listener) bool { return other.port == l.port })
+		if l.every == "" || i < 0 || kept[i].every == "" {
+			kept = append(kept, l)
 			continue
 		}
-		y := &items[j]
-		if !slices.Equal(x.methods, y.methods) || !slices.Equal(x.access, y.access) || !slices.Equal(x.tls, y.tls) {
-			c.note(open[i].at,
-				"it is left out: a port can have only one listener for IPv4 and IPv6, and that of %s has other settings",
-				kept[j].at.where())
+		twin := kept[i]
+		if !slices.Equal(l.methods, twin.methods) || !slices.Equal(l.access, twin.access) || !slices.Equal(l.tls, twin.tls) {
+			c.note(l.at, "it is left out: a port can have only one listener for IPv4 and IPv6, and that of %s has other settings",
+				twin.at.where())
 			continue
 		}
-		y.url, y.every = strings.NewReplacer("0.0.0.0", "", "[::]", "").Replace(y.url), ""
+		twin.url, twin.every = strings.NewReplacer("0.0.0.0", "", "[::]", "").Replace(twin.url), ""
 	}
-	for i := range items {
-		if x := &items[i]; x.every != "" {
-			x.access = append(x.access, map[string]string{"0.0.0.0": `allow: ["0.0.0.0/0"]`, "::": `allow: ["::/0"]`}[x.every])
+	for _, l := range kept {
+		if l.every != "" {
+			l.access = append(l.access, `allow: ["`+l.every+`/0"]`)
 		}
 	}
-	c.items = items
-	return kept
+	c.open = kept
 }
 
 // openingLine returns the line that makes Mosquitto open a listener without a `listener` line. Its key is empty if
@@ -167,14 +151,10 @@ func (c *conversion) openingLine() line {
 	return line{}
 }
 
-// leaveOut notes why a listener is left out.
-func (c *conversion) leaveOut(l *listener, at line, why string) (item, bool) {
-	name := "port " + l.port
-	if l.port == "0" {
-		name = "the socket " + printable(l.host)
-	}
-	c.note(at, "the listener on %s is left out: %s", name, why)
-	return item{}, false
+// obstacle is why a listener is left out.
+type obstacle struct {
+	at  line
+	why string
 }
 
 // closing returns the options with which a listener is left out, and the reasons.
@@ -190,41 +170,41 @@ func closing(port string) [][2]string {
 	}
 }
 
-// listener translates a listener. It returns false if the result would be more open than in Mosquitto.
-func (c *conversion) listener(l *listener) (x item, ok bool) {
+// listener translates a listener. It returns an obstacle if the result would be more open than in Mosquitto.
+func (c *conversion) listener(l *listener) *obstacle {
+	if at, ok := c.general["clientid_prefixes"]; ok {
+		return &obstacle{at, "only clients whose identifiers have this prefix may connect, and Myelin has no such setting. Remove " +
+			"the line, and write a policy with `when: client startsWith \"...\"` (docs/authorization.md)"}
+	}
 	if l.lost.key != "" {
-		return c.leaveOut(l, l.lost,
-			"this line follows an include_dir that adds listeners, and Mosquitto 2.0 loses such lines. Move "+
-				"include_dir to the end of the file, and import again")
+		return &obstacle{l.lost, "this line follows an include_dir that adds listeners, and Mosquitto 2.0 loses such lines. Move " +
+			"include_dir to the end of the file, and import again"}
 	}
 	for _, o := range closing(l.port) {
 		if at, there := l.own[o[0]]; there {
-			return c.leaveOut(l, at, o[1])
+			return &obstacle{at, o[1]}
 		}
 	}
-	x.from = l.at
-	secure := l.secure()
-	if secure {
-		if at, why := c.tls(l, &x); why != "" {
-			return c.leaveOut(l, at, why)
-		}
-	} else {
+	if !l.secure() {
 		c.plain(l)
+	} else if o := c.tls(l); o != nil {
+		return o
 	}
-	if a := l.addresses(); l.port != "0" && len(a) == 1 && (a[0] == "0.0.0.0" || a[0] == "::") {
-		x.every = a[0]
+	if a := l.addresses(); l.port != "0" && len(a) == 1 && unspecified(a[0]) {
+		l.every = a[0]
 	}
-	if x.url, ok = c.url(l, secure); !ok {
-		return c.leaveOut(l, l.at, "its port or address is invalid")
+	var ok bool
+	if l.url, ok = c.url(l); !ok {
+		return &obstacle{l.at, "its port or address is invalid"}
 	}
 	c.noteSocket(l)
 	if most := l.own["max_connections"]; most.number64() > 0 {
-		x.access = append(x.access, fmt.Sprint("max_connections: ", min(most.number64(), 1<<30)))
+		l.access = append(l.access, fmt.Sprint("max_connections: ", min(most.number64(), 1<<30)))
 	}
 	if l.own.is("use_username_as_clientid") {
-		x.access = append(x.access, "username_as_client_id: true")
+		l.access = append(l.access, "username_as_client_id: true")
 	}
-	return x, c.access(l, &x)
+	return c.access(l)
 }
 
 // noteSocket notes the options of a listener that have no counterpart and do not protect anything.
@@ -246,6 +226,11 @@ const otherCiphers = "Go chooses the ciphers; it has no weak ones"
 // secure reports whether a listener uses TLS. Mosquitto requires both files for it.
 func (l *listener) secure() bool { return l.own["certfile"].key != "" && l.own["keyfile"].key != "" }
 
+// named reports whether a listener takes user names from certificates.
+func (l *listener) named() bool {
+	return l.secure() && (l.own.is("use_identity_as_username") || l.own.is("use_subject_as_username"))
+}
+
 // plain notes the TLS options of a listener without TLS.
 func (c *conversion) plain(l *listener) {
 	for _, key := range []string{"certfile", "keyfile", "require_certificate"} {
@@ -259,10 +244,10 @@ func (c *conversion) plain(l *listener) {
 }
 
 // url returns the address of a listener.
-func (c *conversion) url(l *listener, secure bool) (string, bool) {
+func (c *conversion) url(l *listener) (string, bool) {
 	n := (line{rest: l.port}).number64()
 	if n == 0 && l.host != "" {
-		return "unix://" + printable(c.path(l.host)), !secure
+		return "unix://" + phrase.Printable(c.path(l.host)), !l.secure()
 	}
 	odd := func(r rune) bool {
 		return !strings.ContainsRune(".:-_", r) && (r > 'z' || !unicode.IsLetter(r) && !unicode.IsDigit(r))
@@ -278,15 +263,15 @@ func (c *conversion) url(l *listener, secure bool) (string, bool) {
 	if l.own["protocol"].word() == "websockets" {
 		scheme, path = "ws", "/*" // like Mosquitto, which accepts any path
 	}
-	if secure {
+	if l.secure() {
 		scheme = map[string]string{"tcp": "tls", "ws": "wss"}[scheme]
 	}
 	return scheme + "://" + net.JoinHostPort(host, fmt.Sprint(n)) + path, true
 }
 
-// tls translates the TLS options. If that is impossible, it returns the reason and the line.
-func (c *conversion) tls(l *listener, x *item) (at line, why string) {
-	add := func(key, value string) { x.tls = append(x.tls, [2]string{key, value}) }
+// tls translates the TLS options.
+func (c *conversion) tls(l *listener) *obstacle {
+	add := func(key, value string) { l.tls = append(l.tls, key+": "+value) }
 	add("cert", scalar(c.file(l.own["certfile"])))
 	add("key", scalar(c.file(l.own["keyfile"])))
 	if ca := l.own["cafile"]; ca.key != "" && incomplete(c.path(l.own["certfile"].text()), c.path(ca.text())) {
@@ -299,32 +284,32 @@ func (c *conversion) tls(l *listener, x *item) (at line, why string) {
 	case "tlsv1.1":
 		c.note(v, "1.2 is the oldest version that Myelin supports")
 	default:
-		return v, "Mosquitto does not start with this version"
+		return &obstacle{v, "Mosquitto does not start with this version"}
 	}
-	named := slices.IndexFunc([]string{"use_identity_as_username", "use_subject_as_username"}, l.own.is)
 	required := l.own["require_certificate"]
 	if !required.yes() {
-		if named >= 0 {
-			return l.at, "it takes user names from certificates, but does not ask for any, so Mosquitto accepts no " +
-				"client. Add `require_certificate true`"
+		if l.named() {
+			return &obstacle{l.at, "it takes user names from certificates, but does not ask for any, so Mosquitto accepts no " +
+				"client. Add `require_certificate true`"}
 		}
-		return line{}, ""
+		return nil
 	}
 	ca := l.own["cafile"]
 	if ca.key == "" {
-		return required, "it accepts no client certificate without `cafile`. Put the certificates of a `capath` folder into one file"
+		return &obstacle{required, "it accepts no client certificate without `cafile`. " +
+			"Put the certificates of a `capath` folder into one file"}
 	}
 	file := c.file(ca)
 	if why := unrooted(file); why != "" {
-		return ca, why
+		return &obstacle{ca, why}
 	}
 	add("client_ca", scalar(file))
 	add("client_certs", "required")
 	if crl := l.own["crlfile"]; crl.key != "" {
 		add("crl", scalar(c.file(crl)))
 	}
-	if named >= 0 {
+	if l.named() {
 		add("username_from", "cn")
 	}
-	return line{}, ""
+	return nil
 }

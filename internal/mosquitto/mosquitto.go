@@ -16,6 +16,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Options configures an import.
@@ -31,6 +33,8 @@ type Note struct {
 	Where, Line string
 	// Do says what happens to the line, and what to do instead.
 	Do string
+
+	order int // of the line
 }
 
 // Place returns the line with its place.
@@ -88,19 +92,12 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	}
 	c.finishListeners(all)
 	c.finishSettings()
-	slices.SortStableFunc(c.notes, func(a, b note) int { return a.at.order - b.at.order })
-	r := Result{Lines: c.lines}
-	for _, n := range c.notes {
-		x := Note{Do: n.do}
-		if n.at.key != "" {
-			x.Where, x.Line = n.at.where(), printable(n.at.String())
-		}
-		r.Notes = append(r.Notes, x)
-	}
-	if len(c.items) == 0 {
+	slices.SortStableFunc(c.notes, func(a, b Note) int { return a.order - b.order })
+	r := Result{Lines: c.lines, Notes: c.notes}
+	if len(c.open) == 0 {
 		return r, ErrClosed
 	}
-	r.YAML = c.write(file, r.Notes)
+	r.YAML = c.write(file)
 	return r, nil
 }
 
@@ -119,8 +116,8 @@ type conversion struct {
 	bridges     []*connection
 
 	settings map[string]setting
-	items    []item // of the list of listeners
-	notes    []note
+	open     []*listener // those that are translated
+	notes    []Note
 	faults   []string
 	missing  map[string]bool // files that were noted as missing
 }
@@ -137,17 +134,17 @@ type setting struct {
 	from  line
 }
 
-type note struct {
-	at line // without a key for the whole file
-	do string
-}
-
+// note adds a note. Without a line, it is about the whole file.
 func (c *conversion) note(at line, format string, args ...any) {
-	c.notes = append(c.notes, note{at, fmt.Sprintf(format, args...)})
+	n := Note{Do: fmt.Sprintf(format, args...), order: at.order}
+	if at.key != "" {
+		n.Where, n.Line = at.where(), phrase.Printable(at.String())
+	}
+	c.notes = append(c.notes, n)
 }
 
 func (c *conversion) fault(at line, what string) {
-	c.faults = append(c.faults, printable(fmt.Sprintf("%s: %s: %s", at.where(), plainKey(at.key), what)))
+	c.faults = append(c.faults, phrase.Printable(fmt.Sprintf("%s: %s: %s", at.where(), plainKey(at.key), what)))
 }
 
 // set sets a key of Myelin's configuration to a YAML value.

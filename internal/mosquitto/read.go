@@ -2,14 +2,13 @@ package mosquitto
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/readable"
 )
@@ -75,8 +74,11 @@ func plainKey(key string) string {
 // parse returns the lines with an option, like Mosquitto: a comment has # as its very first character, and only spaces
 // separate words.
 func parse(name string, text []byte) ([]line, error) {
-	if err := encoding(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", filepath.Base(name), err)
+	switch base := filepath.Base(name); {
+	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")), bytes.IndexByte(text, 0) >= 0:
+		return nil, errors.New(base + ": the file is saved as UTF-16, which Mosquitto cannot read: save it as UTF-8")
+	case bytes.HasPrefix(text, []byte("\xef\xbb\xbf")):
+		return nil, errors.New(base + ": the file begins with a byte-order mark, which Mosquitto cannot read: save it as UTF-8 without one")
 	}
 	var all []line
 	for i, s := range strings.Split(string(text), "\n") {
@@ -88,17 +90,6 @@ func parse(name string, text []byte) ([]line, error) {
 		all = append(all, line{file: name, number: i + 1, key: key, rest: rest})
 	}
 	return all, nil
-}
-
-// encoding returns an error if Mosquitto cannot read the encoding of the text.
-func encoding(text []byte) error {
-	switch {
-	case bytes.HasPrefix(text, []byte("\xff\xfe")), bytes.HasPrefix(text, []byte("\xfe\xff")), bytes.IndexByte(text, 0) >= 0:
-		return errors.New("the file is saved as UTF-16, which Mosquitto cannot read: save it as UTF-8")
-	case bytes.HasPrefix(text, []byte("\xef\xbb\xbf")):
-		return errors.New("the file begins with a byte-order mark, which Mosquitto cannot read: save it as UTF-8 without one")
-	}
-	return nil
 }
 
 func readFile(name string) ([]line, error) {
@@ -115,18 +106,17 @@ func included(dir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	entries = slices.DeleteFunc(entries, func(e fs.DirEntry) bool {
-		return len(e.Name()) <= len(".conf") || !strings.HasSuffix(e.Name(), ".conf")
-	})
-	slices.SortFunc(entries, func(a, b fs.DirEntry) int { return alphabetical(a.Name(), b.Name()) })
 	var all []string
 	for _, e := range entries {
-		all = append(all, filepath.Join(dir, e.Name()))
+		if name, ok := strings.CutSuffix(e.Name(), ".conf"); ok && name != "" {
+			all = append(all, filepath.Join(dir, e.Name()))
+		}
 	}
+	slices.SortFunc(all, alphabetical)
 	return all, nil
 }
 
-// alphabetical compares names without case. If they are equal, upper case comes first.
+// alphabetical compares names letter by letter, in the order A, a, B, b.
 func alphabetical(a, b string) int {
 	lower := func(c byte) int {
 		if 'A' <= c && c <= 'Z' {
@@ -134,24 +124,5 @@ func alphabetical(a, b string) int {
 		}
 		return int(c)
 	}
-	for i := range min(len(a), len(b)) {
-		if a[i] == b[i] {
-			continue
-		}
-		if d := lower(a[i]) - lower(b[i]); d != 0 {
-			return d
-		}
-		return int(a[i]) - int(b[i])
-	}
-	return len(a) - len(b)
-}
-
-// printable replaces control characters and line breaks.
-func printable(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7F || r == 0x85 || r == 0x2028 || r == 0x2029 || r == utf8.RuneError {
-			return '?'
-		}
-		return r
-	}, s)
+	return slices.CompareFunc([]byte(a), []byte(b), func(x, y byte) int { return cmp.Or(lower(x)-lower(y), cmp.Compare(x, y)) })
 }

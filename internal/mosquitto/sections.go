@@ -13,9 +13,15 @@ type listener struct {
 	host     string // or the path of a Unix socket
 	own      options
 	security options // with per_listener_settings
-	// grown is the include_dir line that added listeners before further lines of this one.
-	grown line
-	lost  line // the first of these
+	grown    bool    // an include_dir has added listeners since this one
+	lost     line    // its first line after that
+
+	// Its translation.
+	url     string
+	methods []string // of authentication; none: all clients may connect
+	access  []string // settings of its section access
+	tls     []string // and of its section tls
+	every   string   // 0.0.0.0 or :: if it is for all addresses of only IPv4 or IPv6
 }
 
 // connection is a bridge to another broker.
@@ -38,21 +44,16 @@ func (c *conversion) read(lines []line, main bool) {
 		c.lines++
 		l.order = c.lines
 		o, known := optionOf(l.key)
-		if !known {
+		switch why := o.fault(l); {
+		case !known:
 			c.fault(l, "there is no such option")
-			continue
-		}
-		if why := o.fault(l); why != "" {
+		case why != "":
 			c.fault(l, why)
-			continue
+		case l.key != "include_dir":
+			c.line(l, o, &s)
+		case main:
+			c.include(l, &s)
 		}
-		if l.key == "include_dir" {
-			if main {
-				c.include(l, &s)
-			}
-			continue
-		}
-		c.line(l, o, &s)
 	}
 }
 
@@ -78,7 +79,7 @@ func (c *conversion) include(l line, s *section) {
 		c.read(lines, false)
 	}
 	if s.to != c.first && len(c.listeners) > before {
-		s.to.grown = l
+		s.to.grown = true
 	}
 }
 
@@ -87,11 +88,7 @@ func (c *conversion) line(l line, o option, s *section) {
 	own := c.general
 	switch {
 	case l.key == "listener":
-		s.to = newListener(l)
-		c.listeners = append(c.listeners, s.to)
-		if why := s.to.fault(); why != "" {
-			c.fault(l, why)
-		}
+		s.to = c.addListener(l)
 		return
 	case l.key == "connection":
 		s.bridge = &connection{at: l}
@@ -128,7 +125,7 @@ func (c *conversion) line(l line, o option, s *section) {
 		c.fault(l, "it appears twice")
 	}
 	if own[l.key] = l; o.scope == general {
-		c.setting(l, o)
+		c.setting(l)
 	}
 }
 
@@ -151,27 +148,23 @@ func (c *conversion) securityOf(l line, to *listener) options {
 // checkLost remembers a line after an include_dir that has added listeners. Mosquitto 2.0 writes such a line to memory
 // that no longer belongs to the listener, so that its effect is undefined.
 func (l *listener) checkLost(at line) {
-	if l.grown.key != "" && l.lost.key == "" {
+	if l.grown && l.lost.key == "" {
 		l.lost = at
 	}
 }
 
-func newListener(l line) *listener {
-	words := append(strings.Fields(l.rest), "", "")
-	n := &listener{at: l, port: words[0], own: options{}, security: options{}}
+func (c *conversion) addListener(at line) *listener {
+	words := append(strings.Fields(at.rest), "", "")
+	l := &listener{at: at, port: words[0], own: options{}, security: options{}}
 	if !strings.HasPrefix(words[1], "#") { // Mosquitto would treat a comment as a host name
-		n.host = words[1]
+		l.host = words[1]
 	}
-	return n
-}
-
-// fault returns why Mosquitto refuses a `listener` line, or "".
-func (l *listener) fault() string {
 	switch n := (line{rest: l.port}).number64(); {
 	case n < 0 || n > 65535:
-		return "the port is between 1 and 65535"
+		c.fault(at, "the port is between 1 and 65535")
 	case n == 0 && l.host == "":
-		return "a listener with port 0 needs the path of a Unix socket"
+		c.fault(at, "a listener with port 0 needs the path of a Unix socket")
 	}
-	return ""
+	c.listeners = append(c.listeners, l)
+	return l
 }

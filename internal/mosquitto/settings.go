@@ -11,65 +11,69 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// setting translates a line for the whole broker.
-func (c *conversion) setting(l line, o option) {
-	switch {
-	case c.limit(l), c.log(l), l.key == "port", l.key == "bind_address":
-	case l.key == "queue_qos0_messages":
-		c.set("queue.qos0", fmt.Sprint(l.yes()), l)
-	case l.key == "retain_available":
-		c.set("retain.enabled", fmt.Sprint(l.yes()), l)
-	case l.key == "persistent_client_expiration":
-		c.expiration(l)
-	case slices.Contains(strings.Fields("clientid_prefixes per_listener_settings persistence persistence_location persistence_file "+
-		"pid_file autosave_interval autosave_on_changes set_tcp_nodelay connection_messages "+
-		"websockets_headers_size websockets_log_level allow_duplicate_messages retry_interval "+
-		"packet_buffer_size"), l.key):
-		// They are processed at the end, or Myelin needs no setting for their purpose.
-	default:
-		c.note(l, "%s", without(l))
-	}
-}
+// largestPacket is the largest Remaining Length of MQTT.
+const largestPacket = 268435455
 
-// limit translates a numeric limit, and reports whether the line is one.
-func (c *conversion) limit(l line) bool {
-	var key string
-	most, none := int64(1<<30), "0" // none is the value for Mosquitto's 0, which means no limit
+// setting translates a line for the whole broker.
+func (c *conversion) setting(l line) {
+	// limit sets a number with its unit. none stands for Mosquitto's 0, which means no limit.
+	limit := func(key string, least, most int64, unit, none string) {
+		value := none
+		if n := l.number64(); n > 0 {
+			value = fmt.Sprint(min(max(n, least), most)) + unit
+		}
+		c.set(key, value, l)
+	}
 	switch l.key {
 	case "max_inflight_messages":
-		key, most, none = "limits.max_inflight", math.MaxUint16, "65535"
+		limit("limits.max_inflight", 1, math.MaxUint16, "", "65535")
 	case "max_inflight_bytes":
-		key, most, none = "limits.max_inflight_bytes", 1<<40, "1024GiB"
+		limit("limits.max_inflight_bytes", 1024, 1<<40, "", "1024GiB")
 	case "max_queued_messages":
-		key = "queue.max_messages"
+		limit("queue.max_messages", 1, 1<<30, "", "0")
 	case "max_queued_bytes":
-		key, most = "queue.max_bytes", 1<<40
+		limit("queue.max_bytes", 1, 1<<40, "", "0")
 	case "max_packet_size":
-		key, most = "limits.max_packet_size", 268435455
+		limit("limits.max_packet_size", 1, largestPacket, "", "0")
 	case "max_keepalive":
-		key, most = "limits.max_keep_alive", math.MaxUint16
+		limit("limits.max_keep_alive", 1, math.MaxUint16, "s", "0")
 	case "message_size_limit":
-		key, most = "limits.max_payload_size", 268435455
-		c.set("limits.max_will_size", fmt.Sprint(l.number64()), l)
+		limit("limits.max_payload_size", 1, largestPacket, "", "0")
+		limit("limits.max_will_size", 1, largestPacket, "", "0")
 	case "global_max_connections", "global_max_clients":
-		key = "limits.max_connections"
+		limit("limits.max_connections", 1, 1<<30, "", "0")
 	case "sys_interval":
-		key, most = "sys.interval", 86400
+		limit("sys.interval", 1, 86400, "s", "0")
+	case "queue_qos0_messages":
+		c.set("queue.qos0", fmt.Sprint(l.yes()), l)
+	case "retain_available":
+		c.set("retain.enabled", fmt.Sprint(l.yes()), l)
+	case "persistent_client_expiration":
+		c.expiration(l)
+	case "log_type":
+		c.logType(l)
+	case "log_dest":
+		c.logDestination(l)
+	case "port", "bind_address", "clientid_prefixes", "per_listener_settings", "persistence", "persistence_location", "persistence_file":
+	// They are processed at the end.
+	case "pid_file", "autosave_interval", "autosave_on_changes", "set_tcp_nodelay", "connection_messages", "websockets_headers_size",
+		"websockets_log_level", "allow_duplicate_messages", "retry_interval", "packet_buffer_size", "log_timestamp",
+		"log_timestamp_format", "log_facility":
+	// Myelin needs no setting for their purpose.
+	case "user":
+		c.note(l, "Myelin does not change its user: start it as the right one, as the package's service does")
+	case "memory_limit":
+		c.note(l, "set `limits.memory`, and `queue.total_bytes` for queued messages")
+	case "upgrade_outgoing_qos":
+		c.note(l, "the standard forbids it: subscribe and publish with the QoS that you want")
+	case "check_retain_source":
+		c.note(l, "retained messages stay when their publisher loses its permission: "+
+			"remove them with `myelin sub --retained-only --remove-retained`")
+	case "retain_expiry_interval":
+		c.note(l, "give messages an expiry of their own (MQTT 5)")
 	default:
-		return false
+		c.note(l, "Myelin has no such setting: docs/reference/configuration.md lists all of them")
 	}
-	n := min(l.number64(), most)
-	switch {
-	case n <= 0:
-		c.set(key, none, l)
-	case l.key == "max_keepalive", l.key == "sys_interval":
-		c.set(key, fmt.Sprint(n)+"s", l)
-	case l.key == "max_inflight_bytes":
-		c.set(key, fmt.Sprint(max(n, 1024)), l)
-	default:
-		c.set(key, fmt.Sprint(n), l)
-	}
-	return true
 }
 
 func (c *conversion) expiration(l line) {
@@ -80,57 +84,40 @@ func (c *conversion) expiration(l line) {
 		c.fault(l, "the value must be a number with h, d, w, m or y, such as 14d")
 		return
 	}
-	c.set("limits.max_session_expiry", fmt.Sprintf("%dh", min(n, 1193046)*unit), l)
-	if n*unit > 1193046 {
-		c.set("limits.max_session_expiry", "1193046h", l)
-	}
+	const most = math.MaxUint32 / 3600
+	c.set("limits.max_session_expiry", fmt.Sprintf("%dh", min(min(n, most)*unit, most)), l)
 }
 
-// log translates the options of the log, and reports whether the line is one.
-func (c *conversion) log(l line) bool {
-	switch l.key {
-	case "log_type":
-		rank := map[string]int{
-			"none":        1,
-			"error":       1,
-			"warning":     2,
-			"notice":      3,
-			"information": 3,
-			"all":         3,
-			"subscribe":   3,
-			"unsubscribe": 3,
-			"websockets":  3,
-			"debug":       4,
-		}
-		levels := []string{"", "error", "warn", "info", "debug"}
-		r := rank[l.word()]
-		if r == 0 {
-			c.fault(l, "there is no such type")
-		}
-		if r > slices.Index(levels, c.settings["log.level"].value) {
-			c.set("log.level", levels[r], l)
-		}
-	case "log_dest":
-		switch l.word() {
-		case "stderr", "stdout":
-		case "file":
-			_, file, _ := strings.Cut(strings.TrimLeft(l.rest, " "), " ")
-			c.logTo(l, strings.TrimSpace(file))
-		case "syslog", "topic", "none", "dlt":
-			c.note(l, "the log goes to standard error: systemd keeps it (`journalctl -u myelin`), or the shell (`2>> myelin.log`)")
-		default:
-			c.fault(l, "there is no such destination")
-		}
-	case "log_timestamp", "log_timestamp_format", "log_facility":
+// logType sets the level of the log, unless another line has asked for more.
+func (c *conversion) logType(l line) {
+	var level string
+	switch l.word() {
+	case "none", "error":
+		level = "error"
+	case "warning":
+		level = "warn"
+	case "notice", "information", "all", "subscribe", "unsubscribe", "websockets":
+		level = "info"
+	case "debug":
+		level = "debug"
 	default:
-		return false
+		c.fault(l, "there is no such type")
 	}
-	return true
+	levels := []string{"error", "warn", "info", "debug"}
+	if slices.Index(levels, level) > slices.Index(levels, c.settings["log.level"].value) {
+		c.set("log.level", level, l)
+	}
 }
 
-// logTo translates the log file. Mosquitto's log folder becomes that of Myelin's service.
-func (c *conversion) logTo(l line, name string) {
-	switch {
+// logDestination translates log_dest. Mosquitto's log folder becomes that of Myelin's service.
+func (c *conversion) logDestination(l line) {
+	to, name, _ := strings.Cut(strings.TrimLeft(l.rest, " "), " ")
+	switch name = strings.TrimSpace(name); {
+	case to == "stderr", to == "stdout":
+	case to == "syslog", to == "topic", to == "none", to == "dlt":
+		c.note(l, "the log goes to standard error: systemd keeps it (`journalctl -u myelin`), or the shell (`2>> myelin.log`)")
+	case to != "file":
+		c.fault(l, "there is no such destination")
 	case name == "":
 		c.fault(l, "the name of the file is missing")
 	case filepath.Dir(name) == "/var/log/mosquitto" && c.root == "":
@@ -140,24 +127,6 @@ func (c *conversion) logTo(l line, name string) {
 	default:
 		c.set("log.file", scalar(c.path(name)), l)
 	}
-}
-
-// without returns what to do instead of a line that has no counterpart.
-func without(l line) string {
-	switch l.key {
-	case "user":
-		return "Myelin does not change its user: start it as the right one, as the package's service does"
-	case "memory_limit":
-		return "set `limits.memory`, and `queue.total_bytes` for queued messages"
-	case "upgrade_outgoing_qos":
-		return "the standard forbids it: subscribe and publish with the QoS that you want"
-	case "check_retain_source":
-		return "retained messages stay when their publisher loses its permission: " +
-			"remove them with `myelin sub --retained-only --remove-retained`"
-	case "retain_expiry_interval":
-		return "give messages an expiry of their own (MQTT 5)"
-	}
-	return "Myelin has no such setting: docs/reference/configuration.md lists all of them"
 }
 
 func (c *conversion) checkBridges() {
@@ -197,15 +166,15 @@ func (c *conversion) finishSettings() {
 // finishSizes sets the packet size for the largest message of the old file, or notes Myelin's limit.
 func (c *conversion) finishSizes() {
 	usual := int64(config.Default().Limits.MaxPacketSize)
-	limit, limited := c.general["message_size_limit"]
+	limit := c.general["message_size_limit"]
 	switch n := limit.number64(); {
 	case c.general["max_packet_size"].key != "":
-	case !limited || n == 0:
+	case n == 0:
 		c.note(line{},
 			"Mosquitto does not limit the size of packets. Myelin's limit is %s: set `limits.max_packet_size` for larger messages",
 			config.Default().Limits.MaxPacketSize)
 	case n+packetRoom > usual:
-		c.set("limits.max_packet_size", fmt.Sprint(min(n+packetRoom, 268435455)), limit)
+		c.set("limits.max_packet_size", fmt.Sprint(min(n+packetRoom, largestPacket)), limit)
 	}
 }
 

@@ -2,24 +2,27 @@ package mosquitto
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // write returns the configuration file.
-func (c *conversion) write(file string, notes []Note) []byte {
+func (c *conversion) write(file string) []byte {
 	b := new(bytes.Buffer)
 	fmt.Fprintf(b,
 		"# Created by `myelin config import` from %s.\n"+
 			"# `myelin config check` checks it; docs/reference/configuration.md lists all keys.\n\n",
-		printable(file))
+		phrase.Printable(file))
 	b.WriteString("listeners:\n")
-	for _, x := range c.items {
-		entry(b, "  - url: ", scalar(x.url), x.from)
+	for _, x := range c.open {
+		entry(b, "  - url: ", scalar(x.url), x.at)
 		if len(x.methods) > 0 {
 			fmt.Fprintf(b, "    authentication: [%s]\n", strings.Join(x.methods, ", "))
 		}
@@ -27,45 +30,30 @@ func (c *conversion) write(file string, notes []Note) []byte {
 			fmt.Fprintf(b, "    access: {%s}\n", strings.Join(x.access, ", "))
 		}
 		if len(x.tls) > 0 {
-			b.WriteString("    tls:\n")
+			fmt.Fprintf(b, "    tls:\n      %s\n", strings.Join(x.tls, "\n      "))
 		}
-		for _, kv := range x.tls {
-			fmt.Fprintf(b, "      %s: %s\n", kv[0], kv[1])
-		}
+	}
+	sectionsLast := func(a, b string) int {
+		return cmp.Or(strings.Count(a, ".")-strings.Count(b, "."), strings.Compare(a, b))
 	}
 	last := ""
-	for _, key := range slices.SortedFunc(maps.Keys(c.settings), order) {
-		section, name, in := strings.Cut(key, ".")
-		if !in {
-			section, name = "", key
-		} else if section != last {
-			fmt.Fprintf(b, "%s:\n", section)
+	for _, key := range slices.SortedFunc(maps.Keys(c.settings), sectionsLast) {
+		s := c.settings[key]
+		if section, name, ok := strings.Cut(key, "."); ok {
+			if section != last {
+				fmt.Fprintf(b, "%s:\n", section)
+			}
+			last, key = section, "  "+name
 		}
-		indent := ""
-		if in {
-			indent = "  "
-		}
-		last = section
-		entry(b, indent+name+": ", c.settings[key].value, c.settings[key].from)
+		entry(b, key+": ", s.value, s.from)
 	}
-	if len(notes) > 0 {
+	if len(c.notes) > 0 {
 		b.WriteString("\n# Options without a counterpart, or with another meaning:\n")
 	}
-	for _, n := range notes {
-		fmt.Fprintf(b, "#\n# %s\n#     %s\n", n.Place(), printable(n.Do))
+	for _, n := range c.notes {
+		fmt.Fprintf(b, "#\n# %s\n#     %s\n", n.Place(), phrase.Printable(n.Do))
 	}
 	return b.Bytes()
-}
-
-// order sorts keys; those without a section come first.
-func order(a, b string) int {
-	if x, y := strings.Contains(a, "."), strings.Contains(b, "."); x != y {
-		if y {
-			return -1
-		}
-		return 1
-	}
-	return strings.Compare(a, b)
 }
 
 // entry writes a value with a comment that names its line.
@@ -79,7 +67,7 @@ func entry(b *bytes.Buffer, key, value string, from line) {
 
 // scalar returns a text as YAML on one line.
 func scalar(s string) string {
-	b, err := yaml.Marshal(printable(s))
+	b, err := yaml.Marshal(phrase.Printable(s))
 	if err != nil {
 		return `""`
 	}
