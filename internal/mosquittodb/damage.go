@@ -2,9 +2,9 @@ package mosquittodb
 
 import (
 	"context"
-	"encoding/binary"
-	"errors"
 	"fmt"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Fault is an unreadable place in the file.
@@ -16,10 +16,6 @@ type Fault struct {
 // Error implements error.
 func (f *Fault) Error() string { return fmt.Sprintf("byte %d: %s", f.Offset, f.What) }
 
-func damaged(at int64, format string, args ...any) error {
-	return &Fault{at, fmt.Sprintf(format, args...)}
-}
-
 // DamageError lists the unreadable places of a file.
 type DamageError struct {
 	Faults []*Fault // the first ones
@@ -30,28 +26,18 @@ type DamageError struct {
 const maxFaults = 100
 
 // Error implements error.
-func (e *DamageError) Error() string {
-	if e.N == 1 {
-		return "the file is damaged in 1 place"
-	}
-	return fmt.Sprintf("the file is damaged in %d places", e.N)
-}
+func (e *DamageError) Error() string { return "the file is damaged in " + phrase.Count(e.N, "place") }
 
 // Hint suggests what to do.
 func (e *DamageError) Hint() string {
 	return saveHint + "; --skip-damaged imports what can be read"
 }
 
-// fault records damage. It returns other errors, such as those of the disk.
-func (x *index) fault(err error) error {
-	var f *Fault
-	if !errors.As(err, &f) {
-		return err
+// add counts a fault, and lists it if there is room.
+func (e *DamageError) add(f *Fault) {
+	if e.N++; e.N <= maxFaults {
+		e.Faults = append(e.Faults, f)
 	}
-	if x.damage.N++; x.damage.N <= maxFaults {
-		x.damage.Faults = append(x.damage.Faults, f)
-	}
-	return nil
 }
 
 // maxKind is higher than the kinds that a newer Mosquitto may add.
@@ -62,13 +48,9 @@ func (f *file) plausible(at int64) (next int64, ok bool, err error) {
 	if at+recordHead > f.size {
 		return 0, false, nil
 	}
-	head, err := f.read(at, recordHead, sequential)
-	if err != nil {
-		return 0, false, err
-	}
-	kind, n := binary.BigEndian.Uint32(head), int64(binary.BigEndian.Uint32(head[4:]))
+	kind, n, err := f.head(at, sequential)
 	next = at + recordHead + n
-	return next, kind > 0 && kind < maxKind && n > 0 && n <= maxRecord && next <= f.size, nil
+	return next, kind > 0 && kind < maxKind && n > 0 && n <= maxRecord && next <= f.size, err
 }
 
 // resume finds the first record after a damaged one: a place where a record may begin, followed by another one or the

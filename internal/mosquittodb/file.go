@@ -163,25 +163,31 @@ const recordHead = 8
 // maxRecord is the maximum size of a record: the largest message with the longest names.
 const maxRecord = packet.MaxRemaining + 4<<16
 
-// record reads the record at an offset.
-func (f *file) record(at int64, ahead int) (r record, err error) {
-	if f.size-at < recordHead {
-		return r, damaged(at, "the file is cut short")
-	}
-	head, err := f.read(at, recordHead, ahead)
+// head reads the header of the record at an offset.
+func (f *file) head(at int64, ahead int) (kind uint32, size int64, err error) {
+	b, err := f.read(at, recordHead, ahead)
 	if err != nil {
-		return r, err
+		return 0, 0, err
 	}
-	kind, n := binary.BigEndian.Uint32(head), int64(binary.BigEndian.Uint32(head[4:]))
-	switch {
-	case n > f.size-at-recordHead:
-		return r, damaged(at, "a record has %d bytes, and the file ends after %d", n, f.size-at-recordHead)
+	return binary.BigEndian.Uint32(b), int64(binary.BigEndian.Uint32(b[4:])), nil
+}
+
+// record reads the record at an offset. If that fails, the record has the error.
+func (f *file) record(at int64, ahead int) *record {
+	r, left := &record{at: at}, f.size-at-recordHead
+	if left < 0 {
+		r.fail("the file is cut short")
+		return r
+	}
+	var n int64
+	switch r.kind, n, r.err = f.head(at, ahead); {
+	case r.err != nil:
+	case n > left:
+		r.fail("a record has %d bytes, and the file ends after %d", n, left)
 	case n > maxRecord:
-		return r, damaged(at, "a record has %d bytes, more than any message", n)
+		r.fail("a record has %d bytes, more than any message", n)
+	default:
+		r.body, r.err = f.read(at+recordHead, int(n), ahead)
 	}
-	all, err := f.read(at, recordHead+int(n), ahead)
-	if err != nil {
-		return r, err
-	}
-	return record{at: at, kind: kind, body: all[recordHead:]}, nil
+	return r
 }

@@ -96,9 +96,8 @@ func (i *importer) lines(was contents, yield func(line any) error) error {
 			return err
 		}
 	}
-	all := i.sessions
-	sessions := slices.DeleteFunc(slices.Clone(all), func(s *session) bool { return i.omits(was, s) })
-	if err := i.release(all, sessions); err != nil {
+	sessions := slices.DeleteFunc(slices.Clone(i.sessions), func(s *session) bool { return i.omits(was, s) })
+	if err := i.release(sessions); err != nil {
 		return err
 	}
 	for _, s := range sessions {
@@ -163,43 +162,24 @@ func (i *importer) drops(s *session, d *delivery) bool {
 	return true
 }
 
-// owner returns the user to whom a session belongs, or "" for the first one that connects.
-func (i *importer) owner(s *session) string {
-	if s.stale || s.unsure || i.TrustClientIDs {
-		return ""
-	}
-	return s.user
-}
-
 func (i *importer) session(s *session) (*disk.SessionLine, error) {
-	l := &disk.SessionLine{ClientID: s.id, User: i.owner(s), Expiry: s.expiry, Queued: len(s.out)}
-	if s.expiry == 0 { // in version 5, 0 also means never
-		l.Expiry = math.MaxUint32
+	l := &disk.SessionLine{ClientID: s.id, Queued: len(s.out)}
+	l.Expiry = cmp.Or(s.expiry, math.MaxUint32)     // in version 5, 0 also means never
+	if !s.stale && !s.unsure && !i.TrustClientIDs { // else it goes to the first user that connects
+		l.User = s.user
 	}
 	if s.ends > 0 {
 		l.Detached = when(max(0, min(i.now, s.ends-int64(s.expiry))))
 	}
 	for _, at := range s.subs {
-		r, err := i.f.record(at, random)
+		x, err := i.f.record(at, random).subscription()
 		if err != nil {
 			return nil, err
 		}
-		x, err := r.subscription()
-		if err != nil {
-			return nil, err
-		}
-		l.Subscriptions = append(l.Subscriptions, disk.SubLine{
-			Filter:            x.filter,
-			ID:                x.id,
-			QoS:               x.options.QoS(),
-			NoLocal:           x.options.NoLocal(),
-			RetainAsPublished: x.options.RetainAsPublished(),
-		})
+		l.Subscriptions = append(l.Subscriptions, x.SubLine)
 	}
-	for k := range s.in {
-		if s.in[k].held() {
-			l.Inbound = append(l.Inbound, s.in[k].id)
-		}
+	for _, d := range s.held {
+		l.Inbound = append(l.Inbound, d.id)
 	}
 	for k := range s.out {
 		if d := &s.out[k]; d.sent() {
@@ -215,11 +195,7 @@ func when(sec int64) string { return time.Unix(sec, 0).UTC().Format(time.RFC3339
 
 // message reads a message for a line. retained sets the flag, which may be missing in the file.
 func (i *importer) message(at int64, ahead int, retained bool) (l disk.MessageLine, err error) {
-	r, err := i.f.record(at, ahead)
-	if err != nil {
-		return l, err
-	}
-	m, received, _, err := r.message(i.saved)
+	m, received, _, err := i.f.record(at, ahead).message(i.saved)
 	if err != nil {
 		return l, err
 	}
@@ -255,9 +231,7 @@ func (i *importer) queues(sessions []*session, order []queued, yield func(any) e
 
 // unlisted finds retained messages by their flags, because the list of them at the end of the file has a gap.
 func (i *importer) unlisted() error {
-	messages := slices.Clone(i.messages)
-	slices.SortFunc(messages, byOffset)
-	for _, at := range messages {
+	for _, at := range slices.SortedFunc(slices.Values(i.messages), byOffset) {
 		l, err := i.message(at.at, sequential, false)
 		if err != nil {
 			return err

@@ -3,6 +3,8 @@ package mosquittodb
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"slices"
 )
 
@@ -35,8 +37,8 @@ type session struct {
 	unsure bool  // user may belong to another client, or the file has no users
 	ends   int64 // when it expires, in Unix seconds; 0: never, or its client was connected
 	expiry uint32
-	subs   []int64 // offsets of its subscriptions
-	in     []delivery
+	subs   []int64    // offsets of its subscriptions
+	held   []delivery // from the client, see delivery.held
 	out    []delivery // in their order
 }
 
@@ -48,27 +50,24 @@ func scan(ctx context.Context, f *file, now, received int64) (*index, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
-		r, err := f.record(at, sequential)
-		next := at + recordHead + int64(len(r.body))
-		if err == nil {
-			err = x.add(&r, now, received)
+		r := f.record(at, sequential)
+		if r.err == nil {
+			x.add(r, now, received)
+		}
+		next, err := at+recordHead+int64(len(r.body)), r.err
+		if fault, ok := errors.AsType[*Fault](err); ok {
+			x.damage.add(fault)
+			next, err = x.behind(ctx, at, next)
 		}
 		if err != nil {
-			if err := x.fault(err); err != nil {
-				return nil, err
-			}
-			if next, err = x.behind(ctx, at, next); err != nil {
-				return nil, err
-			}
+			return nil, err
 		}
 		at = next
 	}
 	slices.SortStableFunc(x.messages, func(a, b place) int { return cmp.Compare(a.id, b.id) })
 	for i := 1; i < len(x.messages); i++ {
 		if x.messages[i].id == x.messages[i-1].id {
-			if err := x.fault(damaged(x.messages[i].at, "two messages have the identifier %d", x.messages[i].id)); err != nil {
-				return nil, err
-			}
+			x.damage.add(&Fault{x.messages[i].at, fmt.Sprintf("two messages have the identifier %d", x.messages[i].id)})
 		}
 	}
 	x.messages = slices.CompactFunc(x.messages, func(a, b place) bool { return a.id == b.id })
@@ -90,18 +89,7 @@ func (x *index) behind(ctx context.Context, at, next int64) (int64, error) {
 	return x.f.resume(ctx, at+1)
 }
 
-// client adds a session to the index.
-func (x *index) client(r *record) error {
-	s, err := r.client(x.f.version)
-	switch {
-	case err != nil:
-		return err
-	case s.id == "":
-		x.unknown++
-		return nil
-	case x.byID[s.id] != nil:
-		return damaged(r.at, "client %q has two sessions", s.id)
-	}
+func (x *index) addSession(s *session) {
 	if n := len(x.sessions); n > 0 && x.sessions[n-1].stale && !s.stale { // here, too, the same name may belong to another client
 		s.unsure = s.user != "" && s.user == x.sessions[n-1].user
 	}
@@ -109,62 +97,61 @@ func (x *index) client(r *record) error {
 	x.skipped = false
 	x.sessions = append(x.sessions, s)
 	x.byID[s.id] = s
-	return nil
 }
 
-func (x *index) add(r *record, now, received int64) error {
+// add adds a record to the index, or sets its error.
+func (x *index) add(r *record, now, received int64) {
 	switch r.kind {
 	case kindConfig:
-		if err := r.needs(configSize); err != nil {
-			return err
-		}
-		if r.body[9] != 8 {
-			return damaged(r.at, "identifiers have %d bytes instead of 8", r.body[9])
+		if size := r.fixed(configSize)[9]; size != 8 {
+			r.fail("identifiers have %d bytes instead of 8", size)
 		}
 	case kindMessage:
-		_, _, expires, err := r.message(received)
-		if err != nil {
-			return err
+		if _, _, expires, err := r.message(received); err == nil {
+			x.skipped = false // clients follow all messages
+			x.messages = append(x.messages, place{id(r.body), r.at, expires > 0 && expires <= now})
 		}
-		x.skipped = false // clients follow all messages
-		x.messages = append(x.messages, place{id(r.body), r.at, expires > 0 && expires <= now})
 	case kindDelivery:
 		client, d, out, err := r.delivery()
-		if err != nil {
-			return err
-		}
 		switch s := x.byID[client]; {
+		case err != nil:
 		case s == nil:
 			x.lost++
 		case out:
 			s.out = append(s.out, d)
-		default:
-			s.in = append(s.in, d)
+		case d.held():
+			s.held = append(s.held, d)
 		}
 	case kindRetained:
-		if err := r.needs(retainedSize); err != nil {
-			return err
+		if b := r.fixed(retainedSize); r.err == nil {
+			x.retained = append(x.retained, id(b))
 		}
-		x.retained = append(x.retained, id(r.body))
 	case kindSubscription:
 		sub, err := r.subscription()
-		if err != nil {
-			return err
-		}
-		if s := x.byID[sub.client]; s != nil {
-			s.subs = append(s.subs, r.at)
-		} else {
+		switch s := x.byID[sub.client]; {
+		case err != nil:
+		case s == nil:
 			x.lost++
+		default:
+			s.subs = append(s.subs, r.at)
 		}
 	case kindClient:
-		return x.client(r)
+		switch s, err := r.client(x.f.version); {
+		case err != nil:
+		case s.id == "":
+			x.unknown++
+		case x.byID[s.id] != nil:
+			r.fail("client %q has two sessions", s.id)
+		default:
+			x.addSession(s)
+		}
 	default:
 		if r.kind == 0 || r.kind >= maxKind {
-			return damaged(r.at, "there is no record")
+			r.fail("there is no record")
+			return
 		}
 		x.unknown++
 	}
-	return nil
 }
 
 // find returns the position of a message, or nil if it is not in the file.

@@ -1,11 +1,13 @@
 package mosquittodb
 
 import (
-	"bytes"
 	"encoding/binary"
+	"fmt"
 	"math"
 	"strings"
+	"unicode/utf8"
 
+	"github.com/myelin-mqtt/myelin/internal/store/disk"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -25,10 +27,14 @@ import (
 //	                 9 other options; 12 client identifier, filter
 //	6 client         0 expiry time, 8 expiry interval, 12 last packet identifier, 14 size of the client
 //	                 identifier, and in version 6: 16 port, 18 size of the user name; then both
+//
+// After an error the methods read zeros, and the first error stays.
 type record struct {
 	at   int64 // its offset in the file
 	kind uint32
 	body []byte
+	rest []byte // the part of body that has not been read
+	err  error
 }
 
 const (
@@ -48,6 +54,7 @@ const (
 	retainedSize     = 8
 	subscriptionSize = 12
 	client5Size      = 16
+	client6Size      = 20
 )
 
 // id reads the identifier of a message. Identifiers are only compared. On a big-endian machine they have another order,
@@ -61,56 +68,55 @@ func unixTime(b []byte) int64 {
 
 func size16(b []byte, at int) int { return int(binary.BigEndian.Uint16(b[at:])) }
 
-// cut returns the strings after the fixed part of a record, and the rest.
-func (r *record) cut(fixed int, sizes ...int) (parts [][]byte, rest []byte, err error) {
-	rest = r.body[fixed:]
-	for _, n := range sizes {
-		if n > len(rest) {
-			return nil, nil, damaged(r.at, "a record is shorter than its parts")
-		}
-		parts, rest = append(parts, rest[:n]), rest[n:]
+// fail marks the record as damaged.
+func (r *record) fail(format string, args ...any) {
+	if r.err == nil {
+		r.err = &Fault{r.at, fmt.Sprintf(format, args...)}
 	}
-	return parts, rest, nil
 }
 
-// needs returns an error if a record is shorter than its fixed part.
-func (r *record) needs(size int) error {
+// fixed reads the fixed part.
+func (r *record) fixed(size int) []byte {
 	if len(r.body) < size {
-		return damaged(r.at, "a record of kind %d has %d bytes, and needs %d", r.kind, len(r.body), size)
+		r.fail("a record of kind %d has %d bytes, and needs %d", r.kind, len(r.body), size)
+		return make([]byte, size)
 	}
-	return nil
+	r.rest = r.body[size:]
+	return r.body[:size]
+}
+
+// next reads one of the strings after the fixed part.
+func (r *record) next(size int) (part []byte) {
+	if size > len(r.rest) {
+		r.fail("a record is shorter than its parts")
+	}
+	if r.err == nil {
+		part, r.rest = r.rest[:size], r.rest[size:]
+	}
+	return part
 }
 
 // message reads a message. Its payload shares the memory of the record. received is when it arrived, in Unix seconds,
 // if the file does not contain that. expires is 0 for a message that does not expire.
 func (r *record) message(received int64) (m packet.Message, at, expires int64, err error) {
-	b := r.body
-	if err := r.needs(messageSize); err != nil {
-		return m, 0, 0, err
+	b := r.fixed(messageSize)
+	size := binary.BigEndian.Uint32(b[16:])
+	if size > packet.MaxRemaining {
+		r.fail("a payload has %d bytes", size)
 	}
-	payload := binary.BigEndian.Uint32(b[16:])
-	if payload > packet.MaxRemaining {
-		return m, 0, 0, damaged(r.at, "a payload has %d bytes", payload)
-	}
-	parts, props, err := r.cut(messageSize, size16(b, 22), size16(b, 24), size16(b, 26), int(payload))
-	if err != nil {
-		return m, 0, 0, err
-	}
-	if len(props) > 0 {
-		p, err := r.properties(props)
-		if err != nil {
-			return m, 0, 0, err
-		}
+	r.next(size16(b, 22) + size16(b, 24)) // the publisher and its user name
+	name, payload := r.next(size16(b, 26)), r.next(int(size))
+	if p := r.properties(); p != nil {
 		p.Decode(&m)
 	}
-	m.Topic, m.Payload, m.QoS, m.Retain = string(parts[2]), parts[3], packet.QoS(b[30]), b[31] != 0
+	m.Topic, m.Payload, m.QoS, m.Retain = string(name), payload, packet.QoS(b[30]), b[31] != 0
 	at, expires = arrival(id(b), received), unixTime(b[8:])
 	m.HasExpiry = expires > 0
 	m.Expiry = uint32(max(0, min(expires-at, math.MaxUint32)))
 	if err := m.Check(); err != nil {
-		return m, 0, 0, damaged(r.at, "message to %q: %v", m.Topic, err)
+		r.fail("message to %q: %v", m.Topic, err)
 	}
-	return m, at, expires, nil
+	return m, at, expires, r.err
 }
 
 // Since version 2.1 the identifier of a message contains its time of arrival: 10 bits for the broker, 31 for the
@@ -128,19 +134,23 @@ func arrival(id uint64, unknown int64) int64 {
 	return unknown
 }
 
-// properties reads a list of properties, as a PUBLISH without anything else.
-func (r *record) properties(props []byte) (*packet.Publish, error) {
-	b := binary.AppendUvarint([]byte{byte(packet.PUBLISH) << 4}, uint64(len(props)+3))
+// properties reads the rest as a PUBLISH that has only properties. It returns nil if there are none.
+func (r *record) properties() *packet.Publish {
+	if len(r.rest) == 0 || r.err != nil {
+		return nil
+	}
+	b := binary.AppendUvarint([]byte{byte(packet.PUBLISH) << 4}, uint64(len(r.rest)+3))
 	head := len(b)
-	b = append(append(b, 0, 1, 't'), props...)
+	b = append(append(b, 0, 1, 't'), r.rest...)
 	p := new(packet.Publish)
 	if err := p.Parse(b, head, packet.V5); err != nil {
-		return nil, damaged(r.at, "properties: %v", err)
+		r.fail("properties: %v", err)
+		return nil
 	}
 	if len(p.Payload()) > 0 {
-		return nil, damaged(r.at, "there is data after the properties")
+		r.fail("there is data after the properties")
 	}
-	return p, nil
+	return p
 }
 
 // States of a delivery.
@@ -174,83 +184,56 @@ func (d *delivery) sent() bool {
 func (d *delivery) recorded() bool { return d.state == resendRel || d.state == waitPubcomp }
 
 func (r *record) delivery() (client string, d delivery, out bool, err error) {
-	if err := r.needs(deliverySize); err != nil {
-		return "", d, false, err
-	}
-	b := r.body
-	parts, props, err := r.cut(deliverySize, size16(b, 10))
-	if err != nil {
-		return "", d, false, err
-	}
+	b := r.fixed(deliverySize)
+	client = string(r.next(size16(b, 10)))
 	d = delivery{message: id(b), id: binary.BigEndian.Uint16(b[8:]), qos: packet.QoS(b[12]), state: b[13], retain: b[14]>>4 != 0}
 	if d.qos > packet.ExactlyOnce || d.state > maxState || b[15] > 1 {
-		return "", d, false, damaged(r.at, "a queued message of client %q has QoS %d, state %d and direction %d",
-			parts[0], d.qos, d.state, b[15])
+		r.fail("a queued message of client %q has QoS %d, state %d and direction %d", client, d.qos, d.state, b[15])
 	}
-	if len(props) > 0 {
-		p, err := r.properties(props)
-		if err != nil {
-			return "", d, false, err
-		}
+	if p := r.properties(); p != nil {
 		if v, ok := p.Property(packet.PropSubscriptionID); ok {
 			n, _ := binary.Uvarint(v)
 			d.sub = uint32(n)
 		}
 	}
-	return string(parts[0]), d, b[15] == 1, nil
+	return client, d, b[15] == 1, r.err
 }
 
 type subscription struct {
-	client  string
-	filter  string
-	id      uint32
-	options packet.SubOptions
+	disk.SubLine
+	client string
+	parsed topic.Filter
 }
 
 func (r *record) subscription() (s subscription, err error) {
-	if err := r.needs(subscriptionSize); err != nil {
-		return s, err
+	b := r.fixed(subscriptionSize)
+	s.client, s.Filter = string(r.next(size16(b, 4))), string(r.next(size16(b, 6)))
+	s.ID, s.QoS = binary.BigEndian.Uint32(b), packet.QoS(b[8])
+	options := packet.SubOptions(b[9])
+	s.NoLocal, s.RetainAsPublished = options.NoLocal(), options.RetainAsPublished()
+	if s.parsed, err = topic.ParseFilter(s.Filter); err != nil || s.QoS > 2 || s.ID > packet.MaxRemaining {
+		r.fail("subscription of client %q to %q with QoS %d and identifier %d", s.client, s.Filter, s.QoS, s.ID)
 	}
-	b := r.body
-	parts, _, err := r.cut(subscriptionSize, size16(b, 4), size16(b, 6))
-	if err != nil {
-		return s, err
-	}
-	options := packet.SubOptions(b[8]) | packet.SubOptions(b[9])&(packet.NoLocal|packet.RetainAsPublished)
-	s = subscription{string(parts[0]), string(parts[1]), binary.BigEndian.Uint32(b), options}
-	if _, err := topic.ParseFilter(s.filter); err != nil || b[8] > 2 || s.id > packet.MaxRemaining {
-		return s, damaged(r.at, "subscription of client %q to %q with QoS %d and identifier %d", s.client, s.filter, b[8], s.id)
-	}
-	return s, nil
+	return s, r.err
 }
 
 // client reads a session and its user. For a client without a user name, Mosquitto 2.0 writes the one of the previous
 // session. Such a name is too long, with a zero byte where it should end.
 func (r *record) client(version uint32) (*session, error) {
-	if err := r.needs(client5Size); err != nil {
-		return nil, err
-	}
-	b := r.body
+	b := r.fixed(client5Size)
 	clientSize, userSize := size16(b, 14), 0
-	fixed := client5Size
 	if version > 5 {
-		if err := r.needs(client5Size + 4); err != nil {
-			return nil, err
+		userSize = size16(r.fixed(client6Size), 18)
+		padding := len(r.rest) - clientSize - userSize // none from 32-bit machines that align to 4 bytes
+		if padding != 4 && padding != 0 {
+			r.fail("a client's record has %d bytes, and its parts do not fit", len(r.body))
 		}
-		userSize = size16(b, 18)
-		fixed = len(b) - clientSize - userSize // 24, or 20 from 32-bit machines that align to 4 bytes
-		if fixed != 24 && fixed != 20 {
-			return nil, damaged(r.at, "a client's record has %d bytes, and its parts do not fit", len(b))
-		}
+		r.next(padding)
 	}
-	parts, _, err := r.cut(fixed, clientSize, userSize)
-	if err != nil {
-		return nil, err
+	client := string(r.next(clientSize))
+	user, _, stale := strings.Cut(string(r.next(userSize)), "\x00")
+	if !utf8.ValidString(client) || strings.ContainsRune(client, 0) || !utf8.ValidString(user) {
+		r.fail("client %q or its user %q is not valid text", client, user)
 	}
-	name, _, stale := bytes.Cut(parts[1], []byte{0})
-	s := &session{id: string(parts[0]), user: string(name), stale: stale, ends: unixTime(b), expiry: binary.BigEndian.Uint32(b[8:])}
-	if s.id != strings.ToValidUTF8(s.id, "") || strings.ContainsRune(s.id, 0) || s.user != strings.ToValidUTF8(s.user, "") {
-		return nil, damaged(r.at, "client %q or its user %q is not valid text", s.id, s.user)
-	}
-	return s, nil
+	return &session{id: client, user: user, stale: stale, ends: unixTime(b), expiry: binary.BigEndian.Uint32(b[8:])}, r.err
 }

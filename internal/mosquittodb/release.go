@@ -23,23 +23,16 @@ type unreleased struct {
 
 // release publishes the messages whose PUBREL has not arrived. Mosquitto would wait for it, but this broker publishes
 // earlier. They are the newest messages in the queues.
-func (i *importer) release(all, sessions []*session) error {
+func (i *importer) release(sessions []*session) error {
 	var messages []unreleased
-	for _, s := range all {
-		for k := range s.in {
-			if !s.in[k].held() {
-				continue
-			}
-			at := i.find(s.in[k].message)
+	for _, s := range i.sessions {
+		for _, d := range s.held {
+			at := i.find(d.message)
 			if at == nil || at.expired {
 				i.leave(1, "message from a client", "they have expired")
 				continue
 			}
-			r, err := i.f.record(at.at, random)
-			if err != nil {
-				return err
-			}
-			m, _, _, err := r.message(i.saved)
+			m, _, _, err := i.f.record(at.at, random).message(i.saved)
 			if err != nil {
 				return err
 			}
@@ -74,37 +67,20 @@ type sharedMessage struct {
 func (i *importer) deliver(s *session, messages []unreleased, shared map[sharedMessage]bool) error {
 	got := make([]delivery, len(messages))
 	for _, at := range s.subs {
-		r, err := i.f.record(at, random)
+		sub, err := i.f.record(at, random).subscription()
 		if err != nil {
 			return err
 		}
-		sub, err := r.subscription()
-		if err != nil {
-			return err
-		}
-		f, err := topic.ParseFilter(sub.filter)
-		if err != nil {
-			return err
-		}
+		f := sub.parsed
 		for k, m := range messages {
 			taken := sharedMessage{f, m.id}
-			if got[k].qos >= sub.options.QoS() || sub.options.NoLocal() && m.from == s || !topic.Match(f.Filter, m.topic) || shared[taken] {
+			if got[k].qos >= sub.QoS || sub.NoLocal && m.from == s || !topic.Match(f.Filter, m.topic) || shared[taken] {
 				continue
 			}
 			shared[taken] = f.Shared()
-			got[k] = delivery{
-				message: m.id,
-				sub:     sub.id,
-				qos:     sub.options.QoS(),
-				state:   maxState,
-				retain:  m.retain && sub.options.RetainAsPublished(),
-			}
+			got[k] = delivery{message: m.id, sub: sub.ID, qos: sub.QoS, state: maxState, retain: m.retain && sub.RetainAsPublished}
 		}
 	}
-	for _, d := range got {
-		if d.qos > 0 {
-			s.out = append(s.out, d)
-		}
-	}
+	s.out = append(s.out, slices.DeleteFunc(got, func(d delivery) bool { return d.qos == 0 })...)
 	return nil
 }
