@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/store/replicated"
 )
 
@@ -128,10 +129,8 @@ func (n *Node) Verify(ctx context.Context) ([]Member, error) {
 		if late < 0 {
 			return members, compareDigests(members)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
 			return nil, fmt.Errorf("node %s has not hashed its state in time", members[late].Name)
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }

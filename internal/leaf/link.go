@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
@@ -81,10 +82,8 @@ func (l *Link) Run(ctx context.Context) {
 		if failures++; failures%len(l.servers) == 0 {
 			pause *= min(time.Duration(1)<<min(failures/len(l.servers)-1, 10), longestPause)
 		}
-		select {
-		case <-ctx.Done():
+		if clock.Sleep(ctx, pause-rand.N(pause/2)) != nil {
 			return
-		case <-time.After(pause - rand.N(pause/2)):
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 const (
@@ -29,7 +31,7 @@ const (
 )
 
 // LogID identifies the log. It differs between clusters, and never changes.
-func (m *Mesh) LogID() string { return m.roster.logID() }
+func (m *Mesh) LogID() string { return m.roster.get().LogID }
 
 // Majority returns how many nodes must store a block before it is committed.
 func (m *Mesh) Majority() int { return max(len(m.view.Load().replicas), minNodes)/2 + 1 }
@@ -53,7 +55,7 @@ func (m *Mesh) Append(block []byte) {
 	if v.isolated || m.logConn.PublishRequest(appendSubject, m.refusals, block) != nil {
 		m.refused.Store(true)
 	} else if v.pace > 0 {
-		_ = m.pause(m.ctx, v.pace) // ends early if the node stops
+		_ = clock.Sleep(m.ctx, v.pace) // ends early if the node stops
 	}
 }
 
@@ -126,8 +128,12 @@ func (m *Mesh) retry(ctx context.Context, action string, attempt func() error) e
 		if obstacle == nil {
 			return nil
 		}
-		if err := m.pause(ctx, retryInterval); err != nil {
-			return fmt.Errorf("%s: %v: %w", action, obstacle, err)
+		select {
+		case <-time.After(retryInterval):
+		case <-ctx.Done():
+			return fmt.Errorf("%s: %v: %w", action, obstacle, ctx.Err())
+		case <-m.ctx.Done():
+			return fmt.Errorf("%s: %v: %w", action, obstacle, errClosed)
 		}
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 const maintainInterval = 250 * time.Millisecond
@@ -107,7 +109,7 @@ func (v *view) wantedReplicas() int {
 
 // maintain saves the roster, and does the periodic work of the leaders of both Raft groups.
 func (m *Mesh) maintain() {
-	for m.pause(m.ctx, maintainInterval) == nil {
+	for clock.Sleep(m.ctx, maintainInterval) == nil {
 		if err := m.roster.save(); err != nil {
 			m.fail(err)
 		}

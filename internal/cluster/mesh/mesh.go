@@ -143,15 +143,3 @@ func (m *Mesh) stop() {
 	m.workers.Wait()
 	m.view.Store(&view{replicas: m.view.Load().replicas})
 }
-
-// pause waits for d. It returns an error if ctx ends or the node stops first.
-func (m *Mesh) pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-m.ctx.Done():
-		return errClosed
-	}
-}

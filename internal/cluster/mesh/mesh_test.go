@@ -294,7 +294,7 @@ func TestOpenRefuses(t *testing.T) {
 	for want, o := range map[string]Options{
 		"without spaces":      {Name: "a b", Dir: used, Listen: address},
 		"data directory":      {Name: "a", Listen: address},
-		"want host:port":      {Name: "a", Dir: used, Listen: address, Join: []string{"localhost"}},
+		"must be host:port":   {Name: "a", Dir: used, Listen: address, Join: []string{"localhost"}},
 		"needs TLS":           {Name: "a", Dir: used, Listen: strings.TrimPrefix(address, "127.0.0.1")},
 		`belongs to node "b"`: {Name: "a", Dir: used, Listen: address},
 		"bind:":               {Name: "b", Dir: used, Listen: address},

@@ -14,7 +14,7 @@ import (
 
 // checkRemoved returns an error if this node knows that it was removed.
 func (m *Mesh) checkRemoved(context.Context) error {
-	if slices.Contains(slices.Collect(maps.Values(m.roster.removed())), m.Name()) {
+	if slices.Contains(slices.Collect(maps.Values(m.roster.get().Removed)), m.Name()) {
 		return m.removedError()
 	}
 	return nil

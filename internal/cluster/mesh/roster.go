@@ -23,12 +23,14 @@ type roster struct {
 	saved  []byte // the content of the file
 
 	mu    sync.Mutex
-	state struct {
-		Name    string            `json:"name"`
-		LogID   string            `json:"log_id"`
-		Nodes   map[string]node   `json:"nodes"`             // by ID; replaced, never changed
-		Removed map[string]string `json:"removed,omitempty"` // names by ID; replaced, never changed
-	}
+	state rosterState
+}
+
+type rosterState struct {
+	Name    string            `json:"name"`
+	LogID   string            `json:"log_id"`
+	Nodes   map[string]node   `json:"nodes"`             // by ID; replaced, never changed
+	Removed map[string]string `json:"removed,omitempty"` // names by ID; replaced, never changed
 }
 
 type node struct {
@@ -55,22 +57,16 @@ func loadRoster(dir, name string) (*roster, error) {
 	return r, nil
 }
 
-func (r *roster) nodes() map[string]node {
+func (r *roster) get() rosterState {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.state.Nodes
+	return r.state
 }
 
 func (r *roster) setNodes(nodes map[string]node) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.state.Nodes = nodes
-}
-
-func (r *roster) removed() map[string]string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.state.Removed
 }
 
 func (r *roster) addRemoved(names map[string]string) {
@@ -83,12 +79,6 @@ func (r *roster) addRemoved(names map[string]string) {
 	}
 }
 
-func (r *roster) logID() string {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.state.LogID
-}
-
 func (r *roster) setLogID(id string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -99,9 +89,7 @@ func (r *roster) setLogID(id string) {
 func (r *roster) save() error {
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	r.mu.Lock()
-	content, err := json.Marshal(r.state)
-	r.mu.Unlock()
+	content, err := json.Marshal(r.get())
 	if err != nil || bytes.Equal(content, r.saved) {
 		return err
 	}

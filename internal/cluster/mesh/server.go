@@ -43,7 +43,7 @@ system_account: system
 func (o Options) check() error {
 	invisible := func(r rune) bool { return r == ' ' || r == utf8.RuneError || !unicode.IsPrint(r) }
 	if o.Name == "" || len(o.Name) > 255 || strings.ContainsFunc(o.Name, invisible) {
-		return fmt.Errorf("node name %q: want 1 to 255 printable characters without spaces", o.Name)
+		return fmt.Errorf("node name %q must have 1 to 255 printable characters without spaces", o.Name)
 	}
 	if o.Dir == "" {
 		return errors.New("a cluster node needs a data directory")
@@ -55,7 +55,7 @@ func (o Options) check() error {
 	for _, address := range addresses {
 		host, port := splitAddress(address)
 		if port == 0 {
-			return fmt.Errorf("cluster address %q: want host:port, with a port from 1 to 65535", address)
+			return fmt.Errorf("cluster address %q must be host:port, with a port from 1 to 65535", address)
 		}
 		if o.TLS == nil && host != "localhost" && !net.ParseIP(host).IsLoopback() {
 			return fmt.Errorf("cluster address %s: beyond loopback a cluster needs TLS, from a secret or from certificates", address)
@@ -155,7 +155,7 @@ func (m *Mesh) serverOptions(password string) (*server.Options, error) {
 // addresses returns the addresses in Join and those of the other known members.
 func (m *Mesh) addresses() []string {
 	addresses := slices.Clone(m.options.Join)
-	for _, n := range m.roster.nodes() {
+	for _, n := range m.roster.get().Nodes {
 		if n.Name != m.Name() && n.Address != "" {
 			addresses = append(addresses, n.Address)
 		}

@@ -47,7 +47,7 @@ var shortenTimers = sync.OnceValue(func() error {
 		{"maxCampaignTimeout", &maxCampaignTimeout, 800 * time.Millisecond, 60 * time.Millisecond},
 	} {
 		if *t.timer != t.from {
-			return fmt.Errorf("built with unsupported nats-server %s: %s is %v, want %v", server.VERSION, t.name, *t.timer, t.from)
+			return fmt.Errorf("built with unsupported nats-server %s: %s is %v instead of %v", server.VERSION, t.name, *t.timer, t.from)
 		}
 		*t.timer = t.to
 	}

@@ -116,7 +116,7 @@ func parseSecret(fileContent []byte) ([]byte, error) {
 	text, err := readable.Text(fileContent)
 	digits, ok := strings.CutPrefix(strings.Join(strings.Fields(string(text)), ""), secretPrefix)
 	if err != nil || !ok {
-		return nil, fmt.Errorf("not a cluster secret: want a text that begins with %q", secretPrefix)
+		return nil, fmt.Errorf("not a cluster secret: it must begin with %q", secretPrefix)
 	}
 	if missing := 2*(secretSize+checksumSize) - len(digits); missing > 0 {
 		return nil, fmt.Errorf("the cluster secret is too short: it lacks %d of its characters", missing)

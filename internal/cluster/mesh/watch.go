@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 const (
@@ -65,7 +67,7 @@ type view struct {
 
 // sendBeats runs apart from watch, which waits for Raft's locks and thus for the disk.
 func (m *Mesh) sendBeats() {
-	for m.pause(m.ctx, beatInterval) == nil {
+	for clock.Sleep(m.ctx, beatInterval) == nil {
 		m.sendBeat()
 	}
 }
@@ -78,7 +80,7 @@ func (m *Mesh) sendBeat() {
 
 func (m *Mesh) receiveBeat(msg *nats.Msg) {
 	b := beat{received: time.Now()}
-	if json.Unmarshal(msg.Data, &b) != nil || b.ID == "" || b.Name == m.Name() || m.roster.removed()[b.ID] != "" {
+	if json.Unmarshal(msg.Data, &b) != nil || b.ID == "" || b.Name == m.Name() || m.roster.get().Removed[b.ID] != "" {
 		return
 	}
 	m.learnRemovals(b)
@@ -93,7 +95,7 @@ func (m *Mesh) watch() {
 	var pacer pacer
 	var rewinder rewinder
 	var elected time.Time
-	for interval := time.Duration(0); m.pause(m.ctx, interval) == nil; {
+	for interval := time.Duration(0); clock.Sleep(m.ctx, interval) == nil; {
 		if !m.server.JetStreamEnabled() {
 			m.fail(errors.New("the replicated log has shut down on this node"))
 		}
@@ -138,7 +140,7 @@ func (m *Mesh) watch() {
 func (m *Mesh) observe(old *view) *view {
 	v := &view{replicas: old.replicas}
 	v.own = beat{ID: m.server.Node(), node: node{m.Name(), cmp.Or(m.options.Advertise, m.options.Listen)}}
-	v.own.LogID, v.own.Removed = m.LogID(), m.roster.removed()
+	v.own.LogID, v.own.Removed = m.LogID(), m.roster.get().Removed
 	v.peers, v.connecting = m.reachable()
 	if name, group := m.raftGroup(systemAccount); name != "" {
 		v.own.Meta = v.candidacy(group)
@@ -207,7 +209,7 @@ func (m *Mesh) observeLog(v *view) {
 }
 
 func (m *Mesh) observeMembers(v *view) {
-	known := m.roster.nodes()
+	known := m.roster.get().Nodes
 	ids := slices.Collect(maps.Keys(known))
 	if n := lookupRaftNode(m.server, metaGroup); n != nil && n.Healthy() {
 		ids = n.VotingPeerNames()

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // The network handles one request at a time, so a call runs in a goroutine, and the caller fetches its answer in
@@ -81,7 +83,7 @@ func (c *caller) Read(p []byte) (int, error) {
 			return 0, io.EOF
 		case c.err != nil:
 			return 0, c.err
-		case !pause(c.ctx, wait):
+		case clock.Sleep(c.ctx, wait) != nil:
 			return 0, c.ctx.Err()
 		}
 		c.err = c.g.ask(c.ctx, c.node, kindCall, c.next, &c.got)

@@ -22,6 +22,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // Network is the part of cluster.Network that a Group uses.
@@ -118,7 +120,7 @@ func New(net Network, configured bool, log *slog.Logger) (*Group, error) {
 // Watch follows the other nodes until ctx ends.
 func (g *Group) Watch(ctx context.Context) {
 	defer g.calls.close()
-	for g.poll(ctx); pause(ctx, pollPeriod); {
+	for g.poll(ctx); clock.Sleep(ctx, pollPeriod) == nil; {
 		g.poll(ctx)
 	}
 }
@@ -232,7 +234,7 @@ func (g *Group) ask(ctx context.Context, node, kind string, in, out any) error {
 	defer watching.Wait()
 	defer cancel()
 	watching.Go(func() {
-		for pause(ctx, pollPeriod) {
+		for clock.Sleep(ctx, pollPeriod) == nil {
 			if !g.view().has(named(node)) {
 				cancel()
 			}
@@ -268,13 +270,4 @@ func handle[In, Out any](net Network, kind string, serve func(In) (Out, error)) 
 		}
 		return json.Marshal(out)
 	})
-}
-
-// pause waits, and reports whether ctx has not ended.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

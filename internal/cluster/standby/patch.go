@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -90,11 +91,7 @@ func matches(pattern, name string) bool {
 // each visits the files that are copied.
 func (f *folder) each(visit func(file) error) error {
 	names, err := f.names()
-	for name := range f.hashed {
-		if !slices.Contains(names, name) {
-			delete(f.hashed, name)
-		}
-	}
+	maps.DeleteFunc(f.hashed, func(name string, _ hashed) bool { return !slices.Contains(names, name) })
 	for ; err == nil && len(names) > 0; names = names[1:] {
 		x := file{name: names[0]}
 		if x.File, err = os.Open(f.path(x.name)); err != nil {

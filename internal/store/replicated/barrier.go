@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/store"
 )
 
@@ -81,16 +82,12 @@ func (e *Engine) awaitNode(node string, position uint64) (tooSlow bool) {
 		defer cancel()
 		_, _ = e.net.Request(ctx, node, "barrier", binary.AppendUvarint(nil, position)) // an older version has no handler
 	})
-	for {
-		select {
-		case <-ctx.Done():
-			return time.Since(began) >= barrierTime
-		case <-time.After(tick):
-			if !slices.Contains(e.net.Peers(), node) {
-				return false
-			}
+	for clock.Sleep(ctx, tick) == nil {
+		if !slices.Contains(e.net.Peers(), node) {
+			return false
 		}
 	}
+	return time.Since(began) >= barrierTime
 }
 
 func (e *Engine) serveBarrier(request []byte) ([]byte, error) {

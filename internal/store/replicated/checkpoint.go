@@ -132,10 +132,8 @@ func (st *state) markSaved() {
 }
 
 func (c *codec) head(st *state) {
-	version, logID := uint8(format), st.logID
-	if number(c, &version); version != format {
-		c.fail(formatError(version))
-	}
+	c.version()
+	logID := st.logID
 	if c.text(&logID); logID != st.logID {
 		c.fail(ErrOtherCluster)
 	}

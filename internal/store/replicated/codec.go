@@ -99,6 +99,22 @@ func list[T any](c *codec, all *[]T, each func(*codec, *T)) {
 	}
 }
 
+// pointee returns what a pointer refers to. A codec that reads allocates it first.
+func pointee[T any](c *codec, p **T) *T {
+	if c.reading {
+		*p = new(T)
+	}
+	return *p
+}
+
+// version writes the format, or fails if it reads another one.
+func (c *codec) version() {
+	version := uint8(format)
+	if number(c, &version); version != format {
+		c.fail(formatError(version))
+	}
+}
+
 // publish leaves out the time of the message, because each node has its own clock.
 func (c *codec) publish(m **packet.Publish) {
 	if !c.reading {
@@ -127,14 +143,11 @@ func (c *codec) writePublish(m *packet.Publish) {
 }
 
 func (c *codec) will(w **store.Will) {
-	if !c.present(*w != nil) {
-		return
+	if c.present(*w != nil) {
+		will := pointee(c, w)
+		c.publish(&will.Msg)
+		number(c, &will.Delay)
 	}
-	if c.reading {
-		*w = new(store.Will)
-	}
-	c.publish(&(*w).Msg)
-	number(c, &(*w).Delay)
 }
 
 func (c *codec) sub(s *store.Sub) {
@@ -175,11 +188,7 @@ func (c *codec) options(o *deliveryOptions) {
 	number(c, &o.flags)
 	number(c, &o.subID)
 	number(c, &o.group)
-	if !c.present(o.subIDs != nil) {
-		return
+	if c.present(o.subIDs != nil) {
+		list(c, pointee(c, &o.subIDs), number)
 	}
-	if c.reading {
-		o.subIDs = new([]uint32)
-	}
-	list(c, o.subIDs, number)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/store"
 )
 
@@ -91,10 +92,8 @@ func (e *Engine) copyState() error {
 			}
 			e.o.Logger.Warn("the state cannot be copied from another node, trying again", "node", from, "err", err)
 		}
-		select {
-		case <-e.life.Done():
+		if clock.Sleep(e.life, time.Second) != nil {
 			return context.Cause(e.life)
-		case <-time.After(time.Second):
 		}
 	}
 }

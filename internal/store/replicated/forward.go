@@ -59,10 +59,7 @@ type frameHeader struct {
 }
 
 func (c *codec) frameHeader(h *frameHeader) {
-	version := uint8(format)
-	if number(c, &version); version != format {
-		c.fail(formatError(version))
-	}
+	c.version()
 	c.text(&h.node)
 	number(c, &h.before.stream)
 	number(c, &h.before.messages)

@@ -122,19 +122,13 @@ func (c *codec) record(r *record) {
 	switch r.kind {
 	case kindGoodbye, kindAudit, kindDropWill:
 	case kindHello:
-		if c.reading {
-			r.rules = new(store.Rules)
-		}
-		c.rules(r.rules)
+		c.rules(pointee(c, &r.rules))
 	case kindRemoveNode, kindEndSession:
 		c.text(&r.name)
 	case kindClaim:
-		if c.reading {
-			r.claim = new(store.ClaimRequest)
-		}
 		number(c, &r.mode)
 		number(c, &r.serial)
-		c.claim(r.claim)
+		c.claim(pointee(c, &r.claim))
 	case kindPublish, kindPublishWill:
 		number(c, &r.id)
 		c.publish(&r.msg)

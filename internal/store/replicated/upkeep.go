@@ -4,30 +4,18 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // keepLogFor is how many milliseconds the log is kept for a silent node. After that, it needs a copy of the state.
 const keepLogFor = 30_000
 
-// every calls f periodically until the engine ends.
-func (e *Engine) every(period time.Duration, f func()) {
-	ticker := time.NewTicker(period)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-e.life.Done():
-			return
-		case <-ticker.C:
-			f()
-		}
-	}
-}
-
 // watchClients ends handovers that take too long. It also disconnects the clients of a node that is cut off, so that
 // they find another one.
 func (e *Engine) watchClients() {
 	cutOff := false
-	e.every(50*time.Millisecond, func() {
+	for range clock.Ticks(e.life.Done(), 50*time.Millisecond) {
 		for _, c := range e.overdueHandovers() {
 			c.propose(claimByForce)
 		}
@@ -40,7 +28,7 @@ func (e *Engine) watchClients() {
 			cutOff = false
 			e.o.Logger.Info("this node reaches a majority of the cluster again")
 		}
-	})
+	}
 }
 
 func (e *Engine) cutOffClients() {
@@ -61,28 +49,28 @@ func (e *Engine) cutOffClients() {
 // tidy frees the disk: the leader truncates the log, and each node closes forgotten copies.
 func (e *Engine) tidy() {
 	var truncated uint64
-	e.every(5*time.Second, func() {
+	for range clock.Ticks(e.life.Done(), 5*time.Second) {
 		if err := e.copies.closeIdle(copyTimeout); err != nil {
 			e.stop(err)
 		}
 		if e.Available() != nil || !e.net.Leads() {
-			return
+			continue
 		}
 		majority := e.net.Majority()
 		e.mu.Lock()
 		position := e.state.Load().dispensable(majority)
 		e.mu.Unlock()
 		if position <= truncated {
-			return
+			continue
 		}
 		ctx, cancel := context.WithTimeout(e.life, callTime)
-		defer cancel()
 		if err := e.net.Truncate(ctx, position); err == nil {
 			truncated = position
 		} else if e.life.Err() == nil {
 			e.o.Logger.Warn("the log cannot be truncated, trying again later", "err", err)
 		}
-	})
+		cancel()
+	}
 }
 
 // dispensable returns the position up to which all living nodes have saved the state, if they are a majority.
