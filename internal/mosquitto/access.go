@@ -2,6 +2,7 @@ package mosquitto
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -49,11 +50,9 @@ func (c *conversion) access(l *listener) *obstacle {
 	s := c.securityFor(l)
 	users := s["password_file"]
 	anonymous := c.anonymous(l)
-	for _, key := range []string{"plugin", "auth_plugin", "global_plugin"} {
-		if p := s[key]; p.key != "" {
-			return &obstacle{p, "a plugin controls its authentication and access. Create a password file for `authentication` with " +
-				"`myelin passwd`, and write access rules (docs/authorization.md)"}
-		}
+	if p := cmp.Or(s["plugin"], s["auth_plugin"], c.all["global_plugin"]); p.key != "" {
+		return &obstacle{p, "a plugin controls its authentication and access. Create a password file for `authentication` with " +
+			"`myelin passwd`, and write access rules (docs/authorization.md)"}
 	}
 	switch subject := l.own["use_subject_as_username"]; {
 	case l.named() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":

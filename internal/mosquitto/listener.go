@@ -101,7 +101,8 @@ func (c *conversion) joinFamilies() {
 			continue
 		}
 		twin := kept[i]
-		if !slices.Equal(l.methods, twin.methods) || !slices.Equal(l.access, twin.access) || !slices.Equal(l.tls, twin.tls) {
+		if l.webSocket() != twin.webSocket() ||
+			!slices.Equal(l.methods, twin.methods) || !slices.Equal(l.access, twin.access) || !slices.Equal(l.tls, twin.tls) {
 			c.note(l.at, "it is left out: a port can have only one listener for IPv4 and IPv6, and that of %s has other settings",
 				twin.at.where())
 			continue
@@ -136,7 +137,7 @@ func (c *conversion) openingLine() line {
 		}
 	}
 	switch most, qos := own["max_connections"], own["max_qos"]; {
-	case own["protocol"].word() == "websockets":
+	case c.first.webSocket():
 		return own["protocol"]
 	case most.key != "" && most.number64() >= 0:
 		return most
@@ -226,6 +227,8 @@ const otherCiphers = "Go chooses the ciphers; it has no weak ones"
 // secure reports whether a listener uses TLS. Mosquitto requires both files for it.
 func (l *listener) secure() bool { return l.own["certfile"].key != "" && l.own["keyfile"].key != "" }
 
+func (l *listener) webSocket() bool { return l.own["protocol"].word() == "websockets" }
+
 // named reports whether a listener takes user names from certificates.
 func (l *listener) named() bool {
 	return l.secure() && (l.own.is("use_identity_as_username") || l.own.is("use_subject_as_username"))
@@ -260,7 +263,7 @@ func (c *conversion) url(l *listener) (string, bool) {
 		host = map[string]string{"ipv4": "0.0.0.0", "ipv6": "::"}[l.own["socket_domain"].word()]
 	}
 	scheme, path := "tcp", ""
-	if l.own["protocol"].word() == "websockets" {
+	if l.webSocket() {
 		scheme, path = "ws", "/*" // like Mosquitto, which accepts any path
 	}
 	if l.secure() {

@@ -98,6 +98,23 @@ func TestImportFails(t *testing.T) {
 	}
 }
 
+// TestImportOpensNothing: these listeners would accept clients that Mosquitto does not accept.
+func TestImportOpensNothing(t *testing.T) {
+	for text, tooOpen := range map[string]string{
+		"per_listener_settings true\nglobal_plugin /x.so\nlistener 1\nallow_anonymous true": "tcp://:1",
+		"allow_anonymous true\nlistener 1 0.0.0.0\nlistener 1 ::\nprotocol websockets":      "tcp://:1",
+	} {
+		lines, err := parse("a.conf", []byte(text))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := translate("a.conf", lines, Options{})
+		if strings.Contains(string(r.YAML), tooOpen) || !strings.Contains(fmt.Sprint(r.Notes), "left out") {
+			t.Errorf("%q: %v\n%s", text, err, r.YAML)
+		}
+	}
+}
+
 // TestImportSecrets: options of plugins and connections stay out of notes and of the new file.
 func TestImportSecrets(t *testing.T) {
 	lines, err := parse("a.conf", []byte("per_listener_settings true\nlistener 1883\nallow_anonymous true\nlistener 1884 # hunter2\n"+

@@ -138,7 +138,7 @@ func (c *conversion) securityOf(l line, to *listener) options {
 	case !c.plugged && (strings.HasPrefix(l.key, "auth_") || strings.HasPrefix(l.key, "plugin_")):
 		c.fault(l, "it must follow a `plugin` line")
 	}
-	if c.perListener {
+	if c.perListener && l.key != "global_plugin" {
 		to.checkLost(l)
 		return to.security
 	}
