@@ -400,3 +400,27 @@ func FuzzTokenKeys(f *testing.F) {
 		}
 	})
 }
+
+// TestPublicKeyIsNeverASecret checks that the encoding of a file does not turn a public key into a secret, with which
+// everybody could sign tokens.
+func TestPublicKeyIsNeverASecret(t *testing.T) {
+	const public = "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="
+	check := func(file string, usable bool) {
+		t.Helper()
+		keys, err := parseTokenKeys([]byte(file))
+		if (err == nil) != usable || usable && keys[0].algs[0] != jose.EdDSA {
+			t.Errorf("%.20q: %d keys, %v", file, len(keys), err)
+		}
+	}
+	for text, usable := range map[string]bool{
+		`{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`: true,
+		"-----BEGIN PUBLIC KEY-----\r\n" + public + "\r\n-----END PUBLIC KEY-----\r\n":    true,
+		public: false,
+	} {
+		check("\uFEFF"+text, usable)
+		check("\xFE\xFF\x00"+strings.Join(strings.Split(text, ""), "\x00"), usable) // UTF-16
+	}
+	der, _ := base64.StdEncoding.DecodeString(public)
+	der[len(der)-1] = ' '
+	check(string(der), false)
+}

@@ -15,6 +15,8 @@ import (
 	"strings"
 
 	"github.com/go-jose/go-jose/v4"
+
+	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
 // tokenKey is a key for verifying tokens. Its type determines the algorithms, so a public key is never used as a
@@ -75,7 +77,8 @@ func newTokenKey(key any) (tokenKey, error) {
 
 // parseTokenKeys parses a file with keys: PEM with public keys and certificates, a JWK or a JWK set, or a secret,
 // which is the whole file without the final line break.
-func parseTokenKeys(text []byte) ([]tokenKey, error) {
+func parseTokenKeys(file []byte) ([]tokenKey, error) {
+	text, _ := readable.Text(file) // a secret need not be text
 	switch trimmed := bytes.TrimSpace(text); {
 	case len(trimmed) == 0:
 		return nil, errors.New("the file is empty")
@@ -83,10 +86,10 @@ func parseTokenKeys(text []byte) ([]tokenKey, error) {
 		return parseJWKs(trimmed, true)
 	case bytes.Contains(text, []byte("-----BEGIN ")):
 		return parsePEM(text)
-	case isPublic(trimmed): // used as a secret, it would let everybody sign tokens
+	case isPublic(trimmed), isPublic(file), isPublic(bytes.TrimSpace(file)): // as a secret, it would let everybody sign tokens
 		return nil, hinted("the public key is not PEM", "convert it to PEM, which has lines with BEGIN and END")
 	}
-	k, err := newTokenKey(bytes.TrimSuffix(bytes.TrimSuffix(text, []byte("\n")), []byte("\r")))
+	k, err := newTokenKey(bytes.TrimSuffix(bytes.TrimSuffix(file, []byte("\n")), []byte("\r")))
 	if err != nil {
 		return nil, hinted(err.Error(), "`openssl rand -hex 32` makes one")
 	}
