@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -185,5 +186,19 @@ func TestFileFromWindows(t *testing.T) {
 	}
 	if got := d.Topics(); !slices.Equal(got, []string{"home/#"}) {
 		t.Errorf("got keys for %q, want home/#", got)
+	}
+}
+
+// TestDamagedAuthorityKey checks that a device whose file has a truncated key of the authority refuses key messages.
+func TestDamagedAuthorityKey(t *testing.T) {
+	a, all := group(t, "heater")
+	messages, err := a.Messages()
+	if err != nil {
+		t.Fatal(err)
+	}
+	d := all[0]
+	d.state.Authority = d.state.Authority[1:]
+	if err := d.Update(messages[0].Payload); err == nil || !strings.Contains(err.Error(), "has 31 bytes") {
+		t.Error(err)
 	}
 }

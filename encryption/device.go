@@ -77,8 +77,8 @@ func NewDevice(file, name string, authority []byte, kind KeyKind) (*Device, erro
 	if err := checkName(name); err != nil {
 		return nil, err
 	}
-	if len(authority) != ed25519.PublicKeySize {
-		return nil, fmt.Errorf("the authority's public key has %d bytes, not %d", len(authority), ed25519.PublicKeySize)
+	if err := checkAuthority(authority); err != nil {
+		return nil, err
 	}
 	kem := kemHybrid
 	if kind == X25519 {
@@ -99,6 +99,13 @@ func NewDevice(file, name string, authority []byte, kind KeyKind) (*Device, erro
 		}
 	}
 	return newDevice(file, d)
+}
+
+func checkAuthority(key []byte) error {
+	if len(key) != ed25519.PublicKeySize {
+		return fmt.Errorf("the authority's public key has %d bytes, not %d", len(key), ed25519.PublicKeySize)
+	}
+	return nil
 }
 
 // checkName allows the names that can be a level of a topic.
@@ -364,6 +371,9 @@ func (d *Device) Update(message []byte) error {
 func (d *Device) updateKeys(message []byte) error {
 	if len(message) == 0 { // the retained message was removed, which changes no key
 		return nil
+	}
+	if err := checkAuthority(d.state.Authority); err != nil {
+		return err
 	}
 	number, keys, err := openKeys(d.name, message, d.state.Grant, d.private, d.state.Authority)
 	if errors.Is(err, ErrOldGrant) {
