@@ -57,7 +57,8 @@ type Authenticator struct {
 	pool     *pool
 	slow     *refusalDelay
 	web      *httpRequests
-	verified *verified
+	verified *cache[bool] // correct passwords
+	remember time.Duration
 	key      []byte                             // see users
 	counts   map[string]*[results]atomic.Uint64 // by method; noMethod counts the attempts that none decided
 
@@ -130,7 +131,8 @@ func newAuthenticator(o Options) *Authenticator {
 		web:      newHTTPRequests(),
 		pool:     newPool(o.Workers, o.Queue, o.Patience),
 		slow:     newRefusalDelay(o.SlowDown, o.SlowDownMax),
-		verified: newVerified(o.Remember),
+		verified: newCache[bool](),
+		remember: o.Remember,
 		key:      make([]byte, 32),
 		counts:   map[string]*[results]atomic.Uint64{},
 		opened:   slices.Sorted(maps.Keys(o.Listeners)),

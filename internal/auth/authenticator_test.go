@@ -269,29 +269,30 @@ func TestTablesAreBounded(t *testing.T) {
 	if got := tab.add("first", now); got != 1 {
 		t.Errorf("first was not forgotten: %d", got)
 	}
-	v := newVerified(time.Hour)
-	for i := range 3 * maxVerified {
-		v.add(v.digest(fmt.Sprint(i), "", nil))
+	v := newCache[bool]()
+	for i := range maxCached * 3 / 2 {
+		v.put(v.key(fmt.Append(nil, i)), true, time.Hour)
 	}
-	if n := len(v.young) + len(v.old); n > 2*maxVerified {
+	if n := len(v.all); n > maxCached {
 		t.Errorf("%d are remembered", n)
 	}
 }
 
 func TestVerifiedIsForgotten(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		v := newVerified(10 * time.Minute)
-		d := v.digest("ada", "h", []byte("p"))
-		v.add(d)
-		if !v.has(d) || v.has(v.digest("adah", "", []byte("p"))) || v.has(v.digest("ada", "h", []byte("q"))) {
+		v := newCache[bool]()
+		key := func(user, hash, password string) [32]byte { return v.key([]byte(user), []byte(hash), []byte(password)) }
+		d := key("ada", "h", "p")
+		v.put(d, true, 10*time.Minute)
+		if !v.get(d) || v.get(key("adah", "", "p")) || v.get(key("ada", "h", "q")) {
 			t.Error("wrong")
 		}
-		time.Sleep(4 * time.Minute)
-		if !v.has(d) {
+		time.Sleep(9 * time.Minute)
+		if !v.get(d) {
 			t.Error("forgotten too early")
 		}
-		time.Sleep(10 * time.Minute)
-		if v.has(d) {
+		time.Sleep(time.Minute)
+		if v.get(d) {
 			t.Error("not forgotten")
 		}
 	})

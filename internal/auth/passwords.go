@@ -1,7 +1,6 @@
 package auth
 
 import (
-	"log/slog"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/follow"
@@ -10,12 +9,9 @@ import (
 
 // passwords is the method of the password file.
 type passwords struct {
-	file     follow.File
-	key      []byte // see users
-	pool     *pool
-	verified *verified
-	log      *slog.Logger
-	now      atomic.Pointer[users]
+	file follow.File
+	auth *Authenticator
+	now  atomic.Pointer[users]
 }
 
 func (p *passwords) name() string                  { return PasswordFile }
@@ -35,13 +31,13 @@ func (p *passwords) check(r *request, done func(answer)) {
 		done(answer{why: "no such user"})
 		return
 	}
-	d := p.verified.digest(r.user, h.text, r.Password)
-	if p.verified.has(d) && known {
+	d := p.auth.verified.key([]byte(r.user), []byte(h.text), r.Password) // a changed hash has another key
+	if p.auth.verified.get(d) && known {
 		done(answer{verdict: yes, proof: byPassword{h}})
 		return
 	}
 	busy := func(why string) { done(answer{verdict: failed, code: packet.ServerBusy, why: why}) }
-	queued := p.pool.enqueue(r.from, func(late bool) {
+	queued := p.auth.pool.enqueue(r.from, func(late bool) {
 		if late {
 			busy("the password waited too long to be checked")
 			return
@@ -49,7 +45,7 @@ func (p *passwords) check(r *request, done func(answer)) {
 		right := h.matches(r.Password)
 		switch {
 		case right && known:
-			p.verified.add(d)
+			p.auth.verified.put(d, true, p.auth.remember)
 			done(answer{verdict: yes, proof: byPassword{h}})
 		case known:
 			done(answer{verdict: no, why: "wrong password"})
@@ -66,7 +62,7 @@ func (p *passwords) check(r *request, done func(answer)) {
 func (p *passwords) read() (take func(), err error) {
 	file := follow.File{Name: p.file.Name}
 	file.Read()
-	u, err := loadUsers(file.Name, p.key)
+	u, err := loadUsers(file.Name, p.auth.key)
 	if err != nil {
 		return nil, err
 	}
@@ -74,13 +70,13 @@ func (p *passwords) read() (take func(), err error) {
 		p.file = file
 		p.now.Store(u)
 		if file.Open() {
-			p.log.Warn("every user of this machine can read the password file", "file", file.Name)
+			p.auth.log.Warn("every user of this machine can read the password file", "file", file.Name)
 		}
 		for _, f := range u.bad {
-			p.log.Warn("invalid line in the password file, its user cannot connect", "file", f.Where, "line", f.Line,
+			p.auth.log.Warn("invalid line in the password file, its user cannot connect", "file", f.Where, "line", f.Line,
 				"err", f.What, "hint", f.Hint)
 		}
-		p.log.Info("password file read", "file", file.Name, "users", len(u.all), "bad_lines", len(u.bad))
+		p.auth.log.Info("password file read", "file", file.Name, "users", len(u.all), "bad_lines", len(u.bad))
 	}, nil
 }
 

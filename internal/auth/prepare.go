@@ -173,7 +173,7 @@ func (p *Prepared) users(old *methodSet) error {
 	}
 	u := old.users
 	if u == nil || old.o.PasswordFile != d.o.PasswordFile {
-		u = &passwords{file: follow.File{Name: d.o.PasswordFile}, key: auth.key, pool: auth.pool, verified: auth.verified, log: auth.log}
+		u = &passwords{file: follow.File{Name: d.o.PasswordFile}, auth: auth}
 	}
 	if err := p.read(u); err != nil {
 		return err

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"net"
 	"net/http"
 	"sync"
 	"sync/atomic"
@@ -39,7 +40,7 @@ type service struct {
 	web     *httpRequests
 	token   follow.File
 	bearer  atomic.Value // string: the token
-	cache   *answerCache
+	cache   *cache[answer]
 	breaker breaker
 
 	mu      sync.Mutex
@@ -69,7 +70,7 @@ type serviceAnswer struct {
 }
 
 func newService(o ServiceOptions, w *httpRequests, log *slog.Logger) *service {
-	s := &service{o: o, web: w, log: log, cache: newAnswerCache()}
+	s := &service{o: o, web: w, log: log, cache: newCache[answer]()}
 	s.token.Name = o.TokenFile
 	return s
 }
@@ -120,11 +121,15 @@ func (s *service) check(r *request, done func(answer)) {
 		return
 	}
 	q := serviceRequest{
-		Username: r.user, Password: string(r.Password), ClientID: r.Client.ID, Address: host(r.Client.Address), Listener: r.Client.Listener,
+		Username: r.user, Password: string(r.Password), ClientID: r.Client.ID, Address: r.Client.Address, Listener: r.Client.Listener,
 		Protocol: r.Client.Version.String(), Certificate: r.Client.FromCertificate,
 	}
-	key := s.cache.key(&q)
-	if a, ok := s.cache.get(key); ok {
+	if host, _, err := net.SplitHostPort(q.Address); err == nil {
+		q.Address = host
+	}
+	body, _ := json.Marshal(q) // strings and booleans always encode
+	key := s.cache.key(body)
+	if a := s.cache.get(key); a.verdict != undecided {
 		done(a)
 		return
 	}
@@ -134,14 +139,12 @@ func (s *service) check(r *request, done func(answer)) {
 			unable(packet.ServerUnavailable, "the service keeps failing, so requests are paused")
 			return
 		}
-		a, keep, err := s.ask(&q)
+		a, keep, err := s.ask(body)
 		if s.breaker.record(err == nil, s.log); err != nil {
 			unable(packet.ServerUnavailable, err.Error())
 			return
 		}
-		if keep = min(keep, s.o.Cache); keep > 0 {
-			s.cache.put(key, a, keep)
-		}
+		s.cache.put(key, a, min(keep, s.o.Cache))
 		done(a)
 	}
 	if !s.queue(job) {
@@ -184,11 +187,7 @@ func (s *service) work(job func()) {
 const maxDecision = 256 << 10 // bytes
 
 // ask sends the request. keep is how long the answer may be cached.
-func (s *service) ask(q *serviceRequest) (a answer, keep time.Duration, err error) {
-	body, err := json.Marshal(q)
-	if err != nil {
-		return a, 0, err
-	}
+func (s *service) ask(body []byte) (a answer, keep time.Duration, err error) {
 	r, err := http.NewRequest(http.MethodPost, s.o.URL, bytes.NewReader(body))
 	if err != nil {
 		return a, 0, errors.New("the URL cannot be read")
