@@ -53,13 +53,10 @@ func NewIssuer(o IssuerOptions) (*Issuer, error) {
 	i.certs.Store(&map[string]*tls.Certificate{})
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	if o.CA != "" {
-		l := loader{now: time.Now(), seen: fileStates{}}
-		text := l.read(o.CA)
-		if text != nil {
-			t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
-			for _, a := range l.certificates(o.CA, text) {
-				t.TLSClientConfig.RootCAs.AddCert(a)
-			}
+		var l loader
+		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		for _, a := range l.certificates(o.CA, l.read(o.CA)) {
+			t.TLSClientConfig.RootCAs.AddCert(a)
 		}
 		if len(l.faults) > 0 {
 			return nil, l.faults

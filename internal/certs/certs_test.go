@@ -380,7 +380,7 @@ func TestResumed(t *testing.T) {
 		connect("after another authority more", false, "device")
 		connect("and again", true, "device")
 		w.o.CRL = []string{w.ca.Revoke("r.crl", time.Now().Add(time.Hour))}
-		if err := s.Use(w.o); err != nil {
+		if err := use(s, w.o); err != nil {
 			t.Fatal(err)
 		}
 		connect("after a list", false, "device")
@@ -396,7 +396,7 @@ func TestResumed(t *testing.T) {
 		}
 		pki.Join(w.o.ClientCA, other.File)
 		w.o.CRL = nil
-		if err := s.Use(w.o); err != nil {
+		if err := use(s, w.o); err != nil {
 			t.Fatal(err)
 		}
 		connect("after another authority", false, "") // the client has no certificate that the server asks for
@@ -542,7 +542,7 @@ func TestBrokenSetIsRefused(t *testing.T) {
 	}
 	gone := w.o
 	gone.Certificates = []Pair{{Cert: w.path("gone.crt")}}
-	if s.Use(gone) == nil {
+	if use(s, gone) == nil {
 		t.Error("options with a fault are taken")
 	}
 	next := w.ca.Server("localhost")
@@ -552,7 +552,7 @@ func TestBrokenSetIsRefused(t *testing.T) {
 	if _, peer, _, failed := runHandshake(t, s, w.client(nil)); failed != nil || !peer.PeerCertificates[0].Equal(next.X509) {
 		t.Errorf("%v", failed)
 	}
-	if st := s.Stats(); st.Refused != 2 || st.Reloads != 1 || st.Faulty {
+	if st := s.Stats(); st.Refused != 1 || st.Reloads != 1 || st.Faulty { // Prepare does not count its errors
 		t.Errorf("%+v", st)
 	}
 }
@@ -770,7 +770,7 @@ func TestRenewedWithoutAnswer(t *testing.T) {
 	s := w.open()
 	fresh := w.ca.Server("localhost")
 	w.o.Certificates[0].Cert, w.o.Certificates[0].Key = fresh.Cert, fresh.Key
-	if err := s.Use(w.o); err != nil {
+	if err := use(s, w.o); err != nil {
 		t.Fatal(err)
 	}
 	_, peer, _, err := runHandshake(t, s, w.client(nil))
@@ -853,7 +853,7 @@ func FuzzParse(f *testing.F) {
 	}
 	f.Add(answer(f, big.NewInt(1), 0, time.Now().Add(time.Hour)), "san.dns")
 	f.Fuzz(func(t *testing.T, text []byte, template string) {
-		l := loader{now: time.Now(), seen: fileStates{}}
+		l := loader{now: time.Now()}
 		as := l.certificates("f", text)
 		l.key("f", text)
 		ls := &lists{by: map[issuer][]*list{}}
@@ -892,7 +892,7 @@ func TestTrusts(t *testing.T) {
 		t.Helper()
 		o := w.o
 		change(&o)
-		if err := s.Use(o); err != nil {
+		if err := use(s, o); err != nil {
 			t.Fatal(err)
 		}
 		for want, cs := range map[*string]*tls.ConnectionState{&wantA: a, &wantB: b} {
@@ -910,7 +910,16 @@ func TestTrusts(t *testing.T) {
 	old := time.Now().Add(-time.Minute)
 	check("a list, out of date", func(o *Options) { o.CRL = []string{w.ca.Revoke("a.crl", old, anna.X509)} }, 2, "is revoked", "")
 	check("nobody is asked", func(o *Options) { o.Clients, o.ClientCA = None, "" }, 3, "", "")
-	if err := s.Use(w.o); err != nil || s.Trusts(&tls.ConnectionState{}) == nil {
-		t.Errorf("%v, or who shows nothing stays", err)
+	if err := use(s, w.o); err != nil || s.Trusts(&tls.ConnectionState{}) == nil {
+		t.Errorf("%v, or a client without a certificate stays connected", err)
 	}
+}
+
+// use puts other options into effect, as a reload of the configuration does.
+func use(s *Set, o Options) error {
+	p, err := s.Prepare(o)
+	if err == nil {
+		p.Commit()
+	}
+	return err
 }

@@ -88,7 +88,7 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 		}
 	}
 	urls, partial := scope(r.Extensions)
-	if slices.ContainsFunc(r.RevokedCertificateEntries, func(e x509.RevocationListEntry) bool { return hasCritical(e.Extensions) }) {
+	if slices.ContainsFunc(r.RevokedCertificateEntries, hasCritical) {
 		partial = errPartial
 	}
 	x := &list{file: file, next: r.NextUpdate, urls: urls, revoked: make(map[string]bool, len(r.RevokedCertificateEntries))}
@@ -130,10 +130,10 @@ func (l *loader) list(ls *lists, file string, der []byte, authorities []*x509.Ce
 	ls.by[issuerOf(signer)] = append(ls.by[issuerOf(signer)], x)
 }
 
-// hasCritical reports whether a list has critical extensions that are not supported. They can narrow what the list
+// hasCritical reports whether an entry has critical extensions, which are not supported. They can narrow what the list
 // covers.
-func hasCritical(extensions []pkix.Extension) bool {
-	return slices.ContainsFunc(extensions, func(e pkix.Extension) bool { return e.Critical })
+func hasCritical(entry x509.RevocationListEntry) bool {
+	return slices.ContainsFunc(entry.Extensions, func(e pkix.Extension) bool { return e.Critical })
 }
 
 // revoked reports whether another authority has revoked this one.

@@ -71,7 +71,7 @@ func TestScope(t *testing.T) {
 	const one, two = "http://ca.example/1.crl", "http://ca.example/2.crl"
 	good1, bad1, good2, bad2, other, none := leaf(one), leaf("ldap://x", one), leaf(two), leaf(two), leaf("http://ca.example/3.crl"), leaf()
 	read := func(ders ...[]byte) (*lists, string) {
-		l, ls := loader{now: now, seen: fileStates{}}, &lists{by: map[issuer][]*list{}}
+		l, ls := loader{now: now}, &lists{by: map[issuer][]*list{}}
 		for _, der := range ders {
 			l.list(ls, "f", der, []*x509.Certificate{ca})
 		}

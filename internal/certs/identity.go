@@ -14,6 +14,8 @@ import (
 	"unicode/utf8"
 
 	"golang.org/x/crypto/acme"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // maxIdentity is the length of the longest user name or client identifier from a certificate, in bytes.
@@ -100,19 +102,17 @@ func (t *Template) Of(c *x509.Certificate) (string, error) {
 		case v == "":
 			return "", fmt.Errorf("the certificate has no %s", p.field)
 		case !utf8.ValidString(v) || strings.ContainsFunc(v, func(r rune) bool { return unicode.IsControl(r) || r == utf8.RuneError }):
-			return "", fmt.Errorf("%s of the certificate is not plain text: %q", p.field, cut(v))
-		case t.separators != "" && strings.ContainsAny(v, t.separators):
-			return "", fmt.Errorf("%s of the certificate contains a separator of the template: %q", p.field, cut(v))
+			return "", fmt.Errorf("%s of the certificate is not plain text: %q", p.field, phrase.Cut(v, 60))
+		case strings.ContainsAny(v, t.separators):
+			return "", fmt.Errorf("%s of the certificate contains a separator of the template: %q", p.field, phrase.Cut(v, 60))
 		}
 		b.WriteString(v)
 	}
 	if b.Len() > maxIdentity {
-		return "", fmt.Errorf("it would be longer than %d bytes: %q", maxIdentity, cut(b.String()))
+		return "", fmt.Errorf("it would be longer than %d bytes: %q", maxIdentity, phrase.Cut(b.String(), 60))
 	}
 	return b.String(), nil
 }
-
-func cut(v string) string { return v[:min(len(v), 60)] }
 
 // value returns the first value of a field, or "" if there is none.
 func value(c *x509.Certificate, field string) (string, error) {
@@ -137,22 +137,18 @@ func value(c *x509.Certificate, field string) (string, error) {
 	case "san.email":
 		return first(c.EmailAddresses), nil
 	case "san.uri":
-		if len(c.URIs) > 0 {
-			return c.URIs[0].String(), nil
-		}
+		return first(c.URIs), nil
 	case "san.ip":
-		if len(c.IPAddresses) > 0 {
-			return c.IPAddresses[0].String(), nil
-		}
+		return first(c.IPAddresses), nil
 	}
 	return "", nil
 }
 
-func first(all []string) string {
+func first[T any](all []T) string {
 	if len(all) == 0 {
 		return ""
 	}
-	return all[0]
+	return fmt.Sprint(all[0])
 }
 
 // subject returns the only value of an attribute of the subject. Programs differ in which of several values counts,

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/follow"
 	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
@@ -25,7 +26,7 @@ const maxFile = 32 << 20
 type loader struct {
 	o        Options
 	now      time.Time
-	seen     fileStates
+	seen     follow.Files
 	faults   fault.Faults
 	warnings []string
 	terms    []expiry
@@ -35,8 +36,8 @@ type loader struct {
 
 // load reads and checks a whole set. It returns no snapshot if there is an error. seen is the state of all files
 // before they were read.
-func load(o Options, now time.Time) (p *snapshot, seen fileStates, faults fault.Faults) {
-	l := loader{o: o, now: now, seen: fileStates{}}
+func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults fault.Faults) {
+	l := loader{o: o, now: now}
 	p = &snapshot{}
 	c := &tls.Config{
 		MinVersion: max(o.MinVersion, tls.VersionTLS12), MaxVersion: o.MaxVersion, NextProtos: o.Protocols,
@@ -47,9 +48,7 @@ func load(o Options, now time.Time) (p *snapshot, seen fileStates, faults fault.
 		l.fault("", "the newest TLS version is below the oldest", "")
 	}
 	if o.Chain != "" {
-		if text := l.read(o.Chain); text != nil {
-			l.authorities = l.certificates(o.Chain, text)
-		}
+		l.authorities = l.certificates(o.Chain, l.read(o.Chain))
 	}
 	for _, pair := range o.Certificates {
 		cert, until := l.pair(pair)
@@ -58,9 +57,7 @@ func load(o Options, now time.Time) (p *snapshot, seen fileStates, faults fault.
 		}
 		c.Certificates = append(c.Certificates, cert)
 		p.server = append(p.server, Certificate{File: pair.Cert, Name: name(cert.Leaf), NotAfter: cert.Leaf.NotAfter})
-		if !until.IsZero() && (p.until.IsZero() || until.Before(p.until)) {
-			p.until = until
-		}
+		p.until = earlier(p.until, until)
 	}
 	if p.issuer = o.Issuer; p.issuer != nil {
 		c.GetCertificate = p.issuer.certificate
@@ -112,7 +109,7 @@ func (l *loader) warn(format string, args ...any) {
 
 // read returns the content of a file. It returns nil after an error.
 func (l *loader) read(file string) []byte {
-	l.seen.look(file)
+	l.seen.Add(file)
 	text, err := readable.File(file, maxFile)
 	switch {
 	case err != nil:
@@ -125,22 +122,18 @@ func (l *loader) read(file string) []byte {
 	return text
 }
 
-// blocks returns the PEM blocks of a text. ok is false after an error. A damaged block is an error; the decoder
-// would skip it.
+// blocks returns the PEM blocks of a text from read. ok is false after an error, also one of read. A damaged block is
+// an error; the decoder would skip it.
 func (l *loader) blocks(file string, text []byte) (all []*pem.Block, ok bool) {
 	begins := bytes.Count(text, []byte("-----BEGIN "))
-	for {
-		var b *pem.Block
-		if b, text = pem.Decode(text); b == nil {
-			break
-		}
+	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
 		all = append(all, b)
 	}
 	if len(all) != begins {
 		l.fault(file, fmt.Sprintf("only %d of its %d PEM blocks are valid", len(all), begins), "it may be truncated: copy it again")
 		return nil, false
 	}
-	return all, true
+	return all, text != nil
 }
 
 // certificates returns the certificates of a PEM file. It returns nil after an error.
@@ -175,37 +168,31 @@ func (l *loader) certificates(file string, text []byte) []*x509.Certificate {
 // error.
 func (l *loader) pair(p Pair) (cert tls.Certificate, until time.Time) {
 	text := l.read(p.Cert)
-	var chain []*x509.Certificate
-	if text != nil {
-		chain = l.certificates(p.Cert, text)
+	chain := l.certificates(p.Cert, text)
+	keyFile := p.Cert
+	if p.Key != "" {
+		keyFile, text = p.Key, l.read(p.Key)
 	}
-	keyFile, keyText := p.Key, text
-	if keyFile == "" {
-		keyFile = p.Cert
-	} else {
-		keyText = l.read(keyFile)
-	}
-	if keyText == nil {
-		return cert, until
-	}
-	key := l.key(keyFile, keyText)
+	key := l.key(keyFile, text)
 	if chain == nil || key == nil {
 		return cert, until
 	}
 	leaf := chain[0]
-	if pub, ok := leaf.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); !ok || !pub.Equal(key.Public()) {
+	owner := slices.IndexFunc(chain, func(c *x509.Certificate) bool {
+		pub, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })
+		return ok && pub.Equal(key.Public())
+	})
+	if owner != 0 {
 		hint := "use the key that the certificate was requested with"
-		for _, c := range chain[1:] {
-			if pub, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool }); ok && pub.Equal(key.Public()) {
-				hint = "it matches another certificate in that file: the server's own must come first"
-			}
+		if owner > 0 {
+			hint = "it matches another certificate in that file: the server's own must come first"
 		}
 		l.fault(keyFile, "the key does not match the certificate in "+p.Cert, hint)
 		return cert, until
 	}
 	chain = l.complete(chain)
 	l.judge(p.Cert, chain)
-	if fi := l.seen[keyFile]; fi != nil && fi.Mode().IsRegular() && fi.Mode().Perm()&0o007 != 0 {
+	if slices.ContainsFunc(l.seen, func(f *follow.File) bool { return f.Name == keyFile && f.Open() }) {
 		l.warn("%s: every user of this machine can read the private key", keyFile)
 	}
 	cert = tls.Certificate{PrivateKey: key, Leaf: leaf}

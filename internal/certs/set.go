@@ -10,17 +10,17 @@
 package certs
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/tls"
-	"errors"
-	"github.com/myelin-mqtt/myelin/internal/fault"
 	"log/slog"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/follow"
 )
 
 // Clients says whether clients must send a certificate.
@@ -102,11 +102,11 @@ type Set struct {
 	mu         sync.Mutex // held during a reload; guards the fields below
 	o          Options
 	log        *slog.Logger
-	seen       fileStates // state of the files at the last attempt
-	changed    bool       // they have changed since then
-	lastFaults string     // the last errors that were logged
-	trusted    func()     // see OnTrust
-	due        time.Time  // time of the next warning; zero: never
+	seen       follow.Files // state of the files at the last attempt
+	changed    bool         // they have changed since then
+	lastFaults string       // the last errors that were logged
+	trusted    func()       // see OnTrust
+	due        time.Time    // time of the next warning; zero: never
 }
 
 // snapshot is a valid, immutable set.
@@ -117,7 +117,7 @@ type snapshot struct {
 	server     []Certificate
 	issuer     *Issuer // provides certificates; nil: server has all
 	warnings   []string
-	terms      []expiry    // and future ones
+	terms      []expiry    // causes of future warnings
 	until      time.Time   // when the first OCSP response expires; zero: there is none
 	trust      [32]byte    // digest of what the checks of clients depend on
 	clients    clientCheck // checks connected clients
@@ -162,11 +162,7 @@ func Open(o Options) (*Set, error) {
 }
 
 func (s *Set) put(o Options) {
-	s.o, s.log = o, o.Logger
-	if s.log == nil {
-		s.log = slog.Default()
-	}
-	s.log = s.log.With("listener", o.Name)
+	s.o, s.log = o, cmp.Or(o.Logger, slog.Default()).With("listener", o.Name)
 }
 
 // Config returns the configuration for a listener. It stays the same, and follows the files by itself.
@@ -177,7 +173,7 @@ func (s *Set) Config() *tls.Config { return s.config }
 func (s *Set) Reload() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.reload(true)
+	return s.reload(true, s.log)
 }
 
 // Retry is like Reload, but does nothing unless files have changed or had an error. The caller reports the errors,
@@ -185,18 +181,10 @@ func (s *Set) Reload() error {
 func (s *Set) Retry() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.changed && !s.faulty.Load() && s.seen.reread().same(s.seen) {
+	if !s.changed && !s.faulty.Load() && !s.seen.Differs() {
 		return nil
 	}
-	p, seen, faults := load(s.o, time.Now())
-	if len(faults) > 0 {
-		s.faulty.Store(true)
-		s.refused.Add(1)
-		s.seen, s.changed, s.lastFaults = seen, false, faults.Error()
-		return faults
-	}
-	s.apply(p, seen)
-	return nil
+	return s.reload(true, slog.New(slog.DiscardHandler))
 }
 
 // Prepared is a valid set of files for new options.
@@ -204,7 +192,7 @@ type Prepared struct {
 	s    *Set
 	o    Options
 	next *snapshot
-	seen fileStates
+	seen follow.Files
 }
 
 // Prepare reads the files for new options. They take effect with Commit. The error is a fault.Faults, which is
@@ -225,33 +213,18 @@ func (p *Prepared) Commit() {
 	p.s.apply(p.next, p.seen)
 }
 
-// Use is like Reload with other options, which replace the old ones unless there is an error.
-func (s *Set) Use(o Options) error {
-	p, err := s.Prepare(o)
-	if err == nil {
-		p.Commit()
-		return nil
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if reflect.DeepEqual(o, s.o) { // the files have the error, so they are tried again
-		s.faulty.Store(true)
-	}
-	var faults fault.Faults
-	errors.As(err, &faults)
-	s.refuse(faults)
-	return err
-}
-
 // reload puts the current files into effect if they are valid. Unless a caller asked for it, errors that were
 // already logged are not logged again. The caller holds mu.
-func (s *Set) reload(asked bool) error {
+func (s *Set) reload(asked bool, log *slog.Logger) error {
 	p, seen, faults := load(s.o, time.Now())
 	if len(faults) > 0 {
 		s.faulty.Store(true)
 		if text := faults.Error(); asked || text != s.lastFaults {
 			s.lastFaults = text
-			s.refuse(faults)
+			s.refused.Add(1)
+			for _, f := range faults {
+				log.Error("certificates not reloaded, keeping the previous ones", "err", f.String(), "hint", f.Hint)
+			}
 		}
 		s.seen, s.changed = seen, false
 		return faults
@@ -260,22 +233,19 @@ func (s *Set) reload(asked bool) error {
 	return nil
 }
 
-func (s *Set) refuse(faults fault.Faults) {
-	s.refused.Add(1)
-	for _, f := range faults {
-		s.log.Error("certificates not reloaded, keeping the previous ones", "err", f.String(), "hint", f.Hint)
-	}
-}
-
-func (s *Set) apply(p *snapshot, seen fileStates) {
+func (s *Set) apply(p *snapshot, seen follow.Files) {
 	now, old := time.Now(), s.now.Load()
 	p.freshKeys(now, old)
 	s.now.Store(p)
 	s.seen, s.changed, s.lastFaults = seen, false, ""
 	s.faulty.Store(false)
 	s.reloads.Add(1)
-	s.log.Info("certificates reloaded", "names", names(p.certificates()), "days_left", days(p.certificates(), now),
-		"sessions_kept", p.trust == old.trust)
+	var names []string
+	for _, c := range p.certificates() {
+		names = append(names, c.Name)
+	}
+	days := int(cmp.Or(s.NotAfter(), now).Sub(now) / (24 * time.Hour))
+	s.log.Info("certificates reloaded", "names", strings.Join(names, ", "), "days_left", days, "sessions_kept", p.trust == old.trust)
 	s.warn(p)
 	if p.trust != old.trust && s.trusted != nil {
 		s.trusted()
@@ -323,36 +293,16 @@ func (s *Set) Stats() Stats {
 }
 
 // NotAfter returns when the first certificate of the server expires; zero: there is none yet.
-func (s *Set) NotAfter() time.Time { return firstEnd(s.now.Load().certificates()) }
+func (s *Set) NotAfter() (first time.Time) {
+	for _, c := range s.now.Load().certificates() {
+		first = earlier(first, c.NotAfter)
+	}
+	return first
+}
 
 func (p *snapshot) certificates() []Certificate {
 	if p.issuer != nil {
 		return p.issuer.list()
 	}
 	return p.server
-}
-
-func firstEnd(cs []Certificate) (first time.Time) {
-	for i, c := range cs {
-		if i == 0 || c.NotAfter.Before(first) {
-			first = c.NotAfter
-		}
-	}
-	return first
-}
-
-// days returns the number of whole days until the first certificate expires.
-func days(cs []Certificate, now time.Time) int {
-	if len(cs) == 0 {
-		return 0
-	}
-	return int(firstEnd(cs).Sub(now) / (24 * time.Hour))
-}
-
-func names(cs []Certificate) string {
-	all := make([]string, len(cs))
-	for i, c := range cs {
-		all[i] = c.Name
-	}
-	return strings.Join(all, ", ")
 }

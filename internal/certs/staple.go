@@ -22,19 +22,17 @@ func (l *loader) staple(file string, leaf *x509.Certificate) (der []byte, until 
 	switch {
 	case errors.Is(err, errOther) && !mustStaple(leaf):
 		l.warn("%s: the OCSP response is not for %s, so it is not sent: get a new one", file, name(leaf))
-		return nil, time.Time{}
 	case errors.Is(err, errOther):
 		l.fault(file, "OCSP response: "+err.Error()+", but this one requires its own",
 			"write the response for the new certificate into the file")
-		return nil, time.Time{}
 	case err != nil:
 		l.fault(file, "OCSP response: "+err.Error(), "`openssl ocsp -issuer CA -cert CERT -url URL -respout FILE` writes one")
-		return nil, time.Time{}
 	case !until.IsZero() && l.now.After(until):
 		l.warn("%s: the OCSP response expired at %s, so it is not sent", file, until.Format(time.RFC3339))
-		return nil, time.Time{}
+	default:
+		return text, until
 	}
-	return text, until
+	return nil, time.Time{}
 }
 
 // The fields of a response that are used, RFC 6960, 4.2.1.

@@ -33,20 +33,18 @@ func (t expiry) warning(now time.Time) (text string, next time.Time) {
 
 // warn logs the warnings of a set, and remembers when the next one is due. The caller holds mu.
 func (s *Set) warn(p *snapshot) {
-	tell := func(text string) { s.log.Warn("certificates", "warning", text) }
+	warn := func(text string) { s.log.Warn("certificates", "warning", text) }
 	for _, w := range p.warnings {
-		tell(w)
+		warn(w)
 	}
 	s.due = time.Time{}
 	now := time.Now()
 	for _, t := range p.terms {
 		text, next := t.warning(now)
 		if text != "" {
-			tell(text)
+			warn(text)
 		}
-		if !next.IsZero() && (s.due.IsZero() || next.Before(s.due)) {
-			s.due = next
-		}
+		s.due = earlier(s.due, next)
 	}
 }
 
@@ -58,10 +56,16 @@ func (s *Set) ListsEnd() (first time.Time) {
 	}
 	for _, of := range ls.by {
 		for _, x := range of {
-			if !x.next.IsZero() && (first.IsZero() || x.next.Before(first)) {
-				first = x.next
-			}
+			first = earlier(first, x.next)
 		}
 	}
 	return first
+}
+
+// earlier returns the earlier of two times. The zero time means never.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || !b.IsZero() && b.Before(a) {
+		return b
+	}
+	return a
 }

@@ -3,7 +3,10 @@
 // seconds.
 package follow
 
-import "os"
+import (
+	"os"
+	"slices"
+)
 
 // File is a watched file. It must not be used concurrently.
 type File struct {
@@ -48,6 +51,27 @@ func (f *File) Open() bool {
 func (f *File) Loose() bool {
 	return f.seen != nil && f.seen.Mode().Perm()&0o002 != 0 && f.seen.Mode().IsRegular()
 }
+
+// Files are watched files that are read together.
+type Files []*File
+
+// Add adds a file and records its current state. Call it before reading the file.
+func (fs *Files) Add(name string) *File {
+	f := &File{Name: name, seen: stat(name)}
+	*fs = append(*fs, f)
+	return f
+}
+
+// Changed polls every file, and reports whether to read them again.
+func (fs Files) Changed() (changed bool) {
+	for _, f := range fs {
+		changed = f.Changed() || changed
+	}
+	return changed
+}
+
+// Differs reports whether any file has changed since it was last read.
+func (fs Files) Differs() bool { return slices.ContainsFunc(fs, (*File).Differs) }
 
 func stat(file string) os.FileInfo {
 	fi, err := os.Stat(file)
