@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"slices"
@@ -61,28 +62,25 @@ func (a *attempt) ask(i int) {
 	}
 	m := a.methods[i]
 	m.check(a.r, func(x answer) {
-		if x.verdict == undecided {
+		switch x.verdict {
+		case undecided:
 			if x.why != "" {
 				a.why = m.name() + ": " + x.why
 			}
 			a.ask(i + 1)
-			return
-		}
-		if x.verdict == nextStep {
+		case nextStep:
 			a.done(broker.AuthAnswer{Code: packet.ContinueAuthentication, Data: x.data, State: &step{m, x.state}})
-			return
+		default:
+			a.end(m.name(), x)
 		}
-		a.end(m.name(), x)
 	})
 }
 
 // refuseUndecided refuses the client, because no method accepted its credentials.
 func (a *attempt) refuseUndecided() {
-	x := answer{verdict: no, why: a.why}
+	x := answer{verdict: no, why: cmp.Or(a.why, "no method accepts such credentials")}
 	if a.r.noCredentials() {
 		x = answer{verdict: no, code: packet.NotAuthorized, why: "no credentials, and anonymous clients are not allowed"}
-	} else if x.why == "" {
-		x.why = "no method accepts such credentials"
 	}
 	a.end(noMethod, x)
 }
@@ -96,10 +94,7 @@ const (
 
 // end answers the client, logs the result and counts it.
 func (a *attempt) end(by string, x answer) {
-	user := a.r.user
-	if x.user != "" {
-		user = x.user
-	}
+	user := cmp.Or(x.user, a.r.user)
 	if c := a.r.Client.Username; x.verdict == yes && a.r.Reauthenticate && user != c {
 		x = answer{verdict: no, code: packet.NotAuthorized, why: "the user differs from that of the connection"}
 	}
@@ -109,32 +104,23 @@ func (a *attempt) end(by string, x answer) {
 				"address", a.r.Client.Address, "listener", a.r.Client.Listener, "method", by}, more...)...)
 		}
 	}
+	a.auth.counts[by][x.verdict].Add(1)
 	switch x.verdict {
 	case yes:
-		a.auth.counts[by][accepted].Add(1)
 		log(slog.LevelDebug, "authenticated")
 		a.done(broker.AuthAnswer{Data: x.data, Username: x.user, Grant: x.grant, Proof: x.proof, Expires: x.expires})
 	case failed:
-		a.auth.counts[by][unable].Add(1)
 		log(slog.LevelWarn, "authentication failed", "code", x.code.String(), "err", x.why)
 		a.done(broker.AuthAnswer{Code: a.clientCode(x.code), Reason: textLater})
 	default:
-		a.auth.counts[by][refused].Add(1)
-		code, told := packet.BadUserNameOrPassword, textWrong
-		if x.code != packet.Success {
-			code = x.code
-		}
-		if a.r.noCredentials() {
-			told = textNone
-		}
+		code := cmp.Or(x.code, packet.BadUserNameOrPassword)
 		log(slog.LevelWarn, "authentication refused", "code", code.String(), "err", x.why)
 		code = a.clientCode(code)
-		refuse := func() { a.done(broker.AuthAnswer{Code: code, Reason: told}) }
 		if a.r.noCredentials() { // it did not try a password
-			refuse()
+			a.done(broker.AuthAnswer{Code: code, Reason: textNone})
 			return
 		}
-		a.auth.slow.refuse(a.r.from, user, refuse)
+		a.auth.slow.refuse(a.r.from, user, func() { a.done(broker.AuthAnswer{Code: code, Reason: textWrong}) })
 	}
 }
 

@@ -8,8 +8,8 @@
 // - jwt.go: tokens, with the keys of jwtkeys.go and keyset.go
 // - service.go: an HTTP service that decides
 //
-// Slow work runs in pool.go and web.go, never on an event loop. slow.go delays refusals. review.go decides who stays
-// connected when methods or files change. edit.go changes a password file for `myelin passwd`.
+// Slow work runs in pool.go and web.go, never on an event loop. slow.go delays refusals. revalidate.go decides who
+// stays connected when methods or files change. edit.go changes a password file for `myelin passwd`.
 //
 // The log says who was refused, by which method and why, and contains no secrets. Package acl decides what a client
 // may do afterwards.
@@ -90,6 +90,7 @@ const (
 	no
 	nextStep // another step of an enhanced authentication follows
 	failed   // the method cannot decide now
+	verdicts
 )
 
 // answer is a method's decision, with its details.

@@ -23,7 +23,7 @@ type Options struct {
 	// methods of their own. If there are none here and in Listeners, everybody may connect, with any user name.
 	Methods []string
 	// Listeners are all listeners by URL, with their own methods. If only some have methods, and Methods is empty,
-	// the others accept only clients with a certificate and clients without credentials, so that nobody can use a
+	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
 	// name that another listener checks.
 	Listeners map[string][]string
 	// PasswordFile is the file for the methods password_file and scram.
@@ -59,8 +59,8 @@ type Authenticator struct {
 	web      *httpRequests
 	verified *cache[bool] // correct passwords
 	remember time.Duration
-	key      []byte                             // see users
-	counts   map[string]*[results]atomic.Uint64 // by method; noMethod counts the attempts that none decided
+	key      []byte                              // see users
+	counts   map[string]*[verdicts]atomic.Uint64 // by method; noMethod counts the attempts that none decided
 
 	now atomic.Pointer[methodSet]
 
@@ -73,23 +73,12 @@ type Authenticator struct {
 type methodSet struct {
 	o              Options
 	methods        map[string]method
+	withFiles      []fileMethod
 	users          *passwords          // nil: no method uses the file
 	byListener     map[string][]method // by listener
 	others         []method            // of the other listeners
 	allowsEveryone bool                // everybody may connect everywhere
 }
-
-// result is how an attempt ended.
-type result uint8
-
-const (
-	accepted result = iota
-	refused
-	unable // no decision was possible
-	results
-)
-
-var resultNames = [results]string{"accepted", "refused", "failed"}
 
 // noMethod is the method in the counts if no method decided.
 const noMethod = "none"
@@ -114,32 +103,21 @@ func Check(o Options) error {
 }
 
 func newAuthenticator(o Options) *Authenticator {
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	if o.Workers == 0 {
-		o.Workers = max(1, runtime.GOMAXPROCS(0)/2)
-	}
-	if o.Queue == 0 {
-		o.Queue = 1024
-	}
-	if o.Patience == 0 {
-		o.Patience = 5 * time.Second
-	}
+	workers := cmp.Or(o.Workers, max(1, runtime.GOMAXPROCS(0)/2))
 	auth := &Authenticator{
-		log:      o.Logger,
+		log:      cmp.Or(o.Logger, slog.Default()),
 		web:      newHTTPRequests(),
-		pool:     newPool(o.Workers, o.Queue, o.Patience),
+		pool:     newPool(workers, cmp.Or(o.Queue, 1024), cmp.Or(o.Patience, 5*time.Second)),
 		slow:     newRefusalDelay(o.SlowDown, o.SlowDownMax),
 		verified: newCache[bool](),
 		remember: o.Remember,
 		key:      make([]byte, 32),
-		counts:   map[string]*[results]atomic.Uint64{},
+		counts:   map[string]*[verdicts]atomic.Uint64{},
 		opened:   slices.Sorted(maps.Keys(o.Listeners)),
 	}
 	_, _ = rand.Read(auth.key) // it never fails
 	for _, n := range append(Names(), noMethod) {
-		auth.counts[n] = new([results]atomic.Uint64)
+		auth.counts[n] = new([verdicts]atomic.Uint64)
 	}
 	return auth
 }
@@ -198,24 +176,15 @@ func (auth *Authenticator) eachFile(f func(k fileMethod) error) error {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
 	var errs []error
-	d := auth.now.Load()
-	if d.users != nil {
-		errs = append(errs, f(d.users))
-	}
-	for _, name := range []string{JWT, Service} {
-		if m := d.methods[name]; m != nil {
-			errs = append(errs, f(m.(fileMethod)))
-		}
+	for _, m := range auth.now.Load().withFiles {
+		errs = append(errs, f(m))
 	}
 	return errors.Join(errs...)
 }
 
 // faultsChanged remembers the errors of the files, and reports whether they differ from the last ones.
 func (auth *Authenticator) faultsChanged(err error) bool {
-	text := ""
-	if err != nil {
-		text = err.Error()
-	}
+	text := fault.Of(err).Error()
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
 	same := text == auth.lastFaults
@@ -243,26 +212,10 @@ func (auth *Authenticator) reloadChanged() {
 	if m, ok := auth.now.Load().methods[JWT].(*jwt); ok && m.web != nil {
 		m.web.refreshIfDue()
 	}
-	if err := auth.eachFile(reloadIfChanged); auth.faultsChanged(err) && err != nil {
-		LogFaults(auth.log, "authentication not reloaded", err)
-	}
-}
-
-// LogFaults writes a line for each fault of err.
-func LogFaults(log *slog.Logger, msg string, err error) {
-	if many, ok := err.(interface{ Unwrap() []error }); ok {
-		for _, e := range many.Unwrap() {
-			LogFaults(log, msg, e)
+	if err := auth.eachFile(reloadIfChanged); auth.faultsChanged(err) {
+		for _, f := range fault.Of(err) {
+			auth.log.Error("authentication not reloaded", "err", f.String(), "hint", f.Hint)
 		}
-		return
-	}
-	var faults fault.Faults
-	if !errors.As(err, &faults) {
-		log.Error(msg, "err", err)
-		return
-	}
-	for _, f := range faults {
-		log.Error(msg, "err", f.String(), "hint", f.Hint)
 	}
 }
 
@@ -275,16 +228,10 @@ type Count struct {
 // Counts returns the numbers of attempts, by method and result.
 func (auth *Authenticator) Counts() []Count {
 	var all []Count
-	for name, c := range auth.counts {
-		for r := range results {
-			all = append(all, Count{name, resultNames[r], c[r].Load()})
-		}
+	for _, name := range slices.Sorted(maps.Keys(auth.counts)) {
+		c := auth.counts[name]
+		all = append(all,
+			Count{name, "accepted", c[yes].Load()}, Count{name, "failed", c[failed].Load()}, Count{name, "refused", c[no].Load()})
 	}
-	slices.SortFunc(all, func(a, b Count) int {
-		if a.Method != b.Method {
-			return cmp.Compare(a.Method, b.Method)
-		}
-		return cmp.Compare(a.Result, b.Result)
-	})
 	return all
 }

@@ -29,7 +29,7 @@ func (m challenge) check(r *request, done func(answer)) {
 		}
 		h := m.users.now.Load().byName[s.User]
 		known := h != nil && h.scheme == scrammed
-		v := scram.MadeUp(m.users.auth.key, s.User, scram.DefaultIterations, 16) // a user who does not exist gets a challenge, too
+		v := scram.MadeUp(m.users.auth.key, s.User, scram.DefaultIterations) // a user who does not exist gets a challenge, too
 		if known {
 			v = h.scram
 		}

@@ -41,7 +41,7 @@ const (
 	pbkdf2Iterations = 10_000
 )
 
-// Limits on the cost of a hash in a file, so that nobody can stop the broker by adding a line.
+// Limits on the cost of a hash in a file, so that one line cannot stop the broker.
 const (
 	maxArgonMemory = 256 << 10 // KiB
 	maxArgonWork   = 4 << 20   // KiB, all passes together

@@ -47,7 +47,7 @@ type jwt struct {
 	algs  []jose.SignatureAlgorithm
 	pool  *pool
 	log   *slog.Logger
-	files []follow.File
+	files follow.Files
 	local atomic.Pointer[[]tokenKey] // keys of the files
 	web   *keySet                    // nil without a URL
 }
@@ -77,14 +77,12 @@ func (m *jwt) supports(enhanced string) bool { return enhanced == "" || enhanced
 
 // read implements fileMethod.
 func (m *jwt) read() (take func(), err error) {
-	files := make([]follow.File, len(m.o.Keys))
+	var files follow.Files
 	var all []tokenKey
 	var faults fault.Faults
 	var open []string // files of secrets that everybody can read
-	for i, name := range m.o.Keys {
-		f := &files[i]
-		f.Name = name
-		f.Read()
+	for _, name := range m.o.Keys {
+		f := files.Add(name)
 		text, err := readable.File(f.Name, maxFile)
 		if err != nil {
 			faults = append(faults, readFault(f.Name, "the token keys", err)...)
@@ -113,13 +111,7 @@ func (m *jwt) read() (take func(), err error) {
 }
 
 // changed implements fileMethod.
-func (m *jwt) changed() bool {
-	changed := false
-	for i := range m.files { // Changed must be called for each
-		changed = m.files[i].Changed() || changed
-	}
-	return changed
-}
+func (m *jwt) changed() bool { return m.files.Changed() }
 
 const maxToken = 16 << 10
 
@@ -230,8 +222,6 @@ func (m *jwt) verify(r *request, token string, sig *jose.JSONWebSignature) answe
 // claims are the claims of a token by name [RFC 7519, 4.1]. Names are case-sensitive.
 type claims map[string]json.RawMessage
 
-var errClaim = errors.New("is invalid")
-
 // time returns a claim that is a NumericDate. there reports whether the token has it.
 func (c claims) time(name string) (at time.Time, there bool, err error) {
 	raw, there := c[name]
@@ -240,7 +230,7 @@ func (c claims) time(name string) (at time.Time, there bool, err error) {
 	}
 	var f float64
 	if json.Unmarshal(raw, &f) != nil || f < 0 || f > 1<<40 || string(raw) == "null" {
-		return at, true, fmt.Errorf("claim %s %w", name, errClaim)
+		return at, true, fmt.Errorf("claim %s is invalid", name)
 	}
 	return time.Unix(int64(f), 0), true, nil
 }
@@ -312,11 +302,9 @@ func (m *jwt) claims(r *request, payload []byte, now time.Time) (x answer, err e
 		}
 	}
 	if raw, there := c[m.o.Rules]; there && m.o.Rules != "" {
-		p, err := acl.ParseGrant("token", raw)
-		if err != nil {
+		if x.grant, err = acl.ParseGrant("token", raw); err != nil {
 			return x, fmt.Errorf("claim %s: %w", m.o.Rules, err)
 		}
-		x.grant = p
 	}
 	x.verdict = yes
 	return x, nil

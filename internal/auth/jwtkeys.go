@@ -114,11 +114,7 @@ func isPublic(text []byte) bool {
 }
 
 func parsePEM(text []byte) (keys []tokenKey, err error) {
-	for {
-		var b *pem.Block
-		if b, text = pem.Decode(text); b == nil {
-			break
-		}
+	for b, rest := pem.Decode(text); b != nil; b, rest = pem.Decode(rest) {
 		var key any
 		switch b.Type {
 		case "PUBLIC KEY":
@@ -160,15 +156,14 @@ func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
 	if err := json.Unmarshal(text, &set); err != nil {
 		return nil, fmt.Errorf("not JSON: %w", err)
 	}
-	one := set.Keys == nil
-	if one {
+	if set.Keys == nil {
 		set.Keys = []json.RawMessage{text}
 	}
 	if len(set.Keys) > maxKeys {
 		return nil, fmt.Errorf("more than %d keys", maxKeys)
 	}
 	var keys []tokenKey
-	var last error
+	last := errors.New("the set is empty")
 	for _, raw := range set.Keys {
 		k, err := parseJWK(raw, secrets)
 		if err != nil {
@@ -178,9 +173,6 @@ func parseJWKs(text []byte, secrets bool) ([]tokenKey, error) {
 		keys = append(keys, k)
 	}
 	if len(keys) == 0 {
-		if last == nil {
-			last = errors.New("the set is empty")
-		}
 		return nil, fmt.Errorf("no key for signatures: %w", last)
 	}
 	return keys, nil

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/url"
 	"reflect"
 	"slices"
@@ -57,8 +56,8 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 			d.byListener[url] = chain(names)
 		}
 	}
-	if names, asked := o.methodsOf(""); asked {
-		d.others = chain(names)
+	if len(o.Methods) > 0 || len(d.byListener) > 0 {
+		d.others = chain(o.methodsOf(""))
 	} else {
 		d.others, d.allowsEveryone = []method{statelessMethod{noMethod, acceptAll}}, true
 	}
@@ -84,26 +83,22 @@ func (p *Prepared) Commit() {
 	p.auth.lastFaults = ""
 }
 
-// methodsOf returns the methods of a listener. asked is false if everybody may connect everywhere.
-func (o *Options) methodsOf(listener string) (names []string, asked bool) {
-	own := false
-	for _, names := range o.Listeners {
-		own = own || len(names) > 0
-	}
+// methodsOf returns the methods of a listener, provided that any listener has methods.
+func (o *Options) methodsOf(listener string) []string {
 	switch names := o.Listeners[listener]; {
 	case len(names) > 0:
-		return names, true
+		return names
 	case len(o.Methods) > 0:
-		return o.Methods, true
+		return o.Methods
 	}
-	return []string{Certificate, Anonymous}, own
+	return []string{Certificate, Anonymous}
 }
 
 // orphaned returns the methods of an open listener that is no longer in the options.
 func (o *Options) orphaned(listener string) []string {
 	all := Names()
 	for _, url := range slices.Sorted(maps.Keys(o.Listeners)) {
-		names, _ := o.methodsOf(url)
+		names := o.methodsOf(url)
 		if p := port(url); p != "" && p == port(listener) {
 			return names
 		}
@@ -115,14 +110,10 @@ func (o *Options) orphaned(listener string) []string {
 // port returns the port of a listener's URL, or "" if it has no fixed one.
 func port(listener string) string {
 	u, err := url.Parse(listener)
-	if err != nil {
+	if err != nil || u.Port() == "0" {
 		return ""
 	}
-	_, p, err := net.SplitHostPort(u.Host)
-	if err != nil || p == "0" {
-		return ""
-	}
-	return p
+	return u.Port()
 }
 
 // method returns a method of the next methods. It reuses the old one if its options are the same.
@@ -161,6 +152,7 @@ func (p *Prepared) read(k fileMethod) error {
 	take, err := k.read()
 	if err == nil {
 		p.commits = append(p.commits, take)
+		p.next.withFiles = append(p.next.withFiles, k)
 	}
 	return err
 }
@@ -195,16 +187,13 @@ func (p *Prepared) tokens(old *methodSet) (method, error) {
 	if before != nil && o.URL != "" && before.o.URL == o.URL && before.o.Refresh == o.Refresh {
 		m.web = before.web // with the keys that it has
 	}
-	if err := p.read(m); err != nil {
-		return nil, err
-	}
 	if m.web != nil {
 		p.commits = append(p.commits, func() {
 			warnUnencrypted(o.URL, "token keys are fetched without encryption and could be forged", auth.log)
 			m.web.refresh()
 		})
 	}
-	return m, nil
+	return m, p.read(m)
 }
 
 func (p *Prepared) service(old *methodSet) (method, error) {
@@ -212,12 +201,9 @@ func (p *Prepared) service(old *methodSet) (method, error) {
 	if before, _ := old.methods[Service].(*service); before != nil && old.o.Service == o {
 		return before, p.read(before)
 	}
-	m := newService(o, auth.web, auth.log)
-	if err := p.read(m); err != nil {
-		return nil, err
-	}
+	m := &service{o: o, web: auth.web, log: auth.log, cache: newCache[answer](), running: make(chan struct{}, o.Requests)}
 	p.commits = append(p.commits, func() {
 		warnUnencrypted(o.URL, "passwords are sent to the authentication service without encryption", auth.log)
 	})
-	return m, nil
+	return m, p.read(m)
 }

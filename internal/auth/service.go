@@ -38,14 +38,13 @@ type service struct {
 	o       ServiceOptions
 	log     *slog.Logger
 	web     *httpRequests
-	token   follow.File
+	files   follow.Files // that of the token, if any
 	bearer  atomic.Value // string: the token
 	cache   *cache[answer]
 	breaker breaker
 
-	mu      sync.Mutex
-	running int
-	waiting []func()
+	jobs    atomic.Int64  // running and waiting
+	running chan struct{} // holds an element for each running job
 }
 
 // serviceRequest is the body of a request. docs/authentication.md describes it.
@@ -69,19 +68,13 @@ type serviceAnswer struct {
 	Reason   string          `json:"reason"`  // for the log
 }
 
-func newService(o ServiceOptions, w *httpRequests, log *slog.Logger) *service {
-	s := &service{o: o, web: w, log: log, cache: newCache[answer]()}
-	s.token.Name = o.TokenFile
-	return s
-}
-
 // read implements fileMethod.
 func (s *service) read() (take func(), err error) {
 	if s.o.TokenFile == "" {
 		return func() { s.bearer.Store("") }, nil
 	}
-	file := follow.File{Name: s.o.TokenFile}
-	file.Read()
+	var files follow.Files
+	file := files.Add(s.o.TokenFile)
 	text, err := readable.File(file.Name, maxFile)
 	if err != nil {
 		return nil, readFault(file.Name, "the token of the service", err)
@@ -91,7 +84,7 @@ func (s *service) read() (take func(), err error) {
 		return nil, fault.Faults{{Where: file.Name, What: "the file is empty", Hint: "write the token for the service into it"}}
 	}
 	return func() {
-		s.token = file
+		s.files = files
 		s.bearer.Store(string(text))
 		if file.Open() {
 			s.log.Warn("every user of this machine can read the token for the authentication service", "file", file.Name)
@@ -100,7 +93,7 @@ func (s *service) read() (take func(), err error) {
 }
 
 // changed implements fileMethod.
-func (s *service) changed() bool { return s.o.TokenFile != "" && s.token.Changed() }
+func (s *service) changed() bool { return s.files.Changed() }
 
 func (s *service) name() string                  { return Service }
 func (s *service) supports(enhanced string) bool { return enhanced == "" }
@@ -154,34 +147,16 @@ func (s *service) check(r *request, done func(answer)) {
 
 // queue runs a job as soon as fewer than Requests are running. It returns false if too many wait.
 func (s *service) queue(job func()) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.running >= s.o.Requests {
-		if len(s.waiting) >= maxWaitingRequests*s.o.Requests {
-			return false
-		}
-		s.waiting = append(s.waiting, job)
-		return true
-	}
-	if !s.web.run(func() { s.work(job) }) {
-		return false
-	}
-	s.running++
-	return true
-}
-
-// work runs a job, and then the waiting ones.
-func (s *service) work(job func()) {
-	for job != nil {
+	queued := s.jobs.Add(1) <= int64((1+maxWaitingRequests)*s.o.Requests) && s.web.run(func() {
+		s.running <- struct{}{}
 		job()
-		s.mu.Lock()
-		if job = nil; len(s.waiting) > 0 {
-			job, s.waiting = s.waiting[0], s.waiting[1:]
-		} else {
-			s.running--
-		}
-		s.mu.Unlock()
+		s.jobs.Add(-1)
+		<-s.running
+	})
+	if !queued {
+		s.jobs.Add(-1)
 	}
+	return queued
 }
 
 const maxDecision = 256 << 10 // bytes
@@ -275,11 +250,11 @@ func (f *breaker) closed() bool {
 }
 
 // record records the result of a request.
-func (f *breaker) record(well bool, log *slog.Logger) {
+func (f *breaker) record(succeeded bool, log *slog.Logger) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.trying = false
-	if well {
+	if succeeded {
 		if f.failed >= breakerFailures {
 			log.Info("authentication service works again")
 		}

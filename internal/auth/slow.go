@@ -2,15 +2,17 @@ package auth
 
 import (
 	"container/list"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
-// refusalDelay delays refusals, so that guessing passwords takes long. Correct passwords are never delayed, so nobody
-// can lock a user out by guessing. The delay doubles with each failed attempt of an address and of a user. Failed
+// refusalDelay delays refusals, so that guessing passwords takes long. Correct passwords are never delayed, so
+// guessing cannot lock a user out. The delay doubles with each failed attempt of an address and of a user. Failed
 // attempts are forgotten over time.
 type refusalDelay struct {
 	base, maxDelay time.Duration // base 0: no delays
@@ -110,13 +112,10 @@ func (s *refusalDelay) send(r *refusal) {
 func (s *refusalDelay) close() {
 	s.mu.Lock()
 	s.closed = true
-	all := make([]*refusal, 0, len(s.waiting))
-	for r := range s.waiting {
-		r.timer.Stop()
-		all = append(all, r)
-	}
+	all := slices.Collect(maps.Keys(s.waiting))
 	s.mu.Unlock()
 	for _, r := range all {
+		r.timer.Stop()
 		s.send(r)
 	}
 }
@@ -142,9 +141,8 @@ func (t *failureTable) add(name string, now clock.Mark) int {
 	e := t.byName[name]
 	if e == nil {
 		if t.order.Len() >= maxTracked {
-			last := t.order.Back()
-			delete(t.byName, last.Value.(*failures).name)
-			t.order.Remove(last)
+			oldest := t.order.Remove(t.order.Back()).(*failures)
+			delete(t.byName, oldest.name)
 		}
 		e = t.order.PushFront(&failures{name: name, since: now})
 		t.byName[name] = e
@@ -167,9 +165,5 @@ func network(addr string) string {
 	if ip.Is4() {
 		return ip.String()
 	}
-	p, err := ip.Prefix(64)
-	if err != nil {
-		return addr
-	}
-	return p.String()
+	return netip.PrefixFrom(ip, 64).Masked().String()
 }

@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
@@ -35,7 +36,7 @@ type users struct {
 }
 
 // parseUsers parses a password file: lines USER:HASH, empty lines and comments that begin with #. An invalid line
-// disables its user, even if there is a valid one, too, and nobody else. If a user has several valid lines, the last
+// disables its user, even if there is a valid one, too, and no other user. If a user has several valid lines, the last
 // one counts, as with Mosquitto. The faults are the invalid and the replaced lines, at most maxFaults.
 func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 	u := &users{byName: map[string]*hash{}, key: key}
@@ -135,16 +136,12 @@ func (u *users) find(name string) (h *hash, known bool) {
 	if h := u.byName[name]; h != nil {
 		return h, true
 	}
-	return u.decoy(name), false
-}
-
-func (u *users) decoy(name string) *hash {
 	if len(u.all) == 0 {
-		return nil
+		return nil, false
 	}
 	m := hmac.New(sha256.New, u.key)
 	m.Write([]byte(name))
-	return u.all[binary.BigEndian.Uint64(m.Sum(nil))%uint64(len(u.all))]
+	return u.all[binary.BigEndian.Uint64(m.Sum(nil))%uint64(len(u.all))], false
 }
 
 // readFault returns the fault for a file that cannot be read.
@@ -195,9 +192,4 @@ const noUsers = "# no users"
 // quote quotes a name for a message, and shortens a long one.
 func quote(name string) string { return fmt.Sprintf("%q", clip(name)) }
 
-func clip(name string) string {
-	if len(name) > 64 {
-		return strings.ToValidUTF8(name[:61], "") + "..."
-	}
-	return name
-}
+func clip(name string) string { return phrase.Shorten(name, 64) }

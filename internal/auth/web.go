@@ -19,9 +19,7 @@ type httpRequests struct {
 	ctx    context.Context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
-
-	mu     sync.Mutex // held while a goroutine starts
-	closed bool
+	mu     sync.Mutex // held while a goroutine starts, and for cancel
 }
 
 func newHTTPRequests() *httpRequests {
@@ -51,7 +49,7 @@ func warnUnencrypted(to, what string, log *slog.Logger) {
 func (w *httpRequests) run(f func()) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.closed {
+	if w.ctx.Err() != nil {
 		return false
 	}
 	w.wg.Go(f)
@@ -69,8 +67,7 @@ func (w *httpRequests) do(r *http.Request, most int64, limit time.Duration) (tex
 	}()
 	a, err := w.client.Do(r.WithContext(ctx))
 	if err != nil {
-		var u *url.Error // contains the URL, which may contain a secret
-		if errors.As(err, &u) {
+		if u, ok := errors.AsType[*url.Error](err); ok { // contains the URL, which may contain a secret
 			err = u.Err
 		}
 		return nil, err
@@ -91,9 +88,8 @@ func (w *httpRequests) do(r *http.Request, most int64, limit time.Duration) (tex
 // close cancels the running requests, and waits for their goroutines.
 func (w *httpRequests) close() {
 	w.mu.Lock()
-	w.closed = true
-	w.mu.Unlock()
 	w.cancel()
+	w.mu.Unlock()
 	w.wg.Wait()
 	w.client.CloseIdleConnections()
 }

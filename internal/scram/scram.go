@@ -7,6 +7,7 @@ package scram
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
@@ -171,26 +172,21 @@ func (c *Client) Final(message []byte) ([]byte, error) {
 	if err != nil || len(salt) == 0 {
 		return nil, fmt.Errorf("%w: invalid salt", ErrMalformed)
 	}
-	most := c.MaxIterations
-	if most == 0 {
-		most = maxIterations
-	}
+	most := cmp.Or(c.MaxIterations, maxIterations)
 	n, err := strconv.Atoi(parts[2][2:])
 	if err != nil || n < minIterations || n > most {
 		return nil, fmt.Errorf("%w: the server requests %q iterations, allowed are %d to %d", ErrMalformed, parts[2][2:],
 			minIterations, most)
 	}
-	salted, err := saltedPassword(c.Password, salt, n)
+	v, key, err := derive(c.Password, salt, n)
 	if err != nil {
 		return nil, err
 	}
 	without := "c=" + base64.StdEncoding.EncodeToString([]byte(gs2)) + ",r=" + nonce
 	signed := c.bare + "," + text + "," + without
-	key := mac(salted, clientKey)
-	stored := sha256.Sum256(key)
 	proof := make([]byte, sha256.Size)
-	subtle.XORBytes(proof, key, mac(stored[:], signed))
-	c.signature = mac(mac(salted, serverKey), signed)
+	subtle.XORBytes(proof, key, mac(v.StoredKey, signed))
+	c.signature = mac(v.ServerKey, signed)
 	c.nonce = "" // use each nonce only once
 	return []byte(without + ",p=" + base64.StdEncoding.EncodeToString(proof)), nil
 }
@@ -229,12 +225,7 @@ func plain(m []byte) (string, error) {
 
 // printable reports whether a nonce contains only allowed characters.
 func printable(nonce string) bool {
-	for i := range len(nonce) {
-		if c := nonce[i]; c < 0x21 || c > 0x7e || c == ',' {
-			return false
-		}
-	}
-	return nonce != ""
+	return nonce != "" && !strings.ContainsFunc(nonce, func(c rune) bool { return c < 0x21 || c > 0x7e || c == ',' })
 }
 
 func cutLast(s, sep string) (before, after string, ok bool) {
@@ -249,25 +240,8 @@ func escape(user string) string {
 	return strings.NewReplacer("=", "=3D", ",", "=2C").Replace(user)
 }
 
+// unescape reverses escape. It fails for a name that escape cannot have written.
 func unescape(name string) (string, bool) {
-	if !strings.Contains(name, "=") {
-		return name, true
-	}
-	var b strings.Builder
-	for {
-		before, after, ok := strings.Cut(name, "=")
-		b.WriteString(before)
-		if !ok {
-			return b.String(), true
-		}
-		switch {
-		case strings.HasPrefix(after, "3D"):
-			b.WriteByte('=')
-		case strings.HasPrefix(after, "2C"):
-			b.WriteByte(',')
-		default:
-			return "", false
-		}
-		name = after[2:]
-	}
+	user := strings.NewReplacer("=3D", "=", "=2C", ",").Replace(name)
+	return user, escape(user) == name
 }

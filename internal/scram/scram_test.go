@@ -59,8 +59,8 @@ func TestExchange(t *testing.T) {
 			t.Errorf("a change of message %d is not noticed", step)
 		}
 	}
-	u := MadeUp([]byte("k"), "eve", 4096, 16)
-	if u.String() != MadeUp([]byte("k"), "eve", 4096, 16).String() || u.String() == MadeUp([]byte("k"), "eva", 4096, 16).String() {
+	u := MadeUp([]byte("k"), "eve", 4096)
+	if u.String() != MadeUp([]byte("k"), "eve", 4096).String() || u.String() == MadeUp([]byte("k"), "eva", 4096).String() {
 		t.Error("what is made up for a name is not the name's alone")
 	}
 }
@@ -101,7 +101,7 @@ func TestParse(t *testing.T) {
 
 // FuzzServer checks that the server answers or refuses any input, and accepts none.
 func FuzzServer(f *testing.F) {
-	v := MadeUp([]byte("k"), "u", 4096, 16)
+	v := MadeUp([]byte("k"), "u", 4096)
 	f.Add("n,,n=user,r=abc", "c=biws,r=abc,p=AAAA")
 	f.Add("y,,n=a=2Cb,r=abc,x=y", "c=eSws,r=abc,p=")
 	f.Add("p=tls-unique,,n=user,r=abc", "")
@@ -143,7 +143,7 @@ func FuzzClient(f *testing.F) {
 
 // FuzzVerifier checks that a parsed verifier has a bounded cost, and is encoded to the same text.
 func FuzzVerifier(f *testing.F) {
-	f.Add(MadeUp([]byte("k"), "u", 4096, 16).String())
+	f.Add(MadeUp([]byte("k"), "u", 4096).String())
 	f.Add(prefix + "i=4096,s=AAAA$$")
 	f.Fuzz(func(t *testing.T, text string) {
 		v, err := Parse(text)

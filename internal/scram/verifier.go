@@ -1,7 +1,6 @@
 package scram
 
 import (
-	"crypto/hmac"
 	"crypto/pbkdf2"
 	"crypto/rand"
 	"crypto/sha256"
@@ -30,52 +29,42 @@ const (
 // DefaultIterations is the default number of iterations for New.
 const DefaultIterations = 32768
 
-// maxSalt is the maximum size of a salt in bytes.
-const maxSalt = 1 << 10
+const (
+	saltBytes = 16      // size of a new salt
+	maxSalt   = 1 << 10 // maximum size of a salt in bytes
+)
 
 // New derives a verifier from a password with a random salt.
 func New(password []byte, iterations int) (Verifier, error) {
-	salt := make([]byte, 16)
+	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
-	return derive(password, salt, iterations)
+	v, _, err := derive(password, salt, iterations)
+	return v, err
 }
 
-func derive(password, salt []byte, iterations int) (Verifier, error) {
-	salted, err := saltedPassword(password, salt, iterations)
+// derive returns the verifier and the client's key for a password. It does not normalize Unicode, so non-ASCII
+// passwords must be entered with the same encoding everywhere.
+func derive(password, salt []byte, iterations int) (v Verifier, key []byte, err error) {
+	salted, err := pbkdf2.Key(sha256.New, string(password), salt, iterations, sha256.Size)
 	if err != nil {
-		return Verifier{}, err
+		return v, nil, fmt.Errorf("derive key: %w", err)
 	}
-	stored := sha256.Sum256(mac(salted, clientKey))
-	return Verifier{Iterations: iterations, Salt: salt, StoredKey: stored[:], ServerKey: mac(salted, serverKey)}, nil
-}
-
-// saltedPassword derives a key from the password. It does not normalize Unicode, so non-ASCII passwords must be
-// entered with the same encoding everywhere.
-func saltedPassword(password, salt []byte, iterations int) ([]byte, error) {
-	k, err := pbkdf2.Key(sha256.New, string(password), salt, iterations, sha256.Size)
-	if err != nil {
-		return nil, fmt.Errorf("derive key: %w", err)
-	}
-	return k, nil
+	key = mac(salted, clientKey)
+	stored := sha256.Sum256(key)
+	return Verifier{Iterations: iterations, Salt: salt, StoredKey: stored[:], ServerKey: mac(salted, serverKey)}, key, nil
 }
 
 // Matches reports whether the verifier was derived from this password.
 func (v Verifier) Matches(password []byte) bool {
-	is, err := derive(password, v.Salt, v.Iterations)
+	is, _, err := derive(password, v.Salt, v.Iterations)
 	return err == nil && subtle.ConstantTimeCompare(is.StoredKey, v.StoredKey) == 1
 }
 
 // MadeUp returns a plausible verifier for an unknown user, so that an attacker cannot find out which users exist.
-// The same key and user always give the same salt. iterations and saltBytes should be those of existing users.
-func MadeUp(key []byte, user string, iterations, saltBytes int) Verifier {
-	h := hmac.New(sha256.New, key)
-	h.Write([]byte(user))
-	seed := h.Sum(nil)
-	salt := seed
-	for len(salt) < saltBytes {
-		salt = append(salt, mac(seed, strconv.Itoa(len(salt)))...)
-	}
-	return Verifier{Iterations: iterations, Salt: salt[:saltBytes], StoredKey: mac(seed, clientKey), ServerKey: mac(seed, serverKey)}
+// The same key and user always give the same salt. iterations should be those of existing users.
+func MadeUp(key []byte, user string, iterations int) Verifier {
+	seed := mac(key, user)
+	return Verifier{Iterations: iterations, Salt: seed[:saltBytes], StoredKey: mac(seed, clientKey), ServerKey: mac(seed, serverKey)}
 }
 
 // prefix begins the text form of a verifier.

@@ -12,7 +12,7 @@ import (
 // needed. They need no memory per client.
 type (
 	byPassword struct{ *hash }     // the hash that its password matched
-	bySCRAM    struct{ *hash }     //
+	bySCRAM    struct{ *hash }     // the verifier that its proof matched
 	byToken    struct{ *tokenKey } // the key that signed its token
 	byService  struct{}
 )

@@ -47,7 +47,7 @@ func TestStillValid(t *testing.T) {
 		}
 		for name, c := range who {
 			if g.StillValid(c) == want[name] {
-				t.Errorf("%s: %q stands: %v", what, name, !want[name])
+				t.Errorf("%s: %q is still valid: %v", what, name, !want[name])
 			}
 		}
 	}
@@ -69,7 +69,7 @@ func TestStillValid(t *testing.T) {
 	check("a file that says the same")
 	write(t, users, ada)
 	reload()
-	check("a user less", "eve")
+	check("a user was removed", "eve")
 	write(t, users, eve+"ada:"+newHash([]byte("one"))+"\n")
 	reload()
 	check("another hash", "ada")
@@ -83,7 +83,7 @@ func TestStillValid(t *testing.T) {
 	less := all
 	less.Methods = []string{PasswordFile, JWT}
 	use(less)
-	check("methods less", "cert", "")
+	check("fewer methods", "cert", "")
 	less.Methods, less.Listeners = []string{Anonymous}, map[string][]string{"tcp://other": {PasswordFile, JWT}}
 	use(less)
 	check("other methods here", "ada", "eve", "token", "cert")
@@ -101,12 +101,12 @@ func TestRevalidationOfAnonymousClients(t *testing.T) {
 	}
 	c := &broker.Client{Username: "ada", Proof: a.Proof}
 	if !g.StillValid(c) {
-		t.Error("refused where everybody may come")
+		t.Error("refused although all clients may connect")
 	}
 	if err := g.Use(Options{Methods: []string{PasswordFile, Anonymous}, PasswordFile: users1}); err != nil {
 		t.Fatal(err)
 	}
 	if g.StillValid(c) || !g.StillValid(&broker.Client{}) {
-		t.Error("who has a name that was never checked stays")
+		t.Error("a client with an unchecked user name stays connected")
 	}
 }
