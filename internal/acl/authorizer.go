@@ -40,7 +40,7 @@ const (
 // own.
 func NewAuthorizer(p *Policy) *Authorizer {
 	a := &Authorizer{}
-	a.Set(p, false)
+	a.now.Store(&state{policy: p, epoch: 1})
 	return a
 }
 
@@ -49,11 +49,7 @@ func NewAuthorizer(p *Policy) *Authorizer {
 func (a *Authorizer) Set(p *Policy, filter bool) {
 	for {
 		old := a.now.Load()
-		s := &state{policy: p, filter: filter, epoch: 1}
-		if old != nil {
-			s.epoch = old.epoch + 1
-		}
-		if a.now.CompareAndSwap(old, s) {
+		if a.now.CompareAndSwap(old, &state{policy: p, filter: filter, epoch: old.epoch + 1}) {
 			return
 		}
 	}

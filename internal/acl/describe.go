@@ -3,42 +3,13 @@ package acl
 import (
 	"maps"
 	"slices"
-
-	"github.com/myelin-mqtt/myelin/packet"
 )
-
-// Rule describes a rule of a policy.
-type Rule struct {
-	Name, File string
-	Line       int
-	Allow      bool // false: it denies
-
-	Publish, Subscribe bool
-	Topics             []string
-
-	// Whom the rule applies to; everybody if all are empty.
-	Users, Roles []string
-	Anonymous    bool
-
-	QoS    packet.QoS // the highest that it allows
-	Retain bool       // retained messages may be published
-	When   string     // the condition; "": always
-}
 
 // Rules describes all rules in the order in which they are checked.
 func (p *Policy) Rules() []Rule {
 	all := make([]Rule, len(p.rules))
 	for i, r := range p.rules {
-		all[i] = Rule{
-			Name: r.name, File: r.file, Line: r.line, Allow: r.allow, Publish: r.publish, Subscribe: r.subscribe,
-			Users: r.users, Roles: r.roles, Anonymous: r.anonymous, QoS: r.qos, Retain: r.retain,
-		}
-		for j := range r.patterns {
-			all[i].Topics = append(all[i].Topics, r.patterns[j].text)
-		}
-		if r.when != nil {
-			all[i].When = r.when.source
-		}
+		all[i] = r.Rule
 	}
 	return all
 }

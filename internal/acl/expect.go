@@ -12,7 +12,7 @@ type test struct {
 	line  int
 	q     Query
 	allow bool
-	grant int    // QoS granted to a subscription; -1: any
+	grant *qos   // QoS granted to a subscription; nil: any
 	rule  string // name of the rule that decides; "": any
 }
 
@@ -31,8 +31,8 @@ func (p *Policy) Run() fault.Faults {
 			what = fmt.Sprintf("%s by %s, expected %s", verdict(d.Allow), d.Rule, verdict(t.allow))
 		case t.rule != "" && !strings.HasPrefix(d.Rule, t.rule+" ("):
 			what = fmt.Sprintf("decided by %s, expected %s", d.Rule, t.rule)
-		case d.Allow && !t.q.Publish && t.grant >= 0 && int(d.QoS) != t.grant:
-			what = fmt.Sprintf("granted at QoS %d by %s, expected %d", d.QoS, d.Rule, t.grant)
+		case d.Allow && !t.q.Publish && t.grant != nil && qos(d.QoS) != *t.grant:
+			what = fmt.Sprintf("granted at QoS %d by %s, expected %d", d.QoS, d.Rule, *t.grant)
 		default:
 			continue
 		}

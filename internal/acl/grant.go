@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 
+	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -54,7 +55,7 @@ func ParseGrant(from string, text []byte) (*Policy, error) {
 		if err != nil {
 			return nil, fmt.Errorf("rule %d: %w", i+1, err)
 		}
-		x.file, x.line = from, i+1
+		x.File, x.Line = from, i+1
 		p.rules = append(p.rules, x)
 	}
 	p.finish(nil)
@@ -62,43 +63,28 @@ func ParseGrant(from string, text []byte) (*Policy, error) {
 }
 
 func (g *granted) rule() (*rule, error) {
-	x := &rule{name: g.Name, allow: g.Allow != "", qos: highest, retain: true}
+	x := &rule{Rule: Rule{Name: g.Name, Allow: g.Allow != "", QoS: highest, Retain: g.Retain == nil || *g.Retain}}
 	switch action := g.Allow + g.Deny; {
 	case (g.Allow == "") == (g.Deny == ""):
 		return nil, errors.New("it needs either allow or deny")
-	case action == "publish":
-		x.publish = true
-	case action == "subscribe":
-		x.subscribe = true
-	case action == "both":
-		x.publish, x.subscribe = true, true
-	default:
-		return nil, fmt.Errorf("%q is not publish, subscribe or both", clip(action))
-	}
-	if !x.allow && (g.QoS != nil || g.Retain != nil) {
+	case !x.setAction(action):
+		return nil, fmt.Errorf("%s is not publish, subscribe or both", fault.Quote(action))
+	case !x.Allow && (g.QoS != nil || g.Retain != nil):
 		return nil, errors.New("qos and retain are only possible with allow")
 	}
 	if g.QoS != nil {
 		if *g.QoS < 0 || *g.QoS > int(highest) {
 			return nil, errors.New("qos must be 0, 1 or 2")
 		}
-		x.qos = packet.QoS(*g.QoS)
-	}
-	if g.Retain != nil {
-		x.retain = *g.Retain
+		x.QoS = packet.QoS(*g.QoS)
 	}
 	if len(g.Topics) == 0 {
 		return nil, errors.New("it has no topics")
 	}
 	for _, t := range g.Topics {
-		p, err := newPattern(t, false)
-		if err == nil {
-			err = p.clear()
+		if err := x.addTopic(t); err != nil {
+			return nil, err
 		}
-		if err != nil {
-			return nil, fmt.Errorf("topic filter %q: %w", clip(t), err)
-		}
-		x.patterns = append(x.patterns, p)
 	}
 	return x, nil
 }

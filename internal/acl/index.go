@@ -35,19 +35,20 @@ const (
 	maxLevels = 8
 )
 
-// add appends a rule unless it is already there. Rules are added in ascending order.
-func (p *places) add(at int32) {
-	if n := len(p.all); n == 0 || p.all[n-1] != at {
-		p.all = append(p.all, at)
+// appendOnce appends a rule unless it is already there. Rules are added in ascending order.
+func appendOnce(list []int32, at int32) []int32 {
+	if len(list) > 0 && list[len(list)-1] == at {
+		return list
 	}
+	return append(list, at)
 }
 
 func (r *rulesOf) add(at int32, x *rule) {
-	if x.publish {
-		r.publish.add(at)
+	if x.Publish {
+		r.publish.all = appendOnce(r.publish.all, at)
 	}
-	if x.subscribe {
-		r.subscribe.add(at)
+	if x.Subscribe {
+		r.subscribe.all = appendOnce(r.subscribe.all, at)
 	}
 }
 
@@ -60,11 +61,7 @@ func (p *places) split(rules []*rule, subscribe bool) {
 	if subscribe {
 		p.within = map[string][]int32{}
 	}
-	put := func(m map[string][]int32, front string, at int32) {
-		if l := m[front]; len(l) == 0 || l[len(l)-1] != at {
-			m[front] = append(l, at)
-		}
-	}
+	put := func(m map[string][]int32, front string, at int32) { m[front] = appendOnce(m[front], at) }
 	for _, at := range p.all {
 		r := rules[at]
 		for i := range r.patterns {
@@ -72,7 +69,7 @@ func (p *places) split(rules []*rule, subscribe bool) {
 			text := strings.Join(front, "/")
 			put(p.fronts, text, at)
 			p.levels, p.length = max(p.levels, len(front)), max(p.length, len(text))
-			for n := len(front) - 1; n >= 0 && subscribe && !r.allow; n-- {
+			for n := len(front) - 1; n >= 0 && subscribe && !r.Allow; n-- {
 				put(p.within, strings.Join(front[:n], "/"), at)
 			}
 		}
@@ -176,13 +173,13 @@ func newIndex(rules []*rule) *index {
 		if r.everybody() {
 			x.everybody.add(at, r)
 		}
-		for _, u := range r.users {
+		for _, u := range r.Users {
 			user(u).add(at, r)
 		}
-		if r.anonymous {
+		if r.Anonymous {
 			user("").add(at, r)
 		}
-		for _, role := range r.roles {
+		for _, role := range r.Roles {
 			x.roles[role] = append(x.roles[role], at)
 		}
 	}

@@ -19,20 +19,20 @@ func decideInOrder(p *Policy, q *Query) Decision {
 	f := newFacts()
 	f.set(q)
 	for _, r := range p.rules {
-		mine := r.everybody() || r.anonymous && q.User == "" || slices.Contains(r.users, q.User)
+		mine := r.everybody() || r.Anonymous && q.User == "" || slices.Contains(r.Users, q.User)
 		for _, role := range p.rolesOf(q.User).roles {
-			mine = mine || slices.Contains(r.roles, role)
+			mine = mine || slices.Contains(r.Roles, role)
 		}
-		if !mine || q.Publish && !r.publish || !q.Publish && !r.subscribe || r.topic(q, &w) != match {
+		if !mine || q.Publish && !r.Publish || !q.Publish && !r.Subscribe || r.topic(q, &w) != match {
 			continue
 		}
 		if r.when != nil {
 			d.Once = d.Once || r.when.once
-			if !r.when.holds(f, r.allow) {
+			if !r.when.holds(f, r.Allow) {
 				continue
 			}
 		}
-		d.Allow, d.Matched, d.QoS, d.Rule = r.allow, true, min(q.QoS, r.qos), r.label
+		d.Allow, d.Matched, d.QoS, d.Rule = r.Allow, true, min(q.QoS, r.QoS), r.label
 		break
 	}
 	return d

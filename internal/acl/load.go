@@ -38,14 +38,8 @@ func Load(name, format string) (*Policy, fault.Faults) {
 
 // Parse parses the text of a file. name is used in messages, and for Auto.
 func Parse(name, format string, text []byte) (*Policy, fault.Faults) {
-	if format == Auto {
-		format = Mosquitto
-		switch strings.ToLower(filepath.Ext(name)) {
-		case ".yaml", ".yml":
-			format = YAML
-		}
-	}
-	if format == Mosquitto {
+	ext := strings.ToLower(filepath.Ext(name))
+	if format == Mosquitto || format == Auto && ext != ".yaml" && ext != ".yml" {
 		text, _ := readable.Text(text) // its comments may have any encoding
 		return parseMosquitto(name, text)
 	}

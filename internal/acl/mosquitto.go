@@ -13,7 +13,9 @@ import (
 
 // parseMosquitto reads Mosquitto's ACL file:
 //
-// topic [read|write|readwrite|deny] FILTER user NAME pattern [read|write|readwrite|deny] FILTER
+//	topic [read|write|readwrite|deny] FILTER
+//	user NAME
+//	pattern [read|write|readwrite|deny] FILTER
 //
 // `topic` lines before the first `user` apply to clients without a user name, later ones to that user. `pattern`
 // lines apply to everybody; only they have the placeholders %c and %u.
@@ -28,15 +30,14 @@ func parseMosquitto(name string, text []byte) (*Policy, fault.Faults) {
 	if len(m.faults) > 0 {
 		return nil, m.faults
 	}
-	p := &Policy{Name: name, rules: slices.Concat(m.rules[0], m.rules[1], m.rules[2], m.rules[3])}
+	p := &Policy{Name: name, rules: slices.Concat(m.rules[:]...)}
 	p.finish(nil)
 	return p, nil
 }
 
 type mosquitto struct {
 	name   string
-	user   string
-	known  bool // there was a user line
+	user   string // of the last user line
 	rules  [4][]*rule
 	faults fault.Faults
 }
@@ -60,11 +61,11 @@ func (m *mosquitto) line(n int, s string) {
 	rest = strings.TrimSpace(rest)
 	switch {
 	case verb != "topic" && verb != "pattern" && verb != "user":
-		m.fault(n, fmt.Sprintf("%q is not topic, pattern or user", clip(verb)), "if it is a policy of Myelin, the name must end in .yaml")
+		m.fault(n, fault.Quote(verb)+" is not topic, pattern or user", "if it is a policy of Myelin, the name must end in .yaml")
 	case rest == "":
 		m.fault(n, verb+" needs a value", "")
 	case verb == "user":
-		m.user, m.known = rest, true
+		m.user = rest
 	default:
 		m.rule(n, verb, rest)
 	}
@@ -72,50 +73,42 @@ func (m *mosquitto) line(n int, s string) {
 
 // rule parses the value of topic or pattern.
 func (m *mosquitto) rule(n int, verb, rest string) {
-	r := &rule{file: m.name, line: n, allow: true, publish: true, subscribe: true, qos: highest, retain: true}
+	r := &rule{Rule: Rule{File: m.name, Line: n, Allow: true, Publish: true, Subscribe: true, QoS: highest, Retain: true}}
 	if access, filter, more := strings.Cut(rest, " "); more {
 		rest = strings.TrimSpace(filter)
 		switch access {
 		case "read":
-			r.publish = false
+			r.Publish = false
 		case "write":
-			r.subscribe = false
+			r.Subscribe = false
 		case "readwrite":
 		case "deny":
-			r.allow = false
+			r.Allow = false
 		default:
-			m.fault(n, fmt.Sprintf("%q is not read, write, readwrite or deny", clip(access)),
+			m.fault(n, fault.Quote(access)+" is not read, write, readwrite or deny",
 				"a topic filter with a space needs one of them before it")
 			return
 		}
 	}
 	p, err := newPattern(rest, verb == "topic")
 	if err != nil {
-		m.fault(n, fmt.Sprintf("topic filter %q: %v", clip(rest), err), "")
+		m.fault(n, fmt.Sprintf("topic filter %s: %v", fault.Quote(rest), err), "")
 		return
 	}
-	r.patterns = []pattern{p}
+	r.Topics, r.patterns = []string{rest}, []pattern{p}
 	list := 0
 	switch {
 	case verb == "pattern":
-		list, r.plain = 2, r.allow // with or without a placeholder
-	case m.known:
-		r.users = []string{m.user}
+		list, r.plain = 2, r.Allow // with or without a placeholder
+	case m.user != "":
+		r.Users = []string{m.user}
 	default:
-		r.anonymous = true
+		r.Anonymous = true
 	}
-	if r.allow {
+	if r.Allow {
 		list++
 	}
 	m.rules[list] = append(m.rules[list], r)
-}
-
-// clip shortens a text for a message.
-func clip(s string) string {
-	if len(s) > 60 {
-		return strings.ToValidUTF8(s[:60], "") + "..."
-	}
-	return s
 }
 
 const highest = packet.QoS(2)

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,11 +11,13 @@ import (
 
 // pattern is the parsed topic filter of a rule. %c and %u stand for the client identifier and the user name.
 type pattern struct {
-	text   string
 	levels []level
 	client bool     // contains %c
 	user   bool     // contains %u
 	wide   *pattern // with placeholders: everything below the levels before the first one
+	// ambiguous means that a level contains two placeholders. A client could then choose one name so that it extends
+	// into the other.
+	ambiguous bool
 }
 
 // level is one level of a pattern.
@@ -71,7 +74,7 @@ func newPattern(text string, literally bool) (pattern, error) {
 	if _, err := topic.ParseFilter(plain); err != nil {
 		return pattern{}, err
 	}
-	p := pattern{text: text}
+	var p pattern
 	for l := range topic.Levels(text) {
 		switch l {
 		case "+":
@@ -89,57 +92,30 @@ func newPattern(text string, literally bool) (pattern, error) {
 	return p, nil
 }
 
-// clear returns an error if a level contains two placeholders. With two, a client could choose one name so that it
-// extends into the other.
-func (p *pattern) clear() error {
-	for i := range p.levels {
-		names := 0
-		for _, x := range p.levels[i].parts {
-			if x.what != none {
-				names++
-			}
-		}
-		if names > 1 {
-			return errTwoNames
-		}
-	}
-	return nil
-}
+var placeholders = regexp.MustCompile("%[cu]")
 
 // word parses one level.
-func (p *pattern) word(s string, literally bool) level {
-	var l level
-	for from := 0; ; {
-		i := -1
-		if !literally {
-			i = strings.IndexByte(s[from:], '%')
-		}
-		if i < 0 {
-			if s != "" || len(l.parts) == 0 {
-				l.parts = append(l.parts, part{text: s})
-			}
-			return l
-		}
-		at := from + i
-		what := none
-		if at+1 < len(s) {
-			switch s[at+1] {
-			case 'c':
-				what, p.client = clientID, true
-			case 'u':
-				what, p.user = userName, true
-			}
-		}
-		if what == none {
-			from = at + 1
-			continue
-		}
-		if at > 0 {
-			l.parts = append(l.parts, part{text: s[:at]})
-		}
-		l.parts = append(l.parts, part{what: what})
-		s, from = s[at+2:], 0
+func (p *pattern) word(s string, literally bool) (l level) {
+	var names [][]int
+	if !literally {
+		names = placeholders.FindAllStringIndex(s, -1)
 	}
+	p.ambiguous = p.ambiguous || len(names) > 1
+	end := 0
+	for _, at := range names {
+		if at[0] > end {
+			l.parts = append(l.parts, part{text: s[end:at[0]]})
+		}
+		if end = at[1]; s[at[0]:end] == "%c" {
+			l.parts, p.client = append(l.parts, part{what: clientID}), true
+		} else {
+			l.parts, p.user = append(l.parts, part{what: userName}), true
+		}
+	}
+	if end < len(s) || s == "" {
+		l.parts = append(l.parts, part{text: s[end:]})
+	}
+	return l
 }
 
 // fits reports whether the client's names can replace the placeholders of p. A name with a wildcard or a separator

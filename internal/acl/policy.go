@@ -1,12 +1,14 @@
 package acl
 
 import (
+	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -28,38 +30,54 @@ type roleSet struct {
 	rules *rulesOf // for any of these roles
 }
 
-// rule is one rule.
-type rule struct {
-	name  string // "": none
-	file  string
-	line  int
-	label string // name and line, for the log and `acl explain`
-	allow bool
+// Rule describes a rule of a policy.
+type Rule struct {
+	Name, File string // Name may be empty
+	Line       int
+	Allow      bool // false: it denies
 
-	publish, subscribe bool
+	Publish, Subscribe bool
+	Topics             []string
 
 	// Whom the rule applies to; everybody if all are empty.
-	users     []string
-	roles     []string
-	anonymous bool // clients without a user name
+	Users, Roles []string
+	Anonymous    bool // clients without a user name
 
-	plain    bool // not for clients with + or # in their user name or client identifier
-	patterns []pattern
-	qos      packet.QoS // the highest allowed
-	retain   bool       // retained messages may be published
+	QoS    packet.QoS // the highest that it allows
+	Retain bool       // retained messages may be published
+	When   string     // the condition; "": always
+}
+
+// rule is a Rule that is prepared for decisions.
+type rule struct {
+	Rule
+	label    string     // name and line, for the log and `acl explain`
+	plain    bool       // not for clients with + or # in their user name or client identifier
+	patterns []pattern  // of Topics
 	when     *condition // nil: always
 }
 
-// everybody reports whether the rule applies to everybody.
-func (r *rule) everybody() bool { return len(r.users)+len(r.roles) == 0 && !r.anonymous }
-
-// setLabel sets the label.
-func (r *rule) setLabel() {
-	r.label = r.file + ":" + strconv.Itoa(r.line)
-	if r.name != "" {
-		r.label = r.name + " (" + r.label + ")"
-	}
+// setAction sets what the rule is about: publish, subscribe or both. It returns false for another word.
+func (r *rule) setAction(word string) bool {
+	r.Publish, r.Subscribe = word == "publish" || word == "both", word == "subscribe" || word == "both"
+	return r.Publish || r.Subscribe
 }
+
+// addTopic adds a topic filter, which may contain placeholders.
+func (r *rule) addTopic(filter string) error {
+	p, err := newPattern(filter, false)
+	if err == nil && p.ambiguous {
+		err = errTwoNames
+	}
+	if err != nil {
+		return fmt.Errorf("topic filter %s: %w", fault.Quote(filter), err)
+	}
+	r.Topics, r.patterns = append(r.Topics, filter), append(r.patterns, p)
+	return nil
+}
+
+// everybody reports whether the rule applies to everybody.
+func (r *rule) everybody() bool { return len(r.Users)+len(r.Roles) == 0 && !r.Anonymous }
 
 // Query asks whether a client may publish or subscribe.
 type Query struct {
@@ -127,11 +145,11 @@ func (p *Policy) Decide(q *Query) Decision {
 			if f == nil {
 				f = p.factsOf(q)
 			}
-			if !r.when.holds(f, r.allow) {
+			if !r.when.holds(f, r.Allow) {
 				continue
 			}
 		}
-		d.Allow, d.Matched, d.QoS, d.Rule = r.allow, true, min(q.QoS, r.qos), r.label
+		d.Allow, d.Matched, d.QoS, d.Rule = r.Allow, true, min(q.QoS, r.QoS), r.label
 		break
 	}
 	if f != nil {
@@ -163,8 +181,8 @@ func (p *Policy) factsOf(q *Query) *facts {
 
 // concerns reports whether the rule applies to a user with these roles.
 func (r *rule) concerns(user string, roles []string) bool {
-	return r.everybody() || r.anonymous && user == "" || slices.Contains(r.users, user) ||
-		slices.ContainsFunc(r.roles, func(x string) bool { return slices.Contains(roles, x) })
+	return r.everybody() || r.Anonymous && user == "" || slices.Contains(r.Users, user) ||
+		slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
 }
 
 // explain returns why the rule does not match q, or that it matches.
@@ -172,7 +190,7 @@ func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
 	switch {
 	case !r.concerns(q.User, roles):
 		return mismatchWho
-	case q.Publish && !r.publish, !q.Publish && !r.subscribe:
+	case q.Publish && !r.Publish, !q.Publish && !r.Subscribe:
 		return mismatchAction
 	}
 	if m := r.topic(q, &who{q.Client, q.User}); m != match || r.when == nil {
@@ -180,7 +198,7 @@ func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
 	}
 	f := p.factsOf(q)
 	defer p.facts.Put(f)
-	if !r.when.holds(f, r.allow) {
+	if !r.when.holds(f, r.Allow) {
 		return mismatchWhen
 	}
 	return match
@@ -195,16 +213,14 @@ func (r *rule) topic(q *Query, w *who) mismatch {
 	}
 	for i := range r.patterns {
 		p := &r.patterns[i]
-		if !r.allow {
+		if !r.Allow {
 			p = p.denied(w)
 		}
 		switch {
-		case r.allow && !p.fits(w):
-			if m == mismatchTopic {
-				m = mismatchName
-			}
+		case r.Allow && !p.fits(w):
+			m = mismatchName
 			continue
-		case r.allow || q.Publish:
+		case r.Allow || q.Publish:
 			if !p.covers(q.Topic, w) {
 				continue
 			}
@@ -212,11 +228,11 @@ func (r *rule) topic(q *Query, w *who) mismatch {
 			continue
 		}
 		switch {
-		case !r.allow || !q.Publish:
+		case !r.Allow || !q.Publish:
 			return match
-		case q.QoS > r.qos:
+		case q.QoS > r.QoS:
 			return mismatchQoS
-		case q.Retain && !r.retain:
+		case q.Retain && !r.Retain:
 			return mismatchRetain
 		}
 		return match
@@ -249,13 +265,13 @@ func (r *rule) why(m mismatch, q *Query) string {
 	switch m {
 	case mismatchWho:
 		var whom []string
-		if len(r.users) > 0 {
-			whom = append(whom, "users "+strings.Join(r.users, ", "))
+		if len(r.Users) > 0 {
+			whom = append(whom, "users "+strings.Join(r.Users, ", "))
 		}
-		if len(r.roles) > 0 {
-			whom = append(whom, "roles "+strings.Join(r.roles, ", "))
+		if len(r.Roles) > 0 {
+			whom = append(whom, "roles "+strings.Join(r.Roles, ", "))
 		}
-		if r.anonymous {
+		if r.Anonymous {
 			whom = append(whom, "clients without a user name")
 		}
 		return "is for " + strings.Join(whom, " and ")
@@ -267,30 +283,29 @@ func (r *rule) why(m mismatch, q *Query) string {
 	case mismatchName:
 		return "%c or %u cannot be replaced by a name that is empty, contains +, # or /, or starts the topic with $"
 	case mismatchTopic:
-		var filters []string
-		for i := range r.patterns {
-			filters = append(filters, r.patterns[i].text)
-		}
 		what := "does not match the topic: "
 		if !q.Publish {
 			what = "does not cover the whole filter: "
-			if !r.allow {
+			if !r.Allow {
 				what = "has no topic in common with the filter: "
 			}
 		}
-		return what + strings.Join(filters, ", ")
+		return what + strings.Join(r.Topics, ", ")
 	case mismatchQoS:
-		return "allows at most QoS " + strconv.Itoa(int(r.qos))
+		return "allows at most QoS " + strconv.Itoa(int(r.QoS))
 	case mismatchRetain:
 		return "does not allow retained messages"
 	}
-	return "its condition is false: " + r.when.source
+	return "its condition is false: " + r.When
 }
 
 // finish prepares the policy for decisions after all rules are added. roles are by user name.
 func (p *Policy) finish(roles map[string][]string) {
 	for _, r := range p.rules {
-		r.setLabel()
+		r.label = r.File + ":" + strconv.Itoa(r.Line)
+		if r.Name != "" {
+			r.label = r.Name + " (" + r.label + ")"
+		}
 	}
 	p.index = newIndex(p.rules)
 	p.users = map[string]*roleSet{}

@@ -16,7 +16,6 @@ import (
 // condition is the `when` of a rule. The language can only loop over its input. Steps, memory and the length of
 // names are limited.
 type condition struct {
-	source  string
 	program *vm.Program
 	once    bool // its result can differ between two messages to one topic
 	ipv4    bool // it compares the listener with 127.0.0.1, the former address of the default listeners, which now is localhost
@@ -38,35 +37,34 @@ func newCondition(source string) (*condition, error) {
 	if len(source) > maxCondition {
 		return nil, fmt.Errorf("longer than %d bytes", maxCondition)
 	}
-	look := &look{}
+	found := &inspector{}
 	program, err := expr.Compile(source, expr.Env(newFacts().env), expr.AsBool(), expr.MaxNodes(maxNodes),
 		expr.DisableBuiltin("now"), expr.DisableBuiltin("date"), expr.DisableBuiltin("timezone"), expr.DisableBuiltin("duration"),
 		expr.Function("within", within, new(func(address, network string) bool), new(func(address string, network netip.Prefix) bool)),
-		expr.Function(matchesName, matches, new(func(text, pattern string) bool)), expr.Patch(look))
+		expr.Function(matchesName, matches, new(func(text, pattern string) bool)), expr.Patch(found))
 	if err != nil {
 		first, _, _ := strings.Cut(err.Error(), "\n")
 		return nil, errors.New(first)
 	}
-	if look.err != nil {
-		return nil, look.err
+	if found.err != nil {
+		return nil, found.err
 	}
 	return &condition{
-		source:  source,
 		program: program,
-		once:    look.once,
+		once:    found.once,
 		ipv4:    strings.Contains(source, "127.0.0.1") && !strings.Contains(source, "localhost"),
 	}, nil
 }
 
-// look inspects the syntax tree of a condition. It finds out what the condition depends on, parses its networks, and
+// inspector walks the syntax tree of a condition. It finds out what the condition depends on, parses its networks, and
 // inserts code that counts the steps of loops.
-type look struct {
+type inspector struct {
 	once bool
 	err  error
 }
 
 // Visit implements ast.Visitor.
-func (l *look) Visit(n *ast.Node) {
+func (l *inspector) Visit(n *ast.Node) {
 	switch x := (*n).(type) {
 	case *ast.IdentifierNode:
 		switch x.Value {
@@ -116,7 +114,6 @@ func within(args ...any) (any, error) {
 // facts are the input of the conditions for one decision.
 type facts struct {
 	env  map[string]any
-	in   any // env as an interface value
 	vm   vm.VM
 	long bool // a name is longer than maxName
 }
@@ -127,7 +124,6 @@ func newFacts() *facts {
 		"user": "", "client": "", "action": "", "topic": "", "qos": 0, "retain": false,
 		"address": "", "listener": "", "tls": false, "time": "", "weekday": "",
 	}
-	f.in = f.env
 	return f
 }
 
@@ -161,7 +157,7 @@ func (c *condition) holds(f *facts, allow bool) bool {
 		defer func() { f.env["listener"] = listener }()
 		f.env["listener"] = strings.Replace(listener, "://localhost:", "://127.0.0.1:", 1)
 	}
-	v, err := f.vm.Run(c.program, f.in)
+	v, err := f.vm.Run(c.program, f.env)
 	yes, ok := v.(bool)
 	if err != nil || !ok {
 		return !allow

@@ -1,10 +1,10 @@
 package acl
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -72,7 +72,6 @@ type reader struct {
 	name   string
 	faults fault.Faults
 	p      *Policy
-	roles  []string // declared roles
 	users  map[string][]string
 	seen   map[string]int // lines of rules by their names
 }
@@ -89,7 +88,6 @@ func parseYAML(name string, text []byte) (*Policy, fault.Faults) {
 		r.faults.Sort()
 		return nil, r.faults
 	}
-	r.p.known = r.roles
 	r.p.finish(r.users)
 	return r.p, nil
 }
@@ -101,7 +99,8 @@ func (r *reader) fault(n *yaml.Node, what, hint string) {
 // fill fills a struct from a mapping, and reports whether there was no error. A key or a list item without a value is
 // an error, because it may have been meant as a restriction, and `null` as the name of a user.
 func (r *reader) fill(n *yaml.Node, to any) bool {
-	faults := yamlfile.Fill(r.name, n, to)
+	before := len(r.faults)
+	r.faults = append(r.faults, yamlfile.Fill(r.name, n, to)...)
 	for i := 1; i < len(n.Content) && n.Kind == yaml.MappingNode; i += 2 {
 		key, val := n.Content[i-1].Value, n.Content[i]
 		list := val
@@ -110,23 +109,12 @@ func (r *reader) fill(n *yaml.Node, to any) bool {
 		}
 		switch {
 		case isNull(val), slices.Contains([]string{"qos", "retain", "anonymous", "tls", "grant"}, key) && isEmpty(val):
-			faults = append(faults, fault.Fault{
-				Where: r.name,
-				Line:  val.Line,
-				What:  key + " has no value",
-				Hint:  "write one, or remove the line",
-			})
+			r.fault(val, key+" has no value", "write one, or remove the line")
 		case slices.ContainsFunc(list.Content, isNull):
-			faults = append(faults, fault.Fault{
-				Where: r.name,
-				Line:  val.Line,
-				What:  key + " has an item without a value",
-				Hint:  "write one, in quotes if it is \"null\" or \"~\"",
-			})
+			r.fault(val, key+" has an item without a value", "write one, in quotes if it is \"null\" or \"~\"")
 		}
 	}
-	r.faults = append(r.faults, faults...)
-	return len(faults) == 0
+	return len(r.faults) == before
 }
 
 func isNull(n *yaml.Node) bool { return n.ShortTag() == "!!null" }
@@ -139,7 +127,7 @@ func isEmpty(n *yaml.Node) bool {
 func (r *reader) policy(n *yaml.Node) {
 	var t policyText
 	r.faults = append(r.faults, yamlfile.Fill(r.name, n, &t)...)
-	r.roles = t.Roles
+	r.p.known = t.Roles
 	if !isNull(&t.Users) {
 		r.faults = append(r.faults, yamlfile.Pairs(r.name, &t.Users, "users", r.user)...)
 	}
@@ -172,8 +160,8 @@ func (r *reader) user(key, val *yaml.Node) {
 	}
 	r.users[key.Value] = user.Roles
 	for _, x := range user.Roles {
-		if !slices.Contains(r.roles, x) {
-			r.fault(key, fmt.Sprintf("user %q has the role %q, which is not listed in roles", key.Value, x), fault.Meant(x, r.roles))
+		if !slices.Contains(r.p.known, x) {
+			r.fault(key, fmt.Sprintf("user %q has the role %q, which is not listed in roles", key.Value, x), fault.Meant(x, r.p.known))
 		}
 	}
 }
@@ -184,22 +172,32 @@ func (r *reader) rule(n *yaml.Node) {
 	if !r.fill(n, &t) {
 		return
 	}
-	x := &rule{
-		file: r.name, line: n.Line, name: t.Name, allow: t.Allow != "",
-		users: t.Users, roles: t.Roles, anonymous: t.Anonymous, qos: packet.QoS(t.QoS), retain: t.Retain,
-	}
+	x := &rule{Rule: Rule{
+		File: r.name, Line: n.Line, Name: t.Name, Allow: t.Allow != "",
+		Users: t.Users, Roles: t.Roles, Anonymous: t.Anonymous, QoS: packet.QoS(t.QoS), Retain: t.Retain, When: t.When,
+	}}
 	has := func(key string) bool { return yamlfile.Has(n, key) }
 	bad := func(key, what, hint string) { r.fault(yamlfile.At(n, key), what, hint) }
-	if line, twice := r.seen[x.name]; twice && x.name != "" {
-		bad("name", fmt.Sprintf("two rules have the name %q", x.name), fmt.Sprintf("the other one is in line %d", line))
+	if line, twice := r.seen[x.Name]; twice && x.Name != "" {
+		bad("name", fmt.Sprintf("two rules have the name %q", x.Name), fmt.Sprintf("the other one is in line %d", line))
 	}
-	r.seen[x.name] = n.Line
+	r.seen[x.Name] = n.Line
 	if has("allow") == has("deny") {
 		r.fault(n, "a rule needs either allow or deny", "such as `allow: publish`")
-	} else {
-		r.action(x, t.Allow+t.Deny, bad)
+	} else if !x.setAction(t.Allow + t.Deny) {
+		key := map[bool]string{true: "allow", false: "deny"}[x.Allow]
+		bad(key, key+" must be publish, subscribe or both", "")
 	}
-	r.topics(x, t.Topics, has("topics"), n, bad)
+	if !has("topics") {
+		r.fault(n, "a rule needs topics", "such as `topics: [sensors/%c/#]`")
+	} else if len(t.Topics) == 0 {
+		bad("topics", "topics is empty", "list some")
+	}
+	for _, filter := range t.Topics {
+		if err := x.addTopic(filter); err != nil {
+			bad("topics", err.Error(), "")
+		}
+	}
 	r.audience(x, has, bad)
 	if has("when") {
 		var err error
@@ -210,61 +208,32 @@ func (r *reader) rule(n *yaml.Node) {
 		}
 	}
 	switch {
-	case has("deny") && (x.qos != highest || !x.retain):
+	case has("deny") && (x.QoS != highest || !x.Retain):
 		r.fault(n, "qos and retain are not possible in a rule that denies", "use a condition, such as `when: retain`")
-	case !x.publish && !x.retain:
+	case !x.Publish && !x.Retain:
 		r.fault(n, "retain is only possible in a rule for publishing", "remove it")
 	}
 	r.p.rules = append(r.p.rules, x)
 }
 
-// action parses what a rule allows or denies.
-func (r *reader) action(x *rule, word string, bad func(key, what, hint string)) {
-	x.publish, x.subscribe = word == "publish" || word == "both", word == "subscribe" || word == "both"
-	if !x.publish && !x.subscribe {
-		key := map[bool]string{true: "allow", false: "deny"}[x.allow]
-		bad(key, key+" must be publish, subscribe or both", "")
-	}
-}
-
-func (r *reader) topics(x *rule, filters []string, there bool, n *yaml.Node, bad func(key, what, hint string)) {
-	switch {
-	case !there:
-		r.fault(n, "a rule needs topics", "such as `topics: [sensors/%c/#]`")
-	case len(filters) == 0:
-		bad("topics", "topics is empty", "list some")
-	}
-	for _, t := range filters {
-		p, err := newPattern(t, false)
-		if err == nil {
-			err = p.clear()
-		}
-		if err != nil {
-			bad("topics", fmt.Sprintf("topic filter %q: %v", clip(t), err), "")
-			continue
-		}
-		x.patterns = append(x.patterns, p)
-	}
-}
-
 // audience checks whom a rule applies to. An empty list is an error, because it would mean everybody.
 func (r *reader) audience(x *rule, has func(key string) bool, bad func(key, what, hint string)) {
 	const hint = "list some, or remove the line to apply the rule to everybody"
-	if has("users") && len(x.users) == 0 {
+	if has("users") && len(x.Users) == 0 {
 		bad("users", "users is empty", hint)
 	}
-	if has("roles") && len(x.roles) == 0 {
+	if has("roles") && len(x.Roles) == 0 {
 		bad("roles", "roles is empty", hint)
 	}
-	if slices.Contains(x.users, "") {
+	if slices.Contains(x.Users, "") {
 		bad("users", "the user name is empty", "for clients without a user name, write `anonymous: true`")
 	}
-	for _, role := range x.roles {
-		if !slices.Contains(r.roles, role) {
-			bad("roles", fmt.Sprintf("role %q is not listed in roles", role), fault.Meant(role, r.roles))
+	for _, role := range x.Roles {
+		if !slices.Contains(r.p.known, role) {
+			bad("roles", fmt.Sprintf("role %q is not listed in roles", role), fault.Meant(role, r.p.known))
 		}
 	}
-	if has("anonymous") && !x.anonymous {
+	if has("anonymous") && !x.Anonymous {
 		bad("anonymous", "anonymous: false has no effect", "remove it, or list the users or roles that the rule applies to")
 	}
 }
@@ -275,13 +244,10 @@ func (r *reader) test(n *yaml.Node) {
 	if !r.fill(n, &t) {
 		return
 	}
-	x := test{line: n.Line, allow: t.Expect == "allow", rule: t.Rule, grant: -1, q: Query{
+	x := test{line: n.Line, allow: t.Expect == "allow", rule: t.Rule, grant: t.Grant, q: Query{
 		User: t.User, Client: t.Client, Publish: t.Action == "publish", Topic: t.Topic, QoS: packet.QoS(t.QoS), Retain: t.Retain,
 		Address: t.Address, Listener: t.Listener, TLS: t.TLS,
 	}}
-	if t.Grant != nil {
-		x.grant = int(*t.Grant)
-	}
 	var err error
 	x.q.Time, err = moment(t.Time, t.Weekday)
 	switch {
@@ -293,7 +259,7 @@ func (r *reader) test(n *yaml.Node) {
 		r.fault(n, err.Error(), "for example `time: \"08:30\"` and `weekday: mon`")
 	default:
 		if err := x.q.CheckTopic(); err != nil {
-			r.fault(n, fmt.Sprintf("topic %q: %v", clip(x.q.Topic), err), "")
+			r.fault(n, fmt.Sprintf("topic %s: %v", fault.Quote(x.q.Topic), err), "")
 		}
 	}
 	r.p.tests = append(r.p.tests, x)
@@ -304,15 +270,12 @@ func moment(clock, weekday string) (time.Time, error) {
 	day := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	for weekday != "" && !strings.EqualFold(day.Weekday().String()[:3], weekday) {
 		if day = day.AddDate(0, 0, 1); day.Day() > 7 {
-			return day, errors.New("weekday must be mon, tue, wed, thu, fri, sat or sun, not " + strconv.Quote(clip(weekday)))
+			return day, errors.New("weekday must be mon, tue, wed, thu, fri, sat or sun, not " + fault.Quote(weekday))
 		}
 	}
-	if clock == "" {
-		clock = "12:00"
-	}
-	at, err := time.Parse("15:04", clock)
+	at, err := time.Parse("15:04", cmp.Or(clock, "12:00"))
 	if err != nil {
-		return day, errors.New("time must have hours and minutes, not " + strconv.Quote(clip(clock)))
+		return day, errors.New("time must have hours and minutes, not " + fault.Quote(clock))
 	}
 	return day.Add(time.Duration(at.Hour())*time.Hour + time.Duration(at.Minute())*time.Minute), nil
 }
