@@ -11,8 +11,7 @@ import (
 // and keywords such as HIGH, ECDHE+AESGCM or !SHA1, separated by colons. Keywords select only secure suites; an
 // insecure one must be named. TLS 1.3 has a fixed set of suites, which the list does not affect.
 func cipherSuites(list string) ([]uint16, error) {
-	var chosen []uint16
-	banned := map[uint16]bool{}
+	var chosen, banned []uint16
 	for _, item := range strings.FieldsFunc(list, func(r rune) bool { return r == ':' || r == ',' || r == ' ' }) {
 		item, _, _ = strings.Cut(item, "@") // ignore @SECLEVEL and @STRENGTH
 		if item == "" {
@@ -22,16 +21,14 @@ func cipherSuites(list string) ([]uint16, error) {
 		found := suitesOf(words)
 		switch item[0] {
 		case '!':
-			for _, id := range found {
-				banned[id] = true
-			}
+			banned = append(banned, found...)
 			fallthrough
 		case '-':
 			chosen = slices.DeleteFunc(chosen, func(id uint16) bool { return slices.Contains(found, id) })
 		case '+': // moves suites to the end of the list, but Go chooses the order itself
 		default:
 			for _, id := range found {
-				if !banned[id] && !slices.Contains(chosen, id) {
+				if !slices.Contains(banned, id) && !slices.Contains(chosen, id) {
 					chosen = append(chosen, id)
 				}
 			}

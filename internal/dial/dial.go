@@ -7,11 +7,14 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 )
 
@@ -26,19 +29,11 @@ const (
 	WebSocket
 )
 
+var phaseNames = map[Phase]string{DNS: "dns", TCP: "tcp", TLS: "tls", WebSocket: "websocket"}
+
 // String returns "dns", "tcp", "tls" or "websocket".
 func (p Phase) String() string {
-	switch p {
-	case DNS:
-		return "dns"
-	case TCP:
-		return "tcp"
-	case TLS:
-		return "tls"
-	case WebSocket:
-		return "websocket"
-	}
-	return "none"
+	return cmp.Or(phaseNames[p], "none")
 }
 
 // Event describes a completed phase. A connection to a host name has one DNS phase and one TCP phase for each
@@ -91,53 +86,37 @@ type Target struct {
 // A WebSocket connection behaves like a byte stream. Each Write sends one message, and a write that exceeds its
 // deadline closes the connection.
 func (t Target) Dial(ctx context.Context, o Options) (net.Conn, error) {
-	secure, web, err := t.layers(o)
-	if err != nil {
+	if err := t.check(o); err != nil {
 		return nil, err
 	}
 	conn, err := t.connect(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	if secure {
+	if t.Scheme == "tls" || t.Scheme == "wss" {
 		if conn, err = t.handshake(ctx, conn, o); err != nil {
 			return nil, err
 		}
 	}
-	if web {
+	if t.Scheme == "ws" || t.Scheme == "wss" {
 		return t.upgrade(ctx, conn, o)
 	}
 	return conn, nil
 }
 
-// layers reports whether TLS and WebSocket are used. It also validates targets and options that were not created by
-// Parse.
-func (t Target) layers(o Options) (secure, web bool, err error) {
-	switch o.Network {
-	case "", "tcp", "tcp4", "tcp6":
-	default:
-		return false, false, fmt.Errorf("invalid network %q: use tcp, tcp4 or tcp6", o.Network)
+// check validates the options, and targets that were not created by Parse.
+func (t Target) check(o Options) error {
+	switch {
+	case !slices.Contains([]string{"", "tcp", "tcp4", "tcp6"}, o.Network):
+		return fmt.Errorf("invalid network %q: use tcp, tcp4 or tcp6", o.Network)
+	case !slices.Contains([]string{"tcp", "tls", "ws", "wss", "unix"}, t.Scheme):
+		return fmt.Errorf("unknown scheme %q", t.Scheme)
+	case t.Scheme == "unix" && t.Path == "":
+		return errors.New("unix address without a path")
+	case t.Scheme != "unix" && (t.Host == "" || t.Port == ""):
+		return fmt.Errorf("%s address without host or port", t.Scheme)
 	}
-	switch t.Scheme {
-	case "unix":
-		if t.Path == "" {
-			return false, false, fmt.Errorf("unix address without a path")
-		}
-		return false, false, nil
-	case "tcp":
-	case "tls":
-		secure = true
-	case "ws":
-		web = true
-	case "wss":
-		secure, web = true, true
-	default:
-		return false, false, fmt.Errorf("unknown scheme %q", t.Scheme)
-	}
-	if t.Host == "" || t.Port == "" {
-		return false, false, fmt.Errorf("%s address without host or port", t.Scheme)
-	}
-	return secure, web, nil
+	return nil
 }
 
 // report reports a phase that has just ended.
@@ -153,8 +132,7 @@ func State(c net.Conn) *tls.ConnectionState {
 		c = w.Conn
 	}
 	if t, ok := c.(*tls.Conn); ok {
-		s := t.ConnectionState()
-		return &s
+		return new(t.ConnectionState())
 	}
 	return nil
 }

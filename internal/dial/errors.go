@@ -13,6 +13,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Error reports the phase in which connecting failed.
@@ -69,14 +71,8 @@ func fail(ctx context.Context, p Phase, address string, err error) error {
 	return &Error{Phase: p, Address: address, Err: err}
 }
 
-// failure is a failed attempt to connect to one address.
-type (
-	failure struct {
-		address string
-		err     error
-	}
-	failures []failure
-)
+// failures are the failed attempts to connect to the addresses of a host.
+type failures []Event
 
 // Error describes the first few failures.
 func (f failures) Error() string {
@@ -89,7 +85,7 @@ func (f failures) Error() string {
 		if i > 0 {
 			b.WriteString("; ")
 		}
-		b.WriteString(x.address + ": " + reason(x.err))
+		b.WriteString(x.Address + ": " + reason(x.Err))
 	}
 	return b.String()
 }
@@ -97,7 +93,7 @@ func (f failures) Error() string {
 func (f failures) Unwrap() []error {
 	all := make([]error, len(f))
 	for i, x := range f {
-		all[i] = x.err
+		all[i] = x.Err
 	}
 	return all
 }
@@ -145,17 +141,7 @@ func statusError(a *http.Response) error {
 
 // printable returns the beginning of s, which comes from the server, without control characters.
 func printable(s string, most int) string {
-	s = strings.ToValidUTF8(strings.TrimSpace(s), "?")
-	s = strings.Map(func(r rune) rune {
-		if r < ' ' || r == 0x7F || r >= 0x80 && r < 0xA0 {
-			return '?'
-		}
-		return r
-	}, s)
-	if len(s) > most {
-		s = strings.ToValidUTF8(s[:most], "") + "..."
-	}
-	return s
+	return phrase.Shorten(phrase.Printable(strings.TrimSpace(s)), most)
 }
 
 // errNotUpgraded replaces errors that quote an answer.
@@ -203,20 +189,14 @@ func reason(err error) string {
 			}
 			err = e.Err
 			continue
-		case *url.Error:
-			err = e.Err
-			continue
-		case *os.SyscallError:
-			err = e.Err
+		case *url.Error, *os.SyscallError, *tls.CertificateVerificationError:
+			err = errors.Unwrap(e)
 			continue
 		case *net.DNSError:
 			if e.Server != "" {
 				return fmt.Sprintf("%s (according to %s)", e.Err, e.Server)
 			}
 			return e.Err
-		case *tls.CertificateVerificationError:
-			err = e.Err
-			continue
 		case x509.HostnameError:
 			return fmt.Sprintf("the certificate is issued for %[2]s, not for %[1]s", e.Host, names(e.Certificate))
 		case x509.UnknownAuthorityError:

@@ -2,12 +2,12 @@ package dial
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -15,6 +15,8 @@ import (
 
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
+
+	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
 // maxFile is the maximum size in bytes of a file that LoadTLS reads. A bundle of all public authorities is a tenth
@@ -75,7 +77,7 @@ func LoadTLS(f TLSFiles) (*tls.Config, error) {
 	case f.PKCS12 != "":
 		own, err = loadPKCS12(f.PKCS12, f.Password)
 	case f.Cert != "":
-		own, err = loadPEM(f.Cert, f.Key, f.Password)
+		own, err = loadPEM(f.Cert, cmp.Or(f.Key, f.Cert), f.Password)
 	case f.Key != "":
 		return nil, errors.New("a private key is given without a client certificate")
 	default:
@@ -127,11 +129,7 @@ type fileError struct {
 }
 
 func (e *fileError) Error() string {
-	text := e.err.Error()
-	if p, ok := errors.AsType[*fs.PathError](e.err); ok {
-		text = p.Err.Error() // the path is already in the message
-	}
-	return fmt.Sprintf("read %s %s: %s", e.what, e.name, text)
+	return fmt.Sprintf("read %s %s: %s", e.what, e.name, readable.Cause(e.err))
 }
 
 func (e *fileError) Unwrap() error { return e.err }
@@ -151,15 +149,7 @@ func (e *fileError) Hint() string {
 
 // read reads a file of limited size.
 func read(what, name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, &fileError{what: what, name: name, err: err}
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, maxFile+1))
-	if err == nil && len(b) > maxFile {
-		err = fmt.Errorf("the file is larger than %d MiB", maxFile>>20)
-	}
+	b, err := readable.File(name, maxFile)
 	if err != nil {
 		return nil, &fileError{what: what, name: name, err: err}
 	}
@@ -172,16 +162,11 @@ const whatCA = "CA certificate"
 func authorities(names []string) (*x509.CertPool, error) {
 	pool := x509.NewCertPool()
 	for _, name := range names {
-		fi, err := os.Stat(name)
-		if err != nil {
-			return nil, &fileError{what: whatCA, name: name, err: err}
+		add := addFile
+		if fi, err := os.Stat(name); err == nil && fi.IsDir() {
+			add = addFolder
 		}
-		if fi.IsDir() {
-			err = addFolder(pool, name)
-		} else {
-			err = addFile(pool, name)
-		}
-		if err != nil {
+		if err := add(pool, name); err != nil {
 			return nil, err
 		}
 	}
@@ -247,11 +232,7 @@ func certificates(b []byte) ([]*x509.Certificate, error) {
 		return nil, nil
 	}
 	var all []*x509.Certificate
-	for {
-		var block *pem.Block
-		if block, b = pem.Decode(b); block == nil {
-			return all, nil
-		}
+	for block, rest := pem.Decode(b); block != nil; block, rest = pem.Decode(rest) {
 		if block.Type != "CERTIFICATE" {
 			continue
 		}
@@ -261,13 +242,11 @@ func certificates(b []byte) ([]*x509.Certificate, error) {
 		}
 		all = append(all, c)
 	}
+	return all, nil
 }
 
 // loadPEM reads a certificate and its private key.
 func loadPEM(certFile, keyFile, password string) (tls.Certificate, error) {
-	if keyFile == "" {
-		keyFile = certFile
-	}
 	cert, err := read("client certificate", certFile)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -300,24 +279,20 @@ func loadPEM(certFile, keyFile, password string) (tls.Certificate, error) {
 
 // plainKey returns the content of a PEM key file, decrypted if necessary.
 func plainKey(name string, file []byte, password string) ([]byte, error) {
-	for b := file; ; {
-		var block *pem.Block
-		if block, b = pem.Decode(b); block == nil {
-			return nil, &fileError{what: "private key", name: name, err: errors.New("the file contains no PEM key"),
-				hint: "a PEM key begins with the line -----BEGIN PRIVATE KEY-----"}
-		}
-		if !strings.HasSuffix(block.Type, "PRIVATE KEY") {
-			continue
-		}
-		if block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED") {
+	for block, rest := pem.Decode(file); block != nil; block, rest = pem.Decode(rest) {
+		switch {
+		case !strings.HasSuffix(block.Type, "PRIVATE KEY"):
+		case block.Type == "ENCRYPTED PRIVATE KEY" || strings.Contains(block.Headers["Proc-Type"], "ENCRYPTED"):
 			return decrypt(name, block, password)
-		}
-		if block.Type == "OPENSSH PRIVATE KEY" {
+		case block.Type == "OPENSSH PRIVATE KEY":
 			return nil, &fileError{what: "private key", name: name, err: errors.New("the file contains an OpenSSH key"),
 				hint: "TLS needs the private key that belongs to the certificate"}
+		default:
+			return file, nil
 		}
-		return file, nil
 	}
+	return nil, &fileError{what: "private key", name: name, err: errors.New("the file contains no PEM key"),
+		hint: "a PEM key begins with the line -----BEGIN PRIVATE KEY-----"}
 }
 
 // Errors of encrypted keys and PKCS#12 files.

@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,6 +15,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
 // Hint suggests what to do about an error from Target.Dial, LoadTLS, or a connection made by Target.Dial. It
@@ -28,13 +31,7 @@ func Hint(err error) string {
 	if errors.Is(err, context.Canceled) {
 		return ""
 	}
-	if h := hintTLS(err); h != "" {
-		return h
-	}
-	if h := hintWebSocket(err); h != "" {
-		return h
-	}
-	if h := hintNetwork(err); h != "" {
+	if h := cmp.Or(hintTLS(err), hintWebSocket(err), hintNetwork(err)); h != "" {
 		return h
 	}
 	e, ok := errors.AsType[*Error](err)
@@ -43,21 +40,15 @@ func Hint(err error) string {
 	}
 	hungUp := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		isErrno(err, syscall.ECONNRESET, 10054) || isErrno(err, syscall.EPIPE, 10053)
-	switch e.Phase {
-	case TLS:
-		switch {
-		case hungUp:
-			return "does this port use TLS? mqtt:// and ws:// connect without; or the broker requires a client certificate"
-		case e.Timeout():
-			return "does this port use TLS? mqtt:// and ws:// connect without"
-		}
-	case WebSocket:
-		switch {
-		case hungUp:
-			return "does this port use WebSocket? mqtt:// and mqtts:// connect without; wss:// uses TLS"
-		case e.Timeout():
-			return "does this port use WebSocket? mqtt:// and mqtts:// connect without"
-		}
+	switch {
+	case e.Phase == TLS && hungUp:
+		return "does this port use TLS? mqtt:// and ws:// connect without; or the broker requires a client certificate"
+	case e.Phase == TLS && e.Timeout():
+		return "does this port use TLS? mqtt:// and ws:// connect without"
+	case e.Phase == WebSocket && hungUp:
+		return "does this port use WebSocket? mqtt:// and mqtts:// connect without; wss:// uses TLS"
+	case e.Phase == WebSocket && e.Timeout():
+		return "does this port use WebSocket? mqtt:// and mqtts:// connect without"
 	}
 	return ""
 }
@@ -66,7 +57,7 @@ func Hint(err error) string {
 // the connection but did not answer in MQTT.
 func (t Target) AddHint(err error) error {
 	if hint := t.otherProtocol(); hint != "" && Hint(err) == "" && !errors.Is(err, context.Canceled) {
-		return &hintedError{err, hint}
+		return fault.WithHint(err, hint)
 	}
 	return err
 }
@@ -88,27 +79,14 @@ func (t Target) otherProtocol() string {
 	return ""
 }
 
-// hintedError is an error with a hint.
-type hintedError struct {
-	error
-	hint string
-}
-
-func (e *hintedError) Unwrap() error { return e.error }
-
-// Hint suggests what to do.
-func (e *hintedError) Hint() string { return e.hint }
-
 // NotMQTT explains err, an error in the first bytes of the server's answer, if they belong to TLS or HTTP.
 func NotMQTT(answer []byte, err error) error {
 	switch head := string(answer[:min(len(answer), 5)]); {
 	case strings.HasPrefix(head, "\x15\x03"): // a TLS alert
-		return &hintedError{fmt.Errorf("the server expects TLS on this port: %w", err), "use mqtts:// instead of mqtt://"}
+		return fault.WithHint(fmt.Errorf("the server expects TLS on this port: %w", err), "use mqtts:// instead of mqtt://")
 	case head == "HTTP/":
-		return &hintedError{
-			fmt.Errorf("the server speaks HTTP on this port: %w", err),
-			"use ws:// instead of mqtt://, or wss:// instead of mqtts://",
-		}
+		return fault.WithHint(fmt.Errorf("the server speaks HTTP on this port: %w", err),
+			"use ws:// instead of mqtt://, or wss:// instead of mqtts://")
 	}
 	return err
 }

@@ -47,7 +47,7 @@ func TestHint(t *testing.T) {
 	f(of(TCP, errno(syscall.ETIMEDOUT)), "connect to h:1: timed out", "firewall")
 	f(of(TCP, context.DeadlineExceeded), "connect to h:1: timed out", "firewall")
 	f(of(TCP, context.Canceled), "connect to h:1: cancelled", "")
-	f(of(TCP, failures{{"a", errno(syscall.ENETUNREACH)}, {"b", errno(syscall.ECONNREFUSED)}}),
+	f(of(TCP, failures{{Address: "a", Err: errno(syscall.ENETUNREACH)}, {Address: "b", Err: errno(syscall.ECONNREFUSED)}}),
 		"connect to h:1: a: network is unreachable; b: connection refused", "nothing listens")
 	f(of(TCP, errno(syscall.EMFILE)), "connect to h:1: too many open files", "ulimit")
 	f(of(TCP, errno(syscall.EADDRNOTAVAIL)), "connect to h:1: cannot assign requested address", "local port")

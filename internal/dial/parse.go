@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // maxURL is the maximum length of a URL in bytes. It has room for a user name and password of 64 KiB with every
@@ -192,8 +194,8 @@ func (t *Target) hostPort(s string) error {
 	if port == "" {
 		return nil
 	}
-	n, err := strconv.ParseUint(port, 10, 64)
-	if err != nil || n == 0 || n > 65535 || port[0] == '+' {
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || n == 0 {
 		return fmt.Errorf("port %q is not a number from 1 to 65535", shorten(port))
 	}
 	t.Port = strconv.FormatUint(n, 10)
@@ -243,12 +245,7 @@ func (t *Target) setPath(s string) error {
 }
 
 // shorten limits the length of quoted input in errors.
-func shorten(s string) string {
-	if len(s) > 80 {
-		return s[:80] + "..."
-	}
-	return s
-}
+func shorten(s string) string { return phrase.Shorten(s, 80) }
 
 // Address returns host:port, or the path of a Unix socket.
 func (t Target) Address() string {

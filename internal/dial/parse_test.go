@@ -146,7 +146,7 @@ func FuzzParse(f *testing.F) {
 			}
 			return
 		}
-		if _, _, err := got.layers(Options{}); err != nil {
+		if err := got.check(Options{}); err != nil {
 			t.Errorf("Parse(%q) = %+v: %v", in, got, err)
 		}
 		again, err := Parse(got.String())

@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -23,10 +24,7 @@ func Proxy(address string, forward *net.Dialer) (dialFunc, error) {
 	case u.Hostname() == "":
 		return nil, errors.New("proxy: the host is missing")
 	}
-	port := u.Port()
-	if port == "" {
-		port = "1080"
-	}
+	port := cmp.Or(u.Port(), "1080")
 	var auth *proxy.Auth
 	if u.User != nil {
 		password, _ := u.User.Password()

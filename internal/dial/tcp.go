@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,40 +22,28 @@ const (
 var ErrSlower = errors.New("another address answered first")
 
 // connect establishes the connection below TLS and WebSocket.
-func (t Target) connect(ctx context.Context, o Options) (net.Conn, error) {
-	network := o.Network
-	if network == "" {
-		network = "tcp"
-	}
+func (t Target) connect(ctx context.Context, o Options) (_ net.Conn, err error) {
+	network, addresses := cmp.Or(o.Network, "tcp"), []string{t.Address()}
 	if t.Scheme == "unix" {
 		network = "unix"
-	}
-	if o.Dial == nil && network != "unix" {
-		addresses, err := t.resolve(ctx, o, network)
-		if err != nil {
+	} else if o.Dial == nil {
+		if addresses, err = t.resolve(ctx, o, network); err != nil {
 			return nil, err
 		}
-		// The zero value uses keep-alive and disables Nagle's algorithm.
-		var d net.Dialer
-		return race(ctx, network, addresses, d.DialContext, o.Phase)
 	}
-	dial := o.Dial
-	if dial == nil {
-		dial = new(net.Dialer).DialContext
+	if o.Dial == nil {
+		o.Dial = new(net.Dialer).DialContext // it uses keep-alive and disables Nagle's algorithm
 	}
-	return race(ctx, network, []string{t.Address()}, dial, o.Phase)
+	return race(ctx, network, addresses, o.Dial, o.Phase)
 }
 
 // Resolve returns the addresses with port that Dial would try, in order. It reports the DNS phase if the target has
 // a host name. The target must not be a Unix socket.
 func (t Target) Resolve(ctx context.Context, o Options) ([]string, error) {
-	if _, _, err := t.layers(o); err != nil {
+	if err := t.check(o); err != nil {
 		return nil, err
 	}
-	if o.Network == "" {
-		o.Network = "tcp"
-	}
-	return t.resolve(ctx, o, o.Network)
+	return t.resolve(ctx, o, cmp.Or(o.Network, "tcp"))
 }
 
 // resolve is Resolve for checked options.
@@ -63,10 +52,7 @@ func (t Target) resolve(ctx context.Context, o Options, network string) ([]strin
 	if ip, err := netip.ParseAddr(t.Host); err == nil {
 		ips = []netip.Addr{ip}
 	} else {
-		r := o.Resolver
-		if r == nil {
-			r = &net.Resolver{Dial: closeWithContext(new(net.Dialer).DialContext)}
-		}
+		r := cmp.Or(o.Resolver, &net.Resolver{Dial: closeWithContext(new(net.Dialer).DialContext)})
 		begin := time.Now()
 		ips, err = r.LookupNetIP(ctx, "ip"+network[len("tcp"):], t.Host)
 		if err == nil && len(ips) == 0 {
@@ -133,7 +119,7 @@ type dialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 
 // race tries the addresses in order. It starts the next attempt when one fails or after stagger, and returns the
 // first connection. All attempts have ended when it returns.
-func race(ctx context.Context, network string, addresses []string, dial dialFunc, tell func(Event)) (net.Conn, error) {
+func race(ctx context.Context, network string, addresses []string, dial dialFunc, report func(Event)) (net.Conn, error) {
 	type result struct {
 		conn net.Conn
 		e    Event
@@ -173,10 +159,10 @@ func race(ctx context.Context, network string, addresses []string, dial dialFunc
 			case won != nil:
 				r.e.Err = ErrSlower
 			default:
-				failed = append(failed, failure{r.e.Address, r.e.Err})
+				failed = append(failed, r.e)
 			}
-			if tell != nil {
-				tell(r.e)
+			if report != nil {
+				report(r.e)
 			}
 		case <-wait.C:
 		}
@@ -189,7 +175,7 @@ func race(ctx context.Context, network string, addresses []string, dial dialFunc
 		return won, nil
 	}
 	if len(failed) == 1 {
-		return nil, fail(ctx, TCP, failed[0].address, failed[0].err)
+		return nil, fail(ctx, TCP, failed[0].Address, failed[0].Err)
 	}
 	return nil, fail(ctx, TCP, addresses[0], failed)
 }

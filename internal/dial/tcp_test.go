@@ -130,7 +130,7 @@ func TestRaceErrors(t *testing.T) {
 	}
 	var many failures
 	for i := range 9 {
-		many = append(many, failure{fmt.Sprint("a", i), refused})
+		many = append(many, Event{Address: fmt.Sprint("a", i), Err: refused})
 	}
 	if got := many.Error(); !strings.HasSuffix(got, "a3: refused; and 5 addresses more") {
 		t.Error(got)

@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -32,19 +33,13 @@ func (t Target) handshake(ctx context.Context, below net.Conn, o Options) (net.C
 
 // tlsConfig sets the defaults of a TLS configuration.
 func (t Target) tlsConfig(c *tls.Config) *tls.Config {
-	if c == nil {
-		c = &tls.Config{}
-	} else {
-		c = c.Clone()
-	}
+	c = cmp.Or(c.Clone(), &tls.Config{})
 	if c.ServerName == "" {
 		// Certificates contain neither zones nor a final dot.
 		host, _, _ := strings.Cut(t.Host, "%")
 		c.ServerName = strings.TrimSuffix(host, ".")
 	}
-	if c.MinVersion == 0 {
-		c.MinVersion = tls.VersionTLS12
-	}
+	c.MinVersion = cmp.Or(c.MinVersion, tls.VersionTLS12)
 	return c
 }
 

@@ -2,6 +2,7 @@ package dial
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/base64"
@@ -45,7 +46,7 @@ const maxAnswer = 64 << 10
 // requestUpgrade performs the HTTP upgrade and returns any bytes received after the response.
 func (t Target) requestUpgrade(conn net.Conn, header http.Header) (rest []byte, err error) {
 	// The URL always has the scheme http, because TLS is handled below.
-	r, err := http.NewRequest(http.MethodGet, "http"+strings.TrimPrefix(strings.TrimPrefix(t.String(), t.Scheme), "s"), nil)
+	r, err := http.NewRequest(http.MethodGet, "http"+strings.TrimPrefix(t.String(), t.Scheme), nil)
 	if err != nil {
 		return nil, err
 	}
@@ -54,9 +55,7 @@ func (t Target) requestUpgrade(conn net.Conn, header http.Header) (rest []byte, 
 	if header != nil {
 		r.Header = header.Clone()
 	}
-	if r.Host = header.Get("Host"); r.Host == "" {
-		r.Host = t.hostHeader()
-	}
+	r.Host = cmp.Or(header.Get("Host"), t.hostHeader())
 	for name, value := range map[string]string{
 		"Connection": "Upgrade", "Upgrade": "websocket", "Sec-WebSocket-Version": "13",
 		"Sec-WebSocket-Key": base64.StdEncoding.EncodeToString(key[:]), "Sec-WebSocket-Protocol": ws.Protocol, // [MQTT-6.0.0-3]
@@ -135,9 +134,9 @@ type wsConn struct {
 }
 
 const (
-	maxFrame = 64 << 10 // maximum payload of a sent frame; the receiver may buffer a whole frame
-	keptBuf  = 4 << 10  // largest buffer kept between writes
-	goodbye  = time.Second
+	maxFrame     = 64 << 10 // maximum payload of a sent frame; the receiver may buffer a whole frame
+	keptBuf      = 4 << 10  // largest buffer kept between writes
+	closeTimeout = time.Second
 )
 
 // Read returns the payload of received messages.
@@ -257,7 +256,7 @@ func (c *wsConn) shut(code uint16) error {
 		return net.ErrClosed
 	}
 	if c.out.TryLock() { // otherwise an unfinished message is being written
-		if c.outErr == nil && c.SetWriteDeadline(time.Now().Add(goodbye)) == nil {
+		if c.outErr == nil && c.SetWriteDeadline(time.Now().Add(closeTimeout)) == nil {
 			_, c.outErr = c.Conn.Write(ws.AppendMaskedClose(nil, code))
 		}
 		c.out.Unlock()

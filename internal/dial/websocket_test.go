@@ -315,7 +315,7 @@ func TestClose(t *testing.T) {
 			t.Errorf("ended with %v", err)
 		}
 	}
-	if d := time.Since(begin); d > goodbye+4*time.Second {
+	if d := time.Since(begin); d > closeTimeout+4*time.Second {
 		t.Errorf("took %v", d)
 	}
 	if err := conn.Close(); !errors.Is(err, net.ErrClosed) {
