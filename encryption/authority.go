@@ -73,13 +73,7 @@ func (a *Authority) signer() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(
 func (a *Authority) PublicKey() []byte { return a.signer().Public().(ed25519.PublicKey) }
 
 // Keys returns all keys without their secrets.
-func (a *Authority) Keys() []Key {
-	all := slices.Clone(a.state.Keys)
-	for i := range all {
-		all[i].Secret = nil
-	}
-	return all
-}
+func (a *Authority) Keys() []Key { return withoutSecrets(a.state.Keys) }
 
 // Devices returns all devices.
 func (a *Authority) Devices() []Grantee { return slices.Clone(a.state.Devices) }
@@ -109,9 +103,7 @@ func (f *authorityFile) add(filter string, algorithm Algorithm, from time.Time) 
 		return fmt.Errorf("an authority cannot have more than %d keys", maxKeys)
 	}
 	secret, id := make([]byte, secretBytes), uint16(0)
-	if _, err := rand.Read(secret); err != nil {
-		return err
-	}
+	_, _ = rand.Read(secret) // never fails
 	for id == 0 || slices.ContainsFunc(f.Keys, func(k Key) bool { return k.ID == id }) {
 		id = uint16(randomNumber())
 	}

@@ -435,10 +435,7 @@ func (d *Device) update(change func(*deviceFile) error) error {
 func (d *Device) Keys() []Key {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	all := append([]Key(nil), d.state.Keys...)
-	for i := range all {
-		all[i].Secret = nil
-	}
+	all := withoutSecrets(d.state.Keys)
 	slices.SortFunc(all, func(a, b Key) int { return cmp.Or(cmp.Compare(a.Topics, b.Topics), a.From.Compare(b.From)) })
 	return all
 }

@@ -17,10 +17,6 @@ func read(name string, into any) error {
 	if err != nil {
 		return fmt.Errorf("read keys: %w", err)
 	}
-	return decode(name, text, into)
-}
-
-func decode(name string, text []byte, into any) error {
 	text = bytes.TrimPrefix(text, []byte("\uFEFF")) // editors on Windows add a byte-order mark
 	d := json.NewDecoder(bytes.NewReader(text))
 	d.DisallowUnknownFields() // it may be a file of another kind

@@ -12,9 +12,7 @@ func covers(a, b string) bool {
 		switch {
 		case la == "#":
 			return true
-		case lb == "#":
-			return false
-		case la != "+" && la != lb:
+		case lb == "#", la != "+" && la != lb:
 			return false
 		case !moreA && !moreB:
 			return true

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/topic"
@@ -24,6 +25,15 @@ type Key struct {
 }
 
 const secretBytes = 32
+
+// withoutSecrets returns copies of the keys that may be shown.
+func withoutSecrets(keys []Key) []Key {
+	all := slices.Clone(keys)
+	for i := range all {
+		all[i].Secret = nil
+	}
+	return all
+}
 
 // MarshalText implements encoding.TextMarshaler.
 func (a Algorithm) MarshalText() ([]byte, error) { return []byte(a.String()), nil }

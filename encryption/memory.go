@@ -1,6 +1,7 @@
 package encryption
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -154,9 +155,7 @@ func (m *memory) add(r record) {
 	if err != nil || m.size > 2*m.summary+slack {
 		err = m.compact() // also repairs an incomplete record
 	}
-	if m.err == nil {
-		m.err = err
-	}
+	m.err = cmp.Or(m.err, err)
 }
 
 // Close closes the file, and returns the first error since it was opened.

@@ -3,6 +3,7 @@ package encryption
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"maps"
 	"slices"
 	"time"
 )
@@ -152,14 +153,10 @@ func (x *history) numbersOf(from sender) *seen {
 func (x *history) forget() {
 	x.blocks = 0
 	for _, s := range x.senders {
-		all := make([]uint64, 0, len(s.blocks))
-		for block := range s.blocks {
-			all = append(all, block)
-		}
+		all := slices.Sorted(maps.Keys(s.blocks))
 		if len(all) == 0 { // only its floor is known
 			continue
 		}
-		slices.Sort(all)
 		s.floor = max(s.floor, all[len(all)/2])
 		for _, block := range all[:len(all)/2] {
 			delete(s.blocks, block)
