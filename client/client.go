@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -24,7 +25,7 @@ import (
 // handlers, unless documented otherwise.
 type Client struct {
 	o        Options
-	servers  []server
+	servers  []dial.Target
 	log      *slog.Logger
 	start    time.Time     // lastRead and the writer's times are measured from here
 	wake     chan struct{} // wakes the writer
@@ -50,9 +51,9 @@ type Client struct {
 	err     error
 	session Session
 	stats   Stats
-	conn    *connection // nil while disconnected
-	gen     uint64      // number of connections so far
-	changed signal      // broadcast after every change that a caller may wait for
+	conn    *connection   // nil while disconnected
+	gen     uint64        // number of connections so far
+	changed chan struct{} // closed by broadcast; nil while no goroutine waits
 
 	// Sending.
 	out             []byte                 // encoded packets for the connection
@@ -100,13 +101,7 @@ type Client struct {
 	calls    []*call          // in the order of the calls, sent or not
 	sent     map[uint16]*call // by packet identifier
 	requests requests
-	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running
-}
-
-// server is the address of a server.
-type server struct {
-	name string // the URL without user name and password
-	to   dial.Target
+	reauth   chan packet.Auth // receives AUTH packets for Reauthenticate; nil when none is running, closed with the connection
 }
 
 // New validates the options, loads the session from Options.Store if there is one, and returns an Idle client.
@@ -116,13 +111,10 @@ func New(o Options) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{
-		o: o, servers: servers, log: o.Log, start: time.Now(), clock: clock.New(), version: o.Version,
+		o: o, servers: servers, log: o.Log, start: time.Now(), clock: clock.New(), version: cmp.Or(o.Version, packet.V5),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), seq: 1, firstPending: 1,
 	}
 	c.snd.MaxBytes = windowBytes
-	if c.version == 0 {
-		c.version = packet.V5
-	}
 	if o.Store != nil {
 		if err := c.restore(); err != nil {
 			return nil, fmt.Errorf("load the stored session: %w", err)
@@ -160,7 +152,12 @@ func (c *Client) Connect(ctx context.Context) error {
 	c.writer.Go(c.write)
 	c.mu.Unlock()
 	first := make(chan error, 1)
-	go c.run(first)
+	go func() {
+		defer c.finish()
+		if err := c.run(first); !c.connectedBefore {
+			first <- err
+		}
+	}()
 	select {
 	case err := <-first:
 		if err != nil {
@@ -170,12 +167,8 @@ func (c *Client) Connect(ctx context.Context) error {
 	case <-ctx.Done():
 		c.end(fmt.Errorf("connect: %w", context.Cause(ctx)))
 		<-c.done
-		select {
-		case err := <-first:
-			if err != nil { // the cause of the failed attempts says more than the timeout
-				return fmt.Errorf("%w: %w", context.Cause(ctx), err)
-			}
-		default:
+		if err := <-first; err != nil { // the cause of the failed attempts says more than the timeout
+			return fmt.Errorf("%w: %w", context.Cause(ctx), err)
 		}
 		return fmt.Errorf("connect: %w", context.Cause(ctx))
 	}
@@ -188,20 +181,14 @@ func (c *Client) Disconnect(ctx context.Context) error {
 
 // Flush waits until all messages are acknowledged. It returns early when ctx or the client ends.
 func (c *Client) Flush(ctx context.Context) error {
-	for {
-		c.mu.Lock()
-		if c.ended || c.snd.Live() == 0 && c.snd.Queued() == 0 && c.queuedQoS0.n == 0 {
-			c.mu.Unlock()
-			return nil
-		}
-		changed := c.changed.wait()
-		c.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.ended && c.snd.Live()+c.snd.Queued()+c.queuedQoS0.n > 0 {
+		if !c.awaitChange(ctx.Done()) {
 			return fmt.Errorf("wait for acknowledgements: %w", context.Cause(ctx))
 		}
 	}
+	return nil
 }
 
 // DisconnectWith immediately sends d and closes the client. Use it for example to request the will message with
@@ -209,26 +196,20 @@ func (c *Client) Flush(ctx context.Context) error {
 func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error {
 	c.mu.Lock()
 	begun := c.leaving && !c.ended // another call is disconnecting: wait for it
-	if conn := c.conn; conn != nil && !c.leaving && !c.ended {
+	if c.conn != nil && !c.leaving && !c.ended {
 		c.leaving, begun = true, true
-		c.out = d.Append(c.outgoing(), conn.version)
-		c.stats.PacketsOut++
-		c.changed.broadcast()
+		c.sendPacket(d)
+		c.broadcast()
 	}
 	c.mu.Unlock()
 	if begun {
-		t := time.NewTimer(c.o.AckTimeout)
-		defer t.Stop()
 		select {
 		case <-c.done:
-		case <-t.C:
+		case <-time.After(c.o.AckTimeout):
 		case <-ctx.Done():
 		}
 	}
-	c.end(nil)
-	c.finishUnlessRunning()
-	<-c.done
-	return nil
+	return c.Close()
 }
 
 // Close closes the connection without DISCONNECT, so the server publishes the will. Pending calls end with
@@ -239,7 +220,13 @@ func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error
 // is set.
 func (c *Client) Close() error {
 	c.end(nil)
-	c.finishUnlessRunning()
+	c.mu.Lock()
+	running := c.running
+	c.running = true
+	c.mu.Unlock()
+	if !running { // no goroutine exists that would complete the shutdown
+		c.finish()
+	}
 	<-c.done
 	return nil
 }
@@ -260,19 +247,8 @@ func (c *Client) endWith(err error, lingers bool) {
 			c.conn.Close()
 		}
 	}
-	c.changed.broadcast()
+	c.broadcast()
 	c.mu.Unlock()
-}
-
-// finishUnlessRunning completes the shutdown of a client that was never connected.
-func (c *Client) finishUnlessRunning() {
-	c.mu.Lock()
-	running := c.running
-	c.running = true
-	c.mu.Unlock()
-	if !running {
-		c.finish()
-	}
 }
 
 // Done returns a channel that is closed when the client is Closed. If the connection ended the client, its handlers
@@ -385,21 +361,27 @@ func (c *Client) notify(done func(Receipt, error), r Receipt, err error) {
 	}
 }
 
-// signal wakes all goroutines that wait for a change.
-type signal struct{ c chan struct{} }
-
-// wait returns a channel that the next broadcast closes.
-func (s *signal) wait() <-chan struct{} {
-	if s.c == nil {
-		s.c = make(chan struct{})
+// awaitChange unlocks mu until the next broadcast. It returns false if done is closed first.
+func (c *Client) awaitChange(done <-chan struct{}) bool {
+	if c.changed == nil {
+		c.changed = make(chan struct{})
 	}
-	return s.c
+	changed := c.changed
+	c.unlock()
+	defer c.mu.Lock()
+	select {
+	case <-changed:
+		return true
+	case <-done:
+		return false
+	}
 }
 
-func (s *signal) broadcast() {
-	if s.c != nil {
-		close(s.c)
-		s.c = nil
+// broadcast wakes the goroutines in awaitChange. Call it after every change that one may wait for; mu is held.
+func (c *Client) broadcast() {
+	if c.changed != nil {
+		close(c.changed)
+		c.changed = nil
 	}
 }
 

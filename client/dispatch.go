@@ -1,6 +1,6 @@
 package client
 
-import "time"
+import "context"
 
 // arrival is a received message and its handlers.
 type arrival struct {
@@ -12,8 +12,7 @@ func (a *arrival) call() {
 	if a.m.c.o.Encryption != nil && !a.m.decrypt() {
 		return
 	}
-	a.to.h(a.m)
-	for _, h := range a.to.more {
+	for _, h := range a.to.handlers {
 		h(a.m)
 	}
 }
@@ -27,7 +26,7 @@ func (c *Client) handle() {
 		batch, c.inbox = c.inbox, batch[:0]
 		if len(batch) == 0 {
 			c.handling = false
-			c.changed.broadcast()
+			c.broadcast()
 			c.mu.Unlock()
 			return
 		}
@@ -42,7 +41,7 @@ func (c *Client) handle() {
 			c.handled(batch[i].m)
 			ended = c.ended
 			if c.unhandled == c.o.Inbox/2 || ended {
-				c.changed.broadcast()
+				c.broadcast()
 			}
 			c.unlock()
 		}
@@ -69,24 +68,17 @@ func (c *Client) stillWants(m *Received) bool {
 // and with a Store for the running handler, so that its message is recorded. It gives up after AckTimeout, because
 // the handler may itself be waiting in Close.
 func (c *Client) awaitHandlers() {
-	t := time.NewTimer(c.o.AckTimeout)
-	defer t.Stop()
-	for {
-		c.mu.Lock()
-		if !c.handling || !c.lingers && c.o.Store == nil {
-			c.mu.Unlock()
-			return
-		}
-		changed := c.changed.wait()
-		c.mu.Unlock()
-		select {
-		case <-changed:
-			t.Reset(c.o.AckTimeout)
-		case <-t.C:
-			c.log.Warn("a handler is still running, no longer waiting for it", "after", c.o.AckTimeout)
-			c.end(nil)
-			return
-		}
+	inTime := true
+	c.mu.Lock()
+	for inTime && c.handling && (c.lingers || c.o.Store != nil) {
+		ctx, cancel := context.WithTimeout(context.Background(), c.o.AckTimeout)
+		inTime = c.awaitChange(ctx.Done())
+		cancel()
+	}
+	c.mu.Unlock()
+	if !inTime {
+		c.log.Warn("a handler is still running, no longer waiting for it", "after", c.o.AckTimeout)
+		c.end(nil)
 	}
 }
 
@@ -123,28 +115,18 @@ const maxAnswers = 1 << 17
 // connection. While callers wait for acknowledgements, sixteen times as many messages may wait, because a blocked
 // caller may be a handler.
 func (c *Client) awaitRoom(conn *connection) {
-	for {
-		c.mu.Lock()
-		most := c.o.Inbox
-		if c.blocked > 0 {
-			most *= 16
-		}
-		room := (c.o.Inline || c.unhandled < most) && c.answers < maxAnswers
-		if c.ended || room || conn.cause.Load() != nil {
-			if c.paused.Load() {
-				c.lastRead.Store(c.since())
-				c.paused.Store(false)
-				c.wakeWriter()
-			}
-			c.mu.Unlock()
-			return
-		}
+	full := func() bool {
+		return c.answers >= maxAnswers || !c.o.Inline && c.unhandled >= c.o.Inbox && (c.blocked == 0 || c.unhandled >= 16*c.o.Inbox)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for full() && !c.ended && conn.cause.Load() == nil {
 		c.paused.Store(true)
-		changed := c.changed.wait()
-		c.mu.Unlock()
-		select {
-		case <-changed:
-		case <-c.ctx.Done():
-		}
+		c.awaitChange(nil)
+	}
+	if c.paused.Load() {
+		c.lastRead.Store(c.since())
+		c.paused.Store(false)
+		c.wakeWriter()
 	}
 }

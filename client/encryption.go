@@ -66,15 +66,6 @@ func (c *Client) processed(m *Received) {
 	m.sealed = nil
 }
 
-// encrypt returns a copy of the message with an encrypted payload.
-func (c *Client) encrypt(m *Message) (*Message, error) {
-	payload, err := c.o.Encryption.Seal(m.Topic, m.Payload)
-	if err != nil {
-		return nil, fmt.Errorf("encrypt the message: %w", err)
-	}
-	return withPayload(m, payload), nil
-}
-
 // withPayload returns a copy of a message with another payload, which is not text.
 func withPayload(m *Message, payload []byte) *Message {
 	x := *m

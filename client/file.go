@@ -87,15 +87,11 @@ func (f *File) Load() (State, error) {
 	}
 	w := window{f: f.log}
 	for _, e := range f.state.out {
-		k := Kept{Seq: e.seq, ID: e.id, Released: e.released, At: e.at}
-		if !e.released {
-			p, err := e.packet(&w)
-			if err != nil {
-				return State{}, fmt.Errorf("load session: %w", f.named(err))
-			}
-			k.Packet = slices.Clone(p)
+		p, err := e.packet(&w)
+		if err != nil {
+			return State{}, fmt.Errorf("load session: %w", f.named(err))
 		}
-		s.Out = append(s.Out, k)
+		s.Out = append(s.Out, Kept{Seq: e.seq, ID: e.id, Released: e.released, At: e.at, Packet: slices.Clone(p)})
 	}
 	return s, nil
 }
@@ -114,17 +110,12 @@ func (f *File) Commit(records []Record) error {
 			return fmt.Errorf("commit: %w", err)
 		}
 	}
-	if err := f.makeRoom(); err != nil {
-		return f.fail(err)
+	f.err = f.makeRoom() // errors are permanent, because the content of the disk is then unknown
+	for f.err == nil && len(records) > 0 {
+		records = records[f.encode(records):]
+		f.err = f.append()
 	}
-	for len(records) > 0 {
-		n := f.encode(records)
-		if err := f.append(); err != nil {
-			return f.fail(err)
-		}
-		records = records[n:]
-	}
-	return nil
+	return f.err
 }
 
 // encode encodes the first records, at least one, as a group and returns their number. It also applies them to the
@@ -163,19 +154,11 @@ func (f *File) append() error {
 
 // named adds the name of the log to errors about its content.
 func (f *File) named(err error) error {
-	var d *FileDamageError
-	var v *FileFormatError
-	if errors.As(err, &d) {
+	if d, ok := errors.AsType[*FileDamageError](err); ok {
 		d.File = f.folder.path(logName)
-	} else if errors.As(err, &v) {
+	} else if v, ok := errors.AsType[*FileFormatError](err); ok {
 		v.File = f.folder.path(logName)
 	}
-	return err
-}
-
-// fail makes err permanent, because the content of the disk is now unknown.
-func (f *File) fail(err error) error {
-	f.err = err
 	return err
 }
 

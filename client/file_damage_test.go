@@ -228,21 +228,21 @@ func TestFileBounds(t *testing.T) {
 		b    []byte
 		want error
 	}{
-		"nothing":                     {nil, errRecordKind},
-		"no kind":                     {[]byte{0, 1, 2}, errRecordKind},
-		"no such kind":                {kind(RecordSession + 1), errRecordKind},
-		"no ID":                       {[]byte{byte(RecordReceived), 1}, errRecordShort},
-		"no Seq":                      {[]byte{byte(RecordDone)}, errRecordShort},
-		"half a Seq":                  {[]byte{byte(RecordDone), 0x80}, errRecordShort},
-		"the longest Seq":             {record(kind(RecordDone), long), nil},
-		"Seq too long":                {record(kind(RecordDone), long[:9], []byte{2}), errRecordRange},
-		"the latest At":               {record(kind(RecordMessage), []byte{1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0}), nil},
-		"At connect timeout exceeded": {record(kind(RecordMessage), []byte{1, 0x80, 0x80, 0x80, 0x80, 0x10, 0}), errRecordRange},
-		"half a packet":               {[]byte{byte(RecordMessage), 1, 1, 2, 'a'}, errRecordShort},
-		"packet too long":             {record(kind(RecordMessage), []byte{1, 1}, long), errRecordRange},
-		"client too long":             {record(kind(RecordSession), []byte{0x80, 0x80, 0x04}, make([]byte, 65536)), errRecordRange},
-		"half a client":               {[]byte{byte(RecordSession), 2, 'a'}, errRecordShort},
-		"more behind that":            {[]byte{byte(RecordSession), 1, 'a', 'b'}, nil},
+		"nothing":          {nil, errRecordKind},
+		"no kind":          {[]byte{0, 1, 2}, errRecordKind},
+		"no such kind":     {kind(RecordSession + 1), errRecordKind},
+		"no ID":            {[]byte{byte(RecordReceived), 1}, errRecordShort},
+		"no Seq":           {[]byte{byte(RecordDone)}, errRecordShort},
+		"half a Seq":       {[]byte{byte(RecordDone), 0x80}, errRecordShort},
+		"the longest Seq":  {record(kind(RecordDone), long), nil},
+		"Seq too long":     {record(kind(RecordDone), long[:9], []byte{2}), errRecordRange},
+		"the latest At":    {record(kind(RecordMessage), []byte{1, 0xff, 0xff, 0xff, 0xff, 0x0f, 0}), nil},
+		"At too late":      {record(kind(RecordMessage), []byte{1, 0x80, 0x80, 0x80, 0x80, 0x10, 0}), errRecordRange},
+		"half a packet":    {[]byte{byte(RecordMessage), 1, 1, 2, 'a'}, errRecordShort},
+		"packet too long":  {record(kind(RecordMessage), []byte{1, 1}, long), errRecordRange},
+		"client too long":  {record(kind(RecordSession), []byte{0x80, 0x80, 0x04}, make([]byte, 65536)), errRecordRange},
+		"half a client":    {[]byte{byte(RecordSession), 2, 'a'}, errRecordShort},
+		"more behind that": {[]byte{byte(RecordSession), 1, 'a', 'b'}, nil},
 	} {
 		if _, _, err := parseRecord(c.b); err != c.want {
 			t.Errorf("%s: %v, want %v", name, err, c.want)

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -166,10 +167,7 @@ func (p *recordReader) uvarint(most uint64) uint64 {
 }
 
 func (p *recordReader) fail(err error) {
-	if p.err == nil {
-		p.err = err
-	}
-	p.b = nil
+	p.b, p.err = nil, cmp.Or(p.err, err)
 }
 
 // checksum continues the CRC-32C before with b.

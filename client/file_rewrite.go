@@ -114,16 +114,12 @@ func (n *newLog) add(r *Record) { n.b = appendRecord(n.b, r) }
 
 // message adds the records of a message and its new position.
 func (n *newLog) message(e entry) error {
-	r := Record{Kind: RecordMessage, Seq: e.seq, At: e.at}
-	if !e.released {
-		p, err := e.packet(&n.old)
-		if err != nil {
-			return err
-		}
-		r.Packet = p
+	p, err := e.packet(&n.old)
+	if err != nil {
+		return err
 	}
-	n.add(&r)
-	e.off = n.off + int64(len(n.b)-len(r.Packet))
+	n.add(&Record{Kind: RecordMessage, Seq: e.seq, At: e.at, Packet: p})
+	e.off = n.off + int64(len(n.b)-len(p))
 	n.out = append(n.out, e)
 	if e.id != 0 {
 		n.add(&Record{Kind: RecordSent, Seq: e.seq, ID: e.id})

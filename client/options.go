@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -192,7 +193,7 @@ const (
 )
 
 // complete sets defaults and validates the options.
-func (o *Options) complete() (servers []server, err error) {
+func (o *Options) complete() (servers []dial.Target, err error) {
 	if len(o.Servers) == 0 {
 		return nil, errors.New("no server address is given")
 	}
@@ -207,7 +208,7 @@ func (o *Options) complete() (servers []server, err error) {
 				o.Password = []byte(t.Password)
 			}
 		}
-		servers = append(servers, server{t.String(), t})
+		servers = append(servers, t)
 	}
 	switch o.Version {
 	case 0, packet.V31, packet.V311, packet.V5:
@@ -228,39 +229,27 @@ func (o *Options) complete() (servers []server, err error) {
 			return nil, fmt.Errorf("check the will: %w", err)
 		}
 	}
-	if o.KeepAlive == 0 {
-		o.KeepAlive = time.Minute
-	}
+	o.KeepAlive = cmp.Or(o.KeepAlive, time.Minute)
 	if o.KeepAlive > 65535*time.Second {
 		return nil, fmt.Errorf("keep alive of %s exceeds the protocol's maximum of 65,535 s", o.KeepAlive)
 	}
-	setDefault(&o.Inbox, 256)
-	setDefault(&o.ReceiveMaximum, uint16(min(o.Inbox, 256)))
-	setDefault(&o.MaxInflight, 1024)
-	setDefault(&o.MaxPacket, 16<<20)
-	setDefault(&o.TopicAliasMaximum, 16)
-	setDefault(&o.SendAliases, 16)
+	o.Inbox = cmp.Or(o.Inbox, 256)
+	o.ReceiveMaximum = cmp.Or(o.ReceiveMaximum, uint16(min(o.Inbox, 256)))
+	o.MaxInflight = cmp.Or(o.MaxInflight, 1024)
+	o.MaxPacket = cmp.Or(o.MaxPacket, 16<<20)
+	o.TopicAliasMaximum = cmp.Or(o.TopicAliasMaximum, 16)
+	o.SendAliases = cmp.Or(o.SendAliases, 16)
 	o.TopicAliasMaximum = min(max(o.TopicAliasMaximum, 0), maxAliases)
 	o.SendAliases = min(max(o.SendAliases, 0), maxAliases)
-	setDefault(&o.ConnectTimeout, 10*time.Second)
-	setDefault(&o.AckTimeout, 10*time.Second)
-	setDefault(&o.MinBackoff, 250*time.Millisecond)
-	setDefault(&o.MaxBackoff, 30*time.Second)
+	o.ConnectTimeout = cmp.Or(o.ConnectTimeout, 10*time.Second)
+	o.AckTimeout = cmp.Or(o.AckTimeout, 10*time.Second)
+	o.MinBackoff = cmp.Or(o.MinBackoff, 250*time.Millisecond)
+	o.MaxBackoff = cmp.Or(o.MaxBackoff, 30*time.Second)
 	o.MaxBackoff = max(o.MaxBackoff, o.MinBackoff)
-	setDefault(&o.QueueMessages, 10_000)
-	setDefault(&o.QueueBytes, 64<<20)
-	if o.Log == nil {
-		o.Log = slog.New(slog.DiscardHandler)
-	}
+	o.QueueMessages = cmp.Or(o.QueueMessages, 10_000)
+	o.QueueBytes = cmp.Or(o.QueueBytes, 64<<20)
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
 	return servers, nil
-}
-
-// def sets *p to v if it is zero.
-func setDefault[T comparable](p *T, v T) {
-	var zero T
-	if *p == zero {
-		*p = v
-	}
 }
 
 // expiry returns the Session Expiry Interval.

@@ -17,27 +17,18 @@ func (c *Client) parts(x *call) []*call {
 	var all []*call
 	for i := 0; i < len(x.subs); i += most {
 		end := min(i+most, len(x.subs))
-		all = append(all, &call{
-			kind:    x.kind,
-			group:   x.group,
-			quiet:   x.quiet,
-			subs:    x.subs[i:end:end],
-			filters: x.filters[i:end:end],
-			done:    make(chan struct{}),
-		})
+		part := *x
+		part.subs, part.filters, part.done = x.subs[i:end:end], x.filters[i:end:end], make(chan struct{})
+		all = append(all, &part)
 	}
 	return all
 }
 
 // askInParts sends the parts one after the other and combines their results.
 func (c *Client) askInParts(ctx context.Context, x *call) ([]packet.Reason, error) {
-	parts := c.parts(x)
-	if len(parts) == 1 {
-		return c.ask(ctx, x)
-	}
 	var codes []packet.Reason
 	var refused *SubscribeError
-	for _, part := range parts {
+	for _, part := range c.parts(x) {
 		some, err := c.ask(ctx, part)
 		codes = append(codes, some...)
 		if e, ok := errors.AsType[*SubscribeError](err); ok {
@@ -47,9 +38,7 @@ func (c *Client) askInParts(ctx context.Context, x *call) ([]packet.Reason, erro
 		}
 	}
 	if refused != nil {
-		all := *refused
-		all.Filters, all.Codes = x.filters, codes
-		return codes, &all
+		return codes, &SubscribeError{Packet: refused.Packet, Filters: x.filters, Codes: codes, Reason: refused.Reason}
 	}
 	return codes, nil
 }

@@ -47,7 +47,7 @@ func (c *Client) addBlocked(n int) {
 	c.mu.Lock()
 	c.blocked += n
 	if n > 0 {
-		c.changed.broadcast()
+		c.broadcast()
 	}
 	c.mu.Unlock()
 }
@@ -60,49 +60,48 @@ func (c *Client) PublishAsync(ctx context.Context, m *Message, done func(Receipt
 		return fmt.Errorf("check the message: %w", err)
 	}
 	if c.o.Encryption != nil {
-		var err error
-		if m, err = c.encrypt(m); err != nil {
-			return err
+		payload, err := c.o.Encryption.Seal(m.Topic, m.Payload)
+		if err != nil {
+			return fmt.Errorf("encrypt the message: %w", err)
 		}
+		m = withPayload(m, payload)
 	}
+	stored := m.QoS > 0 && c.o.Store != nil
+	c.mu.Lock()
+	err := c.enqueue(ctx, m, done)
+	batch := c.recordBatch
+	c.unlock()
+	if err != nil || !stored {
+		return err
+	}
+	// The message is already accepted, so ctx no longer matters.
+	if err := c.commit(batch); err != nil {
+		return fmt.Errorf("%w: %w", ErrClosed, err)
+	}
+	return nil
+}
+
+// enqueue accepts a message as soon as there is room for it; mu is held.
+func (c *Client) enqueue(ctx context.Context, m *Message, done func(Receipt, error)) (err error) {
 	var p *packet.Publish
-	for {
+	if m.QoS > 0 {
+		p = c.copyMessage(m)
+	}
+	for !c.ended && !c.leaving {
 		var wait bool
-		var batch uint64
-		var err error
-		c.mu.Lock()
-		if m.QoS > 0 {
-			if p == nil {
-				p = c.copyMessage(m)
-			}
-			wait, batch, err = c.accept(p, done)
+		if p != nil {
+			wait, err = c.accept(p, done)
 		} else {
 			wait, err = c.acceptQoS0(m, done)
 		}
-		var changed <-chan struct{}
-		if wait {
-			changed = c.changed.wait()
-		}
-		c.unlock()
-		switch {
-		case err != nil:
+		if !wait {
 			return err
-		case wait:
-			select {
-			case <-changed:
-			case <-ctx.Done():
-				return fmt.Errorf("wait for room: %w", context.Cause(ctx))
-			}
-		case batch > 0:
-			// The message is already accepted, so ctx no longer matters.
-			if err := c.commit(batch); err != nil {
-				return fmt.Errorf("%w: %w", ErrClosed, err)
-			}
-			return nil
-		default:
-			return nil
+		}
+		if !c.awaitChange(ctx.Done()) {
+			return fmt.Errorf("wait for room: %w", context.Cause(ctx))
 		}
 	}
+	return c.closedError()
 }
 
 // Finished messages are reused if they are short, and only a limited number of them.
@@ -133,42 +132,33 @@ func (c *Client) recycle(p *packet.Publish) {
 	}
 }
 
-// accept queues a QoS 1 or 2 message, or returns wait if there is no room. batch is the number of the record batch
-// that contains the message, or 0 without a Store. mu is held.
-func (c *Client) accept(p *packet.Publish, done func(Receipt, error)) (wait bool, batch uint64, err error) {
-	if c.ended || c.leaving {
-		return false, 0, c.closedError()
-	}
+// accept queues a QoS 1 or 2 message, or returns wait if there is no room; mu is held.
+func (c *Client) accept(p *packet.Publish, done func(Receipt, error)) (wait bool, err error) {
 	if c.conn != nil {
 		if err := c.conn.allows(p); err != nil {
-			return false, 0, err
+			return false, err
 		}
 	}
 	if c.snd.Queued() > 0 || c.snd.Room() == 0 {
 		if wait, err := c.makeRoom(p); wait || err != nil {
-			return wait, 0, err
+			return wait, err
 		}
 	}
 	x := qos.Slot{Msg: p, QoS: p.QoS(), LSN: c.seq}
 	c.seq++
 	c.pending.push(pending{done: done})
-	if c.o.Store != nil {
-		c.record(Record{Kind: RecordMessage, Seq: x.LSN, Packet: p.Bytes(), At: p.At})
-		batch = c.recordBatch
-	}
+	c.record(Record{Kind: RecordMessage, Seq: x.LSN, Packet: p.Bytes(), At: p.At})
 	c.skipUsedIDs()
 	if id := c.snd.Send(x); id != 0 {
 		c.send(id, &x)
 	}
-	return false, batch, nil
+	return false, nil
 }
 
 // acceptQoS0 is accept for a QoS 0 message, which is encoded directly if there is a connection.
 func (c *Client) acceptQoS0(m *Message, done func(Receipt, error)) (wait bool, err error) {
 	conn := c.conn
 	switch {
-	case c.ended || c.leaving:
-		return false, c.closedError()
 	case conn == nil && !c.o.QueueQoS0:
 		return false, ErrNotConnected
 	case conn == nil:
@@ -266,50 +256,33 @@ func (c *Client) pump() {
 	}
 	for len(c.out) < outFull && c.queuedQoS0.n > 0 {
 		w := c.dequeueQoS0()
-		if err := c.sendQoS0(w.m, w.done); err != nil {
+		left, err := c.sendable(w.m, false)
+		if err != nil {
 			c.stats.Dropped++
 			c.notify(w.done, Receipt{}, err)
+			continue
 		}
+		c.appendPublish(w.m, packet.PublishOpts{Expiry: left})
+		c.onWrite(w.done)
 	}
 }
 
 // send encodes a QoS 1 or 2 message.
 func (c *Client) send(id uint16, x *qos.Slot) {
 	again := x.Flags&qos.Resend != 0
-	left, err := c.remainingExpiry(x.Msg)
-	if again { // The server may know the packet identifier already, so the handshake must be completed.
-		err = nil
-	}
-	if err == nil {
-		err = c.conn.allows(x.Msg)
-	}
+	left, err := c.sendable(x.Msg, again)
 	if err != nil {
 		c.snd.Drop(id)
 		c.stats.Dropped++
 		c.complete(x.LSN, Receipt{}, err)
 		return
 	}
-	if c.o.Store != nil && !again {
-		c.record(Record{Kind: RecordSent, Seq: x.LSN, ID: id})
-	}
 	if again {
 		c.stats.Resent++
+	} else {
+		c.record(Record{Kind: RecordSent, Seq: x.LSN, ID: id})
 	}
 	c.appendPublish(x.Msg, packet.PublishOpts{QoS: x.QoS, Dup: again, ID: id, Expiry: left})
-}
-
-// sendQoS0 encodes a QoS 0 message.
-func (c *Client) sendQoS0(p *packet.Publish, done func(Receipt, error)) error {
-	left, err := c.remainingExpiry(p)
-	if err == nil {
-		err = c.conn.allows(p)
-	}
-	if err != nil {
-		return err
-	}
-	c.appendPublish(p, packet.PublishOpts{Expiry: left})
-	c.onWrite(done)
-	return nil
 }
 
 // onWrite registers done to be called when the encoded packets have been written.
@@ -330,16 +303,19 @@ func (c *Client) appendPublish(p *packet.Publish, o packet.PublishOpts) {
 	c.stats.PacketsOut++
 }
 
-// remainingExpiry returns what remains of the message's expiry interval.
-func (c *Client) remainingExpiry(p *packet.Publish) (uint32, error) {
-	if _, has := p.Expiry(); !has {
-		return 0, nil
+// sendable checks whether a queued message can be sent now, and returns what remains of its expiry interval. A message
+// that is sent again does not expire: the server may know its packet identifier, so the handshake must be completed.
+func (c *Client) sendable(p *packet.Publish, again bool) (uint32, error) {
+	if _, has := p.Expiry(); has {
+		left, expired := p.Left(uint32(c.clock.Now() / 1e9))
+		if !expired {
+			return left, c.conn.allows(p)
+		}
+		if !again {
+			return 0, ErrExpired
+		}
 	}
-	left, expired := p.Left(uint32(c.clock.Now() / 1e9))
-	if expired {
-		return 0, ErrExpired
-	}
-	return left, nil
+	return 0, c.conn.allows(p)
 }
 
 // pendingOf returns the message seq, or nil if its handshake is complete; mu is held.
@@ -363,15 +339,13 @@ func (c *Client) complete(seq uint64, r Receipt, err error) {
 		r.Code = p.code
 	}
 	c.notify(p.done, r, err)
-	c.changed.broadcast()
+	c.broadcast()
 	*p = pending{over: true}
 	for c.pending.n > 0 && c.pending.at(0).over {
 		c.pending.pop()
 		c.firstPending++
 	}
-	if c.o.Store != nil {
-		c.record(Record{Kind: RecordDone, Seq: seq})
-	}
+	c.record(Record{Kind: RecordDone, Seq: seq})
 }
 
 // onAck processes a PUBACK, PUBREC or PUBCOMP; mu is held.
@@ -426,9 +400,7 @@ func (c *Client) onPubrec(conn *connection, r Receipt) {
 			p.code = r.Code
 		}
 		c.recycle(x.Msg)
-		if c.o.Store != nil {
-			c.record(Record{Kind: RecordReleased, Seq: x.LSN})
-		}
+		c.record(Record{Kind: RecordReleased, Seq: x.LSN})
 	case qos.Unknown:
 		code = packet.PacketIdentifierNotFound
 	}
@@ -539,14 +511,7 @@ func parseKept(b []byte, hdr int) (*packet.Publish, error) {
 	if b[0]&6 != 0 && len(b) >= hdr+2 {
 		if i := hdr + 2 + int(b[hdr])<<8 + int(b[hdr+1]); i+2 <= len(b) && b[i] == 0 && b[i+1] == 0 {
 			b[i+1] = 1
-			if err := m.Parse(b, hdr, packet.V5); err != nil {
-				return nil, err
-			}
-			return m, nil
 		}
 	}
-	if err := m.Parse(b, hdr, packet.V5); err != nil {
-		return nil, err
-	}
-	return m, nil
+	return m, m.Parse(b, hdr, packet.V5)
 }

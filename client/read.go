@@ -20,7 +20,6 @@ func (c *Client) read(conn *connection) error {
 	buf := make([]byte, max(readFirst, len(conn.rest)))
 	n := copy(buf, conn.rest)
 	conn.rest = nil
-	conn.serverAliases = make([][]byte, 0)
 	for {
 		used, err := c.feed(conn, buf[:n])
 		if err != nil {
@@ -58,14 +57,9 @@ func (c *Client) read(conn *connection) error {
 
 // rejectPacket sends a DISCONNECT that names the protocol error, if the version has one, and closes the connection.
 func (c *Client) rejectPacket(conn *connection, err error) error {
-	var e *packet.Error
-	if errors.As(err, &e) && conn.version >= packet.V5 {
-		c.mu.Lock()
-		b := (&packet.Disconnect{Code: e.Code}).Append(nil, conn.version)
-		c.mu.Unlock()
+	if e, ok := errors.AsType[*packet.Error](err); ok && conn.version >= packet.V5 {
 		_ = conn.SetWriteDeadline(time.Now().Add(time.Second))
-		c.traceOut(b, conn.version)
-		_, _ = conn.Write(b) // best effort
+		_ = c.writePacket(conn, &packet.Disconnect{Code: e.Code}) // best effort
 	}
 	conn.Close()
 	return err
@@ -125,7 +119,7 @@ func (c *Client) handlePacket(conn *connection, b []byte, hdr int, at time.Time)
 	case packet.PINGRESP:
 		return (&packet.Pingresp{}).Parse(b, hdr, conn.version)
 	case packet.DISCONNECT:
-		return disconnectError(b, conn.version)
+		return disconnectError(b, hdr, conn.version)
 	case packet.AUTH:
 		return c.onAuth(conn, b, hdr)
 	default:
@@ -134,12 +128,12 @@ func (c *Client) handlePacket(conn *connection, b []byte, hdr int, at time.Time)
 }
 
 // disconnectError returns the error for the server's DISCONNECT, which exists only in MQTT 5.0.
-func disconnectError(b []byte, v packet.Version) error {
+func disconnectError(b []byte, hdr int, v packet.Version) error {
 	if v < packet.V5 {
 		return &packet.Error{Code: packet.ProtocolError, Text: "a server must not send DISCONNECT before MQTT 5.0"}
 	}
 	var d packet.Disconnect
-	if err := parse(&d, b, v); err != nil {
+	if err := d.Parse(b, hdr, v); err != nil {
 		return err
 	}
 	return &ReasonError{packet.DISCONNECT, d.Code, d.ReasonString, d.ServerReference}
@@ -195,22 +189,19 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 		if !ok { // [MQTT-3.3.4-7]
 			return &packet.Error{Code: packet.ReceiveMaximumExceeded, Text: "more unacknowledged messages than the client allows"}
 		}
-		x := c.opened[p.ID]
 		if dup {
 			c.stats.Duplicates++
-			if x != nil && !x.ready && x.gen == conn.gen { // one PUBREC acknowledges both
-				return nil
-			}
-		}
-		c.toAck.push(toAck{id: p.ID, qos: 2})
-		if dup {
-			if x != nil && !x.ready { // its handler is still running
+			switch x := c.opened[p.ID]; {
+			case x == nil || x.ready:
+				c.toAck.push(toAck{id: p.ID, qos: 2})
+				c.ready(conn, place)
+			case x.gen != conn.gen: // its handler is still running; on the same connection, one PUBREC acknowledges both
+				c.toAck.push(toAck{id: p.ID, qos: 2})
 				x.place, x.gen = place, conn.gen
-				return nil
 			}
-			c.ready(conn, place)
 			return nil
 		}
+		c.toAck.push(toAck{id: p.ID, qos: 2})
 		if c.opened == nil {
 			c.opened = make(map[uint16]*openQoS2)
 		}
@@ -229,7 +220,7 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 	} else {
 		p.Decode(&m.Message)
 	}
-	if a.to.h == nil {
+	if len(a.to.handlers) == 0 {
 		c.stats.Unwanted++
 		c.acknowledge(m)
 		return nil
@@ -307,9 +298,7 @@ func (c *Client) acknowledge(m *Received) {
 			return
 		}
 		x.ready = true
-		if c.o.Store != nil {
-			c.record(Record{Kind: RecordReceived, ID: m.PacketID})
-		}
+		c.record(Record{Kind: RecordReceived, ID: m.PacketID})
 		if conn := c.conn; conn != nil && conn.gen == x.gen {
 			c.ready(conn, x.place)
 		}
@@ -349,7 +338,7 @@ func (c *Client) onPubrel(conn *connection, b []byte, hdr int) error {
 	delete(c.opened, id)
 	if !c.rcv.Release(id) {
 		code = packet.PacketIdentifierNotFound
-	} else if c.o.Store != nil {
+	} else {
 		c.record(Record{Kind: RecordForgotten, ID: id})
 	}
 	c.answer(conn, packet.PUBCOMP, id, code)

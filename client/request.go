@@ -1,10 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/binary"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"strings"
@@ -15,11 +14,11 @@ import (
 
 // requests holds the pending requests.
 type requests struct {
-	topic string // response topic for MQTT 5.0, empty until subscribed
-	turn  chan struct{}
-	last  uint64
-	wait  map[uint64]chan *Received
-	v3    map[string]*conversation
+	topic       string // response topic for MQTT 5.0, empty until subscribed
+	subscribing bool   // a caller is subscribing to it
+	last        uint64
+	wait        map[uint64]chan *Received
+	v3          map[string]*conversation
 }
 
 // conversation serializes requests to one topic before MQTT 5.0.
@@ -27,9 +26,6 @@ type conversation struct {
 	turn chan struct{}
 	wait chan *Received
 }
-
-// end discards the pending requests. Their callers notice that Client.done is closed.
-func (r *requests) end(error) { r.wait, r.v3 = nil, nil }
 
 // Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. Before MQTT 5.0,
 // which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are
@@ -95,62 +91,45 @@ func (c *Client) exchange(ctx context.Context, m *Message, answer <-chan *Receiv
 
 // awaitVersion waits for a connection and returns its MQTT version.
 func (c *Client) awaitVersion(ctx context.Context) (packet.Version, error) {
-	for {
-		c.mu.Lock()
-		if c.ended {
-			defer c.mu.Unlock()
-			return 0, c.closedError()
-		}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for !c.ended {
 		if c.conn != nil {
-			defer c.mu.Unlock()
 			return c.conn.version, nil
 		}
-		changed := c.changed.wait()
-		c.mu.Unlock()
-		select {
-		case <-changed:
-		case <-ctx.Done():
+		if !c.awaitChange(ctx.Done()) {
 			return 0, fmt.Errorf("wait for a connection: %w", context.Cause(ctx))
 		}
 	}
+	return 0, c.closedError()
 }
 
 // responseTopic returns the topic for responses. The first call subscribes to it.
 func (c *Client) responseTopic(ctx context.Context) (string, error) {
 	c.mu.Lock()
-	if c.requests.turn == nil {
-		c.requests.turn = make(chan struct{}, 1)
+	defer c.mu.Unlock()
+	for c.requests.subscribing {
+		if !c.awaitChange(ctx.Done()) {
+			return "", fmt.Errorf("subscribe to the response topic: %w", context.Cause(ctx))
+		}
 	}
-	turn := c.requests.turn
-	c.mu.Unlock()
-	select {
-	case turn <- struct{}{}:
-	case <-ctx.Done():
-		return "", fmt.Errorf("subscribe to the response topic: %w", context.Cause(ctx))
+	if c.requests.topic != "" {
+		return c.requests.topic, nil
 	}
-	defer func() { <-turn }()
-	c.mu.Lock()
-	have, s := c.requests.topic, c.session
-	c.mu.Unlock()
-	if have != "" {
-		return have, nil
-	}
-	var nonce [8]byte
-	_, _ = rand.Read(nonce[:]) // never fails
-	base := s.Connack.ResponseInfo
-	if base == "" {
-		base = "response/" + s.ClientID
-	}
-	name := base + "/" + hex.EncodeToString(nonce[:])
+	name := cmp.Or(c.session.Connack.ResponseInfo, "response/"+c.session.ClientID) + "/" + randomName()
 	if topic.CheckName(name) != nil {
-		name = "response/" + hex.EncodeToString(nonce[:])
+		name = "response/" + randomName()
 	}
-	if _, err := c.Subscribe(ctx, c.onAnswer, Filter(name, 1)); err != nil {
+	c.requests.subscribing = true
+	c.mu.Unlock()
+	_, err := c.Subscribe(ctx, c.onAnswer, Filter(name, 1))
+	c.mu.Lock()
+	c.requests.subscribing = false
+	c.broadcast()
+	if err != nil {
 		return "", fmt.Errorf("subscribe to the response topic: %w", err)
 	}
-	c.mu.Lock()
 	c.requests.topic = name
-	c.mu.Unlock()
 	return name, nil
 }
 
@@ -228,13 +207,10 @@ func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
 func (c *Client) Respond(ctx context.Context, filter Subscription, f func(*Received) *Message) error {
 	_, err := c.Subscribe(ctx, func(m *Received) {
 		// With a wildcard filter the client also receives its own responses. Answering them would never end.
-		if s, _ := c.Session(); s.Version < packet.V5 && strings.HasSuffix(m.Topic, ResponseTopicV3("")) {
-			if c.o.ManualAck {
-				m.Ack()
-			}
-			return
+		var answer *Message
+		if s, _ := c.Session(); s.Version >= packet.V5 || !strings.HasSuffix(m.Topic, ResponseTopicV3("")) {
+			answer = f(m)
 		}
-		answer := f(m)
 		if c.o.ManualAck {
 			defer m.Ack()
 		}
@@ -271,21 +247,23 @@ func (c *Client) Reauthenticate(ctx context.Context) error {
 		c.mu.Unlock()
 		return fmt.Errorf("reauthenticate: %w", ErrNotConnected)
 	}
-	answers, changed := make(chan packet.Auth, 1), c.changed.wait()
-	gen := c.gen
+	answers := make(chan packet.Auth, 1)
 	c.reauth = answers
-	c.sendAuth(packet.Reauthenticate, data)
+	c.sendPacket(&packet.Auth{Code: packet.Reauthenticate, Method: a.Method(), Data: data})
 	c.mu.Unlock()
 	defer func() {
 		c.mu.Lock()
-		if c.gen == gen {
+		if c.reauth == answers {
 			c.reauth = nil
 		}
 		c.mu.Unlock()
 	}()
 	for {
 		select {
-		case p := <-answers:
+		case p, connected := <-answers:
+			if !connected {
+				return fmt.Errorf("reauthenticate: %w", ErrNotConnected)
+			}
 			if p.Code == packet.Success {
 				if err := a.Finish(ctx, p.Data); err != nil {
 					return fmt.Errorf("reauthenticate: %w", err)
@@ -296,29 +274,14 @@ func (c *Client) Reauthenticate(ctx context.Context) error {
 				return fmt.Errorf("reauthenticate: %w", err)
 			}
 			c.mu.Lock()
-			if c.gen == gen && c.conn != nil {
-				c.sendAuth(packet.ContinueAuthentication, data)
+			if c.reauth == answers {
+				c.sendPacket(&packet.Auth{Code: packet.ContinueAuthentication, Method: a.Method(), Data: data})
 			}
 			c.mu.Unlock()
-		case <-changed:
-			c.mu.Lock()
-			gone := c.gen != gen || c.conn == nil
-			changed = c.changed.wait()
-			c.mu.Unlock()
-			if gone {
-				return fmt.Errorf("reauthenticate: %w", ErrNotConnected)
-			}
 		case <-ctx.Done():
 			return fmt.Errorf("reauthenticate: %w", context.Cause(ctx))
 		}
 	}
-}
-
-// sendAuth encodes an AUTH packet; mu is held and there is a connection.
-func (c *Client) sendAuth(code packet.Reason, data []byte) {
-	p := packet.Auth{Code: code, Method: c.o.Auth.Method(), Data: data}
-	c.out = p.Append(c.outgoing(), c.conn.version)
-	c.stats.PacketsOut++
 }
 
 // onAuth processes an AUTH packet after the CONNACK; mu is held.

@@ -8,10 +8,10 @@ import (
 
 // route holds the handlers for a topic.
 type route struct {
-	topic string
-	ids   []uint32 // Subscription Identifiers in the messages
-	h     Handler  // nil if the messages are unwanted
-	more  []Handler
+	topic    string
+	ids      []uint32   // Subscription Identifiers in the messages
+	handlers []Handler  // none if the messages are unwanted
+	one      [1]Handler // storage for handlers
 }
 
 // Limits of the route cache.
@@ -58,14 +58,10 @@ func (s *routes) add(r *route) {
 func (c *Client) resolveHandlers(r *route) {
 	var groups [4]*group
 	found := groups[:0]
+	r.handlers = r.one[:0]
 	add := func(g *group) {
-		if slices.Contains(found, g) {
-			return
-		}
-		if found = append(found, g); len(found) == 1 {
-			r.h = g.h
-		} else {
-			r.more = append(r.more, g.h)
+		if !slices.Contains(found, g) {
+			found, r.handlers = append(found, g), append(r.handlers, g.h)
 		}
 	}
 	for _, id := range r.ids {
@@ -81,7 +77,7 @@ func (c *Client) resolveHandlers(r *route) {
 			}
 		}
 	}
-	if r.h == nil {
-		r.h = c.o.OnMessage
+	if len(found) == 0 && c.o.OnMessage != nil {
+		r.handlers = append(r.handlers, c.o.OnMessage)
 	}
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -8,6 +9,7 @@ import (
 	"fmt"
 	mrand "math/rand/v2"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -28,7 +30,7 @@ type connection struct {
 	maxQoS        packet.QoS
 	aliases       aliases
 	serverAliases [][]byte    // the server's topic aliases, indexed by alias - 1; used by the reader
-	rest          []byte      // bytes received after the CONNACK; used by the reader
+	rest          []byte      // bytes after the last packet of the handshake; used by the reader
 	inline        []arrival   // messages of one read, with Options.Inline; used by the reader
 	lent          []*Received // reused messages, with Options.Lend; used by the reader
 
@@ -44,21 +46,20 @@ func (conn *connection) fail(err error) {
 	conn.Close()
 }
 
-// run connects, reads and reconnects until the client ends.
-func (c *Client) run(first chan<- error) {
-	defer c.finish()
+// run connects, reads and reconnects until the client ends, and returns the last error. It sends nil to first after
+// the first successful connection.
+func (c *Client) run(first chan<- error) error {
 	backoff := c.o.MinBackoff
 	for attempt := 1; ; {
-		err := error(nil)
+		var err error
 		for _, s := range c.servers {
-			c.setState(StateEvent{State: Connecting, Server: s.name, Attempt: attempt})
+			c.setState(StateEvent{State: Connecting, Server: s.String(), Attempt: attempt})
 			var conn *connection
 			if conn, err = c.open(s); err != nil {
-				c.log.Warn("cannot connect", "server", s.name, "attempt", attempt, "err", err)
+				c.log.Warn("cannot connect", "server", s.String(), "attempt", attempt, "err", err)
 				attempt++
 				if c.ctx.Err() != nil {
-					first <- err
-					return
+					return err
 				}
 				continue
 			}
@@ -77,20 +78,14 @@ func (c *Client) run(first chan<- error) {
 			break
 		}
 		if c.endsWith(err) {
-			if !c.connectedBefore {
-				first <- err
-			}
-			return
+			return err
 		}
 		// Random delays prevent all clients of a restarted broker from returning at once.
 		wait := backoff - time.Duration(mrand.Int64N(int64(backoff)/2+1))
 		backoff = min(2*backoff, c.o.MaxBackoff)
 		c.setState(StateEvent{State: Waiting, Err: err, Attempt: attempt, Retry: wait})
 		if clock.Sleep(c.ctx, wait) != nil || c.ctx.Err() != nil {
-			if !c.connectedBefore {
-				first <- err
-			}
-			return
+			return err
 		}
 	}
 }
@@ -116,12 +111,12 @@ func (c *Client) endsWith(err error) bool {
 	return true
 }
 
-// setState records and reports a new state. It is called only by run.
+// setState records and reports a new state. It is called only by run, and then by finish.
 func (c *Client) setState(e StateEvent) {
 	e.At = time.Now()
 	c.mu.Lock()
 	c.state = e.State
-	c.changed.broadcast()
+	c.broadcast()
 	c.mu.Unlock()
 	if c.o.OnState != nil {
 		c.o.OnState(e)
@@ -129,7 +124,7 @@ func (c *Client) setState(e StateEvent) {
 }
 
 // open makes one connection, from name resolution to CONNACK.
-func (c *Client) open(s server) (*connection, error) {
+func (c *Client) open(s dial.Target) (*connection, error) {
 	c.clock.Check() // after a suspension of the machine, expiry intervals must include that time
 	ctx, cancel := context.WithTimeout(c.ctx, c.o.ConnectTimeout)
 	defer cancel()
@@ -154,14 +149,14 @@ func (c *Client) open(s server) (*connection, error) {
 	return conn, err
 }
 
-func (c *Client) dial(ctx context.Context, s server, clean bool) (*connection, error) {
-	network, err := s.to.Dial(ctx, dial.Options{
+func (c *Client) dial(ctx context.Context, s dial.Target, clean bool) (*connection, error) {
+	network, err := s.Dial(ctx, dial.Options{
 		TLS: c.o.TLS, Dial: c.o.Dial, Header: c.o.Header, Network: c.o.Network, Phase: phaseFunc(c.o.Trace.Phase),
 	})
 	if err != nil {
 		return nil, publicError(err)
 	}
-	conn := &connection{Conn: network, server: s.name, version: c.version}
+	conn := &connection{Conn: network, server: s.String(), version: c.version}
 	stop := context.AfterFunc(ctx, func() { network.Close() })
 	err = c.handshake(ctx, conn, clean)
 	if !stop() && err == nil {
@@ -174,9 +169,8 @@ func (c *Client) dial(ctx context.Context, s server, clean bool) (*connection, e
 	if ctx.Err() != nil {
 		err = fmt.Errorf("wait for CONNACK: %w", context.Cause(ctx))
 	}
-	var r *ReasonError
-	if !errors.As(err, &r) { // otherwise the server answered in MQTT
-		err = s.to.AddHint(err)
+	if _, answered := errors.AsType[*ReasonError](err); !answered {
+		err = s.AddHint(err)
 	}
 	return nil, err
 }
@@ -190,22 +184,20 @@ func (c *Client) handshake(ctx context.Context, conn *connection, clean bool) er
 	if err := c.writePacket(conn, p); err != nil {
 		return err
 	}
-	buf := make([]byte, 0, readFirst)
 	for {
-		b, n, err := c.readPacket(conn, &buf)
+		b, hdr, err := c.readPacket(conn)
 		if err != nil {
 			return err
 		}
-		switch packet.Type(b[0] >> 4) {
+		switch packet.FrameType(b) {
 		case packet.CONNACK:
 			v := conn.version
-			if n == 4 && v == packet.V5 { // a server without MQTT 5.0 answers in the 3.1.1 format
+			if len(b) == 4 && v == packet.V5 { // a server without MQTT 5.0 answers in the 3.1.1 format
 				v = packet.V311
 			}
-			if err := parse(&conn.ack, b[:n], v); err != nil {
+			if err := conn.ack.Parse(b, hdr, v); err != nil {
 				return fmt.Errorf("read CONNACK: %w", err)
 			}
-			conn.rest = append([]byte(nil), buf[n:]...)
 			if conn.ack.Code.Failed() {
 				return &ReasonError{packet.CONNACK, conn.ack.Code, conn.ack.ReasonString, conn.ack.ServerReference}
 			}
@@ -220,7 +212,7 @@ func (c *Client) handshake(ctx context.Context, conn *connection, clean bool) er
 			return nil
 		case packet.AUTH:
 			var a packet.Auth
-			if err := parse(&a, b[:n], conn.version); err != nil {
+			if err := a.Parse(b, hdr, conn.version); err != nil {
 				return fmt.Errorf("read AUTH: %w", err)
 			}
 			if c.o.Auth == nil || conn.version < packet.V5 || a.Code != packet.ContinueAuthentication {
@@ -234,27 +226,15 @@ func (c *Client) handshake(ctx context.Context, conn *connection, clean bool) er
 			if err := c.writePacket(conn, answer); err != nil {
 				return err
 			}
-			buf = append(buf[:0], buf[n:]...)
 		case packet.DISCONNECT:
-			return disconnectError(b[:n], conn.version)
+			return disconnectError(b, hdr, conn.version)
 		default:
-			return fmt.Errorf("wait for CONNACK: received %s", packet.Type(b[0]>>4))
+			return fmt.Errorf("wait for CONNACK: received %s", packet.FrameType(b))
 		}
 	}
 }
 
-// parse parses b, which contains exactly one packet.
-func parse(p interface {
-	Parse(b []byte, hdr int, v packet.Version) error
-}, b []byte, v packet.Version) error {
-	_, hdr, err := packet.Frame(b, 0)
-	if err != nil {
-		return err
-	}
-	return p.Parse(b, hdr, v)
-}
-
-// writePacket writes a packet during the handshake, before the writer uses the connection.
+// writePacket writes a packet without the writer: during the handshake, or just before the connection is closed.
 func (c *Client) writePacket(conn *connection, p packet.Packet) error {
 	b := p.Append(nil, conn.version)
 	c.traceOut(b, conn.version)
@@ -264,24 +244,23 @@ func (c *Client) writePacket(conn *connection, p packet.Packet) error {
 	return nil
 }
 
-// readPacket reads until buf begins with a complete packet. It returns buf and the size of the packet.
-func (c *Client) readPacket(conn *connection, buf *[]byte) (b []byte, n int, err error) {
-	for {
-		n, _, err := packet.Frame(*buf, int(c.o.MaxPacket))
+// readPacket returns the next packet of the handshake, and the size of its fixed header.
+func (c *Client) readPacket(conn *connection) (b []byte, hdr int, err error) {
+	for b = conn.rest; ; {
+		n, hdr, err := packet.Frame(b, int(c.o.MaxPacket))
 		if err != nil {
-			return nil, 0, fmt.Errorf("wait for CONNACK: %w", dial.NotMQTT(*buf, err))
+			return nil, 0, fmt.Errorf("wait for CONNACK: %w", dial.NotMQTT(b, err))
 		}
 		if n > 0 {
 			if c.o.Trace.Packet != nil {
-				c.o.Trace.Packet(PacketEvent{At: time.Now(), Bytes: (*buf)[:n], Version: conn.version})
+				c.o.Trace.Packet(PacketEvent{At: time.Now(), Bytes: b[:n], Version: conn.version})
 			}
-			return *buf, n, nil
+			conn.rest = b[n:]
+			return b[:n], hdr, nil
 		}
-		if len(*buf) == cap(*buf) {
-			*buf = append(make([]byte, 0, 2*cap(*buf)), *buf...)
-		}
-		k, err := conn.Read((*buf)[len(*buf):cap(*buf)])
-		*buf = (*buf)[:len(*buf)+k]
+		b = slices.Grow(b, readFirst)
+		k, err := conn.Read(b[len(b):cap(b)])
+		b = b[:len(b)+k]
 		if err != nil && k == 0 {
 			return nil, 0, fmt.Errorf("wait for CONNACK: %w", err)
 		}
@@ -303,7 +282,6 @@ func (c *Client) connectPacket(ctx context.Context, clean bool) (*packet.Connect
 		p.KeepAlive = uint16(max(1, c.o.KeepAlive/time.Second))
 	}
 	if c.o.Credentials != nil {
-		var err error
 		if p.Username, p.Password, err = c.o.Credentials(ctx); err != nil {
 			return nil, fmt.Errorf("get credentials: %w", err)
 		}
@@ -329,12 +307,17 @@ func (c *Client) clientID() string {
 	case c.o.ClientID != "":
 		return c.o.ClientID
 	case c.session.ClientID == "" && c.version < packet.V5:
-		var b [8]byte
-		_, _ = rand.Read(b[:]) // never fails
 		// Every server accepts up to 23 letters and digits. [MQTT3-3.1.3-5]
-		c.session.ClientID = "myelin" + hex.EncodeToString(b[:])
+		c.session.ClientID = "myelin" + randomName()
 	}
 	return c.session.ClientID
+}
+
+// randomName returns 16 random hexadecimal digits.
+func randomName() string {
+	var b [8]byte
+	_, _ = rand.Read(b[:]) // never fails
+	return hex.EncodeToString(b[:])
 }
 
 // establish makes a new connection the current one and resumes the session.
@@ -344,13 +327,7 @@ func (c *Client) establish(conn *connection, attempt int) {
 	c.gen++
 	conn.gen = c.gen
 	c.stats.Connects++
-	id := c.session.ClientID
-	if c.o.ClientID != "" {
-		id = c.o.ClientID
-	}
-	if conn.ack.AssignedClientID != "" {
-		id = conn.ack.AssignedClientID
-	}
+	id := cmp.Or(conn.ack.AssignedClientID, c.o.ClientID, c.session.ClientID)
 	c.session = Session{
 		Server: conn.server, Version: conn.version, ClientID: id, Connack: conn.ack, Local: conn.LocalAddr(), Remote: conn.RemoteAddr(),
 		TLS: dial.State(conn.Conn),
@@ -358,7 +335,7 @@ func (c *Client) establish(conn *connection, attempt int) {
 	if !conn.ack.SessionPresent {
 		c.startSession()
 	}
-	if c.o.Store != nil && (!conn.ack.SessionPresent || !c.storeHasSession) {
+	if !conn.ack.SessionPresent || !c.storeHasSession {
 		c.storeHasSession = true
 		c.record(Record{Kind: RecordSession, ClientID: id})
 	}
@@ -415,11 +392,12 @@ func (c *Client) disconnected(conn *connection, err error) {
 		c.notify(done, Receipt{}, fmt.Errorf("publish at QoS 0: %w", err))
 	}
 	c.onWritten = nil
-	for id := range c.sent {
-		delete(c.sent, id)
+	clear(c.sent)
+	if c.reauth != nil {
+		close(c.reauth)
+		c.reauth = nil
 	}
-	c.reauth = nil
-	c.changed.broadcast()
+	c.broadcast()
 	leaving := c.leaving || c.ended
 	c.unlock()
 	if !leaving {
@@ -446,21 +424,14 @@ func (c *Client) finish() {
 		x.end(err)
 	}
 	c.calls = nil
-	c.requests.end(err)
-	c.unlock() // also unblocks handlers that were waiting for one of these results
+	c.requests.wait, c.requests.v3 = nil, nil // their callers notice that done is closed
+	c.unlock()                                // also unblocks handlers that were waiting for one of these results
 	c.awaitHandlers()
 	if err := c.commitAll(); err != nil {
 		c.log.Error("the session was not stored completely", "err", err)
 	}
 	c.forgetReplays()
-	c.mu.Lock()
-	c.state = Closed
-	cause := c.err
-	c.changed.broadcast()
-	c.unlock()
-	if c.o.OnState != nil {
-		c.o.OnState(StateEvent{State: Closed, At: time.Now(), Err: cause})
-	}
+	c.setState(StateEvent{State: Closed, Err: c.Err()})
 	close(c.done)
 }
 

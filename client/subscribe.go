@@ -163,8 +163,7 @@ func (c *Client) sendCall(conn *connection, x *call) {
 	if x.kind == packet.SUBSCRIBE {
 		c.subscribe(x) // messages may arrive before the SUBACK [MQTT-3.8.4-2]
 	}
-	c.out = p.Append(c.outgoing(), conn.version)
-	c.stats.PacketsOut++
+	c.sendPacket(p)
 }
 
 func (x *call) packet(conn *connection, o *Options) packet.Packet {

@@ -27,8 +27,17 @@ func (c *Client) outgoing() []byte {
 	return c.out
 }
 
-// record adds a record that is committed before packets encoded later are sent; mu is held and there is a Store.
+// sendPacket encodes a packet for the writer; mu is held and there is a connection.
+func (c *Client) sendPacket(p packet.Packet) {
+	c.out = p.Append(c.outgoing(), c.conn.version)
+	c.stats.PacketsOut++
+}
+
+// record adds a record for the Store, if any. It is committed before packets encoded later are sent; mu is held.
 func (c *Client) record(r Record) {
+	if c.o.Store == nil {
+		return
+	}
 	if len(c.records) == 0 {
 		c.recordBatch++
 		c.wakeWriter()
@@ -130,12 +139,7 @@ func (c *Client) flush(b *batch) bool {
 	}
 	var err error
 	if conn != nil && len(b.out) > 0 {
-		c.traceOut(b.out, conn.version)
-		if err = c.writeOut(conn, b.out); err != nil {
-			conn.fail(fmt.Errorf("write: %w", err))
-		}
-		conn.sentAt = c.since()
-		if leaving && err == nil {
+		if err = c.writeOut(conn, b.out); leaving && err == nil {
 			conn.closeWrite()
 		}
 	}
@@ -151,23 +155,27 @@ func (c *Client) flush(b *batch) bool {
 // timeout.
 const writeStep = 1 << 20
 
-// writeOut writes b. The deadline closes the connection if the server stops reading, because then a PINGREQ could
-// not be sent either.
+// writeOut writes b, and closes the connection after an error. The deadline causes one if the server stops reading,
+// because then a PINGREQ could not be sent either.
 func (c *Client) writeOut(conn *connection, b []byte) error {
+	c.traceOut(b, conn.version)
 	patience := int64(conn.keepAlive + c.o.AckTimeout)
 	for len(b) > 0 {
 		if now := c.since(); conn.keepAlive > 0 && conn.writeBy < now+patience {
 			conn.writeBy = now + patience + patience/4 // extra time, so that not every write sets a deadline
 			if err := conn.SetWriteDeadline(c.start.Add(time.Duration(conn.writeBy))); err != nil {
+				conn.fail(fmt.Errorf("write: %w", err))
 				return err
 			}
 		}
 		n, err := conn.Write(b[:min(len(b), writeStep)])
 		if err != nil && (n == 0 || !errors.Is(err, os.ErrDeadlineExceeded)) {
+			conn.fail(fmt.Errorf("write: %w", err))
 			return err
 		}
 		b = b[n:]
 	}
+	conn.sentAt = c.since()
 	return nil
 }
 
@@ -179,7 +187,7 @@ func (c *Client) wrote(b *batch, err error) {
 		c.stats.Dropped += uint64(len(b.onWritten))
 		err = fmt.Errorf("publish at QoS 0: %w", err)
 	}
-	c.changed.broadcast()
+	c.broadcast()
 	c.mu.Unlock()
 	for _, done := range b.onWritten {
 		done(Receipt{}, err)
@@ -199,44 +207,40 @@ func (conn *connection) closeWrite() {
 // commit returns when batch n and all earlier batches of records are stored. The first caller commits for all that
 // wait, so a publisher does not wait for a writer that is blocked by the network.
 func (c *Client) commit(n uint64) error {
-	for {
-		c.mu.Lock()
-		switch {
-		case c.committedBatch >= n:
-			c.mu.Unlock()
-			return nil
-		case c.storeErr != nil:
-			defer c.mu.Unlock()
-			return c.storeErr
-		case c.committing:
-			changed := c.changed.wait()
-			c.mu.Unlock()
-			<-changed
-			continue
-		}
-		records, upTo := c.records, c.recordBatch
-		c.records, c.committing = c.spareRecords[:0], true
-		c.mu.Unlock()
-		err := c.o.Store.Commit(records)
-		c.mu.Lock()
-		clear(records)
-		c.spareRecords, c.committing = records, false
-		if cap(records) > 1024 {
-			c.spareRecords = nil
-		}
-		if err == nil {
-			c.committedBatch = upTo
-		} else {
-			c.storeErr = fmt.Errorf("store the session: %w", err)
-		}
-		err = c.storeErr
-		c.changed.broadcast()
-		c.mu.Unlock()
-		if err != nil {
-			c.end(err)
-			return err
-		}
+	c.mu.Lock()
+	for c.committedBatch < n && c.committing {
+		c.awaitChange(nil)
 	}
+	switch {
+	case c.committedBatch >= n:
+		c.mu.Unlock()
+		return nil
+	case c.storeErr != nil:
+		defer c.mu.Unlock()
+		return c.storeErr
+	}
+	records, upTo := c.records, c.recordBatch
+	c.records, c.committing = c.spareRecords[:0], true
+	c.mu.Unlock()
+	err := c.o.Store.Commit(records)
+	c.mu.Lock()
+	clear(records)
+	c.spareRecords, c.committing = records, false
+	if cap(records) > 1024 {
+		c.spareRecords = nil
+	}
+	if err == nil {
+		c.committedBatch = upTo
+	} else {
+		c.storeErr = fmt.Errorf("store the session: %w", err)
+	}
+	err = c.storeErr
+	c.broadcast()
+	c.mu.Unlock()
+	if err != nil {
+		c.end(err)
+	}
+	return err
 }
 
 // checkKeepAlive sends a PINGREQ if one is due and closes the connection if the last one was not answered. It
@@ -262,15 +266,12 @@ func (c *Client) checkKeepAlive() time.Duration {
 	quiet := now-conn.sentAt >= every
 	if quiet || conn.pingAt == 0 && now-heard >= every && !c.paused.Load() {
 		b := (&packet.Pingreq{}).Append(nil, conn.version)
-		c.traceOut(b, conn.version)
-		if err := c.writeOut(conn, b); err != nil {
-			conn.fail(fmt.Errorf("write: %w", err))
+		if c.writeOut(conn, b) != nil {
 			return math.MaxInt64
 		}
 		if conn.pingAt == 0 {
 			conn.pingAt = now // set after the write would be too late: the answer may have been read already
 		}
-		conn.sentAt = c.since()
 		c.mu.Lock()
 		c.stats.PacketsOut++
 		c.stats.BytesOut += uint64(len(b))
