@@ -166,6 +166,29 @@ func TestRequests(t *testing.T) {
 	}
 }
 
+// TestResponseIsNotLent checks that the next message does not overwrite the result of Request.
+func TestResponseIsNotLent(t *testing.T) {
+	_, url := serve(t, broker.Options{})
+	for _, v := range versions {
+		name := v.String()
+		echo := func(m *client.Received) *client.Message { return &client.Message{Payload: m.Payload} }
+		if err := connect(t, url, client.Options{Version: v}).Respond(ctx(t), client.Filter(name, 0), echo); err != nil {
+			t.Fatal(err)
+		}
+		c := connect(t, url, client.Options{Version: v, Inline: true, Lend: true})
+		request := func(payload string) *client.Received {
+			a, err := c.Request(ctx(t), &client.Message{Topic: name, Payload: []byte(payload)})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return a
+		}
+		if a, b := request("one"), request("two"); string(a.Payload) != "one" || string(b.Payload) != "two" {
+			t.Errorf("%s: the responses are %q and %q", v, a.Payload, b.Payload)
+		}
+	}
+}
+
 // TestVersion31 checks that MQTT 3.1 works like the other versions, with an identifier that every server accepts.
 func TestVersion31(t *testing.T) {
 	_, url := serve(t, broker.Options{})

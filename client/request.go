@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -151,7 +152,17 @@ func (c *Client) onAnswer(m *Received) {
 		c.log.Debug("response without a matching request", "topic", m.Topic, "request", id)
 		return
 	}
-	answer <- m
+	answer <- c.keep(m)
+}
+
+// keep returns a response that stays valid after its handler has returned, even with Options.Lend.
+func (c *Client) keep(m *Received) *Received {
+	if !c.o.Lend {
+		return m
+	}
+	x := &Received{Message: m.Message, Dup: m.Dup, PacketID: m.PacketID, SubscriptionIDs: slices.Clone(m.SubscriptionIDs), At: m.At}
+	x.Payload = slices.Clone(m.Payload)
+	return x
 }
 
 // ResponseTopicV3 returns the topic for responses to requests on topic before MQTT 5.0. By convention it is the
@@ -190,7 +201,7 @@ func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		if x.wait != nil {
-			x.wait <- m
+			x.wait <- c.keep(m)
 			x.wait = nil
 		}
 	}, Filter(to, 1))
