@@ -923,3 +923,12 @@ func use(s *Set, o Options) error {
 	}
 	return err
 }
+
+func TestByteOrderMark(t *testing.T) {
+	w := newWorld(t)
+	text, _ := os.ReadFile(w.server.Cert)
+	w.o.Certificates[0].Cert = w.write("marked.crt", "\uFEFF"+string(text))
+	if _, err := Open(w.o); err != nil {
+		t.Error(err)
+	}
+}

@@ -119,6 +119,9 @@ func (l *loader) read(file string) []byte {
 		l.fault(file, "it is empty", "")
 		return nil
 	}
+	if plain, _ := readable.Text(text); bytes.Contains(plain, []byte("-----BEGIN ")) { // PEM is text, DER is binary
+		return plain
+	}
 	return text
 }
 

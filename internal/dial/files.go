@@ -153,6 +153,9 @@ func read(what, name string) ([]byte, error) {
 	if err != nil {
 		return nil, &fileError{what: what, name: name, err: err}
 	}
+	if text, _ := readable.Text(b); bytes.Contains(text, []byte("-----BEGIN ")) { // PEM is text, other formats are binary
+		return text, nil
+	}
 	return b, nil
 }
 

@@ -266,3 +266,11 @@ func TestInsecure(t *testing.T) {
 	}
 	_ = conn.Close()
 }
+
+func TestByteOrderMark(t *testing.T) {
+	s := newStore(t)
+	file := write(t, s.folder, "marked.pem", "\uFEFF"+certPEM(s.own.Leaf)+keyPEM(t, s.own.PrivateKey))
+	if _, err := LoadTLS(TLSFiles{CAs: []string{file}, Cert: file}); err != nil {
+		t.Error(err)
+	}
+}
