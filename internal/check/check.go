@@ -11,7 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"cmp"
+
 	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -121,11 +124,8 @@ func Run(ctx context.Context, o Options, each func(Finding)) (*Report, error) {
 	}
 	o.setDefaults()
 	e := &env{o: o, nonce: strings.ToLower(rand.Text()[:8])}
-	e.prefix = o.Prefix
-	if e.prefix == "" {
-		e.prefix = "myelin-check/" + e.nonce + "/"
-	}
-	if err := e.look(ctx); err != nil {
+	e.prefix = cmp.Or(o.Prefix, "myelin-check/"+e.nonce+"/")
+	if err := e.negotiate(ctx); err != nil {
 		return nil, err
 	}
 	r := &Report{Version: e.version, Connack: e.connack, Prefix: e.prefix}
@@ -134,21 +134,11 @@ func Run(ctx context.Context, o Options, each func(Finding)) (*Report, error) {
 }
 
 func (o *Options) setDefaults() {
-	if o.MaxPayload == 0 {
-		o.MaxPayload = 1 << 20
-	}
-	if o.IDPrefix == "" {
-		o.IDPrefix = "mc"
-	}
-	if o.ConnectTimeout == 0 {
-		o.ConnectTimeout = 10 * time.Second
-	}
-	if o.Timeout == 0 {
-		o.Timeout = time.Minute
-	}
-	if o.Patience == 0 {
-		o.Patience = 5 * time.Second
-	}
+	o.MaxPayload = cmp.Or(o.MaxPayload, 1<<20)
+	o.IDPrefix = cmp.Or(o.IDPrefix, "mc")
+	o.ConnectTimeout = cmp.Or(o.ConnectTimeout, 10*time.Second)
+	o.Timeout = cmp.Or(o.Timeout, time.Minute)
+	o.Patience = cmp.Or(o.Patience, 5*time.Second)
 	if o.Parallel <= 0 {
 		o.Parallel = 4
 	}
@@ -164,21 +154,21 @@ type env struct {
 	ids     atomic.Uint64 // number of assigned client identifiers
 }
 
-// look determines the MQTT version to use.
-func (e *env) look(ctx context.Context) error {
+// negotiate determines the MQTT version to use.
+func (e *env) negotiate(ctx context.Context) error {
 	versions := []packet.Version{packet.V5, packet.V311, packet.V31}
 	if e.o.Version != 0 {
 		versions = []packet.Version{e.o.Version}
 	}
 	var last error
 	for _, v := range versions {
-		t := e.trial(row{name: "look"})
-		c, err := t.Connect(ctx, packet.Connect{Version: v, CleanStart: true})
+		client := e.newClient()
+		c, err := client.Connect(ctx, packet.Connect{Version: v, CleanStart: true})
 		if err == nil {
 			e.version, e.connack = v, c.Connack
-			e.near(ctx, c)
+			e.measureQuiet(ctx, c)
 		}
-		t.Cleanup(ctx)
+		client.Cleanup(ctx)
 		if err == nil {
 			return nil
 		}
@@ -192,8 +182,8 @@ func (e *env) look(ctx context.Context) error {
 	return last
 }
 
-// near measures the latency of the server, and derives how long to wait to be sure that nothing arrives.
-func (e *env) near(ctx context.Context, c *raw.Conn) {
+// measureQuiet measures the latency of the server, and derives how long to wait to be sure that nothing arrives.
+func (e *env) measureQuiet(ctx context.Context, c *raw.Conn) {
 	if e.o.Quiet > 0 {
 		return
 	}
@@ -205,50 +195,41 @@ func (e *env) near(ctx context.Context, c *raw.Conn) {
 }
 
 // all runs the checks: first those that measure, one by one, then the others, up to Parallel at a time.
-func (e *env) all(ctx context.Context, rows []row, each func(Finding)) []Finding {
-	found := make([]Finding, len(rows))
-	done := make([]chan struct{}, len(rows))
-	work := make(chan int, len(rows))
+func (e *env) all(ctx context.Context, rows []row, each func(Finding)) (found []Finding) {
+	results := make([]chan Finding, len(rows))
+	shared := make(chan int, len(rows))
 	for i := range rows {
-		done[i] = make(chan struct{})
-	}
-	run := func(i int) {
-		found[i] = e.run(ctx, rows[i])
-		close(done[i])
+		results[i] = make(chan Finding, 1)
 	}
 	var wg sync.WaitGroup
+	defer wg.Wait()
 	wg.Go(func() {
 		for i, r := range rows {
 			if r.alone {
-				run(i)
+				results[i] <- e.run(ctx, r)
+			} else {
+				shared <- i
 			}
 		}
-		for i, r := range rows {
-			if !r.alone {
-				work <- i
-			}
-		}
-		close(work)
+		close(shared)
 		for range e.o.Parallel {
 			wg.Go(func() {
-				for i := range work {
-					run(i)
+				for i := range shared {
+					results[i] <- e.run(ctx, rows[i])
 				}
 			})
 		}
 	})
-	n := 0
-	for i := range rows {
-		<-done[i]
+	for _, result := range results {
+		f := <-result
 		if ctx.Err() != nil {
 			break
 		}
-		if n++; each != nil {
-			each(found[i])
+		if found = append(found, f); each != nil {
+			each(f)
 		}
 	}
-	wg.Wait()
-	return found[:n]
+	return found
 }
 
 // longDetail is the maximum length in bytes of a detail, which may contain text from the server.
@@ -259,27 +240,26 @@ func (e *env) run(ctx context.Context, r row) Finding {
 	if ctx.Err() != nil {
 		return Finding{}
 	}
-	t := e.trial(r)
 	limited, cancel := context.WithTimeout(ctx, e.o.Timeout)
 	defer cancel()
-	err := r.f(limited, t)
-	f := Finding{Name: r.name, Group: r.group, Status: Kept, Detail: t.detail, Values: t.values, Took: time.Since(t.began)}
-	if err != nil {
-		f.Status, f.Detail = judge(err)
+	began := time.Now()
+	t := &trial{env: e, ctx: limited, name: r.name, client: e.newClient()}
+	r.f(t)
+	f := Finding{Name: r.name, Group: r.group, Status: Kept, Detail: t.detail, Values: t.values, Took: time.Since(began)}
+	if t.err != nil {
+		f.Status, f.Detail = judge(t.err), t.err.Error()
 		if limited.Err() != nil {
 			f.Status, f.Detail = Unknown, fmt.Sprintf("not done after %v", e.o.Timeout)
 		}
 	}
 	if f.Status == Broken {
-		f.Packets = t.Trace.Packets()
+		f.Packets = t.client.Trace.Packets()
 	}
-	if left := t.Cleanup(ctx); left != nil {
+	if left := t.client.Cleanup(ctx); left != nil {
 		text := strings.ReplaceAll(left.Error(), "\n", ", ")
 		f.Detail = strings.TrimPrefix(f.Detail+"; could not tidy up: "+text, "; ")
 	}
-	if len(f.Detail) > longDetail {
-		f.Detail = strings.ToValidUTF8(f.Detail[:longDetail], "") + "..."
-	}
+	f.Detail = phrase.Shorten(f.Detail, longDetail)
 	return f
 }
 
@@ -291,39 +271,23 @@ type verdict struct {
 
 func (v *verdict) Error() string { return v.text }
 
-func broken(format string, args ...any) error {
-	return &verdict{Broken, fmt.Sprintf(format, args...)}
-}
-
-func absent(format string, args ...any) error {
-	return &verdict{Absent, fmt.Sprintf(format, args...)}
-}
-
-func unknown(format string, args ...any) error {
-	return &verdict{Unknown, fmt.Sprintf(format, args...)}
-}
-
-func skipped(format string, args ...any) error {
-	return &verdict{Skipped, fmt.Sprintf(format, args...)}
-}
-
 // judge returns the status for an error. A server that unexpectedly closes the connection violates the standard,
 // unless it reports that the client is not authorized.
-func judge(err error) (Status, string) {
+func judge(err error) Status {
 	if v, ok := errors.AsType[*verdict](err); ok {
-		return v.status, err.Error()
+		return v.status
 	}
 	if _, ok := errors.AsType[*raw.FaultError](err); ok {
-		return Broken, err.Error()
+		return Broken
 	}
 	if e, ok := errors.AsType[*raw.EndError](err); ok && (e.Disconnect == nil || !forbidden(e.Disconnect.Code)) {
-		return Broken, err.Error()
+		return Broken
 	}
 	// The server is free to refuse a client.
 	if e, ok := errors.AsType[*raw.RefusedError](err); ok && e.Packet != packet.CONNACK && !forbidden(e.Code) {
-		return Broken, err.Error()
+		return Broken
 	}
-	return Unknown, err.Error()
+	return Unknown
 }
 
 // forbidden reports whether a refusal is caused by access rules or by load.

@@ -292,17 +292,30 @@ func TestNoServer(t *testing.T) {
 	}
 }
 
+// TestEndedCheck checks that no step uses the network, waits, or changes the finding after the first error.
+func TestEndedCheck(t *testing.T) {
+	first := errors.New("the first error")
+	for _, v := range []packet.Version{packet.V31, packet.V311, packet.V5} {
+		for _, r := range table() {
+			tr := &trial{env: &env{version: v, o: Options{MaxPayload: 1000}}, err: first} // a step would need a client and a context
+			if r.f(tr); tr.err != first || tr.values != nil {
+				t.Errorf("%s, version %v: got %v and the values %v", r.name, v, tr.err, tr.values)
+			}
+		}
+	}
+}
+
 func TestSearch(t *testing.T) {
 	for low := range 5 {
 		for high := low; high < 40; high++ {
 			for limit := low; limit <= high; limit++ {
 				tries := 0
-				got, err := search(low, high, func(n int) (bool, error) {
+				got := search(low, high, func(n int) bool {
 					tries++
-					return n <= limit, nil
+					return n <= limit
 				})
-				if got != limit || err != nil || tries > 8 {
-					t.Fatalf("%d to %d: got %d after %d tries, %v; want %d", low, high, got, tries, err, limit)
+				if got != limit || tries > 8 {
+					t.Fatalf("%d to %d: got %d after %d tries; want %d", low, high, got, tries, limit)
 				}
 			}
 		}
@@ -316,7 +329,7 @@ func TestRoom(t *testing.T) {
 			for _, most := range []int{
 				50, 127, 128, 129, 130, 131, 200, 16384, 16385, 16386, 16387, 16388, 16389, 20000, 2097155, 2097156, 2097157, 2097158,
 			} {
-				tr := (&env{version: v, connack: packet.Connack{MaxPacket: new(uint32(most))}}).trial(row{})
+				tr := &trial{env: &env{version: v, connack: packet.Connack{MaxPacket: new(uint32(most))}}}
 				m := &packet.Message{Topic: "some/topic", QoS: q}
 				n, told := tr.room(m)
 				length := func(n int) int {

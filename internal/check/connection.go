@@ -1,97 +1,73 @@
 package check
 
 import (
-	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-func version31(ctx context.Context, t *trial) error  { return speaks(ctx, t, packet.V31) }
-func version311(ctx context.Context, t *trial) error { return speaks(ctx, t, packet.V311) }
-func version5(ctx context.Context, t *trial) error   { return speaks(ctx, t, packet.V5) }
+func version31(t *trial)  { speaks(t, packet.V31) }
+func version311(t *trial) { speaks(t, packet.V311) }
+func version5(t *trial)   { speaks(t, packet.V5) }
 
 // speaks connects with a version and performs a round trip.
-func speaks(ctx context.Context, t *trial, v packet.Version) error {
-	c, err := t.Connect(ctx, packet.Connect{Version: v, CleanStart: true})
-	if refusal, ok := errors.AsType[*raw.RefusedError](err); ok && refusal.Code == packet.UnsupportedProtocolVersion {
-		return absent("CONNACK: %v", refusal.Code)
+func speaks(t *trial, v packet.Version) {
+	var c *conn
+	if end := t.mayClose(func() { c = t.tryConnect(packet.Connect{Version: v, ClientID: t.id(), CleanStart: true}) }); end != nil {
+		t.conclude(Absent, "%s without a CONNACK", end.How())
 	}
-	if end, ok := errors.AsType[*raw.EndError](err); ok {
-		return absent("%s without a CONNACK", end.How())
+	if code := c.raw.Connack.Code; code == packet.UnsupportedProtocolVersion {
+		t.conclude(Absent, "CONNACK: %v", code)
 	}
-	if err != nil {
-		return err
+	t.step(c.raw.Accepted)
+	if end := t.mayClose(func() { c.subscribe(0, t.topic("v")) }); end != nil && v < packet.V5 {
+		t.conclude(Unknown, "%v: access may be denied", end) // 3.1 has no other way to say so
+	} else if end != nil {
+		t.fail(end)
 	}
-	_, err = c.Subscribe(ctx, 0, t.topic("v"))
-	if end, ok := errors.AsType[*raw.EndError](err); ok && v < packet.V5 {
-		return unknown("%v: access may be denied", end) // 3.1 has no other way to say so
-	}
-	if err != nil {
-		return err
-	}
-	if err := c.Publish(ctx, &packet.Message{Topic: t.topic("v"), Payload: []byte("hello")}); err != nil {
-		return err
-	}
-	_, err = c.Expect(ctx, "hello")
-	return err
+	c.publish(message(0, t.topic("v"), "hello"))
+	c.expect("hello")
 }
 
 // versionUnknown checks that protocol level 6 is refused [MQTT-3.1.2-2].
-func versionUnknown(ctx context.Context, t *trial) error {
-	const levelAt = 2 + 2 + len("MQTT") // after the fixed header and the name
-	return refusedConnect(ctx, t, "protocol level 6", func(b []byte) { b[levelAt] = 6 })
-}
-
-// refusedConnect checks that a modified CONNECT is refused.
-func refusedConnect(ctx context.Context, t *trial, what string, change func([]byte)) error {
-	c, err := t.Open(ctx, packet.V5)
-	if err != nil {
-		return err
-	}
-	k := packet.Connect{ClientID: t.id(), CleanStart: true, KeepAlive: 60, RequestProblemInfo: true}
-	b := k.Append(nil, packet.V5)
-	change(b)
-	if err := c.Write(ctx, b); err != nil {
-		return err
-	}
+func versionUnknown(t *trial) {
+	const what = "protocol level 6"
+	c, end := refusedConnect(t, packet.V5, what, func(b []byte) { b[2+len("MQTT")] = 6 })
 	answer := "no CONNACK"
-	err = c.ReadConnack(ctx)
-	if end, ok := errors.AsType[*raw.EndError](err); ok {
-		t.setDetail("%s, %s", answer, end.How())
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if answer = fmt.Sprintf("CONNACK %v", c.Connack.Code); !c.Connack.Code.Failed() {
-		return broken("%s: accepted", what)
-	}
-	end, err := c.AwaitClose(ctx, what+", answered with "+answer)
-	if err != nil {
-		return err
+	if end == nil {
+		answer = fmt.Sprintf("CONNACK %v", c.raw.Connack.Code)
+		end = c.awaitClose(what + ", answered with " + answer)
 	}
 	t.setDetail("%s, %s", answer, end.How())
-	return nil
+}
+
+// refusedConnect checks that the server refuses a CONNECT modified by change, which gets the bytes after the fixed
+// header. end is nil if the server answers with a CONNACK.
+func refusedConnect(t *trial, v packet.Version, what string, change func([]byte)) (c *conn, end *raw.EndError) {
+	k := packet.Connect{ClientID: t.id(), CleanStart: true, KeepAlive: 60, RequestProblemInfo: true}
+	b := k.Append(nil, v)
+	_, header, err := packet.Frame(b, 0)
+	if t.fail(err); t.ok() {
+		change(b[header:])
+	}
+	c = t.open(v)
+	c.write(b)
+	return c, t.mayClose(func() {
+		t.step(func() error { return c.raw.ReadConnack(t.ctx) })
+		t.require(c.raw.Connack.Code.Failed(), "%s: accepted", what)
+	})
 }
 
 // connackLimits reports the limits in the CONNACK.
-func connackLimits(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
+func connackLimits(t *trial) {
+	t.needV5()
 	// Ask for high values, so that a server with a limit answers with its maximum.
-	c, err := t.Connect(ctx, packet.Connect{CleanStart: true, KeepAlive: 65535, SessionExpiry: 0xFFFFFFFF, RequestResponseInfo: true})
-	if err != nil {
-		return err
-	}
+	c := t.connect(packet.Connect{CleanStart: true, KeepAlive: 65535, SessionExpiry: 0xFFFFFFFF, RequestResponseInfo: true})
 	var no []string
-	a := &c.Connack
+	a := &c.raw.Connack
 	limit(t, "receive maximum", "receive_maximum", a.ReceiveMax, "")
 	if a.MaxPacket != nil {
 		t.also("packets up to %s", size(int(*a.MaxPacket)))
@@ -110,7 +86,7 @@ func connackLimits(ctx context.Context, t *trial) error {
 		{"subscription identifiers", "subscription_identifier_available", a.SubIDAvailable},
 		{"shared subscriptions", "shared_subscription_available", a.SharedAvailable},
 	} {
-		if t.value(f.value, f.is == nil || *f.is); f.is != nil && !*f.is {
+		if t.value(f.value, available(f.is)); !available(f.is) {
 			no = append(no, f.name)
 		}
 	}
@@ -124,7 +100,6 @@ func connackLimits(ctx context.Context, t *trial) error {
 	if t.detail == "" {
 		t.setDetail("no limits")
 	}
-	return nil
 }
 
 // limit reports one limit, if it is present.
@@ -136,119 +111,74 @@ func limit[T uint16 | uint32 | packet.QoS](t *trial, name, value string, n *T, u
 }
 
 // pingPong measures the time from PINGREQ to PINGRESP.
-func pingPong(ctx context.Context, t *trial) error {
-	c, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
+func pingPong(t *trial) {
+	c := t.clean()
 	var took []time.Duration
 	for range rounds {
 		began := time.Now()
-		if err := c.Ping(ctx); err != nil {
-			return err
-		}
+		c.ping()
 		took = append(took, time.Since(began))
 	}
 	t.setDetail("%s", short(median(took)))
 	t.value("ms", millis(median(took)))
-	return nil
 }
 
 // keepAlive checks that pings keep a connection open, and that silence closes it [MQTT-3.1.2-22].
-func keepAlive(ctx context.Context, t *trial) error {
+func keepAlive(t *trial) {
 	// A server may check only periodically, and so close the connection late.
 	late := t.o.Patience + 2*time.Second
-	const ask = 1
-	c, err := t.Connect(ctx, packet.Connect{CleanStart: true, KeepAlive: ask})
-	if err != nil {
-		return err
-	}
-	seconds := uint16(ask)
-	if s := c.Connack.ServerKeepAlive; s != nil { // [MQTT-3.2.2-21]
+	seconds := uint16(1)
+	c := t.connect(packet.Connect{CleanStart: true, KeepAlive: seconds})
+	if s := c.raw.Connack.ServerKeepAlive; s != nil { // [MQTT-3.2.2-21]
 		seconds = *s
 		t.value("server_keep_alive", seconds)
 	}
 	if seconds == 0 || seconds > 5 {
-		return skipped("the server sets %d s: too long to wait for", seconds)
+		t.conclude(Skipped, "the server sets %d s: too long to wait for", seconds)
 	}
 	keep := time.Duration(seconds) * time.Second
 	for range 3 {
-		if err := clock.Sleep(ctx, keep*8/10); err != nil {
-			return err
-		}
-		if err := c.Ping(ctx); err != nil {
-			return fmt.Errorf("with a PINGREQ in time: %w", err)
-		}
+		t.sleep(keep * 8 / 10)
+		t.during("with a PINGREQ in time", c.ping)
 	}
 	began := time.Now()
-	c.Timeout = keep*3/2 + late
-	end, err := c.AwaitClose(ctx, fmt.Sprintf("silence for %v at a keep-alive of %d s", c.Timeout, seconds))
-	if err != nil {
-		return err
-	}
+	c.raw.Timeout = keep*3/2 + late
+	end := c.awaitClose(fmt.Sprintf("silence for %v at a keep-alive of %d s", c.raw.Timeout, seconds))
 	took := time.Since(began)
-	if took < keep {
-		return broken("%s after %s of silence, the keep-alive is %d s", end.How(), short(took), seconds)
-	}
+	t.require(took >= keep, "%s after %s of silence, the keep-alive is %d s", end.How(), short(took), seconds)
 	t.setDetail("%d s: %s after %s", seconds, end.How(), short(took))
 	if took > keep*3/2+time.Second {
 		t.also("it should be %s", short(keep*3/2))
 	}
 	t.value("closed_after_ms", millis(took))
-	return nil
 }
 
 // clientIDEmpty connects without a client identifier.
-func clientIDEmpty(ctx context.Context, t *trial) error {
-	c, err := t.TryConnect(ctx, packet.Connect{CleanStart: true})
-	if err != nil {
-		return err
-	}
-	if c.Connack.Code.Failed() {
-		if _, err := c.AwaitClose(ctx, fmt.Sprintf("CONNACK %v", c.Connack.Code)); err != nil {
-			return err // [MQTT-3.1.3-8]
+func clientIDEmpty(t *trial) {
+	c := t.tryConnect(packet.Connect{CleanStart: true})
+	switch a := c.raw.Connack; {
+	case a.Code.Failed():
+		c.awaitClose(fmt.Sprintf("CONNACK %v", a.Code)) // [MQTT-3.1.3-8]
+		t.conclude(Absent, "CONNACK %v", a.Code)
+	case t.version >= packet.V5:
+		t.require(a.AssignedClientID != "", "accepted, and the CONNACK has no Assigned Client Identifier") // [MQTT-3.2.2-16]
+		t.setDetail("%.40q", a.AssignedClientID)
+	default: // this is allowed only with a clean session [MQTT3-3.1.3-8]
+		if end := t.mayClose(func() { a = t.tryConnect(packet.Connect{}).raw.Connack }); end != nil {
+			t.conclude(Broken, "without clean session: %s and no CONNACK, which must be %v", end.How(), packet.ClientIdentifierNotValid)
 		}
-		return absent("CONNACK %v", c.Connack.Code)
+		t.require(a.Code == packet.ClientIdentifierNotValid, "without clean session: CONNACK %v", a.Code)
 	}
-	if t.version >= packet.V5 {
-		if c.Connack.AssignedClientID == "" { // [MQTT-3.2.2-16]
-			return broken("accepted, and the CONNACK has no Assigned Client Identifier")
-		}
-		t.setDetail("%.40q", c.Connack.AssignedClientID)
-		return nil
-	}
-	// This is allowed only with a clean session [MQTT3-3.1.3-8].
-	c, err = t.TryConnect(ctx, packet.Connect{})
-	if end, ok := errors.AsType[*raw.EndError](err); ok {
-		return broken("without clean session: %s and no CONNACK, which must be %v", end.How(), packet.ClientIdentifierNotValid)
-	}
-	if err != nil {
-		return err
-	}
-	if c.Connack.Code != packet.ClientIdentifierNotValid {
-		return broken("without clean session: CONNACK %v", c.Connack.Code)
-	}
-	return nil
 }
 
 // takeover connects with the identifier of a connected client [MQTT-3.1.4-3].
-func takeover(ctx context.Context, t *trial) error {
-	id := t.id()
-	old, err := t.Connect(ctx, packet.Connect{ClientID: id, CleanStart: true})
-	if err != nil {
-		return err
-	}
-	c, err := t.Connect(ctx, packet.Connect{ClientID: id, CleanStart: true})
-	if err != nil {
-		return err
-	}
-	end, err := old.AwaitClose(ctx, "a second connection with its client identifier")
-	if err != nil {
-		return err
-	}
+func takeover(t *trial) {
+	old := t.clean()
+	c := t.connect(packet.Connect{ClientID: old.raw.ID, CleanStart: true})
+	end := old.awaitClose("a second connection with its client identifier")
 	if t.version >= packet.V5 && (end.Disconnect == nil || end.Disconnect.Code != packet.SessionTakenOver) {
-		return broken("the first connection: %s, not DISCONNECT %v", end.How(), packet.SessionTakenOver)
+		t.conclude(Broken, "the first connection: %s, not DISCONNECT %v", end.How(), packet.SessionTakenOver)
 	}
 	t.setDetail("%s", end.How())
-	return c.Ping(ctx)
+	c.ping()
 }

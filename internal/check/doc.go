@@ -2,9 +2,9 @@
 // Each check uses its own sessions and topics, and cleans up afterwards. The package generates no load, prints nothing
 // and does not depend on Myelin's broker.
 //
-// A check is a function with a row in table.go. It returns nil if the server passes. Functions such as broken and
-// skipped create the errors for the other verdicts.
+// A check is a function with a row in table.go. It is a sequence of steps, and the first step that fails decides the
+// finding.
 //
-// Start with Run in check.go, then table.go. trial.go has the helpers for checks, and each group of checks has one
-// file.
+// Start with Run in check.go, then table.go. trial.go explains steps, conn.go has those that use a connection, and each
+// group of checks has one file.
 package check

@@ -1,159 +1,91 @@
 package check
 
 import (
-	"context"
+	"encoding/binary"
 	"errors"
-	"fmt"
 
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// violation is a protocol violation by the client. If it concerns the first packet, it gets a connection without a
-// CONNECT.
-type violation struct {
-	what string
-	on5  bool // 5.0 only
-	raw  bool
-	do   func(ctx context.Context, t *trial, c *raw.Conn) error
+// violate sends a packet that violates the protocol, after a valid CONNECT.
+func violate(t *trial, what string, b []byte) {
+	c := t.clean()
+	c.write(b)
+	expelled(t, c, what)
 }
 
-// bad returns a check for a violation: the server must close the connection [MQTT-4.13.1-1] and continue to serve
-// others.
-func bad(m func() violation) func(context.Context, *trial) error {
-	return func(ctx context.Context, t *trial) error {
-		m := m()
-		if m.on5 && t.version < packet.V5 {
-			return t.v5()
-		}
-		connect := t.clean
-		if m.raw {
-			connect = func(ctx context.Context) (*raw.Conn, error) { return t.Open(ctx, t.version) }
-		}
-		c, err := connect(ctx)
-		if err != nil {
-			return err
-		}
-		if err := m.do(ctx, t, c); err != nil {
-			return err
-		}
-		end, err := c.AwaitClose(ctx, m.what)
-		if err != nil {
-			return err
-		}
-		t.setDetail("%s", end.How())
-		other, err := t.clean(ctx)
-		if err != nil {
-			return fmt.Errorf("after %s: %w", m.what, err)
-		}
-		return other.Ping(ctx)
-	}
-}
-
-// send returns a violation that sends the given bytes.
-func (m violation) send(b func(t *trial, v packet.Version) []byte) violation {
-	m.do = func(ctx context.Context, t *trial, c *raw.Conn) error { return c.Write(ctx, b(t, c.Version)) }
-	return m
+// expelled checks that the server closes a connection after a violation [MQTT-4.13.1-1], and continues to serve others.
+func expelled(t *trial, c *conn, what string) {
+	t.setDetail("%s", c.awaitClose(what).How())
+	var other *conn
+	t.during("after "+what, func() { other = t.clean() })
+	other.ping()
 }
 
 // secondConnect [MQTT-3.1.0-2].
-func secondConnect() violation {
-	return violation{what: "a second CONNECT"}.send(func(t *trial, v packet.Version) []byte {
-		k := packet.Connect{ClientID: t.id(), CleanStart: true, RequestProblemInfo: true}
-		return k.Append(nil, v)
-	})
+func secondConnect(t *trial) {
+	k := packet.Connect{ClientID: t.id(), CleanStart: true, RequestProblemInfo: true}
+	violate(t, "a second CONNECT", k.Append(nil, t.version))
 }
 
 // noConnect [MQTT-3.1.0-1].
-func noConnect() violation {
-	return violation{what: "PINGREQ as the first packet", raw: true}.send(func(_ *trial, v packet.Version) []byte {
-		return new(packet.Pingreq).Append(nil, v)
-	})
+func noConnect(t *trial) {
+	c := t.open(t.version)
+	c.send(&packet.Pingreq{})
+	expelled(t, c, "PINGREQ as the first packet")
 }
 
 // firstConnect sends a CONNECT modified by change, which gets the bytes after the fixed header.
-func firstConnect(what string, change func([]byte)) violation {
-	m := violation{what: what, raw: true}
-	m.do = func(ctx context.Context, t *trial, c *raw.Conn) error {
-		k := packet.Connect{ClientID: t.id(), CleanStart: true, KeepAlive: 60, RequestProblemInfo: true}
-		b := k.Append(nil, c.Version)
-		_, hdr, err := packet.Frame(b, 0)
-		if err != nil {
-			return err
-		}
-		change(b[hdr:])
-		if err := c.Write(ctx, b); err != nil {
-			return err
-		}
-		// A CONNACK that refuses may come first.
-		err = c.ReadConnack(ctx)
-		if _, ended := errors.AsType[*raw.EndError](err); ended {
-			return nil
-		}
-		if err == nil && !c.Connack.Code.Failed() {
-			return broken("%s: accepted", what)
-		}
-		return err
-	}
-	return m
+func firstConnect(t *trial, what string, change func([]byte)) {
+	c, _ := refusedConnect(t, t.version, what, change)
+	expelled(t, c, what)
 }
 
 // protocolName [MQTT-3.1.2-1].
-func protocolName() violation {
-	return firstConnect("protocol name MQTZ", func(b []byte) { b[5] = 'Z' })
+func protocolName(t *trial) {
+	firstConnect(t, "protocol name MQTZ", func(b []byte) { b[5] = 'Z' })
 }
 
 // connectFlag [MQTT-3.1.2-3].
-func connectFlag() violation {
-	return firstConnect("the reserved flag of CONNECT", func(b []byte) { b[2+len(b[2:2+int(b[1])])+1] |= 1 })
+func connectFlag(t *trial) {
+	firstConnect(t, "the reserved flag of CONNECT", func(b []byte) { b[2+int(b[1])+1] |= 1 }) // after the name and the level
 }
 
 // reservedFlags [MQTT-3.8.1-1].
-func reservedFlags() violation {
-	return violation{what: "SUBSCRIBE with flags 0"}.send(func(t *trial, v packet.Version) []byte {
-		s := packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: t.topic("t")}}}
-		b := s.Append(nil, v)
-		b[0] &= 0xF0
-		return b
-	})
+func reservedFlags(t *trial) {
+	s := packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: t.topic("t")}}}
+	b := s.Append(nil, t.version)
+	b[0] &= 0xF0
+	violate(t, "SUBSCRIBE with flags 0", b)
 }
 
 // qos3 [MQTT-3.3.1-4].
-func qos3() violation {
-	return violation{what: "PUBLISH with QoS 3"}.send(func(t *trial, v packet.Version) []byte {
-		b := publishOf(t.topic("t"), v, 1)
-		b[0] |= 6
-		return b
-	})
+func qos3(t *trial) {
+	b := publishOf(t.topic("t"), t.version, 1)
+	b[0] |= 6
+	violate(t, "PUBLISH with QoS 3", b)
 }
 
 // packetID0 [MQTT-2.2.1-3].
-func packetID0() violation {
-	return violation{what: "packet identifier 0"}.send(func(t *trial, v packet.Version) []byte {
-		return publishOf(t.topic("t"), v, 0)
-	})
+func packetID0(t *trial) {
+	violate(t, "packet identifier 0", publishOf(t.topic("t"), t.version, 0))
 }
 
 // noFilter [MQTT-3.8.3-2].
-func noFilter() violation {
-	return violation{what: "SUBSCRIBE without a filter"}.send(func(_ *trial, v packet.Version) []byte {
-		return (&packet.Subscribe{ID: 1}).Append(nil, v)
-	})
+func noFilter(t *trial) {
+	violate(t, "SUBSCRIBE without a filter", (&packet.Subscribe{ID: 1}).Append(nil, t.version))
 }
 
 // nullCharacter [MQTT-1.5.4-2].
-func nullCharacter() violation {
-	return violation{what: "U+0000 in a topic name"}.send(func(t *trial, v packet.Version) []byte {
-		return publishOf(t.topic("a\x00b"), v, 1)
-	})
+func nullCharacter(t *trial) {
+	violate(t, "U+0000 in a topic name", publishOf(t.topic("a\x00b"), t.version, 1))
 }
 
 // unknownAlias uses an undefined topic alias, or one above the maximum if the server allows none.
-func unknownAlias() violation {
-	m := violation{what: "an undefined topic alias", on5: true}
-	return m.send(func(*trial, packet.Version) []byte {
-		return publishRaw("", []byte{3, byte(packet.PropTopicAlias), 0, 1}, 1)
-	})
+func unknownAlias(t *trial) {
+	t.needV5()
+	violate(t, "an undefined topic alias", publishRaw("", []byte{3, byte(packet.PropTopicAlias), 0, 1}, 1))
 }
 
 // publishOf returns a PUBLISH of QoS 1, which may be invalid.
@@ -169,66 +101,44 @@ func publishRaw(topic string, props []byte, id uint16) []byte {
 	body := append([]byte{byte(len(topic) >> 8), byte(len(topic))}, topic...)
 	body = append(append(body, byte(id>>8), byte(id)), props...)
 	body = append(body, "payload"...)
-	b := []byte{byte(packet.PUBLISH)<<4 | 2}
-	n := len(body)
-	for ; n >= 0x80; n >>= 7 {
-		b = append(b, byte(n)|0x80)
-	}
-	return append(append(b, byte(n)), body...)
+	header := binary.AppendUvarint([]byte{byte(packet.PUBLISH)<<4 | 2}, uint64(len(body)))
+	return append(header, body...)
 }
 
 // topicWildcard publishes to a topic with a wildcard. The server must close the connection or refuse the message,
 // and not deliver it [MQTT-3.3.2-2].
-func topicWildcard(ctx context.Context, t *trial) error {
-	_, sub, err := t.two(ctx, 0, t.topic("#"))
-	if err != nil {
-		return err
-	}
+func topicWildcard(t *trial) {
+	sub := t.subscriber(0, t.topic("#"))
 	for _, name := range []string{"a/#", "+"} {
-		c, err := t.clean(ctx)
-		if err != nil {
-			return err
-		}
 		const id = 1
-		if err := c.Write(ctx, publishOf(t.topic(name), c.Version, id)); err != nil {
-			return err
-		}
-		a, err := c.AwaitAck(ctx, packet.PUBACK, id)
-		end, ended := errors.AsType[*raw.EndError](err)
-		switch {
-		case ended:
+		c := t.clean()
+		c.write(publishOf(t.topic(name), t.version, id))
+		var a *packet.Ack
+		if end := t.mayClose(func() { a = c.awaitAck(packet.PUBACK, id) }); end != nil {
 			t.setDetail("%s", end.How())
-		case err != nil:
-			return err
-		case !a.Code.Failed():
-			return broken("PUBLISH to %q: PUBACK %v", t.topic(name), a.Code)
-		default:
+		} else {
+			t.require(a.Code.Failed(), "PUBLISH to %q: PUBACK %v", t.topic(name), a.Code)
 			t.setDetail("PUBACK %v", a.Code)
 		}
 	}
-	return sub.ExpectSilence(ctx, "the message was delivered")
+	sub.expectSilence("the message was delivered")
 }
 
 // filterInvalid subscribes with an invalid filter. The server must close the connection or refuse it [MQTT-4.7.1-1]
 // [MQTT-4.7.1-2].
-func filterInvalid(ctx context.Context, t *trial) error {
+func filterInvalid(t *trial) {
 	for _, name := range []string{"#/a", "a#", "a+/b"} {
-		c, err := t.clean(ctx)
-		if err != nil {
-			return err
-		}
-		a, err := c.TrySubscribe(ctx, packet.Subscribe{Filters: []packet.Subscription{{Filter: t.topic(name)}}})
-		end, ended := errors.AsType[*raw.EndError](err)
-		switch {
-		case ended:
+		c := t.clean()
+		err := t.try(func() {
+			granted := c.subscribe(0, t.topic(name))
+			t.conclude(Broken, "SUBSCRIBE to %q: %v", t.topic(name), packet.Reason(granted))
+		})
+		if end, ok := errors.AsType[*raw.EndError](err); ok {
 			t.setDetail("%s", end.How())
-		case err != nil:
-			return err
-		case !a.Codes[0].Failed():
-			return broken("SUBSCRIBE to %q: %v", t.topic(name), a.Codes[0])
-		default:
-			t.setDetail("SUBACK %v", a.Codes[0])
+		} else if refusal, ok := errors.AsType[*raw.RefusedError](err); ok {
+			t.setDetail("SUBACK %v", refusal.Code)
+		} else {
+			t.fail(err)
 		}
 	}
-	return nil
 }

@@ -2,9 +2,9 @@ package check
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
+	"sort"
 	"strings"
 	"time"
 
@@ -14,120 +14,80 @@ import (
 
 // search returns the largest number from low to high that works, assuming that all smaller ones do. low is not
 // tested.
-func search(low, high int, works func(int) (bool, error)) (int, error) {
-	if low >= high {
-		return high, nil
+func search(low, high int, works func(int) bool) int {
+	if low >= high || works(high) {
+		return high
 	}
-	if ok, err := works(high); err != nil || ok {
-		return high, err
-	}
-	for high-low > 1 {
-		middle := low + (high-low)/2
-		ok, err := works(middle)
-		if err != nil {
-			return 0, err
-		}
-		if ok {
-			low = middle
-		} else {
-			high = middle
-		}
-	}
-	return low, nil
+	return low + sort.Search(high-low-1, func(i int) bool { return !works(low + 1 + i) })
 }
 
 // pair is a publisher and a subscriber, which reconnect if the server closes the connection.
 type pair struct {
 	t        *trial
-	filter   string
-	pub, sub *raw.Conn
+	pub, sub *conn
 	round    int
 	refusal  string        // how the server refused last
 	code     packet.Reason // with which code, if any
 }
 
 // delivers reports whether a message is delivered. A refused message is not, however the server refuses it.
-func (p *pair) delivers(ctx context.Context, m *packet.Message) (bool, error) {
+func (p *pair) delivers(m *packet.Message) bool {
+	t := p.t
 	if p.pub == nil {
-		var err error
-		if p.pub, p.sub, err = p.t.two(ctx, p.t.qos(1), p.filter); err != nil {
-			return false, err
-		}
+		p.pub, p.sub = t.two(t.qos(1), t.topic("#"))
 	}
 	// Allow for a slow network of 128 KiB/s.
-	p.pub.Timeout = p.t.o.Patience + time.Duration(len(m.Payload)>>17)*time.Second
-	p.sub.Timeout = p.pub.Timeout
-	again := func(refusal string, code packet.Reason) (bool, error) {
-		p.refusal, p.code = refusal, code
-		p.pub.Close(ctx)
-		p.sub.Close(ctx)
+	p.pub.raw.Timeout = t.o.Patience + time.Duration(len(m.Payload)>>17)*time.Second
+	p.sub.raw.Timeout = p.pub.raw.Timeout
+	refused := func(how string, code packet.Reason) bool {
+		p.refusal, p.code = how, code
+		p.pub.close()
+		p.sub.close()
 		p.pub, p.sub = nil, nil
-		return false, nil
+		return false
 	}
-	code, _, err := p.pub.TryPublish(ctx, m)
-	if end, ok := errors.AsType[*raw.EndError](err); ok {
-		return again(end.How(), code)
-	}
-	if err != nil {
-		return false, err
+	var code packet.Reason
+	if end := t.mayClose(func() { code = p.pub.tryPublish(m) }); end != nil {
+		return refused(end.How(), 0)
 	}
 	if code.Failed() {
-		return again("PUBACK "+code.String(), code)
+		return refused("PUBACK "+code.String(), code)
 	}
 	// If a later message arrives first, this one was dropped. That is faster than a timeout.
 	p.round++
 	mark := fmt.Sprintf("mark %d", p.round)
-	if err := p.pub.Publish(ctx, &packet.Message{
-		Topic:   strings.TrimSuffix(p.filter, "#") + "mark",
-		Payload: []byte(mark),
-		QoS:     m.QoS,
-	}); err != nil {
-		if end, ok := errors.AsType[*raw.EndError](err); ok {
-			return again(end.How(), 0)
-		}
-		return false, err
+	if end := t.mayClose(func() { p.pub.publish(message(m.QoS, t.topic("mark"), mark)) }); end != nil {
+		return refused(end.How(), 0)
 	}
 	came := false
-	for {
-		got, err := p.sub.Receive(ctx)
-		if end, ok := errors.AsType[*raw.EndError](err); ok {
-			return again("the subscriber: "+end.How(), 0)
+	end := t.mayClose(func() {
+		for got := p.sub.receive(); t.ok() && string(got.Payload()) != mark; got = p.sub.receive() {
+			came = came || string(got.Topic()) == m.Topic && bytes.Equal(got.Payload(), m.Payload)
 		}
-		if err != nil {
-			return false, err
-		}
-		if string(got.Topic()) == m.Topic && bytes.Equal(got.Payload(), m.Payload) {
-			came = true
-		}
-		if string(got.Payload()) == mark {
-			break
-		}
+	})
+	if end != nil {
+		return refused("the subscriber: "+end.How(), 0)
 	}
 	if !came {
-		if p.pub.Version >= packet.V5 && m.QoS > 0 {
-			return false, broken("a message of %d bytes on a topic of %d was acknowledged, and did not arrive",
-				len(m.Payload), len(m.Topic))
-		}
-		return again("dropped silently", 0)
+		t.require(t.version < packet.V5 || m.QoS == 0,
+			"a message of %d bytes on a topic of %d was acknowledged, and did not arrive", len(m.Payload), len(m.Topic))
+		return refused("dropped silently", 0)
 	}
-	return true, nil
+	return true
 }
 
 // longestPayload searches for the maximum payload, up to MaxPayload and the server's Maximum Packet Size, which the
 // server must support.
-func longestPayload(ctx context.Context, t *trial) error {
+func longestPayload(t *trial) {
 	m := &packet.Message{Topic: t.topic("t"), QoS: t.qos(1)}
 	room, announced := t.room(m)
 	high := min(t.o.MaxPayload, room)
 	payload := bytes.Repeat([]byte("0123456789abcdef"), high/16+1)
-	p := pair{t: t, filter: t.topic("#")}
-	n, err := search(0, high, func(n int) (bool, error) {
+	p := pair{t: t}
+	n := search(0, high, func(n int) bool {
 		m.Payload = payload[:n]
-		return p.delivers(ctx, m)
+		return p.delivers(m)
 	})
-	if err != nil {
-		return err
-	}
 	t.value("bytes", n)
 	switch {
 	case n == t.o.MaxPayload:
@@ -135,17 +95,13 @@ func longestPayload(ctx context.Context, t *trial) error {
 		t.value("more", true)
 	case n == room:
 		t.setDetail("%s, as the CONNACK says", size(n))
-	case announced || t.version >= packet.V5 && !forbidden(p.code) && p.code != packet.QuotaExceeded:
-		// Without a Maximum Packet Size there is no limit but the protocol's.
-		limit := "no Maximum Packet Size"
-		if announced {
-			limit = fmt.Sprintf("Maximum Packet Size %d", *t.connack.MaxPacket)
-		}
-		return broken("%s, then %s: CONNACK has %s", size(n), p.refusal, limit)
+	case announced:
+		t.conclude(Broken, "%s, then %s: CONNACK has Maximum Packet Size %d", size(n), p.refusal, *t.connack.MaxPacket)
+	case t.version >= packet.V5 && !forbidden(p.code): // then there is no limit but the protocol's
+		t.conclude(Broken, "%s, then %s: CONNACK has no Maximum Packet Size", size(n), p.refusal)
 	default:
 		t.setDetail("%s, then %s", size(n), p.refusal)
 	}
-	return nil
 }
 
 // room returns the maximum payload for a PUBLISH like m. announced reports that the server has set a limit.
@@ -185,16 +141,16 @@ func size(n int) string {
 }
 
 // longestTopic searches for the maximum length of a topic, up to that of a string [MQTT-4.7.3-3].
-func longestTopic(ctx context.Context, t *trial) error {
+func longestTopic(t *trial) {
 	base := len(t.topic(""))
-	return longest(ctx, t, "bytes", base, 65535-base, t.topicRoom(), func(n int) string { return strings.Repeat("t", n) })
+	longest(t, "bytes", base, 65535-base, t.topicRoom(), func(n int) string { return strings.Repeat("t", n) })
 }
 
 // maxLevels searches for the maximum number of topic levels.
-func maxLevels(ctx context.Context, t *trial) error {
+func maxLevels(t *trial) {
 	base := t.topic("")
 	high := (65535 - len(base) - 1) / 2
-	return longest(ctx, t, "levels", strings.Count(base, "/"), high, t.topicRoom()/2, func(n int) string {
+	longest(t, "levels", strings.Count(base, "/"), high, t.topicRoom()/2, func(n int) string {
 		return strings.Repeat("l/", n-1) + "l"
 	})
 }
@@ -208,352 +164,210 @@ func (t *trial) topicRoom() int {
 
 // longest searches for the longest topic that works. name returns a topic of the given length after the prefix,
 // which takes base units.
-func longest(ctx context.Context, t *trial, unit string, base, high, room int, name func(int) string) error {
-	if t.canWildcard() != nil {
-		return skipped("without wildcards")
+func longest(t *trial, unit string, base, high, room int, name func(int) string) {
+	if !available(t.connack.WildcardAvailable) {
+		t.conclude(Skipped, "without wildcards")
 	}
 	end := "the protocol's maximum"
 	if room < high {
 		high, end = max(room, 1), "the most that fits into the Maximum Packet Size"
 	}
-	p := pair{t: t, filter: t.topic("#")}
-	n, err := search(0, high, func(n int) (bool, error) {
-		return p.delivers(ctx, &packet.Message{Topic: t.topic(name(n)), Payload: []byte("m"), QoS: t.qos(1)})
-	})
-	if err != nil {
-		return err
+	p := pair{t: t}
+	n := search(0, high, func(n int) bool { return p.delivers(message(t.qos(1), t.topic(name(n)), "m")) })
+	if n < high {
+		end = "then " + p.refusal
 	}
 	t.value(unit, base+n)
-	if t.setDetail("%d %s, %s", base+n, unit, end); n < high {
-		t.setDetail("%d %s, then %s", base+n, unit, p.refusal)
-	}
-	return nil
+	t.setDetail("%d %s, %s", base+n, unit, end)
 }
 
 // longestClientID searches for the maximum length of a client identifier. All servers must accept 23 bytes
 // [MQTT-3.1.3-5].
-func longestClientID(ctx context.Context, t *trial) error {
+func longestClientID(t *trial) {
 	const least = 23
-	fill := func(n int) string {
-		id := t.id()
-		return id + strings.Repeat("x", max(n-len(id), 0))
-	}
 	refusal := ""
-	works := func(n int) (bool, error) {
-		c, err := t.TryConnect(ctx, packet.Connect{ClientID: fill(n), CleanStart: true})
-		if end, ok := errors.AsType[*raw.EndError](err); ok {
+	works := func(n int) bool {
+		id := t.id()
+		id += strings.Repeat("x", max(n-len(id), 0))
+		var c *conn
+		if end := t.mayClose(func() { c = t.tryConnect(packet.Connect{ClientID: id, CleanStart: true}) }); end != nil {
 			refusal = end.How()
-			return false, nil
+			return false
 		}
-		if err != nil {
-			return false, err
+		c.close()
+		if code := c.raw.Connack.Code; code != packet.Success {
+			refusal = fmt.Sprintf("CONNACK %v", code)
+			return false
 		}
-		defer c.Close(ctx)
-		if c.Connack.Code == packet.Success {
-			return true, nil
-		}
-		refusal = fmt.Sprintf("CONNACK %v", c.Connack.Code)
-		return false, nil
+		return true
 	}
-	if ok, err := works(least); err != nil {
-		return err
-	} else if !ok && t.o.IDPrefix == "mc" {
-		return broken("%d letters and digits: %s", least, refusal)
+	if ok := works(least); !ok && t.o.IDPrefix == "mc" {
+		t.conclude(Broken, "%d letters and digits: %s", least, refusal)
 	} else if !ok {
-		return unknown("%d bytes: %s", least, refusal)
+		t.conclude(Unknown, "%d bytes: %s", least, refusal)
 	}
 	high, end := 65535, "the protocol's maximum"
 	if most := t.connack.MaxPacket; most != nil && int(*most) < 66<<10 {
 		// The rest of a CONNECT is short, apart from the credentials.
 		high, end = max(int(*most)-64-len(t.o.Username)-len(t.o.Password), least), "the most that fits into the Maximum Packet Size"
 	}
-	n, err := search(least, high, works)
-	if err != nil {
-		return err
+	n := search(least, high, works)
+	if n < high {
+		end = "then " + refusal
 	}
 	t.value("bytes", n)
-	if t.setDetail("%d bytes, %s", n, end); n < high {
-		t.setDetail("%d bytes, then %s", n, refusal)
-	}
-	return nil
+	t.setDetail("%d bytes, %s", n, end)
 }
 
 // receiveMaximum counts the messages that the server sends without an acknowledgement [MQTT-3.3.4-9].
-func receiveMaximum(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
-	if t.qos(1) == 0 {
-		return absent("CONNACK has Maximum QoS 0")
-	}
+func receiveMaximum(t *trial) {
+	t.needV5()
+	t.needQoS(1)
 	const most, n = 3, 8
-	sub, err := t.Connect(ctx, packet.Connect{CleanStart: true, ReceiveMax: most})
-	if err != nil {
-		return err
-	}
-	if _, err := sub.Subscribe(ctx, 2, t.topic("t")); err != nil {
-		return err
-	}
-	pub, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
+	sub := t.connect(packet.Connect{CleanStart: true, ReceiveMax: most})
+	sub.subscribe(2, t.topic("t"))
+	pub := t.clean()
 	for i := range n {
-		m := &packet.Message{Topic: t.topic("t"), Payload: fmt.Append(nil, i), QoS: min(packet.QoS(1+i%2), t.qos(2))}
-		if err := pub.Publish(ctx, m); err != nil {
-			return err
-		}
+		pub.publish(message(t.qos(packet.QoS(1+i%2)), t.topic("t"), fmt.Sprint(i)))
 	}
-	var first []*packet.Publish
-	for range most {
-		m, err := sub.NextMessage(ctx)
-		if err != nil {
-			return fmt.Errorf("with %d in flight of %d allowed: %w", len(first), most, err)
-		}
-		first = append(first, m)
+	var first [most]*packet.Publish
+	for i := range first {
+		t.during(fmt.Sprintf("with %d in flight of %d allowed", i, most), func() { first[i] = sub.nextMessage() })
 	}
-	if err := sub.ExpectSilence(ctx, fmt.Sprintf("more than Receive Maximum %d in flight", most)); err != nil {
-		return err
-	}
-	if err := sub.Ping(ctx); err != nil { // [MQTT-4.9.0-3]
-		return err
-	}
+	sub.expectSilence(fmt.Sprintf("more than Receive Maximum %d in flight", most))
+	sub.ping() // [MQTT-4.9.0-3]
 	for _, m := range first {
-		if err := sub.Acknowledge(ctx, m); err != nil {
-			return err
-		}
+		sub.acknowledge(m)
 	}
 	for i := range n - most {
-		if _, err := sub.Receive(ctx); err != nil {
-			return fmt.Errorf("after the acknowledgements, message %d of %d: %w", i+1, n-most, err)
-		}
+		t.during(fmt.Sprintf("after the acknowledgements, message %d of %d", i+1, n-most), func() { sub.receive() })
 	}
-	return nil
 }
 
 // receiveMaximumServer keeps the allowed number of messages in flight, by starting QoS 2 handshakes without
 // completing them.
-func receiveMaximumServer(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
+func receiveMaximumServer(t *trial) {
+	t.needV5()
 	if t.qos(2) < 2 {
-		return skipped("without QoS 2 nothing stays in flight")
+		t.conclude(Skipped, "without QoS 2 nothing stays in flight")
 	}
 	const most = 2000
-	announced := 65535
-	if r := t.connack.ReceiveMax; r != nil {
-		announced = int(*r)
-	}
-	c, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	begin := func() (id uint16, err error) {
-		return c.SendPublish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), QoS: 2})
-	}
+	announced := int(valueOr(t.connack.ReceiveMax, 65535))
 	n := min(announced, most)
+	c := t.clean()
+	m := message(2, t.topic("t"), "m")
 	var ids []uint16
 	for range n {
-		id, err := begin()
-		if err != nil {
-			return err
-		}
-		ids = append(ids, id)
+		ids = append(ids, c.sendPublish(m, packet.PublishOpts{}))
 	}
 	for i, id := range ids {
-		a, err := c.AwaitAck(ctx, packet.PUBREC, id)
-		if err != nil {
-			return fmt.Errorf("after the PUBREC of %d in flight of %d allowed: %w", i, announced, err)
-		}
+		var a *packet.Ack
+		t.during(fmt.Sprintf("after the PUBREC of %d in flight of %d allowed", i, announced), func() { a = c.awaitAck(packet.PUBREC, id) })
 		if a.Code.Failed() {
-			return &raw.RefusedError{Packet: packet.PUBREC, Code: a.Code, Reason: a.ReasonString}
+			t.fail(&raw.RefusedError{Packet: packet.PUBREC, Code: a.Code, Reason: a.ReasonString})
 		}
 	}
 	t.value("in_flight", n)
 	if n < announced {
 		t.setDetail("%d of %d tried", n, announced)
-		return nil
-	}
-	if _, err := begin(); err != nil {
-		return err
+		return
 	}
 	// The server may handle one message too many as it likes.
+	c.sendPublish(m, packet.PublishOpts{})
 	next := "one more is accepted too"
-	if end, ok := errors.AsType[*raw.EndError](c.Ping(ctx)); ok {
+	if end, ok := errors.AsType[*raw.EndError](t.try(c.ping)); ok {
 		next = "one more: " + end.How()
 	}
 	t.setDetail("%d; %s", n, next)
-	return nil
 }
 
 // packetSize sets a small Maximum Packet Size [MQTT-3.1.2-24].
-func packetSize(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
+func packetSize(t *trial) {
+	t.needV5()
 	most := len(t.topic("t")) + 200
-	sub, err := t.Connect(ctx, packet.Connect{CleanStart: true, MaxPacket: uint32(most)})
-	if err != nil {
-		return err
-	}
-	if _, err := sub.Subscribe(ctx, t.qos(1), t.topic("t")); err != nil {
-		return err
-	}
-	pub, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
+	sub := t.connect(packet.Connect{CleanStart: true, MaxPacket: uint32(most)})
+	sub.subscribe(t.qos(1), t.topic("t"))
+	pub := t.clean()
 	for _, payload := range []string{"short", strings.Repeat("long ", most/5), "short again"} {
-		if err := pub.Publish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte(payload), QoS: t.qos(1)}); err != nil {
-			return err
-		}
+		pub.publish(message(t.qos(1), t.topic("t"), payload))
 	}
-	if _, err := sub.Expect(ctx, "short"); err != nil {
-		return err
-	}
-	_, err = sub.Expect(ctx, "short again") // [MQTT-3.1.2-25]
-	return err
+	sub.expect("short")
+	sub.expect("short again") // [MQTT-3.1.2-25]
 }
 
 // packetSizeServer sends a packet above the server's Maximum Packet Size.
-func packetSizeServer(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
+func packetSizeServer(t *trial) {
+	t.needV5()
 	m := &packet.Message{Topic: t.topic("t")}
-	room, announced := t.room(m)
-	switch {
+	switch room, announced := t.room(m); {
 	case !announced:
-		return skipped("CONNACK has no Maximum Packet Size")
+		t.conclude(Skipped, "CONNACK has no Maximum Packet Size")
 	case room >= t.o.MaxPayload:
-		return skipped("Maximum Packet Size %d is more than --max-payload", *t.connack.MaxPacket)
+		t.conclude(Skipped, "Maximum Packet Size %d is more than --max-payload", *t.connack.MaxPacket)
+	default:
+		pub, sub := t.two(0, m.Topic)
+		// A server that does not count a byte or two of the header does no harm.
+		const more = 100
+		what := fmt.Sprintf("a packet of %d bytes more", more)
+		m.Payload = make([]byte, room+more)
+		pub.publish(m)
+		t.setDetail("%s: %s", what, pub.awaitClose(what).How())
+		sub.expectSilence("the packet was delivered")
 	}
-	pub, sub, err := t.two(ctx, 0, m.Topic)
-	if err != nil {
-		return err
-	}
-	// A server that does not count a byte or two of the header does no harm.
-	const more = 100
-	what := fmt.Sprintf("a packet of %d bytes more", more)
-	m.Payload = make([]byte, room+more)
-	if err := pub.Publish(ctx, m); err != nil {
-		return err
-	}
-	end, err := pub.AwaitClose(ctx, what)
-	if err != nil {
-		return err
-	}
-	t.setDetail("%s: %s", what, end.How())
-	return sub.ExpectSilence(ctx, "the packet was delivered")
 }
 
 // aliasMaximum uses the highest allowed topic alias [MQTT-3.3.2-12], and the one above it.
-func aliasMaximum(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
-	var most uint16
-	if a := t.connack.AliasMax; a != nil {
-		most = *a
-	}
-	pub, sub, err := t.two(ctx, t.qos(1), t.topic("t"))
-	if err != nil {
-		return err
-	}
-	m := &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), QoS: t.qos(1)}
-	for _, omit := range []bool{false, true} {
-		if most == 0 {
-			break
-		}
-		if err := byAlias(ctx, pub, m, most, omit); err != nil {
-			return err
-		}
-		if _, err := sub.Expect(ctx, "m"); err != nil {
-			return err
+func aliasMaximum(t *trial) {
+	t.needV5()
+	most := valueOr(t.connack.AliasMax, 0)
+	m := message(t.qos(1), t.topic("t"), "m")
+	pub, sub := t.two(m.QoS, m.Topic)
+	if most > 0 {
+		for _, omit := range []bool{false, true} {
+			pub.complete(m.QoS, pub.sendPublish(m, packet.PublishOpts{Alias: most, OmitTopic: omit}))
+			sub.expect("m")
 		}
 	}
 	if most == 65535 {
 		t.setDetail("%d, the protocol's maximum", most)
-		return nil
+		return
 	}
-	b, err := pub.Encode(m, packet.PublishOpts{ID: pub.PacketID(), Alias: most + 1})
-	if err != nil {
-		return err
-	}
-	if err := pub.Write(ctx, b); err != nil {
-		return err
-	}
-	end, err := pub.AwaitClose(ctx, fmt.Sprintf("topic alias %d where the maximum is %d", most+1, most))
-	if err != nil {
-		return err
-	}
+	pub.sendPublish(m, packet.PublishOpts{Alias: most + 1})
+	end := pub.awaitClose(fmt.Sprintf("topic alias %d where the maximum is %d", most+1, most))
 	t.setDetail("%d; alias %d: %s", most, most+1, end.How())
-	return nil
 }
 
 // maximumQoS publishes above the server's Maximum QoS.
-func maximumQoS(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
+func maximumQoS(t *trial) {
+	t.needV5()
+	most := t.qos(2)
+	if most == 2 {
+		t.conclude(Skipped, "the server supports every QoS")
 	}
-	if t.qos(2) == 2 {
-		return skipped("the server supports every QoS")
-	}
-	pub, sub, err := t.two(ctx, 2, t.topic("t")) // [MQTT-3.2.2-10]
-	if err != nil {
-		return err
-	}
-	if _, err := pub.SendPublish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), QoS: t.qos(2) + 1}); err != nil {
-		return err
-	}
-	end, err := pub.AwaitClose(ctx, fmt.Sprintf("QoS %d where the maximum is %d", t.qos(2)+1, t.qos(2)))
-	if err != nil {
-		return err
-	}
-	t.setDetail("QoS %d: %s", t.qos(2)+1, end.How())
-	c, err := t.TryConnect(ctx, packet.Connect{
-		ClientID:   t.id(),
-		CleanStart: true,
-		Will:       &packet.Will{Message: packet.Message{Topic: t.topic("t"), QoS: 2}},
-	})
-	if _, ended := errors.AsType[*raw.EndError](err); !ended && err != nil {
-		return err
-	} else if !ended && !c.Connack.Code.Failed() { // [MQTT-3.2.2-12]
-		return broken("a will with QoS 2 is accepted")
-	}
-	return sub.ExpectSilence(ctx, "the message was delivered")
+	pub, sub := t.two(2, t.topic("t")) // [MQTT-3.2.2-10]
+	pub.sendPublish(message(most+1, t.topic("t"), "m"), packet.PublishOpts{})
+	end := pub.awaitClose(fmt.Sprintf("QoS %d where the maximum is %d", most+1, most))
+	t.setDetail("QoS %d: %s", most+1, end.How())
+	refusedWill(t, "a will with QoS 2", packet.Message{Topic: t.topic("t"), QoS: 2}) // [MQTT-3.2.2-12]
+	sub.expectSilence("the message was delivered")
 }
 
 // retainUnavailable publishes a retained message if the server does not support them.
-func retainUnavailable(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
+func retainUnavailable(t *trial) {
+	t.needV5()
+	if available(t.connack.RetainAvailable) {
+		t.conclude(Skipped, "the server supports retained messages")
 	}
-	if t.canRetain() == nil {
-		return skipped("the server supports retained messages")
-	}
-	c, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	if _, err := c.SendPublish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), Retain: true}); err != nil {
-		return err
-	}
-	end, err := c.AwaitClose(ctx, "RETAIN where CONNACK has Retain Available 0")
-	if err != nil {
-		return err
-	}
-	t.setDetail("%s", end.How())
-	c, err = t.TryConnect(ctx, packet.Connect{
-		ClientID:   t.id(),
-		CleanStart: true,
-		Will:       &packet.Will{Message: packet.Message{Topic: t.topic("t"), Retain: true}},
+	c := t.clean()
+	c.publish(&packet.Message{Topic: t.topic("t"), Payload: []byte("m"), Retain: true})
+	t.setDetail("%s", c.awaitClose("RETAIN where CONNACK has Retain Available 0").How())
+	refusedWill(t, "a retained will", packet.Message{Topic: t.topic("t"), Retain: true}) // [MQTT-3.2.2-13]
+}
+
+// refusedWill checks that the server refuses a CONNECT with this will.
+func refusedWill(t *trial, what string, will packet.Message) {
+	t.mayClose(func() {
+		c := t.tryConnect(packet.Connect{ClientID: t.id(), CleanStart: true, Will: &packet.Will{Message: will}})
+		t.require(c.raw.Connack.Code.Failed(), "%s is accepted", what)
 	})
-	if _, ended := errors.AsType[*raw.EndError](err); !ended && err != nil {
-		return err
-	} else if !ended && !c.Connack.Code.Failed() { // [MQTT-3.2.2-13]
-		return broken("a retained will is accepted")
-	}
-	return nil
 }

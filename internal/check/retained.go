@@ -1,164 +1,79 @@
 package check
 
 import (
-	"context"
+	"fmt"
 
-	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// canRetain returns an error if the server does not support retained messages.
-func (e *env) canRetain() error {
-	if a := e.connack.RetainAvailable; a != nil && !*a {
-		return absent("CONNACK has Retain Available 0")
-	}
-	return nil
-}
-
 // retain publishes a retained message. An empty payload removes it.
-func (t *trial) retain(ctx context.Context, c *raw.Conn, topic, payload string) error {
-	return c.Publish(ctx, &packet.Message{Topic: topic, Payload: []byte(payload), QoS: t.qos(1), Retain: true})
+func (c *conn) retain(topic, payload string) {
+	c.publish(&packet.Message{Topic: topic, Payload: []byte(payload), QoS: c.t.qos(1), Retain: true})
 }
 
-// shows checks which retained message a new subscription receives. An empty payload means none.
-func (t *trial) shows(ctx context.Context, topic, payload string) error {
-	c, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	defer c.Close(ctx)
-	if _, err := c.Subscribe(ctx, t.qos(1), topic); err != nil {
-		return err
-	}
+// expectRetained checks which retained message a new subscription receives. An empty payload means none.
+func (t *trial) expectRetained(topic, payload string) {
+	c := t.subscriber(t.qos(1), topic)
 	if payload == "" {
-		return c.ExpectSilence(ctx, "there must be no retained message")
+		c.expectSilence("there must be no retained message")
+	} else {
+		t.require(c.expect(payload).Retain(), "RETAIN is not set on a retained message for a new subscription")
 	}
-	m, err := c.Expect(ctx, payload)
-	if err != nil {
-		return err
-	}
-	if !m.Retain() {
-		return broken("RETAIN is not set on a retained message for a new subscription")
-	}
-	return nil
+	c.close()
 }
 
 // retained publishes, replaces and removes a retained message.
-func retained(ctx context.Context, t *trial) error {
-	if err := t.canRetain(); err != nil {
-		return err
-	}
+func retained(t *trial) {
+	t.needRetain()
 	topic := t.topic("t")
-	pub, live, err := t.two(ctx, t.qos(1), topic)
-	if err != nil {
-		return err
-	}
+	pub, live := t.two(t.qos(1), topic)
 	for _, payload := range []string{"first", "second"} {
-		if err := t.retain(ctx, pub, topic, payload); err != nil {
-			return err
-		}
-		m, err := live.Expect(ctx, payload)
-		if err != nil {
-			return err
-		}
-		if m.Retain() { // [MQTT-3.3.1-12]
-			return broken("RETAIN is set on a message for an existing subscription")
-		}
-		if err := t.shows(ctx, topic, payload); err != nil { // [MQTT-3.3.1-5]
-			return err
-		}
+		pub.retain(topic, payload)
+		t.require(!live.expect(payload).Retain(), "RETAIN is set on a message for an existing subscription") // [MQTT-3.3.1-12]
+		t.expectRetained(topic, payload)                                                                     // [MQTT-3.3.1-5]
 	}
+
 	// One that is not retained changes nothing [MQTT-3.3.1-8].
-	if err := pub.Publish(ctx, &packet.Message{Topic: topic, Payload: []byte("passing"), QoS: t.qos(1)}); err != nil {
-		return err
-	}
-	if _, err := live.Expect(ctx, "passing"); err != nil {
-		return err
-	}
-	if err := t.shows(ctx, topic, "second"); err != nil {
-		return err
-	}
-	if err := t.retain(ctx, pub, topic, ""); err != nil { // [MQTT-3.3.1-6]
-		return err
-	}
-	if _, err := live.Expect(ctx, ""); err != nil {
-		return err
-	}
-	return t.shows(ctx, topic, "")
+	pub.publish(message(t.qos(1), topic, "passing"))
+	live.expect("passing")
+	t.expectRetained(topic, "second")
+
+	pub.retain(topic, "") // [MQTT-3.3.1-6]
+	live.expect("")
+	t.expectRetained(topic, "")
 }
 
 // retainHandling tests each value with new and repeated subscriptions.
-func retainHandling(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
-	if err := t.canRetain(); err != nil {
-		return err
-	}
+func retainHandling(t *trial) {
+	t.needV5()
+	t.needRetain()
 	topic := t.topic("t")
-	pub, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	if err := t.retain(ctx, pub, topic, "kept"); err != nil {
-		return err
-	}
+	t.clean().retain(topic, "kept")
 	for handling, sent := range [3][2]bool{{true, true}, {true, false}, {false, false}} {
-		c, err := t.clean(ctx)
-		if err != nil {
-			return err
-		}
-		for again, want := range sent {
-			o := packet.SubOptions(t.qos(1)) | packet.SubOptions(handling)<<packet.RetainHandlingShift
-			if _, err := c.SubscribeAs(ctx, packet.Subscribe{Filters: []packet.Subscription{{Filter: topic, Options: o}}}); err != nil {
-				return err
-			}
-			if want { // [MQTT-3.3.1-9] [MQTT-3.3.1-10]
-				_, err = c.Expect(ctx, "kept")
+		c := t.clean()
+		for i, state := range []string{"new", "there"} {
+			c.subscribeAs(packet.SubOptions(t.qos(1))|packet.SubOptions(handling)<<packet.RetainHandlingShift, topic, 0)
+			if sent[i] { // [MQTT-3.3.1-9] [MQTT-3.3.1-10]
+				c.expect("kept")
 			} else { // [MQTT-3.3.1-11]
-				err = c.ExpectSilence(ctx, "Retain Handling "+string(rune('0'+handling))+", subscription "+[]string{"new", "there"}[again])
-			}
-			if err != nil {
-				return err
+				c.expectSilence(fmt.Sprintf("Retain Handling %d, subscription %s", handling, state))
 			}
 		}
-		c.Close(ctx)
+		c.close()
 	}
-	return nil
 }
 
 // retainAsPublished checks that the RETAIN flag is preserved [MQTT-3.3.1-13].
-func retainAsPublished(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
-	if err := t.canRetain(); err != nil {
-		return err
-	}
+func retainAsPublished(t *trial) {
+	t.needV5()
+	t.needRetain()
 	topic := t.topic("t")
-	c, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	o := packet.SubOptions(t.qos(1)) | packet.RetainAsPublished
-	if _, err := c.SubscribeAs(ctx, packet.Subscribe{Filters: []packet.Subscription{{Filter: topic, Options: o}}}); err != nil {
-		return err
-	}
-	pub, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
+	sub := t.clean()
+	sub.subscribeAs(packet.SubOptions(t.qos(1))|packet.RetainAsPublished, topic, 0)
+	pub := t.clean()
 	for _, retain := range []bool{true, false} {
-		if err := pub.Publish(ctx, &packet.Message{Topic: topic, Payload: []byte("m"), QoS: t.qos(1), Retain: retain}); err != nil {
-			return err
-		}
-		m, err := c.Expect(ctx, "m")
-		if err != nil {
-			return err
-		}
-		if m.Retain() != retain {
-			return broken("RETAIN %t arrives where %t was published", m.Retain(), retain)
-		}
+		pub.publish(&packet.Message{Topic: topic, Payload: []byte("m"), QoS: t.qos(1), Retain: retain})
+		got := sub.expect("m").Retain()
+		t.require(got == retain, "RETAIN %t arrives where %t was published", got, retain)
 	}
-	return nil
 }

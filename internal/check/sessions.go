@@ -1,286 +1,156 @@
 package check
 
 import (
-	"context"
 	"fmt"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/clock"
-	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// waiting creates a durable session with a QoS 2 subscription, and a publisher.
-func (t *trial) waiting(ctx context.Context) (sub, pub *raw.Conn, err error) {
-	if t.qos(1) == 0 {
-		return nil, nil, absent("CONNACK has Maximum QoS 0")
+// sessionExpiry is the lifetime in seconds of sessions that cannot be removed.
+const sessionExpiry = 300
+
+// durable connects with a new session that outlives its connection.
+func (t *trial) durable() *conn {
+	c := t.connect(packet.Connect{SessionExpiry: sessionExpiry})
+	t.require(!c.sessionPresent(), "a session is present for a client identifier that was never used")
+	if valueOr(c.raw.Connack.SessionExpiry, sessionExpiry) == 0 {
+		t.conclude(Absent, "no session outlives its connection: CONNACK has Session Expiry Interval 0")
 	}
-	if sub, err = t.keep(ctx, t.id()); err != nil {
-		return nil, nil, err
-	}
-	if _, err = sub.Subscribe(ctx, 2, t.topic("t")); err != nil {
-		return nil, nil, err
-	}
-	pub, err = t.clean(ctx)
-	return sub, pub, err
+	return c
+}
+
+// resume reconnects to the session of old, which must still exist.
+func (t *trial) resume(old *conn) *conn {
+	c := t.connect(packet.Connect{ClientID: old.raw.ID, SessionExpiry: sessionExpiry})
+	t.require(c.sessionPresent() || t.version == packet.V31, "no session present after coming back") // 3.1 has no such flag
+	return c
+}
+
+func (c *conn) sessionPresent() bool { return c.raw.Connack.SessionPresent }
+
+// durablePair returns a publisher, and a durable session with a QoS 2 subscription.
+func (t *trial) durablePair() (pub, sub *conn) {
+	t.needQoS(1)
+	sub = t.durable()
+	sub.subscribe(2, t.topic("t"))
+	return t.clean(), sub
 }
 
 // sessionResume reconnects and expects the messages published in the meantime [MQTT-4.5.0-1].
-func sessionResume(ctx context.Context, t *trial) error {
-	sub, pub, err := t.waiting(ctx)
-	if err != nil {
-		return err
-	}
-	sub.Close(ctx)
+func sessionResume(t *trial) {
+	pub, sub := t.durablePair()
+	sub.close()
 	for i := range 10 {
-		m := &packet.Message{Topic: t.topic("t"), Payload: fmt.Append(nil, i), QoS: min(packet.QoS(1+i%2), t.qos(2))}
-		if err := pub.Publish(ctx, m); err != nil {
-			return err
-		}
+		pub.publish(message(t.qos(packet.QoS(1+i%2)), t.topic("t"), fmt.Sprint(i)))
 	}
-	if sub, err = t.resume(ctx, sub.ID); err != nil {
-		return err
-	}
+	sub = t.resume(sub)
 	got := map[string]bool{}
-	for range 10 { // order is guaranteed only within one QoS
-		m, err := sub.Receive(ctx)
-		if err != nil {
-			return fmt.Errorf("after %d of 10 messages: %w", len(got), err)
-		}
-		if got[string(m.Payload())] {
-			return broken("message %.20s came twice", m.Payload())
-		}
-		got[string(m.Payload())] = true
+	for i := range 10 { // order is guaranteed only within one QoS
+		var payload string
+		t.during(fmt.Sprintf("after %d of 10 messages", i), func() { payload = string(sub.receive().Payload()) })
+		t.require(!got[payload], "message %.20s came twice", payload)
+		got[payload] = true
 	}
-	return sub.ExpectSilence(ctx, "more messages than were published")
+	sub.expectSilence("more messages than were published")
 }
 
 // sessionResend disconnects without acknowledging a message and reconnects [MQTT-4.4.0-1].
-func sessionResend(ctx context.Context, t *trial) error {
-	sub, pub, err := t.waiting(ctx)
-	if err != nil {
-		return err
-	}
+func sessionResend(t *trial) {
+	pub, sub := t.durablePair()
 	for q := packet.AtLeastOnce; q <= t.qos(2); q++ {
 		payload := fmt.Sprintf("at %d", q)
-		if err := pub.Publish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte(payload), QoS: q}); err != nil {
-			return err
-		}
-		first, err := sub.NextMessage(ctx)
-		if err != nil {
-			return err
-		}
-		sub.Abort()
-		if sub, err = t.resume(ctx, sub.ID); err != nil {
-			return err
-		}
-		again, err := sub.Expect(ctx, payload)
-		if err != nil {
-			return err
-		}
-		switch {
-		case again.ID != first.ID:
-			return broken("QoS %d comes again with packet identifier %d, not %d", q, again.ID, first.ID)
-		case !again.Dup(): // [MQTT-3.3.1-1]
-			return broken("QoS %d comes again without DUP", q)
-		case again.QoS() != q:
-			return broken("QoS %d comes again as QoS %d", q, again.QoS())
-		}
+		pub.publish(message(q, t.topic("t"), payload))
+		first := sub.nextMessage()
+		sub.abort()
+		sub = t.resume(sub)
+		again := sub.expect(payload)
+		t.require(again.ID == first.ID, "QoS %d comes again with packet identifier %d, not %d", q, again.ID, first.ID)
+		t.require(again.Dup(), "QoS %d comes again without DUP", q) // [MQTT-3.3.1-1]
+		t.require(again.QoS() == q, "QoS %d comes again as QoS %d", q, again.QoS())
 	}
-	return sub.ExpectSilence(ctx, "everything was acknowledged")
+	sub.expectSilence("everything was acknowledged")
 }
 
 // sessionRelease disconnects between PUBREL and PUBCOMP.
-func sessionRelease(ctx context.Context, t *trial) error {
-	if t.qos(2) < 2 {
-		return absent("CONNACK has Maximum QoS %d", t.qos(2))
-	}
-	sub, pub, err := t.waiting(ctx)
-	if err != nil {
-		return err
-	}
-	if err := pub.Publish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), QoS: 2}); err != nil {
-		return err
-	}
-	m, err := sub.NextMessage(ctx)
-	if err != nil {
-		return err
-	}
-	if err := sub.Write(ctx, packet.AppendAck(nil, packet.PUBREC, sub.Version, m.ID, packet.Success)); err != nil {
-		return err
-	}
-	if _, err := sub.AwaitAck(ctx, packet.PUBREL, m.ID); err != nil {
-		return err
-	}
-	sub.Abort()
-	if sub, err = t.resume(ctx, sub.ID); err != nil {
-		return err
-	}
-	if _, err := sub.AwaitAck(ctx, packet.PUBREL, m.ID); err != nil {
-		return fmt.Errorf("after coming back: %w", err)
-	}
-	if err := sub.Write(ctx, packet.AppendAck(nil, packet.PUBCOMP, sub.Version, m.ID, packet.Success)); err != nil {
-		return err
-	}
-	return sub.ExpectSilence(ctx, "a message comes again after its PUBREC") // [MQTT-4.3.3-6]
+func sessionRelease(t *trial) {
+	t.needQoS(2)
+	pub, sub := t.durablePair()
+	pub.publish(message(2, t.topic("t"), "m"))
+	id := sub.nextMessage().ID
+	sub.write(packet.AppendAck(nil, packet.PUBREC, t.version, id, packet.Success))
+	sub.awaitAck(packet.PUBREL, id)
+	sub.abort()
+
+	sub = t.resume(sub)
+	t.during("after coming back", func() { sub.awaitAck(packet.PUBREL, id) })
+	sub.write(packet.AppendAck(nil, packet.PUBCOMP, t.version, id, packet.Success))
+	sub.expectSilence("a message comes again after its PUBREC") // [MQTT-4.3.3-6]
 }
 
 // sessionReceive disconnects as sender between PUBREC and PUBREL [MQTT-4.3.3-10].
-func sessionReceive(ctx context.Context, t *trial) error {
-	if t.qos(2) < 2 {
-		return absent("CONNACK has Maximum QoS %d", t.qos(2))
-	}
-	sub, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	if _, err := sub.Subscribe(ctx, 2, t.topic("t")); err != nil {
-		return err
-	}
-	pub, err := t.keep(ctx, t.id())
-	if err != nil {
-		return err
-	}
-	m := &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), QoS: 2}
-	id, err := pub.SendPublish(ctx, m)
-	if err != nil {
-		return err
-	}
-	if _, err := pub.AwaitAck(ctx, packet.PUBREC, id); err != nil {
-		return err
-	}
-	pub.Abort()
-	if pub, err = t.resume(ctx, pub.ID); err != nil {
-		return err
-	}
-	b, err := pub.Encode(m, packet.PublishOpts{ID: id, Dup: true})
-	if err != nil {
-		return err
-	}
-	if err := pub.Write(ctx, b); err != nil {
-		return err
-	}
-	a, err := pub.AwaitAck(ctx, packet.PUBREC, id)
-	if err != nil {
-		return err
-	}
-	if a.Code.Failed() {
-		return &raw.RefusedError{Packet: packet.PUBREC, Code: a.Code, Reason: a.ReasonString}
-	}
-	if err := pub.Release(ctx, id); err != nil {
-		return err
-	}
-	if _, err := sub.Expect(ctx, "m"); err != nil {
-		return err
-	}
-	return sub.ExpectSilence(ctx, "a message of QoS 2 arrives twice")
+func sessionReceive(t *trial) {
+	t.needQoS(2)
+	m := message(2, t.topic("t"), "m")
+	sub := t.subscriber(2, m.Topic)
+	pub := t.durable()
+	id := pub.sendPublish(m, packet.PublishOpts{})
+	pub.awaitAck(packet.PUBREC, id)
+	pub.abort()
+
+	pub = t.resume(pub)
+	pub.sendPublish(m, packet.PublishOpts{ID: id, Dup: true})
+	pub.complete(2, id)
+	sub.expect("m")
+	sub.expectSilence("a message of QoS 2 arrives twice")
 }
 
 // sessionExpires reconnects before and after the expiry interval [MQTT-4.1.0-2], and changes the interval with
 // DISCONNECT.
-func sessionExpires(ctx context.Context, t *trial) error {
-	if err := t.v5(); err != nil {
-		return err
-	}
+func sessionExpires(t *trial) {
+	t.needV5()
 	const seconds = 2
-	id := t.id()
-	k := packet.Connect{ClientID: id, SessionExpiry: seconds}
-	c, err := t.Connect(ctx, k)
-	if err != nil {
-		return err
+	k := packet.Connect{ClientID: t.id(), SessionExpiry: seconds}
+	c := t.connect(k)
+	if s := c.raw.Connack.SessionExpiry; s != nil {
+		t.conclude(Skipped, "the server grants %d s instead of %d s", *s, seconds)
 	}
-	if s := c.Connack.SessionExpiry; s != nil {
-		return skipped("the server grants %d s instead of %d s", *s, seconds)
-	}
-	c.Close(ctx)
-	if c, err = t.Connect(ctx, k); err != nil {
-		return err
-	}
-	if !c.Connack.SessionPresent {
-		return broken("no session present within its interval")
-	}
-	c.Close(ctx)
+	c.close()
+	c = t.connect(k)
+	t.require(c.sessionPresent(), "no session present within its interval")
+	c.close()
 	// A server may check for expired sessions only periodically.
-	for late := time.Duration(1); ; late *= 2 {
-		if err := clock.Sleep(ctx, (seconds+late)*time.Second); err != nil {
-			return err
-		}
-		if c, err = t.Connect(ctx, k); err != nil {
-			return err
-		}
-		if !c.Connack.SessionPresent {
+	for late := time.Duration(1); t.ok(); late *= 2 {
+		t.sleep((seconds + late) * time.Second)
+		if c = t.connect(k); !c.sessionPresent() {
 			break
 		}
-		if c.Close(ctx); late == 4 {
-			return broken("session present %d s after an interval of %d s", late, seconds)
-		}
+		c.close()
+		t.require(late < 4, "session present %d s after an interval of %d s", late, seconds)
 		t.also("still there %d s after an interval of %d s", late, seconds)
 	}
-	if err := c.Send(ctx, &packet.Disconnect{HasSessionExpiry: true}); err != nil {
-		return err
-	}
-	_, _ = c.AwaitClose(ctx, "DISCONNECT") // otherwise the next CONNECT may overtake it; another check tests the end
-	c.Abort()
-	if c, err = t.Connect(ctx, k); err != nil {
-		return err
-	}
-	if c.Connack.SessionPresent {
-		return broken("session present after a DISCONNECT with Session Expiry Interval 0")
-	}
-	return nil
+	c.leave(&packet.Disconnect{HasSessionExpiry: true})
+	t.require(!t.connect(k).sessionPresent(), "session present after a DISCONNECT with Session Expiry Interval 0")
 }
 
 // sessionEnd checks that a session without expiry ends with its connection [MQTT-3.2.2-3].
-func sessionEnd(ctx context.Context, t *trial) error {
-	id := t.id()
-	c, err := t.Connect(ctx, packet.Connect{ClientID: id, CleanStart: true})
-	if err != nil {
-		return err
-	}
-	if _, err := c.Subscribe(ctx, t.qos(1), t.topic("t")); err != nil {
-		return err
-	}
-	c.Abort()
-	// The server notices the closed connection a moment later.
-	if err := clock.Sleep(ctx, t.o.Quiet); err != nil {
-		return err
-	}
-	if c, err = t.Connect(ctx, packet.Connect{ClientID: id}); err != nil {
-		return err
-	}
-	if c.Connack.SessionPresent {
-		return broken("session present")
-	}
-	pub, err := t.clean(ctx)
-	if err != nil {
-		return err
-	}
-	if err := pub.Publish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("m"), QoS: t.qos(1)}); err != nil {
-		return err
-	}
-	return c.ExpectSilence(ctx, "the subscription is still there")
+func sessionEnd(t *trial) {
+	c := t.subscriber(t.qos(1), t.topic("t"))
+	c.abort()
+	t.sleep(t.o.Quiet) // the server notices the closed connection a moment later
+	c = t.connect(packet.Connect{ClientID: c.raw.ID})
+	t.require(!c.sessionPresent(), "session present")
+	t.clean().publish(message(t.qos(1), t.topic("t"), "m"))
+	c.expectSilence("the subscription is still there")
 }
 
 // cleanStart checks that Clean Start discards a durable session [MQTT-3.1.2-4].
-func cleanStart(ctx context.Context, t *trial) error {
-	sub, pub, err := t.waiting(ctx)
-	if err != nil {
-		return err
-	}
-	sub.Close(ctx)
-	if err := pub.Publish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("before"), QoS: 1}); err != nil {
-		return err
-	}
-	k := t.durable(sub.ID)
-	k.CleanStart = true
-	if sub, err = t.Connect(ctx, k); err != nil {
-		return err
-	}
-	if sub.Connack.SessionPresent { // [MQTT-3.2.2-2]
-		return broken("session present with clean start")
-	}
-	if err := pub.Publish(ctx, &packet.Message{Topic: t.topic("t"), Payload: []byte("after"), QoS: 1}); err != nil {
-		return err
-	}
-	return sub.ExpectSilence(ctx, "the old session is still there")
+func cleanStart(t *trial) {
+	pub, sub := t.durablePair()
+	sub.close()
+	pub.publish(message(1, t.topic("t"), "before"))
+	sub = t.connect(packet.Connect{ClientID: sub.raw.ID, SessionExpiry: sessionExpiry, CleanStart: true})
+	t.require(!sub.sessionPresent(), "session present with clean start") // [MQTT-3.2.2-2]
+	pub.publish(message(1, t.topic("t"), "after"))
+	sub.expectSilence("the old session is still there")
 }

@@ -1,7 +1,6 @@
 package check
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,7 @@ type row struct {
 	group, name string
 	about       string // what it checks
 	alone       bool   // it measures times, so nothing else should run
-	f           func(context.Context, *trial) error
+	f           func(*trial)
 }
 
 // table returns all checks in the order of the report.
@@ -82,16 +81,16 @@ func table() []row {
 		{"limits", "maximum-qos", "more than the server's Maximum QoS is refused", false, maximumQoS},
 		{"limits", "retain-unavailable", "retained messages are refused if they are not supported", false, retainUnavailable},
 
-		{"errors", "second-connect", "a second CONNECT ends the connection", false, bad(secondConnect)},
-		{"errors", "no-connect", "a first packet other than CONNECT ends the connection", false, bad(noConnect)},
-		{"errors", "protocol-name", "a wrong protocol name ends the connection", false, bad(protocolName)},
-		{"errors", "connect-flag", "the reserved flag of CONNECT ends the connection", false, bad(connectFlag)},
-		{"errors", "reserved-flags", "wrong flags in a fixed header end the connection", false, bad(reservedFlags)},
-		{"errors", "qos-3", "QoS 3 ends the connection", false, bad(qos3)},
-		{"errors", "packet-id-0", "packet identifier 0 ends the connection", false, bad(packetID0)},
-		{"errors", "no-filter", "a SUBSCRIBE without a filter ends the connection", false, bad(noFilter)},
-		{"errors", "null-character", "U+0000 in a topic name ends the connection", false, bad(nullCharacter)},
-		{"errors", "unknown-alias", "an undefined topic alias ends the connection", false, bad(unknownAlias)},
+		{"errors", "second-connect", "a second CONNECT ends the connection", false, secondConnect},
+		{"errors", "no-connect", "a first packet other than CONNECT ends the connection", false, noConnect},
+		{"errors", "protocol-name", "a wrong protocol name ends the connection", false, protocolName},
+		{"errors", "connect-flag", "the reserved flag of CONNECT ends the connection", false, connectFlag},
+		{"errors", "reserved-flags", "wrong flags in a fixed header end the connection", false, reservedFlags},
+		{"errors", "qos-3", "QoS 3 ends the connection", false, qos3},
+		{"errors", "packet-id-0", "packet identifier 0 ends the connection", false, packetID0},
+		{"errors", "no-filter", "a SUBSCRIBE without a filter ends the connection", false, noFilter},
+		{"errors", "null-character", "U+0000 in a topic name ends the connection", false, nullCharacter},
+		{"errors", "unknown-alias", "an undefined topic alias ends the connection", false, unknownAlias},
 		{"errors", "topic-wildcard", "a wildcard in a topic name is refused", false, topicWildcard},
 		{"errors", "filter-invalid", "a wrong topic filter is refused", false, filterInvalid},
 	}

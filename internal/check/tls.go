@@ -1,27 +1,26 @@
 package check
 
 import (
-	"context"
 	"crypto/tls"
 	"fmt"
 	"math"
 	"strings"
 	"time"
 
+	"cmp"
+
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
 
 // tlsDetails reports the TLS connection and its certificates.
-func tlsDetails(ctx context.Context, t *trial) error {
+func tlsDetails(t *trial) {
 	if s := t.o.Server.Scheme; s != "tls" && s != "wss" {
-		return skipped("no TLS")
+		t.conclude(Skipped, "no TLS")
 	}
-	state, err := handshake(ctx, t, nil)
-	if err != nil {
-		return err
-	}
+	state := fetch(t, func() (*tls.ConnectionState, error) { return handshake(t, nil) })
 	if state == nil || len(state.PeerCertificates) == 0 {
-		return unknown("no certificate came")
+		t.conclude(Unknown, "no certificate came")
+		return
 	}
 	leaf := state.PeerCertificates[0]
 	days := int(math.Floor(time.Until(leaf.NotAfter).Hours() / 24))
@@ -45,18 +44,18 @@ func tlsDetails(ctx context.Context, t *trial) error {
 	}
 	t.value("chain", chain)
 	if days < 0 {
-		return broken("the certificate expired on %s", leaf.NotAfter.Format(time.DateOnly))
+		t.conclude(Broken, "the certificate expired on %s", leaf.NotAfter.Format(time.DateOnly))
+		return
 	}
 	if t.o.Server.Scheme == "tls" {
-		alpn(ctx, t)
+		alpn(t)
 	}
-	oldVersions(ctx, t)
-	return nil
+	oldVersions(t)
 }
 
 // alpn reports the result of offering the protocol mqtt.
-func alpn(ctx context.Context, t *trial) {
-	state, err := handshake(ctx, t, func(c *tls.Config) {
+func alpn(t *trial) {
+	state, err := handshake(t, func(c *tls.Config) {
 		if len(c.NextProtos) == 0 {
 			c.NextProtos = []string{"mqtt"}
 		}
@@ -66,17 +65,14 @@ func alpn(ctx context.Context, t *trial) {
 		chosen = state.NegotiatedProtocol
 	}
 	t.value("alpn", chosen)
-	if chosen == "" {
-		chosen = "none"
-	}
-	t.also("ALPN %s", chosen)
+	t.also("ALPN %s", cmp.Or(chosen, "none"))
 }
 
 // oldVersions reports support for obsolete TLS versions.
-func oldVersions(ctx context.Context, t *trial) {
+func oldVersions(t *trial) {
 	var old []string
 	for _, v := range []uint16{tls.VersionTLS10, tls.VersionTLS11} {
-		if _, err := handshake(ctx, t, func(c *tls.Config) { c.MinVersion, c.MaxVersion = v, v }); err == nil {
+		if _, err := handshake(t, func(c *tls.Config) { c.MinVersion, c.MaxVersion = v, v }); err == nil {
 			old = append(old, tls.VersionName(v))
 		}
 	}
@@ -87,16 +83,14 @@ func oldVersions(ctx context.Context, t *trial) {
 }
 
 // handshake makes a network connection and returns its TLS state.
-func handshake(ctx context.Context, t *trial, change func(*tls.Config)) (*tls.ConnectionState, error) {
+func handshake(t *trial, change func(*tls.Config)) (*tls.ConnectionState, error) {
 	o := t.o.Net
 	o.TLS = o.TLS.Clone()
 	if change != nil {
-		if o.TLS == nil {
-			o.TLS = new(tls.Config)
-		}
+		o.TLS = cmp.Or(o.TLS, new(tls.Config))
 		change(o.TLS)
 	}
-	nc, err := t.Dial(ctx, o)
+	nc, err := t.client.Dial(t.ctx, o)
 	if err != nil {
 		return nil, fmt.Errorf("TLS: %w", err)
 	}

@@ -2,31 +2,108 @@ package check
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // trial is the state of a running check. It must not be used concurrently.
+//
+// Like a bufio.Writer, it keeps the first error. Later steps do nothing and return empty values, and later verdicts and
+// values are ignored. So a check needs no error handling, but a loop that waits for an answer must test ok.
 type trial struct {
 	*env
+	ctx    context.Context
+	client *raw.Client
 	name   string
 	detail string
 	values map[string]any
-	began  time.Time
-	*raw.Client
+	err    error
 }
 
-func (e *env) trial(r row) *trial {
-	began := time.Now()
-	return &trial{env: e, name: r.name, began: began, Client: &raw.Client{
+func (e *env) newClient() *raw.Client {
+	return &raw.Client{
 		Server: e.o.Server, Net: e.o.Net, ConnectTimeout: e.o.ConnectTimeout,
 		Version: e.version, Username: e.o.Username, Password: e.o.Password, NewID: e.id,
 		Timeout: e.o.Patience, Quiet: e.o.Quiet, MaxPacket: e.o.MaxPayload + 128<<10,
-		MaxQoS: e.qos(2), NoRetain: e.canRetain() != nil, Trace: raw.Trace{Began: began},
-	}}
+		MaxQoS: e.qos(2), NoRetain: !available(e.connack.RetainAvailable), Trace: raw.Trace{Began: time.Now()},
+	}
+}
+
+// ok reports whether the check goes on.
+func (t *trial) ok() bool { return t.err == nil }
+
+// fail ends the check, unless err is nil.
+func (t *trial) fail(err error) {
+	if t.ok() {
+		t.err = err
+	}
+}
+
+// conclude ends the check with a verdict.
+func (t *trial) conclude(s Status, format string, args ...any) {
+	t.fail(&verdict{s, fmt.Sprintf(format, args...)})
+}
+
+// require ends the check unless the server has kept a promise. The text describes the violation.
+func (t *trial) require(kept bool, format string, args ...any) {
+	if !kept {
+		t.conclude(Broken, format, args...)
+	}
+}
+
+// step calls f if the check goes on. An error ends the check.
+func (t *trial) step(f func() error) {
+	if t.ok() {
+		t.fail(f())
+	}
+}
+
+// fetch is a step with a result. If the check has ended, the result is empty, but not nil.
+func fetch[T any](t *trial, f func() (*T, error)) *T {
+	if t.ok() {
+		v, err := f()
+		if err == nil {
+			return v
+		}
+		t.fail(err)
+	}
+	return new(T)
+}
+
+// try returns the error of some steps, instead of ending the check.
+func (t *trial) try(steps func()) (err error) {
+	ended := !t.ok()
+	steps() // even if the check has ended, so that they assign their empty results
+	if !ended {
+		err, t.err = t.err, nil
+	}
+	return err
+}
+
+// during adds a description of the situation to the error of some steps.
+func (t *trial) during(situation string, steps func()) {
+	if err := t.try(steps); err != nil {
+		t.fail(fmt.Errorf("%s: %w", situation, err))
+	}
+}
+
+// mayClose allows the server to close the connection during some steps. It returns nil if the server does not.
+func (t *trial) mayClose(steps func()) *raw.EndError {
+	err := t.try(steps)
+	end, closed := errors.AsType[*raw.EndError](err)
+	if !closed {
+		t.fail(err)
+	}
+	return end
+}
+
+func (t *trial) sleep(d time.Duration) {
+	t.step(func() error { return clock.Sleep(t.ctx, d) })
 }
 
 // setDetail sets the detail of the finding.
@@ -42,6 +119,9 @@ func (t *trial) also(format string, args ...any) {
 
 // value sets a value of the finding.
 func (t *trial) value(name string, v any) {
+	if !t.ok() {
+		return
+	}
 	if t.values == nil {
 		t.values = map[string]any{}
 	}
@@ -55,82 +135,39 @@ func (t *trial) topic(name string) string { return t.prefix + t.name + "/" + nam
 // digits, unless IDPrefix is set.
 func (e *env) id() string { return fmt.Sprintf("%s%s%d", e.o.IDPrefix, e.nonce, e.ids.Add(1)) }
 
-// v5 skips the check before MQTT 5.0.
-func (t *trial) v5() error {
-	if t.version < packet.V5 {
-		return skipped("MQTT 5.0 only")
-	}
-	return nil
-}
-
 // qos returns q, or the server's Maximum QoS if it is lower.
-func (e *env) qos(q packet.QoS) packet.QoS {
-	if most := e.connack.MaxQoS; most != nil {
-		return min(q, *most)
+func (e *env) qos(q packet.QoS) packet.QoS { return min(q, valueOr(e.connack.MaxQoS, q)) }
+
+// needV5 skips the check before MQTT 5.0.
+func (t *trial) needV5() {
+	if t.version < packet.V5 {
+		t.conclude(Skipped, "MQTT 5.0 only")
 	}
-	return q
 }
 
-// clean connects with a new session that ends with the connection.
-func (t *trial) clean(ctx context.Context) (*raw.Conn, error) {
-	return t.Connect(ctx, packet.Connect{CleanStart: true})
+// needQoS ends the check if the server does not support q.
+func (t *trial) needQoS(q packet.QoS) {
+	if t.qos(q) < q {
+		t.conclude(Absent, "CONNACK has Maximum QoS %d", t.qos(q))
+	}
 }
 
-// two returns a publisher and a subscriber.
-func (t *trial) two(ctx context.Context, q packet.QoS, filter string) (pub, sub *raw.Conn, err error) {
-	if sub, err = t.clean(ctx); err != nil {
-		return nil, nil, err
+// need ends the check if a property of the CONNACK says that a feature is not available.
+func (t *trial) need(feature string, property *bool) {
+	if !available(property) {
+		t.conclude(Absent, "CONNACK has %s Available 0", feature)
 	}
-	if _, err = sub.Subscribe(ctx, q, filter); err != nil {
-		return nil, nil, err
-	}
-	pub, err = t.clean(ctx)
-	return pub, sub, err
 }
 
-// durable returns a CONNECT for a session that outlives its connection.
-func (t *trial) durable(id string) packet.Connect {
-	return packet.Connect{ClientID: id, SessionExpiry: sessionExpiry}
-}
+func (t *trial) needRetain()    { t.need("Retain", t.connack.RetainAvailable) }
+func (t *trial) needWildcards() { t.need("Wildcard Subscription", t.connack.WildcardAvailable) }
 
-// sessionExpiry is the lifetime in seconds of sessions that cannot be removed.
-const sessionExpiry = 300
+func available(property *bool) bool { return valueOr(property, true) }
 
-// keep creates a durable session, which must be new.
-func (t *trial) keep(ctx context.Context, id string) (*raw.Conn, error) {
-	c, err := t.Connect(ctx, t.durable(id))
-	if err != nil {
-		return nil, err
+// valueOr returns a property of the CONNACK, or its default.
+func valueOr[T any](property *T, absent T) T {
+	if property == nil {
+		return absent
 	}
-	switch {
-	case c.Connack.SessionPresent:
-		return nil, broken("a session is present for a client identifier that was never used")
-	case c.Connack.SessionExpiry != nil && *c.Connack.SessionExpiry == 0:
-		return nil, absent("no session outlives its connection: CONNACK has Session Expiry Interval 0")
-	}
-	return c, nil
-}
-
-// leave disconnects, and waits until the server has closed the connection, too.
-func (t *trial) leave(ctx context.Context, c *raw.Conn) {
-	if c.Send(ctx, &packet.Disconnect{}) == nil {
-		for {
-			if _, err := c.NextPacket(ctx); err != nil {
-				break // it is closed, or the server does not close it in time
-			}
-		}
-	}
-	c.Abort()
-}
-
-// resume reconnects to a session, which must exist.
-func (t *trial) resume(ctx context.Context, id string) (*raw.Conn, error) {
-	c, err := t.Connect(ctx, t.durable(id))
-	if err != nil {
-		return nil, err
-	}
-	if !c.Connack.SessionPresent && c.Version > packet.V31 { // 3.1 has no Session Present flag
-		return nil, broken("no session present after coming back")
-	}
-	return c, nil
+	return *property
 }
