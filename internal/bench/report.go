@@ -117,8 +117,9 @@ func gather(rs []Result, l Load, broker string, low bool, of func(Result) float6
 	return c
 }
 
-// median is that of a sorted list, with the mean of the two in the middle of an even number.
+// median returns the value in the middle, or the mean of the two there.
 func median(vs []float64) float64 {
+	vs = slices.Sorted(slices.Values(vs))
 	n := len(vs)
 	return (vs[(n-1)/2] + vs[n/2]) / 2
 }

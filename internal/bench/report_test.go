@@ -28,6 +28,13 @@ func TestNumber(t *testing.T) {
 	}
 }
 
+// TestMedian uses values in the order in which rounds produce them.
+func TestMedian(t *testing.T) {
+	if got := median([]float64{2, 9, 1}); got != 2 {
+		t.Errorf("got %v, want 2", got)
+	}
+}
+
 func TestGather(t *testing.T) {
 	rs := []Result{
 		{Load: "a", Broker: "x", PerMillion: 3}, {Load: "a", Broker: "x", PerMillion: 1}, {Load: "a", Broker: "x", PerMillion: 10},
