@@ -1,6 +1,7 @@
 package tap
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -71,12 +72,7 @@ func (s *Step) text() string {
 	return fmt.Sprintf("from %s: %s", nameOf(s.Client), s.Why)
 }
 
-func nameOf(client string) string {
-	if client == "" {
-		return "the broker"
-	}
-	return client
-}
+func nameOf(client string) string { return cmp.Or(client, "the broker") }
 
 // jsonStep is a Step in JSON. What a step does not have is missing.
 type jsonStep struct {

@@ -22,9 +22,9 @@ type Spans struct {
 // openSpans are those of a message.
 type openSpans struct {
 	broker  otlp.Span
-	done    bool // the span of the broker was added
-	routed  time.Time
-	waiting int // recipients without a span; -1: not routed
+	done    bool      // the span of the broker was added
+	routed  time.Time // where the spans of subscribers begin
+	waiting int       // recipients without a span; -1: not routed
 }
 
 // NewSpans returns Spans that pass each finished span to add.
@@ -50,7 +50,7 @@ func (x *Spans) Step(s Step) {
 			return
 		}
 		x.sweep(s.At)
-		o = &openSpans{waiting: -1, broker: otlp.Span{
+		o = &openSpans{routed: s.At, waiting: -1, broker: otlp.Span{
 			Parent: parent, ID: newID(), Name: "publish " + m.Topic, Kind: otlp.Server,
 			Begin: s.At, End: s.At, Attributes: attributes(m, m.Publisher),
 		}}
@@ -110,17 +110,13 @@ func (x *Spans) deliver(o *openSpans, s *Step, fault string) {
 	o.waiting--
 	parent := o.broker.Parent
 	parent.Span = o.broker.ID
-	begin := o.routed
-	if begin.IsZero() {
-		begin = o.broker.Begin
-	}
 	x.add(otlp.Span{
-		Parent: parent, ID: newID(), Name: "deliver " + s.Message.Topic, Kind: otlp.Producer, Begin: begin, End: s.At,
+		Parent: parent, ID: newID(), Name: "deliver " + s.Message.Topic, Kind: otlp.Producer, Begin: o.routed, End: s.At,
 		Attributes: attributes(s.Message, s.Client), Err: fault,
 	})
 }
 
-// sweep ends messages that nobody has acknowledged for a long time, and the oldest one if there are too many.
+// sweep ends messages that were not acknowledged for a long time, and the oldest one if there are too many.
 func (x *Spans) sweep(now time.Time) {
 	var oldest *Message
 	for m := range x.open {
@@ -136,9 +132,6 @@ func (x *Spans) sweep(now time.Time) {
 }
 
 func (x *Spans) giveUp(m *Message, now time.Time) {
-	if o := x.open[m]; !o.done {
-		o.broker.End, o.broker.Err = now, "not acknowledged"
-		x.add(o.broker)
-	}
+	x.finish(x.open[m], &Step{At: now, Why: "not acknowledged"})
 	delete(x.open, m)
 }

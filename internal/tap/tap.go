@@ -5,6 +5,7 @@ package tap
 
 import (
 	"context"
+	"encoding/binary"
 	"net/netip"
 	"net/url"
 	"sync"
@@ -26,18 +27,41 @@ const (
 // MaxRate is the highest number of packets that a Tap shows in a second.
 const MaxRate = 5000
 
-// Tap collects packets for one viewer.
-type Tap struct {
-	choice Choice
-	rate   int
-	queue  chan item
-	bytes  atomic.Int64 // in queue
-
-	mu     sync.Mutex // guards the fields below; may be locked while the broker holds the lock of a session
-	conns  map[broker.TapConnection]*connection
+// Limiter allows Rate packets in each second, and counts the others. It is not safe for concurrent use.
+type Limiter struct {
+	Rate   int
 	second int64 // of the packets in recent
 	recent int
 	missed uint64
+}
+
+// Allow counts a packet, and reports whether it is within the rate.
+func (l *Limiter) Allow(now time.Time) bool {
+	if s := now.Unix(); s != l.second {
+		l.second, l.recent = s, 0
+	}
+	if l.recent++; l.recent > l.Rate {
+		l.missed++
+		return false
+	}
+	return true
+}
+
+// TakeMissed returns how many packets were not allowed since the last call.
+func (l *Limiter) TakeMissed() (n uint64) {
+	n, l.missed = l.missed, 0
+	return n
+}
+
+// Tap collects packets for one viewer.
+type Tap struct {
+	choice Choice
+	queue  chan item
+	bytes  atomic.Int64 // in queue
+
+	mu    sync.Mutex // guards the fields below; may be locked while the broker holds the lock of a session
+	conns map[broker.TapConnection]*connection
+	limit Limiter
 }
 
 // connection is what a Tap knows about a connection.
@@ -62,7 +86,7 @@ type item struct {
 
 // New returns a Tap for at most rate packets a second. Pass its method Observe to Broker.Tap, and then call Run.
 func New(c Choice, rate int) *Tap {
-	return &Tap{choice: c, rate: rate, queue: make(chan item, maxWaiting), conns: map[broker.TapConnection]*connection{}}
+	return &Tap{choice: c, limit: Limiter{Rate: rate}, queue: make(chan item, maxWaiting), conns: map[broker.TapConnection]*connection{}}
 }
 
 // Observe processes an event from Broker.Tap.
@@ -100,12 +124,11 @@ func (t *Tap) Observe(e *broker.TapEvent) {
 		return
 	}
 	t.putConnect(c)
-	if !t.choice.wantsClient(&c.client) || !t.choice.wantsPacket(c, e) || !t.hasRoom(now) {
+	if !t.choice.wantsClient(&c.client) || !t.choice.wantsPacket(c, e) || !t.limit.Allow(now) {
 		return
 	}
 	x.packet = c.withTopic(e, t.choice.copy(e))
-	missed := t.missed
-	if t.put(x); t.missed > missed { // the viewer does not learn what the aliases stand for
+	if !t.put(x) { // the viewer does not learn what the aliases stand for
 		c.aliases = [2]map[uint16]string{}
 	}
 	c.shown = true
@@ -143,40 +166,22 @@ func withConnectFields(who broker.Client, b []byte) broker.Client {
 	return who
 }
 
-// hasRoom counts a packet, and reports whether there are not too many this second. mu is held.
-func (t *Tap) hasRoom(now time.Time) bool {
-	if s := now.Unix(); s != t.second {
-		t.second, t.recent = s, 0
-	}
-	if t.recent++; t.recent > t.rate {
-		t.missed++
+// put queues an item. If there is no room, it counts the item and returns false. mu is held.
+func (t *Tap) put(x item) bool {
+	if t.bytes.Load() > maxWaitingBytes || len(t.queue) == cap(t.queue) {
+		t.limit.missed++
 		return false
 	}
-	return true
-}
-
-// put queues an item. mu is held.
-func (t *Tap) put(x item) {
-	if t.bytes.Load() > maxWaitingBytes {
-		t.missed++
-		return
-	}
 	t.bytes.Add(int64(len(x.packet)))
-	select {
-	case t.queue <- x:
-	default:
-		t.bytes.Add(-int64(len(x.packet)))
-		t.missed++
-	}
+	t.queue <- x // it cannot block, because all senders hold mu
+	return true
 }
 
 // takeMissed returns how many packets were not shown since the last call.
 func (t *Tap) takeMissed() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	n := t.missed
-	t.missed = 0
-	return n
+	return t.limit.TakeMissed()
 }
 
 // Run passes the packets to the functions of o until ctx ends. Between two packets it calls idle about once a second,
@@ -276,18 +281,11 @@ func payloadAt(b []byte, v packet.Version) int {
 	if v < packet.V5 {
 		return at
 	}
-	size, used := 0, 0
-	for used < 4 && at+used < len(b) {
-		c := b[at+used]
-		size |= int(c&0x7F) << (7 * used)
-		if used++; c < 0x80 {
-			break
-		}
+	size, used := binary.Uvarint(b[at:min(at+4, len(b))]) // of the properties; both are 0 if it is malformed
+	if end := at + used + int(size); end <= len(b) {
+		return end
 	}
-	if at+used+size > len(b) {
-		return at
-	}
-	return at + used + size
+	return at
 }
 
 func overwrite(b []byte) {

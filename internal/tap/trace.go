@@ -330,27 +330,25 @@ func (t *Tracer) answered(e *broker.TapEvent, typ packet.Type, now time.Time) {
 	if typ == packet.PUBACK {
 		s.QoS = packet.AtLeastOnce
 	}
-	last := typ != packet.PUBREC || code.Failed()
+	open := t.outbound[e.Connection]
 	if e.Kind == broker.PacketSent {
-		if s.Message = t.inbound[e.Connection][id]; s.Message == nil {
-			return
-		}
-		if last {
-			delete(t.inbound[e.Connection], id)
-		}
-		if s.Kind = Acknowledged; typ == packet.PUBCOMP {
-			return // the message was accepted with PUBREC
-		}
-	} else {
-		if s.Message = t.outbound[e.Connection][id]; s.Message == nil {
-			return
-		}
-		if last {
-			delete(t.outbound[e.Connection], id)
-		}
-		if s.Kind = Received; typ == packet.PUBCOMP {
-			s.Kind = Completed
-		}
+		open = t.inbound[e.Connection]
+	}
+	if s.Message = open[id]; s.Message == nil {
+		return
+	}
+	if typ != packet.PUBREC || code.Failed() {
+		delete(open, id)
+	}
+	switch {
+	case e.Kind == broker.PacketSent && typ == packet.PUBCOMP:
+		return // the message was accepted with PUBREC
+	case e.Kind == broker.PacketSent:
+		s.Kind = Acknowledged
+	case typ == packet.PUBCOMP:
+		s.Kind = Completed
+	default:
+		s.Kind = Received
 	}
 	t.step(s)
 }
