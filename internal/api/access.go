@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,7 +84,7 @@ type RuleMismatch struct {
 	Why  string `json:"why"`
 }
 
-var errNoAccess = Problem{Status: http.StatusNotFound, Detail: "this program has no access rules"}
+var errNoAccess = notFound("this program has no access rules", "")
 
 func rules(_ context.Context, s *Server, _ *none) (AccessRules, error) {
 	if s.o.Access == nil {
@@ -99,15 +98,11 @@ type usersIn struct {
 	Paging
 }
 
-func users(_ context.Context, s *Server, in *usersIn) (Page[AccessUser], error) {
-	page := Page[AccessUser]{Items: []AccessUser{}}
+func users(_ context.Context, s *Server, in *usersIn) (page Page[AccessUser], err error) {
 	if s.o.Access == nil {
 		return page, errNoAccess
 	}
-	if err := in.check(); err != nil {
-		return page, err
-	}
-	from, err := parseListCursor(in.Cursor)
+	from, err := parseCursor[listCursor](in.Cursor)
 	if err != nil {
 		return page, err
 	}

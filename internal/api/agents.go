@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -40,8 +39,7 @@ type agentsIn struct {
 	Location string `query:"location" doc:"Only this location."`
 }
 
-func agents(_ context.Context, s *Server, in *agentsIn) (Page[AgentInfo], error) {
-	page := Page[AgentInfo]{Items: []AgentInfo{}}
+func agents(_ context.Context, s *Server, in *agentsIn) (page Page[AgentInfo], err error) {
 	m, err := s.monitoring()
 	if err != nil {
 		return page, err
@@ -105,7 +103,7 @@ func runRate(runs, missed uint64) *float64 {
 	if runs+missed == 0 {
 		return nil
 	}
-	return new(math.Round(float64(runs)/float64(runs+missed)*100_000) / 1000)
+	return new(toPercent(float64(runs) / float64(runs+missed)))
 }
 
 // lastResults returns the last results of agents, by location and probe.

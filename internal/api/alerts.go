@@ -1,11 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math"
-	"net/http"
 	"slices"
 	"strings"
 	"time"
@@ -32,12 +32,7 @@ type AlertInfo struct {
 	By     string    `json:"quiet_alert,omitempty" wide:"1" doc:"Name of the alert that explains it."`
 }
 
-func alerts(_ context.Context, s *Server, _ *none) (Page[AlertInfo], error) {
-	page := Page[AlertInfo]{Items: []AlertInfo{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func alerts(_ context.Context, m Monitoring, _ *none) (page Page[AlertInfo], err error) {
 	undelivered := m.Alerts.Undelivered()
 	for _, a := range m.Alerts.Alerts() {
 		why := m.Alerts.Muted(a.Key)
@@ -79,12 +74,7 @@ type ObjectiveInfo struct {
 
 func thousandths(x float64) float64 { return math.Round(x*1000) / 1000 }
 
-func objectives(_ context.Context, s *Server, _ *none) (Page[ObjectiveInfo], error) {
-	page := Page[ObjectiveInfo]{Items: []ObjectiveInfo{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func objectives(_ context.Context, m Monitoring, _ *none) (page Page[ObjectiveInfo], err error) {
 	all, err := m.Alerts.Objectives(time.Now())
 	for _, o := range all {
 		x := ObjectiveInfo{
@@ -115,12 +105,7 @@ type DeliveryInfo struct {
 	Error    string    `json:"error,omitempty" doc:"Absent if they were delivered."`
 }
 
-func deliveries(_ context.Context, s *Server, _ *none) (Page[DeliveryInfo], error) {
-	page := Page[DeliveryInfo]{Items: []DeliveryInfo{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func deliveries(_ context.Context, m Monitoring, _ *none) (page Page[DeliveryInfo], err error) {
 	for _, d := range slices.Backward(m.Alerts.Deliveries()) {
 		page.Items = append(page.Items, DeliveryInfo{d.At, d.Way, d.Group, d.Messages, d.Attempts, d.Again, d.Error})
 	}
@@ -147,12 +132,7 @@ func silenceInfo(x alert.Silence) SilenceInfo {
 	return i
 }
 
-func silences(_ context.Context, s *Server, _ *none) (Page[SilenceInfo], error) {
-	page := Page[SilenceInfo]{Items: []SilenceInfo{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func silences(_ context.Context, m Monitoring, _ *none) (page Page[SilenceInfo], err error) {
 	for _, x := range m.Alerts.Silences() {
 		page.Items = append(page.Items, silenceInfo(x))
 	}
@@ -169,12 +149,8 @@ type silenceIn struct {
 	Who   string        `query:"who" doc:"Who created it. Empty: the user of the request."`
 }
 
-func silence(ctx context.Context, s *Server, in *silenceIn) (SilenceInfo, error) {
-	m, err := s.monitoring()
-	if err != nil {
-		return SilenceInfo{}, err
-	}
-	x := alert.Silence{Until: time.Now().Add(in.For).UTC().Truncate(time.Second), Why: in.Why, Who: nameOr(ctx, in.Who)}
+func silence(ctx context.Context, m Monitoring, in *silenceIn) (_ SilenceInfo, err error) {
+	x := alert.Silence{Until: time.Now().Add(in.For).UTC().Truncate(time.Second), Why: in.Why, Who: cmp.Or(in.Who, callerOf(ctx).name)}
 	if in.Until != "" {
 		if x.Until, err = time.Parse(time.RFC3339, in.Until); err != nil {
 			return SilenceInfo{}, badRequest(fmt.Sprintf("until: %.100q is not a time", in.Until),
@@ -197,21 +173,10 @@ func silence(ctx context.Context, s *Server, in *silenceIn) (SilenceInfo, error)
 		return SilenceInfo{}, err
 	}
 	x, err = m.Alerts.Silence(x)
-	if errors.Is(err, alert.ErrManySilences) {
-		return SilenceInfo{}, Problem{Status: http.StatusInsufficientStorage, Detail: err.Error(), Hint: "`myelin ctl silences` lists them"}
-	}
-	if x.ID == 0 && err != nil {
+	if x.ID == 0 && err != nil && !errors.Is(err, alert.ErrManySilences) {
 		return SilenceInfo{}, badRequest(err.Error(), "`myelin ctl probes` lists probes")
 	}
 	return silenceInfo(x), err
-}
-
-// nameOr returns the given name, or else that of the caller.
-func nameOr(ctx context.Context, name string) string {
-	if who, ok := ctx.Value(callerKey{}).(caller); ok && name == "" {
-		return who.name
-	}
-	return name
 }
 
 // readLabels parses labels such as house=1,floor=2.
@@ -220,7 +185,7 @@ func readLabels(text string) (map[string]string, error) {
 		return nil, nil
 	}
 	all := map[string]string{}
-	for _, x := range strings.Split(text, ",") {
+	for x := range strings.SplitSeq(text, ",") {
 		k, v, ok := strings.Cut(x, "=")
 		if !ok || k == "" {
 			return nil, badRequest(fmt.Sprintf("label: %.100q has no value", x), "for example: house=1")
@@ -235,18 +200,7 @@ type endSilenceIn struct {
 	Who string `query:"who" doc:"Who ends it. Empty: the user of the request."`
 }
 
-func endSilence(ctx context.Context, s *Server, in *endSilenceIn) (SilenceInfo, error) {
-	m, err := s.monitoring()
-	if err != nil {
-		return SilenceInfo{}, err
-	}
-	x, err := m.Alerts.EndSilence(in.ID, nameOr(ctx, in.Who))
-	if errors.Is(err, alert.ErrNoSilence) {
-		return SilenceInfo{}, Problem{
-			Status: http.StatusNotFound,
-			Detail: err.Error(),
-			Hint:   "`myelin ctl silences` lists them; silences in the configuration can only be removed there",
-		}
-	}
+func endSilence(ctx context.Context, m Monitoring, in *endSilenceIn) (SilenceInfo, error) {
+	x, err := m.Alerts.EndSilence(in.ID, cmp.Or(in.Who, callerOf(ctx).name))
 	return silenceInfo(x), err
 }

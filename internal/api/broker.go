@@ -1,13 +1,13 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime/metrics"
-	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -70,8 +70,7 @@ type Listener struct {
 	Connections int64  `json:"connections"`
 }
 
-func listeners(_ context.Context, s *Server, _ *none) (Page[Listener], error) {
-	page := Page[Listener]{Items: []Listener{}}
+func listeners(_ context.Context, s *Server, _ *none) (page Page[Listener], err error) {
 	for _, l := range s.o.Broker.Listeners() {
 		page.Items = append(page.Items, Listener(l))
 	}
@@ -85,8 +84,7 @@ type Limit struct {
 	Used  int64  `json:"used"`
 }
 
-func limits(_ context.Context, s *Server, _ *none) (Page[Limit], error) {
-	page := Page[Limit]{Items: []Limit{}}
+func limits(_ context.Context, s *Server, _ *none) (page Page[Limit], err error) {
 	for _, l := range s.o.Broker.Limits() {
 		page.Items = append(page.Items, Limit(l))
 	}
@@ -108,7 +106,7 @@ func memory(ctx context.Context, s *Server, _ *none) (Page[Memory], error) {
 	st, b := s.o.Broker.Stats(), s.o.Broker
 	_, slow := b.SlowClientBacklog()
 	var outbound int64
-	var top []Memory
+	top := topN[Memory]{n: maxHolders, compare: func(a, b Memory) int { return cmp.Compare(b.Bytes, a.Bytes) }}
 	b.Sessions(0, func(i broker.SessionInfo) bool {
 		outbound += int64(i.Outbound)
 		x := Memory{
@@ -116,10 +114,8 @@ func memory(ctx context.Context, s *Server, _ *none) (Page[Memory], error) {
 			Bytes: int64(i.Outbound) + i.Bytes,
 			Note:  "its messages and unsent output, including messages on the disk",
 		}
-		at, _ := slices.BinarySearchFunc(top, x, func(a, b Memory) int { return int(b.Bytes - a.Bytes) })
-		if x.Bytes > 0 && at < maxHolders {
-			top = slices.Insert(top, at, x)
-			top = top[:min(len(top), maxHolders)]
+		if x.Bytes > 0 {
+			top.add(x)
 		}
 		return ctx.Err() == nil
 	})
@@ -131,7 +127,7 @@ func memory(ctx context.Context, s *Server, _ *none) (Page[Memory], error) {
 		{"queues", st.QueuedBytes, "of durable sessions; on the disk, unless everything is in memory"},
 		{"slow clients", slow, "messages for connected clients without a durable session"},
 		{"output", outbound, "bytes that are not written to clients' sockets yet"},
-	}, top...)}, ctx.Err()
+	}, top.sorted()...)}, ctx.Err()
 }
 
 // Stats are counters and the state of the broker.
@@ -228,9 +224,9 @@ func (s Settings) Note() string {
 }
 
 func settings(_ context.Context, s *Server, _ *none) (Settings, error) {
-	all := Settings{Page: Page[Setting]{Items: []Setting{}}, Reload: s.reload()}
+	all := Settings{Reload: s.reload()}
 	if s.o.Settings != nil {
-		all.Items = append(all.Items, s.o.Settings()...)
+		all.Items = s.o.Settings()
 	}
 	return all, nil
 }

@@ -1,9 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -78,11 +78,7 @@ type clientsIn struct {
 	Paging
 }
 
-func clients(ctx context.Context, s *Server, in *clientsIn) (Page[Client], error) {
-	page := Page[Client]{Items: []Client{}}
-	if err := in.check(); err != nil {
-		return page, err
-	}
+func clients(ctx context.Context, s *Server, in *clientsIn) (page Page[Client], err error) {
 	now := time.Now()
 	rates := s.rates.look(s.o.Broker, now)
 	meant := func(i *broker.SessionInfo) bool {
@@ -91,11 +87,11 @@ func clients(ctx context.Context, s *Server, in *clientsIn) (Page[Client], error
 	if in.Sort != "none" {
 		return s.sortedClients(ctx, in, rates, meant)
 	}
-	from, err := parseSessionCursor(in.Cursor)
+	from, err := strconv.ParseUint(cmp.Or(in.Cursor, "0"), 36, 64)
 	if err != nil {
-		return page, err
+		return page, errCursor
 	}
-	next := s.o.Broker.Sessions(from, func(i broker.SessionInfo) bool {
+	next := s.o.Broker.Sessions(broker.SessionCursor(from), func(i broker.SessionInfo) bool {
 		if !meant(&i) {
 			return ctx.Err() == nil
 		}
@@ -110,19 +106,6 @@ func clients(ctx context.Context, s *Server, in *clientsIn) (Page[Client], error
 	}
 	return page, ctx.Err()
 }
-
-func parseSessionCursor(cursor string) (broker.SessionCursor, error) {
-	if cursor == "" {
-		return 0, nil
-	}
-	p, err := strconv.ParseUint(cursor, 36, 64)
-	if err != nil {
-		return 0, errCursor
-	}
-	return broker.SessionCursor(p), nil
-}
-
-var errCursor = badRequest("cursor: it belongs to another list", "start without a cursor")
 
 type clientIn struct {
 	ID string `json:"-" path:"client_id" doc:"The client identifier."`
@@ -186,7 +169,7 @@ func client(_ context.Context, s *Server, in *clientIn) (ClientDetail, error) {
 	if ok {
 		return d, nil
 	}
-	p := Problem{Status: http.StatusNotFound, Detail: fmt.Sprintf("there is no client %q", in.ID)}
+	p := notFound(fmt.Sprintf("there is no client %q", in.ID), "")
 	if len(d.Ends) > 0 {
 		e := d.Ends[0]
 		p.Hint = fmt.Sprintf("its last connection ended at %s: %s: %s", e.At.Format(time.RFC3339), e.Reason, e.Text)
@@ -218,7 +201,7 @@ func disconnect(_ context.Context, s *Server, in *disconnectIn) (Done, error) {
 		return Done{}, badRequest(fmt.Sprintf("code: %d is not possible here", in.Code), "use 135, 137, 139, 151, 152, 156 or 157")
 	}
 	if !s.o.Broker.Disconnect(in.ID, packet.Reason(in.Code)) {
-		return Done{}, Problem{Status: http.StatusNotFound, Detail: fmt.Sprintf("the client %q is not connected", in.ID)}
+		return Done{}, notFound(fmt.Sprintf("the client %q is not connected", in.ID), "")
 	}
 	return Done{true}, nil
 }

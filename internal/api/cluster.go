@@ -47,7 +47,7 @@ type drainIn struct {
 // inCluster calls f with this node, and turns its error into a Problem.
 func (s *Server) inCluster(ctx context.Context, f func(context.Context, *cluster.Node) error) error {
 	if s.o.Cluster == nil {
-		return Problem{Status: http.StatusNotFound, Detail: "this broker is not in a cluster", Hint: "see docs/cluster.md"}
+		return notFound("this broker is not in a cluster", "see docs/cluster.md")
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterTime)
 	defer cancel()

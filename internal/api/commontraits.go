@@ -12,7 +12,6 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
@@ -25,9 +24,9 @@ type CommonTrait struct {
 }
 
 const (
-	fewestSilent = 3    // silent devices of which it is worth saying what they have in common
+	fewestSilent = 3    // fewer silent devices are not compared
 	maxCompared  = 1000 // silent devices, and as many others
-	maxOfThem    = 0.75
+	mostOfSilent = 0.75
 	fewOfOthers  = 0.25
 	sameMoment   = time.Minute // and the usual time between two messages
 )
@@ -50,7 +49,7 @@ func commonTraits(silent, others []traits) (all []CommonTrait) {
 		}
 		best := ""
 		for value, n := range have {
-			if float64(n) >= maxOfThem*float64(known) && float64(otherHave[value]) <= fewOfOthers*float64(otherKnown) &&
+			if float64(n) >= mostOfSilent*float64(known) && float64(otherHave[value]) <= fewOfOthers*float64(otherKnown) &&
 				cmp.Or(cmp.Compare(n, have[best]), cmp.Compare(len(value), len(best)), cmp.Compare(best, value)) > 0 {
 				best = value
 			}
@@ -87,7 +86,7 @@ func commonMoment(silent []traits) []CommonTrait {
 			heard, usual = append(heard, x.heard), append(usual, x.usual)
 		}
 	}
-	most := int(math.Ceil(maxOfThem * float64(len(silent))))
+	most := int(math.Ceil(mostOfSilent * float64(len(silent))))
 	if len(heard) < max(most, fewestSilent) {
 		return nil
 	}
@@ -110,34 +109,12 @@ func commonMoment(silent []traits) []CommonTrait {
 	return []CommonTrait{{"since", heard[first+n-1].UTC().Format(time.RFC3339), share(n, len(silent)), 0}}
 }
 
-// deviceSample keeps maxCompared of any number of devices. They are the same ones each time, so that the answer changes
-// only with the devices.
-type deviceSample struct {
-	kept []lateDevice // share is a hash
-	last float64      // of those that are still of interest
-}
-
-func (s *deviceSample) add(of series.Series, device string) {
-	hash := float64(crc32.ChecksumIEEE([]byte(device)))
-	if s.last > 0 && hash > s.last {
-		return
-	}
-	if s.kept = append(s.kept, lateDevice{of, device, hash}); len(s.kept) == 2*maxCompared {
-		s.cut()
-		s.last = s.kept[maxCompared-1].share
-	}
-}
-
-func (s *deviceSample) cut() []lateDevice {
-	slices.SortFunc(s.kept, func(a, b lateDevice) int {
-		return cmp.Or(cmp.Compare(a.share, b.share), cmp.Compare(a.device, b.device), cmp.Compare(a.Probe, b.Probe))
-	})
-	s.kept = s.kept[:min(len(s.kept), maxCompared)]
-	return s.kept
-}
+// sampleRank orders devices for a sample. It depends only on the name, so that the answer changes only with the
+// devices.
+func sampleRank(device string) float64 { return -float64(crc32.ChecksumIEEE([]byte(device))) }
 
 // traitsOf returns what is known of some devices.
-func traitsOf(m *monitor.Monitor, states []monitor.State, b *broker.Broker, some []lateDevice) (all []traits) {
+func traitsOf(m *monitor.Monitor, states []monitor.State, b *broker.Broker, some []rankedDevice) (all []traits) {
 	targets := map[string]string{}
 	for _, x := range states {
 		targets[x.Probe] = x.Target

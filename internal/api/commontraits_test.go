@@ -79,13 +79,16 @@ func TestLateDevicesShare(t *testing.T) {
 
 // TestDeviceSample: of many devices the same ones are compared, in whatever order they come.
 func TestDeviceSample(t *testing.T) {
-	var up, down deviceSample
+	up, down := topDevices(maxCompared), topDevices(maxCompared)
+	device := func(i int) rankedDevice {
+		return rankedDevice{deviceKey{series.Series{Probe: "x"}, strconv.Itoa(i)}, sampleRank(strconv.Itoa(i))}
+	}
 	const n = 10_000
 	for i := range n {
-		up.add(series.Series{Probe: "x"}, strconv.Itoa(i))
-		down.add(series.Series{Probe: "x"}, strconv.Itoa(n-1-i))
+		up.add(device(i))
+		down.add(device(n - 1 - i))
 	}
-	if got := up.cut(); len(got) != maxCompared || !slices.Equal(got, down.cut()) {
+	if got := up.sorted(); len(got) != maxCompared || !slices.Equal(got, down.sorted()) {
 		t.Errorf("%d devices, or others in another order", len(got))
 	}
 }

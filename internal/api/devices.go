@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/json"
 	"strings"
 	"time"
 
@@ -48,19 +46,13 @@ type devicesIn struct {
 	Paging
 }
 
-func devices(_ context.Context, s *Server, in *devicesIn) (Page[DeviceInfo], error) {
-	page := Page[DeviceInfo]{Items: []DeviceInfo{}}
-	m, err := s.monitoring()
+func devices(_ context.Context, m Monitoring, in *devicesIn) (page Page[DeviceInfo], err error) {
+	from, err := parseCursor[[3]string](in.Cursor)
 	if err != nil {
 		return page, err
 	}
-	if err := in.check(); err != nil {
-		return page, err
-	}
-	behind, err := deviceBehind(in.Cursor)
-	if err != nil {
-		return page, err
-	}
+	var behind monitor.Device
+	behind.Probe, behind.Location, behind.Device = from[0], from[1], from[2]
 	match := strings.ToLower(in.Match)
 	all := m.Monitor.Devices(behind, in.Limit+1, func(of series.Series, d *probe.DeviceState) bool {
 		return (in.Probe == "" || alert.Like(in.Probe, of.Probe)) && (in.Location == "" || in.Location == of.Location) &&
@@ -68,32 +60,11 @@ func devices(_ context.Context, s *Server, in *devicesIn) (Page[DeviceInfo], err
 	})
 	if len(all) > in.Limit { // one more shows whether there is a next page
 		all = all[:in.Limit]
-		page.Next = deviceCursor(all[in.Limit-1])
+		last := all[in.Limit-1]
+		page.Next = formatCursor([3]string{last.Probe, last.Location, last.Device})
 	}
 	for i := range all {
 		page.Items = append(page.Items, deviceInfo(&all[i]))
 	}
 	return page, nil
-}
-
-// deviceCursor returns the cursor for the devices after d.
-func deviceCursor(d monitor.Device) string {
-	b, _ := json.Marshal([3]string{d.Probe, d.Location, d.Device}) // strings always encode
-	return base64.RawURLEncoding.EncodeToString(b)
-}
-
-func deviceBehind(cursor string) (d monitor.Device, err error) {
-	if cursor == "" {
-		return d, nil
-	}
-	var place [3]string
-	b, err := base64.RawURLEncoding.DecodeString(cursor)
-	if err == nil {
-		err = json.Unmarshal(b, &place)
-	}
-	if err != nil {
-		return d, errCursor
-	}
-	d.Probe, d.Location, d.Device = place[0], place[1], place[2]
-	return d, nil
 }

@@ -1,8 +1,8 @@
 package api
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"io"
 	"time"
 
@@ -34,26 +34,17 @@ type eventFilter struct {
 	To       string `query:"to" doc:"Only events before this time, written like from."`
 }
 
-// query returns the monitor and the query for the filter.
-func (f eventFilter) query(s *Server) (m Monitoring, q series.EventQuery, err error) {
-	if m, err = s.monitoring(); err != nil {
-		return m, q, err
+// query returns the query for the filter.
+func (f eventFilter) query() (q series.EventQuery, err error) {
+	from, errFrom := readTime("from", f.From, time.Time{})
+	to, errTo := readTime("to", f.To, time.Time{})
+	if err := cmp.Or(errFrom, errTo); err != nil {
+		return q, err
 	}
-	if f.From != "" {
-		if q.From, err = readTime("from", f.From); err != nil {
-			return m, q, err
-		}
+	if f.To != "" && !from.Before(to) {
+		return q, badRequest("from: it must be before to", "")
 	}
-	if f.To != "" {
-		if q.To, err = readTime("to", f.To); err != nil {
-			return m, q, err
-		}
-		if !q.From.Before(q.To) {
-			return m, q, badRequest("from: it must be before to", "")
-		}
-	}
-	q.Match = f.match
-	return m, q, nil
+	return series.EventQuery{From: from, To: to, Match: f.match}, nil
 }
 
 func (f eventFilter) match(e *series.Event) bool {
@@ -72,20 +63,13 @@ type eventsIn struct {
 	Paging
 }
 
-func events(_ context.Context, s *Server, in *eventsIn) (Page[EventInfo], error) {
-	page := Page[EventInfo]{Items: []EventInfo{}}
-	m, q, err := in.query(s)
-	if err == nil {
-		err = in.check()
-	}
+func events(_ context.Context, m Monitoring, in *eventsIn) (page Page[EventInfo], err error) {
+	q, err := in.query()
 	if err != nil {
 		return page, err
 	}
 	q.Limit, q.Cursor = in.Limit, in.Cursor
 	all, next, err := m.History.Events(q)
-	if errors.Is(err, series.ErrCursor) {
-		return page, badRequest(err.Error(), "use next of the previous page")
-	}
 	for _, e := range all {
 		page.Items = append(page.Items, EventInfo(e))
 	}
@@ -98,8 +82,8 @@ type exportEventsIn struct {
 	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"csv: a table; jsonl: one object per line."`
 }
 
-func exportEvents(ctx context.Context, s *Server, in *exportEventsIn) (Stream, error) {
-	m, q, err := in.query(s)
+func exportEvents(ctx context.Context, m Monitoring, in *exportEventsIn) (Stream, error) {
+	q, err := in.query()
 	if err != nil {
 		return Stream{}, err
 	}

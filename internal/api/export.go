@@ -20,25 +20,25 @@ type Stream struct {
 // incomplete.
 func (x Stream) serve(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", x.Type)
-	if x.write(&deadlineWriter{w, http.NewResponseController(w), x.live}) != nil {
+	if x.write(deadlineWriter{w, x.live}) != nil {
 		panic(http.ErrAbortHandler)
 	}
 }
 
 // deadlineWriter gives each piece of an answer the time that other answers have as a whole.
 type deadlineWriter struct {
-	io.Writer
-	c    *http.ResponseController
+	to   http.ResponseWriter
 	live bool // each piece is sent at once
 }
 
-func (p *deadlineWriter) Write(b []byte) (int, error) {
-	if err := p.c.SetWriteDeadline(time.Now().Add(answerTime)); err != nil {
+func (p deadlineWriter) Write(b []byte) (int, error) {
+	c := http.NewResponseController(p.to)
+	if err := c.SetWriteDeadline(time.Now().Add(answerTime)); err != nil {
 		return 0, err
 	}
-	n, err := p.Writer.Write(b)
+	n, err := p.to.Write(b)
 	if err == nil && p.live {
-		err = p.c.Flush()
+		err = c.Flush()
 	}
 	return n, err
 }
@@ -49,8 +49,8 @@ type exportIn struct {
 	Format string `query:"format" def:"csv" enum:"csv,jsonl" doc:"csv: a table with times in milliseconds; jsonl: one object per line with all fields and times in nanoseconds."`
 }
 
-func export(ctx context.Context, s *Server, in *exportIn) (Stream, error) {
-	m, q, err := in.query(s)
+func export(ctx context.Context, m Monitoring, in *exportIn) (Stream, error) {
+	q, err := in.query(m)
 	if err != nil {
 		return Stream{}, err
 	}
@@ -63,7 +63,7 @@ func export(ctx context.Context, s *Server, in *exportIn) (Stream, error) {
 // exportStream returns the answer of an export in csv or jsonl.
 func exportStream(format string, write func(w io.Writer, asJSON bool) error) Stream {
 	if format == "jsonl" {
-		return Stream{Type: "application/jsonl", write: func(w io.Writer) error { return write(w, true) }}
+		return Stream{Type: jsonLines, write: func(w io.Writer) error { return write(w, true) }}
 	}
 	return Stream{Type: "text/csv; charset=utf-8", write: func(w io.Writer) error { return write(w, false) }}
 }

@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -53,9 +52,8 @@ const (
 	subscribeSize = "subscribe_size"
 )
 
-func figures(_ context.Context, s *Server, in *figuresIn) (Page[Figure], error) {
-	page := Page[Figure]{Items: []Figure{}}
-	m, q, err := in.query(s)
+func figures(_ context.Context, m Monitoring, in *figuresIn) (page Page[Figure], err error) {
+	q, err := in.query(m)
 	if err != nil {
 		return page, err
 	}
@@ -70,9 +68,6 @@ func figures(_ context.Context, s *Server, in *figuresIn) (Page[Figure], error) 
 		return page, err
 	}
 	groups, err := m.History.Groups(q, in.Step, by.key)
-	if errors.Is(err, series.ErrTooMany) {
-		return page, badRequest(err.Error(), "use a longer step")
-	}
 	if err != nil {
 		return page, err
 	}
@@ -120,6 +115,7 @@ func figureOf(of string, p *series.Point, name string, h *series.Hist, unit floa
 		Missed:       p.Missed,
 		RunRate:      100,
 		Errors:       p.Errors(),
+		ByClass:      map[string]uint64{},
 		Availability: percent(p.Figures),
 		Raw:          100,
 		Min:          at(0),
@@ -134,17 +130,14 @@ func figureOf(of string, p *series.Point, name string, h *series.Hist, unit floa
 		Deviation:    round(h.Deviation()),
 	}
 	if raw, _, ok := p.Availability(); ok {
-		f.Raw = math.Round(raw*100_000) / 1000
+		f.Raw = toPercent(raw)
 	}
-	if due := p.Runs + p.Missed; due > 0 {
-		f.RunRate = math.Round(float64(p.Runs)/float64(due)*100_000) / 1000
+	if rate := runRate(p.Runs, p.Missed); rate != nil {
+		f.RunRate = *rate
 	}
 	f.Downtime, f.RawDowntime = math.Round(100_000-f.Availability*1000)/1000, math.Round(100_000-f.Raw*1000)/1000
 	for c, n := range p.Failed {
 		if n > 0 {
-			if f.ByClass == nil {
-				f.ByClass = map[string]uint64{}
-			}
 			f.ByClass[probe.Class(c).String()] = n
 		}
 	}
@@ -153,12 +146,8 @@ func figureOf(of string, p *series.Point, name string, h *series.Hist, unit floa
 
 // hasLabels reports whether a probe has all of these labels.
 func hasLabels(m Monitoring, name string, labels map[string]string) bool {
-	if len(labels) == 0 {
-		return true
-	}
-	own := m.Monitor.Labels(name)
 	for k, v := range labels {
-		if own[k] != v {
+		if m.Monitor.Labels(name)[k] != v {
 			return false
 		}
 	}
@@ -179,11 +168,14 @@ func milliseconds(d time.Duration) float64 {
 	return float64(d.Round(time.Microsecond)) / float64(time.Millisecond)
 }
 
-// percent returns the adjusted availability, rounded to three decimal places.
+// percent returns the adjusted availability in percent.
 func percent(f series.Figures) float64 {
 	_, adjusted, ok := f.Availability()
 	if !ok {
 		return 100
 	}
-	return math.Round(adjusted*100_000) / 1000
+	return toPercent(adjusted)
 }
+
+// toPercent converts a share to a percentage with three decimal places.
+func toPercent(share float64) float64 { return math.Round(share*100_000) / 1000 }

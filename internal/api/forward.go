@@ -84,7 +84,7 @@ func refuseForwarded(w http.ResponseWriter, err error) {
 
 // forward passes a request to a node, and its answer to w. After any error but errIncomplete, w is untouched.
 func (s *Server) forward(node string, w http.ResponseWriter, r *http.Request, body []byte) error {
-	who, header := callerOf(r), r.Header.Clone()
+	who, header := callerOf(r.Context()), r.Header.Clone()
 	header.Del("Authorization")
 	header.Del("Cookie")
 	question, err := json.Marshal(forwarded{r.Method, r.URL.RequestURI(), header, body, who.name, r.RemoteAddr, who.role})
@@ -118,7 +118,7 @@ func (s *Server) forward(node string, w http.ResponseWriter, r *http.Request, bo
 	w.WriteHeader(head.Status)
 	if _, inMemory := w.(*captured); inMemory || whole != nil {
 		_, _ = w.Write(whole) // fails only if the client is gone
-	} else if _, err := io.Copy(&deadlineWriter{w, http.NewResponseController(w), kind == jsonLines}, answer); err != nil {
+	} else if _, err := io.Copy(deadlineWriter{w, kind == jsonLines}, answer); err != nil {
 		return errIncomplete
 	}
 	return nil

@@ -10,7 +10,6 @@ import (
 
 // grouping groups series by probe, location and labels.
 type grouping struct {
-	m     Monitoring
 	names []string
 	keys  map[series.Series]string // keys of the selected series
 }
@@ -20,7 +19,7 @@ const separator = "\x00"
 
 // newGrouping parses names that are separated by commas. Each is probe, location, or a label of one of the series.
 func newGrouping(m Monitoring, all []series.Series, by string) (*grouping, error) {
-	g := &grouping{m: m, keys: map[series.Series]string{}}
+	g := &grouping{keys: map[series.Series]string{}}
 	if by == "" {
 		return g, nil
 	}
@@ -35,16 +34,7 @@ func newGrouping(m Monitoring, all []series.Series, by string) (*grouping, error
 			g.names = append(g.names, name)
 		}
 	}
-	return g, nil
-}
-
-// key returns the key of the group of a series.
-func (g *grouping) key(x series.Series) string {
-	if len(g.names) == 0 {
-		return ""
-	}
-	key, known := g.keys[x]
-	if !known {
+	for _, x := range all {
 		parts := make([]string, len(g.names))
 		for i, name := range g.names {
 			switch name {
@@ -53,20 +43,19 @@ func (g *grouping) key(x series.Series) string {
 			case "location":
 				parts[i] = x.Location
 			default:
-				parts[i] = g.m.Monitor.Labels(x.Probe)[name]
+				parts[i] = m.Monitor.Labels(x.Probe)[name]
 			}
 		}
-		key = strings.Join(parts, separator)
-		g.keys[x] = key
+		g.keys[x] = strings.Join(parts, separator)
 	}
-	return key
+	return g, nil
 }
+
+// key returns the key of the group of a series.
+func (g *grouping) key(x series.Series) string { return g.keys[x] }
 
 // of returns the name of a group, and its parts by name.
 func (g *grouping) of(key string) (text string, values map[string]string) {
-	if len(g.names) == 0 {
-		return "", nil
-	}
 	parts := strings.Split(key, separator)
 	values = make(map[string]string, len(parts))
 	for i, name := range g.names {

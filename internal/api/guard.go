@@ -57,8 +57,8 @@ type caller struct {
 
 type callerKey struct{}
 
-func callerOf(r *http.Request) caller {
-	c, _ := r.Context().Value(callerKey{}).(caller)
+func callerOf(ctx context.Context) caller {
+	c, _ := ctx.Value(callerKey{}).(caller)
 	return c
 }
 
@@ -87,7 +87,7 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	default:
 		r.Body = http.MaxBytesReader(w, r.Body, bodyBytes)
 		if h, pattern := s.mux.Handler(r); pattern == "" {
-			other := muxError{ResponseWriter: w}
+			other := captured{header: w.Header()} // takes the status and the header Allow, without the plain text
 			h.ServeHTTP(&other, r)
 			refuse(w, Problem{
 				Status: other.status,
@@ -99,15 +99,6 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		s.mux.ServeHTTP(w, r)
 	}
 }
-
-// muxError takes the status and headers that http.ServeMux sends for an unknown path or method.
-type muxError struct {
-	http.ResponseWriter
-	status int
-}
-
-func (l *muxError) WriteHeader(status int)            { l.status = status }
-func (l *muxError) Write(p []byte) (n int, err error) { return len(p), nil }
 
 // isLoopback reports whether a Host header names the loopback. The name of a site that resolves to a loopback address
 // (DNS rebinding) does not.
@@ -181,7 +172,7 @@ func (s *Server) public(path string) bool {
 // permit lets a caller through who has the role.
 func permit(need Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if who := callerOf(r); who.role < need {
+		if who := callerOf(r.Context()); who.role < need {
 			refuse(w, Problem{
 				Status: http.StatusForbidden,
 				Detail: fmt.Sprintf("the token %s has the role %s, but %s is required", who.name, who.role, need),

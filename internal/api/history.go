@@ -45,7 +45,7 @@ const maxHistory = 5000 // steps
 
 func history(_ context.Context, s *Server, in *historyIn) (History, error) {
 	if s.o.Trends == nil {
-		return History{}, Problem{Status: 404, Detail: "this program keeps no figures of the broker"}
+		return History{}, notFound("this program keeps no figures of the broker", "")
 	}
 	if in.Back < time.Minute || in.Back > trends.Kept {
 		return History{}, badRequest("back: must be from 1m to 31d", "")

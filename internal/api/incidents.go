@@ -41,7 +41,7 @@ func incidents(
 	for i := range states {
 		x := &states[i]
 		gaps[x.Probe] = x.StaleAfter
-		failing[x.Probe] = slices.ContainsFunc(placesOf(x, now), func(p placeState) bool { return p.state == stateFailing })
+		failing[x.Probe] = stateOf(placesOf(x, now)) == stateFailing
 	}
 	all, open := []Incident{}, map[string]int{}
 	// apart reports whether a failure is too old to belong to an incident.

@@ -42,11 +42,25 @@ func spreadIndex(share float64) int {
 	return int(min(max(i, 0), (spreadTo-spreadFrom)*spreadSteps-1))
 }
 
-// lateDevice identifies a device, with its Share.
-type lateDevice struct {
+// deviceKey identifies a device.
+type deviceKey struct {
 	series.Series
 	device string
-	share  float64
+}
+
+type rankedDevice struct {
+	deviceKey
+	rank float64
+}
+
+// topDevices keeps the n devices with the highest ranks.
+func topDevices(n int) topN[rankedDevice] {
+	return topN[rankedDevice]{n: n, compare: func(a, b rankedDevice) int {
+		return cmp.Or(
+			cmp.Compare(b.rank, a.rank), cmp.Compare(a.device, b.device),
+			cmp.Compare(a.Probe, b.Probe), cmp.Compare(a.Location, b.Location),
+		)
+	}}
 }
 
 func lateDevices(_ context.Context, s *Server, in *lateDevicesIn) (LateDevices, error) {
@@ -65,68 +79,52 @@ func lateDevices(_ context.Context, s *Server, in *lateDevicesIn) (LateDevices, 
 	for _, x := range states {
 		known[x.Probe] = !x.Elsewhere
 	}
-	order := func(a, b lateDevice) int {
-		return cmp.Or(
-			cmp.Compare(b.share, a.share), cmp.Compare(a.device, b.device),
-			cmp.Compare(a.Probe, b.Probe), cmp.Compare(a.Location, b.Location),
-		)
-	}
-	var first []lateDevice
-	var silent, others deviceSample
+	latest, silent, others := topDevices(in.Limit), topDevices(maxCompared), topDevices(maxCompared)
 	m.Monitor.Devices(monitor.Device{}, 1, func(of series.Series, d *probe.DeviceState) bool {
 		if d.State == probe.DeviceLeft || of.Location != here && known[of.Probe] || in.Probe != "" && !alert.Like(in.Probe, of.Probe) ||
 			match != "" && !strings.Contains(strings.ToLower(d.Device), match) {
 			return false
 		}
-		share := d.Share(now)
+		key, share := deviceKey{of, d.Device}, d.Share(now)
 		out.Devices++
 		if d.Missing() {
 			out.Silent++
-			silent.add(of, d.Device)
+			silent.add(rankedDevice{key, sampleRank(d.Device)})
 		} else {
-			others.add(of, d.Device)
+			others.add(rankedDevice{key, sampleRank(d.Device)})
 		}
 		spread[spreadIndex(share)]++
-		if first = append(first, lateDevice{of, d.Device, share}); len(first) == 2*in.Limit {
-			slices.SortFunc(first, order)
-			first = first[:in.Limit]
-		}
+		latest.add(rankedDevice{key, share})
 		return false // it only counts
 	})
-	slices.SortFunc(first, order)
-	first = first[:min(len(first), in.Limit)]
-	if out.Devices > len(first) {
+	if out.Devices > in.Limit {
 		out.Spread = spread
 	}
-	for _, d := range findDevices(m.Monitor, first) {
+	for _, d := range findDevices(m.Monitor, latest.sorted()) {
 		out.Latest = append(out.Latest, deviceInfo(d))
 	}
 	if out.Silent >= fewestSilent {
-		heard := traitsOf(m.Monitor, states, s.o.Broker, others.cut())
+		heard := traitsOf(m.Monitor, states, s.o.Broker, others.sorted())
 		if match == "" {
 			heard = append(heard, heardByAgents(states, in.Probe)...)
 		}
-		out.Shared = commonTraits(traitsOf(m.Monitor, states, s.o.Broker, silent.cut()), heard)
+		out.Shared = commonTraits(traitsOf(m.Monitor, states, s.o.Broker, silent.sorted()), heard)
 	}
 	return out, nil
 }
 
 // findDevices returns the devices in the same order, without those that are unknown by now.
-func findDevices(m *monitor.Monitor, wanted []lateDevice) []*monitor.Device {
-	type key struct {
-		series.Series
-		device string
-	}
-	places := map[key]int{}
+func findDevices(m *monitor.Monitor, wanted []rankedDevice) []*monitor.Device {
+	places := map[deviceKey]int{}
 	for i, d := range wanted {
-		places[key{d.Series, d.device}] = i
+		places[d.deviceKey] = i
 	}
 	found := make([]*monitor.Device, len(wanted))
 	for _, d := range m.Devices(monitor.Device{}, len(wanted)+1, func(of series.Series, d *probe.DeviceState) bool {
-		_, ok := places[key{of, d.Device}]
+		_, ok := places[deviceKey{of, d.Device}]
 		return ok
 	}) {
-		found[places[key{d.Series, d.Device}]] = &d
+		found[places[deviceKey{d.Series, d.Device}]] = &d
 	}
 	return slices.DeleteFunc(found, func(d *monitor.Device) bool { return d == nil })
 }

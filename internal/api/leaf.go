@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"net/http"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/leaf"
@@ -32,7 +31,7 @@ type LeafFlow struct {
 
 func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
 	if s.o.Leaf == nil {
-		return Leaf{}, Problem{Status: http.StatusNotFound, Detail: "this broker is not a leaf", Hint: "see docs/leaf.md"}
+		return Leaf{}, notFound("this broker is not a leaf", "see docs/leaf.md")
 	}
 	now := s.o.Leaf.Status()
 	out, in := now.Flows[leaf.Out], now.Flows[leaf.In]

@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -71,7 +72,7 @@ func (l *logins) use(code string, now time.Time) (session, bool) {
 	defer l.mu.Unlock()
 	for i, c := range l.codes {
 		if c.hash == hash {
-			l.codes = append(l.codes[:i:i], l.codes[i+1:]...)
+			l.codes = slices.Delete(l.codes, i, i+1)
 			c.session.Expires = now.Add(sessionTime).Truncate(time.Second)
 			return c.session, now.Before(c.expires)
 		}
@@ -142,9 +143,7 @@ func readKey(file string) ([]byte, error) {
 		}
 	}
 	key := make([]byte, keyBytes)
-	if _, err := rand.Read(key); err != nil {
-		return nil, err
-	}
+	rand.Read(key) // it never fails
 	if file == "" {
 		return key, nil
 	}
@@ -222,7 +221,7 @@ type Visitor struct {
 }
 
 func whoami(ctx context.Context, s *Server, _ *none) (Visitor, error) {
-	who, _ := ctx.Value(callerKey{}).(caller)
+	who := callerOf(ctx)
 	_, noMonitor := s.monitoring()
 	v := Visitor{
 		Name:    who.name,

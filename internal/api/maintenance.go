@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"time"
 )
@@ -21,24 +22,12 @@ type maintenanceIn struct {
 	To    string        `query:"to" doc:"Only windows that start before this time, instead of ahead."`
 }
 
-func maintenance(_ context.Context, s *Server, in *maintenanceIn) (Page[MaintenanceInfo], error) {
-	page := Page[MaintenanceInfo]{Items: []MaintenanceInfo{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func maintenance(_ context.Context, m Monitoring, in *maintenanceIn) (page Page[MaintenanceInfo], err error) {
 	now := time.Now()
-	from := now
-	if in.From != "" {
-		if from, err = readTime("from", in.From); err != nil {
-			return page, err
-		}
-	}
-	to := from.Add(in.Ahead)
-	if in.To != "" {
-		if to, err = readTime("to", in.To); err != nil {
-			return page, err
-		}
+	from, errFrom := readTime("from", in.From, now)
+	to, errTo := readTime("to", in.To, from.Add(in.Ahead))
+	if err := cmp.Or(errFrom, errTo); err != nil {
+		return page, err
 	}
 	if !from.Before(to) {
 		return page, badRequest("to: the period ends before it starts", "for example: ahead=30d")

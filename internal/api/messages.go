@@ -30,12 +30,8 @@ type subscriptionsIn struct {
 	Paging
 }
 
-func subscriptions(ctx context.Context, s *Server, in *subscriptionsIn) (Page[Subscription], error) {
-	page := Page[Subscription]{Items: []Subscription{}}
-	if err := in.check(); err != nil {
-		return page, err
-	}
-	from, err := parseListCursor(in.Cursor)
+func subscriptions(ctx context.Context, s *Server, in *subscriptionsIn) (page Page[Subscription], err error) {
+	from, err := parseCursor[listCursor](in.Cursor)
 	if err != nil {
 		return page, err
 	}
@@ -86,12 +82,8 @@ type retainedIn struct {
 	Paging
 }
 
-func retained(ctx context.Context, s *Server, in *retainedIn) (Page[Retained], error) {
-	page := Page[Retained]{Items: []Retained{}}
-	if err := in.check(); err != nil {
-		return page, err
-	}
-	from, err := parseListCursor(in.Cursor)
+func retained(ctx context.Context, s *Server, in *retainedIn) (page Page[Retained], err error) {
+	from, err := parseCursor[listCursor](in.Cursor)
 	if err != nil {
 		return page, err
 	}
@@ -106,8 +98,7 @@ func retained(ctx context.Context, s *Server, in *retainedIn) (Page[Retained], e
 		if m.Size <= in.Payload {
 			shown += m.Size
 			if b := m.Message().Payload; utf8.Valid(b) {
-				text := string(b)
-				x.Payload = &text
+				x.Payload = new(string(b))
 			} else {
 				x.Base64 = base64.StdEncoding.EncodeToString(b)
 			}
@@ -116,7 +107,7 @@ func retained(ctx context.Context, s *Server, in *retainedIn) (Page[Retained], e
 		return ctx.Err() == nil
 	})
 	if err != nil {
-		return page, badRequest(err.Error(), "for example: home/+/temperature or home/#")
+		return page, badRequest(err.Error(), filterHint)
 	}
 	return page, ctx.Err()
 }
@@ -147,33 +138,26 @@ const clearBatch = 1000
 
 func clearRetained(ctx context.Context, s *Server, in *clearIn) (Removed, error) {
 	gone := Removed{DryRun: in.DryRun, Some: []string{}}
-	for after, more := "", true; more; {
+	for after := ""; ; {
 		var topics []string
-		more = false
 		err := s.o.Broker.Retained(in.Filter, after, func(m broker.RetainedInfo) bool {
-			if more = len(topics) == clearBatch; more {
-				return false
-			}
 			topics = append(topics, m.Topic)
 			gone.add(m.Topic, int64(m.Size))
-			return true
+			return len(topics) < clearBatch
 		})
 		if err != nil {
-			return gone, badRequest(err.Error(), "for example: home/+/temperature or home/#")
+			return gone, badRequest(err.Error(), filterHint)
 		}
 		if len(topics) > 0 && !in.DryRun {
 			if err := s.o.Broker.ClearRetained(ctx, topics); err != nil {
 				return gone, err
 			}
 		}
-		if ctx.Err() != nil {
+		if len(topics) < clearBatch || ctx.Err() != nil {
 			return gone, ctx.Err()
 		}
-		if more {
-			after = topics[clearBatch-1]
-		}
+		after = topics[clearBatch-1]
 	}
-	return gone, nil
 }
 
 type publishIn struct {
@@ -208,8 +192,5 @@ func publish(ctx context.Context, s *Server, in *publishIn) (Done, error) {
 		return Done{}, badRequest("expiry: out of range", "write 0 to 4294967295 seconds")
 	}
 	m.QoS, m.Expiry, m.HasExpiry = packet.QoS(in.QoS), uint32(in.Expiry), in.Expiry > 0
-	if err := s.o.Broker.Publish(ctx, m); err != nil {
-		return Done{}, err
-	}
-	return Done{true}, nil
+	return Done{true}, s.o.Broker.Publish(ctx, m)
 }

@@ -36,9 +36,5 @@ func (s *Server) monitoring() (Monitoring, error) {
 	if s.o.Broker == nil {
 		return Monitoring{}, Problem{Status: http.StatusServiceUnavailable, Detail: "the monitor is starting or stopping"}
 	}
-	return Monitoring{}, Problem{
-		Status: http.StatusNotFound,
-		Detail: "this program runs no monitor",
-		Hint:   "start the broker with --monitor-self, or with --monitor-config FILE",
-	}
+	return Monitoring{}, notFound("this program runs no monitor", "start the broker with --monitor-self, or with --monitor-config FILE")
 }

@@ -48,12 +48,25 @@ type Param struct {
 //	doc                  what it does
 //	def, enum            its default, and the words it may be
 //	use                  required; arg: an argument of the command; argreq: both
+//
+// If In has a method check, as Paging has, f is called only with parameters that pass it.
 func op[In, Out any](
 	name, method, path string, need Role, doc string, f func(ctx context.Context, s *Server, in *In) (Out, error),
 ) Operation {
 	o := Operation{
 		Name: name, Method: method, Path: path, Need: need, Doc: doc, Out: reflect.TypeFor[Out](), in: reflect.TypeFor[In](),
-		run: func(ctx context.Context, s *Server, in any) (any, error) { return f(ctx, s, in.(*In)) },
+	}
+	o.run = func(ctx context.Context, s *Server, in any) (any, error) {
+		if params, ok := in.(interface{ check() error }); ok {
+			if err := params.check(); err != nil {
+				return nil, err
+			}
+		}
+		out, err := f(ctx, s, in.(*In))
+		if page, ok := any(&out).(interface{ avoidNull() }); ok {
+			page.avoidNull()
+		}
+		return out, err
 	}
 	for _, x := range reflect.VisibleFields(o.in) {
 		if x.Anonymous {
@@ -78,6 +91,19 @@ func op[In, Out any](
 		o.Params = append(o.Params, p)
 	}
 	return o
+}
+
+// monitorOp is op for a function that needs only the monitor.
+func monitorOp[In, Out any](
+	name, method, path string, need Role, doc string, f func(ctx context.Context, m Monitoring, in *In) (Out, error),
+) Operation {
+	return op(name, method, path, need, doc, func(ctx context.Context, s *Server, in *In) (out Out, err error) {
+		m, err := s.monitoring()
+		if err != nil {
+			return out, err
+		}
+		return f(ctx, m, in)
+	})
 }
 
 // HasBody reports whether the operation takes a JSON object.
@@ -123,26 +149,7 @@ func (o Operation) Items() reflect.Type {
 	return nil
 }
 
-// Page is one page of a list.
-type Page[T any] struct {
-	Items []T    `json:"items"`
-	Next  string `json:"next,omitempty" doc:"The cursor of the next page. Absent: this is the last."`
-}
-
-// Paging contains the parameters that every list has.
-type Paging struct {
-	Limit  int    `query:"limit" def:"100" doc:"Maximum number, 1 to 1000."`
-	Cursor string `query:"cursor" doc:"Start of the page: the value of next in the previous page."`
-}
-
-func (p Paging) check() error {
-	if p.Limit < 1 || p.Limit > 1000 {
-		return badRequest("limit: must be 1 to 1000", "use the cursor for more")
-	}
-	return nil
-}
-
-// seconds returns a time in seconds, or the zero time for 0.
+// seconds returns a duration in whole seconds.
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
 // Command returns the words of the operation's command after `myelin ctl`.

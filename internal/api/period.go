@@ -20,17 +20,14 @@ type period struct {
 	To       string        `query:"to" doc:"End of the period, instead of until, written like from. Without from, back counts from it."`
 }
 
-// query returns the monitor and the query for the period.
-func (p period) query(s *Server) (m Monitoring, q series.Query, err error) {
-	if m, err = s.monitoring(); err != nil {
-		return m, q, err
-	}
+// query returns the query for the period.
+func (p period) query(m Monitoring) (q series.Query, err error) {
 	if q.From, q.To, err = p.times(time.Now()); err != nil {
-		return m, q, err
+		return q, err
 	}
 	labels, err := readLabels(p.Label)
 	if err != nil {
-		return m, q, err
+		return q, err
 	}
 	q.Series = []series.Series{}
 	for _, x := range m.History.Series() {
@@ -39,7 +36,7 @@ func (p period) query(s *Server) (m Monitoring, q series.Query, err error) {
 			q.Series = append(q.Series, x)
 		}
 	}
-	return m, q, nil
+	return q, nil
 }
 
 // times returns the start and the end of the period.
@@ -47,17 +44,14 @@ func (p period) times(now time.Time) (from, to time.Time, err error) {
 	if p.From == "" && p.To == "" && p.Back <= p.Until || p.Until < 0 || p.Back < 0 {
 		return from, to, badRequest("back: it must be longer than until", "for example: back=24h")
 	}
-	from, to = now.Add(-p.Back), now.Add(-p.Until)
-	if p.To != "" {
-		if to, err = readTime("to", p.To); err != nil {
-			return from, to, err
-		}
-		from = to.Add(-p.Back)
+	if to, err = readTime("to", p.To, now.Add(-p.Until)); err != nil {
+		return from, to, err
 	}
-	if p.From != "" {
-		if from, err = readTime("from", p.From); err != nil {
-			return from, to, err
-		}
+	if p.To != "" {
+		now = to // back counts from there
+	}
+	if from, err = readTime("from", p.From, now.Add(-p.Back)); err != nil {
+		return from, to, err
 	}
 	if !from.Before(to) {
 		return from, to, badRequest("from: the period begins at "+from.Format(time.RFC3339)+" and ends at "+to.Format(time.RFC3339),
@@ -66,8 +60,11 @@ func (p period) times(now time.Time) (from, to time.Time, err error) {
 	return from, to, nil
 }
 
-// readTime parses a time in RFC 3339, or a date.
-func readTime(name, text string) (time.Time, error) {
+// readTime parses a time in RFC 3339, or a date. An empty text stands for otherwise.
+func readTime(name, text string, otherwise time.Time) (time.Time, error) {
+	if text == "" {
+		return otherwise, nil
+	}
 	// In a query, an unescaped + arrives as a space.
 	plain := strings.Replace(strings.ToUpper(strings.TrimSpace(text)), " ", "+", 1)
 	for _, layout := range []string{time.RFC3339, time.DateOnly} {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -73,10 +74,15 @@ func (p *placeState) judge(x *monitor.State, now time.Time) {
 // stateOf combines the states of a probe at all locations. It fails if it fails anywhere, and unmeasured locations
 // do not count as ok.
 func stateOf(all []placeState) string {
-	for _, state := range []string{stateFailing, stateOK, stateStale, stateNew} {
+	return cmp.Or(firstState(all, stateFailing, stateOK, stateStale, stateNew), statePaused)
+}
+
+// firstState returns the first of some states that any location has, or "".
+func firstState(all []placeState, states ...string) string {
+	for _, state := range states {
 		if slices.ContainsFunc(all, func(p placeState) bool { return p.state == state }) {
 			return state
 		}
 	}
-	return statePaused
+	return ""
 }

@@ -2,12 +2,7 @@ package api
 
 import (
 	"context"
-	"errors"
-	"math"
-	"net/http"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/monitor"
 )
 
 // ProbeDetails are the settings and the state of a probe.
@@ -63,15 +58,8 @@ type probeIn struct {
 	Probe string `path:"probe" doc:"Name of the probe."`
 }
 
-func probeDetails(_ context.Context, s *Server, in *probeIn) (ProbeDetails, error) {
-	m, err := s.monitoring()
-	if err != nil {
-		return ProbeDetails{}, err
-	}
+func probeDetails(_ context.Context, m Monitoring, in *probeIn) (ProbeDetails, error) {
 	d, err := m.Monitor.Details(in.Probe)
-	if errors.Is(err, monitor.ErrNoProbe) {
-		return ProbeDetails{}, Problem{Status: http.StatusNotFound, Detail: err.Error(), Hint: "`myelin ctl probes` lists them"}
-	}
 	if err != nil {
 		return ProbeDetails{}, err
 	}
@@ -110,9 +98,7 @@ func probeDetails(_ context.Context, s *Server, in *probeIn) (ProbeDetails, erro
 		}
 		x.Places = append(x.Places, y)
 	}
-	if !x.End.IsZero() {
-		x.Days = new(int(math.Floor(x.End.Sub(now).Hours() / 24)))
-	}
+	x.Days = daysUntil(x.End, now)
 	for _, r := range m.Alerts.RulesFor(in.Probe) {
 		x.Rules = append(x.Rules, RuleInfo{r.Rule, r.Objective, r.When, r.Severity, r.To})
 	}

@@ -27,24 +27,14 @@ type ProbeState struct {
 	Maintained   bool              `json:"maintained" wide:"1" doc:"It is in maintenance: no notifications are sent."`
 }
 
-func probes(ctx context.Context, s *Server, _ *none) (Page[ProbeState], error) {
-	page := Page[ProbeState]{Items: []ProbeState{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func probes(ctx context.Context, m Monitoring, _ *none) (page Page[ProbeState], err error) {
 	now := time.Now()
 	// The history is read once for all probes. Whole quarters of an hour are the fastest.
 	past := map[series.Series]*series.Figures{}
 	const quarter = 15 * time.Minute
 	end := now.Add(quarter).Truncate(quarter)
-	err = m.History.Walk(series.Query{
-		From:   end.Add(-24 * time.Hour),
-		To:     end,
-		Counts: true,
-	}, 0, func(of series.Series, _ int, f *series.Figures) {
-		addCounts(past, of, f)
-	})
+	q := series.Query{From: end.Add(-24 * time.Hour), To: end, Counts: true}
+	err = m.History.Walk(q, 0, func(of series.Series, _ int, f *series.Figures) { addCounts(past, of, f) })
 	if err != nil || ctx.Err() != nil {
 		return page, errors.Join(err, ctx.Err())
 	}
@@ -61,7 +51,7 @@ func probes(ctx context.Context, s *Server, _ *none) (Page[ProbeState], error) {
 			y := one
 			y.Location, y.State, y.Since, y.Message = p.Location, p.state, p.Since, p.message()
 			if p.Last != nil {
-				y.Last, y.Days = p.Last.Scheduled, certificateDays(p.Last)
+				y.Last, y.Days = p.Last.Scheduled, daysUntil(p.Last.CertificateEnd, p.Last.Start)
 			}
 			if p.state == stateOK {
 				took, _ := p.Last.Took(probe.Total)

@@ -36,12 +36,7 @@ const (
 	critical   = "critical" // the higher severity of an alert
 )
 
-func problems(_ context.Context, s *Server, _ *none) (Page[ProblemInfo], error) {
-	page := Page[ProblemInfo]{Items: []ProblemInfo{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return page, err
-	}
+func problems(_ context.Context, m Monitoring, _ *none) (page Page[ProblemInfo], err error) {
 	firing := map[string][]alert.Alert{}
 	for _, a := range m.Alerts.Alerts() {
 		if a.Firing() {
@@ -82,16 +77,10 @@ func (p *ProblemInfo) rank() int {
 func problemWith(x *monitor.State, firing []alert.Alert, now time.Time, quiet func(alert.Key) bool) (ProblemInfo, bool) {
 	places := placesOf(x, now)
 	p := ProblemInfo{Probe: x.Probe, Description: x.Description, Labels: x.Labels, Quiet: x.Maintained, Locations: []string{}}
-	for _, state := range []string{stateFailing, stateStale} {
-		if slices.ContainsFunc(places, func(at placeState) bool { return at.state == state }) {
-			p.State = state
-			break
-		}
-	}
-	if p.State == "" && len(firing) == 0 {
+	p.State = cmp.Or(firstState(places, stateFailing, stateStale), stateAlert)
+	if p.State == stateAlert && len(firing) == 0 {
 		return p, false
 	}
-	p.State = cmp.Or(p.State, stateAlert)
 	for i := range places {
 		at := &places[i]
 		switch {
@@ -124,9 +113,7 @@ func (p *ProblemInfo) addAlerts(firing []alert.Alert, quiet func(alert.Key) bool
 		if p.Since.IsZero() {
 			p.Since = a.Since
 		}
-		if p.Cause == "" {
-			p.Cause = a.Cause
-		}
+		p.Cause = cmp.Or(p.Cause, a.Cause)
 		for _, way := range a.To {
 			if !slices.Contains(p.Notified, way) {
 				p.Notified = append(p.Notified, way)

@@ -3,11 +3,12 @@ package api
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"io"
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/background"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // An operation that takes long can show its answer while it grows. A client that accepts jsonLines gets a line whenever
@@ -19,8 +20,7 @@ const (
 
 // answerLines writes an answer in lines.
 type answerLines struct {
-	to   io.Writer
-	head http.Header
+	to   http.ResponseWriter
 	sent []byte // the last line; nil: none was sent
 }
 
@@ -28,7 +28,7 @@ type linesKey struct{}
 
 // withLines returns the context for an operation, which showProgress uses.
 func withLines(w http.ResponseWriter, r *http.Request) (context.Context, *answerLines) {
-	l := &answerLines{to: &deadlineWriter{w, http.NewResponseController(w), true}, head: w.Header()}
+	l := &answerLines{to: w}
 	if !strings.Contains(r.Header.Get("Accept"), jsonLines) {
 		return r.Context(), l
 	}
@@ -37,17 +37,15 @@ func withLines(w http.ResponseWriter, r *http.Request) (context.Context, *answer
 
 // send sends a line, unless it is the same as the last one.
 func (l *answerLines) send(x any) {
-	var line bytes.Buffer
-	e := json.NewEncoder(&line)
-	e.SetEscapeHTML(false)
-	if e.Encode(x) != nil || bytes.Equal(line.Bytes(), l.sent) {
+	line, err := jsonLine(x)
+	if err != nil || bytes.Equal(line, l.sent) {
 		return
 	}
 	if l.sent == nil {
-		l.head.Set("Content-Type", jsonLines)
+		l.to.Header().Set("Content-Type", jsonLines)
 	}
-	l.sent = line.Bytes()
-	_, _ = l.to.Write(l.sent) // fails only if the client is gone
+	l.sent = line
+	_, _ = deadlineWriter{l.to, true}.Write(l.sent) // fails only if the client is gone
 }
 
 // showProgress sends what look returns to a client that wants to see it, until the returned function is called. look
@@ -57,21 +55,11 @@ func showProgress(ctx context.Context, look func() any) (stop func()) {
 	if !ok {
 		return func() {}
 	}
-	end, ended := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(ended)
-		t := time.NewTicker(progressStep)
-		defer t.Stop()
-		for {
-			select {
-			case <-t.C:
-				if x := look(); x != nil {
-					l.send(x)
-				}
-			case <-end:
-				return
+	return background.Start(ctx, func(ctx context.Context) {
+		for range clock.Ticks(ctx.Done(), progressStep) {
+			if x := look(); x != nil {
+				l.send(x)
 			}
 		}
-	}()
-	return func() { close(end); <-ended }
+	})
 }

@@ -66,11 +66,7 @@ func (s *Server) isBadge(r *http.Request) bool {
 // serveStatus serves the status page and its badges.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	if from, _ := r.Context().Value(arrivalKey{}).(arrival); !from.loopback && !from.socket && !s.isPublished() {
-		refuse(w, Problem{
-			Status: http.StatusNotFound,
-			Detail: "the status page is not public",
-			Hint:   "write `open: [status]` into section http of the configuration",
-		})
+		refuse(w, notFound("the status page is not public", "write `open: [status]` into section http of the configuration"))
 		return
 	}
 	page, html, err := s.published(r.Context())
@@ -89,11 +85,7 @@ func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	}
 	service, known := page.Find(r.URL.Query().Get("service"))
 	if !known {
-		refuse(w, Problem{
-			Status: http.StatusNotFound,
-			Detail: "the status page has no such service",
-			Hint:   "give its title as service=TITLE",
-		})
+		refuse(w, notFound("the status page has no such service", "give its title as service=TITLE"))
 		return
 	}
 	text := web.Badge(service.Title, service.State, service.State)

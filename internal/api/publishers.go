@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -37,10 +36,9 @@ type publishersIn struct {
 	Paging
 }
 
-func publishers(_ context.Context, s *Server, in *publishersIn) (PublisherList, error) {
-	var list PublisherList
-	from, err := parseListCursor(in.Cursor)
-	if err := cmp.Or(in.check(), err); err != nil {
+func publishers(_ context.Context, s *Server, in *publishersIn) (list PublisherList, err error) {
+	from, err := parseCursor[listCursor](in.Cursor)
+	if err != nil {
 		return list, err
 	}
 	var all []traffic.Publisher
@@ -50,7 +48,7 @@ func publishers(_ context.Context, s *Server, in *publishersIn) (PublisherList, 
 }
 
 // publisherPage returns the publishers after a cursor: the silent ones first, and then by name.
-func publisherPage(all []traffic.Publisher, match string, from listCursor, limit int) Page[PublisherInfo] {
+func publisherPage(all []traffic.Publisher, match string, from listCursor, limit int) (page Page[PublisherInfo]) {
 	place := func(p traffic.Publisher) listCursor {
 		if p.Silent {
 			return listCursor{Key: 1, ID: p.Client}
@@ -61,7 +59,6 @@ func publisherPage(all []traffic.Publisher, match string, from listCursor, limit
 		return !strings.Contains(strings.ToLower(p.Client), match) || from.ID != "" && place(p).compare(from) <= 0
 	})
 	slices.SortFunc(all, func(a, b traffic.Publisher) int { return place(a).compare(place(b)) })
-	page := Page[PublisherInfo]{Items: []PublisherInfo{}}
 	if len(all) > limit {
 		all, page.Next = all[:limit], place(all[limit-1]).String()
 	}

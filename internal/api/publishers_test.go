@@ -16,7 +16,7 @@ func TestPublisherPages(t *testing.T) {
 			t.Fatalf("page %d of 3: got %+v, want %s", i+1, page, want)
 		}
 		var err error
-		if from, err = parseListCursor(page.Next); err != nil {
+		if from, err = parseCursor[listCursor](page.Next); err != nil {
 			t.Fatal(err)
 		}
 	}

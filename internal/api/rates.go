@@ -2,7 +2,6 @@ package api
 
 import (
 	"hash/maphash"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -20,9 +19,7 @@ const (
 // clientRates measures the messages per second of all connected clients, from two readings of their counters. It reads
 // them only when there is a request.
 type clientRates struct {
-	mu   sync.Mutex
-	last [2]*counters // the older one first
-	done *time.Timer  // forgets them
+	cache[[2]*counters] // the older reading first
 }
 
 // counters are the messages of each connected client at one time, by the hash of its client identifier.
@@ -44,34 +41,16 @@ type rates struct {
 func (c *clientRates) look(b *broker.Broker, now time.Time) *rates {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.done == nil {
-		c.done = time.AfterFunc(rateLife, c.forget)
+	c.keepFor(rateLife)
+	if c.value[1] == nil || now.Sub(c.value[1].at) >= rateStep {
+		c.value[0], c.value[1] = c.value[1], count(b, now)
 	}
-	c.done.Reset(rateLife)
-	if c.last[1] == nil || now.Sub(c.last[1].at) >= rateStep {
-		c.last[0], c.last[1] = c.last[1], count(b, now)
-	}
-	for _, x := range c.last {
+	for _, x := range c.value {
 		if x != nil && now.Sub(x.at) >= rateLeast {
 			return &rates{x, now}
 		}
 	}
 	return &rates{}
-}
-
-func (c *clientRates) forget() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.last = [2]*counters{}
-}
-
-// close stops the timer.
-func (c *clientRates) close() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.done != nil {
-		c.done.Stop()
-	}
 }
 
 func count(b *broker.Broker, now time.Time) *counters {

@@ -7,31 +7,22 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"net/http"
 	"net/url"
 	"reflect"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/clock"
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // serveOperation parses the parameters, runs the operation and sends the answer.
 func (s *Server) serveOperation(o Operation) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if s.o.Broker == nil && !o.Monitors() {
-			refuse(w, Problem{
-				Status: http.StatusNotFound,
-				Detail: "this program runs a monitor, not a broker",
-				Hint:   "use the HTTP server of the broker",
-			})
+			refuse(w, notFound("this program runs a monitor, not a broker", "use the HTTP server of the broker"))
 			return
 		}
 		if node := s.runner(r.Context()); node != "" && o.needsMonitor() {
@@ -67,17 +58,24 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 	})
 }
 
-// sendJSON sends an answer, unless the caller names its ETag. The tag is weak, because the answer may be compressed.
-func sendJSON(w http.ResponseWriter, r *http.Request, answer any) {
+// jsonLine encodes an answer without escapes for HTML.
+func jsonLine(answer any) ([]byte, error) {
 	var text bytes.Buffer
 	e := json.NewEncoder(&text)
 	e.SetEscapeHTML(false)
-	if err := e.Encode(answer); err != nil {
+	err := e.Encode(answer)
+	return text.Bytes(), err
+}
+
+// sendJSON sends an answer, unless the caller names its ETag. The tag is weak, because the answer may be compressed.
+func sendJSON(w http.ResponseWriter, r *http.Request, answer any) {
+	text, err := jsonLine(answer)
+	if err != nil {
 		refuse(w, problemOf(err))
 		return
 	}
 	if r.Method == http.MethodGet {
-		tag := fmt.Sprintf(`"%.12x"`, sha256.Sum256(text.Bytes()))
+		tag := fmt.Sprintf(`"%.12x"`, sha256.Sum256(text))
 		w.Header().Set("ETag", "W/"+tag)
 		if strings.Contains(r.Header.Get("If-None-Match"), tag) {
 			w.WriteHeader(http.StatusNotModified)
@@ -85,12 +83,12 @@ func sendJSON(w http.ResponseWriter, r *http.Request, answer any) {
 		}
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = text.WriteTo(w) // fails only if the client is gone
+	_, _ = w.Write(text) // fails only if the client is gone
 }
 
 // audit logs who changed what, from where, and the result.
 func (s *Server) audit(r *http.Request, o Operation, in reflect.Value, p Problem) {
-	about := []any{"who", callerOf(r).name, "address", r.RemoteAddr, "operation", o.Name}
+	about := []any{"who", callerOf(r.Context()).name, "address", r.RemoteAddr, "operation", o.Name}
 	if node := r.Context().Value(viaKey{}); node != nil {
 		about = append(about, "via", node)
 	}
@@ -124,12 +122,9 @@ func (o Operation) read(r *http.Request, in reflect.Value) error {
 	}
 	for _, p := range o.Params {
 		field, v := in.Elem().FieldByIndex(p.index), ""
-		switch p.In {
-		case "path", "query":
-			if p.In == "path" && !query.Has(p.Name) {
-				v = r.PathValue(p.Name)
-				break
-			}
+		if p.In == "path" && !query.Has(p.Name) {
+			v = r.PathValue(p.Name)
+		} else if p.In != "body" {
 			// Browsers remove the segments . and .. from a path, so the query can have its parameters, too.
 			if len(query[p.Name]) > 1 {
 				return badRequest(p.Name+" is given more than once", "")
@@ -184,52 +179,4 @@ func kindName(t reflect.Type) string {
 		return "true or false"
 	}
 	return "a number"
-}
-
-// badRequest returns the problem for an invalid request.
-func badRequest(what, hint string) Problem {
-	return Problem{Status: http.StatusBadRequest, Detail: what, Hint: hint}
-}
-
-const hintNotWritable = "choose a directory that the broker's user and service can write to, " +
-	"or use `myelin store backup`, which writes the copy as you"
-
-// problemOf returns the problem for an error. It is the zero value for nil.
-func problemOf(err error) Problem {
-	var p Problem
-	var wrong *packet.Error
-	var long *http.MaxBytesError
-	var syntax *json.SyntaxError
-	var kind *json.UnmarshalTypeError
-	switch {
-	case err == nil:
-		return p
-	case errors.As(err, &p):
-		return p
-	case errors.As(err, &long):
-		return Problem{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the body is longer than %d bytes", long.Limit)}
-	case errors.As(err, &syntax), errors.As(err, &kind), errors.As(err, &wrong),
-		strings.HasPrefix(err.Error(), "json: "), errors.Is(err, io.ErrUnexpectedEOF):
-		return badRequest(err.Error(), "")
-	}
-	p = Problem{Status: http.StatusInternalServerError, Detail: err.Error(), Hint: "the broker's log may say why"}
-	for _, x := range []struct {
-		err    error
-		status int
-		hint   string
-	}{
-		{broker.ErrNoSession, http.StatusNotFound, ""},
-		{broker.ErrConnected, http.StatusConflict, "disconnect it first"},
-		{broker.ErrInMemory, http.StatusConflict, ""},
-		{disk.ErrNotEmpty, http.StatusConflict, "choose a directory that does not exist yet"},
-		{fs.ErrPermission, http.StatusUnprocessableEntity, hintNotWritable},
-		{syscall.EROFS, http.StatusUnprocessableEntity, hintNotWritable},
-		{broker.ErrQuota, http.StatusInsufficientStorage, "a queue or the disk is full"},
-		{broker.ErrClosed, http.StatusServiceUnavailable, ""},
-	} {
-		if errors.Is(err, x.err) {
-			p.Status, p.Hint = x.status, x.hint
-		}
-	}
-	return p
 }

@@ -1,10 +1,10 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
-	"net/http"
 	"strconv"
 	"strings"
 	"time"
@@ -25,17 +25,14 @@ func keyOf(r *probe.Result) runKey {
 
 func (k runKey) String() string {
 	text := strconv.FormatInt(k.at, 36) + separator + k.Location + separator + k.Probe
-	return base64.RawURLEncoding.EncodeToString([]byte(text))
+	return encode([]byte(text))
 }
 
 func readRunKey(text string) (k runKey, err error) {
 	b, err := base64.RawURLEncoding.DecodeString(text)
 	parts := strings.SplitN(string(b), separator, 3)
-	if err != nil || len(parts) != 3 {
-		return k, badRequest(fmt.Sprintf("%.100q is not the key of a run", text), "`myelin ctl runs --json` shows the keys")
-	}
-	at, err := strconv.ParseInt(parts[0], 36, 64)
-	if err != nil {
+	at, errTime := strconv.ParseInt(parts[0], 36, 64)
+	if err != nil || errTime != nil || len(parts) != 3 {
 		return k, badRequest(fmt.Sprintf("%.100q is not the key of a run", text), "`myelin ctl runs --json` shows the keys")
 	}
 	return runKey{series.Series{Probe: parts[2], Location: parts[1]}, at}, nil
@@ -56,11 +53,7 @@ type runIn struct {
 	Key string `path:"key" doc:"Key of the run, from runs."`
 }
 
-func run(_ context.Context, s *Server, in *runIn) (RunDetails, error) {
-	m, err := s.monitoring()
-	if err != nil {
-		return RunDetails{}, err
-	}
+func run(_ context.Context, m Monitoring, in *runIn) (RunDetails, error) {
 	k, err := readRunKey(in.Key)
 	if err != nil {
 		return RunDetails{}, err
@@ -71,29 +64,20 @@ func run(_ context.Context, s *Server, in *runIn) (RunDetails, error) {
 		return RunDetails{}, err
 	}
 	if found == nil {
-		return RunDetails{}, Problem{
-			Status: http.StatusNotFound,
-			Detail: "this run is not in the history",
-			Hint:   "it keeps runs for 48 hours, and failed ones for 30 days, unless `keep` says otherwise",
-		}
+		return RunDetails{}, notFound("this run is not in the history",
+			"it keeps runs for 48 hours, and failed ones for 30 days, unless `keep` says otherwise")
 	}
 	x := RunDetails{RunInfo: storedInfo(m, found)}
-	earlier, err := k.next(m, at.Add(-series.DefaultFailed), at, false)
-	if err != nil {
-		return x, err
-	}
-	later, err := k.next(m, at.Add(time.Microsecond), time.Now().Add(time.Hour), true)
-	if err != nil {
-		return x, err
-	}
+	earlier, errEarlier := k.next(m, at.Add(-series.DefaultFailed), at, false)
 	if earlier != nil {
 		x.Earlier = keyOf(earlier).String()
 	}
+	later, errLater := k.next(m, at.Add(time.Microsecond), time.Now().Add(time.Hour), true)
 	if later != nil {
 		x.Later = keyOf(later).String()
 	}
 	x.Usual, err = k.usual(m, at)
-	return x, err
+	return x, cmp.Or(errEarlier, errLater, err)
 }
 
 // next returns the first or the last run of the probe at the location in a period, or nil.

@@ -37,11 +37,7 @@ func usualPlace(states []monitor.State, name string) string {
 	return ""
 }
 
-func runNow(ctx context.Context, s *Server, in *runNowIn) (RunInfo, error) {
-	m, err := s.monitoring()
-	if err != nil {
-		return RunInfo{}, err
-	}
+func runNow(ctx context.Context, m Monitoring, in *runNowIn) (RunInfo, error) {
 	if in.Timeout < time.Second || in.Timeout > maxRunTime {
 		return RunInfo{}, badRequest("timeout: must be 1s to 50s", "")
 	}
@@ -49,6 +45,7 @@ func runNow(ctx context.Context, s *Server, in *runNowIn) (RunInfo, error) {
 		in.Location = usualPlace(m.Monitor.States(), in.Probe)
 	}
 	var r probe.Result
+	var err error
 	if in.Location == "" || in.Location == m.Monitor.Location() {
 		r, err = m.Monitor.Now(ctx, in.Probe)
 	} else if m.Hub == nil {
@@ -58,24 +55,15 @@ func runNow(ctx context.Context, s *Server, in *runNowIn) (RunInfo, error) {
 		defer cancel()
 		r, err = m.Hub.RunAt(ctx, in.Location, in.Probe)
 	}
-	p := Problem{}
 	switch {
-	case err == nil:
-		return infoOf(&r), nil
-	case errors.Is(err, monitor.ErrNoProbe):
-		p = Problem{Status: http.StatusNotFound, Hint: "`myelin ctl probes` lists them"}
-	case errors.Is(err, remote.ErrNoProbe), errors.Is(err, remote.ErrNoAgent):
-		p = Problem{Status: http.StatusNotFound, Hint: "`myelin ctl agents` lists what runs where"}
-	case errors.Is(err, remote.ErrAway):
-		p = Problem{Status: http.StatusServiceUnavailable, Hint: "`myelin ctl agents` shows since when"}
+	case errors.Is(err, remote.ErrAway): // it may wrap any other error
+		err = Problem{Status: http.StatusServiceUnavailable, Detail: err.Error(), Hint: "`myelin ctl agents` shows since when"}
 	case errors.Is(err, context.DeadlineExceeded):
-		p = Problem{
+		err = Problem{
 			Status: http.StatusGatewayTimeout,
+			Detail: err.Error(),
 			Hint:   "give it more time with timeout; `myelin ctl agents` shows whether it is connected",
 		}
-	default:
-		return RunInfo{}, err
 	}
-	p.Detail = err.Error()
-	return RunInfo{}, p
+	return infoOf(&r), err
 }

@@ -76,8 +76,8 @@ func describeRun(r *probe.Result, class, phase string) RunInfo {
 		Publish:   r.PublishBytes,
 		Subscribe: r.SubscribeBytes,
 		Values:    r.Values,
+		Days:      daysUntil(r.CertificateEnd, r.Start),
 	}
-	x.Days = certificateDays(r)
 	for _, s := range r.Spans {
 		if x.Phases == nil {
 			x.Phases, x.Begins = map[string]float64{}, map[string]float64{}
@@ -136,13 +136,9 @@ type runsIn struct {
 	Paging
 }
 
-func runs(ctx context.Context, s *Server, in *runsIn) (Page[RunInfo], error) {
-	page := Page[RunInfo]{Items: []RunInfo{}}
-	m, q, err := in.query(s)
+func runs(ctx context.Context, m Monitoring, in *runsIn) (page Page[RunInfo], err error) {
+	q, err := in.query(m)
 	if err != nil {
-		return page, err
-	}
-	if err := in.Paging.check(); err != nil {
 		return page, err
 	}
 	classes, err := readClasses(in.Class)
@@ -185,8 +181,8 @@ type Purged struct {
 	Runs uint64 `json:"runs"`
 }
 
-func purgeRuns(_ context.Context, s *Server, in *period) (Purged, error) {
-	m, q, err := in.query(s)
+func purgeRuns(_ context.Context, m Monitoring, in *period) (Purged, error) {
+	q, err := in.query(m)
 	if err != nil {
 		return Purged{}, err
 	}
@@ -194,10 +190,10 @@ func purgeRuns(_ context.Context, s *Server, in *period) (Purged, error) {
 	return Purged{n}, err
 }
 
-// certificateDays returns the days until the server's certificate expires, or nil if the run has seen none.
-func certificateDays(r *probe.Result) *int {
-	if r.CertificateEnd.IsZero() {
+// daysUntil returns the whole days until a certificate expires, or nil if its end is unknown.
+func daysUntil(end, now time.Time) *int {
+	if end.IsZero() {
 		return nil
 	}
-	return new(int(math.Floor(r.CertificateEnd.Sub(r.Start).Hours() / 24)))
+	return new(int(math.Floor(end.Sub(now).Hours() / 24)))
 }

@@ -126,17 +126,17 @@ func New(o Options) *Server {
 		panic(err) // impossible: the options are valid
 	}
 	for _, x := range Operations() {
-		h := s.serveOperation(x)
+		pattern, h := x.Method+" "+Prefix+x.Path, s.serveOperation(x)
 		if x.needsMonitor() {
-			s.forNodes.Handle(x.Method+" "+Prefix+x.Path, permit(x.Need, h))
+			s.forNodes.Handle(pattern, permit(x.Need, h))
 		}
 		if x.Taps() { // a compressor would hold the packets back
-			s.Handle(x.Method+" "+Prefix+x.Path, x.Need, h)
+			s.Handle(pattern, x.Need, h)
 			continue
 		}
-		s.Handle(x.Method+" "+Prefix+x.Path, x.Need, compress(h))
+		s.Handle(pattern, x.Need, compress(h))
 		if x.Method == http.MethodGet && !x.Streams() {
-			s.operations.Handle(x.Method+" "+Prefix+x.Path, permit(x.Need, h))
+			s.operations.Handle(pattern, permit(x.Need, h))
 		}
 	}
 	if o.Cluster != nil {
@@ -180,8 +180,8 @@ func (s *Server) Close() {
 		}
 		s.run.Wait()
 		s.traffic.close()
-		s.rates.close()
-		s.lists.close()
+		s.rates.forget()
+		s.lists.forget()
 	})
 }
 

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 	"sync"
 	"time"
@@ -13,7 +12,7 @@ import (
 
 // sortKeys are the values that clients are sorted by, in descending order. Of equal ones those that are connected come
 // first, sorted by client identifier.
-func sortKeys() map[string]func(i *broker.SessionInfo) int64 {
+func sortKeys(r *rates) map[string]func(i *broker.SessionInfo) int64 {
 	return map[string]func(i *broker.SessionInfo) int64{
 		"client_id":     func(*broker.SessionInfo) int64 { return 0 },
 		"bytes":         func(i *broker.SessionInfo) int64 { return i.Bytes },
@@ -25,13 +24,15 @@ func sortKeys() map[string]func(i *broker.SessionInfo) int64 {
 		"publish_out":   func(i *broker.SessionInfo) int64 { return int64(i.PublishOut) },
 		"payload_in":    func(i *broker.SessionInfo) int64 { return int64(i.PayloadIn) },
 		"payload_out":   func(i *broker.SessionInfo) int64 { return int64(i.PayloadOut) },
+		"rate_in":       func(i *broker.SessionInfo) int64 { in, _ := r.of(i); return perHour(in) },
+		"rate_out":      func(i *broker.SessionInfo) int64 { _, out := r.of(i); return perHour(out) },
 		"newest":        func(i *broker.SessionInfo) int64 { return i.Since.Unix() },
 		"oldest":        func(i *broker.SessionInfo) int64 { return -i.Since.Unix() },
 	}
 }
 
-// A sorted page needs a look at all sessions. So that this takes little of the broker's time, however many people look,
-// they share what was seen for restOfLists times as long as the look took.
+// A sorted page has to read all sessions. Requests share the result for restOfLists times as long as the reading took,
+// so that any number of them takes little of the broker's time.
 const (
 	restOfLists = 20
 	maxLists    = 8
@@ -40,9 +41,7 @@ const (
 
 // clientLists keeps the clients with the values by which they are sorted. The zero value is ready.
 type clientLists struct {
-	mu   sync.Mutex // guards the fields below
-	all  map[listQuestion]*clientList
-	done *time.Timer // forgets them
+	cache[map[listQuestion]*clientList]
 }
 
 // listQuestion identifies a list.
@@ -58,20 +57,17 @@ type clientList struct {
 	until time.Time
 }
 
-// of returns the list for a question, which make makes if there is none or if it is too old.
-func (l *clientLists) of(q listQuestion, make func() ([]listCursor, error)) ([]listCursor, error) {
+// of returns the list for a question. It calls build if there is none, or if it is too old.
+func (l *clientLists) of(q listQuestion, build func() ([]listCursor, error)) ([]listCursor, error) {
 	l.mu.Lock()
-	if l.done == nil {
-		l.done = time.AfterFunc(lifeOfLists, l.forget)
-	}
-	l.done.Reset(lifeOfLists)
-	x := l.all[q]
+	l.keepFor(lifeOfLists)
+	x := l.value[q]
 	if x == nil {
-		if len(l.all) >= maxLists || l.all == nil {
-			l.all = map[listQuestion]*clientList{}
+		if len(l.value) >= maxLists || l.value == nil {
+			l.value = map[listQuestion]*clientList{}
 		}
 		x = &clientList{}
-		l.all[q] = x
+		l.value[q] = x
 	}
 	l.mu.Unlock()
 	x.mu.Lock()
@@ -80,7 +76,7 @@ func (l *clientLists) of(q listQuestion, make func() ([]listCursor, error)) ([]l
 	if begun.Before(x.until) {
 		return x.rows, nil
 	}
-	rows, err := make()
+	rows, err := build()
 	if err == nil {
 		end := time.Now()
 		x.rows, x.until = rows, end.Add(restOfLists*end.Sub(begun))
@@ -88,43 +84,16 @@ func (l *clientLists) of(q listQuestion, make func() ([]listCursor, error)) ([]l
 	return rows, err
 }
 
-func (l *clientLists) forget() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.all = nil
-}
-
-// close stops the timer.
-func (l *clientLists) close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.done != nil {
-		l.done.Stop()
-	}
-}
-
-// compareRows orders a list: the highest key first.
-func compareRows(a, b listCursor) int {
-	return cmp.Or(cmp.Compare(b.Key, a.Key), cmp.Compare(a.ID, b.ID))
-}
-
 // sortedClients returns a page of a sorted list. The order may be a little older than what the page says of each
 // client.
 func (s *Server) sortedClients(
 	ctx context.Context, in *clientsIn, rates *rates, meant func(*broker.SessionInfo) bool,
-) (Page[Client], error) {
-	page := Page[Client]{Items: []Client{}}
-	behind, err := parseListCursor(in.Cursor)
+) (page Page[Client], err error) {
+	behind, err := parseCursor[listCursor](in.Cursor)
 	if err != nil {
 		return page, err
 	}
-	key := sortKeys()[in.Sort]
-	switch in.Sort {
-	case "rate_in":
-		key = func(i *broker.SessionInfo) int64 { in, _ := rates.of(i); return perHour(in) }
-	case "rate_out":
-		key = func(i *broker.SessionInfo) int64 { _, out := rates.of(i); return perHour(out) }
-	}
+	key := sortKeys(rates)[in.Sort]
 	rank := func(i *broker.SessionInfo) int64 {
 		if i.Connected && in.Sort != "client_id" {
 			return 2*key(i) + 1
@@ -143,10 +112,13 @@ func (s *Server) sortedClients(
 	if err != nil {
 		return page, err
 	}
-	if in.Cursor == "" {
-		behind = listCursor{Key: math.MaxInt64}
+	top := topN[listCursor]{n: in.Limit + 1, compare: listCursor.compare}
+	for _, x := range rows {
+		if in.Cursor == "" || x.compare(behind) > 0 {
+			top.add(x)
+		}
 	}
-	first := firstRows(rows, behind, in.Limit+1)
+	first := top.sorted()
 	if len(first) > in.Limit { // one more shows whether there is a next page
 		first = first[:in.Limit]
 		page.Next = first[in.Limit-1].String()
@@ -162,16 +134,4 @@ func (s *Server) sortedClients(
 		page.Items = append(page.Items, clientOf(i, rates))
 	}
 	return page, nil
-}
-
-// firstRows returns the first rows after a place in the order.
-func firstRows(rows []listCursor, behind listCursor, most int) (first []listCursor) {
-	for _, x := range rows {
-		if len(first) == most && compareRows(x, first[most-1]) >= 0 || compareRows(x, behind) <= 0 {
-			continue
-		}
-		at, _ := slices.BinarySearchFunc(first, x, compareRows)
-		first = slices.Insert(first[:min(len(first), most-1)], at, x)
-	}
-	return first
 }

@@ -20,7 +20,7 @@ import (
 func TestClientLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var l clientLists
-		defer l.close()
+		defer l.forget()
 		made := 0
 		look := func(sort string) {
 			t.Helper()
@@ -50,7 +50,7 @@ func TestClientLists(t *testing.T) {
 			look(strconv.Itoa(i))
 		}
 		l.mu.Lock()
-		n := len(l.all)
+		n := len(l.value)
 		l.mu.Unlock()
 		if n > maxLists {
 			t.Errorf("%d lists are kept", n)
@@ -59,7 +59,7 @@ func TestClientLists(t *testing.T) {
 		synctest.Wait()
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		if l.all != nil {
+		if l.value != nil {
 			t.Error("lists are kept for nobody")
 		}
 	})

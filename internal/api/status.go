@@ -30,12 +30,7 @@ type ServiceInfo struct {
 
 const statusDays = 90
 
-func statusPage(ctx context.Context, s *Server, _ *none) (Status, error) {
-	out := Status{State: "ok", Services: []ServiceInfo{}, Incidents: []Incident{}}
-	m, err := s.monitoring()
-	if err != nil {
-		return out, err
-	}
+func statusPage(ctx context.Context, m Monitoring, _ *none) (out Status, err error) {
 	now, states := time.Now(), m.Monitor.States()
 	if out.Services, err = services(ctx, m, states, now); err != nil {
 		return out, err
@@ -47,9 +42,11 @@ func statusPage(ctx context.Context, s *Server, _ *none) (Status, error) {
 		}
 	}
 	switch {
-	case failing > 0 && failing == len(out.Services):
+	case failing == 0:
+		out.State = "ok"
+	case failing == len(out.Services):
 		out.State = "down"
-	case failing > 0:
+	default:
 		out.State = "some"
 	}
 	out.Incidents, err = incidents(ctx, m.History, states, now, nil)

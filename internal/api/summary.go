@@ -29,8 +29,7 @@ type summaryIn struct {
 // maxPeriods limits the periods of a summary.
 const maxPeriods = 10
 
-func summary(ctx context.Context, s *Server, in *summaryIn) (Page[PeriodFigure], error) {
-	page := Page[PeriodFigure]{Items: []PeriodFigure{}}
+func summary(ctx context.Context, m Monitoring, in *summaryIn) (page Page[PeriodFigure], err error) {
 	names := strings.Split(in.Periods, ",")
 	if len(names) > maxPeriods {
 		return page, badRequest(fmt.Sprintf("periods: more than %d", maxPeriods), "")
@@ -47,7 +46,7 @@ func summary(ctx context.Context, s *Server, in *summaryIn) (Page[PeriodFigure],
 			if before {
 				p.Back, p.Until = 2*long, long
 			}
-			m, q, err := p.query(s)
+			q, err := p.query(m)
 			if err != nil {
 				return page, err
 			}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/inspect"
 	"github.com/myelin-mqtt/myelin/internal/tap"
 	"github.com/myelin-mqtt/myelin/internal/wire"
@@ -34,20 +35,33 @@ const (
 	maxTaps      = 10 // at a time, both together
 )
 
-// beginTap counts a tap, and returns the function that ends it.
-func (s *Server) beginTap(period time.Duration) (end func(), err error) {
+// tapStream returns the answer of a tap or a trace, which ends after the period.
+func (s *Server) tapStream(
+	ctx context.Context, period time.Duration, asJSON bool, write func(context.Context, io.Writer),
+) (Stream, error) {
 	if period <= 0 || period > maxTapPeriod {
-		return nil, badRequest("period: must be more than 0, and at most 1h", "begin another one later")
+		return Stream{}, badRequest("period: must be more than 0, and at most 1h", "begin another one later")
 	}
 	if s.taps.Add(1) > maxTaps {
 		s.taps.Add(-1)
-		return nil, Problem{
+		return Stream{}, Problem{
 			Status: http.StatusTooManyRequests,
 			Detail: fmt.Sprintf("%d others watch packets already", maxTaps),
 			Hint:   "wait until one of them has ended",
 		}
 	}
-	return func() { s.taps.Add(-1) }, nil
+	x := Stream{Type: "text/plain; charset=utf-8", live: true}
+	if asJSON {
+		x.Type = jsonLines
+	}
+	x.write = func(w io.Writer) error {
+		defer s.taps.Add(-1)
+		ctx, cancel := context.WithTimeout(ctx, period)
+		defer cancel()
+		write(ctx, w)
+		return nil
+	}
+	return x, nil
 }
 
 func tapPackets(ctx context.Context, s *Server, in *tapIn) (Stream, error) {
@@ -71,130 +85,84 @@ func tapPackets(ctx context.Context, s *Server, in *tapIn) (Stream, error) {
 			return Stream{}, badRequest("filter: "+err.Error(), "")
 		}
 	}
-	end, err := s.beginTap(in.Period)
-	if err != nil {
-		return Stream{}, err
-	}
-	x := Stream{Type: "text/plain; charset=utf-8", live: true}
-	if in.JSON {
-		x.Type = "application/jsonl"
-	} else if in.PcapNG {
+	x, err := s.tapStream(ctx, in.Period, in.JSON, func(ctx context.Context, w io.Writer) {
+		writePackets(ctx, w, s.o.Broker, in, choice, filter)
+	})
+	if in.PcapNG {
 		x.Type = "application/x-pcapng"
 	}
-	x.write = func(w io.Writer) error {
-		defer end()
-		ctx, cancel := context.WithTimeout(ctx, in.Period)
-		defer cancel()
-		v := tapViewer{w: w, in: in, filter: filter, stop: cancel}
-		return v.run(ctx, s, choice)
+	return x, err
+}
+
+// writePackets writes the packets of a tap until ctx ends, the size is reached or the client is gone.
+func writePackets(ctx context.Context, w io.Writer, b *broker.Broker, in *tapIn, choice tap.Choice, filter *inspect.Filter) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	check := func(err error) {
+		if err != nil { // the client is gone
+			stop()
+		}
 	}
-	return x, nil
-}
-
-// tapViewer writes the packets of a tap.
-type tapViewer struct {
-	w      io.Writer
-	in     *tapIn
-	filter *inspect.Filter
-	stop   func()
-
-	printer  inspect.Printer
-	json     inspect.JSON
-	exporter *inspect.Exporter
-	size     int64
-
-	// These limit the packets that match the filter.
-	second, recent int64
-	missed         uint64
-}
-
-func (v *tapViewer) run(ctx context.Context, s *Server, choice tap.Choice) error {
-	v.printer = inspect.Printer{To: v.w, Fields: v.in.Fields}
-	v.json = inspect.JSON{To: v.w, Fields: v.in.Fields}
-	rate := v.in.Rate
-	if v.filter != nil {
-		rate = tap.MaxRate // packet counts those that match
+	rate, matches := in.Rate, tap.Limiter{Rate: in.Rate}
+	if filter != nil {
+		rate = tap.MaxRate // in.Rate applies to those that match
 	}
 	t := tap.New(choice, rate)
-	defer s.o.Broker.Tap(t.Observe)()
+	defer b.Tap(t.Observe)()
+
 	// Only now the answer begins, so that the client misses nothing that happens afterwards.
-	if v.in.PcapNG {
+	var o wire.Options
+	var exporter *inspect.Exporter
+	write, missedFormat := (&inspect.Printer{To: w, Fields: in.Fields}).Packet, "%d packets are missing here: there were too many\n"
+	if in.JSON {
+		write, missedFormat = (&inspect.JSON{To: w, Fields: in.Fields}).Packet, `{"kind":"missed","packets":%d}`+"\n"
+	}
+	if in.PcapNG {
 		var err error
-		if v.exporter, err = inspect.NewExporter(v.w); err != nil {
-			return nil // the client is gone
+		if exporter, err = inspect.NewExporter(w); err != nil {
+			return // the client is gone
 		}
-	} else if _, err := io.WriteString(v.w, ""); err != nil { // no text yet
-		return nil
+		write, o.End = exporter.Packet, func(c *wire.Conversation) { check(exporter.End(c)) }
+	} else if !writeText(w, "") {
+		return
 	}
-	o := &wire.Options{Packet: v.packet}
-	if v.exporter != nil {
-		o.End = func(c *wire.Conversation) { v.check(v.exporter.End(c)) }
-	}
-	t.Run(ctx, o, func(missed uint64) bool {
-		missed += v.missed
-		v.missed = 0
-		if missed > 0 && v.in.JSON {
-			_, err := fmt.Fprintf(v.w, "{\"kind\":\"missed\",\"packets\":%d}\n", missed)
-			v.check(err)
-		} else if missed > 0 && v.exporter == nil {
-			_, err := fmt.Fprintf(v.w, "%d packets are missing here: there were too many\n", missed)
-			v.check(err)
+
+	var size int64
+	o.Packet = func(x *wire.Packet) {
+		if in.PcapNG {
+			exporter.Observe(x)
 		}
-		return true
+		if filter != nil && (!filter.Match(x) || !matches.Allow(x.Time)) {
+			return
+		}
+		check(write(x))
+		if size += int64(x.Size); size >= in.Size {
+			stop()
+		}
+	}
+	t.Run(ctx, &o, func(missed uint64) bool {
+		missed += matches.TakeMissed()
+		return missed == 0 || in.PcapNG || writeText(w, fmt.Sprintf(missedFormat, missed))
 	})
 	switch {
-	case v.exporter != nil || v.in.JSON:
-	case v.size >= v.in.Size:
-		_, _ = fmt.Fprintf(v.w, "ended after %d bytes; a larger size shows more\n", v.size) // the client may be gone
+	case in.PcapNG || in.JSON:
+	case size >= in.Size:
+		writeText(w, fmt.Sprintf("ended after %d bytes; a larger size shows more\n", size))
 	default:
-		writeEnd(ctx, v.w, v.in.Period)
+		writeEnd(ctx, w, in.Period)
 	}
-	return nil
+}
+
+// writeText writes a piece of an answer, and returns false if the client is gone. An empty text sends the headers.
+func writeText(w io.Writer, text string) bool {
+	_, err := io.WriteString(w, text)
+	return err == nil
 }
 
 // writeEnd says why there is nothing more, if that is because of the period.
 func writeEnd(ctx context.Context, w io.Writer, period time.Duration) {
 	if ctx.Err() == context.DeadlineExceeded {
-		_, _ = fmt.Fprintf(w, "ended after %v; a longer period shows more\n", period) // the client may be gone
-	}
-}
-
-func (v *tapViewer) packet(x *wire.Packet) {
-	if v.exporter != nil {
-		v.exporter.Observe(x)
-	}
-	if v.filter != nil && (!v.filter.Match(x) || !v.hasRoom(x.Time)) {
-		return
-	}
-	switch {
-	case v.exporter != nil:
-		v.check(v.exporter.Packet(x))
-	case v.in.JSON:
-		v.check(v.json.Packet(x))
-	default:
-		v.check(v.printer.Packet(x))
-	}
-	if v.size += int64(x.Size); v.size >= v.in.Size {
-		v.stop()
-	}
-}
-
-// hasRoom counts a packet that matches the filter, and reports whether there are not too many this second.
-func (v *tapViewer) hasRoom(at time.Time) bool {
-	if s := at.Unix(); s != v.second {
-		v.second, v.recent = s, 0
-	}
-	if v.recent++; v.recent > int64(v.in.Rate) {
-		v.missed++
-		return false
-	}
-	return true
-}
-
-// check ends the tap if the client is gone.
-func (v *tapViewer) check(err error) {
-	if err != nil {
-		v.stop()
+		writeText(w, fmt.Sprintf("ended after %v; a longer period shows more\n", period))
 	}
 }
 
@@ -208,24 +176,10 @@ type traceIn struct {
 func trace(ctx context.Context, s *Server, in *traceIn) (Stream, error) {
 	choice := tap.Choice{Topic: in.Topic}
 	if err := choice.Check(); err != nil {
-		return Stream{}, badRequest(err.Error(), "for example: home/+/temperature or home/#")
+		return Stream{}, badRequest(err.Error(), filterHint)
 	}
-	end, err := s.beginTap(in.Period)
-	if err != nil {
-		return Stream{}, err
-	}
-	x := Stream{Type: "text/plain; charset=utf-8", live: true}
-	if in.JSON {
-		x.Type = "application/jsonl"
-	}
-	x.write = func(w io.Writer) error {
-		defer end()
-		ctx, cancel := context.WithTimeout(ctx, in.Period)
-		defer cancel()
-		begin := func() bool {
-			_, err := io.WriteString(w, "") // the answer begins without a text
-			return err == nil
-		}
+	return s.tapStream(ctx, in.Period, in.JSON, func(ctx context.Context, w io.Writer) {
+		begin := func() bool { return writeText(w, "") }
 		tap.Follow(ctx, s.o.Broker, in.Topic, begin, func(st *tap.Step, missed uint64) bool {
 			if in.Limit > 0 && st.Message.Number > uint64(in.Limit) {
 				return false
@@ -236,13 +190,10 @@ func trace(ctx context.Context, s *Server, in *traceIn) (Stream, error) {
 			} else if missed > 0 {
 				text = fmt.Sprintf("%d steps are missing here: there were too many\n", missed) + text
 			}
-			_, err := io.WriteString(w, text)
-			return err == nil
+			return writeText(w, text)
 		})
 		if !in.JSON {
 			writeEnd(ctx, w, in.Period)
 		}
-		return nil
-	}
-	return x, nil
+	})
 }

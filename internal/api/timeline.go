@@ -62,8 +62,8 @@ type timeGroup struct {
 	steps []series.Figures // nil: only counts are needed
 }
 
-func timeline(ctx context.Context, s *Server, in *timelineIn) (Timeline, error) {
-	m, q, err := in.query(s)
+func timeline(ctx context.Context, m Monitoring, in *timelineIn) (Timeline, error) {
+	q, err := in.query(m)
 	if err != nil {
 		return Timeline{}, err
 	}

@@ -1,13 +1,12 @@
 package api
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/traffic"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // TopicField is a number in the payloads of a topic over time.
@@ -32,17 +31,10 @@ type topicHistoryIn struct {
 	From   string `query:"from" doc:"Only points from this time on, such as 2026-12-20T08:00:00Z."`
 }
 
-func topicHistory(_ context.Context, s *Server, in *topicHistoryIn) (Page[TopicField], error) {
-	page := Page[TopicField]{Items: []TopicField{}}
-	if f, err := topic.ParseFilter(in.Filter); err != nil || f.Share != "" {
-		return page, badRequest(fmt.Sprintf("%.100q is not a topic filter", in.Filter), "for example: home/+/temperature or home/#")
-	}
-	var from time.Time
-	if in.From != "" {
-		var err error
-		if from, err = readTime("from", in.From); err != nil {
-			return page, err
-		}
+func topicHistory(_ context.Context, s *Server, in *topicHistoryIn) (page Page[TopicField], err error) {
+	from, err := readTime("from", in.From, time.Time{})
+	if err := cmp.Or(checkFilter(in.Filter), err); err != nil {
+		return page, err
 	}
 	var lines []traffic.Line
 	room := false

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"fmt"
@@ -64,46 +63,44 @@ type topicsIn struct {
 	Paging
 }
 
-func topics(ctx context.Context, s *Server, in *topicsIn) (TopicList, error) {
-	list := TopicList{Page: Page[TopicInfo]{Items: []TopicInfo{}}}
-	if err := in.check(); err != nil {
-		return list, err
-	}
+func topics(ctx context.Context, s *Server, in *topicsIn) (list TopicList, err error) {
 	if in.Payload < 0 || in.Payload > traffic.MaxValue {
 		return list, badRequest("payload: must be 0 to 1024", "retained shows whole payloads")
 	}
-	from, err := parseListCursor(in.Cursor)
+	from, err := parseCursor[listCursor](in.Cursor)
 	if err != nil {
 		return list, err
 	}
-	t := topicLister{b: s.o.Broker, in: in, from: from}
-	var busy func(now time.Time, c *traffic.Collector) []traffic.Topic
-	quiet := t.matching
-	if in.Filter == "" {
-		if in.Below != "" && !strings.HasSuffix(in.Below, "/") {
-			in.Below += "/"
-		}
-		quiet = t.below
-		busy = func(now time.Time, c *traffic.Collector) []traffic.Topic {
-			all, others := c.Topics(now, in.Below)
-			list.Others = rounded(others.Messages)
-			return all
-		}
-	} else {
+	if in.Filter != "" {
 		if in.Below != "" {
 			return list, badRequest("below and filter exclude each other", "use only one")
 		}
-		if f, err := topic.ParseFilter(in.Filter); err != nil || f.Share != "" {
-			return list, badRequest(fmt.Sprintf("%.100q is not a topic filter", in.Filter), "for example: home/+/temperature or home/#")
+		if err := checkFilter(in.Filter); err != nil {
+			return list, err
 		}
-		busy = func(now time.Time, c *traffic.Collector) []traffic.Topic {
-			return c.All(now, func(name string) bool { return topic.Match(in.Filter, name) })
-		}
+	} else if in.Below != "" && !strings.HasSuffix(in.Below, "/") {
+		in.Below += "/"
 	}
+	t := topicLister{b: s.o.Broker, in: in, from: from}
 	list.Sample = s.traffic.collected(func(now time.Time, c *traffic.Collector) {
-		list.Items, list.Next = t.merge(c, busy(now, c), quiet)
+		if in.Filter != "" {
+			list.Page = t.merge(c, c.All(now, func(name string) bool { return topic.Match(in.Filter, name) }), t.matching)
+			return
+		}
+		busy, others := c.Topics(now, in.Below)
+		list.Page, list.Others = t.merge(c, busy, t.below), rounded(others.Messages)
 	})
 	return list, ctx.Err()
+}
+
+const filterHint = "for example: home/+/temperature or home/#"
+
+// checkFilter accepts a topic filter without $share.
+func checkFilter(filter string) error {
+	if f, err := topic.ParseFilter(filter); err != nil || f.Share != "" {
+		return badRequest(fmt.Sprintf("%.100q is not a topic filter", filter), filterHint)
+	}
+	return nil
 }
 
 // topicLister merges the topics that have traffic with those that only have retained messages.
@@ -120,14 +117,10 @@ type topicRow struct {
 	kept       broker.RetainedLevel
 }
 
-func (m listCursor) compare(o listCursor) int {
-	return cmp.Or(cmp.Compare(o.Key, m.Key), cmp.Compare(m.ID, o.ID))
-}
-
 // merge returns a page of topics. quiet yields those with retained messages, in their order, from one place on.
 func (t *topicLister) merge(
 	c *traffic.Collector, busy []traffic.Topic, quiet func(after string, yield func(broker.RetainedLevel) bool),
-) (items []TopicInfo, next string) {
+) (page Page[TopicInfo]) {
 	var rows []topicRow
 	known := map[string]bool{}
 	for i := range busy {
@@ -153,13 +146,12 @@ func (t *topicLister) merge(
 	slices.SortFunc(rows, func(a, b topicRow) int { return a.compare(b.listCursor) })
 	if len(rows) > t.in.Limit {
 		rows = rows[:t.in.Limit]
-		next = rows[t.in.Limit-1].String()
+		page.Next = rows[t.in.Limit-1].String()
 	}
-	items = make([]TopicInfo, len(rows))
 	for i := range rows {
-		items[i] = t.describe(c, &rows[i])
+		page.Items = append(page.Items, t.describe(c, &rows[i]))
 	}
-	return items, next
+	return page
 }
 
 // below yields the levels below one that have retained messages.

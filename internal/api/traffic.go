@@ -3,7 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
-	"net/http"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -31,12 +31,7 @@ type Traffic struct {
 // cost without requests.
 type watchedClients struct {
 	mu sync.Mutex
-	of map[string]*watchedClient
-}
-
-// watchedClient is the traffic of one client.
-type watchedClient struct {
-	measured []measurement // the first has only counters
+	of map[string][]measurement // oldest first, and never empty
 }
 
 type measurement struct {
@@ -49,7 +44,7 @@ type measurement struct {
 func clientTraffic(_ context.Context, s *Server, in *clientIn) (Traffic, error) {
 	i, ok := s.o.Broker.Session(in.ID)
 	if !ok {
-		return Traffic{}, Problem{Status: http.StatusNotFound, Detail: fmt.Sprintf("there is no client %q", in.ID)}
+		return Traffic{}, notFound(fmt.Sprintf("there is no client %q", in.ID), "")
 	}
 	return s.watched.measure(&i, time.Now()), nil
 }
@@ -58,44 +53,30 @@ func clientTraffic(_ context.Context, s *Server, in *clientIn) (Traffic, error) 
 func (l *watchedClients) measure(i *broker.SessionInfo, now time.Time) Traffic {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	x := l.of[i.ClientID]
-	if x == nil {
-		x = l.add(i.ClientID)
-	}
-	if n := len(x.measured); n == 0 || now.Sub(x.measured[n-1].at) >= trafficStep {
-		x.measured = append(x.measured, measurement{now, i.Since, i.PublishIn, i.PublishOut, i.Queued})
-	}
-	old := 0
-	for old < len(x.measured)-1 && (now.Sub(x.measured[old+1].at) > trafficSpan || len(x.measured)-old > maxMeasured+1) {
-		old++
-	}
-	x.measured = slices.Delete(x.measured, 0, old)
-	return x.answer()
-}
-
-// add begins to measure a client. If there are too many, it replaces the one whose last request is the oldest.
-func (l *watchedClients) add(id string) *watchedClient {
-	if len(l.of) >= maxTraffic {
-		oldest, at := "", time.Time{}
-		for id, x := range l.of {
-			if last := x.measured[len(x.measured)-1].at; at.IsZero() || last.Before(at) {
-				oldest, at = id, last
-			}
-		}
-		delete(l.of, oldest)
-	}
 	if l.of == nil {
-		l.of = map[string]*watchedClient{}
+		l.of = map[string][]measurement{}
 	}
-	l.of[id] = &watchedClient{}
-	return l.of[id]
+	all := l.of[i.ClientID]
+	if all == nil && len(l.of) >= maxTraffic { // it replaces the client whose last request is the oldest
+		last := func(id string) time.Time { return l.of[id][len(l.of[id])-1].at }
+		delete(l.of, slices.MinFunc(slices.Collect(maps.Keys(l.of)), func(a, b string) int { return last(a).Compare(last(b)) }))
+	}
+	if all == nil || now.Sub(all[len(all)-1].at) >= trafficStep {
+		all = append(all, measurement{now, i.Since, i.PublishIn, i.PublishOut, i.Queued})
+	}
+	for len(all) > 1 && (now.Sub(all[1].at) > trafficSpan || len(all) > maxMeasured+1) {
+		all = all[1:]
+	}
+	l.of[i.ClientID] = all
+	return trafficOf(all)
 }
 
-func (x *watchedClient) answer() Traffic {
-	first := &x.measured[0]
+// trafficOf returns the rates between measurements.
+func trafficOf(all []measurement) Traffic {
+	first := &all[0]
 	t := Traffic{From: first.at.UTC().Truncate(time.Millisecond), Seconds: []float64{}, In: []float64{}, Out: []float64{}, Queued: []int{}}
-	for n := range x.measured[1:] {
-		before, m := x.measured[n], &x.measured[n+1]
+	for n := range all[1:] {
+		before, m := all[n], &all[n+1]
 		if !m.since.Equal(before.since) || m.in < before.in || m.out < before.out { // another connection counts from 0
 			before.in, before.out = 0, 0
 		}

@@ -6,9 +6,9 @@ import (
 	"net/netip"
 	"slices"
 	"time"
-	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Trouble is why a client needs attention.
@@ -37,16 +37,7 @@ const troublePeriod = time.Hour
 const maxListed = 1000
 
 // shorten returns the beginning of a long text, cut between two characters.
-func shorten(text string) string {
-	if len(text) <= maxListed {
-		return text
-	}
-	end := maxListed
-	for !utf8.RuneStart(text[end]) {
-		end--
-	}
-	return text[:end]
-}
+func shorten(text string) string { return phrase.Cut(text, maxListed) }
 
 // fewBreaks is how many broken connections are usual.
 const fewBreaks = 2

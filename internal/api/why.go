@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -47,14 +47,10 @@ func why(_ context.Context, s *Server, in *whyIn) (Delivery, error) {
 	d := Delivery{Gets: "yes", Reasons: []DeliveryReason{}}
 	b := s.o.Broker
 	session, ok := b.Session(in.Client)
-	if !ok {
+	subs, err := subscriptionsTo(b, in) // it fails if the session has just ended
+	if !ok || err != nil {
 		d.add("no", noSession(b, in.Client))
 		d.refusals(b, in)
-		return d, nil
-	}
-	subs, err := subscriptionsTo(b, in)
-	if err != nil { // the session has just ended
-		d.add("no", noSession(b, in.Client))
 		return d, nil
 	}
 	if len(subs.matching) == 0 {
@@ -209,16 +205,10 @@ func allNoLocal(all []broker.SubscriptionInfo) bool {
 
 // subscriptions adds what the options of the subscriptions mean for the messages.
 func (d *Delivery) subscriptions(b *broker.Broker, in *whyIn, all []broker.SubscriptionInfo) {
-	plain := 0
-	for _, x := range all {
-		if !strings.HasPrefix(x.Filter, "$share/") {
-			plain++
-		}
-	}
 	if in.Publisher == in.Client && allNoLocal(all) {
 		d.add("no", DeliveryReason{Reason: "no local", Text: "it subscribes with No Local, so it does not get its own messages"})
 	}
-	if plain > 0 {
+	if slices.ContainsFunc(all, func(x broker.SubscriptionInfo) bool { return !strings.HasPrefix(x.Filter, "$share/") }) {
 		return
 	}
 	x := all[0]
@@ -256,11 +246,7 @@ func (d *Delivery) session(i *broker.SessionInfo, subs []broker.SubscriptionInfo
 		Reason: "absent", Text: "the client is not connected; messages with QoS 1 and 2 wait for it",
 		Count: i.Queued, Last: i.Since,
 	}
-	best := packet.QoS(0)
-	for _, x := range subs {
-		best = max(best, x.Options.QoS())
-	}
-	if best == 0 {
+	if !slices.ContainsFunc(subs, func(x broker.SubscriptionInfo) bool { return x.Options.QoS() > 0 }) {
 		r.Text = "the client is not connected, and messages to a subscription with QoS 0 do not wait"
 		r.Hint = "subscribe with QoS 1 or 2"
 	}
@@ -287,6 +273,7 @@ func (d *Delivery) unacknowledged(b *broker.Broker, in *whyIn) {
 	}
 }
 
+// plural is like phrase.Count, for a noun with its verb.
 func plural(n int, one, many string) string {
 	if n == 1 {
 		return "1 " + one
@@ -299,7 +286,7 @@ func firstAndOthers(clients []string) string {
 	if len(clients) == 1 {
 		return clients[0]
 	}
-	return clients[0] + " and " + plural(len(clients)-1, "other client", "other clients")
+	return clients[0] + " and " + phrase.Count(len(clients)-1, "other client")
 }
 
 // lossHint says what helps against lost messages.
@@ -343,7 +330,7 @@ func (d *Delivery) refusals(b *broker.Broker, in *whyIn) {
 			}
 		}
 		whom := firstAndOthers(from)
-		r.Text = fmt.Sprintf("the broker has refused %s from %s: %s", plural(r.Count, "message", "messages"), whom, r.Reason)
+		r.Text = fmt.Sprintf("the broker has refused %s from %s: %s", phrase.Count(r.Count, "message"), whom, r.Reason)
 		r.Reason, r.Hint = "publisher refused", ""
 		d.add("some", r)
 	}
