@@ -13,6 +13,11 @@ import (
 // octaves are the powers of two for which a histogram has classic buckets, for scrapers that request text.
 type octaves struct{ from, to int }
 
+var (
+	latency = octaves{-13, 4} // for durations in this program: 122 µs to 16 s
+	waits   = octaves{-10, 5} // for the phases of a probe: 1 ms to 32 s
+)
+
 // histogramMetric is a histogram with native and classic buckets. The broker's buckets are those of a native
 // histogram; every eighth bound is that of a classic bucket.
 type histogramMetric struct {

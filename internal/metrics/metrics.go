@@ -1,11 +1,12 @@
 // Package metrics exports the metrics of a broker and of a monitor to Prometheus: as text, or with native histograms
-// as protobuf. Each metric is a row of the tables in table.go and monitor.go, which also generate
+// as protobuf. Each metric is declared where its value is read, as in broker.go. These declarations also generate
 // docs/reference/metrics.md. The broker and the monitor do the counting; a scrape only reads it.
 package metrics
 
 import (
 	"log/slog"
 	"net/http"
+	"runtime"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -16,7 +17,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/acl"
 	"github.com/myelin-mqtt/myelin/internal/auth"
 	"github.com/myelin-mqtt/myelin/internal/cluster"
-	"github.com/myelin-mqtt/myelin/internal/histogram"
 	"github.com/myelin-mqtt/myelin/internal/leaf"
 )
 
@@ -50,10 +50,7 @@ const maxScrapes = 4
 // Handler returns the handler for scrapes.
 func Handler(o Options) http.Handler {
 	r := prometheus.NewRegistry()
-	if o.Monitor != nil {
-		r.MustRegister(&about{o.Monitor})
-	}
-	r.MustRegister(newCollector(o), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	r.MustRegister(collector(o.collect), collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	h := promhttp.HandlerFor(r, promhttp.HandlerOpts{
 		EnableOpenMetrics: true, MaxRequestsInFlight: maxScrapes, ErrorHandling: promhttp.ContinueOnError,
 		ErrorLog: slog.NewLogLogger(o.Logger.Handler(), slog.LevelError),
@@ -69,97 +66,25 @@ func (r response) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// figures are the values of one scrape.
-type figures struct {
-	broker.Stats
-	inflight int
-	cluster  cluster.Figures
-	leaf     leaf.Status
-	auth     []auth.Count
-	rules    []acl.Count
-	reloads  *Reloads // nil: no reloads
-	version  string
-	watched  watched
-}
+const prefix = "myelin_"
 
-// collector contains the tables of what runs in this program.
-type collector struct {
-	o     Options
-	rows  []metric
-	descs []*prometheus.Desc // one for each row
-}
-
-func newCollector(o Options) *collector {
-	c := &collector{o: o}
+// collect reads the metrics of what runs in this program.
+func (o Options) collect(s *scrape) {
+	s.prefix = prefix
 	if o.Broker != nil {
-		c.rows = append(c.rows, table...)
-	}
-	if o.Leaf != nil {
-		c.rows = append(c.rows, leafTable...)
+		s.broker(new(o.Broker.Stats()), o.Broker.Inflight(), o)
 	}
 	if o.Cluster != nil {
-		c.rows = append(c.rows, clusterTable...)
+		s.cluster(o.Cluster.Figures())
+	}
+	if o.Leaf != nil {
+		s.leaf(o.Leaf.Status())
 	}
 	if o.Monitor != nil {
-		c.rows = append(c.rows, monitorTable...)
-	}
-	c.rows = append(c.rows, commonTable...)
-	for _, m := range c.rows {
-		c.descs = append(c.descs, prometheus.NewDesc(prefix+m.name, m.help, m.labels, nil))
-	}
-	return c
-}
-
-// Describe implements prometheus.Collector.
-func (c *collector) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range c.descs {
-		ch <- d
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c *collector) Collect(ch chan<- prometheus.Metric) {
-	f := &figures{version: c.o.Version}
-	if c.o.Broker != nil {
-		f.Stats, f.inflight = c.o.Broker.Stats(), c.o.Broker.Inflight()
-	}
-	if c.o.Leaf != nil {
-		f.leaf = c.o.Leaf.Status()
-	}
-	if c.o.Cluster != nil {
-		f.cluster = c.o.Cluster.Figures()
-	}
-	if c.o.Auth != nil {
-		f.auth = c.o.Auth()
-	}
-	if c.o.Rules != nil {
-		f.rules = c.o.Rules()
-	}
-	if c.o.Reloads != nil {
-		r := c.o.Reloads()
-		f.reloads = &r
-	}
-	if c.o.Monitor != nil {
-		f.watched = watch(c.o.Monitor())
-	}
-	for i, m := range c.rows {
-		d := c.descs[i]
-		if m.histogram != nil {
-			m.histogram(f, func(h histogram.Snapshot, labels ...string) {
-				ch <- &histogramMetric{d, prometheus.MakeLabelPairs(d, labels), h, m.octaves}
-			})
-			continue
+		if m := o.Monitor(); m != nil {
+			s.monitor(m)
 		}
-		kind := prometheus.GaugeValue
-		if m.counter() {
-			kind = prometheus.CounterValue
-		}
-		m.read(f, func(v float64, labels ...string) {
-			x, err := prometheus.NewConstMetric(d, kind, v, labels...)
-			if err != nil {
-				x = prometheus.NewInvalidMetric(d, err)
-			}
-			ch <- x
-		})
 	}
+	build := s.metric("build_info", "1, with the version as labels.", "version", "goversion")
+	build.add(1, o.Version, runtime.Version())
 }

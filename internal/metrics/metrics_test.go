@@ -51,7 +51,7 @@ func options(t *testing.T) Options {
 	}
 }
 
-func scrape(t *testing.T, o Options, accept string) (contentType, body string) {
+func fetchMetrics(t *testing.T, o Options, accept string) (contentType, body string) {
 	t.Helper()
 	r := httptest.NewRequestWithContext(t.Context(), "GET", "/metrics", nil)
 	r.Header.Set("Accept", accept)
@@ -65,7 +65,7 @@ func scrape(t *testing.T, o Options, accept string) (contentType, body string) {
 
 func TestScrape(t *testing.T) {
 	o := options(t)
-	_, text := scrape(t, o, "text/plain")
+	_, text := fetchMetrics(t, o, "text/plain")
 	for _, want := range []string{
 		`myelin_messages_received_total{listener="broker",qos="1"} 1`,
 		`myelin_payload_received_bytes_total{listener="broker",qos="1"} 4`,
@@ -95,7 +95,7 @@ func TestScrape(t *testing.T) {
 		"application/vnd.google.protobuf;proto=io.prometheus.client.MetricFamily;" +
 			"encoding=delimited,text/plain": "application/vnd.google.protobuf",
 	} {
-		if got, _ := scrape(t, o, accept); !strings.HasPrefix(got, want) {
+		if got, _ := fetchMetrics(t, o, accept); !strings.HasPrefix(got, want) {
 			t.Errorf("asked for %s, it is %s", want, got)
 		}
 	}
@@ -121,12 +121,12 @@ func TestBrokenScrape(t *testing.T) {
 	}
 }
 
-// gather returns the metrics of the table by name, after the library has validated them.
+// gather returns the metrics by name, after the library has validated them.
 func gather(t *testing.T) map[string]*dto.MetricFamily {
 	t.Helper()
 	r := prometheus.NewPedanticRegistry()
 	o := options(t)
-	r.MustRegister(newCollector(o), &about{o.Monitor})
+	r.MustRegister(collector(o.collect))
 	all, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)

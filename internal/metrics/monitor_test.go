@@ -74,7 +74,7 @@ func monitorWithRuns(t *testing.T) *Monitoring {
 // TestMonitor checks the monitor's metrics, with and without a broker.
 func TestMonitor(t *testing.T) {
 	m := monitorWithRuns(t)
-	_, text := scrape(t, Options{Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler)},
+	_, text := fetchMetrics(t, Options{Monitor: func() *Monitoring { return m }, Version: "v1", Logger: slog.New(slog.DiscardHandler)},
 		"text/plain")
 	for _, want := range []string{
 		`myelin_probe_up{location="attic",probe="good"} 1`,
@@ -109,7 +109,7 @@ func TestMonitor(t *testing.T) {
 	if t.Failed() {
 		t.Log(text[strings.Index(text, "myelin_"):])
 	}
-	if _, text := scrape(t, Options{Monitor: func() *Monitoring { return nil }, Logger: slog.New(slog.DiscardHandler)},
+	if _, text := fetchMetrics(t, Options{Monitor: func() *Monitoring { return nil }, Logger: slog.New(slog.DiscardHandler)},
 		"text/plain"); strings.Contains(text, "myelin_monitor") {
 		t.Error("no monitor has figures")
 	}

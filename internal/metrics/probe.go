@@ -1,6 +1,7 @@
 package metrics
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -10,13 +11,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
@@ -56,11 +57,7 @@ func Prober(m func() *Monitoring, log *slog.Logger) http.Handler {
 			http.Error(w, fmt.Sprintf("%d probes are running, which is the limit", maxProbes), http.StatusServiceUnavailable)
 			return
 		}
-		module := q.Get("module")
-		if module == "" {
-			module = "roundtrip"
-		}
-		result, err := x.Monitor.Try(r.Context(), module, q.Get("target"), most)
+		result, err := x.Monitor.Try(r.Context(), cmp.Or(q.Get("module"), "roundtrip"), q.Get("target"), most)
 		if err != nil {
 			http.Error(w, refusal(err), http.StatusBadRequest)
 			return
@@ -71,7 +68,9 @@ func Prober(m func() *Monitoring, log *slog.Logger) http.Handler {
 			w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 			_, _ = w.Write([]byte(journal(&result))) // fails only if the client is gone
 		}
-		promhttp.HandlerFor(gathered(&result), promhttp.HandlerOpts{
+		all := prometheus.NewRegistry()
+		all.MustRegister(collector(func(s *scrape) { s.result(&result) }))
+		promhttp.HandlerFor(all, promhttp.HandlerOpts{
 			DisableCompression: debug, ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelError),
 		}).ServeHTTP(w, r)
 	})
@@ -98,73 +97,51 @@ func refusal(err error) string {
 	case errors.Is(err, monitor.ErrNoModule):
 		return err.Error() + ": `modules` in the monitor's file lists them; each kind of probe, such as roundtrip, is also a module"
 	case errors.As(err, &faults):
-		var all []string
-		for _, f := range faults {
-			all = append(all, f.String())
-		}
-		return strings.Join(all, "\n")
+		return faults.Error()
 	}
 	return err.Error()
 }
 
-// gathered returns the metrics of a run. Those that blackbox_exporter also has use its names.
-func gathered(r *probe.Result) prometheus.Gatherer {
-	all := prometheus.NewRegistry()
-	gauge := func(name, help string, v float64) {
-		g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-		g.Set(v)
-		all.MustRegister(g)
-	}
-	by := func(name, help, label string) *prometheus.GaugeVec {
-		g := prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, []string{label})
-		all.MustRegister(g)
-		return g
-	}
-	gauge("probe_success", "1: the run succeeded.", truth(r.Class == probe.OK))
+// result adds the metrics of a run. Those that blackbox_exporter also has use its names.
+func (s *scrape) result(r *probe.Result) {
+	s.value("probe_success", truth(r.Class == probe.OK), "1: the run succeeded.")
 	took, _ := r.Took(probe.Total)
-	for _, s := range r.Spans { // for a failed run: until the last completed phase
-		took = max(took, s.Begin+s.Took)
+	for _, span := range r.Spans { // for a failed run: until the last completed phase
+		took = max(took, span.Begin+span.Took)
 	}
-	gauge("probe_duration_seconds", "Duration of the run, or of its completed phases if it failed.", took.Seconds())
-	phases := by("probe_phase_duration_seconds", "Duration of each completed phase.", "phase")
+	s.value("probe_duration_seconds", took.Seconds(), "Duration of the run, or of its completed phases if it failed.")
+	phases := s.metric("probe_phase_duration_seconds", "Duration of each completed phase.", "phase")
 	for p := range probe.Phases {
 		if took, ok := r.Took(p); ok {
-			phases.WithLabelValues(p.String()).Set(took.Seconds())
+			phases.add(took.Seconds(), p.String())
 		}
 	}
 	if took, ok := r.Took(probe.DNS); ok {
-		gauge("probe_dns_lookup_time_seconds", "Duration of the DNS lookup.", took.Seconds())
+		s.value("probe_dns_lookup_time_seconds", took.Seconds(), "Duration of the DNS lookup.")
 	}
-	classes := by("probe_failure", "1 for the class of the failure.", "class")
+	classes := s.metric("probe_failure", "1 for the class of the failure.", "class")
 	for c := probe.OK + 1; c < probe.Classes; c++ {
-		classes.WithLabelValues(c.String()).Set(truth(r.Class == c))
+		classes.add(truth(r.Class == c), c.String())
 	}
 	if r.Code != nil {
-		gauge("probe_mqtt_reason_code", "Reason code of the refusal.", float64(*r.Code))
+		s.value("probe_mqtt_reason_code", float64(*r.Code), "Reason code of the refusal.")
 	}
-	if !r.CertificateEnd.IsZero() {
-		gauge("probe_ssl_earliest_cert_expiry", "When the server's certificate expires, in Unix time.", seconds(r.CertificateEnd))
-	}
+	s.metric("probe_ssl_earliest_cert_expiry", "When the server's certificate expires, in Unix time.").addTime(r.CertificateEnd)
 	if host, _, err := net.SplitHostPort(r.Address); err == nil {
-		gauge("probe_ip_protocol", "4 or 6.", map[bool]float64{true: 6, false: 4}[strings.Contains(host, ":")])
+		s.value("probe_ip_protocol", map[bool]float64{true: 6, false: 4}[strings.Contains(host, ":")], "4 or 6.")
 	}
-	values := by("probe_value", "Values from the payload and the kind of probe, such as payload.temperature.", "name")
+	values := s.metric("probe_value", "Values from the payload and the kind of probe, such as payload.temperature.", "name")
 	for name, v := range r.Values {
-		values.WithLabelValues(strings.ToValidUTF8(name, "?")).Set(v)
+		values.add(v, strings.ToValidUTF8(name, "?"))
 	}
-	return all
 }
 
 // journal describes a run in lines that are comments for Prometheus.
 func journal(r *probe.Result) string {
 	var b strings.Builder
 	line := func(format string, args ...any) {
-		b.WriteString("# " + strings.Map(func(c rune) rune {
-			if unicode.IsControl(c) { // text from a server must not start a new line
-				return '?'
-			}
-			return c
-		}, strings.TrimRight(fmt.Sprintf(format, args...), " ")) + "\n")
+		text := strings.TrimRight(fmt.Sprintf(format, args...), " ")
+		b.WriteString("# " + phrase.Printable(text) + "\n") // text from a server must not start a new line
 	}
 	line("%s, %s at %s, MQTT %s", r.Kind, r.Target, r.Address, r.Version)
 	spans := slices.SortedStableFunc(slices.Values(r.Spans), func(a, b probe.Span) int { return int(a.Begin - b.Begin) })

@@ -13,6 +13,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 	dto "github.com/prometheus/client_model/go"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/cluster"
+	"github.com/myelin-mqtt/myelin/internal/histogram"
+	"github.com/myelin-mqtt/myelin/internal/leaf"
 )
 
 const docsFile = "../../docs/reference/metrics.md"
@@ -174,16 +179,24 @@ func TestDocs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	about := metric{name: aboutName, help: aboutHelp, labels: []string{"probe", "kind", "target", "label_..."}}
+	var ofBroker, ofMonitor scrape
+	ofBroker.broker(new(broker.Stats), 0, Options{})
+	ofBroker.cluster(cluster.Figures{})
+	ofBroker.leaf(leaf.Status{})
+	Options{}.collect(&ofBroker)
+	ofMonitor.probes(nil, nil, histogram.Snapshot{})
+	ofMonitor.alerts(nil, nil)
+	ofMonitor.agents(nil)
+	ofMonitor.probeInfo(nil)
+	info := ofMonitor.metrics[len(ofMonitor.metrics)-1]
+	info.labels = append(info.labels, "label_...")
 	text := string(old)
-	for name, rows := range map[string][]metric{
-		"metrics": slices.Concat(table, clusterTable, leafTable, commonTable), "monitor": append(slices.Clone(monitorTable), about),
-	} {
+	for name, rows := range map[string][]*metric{"metrics": ofBroker.metrics, "monitor": ofMonitor.metrics} {
 		text = fill(t, text, name, func(b *strings.Builder) {
 			b.WriteString("| metric | kind | labels | description |\n| --- | --- | --- | --- |\n")
 			for _, m := range rows {
 				kind := "gauge"
-				if m.histogram != nil {
+				if m.octaves != nil {
 					kind = "histogram"
 				} else if m.counter() {
 					kind = "counter"
