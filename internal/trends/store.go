@@ -2,66 +2,21 @@ package trends
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"io/fs"
 	"math"
-	"os"
 	"time"
 
 	"go.etcd.io/bbolt"
 )
 
-// store keeps rows by minute.
-type store interface {
-	// add stores rows, and removes those before a minute.
-	add(rows map[int]Row, before int) error
-	read(from, to int, f func(minute int, r Row)) error
-	close() error
-}
-
-// memory is a store for a broker without a data directory.
-type memory map[int][]byte
-
-func (m memory) add(rows map[int]Row, before int) error {
-	for minute, r := range rows {
-		m[minute] = encode(r)
-	}
-	for minute := range m {
-		if minute < before {
-			delete(m, minute)
-		}
-	}
-	return nil
-}
-
-func (m memory) read(from, to int, f func(int, Row)) error {
-	for minute, b := range m {
-		if minute >= from && minute < to {
-			f(minute, decode(b))
-		}
-	}
-	return nil
-}
-
-func (m memory) close() error { return nil }
-
-// file is a store in a bbolt database. The keys of its only bucket are minutes since 1970, as 4 bytes. The file is
+// file keeps rows in a bbolt database. The keys of its only bucket are minutes since 1970, as 4 bytes. The file is
 // created with the first row, so that a broker that runs for a moment needs none.
 type file struct {
-	name string
+	name string    // "": the broker has no data directory
 	db   *bbolt.DB // nil: there is no file yet
 }
 
 var bucketMinutes = []byte("minutes")
-
-func openFile(name string) (*file, error) {
-	f := &file{name: name}
-	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
-		return f, nil
-	}
-	return f, f.open()
-}
 
 func (f *file) open() (err error) {
 	f.db, err = bbolt.Open(f.name, 0o600, &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
@@ -73,7 +28,8 @@ func (f *file) open() (err error) {
 
 func key(minute int) []byte { return binary.BigEndian.AppendUint32(nil, uint32(minute)) }
 
-func (f *file) add(rows map[int]Row, before int) error {
+// add stores encoded rows, and removes those before a minute.
+func (f *file) add(rows map[int][]byte, before int) error {
 	if len(rows) == 0 {
 		return nil
 	}
@@ -88,7 +44,7 @@ func (f *file) add(rows map[int]Row, before int) error {
 			return err
 		}
 		for minute, r := range rows {
-			if err := b.Put(key(minute), encode(r)); err != nil {
+			if err := b.Put(key(minute), r); err != nil {
 				return err
 			}
 		}

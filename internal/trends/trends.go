@@ -1,12 +1,16 @@
 // Package trends keeps the figures of a broker by minute, for charts over an hour, a day and a month.
 //
 // Keeper.Take gets a snapshot of the broker's counters every few seconds and adds them up to minutes. Keeper.Read
-// returns them in steps of any length. A month takes about 2 MB, in a bbolt database or in memory (store.go).
+// returns them in steps of any length. A month takes about 2 MB, in a bbolt database (store.go) or in memory.
 package trends
 
 import (
 	"errors"
+	"io/fs"
+	"maps"
 	"math"
+	"os"
+	"slices"
 	"sync"
 	"time"
 
@@ -58,25 +62,22 @@ const (
 // Keeper keeps the figures. Its methods may be called from any goroutine.
 type Keeper struct {
 	mu      sync.Mutex
-	store   store
+	store   file
 	before  broker.Stats // of the last call of Take
 	taken   time.Time
-	sum     sum         // of the current minute
-	open    map[int]Row // complete minutes that are not stored yet, by minutes since 1970
+	sum     sum            // of the current minute
+	open    map[int][]byte // encoded rows that are not in the file, by minutes since 1970
 	written time.Time
 	now     Row // between the last two calls of Take
 }
 
 // Open opens the figures in a file, or creates it. Without a name they are kept in memory.
-func Open(file string) (*Keeper, error) {
-	k := &Keeper{open: map[int]Row{}, now: unmeasured()}
-	if file == "" {
-		k.store = memory{}
+func Open(name string) (*Keeper, error) {
+	k := &Keeper{store: file{name: name}, open: map[int][]byte{}, now: unmeasured()}
+	if _, err := os.Stat(name); name == "" || errors.Is(err, fs.ErrNotExist) {
 		return k, nil
 	}
-	f, err := openFile(file)
-	k.store = f
-	return k, err
+	return k, k.store.open()
 }
 
 // Take adds the counters of the broker at a time.
@@ -96,7 +97,7 @@ func (k *Keeper) Take(s broker.Stats, now time.Time) error {
 	var err error
 	if minute != k.sum.minute {
 		if k.sum.n > 0 {
-			k.open[k.sum.minute] = k.sum.row()
+			k.open[k.sum.minute] = encode(k.sum.row())
 		}
 		k.sum = sum{minute: minute}
 		if now.Sub(k.written) >= writeEvery {
@@ -110,10 +111,13 @@ func (k *Keeper) Take(s broker.Stats, now time.Time) error {
 // write stores the complete minutes. The caller holds mu.
 func (k *Keeper) write(now time.Time) error {
 	k.written = now
-	err := k.store.add(k.open, minuteOf(now.Add(-Kept)))
+	oldest := minuteOf(now.Add(-Kept))
+	maps.DeleteFunc(k.open, func(minute int, _ []byte) bool { return minute < oldest })
+	if k.store.name == "" {
+		return nil
+	}
+	err := k.store.add(k.open, oldest)
 	if err == nil {
-		clear(k.open)
-	} else if len(k.open) > int(Kept/time.Minute) { // the disk has failed for a month
 		clear(k.open)
 	}
 	return err
@@ -124,7 +128,7 @@ func (k *Keeper) Close() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.sum.n > 1 { // not for a broker that ran for a few seconds
-		k.open[k.sum.minute] = k.sum.row()
+		k.open[k.sum.minute] = encode(k.sum.row())
 		k.sum = sum{}
 	}
 	return errors.Join(k.write(k.taken), k.store.close())
@@ -150,7 +154,7 @@ func (k *Keeper) Read(from time.Time, step time.Duration, steps int) ([]Row, err
 	}
 	err := k.store.read(first, first+steps*long, add)
 	for minute, r := range k.open {
-		add(minute, r)
+		add(minute, decode(r))
 	}
 	if k.sum.n > 0 {
 		add(k.sum.minute, k.sum.row())
@@ -230,7 +234,6 @@ type pair struct{ before, now broker.Histogram }
 // returns NaN if there are none.
 func percentile(share float64, pairs ...pair) float64 {
 	counts, total := map[int]uint64{}, uint64(0)
-	lowest, highest := math.MaxInt, math.MinInt
 	for _, p := range pairs {
 		old := map[int]uint64{}
 		for _, b := range p.before.Buckets {
@@ -240,19 +243,17 @@ func percentile(share float64, pairs ...pair) float64 {
 			n := b.N - min(old[b.Key], b.N)
 			counts[b.Key] += n
 			total += n
-			lowest, highest = min(lowest, b.Key), max(highest, b.Key)
 		}
 	}
 	if total == 0 {
 		return math.NaN()
 	}
 	rank := uint64(math.Ceil(share * float64(total)))
-	for key := lowest; key <= highest; key++ {
-		if n := counts[key]; n >= rank {
+	for _, key := range slices.Sorted(maps.Keys(counts)) {
+		if counts[key] >= rank {
 			return math.Exp2(float64(key) / 8) // see broker.Bucket
-		} else {
-			rank -= n
 		}
+		rank -= counts[key]
 	}
 	return math.NaN() // impossible: the counts add up to total
 }

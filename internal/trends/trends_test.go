@@ -70,13 +70,13 @@ func TestMonth(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows, first := map[int]Row{}, minuteOf(start)
+	rows, first := map[int][]byte{}, minuteOf(start)
 	for i := range int(Kept / time.Minute) {
 		var r Row
 		for v := range r {
 			r[v] = float64(100_000+i%977) * 1.37
 		}
-		if rows[first+i] = r; len(rows) == 5000 {
+		if rows[first+i] = encode(r); len(rows) == 5000 {
 			if err := k.store.add(rows, 0); err != nil {
 				t.Fatal(err)
 			}
