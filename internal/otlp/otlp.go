@@ -62,7 +62,6 @@ type Kind int
 const (
 	Server   Kind = 2
 	Producer Kind = 4
-	Consumer Kind = 5
 )
 
 // Exporter sends spans. Create it with New.
@@ -169,30 +168,8 @@ func (e *Exporter) send(ctx context.Context, batch []Span) error {
 	return nil
 }
 
-// The types below have the names of the protocol.
-
-type request struct {
-	ResourceSpans []resourceSpans `json:"resourceSpans"`
-}
-
-type resourceSpans struct {
-	Resource   resource     `json:"resource"`
-	ScopeSpans []scopeSpans `json:"scopeSpans"`
-}
-
-type resource struct {
-	Attributes []attribute `json:"attributes"`
-}
-
-type scopeSpans struct {
-	Scope scope  `json:"scope"`
-	Spans []span `json:"spans"`
-}
-
-type scope struct {
-	Name    string `json:"name"`
-	Version string `json:"version,omitempty"`
-}
+// object is a message of the protocol that needs no type of its own.
+type object = map[string]any
 
 type span struct {
 	TraceID    string      `json:"traceId"`
@@ -203,29 +180,24 @@ type span struct {
 	Begin      string      `json:"startTimeUnixNano"`
 	End        string      `json:"endTimeUnixNano"`
 	Attributes []attribute `json:"attributes"`
-	Status     *status     `json:"status,omitempty"`
-}
-
-type status struct {
-	Message string `json:"message"`
-	Code    int    `json:"code"`
+	Status     object      `json:"status,omitempty"`
 }
 
 const statusError = 2
 
 type attribute struct {
-	Key   string         `json:"key"`
-	Value map[string]any `json:"value"`
+	Key   string `json:"key"`
+	Value object `json:"value"`
 }
 
 func attributeOf(key string, v any) attribute {
 	if n, ok := v.(int); ok {
-		return attribute{key, map[string]any{"intValue": strconv.Itoa(n)}}
+		return attribute{key, object{"intValue": strconv.Itoa(n)}}
 	}
-	return attribute{key, map[string]any{"stringValue": fmt.Sprint(v)}}
+	return attribute{key, object{"stringValue": fmt.Sprint(v)}}
 }
 
-func (e *Exporter) request(batch []Span) request {
+func (e *Exporter) request(batch []Span) object {
 	all := make([]span, len(batch))
 	for i, s := range batch {
 		all[i] = span{
@@ -236,11 +208,11 @@ func (e *Exporter) request(batch []Span) request {
 			all[i].Attributes = append(all[i].Attributes, attributeOf(k, v))
 		}
 		if s.Err != "" {
-			all[i].Status = &status{s.Err, statusError}
+			all[i].Status = object{"message": s.Err, "code": statusError}
 		}
 	}
-	return request{[]resourceSpans{{
-		Resource:   resource{[]attribute{attributeOf("service.name", "myelin"), attributeOf("service.version", e.version)}},
-		ScopeSpans: []scopeSpans{{Scope: scope{"myelin", e.version}, Spans: all}},
+	return object{"resourceSpans": []object{{
+		"resource":   object{"attributes": []attribute{attributeOf("service.name", "myelin"), attributeOf("service.version", e.version)}},
+		"scopeSpans": []object{{"scope": object{"name": "myelin", "version": e.version}, "spans": all}},
 	}}}
 }
