@@ -1,6 +1,8 @@
 package inspect
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -15,7 +17,6 @@ type Exchange struct {
 	ID         uint16
 	Topic      string // of a PUBLISH
 	Resent     int    // packets that were sent again
-	Done       bool
 }
 
 // Step is a packet of an Exchange.
@@ -118,7 +119,6 @@ func (s *exchanges) answer(key exchangeKey, x *wire.Packet, last bool) {
 	if !last {
 		return
 	}
-	e.Done = true
 	delete(s.open, key)
 	kind := e.Steps[0].Type
 	if s.kinds[kind] == nil {
@@ -171,15 +171,9 @@ func (s *exchanges) packet(x *wire.Packet) {
 
 // unanswered returns the exchanges that are not done, the oldest first.
 func (s *exchanges) unanswered() []*Exchange {
-	all := slices.Clone(s.dropped)
-	for _, e := range s.open {
-		all = append(all, e)
-	}
+	all := slices.AppendSeq(slices.Clone(s.dropped), maps.Values(s.open))
 	slices.SortFunc(all, func(a, b *Exchange) int {
-		if d := a.Steps[0].Time.Compare(b.Steps[0].Time); d != 0 {
-			return d
-		}
-		return int(a.ID) - int(b.ID)
+		return cmp.Or(a.Steps[0].Time.Compare(b.Steps[0].Time), cmp.Compare(a.ID, b.ID))
 	})
 	return all
 }

@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"bytes"
 	"encoding/binary"
 	"io"
 	"net/netip"
@@ -44,14 +45,11 @@ func NewExporter(w io.Writer) (*Exporter, error) {
 
 // Observe remembers how the connection of a packet began. Call it for packets that are not written, too.
 func (e *Exporter) Observe(x *wire.Packet) {
-	if t := x.Type(); t != packet.CONNECT && t != packet.CONNACK || x.Decoded == nil {
-		return
-	}
-	c := e.conn(x.Conversation)
-	if x.Type() == packet.CONNECT {
-		c.connect = append([]byte(nil), x.Bytes...)
-	} else {
-		c.connack = append([]byte(nil), x.Bytes...)
+	switch x.Decoded.(type) {
+	case *packet.Connect:
+		e.conn(x.Conversation).connect = bytes.Clone(x.Bytes)
+	case *packet.Connack:
+		e.conn(x.Conversation).connack = bytes.Clone(x.Bytes)
 	}
 }
 
@@ -79,13 +77,18 @@ func (e *Exporter) End(x *wire.Conversation) error {
 		return nil
 	}
 	delete(e.used, c.ends)
-	for from := range 2 {
-		if err := e.frame(c, x.Closed, from, flagFIN|flagACK, nil, 0); err != nil {
+	return e.handshake(c, x.Closed, flagFIN|flagACK)
+}
+
+// handshake writes the three segments that open or close a connection. flags are those of the client's first one.
+func (e *Exporter) handshake(c *exported, at time.Time, flags byte) error {
+	for from, flags := range []byte{flags, flags | flagACK} {
+		if err := e.frame(c, at, from, flags, nil, 0); err != nil {
 			return err
 		}
 		c.next[from]++
 	}
-	return e.frame(c, x.Closed, 0, flagACK, nil, 0)
+	return e.frame(c, at, 0, flagACK, nil, 0)
 }
 
 func (e *Exporter) conn(x *wire.Conversation) *exported {
@@ -138,19 +141,8 @@ func (e *Exporter) begin(c *exported, x *wire.Packet) error {
 	// connection.
 	e.begun++
 	c.next = [2]uint32{e.begun << 16, e.begun << 16}
-	for _, step := range []struct {
-		from  int
-		flags byte
-	}{{0, flagSYN}, {1, flagSYN | flagACK}, {0, flagACK}} {
-		if err := e.frame(c, x.Time, step.from, step.flags, nil, 0); err != nil {
-			return err
-		}
-		if step.flags&flagSYN != 0 {
-			c.next[step.from]++
-		}
-	}
-	if x.Type() == packet.CONNECT {
-		return nil
+	if err := e.handshake(c, x.Time, flagSYN); err != nil || x.Type() == packet.CONNECT {
+		return err
 	}
 	if c.connect == nil {
 		made := packet.Connect{Version: x.Version, ClientID: x.Conversation.ID, CleanStart: true, RequestProblemInfo: true}

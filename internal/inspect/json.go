@@ -1,8 +1,8 @@
 package inspect
 
 import (
-	"encoding/base64"
 	"encoding/json"
+	"fmt"
 	"io"
 	"time"
 	"unicode"
@@ -39,7 +39,7 @@ type jsonPacket struct {
 	Retain         *bool        `json:"retain,omitempty"`
 	Dup            *bool        `json:"dup,omitempty"`
 	Payload        *string      `json:"payload,omitempty"`
-	PayloadBase64  string       `json:"payload_base64,omitempty"`
+	PayloadBase64  []byte       `json:"payload_base64,omitempty"`
 	Filters        []string     `json:"filters,omitempty"`
 	ReasonCodes    []int        `json:"reason_codes,omitempty"`
 	Reasons        []string     `json:"reasons,omitempty"`
@@ -69,7 +69,7 @@ type jsonField struct {
 func (p *JSON) Packet(x *wire.Packet) error {
 	c := x.Conversation
 	o := jsonPacket{
-		Kind: "packet", Time: utc(x.Time), Conversation: c.Number, From: sender(x), Client: c.ID,
+		Kind: "packet", Time: utc(x.Time), Conversation: c.Number, From: sideName(x.FromClient), Client: c.ID,
 		Version: x.Version.String(), VersionGuessed: c.Guessed, Type: x.Type().String(), Length: x.Size, Summary: Summary(x),
 	}
 	if c.Client.IsValid() {
@@ -100,7 +100,7 @@ func (o *jsonPacket) decoded(p packet.Packet) {
 		if utf8.ValidString(payload) {
 			o.Payload = &payload
 		} else {
-			o.PayloadBase64 = base64.StdEncoding.EncodeToString(m.Payload())
+			o.PayloadBase64 = m.Payload()
 		}
 	}
 	o.ID, o.Filters = identifier(p), filters(p)
@@ -121,8 +121,8 @@ func (p *JSON) Note(c *wire.Conversation, at time.Time, text string) error {
 	}{"note", utc(at), c.Number, c.ID, text})
 }
 
-func sender(x *wire.Packet) string {
-	if x.FromClient {
+func sideName(client bool) string {
+	if client {
 		return "client"
 	}
 	return "server"
@@ -143,17 +143,12 @@ func writeJSON(to io.Writer, o any) error {
 		return err
 	}
 	line := make([]byte, 0, len(b)+1)
-	for len(b) > 0 {
-		r, n := utf8.DecodeRune(b)
+	for _, r := range string(b) { // Marshal writes valid UTF-8
 		if r >= 0x7F && (unicode.IsControl(r) || unicode.In(r, unicode.Cf)) && r < 0x10000 {
-			line = append(line, '\\', 'u')
-			for shift := 12; shift >= 0; shift -= 4 {
-				line = append(line, "0123456789abcdef"[r>>shift&15])
-			}
+			line = fmt.Appendf(line, `\u%04x`, r)
 		} else {
-			line = append(line, b[:n]...)
+			line = utf8.AppendRune(line, r)
 		}
-		b = b[n:]
 	}
 	_, err = to.Write(append(line, '\n'))
 	return err
@@ -214,12 +209,10 @@ func (p *JSON) Conversation(c *Conversation) error {
 		o.ProxiedFor = c.Proxied.String()
 	}
 	if c.Ended != wire.StillOpen {
-		o.End = map[bool]string{true: "client", false: "server"}[c.EndedByClient]
+		o.End = sideName(c.EndedByClient)
 	}
+	o.Phases = map[string]float64{}
 	for _, x := range c.phases() {
-		if o.Phases == nil {
-			o.Phases = map[string]float64{}
-		}
 		o.Phases[x.name] = milliseconds(x.took)
 	}
 	for _, e := range c.slowest {
@@ -233,7 +226,7 @@ func (p *JSON) Conversation(c *Conversation) error {
 }
 
 func (e *Exchange) json() jsonExchange {
-	x := jsonExchange{From: map[bool]string{true: "client", false: "server"}[e.FromClient], ID: e.ID, Topic: e.Topic}
+	x := jsonExchange{From: sideName(e.FromClient), ID: e.ID, Topic: e.Topic}
 	for _, s := range e.Steps {
 		x.Steps = append(x.Steps, jsonStep{s.Type.String(), milliseconds(s.Time.Sub(e.Steps[0].Time))})
 	}

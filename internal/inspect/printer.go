@@ -8,9 +8,11 @@ package inspect
 import (
 	"fmt"
 	"io"
+	"strconv"
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/show"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 )
@@ -32,12 +34,8 @@ const (
 
 // Packet prints a packet: time, time since the one before, direction, client, and summary.
 func (p *Printer) Packet(x *wire.Packet) error {
-	arrow := "<-"
-	if x.FromClient {
-		arrow = "->"
-	}
 	p.buf = p.start(p.buf[:0], x.Time)
-	p.buf = fmt.Appendf(p.buf, "%s %s  %s\n", arrow, padded(clientName(x.Conversation)), Summary(x))
+	p.buf = fmt.Appendf(p.buf, "%s %s  %s\n", arrow(x.FromClient), padded(clientName(x.Conversation)), Summary(x))
 	if p.Fields {
 		p.buf = appendFields(p.buf, x)
 	}
@@ -66,11 +64,13 @@ func (p *Printer) start(b []byte, at time.Time) []byte {
 	return fmt.Appendf(b, "%s %+11.6f ", at.Format(clockLayout), since.Seconds())
 }
 
-func padded(s string) string {
-	if missing := clientWidth - show.Width(s); missing > 0 {
-		return s + strings.Repeat(" ", missing)
+func padded(s string) string { return s + strings.Repeat(" ", max(0, clientWidth-show.Width(s))) }
+
+func arrow(fromClient bool) string {
+	if fromClient {
+		return "->"
 	}
-	return s
+	return "<-"
 }
 
 // clientName returns the client identifier, or the address while that is not known.
@@ -127,18 +127,7 @@ func appendFields(b []byte, x *wire.Packet) []byte {
 func bytesOf(n int) string { return count(n, "byte") }
 
 // count returns a number with its noun, such as "1 byte" or "12,345 bytes".
-func count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return grouped(n) + " " + noun
-}
+func count(n int, noun string) string { return phrase.Grouped(phrase.Count(n, noun)) }
 
 // grouped writes a number with commas between thousands.
-func grouped(n int) string {
-	s := fmt.Sprint(n)
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return s
-}
+func grouped(n int) string { return phrase.Grouped(strconv.Itoa(n)) }

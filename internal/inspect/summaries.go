@@ -196,15 +196,11 @@ func (c *Conversation) lifetime() string {
 		return "without times"
 	}
 	s := fmt.Sprintf("began %s, lasted %s", began.Format("2006-01-02 "+clockLayout), short(c.Closed.Sub(began)))
-	who := "server"
-	if c.EndedByClient {
-		who = "client"
-	}
 	switch c.Ended {
 	case wire.ByClose:
-		return s + ", closed by the " + who
+		return s + ", closed by the " + sideName(c.EndedByClient)
 	case wire.ByReset:
-		return s + ", reset by the " + who
+		return s + ", reset by the " + sideName(c.EndedByClient)
 	}
 	return s + ", still open at the end of the capture"
 }
@@ -266,11 +262,7 @@ func (c *Conversation) writeExchanges(line func(string, ...any)) {
 
 // String returns a line such as `-> PUBLISH m5 "a/b": PUBREC +0.21 ms, PUBREL +0.05 ms, PUBCOMP +0.18 ms`.
 func (e *Exchange) String() string {
-	s := "<- "
-	if e.FromClient {
-		s = "-> "
-	}
-	s += e.Steps[0].Type.String()
+	s := arrow(e.FromClient) + " " + e.Steps[0].Type.String()
 	if e.ID != 0 {
 		s += fmt.Sprintf(" m%d", e.ID)
 	}

@@ -3,6 +3,8 @@ package loglimit
 import (
 	"log/slog"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // maxKept is the maximum length of a stored text, because clients may choose some of them.
@@ -14,7 +16,7 @@ func keep(r *slog.Record) slog.Record {
 	r.Attrs(func(a slog.Attr) bool {
 		v := a.Value.Resolve()
 		if _, failed := v.Any().(error); failed || v.Kind() == slog.KindString {
-			v = slog.StringValue(clip(text(v)))
+			v = slog.StringValue(strings.Clone(phrase.Shorten(text(v), maxKept)))
 		}
 		attrs = append(attrs, slog.Attr{Key: a.Key, Value: v})
 		return true
@@ -22,12 +24,4 @@ func keep(r *slog.Record) slog.Record {
 	k := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
 	k.AddAttrs(attrs...)
 	return k
-}
-
-// clip copies a text and truncates it.
-func clip(s string) string {
-	if len(s) <= maxKept {
-		return strings.Clone(s)
-	}
-	return strings.ToValidUTF8(s[:maxKept], "") + "..."
 }

@@ -275,11 +275,8 @@ type count struct {
 
 // count returns the line for an entry and resets its count.
 func (e *entry) count(now time.Time) count {
-	r := slog.NewRecord(now, e.line.Level, e.line.Message, e.line.PC)
-	e.line.Attrs(func(a slog.Attr) bool {
-		r.AddAttrs(a)
-		return true
-	})
+	r := e.line.Clone()
+	r.Time = now
 	r.AddAttrs(slog.Int("left_out", e.out), slog.String("within", now.Sub(e.since).Round(time.Second).String()))
 	if e.whose != "" {
 		r.AddAttrs(slog.String("clients", e.whose))

@@ -35,7 +35,6 @@ const (
 type Event struct {
 	Kind    Kind
 	QoS     uint8
-	Retain  bool
 	Weight  int // how many messages the event stands for; 0: it only counts for Lines
 	Client  string
 	Topic   string

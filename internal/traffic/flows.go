@@ -1,6 +1,9 @@
 package traffic
 
-import "time"
+import (
+	"maps"
+	"time"
+)
 
 // flows counts the messages between clients and topics in one direction. Pairs for which there is no room are counted
 // in groups, which have patterns for names.
@@ -33,14 +36,12 @@ func (f *flows) add(now time.Time, random uint64, e *Event, n counts) {
 		x.add(now, n)
 		return
 	}
-	if len(e.Client)+len(e.Topic) > maxPair {
-		w := window{}
-		w.add(now, n)
-		f.group(now, key, w)
-		return
-	}
 	x := &flow{pair: key}
 	x.add(now, n)
+	if len(e.Client)+len(e.Topic) > maxPair {
+		f.group(now, key, x.window)
+		return
+	}
 	f.pairs[key] = x
 	if len(f.list) < maxFlows {
 		f.list = append(f.list, x)
@@ -76,11 +77,7 @@ func (f *flows) group(now time.Time, p pair, w window) {
 	}
 	g := f.groups[key]
 	if g == nil && len(f.groups) >= maxGroups {
-		for k, old := range f.groups {
-			if old.idle(now) {
-				delete(f.groups, k)
-			}
-		}
+		maps.DeleteFunc(f.groups, func(_ pair, old *flowGroup) bool { return old.idle(now) })
 		if len(f.groups) >= maxGroups {
 			key = pair{}
 			g = f.groups[key]

@@ -57,10 +57,10 @@ func groupTopics(names []string) map[string]string {
 	}
 	all = mergeBy(all, func(f *filter) []string { return strings.Split(general(strings.Join(f.levels, "/")), "/") })
 	for least := 64; least > 1 && len(all) > MaxRows; {
-		if n := len(all); n != len(mergeSiblings(&all, least)) {
-			continue // there may be more with as many siblings now
+		n := len(all)
+		if all = mergeSiblings(all, least); len(all) == n { // otherwise there may be more with as many siblings now
+			least /= 2
 		}
-		least /= 2
 	}
 	depth := 0
 	for _, f := range all {
@@ -98,14 +98,14 @@ func mergeBy(all []filter, levels func(f *filter) []string) []filter {
 }
 
 // mergeSiblings replaces a level by + where at least that many filters differ in nothing else.
-func mergeSiblings(all *[]filter, least int) []filter {
+func mergeSiblings(all []filter, least int) []filter {
 	siblings := map[uint64]int{}
-	for i := range *all {
-		for _, key := range siblingKeys((*all)[i].levels) {
+	for _, f := range all {
+		for _, key := range siblingKeys(f.levels) {
 			siblings[key]++
 		}
 	}
-	*all = mergeBy(*all, func(f *filter) []string {
+	return mergeBy(all, func(f *filter) []string {
 		best, most := -1, least-1
 		for level, key := range siblingKeys(f.levels) {
 			if n := siblings[key]; n > most {
@@ -119,7 +119,6 @@ func mergeSiblings(all *[]filter, least int) []filter {
 		levels[best] = "+"
 		return levels
 	})
-	return *all
 }
 
 // siblingKeys returns a key for each of the first levels. It is the same for filters that differ only there.

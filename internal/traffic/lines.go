@@ -173,9 +173,7 @@ func numbersIn(payload []byte) (all []number) {
 		}
 		switch x := value.(type) {
 		case json.Number:
-			if v, ok := parseNumber(x.String()); ok {
-				all = append(all, number{field, v})
-			}
+			walk(x.String(), field, depth)
 		case string:
 			if v, ok := parseNumber(x); ok {
 				all = append(all, number{field, v})

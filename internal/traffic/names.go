@@ -1,14 +1,16 @@
 package traffic
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
+)
 
 // Pattern returns a client identifier with a star for each part that numbers things: digits, hexadecimal numbers, UUIDs
 // and random text. So it is the same for all clients of a kind.
 func Pattern(name string) string {
 	const most = 1 << 10 // the rest of a longer name is ignored
-	if len(name) > most {
-		name = strings.ToValidUTF8(name[:most], "")
-	}
+	name = phrase.Cut(name, most)
 	var out []byte
 	star := -1 // where out ends if nothing but separators has followed a star
 	for i := 0; i < len(name); {

@@ -180,11 +180,7 @@ func (c counts) weight() float64 { return c.messages + 1e9*c.lost }
 
 // divide finds rows for all names, and keeps the largest. The others share the row "".
 func (d *division) divide(c Column) {
-	names := make([]string, 0, len(d.size))
-	for name := range d.size {
-		names = append(names, name)
-	}
-	slices.Sort(names)
+	names := slices.Sorted(maps.Keys(d.size))
 	if c == Topics {
 		d.group = groupTopics(names)
 	} else {
@@ -221,8 +217,7 @@ func (d *division) limit() {
 			sizes[group] += d.size[name]
 		}
 	}
-	rows := slices.Collect(maps.Keys(sizes))
-	slices.SortFunc(rows, func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
+	rows := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int { return cmp.Or(cmp.Compare(sizes[b], sizes[a]), cmp.Compare(a, b)) })
 	if len(rows) > most {
 		rows = rows[:MaxRows-1]
 	}
@@ -294,8 +289,7 @@ func (p *painter) rows(c Column, index map[string]int) []Row {
 		sizes[row] += d.size[name]
 		members[row]++
 	}
-	names := slices.Collect(maps.Keys(sizes))
-	slices.SortFunc(names, func(a, b string) int {
+	names := slices.SortedFunc(maps.Keys(sizes), func(a, b string) int {
 		switch {
 		case a == "": // the others are last
 			return 1
@@ -318,19 +312,12 @@ func magnitude(size float64) float64 { return math.Floor(math.Log2(size)) }
 
 // estimate corrects the numbers of members of the rows that have groups.
 func (p *painter) estimate(c Column, rows []Row, index map[string]int) {
-	d, seen := &p.columns[c], map[int]*sketch{}
-	each := func(f func(e *edge, row int)) {
-		for _, all := range [][]edge{p.published, p.delivered} {
-			for i := range all {
-				if row, has := d.row[all[i].name(c)]; has {
-					f(&all[i], index[row])
-				}
-			}
-		}
-	}
-	each(func(e *edge, row int) {
-		if e.group == nil {
-			return
+	d, seen := &p.columns[c], map[string]*sketch{}
+	edges := slices.Concat(p.published, p.delivered)
+	for _, e := range edges {
+		row, has := d.row[e.name(c)]
+		if !has || e.group == nil {
+			continue
 		}
 		names := &e.group.clients
 		if c == Topics {
@@ -342,14 +329,14 @@ func (p *painter) estimate(c Column, rows []Row, index map[string]int) {
 		names.turn(p.now)
 		seen[row].merge(&names.now)
 		seen[row].merge(&names.last)
-	})
-	each(func(e *edge, row int) {
-		if s := seen[row]; s != nil && e.group == nil {
-			s.add(e.name(c))
+	}
+	for _, e := range edges {
+		if row, has := d.row[e.name(c)]; has && e.group == nil && seen[row] != nil {
+			seen[row].add(e.name(c))
 		}
-	})
+	}
 	for row, s := range seen {
-		rows[row].Members, rows[row].About = max(s.estimate(), 1), true
+		rows[index[row]].Members, rows[index[row]].About = max(s.estimate(), 1), true
 	}
 }
 

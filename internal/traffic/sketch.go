@@ -47,20 +47,7 @@ func (s *sketch) estimate() int {
 }
 
 // recentNames estimates how many different names came in the current and the last period.
-type recentNames struct {
-	period    int64
-	now, last sketch
-}
-
-func (r *recentNames) turn(now time.Time) {
-	switch p := periodOf(now); p - r.period {
-	case 0:
-	case 1:
-		r.period, r.last, r.now = p, r.now, sketch{}
-	default:
-		r.period, r.last, r.now = p, sketch{}, sketch{}
-	}
-}
+type recentNames struct{ periods[sketch] }
 
 func (r *recentNames) add(now time.Time, name string) {
 	r.turn(now)

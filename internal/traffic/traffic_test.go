@@ -28,7 +28,7 @@ func TestTopics(t *testing.T) {
 	if len(top) != 2 || others != (Rates{}) {
 		t.Fatalf("%+v, others %+v", top, others)
 	}
-	home, _ := c.Topic(now, "home")
+	home := c.topic(now, c.find("home"))
 	if home.Messages != 31 || home.Last.Client != "q" || len(home.Last.Payload) != MaxValue || home.Last.Size != 2*MaxValue {
 		t.Errorf("home: %+v", home)
 	}
@@ -48,10 +48,10 @@ func TestTopics(t *testing.T) {
 		t.Errorf("a level that was only asked for is listed: %+v", top)
 	}
 	// Half of the last period still counts after half of the next one.
-	if r := c.Total(start.Add(90 * time.Second)); math.Abs(r.Messages-16.0/60) > 1e-9 {
+	if r := c.topic(start.Add(90*time.Second), c.root).Rates; math.Abs(r.Messages-16.0/60) > 1e-9 {
 		t.Errorf("rate later: %v", r.Messages)
 	}
-	if r := c.Total(start.Add(time.Hour)); r.Messages != 0 {
+	if r := c.topic(start.Add(time.Hour), c.root).Rates; r.Messages != 0 {
 		t.Errorf("rate after an hour: %v", r.Messages)
 	}
 }
@@ -62,7 +62,7 @@ func TestWatchedLevelsHavePrecedence(t *testing.T) {
 	for i := range 2 * maxNodes {
 		c.Add(now, published("p", fmt.Sprintf("fleet/%d", i), "x"))
 	}
-	if _, found := c.Topic(now, "fleet/19000"); found {
+	if c.find("fleet/19000") != nil {
 		t.Fatal("there is room for all")
 	}
 	if _, others := c.Topics(now, ""); others != (Rates{}) {
@@ -74,7 +74,7 @@ func TestWatchedLevelsHavePrecedence(t *testing.T) {
 	}
 	c.Topics(now, "fleet/19000/")
 	c.Add(now, published("p", "fleet/19000/state", "on"))
-	if x, _ := c.Topic(now, "fleet/19000/state"); x.Last == nil {
+	if n := c.find("fleet/19000/state"); n == nil || n.last == nil {
 		t.Error("the topic that is looked at has no value")
 	}
 }

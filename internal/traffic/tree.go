@@ -3,7 +3,8 @@ package traffic
 import (
 	"strings"
 	"time"
-	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // tree has the levels of topics. Each node counts the messages of all topics below it, also of those that have no node.
@@ -59,12 +60,9 @@ func (c *Collector) addTopic(now time.Time, e *Event, n counts) {
 			return
 		}
 		begin := end
-		if i := strings.IndexByte(e.Topic[begin:], '/'); i >= 0 {
-			end = begin + i
-		} else {
-			end = len(e.Topic)
-		}
-		next := at.kids[e.Topic[begin:end]]
+		level, _, _ := strings.Cut(e.Topic[begin:], "/")
+		end += len(level)
+		next := at.kids[level]
 		if next == nil {
 			if next = c.grow(now, at, e.Topic, begin, end); next == nil {
 				at.countOther(now, n)
@@ -94,11 +92,7 @@ func cut(b []byte) []byte {
 	if len(b) <= MaxValue {
 		return b
 	}
-	n := MaxValue
-	for n > MaxValue-utf8.UTFMax && !utf8.RuneStart(b[n]) {
-		n--
-	}
-	return append([]byte(nil), b[:n]...)
+	return []byte(phrase.Cut(string(b[:MaxValue+1]), MaxValue))
 }
 
 // grow adds the level topic[begin:end] below a node, or returns nil if there is no room.
@@ -174,22 +168,19 @@ func (t *tree) find(topic string) *node {
 // ends with a separator, or is empty for the first level. For half a minute the topics in this place have precedence
 // over others.
 func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rates) {
-	at := c.root
-	if below != "" {
-		begin := 0
-		for i := range len(below) {
-			if below[i] != '/' {
-				continue
-			}
-			next := at.kids[below[begin:i]]
-			if next == nil {
-				at.watched = now
-				if next = c.grow(now, at, below, begin, i); next == nil {
-					return nil, others
-				}
-			}
-			at, begin = next, i+1
+	at, begin := c.root, 0
+	for i := range len(below) {
+		if below[i] != '/' {
+			continue
 		}
+		next := at.kids[below[begin:i]]
+		if next == nil {
+			at.watched = now
+			if next = c.grow(now, at, below, begin, i); next == nil {
+				return nil, others
+			}
+		}
+		at, begin = next, i+1
 	}
 	at.watched = now
 	for _, n := range at.kids {
@@ -205,14 +196,6 @@ func (c *Collector) Topics(now time.Time, below string) (all []Topic, others Rat
 
 func (c *Collector) topic(now time.Time, n *node) Topic {
 	return Topic{Name: n.name, Messages: n.total, Rates: c.perSecond(now, n.recent(now)), Last: n.last}
-}
-
-// Topic returns what is known of one topic.
-func (c *Collector) Topic(now time.Time, name string) (Topic, bool) {
-	if n := c.find(name); n != nil {
-		return c.topic(now, n), true
-	}
-	return Topic{}, false
 }
 
 // Each calls f for the names of the topics at and below a level that had messages.
@@ -240,6 +223,3 @@ func (c *Collector) All(now time.Time, match func(name string) bool) (all []Topi
 	}
 	return all
 }
-
-// Total returns the rate of all published messages.
-func (c *Collector) Total(now time.Time) Rates { return c.perSecond(now, c.root.recent(now)) }

@@ -5,12 +5,26 @@ import "time"
 // Period is what rates are averaged over.
 const Period = time.Minute
 
+// periods holds a value for the current Period, and one for the last.
+type periods[T any] struct {
+	number    int64 // of the current period
+	now, last T
+}
+
+// turn advances to the current period.
+func (p *periods[T]) turn(now time.Time) {
+	switch number := now.UnixNano() / int64(Period); number - p.number {
+	case 0:
+	case 1:
+		*p = periods[T]{number: number, last: p.now}
+	default: // also if the clock was set back
+		*p = periods[T]{number: number}
+	}
+}
+
 // window counts messages and bytes. Its rate is that of about the last Period: the counts of the current period, plus a
 // proportional share of the previous one.
-type window struct {
-	period    int64 // number of the current period
-	now, last counts
-}
+type window struct{ periods[counts] }
 
 // counts are numbers of messages. They are not whole while messages are sampled.
 type counts struct {
@@ -25,19 +39,6 @@ func (c *counts) add(d counts) {
 }
 
 func (c counts) times(f float64) counts { return counts{c.messages * f, c.bytes * f, c.lost * f} }
-
-func periodOf(now time.Time) int64 { return now.UnixNano() / int64(Period) }
-
-// turn advances the window to the current period.
-func (w *window) turn(now time.Time) {
-	switch p := periodOf(now); p - w.period {
-	case 0:
-	case 1:
-		w.period, w.last, w.now = p, w.now, counts{}
-	default: // also if the clock was set back
-		w.period, w.last, w.now = p, counts{}, counts{}
-	}
-}
 
 func (w *window) add(now time.Time, d counts) {
 	w.turn(now)
