@@ -11,7 +11,7 @@ import (
 
 // Monitoring is the monitor in this program.
 type Monitoring struct {
-	Monitor *monitor.Monitor
+	Monitor *monitor.Monitor // nil: it is stopped, and only History can be exported
 	History *series.Store
 	Alerts  *alert.Engine
 	Hub     *remote.Hub // nil: no agents

@@ -2,6 +2,7 @@ package api
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"time"
 
@@ -28,6 +29,12 @@ func (p period) query(m Monitoring) (q series.Query, err error) {
 	labels, err := readLabels(p.Label)
 	if err != nil {
 		return q, err
+	}
+	if labels != nil && m.Monitor == nil {
+		return q, Problem{
+			Status: http.StatusConflict, Detail: "label: only a running monitor knows the labels of its probes",
+			Hint: "start the monitor, or select probes by name",
+		}
 	}
 	q.Series = []series.Series{}
 	for _, x := range m.History.Series() {

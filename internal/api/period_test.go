@@ -1,9 +1,12 @@
 package api
 
 import (
+	"log/slog"
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
 func TestPeriod(t *testing.T) {
@@ -41,5 +44,17 @@ func TestPeriod(t *testing.T) {
 		} else if err != nil || !from.Equal(x.from) || !to.Equal(x.to) {
 			t.Errorf("%s: from %s to %s, %v; want %s and %s", name, from, to, err, x.from, x.to)
 		}
+	}
+}
+
+// TestLabelsWithoutMonitor asks a history for labels while its monitor is stopped, as `myelin monitor export` can.
+func TestLabelsWithoutMonitor(t *testing.T) {
+	h, err := series.Open(series.Options{Dir: t.TempDir(), Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer h.Close() //nolint:errcheck // it was only read
+	if _, err := (period{Back: time.Hour, Label: "house=1"}).query(Monitoring{History: h}); status(err) != http.StatusConflict {
+		t.Errorf("got %v, want a conflict", err)
 	}
 }
