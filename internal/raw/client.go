@@ -1,6 +1,7 @@
 package raw
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,10 +58,7 @@ func (v *Client) Connect(ctx context.Context, k packet.Connect) (*Conn, error) {
 
 // TryConnect connects with the given client identifier, and leaves it to the caller to check the CONNACK.
 func (v *Client) TryConnect(ctx context.Context, k packet.Connect) (*Conn, error) {
-	if k.Version == 0 {
-		k.Version = v.Version
-	}
-	c, err := v.Open(ctx, k.Version)
+	c, err := v.Open(ctx, cmp.Or(k.Version, v.Version))
 	if err != nil {
 		return nil, err
 	}
@@ -99,9 +97,7 @@ func (v *Client) Dial(ctx context.Context, o dial.Options) (net.Conn, error) {
 func (c *Conn) Handshake(ctx context.Context, k packet.Connect) error {
 	v := c.client
 	k.Version = c.Version
-	if k.KeepAlive == 0 {
-		k.KeepAlive = 60
-	}
+	k.KeepAlive = cmp.Or(k.KeepAlive, 60)
 	k.RequestProblemInfo = true
 	if k.Username == "" && v.Username != "" {
 		k.Username, k.HasUsername = v.Username, true

@@ -43,7 +43,6 @@ type Conn struct {
 	next       uint16             // last used packet identifier
 	disconnect *packet.Disconnect // the server's DISCONNECT
 	closed     bool               // closed by this side
-	unanswered int                // PINGREQs since the last read
 
 	reads chan chunk    // from listen
 	ended chan struct{} // closed when listen has returned and set end
@@ -133,36 +132,29 @@ func (c *Conn) fill(ctx context.Context) error {
 			}
 			wait = c.KeepAlive
 		}
-		t := time.NewTimer(wait)
-		defer t.Stop()
-		ping = t.C
-		defer func() { c.unanswered = 0 }()
+		ping = time.After(wait)
 	}
-	for {
+	for unanswered := 0; ; unanswered++ {
 		select {
 		case r := <-c.reads:
 			c.appendChunk(r)
 			return nil
 		case <-c.ended:
-			select {
-			case r := <-c.reads: // received before the connection ended
-				c.appendChunk(r)
+			if len(c.reads) > 0 { // received before the connection ended
+				c.appendChunk(<-c.reads)
 				return nil
-			default:
 			}
 			c.client.Trace.noteEnd(c, false)
 			c.At = c.end.at
 			return &EndError{Disconnect: c.disconnect, Cause: c.end.err}
 		case <-ping:
-			if c.unanswered++; c.unanswered > 2 {
+			if unanswered == 2 {
 				return &FaultError{Text: "no answer to PINGREQ", Late: true}
 			}
 			if err := c.Send(ctx, &packet.Pingreq{}); err != nil {
 				return err
 			}
-			again := time.NewTimer(c.KeepAlive)
-			defer again.Stop()
-			ping = again.C
+			ping = time.After(c.KeepAlive)
 		case <-ctx.Done():
 			return errLate
 		}
@@ -220,7 +212,8 @@ func (c *Conn) parse() (packet.Packet, error) {
 	if !ok {
 		return p, nil
 	}
-	if err := m.Parse(b, hdr(b), c.Version); err != nil {
+	_, header, _ := packet.Frame(b, 0)
+	if err := m.Parse(b, header, c.Version); err != nil {
 		return nil, err
 	}
 	if m.Alias != 0 {
@@ -236,12 +229,6 @@ func (c *Conn) parse() (packet.Packet, error) {
 		}
 	}
 	return m, nil
-}
-
-// hdr returns the length of the fixed header of the packet in b.
-func hdr(b []byte) int {
-	_, n, _ := packet.Frame(b, 0)
-	return n
 }
 
 // Await returns the next packet for which f returns true. Other packets are kept for later calls. what describes
@@ -338,10 +325,9 @@ func (c *Conn) AwaitClose(ctx context.Context, what string) (*EndError, error) {
 	defer cancel()
 	for {
 		_, err := c.NextPacket(patient)
-		if end, ok := errors.AsType[*EndError](err); ok {
+		switch end, ended := errors.AsType[*EndError](err); {
+		case ended:
 			return end, nil
-		}
-		switch {
 		case err == errLate && ctx.Err() != nil:
 			return nil, ctx.Err()
 		case err == errLate && c.disconnect != nil:
@@ -356,9 +342,14 @@ func (c *Conn) AwaitClose(ctx context.Context, what string) (*EndError, error) {
 
 // Ping sends a PINGREQ and waits for the answer.
 func (c *Conn) Ping(ctx context.Context) error {
-	if err := c.Send(ctx, &packet.Pingreq{}); err != nil {
-		return err
-	}
-	_, err := c.Await(ctx, "PINGRESP", func(p packet.Packet) bool { return p.Type() == packet.PINGRESP })
+	_, err := c.request(ctx, &packet.Pingreq{}, packet.PINGRESP)
 	return err
+}
+
+// request sends a packet and waits for an answer of the given type.
+func (c *Conn) request(ctx context.Context, p packet.Packet, answer packet.Type) (packet.Packet, error) {
+	if err := c.Send(ctx, p); err != nil {
+		return nil, err
+	}
+	return c.Await(ctx, answer.String(), func(p packet.Packet) bool { return p.Type() == answer })
 }

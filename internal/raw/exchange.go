@@ -43,10 +43,7 @@ func (c *Conn) SubscribeAs(ctx context.Context, s packet.Subscribe) ([]packet.Re
 // TrySubscribe subscribes and returns the SUBACK, which contains a code for each filter [MQTT-3.8.4-6].
 func (c *Conn) TrySubscribe(ctx context.Context, s packet.Subscribe) (*packet.Suback, error) {
 	s.ID = c.PacketID()
-	if err := c.Send(ctx, &s); err != nil {
-		return nil, err
-	}
-	p, err := c.Await(ctx, "SUBACK", func(p packet.Packet) bool { return p.Type() == packet.SUBACK })
+	p, err := c.request(ctx, &s, packet.SUBACK)
 	if err != nil {
 		return nil, err
 	}
@@ -63,10 +60,7 @@ func (c *Conn) TrySubscribe(ctx context.Context, s packet.Subscribe) (*packet.Su
 // Unsubscribe ends subscriptions and returns the reason codes, which exist since MQTT 5.0.
 func (c *Conn) Unsubscribe(ctx context.Context, filters ...string) ([]packet.Reason, error) {
 	u := packet.Unsubscribe{ID: c.PacketID(), Filters: filters}
-	if err := c.Send(ctx, &u); err != nil {
-		return nil, err
-	}
-	p, err := c.Await(ctx, "UNSUBACK", func(p packet.Packet) bool { return p.Type() == packet.UNSUBACK })
+	p, err := c.request(ctx, &u, packet.UNSUBACK)
 	if err != nil {
 		return nil, err
 	}
@@ -83,13 +77,10 @@ func (c *Conn) Unsubscribe(ctx context.Context, filters ...string) ([]packet.Rea
 // Publish sends a message and completes its handshake. It returns an error if the server refuses the message.
 func (c *Conn) Publish(ctx context.Context, m *packet.Message) error {
 	code, reason, err := c.TryPublish(ctx, m)
-	switch {
-	case err != nil:
-		return err
-	case code.Failed():
-		return &RefusedError{Packet: packet.PUBACK + packet.Type(m.QoS-1), Code: code, Reason: reason}
+	if code.Failed() {
+		return &RefusedError{Packet: firstAck(m.QoS), Code: code, Reason: reason}
 	}
-	return nil
+	return err
 }
 
 // TryPublish is Publish, but returns the server's reason code instead of an error.
@@ -98,13 +89,11 @@ func (c *Conn) TryPublish(ctx context.Context, m *packet.Message) (code packet.R
 	if err != nil || m.QoS == 0 {
 		return 0, "", err
 	}
-	if code, reason, err = c.Complete(ctx, m.QoS, id); err != nil {
-		return 0, "", err
-	}
-	if m.Retain && len(m.Payload) == 0 {
+	code, reason, err = c.Complete(ctx, m.QoS, id)
+	if err == nil && m.Retain && len(m.Payload) == 0 {
 		delete(c.client.retained, m.Topic)
 	}
-	return code, reason, nil
+	return code, reason, err
 }
 
 // SendPublish sends a PUBLISH without waiting for an answer.
@@ -132,20 +121,25 @@ func (c *Conn) Encode(m *packet.Message, o packet.PublishOpts) ([]byte, error) {
 	return packet.AppendPublish(nil, p, c.Version, o), nil
 }
 
+// firstAck returns the type of the answer to a PUBLISH with QoS 1 or 2.
+func firstAck(q packet.QoS) packet.Type {
+	if q == packet.ExactlyOnce {
+		return packet.PUBREC
+	}
+	return packet.PUBACK
+}
+
+func (c *Conn) sendAck(ctx context.Context, t packet.Type, id uint16) error {
+	return c.Write(ctx, packet.AppendAck(nil, t, c.Version, id, packet.Success))
+}
+
 // Complete completes the handshake of a sent PUBLISH.
 func (c *Conn) Complete(ctx context.Context, q packet.QoS, id uint16) (code packet.Reason, reason string, err error) {
-	first := packet.PUBACK
-	if q == packet.ExactlyOnce {
-		first = packet.PUBREC
+	a, err := c.AwaitAck(ctx, firstAck(q), id)
+	if err == nil && q == packet.ExactlyOnce && !a.Code.Failed() {
+		err = c.Release(ctx, id)
 	}
-	a, err := c.AwaitAck(ctx, first, id)
-	if err != nil || q == packet.AtLeastOnce || a.Code.Failed() {
-		if err != nil {
-			return 0, "", err
-		}
-		return a.Code, a.ReasonString, nil
-	}
-	if err := c.Release(ctx, id); err != nil {
+	if err != nil {
 		return 0, "", err
 	}
 	return a.Code, a.ReasonString, nil
@@ -153,28 +147,24 @@ func (c *Conn) Complete(ctx context.Context, q packet.QoS, id uint16) (code pack
 
 // CompleteAll completes the handshakes of several messages in parallel.
 func (c *Conn) CompleteAll(ctx context.Context, q packet.QoS, ids []uint16) error {
-	first := packet.PUBACK
-	if q == packet.ExactlyOnce {
-		first = packet.PUBREC
-	}
 	for _, id := range ids {
-		a, err := c.AwaitAck(ctx, first, id)
+		a, err := c.AwaitAck(ctx, firstAck(q), id)
 		if err != nil {
 			return err
 		}
 		if a.Code.Failed() {
-			return &RefusedError{Packet: first, Code: a.Code, Reason: a.ReasonString}
+			return &RefusedError{Packet: a.Kind, Code: a.Code, Reason: a.ReasonString}
 		}
 		if q == packet.ExactlyOnce {
-			if err := c.Write(ctx, packet.AppendAck(nil, packet.PUBREL, c.Version, id, packet.Success)); err != nil {
+			if err := c.sendAck(ctx, packet.PUBREL, id); err != nil {
 				return err
 			}
 		}
 	}
+	if q < packet.ExactlyOnce {
+		return nil
+	}
 	for _, id := range ids {
-		if q < packet.ExactlyOnce {
-			break
-		}
 		if _, err := c.AwaitAck(ctx, packet.PUBCOMP, id); err != nil {
 			return err
 		}
@@ -204,30 +194,21 @@ func (c *Conn) Each(ctx context.Context, f func(*packet.Publish) (more bool)) er
 		if err != nil {
 			return err
 		}
-		var answer []byte
 		switch p := p.(type) {
 		case *packet.Ack:
 			delete(c.Unreleased, p.ID)
-			answer = packet.AppendAck(nil, packet.PUBCOMP, c.Version, p.ID, packet.Success)
+			err = c.sendAck(ctx, packet.PUBCOMP, p.ID)
 		case *packet.Publish:
-			again := p.QoS() == packet.ExactlyOnce && c.Unreleased[p.ID]
-			switch p.QoS() {
-			case packet.AtLeastOnce:
-				answer = packet.AppendAck(nil, packet.PUBACK, c.Version, p.ID, packet.Success)
-			case packet.ExactlyOnce:
-				answer = packet.AppendAck(nil, packet.PUBREC, c.Version, p.ID, packet.Success)
-				if c.Unreleased != nil {
-					c.Unreleased[p.ID] = true
-				}
+			again := false
+			if p.QoS() == packet.ExactlyOnce && c.Unreleased != nil {
+				again, c.Unreleased[p.ID] = c.Unreleased[p.ID], true
 			}
-			if !again {
-				more = f(p)
+			more = again || f(p)
+			if p.QoS() > 0 {
+				err = c.sendAck(ctx, firstAck(p.QoS()), p.ID)
 			}
 		}
-		if answer == nil {
-			continue
-		}
-		if err := c.Write(ctx, answer); err != nil {
+		if err != nil {
 			return err
 		}
 	}
@@ -236,7 +217,7 @@ func (c *Conn) Each(ctx context.Context, f func(*packet.Publish) (more bool)) er
 
 // Release performs the second half of a QoS 2 handshake.
 func (c *Conn) Release(ctx context.Context, id uint16) error {
-	if err := c.Write(ctx, packet.AppendAck(nil, packet.PUBREL, c.Version, id, packet.Success)); err != nil {
+	if err := c.sendAck(ctx, packet.PUBREL, id); err != nil {
 		return err
 	}
 	_, err := c.AwaitAck(ctx, packet.PUBCOMP, id)
@@ -268,15 +249,15 @@ func (c *Conn) NextMessage(ctx context.Context) (*packet.Publish, error) {
 func (c *Conn) Acknowledge(ctx context.Context, m *packet.Publish) error {
 	switch m.QoS() {
 	case packet.AtLeastOnce:
-		return c.Write(ctx, packet.AppendAck(nil, packet.PUBACK, c.Version, m.ID, packet.Success))
+		return c.sendAck(ctx, packet.PUBACK, m.ID)
 	case packet.ExactlyOnce:
-		if err := c.Write(ctx, packet.AppendAck(nil, packet.PUBREC, c.Version, m.ID, packet.Success)); err != nil {
+		if err := c.sendAck(ctx, packet.PUBREC, m.ID); err != nil {
 			return err
 		}
 		if _, err := c.AwaitAck(ctx, packet.PUBREL, m.ID); err != nil {
 			return err
 		}
-		return c.Write(ctx, packet.AppendAck(nil, packet.PUBCOMP, c.Version, m.ID, packet.Success))
+		return c.sendAck(ctx, packet.PUBCOMP, m.ID)
 	}
 	return nil
 }
@@ -310,37 +291,19 @@ func (c *Conn) Expect(ctx context.Context, payload string) (*packet.Publish, err
 
 // ExpectSilence requires that no message arrives within Client.Quiet. what describes the reason for errors.
 func (c *Conn) ExpectSilence(ctx context.Context, what string) error {
-	quiet, cancel := context.WithTimeout(ctx, c.client.Quiet)
-	defer cancel()
-	for {
-		p, err := c.stray(quiet)
-		if err == errLate {
-			return ctx.Err()
-		}
-		if err != nil {
-			return err
-		}
-		if m, ok := p.(*packet.Publish); ok {
-			return fault("%s: received %.40q on %.80q", what, m.Payload(), m.Topic())
-		}
+	m, err := c.stray(ctx)
+	if m != nil {
+		return fault("%s: received %.40q on %.80q", what, m.Payload(), m.Topic())
 	}
+	return err
 }
 
 // Drain receives and acknowledges messages until none arrives within Client.Quiet.
 func (c *Conn) Drain(ctx context.Context) (all []*packet.Publish, err error) {
 	for {
-		quiet, cancel := context.WithTimeout(ctx, c.client.Quiet)
-		p, err := c.stray(quiet)
-		cancel()
-		if err == errLate {
-			return all, ctx.Err()
-		}
-		if err != nil {
-			return nil, err
-		}
-		m, ok := p.(*packet.Publish)
-		if !ok {
-			continue
+		m, err := c.stray(ctx)
+		if m == nil {
+			return all, err
 		}
 		if len(all) == maxBuffered {
 			return nil, fmt.Errorf("more than %d messages received", maxBuffered)
@@ -352,15 +315,23 @@ func (c *Conn) Drain(ctx context.Context) (all []*packet.Publish, err error) {
 	}
 }
 
-// stray returns the next buffered or received packet.
-func (c *Conn) stray(ctx context.Context) (packet.Packet, error) {
-	if len(c.buffered) > 0 {
-		a := c.buffered[0]
-		c.buffered = c.buffered[1:]
-		c.At = a.at
-		return a.p, nil
+// stray returns the next buffered or received message, or nil if none arrives within Client.Quiet. It discards other
+// packets.
+func (c *Conn) stray(ctx context.Context) (*packet.Publish, error) {
+	quiet, cancel := context.WithTimeout(ctx, c.client.Quiet)
+	defer cancel()
+	for {
+		var p packet.Packet
+		var err error
+		if len(c.buffered) > 0 {
+			p, c.At, c.buffered = c.buffered[0].p, c.buffered[0].at, c.buffered[1:]
+		} else if p, err = c.NextPacket(quiet); err == errLate {
+			return nil, ctx.Err()
+		}
+		if m, ok := p.(*packet.Publish); ok || err != nil {
+			return m, err
+		}
 	}
-	return c.NextPacket(ctx)
 }
 
 // Close sends DISCONNECT and closes the connection. It does nothing if the connection is already closed.
@@ -371,8 +342,7 @@ func (c *Conn) Close(ctx context.Context) {
 	// Do not wait long for a server that has stopped reading.
 	brief, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = c.Send(brief, &packet.Disconnect{})
-	c.Abort()
+	_ = c.DisconnectWith(brief, &packet.Disconnect{})
 }
 
 // DisconnectWith sends d and closes the connection.

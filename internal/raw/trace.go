@@ -1,6 +1,7 @@
 package raw
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"sync"
@@ -10,9 +11,9 @@ import (
 )
 
 const (
-	// maxEvents is the default of Trace.Most.
+	// defaultEvents is the default of Trace.Most.
 	defaultEvents = 60
-	// longEvent is the maximum size in bytes of a packet that is kept completely.
+	// maxEventSize is the maximum size in bytes of a packet that is kept completely.
 	maxEventSize = 4 << 10
 )
 
@@ -56,11 +57,7 @@ func (t *Trace) noteEnd(c *Conn, ours bool) {
 func (t *Trace) add(e event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	most := t.Most
-	if most == 0 {
-		most = defaultEvents
-	}
-	if len(t.events) >= most {
+	if len(t.events) >= cmp.Or(t.Most, defaultEvents) {
 		t.events = slices.Delete(t.events, t.First, t.First+1)
 	}
 	t.events = append(t.events, e)
