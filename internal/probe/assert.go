@@ -2,18 +2,15 @@ package probe
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/expr-lang/expr"
 	"github.com/expr-lang/expr/ast"
-	"github.com/expr-lang/expr/file"
 	"github.com/expr-lang/expr/vm"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Facts contains the variables for assertions: the duration of each phase and the received data. `payload` is the
@@ -53,89 +50,26 @@ type Facts struct {
 	Values map[string]float64 `expr:"values"`
 }
 
-// assertion is a condition that a run must fulfil. The expression language guarantees that it ends and limits its
-// memory.
+// assertion is a condition that a run must fulfil.
 type assertion struct {
-	source  string
-	program *vm.Program
-	left    *vm.Program // left side of a comparison, nil for other expressions
-	what    string      // source of left
-	names   []string    // variables in the condition
+	*Condition
+	left *vm.Program // left side of a comparison, nil for other expressions
+	what string      // source of left
 }
-
-const (
-	maxAssertion = 4096 // maximum length in bytes
-	maxNodes     = 500
-)
 
 // newAssertion compiles a condition and checks names and types.
 func newAssertion(source string) (*assertion, error) {
-	if len(source) > maxAssertion {
-		return nil, fmt.Errorf("longer than %d bytes", maxAssertion)
+	c, err := NewCondition(source, Facts{}, nil)
+	if err != nil {
+		return nil, err
 	}
-	text, back := durations(source)
-	a := &assertion{source: source}
-	compile := func(text string, o ...expr.Option) (*vm.Program, error) {
-		return expr.Compile(text, append(o, expr.Env(Facts{}), expr.MaxNodes(maxNodes),
-			expr.DisableBuiltin("now"), expr.DisableBuiltin("date"), expr.DisableBuiltin("timezone"))...)
-	}
-	var err error
-	if a.program, err = compile(text, expr.AsBool(), expr.Patch(a)); err != nil {
-		return nil, placed(err, back)
-	}
+	a := &assertion{Condition: c}
 	comparisons := []string{"==", "!=", "<", "<=", ">", ">=", "matches", "contains", "startsWith", "endsWith", "in"}
 	if b, ok := a.program.Node().(*ast.BinaryNode); ok && slices.Contains(comparisons, b.Operator) {
 		a.what = b.Left.String()
-		a.left, _ = compile(a.what) // used only for error messages
+		a.left, _ = compileExpr(a.what, Facts{}) // used only for error messages
 	}
 	return a, nil
-}
-
-// Visit implements ast.Visitor. It collects the names of variables.
-func (a *assertion) Visit(n *ast.Node) {
-	if x, ok := (*n).(*ast.IdentifierNode); ok && !slices.Contains(a.names, x.Value) {
-		a.names = append(a.names, x.Value)
-	}
-}
-
-var durationLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\pL_][\pL\d_]*|\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h)\b`)
-
-// durations converts literals such as 300ms to the syntax of the expression language. back converts a column in the
-// new text to one in the original.
-func durations(source string) (text string, back func(column int) int) {
-	type step struct{ at, longer int }
-	var steps []step
-	var b strings.Builder
-	end := 0
-	for _, m := range durationLiteral.FindAllStringIndex(source, -1) {
-		if c := source[m[0]]; c < '0' || c > '9' {
-			continue // a string or a name
-		}
-		b.WriteString(source[end:m[0]])
-		literal := `duration("` + source[m[0]:m[1]] + `")`
-		steps = append(steps, step{utf8.RuneCountInString(b.String()), len(literal) - (m[1] - m[0])})
-		b.WriteString(literal)
-		end = m[1]
-	}
-	b.WriteString(source[end:])
-	return b.String(), func(column int) int {
-		for _, s := range slices.Backward(steps) {
-			if column > s.at {
-				column = max(s.at, column-s.longer)
-			}
-		}
-		return column
-	}
-}
-
-// placed returns a compiler error as one line, with its position in the original text.
-func placed(err error, back func(int) int) error {
-	e, ok := errors.AsType[*file.Error](err)
-	if !ok {
-		first, _, _ := strings.Cut(err.Error(), "\n")
-		return errors.New(first)
-	}
-	return fmt.Errorf("%s, at character %d", e.Message, back(e.Column)+1)
 }
 
 // check evaluates the condition. The error contains the actual value.
@@ -145,12 +79,11 @@ func (a *assertion) check(f *Facts, there func(name string) bool) error {
 			return fmt.Errorf("%s: %s was not measured in this run", a.source, n)
 		}
 	}
-	v, err := expr.Run(a.program, f)
+	holds, err := a.Holds(f)
 	if err != nil {
-		first, _, _ := strings.Cut(err.Error(), "\n")
-		return fmt.Errorf("%s: %s", a.source, first)
+		return fmt.Errorf("%s: %w", a.source, err)
 	}
-	if yes, ok := v.(bool); ok && yes {
+	if holds {
 		return nil
 	}
 	if a.left != nil {
@@ -175,8 +108,5 @@ func brief(v any) string {
 			s = fmt.Sprint(v)
 		}
 	}
-	if len(s) > 80 {
-		s = strings.ToValidUTF8(s[:77], "") + "..."
-	}
-	return s
+	return phrase.Shorten(s, 80)
 }

@@ -62,7 +62,6 @@ type Probe struct {
 	either     bool           // fall back to 3.1.1 if necessary
 	older      atomic.Bool    // the server does not support 5.0
 	qos        packet.QoS
-	keepAlive  time.Duration
 	username   string
 	password   []byte
 	fixed      []byte // payload from a file
@@ -73,7 +72,7 @@ type Probe struct {
 	ownTopic   bool       // the topic is unique to the run
 	stamp      string
 	device     *encryption.Device // nil: payloads are not encrypted
-	keysAt     moment             // when the device asked for new keys
+	keysAt     atomic.Int64       // when the device asked for new keys, Unix time in ns
 
 	listener deviceListener // for the kinds silence and online
 }
@@ -84,13 +83,13 @@ func Compile(c Check, o Options) (*Probe, error) {
 	b := &builder{p: &Probe{Check: c, discreet: o.Discreet}, o: o}
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)
-	b.what()
-	b.where()
+	b.protocol()
+	b.target()
 	b.topics()
 	b.payload()
 	b.keys()
-	b.who()
-	b.times()
+	b.credentials()
+	b.timeouts()
 	b.conditions()
 	if len(b.faults) > 0 {
 		return nil, b.faults
@@ -115,12 +114,10 @@ func (b *builder) fault(field, hint, what string, args ...any) {
 	b.faults = append(b.faults, fault.Fault{Where: field, What: fmt.Sprintf(what, args...), Hint: hint})
 }
 
-// what processes the kind and the protocol settings.
-func (b *builder) what() {
+// protocol processes the kind and the protocol settings.
+func (b *builder) protocol() {
 	p := b.p
-	if p.Kind == "" {
-		p.Kind = "roundtrip"
-	}
+	p.Kind = cmp.Or(p.Kind, "roundtrip")
 	var known bool
 	if p.kind, known = kinds()[p.Kind]; !known {
 		b.fault("kind", fault.Suggest(p.Kind, Kinds(), "the kinds are "+strings.Join(Kinds(), ", ")), "unknown kind %q", p.Kind)
@@ -141,10 +138,8 @@ func (b *builder) what() {
 	if p.qos > 2 {
 		b.fault("qos", "", "must be 0, 1 or 2, not %d", p.qos)
 	}
-	if p.keepAlive = p.KeepAlive; p.keepAlive == 0 {
-		p.keepAlive = time.Minute
-	}
-	if p.keepAlive%time.Second != 0 || p.keepAlive < 0 || p.keepAlive > math.MaxUint16*time.Second {
+	p.KeepAlive = cmp.Or(p.KeepAlive, time.Minute)
+	if p.KeepAlive%time.Second != 0 || p.KeepAlive < 0 || p.KeepAlive > math.MaxUint16*time.Second {
 		b.fault("keep_alive", "for example 60s", "must be in whole seconds, at most %ds", math.MaxUint16)
 	}
 	if p.Cut && (p.Kind != "qos" || p.qos == 0) {
@@ -164,8 +159,8 @@ func (b *builder) what() {
 	}
 }
 
-// where processes the target and the network settings.
-func (b *builder) where() {
+// target processes the target and the network settings.
+func (b *builder) target() {
 	p := b.p
 	url, web := p.Target, p.Kind == "http"
 	if web {
@@ -238,10 +233,7 @@ func (b *builder) stamp() {
 	p := b.p
 	files := []string{p.MessageFile, p.UsernameFile, p.PasswordFile, p.KeyPasswordFile, p.Cert, p.Key, p.PKCS12}
 	for _, name := range append(files, p.CA...) {
-		if name == "" {
-			continue
-		}
-		if i, err := os.Stat(b.path(name)); err == nil { // reading the file will report the error
+		if i, err := os.Stat(b.path(name)); err == nil { // otherwise it is not set, or reading it will report the error
 			p.stamp += fmt.Sprintf("%s %d %d\n", name, i.Size(), i.ModTime().UnixNano())
 		}
 	}
@@ -254,13 +246,15 @@ func (b *builder) path(name string) string {
 	return filepath.Join(b.o.Folder, name)
 }
 
-// sample contains a valid value for each placeholder.
-var sample = map[string]string{"run": "1", "nonce": "abcdefghijkl", "time": "2006-01-02T15:04:05Z", "location": "here", "name": "probe"}
+// sample replaces each placeholder in a text by a valid value.
+func sample(text string) string {
+	r := &Result{Run: 1, Start: time.Date(2006, 1, 2, 15, 4, 5, 0, time.UTC), Location: "here", Probe: "probe"}
+	return placeholders(r, "abcdefghijkl").Replace(text)
+}
 
 // topics processes the topics and ensures that a run can recognize its own messages.
 func (b *builder) topics() {
 	p := b.p
-	w := words(sample)
 	if p.Publish == "" && p.Subscribe != "" && !strings.ContainsAny(p.Subscribe, "+#") {
 		p.Publish = p.Subscribe
 	}
@@ -270,15 +264,13 @@ func (b *builder) topics() {
 	if p.Subscribe == "" && p.Kind == "request" {
 		p.Subscribe = "myelin-probe/{nonce}/answer"
 	}
-	if p.Subscribe == "" {
-		p.Subscribe = p.Publish
-	}
+	p.Subscribe = cmp.Or(p.Subscribe, p.Publish)
 	const hint = "the placeholders are {run}, {nonce}, {time}, {location} and {name}"
 	for _, f := range []struct {
 		field, value string
 		check        func(string) error
 	}{{"publish", p.Publish, topic.CheckName}, {"subscribe", p.Subscribe, checkFilter}} {
-		s := w.Replace(f.value)
+		s := sample(f.value)
 		if strings.ContainsAny(s, "{}") {
 			b.fault(f.field, hint, "%.100q contains an unknown placeholder", f.value)
 		} else if err := f.check(s); err != nil {
@@ -311,12 +303,9 @@ func (b *builder) payload() {
 	if p.Size < 0 || p.Size > most {
 		b.fault("size", "", "must be 0 to %d bytes", most)
 	}
-	p.text = p.Message
-	if p.MessageJSON != "" {
-		p.text = p.MessageJSON
-		if !json.Valid([]byte(words(sample).Replace(p.text))) {
-			b.fault("message_json", `for example {"run": {run}, "at": "{time}"}`, "not valid JSON after replacing the placeholders")
-		}
+	p.text = cmp.Or(p.MessageJSON, p.Message)
+	if p.MessageJSON != "" && !json.Valid([]byte(sample(p.text))) {
+		b.fault("message_json", `for example {"run": {run}, "at": "{time}"}`, "not valid JSON after replacing the placeholders")
 	}
 	if p.MessageFile != "" {
 		var err error
@@ -332,8 +321,8 @@ func (b *builder) payload() {
 	}
 }
 
-// who processes user name and password.
-func (b *builder) who() {
+// credentials processes user name and password.
+func (b *builder) credentials() {
 	p := b.p
 	p.username = b.secret("username", p.Username, p.UsernameFile, p.UsernameEnv)
 	if s := b.secret("password", "", p.PasswordFile, p.PasswordEnv); p.PasswordFile != "" || p.PasswordEnv != "" {
@@ -378,8 +367,8 @@ func (b *builder) secret(field, value, file, env string) string {
 	return value
 }
 
-// times processes timeouts.
-func (b *builder) times() {
+// timeouts checks the durations and sets the default timeout of a run.
+func (b *builder) timeouts() {
 	p := b.p
 	all := runTimeout + p.Listen
 	for ph, d := range p.Timeouts {
@@ -391,9 +380,7 @@ func (b *builder) times() {
 		}
 		all += d
 	}
-	if p.Timeout == 0 {
-		p.Timeout = all
-	}
+	p.Timeout = cmp.Or(p.Timeout, all)
 	for field, d := range map[string]time.Duration{"timeout": p.Timeout, "listen": p.Listen, "silent": p.Silent} {
 		if d < 0 {
 			b.fault(field, "for example 10s", "%v is not a valid duration", d)

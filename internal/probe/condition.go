@@ -3,17 +3,27 @@ package probe
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/expr-lang/expr"
 	"github.com/expr-lang/expr/ast"
+	"github.com/expr-lang/expr/file"
 	"github.com/expr-lang/expr/vm"
 )
 
-// Condition is an expression in the language of assertions, with other variables.
+const (
+	maxCondition = 4096 // maximum length in bytes
+	maxNodes     = 500
+)
+
+// Condition is a boolean expression. The expression language guarantees that it ends and limits its memory.
 type Condition struct {
 	source  string
 	program *vm.Program
+	names   []string // of its variables and functions
 }
 
 // Call is a function call in a condition. Arguments contains constants, and nil for other expressions.
@@ -24,21 +34,34 @@ type Call struct {
 
 // NewCondition compiles a boolean expression. facts is a struct whose expr tags define the variables. check, if
 // set, validates each function call.
-func NewCondition(source string, facts any, look func(Call) error) (*Condition, error) {
-	if len(source) > maxAssertion {
-		return nil, fmt.Errorf("longer than %d bytes", maxAssertion)
+func NewCondition(source string, facts any, check func(Call) error) (*Condition, error) {
+	if len(source) > maxCondition {
+		return nil, fmt.Errorf("longer than %d bytes", maxCondition)
 	}
 	text, back := durations(source)
-	calls := &calls{look: look}
-	program, err := expr.Compile(text, expr.Env(facts), expr.AsBool(), expr.MaxNodes(maxNodes), expr.Patch(calls),
-		expr.DisableBuiltin("now"), expr.DisableBuiltin("date"), expr.DisableBuiltin("timezone"))
+	v := &visitor{check: check}
+	program, err := compileExpr(text, facts, expr.AsBool(), expr.Patch(v))
+	if e, ok := errors.AsType[*file.Error](err); ok {
+		return nil, fmt.Errorf("%s, at character %d", e.Message, back(e.Column)+1)
+	}
 	if err != nil {
-		return nil, placed(err, back)
+		return nil, firstLine(err)
 	}
-	if calls.err != nil {
-		return nil, calls.err
+	if v.err != nil {
+		return nil, v.err
 	}
-	return &Condition{source, program}, nil
+	return &Condition{source, program, v.names}, nil
+}
+
+func compileExpr(text string, facts any, o ...expr.Option) (*vm.Program, error) {
+	return expr.Compile(text, append(o, expr.Env(facts), expr.MaxNodes(maxNodes),
+		expr.DisableBuiltin("now"), expr.DisableBuiltin("date"), expr.DisableBuiltin("timezone"))...)
+}
+
+// firstLine removes the excerpt of the source from an error of the expression language.
+func firstLine(err error) error {
+	first, _, _ := strings.Cut(err.Error(), "\n")
+	return errors.New(first)
 }
 
 // String returns the source of the condition.
@@ -48,23 +71,26 @@ func (c *Condition) String() string { return c.source }
 func (c *Condition) Holds(facts any) (bool, error) {
 	v, err := expr.Run(c.program, facts)
 	if err != nil {
-		first, _, _ := strings.Cut(err.Error(), "\n")
-		return false, errors.New(first)
+		return false, firstLine(err)
 	}
 	yes, _ := v.(bool)
 	return yes, nil
 }
 
-// calls checks the function calls in a condition.
-type calls struct {
-	look func(Call) error
-	err  error
+// visitor collects the names in a condition and checks its function calls.
+type visitor struct {
+	names []string
+	check func(Call) error
+	err   error
 }
 
 // Visit implements ast.Visitor.
-func (c *calls) Visit(n *ast.Node) {
+func (c *visitor) Visit(n *ast.Node) {
+	if x, ok := (*n).(*ast.IdentifierNode); ok && !slices.Contains(c.names, x.Value) {
+		c.names = append(c.names, x.Value)
+	}
 	x, ok := (*n).(*ast.CallNode)
-	if !ok || c.look == nil || c.err != nil {
+	if !ok || c.check == nil || c.err != nil {
 		return
 	}
 	f, ok := x.Callee.(*ast.IdentifierNode)
@@ -82,5 +108,35 @@ func (c *calls) Visit(n *ast.Node) {
 		}
 		call.Arguments = append(call.Arguments, v)
 	}
-	c.err = c.look(call)
+	c.err = c.check(call)
+}
+
+var durationLiteral = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|[\pL_][\pL\d_]*|\d+(?:\.\d+)?(?:ns|us|µs|ms|s|m|h)\b`)
+
+// durations converts literals such as 300ms to the syntax of the expression language. back converts a column in the
+// new text to one in the original.
+func durations(source string) (text string, back func(column int) int) {
+	type step struct{ at, longer int }
+	var steps []step
+	var b strings.Builder
+	end := 0
+	for _, m := range durationLiteral.FindAllStringIndex(source, -1) {
+		if c := source[m[0]]; c < '0' || c > '9' {
+			continue // a string or a name
+		}
+		b.WriteString(source[end:m[0]])
+		literal := `duration("` + source[m[0]:m[1]] + `")`
+		steps = append(steps, step{utf8.RuneCountInString(b.String()), len(literal) - (m[1] - m[0])})
+		b.WriteString(literal)
+		end = m[1]
+	}
+	b.WriteString(source[end:])
+	return b.String(), func(column int) int {
+		for _, s := range slices.Backward(steps) {
+			if column > s.at {
+				column = max(s.at, column-s.longer)
+			}
+		}
+		return column
+	}
 }

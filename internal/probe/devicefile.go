@@ -22,17 +22,10 @@ type deviceHead struct {
 }
 
 type deviceLine struct {
-	Name     string        `json:"name,omitempty"`
-	Heard    int64         `json:"heard,omitempty"`
-	Away     int64         `json:"away,omitempty"`
-	Listened time.Duration `json:"listened,omitempty"`
-	Gaps     []uint32      `json:"gaps,omitempty"`
-	Reported bool          `json:"reported,omitempty"`
-	Gone     bool          `json:"gone,omitempty"`
-	Longer   bool          `json:"longer,omitempty"`
-	Retained bool          `json:"retained,omitempty"`
-	Unheard  bool          `json:"unheard,omitempty"` // required by the configuration, but never heard
-	End      bool          `json:"end,omitempty"`
+	Name string `json:"name,omitempty"`
+	device
+	Gaps []uint32 `json:"gaps,omitempty"`
+	End  bool     `json:"end,omitempty"`
 }
 
 const deviceVersion = 1
@@ -66,7 +59,7 @@ func (p *Probe) WriteDevices(to io.Writer) error {
 		t.mu.Lock()
 		for _, name := range some {
 			if d := t.all[name]; d != nil {
-				lines = append(lines, d.line(name))
+				lines = append(lines, deviceLine{Name: name, device: *d, Gaps: d.knownGaps(nil)})
 			}
 		}
 		t.mu.Unlock()
@@ -80,26 +73,6 @@ func (p *Probe) WriteDevices(to io.Writer) error {
 		return err
 	}
 	return w.Flush()
-}
-
-func (d *device) line(name string) deviceLine {
-	l := deviceLine{
-		Name:     name,
-		Heard:    d.heard,
-		Away:     d.away,
-		Listened: d.listened,
-		Reported: d.is(deviceReported),
-		Gone:     d.is(deviceGone),
-		Longer:   d.is(deviceLonger),
-		Retained: d.is(deviceRetained),
-		Unheard:  !d.is(deviceKnown),
-	}
-	for i := range d.gaps { // oldest first
-		if gap := d.gaps[(int(d.gap)+i)%len(d.gaps)]; gap != 0 {
-			l.Gaps = append(l.Gaps, gap)
-		}
-	}
-	return l
 }
 
 // ReadDevices loads the devices written by WriteDevices. Call it before the first run. After an error it keeps the
@@ -135,17 +108,11 @@ func (p *Probe) ReadDevices(from io.Reader) error {
 		if l.Name == "" || len(t.all) >= maxDevices {
 			continue
 		}
-		x := &device{heard: max(l.Heard, 0), away: max(l.Away, 0), listened: min(l.Listened, t.listened)}
-		x.set(deviceKnown, !l.Unheard)
-		for _, gap := range l.Gaps[:min(len(l.Gaps), len(x.gaps))] {
-			x.gaps[x.gap] = gap
-			x.gap = (x.gap + 1) % uint8(len(x.gaps))
+		l.Heard, l.Away, l.Listened = max(l.Heard, 0), max(l.Away, 0), min(l.Listened, t.listened)
+		for _, gap := range l.Gaps {
+			l.addGap(gap)
 		}
-		x.set(deviceReported, l.Reported)
-		x.set(deviceGone, l.Gone)
-		x.set(deviceLonger, l.Longer)
-		x.set(deviceRetained, l.Retained)
-		t.all[l.Name] = x
+		t.all[l.Name] = new(l.device)
 		if l.Gone {
 			t.gone = append(t.gone, l.Name)
 		}

@@ -72,11 +72,11 @@ func (p *Probe) ListDevices(behind string, most int, wanted func(*DeviceState) b
 			continue
 		}
 		s = DeviceState{Device: name, State: p.stateOf(t, d, now), Limit: p.Silent}
-		if d.heard != 0 {
-			s.Heard = time.UnixMilli(d.heard).UTC()
+		if d.Heard != 0 {
+			s.Heard = time.UnixMilli(d.Heard).UTC()
 		}
-		if d.away != 0 {
-			s.Since, s.Longer = time.UnixMilli(d.away).UTC(), d.is(deviceLonger)
+		if d.Away != 0 {
+			s.Since, s.Longer = time.UnixMilli(d.Away).UTC(), d.Longer
 		}
 		if !wanted(&s) {
 			continue
@@ -98,13 +98,13 @@ func (p *Probe) ListDevices(behind string, most int, wanted func(*DeviceState) b
 // stateOf returns the current state of a device. The table is locked.
 func (p *Probe) stateOf(t *deviceTable, d *device, now time.Time) string {
 	switch {
-	case d.is(deviceGone):
+	case d.Gone:
 		return DeviceLeft
-	case p.Kind == "online" && (d.away != 0 || !d.is(deviceKnown)):
+	case p.Kind == "online" && (d.Away != 0 || d.Unheard):
 		return DeviceOffline
 	case p.Kind == "online":
 		return DeviceOnline
-	case t.time(now)-d.listened > p.Silent+d.grace(p.Silent):
+	case t.time(now)-d.Listened > p.Silent+d.grace(p.Silent):
 		return DeviceSilent
 	}
 	return DeviceHeard

@@ -33,36 +33,33 @@ type deviceTable struct {
 	last     []string // names in the last result
 }
 
-// device is a known device, or one required by the configuration.
+// device is a known device, or one required by the configuration. Its exported fields are stored.
 type device struct {
-	heard    int64         // time of the last message, Unix time in ms; 0 if there was none
-	away     int64         // start of being offline, Unix time in ms; 0 if online
-	listened time.Duration // listening time of the last message, or when it became known
-	gaps     [7]uint32     // last intervals between messages in ms, as a ring buffer
-	gap      uint8         // next position in gaps
-	flags    deviceFlags
+	Heard    int64         `json:"heard,omitempty"`    // time of the last message, Unix time in ms; 0 if there was none
+	Away     int64         `json:"away,omitempty"`     // start of being offline, Unix time in ms; 0 if online
+	Listened time.Duration `json:"listened,omitempty"` // listening time of the last message, or when it became known
+	Reported bool          `json:"reported,omitempty"` // reported as silent or offline by a run
+	Gone     bool          `json:"gone,omitempty"`     // silent for so long that it no longer counts
+	Longer   bool          `json:"longer,omitempty"`   // was offline before it became known
+	Retained bool          `json:"retained,omitempty"` // had a retained message, so there should be one
+	Unheard  bool          `json:"unheard,omitempty"`  // not even a retained message was received
+
+	named   bool      // listed in the configuration
+	fresh   bool      // sent a message on the current connection
+	seen    bool      // same, including retained messages
+	gaps    [7]uint32 // last intervals between messages in ms, oldest first; 0 if unknown
+	unclear bool      // its state message was not understood
 }
 
-type deviceFlags uint16
+// addGap records an interval between messages in place of the oldest one.
+func (d *device) addGap(ms uint32) {
+	copy(d.gaps[:], d.gaps[1:])
+	d.gaps[len(d.gaps)-1] = ms
+}
 
-const (
-	deviceNamed    deviceFlags = 1 << iota // listed in the configuration
-	deviceKnown                            // at least a retained message was received
-	deviceReported                         // reported as silent or offline by a run
-	deviceGone                             // silent for so long that it no longer counts
-	deviceFresh                            // sent a message on the current connection
-	deviceSeen                             // same, including retained messages
-	deviceUnclear                          // its state message was not understood
-	deviceLonger                           // was offline before it became known
-	deviceRetained                         // had a retained message, so there should be one
-)
-
-func (d *device) is(f deviceFlags) bool { return d.flags&f != 0 }
-
-func (d *device) set(f deviceFlags, on bool) {
-	if d.flags &^= f; on {
-		d.flags |= f
-	}
+// knownGaps appends the known intervals to an empty buffer, oldest first.
+func (d *device) knownGaps(buffer []uint32) []uint32 {
+	return slices.DeleteFunc(append(buffer, d.gaps[:]...), func(ms uint32) bool { return ms == 0 })
 }
 
 // Return is a device that recovered after a run had reported it.
@@ -99,8 +96,8 @@ func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 	t.move(filter)
 	t.since = now
 	for name, d := range t.all {
-		d.set(deviceFresh|deviceSeen|deviceNamed, false)
-		if !d.is(deviceKnown) && !slices.Contains(named, name) {
+		d.fresh, d.seen, d.named = false, false, false
+		if d.Unheard && !slices.Contains(named, name) {
 			delete(t.all, name)
 		}
 	}
@@ -109,8 +106,8 @@ func (t *deviceTable) begin(now time.Time, filter string, named []string) {
 		if d == nil {
 			d = t.add(name, now)
 		}
-		d.set(deviceNamed, true)
-		d.set(deviceGone, false) // it must be there
+		d.named = true
+		d.Gone = false // it must be there
 	}
 }
 
@@ -133,7 +130,7 @@ func (t *deviceTable) move(filter string) {
 		if heard := topicOf(before, was); err == nil && topic.Match(f.Filter, heard) {
 			name := deviceName(filter, heard)
 			t.all[name] = d
-			if d.is(deviceGone) {
+			if d.Gone {
 				t.gone = append(t.gone, name)
 			}
 		}
@@ -148,14 +145,14 @@ func (t *deviceTable) add(name string, now time.Time) *device {
 	if t.all == nil {
 		t.all = map[string]*device{}
 	}
-	d := &device{listened: t.time(now)}
+	d := &device{Listened: t.time(now), Unheard: true}
 	t.all[strings.Clone(name)] = d // release the memory of the longer text
 	return d
 }
 
 // remove marks a device as gone. mu is held.
 func (t *deviceTable) remove(name string, d *device) {
-	d.set(deviceGone, true)
+	d.Gone = true
 	t.gone = append(t.gone, name)
 	if len(t.gone) <= 2*len(t.all)+100 {
 		return
@@ -164,7 +161,7 @@ func (t *deviceTable) remove(name string, d *device) {
 	var left []string
 	seen := make(map[string]bool, len(t.all))
 	for _, name := range slices.Backward(t.gone) {
-		if d := t.all[name]; d != nil && d.is(deviceGone) && !seen[name] {
+		if d := t.all[name]; d != nil && d.Gone && !seen[name] {
 			seen[name] = true
 			left = append(left, name)
 		}
@@ -176,7 +173,7 @@ func (t *deviceTable) remove(name string, d *device) {
 // room reports whether another device can be added. If necessary it forgets a removed one. mu is held.
 func (t *deviceTable) room() bool {
 	for len(t.all) >= maxDevices && len(t.gone) > 0 {
-		if d := t.all[t.gone[0]]; d != nil && d.is(deviceGone) {
+		if d := t.all[t.gone[0]]; d != nil && d.Gone {
 			delete(t.all, t.gone[0])
 		}
 		t.gone = t.gone[1:]
@@ -195,57 +192,57 @@ func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device,
 		}
 		d = t.add(name, at)
 		t.joined = append(t.joined, name)
-	} else if d.is(deviceGone) && !retained {
+	} else if d.Gone && !retained {
 		t.joined = append(t.joined, name)
-		d.set(deviceGone|deviceReported, false)
+		d.Gone, d.Reported = false, false
 	}
-	d.set(deviceKnown|deviceSeen, true)
+	d.Unheard, d.seen = false, true
 	if retained {
-		d.set(deviceRetained, true)
+		d.Retained = true
 		return d, 0
 	}
-	quiet = t.time(at) - d.listened
-	if d.heard != 0 {
-		quiet = time.Duration(at.UnixMilli()-d.heard) * time.Millisecond
+	quiet = t.time(at) - d.Listened
+	if d.Heard != 0 {
+		quiet = time.Duration(at.UnixMilli()-d.Heard) * time.Millisecond
 	}
-	if d.heard != 0 && d.is(deviceFresh) { // otherwise messages may have been missed in between
-		d.gaps[d.gap] = uint32(min(max(at.UnixMilli()-d.heard, 1), math.MaxUint32))
-		d.gap = (d.gap + 1) % uint8(len(d.gaps))
+	if d.Heard != 0 && d.fresh { // otherwise messages may have been missed in between
+		d.addGap(uint32(min(max(quiet.Milliseconds(), 1), math.MaxUint32)))
 	}
-	d.set(deviceFresh, true)
-	d.heard, d.listened = at.UnixMilli(), t.time(at)
+	d.fresh = true
+	d.Heard, d.Listened = at.UnixMilli(), t.time(at)
 	return d, quiet
 }
 
 // back records the recovery of a reported device. mu is held.
 func (t *deviceTable) back(name string, d *device, after time.Duration) {
-	if d.is(deviceReported) {
-		d.set(deviceReported, false)
+	if d.Reported {
+		d.Reported = false
 		t.returned = append(t.returned, Return{name, max(after, 0).Round(time.Second)})
 	}
 }
 
 // usual returns the median interval between the last messages of a device, or 0 if unknown.
 func (d *device) usual() time.Duration {
-	gaps := d.gaps // a copy
-	slices.Sort(gaps[:])
-	known := gaps[:]
-	for len(known) > 0 && known[0] == 0 {
-		known = known[1:]
-	}
+	known := d.knownGaps(make([]uint32, 0, len(d.gaps)))
+	slices.Sort(known)
 	if len(known) == 0 {
 		return 0
 	}
 	return time.Duration(known[len(known)/2]) * time.Millisecond
 }
 
-// news adds changes since the last run to the result. It returns the part about recovered devices for use in an
-// error message. mu is held.
-func (t *deviceTable) news(r *Run, gone []string, again string) (back string) {
+// news adds the number of devices and the changes since the last run to the result. It returns the part about recovered
+// devices for use in an error message, and a failure if there were too many devices. mu is held.
+func (t *deviceTable) news(r *Run, devices int, gone []string, again string) (back string, err error) {
+	if t.tooMany {
+		err = r.fail(FailLimit, "more than %d devices", maxDevices)
+	}
 	joined, returned := t.joined, t.returned
-	t.joined, t.returned = nil, nil
-	r.value("devices_joined", float64(len(joined)))
-	r.value("devices_gone", float64(len(gone)))
+	t.joined, t.returned, t.tooMany = nil, nil, false
+	r.facts.Devices = devices
+	r.Result.Values["devices"] = float64(devices)
+	r.Result.Values["devices_joined"] = float64(len(joined))
+	r.Result.Values["devices_gone"] = float64(len(gone))
 	var news []string
 	if len(joined) > 0 {
 		news = append(news, "new: "+some(joined))
@@ -255,16 +252,12 @@ func (t *deviceTable) news(r *Run, gone []string, again string) (back string) {
 	}
 	if len(returned) > 0 {
 		slices.SortFunc(returned, func(a, b Return) int { return cmp.Compare(a.Device, b.Device) })
-		var names []string
-		for _, x := range returned[:min(len(returned), maxNamed)] {
-			names = append(names, x.String())
-		}
-		news = append(news, again+": "+listed(names, len(returned)))
+		news = append(news, again+": "+List(returned, maxNamed, Return.String))
 		back = "; " + news[len(news)-1]
 		r.Result.Returned = returned[:min(len(returned), maxReturned)]
 	}
 	r.Result.Message = strings.Join(news, "; ")
-	return back
+	return back, err
 }
 
 // missing returns the sorted names for a result. If they have not changed, it returns the same slice as before,
@@ -283,14 +276,18 @@ const maxNamed = 5
 // some lists the first few names.
 func some(names []string) string {
 	slices.Sort(names)
-	return listed(names[:min(len(names), maxNamed)], len(names))
+	return List(names, maxNamed, func(name string) string { return name })
 }
 
-// listed joins names and adds how many more there are.
-func listed(first []string, all int) string {
+// List joins the texts of up to most items and adds how many more there are.
+func List[T any](all []T, most int, text func(T) string) string {
+	var first []string
+	for _, x := range all[:min(len(all), most)] {
+		first = append(first, text(x))
+	}
 	s := strings.Join(first, ", ")
-	if all > len(first) {
-		s += fmt.Sprintf(" and %d more", all-len(first))
+	if len(all) > most {
+		s += fmt.Sprintf(" and %d more", len(all)-most)
 	}
 	return s
 }

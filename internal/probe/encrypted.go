@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/encryption"
@@ -54,7 +53,7 @@ func (b *builder) keys() {
 	p.device.SetBridge(prefix, original)
 	p.stamp += p.device.Name() + " " + p.device.PublicKey() + "\n" // the file itself changes by use
 	for _, topic := range []string{p.Publish, p.Subscribe} {
-		topic = words(sample).Replace(topic)
+		topic = sample(topic)
 		if len(p.device.Topics()) > 0 && !strings.ContainsAny(topic, "+#") && !p.device.Encrypts(topic) {
 			b.fault("keys", "create a key for it with `myelin key new`, or use another topic",
 				"%s has no key for the topic %s", p.Keys, topic)
@@ -66,15 +65,9 @@ func (b *builder) keys() {
 // keysEvery is how often a probe asks for new keys. Devices begin to use one after a minute.
 const keysEvery = 30 * time.Second
 
-// moment is a time that several runs share.
-type moment struct{ nano atomic.Int64 }
-
-func (m *moment) Load() time.Time   { return time.Unix(0, m.nano.Load()) }
-func (m *moment) Store(t time.Time) { m.nano.Store(t.UnixNano()) }
-
 // updateKeys takes new keys from the server, if some time has passed since the last update.
 func (r *Run) updateKeys(ctx context.Context, c *raw.Conn) error {
-	if r.device == nil || time.Since(r.keysAt.Load()) < keysEvery {
+	if r.device == nil || time.Since(time.Unix(0, r.keysAt.Load())) < keysEvery {
 		return nil
 	}
 	r.begin(c, Subscribe)
@@ -95,17 +88,12 @@ func (r *Run) updateKeys(ctx context.Context, c *raw.Conn) error {
 			return r.fail(FailResponse, "%v", err)
 		}
 	}
-	r.keysAt.Store(time.Now())
+	r.keysAt.Store(time.Now().UnixNano())
 	return nil
 }
 
-// encrypt returns the message to send.
-func (r *Run) encrypt(m *packet.Message) (*packet.Message, error) {
-	return r.encryptWith(m, (*encryption.Device).Seal)
-}
-
-// encryptWith is encrypt with Device.Seal or Device.SealWill.
-func (r *Run) encryptWith(m *packet.Message, seal func(*encryption.Device, string, []byte) ([]byte, error)) (*packet.Message, error) {
+// encrypt returns the message to send. seal is Device.Seal or Device.SealWill.
+func (r *Run) encrypt(m *packet.Message, seal func(*encryption.Device, string, []byte) ([]byte, error)) (*packet.Message, error) {
 	if r.device == nil {
 		return m, nil
 	}
@@ -120,15 +108,6 @@ func (r *Run) encryptWith(m *packet.Message, seal func(*encryption.Device, strin
 	x := *m
 	x.Payload = payload
 	return &x, nil
-}
-
-func (r *Run) encryptAll(all []*packet.Message) (_ []*packet.Message, err error) {
-	for i := range all {
-		if all[i], err = r.encrypt(all[i]); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
 }
 
 // decrypt returns a received message with its clear payload, or the message itself and the reason why it has none.
@@ -156,7 +135,7 @@ func (r *Run) undecryptable(err error) error {
 	case errors.Is(err, encryption.ErrNoKey):
 		f.hint = "does the sender use a key that was revoked, or one of another authority? `myelin key list` shows who has which"
 	case errors.Is(err, encryption.ErrNotEncrypted):
-		f.hint = "somebody without a key publishes to this topic, or a device without its keys"
+		f.hint = "a client without a key publishes to this topic, or a device without its keys"
 	case errors.Is(err, encryption.ErrTopic):
 		f.hint = "a bridge may have changed the topic: set keys_prefix"
 	case errors.Is(err, encryption.ErrChanged), errors.Is(err, encryption.ErrReplay):

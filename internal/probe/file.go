@@ -1,8 +1,6 @@
 package probe
 
 import (
-	"errors"
-
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
@@ -22,12 +20,7 @@ func Read(name string, text []byte, o Options) (*Probe, error) {
 	var c Check
 	faults = yamlfile.Fill(name, root, &c)
 	p, err := Compile(c, o)
-	err = yamlfile.Place(name, root, err)
-	if more, ok := errors.AsType[fault.Faults](err); ok {
-		faults = append(faults, more...)
-	} else if err != nil {
-		return nil, err
-	}
+	faults = append(faults, fault.Of(yamlfile.Place(name, root, err))...)
 	if len(faults) > 0 {
 		return nil, faults
 	}

@@ -20,11 +20,7 @@ func runHTTP(ctx context.Context, r *Run) error {
 	if err != nil {
 		return fmt.Errorf("create the request: %w", err)
 	}
-	var c net.Conn
-	err = r.network(ctx, func(ctx context.Context) (err error) {
-		c, err = r.visit.Dial(ctx, r.visit.Net)
-		return err
-	})
+	c, err := establish(ctx, r, r.dial)
 	if err != nil {
 		return err
 	}
@@ -46,7 +42,7 @@ func runHTTP(ctx context.Context, r *Run) error {
 	for k := range a.Header {
 		r.facts.User[k] = a.Header.Get(k)
 	}
-	r.value("status", float64(a.StatusCode))
+	r.Result.Values["status"] = float64(a.StatusCode)
 	if a.StatusCode >= http.StatusMultipleChoices && !r.asserts("status") {
 		return r.fail(FailRefused, "the server answered HTTP %s", a.Status)
 	}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -53,18 +55,14 @@ func (r *Run) failed(err error, limited, ctx context.Context) {
 	if s.Class != FailAssertion { // a failed phase has no duration
 		s.Spans = slices.DeleteFunc(s.Spans, func(x Span) bool { return x.Phase == s.Phase })
 	}
-	if len(s.Message) > longMessage {
-		s.Message = s.Message[:longMessage] + "..."
-	}
+	s.Message = phrase.Shorten(s.Message, longMessage)
 }
 
 // classify returns the class of an error and records its phase and reason code.
 func (r *Run) classify(err error) Class {
 	if e, ok := errors.AsType[*raw.RefusedError](err); ok {
 		r.Result.Code = new(uint8(e.Code))
-		if r.Result.Hint == "" {
-			r.Result.Hint = hintRefused(e)
-		}
+		r.Result.Hint = cmp.Or(r.Result.Hint, hintRefused(e))
 		return FailRefused
 	}
 	if e, ok := errors.AsType[*raw.FaultError](err); ok {
@@ -86,9 +84,7 @@ func (r *Run) classify(err error) Class {
 			r.Result.Phase = TLS
 			return FailTLS
 		}
-		if r.Result.Hint == "" {
-			r.Result.Hint = "check the server's log; a proxy or firewall can also cause this"
-		}
+		r.Result.Hint = cmp.Or(r.Result.Hint, "check the server's log; a proxy or firewall can also cause this")
 		return FailConnection
 	}
 	if _, ok := errors.AsType[*packet.Error](err); ok {
@@ -159,4 +155,37 @@ func hintRefused(e *raw.RefusedError) string {
 func hungUp(err error) bool {
 	_, broken := errors.AsType[*net.OpError](err)
 	return broken || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
+}
+
+// missing describes, for each phase, what the server has not done when the run times out.
+var missing = [Phases]string{
+	DNS:        "no address for the name of the server",
+	TCP:        "no TCP connection",
+	TLS:        "no answer to the TLS handshake",
+	WebSocket:  "no answer to the WebSocket upgrade",
+	Connect:    "no answer to CONNECT",
+	Subscribe:  "no answer to SUBSCRIBE",
+	Publish:    "no acknowledgement of a message",
+	Delivery:   "the message did not arrive",
+	Response:   "no message received",
+	Disconnect: "the connection was not closed",
+}
+
+// hung returns the message for a run that reached its timeout.
+func (r *Run) hung() string {
+	if what := missing[r.phase]; what != "" {
+		return fmt.Sprintf("%s after %v", what, r.Timeout)
+	}
+	return fmt.Sprintf("the run took longer than %v", r.Timeout)
+}
+
+// hintHung suggests what to do if a server does not respond.
+func (r *Run) hintHung() string {
+	switch r.phase {
+	case TCP:
+		return "is the machine running, and does a firewall drop the packets?"
+	case TLS, WebSocket, Connect, Subscribe, Publish:
+		return "the port is open, but the server does not answer: check its log, load and disk, and restart it if necessary"
+	}
+	return ""
 }

@@ -13,10 +13,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// line connects a run to the server. All connections use the same address, each phase is timed and limited, and
-// bytes are counted.
+// line counts the bytes of all connections of a run.
 type line struct {
-	address        string // empty before it is resolved
 	sent, received atomic.Int64
 }
 
@@ -50,17 +48,17 @@ func (c counted) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// network establishes a connection. connect must call raw.Client.Dial or Open.
-func (r *Run) network(ctx context.Context, f func(context.Context) error) error {
+// establish makes a connection with open, which must call raw.Client.Dial or Open. It times and limits each phase.
+func establish[C any](ctx context.Context, r *Run, open func(context.Context) (C, error)) (c C, err error) {
 	if err := r.resolve(ctx); err != nil {
-		return err
+		return c, err
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	r.enter(TCP)
 	timer := time.AfterFunc(r.limit(TCP), func() { cancel(context.DeadlineExceeded) })
-	defer func() { timer.Stop() }()
-	r.visit.Net.Phase = func(e dial.Event) {
+	defer timer.Stop()
+	r.client.Net.Phase = func(e dial.Event) {
 		r.event(e)
 		if e.Err != nil {
 			return
@@ -68,20 +66,23 @@ func (r *Run) network(ctx context.Context, f func(context.Context) error) error 
 		timer.Stop()
 		if next, more := r.after(e.Phase); more {
 			r.enter(next)
-			timer = time.AfterFunc(r.limit(next), func() { cancel(context.DeadlineExceeded) })
+			timer.Reset(r.limit(next))
 		}
 	}
-	err := f(ctx)
-	r.visit.Net.Phase = nil
+	c, err = open(ctx)
+	r.client.Net.Phase = nil
 	if e, ok := errors.AsType[*dial.Error](err); ok && ctx.Err() != nil {
 		e.Err = context.Cause(ctx)
 	}
-	return err
+	return c, err
 }
+
+// dial makes a connection without MQTT.
+func (r *Run) dial(ctx context.Context) (net.Conn, error) { return r.client.Dial(ctx, r.client.Net) }
 
 // after returns the phase of connecting that follows p.
 func (r *Run) after(p dial.Phase) (next Phase, more bool) {
-	switch s := r.visit.Server.Scheme; {
+	switch s := r.client.Server.Scheme; {
 	case p == dial.TCP && (s == "tls" || s == "wss"):
 		return TLS, true
 	case (p == dial.TCP || p == dial.TLS) && (s == "ws" || s == "wss"):
@@ -90,13 +91,13 @@ func (r *Run) after(p dial.Phase) (next Phase, more bool) {
 	return 0, false
 }
 
-// resolve selects the address for this run.
+// resolve selects the address for all connections of this run.
 func (r *Run) resolve(ctx context.Context) error {
-	t, o := r.visit.Server, r.net
-	if r.line.address != "" {
+	t, o := r.client.Server, r.net
+	if r.Result.Address != "" {
 		return nil
 	}
-	r.line.address = t.Path
+	address := t.Path
 	if t.Scheme != "unix" {
 		r.enter(DNS)
 		limited, cancel := context.WithTimeout(ctx, r.limit(DNS))
@@ -104,19 +105,17 @@ func (r *Run) resolve(ctx context.Context) error {
 		o.Phase = r.event
 		all, err := t.Resolve(limited, o)
 		if err != nil {
-			r.line.address = ""
 			return err
 		}
-		r.line.address = all[0]
+		address = all[0]
 	}
-	r.Result.Address = r.line.address
+	r.Result.Address = address
 	below := o.Dial
 	if below == nil {
 		below = new(net.Dialer).DialContext
 	}
-	r.visit.Net = r.net
-	r.visit.Net.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
-		c, err := below(ctx, network, r.line.address)
+	r.client.Net.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) {
+		c, err := below(ctx, network, address)
 		if err != nil {
 			return nil, err
 		}
@@ -139,35 +138,31 @@ func (r *Run) event(e dial.Event) {
 // connect establishes an MQTT connection. It sets the fields of the CONNECT packet that the probe's configuration
 // defines.
 func (r *Run) connect(ctx context.Context, k packet.Connect) (*raw.Conn, error) {
-	var c *raw.Conn
-	err := r.network(ctx, func(ctx context.Context) (err error) {
-		c, err = r.visit.Open(ctx, r.version)
-		return err
-	})
+	c, err := establish(ctx, r, func(ctx context.Context) (*raw.Conn, error) { return r.client.Open(ctx, r.version) })
 	if err != nil {
 		return nil, err
 	}
 	if k.ClientID == "" {
-		k.ClientID = r.visit.NewID()
+		k.ClientID = r.client.NewID()
 	}
-	k.KeepAlive = uint16(r.keepAlive / time.Second)
+	k.KeepAlive = uint16(r.KeepAlive / time.Second)
 	k.User = r.marks()
 	r.begin(c, Connect)
 	if err := c.Handshake(ctx, k); err != nil {
-		return nil, r.visit.Server.AddHint(err)
+		return nil, r.client.Server.AddHint(err)
 	}
 	if err := c.Accepted(); err != nil {
 		return nil, err
 	}
 	r.span(Connect, c.Wrote, c.At)
 	if most := c.Connack.MaxQoS; most != nil {
-		r.visit.MaxQoS = *most
+		r.client.MaxQoS = *most
 		if *most < r.qos {
 			return nil, r.fail(FailResponse, "the server supports at most QoS %d, but the probe uses %d", *most, r.qos)
 		}
 	}
 	if a := c.Connack.RetainAvailable; a != nil {
-		r.visit.NoRetain = !*a
+		r.client.NoRetain = !*a
 	}
 	return c, r.updateKeys(ctx, c)
 }

@@ -1,13 +1,13 @@
 package probe
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -45,14 +45,13 @@ func online(ctx context.Context, r *Run) error {
 // retainedStates waits for the retained messages of a new subscription.
 func (r *Run) retainedStates(ctx context.Context) error {
 	if r.Listen > 0 {
-		return r.wait(ctx, r.Listen)
+		return clock.Sleep(ctx, r.Listen)
 	}
 	most := r.limit(Response)
 	if end, ok := ctx.Deadline(); ok { // leave time for the evaluation
 		most = min(most, time.Until(end)/2)
 	}
-	all := time.NewTimer(most)
-	defer all.Stop()
+	end := time.After(most)
 	var quiet <-chan time.Time
 	for {
 		select {
@@ -60,7 +59,7 @@ func (r *Run) retainedStates(ctx context.Context) error {
 			quiet = time.After(settled)
 		case <-quiet:
 			return nil
-		case <-all.C:
+		case <-end:
 			return nil
 		case <-ctx.Done():
 			return ctx.Err()
@@ -82,24 +81,24 @@ func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retai
 	if d == nil {
 		return
 	}
-	if d.is(deviceGone) {
-		d.set(deviceGone, false)
+	if d.Gone {
+		d.Gone = false
 		t.joined = append(t.joined, name)
 	}
-	d.set(deviceUnclear, err != nil)
+	d.unclear = err != nil
 	switch {
 	case err != nil:
 		if t.unclear = err.Error(); p.device != nil {
 			t.unclear = "that of an encrypted message"
 		}
 	case !offline:
-		if d.away != 0 {
-			t.back(name, d, time.Duration(at.UnixMilli()-d.away)*time.Millisecond)
+		if d.Away != 0 {
+			t.back(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond)
 		}
-		d.away = 0
-	case d.away == 0:
-		d.away = max(at.UnixMilli(), 1)
-		d.set(deviceLonger, retained)
+		d.Away = 0
+	case d.Away == 0:
+		d.Away = max(at.UnixMilli(), 1)
+		d.Longer = retained
 	}
 }
 
@@ -111,10 +110,7 @@ type state struct {
 
 // saysOffline interprets a state message.
 func (p *Probe) saysOffline(text string) (bool, error) {
-	var v any
-	if len(text) > longJSON || json.Unmarshal([]byte(text), &v) != nil {
-		v = text
-	}
+	v := decodePayload(text)
 	if p.offline != nil {
 		offline, err := p.offline.Holds(state{v, text})
 		if err != nil {
@@ -126,32 +122,17 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 		return false, nil
 	}
 	if o, ok := v.(map[string]any); ok {
-		for _, key := range []string{"state", "status", "online"} {
-			if x := o[key]; x != nil {
-				v = x
-				break
-			}
-		}
+		v = cmp.Or(o["state"], o["status"], o["online"], v)
 	}
-	word := strings.ToLower(strings.TrimSpace(fmt.Sprint(v)))
-	switch {
-	case slices.Contains(offlineWords(), word):
+	// Common wills are offline (Tasmota, ESPHome, zigbee2mqtt, Home Assistant), false (Shelly), disconnected and lost
+	// (Homie), connection lost (ESPEasy) and 0 (mqtt-smarthome). A sleeping Homie device counts as online.
+	switch strings.ToLower(strings.TrimSpace(fmt.Sprint(v))) {
+	case "offline", "false", "0", "disconnected", "lost", "connection lost", "unavailable", "not_available", "dead", "down":
 		return true, nil
-	case slices.Contains(onlineWords(), word):
+	case "online", "true", "1", "2", "connected", "ready", "init", "sleeping", "alert", "available", "alive", "up":
 		return false, nil
 	}
 	return false, fmt.Errorf("%.40q", text)
-}
-
-// offlineWords lists the words for offline in common wills: offline (Tasmota, ESPHome, zigbee2mqtt, Home
-// Assistant), false (Shelly), disconnected and lost (Homie), connection lost (ESPEasy), 0 (mqtt-smarthome).
-func offlineWords() []string {
-	return []string{"offline", "false", "0", "disconnected", "lost", "connection lost", "unavailable", "not_available", "dead", "down"}
-}
-
-// onlineWords lists the words for online. A sleeping Homie device also counts as online.
-func onlineWords() []string {
-	return []string{"online", "true", "1", "2", "connected", "ready", "init", "sleeping", "alert", "available", "alive", "up"}
 }
 
 // rollStates evaluates the state of all devices.
@@ -166,41 +147,37 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 	gone := t.removed
 	t.removed = nil
 	for name, d := range t.all {
-		if d.is(deviceGone) {
-			if t.time(now)-d.listened > lostFor+goneListed {
+		if d.Gone {
+			if t.time(now)-d.Listened > lostFor+goneListed {
 				delete(t.all, name)
 			}
 			continue
 		}
-		if !d.is(deviceSeen) {
+		if !d.seen {
 			switch {
-			case connected > lostFor && !d.is(deviceNamed):
+			case connected > lostFor && !d.named:
 				t.remove(name, d)
 				gone = append(gone, name)
 				continue
-			case d.away == 0 && (!d.is(deviceKnown) || d.is(deviceRetained) && connected > max(backWithin, r.Silent)):
-				d.away = now.Add(-connected).UnixMilli()
-				d.set(deviceLonger, true)
+			case d.Away == 0 && (d.Unheard || d.Retained && connected > max(backWithin, r.Silent)):
+				d.Away = now.Add(-connected).UnixMilli()
+				d.Longer = true
 			}
 		}
 		there++
-		if d.is(deviceUnclear) {
+		if d.unclear {
 			unclear = append(unclear, name)
-		} else if d.away != 0 && now.UnixMilli()-d.away >= r.Silent.Milliseconds() {
+		} else if d.Away != 0 && now.UnixMilli()-d.Away >= r.Silent.Milliseconds() {
 			offline = append(offline, name)
-			d.set(deviceReported, true)
+			d.Reported = true
 		}
 	}
-	r.facts.Devices = there
-	r.value("devices", float64(there))
-	r.value("devices_offline", float64(len(offline)))
-	tooMany := t.tooMany
-	t.tooMany = false
-	back := t.news(r, gone, "online again")
+	r.Result.Values["devices_offline"] = float64(len(offline))
+	back, err := t.news(r, there, gone, "online again")
 	r.Result.Silent = t.missing(offline)
 	switch {
-	case tooMany:
-		return r.fail(FailLimit, "more than %d devices", maxDevices)
+	case err != nil:
+		return err
 	case there == 0:
 		return &failure{
 			FailTimeout,
@@ -208,11 +185,8 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 			"is the topic correct, and are the messages retained? `myelin sub --retained-only` lists retained messages",
 		}
 	case len(offline) > 0:
-		var first []string
-		for _, name := range offline[:min(len(offline), maxNamed)] {
-			first = append(first, t.all[name].absence(name, now))
-		}
-		return r.fail(FailAssertion, "%d of %d devices offline: %s%s", len(offline), there, listed(first, len(offline)), back)
+		names := List(offline, maxNamed, func(name string) string { return t.all[name].absence(name, now) })
+		return r.fail(FailAssertion, "%d of %d devices offline: %s%s", len(offline), there, names, back)
 	case len(unclear) > 0:
 		return &failure{
 			FailResponse,
@@ -225,13 +199,13 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 
 // absence describes how long a device has been offline, as far as known.
 func (d *device) absence(name string, now time.Time) string {
-	away := time.Duration(max(0, now.UnixMilli()-d.away)/1000) * time.Second
+	away := time.Duration(max(0, now.UnixMilli()-d.Away)/1000) * time.Second
 	switch {
-	case !d.is(deviceKnown):
+	case d.Unheard:
 		return name + " (never heard)"
-	case d.is(deviceLonger) && away == 0:
+	case d.Longer && away == 0:
 		return name
-	case d.is(deviceLonger):
+	case d.Longer:
 		return fmt.Sprintf("%s for more than %v", name, away)
 	}
 	return fmt.Sprintf("%s for %v", name, away)

@@ -28,22 +28,15 @@ func (p *Progress) Result() (Result, bool) {
 	return r, true
 }
 
-// show begins with a run. A run that the server refuses because of its version is followed by another one.
-func (p *Progress) show(r *Run) {
-	p.mu.Lock()
-	p.trace = &r.visit.Trace
-	p.mu.Unlock()
-	p.update(r)
-}
-
-// update records the state of the run. Only the run's own goroutine calls it.
+// update records the state of the run. Only the run's own goroutine calls it. A run that the server refuses
+// because of its version is followed by another one.
 func (p *Progress) update(r *Run) {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.result = *r.Result
+	p.result, p.trace = *r.Result, &r.client.Trace
 	p.result.Phase, p.result.Spans = r.phase, slices.Clone(r.Result.Spans)
 	p.result.Values = nil // the run still changes them
 }

@@ -18,35 +18,32 @@ const sessionExpiry = 300
 func runQoS(ctx context.Context, r *Run) error {
 	k := packet.Connect{CleanStart: true}
 	if r.Cut {
-		k = packet.Connect{ClientID: r.visit.NewID(), SessionExpiry: sessionExpiry}
+		k = packet.Connect{ClientID: r.client.NewID(), SessionExpiry: sessionExpiry}
 	}
-	sub, err := r.connect(ctx, k)
+	sub, err := r.subscriber(ctx, k, r.filter())
 	if err != nil {
-		return err
-	}
-	if err := r.subscribe(ctx, sub, r.filter()); err != nil {
 		return err
 	}
 	pub, err := r.connect(ctx, packet.Connect{CleanStart: true})
 	if err != nil {
 		return err
 	}
-	t := r.tally(r.count(100))
-	r.begin(pub, Publish)
-	messages, err := r.encryptAll(r.numbered(t))
+	t := r.tally(100)
+	messages, err := r.beginPublish(pub, r.numbered(t))
 	if err != nil {
 		return err
 	}
 	pub.Since = time.Time{} // each answer has its own timeout
 
 	var begin, end time.Time
+	var size int
 	var failed error
 	var over atomic.Bool // publishing failed
 	var wg sync.WaitGroup
 	t.publishing.Store(true)
 	wg.Go(func() {
 		defer t.publishing.Store(false)
-		begin, end, failed = flood(ctx, pub, messages)
+		begin, end, failed = flood(ctx, pub, messages, &size)
 		over.Store(failed != nil)
 	})
 	r.enter(Delivery)
@@ -61,15 +58,14 @@ func runQoS(ctx context.Context, r *Run) error {
 		r.enter(Publish)
 		return failed
 	}
-	r.Result.PublishBytes = len(messages) * len(messages[0].Payload)
+	r.Result.PublishBytes = size
 	if err != nil {
 		return err
 	}
 	r.span(Publish, begin, end)
-	if err := r.settle(ctx, t, false, sub); err != nil {
+	if err := r.settle(ctx, t, begin, sub); err != nil {
 		return err
 	}
-	r.span(Delivery, begin, t.last)
 	return r.disconnect(ctx, sub)
 }
 

@@ -12,12 +12,9 @@ import (
 // command contains a response topic and correlation data. For devices that ignore them, the first message on the
 // topic in Subscribe counts as the answer.
 func request(ctx context.Context, r *Run) error {
-	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
-	if err != nil {
-		return err
-	}
 	filter, m := r.filter(), r.message()
-	if err := r.subscribe(ctx, c, filter); err != nil {
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, filter)
+	if err != nil {
 		return err
 	}
 	if !topic.HasWildcard(filter) {
@@ -27,9 +24,7 @@ func request(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	r.begin(c, Response)
-	c.Since = sent
-	_, at, err := r.await(ctx, c, func(p *packet.Publish) bool {
+	_, err = r.await(ctx, c, Response, sent, func(p *packet.Publish) bool {
 		if p.Retain() || string(p.Topic()) == m.Topic && bytes.Equal(p.Payload(), m.Payload) {
 			return false // it may be the command itself
 		}
@@ -39,6 +34,5 @@ func request(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	r.span(Response, sent, at)
 	return r.disconnect(ctx, c)
 }

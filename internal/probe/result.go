@@ -2,6 +2,7 @@ package probe
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -44,11 +45,9 @@ func (p Phase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (p *Phase) UnmarshalText(b []byte) error {
-	for i, n := range phaseNames {
-		if n == string(b) {
-			*p = Phase(i)
-			return nil
-		}
+	if i := slices.Index(phaseNames[:], string(b)); i >= 0 {
+		*p = Phase(i)
+		return nil
 	}
 	return fmt.Errorf("unknown phase %q: use one of %s", b, strings.Join(phaseNames[:], ", "))
 }
@@ -85,11 +84,9 @@ func (c Class) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
 
 // UnmarshalText implements encoding.TextUnmarshaler.
 func (c *Class) UnmarshalText(b []byte) error {
-	for i, n := range classNames {
-		if n == string(b) {
-			*c = Class(i)
-			return nil
-		}
+	if i := slices.Index(classNames[:], string(b)); i >= 0 {
+		*c = Class(i)
+		return nil
 	}
 	return fmt.Errorf("unknown class of failure %q", b)
 }

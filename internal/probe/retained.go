@@ -1,7 +1,6 @@
 package probe
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -14,7 +13,7 @@ func retained(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	if r.visit.NoRetain {
+	if r.client.NoRetain {
 		return r.fail(FailResponse, "the server does not support retained messages")
 	}
 	m := r.message()
@@ -32,16 +31,12 @@ func retained(ctx context.Context, r *Run) error {
 	if err := r.subscribe(ctx, c, r.filter()); err != nil {
 		return err
 	}
-	asked := c.Wrote
-	r.begin(c, Delivery)
-	c.Since = asked
-	p, at, err := r.await(ctx, c, func(p *packet.Publish) bool { return p.Retain() && string(p.Topic()) == m.Topic })
+	p, err := r.await(ctx, c, Delivery, c.Wrote, func(p *packet.Publish) bool { return p.Retain() && string(p.Topic()) == m.Topic })
 	if err != nil {
 		return err
 	}
-	if !bytes.Equal(p.Payload(), m.Payload) {
-		return r.otherPayload("an outdated message is retained", p.Payload(), m.Payload)
+	if err := r.checkPayload("an outdated message is retained", p.Payload(), m.Payload); err != nil {
+		return err
 	}
-	r.span(Delivery, asked, at)
 	return r.disconnect(ctx, c)
 }

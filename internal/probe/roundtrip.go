@@ -9,11 +9,8 @@ import (
 // roundtrip implements the kind roundtrip: it subscribes, publishes a message and receives it on the same
 // connection.
 func roundtrip(ctx context.Context, r *Run) error {
-	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())
 	if err != nil {
-		return err
-	}
-	if err := r.subscribe(ctx, c, r.filter()); err != nil {
 		return err
 	}
 	m := r.message()

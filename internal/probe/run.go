@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -34,13 +35,14 @@ type Run struct {
 	*Probe
 	Result *Result
 
-	began time.Time // with a monotonic clock reading
-	end   time.Time // end of the total duration, zero means now
-	nonce string
-	words *strings.Replacer
-	visit *raw.Client // nil if the probe keeps it after the run
-	line  line
-	phase Phase // current phase
+	began  time.Time // with a monotonic clock reading
+	end    time.Time // end of the total duration, zero means now
+	nonce  string
+	words  *strings.Replacer
+	client *raw.Client
+	kept   bool // the probe keeps the client's connection after the run
+	line   line
+	phase  Phase // current phase
 	// version is the MQTT version of the run.
 	version packet.Version
 	facts   Facts
@@ -86,13 +88,9 @@ func (p *Probe) run(ctx context.Context, o Occasion) Result {
 	r := p.start(o)
 	limited, cancel := context.WithTimeout(ctx, p.Timeout)
 	defer cancel()
-	visit := r.visit
 	err := p.kind.run(limited, r)
 	if err == nil {
-		if r.end.IsZero() {
-			r.end = time.Now()
-		}
-		r.span(Total, r.began, r.end)
+		r.span(Total, r.began, cmp.Or(r.end, time.Now()))
 	}
 	r.figures()
 	if err == nil {
@@ -103,13 +101,13 @@ func (p *Probe) run(ctx context.Context, o Occasion) Result {
 		r.failed(err, limited, ctx)
 	}
 	if err != nil || o.Packets {
-		r.Result.Packets = visit.Trace.Packets()
+		r.Result.Packets = r.client.Trace.Packets()
 	}
-	// A failed cleanup is not a failure of the service.
-	if r.visit == nil {
+	if r.kept {
 		return *r.Result
 	}
-	if left := visit.Cleanup(ctx); left != nil && err == nil {
+	// A failed cleanup is not a failure of the service.
+	if left := r.client.Cleanup(ctx); left != nil && err == nil {
 		r.Result.Message = "cleanup failed: " + strings.ReplaceAll(left.Error(), "\n", ", ")
 	}
 	return *r.Result
@@ -130,17 +128,11 @@ func (p *Probe) start(o Occasion) *Run {
 	}
 	r.Result = &Result{
 		Probe: p.Name, Kind: p.Kind, Location: o.Location, Run: o.Run, Scheduled: o.Scheduled.UTC().Round(0), Start: now.UTC().Round(0),
-		Target: p.shown, Version: r.version.String(),
+		Target: p.shown, Version: r.version.String(), Values: map[string]float64{},
 	}
-	r.words = words(map[string]string{
-		"run":      strconv.FormatUint(o.Run, 10),
-		"nonce":    r.nonce,
-		"time":     now.UTC().Format(time.RFC3339Nano),
-		"location": o.Location,
-		"name":     p.Name,
-	})
+	r.words = placeholders(r.Result, r.nonce)
 	clients := 0
-	r.visit = &raw.Client{
+	r.client = &raw.Client{
 		Server:         p.target,
 		Net:            p.net,
 		ConnectTimeout: p.Timeout,
@@ -162,29 +154,30 @@ func (p *Probe) start(o Occasion) *Run {
 		MaxQoS:    2,
 		Trace:     raw.Trace{Began: now, Most: maxPackets, First: maxPackets / 2, Discreet: p.discreet},
 	}
-	if r.progress = o.Progress; r.progress != nil {
-		r.progress.show(r)
-	}
+	r.progress = o.Progress
+	r.progress.update(r)
 	return r
 }
 
-// words returns a replacer for placeholders.
-func words(values map[string]string) *strings.Replacer {
-	var pairs []string
-	for k, v := range values {
-		pairs = append(pairs, "{"+k+"}", v)
-	}
-	return strings.NewReplacer(pairs...)
+// placeholders returns the replacer for the placeholders of a run.
+func placeholders(r *Result, nonce string) *strings.Replacer {
+	return strings.NewReplacer(
+		"{run}", strconv.FormatUint(r.Run, 10),
+		"{nonce}", nonce,
+		"{time}", r.Start.Format(time.RFC3339Nano),
+		"{location}", r.Location,
+		"{name}", r.Probe,
+	)
 }
 
 // figures records values that are independent of the result.
 func (r *Run) figures() {
-	r.value("wire_sent", float64(r.line.sent.Load()))
-	r.value("wire_received", float64(r.line.received.Load()))
+	r.Result.Values["wire_sent"] = float64(r.line.sent.Load())
+	r.Result.Values["wire_received"] = float64(r.line.received.Load())
 	f, s := &r.facts, r.Result
 	if !s.CertificateEnd.IsZero() {
 		f.CertificateDays = int(math.Floor(s.CertificateEnd.Sub(r.began).Hours() / 24))
-		r.value("certificate_days", float64(f.CertificateDays))
+		r.Result.Values["certificate_days"] = float64(f.CertificateDays)
 	}
 	if r.tls != nil && r.tls.Version >= tls.VersionTLS10 {
 		f.TLSVersion = float64(10+r.tls.Version-tls.VersionTLS10) / 10

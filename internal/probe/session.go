@@ -9,12 +9,9 @@ import (
 // session implements the kind session: it disconnects, publishes messages with another client, reconnects, and
 // checks that all were queued.
 func session(ctx context.Context, r *Run) error {
-	k := packet.Connect{ClientID: r.visit.NewID(), SessionExpiry: sessionExpiry}
-	sub, err := r.connect(ctx, k)
+	k := packet.Connect{ClientID: r.client.NewID(), SessionExpiry: sessionExpiry}
+	sub, err := r.subscriber(ctx, k, r.filter())
 	if err != nil {
-		return err
-	}
-	if err := r.subscribe(ctx, sub, r.filter()); err != nil {
 		return err
 	}
 	if err := r.disconnect(ctx, sub); err != nil {
@@ -24,7 +21,7 @@ func session(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	t := r.tally(r.count(10))
+	t := r.tally(10)
 	for _, m := range r.numbered(t) {
 		if _, err := r.publish(ctx, pub, m); err != nil {
 			return err
@@ -37,9 +34,8 @@ func session(ctx context.Context, r *Run) error {
 	if err := r.gather(ctx, t, r.limit(Delivery), t.complete, sub); err != nil {
 		return err
 	}
-	if err := r.settle(ctx, t, false, sub); err != nil {
+	if err := r.settle(ctx, t, begin, sub); err != nil {
 		return err
 	}
-	r.span(Delivery, begin, t.last)
 	return r.disconnect(ctx, sub)
 }

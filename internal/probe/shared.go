@@ -11,11 +11,8 @@ import (
 func shared(ctx context.Context, r *Run) error {
 	var members []*raw.Conn
 	for range 2 {
-		c, err := r.connect(ctx, packet.Connect{CleanStart: true})
+		c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, "$share/"+r.nonce+"/"+r.filter())
 		if err != nil {
-			return err
-		}
-		if err := r.subscribe(ctx, c, "$share/"+r.nonce+"/"+r.filter()); err != nil {
 			return err
 		}
 		members = append(members, c)
@@ -24,28 +21,20 @@ func shared(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	t := r.tally(r.count(10))
-	r.begin(pub, Publish)
-	messages, err := r.encryptAll(r.numbered(t))
+	t := r.tally(10)
+	begin, err := r.publish(ctx, pub, r.numbered(t)...)
 	if err != nil {
 		return err
 	}
-	begin, end, err := flood(ctx, pub, messages)
-	if err != nil {
-		return err
-	}
-	r.span(Publish, begin, end)
-	r.Result.PublishBytes = len(messages) * len(messages[0].Payload)
 	r.enter(Delivery)
 	if err := r.gather(ctx, t, r.limit(Delivery), t.complete, members...); err != nil {
 		return err
 	}
-	if err := r.settle(ctx, t, true, members...); err != nil {
+	if err := r.settle(ctx, t, begin, members...); err != nil {
 		return err
 	}
 	if t.duplicated > 0 && !r.asserts("duplicated") { // [MQTT-4.8.2-4] gives each to one
 		return r.fail(FailResponse, "%d of %d messages were sent to both members", t.duplicated, len(t.seen))
 	}
-	r.span(Delivery, begin, t.last)
 	return r.disconnect(ctx, pub)
 }

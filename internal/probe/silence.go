@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -35,7 +36,7 @@ func silence(ctx context.Context, r *Run) error {
 	}); err != nil {
 		return err
 	}
-	if err := r.wait(ctx, r.Listen); err != nil {
+	if err := clock.Sleep(ctx, r.Listen); err != nil {
 		return err
 	}
 	if err := r.refusedSince(); err != nil {
@@ -49,19 +50,6 @@ func (t *deviceTable) spoke(name string, at time.Time, retained bool) {
 	d, quiet := t.hear(name, at, retained)
 	if d != nil && !retained {
 		t.back(name, d, quiet)
-	}
-}
-
-// wait waits for a duration.
-func (r *Run) wait(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return nil
-	}
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 
@@ -100,22 +88,19 @@ func (r *Run) refusedSince() error {
 
 // listen connects and starts to record messages.
 func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error {
-	c, err := r.connect(ctx, packet.Connect{CleanStart: true})
+	filter := r.filter()
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, filter)
 	if err != nil {
 		return err
 	}
-	filter := r.filter()
-	if err := r.subscribe(ctx, c, filter); err != nil {
-		return err
-	}
 	e.table.begin(time.Now(), filter, r.Devices)
-	visit := r.visit
-	r.visit = nil // keep it after the run
+	conns := r.client
+	r.kept = true
 	listening, stop := context.WithCancel(context.Background())
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.stop, e.running, e.came = stop, true, make(chan struct{}, 1)
-	c.Since, c.Timeout, c.KeepAlive = time.Time{}, 1000*time.Hour, r.keepAlive/2
+	c.Since, c.Timeout, c.KeepAlive = time.Time{}, 1000*time.Hour, r.KeepAlive/2
 	came, probe := e.came, r.Probe
 	e.wg.Go(func() {
 		err := c.Each(listening, func(p *packet.Publish) bool {
@@ -137,7 +122,7 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 			return true
 		})
 		e.table.end(time.Now())
-		_ = visit.Cleanup(listening)
+		_ = conns.Cleanup(listening)
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		e.running = false
@@ -155,31 +140,27 @@ func (r *Run) roll(t *deviceTable, now time.Time) error {
 	listened, there := t.time(now), 0
 	var silent, gone []string
 	for name, d := range t.all {
-		quiet := listened - d.listened
+		quiet := listened - d.Listened
 		switch {
-		case d.is(deviceGone):
+		case d.Gone:
 			if quiet > goneAfter*r.Silent+goneListed {
 				delete(t.all, name)
 			}
 			continue
-		case quiet > goneAfter*r.Silent && !d.is(deviceNamed):
+		case quiet > goneAfter*r.Silent && !d.named:
 			t.remove(name, d)
 			gone = append(gone, name)
 			continue
 		case quiet > r.Silent+d.grace(r.Silent):
 			silent = append(silent, name)
-			d.set(deviceReported, true)
+			d.Reported = true
 		}
 		there++
 	}
-	r.facts.Devices = there
-	r.value("devices", float64(there))
-	r.value("devices_silent", float64(len(silent)))
-	tooMany := t.tooMany
-	t.tooMany = false
-	back := t.news(r, gone, "heard again")
-	if tooMany {
-		return r.fail(FailLimit, "more than %d devices", maxDevices)
+	r.Result.Values["devices_silent"] = float64(len(silent))
+	back, err := t.news(r, there, gone, "heard again")
+	if err != nil {
+		return err
 	}
 	if there == 0 && listened > r.Silent {
 		return r.fail(FailTimeout, "no message from any device under %s for %v", r.filter(), r.Silent)
@@ -194,7 +175,7 @@ func (r *Run) roll(t *deviceTable, now time.Time) error {
 // grace returns additional time for a device after an interruption of listening, because its next message may only
 // be due now.
 func (d *device) grace(silent time.Duration) time.Duration {
-	if d.is(deviceFresh | deviceReported) {
+	if d.fresh || d.Reported {
 		return 0
 	}
 	return min(d.usual(), silent)

@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/encryption"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -33,10 +35,7 @@ func (r *Run) begin(c *raw.Conn, p Phase) {
 
 // limit returns the timeout of a phase.
 func (r *Run) limit(p Phase) time.Duration {
-	if d := r.Timeouts[p]; d > 0 {
-		return d
-	}
-	return phaseTimeout
+	return cmp.Or(r.Timeouts[p], phaseTimeout)
 }
 
 // span records the duration of a phase. If a phase occurs several times, for example with two connections, the
@@ -48,11 +47,17 @@ func (r *Run) span(p Phase, begin, end time.Time) {
 	}
 }
 
-// topic returns the topic for publishing.
-func (r *Run) topic() string { return r.words.Replace(r.Publish) }
-
 // filter returns the filter for subscribing.
 func (r *Run) filter() string { return r.words.Replace(r.Subscribe) }
+
+// subscriber connects and subscribes.
+func (r *Run) subscriber(ctx context.Context, k packet.Connect, filter string) (*raw.Conn, error) {
+	c, err := r.connect(ctx, k)
+	if err != nil {
+		return nil, err
+	}
+	return c, r.subscribe(ctx, c, filter)
+}
 
 // subscribe subscribes and checks the granted QoS.
 func (r *Run) subscribe(ctx context.Context, c *raw.Conn, filter string) error {
@@ -75,7 +80,7 @@ func (r *Run) message() *packet.Message {
 }
 
 func (r *Run) messageOf(payload []byte) *packet.Message {
-	return &packet.Message{Topic: r.topic(), Payload: payload, QoS: r.qos, User: r.marks()}
+	return &packet.Message{Topic: r.words.Replace(r.Publish), Payload: payload, QoS: r.qos, User: r.marks()}
 }
 
 // payload returns the configured payload, or the nonce padded to Size.
@@ -102,57 +107,56 @@ func pad(text string, size int) []byte {
 	return append(b, bytes.Repeat([]byte{'.'}, size-len(b))...)
 }
 
-// publish sends a message and completes its handshake. sent is when it started.
-func (r *Run) publish(ctx context.Context, c *raw.Conn, m *packet.Message) (sent time.Time, err error) {
+// publish sends messages and completes their handshakes. sent is when it started.
+func (r *Run) publish(ctx context.Context, c *raw.Conn, ms ...*packet.Message) (sent time.Time, err error) {
+	if ms, err = r.beginPublish(c, ms); err != nil {
+		return sent, err
+	}
+	sent, end, err := flood(ctx, c, ms, &r.Result.PublishBytes)
+	if err == nil {
+		r.span(Publish, sent, end)
+	}
+	return sent, err
+}
+
+// beginPublish starts the phase Publish, and returns the messages as they are sent.
+func (r *Run) beginPublish(c *raw.Conn, ms []*packet.Message) (_ []*packet.Message, err error) {
 	r.begin(c, Publish)
-	if m, err = r.encrypt(m); err != nil {
-		return sent, err
-	}
-	id, err := c.SendPublish(ctx, m)
-	if err != nil {
-		return sent, err
-	}
-	sent = c.Wrote
-	end := time.Now()
-	r.Result.PublishBytes += len(m.Payload)
-	if m.QoS > 0 {
-		if err := c.CompleteAll(ctx, m.QoS, []uint16{id}); err != nil {
-			return sent, err
+	for i := range ms {
+		if ms[i], err = r.encrypt(ms[i], (*encryption.Device).Seal); err != nil {
+			return nil, err
 		}
-		end = c.At
 	}
-	r.span(Publish, sent, end)
-	return sent, nil
+	return ms, nil
 }
 
 // arrival waits for a message that was sent at the given time, and checks the payload.
 func (r *Run) arrival(ctx context.Context, c *raw.Conn, sent time.Time, m *packet.Message) error {
-	r.begin(c, Delivery)
-	c.Since = sent
-	p, at, err := r.await(ctx, c, r.mine)
+	p, err := r.await(ctx, c, Delivery, sent, r.mine)
 	if err != nil {
 		return err
 	}
-	if got := p.Payload(); !bytes.Equal(got, m.Payload) {
-		return r.otherPayload("the payload has changed", got, m.Payload)
-	}
-	r.span(Delivery, sent, at)
-	return nil
+	return r.checkPayload("the payload has changed", p.Payload(), m.Payload)
 }
 
-// otherPayload returns the failure that a payload is not the expected one.
-func (r *Run) otherPayload(what string, got, want []byte) error {
-	if r.discreet || r.device != nil {
+// checkPayload returns a failure with the text what if a payload is not the expected one.
+func (r *Run) checkPayload(what string, got, want []byte) error {
+	switch {
+	case bytes.Equal(got, want):
+		return nil
+	case r.discreet || r.device != nil:
 		return r.fail(FailResponse, "%s", what)
 	}
 	return r.fail(FailResponse, "%s: received %.40q of %d bytes instead of %.40q of %d", what, got, len(got), want, len(want))
 }
 
-// await returns the next message for which want returns true, and its time of arrival. Other messages, and those
-// received before the phase began, are acknowledged and ignored.
-func (r *Run) await(ctx context.Context, c *raw.Conn, want func(*packet.Publish) bool) (*packet.Publish, time.Time, error) {
+// await measures a phase from since until a message arrives for which want returns true, and returns that message.
+// Other messages, and those received earlier, are acknowledged and ignored.
+func (r *Run) await(ctx context.Context, c *raw.Conn, ph Phase, since time.Time, want func(*packet.Publish) bool) (*packet.Publish, error) {
+	r.begin(c, ph)
+	c.Since = since
 	others, retained, refused := 0, 0, error(nil)
-	c.KeepAlive = r.keepAlive / 2 // waiting may take long
+	c.KeepAlive = r.KeepAlive / 2 // waiting may take long
 	for {
 		p, err := c.NextMessage(ctx)
 		if err != nil {
@@ -162,19 +166,20 @@ func (r *Run) await(ctx context.Context, c *raw.Conn, want func(*packet.Publish)
 			if refused != nil {
 				err = fmt.Errorf("%w; the last one was not decrypted: %w", err, refused)
 			}
-			return nil, time.Time{}, err
+			return nil, err
 		}
 		at := c.At
 		if err := c.Acknowledge(ctx, p); err != nil {
-			return nil, at, err
+			return nil, err
 		}
 		p, err = r.decrypt(p)
 		if !at.Before(c.Since) && want(p) {
 			if err != nil {
-				return nil, at, r.undecryptable(err)
+				return nil, r.undecryptable(err)
 			}
 			r.note(p)
-			return p, at, nil
+			r.span(ph, since, at)
+			return p, nil
 		}
 		refused = err
 		others++
@@ -220,16 +225,18 @@ func (r *Run) noteBody(b []byte) {
 	f := &r.facts
 	r.Result.SubscribeBytes += len(b)
 	f.Size, f.Text = len(b), string(b)
-	f.Payload = f.Text
-	if len(b) <= longJSON {
-		var v any
-		if json.Unmarshal(b, &v) == nil {
-			f.Payload = v
-			if r.device == nil {
-				r.values("payload", v, 0)
-			}
-		}
+	f.Payload = decodePayload(f.Text)
+	if r.device == nil {
+		r.values("payload", f.Payload, 0)
 	}
+}
+
+// decodePayload returns the value of a payload that is JSON, and otherwise its text.
+func decodePayload(text string) (v any) {
+	if len(text) > longJSON || json.Unmarshal([]byte(text), &v) != nil {
+		return text
+	}
+	return v
 }
 
 // values records the numbers in a JSON value by their path.
@@ -237,7 +244,7 @@ func (r *Run) values(path string, v any, depth int) {
 	switch v := v.(type) {
 	case float64:
 		if len(r.Result.Values) < maxValues {
-			r.value(path, v)
+			r.Result.Values[path] = v
 		}
 	case map[string]any:
 		for _, k := range slices.Sorted(maps.Keys(v)) {
@@ -246,14 +253,6 @@ func (r *Run) values(path string, v any, depth int) {
 			}
 		}
 	}
-}
-
-// value records a number.
-func (r *Run) value(name string, v float64) {
-	if r.Result.Values == nil {
-		r.Result.Values = map[string]float64{}
-	}
-	r.Result.Values[name] = v
 }
 
 // goodbye is how long to wait for the server to close the connection after DISCONNECT. A timeout is not a failure,
@@ -273,4 +272,39 @@ func (r *Run) disconnect(ctx context.Context, c *raw.Conn) error {
 		r.span(Disconnect, c.Wrote, c.At)
 	}
 	return ctx.Err()
+}
+
+// inFlight is the maximum number of unacknowledged messages, a common default of clients. Mosquitto 2.0 loses
+// messages above 20 for a client without a Receive Maximum.
+const inFlight = 20
+
+// flood publishes messages as fast as their handshakes allow, and adds the bytes of their payloads to size. It does not
+// use the Run, so that it can have its own goroutine.
+func flood(ctx context.Context, c *raw.Conn, all []*packet.Message, size *int) (begin, end time.Time, err error) {
+	window := inFlight
+	if most := c.Connack.ReceiveMax; most != nil {
+		window = min(window, int(*most))
+	}
+	for batch := range slices.Chunk(all, window) {
+		var ids []uint16
+		for _, m := range batch {
+			id, err := c.SendPublish(ctx, m)
+			if err != nil {
+				return begin, end, err
+			}
+			if begin.IsZero() {
+				begin = c.Wrote
+			}
+			ids = append(ids, id)
+			*size += len(m.Payload)
+		}
+		end = time.Now()
+		if q := batch[0].QoS; q > 0 {
+			if err := c.CompleteAll(ctx, q, ids); err != nil {
+				return begin, end, err
+			}
+			end = c.At
+		}
+	}
+	return begin, end, nil
 }

@@ -13,7 +13,7 @@ func subscribe(ctx context.Context, r *Run) error {
 	if err != nil {
 		return err
 	}
-	if r.Retained && r.visit.NoRetain {
+	if r.Retained && r.client.NoRetain {
 		return r.fail(FailResponse, "the server does not support retained messages")
 	}
 	if err := r.subscribe(ctx, c, r.filter()); err != nil {
@@ -23,12 +23,8 @@ func subscribe(ctx context.Context, r *Run) error {
 	if r.Retained { // it may arrive before the SUBACK
 		begin = c.Wrote
 	}
-	r.begin(c, Response)
-	c.Since = begin
-	_, at, err := r.await(ctx, c, func(p *packet.Publish) bool { return p.Retain() == r.Retained })
-	if err != nil {
+	if _, err := r.await(ctx, c, Response, begin, func(p *packet.Publish) bool { return p.Retain() == r.Retained }); err != nil {
 		return err
 	}
-	r.span(Response, begin, at)
 	return r.disconnect(ctx, c)
 }

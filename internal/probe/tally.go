@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,16 +26,9 @@ type tally struct {
 	publishing                       atomic.Bool
 }
 
-func (r *Run) tally(messages int) *tally {
-	return &tally{nonce: r.nonce, seen: make([]bool, messages), highest: -1}
-}
-
-// count returns the number of messages to send; n is the default.
-func (r *Run) count(n int) int {
-	if r.Count > 0 {
-		return r.Count
-	}
-	return n
+// tally creates the tally for Count messages; usual is the default.
+func (r *Run) tally(usual int) *tally {
+	return &tally{nonce: r.nonce, seen: make([]bool, cmp.Or(r.Count, usual)), highest: -1}
 }
 
 // numbered returns the messages of the tally.
@@ -110,9 +104,9 @@ func (r *Run) quiet() time.Duration {
 	return max(100*time.Millisecond, 4*d)
 }
 
-// settle waits for duplicates and then evaluates the tally according to the QoS. Violations that an assertion
-// evaluates are ignored. unordered disables the check of the order.
-func (r *Run) settle(ctx context.Context, t *tally, unordered bool, conns ...*raw.Conn) error {
+// settle waits for duplicates, records the delivery from begin to the last new message, and evaluates the tally
+// according to the QoS. Violations that an assertion evaluates are ignored. The order counts only with one connection.
+func (r *Run) settle(ctx context.Context, t *tally, begin time.Time, conns ...*raw.Conn) error {
 	if err := r.gather(ctx, t, r.quiet(), func() bool { return false }, conns...); err != nil {
 		return err
 	}
@@ -126,44 +120,9 @@ func (r *Run) settle(ctx context.Context, t *tally, unordered bool, conns ...*ra
 		return r.fail(FailResponse, "%d of %d messages were lost", s.Lost, s.Sent)
 	case s.Duplicated > 0 && r.qos != packet.AtLeastOnce && !r.asserts("duplicated"): // [MQTT-4.3.1-1] [MQTT-4.3.3-1]
 		return r.fail(FailResponse, "%d of %d messages were received more than once at QoS %d", s.Duplicated, s.Sent, r.qos)
-	case s.Disordered > 0 && !unordered && !r.asserts("disordered"): // [MQTT-4.6.0-6]
+	case s.Disordered > 0 && len(conns) == 1 && !r.asserts("disordered"): // [MQTT-4.6.0-6]
 		return r.fail(FailResponse, "%d of %d messages were received out of order", s.Disordered, s.Sent)
 	}
+	r.span(Delivery, begin, t.last)
 	return nil
-}
-
-// inFlight is the maximum number of unacknowledged messages, a common default of clients. Mosquitto 2.0 loses
-// messages above 20 for a client without a Receive Maximum.
-const inFlight = 20
-
-// flood publishes messages as fast as their handshakes allow. It uses only the connection, so that it can run in
-// its own goroutine.
-func flood(ctx context.Context, c *raw.Conn, all []*packet.Message) (begin, end time.Time, err error) {
-	window := inFlight
-	if most := c.Connack.ReceiveMax; most != nil {
-		window = min(window, int(*most))
-	}
-	for len(all) > 0 {
-		batch := all[:min(window, len(all))]
-		all = all[len(batch):]
-		var ids []uint16
-		for _, m := range batch {
-			id, err := c.SendPublish(ctx, m)
-			if err != nil {
-				return begin, end, err
-			}
-			if begin.IsZero() {
-				begin = c.Wrote
-			}
-			ids = append(ids, id)
-		}
-		end = time.Now()
-		if q := batch[0].QoS; q > 0 {
-			if err := c.CompleteAll(ctx, q, ids); err != nil {
-				return begin, end, err
-			}
-			end = c.At
-		}
-	}
-	return begin, end, nil
 }

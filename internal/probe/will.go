@@ -10,15 +10,12 @@ import (
 
 // will implements the kind will: it interrupts the connection of a client and waits for its will.
 func will(ctx context.Context, r *Run) error {
-	heir, err := r.connect(ctx, packet.Connect{CleanStart: true})
+	heir, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, r.filter())
 	if err != nil {
 		return err
 	}
-	if err := r.subscribe(ctx, heir, r.filter()); err != nil {
-		return err
-	}
 	m := r.message()
-	sealed, err := r.encryptWith(m, (*encryption.Device).SealWill)
+	sealed, err := r.encrypt(m, (*encryption.Device).SealWill)
 	if err != nil {
 		return err
 	}
