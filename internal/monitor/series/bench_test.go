@@ -17,11 +17,12 @@ func BenchmarkStatus(b *testing.B) {
 	const probes, days = 200, 90
 	s := open(b, Options{})
 	var h hour
+	var sum Figures
 	for i := range 3600 / 10 {
 		r := run("a", day.Add(time.Duration(i)*10*time.Second), 5+float64(i%50)/10)
-		h.of(row{at: within(r.Scheduled)}).Add(&r)
+		h.at(r.Scheduled.Minute()).Add(&r)
+		sum.Add(&r)
 	}
-	sum := hour{h.sum()}
 	total, minutes := sum.append(nil), s.zip.in.EncodeAll(h.append(nil), nil)
 	for i := range probes {
 		s.id(Series{fmt.Sprint("probe ", i), "cellar"})
@@ -41,7 +42,7 @@ func BenchmarkStatus(b *testing.B) {
 			return nil
 		}))
 	}
-	must(b, s.db.Update(func(tx *bbolt.Tx) error { return s.sumDays(tx, 0, math.MaxUint32) }))
+	must(b, s.db.Update(func(tx *bbolt.Tx) error { return sumDays(tx, 0, math.MaxUint32) }))
 	q := Query{From: begin, To: day}
 	b.Run("availability", func(b *testing.B) { // of each day of each probe
 		for b.Loop() {

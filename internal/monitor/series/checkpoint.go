@@ -5,12 +5,11 @@ import (
 	"cmp"
 	"encoding/binary"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"go.etcd.io/bbolt"
-
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Checkpoint moves appended results to the database, updates the statistics and syncs the file. Call it every few
@@ -63,11 +62,7 @@ func (s *Store) writeBatch() error {
 	batch := s.leaving
 	names := slices.Clone(s.names)
 	s.mu.Unlock()
-	slots := make([]slot, 0, len(batch.slots))
-	for at := range batch.slots {
-		slots = append(slots, at)
-	}
-	slices.SortFunc(slots, func(a, b slot) int { return cmp.Or(cmp.Compare(a.hour, b.hour), cmp.Compare(a.series, b.series)) })
+	slots := slices.SortedFunc(maps.Keys(batch.slots), slot.compare)
 	err := s.db.Update(func(tx *bbolt.Tx) error {
 		series := tx.Bucket(bucketSeries)
 		stored := uint32(0)
@@ -85,7 +80,7 @@ func (s *Store) writeBatch() error {
 				return fmt.Errorf("%s at %s: %w", names[at.series].Probe, startOf(at.hour), err)
 			}
 		}
-		if err := s.sumDaysOf(tx, slots); err != nil {
+		if err := sumDaysOf(tx, slots); err != nil {
 			return err
 		}
 		return setNumber(tx, metaFolded, batch.number)
@@ -101,12 +96,9 @@ func (s *Store) writeBatch() error {
 
 // addToSlot adds results to an hour and updates its statistics.
 func (s *Store) addToSlot(tx *bbolt.Tx, at slot, fresh []row, of Series) error {
-	var rows []row
-	var err error
-	if b := tx.Bucket(bucketResults).Get(at.key()); b != nil {
-		if rows, err = s.zip.unpack(b); err != nil {
-			return err
-		}
+	rows, err := s.zip.unpack(tx.Bucket(bucketResults).Get(at.key()))
+	if err != nil {
+		return err
 	}
 	f, err := s.zip.readFigures(tx, at)
 	if err != nil {
@@ -122,7 +114,8 @@ func (s *Store) addToSlot(tx *bbolt.Tx, at slot, fresh []row, of Series) error {
 			return err
 		}
 		rows = slices.Insert(rows, i, w)
-		f.add(w, r)
+		f.sum.Add(r)
+		f.minutes.at(w.time(at.hour).Minute()).Add(r)
 	}
 	if err := tx.Bucket(bucketResults).Put(at.key(), s.zip.pack(rows)); err != nil {
 		return err
@@ -137,7 +130,7 @@ func (s *Store) addToSlot(tx *bbolt.Tx, at slot, fresh []row, of Series) error {
 // reports.
 type stored struct {
 	minutes hour
-	sum     *Figures // nil if there are none
+	sum     Figures
 	coarse  bool
 }
 
@@ -147,49 +140,31 @@ func (z zipper) readFigures(tx *bbolt.Tx, at slot) (*stored, error) {
 	if sum == nil {
 		return f, nil
 	}
-	f.sum = new(Figures)
 	if err := f.sum.parse(sum, false); err != nil {
 		return nil, err
 	}
 	if f.coarse = minutes == nil; f.coarse {
 		return f, nil
 	}
-	b, err := z.out.DecodeAll(minutes, nil)
-	if err != nil {
-		return nil, fmt.Errorf("statistics are damaged: %w", err)
-	}
-	return f, f.minutes.parse(b)
+	return f, z.unpackMinutes(minutes, &f.minutes)
 }
 
-// add adds a result.
-func (f *stored) add(w row, r *probe.Result) {
-	if f.sum == nil {
-		f.sum = new(Figures)
+func (z zipper) unpackMinutes(b []byte, to *hour) error {
+	b, err := z.out.DecodeAll(b, nil)
+	if err != nil {
+		return fmt.Errorf("statistics are damaged: %w", err)
 	}
-	f.sum.Add(r)
-	if !f.coarse {
-		f.minutes.of(w).Add(r)
-	}
+	return to.parse(b)
 }
 
 func (z zipper) writeFigures(tx *bbolt.Tx, at slot, f *stored) error {
-	one := hour{f.sum}
-	if err := tx.Bucket(bucketHours).Put(at.key(), one.append(nil)); err != nil || f.coarse {
+	if err := tx.Bucket(bucketHours).Put(at.key(), f.sum.append(nil)); err != nil || f.coarse {
 		return err
 	}
-	if err := putQuarters(tx, at, &f.minutes); err != nil {
+	if err := tx.Bucket(bucketQuarters).Put(at.key(), f.minutes.quarters().append(nil)); err != nil {
 		return err
 	}
 	return tx.Bucket(bucketMinutes).Put(at.key(), z.in.EncodeAll(f.minutes.append(nil), nil))
-}
-
-// of returns the statistics for the minute of a row.
-func (h *hour) of(w row) *Figures {
-	f := &h[min(w.at/60_000_000, 59)]
-	if *f == nil {
-		*f = new(Figures)
-	}
-	return *f
 }
 
 // Sweep removes expired data.
@@ -211,7 +186,7 @@ func (s *Store) Sweep(now time.Time) error {
 		}
 		// The first remaining day has lost some hours.
 		first := hourOf(now.Add(-s.o.Hours))
-		if err := s.sumDays(tx, first, dayOf(first)+dayHours); err != nil {
+		if err := sumDays(tx, first, dayOf(first)+dayHours); err != nil {
 			return err
 		}
 		if err := sweepLatest(tx, first); err != nil {
@@ -235,25 +210,23 @@ func (s *Store) thin(tx *bbolt.Tx, end uint32) error {
 		return nil
 	}
 	b := tx.Bucket(bucketResults)
-	type change struct{ key, val []byte }
-	var changes []change
-	c := b.Cursor()
-	for k, v := c.Seek(slot{hour: from}.key()); k != nil && bytes.Compare(k, slot{hour: end}.key()) < 0; k, v = c.Next() {
-		rows, err := s.zip.unpack(v)
-		if err != nil {
-			return err
+	left := map[slot][]byte{} // nil if no result has failed
+	err := scan(b, from, end, func(at slot, val []byte) error {
+		rows, err := s.zip.unpack(val)
+		left[at] = nil
+		if rows = slices.DeleteFunc(rows, func(w row) bool { return !w.failed() }); len(rows) > 0 {
+			left[at] = s.zip.pack(rows)
 		}
-		left := slices.DeleteFunc(rows, func(w row) bool { return !w.failed() })
-		x := change{key: bytes.Clone(k)}
-		if len(left) > 0 {
-			x.val = s.zip.pack(left)
-		}
-		changes = append(changes, x)
+		return err
+	})
+	if err != nil {
+		return err
 	}
-	for _, x := range changes {
-		err := b.Delete(x.key)
-		if x.val != nil {
-			err = b.Put(x.key, x.val)
+	for at, val := range left {
+		if val == nil {
+			err = b.Delete(at.key())
+		} else {
+			err = b.Put(at.key(), val)
 		}
 		if err != nil {
 			return err

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
-	berrors "go.etcd.io/bbolt/errors"
 )
 
 // Logs is the pattern for the names of the write-ahead logs. These and File make up a history.
@@ -33,10 +32,7 @@ func Covered(dir string) (covered time.Duration, err error) {
 	if info, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
 		return 0, nil
 	}
-	db, err := bbolt.Open(name, 0o600, &bbolt.Options{Timeout: time.Second, ReadOnly: true})
-	if errors.Is(err, berrors.ErrTimeout) {
-		err = ErrInUse
-	}
+	db, err := openDB(name, bbolt.Options{ReadOnly: true})
 	if err != nil {
 		return 0, err
 	}

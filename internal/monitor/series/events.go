@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Event records a change of a probe, an alert, a notification or a silence. It is complete in itself, because the
@@ -74,10 +76,7 @@ func eventKey(t time.Time, number uint64) []byte {
 // Note records an event. It is written to disk by the next WriteEvents.
 func (s *Store) Note(e Event) {
 	e.Time = e.Time.UTC().Truncate(time.Microsecond)
-	e.Text = strings.ToValidUTF8(e.Text, "\uFFFD")
-	if len(e.Text) > maxText {
-		e.Text = strings.ToValidUTF8(e.Text[:maxText], "") + "..."
-	}
+	e.Text = phrase.Shorten(strings.ToValidUTF8(e.Text, "\uFFFD"), maxText)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if len(s.noted) >= maxNoted {
@@ -93,7 +92,7 @@ func (s *Store) WriteEvents() error {
 	s.noting.Lock()
 	defer s.noting.Unlock()
 	s.mu.Lock()
-	fresh, last, lost := s.noted[:len(s.noted):len(s.noted)], s.lastEvent, s.unnoted
+	fresh, last, lost := slices.Clip(s.noted), s.lastEvent, s.unnoted
 	s.unnoted = 0
 	s.mu.Unlock()
 	if lost > 0 {
@@ -180,10 +179,10 @@ func (s *Store) Events(q EventQuery) (page []Event, next string, err error) {
 		return bytes.Compare(e.key, low) >= 0 && bytes.Compare(e.key, high) < 0 && (q.Match == nil || q.Match(&e.Event))
 	}
 	s.mu.Lock() // before reading the database, so that no event is missed while it is written
-	waiting := s.noted[:len(s.noted):len(s.noted)]
+	waiting := slices.Clip(s.noted)
 	s.mu.Unlock()
 	var all []noted
-	err = s.db.View(func(tx *bbolt.Tx) error {
+	err = s.read(func(tx *bbolt.Tx) error {
 		c := tx.Bucket(bucketEvents).Cursor()
 		k, v := c.Seek(low)
 		step := c.Next
@@ -207,19 +206,17 @@ func (s *Store) Events(q EventQuery) (page []Event, next string, err error) {
 		return nil
 	})
 	if err != nil {
-		return nil, "", fmt.Errorf("read the history: %w", err)
+		return nil, "", err
 	}
 	for i := range waiting {
 		if wanted(&waiting[i]) {
 			all = append(all, waiting[i])
 		}
 	}
-	slices.SortFunc(all, func(a, b noted) int {
-		if q.OldestFirst {
-			return bytes.Compare(a.key, b.key)
-		}
-		return bytes.Compare(b.key, a.key)
-	})
+	slices.SortFunc(all, func(a, b noted) int { return bytes.Compare(a.key, b.key) })
+	if !q.OldestFirst {
+		slices.Reverse(all)
+	}
 	all = slices.CompactFunc(all, func(a, b noted) bool { return bytes.Equal(a.key, b.key) }) // written in the meantime
 	if len(all) > q.Limit {
 		all = all[:q.Limit]

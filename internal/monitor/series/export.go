@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/probe"
@@ -103,7 +104,7 @@ func record(r *probe.Result) []string {
 
 // cell prevents spreadsheets from interpreting a text, which may come from a broker, as a formula.
 func cell(s string) string {
-	if s != "" && (s[0] == '=' || s[0] == '+' || s[0] == '-' || s[0] == '@' || s[0] == '\t' || s[0] == '\r') {
+	if s != "" && strings.Contains("=+-@\t\r", s[:1]) {
 		return "'" + s
 	}
 	return s

@@ -3,7 +3,6 @@ package series
 import (
 	"encoding/binary"
 	"math/bits"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
@@ -186,11 +185,9 @@ func (h *hour) parse(b []byte) error {
 	if minutes>>60 != 0 {
 		return errShort
 	}
-	rows := make([]*Figures, bits.OnesCount64(minutes))
-	for i := range rows {
-		rows[i] = new(Figures)
-		at := bits.TrailingZeros64(minutes)
-		h[at], minutes = rows[i], minutes&(minutes-1)
+	rows := make([]*Figures, 0, bits.OnesCount64(minutes))
+	for ; minutes != 0; minutes &= minutes - 1 {
+		rows = append(rows, h.at(bits.TrailingZeros64(minutes)))
 	}
 	if len(rows) == 0 {
 		return nil
@@ -200,14 +197,11 @@ func (h *hour) parse(b []byte) error {
 
 // parseColumns decodes all columns. With only, it decodes only counts.
 func parseColumns(b []byte, rows []*Figures, only bool) error {
-	if len(b) < 2 {
-		return errShort
-	}
-	counts, hists := int(b[0]), int(b[1])
+	r := reader{b: b}
+	counts, hists := int(r.byte()), int(r.byte())
 	if counts > len(rows[0].counts()) || hists > len(rows[0].hists()) {
 		return errShort
 	}
-	r := reader{b: b[2:]}
 	used := r.uvarint()
 	for i := range counts {
 		if used&(1<<i) == 0 {
@@ -240,23 +234,27 @@ func parseColumns(b []byte, rows []*Figures, only bool) error {
 	return nil
 }
 
-// sum returns the sum of all minutes, or nil without runs.
-func (h *hour) sum() *Figures {
-	var all *Figures
-	for _, f := range h {
-		if f == nil {
-			continue
-		}
-		if all == nil {
-			all = new(Figures)
-		}
-		all.Merge(f)
+// at returns the statistics at an index, and creates them if necessary.
+func (h *hour) at(i int) *Figures {
+	if h[i] == nil {
+		h[i] = new(Figures)
 	}
-	return all
+	return h[i]
 }
 
-// Point contains the statistics for a step of time.
-type Point struct {
-	From time.Time
-	Figures
+// append encodes the statistics of a single hour or day as an hour with one minute.
+func (f *Figures) append(b []byte) []byte { return (&hour{f}).append(b) }
+
+// parse decodes the result of append. f may be reused. With counts, it skips histograms.
+func (f *Figures) parse(b []byte, counts bool) error {
+	if len(b) < 9 || b[0] != format || binary.LittleEndian.Uint64(b[1:]) != 1 {
+		return errShort
+	}
+	for _, n := range f.counts() {
+		*n = 0
+	}
+	for _, h := range f.hists() {
+		h.buckets = h.buckets[:0]
+	}
+	return parseColumns(b[9:], []*Figures{f}, counts)
 }

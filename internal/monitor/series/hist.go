@@ -35,7 +35,14 @@ type bucket struct {
 func (h *Hist) AddDuration(d time.Duration) { h.Add(d.Microseconds()) }
 
 // Add adds a value.
-func (h *Hist) Add(v int64) { h.add(bucketOf(v), 1) }
+func (h *Hist) Add(v int64) {
+	at := bucketOf(v)
+	i, found := slices.BinarySearchFunc(h.buckets, at, func(b bucket, at uint16) int { return int(b.at) - int(at) })
+	if !found {
+		h.buckets = slices.Insert(h.buckets, i, bucket{at: at})
+	}
+	h.buckets[i].n += min(1, math.MaxUint32-h.buckets[i].n)
+}
 
 func bucketOf(v int64) uint16 {
 	if v <= 1 {
@@ -52,20 +59,8 @@ func value(at uint16) float64 {
 	return 2 * math.Exp(float64(at-1)*logGamma) / (gamma + 1)
 }
 
-func (h *Hist) add(at uint16, n uint32) {
-	i, found := slices.BinarySearchFunc(h.buckets, at, func(b bucket, at uint16) int { return int(b.at) - int(at) })
-	if !found {
-		h.buckets = slices.Insert(h.buckets, i, bucket{at: at})
-	}
-	h.buckets[i].n += min(n, math.MaxUint32-h.buckets[i].n)
-}
-
 // Merge adds the values in o.
 func (h *Hist) Merge(o *Hist) {
-	if len(h.buckets) == 0 {
-		h.buckets = append([]bucket(nil), o.buckets...) // nil if o is empty
-		return
-	}
 	i := 0 // both are sorted
 	for k, b := range o.buckets {
 		for i < len(h.buckets) && h.buckets[i].at < b.at {
@@ -134,29 +129,21 @@ func (h *Hist) Split(limits []int64) []uint64 {
 }
 
 // Mean returns the mean, or 0 if the histogram is empty.
-func (h *Hist) Mean() float64 {
-	var n, sum float64
-	for _, b := range h.buckets {
-		n += float64(b.n)
-		sum += float64(b.n) * value(b.at)
-	}
-	if n == 0 {
-		return 0
-	}
-	return sum / n
-}
+func (h *Hist) Mean() float64 { return h.average(func(v float64) float64 { return v }) }
 
 // Deviation returns the standard deviation, or 0 if the histogram is empty.
 func (h *Hist) Deviation() float64 {
-	mean, n, sum := h.Mean(), 0.0, 0.0
+	mean := h.Mean()
+	return math.Sqrt(h.average(func(v float64) float64 { return (v - mean) * (v - mean) }))
+}
+
+// average returns the mean of f over all values, or 0 if there are none.
+func (h *Hist) average(f func(float64) float64) float64 {
+	sum := 0.0
 	for _, b := range h.buckets {
-		n += float64(b.n)
-		sum += float64(b.n) * (value(b.at) - mean) * (value(b.at) - mean)
+		sum += float64(b.n) * f(value(b.at))
 	}
-	if n == 0 {
-		return 0
-	}
-	return math.Sqrt(sum / n)
+	return sum / float64(max(h.Count(), 1))
 }
 
 // append encodes the histogram. The first bucket is relative to that of the previous histogram, because durations
@@ -243,21 +230,24 @@ type reader struct {
 
 func (r *reader) uvarint() uint64 {
 	v, n := binary.Uvarint(r.b)
-	return take(r, v, n)
-}
-
-func (r *reader) varint() int64 {
-	v, n := binary.Varint(r.b)
-	return take(r, v, n)
-}
-
-func take[T int64 | uint64](r *reader, v T, n int) T {
 	if n <= 0 || r.bad {
 		r.bad = true
 		return 0
 	}
 	r.b = r.b[n:]
 	return v
+}
+
+func (r *reader) varint() int64 {
+	v := r.uvarint()
+	return int64(v>>1) ^ -int64(v&1) // the zigzag encoding of binary.AppendVarint
+}
+
+func (r *reader) byte() byte {
+	if b := r.bytes(1); b != nil {
+		return b[0]
+	}
+	return 0
 }
 
 func (r *reader) bytes(n uint64) []byte {

@@ -5,7 +5,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -45,11 +45,6 @@ func (x *latest) parse(b []byte) error {
 	return nil
 }
 
-// before reports whether the run was due before the given time.
-func (x *latest) before(hour, at uint32) bool {
-	return cmp.Or(cmp.Compare(x.hour, hour), cmp.Compare(x.at, at)) < 0
-}
-
 // updateLatest updates the latest run with new rows of a slot. Older ones are ignored.
 func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 	var x latest
@@ -62,11 +57,11 @@ func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 		}
 	}
 	for _, w := range slices.SortedFunc(slices.Values(fresh), func(a, b row) int { return cmp.Compare(a.at, b.at) }) {
-		if w.missed() || known && !x.before(at.hour, w.at) {
+		if w.missed() || known && !x.time(x.hour).Before(w.time(at.hour)) {
 			continue
 		}
 		if !known || x.failed() != w.failed() {
-			x.since = startOf(at.hour).UnixMicro() + int64(w.at)
+			x.since = w.time(at.hour).UnixMicro()
 		}
 		x.hour, x.row, known, changed = at.hour, w, true, true
 	}
@@ -74,12 +69,7 @@ func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 		return nil
 	}
 	if x.failed() {
-		r, err := x.decode(x.hour, Series{})
-		if err != nil {
-			return err
-		}
-		r.Packets = nil
-		if x.b, err = encode(r); err != nil {
+		if err := x.edit(x.hour, func(r *probe.Result) { r.Packets = nil }); err != nil {
 			return err
 		}
 	}
@@ -89,23 +79,17 @@ func updateLatest(tx *bbolt.Tx, at slot, fresh []row) error {
 // findLatest creates the bucket from the stored results, for a history of a release without it. It skips hours with
 // only failed results, because their sequence is unknown.
 func (s *Store) findLatest(tx *bbolt.Tx) error {
-	c := tx.Bucket(bucketResults).Cursor()
-	for k, v := c.Seek(slot{hour: number(tx, metaThinned)}.key()); k != nil; k, v = c.Next() {
-		at, err := parseSlot(k)
-		if err != nil {
-			return err
-		}
-		rows, err := s.zip.unpack(v)
+	return scan(tx.Bucket(bucketResults), number(tx, metaThinned), math.MaxUint32, func(at slot, val []byte) error {
+		rows, err := s.zip.unpack(val)
 		if err == nil {
 			err = updateLatest(tx, at, rows)
 		}
 		if errors.Is(err, errRow) {
 			s.o.Logger.Warn("the history is damaged: some results cannot be read", "hour", startOf(at.hour), "err", err)
-		} else if err != nil {
-			return err
+			return nil
 		}
-	}
-	return nil
+		return err
+	})
 }
 
 // sweepLatest removes runs before an hour.
@@ -129,30 +113,22 @@ func sweepLatest(tx *bbolt.Tx, end uint32) error {
 
 // Latest returns the last run of each series, as of the last Checkpoint.
 func (s *Store) Latest() (map[Series]Latest, error) {
-	s.mu.Lock()
-	names := s.names[:len(s.names):len(s.names)] // existing elements do not change
-	s.mu.Unlock()
 	all := map[Series]Latest{}
-	err := s.db.View(func(tx *bbolt.Tx) error {
-		return tx.Bucket(bucketLatest).ForEach(func(k, v []byte) error {
+	return all, s.view(Query{}, func(v *view) error {
+		return v.tx.Bucket(bucketLatest).ForEach(func(k, val []byte) error {
 			var x latest
-			if err := x.parse(v); err != nil {
+			if err := x.parse(val); err != nil {
 				return err
 			}
 			id := binary.BigEndian.Uint32(k)
-			if int(id) >= len(names) {
+			if int(id) >= len(v.names) {
 				return nil // added in the meantime
 			}
-			r, err := x.decode(x.hour, names[id])
-			if err != nil {
-				return err
+			r, err := x.decode(x.hour, v.names[id])
+			if err == nil {
+				all[v.names[id]] = Latest{Result: r, Since: time.UnixMicro(x.since).UTC()}
 			}
-			all[names[id]] = Latest{Result: r, Since: time.UnixMicro(x.since).UTC()}
-			return nil
+			return err
 		})
 	})
-	if err != nil {
-		return nil, fmt.Errorf("read the history: %w", err)
-	}
-	return all, nil
 }

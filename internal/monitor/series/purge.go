@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Purge excludes the runs of a query from the adjusted availability, for example if the monitor itself caused the
@@ -16,10 +18,10 @@ func (s *Store) Purge(q Query) (runs uint64, err error) {
 	}
 	s.folding.Lock()
 	defer s.folding.Unlock()
-	q.From, q.To = q.From.UTC().Truncate(time.Minute), q.To.UTC().Add(time.Minute-1).Truncate(time.Minute)
+	q, _ = q.whole(0)
 	var slots []slot
 	if err := s.view(q, func(v *view) (err error) { slots, err = v.slots(q, bucketHours); return err }); err != nil {
-		return 0, fmt.Errorf("read the history: %w", err)
+		return 0, err
 	}
 	err = s.db.Update(func(tx *bbolt.Tx) error {
 		for _, at := range slots {
@@ -29,7 +31,7 @@ func (s *Store) Purge(q Query) (runs uint64, err error) {
 			}
 			runs += n
 		}
-		return s.sumDaysOf(tx, slots)
+		return sumDaysOf(tx, slots)
 	})
 	if err != nil {
 		return 0, fmt.Errorf("purge: %w", err)
@@ -50,11 +52,12 @@ func (s *Store) purgeSlot(tx *bbolt.Tx, at slot, q Query) (runs uint64, err erro
 		return f.sum.exclude(), s.zip.writeFigures(tx, at, f)
 	}
 	for i, m := range f.minutes {
-		if t := begin.Add(time.Duration(i) * time.Minute); m != nil && !t.Before(q.From) && t.Before(q.To) {
+		if m != nil && q.covers(begin.Add(time.Duration(i)*time.Minute)) {
+			f.sum.ExcludedFailed += m.Errors() - m.ExcludedFailed
 			runs += m.exclude()
 		}
 	}
-	f.sum = f.minutes.sum()
+	f.sum.ExcludedRuns += runs
 	if err := s.zip.writeFigures(tx, at, f); err != nil {
 		return 0, err
 	}
@@ -63,24 +66,15 @@ func (s *Store) purgeSlot(tx *bbolt.Tx, at slot, q Query) (runs uint64, err erro
 
 // markPurged marks the results as excluded.
 func (s *Store) markPurged(tx *bbolt.Tx, at slot, q Query) error {
-	b := tx.Bucket(bucketResults).Get(at.key())
-	if b == nil {
-		return nil
-	}
-	rows, err := s.zip.unpack(b)
-	if err != nil {
+	rows, err := s.zip.unpack(tx.Bucket(bucketResults).Get(at.key()))
+	if len(rows) == 0 {
 		return err
 	}
 	for i, w := range rows {
-		if t := startOf(at.hour).Add(time.Duration(w.at) * time.Microsecond); t.Before(q.From) || !t.Before(q.To) {
+		if !q.covers(w.time(at.hour)) {
 			continue
 		}
-		r, err := w.decode(at.hour, Series{})
-		if err != nil {
-			return err
-		}
-		r.Excluded = Purged
-		if rows[i].b, err = encode(r); err != nil {
+		if err := rows[i].edit(at.hour, func(r *probe.Result) { r.Excluded = Purged }); err != nil {
 			return err
 		}
 	}

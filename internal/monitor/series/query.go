@@ -24,7 +24,18 @@ type Query struct {
 	Failed bool
 }
 
-// MostPoints is the maximum number of points that Points and Groups return.
+// covers reports whether a time is in the period of the query.
+func (q *Query) covers(t time.Time) bool { return !t.Before(q.From) && t.Before(q.To) }
+
+// hours returns the first hour that the query touches and the one after the last. They are equal if it is empty.
+func (q *Query) hours() (from, end uint32) {
+	if !q.To.After(q.From) {
+		return 0, 0
+	}
+	return hourOf(q.From), hourOf(q.To.Add(-1)) + 1
+}
+
+// MostPoints is the maximum number of points that Groups returns.
 const MostPoints = 50_000
 
 // ErrTooMany is returned if a query has more than MostPoints points.
@@ -34,7 +45,7 @@ var ErrTooMany = fmt.Errorf("more than %d points", MostPoints)
 type view struct {
 	s       *Store
 	tx      *bbolt.Tx
-	batches []map[slot][]row
+	batches []*batch
 	names   []Series
 	ids     map[uint32]bool // selected series, nil for all
 }
@@ -43,7 +54,7 @@ type view struct {
 func (s *Store) view(q Query, f func(v *view) error) error {
 	v := &view{s: s}
 	s.mu.Lock()
-	v.names = s.names[:len(s.names):len(s.names)] // existing elements do not change
+	v.names = slices.Clip(s.names) // existing elements do not change
 	if q.Series != nil {
 		v.ids = make(map[uint32]bool, len(q.Series))
 		for _, x := range q.Series {
@@ -52,100 +63,72 @@ func (s *Store) view(q Query, f func(v *view) error) error {
 			}
 		}
 	}
-	var batches []*batch
+	from, end := q.hours()
 	for _, b := range []*batch{s.leaving, s.pending} {
 		if b == nil {
 			continue
 		}
 		some := &batch{number: b.number, slots: map[slot][]row{}}
 		for at, rows := range b.slots {
-			if v.wants(at, q) {
+			if v.selects(at) && at.hour >= from && at.hour < end {
 				some.slots[at] = rows
 			}
 		}
-		batches = append(batches, some)
+		v.batches = append(v.batches, some)
 	}
 	s.mu.Unlock()
-	return s.db.View(func(tx *bbolt.Tx) error {
+	return s.read(func(tx *bbolt.Tx) error {
 		v.tx = tx
-		folded := number(tx, metaFolded)
-		for _, b := range batches {
-			if b.number > folded { // otherwise it was moved to the database in the meantime
-				v.batches = append(v.batches, b.slots)
-			}
-		}
+		folded := number(tx, metaFolded) // a batch may have moved to the database in the meantime
+		v.batches = slices.DeleteFunc(v.batches, func(b *batch) bool { return b.number <= folded })
 		return f(v)
 	})
 }
 
-// wants reports whether the query selects a slot.
-func (v *view) wants(at slot, q Query) bool {
-	return (v.ids == nil || v.ids[at.series]) && q.To.After(q.From) && at.hour >= hourOf(q.From) && at.hour <= hourOf(q.To.Add(-1))
-}
-
 // each calls f for the selected series in a bucket, between two hours.
-func (v *view) each(bucket []byte, from, to uint32, f func(at slot, val []byte) error) error {
-	c := v.tx.Bucket(bucket).Cursor()
-	first, _ := c.Seek(slot{hour: from}.key())
-	if first == nil {
-		return nil
-	}
-	if at, err := parseSlot(first); err != nil {
-		return err
-	} else if from = at.hour; from >= to {
-		return nil
-	}
-	if v.ids != nil && len(v.ids)*8 < len(v.names) { // single lookups are faster for a few series
-		last, _ := c.Last()
-		end, err := parseSlot(last)
-		if err != nil {
-			return err
-		}
-		ids := slices.Sorted(maps.Keys(v.ids))
-		for hour := from; hour < to && hour <= end.hour; hour++ {
-			for _, id := range ids {
-				at := slot{hour, id}
-				if val := v.tx.Bucket(bucket).Get(at.key()); val != nil {
-					if err := f(at, val); err != nil {
-						return err
-					}
-				}
+func (v *view) each(bucket []byte, from, end uint32, f func(at slot, val []byte) error) error {
+	b := v.tx.Bucket(bucket)
+	if v.ids == nil || len(v.ids)*8 >= len(v.names) {
+		return scan(b, from, end, func(at slot, val []byte) error {
+			if !v.selects(at) {
+				return nil
 			}
-		}
-		return nil
+			return f(at, val)
+		})
 	}
-	for k, val := c.Seek(slot{hour: from}.key()); k != nil; k, val = c.Next() {
-		at, err := parseSlot(k)
-		if err != nil {
-			return err
-		}
-		if at.hour >= to {
-			return nil
-		}
-		if v.ids == nil || v.ids[at.series] {
-			if err := f(at, val); err != nil {
-				return err
+	// Single lookups are faster for a few series.
+	from, end, err := narrow(b, from, end)
+	if err != nil {
+		return err
+	}
+	ids := slices.Sorted(maps.Keys(v.ids))
+	for hour := from; hour < end; hour++ {
+		for _, id := range ids {
+			at := slot{hour, id}
+			if val := b.Get(at.key()); val != nil {
+				if err := f(at, val); err != nil {
+					return err
+				}
 			}
 		}
 	}
 	return nil
 }
 
+// selects reports whether the query selects the series of a slot.
+func (v *view) selects(at slot) bool { return v.ids == nil || v.ids[at.series] }
+
 // slots returns the selected hours with data, ordered by time.
 func (v *view) slots(q Query, bucket []byte) ([]slot, error) {
-	if !q.To.After(q.From) {
-		return nil, nil
-	}
+	from, end := q.hours()
 	found := map[slot]bool{}
-	err := v.each(bucket, hourOf(q.From), hourOf(q.To.Add(-1))+1, func(at slot, _ []byte) error { found[at] = true; return nil })
+	err := v.each(bucket, from, end, func(at slot, _ []byte) error { found[at] = true; return nil })
 	for _, b := range v.batches {
-		for at := range b {
+		for at := range b.slots {
 			found[at] = true
 		}
 	}
-	return slices.SortedFunc(maps.Keys(found), func(a, b slot) int {
-		return cmp.Or(cmp.Compare(a.hour, b.hour), cmp.Compare(a.series, b.series))
-	}), err
+	return slices.SortedFunc(maps.Keys(found), slot.compare), err
 }
 
 // Sum returns the merged statistics for a query.
@@ -154,13 +137,7 @@ func (s *Store) Sum(q Query) (sum Figures, err error) {
 	return sum, err
 }
 
-// Points returns the statistics for each step of a query, without empty steps.
-func (s *Store) Points(q Query, step time.Duration) ([]Point, error) {
-	all, err := s.Groups(q, step, func(Series) string { return "" })
-	return all[""], err
-}
-
-// Groups returns points for groups of series. by returns the name of a series' group.
+// Groups returns the statistics of groups of series for each step that is not empty. by names the group of a series.
 func (s *Store) Groups(q Query, step time.Duration, by func(Series) string) (map[string][]Point, error) {
 	q, step = q.whole(step)
 	if q.To.Sub(q.From)/step > MostPoints {
@@ -210,47 +187,23 @@ func (q Query) whole(step time.Duration) (Query, time.Duration) {
 // the step. f must not keep x. Steps are whole minutes and begin at From; 0 means a single step. If only hourly
 // statistics are left, an hour is assigned to the step in which it begins.
 func (s *Store) Walk(q Query, step time.Duration, f func(of Series, step int, x *Figures)) error {
-	if q, step = q.whole(step); !q.To.After(q.From) {
-		return nil
-	}
-	w := &walk{Query: q, step: step, f: f}
-	err := s.view(q, func(v *view) error {
-		w.view = v
+	q, step = q.whole(step)
+	return s.view(q, func(v *view) error {
+		w := &walk{Query: q, view: v, step: step, f: f}
 		if err := w.pending(); err != nil {
 			return err
 		}
-		first, _ := v.tx.Bucket(bucketHours).Cursor().First()
-		last, _ := v.tx.Bucket(bucketHours).Cursor().Last()
-		if first == nil {
-			return nil
-		}
-		from, err := parseSlot(first)
-		if err != nil {
-			return err
-		}
-		to, err := parseSlot(last)
-		if err != nil {
-			return err
-		}
-		end := min(to.hour, hourOf(q.To.Add(-1))) + 1
-		for hour := max(from.hour, hourOf(q.From)); hour < end; {
-			next := dayOf(hour) + dayHours
-			if w.within(dayOf(hour), dayHours) {
-				err = v.each(bucketDays, dayOf(hour), dayOf(hour)+1, w.sum)
+		hour, end := q.hours()
+		hour, end, err := narrow(v.tx.Bucket(bucketHours), hour, end)
+		for ; hour < end && err == nil; hour = dayOf(hour) + dayHours {
+			if day := dayOf(hour); w.within(day, dayHours) {
+				err = v.each(bucketDays, day, day+1, w.sum)
 			} else {
-				err = v.each(bucketHours, hour, min(next, end), w.hour)
+				err = v.each(bucketHours, hour, min(day+dayHours, end), w.hour)
 			}
-			if err != nil {
-				return err
-			}
-			hour = next
 		}
-		return nil
+		return err
 	})
-	if err != nil {
-		return fmt.Errorf("read the history: %w", err)
-	}
-	return nil
 }
 
 // walk is the state of Walk.
@@ -277,10 +230,10 @@ func (w *walk) within(hour, hours uint32) bool {
 // pending processes results that are not in the database yet.
 func (w *walk) pending() error {
 	for _, b := range w.batches {
-		for at, rows := range b {
+		for at, rows := range b.slots {
 			for _, x := range rows {
-				t := startOf(at.hour).Add(time.Duration(x.at) * time.Microsecond)
-				if t.Before(w.From) || !t.Before(w.To) {
+				t := x.time(at.hour)
+				if !w.covers(t) {
 					continue
 				}
 				r, err := x.decode(at.hour, w.names[at.series])
@@ -305,23 +258,28 @@ func (w *walk) sum(at slot, val []byte) error {
 	return nil
 }
 
-// hour processes an hour, or its minutes if it belongs to several steps.
-func (w *walk) hour(at slot, val []byte) error {
-	if w.within(at.hour, 1) || w.tx.Bucket(bucketMinutes).Get(at.key()) == nil {
+// hour processes an hour, or its quarters or minutes if it belongs to several steps.
+func (w *walk) hour(at slot, val []byte) (err error) {
+	if w.within(at.hour, 1) {
 		return w.sum(at, val)
 	}
-	if w.inQuarters() {
-		if stored, err := w.quarters(at); stored || err != nil {
-			return err
-		}
+	minutes := w.tx.Bucket(bucketMinutes).Get(at.key())
+	if minutes == nil { // they have expired
+		return w.sum(at, val)
 	}
-	f, err := w.s.zip.readFigures(w.tx, at)
+	var parts hour
+	length := time.Minute
+	if b := w.tx.Bucket(bucketQuarters).Get(at.key()); b != nil && w.inQuarters() {
+		length, err = quarter, parts.parse(b)
+	} else {
+		err = w.s.zip.unpackMinutes(minutes, &parts)
+	}
 	if err != nil {
 		return fmt.Errorf("%s at %s: %w", w.names[at.series].Probe, startOf(at.hour), err)
 	}
-	for i, m := range f.minutes {
-		if t := startOf(at.hour).Add(time.Duration(i) * time.Minute); m != nil && !t.Before(w.From) && t.Before(w.To) {
-			w.emit(at.series, t, m)
+	for i, x := range parts[:time.Hour/length] {
+		if t := startOf(at.hour).Add(time.Duration(i) * length); x != nil && w.covers(t) {
+			w.emit(at.series, t, x)
 		}
 	}
 	return nil
@@ -353,10 +311,10 @@ func (s *Store) Results(q Query, oldestFirst bool, f func(*probe.Result) bool) e
 		}
 		return nil
 	})
-	if err != nil && !errors.Is(err, errEnough) {
-		return fmt.Errorf("read the history: %w", err)
+	if errors.Is(err, errEnough) {
+		return nil
 	}
-	return nil
+	return err
 }
 
 // mayHaveFailed reports whether a slot may contain failed results. It uses the hourly statistics if available, to
@@ -383,10 +341,10 @@ func (v *view) hour(slots []slot, q Query, oldestFirst bool, f func(*probe.Resul
 			}
 		}
 		for _, b := range v.batches {
-			rows = append(rows, b[at]...)
+			rows = append(rows, b.slots[at]...)
 		}
 		for _, w := range rows {
-			if !q.Failed || w.failed() {
+			if (!q.Failed || w.failed()) && q.covers(w.time(at.hour)) {
 				all = append(all, found{w, at.series})
 			}
 		}
@@ -400,17 +358,19 @@ func (v *view) hour(slots []slot, q Query, oldestFirst bool, f func(*probe.Resul
 	})
 	hour := slots[0].hour
 	for _, x := range all {
-		t := startOf(hour).Add(time.Duration(x.at) * time.Microsecond)
-		if t.Before(q.From) || !t.Before(q.To) {
-			continue
-		}
 		r, err := x.decode(hour, v.names[x.series])
 		if err != nil {
-			return fmt.Errorf("%s at %s: %w", v.names[x.series].Probe, t, err)
+			return fmt.Errorf("%s at %s: %w", v.names[x.series].Probe, x.time(hour), err)
 		}
 		if !f(r) {
 			return errEnough
 		}
 	}
 	return nil
+}
+
+// Point contains the statistics for a step of time.
+type Point struct {
+	From time.Time
+	Figures
 }

@@ -1,6 +1,7 @@
 package series
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
+	"go.etcd.io/bbolt"
 
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
@@ -24,6 +26,41 @@ type slot struct {
 // key returns the database key. It begins with the hour, so that old data of all series is adjacent.
 func (s slot) key() []byte {
 	return binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(nil, s.hour), s.series)
+}
+
+// compare orders slots like their keys.
+func (s slot) compare(o slot) int {
+	return cmp.Or(cmp.Compare(s.hour, o.hour), cmp.Compare(s.series, o.series))
+}
+
+// scan calls f for each slot of a bucket, from one hour and before another. f must not change that bucket.
+func scan(b *bbolt.Bucket, from, end uint32, f func(at slot, val []byte) error) error {
+	c := b.Cursor()
+	for k, val := c.Seek(slot{hour: from}.key()); k != nil; k, val = c.Next() {
+		at, err := parseSlot(k)
+		if err != nil || at.hour >= end {
+			return err
+		}
+		if err := f(at, val); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// narrow limits a range of hours to that in which a bucket has slots.
+func narrow(b *bbolt.Bucket, from, end uint32) (uint32, uint32, error) {
+	k, _ := b.Cursor().Seek(slot{hour: from}.key())
+	if k == nil {
+		return end, end, nil
+	}
+	first, err := parseSlot(k)
+	if err != nil {
+		return 0, 0, err
+	}
+	k, _ = b.Cursor().Last()
+	last, err := parseSlot(k)
+	return first.hour, min(end, last.hour+1), err
 }
 
 func parseSlot(key []byte) (slot, error) {
@@ -65,7 +102,6 @@ func encode(r *probe.Result) ([]byte, error) {
 	if r.Class != probe.OK {
 		return json.Marshal(r)
 	}
-	var b []byte
 	flags := byte(0)
 	if r.Missed {
 		flags |= rowMissed
@@ -76,7 +112,7 @@ func encode(r *probe.Result) ([]byte, error) {
 	case Purged:
 		flags |= rowPurged
 	}
-	b = append(b, format, flags)
+	b := []byte{format, flags}
 	b = binary.AppendUvarint(b, r.Run)
 	b = binary.AppendVarint(b, r.Start.Sub(r.Scheduled).Microseconds())
 	for _, s := range []string{r.Kind, r.Target, r.Address, r.Version, r.Message} {
@@ -108,6 +144,22 @@ func counters(r *probe.Result) []*int {
 	return []*int{&r.PublishBytes, &r.SubscribeBytes, &r.Sent, &r.Received, &r.Lost, &r.Duplicated, &r.Disordered}
 }
 
+// time returns the scheduled time of a row of the given hour.
+func (w row) time(hour uint32) time.Time {
+	return startOf(hour).Add(time.Duration(w.at) * time.Microsecond)
+}
+
+// edit changes the encoded result.
+func (w *row) edit(hour uint32, change func(*probe.Result)) error {
+	r, err := w.decode(hour, Series{})
+	if err != nil {
+		return err
+	}
+	change(r)
+	w.b, err = encode(r)
+	return err
+}
+
 // failed reports whether the result failed, without decoding it.
 func (w row) failed() bool { return len(w.b) > 0 && w.b[0] == '{' }
 
@@ -125,11 +177,11 @@ func (w row) decode(hour uint32, of Series) (*probe.Result, error) {
 		}
 		return x, nil
 	}
-	if len(w.b) < 2 || w.b[0] != format {
+	r := reader{b: w.b}
+	if r.byte() != format {
 		return nil, errRow
 	}
-	flags := w.b[1]
-	r := reader{b: w.b[2:]}
+	flags := r.byte()
 	x.Probe, x.Location = of.Probe, of.Location
 	x.Missed = flags&rowMissed != 0
 	if flags&rowMaintenance != 0 {
@@ -140,19 +192,13 @@ func (w row) decode(hour uint32, of Series) (*probe.Result, error) {
 	}
 	micros := func() time.Duration { return time.Duration(r.varint()) * time.Microsecond }
 	x.Run = r.uvarint()
-	x.Scheduled = startOf(hour).Add(time.Duration(w.at) * time.Microsecond)
+	x.Scheduled = w.time(hour)
 	x.Start = x.Scheduled.Add(micros())
 	for _, t := range []*string{&x.Kind, &x.Target, &x.Address, &x.Version, &x.Message} {
 		*t = r.text()
 	}
-	if n := r.bytes(1); n != nil {
-		for range n[0] {
-			p := r.bytes(1)
-			if p == nil {
-				break
-			}
-			x.Spans = append(x.Spans, probe.Span{Phase: probe.Phase(p[0]), Begin: micros(), Took: micros()})
-		}
+	for range r.byte() {
+		x.Spans = append(x.Spans, probe.Span{Phase: probe.Phase(r.byte()), Begin: micros(), Took: micros()})
 	}
 	for _, n := range counters(x) {
 		*n = int(r.varint())
@@ -188,8 +234,11 @@ func (z zipper) pack(rows []row) []byte {
 	return z.in.EncodeAll(b, nil)
 }
 
-// unpack decodes the result of pack.
+// unpack decodes the result of pack. A missing value has no rows.
 func (z zipper) unpack(b []byte) ([]row, error) {
+	if b == nil {
+		return nil, nil
+	}
 	b, err := z.out.DecodeAll(b, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errRow, err)

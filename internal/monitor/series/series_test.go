@@ -210,7 +210,7 @@ func TestFiguresOfEveryPeriodAreThoseOfItsResults(t *testing.T) {
 			q.Series = []Series{{"a", "cellar"}}
 		}
 		step := time.Duration(rapid.SampledFrom([]int{0, 1, 7, 60, 90, 1440}).Draw(rt, "step")) * time.Minute
-		points, err := s.Points(q, step)
+		points, err := pointsOf(s, q, step)
 		must(t, err)
 		want := map[time.Time]*Figures{}
 		for _, r := range all {
@@ -279,7 +279,7 @@ func TestOldDataIsPurged(t *testing.T) {
 	q := Query{From: day, To: now}
 	days := func(want ...uint64) {
 		t.Helper()
-		points, err := s.Points(q, 24*time.Hour)
+		points, err := pointsOf(s, q, 24*time.Hour)
 		must(t, err)
 		for i := range want {
 			if len(points) != len(want) || points[i].Runs != want[i] {
@@ -296,7 +296,7 @@ func TestOldDataIsPurged(t *testing.T) {
 		if len(good) != 5 || len(all)-len(good) != 10 {
 			t.Errorf("%d results and %d failed ones are left, want 5 and 10", len(good), len(all)-len(good))
 		}
-		minutes, err := s.Points(q, time.Minute)
+		minutes, err := pointsOf(s, q, time.Minute)
 		must(t, err)
 		if len(minutes) != 20+40 { // 20 hours that have one point, 20 that have two
 			t.Errorf("%d points are left", len(minutes))
@@ -420,7 +420,7 @@ func TestOneProgramAtATime(t *testing.T) {
 
 func TestPointsAreBounded(t *testing.T) {
 	s := open(t, Options{})
-	if _, err := s.Points(Query{From: day, To: day.AddDate(1, 0, 0)}, time.Minute); !errors.Is(err, ErrTooMany) {
+	if _, err := pointsOf(s, Query{From: day, To: day.AddDate(1, 0, 0)}, time.Minute); !errors.Is(err, ErrTooMany) {
 		t.Errorf("got %v", err)
 	}
 }
@@ -441,7 +441,7 @@ func FuzzStored(f *testing.F) {
 	b, err := encode(&r)
 	must(f, err)
 	var h hour
-	h.of(row{}).Add(&r)
+	h.at(0).Add(&r)
 	f.Add(b)
 	f.Add(h.append(nil))
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -496,4 +496,10 @@ func BenchmarkStore(b *testing.B) {
 		b.ReportMetric(parts[1], "MB-minutes/day")
 		must(b, s.Close())
 	}
+}
+
+// pointsOf returns the points of all selected series as one group.
+func pointsOf(s *Store, q Query, step time.Duration) ([]Point, error) {
+	all, err := s.Groups(q, step, func(Series) string { return "" })
+	return all[""], err
 }

@@ -1,6 +1,7 @@
 package series
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -48,6 +49,11 @@ var ErrInUse = errors.New("another program has this history open")
 
 // Series is a probe at a location. All data is stored by series.
 type Series struct{ Probe, Location string }
+
+// Compare orders series by probe and location.
+func (s Series) Compare(o Series) int {
+	return cmp.Or(cmp.Compare(s.Probe, o.Probe), cmp.Compare(s.Location, o.Location))
+}
 
 // Buckets of the database. Those from results to days use slot keys.
 var (
@@ -102,20 +108,12 @@ type batch struct {
 
 // Open opens the history in a folder or creates it.
 func Open(o Options) (*Store, error) {
-	for _, x := range []struct {
-		d   *time.Duration
-		def time.Duration
-	}{{&o.Results, DefaultResults}, {&o.Failed, DefaultFailed}, {&o.Minutes, DefaultMinutes}, {&o.Hours, DefaultHours}} {
-		if *x.d == 0 {
-			*x.d = x.def
-		}
-	}
-	if o.Events == 0 {
-		o.Events = o.Failed
-	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
+	o.Results = cmp.Or(o.Results, DefaultResults)
+	o.Failed = cmp.Or(o.Failed, DefaultFailed)
+	o.Minutes = cmp.Or(o.Minutes, DefaultMinutes)
+	o.Hours = cmp.Or(o.Hours, DefaultHours)
+	o.Events = cmp.Or(o.Events, o.Failed)
+	o.Logger = cmp.Or(o.Logger, slog.Default())
 	s := &Store{o: o, ids: map[Series]uint32{}, names: []Series{{}}}
 	var err error
 	if s.zip, err = newZipper(); err != nil {
@@ -124,12 +122,9 @@ func Open(o Options) (*Store, error) {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open the history: %w", err)
 	}
-	s.db, err = bbolt.Open(filepath.Join(o.Dir, File), 0o600, &bbolt.Options{
-		Timeout: time.Second, NoFreelistSync: true, NoSync: o.unsynced, FreelistType: bbolt.FreelistMapType,
+	s.db, err = openDB(filepath.Join(o.Dir, File), bbolt.Options{
+		NoFreelistSync: true, NoSync: o.unsynced, FreelistType: bbolt.FreelistMapType,
 	})
-	if errors.Is(err, berrors.ErrTimeout) {
-		err = ErrInUse
-	}
 	if err != nil {
 		return nil, fmt.Errorf("open the history in %s: %w", o.Dir, err)
 	}
@@ -139,27 +134,42 @@ func Open(o Options) (*Store, error) {
 	return s, nil
 }
 
+// openDB opens the database, or returns ErrInUse.
+func openDB(name string, o bbolt.Options) (*bbolt.DB, error) {
+	o.Timeout = time.Second
+	db, err := bbolt.Open(name, 0o600, &o)
+	if errors.Is(err, berrors.ErrTimeout) {
+		err = ErrInUse
+	}
+	return db, err
+}
+
+// read calls f in a read-only transaction.
+func (s *Store) read(f func(*bbolt.Tx) error) error {
+	if err := s.db.View(f); err != nil {
+		return fmt.Errorf("read the history: %w", err)
+	}
+	return nil
+}
+
 // load reads the names of the series and moves the content of existing logs to the database.
 func (s *Store) load() error {
 	var folded uint32
 	err := s.db.Update(func(tx *bbolt.Tx) error {
-		for _, b := range [][]byte{bucketMeta, bucketSeries, bucketResults, bucketMinutes, bucketQuarters, bucketHours, bucketEvents} {
+		hasDays, hasLatest := tx.Bucket(bucketDays) != nil, tx.Bucket(bucketLatest) != nil // earlier releases had neither
+		for _, b := range [][]byte{
+			bucketMeta, bucketSeries, bucketResults, bucketMinutes, bucketQuarters, bucketHours, bucketDays, bucketLatest, bucketEvents,
+		} {
 			if _, err := tx.CreateBucketIfNotExists(b); err != nil {
 				return err
 			}
 		}
-		if tx.Bucket(bucketDays) == nil { // created by an earlier version
-			if _, err := tx.CreateBucket(bucketDays); err != nil {
-				return err
-			}
-			if err := s.sumDays(tx, 0, math.MaxUint32); err != nil {
+		if !hasDays {
+			if err := sumDays(tx, 0, math.MaxUint32); err != nil {
 				return err
 			}
 		}
-		if tx.Bucket(bucketLatest) == nil {
-			if _, err := tx.CreateBucket(bucketLatest); err != nil {
-				return err
-			}
+		if !hasLatest {
 			if err := s.findLatest(tx); err != nil {
 				return err
 			}

@@ -3,9 +3,7 @@ package series
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/crc32"
-	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -85,34 +83,23 @@ func listWALs(dir string) (numbers []uint32, err error) {
 // readWAL calls f for each result in a log. It stops at an incomplete record, which a power failure can leave, and
 // returns the number of remaining bytes.
 func readWAL(path string, f func(of Series, hour uint32, w row)) (torn int64, err error) {
-	file, err := os.Open(path)
+	b, err := os.ReadFile(path)
 	if err != nil {
 		return 0, err
 	}
-	defer file.Close() //nolint:errcheck // it was only read
-	b, err := io.ReadAll(file)
-	if err != nil {
-		return 0, fmt.Errorf("read %s: %w", path, err)
-	}
-	for len(b) > 0 {
-		if len(b) < headLength {
-			return int64(len(b)), nil
-		}
+	for len(b) >= headLength {
 		n := binary.BigEndian.Uint32(b)
 		if n > maxRecord || int(n) > len(b)-headLength {
-			return int64(len(b)), nil
+			break
 		}
 		body := b[headLength : headLength+n]
-		if crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(b[4:]) {
-			return int64(len(b)), nil
-		}
 		r := reader{b: body}
 		of, at := Series{r.text(), r.text()}, r.bytes(8)
-		if r.bad {
-			return int64(len(b)), nil
+		if r.bad || crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(b[4:]) {
+			break
 		}
 		f(of, binary.BigEndian.Uint32(at), row{binary.BigEndian.Uint32(at[4:]), r.b})
 		b = b[headLength+n:]
 	}
-	return 0, nil
+	return int64(len(b)), nil
 }
