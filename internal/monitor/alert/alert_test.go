@@ -29,7 +29,7 @@ var noon = time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)
 
 // The life of an alert. Each line is an evaluation: its time, whether the rule holds, whether the alert is silenced,
 // and the notification.
-func TestBook(t *testing.T) {
+func TestAlertStates(t *testing.T) {
 	for _, x := range []struct {
 		name  string
 		rule  Rule
@@ -44,7 +44,7 @@ func TestBook(t *testing.T) {
 		{"worse", Rule{}, "0 warning: firing, 1 yes: firing, 2 warning: , 3 yes: firing"},
 	} {
 		x.rule.Name = "r"
-		var b AlertStates
+		b := alertStates{}
 		for _, step := range strings.Split(x.steps, ", ") {
 			var minute int
 			var how string
@@ -56,7 +56,7 @@ func TestBook(t *testing.T) {
 			if how == "warning" {
 				severity = how
 			}
-			got, a := b.Update(noon.Add(time.Duration(minute)*time.Minute), &x.rule, "p", severity, how != "no", how == "quiet")
+			got, a := b.update(noon.Add(time.Duration(minute)*time.Minute), &x.rule, "p", severity, how != "no", how == "quiet")
 			if got != want {
 				t.Errorf("%s: %s: got %q", x.name, step, got)
 			}
@@ -123,10 +123,11 @@ func TestConditions(t *testing.T) {
 			}
 			continue
 		}
-		var fault error
-		got, err := r.condition.Holds(s.facts(now, history, &fault, new(cause)))
-		if err != nil || fault != nil || got != want {
-			t.Errorf("%s: got %v, %v, %v", when, got, err, fault)
+		var why cause
+		s.now = now
+		got, err := r.condition.Holds(s.facts(history, &why))
+		if err != nil || why.err != nil || got != want {
+			t.Errorf("%s: got %v, %v, %v", when, got, err, why.err)
 		}
 	}
 	for _, when := range []string{

@@ -3,7 +3,6 @@ package alert
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -35,21 +34,17 @@ const (
 
 // Open validates the settings and reads the secrets.
 func (a Alertmanager) Open(p Place) (Notifier, error) {
-	if err := p.resolve("url", &a.URL); err != nil {
-		return nil, err
-	}
-	return &a, checkURL(a.URL.Text)
+	return &a, p.resolveURL(&a.URL)
 }
 
-// Send implements Notifier.
+// Send implements Notifier. It also sends the alerts that ended recently.
 func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 	now := time.Now()
 	all := map[string]postedAlert{} // the latest state of each
+	maps.Copy(all, a.ended)
 	put := func(m *Message, severity string, end time.Time) {
-		x := postedAlert{Labels: maps.Clone(m.Labels), StartsAt: m.Since.UTC(), EndsAt: end.UTC()}
-		if x.Labels == nil {
-			x.Labels = map[string]string{}
-		}
+		x := postedAlert{Labels: map[string]string{}, StartsAt: m.Since.UTC(), EndsAt: end.UTC()}
+		maps.Copy(x.Labels, m.Labels)
 		x.Labels[LabelAlert], x.Labels[LabelProbe], x.Labels["severity"] = m.Rule, m.Probe, severity
 		x.Annotations = map[string]string{"summary": m.Summary, "description": m.Text(), "runbook_url": m.Runbook}
 		all[fmt.Sprint(x.Labels)] = x
@@ -57,16 +52,19 @@ func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 	for i := range ms {
 		m := &ms[i]
 		before := cmp.Or(m.SeverityBefore, m.Severity)
-		if m.over() {
+		if m.over() || before != m.Severity { // Alertmanager treats another severity as another alert
 			put(m, before, m.At)
-			continue
 		}
-		if before != m.Severity {
-			put(m, before, m.At) // Alertmanager treats another severity as another alert
+		if !m.over() {
+			put(m, m.Severity, now.Add(unrepeated))
 		}
-		put(m, m.Severity, now.Add(unrepeated))
 	}
-	return a.post(ctx, now, all)
+	if err := postJSON(ctx, strings.TrimSuffix(a.URL.Text, "/")+"/api/v2/alerts", slices.Collect(maps.Values(all))); err != nil {
+		return err
+	}
+	maps.DeleteFunc(all, func(_ string, x postedAlert) bool { return x.EndsAt.After(now) })
+	a.ended = all
+	return nil
 }
 
 // Repeat implements Repeater.
@@ -76,23 +74,4 @@ func (a *Alertmanager) Repeat(ctx context.Context, standing []Message) error {
 		return nil
 	}
 	return a.Send(ctx, standing)
-}
-
-// post sends alerts, together with those that ended recently.
-func (a *Alertmanager) post(ctx context.Context, now time.Time, all map[string]postedAlert) error {
-	for labels, x := range a.ended {
-		if _, there := all[labels]; !there {
-			all[labels] = x
-		}
-	}
-	body, err := json.Marshal(slices.Collect(maps.Values(all)))
-	if err != nil {
-		return Permanent(err)
-	}
-	if err := post(ctx, strings.TrimSuffix(a.URL.Text, "/")+"/api/v2/alerts", "application/json", body, nil); err != nil {
-		return err
-	}
-	maps.DeleteFunc(all, func(_ string, x postedAlert) bool { return x.EndsAt.After(now) })
-	a.ended = all
-	return nil
 }

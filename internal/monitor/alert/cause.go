@@ -15,6 +15,7 @@ type cause struct {
 	words  []string
 	places []string // locations that it is about
 	absent bool     // the condition used a value that no run has, although runs succeed
+	err    error    // from reading the history
 }
 
 func (c *cause) note(text string, args ...any) {
@@ -85,7 +86,7 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 				word = "ended"
 			}
 			noted.at(x.Location)
-			noted.note("the certificate of %s %s on %s", x.Target, word, x.CertificateEnd.UTC().Format(time.DateTime+" UTC"))
+			noted.note("the certificate of %s %s on %s", x.Target, word, x.CertificateEnd.UTC().Format(inUTC))
 		}
 	}
 	failure, x := "", r.witness(s, false)
@@ -105,7 +106,7 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 
 // witness returns the run to quote in a message about the rule, nil if none is related to it.
 func (r *Rule) witness(s *subject, over bool) *probe.Result {
-	newest := s.last(func(*probe.Result) bool { return true })
+	newest := s.newest()
 	switch {
 	case over:
 		return newest

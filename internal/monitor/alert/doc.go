@@ -1,9 +1,9 @@
 // Package alert evaluates rules on the results of probes and sends notifications.
 //
-// A Rule (rule.go) has a condition on the latest runs and the history of a probe (facts.go). AlertStates
+// A Rule (rule.go) has a condition on the latest runs and the history of a probe (facts.go). alertStates
 // (states.go) tracks the state of each alert: pending, firing or resolved. An Engine (engine.go) evaluates the
 // rules and passes messages to one sender for each notifier (sender.go), so that a slow one delays neither the
-// probes nor other notifiers. Messages are grouped as configured (route.go). state.go stores the state across
-// restarts, and silence.go mutes alerts. Each notifier has its own file, such as slack.go; http.go contains what
-// those based on HTTP share.
+// probes nor other notifiers. plan.go replaces the configuration. Messages are grouped as configured (route.go).
+// state.go stores the state across restarts, and silence.go mutes alerts. Each notifier has its own file, such as
+// slack.go; http.go contains what those based on HTTP share.
 package alert

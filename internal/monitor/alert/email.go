@@ -68,6 +68,7 @@ func (m Email) Open(p Place) (Notifier, error) {
 		m.recipients = append(m.recipients, a)
 	}
 	m.sender, m.recipients = m.recipients[0], m.recipients[1:]
+	m.delivered = map[string][]messageID{}
 	return &m, p.resolve("password", &m.Password)
 }
 
@@ -82,24 +83,21 @@ func (m *Email) Send(ctx context.Context, ms []Message) error {
 	again := false
 	for _, l := range m.letters(ms) {
 		for _, r := range m.mail(c, l) {
-			code := 0
-			if e, ok := errors.AsType[*textproto.Error](r); ok {
-				code = e.Code
-			}
-			again = again || code/100 != 5
+			e, answered := errors.AsType[*textproto.Error](r)
+			again = again || !answered || e.Code/100 != 5
 			refused = append(refused, r.Error())
 		}
 	}
 	_ = c.Quit() // accepted mail is delivered even if this fails
 	if len(refused) == 0 {
-		m.delivered = nil
+		clear(m.delivered)
 		return nil
 	}
 	err = errors.New(strings.Join(refused, "; "))
 	if again || len(m.delivered) == 0 { // a server that rejects all recipients may be misconfigured, so try again
 		return err
 	}
-	m.delivered = nil
+	clear(m.delivered)
 	return Permanent(err)
 }
 
@@ -118,8 +116,7 @@ func (m *Email) connect(ctx context.Context) (*smtp.Client, error) {
 		conn = tls.Client(conn, secure)
 	}
 	c, err := smtp.NewClient(conn, m.host)
-	if err != nil {
-		_ = conn.Close() // the original error is reported
+	if err != nil { // NewClient has closed the connection
 		return nil, fmt.Errorf("greet the mail server: %w", err)
 	}
 	if err := m.greet(c, name, secure); err != nil {
@@ -244,9 +241,6 @@ func (m *Email) mail(c *smtp.Client, l letter) (refused []error) {
 	}
 	if err != nil {
 		return append(refused, fmt.Errorf("send an e-mail: %w", err))
-	}
-	if m.delivered == nil {
-		m.delivered = map[string][]messageID{}
 	}
 	for _, to := range accepted {
 		for i := range l.ms {

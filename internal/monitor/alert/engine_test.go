@@ -307,7 +307,8 @@ func TestSilenceOfOneLocation(t *testing.T) {
 		if want >= givenUp {
 			want = 0
 		}
-		if got := s.facts(now, nil, nil, new(cause)).Silence(); got != want {
+		s.now = now
+		if got := s.facts(nil, new(cause)).Silence(); got != want {
 			t.Fatalf("after %d minutes it is silent for %v, want %v", i, got, want)
 		}
 	}

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,13 +12,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
-
-// note records an event.
-func (o *Options) note(e series.Event) {
-	if o.Note != nil {
-		o.Note(e)
-	}
-}
 
 // noteAlert records a message as an event, unless it contains nothing new, such as a reminder.
 func (e *Engine) noteAlert(m *Message) {
@@ -35,7 +29,7 @@ func (e *Engine) noteAlert(m *Message) {
 		return
 	case m.over():
 		add(took, "it lasted %s", took)
-		e.o.note(x)
+		e.o.Note(x)
 		return
 	case m.State == Firing && m.SeverityBefore != "":
 		x.State = Changed
@@ -45,7 +39,7 @@ func (e *Engine) noteAlert(m *Message) {
 	if r := m.Last; r != nil && r.Class != probe.OK {
 		add(r.Message, "%v in phase %v: %s", r.Class, r.Phase, r.Message)
 	}
-	e.o.note(x)
+	e.o.Note(x)
 }
 
 // noteDelivery records the result of a delivery. why is the reason if it failed.
@@ -54,7 +48,7 @@ func (o *Options) noteDelivery(notifier string, m *Message, state, why string) {
 	if why != "" {
 		text += ": " + why
 	}
-	o.note(series.Event{
+	o.Note(series.Event{
 		Time:      time.Now(),
 		Kind:      series.DeliveryEvent,
 		State:     state,
@@ -71,29 +65,24 @@ func (o *Options) noteDelivery(notifier string, m *Message, state, why string) {
 func (o *Options) noteSilence(at time.Time, state string, s *Silence, who, text string) {
 	x := series.Event{Time: at, Kind: series.SilenceEvent, State: state, Who: who}
 	var scope []string
-	for _, part := range []struct {
-		what     string
-		patterns []string
-		one      *string
-	}{{"alerts", s.Alerts, &x.Alert}, {"probes", s.Probes, &x.Probe}} {
-		if len(part.patterns) == 1 {
-			*part.one = part.patterns[0]
+	add := func(what string, patterns []string, only *string) {
+		if len(patterns) == 1 {
+			*only = patterns[0]
 		}
-		if len(part.patterns) > 0 {
-			scope = append(scope, part.what+" "+strings.Join(part.patterns, ", "))
+		if len(patterns) > 0 {
+			scope = append(scope, what+" "+strings.Join(patterns, ", "))
 		}
 	}
+	add("alerts", s.Alerts, &x.Alert)
+	add("probes", s.Probes, &x.Probe)
 	for _, k := range slices.Sorted(maps.Keys(s.Labels)) {
 		scope = append(scope, "label "+k+"="+s.Labels[k])
 	}
-	if scope == nil {
-		scope = []string{"all alerts"}
-	}
-	x.Text = strings.Join(scope, "; ") + "; " + text
+	x.Text = cmp.Or(strings.Join(scope, "; "), "all alerts") + "; " + text
 	if s.Why != "" {
 		x.Text += ": " + s.Why
 	}
-	o.note(x)
+	o.Note(x)
 }
 
 // expire removes silences that have ended; mu is held.
@@ -127,7 +116,7 @@ func (e *Engine) configure(now time.Time, silences []Silence) {
 		}
 		standing = append(standing, s)
 		if !among(e.configured, s) {
-			e.o.noteSilence(now, series.SilenceBegan, &s, s.Who, "until "+s.Until.UTC().Format(time.DateTime+" UTC"))
+			e.o.noteSilence(now, series.SilenceBegan, &s, s.Who, "until "+s.Until.UTC().Format(inUTC))
 		}
 	}
 	e.configured = standing

@@ -1,8 +1,8 @@
 package alert
 
 import (
+	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -50,7 +50,7 @@ type History func(probe string, from, to time.Time) (series.Figures, error)
 type subject struct {
 	name   string
 	labels map[string]string
-	recent map[string][]probe.Result // by location, newest last; at most MostRuns
+	recent map[string][]probe.Result // by location, newest last; from 1 to MostRuns
 	seen   time.Time                 // start of the last run or of the subject
 	stale  time.Duration             // age after which the last run at a location is ignored; 0 means never
 	now    time.Time                 // time of the current evaluation
@@ -68,30 +68,29 @@ func (s *subject) add(r *probe.Result) {
 	x := *r
 	x.Packets = nil
 	all := s.recent[r.Location]
-	if len(all) > 0 && s.stale > 0 && x.Start.Sub(all[len(all)-1].Start) > s.stale {
+	if len(all) > 0 && Stale(s.stale, all[len(all)-1].Start, x.Start) {
 		all = nil // runs before such a gap are outdated
 	}
-	all = append(all, x)
-	if len(all) > MostRuns {
-		all = append(all[:0], all[len(all)-MostRuns:]...)
+	if len(all) == MostRuns {
+		all = slices.Delete(all, 0, 1)
 	}
-	s.recent[r.Location] = all
+	s.recent[r.Location] = append(all, x)
 }
 
 // measured reports whether the results of a location are recent enough to be valid.
 func (s *subject) measured(all []probe.Result) bool {
-	return s.stale == 0 || len(all) > 0 && !Stale(s.stale, all[len(all)-1].Start, s.now)
+	return !Stale(s.stale, all[len(all)-1].Start, s.now)
 }
 
 // awaited reports whether no run has finished since the start, and it is too early to conclude that none will.
 func (s *subject) awaited() bool {
-	return s.last(func(*probe.Result) bool { return true }) == nil && (s.stale == 0 || s.now.Sub(s.seen) <= s.stale)
+	return s.newest() == nil && !Stale(s.stale, s.seen, s.now)
 }
 
-// unmeasured returns the locations at which the probe has stopped running.
-func (s *subject) unmeasured() (places []string) {
+// locations returns the sorted locations for whose results wanted returns true.
+func (s *subject) locations(wanted func([]probe.Result) bool) (places []string) {
 	for place, all := range s.recent {
-		if !s.measured(all) {
+		if wanted(all) {
 			places = append(places, place)
 		}
 	}
@@ -117,15 +116,10 @@ func (s *subject) last(wanted func(*probe.Result) bool) (newest *probe.Result) {
 	return newest
 }
 
-// working returns the locations at which the last run succeeded.
-func (s *subject) working() (places []string) {
-	for place, all := range s.recent {
-		if place != "" && s.measured(all) && len(all) > 0 && succeeded(&all[len(all)-1]) {
-			places = append(places, place)
-		}
-	}
-	slices.Sort(places)
-	return places
+// works reports whether the last run at a named location succeeded and is recent enough.
+func (s *subject) works(all []probe.Result) bool {
+	last := &all[len(all)-1]
+	return last.Location != "" && s.measured(all) && succeeded(last)
 }
 
 // streak returns the first run of the current sequence of successes or failures.
@@ -152,7 +146,7 @@ func (s *subject) firstFailure(last *probe.Result) *probe.Result {
 // wellSince returns since when all runs have succeeded at all locations, or zero if some fail.
 func (s *subject) wellSince() (since time.Time) {
 	for _, all := range s.recent {
-		if len(all) == 0 || !s.measured(all) {
+		if !s.measured(all) {
 			continue
 		}
 		first := streak(all)
@@ -166,13 +160,8 @@ func (s *subject) wellSince() (since time.Time) {
 	return since
 }
 
-// silent returns the silent devices found by the newest run, nil if it did not check devices.
-func (s *subject) silent() []string {
-	if r := s.last(func(*probe.Result) bool { return true }); r != nil {
-		return r.Silent
-	}
-	return nil
-}
+// newest returns the newest result from all active locations, or nil.
+func (s *subject) newest() *probe.Result { return s.last(func(*probe.Result) bool { return true }) }
 
 func succeeded(r *probe.Result) bool { return r.Class == probe.OK }
 
@@ -192,13 +181,13 @@ const givenUp = 24 * time.Hour
 // unknownDays is used if no certificate is known.
 const unknownDays = 1 << 20
 
-// facts returns the current facts. An error of the history is stored in fault.
-func (s *subject) facts(now time.Time, past History, fault *error, why *cause) *Facts {
+// facts returns the current facts. They record in why which values a condition uses, and errors of the history.
+func (s *subject) facts(past History, why *cause) *Facts {
 	most := func(n int, c probe.Class) (k int) {
 		where := ""
-		for _, place := range slices.Sorted(maps.Keys(s.recent)) {
-			if all := s.recent[place]; s.measured(all) && failed(all, n, c) > k {
-				k, where = failed(all, n, c), place
+		for _, place := range s.locations(s.measured) {
+			if here := failed(s.recent[place], n, c); here > k {
+				k, where = here, place
 			}
 		}
 		if k > 0 {
@@ -207,10 +196,8 @@ func (s *subject) facts(now time.Time, past History, fault *error, why *cause) *
 		return k
 	}
 	window := func(d time.Duration) *series.Figures {
-		f, err := past(s.name, now.Add(-d), now)
-		if err != nil {
-			*fault = err
-		}
+		f, err := past(s.name, s.now.Add(-d), s.now)
+		why.err = cmp.Or(err, why.err)
 		return &f
 	}
 	f := &Facts{
@@ -224,13 +211,7 @@ func (s *subject) facts(now time.Time, past History, fault *error, why *cause) *
 			return most(n, c)
 		},
 		FailingLocations: func(k, n int) int {
-			var places []string
-			for place, all := range s.recent {
-				if s.measured(all) && failed(all, n, probe.OK) >= k {
-					places = append(places, place)
-				}
-			}
-			slices.Sort(places)
+			places := s.locations(func(all []probe.Result) bool { return s.measured(all) && failed(all, n, probe.OK) >= k })
 			if len(places) > 0 {
 				why.places = append(why.places, places...)
 				why.note("it fails at %s", strings.Join(places, ", "))
@@ -271,9 +252,17 @@ func (s *subject) facts(now time.Time, past History, fault *error, why *cause) *
 			why.note("%s took %s on average in the last %s", named(phase), short(took), inWords(d))
 			return took
 		},
-		Silence: func() time.Duration { return s.silence(now, why) },
+		Silence: func() time.Duration { return s.silence(why) },
 	}
-	s.newest(now, f)
+	if r := s.newest(); r != nil {
+		f.OK, f.Class, f.Phase = r.Class == probe.OK, r.Class.String(), r.Phase.String()
+		if r.Code != nil {
+			f.Code = int(*r.Code)
+		}
+	}
+	if r := s.last(hasCertificate); r != nil { // the newest run may have failed before TLS
+		f.CertificateDays = int(r.CertificateEnd.Sub(s.now).Hours() / 24)
+	}
 	f.Value = func(name string) (float64, error) {
 		has := func(r *probe.Result) bool { _, ok := r.Values[name]; return ok && r.Class == probe.OK }
 		if r := s.last(has); r != nil {
@@ -287,28 +276,15 @@ func (s *subject) facts(now time.Time, past History, fault *error, why *cause) *
 }
 
 // silence returns how long no run has started, at the location where this is longest.
-func (s *subject) silence(now time.Time, why *cause) time.Duration {
-	longest, where := now.Sub(s.seen), ""
+func (s *subject) silence(why *cause) time.Duration {
+	longest, where := s.now.Sub(s.seen), ""
 	for place, all := range s.recent {
-		if d := now.Sub(all[len(all)-1].Start); d < givenUp && d >= longest {
+		if d := s.now.Sub(all[len(all)-1].Start); d < givenUp && d >= longest {
 			longest, where = d, place
 		}
 	}
 	why.note("nothing has run%s for %v", why.at(where), longest.Round(time.Second))
 	return longest
-}
-
-// newest sets the facts about the last run.
-func (s *subject) newest(now time.Time, f *Facts) {
-	if r := s.last(func(*probe.Result) bool { return true }); r != nil {
-		f.OK, f.Class, f.Phase = r.Class == probe.OK, r.Class.String(), r.Phase.String()
-		if r.Code != nil {
-			f.Code = int(*r.Code)
-		}
-	}
-	if r := s.last(hasCertificate); r != nil { // the newest run may have failed before TLS
-		f.CertificateDays = int(r.CertificateEnd.Sub(now).Hours() / 24)
-	}
 }
 
 // named returns the name of a phase in a sentence.
@@ -332,10 +308,28 @@ func short(d time.Duration) string {
 
 // phaseOf parses the name of a phase. Constant names were checked before; an unknown computed name means the whole
 // run.
-func phaseOf(name string) probe.Phase {
-	p := probe.Total
+func phaseOf(name string) (p probe.Phase) {
 	if p.UnmarshalText([]byte(name)) != nil {
 		return probe.Total
 	}
 	return p
+}
+
+// Stale reports whether the last run of a probe is too old to describe its current state. after is the probe's
+// value in Plan.Stale.
+func Stale(after time.Duration, last, now time.Time) bool { return after > 0 && now.Sub(last) > after }
+
+// returned returns the devices that have recovered in runs since the given time.
+func (s *subject) returned(since time.Time) (all []probe.Return) {
+	for _, runs := range s.recent {
+		for i := range runs {
+			if runs[i].Start.After(since) {
+				all = append(all, runs[i].Returned...)
+			}
+		}
+	}
+	slices.SortFunc(all, func(a, b probe.Return) int {
+		return cmp.Or(cmp.Compare(a.Device, b.Device), cmp.Compare(b.After, a.After))
+	})
+	return slices.CompactFunc(all, func(a, b probe.Return) bool { return a.Device == b.Device })
 }

@@ -2,7 +2,9 @@ package alert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -90,16 +92,26 @@ func checkRedirect(next *http.Request, via []*http.Request) error {
 // port.
 func sameServer(a, b *url.URL) bool {
 	port := func(u *url.URL) string {
-		if p := u.Port(); p != "" {
-			return p
-		}
-		return map[string]string{"http": "80", "https": "443"}[u.Scheme]
+		return cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
 	}
 	return strings.EqualFold(a.Hostname(), b.Hostname()) && (port(a) == port(b) || a.Scheme == "http" && b.Scheme == "https")
 }
 
-func checkURL(s string) error {
-	u, err := url.Parse(s)
+// postJSON posts a value as JSON.
+func postJSON(ctx context.Context, to string, v any) error {
+	body, err := json.Marshal(v)
+	if err != nil {
+		return Permanent(err)
+	}
+	return post(ctx, to, "application/json", body, nil)
+}
+
+// resolveURL is like resolve for the setting url, and validates it.
+func (p Place) resolveURL(s *Secret) error {
+	if err := p.resolve("url", s); err != nil {
+		return err
+	}
+	u, err := url.Parse(s.Text)
 	if err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return errors.New("url: use http:// or https://")
 	}

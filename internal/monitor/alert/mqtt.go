@@ -24,9 +24,7 @@ type MQTT struct {
 
 // Open validates the settings and reads the secrets.
 func (q MQTT) Open(p Place) (Notifier, error) {
-	if q.Topic == "" {
-		q.Topic = "myelin/alerts/{alert}/{probe}"
-	}
+	q.Topic = cmp.Or(q.Topic, "myelin/alerts/{alert}/{probe}")
 	if err := topic.CheckName(q.topicOf(&Message{Alert: Alert{Key: Key{"a", "b"}, Severity: "c"}})); err != nil {
 		return nil, fmt.Errorf("topic: %w", err)
 	}
@@ -37,9 +35,7 @@ func (q MQTT) Open(p Place) (Notifier, error) {
 }
 
 func (q *MQTT) topicOf(m *Message) string {
-	level := func(s string) string {
-		return strings.NewReplacer("/", "_", "+", "_", "#", "_", "\x00", "_").Replace(s)
-	}
+	level := strings.NewReplacer("/", "_", "+", "_", "#", "_", "\x00", "_").Replace
 	return strings.NewReplacer("{alert}", level(m.Rule), "{probe}", level(m.Probe), "{severity}", m.Severity).Replace(q.Topic)
 }
 
@@ -54,18 +50,7 @@ func (q *MQTT) Send(ctx context.Context, ms []Message) error {
 		return fmt.Errorf("connect to the broker for alerts: %w", err)
 	}
 	defer c.Close() //nolint:errcheck // all was acknowledged, or there was an error before
-	var refused error
-	for i, m := range ms {
-		if m.State == Standing { // its message is already retained
-			continue
-		}
-		err := q.update(ctx, c, m)
-		if _, never := errors.AsType[permanent](err); err != nil && !never {
-			return Partly(alsoRefused(err, refused), i)
-		}
-		refused = cmp.Or(refused, err)
-	}
-	return refused
+	return sendEach(ms, func(m Message) error { return q.update(ctx, c, m) })
 }
 
 // update publishes the state of an alert. If the topic depends on the severity, which has changed, it also resolves

@@ -27,25 +27,21 @@ func (e *Engine) muted(now time.Time, r *Rule, s *subject) Muted {
 	if e.o.Quiet != nil && e.o.Quiet(s.name, now) {
 		return Muted{Reason: ByMaintenance}
 	}
-	if until := e.silencedUntil(now, r.Name, s); !until.IsZero() {
+	until := now // the end of the longest silence
+	for _, all := range [][]Silence{e.plan.Silences, e.silences} {
+		for _, x := range all {
+			if x.Until.After(until) && LikeOne(x.Alerts, r.Name) && selects(x.Probes, x.Labels, s.name, s.labels) {
+				until = x.Until
+			}
+		}
+	}
+	if until.After(now) {
 		return Muted{Reason: BySilence, Until: until}
 	}
 	if i := slices.IndexFunc(r.Unless, func(cause string) bool { return e.causes(cause, s) }); i >= 0 {
 		return Muted{Reason: ByAlert, Cause: r.Unless[i]}
 	}
 	return Muted{}
-}
-
-// silencedUntil returns the end of the silence that mutes an alert for longest, or the zero time. mu is held.
-func (e *Engine) silencedUntil(now time.Time, rule string, s *subject) (until time.Time) {
-	for _, all := range [][]Silence{e.plan.Silences, e.silences} {
-		for i := range all {
-			if all[i].Covers(rule, s.name, s.labels, now) && all[i].Until.After(until) {
-				until = all[i].Until
-			}
-		}
-	}
-	return until
 }
 
 // Muted returns why notifications about an alert are not sent, if they are not.
@@ -63,12 +59,18 @@ func (e *Engine) Muted(k Key) Muted {
 // alert explains it.
 func (e *Engine) Quiet(k Key) bool { return e.Muted(k).Reason != "" }
 
-// FiresAfter returns how long the condition of a rule must be true before its alerts fire.
-func (e *Engine) FiresAfter(rule string) time.Duration {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if r := e.plan.rule(rule); r != nil {
-		return r.For
+// causes reports whether a firing alert of the given rule explains problems of a probe. If that rule applies to the
+// probe, only its alert for the same probe counts, otherwise any. mu is held.
+func (e *Engine) causes(rule string, s *subject) bool {
+	r := e.plan.rule(rule)
+	if r == nil {
+		return false
 	}
-	return 0
+	own := r.Matches(s.name, s.labels)
+	for k, a := range e.alerts {
+		if k.Rule == rule && a.Firing() && (!own || k.Probe == s.name) {
+			return true
+		}
+	}
+	return false
 }

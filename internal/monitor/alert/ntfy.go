@@ -19,10 +19,7 @@ type Ntfy struct {
 
 // Open validates the settings and reads the secrets.
 func (n Ntfy) Open(p Place) (Notifier, error) {
-	if err := errors.Join(p.resolve("url", &n.URL), p.resolve("token", &n.Token)); err != nil {
-		return nil, err
-	}
-	return &n, checkURL(n.URL.Text)
+	return &n, errors.Join(p.resolveURL(&n.URL), p.resolve("token", &n.Token))
 }
 
 // Send implements Notifier.

@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -110,15 +111,14 @@ func (r record) Covered(period time.Duration) (time.Duration, error) {
 	return r.now.Sub(first), nil
 }
 
-// burns evaluates an objective. cause describes how much of the budget was spent, in what time, and what is left.
-func (e *Engine) burns(now time.Time, r *Rule, s *subject) (holds bool, severity, cause string, err error) {
-	h := record{*r.objective, &e.o, s.name, now}
-	x, err := h.Burning(h)
+// verdict evaluates the objective. The cause says how much of the budget was spent, in what time, and what is left.
+func (r record) verdict() (verdict, error) {
+	x, err := r.Burning(r)
 	if err != nil || x.Severity == slo.None {
-		return false, x.Severity.String(), "", err
+		return verdict{}, err
 	}
-	b, err := h.budget()
-	return true, x.Severity.String(), h.spending(x, b), err
+	b, err := r.budget()
+	return verdict{holds: true, severity: x.Severity.String(), cause: r.spending(x, b)}, err
 }
 
 // budget evaluates the whole window.
@@ -190,10 +190,7 @@ func (e *Engine) Objectives(now time.Time) ([]Progress, error) {
 	}
 	e.mu.Unlock()
 	slices.SortFunc(all, func(a, b Progress) int {
-		if c := strings.Compare(a.Objective, b.Objective); c != 0 {
-			return c
-		}
-		return strings.Compare(a.Probe, b.Probe)
+		return cmp.Or(strings.Compare(a.Objective, b.Objective), strings.Compare(a.Probe, b.Probe))
 	})
 	for i := range all {
 		x := &all[i]

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"time"
 )
@@ -25,39 +24,20 @@ type PagerDuty struct {
 
 // Open validates the settings and reads the secrets.
 func (d PagerDuty) Open(p Place) (Notifier, error) {
-	if d.URL == "" {
-		d.URL = "https://events.pagerduty.com/v2/enqueue"
-	}
+	d.URL = cmp.Or(d.URL, "https://events.pagerduty.com/v2/enqueue")
 	if err := p.resolve("key", &d.Key); err != nil || d.Key.Text == "" {
 		return nil, cmp.Or(err, errors.New("key: the integration key is missing"))
 	}
-	return &d, checkURL(d.URL)
+	return &d, p.resolveURL(&Secret{Text: d.URL})
 }
 
-// Send implements Notifier. Each alert is a separate event, and a permanently rejected one does not block the
-// others.
+// Send implements Notifier. Each alert is a separate event.
 func (d *PagerDuty) Send(ctx context.Context, ms []Message) error {
-	var refused error
-	for i := range ms {
-		if ms[i].State == Standing { // its event already exists
-			continue
-		}
-		body, err := json.Marshal(d.event(ms[i : i+1]))
-		if err != nil {
-			return Permanent(err)
-		}
-		err = post(ctx, d.URL, "application/json", body, nil)
-		if _, never := errors.AsType[permanent](err); err != nil && !never {
-			return Partly(alsoRefused(err, refused), i)
-		}
-		refused = cmp.Or(refused, err)
-	}
-	return refused
+	return sendEach(ms, func(m Message) error { return postJSON(ctx, d.URL, d.event(m)) })
 }
 
 // event returns the event for a single message.
-func (d *PagerDuty) event(one []Message) map[string]any {
-	m := &one[0]
+func (d *PagerDuty) event(m Message) map[string]any {
 	action, source := "trigger", m.Probe
 	if m.over() {
 		action = "resolve"
@@ -70,7 +50,7 @@ func (d *PagerDuty) event(one []Message) map[string]any {
 		"event_action": action,
 		"dedup_key":    dedupKey(m.Key),
 		"payload": map[string]any{
-			"summary":        shorten(Title(one), maxSummary),
+			"summary":        shorten(Title([]Message{m}), maxSummary),
 			"source":         source,
 			"severity":       m.Severity,
 			"timestamp":      m.Since.UTC().Format(time.RFC3339),

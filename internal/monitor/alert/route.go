@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -31,9 +32,7 @@ const (
 )
 
 func (g Grouping) withDefaults() Grouping {
-	if g.Wait == 0 {
-		g.Wait = 10 * time.Second
-	}
+	g.Wait = cmp.Or(g.Wait, 10*time.Second)
 	if g.Interval == 0 && g.By != nil {
 		g.Interval = 5 * time.Minute
 	}

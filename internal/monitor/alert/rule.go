@@ -1,7 +1,10 @@
 package alert
 
 import (
+	"cmp"
+	"encoding"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -55,9 +58,7 @@ func (r *Rule) Compile() error {
 	if r.Name == "" {
 		bad("name", "", "the name of the alert is missing")
 	}
-	if r.Severity == "" {
-		r.Severity = slo.Critical.String()
-	}
+	r.Severity = cmp.Or(r.Severity, slo.Critical.String())
 	if r.Severity != slo.Critical.String() && r.Severity != slo.Warning.String() {
 		bad("severity", "use warning or critical", "unknown severity %.100q", r.Severity)
 	}
@@ -78,16 +79,11 @@ func (r *Rule) Compile() error {
 
 // checkCall validates a function call in the condition.
 func (r *Rule) checkCall(c probe.Call) error {
-	argument := func(i int) (string, bool) {
-		if i >= len(c.Arguments) {
-			return "", false
-		}
-		s, ok := c.Arguments[i].(string)
-		return s, ok
-	}
-	phase := func(i int) error {
-		if s, ok := argument(i); ok {
-			return new(probe.Phase).UnmarshalText([]byte(s))
+	constant := func(i int, as encoding.TextUnmarshaler) error {
+		if i < len(c.Arguments) {
+			if s, ok := c.Arguments[i].(string); ok {
+				return as.UnmarshalText([]byte(s))
+			}
 		}
 		return nil
 	}
@@ -98,17 +94,15 @@ func (r *Rule) checkCall(c probe.Call) error {
 				return fmt.Errorf("%s: the number of runs must be 1 to %d, not %d", c.Function, MostRuns, n)
 			}
 		}
-		if s, ok := argument(0); ok {
-			return new(probe.Class).UnmarshalText([]byte(s))
-		}
+		return constant(0, new(probe.Class))
 	case "last":
-		return phase(0)
+		return constant(0, new(probe.Phase))
 	case "percentile":
 		r.slow = true
-		return phase(1)
+		return constant(1, new(probe.Phase))
 	case "mean":
 		r.slow = true
-		return phase(0)
+		return constant(0, new(probe.Phase))
 	case "runs", "errors", "availability":
 		r.slow = true
 	case "silence":
@@ -119,12 +113,17 @@ func (r *Rule) checkCall(c probe.Call) error {
 
 // Matches reports whether the rule applies to a probe.
 func (r *Rule) Matches(name string, labels map[string]string) bool {
-	for k, v := range r.Labels {
+	return selects(r.Probes, r.Labels, name, labels)
+}
+
+// selects reports whether a probe's name matches the patterns, and its labels include the required ones.
+func selects(patterns []string, required map[string]string, name string, labels map[string]string) bool {
+	for k, v := range required {
 		if labels[k] != v {
 			return false
 		}
 	}
-	return likeOne(r.Probes, name)
+	return LikeOne(patterns, name)
 }
 
 // Like reports whether a name matches a pattern, in which * stands for any text.
@@ -134,15 +133,13 @@ func Like(pattern, name string) bool {
 		return pattern == name
 	}
 	rest, ok := strings.CutPrefix(name, parts[0])
-	if !ok {
-		return false
+	for i := 1; ok && i < len(parts)-1; i++ {
+		_, rest, ok = strings.Cut(rest, parts[i])
 	}
-	for _, p := range parts[1 : len(parts)-1] {
-		i := strings.Index(rest, p)
-		if i < 0 {
-			return false
-		}
-		rest = rest[i+len(p):]
-	}
-	return strings.HasSuffix(rest, parts[len(parts)-1])
+	return ok && strings.HasSuffix(rest, parts[len(parts)-1])
+}
+
+// LikeOne reports whether a name matches one of the patterns, or there are none.
+func LikeOne(patterns []string, name string) bool {
+	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool { return Like(p, name) })
 }

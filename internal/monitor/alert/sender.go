@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,29 +64,29 @@ func (p partly) Unwrap() error { return p.error }
 // Partly marks an error that occurred after the first messages had been delivered. Only the others are sent again.
 func Partly(err error, delivered int) error { return partly{err, delivered} }
 
-// alsoRefused adds a previous permanent rejection to an error, so that it is reported too.
-func alsoRefused(err, refused error) error {
-	if refused == nil {
-		return err
+// sendEach sends messages one by one to a receiver that tracks each alert, and therefore needs no standing ones. A
+// permanently rejected message does not block the others.
+func sendEach(ms []Message, send func(Message) error) (refused error) {
+	for i, m := range ms {
+		if m.State == Standing {
+			continue
+		}
+		err := send(m)
+		if _, never := errors.AsType[permanent](err); err != nil && !never {
+			if refused != nil {
+				err = fmt.Errorf("%w; permanently rejected: %v", err, refused)
+			}
+			return Partly(err, i)
+		}
+		refused = cmp.Or(refused, err)
 	}
-	return fmt.Errorf("%w; permanently rejected: %v", err, refused)
+	return refused
 }
 
 // deliveredOf returns the number of messages delivered before an error.
 func deliveredOf(err error) int {
 	p, _ := errors.AsType[partly](err)
 	return p.delivered
-}
-
-// Delivery is the result of sending a notification.
-type Delivery struct {
-	Way      string    `json:"way"`
-	Group    string    `json:"group,omitempty"`
-	At       time.Time `json:"at"` // time of the last attempt
-	Messages int       `json:"messages"`
-	Attempts int       `json:"attempts"`
-	Error    string    `json:"error,omitempty"` // empty on success
-	Again    bool      `json:"again,omitempty"` // another attempt will follow
 }
 
 const (
@@ -103,20 +104,14 @@ var pauses = [...]time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 
 // senders runs a goroutine for each notifier, so that a slow one does not delay the others.
 type senders struct {
 	log    *slog.Logger
-	events *Options // records events
-	// standing returns the alerts of a group that a notifier has already reported.
-	standing func(way string, g Grouping, group string) []Message
-	// firing returns all alerts that a notifier has reported.
-	firing func(way string) []Message
-	// save stores the state of the alerts.
-	save func()
+	engine *Engine // its methods must not be called while mu is held
 
 	mu   sync.Mutex // guards the fields below and all senders
 	ways map[string]*sender
 	ctx  context.Context // context of run, nil before it starts
 	over sync.WaitGroup
 	done []Delivery
-	sent sent
+	sent map[string]Sent // by notifier
 }
 
 // sender is a notifier with its pending messages.
@@ -144,9 +139,6 @@ type group struct {
 func (s *senders) set(routes map[string]Route) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ways == nil {
-		s.ways = map[string]*sender{}
-	}
 	for name, r := range routes {
 		r.Grouping = r.withDefaults()
 		x := s.ways[name]
@@ -191,15 +183,14 @@ func (s *senders) start(x *sender) {
 	s.over.Go(func() { s.serve(ctx, x) })
 }
 
+// run starts the goroutines, which end soon after ctx.
 func (s *senders) run(ctx context.Context) {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	s.ctx = ctx
 	for _, x := range s.ways {
 		s.start(x)
 	}
-	s.mu.Unlock()
-	<-ctx.Done()
-	s.over.Wait()
 }
 
 // enqueue passes a message to its notifiers without waiting for them.
@@ -245,9 +236,9 @@ func (s *senders) drop(name, why string, ms ...Message) {
 	for i := range ms {
 		m := &ms[i]
 		s.log.Error("alert notification dropped: "+why, "way", name, "alert", m.Rule, "probe", m.Probe, "state", m.State)
-		s.events.noteDelivery(name, m, series.GivenUp, why)
+		s.engine.o.noteDelivery(name, m, series.GivenUp, why)
 	}
-	s.sent.add(&Delivery{Way: name, Error: why})
+	s.count(&Delivery{Way: name, Error: why})
 }
 
 // dropGroups drops what a removed notifier did not get; mu is held.
@@ -275,21 +266,20 @@ func (s *senders) waiting() map[string][]Message {
 // serve delivers messages until ctx ends or the notifier is removed. It then tries once more to deliver what is
 // left.
 func (s *senders) serve(ctx context.Context, x *sender) {
-	t := time.NewTimer(0)
-	defer t.Stop()
 	for {
 		next, due, gone := s.next(x)
 		if gone || ctx.Err() != nil {
 			break
 		}
+		var timer <-chan time.Time
 		if wait := time.Until(due); next != nil && wait <= 0 {
 			next(ctx)
 			continue
 		} else if next != nil {
-			t.Reset(wait)
+			timer = time.After(wait)
 		}
 		select {
-		case <-t.C:
+		case <-timer:
 		case <-x.wake:
 		case <-ctx.Done():
 		}
@@ -331,7 +321,7 @@ func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone
 // repeat sends the firing alerts to a Repeater.
 func (s *senders) repeat(ctx context.Context, x *sender, way Repeater) {
 	one, cancel := context.WithTimeout(context.WithoutCancel(ctx), sendTime)
-	err := way.Repeat(one, s.firing(x.name))
+	err := way.Repeat(one, s.engine.firing(x.name))
 	cancel()
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -359,17 +349,17 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	}
 	all := news
 	if route.By != nil {
-		for _, m := range s.standing(x.name, route.Grouping, key) {
+		for _, m := range s.engine.standing(x.name, route.Grouping, key) {
 			if !slices.ContainsFunc(news, func(n Message) bool { return n.Key == m.Key }) {
 				all = append(all, m)
 			}
 		}
 	}
-	s.save() // an alert that is reported must not be forgotten if the program is killed, or nobody learns of its end
+	s.engine.trySave() // so that the end of a reported alert is reported even if the program is killed
 	one, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	err := route.Way.Send(one, all)
 	cancel()
-	defer s.save() // so that neither the next start nor another node sends it again
+	defer s.engine.trySave() // so that neither the next start nor another node sends it again
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -417,29 +407,12 @@ func (s *senders) noteAttempt(x *sender, news []Message, err error, over func(Me
 	for i := range news {
 		switch m := &news[i]; {
 		case err == nil || i < deliveredOf(err):
-			s.events.noteDelivery(x.name, m, series.Delivered, "")
+			s.engine.o.noteDelivery(x.name, m, series.Delivered, "")
 		case over(*m):
-			s.events.noteDelivery(x.name, m, series.GivenUp, err.Error())
+			s.engine.o.noteDelivery(x.name, m, series.GivenUp, err.Error())
 		case !m.tried:
 			m.tried = true
-			s.events.noteDelivery(x.name, m, series.DeliveryFailed, err.Error())
+			s.engine.o.noteDelivery(x.name, m, series.DeliveryFailed, err.Error())
 		}
 	}
-}
-
-// note remembers a delivery and replaces its previous attempt; mu is held.
-func (s *senders) note(d Delivery) {
-	s.sent.add(&d)
-	if i := slices.IndexFunc(s.done, func(x Delivery) bool { return x.Way == d.Way && x.Group == d.Group && x.Again }); i >= 0 {
-		s.done = slices.Delete(s.done, i, i+1)
-	}
-	if s.done = append(s.done, d); len(s.done) > maxDeliveries {
-		s.done = slices.Delete(s.done, 0, 1)
-	}
-}
-
-func (s *senders) deliveries() []Delivery {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.Clone(s.done)
 }

@@ -26,38 +26,15 @@ type Silence struct {
 	Who   string    `yaml:"who" json:"who,omitempty"`
 }
 
-// Covers reports whether the silence mutes an alert of a rule for a probe.
-func (s *Silence) Covers(rule, probe string, labels map[string]string, now time.Time) bool {
-	return now.Before(s.Until) && s.matches(rule, probe, labels)
-}
-
-func (s *Silence) matches(rule, probe string, labels map[string]string) bool {
-	for k, v := range s.Labels {
-		if labels[k] != v {
-			return false
-		}
-	}
-	return likeOne(s.Alerts, rule) && likeOne(s.Probes, probe)
-}
-
-// likeOne reports whether a name matches one of the patterns, or there are none.
-func likeOne(patterns []string, name string) bool {
-	return len(patterns) == 0 || slices.ContainsFunc(patterns, func(p string) bool { return Like(p, name) })
-}
-
 // Check validates the silence. One that matches nothing is probably a mistake.
 func (s *Silence) Check(p *Plan) error {
 	if s.Until.IsZero() {
 		return errors.New("a silence needs an end: set until")
 	}
-	var rules []string
-	for _, r := range p.Rules {
-		rules = append(rules, r.Name)
-	}
 	for _, x := range []struct {
 		what            string
 		patterns, names []string
-	}{{"alert", s.Alerts, rules}, {"probe", s.Probes, slices.Sorted(maps.Keys(p.Probes))}} {
+	}{{"alert", s.Alerts, p.RuleNames()}, {"probe", s.Probes, slices.Sorted(maps.Keys(p.Probes))}} {
 		for _, pattern := range x.patterns {
 			if !slices.ContainsFunc(x.names, func(n string) bool { return Like(pattern, n) }) {
 				near := fault.Nearest(pattern, x.names)
@@ -69,7 +46,7 @@ func (s *Silence) Check(p *Plan) error {
 		}
 	}
 	for name, labels := range p.Probes {
-		if likeOne(s.Probes, name) && (&Silence{Labels: s.Labels}).matches("", name, labels) {
+		if selects(s.Probes, s.Labels, name, labels) {
 			return nil
 		}
 	}
@@ -102,7 +79,7 @@ func (e *Engine) Silence(s Silence) (Silence, error) {
 		s.ID = max(s.ID, x.ID+1)
 	}
 	e.silences = append(e.silences, s)
-	e.o.noteSilence(time.Now(), series.SilenceBegan, &s, s.Who, "until "+s.Until.UTC().Format(time.DateTime+" UTC"))
+	e.o.noteSilence(time.Now(), series.SilenceBegan, &s, s.Who, "until "+s.Until.UTC().Format(inUTC))
 	e.mu.Unlock()
 	return s, e.save()
 }
@@ -127,9 +104,5 @@ func (e *Engine) EndSilence(id int, who string) (s Silence, err error) {
 func (e *Engine) Silences() []Silence {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return slices.DeleteFunc(slices.Concat(e.plan.Silences, e.silences), over(time.Now()))
-}
-
-func over(now time.Time) func(Silence) bool {
-	return func(s Silence) bool { return !now.Before(s.Until) }
+	return slices.DeleteFunc(slices.Concat(e.plan.Silences, e.silences), func(s Silence) bool { return !time.Now().Before(s.Until) })
 }

@@ -2,7 +2,6 @@ package alert
 
 import (
 	"context"
-	"encoding/json"
 	"strings"
 	"unicode/utf8"
 )
@@ -18,10 +17,7 @@ type Slack struct {
 
 // Open validates the settings and reads the secrets.
 func (s Slack) Open(p Place) (Notifier, error) {
-	if err := p.resolve("url", &s.URL); err != nil {
-		return nil, err
-	}
-	return &s, checkURL(s.URL.Text)
+	return &s, p.resolveURL(&s.URL)
 }
 
 // Send implements Notifier.
@@ -30,9 +26,5 @@ func (s *Slack) Send(ctx context.Context, ms []Message) error {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
 	title := "*" + escape(shorten(Title(ms), 250)) + "*\n"
 	text := bodyWithin(ms, maxSlack-utf8.RuneCountInString(title), func(s string) int { return utf8.RuneCountInString(escape(s)) })
-	body, err := json.Marshal(map[string]string{"text": title + escape(text)})
-	if err != nil {
-		return Permanent(err)
-	}
-	return post(ctx, s.URL.Text, "application/json", body, nil)
+	return postJSON(ctx, s.URL.Text, map[string]string{"text": title + escape(text)})
 }

@@ -38,9 +38,8 @@ func (e *Engine) load() (waiting map[string][]Message, err error) {
 			"file", e.o.File, "err", err)
 		return nil, nil
 	}
-	e.states.Alerts = map[Key]*Alert{}
 	for i := range s.Alerts {
-		e.states.Alerts[s.Alerts[i].Key] = &s.Alerts[i]
+		e.alerts[s.Alerts[i].Key] = &s.Alerts[i]
 	}
 	e.silences, e.configured, e.senders.done, e.kept = s.Silences, s.Configured, s.Deliveries, b
 	return s.Waiting, nil
@@ -65,7 +64,7 @@ func (e *Engine) save() error {
 	e.mu.Lock()
 	s.Silences, s.Configured = slices.Clone(e.silences), slices.Clone(e.configured)
 	e.mu.Unlock()
-	s.Waiting, s.Deliveries = e.senders.waiting(), e.senders.deliveries()
+	s.Waiting, s.Deliveries = e.senders.waiting(), e.Deliveries()
 	b, err := json.Marshal(s)
 	if err != nil || bytes.Equal(b, e.kept) {
 		return err
@@ -74,9 +73,8 @@ func (e *Engine) save() error {
 		_, err := f.Write(b)
 		return err
 	})
-	if err != nil {
-		return err
+	if err == nil {
+		e.kept = b
 	}
-	e.kept = b
-	return nil
+	return err
 }

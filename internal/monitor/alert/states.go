@@ -92,17 +92,15 @@ func (m *Message) over() bool {
 	return m.State == Resolved || m.State == Unmeasured || m.State == Removed
 }
 
-// AlertStates contains the state of all alerts. It does not use a clock or a lock.
-type AlertStates struct {
-	Alerts map[Key]*Alert
-}
+// alertStates contains the state of all alerts. It does not use a clock or a lock.
+type alertStates map[Key]*Alert
 
-// Update records whether the condition of a rule is true for a probe. It returns the state to notify about, or ""
+// update records whether the condition of a rule is true for a probe. It returns the state to notify about, or ""
 // if there is none. While quiet is set, for example during maintenance, no notification is due; an alert that is
 // still active fires afterwards.
-func (b *AlertStates) Update(now time.Time, r *Rule, probe string, severity string, holds, quiet bool) (state string, a Alert) {
+func (b alertStates) update(now time.Time, r *Rule, probe string, severity string, holds, quiet bool) (state string, a Alert) {
 	k := Key{r.Name, probe}
-	x := b.Alerts[k]
+	x := b[k]
 	switch {
 	case !holds && x == nil:
 		return "", a
@@ -112,17 +110,14 @@ func (b *AlertStates) Update(now time.Time, r *Rule, probe string, severity stri
 	case !holds && x.Firing() && now.Sub(x.Clear) < r.KeepFiringFor:
 		return "", a
 	case !holds:
-		delete(b.Alerts, k)
+		delete(b, k)
 		if x.Firing() {
 			return Resolved, *x
 		}
 		return "", a
 	case x == nil:
 		x = &Alert{Key: k, Since: now}
-		if b.Alerts == nil {
-			b.Alerts = map[Key]*Alert{}
-		}
-		b.Alerts[k] = x
+		b[k] = x
 	}
 	x.Clear = time.Time{}
 	worse := x.Firing() && x.Severity == "warning" && severity == "critical"

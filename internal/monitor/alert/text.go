@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
@@ -37,46 +38,34 @@ func Title(ms []Message) string {
 }
 
 func title(ms []Message) string {
-	state, severity := worst(ms)
-	word := strings.ToUpper(severity)
-	if state == Resolved {
-		word = strings.ToUpper(ms[0].State)
-		for _, m := range ms {
-			if m.State != ms[0].State {
-				word = "OVER"
-			}
-		}
-	}
 	if len(ms) == 1 {
 		return ms[0].word() + ": " + ms[0].brief()
 	}
-	var firing, over []string
+	var firing, over []*Message
 	for i := range ms {
-		if ms[i].over() {
-			over = append(over, ms[i].name())
+		if m := &ms[i]; m.over() {
+			over = append(over, m)
 		} else {
-			firing = append(firing, ms[i].name())
+			firing = append(firing, m)
 		}
+	}
+	_, word := worst(ms)
+	also := ""
+	switch {
+	case len(over) == 0:
+	case len(firing) > 0:
+		also = fmt.Sprintf(", %d of them over", len(over))
+	case slices.ContainsFunc(over, func(m *Message) bool { return m.State != ms[0].State }):
+		word = "over"
+	default:
+		word = ms[0].State
 	}
 	group := ms[0].Group
 	if group != "" {
 		group += ": "
 	}
-	also := ""
-	if len(over) > 0 && len(firing) > 0 {
-		also = fmt.Sprintf(", %d of them over", len(over))
-	}
-	return fmt.Sprintf("%s: %s%d alerts%s: %s", word, group, len(ms), also, firstNames(append(firing, over...)))
-}
-
-// firstNames lists the first few names.
-func firstNames(names []string) string {
-	const most = 3
-	more := ""
-	if len(names) > most {
-		names, more = names[:most], fmt.Sprintf(" and %d more", len(names)-most)
-	}
-	return strings.Join(names, ", ") + more
+	names := probe.List(append(firing, over...), 3, (*Message).name)
+	return fmt.Sprintf("%s: %s%d alerts%s: %s", strings.ToUpper(word), group, len(ms), also, names)
 }
 
 // word describes the state of an alert in capital letters.
@@ -136,24 +125,17 @@ func because(failure, measured string) string {
 }
 
 // began returns when the problem began, which may be before the rule became true.
-func (m *Message) began() time.Time {
-	if m.Began.IsZero() {
-		return m.Since
-	}
-	return m.Began
-}
+func (m *Message) began() time.Time { return cmp.Or(m.Began, m.Since) }
 
 // ended returns when the problem ended.
-func (m *Message) ended() time.Time {
-	if m.Until.IsZero() {
-		return m.At
-	}
-	return m.Until
-}
+func (m *Message) ended() time.Time { return cmp.Or(m.Until, m.At) }
 
 func (m *Message) lasted() time.Duration { return m.ended().Sub(m.began()).Round(time.Second) }
 
 const inUTC = time.DateTime + " UTC"
+
+// maxReturned is the maximum number of recovered devices listed in a text.
+const maxReturned = 20
 
 // Text returns the message in a few lines: what is broken, since when, why, from which location, and what to do.
 func (m *Message) Text() string {
@@ -181,7 +163,7 @@ func (m *Message) Text() string {
 		say("cause: %s", m.cause())
 	}
 	if len(m.Returned) > 0 {
-		say("recovered: %s", returnedText(m.Returned))
+		say("recovered: %s", probe.List(m.Returned, maxReturned, probe.Return.String))
 	}
 	if len(m.Unmeasured) > 0 && m.Unmeasured[0] != "" {
 		say("no longer measured at: %s", strings.Join(m.Unmeasured, ", "))

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -9,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"text/template"
 )
 
@@ -29,15 +31,10 @@ type Webhook struct {
 
 // Open validates the settings and reads the secrets.
 func (w Webhook) Open(p Place) (Notifier, error) {
-	if err := errors.Join(p.resolve("url", &w.URL), p.resolve("secret", &w.Secret)); err != nil {
+	if err := errors.Join(p.resolveURL(&w.URL), p.resolve("secret", &w.Secret)); err != nil {
 		return nil, err
 	}
-	if err := checkURL(w.URL.Text); err != nil {
-		return nil, err
-	}
-	if w.ContentType == "" {
-		w.ContentType = "application/json"
-	}
+	w.ContentType = cmp.Or(w.ContentType, "application/json")
 	if w.Template != "" {
 		var err error
 		w.template, err = template.New("webhook").Funcs(template.FuncMap{"json": func(v any) (string, error) {
@@ -74,9 +71,7 @@ func (w *Webhook) Send(ctx context.Context, ms []Message) error {
 		return Permanent(fmt.Errorf("execute the template: %w", err))
 	}
 	header := map[string]string{}
-	for k, v := range w.Header {
-		header[k] = v
-	}
+	maps.Copy(header, w.Header)
 	if w.Secret.Text != "" {
 		h := hmac.New(sha256.New, []byte(w.Secret.Text))
 		h.Write(body)

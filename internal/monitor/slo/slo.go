@@ -3,6 +3,7 @@
 package slo
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 )
@@ -34,10 +35,7 @@ type Counts struct{ Runs, Bad uint64 }
 
 // rate returns the share of bad runs, or 0 without runs.
 func (c Counts) rate() float64 {
-	if c.Runs == 0 {
-		return 0
-	}
-	return float64(c.Bad) / float64(c.Runs)
+	return float64(c.Bad) / float64(max(c.Runs, 1))
 }
 
 // allowed returns the share of runs that may be bad.
@@ -137,10 +135,7 @@ func (o Objective) Burning(h History) (Burning, error) {
 // burns returns the share of the budget that was spent in the long window of a pace, or 0 if it does not exceed the
 // pace or has stopped.
 func (o Objective) burns(p pace, h History) (spent float64, err error) {
-	least := o.LeastFailures
-	if least == 0 {
-		least = 3
-	}
+	least := cmp.Or(o.LeastFailures, 3)
 	limit := p.spent * float64(o.Window) / float64(p.long)
 	long, err := h.Counts(p.long)
 	if err != nil || o.Burn(long) < limit || long.Bad < least {
