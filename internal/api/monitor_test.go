@@ -58,7 +58,7 @@ func (w *world) watch() {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	m := monitor.New(c, h, quiet, func(r monitor.Report) { a.Evaluate(r.Results) })
+	m := monitor.New(c, h, quiet, a.Evaluate)
 	w.monitor = &Monitoring{m, h, a, remote.NewHub(mqtt.Options{}, nil, m.Take, quiet)}
 	now := time.Now().UTC().Truncate(time.Second)
 	for i := range 10 { // from an agent

@@ -51,7 +51,7 @@ func monitorWithRuns(t *testing.T) *Monitoring {
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := monitor.New(c, h, quiet, func(r monitor.Report) { a.Evaluate(r.Results) })
+	m := monitor.New(c, h, quiet, a.Evaluate)
 	at := time.Unix(1_800_000_000, 0).UTC()
 	if err := m.Take([]probe.Result{
 		{

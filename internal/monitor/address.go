@@ -2,7 +2,6 @@ package monitor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -57,11 +56,9 @@ func (m *Monitor) Test(ctx context.Context, a Address) (probe.Result, error) {
 	}
 	c := probe.Check{Name: "test", Kind: a.Kind, Username: a.Username, Publish: a.Topic, Insecure: a.Insecure, Timeout: addressTimeout}
 	p, err := probe.Compile(c, probe.Options{Target: a.Target, Password: a.Password, Discreet: true})
-	if faults, ok := errors.AsType[fault.Faults](err); ok {
-		return probe.Result{}, &AddressError{faults[0].String(), faults[0].Hint}
-	}
 	if err != nil {
-		return probe.Result{}, err
+		first := fault.Of(err)[0]
+		return probe.Result{}, &AddressError{first.String(), first.Hint}
 	}
 	defer p.Close()
 	r := p.Run(ctx, probe.Occasion{Run: 1, Location: m.Location(), Packets: true, Progress: a.Progress})

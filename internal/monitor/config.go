@@ -1,8 +1,8 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
@@ -186,6 +186,21 @@ func (r *reader) fault(n *yaml.Node, hint, what string, args ...any) {
 	r.faults = append(r.faults, fault.Fault{Where: r.name, Line: n.Line, What: fmt.Sprintf(what, args...), Hint: hint})
 }
 
+// fill fills a struct from a mapping, which may be absent, and reports whether it has no errors.
+func (r *reader) fill(n *yaml.Node, to any) bool {
+	if n.Kind == 0 {
+		return true
+	}
+	faults := yamlfile.Fill(r.name, n, to)
+	r.faults = append(r.faults, faults...)
+	return len(faults) == 0
+}
+
+// faultsAt records the faults of compiling a mapping, each at the line of its key.
+func (r *reader) faultsAt(n *yaml.Node, err error) {
+	r.faults = append(r.faults, fault.Of(yamlfile.Place(r.name, n, err))...)
+}
+
 // sections contains the top-level keys that need further processing.
 type sections struct {
 	Config      `yaml:",inline"`
@@ -207,16 +222,12 @@ type sections struct {
 
 func (r *reader) top(n *yaml.Node) {
 	s := sections{}
-	r.faults = append(r.faults, yamlfile.Fill(r.name, n, &s)...)
+	r.fill(n, &s)
 	*r.c = s.Config
-	r.c.modules, r.c.around = map[string]*Module{}, probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name)}
-	if r.o.Location != "" {
-		r.c.Location = r.o.Location
-	}
-	r.c.around.Location = r.c.Location
-	if r.c.Most == 0 {
-		r.c.Most = defaultRunning
-	}
+	r.c.Location = cmp.Or(r.o.Location, r.c.Location)
+	r.c.Most = cmp.Or(r.c.Most, defaultRunning)
+	r.c.modules = map[string]*Module{}
+	r.c.around = probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name), Location: r.c.Location}
 	r.c.Data = dataFolder(r.name, r.c.Data)
 	if r.c.Most < 0 {
 		r.fault(n, "", "most_running: %d is not a valid number of runs", r.c.Most)
@@ -255,7 +266,7 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 		r.defaults = true
 	}
 	usual := e.timing
-	r.faults = append(r.faults, yamlfile.Fill(r.name, n, e)...)
+	r.fill(n, e)
 	// A setting of the probe replaces a default of the other kind.
 	if e.Cron != usual.Cron && e.Interval == usual.Interval {
 		e.Interval = 0
@@ -285,12 +296,7 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	o := r.c.around
 	o.Elsewhere = !e.runsAt(r.c.Location)
 	e.ready, err = probe.Compile(e.Check, o)
-	var faults fault.Faults
-	if err = yamlfile.Place(r.name, n, err); errors.As(err, &faults) {
-		r.faults = append(r.faults, faults...)
-	} else if err != nil {
-		r.fault(n, "", "%v", err)
-	}
+	r.faultsAt(n, err)
 	if len(r.faults) > before {
 		return nil
 	}
@@ -315,13 +321,11 @@ func written(n *yaml.Node) string {
 
 // schedule parses the schedule of a probe.
 func (r *reader) schedule(n *yaml.Node, e *entry) schedule {
-	var c cron.Schedule
 	switch {
 	case e.Cron != "" && e.Interval != 0:
 		r.fault(n, "remove one of them", "%s: both interval and cron are set", e.Name)
 	case e.Cron != "":
-		c = r.cron(n, e.Cron)
-		return newSchedule(e.Name, 0, c, e.Jitter)
+		return newSchedule(e.Name, 0, r.cron(n, e.Cron), e.Jitter)
 	case e.Interval == 0:
 		e.Interval = defaultInterval
 	case e.Interval < leastInterval:
@@ -348,9 +352,7 @@ func (r *reader) cron(n *yaml.Node, expression string) cron.Schedule {
 // window parses a maintenance window.
 func (r *reader) window(n *yaml.Node, names []string) {
 	var w window
-	before := len(r.faults)
-	r.faults = append(r.faults, yamlfile.Fill(r.name, n, &w)...)
-	if len(r.faults) > before {
+	if !r.fill(n, &w) {
 		return
 	}
 	const hint = "set from and to, such as 2026-12-24T20:00:00Z, or cron and for"
@@ -370,21 +372,4 @@ func (r *reader) window(n *yaml.Node, names []string) {
 		}
 	}
 	r.c.maintenance = append(r.c.maintenance, w)
-}
-
-// covers reports whether the window affects a probe at time t.
-func (w *window) covers(name string, t time.Time) bool {
-	if len(w.Probes) > 0 && !slices.ContainsFunc(w.Probes, func(p string) bool { return alert.Like(p, name) }) {
-		return false
-	}
-	if w.begins == nil {
-		return !t.Before(w.From) && t.Before(w.To)
-	}
-	begin := w.begins.Next(t.UTC().Add(-w.For))
-	return !begin.IsZero() && !begin.After(t)
-}
-
-// Maintained reports whether a probe is in maintenance at time t.
-func (c *Config) Maintained(name string, t time.Time) bool {
-	return slices.ContainsFunc(c.maintenance, func(w window) bool { return w.covers(name, t) })
 }

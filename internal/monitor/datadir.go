@@ -7,6 +7,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
@@ -41,9 +42,5 @@ func DataIn(name string, text []byte) (dir string, ok bool) {
 
 // dataFolder returns the folder for the setting data in a file.
 func dataFolder(file, data string) string {
-	data = cmp.Or(data, defaultData)
-	if !filepath.IsAbs(data) {
-		data = filepath.Join(filepath.Dir(file), data)
-	}
-	return data
+	return alert.Place{Folder: filepath.Dir(file)}.Path(cmp.Or(data, defaultData))
 }

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -37,13 +36,10 @@ func (m *Monitor) Devices(behind Device, most int, wanted func(series.Series, *p
 		}
 	}
 	m.mu.Unlock()
-	order := func(a, b series.Series) int {
-		return cmp.Or(cmp.Compare(a.Probe, b.Probe), cmp.Compare(a.Location, b.Location))
-	}
-	slices.SortFunc(sources, func(a, b source) int { return order(a.of, b.of) })
+	slices.SortFunc(sources, func(a, b source) int { return a.of.Compare(b.of) })
 	for _, s := range sources {
 		from := ""
-		switch c := order(s.of, behind.Series); {
+		switch c := s.of.Compare(behind.Series); {
 		case c < 0:
 			continue
 		case c == 0:

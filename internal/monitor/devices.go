@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"context"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -32,10 +33,7 @@ func (m *Monitor) deviceFile(name string) string {
 // recallDevices loads the stored devices for new probes. Call it before they run.
 func (m *Monitor) recallDevices(c *Config) {
 	for _, e := range c.probes {
-		m.mu.Lock()
-		known := m.jobs[e.Name] != nil
-		m.mu.Unlock()
-		if known || !e.ready.WatchesDevices() {
+		if m.allJobs()[e.Name] != nil || !e.ready.WatchesDevices() {
 			continue
 		}
 		f, err := os.Open(m.deviceFile(e.Name))
@@ -50,20 +48,12 @@ func (m *Monitor) recallDevices(c *Config) {
 
 // saveDevices stores the devices of all probes. Errors are only logged.
 func (m *Monitor) saveDevices() {
-	var all []*probe.Probe
-	m.mu.Lock()
-	for _, j := range m.jobs {
-		if j.ready.WatchesDevices() {
-			all = append(all, j.ready)
-		}
-	}
-	m.mu.Unlock()
-	for _, p := range all {
-		if !p.KnowsDevices() {
+	for _, j := range m.allJobs() {
+		if !j.ready.KnowsDevices() {
 			continue
 		}
-		if err := m.saveDevicesOf(p); err != nil {
-			m.log.Error("cannot store information about devices", "probe", p.Name, "err", err)
+		if err := m.saveDevicesOf(j.ready); err != nil {
+			m.log.Error("cannot store information about devices", "probe", j.Name, "err", err)
 		}
 	}
 }
@@ -76,31 +66,19 @@ func (m *Monitor) saveDevicesOf(p *probe.Probe) error {
 	return atomicfile.Replace(name, func(f *os.File) error { return p.WriteDevices(f) })
 }
 
-// tendDevices saves the devices regularly until over is closed, and then once more.
-func (m *Monitor) tendDevices(over <-chan struct{}) {
+// tendDevices saves the devices regularly until ctx ends, and then once more.
+func (m *Monitor) tendDevices(ctx context.Context) {
 	m.sweepDevices()
-	for range clock.Ticks(over, keepDevices) {
+	for range clock.Ticks(ctx.Done(), keepDevices) {
 		m.saveDevices()
 	}
 	m.saveDevices()
 }
 
-// closeProbes closes connections that probes keep between runs.
-func (m *Monitor) closeProbes() {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for _, j := range m.jobs {
-		j.ready.Close()
-	}
-}
-
 // sweepDevices removes old files of removed probes.
 func (m *Monitor) sweepDevices() {
 	dir := filepath.Join(m.history.Dir(), devicesFolder)
-	files, err := os.ReadDir(dir)
-	if err != nil {
-		return // the folder does not exist yet, or saving will report the error
-	}
+	files, _ := os.ReadDir(dir) // the folder may not exist yet; saving reports other errors
 	for _, f := range files {
 		if i, err := f.Info(); err == nil && time.Since(i.ModTime()) > unusedDevices {
 			_ = os.Remove(filepath.Join(dir, f.Name())) // it will be tried again

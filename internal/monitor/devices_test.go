@@ -60,8 +60,8 @@ func TestDevicesAreKept(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		results := make(chan probe.Result, 1000)
-		m := New(config(""), h, slog.New(slog.NewTextHandler(&log, nil)), func(r Report) {
-			for _, x := range r.Results {
+		m := New(config(""), h, slog.New(slog.NewTextHandler(&log, nil)), func(rs []probe.Result) {
+			for _, x := range rs {
 				results <- x
 			}
 		})

@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// toChoose begins the piece with a rule for each need: see needs_test.go.
+// toChoose begins the piece with a rule for each need: see rules_test.go.
 const toChoose = "# to choose from\n"
 
 // aHome and aStatusPage begin configurations of their own.
@@ -89,7 +89,7 @@ func TestEveryKeyIsInTheGuide(t *testing.T) {
 	}
 	of := []any{sections{}, Keep{}, timing{}, window{}, Module{}, alert.Rule{}, objective{}, alert.Silence{}, agents{}}
 	for _, way := range notifierKinds() {
-		of = append(of, reflect.ValueOf(way()).Elem().Interface())
+		of = append(of, reflect.ValueOf(way).Elem().Interface())
 	}
 	for _, x := range of {
 		for _, name := range look(reflect.TypeOf(x)) {

@@ -1,27 +1,24 @@
 package monitor
 
 import (
+	"cmp"
 	"fmt"
+	"log/slog"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
-// writeEvery is the interval for storing events, and writeAgain the delay after an error.
-const (
-	writeEvery = time.Second
-	writeAgain = time.Minute
-)
-
-// changed reports whether a run changes the state of a probe. before is the previous run, or nil.
-func changed(before, r *probe.Result) bool {
-	return before == nil || (before.Class == probe.OK) != (r.Class == probe.OK)
-}
-
-// noteChange records the event that a probe has started to succeed or fail. before is the previous run, or nil, and
-// since the start of its state.
-func (m *Monitor) noteChange(before, r *probe.Result, since time.Time) {
+// setLast makes r the last run of a probe at a location. It records an event if the probe has started to succeed or
+// fail. mu is held.
+func (m *Monitor) setLast(p *Place, r *probe.Result) {
+	before, since := p.Last, p.Since
+	p.Last = forMemory(*r)
+	if Verdict(before) == Verdict(r) {
+		return
+	}
+	p.Since = r.Scheduled
 	e := series.Event{Time: r.Scheduled, Kind: series.ProbeEvent, State: series.ProbeOK, Probe: r.Probe, Location: r.Location}
 	switch {
 	case r.Class != probe.OK:
@@ -35,4 +32,41 @@ func (m *Monitor) noteChange(before, r *probe.Result, since time.Time) {
 		e.Text += " (during maintenance)"
 	}
 	m.history.Note(e)
+}
+
+// changeLog logs when a probe begins to fail, fails in another way, or succeeds again.
+type changeLog struct {
+	log *slog.Logger
+	bad map[series.Series]failing
+}
+
+// failing is the state of a probe that fails at a location.
+type failing struct {
+	since time.Time
+	class probe.Class
+	phase probe.Phase
+}
+
+func (x *changeLog) report(rs []probe.Result) {
+	for _, r := range rs {
+		x.result(r)
+	}
+}
+
+func (x *changeLog) result(r probe.Result) {
+	if r.Missed {
+		x.log.Warn("a run could not begin in time", "probe", r.Probe, "scheduled", r.Scheduled)
+		return
+	}
+	at := series.Series{Probe: r.Probe, Location: r.Location}
+	log := x.log.With("probe", r.Probe, "location", r.Location)
+	before, failed := x.bad[at]
+	switch {
+	case r.Class == probe.OK && failed:
+		delete(x.bad, at)
+		log.Info("probe succeeds again", "target", r.Target, "failed_for", r.Scheduled.Sub(before.since).Round(time.Second))
+	case r.Class != probe.OK && (before.class != r.Class || before.phase != r.Phase):
+		x.bad[at] = failing{since: cmp.Or(before.since, r.Scheduled), class: r.Class, phase: r.Phase}
+		log.Warn("probe fails", "target", r.Target, "class", r.Class.String(), "phase", r.Phase.String(), "err", r.Message, "hint", r.Hint)
+	}
 }

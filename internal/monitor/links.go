@@ -11,7 +11,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
-	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
 // agents is the section for receiving results.
@@ -27,57 +26,46 @@ type link struct {
 	options client.Options
 }
 
+// fault describes an error of the link. The name of the section is added only for a place in the file.
+func (l *link) fault(err error, hint string) fault.Fault {
+	if l.where.Line == 0 {
+		return l.where.With(err.Error(), hint)
+	}
+	return l.where.With(l.section+": "+err.Error(), hint)
+}
+
 // links parses the connections between agents and hub.
 func (r *reader) links(s *sections) {
-	var hub remote.Link
-	if s.ToHub.Kind != 0 {
-		r.faults = append(r.faults, yamlfile.Fill(r.name, &s.ToHub, &hub)...)
-	}
-	if r.o.Hub != "" {
-		hub.URL = r.o.Hub
-	}
-	if hub.URL != "" || s.ToHub.Kind != 0 {
-		r.c.Hub = r.link(&s.ToHub, "hub", hub)
+	if r.o.Hub != "" || s.ToHub.Kind != 0 {
+		var hub remote.Link
+		r.fill(&s.ToHub, &hub)
+		hub.URL = cmp.Or(r.o.Hub, hub.URL)
+		l := r.link(&s.ToHub, "hub", hub)
+		r.c.Hub = &l.options
 		if err := remote.CheckLocation(r.c.Location); err != nil {
-			r.linkFault(&s.ToHub,
-				"the hub identifies the agent by its location: add a line such as `location: cellar`, or use --location",
-				"hub", err)
+			const hint = "the hub identifies the agent by its location: add a line such as `location: cellar`, or use --location"
+			r.faults = append(r.faults, l.fault(err, hint))
 		}
 	}
 	if s.FromAgents.Kind != 0 {
 		var a agents
-		r.faults = append(r.faults, yamlfile.Fill(r.name, &s.FromAgents, &a)...)
-		r.c.Agents, r.c.Locations = r.link(&s.FromAgents, "agents", a.Link), a.Locations
+		r.fill(&s.FromAgents, &a)
+		r.c.Agents, r.c.Locations = &r.link(&s.FromAgents, "agents", a.Link).options, a.Locations
 	}
 }
 
-func (r *reader) link(n *yaml.Node, section string, l remote.Link) *client.Options {
-	o, err := l.Options(r.place())
-	if err != nil {
-		r.linkFault(n, "for example `url: mqtts://hub.example`", section, err)
-	}
-	r.c.links = append(r.c.links, link{r.linkPlace(n, section), section, o})
-	return &o
-}
-
-func (r *reader) linkFault(n *yaml.Node, hint, section string, err error) {
-	r.faults = append(r.faults, linkError(r.linkPlace(n, section), section, hint, err))
-}
-
-// linkError returns an error of a link. The name of the section is added only for a place in the file.
-func linkError(where fault.Fault, section, hint string, err error) fault.Fault {
-	if where.Line == 0 {
-		return where.With(err.Error(), hint)
-	}
-	return where.With(section+": "+err.Error(), hint)
-}
-
-// linkPlace returns where a link is configured: in the file or with a flag.
-func (r *reader) linkPlace(n *yaml.Node, section string) fault.Fault {
+// link adds a link that is configured in the file or, if n is absent, with a flag.
+func (r *reader) link(n *yaml.Node, section string, settings remote.Link) *link {
+	o, err := settings.Options(r.place())
+	l := link{where: fault.Fault{Where: r.name, Line: n.Line}, section: section, options: o}
 	if n.Kind == 0 {
-		return fault.Fault{Where: "--" + section}
+		l.where.Where = "--" + section
 	}
-	return fault.Fault{Where: r.name, Line: n.Line}
+	if err != nil {
+		r.faults = append(r.faults, l.fault(err, "for example `url: mqtts://hub.example`"))
+	}
+	r.c.links = append(r.c.links, l)
+	return &l
 }
 
 // linkPatience limits a test connection.
@@ -97,7 +85,7 @@ func (c *Config) Reach(ctx context.Context) error {
 		}
 		if err != nil {
 			hint := cmp.Or(dial.Hint(err), "check the broker's log; `username` and `password` are set next to `url`")
-			faults = append(faults, linkError(l.where, l.section, hint, err))
+			faults = append(faults, l.fault(err, hint))
 		} else {
 			_ = x.Disconnect(ctx) // only a test
 		}

@@ -1,6 +1,7 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,9 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
-	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/probe"
-	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
 // Module is a probe without a schedule. Each request to run it names the target, for example from Prometheus.
@@ -27,19 +26,17 @@ type Module struct {
 
 // credentials returns the name of a setting that must not be sent to arbitrary targets, or "".
 func (m *Module) credentials() string {
-	for _, x := range []struct {
-		field string
-		there bool
-	}{
-		{"username", m.Username+m.UsernameFile+m.UsernameEnv != ""},
-		{"password", m.PasswordFile+m.PasswordEnv != ""},
-		{"a client certificate", m.Cert+m.Key+m.PKCS12 != ""},
-		{"user_properties", len(m.UserProperties) > 0},
-		{"keys", m.Keys != ""},
-	} {
-		if x.there {
-			return x.field
-		}
+	switch {
+	case m.Username+m.UsernameFile+m.UsernameEnv != "":
+		return "username"
+	case m.PasswordFile+m.PasswordEnv != "":
+		return "password"
+	case m.Cert+m.Key+m.PKCS12 != "":
+		return "a client certificate"
+	case len(m.UserProperties) > 0:
+		return "user_properties"
+	case m.Keys != "":
+		return "keys"
 	}
 	return ""
 }
@@ -47,9 +44,7 @@ func (m *Module) credentials() string {
 // module parses a module.
 func (r *reader) module(n *yaml.Node) {
 	m := &Module{}
-	before := len(r.faults)
-	r.faults = append(r.faults, yamlfile.Fill(r.name, n, m)...)
-	if len(r.faults) > before {
+	if !r.fill(n, m) {
 		return
 	}
 	if m.Target != "" {
@@ -71,10 +66,8 @@ func (r *reader) module(n *yaml.Node) {
 		targets = []string{anywhere(m.Kind)}
 	}
 	for _, t := range targets {
-		_, err := m.compile(r.c.around, t, 0)
-		var faults fault.Faults
-		if err = yamlfile.Place(r.name, n, err); errors.As(err, &faults) {
-			r.faults = append(r.faults, faults...)
+		if _, err := m.compile(r.c.around, t, 0); err != nil {
+			r.faultsAt(n, err)
 			break // other targets usually have the same errors
 		}
 	}
@@ -96,9 +89,7 @@ func anywhere(kind string) string {
 func (m *Module) compile(o probe.Options, target string, most time.Duration) (*probe.Probe, error) {
 	c := m.Check
 	c.Target = target
-	if c.Timeout == 0 {
-		c.Timeout = defaultTimeout
-	}
+	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
 	if most > 0 {
 		c.Timeout = min(c.Timeout, most)
 	}
@@ -152,9 +143,7 @@ func plain(target string) string {
 // module's own, and most limits the duration unless it is 0. The names of most kinds also work as modules without
 // further settings. Secrets in the packets are hidden.
 func (m *Monitor) Try(ctx context.Context, module, target string, most time.Duration) (probe.Result, error) {
-	m.mu.Lock()
-	c := m.c
-	m.mu.Unlock()
+	c := m.config()
 	x := c.modules[module]
 	if x == nil && slices.Contains(probe.Kinds(), module) && !probe.NeedsSettings(module) {
 		x = &Module{Check: probe.Check{Name: module, Kind: module}}

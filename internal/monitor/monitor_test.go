@@ -82,8 +82,8 @@ func TestRunsOnSchedule(t *testing.T) {
 		c := read(t, two)
 		succeedAfter(c.probes[0], 5*time.Millisecond, &fast)
 		succeedAfter(c.probes[1], 14*time.Second, &slow) // longer than its interval
-		m := New(c, h, quiet(), func(r Report) {
-			for _, x := range r.Results {
+		m := New(c, h, quiet(), func(rs []probe.Result) {
+			for _, x := range rs {
 				if x.Missed {
 					missed++
 				}
@@ -127,7 +127,7 @@ func TestHangingServer(t *testing.T) {
 				Phase: probe.Connect, Message: "no CONNACK",
 			}
 		}
-		m := New(c, h, quiet(), func(r Report) { all = append(all, r.Results...) })
+		m := New(c, h, quiet(), func(rs []probe.Result) { all = append(all, rs...) })
 		ctx, cancel := context.WithTimeout(t.Context(), 41*time.Second)
 		defer cancel()
 		if err := m.Run(ctx); err != nil {
@@ -226,9 +226,9 @@ func TestMaintenance(t *testing.T) {
 		succeedAfter(c.probes[0], time.Millisecond, new(atomic.Int64))
 		succeedAfter(c.probes[1], time.Millisecond, new(atomic.Int64))
 		excluded := map[string]int{}
-		m := New(c, h, quiet(), func(r Report) {
-			for i, x := range r.Results {
-				if r.Maintained[i] {
+		m := New(c, h, quiet(), func(rs []probe.Result) {
+			for _, x := range rs {
+				if x.Excluded == series.Maintenance {
 					excluded[x.Probe]++
 				}
 			}

@@ -2,10 +2,10 @@ package monitor
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
@@ -17,26 +17,19 @@ const (
 	longPacket = 300 // maximum length of a packet's text in bytes
 )
 
-// brief returns the packets of a good run for the memory.
-func brief(all []probe.Packet) []probe.Packet {
+// forMemory returns a result as State.Last contains it.
+func forMemory(r probe.Result) *probe.Result {
+	all := r.Packets
+	r.Packets = nil
+	if r.Class != probe.OK {
+		return &r // the history has its packets
+	}
 	if len(all) > maxPackets {
 		all = slices.Concat(all[:maxPackets/2], all[len(all)-maxPackets/2:])
 	}
-	all = slices.Clone(all)
+	r.Packets = slices.Clone(all)
 	for i, p := range all {
-		if len(p.Text) > longPacket {
-			all[i].Text = strings.ToValidUTF8(p.Text[:longPacket], "") + "..."
-		}
-	}
-	return all
-}
-
-// forMemory returns a result as State.Last contains it.
-func forMemory(r probe.Result) *probe.Result {
-	if r.Class == probe.OK {
-		r.Packets = brief(r.Packets)
-	} else {
-		r.Packets = nil // the history has them
+		r.Packets[i].Text = phrase.Shorten(p.Text, longPacket)
 	}
 	return &r
 }
@@ -50,7 +43,7 @@ func (m *Monitor) Packets(of series.Series, scheduled time.Time) []probe.Packet 
 	if p := m.places[of]; p != nil {
 		last = p.Last
 	} else if j := m.jobs[of.Probe]; j != nil && of.Location == m.c.Location {
-		last = j.last
+		last = j.here.Last
 	}
 	if last == nil || last.Scheduled.UnixMicro() != scheduled.UnixMicro() { // the history has microseconds
 		return nil

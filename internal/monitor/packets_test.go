@@ -29,7 +29,7 @@ func TestPacketsOfGoodRuns(t *testing.T) {
 				return r
 			}
 		}
-		m := New(c, h, quiet(), func(r Report) { sent = append(sent, r.Results...) })
+		m := New(c, h, quiet(), func(rs []probe.Result) { sent = append(sent, rs...) })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		if err := m.Run(ctx); err != nil {

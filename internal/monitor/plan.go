@@ -1,8 +1,6 @@
 package monitor
 
 import (
-	"cmp"
-	"errors"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -15,15 +13,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
 	"github.com/myelin-mqtt/myelin/internal/probe"
-	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
 // Plan returns the configuration for an alert.Engine.
-func (c *Config) Plan() alert.Plan {
-	p := c.plan
-	p.RunsAt = c.runsAt
-	return p
-}
+func (c *Config) Plan() alert.Plan { return c.plan }
 
 // runsAt reports whether a probe runs at a location, either this one or that of an agent.
 func (c *Config) runsAt(name, location string) bool {
@@ -36,17 +29,17 @@ type notifierConfig interface {
 	Open(alert.Place) (alert.Notifier, error)
 }
 
-// notifierKinds returns the kinds of notifiers by their keys.
-func notifierKinds() map[string]func() notifierConfig {
-	return map[string]func() notifierConfig{
-		"webhook":      func() notifierConfig { return &alert.Webhook{} },
-		"slack":        func() notifierConfig { return &alert.Slack{} },
-		"ntfy":         func() notifierConfig { return &alert.Ntfy{} },
-		"pagerduty":    func() notifierConfig { return &alert.PagerDuty{} },
-		"alertmanager": func() notifierConfig { return &alert.Alertmanager{} },
-		"email":        func() notifierConfig { return &alert.Email{} },
-		"mqtt":         func() notifierConfig { return &alert.MQTT{} },
-		"command":      func() notifierConfig { return &alert.Command{} },
+// notifierKinds returns an empty section for each kind of notifier, by its key.
+func notifierKinds() map[string]notifierConfig {
+	return map[string]notifierConfig{
+		"webhook":      &alert.Webhook{},
+		"slack":        &alert.Slack{},
+		"ntfy":         &alert.Ntfy{},
+		"pagerduty":    &alert.PagerDuty{},
+		"alertmanager": &alert.Alertmanager{},
+		"email":        &alert.Email{},
+		"mqtt":         &alert.MQTT{},
+		"command":      &alert.Command{},
 	}
 }
 
@@ -74,6 +67,7 @@ func (r *reader) alerts(s *sections) {
 		Probes:    map[string]map[string]string{},
 		About:     map[string]string{},
 		Stale:     map[string]time.Duration{},
+		RunsAt:    r.c.runsAt,
 	}
 	gaps := map[string]time.Duration{} // by cron expression: many probes may share one
 	for _, e := range r.c.probes {
@@ -97,12 +91,12 @@ func (r *reader) alerts(s *sections) {
 	}
 	for i := range s.Alerts {
 		x := &alert.Rule{}
-		r.faults = append(r.faults, yamlfile.Fill(r.name, &s.Alerts[i], x)...)
+		r.fill(&s.Alerts[i], x)
 		r.rule(&s.Alerts[i], x, &p)
 	}
 	for i := range s.Objectives {
 		x := objective{Window: Days(30 * 24 * time.Hour)}
-		r.faults = append(r.faults, yamlfile.Fill(r.name, &s.Objectives[i], &x)...)
+		r.fill(&s.Objectives[i], &x)
 		o := alert.ProbeObjective{
 			Objective: slo.Objective{Goal: x.Goal, Window: time.Duration(x.Window), LeastFailures: x.LeastFailures},
 			Phase:     probe.Total,
@@ -122,11 +116,10 @@ func (r *reader) alerts(s *sections) {
 	if len(p.Notifiers) > 0 && len(s.Alerts)+len(s.Objectives) == 0 {
 		r.rule(&yaml.Node{}, &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}, &p)
 	}
-	r.causes(s.Alerts, p.Rules)
+	r.causes(s.Alerts, &p)
 	for i := range s.Silences {
 		var x alert.Silence
-		faults := yamlfile.Fill(r.name, &s.Silences[i], &x)
-		if r.faults = append(r.faults, faults...); len(faults) > 0 {
+		if !r.fill(&s.Silences[i], &x) {
 			continue
 		}
 		if err := x.Check(&p); err != nil {
@@ -138,11 +131,8 @@ func (r *reader) alerts(s *sections) {
 }
 
 // causes checks that rules named in Unless exist.
-func (r *reader) causes(ns []yaml.Node, rules []*alert.Rule) {
-	var names []string
-	for _, x := range rules {
-		names = append(names, x.Name)
-	}
+func (r *reader) causes(ns []yaml.Node, p *alert.Plan) {
+	rules, names := p.Rules, p.RuleNames()
 	for i := range ns { // these are the first rules
 		for _, cause := range rules[i].Unless {
 			if !slices.Contains(names, cause) || cause == rules[i].Name {
@@ -154,16 +144,13 @@ func (r *reader) causes(ns []yaml.Node, rules []*alert.Rule) {
 
 // rule adds a rule to the plan.
 func (r *reader) rule(n *yaml.Node, x *alert.Rule, p *alert.Plan) {
-	var faults fault.Faults
-	if err := yamlfile.Place(r.name, n, x.Compile()); errors.As(err, &faults) {
-		r.faults = append(r.faults, faults...)
-	}
+	r.faultsAt(n, x.Compile())
 	if slices.ContainsFunc(p.Rules, func(y *alert.Rule) bool { return x.Name == y.Name }) {
 		r.fault(n, "", "two alerts have the name %.100q", x.Name)
 	}
 	for _, to := range x.To {
 		if !slices.Contains(r.notifiers, to) {
-			r.fault(n, cmp.Or(fault.Suggest(to, r.notifiers, ""), "the section `notify` defines the notifiers"),
+			r.fault(n, fault.Suggest(to, r.notifiers, "the section `notify` defines the notifiers"),
 				"%s: to: there is no notifier %.100q", x.Name, to)
 		}
 	}
@@ -203,19 +190,16 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 			r.fault(key, "a notifier has a name and one of "+strings.Join(names, ", "), "notify: unexpected key %.100q", key.Value)
 			return
 		}
-		o := kind()
-		before := len(r.faults)
-		r.faults = append(r.faults, yamlfile.Fill(r.name, val, o)...)
-		if len(r.faults) > before {
+		if !r.fill(val, kind) {
 			return
 		}
 		var err error
-		if made, err = o.Open(r.place()); err != nil {
+		if made, err = kind.Open(r.place()); err != nil {
 			r.fault(key, "", "%s: %v", key.Value, err)
 			return
 		}
 	}
-	r.faults = append(r.faults, yamlfile.Fill(r.name, &rest, &x)...)
+	r.fill(&rest, &x)
 	r.grouping(n, x.Grouping)
 	_, twice := to[x.Name]
 	switch {

@@ -22,39 +22,51 @@ const MostPlanned = 1000
 
 // Planned returns the maintenance periods that overlap with the given time, sorted by start.
 func (m *Monitor) Planned(from, to time.Time) (all []Planned) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	for i := range m.c.maintenance {
-		w := &m.c.maintenance[i]
+	c := m.config()
+	for _, w := range c.maintenance {
 		x := Planned{All: len(w.Probes) == 0, Cron: w.Cron, Public: w.Public}
-		for name := range m.jobs {
-			if x.All || slices.ContainsFunc(w.Probes, func(p string) bool { return alert.Like(p, name) }) {
-				x.Probes = append(x.Probes, name)
+		for _, e := range c.probes {
+			if alert.LikeOne(w.Probes, e.Name) {
+				x.Probes = append(x.Probes, e.Name)
 			}
 		}
 		slices.Sort(x.Probes)
-		for _, begin := range w.between(from, to) {
-			x.From, x.To = begin, begin.Add(w.For)
-			if w.begins == nil {
-				x.To = w.To.UTC()
-			}
+		n := 0
+		for x.From, x.To = w.next(from); !x.To.IsZero() && x.From.Before(to) && n < MostPlanned; x.From, x.To = w.next(x.To) {
 			all = append(all, x)
+			n++
 		}
 	}
 	slices.SortStableFunc(all, func(a, b Planned) int { return cmp.Or(a.From.Compare(b.From), a.To.Compare(b.To)) })
 	return all[:min(len(all), MostPlanned)]
 }
 
-// between returns the starts of the periods of a window that overlap with the given time.
-func (w *window) between(from, to time.Time) (all []time.Time) {
+// next returns the first period of the window that ends after t, or zero times if there is none.
+func (w *window) next(t time.Time) (from, to time.Time) {
 	if w.begins == nil {
-		if w.To.After(from) && w.From.Before(to) {
-			all = append(all, w.From.UTC())
-		}
-		return all
+		from, to = w.From, w.To
+	} else if from = w.begins.Next(t.UTC().Add(-w.For)); !from.IsZero() {
+		to = from.Add(w.For)
 	}
-	for at := w.begins.Next(from.UTC().Add(-w.For)); !at.IsZero() && at.Before(to) && len(all) < MostPlanned; at = w.begins.Next(at) {
-		all = append(all, at.UTC())
+	if !to.After(t) {
+		return time.Time{}, time.Time{}
 	}
-	return all
+	return from.UTC(), to.UTC()
 }
+
+// covers reports whether the window affects a probe at time t.
+func (w *window) covers(name string, t time.Time) bool {
+	if !alert.LikeOne(w.Probes, name) {
+		return false
+	}
+	from, to := w.next(t)
+	return !t.Before(from) && t.Before(to)
+}
+
+// Maintained reports whether a probe is in maintenance at time t.
+func (c *Config) Maintained(name string, t time.Time) bool {
+	return slices.ContainsFunc(c.maintenance, func(w window) bool { return w.covers(name, t) })
+}
+
+// Maintained reports whether a probe is in maintenance at time t.
+func (m *Monitor) Maintained(name string, t time.Time) bool { return m.config().Maintained(name, t) }

@@ -62,7 +62,7 @@ func start(t *testing.T, dir string, down *atomic.Bool, probes ...string) *progr
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &program{history: h, alerts: e, m: New(c, h, quiet(), func(r Report) { e.Evaluate(r.Results) })}
+	p := &program{history: h, alerts: e, m: New(c, h, quiet(), e.Evaluate)}
 	var runs, alerts sync.WaitGroup
 	ctx, cancel := context.WithCancel(t.Context())
 	with, end := context.WithCancel(t.Context())

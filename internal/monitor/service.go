@@ -7,10 +7,10 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
@@ -28,8 +28,7 @@ type Service struct {
 
 	started *Config
 	log     *slog.Logger
-	stop    context.CancelFunc
-	running sync.WaitGroup
+	stop    func()
 }
 
 // Open starts all parts of a Service except its Monitor. An agent tells its hub the version.
@@ -46,36 +45,38 @@ func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
 	if s.Alerts, err = openAlerts(c, plan, s.History, log, maintained); err != nil {
 		return nil, errors.Join(err, s.History.Close())
 	}
-	changes := &changeLog{log: log, bad: map[series.Series]*probe.Result{}}
-	listeners := []func(Report){changes.report, func(r Report) { s.Alerts.Evaluate(r.Results) }}
+	changes := &changeLog{log: log, bad: map[series.Series]failing{}}
+	listeners := []func([]probe.Result){changes.report, s.Alerts.Evaluate}
 	var agent *remote.Agent
 	if c.Hub != nil {
 		beat := remote.Beat{Location: c.Location, Probes: len(plan.Probes), Version: version}
 		if agent, err = remote.NewAgent(*c.Hub, filepath.Join(c.Data, "hub"), beat, log); err != nil {
 			return nil, errors.Join(err, s.History.Close())
 		}
-		listeners = append(listeners, func(r Report) { agent.Ship(r.Results) })
+		listeners = append(listeners, agent.Ship)
 	}
 	s.Monitor = New(c, s.History, log, listeners...)
 
-	var ctx context.Context
-	ctx, s.stop = context.WithCancel(context.Background())
-	s.running.Go(func() { s.Alerts.Run(ctx) })
+	tasks := []func(context.Context){s.Alerts.Run}
 	switch { // hub and agents may have the same file
 	case agent != nil:
-		agent.Serve(s.Monitor.ForAgent())
-		s.running.Go(func() { s.logEnd("agent", agent.Run(ctx)) })
+		agent.Serve(s.Monitor)
+		tasks = append(tasks, func(ctx context.Context) {
+			if err := agent.Run(ctx); err != nil {
+				log.Error("the monitor's agent has ended, probes still run", "err", err)
+			}
+		})
 	case c.Agents != nil:
 		s.Hub = remote.NewHub(*c.Agents, c.Locations, s.Monitor.Take, log)
-		s.running.Go(func() { s.logEnd("hub", s.Hub.Run(ctx)) })
+		tasks = append(tasks, s.Hub.Run)
 	}
+	s.stop = background.Start(context.Background(), tasks...)
 	return s, nil
 }
 
 // Close stops what Open has started.
 func (s *Service) Close() error {
 	s.stop()
-	s.running.Wait()
 	return s.History.Close()
 }
 
@@ -97,12 +98,6 @@ func (s *Service) SetConfig(c *Config) {
 	mustStay("keep", c.Keep == s.started.Keep)
 	mustStay("hub", sameLink(c.Hub, s.started.Hub))
 	mustStay("agents", sameLink(c.Agents, s.started.Agents))
-}
-
-func (s *Service) logEnd(part string, err error) {
-	if err != nil {
-		s.log.Error("the monitor's "+part+" has ended, probes still run", "err", err)
-	}
 }
 
 func openHistory(c *Config, log *slog.Logger) (*series.Store, error) {
@@ -141,7 +136,7 @@ func openAlerts(
 	return e, err
 }
 
-// sameLink tells whether two links lead to the same broker, as the same user.
+// sameLink reports whether two links lead to the same broker, as the same user.
 func sameLink(a, b *client.Options) bool {
 	if a == nil || b == nil {
 		return a == b

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -100,9 +99,7 @@ func (m *Monitor) Tallies() (all []Tally, late histogram.Snapshot) {
 		}
 		all = append(all, y)
 	}
-	slices.SortFunc(all, func(a, b Tally) int {
-		return cmp.Or(cmp.Compare(a.Probe, b.Probe), cmp.Compare(a.Location, b.Location))
-	})
+	slices.SortFunc(all, func(a, b Tally) int { return a.Compare(b.Series) })
 	late = m.tallies.late
 	late.Buckets = slices.Clone(late.Buckets)
 	return all, late

@@ -2,6 +2,7 @@ package remote
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -28,13 +30,11 @@ type Agent struct {
 	file  *client.File
 	left  bool // closed for good
 
-	// answers receives the hub's responses, and asks is the client that has subscribed to them.
-	answers chan *client.Received
-	asks    *client.Client
-	again   time.Duration // delay between attempts to connect
+	answers    chan *client.Received     // the hub's responses to requests for its time
+	subscribed map[string]*client.Client // by topic, the client that has subscribed to it
+	again      time.Duration             // delay between attempts to connect
 
 	monitor Monitor        // nil if the agent neither reports its probes nor runs them on request
-	obeys   *client.Client // the client that has subscribed to run requests
 	slots   chan struct{}  // limits requested runs
 	runs    sync.WaitGroup // requested runs in progress
 	living  context.Context
@@ -66,13 +66,14 @@ const (
 func NewAgent(o client.Options, dir string, b Beat, log *slog.Logger) (*Agent, error) {
 	o.Log = log
 	a := &Agent{
-		o:       o,
-		dir:     dir,
-		log:     log,
-		beat:    b,
-		answers: make(chan *client.Received, 1),
-		again:   beatEvery,
-		slots:   make(chan struct{}, maxAsked),
+		o:          o,
+		dir:        dir,
+		log:        log,
+		beat:       b,
+		answers:    make(chan *client.Received, 1),
+		subscribed: map[string]*client.Client{},
+		again:      beatEvery,
+		slots:      make(chan struct{}, maxAsked),
 	}
 	return a, a.open()
 }
@@ -101,6 +102,26 @@ func (a *Agent) open() error {
 		return errors.Join(fmt.Errorf("create the client for the hub: %w", err), f.Close())
 	}
 	a.c, a.file = c, f
+	return nil
+}
+
+// topic returns a topic below the agent's location.
+func (a *Agent) topic(about string) string { return root + a.beat.Location + about }
+
+// subscribe subscribes to a topic, once for each client. If the broker refuses, it only logs the consequence.
+func (a *Agent) subscribe(ctx context.Context, c *client.Client, about string, handle client.Handler, consequence string) error {
+	if a.subscribed[about] == c {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, beatEvery/2)
+	defer cancel()
+	_, err := c.Subscribe(ctx, handle, client.Filter(a.topic(about), packet.AtMostOnce))
+	if refused(err) {
+		a.log.Warn(consequence, "err", err, "hint", "allow the agent's user to publish and subscribe below "+a.topic(""))
+	} else if err != nil {
+		return err
+	}
+	a.subscribed[about] = c
 	return nil
 }
 
@@ -148,12 +169,8 @@ func (a *Agent) Ship(rs []probe.Result) {
 	for len(rs) > 0 {
 		n, b, err := pack(rs)
 		if err == nil {
-			err = a.publish(parcel{&client.Message{
-				Topic:       root + a.beat.Location + aboutResults,
-				Payload:     b,
-				QoS:         packet.AtLeastOnce,
-				ContentType: "application/json",
-			}, n})
+			m := &client.Message{Topic: a.topic(aboutResults), Payload: b, QoS: packet.AtLeastOnce, ContentType: "application/json"}
+			err = a.publish(parcel{m, n})
 		}
 		if err != nil {
 			a.log.Error("results not sent to the hub", "results", n, "err", err)
@@ -246,31 +263,15 @@ func (a *Agent) shipped(x parcel, r client.Receipt, err error) {
 func (a *Agent) Run(ctx context.Context) error {
 	a.living = ctx
 	defer a.runs.Wait()
-	err := a.await(ctx)
-	for err != nil && ctx.Err() == nil { // for example because of a wrong password, which can be fixed on the broker
+	// The cause can be a wrong password, for example, which can be fixed on the broker.
+	retry(ctx, a.again, a.await, func(err error) {
 		a.log.Error("cannot reach the hub, results are waiting", "err", err, "again_in", a.again)
-		select {
-		case <-time.After(a.again):
-			err = a.await(ctx)
-		case <-ctx.Done():
-		}
-	}
-	for ctx.Err() == nil {
-		err := a.serve(ctx)
-		if ctx.Err() != nil {
-			break
-		}
-		hint := ""
-		if r, ok := errors.AsType[*client.ReasonError](err); ok && r.Code == packet.SessionTakenOver {
-			hint = "another agent uses the location " + a.beat.Location + ": each location needs a unique name"
-		}
+	})
+	retry(ctx, a.again, a.serve, func(err error) {
+		hint := ifTakenOver(err, "another agent uses the location "+a.beat.Location+": each location needs a unique name")
 		a.log.Error("the agent has lost its connection to the hub's broker, results are waiting", "err", err,
 			"hint", hint, "again_in", a.again)
-		select {
-		case <-time.After(a.again):
-		case <-ctx.Done():
-		}
-	}
+	})
 	a.leave()
 	a.repeat() // stored in the file
 	return a.close()
@@ -290,18 +291,22 @@ func (a *Agent) serve(ctx context.Context) error {
 	if err := c.Connect(ctx); err != nil {
 		return err
 	}
-	t := time.NewTicker(beatEvery)
-	defer t.Stop()
+	beat := time.Tick(beatEvery)
 	for {
 		a.repeat()
-		a.subscribeToRequests(ctx, c)
-		a.beatOnce(ctx)
+		if a.monitor != nil { // after an error, the next round tries again
+			_ = a.subscribe(ctx, c, aboutRun, a.asked, "the hub cannot request runs of this agent's probes")
+		}
+		if err := a.compareClocks(ctx); err != nil {
+			a.log.Debug("cannot get the time of the hub", "err", err)
+		}
+		a.report(ctx, false)
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-c.Done():
-			return c.Err()
-		case <-t.C:
+			return cmp.Or(c.Err(), client.ErrClosed)
+		case <-beat:
 		}
 	}
 }
@@ -336,11 +341,7 @@ func (a *Agent) await(ctx context.Context) error {
 		return err
 	}
 	for told := false; ; told = true {
-		r, err := c.Publish(ctx, &client.Message{
-			Topic:   root + a.beat.Location + aboutResults,
-			Payload: []byte("[]"),
-			QoS:     packet.AtLeastOnce,
-		})
+		r, err := c.Publish(ctx, &client.Message{Topic: a.topic(aboutResults), Payload: []byte("[]"), QoS: packet.AtLeastOnce})
 		if err != nil || r.Code != packet.NoMatchingSubscribers {
 			return err
 		}
@@ -348,10 +349,8 @@ func (a *Agent) await(ctx context.Context) error {
 			a.log.Warn("no hub receives results yet, they are waiting",
 				"hint", "the hub needs a section agents in its configuration, and permission to subscribe below "+root)
 		}
-		select {
-		case <-time.After(lookEvery):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := clock.Sleep(ctx, lookEvery); err != nil {
+			return err
 		}
 	}
 }
@@ -362,44 +361,21 @@ type hubTime struct {
 	Sent     time.Time `json:"sent"`
 }
 
-// beatOnce compares the clocks and publishes a Beat.
-func (a *Agent) beatOnce(ctx context.Context) {
-	short, cancel := context.WithTimeout(ctx, beatEvery/2)
-	defer cancel()
-	ahead, uncertainty, err := a.compare(short)
-	if err != nil {
-		a.log.Debug("cannot get the time of the hub", "err", err)
-	}
-	a.mu.Lock()
-	if err == nil {
-		a.beat.Offset, a.beat.Uncertainty = ahead, uncertainty
-	}
-	a.mu.Unlock()
-	a.report(ctx, false)
-}
-
 // report publishes a Beat and the list of probes.
 func (a *Agent) report(ctx context.Context, ended bool) {
-	c, waiting := a.current(), a.waiting()
-	var work []Work
-	if a.monitor != nil {
-		work = a.monitor.Work()
-		a.publishWork(ctx, c, work)
-	}
+	c := a.current()
 	a.mu.Lock()
-	if a.monitor != nil {
-		a.beat.Probes = len(work)
-	}
-	a.beat.At, a.beat.Waiting, a.beat.Ended = time.Now().UTC().Round(0), waiting, ended
-	b, err := json.Marshal(a.beat)
+	beat := a.beat
 	a.mu.Unlock()
+	beat.At, beat.Waiting, beat.Ended = time.Now().UTC().Round(0), a.waiting(), ended
+	if a.monitor != nil {
+		work := a.monitor.Work()
+		a.publishWork(ctx, c, work)
+		beat.Probes = len(work)
+	}
+	b, err := json.Marshal(beat)
 	if err == nil {
-		_, err = c.Publish(ctx, &client.Message{
-			Topic:   root + a.beat.Location + aboutAgent,
-			Payload: b,
-			QoS:     packet.AtMostOnce,
-			Retain:  true,
-		})
+		_, err = c.Publish(ctx, &client.Message{Topic: a.topic(aboutAgent), Payload: b, Retain: true})
 	}
 	if err != nil {
 		a.log.Debug("cannot report to the hub", "err", err)
@@ -419,30 +395,21 @@ func (a *Agent) leave() {
 	a.report(ctx, true)
 }
 
-// compare asks the hub for its time. It uses a fixed response topic, so that access rules can name it and all
-// sessions share it.
-func (a *Agent) compare(ctx context.Context) (ahead, uncertainty time.Duration, err error) {
-	here := root + a.beat.Location
+// compareClocks asks the hub for its time and records the offset. It uses a fixed response topic, so that access rules
+// can name it and all sessions share it.
+func (a *Agent) compareClocks(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, beatEvery/2)
+	defer cancel()
 	c := a.current()
-	if a.asks != c {
-		_, err := c.Subscribe(ctx, func(m *client.Received) {
-			select {
-			case a.answers <- m:
-			default: // too late
-			}
-		}, client.Filter(here+aboutAnswer, packet.AtMostOnce))
-		if _, refused := errors.AsType[*client.SubscribeError](err); refused {
-			a.log.Warn("the time of the hub is unknown", "err", err, "hint", "allow the agent's user to publish and subscribe below "+here)
-		} else if err != nil {
-			return 0, 0, err
-		}
-		a.asks = c
+	answered := func(m *client.Received) { offer(a.answers, m) }
+	if err := a.subscribe(ctx, c, aboutAnswer, answered, "the time of the hub is unknown"); err != nil {
+		return err
 	}
 	begin := time.Now()
-	ask := &client.Message{Topic: here + aboutTime, QoS: packet.AtMostOnce}
-	ask.ResponseTopic, ask.Correlation = here+aboutAnswer, strconv.AppendInt(nil, begin.UnixNano(), 10)
+	ask := &client.Message{Topic: a.topic(aboutTime)}
+	ask.ResponseTopic, ask.Correlation = a.topic(aboutAnswer), strconv.AppendInt(nil, begin.UnixNano(), 10)
 	if _, err := c.Publish(ctx, ask); err != nil {
-		return 0, 0, err
+		return err
 	}
 	for {
 		select {
@@ -451,10 +418,12 @@ func (a *Agent) compare(ctx context.Context) (ahead, uncertainty time.Duration, 
 			if !bytes.Equal(m.Correlation, ask.Correlation) || json.Unmarshal(m.Payload, &hub) != nil {
 				continue // a late response
 			}
-			ahead, uncertainty = offset(begin, hub.Received, hub.Sent, begin.Add(m.At.Sub(begin)))
-			return ahead, uncertainty, nil
+			a.mu.Lock()
+			a.beat.Offset, a.beat.Uncertainty = offset(begin, hub.Received, hub.Sent, begin.Add(m.At.Sub(begin)))
+			a.mu.Unlock()
+			return nil
 		case <-ctx.Done():
-			return 0, 0, context.Cause(ctx)
+			return context.Cause(ctx)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -30,9 +31,9 @@ type Hub struct {
 	mu     sync.Mutex // guards the fields below
 	allow  []string   // allowed locations, nil for all
 	agents map[string]*known
-	told   map[string]bool    // locations whose invalid messages were logged
-	asked  map[string]waiting // pending run requests by ID
-	c      *client.Client     // nil without a connection
+	told   map[string]bool               // locations whose invalid messages were logged
+	asked  map[requestKey]chan runAnswer // pending run requests
+	c      *client.Client                // nil without a connection
 }
 
 // NewHub creates a hub that accepts results from the given locations and passes them to keep. If locations is nil,
@@ -47,7 +48,7 @@ func NewHub(o client.Options, locations []string, keep Keeper, log *slog.Logger)
 		again:  beatEvery,
 		agents: map[string]*known{},
 		told:   map[string]bool{},
-		asked:  map[string]waiting{},
+		asked:  map[requestKey]chan runAnswer{},
 	}
 	h.o.ClientID, h.o.SessionExpiry, h.o.ManualAck, h.o.Log = "myelin-monitor-hub", -1, true, log
 	return h
@@ -59,11 +60,7 @@ func (h *Hub) Allow(locations []string) {
 	defer h.mu.Unlock()
 	h.allow = locations
 	clear(h.told)
-	for l := range h.agents {
-		if locations != nil && !slices.Contains(locations, l) {
-			delete(h.agents, l)
-		}
-	}
+	maps.DeleteFunc(h.agents, func(l string, _ *known) bool { return locations != nil && !slices.Contains(locations, l) })
 }
 
 func (h *Hub) allows(location string) bool {
@@ -73,23 +70,12 @@ func (h *Hub) allows(location string) bool {
 }
 
 // Run receives results until ctx ends. It reconnects after errors; the broker queues results in the meantime.
-func (h *Hub) Run(ctx context.Context) error {
-	for {
-		err := h.serve(ctx)
-		if err == nil || ctx.Err() != nil {
-			return nil
-		}
-		hint := ""
-		if r, ok := errors.AsType[*client.ReasonError](err); ok && r.Code == packet.SessionTakenOver {
-			hint = "another monitor is also a hub on this broker: start it with --agent, or use another broker"
-		}
+func (h *Hub) Run(ctx context.Context) {
+	retry(ctx, h.again, h.serve, func(err error) {
+		hint := ifTakenOver(err, "another monitor is also a hub on this broker: start it with --agent, or use another broker")
 		h.log.Error("the hub has no connection to the agents' broker, its own probes continue", "err", err, "hint", hint,
 			"again_in", h.again)
-		select {
-		case <-time.After(h.again):
-		case <-ctx.Done():
-		}
-	}
+	})
 }
 
 // serve receives results until ctx or the connection ends.
@@ -121,9 +107,6 @@ func (h *Hub) serve(ctx context.Context) error {
 	defer cancel()
 	run.Go(func() { h.collect(ctx) })
 	if err := c.Connect(ctx); err != nil {
-		if ctx.Err() != nil {
-			return nil
-		}
 		return fmt.Errorf("connect to the agents' broker: %w", err)
 	}
 	if _, err = c.Subscribe(ctx, result, client.Filter(root+"+"+aboutResults, packet.AtLeastOnce)); err == nil {
@@ -141,7 +124,7 @@ func (h *Hub) serve(ctx context.Context) error {
 			return &client.Message{Payload: b}
 		})
 	}
-	if err != nil && ctx.Err() == nil {
+	if err != nil {
 		return fmt.Errorf("subscribe to the results of agents: %w", err)
 	}
 	h.use(c)
@@ -159,8 +142,7 @@ const together = 100 * time.Millisecond
 
 // collect stores received results in batches.
 func (h *Hub) collect(ctx context.Context) {
-	t := time.NewTicker(together)
-	defer t.Stop()
+	due := time.Tick(together)
 	var some []*client.Received
 	for {
 		select {
@@ -168,7 +150,7 @@ func (h *Hub) collect(ctx context.Context) {
 			if some = append(some, m); len(some) < cap(h.inbox) {
 				continue
 			}
-		case <-t.C:
+		case <-due:
 		case <-ctx.Done():
 			h.store(some)
 			return
@@ -236,13 +218,11 @@ func (h *Hub) refuse(location string, err error) {
 // subscribeMore subscribes to topics that the first release did not use. Older access rules may refuse them.
 func (h *Hub) subscribeMore(ctx context.Context, c *client.Client) error {
 	_, err := c.Subscribe(ctx, h.beat, client.Filter(root+"+"+aboutWork, packet.AtMostOnce))
-	_, refused := errors.AsType[*client.SubscribeError](err)
-	if err == nil || refused {
-		var also error
-		_, also = c.Subscribe(ctx, h.ran, client.Filter(root+"+"+aboutRan, packet.AtMostOnce))
+	if err == nil || refused(err) {
+		_, also := c.Subscribe(ctx, h.ran, client.Filter(root+"+"+aboutRan, packet.AtMostOnce))
 		err = errors.Join(err, also)
 	}
-	if _, refused = errors.AsType[*client.SubscribeError](err); refused {
+	if refused(err) {
 		h.log.Warn("the hub does not receive all reports of agents", "err", err,
 			"hint", "allow the hub's user to publish and subscribe to "+root+"#")
 		return nil

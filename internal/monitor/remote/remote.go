@@ -4,12 +4,16 @@
 package remote
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -65,10 +69,8 @@ func (l Link) Options(p alert.Place) (o client.Options, err error) {
 			return o, err
 		}
 	}
-	if _, err := client.New(o); err != nil { // only validates the options
-		return o, err
-	}
-	return o, nil
+	_, err = client.New(o) // only validates the options
+	return o, err
 }
 
 // CheckLocation validates the name of a location, which must be usable as one level of a topic.
@@ -98,4 +100,37 @@ type Beat struct {
 	Waiting int `json:"waiting,omitempty"`
 	// Ended reports that the agent was stopped.
 	Ended bool `json:"ended,omitempty"`
+}
+
+// retry calls try until it succeeds or ctx ends. After each error it calls failed and pauses.
+func retry(ctx context.Context, pause time.Duration, try func(context.Context) error, failed func(error)) {
+	for ctx.Err() == nil {
+		err := try(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
+		failed(err)
+		_ = clock.Sleep(ctx, pause) // the loop checks ctx
+	}
+}
+
+// ifTakenOver returns hint if another client has taken over the session, and otherwise "".
+func ifTakenOver(err error, hint string) string {
+	if r, ok := errors.AsType[*client.ReasonError](err); ok && r.Code == packet.SessionTakenOver {
+		return hint
+	}
+	return ""
+}
+
+// refused reports whether the broker has refused a subscription.
+func refused(err error) bool { return errors.As(err, new(*client.SubscribeError)) }
+
+// offer sends v unless the channel is full or nil, and reports whether it did.
+func offer[T any](c chan T, v T) bool {
+	select {
+	case c <- v:
+		return true
+	default:
+		return false
+	}
 }

@@ -128,11 +128,7 @@ func TestNothingIsLostWhileTheLineIsDown(t *testing.T) {
 	h := NewHub(options(t, address), []string{"attic"}, s.keep, quiet)
 	ctx, cancel := context.WithCancel(context.Background())
 	var hub sync.WaitGroup
-	hub.Go(func() {
-		if err := h.Run(ctx); err != nil {
-			t.Error(err)
-		}
-	})
+	hub.Go(func() { h.Run(ctx) })
 	s.has(t, 12)
 	for n, l := range s.runs {
 		if l != "attic" {
@@ -238,7 +234,7 @@ func TestBackAfterTakeover(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var over sync.WaitGroup
 	over.Go(func() { _ = a.Run(ctx) })
-	over.Go(func() { _ = h.Run(ctx) })
+	over.Go(func() { h.Run(ctx) })
 	defer over.Wait()
 	defer cancel()
 	a.Ship([]probe.Result{run(0)})

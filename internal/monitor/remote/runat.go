@@ -47,24 +47,6 @@ const (
 	longestRun = 5 * time.Minute
 )
 
-// subscribeToRequests subscribes to run requests, once for each client.
-func (a *Agent) subscribeToRequests(ctx context.Context, c *client.Client) {
-	if a.monitor == nil || a.obeys == c {
-		return
-	}
-	here := root + a.beat.Location
-	ctx, cancel := context.WithTimeout(ctx, beatEvery/2)
-	defer cancel()
-	_, err := c.Subscribe(ctx, a.asked, client.Filter(here+aboutRun, packet.AtMostOnce))
-	if _, refused := errors.AsType[*client.SubscribeError](err); refused {
-		a.log.Warn("the hub cannot request runs of this agent's probes", "err", err,
-			"hint", "allow the agent's user to publish and subscribe below "+here)
-	} else if err != nil {
-		return // the next report tries again
-	}
-	a.obeys = c
-}
-
 // asked processes a run request in the background.
 func (a *Agent) asked(m *client.Received) {
 	var r runRequest
@@ -72,9 +54,7 @@ func (a *Agent) asked(m *client.Received) {
 		a.log.Warn("invalid run request ignored", "topic", m.Topic, "err", err)
 		return
 	}
-	select {
-	case a.slots <- struct{}{}:
-	default:
+	if !offer(a.slots, struct{}{}) {
 		a.answer(runAnswer{ID: r.ID, Error: fmt.Sprintf("%d requested runs are already in progress", maxAsked)})
 		return
 	}
@@ -89,7 +69,7 @@ func (a *Agent) asked(m *client.Received) {
 		x := runAnswer{ID: r.ID}
 		result, err := a.monitor.Now(ctx, r.Probe)
 		switch {
-		case errors.Is(err, ErrNoProbe):
+		case errors.Is(err, ErrUnknownProbe):
 			x.NoProbe = true
 		case err != nil:
 			x.Error = err.Error()
@@ -103,37 +83,18 @@ func (a *Agent) asked(m *client.Received) {
 func (a *Agent) answer(x runAnswer) {
 	b, err := json.Marshal(x)
 	if err == nil {
-		err = a.current().PublishAsync(a.living, &client.Message{
-			Topic:   root + a.beat.Location + aboutRan,
-			Payload: b,
-			QoS:     packet.AtMostOnce,
-		}, nil)
+		err = a.current().PublishAsync(a.living, &client.Message{Topic: a.topic(aboutRan), Payload: b}, nil)
 	}
 	if err != nil && a.living.Err() == nil {
 		a.log.Warn("cannot send the result of a requested run to the hub", "err", err)
 	}
 }
 
-// waiting is a pending run request.
-type waiting struct {
-	location string
-	answer   chan runAnswer
-}
+// requestKey identifies a pending run request. Only the agent that was asked can answer it.
+type requestKey struct{ location, id string }
 
 // RunAt asks the agent at a location to run a probe immediately, and waits for the result.
 func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result, err error) {
-	h.mu.Lock()
-	x, c := h.agents[location], h.c
-	h.mu.Unlock()
-	if x == nil {
-		return r, ErrNoAgent
-	}
-	if c == nil {
-		return r, fmt.Errorf("%w: the hub has no connection to the agents' broker", ErrAway)
-	}
-	if s := h.statusOf(x); s.State == Gone {
-		return r, fmt.Errorf("%w: its last report was at %s", ErrAway, s.Seen.UTC().Format(time.RFC3339))
-	}
 	q := runRequest{ID: rand.Text(), Probe: name, Timeout: longestRun}
 	if end, ok := ctx.Deadline(); ok {
 		q.Timeout = time.Until(end)
@@ -142,13 +103,14 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 	if err != nil {
 		return r, err
 	}
-	w := waiting{location, make(chan runAnswer, 1)}
-	h.mu.Lock()
-	h.asked[q.ID] = w
-	h.mu.Unlock()
+	key, answer := requestKey{location, q.ID}, make(chan runAnswer, 1)
+	c, err := h.expect(key, answer)
+	if err != nil {
+		return r, err
+	}
 	defer func() {
 		h.mu.Lock()
-		delete(h.asked, q.ID)
+		delete(h.asked, key)
 		h.mu.Unlock()
 	}()
 	// At QoS 1 the broker reports whether there is a subscriber.
@@ -162,7 +124,7 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 		return r, fmt.Errorf("%w: %w", ErrAway, err)
 	}
 	select {
-	case a := <-w.answer:
+	case a := <-answer:
 		switch {
 		case a.NoProbe:
 			return r, ErrNoProbe
@@ -176,26 +138,29 @@ func (h *Hub) RunAt(ctx context.Context, location, name string) (r probe.Result,
 	}
 }
 
-func (h *Hub) statusOf(x *known) Status {
+// expect registers a request if its agent can be reached, and returns the client for sending it.
+func (h *Hub) expect(key requestKey, answer chan runAnswer) (*client.Client, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return x.status(time.Now())
+	switch x := h.agents[key.location]; {
+	case x == nil:
+		return nil, ErrNoAgent
+	case h.c == nil:
+		return nil, fmt.Errorf("%w: the hub has no connection to the agents' broker", ErrAway)
+	case x.state(time.Now()) == Gone:
+		return nil, fmt.Errorf("%w: its last report was at %s", ErrAway, x.seen.UTC().Format(time.RFC3339))
+	}
+	h.asked[key] = answer
+	return h.c, nil
 }
 
-// ran processes the answer to a run request.
+// ran processes the answer to a run request. It ignores late and repeated ones.
 func (h *Hub) ran(m *client.Received) {
 	var a runAnswer
 	if json.Unmarshal(m.Payload, &a) != nil {
 		return
 	}
 	h.mu.Lock()
-	w, ok := h.asked[a.ID]
-	h.mu.Unlock()
-	if !ok || w.location != locationOf(m.Topic) {
-		return // late, or from another agent
-	}
-	select {
-	case w.answer <- a:
-	default: // duplicate
-	}
+	defer h.mu.Unlock()
+	offer(h.asked[requestKey{locationOf(m.Topic), a.ID}], a)
 }

@@ -24,7 +24,7 @@ func (fakeMonitor) Work() []Work {
 
 func (p fakeMonitor) Now(ctx context.Context, name string) (probe.Result, error) {
 	if name != "heater" {
-		return probe.Result{}, ErrNoProbe
+		return probe.Result{}, ErrUnknownProbe
 	}
 	if p.slow {
 		<-ctx.Done()
@@ -54,7 +54,7 @@ func TestRunAt(t *testing.T) {
 	h := NewHub(options(t, address), nil, func([]probe.Result) error { return nil }, quiet)
 	ctx, cancel := context.WithCancel(t.Context())
 	var over sync.WaitGroup
-	over.Go(func() { _ = h.Run(ctx) })
+	over.Go(func() { h.Run(ctx) })
 	defer over.Wait()
 	defer cancel()
 	agent := func(location string, m Monitor) (stop func()) {
@@ -199,7 +199,7 @@ func TestWaiting(t *testing.T) {
 	defer serve(t, address)()
 	s := &resultStore{runs: map[uint64]string{}}
 	h := NewHub(options(t, address), nil, s.keep, slog.New(slog.DiscardHandler))
-	over.Go(func() { _ = h.Run(ctx) })
+	over.Go(func() { h.Run(ctx) })
 	s.has(t, 4)
 	until(t, "the end of the queue", func() bool { return a.waiting() == 0 })
 }

@@ -3,11 +3,11 @@ package remote
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/probe"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Work describes a probe that runs at a location.
@@ -23,9 +23,12 @@ type Work struct {
 type Monitor interface {
 	// Work lists the probes.
 	Work() []Work
-	// Now runs a probe immediately. Only probes in the agent's own configuration can run.
+	// Now runs a probe immediately. It returns ErrUnknownProbe unless the agent's own configuration contains it.
 	Now(ctx context.Context, probe string) (probe.Result, error)
 }
+
+// ErrUnknownProbe is returned by a Monitor for a probe that it does not have.
+var ErrUnknownProbe = errors.New("there is no such probe")
 
 // workList is the message with the probes of an agent.
 type workList struct {
@@ -48,12 +51,7 @@ func packWork(all []Work) ([]byte, error) {
 func (a *Agent) publishWork(ctx context.Context, c *client.Client, work []Work) {
 	b, err := packWork(work)
 	if err == nil {
-		err = c.PublishAsync(ctx, &client.Message{
-			Topic:   root + a.beat.Location + aboutWork,
-			Payload: b,
-			QoS:     packet.AtMostOnce,
-			Retain:  true,
-		}, nil)
+		err = c.PublishAsync(ctx, &client.Message{Topic: a.topic(aboutWork), Payload: b, Retain: true}, nil)
 	}
 	if err != nil {
 		a.log.Debug("cannot send the list of probes to the hub", "err", err)
