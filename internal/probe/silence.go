@@ -93,15 +93,17 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 	if err != nil {
 		return err
 	}
-	e.table.begin(time.Now(), filter, r.Devices)
-	conns := r.client
-	r.kept = true
-	listening, stop := context.WithCancel(context.Background())
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.running { // a concurrent run was faster
+		return nil
+	}
+	e.table.begin(time.Now(), filter, r.Devices)
+	r.kept = true
+	listening, stop := context.WithCancel(context.Background())
 	e.stop, e.running, e.came = stop, true, make(chan struct{}, 1)
 	c.Since, c.Timeout, c.KeepAlive = time.Time{}, 1000*time.Hour, r.KeepAlive/2
-	came, probe := e.came, r.Probe
+	came, probe, conns := e.came, r.Probe, r.client
 	e.wg.Go(func() {
 		err := c.Each(listening, func(p *packet.Publish) bool {
 			p, err := probe.decrypt(p)

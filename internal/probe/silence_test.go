@@ -1,8 +1,11 @@
 package probe
 
 import (
+	"context"
+	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -130,4 +133,26 @@ func TestSilence(t *testing.T) {
 	if r = p.Run(t.Context(), Occasion{}); r.Class != OK || !slices.Contains(phases(r), Connect) {
 		t.Errorf("got %+v", r)
 	}
+}
+
+// TestConcurrentFirstRuns lets two runs subscribe at the same time, as a run on request and a scheduled one can. Only
+// one of them keeps its connection, so that Close returns.
+func TestConcurrentFirstRuns(t *testing.T) {
+	p := compile(t, Check{Kind: "silence", Target: startBroker(t, broker.Options{}), Subscribe: "home/#", Silent: time.Minute})
+	var dialing, runs sync.WaitGroup
+	dialing.Add(2)
+	p.net.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		dialing.Done()
+		dialing.Wait()
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	for range 2 {
+		runs.Go(func() {
+			if r := p.Run(t.Context(), Occasion{}); r.Class != OK {
+				t.Errorf("got %+v", r)
+			}
+		})
+	}
+	runs.Wait()
+	p.Close()
 }
