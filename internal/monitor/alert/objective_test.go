@@ -1,6 +1,7 @@
 package alert
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -96,5 +97,34 @@ func TestSpendingNamesThePhase(t *testing.T) {
 	if want := "complete delivery within 300ms"; !strings.Contains(got, want) ||
 		!strings.Contains(got, "in the last day") || !strings.Contains(got, "for 36 hours") {
 		t.Errorf("got %s", got)
+	}
+}
+
+// TestProbeWithoutResults checks that a new probe is not judged by the history of the others.
+func TestProbeWithoutResults(t *testing.T) {
+	log := slog.New(slog.DiscardHandler)
+	h, err := series.Open(series.Options{Dir: t.TempDir(), Logger: log})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		if err := h.Close(); err != nil {
+			t.Error(err)
+		}
+	}()
+	failure := result(noon.Add(-time.Minute), probe.FailTimeout, time.Millisecond)
+	failure.Probe = "heater"
+	r := &Rule{Name: "errors", When: "errors(1h) > 0"}
+	if err := errors.Join(h.Append([]probe.Result{failure}), r.Compile()); err != nil {
+		t.Fatal(err)
+	}
+	e, err := New(Plan{Rules: []*Rule{r}, Probes: map[string]map[string]string{"heater": nil, "new": nil}},
+		Options{Logger: log}.WithHistory(h))
+	if err != nil {
+		t.Fatal(err)
+	}
+	e.EvaluateAll(noon)
+	if all := e.Alerts(); len(all) != 1 || all[0].Probe != "heater" {
+		t.Errorf("alerts are %+v", all)
 	}
 }

@@ -330,8 +330,9 @@ func (s *Store) Pending() int {
 	return s.pending.bytes
 }
 
-// Of returns the series of a probe, one for each location.
-func (s *Store) Of(probe string) (all []Series) {
+// Of returns the series of a probe, one for each location. It never returns nil, which selects all series in a Query.
+func (s *Store) Of(probe string) []Series {
+	all := []Series{}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range s.names[1:] {
