@@ -51,11 +51,10 @@ type tornTail struct {
 	size   int64
 }
 
-// inspection checks the files that Pebble will read.
-type inspection struct {
-	dir    string
-	fs     FS
-	report func(tornTail)
+// findings are the flaws of the files that Pebble will read.
+type findings struct {
+	torn        []tornTail
+	damagedLogs []*logScan
 }
 
 // inspect checks the manifest and the logs that will be read, and reports torn records. It changes nothing.
@@ -68,63 +67,65 @@ func (e *Engine) inspect() error {
 			return err
 		}
 	}
-	return inspect(e.o.Dir, e.o.FS, func(c tornTail) {
-		e.log.Warn(c.what, "file", c.file, "offset", c.offset, "bytes", c.size)
-	})
+	found, err := inspect(e.o.Dir, e.o.FS)
+	for _, t := range found.torn {
+		e.log.Warn(t.what, "file", t.file, "offset", t.offset, "bytes", t.size)
+	}
+	return err
 }
 
-func inspect(dir string, in FS, tell func(tornTail)) error {
-	e := &inspection{dir, in, tell}
+// inspect checks the files that Pebble will read. It returns the first error, but continues after a damaged log.
+func inspect(dir string, in FS) (found findings, err error) {
 	desc, err := pebble.Peek(dir, in)
 	if err != nil {
-		return fmt.Errorf("look at the directory: %w", err)
+		return found, fmt.Errorf("look at the directory: %w", err)
 	}
 	if !desc.Exists {
-		return nil
+		return found, nil
 	}
-	if err := e.options(desc.OptionsFilename); err != nil {
-		return err
+	if err := checkOptions(dir, in, desc.OptionsFilename); err != nil {
+		return found, err
 	}
-	logs, err := e.needed(desc.ManifestFilename)
-	if err != nil {
-		return err
-	}
-	for i, n := range logs {
-		if err := e.log(n, i == len(logs)-1); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// needed checks the manifest and returns the numbers of the logs that will be read.
-func (e *inspection) needed(manifest string) ([]uint64, error) {
 	least := uint64(0)
-	m := &logScan{in: e.fs, name: manifest, manifest: true, record: func(head []byte) {
-		if n := firstLog(head); n > 0 {
-			least = n
+	m := &logScan{in: in, name: desc.ManifestFilename, manifest: true, record: func(head []byte) { least = cmp.Or(firstLog(head), least) }}
+	if err := cmp.Or(m.run(), m.err()); err != nil {
+		return found, err
+	}
+	if m.records == 0 {
+		return found, &DamageError{File: m.name, What: "it has no record"}
+	}
+	found.addTorn(m, "a record of the manifest was torn and is cut")
+	logs, err := listLogs(dir, in, least)
+	if err != nil {
+		return found, err
+	}
+	var damage error
+	for i, n := range logs {
+		s := &logScan{in: in, name: in.PathJoin(dir, logName(n)), num: uint32(n)}
+		if err := s.run(); err != nil {
+			return found, cmp.Or(damage, err)
 		}
-	}}
-	if err := m.run(); err != nil {
-		return nil, err
+		last := i == len(logs)-1
+		if !last {
+			s.requireEnd()
+		}
+		if err := s.err(); err != nil {
+			found.damagedLogs = append(found.damagedLogs, s)
+			damage = cmp.Or(damage, err)
+		} else if last && !s.closed && damage == nil {
+			found.addTorn(s, "a record of the log was torn and is cut")
+		}
 	}
-	if m.records == 0 && m.damage == "" {
-		m.bad, m.damage = 0, "it has no record"
-	}
-	if err := m.err(); err != nil {
-		return nil, err
-	}
-	e.reportTorn(m, "a record of the manifest was torn and is cut")
-	return e.logs(least)
+	return found, damage
 }
 
-// options checks the file with the settings that Pebble used for the other files. It has no checksum, and Pebble's
+// checkOptions checks the file with the settings that Pebble used for the other files. It has no checksum, and Pebble's
 // errors do not name it.
-func (e *inspection) options(name string) error {
+func checkOptions(dir string, in FS, name string) error {
 	if name == "" {
 		return nil
 	}
-	f, err := e.fs.Open(name)
+	f, err := in.Open(name)
 	if err != nil {
 		return fmt.Errorf("open %s: %w", name, err)
 	}
@@ -135,50 +136,26 @@ func (e *inspection) options(name string) error {
 	}
 	o := new(pebble.Options)
 	o.EnsureDefaults()
-	if err := o.CheckCompatibility(e.dir, string(text)); err != nil {
+	if err := o.CheckCompatibility(dir, string(text)); err != nil {
 		return &DamageError{File: name, Offset: -1, What: err.Error()}
 	}
 	return nil
 }
 
-// log checks a log. Only the last one may end with a torn record.
-func (e *inspection) log(n uint64, last bool) error {
-	s := &logScan{in: e.fs, name: e.fs.PathJoin(e.dir, logName(n)), num: uint32(n)}
-	if err := s.run(); err != nil {
-		return err
-	}
-	if err := s.err(); err != nil {
-		return err
-	}
-	switch {
-	case s.closed:
-		return nil
-	case last:
-		e.reportTorn(s, "a record of the log was torn and is cut")
-		return nil
-	case s.records == 0:
-		return nil
-	}
-	if s.bad < 0 {
-		s.bad = s.block
-	}
-	return &DamageError{File: s.name, Offset: s.bad, What: whatUnended}
-}
-
-// reportTorn reports a torn record, if there is one.
-func (e *inspection) reportTorn(s *logScan, what string) {
+// addTorn adds the torn record of a file, if there is one.
+func (f *findings) addTorn(s *logScan, what string) {
 	if from, n := s.torn(); n > 0 {
-		e.report(tornTail{file: s.name, what: what, offset: from, size: n})
+		f.torn = append(f.torn, tornTail{file: s.name, what: what, offset: from, size: n})
 	}
 }
 
 func logName(n uint64) string { return fmt.Sprintf("%06d.log", n) }
 
-// logs returns the numbers of the write-ahead logs, starting with least, in order.
-func (e *inspection) logs(least uint64) (all []uint64, err error) {
-	names, err := e.fs.List(e.dir)
+// listLogs returns the numbers of the write-ahead logs, starting with least, in order.
+func listLogs(dir string, in FS, least uint64) (all []uint64, err error) {
+	names, err := in.List(dir)
 	if err != nil {
-		return nil, fmt.Errorf("list %s: %w", e.dir, err)
+		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	for _, name := range names {
 		digits, ok := strings.CutSuffix(name, ".log")
@@ -186,7 +163,7 @@ func (e *inspection) logs(least uint64) (all []uint64, err error) {
 			all = append(all, n)
 		}
 	}
-	slices.SortFunc(all, cmp.Compare[uint64])
+	slices.Sort(all)
 	return all, nil
 }
 
@@ -203,10 +180,7 @@ func firstLog(head []byte) uint64 {
 	if field != log {
 		return 0
 	}
-	if n := r.uint(); !r.bad {
-		return n
-	}
-	return 0
+	return r.uint()
 }
 
 // damaged converts an error of Pebble that reports a damaged file to a DamageError.

@@ -395,6 +395,17 @@ func (s *logScan) torn() (from, n int64) {
 	return from, end - from
 }
 
+// requireEnd counts a missing end as damage. Only the last log may be open, or end with a torn record.
+func (s *logScan) requireEnd() {
+	if s.damage != "" || s.closed || s.records == 0 {
+		return
+	}
+	s.damage = whatUnended
+	if s.bad < 0 {
+		s.bad = s.block
+	}
+}
+
 // err returns the damage as an error, or nil.
 func (s *logScan) err() error {
 	if s.damage == "" {

@@ -115,37 +115,21 @@ func (v *View) salvage(ctx context.Context, lost func(Fault)) error {
 	return v.reopen(in)
 }
 
-// patchLogs copies the damaged logs to memory, up to the first unreadable record, and calls lost for the rest.
-func (v *View) patchLogs(lost func(Fault)) (FS, error) {
-	desc, err := pebble.Peek(v.dir, v.fs)
-	if err != nil {
-		return nil, err
-	}
-	e := &inspection{v.dir, v.fs, func(tornTail) {}}
-	logs, err := e.needed(desc.ManifestFilename)
-	if err != nil {
-		return nil, err
-	}
+// patchLogs replaces damaged logs by copies in memory that end before the first unreadable record.
+func (v *View) patchLogs(damaged []*logScan) error {
 	in := patchedFS{v.fs, vfs.NewMem()}
-	for i, n := range logs {
-		var bad *DamageError
-		if err := e.log(n, i == len(logs)-1); !errors.As(err, &bad) {
-			continue
-		}
-		s := &logScan{in: v.fs, name: v.fs.PathJoin(v.dir, logName(n)), num: uint32(n)}
-		if err := s.run(); err != nil {
-			return nil, err
-		}
+	for _, s := range damaged {
 		end := s.bad
 		if s.part { // including the incomplete record
 			end = s.start
 		}
 		if err := copyLog(in, s.name, end, s.num); err != nil {
-			return nil, fmt.Errorf("copy what can be read of %s: %w", s.name, err)
+			return fmt.Errorf("copy what can be read of %s: %w", s.name, err)
 		}
-		lost(Fault{File: logName(n), Of: fmt.Sprintf("from offset %d on", end), What: bad.What})
+		v.lost = append(v.lost, Fault{File: in.PathBase(s.name), Of: fmt.Sprintf("from offset %d on", end), What: s.damage})
 	}
-	return in, nil
+	v.fs = in
+	return nil
 }
 
 // copyLog copies the first size bytes of a log, followed by the chunk that marks its end.

@@ -253,10 +253,14 @@ func TestDumpDamagedClosedLog(t *testing.T) {
 	if len(logs) != 2 || faults != 0 {
 		t.Fatalf("%v, %d faults", logs, faults)
 	}
-	bad := bytes.Clone(all[logs[0]])
-	bad[len(bad)/2] ^= 0xFF
-	got, faults := topics(all.write(t, logs[0], bad))
-	if faults != 1 || len(got) < len(whole)/3 || len(got) >= len(whole) || got[0] != whole[0] || got[len(got)-1] != whole[len(whole)-1] {
-		t.Errorf("%d topics of %d, %d faults: %v", len(got), len(whole), faults, got)
+	first := all[logs[0]]
+	flipped := bytes.Clone(first)
+	flipped[len(first)/2] ^= 0xFF
+	starts := records(logs[0], first)
+	for name, bad := range map[string][]byte{"changed byte": flipped, "cut between two records": first[:starts[len(starts)/2]]} {
+		got, faults := topics(all.write(t, logs[0], bad))
+		if faults != 1 || len(got) < len(whole)/3 || len(got) >= len(whole) || got[0] != whole[0] || got[len(got)-1] != whole[len(whole)-1] {
+			t.Errorf("%s: %d topics of %d, %d faults: %v", name, len(got), len(whole), faults, got)
+		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -107,7 +106,8 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 		return nil, err
 	}
 	// Pebble ignores what is reported here, and reads the rest.
-	v.damage = inspect(dir, in, func(c tornTail) { v.torn = append(v.torn, c) })
+	found, damage := inspect(dir, in)
+	v.torn, v.damage = found.torn, damage
 	v.cache = pebble.NewCache(16 << 20)
 	defer func() {
 		if x := recover(); x != nil { // Pebble panics if it cannot continue
@@ -120,9 +120,9 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 			err = errors.Join(err, v.lock.Close())
 		}
 	}()
-	if bad := new(DamageError); damaged && errors.As(v.damage, &bad) && strings.HasSuffix(bad.File, ".log") {
-		if v.fs, err = v.patchLogs(func(f Fault) { v.lost = append(v.lost, f) }); err != nil {
-			return nil, err
+	if damaged && len(found.damagedLogs) > 0 {
+		if err := v.patchLogs(found.damagedLogs); err != nil {
+			return v, err
 		}
 	}
 	v.db, err = v.openDB(v.fs, damaged)
