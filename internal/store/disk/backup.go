@@ -35,12 +35,8 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		return err
 	}
 	defer e.users.Done()
-	return whole(dir, e.o.Dir, func(to string) (err error) {
-		defer func() { // Pebble panics if it cannot continue
-			if x := recover(); x != nil {
-				err = fmt.Errorf("%v", x)
-			}
-		}()
+	return createAtomically(dir, e.o.Dir, func(to string) (err error) {
+		defer catchPanic(&err, "")
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -61,7 +57,7 @@ func (v *View) Backup(ctx context.Context, dir string) error {
 	if err != nil {
 		return fmt.Errorf("list %s: %w", v.dir, err)
 	}
-	return whole(dir, v.dir, func(to string) error {
+	return createAtomically(dir, v.dir, func(to string) error {
 		if err := v.fs.MkdirAll(to, 0o700); err != nil {
 			return err
 		}
@@ -96,9 +92,9 @@ func linkOrCopy(in vfs.FS, from, to string) error {
 	return err
 }
 
-// whole calls fill to create a directory next to dir, and renames it to dir when it is complete and synced. Missing
+// createAtomically calls fill to create a directory next to dir, and renames it to dir when it is complete and synced. Missing
 // parent directories get the owner of the directory like.
-func whole(dir, like string, fill func(to string) error) (err error) {
+func createAtomically(dir, like string, fill func(to string) error) (err error) {
 	dir = filepath.Clean(dir)
 	there := false
 	switch names, err := os.ReadDir(dir); {
@@ -127,7 +123,7 @@ func whole(dir, like string, fill func(to string) error) (err error) {
 	if err := os.Chmod(copied, 0o700); err != nil {
 		return err
 	}
-	if err := syncDir(copied); err != nil {
+	if err := syncDir(vfs.Default, copied); err != nil {
 		return err
 	}
 	if there {
@@ -138,11 +134,11 @@ func whole(dir, like string, fill func(to string) error) (err error) {
 	if err := os.Rename(copied, dir); err != nil {
 		return err
 	}
-	return syncDir(parent)
+	return syncDir(vfs.Default, parent)
 }
 
-func syncDir(dir string) error {
-	d, err := vfs.Default.OpenDir(dir)
+func syncDir(in FS, dir string) error {
+	d, err := in.OpenDir(dir)
 	if err != nil {
 		return err
 	}

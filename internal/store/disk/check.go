@@ -1,11 +1,12 @@
 package disk
 
 import (
+	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"slices"
 	"strings"
 
@@ -55,9 +56,6 @@ type Summary struct {
 func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, error) {
 	c := checker{tell: fault}
 	v, err := openView(dir, in, false)
-	if errors.Is(err, ErrInCluster) {
-		return c.sum, fmt.Errorf("open data directory %s: %w", dir, err)
-	}
 	if err != nil {
 		return c.sum, c.closed(ctx, dir, in, err)
 	}
@@ -69,7 +67,7 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 		c.damaged(v.damage)
 	}
 	c.tables(ctx)
-	err = v.version()
+	_, err = checkFormat(v.db)
 	var other *FormatError
 	switch {
 	case errors.As(err, &other):
@@ -90,7 +88,7 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 func (c *checker) closed(ctx context.Context, dir string, in FS, err error) error {
 	var used *InUseError
 	var format *FormatError
-	if errors.As(err, &used) || errors.As(err, &format) ||
+	if errors.As(err, &used) || errors.As(err, &format) || errors.Is(err, ErrInCluster) ||
 		errors.Is(err, ErrNoStore) || errors.Is(err, ErrRestoring) || errors.Is(err, fs.ErrPermission) {
 		return fmt.Errorf("open data directory %s: %w", dir, err)
 	}
@@ -100,9 +98,7 @@ func (c *checker) closed(ctx context.Context, dir string, in FS, err error) erro
 	c.View = &View{dir: dir, fs: in}
 	c.damaged(err)
 	names, err := in.List(dir)
-	if err != nil {
-		c.fault(Fault{What: text(err)})
-	}
+	c.unreadable(ctx, err)
 	for _, name := range names {
 		if strings.HasSuffix(name, ".sst") {
 			c.file(ctx, name)
@@ -143,6 +139,13 @@ func (c *checker) fault(f Fault) {
 	c.tell(f)
 }
 
+// unreadable reports the error of reading, if there is one and the check was not interrupted.
+func (c *checker) unreadable(ctx context.Context, err error) {
+	if err != nil && ctx.Err() == nil {
+		c.fault(Fault{What: text(err)})
+	}
+}
+
 // bad reports an invalid record.
 func (c *checker) bad(key []byte, err error) {
 	c.fault(Fault{Key: fmt.Sprintf("%x", key), Of: c.describe(key), What: text(err)})
@@ -155,15 +158,9 @@ func (c *checker) tables(ctx context.Context) {
 		c.fault(Fault{What: "list the tables: " + text(err)})
 		return
 	}
-	seen := map[string]bool{}
 	before := c.sum.Faults
-	for _, l := range levels {
-		for _, t := range l {
-			name := t.BackingSSTNum.String() + ".sst"
-			if seen[name] || ctx.Err() != nil {
-				continue
-			}
-			seen[name] = true
+	for name := range tableFiles(levels) {
+		if ctx.Err() == nil {
 			c.file(ctx, name)
 		}
 	}
@@ -172,6 +169,20 @@ func (c *checker) tables(ctx context.Context) {
 	}
 	if err := c.db.CheckLevels(nil); err != nil {
 		c.fault(Fault{What: "order of the tables: " + text(err)})
+	}
+}
+
+// tableFiles yields the name of each file of the tables once, with the first table in it.
+func tableFiles(levels [][]pebble.SSTableInfo) iter.Seq2[string, pebble.SSTableInfo] {
+	return func(yield func(string, pebble.SSTableInfo) bool) {
+		seen := map[string]bool{}
+		for _, t := range slices.Concat(levels...) {
+			name := t.BackingSSTNum.String() + ".sst"
+			if !seen[name] && !yield(name, t) {
+				return
+			}
+			seen[name] = true
+		}
 	}
 }
 
@@ -199,7 +210,10 @@ func (v *View) verify(ctx context.Context, name string) (size int64, err error) 
 
 // table opens a table.
 func (v *View) table(ctx context.Context, name string) (*sstable.Reader, error) {
-	f, err := v.open(name)
+	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.New("the file is missing")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -216,41 +230,25 @@ func (v *View) table(ctx context.Context, name string) (*sstable.Reader, error) 
 
 // records checks all records and the references between them.
 func (c *checker) records(ctx context.Context) {
-	if v, closer, err := c.db.Get([]byte(keySid)); err == nil {
-		if len(v) == 8 {
-			c.sid = binary.BigEndian.Uint64(v)
-		} else {
-			c.bad([]byte(keySid), errShort)
-		}
-		closer.Close() //nolint:errcheck // it was only read
-	} else if !errors.Is(err, pebble.ErrNotFound) {
+	var err error
+	if c.sid, err = highestSession(c.db); err != nil {
 		c.bad([]byte(keySid), err)
 	}
-	if err := c.load(c.bad); err != nil {
-		c.fault(Fault{What: text(err)})
-	}
-	for _, part := range []struct {
-		prefix byte
-		check  func(key, val []byte) error
-	}{
-		{'s', c.session}, {'u', c.sub}, {'a', c.cursor}, {'d', c.inbound}, {'o', c.outbound}, {'r', c.retained},
-	} {
-		err := c.each(part.prefix, func(key, val []byte) error {
-			if err := part.check(key, val); err != nil {
-				c.bad(key, err)
-			}
-			return ctx.Err()
-		})
-		if err != nil && ctx.Err() == nil {
-			c.fault(Fault{What: text(err)})
-		}
-	}
-	whole := c.messages(ctx)
+	c.unreadable(ctx, c.load(ctx, c.bad))
+	check := func(prefix byte, f func(key, val []byte) error) { c.unreadable(ctx, c.each(ctx, prefix, f, c.bad)) }
+	check('s', c.session)
+	check('u', c.sub)
+	check('a', func(key, _ []byte) error { return c.belongs(key, nil) })
+	check('d', c.inbound)
+	check('o', func(key, _ []byte) error { return c.belongs(key, &c.sum.Outbound) })
+	check('r', c.retained)
+	err = c.messages(ctx)
+	c.unreadable(ctx, err)
 	c.unknownRecords()
+	if err != nil {
+		return
+	}
 	for sid, s := range c.sessions {
-		if !whole {
-			break
-		}
 		for lsn, x := range s.out { // messages has removed those that it found
 			if s.done(lsn) {
 				c.sum.Leftovers++
@@ -261,18 +259,18 @@ func (c *checker) records(ctx context.Context) {
 	}
 }
 
-// sessionExists reports whether the session of a record exists. It counts the record as a leftover if the session has
-// ended, and returns an error if there never was such a session.
-func (c *checker) sessionExists(key []byte) (here bool, err error) {
-	sid := sidOf(key)
-	switch {
-	case c.sessions[sid] != nil:
-		return true, nil
-	case sid == 0 || sid > c.sid:
-		return false, errors.New("there is no such session")
+// belongs checks that a record belongs to a session, and adds it to count, which may be nil. If the session has ended,
+// the record counts as a leftover instead.
+func (c *checker) belongs(key []byte, count *int) error {
+	switch sid := sidOf(key); {
+	case c.sessions[sid] == nil && (sid == 0 || sid > c.sid):
+		return errors.New("there is no such session")
+	case c.sessions[sid] == nil:
+		c.sum.Leftovers++
+	case count != nil:
+		*count++
 	}
-	c.sum.Leftovers++
-	return false, nil
+	return nil
 }
 
 func (c *checker) session(key, _ []byte) error {
@@ -289,8 +287,7 @@ func (c *checker) session(key, _ []byte) error {
 
 func (c *checker) sub(key, val []byte) error {
 	if isUserKey(key) {
-		_, err := c.sessionExists(key)
-		return err
+		return c.belongs(key, nil)
 	}
 	s, err := parseSub(key, val)
 	if err != nil {
@@ -299,35 +296,14 @@ func (c *checker) sub(key, val []byte) error {
 	if _, err := topic.ParseFilter(s.Filter); err != nil {
 		return err
 	}
-	here, err := c.sessionExists(key)
-	if here {
-		c.sum.Subscriptions++
-	}
-	return err
-}
-
-func (c *checker) cursor(key, _ []byte) error {
-	_, err := c.sessionExists(key)
-	return err
+	return c.belongs(key, &c.sum.Subscriptions)
 }
 
 func (c *checker) inbound(key, _ []byte) error {
-	if len(key) != 11 || key[9] == 0 && key[10] == 0 {
+	if len(key) != 11 || idOf(key) == 0 {
 		return errShort
 	}
-	here, err := c.sessionExists(key)
-	if here {
-		c.sum.Inbound++
-	}
-	return err
-}
-
-func (c *checker) outbound(key, _ []byte) error {
-	here, err := c.sessionExists(key)
-	if here {
-		c.sum.Outbound++
-	}
-	return err
+	return c.belongs(key, &c.sum.Inbound)
 }
 
 func (c *checker) retained(key, val []byte) error {
@@ -351,16 +327,14 @@ func (c *checker) unknownRecords() {
 	}
 	for ok := it.First(); ok; {
 		key := it.Key()
-		unknown := len(key) > 0 && strings.IndexByte("admorsux", key[0]) < 0 ||
-			len(key) > 0 && key[0] == 'x' && string(key) != keyFormat && string(key) != keySid
-		if unknown {
-			c.bad(key, errors.New("unknown kind of record"))
-			ok = it.Next()
-		} else if len(key) > 0 && key[0] != 'x' { // skip to the next prefix
+		if len(key) > 0 && strings.IndexByte("admorsu", key[0]) >= 0 { // skip to the next prefix
 			ok = it.SeekGE([]byte{key[0] + 1})
-		} else {
-			ok = it.Next()
+			continue
 		}
+		if len(key) > 0 && string(key) != keyFormat && string(key) != keySid {
+			c.bad(key, errors.New("unknown kind of record"))
+		}
+		ok = it.Next()
 	}
 	if err := errors.Join(it.Error(), it.Close()); err != nil && c.sum.Faults == 0 {
 		c.fault(Fault{What: text(err)})
@@ -373,9 +347,9 @@ type expected struct {
 	size uint32
 }
 
-// messages checks the records of targets and the messages after them. It returns false if it could not read all of
+// messages checks the records of targets and the messages after them. It returns an error if it could not read all of
 // them.
-func (c *checker) messages(ctx context.Context) bool {
+func (c *checker) messages(ctx context.Context) error {
 	var want []expected // messages of the current group that have not been read yet
 	var end uint64      // the first number after the current group
 	missing := func(upTo uint64) {
@@ -384,7 +358,7 @@ func (c *checker) messages(ctx context.Context) bool {
 			want = want[1:]
 		}
 	}
-	err := c.each('m', func(key, val []byte) error {
+	err := eachRecord(c.db, withPrefix('m'), func(key, val []byte) error {
 		switch {
 		case len(key) != 10 || key[9] > kindMessage:
 			c.bad(key, errShort)
@@ -405,13 +379,10 @@ func (c *checker) messages(ctx context.Context) bool {
 		return ctx.Err()
 	})
 	if err != nil {
-		if ctx.Err() == nil {
-			c.fault(Fault{What: text(err)})
-		}
-		return false // later messages are not missing, only unread
+		return err // later messages are not missing, only unread
 	}
 	missing(1 << 63)
-	return true
+	return nil
 }
 
 // targets checks a record of targets and returns the messages that must follow it.
@@ -435,16 +406,12 @@ func (c *checker) targets(key, val []byte) (want []expected, end uint64) {
 			delete(s.out, lsn)
 		}
 	})
-	if err != nil || n == 0 {
+	if err != nil {
 		c.bad(key, errShort)
 		return nil, first
 	}
-	if k := len(want); !slices.IsSortedFunc(want, func(a, b expected) int {
-		if a.lsn < b.lsn {
-			return -1
-		}
-		return 1
-	}) || k > 0 && want[k-1].lsn >= first+n {
+	ordered := slices.IsSortedFunc(want, func(a, b expected) int { return cmp.Compare(a.lsn, b.lsn) })
+	if k := len(want); !ordered || k > 0 && want[k-1].lsn >= first+n {
 		c.bad(key, errors.New("it names messages out of order, or of another group"))
 		return nil, first
 	}

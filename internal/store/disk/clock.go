@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 
-	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/clock"
@@ -41,7 +40,7 @@ func (e *Engine) KeepTime() {
 
 // newestMessage returns when the last message arrived, in Unix seconds, or 0 if there is none.
 func (e *Engine) newestMessage() (at uint32, err error) {
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'m'}, UpperBound: []byte{'n'}})
+	it, err := e.db.NewIter(withPrefix('m'))
 	if err != nil {
 		return 0, err
 	}
@@ -85,9 +84,5 @@ func writeAnchor(in FS, dir string, a clock.Anchor) error {
 	if err != nil {
 		return fmt.Errorf("write %s: %w", name, err)
 	}
-	d, err := in.OpenDir(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
+	return syncDir(in, dir)
 }

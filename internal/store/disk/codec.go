@@ -87,7 +87,7 @@ func appendTargets(b []byte, place uint64, size uint32, to []target) []byte {
 }
 
 // eachTarget calls f for every target in a record. place is the index of the message in the group, n the number of
-// entries of the group.
+// entries of the group, which is at least 1.
 func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h deliveryOpts)) (n uint64, err error) {
 	r := reader{b: v}
 	n = r.uint()
@@ -101,7 +101,7 @@ func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h delive
 			}
 		}
 	}
-	if r.bad {
+	if r.bad || n == 0 {
 		return 0, errShort
 	}
 	return n, nil

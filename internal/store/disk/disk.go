@@ -4,12 +4,12 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"log/slog"
 	"runtime"
 	"sync"
@@ -107,7 +107,8 @@ type Engine struct {
 	cache      *pebble.Cache
 	goroutines sync.WaitGroup // the goroutines of the engine
 	space      *space
-	stop       chan struct{}
+	life       context.Context // Close cancels it
+	stop       context.CancelFunc
 	users      sync.WaitGroup // backups and sessions that are ending; Close waits for them
 
 	store.RetainedMessages // changes are guarded by mu
@@ -178,7 +179,7 @@ func Open(o Options) (*Engine, error) {
 		o.FS = systemFS()
 	}
 	if o.Logger == nil {
-		o.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
+		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.OnDrop == nil {
 		o.OnDrop = func(string, *packet.Publish, store.Reason) {}
@@ -186,20 +187,14 @@ func Open(o Options) (*Engine, error) {
 	if o.Clock == nil {
 		o.Clock = clock.New()
 	}
-	if o.CacheBytes == 0 {
-		o.CacheBytes = 16 << 20
-	}
-	if o.MemTableBytes == 0 {
-		o.MemTableBytes = 8 << 20
-	}
-	if o.SegmentMessages == 0 {
-		o.SegmentMessages = segSize
-	}
+	o.CacheBytes = cmp.Or(o.CacheBytes, 16<<20)
+	o.MemTableBytes = cmp.Or(o.MemTableBytes, 8<<20)
+	o.SegmentMessages = cmp.Or(o.SegmentMessages, segSize)
 	e := &Engine{
-		o: o, log: o.Logger,
-		sessions: ids.New[*queue](maphash.MakeSeed()), stop: make(chan struct{}), fatal: make(chan error, 1),
-		halt: halt{halted: make(chan struct{})},
+		o: o, log: o.Logger, sessions: ids.New[*queue](maphash.MakeSeed()), endedOnDisk: map[string]bool{},
+		fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
 	}
+	e.life, e.stop = context.WithCancel(context.Background())
 	e.commitDue.L, e.notesReady.L, e.readsReady.L = &e.mu, &e.mu, &e.mu
 	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create data directory: %w", err)
@@ -212,7 +207,7 @@ func Open(o Options) (*Engine, error) {
 		return nil, errors.Join(fmt.Errorf("open data directory %s: %w", o.Dir, err), e.lock.Close())
 	}
 	e.cache = pebble.NewCache(cachedBlocks + 2*int64(o.MemTableBytes))
-	e.space = newSpace(&e.o, e.syncFailed)
+	e.space = newSpace(e.life, &e.o, e.syncFailed)
 	if err := e.begin(); err != nil {
 		return nil, err
 	}
@@ -273,7 +268,7 @@ func (e *Engine) begin() error {
 
 // tick commits pending changes that no caller waits for.
 func (e *Engine) tick() {
-	for range clock.Ticks(e.stop, time.Second) {
+	for range clock.Ticks(e.life.Done(), time.Second) {
 		e.mu.Lock()
 		e.open.flush = e.unsynced && e.o.Durability == Async
 		e.open.due = e.open.due || e.open.flush || len(e.dirty) > 0 || len(e.dead) > 0
@@ -309,8 +304,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	e.closing = true
 	e.open.due, e.open.sync = true, true
 	e.mu.Unlock()
-	close(e.stop)
-	e.space.close()
+	e.stop()
 	e.commitDue.Signal()
 	e.notesReady.Signal()
 	e.readsReady.Broadcast()
@@ -343,11 +337,7 @@ func (e *Engine) Close(ctx context.Context) error {
 
 // closeDB closes the database, which may panic after a failure.
 func (e *Engine) closeDB() (err error) {
-	defer func() {
-		if x := recover(); x != nil {
-			err = fmt.Errorf("close database: %v", x)
-		}
-	}()
+	defer catchPanic(&err, "close database: ")
 	return e.db.Close()
 }
 
@@ -375,12 +365,21 @@ func (e *Engine) fail(err error) {
 	e.commitDue.Signal()
 }
 
+// databaseFailed makes the engine or Open fail. The caller may hold locks.
+func (e *Engine) databaseFailed(err error) {
+	if e.opened.Load() {
+		go e.fail(err)
+		return
+	}
+	select {
+	case e.fatal <- err: // received by begin
+	default: // begin has an error already
+	}
+}
+
 // rememberEnded remembers clients whose sessions have ended but cannot be removed from the disk any more. The caller
 // holds mu.
 func (e *Engine) rememberEnded(ids ...string) {
-	if e.endedOnDisk == nil {
-		e.endedOnDisk = map[string]bool{}
-	}
 	for _, id := range ids {
 		e.endedOnDisk[id] = true
 	}
@@ -397,25 +396,13 @@ func (l logger) Errorf(f string, args ...any) {
 
 // Fatalf must not return, because the database cannot continue. The process continues without acknowledging messages.
 func (l logger) Fatalf(f string, args ...any) {
-	err := fmt.Errorf(f, args...)
-	if l.e.opened.Load() {
-		go l.e.fail(err) // the caller may hold locks
-	} else {
-		select {
-		case l.e.fatal <- err: // received by begin
-		default: // begin has an error already
-		}
-	}
+	l.e.databaseFailed(fmt.Errorf(f, args...))
 	runtime.Goexit()
 }
 
-// openDB opens the database and reads everything except the messages. Pebble panics if it cannot continue.
+// openDB opens the database and reads everything except the messages.
 func (e *Engine) openDB() (err error) {
-	defer func() {
-		if x := recover(); x != nil {
-			err = fmt.Errorf("%v", x)
-		}
-	}()
+	defer catchPanic(&err, "")
 	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
 		FS: &haltFS{e.space.wrap(), e}, Cache: e.cache, MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
 		FormatMajorVersion: databaseFormat, Logger: logger{e}, Lock: e.lock, MaxOpenFiles: e.o.MaxOpenFiles,

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -129,8 +130,7 @@ func (v *View) messageLine(m *packet.Publish) MessageLine {
 		l.UserProperties = append(l.UserProperties, [2]string{u.Key, u.Value})
 	}
 	if utf8.Valid(p.Payload) {
-		text := string(p.Payload)
-		l.Payload = &text
+		l.Payload = new(string(p.Payload))
 	} else {
 		l.PayloadBase64 = p.Payload
 	}
@@ -164,11 +164,16 @@ func (d *dumper) run() error {
 	if d.damage != nil && len(d.lost) == 0 {
 		d.fault(Fault{What: text(d.damage)})
 	}
-	if err := d.retry(func() error { return d.load(d.bad) }); err != nil {
+	if err := d.retry(func() error { return d.load(d.ctx, d.bad) }); err != nil {
 		return err
 	}
 	if d.parts.Sessions {
-		if err := d.retry(func() error { return d.count(d.ctx, d.bad) }); err != nil {
+		bad := func(key []byte, err error) {
+			if !errors.Is(err, errNoTargets) { // reported by queueDumper
+				d.bad(key, err)
+			}
+		}
+		if err := d.retry(func() error { return d.count(d.ctx, bad) }); err != nil {
 			return err
 		}
 		if err := d.all('s', d.session); err != nil {
@@ -190,30 +195,28 @@ func (d *dumper) run() error {
 		if err != nil {
 			return err
 		}
-		return d.hand(&RetainedLine{"retained", d.messageLine(m)})
+		return d.emit(&RetainedLine{"retained", d.messageLine(m)})
 	})
 }
 
-// handError is an error returned by yield. It ends the dump.
-type handError struct{ error }
+// yieldError is an error returned by yield. It ends the dump.
+type yieldError struct{ error }
 
-func (e handError) Unwrap() error { return e.error }
+func (e yieldError) Unwrap() error { return e.error }
 
-func (d *dumper) hand(line any) error {
+func (d *dumper) emit(line any) error {
 	err := d.ctx.Err()
 	if err == nil {
 		err = d.yield(line)
 	}
 	if err != nil {
-		return handError{err}
+		return yieldError{err}
 	}
 	return nil
 }
 
 func (d *dumper) fault(f Fault) {
-	if err := d.yield(&FaultLine{"fault", f}); err != nil && d.failed == nil {
-		d.failed = err
-	}
+	d.failed = cmp.Or(d.failed, d.yield(&FaultLine{"fault", f}))
 }
 
 // bad yields a FaultLine for a record, unless there already is one.
@@ -242,11 +245,11 @@ func (d *dumper) retry(f func() error) error {
 func (d *dumper) all(prefix byte, f func(key, val []byte) error) error {
 	from := []byte{prefix}
 	return d.retry(func() error {
-		return d.eachBetween(from, []byte{prefix + 1}, func(key, val []byte) error {
+		return eachRecord(d.db, between(from, []byte{prefix + 1}), func(key, val []byte) error {
 			err := f(key, val)
 			var read *readError
-			var hand handError
-			if errors.As(err, &read) || errors.As(err, &hand) {
+			var refused yieldError
+			if errors.As(err, &read) || errors.As(err, &refused) {
 				return err
 			}
 			if err != nil {
@@ -260,22 +263,14 @@ func (d *dumper) all(prefix byte, f func(key, val []byte) error) error {
 
 // session yields a session, provided that load could read its record.
 func (d *dumper) session(key, val []byte) error {
-	s := d.sessions[sidOf(key)]
+	sid := sidOf(key)
+	s := d.sessions[sid]
 	if s == nil || d.parts.ClientID != "" && s.id != d.parts.ClientID {
 		return nil
 	}
-	line, err := d.sessionLine(sidOf(key), val)
-	if err != nil {
-		return err
-	}
-	return d.hand(line)
-}
-
-func (d *dumper) sessionLine(sid uint64, val []byte) (*SessionLine, error) {
-	s := d.sessions[sid]
 	var q queue
 	if err := q.parseRecord(val); err != nil {
-		return nil, err
+		return err
 	}
 	l := &SessionLine{
 		Type: "session", ClientID: s.id, Session: sid, Expiry: q.expiry, Subscriptions: []SubLine{}, Queued: s.n, QueuedBytes: s.bytes,
@@ -291,13 +286,8 @@ func (d *dumper) sessionLine(sid uint64, val []byte) (*SessionLine, error) {
 			l.Outbound = append(l.Outbound, OutboundLine{ID: x.id, Message: lsn, Recorded: x.recorded})
 		}
 	}
-	slices.SortFunc(l.Outbound, func(a, b OutboundLine) int {
-		if a.Message < b.Message {
-			return -1
-		}
-		return 1
-	})
-	err := d.eachOfSession('u', sid, func(key, val []byte) error {
+	slices.SortFunc(l.Outbound, func(a, b OutboundLine) int { return cmp.Compare(a.Message, b.Message) })
+	err := eachRecord(d.db, ofSession('u', sid), func(key, val []byte) error {
 		if isUserKey(key) {
 			l.User = string(val)
 			return nil
@@ -315,16 +305,20 @@ func (d *dumper) sessionLine(sid uint64, val []byte) (*SessionLine, error) {
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return l, d.eachOfSession('d', sid, func(key, _ []byte) error {
+	err = eachRecord(d.db, ofSession('d', sid), func(key, _ []byte) error {
 		if len(key) != 11 {
 			d.bad(key, errShort)
 			return nil
 		}
-		l.Inbound = append(l.Inbound, uint16(key[9])<<8|uint16(key[10]))
+		l.Inbound = append(l.Inbound, idOf(key))
 		return nil
 	})
+	if err != nil {
+		return err
+	}
+	return d.emit(l)
 }
 
 // queueDumper yields the queued messages in the order in which they were stored.
@@ -374,7 +368,7 @@ func (q *queueDumper) record(key, val []byte) error {
 		} else if a.subID != 0 {
 			l.SubscriptionIDs = []uint32{a.subID}
 		}
-		if err := q.hand(l); err != nil {
+		if err := q.emit(l); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -51,15 +52,27 @@ func (e *FormatError) Hint() string {
 	return e.author() + " myelin wrote it: run that one, or name another directory with --data"
 }
 
-// checkVersion checks the record that contains the format version.
-func checkVersion(v []byte) error {
-	switch {
+// checkFormat returns an error if the records have an unknown format. An empty database has none yet.
+func checkFormat(db *pebble.DB) (empty bool, err error) {
+	switch v, err := getRecord(db, keyFormat); {
+	case errors.Is(err, pebble.ErrNotFound):
+	case err != nil:
+		return false, fmt.Errorf("read format version: %w", err)
 	case len(v) != 1:
-		return errShort
+		return false, fmt.Errorf("format version: %w", errShort)
 	case v[0] != format:
-		return &FormatError{Version: int(v[0])}
+		return false, &FormatError{Version: int(v[0])}
+	default:
+		return false, nil
 	}
-	return nil
+	it, err := db.NewIter(nil)
+	if err != nil {
+		return false, err
+	}
+	if it.First() {
+		return false, errors.Join(&FormatError{Version: -1}, it.Close())
+	}
+	return true, cmp.Or(it.Error(), it.Close())
 }
 
 // checkDatabase returns an error if this version of Pebble cannot read the files. Pebble itself would report that as
@@ -96,7 +109,7 @@ var ErrInCluster = errors.New("it belongs to a node of a cluster")
 
 // checkWhole returns an error if the store is outdated or incomplete.
 func checkWhole(dir string, in FS) error {
-	if _, err := in.Stat(in.PathJoin(dir, ClusterMark)); err == nil {
+	if exists(in, in.PathJoin(dir, ClusterMark)) {
 		return ErrInCluster
 	}
 	_, err := in.Stat(in.PathJoin(dir, restoringName))

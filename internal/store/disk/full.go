@@ -29,7 +29,7 @@ func (e *Engine) watch() {
 			}
 		}
 		select {
-		case <-e.stop:
+		case <-e.life.Done():
 			return
 		case <-t.C:
 			if err := e.presence.check(e.o.FS, e.o.Dir); err != nil && !e.failed.Load() {

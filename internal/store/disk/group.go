@@ -55,7 +55,7 @@ type claimed struct {
 	st   *store.State
 }
 
-// segment is a segment: a range of numbers whose messages are deleted together, when all their targets have finished.
+// segment is a range of numbers whose messages are deleted together, when all their targets have finished.
 type segment struct {
 	first, end uint64 // its numbers are first <= n < end; end is 0 while it grows
 	live       int64  // number of unfinished targets
@@ -331,11 +331,7 @@ func cost(m *packet.Publish) int64 { return int64(len(m.Bytes())) + 320 }
 
 // commit writes a sealed group. synced reports whether it is on the disk.
 func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
-	defer func() { // Pebble panics if it cannot continue
-		if x := recover(); x != nil {
-			err = fmt.Errorf("write: %v", x)
-		}
-	}()
+	defer catchPanic(&err, "write: ")
 	begin := time.Now()
 	if err := g.encode(live); err != nil {
 		return false, fmt.Errorf("encode: %w", err)

@@ -22,14 +22,7 @@ type halt struct {
 
 // here makes the engine fail and never returns.
 func (h *halt) here(e *Engine, err error) {
-	if e.opened.Load() {
-		go e.fail(err) // the caller may hold locks
-	} else {
-		select {
-		case e.fatal <- err: // received by begin
-		default: // begin has an error already
-		}
-	}
+	e.databaseFailed(err)
 	h.once.Do(func() { close(h.halted) })
 	select {}
 }

@@ -39,7 +39,7 @@ func lock(dir string, in FS) (*pebble.Lock, error) {
 	case errors.As(err, &path), errors.Is(err, syscall.ENOLCK), errors.Is(err, syscall.ENOSYS):
 		return nil, fmt.Errorf("lock directory: %w", err) // the lock file cannot be created or locked
 	case errors.As(err, &system):
-		return nil, &InUseError{Dir: dir, PID: holder(in.PathJoin(dir, "LOCK"))}
+		return nil, &InUseError{Dir: dir, PID: holder(in.PathJoin(dir, lockName))}
 	default: // this process has locked it
 		return nil, &InUseError{Dir: dir}
 	}

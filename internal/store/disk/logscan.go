@@ -183,10 +183,9 @@ func (s *logScan) walk(b []byte) {
 	for off := 0; off < len(b); {
 		c, ok := s.own(b, off)
 		if !ok {
-			if s.padding(b, off) {
-				return
+			if !s.padding(b, off) {
+				s.fault(b, off)
 			}
-			s.fault(b, off)
 			return
 		}
 		if c.end {
@@ -307,11 +306,7 @@ func (s *logScan) flipped(b []byte) bool {
 		if bit >= 0 {
 			typ = b[6] ^ 1<<bit
 		}
-		hdr := s.header(typ)
-		if hdr == 0 {
-			continue
-		}
-		if s.oneBit(b, hdr+n) {
+		if hdr := s.header(typ); hdr > 0 && s.oneBit(b, hdr+n) {
 			return true
 		}
 	}

@@ -24,7 +24,7 @@ func (p *presence) begin(in vfs.FS, dir string) (err error) {
 	if p.dir, err = in.Stat(dir); err != nil {
 		return err
 	}
-	p.lock, err = in.Stat(in.PathJoin(dir, "LOCK"))
+	p.lock, err = in.Stat(in.PathJoin(dir, lockName))
 	return err
 }
 
@@ -43,7 +43,7 @@ func (p *presence) check(in vfs.FS, dir string) error {
 	for _, x := range []struct {
 		name string
 		was  vfs.FileInfo
-	}{{dir, p.dir}, {in.PathJoin(dir, "LOCK"), p.lock}} {
+	}{{dir, p.dir}, {in.PathJoin(dir, lockName), p.lock}} {
 		switch now, err := in.Stat(x.name); {
 		case isMissing(err):
 			return fmt.Errorf("%s was deleted or moved while the broker uses it", x.name)

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -139,9 +140,7 @@ func readMessages(from pebble.Reader, want []fetched) []fetched {
 	if len(want) == 0 {
 		return nil
 	}
-	it, err := from.NewIter(&pebble.IterOptions{
-		LowerBound: messageKey(want[0].lsn, kindMessage), UpperBound: messageKey(want[len(want)-1].lsn+1, kindTargets),
-	})
+	it, err := from.NewIter(between(messageKey(want[0].lsn, kindMessage), messageKey(want[len(want)-1].lsn+1, kindTargets)))
 	if err != nil {
 		it = nil
 	}
@@ -173,10 +172,7 @@ func readMessage(from pebble.Reader, lsn uint64) (*packet.Publish, error) {
 		return nil, err
 	}
 	m, err := parseMessage(v)
-	if cerr := closer.Close(); err == nil {
-		err = cerr
-	}
-	return m, err
+	return m, cmp.Or(err, closer.Close())
 }
 
 // unreadable reports that a queued message cannot be read from the disk.

@@ -3,6 +3,7 @@ package disk
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -36,8 +37,15 @@ type recorded struct {
 
 // load reads everything except the messages and the subscriptions. The engine is not in use yet.
 func (e *Engine) load() error {
-	if err := e.checkFormat(); err != nil {
+	empty, err := checkFormat(e.db)
+	if err == nil && empty {
+		err = e.db.Set([]byte(keyFormat), []byte{format}, pebble.Sync)
+	}
+	if err != nil {
 		return err
+	}
+	if e.sid, err = highestSession(e.db); err != nil && !errors.Is(err, errShort) { // loading.session also raises it
+		return fmt.Errorf("read session numbers: %w", err)
 	}
 	l := &loading{e: e, sent: map[uint64]map[uint64]recorded{}}
 	for _, part := range []struct {
@@ -92,59 +100,17 @@ func (l *loading) find(sid uint64) *queue {
 	return l.all[i]
 }
 
-// checkFormat rejects an unknown format and marks a new database.
-func (e *Engine) checkFormat() error {
-	v, closer, err := e.db.Get([]byte(keyFormat))
-	switch {
-	case err == pebble.ErrNotFound:
-		empty := true
-		for _, p := range []byte{'a', 'm', 'r', 's', 'u'} {
-			if err := e.scan(p, func(_, _ []byte) error { empty = false; return nil }); err != nil {
-				return err
-			}
-		}
-		if !empty {
-			return &FormatError{Version: -1}
-		}
-		return e.db.Set([]byte(keyFormat), []byte{format}, pebble.Sync)
-	case err != nil:
-		return fmt.Errorf("read format version: %w", err)
-	}
-	defer closer.Close()
-	if err := checkVersion(v); err != nil {
-		return fmt.Errorf("format version: %w", err)
-	}
-	v, sid, err := e.db.Get([]byte(keySid))
-	if err == nil && len(v) == 8 {
-		e.sid = binary.BigEndian.Uint64(v)
-	}
-	if err == nil {
-		return sid.Close()
-	}
-	if err == pebble.ErrNotFound {
-		return nil
-	}
-	return fmt.Errorf("read session numbers: %w", err)
-}
-
 // scan calls each for every key with this prefix.
 func (e *Engine) scan(prefix byte, each func(key, v []byte) error) error {
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: []byte{prefix}, UpperBound: []byte{prefix + 1}})
+	return eachRecord(e.db, withPrefix(prefix), func(key, v []byte) error { return inRecord(key, each(key, v)) })
+}
+
+// inRecord adds the key of a record to an error. It returns nil for nil.
+func inRecord(key []byte, err error) error {
 	if err != nil {
-		return err
+		return fmt.Errorf("record %x: %w", key, err)
 	}
-	for it.First(); it.Valid(); it.Next() {
-		if err := each(it.Key(), it.Value()); err != nil {
-			err = fmt.Errorf("record %x: %w", it.Key(), err)
-			it.Close()
-			return err
-		}
-	}
-	if err := it.Error(); err != nil {
-		it.Close()
-		return err
-	}
-	return it.Close()
+	return nil
 }
 
 // sidOf returns the session number in a key, or 0.
@@ -154,6 +120,9 @@ func sidOf(key []byte) uint64 {
 	}
 	return binary.BigEndian.Uint64(key[1:])
 }
+
+// idOf returns the packet identifier in a result of idKey.
+func idOf(key []byte) uint16 { return binary.BigEndian.Uint16(key[9:]) }
 
 func (l *loading) session(key, v []byte) error {
 	q := &queue{e: l.e, sid: sidOf(key)}
@@ -188,18 +157,12 @@ func (l *loading) inbound(key, _ []byte) error {
 		return errShort
 	}
 	if q := l.find(sidOf(key)); q != nil {
-		if q.ensureWindow().inbound == nil {
-			q.w.inbound = map[uint16]struct{}{}
-		}
-		q.w.inbound[binary.BigEndian.Uint16(key[9:])] = struct{}{}
+		q.ensureWindow().hold(idOf(key))
 	}
 	return nil
 }
 
 func (l *loading) outbound(key, v []byte) error {
-	if len(key) != 11 {
-		return errShort
-	}
 	x, err := parseOutbound(key, v)
 	if err != nil {
 		return err
@@ -215,11 +178,11 @@ func (l *loading) outbound(key, v []byte) error {
 // parseOutbound decodes the record of a QoS 2 message in flight.
 func parseOutbound(key, v []byte) (x recorded, err error) {
 	r := reader{b: v}
-	x = recorded{id: binary.BigEndian.Uint16(key[9:]), outbound: outbound{recorded: r.byte() == 1, lsn: r.uint()}}
-	if r.bad {
+	o := outbound{recorded: r.byte() == 1, lsn: r.uint()}
+	if r.bad || len(key) != 11 {
 		return x, errShort
 	}
-	return x, nil
+	return recorded{id: idOf(key), outbound: o}, nil
 }
 
 func (l *loading) retained(_, v []byte) error {
@@ -235,16 +198,10 @@ func (l *loading) retained(_, v []byte) error {
 // targets reads the record of each group and skips the messages.
 func (l *loading) targets() error {
 	e := l.e
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'m'}, UpperBound: []byte{'n'}})
-	if err != nil {
-		return err
-	}
-	defer it.Close()
 	var last *segment
-	for it.First(); it.Valid(); {
-		key := it.Key()
+	err := eachGroup(e.db, withPrefix('m'), func(key, v []byte) (uint64, error) {
 		if len(key) != 10 || key[9] != kindTargets {
-			return fmt.Errorf("record %x: %w: message without a group", key, errShort)
+			return 0, fmt.Errorf("record %x: %w: message without a group", key, errShort)
 		}
 		first := sidOf(key)
 		if last != nil && last.full(first, e.o.SegmentMessages) {
@@ -255,14 +212,11 @@ func (l *loading) targets() error {
 			last = &segment{first: first}
 			e.segments = append(e.segments, last)
 		}
-		n, err := l.group(last, first, it.Value())
-		if err != nil {
-			return fmt.Errorf("record %x: %w", key, err)
-		}
+		n, err := l.group(last, first, v)
 		e.lsn = max(e.lsn, first+n-1)
-		it.SeekGE(messageKey(first+n, kindTargets))
-	}
-	if err := it.Error(); err != nil {
+		return n, inRecord(key, err)
+	})
+	if err != nil {
 		return err
 	}
 	kept := e.segments[:0]
@@ -283,7 +237,7 @@ func (l *loading) targets() error {
 // group reads the targets of one group. n is the number of entries of the group.
 func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error) {
 	counted := uint64(0) // the last message that is included in s.bytes
-	n, err = eachTarget(v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+	return eachTarget(v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
 		lsn := first + place
 		if lsn != counted {
 			counted = lsn
@@ -305,10 +259,6 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 		w.handedOut = slices.Insert(w.handedOut, i, handedOut{ref: r, end: lsn})
 		w.send(i, x.id, x.outbound)
 	})
-	if err == nil && n == 0 {
-		err = errShort
-	}
-	return n, err
 }
 
 // finished reports whether a number is in a finished range of the cursor.
@@ -326,11 +276,13 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 	all := e.loaded
 	e.loaded = nil
 	e.mu.Unlock()
-	subs, err := e.subscriptions()
+	it, err := e.db.NewIter(withPrefix('u'))
 	if err != nil {
 		return fmt.Errorf("recover subscriptions: %w", err)
 	}
-	defer subs.it.Close()
+	defer it.Close()
+	it.First()
+	subs := subscriptions{e: e, it: it}
 	now := e.o.Clock.Now() / 1e9
 	for _, q := range all {
 		st, err := q.stored(now)
@@ -353,15 +305,6 @@ type subscriptions struct {
 	it *pebble.Iterator
 }
 
-func (e *Engine) subscriptions() (*subscriptions, error) {
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'u'}, UpperBound: []byte{'u' + 1}})
-	if err != nil {
-		return nil, err
-	}
-	it.First()
-	return &subscriptions{e, it}, nil
-}
-
 // of reads the subscriptions and the user name of the next session.
 func (s *subscriptions) of(q *queue, st *store.StoredSession) error {
 	for ; s.it.Valid(); s.it.Next() {
@@ -380,10 +323,7 @@ func (s *subscriptions) of(q *queue, st *store.StoredSession) error {
 		}
 		x, err := parseSub(s.it.Key(), s.it.Value())
 		if err != nil {
-			return fmt.Errorf("record %x: %w", s.it.Key(), err)
-		}
-		if st.Subs == nil {
-			st.Subs = make([]store.Sub, 0, 1)
+			return inRecord(s.it.Key(), err)
 		}
 		st.Subs = append(st.Subs, x)
 	}

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,16 +45,20 @@ func restoreLines(ctx context.Context, o Options, lines func(yield func(line any
 	if err != nil {
 		return Restored{}, err
 	}
-	r := &restorer{e: e, sessions: map[string]*restored{}, pending: newPending()}
+	r := &restorer{e: e, sessions: map[string]*restored{}}
+	r.pending.moved.L = &r.pending.mu
 	err = r.run(ctx, lines)
-	return r.count(), errors.Join(err, e.Close(context.WithoutCancel(ctx)))
+	for _, s := range r.sessions {
+		r.n.Missing += max(0, s.queued)
+	}
+	return r.n, errors.Join(err, e.Close(context.WithoutCancel(ctx)))
 }
 
 // restorer writes the lines of a dump to an engine.
 type restorer struct {
 	e        *Engine
 	sessions map[string]*restored
-	pending  *pending
+	pending  pending
 	n        Restored
 
 	// Messages for several sessions have consecutive lines with the same number, and are stored once.
@@ -91,19 +96,7 @@ func (r *restorer) run(ctx context.Context, lines func(yield func(line any) erro
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
-	if err := r.pending.wait(0); err != nil { // an error that no single line has caused
-		return err
-	}
-	return err
-}
-
-// count returns what has been stored.
-func (r *restorer) count() Restored {
-	n := r.n
-	for _, s := range r.sessions {
-		n.Missing += max(0, s.queued)
-	}
-	return n
+	return cmp.Or(r.pending.wait(0), err) // the former is an error that no single line has caused
 }
 
 // take stores one line.
@@ -143,7 +136,8 @@ func (r *restorer) session(l *SessionLine) error {
 	if err := r.pending.wait(pendingBytes); err != nil {
 		return err
 	}
-	r.e.Claim(store.ClaimRequest{ClientID: l.ClientID, Expiry: max(1, l.Expiry), User: l.User, Will: will}, r.pending.sink())
+	r.pending.begin(callCost)
+	r.e.Claim(store.ClaimRequest{ClientID: l.ClientID, Expiry: max(1, l.Expiry), User: l.User, Will: will}, &r.pending)
 	s := &restored{outbound: map[uint64]OutboundLine{}, queued: l.Queued}
 	for _, o := range l.Outbound {
 		s.outbound[o.Message] = o
@@ -152,9 +146,9 @@ func (r *restorer) session(l *SessionLine) error {
 		return r.pending.wait(0) // returns the error
 	}
 	if len(subs) > 0 {
-		r.pending.begin(0)
-		if s.q.Subscribe(subs, r.pending, 0) {
-			r.pending.Done(0, nil)
+		r.pending.begin(callCost)
+		if s.q.Subscribe(subs, &r.pending, callCost) {
+			r.pending.Done(callCost, nil)
 		}
 	}
 	r.sessions[l.ClientID] = s
@@ -241,9 +235,9 @@ func (r *restorer) publish() error {
 	r.n.Messages++
 	for _, x := range r.sent {
 		lsn := r.e.handOutLast(x.q)
-		r.pending.begin(0)
-		if x.q.record(x.ID, outbound{lsn, x.Recorded}, r.pending, 0) {
-			r.pending.Done(0, nil)
+		r.pending.begin(callCost)
+		if x.q.record(x.ID, outbound{lsn, x.Recorded}, &r.pending, callCost) {
+			r.pending.Done(callCost, nil)
 		}
 	}
 	r.to, r.sent = r.to[:0], r.sent[:0]
@@ -285,20 +279,19 @@ func (r *restorer) store(m *packet.Publish, to []store.Target, in store.Inbound)
 	if err := r.pending.wait(pendingBytes); err != nil {
 		return err
 	}
-	n := uint64(cost(m))
+	n := uint64(cost(m)) + callCost
 	r.pending.begin(n)
-	done, err := r.e.Publish(m, to, in, r.pending, n)
+	done, err := r.e.Publish(m, to, in, &r.pending, n)
 	if done {
 		r.pending.Done(n, nil)
 	}
 	return err
 }
 
-// pending limits the data that the engine has not written to the disk yet. It is the Completer of all calls.
+// pending limits the data that the engine has not written to the disk yet. It is the Completer and Sink of all calls.
 type pending struct {
 	mu    sync.Mutex
 	moved sync.Cond
-	calls int
 	bytes uint64
 	err   error
 }
@@ -309,61 +302,36 @@ const (
 	callCost     = 512
 )
 
-func newPending() *pending {
-	w := new(pending)
-	w.moved.L = &w.mu
-	return w
-}
-
 func (w *pending) begin(bytes uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.calls++
 	w.bytes += bytes
 }
 
-// Done implements store.Completer. The token is the size of the message.
+// Done implements store.Completer. The token is the argument of begin.
 func (w *pending) Done(bytes uint64, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.calls--
 	w.bytes -= bytes
-	if w.err == nil {
-		w.err = err
-	}
+	w.err = cmp.Or(w.err, err)
 	w.moved.Signal()
 }
 
 // Delayed implements store.DelayObserver. The disk is full.
-func (w *pending) Delayed(uint64) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.err == nil {
-		w.err = store.ErrFull
-	}
-	w.moved.Signal()
-}
+func (w *pending) Delayed(uint64) { w.Done(0, store.ErrFull) }
 
 // wait waits until at most this many bytes are pending, and returns the first error.
 func (w *pending) wait(bytes uint64) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for w.err == nil && w.bytes+uint64(w.calls)*callCost > bytes {
+	for w.err == nil && w.bytes > bytes {
 		w.moved.Wait()
 	}
 	return w.err
 }
 
-// sink returns the Sink for a Claim, which is a pending call until it is answered.
-func (w *pending) sink() store.Sink {
-	w.begin(0)
-	return claimSink{w}
-}
-
-type claimSink struct{ w *pending }
-
 // Claimed implements store.Sink.
-func (s claimSink) Claimed(_ store.Session, _ *store.State, err error) { s.w.Done(0, err) }
+func (w *pending) Claimed(_ store.Session, _ *store.State, err error) { w.Done(callCost, err) }
 
 // Ready implements store.Sink.
-func (claimSink) Ready() {}
+func (*pending) Ready() {}

@@ -37,11 +37,11 @@ func inNewDir(dir string, f func() error) (err error) {
 	if err := os.WriteFile(sign, note, 0o600); err != nil {
 		return err
 	}
-	if err := syncDir(dir); err != nil {
+	if err := syncDir(vfs.Default, dir); err != nil {
 		return err
 	}
 	if made { // the parent of an existing directory may not be accessible for this user
-		if err := syncDir(filepath.Dir(filepath.Clean(dir))); err != nil {
+		if err := syncDir(vfs.Default, filepath.Dir(filepath.Clean(dir))); err != nil {
 			return err
 		}
 	}
@@ -51,13 +51,13 @@ func inNewDir(dir string, f func() error) (err error) {
 	if err := giveAll(dir, dir); err != nil {
 		return err
 	}
-	if err := syncDir(dir); err != nil {
+	if err := syncDir(vfs.Default, dir); err != nil {
 		return err
 	}
 	if err := os.Remove(sign); err != nil {
 		return err
 	}
-	return syncDir(dir)
+	return syncDir(vfs.Default, dir)
 }
 
 func exists(in FS, file string) bool {

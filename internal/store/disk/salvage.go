@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
 	"github.com/cockroachdb/pebble/v2/sstable"
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
@@ -20,15 +21,6 @@ import (
 // Pebble stops reading at the first unreadable block of any table, so that one bad block can hide all records.
 // Therefore, salvage copies the readable part of each damaged table to memory, and opens the database again with the
 // copies instead of the files. Where the newest version of a record is lost, an older one may appear.
-
-// readError is an error that occurred while reading the database.
-type readError struct {
-	of  byte // the prefix of the records' keys
-	err error
-}
-
-func (e *readError) Error() string { return fmt.Sprintf("read records %c: %v", e.of, e.err) }
-func (e *readError) Unwrap() error { return e.err }
 
 // patchedFS replaces some files of a file system by files in memory.
 type patchedFS struct {
@@ -83,33 +75,24 @@ func (v *View) salvage(ctx context.Context, lost func(Fault)) error {
 			return err
 		}
 	}
-	seen := map[string]bool{}
-	for _, l := range levels {
-		for _, t := range l {
-			name := t.BackingSSTNum.String() + ".sst"
-			if seen[name] {
-				continue
+	for name, t := range tableFiles(levels) {
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		if _, err := v.verify(ctx, name); err == nil {
+			continue
+		}
+		err := v.copyReadable(ctx, name, in.patches, func(from, to []byte, err error) {
+			if from == nil {
+				from = t.Smallest.UserKey
 			}
-			seen[name] = true
-			if err := ctx.Err(); err != nil {
-				return err
+			if to == nil {
+				to = t.Largest.UserKey
 			}
-			_, bad := v.verify(ctx, name)
-			if bad == nil {
-				continue
-			}
-			err := v.copyReadable(ctx, name, in.patches, func(from, to []byte, err error) {
-				if from == nil {
-					from = t.Smallest.UserKey
-				}
-				if to == nil {
-					to = t.Largest.UserKey
-				}
-				lost(Fault{File: name, Of: v.describeRange(from, to), What: tableFault(err)})
-			})
-			if err != nil {
-				return fmt.Errorf("copy what can be read of %s: %w", name, err)
-			}
+			lost(Fault{File: name, Of: v.describeRange(from, to), What: tableFault(err)})
+		})
+		if err != nil {
+			return fmt.Errorf("copy what can be read of %s: %w", name, err)
 		}
 	}
 	return v.reopen(in)
@@ -187,7 +170,7 @@ func (v *View) copyReadable(ctx context.Context, name string, to vfs.FS, lost fu
 		return err
 	}
 	o := sstable.WriterOptions{Comparer: pebble.DefaultComparer, TableFormat: databaseFormat.MaxTableFormat()}
-	w := sstable.NewRawWriter(&patchFile{f}, o)
+	w := sstable.NewRawWriter(objstorageprovider.NewFileWritable(f), o)
 	defer func() { err = errors.Join(err, w.Close()) }()
 	r, err := v.table(ctx, name)
 	if err != nil {
@@ -284,21 +267,6 @@ func blockEnds(ctx context.Context, r *sstable.Reader) (ends [][]byte, err error
 	}
 	return ends, nil
 }
-
-// patchFile is a table that is being written.
-type patchFile struct{ vfs.File }
-
-// Write implements objstorage.Writable.
-func (f *patchFile) Write(b []byte) error {
-	_, err := f.File.Write(b)
-	return err
-}
-
-// Finish implements objstorage.Writable.
-func (f *patchFile) Finish() error { return f.Close() }
-
-// Abort implements objstorage.Writable.
-func (f *patchFile) Abort() { _ = f.Close() }
 
 // describeRange describes a range of keys.
 func (v *View) describeRange(from, to []byte) string {

@@ -1,7 +1,9 @@
 package disk
 
 import (
+	"cmp"
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/store"
@@ -30,13 +32,10 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	answer := claimed{sink: s}
 	switch {
 	case q != nil:
-		answer.st = q.state()
+		answer.st = &store.State{Queued: q.n(), Inbound: q.inboundIDs(), Out: q.outbounds()}
 	case r.Expiry > 0:
-		e.sid++
-		q = &queue{e: e, sid: e.sid, last: e.lsn}
-		q.setID(r.ClientID)
+		q = e.newQueue(r.ClientID)
 		e.sessions.Put(q)
-		e.open.batch.Set([]byte(keySid), binary.BigEndian.AppendUint64(nil, e.sid), nil)
 	}
 	if q != nil {
 		w := q.ensureWindow()
@@ -55,22 +54,21 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	l.tell()
 }
 
-// state returns the state that the session is resumed with. The caller holds mu.
-func (q *queue) state() *store.State {
-	return &store.State{Queued: q.n(), Inbound: q.inboundIDs(), Out: q.outbounds()}
+// newQueue returns a session with the next number, and records that the number is used. The caller holds mu.
+func (e *Engine) newQueue(clientID string) *queue {
+	e.sid++
+	e.open.batch.Set([]byte(keySid), binary.BigEndian.AppendUint64(nil, e.sid), nil)
+	q := &queue{e: e, sid: e.sid, last: e.lsn}
+	q.setID(clientID)
+	return q
 }
 
 // inboundIDs returns the QoS 2 identifiers received from the client, in order.
 func (q *queue) inboundIDs() []uint16 {
-	if q.w == nil {
+	if q.w == nil || len(q.w.inbound) == 0 {
 		return nil
 	}
-	var ids []uint16
-	for id := range q.w.inbound {
-		ids = append(ids, id)
-	}
-	slices.Sort(ids)
-	return ids
+	return slices.Sorted(maps.Keys(q.w.inbound))
 }
 
 // outbounds returns the QoS 2 messages in flight, in order, without their contents.
@@ -82,12 +80,7 @@ func (q *queue) outbounds() []store.Outbound {
 	for id, o := range q.w.out {
 		out = append(out, store.Outbound{LSN: o.lsn, ID: id, PubrecSeen: o.recorded})
 	}
-	slices.SortFunc(out, func(a, b store.Outbound) int {
-		if a.LSN < b.LSN {
-			return -1
-		}
-		return 1
-	})
+	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.LSN, b.LSN) })
 	return out
 }
 
@@ -219,8 +212,7 @@ func (q *queue) RetainedQueued(sub store.Sub) {
 	}
 	sub.RetainedPending = false
 	e.open.batch.Set(filterKey(q.sid, sub.Filter), appendSub(nil, &sub), nil)
-	e.open.due = true
-	e.commitDue.Signal()
+	e.commitSoon()
 }
 
 // Unsubscribe implements store.Session.
@@ -242,12 +234,15 @@ func (q *queue) Unsubscribe(filters []string, c store.Completer, tok uint64) (do
 
 // hold stores a QoS 2 identifier of the publisher.
 func (q *queue) hold(id uint16) {
-	w := q.ensureWindow()
+	q.ensureWindow().hold(id)
+	q.e.open.batch.Set(idKey('d', q.sid, id), nil, nil)
+}
+
+func (w *window) hold(id uint16) {
 	if w.inbound == nil {
 		w.inbound = map[uint16]struct{}{}
 	}
 	w.inbound[id] = struct{}{}
-	q.e.open.batch.Set(idKey('d', q.sid, id), nil, nil)
 }
 
 // RecordPubrel implements store.Session.
@@ -360,11 +355,7 @@ func (q *queue) SharedDeliveries() (shared []store.Delivery) {
 	defer e.users.Done()
 	for i := range shared {
 		if d := &shared[i]; d.Msg == nil {
-			m, err := readMessage(e.db, d.LSN)
-			if err != nil { // End reports the error
-				continue
-			}
-			d.Msg = m
+			d.Msg, _ = readMessage(e.db, d.LSN) // End reports the error
 		}
 	}
 	return slices.DeleteFunc(shared, func(d store.Delivery) bool { return d.Msg == nil })

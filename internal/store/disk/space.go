@@ -1,6 +1,8 @@
 package disk
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -30,16 +32,15 @@ type space struct {
 	pause    time.Duration
 	clock    *clock.Clock
 
-	full      atomic.Bool   // messages are rejected
-	blocked   atomic.Int32  // number of operations that wait for space
-	log       atomic.Int32  // number of them that write the log, so that commits wait
-	free      atomic.Int64  // last known free bytes, or -1
-	hit       atomic.Int64  // when an operation last found the disk full, by clock.Elapsed
-	wakeWatch chan struct{} // wakes Engine.watch
-	starved   chan error    // receives the reason why the database cannot be opened
-	ended     chan struct{}
-	end       sync.Once
-	failed    func(error) // called after every failed sync
+	full      atomic.Bool     // messages are rejected
+	blocked   atomic.Int32    // number of operations that wait for space
+	log       atomic.Int32    // number of them that write the log, so that commits wait
+	free      atomic.Int64    // last known free bytes, or -1
+	hit       atomic.Int64    // when an operation last found the disk full, by clock.Elapsed
+	wakeWatch chan struct{}   // wakes Engine.watch
+	starved   chan error      // receives the reason why the database cannot be opened
+	life      context.Context // when it ends, operations that wait for space fail
+	failed    func(error)     // called after every failed sync
 
 	running  atomic.Bool           // the database is open
 	cause    atomic.Pointer[error] // the reason why nothing can be written; nil if the disk is full
@@ -62,25 +63,22 @@ const (
 )
 
 // newSpace checks the disk that contains o.Dir, which must exist.
-func newSpace(o *Options, failed func(error)) *space {
+func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	s := &space{
 		disk:      o.FS,
 		dir:       o.Dir,
 		prefix:    strings.TrimSuffix(o.FS.PathJoin(o.Dir, "x"), "x"),
 		reserve:   o.ReserveBytes,
 		minFree:   o.MinFreeBytes,
-		pause:     o.pause,
+		pause:     cmp.Or(o.pause, 200*time.Millisecond),
 		wakeWatch: make(chan struct{}, 1),
 		starved:   make(chan error, 1),
-		ended:     make(chan struct{}),
+		life:      life,
 		failed:    failed,
 		clock:     o.Clock,
 	}
 	s.hit.Store(math.MinInt32 * int64(time.Second))
 	s.logBytes = 2 * int64(o.MemTableBytes)
-	if s.pause == 0 {
-		s.pause = 200 * time.Millisecond
-	}
 	u, err := s.disk.GetDiskUsage(s.dir)
 	switch total := int64(u.TotalBytes); {
 	case err != nil: // the file system does not report its free space, so rely on failed writes
@@ -104,19 +102,6 @@ func orPart(n, def, part int64) int64 {
 
 // wrap returns the file system for the database.
 func (s *space) wrap() vfs.FS { return &roomFS{FS: s.disk, s: s} }
-
-// close makes operations that wait for space fail.
-func (s *space) close() { s.end.Do(func() { close(s.ended) }) }
-
-// over reports whether close was called.
-func (s *space) over() bool {
-	select {
-	case <-s.ended:
-		return true
-	default:
-		return false
-	}
-}
 
 // kind is the purpose of a file.
 type kind uint8
@@ -152,7 +137,7 @@ func (s *space) retry(k kind, err error, again func() error) error {
 		given := full && counts && s.releaseReserve()
 		s.wake()
 		if !given {
-			if s.over() || !counts && time.Since(begun) > giveUp {
+			if s.life.Err() != nil || !counts && time.Since(begun) > giveUp {
 				break
 			}
 			if time.Since(begun) > 10*s.pause {
@@ -165,12 +150,7 @@ func (s *space) retry(k kind, err error, again func() error) error {
 					s.log.Add(1)
 				}
 			}
-			timer := time.NewTimer(s.pause)
-			select {
-			case <-timer.C:
-			case <-s.ended:
-				timer.Stop()
-			}
+			_ = clock.Sleep(s.life, s.pause) // the next round notices the end
 		}
 		err = again()
 	}
@@ -415,10 +395,7 @@ func (r *roomFS) OpenDir(name string) (f vfs.File, err error) {
 		err = open()
 		return f, err
 	}
-	if err = open(); err != nil {
-		err = r.s.retry(plainFile, err, open)
-	}
-	if err != nil {
+	if err := r.s.retry(plainFile, open(), open); err != nil {
 		return nil, err
 	}
 	return &roomFile{File: f, s: r.s}, nil

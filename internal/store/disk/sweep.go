@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cockroachdb/pebble/v2"
-
 	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
@@ -21,7 +19,7 @@ const sweepEvery = 5 * time.Second
 const thinBelow = 5
 
 func (e *Engine) sweepLoop() {
-	for range clock.Ticks(e.stop, sweepEvery) {
+	for range clock.Ticks(e.life.Done(), sweepEvery) {
 		if err := e.sweep(); err != nil {
 			e.log.Error("tidy the store", "err", err)
 		}
@@ -29,8 +27,14 @@ func (e *Engine) sweepLoop() {
 }
 
 func (e *Engine) sweep() error {
-	if err := e.sweepSubscriptions(); err != nil {
-		return fmt.Errorf("delete subscriptions: %w", err)
+	e.mu.Lock()
+	orphans := e.orphans
+	e.orphans = nil
+	e.mu.Unlock()
+	for _, sid := range orphans {
+		if err := e.sweepFilters(sid); err != nil {
+			return fmt.Errorf("delete subscriptions: %w", err)
+		}
 	}
 	segments := e.sparse()
 	if len(segments) == 0 {
@@ -42,26 +46,12 @@ func (e *Engine) sweep() error {
 	return nil
 }
 
-// sweepSubscriptions deletes the subscriptions of ended sessions.
-func (e *Engine) sweepSubscriptions() error {
-	e.mu.Lock()
-	orphans := e.orphans
-	e.orphans = nil
-	e.mu.Unlock()
-	for _, sid := range orphans {
-		if err := e.sweepFilters(sid); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // sweepAtOnce is the number of subscriptions deleted while holding the lock once. They are read without the lock.
 const sweepAtOnce = 256
 
 // sweepFilters deletes all subscriptions of a session.
 func (e *Engine) sweepFilters(sid uint64) error {
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: sidKey('u', sid), UpperBound: sidKey('u', sid+1)})
+	it, err := e.db.NewIter(ofSession('u', sid))
 	if err != nil {
 		return err
 	}
@@ -113,16 +103,15 @@ func (e *Engine) thin(segments []*segment) error {
 	all := make([][]groupRecord, len(segments))
 	by := map[uint64]*queue{}
 	for i, s := range segments {
-		groups, err := e.readGroups(s)
+		keys := between(messageKey(s.first, kindTargets), messageKey(s.end, kindTargets))
+		err := eachGroup(e.db, keys, func(key, v []byte) (uint64, error) {
+			all[i] = append(all[i], groupRecord{sidOf(key), bytes.Clone(v)})
+			n, err := eachTarget(v, func(_ uint64, _ uint32, sid uint64, _ deliveryOpts) { by[sid] = nil })
+			return n, inRecord(key, err)
+		})
 		if err != nil {
 			return err
 		}
-		for _, g := range groups {
-			if _, err := eachTarget(g.v, func(_ uint64, _ uint32, sid uint64, _ deliveryOpts) { by[sid] = nil }); err != nil {
-				return fmt.Errorf("record %x: %w", messageKey(g.first, kindTargets), err)
-			}
-		}
-		all[i] = groups
 	}
 	e.eachQueue(func(q *queue) {
 		if _, ok := by[q.sid]; ok {
@@ -203,21 +192,6 @@ func (q *queue) needs(lsn uint64, s *segment, live map[*queue]map[uint64]bool) b
 type groupRecord struct {
 	first uint64
 	v     []byte
-}
-
-// readGroups returns the groups of a segment.
-func (e *Engine) readGroups(s *segment) (groups []groupRecord, err error) {
-	it, err := e.db.NewIter(&pebble.IterOptions{LowerBound: messageKey(s.first, kindTargets), UpperBound: messageKey(s.end, kindTargets)})
-	if err != nil {
-		return nil, err
-	}
-	for it.First(); it.Valid(); {
-		g := groupRecord{sidOf(it.Key()), append([]byte(nil), it.Value()...)}
-		n, _ := binary.Uvarint(g.v)
-		groups = append(groups, g)
-		it.SeekGE(messageKey(g.first+max(n, 1), kindTargets))
-	}
-	return groups, it.Close()
 }
 
 // listed is a message in the record of a group.

@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"context"
 	"time"
 )
 
@@ -72,20 +71,11 @@ func (e *Engine) tidy(now time.Time) {
 
 // merge compacts the tables with deleted messages, and removes long logs.
 func (e *Engine) merge(runs []span) {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	e.goroutines.Go(func() {
-		select {
-		case <-e.stop:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
 	if !e.flush() {
 		return
 	}
 	for _, r := range runs {
-		if err := e.db.Compact(ctx, messageKey(r.first, kindTargets), messageKey(r.last+1, kindTargets), false); err != nil {
+		if err := e.db.Compact(e.life, messageKey(r.first, kindTargets), messageKey(r.last+1, kindTargets), false); err != nil {
 			return // the error is logged, and the range is compacted with later ones
 		}
 	}
@@ -106,7 +96,7 @@ func (e *Engine) flush() bool {
 	select {
 	case <-done:
 		return true
-	case <-e.stop:
+	case <-e.life.Done():
 		return false
 	}
 }

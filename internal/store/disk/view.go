@@ -1,11 +1,12 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
+	"slices"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -30,17 +31,11 @@ type View struct {
 // viewedSession is a session with the data needed to read its queue.
 type viewedSession struct {
 	id       string
-	cursor   uint64 // all messages up to this one are finished
-	finished []span // and those in these ranges
-	out      map[uint64]sent
+	cursor   uint64              // all messages up to this one are finished
+	finished []span              // and those in these ranges
+	out      map[uint64]recorded // QoS 2 messages in flight, by number
 	n        int
 	bytes    int64
-}
-
-// sent is a QoS 2 message in flight to the client.
-type sent struct {
-	id       uint16
-	recorded bool // the client has answered with PUBREC
 }
 
 // ErrNoStore is returned if a directory does not contain a store.
@@ -58,7 +53,7 @@ func openKnown(dir string, in FS, damaged bool) (*View, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open data directory %s: %w", dir, err)
 	}
-	err = v.version()
+	_, err = checkFormat(v.db)
 	if other := new(FormatError); damaged && !errors.As(err, &other) {
 		return v, nil // unreadable parts are salvaged later
 	}
@@ -66,21 +61,6 @@ func openKnown(dir string, in FS, damaged bool) (*View, error) {
 		return nil, errors.Join(fmt.Errorf("open data directory %s: %w", dir, err), v.Close())
 	}
 	return v, nil
-}
-
-// version returns an error if the format of the store is unknown.
-func (v *View) version() error {
-	version, closer, err := v.db.Get([]byte(keyFormat))
-	switch {
-	case errors.Is(err, pebble.ErrNotFound):
-		if empty, err := v.empty(); err != nil || empty {
-			return err
-		}
-		return &FormatError{Version: -1}
-	case err != nil:
-		return fmt.Errorf("read format version: %w", err)
-	}
-	return errors.Join(checkVersion(version), closer.Close())
 }
 
 func openView(dir string, in FS, damaged bool) (v *View, err error) {
@@ -110,9 +90,6 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 	v.torn, v.damage = found.torn, damage
 	v.cache = pebble.NewCache(16 << 20)
 	defer func() {
-		if x := recover(); x != nil { // Pebble panics if it cannot continue
-			err = fmt.Errorf("%v", x)
-		}
 		if err != nil {
 			if v.cache.Unref(); v.damage != nil {
 				err = v.damage // more precise than the error of Pebble
@@ -120,6 +97,7 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 			err = errors.Join(err, v.lock.Close())
 		}
 	}()
+	defer catchPanic(&err, "")
 	if damaged && len(found.damagedLogs) > 0 {
 		if err := v.patchLogs(found.damagedLogs); err != nil {
 			return v, err
@@ -169,174 +147,92 @@ func (v *View) Close() error {
 	return errors.Join(v.db.Close(), v.lock.Close())
 }
 
-func (v *View) empty() (bool, error) {
-	it, err := v.db.NewIter(nil)
-	if err != nil {
-		return false, err
-	}
-	empty := !it.First()
-	return empty, errors.Join(it.Error(), it.Close())
+// each calls f for all records with a prefix, and bad for those for which f returns an error.
+func (v *View) each(ctx context.Context, prefix byte, f func(key, val []byte) error, bad func(key []byte, err error)) error {
+	return eachRecord(v.db, withPrefix(prefix), func(key, val []byte) error {
+		if err := f(key, val); err != nil && ctx.Err() == nil { // an interrupted load leaves sessions out
+			bad(key, err)
+		}
+		return ctx.Err()
+	})
 }
 
-// each calls f for all records with a prefix. It stops if f returns an error.
-func (v *View) each(prefix byte, f func(key, val []byte) error) error {
-	return v.eachBetween([]byte{prefix}, []byte{prefix + 1}, f)
+// load reads all sessions and their progress. bad is called for unreadable records.
+func (v *View) load(ctx context.Context, bad func(key []byte, err error)) error {
+	v.sessions = map[uint64]*viewedSession{}
+	if err := v.each(ctx, 's', v.loadSession, bad); err != nil {
+		return err
+	}
+	if err := v.each(ctx, 'a', v.loadCursor, bad); err != nil {
+		return err
+	}
+	return v.each(ctx, 'o', v.loadOutbound, bad)
 }
 
-// eachBetween calls f for all records in a range of keys.
-func (v *View) eachBetween(from, to []byte, f func(key, val []byte) error) error {
-	it, err := v.db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
-	if err != nil {
-		return &readError{from[0], err}
+func (v *View) loadSession(key, val []byte) error {
+	var q queue
+	if len(key) != 9 {
+		return errShort
 	}
-	for ok := it.First(); ok; ok = it.Next() {
-		val, err := it.ValueAndErr()
-		if err != nil {
-			break // returned by it.Error
-		}
-		if err := f(it.Key(), val); err != nil {
-			it.Close() //nolint:errcheck // the first error counts
-			return err
-		}
+	if err := q.parseRecord(val); err != nil {
+		return err
 	}
-	if err := errors.Join(it.Error(), it.Close()); err != nil {
-		return &readError{from[0], err}
+	v.sessions[sidOf(key)] = &viewedSession{id: q.ClientID()}
+	return nil
+}
+
+func (v *View) loadCursor(key, val []byte) error {
+	last, beyond, err := parseCursor(val)
+	if err != nil || len(key) != 9 {
+		return errShort
+	}
+	if s := v.sessions[sidOf(key)]; s != nil {
+		s.cursor, s.finished = last, beyond
 	}
 	return nil
 }
 
-// load reads all sessions and their progress. bad is called for unreadable records; if it is nil, load returns the
-// first error.
-func (v *View) load(bad func(key []byte, err error)) error {
-	v.sessions = map[uint64]*viewedSession{}
-	fault := func(key []byte, err error) error {
-		if bad == nil {
-			return fmt.Errorf("%s: %w", v.describe(key), err)
-		}
-		bad(key, err)
-		return nil
+func (v *View) loadOutbound(key, val []byte) error {
+	x, err := parseOutbound(key, val)
+	if err != nil || x.id == 0 {
+		return errShort
 	}
-	err := v.each('s', func(key, val []byte) error {
-		var q queue
-		if len(key) != 9 {
-			return fault(key, errShort)
+	if s := v.sessions[sidOf(key)]; s != nil {
+		if s.out == nil {
+			s.out = map[uint64]recorded{}
 		}
-		if err := q.parseRecord(val); err != nil {
-			return fault(key, err)
-		}
-		v.sessions[sidOf(key)] = &viewedSession{id: q.ClientID()}
-		return nil
-	})
-	if err != nil {
-		return err
+		s.out[x.lsn] = x
 	}
-	err = v.each('a', func(key, val []byte) error {
-		last, beyond, err := parseCursor(val)
-		if err != nil || len(key) != 9 {
-			return fault(key, errShort)
-		}
-		if s := v.sessions[sidOf(key)]; s != nil {
-			s.cursor, s.finished = last, beyond
-		}
-		return nil
-	})
-	if err != nil {
-		return err
-	}
-	return v.each('o', func(key, val []byte) error {
-		lsn, x, err := parseSent(key, val)
-		if err != nil {
-			return fault(key, err)
-		}
-		if s := v.sessions[sidOf(key)]; s != nil {
-			if s.out == nil {
-				s.out = map[uint64]sent{}
-			}
-			s.out[lsn] = x
-		}
-		return nil
-	})
+	return nil
 }
 
 // done reports whether the session has finished a message.
 func (s *viewedSession) done(lsn uint64) bool {
-	if lsn <= s.cursor {
-		return true
-	}
-	for _, b := range s.finished {
-		if b.first <= lsn && lsn <= b.last {
-			return true
-		}
-	}
-	return false
-}
-
-// parseSent decodes the record of a QoS 2 message in flight.
-func parseSent(key, val []byte) (lsn uint64, x sent, err error) {
-	if len(key) != 11 {
-		return 0, sent{}, errShort
-	}
-	r := reader{b: val}
-	x = sent{id: uint16(key[9])<<8 | uint16(key[10]), recorded: r.byte() == 1}
-	if lsn = r.uint(); r.bad || x.id == 0 {
-		return 0, sent{}, errShort
-	}
-	return lsn, x, nil
+	return lsn <= s.cursor || slices.ContainsFunc(s.finished, func(b span) bool { return b.first <= lsn && lsn <= b.last })
 }
 
 // count counts the queued messages of each session. It only reads the records of targets, and skips the messages. bad
-// is called for unreadable records; if it is nil, count returns the first error.
+// is called for unreadable records.
 func (v *View) count(ctx context.Context, bad func(key []byte, err error)) error {
-	it, err := v.db.NewIter(&pebble.IterOptions{LowerBound: []byte{'m'}, UpperBound: []byte{'n'}})
-	if err != nil {
-		return &readError{'m', err}
-	}
-	defer it.Close() //nolint:errcheck // checked below
 	for _, s := range v.sessions {
 		s.n, s.bytes = 0, 0
 	}
-	for ok := it.First(); ok && ctx.Err() == nil; {
-		n, err := v.countGroup(it)
-		switch {
-		case err == nil:
-			ok = it.SeekGE(messageKey(sidOf(it.Key())+n, kindTargets))
-			continue
-		case it.Error() != nil:
-			return &readError{'m', it.Error()}
-		case bad == nil:
-			return fmt.Errorf("%s: %w", v.describe(it.Key()), err)
-		case !errors.Is(err, errNoTargets): // reported by queueDumper
-			bad(it.Key(), err)
+	return eachGroup(v.db, withPrefix('m'), func(key, val []byte) (uint64, error) {
+		if len(key) != 10 || key[9] != kindTargets {
+			bad(key, errNoTargets)
+			return 0, ctx.Err()
 		}
-		ok = it.Next()
-	}
-	if err := it.Error(); err != nil {
-		return &readError{'m', err}
-	}
-	return ctx.Err()
-}
-
-// countGroup counts the messages in the record of targets at the iterator's position. n is the number of entries of the
-// group.
-func (v *View) countGroup(it *pebble.Iterator) (n uint64, err error) {
-	if key := it.Key(); len(key) != 10 || key[9] != kindTargets {
-		return 0, errNoTargets
-	}
-	val, err := it.ValueAndErr()
-	if err != nil {
-		return 0, err
-	}
-	first := sidOf(it.Key())
-	n, err = eachTarget(val, func(place uint64, size uint32, sid uint64, _ deliveryOpts) {
-		if s := v.sessions[sid]; s != nil && !s.done(first+place) {
-			s.n++
-			s.bytes += int64(size)
+		n, err := eachTarget(val, func(place uint64, size uint32, sid uint64, _ deliveryOpts) {
+			if s := v.sessions[sid]; s != nil && !s.done(sidOf(key)+place) {
+				s.n++
+				s.bytes += int64(size)
+			}
+		})
+		if err != nil {
+			bad(key, err)
 		}
+		return n, ctx.Err()
 	})
-	if err != nil || n == 0 {
-		return 0, errShort
-	}
-	return n, nil
 }
 
 // errNoTargets is returned for a message that no record of targets names.
@@ -351,11 +247,13 @@ type Holder struct {
 
 // Holders yields every session.
 func (v *View) Holders(ctx context.Context, yield func(Holder)) error {
-	if err := v.load(nil); err != nil {
-		return err
+	var first error
+	bad := func(key []byte, err error) { first = cmp.Or(first, fmt.Errorf("%s: %w", v.describe(key), err)) }
+	if err := v.load(ctx, bad); err != nil || first != nil {
+		return cmp.Or(first, err)
 	}
-	if err := v.count(ctx, nil); err != nil {
-		return err
+	if err := v.count(ctx, bad); err != nil || first != nil {
+		return cmp.Or(first, err)
 	}
 	for _, s := range v.sessions {
 		yield(Holder{ClientID: s.id, Messages: s.n, Bytes: s.bytes})
@@ -391,27 +289,13 @@ func (v *View) describe(key []byte) string {
 	case k == 'u' && len(key) > 9:
 		return fmt.Sprintf("subscription to %q of %s", key[9:], of())
 	case k == 'd' && len(key) == 11:
-		return fmt.Sprintf("inbound QoS 2 identifier %d of %s", uint16(key[9])<<8|uint16(key[10]), of())
+		return fmt.Sprintf("inbound QoS 2 identifier %d of %s", idOf(key), of())
 	case k == 'o' && len(key) == 11:
-		return fmt.Sprintf("outbound QoS 2 identifier %d of %s", uint16(key[9])<<8|uint16(key[10]), of())
+		return fmt.Sprintf("outbound QoS 2 identifier %d of %s", idOf(key), of())
 	case k == 'm' && len(key) == 10 && key[9] == kindTargets:
 		return fmt.Sprintf("targets of messages from %d on", sidOf(key))
 	case k == 'm' && len(key) == 10:
 		return fmt.Sprintf("message %d", sidOf(key))
 	}
 	return fmt.Sprintf("unknown record %x", key)
-}
-
-// open opens a file in the directory.
-func (v *View) open(name string) (vfs.File, error) {
-	f, err := v.fs.Open(v.fs.PathJoin(v.dir, name))
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, errors.New("the file is missing")
-	}
-	return f, err
-}
-
-// eachOfSession calls f for the records of one session with a prefix.
-func (v *View) eachOfSession(prefix byte, sid uint64, f func(key, val []byte) error) error {
-	return v.eachBetween(sidKey(prefix, sid), sidKey(prefix, sid+1), f)
 }

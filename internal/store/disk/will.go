@@ -1,10 +1,6 @@
 package disk
 
-import (
-	"encoding/binary"
-
-	"github.com/myelin-mqtt/myelin/internal/store"
-)
+import "github.com/myelin-mqtt/myelin/internal/store"
 
 // keptWill is the will of a session that ends with its connection. It is stored as a session with an expiry of 0, which
 // ends right after a crash, so that its will is published.
@@ -20,15 +16,11 @@ func (e *Engine) KeepWill(clientID, user string, w *store.Will) store.KeptWill {
 	if e.writeError() != nil {
 		return nil
 	}
-	e.sid++
-	q := &queue{e: e, sid: e.sid}
-	q.setID(clientID)
+	q := e.newQueue(clientID)
 	q.setWill(w)
-	b := e.open.batch
-	b.Set([]byte(keySid), binary.BigEndian.AppendUint64(nil, e.sid), nil)
 	q.save()
 	if user != "" {
-		b.Set(userKey(q.sid), []byte(user), nil)
+		e.open.batch.Set(userKey(q.sid), []byte(user), nil)
 	}
 	e.commitSoon()
 	return keptWill{e, q.sid}
