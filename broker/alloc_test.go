@@ -8,7 +8,7 @@ import (
 	"unsafe"
 	"weak"
 
-	"github.com/myelin-mqtt/myelin/internal/store/mem"
+	"github.com/myelin-mqtt/myelin/internal/store"
 
 	"github.com/myelin-mqtt/myelin/internal/qos"
 	"github.com/myelin-mqtt/myelin/internal/transport"
@@ -226,7 +226,7 @@ func TestDropsDoNotAllocate(t *testing.T) {
 	r := start(t, Options{SysInterval: -1})
 	r.leaveSession("sub", "a")
 	m := message("a", "x", 1, 1)
-	if n := testing.AllocsPerRun(100, func() { r.storeDropped("sub", m, mem.Expired) }); n > 0 {
+	if n := testing.AllocsPerRun(100, func() { r.storeDropped("sub", m, store.Expired) }); n > 0 {
 		t.Errorf("%v allocations", n)
 	}
 }

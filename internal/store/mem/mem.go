@@ -26,19 +26,8 @@ type Options struct {
 	NoRetain bool
 	// OnDrop is called for every message that is dropped because of a limit, because it expired or because its session
 	// ended. clientID is "" for a retained message. OnDrop must not block and must not call the engine. It may be nil.
-	OnDrop func(clientID string, m *packet.Publish, why Reason)
+	OnDrop func(clientID string, m *packet.Publish, why store.Reason)
 }
-
-// Reason says why a message was dropped.
-type Reason = store.Reason
-
-// The reasons passed to OnDrop.
-const (
-	QueueFull    = store.QueueFull
-	Expired      = store.Expired
-	RetainedFull = store.RetainedFull
-	SessionEnded = store.SessionEnded
-)
 
 // Engine is a store.Engine in memory.
 type Engine struct {
@@ -59,7 +48,7 @@ type Engine struct {
 // Open returns an empty store.
 func Open(o Options) *Engine {
 	if o.OnDrop == nil {
-		o.OnDrop = func(string, *packet.Publish, Reason) {}
+		o.OnDrop = func(string, *packet.Publish, store.Reason) {}
 	}
 	e := &Engine{o: o, sessions: map[string]*queue{}}
 	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes)
@@ -83,7 +72,7 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	}
 	lsn := e.lsn.Add(1)
 	for i := range to {
-		to[i].To.(*queue).put(m, &to[i], lsn)
+		to[i].To.(*queue).put(m, "", &to[i], lsn)
 	}
 	return true, nil
 }
@@ -95,7 +84,7 @@ func (e *Engine) retain(m *packet.Publish) {
 	if len(m.Payload()) == 0 {
 		e.RemoveRetained(string(m.Topic()))
 	} else if stored, _ := e.SetRetained(m); !stored {
-		e.o.OnDrop("", m, RetainedFull)
+		e.o.OnDrop("", m, store.RetainedFull)
 	}
 }
 
@@ -110,7 +99,7 @@ func (e *Engine) ExpireRetained(m *packet.Publish) {
 	e.retainedMu.Unlock()
 	if current {
 		e.expired.Add(1)
-		e.o.OnDrop("", m, Expired)
+		e.o.OnDrop("", m, store.Expired)
 	}
 }
 

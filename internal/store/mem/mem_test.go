@@ -45,7 +45,7 @@ func TestRetainedLimits(t *testing.T) {
 	f := func(o Options, steps ...step) {
 		t.Helper()
 		dropped := false
-		o.OnDrop = func(_ string, _ *packet.Publish, why Reason) { dropped = why == RetainedFull }
+		o.OnDrop = func(_ string, _ *packet.Publish, why store.Reason) { dropped = why == store.RetainedFull }
 		e := Open(o)
 		for i, s := range steps {
 			dropped = false
@@ -71,7 +71,7 @@ func TestRetainedLimits(t *testing.T) {
 // TestOnDrop checks that every dropped message is reported with its reason.
 func TestOnDrop(t *testing.T) {
 	var got []string
-	e := Open(Options{Limits: session.Limits{Messages: 1}, OnDrop: func(id string, m *packet.Publish, why Reason) {
+	e := Open(Options{Limits: session.Limits{Messages: 1}, OnDrop: func(id string, m *packet.Publish, why store.Reason) {
 		got = append(got, fmt.Sprintf("%s %s %d", id, m.Topic(), why))
 	}})
 	sink := &sink{}

@@ -48,17 +48,14 @@ func (q *queue) refuses(m *packet.Publish) error {
 	return nil
 }
 
-// put queues a message and notifies the connection.
-func (q *queue) put(m *packet.Publish, t *store.Target, lsn uint64) { q.putNow(m, "", t, lsn) }
-
 // QueueRetained implements store.Session. The message is looked up while the queue is locked. A newer message is
 // retained before it is queued, so it is either found here or queued afterwards.
 func (q *queue) QueueRetained(name string, t store.Target) bool {
-	return q.putNow(nil, name, &t, q.e.lsn.Add(1))
+	return q.put(nil, name, &t, q.e.lsn.Add(1))
 }
 
-// putNow queues m or, if m is nil, the retained message of name.
-func (q *queue) putNow(m *packet.Publish, name string, t *store.Target, lsn uint64) bool {
+// put queues m or, if m is nil, the retained message of name, and notifies the connection.
+func (q *queue) put(m *packet.Publish, name string, t *store.Target, lsn uint64) bool {
 	var dropped []*packet.Publish
 	q.mu.Lock()
 	if m == nil {
@@ -76,16 +73,14 @@ func (q *queue) putNow(m *packet.Publish, name string, t *store.Target, lsn uint
 	for !promised && l.Full(q.n(), q.bytes, n) && !q.e.o.Leaf.Covers(q.id) {
 		if l.Policy != session.DropOldest {
 			q.mu.Unlock()
-			q.e.dropped.Add(1)
-			q.e.o.OnDrop(q.id, m, QueueFull)
+			q.reportDropped(m)
 			return true
 		}
 		dropped = append(dropped, q.pop().Msg)
 	}
 	if !promised && l.Policy != session.DropOldest && q.sink == nil && q.e.over(n) {
 		q.mu.Unlock()
-		q.e.dropped.Add(1)
-		q.e.o.OnDrop(q.id, m, QueueFull)
+		q.reportDropped(m)
 		return true
 	}
 	was := q.weight()
@@ -104,11 +99,16 @@ func (q *queue) putNow(m *packet.Publish, name string, t *store.Target, lsn uint
 		sink.Ready()
 	}
 	for _, m := range dropped {
-		q.e.dropped.Add(1)
-		q.e.o.OnDrop(q.id, m, QueueFull)
+		q.reportDropped(m)
 	}
 	q.e.relieve(q)
 	return true
+}
+
+// reportDropped counts and reports a message for which there was no room. The caller must not hold the lock.
+func (q *queue) reportDropped(m *packet.Publish) {
+	q.e.dropped.Add(1)
+	q.e.o.OnDrop(q.id, m, store.QueueFull)
 }
 
 // weight returns the size of the queue for Engine.largest.
@@ -147,8 +147,7 @@ func (q *queue) dropOldest() bool {
 	}
 	m := q.pop().Msg
 	q.mu.Unlock()
-	q.e.dropped.Add(1)
-	q.e.o.OnDrop(q.id, m, QueueFull)
+	q.reportDropped(m)
 	return true
 }
 
@@ -183,7 +182,7 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	q.mu.Lock()
 	for n < len(buf) && q.n() > 0 {
 		d := q.pop()
-		if expiredAt(d.Msg, now) { // [MQTT-3.3.2-5]
+		if _, over := d.Msg.Left(now); over { // [MQTT-3.3.2-5]
 			expired = append(expired, d.Msg)
 			continue
 		}
@@ -195,7 +194,7 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	q.mu.Unlock()
 	for _, m := range expired {
 		q.e.expired.Add(1)
-		q.e.o.OnDrop(q.id, m, Expired)
+		q.e.o.OnDrop(q.id, m, store.Expired)
 	}
 	return n, more
 }
@@ -209,9 +208,7 @@ func (q *queue) Queued() (messages, bytes int) {
 
 // Detach implements store.Session.
 func (q *queue) Detach(uint32, bool, store.Completer, uint64) (done bool) {
-	q.mu.Lock()
-	q.sink = nil
-	q.mu.Unlock()
+	q.attach(nil)
 	return true
 }
 
@@ -235,7 +232,7 @@ func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool
 	q.items = nil
 	q.mu.Unlock()
 	for _, m := range lost {
-		q.e.o.OnDrop(q.id, m, SessionEnded)
+		q.e.o.OnDrop(q.id, m, store.SessionEnded)
 	}
 	return shared, true
 }
@@ -274,8 +271,3 @@ func (q *queue) RecordPubrec(uint16, store.Completer, uint64) bool { return true
 
 // RecordPubrel implements store.Session.
 func (q *queue) RecordPubrel(uint16, store.Completer, uint64) bool { return true }
-
-func expiredAt(m *packet.Publish, now uint32) bool {
-	_, expired := m.Left(now)
-	return expired
-}
