@@ -221,7 +221,7 @@ func TestServerEnds(t *testing.T) {
 	f("no code", "EOF", func(c *websocket.Conn) { _ = c.Close(websocket.StatusNoStatusRcvd, "") })
 	f("code", `code 1008 "no such thing"`, func(c *websocket.Conn) { _ = c.Close(websocket.StatusPolicyViolation, "no such thing") })
 	f("cut", "EOF", func(c *websocket.Conn) { _ = c.CloseNow() })
-	f("text", "want binary", func(c *websocket.Conn) { // [MQTT-6.0.0-1]
+	f("text", "instead of binary", func(c *websocket.Conn) { // [MQTT-6.0.0-1]
 		_ = c.Write(context.Background(), websocket.MessageText, []byte("hello"))
 	})
 }

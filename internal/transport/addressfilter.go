@@ -2,7 +2,9 @@ package transport
 
 import (
 	"errors"
+	"maps"
 	"net/netip"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -64,28 +66,15 @@ func source(a netip.Addr) netip.Addr {
 
 // allows reports whether the address may connect.
 func (o *Access) allows(a netip.Addr) bool {
-	a = a.Unmap().WithZone("")
 	return !contains(o.Deny, a) && (len(o.Allow) == 0 || contains(o.Allow, a))
 }
 
 // proxied reports whether connections from the address start with a PROXY header.
-func (o *Access) proxied(a netip.Addr) bool {
-	return len(o.Proxies) > 0 && contains(o.Proxies, a.Unmap().WithZone(""))
-}
+func (o *Access) proxied(a netip.Addr) bool { return contains(o.Proxies, a) }
 
 func contains(ps []netip.Prefix, a netip.Addr) bool {
-	for _, p := range ps {
-		if p.Contains(a) {
-			return true
-		}
-	}
-	return false
-}
-
-// counts reports whether there is any limit per address, and whether there is one for the number of connections.
-func (o *Access) counts() (any, conns bool) {
-	conns = o.MaxConnsPerAddr > 0 || o.MaxConnectingPerAddr > 0
-	return conns || o.RatePerAddr > 0, conns
+	a = a.Unmap().WithZone("")
+	return slices.ContainsFunc(ps, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
 // enter decides whether a connection from an address may be accepted, and counts it.
@@ -94,8 +83,8 @@ func (g *addressFilter) enter(a netip.Addr, now int64) (admission, error) {
 	if !o.allows(a) {
 		return unchecked, ErrDenied
 	}
-	counts, conns := o.counts()
-	if !counts {
+	conns := o.MaxConnsPerAddr > 0 || o.MaxConnectingPerAddr > 0
+	if !conns && o.RatePerAddr <= 0 {
 		return allowed, nil
 	}
 	g.mu.Lock()
@@ -150,11 +139,7 @@ func (g *addressFilter) sweep(now int64) {
 		return
 	}
 	g.swept = now
-	for a, x := range g.addrs {
-		if x.conns <= 0 && x.rate.Full(now) {
-			delete(g.addrs, a)
-		}
-	}
+	maps.DeleteFunc(g.addrs, func(_ netip.Addr, x *origin) bool { return x.conns <= 0 && x.rate.Full(now) })
 }
 
 // fast reports whether the rate of the listener is exceeded.

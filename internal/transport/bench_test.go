@@ -3,6 +3,7 @@ package transport
 import (
 	"io"
 	"net"
+	"runtime"
 	"testing"
 )
 
@@ -59,7 +60,7 @@ func BenchmarkFanOut(b *testing.B) {
 				t := s.Borrow()
 				for _, c := range cs {
 					for c.Queued() > 1<<20 {
-						yield()
+						runtime.Gosched()
 					}
 					c.Append(t, p)
 				}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -100,7 +101,7 @@ func (c *Conn) ws() *wsConn {
 
 // newConn returns a newly accepted connection.
 func newConn(l *loop, ln *Listener, from netip.AddrPort, p admission, tick uint32) *Conn {
-	c := &Conn{l: l, lis: ln, connecting: true, admission: p, seen: tick, limit: uint32((ln.s.o.ConnectTimeout + tickLen - 1) / tickLen)}
+	c := &Conn{l: l, lis: ln, connecting: true, admission: p, seen: tick, limit: ticksIn(ln.s.o.ConnectTimeout)}
 	proxied := from.IsValid() && p == unchecked
 	if from.IsValid() {
 		c.addr, c.port = from.Addr().As16(), from.Port()
@@ -128,6 +129,17 @@ func (c *Conn) Append(t *Turn, p []byte) {
 	c.mu.Lock()
 	if !c.closed {
 		c.out.add(t, p)
+		c.touch(t)
+	}
+	c.mu.Unlock()
+}
+
+// AppendBoth appends head and body, with nothing in between.
+func (c *Conn) AppendBoth(t *Turn, head, body []byte) {
+	c.mu.Lock()
+	if !c.closed {
+		c.out.add(t, head)
+		c.out.add(t, body)
 		c.touch(t)
 	}
 	c.mu.Unlock()
@@ -216,20 +228,14 @@ func (c *Conn) WakeAfter(t *Turn, d time.Duration) {
 
 // setLimit makes Timeout due in d.
 func (c *Conn) setLimit(t *Turn, d time.Duration) {
-	c.seen, c.limit = t.tick, 0
-	if d > 0 {
-		c.limit = uint32((d + tickLen - 1) / tickLen)
-	}
+	c.seen, c.limit = t.tick, ticksIn(max(d, 0))
 	c.l.s.drv.arm(t, c)
 }
 
 // Close makes the owner end c with err. Any goroutine may call it. A handler that wants to send a last message should
 // use Wake and return an error from Woken.
 func (c *Conn) Close(err error) {
-	if err == nil {
-		err = ErrServerClosed
-	}
-	c.l.mail.put(post{c: c, err: err})
+	c.l.mail.put(post{c: c, err: cmp.Or(err, ErrServerClosed)})
 }
 
 // Listener returns the listener that has accepted c.
@@ -258,6 +264,9 @@ func (c *Conn) RemoteAddr() string {
 
 // tickLen is the precision of all deadlines.
 const tickLen = 250 * time.Millisecond
+
+// ticksIn converts a duration to ticks, rounded up.
+func ticksIn(d time.Duration) uint32 { return uint32((d + tickLen - 1) / tickLen) }
 
 // tickAt returns the tick of a time. Both arguments are readings of the Server's clock.
 func tickAt(start, now int64) uint32 { return uint32((now-start)/int64(tickLen)) + 1 }

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -68,7 +69,7 @@ func (p *cutter) pass(from, to net.Conn, r *rand.Rand) {
 			}
 			b = b[m:]
 			if r.IntN(8) == 0 { // let the other side read
-				yield()
+				runtime.Gosched()
 			}
 		}
 		if err != nil {

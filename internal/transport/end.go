@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"io"
 
@@ -43,8 +44,7 @@ func (c *Conn) end(t *Turn, err error) {
 	c.mu.Unlock()
 	drop(t, q)
 	s := c.l.s
-	var closed *ws.CloseError
-	if errors.As(err, &closed) {
+	if _, closed := errors.AsType[*ws.CloseError](err); closed {
 		err = io.EOF
 	}
 	if c.opened {
@@ -65,6 +65,19 @@ func (c *Conn) finished() (done, failed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return !c.writer.busy() && (c.failed || !c.pending()), c.failed
+}
+
+// abandon records that the owner has released the descriptor. last means that no writer uses it either. The caller must
+// then drop the unsent output.
+func (c *Conn) abandon() (unsent *chunk, last bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gone, c.closed = true, true
+	if c.writer.busy() {
+		return nil, false
+	}
+	c.out.n = 0
+	return c.out.take(), true
 }
 
 // checkDeadline ends c if a timeout has expired.
@@ -91,9 +104,6 @@ func (c *Conn) checkDeadline(t *Turn) {
 		c.limit = 0
 		err := s.h.Timeout(t, c)
 		t.flushEarly()
-		if err == nil {
-			err = ErrTimeout
-		}
-		c.end(t, err)
+		c.end(t, cmp.Or(err, ErrTimeout))
 	}
 }

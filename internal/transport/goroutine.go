@@ -65,10 +65,6 @@ func (d *goroutines) wake(l *loop) {
 }
 
 func (d *goroutines) stop(l *loop, why error) {
-	if why == errExit {
-		l.exit = true
-		return
-	}
 	d.mu.Lock()
 	all := make([]*Conn, 0, len(d.conns))
 	for c := range d.conns {
@@ -166,15 +162,7 @@ func (d *goroutines) serve(c *Conn) {
 	d.linger(c)
 	g.timer.Stop()
 	_ = g.nc.Close()
-	c.mu.Lock()
-	c.gone, c.closed = true, true
-	last := !c.writer.busy()
-	var q *chunk
-	if last {
-		q, c.out.n = c.out.take(), 0
-	}
-	c.mu.Unlock()
-	if q != nil {
+	if q, _ := c.abandon(); q != nil {
 		drop(&Turn{s: d.s, nfree: maxFree}, q)
 	}
 	d.mu.Lock()

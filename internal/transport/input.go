@@ -38,16 +38,8 @@ func (c *Conn) readable(t *Turn) readResult {
 	buf, k := c.readBuffer(t)
 	room := buf[k:min(k+readSize, len(buf))]
 	n, err := c.l.s.drv.read(c, room)
-	switch {
-	case err == syscall.EAGAIN:
-		return drained
-	case err != nil:
-		c.fail(t, fmt.Errorf("read: %w", err))
-		return stopped
-	case n == 0:
-		c.eof = true
-		c.end(t, io.EOF)
-		return stopped
+	if n == 0 || err != nil {
+		return c.noInput(t, err)
 	}
 	t.in += uint64(n)
 	c.input(t, buf[:k+n], k)
@@ -59,6 +51,22 @@ func (c *Conn) readable(t *Turn) readResult {
 		return more // the goroutine driver does not set hup, so it must read to the end
 	}
 	return drained
+}
+
+// noInput handles a read that has returned no data. A nil error means the end of the input.
+func (c *Conn) noInput(t *Turn, err error) readResult {
+	switch {
+	case err == syscall.EAGAIN:
+		return drained
+	case err != nil:
+		c.fail(t, fmt.Errorf("read: %w", err))
+	default:
+		c.eof = true
+		if l := c.tls(); l == nil || !l.feedEOF() {
+			c.end(t, io.EOF)
+		}
+	}
+	return stopped
 }
 
 // readBuffer returns a buffer that starts with the k bytes of the unconsumed tail and has room for a read after them.
@@ -156,7 +164,7 @@ func (c *Conn) keep(rest []byte, moved int) {
 		c.dropTail()
 		return
 	}
-	own := c.tail != nil && len(c.tail.b) > tailCopied // place has returned this buffer
+	own := c.tail != nil && len(c.tail.b) > tailCopied // readBuffer has returned this buffer
 	if own && cap(c.tail.b) > tailLarge && len(rest) <= cap(c.tail.b)/4 {
 		c.setTail(&tail{})
 		own = false // release the large buffer

@@ -7,7 +7,7 @@ import (
 )
 
 // errMeasureLag marks an entry that measures how long the loop takes to read its mailbox.
-var errMeasureLag = errors.New("look")
+var errMeasureLag = errors.New("measure lag")
 
 // lag measures how long a loop takes to read its mailbox. Times count from the start of the server.
 type lag struct {

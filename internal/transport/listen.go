@@ -18,6 +18,8 @@ import (
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // ListenOptions are the settings of a listener.
@@ -116,8 +118,8 @@ type Listener struct {
 	path      string      // path of the WebSocket upgrade; empty without WebSocket
 	file      fs.FileInfo // of the Unix socket, so that Close removes no other file
 	sockets   atomic.Int64
-	closing   chan struct{}
-	closed    atomic.Bool
+	life      context.Context // Close cancels it
+	stop      context.CancelFunc
 	once      sync.Once
 }
 
@@ -139,8 +141,7 @@ type socket struct {
 //
 // The host localhost means both 127.0.0.1 and ::1, with the same port.
 func (s *Server) Listen(rawURL string, o ListenOptions) (*Listener, error) {
-	ln := &Listener{s: s, url: rawURL, o: o, closing: make(chan struct{})}
-	ln.SetAccess(o.Access)
+	ln := s.newListener(rawURL, o)
 	if err := ln.open(rawURL); err != nil {
 		return nil, fmt.Errorf("listen %s: %w", rawURL, err)
 	}
@@ -158,6 +159,13 @@ func (s *Server) Listen(rawURL string, o ListenOptions) (*Listener, error) {
 	}
 	s.mu.Unlock()
 	return ln, nil
+}
+
+func (s *Server) newListener(rawURL string, o ListenOptions) *Listener {
+	ln := &Listener{s: s, url: rawURL, o: o}
+	ln.life, ln.stop = context.WithCancel(context.Background())
+	ln.SetAccess(o.Access)
+	return ln
 }
 
 // CheckURL checks the URL of a listener without opening it.
@@ -264,8 +272,7 @@ func (ln *Listener) openLocalhost(port string) error {
 
 // cause returns err without the address, which Listen adds.
 func cause(err error) error {
-	var op *net.OpError
-	if errors.As(err, &op) {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return op.Err
 	}
 	return err
@@ -374,8 +381,7 @@ func (ln *Listener) Close() error {
 
 func (ln *Listener) closeSocket() (err error) {
 	ln.once.Do(func() {
-		ln.closed.Store(true)
-		close(ln.closing)
+		ln.stop()
 		if ln.file != nil {
 			path := ln.Addr().String()
 			if fi, e := os.Lstat(path); e == nil && os.SameFile(fi, ln.file) {
@@ -400,7 +406,7 @@ func (ln *Listener) SetAccess(a Access) { ln.filter.o.Store(&a) }
 // Access returns the current limits.
 func (ln *Listener) Access() Access { return *ln.filter.o.Load() }
 
-func (ln *Listener) isClosed() bool { return ln.closed.Load() }
+func (ln *Listener) isClosed() bool { return ln.life.Err() != nil }
 
 // backOff waits after a failed accept, because the next one would probably fail, too. The delay doubles each time. The
 // first error is logged, and then one per minute.
@@ -411,12 +417,7 @@ func (ln *Listener) backOff(so *socket, delay time.Duration, why error) time.Dur
 		so.logged = now
 		ln.s.log.Warn("accept failed; new connections are delayed", "listener", ln.url, "error", why, "retry", delay)
 	}
-	t := time.NewTimer(delay)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ln.closing:
-	}
+	_ = clock.Sleep(ln.life, delay) // the next accept notices that the listener is closed
 	return delay
 }
 

@@ -1,12 +1,9 @@
 package transport
 
 import (
-	"runtime"
 	"sync"
 	"sync/atomic"
 )
-
-func yield() { runtime.Gosched() }
 
 // loop owns connections. In the reactor it reads them; in the goroutine driver it only handles its mailbox.
 type loop struct {
@@ -135,6 +132,8 @@ func (l *loop) runPosted() {
 				p.c.run(l.t, p.err)
 			case p.err == errMeasureLag:
 				l.lag.seen(l.s.clock.Now() - l.s.start)
+			case p.err == errExit:
+				l.exit = true
 			default:
 				l.s.drv.stop(l, p.err)
 			}

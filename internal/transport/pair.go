@@ -8,8 +8,8 @@ import (
 // PrivateListener returns a listener without an address. Only Connect makes connections to it. name takes the place
 // of its URL, and data that of ListenOptions.Data.
 func (s *Server) PrivateListener(name string, data any) *Listener {
-	ln := &Listener{s: s, url: name, o: ListenOptions{Data: data}, unix: true, closing: make(chan struct{})}
-	ln.SetAccess(Access{})
+	ln := s.newListener(name, ListenOptions{Data: data})
+	ln.unix = true
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.opened++

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // ErrCrowded ends a connection that is not admitted yet, to make room for others: it had a fifth of the connect timeout
@@ -45,16 +47,8 @@ func (s *Server) crowded() bool {
 
 // makeRoom waits until another connection may be accepted, or the listener is closed.
 func (ln *Listener) makeRoom() {
-	s := ln.s
-	if s.hasRoom() {
-		return
-	}
-	t := time.NewTicker(5 * time.Millisecond)
-	defer t.Stop()
-	for !s.hasRoom() {
-		select {
-		case <-t.C:
-		case <-ln.closing:
+	for !ln.s.hasRoom() {
+		if clock.Sleep(ln.life, 5*time.Millisecond) != nil {
 			return
 		}
 	}

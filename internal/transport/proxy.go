@@ -4,11 +4,9 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net/netip"
 	"strconv"
 	"strings"
-	"syscall"
 )
 
 // ErrProxy ends a connection of a proxy that does not start with a valid PROXY header.
@@ -109,16 +107,8 @@ func (c *Conn) px() *proxyConn {
 func (c *Conn) proxyReadable(t *Turn) readResult {
 	raw := t.rawBuffer()
 	n, err := c.l.s.drv.read(c, raw[:readSize-maxProxy2])
-	switch {
-	case err == syscall.EAGAIN:
-		return drained
-	case err != nil:
-		c.fail(t, err)
-		return stopped
-	case n == 0:
-		c.eof = true
-		c.end(t, io.EOF)
-		return stopped
+	if n == 0 || err != nil {
+		return c.noInput(t, err)
 	}
 	t.in += uint64(n)
 	p := c.x.px
@@ -136,10 +126,10 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 		return more
 	}
 	c.x.px = nil
-	if !from.IsValid() { // the header has no address, so use that of the proxy
-		from = netip.AddrPortFrom(netip.AddrFrom16(c.addr).Unmap(), c.port)
+	if from.IsValid() { // otherwise the address of the proxy counts
+		c.addr, c.port = from.Addr().As16(), from.Port()
 	}
-	if err := c.comesFrom(from); err != nil {
+	if c.admission, err = c.lis.filter.enter(netip.AddrFrom16(c.addr), c.l.s.clock.Now()); err != nil {
 		c.end(t, err)
 		return stopped
 	}
@@ -151,14 +141,6 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 		return stopped
 	}
 	return more
-}
-
-// comesFrom sets the client's address of a proxied connection, and checks whether it may connect.
-func (c *Conn) comesFrom(from netip.AddrPort) error {
-	c.addr, c.port = from.Addr().As16(), from.Port()
-	var err error
-	c.admission, err = c.lis.filter.enter(from.Addr(), c.l.s.clock.Now())
-	return err
 }
 
 // firstInput passes the data after the header to the next layer.

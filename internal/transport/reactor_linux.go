@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -69,7 +70,10 @@ func newEpoll() (*epoll, error) {
 		_ = unix.Close(fd)
 		return nil, fmt.Errorf("set nonblock: %w", err)
 	}
-	e := &epoll{fd: fd, f: os.NewFile(uintptr(fd), "epoll")}
+	e := &epoll{
+		fd: fd, f: os.NewFile(uintptr(fd), "epoll"),
+		lingering: map[*Conn]int{}, discarded: map[*Conn]int{}, wakeRequests: map[*Conn]bool{},
+	}
 	binary.NativeEndian.PutUint64(e.one[:], 1)
 	if e.event, err = unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK); err != nil {
 		_ = e.f.Close()
@@ -134,7 +138,7 @@ func (d *reactor) turns(l *loop) bool {
 			return true
 		}
 		if i&15 == 0 {
-			yield()
+			runtime.Gosched()
 		}
 	}
 }
@@ -271,11 +275,7 @@ func (d *reactor) arm(t *Turn, c *Conn) {
 }
 
 func (d *reactor) wakeAfter(t *Turn, c *Conn, ticks uint32) {
-	e := c.l.ep
-	if e.wakeRequests == nil {
-		e.wakeRequests = map[*Conn]bool{}
-	}
-	e.wakeRequests[c] = true
+	c.l.ep.wakeRequests[c] = true
 	d.lookAt(c, t.tick+ticks)
 }
 
@@ -329,9 +329,6 @@ func (d *reactor) drained(t *Turn, c *Conn) {
 func (d *reactor) lingerExpired(t *Turn, c *Conn) {
 	e, left := c.l.ep, c.Queued()
 	if last, again := e.lingering[c]; left > 0 && (!again || left < last) {
-		if e.lingering == nil {
-			e.lingering = map[*Conn]int{}
-		}
 		e.lingering[c] = left
 		c.setLimit(t, d.s.o.Linger)
 		return
@@ -342,9 +339,6 @@ func (d *reactor) lingerExpired(t *Turn, c *Conn) {
 func (d *reactor) discarded(c *Conn, n int) int {
 	e := c.l.ep
 	if n > 0 {
-		if e.discarded == nil {
-			e.discarded = map[*Conn]int{}
-		}
 		e.discarded[c] += n
 	}
 	return e.discarded[c]
@@ -358,14 +352,7 @@ func (d *reactor) release(t *Turn, c *Conn) {
 	delete(e.wakeRequests, c)
 	e.slots[c.slot] = slot{gen: e.slots[c.slot].gen + 1}
 	e.empty = append(e.empty, c.slot)
-	c.mu.Lock()
-	c.gone, c.closed = true, true
-	var q *chunk
-	last := !c.writer.busy()
-	if last {
-		q, c.out.n = c.out.take(), 0
-	}
-	c.mu.Unlock()
+	q, last := c.abandon()
 	drop(t, q)
 	if last {
 		d.free(c)
@@ -381,10 +368,6 @@ func (d *reactor) free(c *Conn) {
 }
 
 func (d *reactor) stop(l *loop, why error) {
-	if why == errExit {
-		l.exit = true
-		return
-	}
 	e := l.ep
 	e.stop = why
 	for _, s := range e.slots {

@@ -1,13 +1,16 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"net/netip"
 	"runtime"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,30 +57,14 @@ type Options struct {
 }
 
 func (o *Options) setDefaults() {
-	if o.Driver == "" {
-		o.Driver = bestDriver
-	}
-	if o.Loops <= 0 {
-		o.Loops = runtime.GOMAXPROCS(0)
-	}
-	if o.ConnectTimeout <= 0 {
-		o.ConnectTimeout = 10 * time.Second
-	}
-	if o.MaxHandshakes <= 0 {
-		o.MaxHandshakes = 1024
-	}
-	if o.MaxConnecting <= 0 {
-		o.MaxConnecting = min(10_000, MaxFiles()/4)
-	}
-	if o.MaxConnectingBytes <= 0 {
-		o.MaxConnectingBytes = 64 << 20
-	}
-	if o.Linger <= 0 {
-		o.Linger = time.Second
-	}
-	if o.MaxInput <= 0 {
-		o.MaxInput = 5 + 268_435_455
-	}
+	o.Driver = cmp.Or(o.Driver, bestDriver)
+	o.Loops = cmp.Or(max(o.Loops, 0), runtime.GOMAXPROCS(0))
+	o.ConnectTimeout = cmp.Or(max(o.ConnectTimeout, 0), 10*time.Second)
+	o.MaxHandshakes = cmp.Or(max(o.MaxHandshakes, 0), 1024)
+	o.MaxConnecting = cmp.Or(max(o.MaxConnecting, 0), min(10_000, MaxFiles()/4))
+	o.MaxConnectingBytes = cmp.Or(max(o.MaxConnectingBytes, 0), 64<<20)
+	o.Linger = cmp.Or(max(o.Linger, 0), time.Second)
+	o.MaxInput = cmp.Or(max(o.MaxInput, 0), 5+268_435_455)
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -142,7 +129,7 @@ type Server struct {
 type driver interface {
 	run(l *loop)           // runs the goroutine of a loop
 	wake(l *loop)          // called when a sleeping loop has mail
-	stop(l *loop, e error) // ends all connections of the loop with e; errForce closes them at once, errExit ends the loop
+	stop(l *loop, e error) // ends all connections of the loop with e; errForce closes them at once
 	listen(ln *Listener, so *socket) error
 	accept(ln *Listener, so *socket)       // returns when the listener is closed
 	adopt(ln *Listener, nc net.Conn) error // serves one end of a socketPair
@@ -168,7 +155,7 @@ type driver interface {
 
 var (
 	errForce = errors.New("close at once")
-	errExit  = errors.New("exit")
+	errExit  = errors.New("end the loop")
 )
 
 // New returns a running Server without listeners. Call Close to stop it.
@@ -178,7 +165,7 @@ func New(h Handler, o Options) (*Server, error) {
 		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxWrite: writeSize, most: writeMost,
 		listeners: map[*Listener]struct{}{}, trims: inputBuffers(),
 	}
-	s.handshakes.max, s.makeRoomAfter = o.MaxHandshakes, uint32((o.ConnectTimeout/5+tickLen-1)/tickLen)
+	s.handshakes.max, s.makeRoomAfter = o.MaxHandshakes, ticksIn(o.ConnectTimeout/5)
 	for i := range o.Loops {
 		l := &loop{s: s, id: i}
 		l.mail.l = l
@@ -192,7 +179,7 @@ func New(h Handler, o Options) (*Server, error) {
 	case "reactor":
 		s.drv, err = newReactor(s)
 	default:
-		err = errors.New(`want "reactor" or "goroutine"`)
+		err = errors.New(`it must be "reactor" or "goroutine"`)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("start driver %q: %w", o.Driver, err)
@@ -279,10 +266,7 @@ func (s *Server) gotFile(fd int) {
 // StopAccepting closes all listeners. Connections are not affected.
 func (s *Server) StopAccepting() {
 	s.mu.Lock()
-	all := make([]*Listener, 0, len(s.listeners))
-	for ln := range s.listeners {
-		all = append(all, ln)
-	}
+	all := slices.Collect(maps.Keys(s.listeners))
 	s.mu.Unlock()
 	for _, ln := range all {
 		_ = ln.Close()
@@ -328,10 +312,7 @@ func (s *Server) Close(ctx context.Context) error {
 		}
 	}
 	tell(errExit)
-	if stuck := waitOrStuck(loops, late); stuck != nil {
-		return stuck
-	}
-	return err
+	return cmp.Or(waitOrStuck(loops, late), err)
 }
 
 // doneChan returns a channel that is closed when wg.Wait returns.
@@ -400,11 +381,5 @@ func (s *Server) release(c *Conn) {
 
 // leastBusy returns the loop with the fewest connections.
 func (s *Server) leastBusy() *loop {
-	best := s.loops[0]
-	for _, l := range s.loops[1:] {
-		if l.load.Load() < best.load.Load() {
-			best = l
-		}
-	}
-	return best
+	return slices.MinFunc(s.loops, func(a, b *loop) int { return cmp.Compare(a.load.Load(), b.load.Load()) })
 }

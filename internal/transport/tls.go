@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
@@ -9,7 +10,6 @@ import (
 	"net"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -89,8 +89,7 @@ func (c *Conn) TLS() *tls.ConnectionState {
 	if l == nil {
 		return nil
 	}
-	s := l.tc.ConnectionState()
-	return &s
+	return new(l.tc.ConnectionState())
 }
 
 // errAgain means that no data is available now. A tls.Conn can continue after a temporary error.
@@ -170,15 +169,8 @@ func (c *Conn) tlsReadable(t *Turn) readResult {
 		raw = raw[:maxInbox/2]
 	}
 	n, err := c.l.s.drv.read(c, raw)
-	switch {
-	case err == syscall.EAGAIN:
-		return drained
-	case err != nil:
-		c.fail(t, fmt.Errorf("read: %w", err))
-		return stopped
-	case n == 0:
-		c.tlsEOF(t)
-		return stopped
+	if n == 0 || err != nil {
+		return c.noInput(t, err)
 	}
 	t.in += uint64(n)
 	if l.handshaking() {
@@ -214,20 +206,18 @@ func (l *tlsConn) isFull() bool {
 	return l.hs.full
 }
 
-// tlsEOF handles the end of the input during a handshake. Earlier data is still processed, because a client may send
-// the end of its handshake, its messages and the end of the connection at once.
-func (c *Conn) tlsEOF(t *Turn) {
-	l := c.x.tls
-	c.eof = true
+// feedEOF passes the end of the input to a running handshake, and reports whether there is one. Earlier data is still
+// processed, because a client may send the end of its handshake, its messages and the end of the connection at once.
+func (l *tlsConn) feedEOF() bool {
 	l.mu.Lock()
-	if h := l.hs; h != nil && h.started {
-		h.eof = true
-		h.changed.Broadcast()
-		l.mu.Unlock()
-		return
+	defer l.mu.Unlock()
+	h := l.hs
+	if h == nil || !h.started {
+		return false
 	}
-	l.mu.Unlock()
-	c.end(t, io.EOF)
+	h.eof = true
+	h.changed.Broadcast()
+	return true
 }
 
 // feedHandshake passes new data to the handshake. It starts the handshake when the first record is complete.
@@ -313,9 +303,7 @@ func (l *tlsConn) abort(err error) {
 	l.mu.Lock()
 	h := l.hs
 	if h != nil {
-		if h.err == nil {
-			h.err = err
-		}
+		h.err = cmp.Or(h.err, err)
 		h.changed.Broadcast()
 	}
 	l.mu.Unlock()

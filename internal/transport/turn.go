@@ -1,6 +1,9 @@
 package transport
 
-import "time"
+import (
+	"runtime"
+	"time"
+)
 
 const (
 	readSize   = 64 << 10 // maximum number of bytes read from a connection in one turn
@@ -58,7 +61,7 @@ func (t *Turn) Took() time.Duration { return time.Duration(t.s.clock.Now() - t.N
 
 // end writes the output of the turn.
 func (t *Turn) end() {
-	t.flush()
+	t.Flush()
 	if t.in|t.out != 0 {
 		t.s.in.Add(t.in)
 		t.s.out.Add(t.out)
@@ -68,9 +71,7 @@ func (t *Turn) end() {
 
 // Flush writes the output appended with this Turn. This happens automatically at the end of a turn, and when a borrowed
 // Turn is returned. Only goroutines that borrow a Turn for a long time need to call it.
-func (t *Turn) Flush() { t.flush() }
-
-func (t *Turn) flush() {
+func (t *Turn) Flush() {
 	t.s.h.Flushing(t)
 	t.write()
 	t.s.h.Flushed(t)
@@ -89,7 +90,7 @@ func (t *Turn) write() {
 	for i, c := range mine {
 		c.flush(t)
 		if i&255 == 255 {
-			yield()
+			runtime.Gosched()
 		}
 	}
 	clear(t.dirty)

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"net/http"
 	"net/netip"
-	"net/textproto"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // MaxHead is the maximum size of an upgrade request in bytes.
@@ -25,7 +26,7 @@ const Protocol = "mqtt"
 const Protocol31 = "mqttv3.1"
 
 // Upgrade reads an upgrade request from the start of b and returns the response. used is 0 while the request is
-// incomplete. paths are the accepted paths, see serves; origins are the accepted web origins, see welcome. After an
+// incomplete. paths are the accepted paths, see serves; origins are the accepted web origins, see allowsOrigin. After an
 // error, the connection must be closed when reply is sent.
 func Upgrade(b []byte, paths, origins []string) (reply []byte, used int, err error) {
 	head := b[:min(len(b), MaxHead)]
@@ -34,11 +35,11 @@ func Upgrade(b []byte, paths, origins []string) (reply []byte, used int, err err
 		if len(b) < MaxHead && plausible(b) {
 			return nil, 0, nil
 		}
-		err = &UpgradeError{Status: http.StatusBadRequest, Text: "not an HTTP request"}
+		fault := &UpgradeError{Status: http.StatusBadRequest, Text: "not an HTTP request"}
 		if len(b) >= MaxHead {
-			err = &UpgradeError{Status: http.StatusRequestHeaderFieldsTooLarge, Text: "request head is too long"}
+			fault = &UpgradeError{Status: http.StatusRequestHeaderFieldsTooLarge, Text: "request head is too long"}
 		}
-		return refusal(err.(*UpgradeError)), len(b), err
+		return refusal(fault), len(b), fault
 	}
 	used = i + 4
 	key, protocol, fault := check(head[:used], paths, origins)
@@ -87,7 +88,7 @@ func check(head []byte, paths, origins []string) (key, protocol string, fault *U
 		return bad(http.StatusBadRequest, "HTTP version is below 1.1")
 	case !serves(paths, r.URL.EscapedPath()):
 		return bad(http.StatusNotFound, "path "+quote(r.URL.EscapedPath())+" is not served; access.paths can add it")
-	case !welcome(r.Header["Origin"], r.Host, origins):
+	case !allowsOrigin(r.Header["Origin"], r.Host, origins):
 		origin := quote(strings.Join(r.Header["Origin"], ", "))
 		return bad(http.StatusForbidden, "pages of the origin "+origin+" may not connect; access.origins can allow it")
 	case r.ContentLength != 0 || len(r.TransferEncoding) > 0:
@@ -107,7 +108,7 @@ func check(head []byte, paths, origins []string) (key, protocol string, fault *U
 	}
 	keys := r.Header["Sec-Websocket-Key"]
 	if len(keys) != 1 {
-		return bad(http.StatusBadRequest, "want one key")
+		return bad(http.StatusBadRequest, "request needs exactly one key")
 	}
 	if raw, err := base64.StdEncoding.DecodeString(keys[0]); err != nil || len(raw) != 16 {
 		return bad(http.StatusBadRequest, "key is not 16 bytes in base64")
@@ -124,13 +125,7 @@ func serves(paths []string, path string) bool {
 }
 
 // quote quotes client input for logs and responses, and truncates it.
-func quote(s string) string {
-	const most = 200
-	if len(s) > most {
-		return strconv.Quote(s[:most]) + "..."
-	}
-	return strconv.Quote(s)
-}
+func quote(s string) string { return strconv.Quote(phrase.Shorten(s, 200)) }
 
 // Special values for origins: Local means all origins of this machine, Same those of the requested host.
 const (
@@ -138,20 +133,20 @@ const (
 	Same  = "same"
 )
 
-// welcome reports whether the page that opens the connection belongs to one of the origins. Clients other than browsers
+// allowsOrigin reports whether the page that opens the connection belongs to one of the origins. Clients other than browsers
 // send no origin and are always accepted. [RFC 6455 10.2]
-func welcome(sent []string, host string, origins []string) bool {
+func allowsOrigin(sent []string, host string, origins []string) bool {
 	if len(sent) == 0 || len(origins) == 0 {
 		return true
 	}
 	return len(sent) == 1 && slices.ContainsFunc(origins, func(o string) bool {
-		return o == "*" || strings.EqualFold(o, sent[0]) || o == Local && isLocal(sent[0]) || o == Same && isOf(sent[0], host)
+		return o == "*" || strings.EqualFold(o, sent[0]) || o == Local && isLocal(sent[0]) || o == Same && sameHost(sent[0], host)
 	})
 }
 
-// isOf reports whether an origin belongs to a host. The port is ignored, because web server and broker use different
+// sameHost reports whether an origin belongs to a host. The port is ignored, because web server and broker use different
 // ones.
-func isOf(origin, host string) bool {
+func sameHost(origin, host string) bool {
 	u, err := url.Parse(origin)
 	h := url.URL{Host: host}
 	return err == nil && u.Hostname() != "" && strings.EqualFold(u.Hostname(), h.Hostname())
@@ -170,7 +165,7 @@ func isLocal(origin string) bool {
 
 // has reports whether a header with a list of values contains token.
 func has(h http.Header, name, token string, fold bool) bool {
-	for _, v := range h[textproto.CanonicalMIMEHeaderKey(name)] {
+	for _, v := range h.Values(name) {
 		for t := range strings.SplitSeq(v, ",") {
 			if t = strings.Trim(t, " \t"); t == token || fold && strings.EqualFold(t, token) {
 				return true

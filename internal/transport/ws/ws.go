@@ -62,7 +62,7 @@ var (
 	errOpcode       = &Error{StatusProtocol, "unknown opcode"}
 	errUnmasked     = &Error{StatusProtocol, "frame is not masked"}
 	errMasked       = &Error{StatusProtocol, "frame of a server is masked"}
-	errText         = &Error{StatusUnsupported, "text message, want binary"}
+	errText         = &Error{StatusUnsupported, "text message instead of binary"}
 	errContinuation = &Error{StatusProtocol, "continuation of nothing"}
 	errInterrupted  = &Error{StatusProtocol, "message begins inside of another"}
 	errControlSize  = &Error{StatusProtocol, "control frame is too long"}
@@ -72,7 +72,7 @@ var (
 	errCloseLength  = &Error{StatusProtocol, "close frame of one byte"}
 	errCloseCode    = &Error{StatusProtocol, "invalid status in close frame"}
 	errCloseReason  = &Error{StatusInvalidData, "reason in close frame is not UTF-8"}
-	errFlood        = errors.New("websocket: reader used after its end")
+	errEnded        = errors.New("websocket: reader used after its end")
 )
 
 // Reader decodes the frames of a client, or of a server if Server is set. The zero value is ready to use.
@@ -103,7 +103,7 @@ const maxControl = 125
 // *Error for a protocol violation, or a *CloseError if the peer has closed the connection.
 func (r *Reader) Open(b []byte, out *[]byte) (n int, err error) {
 	if r.op == ended {
-		return 0, errFlood
+		return 0, errEnded
 	}
 	for i := 0; ; {
 		if !r.open {

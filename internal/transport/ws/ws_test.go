@@ -73,8 +73,8 @@ func TestOpen(t *testing.T) {
 		{"close with 1015", frame(0x88, []byte{0x03, 0xf7}), "", "", "invalid status in close frame (1002)"},
 		{"close with 5000", frame(0x88, []byte{0x13, 0x88}), "", "", "invalid status in close frame (1002)"},
 		{"close with bad UTF-8", frame(0x88, []byte{0x03, 0xe8, 0xff}), "", "", "not UTF-8 (1007)"},
-		{"text", join(frame(0x82, []byte("a")), frame(0x81, []byte("b"))), "a", "", "text message, want binary (1003)"},
-		{"text fragment", frame(0x01, []byte("b")), "", "", "text message, want binary (1003)"},
+		{"text", join(frame(0x82, []byte("a")), frame(0x81, []byte("b"))), "a", "", "text message instead of binary (1003)"},
+		{"text fragment", frame(0x01, []byte("b")), "", "", "text message instead of binary (1003)"},
 		{"not masked", []byte{0x82, 1, 'x'}, "", "", "frame is not masked (1002)"},
 		{"RSV1", frame(0xC2, []byte("x")), "", "", "reserved bit is set (1002)"},
 		{"RSV2", frame(0xA2, []byte("x")), "", "", "reserved bit is set (1002)"},
@@ -135,7 +135,7 @@ func TestOpenServer(t *testing.T) {
 		{"message cut off", serverFrame(0x02, []byte("a")), "a", "", "", true},
 		{"close", serverFrame(0x88, []byte("\x03\xe8bye")), "", "", `(1000): "bye"`, false},
 		{"masked", frame(0x82, []byte("x")), "", "", "frame of a server is masked (1002)", false},
-		{"text", serverFrame(0x81, []byte("x")), "", "", "text message, want binary (1003)", false},
+		{"text", serverFrame(0x81, []byte("x")), "", "", "text message instead of binary (1003)", false},
 	} {
 		for size := 1; size < 18; size++ {
 			r := Reader{Server: true}
