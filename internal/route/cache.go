@@ -97,7 +97,7 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64) *Entry[T] {
 		old.epoch = epoch
 		return old
 	}
-	r, owned := c.merger.merge(c.walker.lists)
+	r, lasting := c.merger.merge(c.walker.lists)
 	weight := 1 + len(r.Subs) + len(r.Groups) + 4*(len(r.More)+len(r.Own))
 	if weight > maxCachedEntry || len(name) > maxCachedName || !known && c.seen[i] != tag {
 		if known {
@@ -108,7 +108,7 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64) *Entry[T] {
 		return &c.scratch
 	}
 	n := &Entry[T]{Result: r, epoch: epoch, from: slices.Clone(c.walker.lists), weight: weight, cached: true}
-	if !owned {
+	if !lasting {
 		n.Subs, n.Groups = slices.Clone(r.Subs), slices.Clone(r.Groups)
 	}
 	if known {

@@ -53,7 +53,7 @@ func (c *Cursor[M]) Next(limit int, yield func(name string, m M) bool) (more boo
 			continue
 		}
 		if i < len(c.batch)-1 {
-			c.from = append(append(c.from[:0], it.name...), 0)
+			c.After(it.name)
 			c.done = false
 		}
 		break
@@ -67,11 +67,7 @@ func (c *Cursor[M]) collect(limit int) {
 	defer c.r.mu.RUnlock()
 	order := &c.r.order
 	it, p := order.at(order.seek(text(c.from)))
-	for range limit {
-		if it == nil {
-			c.done = true
-			return
-		}
+	for ; limit > 0 && it != nil; limit-- {
 		match, jump := c.ahead(it.name)
 		if match {
 			c.batch = append(c.batch, *it)
@@ -115,7 +111,8 @@ func (c *Cursor[M]) ahead(name string) (match, jump bool) {
 		end := begin + len(have)
 		switch {
 		case want != "+" && want != have:
-			return false, c.jumpTo(name, begin, want, fmore)
+			c.jumpTo(name, begin, want, fmore)
+			return false, true
 		case !more:
 			return !fmore || frest == "#", false
 		case !fmore: // all names that begin with name[:end]/ are too long
@@ -127,21 +124,19 @@ func (c *Cursor[M]) ahead(name string) (match, jump bool) {
 }
 
 // jumpTo sets c.from to where the level want could follow name[:begin]. deeper means that the filter has more levels.
-func (c *Cursor[M]) jumpTo(name string, begin int, want string, deeper bool) bool {
+func (c *Cursor[M]) jumpTo(name string, begin int, want string, deeper bool) {
 	c.from = append(append(c.from[:0], name[:begin]...), want...)
 	if text(c.from) > name {
-		return true
+		return
 	}
 	c.from = append(c.from, '/')
-	if deeper && text(c.from) > name {
-		return true
-	}
-	if begin == 0 {
+	switch {
+	case deeper && text(c.from) > name:
+	case begin == 0:
 		c.from = c.from[:0]
-		return true
+	default:
+		c.jumpOver(name[:begin-1])
 	}
-	c.jumpOver(name[:begin-1])
-	return true
 }
 
 // jumpOver sets c.from after all names that begin with levels and a separator.

@@ -104,15 +104,12 @@ func (l *list[T]) forget(to T, gone func(T) bool) (nl *list[T], removed int) {
 		nl, removed = l.cleaned(to)
 		return nl, removed + 1
 	}
-	if x := l.extra(); x != nil && x.dead > 0 {
-		nl, removed = l.without(func(o Sub[T]) bool { return o.To == to })
-		if nl == nil || nl.extra().dead*deadFactor < len(nl.subs()) {
-			return nl, removed
-		}
-		nl, more := nl.cleaned(to)
-		return nl, removed + more
+	nl, removed = l.without(func(o Sub[T]) bool { return o.To == to })
+	if x := nl.extra(); x == nil || x.dead == 0 || x.dead*deadFactor < len(nl.subs()) {
+		return nl, removed
 	}
-	return l.without(func(o Sub[T]) bool { return o.To == to })
+	nl, more := nl.cleaned(to)
+	return nl, removed + more
 }
 
 // cleaned returns the list without to and all ended sessions, and how many more were removed than had been counted.

@@ -36,14 +36,14 @@ type merger[T comparable] struct {
 	own    map[T]Own[T]
 }
 
-// merge returns the result. owned means that it is only valid until the next call. Otherwise it may share the memory of
-// the lists.
-func (m *merger[T]) merge(lists []*list[T]) (r Result[T], owned bool) {
+// merge returns the result. lasting means that it only refers to the immutable lists. Otherwise its Subs and Groups are
+// valid until the next call.
+func (m *merger[T]) merge(lists []*list[T]) (r Result[T], lasting bool) {
 	switch len(lists) {
 	case 0:
 		return r, true
 	case 1:
-		r.Subs, r.Groups, owned = lists[0].subs(), lists[0].groups(), true
+		r.Subs, r.Groups, lasting = lists[0].subs(), lists[0].groups(), true
 	default:
 		m.reset()
 		for _, l := range lists {
@@ -57,7 +57,7 @@ func (m *merger[T]) merge(lists []*list[T]) (r Result[T], owned bool) {
 			r.Durable++
 		}
 	}
-	return r, owned
+	return r, lasting
 }
 
 func (m *merger[T]) mergeSubs(lists []*list[T]) {

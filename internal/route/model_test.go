@@ -337,11 +337,7 @@ func (m *model) checkAll(t *rapid.T, table *Table[*sess]) {
 
 // checkNodes checks the nodes below k: their labels must be adjacent, and no node may be unnecessary.
 func checkNodes(t interface{ Fatalf(string, ...any) }, k *kids[*sess], from int) (nodes int) {
-	f := frame[*sess]{k: k, s: k.other.Load()}
-	for n, more := f.child(); more; n, more = f.child() {
-		if n == nil {
-			continue
-		}
+	for _, n := range k.appendTo(nil) {
 		nodes++
 		if int(n.from) != from {
 			t.Fatalf("node %q: label begins at %d, want %d", n.key(), n.from, from)

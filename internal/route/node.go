@@ -2,7 +2,6 @@ package route
 
 import (
 	"math"
-	"strings"
 	"sync/atomic"
 	"unsafe"
 
@@ -16,7 +15,7 @@ type node[T comparable] struct {
 	size uint32 // length of the key
 	from uint32 // where the label begins in the key; isTombstone marks a removed node in a slots table
 	kids atomic.Pointer[kids[T]]
-	subs atomic.Pointer[list[T]] // nil: nobody has subscribed to the key
+	subs atomic.Pointer[list[T]] // nil: the key has no subscribers
 }
 
 const isTombstone = math.MaxUint32
@@ -89,9 +88,8 @@ func (p place[T]) add(n *node[T]) {
 		p.at.Store(n)
 		return
 	}
-	if s := p.k.other.Load(); s == nil {
-		p.k.other.Store(s.add(p.hash, n))
-	} else if t := s.add(p.hash, n); t != s {
+	s := p.k.other.Load()
+	if t := s.add(p.hash, n); t != s {
 		p.k.other.Store(t)
 	}
 }
@@ -126,59 +124,32 @@ func (k *kids[T]) size() (n int, one *node[T]) {
 	return n, one
 }
 
-// frame is a position in an iteration over a tree: the next child of k to visit.
-type frame[T comparable] struct {
-	k    *kids[T]
-	s    *slots[T]
-	left []atomic.Pointer[node[T]] // the rest of a row of s
-	row  int                       // the next row
-	wild int                       // how many of + and # were visited
-}
-
-// each yields the subscriptions of all nodes below k. Its memory depends on the depth of the tree, not on its width.
+// each yields the subscriptions of all nodes below k.
 func (k *kids[T]) each(yield func(topic.Filter, Sub[T]) bool) bool {
-	stack := []frame[T]{{k: k, s: k.other.Load()}}
-	for len(stack) > 0 {
-		n, ok := stack[len(stack)-1].child()
-		if !ok {
-			stack = stack[:len(stack)-1]
-			continue
-		}
-		if n == nil {
-			continue
-		}
+	for todo := k.appendTo(nil); len(todo) > 0; {
+		n := todo[len(todo)-1]
 		if !n.subs.Load().each(n.key(), yield) {
 			return false
 		}
-		if below := n.kids.Load(); below != nil {
-			stack = append(stack, frame[T]{k: below, s: below.other.Load()})
-		}
+		todo = n.kids.Load().appendTo(todo[:len(todo)-1])
 	}
 	return true
 }
 
-// child returns the next child, which may be nil. It returns false if there are no more.
-func (f *frame[T]) child() (n *node[T], ok bool) {
-	if f.wild < 2 {
-		f.wild++
-		if f.wild == 1 {
-			return f.k.plus.Load(), true
+// appendTo appends the children to a list. k may be nil.
+func (k *kids[T]) appendTo(all []*node[T]) []*node[T] {
+	if k == nil {
+		return all
+	}
+	for _, n := range []*node[T]{k.plus.Load(), k.hash.Load()} {
+		if n != nil {
+			all = append(all, n)
 		}
-		return f.k.hash.Load(), true
 	}
-	for len(f.left) == 0 {
-		if f.row >= f.s.width() {
-			return nil, false
-		}
-		f.left = f.s.row(f.row).nodes
-		f.row++
+	for _, n := range k.other.Load().all() {
+		all = append(all, n)
 	}
-	n = f.left[0].Load()
-	f.left = f.left[1:]
-	if n != nil && n.tombstone() {
-		n = nil
-	}
-	return n, true
+	return all
 }
 
 // common returns the length of the complete levels at the beginning of both a and b. Their first levels are equal.
@@ -198,8 +169,6 @@ func common(a, b string) int {
 
 // firstLevel returns the first level of a label.
 func firstLevel(label string) string {
-	if i := strings.IndexByte(label, '/'); i >= 0 {
-		return label[:i]
-	}
-	return label
+	level, _, _ := topic.Cut(label)
+	return level
 }

@@ -1,6 +1,9 @@
 package route
 
-import "sync"
+import (
+	"maps"
+	"sync"
+)
 
 // Retained has the retained messages by topic name. The zero value is empty. All methods may be called from any
 // goroutine.
@@ -50,9 +53,7 @@ func (r *Retained[M]) Delete(name string) (old M, had bool) {
 	r.order.remove(name)
 	if r.peak > shrinkFrom && len(r.names)*8 < r.peak { // maps do not shrink
 		small := make(map[string]*item[M], len(r.names))
-		for k, v := range r.names {
-			small[k] = v
-		}
+		maps.Copy(small, r.names)
 		r.names, r.peak = small, len(small)
 	}
 	return it.m, true

@@ -147,12 +147,7 @@ func (t *Table[T]) Stats() Stats {
 func (t *Table[T]) All() iter.Seq2[topic.Filter, Sub[T]] {
 	return func(yield func(topic.Filter, Sub[T]) bool) {
 		for i := range t.exact {
-			if !t.exact[i].root.each(yield) {
-				return
-			}
-		}
-		for i := range t.trie {
-			if !t.trie[i].root.each(yield) {
+			if !t.exact[i].root.each(yield) || !t.trie[i].root.each(yield) {
 				return
 			}
 		}

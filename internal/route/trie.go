@@ -1,6 +1,7 @@
 package route
 
 import (
+	"strings"
 	"sync"
 
 	"github.com/myelin-mqtt/myelin/topic"
@@ -27,14 +28,10 @@ func (t *Table[T]) find(sp spot[T], filter string) *node[T] {
 	k, h, at := sp.root, sp.hash, 0
 	for k != nil {
 		n := k.place(firstLevel(filter[at:]), h).node()
-		if n == nil {
+		if n == nil || !strings.HasPrefix(filter[at:], n.label()) {
 			return nil
 		}
-		label := n.label()
-		if rest := filter[at:]; len(rest) < len(label) || rest[:len(label)] != label {
-			return nil
-		}
-		at += len(label)
+		at += len(n.label())
 		if at == len(filter) {
 			return n
 		}
