@@ -64,11 +64,8 @@ func (a *Ack) Parse(b []byte, hdr int, v Version) error {
 		return err
 	}
 	r := reader{b: b[hdr+3:]}
-	ps := r.props(in(a.Kind))
-	for ps.next() {
-		ps.common(&a.ReasonString, &a.User)
-	}
-	return ps.err
+	r.commonProps(a.Kind, &a.ReasonString, &a.User)
+	return r.err
 }
 
 // Type returns Kind.

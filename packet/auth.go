@@ -64,9 +64,7 @@ func (a *Auth) body(w *writer, _ Version) {
 func (a *Auth) props(w *writer) {
 	w.u8(byte(PropAuthMethod)) // required, even if it is empty
 	w.text(a.Method)
-	if a.Data != nil {
-		w.propData(PropAuthData, a.Data)
-	}
+	w.propData(PropAuthData, a.Data)
 	w.propText(PropReasonString, a.ReasonString)
 	w.propUser(a.User)
 }
@@ -75,9 +73,7 @@ func (a *Auth) props(w *writer) {
 func (a *Auth) String() string {
 	var l line
 	l.add("AUTH %v", a.Code)
-	if a.Method != "" || a.Data != nil {
-		l.add("method %q %d B", a.Method, len(a.Data))
-	}
+	l.addIf(a.Method != "" || a.Data != nil, "method %q %d B", a.Method, len(a.Data))
 	l.text("reason", a.ReasonString)
 	l.user(a.User)
 	return l.String()

@@ -156,18 +156,14 @@ func (c *Connack) props(w *writer) {
 	w.propText(PropResponseInfo, c.ResponseInfo)
 	w.propText(PropServerReference, c.ServerReference)
 	w.propText(PropAuthMethod, c.AuthMethod)
-	if c.AuthData != nil {
-		w.propData(PropAuthData, c.AuthData)
-	}
+	w.propData(PropAuthData, c.AuthData)
 }
 
 // String describes the packet, such as `CONNACK Success (0x00) session-present assigned "auto-7"`.
 func (c *Connack) String() string {
 	var l line
 	l.add("CONNACK %v", c.Code)
-	if c.SessionPresent {
-		l.add("session-present")
-	}
+	l.addIf(c.SessionPresent, "session-present")
 	l.text("assigned", c.AssignedClientID)
 	number(&l, "session-expiry %d s", c.SessionExpiry)
 	number(&l, "keep-alive %d s", c.ServerKeepAlive)
@@ -175,22 +171,13 @@ func (c *Connack) String() string {
 	number(&l, "max-packet %d B", c.MaxPacket)
 	number(&l, "alias-max %d", c.AliasMax)
 	number(&l, "max-qos %d", c.MaxQoS)
-	for _, f := range []struct {
-		name string
-		v    *bool
-	}{
-		{"retain", c.RetainAvailable}, {"wildcards", c.WildcardAvailable},
-		{"sub-ids", c.SubIDAvailable}, {"shared", c.SharedAvailable},
-	} {
-		if f.v != nil {
-			l.add("%s:%d", f.name, bit(*f.v))
-		}
-	}
+	l.flag("retain", c.RetainAvailable)
+	l.flag("wildcards", c.WildcardAvailable)
+	l.flag("sub-ids", c.SubIDAvailable)
+	l.flag("shared", c.SharedAvailable)
 	l.text("response-info", c.ResponseInfo)
 	l.text("server", c.ServerReference)
-	if c.AuthMethod != "" {
-		l.add("auth %q %d B", c.AuthMethod, len(c.AuthData))
-	}
+	l.addIf(c.AuthMethod != "", "auth %q %d B", c.AuthMethod, len(c.AuthData))
 	l.text("reason", c.ReasonString)
 	l.user(c.User)
 	return l.String()
@@ -200,5 +187,12 @@ func (c *Connack) String() string {
 func number[T uint16 | uint32 | QoS](l *line, format string, v *T) {
 	if v != nil {
 		l.add(format, *v)
+	}
+}
+
+// flag adds a flag unless it is nil.
+func (l *line) flag(name string, v *bool) {
+	if v != nil {
+		l.add("%s:%d", name, bit(*v))
 	}
 }

@@ -1,5 +1,7 @@
 package packet
 
+import "cmp"
+
 // Connect is a CONNECT packet.
 type Connect struct {
 	// Version is the protocol version of the client. Parse sets it as early as possible, even if it returns an error
@@ -203,18 +205,11 @@ func (c *Connect) Type() Type { return CONNECT }
 
 // Append implements Packet. v is the version to connect with; 0 means c.Version.
 func (c *Connect) Append(dst []byte, v Version) []byte {
-	return appendTo(dst, CONNECT.first(), c, c.version(v))
+	return appendTo(dst, CONNECT.first(), c, cmp.Or(v, c.Version))
 }
 
 // Length implements Packet.
-func (c *Connect) Length(v Version) int { return lengthOf(c, c.version(v)) }
-
-func (c *Connect) version(v Version) Version {
-	if v == 0 {
-		return c.Version
-	}
-	return v
-}
+func (c *Connect) Length(v Version) int { return lengthOf(c, cmp.Or(v, c.Version)) }
 
 func (c *Connect) body(w *writer, v Version) {
 	if v == V31 {
@@ -279,9 +274,7 @@ func (c *Connect) props(w *writer) {
 		w.u8(byte(PropAuthMethod))
 		w.text(c.AuthMethod)
 	}
-	if c.AuthData != nil {
-		w.propData(PropAuthData, c.AuthData)
-	}
+	w.propData(PropAuthData, c.AuthData)
 	w.propUser(c.User)
 }
 
@@ -297,27 +290,17 @@ func (w *Will) props(wr *writer) {
 func (c *Connect) String() string {
 	var l line
 	l.add("CONNECT %v %q", c.Version, c.ClientID)
-	if c.Bridge {
-		l.add("bridge")
-	}
-	if c.CleanStart {
-		l.add("clean")
-	}
+	l.addIf(c.Bridge, "bridge")
+	l.addIf(c.CleanStart, "clean")
 	l.add("keep-alive %d s", c.KeepAlive)
-	if c.HasUsername {
-		l.add("user %q", c.Username)
-	}
-	if c.HasPassword {
-		l.add("password")
-	}
+	l.addIf(c.HasUsername, "user %q", c.Username)
+	l.addIf(c.HasPassword, "password")
 	if c.Version >= V5 {
 		c.describe(&l)
 	}
 	if w := c.Will; w != nil {
 		l.add("will q%d r%d %q %d B", w.QoS, bit(w.Retain), w.Topic, len(w.Payload))
-		if w.Delay != 0 {
-			l.add("delay %d s", w.Delay)
-		}
+		l.addIf(w.Delay != 0, "delay %d s", w.Delay)
 		w.Message.describe(&l)
 	}
 	l.user(c.User)
@@ -325,25 +308,11 @@ func (c *Connect) String() string {
 }
 
 func (c *Connect) describe(l *line) {
-	if c.SessionExpiry != 0 {
-		l.add("session-expiry %d s", c.SessionExpiry)
-	}
-	if c.ReceiveMax != 0 && c.ReceiveMax != maxField {
-		l.add("receive-max %d", c.ReceiveMax)
-	}
-	if c.MaxPacket != 0 {
-		l.add("max-packet %d B", c.MaxPacket)
-	}
-	if c.AliasMax != 0 {
-		l.add("alias-max %d", c.AliasMax)
-	}
-	if c.RequestResponseInfo {
-		l.add("response-info")
-	}
-	if !c.RequestProblemInfo {
-		l.add("no-problem-info")
-	}
-	if c.HasAuthMethod {
-		l.add("auth %q %d B", c.AuthMethod, len(c.AuthData))
-	}
+	l.addIf(c.SessionExpiry != 0, "session-expiry %d s", c.SessionExpiry)
+	l.addIf(c.ReceiveMax != 0 && c.ReceiveMax != maxField, "receive-max %d", c.ReceiveMax)
+	l.addIf(c.MaxPacket != 0, "max-packet %d B", c.MaxPacket)
+	l.addIf(c.AliasMax != 0, "alias-max %d", c.AliasMax)
+	l.addIf(c.RequestResponseInfo, "response-info")
+	l.addIf(!c.RequestProblemInfo, "no-problem-info")
+	l.addIf(c.HasAuthMethod, "auth %q %d B", c.AuthMethod, len(c.AuthData))
 }

@@ -85,9 +85,7 @@ func (d *Disconnect) String() string {
 	} else {
 		l.add("DISCONNECT %v", d.Code)
 	}
-	if d.HasSessionExpiry {
-		l.add("session-expiry %d s", d.SessionExpiry)
-	}
+	l.addIf(d.HasSessionExpiry, "session-expiry %d s", d.SessionExpiry)
 	l.text("server", d.ServerReference)
 	l.text("reason", d.ReasonString)
 	l.user(d.User)

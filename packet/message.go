@@ -140,9 +140,7 @@ func (m *Message) propsLeft(w *writer, left uint32) {
 	}
 	w.propText(PropContentType, m.ContentType)
 	w.propText(PropResponseTopic, m.ResponseTopic)
-	if m.Correlation != nil {
-		w.propData(PropCorrelationData, m.Correlation)
-	}
+	w.propData(PropCorrelationData, m.Correlation)
 	w.propUser(m.User)
 }
 
@@ -204,16 +202,10 @@ func (p *Publish) decode(m *Message, payload []byte) {
 
 // describe adds the properties to l.
 func (m *Message) describe(l *line) {
-	if m.PayloadFormat != 0 {
-		l.add("utf8")
-	}
-	if m.HasExpiry {
-		l.add("expiry %d s", m.Expiry)
-	}
+	l.addIf(m.PayloadFormat != 0, "utf8")
+	l.addIf(m.HasExpiry, "expiry %d s", m.Expiry)
 	l.text("type", m.ContentType)
 	l.text("reply", m.ResponseTopic)
-	if m.Correlation != nil {
-		l.add("correlation 0x%x", m.Correlation)
-	}
+	l.addIf(m.Correlation != nil, "correlation 0x%x", m.Correlation)
 	l.user(m.User)
 }

@@ -116,9 +116,6 @@ func Parse(b []byte, max int, v Version) (p Packet, n int, err error) {
 		return nil, 0, err
 	}
 	q := blank(FrameType(b))
-	if FrameType(b) == AUTH && v < V5 {
-		return nil, 0, errAuthVersion
-	}
 	if err := q.Parse(b[:n:n], hdr, v); err != nil {
 		return nil, 0, err
 	}
@@ -162,6 +159,13 @@ func (l *line) add(format string, args ...any) {
 		l.WriteByte(' ')
 	}
 	fmt.Fprintf(l, format, args...)
+}
+
+// addIf adds a field that is optional.
+func (l *line) addIf(present bool, format string, args ...any) {
+	if present {
+		l.add(format, args...)
+	}
 }
 
 // text adds a name and a quoted value unless the value is empty.

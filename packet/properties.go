@@ -210,6 +210,17 @@ func (p *propReader) common(reason *string, user *[]UserProperty) {
 	}
 }
 
+// commonProps reads the properties of a packet that can have no others than those of propReader.common.
+func (r *reader) commonProps(t Type, reason *string, user *[]UserProperty) {
+	ps := r.props(in(t))
+	for ps.next() {
+		ps.common(reason, user)
+	}
+	if ps.err != nil {
+		r.fail(ps.err)
+	}
+}
+
 // propWriter is a packet, or a will, that writes its properties without their total length.
 type propWriter interface{ props(w *writer) }
 
@@ -221,10 +232,17 @@ func (w *writer) section(p propWriter) {
 	p.props(w)
 }
 
-func (w *writer) propU8(id PropID, v byte)     { w.u8(byte(id)); w.u8(v) }
-func (w *writer) propU16(id PropID, v uint16)  { w.u8(byte(id)); w.u16(v) }
-func (w *writer) propU32(id PropID, v uint32)  { w.u8(byte(id)); w.u32(v) }
-func (w *writer) propData(id PropID, b []byte) { w.u8(byte(id)); w.binary(b) }
+func (w *writer) propU8(id PropID, v byte)    { w.u8(byte(id)); w.u8(v) }
+func (w *writer) propU16(id PropID, v uint16) { w.u8(byte(id)); w.u16(v) }
+func (w *writer) propU32(id PropID, v uint32) { w.u8(byte(id)); w.u32(v) }
+
+// propData writes a binary property, or nothing if b is nil.
+func (w *writer) propData(id PropID, b []byte) {
+	if b != nil {
+		w.u8(byte(id))
+		w.binary(b)
+	}
+}
 
 // propText writes a text property, or nothing if s is empty.
 func (w *writer) propText(id PropID, s string) {

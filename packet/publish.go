@@ -381,13 +381,9 @@ func (p *Publish) Length(v Version) int {
 func (p *Publish) String() string {
 	var l line
 	l.add("PUBLISH q%d r%d d%d", p.QoS(), bit(p.Retain()), bit(p.Dup()))
-	if p.QoS() > 0 {
-		l.add("m%d", p.ID)
-	}
+	l.addIf(p.QoS() > 0, "m%d", p.ID)
 	l.add("%q %d B", p.Topic(), len(p.Payload()))
-	if p.Alias != 0 {
-		l.add("alias %d", p.Alias)
-	}
+	l.addIf(p.Alias != 0, "alias %d", p.Alias)
 	for _, id := range p.SubIDs(nil) {
 		l.add("sub %d", id)
 	}

@@ -15,13 +15,7 @@ func (s *Suback) Parse(b []byte, hdr int, v Version) error {
 	r := reader{b: b[hdr:]}
 	s.ID = r.id()
 	if v >= V5 {
-		ps := r.props(in(SUBACK))
-		for ps.next() {
-			ps.common(&s.ReasonString, &s.User)
-		}
-		if ps.err != nil {
-			return ps.err
-		}
+		r.commonProps(SUBACK, &s.ReasonString, &s.User)
 	}
 	if r.err != nil {
 		return r.err

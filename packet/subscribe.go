@@ -1,9 +1,6 @@
 package packet
 
-import (
-	"bytes"
-	"fmt"
-)
+import "bytes"
 
 // Subscribe is a SUBSCRIBE packet.
 type Subscribe struct {
@@ -44,17 +41,12 @@ func (o SubOptions) RetainHandling() byte { return byte(o >> RetainHandlingShift
 
 // String describes the options, such as "q1 no-local as-published handling 2".
 func (o SubOptions) String() string {
-	s := o.QoS().String()
-	if o.NoLocal() {
-		s += " no-local"
-	}
-	if o.RetainAsPublished() {
-		s += " as-published"
-	}
-	if h := o.RetainHandling(); h != 0 {
-		s += fmt.Sprintf(" handling %d", h)
-	}
-	return s
+	var l line
+	l.add("%v", o.QoS())
+	l.addIf(o.NoLocal(), "no-local")
+	l.addIf(o.RetainAsPublished(), "as-published")
+	l.addIf(o.RetainHandling() != 0, "handling %d", o.RetainHandling())
+	return l.String()
 }
 
 // check checks the options of one filter.
@@ -153,9 +145,7 @@ func (s *Subscribe) props(w *writer) {
 func (s *Subscribe) String() string {
 	var l line
 	l.add("SUBSCRIBE m%d", s.ID)
-	if s.SubID != 0 {
-		l.add("sub %d", s.SubID)
-	}
+	l.addIf(s.SubID != 0, "sub %d", s.SubID)
 	for i, f := range s.Filters {
 		if i > 0 {
 			l.WriteByte(',')

@@ -17,12 +17,9 @@ func (u *Unsuback) Parse(b []byte, hdr int, v Version) error {
 	if v < V5 {
 		return r.end()
 	}
-	ps := r.props(in(UNSUBACK))
-	for ps.next() {
-		ps.common(&u.ReasonString, &u.User)
-	}
-	if ps.err != nil {
-		return ps.err
+	r.commonProps(UNSUBACK, &u.ReasonString, &u.User)
+	if r.err != nil {
+		return r.err
 	}
 	for _, c := range r.b {
 		code := Reason(c)

@@ -14,13 +14,7 @@ func (u *Unsubscribe) Parse(b []byte, hdr int, v Version) error {
 	r := reader{b: b[hdr:]}
 	u.ID = r.id()
 	if v >= V5 {
-		ps := r.props(in(UNSUBSCRIBE))
-		for ps.next() {
-			ps.common(nil, &u.User)
-		}
-		if ps.err != nil {
-			return ps.err
-		}
+		r.commonProps(UNSUBSCRIBE, nil, &u.User)
 	}
 	if r.err == nil && len(r.b) == 0 {
 		return errNoFilters // [MQTT-3.10.3-2]
