@@ -92,8 +92,8 @@ func linkOrCopy(in vfs.FS, from, to string) error {
 	return err
 }
 
-// createAtomically calls fill to create a directory next to dir, and renames it to dir when it is complete and synced. Missing
-// parent directories get the owner of the directory like.
+// createAtomically calls fill to create a directory next to dir, and renames it to dir when it is complete and synced.
+// Missing parent directories get the owner of the directory like.
 func createAtomically(dir, like string, fill func(to string) error) (err error) {
 	dir = filepath.Clean(dir)
 	there := false

@@ -259,7 +259,8 @@ func TestDumpDamagedClosedLog(t *testing.T) {
 	starts := records(logs[0], first)
 	for name, bad := range map[string][]byte{"changed byte": flipped, "cut between two records": first[:starts[len(starts)/2]]} {
 		got, faults := topics(all.write(t, logs[0], bad))
-		if faults != 1 || len(got) < len(whole)/3 || len(got) >= len(whole) || got[0] != whole[0] || got[len(got)-1] != whole[len(whole)-1] {
+		if faults != 1 || len(got) < len(whole)/3 || len(got) >= len(whole) ||
+			got[0] != whole[0] || got[len(got)-1] != whole[len(whole)-1] {
 			t.Errorf("%s: %d topics of %d, %d faults: %v", name, len(got), len(whole), faults, got)
 		}
 	}

@@ -26,8 +26,8 @@ const Protocol = "mqtt"
 const Protocol31 = "mqttv3.1"
 
 // Upgrade reads an upgrade request from the start of b and returns the response. used is 0 while the request is
-// incomplete. paths are the accepted paths, see serves; origins are the accepted web origins, see allowsOrigin. After an
-// error, the connection must be closed when reply is sent.
+// incomplete. paths are the accepted paths, see serves; origins are the accepted web origins, see allowsOrigin. After
+// an error, the connection must be closed when reply is sent.
 func Upgrade(b []byte, paths, origins []string) (reply []byte, used int, err error) {
 	head := b[:min(len(b), MaxHead)]
 	i := bytes.Index(head, []byte("\r\n\r\n"))
@@ -133,8 +133,8 @@ const (
 	Same  = "same"
 )
 
-// allowsOrigin reports whether the page that opens the connection belongs to one of the origins. Clients other than browsers
-// send no origin and are always accepted. [RFC 6455 10.2]
+// allowsOrigin reports whether the page that opens the connection belongs to one of the origins. Clients other than
+// browsers send no origin and are always accepted. [RFC 6455 10.2]
 func allowsOrigin(sent []string, host string, origins []string) bool {
 	if len(sent) == 0 || len(origins) == 0 {
 		return true
@@ -144,8 +144,8 @@ func allowsOrigin(sent []string, host string, origins []string) bool {
 	})
 }
 
-// sameHost reports whether an origin belongs to a host. The port is ignored, because web server and broker use different
-// ones.
+// sameHost reports whether an origin belongs to a host. The port is ignored, because web server and broker use
+// different ones.
 func sameHost(origin, host string) bool {
 	u, err := url.Parse(origin)
 	h := url.URL{Host: host}
