@@ -119,7 +119,7 @@ docs: build reference ## regenerate the references, including the result of the 
 	$(CONFORMANCE) -table docs/reference/conformance.md
 
 reference: ## the quick part of docs: the references of settings, commands, API and metrics, and the package table
-	$(GO) test ./internal/config -run TestDocsOfFields -rewrite
+	$(GO) test ./internal/setting -run TestDocsOfFields -rewrite
 	$(GO) test ./internal/config ./internal/cli ./internal/metrics ./internal/api -run 'TestDocs' -rewrite
 	$(GO) test . -run TestPackageTable -rewrite
 

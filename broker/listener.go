@@ -57,35 +57,47 @@ func (l Listener) same(o Listener) bool {
 // Access restricts who may connect to a Listener, before the client has sent anything. The zero value allows everyone.
 // Addresses do not matter for a Unix socket.
 type Access struct {
-	// Allow and Deny are addresses. Those in Deny may not connect. If Allow is not empty, only those in Allow may.
-	Allow, Deny []netip.Prefix
-	// MaxConns is the number of connections that the listener has at the same time. Default: no limit.
-	MaxConns int
-	// MaxConnsPerAddr is the same for one IPv4 address or one IPv6 network of 64 bits. Default: no limit.
-	MaxConnsPerAddr int
-	// MaxConnectingPerAddr is the number of those that have not got their CONNACK yet. Default: no limit.
-	MaxConnectingPerAddr int
-	// Rate is the number of new connections per second, and RatePerAddr the number from one address. The connections of
-	// one second may arrive at once. Default: no limit.
-	Rate, RatePerAddr float64
-	// Proxies are the addresses of proxies whose connections begin with a PROXY header, of version 1 or 2. The client's
-	// address is the one in the header. Others may not send such a header.
-	Proxies []netip.Prefix
-	// Origins are the web pages that may connect over WebSocket: origins like https://app.example, "local" for pages
-	// from this machine, "same" for pages from the host that the client connects to, or "*" for all, which is the
-	// default. Clients other than browsers are not affected.
-	Origins []string
-	// Paths are served over WebSocket in addition to that of the URL. A path that ends in /* stands for all paths with
-	// that beginning.
-	Paths []string
+	// Allow lists the addresses and networks (`192.0.2.7`, `10.0.0.0/8`, `2001:db8::/32`) from which clients may
+	// connect. None: all. Each listener can have its own `access`. Unix sockets ignore it.
+	Allow []netip.Prefix `key:"allow"`
+	// Deny lists the addresses and networks from which no client may connect, even if they are allowed. At SIGHUP,
+	// `myelin serve` disconnects their clients.
+	Deny []netip.Prefix `key:"deny"`
+	// MaxConns is the number of connections to a listener. Further ones are closed at once. 0: no limit except
+	// MaxConnections for all listeners.
+	MaxConns int `key:"max_connections" range:"0..1073741824"`
+	// MaxConnsPerAddr is the number of connections from an address (IPv6: from a network of 64 bits) to a listener. 0:
+	// no limit.
+	MaxConnsPerAddr int `key:"max_connections_per_address" range:"0..1073741824"`
+	// MaxConnectingPerAddr is the number of those that have no CONNACK yet. Leave room for many devices behind one
+	// router that return at the same time. 0: no limit except MaxConnecting.
+	MaxConnectingPerAddr int `key:"max_connecting_per_address" range:"0..1073741824"`
+	// Rate limits the new connections per second to a listener. A second's worth may arrive in one burst; further ones
+	// are closed. 0: no limit.
+	Rate float64 `key:"rate,whole" range:"0..1073741824"`
+	// RatePerAddr limits the new connections per second from one address. 0: no limit.
+	RatePerAddr float64 `key:"rate_per_address,whole" range:"0..1073741824"`
+	// Proxies lists the addresses and networks of proxies. Their connections must begin with a PROXY header, version 1
+	// or 2, which contains the client's address. Headers from other addresses are invalid.
+	Proxies []netip.Prefix `key:"proxies"`
+	// Origins lists the origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages
+	// of this machine; `same`: pages of the host that they connect to; `*`: all. None: all, except that in `myelin
+	// serve` a loopback listener without authentication accepts only `local`, and one with client certificates only
+	// `same`, because browsers send certificates automatically. Programs other than browsers are not affected.
+	Origins []string `key:"origins" check:"origin"`
+	// Paths lists further paths for WebSocket connections, besides that of the listener's URL. A `*` after the last
+	// slash matches anything: `/*` is every path.
+	Paths []string `key:"paths" check:"path"`
 }
 
 // Socket sets the permissions of a Unix socket.
 type Socket struct {
-	// Mode is the mode of the socket's file. Default: what the umask leaves.
-	Mode fs.FileMode
-	// Owner is USER, USER:GROUP or :GROUP, each as a name or a number. Default: the owner of the process.
-	Owner string
+	// Mode holds the octal permissions of Unix sockets, such as `0660`. A user who may write to a socket may connect.
+	// Empty: according to the umask. Each listener can have its own `socket`.
+	Mode fs.FileMode `key:"mode,digits"`
+	// Owner is the owner of Unix sockets: `user`, `user:group` or `:group`, by name or number. Only root can choose
+	// another user. Empty: the user of the program.
+	Owner string `key:"owner"`
 }
 
 // listenerState is a Listener that is open.

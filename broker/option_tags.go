@@ -4,58 +4,26 @@ import (
 	"cmp"
 	"fmt"
 	"reflect"
-	"strconv"
-	"strings"
-	"time"
 	"unicode"
+
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
-// eachNumber calls visit for the exported integer fields of a struct, and of the structs in it. Their names look like
-// "Queue.MaxBytes".
-func eachNumber(prefix string, s reflect.Value, visit func(name string, tag reflect.StructTag, v reflect.Value)) {
+// checkRanges returns an error for each exported number in a struct that is outside the range in its tag go.
+func checkRanges(prefix string, s reflect.Value) (faults []error) {
 	for f, v := range s.Fields() {
-		switch {
+		least, most := setting.Key{Kind: setting.Count}.Range(cmp.Or(f.Tag.Get("go"), "0.."))
+		switch name := prefix + f.Name; {
 		case !f.IsExported():
 		case v.Kind() == reflect.Struct:
-			eachNumber(prefix+f.Name+".", v, visit)
-		case v.CanInt() || v.CanUint():
-			visit(prefix+f.Name, f.Tag, v)
+			faults = append(faults, checkRanges(name+".", v)...)
+		case v.CanInt() && v.Int() < least:
+			faults = append(faults, fmt.Errorf("%s: %d is below %d", name, v.Int(), least))
+		case v.CanInt() && v.Int() > most:
+			faults = append(faults, fmt.Errorf("%s: %d is above %d", name, v.Int(), most))
 		}
 	}
-}
-
-// checkRanges returns an error for each number that is outside the range in its tag.
-func checkRanges[T Options | Bounds](prefix string, s *T) (faults []error) {
-	eachNumber(prefix, reflect.ValueOf(s).Elem(), func(name string, tag reflect.StructTag, v reflect.Value) {
-		least, most, _ := strings.Cut(cmp.Or(tag.Get("range"), "0.."), "..")
-		switch n := numberIn(v); {
-		case least != "" && n < parseTagNumber(least):
-			faults = append(faults, fmt.Errorf("%s: %d is below %s", name, n, least))
-		case most != "" && n > parseTagNumber(most):
-			faults = append(faults, fmt.Errorf("%s: %d is above %s", name, n, most))
-		}
-	})
 	return faults
-}
-
-// setTaggedDefaults sets each number that is 0 to the default in its tag.
-func setTaggedDefaults(o *Options) {
-	eachNumber("", reflect.ValueOf(o).Elem(), func(_ string, tag reflect.StructTag, v reflect.Value) {
-		if text := tag.Get("default"); text != "" && v.IsZero() {
-			v.Set(reflect.ValueOf(parseTagNumber(text)).Convert(v.Type()))
-		}
-	})
-}
-
-// parseTagNumber parses a duration, or a number that may end in KiB or MiB. It returns 0 for anything else, which
-// TestOptionTags reports.
-func parseTagNumber(text string) int64 {
-	if d, err := time.ParseDuration(text); err == nil {
-		return int64(d)
-	}
-	digits := strings.TrimRightFunc(text, unicode.IsLetter)
-	n, _ := strconv.ParseInt(digits, 10, 64)
-	return n * map[string]int64{"": 1, "KiB": 1 << 10, "MiB": 1 << 20}[text[len(digits):]]
 }
 
 func numberIn(v reflect.Value) int64 { return v.Convert(reflect.TypeFor[int64]()).Int() }

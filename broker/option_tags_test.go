@@ -2,11 +2,12 @@ package broker
 
 import (
 	"reflect"
-	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
-// TestOptionTags checks that the numbers in tags can be parsed, and agree with the exported constants.
+// TestOptionTags checks that the defaults in tags agree with the exported constants.
 func TestOptionTags(t *testing.T) {
 	constants := Options{
 		ConnectTimeout:     DefaultConnectTimeout,
@@ -28,16 +29,14 @@ func TestOptionTags(t *testing.T) {
 			MaxMessages: DefaultQueueMessages, MaxBytes: DefaultQueueBytes, TotalMessages: DefaultTotalMessages,
 		},
 	}
-	eachNumber("", reflect.ValueOf(constants), func(name string, tag reflect.StructTag, v reflect.Value) {
-		for _, text := range append(strings.Split(tag.Get("range"), ".."), tag.Get("default")) {
-			if text != "" && text != "0" && parseTagNumber(text) == 0 {
-				t.Errorf("%s: cannot parse %q", name, text)
-			}
+	var got Options
+	keys := setting.Keys(reflect.TypeOf(got))
+	setting.SetDefaults(keys, &got)
+	for _, k := range keys {
+		if want := k.Value(&constants); !want.IsZero() && !want.Equal(k.Value(&got)) {
+			t.Errorf("%s: the default is %v, the constant %v", k.Field, k.Value(&got), want)
 		}
-		if got := parseTagNumber(tag.Get("default")); !v.IsZero() && got != numberIn(v) {
-			t.Errorf("%s: the default is %d, the constant %v", name, got, v)
-		}
-	})
+	}
 }
 
 func TestOptionRanges(t *testing.T) {

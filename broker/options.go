@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"reflect"
 	"runtime/debug"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/route"
 	sess "github.com/myelin-mqtt/myelin/internal/session"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 	"github.com/myelin-mqtt/myelin/internal/store"
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/transport"
@@ -46,120 +48,134 @@ const (
 
 // Options configure a Broker. The zero value of each field means its default.
 //
-// The tags of a field say:
+// A field with the tag key is also a setting of `myelin serve`. The first paragraph of its comment documents both; a
+// configuration file writes 0 for -1. The tags say:
 //
-//	setting:"limits.memory"  the setting of `myelin serve` that fills it
-//	default:"64MiB"          the value that replaces 0
-//	range:"-1..65535"        the numbers that are allowed; either end may be open; without the tag, 0 or more
-//	reload:"restart"         Reload cannot apply a change; "-": Reload does not report it
+//	key:"limits.memory"  the name of the setting
+//	default:"64MiB"      the value that replaces 0
+//	go:"-1..65535"       the numbers that a Go program may use; either end may be open; without the tag, 0 or more
+//	range:"0..65535"     the numbers that a configuration file may use
+//	reload:"restart"     Reload cannot apply a change; "-": Reload does not report it
 type Options struct {
 	// Listeners are opened by Serve. Default: DefaultListeners, or none if NoListeners is set.
 	Listeners   []Listener `reload:"restart"`
 	NoListeners bool       `reload:"-"`
-	// IO selects the connection layer: "reactor", which only Linux has, or "goroutine". Default: "auto", the reactor
-	// where there is one.
-	IO string `setting:"io" reload:"restart"`
-	// Loops is the number of loops of the reactor. Default: one for each processor.
-	Loops int `setting:"loops" reload:"restart"`
+	// IO is the connection driver: `reactor` (only on Linux: one event loop per processor), `goroutine` (one goroutine
+	// per connection, on every system), or `auto`, the best one for the system.
+	IO string `key:"io" default:"auto" words:"auto reactor goroutine" reload:"restart"`
+	// Loops is the number of event loops of the reactor. 0: one for each processor that the program may use.
+	Loops int `key:"loops" range:"0..1024" reload:"restart"`
 
-	// MaxMemory is how much memory the broker should use, in bytes. At 75 % it refuses new clients with reason code
-	// 0x89, and at 90 % it drops QoS 0 messages. It does the same when its loops are far behind. Default: Go's memory
-	// limit (GOMEMLIMIT), if there is one. -1: no limit.
-	MaxMemory int64 `setting:"limits.memory" range:"-1.."`
-	// MaxConnections is the number of clients of all listeners together. Further clients are refused with reason code
-	// 0x89. Default: as many as the limit of file descriptors allows.
-	MaxConnections int `setting:"limits.max_connections" reload:"restart"`
+	// MaxMemory is the memory for the whole program. When three quarters are used, new clients are refused (MQTT 5:
+	// reason code 0x89); from nine tenths on, QoS 0 messages are dropped, too. The same happens when the event loops
+	// are far behind. `myelin serve` also makes the garbage collector work harder to stay below it. 0: `GOMEMLIMIT`;
+	// else, in `myelin serve`, nine tenths of what the control group of the container or unit allows; else no limit.
+	//
+	// -1 means no limit.
+	MaxMemory int64 `key:"limits.memory,bytes" range:"0..1048576GiB" go:"-1.."`
+	// MaxConnections is the number of clients on all listeners. Further ones are refused (MQTT 5: reason code 0x89). 0,
+	// or a number that is too high: as many as file descriptors allow.
+	MaxConnections int `key:"limits.max_connections" range:"0..1073741824" reload:"restart"`
 	// ReservedFiles is how many file descriptors the broker leaves to the rest of the program, in addition to those
 	// that are open when New is called. What its store needs is reserved anyway. Default: 32, but at most an eighth of
 	// the limit.
 	ReservedFiles int `reload:"-"`
-	// ConnectTimeout is the time that a client has from the accept until its CONNECT is complete. Default: 10 s.
-	ConnectTimeout time.Duration `setting:"limits.connect_timeout" default:"10s" reload:"restart"`
-	// MaxConnecting is the number of connections that have not got their CONNACK yet, and MaxConnectingBytes is how
-	// much they may have sent. When half of that is in use, clients that the broker waits for have only a fifth of
-	// ConnectTimeout. At the limit new connections wait in the system's queue. Default: 10,000, but at most a quarter
-	// of the file descriptors, and 64 MiB.
-	MaxConnecting      int   `setting:"limits.max_connecting" reload:"restart"`
-	MaxConnectingBytes int64 `setting:"limits.max_connecting_bytes" default:"64MiB" reload:"restart"`
-	// MaxHandshakes is the number of TLS handshakes at the same time; others wait. Each needs about 50 KB. Default:
-	// 1024.
-	MaxHandshakes int `setting:"limits.max_handshakes" default:"1024" reload:"restart"`
-	// MaxPacketSize is the size of the largest packet that clients may send, in bytes with the fixed header. At most
-	// 268,435,460, default: 16 MiB. MQTT 5 clients that send a larger packet are disconnected. From older clients a
-	// larger PUBLISH is acknowledged and dropped, because they would send it again forever.
-	MaxPacketSize int `setting:"limits.max_packet_size" default:"16MiB" range:"0..268435460"`
-	// MaxPayloadSize is the size of the largest payload that clients may publish. Larger messages are acknowledged and
-	// dropped; MQTT 5 clients get reason code 0x97. Default: no limit.
-	MaxPayloadSize int `setting:"limits.max_payload_size"`
-	// MaxPartialBytes is the memory for packets over 64 KiB that have arrived in part, of all clients together. Clients
-	// beyond that have to wait; there is always room for one packet. Default: 128 MiB.
-	MaxPartialBytes int64 `setting:"limits.max_partial_bytes" default:"128MiB"`
-	// MaxConnectSize is the size of the largest packet before a client is authenticated. Default: 128 KiB.
-	MaxConnectSize int `setting:"limits.max_connect_packet" default:"128KiB"`
-	// MaxKeepAlive is the longest keep alive interval, in seconds. MQTT 5 clients are told if they ask for more. It
-	// applies to older clients too, which cannot be told. Default: no limit.
-	MaxKeepAlive uint16 `setting:"limits.max_keep_alive"`
-	// ReceiveMaximum is how many QoS 1 and 2 messages from an MQTT 5 client may be in flight. Default: 1024.
-	ReceiveMaximum uint16 `setting:"limits.receive_maximum" default:"1024"`
-	// MaxInflight is how many QoS 1 and 2 messages to a client may be in flight, even if its Receive Maximum allows
-	// more. Default: 1024.
-	MaxInflight uint16 `setting:"limits.max_inflight" default:"1024"`
-	// MaxInflightBytes limits the topics and payloads of these messages together. Default: 4 MiB.
-	MaxInflightBytes int `setting:"limits.max_inflight_bytes" default:"4MiB"`
-	// TopicAliasMaximum is how many topic aliases a client may use. Default: 64. -1: none.
-	TopicAliasMaximum int `setting:"limits.topic_alias_maximum" default:"64" range:"-1..65535"`
-	// TopicAliasOutbound is how many topic aliases the broker uses towards a client that allows them. Default: 32. -1:
-	// none.
-	TopicAliasOutbound int `setting:"limits.topic_alias_outbound" default:"32" range:"-1..65535"`
-	// MaxTopicLevels is the number of levels that topic names and filters may have. Default: no limit.
-	MaxTopicLevels int `setting:"limits.max_topic_levels"`
-	// MaxWillSize is the size of the largest payload of a will, in bytes. Default: limited only by MaxConnectSize.
-	MaxWillSize int `setting:"limits.max_will_size"`
-	// MaxReconnects slows down clients that keep replacing their own connection, or keep connecting while others wait.
-	// Such a client may connect once per second, plus a burst of this size. After that, each connection is delayed by a
-	// second. Default: 300. -1: no limit.
-	MaxReconnects int `setting:"limits.max_reconnects" default:"300" range:"-1.."`
-	// MaxSubscriptions is the number of subscriptions of one session. Default: no limit.
-	MaxSubscriptions int `setting:"limits.max_subscriptions"`
-	// MaxSessionExpiry is the longest session expiry interval, in seconds. MQTT 5 clients are told if they ask for
-	// more. Default: no limit.
-	MaxSessionExpiry uint32 `setting:"limits.max_session_expiry"`
-	// MaxOutboundBytes is how much may wait to be written to a client. Above that, QoS 0 messages to it are dropped.
-	// Default: 4 MiB.
-	MaxOutboundBytes int `setting:"limits.max_outbound_bytes" default:"4MiB"`
+	// ConnectTimeout is the time until a new connection must have sent its complete CONNECT.
+	ConnectTimeout time.Duration `key:"limits.connect_timeout" default:"10s" range:"10ms..1h" reload:"restart"`
+	// MaxConnecting limits the connections without a CONNACK on all listeners. When half of them are used, silent ones
+	// have only a fifth of ConnectTimeout. At the limit, new ones wait. 0: 10000, but at most a quarter of the file
+	// descriptors.
+	MaxConnecting int `key:"limits.max_connecting" range:"0..1073741824" reload:"restart"`
+	// MaxConnectingBytes is the memory for the data of such connections. One that needs more than is left is closed.
+	MaxConnectingBytes int64 `key:"limits.max_connecting_bytes,bytes" default:"64MiB" range:"64KiB..1024GiB" reload:"restart"`
+	// MaxHandshakes limits the simultaneous TLS handshakes, about 50 KB each. Others wait.
+	MaxHandshakes int `key:"limits.max_handshakes" default:"1024" range:"1..1048576" reload:"restart"`
+	// MaxPacketSize is the largest packet from a client, with its fixed header. MQTT 5 clients learn it, and are
+	// disconnected if they exceed it. A larger message from an older client is acknowledged and dropped, because the
+	// client would send it again forever.
+	MaxPacketSize int `key:"limits.max_packet_size,bytes" default:"16MiB" range:"16..268435455" go:"0..268435460"`
+	// MaxPayloadSize is the largest payload of a message from a client. A message with a larger one is acknowledged
+	// (MQTT 5: reason code 0x97) and dropped. 0: no limit except that of the packet.
+	MaxPayloadSize int `key:"limits.max_payload_size,bytes" range:"0..268435455"`
+	// MaxPartialBytes is the memory for incomplete packets over 64 KiB from all clients. Others wait; one always has
+	// room.
+	MaxPartialBytes int64 `key:"limits.max_partial_bytes,bytes" default:"128MiB" range:"64KiB..1024GiB"`
+	// MaxConnectSize is the largest packet from a client that has no CONNACK yet. MaxPacketSize also applies.
+	MaxConnectSize int `key:"limits.max_connect_packet,bytes" default:"128KiB" range:"16..268435455"`
+	// MaxKeepAlive is the longest keep alive, in whole seconds. MQTT 5 clients that ask for more, or for none, are told
+	// to use it; it is enforced for older clients. 0: as the client asks.
+	MaxKeepAlive uint16 `key:"limits.max_keep_alive,seconds" range:"0..18h12m15s"`
+	// ReceiveMaximum limits the unacknowledged QoS 1 and 2 messages from a client to the broker. MQTT 5 clients learn
+	// it and must keep to it.
+	ReceiveMaximum uint16 `key:"limits.receive_maximum" default:"1024" range:"1..65535"`
+	// MaxInflight limits the unacknowledged QoS 1 and 2 messages from the broker to a client. The client's own receive
+	// maximum can be lower.
+	MaxInflight uint16 `key:"limits.max_inflight" default:"1024" range:"1..65535"`
+	// MaxInflightBytes limits the bytes of those messages, topics and payloads together. One message may always be in
+	// flight, whatever its size.
+	MaxInflightBytes int `key:"limits.max_inflight_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`
+	// TopicAliasMaximum limits the topic aliases that an MQTT 5 client may set. -1: none.
+	TopicAliasMaximum int `key:"limits.topic_alias_maximum" default:"64" range:"0..65535" go:"-1..65535"`
+	// TopicAliasOutbound limits the topic aliases that the broker sets for an MQTT 5 client that allows them. -1: none.
+	TopicAliasOutbound int `key:"limits.topic_alias_outbound" default:"32" range:"0..65535" go:"-1..65535"`
+	// MaxTopicLevels limits the levels of a topic name or topic filter. 0: no limit.
+	MaxTopicLevels int `key:"limits.max_topic_levels" range:"0..65536"`
+	// MaxWillSize is the largest payload of a will. Clients with a larger one are refused (MQTT 5: reason code 0x95).
+	// 0: no limit except that of the CONNECT.
+	MaxWillSize int `key:"limits.max_will_size,bytes" range:"0..268435455"`
+	// MaxReconnects is the burst of connections that a client identifier may make in addition to one per second. After
+	// that, each connection is delayed by a second. At twice the number they are refused (MQTT 5: reason code 0x9F). A
+	// connection counts only if it replaces another one, as when two devices share an identifier, or if it arrives
+	// while clients wait to connect. -1: no limit.
+	MaxReconnects int `key:"limits.max_reconnects" default:"300" range:"0..1073741824" go:"-1.."`
+	// MaxSubscriptions limits the subscriptions of a client. 0: no limit.
+	MaxSubscriptions int `key:"limits.max_subscriptions" range:"0..1073741824"`
+	// MaxSessionExpiry is the longest time, in whole seconds, for which the session of an absent client is kept. MQTT 5
+	// clients are told if they ask for more. 0: as the client asks.
+	MaxSessionExpiry uint32 `key:"limits.max_session_expiry,seconds" range:"0..1193046h28m14s"`
+	// MaxOutboundBytes limits the bytes that wait for the socket of a connection. Above it QoS 0 messages are dropped
+	// and counted; QoS 1 and 2 messages wait in the queue.
+	MaxOutboundBytes int `key:"limits.max_outbound_bytes,bytes" default:"4MiB" range:"1KiB..1024GiB"`
 	// RefuseEmptyClientID refuses clients that want the broker to assign a client identifier.
 	RefuseEmptyClientID bool
 
 	// Queue limits the messages that wait for sessions.
-	Queue QueueOptions `reload:"restart"`
+	Queue QueueOptions `section:"queue" reload:"restart"`
 	// Quotas limit rates, and lower the limits above, for some clients or for all.
 	Quotas []Quota
-	// Shared chooses the members of shared subscriptions. Default: RoundRobin.
-	Shared Strategy
+	// Shared says which member of a shared subscription gets a message: `round_robin`: the next one; `random`: any;
+	// `sticky`: always the same one for a publisher; `least_inflight`: the one with the fewest messages in flight.
+	Shared Strategy `key:"shared.strategy" default:"round_robin" words:"round_robin random sticky least_inflight"`
 	// Retain limits the retained messages.
-	Retain RetainOptions `reload:"restart"`
+	Retain RetainOptions `section:"retain" reload:"restart"`
 
 	// DataDir is the directory for sessions, their queues and retained messages. It is created with mode 0700. Default:
 	// they are kept in memory.
-	DataDir string `setting:"data" reload:"restart"`
+	DataDir string `reload:"restart"`
 	// Durability is what an acknowledgement promises if there is a DataDir. "fsync", the default: the message is on the
 	// disk. "async": it will be on the disk within a second. "memory": DataDir is not used, and nothing survives a
 	// restart.
 	Durability string `reload:"restart"`
 
-	// MinFreeDisk is the free space, in bytes, below which the disk of DataDir counts as full. Messages that have to be
-	// stored are refused then, until there is a quarter more. Default: 64 MiB, but at most an eighth of the disk.
-	// Negative: only when a write fails.
-	MinFreeDisk int64 `setting:"disk.min_free" range:".." reload:"restart"`
+	// MinFreeDisk is the free space on the disk of the data directory below which it counts as full. QoS 1 and 2
+	// messages that must be stored are then refused (MQTT 5: reason code 0x97), until there is a quarter more. 0: 64
+	// MiB, but at most an eighth of the disk. A node of a cluster stops instead, and there 0 is 256 MiB.
+	//
+	// If it is negative, the disk counts as full only when a write fails.
+	MinFreeDisk int64 `key:"disk.min_free,bytes" range:"0..1048576GiB" go:".." reload:"restart"`
 
-	// SysInterval is how often the $SYS topics are updated. Default: 10 s. Negative: never.
-	SysInterval time.Duration `setting:"sys.interval" default:"10s" range:".." reload:"restart"`
-	// ShutdownGrace is how long Serve waits for connections to end after its context is done. Default: 10 s.
-	ShutdownGrace time.Duration `setting:"shutdown_grace" default:"10s"`
-	// ShutdownDisconnect makes Serve send a DISCONNECT with ServerShuttingDown to MQTT 5 clients at its end. By default
-	// it only closes their connections, as it does for older clients, because some clients do not reconnect after a
-	// DISCONNECT. Those that use libmosquitto before 2.0.15 are among them.
-	ShutdownDisconnect bool `setting:"shutdown_disconnect"`
+	// SysInterval says how often the topics under $SYS/broker/ are updated. A configuration takes whole seconds. -1:
+	// they do not exist.
+	SysInterval time.Duration `key:"sys.interval,seconds" default:"10s" range:"0..24h" go:".." reload:"restart"`
+	// ShutdownGrace is the time that a stop (SIGTERM) may take to disconnect clients and write pending data. After it,
+	// connections are closed at once.
+	//
+	// In a Go program a stop begins when the context of Serve is done.
+	ShutdownGrace time.Duration `key:"shutdown_grace" default:"10s" range:"10ms..1h"`
+	// ShutdownDisconnect says whether a stop sends a DISCONNECT with reason code 0x8B to MQTT 5 clients. Otherwise
+	// their connections are only closed, because programs with libmosquitto before 2.0.15 do not reconnect after a
+	// DISCONNECT.
+	ShutdownDisconnect bool `key:"shutdown_disconnect"`
 	// ResponseInformation is sent to MQTT 5 clients that ask for it. It is a prefix for response topics.
 	ResponseInformation string
 
@@ -197,28 +213,34 @@ type Options struct {
 
 // QueueOptions limit the messages that wait for sessions.
 type QueueOptions struct {
-	// MaxMessages and MaxBytes (topics and payloads) are for one session. Default: 10,000 and 32 MiB. -1: no limit.
-	MaxMessages int `setting:"queue.max_messages" default:"10000" range:"-1.."`
-	MaxBytes    int `setting:"queue.max_bytes" default:"32MiB" range:"-1.."`
-	// TotalMessages and TotalBytes are for the queues of all durable sessions together. Default: 10,000,000 messages,
-	// and 1 GiB in memory or no limit on disk. -1: no limit. At these limits DropOldest takes from the longest queue,
-	// and the other policies prefer the sessions of connected clients.
-	TotalMessages int `setting:"queue.total_messages" default:"10000000" range:"-1.."`
-	TotalBytes    int `setting:"queue.total_bytes" range:"-1.."`
-	// Policy decides what happens to a message for a full queue. Default: DropOldest.
-	Policy QueuePolicy
-	// QoS0 also queues QoS 0 messages for clients that are not connected, except those from shared subscriptions.
-	QoS0 bool `setting:"queue.qos0"`
+	// MaxMessages limits the messages that wait for a client that is absent or too slow. -1: no limit.
+	MaxMessages int `key:"max_messages" default:"10000" range:"0..1073741824" go:"-1.."`
+	// MaxBytes limits the bytes of the messages that wait for a client, topics and payloads together. -1: no limit.
+	MaxBytes int `key:"max_bytes,bytes" default:"32MiB" range:"0..1024GiB" go:"-1.."`
+	// TotalMessages limits the messages that wait for all durable sessions. At the limit `drop_oldest` takes from the
+	// longest queue; the other policies spare connected clients. Messages in memory for slow clients without a durable
+	// session have a limit of their own, equally high; there each slow client loses its own messages. -1: no limit.
+	TotalMessages int `key:"total_messages" default:"10000000" range:"0..1099511627776" go:"-1.."`
+	// TotalBytes limits the bytes of those messages, topics and payloads together. On disk the free space also limits
+	// them. 0: no limit on disk, 1GiB in memory.
+	//
+	// -1 means no limit in memory either.
+	TotalBytes int `key:"total_bytes,bytes" range:"0..1048576GiB" go:"-1.."`
+	// Policy says what a full queue does: drop its oldest message, drop the new one, or refuse the publisher (MQTT 5:
+	// reason code 0x97).
+	Policy QueuePolicy `key:"policy" default:"drop_oldest" words:"drop_oldest drop_new refuse"`
+	// QoS0 says whether QoS 0 messages also wait for absent clients. Those from shared subscriptions never do.
+	QoS0 bool `key:"qos0"`
 }
 
 // RetainOptions limit the retained messages.
 type RetainOptions struct {
 	// Disabled refuses retained messages. MQTT 5 clients are told in the CONNACK.
 	Disabled bool
-	// MaxMessages and MaxBytes (topics and payloads) are for all together. Further messages are delivered but not
-	// retained. Default: no limit.
-	MaxMessages int   `setting:"retain.max_messages"`
-	MaxBytes    int64 `setting:"retain.max_bytes"`
+	// MaxMessages is the number of retained messages. Further ones are delivered and not retained. 0: no limit.
+	MaxMessages int `key:"max_messages" range:"0..1073741824"`
+	// MaxBytes limits the bytes of the retained messages, topics and payloads together. 0: no limit.
+	MaxBytes int64 `key:"max_bytes,bytes" range:"0..1024GiB"`
 }
 
 // Defaults of Options.
@@ -274,7 +296,7 @@ func (o *Options) Validate() error {
 			bad("Listeners: %s: TLS is for tls and wss", l.URL)
 		}
 	}
-	faults = append(faults, checkRanges("", o)...)
+	faults = append(faults, checkRanges("", reflect.ValueOf(*o))...)
 	switch o.Durability {
 	case "", "memory":
 	case "fsync", "async":
@@ -291,7 +313,7 @@ func (o *Options) Validate() error {
 		if q.Over > Disconnect {
 			bad("Quotas: %d: there is no OverQuota %d", i, q.Over)
 		}
-		faults = append(faults, checkRanges(fmt.Sprintf("Quotas: %d: ", i), &q.Bounds)...)
+		faults = append(faults, checkRanges(fmt.Sprintf("Quotas: %d: ", i), reflect.ValueOf(q.Bounds))...)
 	}
 	if o.Queue.Policy > Refuse {
 		bad("Queue.Policy: there is no policy %d", o.Queue.Policy)
@@ -307,7 +329,7 @@ func (o *Options) setDefaults() {
 	if limit := debug.SetMemoryLimit(-1); o.MaxMemory == 0 && limit < math.MaxInt64 { // -1 only reads the limit
 		o.MaxMemory = limit
 	}
-	setTaggedDefaults(o)
+	setting.SetDefaults(setting.Keys(reflect.TypeOf(*o)), o)
 	def(&o.ReservedFiles, min(DefaultReservedFiles, transport.MaxFiles()/8))
 	if o.Durability == "" {
 		if o.Durability = "fsync"; o.DataDir == "" {

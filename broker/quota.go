@@ -17,15 +17,29 @@ type Quota struct {
 	Users, Roles, Listeners []string
 	// Client is for each client, User for all clients with the same user name together, and Listener for all clients of
 	// a listener together.
-	Client, User, Listener Rates
-	// Over decides what happens to a client that sends more.
-	Over OverQuota
+	Client   Rates `prefix:"client_" whose:"a client"`
+	User     Rates `prefix:"user_" whose:"all clients of one user name together"`
+	Listener Rates `prefix:"listener_" whose:"all clients of one listener together"`
+	// Over says what happens to a client that sends more than its quota: `slow`: the broker reads more slowly from it;
+	// `refuse`: its messages are refused (MQTT 5: reason code 0x97; older clients are slowed); `disconnect`: it is
+	// disconnected (0x96). Listeners, users and roles can have their own quotas, see docs/limits.md.
+	Over OverQuota `key:"over" default:"slow" words:"slow refuse disconnect"`
 	Bounds
 }
 
-// Rates are PUBLISH packets and bytes of all packets per second, from clients and to clients. 0: no limit. A second's
-// worth may arrive in one burst.
-type Rates struct{ MessagesIn, BytesIn, MessagesOut, BytesOut float64 }
+// Rates count PUBLISH packets, and bytes of all packets.
+type Rates struct {
+	// MessagesIn limits the messages per second from the clients. A second's worth may arrive in one burst. 0: no
+	// limit.
+	MessagesIn float64 `key:"messages_in,whole" range:"0..1099511627776"`
+	// BytesIn limits the bytes per second from the clients, in the same way.
+	BytesIn float64 `key:"bytes_in,bytes" range:"0..1024GiB"`
+	// MessagesOut limits the messages per second to the clients. Others wait in the client's queue; those of QoS 0 are
+	// dropped.
+	MessagesOut float64 `key:"messages_out,whole" range:"0..1099511627776"`
+	// BytesOut limits the bytes of messages per second to the clients, in the same way.
+	BytesOut float64 `key:"bytes_out,bytes" range:"0..1024GiB"`
+}
 
 func (r *Rates) list() [4]float64 {
 	return [4]float64{r.MessagesIn, r.BytesIn, r.MessagesOut, r.BytesOut}

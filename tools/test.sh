@@ -12,6 +12,7 @@ without_race='
 	. cmd/myelin packet topic
 	internal/bench/scale
 	internal/atomicfile internal/config internal/fault internal/histogram internal/ids internal/inspect internal/loglimit
+	internal/phrase internal/setting
 	internal/monitor/series internal/monitor/slo internal/mosquitto internal/qos internal/quota internal/readable internal/route
 	internal/scram internal/session internal/show internal/traffic internal/transport/ws internal/trends internal/watch
 	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/tcp internal/yamlfile

@@ -117,7 +117,7 @@ func TestFaults(t *testing.T) {
 		"rules: [{allow: both, topics: a, qos: ''}]":                              "p.yaml:1: qos has no value",
 		"rules: [{allow: both, topics: a, retain: 'null'}]":                       "p.yaml:1: retain has no value",
 		"users: {&no ada: &none }\nrules: [{allow: both, topics: a, qos: *none}]": "p.yaml:2: qos has no value",
-		"roles: [&users x]\nrules: [{allow: both, topics: a, *users : ada}]":      "p.yaml:2: a key must be text, got an alias, *users",
+		"roles: [&users x]\nrules: [{allow: both, topics: a, *users : ada}]":      "p.yaml:2: expected plain keys, got an alias, *users",
 		"rule: []": `p.yaml:1: unknown key "rule"`,
 		"a: b: c":  "p.yaml: not valid YAML: mapping values are not allowed in this context",
 		"tests: [{action: publish, topic: '#', expect: deny}]": `p.yaml:1: topic "#": topic name contains a wildcard`,

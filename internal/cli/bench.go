@@ -45,7 +45,7 @@ func benchCommand(p Process) *cobra.Command {
 			kind: k.Type,
 			set:  func(v string) error { return x.set(k, v) },
 			show: func() string { return "" },
-		}, k.Name, k.Short, k.Usage)
+		}, k.Name, k.Short, k.Doc)
 	}
 	g.file(&x.scenario, "scenario", "f", "YAML `file` with these settings for one or several loads; flags override it")
 	g.file(&x.scenario, "file", "", "the same as --scenario") // as `probe` calls it

@@ -22,6 +22,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/control"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 	"github.com/myelin-mqtt/myelin/internal/show"
 )
 
@@ -240,7 +241,7 @@ func paramFlag(c *cobra.Command, a api.Param) func() any {
 		return func() any { return *v }
 	case reflect.TypeFor[int](), reflect.TypeFor[int64]():
 		if a.Size {
-			v := parsed[int64]{kind: "size", parse: config.ParseSize, such: "4096 or 1MiB", text: a.Default}
+			v := parsed[int64]{kind: "size", parse: setting.ParseSize, such: "4096 or 1MiB", text: a.Default}
 			f.Var(&v, name, doc)
 			return func() any { return v.value }
 		}

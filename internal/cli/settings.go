@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
 // settings contains the sources of the configuration. They can be read again for a reload.
@@ -33,8 +34,8 @@ func (s *settings) withKeys(c *cobra.Command) {
 		if first, _, more := strings.Cut(usage, ". "); more {
 			usage = first
 		}
-		f := c.Flags().VarPF(&setting{key: k, to: s}, k.Flag, "", strings.TrimSuffix(usage, "."))
-		if k.Kind == config.Switch {
+		f := c.Flags().VarPF(&settingFlag{key: k, to: s}, k.Flag, "", strings.TrimSuffix(usage, "."))
+		if k.Kind == setting.Switch {
 			f.NoOptDefVal = "true"
 		}
 	}
@@ -48,32 +49,32 @@ func (s *settings) load() (config.Config, error) {
 	return c, nil
 }
 
-// setting is one flag. It only stores the text. Package config parses it, so that all invalid values are reported
+// settingFlag is one flag. It only stores the text. Package config parses it, so that all invalid values are reported
 // together.
-type setting struct {
+type settingFlag struct {
 	key config.Key
 	to  *settings
 }
 
-func (v *setting) String() string { return v.key.Default() }
+func (v *settingFlag) String() string { return v.key.DefaultText() }
 
-func (v *setting) Set(s string) error {
+func (v *settingFlag) Set(s string) error {
 	v.to.flags = append(v.to.flags, config.Flag{Name: v.key.Flag, Value: s})
 	return nil
 }
 
-func (v *setting) Type() string {
+func (v *settingFlag) Type() string {
 	switch v.key.Kind {
 	case config.URLs:
 		return "URL"
-	case config.Texts:
+	case setting.Texts:
 		return "text"
-	case config.Words:
+	case setting.Words:
 		return "words"
-	case config.Word:
-		return strings.Join(v.key.Values, "|")
-	case config.Switch:
+	case setting.Word:
+		return strings.Join(v.key.Words, "|")
+	case setting.Switch:
 		return "bool" // makes pflag print no type
 	}
-	return v.key.Kind.String()
+	return string(v.key.Kind)
 }

@@ -13,118 +13,103 @@ import (
 
 // checks returns the additional validations by the name in a field's `check` tag. Each returns an error text and a
 // hint, or "" if the value is valid.
-func checks() map[string]func(name, v string) (what, hint string) {
-	return map[string]func(name, v string) (what, hint string){
+func checks() map[string]func(v string) (what, hint string) {
+	return map[string]func(v string) (what, hint string){
 		"data": checkData, "claim": checkClaim, "pprof": checkPprof, "http": checkHTTP, "web": checkWeb, "domain": checkDomain,
-		"prefix": checkPrefix, "origin": checkOrigin, "path": checkPath, "mode": checkMode, "template": checkTemplate,
+		"origin": checkOrigin, "path": checkPath, "template": checkTemplate,
 		"address": checkAddress, "addresses": checkAddresses,
 	}
 }
 
 // checkData refuses an empty path, which would be the working directory.
-func checkData(name, v string) (what, hint string) {
+func checkData(v string) (what, hint string) {
 	if v == "" {
-		return name + ": no directory is named", "name one, or set durability to memory to store nothing"
+		return "no directory is named", "name one, or set durability to memory to store nothing"
 	}
 	return "", ""
 }
 
-func checkClaim(name, v string) (what, hint string) {
+func checkClaim(v string) (what, hint string) {
 	if v == "" {
-		return name + ": no claim is named", "write one such as sub"
+		return "no claim is named", "write one such as sub"
 	}
 	return "", ""
 }
 
 // checkPprof accepts loopback addresses only: profiles show memory.
-func checkPprof(name, v string) (what, hint string) {
+func checkPprof(v string) (what, hint string) {
 	const try = "write a loopback address such as 127.0.0.1:6060"
 	if v == "" {
 		return "", ""
 	}
 	host, _, err := net.SplitHostPort(v)
 	if err != nil {
-		return name + ": expected host:port, got " + fault.Quote(v), try
+		return "expected host:port, got " + fault.Quote(v), try
 	}
 	if !isLoopback(host) {
-		return name + ": " + fault.Quote(v) + " is not a loopback address", try
+		return fault.Quote(v) + " is not a loopback address", try
 	}
 	return "", ""
 }
 
 // checkHTTP accepts an address, auto and off.
-func checkHTTP(name, v string) (what, hint string) {
+func checkHTTP(v string) (what, hint string) {
 	if v == "" || v == "auto" || v == "off" {
 		return "", ""
 	}
 	_, port, err := net.SplitHostPort(v)
 	if _, bad := strconv.ParseUint(port, 10, 16); err != nil || bad != nil {
-		return name + ": expected host:port, got " + fault.Quote(v), "for example: 127.0.0.1:8090, auto or off"
+		return "expected host:port, got " + fault.Quote(v), "for example: 127.0.0.1:8090, auto or off"
 	}
 	return "", ""
 }
 
 // checkWeb accepts the URL of a web server.
-func checkWeb(name, v string) (what, hint string) {
+func checkWeb(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if v != "" && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
-		return name + ": " + fault.Quote(v) + " is not the URL of a web server", "write one such as https://id.example.com/keys"
+		return fault.Quote(v) + " is not the URL of a web server", "write one such as https://id.example.com/keys"
 	}
 	return "", ""
 }
 
-func checkDomain(name, v string) (what, hint string) {
+func checkDomain(v string) (what, hint string) {
 	if err := certs.CheckDomain(v); err != nil {
-		return name + ": " + err.Error(), "write names such as mqtt.example.org"
-	}
-	return "", ""
-}
-
-func checkMode(name, v string) (what, hint string) {
-	if n, err := strconv.ParseUint(v, 8, 32); v != "" && (err != nil || n > 0o777) {
-		return name + ": " + fault.Quote(v) + " is not a file mode", "for example: 0660"
-	}
-	return "", ""
-}
-
-// checkPrefix accepts an address or a network.
-func checkPrefix(name, v string) (what, hint string) {
-	if _, err := ParsePrefix(v); err != nil {
-		return name + ": " + fault.Quote(v) + " is not an address or a network", "for example: 192.0.2.7, 10.0.0.0/8 or 2001:db8::/32"
+		return err.Error(), "write names such as mqtt.example.org"
 	}
 	return "", ""
 }
 
 // checkOrigin accepts a web origin or one of the keywords.
-func checkOrigin(name, v string) (what, hint string) {
+func checkOrigin(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if slices.Contains([]string{"*", "local", "same", "null"}, v) ||
 		err == nil && u.Scheme != "" && u.Host != "" && v == u.Scheme+"://"+u.Host {
 		return "", ""
 	}
-	return name + ": " + fault.Quote(v) + " is not an origin", "for example: https://app.example.org, without a path, or local, same or *"
+	return fault.Quote(v) + " is not an origin", "for example: https://app.example.org, without a path, or local, same or *"
 }
 
 // checkPath accepts a WebSocket path.
-func checkPath(name, v string) (what, hint string) {
+func checkPath(v string) (what, hint string) {
 	u, err := url.Parse(v)
 	if err != nil || !strings.HasPrefix(v, "/") || u.Host != "" || u.EscapedPath() != v {
-		return name + ": " + fault.Quote(v) + " is not a path", "write it as in a URL, such as /mqtt, or /* for any"
+		return fault.Quote(v) + " is not a path", "write it as in a URL, such as /mqtt, or /* for any"
 	}
 	if i := strings.Index(v, "*"); i >= 0 && (i < len(v)-1 || v[i-1] != '/') {
-		return name + ": " + fault.Quote(v) + " has a * that does not follow the last slash",
+		return fault.Quote(v) + " has a * that does not follow the last slash",
 			"write /* for any path, or /devices/* for all that begin with /devices/"
 	}
 	return "", ""
 }
 
 // checkTemplate accepts a template of certificate fields.
-func checkTemplate(name, v string) (what, hint string) {
+func checkTemplate(v string) (what, hint string) {
 	if v == "" {
 		return "", ""
 	}
 	if _, err := certs.ParseTemplate(v); err != nil {
-		return name + ": " + err.Error(), "write a field, such as cn, or a text with fields in braces, such as {ou}-{cn}"
+		return err.Error(), "write a field, such as cn, or a text with fields in braces, such as {ou}-{cn}"
 	}
 	return "", ""
 }

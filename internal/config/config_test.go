@@ -3,15 +3,20 @@ package config
 import (
 	"flag"
 	"fmt"
+	"math"
+	"net/netip"
 	"os"
 	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
 var rewrite = flag.Bool("rewrite", false,
@@ -57,7 +62,7 @@ func golden(t *testing.T, file, got string) {
 	if err != nil {
 		t.Fatalf("%v (run with -rewrite to make it)", err)
 	}
-	if d := cmp.Diff(string(want), got); d != "" {
+	if d := diff(string(want), got); d != "" {
 		t.Errorf("%s differs (-want +got), run with -rewrite if it should:\n%s", file, d)
 	}
 }
@@ -76,7 +81,7 @@ func TestNothingGivenIsTheDefault(t *testing.T) {
 		if len(faults) > 0 {
 			t.Errorf("%q: %v", file, faults)
 		}
-		if d := cmp.Diff(Default(), got); d != "" {
+		if d := diff(Default(), got); d != "" {
 			t.Errorf("%q (-want +got):\n%s", file, d)
 		}
 	}
@@ -91,7 +96,7 @@ func TestExampleIsTheDefault(t *testing.T) {
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
-	if d := cmp.Diff(Default(), got); d != "" {
+	if d := diff(Default(), got); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 }
@@ -101,16 +106,15 @@ func TestKeysCoverConfig(t *testing.T) {
 	var c Config
 	places := map[any]string{}
 	for _, k := range Keys() {
-		p := k.field(&c)
+		p := k.Value(&c).Addr().Interface()
 		if other, taken := places[p]; taken {
 			t.Errorf("%s and %s set the same field", k.Name, other)
 		}
 		places[p] = k.Name
 	}
 	fields := leaves(reflect.ValueOf(&c).Elem())
-	delete(fields, "UserQuotas") // the keys of section quotas, once for each user
-	if len(fields) != len(places) {
-		t.Errorf("%d fields, %d keys", len(fields), len(places))
+	for _, selector := range []string{"Users", "Roles", "Listeners"} {
+		delete(fields, "Quotas."+selector)
 	}
 	for name, p := range fields {
 		if places[p] == "" {
@@ -123,6 +127,9 @@ func leaves(v reflect.Value) map[string]any {
 	all := map[string]any{}
 	for i := range v.NumField() {
 		f, name := v.Field(i), v.Type().Field(i).Name
+		if name == "Broker" { // it also has fields for Go programs
+			continue
+		}
 		if f.Kind() != reflect.Struct {
 			all[name] = f.Addr().Interface()
 			continue
@@ -149,8 +156,8 @@ func TestKeyNames(t *testing.T) {
 		if k.Doc == "" || !strings.HasSuffix(k.Doc, ".") || strings.Contains(k.Doc, "|") {
 			t.Errorf("%s: documentation %q", k.Name, k.Doc)
 		}
-		if k.Kind == Word && !strings.Contains(" "+strings.Join(k.Values, " ")+" ", " "+k.Default()+" ") {
-			t.Errorf("%s: the default %q is not a valid choice", k.Name, k.Default())
+		if k.Kind == setting.Word && !strings.Contains(" "+strings.Join(k.Words, " ")+" ", " "+k.DefaultText()+" ") {
+			t.Errorf("%s: the default %q is not a valid choice", k.Name, k.DefaultText())
 		}
 	}
 }
@@ -164,10 +171,12 @@ func TestEachKeyFromEachSource(t *testing.T) {
 		v := other(k)
 		want := Default()
 		if k.Kind == URLs {
-			want.Listeners = nil
-		}
-		if what, hint := k.set(&want, v); what != "" {
+			want.Listeners = []Listener{{URL: v}}
+		} else if what, hint := k.Set(&want, v); what != "" {
 			t.Fatalf("%s, %s", what, hint)
+		}
+		if strings.HasPrefix(k.Name, "quotas.") {
+			want.Broker.Quotas = []broker.Quota{want.Quotas}
 		}
 		write(t, file, yamlOf(k, v))
 		from := map[string]func() (Config, Faults){
@@ -180,7 +189,7 @@ func TestEachKeyFromEachSource(t *testing.T) {
 			if len(faults) > 0 {
 				t.Errorf("%s from the %s: %v", k.Name, source, faults)
 			}
-			if d := cmp.Diff(want, got); d != "" {
+			if d := diff(want, got); d != "" {
 				t.Errorf("%s from the %s (-want +got):\n%s", k.Name, source, d)
 			}
 			if changed := Changed(Default(), got); len(changed) != 1 || changed[0] != k.Name {
@@ -224,23 +233,23 @@ func TestDataIsRelativeToTheFile(t *testing.T) {
 // other returns a value that is not the default.
 func other(k Key) string {
 	switch k.Kind {
-	case Switch:
-		return map[string]string{"true": "false", "false": "true"}[k.Default()]
-	case Word:
-		for _, v := range k.Values {
-			if v != k.Default() {
+	case setting.Switch:
+		return map[string]string{"true": "false", "false": "true"}[k.DefaultText()]
+	case setting.Word:
+		for _, v := range k.Words {
+			if v != k.DefaultText() {
 				return v
 			}
 		}
-	case Count:
+	case setting.Count:
 		return "17"
-	case Bytes:
+	case setting.Bytes:
 		return "123KiB"
-	case Span:
+	case setting.Span:
 		return "17s"
 	case URLs:
 		return "tcp://localhost:1"
-	case Text:
+	case setting.Text:
 		if k.Name == "socket.mode" {
 			return "0640"
 		}
@@ -250,7 +259,7 @@ func other(k Key) string {
 		if strings.HasSuffix(k.Name, ".url") {
 			return "http://127.0.0.1/keys"
 		}
-	case Texts:
+	case setting.Texts:
 		if k.Name == "access.origins" {
 			return "https://app.example"
 		}
@@ -263,16 +272,16 @@ func other(k Key) string {
 		if k.Name == "acme.domains" {
 			return "mqtt.example"
 		}
-	case Words:
-		return k.Values[1] + "," + k.Values[0]
+	case setting.Words:
+		return k.Words[1] + "," + k.Words[0]
 	}
 	return "127.0.0.1:6060" // would do as a path, too
 }
 
 func yamlOf(k Key, v string) string {
-	s, n := k.section()
+	s, n := k.Section()
 	switch {
-	case k.Kind == Words:
+	case k.Kind == setting.Words:
 		v = "[" + v + "]"
 		fallthrough
 	case k.Kind != URLs && s != "":
@@ -295,8 +304,8 @@ func TestPrecedence(t *testing.T) {
 		for _, n := range c.Listeners {
 			us = append(us, n.URL)
 		}
-		if c.Loops != loops || strings.Join(us, " ") != urls || len(faults) > 0 {
-			t.Errorf("loops %d, listeners %v, faults %v; want %d, %s", c.Loops, us, faults, loops, urls)
+		if c.Broker.Loops != loops || strings.Join(us, " ") != urls || len(faults) > 0 {
+			t.Errorf("loops %d, listeners %v, faults %v; want %d, %s", c.Broker.Loops, us, faults, loops, urls)
 		}
 	}
 	f(file, nil, nil, 1, "tcp://file:1 tcp://file:2")
@@ -327,18 +336,19 @@ listeners:
 	}
 	want := []Listener{
 		{URL: "tcp://:1883"}, {
-			URL: "tcp://:1884", Access: &Access{Allow: []string{"10.0.0.0/8", "2001:db8::/32"}, Rate: 100, RatePerAddr: 5},
+			URL:    "tcp://:1884",
+			Access: &Access{Access: broker.Access{Allow: networks("10.0.0.0/8", "2001:db8::/32"), Rate: 100, RatePerAddr: 5}},
 		},
 	}
-	if d := cmp.Diff(want, got.Listeners); d != "" {
+	if d := diff(want, got.Listeners); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	if d := cmp.Diff(Access{Deny: []string{"192.0.2.66"}, Rate: 100}, got.Access); d != "" {
+	if d := diff(Access{Access: broker.Access{Deny: networks("192.0.2.66/32"), Rate: 100}}, got.Access); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	next := got
 	next.Listeners = slices.Clone(got.Listeners)
-	next.Listeners[1].Access = &Access{Deny: []string{"10.6.6.6"}, Rate: 100, RatePerAddr: 5}
+	next.Listeners[1].Access = &Access{Access: broker.Access{Deny: networks("10.6.6.6/32"), Rate: 100, RatePerAddr: 5}}
 	if changed := Changed(got, next); !slices.Equal(changed, []string{"access.allow", "access.deny"}) {
 		t.Errorf("changed: %v", changed)
 	}
@@ -383,26 +393,26 @@ listeners:
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
+	ten, mebibyte := broker.Rates{MessagesIn: 10}, broker.Rates{BytesIn: 1 << 20}
+	bounds := func(subscriptions int, keepAlive uint16) broker.Bounds {
+		return broker.Bounds{MaxSubscriptions: subscriptions, MaxKeepAlive: keepAlive}
+	}
 	want := []Listener{{URL: "tcp://:1883"}, {
-		URL: "unix:///tmp/s", Socket: &Socket{Mode: "0660", Owner: "root:users"},
-		Quotas: &Quotas{
-			Client: Rates{MessagesIn: 10}, Over: "disconnect",
-			ClientLimits: ClientLimits{MaxSubscriptions: 5, MaxKeepAlive: 2 * time.Minute},
-		},
+		URL: "unix:///tmp/s", Socket: &broker.Socket{Mode: 0o660, Owner: "root:users"},
+		Quotas: &broker.Quota{Client: ten, Over: broker.Disconnect, Bounds: bounds(5, 120)},
 	}}
-	if d := cmp.Diff(want, got.Listeners); d != "" {
+	if d := diff(want, got.Listeners); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
-	if m := got.Listeners[1].Socket.FileMode(); m != 0o660 {
-		t.Errorf("mode %o", m)
-	}
-	bridge := Rates{BytesIn: 1 << 20}
-	if d := cmp.Diff([]UserQuotas{
-		{"bridge", "", "unix:///tmp/s", Quotas{User: bridge, Over: "disconnect", ClientLimits: ClientLimits{MaxSubscriptions: 5, MaxKeepAlive: time.Minute}}},
-		{"bridge", "", "", Quotas{User: bridge, Over: "refuse", ClientLimits: ClientLimits{MaxSubscriptions: 20, MaxKeepAlive: time.Minute}}},
-		{"", "guests", "unix:///tmp/s", Quotas{Client: Rates{MessagesIn: 10}, Over: "disconnect", ClientLimits: ClientLimits{MaxSubscriptions: 1, MaxKeepAlive: 2 * time.Minute}}},
-		{"", "guests", "", Quotas{Client: Rates{MessagesIn: 10}, Over: "refuse", ClientLimits: ClientLimits{MaxSubscriptions: 1}}},
-	}, got.UserQuotas); d != "" {
+	bridge, guests, socket := []string{"bridge"}, []string{"guests"}, []string{"unix:///tmp/s"}
+	if d := diff([]broker.Quota{
+		{Users: bridge, Listeners: socket, User: mebibyte, Over: broker.Disconnect, Bounds: bounds(5, 60)},
+		{Users: bridge, User: mebibyte, Over: broker.RefuseMessages, Bounds: bounds(20, 60)},
+		{Roles: guests, Listeners: socket, Client: ten, Over: broker.Disconnect, Bounds: bounds(1, 120)},
+		{Roles: guests, Client: ten, Over: broker.RefuseMessages, Bounds: bounds(1, 0)},
+		{Listeners: socket, Client: ten, Over: broker.Disconnect, Bounds: bounds(5, 120)},
+		{Client: ten, Over: broker.RefuseMessages, Bounds: bounds(20, 0)},
+	}, got.Broker.Quotas); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	for _, bad := range []string{"socket:\n  mode: 0999", "quotas:\n  users:\n    a:\n      client_message_in: 1", "quotas:\n  users: a"} {
@@ -489,13 +499,13 @@ listeners:
 	if len(faults) > 0 {
 		t.Fatal(faults)
 	}
-	if d := cmp.Diff(want, got.Listeners); d != "" {
+	if d := diff(want, got.Listeners); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 	// In the environment and as flags: for all listeners that have none of their own.
 	section.Cert, section.Key, section.ClientCA = []string{"x.crt", "y.crt"}, []string{"x.key", "y.key"}, filepath.Join(dir, "ca.crt")
 	got, faults = Load(file, []string{"MYELIN_TLS_CERT=x.crt, y.crt", "MYELIN_TLS_KEY=z.key"}, []Flag{{"tls-key", "x.key"}, {"tls-key", "y.key"}, {"listen", "tls://:1"}})
-	if d := cmp.Diff([]Listener{{URL: "tls://:1", TLS: &section}}, got.Listeners); d != "" || len(faults) > 0 {
+	if d := diff([]Listener{{URL: "tls://:1", TLS: &section}}, got.Listeners); d != "" || len(faults) > 0 {
 		t.Errorf("%v (-want +got):\n%s", faults, d)
 	}
 }
@@ -510,8 +520,8 @@ func TestAllSourcesReportTogether(t *testing.T) {
 			"MYELIN_PORT_1883_TCP=x", "MYELIN_IO=epoll",
 		},
 		[]Flag{{"limits-receive-maximum", "0"}, {"listen", "tcp://a:1"}, {"listen", "ws://a:1/x"}, {"loop", "1"}})
-	want := `m.yaml:1: loops: expected a whole number, got the text "many"
-    write digits, such as 0
+	want := `m.yaml:1: loops: expected a whole number, got "many"
+    write digits only, such as 0
 MYELIN_IO: io: "epoll" is not a valid choice
     write one of auto, reactor, goroutine
 MYELIN_QEUE_POLICY: no such setting
@@ -523,7 +533,7 @@ MYELIN_QEUE_POLICY: no such setting
 --listen: listeners: "ws://a:1/x" appears twice
     first given by --listen; access.paths gives one listener several paths
 `
-	if d := cmp.Diff(want, report(faults)); d != "" {
+	if d := diff(want, report(faults)); d != "" {
 		t.Errorf("(-want +got):\n%s", d)
 	}
 }
@@ -546,7 +556,7 @@ func TestFilesAsPeopleWriteThem(t *testing.T) {
 		"\uFEFFqueue: {max_messages: 5}\r\nmonitor: {self: TRUE}\r\n",
 	} {
 		got, faults := load(text)
-		if d := cmp.Diff(want, got, cmp.AllowUnexported(Config{})); d != "" || len(faults) > 0 {
+		if d := diff(want, got); d != "" || len(faults) > 0 {
 			t.Errorf("%q: %v\n%s", text, faults, d)
 		}
 	}
@@ -575,45 +585,6 @@ func TestUnreadableFiles(t *testing.T) {
 	f("big.yaml", "big.yaml: cannot read the file: it is larger than 1 MiB")
 }
 
-func TestSizes(t *testing.T) {
-	f := func(in string, want int64, shown string) {
-		t.Helper()
-		got, ok := ParseSize(in)
-		if !ok || got != want || Size(got).String() != shown {
-			t.Errorf("%q is %d, %v, shown %s; want %d, shown %s", in, got, ok, Size(got), want, shown)
-		}
-	}
-	f("0", 0, "0")
-	f("512", 512, "512")
-	f("512B", 512, "512")
-	f("64KiB", 65536, "64KiB")
-	f("64 KiB", 65536, "64KiB")
-	f("1kB", 1000, "1kB")
-	f("1KB", 1000, "1kB")
-	f("2048", 2048, "2KiB")
-	f("1MB", 1_000_000, "1MB")
-	f("3GiB", 3<<30, "3GiB")
-	for _, bad := range []string{"", "B", "-1", "1.5MiB", "64k", "64K", "9999999999GiB", "MiB", "0x10", "1 2"} {
-		if n, ok := ParseSize(bad); ok {
-			t.Errorf("%q is %d", bad, n)
-		}
-	}
-}
-
-func TestSpans(t *testing.T) {
-	for d, want := range map[time.Duration]string{
-		0: "0", time.Second: "1s", 90 * time.Second: "1m30s", time.Minute: "1m", time.Hour: "1h",
-		10 * time.Millisecond: "10ms", 24 * time.Hour: "24h", time.Hour + time.Second: "1h0m1s",
-	} {
-		if got := formatSpan(d); got != want {
-			t.Errorf("%v is written %s, want %s", d, got, want)
-		}
-		if back, err := time.ParseDuration(want); err != nil || back != d {
-			t.Errorf("%s is read as %v, %v", want, back, err)
-		}
-	}
-}
-
 func TestURLs(t *testing.T) {
 	for _, good := range []string{
 		"tcp://127.0.0.1:1883", "tcp://[::1]:1883", "tcp://:1883", "tcp://localhost:0", "ws://127.0.0.1:8083", "ws://h:1/mqtt/x",
@@ -640,7 +611,7 @@ func TestPprofOnLoopbackOnly(t *testing.T) {
 		"": true, "127.0.0.1:6060": true, "127.8.9.1:0": true, "[::1]:6060": true, "localhost:6060": true,
 		":6060": false, "0.0.0.0:6060": false, "10.0.0.1:6060": false, "example.com:6060": false, "127.0.0.1": false, "[::]:1": false,
 	} {
-		if what, _ := checkPprof("pprof", v); (what == "") != good {
+		if what, _ := checkPprof(v); (what == "") != good {
 			t.Errorf("%q: %q", v, what)
 		}
 	}
@@ -679,4 +650,40 @@ func write(t *testing.T, file, text string) {
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// TestTags validates the tags of the settings, in which a mistake would go unnoticed.
+func TestTags(t *testing.T) {
+	defaults := Default()
+	for _, k := range Keys() {
+		if got := k.Format(&defaults); k.Default != "" && got != k.Default {
+			t.Errorf("%s: the default %q is read as %q", k.Name, k.Default, got)
+		}
+		if k.Kind == setting.Count || k.Kind == setting.Bytes || k.Kind == setting.Span {
+			if k.Min < 0 || k.Max <= k.Min || k.Max == math.MaxInt64 {
+				t.Errorf("%s: its range is %d to %d", k.Name, k.Min, k.Max)
+			}
+			for _, n := range []int64{k.Min, k.Max} {
+				var c Config
+				if what, _ := k.Set(&c, k.FormatNumber(n)); what != "" || k.Number(&c) != n || c.Broker.Validate() != nil {
+					t.Errorf("%s: %d is read as %d: %s %v", k.Name, n, k.Number(&c), what, c.Broker.Validate())
+				}
+			}
+		}
+		if name := k.Tag.Get("check"); name != "" && k.Check == nil {
+			t.Errorf("%s: there is no check %s", k.Name, name)
+		}
+	}
+}
+
+// diff compares configurations and their parts.
+func diff(want, got any) string {
+	return cmp.Diff(want, got, cmpopts.IgnoreUnexported(broker.Options{}), cmpopts.EquateComparable(netip.Prefix{}))
+}
+
+func networks(texts ...string) (all []netip.Prefix) {
+	for _, s := range texts {
+		all = append(all, netip.MustParsePrefix(s))
+	}
+	return all
 }

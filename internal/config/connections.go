@@ -1,59 +1,16 @@
 package config
 
 import (
-	"strconv"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
 )
 
-// Access says who may connect to a listener. Lists hold addresses and networks, such as 192.0.2.7 and 2001:db8::/32.
+// Access says who may connect to a listener.
 type Access struct {
-	// Addresses and networks (`192.0.2.7`, `10.0.0.0/8`, `2001:db8::/32`) from which clients may connect. None: all. A
-	// listener can have its own section `access`. Unix sockets ignore it.
-	Allow []string `key:"allow" check:"prefix"`
-	// Addresses and networks from which nobody may connect, even if `allow` has them. SIGHUP disconnects their clients.
-	Deny []string `key:"deny" check:"prefix"`
-	// Number of connections to a listener. Further ones are closed at once. 0: no limit except `limits.max_connections`
-	// for all listeners.
-	MaxConnections int `key:"max_connections" range:"0..1073741824"`
-	// Number of connections from an address (IPv6: from a network of 64 bits) to a listener. 0: no limit.
-	MaxConnectionsPerAddr int `key:"max_connections_per_address" range:"0..1073741824"`
-	// Number of those that have no CONNACK yet. Leave room for many devices behind one router that return at the same
-	// time. 0: no limit except `limits.max_connecting`.
-	MaxConnectingPerAddr int `key:"max_connecting_per_address" range:"0..1073741824"`
-	// New connections per second to a listener. A second's worth may arrive in one burst; further ones are closed. 0:
-	// no limit.
-	Rate int `key:"rate" range:"0..1073741824"`
-	// The same for connections from one address. 0: no limit.
-	RatePerAddr int `key:"rate_per_address" range:"0..1073741824"`
-	// Addresses and networks of proxies. Their connections must begin with a PROXY header, version 1 or 2, which
-	// contains the client's address. Headers from other addresses are invalid.
-	Proxies []string `key:"proxies" check:"prefix"`
-	// Origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages of this machine;
-	// `same`: pages of the host that they connect to; `*`: all. None: all, except that a loopback listener without
-	// authentication accepts only `local`, and one with client certificates only `same`, because browsers send
-	// certificates automatically. Programs other than browsers are not affected.
-	Origins []string `key:"origins" check:"origin"`
+	broker.Access
 	// Whether the user name replaces the client identifier. Clients without a user name are then refused.
-	UsernameAsClientID bool `key:"username_as_client_id,restart"`
-	// Further paths for WebSocket connections, besides that of the listener's URL. A `*` after the last slash matches
-	// anything: `/*` is every path.
-	Paths []string `key:"paths" check:"path"`
-}
-
-// Socket says who may connect to a Unix socket.
-type Socket struct {
-	// Octal permissions of Unix sockets, such as `0660`. Whoever may write to a socket may connect. Empty: according to
-	// the umask. A listener can have its own section `socket`.
-	Mode string `key:"mode,restart" check:"mode"`
-	// Owner of Unix sockets: `user`, `user:group` or `:group`, by name or number. Only root can choose another user.
-	// Empty: the user of the program.
-	Owner string `key:"owner,restart"`
-}
-
-// FileMode returns Mode as a number, or 0 if it is not set.
-func (s Socket) FileMode() uint32 {
-	n, _ := strconv.ParseUint(s.Mode, 8, 32) // was checked
-	return uint32(n)
+	UsernameAsClientID bool `key:"username_as_client_id" reload:"restart"`
 }
 
 // TLS says how connections are encrypted, and which clients may make them. Paths are ready to open.
@@ -85,8 +42,8 @@ type TLS struct {
 	// Newest accepted TLS version.
 	MaxVersion string `key:"max_version" default:"1.3" words:"1.2 1.3"`
 	// Also accept the cipher suites of TLS 1.2 with RSA key exchange, for modems and microcontrollers that support no
-	// others. Such connections have no forward secrecy: whoever obtains the private key later can decrypt recorded
-	// traffic. Needs a certificate with an RSA key.
+	// others. Such connections have no forward secrecy: an attacker who obtains the private key later can decrypt
+	// recorded traffic. Needs a certificate with an RSA key.
 	RSAKeyExchange bool `key:"rsa_key_exchange"`
 	// Field of the client's certificate with the user name: `cn`, `o`, `ou`, `uid`, `sn`, `san.dns`, `san.email`,
 	// `san.uri`, `san.ip`, `serial`, `fingerprint`, or text with fields in braces, such as `{ou}-{cn}`. It replaces the
@@ -105,17 +62,17 @@ type ACME struct {
 	// Host names for which an authority issues and renews certificates (ACME), used by all TLS listeners without
 	// `cert`. By naming one you agree to the authority's terms. The authority connects to the host on port 443, where a
 	// TLS listener answers, or on port 80, see `http`. None: off.
-	Domains []string `key:"domains,restart" check:"domain"`
+	Domains []string `key:"domains" check:"domain"`
 	// Address to which the authority sends warnings about the certificates.
-	Email string `key:"email,restart"`
+	Email string `key:"email"`
 	// URL of the authority. None: Let's Encrypt.
-	Directory string `key:"directory,restart"`
+	Directory string `key:"directory"`
 	// PEM file of the authorities that sign the certificate of that URL. None: those of the system.
-	CA string `key:"directory_ca,restart,file"`
+	CA string `key:"directory_ca,file"`
 	// Folder for the certificates and the account key, created with mode 0700. Keep it, because authorities limit the
 	// number of certificates. A relative path works as in `data`.
-	Cache string `key:"cache,restart" default:"myelin-acme"`
+	Cache string `key:"cache,file" default:"myelin-acme"`
 	// Address (`:80`) that answers only the authority's requests over HTTP. None: a TLS listener on port 443 answers
 	// them.
-	HTTP string `key:"http,restart"`
+	HTTP string `key:"http"`
 }

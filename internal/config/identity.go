@@ -13,20 +13,20 @@ type Authentication struct {
 	// File of users with lines `USER:HASH`, written by `myelin passwd`; Mosquitto's files work, too. It is read again
 	// when it changes and at SIGHUP. An invalid line affects only its user; a file without a valid line changes
 	// nothing. A relative path in the configuration file is relative to that file's folder.
-	PasswordFile string `key:"password_file"`
+	PasswordFile string `key:"password_file,file"`
 	// Number of passwords that are hashed at the same time. Each takes a processor and, by default, 19 MiB. 0: half of
 	// the processors that the program may use.
-	Workers int `key:"workers,restart" range:"0..1024"`
+	Workers int `key:"workers" range:"0..1024" reload:"restart"`
 	// Number of clients that may wait for that. Others are told that the server is busy (MQTT 5: reason code 0x89).
-	Queue int `key:"queue,restart" default:"1024" range:"1..1048576"`
+	Queue int `key:"queue" default:"1024" range:"1..1048576" reload:"restart"`
 	// Time for which a returning client's password is not hashed again. Only a keyed digest is kept, in memory, never
 	// the password. 0: always hash.
-	Remember time.Duration `key:"remember,restart" default:"10m" range:"0..24h"`
+	Remember time.Duration `key:"remember" default:"10m" range:"0..24h" reload:"restart"`
 	// Delay of the answer to a wrong password. It doubles with each further one for the same user, and from the fifth
 	// on for the same address. Correct passwords are not delayed. 0: no delay.
-	SlowDown time.Duration `key:"slow_down,restart" default:"250ms" range:"0..1m"`
+	SlowDown time.Duration `key:"slow_down" default:"250ms" range:"0..1m" reload:"restart"`
 	// Longest such delay.
-	SlowDownMax time.Duration `key:"slow_down_max,restart" default:"5s" range:"0..1m"`
+	SlowDownMax time.Duration `key:"slow_down_max" default:"5s" range:"0..1m" reload:"restart"`
 }
 
 // JWT says which tokens authenticate a client, and what they say about it.
@@ -75,7 +75,7 @@ type Authorization struct {
 	// rule allows is denied. The file is read again when it changes and at SIGHUP; if it has an error, the previous
 	// rules stay in effect. A relative path in the configuration file is relative to that file's folder. Empty:
 	// everybody may do everything.
-	Policy string `key:"policy"`
+	Policy string `key:"policy,file"`
 	// Format of that file: YAML, or an ACL file of Mosquitto. `auto`: YAML if the name ends in .yaml or .yml, else
 	// Mosquitto.
 	Format string `key:"format" default:"auto" words:"auto yaml mosquitto"`

@@ -2,180 +2,120 @@ package config
 
 import (
 	"fmt"
-	"net/netip"
+	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/fault"
-	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/setting"
+	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
-// listeners reads the list of listeners. Each is a URL, or a mapping with `url` and further settings.
-func (f file) listeners(k Key, n *yaml.Node) {
+// listenerSource says where a listener was given, and holds its own sections by name.
+type listenerSource struct {
+	at  Fault
+	own map[string]*section
+}
+
+// addListener adds a listener if its URL is valid.
+func (l *loader) addListener(n Listener, from listenerSource) {
+	if what, hint := checkURL(n.URL); what != "" {
+		l.fault(from.at, "listeners: "+what, hint)
+		return
+	}
+	l.cfg.Listeners, l.listeners = append(l.cfg.Listeners, n), append(l.listeners, from)
+}
+
+// readListeners reads the list of listeners. Each is a URL, or a mapping with `url` and further settings.
+func (l *loader) readListeners(n *yaml.Node) {
 	const try = "write a list of lines such as `- tcp://127.0.0.1:1883`"
 	if n.Kind != yaml.SequenceNode {
-		f.fault(n, "listeners: expected a list, got "+yamlfile.Describe(n), try)
+		l.fault(l.at(n), "listeners: expected a list, got "+yamlfile.Describe(n), try)
 		return
 	}
 	if len(n.Content) == 0 {
-		f.fault(n, "listeners: the list is empty", try)
-		return
+		l.fault(l.at(n), "listeners: the list is empty", try)
 	}
-	f.begin(k, fromFile)
+	l.cfg.Listeners, l.listeners = nil, nil
 	for _, item := range n.Content {
 		switch {
 		case item.Kind == yaml.ScalarNode && item.ShortTag() == "!!str":
-			f.put(k, item.Value, f.at(item))
+			l.addListener(Listener{URL: item.Value}, listenerSource{at: l.at(item)})
 		case item.Kind == yaml.MappingNode:
-			f.listener(k, item)
+			l.readListener(item)
 		default:
-			f.fault(item, "listeners: expected a URL, or `url: ...`, in each item, got "+yamlfile.Describe(item), try)
+			l.fault(l.at(item), "listeners: expected a URL, or `url: ...`, in each item, got "+yamlfile.Describe(item), try)
 		}
 	}
 }
 
-// listener reads a listener that is written as a mapping.
-func (f file) listener(k Key, item *yaml.Node) {
-	own := map[string]*section{}
-	var methods []string
-	var systemd string
-	before, urls := len(f.cfg.Listeners), 0
-	f.pairs(item, "a listener", func(key, val *yaml.Node) {
+// readListener reads a listener that is written as a mapping.
+func (l *loader) readListener(item *yaml.Node) {
+	var n Listener
+	from, before := listenerSource{at: l.at(yamlfile.At(item, "url")), own: map[string]*section{}}, len(l.faults)
+	methods, _ := setting.Find(l.keys, "authentication.methods")
+	l.add(yamlfile.Walk(l.file, item, setting.Keys(reflect.TypeOf(n)), "", func(k setting.Key, key, val *yaml.Node) {
 		switch {
-		case slices.Contains(ownSections(), key.Value):
-			own[key.Value] = f.ownSection(key.Value, key, val)
-		case key.Value == "authentication":
-			methods = f.methods(val)
-		case key.Value == "systemd" && val.Kind == yaml.ScalarNode && !isNull(val):
-			systemd = val.Value
-		case key.Value != "url":
-			urls++ // it may be a misspelled url
-			f.fault(key, "unknown key "+fault.Quote(key.Value)+" of a listener",
-				fault.Suggest(key.Value, append(ownSections(), "url", "authentication", "systemd"),
-					"a listener has `url`, `authentication`, `systemd`, `"+strings.Join(ownSections(), "`, `")+"`"))
-		case val.Kind != yaml.ScalarNode || val.ShortTag() != "!!str":
-			urls++
-			f.fault(val, "listeners: expected text for url, got "+yamlfile.Describe(val), "write a URL such as tcp://127.0.0.1:1883")
+		case k.Kind == setting.Other:
+			from.own[k.Name] = l.readSection(k.Name, key, val)
+		case k.Name != "authentication":
+			l.add(yamlfile.Set(l.file, k, val, &n))
+		case val.Kind != yaml.SequenceNode || len(val.Content) == 0:
+			l.fault(l.at(val), "authentication of a listener: expected a list of methods, got "+yamlfile.Describe(val),
+				"write one such as "+methods.Example()+"; each method is configured in its own section")
 		default:
-			urls++
-			f.put(k, val.Value, f.at(val))
+			methods.Index = k.Index
+			l.add(yamlfile.Set(l.file, methods, val, &n))
 		}
-	})
-	if urls == 0 {
-		f.fault(item, "listeners: an item without `url`", "add `url: tcp://127.0.0.1:1883` to it, or remove it")
-	}
-	if len(f.cfg.Listeners) > before {
-		f.own[len(f.own)-1] = own
-		f.cfg.Listeners[before].Authentication = methods
-		f.cfg.Listeners[before].Systemd = systemd
+	}))
+	if n.URL != "" {
+		l.addListener(n, from)
+	} else if len(l.faults) == before { // else the key may be misspelled, which is reported
+		l.fault(from.at, "listeners: an item without `url`", "add `url: tcp://127.0.0.1:1883` to it, or remove it")
 	}
 }
 
-// methods reads a listener's own authentication methods.
-func (f file) methods(n *yaml.Node) []string {
-	k, _ := f.key("authentication.methods")
-	var all []string
-	if n.Kind == yaml.SequenceNode {
-		for _, x := range n.Content {
-			all = append(all, x.Value)
-		}
-	}
-	if len(all) == 0 {
-		f.fault(n, "authentication of a listener: expected a list of methods, got "+yamlfile.Describe(n),
-			"write one such as "+k.sample()+"; each method is configured in its own section")
-		return nil
-	}
-	words, what, hint := k.words(strings.Join(all, ","))
-	if what != "" {
-		f.fault(n, what, hint)
-	}
-	return words
-}
-
-// ownSections returns the sections that a listener can override.
-func ownSections() []string { return []string{"tls", "access", "socket", "quotas"} }
-
-// ownSection reads a section of a listener or user. It has the same keys as the general section.
-func (f file) ownSection(name string, key, val *yaml.Node) *section {
-	s := &section{at: f.at(key), places: map[string]origin{}}
-	if isNull(val) {
-		return s // all its keys are commented out
-	}
-	f.pairs(val, "section "+name+" of a listener", func(key, val *yaml.Node) {
-		k, ok := f.key(name + "." + key.Value)
-		if !ok {
-			f.unknown(key, name)
-			return
-		}
-		k.clear(&s.cfg)
-		for _, v := range f.values(k, val) {
-			if what, hint := k.set(&s.cfg, v); what != "" {
-				f.fault(val, what, hint)
-			}
-		}
-		s.keys = append(s.keys, k)
-		s.places[k.Name] = f.at(key)
-	})
-	return s
-}
-
-// mergeListeners merges the sections access and socket with each listener's own.
+// mergeListeners merges the general sections with each listener's own.
 func (l *loader) mergeListeners() {
-	for i, own := range l.own {
-		if s := own["access"]; s != nil {
-			l.cfg.Listeners[i].Access = new(l.with(s).Access)
-		}
-		if s := own["socket"]; s != nil {
-			l.cfg.Listeners[i].Socket = new(l.with(s).Socket)
-		}
-	}
-}
-
-// ParsePrefix reads an address, or a network with the length of its prefix.
-func ParsePrefix(s string) (netip.Prefix, error) {
-	if a, err := netip.ParseAddr(s); err == nil && a.Zone() == "" {
-		a = a.Unmap()
-		return netip.PrefixFrom(a, a.BitLen()), nil
-	}
-	p, err := netip.ParsePrefix(s)
-	if err != nil {
-		return p, err
-	}
-	return p.Masked(), nil
-}
-
-// mergeTLS merges section tls with each TLS listener's own section. A listener with its own certificate does not
-// inherit the general key.
-func (l *loader) mergeTLS() {
-	for i := range l.cfg.Listeners {
+	for i, from := range l.listeners {
 		n := &l.cfg.Listeners[i]
-		var own *section
-		o := origin{where: "listeners"}
-		if i < len(l.own) {
-			own, o = l.own[i]["tls"], l.origin[i]
+		if s := from.own["access"]; s != nil {
+			n.Access = new(l.cfg.with(s).Access)
 		}
-		if !n.secure() {
-			if own != nil {
-				l.fault(own.at, fmt.Sprintf("listeners: %s has a section tls, but does not use TLS", fault.Quote(n.URL)),
-					"write tls:// instead of tcp://, or wss:// instead of ws://")
-			}
-			continue
+		if s := from.own["socket"]; s != nil {
+			n.Socket = new(l.cfg.with(s).Socket)
 		}
-		merged := l.cfg
+		if s := from.own["quotas"]; s != nil {
+			l.checkBounds(s)
+			n.Quotas = new(l.cfg.with(s).Quotas)
+		}
+		general, at, own := l.cfg, from.at, from.own["tls"]
 		if own != nil {
-			if slices.ContainsFunc(own.keys, func(k Key) bool { return k.Name == "tls.cert" }) {
-				merged.TLS.Key, merged.TLS.OCSP = nil, nil
+			at = own.at
+			if _, ok := own.places["tls.cert"]; ok { // its own certificate does not inherit the general key
+				general.TLS.Key, general.TLS.OCSP = nil, nil
 			}
-			for _, k := range own.keys {
-				k.Value(&merged).Set(k.Value(&own.cfg))
-			}
-			o = own.at
 		}
-		t := merged.TLS
-		n.TLS = &t
-		l.checkTLS(o, n)
+		if n.secure() {
+			n.TLS = new(general.with(own).TLS)
+			l.checkTLS(at, n)
+		} else if own != nil {
+			l.fault(at, fmt.Sprintf("listeners: %s has a section tls, but does not use TLS", fault.Quote(n.URL)),
+				"write tls:// instead of tcp://, or wss:// instead of ws://")
+		}
 	}
+}
+
+// String returns the URL.
+func (n Listener) String() string { return n.URL }
+
+// Local reports whether only this machine can reach the listener.
+func (n Listener) Local() bool {
+	u, err := url.Parse(n.URL)
+	return err == nil && (u.Scheme == "unix" || isLoopback(u.Hostname()))
 }
 
 func (n Listener) secure() bool {
@@ -183,7 +123,7 @@ func (n Listener) secure() bool {
 }
 
 // checkTLS reports TLS settings that are incomplete or contradict each other.
-func (l *loader) checkTLS(o origin, n *Listener) {
+func (l *loader) checkTLS(o Fault, n *Listener) {
 	t := n.TLS
 	bad := func(what, hint string) { l.fault(o, "listeners: "+fault.Quote(n.URL)+" "+what, hint) }
 	switch k, c, s := len(t.Key), len(t.Cert), len(t.OCSP); {

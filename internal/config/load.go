@@ -2,11 +2,11 @@ package config
 
 import (
 	"fmt"
-	"github.com/myelin-mqtt/myelin/internal/fault"
-	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
 const envPrefix = "MYELIN_"
@@ -20,129 +20,87 @@ type Flag struct {
 // Load reads the defaults, the file, the environment and the flags. Each overrides the ones before it. file may be "".
 // env has the form of os.Environ; empty values are ignored. The Config is valid only if there are no Faults.
 func Load(file string, env []string, flags []Flag) (Config, Faults) {
-	l := newLoader()
+	l := newLoader(file)
 	if file != "" {
-		l.readFile(file)
+		l.readFile()
 	}
 	l.readEnv(env)
 	l.readFlags(flags)
-	l.resolvePath(file, "authorization.policy", &l.cfg.Authorization.Policy)
-	l.resolvePath(file, "data", &l.cfg.Data)
-	l.resolvePath(file, "acme.cache", &l.cfg.ACME.Cache)
-	l.resolvePath(file, "authentication.password_file", &l.cfg.Authentication.PasswordFile)
 	l.checkListeners()
 	l.checkCluster()
 	l.mergeListeners()
 	l.mergeQuotas()
-	l.mergeTLS()
 	return l.cfg, l.sorted()
 }
 
+// Fault is one thing that is wrong with the settings. Without a text it is the place of a setting.
+type Fault = fault.Fault
+
+// Faults lists all errors: first the file's by line, then the environment's by name, then the flags' in their order.
+type Faults = fault.Faults
+
 // loader holds what Load has read so far.
 type loader struct {
-	cfg    Config
-	keys   []Key
-	set    map[string]source     // the source that last set each key
-	places map[string]origin     // and where
-	origin []origin              // of each listener
-	own    []map[string]*section // each listener's own sections, by name
-	users  []userSection         // quotas of users
-	faults []placed
+	file       string
+	cfg        Config
+	keys       []setting.Key
+	env, flags []string         // the other names of keys
+	places     map[string]Fault // where each key was last set
+	listeners  []listenerSource // none for the default listeners
+	users      []userSection
+	faults     Faults
 }
 
-func newLoader() *loader {
-	return &loader{cfg: Default(), keys: Keys(), set: map[string]source{}, places: map[string]origin{}}
+func newLoader(file string) *loader {
+	l := &loader{file: file, cfg: Default(), places: map[string]Fault{}}
+	for _, k := range Keys() {
+		l.keys, l.env, l.flags = append(l.keys, k.Key), append(l.env, k.Env), append(l.flags, k.Flag)
+	}
+	return l
 }
 
-// section holds the keys that a listener or user overrides.
-type section struct {
-	cfg    Config
-	keys   []Key
-	places map[string]origin // of the keys
-	at     origin
+func (l *loader) add(faults Faults) { l.faults = append(l.faults, faults...) }
+
+func (l *loader) fault(at Fault, what, hint string) { l.faults = append(l.faults, at.With(what, hint)) }
+
+func (l *loader) sorted() Faults {
+	l.faults.Sort()
+	return l.faults
 }
 
-// origin is the place of a setting.
-type origin struct {
-	where  string
-	source source
-	line   int
-}
-
-func (l *loader) fault(o origin, what, hint string) {
-	l.faults = append(l.faults, placed{Fault{Where: o.where, Line: o.line, What: what, Hint: hint}, o.source})
-}
-
-// put sets one key. The first value from a source replaces a list; further values are appended.
-func (l *loader) put(k Key, v string, o origin) {
+// put sets one key from the environment or a flag. The first value from either replaces a list; further values are
+// appended.
+func (l *loader) put(k setting.Key, v string, at Fault) {
 	switch {
+	case l.places[k.Name] == at:
 	case k.Kind == URLs:
-		l.begin(k, o.source)
-	case k.Kind == Texts && l.set[k.Name] != o.source:
-		k.clear(&l.cfg)
+		l.cfg.Listeners, l.listeners = nil, nil
+	case k.Kind == setting.Texts:
+		k.Value(&l.cfg).SetZero()
 	}
-	if what, hint := k.set(&l.cfg, v); what != "" {
-		l.fault(o, what, hint)
-		return
-	}
-	l.set[k.Name], l.places[k.Name] = o.source, o
+	l.places[k.Name] = at
 	if k.Kind == URLs {
-		l.origin, l.own = append(l.origin, o), append(l.own, nil)
+		l.addListener(Listener{URL: v}, listenerSource{at: at})
+	} else if what, hint := k.Set(&l.cfg, v); what != "" {
+		l.fault(at, what, hint)
 	}
-}
-
-// resolvePath makes a path relative to the file's folder, unless it comes from the environment or a flag.
-func (l *loader) resolvePath(file, key string, path *string) {
-	if file != "" && *path != "" && l.set[key] <= fromFile && !filepath.IsAbs(*path) {
-		*path = filepath.Join(filepath.Dir(file), *path)
-	}
-}
-
-// begin empties the list of listeners unless the same source has begun it.
-func (l *loader) begin(k Key, s source) {
-	if l.set[k.Name] != s {
-		l.cfg.Listeners, l.origin, l.own = nil, nil, nil
-		l.set[k.Name] = s
-	}
-}
-
-// byName finds a key by one of its three names.
-func (l *loader) byName(name string, of func(Key) string) (Key, bool) {
-	i := slices.IndexFunc(l.keys, func(k Key) bool { return of(k) == name })
-	if i < 0 {
-		return Key{}, false
-	}
-	return l.keys[i], true
-}
-
-func (l *loader) names(of func(Key) string) []string {
-	var ns []string
-	for _, k := range l.keys {
-		ns = append(ns, of(k))
-	}
-	return ns
 }
 
 func (l *loader) readEnv(env []string) {
-	env = slices.Clone(env)
-	slices.Sort(env)
-	of := func(k Key) string { return k.Env }
-	for _, e := range env {
+	for _, e := range slices.Sorted(slices.Values(env)) {
 		name, v, _ := strings.Cut(e, "=")
 		if v == "" || !strings.HasPrefix(name, envPrefix) || foreignEnv(name) {
 			continue // some launchers unset a variable by making it empty
 		}
-		o := origin{where: name, source: fromEnv}
-		k, ok := l.byName(name, of)
-		switch {
-		case !ok:
-			l.fault(o, "no such setting", fault.Suggest(name, l.names(of), "`myelin serve --help` lists the names"))
-		case k.Kind == URLs || k.Kind == Texts:
-			for _, u := range strings.Split(v, ",") {
-				l.put(k, strings.TrimSpace(u), o)
+		switch i, at := slices.Index(l.env, name), (Fault{Where: name}); {
+		case i < 0:
+			l.fault(at, "no such setting", fault.Suggest(name, l.env, "`myelin serve --help` lists the names"))
+		case l.keys[i].Kind == URLs || l.keys[i].Kind == setting.Texts:
+			for item := range strings.SplitSeq(v, ",") {
+				l.put(l.keys[i], strings.TrimSpace(item), at)
 			}
 		default:
-			l.put(k, v, o)
+			l.put(l.keys[i], v, at)
 		}
 	}
 }
@@ -158,76 +116,48 @@ func foreignEnv(name string) bool {
 }
 
 func (l *loader) readFlags(flags []Flag) {
-	of := func(k Key) string { return k.Flag }
 	for _, f := range flags {
-		o := origin{where: "--" + f.Name, source: fromFlag}
-		k, ok := l.byName(f.Name, of)
-		if !ok {
-			l.fault(o, "no such setting", fault.Suggest(f.Name, l.names(of), "`myelin serve --help` lists the flags"))
-			continue
+		at := Fault{Where: "--" + f.Name}
+		if i := slices.Index(l.flags, f.Name); i >= 0 {
+			l.put(l.keys[i], f.Value, at)
+		} else {
+			l.fault(at, "no such setting", fault.Suggest(f.Name, l.flags, "`myelin serve --help` lists the flags"))
 		}
-		l.put(k, f.Value, o)
 	}
 }
 
 // checkListeners reports addresses that appear twice.
 func (l *loader) checkListeners() {
-	seen := map[string]origin{}
-	for i, n := range l.cfg.Listeners {
-		if i >= len(l.origin) {
-			break // the defaults, or a list with faults of its own
-		}
-		o := l.origin[i]
-		at := endpoint(n.URL)
-		if at == "" {
-			continue // port 0 selects a free port
-		}
-		if first, twice := seen[at]; twice {
-			hint := "first given by " + Fault{Where: first.where, Line: first.line}.Place()
-			if strings.HasPrefix(n.URL, "ws") {
+	seen := map[string]Fault{}
+	for i, from := range l.listeners {
+		url := l.cfg.Listeners[i].URL
+		address := endpoint(url)
+		if first, twice := seen[address]; twice {
+			hint := "first given by " + first.Place()
+			if strings.HasPrefix(url, "ws") {
 				hint += "; access.paths gives one listener several paths"
 			}
-			l.fault(o, fmt.Sprintf("listeners: %s appears twice", fault.Quote(n.URL)), hint)
-			continue
+			l.fault(from.at, fmt.Sprintf("listeners: %s appears twice", fault.Quote(url)), hint)
+		} else if address != "" {
+			seen[address] = from.at
 		}
-		seen[at] = o
 	}
 }
 
-// Changed names the keys that differ between two configurations, for all listeners or for one.
-func Changed(a, b Config) []string {
-	var names []string
+// Changed names the keys that differ between two configurations, in general or for a listener that both have.
+func Changed(a, b Config) (names []string) {
+	pairs := [][2]*Config{{&a, &b}}
+	for _, x := range a.Listeners {
+		if i := slices.IndexFunc(b.Listeners, func(y Listener) bool { return y.URL == x.URL }); i >= 0 {
+			pairs = append(pairs, [2]*Config{new(x.Settings(a)), new(b.Listeners[i].Settings(b))})
+		}
+	}
 	for _, k := range Keys() {
-		same := reflect.DeepEqual(k.field(&a), k.field(&b))
-		if k.Kind == URLs {
-			same = slices.EqualFunc(a.Listeners, b.Listeners, func(a, b Listener) bool { return a.URL == b.URL })
-		}
-		if k.Name == "authentication.methods" { // listeners may have their own
-			same = same && reflect.DeepEqual(ownMethods(a), ownMethods(b))
-		}
-		if section, _, _ := strings.Cut(k.Name, "."); slices.Contains(ownSections(), section) {
-			same = same && sameOwn(k, a, b)
-		}
-		if !same {
+		if slices.ContainsFunc(pairs, func(p [2]*Config) bool { return k.Format(p[0]) != k.Format(p[1]) }) {
 			names = append(names, k.Name)
 		}
 	}
 	return names
-}
-
-// sameOwn reports whether k has the same value for each listener that is in both configurations.
-func sameOwn(k Key, a, b Config) bool {
-	for _, x := range a.Listeners {
-		i := slices.IndexFunc(b.Listeners, func(y Listener) bool { return y.URL == x.URL })
-		if i < 0 {
-			continue
-		}
-		of, then := x.Settings(a), b.Listeners[i].Settings(b)
-		if !reflect.DeepEqual(k.field(&of), k.field(&then)) {
-			return false
-		}
-	}
-	return true
 }
 
 // Settings returns c with the listener's own sections in place of the general ones.
@@ -244,18 +174,10 @@ func (n Listener) Settings(c Config) Config {
 	if n.Quotas != nil {
 		c.Quotas = *n.Quotas
 	}
-	return c
-}
-
-// ownMethods returns the listeners' own authentication methods, by URL.
-func ownMethods(c Config) map[string][]string {
-	own := map[string][]string{}
-	for _, l := range c.Listeners {
-		if len(l.Authentication) > 0 {
-			own[l.URL] = l.Authentication
-		}
+	if len(n.Authentication) > 0 {
+		c.Authentication.Methods = n.Authentication
 	}
-	return own
+	return c
 }
 
 // Getenv finds variables in an environment as os.Environ returns it.

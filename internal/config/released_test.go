@@ -22,11 +22,11 @@ func TestReleased(t *testing.T) {
 		kind, values, _ := strings.Cut(rest, ":")
 		f := strings.Fields(names) // in the file, in the environment, as a flag
 		k, there := keys[f[0]]
-		if !there || k.Env != f[1] || k.Flag != strings.TrimPrefix(f[2], "-") || k.Kind.String() != kind {
+		if !there || k.Env != f[1] || k.Flag != strings.TrimPrefix(f[2], "-") || string(k.Kind) != kind {
 			t.Errorf("%s: it is now %q %q %q, a %s", line, k.Name, k.Env, k.Flag, k.Kind)
 		}
 		for _, v := range strings.Fields(values) {
-			if !slices.Contains(k.Values, v) {
+			if !slices.Contains(k.Words, v) {
 				t.Errorf("%s: the value %s is gone", k.Name, v)
 			}
 		}

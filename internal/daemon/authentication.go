@@ -77,7 +77,7 @@ func authOptions(c config.Config) (auth.Options, error) {
 		},
 		Workers:     a.Workers,
 		Queue:       a.Queue,
-		Patience:    c.Limits.ConnectTimeout / 2,
+		Patience:    c.Broker.ConnectTimeout / 2,
 		Remember:    a.Remember,
 		SlowDown:    a.SlowDown,
 		SlowDownMax: a.SlowDownMax,

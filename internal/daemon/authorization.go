@@ -30,10 +30,10 @@ func loadRules(c config.Config) (*acl.Policy, error) {
 
 // unknownRoles returns a fault for each quota whose role is not in the access rules.
 func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
-	for _, q := range c.UserQuotas {
-		if q.Role != "" && q.Listener == "" && !p.Knows(q.Role) {
+	for _, q := range c.Broker.Quotas {
+		if q.Roles != nil && q.Listeners == nil && !p.Knows(q.Roles[0]) {
 			faults = append(faults, fault.Fault{
-				Where: "quotas.roles." + q.Role,
+				Where: "quotas.roles." + q.Roles[0],
 				What:  "there is no such role in " + c.Authorization.Policy,
 				Hint:  "write it in the list `roles` there, and give it to users",
 			})

@@ -29,7 +29,7 @@ func checkCluster(c config.Config) error {
 		return fault.WithHint(errors.New("cluster.listen needs cluster.join"), "name the nodes with --join host:port,host:port")
 	}
 	_, err := clusterTLS(c.Cluster)
-	if c.Limits.MaxPacketSize > cluster.MaxPacket {
+	if c.Broker.MaxPacketSize > cluster.MaxPacket {
 		tooLarge := fmt.Errorf("limits.max_packet_size: a cluster takes packets of up to %d MiB", cluster.MaxPacket>>20)
 		err = errors.Join(err, fault.WithHint(tooLarge, "lower the setting"))
 	}
@@ -58,7 +58,7 @@ func clusterTLS(c config.Cluster) (t *tls.Config, err error) {
 // openNode opens the broker as a node of a cluster. It waits for a majority. Call leave after the broker has ended.
 func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), err error) {
 	c := d.started
-	data, err := cluster.OpenData(ctx, c.Data, int64(c.Disk.MinFree))
+	data, err := cluster.OpenData(ctx, c.Data, c.Broker.MinFreeDisk)
 	if err != nil {
 		return nil, err
 	}

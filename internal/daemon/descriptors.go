@@ -39,7 +39,7 @@ const fewClients = 1000
 // warnFewFiles warns if the limit of file descriptors leaves room for fewer clients than are wanted.
 func warnFewFiles(b *broker.Broker, c config.Config, log *slog.Logger) {
 	limit, fit := b.Descriptors()
-	wanted := c.Limits.MaxConnections
+	wanted := c.Broker.MaxConnections
 	if wanted == 0 {
 		wanted = fewClients
 	}

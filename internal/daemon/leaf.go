@@ -44,7 +44,7 @@ func leafOptions(c config.Config) (o leaf.Options, err error) {
 	l := c.Leaf
 	o = leaf.Options{
 		Join: l.Addresses(), Name: l.Name, Username: l.User, Out: l.Out, In: l.In, Prefix: l.Prefix, StateTopic: l.StateTopic,
-		KeepAlive: l.KeepAlive, MaxPacket: int(c.Limits.MaxPacketSize),
+		KeepAlive: l.KeepAlive, MaxPacket: c.Broker.MaxPacketSize,
 		Credentials: func() ([]byte, *tls.Config, error) { return leafCredentials(l) },
 	}
 	if o.Name == "" {

@@ -14,7 +14,7 @@ import (
 // limitMemory sets the memory limit of the garbage collector to limits.memory, or to nine tenths of what the control
 // group allows. The broker uses the same limit. GOMEMLIMIT overrides both.
 func limitMemory(c config.Config, env []string, root fs.FS) (undo func()) {
-	most := int64(c.Limits.Memory)
+	most := c.Broker.MaxMemory
 	if most == 0 {
 		most = groupMemory(root) / 10 * 9
 	}

@@ -32,7 +32,7 @@ func TestGroupMemory(t *testing.T) {
 		}
 	}
 	c := config.Default()
-	c.Limits.Memory = 1 << 40
+	c.Broker.MaxMemory = 1 << 40
 	undo := limitMemory(c, nil, fstest.MapFS{})
 	if got := debug.SetMemoryLimit(-1); got != 1<<40 {
 		t.Errorf("the collector's limit is %d", got)

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
 // own are the keys that this package acts on itself; the scripts of cmd/myelin show what they do.
@@ -69,9 +69,13 @@ func TestReloadAccountsForEveryKey(t *testing.T) {
 
 // TestLimitsAreConverted checks units, and that 0 in a file does not select the broker's default.
 func TestLimitsAreConverted(t *testing.T) {
-	c := config.Default()
-	c.Limits.MaxKeepAlive, c.Limits.TopicAliasMaximum, c.Queue.MaxBytes, c.Sys.Interval = time.Minute, 0, 0, 0
-	c.Quotas.MaxSessionExpiry, c.Quotas.MaxWillSize = time.Hour, 7
+	c, faults := config.Load("", []string{
+		"MYELIN_LIMITS_MAX_KEEP_ALIVE=1m", "MYELIN_LIMITS_TOPIC_ALIAS_MAXIMUM=0", "MYELIN_QUEUE_MAX_BYTES=0", "MYELIN_QUEUE_TOTAL_BYTES=0",
+		"MYELIN_SYS_INTERVAL=0", "MYELIN_QUOTAS_MAX_SESSION_EXPIRY=1h", "MYELIN_QUOTAS_MAX_WILL_SIZE=7", "MYELIN_QUOTAS_MAX_INFLIGHT=0",
+	}, nil)
+	if faults != nil {
+		t.Fatal(faults)
+	}
 	o := options(c)
 	if o.MaxKeepAlive != 60 || o.TopicAliasMaximum != -1 || o.Queue.MaxBytes != -1 || o.SysInterval != -1 || o.Queue.TotalBytes != 0 {
 		t.Errorf("options: %+v", o)
@@ -114,13 +118,19 @@ func TestDefaultsMatchTheBroker(t *testing.T) {
 // TestEveryWordHasAConstant: every word of the configuration has its constant.
 func TestEveryWordHasAConstant(t *testing.T) {
 	for _, k := range config.Keys() {
-		for _, v := range k.Values {
+		for _, v := range k.Words {
 			known := true
 			switch k.Name {
-			case "queue.policy":
-				_, known = policies()[v]
-			case "shared.strategy":
-				_, known = strategies()[v]
+			case "queue.policy", "shared.strategy", "quotas.over":
+				var c config.Config
+				k.Set(&c, v)
+				known = k.Value(&c).Interface() == map[string]any{
+					"queue.policy drop_oldest": broker.DropOldest, "queue.policy drop_new": broker.DropNew,
+					"queue.policy refuse": broker.Refuse, "shared.strategy round_robin": broker.RoundRobin,
+					"shared.strategy random": broker.Random, "shared.strategy sticky": broker.Sticky,
+					"shared.strategy least_inflight": broker.LeastInflight, "quotas.over slow": broker.Slow,
+					"quotas.over refuse": broker.RefuseMessages, "quotas.over disconnect": broker.Disconnect,
+				}[k.Name+" "+v]
 			case "log.level":
 				_, known = Levels()[v]
 			case "tls.client_certs":
@@ -138,11 +148,11 @@ func TestEveryWordHasAConstant(t *testing.T) {
 // changed returns the default configuration with a different value for one key.
 func changed(t *testing.T, k config.Key) config.Config {
 	t.Helper()
-	v := map[config.Kind]string{
-		config.Count: "17", config.Bytes: "123KiB", config.Span: "17s", config.URLs: "unix:///run/x.sock", config.Text: "127.0.0.1:1",
+	v := map[setting.Kind]string{
+		setting.Count: "17", setting.Bytes: "123KiB", setting.Span: "17s", config.URLs: "unix:///run/x.sock", setting.Text: "127.0.0.1:1",
 	}[k.Kind]
 	switch k.Kind {
-	case config.Text:
+	case setting.Text:
 		switch {
 		case strings.HasSuffix(k.Name, "_from"):
 			v = "cn"
@@ -152,9 +162,9 @@ func changed(t *testing.T, k config.Key) config.Config {
 		if strings.HasSuffix(k.Name, ".url") {
 			v = "http://127.0.0.1/"
 		}
-	case config.Words:
-		v = k.Values[len(k.Values)-1]
-	case config.Texts:
+	case setting.Words:
+		v = k.Words[len(k.Words)-1]
+	case setting.Texts:
 		v = "a.pem"
 		switch {
 		case k.Name == "access.origins":
@@ -166,10 +176,10 @@ func changed(t *testing.T, k config.Key) config.Config {
 		case strings.HasPrefix(k.Name, "access."):
 			v = "192.0.2.0/24"
 		}
-	case config.Switch:
-		v = map[string]string{"true": "false", "false": "true"}[k.Default()]
-	case config.Word:
-		v = k.Values[slices.IndexFunc(k.Values, func(v string) bool { return v != k.Default() })]
+	case setting.Switch:
+		v = map[string]string{"true": "false", "false": "true"}[k.DefaultText()]
+	case setting.Word:
+		v = k.Words[slices.IndexFunc(k.Words, func(v string) bool { return v != k.DefaultText() })]
 	}
 	c, faults := config.Load("", nil, []config.Flag{{Name: k.Flag, Value: v}})
 	if len(faults) > 0 {

@@ -120,7 +120,7 @@ func (d *daemon) commit(u *update) {
 		"changed", intersect(live, config.Changed(*d.current.Load(), u.next)),
 		"needs_restart", intersect(later, config.Changed(d.started, u.next)))
 	d.current.Store(&u.next)
-	d.stops.grace.Store(int64(u.next.ShutdownGrace))
+	d.stops.grace.Store(int64(u.next.Broker.ShutdownGrace))
 	d.reloads.succeeded(time.Now())
 }
 

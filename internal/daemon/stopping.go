@@ -28,7 +28,7 @@ type stopping struct {
 // within calls run. After ctx ends, it waits at most the grace time plus stopTime. The caller must then end the
 // process.
 func (s *stopping) within(ctx context.Context, cfg config.Config, run func() error) error {
-	s.grace.Store(int64(cfg.ShutdownGrace))
+	s.grace.Store(int64(cfg.Broker.ShutdownGrace))
 	done := make(chan error, 1)
 	go func() { done <- run() }()
 	select {

@@ -21,7 +21,7 @@ func TestStopIsBounded(t *testing.T) {
 		s.log.Store(slog.New(slog.NewTextHandler(&log, nil)))
 		ctx, cancel := context.WithCancel(t.Context())
 		cfg := config.Default()
-		cfg.ShutdownGrace = 2 * time.Second
+		cfg.Broker.ShutdownGrace = 2 * time.Second
 		time.AfterFunc(time.Minute, cancel)
 		start := time.Now()
 		err := s.within(ctx, cfg, func() error {

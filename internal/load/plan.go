@@ -2,7 +2,6 @@ package load
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,30 +32,47 @@ func Kinds() []Kind {
 	return []Kind{Connect, Publish, Subscribe, P2P, FanOut, FanIn, Shared, Idle, Offline, Request}
 }
 
-// Plan describes one load. Plans creates it with the defaults of its kind.
+// Plan describes one load. Plans creates it with the defaults of its kind. Each field is a flag of `myelin bench` and a
+// key in a scenario file. Its comment is the flag's help, and the tag flag holds the placeholder and the short name.
 type Plan struct {
-	Name string // for the report; default: the load's
-	Load Kind
-
-	Clients     int // number on the larger side; see sides
-	Publishers  int // and requesters
-	Subscribers int // and responders
-	Topics      int // of each publisher (fan-out: of all; idle, subscribe: filters of a client)
-	Topic       string
-	Filter      string // of idle connections: %c is the client's number, %n the filter's; empty: no wildcards
-	Durable     bool   // the receivers' sessions outlive their connections
-
-	Size int // bytes of a payload
-	QoS  packet.QoS
-
-	Rate   float64 // messages (or connects, subscribes) a second of all clients together; 0: a closed loop
-	Window int     // closed loop: messages that a publisher has in flight
-
-	Duration time.Duration // of the measurement; 0: until Count is reached
-	WarmUp   time.Duration // before it
-	Ramp     time.Duration // time in which the connections are opened; 0: as fast as possible
-	Count    uint64        // messages (or connects, subscribes) to measure, at most; 0: no limit
-	Grace    time.Duration // how long to wait at the end, without progress, for messages in flight
+	// kind of load: connect, publish, subscribe, p2p, fan-out, fan-in, shared, idle, offline or request
+	Load Kind `key:"load" default:"p2p" words:"connect publish subscribe p2p fan-out fan-in shared idle offline request" flag:"LOAD"`
+	// name in the report (default: the load)
+	Name string `key:"name,digits" flag:"TEXT"`
+	// number of clients on the larger side (default 100; idle 1000; shared 10)
+	Clients int `key:"clients" range:"1..1048576" flag:"N,n"`
+	// publishers, or requesters (default: as clients; fan-out and offline 1)
+	Publishers int `key:"publishers" range:"1..1048576" flag:"N"`
+	// subscribers, or responders (default: as clients; fan-in and request 1)
+	Subscribers int `key:"subscribers" range:"1..1048576" flag:"N"`
+	// topics of each publisher, used in turn; of a fan-out: of all; of subscribe and idle: filters of a client (default
+	// 1; idle 0)
+	Topics int `key:"topics" default:"1" range:"0..1048576" flag:"N"`
+	// prefix of all topics (default myelin/bench)
+	Topic string `key:"topic,digits" default:"myelin/bench" flag:"TOPIC"`
+	// idle: filters of the clients, where %c is the number of the client and %n that of the filter, such as
+	// room/%c/+/%n (default: without wildcards)
+	Filter string `key:"filter,digits" flag:"FILTER"`
+	// whether subscribers have durable sessions (default false)
+	Durable bool `key:"durable" flag:"true|false"`
+	// payload, at least 28 (default 256)
+	Size int `key:"size" default:"256" range:"0..134217727" flag:"BYTES,s"`
+	// quality of service of publishers and subscribers (default 0; offline 1)
+	QoS packet.QoS `key:"qos" range:"0..2" flag:"0|1|2,q"`
+	// open loop: messages (connects, subscribes) a second of all clients together (default 0: a closed loop)
+	Rate float64 `key:"rate" range:"0..1000000000" flag:"N"`
+	// closed loop: messages that a publisher has in flight (default 20; fan-in and shared 1)
+	Window int `key:"window" default:"20" range:"1..65536" flag:"N"`
+	// how long to measure (default 10s; with a count: until it is reached)
+	Duration time.Duration `key:"duration" range:"0..8760h" flag:"DURATION"`
+	// how long to run before that (default 1s; idle and offline 0s)
+	WarmUp time.Duration `key:"warm-up" default:"1s" range:"0..8760h" flag:"DURATION"`
+	// time over which the connections are opened (default 0: as fast as they can be)
+	Ramp time.Duration `key:"ramp" range:"0..8760h" flag:"DURATION"`
+	// messages (connects, subscribes) to measure, at most (default 0: no limit; offline 1000 for each subscriber)
+	Count uint64 `key:"count" range:"0..281474976710655" flag:"N"`
+	// how long to wait at the end for missing messages, without progress (default 5s)
+	Grace time.Duration `key:"grace" default:"5s" range:"0..8760h" flag:"DURATION"`
 }
 
 // Messages reports whether the load sends messages.
@@ -126,13 +142,8 @@ func (p *Plan) sides() {
 	}
 }
 
-// Limits of a plan, so that a typing error does not use up the memory.
-const (
-	maxClients = 1 << 20
-	maxTopics  = 1 << 20
-	maxPairs   = 1 << 26 // limits the sequences that are tracked
-	maxWindow  = 1 << 16
-)
+// maxPairs limits the sequences that are tracked, so that a typing error does not use up the memory.
+const maxPairs = 1 << 26
 
 // check validates the plan and reports errors by key.
 func (p *Plan) check(fault func(key, what, hint string)) {
@@ -140,6 +151,9 @@ func (p *Plan) check(fault func(key, what, hint string)) {
 	if p.Messages() && p.Size < least {
 		fault("size", fmt.Sprintf("a payload of %d bytes is too small for what each message carries", p.Size),
 			fmt.Sprintf("use %d or more", least))
+	}
+	if p.Rate > 0 && p.Rate < 1e-3 {
+		fault("rate", fmt.Sprintf("a rate of %g messages a second is too low", p.Rate), "use 0.001 or more, or 0 for a closed loop")
 	}
 	if p.Load == Offline && p.QoS == 0 {
 		fault("qos", "offline sessions keep messages of QoS 1 and 2", "use qos 1")
@@ -204,6 +218,3 @@ func (p *Plan) sequences() int {
 	}
 	return p.streams()
 }
-
-// known reports whether k is a valid kind.
-func known(k Kind) bool { return slices.Contains(Kinds(), k) }

@@ -3,11 +3,11 @@ package load
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
@@ -19,7 +19,7 @@ const (
 
 // scenario parses a YAML file with the keys of one load, or with a list `loads` and common defaults beside it. It
 // returns the settings of each load.
-func scenario(name string, text []byte) ([][]Setting, fault.Faults) {
+func scenario(name string, text []byte) (loads [][]Setting, faults fault.Faults) {
 	root, faults := yamlfile.Parse(name, text, MaxScenario)
 	if root == nil {
 		if faults == nil {
@@ -27,70 +27,33 @@ func scenario(name string, text []byte) ([][]Setting, fault.Faults) {
 		}
 		return nil, faults
 	}
-	s := scenarioReader{name: name, faults: faults}
-	s.top(root)
-	return s.loads, s.faults
-}
-
-type scenarioReader struct {
-	name   string
-	loads  [][]Setting
-	faults fault.Faults
-}
-
-func (s *scenarioReader) fault(line int, what, hint string) {
-	s.faults = append(s.faults, fault.Fault{Where: s.name, Line: line, What: what, Hint: hint})
-}
-
-// top parses the top-level mapping.
-func (s *scenarioReader) top(root *yaml.Node) {
 	var list *yaml.Node
-	defaults := s.keys(root, "the scenario", func(key, val *yaml.Node) bool {
-		if key.Value != "loads" {
-			return false
-		}
-		list = val
-		return true
-	})
+	read := func(m *yaml.Node, keys []setting.Key) (all []Setting) {
+		unknown := yamlfile.Walk(name, m, keys, "", func(k setting.Key, _, val *yaml.Node) {
+			if k.Name == "loads" {
+				list = val
+			} else if texts, wrong := yamlfile.Texts(name, k, val); wrong != nil {
+				faults = append(faults, wrong...)
+			} else {
+				all = append(all, Setting{Key: k.Name, Value: texts[0], Where: name, Line: val.Line})
+			}
+		})
+		faults = append(faults, unknown...)
+		return all
+	}
+	defaults := read(root, append(planKeys(), setting.Key{Name: "loads"}))
+	if list == nil {
+		return [][]Setting{defaults}, faults
+	}
+	at := fault.Fault{Where: name, Line: list.Line}
 	switch {
-	case list == nil:
-		s.loads = [][]Setting{defaults}
 	case list.Kind != yaml.SequenceNode || len(list.Content) == 0:
-		s.fault(list.Line, "loads: expected a list of loads", "write lines such as `- load: p2p`")
+		return nil, append(faults, at.With("loads: expected a list of loads", "write lines such as `- load: p2p`"))
 	case len(list.Content) > maxLoads:
-		s.fault(list.Line, fmt.Sprintf("more than %d loads", maxLoads), "split the scenario")
-	default:
-		for _, item := range list.Content {
-			own := s.keys(item, "a load", func(_, _ *yaml.Node) bool { return false })
-			s.loads = append(s.loads, slices.Concat(defaults, own))
-		}
+		return nil, append(faults, at.With(fmt.Sprintf("more than %d loads", maxLoads), "split the scenario"))
 	}
-}
-
-// keys parses a mapping of settings; other handles further keys.
-func (s *scenarioReader) keys(m *yaml.Node, what string, other func(key, val *yaml.Node) bool) (all []Setting) {
-	s.faults = append(s.faults, yamlfile.Pairs(s.name, m, what, func(key, val *yaml.Node) {
-		switch {
-		case other(key, val):
-		case !slices.ContainsFunc(Keys(), func(k Key) bool { return k.Name == key.Value }):
-			s.unknown(key, what)
-		case val.Kind != yaml.ScalarNode || val.ShortTag() == "!!null":
-			s.fault(val.Line, key.Value+": expected one value", "for example `clients: 100`")
-		default:
-			all = append(all, Setting{Key: key.Value, Value: val.Value, Where: s.name, Line: val.Line})
-		}
-	})...)
-	return all
-}
-
-func (s *scenarioReader) unknown(key *yaml.Node, what string) {
-	var names []string
-	for _, k := range Keys() {
-		names = append(names, k.Name)
+	for _, item := range list.Content {
+		loads = append(loads, slices.Concat(defaults, read(item, planKeys())))
 	}
-	hint := "the keys are " + strings.Join(names, ", ")
-	if dash := strings.NewReplacer("_", "-", "warmup", "warm-up").Replace(strings.ToLower(key.Value)); slices.Contains(names, dash) {
-		hint = "write " + dash
-	}
-	s.fault(key.Line, fmt.Sprintf("unknown key %.100q of %s", key.Value, what), hint)
+	return loads, faults
 }

@@ -2,11 +2,12 @@ package load
 
 import (
 	"fmt"
-	"github.com/myelin-mqtt/myelin/internal/fault"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
 // read makes the plans of a scenario.
@@ -71,32 +72,32 @@ func TestScenarioFaults(t *testing.T) {
 	f("", "bench.yaml: the scenario is empty")
 	f("# nothing\n", "bench.yaml: the scenario is empty")
 	f("load: [", "bench.yaml:1: not valid YAML: did not find expected node content")
-	f("- load: p2p", "bench.yaml:1: the scenario: expected keys with values, got a list")
-	f("p2p", `bench.yaml:1: the scenario: expected keys with values, got the text "p2p"`)
+	f("- load: p2p", "bench.yaml:1: expected keys with values, got a list")
+	f("p2p", `bench.yaml:1: expected keys with values, got the text "p2p"`)
 	f("load: p2p\n---\nload: p2p\n", "bench.yaml:2: a second document")
-	f("load: p2q", `bench.yaml:1: load: there is no load "p2q"`)
-	f("load: p2p\nlaod: p2p\nload: fan-in\n", `bench.yaml:2: unknown key "laod" of the scenario`, `bench.yaml:3: "load" appears twice`)
-	f("warm_up: 3s", `bench.yaml:1: unknown key "warm_up" of the scenario`)
-	f("clients:\n", "bench.yaml:1: clients: expected one value")
-	f("clients: {a: b}\n", "bench.yaml:1: clients: expected one value")
-	f("? [a, b]\n: c\n", "bench.yaml:1: the scenario: expected plain keys, got a list")
+	f("load: p2q", `bench.yaml:1: load: "p2q" is not a valid choice`)
+	f("load: p2p\nlaod: p2p\nload: fan-in\n", `bench.yaml:2: unknown key "laod"`, `bench.yaml:3: "load" appears twice`)
+	f("warm_up: 3s", `bench.yaml:1: unknown key "warm_up"`)
+	f("clients:\n", "bench.yaml:1: clients has no value")
+	f("clients: {a: b}\n", "bench.yaml:1: clients: expected a whole number, got a section")
+	f("? [a, b]\n: c\n", "bench.yaml:1: expected plain keys, got a list")
 	f("loads: 3", "bench.yaml:1: loads: expected a list of loads")
 	f("loads: []", "bench.yaml:1: loads: expected a list of loads")
-	f("loads:\n- p2p\n- load: p2p\n  loads: 3\n", `bench.yaml:2: a load: expected keys with values, got the text "p2p"`,
-		`bench.yaml:4: unknown key "loads" of a load`)
+	f("loads:\n- p2p\n- load: p2p\n  loads: 3\n", `bench.yaml:2: expected keys with values, got the text "p2p"`,
+		`bench.yaml:4: unknown key "loads"`)
 	f("clients: many\nqos: 3\nsize: 1e3\nrate: -1\nrate2: 3\nduration: soon\nwarm-up: -1s\ncount: 1.5\n"+
 		"window: 0\nloads:\n- load: p2p\n- load: fan-in\n",
-		`bench.yaml:1: clients: "many" is not a number`,
-		`bench.yaml:2: qos: "3" is not a quality of service`,
-		`bench.yaml:3: size: "1e3" is not a number`,
-		`bench.yaml:4: rate: "-1" is not a rate`,
-		`bench.yaml:5: unknown key "rate2" of the scenario`,
-		`bench.yaml:6: duration: "soon" is not a duration`,
-		`bench.yaml:7: warm-up: -1s is out of range`,
-		`bench.yaml:8: count: "1.5" is not a count`,
-		`bench.yaml:9: window: 0 is out of range`)
-	f("rate: 1e-9", "bench.yaml:1: rate: 1e-9 messages a second is out of range")
-	f("clients: 1000000000", "bench.yaml:1: clients: 1000000000 is out of range")
+		`bench.yaml:1: clients: expected a whole number, got "many"`,
+		`bench.yaml:2: qos: "3" is out of range`,
+		`bench.yaml:3: size: expected a whole number, got "1e3"`,
+		`bench.yaml:4: rate: "-1" is out of range`,
+		`bench.yaml:5: unknown key "rate2"`,
+		`bench.yaml:6: duration: expected a duration, got "soon"`,
+		`bench.yaml:7: warm-up: "-1s" is out of range`,
+		`bench.yaml:8: count: expected a whole number, got "1.5"`,
+		`bench.yaml:9: window: "0" is out of range`)
+	f("rate: 1e-9", "bench.yaml:1: a rate of 1e-09 messages a second is too low")
+	f("clients: 1000000000", `bench.yaml:1: clients: "1000000000" is out of range`)
 	// A conflict is reported at the line of the setting that causes it.
 	f("load: p2p\nsize: 10\npublishers: 3\nsubscribers: 4\n",
 		"bench.yaml:2: a payload of 10 bytes is too small for what each message carries",
@@ -152,5 +153,22 @@ func TestSides(t *testing.T) {
 	}
 	if p := plan(t, "load=idle count=7"); p.Duration != 10*time.Second {
 		t.Errorf("%+v", p)
+	}
+}
+
+// TestTags checks that the tags of Plan agree with the constants.
+func TestTags(t *testing.T) {
+	for _, k := range Keys() {
+		switch {
+		case k.Doc == "" || k.Type == "":
+			t.Errorf("%s has no help", k.Name)
+		case k.Name == "load" && fmt.Sprint(k.Words) != fmt.Sprint(Kinds()):
+			t.Errorf("the loads are %v, not %v", Kinds(), k.Words)
+		case k.Name == "size" && !strings.Contains(k.Doc, fmt.Sprint("at least ", HeaderSize)):
+			t.Errorf("the header has %d bytes: %s", HeaderSize, k.Doc)
+		}
+		if what, _ := k.Check(k.Default); k.Default != "" && what != "" {
+			t.Errorf("%s: %s", k.Name, what)
+		}
 	}
 }

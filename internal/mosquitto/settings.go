@@ -165,14 +165,14 @@ func (c *conversion) finishSettings() {
 
 // finishSizes sets the packet size for the largest message of the old file, or notes Myelin's limit.
 func (c *conversion) finishSizes() {
-	usual := int64(config.Default().Limits.MaxPacketSize)
+	usual := int64(config.Default().Broker.MaxPacketSize)
 	limit := c.general["message_size_limit"]
 	switch n := limit.number64(); {
 	case c.general["max_packet_size"].key != "":
 	case n == 0:
 		c.note(line{},
-			"Mosquitto does not limit the size of packets. Myelin's limit is %s: set `limits.max_packet_size` for larger messages",
-			config.Default().Limits.MaxPacketSize)
+			"Mosquitto does not limit the size of packets. Myelin's limit is %dMiB: set `limits.max_packet_size` for larger messages",
+			usual>>20)
 	case n+packetRoom > usual:
 		c.set("limits.max_packet_size", fmt.Sprint(min(n+packetRoom, largestPacket)), limit)
 	}

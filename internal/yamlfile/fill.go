@@ -1,11 +1,11 @@
 package yamlfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"reflect"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -13,50 +13,79 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
-// Fill fills the struct that to points to from a YAML mapping, by its yaml tags. It returns all faults with their
-// lines.
+// Fill fills the struct that to points to from a mapping, by its tags. It returns all faults with their lines. Unlike
+// Set it takes every spelling that YAML has for a value, such as an alias or `yes`, and a key without a value.
 func Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
-	wrong := func(n *yaml.Node, hint, what string, args ...any) {
-		faults = append(faults, fault.Fault{Where: name, Line: n.Line, What: fmt.Sprintf(what, args...), Hint: hint})
-	}
-	if n.Kind != yaml.MappingNode {
-		wrong(n, "write lines such as `target: mqtt://localhost:1883`", "expected keys with values")
-		return faults
-	}
-	known := map[string]reflect.Value{}
-	fields(reflect.ValueOf(to).Elem(), known)
-	seen := map[string]int{}
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, val := n.Content[i], n.Content[i+1]
-		field, ok := known[key.Value]
-		switch first, twice := seen[key.Value]; {
-		case key.Kind != yaml.ScalarNode:
-			wrong(key, "write lines such as `key: value`", "a key must be text, got %s", Describe(key))
-			continue
-		case twice:
-			wrong(key, fmt.Sprintf("the first is in line %d", first), "%s appears twice", fault.Quote(key.Value))
-		case !ok:
-			wrong(key, nearest(key.Value, known), "unknown key %s", fault.Quote(key.Value))
-		default:
-			if field.Kind() == reflect.Slice && val.Kind == yaml.ScalarNode && val.ShortTag() != "!!null" { // a list of one
-				val = &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq", Content: []*yaml.Node{val}, Line: val.Line, Column: val.Column}
-			}
-			err := val.Decode(field.Addr().Interface())
-			if err != nil && unquoted(val).Decode(field.Addr().Interface()) == nil {
-				err = nil // a number in quotes, for example
-			}
-			if _, moment := field.Interface().(time.Time); err != nil && moment {
-				wrong(val, "for example 2026-12-24T20:00:00Z, or with an offset from UTC 2026-12-24T21:00:00+01:00",
-					"%s: %.100q is not a time with a time zone", key.Value, val.Value)
-			} else if err != nil {
-				wrong(val, "", "%s: %s", key.Value, reworded(err))
-			}
+	structure := Walk(name, n, setting.Keys(reflect.TypeOf(to).Elem()), "", func(k setting.Key, _, val *yaml.Node) {
+		field := k.Value(to)
+		if field.Kind() == reflect.Slice && val.Kind == yaml.ScalarNode && !IsNull(val) { // a list of one
+			val = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{val}, Line: val.Line}
 		}
-		seen[key.Value] = key.Line
-	}
+		if _, custom := field.Addr().Interface().(yaml.Unmarshaler); custom || k.Kind == setting.Other {
+			faults = append(faults, decode(name, k, val, field.Addr().Interface())...)
+		} else if val = plain(k, val); !IsNull(val) {
+			faults = append(faults, Set(name, k, val, to)...)
+			if field.Kind() == reflect.Slice && field.IsNil() { // an empty list differs from a missing one
+				field.Set(reflect.MakeSlice(field.Type(), 0, 0))
+			}
+		} else if field.Kind() == reflect.Slice {
+			field.SetZero()
+		}
+	})
+	faults = append(structure, faults...)
+	faults.Sort()
 	return faults
+}
+
+// plain returns a value in the spelling that Set takes. It leaves an invalid value for Set to report.
+func plain(k setting.Key, n *yaml.Node) *yaml.Node {
+	text := func(v any) *yaml.Node {
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: fmt.Sprint(v), Line: n.Line}
+	}
+	value := cmp.Or(n.Alias, n)
+	if k.Kind != setting.Text && k.Kind != setting.Texts {
+		value = unquoted(value)
+	}
+	var (
+		b    bool
+		x    float64
+		i    int64
+		s    string
+		list []string
+	)
+	switch {
+	case IsNull(value):
+	case k.Kind == setting.Switch && value.Decode(&b) == nil:
+		return text(b)
+	case k.Kind == setting.Count && value.Decode(&x) == nil && value.Decode(&i) == nil && x == float64(i):
+		return text(i)
+	case k.Kind == setting.Fraction && value.Decode(&x) == nil:
+		return text(x)
+	case value.Decode(&s) == nil:
+		return text(s)
+	case value.Decode(&list) == nil:
+		value = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}
+		for _, s := range list {
+			value.Content = append(value.Content, text(s))
+		}
+	}
+	return value
+}
+
+// decode lets the YAML library fill a field that cannot be set from text, such as a map.
+func decode(name string, k setting.Key, n *yaml.Node, field any) fault.Faults {
+	err := n.Decode(field)
+	if err == nil || unquoted(n).Decode(field) == nil { // a number in quotes, for example
+		return nil
+	}
+	if _, moment := field.(*time.Time); moment {
+		return at(name, n, fmt.Sprintf("%s: %.100q is not a time with a time zone", k.Name, n.Value),
+			"for example 2026-12-24T20:00:00Z, or with an offset from UTC 2026-12-24T21:00:00+01:00")
+	}
+	return at(name, n, k.Name+": "+reworded(err), "")
 }
 
 // unquoted returns a copy of a value without its quotes, so that "1" is a number, and "" is no value. It writes
@@ -74,35 +103,6 @@ func unquoted(n *yaml.Node) *yaml.Node {
 		c.Content = append(c.Content, unquoted(x))
 	}
 	return &c
-}
-
-// fields adds the fields of a struct to known, by their names in YAML.
-func fields(v reflect.Value, known map[string]reflect.Value) {
-	for i := range v.NumField() {
-		name, option, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ",")
-		switch {
-		case option == "inline":
-			fields(v.Field(i), known)
-		case name != "" && name != "-":
-			known[name] = v.Field(i)
-		}
-	}
-}
-
-func nearest(word string, known map[string]reflect.Value) string {
-	var names []string
-	for n := range known {
-		names = append(names, n)
-	}
-	slices.Sort(names)
-	if hint := fault.Suggest(word, names, ""); hint != "" {
-		return hint
-	}
-	longer := slices.DeleteFunc(slices.Clone(names), func(n string) bool { return !strings.HasPrefix(n, word) })
-	if len(word) > 2 && len(longer) > 0 {
-		return "did you mean " + strings.Join(longer, " or ") + "?"
-	}
-	return "there are " + strings.Join(names, ", ")
 }
 
 var typeError = regexp.MustCompile("cannot unmarshal !!\\w+ (?:`(.*)` )?into (.+)$")

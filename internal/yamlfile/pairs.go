@@ -9,25 +9,24 @@ import (
 )
 
 // Pairs calls each for every key of a mapping. That includes repeated keys, whose values may have further faults. what
-// names the mapping in faults, such as "section limits".
+// names the mapping in faults, such as "section limits"; it may be empty.
 func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node)) (faults fault.Faults) {
 	const hint = "write lines such as `key: value`"
-	wrong := func(n *yaml.Node, what, hint string) {
-		faults = append(faults, fault.Fault{Where: name, Line: n.Line, What: what, Hint: hint})
+	if what != "" {
+		what += ": "
 	}
 	if m.Kind != yaml.MappingNode {
-		wrong(m, fmt.Sprintf("%s: expected keys with values, got %s", what, Describe(m)), hint)
-		return faults
+		return at(name, m, what+"expected keys with values, got "+Describe(m), hint)
 	}
 	seen := map[string]int{}
 	for i := 0; i+1 < len(m.Content); i += 2 {
 		key, val := m.Content[i], m.Content[i+1]
 		if key.Kind != yaml.ScalarNode || key.ShortTag() == "!!merge" {
-			wrong(key, fmt.Sprintf("%s: expected plain keys, got %s", what, Describe(key)), hint)
+			faults = append(faults, at(name, key, what+"expected plain keys, got "+Describe(key), hint)...)
 			continue
 		}
 		if line, twice := seen[key.Value]; twice {
-			wrong(key, fault.Quote(key.Value)+" appears twice", fmt.Sprintf("first given at line %d", line))
+			faults = append(faults, at(name, key, fault.Quote(key.Value)+" appears twice", fmt.Sprintf("first given at line %d", line))...)
 		} else {
 			seen[key.Value] = key.Line
 		}
@@ -56,4 +55,9 @@ func Describe(n *yaml.Node) string {
 	default:
 		return n.Value
 	}
+}
+
+// at returns a fault at the line of a node.
+func at(name string, n *yaml.Node, what, hint string) fault.Faults {
+	return fault.Faults{{Where: name, Line: n.Line, What: what, Hint: hint}}
 }

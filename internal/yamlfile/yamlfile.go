@@ -35,7 +35,7 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	}
 	var faults fault.Faults
 	err = d.Decode(&second)
-	for err == nil && empty(second.Content[0]) { // a line `---` at the end of the file
+	for err == nil && IsNull(second.Content[0]) { // a line `---` at the end of the file
 		second = yaml.Node{}
 		err = d.Decode(&second)
 	}
@@ -49,14 +49,14 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	} else if !errors.Is(err, io.EOF) {
 		faults = fault.Faults{syntax(name, err)}
 	}
-	if root := doc.Content[0]; !empty(root) {
+	if root := doc.Content[0]; !IsNull(root) {
 		return root, faults
 	}
 	return nil, faults
 }
 
-// empty reports whether a document contains nothing.
-func empty(root *yaml.Node) bool { return root.Kind == yaml.ScalarNode && root.ShortTag() == "!!null" }
+// IsNull reports whether a value is missing.
+func IsNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
 
 var yamlLine = regexp.MustCompile(`^line (\d+): `)
 

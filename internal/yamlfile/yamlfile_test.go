@@ -1,15 +1,16 @@
 package yamlfile
 
 import (
+	"fmt"
 	"testing"
 	"time"
 	"unicode/utf16"
 )
 
 type settings struct {
-	Name  string        `yaml:"name"`
-	Ports []int         `yaml:"ports"`
-	Wait  time.Duration `yaml:"wait"`
+	Name  string        `key:"name"`
+	Ports []int         `key:"ports"`
+	Wait  time.Duration `key:"wait"`
 }
 
 // TestReadAsPeopleSaveIt reads the same settings from files of different editors and habits.
@@ -41,7 +42,7 @@ func TestTruthValuesInAnyCase(t *testing.T) {
 	for text, want := range map[string]bool{"true": true, "TRUE": true, "tRue": true, "'True'": true, "fALSE": false, "\"False\"": false} {
 		root, _ := Parse("f.yaml", []byte("keep: "+text), 1)
 		got := struct {
-			Keep bool `yaml:"keep"`
+			Keep bool `key:"keep"`
 		}{!want}
 		if faults := Fill("f.yaml", root, &got); len(faults) > 0 || got.Keep != want {
 			t.Errorf("%s: got %t, %v", text, got.Keep, faults)
@@ -62,7 +63,7 @@ func TestFaults(t *testing.T) {
 	for text, want := range map[string]string{
 		"nmae: x":                `f.yaml:1: unknown key "nmae"`,
 		"name: x\nname: y":       `f.yaml:2: "name" appears twice`,
-		"# the wait\nwait: long": "f.yaml:2: wait: expected a duration such as 10s, got long",
+		"# the wait\nwait: long": `f.yaml:2: wait: expected a duration, got "long"`,
 		"name: [":                "f.yaml:1: not valid YAML: did not find expected node content",
 		"name: x\n---\nname: y":  "f.yaml:2: a second document",
 		"name: x\n---\n--- y":    "f.yaml:3: a second document",
@@ -74,6 +75,39 @@ func TestFaults(t *testing.T) {
 		}
 		if faults.Error() != want {
 			t.Errorf("%q: got %q, want %q", text, faults.Error(), want)
+		}
+	}
+}
+
+// TestSpellings checks the values that Fill takes, on top of earlier ones.
+func TestSpellings(t *testing.T) {
+	for text, want := range map[string]string{
+		"n: 0x10\non: yes\ntext: 007":       `16 true "007" []string{"old"}`,
+		"n: 1e2\ntext: &a x\nlist: [*a, 1]": `100 false "x" []string{"x", "1"}`,
+		"text: !!binary /w==\nlist: one":    `7 false "\xff" []string{"one"}`,
+		"n:\ntext:\nlist:":                  `7 false "old" []string(nil)`,
+		"n: ''\ntext: ''\nlist: []":         `7 false "" []string{}`,
+		"n: 1.5":                            `f.yaml:1: n: expected a whole number, got "1.5"`,
+		"n: 201":                            `f.yaml:1: n: "201" is out of range`,
+		"list: [a, [b]]":                    "f.yaml:1: list: expected a value, got a list",
+		"keep: {dayz: 1}":                   `f.yaml:1: unknown key "dayz" in section keep`,
+	} {
+		s := struct {
+			N    uint8    `key:"n" range:"0..200"`
+			On   bool     `key:"on"`
+			Text string   `key:"text"`
+			List []string `key:"list"`
+			Keep struct {
+				Days int `key:"days"`
+			} `section:"keep"`
+		}{N: 7, Text: "old", List: []string{"old"}}
+		root, _ := Parse("f.yaml", []byte(text), 1)
+		got := Fill("f.yaml", root, &s).Error()
+		if got == "" {
+			got = fmt.Sprintf("%d %t %q %#v", s.N, s.On, s.Text, s.List)
+		}
+		if got != want {
+			t.Errorf("%q: got %s, want %s", text, got, want)
 		}
 	}
 }
