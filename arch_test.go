@@ -79,7 +79,7 @@ var layers = []struct {
 	{"internal/api", []string{"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect", "internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "packet", "topic", "broker", "internal/control", "internal/store/disk", "internal/probe", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series"}},
 	{"internal/certs", []string{"internal/follow", "golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
 	{"internal/metrics", []string{"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth", "internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/probe", "github.com/prometheus/client_golang/prometheus", "github.com/prometheus/client_golang/prometheus/collectors", "github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go"}},
-	{"internal/config", []string{"broker", "internal/certs", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
+	{"internal/config", []string{"broker", "internal/auth", "internal/certs", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
 	{"internal/systemd", []string{"golang.org/x/sys/unix"}},
 	{"internal/mosquitto", []string{"internal/config", "go.yaml.in/yaml/v3"}},
 	{"internal/mosquittodb", []string{"packet", "topic", "internal/store/disk"}},

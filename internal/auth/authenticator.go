@@ -19,34 +19,40 @@ import (
 
 // Options configure an Authenticator.
 type Options struct {
-	// Methods are the names of the methods, in the order in which they are asked. They apply to listeners without
-	// methods of their own. If there are none here and in Listeners, everybody may connect, with any user name.
-	Methods []string
+	// Authentication methods, tried in this order: `certificate`: the client's certificate contains its user name;
+	// `password_file`: user name and password from that file; `scram`: the same by SCRAM-SHA-256; `jwt`: a token, see
+	// section `jwt`; `http`: a service decides, see section `auth_http`; `anonymous`: clients without credentials. A
+	// method accepts, refuses, or does not know the credentials. A client that no method accepts is refused. A listener
+	// can have its own list `authentication`. If there is no method anywhere, everybody may connect.
+	Methods []string `key:"methods" words:"certificate password_file scram jwt http anonymous"`
+	// File of users with lines `USER:HASH`, written by `myelin passwd`; Mosquitto's files work, too. It is read again
+	// when it changes and at SIGHUP. An invalid line affects only its user; a file without a valid line changes
+	// nothing. A relative path in the configuration file is relative to that file's folder.
+	PasswordFile string `key:"password_file,file"`
+	// Number of passwords that are hashed at the same time. Each takes a processor and, by default, 19 MiB. 0: half of
+	// the processors that the program may use.
+	Workers int `key:"workers" range:"0..1024" reload:"restart"`
+	// Number of clients that may wait for that. Others are told that the server is busy (MQTT 5: reason code 0x89).
+	Queue int `key:"queue" default:"1024" range:"1..1048576" reload:"restart"`
+	// Time for which a returning client's password is not hashed again. Only a keyed digest is kept, in memory, never
+	// the password. 0: always hash.
+	Remember time.Duration `key:"remember" default:"10m" range:"0..24h" reload:"restart"`
+	// Delay of the answer to a wrong password. It doubles with each further one for the same user, and from the fifth
+	// on for the same address. Correct passwords are not delayed. 0: no delay.
+	SlowDown time.Duration `key:"slow_down" default:"250ms" range:"0..1m" reload:"restart"`
+	// Longest such delay.
+	SlowDownMax time.Duration `key:"slow_down_max" default:"5s" range:"0..1m" reload:"restart"`
+
+	JWT     JWTOptions     `section:"jwt"`
+	Service ServiceOptions `section:"auth_http"`
+
 	// Listeners are all listeners by URL, with their own methods. If only some have methods, and Methods is empty,
 	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
 	// name that another listener checks.
 	Listeners map[string][]string
-	// PasswordFile is the file for the methods password_file and scram.
-	PasswordFile string
-	// JWT and Service configure the methods of those names.
-	JWT     JWTOptions
-	Service ServiceOptions
-
-	// Use ignores the fields below: those of the first Options stay in effect.
-
-	// Workers is how many passwords are hashed at a time. Each needs the memory of its hash: 19 MiB for those of
-	// `myelin passwd`. Default: half the processors.
-	Workers int
-	// Queue is how many clients may wait for that. Further ones get the answer that the server is busy. Default:
-	// 1024.
-	Queue int
-	// Patience is how long a client may wait. After that the server answers that it is busy, and does not hash the
-	// password. Default: 5 s.
+	// Patience is how long a client may wait for its password to be hashed. After that the server answers that it is
+	// busy. Default: 5 s. Like Logger and the settings that need a restart, it stays as it was at Open.
 	Patience time.Duration
-	// Remember is how long a correct password is remembered, so that it need not be hashed again. 0: not at all.
-	Remember time.Duration
-	// SlowDown delays the first refusal. The delay doubles up to SlowDownMax. 0: refusals are not delayed.
-	SlowDown, SlowDownMax time.Duration
 	// Logger gets a line for each refusal. Default: slog.Default().
 	Logger *slog.Logger
 }

@@ -25,20 +25,28 @@ const TokenMethod = "OAUTH2-JWT"
 
 // JWTOptions configure which tokens are valid, and which claims are used.
 type JWTOptions struct {
-	// Keys are files with keys, see parseTokenKeys. URL is a JWK set that is fetched every Refresh.
-	Keys    []string
-	URL     string
-	Refresh time.Duration
-	// Algorithms are the allowed algorithms. Default: all that fit a key.
-	Algorithms []string
-	// Issuer and Audience are required of a token. Default: any.
-	Issuer   string
-	Audience []string
-	// Leeway is the allowed difference between the clocks.
-	Leeway time.Duration
-	// Names of claims: Username has the user name, ClientID the client identifier ("": any is allowed), and Rules
-	// access rules ("": none).
-	Username, ClientID, Rules string
+	// File, or list of files, with the keys that sign tokens: PEM with public keys or certificates, a JWK or a set of
+	// them, or a secret of at least 32 bytes. They are read again when they change.
+	Keys []string `key:"keys,file"`
+	// URL of a JWK set, `http://` or `https://`. Needs `audience`. Keys stay in use while the server cannot be reached.
+	URL string `key:"url" check:"web"`
+	// How often the set is fetched. It is also fetched when a token names an unknown key, at most every ten seconds.
+	Refresh time.Duration `key:"refresh" default:"1h" range:"10s..720h"`
+	// Accepted algorithms. None: every algorithm that fits the key. A key is never used for an algorithm of another
+	// kind.
+	Algorithms []string `key:"algorithms" words:"HS256 HS384 HS512 RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA"`
+	// Required claim `iss`. Empty: any.
+	Issuer string `key:"issuer"`
+	// Accepted values of the claim `aud`. None: any.
+	Audience []string `key:"audience"`
+	// Tolerated clock difference for `exp` and `nbf`.
+	Leeway time.Duration `key:"leeway" default:"30s" range:"0..1h"`
+	// Claim with the user name, which replaces that of the CONNECT.
+	Username string `key:"username" default:"sub" check:"claim"`
+	// Claim with the client identifier that the client must use. Empty: any.
+	ClientID string `key:"client_id"`
+	// Claim with access rules for the client, see docs/authorization.md. Empty: none.
+	Rules string `key:"rules"`
 }
 
 // jwt is the method for tokens, which are the password of a CONNECT or the data of an enhanced authentication.

@@ -22,15 +22,16 @@ import (
 
 // ServiceOptions configure the HTTP service.
 type ServiceOptions struct {
-	URL string
-	// TokenFile contains a bearer token for the requests. "": none.
-	TokenFile string
-	// Timeout is for one request. Requests is how many run at a time. Four times as many may wait; further clients
-	// get the answer that the server is busy.
-	Timeout  time.Duration
-	Requests int
-	// Cache limits how long an answer is cached. 0: not at all.
-	Cache time.Duration
+	// URL of the service. It gets a POST request for each client, see docs/authentication.md.
+	URL string `key:"url" check:"web"`
+	// File with a token that is sent as `Authorization: Bearer`. Empty: none.
+	TokenFile string `key:"token_file,file"`
+	// Longest time for a request. After it the client is told to try again (MQTT 5: reason code 0x88).
+	Timeout time.Duration `key:"timeout" default:"3s" range:"10ms..1m"`
+	// Number of simultaneous requests. Four times as many clients may wait; others are told that the server is busy.
+	Requests int `key:"requests" default:"32" range:"1..10000"`
+	// Longest time for which an answer that allows this is reused. 0: never.
+	Cache time.Duration `key:"cache" default:"5m" range:"0..24h"`
 }
 
 // service is the method that asks an HTTP service.

@@ -13,6 +13,7 @@ import (
 	"reflect"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/auth"
 	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
@@ -39,9 +40,7 @@ type Config struct {
 
 	Access         Access         `section:"access"`                  // for listeners without a section of their own
 	Socket         broker.Socket  `section:"socket" reload:"restart"` // likewise
-	Authentication Authentication `section:"authentication"`
-	JWT            JWT            `section:"jwt"`
-	AuthHTTP       AuthHTTP       `section:"auth_http"`
+	Authentication auth.Options   `section:"authentication"`          // with the sections jwt and auth_http
 	Authorization  Authorization  `section:"authorization"`
 	TLS            TLS            `section:"tls"` // for listeners without a section of their own
 	ACME           ACME           `section:"acme" reload:"restart"`

@@ -113,8 +113,10 @@ func TestKeysCoverConfig(t *testing.T) {
 		places[p] = k.Name
 	}
 	fields := leaves(reflect.ValueOf(&c).Elem())
-	for _, selector := range []string{"Users", "Roles", "Listeners"} {
-		delete(fields, "Quotas."+selector)
+	for _, derived := range []string{
+		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
+	} {
+		delete(fields, derived)
 	}
 	for name, p := range fields {
 		if places[p] == "" {

@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -23,7 +22,7 @@ func openIssuer(cfg config.Config, log *slog.Logger) (*certs.Issuer, error) {
 		return nil, nil
 	}
 	if !slices.ContainsFunc(cfg.Listeners, issued) {
-		return nil, fault.WithHint(errors.New("acme.domains: no listener uses these certificates"),
+		return nil, fault.New("acme.domains: no listener uses these certificates",
 			"add a listener such as tls://:8883, without `cert`")
 	}
 	i, err := certs.NewIssuer(certs.IssuerOptions{

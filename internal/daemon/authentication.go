@@ -3,8 +3,6 @@ package daemon
 import (
 	"context"
 	"errors"
-	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -38,50 +36,17 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 // beyondLoopback returns the URLs of the listeners that other machines can reach.
 func beyondLoopback(all []config.Listener) (urls []string) {
 	for _, l := range all {
-		u, err := url.Parse(l.URL)
-		if err != nil || u.Scheme == "unix" || u.Hostname() == "localhost" {
-			continue
-		}
-		if a, err := netip.ParseAddr(u.Hostname()); err != nil || !a.IsLoopback() {
+		if !l.Local() {
 			urls = append(urls, l.URL)
 		}
 	}
 	return urls
 }
 
-// authOptions translates section authentication and the listeners' own methods.
+// authOptions completes section authentication with the listeners' own methods.
 func authOptions(c config.Config) (auth.Options, error) {
-	a := c.Authentication
-	o := auth.Options{
-		Methods:      a.Methods,
-		Listeners:    map[string][]string{},
-		PasswordFile: a.PasswordFile,
-		JWT: auth.JWTOptions{
-			Keys:       c.JWT.Keys,
-			URL:        c.JWT.URL,
-			Refresh:    c.JWT.Refresh,
-			Algorithms: c.JWT.Algorithms,
-			Issuer:     c.JWT.Issuer,
-			Audience:   c.JWT.Audience,
-			Leeway:     c.JWT.Leeway,
-			Username:   c.JWT.Username,
-			ClientID:   c.JWT.ClientID,
-			Rules:      c.JWT.Rules,
-		},
-		Service: auth.ServiceOptions{
-			URL:       c.AuthHTTP.URL,
-			TokenFile: c.AuthHTTP.TokenFile,
-			Timeout:   c.AuthHTTP.Timeout,
-			Requests:  c.AuthHTTP.Requests,
-			Cache:     c.AuthHTTP.Cache,
-		},
-		Workers:     a.Workers,
-		Queue:       a.Queue,
-		Patience:    c.Broker.ConnectTimeout / 2,
-		Remember:    a.Remember,
-		SlowDown:    a.SlowDown,
-		SlowDownMax: a.SlowDownMax,
-	}
+	o := c.Authentication
+	o.Listeners, o.Patience = map[string][]string{}, c.Broker.ConnectTimeout/2
 	var faults []error
 	certified := false
 	for _, l := range c.Listeners {
@@ -90,19 +55,19 @@ func authOptions(c config.Config) (auth.Options, error) {
 		switch {
 		case slices.Contains(own, auth.Certificate) && !named:
 			faults = append(faults,
-				authFault("listener "+l.URL+": method certificate needs a user name from the certificate",
+				fault.New("listener "+l.URL+": method certificate needs a user name from the certificate",
 					"write username_from in its section tls"))
-		case len(own)+len(a.Methods) == 0 && named: // the name of a client without a certificate would be unchecked
+		case len(own)+len(o.Methods) == 0 && named: // the name of a client without a certificate would be unchecked
 			own = []string{auth.Certificate, auth.Anonymous}
 		}
 		if before, twice := o.Listeners[l.URL]; twice && !slices.Equal(before, own) {
-			faults = append(faults, authFault("two listeners "+l.URL+" differ in authentication", "give them ports"))
+			faults = append(faults, fault.New("two listeners "+l.URL+" differ in authentication", "give them ports"))
 		}
 		o.Listeners[l.URL] = own
 	}
-	if slices.Contains(a.Methods, auth.Certificate) && !certified {
+	if slices.Contains(o.Methods, auth.Certificate) && !certified {
 		faults = append(faults,
-			authFault("authentication.methods: no listener takes user names from certificates",
+			fault.New("authentication.methods: no listener takes user names from certificates",
 				"write username_from in section tls, or remove the method certificate"))
 	}
 	return o, errors.Join(append(faults, checkMethods(c)...)...)
@@ -111,26 +76,27 @@ func authOptions(c config.Config) (auth.Options, error) {
 // checkMethods finds methods without their settings, and settings that no method uses: they would seem to protect the
 // broker.
 func checkMethods(c config.Config) (faults []error) {
+	a := c.Authentication
 	for _, x := range []struct {
 		set     bool
 		key     string
 		methods []string
 		hint    string
 	}{
-		{c.Authentication.PasswordFile != "", "authentication.password_file", []string{auth.PasswordFile, auth.SCRAM}, "`myelin passwd` makes the file"},
-		{len(c.JWT.Keys) > 0 || c.JWT.URL != "", "jwt.keys", []string{auth.JWT}, "or url of section jwt"},
-		{c.AuthHTTP.URL != "", "auth_http.url", []string{auth.Service}, "docs/authentication.md describes the requests"},
+		{a.PasswordFile != "", "authentication.password_file", []string{auth.PasswordFile, auth.SCRAM}, "`myelin passwd` makes the file"},
+		{len(a.JWT.Keys) > 0 || a.JWT.URL != "", "jwt.keys", []string{auth.JWT}, "or url of section jwt"},
+		{a.Service.URL != "", "auth_http.url", []string{auth.Service}, "docs/authentication.md describes the requests"},
 	} {
 		switch used := usesMethod(c, x.methods...); {
 		case used && !x.set:
-			faults = append(faults, authFault("authentication: method "+x.methods[0]+" needs "+x.key, x.hint))
+			faults = append(faults, fault.New("authentication: method "+x.methods[0]+" needs "+x.key, x.hint))
 		case !used && x.set:
-			faults = append(faults, authFault(x.key+": no method uses it", "write `methods: ["+x.methods[0]+"]` in section authentication"))
+			faults = append(faults, fault.New(x.key+": no method uses it", "write `methods: ["+x.methods[0]+"]` in section authentication"))
 		}
 	}
-	if c.JWT.URL != "" && len(c.JWT.Audience) == 0 {
+	if a.JWT.URL != "" && len(a.JWT.Audience) == 0 {
 		faults = append(faults,
-			authFault("jwt.url needs jwt.audience, because the provider also issues tokens for other services",
+			fault.New("jwt.url needs jwt.audience, because the provider also issues tokens for other services",
 				"write the value of the claim aud in tokens for this broker"))
 	}
 	return faults
@@ -144,8 +110,6 @@ func usesMethod(c config.Config, names ...string) bool {
 	}
 	return slices.ContainsFunc(all, func(m string) bool { return slices.Contains(names, m) })
 }
-
-func authFault(what, hint string) error { return fault.WithHint(errors.New(what), hint) }
 
 // watchAuthentication reads the files of the authenticator again when they change.
 func (d *daemon) watchAuthentication() (stop func(), err error) {

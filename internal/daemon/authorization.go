@@ -44,7 +44,7 @@ func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
 
 // hasAccessRules reports whether there can be access rules: in a file, in tokens, or from an authentication service.
 func hasAccessRules(c config.Config) bool {
-	return c.Authorization.Policy != "" || c.JWT.Rules != "" && usesMethod(c, auth.JWT) || usesMethod(c, auth.Service)
+	return c.Authorization.Policy != "" || c.Authentication.JWT.Rules != "" && usesMethod(c, auth.JWT) || usesMethod(c, auth.Service)
 }
 
 // openRules makes the broker's Authorizer.

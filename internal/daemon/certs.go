@@ -51,10 +51,7 @@ func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all [
 			Hint:  "name it with `cert` in section http",
 		})
 	}
-	if len(faults) > 0 {
-		return nil, nil, faults
-	}
-	return all, web, nil
+	return all, web, faults.Err()
 }
 
 // certFaults returns the faults of a set of certificates. name is the place of those without a file.
@@ -159,10 +156,7 @@ func (d *daemon) prepareCerts(next config.Config) (all []*certs.Prepared, err er
 		}
 		all = append(all, p)
 	}
-	if len(faults) > 0 {
-		return nil, faults
-	}
-	return all, nil
+	return all, faults.Err()
 }
 
 // refreshCerts reloads the changed certificates of each listener separately.
@@ -174,10 +168,7 @@ func (d *daemon) refreshCerts() error {
 	if d.web != nil {
 		faults = append(faults, certFaults("http", d.web.Retry())...)
 	}
-	if len(faults) > 0 {
-		return faults
-	}
-	return nil
+	return faults.Err()
 }
 
 // watchCerts reads certificates again when their files change.

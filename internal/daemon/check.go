@@ -21,7 +21,7 @@ func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	add := func(err error) { faults = append(faults, err) }
 	warn := slog.New(slog.NewTextHandler(warnings, nil))
 	if cfg.Monitor.Config != "" {
-		c, err := (&monitoring{file: cfg.Monitor.Config, env: env}).read()
+		c, err := NewMonitor(MonitorOptions{File: cfg.Monitor.Config, Env: env}).Read()
 		if add(err); err == nil {
 			warnIgnored(c, warn)
 		}

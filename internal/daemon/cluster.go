@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/cluster/mesh"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
 // checkCluster finds what a node would refuse.
@@ -24,9 +25,9 @@ func checkCluster(c config.Config) error {
 	case !listens && !joins:
 		return nil
 	case !listens:
-		return fault.WithHint(errors.New("cluster.join needs cluster.listen"), "add --cluster-listen :7883")
+		return fault.New("cluster.join needs cluster.listen", "add --cluster-listen :7883")
 	case !joins:
-		return fault.WithHint(errors.New("cluster.listen needs cluster.join"), "name the nodes with --join host:port,host:port")
+		return fault.New("cluster.listen needs cluster.join", "name the nodes with --join host:port,host:port")
 	}
 	_, err := clusterTLS(c.Cluster)
 	if c.Broker.MaxPacketSize > cluster.MaxPacket {
@@ -49,7 +50,7 @@ func clusterTLS(c config.Cluster) (t *tls.Config, err error) {
 		t, err = mesh.TLSFromSecret(secret)
 	}
 	if err != nil {
-		return nil, fault.WithHint(fmt.Errorf("read the cluster's secret in %s: %w", c.SecretFile, cause(err)),
+		return nil, fault.WithHint(fmt.Errorf("read the cluster's secret in %s: %w", c.SecretFile, readable.Cause(err)),
 			"copy the file from another node, or make one for a new cluster with `myelin cluster secret`")
 	}
 	return t, nil

@@ -221,7 +221,7 @@ type daemon struct {
 	started config.Config                 // the configuration at the start
 	current atomic.Pointer[config.Config] // the configuration that was loaded last
 
-	monitoring monitoring // the monitor inside the broker, if configured
+	monitoring Monitor // the monitor inside the broker, if configured
 }
 
 func (d *daemon) options(c config.Config) broker.Options {

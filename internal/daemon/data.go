@@ -11,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/readable"
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
@@ -57,21 +58,9 @@ func makeData(dir string) (made bool, err error) {
 	case err == nil:
 		return false, errNoDirectory
 	case !errors.Is(err, fs.ErrNotExist):
-		return false, cause(err)
+		return false, readable.Cause(err)
 	}
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return false, cause(err)
-	}
-	return true, nil
-}
-
-// cause returns the error of the system without the path, which the message has already.
-func cause(err error) error {
-	var p *fs.PathError
-	if errors.As(err, &p) {
-		return p.Err
-	}
-	return err
+	return true, readable.Cause(os.MkdirAll(dir, 0o700))
 }
 
 // DataHint adds a hint to an error about the data directory.

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"fmt"
 	"log/slog"
 	"math/bits"
@@ -21,8 +22,8 @@ func reservedFiles(c config.Config, limit int) int {
 	if c.HTTP.Listen != "off" {
 		n += webConns(limit)
 	}
-	if c.AuthHTTP.URL != "" {
-		n += min(c.AuthHTTP.Requests, limit/8)
+	if c.Authentication.Service.URL != "" {
+		n += min(c.Authentication.Service.Requests, limit/8)
 	}
 	if c.Monitor.Config != "" || c.Monitor.Self {
 		n += min(max(limit/16, 16), 256)
@@ -39,10 +40,7 @@ const fewClients = 1000
 // warnFewFiles warns if the limit of file descriptors leaves room for fewer clients than are wanted.
 func warnFewFiles(b *broker.Broker, c config.Config, log *slog.Logger) {
 	limit, fit := b.Descriptors()
-	wanted := c.Broker.MaxConnections
-	if wanted == 0 {
-		wanted = fewClients
-	}
+	wanted := cmp.Or(c.Broker.MaxConnections, fewClients)
 	if fit >= wanted {
 		return
 	}

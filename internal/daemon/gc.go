@@ -5,12 +5,11 @@ import (
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
 // gcPercent starts a collection when the heap has grown by half; Go's default waits until it has doubled. The message
@@ -29,35 +28,27 @@ const largeStart = 64 << 20
 // used for reading a large data directory, which an idle broker would otherwise hold for minutes. undo restores the
 // previous setting.
 func tuneGC(env []string) (ready, undo func()) {
-	ready, undo = settleHeap, func() {}
-	if !fixedGC(env) {
-		old := debug.SetGCPercent(startPercent)
-		undo = func() { debug.SetGCPercent(old) }
-		ready = func() {
-			debug.SetGCPercent(gcPercent)
-			settleHeap()
-		}
-	}
-	return ready, undo
+	return func() {
+		setGCPercent(env, gcPercent)
+		settleHeap()
+	}, setGCPercent(env, startPercent)
 }
 
 // monitorPercent makes collections rare in a monitor. It has a small live heap and allocates for every run, and on a
 // single core a collection delays the runs.
 const monitorPercent = 400
 
-// tuneMonitorGC sets monitorPercent unless the environment says otherwise.
-func tuneMonitorGC(env []string) (undo func()) {
+// setGCPercent sets the growth of the heap between collections, unless the environment says otherwise.
+func setGCPercent(env []string, percent int) (undo func()) {
 	if fixedGC(env) {
 		return func() {}
 	}
-	old := debug.SetGCPercent(monitorPercent)
+	old := debug.SetGCPercent(percent)
 	return func() { debug.SetGCPercent(old) }
 }
 
 // fixedGC reports whether the environment says how much the heap may grow.
-func fixedGC(env []string) bool {
-	return slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOGC=") && v != "GOGC=" })
-}
+func fixedGC(env []string) bool { return config.Getenv(env)("GOGC") != "" }
 
 func settleHeap() {
 	var m runtime.MemStats

@@ -42,7 +42,7 @@ func TestTuneMonitorGC(t *testing.T) {
 	}
 	before := now()
 	for env, want := range map[string]int{"": monitorPercent, "GOGC=70": before} {
-		undo := tuneMonitorGC([]string{env})
+		undo := setGCPercent([]string{env}, monitorPercent)
 		if got := now(); got != want {
 			t.Errorf("%q: %d, want %d", env, got, want)
 		}

@@ -21,11 +21,11 @@ import (
 func checkLeaf(c config.Config) error {
 	switch joins := len(c.Leaf.Addresses()) > 0; {
 	case !joins && len(c.Leaf.Out)+len(c.Leaf.In) > 0:
-		return fault.WithHint(errors.New("leaf.out and leaf.in need leaf.join"), "name the cluster with --leaf-join mqtts://host")
+		return fault.New("leaf.out and leaf.in need leaf.join", "name the cluster with --leaf-join mqtts://host")
 	case !joins:
 		return nil
 	case c.Cluster.Listen != "":
-		return fault.WithHint(errors.New("a node of a cluster cannot be a leaf"), "remove leaf.join or cluster.listen")
+		return fault.New("a node of a cluster cannot be a leaf", "remove leaf.join or cluster.listen")
 	}
 	o, err := leafOptions(c)
 	if err != nil {
@@ -70,7 +70,7 @@ func leafCredentials(l config.Leaf) (password []byte, t *tls.Config, err error) 
 			password, err = readable.Text(password)
 		}
 		if err != nil {
-			return nil, nil, fmt.Errorf("leaf.password_file: read %s: %w", l.PasswordFile, cause(err))
+			return nil, nil, fmt.Errorf("leaf.password_file: read %s: %w", l.PasswordFile, readable.Cause(err))
 		}
 		if password = bytes.TrimRight(password, "\r\n"); len(password) == 0 || len(password) > 65535 {
 			return nil, nil, fmt.Errorf("leaf.password_file: %s must contain a password of 1 to 65,535 bytes", l.PasswordFile)
@@ -105,10 +105,5 @@ func (d *daemon) openLeaf(ctx context.Context) (stop func(), err error) {
 	if d.leaf, err = leaf.Open(ctx, d.broker, o); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithCancel(ctx) // the line ends as soon as the shutdown begins
-	wait := background.Start(context.Background(), func(context.Context) { d.leaf.Run(ctx) })
-	return func() {
-		cancel()
-		wait()
-	}, nil
+	return background.Start(ctx, d.leaf.Run), nil // the line ends as soon as the shutdown begins
 }

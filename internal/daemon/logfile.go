@@ -25,7 +25,7 @@ func openLog(name string, stderr io.Writer) (w io.Writer, file *logFile, err err
 		return stderr, nil, nil
 	}
 	if err := os.MkdirAll(filepath.Dir(name), 0o750); err != nil {
-		return nil, nil, logFault(name, err)
+		return nil, nil, logFault(err)
 	}
 	file = &logFile{name: name}
 	if err := file.reopen(); err != nil {
@@ -42,7 +42,7 @@ func (l *logFile) reopen() error {
 	}
 	f, err := os.OpenFile(l.name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
 	if err != nil {
-		return logFault(l.name, err)
+		return logFault(err)
 	}
 	l.mu.Lock()
 	old := l.to
@@ -78,12 +78,12 @@ func checkLog(name string) error {
 		return nil
 	}
 	if err != nil {
-		return logFault(name, err)
+		return logFault(err)
 	}
 	return f.Close()
 }
 
-func logFault(name string, err error) error {
+func logFault(err error) error {
 	return fault.WithHint(fmt.Errorf("open the log: %w", err),
 		"let this user write to its folder, or remove `log.file`: the log then goes to standard error")
 }

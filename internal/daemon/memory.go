@@ -18,7 +18,7 @@ func limitMemory(c config.Config, env []string, root fs.FS) (undo func()) {
 	if most == 0 {
 		most = groupMemory(root) / 10 * 9
 	}
-	if most == 0 || slices.ContainsFunc(env, func(v string) bool { return strings.HasPrefix(v, "GOMEMLIMIT=") && v != "GOMEMLIMIT=" }) {
+	if most == 0 || config.Getenv(env)("GOMEMLIMIT") != "" {
 		return func() {}
 	}
 	old := debug.SetMemoryLimit(most)

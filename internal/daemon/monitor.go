@@ -8,62 +8,52 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/api"
 	"github.com/myelin-mqtt/myelin/internal/background"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
-// monitoring runs a monitor, for `myelin monitor` and beside a broker.
-type monitoring struct {
-	file string
-	text []byte // replaces the content of the file, unless it is nil
-	env  []string
-	log  *slog.Logger
-	// The URL of the hub and the location replace those in the file, unless they are empty.
-	toHub, location string
-	version         string
+// Monitor runs a monitor, for `myelin monitor` and beside a broker.
+type Monitor struct {
+	MonitorOptions
+	log *slog.Logger
 	// startHTTP starts the monitor's own HTTP server. It is nil beside a broker.
 	startHTTP func(context.Context, *monitor.Config) (stop func(), err error)
 	web       *config.HTTP // the settings of that server
 	// A monitor beside a broker gets new configurations through updates. One without reads its file at each signal.
 	updates chan *monitor.Config
-	signals <-chan os.Signal
 
 	service *monitor.Service
 	seen    atomic.Pointer[api.Monitoring] // what the API shows; nil: it does not run
 }
 
-// read reads the monitor's file.
-func (x *monitoring) read() (*monitor.Config, error) {
-	if x.text != nil {
-		return x.parse(x.text)
-	}
-	text, err := os.ReadFile(x.file)
+// Read reads the monitor's file.
+func (x *Monitor) Read() (*monitor.Config, error) {
+	text, err := os.ReadFile(x.File)
 	if err != nil {
 		hint := "name it with --config"
 		if errors.Is(err, os.ErrPermission) {
-			hint = readable.Hint(x.file, err)
+			hint = readable.Hint(x.File, err)
 		}
 		return nil, fault.WithHint(fmt.Errorf("read what is to be monitored: %w", err), hint)
 	}
 	return x.parse(text)
 }
 
-func (x *monitoring) parse(text []byte) (*monitor.Config, error) {
-	return monitor.Read(x.file, text, monitor.Options{Hub: x.toHub, Location: x.location, Getenv: config.Getenv(x.env)})
+func (x *Monitor) parse(text []byte) (*monitor.Config, error) {
+	return monitor.Read(x.File, text, monitor.Options{Hub: x.Hub, Location: x.Location, Getenv: config.Getenv(x.Env)})
 }
 
 // serve runs the probes until ctx ends.
-func (x *monitoring) serve(ctx context.Context, c *monitor.Config, log *slog.Logger) (err error) {
+func (x *Monitor) serve(ctx context.Context, c *monitor.Config, log *slog.Logger) (err error) {
 	warnIgnored(c, log)
 	x.log = log
 	s, err := x.open(c)
@@ -80,7 +70,7 @@ func (x *monitoring) serve(ctx context.Context, c *monitor.Config, log *slog.Log
 		defer stop()
 	}
 	if x.updates == nil {
-		defer onSignal(x.signals, x.reload, func() {})()
+		defer onSignal(x.Signals, x.reload, func() {})()
 	} else {
 		defer x.onUpdate(x.apply)()
 	}
@@ -88,8 +78,8 @@ func (x *monitoring) serve(ctx context.Context, c *monitor.Config, log *slog.Log
 }
 
 // open opens the service, and shows it to the API.
-func (x *monitoring) open(c *monitor.Config) (*monitor.Service, error) {
-	s, err := monitor.Open(c, x.version, x.log)
+func (x *Monitor) open(c *monitor.Config) (*monitor.Service, error) {
+	s, err := monitor.Open(c, x.Version, x.log)
 	if err == nil {
 		x.service = s
 		x.seen.Store(&api.Monitoring{Monitor: s.Monitor, History: s.History, Alerts: s.Alerts, Hub: s.Hub})
@@ -98,7 +88,7 @@ func (x *monitoring) open(c *monitor.Config) (*monitor.Service, error) {
 }
 
 // onUpdate calls apply with each configuration that replace gets.
-func (x *monitoring) onUpdate(apply func(*monitor.Config)) (stop func()) {
+func (x *Monitor) onUpdate(apply func(*monitor.Config)) (stop func()) {
 	return background.Start(context.Background(), func(ctx context.Context) {
 		for {
 			select {
@@ -111,7 +101,7 @@ func (x *monitoring) onUpdate(apply func(*monitor.Config)) (stop func()) {
 	})
 }
 
-func (x *monitoring) run(ctx context.Context, s *monitor.Service, c *monitor.Config) error {
+func (x *Monitor) run(ctx context.Context, s *monitor.Service, c *monitor.Config) error {
 	x.log.Info("monitoring", "probes", len(s.Monitor.States()), "location", c.Location, "history", c.Data)
 	return s.Monitor.Run(ctx)
 }
@@ -124,25 +114,19 @@ func warnIgnored(c *monitor.Config, log *slog.Logger) {
 }
 
 // reload reads the file again. One with a fault changes nothing.
-func (x *monitoring) reload() {
-	c, err := x.read()
-	var faults fault.Faults
-	if errors.As(err, &faults) {
-		for _, f := range faults {
-			x.log.Error("monitor configuration not reloaded, keeping the old one", "err", f.String(), "hint", f.Hint)
-		}
-		return
+func (x *Monitor) reload() {
+	c, err := x.Read()
+	for _, f := range fault.Of(err) {
+		x.log.Error("monitor configuration not reloaded, keeping the old one", "err", f.String(), "hint", f.Hint)
 	}
-	if err != nil {
-		x.log.Error("monitor configuration not reloaded, keeping the old one", "err", err)
-		return
+	if err == nil {
+		x.apply(c)
 	}
-	x.apply(c)
 }
 
 // replace gives the monitor beside a broker a new configuration. A monitor that is still starting applies it
 // afterwards.
-func (x *monitoring) replace(c *monitor.Config) {
+func (x *Monitor) replace(c *monitor.Config) {
 	select {
 	case <-x.updates: // an older one that it has not come to
 	default:
@@ -151,7 +135,7 @@ func (x *monitoring) replace(c *monitor.Config) {
 }
 
 // apply puts a new configuration into effect.
-func (x *monitoring) apply(c *monitor.Config) {
+func (x *Monitor) apply(c *monitor.Config) {
 	warnIgnored(c, x.log)
 	x.service.SetConfig(c)
 	x.log.Info("monitoring", "probes", len(x.service.Monitor.States()))
@@ -181,94 +165,76 @@ func onSignal(signals <-chan os.Signal, reload, look func()) (stop func()) {
 // startMonitor runs a monitor beside the broker, if the configuration has one, until stop is called or ctx ends.
 func (d *daemon) startMonitor(ctx context.Context, c config.Config, env []string) (stop func(), err error) {
 	m := &d.monitoring
-	m.file, m.env, m.version, m.updates = c.Monitor.Config, env, d.version, make(chan *monitor.Config, 1)
-	if m.file == "" && !c.Monitor.Self {
+	m.File, m.Env, m.Version, m.updates = c.Monitor.Config, env, d.version, make(chan *monitor.Config, 1)
+	if m.File == "" && !c.Monitor.Self {
 		return func() {}, nil
 	}
 	var what *monitor.Config
-	if m.file != "" {
-		if what, err = m.read(); err != nil {
+	if m.File != "" {
+		if what, err = m.Read(); err != nil {
 			return nil, err
 		}
 		if what.HTTP != nil {
 			d.log.Info("section http of the monitor's file is ignored: the broker's HTTP server answers for both")
 		}
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	var run sync.WaitGroup
-	run.Go(func() {
-		if d.node != nil {
-			defer d.node.Monitor.Withdraw()
-		}
-		if !d.untilReady(ctx) {
-			return
-		}
-		if what == nil {
-			open, closed := splitByAuthentication(c, d.broker.Addresses())
-			if len(closed) > 0 {
-				d.log.Warn("listeners with authentication are not monitored", "listeners", strings.Join(closed, ","),
-					"hint", "write probes for them, with a user name or a certificate, into a file, and name that with monitor.config")
-			}
-			if len(open) == 0 {
-				return
-			}
-			dir := c.Data
-			if c.Durability == "memory" { // then there is no such folder
-				if dir, err = os.MkdirTemp("", "myelin-monitor-"); err == nil {
-					defer os.RemoveAll(dir) //nolint:errcheck // what stays is small, and among temporary files
-				}
-			}
-			names := open
-			if d.node != nil {
-				names = namesInCluster(open)
-			}
-			m.file, m.text = filepath.Join(dir, "self.yaml"), selfProbes(open, names)
-			if err == nil {
-				what, err = m.read()
-			}
-		}
-		if err == nil && d.node != nil {
-			err = m.serveInCluster(ctx, d.node.Monitor, what, d.log)
-		} else if err == nil {
-			err = m.serve(ctx, what, d.log)
-		}
-		if err != nil {
+	return background.Start(ctx, func(ctx context.Context) {
+		if err := d.runMonitor(ctx, what); err != nil {
 			d.log.Error("the monitor has ended, the broker still runs", "err", err)
 		}
-	})
-	return func() {
-		cancel()
-		run.Wait()
-	}, nil
+	}), nil
 }
 
-// untilReady waits for the broker's listeners.
-func (d *daemon) untilReady(ctx context.Context) bool {
-	t := time.NewTicker(50 * time.Millisecond)
-	defer t.Stop()
+// runMonitor waits for the broker's listeners, and runs the probes. If there are none, it probes those listeners.
+func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config) (err error) {
+	m, c := &d.monitoring, d.started
+	if d.node != nil {
+		defer d.node.Monitor.Withdraw()
+	}
 	for d.broker.Ready() != nil {
-		select {
-		case <-ctx.Done():
-			return false
-		case <-t.C:
+		if clock.Sleep(ctx, 50*time.Millisecond) != nil {
+			return nil
 		}
 	}
-	return true
+	if what == nil {
+		open, closed := splitByAuthentication(c, d.broker.Addresses())
+		if len(closed) > 0 {
+			d.log.Warn("listeners with authentication are not monitored", "listeners", strings.Join(closed, ","),
+				"hint", "write probes for them, with a user name or a certificate, into a file, and name that with monitor.config")
+		}
+		if len(open) == 0 {
+			return nil
+		}
+		dir, names := c.Data, open
+		if c.Durability == "memory" { // then there is no such folder
+			if dir, err = os.MkdirTemp("", "myelin-monitor-"); err != nil {
+				return err
+			}
+			defer os.RemoveAll(dir) //nolint:errcheck // what stays is small, and among temporary files
+		}
+		if d.node != nil {
+			names = namesInCluster(open)
+		}
+		m.File = filepath.Join(dir, "self.yaml")
+		if what, err = m.parse(selfProbes(open, names)); err != nil {
+			return err
+		}
+	}
+	if d.node != nil {
+		return m.serveInCluster(ctx, d.node.Monitor, what, d.log)
+	}
+	return m.serve(ctx, what, d.log)
 }
 
 // splitByAuthentication separates the listeners that a client can use without a user name and a certificate, as the
 // broker's own probes do, from the others.
 func splitByAuthentication(c config.Config, addresses []string) (open, closed []string) {
 	for i, a := range addresses {
-		methods, certificate := c.Authentication.Methods, false
+		var l config.Listener
 		if i < len(c.Listeners) {
-			l := c.Listeners[i]
-			if len(l.Authentication) > 0 {
-				methods = l.Authentication
-			}
-			certificate = l.TLS != nil && l.TLS.ClientCerts == "required"
+			l = c.Listeners[i]
 		}
-		if certificate || len(methods) > 0 && !slices.Contains(methods, "anonymous") {
+		if !allowsAnonymous(l, c) || l.TLS != nil && l.TLS.ClientCerts == "required" {
 			closed = append(closed, a)
 		} else {
 			open = append(open, a)

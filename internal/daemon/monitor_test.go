@@ -4,12 +4,13 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/auth"
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
 // TestSplitByAuthentication: a broker's own probes go where nobody asks who they are.
 func TestSplitByAuthentication(t *testing.T) {
-	c := config.Config{Authentication: config.Authentication{Methods: []string{"password_file"}}, Listeners: []config.Listener{
+	c := config.Config{Authentication: auth.Options{Methods: []string{"password_file"}}, Listeners: []config.Listener{
 		{URL: "a"}, {URL: "b", Authentication: []string{"jwt", "anonymous"}}, {URL: "c", Authentication: []string{"anonymous"}, TLS: &config.TLS{ClientCerts: "required"}},
 	}}
 	open, closed := splitByAuthentication(c, []string{"a", "b", "c"})

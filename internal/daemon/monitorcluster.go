@@ -15,18 +15,18 @@ import (
 
 // sharedMonitor is the monitor of a node, which starts and stops as its standby.Group decides.
 type sharedMonitor struct {
-	*monitoring
+	*Monitor
 	dir string
 
-	mu     sync.Mutex      // guards config and monitoring.service
+	mu     sync.Mutex      // guards config and Monitor.service
 	config *monitor.Config // the last that was loaded
 }
 
 // serveInCluster takes turns with the other nodes until ctx ends.
-func (x *monitoring) serveInCluster(ctx context.Context, g *standby.Group, c *monitor.Config, log *slog.Logger) error {
+func (x *Monitor) serveInCluster(ctx context.Context, g *standby.Group, c *monitor.Config, log *slog.Logger) error {
 	warnIgnored(c, log)
 	x.log = log
-	m := &sharedMonitor{monitoring: x, dir: c.Data, config: c}
+	m := &sharedMonitor{Monitor: x, dir: c.Data, config: c}
 	defer x.onUpdate(m.setConfig)()
 	return g.Serve(ctx, standby.Options{
 		Dir: c.Data, Files: monitor.Files(), Covered: c.Covered, Start: func() (standby.Monitor, error) { return m.start(ctx) },

@@ -3,9 +3,9 @@ package daemon
 import (
 	"context"
 	"path/filepath"
-	"sync"
 
 	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/metrics"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -17,7 +17,7 @@ const monitorWeb = "127.0.0.1:8091"
 
 // openWeb starts the HTTP server of a monitor without a broker. It has the same settings, tokens and control socket as
 // that of a broker.
-func (x *monitoring) openWeb(ctx context.Context, c *monitor.Config) (stop func(), err error) {
+func (x *Monitor) openWeb(ctx context.Context, c *monitor.Config) (stop func(), err error) {
 	cfg := webOf(c)
 	x.web = c.HTTP
 	_, certs, err := openCerts(cfg, nil, x.log)
@@ -26,22 +26,20 @@ func (x *monitoring) openWeb(ctx context.Context, c *monitor.Config) (stop func(
 	}
 	s := api.New(api.Options{
 		Logger: x.log, Tokens: TokenFile(cfg), Logins: loginFile(cfg), Public: publicPaths(cfg.HTTP.Open),
-		Version: x.version, Data: cfg.Data, Monitor: x.seen.Load,
+		Version: x.Version, Data: cfg.Data, Monitor: x.seen.Load,
 	})
-	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{Monitor: x.figures, Version: x.version, Logger: x.log}))
+	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{Monitor: x.figures, Version: x.Version, Logger: x.log}))
 	s.Handle("GET /probe", api.Open, metrics.Prober(x.figures, x.log))
 	if err := (httpEndpoints{cfg, monitorWeb, certs, x.log}).open(ctx, s); err != nil {
 		return nil, err
 	}
-	watch, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var run sync.WaitGroup
-	if certs != nil {
-		run.Go(func() { certs.Watch(watch) })
+	if certs == nil {
+		return s.Close, nil
 	}
+	stopWatching := background.Start(ctx, certs.Watch)
 	return func() {
 		s.Close()
-		cancel()
-		run.Wait()
+		stopWatching()
 	}, nil
 }
 
@@ -59,7 +57,7 @@ func webOf(c *monitor.Config) config.Config {
 }
 
 // figures are where /metrics finds the monitor's; nil: it does not run.
-func (x *monitoring) figures() *metrics.Monitoring {
+func (x *Monitor) figures() *metrics.Monitoring {
 	m := x.seen.Load()
 	if m == nil {
 		return nil

@@ -82,7 +82,7 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	u.certs, faults[1] = d.prepareCerts(next)
 	u.rules, faults[2] = d.readRules(next)
 	if file := d.started.Monitor.Config; file != "" && file == next.Monitor.Config {
-		u.monitor, faults[3] = d.monitoring.read()
+		u.monitor, faults[3] = d.monitoring.Read()
 	}
 	return u, errors.Join(faults[:]...)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 )
 
-// MonitorOptions say what a monitor without a broker runs.
+// MonitorOptions say what a monitor runs.
 type MonitorOptions struct {
 	File string   // with the probes
 	Env  []string // NAME=value
@@ -20,16 +20,8 @@ type MonitorOptions struct {
 	Signals       <-chan os.Signal // see HangUps; nil: the file is read once
 }
 
-// Monitor runs probes without a broker, for `myelin monitor`.
-type Monitor struct{ m monitoring }
-
 // NewMonitor makes a monitor. Read its configuration, then Serve.
-func NewMonitor(o MonitorOptions) *Monitor {
-	return &Monitor{monitoring{file: o.File, env: o.Env, toHub: o.Hub, location: o.Location, version: o.Version, signals: o.Signals}}
-}
-
-// Read reads the file.
-func (x *Monitor) Read() (*monitor.Config, error) { return x.m.read() }
+func NewMonitor(o MonitorOptions) *Monitor { return &Monitor{MonitorOptions: o} }
 
 // Check tests the HTTP server's certificate and the connection to the hub.
 func (x *Monitor) Check(ctx context.Context, c *monitor.Config, log *slog.Logger) error {
@@ -42,8 +34,8 @@ func (x *Monitor) Check(ctx context.Context, c *monitor.Config, log *slog.Logger
 
 // Serve runs the probes until ctx ends.
 func (x *Monitor) Serve(ctx context.Context, c *monitor.Config, log *slog.Logger) error {
-	defer limitMemory(config.Config{}, x.m.env, os.DirFS("/"))()
-	defer tuneMonitorGC(x.m.env)()
-	x.m.startHTTP = x.m.openWeb
-	return x.m.serve(ctx, c, log)
+	defer limitMemory(config.Config{}, x.Env, os.DirFS("/"))()
+	defer setGCPercent(x.Env, monitorPercent)()
+	x.startHTTP = x.openWeb
+	return x.serve(ctx, c, log)
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"net/http"
 	"path/filepath"
 	"strconv"
 	"syscall"
@@ -214,5 +215,15 @@ func webCerts(c config.Config, log *slog.Logger) certs.Options {
 	return certs.Options{
 		Certificates: []certs.Pair{{Cert: c.HTTP.Cert, Key: c.HTTP.Key}}, Protocols: []string{"http/1.1"},
 		Interval: c.TLS.Reload, Logger: log, Name: "http",
+	}
+}
+
+// httpTask returns a task for background.Start that runs an HTTP server. name is for the log.
+func (d *daemon) httpTask(name string, server *http.Server, ln net.Listener) func(context.Context) {
+	return func(ctx context.Context) {
+		context.AfterFunc(ctx, func() { _ = server.Close() }) // it only closes sockets
+		if err := server.Serve(ln); !errors.Is(err, http.ErrServerClosed) {
+			d.log.Error(name+" ended", "err", err)
+		}
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Fault is one thing that is wrong.
@@ -62,10 +64,13 @@ func (fs Faults) Sort() {
 	})
 }
 
-// Quote returns a value from a file in quotes, shortened if it is too long to read.
-func Quote(v string) string {
-	if len(v) > 60 {
-		v = strings.ToValidUTF8(v[:57], "") + "..."
+// Err returns the faults as an error, or nil if there are none.
+func (fs Faults) Err() error {
+	if len(fs) == 0 {
+		return nil
 	}
-	return strconv.Quote(v)
+	return fs
 }
+
+// Quote returns a value from a file in quotes, shortened if it is too long to read.
+func Quote(v string) string { return strconv.Quote(phrase.Shorten(v, 60)) }

@@ -11,6 +11,9 @@ type hinted struct {
 func (h *hinted) Unwrap() error { return h.error }
 func (h *hinted) Hint() string  { return h.hint }
 
+// New returns an error with a hint.
+func New(what, hint string) error { return WithHint(errors.New(what), hint) }
+
 // WithHint adds a hint to an error.
 func WithHint(err error, hint string) error { return &hinted{err, hint} }
 
