@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/loglimit"
 	"github.com/myelin-mqtt/myelin/internal/route"
@@ -180,11 +181,9 @@ func address(ln *transport.Listener) string {
 
 // Addresses returns the URLs of the open listeners.
 func (b *Broker) Addresses() []string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	urls := make([]string, len(b.listeners))
-	for i, l := range b.listeners {
-		urls[i] = address(l)
+	urls := []string{}
+	for _, l := range b.Listeners() {
+		urls = append(urls, l.URL)
 	}
 	return urls
 }
@@ -211,21 +210,14 @@ func (b *Broker) Serve(ctx context.Context) error {
 	if f := b.options().Events.Started; f != nil {
 		f()
 	}
-	var wg sync.WaitGroup
-	run, stop := context.WithCancel(context.Background())
-	wg.Go(func() { b.expirer.run(run, b) })
-	wg.Go(func() { b.publishSys(run) })
-	wg.Go(func() { b.sweepRetained(run) })
-	wg.Go(func() { b.watchLoad(run) })
-	wg.Go(func() { b.watchClock(run) })
+	stop := background.Start(context.Background(), b.runExpirer, b.publishSys, b.sweepRetained, b.watchLoad, b.watchClock)
 	select {
 	case <-ctx.Done():
 	case <-b.closed:
 	}
-	stop()
 	done := make(chan struct{})
 	go func() {
-		wg.Wait()
+		stop()
 		close(done)
 	}()
 	select {
@@ -233,7 +225,6 @@ func (b *Broker) Serve(ctx context.Context) error {
 	case <-time.After(closeTime):
 		b.log.Error("a goroutine of the broker has not ended, shutting down without it")
 	}
-	b.Close()
 	return nil
 }
 
@@ -298,30 +289,4 @@ func (b *Broker) disconnectHere(clientID string, code packet.Reason) bool {
 	}
 	c.signal(sigDisconnect | uint32(code)<<disconnectCodeShift)
 	return true
-}
-
-// storeDropped is called by the store for each message that it drops.
-func (b *Broker) storeDropped(clientID string, m *packet.Publish, why store.Reason) {
-	reason := DropQueueFull
-	switch why {
-	case store.Expired:
-		reason = DropExpired
-	case store.RetainedFull:
-		reason = DropRetainFull
-	case store.SessionEnded:
-		reason = DropSessionEnded
-	case store.DiskFull:
-		reason = DropDiskFull
-	case store.Unreadable:
-		reason = DropUnreadable
-	case store.NoMember:
-		reason = DropNoMember
-	}
-	var s *session
-	if clientID != "" {
-		if s = b.registry.lookup(clientID); s == nil && b.cluster != nil {
-			s = b.absent.get(clientID)
-		}
-	}
-	b.recordDrop(s, m, reason)
 }

@@ -130,7 +130,7 @@ func (t *worker) distributeInCluster(m *publication) (outcome, error) {
 		t.tapRouted(m)
 	}
 	if t.observers != nil {
-		t.observe(Published, m.from, m.msg)
+		observe(t.observers, m.from, Observation{Kind: Published, Message: m.msg})
 	}
 	a := store.Arrival{Msg: m.msg}
 	if m.from != nil {

@@ -367,7 +367,7 @@ func (c *conn) userTag(t *worker) uint32 {
 // one waits.
 func (c *conn) requestSession() {
 	u := c.connect
-	if s := c.b.registry.acquire(u.id, c, newSession); s != nil {
+	if s := c.b.registry.acquire(u.id, c); s != nil {
 		u.session.Store(s)
 	} else {
 		u.waitsForOwner, u.shared = true, true
@@ -598,8 +598,7 @@ func (c *conn) attach(t *worker, s *session) {
 	}
 	s.out.Send.MaxBytes = u.windowBytes
 	s.out.Send.Resume(u.window, func(id uint16) { // [MQTT-4.4.0-1]
-		t.answers = packet.AppendAck(t.answers, packet.PUBREL, c.ver, id, packet.Success)
-		t.counts.out[packet.PUBREL]++
+		t.answerAck(packet.PUBREL, c.ver, id, packet.Success)
 	})
 	s.permission = c.newReadPermission(t)
 	s.io, s.since, s.messages, s.payload = c.io, t.now, 0, 0

@@ -141,7 +141,7 @@ func (t *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	s.messages++
 	s.payload += uint64(len(payload))
 	if t.observers != nil {
-		t.observe(Sent, s, p)
+		observe(t.observers, s, Observation{Kind: Sent, Message: p})
 	}
 	return true
 }
@@ -325,8 +325,7 @@ func (t *worker) recordUnanswered(s *session) {
 			t.recordPublish(s, id, x.LSN)
 		case x.State == qos.Recorded && s.store.RecordPubrec(id, &qos2Recorder{t.b, s, s.io}, uint64(id)|pubrecToken):
 			s.out.Send.Settle(id, qos.Recorded)
-			t.answers = packet.AppendAck(t.answers, packet.PUBREL, s.ver, id, packet.Success)
-			t.counts.out[packet.PUBREL]++
+			t.answerAck(packet.PUBREL, s.ver, id, packet.Success)
 		}
 		return true
 	})
@@ -439,8 +438,7 @@ func (c *conn) onAck(t *worker, typ packet.Type, b []byte, hdr int) error {
 	}
 	s.mu.Unlock()
 	if r.Send != 0 && !held {
-		t.answers = packet.AppendAck(t.answers, r.Send, c.ver, id, r.Code)
-		t.counts.out[r.Send]++
+		t.answerAck(r.Send, c.ver, id, r.Code)
 	}
 	if waits {
 		t.pump(s)
@@ -460,15 +458,16 @@ func (c *conn) onPubrel(t *worker, id uint16) error {
 			if err != nil {
 				return c.endConnection(t, packet.UnspecifiedError, "release: "+err.Error())
 			}
-			c.pubcomp(t, id, code)
+			t.answerAck(packet.PUBCOMP, c.ver, id, code)
 			return nil
 		})
 	}
-	c.pubcomp(t, id, code)
+	t.answerAck(packet.PUBCOMP, c.ver, id, code)
 	return nil
 }
 
-func (c *conn) pubcomp(t *worker, id uint16, code packet.Reason) {
-	t.answers = packet.AppendAck(t.answers, packet.PUBCOMP, c.ver, id, code)
-	t.counts.out[packet.PUBCOMP]++
+// answerAck sends a PUBACK, PUBREC, PUBREL or PUBCOMP to the client whose turn it is.
+func (t *worker) answerAck(typ packet.Type, v packet.Version, id uint16, code packet.Reason) {
+	t.answers = packet.AppendAck(t.answers, typ, v, id, code)
+	t.counts.out[typ]++
 }

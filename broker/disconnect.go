@@ -88,7 +88,7 @@ func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
 		c.b.startAway(s, t.nowNano)
 	}
 	c.s, c.retainedJobs = nil, nil
-	c.b.registry.release(s, ended, newSession)
+	c.b.registry.release(s, ended)
 	c.io.Listener().Data().(*listenerState).connected.Add(-1)
 	c.b.stats.connected.Add(-1)
 	return done

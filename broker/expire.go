@@ -114,7 +114,7 @@ func (b *Broker) schedule(s *session) {
 	}
 }
 
-// wakeUp makes run check the time again.
+// wakeUp makes runExpirer check the time again.
 func (e *expirer) wakeUp() {
 	select {
 	case e.wake <- struct{}{}:
@@ -166,11 +166,15 @@ func (b *Broker) scanDeadlines() {
 	}
 	e.scannedUntil = now + horizon
 	e.mu.Unlock()
-	b.registry.eachAway(b.schedule)
+	b.registry.eachLocked(func(s *session) {
+		if s.owner == nil {
+			b.schedule(s)
+		}
+	})
 }
 
-func (e *expirer) run(ctx context.Context, b *Broker) {
-	timer := time.NewTimer(time.Hour)
+func (b *Broker) runExpirer(ctx context.Context) {
+	e, timer := &b.expirer, time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
 		b.scanDeadlines()
@@ -219,7 +223,7 @@ func (b *Broker) expire(s *session) {
 	} else { // the client has reconnected for a while, or more is due later
 		b.schedule(s)
 	}
-	b.registry.release(s, ended, newSession)
+	b.registry.release(s, ended)
 	b.giveBack(t)
 }
 

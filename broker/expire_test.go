@@ -40,12 +40,12 @@ func TestExpirerSleeps(t *testing.T) {
 		for i := range 3 {
 			id := fmt.Sprint("s", i)
 			c := &conn{}
-			s := b.registry.acquire(id, c, newSession)
+			s := b.registry.acquire(id, c)
 			s.expiry.Store(uint32((i + 1) * 3600))
 			s.setWill(&sessionWill{Will: &store.Will{Msg: m}})
 			s.willAt = b.now() + int64(time.Minute)*int64(3-i)
 			b.startAway(s, b.now())
-			b.registry.release(s, false, newSession)
+			b.registry.release(s, false)
 		}
 		for minute := range 4 {
 			synctest.Wait()

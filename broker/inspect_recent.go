@@ -2,8 +2,9 @@ package broker
 
 import (
 	"slices"
-	"strings"
 	"sync"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // recent remembers the latest events of one kind. It is safe for concurrent use.
@@ -38,10 +39,4 @@ func (r *recent[T]) latest(match func(T) bool) (all []T) {
 }
 
 // truncateText limits a client's text to 256 bytes, so that remembering it takes bounded memory.
-func truncateText(s string) string {
-	const longest = 256
-	if len(s) <= longest {
-		return s
-	}
-	return strings.Clone(strings.ToValidUTF8(s[:longest], ""))
-}
+func truncateText(s string) string { return phrase.Cut(s, 256) }

@@ -73,18 +73,11 @@ func (b *Broker) Session(clientID string) (SessionInfo, bool) {
 }
 
 func (b *Broker) sessionHere(clientID string) (SessionInfo, bool) {
-	sh := b.registry.shard(clientID)
-	sh.mu.Lock()
-	s := sh.sessions.Get(clientID)
-	var c *conn
-	if s != nil {
-		c = s.owner
-	}
-	sh.mu.Unlock()
+	s := b.registry.lookup(clientID)
 	if s == nil {
 		return SessionInfo{}, false
 	}
-	return b.info(s, c), true
+	return b.info(s, b.registry.connected(clientID)), true
 }
 
 // info describes a session that c owns. c may be nil.
@@ -220,7 +213,7 @@ func (b *Broker) EndSession(clientID string) error {
 	}
 	t := b.borrow()
 	b.discardSession(t, s, nil)
-	b.registry.release(s, true, newSession)
+	b.registry.release(s, true)
 	b.giveBack(t)
 	return nil
 }

@@ -1,15 +1,12 @@
 package broker
 
 import (
-	"crypto/rand"
-	"encoding/binary"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/histogram"
 	"github.com/myelin-mqtt/myelin/internal/store"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // stats are the broker's counters.
@@ -188,64 +185,4 @@ func (b *Broker) Stats() Stats {
 		}
 	}
 	return r
-}
-
-// recordDrop counts a lost message and calls Events.Dropped. For each reason it logs the first loss on a connection. If
-// s is nil, no particular session is affected, and it logs one loss per hour. The caller may hold any lock.
-func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
-	b.observeDrop(Lost, s, m, why)
-	b.countDrop(Lost, s, m, why, "")
-}
-
-// recordRefusal is recordDrop for a message that is not accepted from its publisher s. blame is the access rule, quota
-// or setting that caused it, or empty. That and more are added to the log line.
-func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
-	b.observeDrop(Refused, s, m, why)
-	b.countDrop(Refused, s, m, why, blame, more...)
-}
-
-func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
-	b.stats.drops[why].Add(1)
-	name, q := "", packet.QoS(0) // without m, the message is only on the disk
-	if m != nil {
-		name, q = string(m.Topic()), m.QoS()
-	}
-	if s == nil {
-		if f := b.options().Events.Dropped; f != nil {
-			f("", name, why)
-		}
-		last, now := b.stats.lastLogged[why].Load(), b.now()
-		if (last == 0 || now-last > int64(time.Hour)) && b.stats.lastLogged[why].CompareAndSwap(last, now) {
-			b.log.Warn("message dropped, counting further ones with this reason for an hour",
-				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)
-		}
-		return
-	}
-	b.losses.add(lossKey{s.ClientID(), kind == Refused, why}, name, b.now())
-	if f := b.options().Events.Dropped; f != nil {
-		f(s.ClientID(), name, why)
-	}
-	if s.loggedDrops.Load()&(1<<why) == 0 && s.loggedDrops.Or(1<<why)&(1<<why) == 0 {
-		about := more
-		switch {
-		case blame == "":
-		case why == DropQuota:
-			about = append(about, "quota", blame)
-		case why == DropTooLarge:
-			about = append(about, "setting", blame)
-		default:
-			about = append(about, "rule", blame)
-		}
-		address, user := b.registry.peer(s)
-		b.log.Warn("message dropped, counting further ones of this client with this reason",
-			append(about, "client", s.ClientID(), "user", user, "address", address,
-				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)...)
-	}
-}
-
-// nonce returns a random number.
-func nonce() uint64 {
-	var b [8]byte
-	rand.Read(b[:]) // it never fails
-	return binary.BigEndian.Uint64(b[:])
 }

@@ -163,7 +163,7 @@ func (l *LeafSession) edit(ctx context.Context, f func(*session) error) error {
 				return err
 			}
 		case b.registry.tryAcquire(s, &b.expirer.owner):
-			defer b.registry.release(s, false, newSession)
+			defer b.registry.release(s, false)
 			return f(s)
 		default: // the last connection is about to end
 			time.Sleep(time.Millisecond)

@@ -77,30 +77,12 @@ func (l *watchers[T]) remove(gone *T) {
 	l.all.Store(&left)
 }
 
-func observe(all []*observer, x Observation) {
+// observe reports what happened to a message of s, which may be nil.
+func observe(all []*observer, s *session, x Observation) {
+	if s != nil {
+		x.ClientID = s.ClientID()
+	}
 	for _, o := range all {
 		o.call(x)
 	}
-}
-
-// observe reports what happened to a message of s, which may be nil.
-func (t *worker) observe(kind ObservationKind, s *session, m *packet.Publish) {
-	x := Observation{Kind: kind, Message: m}
-	if s != nil {
-		x.ClientID = s.ClientID()
-	}
-	observe(t.observers, x)
-}
-
-// observeDrop reports a lost or refused message of s, which may be nil.
-func (b *Broker) observeDrop(kind ObservationKind, s *session, m *packet.Publish, why DropReason) {
-	all := b.observers.load()
-	if all == nil {
-		return
-	}
-	x := Observation{Kind: kind, Why: why, Message: m}
-	if s != nil {
-		x.ClientID = s.ClientID()
-	}
-	observe(all, x)
 }

@@ -235,7 +235,7 @@ func (t *worker) distribute(m *publication) (outcome, error) {
 		}
 	}
 	if t.observers != nil {
-		t.observe(Published, m.from, p)
+		observe(t.observers, m.from, Observation{Kind: Published, Message: p})
 	}
 
 	matched := p.Retain() || len(t.targets) > 0
@@ -390,8 +390,7 @@ func (c *conn) ack(t *worker, typ packet.Type, id uint16, code packet.Reason) {
 
 func (c *conn) sendAck(t *worker, typ packet.Type, id uint16, code packet.Reason) {
 	c.s.in.Acked(typ, id, code)
-	t.answers = packet.AppendAck(t.answers, typ, c.ver, id, code)
-	t.counts.out[typ]++
+	t.answerAck(typ, c.ver, id, code)
 }
 
 // onCommitted handles what the store has reported about the client's messages since the last call, and sends the

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"github.com/myelin-mqtt/myelin/internal/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -46,10 +48,7 @@ func (t *worker) authorize(q *AccessRequest, done func()) Decision {
 
 // decidingRule names the rule that has decided the last question.
 func (t *worker) decidingRule() string {
-	if t.access.Rule == "" {
-		return "the access rules"
-	}
-	return t.access.Rule
+	return cmp.Or(t.access.Rule, "the access rules")
 }
 
 // rulesEpoch returns the epoch of the access rules.

@@ -2,9 +2,10 @@ package broker
 
 import (
 	"context"
-	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -26,29 +27,17 @@ func (b *Broker) Redirect(r Redirection) (stop func()) {
 		r.Rate = 100
 	}
 	b.redirection.Store(&r)
-	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
-	running.Go(func() { b.redirectClients(ctx, r.Rate) })
+	stopTask := background.Start(context.Background(), func(ctx context.Context) { b.redirectClients(ctx, r.Rate) })
 	return func() {
-		cancel()
-		running.Wait()
+		stopTask()
 		b.redirection.CompareAndSwap(&r, nil)
 	}
 }
 
 func (b *Broker) redirectClients(ctx context.Context, rate int) {
 	const steps = 10 // per second
-	tick := time.NewTicker(time.Second / steps)
-	defer tick.Stop()
 	var left []*conn
-	for credit := 0; ; credit %= steps {
-		select {
-		case <-ctx.Done():
-			return
-		case <-b.closed:
-			return
-		case <-tick.C:
-		}
+	for credit := 0; clock.Sleep(ctx, time.Second/steps) == nil && !b.isClosed(); credit %= steps {
 		if len(left) == 0 { // some may have been connecting the last time
 			b.registry.eachConnected(func(c *conn) { left = append(left, c) })
 		}

@@ -60,8 +60,8 @@ func (c *conn) connectFailed(err error) error {
 	c.giveBackSession()
 	c.b.stats.refused.Add(1)
 	code, text := packet.UnspecifiedError, err.Error()
-	var o *closeError
-	if errors.As(err, &o) {
+	o, closed := errors.AsType[*closeError](err)
+	if closed {
 		code, text = o.code, o.text
 	}
 	switch {
@@ -111,7 +111,7 @@ func (c *conn) giveBackSession() {
 	} else {
 		c.b.schedule(s)
 	}
-	c.b.registry.release(s, s.store == nil, newSession)
+	c.b.registry.release(s, s.store == nil)
 }
 
 // dropOpenedSession releases a session that the store has opened for a connection that has ended. A new session is
@@ -121,7 +121,7 @@ func (b *Broker) dropOpenedSession(s *session, opened store.Session) {
 		if b.forgetSession(s); opened != nil {
 			opened.(store.ClusterSession).Abandon()
 		}
-		b.registry.release(s, true, newSession)
+		b.registry.release(s, true)
 		return
 	}
 	isNew := s.store == nil
@@ -137,5 +137,5 @@ func (b *Broker) dropOpenedSession(s *session, opened store.Session) {
 		s.store.Detach(s.expiry.Load(), false, nil, 0)
 		b.startAway(s, b.now())
 	}
-	b.registry.release(s, isNew, newSession)
+	b.registry.release(s, isNew)
 }

@@ -93,18 +93,16 @@ func (r *registry) ownedByOther(id string, user uint32) bool {
 
 // acquire makes o the owner of a client identifier's session. It returns nil if there is another owner. That one is
 // asked to leave, and o will be granted the session.
-func (r *registry) acquire(id string, o *conn, fresh func(id string) *session) *session {
+func (r *registry) acquire(id string, o *conn) *session {
 	sh := r.shard(id)
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	s := sh.sessions.Get(id)
-	switch {
-	case s == nil:
-		s = fresh(id)
+	if s == nil {
+		s = newSession(id)
 		sh.sessions.Put(s)
-		sh.setOwner(s, o)
-		return s
-	case s.owner == nil:
+	}
+	if s.owner == nil {
 		sh.setOwner(s, o)
 		return s
 	}
@@ -159,7 +157,7 @@ func (sh *shard) setWaiting(s *session, line []*conn) {
 
 // release ends the ownership of a session, and grants it to the next connection that waits. If the session has ended,
 // that connection gets a new one.
-func (r *registry) release(s *session, ended bool, fresh func(id string) *session) {
+func (r *registry) release(s *session, ended bool) {
 	sh := r.shard(s.ClientID())
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
@@ -173,7 +171,7 @@ func (r *registry) release(s *session, ended bool, fresh func(id string) *sessio
 	}
 	next := s
 	if ended {
-		next = fresh(s.ClientID())
+		next = newSession(s.ClientID())
 		sh.sessions.Put(next)
 		sh.setWaiting(s, nil)
 	}
@@ -240,18 +238,25 @@ func (r *registry) connected(id string) *conn {
 	return nil
 }
 
-// eachConnected calls f for every connection that owns a session. f must not call the registry.
-func (r *registry) eachConnected(f func(c *conn)) {
+// eachLocked calls f for every session, whose owner cannot change meanwhile. f must not call the registry.
+func (r *registry) eachLocked(f func(s *session)) {
 	for i := range r.shards {
 		sh := &r.shards[i]
 		sh.mu.Lock()
 		for s := range sh.sessions.All() {
-			if s.owner != nil && s.owner.io != nil {
-				f(s.owner)
-			}
+			f(s)
 		}
 		sh.mu.Unlock()
 	}
+}
+
+// eachConnected calls f for every connection that owns a session. f must not call the registry.
+func (r *registry) eachConnected(f func(c *conn)) {
+	r.eachLocked(func(s *session) {
+		if s.owner != nil && s.owner.io != nil {
+			f(s.owner)
+		}
+	})
 }
 
 // eachSession calls f for every session, without holding a lock. Some of the sessions may have ended.
@@ -265,21 +270,6 @@ func (r *registry) eachSession(f func(s *session)) {
 		for _, s := range all {
 			f(s)
 		}
-	}
-}
-
-// eachAway calls f for every session without an owner, and prevents it from getting one meanwhile. f must not call the
-// registry.
-func (r *registry) eachAway(f func(s *session)) {
-	for i := range r.shards {
-		sh := &r.shards[i]
-		sh.mu.Lock()
-		for s := range sh.sessions.All() {
-			if s.owner == nil {
-				f(s)
-			}
-		}
-		sh.mu.Unlock()
 	}
 }
 

@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"math/rand/v2"
+
 	"github.com/myelin-mqtt/myelin/internal/route"
 	"github.com/myelin-mqtt/myelin/internal/store"
 	"github.com/myelin-mqtt/myelin/internal/transport"
@@ -52,7 +54,7 @@ type worker struct {
 }
 
 func (b *Broker) newWorker() *worker {
-	t := &worker{b: b, routes: route.NewCache(b.table, 0), seed: nonce() | 1}
+	t := &worker{b: b, routes: route.NewCache(b.table, 0), seed: rand.Uint64() | 1}
 	t.counts.byListener = []listenerCounts{{to: &b.stats.own}}
 	return t
 }

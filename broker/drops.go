@@ -1,0 +1,158 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// DropReason is why a message was dropped.
+type DropReason uint8
+
+// The reasons to drop a message.
+const (
+	// DropQueueFull: the session's queue was full.
+	DropQueueFull DropReason = iota
+	// DropSlow: it has QoS 0, and too much waits to be written to the client.
+	DropSlow
+	// DropExpired: its expiry interval had passed.
+	DropExpired
+	// DropTooLarge: it exceeds the subscriber's Maximum Packet Size [MQTT-3.1.2-25], Options.MaxPayloadSize, or, from
+	// an MQTT 3.x client, Options.MaxPacketSize.
+	DropTooLarge
+	// DropDenied: the access rules forbid publishing or receiving it.
+	DropDenied
+	// DropRetainFull: it was not retained, because there are too many retained messages.
+	DropRetainFull
+	// DropNoMember: no member of the shared subscription can get it.
+	DropNoMember
+	// DropSessionEnded: it was queued in a session that has ended.
+	DropSessionEnded
+	// DropRefused: it was refused, because a queue is full or the store has failed. Its publisher was told.
+	DropRefused
+	// DropUnreadable: it cannot be read from the disk.
+	DropUnreadable
+	// DropSubscriber: an in-process subscriber is too slow.
+	DropSubscriber
+	// DropDiskFull: it has QoS 0, and could not be retained or queued because the disk is full.
+	DropDiskFull
+	// DropQuota: its publisher or its subscriber is over a quota.
+	DropQuota
+	// DropOverload: it has QoS 0, and the broker is overloaded.
+	DropOverload
+	dropReasons
+)
+
+var dropNames = [dropReasons]string{"queue full", "slow consumer", "expired", "too large", "denied", "retained full",
+	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload"}
+
+// DropReasons returns all reasons.
+func DropReasons() []DropReason {
+	all := make([]DropReason, dropReasons)
+	for i := range all {
+		all[i] = DropReason(i)
+	}
+	return all
+}
+
+// code returns the closest reason code of the standard.
+func (d DropReason) code() packet.Reason {
+	switch d {
+	case DropQueueFull, DropSlow, DropRetainFull, DropRefused, DropSubscriber, DropDiskFull, DropQuota, DropOverload:
+		return packet.QuotaExceeded
+	case DropTooLarge:
+		return packet.PacketTooLarge
+	case DropDenied:
+		return packet.NotAuthorized
+	case DropNoMember:
+		return packet.NoMatchingSubscribers
+	}
+	return packet.UnspecifiedError
+}
+
+// String returns the name that logs and counters use.
+func (d DropReason) String() string {
+	if d < dropReasons {
+		return dropNames[d]
+	}
+	return "unknown"
+}
+
+// recordDrop counts a lost message and calls Events.Dropped. For each reason it logs the first loss on a connection. If
+// s is nil, no particular session is affected, and it logs one loss per hour. The caller may hold any lock.
+func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
+	b.countDrop(Lost, s, m, why, "")
+}
+
+// recordRefusal is recordDrop for a message that is not accepted from its publisher s. blame is the access rule, quota
+// or setting that caused it, or empty. That and more are added to the log line.
+func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
+	b.countDrop(Refused, s, m, why, blame, more...)
+}
+
+func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
+	observe(b.observers.load(), s, Observation{Kind: kind, Why: why, Message: m})
+	b.stats.drops[why].Add(1)
+	name, q := "", packet.QoS(0) // without m, the message is only on the disk
+	if m != nil {
+		name, q = string(m.Topic()), m.QoS()
+	}
+	if s == nil {
+		if f := b.options().Events.Dropped; f != nil {
+			f("", name, why)
+		}
+		last, now := b.stats.lastLogged[why].Load(), b.now()
+		if (last == 0 || now-last > int64(time.Hour)) && b.stats.lastLogged[why].CompareAndSwap(last, now) {
+			b.log.Warn("message dropped, counting further ones with this reason for an hour",
+				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)
+		}
+		return
+	}
+	b.losses.add(lossKey{s.ClientID(), kind == Refused, why}, name, b.now())
+	if f := b.options().Events.Dropped; f != nil {
+		f(s.ClientID(), name, why)
+	}
+	if s.loggedDrops.Load()&(1<<why) == 0 && s.loggedDrops.Or(1<<why)&(1<<why) == 0 {
+		about := more
+		switch {
+		case blame == "":
+		case why == DropQuota:
+			about = append(about, "quota", blame)
+		case why == DropTooLarge:
+			about = append(about, "setting", blame)
+		default:
+			about = append(about, "rule", blame)
+		}
+		address, user := b.registry.peer(s)
+		b.log.Warn("message dropped, counting further ones of this client with this reason",
+			append(about, "client", s.ClientID(), "user", user, "address", address,
+				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)...)
+	}
+}
+
+// storeDropped is called by the store for each message that it drops.
+func (b *Broker) storeDropped(clientID string, m *packet.Publish, why store.Reason) {
+	reason := DropQueueFull
+	switch why {
+	case store.Expired:
+		reason = DropExpired
+	case store.RetainedFull:
+		reason = DropRetainFull
+	case store.SessionEnded:
+		reason = DropSessionEnded
+	case store.DiskFull:
+		reason = DropDiskFull
+	case store.Unreadable:
+		reason = DropUnreadable
+	case store.NoMember:
+		reason = DropNoMember
+	}
+	var s *session
+	if clientID != "" {
+		if s = b.registry.lookup(clientID); s == nil && b.cluster != nil {
+			s = b.absent.get(clientID)
+		}
+	}
+	b.recordDrop(s, m, reason)
+}
