@@ -18,41 +18,41 @@ import (
 
 // policyText is the content of a policy file.
 type policyText struct {
-	Roles []string    `yaml:"roles"`
-	Users yaml.Node   `yaml:"users"`
-	Rules []yaml.Node `yaml:"rules"`
-	Tests []yaml.Node `yaml:"tests"`
+	Roles []string    `key:"roles"`
+	Users yaml.Node   `key:"users"`
+	Rules []yaml.Node `key:"rules"`
+	Tests []yaml.Node `key:"tests"`
 }
 
 type ruleText struct {
-	Allow  string   `yaml:"allow"`
-	Deny   string   `yaml:"deny"`
-	Topics []string `yaml:"topics"`
-	Name   string   `yaml:"name"`
+	Allow  string   `key:"allow"`
+	Deny   string   `key:"deny"`
+	Topics []string `key:"topics"`
+	Name   string   `key:"name"`
 	// Users, Roles and Anonymous say whom the rule applies to.
-	Users     []string `yaml:"users"`
-	Roles     []string `yaml:"roles"`
-	Anonymous bool     `yaml:"anonymous"`
-	QoS       qos      `yaml:"qos"`
-	Retain    bool     `yaml:"retain"`
-	When      string   `yaml:"when"`
+	Users     []string `key:"users"`
+	Roles     []string `key:"roles"`
+	Anonymous bool     `key:"anonymous"`
+	QoS       qos      `key:"qos"`
+	Retain    bool     `key:"retain"`
+	When      string   `key:"when"`
 }
 
 type testText struct {
-	User     string `yaml:"user"`
-	Client   string `yaml:"client"`
-	Action   string `yaml:"action"`
-	Topic    string `yaml:"topic"`
-	Expect   string `yaml:"expect"`
-	QoS      qos    `yaml:"qos"`
-	Retain   bool   `yaml:"retain"`
-	Address  string `yaml:"address"`
-	Listener string `yaml:"listener"`
-	TLS      bool   `yaml:"tls"`
-	Time     string `yaml:"time"`
-	Weekday  string `yaml:"weekday"`
-	Grant    *qos   `yaml:"grant"`
-	Rule     string `yaml:"rule"`
+	User     string `key:"user"`
+	Client   string `key:"client"`
+	Action   string `key:"action"`
+	Topic    string `key:"topic"`
+	Expect   string `key:"expect"`
+	QoS      qos    `key:"qos"`
+	Retain   bool   `key:"retain"`
+	Address  string `key:"address"`
+	Listener string `key:"listener"`
+	TLS      bool   `key:"tls"`
+	Time     string `key:"time"`
+	Weekday  string `key:"weekday"`
+	Grant    *qos   `key:"grant"`
+	Rule     string `key:"rule"`
 }
 
 // qos is a quality of service.
@@ -149,7 +149,7 @@ func (r *reader) user(key, val *yaml.Node) {
 		return
 	}
 	var user struct {
-		Roles []string `yaml:"roles"`
+		Roles []string `key:"roles"`
 	}
 	if !r.fill(&yaml.Node{
 		Kind:    yaml.MappingNode,

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/robfig/cron/v3"
@@ -24,27 +25,28 @@ import (
 // Config is the parsed configuration of a monitor.
 type Config struct {
 	// Location is the name of this monitor's location. It may be empty.
-	Location string `yaml:"location"`
+	Location string `key:"location"`
 	// Data is the folder of the history, relative to the configuration file. The default is monitor-data.
-	Data string `yaml:"data"`
+	Data string `key:"data"`
 	// Keep sets how long data is stored.
-	Keep Keep `yaml:"keep"`
+	Keep Keep `section:"keep"`
 	// Most is the maximum number of concurrent runs; 0 means 2000. Runs above it count as missed.
-	Most int `yaml:"most_running"`
+	Most int `key:"most_running"`
 	// Spread lists locations that run each probe at different times within its interval. If it is empty, all run at
 	// the same time.
-	Spread []string `yaml:"spread"`
+	Spread []string `key:"spread"`
 	// Hub configures the connection with which an agent sends results, and Agents the one with which a hub receives
 	// them. They are nil if the monitor is neither.
-	Hub, Agents *client.Options `yaml:"-"`
+	Hub, Agents *client.Options
 	// Status configures the public status page.
-	Status Status `yaml:"status"`
+	Status Status `section:"status"`
 	// HTTP configures the HTTP server of a monitor without a broker. If it is nil, defaults are used.
-	HTTP *config.HTTP `yaml:"-"`
+	HTTP *config.HTTP
 	// Locations lists the agents that the hub accepts. If it is nil, it accepts all that the broker allows.
-	Locations []string `yaml:"-"`
-	// Ignored describes the part of the file that has no effect, if any.
-	Ignored fault.Faults `yaml:"-"`
+	Locations []string
+	// Ignored describes the parts of the file that have no effect. They are not errors, because the first release
+	// accepted such files.
+	Ignored fault.Faults
 
 	read        func() (*Config, error) // parses the same text again
 	links       []link
@@ -58,16 +60,16 @@ type Config struct {
 // Keep sets how long results, failed results, events, and statistics by minute and by hour are stored. The defaults
 // are 48 hours, 30 days, the same as failed results, 30 days, and two years.
 type Keep struct {
-	Results Days `yaml:"results"`
-	Failed  Days `yaml:"failed"`
-	Events  Days `yaml:"events"`
-	Minutes Days `yaml:"minutes"`
-	Hours   Days `yaml:"hours"`
+	Results Days `key:"results"`
+	Failed  Days `key:"failed"`
+	Events  Days `key:"events"`
+	Minutes Days `key:"minutes"`
+	Hours   Days `key:"hours"`
 }
 
 // Status configures the public status page.
 type Status struct {
-	Title string `yaml:"title"` // for example the name of a company
+	Title string `key:"title"` // for example the name of a company
 }
 
 // Days is a duration that may be given in days: 48h, 30d.
@@ -95,16 +97,16 @@ const (
 type timing struct {
 	// Interval is the time between runs, at least 1 s. Cron is an alternative, such as "*/5 8-18 * * 1-5". Without
 	// either, the probe runs every minute.
-	Interval time.Duration `yaml:"interval"`
-	Cron     string        `yaml:"cron"`
+	Interval time.Duration `key:"interval"`
+	Cron     string        `key:"cron"`
 	// Jitter is the maximum random delay of a run.
-	Jitter time.Duration `yaml:"jitter"`
+	Jitter time.Duration `key:"jitter"`
 	// Active can be set to false to disable the probe.
-	Active *bool `yaml:"active"`
+	Active *bool `key:"active"`
 	// Locations lists the locations where the probe runs. The default is all that use this file.
-	Locations []string `yaml:"locations"`
+	Locations []string `key:"locations"`
 	// Public is the title of the probe on the public status page. Without it, the page does not show the probe.
-	Public string `yaml:"public"`
+	Public string `key:"public"`
 }
 
 // runsAt reports whether the probe runs at a location.
@@ -114,8 +116,8 @@ func (t *timing) runsAt(location string) bool {
 
 // entry is a probe with its schedule. It keeps the source text, so that a reload does not restart unchanged probes.
 type entry struct {
-	probe.Check `yaml:",inline"`
-	timing      `yaml:",inline"`
+	probe.Check
+	timing
 
 	text     string // source text with the defaults, and the state of referenced files
 	ready    *probe.Probe
@@ -126,14 +128,14 @@ type entry struct {
 // window is a maintenance window. Failures in it do not count for the adjusted availability and cause no alerts.
 type window struct {
 	// Probes lists the names of the affected probes, with * as wildcard. The default is all.
-	Probes []string `yaml:"probes"`
+	Probes []string `key:"probes"`
 	// From and To define a single window. Cron and For define a repeated one by its start and duration.
-	From time.Time     `yaml:"from"`
-	To   time.Time     `yaml:"to"`
-	Cron string        `yaml:"cron"`
-	For  time.Duration `yaml:"for"`
+	From time.Time     `key:"from"`
+	To   time.Time     `key:"to"`
+	Cron string        `key:"cron"`
+	For  time.Duration `key:"for"`
 	// Public is a text for the public status page.
-	Public string `yaml:"public"`
+	Public string `key:"public"`
 
 	begins cron.Schedule
 }
@@ -162,7 +164,7 @@ func Read(name string, text []byte, o Options) (*Config, error) {
 		r.faults.Sort()
 		return nil, r.faults
 	}
-	r.c.Ignored = faults // not errors, because the first release accepted such files
+	r.c.Ignored = append(r.c.Ignored, faults...)
 	r.c.read = func() (*Config, error) { return Read(name, text, o) }
 	return r.c, nil
 }
@@ -203,26 +205,32 @@ func (r *reader) faultsAt(n *yaml.Node, err error) {
 
 // sections contains the top-level keys that need further processing.
 type sections struct {
-	Config      `yaml:",inline"`
-	Defaults    yaml.Node   `yaml:"defaults"`
-	Probes      []yaml.Node `yaml:"probes"`
-	Modules     []yaml.Node `yaml:"modules"`
-	Maintenance []yaml.Node `yaml:"maintenance"`
+	Config
+	Defaults    yaml.Node   `key:"defaults"`
+	Probes      []yaml.Node `key:"probes"`
+	Modules     []yaml.Node `key:"modules"`
+	Maintenance []yaml.Node `key:"maintenance"`
 
-	HTTP       yaml.Node   `yaml:"http"`
-	ToHub      yaml.Node   `yaml:"hub"`
-	FromAgents yaml.Node   `yaml:"agents"`
-	Notify     []yaml.Node `yaml:"notify"`
-	Alerts     []yaml.Node `yaml:"alerts"`
-	Objectives []yaml.Node `yaml:"objectives"`
-	Silences   []yaml.Node `yaml:"silences"`
+	HTTP       yaml.Node   `key:"http"`
+	ToHub      yaml.Node   `key:"hub"`
+	FromAgents yaml.Node   `key:"agents"`
+	Notify     []yaml.Node `key:"notify"`
+	Alerts     []yaml.Node `key:"alerts"`
+	Objectives []yaml.Node `key:"objectives"`
+	Silences   []yaml.Node `key:"silences"`
 
-	alert.Grouping `yaml:",inline"` // default for all notifiers
+	alert.Grouping // default for all notifiers
 }
 
 func (r *reader) top(n *yaml.Node) {
 	s := sections{}
-	r.fill(n, &s)
+	for _, f := range yamlfile.Fill(r.name, n, &s) {
+		if strings.HasPrefix(f.What, "unknown key") && strings.Contains(f.What, `" in section `) { // keep or status
+			s.Ignored = append(s.Ignored, f)
+		} else {
+			r.faults = append(r.faults, f)
+		}
+	}
 	*r.c = s.Config
 	r.c.Location = cmp.Or(r.o.Location, r.c.Location)
 	r.c.Most = cmp.Or(r.c.Most, defaultRunning)

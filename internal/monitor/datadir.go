@@ -30,13 +30,11 @@ func (c *Config) Covered() (time.Duration, error) { return series.Covered(c.Data
 // if it is another kind of file, such as a broker's configuration.
 func DataIn(name string, text []byte) (dir string, ok bool) {
 	root, _ := yamlfile.Parse(name, text, maxFile)
-	var file struct {
-		Data            string    `yaml:"data"`
-		Probes, Modules yaml.Node `yaml:",omitempty"`
-	}
-	if root == nil || root.Decode(&file) != nil || file.Probes.Kind == 0 && file.Modules.Kind == 0 {
+	if root == nil || root.Kind != yaml.MappingNode || !yamlfile.Has(root, "probes") && !yamlfile.Has(root, "modules") {
 		return "", false
 	}
+	var file Config
+	_ = yamlfile.Fill(name, root, &file) // Read reports the faults
 	return dataFolder(name, file.Data), true
 }
 

@@ -76,12 +76,12 @@ func TestEveryKeyIsInTheGuide(t *testing.T) {
 	var look func(t reflect.Type) []string
 	look = func(t reflect.Type) (all []string) {
 		for f := range t.Fields() {
-			name, option, _ := strings.Cut(f.Tag.Get("yaml"), ",")
+			name := f.Tag.Get("key") + f.Tag.Get("section")
 			switch {
 			case f.Type == reflect.TypeFor[probe.Check](): // docs/probes.md has them
-			case option == "inline":
+			case f.Anonymous:
 				all = append(all, look(f.Type)...)
-			case name != "" && name != "-":
+			case name != "":
 				all = append(all, name)
 			}
 		}

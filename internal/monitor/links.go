@@ -15,8 +15,8 @@ import (
 
 // agents is the section for receiving results.
 type agents struct {
-	remote.Link `yaml:",inline"`
-	Locations   []string `yaml:"locations"`
+	remote.Link
+	Locations []string `key:"locations"`
 }
 
 // link is a connection to the broker between agents and hub.

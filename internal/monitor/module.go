@@ -18,10 +18,10 @@ import (
 
 // Module is a probe without a schedule. Each request to run it names the target, for example from Prometheus.
 type Module struct {
-	probe.Check `yaml:",inline"`
+	probe.Check
 	// Targets lists the allowed targets. Target, if set, is allowed too and is the default. Without a list, every
 	// network address is allowed; therefore a module with credentials must have one.
-	Targets []string `yaml:"targets"`
+	Targets []string `key:"targets"`
 }
 
 // credentials returns the name of a setting that must not be sent to arbitrary targets, or "".

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
 	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/yamlfile"
 )
 
 // Plan returns the configuration for an alert.Engine.
@@ -45,18 +46,18 @@ func notifierKinds() map[string]notifierConfig {
 
 // objective is an objective in the configuration.
 type objective struct {
-	Name   string   `yaml:"name"`
-	Probes []string `yaml:"probes"`
+	Name   string   `key:"name"`
+	Probes []string `key:"probes"`
 	// Goal is the required percentage of good runs in Window. The default window is 30 days.
-	Goal   float64 `yaml:"goal"`
-	Window Days    `yaml:"window"`
+	Goal   float64 `key:"goal"`
+	Window Days    `key:"window"`
 	// Within, if set, is the maximum duration of Phase in a good run. The default phase is the whole run. Without
 	// Within, each successful run is good.
-	Within time.Duration `yaml:"within"`
-	Phase  *probe.Phase  `yaml:"phase"`
+	Within time.Duration `key:"within"`
+	Phase  *probe.Phase  `key:"phase"`
 	// LeastFailures is the minimum number of failures for an alert; 0 means 3.
-	LeastFailures uint64   `yaml:"least_failures"`
-	To            []string `yaml:"to"`
+	LeastFailures uint64   `key:"least_failures"`
+	To            []string `key:"to"`
 }
 
 // alerts parses alerts, objectives and silences. If there are only notifiers, it adds a default rule that fires
@@ -83,9 +84,9 @@ func (r *reader) alerts(s *sections) {
 	}
 	for i := range s.Notify {
 		var x struct {
-			Name string `yaml:"name"`
+			Name string `key:"name"`
 		}
-		_ = s.Notify[i].Decode(&x) // notifier reports errors
+		_ = yamlfile.Fill(r.name, &s.Notify[i], &x) // notifier reports errors
 		r.notifiers = append(r.notifiers, x.Name)
 		r.notifier(&s.Notify[i], s.Grouping, p.Notifiers)
 	}
@@ -174,8 +175,8 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 		return
 	}
 	x := struct {
-		Name           string `yaml:"name"`
-		alert.Grouping `yaml:",inline"`
+		Name string `key:"name"`
+		alert.Grouping
 	}{Grouping: usual}
 	rest := yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
 	var made alert.Notifier

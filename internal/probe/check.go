@@ -12,90 +12,90 @@ import (
 // {run} by its number, {nonce} by a unique sequence of letters and digits, {time} by its start, {location} and
 // {name}.
 type Check struct {
-	Name        string            `yaml:"name"`
-	Description string            `yaml:"description"`
-	Labels      map[string]string `yaml:"labels"`
+	Name        string            `key:"name"`
+	Description string            `key:"description"`
+	Labels      map[string]string `key:"labels"`
 	// Kind is one of Kinds. The default is roundtrip.
-	Kind string `yaml:"kind"`
+	Kind string `key:"kind"`
 	// Target is the URL of the server: mqtt://host:1883, mqtts://, ws://, wss:// or unix:///path, and for the kind
 	// http a URL with http:// or https://.
-	Target string `yaml:"target"`
+	Target string `key:"target"`
 
 	// Publish is the topic for publishing. The default is a unique topic for each run.
-	Publish string `yaml:"publish"`
+	Publish string `key:"publish"`
 	// Subscribe is the topic filter for subscribing. The default is the topic in Publish.
-	Subscribe string `yaml:"subscribe"`
+	Subscribe string `key:"subscribe"`
 	// Message, MessageFile and MessageJSON define the payload: a text, the content of a file, or a text that must
 	// be valid JSON after replacing placeholders. The default is the nonce.
-	Message     string `yaml:"message"`
-	MessageFile string `yaml:"message_file"`
-	MessageJSON string `yaml:"message_json"`
+	Message     string `key:"message"`
+	MessageFile string `key:"message_file"`
+	MessageJSON string `key:"message_json"`
 	// Keys is the file of the probe's device from `myelin key`, which encrypts and decrypts payloads, or a folder with
 	// such a file for each location, LOCATION.keys. KeysPrefix is the prefix that a bridge puts in front of topics, or
 	// PREFIX=ORIGINAL if it replaces another one.
-	Keys       string `yaml:"keys"`
-	KeysPrefix string `yaml:"keys_prefix"`
+	Keys       string `key:"keys"`
+	KeysPrefix string `key:"keys_prefix"`
 	// Size is the length of the default payload in bytes.
-	Size int `yaml:"size"`
+	Size int `key:"size"`
 	// QoS applies to messages and subscriptions. The default is 1.
-	QoS *packet.QoS `yaml:"qos"`
+	QoS *packet.QoS `key:"qos"`
 
 	// Count is the number of messages for kinds that send several. The default is 100 for qos and 10 for others.
-	Count int `yaml:"count"`
+	Count int `key:"count"`
 	// Cut interrupts the subscriber's connection halfway, for the kind qos.
-	Cut bool `yaml:"cut"`
+	Cut bool `key:"cut"`
 	// Silent is how long a device may be silent (kind silence) or offline (kind online). Devices lists devices that
 	// must exist even if no message from them has been received. Listen is how long each run listens before it
 	// evaluates the devices; by default it only evaluates messages since the last run.
-	Silent  time.Duration `yaml:"silent"`
-	Devices []string      `yaml:"devices"`
-	Listen  time.Duration `yaml:"listen"`
+	Silent  time.Duration `key:"silent"`
+	Devices []string      `key:"devices"`
+	Listen  time.Duration `key:"listen"`
 	// Offline is the condition for a state message that means offline, for the kind online. The default recognizes
 	// the words of common devices.
-	Offline string `yaml:"offline"`
+	Offline string `key:"offline"`
 	// Retained makes the kind subscribe wait for a retained message.
-	Retained bool `yaml:"retained"`
+	Retained bool `key:"retained"`
 
 	// Version is 5.0, 3.1.1 or 3.1. The default is 5.0, with a fallback to 3.1.1.
-	Version string `yaml:"version"`
+	Version string `key:"version"`
 	// KeepAlive must be in whole seconds. The default is 60 s.
-	KeepAlive time.Duration `yaml:"keep_alive"`
+	KeepAlive time.Duration `key:"keep_alive"`
 	// ClientID is the client identifier, for servers that accept only certain ones. Further clients of a run append
 	// a number. The default is unique for each run.
-	ClientID string `yaml:"client_id"`
+	ClientID string `key:"client_id"`
 	// UserProperties are added to CONNECT and PUBLISH packets in MQTT 5.0, and to the headers of HTTP requests.
-	UserProperties map[string]string `yaml:"user_properties"`
+	UserProperties map[string]string `key:"user_properties"`
 
 	// User name and password can be read from a file or an environment variable. Only the user name can be given
 	// directly.
-	Username     string `yaml:"username"`
-	UsernameFile string `yaml:"username_file"`
-	UsernameEnv  string `yaml:"username_env"`
-	PasswordFile string `yaml:"password_file"`
-	PasswordEnv  string `yaml:"password_env"`
+	Username     string `key:"username"`
+	UsernameFile string `key:"username_file"`
+	UsernameEnv  string `key:"username_env"`
+	PasswordFile string `key:"password_file"`
+	PasswordEnv  string `key:"password_env"`
 
 	// CA lists files or folders with trusted authorities, which replace the system's.
-	CA []string `yaml:"ca"`
+	CA []string `key:"ca"`
 	// Cert and Key are PEM files with the client's certificate and key. PKCS12 is a file with both. The password of
 	// the key is read from a file or an environment variable.
-	Cert            string `yaml:"cert"`
-	Key             string `yaml:"key"`
-	PKCS12          string `yaml:"p12"`
-	KeyPasswordFile string `yaml:"key_password_file"`
-	KeyPasswordEnv  string `yaml:"key_password_env"`
+	Cert            string `key:"cert"`
+	Key             string `key:"key"`
+	PKCS12          string `key:"p12"`
+	KeyPasswordFile string `key:"key_password_file"`
+	KeyPasswordEnv  string `key:"key_password_env"`
 	// ServerName is the expected name in the server's certificate. The default is the host.
-	ServerName string `yaml:"server_name"`
+	ServerName string `key:"server_name"`
 	// ALPN lists the application protocols for the TLS handshake, most preferred first, such as x-amzn-mqtt-ca.
-	ALPN []string `yaml:"alpn"`
+	ALPN []string `key:"alpn"`
 	// Insecure disables verification of the server's certificate.
-	Insecure bool `yaml:"insecure"`
+	Insecure bool `key:"insecure"`
 
 	// Family can be set to 4 or 6 to use only IPv4 or IPv6.
-	Family int `yaml:"family"`
+	Family int `key:"family"`
 	// Timeout limits a run. The default is 30 s plus Timeouts and Listen.
-	Timeout time.Duration `yaml:"timeout"`
+	Timeout time.Duration `key:"timeout"`
 	// Timeouts limits individual phases. The default is 5 s.
-	Timeouts map[Phase]time.Duration `yaml:"timeouts"`
+	Timeouts map[Phase]time.Duration `key:"timeouts"`
 	// Assert lists conditions that must be true after an otherwise successful run; see Facts.
-	Assert []string `yaml:"assert"`
+	Assert []string `key:"assert"`
 }

@@ -72,7 +72,7 @@ func TestDocumented(t *testing.T) {
 	names := Kinds()
 	for _, of := range []any{Check{}, Facts{}} {
 		for f := range reflect.TypeOf(of).Fields() {
-			names = append(names, f.Tag.Get("yaml")+f.Tag.Get("expr"))
+			names = append(names, f.Tag.Get("key")+f.Tag.Get("expr"))
 		}
 	}
 	for c := OK; c < Classes; c++ {

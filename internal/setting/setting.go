@@ -21,7 +21,6 @@
 package setting
 
 import (
-	"cmp"
 	"io/fs"
 	"math"
 	"net/netip"
@@ -69,7 +68,7 @@ func Keys(t reflect.Type) []Key { return keysIn(t, Key{}) }
 
 func keysIn(t reflect.Type, outer Key) (keys []Key) {
 	for f := range t.Fields() {
-		name, _, _ := strings.Cut(cmp.Or(f.Tag.Get("key"), strings.TrimPrefix(f.Tag.Get("yaml"), "-")), ",")
+		name, _, _ := strings.Cut(f.Tag.Get("key"), ",")
 		k := Key{Field: t.Name() + "." + f.Name, Index: slices.Concat(outer.Index, f.Index), Tag: f.Tag + " " + outer.Tag}
 		switch {
 		case name != "":
@@ -83,8 +82,7 @@ func keysIn(t reflect.Type, outer Key) (keys []Key) {
 		case f.Tag.Get("section") != "":
 			k.Name = f.Tag.Get("section") + "."
 			keys = append(keys, keysIn(f.Type, k)...)
-		case f.Anonymous && f.Type.Kind() == reflect.Struct, f.Tag.Get("prefix") != "", f.Tag.Get("zero") != "",
-			f.Tag.Get("yaml") == ",inline":
+		case f.Anonymous && f.Type.Kind() == reflect.Struct, f.Tag.Get("prefix") != "", f.Tag.Get("zero") != "":
 			k.Name = outer.Name + f.Tag.Get("prefix")
 			keys = append(keys, keysIn(f.Type, k)...)
 		}

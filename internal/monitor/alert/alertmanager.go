@@ -12,7 +12,7 @@ import (
 
 // Alertmanager sends alerts to a Prometheus Alertmanager, which groups and routes them.
 type Alertmanager struct {
-	URL Secret `yaml:"url"` // for example http://alertmanager:9093
+	URL Secret `key:"url"` // for example http://alertmanager:9093
 
 	ended map[string]postedAlert // alerts that ended recently, by their labels
 }

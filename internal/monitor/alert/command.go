@@ -14,7 +14,7 @@ import (
 // Command runs a program. It receives the messages as JSON on standard input, and title and state in environment
 // variables.
 type Command struct {
-	Run []string `yaml:"run"` // program and arguments, run without a shell
+	Run []string `key:"run"` // program and arguments, run without a shell
 }
 
 // Open validates the settings and reads the secrets.

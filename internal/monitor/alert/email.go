@@ -24,11 +24,11 @@ import (
 
 // Email sends an e-mail over SMTP.
 type Email struct {
-	Server   string   `yaml:"server"` // host:port; port 465 uses TLS from the start, other ports use STARTTLS if available
-	From     string   `yaml:"from"`
-	To       []string `yaml:"to"`
-	Username string   `yaml:"username"`
-	Password Secret   `yaml:"password"`
+	Server   string   `key:"server"` // host:port; port 465 uses TLS from the start, other ports use STARTTLS if available
+	From     string   `key:"from"`
+	To       []string `key:"to"`
+	Username string   `key:"username"`
+	Password Secret   `key:"password"`
 
 	host       string
 	sender     *mail.Address

@@ -16,10 +16,10 @@ import (
 
 // MQTT publishes each message as retained JSON, so that new subscribers receive the current state.
 type MQTT struct {
-	URL      string `yaml:"url"`
-	Topic    string `yaml:"topic"` // {alert}, {probe} and {severity} are replaced; default: myelin/alerts/{alert}/{probe}
-	Username string `yaml:"username"`
-	Password Secret `yaml:"password"`
+	URL      string `key:"url"`
+	Topic    string `key:"topic"` // {alert}, {probe} and {severity} are replaced; default: myelin/alerts/{alert}/{probe}
+	Username string `key:"username"`
+	Password Secret `key:"password"`
 }
 
 // Open validates the settings and reads the secrets.

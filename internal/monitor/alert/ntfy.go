@@ -13,8 +13,8 @@ const maxNtfy = 4095
 
 // Ntfy publishes to a topic of ntfy.
 type Ntfy struct {
-	URL   Secret `yaml:"url"` // including the topic, such as https://ntfy.sh/kitchen
-	Token Secret `yaml:"token"`
+	URL   Secret `key:"url"` // including the topic, such as https://ntfy.sh/kitchen
+	Token Secret `key:"token"`
 }
 
 // Open validates the settings and reads the secrets.

@@ -18,8 +18,8 @@ const (
 
 // PagerDuty sends events to PagerDuty or a service compatible with its Events API v2.
 type PagerDuty struct {
-	Key Secret `yaml:"key"` // integration key
-	URL string `yaml:"url"` // default: PagerDuty's API
+	Key Secret `key:"key"` // integration key
+	URL string `key:"url"` // default: PagerDuty's API
 }
 
 // Open validates the settings and reads the secrets.

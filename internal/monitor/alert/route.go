@@ -18,11 +18,11 @@ type Grouping struct {
 	// By lists label names. Alerts with the same values for these labels are a group, and each notification
 	// contains the whole group. Besides the probe's labels, LabelAlert and LabelProbe can be used. If By is nil, a
 	// notification contains only new messages, whatever they are about.
-	By []string `yaml:"group_by"`
+	By []string `key:"group_by"`
 	// Wait is how long the first message of a group waits for others; 0 means 10 s. Interval is the minimum time
 	// between notifications about a group; 0 means 5 min with By, and otherwise no limit beyond Wait.
-	Wait     time.Duration `yaml:"group_wait"`
-	Interval time.Duration `yaml:"group_interval"`
+	Wait     time.Duration `key:"group_wait"`
+	Interval time.Duration `key:"group_interval"`
 }
 
 // Labels that every alert has, named as in Prometheus.

@@ -16,29 +16,29 @@ import (
 // Rule defines when an alert fires and who is notified.
 type Rule struct {
 	// Name identifies the rule and its alerts.
-	Name string `yaml:"name"`
+	Name string `key:"name"`
 	// Probes lists the names of probes to which the rule applies, with * as wildcard. If it is empty, the rule
 	// applies to all probes. Labels lists labels that these probes must have.
-	Probes []string          `yaml:"probes"`
-	Labels map[string]string `yaml:"labels"`
+	Probes []string          `key:"probes"`
+	Labels map[string]string `key:"labels"`
 	// When is the condition, an expression over Facts.
-	When string `yaml:"when"`
+	When string `key:"when"`
 	// For is how long the condition must be true before the alert fires.
-	For time.Duration `yaml:"for"`
+	For time.Duration `key:"for"`
 	// KeepFiringFor is how long the condition must be false before the alert ends.
-	KeepFiringFor time.Duration `yaml:"keep_firing_for"`
+	KeepFiringFor time.Duration `key:"keep_firing_for"`
 	// Severity is warning or critical. The default is critical.
-	Severity string `yaml:"severity"`
+	Severity string `key:"severity"`
 	// Remind is the interval for repeating the notification while the alert is firing; 0 means never.
-	Remind time.Duration `yaml:"remind"`
+	Remind time.Duration `key:"remind"`
 	// To lists the names of the notifiers.
-	To []string `yaml:"to"`
+	To []string `key:"to"`
 	// Unless lists rules that explain this alert. It is muted while one of them fires for the same probe or, if
 	// that rule does not apply to the probe, for any probe.
-	Unless []string `yaml:"unless"`
+	Unless []string `key:"unless"`
 	// Summary is a sentence for the notification, and Runbook a link to further information.
-	Summary string `yaml:"summary"`
-	Runbook string `yaml:"runbook"`
+	Summary string `key:"summary"`
+	Runbook string `key:"runbook"`
 
 	condition *probe.Condition
 	objective *ProbeObjective // replaces the condition

@@ -14,8 +14,8 @@ import (
 // `url: {env: HOOK_URL}`.
 type Secret struct {
 	Text string
-	File string `yaml:"file"`
-	Env  string `yaml:"env"`
+	File string
+	Env  string
 }
 
 // UnmarshalYAML implements yaml.Unmarshaler.

@@ -14,16 +14,16 @@ import (
 // Silence mutes alerts for a time.
 type Silence struct {
 	// ID identifies a silence that was created at runtime. It is 0 for those in the configuration.
-	ID int `yaml:"-" json:"id,omitempty"`
+	ID int `json:"id,omitempty"`
 	// Alerts and Probes list names, with * as wildcard. An empty list means all. Labels lists labels that the probe
 	// must have.
-	Alerts []string          `yaml:"alerts" json:"alerts,omitempty"`
-	Probes []string          `yaml:"probes" json:"probes,omitempty"`
-	Labels map[string]string `yaml:"labels" json:"labels,omitempty"`
+	Alerts []string          `key:"alerts" json:"alerts,omitempty"`
+	Probes []string          `key:"probes" json:"probes,omitempty"`
+	Labels map[string]string `key:"labels" json:"labels,omitempty"`
 	// Until is the end. Why and Who are comments.
-	Until time.Time `yaml:"until" json:"until"`
-	Why   string    `yaml:"why" json:"why,omitempty"`
-	Who   string    `yaml:"who" json:"who,omitempty"`
+	Until time.Time `key:"until" json:"until"`
+	Why   string    `key:"why" json:"why,omitempty"`
+	Who   string    `key:"who" json:"who,omitempty"`
 }
 
 // Check validates the silence. One that matches nothing is probably a mistake.

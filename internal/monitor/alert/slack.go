@@ -12,7 +12,7 @@ const maxSlack = 4000
 
 // Slack posts to an incoming webhook of Slack or a compatible service.
 type Slack struct {
-	URL Secret `yaml:"url"`
+	URL Secret `key:"url"`
 }
 
 // Open validates the settings and reads the secrets.

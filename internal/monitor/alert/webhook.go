@@ -16,15 +16,15 @@ import (
 
 // Webhook posts messages to a URL, as JSON or in the format of a template.
 type Webhook struct {
-	URL Secret `yaml:"url"`
+	URL Secret `key:"url"`
 	// Secret, if set, signs the body: the header X-Myelin-Signature contains sha256= and the HMAC-SHA256 in
 	// hexadecimal.
-	Secret Secret            `yaml:"secret"`
-	Header map[string]string `yaml:"header"`
+	Secret Secret            `key:"secret"`
+	Header map[string]string `key:"header"`
 	// Template is a Go text/template with the fields .Title, .Text and .Messages and the function json. ContentType
 	// is the type of its output.
-	Template    string `yaml:"template"`
-	ContentType string `yaml:"content_type"`
+	Template    string `key:"template"`
+	ContentType string `key:"content_type"`
 
 	template *template.Template
 }

@@ -40,14 +40,14 @@ func locationOf(topic string) string {
 
 // Link configures the connection to the broker between agents and hub.
 type Link struct {
-	URL      string       `yaml:"url"`
-	Username string       `yaml:"username"`
-	Password alert.Secret `yaml:"password"`
+	URL      string       `key:"url"`
+	Username string       `key:"username"`
+	Password alert.Secret `key:"password"`
 	// CA lists files with trusted authorities, which replace the system's. Cert and Key are the client's
 	// certificate.
-	CA   []string `yaml:"ca"`
-	Cert string   `yaml:"cert"`
-	Key  string   `yaml:"key"`
+	CA   []string `key:"ca"`
+	Cert string   `key:"cert"`
+	Key  string   `key:"key"`
 }
 
 // Options returns the client options for the link.
