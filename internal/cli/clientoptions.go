@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
 	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/mosquittotools"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -146,7 +147,7 @@ func (f *clientFlags) setServers(o *client.Options) error {
 // address returns the URL for --host, --port, --ws and --unix. The host may include the port, as in localhost:1883.
 func (f *clientFlags) address() (string, error) {
 	if f.unix != "" {
-		return "unix:" + pathEscaped(f.unix), nil
+		return mosquittotools.UnixURL(f.unix), nil
 	}
 	port := ""
 	if f.port != 0 {
@@ -180,16 +181,6 @@ func (f *clientFlags) address() (string, error) {
 		u += "/" + strings.TrimPrefix(f.ws, "/")
 	}
 	return u, nil
-}
-
-// pathEscaped returns the absolute path of a socket, escaped for a URL.
-func pathEscaped(path string) string {
-	if !strings.HasPrefix(path, "/") {
-		if dir, err := os.Getwd(); err == nil {
-			path = dir + "/" + path
-		}
-	}
-	return "//" + strings.NewReplacer("%", "%25", " ", "%20", "@", "%40").Replace(path)
 }
 
 // splitTopic removes the topic from a URL for TCP or TLS, and returns both. In URLs for WebSocket and Unix sockets, the

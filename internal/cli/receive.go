@@ -195,26 +195,18 @@ func (r *receiver) append(ctx context.Context, b []byte, m *client.Received) ([]
 	}
 	err := r.filter.Run(ctx, show.Value(m), func(result []byte) error {
 		if r.show.Style == show.Verbose {
-			b = append(r.text(b, []byte(m.Topic)), ' ')
+			b = append(r.show.AppendLines(b, []byte(m.Topic)), ' ')
 		}
 		if r.show.Pretty {
 			result = show.Indent(result, 0)
 		}
-		b = r.text(b, result)
+		b = r.show.AppendLines(b, result)
 		if !r.show.NoNewline {
 			b = append(b, '\n')
 		}
 		return nil
 	})
 	return b, err
-}
-
-// text adds the message, cleaned if the output is a terminal.
-func (r *receiver) text(b, text []byte) []byte {
-	if r.show.Clean {
-		return show.AppendCleanLines(b, text)
-	}
-	return append(b, text...)
 }
 
 // flush writes the collected output, and acknowledges the messages that were written completely.

@@ -21,45 +21,36 @@ import (
 // readSettings reads the file of options, and the command line after it.
 func readSettings(name string, p Process) (*settings, error) {
 	s := newSettings(name)
-	r := &reader{tool: name[len("mosquitto_"):][:1], options: options(), to: s}
-	if err := r.file(optionsFile(name, p.Env)); err != nil {
+	if err := s.readFile(optionsFile(name, p.Env)); err != nil {
 		return s, err
 	}
 	for args := p.Args; len(args) > 0; {
-		n, err := r.option(args)
+		n, err := s.apply(args)
 		if err != nil {
 			return s, err
 		}
 		args = args[n:]
 	}
-	return s, s.check(name)
+	return s, s.check()
 }
 
-// reader applies options to the settings.
-type reader struct {
-	tool    string // its letter, as in option.tools
-	options []option
-	to      *settings
-}
-
-// option applies the first option of args, and returns its number of words.
-func (r *reader) option(args []string) (words int, err error) {
+// apply applies the first option of args, and returns its number of words.
+func (s *settings) apply(args []string) (words int, err error) {
 	name := args[0]
 	if name == "-D" || name == "--property" {
-		return r.to.addProperty(args)
+		return s.addProperty(args)
 	}
-	i := slices.IndexFunc(r.options, func(o option) bool {
-		return strings.Contains(o.tools, r.tool) && slices.Contains(strings.Fields(o.names), name)
-	})
+	options := s.options()
+	i := slices.IndexFunc(options, func(o option) bool { return slices.Contains(strings.Fields(o.names), name) })
 	switch {
 	case i < 0:
 		return 0, misusef("unknown option '%s'", name)
-	case r.options[i].value == "":
-		return 1, r.options[i].set(r.to, "")
+	case options[i].value == "":
+		return 1, options[i].set("")
 	case len(args) < 2:
-		return 0, misusef("%s needs a %s", name, r.options[i].value)
+		return 0, misusef("%s needs a %s", name, options[i].value)
 	}
-	return 2, r.options[i].set(r.to, args[1])
+	return 2, options[i].set(args[1])
 }
 
 // optionsFile returns the path of the file of options, such as ~/.config/mosquitto_pub.
@@ -83,9 +74,9 @@ func optionsFile(name string, env []string) string {
 	return home + "/.config/" + name
 }
 
-// file reads a file with an option on each line: its name, a space, and its value, which is the rest of the line. The
-// file need not exist.
-func (r *reader) file(path string) error {
+// readFile reads a file with an option on each line: its name, a space, and its value, which is the rest of the line.
+// The file need not exist.
+func (s *settings) readFile(path string) error {
 	b, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -100,14 +91,8 @@ func (r *reader) file(path string) error {
 		if line == "" || line[0] == '#' {
 			continue
 		}
-		name, value, ok := strings.Cut(line, " ")
-		args := []string{name}
-		if ok {
-			args = append(args, value)
-		}
-		if _, err := r.option(args); err != nil {
-			var wrong *misuse
-			if errors.As(err, &wrong) {
+		if _, err := s.apply(strings.SplitN(line, " ", 2)); err != nil {
+			if wrong, ok := errors.AsType[*misuse](err); ok {
 				return misusef("%s, line %d: %s", path, n, wrong.text)
 			}
 			return err
@@ -117,7 +102,7 @@ func (r *reader) file(path string) error {
 }
 
 // check returns an error for missing or contradictory options.
-func (s *settings) check(name string) error {
+func (s *settings) check() error {
 	t := &s.tls
 	infinite := s.expiry < 0 || s.persistent && !s.hasExpiry
 	switch {
@@ -136,7 +121,7 @@ func (s *settings) check(name string) error {
 	case t.psk != "" || t.pskID != "":
 		return misusef("pre-shared keys are not supported: use certificates")
 	}
-	switch name {
+	switch s.name {
 	case "mosquitto_pub":
 		if len(s.topics) == 0 || s.source.kind == 0 {
 			return errIncomplete
@@ -158,7 +143,7 @@ func (s *settings) check(name string) error {
 
 // addTopic adds a topic. For a publisher it replaces the previous one.
 func (s *settings) addTopic(v string) error {
-	if s.publishes {
+	if s.name != "mosquitto_sub" {
 		s.topics = []string{v}
 		return checkName("publish", v)
 	}

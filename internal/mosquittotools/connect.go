@@ -1,8 +1,10 @@
 package mosquittotools
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net"
 	"os"
 	"strconv"
@@ -29,13 +31,10 @@ func (t *tool) clientOptions() (client.Options, error) {
 		UnsubscribeUser:   d.unsubscribe,
 		ReceiveMaximum:    d.connect.receiveMaximum,
 		MaxPacket:         d.connect.maxPacket,
-		TopicAliasMaximum: int(d.connect.aliasMaximum),
-		MaxInflight:       s.inflight,
+		TopicAliasMaximum: cmp.Or(int(d.connect.aliasMaximum), -1),
+		MaxInflight:       uint16(min(s.inflight, math.MaxUint16)),
 		MinBackoff:        time.Second,
 		MaxBackoff:        time.Second,
-	}
-	if o.TopicAliasMaximum == 0 {
-		o.TopicAliasMaximum = -1
 	}
 	if s.idPrefix != "" {
 		o.ClientID = s.idPrefix + strconv.Itoa(os.Getpid())
@@ -66,11 +65,8 @@ func (t *tool) clientOptions() (client.Options, error) {
 		o.Will = &w
 	}
 	if s.debug {
-		t.debugging = debugLog{out: t.out, id: "(null)", subscriber: t.name == "mosquitto_sub"}
-		if o.ClientID != "" {
-			t.debugging.id = o.ClientID
-		}
-		o.Trace.Packet = t.debugging.packet
+		log := &debugLog{out: t.out, id: cmp.Or(o.ClientID, "(null)"), subscriber: t.name == "mosquitto_sub"}
+		o.Trace.Packet = log.packet
 		o.Inline = true // so that -d prints a message right after its packet
 	}
 	if err := t.setTLS(&o); err != nil {
@@ -82,7 +78,7 @@ func (t *tool) clientOptions() (client.Options, error) {
 func (t *tool) setServer(o *client.Options) error {
 	s := t.settings
 	if s.unix != "" {
-		o.Servers = []string{"unix:" + socketPath(s.unix)}
+		o.Servers = []string{UnixURL(s.unix)}
 		return nil
 	}
 	scheme, port := "tcp://", s.port
@@ -101,17 +97,16 @@ func (t *tool) setServer(o *client.Options) error {
 	return err
 }
 
-// connect creates and connects a client.
-func (t *tool) connect(ctx context.Context, o client.Options) (*client.Client, error) {
-	c, err := client.New(o)
-	if err != nil {
-		return nil, failuref(exitFailure, "Error: %v", err)
+// connect creates and connects the client. Handlers may use t.c as soon as they are called.
+func (t *tool) connect(ctx context.Context, o client.Options) (err error) {
+	if t.c, err = client.New(o); err != nil {
+		return err
 	}
-	if err := c.Connect(ctx); err != nil {
-		_ = c.Close()
-		return nil, t.failed(err)
+	if err := t.c.Connect(ctx); err != nil {
+		_ = t.c.Close()
+		return t.failed(err)
 	}
-	return c, nil
+	return nil
 }
 
 // failed adds the exit code to a connection error.
@@ -150,15 +145,10 @@ func sentence(text string) string {
 }
 
 // disconnect waits for outstanding acknowledgements, and disconnects.
-func (t *tool) disconnect(c *client.Client) {
+func (t *tool) disconnect() {
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	_ = c.Flush(ctx)
-	t.leave(ctx, c)
-}
-
-// leave disconnects at once.
-func (t *tool) leave(ctx context.Context, c *client.Client) {
-	_ = c.DisconnectWith(ctx, &t.properties.disconnect) // the tool ends in any case
-	_ = c.Close()
+	_ = t.c.Flush(ctx)
+	_ = t.c.DisconnectWith(ctx, &t.properties.disconnect) // the tool ends in any case
+	_ = t.c.Close()
 }

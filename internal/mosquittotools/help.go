@@ -7,7 +7,7 @@ import (
 )
 
 // printHelp prints the options of a tool.
-func printHelp(w io.Writer, name string) {
+func (s *settings) printHelp(w io.Writer) {
 	usage := map[string]string{
 		"mosquitto_pub": "publishes messages to an MQTT server.\n\n" +
 			"Usage: mosquitto_pub -t topic (-m message | -f file | -l | -s | -n) [options]",
@@ -15,12 +15,8 @@ func printHelp(w io.Writer, name string) {
 		"mosquitto_rr": "sends a request through an MQTT server, and prints the response.\n\n" +
 			"Usage: mosquitto_rr -t topic -e response-topic (-m message | -f file | -s | -n) [options]",
 	}
-	fmt.Fprintf(w, "%s of Myelin %s\n\n", name, usage[name])
-	tool := name[len("mosquitto_"):][:1]
-	for _, o := range options() {
-		if !strings.Contains(o.tools, tool) {
-			continue
-		}
+	fmt.Fprintf(w, "%s of Myelin %s\n\n", s.name, usage[s.name])
+	for _, o := range s.options() {
 		names := strings.Join(strings.Fields(o.names), ", ")
 		if o.value != "" {
 			names += " <" + o.value + ">"
@@ -28,10 +24,6 @@ func printHelp(w io.Writer, name string) {
 		fmt.Fprintf(w, " %s\n      %s\n", names, o.help)
 	}
 	fmt.Fprintf(w, " -D, --property <command> <property> <value>\n      property of MQTT 5, such as -D publish content-type text/plain\n\n"+
-		"Options are also read from ~/.config/%s, one a line.\n"+
-		"`myelin %s --help` shows what else Myelin can do.\n", name, map[string]string{
-		"p": "pub",
-		"s": "sub",
-		"r": "rr",
-	}[tool])
+		"Options are also read from ~/.config/%s, one per line.\n"+
+		"`myelin %s --help` shows what else Myelin can do.\n", s.name, strings.TrimPrefix(s.name, "mosquitto_"))
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/show"
 )
 
 // value is a JSON value, printed like mosquitto_sub does: an object, an array, or literal text.
@@ -91,7 +92,7 @@ func describeMessage(m *client.Received, parsed bool) (v value, ok bool) {
 	v.set("tst", textValue(m.At.Format("2006-01-02T15:04:05.000000Z-0700")))
 	v.set("topic", textValue(m.Topic))
 	v.set("qos", numberValue(int(m.QoS)))
-	v.set("retain", numberValue(one(m.Retain)))
+	v.set("retain", value{text: show.AppendNumber(nil, m, 'r')})
 	v.set("payloadlen", numberValue(len(m.Payload)))
 	if m.QoS > 0 {
 		v.set("mid", numberValue(int(m.PacketID)))
@@ -103,9 +104,11 @@ func describeMessage(m *client.Received, parsed bool) (v value, ok bool) {
 	switch {
 	case len(m.Payload) == 0:
 		payload = value{text: []byte("null")}
+	case parsed && !json.Valid(m.Payload):
+		return v, false
 	case parsed:
 		var err error
-		if payload, err = parseJSON(m.Payload); err != nil {
+		if payload, err = decode(json.NewDecoder(bytes.NewReader(m.Payload))); err != nil {
 			return v, false
 		}
 	}
@@ -141,15 +144,7 @@ func describeProperties(m *client.Received) value {
 	return p
 }
 
-// parseJSON parses JSON and keeps the order of members.
-func parseJSON(text []byte) (value, error) {
-	if !json.Valid(text) {
-		return value{}, fmt.Errorf("the payload is not JSON")
-	}
-	d := json.NewDecoder(bytes.NewReader(text))
-	return decode(d)
-}
-
+// decode reads a JSON value and keeps the order of members.
 func decode(d *json.Decoder) (v value, err error) {
 	token, err := d.Token()
 	if err != nil {

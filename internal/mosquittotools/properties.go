@@ -45,10 +45,9 @@ func (a authentication) Continue(context.Context, []byte) ([]byte, error) {
 
 // property is one -D. Numbers are parsed like atoi in C.
 type property struct {
-	name       string
-	value      string
-	key        string // of a user property
-	isUserPair bool
+	name  string
+	value string
+	key   string // of a user property
 }
 
 func (p property) number() uint32 { return uint32(leadingInt(p.value)) }
@@ -62,7 +61,7 @@ func (s *settings) addProperty(args []string) (words int, err error) {
 	p := property{name: args[2], value: args[3]}
 	words = 4
 	if p.name == "user-property" {
-		p.key, p.value, p.isUserPair, words = args[3], args[4], true, 5
+		p.key, p.value, words = args[3], args[4], 5
 	}
 	s.version = packet.V5
 	known, ok := s.applyProperty(strings.ToLower(args[1]), p)
@@ -114,10 +113,10 @@ func (s *settings) applyProperty(command string, p property) (known, ok bool) {
 }
 
 func addUser(user *[]packet.UserProperty, p property) bool {
-	if p.isUserPair {
+	if p.name == "user-property" {
 		*user = append(*user, packet.UserProperty{Key: p.key, Value: p.value})
 	}
-	return p.isUserPair
+	return p.name == "user-property"
 }
 
 func (s *settings) setConnect(p property) bool {

@@ -2,14 +2,15 @@ package mosquittotools
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/readable"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -26,26 +27,24 @@ func (t *tool) publish(ctx context.Context) error {
 	}
 	lines := t.source.kind == 'l'
 	o.NoReconnect, o.QueueQoS0 = !lines, lines
-	c, err := t.connect(ctx, o)
-	if err != nil {
+	if err := t.connect(ctx, o); err != nil {
 		return err
 	}
-	p := &publisher{tool: t, c: c}
 	if lines {
-		err = p.lines(ctx, &m)
+		err = t.lines(ctx, &m)
 	} else {
-		err = p.repeat(ctx, &m)
+		err = t.repeat(ctx, &m)
 	}
 	if err == nil {
-		err = c.Flush(ctx)
+		err = t.c.Flush(ctx)
 	}
 	if ctx.Err() != nil {
 		return failuref(exitInterrupted, "Interrupted")
 	}
-	if lost := c.Err(); lost != nil {
+	if lost := t.c.Err(); lost != nil {
 		return t.failed(lost)
 	}
-	t.disconnect(c)
+	t.disconnect()
 	return err
 }
 
@@ -55,10 +54,12 @@ func (t *tool) loadPayload(m *client.Message) (err error) {
 	case 'm':
 		m.Payload = []byte(t.source.text)
 	case 'f':
-		m.Payload, err = readPayload(os.Open(t.source.text))
+		m.Payload, err = readable.File(t.source.text, packet.MaxRemaining)
 	case 's':
-		m.Payload, err = readPayload(io.NopCloser(t.stdin), nil)
-		if err == nil && len(m.Payload) == 0 {
+		m.Payload, err = io.ReadAll(io.LimitReader(t.stdin, packet.MaxRemaining+1))
+		if len(m.Payload) > packet.MaxRemaining {
+			err = fmt.Errorf("it is longer than %d bytes", packet.MaxRemaining)
+		} else if err == nil && len(m.Payload) == 0 {
 			err = errors.New("standard input is empty")
 		}
 	}
@@ -68,52 +69,33 @@ func (t *tool) loadPayload(m *client.Message) (err error) {
 	return nil
 }
 
-func readPayload(r io.ReadCloser, err error) ([]byte, error) {
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	b, err := io.ReadAll(io.LimitReader(r, packet.MaxRemaining+1))
-	if err == nil && len(b) > packet.MaxRemaining {
-		err = fmt.Errorf("it is longer than %d bytes", packet.MaxRemaining)
-	}
-	return b, err
-}
-
-// publisher sends the messages of one run.
-type publisher struct {
-	*tool
-	c    *client.Client
-	sent int
-}
-
 // send passes a message to the client. If it is refused, an error is printed later.
-func (p *publisher) send(ctx context.Context, m *client.Message) error {
-	p.sent++
-	n := p.sent
-	err := p.c.PublishAsync(ctx, m, func(r client.Receipt, _ error) {
+func (t *tool) send(ctx context.Context, m *client.Message) error {
+	t.sent++
+	n := t.sent
+	err := t.c.PublishAsync(ctx, m, func(r client.Receipt, _ error) {
 		if r.Code.Failed() {
-			p.complain("Warning: Publish %d failed: %s.", n, sentence(r.Code.String()))
+			t.complain("Warning: Publish %d failed: %s.", n, sentence(r.Code.String()))
 		}
 	})
-	if err != nil && p.c.Err() == nil && ctx.Err() == nil {
+	if err != nil && t.c.Err() == nil && ctx.Err() == nil {
 		return failuref(exitFailure, "Error: %v.", err)
 	}
 	return nil
 }
 
-func (p *publisher) repeat(ctx context.Context, m *client.Message) error {
-	for n := range p.source.repeat {
-		if n > 0 && p.source.delay > 0 {
+func (t *tool) repeat(ctx context.Context, m *client.Message) error {
+	for n := range t.source.repeat {
+		if n > 0 && t.source.delay > 0 {
 			select {
-			case <-time.After(p.source.delay):
-			case <-p.c.Done():
+			case <-time.After(t.source.delay):
+			case <-t.c.Done():
 				return nil // publish reports the error
 			case <-ctx.Done():
 				return nil
 			}
 		}
-		if err := p.send(ctx, m); err != nil {
+		if err := t.send(ctx, m); err != nil {
 			return err
 		}
 	}
@@ -121,19 +103,16 @@ func (p *publisher) repeat(ctx context.Context, m *client.Message) error {
 }
 
 // lines publishes each line as soon as it is read.
-func (p *publisher) lines(ctx context.Context, m *client.Message) error {
+func (t *tool) lines(ctx context.Context, m *client.Message) error {
 	lines := make(chan []byte)
 	go func() { // a blocked read lasts until the end of the program
 		defer close(lines)
-		in := bufio.NewReader(p.stdin)
+		in := bufio.NewReader(t.stdin)
 		for {
 			line, err := in.ReadBytes('\n')
-			if n := len(line); n > 0 && line[n-1] == '\n' {
-				line = line[:n-1]
-			} else if n == 0 {
-				return
+			if len(line) > 0 {
+				lines <- bytes.TrimSuffix(line, []byte("\n"))
 			}
-			lines <- line
 			if err != nil {
 				return
 			}
@@ -146,10 +125,10 @@ func (p *publisher) lines(ctx context.Context, m *client.Message) error {
 				return nil
 			}
 			m.Payload = line
-			if err := p.send(ctx, m); err != nil {
+			if err := t.send(ctx, m); err != nil {
 				return err
 			}
-		case <-p.c.Done():
+		case <-t.c.Done():
 			return nil
 		case <-ctx.Done():
 			return nil

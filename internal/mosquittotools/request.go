@@ -21,8 +21,7 @@ func (t *tool) request(ctx context.Context) error {
 		return err
 	}
 	o.NoReconnect = true
-	c, err := t.connect(ctx, o)
-	if err != nil {
+	if err := t.connect(ctx, o); err != nil {
 		return err
 	}
 	work, stop := context.WithCancelCause(ctx)
@@ -40,31 +39,31 @@ func (t *tool) request(ctx context.Context) error {
 		default: // there is already a response
 		}
 	}
-	_, err = c.Subscribe(work, take, t.subscriptions(t.response)...)
+	_, err = t.c.Subscribe(work, take, t.subscriptions(t.response)...)
 	if refused, ok := errors.AsType[*client.SubscribeError](err); ok {
 		t.complain("%s", show.Clean(refused.Error()))
-		t.disconnect(c)
+		t.disconnect()
 		return nil // exit code 0, like Mosquitto's tool
 	}
 	if err == nil {
-		err = c.PublishAsync(work, &m, nil)
+		err = t.c.PublishAsync(work, &m, nil)
 	}
-	if err != nil && work.Err() == nil && c.Err() == nil {
-		t.disconnect(c)
+	if err != nil && work.Err() == nil && t.c.Err() == nil {
+		t.disconnect()
 		return failuref(exitFailure, "Error: %v.", err)
 	}
 	select {
 	case m := <-answers:
 		t.printMessage(m)
-		t.disconnect(c)
+		t.disconnect()
 		return nil
 	case <-work.Done():
-		t.end(ctx, c)
+		t.end(ctx)
 		if ctx.Err() != nil {
 			return nil
 		}
 		return context.Cause(work)
-	case <-c.Done():
-		return t.failed(errors.Join(c.Err(), client.ErrClosed))
+	case <-t.c.Done():
+		return t.failed(errors.Join(t.c.Err(), client.ErrClosed))
 	}
 }

@@ -78,12 +78,12 @@ func (t *tool) dialer() (func(context.Context, string, string) (net.Conn, error)
 	return dial.Proxy(t.proxy, d)
 }
 
-// socketPath returns the absolute path of a Unix socket, escaped for a URL.
-func socketPath(path string) string {
+// UnixURL returns the URL for the path that --unix names.
+func UnixURL(path string) string {
 	if !strings.HasPrefix(path, "/") {
 		if dir, err := os.Getwd(); err == nil {
 			path = dir + "/" + path
 		}
 	}
-	return "//" + strings.NewReplacer("%", "%25", " ", "%20", "@", "%40").Replace(path)
+	return "unix://" + strings.NewReplacer("%", "%25", " ", "%20", "@", "%40").Replace(path)
 }

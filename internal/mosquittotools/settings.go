@@ -8,6 +8,7 @@ import (
 
 // settings are the values of all options.
 type settings struct {
+	name       string // of the tool
 	host       string
 	port       int // -1: the default of the protocol
 	unix       string
@@ -25,17 +26,16 @@ type settings struct {
 	persistent bool // -c
 	expiry     time.Duration
 	hasExpiry  bool
-	inflight   uint16
+	inflight   int
 
 	tls  tlsSettings
 	will willSettings
 
-	qos       packet.QoS
-	publishes bool // the tool publishes, so there is one topic
-	topics    []string
-	response  string
-	retain    bool
-	source    source
+	qos      packet.QoS
+	topics   []string
+	response string
+	retain   bool
+	source   source
 
 	without       []string // -T
 	unsubscribe   []string
@@ -84,9 +84,8 @@ type source struct {
 }
 
 func newSettings(name string) *settings {
-	s := &settings{host: "localhost", port: -1, version: packet.V311, keepAlive: time.Minute, inflight: 20, share: 100}
+	s := &settings{name: name, host: "localhost", port: -1, version: packet.V311, keepAlive: time.Minute, inflight: 20, share: 100}
 	s.source.repeat = 1
-	s.publishes = name != "mosquitto_sub"
 	if name == "mosquitto_rr" {
 		s.version = packet.V5
 	}

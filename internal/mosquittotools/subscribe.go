@@ -24,7 +24,6 @@ type subscriber struct {
 	*tool
 	ctx   context.Context
 	stop  context.CancelCauseFunc
-	c     *client.Client
 	count int // of the messages that were printed
 }
 
@@ -45,12 +44,8 @@ func (t *tool) subscribe(ctx context.Context) error {
 			x.stop(t.failed(e.Err))
 		}
 	}
-	if x.c, err = client.New(o); err != nil {
-		return failuref(exitFailure, "Error: %v", err)
-	}
-	if err := x.c.Connect(ctx); err != nil {
-		_ = x.c.Close()
-		return t.failed(err)
+	if err := t.connect(ctx, o); err != nil {
+		return err
 	}
 	if t.limit > 0 {
 		defer time.AfterFunc(t.limit, func() { x.stop(errTimeout) }).Stop()
@@ -61,7 +56,7 @@ func (t *tool) subscribe(ctx context.Context) error {
 	case <-x.c.Done():
 		return t.failed(errors.Join(x.c.Err(), client.ErrClosed))
 	}
-	t.end(ctx, x.c)
+	t.end(ctx)
 	if why := context.Cause(x.ctx); ctx.Err() == nil && !errors.Is(why, errDone) {
 		return why
 	}
@@ -69,11 +64,11 @@ func (t *tool) subscribe(ctx context.Context) error {
 }
 
 // end disconnects. After a signal, the server publishes the will.
-func (t *tool) end(ctx context.Context, c *client.Client) {
+func (t *tool) end(ctx context.Context) {
 	if ctx.Err() != nil && t.will.topic != "" && t.version >= packet.V5 {
 		t.properties.disconnect.Code = packet.DisconnectWithWillMessage
 	}
-	t.disconnect(c)
+	t.disconnect()
 }
 
 // ask sends the subscriptions.

@@ -13,6 +13,8 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+
+	"github.com/myelin-mqtt/myelin/client"
 )
 
 // Process contains the arguments, environment and streams of the program.
@@ -39,10 +41,9 @@ func Run(ctx context.Context, name string, p Process) int {
 	if name == "mosquitto_passwd" {
 		return passwd(p)
 	}
-	t := &tool{name: name, stdin: p.Stdin, out: &output{to: p.Stdout}, err: &output{to: p.Stderr}}
 	s, err := readSettings(name, p)
+	t := &tool{settings: s, stdin: p.Stdin, out: &output{to: p.Stdout}, err: &output{to: p.Stderr}}
 	if err == nil {
-		t.settings = s
 		err = map[string]func(context.Context) error{
 			"mosquitto_pub": t.publish,
 			"mosquitto_sub": t.subscribe,
@@ -55,12 +56,11 @@ func Run(ctx context.Context, name string, p Process) int {
 // tool is one run of a client.
 type tool struct {
 	*settings
-	name  string
 	stdin io.Reader
 	out   *output
 	err   *output
-
-	debugging debugLog
+	c     *client.Client // set by connect
+	sent  int            // messages
 }
 
 // output is a stream to which several goroutines write.
@@ -123,7 +123,7 @@ func (t *tool) report(err error, p Process) int {
 		if err != errHelp { //nolint:errorlint // a wrapped one contains an error to print
 			fmt.Fprintf(p.Stderr, "Error: %v\n", err)
 		}
-		printHelp(p.Stdout, t.name)
+		t.printHelp(p.Stdout)
 	case errors.Is(err, errVersion):
 		fmt.Fprintf(p.Stdout, "%s of myelin version %s\n", t.name, p.Version)
 	case errors.As(err, &wrong):
@@ -139,7 +139,7 @@ func (t *tool) report(err error, p Process) int {
 
 // complain prints an error while the tool runs.
 func (t *tool) complain(format string, args ...any) {
-	if t.settings == nil || !t.quiet {
+	if !t.quiet {
 		fmt.Fprintf(t.err, format+"\n", args...)
 	}
 }

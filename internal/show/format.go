@@ -1,15 +1,17 @@
 package show
 
 import (
+	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // maxWidth is the maximum width of a field.
@@ -38,126 +40,111 @@ type Format struct {
 	// Pretty writes the JSON of %j and %J on several lines, indented.
 	Pretty bool
 
-	parts []part
+	fields []Field
 }
 
-// part is literal text or a field.
-type part struct {
-	text       string // if kind is 0
-	kind, verb byte   // '%' or '@', and the letter
-	left, zero bool
-	least      int
-	most       int // -1: any
+// Field is a part of a format: literal text, or a placeholder.
+type Field struct {
+	Text        string // if Kind is 0
+	Kind, Verb  byte   // '%' or '@', and the letter
+	Left, Zero  bool   // the flags - and 0
+	Least, Most int    // widths; Most is -1 if there is no maximum
 }
 
-// The letters that may follow % or @.
+// The letters that may follow %.
 const (
 	verbs      = "ACDEFIJPRSUXjlmpqrtx"
-	timeVerbs  = "aAbBcCdDeFgGhHIjklmMnNpPrRsStTuUVwWxXyYzZ"
 	numberVerb = "AEFlmqrSxX" // also %x, like mosquitto_sub
 )
 
 // ParseFormat parses a format. Errors contain the position.
 func ParseFormat(s string) (*Format, error) {
-	f := &Format{}
-	var text strings.Builder
+	fields, err := ParseFields(s, true)
+	if err != nil {
+		return nil, err
+	}
+	return &Format{fields: fields}, nil
+}
+
+// ParseFields splits a format into its fields. Unless strict is set, it accepts what mosquitto_sub does: any letter
+// after @, and any width, which it reduces to the maximum.
+func ParseFields(s string, strict bool) (fields []Field, err error) {
 	for i := 0; i < len(s); {
-		c := s[i]
-		if c != '%' && c != '@' && c != '\\' {
-			text.WriteByte(c)
-			i++
-			continue
-		}
-		p, n, err := parsePart(s[i:])
+		p, n, err := parseField(s[i:], strict)
 		if err != nil {
 			return nil, fmt.Errorf("format %q, at %d: %w", s, i+1, err)
 		}
+		fields = append(fields, p)
 		i += n
-		if p.kind == 0 {
-			text.WriteString(p.text)
-			continue
-		}
-		if text.Len() > 0 {
-			f.parts = append(f.parts, part{text: text.String()})
-			text.Reset()
-		}
-		f.parts = append(f.parts, p)
 	}
-	if text.Len() > 0 {
-		f.parts = append(f.parts, part{text: text.String()})
-	}
-	return f, nil
+	return fields, nil
 }
 
-// parsePart parses a sequence that begins with %, @ or \ and returns its length.
-func parsePart(s string) (p part, n int, err error) {
-	start, i := s[0], 1
-	p.most = -1
-	if start == '%' {
+// parseField parses the first field of s and returns its length.
+func parseField(s string, strict bool) (p Field, n int, err error) {
+	if n = strings.IndexAny(s, `%@\`); n < 0 {
+		n = len(s)
+	}
+	if n > 0 {
+		return Field{Text: s[:n]}, n, nil
+	}
+	p, i := Field{Kind: s[0], Most: -1}, 1
+	if p.Kind == '%' {
 		for ; i < len(s) && (s[i] == '-' || s[i] == '0'); i++ {
-			p.left = p.left || s[i] == '-'
-			p.zero = p.zero || s[i] == '0'
+			p.Left = p.Left || s[i] == '-'
+			p.Zero = p.Zero || s[i] == '0'
 		}
-		if p.least, i, err = parseWidth(s, i); err != nil {
-			return p, 0, err
-		}
+		p.Least, i = parseWidth(s, i)
 		if i < len(s) && s[i] == '.' {
-			if p.most, i, err = parseWidth(s, i+1); err != nil {
-				return p, 0, err
-			}
+			p.Most, i = parseWidth(s, i+1)
 		}
+		if strict && max(p.Least, p.Most) > maxWidth {
+			return p, 0, fmt.Errorf("no field can be wider than %d", maxWidth)
+		}
+		p.Least, p.Most = min(p.Least, maxWidth), min(p.Most, maxWidth)
 	}
 	if i >= len(s) {
 		return p, 0, fmt.Errorf("nothing follows %s", s)
 	}
-	c := s[i]
-	n = i + 1
+	p.Verb = s[i]
 	switch {
-	case start == '\\':
-		escaped := strings.IndexByte("\\0aenrtv", c)
+	case p.Kind == '\\':
+		escaped := strings.IndexByte("\\0aenrtv", p.Verb)
 		if escaped < 0 {
-			return p, 0, fmt.Errorf("unknown escape sequence \\%s", firstRune(s[i:]))
+			return p, 0, fmt.Errorf("unknown escape sequence \\%.1s", s[i:])
 		}
-		return part{text: "\\\x00\a\x1b\n\r\t\v"[escaped : escaped+1]}, n, nil
-	case c == start:
-		return part{text: string(c)}, n, nil
-	case start == '%' && strings.IndexByte(verbs, c) >= 0, start == '@' && strings.IndexByte(timeVerbs, c) >= 0:
-		p.kind, p.verb = start, c
-		return p, n, nil
+		p = Field{Text: "\\\x00\a\x1b\n\r\t\v"[escaped : escaped+1]}
+	case p.Verb == p.Kind:
+		p = Field{Text: s[:1]}
+	case p.Kind == '%' && strings.IndexByte(verbs, p.Verb) < 0, p.Kind == '@' && strict && strings.IndexByte(timeVerbs, p.Verb) < 0:
+		return p, 0, fmt.Errorf("there is no %c%.1s", p.Kind, s[i:])
 	}
-	return p, 0, fmt.Errorf("there is no %c%s", start, firstRune(s[i:]))
+	return p, i + 1, nil
 }
 
-func firstRune(s string) string {
-	_, n := utf8.DecodeRuneInString(s)
-	return s[:n]
-}
-
-// parseWidth parses the digits from position i.
-func parseWidth(s string, i int) (width, next int, err error) {
+// parseWidth parses the digits from position i. It stops counting above maxWidth.
+func parseWidth(s string, i int) (width, next int) {
 	for ; i < len(s) && s[i] >= '0' && s[i] <= '9'; i++ {
-		if width = width*10 + int(s[i]-'0'); width > maxWidth {
-			return 0, i, fmt.Errorf("no field can be wider than %d", maxWidth)
-		}
+		width = min(width*10+int(s[i]-'0'), maxWidth+1)
 	}
-	return width, i, nil
+	return width, i
 }
 
 // Append appends the formatted message to b. clean escapes control characters in fields. The error is ErrNotJSON or
 // nil.
 func (f *Format) Append(b []byte, m *client.Received, clean bool) ([]byte, error) {
-	for i := range f.parts {
-		p := &f.parts[i]
+	for i := range f.fields {
+		p := &f.fields[i]
 		switch {
-		case p.kind == 0:
-			b = append(b, p.text...)
-		case p.kind == '@':
-			b = AppendTime(b, p.verb, m.At)
-		case p.verb == 'J' && !json.Valid(m.Payload):
+		case p.Kind == 0:
+			b = append(b, p.Text...)
+		case p.Kind == '@':
+			b = AppendTime(b, p.Verb, m.At)
+		case p.Verb == 'J' && !json.Valid(m.Payload):
 			return b, ErrNotJSON
 		default:
 			at := len(b)
-			if b = p.append(b, m, clean); f.Pretty && (p.verb == 'j' || p.verb == 'J') {
+			if b = p.append(b, m, clean); f.Pretty && (p.Verb == 'j' || p.Verb == 'J') {
 				b = Indent(b, at)
 			}
 		}
@@ -166,55 +153,46 @@ func (f *Format) Append(b []byte, m *client.Received, clean bool) ([]byte, error
 }
 
 // append appends a field, cut or padded to its width.
-func (p *part) append(b []byte, m *client.Received, clean bool) []byte {
+func (p *Field) append(b []byte, m *client.Received, clean bool) []byte {
 	at := len(b)
 	raw := false // the field may contain any bytes
-	switch p.verb {
+	switch p.Verb {
 	case 'p':
-		b, raw = append(b, cutBytes(m.Payload, p.most)...), true
-	case 'x', 'X':
-		b = appendHex(b, cutBytes(m.Payload, p.most), p.verb == 'X')
+		b, raw = append(b, cutBytes(m.Payload, p.Most)...), true
+	case 'x':
+		b = hex.AppendEncode(b, cutBytes(m.Payload, p.Most))
+	case 'X':
+		b = fmt.Appendf(b, "%X", cutBytes(m.Payload, p.Most))
 	case 't', 'C', 'R', 'I', 'D', 'P':
-		b, raw = append(b, cutRunes(textOf(m, p.verb), p.most)...), true
+		b, raw = append(b, cutRunes(TextOf(m, p.Verb), p.Most)...), true
 	case 'j', 'J':
-		b = appendMosquitto(b, m, p.verb == 'J')
+		b = appendMosquitto(b, m, p.Verb == 'J')
 	default:
-		b = appendNumber(b, m, p.verb)
+		b = AppendNumber(b, m, p.Verb)
 	}
 	if raw && clean {
-		b = AppendCleanLines(b[:at], append([]byte(nil), b[at:]...))
+		b = AppendCleanLines(b[:at], bytes.Clone(b[at:]))
 	}
-	return p.fill(b, at)
-}
-
-// fill pads the text from position at to the width of the field.
-func (p *part) fill(b []byte, at int) []byte {
-	if p.least == 0 {
+	if p.Least == 0 {
 		return b
 	}
 	width := len(b) - at
-	if p.verb != 'p' && p.verb != 'x' && p.verb != 'X' {
+	if p.Verb != 'p' {
 		width = utf8.RuneCount(b[at:])
 	}
-	lacks := p.least - width
-	if lacks <= 0 {
-		return b
+	return p.Pad(b, at, width, p.Zero && !p.Left && width > 0 && strings.IndexByte(numberVerb, p.Verb) >= 0)
+}
+
+// Pad fills the text in b from position at, which has the given width, up to the minimum width of the field.
+func (p *Field) Pad(b []byte, at, width int, zeros bool) []byte {
+	with := " "
+	if zeros {
+		with = "0"
 	}
-	with := byte(' ')
-	if p.zero && !p.left && width > 0 && strings.IndexByte(numberVerb, p.verb) >= 0 {
-		with = '0'
+	if p.Left {
+		at = len(b)
 	}
-	end := len(b)
-	for range lacks {
-		b = append(b, with)
-	}
-	if !p.left {
-		copy(b[at+lacks:], b[at:end])
-		for i := range lacks {
-			b[at+i] = with
-		}
-	}
-	return b
+	return slices.Insert(b, at, []byte(strings.Repeat(with, max(p.Least-width, 0)))...)
 }
 
 func cutBytes(b []byte, most int) []byte {
@@ -238,8 +216,8 @@ func cutRunes(s string, most int) string {
 	return s
 }
 
-// textOf returns the value of a text field.
-func textOf(m *client.Received, verb byte) string {
+// TextOf returns the value of %t, %C, %R, %D, %I or %P.
+func TextOf(m *client.Received, verb byte) string {
 	switch verb {
 	case 't':
 		return m.Topic
@@ -252,22 +230,15 @@ func textOf(m *client.Received, verb byte) string {
 	case 'I':
 		return m.At.Format("2006-01-02T15:04:05-0700")
 	}
-	return userText(m.User)
-}
-
-func userText(user []packet.UserProperty) string {
-	var s strings.Builder
-	for i, u := range user {
-		if i > 0 {
-			s.WriteByte(' ')
-		}
-		s.WriteString(u.Key + ":" + u.Value)
+	var pairs []string
+	for _, u := range m.User {
+		pairs = append(pairs, u.Key+":"+u.Value)
 	}
-	return s.String()
+	return strings.Join(pairs, " ")
 }
 
-// appendNumber appends the value of a numeric field.
-func appendNumber(b []byte, m *client.Received, verb byte) []byte {
+// AppendNumber appends the value of a numeric field, or nothing if the message lacks it.
+func AppendNumber(b []byte, m *client.Received, verb byte) []byte {
 	switch verb {
 	case 'l':
 		return strconv.AppendInt(b, int64(len(m.Payload)), 10)
@@ -293,9 +264,7 @@ func appendNumber(b []byte, m *client.Received, verb byte) []byte {
 			b = strconv.AppendUint(b, uint64(id), 10)
 		}
 	case 'U':
-		b = strconv.AppendInt(b, m.At.Unix(), 10)
-		b = append(b, '.')
-		return appendPadded(b, m.At.Nanosecond(), 9, '0')
+		return fmt.Appendf(b, "%d.%09d", m.At.Unix(), m.At.Nanosecond())
 	}
 	return b // %A: an alias belongs to a connection, and is resolved
 }
@@ -305,15 +274,4 @@ func bit(set bool) int {
 		return 1
 	}
 	return 0
-}
-
-func appendHex(b, data []byte, upper bool) []byte {
-	digits := "0123456789abcdef"
-	if upper {
-		digits = "0123456789ABCDEF"
-	}
-	for _, c := range data {
-		b = append(b, digits[c>>4], digits[c&15])
-	}
-	return b
 }

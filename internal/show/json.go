@@ -3,9 +3,11 @@ package show
 import (
 	"bytes"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"strconv"
 	"unicode"
+	"unicode/utf16"
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -24,73 +26,71 @@ const timeLayout = "2006-01-02T15:04:05.000000000Z07:00"
 // correlation_data (or correlation_data_base64), subscription_ids, and user, an array of {"key":…,"value":…}.
 func AppendJSON(b []byte, m *client.Received) []byte {
 	b = append(b, `{"time":"`...)
-	b = m.At.UTC().AppendFormat(b, timeLayout)
-	b = append(b, `","topic":`...)
-	b = AppendString(b, m.Topic)
-	b = append(b, `,"qos":`...)
-	b = strconv.AppendUint(b, uint64(m.QoS), 10)
-	b = append(b, `,"retain":`...)
-	b = strconv.AppendBool(b, m.Retain)
-	b = append(b, `,"dup":`...)
-	b = strconv.AppendBool(b, m.Dup)
+	b = append(m.At.UTC().AppendFormat(b, timeLayout), '"')
+	b = AppendString(member(b, "topic"), m.Topic)
+	b = numberMember(b, "qos", int64(m.QoS))
+	b = strconv.AppendBool(member(b, "retain"), m.Retain)
+	b = strconv.AppendBool(member(b, "dup"), m.Dup)
 	if m.QoS > 0 {
-		b = append(b, `,"id":`...)
-		b = strconv.AppendUint(b, uint64(m.PacketID), 10)
+		b = numberMember(b, "id", int64(m.PacketID))
 	}
-	b = appendBinary(append(b, ','), "payload", m.Payload)
-	b = appendProperties(b, m)
+	b = binaryMember(b, "payload", m.Payload)
+	b = propertiesMember(b, m, appendProperties)
 	return append(b, '}')
 }
 
-// appendBinary appends data as a text, or as base64 with a name that says so.
-func appendBinary(b []byte, name string, data []byte) []byte {
-	if utf8.Valid(data) {
-		b = append(append(append(b, '"'), name...), `":`...)
-		return AppendString(b, data)
+// member begins the next member of the object that b ends in.
+func member(b []byte, name string) []byte {
+	if b[len(b)-1] != '{' {
+		b = append(b, ',')
 	}
-	b = append(append(append(b, '"'), name...), `_base64":"`...)
-	b = base64.StdEncoding.AppendEncode(b, data)
-	return append(b, '"')
+	return append(append(append(b, '"'), name...), `":`...)
 }
 
-// appendProperties appends ,"properties":{…} if there are any.
-func appendProperties(b []byte, m *client.Received) []byte {
-	const begin = `,"properties":{`
-	at := len(b)
-	name := func(s string) {
-		if len(b) == at {
-			b = append(b, begin...)
-		} else {
-			b = append(b, ',')
-		}
-		b = append(append(append(b, '"'), s...), `":`...)
+func numberMember(b []byte, name string, n int64) []byte {
+	return strconv.AppendInt(member(b, name), n, 10)
+}
+
+// textMember appends a member, unless the text is empty.
+func textMember(b []byte, name, text string) []byte {
+	if text == "" {
+		return b
 	}
+	return AppendString(member(b, name), text)
+}
+
+// binaryMember appends data as a text, or as base64 with a name that says so.
+func binaryMember(b []byte, name string, data []byte) []byte {
+	if utf8.Valid(data) {
+		return AppendString(member(b, name), data)
+	}
+	b = append(member(b, name+"_base64"), '"')
+	return append(base64.StdEncoding.AppendEncode(b, data), '"')
+}
+
+// propertiesMember appends the object "properties", unless it would have no members.
+func propertiesMember(b []byte, m *client.Received, members func([]byte, *client.Received) []byte) []byte {
+	empty := append(b, `,"properties":{`...)
+	if filled := members(empty, m); len(filled) > len(empty) {
+		return append(filled, '}')
+	}
+	return b
+}
+
+func appendProperties(b []byte, m *client.Received) []byte {
 	if m.PayloadFormat != 0 {
-		name("payload_format")
-		b = strconv.AppendUint(b, uint64(m.PayloadFormat), 10)
+		b = numberMember(b, "payload_format", int64(m.PayloadFormat))
 	}
 	if m.HasExpiry {
-		name("message_expiry")
-		b = strconv.AppendUint(b, uint64(m.Expiry), 10)
+		b = numberMember(b, "message_expiry", int64(m.Expiry))
 	}
-	if m.ContentType != "" {
-		name("content_type")
-		b = AppendString(b, m.ContentType)
-	}
-	if m.ResponseTopic != "" {
-		name("response_topic")
-		b = AppendString(b, m.ResponseTopic)
-	}
+	b = textMember(b, "content_type", m.ContentType)
+	b = textMember(b, "response_topic", m.ResponseTopic)
 	if m.Correlation != nil {
-		if len(b) == at {
-			b = append(b, begin...)
-		} else {
-			b = append(b, ',')
-		}
-		b = appendBinary(b, "correlation_data", m.Correlation)
+		b = binaryMember(b, "correlation_data", m.Correlation)
 	}
 	if len(m.SubscriptionIDs) > 0 {
-		name("subscription_ids")
+		b = member(b, "subscription_ids")
 		for i, id := range m.SubscriptionIDs {
 			b = append(b, "[,"[bit(i > 0)])
 			b = strconv.AppendUint(b, uint64(id), 10)
@@ -98,7 +98,7 @@ func appendProperties(b []byte, m *client.Received) []byte {
 		b = append(b, ']')
 	}
 	if len(m.User) > 0 {
-		name("user")
+		b = member(b, "user")
 		for i, u := range m.User {
 			b = append(b, "[,"[bit(i > 0)])
 			b = AppendString(append(b, `{"key":`...), u.Key)
@@ -106,9 +106,6 @@ func appendProperties(b []byte, m *client.Received) []byte {
 			b = append(b, '}')
 		}
 		b = append(b, ']')
-	}
-	if len(b) > at {
-		b = append(b, '}')
 	}
 	return b
 }
@@ -146,18 +143,9 @@ func AppendString[S ~string | ~[]byte](b []byte, s S) []byte {
 
 // appendEscape appends \uXXXX, or a surrogate pair.
 func appendEscape(b []byte, r rune) []byte {
-	unit := func(r rune) {
-		b = append(b, '\\', 'u')
-		for shift := 12; shift >= 0; shift -= 4 {
-			b = append(b, "0123456789abcdef"[r>>shift&15])
-		}
+	for _, unit := range utf16.AppendRune(nil, r) {
+		b = hex.AppendEncode(append(b, '\\', 'u'), []byte{byte(unit >> 8), byte(unit)})
 	}
-	if r > 0xFFFF {
-		r -= 0x10000
-		unit(0xD800 + r>>10)
-		r = 0xDC00 + r&0x3FF
-	}
-	unit(r)
 	return b
 }
 
@@ -243,21 +231,16 @@ func properties(m *client.Received) map[string]any {
 // contains the payload as JSON.
 func appendMosquitto(b []byte, m *client.Received, bare bool) []byte {
 	b = append(b, `{"tst":"`...)
-	b = m.At.AppendFormat(b, "2006-01-02T15:04:05.000000-0700")
-	b = append(b, `","topic":`...)
-	b = AppendString(b, m.Topic)
-	b = append(b, `,"qos":`...)
-	b = strconv.AppendUint(b, uint64(m.QoS), 10)
-	b = append(b, `,"retain":`...)
-	b = strconv.AppendInt(b, int64(bit(m.Retain)), 10)
-	b = append(b, `,"payloadlen":`...)
-	b = strconv.AppendInt(b, int64(len(m.Payload)), 10)
+	b = append(m.At.AppendFormat(b, "2006-01-02T15:04:05.000000-0700"), '"')
+	b = AppendString(member(b, "topic"), m.Topic)
+	b = numberMember(b, "qos", int64(m.QoS))
+	b = numberMember(b, "retain", int64(bit(m.Retain)))
+	b = numberMember(b, "payloadlen", int64(len(m.Payload)))
 	if m.QoS > 0 {
-		b = append(b, `,"mid":`...)
-		b = strconv.AppendUint(b, uint64(m.PacketID), 10)
+		b = numberMember(b, "mid", int64(m.PacketID))
 	}
-	b = appendMosquittoProperties(b, m)
-	b = append(b, `,"payload":`...)
+	b = propertiesMember(b, m, appendMosquittoProperties)
+	b = member(b, "payload")
 	if bare {
 		b = appendCompact(b, m.Payload)
 	} else {
@@ -267,45 +250,27 @@ func appendMosquitto(b []byte, m *client.Received, bare bool) []byte {
 }
 
 func appendMosquittoProperties(b []byte, m *client.Received) []byte {
-	at := len(b)
-	name := func(s string) {
-		b = append(b, `,"`...)
-		b = append(append(b, s...), `":`...)
-	}
-	text := func(s, value string) {
-		if value != "" {
-			name(s)
-			b = AppendString(b, value)
-		}
-	}
-	text("content-type", m.ContentType)
+	b = textMember(b, "content-type", m.ContentType)
 	if len(m.User) > 0 {
-		name("user-properties")
+		b = member(b, "user-properties")
 		for i, u := range m.User {
 			b = AppendString(append(b, "{,"[bit(i > 0)]), u.Key)
 			b = AppendString(append(b, ':'), u.Value)
 		}
 		b = append(b, '}')
 	}
-	text("response-topic", m.ResponseTopic)
-	text("correlation-data", string(m.Correlation))
+	b = textMember(b, "response-topic", m.ResponseTopic)
+	b = textMember(b, "correlation-data", string(m.Correlation))
 	if m.PayloadFormat != 0 {
-		name("payload-format-indicator")
-		b = strconv.AppendUint(b, uint64(m.PayloadFormat), 10)
+		b = numberMember(b, "payload-format-indicator", int64(m.PayloadFormat))
 	}
 	if m.HasExpiry {
-		name("message-expiry-interval")
-		b = strconv.AppendUint(b, uint64(m.Expiry), 10)
+		b = numberMember(b, "message-expiry-interval", int64(m.Expiry))
 	}
 	if len(m.SubscriptionIDs) > 0 {
-		name("subscription-identifier")
-		b = strconv.AppendUint(b, uint64(m.SubscriptionIDs[0]), 10)
+		b = numberMember(b, "subscription-identifier", int64(m.SubscriptionIDs[0]))
 	}
-	if len(b) == at {
-		return b
-	}
-	inner := string(b[at+1:])
-	return append(append(append(b[:at], `,"properties":{`...), inner...), '}')
+	return b
 }
 
 // appendCompact appends valid JSON on one line.

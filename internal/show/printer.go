@@ -2,7 +2,9 @@ package show
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
+	"fmt"
 
 	"github.com/myelin-mqtt/myelin/client"
 )
@@ -41,7 +43,7 @@ func (p *Printer) Append(b []byte, m *client.Received) ([]byte, error) {
 			b = Indent(b, at)
 		}
 	case Hex:
-		return appendDump(b, m), nil
+		return fmt.Appendf(AppendClean(b, m.Topic), " (%d bytes)\n%s", len(m.Payload), hex.Dump(m.Payload)), nil
 	case Custom:
 		longer, err := p.Format.Append(b, m, p.Clean)
 		if err != nil {
@@ -51,9 +53,9 @@ func (p *Printer) Append(b []byte, m *client.Received) ([]byte, error) {
 	case Verbose:
 		b = p.text(b, m.Topic)
 		b = append(b, ' ')
-		b = p.payload(b, m.Payload)
+		b = p.AppendLines(b, m.Payload)
 	default:
-		b = p.payload(b, m.Payload)
+		b = p.AppendLines(b, m.Payload)
 	}
 	if !p.NoNewline {
 		b = append(b, '\n')
@@ -68,11 +70,12 @@ func (p *Printer) text(b []byte, s string) []byte {
 	return append(b, s...)
 }
 
-func (p *Printer) payload(b, payload []byte) []byte {
+// AppendLines appends text that may have several lines, escaped if Clean is set.
+func (p *Printer) AppendLines(b, text []byte) []byte {
 	if p.Clean {
-		return AppendCleanLines(b, payload)
+		return AppendCleanLines(b, text)
 	}
-	return append(b, payload...)
+	return append(b, text...)
 }
 
 // Indent formats the text in b from position at on several lines if it is JSON.

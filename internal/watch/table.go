@@ -7,6 +7,7 @@ package watch
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -85,11 +86,7 @@ const (
 )
 
 func (t *Table) sorted(o Order, now time.Time) []*row {
-	rows := make([]*row, 0, len(t.rows))
-	for _, r := range t.rows {
-		rows = append(rows, r)
-	}
-	slices.SortFunc(rows, func(a, b *row) int {
+	return slices.SortedFunc(maps.Values(t.rows), func(a, b *row) int {
 		if o == ByRate {
 			if c := cmp.Compare(t.perSecond(b.rate, now), t.perSecond(a.rate, now)); c != 0 {
 				return c
@@ -97,7 +94,6 @@ func (t *Table) sorted(o Order, now time.Time) []*row {
 		}
 		return strings.Compare(a.topic, b.topic)
 	})
-	return rows
 }
 
 // windowSeconds is the period for computing rates.
