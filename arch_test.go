@@ -134,7 +134,7 @@ var layers = []struct {
 	{"internal/wire/hextext", nil},
 	{"internal/wire/live", []string{"internal/wire/capture", "golang.org/x/sys/unix"}},
 	{"internal/inspect", []string{"internal/wire/dissect", "packet", "internal/probe", "internal/show", "internal/wire", "internal/wire/capture"}},
-	{"internal/show", []string{"packet", "client", "github.com/itchyny/timefmt-go", "golang.org/x/text/width"}},
+	{"internal/show", []string{"client", "github.com/itchyny/timefmt-go", "golang.org/x/text/width"}},
 	{"internal/mosquittotools", []string{"client", "packet", "topic", "internal/auth", "internal/dial", "internal/show", "golang.org/x/term"}},
 	{"internal/jq", []string{"internal/show", "github.com/itchyny/gojq"}},
 	{"internal/watch", []string{"internal/show"}},

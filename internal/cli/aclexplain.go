@@ -14,11 +14,8 @@ func aclCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "acl",
 		Short: "Work with access rules",
-		RunE:  group,
-		Args:  cobra.ArbitraryArgs,
 	}
-	c.AddCommand(explainCommand())
-	return c
+	return parent(c, explainCommand())
 }
 
 // explanation is the JSON output of `acl explain`.
@@ -47,7 +44,7 @@ func explainCommand() *cobra.Command {
 			}
 			p, faults := acl.Load(policy, format)
 			if len(faults) > 0 {
-				return &hinted{err: faults, code: exitUsage}
+				return withCode(exitUsage, faults, "")
 			}
 			q.QoS, q.Publish, q.Topic = packet.QoS(qos), args[0] == "publish", args[1]
 			q.TLS = acl.Encrypted(q.Listener)
@@ -60,7 +57,7 @@ func explainCommand() *cobra.Command {
 				return err
 			}
 			if !d.Allow {
-				return &hinted{err: fmt.Errorf("denied by %s", d.Rule), code: exitFailure}
+				return withHint(fmt.Errorf("denied by %s", d.Rule), "")
 			}
 			return nil
 		},

@@ -1,8 +1,8 @@
 package cli
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -18,6 +18,7 @@ import (
 	checks "github.com/myelin-mqtt/myelin/internal/check"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -43,8 +44,8 @@ func serverCheckCommand(p Process) *cobra.Command {
 	x := &checker{maxPayload: 1 << 20, parallel: 4, timeout: time.Minute, patience: 5 * time.Second, quiet: 250 * time.Millisecond}
 	g := newGroup(c, "Checks")
 	g.toggle(&x.list, "list", "", "list the checks without running them")
-	g.list(&x.only, "NAME", nil, "only", "", "run only this check or group; can be repeated")
-	g.list(&x.skip, "NAME", nil, "skip", "", "skip this check or group; can be repeated")
+	list(g, &x.only, "NAME", anyText, "only", "", "run only this check or group; can be repeated")
+	list(g, &x.skip, "NAME", anyText, "skip", "", "skip this check or group; can be repeated")
 	g.text(&x.prefix, "prefix", "", "prefix of all topics (default: myelin-check/ and a random part)")
 	number(g, &x.maxPayload, 1, packet.MaxRemaining/2, "max-payload", "", "longest payload to try, in bytes")
 	number(g, &x.parallel, 1, 64, "parallel", "", "simultaneous checks, except those that measure time")
@@ -54,38 +55,27 @@ func serverCheckCommand(p Process) *cobra.Command {
 	g.seconds(&x.patience, "patience", "", "longest wait for an answer of the server")
 	g.seconds(&x.quiet, "quiet", "", "how long to listen for packets that must not come")
 	x.clientFlags = newClient(c, p, x.run)
-	hideForeign(c, "the checks set it themselves", foreign)
+	hideForeign(c, "the checks set it themselves", "id", "keepalive", "connect-user-property")
 	return c
 }
 
-// foreign reports whether the checks set a connection flag themselves.
-func foreign(name string) bool {
-	return strings.HasPrefix(name, "will-") || slices.Contains([]string{
-		"id", "keepalive", "disable-clean-session", "session-expiry-interval", "reconnect", "receive-maximum", "max-inflight",
-		"maximum-packet-size", "topic-alias-maximum", "topic-aliases", "connect-user-property", "property", "debug",
-	}, name)
-}
-
-// hideForeign hides connection flags that the command sets itself, and rejects them on the command line. The
-// environment and the file may have them for other commands.
-func hideForeign(c *cobra.Command, why string, foreign func(name string) bool) {
+// hideForeign hides the connection flags that checks and probes set themselves, and those in more. It rejects them on
+// the command line; the environment and the file may have them for other commands.
+func hideForeign(c *cobra.Command, why string, more ...string) {
+	names := append(more, "disable-clean-session", "session-expiry-interval", "reconnect", "receive-maximum", "max-inflight",
+		"maximum-packet-size", "topic-alias-maximum", "topic-aliases", "property", "debug")
+	foreign := func(name string) bool { return strings.HasPrefix(name, "will-") || slices.Contains(names, name) }
 	c.Flags().VisitAll(func(f *pflag.Flag) { f.Hidden = f.Hidden || foreign(f.Name) })
-	inner := c.RunE
-	c.RunE = func(c *cobra.Command, args []string) error {
-		var err error
-		c.Flags().Visit(func(f *pflag.Flag) {
+	c.PreRunE = func(c *cobra.Command, args []string) error {
+		for _, f := range changedFlags(c) {
 			switch {
-			case err != nil:
 			case foreign(f.Name):
-				err = misuse(fmt.Sprintf("`%s --help` lists the flags", c.CommandPath()), "%s: %s", dashed(f), why)
+				return misuse(fmt.Sprintf("`%s --help` lists the flags", c.CommandPath()), "%s: %s", dashed(f), why)
 			case len(args) > 0 && slices.Contains([]string{"url", "host", "port", "unix", "ws"}, f.Name):
-				err = misuse(oneServer(c), "%s and the argument %s both name the server", dashed(f), args[0])
+				return misuse(oneServer(c), "%s and the argument %s both name the server", dashed(f), args[0])
 			}
-		})
-		if err != nil {
-			return err
 		}
-		return inner(c, args)
+		return nil
 	}
 }
 
@@ -136,10 +126,7 @@ func (x *checker) run(ctx context.Context, f *clientFlags) error {
 	if err == nil {
 		x.printSummary(r, time.Since(begin))
 	}
-	if x.fault != nil {
-		return x.fault
-	}
-	if err != nil {
+	if err := cmp.Or(x.fault, err); err != nil {
 		return err
 	}
 	if b := r.Broken(); len(b) > 0 {
@@ -148,7 +135,7 @@ func (x *checker) run(ctx context.Context, f *clientFlags) error {
 			what = "promise is not kept"
 		}
 		hint := "`--only " + b[0] + " --packets` shows the packets that led to it"
-		return &hinted{err: fmt.Errorf("%d %s: %s", len(b), what, strings.Join(b, ", ")), hint: hint, code: exitFailure}
+		return withHint(fmt.Errorf("%d %s: %s", len(b), what, strings.Join(b, ", ")), hint)
 	}
 	return nil
 }
@@ -206,7 +193,7 @@ func (x *checker) failure(err error) error {
 		return &client.ReasonError{Packet: packet.CONNACK, Code: refused.Code, Reason: refused.Reason}
 	}
 	if code, _ := classify(err); code == exitFailure {
-		return &hinted{err: err, hint: "check that an MQTT server is behind this address and port", code: exitProtocol}
+		return withCode(exitProtocol, err, "check that an MQTT server is behind this address and port")
 	}
 	return err
 }
@@ -260,26 +247,18 @@ func (x *checker) print(f checks.Finding) {
 			checks.Skipped: "\x1b[2m",
 		}[f.Status] + status + "\x1b[0m"
 	}
-	lines := wrap(visible(f.Detail), checkWidth-checkDetail)
-	x.printf("  %s\n", strings.TrimRight(fmt.Sprintf("%-*s%s %s", checkNames, f.Name, status, lines[0]), " "))
-	for _, l := range lines[1:] {
-		x.printf("%*s%s\n", checkDetail-1, "", l)
-	}
+	detail := hanging(phrase.Printable(f.Detail), checkWidth-checkDetail, checkDetail-1)
+	x.printf("  %s\n", strings.TrimRight(fmt.Sprintf("%-*s%s %s", checkNames, f.Name, status, detail), " "))
 	for _, p := range f.Packets {
 		if x.packets {
-			x.printf("    %s\n", visible(p.String()))
+			x.printf("    %s\n", phrase.Printable(p.String()))
 		}
 	}
 }
 
-// visible makes text of the server safe for a terminal.
-func visible(s string) string {
-	return strings.Map(func(r rune) rune {
-		if r < ' ' || r >= 0x7F && r < 0xA0 {
-			return '?'
-		}
-		return r
-	}, strings.ToValidUTF8(s, "?"))
+// hanging wraps text, and indents all lines but the first.
+func hanging(s string, width, indent int) string {
+	return strings.Join(wrap(s, width), "\n"+strings.Repeat(" ", indent))
 }
 
 // wrap breaks text into lines of at most n characters, between words if possible. It returns at least one line.
@@ -338,12 +317,9 @@ type checkSummary struct {
 }
 
 func (x *checker) printJSON(v any) {
-	if x.fault != nil {
-		return
+	if x.fault == nil {
+		x.fault = writeJSON(x.out, v)
 	}
-	w := json.NewEncoder(x.out)
-	w.SetEscapeHTML(false)
-	x.fault = w.Encode(v)
 }
 
 // printSummary prints how many findings there are of each kind.
@@ -375,11 +351,7 @@ func (x *checker) printList() error {
 			x.group = e.Group
 			x.printf("%s\n", e.Group)
 		}
-		lines := wrap(e.About, checkWidth-checkNames-2)
-		x.printf("  %-*s%s\n", checkNames, e.Name, lines[0])
-		for _, l := range lines[1:] {
-			x.printf("%*s%s\n", checkNames+2, "", l)
-		}
+		x.printf("  %-*s%s\n", checkNames, e.Name, hanging(e.About, checkWidth-checkNames-2, checkNames+2))
 	}
 	return x.fault
 }

@@ -3,6 +3,8 @@ package cli
 import (
 	"slices"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 func TestWrap(t *testing.T) {
@@ -24,7 +26,7 @@ func TestWrap(t *testing.T) {
 }
 
 func TestVisible(t *testing.T) {
-	if got, want := visible("a\x1b[31m\x00\u009b\xffé"), "a?[31m???é"; got != want {
+	if got, want := phrase.Printable("a\x1b[31m\x00\u009b\xffé"), "a?[31m???é"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -8,49 +8,43 @@ import (
 	"os/user"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
-// runner is the user as whom a configuration is checked.
-type runner struct {
-	name string // or number; "" for the user of this process
-}
-
-// account looks the user up. It also accepts a number without an entry in the system.
-func (c runner) account() (*user.User, error) {
-	u, err := user.Lookup(c.name)
+// lookupUser finds a user by name or number. It also accepts a number without an entry in the system.
+func lookupUser(name string) (*user.User, error) {
+	u, err := user.Lookup(name)
 	if err == nil {
 		return u, nil
 	}
-	if _, errNumber := strconv.ParseUint(c.name, 10, 32); errNumber != nil {
+	if _, errNumber := strconv.ParseUint(name, 10, 32); errNumber != nil {
 		return nil, usage(fmt.Sprintf("--user: %v", err), "use the name or number of a user of this machine")
 	}
-	if u, err := user.LookupId(c.name); err == nil {
+	if u, err := user.LookupId(name); err == nil {
 		return u, nil
 	}
-	return &user.User{Uid: c.name, Gid: c.name, Username: c.name}, nil // as in containers
+	return &user.User{Uid: name, Gid: name, Username: name}, nil // as in containers
 }
 
-// serviceUser returns the user that runs the broker with a configuration, as far as root can tell. Others check as
-// themselves: they may have a broker of their own.
-func serviceUser(root fs.FS, file string, cfg config.Config) runner {
+// serviceUser returns the user that runs the broker with a configuration, as far as root can tell, or "". Other users
+// check as themselves: they may have a broker of their own.
+func serviceUser(root fs.FS, file string, cfg config.Config) string {
 	if os.Geteuid() != 0 {
-		return runner{}
+		return ""
 	}
 	if at, err := filepath.Abs(file); err == nil && file != "" {
 		if name := unitUser(root, at); name != "" {
-			return runner{name}
+			return name
 		}
 	}
 	if cfg.Durability != "memory" {
-		if owner := ownerOf(cfg.Data); owner != "" {
-			return runner{owner}
-		}
+		return ownerOf(cfg.Data)
 	}
-	return runner{}
+	return ""
 }
 
 // unitUser returns the user of the systemd unit myelin.service, or "" if there is no such unit or it uses another
@@ -80,8 +74,8 @@ func unitUser(root fs.FS, file string) (name string) {
 			break
 		}
 	}
-	for i := range dirs { // an administrator's additions come last
-		added, _ := fs.Glob(root, path.Join(dirs[len(dirs)-1-i], "myelin.service.d/*.conf"))
+	for _, dir := range slices.Backward(dirs) { // an administrator's additions come last
+		added, _ := fs.Glob(root, path.Join(dir, "myelin.service.d/*.conf"))
 		for _, unit := range added {
 			read(unit)
 		}

@@ -9,21 +9,20 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"golang.org/x/term"
 
+	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/daemon"
 	"github.com/myelin-mqtt/myelin/internal/fault"
 	"github.com/myelin-mqtt/myelin/internal/mosquittotools"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Process contains the arguments, environment and streams of the program.
@@ -48,9 +47,7 @@ func Run(ctx context.Context, p Process) int {
 	}
 	root := rootCommand(p)
 	root.SetArgs(words(root, p.Args))
-	if p.Stdin != nil {
-		root.SetIn(p.Stdin)
-	}
+	root.SetIn(p.Stdin)
 	root.SetOut(p.Stdout)
 	root.SetErr(p.Stderr)
 	return report(p.Stderr, p.Env, profiled(p.Env, func() error { return root.ExecuteContext(ctx) }))
@@ -58,11 +55,8 @@ func Run(ctx context.Context, p Process) int {
 
 // words returns the arguments in the form that the flags of the command read.
 func words(root *cobra.Command, args []string) []string {
-	if len(args) == 0 {
-		return args
-	}
 	for _, c := range root.Commands() {
-		if c.Name() == args[0] {
+		if len(args) > 0 && c.Name() == args[0] {
 			return append([]string{args[0]}, foldProperties(c, args[1:])...)
 		}
 	}
@@ -75,8 +69,7 @@ func report(w io.Writer, env []string, err error) int {
 		return exitOK
 	}
 	code := exitFailure
-	var first *hinted
-	if errors.As(err, &first) {
+	if first, ok := errors.AsType[*hinted](err); ok {
 		code = first.code
 	}
 	if errors.Is(err, daemon.ErrUnfinished) {
@@ -89,24 +82,18 @@ func report(w io.Writer, env []string, err error) int {
 	if colour(w, env) {
 		red, off = "\x1b[1;31m", "\x1b[0m"
 	}
-	print := func(what, hint string) {
-		fmt.Fprintf(w, "myelin: %serror:%s %s\n", red, off, what)
-		if hint != "" {
-			fmt.Fprintf(w, "myelin: hint: %s\n", hint)
-		}
-	}
 	for _, f := range fault.Of(err) {
-		print(f.String(), f.Hint)
+		fmt.Fprintf(w, "myelin: %serror:%s %s\n", red, off, f)
+		if f.Hint != "" {
+			fmt.Fprintf(w, "myelin: hint: %s\n", f.Hint)
+		}
 	}
 	return code
 }
 
 // colour reports whether output to w may be coloured: only on a terminal, and not if NO_COLOR is set.
 func colour(w io.Writer, env []string) bool {
-	f, ok := w.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd())) && !slices.ContainsFunc(env, func(e string) bool {
-		return strings.HasPrefix(e, "NO_COLOR=") && e != "NO_COLOR=" || e == "TERM=dumb"
-	})
+	return screenOf(w, env) != nil && config.Getenv(env)("NO_COLOR") == ""
 }
 
 // hinted is an error with a hint and an exit code.
@@ -122,8 +109,16 @@ func (h *hinted) Unwrap() error { return h.err }
 // Hint returns the hint, see fault.Of.
 func (h *hinted) Hint() string { return h.hint }
 
+// withCode adds an exit code and a hint, which may be empty, to an error.
+func withCode(code int, err error, hint string) error {
+	return &hinted{err: err, hint: hint, code: code}
+}
+
+// withHint adds a hint to an error, and gives it the exit code of a general failure.
+func withHint(err error, hint string) error { return withCode(exitFailure, err, hint) }
+
 func usage(what, hint string) error {
-	return &hinted{err: errors.New(what), hint: hint, code: exitUsage}
+	return withCode(exitUsage, errors.New(what), hint)
 }
 
 func rootCommand(p Process) *cobra.Command {
@@ -139,17 +134,22 @@ func rootCommand(p Process) *cobra.Command {
 			"  myelin store backup /backup/monday",
 		SilenceErrors: true,
 		SilenceUsage:  true,
-		RunE:          group,
-		Args:          cobra.ArbitraryArgs,
 	}
 	root.SetFlagErrorFunc(flagError)
 	root.Version = p.Build.withDefaults().Version
 	root.SetVersionTemplate("myelin {{.Version}}\n")
 	root.AddCommand(serveCommand(p), configCommand(p), aclCommand(), passwdCommand(p), keyCommand(p), storeCommand(p), ctlCommand(p),
-		versionCommand(p), monitorCommand(p), compareCommand(), inspectCommand(), clusterCommand())
+		versionCommand(p), monitorCommand(p), compareCommand(), inspectCommand(), clusterCommand(), docsCommand())
 	root.AddCommand(clientCommands(p)...)
-	root.AddCommand(docsCommand(), codesTopic(), settingsTopic(), formatTopic(), toolsTopic())
-	return root
+	root.AddCommand(helpTopics()...)
+	return parent(root)
+}
+
+// parent makes c a command that only groups its subcommands.
+func parent(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+	c.RunE, c.Args = group, cobra.ArbitraryArgs
+	c.AddCommand(subcommands...)
+	return c
 }
 
 // group runs a command that only has subcommands: it shows the help, or suggests the subcommand that was meant.
@@ -179,23 +179,46 @@ func noArgs(c *cobra.Command, args []string) error {
 		fmt.Sprintf("`%s --help` lists its flags", c.CommandPath()))
 }
 
+// oneArgument accepts exactly one argument. what describes it in the error.
+func oneArgument(what, hint string) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		if len(args) == 1 {
+			return nil
+		}
+		return usage(c.CommandPath()+" needs one argument, "+what, cmp.Or(hint, fmt.Sprintf("`%s --help` shows how", c.CommandPath())))
+	}
+}
+
+// wantArgs accepts from least to most arguments.
+func wantArgs(least, most int) cobra.PositionalArgs {
+	return func(c *cobra.Command, args []string) error {
+		hint := fmt.Sprintf("write `%s %s`", c.Parent().CommandPath(), c.Use)
+		switch {
+		case len(args) >= least && len(args) <= most:
+			return nil
+		case c.HasSubCommands():
+			return group(c, args)
+		case len(args) > most && most > least:
+			return misuse(hint, "%s takes at most %s, got %d", c.CommandPath(), phrase.Count(most, "argument"), len(args))
+		}
+		return misuse(hint, "%s needs %s, got %d", c.CommandPath(), phrase.Count(least, "argument"), len(args))
+	}
+}
+
 func flagError(c *cobra.Command, err error) error {
 	if c.HasSubCommands() && c.Flags().NArg() > 0 {
 		return group(c, c.Flags().Args()) // the flags belong to a command whose name is misspelt
 	}
 	hint := fmt.Sprintf("`%s --help` lists the flags", c.CommandPath())
-	var without *pflag.ValueRequiredError
-	if errors.As(err, &without) && without.GetFlag().Name == "host" {
+	if without, ok := errors.AsType[*pflag.ValueRequiredError](err); ok && without.GetFlag().Name == "host" {
 		hint = "-h is the host; " + hint
 	}
-	var invalid *pflag.InvalidValueError
-	if errors.As(err, &invalid) {
+	if invalid, ok := errors.AsType[*pflag.InvalidValueError](err); ok {
 		if _, ours := invalid.GetFlag().Value.(*value); ours {
 			return usage(fmt.Sprintf("%s: %v", dashed(invalid.GetFlag()), invalid.Unwrap()), hint)
 		}
 	}
-	var unknown *pflag.NotExistError
-	if errors.As(err, &unknown) {
+	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string
 		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, f.Name) })
 		if n := fault.Nearest(unknown.GetSpecifiedName(), names); n != "" {

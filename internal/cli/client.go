@@ -87,7 +87,7 @@ func (f *clientFlags) connect(ctx context.Context, o client.Options) (*client.Cl
 	}
 	if f.device != nil {
 		if err := f.device.Follow(ctx, c); err != nil {
-			_, _ = fmt.Fprintf(f.messages, "myelin: warning: new keys will not arrive: %v\n", err)
+			f.warn("new keys will not arrive: %v", err)
 		}
 	}
 	return c, nil
@@ -105,12 +105,12 @@ func unconnected(err error) error {
 	default:
 		return err
 	}
-	return &hinted{err: err, hint: cmp.Or(client.Hint(err), hint), code: code}
+	return withCode(code, err, cmp.Or(client.Hint(err), hint))
 }
 
 // disconnect ends the connection with a DISCONNECT, and waits for the server for a limited time.
 func (f *clientFlags) disconnect(c *client.Client) error {
-	ctx, cancel := context.WithTimeout(context.Background(), f.connectTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), f.direct.ConnectTimeout)
 	defer cancel()
 	err := errors.Join(c.Flush(ctx), c.DisconnectWith(ctx, &f.bye))
 	_ = c.Close()
@@ -122,6 +122,22 @@ func (f *clientFlags) leave(c *client.Client) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	_ = c.DisconnectWith(ctx, &f.bye)
+}
+
+// whyClosed returns the reason why a client has ended.
+func whyClosed(c *client.Client) error { return cmp.Or(c.Err(), client.ErrClosed) }
+
+// within returns a context that ends with errTimeUp after the time of -W, in which 0 means no limit.
+func within(ctx context.Context, wait time.Duration) (context.Context, context.CancelFunc) {
+	if wait == 0 {
+		return ctx, func() {}
+	}
+	return context.WithTimeoutCause(ctx, wait, errTimeUp)
+}
+
+// warn prints a warning on standard error, except with --quiet.
+func (f *clientFlags) warn(format string, args ...any) {
+	fmt.Fprintf(f.messages, "myelin: warning: "+format+"\n", args...)
 }
 
 // isClient reports whether newClient made the command.

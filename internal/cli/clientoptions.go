@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"crypto/tls"
 	"errors"
-	"fmt"
+	"maps"
+	"math"
 	"net"
 	"net/http"
 	"os"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,37 +20,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/mosquittotools"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // options translates the flags into the options of the client. An invalid flag is a usage error.
 func (f *clientFlags) options() (client.Options, error) {
-	o := client.Options{
-		ClientID:          f.id,
-		CleanStart:        !f.keepSession,
-		SessionExpiry:     f.sessionExpiry,
-		KeepAlive:         f.keepAlive,
-		Username:          f.username,
-		User:              f.connectUser,
-		ReceiveMaximum:    f.receiveMaximum,
-		MaxInflight:       f.maxInflight,
-		MaxPacket:         f.maxPacket,
-		TopicAliasMaximum: noneIsNegative(f.aliasMaximum),
-		SendAliases:       noneIsNegative(f.aliases),
-		ConnectTimeout:    f.connectTimeout,
-		NoReconnect:       !f.reconnect,
-	}
-	switch f.version {
-	case "5":
-		o.Version = packet.V5
-	case "311":
-		o.Version = packet.V311
-	case "31":
-		o.Version = packet.V31
-	}
-	if f.keepAlive == 0 {
-		o.KeepAlive = -1
-	}
+	o := f.direct
+	o.CleanStart, o.NoReconnect = !f.keepSession, !f.reconnect
 	if f.idPrefix != "" {
 		o.ClientID = f.idPrefix + strconv.Itoa(os.Getpid())
 	}
@@ -59,25 +36,21 @@ func (f *clientFlags) options() (client.Options, error) {
 		o.SessionExpiry = -1
 	}
 	steps := []func(*client.Options) error{
-		f.setServers, f.setPassword, f.setTLS, f.setWill, f.setDial, f.setProperties, f.setKeys,
+		f.setServers, f.setPassword, f.tls.load, f.tls.logKeys, f.setWill, f.setDial, f.setProperties, f.setKeys,
 	}
 	for _, step := range steps {
 		if err := step(&o); err != nil {
 			return o, err
 		}
 	}
+	// In the flags 0 means none, for which the options have -1.
+	o.KeepAlive = cmp.Or(o.KeepAlive, -1)
+	o.TopicAliasMaximum = cmp.Or(o.TopicAliasMaximum, -1)
+	o.SendAliases = cmp.Or(o.SendAliases, -1)
 	if f.debug {
 		f.trace(&o)
 	}
 	return o, nil
-}
-
-// noneIsNegative translates 0, which means none in the flags, into -1 for the options.
-func noneIsNegative(n int) int {
-	if n == 0 {
-		return -1
-	}
-	return n
 }
 
 // setKeys opens the keys of this device. Messages that they do not open are reported, and not printed.
@@ -95,7 +68,7 @@ func (f *clientFlags) setKeys(o *client.Options) (err error) {
 	f.device.SetBridge(prefix, original)
 	o.Encryption = f.device
 	o.OnUndecryptable = func(m *client.Received, err error) {
-		_, _ = fmt.Fprintf(f.messages, "myelin: warning: a message on %s is not shown: %v\n", strconv.Quote(m.Topic), err)
+		f.warn("a message on %s is not shown: %v", strconv.Quote(m.Topic), err)
 	}
 	return nil
 }
@@ -125,15 +98,13 @@ func (f *clientFlags) setServers(o *client.Options) error {
 		if err != nil {
 			return misuse("for example mqtt://localhost:1883/topic", "%s: %v", flag, err)
 		}
-		if t.User != "" || t.HasPassword {
-			if o.Username == "" {
-				o.Username = t.User
-				if t.HasPassword {
-					o.Password = []byte(t.Password)
-				}
+		if o.Username == "" {
+			o.Username = t.User
+			if t.HasPassword {
+				o.Password = []byte(t.Password)
 			}
-			t.User, t.Password, t.HasPassword = "", "", false
 		}
+		t.User, t.Password, t.HasPassword = "", "", false
 		if f.tls.wanted() && t.Scheme == "tcp" {
 			t.Scheme = "tls"
 		} else if f.tls.wanted() && t.Scheme == "ws" {
@@ -160,27 +131,20 @@ func (f *clientFlags) address() (string, error) {
 		}
 		host, port = h, p
 	}
-	secure := f.tls.wanted() || port == "8883"
-	scheme := "mqtt"
-	switch {
-	case f.ws != "" && secure:
-		scheme = "wss"
-	case f.ws != "":
-		scheme = "ws"
-	case secure:
-		scheme = "mqtts"
+	scheme, path := "mqtt", ""
+	if f.ws != "" {
+		scheme, path = "ws", "/"+strings.TrimPrefix(f.ws, "/")
+	}
+	if f.tls.wanted() || port == "8883" {
+		scheme += "s"
 	}
 	if strings.Contains(host, ":") && !strings.HasPrefix(host, "[") {
 		host = "[" + host + "]"
 	}
-	u := scheme + "://" + host
 	if port != "" {
-		u += ":" + port
+		host += ":" + port
 	}
-	if f.ws != "" {
-		u += "/" + strings.TrimPrefix(f.ws, "/")
-	}
-	return u, nil
+	return scheme + "://" + host + path, nil
 }
 
 // splitTopic removes the topic from a URL for TCP or TLS, and returns both. In URLs for WebSocket and Unix sockets, the
@@ -259,27 +223,10 @@ func useSCRAM(o *client.Options) error {
 	return nil
 }
 
-func readSecret(name string) (string, error) {
-	b, err := readLimited(name, maxSecret)
-	if err != nil {
-		return "", err
-	}
-	return strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r"), nil
-}
-
 // wanted reports whether any flag requires TLS.
 func (t *tlsFlags) wanted() bool {
-	return t.on || t.insecure || t.caFile != "" || t.caPath != "" || t.cert != "" || t.key != "" || t.p12 != "" ||
-		t.serverName != "" || t.ciphers != "" || t.version != "" || len(t.alpn) > 0
-}
-
-func (f *clientFlags) setTLS(o *client.Options) error {
-	if f.tls.wanted() {
-		if err := f.tls.load(o); err != nil {
-			return err
-		}
-	}
-	return f.tls.logKeys(o)
+	return t.on || t.Insecure || len(t.ALPN) > 0 ||
+		cmp.Or(t.caFile, t.caPath, t.Cert, t.Key, t.PKCS12, t.ServerName, t.Ciphers, t.MinVersion) != ""
 }
 
 // logKeys makes the client append the keys of its connections to the file of --tls-keylog, which stays open.
@@ -287,14 +234,9 @@ func (t *tlsFlags) logKeys(o *client.Options) error {
 	if t.keylog == "" {
 		return nil
 	}
-	file, err := os.OpenFile(t.keylog, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	file, err := createPrivate(t.keylog, os.O_APPEND)
 	if err != nil {
-		return fileError(err)
-	}
-	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
-		if err := file.Chmod(0o600); err != nil { // the file existed
-			return errors.Join(fmt.Errorf("others can read %s: %w", t.keylog, err), file.Close())
-		}
+		return err
 	}
 	if o.TLS == nil {
 		o.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
@@ -305,10 +247,10 @@ func (t *tlsFlags) logKeys(o *client.Options) error {
 
 // load reads the files and settings of TLS.
 func (t *tlsFlags) load(o *client.Options) error {
-	files := client.TLSFiles{
-		Cert: t.cert, Key: t.key, PKCS12: t.p12, Password: t.keyPassword,
-		ServerName: t.serverName, ALPN: t.alpn, Insecure: t.insecure, MinVersion: t.version, Ciphers: t.ciphers,
+	if !t.wanted() {
+		return nil
 	}
+	files := t.TLSFiles
 	for _, ca := range []string{t.caFile, t.caPath} {
 		if ca != "" {
 			files.CAs = append(files.CAs, ca)
@@ -321,25 +263,17 @@ func (t *tlsFlags) load(o *client.Options) error {
 		}
 	}
 	if o.TLS, err = client.LoadTLS(files); err != nil {
+		hint := cmp.Or(client.Hint(err), "`openssl x509 -noout -text -in FILE` shows what is in a certificate's file")
 		if errors.Is(err, dial.ErrNoPassword) || errors.Is(err, dial.ErrPassword) {
-			return &hinted{
-				err:  err,
-				hint: "write it into a file and name that with --key-password-file, or set MYELIN_KEY_PASSWORD",
-				code: exitTLS,
-			}
+			hint = "write it into a file and name that with --key-password-file, or set MYELIN_KEY_PASSWORD"
 		}
-		return &hinted{
-			err:  err,
-			hint: cmp.Or(client.Hint(err), "`openssl x509 -noout -text -in FILE` shows what is in a certificate's file"),
-			code: exitTLS,
-		}
+		return withCode(exitTLS, err, hint)
 	}
 	return nil
 }
 
 func (f *clientFlags) setWill(o *client.Options) error {
-	m := &f.will.message
-	if m.topic == "" {
+	if f.will.message.Topic == "" {
 		for _, n := range []string{"will-payload", "will-qos", "will-retain", "will-delay", "will-content-type", "will-message-expiry"} {
 			if f.has(n) {
 				return misuse("name its topic with --will-topic", "--%s is set, but the will has no topic", n)
@@ -347,125 +281,35 @@ func (f *clientFlags) setWill(o *client.Options) error {
 		}
 		return nil
 	}
-	w, err := m.message([]byte(f.will.payload), "--will-topic")
-	if err != nil {
-		return err
-	}
-	o.Will = &packet.Will{Message: *w, Delay: uint32(f.will.delay / time.Second)}
-	return nil
-}
-
-// message returns a message with the payload and the flags' properties. flag is the name of the topic's flag, for
-// errors.
-func (m *messageFlags) message(payload []byte, flag string) (*client.Message, error) {
-	if !topic.ValidName([]byte(m.topic)) {
-		return nil, misuse("write a topic such as home/kitchen; only subscriptions can contain + and #",
-			"%s: %q is not a topic to publish to", flag, m.topic)
-	}
-	x := &client.Message{
-		Topic: m.topic, Payload: payload, QoS: m.qos, Retain: m.retain,
-		PayloadFormat: m.payloadFormat, ContentType: m.contentType, ResponseTopic: m.responseTopic,
-		HasExpiry: m.hasExpiry, Expiry: uint32(m.expiry / time.Second), User: m.user,
-	}
-	if m.hasCorrelation {
-		x.Correlation = []byte(m.correlation)
-	}
-	return x, nil
-}
-
-// sinks returns the setters for -D properties of a message.
-func (m *messageFlags) sinks() map[string]sink {
-	return map[string]sink{
-		"content-type":   textSink(&m.contentType),
-		"response-topic": textSink(&m.responseTopic),
-		"correlation-data": func(p property) error {
-			m.correlation, m.hasCorrelation = p.value, true
-			return nil
-		},
-		"message-expiry-interval": func(p property) error {
-			var n uint32
-			err := numberSink(&n, 1<<32-1)(p)
-			m.expiry, m.hasExpiry = time.Duration(n)*time.Second, true
-			return err
-		},
-		"payload-format-indicator": numberSink(&m.payloadFormat, 1),
-		"user-property":            userSink(&m.user),
-	}
+	o.Will = &packet.Will{Message: f.will.message, Delay: uint32(f.will.delay / time.Second)}
+	o.Will.Payload = []byte(f.will.payload)
+	return checkTopic(o.Will.Topic, "--will-topic")
 }
 
 // setProperties applies each -D of the connection and the will; those of the command's own packets are in f.sinks.
 func (f *clientFlags) setProperties(o *client.Options) error {
-	var delay uint32
-	will := messageFlags{}
+	will := cmp.Or(o.Will, &packet.Will{})
 	sinks := map[string]map[string]sink{
 		"connect": {
-			"receive-maximum":     numberSink(&o.ReceiveMaximum, 65535),
-			"maximum-packet-size": numberSink(&o.MaxPacket, packet.MaxSize),
-			"topic-alias-maximum": func(p property) error { return aliasSink(&o.TopicAliasMaximum, p) },
-			"session-expiry-interval": func(p property) error {
-				err := f.setSessionExpiry(p.value)
-				o.SessionExpiry = f.sessionExpiry
-				return err
-			},
-			"user-property": userSink(&o.User),
+			"receive-maximum":         numberSink(&o.ReceiveMaximum, math.MaxUint16),
+			"maximum-packet-size":     numberSink(&o.MaxPacket, packet.MaxSize),
+			"topic-alias-maximum":     numberSink(&o.TopicAliasMaximum, math.MaxUint16),
+			"session-expiry-interval": func(p property) error { return parseInto(&o.SessionExpiry, parseSessionExpiry)(p.value) },
+			"user-property":           userSink(&o.User),
 		},
-		"will": will.sinks(),
+		"will": messageSinks(&will.Message),
 		"disconnect": {
-			"session-expiry-interval": func(p property) error {
-				var n uint32
-				err := numberSink(&n, 1<<32-1)(p)
-				f.bye.SessionExpiry, f.bye.HasSessionExpiry = n, true
-				return err
-			},
-			"user-property": userSink(&f.bye.User),
+			"session-expiry-interval": optionalSink(&f.bye.SessionExpiry, &f.bye.HasSessionExpiry),
+			"user-property":           userSink(&f.bye.User),
 		},
 	}
-	sinks["will"]["will-delay-interval"] = numberSink(&delay, 1<<32-1)
-	for name, s := range f.sinks {
-		sinks[name] = s
-	}
-	if err := applyProperties(f.properties, sinks); err != nil {
-		return err
-	}
-	return will.into(o.Will, delay)
-}
-
-func aliasSink(to *int, p property) error {
-	err := numberSink(to, 65535)(p)
-	*to = noneIsNegative(*to)
-	return err
-}
-
-// into adds the -D properties to the will.
-func (m *messageFlags) into(w *packet.Will, delay uint32) error {
-	said := m.contentType != "" || m.responseTopic != "" || m.hasCorrelation || m.hasExpiry || m.payloadFormat != 0 ||
-		m.user != nil || delay != 0
-	switch {
-	case !said:
-		return nil
-	case w == nil:
+	sinks["will"]["will-delay-interval"] = numberSink(&will.Delay, math.MaxUint32)
+	maps.Copy(sinks, f.sinks)
+	err := applyProperties(f.properties, sinks)
+	if err == nil && o.Will == nil && !reflect.DeepEqual(*will, packet.Will{}) {
 		return misuse("name its topic with --will-topic", "--property: a property of the will is set, but the will has no topic")
 	}
-	if m.contentType != "" {
-		w.ContentType = m.contentType
-	}
-	if m.responseTopic != "" {
-		w.ResponseTopic = m.responseTopic
-	}
-	if m.hasCorrelation {
-		w.Correlation = []byte(m.correlation)
-	}
-	if m.hasExpiry {
-		w.HasExpiry, w.Expiry = true, uint32(m.expiry/time.Second)
-	}
-	if m.payloadFormat != 0 {
-		w.PayloadFormat = m.payloadFormat
-	}
-	if delay != 0 {
-		w.Delay = delay
-	}
-	w.User = append(w.User, m.user...)
-	return nil
+	return err
 }
 
 func (f *clientFlags) setDial(o *client.Options) error {
@@ -500,34 +344,9 @@ func (f *clientFlags) setDial(o *client.Options) error {
 	return nil
 }
 
-func checkHeader(s string) error {
+func parseHeader(s string) (string, error) {
 	if k, _, ok := strings.Cut(s, ":"); !ok || strings.TrimSpace(k) == "" || strings.ContainsAny(s, "\r\n") {
-		return expected("NAME:VALUE", s)
+		return "", expected("NAME:VALUE", s)
 	}
-	return nil
-}
-
-// readLimited reads a file of at most most bytes. "-" has no special meaning.
-func readLimited(name string, most int) ([]byte, error) {
-	r, err := os.Open(name)
-	if err != nil {
-		return nil, fileError(err)
-	}
-	defer r.Close() //nolint:errcheck // it was only read
-	b, err := readAll(r, most)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	return b, nil
-}
-
-func fileError(err error) error {
-	var h string
-	switch {
-	case errors.Is(err, os.ErrNotExist):
-		h = "check the path"
-	case errors.Is(err, os.ErrPermission):
-		h = "let this user read it"
-	}
-	return &hinted{err: err, hint: h, code: exitFailure}
+	return s, nil
 }

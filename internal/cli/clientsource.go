@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -56,29 +57,25 @@ func fill(c *cobra.Command, p Process) error {
 	}
 	if len(faults) > 0 {
 		faults.Sort()
-		return &hinted{err: faults, code: exitUsage}
+		return withCode(exitUsage, faults, "")
 	}
 	return nil
 }
 
 // checkCommandLine rejects flags that belong in a file, and flags that exclude each other.
 func checkCommandLine(c *cobra.Command) error {
-	var err error
-	c.Flags().Visit(func(f *pflag.Flag) {
-		if err != nil {
-			return
-		}
+	for _, f := range changedFlags(c) {
 		if f.Annotations[annotRefused] != nil {
-			err = misuse("every user of this machine can see it; use --key-password-file, or MYELIN_KEY_PASSWORD in the environment",
+			return misuse("every user of this machine can see it; use --key-password-file, or MYELIN_KEY_PASSWORD in the environment",
 				"--%s: it cannot be given on the command line", f.Name)
 		}
 		for _, other := range f.Annotations[annotExcludes] {
-			if o := c.Flags().Lookup(other); o != nil && o.Changed && err == nil {
-				err = misuse("leave one of them out", "%s and %s exclude each other", dashed(f), dashed(o))
+			if o := c.Flags().Lookup(other); o != nil && o.Changed {
+				return misuse("leave one of them out", "%s and %s exclude each other", dashed(f), dashed(o))
 			}
 		}
-	})
-	return err
+	}
+	return nil
 }
 
 // dashed returns a flag with its dashes: -q, or --retain.
@@ -108,37 +105,26 @@ func (l layer) apply(c *cobra.Command) (faults fault.Faults) {
 			}
 		}
 		here[g.flag.Name] = g.at
-		if f := g.put(func(v string) error { return c.Flags().Set(g.flag.Name, v) }); f != nil {
-			faults = append(faults, *f)
-		}
+		faults = append(faults, g.put(c.Flags())...)
 	}
 	return faults
 }
 
-// put calls set with the values, and returns a fault for an invalid one.
-func (g given) put(set func(v string) error) *fault.Fault {
+// put gives the values to the flag, which belongs to set. It returns a fault for an invalid one.
+func (g given) put(set *pflag.FlagSet) fault.Faults {
 	if v, ok := g.flag.Value.(*value); len(g.values) > 1 && (!ok || !v.list) {
-		return new(g.at.With(fileKey(g.flag)+": expected one value, got a list", "write one"))
+		return fault.Faults{g.at.With(fileKey(g.flag)+": expected one value, got a list", "write one")}
 	}
 	for _, v := range g.values {
-		err := set(v)
-		var invalid *pflag.InvalidValueError
-		if errors.As(err, &invalid) {
-			err = invalid.Unwrap()
-		}
-		if err != nil {
-			return g.fault(err)
+		if err := set.Set(g.flag.Name, v); err != nil {
+			what := fmt.Sprint(errors.Unwrap(err)) // without pflag's own words
+			if g.flag.Annotations[annotSecret] != nil {
+				what = "it cannot be read"
+			}
+			return fault.Faults{g.at.With(fileKey(g.flag)+": "+what, "`myelin help client-config` explains the syntax")}
 		}
 	}
 	return nil
-}
-
-func (g given) fault(err error) *fault.Fault {
-	what := fmt.Sprintf("%s: %v", fileKey(g.flag), err)
-	if g.flag.Annotations[annotSecret] != nil {
-		what = fileKey(g.flag) + ": it cannot be read"
-	}
-	return new(g.at.With(what, "`myelin help client-config` explains the syntax"))
 }
 
 // envName returns the environment variable for a flag.
@@ -149,9 +135,14 @@ func envName(prefix, flag string) string {
 // commandPrefix returns the prefix of environment variables for one command.
 func commandPrefix(c *cobra.Command) string { return envName(envPrefix, c.Name()) + "_" }
 
-// fromElsewhere reports whether a flag can be set in the environment and the file.
-func fromElsewhere(f *pflag.Flag) bool {
-	return f.Name != "help" && f.Name != configFlag && f.Annotations[annotTyped] == nil
+// settable returns the flags of a command that can be set in the environment and the file.
+func settable(c *cobra.Command) (flags []*pflag.Flag) {
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != "help" && f.Name != configFlag && f.Annotations[annotTyped] == nil {
+			flags = append(flags, f)
+		}
+	})
+	return flags
 }
 
 // envLayers returns the values from the environment: for the command, and for all commands.
@@ -166,22 +157,19 @@ func envLayers(c *cobra.Command, env []string) (own, general layer, faults fault
 			values[n] = v
 		}
 	}
+	add := func(l layer, f *pflag.Flag, name string) layer {
+		if v, ok := values[name]; ok && !isBrokerSetting(name) {
+			return append(l, given{at: fault.Fault{Where: name}, flag: f, values: oneEach(f, v)})
+		}
+		return l
+	}
 	prefix := commandPrefix(c)
 	var names []string
-	c.Flags().VisitAll(func(f *pflag.Flag) {
-		if !fromElsewhere(f) {
-			return
-		}
+	for _, f := range settable(c) {
 		names = append(names, envName(prefix, f.Name))
-		for _, x := range []struct {
-			to   *layer
-			name string
-		}{{&own, envName(prefix, f.Name)}, {&general, envName(envPrefix, f.Name)}} {
-			if v, ok := values[x.name]; ok && !servers(x.name) {
-				*x.to = append(*x.to, given{at: fault.Fault{Where: x.name}, flag: f, values: oneEach(f, v)})
-			}
-		}
-	})
+		own = add(own, f, envName(prefix, f.Name))
+		general = add(general, f, envName(envPrefix, f.Name))
+	}
 	for _, n := range slices.Sorted(maps.Keys(values)) {
 		if strings.HasPrefix(n, prefix) && n != prefix+"CONFIG" && !slices.Contains(names, n) {
 			hint := fault.Suggest(n, names, fmt.Sprintf("`%s --help` lists the flags", c.CommandPath()))
@@ -191,8 +179,8 @@ func envLayers(c *cobra.Command, env []string) (own, general layer, faults fault
 	return own, general, faults
 }
 
-// servers reports whether an environment variable is a setting of the broker.
-func servers(name string) bool {
+// isBrokerSetting reports whether an environment variable is a setting of the broker.
+func isBrokerSetting(name string) bool {
 	return name == "MYELIN_CONFIG" || slices.ContainsFunc(config.Keys(), func(k config.Key) bool { return k.Env == name })
 }
 
@@ -211,10 +199,8 @@ func clientFile(c *cobra.Command, env []string) string {
 	if f := c.Flags().Lookup(configFlag); f.Changed {
 		return f.Value.String()
 	}
-	for _, n := range []string{commandPrefix(c) + "CONFIG", "MYELIN_CLIENT_CONFIG"} {
-		if v := get(n); v != "" {
-			return v
-		}
+	if name := cmp.Or(get(commandPrefix(c)+"CONFIG"), get("MYELIN_CLIENT_CONFIG")); name != "" {
+		return name
 	}
 	dir := get("XDG_CONFIG_HOME")
 	if dir == "" && runtime.GOOS == "windows" {
@@ -226,91 +212,58 @@ func clientFile(c *cobra.Command, env []string) string {
 	if dir == "" {
 		return ""
 	}
-	return existing(filepath.Join(dir, "myelin", "client.yaml"))
+	name := filepath.Join(dir, "myelin", "client.yaml")
+	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
+		return ""
+	}
+	return name
 }
 
 // fileLayers returns the values from the file: for the command, and for all commands. It also checks the values for
 // other commands.
 func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, faults fault.Faults) {
-	entries, faults := config.ReadSections(name)
-	commands := map[string]*cobra.Command{}
+	// owners has the command for each section and key. c comes last, so that it owns the keys that it shares.
+	owners := map[string]map[string]*cobra.Command{allSection: {}}
+	others := clientCommands(p)
+	for _, x := range append(others, c) {
+		owners[x.Name()] = map[string]*cobra.Command{}
+		for _, f := range settable(x) {
+			owners[x.Name()][fileKey(f)], owners[allSection][fileKey(f)] = x, x
+		}
+	}
 	sections := []string{allSection}
-	for _, x := range clientCommands(p) {
-		commands[x.Name()] = x
+	for _, x := range others {
 		sections = append(sections, x.Name())
 	}
-	commands[c.Name()] = c
+	entries, faults := config.ReadSections(name)
 	for _, e := range entries {
-		of, known := commands[e.Section]
-		var flags []*pflag.Flag
-		switch {
-		case !known && e.Section != allSection:
-			if e.Key == "" {
-				faults = append(faults, e.At.With(fmt.Sprintf("unknown section %q", e.Section), likely(e.Section, sections)))
-			}
-			continue
-		case e.Key == "":
-			continue
-		case known:
-			flags = keyed(e.Key, of)
-		default:
-			flags = keyed(e.Key, slices.Collect(maps.Values(commands))...)
+		keys, known := owners[e.Section]
+		if !known && e.Key == "" {
+			faults = append(faults, e.At.With(fmt.Sprintf("unknown section %q", e.Section), likely(e.Section, sections)))
 		}
-		if len(flags) == 0 {
+		if !known || e.Key == "" {
+			continue
+		}
+		owner := keys[e.Key]
+		if owner == nil {
 			what := fmt.Sprintf("unknown key %q in section %s", e.Key, e.Section)
-			faults = append(faults, e.At.With(what, likely(e.Key, keys(of, commands))))
+			faults = append(faults, e.At.With(what, likely(e.Key, slices.Sorted(maps.Keys(keys)))))
 			continue
 		}
-		mine := c.Flags().Lookup(flags[0].Name)
-		if mine != nil && !fromElsewhere(mine) {
-			mine = nil
-		}
-		g := given{at: e.At, flag: mine, values: e.Values}
+		g := given{at: e.At, flag: owner.Flags().Lookup(flagName(e.Key)), values: e.Values}
 		switch {
-		case mine != nil && of == c:
-			section = append(section, g)
-		case mine != nil && e.Section == allSection:
+		case owner != c:
+			faults = append(faults, g.put(owner.Flags())...)
+		case e.Section == allSection:
 			all = append(all, g)
-		default: // for another command
-			g.flag = flags[0]
-			if f := g.put(g.flag.Value.Set); f != nil {
-				faults = append(faults, *f)
-			}
+		default:
+			section = append(section, g)
 		}
 	}
 	return section, all, faults
 }
 
-// keyed returns the commands' flags with this key in the file.
-func keyed(key string, commands ...*cobra.Command) (flags []*pflag.Flag) {
-	for _, c := range commands {
-		c.Flags().VisitAll(func(f *pflag.Flag) {
-			if fromElsewhere(f) && fileKey(f) == key {
-				flags = append(flags, f)
-			}
-		})
-	}
-	return flags
-}
-
 func fileKey(f *pflag.Flag) string { return strings.ReplaceAll(f.Name, "-", "_") }
-
-// keys returns the valid keys of a section, which is for one command or all.
-func keys(c *cobra.Command, commands map[string]*cobra.Command) (names []string) {
-	of := []*cobra.Command{c}
-	if c == nil {
-		of = slices.Collect(maps.Values(commands))
-	}
-	for _, c := range of {
-		c.Flags().VisitAll(func(f *pflag.Flag) {
-			if fromElsewhere(f) {
-				names = append(names, fileKey(f))
-			}
-		})
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
 
 func likely(name string, names []string) string {
 	if len(names) < 10 {
@@ -330,14 +283,6 @@ func serverEnv(p Process) []string {
 	}
 	return slices.DeleteFunc(slices.Clone(p.Env), func(e string) bool {
 		n, _, _ := strings.Cut(e, "=")
-		return names[n] && !servers(n) || slices.ContainsFunc(prefixes, func(x string) bool { return strings.HasPrefix(n, x) })
+		return names[n] && !isBrokerSetting(n) || slices.ContainsFunc(prefixes, func(x string) bool { return strings.HasPrefix(n, x) })
 	})
-}
-
-// existing returns the name if the file exists, or "".
-func existing(name string) string {
-	if _, err := os.Stat(name); errors.Is(err, fs.ErrNotExist) {
-		return ""
-	}
-	return name
 }

@@ -31,10 +31,7 @@ func filled(env []string, args ...string) (*publisher, error) {
 // is returns the value of a flag. The items of a list are separated by |.
 func is(x *publisher, flag string) string {
 	f := x.command.Flags().Lookup(flag)
-	if v := f.Value.(*value); v.all != nil {
-		return strings.ReplaceAll(strings.Join(v.all(), "|"), propertySep, ",")
-	}
-	return f.Value.String()
+	return strings.NewReplacer("\n", "|", propertySep, ",").Replace(f.Value.String())
 }
 
 func clientYAML(t *testing.T, text string) string {
@@ -171,8 +168,8 @@ func TestSettingsText(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if is(x, "host") != "broker.example" || is(x, "qos") != "1" || len(x.message.user) != 2 {
-		t.Errorf("host %s, qos %s, user properties %v", is(x, "host"), is(x, "qos"), x.message.user)
+	if is(x, "host") != "broker.example" || is(x, "qos") != "1" || len(x.message.User) != 2 {
+		t.Errorf("host %s, qos %s, user properties %v", is(x, "host"), is(x, "qos"), x.message.User)
 	}
 }
 
@@ -232,7 +229,7 @@ func TestNamesOfSettings(t *testing.T) {
 	}
 	for _, c := range clientCommands(Process{}) {
 		c.Flags().VisitAll(func(f *pflag.Flag) {
-			if n := envName(envPrefix, f.Name); fromElsewhere(f) && slices.Contains(keys, n) {
+			if n := envName(envPrefix, f.Name); slices.Contains(settable(c), f) && slices.Contains(keys, n) {
 				t.Errorf("%s: --%s would be %s, which is the broker's", c.Name(), f.Name, n)
 			}
 			if len(f.Annotations[annotGroup]) != 1 {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/compare"
+	"github.com/myelin-mqtt/myelin/internal/fault"
 )
 
 func compareCommand() *cobra.Command {
@@ -17,7 +18,7 @@ func compareCommand() *cobra.Command {
 		Short: "Compare MQTT with HTTP",
 		Long: "Do the same jobs over MQTT and over HTTP, and count what they cost on the network. Devices, broker and HTTP " +
 			"server run in this process and use only the loopback interface.\n\n" +
-			"The jobs:\n\n" + comparedJobs() + "\nThe transports:\n\n" + comparedTransports() +
+			comparedText() +
 			"\nTransports that give the same guarantee are listed together. Long polling and server-sent events bring commands to " +
 			"a device; readings need a request each. Exit code 1: a transport broke its guarantee.",
 		Example: "  myelin compare\n" +
@@ -27,8 +28,8 @@ func compareCommand() *cobra.Command {
 	}
 	x := &comparison{tls: "on"}
 	g := newGroup(c, "Flags")
-	g.list(&x.jobs, "NAME", nil, "job", "", "run only this job; can be repeated")
-	g.list(&x.transports, "NAME", nil, "transport", "", "use only transports whose names begin with this; can be repeated")
+	list(g, &x.jobs, "NAME", anyText, "job", "", "run only this job; can be repeated")
+	list(g, &x.transports, "NAME", anyText, "transport", "", "use only transports whose names begin with this; can be repeated")
 	g.choice(&x.tls, []string{"on", "off", "both"}, "tls", "", "encrypt the connections with TLS 1.3")
 	g.toggle(&x.radio, "radio", "", "show how often the radio wakes up and how long a battery lasts, instead of latencies")
 	g.toggle(&x.short, "short", "", "send fewer messages")
@@ -37,20 +38,17 @@ func compareCommand() *cobra.Command {
 	return c
 }
 
-func comparedJobs() string {
-	var b strings.Builder
+// comparedText lists the jobs and the transports for the help.
+func comparedText() string {
+	s := "The jobs:\n\n"
 	for _, j := range compare.Jobs() {
-		fmt.Fprintf(&b, "  %-10s  %s\n", j.Name, j.About)
+		s += fmt.Sprintf("  %-10s  %s\n", j.Name, j.About)
 	}
-	return b.String()
-}
-
-func comparedTransports() string {
-	var b strings.Builder
+	s += "\nThe transports:\n\n"
 	for _, t := range compare.Transports() {
-		fmt.Fprintf(&b, "  %-10s  %s (%s)\n", t.Name, t.About, t.Guarantee)
+		s += fmt.Sprintf("  %-10s  %s (%s)\n", t.Name, t.About, t.Guarantee)
 	}
-	return b.String()
+	return s
 }
 
 // comparison is one run of `myelin compare`.
@@ -106,13 +104,10 @@ func (x *comparison) run(c *cobra.Command, _ []string) error {
 
 // encrypted returns the settings for TLS that are compared.
 func (x *comparison) encrypted() []bool {
-	switch x.tls {
-	case "on":
-		return []bool{true}
-	case "off":
-		return []bool{false}
+	if x.tls == "both" {
+		return []bool{false, true}
 	}
-	return []bool{false, true}
+	return []bool{x.tls == "on"}
 }
 
 // compareProgress shows the current measurement on one line of a terminal. It writes nothing if out is nil.
@@ -172,11 +167,4 @@ func brokenGuarantees(all []*compare.Result) error {
 }
 
 // unknownName turns an error about an unknown name into a usage error.
-func unknownName(err error) error {
-	hint := ""
-	var e *compare.NameError
-	if errors.As(err, &e) {
-		hint = e.Hint()
-	}
-	return usage(err.Error(), hint)
-}
+func unknownName(err error) error { return usage(err.Error(), fault.Of(err)[0].Hint) }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -16,11 +17,8 @@ func configCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "config",
 		Short: "Work with the configuration",
-		RunE:  group,
-		Args:  cobra.ArbitraryArgs,
 	}
-	c.AddCommand(checkCommand(p), importCommand())
-	return c
+	return parent(c, checkCommand(p), importCommand())
 }
 
 func checkCommand(p Process) *cobra.Command {
@@ -38,14 +36,10 @@ func checkCommand(p Process) *cobra.Command {
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := s.load()
-			as := runner{name: name}
-			if name == "" {
-				as = serviceUser(os.DirFS("/"), s.file, cfg)
-			}
-			if other, errUser := as.other(); errUser != nil {
-				return errUser
-			} else if other != nil {
-				return other.run(c, p)
+			if name := cmp.Or(name, serviceUser(os.DirFS("/"), s.file, cfg)); name != "" {
+				if done, err := runAs(c, p, name); done || err != nil {
+					return err
+				}
 			}
 			if err == nil {
 				err = daemon.Check(cfg, p.Env, c.ErrOrStderr())
@@ -57,10 +51,7 @@ func checkCommand(p Process) *cobra.Command {
 			for _, f := range auth.BadLines(cfg.Authentication.PasswordFile) {
 				fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: %v; this user may not connect\n", f)
 			}
-			what := s.file
-			if what == "" {
-				what = "no file given; defaults and environment"
-			}
+			what := cmp.Or(s.file, "no file given; defaults and environment")
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: ok\nchecked as the user %s\n", what, readable.Who())
 			return err
 		},

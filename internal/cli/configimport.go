@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -30,10 +29,8 @@ func importCommand() *cobra.Command {
 			"permissions of FILE.",
 		Example: "  myelin config import mosquitto.conf\n" +
 			"  myelin config import mosquitto.conf --output myelin.yaml",
+		Args: oneArgument("the file to translate", "such as /etc/mosquitto/mosquitto.conf"),
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usage("config import needs one file", "such as /etc/mosquitto/mosquitto.conf")
-			}
 			return importFile(c, args[0], output, o)
 		},
 	}
@@ -47,13 +44,9 @@ func importFile(c *cobra.Command, file, output string, o mosquitto.Options) erro
 	var refused *mosquitto.RefusedError
 	switch {
 	case errors.As(err, &refused):
-		return &hinted{err: err, hint: "correct or remove these lines, then import again", code: exitFailure}
+		return withHint(err, "correct or remove these lines, then import again")
 	case errors.Is(err, mosquitto.ErrClosed):
-		return errors.Join(writeNotes(c.ErrOrStderr(), r), &hinted{
-			err:  err,
-			hint: "change what the notes name, then import again",
-			code: exitFailure,
-		})
+		return errors.Join(writeNotes(c.ErrOrStderr(), r), withHint(err, "change what the notes name, then import again"))
 	case err != nil:
 		return err
 	}
@@ -63,7 +56,11 @@ func importFile(c *cobra.Command, file, output string, o mosquitto.Options) erro
 		}
 		return writeNotes(c.ErrOrStderr(), r)
 	}
-	if err := createLike(output, r.YAML, file); err != nil {
+	like, err := os.Stat(file)
+	if err != nil {
+		return err
+	}
+	if err := createNew(output, r.YAML, like.Mode().Perm()&0o666, "give another name, or remove it"); err != nil {
 		return err
 	}
 	if err := writeNotes(c.ErrOrStderr(), r); err != nil {
@@ -86,23 +83,6 @@ func checkImported(w io.Writer, file string) error {
 	}
 	_, err := fmt.Fprintf(w, "myelin: %s was written and %s\n", file, text)
 	return err
-}
-
-// createLike writes a new file with the permissions of another one. The file must not exist.
-func createLike(name string, b []byte, other string) error {
-	like, err := os.Stat(other)
-	if err != nil {
-		return err
-	}
-	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if errors.Is(err, fs.ErrExist) {
-		return &hinted{err: fmt.Errorf("%s already exists", name), hint: "give another name, or remove it", code: exitFailure}
-	}
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	return errors.Join(err, f.Chmod(like.Mode().Perm()&0o666), f.Close())
 }
 
 func writeNotes(w io.Writer, r mosquitto.Result) error {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,13 +10,17 @@ import (
 	"io"
 	"io/fs"
 	"maps"
+	"math"
 	"net/http"
 	"os"
 	"reflect"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/myelin-mqtt/myelin/internal/api"
 	"github.com/myelin-mqtt/myelin/internal/clock"
@@ -40,8 +45,6 @@ func ctlCommand(p Process) *cobra.Command {
 			"  myelin ctl clients --sort publish_in --watch\n" +
 			"  myelin ctl client sensor-7 --json\n" +
 			"  myelin ctl clear-retained 'old/#' --dry-run",
-		RunE: group,
-		Args: cobra.ArbitraryArgs,
 	}
 	var last *cobra.Command
 	for _, o := range api.Operations() {
@@ -54,20 +57,17 @@ func ctlCommand(p Process) *cobra.Command {
 			c.AddCommand(last)
 		}
 	}
-	c.AddCommand(tokenCommand(p))
-	return c
+	return parent(c, tokenCommand(p))
 }
 
 // reach contains the flags that locate the broker.
 type reach struct {
 	dataDir
 	url, tokenFile, ca string
-	env                []string
 }
 
 func (x *reach) with(c *cobra.Command, p Process) {
 	x.withData(c, p)
-	x.env = p.Env
 	c.Flags().StringVar(&x.url, "url", x.variable("MYELIN_CTL_URL"),
 		"`URL` of the HTTP server of a broker elsewhere (environment: MYELIN_CTL_URL)")
 	c.Flags().StringVar(&x.tokenFile, "token-file", "", "`file` with the token for it (or set MYELIN_CTL_TOKEN to the token)")
@@ -140,57 +140,40 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 	var x reach
 	var asJSON, again bool
 	every := 2 * time.Second
-	use, values := o.Command(), map[string]func() any{}
-	var args []api.Param
+	var args []string
 	least := 0
 	c := &cobra.Command{Short: strings.TrimSuffix(strings.SplitN(o.Doc, ". ", 2)[0], "."), Long: o.Doc}
+	c.Use = o.Command()[strings.IndexByte(o.Command(), ' ')+1:]
+	params := map[string]any{}
 	for _, a := range o.Params {
-		switch {
-		case a.Arg && a.Required:
-			use += " " + strings.ToUpper(a.Name)
-			args, least = append(args, a), least+1
-		case a.Arg:
-			use += " [" + strings.ToUpper(a.Name) + "]"
-			args = append(args, a)
-		case a.Name != "cursor":
-			values[a.Name] = paramFlag(c, a)
+		if !a.Arg {
+			paramFlag(c, a, params)
+			continue
+		}
+		name := strings.ToUpper(a.Name)
+		args = append(args, a.Name)
+		c.Long += "\n\n" + name + ": " + a.Doc
+		if a.Required {
+			c.Use += " " + name
+			least++
+		} else {
+			c.Use += " [" + name + "]"
 		}
 	}
-	c.Use = use[strings.IndexByte(o.Command(), ' ')+1:]
-	for _, a := range args {
-		c.Long += "\n\n" + strings.ToUpper(a.Name) + ": " + a.Doc
-	}
-	c.Args = func(c *cobra.Command, given []string) error {
-		if len(given) >= least && len(given) <= len(args) {
-			return nil
-		}
-		if c.HasSubCommands() {
-			return group(c, given)
-		}
-		return usage(fmt.Sprintf("%s needs %s, got %d", c.CommandPath(), count(least, "argument"), len(given)),
-			fmt.Sprintf("write `myelin ctl %s`", use))
-	}
+	c.Args = wantArgs(least, len(args))
 	c.RunE = func(c *cobra.Command, given []string) error {
 		caller, err := x.caller(c.Context(), o)
 		if err != nil {
 			return err
 		}
-		told := map[string]any{}
-		for name, value := range values {
-			if c.Flags().Changed(flagName(name)) || c.Flags().Changed(flagName(name)+fromFile) {
-				told[name] = value()
-			}
-		}
 		for i, v := range given {
-			told[args[i].Name] = v
+			params[args[i]] = v
 		}
-		if _, asked := values["who"]; asked && told["who"] == nil {
-			if user := x.variable("USER"); user != "" { // the control socket does not identify users
-				told["who"] = user
-			}
+		if user := x.variable("USER"); user != "" && c.Flags().Lookup("who") != nil && params["who"] == nil {
+			params["who"] = user // the control socket does not identify users
 		}
 		if !again {
-			return ctlFailed(call(c.Context(), caller, o, told, asJSON, c.OutOrStdout(), c.ErrOrStderr()))
+			return ctlFailed(call(c.Context(), caller, o, params, asJSON, c.OutOrStdout(), c.ErrOrStderr()))
 		}
 		if asJSON || every < 100*time.Millisecond {
 			return usage("--watch updates a table, at most every 0.1 s, and prints no JSON",
@@ -201,7 +184,7 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 			size:  screenOf(c.OutOrStdout(), p.Env),
 			every: every,
 			ask: func(ctx context.Context, out io.Writer) error {
-				return call(ctx, caller, o, maps.Clone(told), false, out, io.Discard)
+				return call(ctx, caller, o, maps.Clone(params), false, out, io.Discard)
 			},
 		}
 		return ctlFailed(w.run(c.Context()))
@@ -219,102 +202,59 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 
 func flagName(name string) string { return strings.ReplaceAll(name, "_", "-") }
 
-// paramFlag adds the flag for a parameter to a command, and returns a function that reads its value.
-func paramFlag(c *cobra.Command, a api.Param) func() any {
+// paramFlag adds the flag for a parameter to a command. If the flag is given, it puts its value into params.
+func paramFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	name, doc := flagName(a.Name), strings.TrimSuffix(strings.ReplaceAll(a.Doc, "`", ""), ".")
-	if a.Secret { // other users of the machine see arguments
-		var v secretFile
-		c.Flags().Var(&v, name+fromFile, "`file` that holds the "+a.Name)
-		return func() any { return v.text }
-	}
 	if a.Values != nil {
 		doc += ": " + strings.Join(a.Values, ", ")
-		defer func() {
-			values := cobra.FixedCompletions(a.Values, cobra.ShellCompDirectiveNoFileComp)
-			_ = c.RegisterFlagCompletionFunc(name, values) // fails only for an unknown flag
-		}()
+		defer complete(c, name, a.Values...)
 	}
-	f := c.Flags()
-	switch a.Kind {
-	case reflect.TypeFor[bool]():
-		v := f.Bool(name, false, doc)
-		return func() any { return *v }
-	case reflect.TypeFor[int](), reflect.TypeFor[int64]():
-		if a.Size {
-			v := parsed[int64]{kind: "size", parse: setting.ParseSize, such: "4096 or 1MiB", text: a.Default}
-			f.Var(&v, name, doc)
-			return func() any { return v.value }
-		}
-		var n int64
-		_, _ = fmt.Sscan(a.Default, &n) // without a default it is 0
+	add := func(kind, preset, example string, parse func(string) (any, error)) *pflag.Flag {
+		return c.Flags().VarPF(&value{kind: kind, show: func() string { return preset }, set: func(s string) (err error) {
+			if params[a.Name], err = parse(s); err != nil && example != "" {
+				return fmt.Errorf("%q is not valid; for example: %s", s, example)
+			}
+			return err
+		}}, name, "", doc)
+	}
+	switch {
+	case a.Name == "cursor": // call sets it
+	case a.Secret: // other users of the machine see arguments
+		name, doc = name+"-file", "`file` that holds the "+a.Name
+		add("file", "", "", func(s string) (any, error) { return readSecret(s) })
+	case a.Kind == reflect.TypeFor[bool]():
+		add("bool", "false", "true or false", func(s string) (any, error) { return strconv.ParseBool(s) }).NoOptDefVal = "true"
+	case a.Kind == reflect.TypeFor[time.Duration]():
+		add("duration", a.Default, "30d, 24h or 10m", func(s string) (any, error) { return clock.ParseDuration(s) })
+	case a.Size:
+		add("size", a.Default, "4096 or 1MiB", func(s string) (any, error) {
+			if n, ok := setting.ParseSize(s); ok {
+				return n, nil
+			}
+			return nil, strconv.ErrSyntax
+		})
+	case a.Kind == reflect.TypeFor[int](), a.Kind == reflect.TypeFor[int64]():
 		if a.Name == "limit" {
 			doc = "maximum number; 0: all"
 		}
-		v := f.Int64(name, n, doc)
-		return func() any { return *v }
-	case reflect.TypeFor[time.Duration]():
-		v := parsed[time.Duration]{kind: "duration", such: "30d, 24h or 10m", parse: func(s string) (time.Duration, bool) {
-			d, err := clock.ParseDuration(s)
-			return d, err == nil
-		}, text: a.Default}
-		f.Var(&v, name, doc)
-		return func() any { return v.value }
+		add("int", cmp.Or(a.Default, "0"), "1", func(s string) (any, error) { return strconv.ParseInt(s, 0, 64) })
+	default:
+		add("string", a.Default, "", func(s string) (any, error) { return s, nil })
 	}
-	v := f.String(name, a.Default, doc)
-	return func() any { return *v }
-}
-
-// fromFile ends the name of a flag that names the file of a secret.
-const fromFile = "-file"
-
-// secretFile is a flag that names a file and returns its content.
-type secretFile struct{ name, text string }
-
-// String, Set and Type implement pflag.Value.
-func (f *secretFile) String() string { return f.name }
-
-func (f *secretFile) Type() string { return "file" }
-
-func (f *secretFile) Set(name string) error {
-	b, err := os.ReadFile(name)
-	f.name, f.text = name, strings.TrimSuffix(strings.TrimSuffix(string(b), "\n"), "\r")
-	return err
-}
-
-// parsed is a flag value with its own parser, for kinds that pflag lacks or reads differently.
-type parsed[T any] struct {
-	kind, such string
-	parse      func(s string) (T, bool)
-	text       string
-	value      T
-}
-
-// String, Set and Type implement pflag.Value.
-func (p *parsed[T]) String() string { return p.text }
-
-func (p *parsed[T]) Type() string { return p.kind }
-
-func (p *parsed[T]) Set(s string) error {
-	v, ok := p.parse(s)
-	if !ok {
-		return errors.New("for example: " + p.such)
-	}
-	p.text, p.value = s, v
-	return nil
 }
 
 // pageMost is the maximum page size of the API.
 const pageMost = 1000
 
 // call calls the operation and prints the answer. For a list it fetches as many pages as requested.
-func call(ctx context.Context, caller *api.Caller, o api.Operation, told map[string]any, asJSON bool, out, notes io.Writer) error {
-	also, _ := told["sort"].(string)
-	if by, _ := told["by"].(string); by != "" {
+func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[string]any, asJSON bool, out, notes io.Writer) error {
+	also, _ := params["sort"].(string)
+	if by, _ := params["by"].(string); by != "" {
 		also = "of"
 	}
 	print := printer{out: out, json: asJSON, also: also}
 	if o.Streams() {
-		err := closedPipe(caller.Copy(ctx, o, told, out))
+		err := closedPipe(caller.Copy(ctx, o, params, out))
 		if o.Taps() && ctx.Err() != nil {
 			return nil // the user has seen enough
 		}
@@ -322,28 +262,22 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, told map[str
 	}
 	if o.Items() == nil {
 		answer := reflect.New(o.Out)
-		if err := caller.Call(ctx, o, told, answer.Interface()); err != nil {
+		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
 			return err
 		}
 		return print.one(answer.Elem())
 	}
-	left, paged := int64(100), false
-	for _, a := range o.Params {
-		paged = paged || a.Name == "cursor"
+	paged := slices.ContainsFunc(o.Params, func(a api.Param) bool { return a.Name == "cursor" })
+	left := int64(100)
+	if n, ok := params["limit"].(int64); ok {
+		left = cmp.Or(n, math.MaxInt64)
 	}
-	if n, ok := told["limit"].(int64); ok {
-		left = n
-	}
-	all := left == 0
 	for {
 		if paged {
-			told["limit"] = min(left, pageMost)
-			if all {
-				told["limit"] = int64(pageMost)
-			}
+			params["limit"] = min(left, pageMost)
 		}
 		answer := reflect.New(o.Out)
-		if err := caller.Call(ctx, o, told, answer.Interface()); err != nil {
+		if err := caller.Call(ctx, o, params, answer.Interface()); err != nil {
 			return errors.Join(err, print.flush())
 		}
 		items, next := answer.Elem().FieldByName("Items"), answer.Elem().FieldByName("Next").String()
@@ -354,13 +288,13 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, told map[str
 		if n, ok := answer.Elem().Interface().(interface{ Note() string }); ok && n.Note() != "" {
 			fmt.Fprintln(notes, "myelin: note: "+show.Clean(n.Note()))
 		}
-		if next == "" || !all && left <= 0 {
+		if next == "" || left <= 0 {
 			if next != "" {
 				fmt.Fprintln(notes, "myelin: note: there are more; --limit 0 lists all")
 			}
 			return print.flush()
 		}
-		told["cursor"] = next
+		params["cursor"] = next
 	}
 }
 
@@ -368,16 +302,11 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, told map[str
 func ctlFailed(err error) error {
 	var p api.Problem
 	switch {
-	case err == nil:
-		return nil
 	case errors.Is(err, control.ErrNotRunning):
-		return &hinted{
-			err:  err,
-			hint: "start one with `myelin serve` or `myelin monitor`, name its data directory with --data, or give --url",
-			code: exitNoConnection,
-		}
+		return withCode(exitNoConnection, err,
+			"start one with `myelin serve` or `myelin monitor`, name its data directory with --data, or give --url")
 	case errors.Is(err, fs.ErrPermission):
-		return &hinted{err: err, hint: "run this as the user that the broker runs as, or with sudo", code: exitNoConnection}
+		return withCode(exitNoConnection, err, "run this as the user that the broker runs as, or with sudo")
 	case !errors.As(err, &p):
 		return failed(err)
 	}
@@ -390,5 +319,5 @@ func ctlFailed(err error) error {
 	case http.StatusRequestEntityTooLarge, http.StatusInsufficientStorage, http.StatusTooManyRequests:
 		code = exitLimit
 	}
-	return &hinted{err: err, hint: p.Hint, code: code}
+	return withCode(code, err, p.Hint)
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"math"
@@ -18,46 +19,72 @@ import (
 type printer struct {
 	out   io.Writer
 	json  bool
-	also  string            // a wide column that is shown anyway, because the rows are sorted or selected by it
-	table *tabwriter.Writer // nil while it is empty
-	below inner             // the lists inside the rows
+	also  string // a wide column that is shown anyway, because the rows are sorted or selected by it
+	table table
+	below table // the lists inside the rows, from fields with the tag below
+}
+
+// table aligns rows below their titles. The zero value is empty.
+type table struct{ w *tabwriter.Writer }
+
+// begin writes the titles, unless that has been done.
+func (t *table) begin(out io.Writer, columns []column) {
+	if t.w != nil {
+		return
+	}
+	var titles []string
+	for _, c := range columns {
+		titles = append(titles, strings.ToUpper(strings.ReplaceAll(c.name, "_", " ")))
+	}
+	t.w = tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
+	fmt.Fprintln(t.w, strings.Join(titles, "\t"))
+}
+
+// add writes a line with the given cells, followed by those of the row.
+func (t *table) add(row reflect.Value, columns []column, cells ...string) {
+	for _, c := range columns {
+		cells = append(cells, c.cell(row))
+	}
+	fmt.Fprintln(t.w, strings.Join(cells, "\t"))
 }
 
 // rows writes items of a list. A table is written when flush is called.
 func (p *printer) rows(items reflect.Value) error {
 	if p.json {
-		line := lines(p.out)
 		for i := range items.Len() {
-			if err := line(items.Index(i).Interface()); err != nil {
+			if err := writeJSON(p.out, items.Index(i).Interface()); err != nil {
 				return closedPipe(err)
 			}
 		}
 		return nil
 	}
 	columns := columnsOf(items.Type().Elem(), true, p.also)
-	if p.table == nil {
-		p.table = tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
-		fmt.Fprintln(p.table, strings.Join(heads(columns), "\t"))
-	}
-	for i := range items.Len() {
-		var cells []string
-		for _, c := range columns {
-			cells = append(cells, c.cell(items.Index(i)))
+	p.table.begin(p.out, columns)
+	for _, row := range items.Seq2() {
+		p.table.add(row, columns)
+		for _, f := range reflect.VisibleFields(row.Type()) {
+			if f.Tag.Get("below") == "" {
+				continue
+			}
+			inner := columnsOf(f.Type.Elem(), true, "")
+			p.below.begin(p.out, slices.Concat(columns[:1], inner))
+			for _, item := range row.FieldByIndex(f.Index).Seq2() {
+				p.below.add(item, inner, columns[0].cell(row))
+			}
 		}
-		fmt.Fprintln(p.table, strings.Join(cells, "\t"))
-		p.below.add(p.out, items.Index(i), columns[0])
 	}
 	return nil
 }
 
 func (p *printer) flush() error {
-	if p.table == nil {
+	if p.table.w == nil {
 		return nil
 	}
-	if err := p.table.Flush(); err != nil {
+	if err := p.table.w.Flush(); err != nil || p.below.w == nil {
 		return closedPipe(err)
 	}
-	return p.below.flush(p.out)
+	_, err := fmt.Fprintln(p.out)
+	return closedPipe(cmp.Or(err, p.below.w.Flush()))
 }
 
 // longList is the length in characters from which a list is printed with one item per line.
@@ -66,7 +93,7 @@ const longList = 100
 // one prints an answer that is not a list: one line per field, followed by its lists as tables.
 func (p *printer) one(v reflect.Value) error {
 	if p.json {
-		return closedPipe(lines(p.out)(v.Interface()))
+		return closedPipe(writeJSON(p.out, v.Interface()))
 	}
 	w := tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
 	var below []reflect.Value

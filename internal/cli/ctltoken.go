@@ -21,8 +21,6 @@ func tokenCommand(p Process) *cobra.Command {
 		Long: "Edit the file of tokens for the HTTP API. It contains only their hashes. A running broker reads it when it changes.\n\n" +
 			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
 			"publish; admin may do everything.",
-		RunE: group,
-		Args: cobra.ArbitraryArgs,
 	}
 	role := "read"
 	add := tokenEdit(p, "add NAME", "Create a token and print it", 1, func(c *cobra.Command, file string, args []string) error {
@@ -32,11 +30,7 @@ func tokenCommand(p Process) *cobra.Command {
 		}
 		secret, err := api.AddToken(file, args[0], r)
 		if errors.Is(err, fs.ErrNotExist) {
-			return &hinted{
-				err:  err,
-				hint: "start the broker once to create its data directory, or set the file with `http.tokens`",
-				code: exitFailure,
-			}
+			return withHint(err, "start the broker once to create its data directory, or set the file with `http.tokens`")
 		}
 		if err != nil {
 			return err
@@ -46,16 +40,11 @@ func tokenCommand(p Process) *cobra.Command {
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
 	add.Flags().StringVar(&role, "role", role, "`role`: read, operate or admin")
-	roles := cobra.FixedCompletions([]string{"read", "operate", "admin"}, cobra.ShellCompDirectiveNoFileComp)
-	_ = add.RegisterFlagCompletionFunc("role", roles) // fails only for an unknown flag
-	c.AddCommand(add, tokenEdit(p, "remove NAME", "Remove a token", 1, func(_ *cobra.Command, file string, args []string) error {
+	complete(add, "role", "read", "operate", "admin")
+	return parent(c, add, tokenEdit(p, "remove NAME", "Remove a token", 1, func(_ *cobra.Command, file string, args []string) error {
 		err := api.RemoveToken(file, args[0])
 		if errors.Is(err, api.ErrNoToken) {
-			return &hinted{
-				err:  fmt.Errorf("%s has no token %q", file, args[0]),
-				hint: "`myelin ctl token list` lists their names",
-				code: exitFailure,
-			}
+			return withHint(fmt.Errorf("%s has no token %q", file, args[0]), "`myelin ctl token list` lists their names")
 		}
 		return err
 	}), tokenEdit(p, "list", "List tokens by name", 0, func(c *cobra.Command, file string, _ []string) error {
@@ -70,19 +59,11 @@ func tokenCommand(p Process) *cobra.Command {
 		}
 		return w.Flush()
 	}))
-	return c
 }
 
 func tokenEdit(p Process, use, short string, args int, do func(c *cobra.Command, file string, args []string) error) *cobra.Command {
 	var d dataDir
-	c := &cobra.Command{Use: use, Short: short}
-	c.Args = func(c *cobra.Command, given []string) error {
-		if len(given) == args {
-			return nil
-		}
-		return usage(fmt.Sprintf("%s needs %s, got %d", c.CommandPath(), count(args, "argument"), len(given)),
-			"write `myelin ctl token "+use+"`")
-	}
+	c := &cobra.Command{Use: use, Short: short, Args: wantArgs(args, args)}
 	c.RunE = func(c *cobra.Command, given []string) error {
 		cfg, err := d.config()
 		if err != nil {
@@ -90,11 +71,7 @@ func tokenEdit(p Process, use, short string, args int, do func(c *cobra.Command,
 		}
 		file := daemon.TokenFile(cfg)
 		if file == "" {
-			return &hinted{
-				err:  errors.New("the broker stores nothing on disk, so it has no token file"),
-				hint: "set one with `http.tokens`",
-				code: exitFailure,
-			}
+			return withHint(errors.New("the broker stores nothing on disk, so it has no token file"), "set one with `http.tokens`")
 		}
 		return do(c, file, given)
 	}

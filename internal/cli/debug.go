@@ -1,10 +1,7 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
-	"io"
-	"syscall"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -18,13 +15,11 @@ func (f *clientFlags) trace(o *client.Options) {
 		if e.Sent {
 			arrow = "->"
 		}
-		text := ""
 		if p, _, err := packet.Parse(e.Bytes, 0, e.Version); err == nil && p != nil {
-			text = p.String()
+			f.debugf(e.At, "%s %s", arrow, p)
 		} else {
-			text = fmt.Sprintf("%s, %d bytes: %v", packet.FrameType(e.Bytes), len(e.Bytes), err)
+			f.debugf(e.At, "%s %s, %d bytes: %v", arrow, packet.FrameType(e.Bytes), len(e.Bytes), err)
 		}
-		f.debugf(e.At, "%s %s", arrow, text)
 	}
 	o.Trace.Phase = func(e client.PhaseEvent) {
 		if e.Err != nil {
@@ -47,25 +42,5 @@ func (f *clientFlags) trace(o *client.Options) {
 
 func (f *clientFlags) debugf(at time.Time, format string, args ...any) {
 	fmt.Fprintf(f.messages, "myelin: debug: %8.3fms "+format+"\n",
-		append([]any{float64(at.Sub(f.start).Microseconds()) / 1000}, args...)...)
-}
-
-// closedPipe turns the error of a write to a closed pipe into errPipe.
-func closedPipe(err error) error {
-	if errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) {
-		return errPipe
-	}
-	return err
-}
-
-// readAll reads a stream of at most that many bytes.
-func readAll(r io.Reader, most int) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(b) > most:
-		return nil, &hinted{err: fmt.Errorf("it is longer than %d bytes", most), hint: "is it the right file?", code: exitLimit}
-	}
-	return b, nil
+		append([]any{thousandths(at.Sub(f.start))}, args...)...)
 }

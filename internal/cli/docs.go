@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,15 +16,13 @@ func docsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "docs",
 		Short: "Write the documentation of the commands",
-		RunE:  group,
-		Args:  cobra.ArbitraryArgs,
 	}
-	c.AddCommand(
+	return parent(c,
 		&cobra.Command{
 			Use:     "man DIR",
 			Short:   "Write man pages, one for each command",
 			Example: "  myelin docs man man1",
-			Args:    oneDir,
+			Args:    oneArgument("a directory", "such as `myelin docs man man1`"),
 			RunE: func(c *cobra.Command, args []string) error {
 				return writeMan(c.Root(), args[0])
 			},
@@ -38,14 +37,6 @@ func docsCommand() *cobra.Command {
 				return err
 			},
 		})
-	return c
-}
-
-func oneDir(c *cobra.Command, args []string) error {
-	if len(args) != 1 {
-		return usage(fmt.Sprintf("%s takes one directory", c.CommandPath()), "such as `myelin docs man man1`")
-	}
-	return nil
 }
 
 // documented returns the commands below c, parents first.
@@ -88,14 +79,11 @@ func markdown() string {
 			fmt.Fprintf(&b, "\nExamples:\n\n```sh\n%s\n```\n", unindent(c.Example))
 		}
 		if below := documented(c); len(below) > 0 {
-			b.WriteString("\nSubcommands: ")
-			for i, x := range below {
-				if i > 0 {
-					b.WriteString(", ")
-				}
-				fmt.Fprintf(&b, "[`%s`](#%s)", strings.TrimPrefix(x.CommandPath(), c.CommandPath()+" "), page(x))
+			var links []string
+			for _, x := range below {
+				links = append(links, fmt.Sprintf("[`%s`](#%s)", strings.TrimPrefix(x.CommandPath(), c.CommandPath()+" "), page(x)))
 			}
-			b.WriteString(".\n")
+			fmt.Fprintf(&b, "\nSubcommands: %s.\n", strings.Join(links, ", "))
 		}
 		if c.Name() == "serve" {
 			b.WriteString("\nIts flags are the [settings of the broker](configuration.md).\n")
@@ -114,12 +102,7 @@ func markdown() string {
 	b.WriteString("\n## Flags of all client commands\n")
 	markdownFlags(&b, clientCommands(Process{})[0], func(f *pflag.Flag) bool { return f.Annotations[annotShared] != nil })
 	b.WriteString("\n## Flags of all ctl commands\n")
-	for _, c := range all {
-		if isCtl(c) {
-			markdownFlags(&b, c, func(f *pflag.Flag) bool { return slices.Contains(ctlFlags(), f.Name) })
-			break
-		}
-	}
+	markdownFlags(&b, all[slices.IndexFunc(all, isCtl)], func(f *pflag.Flag) bool { return slices.Contains(ctlFlags(), f.Name) })
 	b.WriteString("\n## Exit codes of the client commands\n\n" +
 		"They match those of Mosquitto's clients, if these have one. `myelin serve`, `config` and `store` end with 0, 1 or 2.\n\n" +
 		"| code | |\n| --- | --- |\n")
@@ -163,12 +146,7 @@ func markdownFlags(b *strings.Builder, c *cobra.Command, want func(*pflag.Flag) 
 // pipes escapes the characters that separate cells of a table.
 func pipes(s string) string { return strings.ReplaceAll(s, "|", "\\|") }
 
-func long(c *cobra.Command) string {
-	if c.Long != "" {
-		return c.Long
-	}
-	return c.Short + "."
-}
+func long(c *cobra.Command) string { return cmp.Or(c.Long, c.Short+".") }
 
 func unindent(s string) string {
 	return strings.TrimPrefix(strings.ReplaceAll(s, "\n  ", "\n"), "  ")
@@ -267,12 +245,5 @@ func manText(b *strings.Builder, text string) {
 
 // roff escapes text: backslashes, dashes, and characters that would begin a request at the start of a line.
 func roff(s string) string {
-	s = strings.NewReplacer("\\", "\\e", "-", "\\-").Replace(s)
-	lines := strings.Split(s, "\n")
-	for i, l := range lines {
-		if strings.HasPrefix(l, ".") || strings.HasPrefix(l, "'") {
-			lines[i] = "\\&" + l
-		}
-	}
-	return strings.Join(lines, "\n")
+	return strings.NewReplacer("\\", "\\e", "-", "\\-", "\n.", "\n\\&.", "\n'", "\n\\&'").Replace("\n" + s)[1:]
 }

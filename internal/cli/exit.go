@@ -80,7 +80,7 @@ func failed(err error) error {
 		return err
 	}
 	code, hint := classify(err)
-	return &hinted{err: err, hint: hint, code: code}
+	return withCode(code, err, hint)
 }
 
 // classify returns the exit code and hint of an error. What the server said takes precedence over how the connection

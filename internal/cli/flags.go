@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // flagGroup is a titled group of a client command's flags. Its methods add a flag. Their arguments are the target of
@@ -45,22 +47,32 @@ func sharedGroup(c *cobra.Command, title string) flagGroup {
 type value struct {
 	kind  string               // placeholder in the help; "bool" prints nothing
 	set   func(v string) error // returns an error of expected
-	show  func() string        // in the form that set reads
+	show  func() string        // in the form that set reads; nil shows nothing
 	list  bool                 // it can be repeated
-	all   func() []string      // the values of a list; may be nil
 	words []string             // for completion in a shell
 }
 
 func (v *value) Set(s string) error { return v.set(s) }
-func (v *value) String() string     { return v.show() }
 func (v *value) Type() string       { return v.kind }
+
+func (v *value) String() string {
+	if v.show == nil {
+		return ""
+	}
+	return v.show()
+}
+
+// parseInto returns a setter that stores the result of parse.
+func parseInto[T any](p *T, parse func(string) (T, error)) func(string) error {
+	return func(s string) (err error) {
+		*p, err = parse(s)
+		return err
+	}
+}
 
 // expected returns the error for an invalid value, such as: expected seconds, got "soon".
 func expected(what, got string) error {
-	if len(got) > 60 {
-		got = strings.ToValidUTF8(got[:57], "") + "..."
-	}
-	return fmt.Errorf("expected %s, got %q", what, got)
+	return fmt.Errorf("expected %s, got %q", what, phrase.Shorten(got, 60))
 }
 
 func (g flagGroup) add(v *value, name, short, doc string) *pflag.Flag {
@@ -72,10 +84,14 @@ func (g flagGroup) add(v *value, name, short, doc string) *pflag.Flag {
 	if v.kind == "bool" {
 		f.NoOptDefVal = "true"
 	} else if v.kind != "file" {
-		// Otherwise shells would suggest files.
-		_ = g.command.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(v.words, cobra.ShellCompDirectiveNoFileComp))
+		complete(g.command, name, v.words...) // otherwise shells would suggest files
 	}
 	return f
+}
+
+// complete makes shells suggest the words for a flag, which must exist.
+func complete(c *cobra.Command, flag string, words ...string) {
+	_ = c.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 }
 
 func (g flagGroup) annotate(f *pflag.Flag, key string, values ...string) {
@@ -97,6 +113,13 @@ func (g flagGroup) exclude(names ...string) {
 	}
 }
 
+// excludeEach forbids a flag together with any of the others.
+func (g flagGroup) excludeEach(name string, others ...string) {
+	for _, other := range others {
+		g.exclude(name, other)
+	}
+}
+
 func (g flagGroup) text(p *string, name, short, doc string) {
 	g.add(textValue(p, "text"), name, short, doc)
 }
@@ -113,7 +136,7 @@ func (g flagGroup) folder(p *string, name, short, doc string) {
 
 // secret adds a flag whose value is not shown.
 func (g flagGroup) secret(p *string, name, short, doc string) *pflag.Flag {
-	f := g.add(&value{kind: "text", set: func(s string) error { *p = s; return nil }, show: func() string { return "" }}, name, short, doc)
+	f := g.add(&value{kind: "text", set: func(s string) error { *p = s; return nil }}, name, short, doc)
 	g.annotate(f, annotSecret, "true")
 	return f
 }
@@ -122,19 +145,29 @@ func textValue(p *string, kind string) *value {
 	return &value{kind: kind, set: func(s string) error { *p = s; return nil }, show: func() string { return *p }}
 }
 
-func (g flagGroup) toggle(p *bool, name, short, doc string) {
-	g.add(&value{
+func (g flagGroup) toggle(p *bool, name, short, doc string) *pflag.Flag {
+	return g.add(boolValue(p, true), name, short, doc)
+}
+
+// boolValue returns the value of a flag whose presence sets *p to present.
+func boolValue(p *bool, present bool) *value {
+	return &value{
 		kind: "bool",
 		set: func(s string) error {
 			b, err := strconv.ParseBool(s)
 			if err != nil {
 				return expected("true or false", s)
 			}
-			*p = b
+			*p = b == present
 			return nil
 		},
-		show: func() string { return strconv.FormatBool(*p) },
-	}, name, short, doc)
+		show: func() string { return strconv.FormatBool(*p == present) },
+	}
+}
+
+// wordValue returns a value without a default. The help lists the words; parse may accept other spellings too.
+func wordValue[T any](p *T, parse func(string) (T, error), words ...string) *value {
+	return &value{kind: strings.Join(words, "|"), words: words, set: parseInto(p, parse)}
 }
 
 // choice adds a flag that accepts one of the words.
@@ -152,20 +185,25 @@ func (g flagGroup) choice(p *string, words []string, name, short, doc string) {
 	}, name, short, doc)
 }
 
-// number adds a flag for a whole number from least to most.
-func number[T ~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64](g flagGroup, p *T, least, most T, name, short, doc string) {
-	v := &value{
-		kind: "number",
-		set: func(s string) error {
-			n, err := strconv.ParseInt(s, 10, 64)
-			if err != nil || n < int64(least) || n > int64(most) {
-				return expected(fmt.Sprintf("a number from %d to %d", least, most), s)
-			}
-			*p = T(n)
-			return nil
-		},
-		show: func() string { return strconv.FormatInt(int64(*p), 10) },
+type integer interface {
+	~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64
+}
+
+// numberInto returns a setter for a whole number from least to most.
+func numberInto[T integer](p *T, least, most T) func(string) error {
+	return func(s string) error {
+		n, err := strconv.ParseInt(s, 10, 64)
+		if err != nil || n < int64(least) || n > int64(most) {
+			return expected(fmt.Sprintf("a number from %d to %d", least, most), s)
+		}
+		*p = T(n)
+		return nil
 	}
+}
+
+// number adds a flag for a whole number from least to most.
+func number[T integer](g flagGroup, p *T, least, most T, name, short, doc string) {
+	v := &value{kind: "number", set: numberInto(p, least, most), show: func() string { return strconv.FormatInt(int64(*p), 10) }}
 	for n := least; most-least < 4 && n <= most; n++ {
 		v.words = append(v.words, strconv.FormatInt(int64(n), 10))
 	}
@@ -174,70 +212,56 @@ func number[T ~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64](g flagGroup,
 
 // seconds adds a flag for a duration: a number of seconds, which may have a fraction, or a Go duration such as 1m30s.
 func (g flagGroup) seconds(p *time.Duration, name, short, doc string) {
-	g.add(&value{
-		kind: "seconds",
-		set: func(s string) error {
-			d, err := parseSeconds(s)
-			if err == nil {
-				*p = d
-			}
-			return err
-		},
-		show: func() string { return strconv.FormatFloat(p.Seconds(), 'f', -1, 64) },
-	}, name, short, doc)
+	g.add(secondsValue(p, parseSeconds), name, short, doc)
 }
 
-// wholeSeconds adds a flag for a duration in the protocol: whole seconds, up to most.
-func (g flagGroup) wholeSeconds(p *time.Duration, most uint32, name, short, doc string) {
-	g.add(&value{
-		kind: "seconds",
-		set: func(s string) error {
-			d, err := parseSeconds(s)
-			switch {
-			case err != nil:
-				return err
-			case d%time.Second != 0 || d > time.Duration(most)*time.Second:
-				return expected(fmt.Sprintf("whole seconds, 0 to %d", most), s)
-			}
-			*p = d
-			return nil
-		},
-		show: func() string { return strconv.FormatFloat(p.Seconds(), 'f', -1, 64) },
-	}, name, short, doc)
+// secondsValue returns the value of a duration that the help shows in seconds.
+func secondsValue(p *time.Duration, parse func(string) (time.Duration, error)) *value {
+	return &value{kind: "seconds", set: parseInto(p, parse), show: func() string { return strconv.FormatFloat(p.Seconds(), 'f', -1, 64) }}
+}
+
+// wholeSeconds returns a parser for a duration in the protocol: whole seconds, up to most.
+func wholeSeconds(most uint32) func(string) (time.Duration, error) {
+	return func(s string) (time.Duration, error) {
+		d, err := parseSeconds(s)
+		if err == nil && (d%time.Second != 0 || d > time.Duration(most)*time.Second) {
+			err = expected(fmt.Sprintf("whole seconds, 0 to %d", most), s)
+		}
+		return d, err
+	}
 }
 
 func parseSeconds(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
-	if err != nil {
-		n, bad := strconv.ParseFloat(s, 64)
-		if bad != nil || !(n >= 0 && n < math.MaxInt64/float64(time.Second)) {
-			return 0, expected("seconds, or a duration such as 1m30s", s)
-		}
-		d = time.Duration(n * float64(time.Second))
+	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+		return d, nil
 	}
-	if d < 0 {
-		return 0, expected("seconds, or a duration such as 1m30s", s)
+	if n, err := strconv.ParseFloat(s, 64); err == nil && n >= 0 && n < math.MaxInt64/float64(time.Second) {
+		return time.Duration(n * float64(time.Second)), nil
 	}
-	return d, nil
+	return 0, expected("seconds, or a duration such as 1m30s", s)
 }
 
-// list adds a flag that can be repeated. add checks each value, and may be nil.
-func (g flagGroup) list(p *[]string, kind string, check func(string) error, name, short, doc string) {
+// list adds a flag that can be repeated. Each value is parsed, and appended to *p.
+func list[T any](g flagGroup, p *[]T, kind string, parse func(string) (T, error), name, short, doc string) {
+	var given []string
 	g.add(&value{
 		kind: kind,
 		set: func(s string) error {
-			if check != nil {
-				if err := check(s); err != nil {
-					return err
-				}
-			}
-			*p = append(*p, s)
-			return nil
+			v, err := parse(s)
+			*p, given = append(*p, v), append(given, s)
+			return err
 		},
-		show: func() string { return "" },
+		show: func() string { return strings.Join(given, "\n") },
 		list: true,
-		all:  func() []string { return *p },
 	}, name, short, doc)
+}
+
+func anyText(s string) (string, error) { return s, nil }
+
+// changedFlags returns the flags that have been set so far.
+func changedFlags(c *cobra.Command) (all []*pflag.Flag) {
+	c.Flags().Visit(func(f *pflag.Flag) { all = append(all, f) })
+	return all
 }
 
 // groups returns the titles of a command's flags in order, each with its flags. Flags without a title come last.

@@ -37,24 +37,24 @@ func mosquittoOnly(flag string) string {
 	return ""
 }
 
-// codesTopic returns the help page about exit codes.
-func codesTopic() *cobra.Command {
+// helpTopics returns the help pages that are not about a command.
+func helpTopics() []*cobra.Command {
+	return []*cobra.Command{
+		{Use: "exit-codes", Short: "The exit codes of the client commands", Long: codesText()},
+		{Use: "client-config", Short: "How the environment and a file set flags of the client commands", Long: settingsText},
+		{Use: "format", Short: "How -F, --json and --jq print a message", Long: formatText},
+		{Use: "mosquitto-tools", Short: "The program as mosquitto_pub, mosquitto_sub, mosquitto_rr and mosquitto_passwd", Long: toolsText},
+	}
+}
+
+func codesText() string {
 	var b strings.Builder
 	b.WriteString("Exit codes of the client commands. They match those of Mosquitto's clients, if these have one.\n\n")
 	for _, e := range exitCodes() {
 		fmt.Fprintf(&b, "  %3d  %s\n", e.code, e.what)
 	}
 	b.WriteString("\nMost errors are followed by a hint.\n`myelin serve`, `config` and `store` end with 0, 1 or 2.")
-	return &cobra.Command{Use: "exit-codes", Short: "The exit codes of the client commands", Long: b.String()}
-}
-
-// settingsTopic returns the help page about the configuration of the client commands.
-func settingsTopic() *cobra.Command {
-	return &cobra.Command{
-		Use:   "client-config",
-		Short: "How the environment and a file set flags of the client commands",
-		Long:  settingsText,
-	}
+	return b.String()
 }
 
 const settingsText = `Every flag of a client command can also be set in the environment and in a file.
@@ -84,15 +84,6 @@ that contradicts a stronger one is ignored, such as host in the file with -L on 
 A password on the command line (-P, or in a URL) is removed from the list of processes at once, but stays in the
 shell's history. Better places are --password-file, MYELIN_PASSWORD, or password in the file. The password of a private
 key can only be in --key-password-file, MYELIN_KEY_PASSWORD, or key_password.`
-
-// toolsTopic returns the help page about Mosquitto's tools.
-func toolsTopic() *cobra.Command {
-	return &cobra.Command{
-		Use:   "mosquitto-tools",
-		Short: "The program as mosquitto_pub, mosquitto_sub, mosquitto_rr and mosquitto_passwd",
-		Long:  toolsText,
-	}
-}
 
 const toolsText = `If a link with one of these names starts the program, it behaves like that tool of Mosquitto: the same options, defaults,
 standard output, exit codes, and option files, such as ~/.config/mosquitto_pub. Scripts need no change.

@@ -21,7 +21,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
 	"github.com/myelin-mqtt/myelin/internal/wire/hextext"
 	"github.com/myelin-mqtt/myelin/internal/wire/live"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // inspection is `myelin inspect`.
@@ -68,7 +67,7 @@ func inspectCommand() *cobra.Command {
 			"  sudo myelin inspect --interface eth0\n" +
 			"  sudo myelin ctl tap --pcapng --payloads | myelin inspect\n" +
 			"  sudo tcpdump -i eth0 -w - port 1883 | myelin inspect",
-		RunE: func(c *cobra.Command, args []string) error { return i.run(c, args) },
+		RunE: i.run,
 	}
 	f := c.Flags()
 	f.BoolVarP(&i.verbose, "verbose", "v", false, "print every field of each packet")
@@ -154,9 +153,8 @@ func (i *inspection) options() (o wire.Options, err error) {
 		o.Ports = append(o.Ports, uint16(p))
 	}
 	if i.version != "" {
-		versions := map[string]packet.Version{"5": packet.V5, "311": packet.V311, "31": packet.V31}
-		if o.Version = versions[strings.ReplaceAll(strings.TrimSuffix(i.version, ".0"), ".", "")]; o.Version == 0 {
-			return o, usage(fmt.Sprintf("--mqtt-version: expected 5, 311 or 31, got %q", i.version), "")
+		if o.Version, err = parseVersion(i.version); err != nil {
+			return o, usage("--mqtt-version: "+err.Error(), "")
 		}
 	}
 	if i.filter != "" {
@@ -219,14 +217,9 @@ func (i *inspection) openExport(inputs []string) (done func() error, err error) 
 			}
 		}
 	}
-	file, err := os.OpenFile(i.write, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	file, err := createPrivate(i.write, os.O_TRUNC)
 	if err != nil {
-		return nil, fileError(err)
-	}
-	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() {
-		if err := file.Chmod(0o600); err != nil { // the file existed
-			return nil, errors.Join(err, file.Close())
-		}
+		return nil, err
 	}
 	i.exported = bufio.NewWriter(file)
 	if i.exporter, err = inspect.NewExporter(i.exported); err != nil {
@@ -257,7 +250,7 @@ func (i *inspection) read(name string, in io.Reader) error {
 			return fmt.Errorf("read %s: %w", name, err)
 		}
 		if len(text) == 0 {
-			return &hinted{err: fmt.Errorf("%s is empty", name), hint: "was the capture stopped too early?", code: exitFailure}
+			return withHint(fmt.Errorf("%s is empty", name), "was the capture stopped too early?")
 		}
 		return i.text(name, text)
 	}
@@ -293,11 +286,8 @@ func (i *inspection) text(name string, text []byte) error {
 		blocks, err = hextext.Parse(string(utf8))
 	}
 	if err != nil {
-		return &hinted{
-			err:  fmt.Errorf("%s is neither a capture (pcap, pcapng) nor hexadecimal text: %w", name, err),
-			hint: "tcpdump -w and Wireshark write captures; `xxd FILE` makes hexadecimal text of other files",
-			code: exitFailure,
-		}
+		return withHint(fmt.Errorf("%s is neither a capture (pcap, pcapng) nor hexadecimal text: %w", name, err),
+			"tcpdump -w and Wireshark write captures; `xxd FILE` makes hexadecimal text of other files")
 	}
 	for _, b := range blocks {
 		i.decoder.Bytes(b)
@@ -321,11 +311,11 @@ func (i *inspection) live(ctx context.Context) error {
 	case err == nil:
 		return nil
 	case errors.Is(err, fs.ErrPermission):
-		return &hinted{err: fmt.Errorf("capture: %w", err), hint: "use sudo, or give the program CAP_NET_RAW", code: exitFailure}
+		return withHint(fmt.Errorf("capture: %w", err), "use sudo, or give the program CAP_NET_RAW")
 	case errors.Is(err, live.ErrUnsupported):
-		return &hinted{err: err, hint: "use `tcpdump -i " + i.device + " -w - | myelin inspect`", code: exitFailure}
+		return withHint(err, "use `tcpdump -i "+i.device+" -w - | myelin inspect`")
 	}
-	return &hinted{err: fmt.Errorf("capture: %w", err), hint: "`ip link` lists the interfaces", code: exitFailure}
+	return withHint(fmt.Errorf("capture: %w", err), "`ip link` lists the interfaces")
 }
 
 // flush writes what was printed so far.

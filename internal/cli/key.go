@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -8,6 +9,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 	"time"
@@ -29,14 +31,11 @@ func keyCommand(p Process) *cobra.Command {
 		Example: "  myelin key new 'home/#'\n" +
 			"  myelin key grant 'home/#' phone --create phone.keys\n" +
 			"  myelin pub -t home/kitchen -m 21.5 --keys phone.keys",
-		RunE: group,
-		Args: cobra.ArbitraryArgs,
 	}
-	c.AddCommand(
+	return parent(c,
 		newKeyCommand(), deviceKeyCommand(), listKeysCommand(),
 		grantKeyCommand(p), rotateKeyCommand(p), revokeKeyCommand(p), publishKeysCommand(p),
 	)
-	return c
 }
 
 // authorityFlag is the file of the authority.
@@ -50,19 +49,9 @@ func (f *authorityFlag) register(c *cobra.Command) {
 func (f authorityFlag) open() (*encryption.Authority, error) {
 	a, err := encryption.OpenAuthority(string(f))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, &hinted{err: err, hint: "`myelin key new` creates it; --authority names another file", code: exitFailure}
+		return nil, withHint(err, "`myelin key new` creates it; --authority names another file")
 	}
 	return a, err
-}
-
-// wantArgs accepts from least to most arguments.
-func wantArgs(least, most int) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if len(args) >= least && len(args) <= most {
-			return nil
-		}
-		return usage(fmt.Sprintf("%s needs %s, got %d", c.CommandPath(), count(least, "argument"), len(args)), "write `"+c.UseLine()+"`")
-	}
 }
 
 func newKeyCommand() *cobra.Command {
@@ -103,10 +92,7 @@ func deviceKeyCommand() *cobra.Command {
 		if err != nil || authority == "" {
 			return usage("--authority-key is missing or damaged", "`myelin key list` prints it on the machine of the authority")
 		}
-		if file == "" {
-			file = args[0] + ".keys"
-		}
-		d, err := encryption.NewDevice(file, args[0], key, encryption.KeyKind(small))
+		d, err := encryption.NewDevice(cmp.Or(file, args[0]+".keys"), args[0], key, encryption.KeyKind(small))
 		if err != nil {
 			return err
 		}
@@ -116,8 +102,8 @@ func deviceKeyCommand() *cobra.Command {
 	return c
 }
 
-// changeCommand is a command that changes the authority's keys and then sends the devices their new ones.
-func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Authority, args []string) error) {
+// changeCommand makes c a command that changes the authority's keys and then sends the devices their new ones.
+func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Authority, args []string) error) *cobra.Command {
 	var file authorityFlag
 	var offline bool
 	file.register(c)
@@ -127,21 +113,16 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 		if err != nil {
 			return err
 		}
-		if err := change(a, f.args); err != nil {
+		if err := change(a, f.args); err != nil || offline {
 			return err
 		}
-		if offline {
-			return nil
-		}
 		if err := publishKeys(ctx, f, a); err != nil {
-			return &hinted{
-				err:  fmt.Errorf("the keys were changed, but not published: %w", err),
-				hint: "run `myelin key publish` as soon as the broker answers",
-				code: exitFailure,
-			}
+			return withHint(fmt.Errorf("the keys were changed, but not published: %w", err),
+				"run `myelin key publish` as soon as the broker answers")
 		}
 		return nil
 	})
+	return c
 }
 
 func grantKeyCommand(p Process) *cobra.Command {
@@ -157,7 +138,7 @@ func grantKeyCommand(p Process) *cobra.Command {
 	c.Flags().StringVar(&public, "public-key", "", "`key` of a new device, from `myelin key device`")
 	c.Flags().StringVar(&create, "create", "", "`file` of a new device, to create here")
 	c.Flags().BoolVar(&small, "x25519", false, "with --create: a short key, for browsers, which does not resist quantum computers")
-	changeCommand(p, c, func(a *encryption.Authority, args []string) error {
+	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		if create == "" {
 			return a.Grant(args[1], public, args[0])
 		}
@@ -177,7 +158,6 @@ func grantKeyCommand(p Process) *cobra.Command {
 		}
 		return err
 	})
-	return c
 }
 
 func rotateKeyCommand(p Process) *cobra.Command {
@@ -188,8 +168,7 @@ func rotateKeyCommand(p Process) *cobra.Command {
 			"Devices use the new one after a minute, and accept messages with the old one for the time of the overlap.",
 	}
 	c.Flags().DurationVar(&overlap, "overlap", overlap, "how long messages with the old key are accepted")
-	changeCommand(p, c, func(a *encryption.Authority, args []string) error { return a.Rotate(args[0], overlap) })
-	return c
+	return changeCommand(p, c, func(a *encryption.Authority, args []string) error { return a.Rotate(args[0], overlap) })
 }
 
 func revokeKeyCommand(p Process) *cobra.Command {
@@ -198,16 +177,14 @@ func revokeKeyCommand(p Process) *cobra.Command {
 		Long: "Take the key of a filter, or all keys, from a device, and replace them at once.\n" +
 			"The device can still read what it received before.",
 	}
-	changeCommand(p, c, func(a *encryption.Authority, args []string) error {
+	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		return a.Revoke(args[0], strings.Join(args[1:], ""))
 	})
-	return c
 }
 
 func publishKeysCommand(p Process) *cobra.Command {
 	c := &cobra.Command{Use: "publish", Short: "Publish the keys of all devices again", Args: wantArgs(0, 0)}
-	changeCommand(p, c, func(*encryption.Authority, []string) error { return nil })
-	return c
+	return changeCommand(p, c, func(*encryption.Authority, []string) error { return nil })
 }
 
 // publishKeys publishes the key message of each device.
@@ -256,10 +233,8 @@ func listKeys(out io.Writer, a *encryption.Authority) error {
 			until = k.Until.Format(time.RFC3339)
 		}
 		for _, d := range a.Devices() {
-			for _, t := range d.Topics {
-				if t == k.Topics {
-					devices = append(devices, d.Name)
-				}
+			if slices.Contains(d.Topics, k.Topics) {
+				devices = append(devices, d.Name)
 			}
 		}
 		from, all := k.From.Format(time.RFC3339), strings.Join(devices, ", ")

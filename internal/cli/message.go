@@ -1,18 +1,45 @@
 package cli
 
 import (
-	"github.com/spf13/cobra"
+	"math"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// register adds the flags for a message that a command publishes, and makes -D publish set its properties.
-func (m *messageFlags) register(c *cobra.Command) {
-	g := newGroup(c, "Message")
-	g.text(&m.topic, "topic", "t", "`topic` to publish to, if -L does not name it")
-	number(g, &m.qos, 0, 2, "qos", "q", "quality of service")
-	g.toggle(&m.retain, "retain", "r", "retain the message")
+// messageProperties adds the flags for the MQTT 5 properties of a message: the command's, or the will.
+func (g flagGroup) messageProperties(m *packet.Message, prefix string) {
+	g.text(&m.ContentType, prefix+"content-type", "", "`type` of the payload, such as application/json")
+	g.text(&m.ResponseTopic, prefix+"response-topic", "", "`topic` for answers")
+	g.add(&value{kind: "text", set: func(s string) error {
+		m.Correlation = []byte(s)
+		return nil
+	}}, prefix+"correlation", "", "correlation data for answers")
+	g.add(&value{kind: "seconds", set: func(s string) error {
+		d, err := wholeSeconds(math.MaxUint32)(s)
+		m.Expiry, m.HasExpiry = uint32(d/time.Second), true
+		return err
+	}}, prefix+"message-expiry", "", "how long the server keeps the message for absent clients")
+	g.add(wordValue(&m.PayloadFormat, parsePayloadFormat, "text", "bytes"), prefix+"payload-format", "", "text: the payload is UTF-8")
+	list(g, &m.User, "NAME=VALUE", parseUser, prefix+"user-property", "", "user property; can be repeated")
 }
 
-// registerMessageProperties adds the MQTT 5 properties, after the flags that are used more often.
-func (m *messageFlags) registerMessageProperties(c *cobra.Command) {
-	m.registerProperties(newGroup(c, "MQTT 5 properties of the message"), "")
+func parsePayloadFormat(s string) (byte, error) {
+	switch s {
+	case "text", "1":
+		return 1, nil
+	case "bytes", "0":
+		return 0, nil
+	}
+	return 0, expected("text or bytes", s)
+}
+
+// checkTopic returns an error if the value of a flag is not a topic name.
+func checkTopic(name, flag string) error {
+	if topic.ValidName([]byte(name)) {
+		return nil
+	}
+	return misuse("write a topic such as home/kitchen; only subscriptions can contain + and #",
+		"%s: %q is not a topic to publish to", flag, name)
 }

@@ -45,19 +45,13 @@ func exportEventsCommand(p Process) *cobra.Command {
 // historyCommand runs the API operation of the same name on the history in a folder.
 func historyCommand(p Process, c *cobra.Command) *cobra.Command {
 	o, _ := api.Find(c.Use) // a test checks that it exists
-	dir, values := monitorData, map[string]func() any{}
+	dir, params := monitorData, map[string]any{}
 	c.Args = noArgs
 	for _, a := range o.Params {
-		values[a.Name] = paramFlag(c, a)
+		paramFlag(c, a, params)
 	}
 	c.Flags().StringVar(&dir, "data", dir, "`folder` of the history: data in the monitor's file")
 	c.RunE = func(c *cobra.Command, _ []string) error {
-		params := map[string]any{}
-		for name, value := range values {
-			if c.Flags().Changed(flagName(name)) {
-				params[name] = value()
-			}
-		}
 		caller, done, err := historian(c.Context(), dir, daemon.NewLogger(p.Stderr, "text", slog.LevelWarn))
 		if err != nil {
 			return err
@@ -74,15 +68,11 @@ func historian(ctx context.Context, dir string, log *slog.Logger) (caller *api.C
 		return api.Local(dir), c.Close, nil
 	}
 	if _, err := os.Stat(filepath.Join(dir, past.File)); errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, &hinted{
-			err:  fmt.Errorf("%s has no history of a monitor", dir),
-			hint: "name its folder with --data",
-			code: exitFailure,
-		}
+		return nil, nil, withHint(fmt.Errorf("%s has no history of a monitor", dir), "name its folder with --data")
 	}
 	h, err := past.Open(past.Options{Dir: dir, Logger: log})
 	if errors.Is(err, past.ErrInUse) {
-		err = &hinted{err: err, hint: "for a broker, use `myelin ctl export`", code: exitFailure}
+		err = withHint(err, "for a broker, use `myelin ctl export`")
 	}
 	if err != nil {
 		return nil, nil, err

@@ -42,7 +42,7 @@ func testNotifyCommand(p Process) *cobra.Command {
 				return usage(fmt.Sprintf("there is no notifier %q", args[0]), fault.Suggest(args[0], names, hint))
 			}
 			if err := alert.SendTest(c.Context(), r.Way); err != nil {
-				return &hinted{err: fmt.Errorf("send a test message to %s: %w", args[0], err), code: exitFailure}
+				return withHint(fmt.Errorf("send a test message to %s: %w", args[0], err), "")
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: sent\n", args[0])
 			return err

@@ -54,11 +54,7 @@ func passwdCommand(p Process) *cobra.Command {
 			}
 			created, err := auth.Edit(args[0], changes)
 			if errors.Is(err, auth.ErrNoUser) {
-				return &hinted{
-					err:  fmt.Errorf("%s: %w", args[0], err),
-					hint: "names are written as in the file, up to the colon",
-					code: exitFailure,
-				}
+				return withHint(fmt.Errorf("%s: %w", args[0], err), "names are written as in the file, up to the colon")
 			}
 			if err == nil && created {
 				_, err = fmt.Fprintf(c.ErrOrStderr(), "myelin: created %s\n", args[0])
@@ -166,7 +162,7 @@ func (f passwdFlags) password(c *cobra.Command) ([]byte, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("read standard input: %w", err)
 	}
-	return []byte(strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")), nil
+	return []byte(trimLineBreak(line)), nil
 }
 
 // askTwice reads a password from the terminal without showing it.

@@ -1,12 +1,8 @@
 package cli
 
 import (
-	"os"
-
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/jq"
 	"github.com/myelin-mqtt/myelin/internal/show"
 )
@@ -32,12 +28,12 @@ func (p *printFlags) register(c *cobra.Command) {
 	g.toggle(&p.raw, "raw", "", "print control characters unchanged, also on a terminal")
 	g.exclude("format", "json", "hex")
 	g.exclude("format", "jq", "hex")
-	g.exclude("verbose", "json")
-	g.exclude("verbose", "hex")
+	g.excludeEach("verbose", "json", "hex")
 }
 
-// printer returns the printer for the flags. clean: the output is a terminal.
-func (p *printFlags) printer(terminal bool) (show.Printer, *jq.Filter, error) {
+// printer returns the printer for the flags, and the filter of --jq or nil.
+func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
+	terminal := screenOf(f.out.to, f.process.Env) != nil
 	s := show.Printer{NoNewline: p.noNewline, Clean: terminal && !p.raw, Pretty: p.pretty}
 	var err error
 	switch {
@@ -65,21 +61,6 @@ func (p *printFlags) printer(terminal bool) (show.Printer, *jq.Filter, error) {
 	}
 	filter.Raw = !p.json
 	return s, filter, nil
-}
-
-// terminal returns standard output, and whether it is a terminal that can be drawn on.
-func (f *clientFlags) terminal() (*os.File, bool) {
-	file, ok := f.out.to.(*os.File)
-	return file, ok && term.IsTerminal(int(file.Fd())) && f.env("TERM") != "dumb"
-}
-
-func (f *clientFlags) env(name string) string {
-	return config.Getenv(f.process.Env)(name)
-}
-
-// formatTopic returns the help page about output formats.
-func formatTopic() *cobra.Command {
-	return &cobra.Command{Use: "format", Short: "How -F, --json and --jq print a message", Long: formatText}
 }
 
 const formatText = `-F prints this text for each message, with these parts replaced. Missing fields are empty.

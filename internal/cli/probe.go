@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,11 +13,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/config"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 	"github.com/myelin-mqtt/myelin/internal/watch"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -48,28 +50,18 @@ func probeCommand(p Process) *cobra.Command {
 	x.registerProbe(c)
 	x.registerRuns(newGroup(c, "Runs and output"))
 	x.clientFlags = newClient(c, p, x.run)
-	hideForeign(c, "the probe sets it itself", func(name string) bool {
-		return strings.HasPrefix(name, "will-") || slices.Contains([]string{
-			"disable-clean-session", "session-expiry-interval", "reconnect", "receive-maximum", "max-inflight",
-			"maximum-packet-size", "topic-alias-maximum", "topic-aliases", "property", "id-prefix", "debug", "connect-timeout",
-		}, name)
-	})
+	hideForeign(c, "the probe sets it itself", "id-prefix", "connect-timeout")
 	return c
 }
 
 // oneProbe accepts one URL. With --file it rejects the flags that the file sets.
-func oneProbe(c *cobra.Command, args []string) (err error) {
-	if isSet(c.Flags(), "file") {
-		allowed := []string{"file", "count", "interval", "watch", "json", "nagios", "warning", "critical"}
-		c.Flags().Visit(func(f *pflag.Flag) {
-			if err == nil && !slices.Contains(allowed, f.Name) {
-				err = misuse("set it in the file; only a URL on the command line overrides the file",
-					"%s cannot be combined with --file", dashed(f))
-			}
-		})
-	}
-	if err != nil {
-		return err
+func oneProbe(c *cobra.Command, args []string) error {
+	allowed := []string{"file", "count", "interval", "watch", "json", "nagios", "warning", "critical"}
+	for _, f := range changedFlags(c) {
+		if c.Flags().Changed("file") && !slices.Contains(allowed, f.Name) {
+			return misuse("set it in the file; only a URL on the command line overrides the file",
+				"%s cannot be combined with --file", dashed(f))
+		}
 	}
 	return cobra.MaximumNArgs(1)(c, args)
 }
@@ -110,17 +102,17 @@ func (x *prober) registerProbe(c *cobra.Command) {
 		"`prefix` that a bridge puts in front of encrypted topics; or PREFIX=ORIGINAL if it replaces one")
 	number(g, &k.Size, 0, 16<<20, "size", "", "length of the default payload, in bytes")
 	number(g, &x.qos, 0, 2, "qos", "q", "quality of service")
-	g.list(&k.Assert, "condition", nil, "assert", "", "condition that must be true after a run; can be repeated")
+	list(g, &k.Assert, "condition", anyText, "assert", "", "condition that must be true after a run; can be repeated")
 	number(g, &k.Count, 0, 100_000, "messages", "", "how many messages the kinds qos (0: 100), session and shared (0: 10) send")
 	g.toggle(&k.Cut, "cut", "", "with the kind qos, break the subscriber's connection in the middle")
 	g.toggle(&k.Retained, "retained", "", "with the kind subscribe, take the message that is retained")
 	g.seconds(&k.Silent, "silent", "", "how long a device may be silent, for the kind silence, or offline, for the kind online")
 	g.text(&k.Offline, "offline", "",
 		"`condition` under which a message says that its device is offline, for the kind online (default: the usual words)")
-	g.list(&k.Devices, "name", nil, "device", "",
+	list(g, &k.Devices, "name", anyText, "device", "",
 		"device that must send messages, named by what its topic has for the wildcards; can be repeated")
 	g.seconds(&k.Timeout, "timeout", "W", "longest time for a run; 0: 30 s and more where a phase may take longer")
-	g.list(new([]string), "PHASE=TIME", x.setTimeout, "phase-timeout", "",
+	g.add(&value{kind: "PHASE=TIME", set: x.setTimeout, list: true}, "phase-timeout", "",
 		"longest time for a phase, such as delivery=1m (default: 5 s each); can be repeated")
 	g.exclude("message", "message-json", "message-file", "size")
 }
@@ -131,9 +123,9 @@ func (x *prober) registerRuns(g flagGroup) {
 	g.toggle(&x.watch, "watch", "", "update a summary after each run, until interrupted or for --count runs")
 	g.toggle(&x.json, "json", "", "print one line of JSON for each run, with durations in nanoseconds")
 	g.toggle(&x.nagios, "nagios", "", "print one line for Nagios or Icinga, with exit code 0, 1, 2 or 3")
-	g.list(new([]string), "[PHASE=]TIME", addThreshold(&x.warnings), "warning", "",
+	list(g, &x.warnings, "[PHASE=]TIME", readThreshold, "warning", "",
 		"with --nagios: a phase, or the whole run, that takes longer is a warning; can be repeated")
-	g.list(new([]string), "[PHASE=]TIME", addThreshold(&x.criticals), "critical", "", "the same for critical")
+	list(g, &x.criticals, "[PHASE=]TIME", readThreshold, "critical", "", "the same for critical")
 	g.exclude("json", "nagios", "watch")
 }
 
@@ -154,14 +146,6 @@ func readThreshold(s string) (threshold, error) {
 	var err error
 	t.most, err = parseSeconds(value)
 	return t, err
-}
-
-func addThreshold(to *[]threshold) func(string) error {
-	return func(s string) error {
-		t, err := readThreshold(s)
-		*to = append(*to, t)
-		return err
-	}
 }
 
 func (x *prober) setTimeout(s string) error {
@@ -201,10 +185,8 @@ func (x *prober) run(ctx context.Context, f *clientFlags) error {
 	}
 	err = x.runs(ctx, p)
 	x.screen = false // the last figures stay in the scrollback
-	if _, bad := fmt.Fprintf(x.out, "%s%s\n", watch.Leave, strings.Join(x.series.table(), "\n")); err == nil {
-		err = bad
-	}
-	return err
+	_, printErr := fmt.Fprintf(x.out, "%s%s\n", watch.Leave, strings.Join(x.series.table(), "\n"))
+	return cmp.Or(err, printErr)
 }
 
 // compile returns the probe from the file or the flags.
@@ -235,12 +217,9 @@ func (x *prober) compile() (*probe.Probe, error) {
 	if k.Kind == "silence" && x.count == 1 {
 		k.Listen = k.Silent // there is no earlier run that has listened
 	}
-	k.Name, k.QoS, k.Username, k.ClientID, k.KeepAlive = k.Kind, &x.qos, c.Username, c.ClientID, x.keepAlive
-	switch c.Version {
-	case packet.V31:
-		k.Version = "3.1"
-	case packet.V311:
-		k.Version = "3.1.1"
+	k.Name, k.QoS, k.Username, k.ClientID, k.KeepAlive = k.Kind, &x.qos, c.Username, c.ClientID, x.direct.KeepAlive
+	if c.Version == packet.V31 || c.Version == packet.V311 {
+		k.Version = c.Version.String()
 	}
 	for _, u := range c.User {
 		if k.UserProperties == nil {
@@ -265,7 +244,7 @@ func (x *prober) compileFile(o probe.Options) (*probe.Probe, error) {
 	}
 	p, err := probe.Read(x.file, text, o)
 	if err != nil {
-		return nil, &hinted{err: err, code: exitUsage}
+		return nil, withCode(exitUsage, err, "")
 	}
 	return p, nil
 }
@@ -289,17 +268,17 @@ func inFlags(err error) error {
 		}
 		faults[i].Where = "--" + strings.ReplaceAll(field, "_", "-")
 	}
-	return &hinted{err: faults, code: exitUsage}
+	return withCode(exitUsage, faults, "")
 }
 
 // runs runs the probe on schedule. A run that could not begin in time is skipped, and counted.
 func (x *prober) runs(ctx context.Context, p *probe.Probe) error {
 	var failed *probe.Result
 	begin := time.Now()
-	x.series.begin(x.count != 1)
+	x.series.Classes = map[probe.Class]int{}
 	for due, n := begin, 1; x.count == 0 || n <= x.count; n++ {
 		if missed := time.Since(due) / max(x.interval, 1); missed > 0 && x.interval > 0 {
-			x.series.missed += int(missed)
+			x.series.Missed += int(missed)
 			due = due.Add(missed * x.interval)
 		}
 		r := p.Run(ctx, probe.Occasion{Run: uint64(n), Scheduled: due, Packets: x.count == 1})
@@ -314,12 +293,8 @@ func (x *prober) runs(ctx context.Context, p *probe.Probe) error {
 			return err
 		}
 		due = due.Add(x.interval)
-		if n == x.count {
+		if n == x.count || clock.Sleep(ctx, time.Until(due)) != nil {
 			break
-		}
-		select {
-		case <-time.After(time.Until(due)):
-		case <-ctx.Done():
 		}
 	}
 	if err := x.finish(); err != nil {
@@ -346,5 +321,5 @@ func probeError(r *probe.Result) error {
 	if r.Class == probe.FailAssertion || r.Class.String() == r.Phase.String() {
 		where = r.Class.String()
 	}
-	return &hinted{err: fmt.Errorf("%s: %s", where, visible(r.Message)), hint: r.Hint, code: code}
+	return withCode(code, fmt.Errorf("%s: %s", where, phrase.Printable(r.Message)), r.Hint)
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -9,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/probe"
 	"github.com/myelin-mqtt/myelin/internal/watch"
 )
@@ -20,13 +20,9 @@ func (x *prober) print(r *probe.Result) error {
 	case x.nagios:
 		return nil // it prints one line for all runs
 	case x.json:
-		w := json.NewEncoder(x.out)
-		w.SetEscapeHTML(false)
-		return w.Encode(r)
+		return writeJSON(x.out, r)
 	case x.screen:
-		lines := append([]string{x.line(r), ""}, x.series.table()...)
-		_, err := x.out.Write(watch.AppendFrame(nil, lines))
-		return err
+		text = string(watch.AppendFrame(nil, append([]string{x.line(r), ""}, x.series.table()...)))
 	case x.watch:
 		text = x.line(r) + "\n" + strings.Join(x.series.table(), "\n") + "\n\n"
 	case x.count != 1:
@@ -42,7 +38,7 @@ func (x *prober) print(r *probe.Result) error {
 func (x *prober) line(r *probe.Result) string {
 	s := fmt.Sprintf("%s  %-4d %-9v", r.Start.Local().Format(time.TimeOnly), r.Run, r.Class)
 	if r.Class != probe.OK && r.Class != probe.FailAssertion {
-		return fmt.Sprintf("%s  %v: %s", s, r.Phase, visible(r.Message))
+		return fmt.Sprintf("%s  %v: %s", s, r.Phase, phrase.Printable(r.Message))
 	}
 	for _, p := range []probe.Phase{probe.Connect, probe.Publish, probe.Delivery, probe.Response, probe.Total} {
 		if took, ok := r.Took(p); ok {
@@ -50,7 +46,7 @@ func (x *prober) line(r *probe.Result) string {
 		}
 	}
 	if r.Class != probe.OK {
-		s += "  " + visible(r.Message)
+		s += "  " + phrase.Printable(r.Message)
 	}
 	return s
 }
@@ -87,7 +83,7 @@ func waterfall(r *probe.Result) string {
 		b.WriteString("\n")
 	}
 	for _, p := range r.Packets {
-		fmt.Fprintf(&b, "%s\n", visible(p.String()))
+		fmt.Fprintf(&b, "%s\n", phrase.Printable(p.String()))
 	}
 	fmt.Fprintf(&b, "\n%s\n", verdict(r))
 	return b.String()
@@ -119,7 +115,7 @@ func verdict(r *probe.Result) string {
 		}
 	}
 	if r.Message != "" {
-		s += "; " + visible(r.Message)
+		s += "; " + phrase.Printable(r.Message)
 	}
 	return s
 }
@@ -141,7 +137,7 @@ func (x *prober) unknown(err error) error {
 	if _, err := fmt.Fprintf(x.out, "MQTT UNKNOWN - %s\n", strings.ReplaceAll(first, "|", "/")); err != nil {
 		return err
 	}
-	return &hinted{err: errSilent, code: nagiosUnknown}
+	return withCode(nagiosUnknown, errSilent, "")
 }
 
 // errSilent ends the program with an exit code and without a message.
@@ -172,7 +168,8 @@ func (x *prober) state() (state int, why string) {
 // nagiosCode prints the line for Nagios, with performance data, and returns the exit code.
 func (x *prober) nagiosCode() error {
 	state, why := x.state()
-	line := fmt.Sprintf("MQTT %s - %s", []string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[state], strings.ReplaceAll(visible(why), "|", "/"))
+	line := fmt.Sprintf("MQTT %s - %s", []string{"OK", "WARNING", "CRITICAL", "UNKNOWN"}[state],
+		strings.ReplaceAll(phrase.Printable(why), "|", "/"))
 	if r := x.series.last; r != nil && len(r.Spans) > 0 {
 		line += " |"
 		for _, s := range r.Spans {
@@ -185,7 +182,7 @@ func (x *prober) nagiosCode() error {
 	if state == nagiosOK {
 		return nil
 	}
-	return &hinted{err: errSilent, code: state}
+	return withCode(state, errSilent, "")
 }
 
 func limitOf(all []threshold, p probe.Phase) string {

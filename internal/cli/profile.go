@@ -5,23 +5,19 @@ import (
 	"fmt"
 	"os"
 	"runtime/pprof"
-	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/config"
 )
 
 // profiled runs the program, and writes a CPU profile to the file in MYELIN_CPUPROFILE.
 func profiled(env []string, run func() error) (err error) {
-	name := ""
-	for _, e := range env {
-		if v, ok := strings.CutPrefix(e, "MYELIN_CPUPROFILE="); ok {
-			name = v
-		}
-	}
+	name := config.Getenv(env)("MYELIN_CPUPROFILE")
 	if name == "" {
 		return run()
 	}
 	f, err := os.Create(name)
 	if err != nil {
-		return &hinted{err: fmt.Errorf("create CPU profile: %w", err), hint: "MYELIN_CPUPROFILE names the file", code: exitFailure}
+		return withHint(fmt.Errorf("create CPU profile: %w", err), "MYELIN_CPUPROFILE names the file")
 	}
 	if err := pprof.StartCPUProfile(f); err != nil {
 		return errors.Join(fmt.Errorf("start CPU profile: %w", err), f.Close())

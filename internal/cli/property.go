@@ -1,9 +1,9 @@
 package cli
 
 import (
-	"fmt"
+	"maps"
+	"math"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -100,30 +100,20 @@ func parseProperty(s string) (property, error) {
 	return p, nil
 }
 
-// checkProperty returns an error for an invalid -D.
-func checkProperty(s string) error {
-	_, err := parseProperty(s)
-	return err
-}
-
 // sink sets the value of one property.
 type sink func(p property) error
 
 // applyProperties passes each -D to the sink for its packet and name. It returns an error for packets that the command
 // does not send.
-func applyProperties(list []string, sinks map[string]map[string]sink) error {
-	for _, s := range list {
-		p, err := parseProperty(s)
-		if err != nil {
-			return misuse("for example -D publish content-type text/plain", "--property: %v", err)
-		}
+func applyProperties(all []property, sinks map[string]map[string]sink) error {
+	for _, p := range all {
 		names, ok := sinks[p.packet]
 		if !ok {
-			return misuse("it can be "+strings.Join(sorted(sinks), ", "), "--property: this command sets no property of %q", p.packet)
+			return misuse(keysHint(sinks), "--property: this command sets no property of %q", p.packet)
 		}
 		set, ok := names[p.name]
 		if !ok {
-			return misuse("it can be "+strings.Join(sorted(names), ", "), "--property: no property %q of %s", p.name, p.packet)
+			return misuse(keysHint(names), "--property: no property %q of %s", p.name, p.packet)
 		}
 		if err := set(p); err != nil {
 			return misuse("`-D "+p.packet+" "+p.name+"` takes another value", "--property: %s of %s: %v", p.name, p.packet, err)
@@ -132,13 +122,8 @@ func applyProperties(list []string, sinks map[string]map[string]sink) error {
 	return nil
 }
 
-func sorted[V any](m map[string]V) []string {
-	var names []string
-	for n := range m {
-		names = append(names, n)
-	}
-	slices.Sort(names)
-	return names
+func keysHint[V any](m map[string]V) string {
+	return "it can be " + strings.Join(slices.Sorted(maps.Keys(m)), ", ")
 }
 
 func textSink(p *string) sink {
@@ -152,14 +137,30 @@ func userSink(p *[]packet.UserProperty) sink {
 	}
 }
 
-func numberSink[T ~int | ~uint8 | ~uint16 | ~uint32](p *T, most uint64) sink {
+func numberSink[T integer](p *T, most T) sink {
+	return func(x property) error { return numberInto(p, 0, most)(x.value) }
+}
+
+// optionalSink sets a number whose presence is recorded, because 0 is a value.
+func optionalSink(p *uint32, present *bool) sink {
 	return func(x property) error {
-		n, err := strconv.ParseUint(x.value, 10, 64)
-		if err != nil || n > most {
-			return expected(fmt.Sprintf("a number from 0 to %d", most), x.value)
-		}
-		*p = T(n)
-		return nil
+		*present = true
+		return numberSink(p, math.MaxUint32)(x)
+	}
+}
+
+// messageSinks returns the setters for the properties of a message.
+func messageSinks(m *packet.Message) map[string]sink {
+	return map[string]sink{
+		"content-type":   textSink(&m.ContentType),
+		"response-topic": textSink(&m.ResponseTopic),
+		"correlation-data": func(p property) error {
+			m.Correlation = []byte(p.value)
+			return nil
+		},
+		"message-expiry-interval":  optionalSink(&m.Expiry, &m.HasExpiry),
+		"payload-format-indicator": numberSink(&m.PayloadFormat, 1),
+		"user-property":            userSink(&m.User),
 	}
 }
 
@@ -170,19 +171,4 @@ func parseUser(s string) (packet.UserProperty, error) {
 		return packet.UserProperty{}, expected("NAME=VALUE", s)
 	}
 	return packet.UserProperty{Key: k, Value: v}, nil
-}
-
-func (g flagGroup) user(p *[]packet.UserProperty, name, doc string) {
-	g.add(&value{
-		kind: "NAME=VALUE",
-		set: func(s string) error {
-			u, err := parseUser(s)
-			if err == nil {
-				*p = append(*p, u)
-			}
-			return err
-		},
-		show: func() string { return "" },
-		list: true,
-	}, name, "", doc)
 }

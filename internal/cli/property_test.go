@@ -50,15 +50,14 @@ func TestProperties(t *testing.T) {
 		"-D", "connect", "session-expiry-interval", "90", "-D", "connect", "user-property", "k", "v",
 		"-D", "will", "content-type", "new", "-D", "will", "will-delay-interval", "5", "-D", "will", "user-property", "u", "2",
 	)
-	m, err := x.message.message(nil, "--topic")
-	if err != nil {
+	if err := checkTopic(x.message.Topic, "--topic"); err != nil {
 		t.Fatal(err)
 	}
 	want := client.Message{
 		Topic: "a", ContentType: "text/plain", ResponseTopic: "r", Correlation: []byte{}, HasExpiry: true,
 		PayloadFormat: 1, User: []packet.UserProperty{{Key: "a b", Value: "c d"}},
 	}
-	same(t, "message", *m, want)
+	same(t, "message", x.message, want)
 	same(t, "will", *o.Will, packet.Will{
 		Message: packet.Message{
 			Topic: "w", Payload: []byte{}, ContentType: "new", User: []packet.UserProperty{{Key: "u", Value: "1"}, {Key: "u", Value: "2"}},

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,17 +33,20 @@ func newPublisher(p Process) *publisher {
 			"  myelin pub -h localhost -p 8883 --cafile ca.pem -u kitchen --password-file password -t home/kitchen -m 21.5",
 	}
 	x := &publisher{}
-	x.message.register(c)
+	g := newGroup(c, "Message")
+	g.text(&x.message.Topic, "topic", "t", "`topic` to publish to, if -L does not name it")
+	number(g, &x.message.QoS, 0, 2, "qos", "q", "quality of service")
+	g.toggle(&x.message.Retain, "retain", "r", "retain the message")
 	x.source.register(c)
-	x.message.registerMessageProperties(c)
-	g := newGroup(c, "Output and time")
+	newGroup(c, "MQTT 5 properties of the message").messageProperties(&x.message, "")
+	g = newGroup(c, "Output and time")
 	g.toggle(&x.json, "json", "", "print one line of JSON for each acknowledgement")
 	x.wait = 30 * time.Second
 	g.seconds(&x.wait, "wait", "W", "longest wait for an acknowledgement; 0: no limit")
 	x.clientFlags = newClient(c, p, x.run)
 	x.registerKeys(c)
 	x.registerMosquitto(c)
-	x.sinks = map[string]map[string]sink{"publish": x.message.sinks()}
+	x.sinks = map[string]map[string]sink{"publish": messageSinks(&x.message)}
 	return x
 }
 
@@ -52,7 +56,7 @@ const inFlight = 1000
 // publisher is one run of `myelin pub`.
 type publisher struct {
 	*clientFlags
-	message messageFlags
+	message client.Message
 	source  sourceFlags
 	json    bool
 	wait    time.Duration
@@ -68,15 +72,15 @@ type publisher struct {
 type result struct {
 	receipt client.Receipt
 	err     error
-	begin   time.Time
-	end     time.Time
+	took    time.Duration
 }
 
 func (x *publisher) run(ctx context.Context, f *clientFlags) error {
-	if x.message.topic == "" {
-		x.message.topic = f.urlTopic()
+	m := &x.message
+	if m.Topic = cmp.Or(m.Topic, f.urlTopic()); m.Topic == "" {
+		return misuse("name it with -t home/kitchen, or at the end of the URL: -L mqtt://localhost/home/kitchen", "no topic to publish to")
 	}
-	if err := x.check(); err != nil {
+	if err := cmp.Or(x.source.check(f), checkTopic(m.Topic, "--topic")); err != nil {
 		return err
 	}
 	o, err := f.options() // applies -D, which the message needs
@@ -84,10 +88,6 @@ func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 		return err
 	}
 	o.QueueQoS0 = f.reconnect
-	m, err := x.message.message(nil, "--topic")
-	if err != nil {
-		return err
-	}
 	next, err := x.source.open(f.command.InOrStdin())
 	if err != nil {
 		return err
@@ -96,7 +96,7 @@ func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
-	err = f.checkKey(x.message.topic)
+	err = f.checkKey(x.message.Topic)
 	if err == nil {
 		err = x.publish(ctx, c, m, next)
 	}
@@ -110,36 +110,33 @@ func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 	return x.failure()
 }
 
-func (x *publisher) check() error {
-	if x.message.topic == "" {
-		return misuse("name it with -t home/kitchen, or at the end of the URL: -L mqtt://localhost/home/kitchen", "no topic to publish to")
-	}
-	return x.source.check()
-}
-
 // publish sends the payloads from next as fast as the server accepts them, and waits for the acknowledgements.
 func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Message, next func() ([]byte, error)) error {
 	x.results = make(chan result, inFlight)
 	payloads, stop := x.source.start(next)
 	defer stop()
-	timeout := newSilence(x.wait)
-	defer timeout.stop()
+	silence := time.NewTimer(x.wait) // it counts only while acknowledgements are outstanding
+	defer silence.Stop()
 	for payloads != nil || x.waiting > 0 {
 		from := payloads
 		if x.waiting == inFlight {
 			from = nil
 		}
+		timeout := silence.C
+		if x.waiting == 0 || x.wait == 0 {
+			timeout = nil
+		}
 		select {
-		case p := <-from:
-			if p.end {
+		case p, more := <-from:
+			if p.err != nil {
+				return p.err
+			}
+			if !more {
 				payloads = nil
-				if p.err != nil {
-					return p.err
-				}
 				continue
 			}
 			if x.waiting == 0 {
-				timeout.begin()
+				silence.Reset(x.wait)
 			}
 			m.Payload = p.bytes
 			if err := x.send(ctx, c, m); err != nil {
@@ -149,14 +146,11 @@ func (x *publisher) publish(ctx context.Context, c *client.Client, m *client.Mes
 			if err := x.settle(m, r); err != nil {
 				return err
 			}
-			timeout.begin()
-			if x.waiting == 0 {
-				timeout.pause()
-			}
-		case <-timeout.passed:
+			silence.Reset(x.wait)
+		case <-timeout:
 			return fmt.Errorf("%d of %d messages are not acknowledged within %s: %w", x.waiting, x.sent, x.wait, context.DeadlineExceeded)
 		case <-c.Done():
-			return x.lost(m, c.Err())
+			return x.lost(m, whyClosed(c))
 		case <-ctx.Done():
 			return x.interrupted()
 		}
@@ -172,11 +166,11 @@ func (x *publisher) send(ctx context.Context, c *client.Client, m *client.Messag
 	}
 	begin := time.Now()
 	err := c.PublishAsync(ctx, m, func(r client.Receipt, err error) {
-		x.results <- result{receipt: r, err: err, begin: begin, end: time.Now()}
+		x.results <- result{receipt: r, err: err, took: time.Since(begin)}
 	})
 	switch {
 	case errors.Is(err, client.ErrClosed):
-		return x.lost(m, c.Err())
+		return x.lost(m, whyClosed(c))
 	case errors.Is(err, context.Canceled):
 		return x.interrupted()
 	case err != nil:
@@ -193,29 +187,19 @@ func (x *publisher) settle(m *client.Message, r result) error {
 	x.waiting--
 	if r.err != nil {
 		x.refused++
-		if x.first == nil {
-			x.first = r.err
-		}
+		x.first = cmp.Or(x.first, r.err)
 	}
 	if !x.json {
 		return nil
 	}
 	line := ackLine{
-		Topic: m.Topic, QoS: m.QoS, ID: r.receipt.PacketID, Code: r.receipt.Code, Reason: r.receipt.Reason,
-		MS: float64(r.end.Sub(r.begin).Microseconds()) / 1000,
-	}
-	if line.Reason == "" {
-		line.Reason = r.receipt.Code.String()
+		Topic: m.Topic, QoS: m.QoS, ID: r.receipt.PacketID, Code: r.receipt.Code,
+		Reason: cmp.Or(r.receipt.Reason, r.receipt.Code.String()), MS: thousandths(r.took),
 	}
 	if r.err != nil {
 		line.Error = r.err.Error()
 	}
-	text, err := json.Marshal(line)
-	if err != nil {
-		return err
-	}
-	_, err = x.out.Write(append(text, '\n'))
-	return err
+	return json.NewEncoder(x.out).Encode(line)
 }
 
 // ackLine is one line of --json.
@@ -232,19 +216,10 @@ type ackLine struct {
 // lost returns the reason why the client ended before all messages were acknowledged. The results of the messages were
 // reported before.
 func (x *publisher) lost(m *client.Message, why error) error {
-	for x.waiting > 0 {
-		select {
-		case r := <-x.results:
-			if err := x.settle(m, r); err != nil {
-				return err
-			}
-			continue
-		default:
+	for len(x.results) > 0 {
+		if err := x.settle(m, <-x.results); err != nil {
+			return err
 		}
-		break
-	}
-	if why == nil {
-		why = client.ErrClosed
 	}
 	return why
 }
@@ -262,35 +237,4 @@ func (x *publisher) failure() error {
 		return fmt.Errorf("publish: %w", x.first)
 	}
 	return fmt.Errorf("publish: %d of %d messages failed, the first: %w", x.refused, x.sent, x.first)
-}
-
-// silence is a timer that runs only while something is awaited. With limit 0 it never ends.
-type silence struct {
-	limit  time.Duration
-	timer  *time.Timer
-	passed <-chan time.Time
-}
-
-func newSilence(limit time.Duration) *silence {
-	s := &silence{limit: limit}
-	if limit > 0 {
-		s.timer = time.NewTimer(limit)
-		s.timer.Stop()
-		s.passed = s.timer.C
-	}
-	return s
-}
-
-func (s *silence) begin() {
-	if s.timer != nil {
-		s.timer.Reset(s.limit)
-	}
-}
-
-func (s *silence) pause() { s.stop() }
-
-func (s *silence) stop() {
-	if s.timer != nil {
-		s.timer.Stop()
-	}
 }

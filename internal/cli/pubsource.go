@@ -2,6 +2,8 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,18 +17,16 @@ import (
 
 // sourceFlags are the flags for the source of payloads.
 type sourceFlags struct {
-	text    string
-	file    string
-	lines   bool
-	stdin   bool
-	null    bool
-	repeat  int
-	delay   time.Duration
-	command *cobra.Command
+	text   string
+	file   string
+	lines  bool
+	stdin  bool
+	null   bool
+	repeat int
+	delay  time.Duration
 }
 
 func (s *sourceFlags) register(c *cobra.Command) {
-	s.command = c
 	g := newGroup(c, "Message")
 	g.text(&s.text, "message", "m", "the `payload`")
 	g.file(&s.file, "file", "f", "`file` with the payload")
@@ -40,9 +40,8 @@ func (s *sourceFlags) register(c *cobra.Command) {
 	g.exclude("repeat", "stdin-line")
 }
 
-func (s *sourceFlags) check() error {
-	flags := s.command.Flags()
-	if !isSet(flags, "message") && s.file == "" && !s.lines && !s.stdin && !s.null {
+func (s *sourceFlags) check(f *clientFlags) error {
+	if !f.has("message") && s.file == "" && !s.lines && !s.stdin && !s.null {
 		return misuse("give -m TEXT, -f FILE, -l (lines of standard input), -s (all of it) or -n (empty)", "no message to publish")
 	}
 	if s.delay > 0 && s.repeat == 1 && !s.lines {
@@ -92,79 +91,45 @@ func lineReader(r io.Reader) func() ([]byte, error) {
 			switch {
 			case errors.Is(err, bufio.ErrBufferFull):
 				if len(line) > maxLine {
-					return nil, &hinted{
-						err:  fmt.Errorf("a line of standard input is longer than %d bytes", maxLine),
-						hint: "send such messages with -f or -s",
-						code: exitLimit,
-					}
+					return nil, withCode(exitLimit, fmt.Errorf("a line of standard input is longer than %d bytes", maxLine),
+						"send such messages with -f or -s")
 				}
 			case errors.Is(err, io.EOF) && len(line) == 0:
 				return nil, io.EOF
 			case err != nil && !errors.Is(err, io.EOF):
 				return nil, fmt.Errorf("read standard input: %w", err)
 			default:
-				if n := len(line); n > 0 && line[n-1] == '\n' {
-					line = line[:n-1]
-				}
-				return line, nil
+				return bytes.TrimSuffix(line, []byte("\n")), nil
 			}
 		}
 	}
 }
 
-// payload is the next payload, or the end. err is the reason for the end, nil if there are no more.
+// payload is the next payload, or the error that ends them.
 type payload struct {
 	bytes []byte
-	end   bool
 	err   error
 }
 
-// start reads payloads in a goroutine, one ahead, with the delay between them. stop ends it, except for a blocked read
-// of standard input, which lasts until the end of the program.
-func (s *sourceFlags) start(next func() ([]byte, error)) (<-chan payload, func()) {
+// start reads payloads in a goroutine, one ahead, with the delay between them, and closes the channel after the last.
+// stop ends it, except for a blocked read of standard input, which lasts until the end of the program.
+func (s *sourceFlags) start(next func() ([]byte, error)) (_ <-chan payload, stop func()) {
 	out := make(chan payload)
-	done := make(chan struct{})
-	put := func(p payload) bool {
-		select {
-		case out <- p:
-			return true
-		case <-done:
-			return false
-		}
-	}
+	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		for first := true; ; first = false {
-			b, err := next()
-			if errors.Is(err, io.EOF) {
-				put(payload{end: true})
+		defer close(out)
+		var p payload
+		for delay := time.Duration(0); p.err == nil; delay = s.delay {
+			p.bytes, p.err = next()
+			if errors.Is(p.err, io.EOF) || p.err == nil && pause(ctx, delay) != nil {
 				return
 			}
-			if err != nil {
-				put(payload{end: true, err: err})
-				return
-			}
-			if !first && !s.wait(done) {
-				return
-			}
-			if !put(payload{bytes: b}) {
+			select {
+			case out <- p:
+			case <-ctx.Done():
 				return
 			}
 		}
 	}()
-	return out, func() { close(done) }
-}
-
-// wait waits between two messages. It returns false if it was interrupted.
-func (s *sourceFlags) wait(done <-chan struct{}) bool {
-	if s.delay == 0 {
-		return true
-	}
-	t := time.NewTimer(s.delay)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-done:
-		return false
-	}
+	return out, stop
 }

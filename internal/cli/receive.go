@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -64,12 +65,7 @@ func (s *selection) wants(m *client.Received) bool {
 }
 
 func (s *selection) leavesOut(name string) bool {
-	for _, filter := range s.without {
-		if topic.Match(filter, name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.without, func(filter string) bool { return topic.Match(filter, name) })
 }
 
 // intake passes messages from the handlers to a receiver. Messages that are still in it when the receiver ends are not

@@ -18,7 +18,7 @@ import (
 
 // rr is `myelin rr`: it sends requests, measures round trips, or answers requests.
 type rr struct {
-	message  messageFlags
+	message  client.Message
 	source   sourceFlags
 	response string
 	count    int
@@ -55,15 +55,15 @@ func rrCommand(p Process) *cobra.Command {
 	f := newClient(c, p, x.run)
 	f.registerKeys(c)
 	f.registerMosquitto(c)
-	f.sinks = map[string]map[string]sink{"publish": x.message.sinks()}
+	f.sinks = map[string]map[string]sink{"publish": messageSinks(&x.message)}
 	return c
 }
 
 func (x *rr) register(c *cobra.Command) {
 	m := &x.message
 	g := newGroup(c, "Message")
-	g.text(&m.topic, "topic", "t", "`topic` for requests, or filter of the requests to answer")
-	number(g, &m.qos, 0, 2, "qos", "q", "quality of service")
+	g.text(&m.Topic, "topic", "t", "`topic` for requests, or filter of the requests to answer")
+	number(g, &m.QoS, 0, 2, "qos", "q", "quality of service")
 	x.source.register(c)
 
 	g = newGroup(c, "Answers")
@@ -91,15 +91,13 @@ func (x *rr) register(c *cobra.Command) {
 	x.print.register(c)
 
 	g = newGroup(c, "MQTT 5 properties of the request")
-	g.text(&m.contentType, "content-type", "", "`type` of the payload, such as application/json")
-	g.user(&m.user, "user-property", "user property; can be repeated")
+	g.text(&m.ContentType, "content-type", "", "`type` of the payload, such as application/json")
+	list(g, &m.User, "NAME=VALUE", parseUser, "user-property", "", "user property; can be repeated")
 }
 
 func (x *rr) run(ctx context.Context, f *clientFlags) error {
-	if x.message.topic == "" {
-		x.message.topic = f.urlTopic()
-	}
-	if x.message.topic == "" {
+	m := &x.message
+	if m.Topic = cmp.Or(m.Topic, f.urlTopic()); m.Topic == "" {
 		return misuse("name it with -t", "no topic for the requests")
 	}
 	if x.command != "" || x.echo {
@@ -108,16 +106,11 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	if err := x.check(f); err != nil {
 		return err
 	}
-	_, terminal := f.terminal()
-	s, filter, err := x.print.printer(terminal)
+	s, filter, err := x.print.printer(f)
 	if err != nil {
 		return err
 	}
 	o, err := f.options() // applies -D, which the message needs
-	if err != nil {
-		return err
-	}
-	m, err := x.message.message(nil, "--topic")
 	if err != nil {
 		return err
 	}
@@ -133,10 +126,7 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	if err = x.encryptAnswers(f, c); err == nil {
 		err = x.ask(ctx, f, c, m, next, printer)
 	}
-	if bye := f.disconnect(c); err == nil {
-		err = bye
-	}
-	return err
+	return cmp.Or(err, f.disconnect(c))
 }
 
 // encryptAnswers chooses a topic for the answers that has a key too. It returns an error if there is none, or if the
@@ -146,9 +136,9 @@ func (x *rr) encryptAnswers(f *clientFlags, c *client.Client) error {
 		return nil
 	}
 	if s, _ := c.Session(); x.response == "" && s.Version == packet.V5 {
-		x.response = client.ResponseTopicV3(x.message.topic) + "/" + hex.EncodeToString(random(8))
+		x.response = client.ResponseTopicV3(x.message.Topic) + "/" + hex.EncodeToString(random(8))
 	}
-	return cmp.Or(f.checkKey(x.message.topic), f.checkKey(cmp.Or(x.response, x.message.topic)))
+	return cmp.Or(f.checkKey(x.message.Topic), f.checkKey(cmp.Or(x.response, x.message.Topic)))
 }
 
 // check returns an error for flags that contradict each other.
@@ -170,7 +160,7 @@ func (x *rr) check(f *clientFlags) error {
 			return misuse("it is a topic without + and #", "--response: %v", err)
 		}
 	}
-	return x.source.check()
+	return cmp.Or(x.source.check(f), checkTopic(x.message.Topic, "--topic"))
 }
 
 // ask sends the requests, one after the other.
@@ -196,8 +186,8 @@ func (x *rr) ask(
 	defer stop()
 	for {
 		select {
-		case p := <-payloads:
-			if p.end {
+		case p, more := <-payloads:
+			if !more || p.err != nil {
 				return p.err
 			}
 			m.Payload = p.bytes
@@ -213,7 +203,7 @@ func (x *rr) ask(
 				return err
 			}
 		case <-c.Done():
-			return a.ended()
+			return whyClosed(a.c)
 		case <-ctx.Done():
 			return errInterrupted()
 		}
@@ -260,12 +250,8 @@ func random(n int) []byte {
 
 // ask sends a request, and calls answer for each answer.
 func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.Received) error) error {
-	patient := ctx
-	if a.wait > 0 {
-		var cancel context.CancelFunc
-		patient, cancel = context.WithTimeoutCause(ctx, a.wait, errTimeUp)
-		defer cancel()
-	}
+	patient, cancel := within(ctx, a.wait)
+	defer cancel()
 	n, err := a.exchange(patient, m, answer)
 	var refused *client.ReasonError
 	switch {
@@ -278,15 +264,15 @@ func (a *asker) ask(ctx context.Context, m *client.Message, answer func(*client.
 		if n > 0 {
 			what = fmt.Sprintf("%d of %d answers to a request to %s within %s", n, a.answers, m.Topic, a.wait)
 		}
-		return &hinted{err: fmt.Errorf("%s: %w", what, errTimeUp), hint: noAnswerHint(m), code: exitTimeout}
+		return withCode(exitTimeout, fmt.Errorf("%s: %w", what, errTimeUp), noAnswerHint(m))
 	case errors.As(err, &refused) && refused.Code == packet.NoMatchingSubscribers:
-		return &hinted{err: fmt.Errorf("nobody subscribes to %s: %w", m.Topic, err), hint: noAnswerHint(m), code: exitPublish}
+		return withCode(exitPublish, fmt.Errorf("no client subscribes to %s: %w", m.Topic, err), noAnswerHint(m))
 	}
 	return err
 }
 
 func errInterrupted() error {
-	return &hinted{err: errors.New("interrupted before all answers arrived"), code: exitInterrupted}
+	return withCode(exitInterrupted, errors.New("interrupted before all answers arrived"), "")
 }
 
 func noAnswerHint(m *client.Message) string {
@@ -301,7 +287,9 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 		}
 		return 1, answer(r)
 	}
-	a.drain()
+	for len(a.in) > 0 { // answers that arrived too late
+		<-a.in
+	}
 	request := *m
 	if a.v5 {
 		request.ResponseTopic, request.Correlation = a.response, random(8)
@@ -324,28 +312,10 @@ func (a *asker) exchange(ctx context.Context, m *client.Message, answer func(*cl
 			}
 			n++
 		case <-a.c.Done():
-			return n, a.ended()
+			return n, whyClosed(a.c)
 		case <-ctx.Done():
 			return n, context.Cause(ctx)
 		}
 	}
 	return n, nil
-}
-
-// drain discards answers that arrived too late.
-func (a *asker) drain() {
-	for {
-		select {
-		case <-a.in:
-		default:
-			return
-		}
-	}
-}
-
-func (a *asker) ended() error {
-	if err := a.c.Err(); err != nil {
-		return err
-	}
-	return client.ErrClosed
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,16 +21,12 @@ func (x *rr) measure(ctx context.Context, f *clientFlags, a *asker, m *client.Me
 	if err := a.ask(ctx, m, func(*client.Received) error { return nil }); err != nil {
 		return err
 	}
-	count := x.count
-	if count == 0 {
-		count = 100
-	}
+	count := cmp.Or(x.count, 100)
 	l := newLatencies()
 	begin := time.Now()
 	var end error
-	for i := range count {
-		if err := pause(ctx, time.Until(begin.Add(time.Duration(i)*x.interval))); err != nil {
-			end = err
+	for i := 0; i < count && end == nil; i++ {
+		if end = pause(ctx, time.Until(begin.Add(time.Duration(i)*x.interval))); end != nil {
 			break
 		}
 		start := time.Now()
@@ -39,22 +36,20 @@ func (x *rr) measure(ctx context.Context, f *clientFlags, a *asker, m *client.Me
 		})
 		if errors.Is(err, errTimeUp) {
 			l.lost++
-			continue
-		}
-		if err != nil {
+		} else {
 			end = err
-			break
 		}
 	}
-	if err := l.print(f, x.print.json); err != nil {
+	text, err := l.text(x.print.json)
+	if err == nil {
+		_, err = f.out.Write(text)
+	}
+	if err != nil {
 		return err
 	}
 	if end == nil && l.lost > 0 {
-		end = &hinted{
-			err:  fmt.Errorf("%d of %d requests had no answer within %s", l.lost, count, x.wait),
-			hint: "allow more time with -W",
-			code: exitTimeout,
-		}
+		end = withCode(exitTimeout, fmt.Errorf("%d of %d requests had no answer within %s", l.lost, count, x.wait),
+			"allow more time with -W")
 	}
 	return end
 }
@@ -111,15 +106,6 @@ func (l *latencies) figures() []figure {
 		{"p99.9", "p99_9_ms", q(99.9)},
 		{"max", "max_ms", l.max},
 	}
-}
-
-func (l *latencies) print(f *clientFlags, asJSON bool) error {
-	text, err := l.text(asJSON)
-	if err != nil {
-		return err
-	}
-	_, err = f.out.Write(text)
-	return err
 }
 
 // text returns a table, or a JSON object on one line. Times are omitted if there are none.

@@ -12,7 +12,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/show"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // maxAnswer limits the output of a command, in bytes.
@@ -20,7 +19,7 @@ const maxAnswer = 16 << 20
 
 // answer answers requests until a signal or the server ends it.
 func (x *rr) answer(ctx context.Context, f *clientFlags) error {
-	if err := checkFilter(x.message.topic); err != nil {
+	if _, err := parseFilter(x.message.Topic); err != nil {
 		return misuse("such as -t 'calc/+'", "--topic: %v", err)
 	}
 	o, err := f.options()
@@ -31,24 +30,22 @@ func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
-	err = c.Respond(ctx, client.Filter(x.message.topic, x.message.qos), func(m *client.Received) *client.Message {
+	err = c.Respond(ctx, client.Filter(x.message.Topic, x.message.QoS), func(m *client.Received) *client.Message {
 		if x.echo {
 			return &client.Message{Payload: m.Payload, QoS: m.QoS, ContentType: m.ContentType, PayloadFormat: m.PayloadFormat}
 		}
 		out, err := x.runCommand(ctx, f, m)
 		if err != nil {
-			fmt.Fprintf(f.messages, "myelin: warning: no answer to a request to %s: %v\n", show.Clean(m.Topic), err)
+			f.warn("no answer to a request to %s: %v", show.Clean(m.Topic), err)
 			return nil
 		}
 		return &client.Message{Payload: out, QoS: m.QoS}
 	})
 	if err == nil {
-		fmt.Fprintf(f.messages, "myelin: answering requests to %s\n", x.message.topic)
+		fmt.Fprintf(f.messages, "myelin: answering requests to %s\n", x.message.Topic)
 		select {
 		case <-c.Done():
-			if err = c.Err(); err == nil {
-				err = client.ErrClosed
-			}
+			err = whyClosed(c)
 		case <-ctx.Done(): // a signal is the normal end
 		}
 	}
@@ -58,11 +55,8 @@ func (x *rr) answer(ctx context.Context, f *clientFlags) error {
 
 // runCommand returns the output of the command for a request.
 func (x *rr) runCommand(ctx context.Context, f *clientFlags, m *client.Received) ([]byte, error) {
-	if x.wait > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeoutCause(ctx, x.wait, errTimeUp)
-		defer cancel()
-	}
+	ctx, cancel := within(ctx, x.wait)
+	defer cancel()
 	name, args := shell(x.command)
 	out := &limitedBuffer{most: maxAnswer}
 	cmd := exec.CommandContext(ctx, name, args...)
@@ -101,7 +95,7 @@ func commandEnv(env []string, m *client.Received) []string {
 			all = append(all, e)
 		}
 	}
-	return append(all, "REQUEST_TOPIC="+m.Topic, "REQUEST_CONTENT_TYPE="+m.ContentType, fmt.Sprintf("REQUEST_QOS=%d", packet.QoS(m.QoS)))
+	return append(all, "REQUEST_TOPIC="+m.Topic, "REQUEST_CONTENT_TYPE="+m.ContentType, fmt.Sprintf("REQUEST_QOS=%d", m.QoS))
 }
 
 var errAnswerTooLong = errors.New("the command prints more than 16 MiB")

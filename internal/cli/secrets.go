@@ -2,12 +2,9 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"unsafe"
-
-	"golang.org/x/term"
 
 	"github.com/myelin-mqtt/myelin/internal/mosquittotools"
 )
@@ -30,7 +27,7 @@ func Arguments(original []string) []string {
 
 // warnOfSecrets warns people, but not scripts, that a password on the command line is visible to others.
 func warnOfSecrets(p Process) {
-	if file, ok := p.Stderr.(*os.File); !ok || !term.IsTerminal(int(file.Fd())) || slices.Contains(p.Args, "--quiet") {
+	if !isTerminal(p.Stderr) || slices.Contains(p.Args, "--quiet") {
 		return
 	}
 	if len(secretsIn(append([]string{p.Name}, p.Args...))) > 0 {

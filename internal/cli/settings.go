@@ -19,22 +19,20 @@ type settings struct {
 // withFile adds the flag --config, which can also be set in the environment.
 func (s *settings) withFile(c *cobra.Command, p Process) {
 	s.env = p.Env
-	for _, e := range p.Env {
-		if v, ok := strings.CutPrefix(e, "MYELIN_CONFIG="); ok {
-			s.file = v
-		}
-	}
+	s.file = config.Getenv(p.Env)("MYELIN_CONFIG")
 	c.Flags().StringVar(&s.file, "config", s.file, "configuration `file`, YAML (environment: MYELIN_CONFIG)")
 }
 
 // withKeys adds a flag for every setting.
 func (s *settings) withKeys(c *cobra.Command) {
 	for _, k := range config.Keys() {
-		usage := strings.ReplaceAll(k.Doc, "`", "")
-		if first, _, more := strings.Cut(usage, ". "); more {
-			usage = first
-		}
-		f := c.Flags().VarPF(&settingFlag{key: k, to: s}, k.Flag, "", strings.TrimSuffix(usage, "."))
+		usage, _, _ := strings.Cut(strings.ReplaceAll(k.Doc, "`", ""), ". ")
+		// The flag only stores the text. Package config parses it, so that all invalid values are reported together.
+		v := &value{kind: placeholder(k), show: k.DefaultText, set: func(text string) error {
+			s.flags = append(s.flags, config.Flag{Name: k.Flag, Value: text})
+			return nil
+		}}
+		f := c.Flags().VarPF(v, k.Flag, "", strings.TrimSuffix(usage, "."))
 		if k.Kind == setting.Switch {
 			f.NoOptDefVal = "true"
 		}
@@ -49,22 +47,9 @@ func (s *settings) load() (config.Config, error) {
 	return c, nil
 }
 
-// settingFlag is one flag. It only stores the text. Package config parses it, so that all invalid values are reported
-// together.
-type settingFlag struct {
-	key config.Key
-	to  *settings
-}
-
-func (v *settingFlag) String() string { return v.key.DefaultText() }
-
-func (v *settingFlag) Set(s string) error {
-	v.to.flags = append(v.to.flags, config.Flag{Name: v.key.Flag, Value: s})
-	return nil
-}
-
-func (v *settingFlag) Type() string {
-	switch v.key.Kind {
+// placeholder returns what the help shows for the value of a setting.
+func placeholder(k config.Key) string {
+	switch k.Kind {
 	case config.URLs:
 		return "URL"
 	case setting.Texts:
@@ -72,9 +57,9 @@ func (v *settingFlag) Type() string {
 	case setting.Words:
 		return "words"
 	case setting.Word:
-		return strings.Join(v.key.Words, "|")
+		return strings.Join(k.Words, "|")
 	case setting.Switch:
 		return "bool" // makes pflag print no type
 	}
-	return string(v.key.Kind)
+	return string(k.Kind)
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -10,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -27,12 +27,9 @@ func storeCommand(p Process) *cobra.Command {
 			"DIR is the data directory. By default it is found as `myelin serve` does.\n" +
 			"Only restore and import write to it. The other commands also work while the broker runs, through the " +
 			"socket control.sock in the directory.",
-		RunE: group,
-		Args: cobra.ArbitraryArgs,
 	}
-	c.AddCommand(storeCheckCommand(p), storeDumpCommand(p), storeBackupCommand(p), storeQueuesCommand(p),
+	return parent(c, storeCheckCommand(p), storeDumpCommand(p), storeBackupCommand(p), storeQueuesCommand(p),
 		storeRestoreCommand(p), storeImportCommand(p))
-	return c
 }
 
 // dataDir locates the data directory for a command.
@@ -50,6 +47,23 @@ func (d *dataDir) withData(c *cobra.Command, p Process) {
 	d.withFile(c, p)
 	d.service = serviceFile
 	c.Flags().StringVar(&d.data, "data", "", "data `directory` (default: that of the configuration)")
+}
+
+// onData makes c a command that works on the data directory. If its usage ends with [DIR], an argument may name that.
+func onData(c *cobra.Command, p Process, run func(dir string, args []string) error) {
+	var d dataDir
+	d.withData(c, p)
+	c.RunE = func(c *cobra.Command, args []string) error {
+		var named []string
+		if strings.HasSuffix(c.Use, "[DIR]") {
+			named = args
+		}
+		dir, err := d.find(named)
+		if err != nil {
+			return err
+		}
+		return run(dir, args)
+	}
 }
 
 // find returns the directory: the argument, or the one in the configuration.
@@ -79,11 +93,8 @@ func (d *dataDir) config() (config.Config, error) {
 		d.file = d.service
 		return d.load()
 	case errors.Is(err, fs.ErrPermission):
-		return c, &hinted{
-			err:  fmt.Errorf("there is no directory %s, and the service's configuration cannot be read: %w", c.Data, err),
-			hint: "run this with sudo, or name a data directory with --data",
-			code: exitFailure,
-		}
+		return c, withHint(fmt.Errorf("there is no directory %s, and the service's configuration cannot be read: %w", c.Data, err),
+			"run this with sudo, or name a data directory with --data")
 	}
 	return c, nil
 }
@@ -93,15 +104,6 @@ func exists(file string) bool {
 	return err == nil
 }
 
-// oneArg accepts at most one argument.
-func oneArg(c *cobra.Command, args []string) error {
-	if len(args) <= 1 {
-		return nil
-	}
-	return usage(fmt.Sprintf("%s takes one argument, got %d", c.CommandPath(), len(args)),
-		fmt.Sprintf("`%s --help` shows how", c.CommandPath()))
-}
-
 // storeHint adds a hint to an error of a store command.
 func storeHint(err error, dir string) error {
 	hint := ""
@@ -109,8 +111,6 @@ func storeHint(err error, dir string) error {
 	var format *disk.FormatError
 	var damage *disk.DamageError
 	switch {
-	case err == nil:
-		return nil
 	case errors.As(err, &used):
 		hint = "a program uses the directory, and this user cannot ask it " +
 			"through " + control.SocketName + ": run this as the user that the broker runs as, or stop it first"
@@ -130,7 +130,7 @@ func storeHint(err error, dir string) error {
 	if hint == "" {
 		return err
 	}
-	return &hinted{err: err, hint: hint, code: exitFailure}
+	return withHint(err, hint)
 }
 
 // running returns the API of the broker that uses the directory, if one answers.
@@ -140,9 +140,7 @@ func running(ctx context.Context, dir string) (*api.Caller, bool, error) {
 	switch {
 	case err == nil:
 		return c, true, nil
-	case errors.Is(err, control.ErrNotRunning):
-		return nil, false, nil
-	case errors.Is(err, fs.ErrPermission): // the lock then shows whether a broker runs
+	case errors.Is(err, control.ErrNotRunning), errors.Is(err, fs.ErrPermission): // the lock then shows whether a broker runs
 		return nil, false, nil
 	}
 	return nil, false, storeHint(err, dir)
@@ -197,7 +195,6 @@ func still(ctx context.Context, dir string, notes io.Writer, f func(dir string) 
 }
 
 func storeBackupCommand(p Process) *cobra.Command {
-	var d dataDir
 	c := &cobra.Command{
 		Use:   "backup TO",
 		Short: "Back up the data directory",
@@ -206,16 +203,11 @@ func storeBackupCommand(p Process) *cobra.Command {
 			"acknowledged before the command.\n" +
 			"On the disk of the data directory, files are linked instead of copied. TO appears when the copy is complete.",
 		Example: "  myelin store backup /backup/monday --data /var/lib/myelin",
-		Args:    oneArgument("the directory of the copy"),
-		RunE: func(c *cobra.Command, args []string) error {
-			dir, err := d.find(nil)
-			if err != nil {
-				return err
-			}
-			return backUp(c.Context(), dir, args[0], c.OutOrStdout())
-		},
+		Args:    oneArgument("the directory of the copy", ""),
 	}
-	d.withData(c, p)
+	onData(c, p, func(dir string, args []string) error {
+		return backUp(c.Context(), dir, args[0], c.OutOrStdout())
+	})
 	return c
 }
 
@@ -231,8 +223,8 @@ func backUp(ctx context.Context, dir, to string, out io.Writer) error {
 			return storeHint(fmt.Errorf("back up to %s: %w", to, disk.ErrNotEmpty), dir)
 		}
 		err = askBackup(ctx, client, to)
-		var p api.Problem
-		if errors.As(err, &p) && p.Status == http.StatusUnprocessableEntity { // the broker may not write there, but perhaps this user may
+		if p, ok := errors.AsType[api.Problem](err); ok && p.Status == http.StatusUnprocessableEntity {
+			// The broker may not write there, but perhaps this user may.
 			err = still(ctx, dir, io.Discard, func(copied string) error { return copyStopped(ctx, copied, to) })
 		}
 	} else {
@@ -251,21 +243,4 @@ func copyStopped(ctx context.Context, dir, to string) error {
 		return err
 	}
 	return errors.Join(v.Backup(ctx, to), v.Close())
-}
-
-// lines writes JSON lines.
-func lines(w io.Writer) func(line any) error {
-	e := json.NewEncoder(w)
-	e.SetEscapeHTML(false)
-	return e.Encode
-}
-
-// oneArgument accepts exactly one argument. what describes it in the error.
-func oneArgument(what string) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if len(args) != 1 {
-			return usage(c.CommandPath()+" needs one argument, "+what, fmt.Sprintf("`%s --help` shows how", c.CommandPath()))
-		}
-		return nil
-	}
 }

@@ -9,11 +9,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/mosquittodb"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
 func storeImportCommand(p Process) *cobra.Command {
-	var d dataDir
 	var o mosquittodb.Options
 	c := &cobra.Command{
 		Use:   "import mosquitto.db",
@@ -25,22 +25,11 @@ func storeImportCommand(p Process) *cobra.Command {
 			"The command lists what it does not import, with the reason. After an error the data directory is as before.",
 		Example: "  myelin store import /var/lib/mosquitto/mosquitto.db\n" +
 			"  myelin store import mosquitto.db --data /var/lib/myelin",
-		Args: func(c *cobra.Command, args []string) error {
-			if len(args) != 1 {
-				return usage(c.CommandPath()+" needs one argument, the file that Mosquitto has saved",
-					"such as /var/lib/mosquitto/mosquitto.db")
-			}
-			return nil
-		},
-		RunE: func(c *cobra.Command, args []string) error {
-			dir, err := d.find(nil)
-			if err != nil {
-				return err
-			}
-			return importMosquitto(c.Context(), args[0], dir, o, c.OutOrStdout(), c.ErrOrStderr())
-		},
+		Args: oneArgument("the file that Mosquitto has saved", "such as /var/lib/mosquitto/mosquitto.db"),
 	}
-	d.withData(c, p)
+	onData(c, p, func(dir string, args []string) error {
+		return importMosquitto(c.Context(), args[0], dir, o, c.OutOrStdout(), c.ErrOrStderr())
+	})
 	c.Flags().BoolVar(&o.TrustClientIDs, "trust-client-ids", false,
 		"give each session and its queue to the first client with its identifier, regardless of the user; needed "+
 			"for queues of Mosquitto 1.6.11 and older")
@@ -55,11 +44,11 @@ func importMosquitto(ctx context.Context, file, dir string, o mosquittodb.Option
 	var used *disk.InUseError
 	switch {
 	case errors.As(err, &damage):
-		return errors.Join(printDamage(notes, damage), &hinted{err: err, hint: damage.Hint(), code: exitFailure})
+		return errors.Join(printDamage(notes, damage), withHint(err, damage.Hint()))
 	case errors.As(err, &wrong):
-		return &hinted{err: err, hint: wrong.Hint, code: exitFailure}
+		return withHint(err, wrong.Hint)
 	case errors.As(err, &used):
-		return &hinted{err: err, hint: "stop the broker first, and start it again afterwards", code: exitFailure}
+		return withHint(err, "stop the broker first, and start it again afterwards")
 	case err != nil:
 		return storeHint(err, dir)
 	}
@@ -67,13 +56,13 @@ func importMosquitto(ctx context.Context, file, dir string, o mosquittodb.Option
 		return err
 	}
 	for _, l := range r.Left {
-		if _, err := fmt.Fprintf(out, "not imported: %s (%s)\n", count(l.N, l.What), l.Why); err != nil {
+		if _, err := fmt.Fprintf(out, "not imported: %s (%s)\n", phrase.Count(l.N, l.What), l.Why); err != nil {
 			return err
 		}
 	}
 	_, err = fmt.Fprintf(out, "%s: imported %s, and %s with %s and %s\n", dir,
-		count(r.Retained, "retained message"), count(r.Sessions, "session"), count(r.Subscriptions, "subscription"),
-		count(r.Queued, "queued message"))
+		phrase.Count(r.Retained, "retained message"), phrase.Count(r.Sessions, "session"), phrase.Count(r.Subscriptions, "subscription"),
+		phrase.Count(r.Queued, "queued message"))
 	return err
 }
 
@@ -85,7 +74,7 @@ func printDamage(w io.Writer, d *mosquittodb.DamageError) error {
 		}
 	}
 	if more := d.N - len(d.Faults); more > 0 {
-		_, err := fmt.Fprintf(w, "damaged: %s more\n", count(more, "place"))
+		_, err := fmt.Fprintf(w, "damaged: %s more\n", phrase.Count(more, "place"))
 		return err
 	}
 	return nil

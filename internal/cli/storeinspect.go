@@ -8,17 +8,16 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"strconv"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
 func storeCheckCommand(p Process) *cobra.Command {
-	var d dataDir
 	var asJSON bool
 	c := &cobra.Command{
 		Use:   "check [DIR]",
@@ -27,18 +26,13 @@ func storeCheckCommand(p Process) *cobra.Command {
 			"Exit code 1: there is an error.\n\n" +
 			"With --json each line is an object of the type fault (with file, or key and of, and what), and the last one is a summary.",
 		Example: "  myelin store check /var/lib/myelin",
-		Args:    oneArg,
-		RunE: func(c *cobra.Command, args []string) error {
-			dir, err := d.find(args)
-			if err != nil {
-				return err
-			}
-			return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
-				return check(c.Context(), dir, at, asJSON, c.OutOrStdout())
-			})
-		},
+		Args:    wantArgs(0, 1),
 	}
-	d.withData(c, p)
+	onData(c, p, func(dir string, _ []string) error {
+		return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
+			return check(c.Context(), dir, at, asJSON, c.OutOrStdout())
+		})
+	})
 	c.Flags().BoolVar(&asJSON, "json", false, "JSON lines, for programs")
 	return c
 }
@@ -53,10 +47,9 @@ type summaryLine struct {
 // check verifies the store in the directory at, which is dir or a copy of it.
 func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) error {
 	w := bufio.NewWriter(out)
-	line := lines(w)
 	sum, err := disk.Check(ctx, at, nil, func(f disk.Fault) {
 		if asJSON {
-			_ = line(disk.FaultLine{Type: "fault", Fault: f}) // Flush returns the error
+			_ = writeJSON(w, disk.FaultLine{Type: "fault", Fault: f}) // Flush returns the error
 			return
 		}
 		fmt.Fprint(w, faultText(f))
@@ -65,7 +58,7 @@ func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) erro
 		return errors.Join(err, w.Flush())
 	}
 	if asJSON {
-		_ = line(summaryLine{"summary", dir, sum}) // as above
+		_ = writeJSON(w, summaryLine{"summary", dir, sum}) // as above
 	} else {
 		printSummary(w, dir, sum)
 	}
@@ -73,35 +66,26 @@ func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) erro
 		return err
 	}
 	if sum.Faults > 0 {
-		return &hinted{
-			err: fmt.Errorf("%s is damaged: %s", dir, count(sum.Faults, "fault")),
-			hint: "copy it before you start a broker on it; then use a backup, " +
-				"or `myelin store dump` and `myelin store restore`, which keep what can be read",
-			code: exitFailure,
-		}
+		return withHint(fmt.Errorf("%s is damaged: %s", dir, phrase.Count(sum.Faults, "fault")),
+			"copy it before you start a broker on it; then use a backup, "+
+				"or `myelin store dump` and `myelin store restore`, which keep what can be read")
 	}
 	return nil
 }
 
-func count(n int, what string) string {
-	if n == 1 {
-		return "1 " + what
-	}
-	return strconv.Itoa(n) + " " + what + "s"
-}
-
 func printSummary(w io.Writer, dir string, s disk.Summary) {
-	fmt.Fprintf(w, "%s: format version %d, %s with %d bytes\n", dir, s.Format, count(s.Files, "table"), s.FileBytes)
-	fmt.Fprintf(w, "%s, %s\n", count(s.Sessions, "session"), count(s.Subscriptions, "subscription"))
-	fmt.Fprintf(w, "%s with %d bytes, queued %s with %d bytes in all\n", count(s.Messages, "message"), s.MessageBytes,
-		count(s.Queued, "time"), s.QueuedBytes)
-	fmt.Fprintf(w, "QoS 2: %s of publishers, %s in flight to clients\n", count(s.Inbound, "identifier"), count(s.Outbound, "message"))
-	fmt.Fprintf(w, "%s with %d bytes\n", count(s.Retained, "retained message"), s.RetainedBytes)
+	fmt.Fprintf(w, "%s: format version %d, %s with %d bytes\n", dir, s.Format, phrase.Count(s.Files, "table"), s.FileBytes)
+	fmt.Fprintf(w, "%s, %s\n", phrase.Count(s.Sessions, "session"), phrase.Count(s.Subscriptions, "subscription"))
+	fmt.Fprintf(w, "%s with %d bytes, queued %s with %d bytes in all\n", phrase.Count(s.Messages, "message"), s.MessageBytes,
+		phrase.Count(s.Queued, "time"), s.QueuedBytes)
+	fmt.Fprintf(w, "QoS 2: %s of publishers, %s in flight to clients\n",
+		phrase.Count(s.Inbound, "identifier"), phrase.Count(s.Outbound, "message"))
+	fmt.Fprintf(w, "%s with %d bytes\n", phrase.Count(s.Retained, "retained message"), s.RetainedBytes)
 	if s.Torn > 0 {
-		fmt.Fprintf(w, "%s at the end of a log were cut off by a crash; none of them was acknowledged\n", count(int(s.Torn), "byte"))
+		fmt.Fprintf(w, "%s at the end of a log were cut off by a crash; none of them was acknowledged\n", phrase.Count(s.Torn, "byte"))
 	}
 	if s.Leftovers > 0 {
-		fmt.Fprintf(w, "%s of ended sessions and delivered messages, which the broker will delete\n", count(s.Leftovers, "record"))
+		fmt.Fprintf(w, "%s of ended sessions and delivered messages, which the broker will delete\n", phrase.Count(s.Leftovers, "record"))
 	}
 	if s.Faults == 0 {
 		fmt.Fprintln(w, "no fault was found")
@@ -109,7 +93,6 @@ func printSummary(w io.Writer, dir string, s disk.Summary) {
 }
 
 func storeDumpCommand(p Process) *cobra.Command {
-	var d dataDir
 	var parts disk.Parts
 	c := &cobra.Command{
 		Use:   "dump [DIR]",
@@ -124,21 +107,16 @@ func storeDumpCommand(p Process) *cobra.Command {
 			"expiry and delay in seconds.",
 		Example: "  myelin store dump --sessions\n" +
 			"  myelin store dump /var/lib/myelin --queues --client sensor-7",
-		Args: oneArg,
-		RunE: func(c *cobra.Command, args []string) error {
-			dir, err := d.find(args)
-			if err != nil {
-				return err
-			}
-			if !parts.Sessions && !parts.Queues && !parts.Retained {
-				parts.Sessions, parts.Queues, parts.Retained = true, true, parts.ClientID == ""
-			}
-			return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
-				return dump(c.Context(), at, parts, c.OutOrStdout(), c.ErrOrStderr())
-			})
-		},
+		Args: wantArgs(0, 1),
 	}
-	d.withData(c, p)
+	onData(c, p, func(dir string, _ []string) error {
+		if !parts.Sessions && !parts.Queues && !parts.Retained {
+			parts.Sessions, parts.Queues, parts.Retained = true, true, parts.ClientID == ""
+		}
+		return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
+			return dump(c.Context(), at, parts, c.OutOrStdout(), c.ErrOrStderr())
+		})
+	})
 	c.Flags().BoolVar(&parts.Sessions, "sessions", false, "sessions; without this and the next two: everything")
 	c.Flags().BoolVar(&parts.Queues, "queues", false, "queued messages")
 	c.Flags().BoolVar(&parts.Retained, "retained", false, "the retained messages")
@@ -154,22 +132,19 @@ func dump(ctx context.Context, dir string, parts disk.Parts, out, notes io.Write
 		return err
 	}
 	w := bufio.NewWriter(out)
-	write := lines(w)
 	faults := 0
 	err = v.Dump(ctx, parts, func(line any) error {
 		if f, ok := line.(*disk.FaultLine); ok {
 			faults++
 			fmt.Fprint(notes, "myelin: ", faultText(f.Fault))
 		}
-		return write(line)
+		return writeJSON(w, line)
 	})
 	if err = errors.Join(err, w.Flush(), v.Close()); err != nil || faults == 0 {
 		return err
 	}
-	return &hinted{
-		err:  fmt.Errorf("%s is damaged: %s; the dump has what could be read", dir, count(faults, "fault")),
-		hint: "`myelin store restore` makes a new data directory from the dump", code: exitFailure,
-	}
+	return withHint(fmt.Errorf("%s is damaged: %s; the dump has what could be read", dir, phrase.Count(faults, "fault")),
+		"`myelin store restore` makes a new data directory from the dump")
 }
 
 // faultText formats a fault as a line of text.
@@ -196,7 +171,6 @@ func missing(v *disk.View) error {
 }
 
 func storeQueuesCommand(p Process) *cobra.Command {
-	var d dataDir
 	var asJSON bool
 	limit, sort := 20, "bytes"
 	c := &cobra.Command{
@@ -206,29 +180,24 @@ func storeQueuesCommand(p Process) *cobra.Command {
 			"their topics and payloads.\n" +
 			"A message counts once for each session.",
 		Example: "  myelin store queues --sort messages --limit 5",
-		Args:    oneArg,
-		RunE: func(c *cobra.Command, args []string) error {
-			if sort != "bytes" && sort != "messages" {
-				return usage(fmt.Sprintf("--sort: %q is not a valid choice", sort), "write bytes or messages")
-			}
-			if limit < 1 || limit > 10_000 {
-				return usage(fmt.Sprintf("--limit: %d is out of range", limit), "write 1 to 10000")
-			}
-			dir, err := d.find(args)
-			if err != nil {
-				return err
-			}
-			q, live, err := holders(c.Context(), dir, limit, sort)
-			if err != nil {
-				return err
-			}
-			if asJSON {
-				return lines(c.OutOrStdout())(q)
-			}
-			return printQueues(c.OutOrStdout(), q, live)
-		},
+		Args:    wantArgs(0, 1),
 	}
-	d.withData(c, p)
+	onData(c, p, func(dir string, _ []string) error {
+		if sort != "bytes" && sort != "messages" {
+			return usage(fmt.Sprintf("--sort: %q is not a valid choice", sort), "write bytes or messages")
+		}
+		if limit < 1 || limit > 10_000 {
+			return usage(fmt.Sprintf("--limit: %d is out of range", limit), "write 1 to 10000")
+		}
+		q, live, err := holders(c.Context(), dir, limit, sort)
+		if err != nil {
+			return err
+		}
+		if asJSON {
+			return writeJSON(c.OutOrStdout(), q)
+		}
+		return printQueues(c.OutOrStdout(), q, live)
+	})
 	c.Flags().BoolVar(&asJSON, "json", false, "one JSON object, for programs")
 	c.Flags().IntVar(&limit, "limit", limit, "number of `sessions`, 1 to 10000")
 	c.Flags().StringVar(&sort, "sort", sort, "sort by `bytes` or messages")
@@ -286,6 +255,6 @@ func printQueues(out io.Writer, q api.Queues, live bool) error {
 		}
 		fmt.Fprintf(w, "%q\t%d\t%d\t%s\n", h.ClientID, h.Messages, h.Bytes, is)
 	}
-	fmt.Fprintf(w, "all %s\t%d\t%d\t\n", count(q.Holders, "session"), q.Messages, q.Bytes)
+	fmt.Fprintf(w, "all %s\t%d\t%d\t\n", phrase.Count(q.Holders, "session"), q.Messages, q.Bytes)
 	return w.Flush()
 }

@@ -9,11 +9,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/internal/store/disk"
 )
 
 func storeRestoreCommand(p Process) *cobra.Command {
-	var d dataDir
 	c := &cobra.Command{
 		Use:   "restore DUMP",
 		Short: "Create a data directory from a dump",
@@ -23,23 +23,19 @@ func storeRestoreCommand(p Process) *cobra.Command {
 			"An invalid line stops the command with its number and the cause, and leaves the directory empty.",
 		Example: "  myelin store dump /var/lib/damaged > dump.jsonl\n" +
 			"  myelin store restore dump.jsonl --data /var/lib/restored",
-		Args: oneArgument("the file of the dump"),
-		RunE: func(c *cobra.Command, args []string) error {
-			dir, err := d.find(nil)
-			if err != nil {
-				return err
-			}
-			dump := io.NopCloser(c.InOrStdin())
-			if args[0] != "-" {
-				if dump, err = os.Open(args[0]); err != nil {
-					return err
-				}
-			}
-			err = restore(c.Context(), dir, dump, c.OutOrStdout(), c.ErrOrStderr())
-			return errors.Join(err, dump.Close())
-		},
+		Args: oneArgument("the file of the dump", ""),
 	}
-	d.withData(c, p)
+	onData(c, p, func(dir string, args []string) error {
+		if args[0] == "-" {
+			return restore(c.Context(), dir, c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
+		}
+		dump, err := os.Open(args[0])
+		if err != nil {
+			return err
+		}
+		err = restore(c.Context(), dir, dump, c.OutOrStdout(), c.ErrOrStderr())
+		return errors.Join(err, dump.Close())
+	})
 	return c
 }
 
@@ -49,13 +45,14 @@ func restore(ctx context.Context, dir string, dump io.Reader, out, notes io.Writ
 		return storeHint(fmt.Errorf("restore to %s: %w", dir, err), dir)
 	}
 	if n.Faults > 0 {
-		fmt.Fprintf(notes, "myelin: note: the dump has %s about data that was unreadable when it was written\n", count(n.Faults, "line"))
+		fmt.Fprintf(notes, "myelin: note: the dump has %s about data that was unreadable when it was written\n",
+			phrase.Count(n.Faults, "line"))
 	}
 	if n.Missing > 0 {
-		fmt.Fprintf(notes, "myelin: note: %s queued for these sessions are missing in the dump\n", count(n.Missing, "message"))
+		fmt.Fprintf(notes, "myelin: note: %s queued for these sessions are missing in the dump\n", phrase.Count(n.Missing, "message"))
 	}
-	_, err = fmt.Fprintf(out, "%s: restored %s with %s, %s queued %s, and %s\n", dir, count(n.Sessions, "session"),
-		count(n.Subscriptions, "subscription"),
-		count(n.Messages, "message"), count(n.Queued, "time"), count(n.Retained, "retained message"))
+	_, err = fmt.Fprintf(out, "%s: restored %s with %s, %s queued %s, and %s\n", dir,
+		phrase.Count(n.Sessions, "session"), phrase.Count(n.Subscriptions, "subscription"),
+		phrase.Count(n.Messages, "message"), phrase.Count(n.Queued, "time"), phrase.Count(n.Retained, "retained message"))
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/jq"
 	"github.com/myelin-mqtt/myelin/internal/show"
@@ -23,19 +24,19 @@ import (
 
 // sub is `myelin sub`.
 type sub struct {
-	topics, without, drop []string
-	qos                   packet.QoS
-	noLocal, asPublished  bool
-	retainHandling        string
+	topics, drop         []string
+	qos                  packet.QoS
+	noLocal, asPublished bool
+	retainHandling       string
 
 	count   int
 	wait    time.Duration
 	justSub bool
 
-	fresh, retainedOnly, removeRetained bool
-	share                               float64 // percent of the messages
-	user, dropUser                      []packet.UserProperty
-	id                                  uint32 // Subscription Identifier; 0: the client chooses it
+	selection
+	removeRetained bool
+	user, dropUser []packet.UserProperty
+	id             uint32 // Subscription Identifier; 0: the client chooses it
 
 	print printFlags
 
@@ -72,18 +73,8 @@ func subCommand(p Process) *cobra.Command {
 	f.registerKeys(c)
 	f.registerMosquitto(c)
 	f.reconnect = true
-	newGroup(c, "Server").add(&value{
-		kind: "bool",
-		set: func(v string) error {
-			no, err := strconv.ParseBool(v)
-			if err != nil {
-				return expected("true or false", v)
-			}
-			f.reconnect = !no
-			return nil
-		},
-		show: func() string { return strconv.FormatBool(!f.reconnect) },
-	}, "no-reconnect", "", "end with exit code 7 when the connection breaks, instead of connecting again")
+	newGroup(c, "Server").add(boolValue(&f.reconnect, false), "no-reconnect", "",
+		"end with exit code 7 when the connection breaks, instead of connecting again")
 	f.sinks = map[string]map[string]sink{
 		"subscribe":   {"user-property": userSink(&s.user), "subscription-identifier": numberSink(&s.id, 268_435_455)},
 		"unsubscribe": {"user-property": userSink(&s.dropUser)},
@@ -93,16 +84,16 @@ func subCommand(p Process) *cobra.Command {
 
 func (s *sub) register(c *cobra.Command) {
 	g := newGroup(c, "Subscriptions")
-	g.list(&s.topics, "filter", checkFilter, "topic", "t", "topic filter, such as home/+/door or home/#; can be repeated")
+	list(g, &s.topics, "filter", parseFilter, "topic", "t", "topic filter, such as home/+/door or home/#; can be repeated")
 	number(g, &s.qos, 0, 2, "qos", "q", "highest quality of service to receive")
-	g.list(&s.drop, "filter", checkFilter, "unsubscribe", "U", "end this subscription of the session; can be repeated")
+	list(g, &s.drop, "filter", parseFilter, "unsubscribe", "U", "end this subscription of the session; can be repeated")
 	g.toggle(&s.noLocal, "no-local", "", "no messages from this client itself (MQTT 5)")
 	g.toggle(&s.asPublished, "retain-as-published", "", "leave the retain flag as the publisher set it (MQTT 5)")
 	g.choice(&s.retainHandling, []string{"always", "new", "never"}, "retain-handling", "",
 		"when retained messages are sent: at each subscription, at a new one, never (MQTT 5)")
 
 	g = newGroup(c, "What is printed")
-	g.list(&s.without, "filter", checkPlainFilter, "filter-out", "T", "no messages that match this filter; can be repeated")
+	list(g, &s.without, "filter", parsePlainFilter, "filter-out", "T", "no messages that match this filter; can be repeated")
 	g.toggle(&s.fresh, "no-retained", "R", "no retained messages")
 	g.toggle(&s.retainedOnly, "retained-only", "", "only retained messages; the first other message ends the command")
 	g.toggle(&s.removeRetained, "remove-retained", "", "delete the retained messages that arrive, except those of -T")
@@ -132,23 +123,21 @@ func (s *sub) register(c *cobra.Command) {
 	g.choice(&s.sort, []string{"topic", "rate"}, "sort", "", "how the table is sorted")
 	g.seconds(&s.interval, "interval", "", "time between two tables")
 	number(g, &s.rows, 1, 100_000, "topics", "", "maximum number of topics in the table; others are counted together")
-	for _, n := range []string{"verbose", "format", "json", "hex", "no-newline", "raw"} {
-		g.exclude("watch", n)
-	}
+	g.excludeEach("watch", "verbose", "format", "json", "hex", "no-newline", "raw")
 }
 
-func checkFilter(s string) error {
+func parseFilter(s string) (string, error) {
 	_, err := topic.ParseFilter(s)
-	return err
+	return s, err
 }
 
-// checkPlainFilter accepts topic filters without a shared subscription.
-func checkPlainFilter(s string) error {
+// parsePlainFilter accepts topic filters without a shared subscription.
+func parsePlainFilter(s string) (string, error) {
 	f, err := topic.ParseFilter(s)
 	if err == nil && f.Shared() {
-		return expected("a filter without $share", s)
+		err = expected("a filter without $share", s)
 	}
-	return err
+	return s, err
 }
 
 // check returns an error for flags that contradict each other.
@@ -156,7 +145,7 @@ func (s *sub) check(f *clientFlags) error {
 	if len(s.topics) == 0 && len(s.drop) == 0 && !f.keepSession {
 		return misuse("name one with -t, such as -t 'home/#'", "no topic to subscribe to")
 	}
-	if f.version != "" && f.version != "5" {
+	if v := f.direct.Version; v != 0 && v != packet.V5 {
 		for _, n := range []string{"no-local", "retain-as-published", "retain-handling"} {
 			if f.has(n) {
 				return misuse("leave it out, or use -V 5", "--%s: it needs MQTT 5", n)
@@ -182,7 +171,7 @@ var (
 
 func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	if t := f.urlTopic(); t != "" {
-		if err := checkFilter(t); err != nil {
+		if _, err := parseFilter(t); err != nil {
 			return misuse("the topic follows the first / of the URL", "--url: %v", err)
 		}
 		s.topics = append(s.topics, t)
@@ -195,8 +184,7 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 	if err := s.check(f); err != nil {
 		return err
 	}
-	_, terminal := f.terminal()
-	printer, filter, err := s.print.printer(terminal)
+	printer, filter, err := s.print.printer(f)
 	if err != nil {
 		return err
 	}
@@ -214,11 +202,8 @@ func (s *sub) run(ctx context.Context, f *clientFlags) error {
 		return err
 	}
 	defer watchReader(f.out.to, stop)()
-	if s.wait > 0 {
-		var cancel context.CancelFunc
-		work, cancel = context.WithTimeoutCause(work, s.wait, errTimeUp)
-		defer cancel()
-	}
+	work, cancel := within(work, s.wait)
+	defer cancel()
 	// Messages may arrive before the subscriptions are acknowledged. They must be received, so that the acknowledgement
 	// can arrive.
 	var asking sync.WaitGroup
@@ -270,20 +255,14 @@ func watchReader(out io.Writer, stop context.CancelCauseFunc) (end func()) {
 	if !ok {
 		return func() {}
 	}
-	over := make(chan struct{})
-	var wg sync.WaitGroup
-	wg.Go(func() {
-		for range clock.Ticks(over, 200*time.Millisecond) {
+	return background.Start(context.Background(), func(ctx context.Context) {
+		for range clock.Ticks(ctx.Done(), 200*time.Millisecond) {
 			if readerGone(file) {
 				stop(errPipe)
 				return
 			}
 		}
 	})
-	return func() {
-		close(over)
-		wg.Wait()
-	}
 }
 
 // subscribe sends all subscriptions, and then unsubscribes from others.
@@ -310,10 +289,6 @@ func (s *sub) subscribe(ctx context.Context, c *client.Client, h client.Handler)
 func (s *sub) listen(
 	ctx context.Context, f *clientFlags, c *client.Client, stop context.CancelCauseFunc, in intake, p show.Printer, filter *jq.Filter,
 ) (int, error) {
-	warn := func(format string, args ...any) {
-		fmt.Fprintf(f.messages, "myelin: warning: "+format+"\n", args...)
-	}
-	sel := selection{without: s.without, fresh: s.fresh, retainedOnly: s.retainedOnly, share: s.share}
 	if s.watch {
 		w := &watcher{
 			out:      f.out,
@@ -321,9 +296,9 @@ func (s *sub) listen(
 			interval: s.interval,
 			topics:   s.rows,
 			filter:   filter,
-			sel:      sel,
+			sel:      s.selection,
 			limit:    s.count,
-			warn:     warn,
+			warn:     f.warn,
 			ack:      (*client.Received).Ack,
 			view: watch.View{
 				Bold:  colour(f.out.to, f.process.Env),
@@ -333,7 +308,7 @@ func (s *sub) listen(
 		err := w.run(ctx, in, c.Done())
 		return w.count, err
 	}
-	r := &receiver{out: f.out, warn: warn, show: p, filter: filter, sel: sel, limit: s.count, ack: (*client.Received).Ack}
+	r := &receiver{out: f.out, warn: f.warn, show: p, filter: filter, sel: s.selection, limit: s.count, ack: (*client.Received).Ack}
 	if s.removeRetained {
 		r.remove = func(ctx context.Context, topic string) error {
 			return c.PublishAsync(ctx, &client.Message{
@@ -361,16 +336,13 @@ func (s *sub) verdict(ctx context.Context, err error, c *client.Client, count in
 		if s.count > 0 {
 			what = fmt.Sprintf("the time of %s has passed, %d of %d messages arrived", s.wait, count, s.count)
 		}
-		return &hinted{err: errors.New(what), code: exitTimeout}
+		return withCode(exitTimeout, errors.New(what), "")
 	case errors.Is(err, errEnded):
-		if err := c.Err(); err != nil {
-			return err
-		}
-		return client.ErrClosed
+		return whyClosed(c)
 	case ctx.Err() != nil && s.count == 0 && !s.retainedOnly:
 		return nil // a signal is the normal end
 	case ctx.Err() != nil:
-		return &hinted{err: fmt.Errorf("interrupted, %d messages arrived", count), code: exitInterrupted}
+		return withCode(exitInterrupted, fmt.Errorf("interrupted, %d messages arrived", count), "")
 	}
 	return err
 }

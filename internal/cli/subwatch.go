@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -51,10 +52,7 @@ func (w *watcher) run(ctx context.Context, in intake, ended <-chan struct{}) err
 		return err
 	}
 	w.size = nil // the complete last table stays in the scrollback
-	if drawErr := w.draw(); drawErr != nil {
-		return drawErr
-	}
-	return err
+	return cmp.Or(w.draw(), err)
 }
 
 func (w *watcher) loop(ctx context.Context, in intake, ended <-chan struct{}) error {

@@ -67,8 +67,7 @@ func Compile(expr string) (*Filter, error) {
 	query, err := gojq.Parse(expr)
 	if err != nil {
 		e := &SyntaxError{Expr: expr, Offset: -1, Err: err}
-		var parse *gojq.ParseError
-		if errors.As(err, &parse) {
+		if parse, ok := errors.AsType[*gojq.ParseError](err); ok {
 			e.Offset = parse.Offset
 		}
 		return nil, e

@@ -1,0 +1,102 @@
+package cli
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+)
+
+// readAll reads a stream of at most that many bytes.
+func readAll(r io.Reader, most int) ([]byte, error) {
+	b, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
+	switch {
+	case err != nil:
+		return nil, err
+	case len(b) > most:
+		return nil, withCode(exitLimit, fmt.Errorf("it is longer than %d bytes", most), "is it the right file?")
+	}
+	return b, nil
+}
+
+// readLimited reads a file of at most most bytes. "-" has no special meaning.
+func readLimited(name string, most int) ([]byte, error) {
+	r, err := os.Open(name)
+	if err != nil {
+		return nil, fileError(err)
+	}
+	defer r.Close() //nolint:errcheck // it was only read
+	b, err := readAll(r, most)
+	if err != nil {
+		return nil, fmt.Errorf("read %s: %w", name, err)
+	}
+	return b, nil
+}
+
+func readSecret(name string) (string, error) {
+	b, err := readLimited(name, maxSecret)
+	return trimLineBreak(string(b)), err
+}
+
+func trimLineBreak(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r") }
+
+func fileError(err error) error {
+	var h string
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		h = "check the path"
+	case errors.Is(err, os.ErrPermission):
+		h = "let this user read it"
+	}
+	return withHint(err, h)
+}
+
+// createPrivate opens a file for writing that only its owner can read, even if it existed. flag is os.O_APPEND or
+// os.O_TRUNC.
+func createPrivate(name string, flag int) (*os.File, error) {
+	file, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|flag, 0o600)
+	if err != nil {
+		return nil, fileError(err)
+	}
+	if info, err := file.Stat(); err == nil && info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
+		if err := file.Chmod(0o600); err != nil {
+			return nil, errors.Join(fmt.Errorf("others can read %s: %w", name, err), file.Close())
+		}
+	}
+	return file, nil
+}
+
+// createNew writes a file that must not exist. hint says what to do if it does.
+func createNew(name string, content []byte, mode fs.FileMode, hint string) error {
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return withHint(fmt.Errorf("%s already exists", name), hint)
+	}
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(content)
+	if err == nil && mode != 0o600 {
+		err = f.Chmod(mode)
+	}
+	return errors.Join(err, f.Sync(), f.Close())
+}
+
+// writeJSON writes a value as a line of JSON.
+func writeJSON(w io.Writer, v any) error {
+	e := json.NewEncoder(w)
+	e.SetEscapeHTML(false)
+	return e.Encode(v)
+}
+
+// closedPipe turns the error of a write to a closed pipe into errPipe.
+func closedPipe(err error) error {
+	if errors.Is(err, syscall.EPIPE) || errors.Is(err, io.ErrClosedPipe) {
+		return errPipe
+	}
+	return err
+}
