@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -96,11 +97,11 @@ func (i *inspection) run(c *cobra.Command, args []string) (err error) {
 		return err
 	}
 	if i.write != "" {
-		done, err := i.openExport(args)
-		if err != nil {
+		var done func() error
+		if done, err = i.openExport(args); err != nil {
 			return err
 		}
-		defer func() { err = errors.Join(err, done()) }()
+		defer func() { err = cmp.Or(err, closedPipe(done())) }()
 	}
 	i.decoder = wire.NewDecoder(options)
 	switch {

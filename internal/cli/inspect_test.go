@@ -46,3 +46,14 @@ func TestInspectPipe(t *testing.T) {
 		t.Errorf("exit code %d", code)
 	}
 }
+
+// TestInspectFullDisk checks that the command fails if the end of the file of --write cannot be written.
+func TestInspectFullDisk(t *testing.T) {
+	if !exists("/dev/full") {
+		t.Skip("no /dev/full")
+	}
+	code, _, stderr := ran(t.Context(), nil, "inspect", "--hex", "c000", "--write", "/dev/full")
+	if code != exitFailure || strings.Count(stderr, "no space left") != 1 {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+}
