@@ -147,6 +147,9 @@ func (f *Format) Append(b []byte, m *client.Received, clean bool) ([]byte, error
 			if b = p.append(b, m, clean); f.Pretty && (p.Verb == 'j' || p.Verb == 'J') {
 				b = Indent(b, at)
 			}
+			if clean && p.Verb == 'J' { // JSON allows some control characters in a string
+				b = AppendCleanLines(b[:at], bytes.Clone(b[at:]))
+			}
 		}
 	}
 	return b, nil

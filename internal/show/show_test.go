@@ -1,6 +1,7 @@
 package show
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"testing"
@@ -88,6 +89,21 @@ func TestFormatNotJSON(t *testing.T) {
 	printer := Printer{Style: Custom, Format: p}
 	if b, err := printer.Append([]byte("before"), bare("no")); !errors.Is(err, ErrNotJSON) || string(b) != "before" {
 		t.Errorf("%q, %v", b, err)
+	}
+}
+
+// TestCleanJSONPayload checks that %J escapes, for a terminal, the control characters that JSON allows in a string.
+func TestCleanJSONPayload(t *testing.T) {
+	p, err := ParseFormat("%J")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, p.Pretty = range []bool{false, true} {
+		b, err := p.Append(nil, bare("\"\u009b2J\u202e\""), true)
+		if err != nil || bytes.Contains(b, []byte("\n")) != p.Pretty {
+			t.Errorf("%q, %v", b, err)
+		}
+		quiet(t, string(b))
 	}
 }
 
