@@ -54,9 +54,8 @@ func (t *tool) request(ctx context.Context) error {
 	}
 	select {
 	case m := <-answers:
-		t.printMessage(m)
-		t.disconnect()
-		return nil
+		defer t.disconnect()
+		return t.printMessage(m)
 	case <-work.Done():
 		t.end(ctx)
 		if ctx.Err() != nil {

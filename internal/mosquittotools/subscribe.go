@@ -109,24 +109,26 @@ func (x *subscriber) take(m *client.Received) {
 		x.stop(errDone)
 		return
 	}
-	defer m.Ack()
-	if x.noRetained && m.Retain || slices.ContainsFunc(x.without, func(f string) bool { return topic.Match(f, m.Topic) }) {
-		return
-	}
-	if x.remove && m.Retain {
+	wanted := !(x.noRetained && m.Retain) && !slices.ContainsFunc(x.without, func(f string) bool { return topic.Match(f, m.Topic) })
+	if wanted && x.remove && m.Retain {
 		_ = x.c.PublishAsync(x.ctx, &client.Message{Topic: m.Topic, Retain: true, QoS: packet.AtLeastOnce}, nil)
 	}
-	if x.share < 100 && x.share < 100*rand.Float64() {
+	if !wanted || x.share < 100*rand.Float64() {
+		m.Ack()
 		return
 	}
-	x.printMessage(m)
+	if err := x.printMessage(m); err != nil {
+		x.stop(err)
+		return
+	}
+	m.Ack()
 	if x.count++; x.count == x.settings.count {
 		x.stop(errDone)
 	}
 }
 
 // printMessage prints a message in the selected format.
-func (t *tool) printMessage(m *client.Received) {
+func (t *tool) printMessage(m *client.Received) error {
 	if t.properties.subscriptionID == 0 {
 		m.SubscriptionIDs = nil // the client's own
 	}
@@ -140,7 +142,7 @@ func (t *tool) printMessage(m *client.Received) {
 	case t.verbose && len(m.Payload) == 0:
 		b = append(append(b, m.Topic...), " (null)"...)
 	case len(m.Payload) == 0:
-		return
+		return nil
 	case t.verbose:
 		b = append(append(append(b, m.Topic...), ' '), m.Payload...)
 	default:
@@ -149,5 +151,6 @@ func (t *tool) printMessage(m *client.Received) {
 	if !t.noNewline {
 		b = append(b, '\n')
 	}
-	_, _ = t.out.Write(b) // SIGPIPE ends the program when the reader is gone
+	_, err := t.out.Write(b) // SIGPIPE ends the program when the reader is gone
+	return err
 }
