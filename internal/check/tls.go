@@ -1,13 +1,12 @@
 package check
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
 	"math"
 	"strings"
 	"time"
-
-	"cmp"
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
 )
