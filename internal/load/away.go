@@ -2,7 +2,6 @@ package load
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/clock"
@@ -10,22 +9,18 @@ import (
 
 // comeBack reconnects the sessions that were offline, waits for their queued messages, and then ends the sessions.
 func (f *flow) comeBack(ctx context.Context) error {
-	began := f.clock()
 	n := f.returning()
 	conns := make([]Conn, n)
-	var mu sync.Mutex
 	before := f.sums()
-	before.at = began
-	err := parallel(ctx, n, f.plan.Ramp, func(ctx context.Context, i int) error {
+	began := before.at
+	err := Parallel(ctx, n, f.plan.Ramp, func(ctx context.Context, i int) error {
 		r := f.subscriber(i)
-		r.clean, r.handler = false, f.subs[i].handle
+		r.resume, r.handler = true, f.subs[i].handle
 		c, err := f.Target.connect(ctx, r)
 		if err != nil {
 			return err
 		}
-		mu.Lock()
 		conns[i] = c
-		mu.Unlock()
 		f.open.Add(1)
 		return nil
 	})
@@ -89,12 +84,11 @@ func (f *flow) outage(ctx context.Context) error {
 func (f *flow) forget(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	_ = parallel(ctx, f.plan.Subscribers, 0, func(ctx context.Context, i int) error {
-		c, err := f.Target.connect(ctx, role{id: f.subscriber(i).id, clean: true, inline: true})
+	_ = Parallel(ctx, f.plan.Subscribers, 0, func(ctx context.Context, i int) error {
+		c, err := f.Target.connect(ctx, role{id: f.subscriber(i).id})
 		if err != nil {
 			return err
 		}
-		_ = c.Disconnect(ctx) // Close follows anyway
-		return c.Close()
+		return disconnect(ctx, c)
 	})
 }

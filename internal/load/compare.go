@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,78 +10,75 @@ import (
 
 // Ratio compares a quantity of two brokers, round by round.
 type Ratio struct {
-	Load, What string
-	Rounds     []float64
+	Load   string    `json:"load"`
+	What   string    `json:"what"`
+	Rounds []float64 `json:"rounds"`
 	// Median, Least and Most are over the rounds.
-	Median, Least, Most float64
+	Median float64 `json:"median"`
+	Least  float64 `json:"least"`
+	Most   float64 `json:"most"`
 	// A and B are the medians of both brokers' values.
-	A, B float64
+	A, B float64 `json:"-"`
 
 	write func(float64) string
 }
 
+// quantity is a figure by which brokers are compared. Its value is 0 if it was not measured.
+type quantity struct {
+	what  string
+	value float64
+	write func(float64) string
+}
+
+// quantities returns the same list for each result.
+func (r *Result) quantities() []quantity {
+	at := func(p float64) float64 {
+		if r.Plan.Load == Idle || r.Latency.Count() == 0 {
+			return 0
+		}
+		return float64(r.Latency.Corrected.ValueAtPercentile(p))
+	}
+	returned, usage := cmp.Or(r.Return, &Return{}), cmp.Or(r.Usage, &Usage{})
+	return []quantity{
+		{"rate", r.Rate(), number},
+		{"connects a second", perSecond(r.Connections, r.Opening), number},
+		{"p50", at(50), lasted[float64]},
+		{"p99", at(99), lasted[float64]},
+		{"p99.9", at(99.9), lasted[float64]},
+		{"returned a second", perSecond(returned.Received, returned.Took), number},
+		{"CPU a message", float64(usage.Message), lasted[float64]},
+		{"resident", float64(usage.RSS), bytesOf},
+	}
+}
+
 // Compare returns the ratios between two brokers for the same loads in the same rounds, without failed rounds.
 func Compare(all []*Result, a, b string) (out []Ratio) {
-	type quantity struct {
-		what  string
-		of    func(*Result) (float64, bool)
-		write func(float64) string
-	}
-	at := func(p float64) func(*Result) (float64, bool) {
-		return func(r *Result) (float64, bool) {
-			return float64(r.Latency.Corrected.ValueAtPercentile(p)), r.Latency.Count() > 0 && r.Plan.Load != Idle
-		}
-	}
-	ns := func(v float64) string { return lasted(int64(v)) }
-	quantities := []quantity{
-		{"rate", func(r *Result) (float64, bool) { return r.Rate(), r.Rate() > 0 && r.Plan.Load != Idle }, number},
-		{"connects a second", func(r *Result) (float64, bool) {
-			return float64(r.Connections) / max(r.Opening.Seconds(), 1e-9), r.Connections > 0
-		}, number},
-		{"p50", at(50), ns}, {"p99", at(99), ns}, {"p99.9", at(99.9), ns},
-		{"returned a second", func(r *Result) (float64, bool) {
-			if r.Return == nil || r.Return.Took <= 0 {
-				return 0, false
-			}
-			return float64(r.Return.Received) / r.Return.Took.Seconds(), true
-		}, number},
-		{"CPU a message", func(r *Result) (float64, bool) {
-			if r.Usage == nil {
-				return 0, false
-			}
-			return float64(r.Usage.Message), r.Usage.Message > 0
-		}, ns},
-		{"resident", func(r *Result) (float64, bool) {
-			if r.Usage == nil {
-				return 0, false
-			}
-			return float64(r.Usage.RSS), r.Usage.RSS > 0
-		}, bytesOf},
-	}
+	type round struct{ a, b []quantity }
 	var loads []string
+	rounds := map[string][]round{}
 	for _, r := range all {
-		if !slices.Contains(loads, r.Plan.Name) {
-			loads = append(loads, r.Plan.Name)
+		name := r.Plan.Name
+		i := slices.IndexFunc(all, func(o *Result) bool { return o.Broker == b && o.Plan.Name == name && o.Round == r.Round })
+		if r.Broker != a || r.Failed() != nil || i < 0 || all[i].Failed() != nil {
+			continue
 		}
+		if rounds[name] == nil {
+			loads = append(loads, name)
+		}
+		rounds[name] = append(rounds[name], round{r.quantities(), all[i].quantities()})
 	}
-	for _, l := range loads {
-		for _, q := range quantities {
-			x := Ratio{Load: l, What: q.what, write: q.write}
+	for _, name := range loads {
+		for i, q := range rounds[name][0].a {
+			x := Ratio{Load: name, What: q.what, write: q.write}
 			var as, bs []float64
-			for _, ra := range all {
-				rb := partner(all, ra, b)
-				if ra.Plan.Name != l || ra.Broker != a || ra.Failed() != nil || rb == nil || rb.Failed() != nil {
-					continue
-				}
-				va, okA := q.of(ra)
-				vb, okB := q.of(rb)
-				if okA && okB && vb > 0 {
+			for _, r := range rounds[name] {
+				if va, vb := r.a[i].value, r.b[i].value; va > 0 && vb > 0 {
 					x.Rounds, as, bs = append(x.Rounds, va/vb), append(as, va), append(bs, vb)
 				}
 			}
 			if len(x.Rounds) > 0 {
-				x.Median, x.Least, x.Most = median(x.Rounds), slices.Min(x.Rounds), slices.Max(x.Rounds)
-				x.A, x.B = median(as), median(bs)
+				x.Median, x.Least, x.Most = Median(x.Rounds), slices.Min(x.Rounds), slices.Max(x.Rounds)
+				x.A, x.B = Median(as), Median(bs)
 				out = append(out, x)
 			}
 		}
@@ -88,17 +86,8 @@ func Compare(all []*Result, a, b string) (out []Ratio) {
 	return out
 }
 
-// partner returns the other broker's result for the same load and round.
-func partner(all []*Result, r *Result, broker string) *Result {
-	for _, o := range all {
-		if o.Broker == broker && o.Plan.Name == r.Plan.Name && o.Round == r.Round {
-			return o
-		}
-	}
-	return nil
-}
-
-func median(vs []float64) float64 {
+// Median returns the value in the middle, or the mean of the two there. vs must not be empty.
+func Median(vs []float64) float64 {
 	s := slices.Sorted(slices.Values(vs))
 	n := len(s)
 	return (s[(n-1)/2] + s[n/2]) / 2

@@ -33,6 +33,9 @@ type Target struct {
 	Meter Meter
 }
 
+// Meter returns the CPU time (user and system) and resident memory of a process.
+type Meter func() (cpu time.Duration, rss int64, err error)
+
 // Dial connects a client of package client.
 func Dial(ctx context.Context, o client.Options) (Conn, error) {
 	c, err := client.New(o)
@@ -49,8 +52,8 @@ func Dial(ctx context.Context, o client.Options) (Conn, error) {
 type role struct {
 	id       string
 	durable  bool
-	clean    bool
-	inline   bool
+	resume   bool // continue the session instead of starting a new one
+	blocking bool // its handler may wait, so it cannot run inline
 	inflight int
 	handler  client.Handler // receives the messages that were queued for the session
 	lost     func(error)    // called when the connection breaks
@@ -60,9 +63,9 @@ func (t *Target) connect(ctx context.Context, r role) (Conn, error) {
 	o := t.Options
 	o.ClientID = r.id
 	o.NoReconnect, o.RetryConnect = true, false
-	o.Inline, o.Lend = r.inline, r.inline
+	o.Inline, o.Lend = !r.blocking, !r.blocking
 	o.OnMessage = r.handler
-	o.CleanStart = r.clean
+	o.CleanStart = !r.resume
 	o.SessionExpiry = 0
 	if r.durable {
 		o.SessionExpiry = time.Hour
@@ -87,6 +90,14 @@ func (t *Target) connect(ctx context.Context, r role) (Conn, error) {
 	}
 	up.Store(true)
 	return c, nil
+}
+
+// disconnect closes a connection, with a DISCONNECT if that is possible soon.
+func disconnect(ctx context.Context, c Conn) error {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	_ = c.Disconnect(ctx) // Close follows anyway
+	return c.Close()
 }
 
 // subscribe subscribes and requires that the broker grants the requested QoS for every filter.

@@ -24,11 +24,9 @@ type flow struct {
 	last    []uint64 // Shared: the last number plus one, for each stream and member
 	stripes []sync.Mutex
 
-	began   int64 // when the workers started
 	events  int64 // number of events that complete a message: its deliveries and its acknowledgement
 	acks    bool  // wait for acknowledgements; at QoS 0, until the message is written
 	ack     *recorder
-	lag     *recorder
 	flights sync.Pool
 	stopped atomic.Bool
 	stop    chan struct{} // closed with stopped
@@ -37,17 +35,8 @@ type flow struct {
 // parts returns the number of histograms that share the recording.
 func parts() int { return min(2*runtime.GOMAXPROCS(0), 8) }
 
-func processors() float64 { return float64(runtime.GOMAXPROCS(0)) }
-
 func (f *flow) run(ctx context.Context) error {
 	f.prepare()
-	before, err := f.read()
-	if err != nil {
-		return err
-	}
-	if f.Target.Meter != nil {
-		f.res.Usage = &Usage{Peak: before.rss}
-	}
 	defer func() {
 		f.closeAll(ctx, f.conns)
 		if f.plan.Load == Offline || f.plan.Durable {
@@ -62,9 +51,9 @@ func (f *flow) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		f.res.Usage.Each = (open.rss - before.rss) / int64(max(f.res.Connections, 1))
+		f.res.Usage.Each = (open.rss - f.baseRSS) / int64(max(f.res.Connections, 1))
 	}
-	err = f.measure(ctx)
+	err := f.measure(ctx)
 	if err == nil && f.plan.Load == Offline {
 		err = f.comeBack(ctx)
 	}
@@ -91,7 +80,6 @@ func (f *flow) prepare() {
 		f.seqs = nil
 	}
 	f.ack = newRecorder(parts(), p.Open())
-	f.lag = f.lagging()
 	f.stop = make(chan struct{})
 	f.flights.New = func() any {
 		fl := new(flight)
@@ -169,9 +157,8 @@ func (f *flow) connect(ctx context.Context) error {
 			return f.subscriber(i)
 		}
 		r := f.role("p", i-subs)
-		r.inflight = f.plan.Window
-		if f.plan.Open() {
-			r.inflight = 0
+		if !f.plan.Open() {
+			r.inflight = f.plan.Window
 		}
 		return r
 	}, func(ctx context.Context, i int, c Conn) error {
@@ -201,7 +188,7 @@ func (f *flow) connect(ctx context.Context) error {
 	}
 	// The sessions disconnect.
 	f.closing.Store(true)
-	err = parallel(ctx, subs, 0, func(ctx context.Context, i int) error {
+	err = Parallel(ctx, subs, 0, func(ctx context.Context, i int) error {
 		defer conns[i].Close() //nolint:errcheck // it is already disconnected
 		f.open.Add(-1)
 		return conns[i].Disconnect(ctx)
@@ -213,15 +200,11 @@ func (f *flow) connect(ctx context.Context) error {
 	return err
 }
 
-func (f *flow) role(letter string, i int) role {
-	return role{id: fmt.Sprintf("bench-%08x-%s%d", f.nonce, letter, i), clean: true, inline: true, lost: f.lost}
-}
-
 // subscriber returns the role of subscriber or responder i.
 func (f *flow) subscriber(i int) role {
 	r := f.role("s", i)
 	r.durable = f.plan.Load == Offline || f.plan.Durable
-	r.inline = f.plan.Load != Request // a responder may have to wait for its own client
+	r.blocking = f.plan.Load == Request // a responder may have to wait for its own client
 	return r
 }
 
@@ -265,5 +248,4 @@ func (f *flow) finish(ctx context.Context, whole bool) {
 	}
 	f.ack.collect()
 	f.res.Ack = f.ack.total
-	f.res.Lag = f.lag.all()
 }

@@ -5,19 +5,11 @@ import (
 	"fmt"
 	"sync"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // measure sends messages for the planned time and then waits for those in flight.
 func (f *flow) measure(ctx context.Context) error {
-	f.began = f.clock()
-	begin := f.began
-	from := begin + int64(f.plan.WarmUp)
-	f.from.Store(from)
-	if f.plan.Duration > 0 {
-		f.to.Store(from + int64(f.plan.Duration))
-	}
+	f.begin()
 	// Without a warm-up the measurement starts here. Otherwise watch reads the usage again.
 	first, err := f.readFlow()
 	if err != nil {
@@ -29,7 +21,7 @@ func (f *flow) measure(ctx context.Context) error {
 	done := make(chan struct{})
 	var wg sync.WaitGroup
 	for i, w := range f.workers {
-		w.pace = pace{rate: f.plan.Rate, first: begin}.part(i, len(w.pubs), len(f.pubs))
+		w.pace = f.pace.part(i, len(w.pubs), len(f.pubs))
 		wg.Go(func() { w.run(ctx) })
 	}
 	go func() {
@@ -49,7 +41,7 @@ func (f *flow) measure(ctx context.Context) error {
 	late.Stop()
 	f.closing.Store(false) // after an outage
 	if err == nil && f.conns != nil {
-		err = f.drain(context.WithoutCancel(ctx))
+		f.drain()
 	}
 	if f.plan.Duration == 0 && err == nil { // the last message ends the measurement
 		last, err = f.readFlow()
@@ -68,13 +60,6 @@ func (f *flow) measure(ctx context.Context) error {
 	if last.at > first.at {
 		f.account(first, last)
 	}
-	if f.plan.Open() && last.at > first.at {
-		p := pace{rate: f.plan.Rate, first: begin}
-		f.res.Intended = p.count(last.at) - p.count(first.at)
-		if f.plan.Count > 0 {
-			f.res.Intended = min(f.res.Intended, f.plan.Count)
-		}
-	}
 	return err
 }
 
@@ -86,7 +71,6 @@ func (f *flow) watch(ctx context.Context, done <-chan struct{}, first, last *rea
 		phase = PhaseMeasure
 	}
 	before := f.sums()
-	before.at = f.clock()
 	next := before.at + int64(time.Second)
 	t := time.NewTimer(0)
 	defer t.Stop()
@@ -148,7 +132,7 @@ func (f *flow) early(ctx context.Context) error {
 	return fmt.Errorf("no publisher is left: %w", f.first)
 }
 
-// sums returns the counts of all clients.
+// sums returns the counts of all clients, and the time.
 func (f *flow) sums() (r reading) {
 	for _, p := range f.pubs {
 		r.sent += p.sent.Load()
@@ -157,6 +141,7 @@ func (f *flow) sums() (r reading) {
 	for _, s := range f.subs {
 		r.received += s.got.Load()
 	}
+	r.at = f.clock()
 	return r
 }
 
@@ -170,7 +155,6 @@ func (f *flow) readFlow() (reading, error) {
 // interval reports what happened since before.
 func (f *flow) interval(phase string, before reading) reading {
 	s := f.sums()
-	s.at = f.clock()
 	i := Interval{
 		Phase: phase, End: time.Duration(s.at), Length: time.Duration(s.at - before.at),
 		Sent: s.sent - before.sent, Acked: s.acked - before.acked, Received: s.received - before.received,
@@ -201,12 +185,12 @@ func (f *flow) writeOff() error {
 		return nil
 	}
 	now, grace := f.clock(), int64(f.grace())
-	if now-max(f.progressed(), f.began) > 2*grace && f.plan.QoS > 0 {
+	if now-max(f.progressed(), f.pace.first) > 2*grace && f.plan.QoS > 0 {
 		return fmt.Errorf("nothing came back for %v", time.Duration(2*grace))
 	}
 	for _, p := range f.pubs {
-		out := int64(p.sent.Load())*f.events - p.done.Load()
-		if out > 0 && now-max(p.at.Load(), p.off, f.began) > grace {
+		out := p.underway()
+		if out > 0 && now-max(p.at.Load(), p.off, f.pace.first) > grace {
 			p.off = now
 			p.complete(out)
 		}
@@ -223,14 +207,11 @@ func (f *flow) grace() time.Duration {
 }
 
 // drain waits for messages in flight while there is progress.
-func (f *flow) drain(ctx context.Context) error {
+func (f *flow) drain() {
 	before := f.sums()
-	before.at = f.clock()
 	begin := before
 	for f.underway() > 0 && f.clock()-max(f.progressed(), begin.at) < int64(f.grace()) {
-		if clock.Sleep(ctx, time.Millisecond) != nil {
-			break
-		}
+		time.Sleep(time.Millisecond)
 		if f.clock()-before.at > int64(time.Second) {
 			before = f.interval(PhaseDrain, before)
 		}
@@ -238,13 +219,12 @@ func (f *flow) drain(ctx context.Context) error {
 	if s := f.sums(); s.received != before.received || s.acked != before.acked {
 		f.interval(PhaseDrain, before)
 	}
-	return nil
 }
 
 // underway returns the number of outstanding deliveries and acknowledgements.
 func (f *flow) underway() (n int64) {
 	for _, p := range f.pubs {
-		n += max(int64(p.sent.Load())*f.events-p.done.Load(), 0)
+		n += p.underway()
 	}
 	return n
 }

@@ -10,9 +10,6 @@ import (
 	"time"
 )
 
-// Meter returns the CPU time (user and system) and resident memory of a process.
-type Meter func() (cpu time.Duration, rss int64, err error)
-
 // tick is the unit of times in /proc, which is the same on all supported Linux systems.
 const tick = 10 * time.Millisecond
 

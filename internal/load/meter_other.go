@@ -4,11 +4,7 @@ package load
 
 import (
 	"errors"
-	"time"
 )
-
-// Meter returns the CPU time (user and system) and resident memory of a process.
-type Meter func() (cpu time.Duration, rss int64, err error)
 
 // ProcessMeter is supported only on Linux.
 func ProcessMeter(int) (Meter, error) {

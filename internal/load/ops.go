@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -19,50 +20,31 @@ type ops struct {
 	next   atomic.Uint64 // next operation
 	done   atomic.Uint64
 	failed atomic.Uint64
-	lag    *recorder
-	pace   pace
 }
 
 // hopeless is the number of failures without a success after which a run ends.
 const hopeless = 10
 
-func (o *ops) run(ctx context.Context) error {
-	before, err := o.read()
-	if err != nil {
-		return err
-	}
-	if o.Target.Meter != nil {
-		o.res.Usage = &Usage{Peak: before.rss}
-	}
+func (o *ops) run(ctx context.Context) (err error) {
 	do := o.reconnect
 	if o.plan.Load == Subscribe {
 		do = o.resubscribe
 		o.conns, err = o.connectAll(ctx, o.plan.Clients, func(i int) role {
-			return role{id: o.id(i), clean: true, inline: true, lost: o.bench.lost}
+			return o.role("c", i)
 		}, func(context.Context, int, Conn) error { return nil })
-		defer func() { o.closeAll(ctx, o.conns) }()
+		defer o.closeAll(ctx, o.conns)
 		if err != nil {
 			return err
 		}
 	}
 	err = o.measure(ctx, do)
 	o.res.Faults.Failed = o.failed.Load()
-	o.res.Lag = o.lag.all()
 	return err
 }
 
-func (o *ops) id(i int) string { return fmt.Sprintf("bench-%08x-c%d", o.nonce, i) }
-
 // measure runs the operations of all clients for the planned time.
 func (o *ops) measure(ctx context.Context, do func(context.Context, int, uint64) (time.Duration, error)) error {
-	o.lag = o.lagging()
-	begin := o.clock()
-	from := begin + int64(o.plan.WarmUp)
-	o.from.Store(from)
-	if o.plan.Duration > 0 {
-		o.to.Store(from + int64(o.plan.Duration))
-	}
-	o.pace = pace{rate: o.plan.Rate, first: begin}
+	o.begin()
 	first, err := o.read() // read again after the warm-up, if there is one
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -80,29 +62,25 @@ func (o *ops) measure(ctx context.Context, do func(context.Context, int, uint64)
 		close(done)
 	}()
 	var last uint64
-	phase := PhaseWarmUp
-	tell := func(end, length time.Duration) Interval {
+	fill := func(i *Interval) {
 		n := o.done.Load()
-		i := Interval{Phase: phase, End: end, Length: length, Sent: n - last}
+		i.Sent, last = n-last, n
 		i.Corrected, i.Raw = o.main.collect()
-		last = n
-		return i
 	}
-	stop := o.every(tell)
+	stop := o.every(PhaseWarmUp, fill)
 	until := func(at int64) {
 		select {
 		case <-done:
 		case <-time.After(time.Duration(max(at-o.clock(), 0))):
 		}
 	}
-	until(from)
+	until(o.from.Load())
 	stop()
-	phase = PhaseMeasure
 	if o.plan.WarmUp > 0 {
 		first, err = o.read()
 		first.sent = o.done.Load()
 	}
-	stop = o.every(tell)
+	stop = o.every(PhaseMeasure, fill)
 	if to := o.to.Load(); to > 0 {
 		until(to)
 	} else {
@@ -112,19 +90,10 @@ func (o *ops) measure(ctx context.Context, do func(context.Context, int, uint64)
 	end.sent = o.done.Load()
 	<-done // operations in progress finish
 	stop()
-	switch {
-	case err != nil:
+	if err := cmp.Or(err, errEnd); err != nil {
 		return err
-	case errEnd != nil:
-		return errEnd
 	}
 	o.account(first, end)
-	if o.plan.Open() {
-		o.res.Intended = o.pace.count(end.at) - o.pace.count(first.at)
-		if o.plan.Count > 0 {
-			o.res.Intended = min(o.res.Intended, o.plan.Count)
-		}
-	}
 	return context.Cause(ctx)
 }
 
@@ -172,17 +141,14 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 // reconnect measures connecting, and then disconnects.
 func (o *ops) reconnect(ctx context.Context, i int, _ uint64) (time.Duration, error) {
 	at := time.Now()
-	c, err := o.Target.connect(ctx, role{id: o.id(i), clean: true, inline: true})
+	c, err := o.Target.connect(ctx, role{id: o.role("c", i).id})
 	if err != nil {
 		return 0, err
 	}
 	took := time.Since(at)
 	o.open.Add(1)
 	defer o.open.Add(-1)
-	end, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	_ = c.Disconnect(end) // Close follows anyway
-	return took, c.Close()
+	return took, disconnect(ctx, c)
 }
 
 // resubscribe measures subscribing, and then unsubscribes.

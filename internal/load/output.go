@@ -4,20 +4,19 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"io"
+	"slices"
 	"strconv"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // WriteJSON writes results as one JSON object. Durations are in seconds, latencies in microseconds and sizes in
 // bytes.
 func WriteJSON(w io.Writer, all []*Result, ratios []Ratio) error {
-	out := jsonOut{Results: []jsonResult{}, Ratios: []jsonRatio{}}
+	out := jsonOut{Results: []jsonResult{}, Ratios: append([]Ratio{}, ratios...)}
 	for _, r := range all {
 		out.Results = append(out.Results, newJSONResult(r))
-	}
-	for _, x := range ratios {
-		out.Ratios = append(out.Ratios, jsonRatio{x.Load, x.What, x.Rounds, x.Median, x.Least, x.Most})
 	}
 	enc := json.NewEncoder(w)
 	enc.SetIndent("", "  ")
@@ -27,16 +26,7 @@ func WriteJSON(w io.Writer, all []*Result, ratios []Ratio) error {
 
 type jsonOut struct {
 	Results []jsonResult `json:"results"`
-	Ratios  []jsonRatio  `json:"ratios"`
-}
-
-type jsonRatio struct {
-	Load   string    `json:"load"`
-	What   string    `json:"what"`
-	Rounds []float64 `json:"rounds"`
-	Median float64   `json:"median"`
-	Least  float64   `json:"least"`
-	Most   float64   `json:"most"`
+	Ratios  []Ratio      `json:"ratios"`
 }
 
 type jsonResult struct {
@@ -63,17 +53,10 @@ type jsonResult struct {
 	Busy         *float64   `json:"generator_busy,omitempty"`
 	Behind       string     `json:"generator_too_slow,omitempty"`
 
-	Lost       uint64      `json:"lost"`
-	Duplicated uint64      `json:"duplicated"`
-	Reordered  uint64      `json:"out_of_order"`
-	Unacked    uint64      `json:"unacknowledged"`
-	Refused    uint64      `json:"refused"`
-	Failed     uint64      `json:"failed"`
-	Strays     uint64      `json:"strays"`
-	Broken     uint64      `json:"broken_connections"`
-	Return     *jsonReturn `json:"return,omitempty"`
-	Usage      *jsonUsage  `json:"broker_use,omitempty"`
-	Error      string      `json:"error,omitempty"`
+	Faulty
+	Return *jsonReturn `json:"return,omitempty"`
+	Usage  *jsonUsage  `json:"broker_use,omitempty"`
+	Error  string      `json:"error,omitempty"`
 }
 
 type jsonPlan struct {
@@ -120,7 +103,7 @@ type jsonUsage struct {
 }
 
 func newJSONResult(r *Result) jsonResult {
-	p, f := &r.Plan, r.Faults
+	p := &r.Plan
 	j := jsonResult{
 		Name: p.Name, Broker: r.Broker, Round: r.Round + 1,
 		Plan: jsonPlan{
@@ -130,8 +113,7 @@ func newJSONResult(r *Result) jsonResult {
 		Connections: r.Connections, Opening: r.Opening.Seconds(), Opened: times(r.Opened),
 		Seconds: r.Measured.Seconds(), Sent: r.Sent, Acked: r.Acked, Received: r.Received, PerSecond: r.Rate(), Intended: r.Intended,
 		Latency: times(r.Latency.Corrected), Lag: times(r.Lag), Behind: r.Behind(),
-		Lost: f.Lost, Duplicated: f.Duplicated, Reordered: f.Reordered, Unacked: f.Unacked,
-		Refused: f.Refused, Failed: f.Failed, Strays: f.Strays, Broken: f.Broken,
+		Faulty: r.Faults,
 	}
 	if p.receivers() > 0 && p.Messages() {
 		j.Ack = times(r.Ack.Corrected)
@@ -146,7 +128,7 @@ func newJSONResult(r *Result) jsonResult {
 		j.Busy = &r.Busy
 	}
 	if x := r.Return; x != nil {
-		j.Return = &jsonReturn{x.Sessions, x.Received, x.Took.Seconds(), float64(x.Received) / max(x.Took.Seconds(), 1e-9)}
+		j.Return = &jsonReturn{x.Sessions, x.Received, x.Took.Seconds(), perSecond(x.Received, x.Took)}
 	}
 	if u := r.Usage; u != nil {
 		j.Usage = &jsonUsage{u.CPU.Seconds(), float64(u.Message) / 1e3, u.RSS, u.Peak, u.Each}
@@ -167,7 +149,6 @@ func times(h *hdrhistogram.Histogram) *jsonTimes {
 
 // WriteCSV writes a row for each interval.
 func WriteCSV(w io.Writer, all []*Result) error {
-	c := csv.NewWriter(w)
 	row := []string{"load", "broker", "round", "phase", "end_seconds", "seconds", "connections", "sent", "acknowledged", "received"}
 	for _, p := range Percentiles() {
 		row = append(row, percentileName(p)+"_us")
@@ -176,18 +157,13 @@ func WriteCSV(w io.Writer, all []*Result) error {
 		row = append(row, percentileName(p)+"_uncorrected_us")
 	}
 	row = append(row, "duplicated", "out_of_order", "broken_connections", "broker_cpu_seconds", "broker_rss_bytes")
-	if err := c.Write(row); err != nil {
-		return err
-	}
+	rows := [][]string{row}
 	for _, r := range all {
 		for _, i := range r.Intervals {
-			if err := c.Write(i.row()); err != nil {
-				return err
-			}
+			rows = append(rows, i.row())
 		}
 	}
-	c.Flush()
-	return c.Error()
+	return csv.NewWriter(w).WriteAll(rows)
 }
 
 func (i *Interval) row() []string {
@@ -222,15 +198,7 @@ type Series struct {
 // Merge combines the rounds of each load on each broker.
 func Merge(all []*Result) (out []Series) {
 	for _, r := range all {
-		if r.Latency.Corrected == nil {
-			continue
-		}
-		at := -1
-		for i := range out {
-			if out[i].Load == r.Plan.Name && out[i].Broker == r.Broker {
-				at = i
-			}
-		}
+		at := slices.IndexFunc(out, func(s Series) bool { return s.Load == r.Plan.Name && s.Broker == r.Broker })
 		if at < 0 {
 			at = len(out)
 			out = append(out, Series{r.Plan.Name, r.Broker, newTimes()})

@@ -1,9 +1,10 @@
 package load
 
 import (
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"sync"
 	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // Histograms go to an hour, in nanoseconds, with 3 digits, or to 64 ns where that is more.

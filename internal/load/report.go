@@ -2,10 +2,12 @@ package load
 
 import (
 	"fmt"
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"math"
 	"strings"
-	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Percentiles returns the percentiles shown in reports.
@@ -15,12 +17,7 @@ func Percentiles() [7]float64 { return [...]float64{50, 90, 95, 99, 99.9, 99.99,
 func ProgressLine(i Interval) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s %5.1fs", i.Load, i.Phase, i.End.Seconds())
-	per := func(n uint64) string {
-		if i.Length <= 0 {
-			return "0"
-		}
-		return number(float64(n) / i.Length.Seconds())
-	}
+	per := func(n uint64) string { return number(perSecond(n, i.Length)) }
 	switch i.Phase {
 	case PhaseConnect:
 		fmt.Fprintf(&b, "  %d connections, %s/s", i.Connections, per(uint64(i.Corrected.Count)))
@@ -56,8 +53,8 @@ func Summary(r *Result) string {
 		fmt.Fprintf(b, "  %-13s %s\n", key, fmt.Sprintf(format, args...))
 	}
 	if r.Connections > 0 {
-		line("connections", "%d in %s, %s/s; each p50 %s, p99 %s, max %s", r.Connections, short(r.Opening),
-			number(float64(r.Connections)/max(r.Opening.Seconds(), 1e-9)),
+		line("connections", "%d in %s, %s/s; each p50 %s, p99 %s, max %s", r.Connections, lasted(r.Opening),
+			number(perSecond(r.Connections, r.Opening)),
 			lasted(r.Opened.ValueAtPercentile(50)), lasted(r.Opened.ValueAtPercentile(99)), lasted(r.Opened.Max()))
 	}
 	if r.Measured > 0 {
@@ -106,11 +103,11 @@ func rates(r *Result, line func(string, string, ...any)) {
 	s := r.Measured.Seconds()
 	switch {
 	case r.Plan.Load == Idle:
-		line("held", "for %s", short(r.Measured))
+		line("held", "for %s", lasted(r.Measured))
 	case !r.Plan.Messages():
-		line("done", "%d %s in %s: %s/s", r.Sent, r.Plan.unit(), short(r.Measured), number(float64(r.Sent)/s))
+		line("done", "%d %s in %s: %s/s", r.Sent, r.Plan.unit(), lasted(r.Measured), number(float64(r.Sent)/s))
 	default:
-		line("sent", "%d in %s: %s/s", r.Sent, short(r.Measured), number(float64(r.Sent)/s))
+		line("sent", "%d in %s: %s/s", r.Sent, lasted(r.Measured), number(float64(r.Sent)/s))
 		if r.Plan.QoS > 0 {
 			line("acknowledged", "%d: %s/s", r.Acked, number(float64(r.Acked)/s))
 		}
@@ -120,27 +117,32 @@ func rates(r *Result, line func(string, string, ...any)) {
 		}
 	}
 	if x := r.Return; x != nil {
-		line("returned", "%d sessions got %d messages in %s: %s/s", x.Sessions, x.Received, short(x.Took),
-			number(float64(x.Received)/max(x.Took.Seconds(), 1e-9)))
+		line("returned", "%d sessions got %d messages in %s: %s/s", x.Sessions, x.Received, lasted(x.Took),
+			number(perSecond(x.Received, x.Took)))
 	}
 }
 
 // latencies writes a table with a row for each histogram.
 func latencies(r *Result, b *strings.Builder) {
-	type row struct {
-		name string
-		h    *hdrhistogram.Histogram
+	cells := func(at func(percentile float64) string) (s string) {
+		for _, p := range Percentiles() {
+			s += fmt.Sprintf("%9s", at(p))
+		}
+		return s
 	}
-	var rows []row
+	var rows strings.Builder
+	row := func(name string, h *hdrhistogram.Histogram) {
+		if h != nil && h.TotalCount() > 0 {
+			fmt.Fprintf(&rows, "    %-31s%s\n", name, cells(func(p float64) string { return lasted(h.ValueAtPercentile(p)) }))
+		}
+	}
 	add := func(name string, t Times) {
-		if t.Corrected == nil || t.Count() == 0 {
-			return
-		}
 		if r.Plan.Open() {
-			rows = append(rows, row{name + ", from when due", t.Corrected}, row{name + ", from when sent", t.Raw})
-			return
+			row(name+", from when due", t.Corrected)
+			row(name+", from when sent", t.Raw)
+		} else {
+			row(name, t.Corrected)
 		}
-		rows = append(rows, row{name, t.Corrected})
 	}
 	if r.Plan.Load != Idle {
 		add(latencyName(&r.Plan), r.Latency)
@@ -148,23 +150,9 @@ func latencies(r *Result, b *strings.Builder) {
 	if r.Plan.receivers() > 0 && r.Plan.Messages() {
 		add("acknowledgement", r.Ack)
 	}
-	if r.Lag != nil && r.Lag.TotalCount() > 0 {
-		rows = append(rows, row{"generator's lag", r.Lag})
-	}
-	if len(rows) == 0 {
-		return
-	}
-	fmt.Fprintf(b, "  %-33s", "latency")
-	for _, p := range Percentiles() {
-		fmt.Fprintf(b, "%9s", percentileName(p))
-	}
-	b.WriteString("\n")
-	for _, x := range rows {
-		fmt.Fprintf(b, "    %-31s", x.name)
-		for _, p := range Percentiles() {
-			fmt.Fprintf(b, "%9s", lasted(x.h.ValueAtPercentile(p)))
-		}
-		b.WriteString("\n")
+	row("generator's lag", r.Lag)
+	if rows.Len() > 0 {
+		fmt.Fprintf(b, "  %-33s%s\n%s", "latency", cells(percentileName), &rows)
 	}
 }
 
@@ -249,11 +237,7 @@ func generator(r *Result, line func(string, string, ...any)) {
 func number(v float64) string {
 	switch {
 	case v >= 999.95 || v == math.Trunc(v):
-		s := fmt.Sprintf("%.0f", v)
-		for i := len(s) - 3; i > 0; i -= 3 {
-			s = s[:i] + "," + s[i:]
-		}
-		return s
+		return phrase.Grouped(fmt.Sprintf("%.0f", v))
 	case v >= 10:
 		return fmt.Sprintf("%.1f", v)
 	}
@@ -261,7 +245,7 @@ func number(v float64) string {
 }
 
 // lasted formats nanoseconds with three digits.
-func lasted(ns int64) string {
+func lasted[T ~int64 | float64](ns T) string {
 	v := float64(ns)
 	for _, u := range []struct {
 		name string
@@ -279,10 +263,8 @@ func lasted(ns int64) string {
 			return fmt.Sprintf("%.*f %s", digits, v, u.name)
 		}
 	}
-	return fmt.Sprintf("%d ns", ns)
+	return fmt.Sprintf("%d ns", int64(ns))
 }
-
-func short(d time.Duration) string { return lasted(int64(d)) }
 
 func bytesOf(v float64) string {
 	for _, u := range []struct {

@@ -5,11 +5,12 @@ import (
 	"encoding/csv"
 	"encoding/json"
 	"errors"
-	"github.com/HdrHistogram/hdrhistogram-go"
 	"io"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/HdrHistogram/hdrhistogram-go"
 )
 
 // spread is a histogram of 1000 values from one step to 1000.
@@ -250,6 +251,13 @@ func TestMerge(t *testing.T) {
 	if !strings.HasPrefix(text, "#[load \"p2p\" on \"tcp://a:1883\", latency in microseconds]\n") ||
 		!strings.Contains(text, "Percentile") || !strings.Contains(text, "#[Max     =   200") {
 		t.Error(text)
+	}
+}
+
+// TestMedian uses values in the order in which rounds produce them.
+func TestMedian(t *testing.T) {
+	if got := Median([]float64{2, 9, 1}); got != 2 {
+		t.Errorf("got %v, want 2", got)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -51,15 +52,15 @@ type Result struct {
 
 // Faulty counts violations of the promised quality of service.
 type Faulty struct {
-	Lost       uint64 // neither delivered nor refused
-	Duplicated uint64
-	Reordered  uint64 // overtaken by a later message of the same publisher and topic
-	Unacked    uint64 // not acknowledged at the end of the grace period
-	Refused    uint64 // acknowledged with a failure
-	Failed     uint64 // messages that the client gave up, or failed operations
-	Strays     uint64 // messages that were not sent to this receiver
-	Broken     uint64 // broken connections
-	First      error  // the first refusal, failure or broken connection
+	Lost       uint64 `json:"lost"` // neither delivered nor refused
+	Duplicated uint64 `json:"duplicated"`
+	Reordered  uint64 `json:"out_of_order"`       // overtaken by a later message of the same publisher and topic
+	Unacked    uint64 `json:"unacknowledged"`     // not acknowledged at the end of the grace period
+	Refused    uint64 `json:"refused"`            // acknowledged with a failure
+	Failed     uint64 `json:"failed"`             // messages that the client gave up, or failed operations
+	Strays     uint64 `json:"strays"`             // messages that were not sent to this receiver
+	Broken     uint64 `json:"broken_connections"` // broken connections
+	First      error  `json:"-"`                  // the first refusal, failure or broken connection
 }
 
 // Return describes how returning sessions received their messages.
@@ -108,11 +109,13 @@ const (
 )
 
 // Rate returns the number of counted events per second.
-func (r *Result) Rate() float64 {
-	if r.Measured <= 0 {
+func (r *Result) Rate() float64 { return perSecond(r.counted(), r.Measured) }
+
+func perSecond[T int | int64 | uint64](n T, d time.Duration) float64 {
+	if d <= 0 {
 		return 0
 	}
-	return float64(r.counted()) / r.Measured.Seconds()
+	return float64(n) / d.Seconds()
 }
 
 // counted returns the number of deliveries, or of sent messages if there are no receivers during the run.

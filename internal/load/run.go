@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/HdrHistogram/hdrhistogram-go"
-
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
@@ -55,16 +55,10 @@ func (r *Runner) Run(ctx context.Context, p Plan) *Result {
 		r.pause = pause
 	}
 	b.main = newRecorder(parts(), p.Open())
-	var err error
-	switch {
-	case p.Messages():
-		err = (&flow{bench: b}).run(ctx)
-	case p.Load == Idle:
-		err = b.idle(ctx)
-	default:
-		err = (&ops{bench: b}).run(ctx)
+	if p.Open() {
+		b.lag = newRecorder(parts(), false)
 	}
-	b.res.Err = err
+	b.res.Err = b.run(ctx)
 	if p.Messages() && p.receivers() == 0 { // only acknowledgements can be measured
 		b.res.Latency = b.res.Ack
 	} else {
@@ -74,6 +68,10 @@ func (r *Runner) Run(ctx context.Context, p Plan) *Result {
 	b.mu.Lock()
 	b.res.Faults.First = b.first
 	b.mu.Unlock()
+	if b.lag != nil {
+		b.lag.collect()
+		b.res.Lag = b.lag.total.Corrected
+	}
 	b.res.Faults.Broken = b.broken.Load()
 	return b.res
 }
@@ -81,12 +79,15 @@ func (r *Runner) Run(ctx context.Context, p Plan) *Result {
 // bench is the common part of all runs.
 type bench struct {
 	*Runner
-	plan   Plan
-	res    *Result
-	epoch  time.Time
-	nonce  uint32
-	prefix string    // prefix of topics and client identifiers
-	main   *recorder // of Result.Latency
+	plan    Plan
+	res     *Result
+	epoch   time.Time
+	nonce   uint32
+	prefix  string    // prefix of topics and client identifiers
+	main    *recorder // of Result.Latency
+	lag     *recorder // of Result.Lag; nil in a closed loop
+	pace    pace      // of all clients together, from when they start
+	baseRSS int64     // of the broker before the first connection
 
 	// from and to are the start and end of the measurement on the run's clock. from is negative until it is known;
 	// to 0: no end.
@@ -99,6 +100,39 @@ type bench struct {
 
 	mu    sync.Mutex
 	first error
+}
+
+func (b *bench) run(ctx context.Context) error {
+	before, err := b.read()
+	if err != nil {
+		return err
+	}
+	b.baseRSS = before.rss
+	if b.Target.Meter != nil {
+		b.res.Usage = &Usage{Peak: before.rss}
+	}
+	switch {
+	case b.plan.Messages():
+		return (&flow{bench: b}).run(ctx)
+	case b.plan.Load == Idle:
+		return b.idle(ctx)
+	}
+	return (&ops{bench: b}).run(ctx)
+}
+
+// begin starts the warm-up, and schedules the measurement.
+func (b *bench) begin() {
+	b.pace = pace{rate: b.plan.Rate, first: b.clock()}
+	from := b.pace.first + int64(b.plan.WarmUp)
+	b.from.Store(from)
+	if b.plan.Duration > 0 {
+		b.to.Store(from + int64(b.plan.Duration))
+	}
+}
+
+// role returns the role of a connection that lasts for the run. The letter stands for the kind of client.
+func (b *bench) role(letter string, i int) role {
+	return role{id: fmt.Sprintf("bench-%08x-%s%d", b.nonce, letter, i), lost: b.lost}
 }
 
 // clock returns the nanoseconds since the start of the run.
@@ -139,8 +173,8 @@ func (b *bench) lost(err error) {
 // together limits the connections that are opened or closed concurrently, below the backlog of any broker.
 const together = 64
 
-// parallel calls do for 0 to n-1, with limited concurrency and distributed over ramp. It returns the first error.
-func parallel(ctx context.Context, n int, ramp time.Duration, do func(ctx context.Context, i int) error) error {
+// Parallel calls do for 0 to n-1, with limited concurrency and distributed over ramp. It returns the first error.
+func Parallel(ctx context.Context, n int, ramp time.Duration, do func(ctx context.Context, i int) error) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var next atomic.Int64
@@ -171,12 +205,8 @@ func (b *bench) connectAll(
 	conns := make([]Conn, n)
 	took := newRecorder(parts(), false)
 	began := time.Now()
-	stop := b.every(func(end time.Duration, length time.Duration) Interval {
-		i := Interval{Phase: PhaseConnect, End: end, Length: length}
-		i.Corrected, i.Raw = took.collect()
-		return i
-	})
-	err := parallel(ctx, n, b.plan.Ramp, func(ctx context.Context, i int) error {
+	stop := b.every(PhaseConnect, func(i *Interval) { i.Corrected, i.Raw = took.collect() })
+	err := Parallel(ctx, n, b.plan.Ramp, func(ctx context.Context, i int) error {
 		at := time.Now()
 		c, err := b.Target.connect(ctx, role(i))
 		if err != nil {
@@ -188,54 +218,45 @@ func (b *bench) connectAll(
 		return ready(ctx, i, c)
 	})
 	stop()
-	took.collect()
-	b.res.Opened.Merge(took.total.Corrected)
-	b.res.Opening += time.Since(began)
-	b.res.Connections += int(took.total.Count())
+	b.res.Opened = took.total.Corrected
+	b.res.Opening = time.Since(began)
+	b.res.Connections = int(took.total.Count())
 	return conns, err
 }
 
 // closeAll closes connections with a DISCONNECT, or immediately if messages are in flight or ctx has ended.
 func (b *bench) closeAll(ctx context.Context, conns []Conn) {
 	b.closing.Store(true)
-	_ = parallel(context.WithoutCancel(ctx), len(conns), 0, func(all context.Context, i int) error {
+	_ = Parallel(context.WithoutCancel(ctx), len(conns), 0, func(all context.Context, i int) error {
 		if conns[i] == nil {
 			return nil
 		}
 		b.open.Add(-1)
 		if ctx.Err() == nil {
-			ctx, cancel := context.WithTimeout(all, 2*time.Second)
-			defer cancel()
-			_ = conns[i].Disconnect(ctx) // Close follows anyway
+			_ = disconnect(all, conns[i]) // its error is already recorded
+		} else {
+			_ = conns[i].Close() // as above
 		}
-		_ = conns[i].Close() // its error is already recorded
 		return nil
 	})
 }
 
-// every reports an interval each second until stop is called, which reports the last one.
-func (b *bench) every(get func(end, length time.Duration) Interval) (stop func()) {
-	quit, done := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(done)
-		t := time.NewTicker(time.Second)
-		defer t.Stop()
-		last := b.clock()
-		for over := false; !over; {
-			select {
-			case <-t.C:
-			case <-quit:
-				over = true
-			}
-			now := b.clock()
-			b.tell(get(time.Duration(now), time.Duration(now-last)))
-			last = now
-		}
-	}()
-	return func() {
-		close(quit)
-		<-done
+// every reports an interval each second until stop is called, which reports the last one. fill adds the figures.
+func (b *bench) every(phase string, fill func(*Interval)) (stop func()) {
+	last := time.Since(b.epoch)
+	report := func() {
+		now := time.Since(b.epoch)
+		i := Interval{Phase: phase, End: now, Length: now - last}
+		fill(&i)
+		b.tell(i)
+		last = now
 	}
+	return background.Start(context.Background(), func(ctx context.Context) {
+		for range clock.Ticks(ctx.Done(), time.Second) {
+			report()
+		}
+		report()
+	})
 }
 
 // tell records an interval and reports it.
@@ -278,13 +299,19 @@ func (b *bench) read() (r reading, err error) {
 	return r, nil
 }
 
-// account computes the resources used between two readings.
+// account records the counts and the resources used between two readings.
 func (b *bench) account(from, to reading) {
 	r := b.res
 	r.Measured = time.Duration(to.at - from.at)
 	r.Sent, r.Acked, r.Received = to.sent-from.sent, to.acked-from.acked, to.received-from.received
+	if b.pace.rate > 0 {
+		r.Intended = b.pace.count(to.at) - b.pace.count(from.at)
+		if b.plan.Count > 0 {
+			r.Intended = min(r.Intended, b.plan.Count)
+		}
+	}
 	if to.own > 0 && r.Measured > 0 {
-		r.Busy = min(float64(to.own-from.own)/float64(r.Measured)/processors(), 1)
+		r.Busy = min(float64(to.own-from.own)/float64(r.Measured)/float64(runtime.GOMAXPROCS(0)), 1)
 	}
 	if r.Usage != nil {
 		r.Usage.CPU, r.Usage.RSS = to.cpu-from.cpu, to.rss
@@ -297,15 +324,8 @@ func (b *bench) account(from, to reading) {
 
 // idle keeps connections open without traffic.
 func (b *bench) idle(ctx context.Context) error {
-	before, err := b.read()
-	if err != nil {
-		return err
-	}
-	if b.Target.Meter != nil {
-		b.res.Usage = &Usage{Peak: before.rss}
-	}
 	conns, err := b.connectAll(ctx, b.plan.Clients, func(i int) role {
-		return role{id: fmt.Sprintf("bench-%08x-i%d", b.nonce, i), clean: true, inline: true, lost: b.lost}
+		return b.role("i", i)
 	}, func(ctx context.Context, i int, c Conn) error {
 		for k := 0; k < b.plan.Topics; k += 100 { // to limit the size of a packet
 			var filters []string
@@ -318,7 +338,7 @@ func (b *bench) idle(ctx context.Context) error {
 		}
 		return nil
 	})
-	defer func() { b.closeAll(ctx, conns) }()
+	defer b.closeAll(ctx, conns)
 	if err != nil {
 		return err
 	}
@@ -326,9 +346,7 @@ func (b *bench) idle(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	stop := b.every(func(end, length time.Duration) Interval {
-		return Interval{Phase: PhaseMeasure, End: end, Length: length}
-	})
+	stop := b.every(PhaseMeasure, func(*Interval) {})
 	ended := clock.Sleep(ctx, b.plan.Duration) != nil
 	stop()
 	to, err := b.read()
@@ -338,27 +356,10 @@ func (b *bench) idle(ctx context.Context) error {
 	b.main.total.Merge(Times{b.res.Opened, b.res.Opened})
 	b.account(from, to)
 	if b.res.Usage != nil {
-		b.res.Usage.Each = (to.rss - before.rss) / int64(b.plan.Clients)
+		b.res.Usage.Each = (to.rss - b.baseRSS) / int64(b.plan.Clients)
 	}
 	if ended {
 		return context.Cause(ctx)
 	}
 	return nil
-}
-
-// lagging creates the recorder for the generator's delays.
-func (b *bench) lagging() *recorder {
-	if !b.plan.Open() {
-		return nil
-	}
-	return newRecorder(parts(), false)
-}
-
-// all returns all values of a recorder, or nil.
-func (r *recorder) all() *hdrhistogram.Histogram {
-	if r == nil {
-		return nil
-	}
-	r.collect()
-	return r.total.Corrected
 }

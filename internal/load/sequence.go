@@ -32,7 +32,8 @@ func (s *sequence) see(n uint64) (v verdict, skipped uint64) {
 	if n >= s.next {
 		skipped = n - s.next
 		if skipped > 0 {
-			s.gap(span{s.next, n})
+			s.gaps = append(s.gaps, span{s.next, n})
+			s.bound()
 		}
 		s.next = n + 1
 		return inOrder, skipped
@@ -60,11 +61,6 @@ func (s *sequence) see(n uint64) (v verdict, skipped uint64) {
 		s.bound()
 	}
 	return late, 0
-}
-
-func (s *sequence) gap(g span) {
-	s.gaps = append(s.gaps, g)
-	s.bound()
 }
 
 func (s *sequence) bound() {

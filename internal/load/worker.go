@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -89,16 +90,14 @@ func (w *worker) windowed(ctx context.Context) {
 }
 
 func (w *worker) allDead() bool {
-	for _, p := range w.pubs {
-		if !p.dead {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(w.pubs, func(p *publisher) bool { return !p.dead })
 }
 
 // limit returns the number of outstanding events below which a publisher may send.
 func (f *flow) limit() int64 { return int64(f.plan.Window-1) * f.events }
+
+// underway returns the number of outstanding events.
+func (p *publisher) underway() int64 { return max(int64(p.sent.Load())*p.f.events-p.done.Load(), 0) }
 
 // offer notifies the worker that the publisher may send.
 func (p *publisher) offer() {
@@ -128,7 +127,7 @@ func (p *publisher) complete(events int64) {
 
 // fill sends messages while there is space in the window. It returns false when the run is over.
 func (p *publisher) fill(ctx context.Context) bool {
-	out := max(int64(p.sent.Load())*p.f.events-p.done.Load(), 0)
+	out := p.underway()
 	now := p.f.clock() // read once, because the client accepts the following messages within microseconds
 	for room := int64(p.f.plan.Window) - (out+p.f.events-1)/p.f.events; room > 0 && !p.dead; room-- {
 		if p.f.stopped.Load() || !p.f.admit(now) {
@@ -201,9 +200,8 @@ func (p *publisher) send(ctx context.Context, due, now int64) {
 		p.m.Correlation = binary.BigEndian.AppendUint64(p.m.Correlation[:0], p.k)
 	}
 	var done func(client.Receipt, error)
-	var fl *flight
 	if f.acks {
-		fl = f.flights.Get().(*flight)
+		fl := f.flights.Get().(*flight)
 		fl.p, fl.due, fl.sent = p, due, now
 		done = fl.fn
 	}
