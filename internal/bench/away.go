@@ -8,35 +8,12 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/load"
 	"github.com/myelin-mqtt/myelin/packet"
 )
-
-// together limits concurrent connection attempts to less than any broker's backlog.
-const together = 64
-
-// parallel calls do with 0 … n-1, not many at a time, and returns the first error.
-func parallel(ctx context.Context, n int, do func(i int) error) error {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	var next atomic.Int64
-	var wg sync.WaitGroup
-	for range min(together, n) {
-		wg.Go(func() {
-			for i := int(next.Add(1)) - 1; i < n && ctx.Err() == nil; i = int(next.Add(1)) - 1 {
-				if err := do(i); err != nil {
-					cancel(err)
-				}
-			}
-		})
-	}
-	wg.Wait()
-	return context.Cause(ctx)
-}
 
 // session is the client identifier of session i, and what it subscribes to.
 func session(i int) string { return fmt.Sprintf("away%07d", i) }
@@ -44,7 +21,7 @@ func session(i int) string { return fmt.Sprintf("away%07d", i) }
 // leave creates n durable sessions with one subscription each, and disconnects. It writes packets directly, because a
 // million full clients would cost too much.
 func (x *trial) leave(n int, topic func(int) string) error {
-	return parallel(x.ctx, n, func(i int) error {
+	return load.Parallel(x.ctx, n, 0, func(_ context.Context, i int) error {
 		b := (&packet.Connect{Version: packet.V311, ClientID: session(i)}).Append(nil, packet.V311)
 		b = (&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: topic(i), Options: 1}}}).Append(b, packet.V311)
 		c, err := net.DialTimeout("tcp", x.p.setup.Addr.String(), x.t.Stall)
@@ -61,7 +38,7 @@ func (x *trial) leave(n int, topic func(int) string) error {
 		const want = "\x20\x02\x00\x00\x90\x03\x00\x01\x01" // CONNACK and SUBACK
 		answer := make([]byte, len(want))
 		if _, err := io.ReadFull(c, answer); err != nil || string(answer) != want {
-			return fmt.Errorf("make a session: the broker answered %x, want %x: %w", answer, want, err)
+			return fmt.Errorf("make a session: the broker answered %x instead of %x: %w", answer, want, err)
 		}
 		if _, err := c.Write((&packet.Disconnect{}).Append(nil, packet.V311)); err != nil {
 			return err
@@ -87,7 +64,7 @@ func tryTLS(x *trial) error {
 	const n, first = 2000, 100 // the first ones cause one-time costs, and are not counted
 	all := make([]*client.Client, first+n)
 	defer func() {
-		_ = parallel(context.Background(), len(all), func(i int) error {
+		_ = load.Parallel(context.Background(), len(all), 0, func(_ context.Context, i int) error {
 			if all[i] != nil {
 				_ = all[i].Close()
 			}
@@ -95,7 +72,7 @@ func tryTLS(x *trial) error {
 		})
 	}()
 	open := func(from, to int) error {
-		return parallel(x.ctx, to-from, func(i int) (err error) {
+		return load.Parallel(x.ctx, to-from, 0, func(_ context.Context, i int) (err error) {
 			all[from+i], err = x.connect(nil)
 			return err
 		})
@@ -134,7 +111,7 @@ func tryTLS(x *trial) error {
 
 // exchange sends a message that fills a TLS record from each client to itself.
 func (x *trial) exchange(all []*client.Client) error {
-	return parallel(x.ctx, len(all), func(i int) error {
+	return load.Parallel(x.ctx, len(all), 0, func(_ context.Context, i int) error {
 		got := make(chan bool, 1)
 		topic := fmt.Sprintf("record/%p", all[i])
 		if _, err := all[i].Subscribe(x.ctx, func(*client.Received) { got <- true }, client.Filter(topic, 0)); err != nil {

@@ -17,6 +17,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/test/pki"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
@@ -133,7 +134,6 @@ type process struct {
 	path  string
 	argv  []string
 	setup Setup
-	log   *os.File
 	run   atomic.Pointer[running]
 }
 
@@ -177,16 +177,18 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 	if core >= 0 {
 		p.argv = append([]string{"taskset", "-c", strconv.Itoa(core)}, p.argv...)
 	}
-	if p.log, err = os.Create(filepath.Join(dir, "log")); err != nil {
-		return nil, err
-	}
 	return p, p.start(ctx, startWithin)
 }
 
 // start starts the program and waits until it listens.
 func (p *process) start(ctx context.Context, within time.Duration) error {
+	log, err := os.OpenFile(p.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
 	cmd := exec.Command(p.argv[0], p.argv[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = p.log, p.log, p.setup.Dir
+	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, p.setup.Dir
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	// Linux shares a busy core fairly between sessions, so the broker gets its own.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
@@ -199,8 +201,20 @@ func (p *process) start(ctx context.Context, within time.Duration) error {
 		r.err = cmd.Wait()
 		close(r.done)
 	}()
-	return p.listens(ctx, within)
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	for range clock.Ticks(ctx.Done(), 10*time.Millisecond) {
+		if c, err := net.DialTimeout("tcp", p.setup.Addr.String(), time.Second); err == nil {
+			return c.Close()
+		}
+		if err := p.alive(); err != nil {
+			return err
+		}
+	}
+	return fmt.Errorf("nothing listens on %v: %w", p.setup.Addr, ctx.Err())
 }
+
+func (p *process) logFile() string { return filepath.Join(p.setup.Dir, "log") }
 
 // kill ends the program with SIGKILL: nothing that it has only in its memory survives.
 func (p *process) kill() {
@@ -210,50 +224,14 @@ func (p *process) kill() {
 	}
 }
 
-// again restarts a killed program with the same directory, and returns how long it took until it listened.
-func (p *process) again(ctx context.Context, within time.Duration) (time.Duration, error) {
-	from := time.Now()
-	if err := p.start(ctx, within); err != nil {
-		return 0, fmt.Errorf("restart %s: %w", p.name, err)
-	}
-	return time.Since(from), nil
-}
-
-func (p *process) listens(ctx context.Context, within time.Duration) error {
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	r := p.run.Load()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		c, err := net.DialTimeout("tcp", p.setup.Addr.String(), time.Second)
-		if err == nil {
-			return c.Close()
-		}
-		select {
-		case <-r.done:
-			return fmt.Errorf("it ended (%v)", r.err)
-		case <-ctx.Done():
-			return fmt.Errorf("nothing listens on %v: %w", p.setup.Addr, ctx.Err())
-		case <-tick.C:
-		}
-	}
-}
-
 // said quotes the end of what the broker wrote, for errors.
 func (p *process) said() string {
-	if p.log == nil {
-		return ""
-	}
-	b, _ := os.ReadFile(p.log.Name())
+	b, _ := os.ReadFile(p.logFile())
 	b = bytes.TrimSpace(b)
 	if len(b) == 0 {
 		return ""
 	}
-	if len(b) > 500 {
-		b = b[len(b)-500:]
-	}
-	return fmt.Sprintf("; it wrote: %s", b)
+	return fmt.Sprintf("; it wrote: %s", b[max(len(b)-500, 0):])
 }
 
 // stop ends the broker, waits for its exit and removes its files.
@@ -265,9 +243,6 @@ func (p *process) stop() {
 		case <-time.After(5 * time.Second):
 			p.kill()
 		}
-	}
-	if p.log != nil {
-		_ = p.log.Close()
 	}
 	_ = os.RemoveAll(p.setup.Dir)
 }

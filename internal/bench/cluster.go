@@ -4,17 +4,16 @@ package bench
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/load"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
@@ -84,21 +83,8 @@ func (c Cluster) launch(ctx context.Context, dir string) (all nodes, err error) 
 			return all, err
 		}
 		p.argv = append([]string{"env", "-u", "GOMAXPROCS"}, p.argv...)
-		if p.log, err = os.Create(filepath.Join(p.setup.Dir, "log")); err != nil {
-			return all, err
-		}
 	}
-	return all, all.each(func(p *process) error { return p.join(ctx) })
-}
-
-func (all nodes) each(f func(*process) error) error {
-	errs := make([]error, len(all))
-	var running sync.WaitGroup
-	for i, p := range all {
-		running.Go(func() { errs[i] = f(p) })
-	}
-	running.Wait()
-	return errors.Join(errs...)
+	return all, load.Parallel(ctx, len(all), 0, func(ctx context.Context, i int) error { return all[i].join(ctx) })
 }
 
 func (all nodes) stop() {

@@ -71,7 +71,7 @@ func (p ClusterPlan) measure(ctx context.Context, c Cluster) (cells []string, er
 			}
 			first, second = append(first, a), append(second, b)
 		}
-		for _, v := range []float64{median(first), median(second)} {
+		for _, v := range []float64{load.Median(first), load.Median(second)} {
 			cells = append(cells, number(v, fine(v)))
 		}
 	}

@@ -15,6 +15,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 	"github.com/prometheus/common/expfmt"
 	"github.com/prometheus/common/model"
+
+	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
 // tryFleet measures `myelin monitor` on the generator's core. The plan's clients are the number of probes, and its rate
@@ -28,10 +30,8 @@ func tryFleet(x *trial) error {
 		return err
 	}
 	defer m.stop()
-	select {
-	case <-time.After(rounds*every + x.t.Settle):
-	case <-x.ctx.Done():
-		return context.Cause(x.ctx)
+	if err := clock.Sleep(x.ctx, rounds*every+x.t.Settle); err != nil {
+		return err
 	}
 	cpu, _, err := m.meter()
 	if err != nil {

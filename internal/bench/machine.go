@@ -3,7 +3,7 @@
 package bench
 
 import (
-	"bytes"
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -87,15 +87,8 @@ func LoadAverage() float64 {
 
 // Machine describes the processor, its memory, and the kernel.
 func Machine() (machine, kernel string) {
-	model := "unknown processor"
-	if b, err := os.ReadFile("/proc/cpuinfo"); err == nil {
-		for line := range strings.Lines(string(b)) {
-			if k, v, ok := strings.Cut(line, ":"); ok && strings.TrimSpace(k) == "model name" {
-				model = strings.TrimSpace(v)
-				break
-			}
-		}
-	}
+	cpuinfo, _ := os.ReadFile("/proc/cpuinfo") // without it the model is unknown
+	model := cmp.Or(field(cpuinfo, "model name"), "unknown processor")
 	var info unix.Sysinfo_t
 	memory := ""
 	if unix.Sysinfo(&info) == nil {
@@ -104,7 +97,7 @@ func Machine() (machine, kernel string) {
 	var u unix.Utsname
 	kernel = "unknown kernel"
 	if unix.Uname(&u) == nil {
-		kernel = "Linux " + string(u.Release[:max(bytes.IndexByte(u.Release[:], 0), 0)])
+		kernel = "Linux " + unix.ByteSliceToString(u.Release[:])
 	}
 	return fmt.Sprintf("%d cores of %s%s", runtime.NumCPU(), model, memory), kernel
 }

@@ -3,7 +3,6 @@
 package bench
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
@@ -25,45 +24,38 @@ func (p *process) meter() (cpu time.Duration, rss int64, err error) {
 func (p *process) pid() int { return p.run.Load().cmd.Process.Pid }
 
 // peak returns the broker's highest resident memory since its start.
-func (p *process) peak() (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.pid()))
-	if err != nil {
-		return 0, err
-	}
-	return parseStatus(b, "VmHWM")
-}
-
-// parseStatus reads a field in kB from the text of a /proc/PID/status.
-func parseStatus(b []byte, field string) (int64, error) {
-	for line := range strings.Lines(string(b)) {
-		rest, ok := strings.CutPrefix(line, field+":")
-		if !ok {
-			continue
-		}
-		kb, err := strconv.ParseInt(strings.TrimSpace(strings.TrimSuffix(strings.TrimSpace(rest), "kB")), 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("read resident memory: %w", err)
-		}
-		return kb << 10, nil
-	}
-	return 0, fmt.Errorf("read resident memory: no %s in status", field)
-}
+func (p *process) peak() (int64, error) { return p.readBytes("status", "VmHWM") }
 
 // wrote returns the bytes that the broker has written so far, to files and to sockets.
-func (p *process) wrote() (int64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/io", p.pid()))
+func (p *process) wrote() (int64, error) { return p.readBytes("io", "wchar") }
+
+func (p *process) readBytes(file, name string) (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.pid(), file))
 	if err != nil {
 		return 0, err
 	}
-	return parseIO(b)
+	return parseBytes(b, name)
 }
 
-// parseIO reads what was written from the text of a /proc/PID/io.
-func parseIO(b []byte) (int64, error) {
-	for line := range strings.Lines(string(b)) {
-		if rest, ok := strings.CutPrefix(line, "wchar:"); ok {
-			return strconv.ParseInt(strings.TrimSpace(rest), 10, 64)
+// parseBytes reads a field that is a number of bytes or of kB.
+func parseBytes(text []byte, name string) (int64, error) {
+	digits, kB := strings.CutSuffix(field(text, name), " kB")
+	n, err := strconv.ParseInt(digits, 10, 64)
+	if err != nil {
+		return 0, fmt.Errorf("read %s in /proc: %w", name, err)
+	}
+	if kB {
+		n <<= 10
+	}
+	return n, nil
+}
+
+// field returns the value of the first line "name: value" in a file of /proc, or "".
+func field(text []byte, name string) string {
+	for line := range strings.Lines(string(text)) {
+		if k, v, _ := strings.Cut(line, ":"); strings.TrimSpace(k) == name {
+			return strings.TrimSpace(v)
 		}
 	}
-	return 0, errors.New("read what was written: no wchar in io")
+	return ""
 }

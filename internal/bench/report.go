@@ -3,6 +3,7 @@
 package bench
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -12,6 +13,9 @@ import (
 	"os"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/load"
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Env describes where and how results were measured.
@@ -106,22 +110,16 @@ func gather(rs []Result, l Load, broker string, low bool, of func(Result) float6
 	if len(vs) == 0 || c.failed != "" {
 		return c
 	}
-	slices.Sort(vs)
-	if !low {
-		slices.Reverse(vs)
-	}
-	c.best, c.median, c.ok = vs[0], median(vs), true
-	if l.paced() {
+	c.median, c.ok = load.Median(vs), true
+	switch {
+	case l.paced():
 		c.best = c.median
+	case low:
+		c.best = slices.Min(vs)
+	default:
+		c.best = slices.Max(vs)
 	}
 	return c
-}
-
-// median returns the value in the middle, or the mean of the two there.
-func median(vs []float64) float64 {
-	vs = slices.Sorted(slices.Values(vs))
-	n := len(vs)
-	return (vs[(n-1)/2] + vs[n/2]) / 2
 }
 
 // product is the broker that the goals are for.
@@ -166,21 +164,14 @@ func Markdown(w io.Writer, e Env, loads []Load, brokers []Broker, rs []Result) e
 	holds := func(l Load) bool { return l.holds() }
 	messages := func(l Load) bool { return !l.holds() && l.Trial == nil }
 	paced := func(l Load) bool { return l.paced() }
-	lat := func(f func(*Latency) float64) func(Result) float64 {
-		return func(r Result) float64 {
-			if r.Latency == nil {
-				return 0
-			}
-			return f(r.Latency)
-		}
-	}
+	latency := func(r Result) *Latency { return cmp.Or(r.Latency, &Latency{}) }
 	tables := []table{
 		{head: "Broker CPU-seconds per million deliveries", note: "User and system time of all the broker's threads. The figure to trust on a noisy machine.", low: true, digits: fine, pick: messages, of: func(r Result) float64 { return r.PerMillion }, goal: true},
 		{head: "Deliveries per second", digits: whole, pick: func(l Load) bool { return messages(l) && !paced(l) }, of: func(r Result) float64 { return r.Rate }},
 		{head: "How busy the broker's core was at that, in %", note: "Where it is not near 100 the generator was the slower one: the broker would have taken more.", digits: whole, pick: func(l Load) bool { return messages(l) && !paced(l) }, of: func(r Result) float64 { return 100 * r.CPU / r.Seconds }},
-		{head: "Latency at 10,000 messages/s, median, in µs", note: "From the time at which a message was due to be sent to the return of the read that brought it.", low: true, digits: whole, pick: paced, of: lat(func(l *Latency) float64 { return l.P50 })},
-		{head: "Latency at 10,000 messages/s, 99th percentile, in µs", low: true, digits: whole, pick: paced, of: lat(func(l *Latency) float64 { return l.P99 })},
-		{head: "Latency at 10,000 messages/s, 99.9th percentile, in µs", low: true, digits: whole, pick: paced, of: lat(func(l *Latency) float64 { return l.P999 })},
+		{head: "Latency at 10,000 messages/s, median, in µs", note: "From the time at which a message was due to be sent to the return of the read that brought it.", low: true, digits: whole, pick: paced, of: func(r Result) float64 { return latency(r).P50 }},
+		{head: "Latency at 10,000 messages/s, 99th percentile, in µs", low: true, digits: whole, pick: paced, of: func(r Result) float64 { return latency(r).P99 }},
+		{head: "Latency at 10,000 messages/s, 99.9th percentile, in µs", low: true, digits: whole, pick: paced, of: func(r Result) float64 { return latency(r).P999 }},
 		{head: "Resident bytes for each connection or subscription", low: true, digits: whole, pick: holds, of: func(r Result) float64 { return r.Each }, goal: true},
 		{head: "Connections or subscriptions made per second", digits: whole, pick: holds, of: func(r Result) float64 { return r.PerSec }},
 	}
@@ -190,7 +181,13 @@ func Markdown(w io.Writer, e Env, loads []Load, brokers []Broker, rs []Result) e
 		t.write(&b, loads, brokers, rs)
 	}
 	trialTable(&b, loads, brokers, rs)
-	failures(&b, rs)
+	head := "\n**Runs that failed**\n\n"
+	for _, r := range rs {
+		if r.Error != "" {
+			fmt.Fprintf(&b, "%s- %s, %s, round %d: %s\n", head, r.Load, r.Broker, r.Round+1, strings.ReplaceAll(r.Error, "\n", " "))
+			head = ""
+		}
+	}
 	_, err := io.WriteString(w, b.String())
 	return err
 }
@@ -216,49 +213,55 @@ func (e Env) write(b *strings.Builder) {
 	}
 }
 
+// column is a cell of a Markdown table with the title of its column.
+type column struct{ title, text string }
+
+// writeTable writes a Markdown table, unless it has no rows.
+func writeTable(b *strings.Builder, head, note string, rows [][]column) {
+	if len(rows) == 0 {
+		return
+	}
+	fmt.Fprintf(b, "\n**%s**\n\n", head)
+	if note != "" {
+		fmt.Fprintf(b, "%s\n\n", note)
+	}
+	for _, c := range rows[0] {
+		fmt.Fprintf(b, "| %s ", c.title)
+	}
+	fmt.Fprintf(b, "|\n%s|\n", strings.Repeat("| --- ", len(rows[0])))
+	for _, row := range rows {
+		for _, c := range row {
+			fmt.Fprintf(b, "| %s ", c.text)
+		}
+		b.WriteString("|\n")
+	}
+}
+
 func (t table) write(b *strings.Builder, loads []Load, brokers []Broker, rs []Result) {
 	first := brokers[0].Name
-	t.goal = t.goal && first == product
-	var rows strings.Builder
+	var rows [][]column
 	for _, l := range loads {
 		if !t.pick(l) {
 			continue
 		}
-		fmt.Fprintf(&rows, "| %s |", l.Title)
-		mine := gather(rs, l, first, t.low, t.of)
+		of := func(broker string) cell { return gather(rs, l, broker, t.low, t.of) }
+		row := []column{{"load", l.Title}}
 		for _, br := range brokers {
-			rows.WriteString(" " + t.cell(gather(rs, l, br.Name, t.low, t.of)) + " |")
+			row = append(row, column{br.Name, t.cell(of(br.Name))})
 		}
 		for _, br := range brokers[1:] {
-			rows.WriteString(" " + ratio(mine, gather(rs, l, br.Name, t.low, t.of)) + " |")
+			row = append(row, column{br.Name + " / " + first, ratio(of(first), of(br.Name))})
 		}
-		if t.goal {
-			rows.WriteString(" " + goal(l.Goal, mine) + " |")
+		if t.goal && first == product {
+			goal := Figure{Goal: l.Goal}
+			if l.Goal != 0 {
+				goal.Rule = AtMost
+			}
+			row = append(row, column{"goal for " + product, goal.judge(of(product))})
 		}
-		rows.WriteString("\n")
+		rows = append(rows, row)
 	}
-	if rows.Len() == 0 {
-		return
-	}
-	fmt.Fprintf(b, "\n**%s**\n", t.head)
-	if t.note != "" {
-		fmt.Fprintf(b, "\n%s\n", t.note)
-	}
-	b.WriteString("\n| load |")
-	rule := "| --- |"
-	for _, br := range brokers {
-		b.WriteString(" " + br.Name + " |")
-		rule += " --- |"
-	}
-	for _, br := range brokers[1:] {
-		fmt.Fprintf(b, " %s / %s |", br.Name, first)
-		rule += " --- |"
-	}
-	if t.goal {
-		fmt.Fprintf(b, " goal for %s |", first)
-		rule += " --- |"
-	}
-	b.WriteString("\n" + rule + "\n" + rows.String())
+	writeTable(b, t.head, t.note, rows)
 }
 
 func (t table) cell(c cell) string {
@@ -275,21 +278,7 @@ func (t table) cell(c cell) string {
 }
 
 // number formats v with decimal places and a comma between thousands.
-func number(v float64, digits int) string {
-	s := fmt.Sprintf("%.*f", digits, v)
-	head, tail := s, ""
-	if i := strings.IndexByte(s, '.'); i >= 0 {
-		head, tail = s[:i], s[i:]
-	}
-	sign := ""
-	if strings.HasPrefix(head, "-") {
-		sign, head = "-", head[1:]
-	}
-	for i := len(head) - 3; i > 0; i -= 3 {
-		head = head[:i] + "," + head[i:]
-	}
-	return sign + head + tail
-}
+func number(v float64, digits int) string { return phrase.Grouped(fmt.Sprintf("%.*f", digits, v)) }
 
 func ratio(mine, other cell) string {
 	if !mine.ok || !other.ok || mine.best == 0 {
@@ -300,34 +289,21 @@ func ratio(mine, other cell) string {
 
 // trialTable writes what the trials gave, one row for each figure.
 func trialTable(b *strings.Builder, loads []Load, brokers []Broker, rs []Result) {
-	var rows strings.Builder
+	var rows [][]column
 	for _, l := range loads {
 		for _, f := range l.Figures {
 			t := table{digits: some, low: f.Rule != AtLeast, of: func(r Result) float64 { return r.Figures[f.Key] }}
-			fmt.Fprintf(&rows, "| %s | %s |", l.Title, f.Title)
+			row := []column{{"load", l.Title}, {"figure", f.Title}}
 			for _, br := range brokers {
-				rows.WriteString(" " + t.cell(gather(rs, l, br.Name, t.low, t.of)) + " |")
+				row = append(row, column{br.Name, t.cell(gather(rs, l, br.Name, t.low, t.of))})
 			}
 			if brokers[0].Name == product {
-				rows.WriteString(" " + f.judge(gather(rs, l, product, t.low, t.of)) + " |")
+				row = append(row, column{"goal for " + product, f.judge(gather(rs, l, product, t.low, t.of))})
 			}
-			rows.WriteString("\n")
+			rows = append(rows, row)
 		}
 	}
-	if rows.Len() == 0 {
-		return
-	}
-	b.WriteString("\n**What outlives a connection, and the process**\n\n| load | figure |")
-	rule := "| --- | --- |"
-	for _, br := range brokers {
-		b.WriteString(" " + br.Name + " |")
-		rule += " --- |"
-	}
-	if brokers[0].Name == product {
-		fmt.Fprintf(b, " goal for %s |", product)
-		rule += " --- |"
-	}
-	b.WriteString("\n" + rule + "\n" + rows.String())
+	writeTable(b, "What outlives a connection, and the process", "", rows)
 }
 
 // judge formats the figure's goal, and whether it was reached.
@@ -347,37 +323,4 @@ func (f Figure) judge(c cell) string {
 		return s + ", reached"
 	}
 	return s + ", **missed**"
-}
-
-func goal(limit float64, c cell) string {
-	if limit == 0 {
-		return "-"
-	}
-	digits := 0
-	if limit != math.Trunc(limit) {
-		digits = 2
-	}
-	s := "at most " + number(limit, digits)
-	switch {
-	case !c.ok:
-		return s
-	case c.best <= limit:
-		return s + ", reached"
-	default:
-		return s + ", **missed**"
-	}
-}
-
-func failures(b *strings.Builder, rs []Result) {
-	first := true
-	for _, r := range rs {
-		if r.Error == "" {
-			continue
-		}
-		if first {
-			b.WriteString("\n**Runs that failed**\n\n")
-			first = false
-		}
-		fmt.Fprintf(b, "- %s, %s, round %d: %s\n", r.Load, r.Broker, r.Round+1, strings.ReplaceAll(r.Error, "\n", " "))
-	}
 }

@@ -28,13 +28,6 @@ func TestNumber(t *testing.T) {
 	}
 }
 
-// TestMedian uses values in the order in which rounds produce them.
-func TestMedian(t *testing.T) {
-	if got := median([]float64{2, 9, 1}); got != 2 {
-		t.Errorf("got %v, want 2", got)
-	}
-}
-
 func TestGather(t *testing.T) {
 	rs := []Result{
 		{Load: "a", Broker: "x", PerMillion: 3}, {Load: "a", Broker: "x", PerMillion: 1}, {Load: "a", Broker: "x", PerMillion: 10},
@@ -140,22 +133,22 @@ func TestJSON(t *testing.T) {
 }
 
 func TestParseProc(t *testing.T) {
-	if n, err := parseStatus([]byte("Name:\tx\nVmRSS:\t    1234 kB\nThreads: 1\n"), "VmRSS"); err != nil || n != 1234<<10 {
+	if n, err := parseBytes([]byte("Name:\tx\nVmRSS:\t    1234 kB\nThreads: 1\n"), "VmRSS"); err != nil || n != 1234<<10 {
 		t.Errorf("got %d, %v", n, err)
 	}
 	for _, bad := range []string{"", "VmRSS: x kB\n"} {
-		if _, err := parseStatus([]byte(bad), "VmRSS"); err == nil {
+		if _, err := parseBytes([]byte(bad), "VmRSS"); err == nil {
 			t.Errorf("%q is taken", bad)
 		}
 	}
 }
 
 func TestParseIO(t *testing.T) {
-	if n, err := parseIO([]byte("rchar: 1\nwchar: 4321\nsyscr: 2\n")); err != nil || n != 4321 {
+	if n, err := parseBytes([]byte("rchar: 1\nwchar: 4321\nsyscr: 2\n"), "wchar"); err != nil || n != 4321 {
 		t.Errorf("got %d, %v", n, err)
 	}
 	for _, bad := range []string{"", "rchar: 1\n", "wchar: x\n"} {
-		if _, err := parseIO([]byte(bad)); err == nil {
+		if _, err := parseBytes([]byte(bad), "wchar"); err == nil {
 			t.Errorf("%q is taken", bad)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"strconv"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/load"
 )
 
@@ -90,14 +92,11 @@ func (x *trial) late(total int) error {
 	if err := alone.Failed(); err != nil {
 		return err
 	}
-	ctx, cancel := context.WithCancel(x.ctx)
-	defer cancel()
 	live.Duration = x.t.Limit
-	beside := make(chan *load.Result, 1)
-	go func() { beside <- x.p.runner(x.load).Run(ctx, live) }()
+	var beside *load.Result
+	stop := background.Start(x.ctx, func(ctx context.Context) { beside = x.p.runner(x.load).Run(ctx, live) })
+	defer stop()
 
-	seen, had := make([]bool, total), 0
-	done := make(chan error, 1)
 	c, err := x.connect(func(o *client.Options) {
 		o.Inline, o.Lend = true, true
 		o.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -106,41 +105,37 @@ func (x *trial) late(total int) error {
 		}
 	})
 	if err != nil {
-		cancel()
-		<-beside
 		return err
 	}
+	defer c.Close()
+	seen, had := make([]bool, total), 0
+	receiving, finish := context.WithCancelCause(x.ctx)
+	defer finish(nil)
 	from := time.Now()
-	_, err = c.Subscribe(ctx, func(m *client.Received) {
+	_, err = c.Subscribe(x.ctx, func(m *client.Received) {
 		if !m.Retain {
 			return // a live one
 		}
-		i, bad := strconv.Atoi(m.Topic[strings.LastIndexByte(m.Topic, '/')+1:])
-		if bad == nil && i < total && !seen[i] {
-			seen[i] = true
-			if had++; had < total {
-				return
-			}
-		} else {
-			bad = fmt.Errorf("retained message %s came twice, or nobody sent it", m.Topic)
+		i, err := strconv.Atoi(m.Topic[strings.LastIndexByte(m.Topic, '/')+1:])
+		if err != nil || i >= total || seen[i] {
+			finish(fmt.Errorf("retained message %s came twice, or was never sent", m.Topic))
+			return
 		}
-		select {
-		case done <- bad:
-		default:
+		seen[i] = true
+		if had++; had == total {
+			finish(io.EOF)
 		}
 	}, client.Filter("#", 0))
-	if err == nil {
-		select {
-		case err = <-done:
-		case <-ctx.Done():
-			err = context.Cause(ctx)
-		}
+	if err != nil {
+		return err
+	}
+	<-receiving.Done()
+	if err := context.Cause(receiving); err != io.EOF {
+		return err
 	}
 	x.got["delivered"] = float64(total) / time.Since(from).Seconds()
-	cancel()
-	r := <-beside
-	_ = c.Close()
-	x.got["alone"], x.got["beside"] = latency(alone.Latency.Corrected).P50, latency(r.Latency.Corrected).P50
+	stop()
+	x.got["alone"], x.got["beside"] = latency(alone.Latency.Corrected).P50, latency(beside.Latency.Corrected).P50
 	x.got["ratio"] = x.got["beside"] / x.got["alone"]
-	return err
+	return nil
 }

@@ -77,16 +77,9 @@ type Plan struct {
 func Run(ctx context.Context, p Plan) []Result {
 	var all []Result
 	for _, l := range p.Loads {
-		rounds, brokers := p.Rounds, p.Brokers
-		if l.Heavy {
-			rounds = 1
-		}
-		if l.Heavy || l.Alone {
-			brokers = brokers[:1]
-		}
-		for round := range rounds {
-			for i, b := range brokers {
-				if round > 0 && (i > 0 || l.holds()) {
+		for round := range p.Rounds {
+			for i, b := range p.Brokers {
+				if i > 0 && (l.Heavy || l.Alone) || round > 0 && (i > 0 || l.Heavy || l.holds()) {
 					continue
 				}
 				if ctx.Err() != nil {

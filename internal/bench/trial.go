@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/clock"
 	"github.com/myelin-mqtt/myelin/internal/load"
 )
 
@@ -59,9 +60,12 @@ func trying(ctx context.Context, l Load, p *process, t Timing) (r Result, err er
 // restart kills the broker and starts it again.
 func (x *trial) restart() error {
 	x.p.kill()
-	took, err := x.p.again(x.ctx, x.t.Limit)
-	x.got["restart"] = took.Seconds()
-	return err
+	from := time.Now()
+	if err := x.p.start(x.ctx, x.t.Limit); err != nil {
+		return fmt.Errorf("restart %s: %w", x.p.name, err)
+	}
+	x.got["restart"] = time.Since(from).Seconds()
+	return nil
 }
 
 // resident records the broker's resident memory in MB once it has settled.
@@ -73,10 +77,8 @@ func (x *trial) resident(key string) error {
 
 // rest returns the broker's resident memory once it has settled.
 func (x *trial) rest() (float64, error) {
-	select {
-	case <-time.After(x.t.Settle):
-	case <-x.ctx.Done():
-		return 0, context.Cause(x.ctx)
+	if err := clock.Sleep(x.ctx, x.t.Settle); err != nil {
+		return 0, err
 	}
 	_, rss, err := x.p.meter()
 	return float64(rss), err
@@ -201,10 +203,8 @@ func tryAlone(x *trial) error {
 	if len(acks) < 10 {
 		return errors.New("too few messages for a median")
 	}
-	slices.Sort(acks)
-	slices.Sort(syncs)
-	x.got["ack"], x.got["sync"] = median(acks), median(syncs)
-	x.got["ratio"] = median(acks) / median(syncs)
+	x.got["ack"], x.got["sync"] = load.Median(acks), load.Median(syncs)
+	x.got["ratio"] = x.got["ack"] / x.got["sync"]
 	return nil
 }
 
@@ -238,8 +238,7 @@ func tryWide(x *trial) error {
 	if err != nil {
 		return err
 	}
-	slices.Sort(acks)
-	x.got["ack"], x.got["slowest"] = median(acks), acks[len(acks)-1]
+	x.got["ack"], x.got["slowest"] = load.Median(acks), slices.Max(acks)
 	x.got["payloads"] = float64(after-before) / messages / float64(x.load.Plan.Size)
 	var arrived atomic.Int64
 	for i := range some {
