@@ -10,7 +10,7 @@ import (
 type gauge struct {
 	mu      sync.Mutex
 	n       int
-	changed chan struct{} // closed at the next change; nil if nobody waits
+	changed chan struct{} // closed at the next change; nil if no goroutine waits
 }
 
 func (g *gauge) add(d int) {

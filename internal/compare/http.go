@@ -16,6 +16,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/background"
 	"github.com/myelin-mqtt/myelin/internal/clock"
 )
 
@@ -36,7 +37,6 @@ func startHTTP(t Transport, secure *security, reading func([]byte)) (*httpServic
 		return nil, fmt.Errorf("start an HTTP server: %w", err)
 	}
 	s := &httpService{transport: t, base: "http://" + ln.Addr().String(), ended: make(chan struct{})}
-	s.queue.changed = make(chan struct{})
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /"+fmt.Sprintf(readingsOf, "{name}"), func(w http.ResponseWriter, r *http.Request) {
 		b, err := io.ReadAll(r.Body)
@@ -93,41 +93,28 @@ func (s *httpService) send(_ context.Context, payload []byte) error {
 type commandQueue struct {
 	mu      sync.Mutex
 	all     [][]byte
-	beats   int           // number of periods of keepAlive
-	changed chan struct{} // closed at the next command or beat
-	waiting gauge         // number of requests that wait for a command
+	changes gauge // number of commands, and of ended periods of keepAlive
+	waiting gauge // number of requests that wait for a command
 }
 
 func (q *commandQueue) add(payload []byte) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.all = append(q.all, payload)
-	close(q.changed)
-	q.changed = make(chan struct{})
+	q.changes.add(1)
 }
 
 // beat ends a period of keepAlive.
-func (q *commandQueue) beat() {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	q.beats++
-	close(q.changed)
-	q.changed = make(chan struct{})
-}
+func (q *commandQueue) beat() { q.changes.add(1) }
 
-// after returns the commands after the first n. If there are none, it waits for the next command or beat.
-func (q *commandQueue) after(ctx context.Context, n int) [][]byte {
+// after returns the commands after the first n. If there are none, it can wait for the next command or beat.
+func (q *commandQueue) after(ctx context.Context, n int, wait bool) [][]byte {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	beats := q.beats
-	for len(q.all) <= n && q.beats == beats && ctx.Err() == nil {
-		changed := q.changed
+	if seen := q.changes.value(); wait && len(q.all) <= n {
 		q.mu.Unlock()
 		q.waiting.add(1)
-		select {
-		case <-changed:
-		case <-ctx.Done():
-		}
+		_ = q.changes.wait(ctx, "a command comes", func(changes int) bool { return changes > seen }) // or the device has left
 		q.waiting.add(-1)
 		q.mu.Lock()
 	}
@@ -145,28 +132,15 @@ func (s *httpService) serveCommands(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "after must be the number of the last command", http.StatusBadRequest)
 		return
 	}
-	switch s.transport.web {
-	case events:
+	if s.transport.web == events {
 		s.streamCommands(w, r, n)
 		return
-	case longPoll:
-		if all := s.queue.after(r.Context(), n); len(all) > 0 {
-			writeCommands(w, all)
-			return
-		}
-	default:
-		s.queue.mu.Lock()
-		all := s.queue.all[min(n, len(s.queue.all)):]
-		s.queue.mu.Unlock()
-		if len(all) > 0 {
-			writeCommands(w, all)
-			return
-		}
 	}
-	w.WriteHeader(http.StatusNoContent)
-}
-
-func writeCommands(w http.ResponseWriter, all [][]byte) {
+	all := s.queue.after(r.Context(), n, s.transport.web == longPoll)
+	if len(all) == 0 {
+		w.WriteHeader(http.StatusNoContent)
+		return
+	}
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	_, _ = w.Write(append(bytes.Join(all, []byte("\n")), '\n')) // the device asks again if this fails
 }
@@ -179,7 +153,7 @@ func (s *httpService) streamCommands(w http.ResponseWriter, r *http.Request, n i
 		return
 	}
 	for {
-		all := s.queue.after(r.Context(), n)
+		all := s.queue.after(r.Context(), n, true)
 		if r.Context().Err() != nil {
 			return
 		}
@@ -203,8 +177,7 @@ type httpDevice struct {
 	link    *link
 	url     string // of its readings
 	client  *http.Client
-	cancel  context.CancelFunc
-	ended   chan struct{} // nil if it wants no commands
+	stop    func() // ends listen; nil if it wants no commands
 }
 
 func (s *httpService) newDevice(name string, l *link) *httpDevice {
@@ -223,7 +196,7 @@ func (s *httpService) connect(ctx context.Context, name string, l *link, command
 		return d, nil
 	}
 	before := s.queue.waiting.value()
-	d.listen(ctx, command)
+	d.stop = background.Start(ctx, func(ctx context.Context) { d.listen(ctx, command) })
 	if err := s.ready(ctx, before+1); err != nil {
 		d.close(ctx)
 		return nil, err
@@ -234,16 +207,11 @@ func (s *httpService) connect(ctx context.Context, name string, l *link, command
 // listen passes commands to command until the device is closed. An empty command says that a period of keepAlive has
 // ended.
 func (d *httpDevice) listen(ctx context.Context, command func([]byte)) {
-	ctx, d.cancel = context.WithCancel(ctx)
-	d.ended = make(chan struct{})
-	go func() {
-		defer close(d.ended)
-		for have := 0; ctx.Err() == nil; {
-			if err := d.receive(ctx, &have, command); err != nil {
-				_ = clock.Sleep(ctx, retryAfter) // the next step notices the end of the context
-			}
+	for have := 0; ctx.Err() == nil; {
+		if err := d.receive(ctx, &have, command); err != nil {
+			_ = clock.Sleep(ctx, retryAfter) // the next step notices the end of the context
 		}
-	}()
+	}
 }
 
 // receive asks for the commands after the first have, and counts those that it gets.
@@ -327,9 +295,8 @@ func (d *httpDevice) report(ctx context.Context, payload []byte) error {
 func (d *httpDevice) reconnected(context.Context) error { return nil }
 
 func (d *httpDevice) close(context.Context) {
-	if d.ended != nil {
-		d.cancel()
-		<-d.ended
+	if d.stop != nil {
+		d.stop()
 	}
 	d.client.CloseIdleConnections()
 }

@@ -1,10 +1,10 @@
 package compare
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -17,47 +17,33 @@ type Job struct {
 	About string // such as "a device reports readings, one a minute"
 	// count is the number of messages or devices, and short the number for a short run.
 	count, short int
-	can          func(Transport) bool
-	run          func(*trial) error
+	// Can reports whether a transport is made for the job. A device cannot report over server-sent events, for example.
+	Can func(Transport) bool
+	run func(*trial) error
 }
 
 // Jobs returns all jobs.
 func Jobs() []Job {
 	return []Job{
 		{Name: "report", About: "a device reports 1000 readings, one a minute", count: 1000, short: 20,
-			can: Transport.reports, run: (*trial).report},
+			Can: Transport.reports, run: (*trial).report},
 		{Name: "command", About: "a device behind a firewall gets 1000 commands, one a minute", count: 1000, short: 20,
-			can: Transport.pushes, run: (*trial).command},
+			Can: Transport.pushes, run: (*trial).command},
 		{Name: "update", About: "100 devices connect and get one update", count: 100, short: 5,
-			can: Transport.pushes, run: (*trial).update},
+			Can: Transport.pushes, run: (*trial).update},
 		{Name: "idle", About: "a device has nothing to do for an hour, and stays within reach", count: 1, short: 1,
-			can: func(Transport) bool { return true }, run: (*trial).idle},
+			Can: func(Transport) bool { return true }, run: (*trial).idle},
 		{Name: "breaks", About: "the network breaks ten times while a device reports 100 readings", count: 100, short: 100,
-			can: Transport.reports, run: (*trial).breaks},
+			Can: Transport.reports, run: (*trial).breaks},
 		{Name: "rare", About: "a device connects for each of 100 readings, one an hour", count: 100, short: 5,
-			can: func(t Transport) bool { return t.reports() && t.web != requestNew }, run: (*trial).rare},
+			Can: func(t Transport) bool { return t.reports() && t.web != requestNew }, run: (*trial).rare},
 	}
 }
 
 // FindJobs returns the jobs with these names, or all if there is none.
-func FindJobs(names []string) (found []Job, err error) {
-	var known []string
-	for _, j := range Jobs() {
-		known = append(known, j.Name)
-		if len(names) == 0 || slices.Contains(names, j.Name) {
-			found = append(found, j)
-		}
-	}
-	for _, n := range names {
-		if !slices.Contains(known, n) {
-			return nil, unknown("job", n, known)
-		}
-	}
-	return found, nil
+func FindJobs(names []string) ([]Job, error) {
+	return find("job", Jobs(), func(j Job) string { return j.Name }, names, func(name, word string) bool { return name == word })
 }
-
-// Can reports whether a transport is made for the job. A device cannot report over server-sent events, for example.
-func (j Job) Can(t Transport) bool { return j.can(t) }
 
 // reports reports whether a device can send readings.
 func (t Transport) reports() bool {
@@ -94,23 +80,12 @@ func newMessages(n int) []message {
 	return all
 }
 
-// body is the content of all messages.
-type body struct {
-	ID    int     `json:"id"`
-	Value float64 `json:"value"`
-}
-
-func encode(id int) []byte {
-	b, err := json.Marshal(body{ID: id, Value: 21.5})
-	if err != nil {
-		panic(err) // impossible for these fields
-	}
-	return b
-}
+// encode returns the payload of a message.
+func encode(id int) []byte { return fmt.Appendf(nil, `{"id":%d,"value":21.5}`, id) }
 
 // arrived notes that a message has arrived.
 func (t *trial) arrived(payload []byte) {
-	var b body
+	var b struct{ ID int }
 	if json.Unmarshal(payload, &b) == nil && b.ID >= 0 && b.ID < len(t.messages) {
 		t.messages[b.ID].arrive()
 	}
@@ -280,10 +255,7 @@ func (t *trial) loseAnswer(d device, l *link, i int) error {
 	go func() { reported <- d.report(t.ctx, encode(i)) }()
 	err := t.wait(i)
 	l.cut()
-	if e := <-reported; e != nil {
-		return e
-	}
-	if err != nil {
+	if err := cmp.Or(<-reported, err); err != nil {
 		return err
 	}
 	return d.reconnected(t.ctx)

@@ -136,7 +136,6 @@ type linkConn struct {
 	transfers int64
 	awaits    bool // the last transfer was sent, so receiving completes a round trip
 	dead      bool // nothing reaches the device any more
-	closed    bool
 }
 
 // Read implements net.Conn.
@@ -196,8 +195,7 @@ func (c *linkConn) CloseWrite() error {
 func (c *linkConn) Close() error {
 	l := c.link
 	l.mu.Lock()
-	if !c.closed {
-		c.closed = true
+	if l.open[c] {
 		delete(l.open, c)
 		n, ok := segments(c.Conn)
 		if !ok {

@@ -160,9 +160,6 @@ func (s *mqttService) idle(ctx context.Context, l *link, d time.Duration) error 
 		l.pause(keepAlive)
 		err = c.Ping(ctx)
 	}
-	if err == nil {
-		c.Close(ctx)
-	}
 	if err = errors.Join(err, v.Cleanup(ctx)); err != nil {
 		return fmt.Errorf("idle device: %w", err)
 	}

@@ -2,6 +2,7 @@ package compare
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/fault"
@@ -72,48 +73,24 @@ func Transports() (all []Transport) {
 }
 
 // FindTransports returns the transports whose names begin with one of the prefixes, or all if there is none.
-func FindTransports(prefixes []string) (found []Transport, err error) {
-	if len(prefixes) == 0 {
-		return Transports(), nil
-	}
-	used := map[string]bool{}
+func FindTransports(prefixes []string) ([]Transport, error) {
+	return find("transport", Transports(), func(t Transport) string { return t.Name }, prefixes, strings.HasPrefix)
+}
+
+// find returns the items whose names match one of the words. The error for a word that matches none has a hint.
+func find[T any](kind string, all []T, name func(T) string, words []string, match func(name, word string) bool) (found []T, err error) {
 	var names []string
-	for _, t := range Transports() {
-		names = append(names, t.Name)
-		chosen := false
-		for _, p := range prefixes {
-			if p != "" && strings.HasPrefix(t.Name, p) {
-				used[p], chosen = true, true
-			}
-		}
-		if chosen {
-			found = append(found, t)
+	for _, item := range all {
+		names = append(names, name(item))
+		if len(words) == 0 || slices.ContainsFunc(words, func(word string) bool { return match(name(item), word) }) {
+			found = append(found, item)
 		}
 	}
-	for _, p := range prefixes {
-		if !used[p] {
-			return nil, unknown("transport", p, names)
+	for _, word := range words {
+		if word == "" || !slices.ContainsFunc(names, func(name string) bool { return match(name, word) }) {
+			hint := fault.Suggest(word, names, "the names are "+strings.Join(names, ", "))
+			return nil, fault.WithHint(fmt.Errorf("unknown %s %q", kind, word), hint)
 		}
 	}
 	return found, nil
 }
-
-// unknown returns the error for a name that is not in a list.
-func unknown(kind, name string, known []string) error {
-	hint := "the names are " + strings.Join(known, ", ")
-	if n := fault.Nearest(name, known); n != "" {
-		hint = fmt.Sprintf("did you mean %s?", n)
-	}
-	return &NameError{Kind: kind, Name: name, hint: hint}
-}
-
-// NameError is returned for an unknown job or transport.
-type NameError struct {
-	Kind, Name string
-	hint       string
-}
-
-func (e *NameError) Error() string { return fmt.Sprintf("unknown %s %q", e.Kind, e.Name) }
-
-// Hint suggests what to write instead.
-func (e *NameError) Hint() string { return e.hint }
