@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -113,8 +114,8 @@ type benchmark struct {
 	progress        bool
 
 	f       *clientFlags
-	live    bool     // the progress line is rewritten in place
-	names   []string // of the brokers
+	live    bool // the progress line is rewritten in place
+	targets []load.Target
 	results []*load.Result
 }
 
@@ -133,23 +134,19 @@ func (x *benchmark) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
-	targets, err := x.targets()
-	if err != nil {
+	if x.targets, err = x.brokers(); err != nil {
 		return err
 	}
-	out, err := x.open(len(plans) * len(targets))
+	out, err := x.open(len(plans) * len(x.targets))
 	if err != nil {
 		return err
 	}
 	// The generator has little live memory and produces much garbage. With this room the collector runs rarely, which
 	// saves a tenth of the CPU time. The room itself is never touched.
 	room := make([]byte, garbageRoom)
-	err = x.loads(ctx, plans, targets)
+	err = x.loads(ctx, plans)
 	runtime.KeepAlive(room)
-	if wrong := out.write(x); err == nil {
-		err = wrong
-	}
-	return err
+	return cmp.Or(err, out.write(x))
 }
 
 // plans returns the loads from the scenario and the flags.
@@ -182,8 +179,8 @@ func (x *benchmark) plans() ([]load.Plan, error) {
 	return nil, &hinted{err: faults, code: exitUsage}
 }
 
-// targets returns the broker, and the one to compare it with.
-func (x *benchmark) targets() ([]load.Target, error) {
+// brokers returns the broker, and the one to compare it with.
+func (x *benchmark) brokers() ([]load.Target, error) {
 	o, err := x.f.options()
 	if err != nil {
 		return nil, err
@@ -231,19 +228,18 @@ func meter(flag string, pid int) (load.Meter, error) {
 
 // loads runs all loads, on the brokers in turn, and prints each result. After a failure the other loads still run,
 // unless the user interrupts; the command returns the first error.
-func (x *benchmark) loads(ctx context.Context, plans []load.Plan, targets []load.Target) (failure error) {
-	for _, t := range targets {
-		x.names = append(x.names, t.Name)
-	}
+func (x *benchmark) loads(ctx context.Context, plans []load.Plan) (failure error) {
 	for _, p := range plans {
 		for round := range x.rounds {
-			for _, t := range targets {
+			for _, t := range x.targets {
 				if len(x.results) > 0 && clock.Sleep(ctx, load.Between) != nil {
 					return fmt.Errorf("interrupted: %w", context.Canceled)
 				}
-				r := (&load.Runner{Target: t, Round: round, Progress: x.showProgress()}).Run(ctx, p)
+				r := (&load.Runner{Target: t, Round: round, Progress: x.showProgress}).Run(ctx, p)
 				x.results = append(x.results, r)
-				x.clear()
+				if x.live {
+					_, _ = io.WriteString(x.f.messages, "\r\x1b[K") // as in showProgress
+				}
 				if _, err := io.WriteString(x.words(), load.Summary(r)); err != nil {
 					return err
 				}
@@ -265,8 +261,8 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan, targets []load
 			}
 		}
 	}
-	if len(targets) == 2 {
-		if _, err := io.WriteString(x.words(), load.Table(x.ratios(), targets[0].Name, targets[1].Name)); err != nil {
+	if len(x.targets) == 2 {
+		if _, err := io.WriteString(x.words(), load.Table(x.ratios(), x.targets[0].Name, x.targets[1].Name)); err != nil {
 			return err
 		}
 	}
@@ -275,10 +271,10 @@ func (x *benchmark) loads(ctx context.Context, plans []load.Plan, targets []load
 
 // ratios compares the brokers, if there are two.
 func (x *benchmark) ratios() []load.Ratio {
-	if len(x.names) < 2 {
+	if len(x.targets) < 2 {
 		return nil
 	}
-	return load.Compare(x.results, x.names[0], x.names[1])
+	return load.Compare(x.results, x.targets[0].Name, x.targets[1].Name)
 }
 
 // words returns the writer of the summary, which must not mix with CSV or JSON lines.
@@ -289,24 +285,13 @@ func (x *benchmark) words() io.Writer {
 	return x.f.out
 }
 
-// showProgress returns the function that shows progress, or nil.
-func (x *benchmark) showProgress() func(load.Interval) {
+// showProgress shows an interval, unless progress is off. A failure to do so is not worth an error.
+func (x *benchmark) showProgress(i load.Interval) {
 	switch {
 	case x.live:
-		return func(i load.Interval) {
-			_, _ = fmt.Fprintf(x.f.messages, "\r\x1b[K%s", cut(load.ProgressLine(i), x.width())) // progress is not worth an error
-		}
+		_, _ = fmt.Fprintf(x.f.messages, "\r\x1b[K%.*s", x.width(), load.ProgressLine(i))
 	case x.progress:
-		return func(i load.Interval) {
-			_, _ = fmt.Fprintln(x.f.messages, load.ProgressLine(i)) // as above
-		}
-	}
-	return nil
-}
-
-func (x *benchmark) clear() {
-	if x.live {
-		_, _ = io.WriteString(x.f.messages, "\r\x1b[K") // as in showProgress
+		_, _ = fmt.Fprintln(x.f.messages, load.ProgressLine(i))
 	}
 }
 
@@ -318,14 +303,6 @@ func (x *benchmark) width() int {
 		}
 	}
 	return 79
-}
-
-// cut shortens a line to a number of characters.
-func cut(s string, most int) string {
-	if r := []rune(s); len(r) > most {
-		return string(r[:most])
-	}
-	return s
 }
 
 func isTerminal(stream any) bool {
