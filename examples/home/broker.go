@@ -37,6 +37,22 @@ type monitoring struct {
 	Group            time.Duration // how long a message waits for others
 }
 
+// startBroker starts a broker on the ports of s, or beside another one on those that are free. It sets m.Server.
+func startBroker(ctx context.Context, s settings, m monitoring) (b *brokerProcess, err error) {
+	b = &brokerProcess{program: s.program, folder: s.folder}
+	if b.mqtt, err = freeAddress(s.mqttPort); err != nil {
+		return nil, err
+	}
+	if b.http, err = freeAddress(s.httpPort); err != nil {
+		return nil, err
+	}
+	m.Server = "mqtt://" + b.mqtt
+	if err := b.configure(m); err != nil {
+		return nil, err
+	}
+	return b, b.start(ctx)
+}
+
 // configure writes the monitor's file.
 func (b *brokerProcess) configure(m monitoring) error {
 	t, err := template.New("monitor.yaml").Parse(monitorFile)

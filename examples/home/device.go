@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"path/filepath"
 	"sync"
 	"time"
@@ -244,6 +243,3 @@ func wait(ctx context.Context, d time.Duration) {
 	case <-time.After(d):
 	}
 }
-
-// errUnknown is the answer to a command that a device does not know.
-func errUnknown(text string) error { return fmt.Errorf("unknown command %.20q", text) }

@@ -35,8 +35,8 @@ func faults(ctx context.Context, program string, out io.Writer) error {
 	defer os.RemoveAll(folder)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	s := &story{out: out, broker: &brokerProcess{program: program, folder: folder}}
-	if err := s.begin(ctx); err != nil {
+	s := &story{out: out}
+	if err := s.begin(ctx, program, folder); err != nil {
 		return err
 	}
 	defer s.broker.stop()
@@ -53,20 +53,15 @@ func faults(ctx context.Context, program string, out io.Writer) error {
 	return ctx.Err()
 }
 
-func (s *story) begin(ctx context.Context) (err error) {
-	b := s.broker
+func (s *story) begin(ctx context.Context, program, folder string) (err error) {
 	if s.notices, err = openService(ctx, func(notice) {}); err != nil {
 		return err
 	}
-	if b.mqtt, err = freeAddress(21883); err != nil {
+	s.home = &home{folder: folder, pace: 200 * time.Millisecond, keepAlive: 2 * time.Second, out: io.Discard}
+	if err = s.home.createKeys(); err != nil {
 		return err
 	}
-	if b.http, err = freeAddress(28090); err != nil {
-		return err
-	}
-	s.home = &home{server: "mqtt://" + b.mqtt, folder: b.folder, pace: 200 * time.Millisecond, keepAlive: 2 * time.Second, out: io.Discard}
-	err = b.configure(monitoring{
-		Server:   s.home.server,
+	s.broker, err = startBroker(ctx, settings{program: program, folder: folder, mqttPort: 21883, httpPort: 28090}, monitoring{
 		Service:  s.notices.url,
 		Interval: time.Second,
 		Rarely:   5 * time.Second,
@@ -76,12 +71,7 @@ func (s *story) begin(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
-	if err = s.home.createKeys(); err != nil {
-		return err
-	}
-	if err = b.start(ctx); err != nil {
-		return err
-	}
+	s.home.server = "mqtt://" + s.broker.mqtt
 	if err = s.home.open(ctx); err != nil {
 		return err
 	}

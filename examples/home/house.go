@@ -107,7 +107,7 @@ func (h *house) heater(name string) *device {
 			}
 			t, err := strconv.ParseFloat(text, 64)
 			if err != nil {
-				return errUnknown(text)
+				return fmt.Errorf("unknown command %.20q", text)
 			}
 			if !(t >= coldest && t <= hottest) {
 				return fmt.Errorf("%v °C is not between %v and %v", t, coldest, hottest)

@@ -26,7 +26,14 @@ func live(ctx context.Context, s settings, out io.Writer) error {
 	}
 	var b *brokerProcess // nil: another one
 	if s.server == "" {
-		if b, err = startBroker(ctx, s, service.url); err != nil {
+		b, err = startBroker(ctx, s, monitoring{
+			Service:  service.url,
+			Interval: 5 * time.Second,
+			Rarely:   15 * time.Second,
+			Patience: 30 * time.Second,
+			Group:    time.Second,
+		})
+		if err != nil {
 			return err
 		}
 		defer b.stop()
@@ -54,29 +61,6 @@ func live(ctx context.Context, s settings, out io.Writer) error {
 	h.day(ctx)
 	fmt.Fprintln(out, "\nThe home ends.")
 	return nil
-}
-
-// startBroker starts a broker on the usual ports, or beside another one on those that are free.
-func startBroker(ctx context.Context, s settings, service string) (b *brokerProcess, err error) {
-	b = &brokerProcess{program: s.program, folder: s.folder}
-	if b.mqtt, err = freeAddress(s.mqttPort); err != nil {
-		return nil, err
-	}
-	if b.http, err = freeAddress(s.httpPort); err != nil {
-		return nil, err
-	}
-	err = b.configure(monitoring{
-		Server:   "mqtt://" + b.mqtt,
-		Service:  service,
-		Interval: 5 * time.Second,
-		Rarely:   15 * time.Second,
-		Patience: 30 * time.Second,
-		Group:    time.Second,
-	})
-	if err != nil {
-		return nil, err
-	}
-	return b, b.start(ctx)
 }
 
 // welcome says where to look. b is nil if the home uses another broker.

@@ -34,7 +34,7 @@ func (p phone) ask(ctx context.Context, room string, patience time.Duration) (st
 	}
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	// A heater that sleeps for longer does not get the request, because nobody waits for the answer any more.
+	// A heater that sleeps for longer does not get the request, because the phone no longer waits for the answer.
 	expiry := uint32(max(1, patience/time.Second))
 	answer, err := p.c.Request(ctx, &client.Message{Topic: "home/" + room + "/heater/get", QoS: 1, Expiry: expiry, HasExpiry: true})
 	switch {
