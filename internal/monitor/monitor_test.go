@@ -336,7 +336,7 @@ maintenance:
 		t.Fatalf("got %v", err)
 	}
 	want := []string{
-		"monitor.yaml:1: unknown key \"locaton\"", "monitor.yaml:2: keep: ", "monitor.yaml:6: a: timeout: 20s",
+		"monitor.yaml:1: unknown key \"locaton\"", "monitor.yaml:2: keep.results: ", "monitor.yaml:6: a: timeout: 20s",
 		"monitor.yaml:9: two probes have the name",
 		"monitor.yaml:11: a probe has no name", "monitor.yaml:13: target: ", "monitor.yaml:14: kind: unknown kind",
 		"monitor.yaml:17: assert: ", "monitor.yaml:18: d: interval: 100ms",

@@ -52,7 +52,7 @@ func TestFaultsOfAlerts(t *testing.T) {
 		_, err := Read("m.yaml", []byte("# one\nprobes:\n  - {name: a, target: mqtt://localhost, labels: {house: a}}\n\n"+text+"\n"),
 			Options{})
 		var faults fault.Faults
-		if !errors.As(err, &faults) || len(faults) != 1 || !strings.HasPrefix(faults[0].String(), "m.key:"+want) {
+		if !errors.As(err, &faults) || len(faults) != 1 || !strings.HasPrefix(faults[0].String(), "m.yaml:"+want) {
 			t.Errorf("%s\nhas the faults %v, want %s", text, err, want)
 		}
 	}
