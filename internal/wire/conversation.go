@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -13,13 +14,13 @@ import (
 )
 
 // Ending says how a conversation ended.
-type Ending uint8
+type Ending = tcp.End
 
 // The endings.
 const (
-	StillOpen Ending = iota // when the capture ended
-	ByClose
-	ByReset
+	StillOpen = tcp.CaptureEnded // when the capture ended
+	ByClose   = tcp.Finished
+	ByReset   = tcp.Reset
 )
 
 // Conversation is a connection between a client and a server.
@@ -56,6 +57,7 @@ type Conversation struct {
 	client  int  // index of the client in the arrays below
 	midway  bool // the capture lacks the beginning
 	sure    bool // it is certain who is the client
+	proven  bool // a packet was valid only in the guessed version
 	onPort  bool // the port is one of Options.Ports
 	begun   bool // there was a packet or a remark
 	decided bool // the first bytes were recognized
@@ -65,7 +67,6 @@ type Conversation struct {
 	tls     *decrypt.Session
 	web     *webSocket
 	streams [2]framer
-	version versionGuess
 }
 
 // NewConversation returns a conversation for a program that sees the streams itself, without TCP and TLS. The options
@@ -76,11 +77,27 @@ func NewConversation(o *Options, client, server netip.AddrPort) *Conversation {
 
 // Feed processes the next bytes that one side has sent. It may change b.
 func (c *Conversation) Feed(fromClient bool, at time.Time, b []byte) {
-	end := c.client
-	if !fromClient {
-		end = 1 - end
+	c.data(c.endOf(fromClient), at, b)
+}
+
+// FeedPacket processes a packet, for a program that does not see the bytes below it. The end of the packet may be
+// missing. A conversation gets either packets or bytes. It may change b.
+func (c *Conversation) FeedPacket(fromClient bool, at time.Time, b []byte) {
+	c.decided = true
+	if _, _, err := packet.Frame(b, 0); err == nil && packet.FrameSize(b) > len(b) {
+		size, hdr := frameSize(b)
+		c.packet(c.endOf(fromClient), at, b, hdr, size)
+		return
 	}
-	c.data(end, at, b)
+	c.packets(c.endOf(fromClient), at, b)
+}
+
+// endOf returns the index of the client or of the server.
+func (c *Conversation) endOf(client bool) int {
+	if client {
+		return c.client
+	}
+	return 1 - c.client
 }
 
 // Close ends the conversation.
@@ -97,16 +114,12 @@ func (c *Conversation) Close(at time.Time) {
 	}
 }
 
-// swap changes who is the client.
-func (c *Conversation) swap() {
-	c.client = 1 - c.client
-	c.Client, c.Server = c.Server, c.Client
-}
-
-func (c *Conversation) setTransport(t *tcp.Conn) {
-	c.Opened, c.Accepted, c.Ready = t.Opened, t.Accepted, t.Ready
-	c.ClientResent, c.ServerResent = t.Resent[c.client], t.Resent[1-c.client]
-	c.ClientLost, c.ServerLost = t.Lost[c.client], t.Lost[1-c.client]
+// setRole makes one end the client or the server.
+func (c *Conversation) setRole(end int, client bool) {
+	if end != c.endOf(client) {
+		c.client = 1 - c.client
+		c.Client, c.Server = c.Server, c.Client
+	}
 }
 
 func (c *Conversation) note(at time.Time, format string, args ...any) {
@@ -197,15 +210,13 @@ func (c *Conversation) recognize(end int, at time.Time) bool {
 			c.giveUp(at, "TLS, whose handshake was not captured: it cannot be decrypted")
 			return false
 		}
-		c.tls = decrypt.NewSession(c.keys())
+		c.tls = decrypt.NewSession(cmp.Or(c.options.Keys, &decrypt.Keys{}))
 	case isRequest(b):
 		c.web = &webSocket{}
 	case c.midway && isFrameHeader(b):
 		return false
 	case c.midway && isFrame(b[1]&0x80 != 0, b):
-		if masked := b[1]&0x80 != 0; masked != (end == c.client) { // only clients mask
-			c.swap()
-		}
+		c.setRole(end, b[1]&0x80 != 0) // only clients mask
 		c.sure = true
 		c.web = midwayWebSocket()
 		c.Layers = append(c.Layers, "WebSocket")
@@ -218,13 +229,6 @@ func (c *Conversation) recognize(end int, at time.Time) bool {
 		c.streams[0].lost, c.streams[1].lost = true, true
 	}
 	return true
-}
-
-func (c *Conversation) keys() *decrypt.Keys {
-	if c.options.Keys == nil {
-		return &decrypt.Keys{}
-	}
-	return c.options.Keys
 }
 
 // below processes the bytes of TCP.

@@ -90,16 +90,10 @@ func (d *Decoder) Closed(c *tcp.Conn, at time.Time, end tcp.End) {
 	if !ok {
 		return
 	}
-	m.setTransport(c)
-	switch end {
-	case tcp.CaptureEnded:
-		m.Ended = StillOpen
-	case tcp.Reset:
-		m.Ended = ByReset
-	case tcp.Finished:
-		m.Ended = ByClose
-	}
-	m.EndedByClient = c.By == m.client
+	m.Opened, m.Accepted, m.Ready = c.Opened, c.Accepted, c.Ready
+	m.ClientResent, m.ServerResent = c.Resent[m.client], c.Resent[1-m.client]
+	m.ClientLost, m.ServerLost = c.Lost[m.client], c.Lost[1-m.client]
+	m.Ended, m.EndedByClient = end, c.By == m.client
 	m.Close(at)
 }
 
@@ -113,7 +107,7 @@ func (d *Decoder) conversation(c *tcp.Conn) *Conversation {
 	known := func(i int) bool { return slices.Contains(d.options.Ports, c.Ends[i].Port()) }
 	m.onPort = known(0) || known(1)
 	if c.Midway && (known(0) && !known(1) || known(0) == known(1) && c.Ends[0].Port() < c.Ends[1].Port()) {
-		m.swap()
+		m.setRole(1, true)
 	}
 	c.User = m
 	return m

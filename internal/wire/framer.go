@@ -168,42 +168,41 @@ func (c *Conversation) packet(end int, at time.Time, b []byte, hdr, size int) {
 	if t == packet.CONNACK && size == hdr+2 {
 		p.Version = min(p.Version, packet.V311) // a server that does not support 5.0 may answer like this
 	}
-	err := c.decode(p, hdr)
+	var err error
+	p.Decoded, err = parse(b, hdr, p.Version)
 	if err != nil && len(b) == size {
 		if _, p.Fault = dissect.Packet(b, size, p.Version); p.Fault == nil {
 			p.Fault = &dissect.Fault{Text: err.Error(), Statement: "section 4.13", Version: p.Version}
 		}
 	}
 	if m, ok := p.Decoded.(*packet.Publish); ok {
-		c.resolve(&c.streams[end], m)
+		c.streams[end].resolve(m)
 	}
 	if !c.options.ShowSecrets && dissect.MayHoldSecrets(t) {
 		p.Bytes = bytes.Clone(b)
 		dissect.Redact(p.Bytes, p.Version)
 		if err == nil {
-			_ = c.decode(p, hdr) // it was valid before
+			p.Decoded, _ = parse(p.Bytes, hdr, p.Version) // it was valid before
 		}
 	}
 	c.learnClient(p)
 	c.deliver(p)
 }
 
-// decode sets Decoded.
-func (c *Conversation) decode(p *Packet, hdr int) error {
-	if p.Type() == packet.PUBLISH { // it may lack the end of its payload
+// parse decodes a packet. It returns nil for a malformed or incomplete one, but a PUBLISH may lack the end of its payload.
+func parse(b []byte, hdr int, v packet.Version) (packet.Packet, error) {
+	if packet.FrameType(b) == packet.PUBLISH {
 		m := new(packet.Publish)
-		if err := m.Parse(p.Bytes, hdr, p.Version); err != nil {
-			return err
+		if err := m.Parse(b, hdr, v); err != nil {
+			return nil, err
 		}
-		p.Decoded = m
-		return nil
+		return m, nil
 	}
-	decoded, n, err := packet.Parse(p.Bytes, 0, p.Version)
+	p, n, err := packet.Parse(b, 0, v)
 	if err != nil || n == 0 {
-		return err
+		return nil, err
 	}
-	p.Decoded = decoded
-	return nil
+	return p, nil
 }
 
 func (c *Conversation) deliver(p *Packet) {
@@ -219,7 +218,7 @@ func (c *Conversation) deliver(p *Packet) {
 const maxNamed = 1 << 20
 
 // resolve sets the topic of a message that has only an alias.
-func (c *Conversation) resolve(f *framer, m *packet.Publish) {
+func (f *framer) resolve(m *packet.Publish) {
 	if m.Alias == 0 {
 		return
 	}

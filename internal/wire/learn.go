@@ -2,26 +2,26 @@ package wire
 
 import (
 	"bytes"
+	"cmp"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// learnRoles corrects who is the client, if a packet shows it.
+// onlyFromClient reports whether only clients send packets of a type.
+func onlyFromClient(t packet.Type) bool {
+	return t == packet.CONNECT || t == packet.SUBSCRIBE || t == packet.UNSUBSCRIBE || t == packet.PINGREQ
+}
+
+// onlyFromServer reports whether only servers send packets of a type.
+func onlyFromServer(t packet.Type) bool {
+	return t == packet.CONNACK || t == packet.SUBACK || t == packet.UNSUBACK || t == packet.PINGRESP
+}
+
+// learnRoles corrects which end is the client, if a packet shows it.
 func (c *Conversation) learnRoles(end int, t packet.Type) {
-	if c.sure {
-		return
-	}
-	switch t {
-	case packet.CONNECT, packet.SUBSCRIBE, packet.UNSUBSCRIBE, packet.PINGREQ:
+	if !c.sure && (onlyFromClient(t) || onlyFromServer(t)) {
 		c.sure = true
-		if end != c.client {
-			c.swap()
-		}
-	case packet.CONNACK, packet.SUBACK, packet.UNSUBACK, packet.PINGRESP:
-		c.sure = true
-		if end == c.client {
-			c.swap()
-		}
+		c.setRole(end, onlyFromClient(t))
 	}
 }
 
@@ -30,16 +30,11 @@ func (c *Conversation) learnClient(p *Packet) {
 	switch x := p.Decoded.(type) {
 	case *packet.Connect:
 		c.Version, c.Guessed = x.Version, false
-		c.version = versionGuess{}
 		p.Version = x.Version
-		if x.ClientID != "" {
-			c.ID = x.ClientID
-		}
+		c.ID = cmp.Or(x.ClientID, c.ID)
 		c.Username = x.Username
 	case *packet.Connack:
-		if x.AssignedClientID != "" {
-			c.ID = x.AssignedClientID
-		}
+		c.ID = cmp.Or(x.AssignedClientID, c.ID)
 	case nil:
 		if p.Type() == packet.CONNECT && p.Fault != nil {
 			c.Version, p.Version = p.Fault.Version, p.Fault.Version
@@ -47,14 +42,9 @@ func (c *Conversation) learnClient(p *Packet) {
 	}
 }
 
-// versionGuess collects what packets say about the version of a conversation without a CONNECT.
-type versionGuess struct {
-	certain bool // a packet is valid in only one version
-}
-
 // learnVersion guesses the version if the CONNECT was not captured.
 func (c *Conversation) learnVersion(t packet.Type, b []byte, hdr int, cut bool) {
-	if c.Version != 0 && !c.Guessed || c.version.certain {
+	if c.Version != 0 && !c.Guessed || c.proven {
 		return
 	}
 	if c.options.Version != 0 {
@@ -70,7 +60,7 @@ func (c *Conversation) learnVersion(t packet.Type, b []byte, hdr int, cut bool) 
 	old, new := validIn(b, hdr, packet.V311), validIn(b, hdr, packet.V5)
 	switch {
 	case old != new:
-		c.version.certain = true
+		c.proven = true
 		c.Version = packet.V311
 		if new {
 			c.Version = packet.V5
@@ -83,11 +73,8 @@ func (c *Conversation) learnVersion(t packet.Type, b []byte, hdr int, cut bool) 
 
 // validIn reports whether a packet, or a PUBLISH without its end, is valid in a version.
 func validIn(b []byte, hdr int, v packet.Version) bool {
-	if packet.FrameType(b) == packet.PUBLISH {
-		return new(packet.Publish).Parse(b, hdr, v) == nil
-	}
-	p, _, err := packet.Parse(b, 0, v)
-	return err == nil && p != nil
+	p, _ := parse(b, hdr, v)
+	return p != nil
 }
 
 // startsWithConnect reports whether a stream begins with a CONNECT.

@@ -21,11 +21,7 @@ func (d *Decoder) Bytes(b []byte) {
 	}
 	c := d.pasted
 	for len(b) > 0 {
-		end := 0
-		switch packet.FrameType(b) {
-		case packet.CONNACK, packet.SUBACK, packet.UNSUBACK, packet.PINGRESP:
-			end = 1
-		}
+		end := c.endOf(!onlyFromServer(packet.FrameType(b)))
 		size, hdr := frameSize(b)
 		if _, _, err := packet.Frame(b, 0); err != nil || size == 0 {
 			c.lose(end, time.Time{}, b)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"math/bits"
 	"time"
 )
@@ -134,11 +135,7 @@ func ticks(resolution byte) (uint64, error) {
 	if resolution&0x80 != 0 || power > 19 {
 		return 0, fmt.Errorf("the time resolution 0x%02X is not supported", resolution)
 	}
-	n := uint64(1)
-	for range power {
-		n *= 10
-	}
-	return n, nil
+	return uint64(math.Pow10(power)), nil // exact up to 10^22
 }
 
 // time converts a time stamp.

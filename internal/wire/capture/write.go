@@ -3,6 +3,7 @@ package capture
 import (
 	"encoding/binary"
 	"io"
+	"slices"
 	"time"
 )
 
@@ -17,21 +18,13 @@ type Writer struct {
 // NewWriter writes the header of the file.
 func NewWriter(w io.Writer) (*Writer, error) {
 	c := &Writer{to: w}
-	c.begin(blockSection)
-	c.u32(sectionMagic)
-	c.u32(1)                                                     // version 1.0
-	c.buf = append(c.buf, "\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF"...) // the length of the section is not known
-	return c, c.end()
+	const version, unknownLength = 1, "\xFF\xFF\xFF\xFF\xFF\xFF\xFF\xFF"
+	return c, c.block(blockSection, []uint32{sectionMagic, version}, []byte(unknownLength))
 }
 
 // Write writes one frame. Data is the whole frame, unless Size is larger.
 func (c *Writer) Write(r Record) error {
-	at := -1
-	for i, l := range c.links {
-		if l == r.Link {
-			at = i
-		}
-	}
+	at := slices.Index(c.links, r.Link)
 	if at < 0 {
 		at = len(c.links)
 		if err := c.addInterface(r.Link); err != nil {
@@ -39,54 +32,37 @@ func (c *Writer) Write(r Record) error {
 		}
 	}
 	var stamp uint64
-	if !r.Time.IsZero() && r.Time.After(time.Unix(0, 0)) {
+	if r.Time.After(time.Unix(0, 0)) {
 		stamp = uint64(r.Time.UnixNano())
 	}
-	c.begin(blockPacket)
-	c.u32(uint32(at))
-	c.u32(uint32(stamp >> 32))
-	c.u32(uint32(stamp))
-	c.u32(uint32(len(r.Data)))
-	c.u32(uint32(max(r.Size, len(r.Data))))
-	c.buf = append(c.buf, r.Data...)
-	return c.end()
+	fields := []uint32{uint32(at), uint32(stamp >> 32), uint32(stamp), uint32(len(r.Data)), uint32(max(r.Size, len(r.Data)))}
+	return c.block(blockPacket, fields, r.Data)
 }
 
 // WriteSecrets writes a TLS key log, which must precede the frames that it decrypts.
 func (c *Writer) WriteSecrets(keylog []byte) error {
-	c.begin(blockSecrets)
-	c.u32(secretsTLS)
-	c.u32(uint32(len(keylog)))
-	c.buf = append(c.buf, keylog...)
-	return c.end()
+	return c.block(blockSecrets, []uint32{secretsTLS, uint32(len(keylog))}, keylog)
 }
 
 func (c *Writer) addInterface(l LinkType) error {
 	c.links = append(c.links, l)
-	c.begin(blockInterface)
-	c.u32(uint32(l))
-	c.u32(0)                                                  // frames of any length
-	c.buf = append(c.buf, optionTimeRes, 0, 1, 0, 9, 0, 0, 0) // nanoseconds
-	c.u32(optionEnd)
-	return c.end()
+	const anyLength, nanoseconds = 0, 9
+	options := []byte{optionTimeRes, 0, 1, 0, nanoseconds, 0, 0, 0, optionEnd, 0, 0, 0}
+	return c.block(blockInterface, []uint32{uint32(l), anyLength}, options)
 }
 
-func (c *Writer) u32(v uint32) { c.buf = binary.LittleEndian.AppendUint32(c.buf, v) }
-
-// begin starts a block. Its length is filled in by end.
-func (c *Writer) begin(kind uint32) {
-	c.buf = c.buf[:0]
-	c.u32(kind)
-	c.u32(0)
-}
-
-func (c *Writer) end() error {
-	for len(c.buf)%4 != 0 {
-		c.buf = append(c.buf, 0)
+// block writes a block: its type and length, the fixed fields, the data padded to 32 bits, and the length again.
+func (c *Writer) block(kind uint32, fields []uint32, data []byte) error {
+	padding := -len(data) & 3
+	size := uint32(12 + 4*len(fields) + len(data) + padding)
+	c.buf = binary.LittleEndian.AppendUint32(c.buf[:0], kind)
+	c.buf = binary.LittleEndian.AppendUint32(c.buf, size)
+	for _, v := range fields {
+		c.buf = binary.LittleEndian.AppendUint32(c.buf, v)
 	}
-	size := uint32(len(c.buf) + 4)
-	c.u32(size)
-	binary.LittleEndian.PutUint32(c.buf[4:], size)
+	c.buf = append(c.buf, data...)
+	c.buf = append(c.buf, make([]byte, padding)...)
+	c.buf = binary.LittleEndian.AppendUint32(c.buf, size)
 	_, err := c.to.Write(c.buf)
 	return err
 }

@@ -20,7 +20,7 @@ const (
 	serverTraffic
 )
 
-// labels are the names in a key log. Others are not needed.
+// labelOf returns the label for a name in a key log, or 0 if decryption does not need that secret.
 func labelOf(name []byte) label {
 	switch string(name) {
 	case "CLIENT_RANDOM":

@@ -8,9 +8,11 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"crypto/sha512"
+	"crypto/subtle"
 	"crypto/tls"
 	"encoding/binary"
 	"hash"
+	"slices"
 
 	"golang.org/x/crypto/chacha20poly1305"
 )
@@ -99,12 +101,10 @@ func expandLabel(s suite, secret []byte, label string, size int) ([]byte, error)
 
 // directionsOf12 derives the keys of TLS 1.2 from the master secret. [RFC 5246 6.3]
 func directionsOf12(s suite, master, clientRandom, serverRandom []byte) (client, server *direction, err error) {
-	seed := append(append([]byte("key expansion"), serverRandom...), clientRandom...)
+	seed := slices.Concat([]byte("key expansion"), serverRandom, clientRandom)
 	mac := func(parts ...[]byte) []byte {
 		h := hmac.New(s.hash, master)
-		for _, p := range parts {
-			h.Write(p)
-		}
+		h.Write(slices.Concat(parts...))
 		return h.Sum(nil)
 	}
 	var block []byte
@@ -132,9 +132,7 @@ func (d *direction) open(record []byte, seq uint64) (plain []byte, ok bool) {
 		body = body[8:]
 	} else {
 		binary.BigEndian.PutUint64(nonce[4:], seq)
-		for i, b := range d.iv {
-			nonce[i] ^= b
-		}
+		subtle.XORBytes(nonce, nonce, d.iv)
 	}
 	extra := record[:headerSize]
 	if d.secret == nil { // TLS 1.2

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -27,9 +28,7 @@ func (d *dissector) body() {
 	case packet.SUBACK, packet.UNSUBACK:
 		d.suback()
 	case packet.DISCONNECT:
-		if d.v >= packet.V5 {
-			d.reasonAndProperties()
-		}
+		d.reasonAndProperties()
 	case packet.AUTH:
 		d.auth()
 	}
@@ -44,19 +43,16 @@ func (d *dissector) publish() {
 	if d.b[0]&6 != 0 {
 		d.identifier()
 	}
-	aliased := false
-	if d.v >= packet.V5 {
-		aliased = slices.Contains(d.properties(packet.PUBLISH), packet.PropTopicAlias)
-	}
+	aliased := slices.Contains(d.properties(packet.PUBLISH), packet.PropTopicAlias)
 	if topic == "" && !aliased {
 		d.fail(at, ruleEmpty, "Topic Name: empty, and no Topic Alias")
 	}
 	if d.fault == nil {
 		at = d.at
 		d.at = d.end
-		meaning := count(d.size - at)
+		meaning := phrase.Count(d.size-at, "byte")
 		if d.size > len(d.b) {
-			meaning += ", of which the capture has " + count(d.end-at)
+			meaning += ", of which the capture has " + phrase.Count(d.end-at, "byte")
 		}
 		d.add(at, "Payload", printed(d.b[at:d.end]), meaning)
 	}
@@ -75,16 +71,12 @@ func (d *dissector) reasonAndProperties() {
 
 // reason reads a reason code of version 5.0.
 func (d *dissector) reason() packet.Reason {
-	at := d.at
-	b := d.take(1, "Reason Code")
-	if b == nil {
-		return 0
-	}
-	code := packet.Reason(b[0])
+	at, b := d.byte("Reason Code")
+	code := packet.Reason(b)
 	if !code.Allowed(d.t) {
-		d.fail(at, reasonRule(d.t), "the reason code 0x%02X is not allowed in a %v", b[0], d.t)
+		d.fail(at, reasonRule(d.t), "the reason code 0x%02X is not allowed in a %v", b, d.t)
 	}
-	d.add(at, "Reason Code", fmt.Sprintf("0x%02X", b[0]), ReasonName(code, d.t))
+	d.add(at, "Reason Code", fmt.Sprintf("0x%02X", b), ReasonName(code, d.t))
 	return code
 }
 
@@ -102,23 +94,17 @@ func ReasonName(code packet.Reason, t packet.Type) string {
 
 func (d *dissector) subscribe() {
 	d.identifier()
-	if d.v >= packet.V5 {
-		d.properties(packet.SUBSCRIBE)
-	}
+	d.properties(packet.SUBSCRIBE)
 	if d.at == d.end {
 		d.fail(d.at, rule{"[MQTT-3.8.3-2]", "[MQTT3-3.8.3-3]"}, "no Topic Filter")
 	}
 	for d.fault == nil && d.at < d.end {
 		filter := d.text("Topic Filter")
-		at := d.at
-		b := d.take(1, "Subscription Options")
-		if b == nil {
-			return
-		}
-		o := packet.SubOptions(b[0])
+		at, b := d.byte("Subscription Options")
+		o := packet.SubOptions(b)
 		d.checkOptions(at, o, filter)
 		d.level++
-		d.add(at, "Subscription Options", fmt.Sprintf("0x%02X", b[0]), optionsMeaning(o, d.v))
+		d.add(at, "Subscription Options", fmt.Sprintf("0x%02X", b), optionsMeaning(o, d.v))
 		d.level--
 	}
 }
@@ -156,9 +142,7 @@ func optionsMeaning(o packet.SubOptions, v packet.Version) string {
 
 func (d *dissector) unsubscribe() {
 	d.identifier()
-	if d.v >= packet.V5 {
-		d.properties(packet.UNSUBSCRIBE)
-	}
+	d.properties(packet.UNSUBSCRIBE)
 	if d.at == d.end {
 		d.fail(d.at, rule{"[MQTT-3.10.3-2]", "[MQTT3-3.10.3-2]"}, "no Topic Filter")
 	}
@@ -170,9 +154,8 @@ func (d *dissector) unsubscribe() {
 // suback reads a SUBACK or UNSUBACK.
 func (d *dissector) suback() {
 	d.identifier()
-	if d.v >= packet.V5 {
-		d.properties(d.t)
-	} else if d.t == packet.UNSUBACK {
+	d.properties(d.t)
+	if d.v < packet.V5 && d.t == packet.UNSUBACK {
 		return
 	}
 	if d.at == d.end {

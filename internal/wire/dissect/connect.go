@@ -1,6 +1,7 @@
 package dissect
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,48 +26,34 @@ func connectVersion(b []byte, v packet.Version) packet.Version {
 	if n, hdr, err := packet.Frame(b, 0); err == nil && n > 0 {
 		_ = c.Parse(b[:n], hdr, 0) // it sets the version of a malformed packet, too
 	}
-	if c.Version == 0 {
-		return v
-	}
-	return c.Version
+	return cmp.Or(c.Version, v)
 }
 
 func (d *dissector) connect() {
 	at := d.at
 	name := d.text("Protocol Name")
-	if d.fault == nil && name != "MQTT" && name != "MQIsdp" {
+	if name != "MQTT" && name != "MQIsdp" {
 		d.fail(at, rule{"[MQTT-3.1.2-1]", "[MQTT3-3.1.2-1]"}, "Protocol Name: %q", name)
 	}
-	at = d.at
-	level := d.take(1, "Protocol Version")
-	if level == nil {
-		return
-	}
-	version := packet.Version(level[0] &^ 0x80)
-	bridge := level[0]&0x80 != 0
+	at, level := d.byte("Protocol Version")
+	version := packet.Version(level &^ 0x80)
+	bridge := level&0x80 != 0
 	if (name == "MQIsdp") != (version == packet.V31) || version < packet.V31 || version > packet.V5 || bridge && version == packet.V5 {
-		d.fail(at, rule{"[MQTT-3.1.2-2]", "[MQTT3-3.1.2-2]"}, "Protocol Version: %d with the name %s", level[0], name)
+		d.fail(at, rule{"[MQTT-3.1.2-2]", "[MQTT3-3.1.2-2]"}, "Protocol Version: %d with the name %s", level, name)
 	}
 	meaning := "MQTT " + version.String()
 	if bridge {
 		meaning += ", a bridge"
 	}
-	d.add(at, "Protocol Version", fmt.Sprint(level[0]), meaning)
-	at = d.at
-	b := d.take(1, "Connect Flags")
-	if b == nil {
-		return
-	}
-	flags := b[0]
+	d.add(at, "Protocol Version", fmt.Sprint(level), meaning)
+	at, flags := d.byte("Connect Flags")
 	d.checkConnectFlags(at, flags)
 	d.add(at, "Connect Flags", fmt.Sprintf("0x%02X", flags), connectFlags(flags, d.v))
 	d.number(2, "Keep Alive", keepAlive)
-	if d.v >= packet.V5 {
-		at = d.at
-		found := d.properties(packet.CONNECT)
-		if slices.Contains(found, packet.PropAuthData) && !slices.Contains(found, packet.PropAuthMethod) {
-			d.fail(at, rule{v5: "section 3.1.2.11.10"}, "Authentication Data without an Authentication Method")
-		}
+	at = d.at
+	found := d.properties(packet.CONNECT)
+	if slices.Contains(found, packet.PropAuthData) && !slices.Contains(found, packet.PropAuthMethod) {
+		d.fail(at, rule{v5: "section 3.1.2.11.10"}, "Authentication Data without an Authentication Method")
 	}
 	d.text("Client Identifier")
 	d.credentials(flags)
@@ -75,9 +62,7 @@ func (d *dissector) connect() {
 // credentials reads the will, the user name and the password.
 func (d *dissector) credentials(flags byte) {
 	if flags&flagWill != 0 {
-		if d.v >= packet.V5 {
-			d.properties(0)
-		}
+		d.properties(0)
 		at := d.at
 		topic := d.text("Will Topic")
 		if topic == "" {
@@ -147,27 +132,21 @@ func keepAlive(n uint32) string {
 }
 
 func (d *dissector) connack() {
-	at := d.at
-	b := d.take(1, "Connect Acknowledge Flags")
-	if b == nil {
-		return
-	}
-	present := b[0]&1 != 0 && d.v > packet.V31 // reserved in 3.1
-	if b[0] > 1 && d.v > packet.V31 {
+	at, b := d.byte("Connect Acknowledge Flags")
+	present := b&1 != 0 && d.v > packet.V31 // reserved in 3.1
+	if b > 1 && d.v > packet.V31 {
 		d.fail(at, rule{"[MQTT-3.2.2-1]", "section 3.2.2.1"}, "Connect Acknowledge Flags: reserved bits")
 	}
 	meaning := ""
 	if present {
 		meaning = "Session Present"
 	}
-	d.add(at, "Connect Acknowledge Flags", fmt.Sprintf("0x%02X", b[0]), meaning)
+	d.add(at, "Connect Acknowledge Flags", fmt.Sprintf("0x%02X", b), meaning)
 	code := d.connackCode()
 	if present && code != 0 {
 		d.fail(at, rule{"[MQTT-3.2.2-6]", "[MQTT3-3.2.2-4]"}, "Session Present with a failure")
 	}
-	if d.v >= packet.V5 {
-		d.properties(packet.CONNACK)
-	}
+	d.properties(packet.CONNACK)
 }
 
 // connackCode reads a reason code, or a return code of an older version.
@@ -175,19 +154,15 @@ func (d *dissector) connackCode() packet.Reason {
 	if d.v >= packet.V5 {
 		return d.reason()
 	}
-	at := d.at
-	b := d.take(1, "Connect Return Code")
-	if b == nil {
-		return 0
-	}
+	at, b := d.byte("Connect Return Code")
 	names := [...]string{
 		"Connection accepted", "Unacceptable protocol version", "Identifier rejected", "Server unavailable",
 		"Bad user name or password", "Not authorized",
 	}
-	if int(b[0]) >= len(names) {
-		d.fail(at, reasonRule(packet.CONNACK), "the return code %d does not exist", b[0])
+	if int(b) >= len(names) {
+		d.fail(at, reasonRule(packet.CONNACK), "the return code %d does not exist", b)
 		return 0
 	}
-	d.add(at, "Connect Return Code", fmt.Sprint(b[0]), names[b[0]])
-	return packet.Reason(b[0])
+	d.add(at, "Connect Return Code", fmt.Sprint(b), names[b])
+	return packet.Reason(b)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -92,6 +93,24 @@ func (d *dissector) take(n int, name string) []byte {
 	return b
 }
 
+// byte returns the next byte and its offset. After a fault the byte is 0.
+func (d *dissector) byte(name string) (at int, b byte) {
+	at = d.at
+	if next := d.take(1, name); next != nil {
+		b = next[0]
+	}
+	return at, b
+}
+
+// prefixed returns the bytes of a field that begins with their number, and the offset of the field.
+func (d *dissector) prefixed(name string) (at int, b []byte) {
+	at = d.at
+	if n := d.take(2, name); n != nil {
+		b = d.take(int(n[0])<<8|int(n[1]), name)
+	}
+	return at, b
+}
+
 // add adds a field that begins at an offset and ends at the current one.
 func (d *dissector) add(at int, name, value, meaning string) {
 	if d.fault == nil {
@@ -105,32 +124,25 @@ func (d *dissector) number(n int, name string, meaning func(uint32) string) (v u
 	for _, c := range d.take(n, name) {
 		v = v<<8 | uint32(c)
 	}
-	d.addNumber(at, name, v, meaning)
-	return v
-}
-
-func (d *dissector) addNumber(at int, name string, v uint32, meaning func(uint32) string) {
 	text := ""
 	if meaning != nil {
 		text = meaning(v)
 	}
 	d.add(at, name, strconv.FormatUint(uint64(v), 10), text)
+	return v
 }
 
 // varint reads a variable byte integer.
-func (d *dissector) varint(name string, meaning func(uint32) string) (v uint32) {
+func (d *dissector) varint(name string) (v uint32) {
 	at := d.at
 	for i := range 4 {
-		c := d.take(1, name)
-		if c == nil {
-			return 0
-		}
-		v |= uint32(c[0]&0x7F) << (7 * i)
-		if c[0] < 0x80 {
-			if c[0] == 0 && i > 0 {
+		_, c := d.byte(name)
+		v |= uint32(c&0x7F) << (7 * i)
+		if c < 0x80 {
+			if c == 0 && i > 0 {
 				d.fail(at, ruleMinimal, "%s: not the shortest form of the number", name)
 			}
-			d.addNumber(at, name, v, meaning)
+			d.add(at, name, strconv.FormatUint(uint64(v), 10), "")
 			return v
 		}
 	}
@@ -139,39 +151,24 @@ func (d *dissector) varint(name string, meaning func(uint32) string) (v uint32) 
 }
 
 // binary reads a field with a length of two bytes.
-func (d *dissector) binary(name string, secret bool) []byte {
-	at := d.at
-	b := d.take(2, name)
-	if b == nil {
-		return nil
-	}
-	b = d.take(int(b[0])<<8|int(b[1]), name)
-	d.add(at, name, printed(b), count(len(b)))
+func (d *dissector) binary(name string, secret bool) {
+	at, b := d.prefixed(name)
+	d.add(at, name, printed(b), phrase.Count(len(b), "byte"))
 	if d.fault == nil {
 		d.fields[len(d.fields)-1].Secret = secret
 	}
-	return b
 }
 
 // text reads a UTF-8 string.
 func (d *dissector) text(name string) string {
-	at := d.at
-	b := d.take(2, name)
-	if b == nil {
-		return ""
-	}
-	b = d.take(int(b[0])<<8|int(b[1]), name)
-	d.checkText(at, name, b)
-	d.add(at, name, strconv.Quote(string(b)), "")
-	return string(b)
-}
-
-func (d *dissector) checkText(at int, name string, b []byte) {
+	at, b := d.prefixed(name)
 	if !utf8.Valid(b) {
 		d.fail(at, ruleUTF8, "%s: not valid UTF-8", name)
 	} else if strings.IndexByte(string(b), 0) >= 0 {
 		d.fail(at, ruleNull, "%s: contains U+0000", name)
 	}
+	d.add(at, name, strconv.Quote(string(b)), "")
+	return string(b)
 }
 
 // identifier reads a packet identifier.
@@ -210,7 +207,7 @@ func (d *dissector) fixedHeader() {
 		d.fail(0, ruleType, "AUTH exists since MQTT 5.0")
 	}
 	d.add(0, "Type", d.t.String(), meaning)
-	size := d.varint("Remaining Length", nil)
+	size := d.varint("Remaining Length")
 	if whole := d.at + int(size); d.fault == nil && whole > d.size {
 		d.fail(1, ruleLength, "the packet should have %d bytes, but has %d", whole, d.size)
 	}
@@ -245,18 +242,4 @@ func printed(b []byte) string {
 	return fmt.Sprintf("0x%x", b) + cut
 }
 
-func count32(n uint32) string { return count(int(n)) }
-
-func count(n int) string {
-	if n == 1 {
-		return "1 byte"
-	}
-	return strconv.Itoa(n) + " bytes"
-}
-
-func seconds(n uint32) string {
-	if n == 1 {
-		return "1 second"
-	}
-	return strconv.FormatUint(uint64(n), 10) + " seconds"
-}
+func seconds(n uint32) string { return phrase.Count(n, "second") }

@@ -6,16 +6,21 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// properties reads a section of properties and returns their identifiers. Type 0 stands for the will.
+// properties reads a section of properties and returns their identifiers. Type 0 stands for the will. Versions before
+// 5.0 have no such section.
 func (d *dissector) properties(t packet.Type) (found []packet.PropID) {
+	if d.v < packet.V5 {
+		return nil
+	}
 	name := "Property Length"
 	if t == 0 {
 		name = "Will Property Length"
 	}
-	n := int(d.varint(name, nil))
+	n := int(d.varint(name))
 	if d.fault != nil {
 		return nil
 	}
@@ -72,7 +77,7 @@ func (d *dissector) property(at int, id packet.PropID, t packet.Type) {
 			d.fail(at, propertyRule(t), "%s: 0", name)
 		}
 	case packet.PropSubscriptionID:
-		if v := d.varint(name, nil); v == 0 {
+		if v := d.varint(name); v == 0 {
 			d.fail(at, propertyRule(t), "%s: 0", name)
 		}
 	case packet.PropCorrelationData, packet.PropAuthData:
@@ -98,11 +103,10 @@ func (d *dissector) userProperty(at int, t packet.Type) {
 	name, start := packet.PropUser.String(), len(d.fields)
 	key := d.text(name)
 	value := d.text(name)
+	d.fields = d.fields[:start]
 	if d.fault != nil {
-		d.fields = d.fields[:min(start, len(d.fields))]
 		return
 	}
-	d.fields = d.fields[:start]
 	d.add(at, name, fmt.Sprintf("%q = %q", key, value), "")
 	d.fields[start].Secret = (MayHoldSecrets(t) || t == 0) && secretName(key)
 }
@@ -127,7 +131,7 @@ func numberMeaning(id packet.PropID) func(uint32) string {
 			return seconds(n)
 		}
 	case packet.PropMaximumPacketSize:
-		return count32
+		return func(n uint32) string { return phrase.Count(n, "byte") }
 	case packet.PropPayloadFormat:
 		return func(n uint32) string { return [...]string{"unspecified bytes", "UTF-8 text"}[min(n, 1)] }
 	case packet.PropRetainAvailable, packet.PropWildcardAvailable, packet.PropSubIDAvailable, packet.PropSharedAvailable,

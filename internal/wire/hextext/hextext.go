@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/phrase"
 )
 
 // Error says what in the text is not understood.
@@ -67,7 +69,6 @@ var (
 	// group matches the hexadecimal groups at the start of a dump's line.
 	group  = regexp.MustCompile(`^(?:[0-9A-Fa-f]{2}){1,16}(?:\s|$)`)
 	escape = regexp.MustCompile(`\\(?:x[0-9A-Fa-f]{1,2}|[0-7]{1,3}|.)`)
-	number = regexp.MustCompile(`^[0-9]{1,3}$`)
 	// comment matches what is not data in a program.
 	comment = regexp.MustCompile(`/\*.*?\*/|(?://|#).*|\(byte\)|unsigned int \w+ = \d+;`)
 	// header matches the numbers of columns that PowerShell prints above a dump.
@@ -200,12 +201,7 @@ func (r *reader) plain(line string) ([]byte, error) {
 	}
 	line = strings.TrimPrefix(strings.TrimSpace(line), "<Buffer ")
 	words := strings.FieldsFunc(line, func(c rune) bool { return strings.ContainsRune(" \t,;:[](){}<>\"'`-_", c) })
-	if strings.Contains(line, ",") && decimal(words) {
-		b := make([]byte, len(words))
-		for i, w := range words {
-			n, _ := strconv.Atoi(w)
-			b[i] = byte(n)
-		}
+	if b, ok := decimal(words); ok && strings.Contains(line, ",") {
 		return b, nil
 	}
 	var b []byte
@@ -216,23 +212,25 @@ func (r *reader) plain(line string) ([]byte, error) {
 		}
 		x, err := hex.DecodeString(digits)
 		if errors.Is(err, hex.ErrLength) {
-			return nil, &Error{r.line, fmt.Sprintf("%q has an odd number of digits", shortened(w))}
+			return nil, &Error{r.line, fmt.Sprintf("%q has an odd number of digits", phrase.Shorten(w, 40))}
 		} else if err != nil {
-			return nil, &Error{r.line, fmt.Sprintf("%q is not hexadecimal", shortened(w))}
+			return nil, &Error{r.line, fmt.Sprintf("%q is not hexadecimal", phrase.Shorten(w, 40))}
 		}
 		b = append(b, x...)
 	}
 	return b, nil
 }
 
-// decimal reports whether the words of a list are decimal numbers of bytes. Hexadecimal ones all have two digits.
-func decimal(words []string) bool {
-	all := len(words) > 0
+// decimal reads the words of a list, if they are decimal numbers of bytes. Hexadecimal ones all have two digits.
+func decimal(words []string) (b []byte, ok bool) {
 	for _, w := range words {
-		n, err := strconv.Atoi(w)
-		all = all && err == nil && n < 256 && number.MatchString(w)
+		n, err := strconv.ParseUint(w, 10, 8)
+		if err != nil || len(w) > 3 {
+			return nil, false
+		}
+		b = append(b, byte(n))
 	}
-	return all && slices.ContainsFunc(words, func(w string) bool { return len(w) != 2 })
+	return b, slices.ContainsFunc(words, func(w string) bool { return len(w) != 2 })
 }
 
 // escaped reads a string with escapes, in which other characters stand for themselves.
@@ -247,18 +245,7 @@ func (r *reader) escaped(line string) ([]byte, error) {
 	} else {
 		line = strings.TrimSuffix(line, `\`) // the string goes on
 	}
-	var b []byte
-	for len(line) > 0 {
-		at := escape.FindStringIndex(line)
-		if at == nil {
-			b = append(b, line...)
-			break
-		}
-		b = append(b, line[:at[0]]...)
-		b = append(b, unescape(line[at[0]+1:at[1]]))
-		line = line[at[1]:]
-	}
-	return b, nil
+	return escape.ReplaceAllFunc([]byte(line), func(b []byte) []byte { return []byte{unescape(string(b[1:]))} }), nil
 }
 
 // unescape returns the byte for what follows a backslash.
@@ -274,11 +261,4 @@ func unescape(s string) byte {
 		return "\a\b\t\n\v\f\r\x1b"[i]
 	}
 	return s[0]
-}
-
-func shortened(s string) string {
-	if len(s) > 40 {
-		return s[:40] + "..."
-	}
-	return s
 }

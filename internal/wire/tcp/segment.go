@@ -49,10 +49,7 @@ const (
 // Decode returns the segment in a frame. ok is false if the frame has none: it is not TCP, it is incomplete, or it is a
 // fragment whose other parts are missing. The payload shares memory with the frame, unless it was fragmented.
 func (d *Decoder) Decode(r capture.Record) (s Segment, ok bool) {
-	kind, b, ok := network(r.Link, r.Data)
-	if !ok {
-		return s, false
-	}
+	kind, b := network(r.Link, r.Data)
 	missing := max(r.Size-len(r.Data), 0)
 	switch kind {
 	case etherIPv4:
@@ -63,47 +60,41 @@ func (d *Decoder) Decode(r capture.Record) (s Segment, ok bool) {
 	return s, false
 }
 
-// network removes the header of the link layer. kind is an EtherType.
-func network(link capture.LinkType, b []byte) (kind uint16, rest []byte, ok bool) {
-	skip := 0
+// network removes the header of the link layer. kind is an EtherType, or 0 if the frame is not understood.
+func network(link capture.LinkType, b []byte) (kind uint16, rest []byte) {
 	switch link {
 	case capture.Ethernet:
 		return ethernet(b, 12)
 	case capture.Linux:
 		return ethernet(b, 14)
 	case capture.Linux2:
-		if len(b) < 20 {
-			return 0, nil, false
+		if len(b) >= 20 {
+			return binary.BigEndian.Uint16(b), b[20:]
 		}
-		return binary.BigEndian.Uint16(b), b[20:], true
 	case capture.Null, capture.Loop:
-		skip = 4 // the address family; the first byte of IP says the same
+		return rawIP(b, 4) // after the address family; the first byte of IP says the same
 	case capture.Raw, capture.IPv4, capture.IPv6, 12, 14: // 12 and 14 are raw IP on some systems
-	default:
-		return 0, nil, false
+		return rawIP(b, 0)
 	}
-	if len(b) <= skip {
-		return 0, nil, false
-	}
-	return version(b[skip:])
+	return 0, nil
 }
 
-// version tells IPv4 and IPv6 apart by the first byte.
-func version(b []byte) (kind uint16, rest []byte, ok bool) {
-	switch b[0] >> 4 {
-	case 4:
-		return etherIPv4, b, true
-	case 6:
-		return etherIPv6, b, true
+// rawIP returns the IP packet at an offset. Its first byte tells IPv4 and IPv6 apart.
+func rawIP(b []byte, at int) (kind uint16, rest []byte) {
+	switch {
+	case at < len(b) && b[at]>>4 == 4:
+		return etherIPv4, b[at:]
+	case at < len(b) && b[at]>>4 == 6:
+		return etherIPv6, b[at:]
 	}
-	return 0, nil, false
+	return 0, nil
 }
 
 // ethernet reads the EtherType at an offset, and skips VLAN tags and PPPoE.
-func ethernet(b []byte, at int) (kind uint16, rest []byte, ok bool) {
+func ethernet(b []byte, at int) (kind uint16, rest []byte) {
 	for range 4 {
 		if len(b) < at+2 {
-			return 0, nil, false
+			return 0, nil
 		}
 		kind = binary.BigEndian.Uint16(b[at:])
 		at += 2
@@ -111,15 +102,12 @@ func ethernet(b []byte, at int) (kind uint16, rest []byte, ok bool) {
 		case etherVLAN, etherQinQ, 0x9100:
 			at += 2
 		case etherPPPoE:
-			if len(b) <= at+8 {
-				return 0, nil, false
-			}
-			return version(b[at+8:])
+			return rawIP(b, at+8)
 		default:
-			return kind, b[at:], true
+			return kind, b[at:]
 		}
 	}
-	return 0, nil, false
+	return 0, nil
 }
 
 // segment reads the TCP header. missing is how many bytes are missing at the end of b.
