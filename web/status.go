@@ -190,16 +190,14 @@ func bars(s StatusService, now time.Time) (all []bar) {
 		}
 		if x.Class != "calm" {
 			x.Text = now.AddDate(0, 0, i+1-len(s.Days)).UTC().Format("2 Jan") + ": " + percent(p) + " available"
-		} else if n := len(all); n > 0 && all[n-1].Class == "calm" && all[n-1].X+all[n-1].Width == x.X {
-			all[n-1].Width += dayWidth
-			if i%10 == 9 {
-				all[n-1].Width -= 2
-			}
-			continue
 		} else if i%10 == 9 {
 			x.Width -= 2
 		}
-		all = append(all, x)
+		if n := len(all); x.Class == "calm" && n > 0 && all[n-1].Class == "calm" && all[n-1].X+all[n-1].Width == x.X {
+			all[n-1].Width += x.Width
+		} else {
+			all = append(all, x)
+		}
 	}
 	return all
 }
