@@ -1,6 +1,8 @@
 import { Chart } from './canvas.js'
 import { writeScale } from './series.js'
 
+/** @import { Surface } from './canvas.js' */
+
 /**
  * How many runs took how long, over time: a column for each step, a row for each duration, and a stronger colour for
  * more runs. `limits` are the upper ends of the rows.
@@ -9,16 +11,11 @@ import { writeScale } from './series.js'
  * @extends {Chart<HeatData>}
  */
 class Heat extends Chart {
-  /**
-   * @param {HeatData} data
-   * @param {CanvasRenderingContext2D} pen
-   * @param {number} whole
-   * @param {number} height
-   * @param {(name: string) => string} color
-   */
-  draw({ columns, limits, format }, pen, whole, height, color) {
+  /** @param {HeatData} data @param {Surface} surface */
+  draw({ columns, limits, format }, surface) {
+    const { pen, width, height, color } = surface
     const gutter = parseFloat(color('gutter')) || 0
-    const step = (whole - gutter) / columns.length
+    const step = (width - gutter) / columns.length
     const tall = height / limits.length
     const most = Math.max(1, ...columns.flat())
     pen.fillStyle = color('data')
@@ -42,7 +39,7 @@ class Heat extends Chart {
     const marks = limits
       .map((limit, row) => ({ text: format(limit), y: height - (row + 1) * tall, row }))
       .filter(({ row }) => (row + 1) % every === 0 && row < limits.length - 1)
-    writeScale(pen, marks, gutter, color)
+    writeScale(surface, gutter, marks)
   }
 }
 

@@ -1,5 +1,8 @@
 import { Chart } from './canvas.js'
 
+/** @import { Surface } from './canvas.js' */
+/** @typedef {Surface & { x: (doublings: number) => number, floor: number }} Plot */
+
 /** The scale in doublings: from 1/256 of the time that a device may be silent to 32 times as long. */
 const low = -8
 const high = 5
@@ -13,14 +16,9 @@ const perDoubling = 4
  * @extends {Chart<LateData>}
  */
 class Late extends Chart {
-  /**
-   * @param {LateData} data
-   * @param {CanvasRenderingContext2D} pen
-   * @param {number} width
-   * @param {number} height
-   * @param {(name: string) => string} color
-   */
-  draw(data, pen, width, height, color) {
+  /** @param {LateData} data @param {Surface} surface */
+  draw(data, surface) {
+    const { pen, width, height, color } = surface
     const x = (/** @type {number} */ doublings) =>
       ((Math.min(high, Math.max(low, doublings)) - low) / (high - low)) * (width - 24) + 12
     const floor = height - 22
@@ -42,18 +40,12 @@ class Late extends Chart {
     pen.textAlign = 'start'
     pen.fillText(`${data.late.toLocaleString('en')} overdue`, limit + 8, 4)
 
-    if (data.columns) this.columns(data.columns, pen, x, floor, color)
-    else this.dots(data.dots, pen, x, width, floor, color)
+    if (data.columns) this.columns(data.columns, { ...surface, x, floor })
+    else this.dots(data.dots, { ...surface, x, floor })
   }
 
-  /**
-   * @param {number[]} counts
-   * @param {CanvasRenderingContext2D} pen
-   * @param {(doublings: number) => number} x
-   * @param {number} floor
-   * @param {(name: string) => string} color
-   */
-  columns(counts, pen, x, floor, color) {
+  /** @param {number[]} counts @param {Plot} plot */
+  columns(counts, { pen, color, x, floor }) {
     const most = Math.log10(Math.max(10, ...counts))
     counts.forEach((count, i) => {
       if (!count) return
@@ -64,15 +56,8 @@ class Late extends Chart {
     })
   }
 
-  /**
-   * @param {{ name: string, share: number }[]} devices the most overdue first
-   * @param {CanvasRenderingContext2D} pen
-   * @param {(doublings: number) => number} x
-   * @param {number} width
-   * @param {number} floor
-   * @param {(name: string) => string} color
-   */
-  dots(devices, pen, x, width, floor, color) {
+  /** @param {LateData['dots']} devices the most overdue first @param {Plot} plot */
+  dots(devices, { pen, width, color, x, floor }) {
     const size = 13
     const rows = Math.floor((floor - 24) / size)
     /** @type {{ left: number, right: number, row: number }[]} */

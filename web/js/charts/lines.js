@@ -1,7 +1,8 @@
 import { Pointed } from './pointed.js'
 
+/** @import { Surface } from './canvas.js' */
 /** @typedef {{ at: number, low: number, high: number, value: number }} LinePoint */
-/** @typedef {{ points: LinePoint[], color: string, wide?: boolean }} Line color: a token of tokens.css */
+/** @typedef {{ points: LinePoint[], color: string }} Line color: a token of tokens.css */
 
 /**
  * A few values over time on one scale, which need not begin at zero. Pointing at the chart, or the arrow keys, read
@@ -17,24 +18,11 @@ import { Pointed } from './pointed.js'
  * @extends {Pointed<LinesData>}
  */
 class Lines extends Pointed {
-  /** @param {number | undefined} moment */
-  read(moment) {
-    this.data?.read(moment)
-  }
-
-  /**
-   * @param {LinesData} data
-   * @param {CanvasRenderingContext2D} pen
-   * @param {number} width
-   * @param {number} height
-   * @param {(name: string) => string} color
-   */
-  draw({ from, to, lines, format }, pen, width, height, color) {
+  /** @param {LinesData} data @param {Surface} surface */
+  draw({ from, to, lines, format }, { pen, width, height, color }) {
     const { low, high, ticks } = scale(lines.flatMap(({ points }) => points))
-    const gutter = (this.gutter = Math.max(
-      0,
-      ...ticks.map((tick) => pen.measureText(format(tick)).width + 8),
-    ))
+    const gutter = Math.max(0, ...ticks.map((tick) => pen.measureText(format(tick)).width + 8))
+    this.gutter = gutter
     const x = (/** @type {number} */ at) => gutter + ((at - from) / (to - from)) * (width - gutter)
     const y = (/** @type {number} */ value) => height - 2 - ((value - low) / (high - low)) * (height - 8)
 

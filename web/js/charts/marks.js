@@ -1,5 +1,7 @@
 import { Chart } from './canvas.js'
 
+/** @import { Surface } from './canvas.js' */
+
 /** Values of a slot that are no share. */
 export const nothing = -1
 export const maintenance = -2
@@ -15,14 +17,8 @@ export const maintenance = -2
  * @extends {Chart<MarksData>}
  */
 class Marks extends Chart {
-  /**
-   * @param {MarksData} data
-   * @param {CanvasRenderingContext2D} pen
-   * @param {number} width
-   * @param {number} height
-   * @param {(name: string) => string} color
-   */
-  draw(data, pen, width, height, color) {
+  /** @param {MarksData} data @param {Surface} surface */
+  draw(data, { pen, width, height, color }) {
     const { slots, every } = fit(data, Math.max(1, Math.floor(width / 3)))
     const step = width / slots.length
     const middle = Math.round(height / 2)

@@ -3,7 +3,8 @@ import { Chart } from './canvas.js'
 /**
  * A chart over time that can be read at one moment, by pointing at it or with the arrow keys.
  *
- * @template {{ from: number, to: number }} T ends of the axis in milliseconds
+ * @template {{ from: number, to: number, read?: (moment: number | undefined) => void }} T from and to are the ends of the
+ *   axis in milliseconds; read is called when the moment changes
  * @extends {Chart<T>}
  */
 export class Pointed extends Chart {
@@ -19,9 +20,6 @@ export class Pointed extends Chart {
     this.addEventListener('blur', this.#leave)
     this.addEventListener('keydown', this.#key)
   }
-
-  /** Called when the moment changes. @param {number | undefined} _moment */
-  read(_moment) {}
 
   #leave = () => this.#choose(undefined)
 
@@ -46,6 +44,6 @@ export class Pointed extends Chart {
   #choose(moment) {
     this.moment = moment
     this.paint()
-    this.read(moment)
+    this.data?.read?.(moment)
   }
 }

@@ -1,5 +1,8 @@
+import { parts, tintedLine } from './canvas.js'
 import { Pointed } from './pointed.js'
 import { ticks } from './scale.js'
+
+/** @import { Surface } from './canvas.js' */
 
 /**
  * Values over time with a scale. Pointing at the chart, or the arrow keys, read one value.
@@ -20,14 +23,9 @@ import { ticks } from './scale.js'
  * @extends {Pointed<RatesData>}
  */
 class Rates extends Pointed {
-  /**
-   * @param {RatesData} data
-   * @param {CanvasRenderingContext2D} pen
-   * @param {number} width
-   * @param {number} height
-   * @param {(name: string) => string} color
-   */
-  draw(data, pen, width, height, color) {
+  /** @param {RatesData} data @param {Surface} surface */
+  draw(data, surface) {
+    const { pen, width, height, color } = surface
     const { from, to, at, values, format, limit } = data
     const most = Math.max(0, ...values.filter(Number.isFinite))
     const near = limit !== undefined && most > limit / 2
@@ -43,60 +41,30 @@ class Rates extends Pointed {
       pen.fillRect(0, Math.round(y(limit)), width, 1)
     }
 
-    pen.fillStyle = pen.strokeStyle = color(data.color ?? 'data')
-    pen.lineWidth = 1.5
-    pen.lineJoin = 'round'
-    for (let first = 0; first < values.length; first++) {
-      if (!Number.isFinite(values[first])) continue
-      let last = first
-      while (Number.isFinite(values[last + 1])) last++
-      const line = new Path2D()
-      const begin = x(first > 0 ? at[first - 1] : from)
-      line.moveTo(begin, y(values[first]))
-      for (let i = first; i <= last; i++) line.lineTo(x(at[i]), y(values[i]))
-      pen.stroke(line)
-      line.lineTo(x(at[last]), height)
-      line.lineTo(begin, height)
-      pen.globalAlpha = 0.12
-      pen.fill(line)
-      pen.globalAlpha = 1
-      first = last
+    const points = values.map((value, i) => [x(at[i]), y(value)])
+    for (const [first, end] of parts(values)) {
+      const begin = [x(at[first - 1] ?? from), y(values[first])]
+      tintedLine(surface, data.color ?? 'data', [begin, ...points.slice(first, end)])
     }
 
     pen.textBaseline = 'bottom'
-    for (const tick of marks) label(pen, format(tick), 0, Math.max(13, y(tick) - 1), color)
-    if (this.moment !== undefined && at.length) this.#cursor(data, this.moment, pen, x, width, color)
-  }
+    for (const tick of marks) label(surface, format(tick), 0, Math.max(13, y(tick) - 1))
 
-  /**
-   * @param {RatesData} data
-   * @param {number} moment
-   * @param {CanvasRenderingContext2D} pen
-   * @param {(time: number) => number} x
-   * @param {number} width
-   * @param {(name: string) => string} color
-   */
-  #cursor({ at, values, format, time }, moment, pen, x, width, color) {
+    const { moment } = this
+    if (moment === undefined || !at.length) return
     const next = at.findIndex((end) => end >= moment)
     const i = next < 0 ? at.length - 1 : next
-    const text = `${time(at[i])}  ${Number.isFinite(values[i]) ? format(values[i]) : 'not measured'}`
+    const text = `${data.time(at[i])}  ${Number.isFinite(values[i]) ? format(values[i]) : 'not measured'}`
     const left = x(at[i])
     pen.fillStyle = color('ink')
-    pen.fillRect(Math.round(left) - 0.5, 0, 1, this.clientHeight)
+    pen.fillRect(Math.round(left) - 0.5, 0, 1, height)
     const wide = pen.measureText(text).width
-    label(pen, text, left + wide + 8 > width ? left - wide - 6 : left + 6, 14, color, 'ink')
+    label(surface, text, left + wide + 8 > width ? left - wide - 6 : left + 6, 14, 'ink')
   }
 }
 
-/**
- * @param {CanvasRenderingContext2D} pen
- * @param {string} text
- * @param {number} x
- * @param {number} y
- * @param {(name: string) => string} color
- * @param {string} [ink]
- */
-function label(pen, text, x, y, color, ink = 'ink-2') {
+/** @param {Surface} surface @param {string} text @param {number} x @param {number} y */
+function label({ pen, color }, text, x, y, ink = 'ink-2') {
   pen.fillStyle = color('paper')
   pen.globalAlpha = 0.8
   pen.fillRect(x, y - 13, pen.measureText(text).width + 4, 13)

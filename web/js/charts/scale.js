@@ -42,18 +42,8 @@ export function times(from, to, most) {
   return all
 }
 
-/** Lengths of a step in minutes, and how the API writes them. @type {[number, string][]} */
-const steps = [
-  [1, '1m'],
-  [2, '2m'],
-  [5, '5m'],
-  [15, '15m'],
-  [60, '1h'],
-  [120, '2h'],
-  [360, '6h'],
-  [1440, '24h'],
-]
-
-/** The step for a period, so that a chart has at most 180. @param {number} long in milliseconds */
-export const stepFor = (long) =>
-  (steps.find(([minutes]) => long / (minutes * minute) <= 180) ?? steps[steps.length - 1])[1]
+/** The step for a period as the API writes it, so that a chart has at most 180. @param {number} long in milliseconds */
+export function stepFor(long) {
+  const minutes = [1, 2, 5, 15, 60, 120, 360].find((n) => long / (n * minute) <= 180) ?? 1440
+  return minutes < 60 ? `${minutes}m` : `${minutes / 60}h`
+}

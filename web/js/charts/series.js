@@ -1,6 +1,7 @@
-import { Chart } from './canvas.js'
+import { Chart, parts, path } from './canvas.js'
 import { ticks } from './scale.js'
 
+/** @import { Surface } from './canvas.js' */
 /** @typedef {(number | undefined)[]} Values a missing one is a gap */
 
 /**
@@ -16,66 +17,62 @@ import { ticks } from './scale.js'
  * @extends {Chart<SeriesData>}
  */
 class Series extends Chart {
-  /**
-   * @param {SeriesData} data
-   * @param {CanvasRenderingContext2D} pen
-   * @param {number} whole
-   * @param {number} height
-   * @param {(name: string) => string} color
-   */
-  draw({ bands = [], stack = [], lines = [], format }, pen, whole, height, color) {
+  /** @param {SeriesData} data @param {Surface} surface */
+  draw({ bands = [], stack = [], lines = [], format }, surface) {
+    const { pen, height, color } = surface
     const gutter = parseFloat(color('gutter')) || 0
     const layers = pile(stack.map(({ values }) => values))
     const top = highest([...bands.map(({ high }) => high), ...layers, ...lines.map(({ values }) => values)])
-    const width = whole - gutter
+    const width = surface.width - gutter
     const x = (/** @type {number} */ i, /** @type {number} */ n) => gutter + (i / n) * width
     const y = (/** @type {number} */ v) => height - 1 - (v / top) * (height - 2)
     const marks = ticks(top, gutter && height > 90 ? 4 : 2)
     pen.fillStyle = color('line')
     for (const tick of marks) pen.fillRect(gutter, Math.round(y(tick)), width, 1)
 
+    /** The points of a part. A value stands in the middle of its step. @param {Values} values @param {[number, number]} part */
+    const outline = (values, [from, to]) => [
+      [x(from, values.length), y(values[from] ?? 0)],
+      ...values.slice(from, to).map((v, i) => [x(from + i + 0.5, values.length), y(v ?? 0)]),
+      [x(to, values.length), y(values[to - 1] ?? 0)],
+    ]
+    /** @param {Values} low @param {Values} high */
+    const area = (low, high) => {
+      for (const part of parts(high))
+        pen.fill(path([...outline(high, part), ...outline(low, part).reverse()]))
+    }
+
     for (const { low, high, strength } of bands) {
       pen.globalAlpha = strength
       pen.fillStyle = color('data')
-      area(pen, low, high, x, y)
+      area(low, high)
     }
     pen.globalAlpha = 1
     layers.forEach((roof, i) => {
       pen.fillStyle = color(stack[i].color)
-      area(
-        pen,
-        roof.map((v, k) => (v === undefined ? v : (layers[i - 1]?.[k] ?? 0))),
-        roof,
-        x,
-        y,
-      )
+      area(layers[i - 1] ?? roof.map(() => 0), roof)
     })
     pen.lineJoin = 'round'
     for (const { values, color: name, dashed } of lines) {
       pen.strokeStyle = color(name)
       pen.lineWidth = dashed ? 1.25 : 2
       pen.setLineDash(dashed ? [4, 3] : [])
-      line(pen, values, x, y)
+      for (const part of parts(values)) pen.stroke(path(outline(values, part)))
     }
     pen.setLineDash([])
-    writeScale(
-      pen,
-      marks.map((tick) => ({ text: format(tick), y: y(tick) })),
-      gutter,
-      color,
-    )
+    const labels = marks.map((tick) => ({ text: format(tick), y: y(tick) }))
+    writeScale(surface, gutter, labels)
   }
 }
 
 /**
  * Writes the values of a scale beside the chart, or in it.
  *
- * @param {CanvasRenderingContext2D} pen
- * @param {{ text: string, y: number }[]} marks
+ * @param {Surface} surface
  * @param {number} gutter
- * @param {(name: string) => string} color
+ * @param {{ text: string, y: number }[]} marks
  */
-export function writeScale(pen, marks, gutter, color) {
+export function writeScale({ pen, color }, gutter, marks) {
   pen.textAlign = gutter ? 'end' : 'start'
   pen.textBaseline = gutter ? 'middle' : 'bottom'
   for (const { text, y } of marks) {
@@ -106,59 +103,6 @@ const highest = (rows) => {
   let top = 0
   for (const row of rows) for (const v of row) if (v !== undefined && v > top) top = v
   return top * 1.08 || 1
-}
-
-/**
- * The parts of a row without gaps, from and before an index.
- *
- * @param {Values} values
- * @returns {[number, number][]}
- */
-export function parts(values) {
-  /** @type {[number, number][]} */
-  const all = []
-  values.forEach((v, i) => {
-    if (v === undefined) return
-    const last = all.at(-1)
-    if (last?.[1] === i) last[1] = i + 1
-    else all.push([i, i + 1])
-  })
-  return all
-}
-
-/** @typedef {(i: number, n: number) => number} X a value stands in the middle of its step */
-
-/** @param {CanvasRenderingContext2D} pen @param {Values} values @param {X} x @param {(v: number) => number} y */
-function line(pen, values, x, y) {
-  const n = values.length
-  pen.beginPath()
-  for (const [from, to] of parts(values)) {
-    pen.moveTo(x(from, n), y(values[from] ?? 0))
-    for (let i = from; i < to; i++) pen.lineTo(x(i + 0.5, n), y(values[i] ?? 0))
-    pen.lineTo(x(to, n), y(values[to - 1] ?? 0))
-  }
-  pen.stroke()
-}
-
-/**
- * @param {CanvasRenderingContext2D} pen
- * @param {Values} low
- * @param {Values} high
- * @param {X} x
- * @param {(v: number) => number} y
- */
-function area(pen, low, high, x, y) {
-  const n = high.length
-  for (const [from, to] of parts(high)) {
-    pen.beginPath()
-    pen.moveTo(x(from, n), y(high[from] ?? 0))
-    for (let i = from; i < to; i++) pen.lineTo(x(i + 0.5, n), y(high[i] ?? 0))
-    pen.lineTo(x(to, n), y(high[to - 1] ?? 0))
-    pen.lineTo(x(to, n), y(low[to - 1] ?? 0))
-    for (let i = to - 1; i >= from; i--) pen.lineTo(x(i + 0.5, n), y(low[i] ?? 0))
-    pen.lineTo(x(from, n), y(low[from] ?? 0))
-    pen.fill()
-  }
 }
 
 customElements.define('m-series', Series)

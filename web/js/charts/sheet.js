@@ -129,10 +129,9 @@ class Sheet extends HTMLElement {
     if (!area) return
     const left = area.left - this.getBoundingClientRect().left
     const place = (/** @type {number} */ part) => `${left + part * area.width}px`
-    const dragged = this.#begin !== undefined && share !== undefined && Math.abs(share - this.#begin) > 0.01
-    const [low, high] = dragged
-      ? [Math.min(this.#begin ?? 0, share), Math.max(this.#begin ?? 0, share)]
-      : [0, 0]
+    const ends = this.#begin !== undefined && share !== undefined ? [this.#begin, share] : [0]
+    const [low, high] = [Math.min(...ends), Math.max(...ends)]
+    const dragged = high - low > 0.01
     this.#cursor.classList.toggle('range', dragged)
     this.#cursor.style.left = dragged ? place(low) : place((at + 0.5) / steps)
     this.#cursor.style.width = dragged ? `${(high - low) * area.width}px` : ''
