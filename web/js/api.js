@@ -1,4 +1,6 @@
 // The only module that speaks to the API. Its types come from openapi.json: `npm run types` writes openapi.d.ts.
+import { parseJSON } from './format.js'
+import { readPieces } from './stream.js'
 
 /** @import { paths } from './openapi.d.ts' */
 
@@ -10,7 +12,7 @@
  */
 
 /** @typedef {{ status: number, title?: string, detail: string, hint?: string }} Problem */
-/** @typedef {Record<string, string | number | boolean | undefined>} Params */
+/** @typedef {Record<string, string | number | boolean | null | undefined>} Params */
 
 /**
  * A GET request whose answer a view shows. The page asks again whenever the answer may have changed.
@@ -21,7 +23,7 @@
 
 /**
  * A query of a view: get('/clients', { match: 'a*' }). Parameters in the path are named like the others. A parameter
- * that is undefined or empty is left out.
+ * that is undefined, null or empty is left out.
  *
  * @template {keyof paths} P
  * @param {P} path
@@ -66,7 +68,7 @@ export function address(path, params) {
     // Browsers understand these as folders, however they are encoded. The API then takes the parameter from the query.
     const folder = value === '.' || value === '..'
     if (within) filled = filled.replace(`{${key}}`, () => (folder ? '-' : encodeURIComponent(String(value))))
-    if (within ? folder : value !== undefined && value !== '') rest.set(key, String(value))
+    if (within ? folder : (value ?? '') !== '') rest.set(key, String(value))
   }
   return rest.size ? `${filled}?${rest}` : filled
 }
@@ -87,7 +89,25 @@ let ahead = 0
 export const now = (at = Date.now()) => new Date(at + ahead)
 
 /**
- * Sends a request. It throws a Problem if the answer is an error, with status 0 if there is none.
+ * Sends a request with the visitor's token. It throws a Problem if the answer is an error, with status 0 if there is none.
+ *
+ * @param {string} path with parameters
+ * @param {RequestInit} [init]
+ */
+export async function request(path, init) {
+  const headers = { ...init?.headers, ...(token.get() && { authorization: `Bearer ${token.get()}` }) }
+  const answer = await fetch(base + path, { ...init, headers }).catch(() => {
+    throw problem(0, 'Myelin does not answer.', 'Is it running, and does the network work?')
+  })
+  const date = Date.parse(answer.headers.get('date') ?? '')
+  ahead = Math.abs(date - Date.now()) > 2000 ? date - Date.now() : 0
+  if (answer.ok) return answer
+  const details = await answer.json().catch(() => undefined)
+  throw { ...problem(answer.status, `The answer was ${answer.status} ${answer.statusText}.`), ...details }
+}
+
+/**
+ * Sends and receives JSON. It throws a Problem as request does.
  *
  * @param {string} method
  * @param {string} path with parameters
@@ -98,29 +118,9 @@ export const now = (at = Date.now()) => new Date(at + ahead)
 export async function send(method, path, body, grows) {
   /** @type {Record<string, string>} */
   const headers = { accept: grows ? 'application/jsonl, application/json' : 'application/json' }
-  if (token.get()) headers.authorization = `Bearer ${token.get()}`
   if (body !== undefined) headers['content-type'] = 'application/json'
-  let answer
-  try {
-    answer = await fetch(base + path, {
-      method,
-      headers,
-      body: body === undefined ? undefined : JSON.stringify(body),
-    })
-  } catch {
-    throw problem(0, 'Myelin does not answer.', 'Is it running, and does the network work?')
-  }
-  const date = Date.parse(answer.headers.get('date') ?? '')
-  ahead = Math.abs(date - Date.now()) > 2000 ? date - Date.now() : 0
-  const text = grows && answer.ok ? await lastLine(answer, grows) : await answer.text()
-  let value
-  try {
-    value = text ? JSON.parse(text) : undefined
-  } catch {
-    value = undefined
-  }
-  if (answer.ok) return value
-  throw { ...problem(answer.status, `The answer was ${answer.status} ${answer.statusText}.`), ...value }
+  const answer = await request(path, { method, headers, body: JSON.stringify(body) })
+  return parseJSON(await (grows ? lastLine(answer, grows) : answer.text()))
 }
 
 /**
@@ -131,19 +131,12 @@ export async function send(method, path, body, grows) {
  */
 async function lastLine(answer, grows) {
   let last = ''
-  let rest = ''
-  const reader = /** @type {ReadableStream<BufferSource>} */ (answer.body)
-    .pipeThrough(new TextDecoderStream())
-    .getReader()
-  for (;;) {
-    const { value, done } = await reader.read().catch(() => {
-      throw problem(0, 'The connection broke before the answer was complete.')
-    })
-    if (done) return rest || last
-    const lines = (rest + value).split('\n')
-    rest = lines.pop() ?? ''
+  const rest = await readPieces(answer, '\n', (lines) => {
     for (const line of lines) grows(JSON.parse((last = line)))
-  }
+  }).catch(() => {
+    throw problem(0, 'The connection broke before the answer was complete.')
+  })
+  return rest || last
 }
 
 /**
@@ -153,3 +146,6 @@ async function lastLine(answer, grows) {
  * @returns {Problem}
  */
 export const problem = (status, detail, hint) => ({ status, detail, hint })
+
+/** A problem with its hint, as one text. @param {Problem} it */
+export const explain = ({ detail, hint }) => (hint ? `${detail} ${hint}` : detail)

@@ -1,8 +1,8 @@
 // The frame: it reads the address, shows the view that the address names, and keeps its data current.
+import { address, explain, now, problem, send, token } from './api.js'
 import { draw, h } from './dom.js'
-import { address, now, problem, send, token } from './api.js'
-import { connect } from './live.js'
 import { clock, span } from './format.js'
+import { connect } from './live.js'
 import { logo } from './parts/logo.js'
 import { mark } from './parts/state.js'
 import { theme } from './parts/theme.js'
@@ -210,11 +210,7 @@ function page() {
     link: (view, params = {}) => `#${address(`/${view}`, params)}`,
     choose(params) {
       if (own !== shown) return // a timer or an answer came after another view was opened
-      const changed = Object.fromEntries(at)
-      for (const [key, value] of Object.entries(params)) {
-        if (value === undefined || value === '') delete changed[key]
-        else changed[key] = String(value)
-      }
+      const changed = { ...Object.fromEntries(at), ...params }
       history.replaceState(null, '', `#${address(`/${shown?.name}`, changed)}`)
       open()
     },
@@ -227,8 +223,7 @@ function page() {
       try {
         return (await send(method, path, body, grows)) ?? {}
       } catch (error) {
-        const { detail, hint } = /** @type {Problem} */ (error)
-        say(hint ? `${detail} ${hint}` : detail, true)
+        say(explain(/** @type {Problem} */ (error)), true)
         return undefined
       }
     },
@@ -391,7 +386,7 @@ async function useCode() {
   try {
     token.set((await send('POST', '/session', { code })).token)
   } catch (error) {
-    refused = /** @type {Problem} */ (error).detail ?? problem(0, '').detail
+    refused = /** @type {Problem} */ (error).detail ?? ''
   }
 }
 

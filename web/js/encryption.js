@@ -1,5 +1,6 @@
 // Encrypts and decrypts payloads in the browser, as docs/encryption.md describes it. Keys stay in the browser's database,
 // which does not give out their secrets. Browsers do this only on localhost and over HTTPS.
+import { parseJSON } from './format.js'
 
 /** @typedef {Uint8Array<ArrayBuffer>} Bytes */
 /** @typedef {{ id: number, topics: string, algorithm: string, sender: number, from: number, until: number, secret: CryptoKey }} Key */
@@ -77,12 +78,7 @@ export async function forget(name) {
 
 /** Adds the file of a device from `myelin key`. @param {string} text */
 export async function add(text) {
-  let file
-  try {
-    file = JSON.parse(text)
-  } catch {
-    file = undefined
-  }
+  const file = parseJSON(text)
   if (typeof file?.name !== 'string' || !file.private_key || !file.authority)
     throw new Error('This is not the file of a device. `myelin key grant --create` creates one.')
   /** @type {Device} */
@@ -106,8 +102,11 @@ export async function add(text) {
   return device
 }
 
+/** A key that the browser does not give out. @param {BufferSource} bytes @param {string | HmacImportParams} algorithm @param {KeyUsage[]} uses */
+const importKey = (bytes, algorithm, ...uses) => crypto.subtle.importKey('raw', bytes, algorithm, false, uses)
+
 /** @param {Bytes} bytes */
-const secret = (bytes) => crypto.subtle.importKey('raw', bytes, 'HKDF', false, ['deriveBits'])
+const secret = (bytes) => importKey(bytes, 'HKDF', 'deriveBits')
 
 // Which key counts.
 
@@ -163,22 +162,16 @@ async function sender(key, names) {
     key.secret,
     (bytes + 12) * 8,
   )
-  const aes = await crypto.subtle.importKey('raw', bits.slice(0, bytes), 'AES-GCM', false, [
-    'encrypt',
-    'decrypt',
-  ])
+  const aes = await importKey(bits.slice(0, bytes), 'AES-GCM', 'encrypt', 'decrypt')
   return { aes, iv: new Uint8Array(bits.slice(bytes)) }
 }
 
 /** @param {number} length */
-const head = (length) =>
-  length < 24
-    ? [0x40 | length]
-    : length < 256
-      ? [0x58, length]
-      : length < 65_536
-        ? [0x59, ...number(length, 2)]
-        : [0x5a, ...number(length, 4)]
+function head(length) {
+  if (length < 24) return [0x40 | length]
+  if (length < 256) return [0x58, length]
+  return length < 65_536 ? [0x59, ...number(length, 2)] : [0x5a, ...number(length, 4)]
+}
 
 /** @param {Bytes} iv @param {ArrayLike<number>} counter @param {string} topic */
 function parameters(iv, counter, topic) {
@@ -271,7 +264,7 @@ async function addOwnKey(device, bytes) {
 
 /** @param {CryptoKey} own @param {Bytes} other */
 async function shared(own, other) {
-  const key = await crypto.subtle.importKey('raw', other, 'X25519', false, [])
+  const key = await importKey(other, 'X25519')
   return new Uint8Array(await crypto.subtle.deriveBits({ name: 'X25519', public: key }, own, 256))
 }
 
@@ -279,9 +272,7 @@ async function shared(own, other) {
 async function hmac(key, ...text) {
   const hash = { name: 'HMAC', hash: 'SHA-256' }
   // An empty key is the same as one of zeros, which all browsers accept.
-  const imported = await crypto.subtle.importKey('raw', key.length ? key : new Uint8Array(32), hash, false, [
-    'sign',
-  ])
+  const imported = await importKey(key.length ? key : new Uint8Array(32), hash, 'sign')
   return new Uint8Array(await crypto.subtle.sign(hash, imported, join(...text)))
 }
 
@@ -290,19 +281,13 @@ async function openHPKE(device, info, message) {
   const none = new Uint8Array()
   /** @param {Bytes} suite */
   const labelled = (suite) => ({
-    extract: (/** @type {Bytes} */ salt, /** @type {string} */ label, /** @type {Bytes} */ key) =>
-      hmac(salt, utf8('HPKE-v1'), suite, utf8(label), key),
-    /** At most 32 bytes. */
-    expand: async (
-      /** @type {Bytes} */ key,
-      /** @type {string} */ label,
-      /** @type {Bytes} */ context,
-      /** @type {number} */ length,
-    ) =>
-      (await hmac(key, number(length, 2), utf8('HPKE-v1'), suite, utf8(label), context, [1])).slice(
-        0,
-        length,
-      ),
+    /** @param {Bytes} salt @param {string} label @param {Bytes} key */
+    extract: (salt, label, key) => hmac(salt, utf8('HPKE-v1'), suite, utf8(label), key),
+    /** @param {Bytes} key @param {string} label @param {Bytes} context @param {number} length at most 32 */
+    async expand(key, label, context, length) {
+      const block = await hmac(key, number(length, 2), utf8('HPKE-v1'), suite, utf8(label), context, [1])
+      return block.slice(0, length)
+    },
   })
   const [sent, own, publicKey] = [message.slice(0, 32), device.own, device.publicKey]
   if (!own || !publicKey) throw new Error('no private key')
@@ -316,13 +301,7 @@ async function openHPKE(device, info, message) {
     await hpke.extract(none, 'info_hash', info),
   )
   const schedule = await hpke.extract(secret, 'secret', none)
-  const aes = await crypto.subtle.importKey(
-    'raw',
-    await hpke.expand(schedule, 'key', context, 32),
-    'AES-GCM',
-    false,
-    ['decrypt'],
-  )
+  const aes = await importKey(await hpke.expand(schedule, 'key', context, 32), 'AES-GCM', 'decrypt')
   const iv = await hpke.expand(schedule, 'base_nonce', context, 12)
   return new Uint8Array(await crypto.subtle.decrypt({ name: 'AES-GCM', iv }, aes, message.slice(32)))
 }
@@ -333,7 +312,7 @@ export async function update(device, message) {
   const grant = numberOf(body.slice(3, 11))
   if (!device.own || body[0] !== 1 || !(grant > device.grant)) return false
   const info = utf8(`myelin keys 1\0myelin/keys/${device.name}`)
-  const signer = await crypto.subtle.importKey('raw', device.authority, 'Ed25519', false, ['verify'])
+  const signer = await importKey(device.authority, 'Ed25519', 'verify')
   if (!(await crypto.subtle.verify('Ed25519', signer, signature, join(info, [0], body)))) return false
   let rest = await openHPKE(device, info, body.slice(11))
   /** @type {Key[]} */

@@ -1,5 +1,6 @@
 // Keeps the answers of some GET requests current. It reads one stream of server-sent events, and asks again and again
 // where a proxy holds the stream back. It runs in a worker that all tabs share, or in the tab if there is none.
+import { readPieces } from './stream.js'
 
 /** @typedef {{ path: string, status: number, body: any }} Event */
 /** @typedef {{ answer: Event } | { lost: boolean, heard: number }} Message heard: when the server last sent something */
@@ -82,17 +83,11 @@ export class Feed {
         signal: AbortSignal.any([stopped, limit.signal]),
       })
       if (!answer.ok || !answer.body) return this.#refused(answer)
-      const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader()
-      let rest = ''
-      for (;;) {
-        const { value, done } = await reader.read()
-        if (done) return
+      await readPieces(answer, '\n\n', (events) => {
         clearTimeout(timer)
         timer = setTimeout(() => limit.abort(), silence)
-        const events = (rest + value).split('\n\n')
-        rest = events.pop() ?? ''
         for (const event of events) this.#event(event)
-      }
+      })
     } finally {
       clearTimeout(timer)
     }

@@ -103,3 +103,12 @@ export function name(text, most = 200) {
   const letters = [...visible]
   return letters.length > most ? `${letters.slice(0, most).join('')}…` : visible
 }
+
+/** The value of a text, or undefined if it is not JSON. @param {string | null} text */
+export function parseJSON(text) {
+  try {
+    return JSON.parse(text ?? '')
+  } catch {
+    return undefined
+  }
+}

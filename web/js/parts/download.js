@@ -1,4 +1,4 @@
-import { base, problem, token } from '../api.js'
+import { request } from '../api.js'
 
 /** @import { Page } from '../view.js' */
 
@@ -10,14 +10,8 @@ import { base, problem, token } from '../api.js'
  * @param {string} file
  */
 export async function download(page, path, file) {
-  const answer = await fetch(base + path, { headers: { authorization: `Bearer ${token.get()}` } }).catch(
-    () => undefined,
-  )
-  if (!answer?.ok) {
-    const { detail } = (await answer?.json().catch(() => undefined)) ?? problem(0, 'Myelin does not answer.')
-    return page.say(detail)
-  }
-  save(await answer.blob(), file)
+  const answer = await request(path).catch((problem) => page.say(problem.detail))
+  if (answer) save(await answer.blob(), file)
 }
 
 /** @param {Blob} content @param {string} file its name */

@@ -1,6 +1,6 @@
 import { h } from '../dom.js'
 import { seal, toBase64, writer } from '../encryption.js'
-import { name } from '../format.js'
+import { name, parseJSON } from '../format.js'
 import { dialog, field } from './dialog.js'
 
 /** @import { Page } from '../view.js' */
@@ -12,12 +12,8 @@ const longest = 2000 // characters of a payload that is remembered
 
 /** @returns {Message[]} */
 function last() {
-  try {
-    const all = JSON.parse(localStorage.getItem(key) ?? '[]')
-    return Array.isArray(all) ? all : []
-  } catch {
-    return []
-  }
+  const all = parseJSON(localStorage.getItem(key))
+  return Array.isArray(all) ? all : []
 }
 
 /** @param {Message} message */

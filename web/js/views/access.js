@@ -20,7 +20,7 @@ export default view({
   style: true,
   needs: (at) => ({
     rules: maybe(get('/access/rules')),
-    users: maybe(get('/access/users', { match: at.get('match') ?? undefined, limit: perPage })),
+    users: maybe(get('/access/users', { match: at.get('match'), limit: perPage })),
   }),
   draw({ rules, users }, page) {
     if (!rules)

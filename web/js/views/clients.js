@@ -36,10 +36,10 @@ export default view({
     stats: get('/stats'),
     troubles: maybe(get('/trouble')),
     clients: get('/clients', {
-      match: at.get('match') ?? undefined,
-      state: at.get('state') ?? undefined,
+      match: at.get('match'),
+      state: at.get('state'),
       sort: at.get('sort') ?? 'queued',
-      cursor: at.get('cursor') ?? undefined,
+      cursor: at.get('cursor'),
       limit: perPage,
     }),
   }),

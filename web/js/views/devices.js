@@ -17,11 +17,11 @@ export default view({
   style: true,
   needs: (at) => ({
     late: get('/monitor/devices/late', {
-      match: at.get('match') ?? undefined,
-      probe: at.get('probe') ?? undefined,
+      match: at.get('match'),
+      probe: at.get('probe'),
       limit: at.get('all') ? 1000 : 50,
     }),
-    publishers: later(get('/publishers', { match: at.get('match') ?? undefined, limit: 50 })),
+    publishers: later(get('/publishers', { match: at.get('match'), limit: 50 })),
   }),
   draw({ late, publishers }, page) {
     const filtered = page.at.has('match') || page.at.has('probe')

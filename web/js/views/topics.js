@@ -1,7 +1,7 @@
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
-import { bytes, count, name, plural, rate, span } from '../format.js'
 import { devices, fromBase64, possible, update } from '../encryption.js'
+import { bytes, count, name, parseJSON, plural, rate, span } from '../format.js'
 import { head } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
 import { publish } from '../parts/publish.js'
@@ -87,14 +87,9 @@ export default view({
 
 /** Numbers of other topics in the same chart. @param {URLSearchParams} at @returns {{ of: string, field: string }[]} */
 export function charts(at) {
-  try {
-    const all = JSON.parse(at.get('with') ?? '[]')
-    return all
-      .filter((/** @type {any} */ it) => typeof it?.of === 'string' && typeof it?.field === 'string')
-      .slice(0, 3)
-  } catch {
-    return []
-  }
+  const all = parseJSON(at.get('with'))
+  if (!Array.isArray(all)) return []
+  return all.filter((it) => typeof it?.of === 'string' && typeof it?.field === 'string').slice(0, 3)
 }
 
 /** @param {List} top @param {Page} page */

@@ -12,7 +12,7 @@ export default view({
   title: 'Topology',
   style: true,
   needs: (at) => ({
-    flows: get('/flows', { open: at.get('open') ?? undefined, row: at.get('row') ?? undefined }),
+    flows: get('/flows', { open: at.get('open'), row: at.get('row') }),
   }),
   draw({ flows }, page) {
     const by = page.at.get('by') === 'bytes' ? 'bytes' : 'messages'
@@ -102,7 +102,7 @@ function target(column, row, page) {
   // What the others are depends on what is shown.
   if (!row.name && page.at.get('open')) return undefined
   return {
-    href: page.link('topology', { open: column, row: row.name, by: page.at.get('by') ?? undefined }),
+    href: page.link('topology', { open: column, row: row.name, by: page.at.get('by') }),
     title: 'Show what is in it',
   }
 }

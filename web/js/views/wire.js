@@ -1,12 +1,14 @@
-import { address, base, token } from '../api.js'
+import { address, explain, request } from '../api.js'
 import { h } from '../dom.js'
 import { clock, count, name, plural } from '../format.js'
 import { save } from '../parts/download.js'
 import { field } from '../parts/field.js'
 import { head } from '../parts/head.js'
 import { bytesOf, payload } from '../parts/payload.js'
+import { readPieces } from '../stream.js'
 import { view } from '../view.js'
 
+/** @import { Params, Problem } from '../api.js' */
 /** @import { Page } from '../view.js' */
 
 /**
@@ -85,18 +87,8 @@ class Watch {
     this.redraw = redraw
   }
 
-  /** @param {Record<string, string | number | boolean | undefined>} what */
+  /** Begins the stream. A Watch starts only once. @param {Params} what */
   async start(what) {
-    this.stop()
-    Object.assign(this, {
-      packets: [],
-      capture: [],
-      chosen: undefined,
-      fault: '',
-      missed: 0,
-      count: 0,
-      paused: undefined,
-    })
     const running = new AbortController()
     this.running = running
     // The view has no end of its own: the stream ends with the address that began it.
@@ -106,26 +98,25 @@ class Watch {
     const limits = { rate: perSecond, period: '1h', size: recorded }
     this.record(address('/tap', { ...what, ...limits, pcapng: true }), running.signal)
     try {
-      const body = await open(
-        address('/tap', { ...what, ...limits, json: true, fields: true }),
-        running.signal,
-      )
-      for await (const line of lines(body)) this.add(JSON.parse(line))
+      const path = address('/tap', { ...what, ...limits, json: true, fields: true })
+      await readPieces(await request(path, { signal: running.signal }), '\n', (lines) => {
+        for (const line of lines) this.add(JSON.parse(line))
+      })
       if (!running.signal.aborted)
         this.fault = 'The stream has ended, as it does after an hour or 50 MB. Watch again to continue.'
     } catch (error) {
-      if (!running.signal.aborted) this.fault = error instanceof Error ? error.message : String(error)
+      if (!running.signal.aborted)
+        this.fault = error instanceof Error ? error.message : explain(/** @type {Problem} */ (error))
     }
-    if (this.running === running) this.running = undefined
+    this.running = undefined
     this.redraw()
   }
 
   /** @param {string} path @param {AbortSignal} signal */
   async record(path, signal) {
-    const { capture } = this
     try {
-      const reader = (await open(path, signal)).getReader()
-      for (let part = await reader.read(); !part.done; part = await reader.read()) capture.push(part.value)
+      const answer = await request(path, { signal })
+      await answer.body?.pipeTo(new WritableStream({ write: (part) => void this.capture.push(part) }))
     } catch {
       // The list of packets tells the error, and what was recorded until now can be saved.
     }
@@ -159,36 +150,6 @@ class Watch {
   }
 }
 
-/**
- * Begins to read an answer.
- *
- * @param {string} path
- * @param {AbortSignal} signal
- */
-async function open(path, signal) {
-  /** @type {Record<string, string>} */
-  const headers = token.get() ? { authorization: `Bearer ${token.get()}` } : {}
-  const answer = await fetch(base + path, { headers, signal })
-  if (!answer.ok) {
-    const { detail, hint } = await answer.json().catch(() => ({ detail: `The answer was ${answer.status}.` }))
-    throw new Error(hint ? `${detail} ${hint}` : detail)
-  }
-  return /** @type {ReadableStream<Uint8Array<ArrayBuffer>>} */ (answer.body)
-}
-
-/** @param {ReadableStream<Uint8Array<ArrayBuffer>>} body */
-async function* lines(body) {
-  const reader = body.pipeThrough(new TextDecoderStream()).getReader()
-  let rest = ''
-  for (;;) {
-    const { value, done } = await reader.read()
-    if (done) return
-    const all = (rest + value).split('\n')
-    rest = all.pop() ?? ''
-    yield* all
-  }
-}
-
 const filters = ['client', 'user', 'address', 'topic', 'filter']
 
 /** @param {Page} page @param {Watch} watch */
@@ -202,7 +163,9 @@ function choice(page, watch) {
         const form = new FormData(/** @type {HTMLFormElement} */ (event.target))
         const what = Object.fromEntries(filters.map((key) => [key, String(form.get(key)).trim()]))
         page.choose({ ...what, payloads: form.get('payloads') ? 'true' : '' })
-        watch.start({ ...what, payloads: form.get('payloads') ? true : undefined })
+        page.memory.watch.stop()
+        page.memory.watch = new Watch(page.draw)
+        page.memory.watch.start({ ...what, payloads: form.get('payloads') ? true : undefined })
       },
     },
     field(page, 'client', 'Client identifier', 'all'),

@@ -1,0 +1,18 @@
+/**
+ * Reads a stream of text that consists of pieces, such as lines. The result is what follows the last separator.
+ *
+ * @param {Response} answer
+ * @param {string} separator
+ * @param {(pieces: string[]) => void} take called whenever text arrives, with the pieces that it completes
+ */
+export async function readPieces(answer, separator, take) {
+  const body = /** @type {ReadableStream<BufferSource>} */ (answer.body)
+  const reader = body.pipeThrough(new TextDecoderStream()).getReader()
+  for (let rest = ''; ;) {
+    const { value, done } = await reader.read()
+    if (done) return rest
+    const pieces = (rest + value).split(separator)
+    rest = pieces.pop() ?? ''
+    take(pieces)
+  }
+}
