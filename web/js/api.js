@@ -73,6 +73,9 @@ export function address(path, params) {
   return rest.size ? `${filled}?${rest}` : filled
 }
 
+/** The parameters for a period. @param {number} from in milliseconds @param {number} to */
+export const between = (from, to) => ({ from: new Date(from).toISOString(), to: new Date(to).toISOString() })
+
 /** Where the API is, also behind a proxy that serves the page in a folder. */
 export const base = new URL('api/v1', document.baseURI).href
 

@@ -1,8 +1,9 @@
 // The frame: it reads the address, shows the view that the address names, and keeps its data current.
 import { address, explain, now, problem, send, token } from './api.js'
 import { draw, h } from './dom.js'
-import { clock, span } from './format.js'
+import { age, clock } from './format.js'
 import { connect } from './live.js'
+import { button, linkButton, onSubmit } from './parts/controls.js'
 import { logo } from './parts/logo.js'
 import { mark } from './parts/state.js'
 import { theme } from './parts/theme.js'
@@ -200,10 +201,10 @@ function content({ view, queries, last }) {
   return view.draw(data, page())
 }
 
-/** @returns {Page} */
 function page() {
   const own = shown
-  return {
+  /** @type {Page} */
+  const it = {
     at,
     now: now(),
     memory,
@@ -219,6 +220,10 @@ function page() {
       follow()
       schedule()
     },
+    remember(values) {
+      Object.assign(it.memory, values)
+      it.draw()
+    },
     async act(method, path, body, grows) {
       try {
         return (await send(method, path, body, grows)) ?? {}
@@ -229,6 +234,7 @@ function page() {
     },
     say,
   }
+  return it
 }
 
 /** @param {string} text */
@@ -273,7 +279,7 @@ function rail(problems) {
       visitor?.monitor && h('a', { href: 'status' }, 'Status page'),
       theme(schedule),
       visitor?.version && h('p', visitor.version),
-      token.get() && h('button.link', { click: logOut }, 'Log out'),
+      token.get() && linkButton('Log out', logOut),
     ),
   )
 }
@@ -301,17 +307,17 @@ const lost = (since) =>
     mark('silent'),
     h(
       'p',
-      h('b', `No contact with Myelin for ${span((now().getTime() - since.getTime()) / 1000)}.`),
+      h('b', `No contact with Myelin for ${age(since, now())}.`),
       ` What you see is from ${clock(since, true)}.`,
     ),
-    h('button', { click: () => follow(true) }, 'Try now'),
+    button('Try now', () => follow(true)),
   )
 
 /** @param {Answer<'/session'>} who */
 const logIn = (who) =>
   h(
     'form',
-    { submit: logInWith },
+    { submit: onSubmit(logInWith) },
     logo(),
     h('h1', who.healthy ? 'Myelin works.' : 'Myelin does not work.'),
     h('p.soft', 'Log in to see more.'),
@@ -336,10 +342,8 @@ const logIn = (who) =>
     ),
   )
 
-/** @param {globalThis.Event} event */
-async function logInWith(event) {
-  event.preventDefault()
-  const form = new FormData(/** @type {HTMLFormElement} */ (event.target))
+/** @param {FormData} form */
+async function logInWith(form) {
   token.set(String(form.get('token')).trim())
   await meet()
 }

@@ -187,12 +187,9 @@ function set(element, name, value) {
   if (typeof value === 'function' || listeners.get(element)?.[name]) {
     listen(element, name, /** @type {EventListener | undefined} */ (value))
   } else if (name.startsWith('--')) {
-    /** @type {HTMLElement} */ const styled = /** @type {HTMLElement} */ (element)
+    const styled = /** @type {HTMLElement} */ (element)
     if (missing) styled.style.removeProperty(name)
     else styled.style.setProperty(name, String(value))
-  } else if (name === 'class') {
-    if (missing) element.removeAttribute('class')
-    else element.setAttribute('class', String(value))
   } else if (isProperty(element, name)) {
     setProperty(/** @type {any} */ (element), name, value)
   } else if (missing && !name.startsWith('aria')) {

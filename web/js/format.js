@@ -11,11 +11,7 @@ export const plural = (n, one, many = `${one}s`) => `${count(n)} ${n === 1 ? one
 
 /** 98214 is "98 k": for places where the exact number is not needed. @param {number} n */
 export function brief(n) {
-  for (const [unit, name] of /** @type {const} */ ([
-    [1e9, 'G'],
-    [1e6, 'M'],
-    [1e3, 'k'],
-  ])) {
+  for (const [name, unit] of Object.entries({ G: 1e9, M: 1e6, k: 1e3 })) {
     if (Math.abs(n) >= unit * 0.9995)
       return `${count(n / unit < 10 ? Math.round(n / unit / 0.1) * 0.1 : n / unit)} ${name}`
   }
@@ -25,11 +21,7 @@ export function brief(n) {
 /** Messages per second, or over a longer time if there are few: 0.02 is "1.2/min". @param {number} perSecond */
 export function rate(perSecond) {
   if (!(perSecond > 0)) return '0/s'
-  for (const [seconds, name] of /** @type {const} */ ([
-    [1, 's'],
-    [60, 'min'],
-    [3600, 'h'],
-  ])) {
+  for (const [name, seconds] of Object.entries({ s: 1, min: 60, h: 3600 })) {
     if (perSecond * seconds >= 0.1) return `${brief(perSecond * seconds)}/${name}`
   }
   return `${brief(perSecond * 86_400)}/day`
@@ -69,6 +61,12 @@ export function span(seconds) {
   if (hours < 24) return minutes % 60 ? `${hours} h ${minutes % 60} min` : `${hours} h`
   return plural(Math.floor(hours / 24), 'day')
 }
+
+/** Seconds since a time. @param {string | number | Date} at @param {Date} now */
+export const secondsSince = (at, now) => (now.getTime() - new Date(at).getTime()) / 1000
+
+/** How long ago a time was: "14 min". @param {string | number | Date} at @param {Date} now */
+export const age = (at, now) => span(secondsSince(at, now))
 
 /** "14:32" in local time. @param {Date} date @param {boolean} [seconds] */
 export const clock = (date, seconds = false) =>

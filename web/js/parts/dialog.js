@@ -1,4 +1,5 @@
 import { draw, h } from '../dom.js'
+import { button, onSubmit } from './controls.js'
 
 /** @import { Content } from '../dom.js' */
 
@@ -21,18 +22,15 @@ export function dialog({ title, content, action, danger, run }) {
     if (opener instanceof HTMLElement && opener.isConnected) opener.focus()
   })
   let running = false // a double click acts once
-  /** @param {Event} event */
-  const submit = async (event) => {
-    event.preventDefault()
+  const submit = onSubmit(async (values) => {
     if (running) return
     running = true
-    const form = /** @type {HTMLFormElement} */ (event.target)
     try {
-      if ((await run(new FormData(form))) !== false) element.close()
+      if ((await run(values)) !== false) element.close()
     } finally {
       running = false
     }
-  }
+  })
   const redraw = () =>
     draw(
       element,
@@ -43,7 +41,7 @@ export function dialog({ title, content, action, danger, run }) {
         content(redraw),
         h(
           'footer',
-          h('button', { type: 'button', click: () => element.close() }, 'Cancel'),
+          button('Cancel', () => element.close()),
           h('button', { class: danger ? 'danger' : 'main' }, action),
         ),
       ),
@@ -52,6 +50,3 @@ export function dialog({ title, content, action, danger, run }) {
   document.body.append(element)
   element.showModal()
 }
-
-/** A labelled control. @param {string} label @param {Content} control */
-export const field = (label, control) => h('label.field', h('span', label), control)

@@ -30,8 +30,8 @@ const gap = 12
 export const flow = (flows, options) =>
   options.width < narrow ? list(flows, options) : picture(flows, options)
 
-/** @param {Band | undefined} band @param {Options} options */
-const size = (band, { by }) => (band ? (by === 'bytes' ? band.bytes : band.rate) + band.lost : 0)
+/** @param {Band} band @param {Options} options */
+const size = (band, { by }) => (by === 'bytes' ? band.bytes : band.rate) + band.lost
 
 /** @param {number} value @param {Options} options */
 const speed = (value, { by }) => (by === 'bytes' ? `${bytes(value)}/s` : rate(value))
@@ -49,34 +49,27 @@ function picture(flows, options) {
     { x: (width - middle) / 2, wide: middle },
     { x: width - side, wide: side },
   ]
-  /** The bands on the sides of each row. @type {[Band[], 'from' | 'to'][][]} */
-  const sides = [
-    [[flows.published, 'from']],
-    [
-      [flows.published, 'to'],
-      [flows.delivered, 'from'],
-    ],
-    [[flows.delivered, 'to']],
-  ]
-  /** @param {number} column @param {number} i */
-  const busiest = (column, i) =>
-    Math.max(
-      ...sides[column].map(([all, end]) =>
-        sum(all.filter((band) => band[end] === i).map((band) => size(band, options))),
-      ),
-    )
-  const most = Math.max(1e-9, ...columns.flatMap((name, c) => flows[name].map((_, i) => busiest(c, i))))
+  /** The larger sum of the bands that enter a row and of those that leave it. @param {number} c column @param {number} i row @param {(band: Band) => number} measure */
+  const through = (c, i, measure) => {
+    const between = [[], flows.published, flows.delivered, []]
+    const into = between[c].filter((band) => band.to === i)
+    const out = between[c + 1].filter((band) => band.from === i)
+    return Math.max(sum(into.map(measure)), sum(out.map(measure)))
+  }
   /** @param {Band} band */
-  const thick = (band) => Math.max(1.5, (size(band, options) / most) * widest)
+  const amount = (band) => size(band, options)
+  const most = Math.max(
+    1e-9,
+    ...columns.flatMap((name, c) => flows[name].map((_, i) => through(c, i, amount))),
+  )
+  /** @param {Band} band */
+  const thick = (band) => Math.max(1.5, (amount(band) / most) * widest)
 
   // A row is as tall as its text needs, or as all that flows through one of its sides.
   const boxes = columns.map((column, c) => {
     let y = 0
     return flows[column].map((row, index) => {
-      const tall = Math.max(
-        row.lost > 0 ? 68 : 48,
-        ...sides[c].map(([all, end]) => sum(all.filter((band) => band[end] === index).map(thick)) + gap),
-      )
+      const tall = Math.max(row.lost > 0 ? 68 : 48, through(c, index, thick) + gap)
       const box = { ...row, column, index, ...places[c], y, tall }
       y += tall + gap
       return box
@@ -188,12 +181,8 @@ function about(column, row, options) {
     (row.members < 1000
       ? plural(row.members, what)
       : `${row.about ? 'about ' : ''}${brief(row.members)} ${what}s`)
-  const flows =
-    column === 'publishers'
-      ? speed(out, options)
-      : column === 'subscribers'
-        ? speed(into, options)
-        : `${speed(into, options)} → ${speed(out, options)}`
+  const rates = { publishers: [out], topics: [into, out], subscribers: [into] }[column]
+  const flows = rates.map((it) => speed(it, options)).join(' → ')
   return [members, flows].filter(Boolean).join(' · ')
 }
 

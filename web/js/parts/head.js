@@ -22,6 +22,9 @@ export const head = (title, { path, lead, actions } = {}) =>
     lead && h('p.lead', lead),
   )
 
+/** A part of a view with its heading. @param {Content} title @param {Content[]} content */
+export const section = (title, ...content) => h('section', h('h2', title), content)
+
 /**
  * A choice of one word, such as the period.
  *

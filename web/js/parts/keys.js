@@ -1,8 +1,9 @@
 // Keys for encrypted payloads: which ones this browser has, and what it decrypts with them.
-import { add, devices, forget, fromBase64, isSealed, open, possible, toBase64 } from '../encryption.js'
 import { h } from '../dom.js'
+import { add, devices, forget, fromBase64, isSealed, open, possible, toBase64 } from '../encryption.js'
 import { name } from '../format.js'
-import { dialog, field } from './dialog.js'
+import { field, linkButton } from './controls.js'
+import { dialog } from './dialog.js'
 
 /** @import { Page } from '../view.js' */
 /** @import { Content } from '../dom.js' */
@@ -18,7 +19,7 @@ export function keys(page) {
     content: (redraw) => [
       h(
         'p',
-        'The file stays in this browser, which does not give out its keys. But whoever serves this page can change it, and read along. ',
+        'The file stays in this browser, which does not give out its keys. But the server of this page could change the page to read your messages. ',
         h('code', 'myelin sub --keys'),
         ' does not depend on that.',
       ),
@@ -34,18 +35,11 @@ export function keys(page) {
               name([...new Set(it.keys.map((key) => key.topics))].join(', ') || 'no keys', 100),
             ),
             !it.own && h('small.soft', 'It cannot take new keys: see --x25519.'),
-            h(
-              'button.link',
-              {
-                type: 'button',
-                async click() {
-                  await forget(it.name)
-                  redraw()
-                  page.draw()
-                },
-              },
-              'Remove',
-            ),
+            linkButton('Remove', async () => {
+              await forget(it.name)
+              redraw()
+              page.draw()
+            }),
           ),
         ),
       ),
@@ -78,7 +72,7 @@ export function clear(topic, sent, page) {
   if (!devices().length)
     return {
       sent,
-      note: ['It is encrypted. ', h('button.link', { click: () => keys(page) }, 'Add keys…')],
+      note: ['It is encrypted. ', linkButton('Add keys…', () => keys(page))],
     }
   const payload = fromBase64(sent.payload_base64 ?? '')
   if (payload.length < sent.size) return { sent, note: 'It is encrypted, and too long to be decrypted here.' }

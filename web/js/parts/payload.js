@@ -2,6 +2,7 @@
 import { Literal, decode, hex } from '../cbor.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
+import { button } from './controls.js'
 
 /** @import { Content } from '../dom.js' */
 
@@ -86,16 +87,10 @@ function tree(value, indent, path, left, fields) {
       : typeof value === 'string' && /^[+-]?[\d.]+$/.test(value)
   if (number && fields && path) {
     const text = value instanceof Literal ? value.text : JSON.stringify(value)
-    return h(
-      'button',
-      {
-        type: 'button',
-        title: `Show ${name(path)} over time`,
-        ariaPressed: String(fields.chosen === path),
-        click: () => fields.choose(path),
-      },
-      name(text),
-    )
+    return button(name(text), () => fields.choose(path), {
+      title: `Show ${name(path)} over time`,
+      ariaPressed: String(fields.chosen === path),
+    })
   }
   if (value instanceof Literal) return h('span', name(value.text, longest))
   if (value === null || typeof value !== 'object')

@@ -1,10 +1,12 @@
 import '../charts/marks.js'
 import { slotsOf } from '../charts/timeline.js'
 import { h } from '../dom.js'
-import { name, span } from '../format.js'
-import { mark, shape } from './state.js'
+import { age, name } from '../format.js'
+import { button } from './controls.js'
+import { probeLink } from './links.js'
 import { runNow, works } from './run-now.js'
 import { silence } from './silence.js'
+import { mark, shape, stateOf } from './state.js'
 import { time } from './time.js'
 
 /** @import { Answer } from '../api.js' */
@@ -17,14 +19,11 @@ const verbs = { failing: 'fails', stale: 'is not measured', alert: 'has an alert
 const most = 5 // locations of a kind
 
 /** How urgent a problem is. @param {Problem} it */
-export const urgency = (it) =>
-  it.quiet
-    ? 'quiet'
-    : it.state === 'stale'
-      ? 'unknown'
-      : it.severity === 'critical' || !it.severity
-        ? 'critical'
-        : 'warning'
+function urgency(it) {
+  if (it.quiet) return 'quiet'
+  if (it.state === 'stale') return 'unknown'
+  return it.severity === 'critical' || !it.severity ? 'critical' : 'warning'
+}
 
 const shapes = /** @type {const} */ ({
   critical: 'failing',
@@ -42,7 +41,6 @@ const shapes = /** @type {const} */ ({
  */
 export function problem(it, page, hour) {
   const kind = urgency(it)
-  const since = new Date(it.since)
   return h(
     'article.problem',
     { key: it.probe, class: kind },
@@ -51,32 +49,23 @@ export function problem(it, page, hour) {
       shape(shapes[kind]),
       h(
         'h2',
-        h('a.name', { href: page.link('probe', { probe: it.probe }) }, name(it.probe)),
+        probeLink(page, it.probe),
         ` ${verbs[/** @type {keyof typeof verbs} */ (it.state)] ?? it.state}`,
       ),
-      h(
-        'p.since',
-        h('b', span((page.now.getTime() - since.getTime()) / 1000)),
-        ' since ',
-        time(since, page.now),
-      ),
+      h('p.since', h('b', age(it.since, page.now)), ' since ', time(it.since, page.now)),
     ),
     h('div.why', why(it, page)),
     h(
       'ul.places',
       hour && h('li.soft', { key: '' }, h('small', 'Seen from'), h('small', 'the last hour')),
-      places(
-        it.locations,
-        it.state === 'stale' ? 'silent' : it.state === 'alert' ? 'warning' : 'failing',
-        hour,
-      ),
+      places(it.locations, stateOf(it.state), hour),
       places(it.works_at ?? [], 'ok', hour),
     ),
     h(
       'footer',
       page.may('operate') && [
-        h('button.main', { click: () => run(it, page) }, 'Run now'),
-        !it.quiet && h('button', { click: () => silence(page, { probe: it.probe }) }, 'Silence…'),
+        button('Run now', () => run(it, page), { class: 'main' }),
+        !it.quiet && button('Silence…', () => silence(page, { probe: it.probe })),
       ],
       h('p', told(it, page)),
     ),

@@ -1,12 +1,14 @@
 import { h } from '../dom.js'
 import { seal, toBase64, writer } from '../encryption.js'
 import { name, parseJSON } from '../format.js'
-import { dialog, field } from './dialog.js'
+import { button, checkbox, field, select } from './controls.js'
+import { dialog } from './dialog.js'
 
 /** @import { Page } from '../view.js' */
 /** @typedef {{ topic: string, payload: string, qos: number, retain: boolean }} Message */
 
 const key = 'myelin-published'
+const levels = { 0: '0: at most once', 1: '1: at least once', 2: '2: exactly once' }
 const most = 6 // messages that are remembered
 const longest = 2000 // characters of a payload that is remembered
 
@@ -27,9 +29,7 @@ function remember(message) {
 /** Asks for a message and publishes it. The browser keeps the last ones. @param {Page} page @param {string} topic */
 export function publish(page, topic) {
   /** @type {Message} */
-  let message = topic
-    ? { topic, payload: '', qos: 1, retain: false }
-    : (last()[0] ?? { topic: '', payload: '', qos: 1, retain: false })
+  let message = (!topic && last()[0]) || { topic, payload: '', qos: 1, retain: false }
   let version = 0 // a new one fills the form again
   dialog({
     title: 'Publish a message',
@@ -55,38 +55,22 @@ export function publish(page, topic) {
           'Payload',
           h('textarea.mono', { name: 'payload', rows: 4, value: message.payload, spellcheck: false }),
         ),
-        field(
-          'Quality of service',
-          h(
-            'select',
-            { name: 'qos', value: String(message.qos) },
-            h('option', { value: '0' }, '0: at most once'),
-            h('option', { value: '1' }, '1: at least once'),
-            h('option', { value: '2' }, '2: exactly once'),
-          ),
-        ),
-        h(
-          'label',
-          h('input', { type: 'checkbox', name: 'retain', checked: message.retain }),
-          ' Retain it for clients that subscribe later',
-        ),
+        field('Quality of service', select(levels, { name: 'qos', value: String(message.qos) })),
+        checkbox(' Retain it for clients that subscribe later', { name: 'retain', checked: message.retain }),
       ),
       last().length > 0 &&
         h(
           'div.published',
           h('p.soft', 'Published before:'),
           last().map((it) =>
-            h(
-              'button.mono.name',
-              {
-                type: 'button',
-                click() {
-                  message = it
-                  version++
-                  redraw()
-                },
-              },
+            button(
               name(`${it.topic} ${it.payload}`, 40),
+              () => {
+                message = it
+                version++
+                redraw()
+              },
+              { class: 'mono name' },
             ),
           ),
         ),

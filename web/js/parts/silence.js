@@ -1,17 +1,12 @@
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
-import { dialog, field } from './dialog.js'
+import { field, select } from './controls.js'
+import { dialog } from './dialog.js'
 
 /** @import { Page } from '../view.js' */
 
-/** @type {[string, string][]} */
-const times = [
-  ['1h', '1 hour'],
-  ['8h', '8 hours'],
-  ['24h', '1 day'],
-  ['7d', '7 days'],
-]
+const times = { '1h': '1 hour', '8h': '8 hours', '24h': '1 day', '7d': '7 days' }
 
 /**
  * Asks how long to silence a probe, and does it. Without a probe and an alert it asks for them, too.
@@ -33,14 +28,7 @@ export const silence = (page, about) =>
         field('Alerts', h('input', { name: 'alert', value: '*', required: true, maxLength: 200 })),
         h('p.soft', '* stands for any part of a name.'),
       ],
-      field(
-        'For',
-        h(
-          'select',
-          { name: 'for' },
-          times.map(([value, text]) => h('option', { value }, text)),
-        ),
-      ),
+      field('For', select(times, { name: 'for' })),
       field('Reason', h('input', { name: 'why', placeholder: 'so that others know', maxLength: 200 })),
     ],
     async run(form) {

@@ -35,14 +35,8 @@ export const state = (which, word = states[which].word) =>
 export const mark = (which) =>
   h('span.state.alone', { class: which }, shape(which), h('span.unseen', `${states[which].word} `))
 
-/** The state that stands for one of the API. @param {string} name @returns {State} */
-export const stateOf = (name) =>
-  name === 'ok'
-    ? 'ok'
-    : name === 'failing'
-      ? 'failing'
-      : name === 'alert'
-        ? 'warning'
-        : name === 'paused'
-          ? 'maintenance'
-          : 'silent'
+/** @type {Record<string, State>} */
+const ofAPI = { ok: 'ok', failing: 'failing', alert: 'warning', paused: 'maintenance' }
+
+/** The state that stands for one of the API. @param {string} name */
+export const stateOf = (name) => ofAPI[name] ?? 'silent'

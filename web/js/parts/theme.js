@@ -1,4 +1,4 @@
-import { h } from '../dom.js'
+import { choice } from './controls.js'
 
 const key = 'myelin-theme'
 const root = document.documentElement
@@ -19,20 +19,8 @@ matchMedia('(prefers-color-scheme: dark)').addEventListener('change', changed)
 
 /** The choice between light and dark. @param {() => void} redraw */
 export const theme = (redraw) =>
-  h(
-    'label.choice',
-    'Theme',
-    h(
-      'select',
-      {
-        value: root.dataset.theme ?? 'system',
-        change: (/** @type {Event} */ event) => {
-          const { value } = /** @type {HTMLSelectElement} */ (event.target)
-          localStorage.setItem(key, value)
-          apply(value)
-          redraw()
-        },
-      },
-      themes.map((name) => h('option', { value: name }, name)),
-    ),
-  )
+  choice('Theme', root.dataset.theme ?? 'system', themes, (value) => {
+    localStorage.setItem(key, value)
+    apply(value)
+    redraw()
+  })

@@ -1,6 +1,7 @@
 // Why a client needs attention, in words.
 import { h } from '../dom.js'
-import { count, name, plural } from '../format.js'
+import { count, name, plural, secondsSince } from '../format.js'
+import { clientLink } from './links.js'
 import { mark } from './state.js'
 import { time } from './time.js'
 
@@ -9,26 +10,20 @@ import { time } from './time.js'
 /** @import { State } from './state.js' */
 /** @typedef {Answer<'/trouble'>['items'][number]} Trouble */
 
-const current = 60_000 // messages were lost so lately that more will be
+const current = 60 // seconds after a loss in which more are expected
 
 /** Whether messages are being lost. @param {Trouble} it @param {Date} now */
-export const losesNow = (it, now) =>
-  it.kind === 'lost' && now.getTime() - new Date(it.last).getTime() < current
+export const losesNow = (it, now) => it.kind === 'lost' && secondsSince(it.last, now) < current
 
 /** @param {Trouble} it @param {Date} now @returns {State} */
 export const troubleState = (it, now) => (losesNow(it, now) ? 'failing' : 'warning')
 
 /** What is wrong, to follow the name of the client. @param {Trouble} it @param {Date} now */
-export const verb = (it, now) =>
-  it.kind === 'lost'
-    ? losesNow(it, now)
-      ? 'loses messages'
-      : 'lost messages'
-    : it.kind === 'refused'
-      ? 'cannot connect'
-      : it.kind === 'unstable'
-        ? 'is disconnected often'
-        : 'publishes in vain'
+export function verb(it, now) {
+  if (it.kind === 'lost') return losesNow(it, now) ? 'loses messages' : 'lost messages'
+  if (it.kind === 'refused') return 'cannot connect'
+  return it.kind === 'unstable' ? 'is disconnected often' : 'publishes in vain'
+}
 
 /** @type {Record<string, string>} what dropped messages have in common, by the broker's name for it */
 const reasons = {
@@ -70,7 +65,7 @@ export const trouble = (it, page) =>
       h(
         'b',
         it.client_id
-          ? h('a.name', { href: page.link('client', { id: it.client_id }) }, name(it.client_id, 60))
+          ? clientLink(page, it.client_id)
           : ['A client at ', h('span.name', name(it.address ?? ''))],
         ` ${verb(it, page.now)}`,
       ),

@@ -1,10 +1,11 @@
 import { address, get, maybe, send } from '../api.js'
 import { h } from '../dom.js'
 import { count, name, plural } from '../format.js'
-import { field } from '../parts/field.js'
-import { head, options } from '../parts/head.js'
+import { addressField, checkbox, field, onSubmit, select } from '../parts/controls.js'
+import { head, options, section } from '../parts/head.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
+import { column, plainTable, table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
 
 /** @import { Answer, Problem } from '../api.js' */
@@ -40,7 +41,7 @@ export default view({
       rules.items.length
         ? [
             h('p.soft', 'The first rule that matches decides. What no rule allows is denied.'),
-            table(rules.items, answer),
+            ruleTable(rules.items, answer),
           ]
         : h(
             'p.soft',
@@ -72,9 +73,7 @@ function ask(rules, page) {
   if (!page.at.get('topic')) return undefined
   const path = address('/access/explain', {
     action: 'publish',
-    ...Object.fromEntries(
-      asked.map((key) => [key, page.at.get(key) ?? undefined]).filter(([, value]) => value),
-    ),
+    ...Object.fromEntries(asked.map((key) => [key, page.at.get(key)]).filter(([, value]) => value)),
   })
   const { memory } = page
   if (memory.path !== path || memory.rules !== rules) {
@@ -84,9 +83,7 @@ function ask(rules, page) {
     send('GET', path)
       .catch((problem) => problem)
       .then((answer) => {
-        if (memory.path !== path) return
-        memory.answer = answer
-        page.draw()
+        if (memory.path === path) page.remember({ answer })
       })
   }
   return memory.answer
@@ -95,22 +92,16 @@ function ask(rules, page) {
 /** @param {Page} page */
 function question(page) {
   const action = page.at.get('action') ?? 'publish'
+  const submit = onSubmit((form) =>
+    page.choose({
+      ...Object.fromEntries(['topic', 'client', 'user'].map((key) => [key, String(form.get(key)).trim()])),
+      qos: form.get('qos') === '0' ? '' : String(form.get('qos')),
+      retain: form.get('retain') ? 'true' : '',
+    }),
+  )
   return h(
     'form.question',
-    {
-      key: 'question',
-      submit(/** @type {Event} */ event) {
-        event.preventDefault()
-        const form = new FormData(/** @type {HTMLFormElement} */ (event.target))
-        page.choose({
-          ...Object.fromEntries(
-            ['topic', 'client', 'user'].map((key) => [key, String(form.get(key)).trim()]),
-          ),
-          qos: form.get('qos') === '0' ? '' : String(form.get('qos')),
-          retain: form.get('retain') ? 'true' : '',
-        })
-      },
-    },
+    { key: 'question', submit },
     h(
       'div.action',
       h('h2', 'May a client'),
@@ -119,30 +110,18 @@ function question(page) {
       ),
       h('h2', 'here?'),
     ),
-    field(
+    addressField(
       page,
       'topic',
       action === 'publish' ? 'Topic' : 'Topic filter',
       action === 'publish' ? 'home/kitchen' : 'home/#',
       true,
     ),
-    field(page, 'client', 'Client identifier', 'any'),
-    field(page, 'user', 'User', 'that of the client'),
-    h(
-      'label.field.qos',
-      h('span', 'QoS'),
-      h(
-        'select',
-        { name: 'qos', value: page.at.get('qos') ?? '0' },
-        ['0', '1', '2'].map((value) => h('option', { value }, value)),
-      ),
-    ),
+    addressField(page, 'client', 'Client identifier', 'any'),
+    addressField(page, 'user', 'User', 'that of the client'),
+    field('QoS', select(['0', '1', '2'], { name: 'qos', value: page.at.get('qos') ?? '0' }), 'qos'),
     action === 'publish' &&
-      h(
-        'label.retain',
-        h('input', { type: 'checkbox', name: 'retain', checked: page.at.get('retain') === 'true' }),
-        'retained',
-      ),
+      checkbox('retained', { name: 'retain', checked: page.at.get('retain') === 'true' }, 'retain'),
     h('button.main', 'Ask'),
   )
 }
@@ -188,46 +167,29 @@ function verdict(answer, rules, page) {
 const same = (it, label) => label === it.place || label.endsWith(`(${it.place})`)
 
 /** @param {Rule[]} all @param {Explanation | Problem | undefined} answer */
-function table(all, answer) {
+function ruleTable(all, answer) {
   const told = answer && 'before' in answer ? answer : undefined
-  return h(
-    'table.rows.rules',
-    h(
-      'thead',
+  const columns = ['Rule', 'Topics', 'For', column('Only if', 'roomy'), column('Written in', 'roomy')]
+  return table('rules', columns, all, (it) => {
+    const decides = told && same(it, told.rule)
+    const missed = told?.before.find(({ rule }) => same(it, rule))
+    return tableRow(
+      { key: it.place, class: decides ? 'decides' : '' },
+      [
+        h('b', { class: it.effect }, `${it.effect} ${it.action}`),
+        it.name && h('p.small.soft.name', name(it.name, 80)),
+        decides && h('p.small', h('b', 'This rule decides.')),
+        missed && h('p.small.soft.name', name(missed.why, 300)),
+      ],
       h(
-        'tr',
-        ['Rule', 'Topics', 'For'].map((text) => h('th', { scope: 'col' }, text)),
-        h('th.roomy', { scope: 'col' }, 'Only if'),
-        h('th.roomy', { scope: 'col' }, 'Written in'),
+        'td.mono',
+        it.topics.map((topic) => h('span.name.topic', { key: topic }, name(topic, 200))),
       ),
-    ),
-    h(
-      'tbody',
-      all.map((it) => {
-        const decides = told && same(it, told.rule)
-        const missed = told?.before.find(({ rule }) => same(it, rule))
-        return h(
-          'tr',
-          { key: it.place, class: decides ? 'decides' : '' },
-          h(
-            'th',
-            { scope: 'row' },
-            h('b', { class: it.effect }, `${it.effect} ${it.action === 'both' ? 'both' : it.action}`),
-            it.name && h('p.small.soft.name', name(it.name, 80)),
-            decides && h('p.small', h('b', 'This rule decides.')),
-            missed && h('p.small.soft.name', name(missed.why, 300)),
-          ),
-          h(
-            'td.mono',
-            it.topics.map((topic) => h('span.name.topic', { key: topic }, name(topic, 200))),
-          ),
-          h('td.audience', audience(it)),
-          h('td.roomy', conditions(it)),
-          h('td.roomy.small.soft.name', name(it.place)),
-        )
-      }),
-    ),
-  )
+      h('td.audience', audience(it)),
+      h('td.roomy', conditions(it)),
+      h('td.roomy.small.soft.name', name(it.place)),
+    )
+  })
 }
 
 /** @param {Rule} it */
@@ -254,27 +216,16 @@ const people = (users, page) =>
     h('h2', 'Users'),
     h(
       'form.search',
-      { role: 'search', submit: (/** @type {Event} */ event) => event.preventDefault() },
+      { role: 'search', submit: onSubmit() },
       searchField(page, { label: 'Search users', placeholder: 'Name or role' }),
     ),
     users?.items.length
-      ? h(
-          'table.rows',
-          h(
-            'tbody',
-            users.items.map((user) =>
-              h(
-                'tr',
-                { key: user.name },
-                h(
-                  'th',
-                  { scope: 'row' },
-                  h('a.name', { href: page.link('clients', { match: user.name }) }, name(user.name, 60)),
-                ),
-                h('td.name', name(user.roles?.join(', ') ?? '', 200)),
-                h('td.soft.number', user.password ? '' : 'no password here'),
-              ),
-            ),
+      ? plainTable(users.items, (user) =>
+          tableRow(
+            { key: user.name },
+            h('a.name', { href: page.link('clients', { match: user.name }) }, name(user.name, 60)),
+            h('td.name', name(user.roles?.join(', ') ?? '', 200)),
+            h('td.soft.number', user.password ? '' : 'no password here'),
           ),
         )
       : h(
@@ -297,25 +248,17 @@ const methods = {
 
 /** @param {Rules} rules */
 const authentication = (rules) =>
-  h(
-    'section',
-    h('h2', 'How clients prove who they are'),
-    h(
-      'table.rows',
-      h(
-        'tbody',
-        rules.authentication.map((it) =>
-          h(
-            'tr',
-            { key: it.listener },
-            h('th', { scope: 'row' }, h('code.name', name(it.listener))),
-            h(
-              'td',
-              it.methods.some((method) => method !== 'none')
-                ? it.methods.map((method) => methods[method] ?? method).join(', or ')
-                : state('warning', 'not at all: any user name is accepted'),
-            ),
-          ),
+  section(
+    'How clients prove who they are',
+    plainTable(rules.authentication, (it) =>
+      tableRow(
+        { key: it.listener },
+        h('code.name', name(it.listener)),
+        h(
+          'td',
+          it.methods.some((method) => method !== 'none')
+            ? it.methods.map((method) => methods[method] ?? method).join(', or ')
+            : state('warning', 'not at all: any user name is accepted'),
         ),
       ),
     ),

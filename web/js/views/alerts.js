@@ -1,13 +1,17 @@
-import { h } from '../dom.js'
 import { get } from '../api.js'
-import { count, day, moment, name, percent, plural, span } from '../format.js'
-import { view } from '../view.js'
-import { head } from '../parts/head.js'
+import { h } from '../dom.js'
+import { age, count, day, moment, name, percent, plural, span } from '../format.js'
+import { button, linkButton } from '../parts/controls.js'
+import { head, section } from '../parts/head.js'
+import { probeLink } from '../parts/links.js'
 import { silence } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
+import { tableHead, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
+import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/monitor/alerts'>['items'][number]} Alert */
 /** @typedef {Answer<'/monitor/objectives'>['items'][number]} Objective */
@@ -32,16 +36,11 @@ export default view({
   draw({ alerts, objectives, past, deliveries, silences, maintenance }, page) {
     const firing = alerts.items.filter((it) => it.state === 'firing' && !it.quiet)
     return [
-      head(
-        firing.length
-          ? `${plural(firing.length, 'alert')} ${firing.length === 1 ? 'fires' : 'fire'}`
-          : 'No alert fires',
-        {
-          lead: others(alerts.items),
-          actions: page.may('operate') && h('button', { click: () => silence(page) }, 'Silence…'),
-        },
-      ),
-      alerts.items.length > 0 && table(alerts.items, page),
+      head(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
+        lead: others(alerts.items),
+        actions: page.may('operate') && button('Silence…', () => silence(page)),
+      }),
+      alerts.items.length > 0 && alertTable(alerts.items, page),
       objectives.items.length > 0 &&
         h(
           'section.objectives',
@@ -51,33 +50,9 @@ export default view({
       week(past.items, alerts.items, page),
       h(
         'div.beside',
-        h(
-          'section',
-          h('h2', 'Notifications'),
-          deliveries.items.length === 0 && h('p.soft', 'None was sent yet.'),
-          h(
-            'ul.log',
-            some('deliveries', deliveries.items, 6, page, (it) => delivery(it, page)),
-          ),
-        ),
-        h(
-          'section',
-          h('h2', 'Silences'),
-          silences.items.length === 0 && h('p.soft', 'Nothing is silenced.'),
-          h(
-            'ul.log',
-            some('silences', silences.items, 6, page, (it) => silenced(it, page)),
-          ),
-        ),
-        maintenance.items.length > 0 &&
-          h(
-            'section',
-            h('h2', 'Maintenance'),
-            h(
-              'ul.log',
-              some('maintenance', next(maintenance.items), 6, page, (it) => planned(it, page)),
-            ),
-          ),
+        log('Notifications', deliveries.items, delivery, page, 'None was sent yet.'),
+        log('Silences', silences.items, silenced, page, 'Nothing is silenced.'),
+        maintenance.items.length > 0 && log('Maintenance', next(maintenance.items), planned, page),
       ),
     ]
   },
@@ -87,76 +62,47 @@ export default view({
 function others(all) {
   const pending = all.filter((it) => it.state !== 'firing' && !it.quiet).length
   const quiet = all.filter((it) => it.quiet).length
-  return (
-    [pending > 0 && `${count(pending)} pending`, quiet > 0 && `${count(quiet)} without notifications`]
-      .filter(Boolean)
-      .join(', ') || undefined
-  )
+  return [pending > 0 && `${count(pending)} pending`, quiet > 0 && `${count(quiet)} without notifications`]
+    .filter(Boolean)
+    .join(', ')
 }
 
-const kinds = /** @type {const} */ ({ critical: 'failing', warning: 'warning' })
-
 /** @param {string | undefined} severity */
-const kind = (severity) => (severity === 'warning' ? kinds.warning : kinds.critical)
+const kind = (severity) => (severity === 'warning' ? 'warning' : 'failing')
 
 /** Firing alerts come first, then pending ones, then those without notifications. @param {Alert} it */
 const rank = (it) =>
   (it.quiet ? 4 : it.state === 'firing' ? 0 : 2) + (kind(it.severity) === 'failing' ? 0 : 1)
 
 /** @param {Alert[]} all @param {Page} page */
-const table = (all, page) =>
-  h(
+function alertTable(all, page) {
+  const actions = page.may('operate') && h('th', h('span.unseen', 'Actions'))
+  const sorted = all.toSorted((a, b) => rank(a) - rank(b))
+  return h(
     'table.rows.firing',
-    h(
-      'thead',
-      h(
-        'tr',
-        ['Alert', 'Probe', 'For', 'Notified'].map((text) => h('th', { scope: 'col' }, text)),
-        page.may('operate') && h('th', h('span.unseen', 'Actions')),
-      ),
-    ),
-    h(
-      'tbody',
-      some(
-        'alerts',
-        all.toSorted((a, b) => rank(a) - rank(b)),
-        50,
-        page,
-        (it) => row(it, page),
-      ),
-    ),
+    tableHead(['Alert', 'Probe', 'For', 'Notified', actions]),
+    h('tbody', some('alerts', sorted, 50, page, row)),
   )
+}
 
 /** @param {Alert} it @param {Page} page */
 const row = (it, page) =>
-  h(
-    'tr',
+  tableRow(
     {
       key: JSON.stringify([it.rule, it.probe]),
       class: it.quiet || it.state !== 'firing' ? 'quiet' : 'failing',
     },
-    h(
-      'th',
-      { scope: 'row' },
-      h('span.rule', mark(it.quiet ? 'maintenance' : kind(it.severity)), h('b.name', name(it.rule))),
-    ),
-    h(
-      'td.why',
-      h('a.name', { href: page.link('probe', { probe: it.probe }) }, name(it.probe)),
-      it.cause && h('small.name', name(it.cause, 300)),
-    ),
-    h('td.age', { title: new Date(it.since).toUTCString() }, span(age(it.since, page))),
+    h('span.rule', mark(it.quiet ? 'maintenance' : kind(it.severity)), h('b.name', name(it.rule))),
+    h('td.why', probeLink(page, it.probe), it.cause && h('small.name', name(it.cause, 300))),
+    h('td.age', { title: new Date(it.since).toUTCString() }, age(it.since, page.now)),
     h('td.who', who(it, page)),
     page.may('operate') &&
       h(
         'td.number',
         it.quiet_reason !== 'silence' &&
-          h('button', { click: () => silence(page, { alert: it.rule, probe: it.probe }) }, 'Silence…'),
+          button('Silence…', () => silence(page, { alert: it.rule, probe: it.probe })),
       ),
   )
-
-/** @param {string} at @param {Page} page */
-const age = (at, page) => (page.now.getTime() - new Date(at).getTime()) / 1000
 
 /** Who was notified, and why notifications stopped or have not begun. @param {Alert} it @param {Page} page */
 function who(it, page) {
@@ -302,10 +248,10 @@ function week(events, alerts, page) {
             { key: JSON.stringify([rule, probe]) },
             h(
               'span',
-              mark(kind(periods.some((it) => it.severity !== 'warning') ? 'critical' : 'warning')),
+              mark(periods.some((it) => it.severity !== 'warning') ? 'failing' : 'warning'),
               h('span.name', name(rule)),
               ': ',
-              h('a.name', { href: page.link('probe', { probe }) }, name(probe)),
+              probeLink(page, probe),
             ),
             h(
               'span.track',
@@ -342,6 +288,19 @@ function week(events, alerts, page) {
       ),
   )
 }
+
+/**
+ * A section with the first entries of a list.
+ *
+ * @template T
+ * @param {string} title
+ * @param {T[]} all
+ * @param {(item: T, page: Page) => Content} entry
+ * @param {Page} page
+ * @param {string} [empty] what to say if there are none
+ */
+const log = (title, all, entry, page, empty) =>
+  section(title, all.length === 0 && h('p.soft', empty), h('ul.log', some(title, all, 6, page, entry)))
 
 /** @param {Delivery} it @param {Page} page */
 const delivery = (it, page) =>
@@ -382,7 +341,7 @@ const silenced = (it, page) =>
         name([it.who, it.why].filter(Boolean).join(': '), 300) || (it.id ? '' : 'in the configuration'),
       ),
     ),
-    it.id > 0 && page.may('operate') && h('button', { click: () => end(it, page) }, 'End'),
+    it.id > 0 && page.may('operate') && button('End', () => end(it, page)),
   )
 
 /** What a silence is about: "down of cloud-bridge". @param {Silence} it */
@@ -432,23 +391,16 @@ const planned = (it, page) =>
  * @param {T[]} all
  * @param {number} most
  * @param {Page} page
- * @param {(item: T) => import('../dom.js').Content} one
+ * @param {(item: T, page: Page) => Content} one
  */
 function some(what, all, most, page, one) {
   const open = page.memory[what]
   const shown = open ? all : all.slice(0, most)
-  const more = h(
-    'button.link',
-    {
-      click() {
-        page.memory[what] = !open
-        page.draw()
-      },
-    },
-    open ? 'Show fewer' : `Show all ${count(all.length)}`,
+  const more = linkButton(open ? 'Show fewer' : `Show all ${count(all.length)}`, () =>
+    page.remember({ [what]: !open }),
   )
   return [
-    ...shown.map(one),
+    ...shown.map((it) => one(it, page)),
     all.length > most &&
       (what === 'alerts'
         ? h('tr', { key: 'more' }, h('td', { colSpan: 5 }, more))

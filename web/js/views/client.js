@@ -1,10 +1,12 @@
 import '../charts/rates.js'
 import { address, get, ifExists, maybe } from '../api.js'
 import { h } from '../dom.js'
-import { brief, bytes, clock, count, name, plural, rate, span } from '../format.js'
+import { age, brief, bytes, clock, count, name, plural, rate, span } from '../format.js'
+import { button, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
-import { head } from '../parts/head.js'
+import { head, section } from '../parts/head.js'
 import { mark, state } from '../parts/state.js'
+import { plainTable, tableRow } from '../parts/table.js'
 import { ago, time } from '../parts/time.js'
 import { extent, troubleState, verb, why } from '../parts/trouble.js'
 import { view } from '../view.js'
@@ -75,12 +77,9 @@ export default view({
   },
 })
 
-/** @param {string} title @param {any} content */
-const section = (title, content) => h('section', h('h2', title), content)
-
 /** @param {Client} it @param {Page} page */
 function lead(it, page) {
-  const time = span((page.now.getTime() - new Date(it.since).getTime()) / 1000)
+  const time = age(it.since, page.now)
   return [
     it.connected ? state('ok', `connected for ${time}`) : state('silent', `away for ${time}`),
     it.address && h('code.name', name(host(it.address))),
@@ -102,18 +101,14 @@ function lead(it, page) {
 
 /** @param {Client} it @param {Page} page */
 const actions = (it, page) => [
-  it.connected && h('button', { key: 'disconnect', click: () => disconnect(it, page) }, 'Disconnect'),
-  h('button.danger', { key: 'end', click: () => end(it, page) }, 'End session…'),
+  it.connected && button('Disconnect', () => disconnect(it, page), { key: 'disconnect' }),
+  button('End session…', () => end(it, page), { class: 'danger', key: 'end' }),
 ]
 
 /** @param {Client} it @param {Page} page */
 async function disconnect(it, page) {
-  const done = await page.act(
-    'POST',
-    address('/clients/{client_id}/disconnect', { client_id: it.client_id }),
-    {},
-  )
-  if (done) page.say('Disconnected. It may connect again.')
+  const path = address('/clients/{client_id}/disconnect', { client_id: it.client_id })
+  if (await page.act('POST', path, {})) page.say('Disconnected. It may connect again.')
 }
 
 /** @param {Client} it @param {Page} page */
@@ -212,24 +207,17 @@ function charts(it, traffic, page) {
 const filters = (all, page) =>
   all.items.length
     ? [
-        h(
-          'table.rows',
-          h(
-            'tbody',
-            all.items.map((it) =>
-              h(
-                'tr',
-                { key: it.filter },
-                h('th', { scope: 'row' }, h('span.name.mono', name(it.filter, 120))),
-                h('td.soft.number', `QoS ${it.qos}`),
-              ),
-            ),
+        plainTable(all.items, (it) =>
+          tableRow(
+            { key: it.filter },
+            h('span.name.mono', name(it.filter, 120)),
+            h('td.soft.number', `QoS ${it.qos}`),
           ),
         ),
         all.next &&
           (page.at.has('all')
             ? h('p.soft', 'Only the first 1,000 are shown.')
-            : h('button.link', { click: () => page.choose({ all: 1 }) }, 'Show all')),
+            : linkButton('Show all', () => page.choose({ all: 1 }))),
       ]
     : h('p.soft', 'It gets no messages.')
 

@@ -1,10 +1,12 @@
 import { get, maybe } from '../api.js'
 import { h } from '../dom.js'
-import { brief, bytes, count, name, plural, rate, span } from '../format.js'
+import { age, brief, bytes, count, name, plural, rate } from '../format.js'
+import { button, choice, field, linkButton, onSubmit, select } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
 import { head, options } from '../parts/head.js'
-import { dialog, field } from '../parts/dialog.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
+import { table, tableRow } from '../parts/table.js'
 import { losesNow, trouble } from '../parts/trouble.js'
 import { view } from '../view.js'
 
@@ -16,18 +18,18 @@ import { view } from '../view.js'
 const perPage = 50
 const fewTroubles = 4
 
-/** @type {[string, string][]} the orders, with their names in the list of choices */
-const orders = [
-  ['queued', 'waiting messages'],
-  ['rate_in', 'messages from it'],
-  ['rate_out', 'messages to it'],
-  ['inflight', 'unacknowledged'],
-  ['bytes', 'held bytes'],
-  ['subscriptions', 'subscriptions'],
-  ['newest', 'latest change'],
-  ['oldest', 'longest unchanged'],
-  ['client_id', 'name'],
-]
+/** The orders, with their names in the list of choices. */
+const orders = {
+  queued: 'waiting messages',
+  rate_in: 'messages from it',
+  rate_out: 'messages to it',
+  inflight: 'unacknowledged',
+  bytes: 'held bytes',
+  subscriptions: 'subscriptions',
+  newest: 'latest change',
+  oldest: 'longest unchanged',
+  client_id: 'name',
+}
 
 export default view({
   title: 'Clients',
@@ -49,12 +51,11 @@ export default view({
     return [
       head(plural(stats.connected + away, 'client'), {
         lead: [h('span', `${count(stats.connected)} connected`), h('span', `${count(away)} away`)],
-        actions:
-          page.may('operate') && away > 0 && h('button', { click: () => purge(page) }, 'End old sessions…'),
+        actions: page.may('operate') && away > 0 && button('End old sessions…', () => purge(page)),
       }),
       attention(troubles?.items ?? [], page),
       search(page),
-      clients.items.length ? table(clients.items, troubles?.items ?? [], page) : noMatch(page),
+      clients.items.length ? clientTable(clients.items, troubles?.items ?? [], page) : noMatch(page),
       pages(clients, page),
     ]
   },
@@ -72,11 +73,7 @@ const noMatch = (page) =>
   h(
     'p.empty',
     'No client matches. ',
-    h(
-      'button.link',
-      { type: 'button', click: () => page.choose({ match: '', state: '', cursor: '', from: '' }) },
-      'Show all',
-    ),
+    linkButton('Show all', () => page.choose({ match: '', state: '', cursor: '', from: '' })),
   )
 
 /** Clients that lose messages, or cannot connect. @param {Trouble[]} all @param {Page} page */
@@ -87,16 +84,14 @@ function attention(all, page) {
   return h(
     'section.troubles',
     { key: 'troubles' },
-    h('h2', `${plural(clients, 'client')} ${clients === 1 ? 'needs' : 'need'} attention`),
+    h('h2', `${plural(clients, 'client needs', 'clients need')} attention`),
     h(
       'ul',
       all.slice(0, open ? undefined : fewTroubles).map((it) => trouble(it, page)),
     ),
     all.length > fewTroubles &&
-      h(
-        'button.link',
-        { click: () => page.choose({ trouble: open ? '' : 'all' }) },
-        open ? 'Show fewer' : `Show all ${count(all.length)}`,
+      linkButton(open ? 'Show fewer' : `Show all ${count(all.length)}`, () =>
+        page.choose({ trouble: open ? '' : 'all' }),
       ),
   )
 }
@@ -105,7 +100,7 @@ function attention(all, page) {
 const search = (page) =>
   h(
     'form.search',
-    { role: 'search', key: 'search', submit: (/** @type {Event} */ event) => event.preventDefault() },
+    { role: 'search', key: 'search', submit: onSubmit() },
     searchField(page, {
       label: 'Search clients',
       placeholder: 'Name, user or address',
@@ -114,19 +109,7 @@ const search = (page) =>
     options('State', page.at.get('state') ?? 'all', ['all', 'connected', 'away'], (value) =>
       page.choose({ state: value === 'all' ? '' : value, cursor: '', from: '' }),
     ),
-    h(
-      'label.choice',
-      'Most first',
-      h(
-        'select',
-        {
-          value: page.at.get('sort') ?? 'queued',
-          change: (/** @type {Event} */ event) =>
-            sortBy(page, /** @type {HTMLSelectElement} */ (event.target).value),
-        },
-        orders.map(([value, text]) => h('option', { value }, text)),
-      ),
-    ),
+    choice('Most first', page.at.get('sort') ?? 'queued', orders, (order) => sortBy(page, order)),
   )
 
 /** @param {Page} page @param {string} order */
@@ -148,49 +131,26 @@ const columns = [
 ]
 
 /** @param {Client[]} all @param {Trouble[]} troubles @param {Page} page */
-function table(all, troubles, page) {
+function clientTable(all, troubles, page) {
   const sort = page.at.get('sort') ?? 'queued'
   const most = Math.max(...all.map((client) => client.queued), 1)
   const losing = new Set(troubles.filter((it) => losesNow(it, page.now)).map((it) => it.client_id))
-  return h(
-    'table.rows.clients',
-    { key: 'table' },
+  const direction = sort === 'client_id' ? 'ascending' : 'descending'
+  const headings = columns.map(([text, kind, order]) =>
     h(
-      'thead',
-      h(
-        'tr',
-        columns.map(([text, kind, order], i) =>
-          h(
-            'th',
-            {
-              key: String(i),
-              scope: 'col',
-              class: kind,
-              ariaSort:
-                order && order === sort ? (order === 'client_id' ? 'ascending' : 'descending') : undefined,
-            },
-            order ? h('button.link', { click: () => sortBy(page, order) }, text) : text,
-          ),
-        ),
-      ),
-    ),
-    h(
-      'tbody',
-      all.map((client) => row(client, losing.has(client.client_id), most, page)),
+      'th',
+      { scope: 'col', class: kind, ariaSort: order === sort ? direction : undefined },
+      order ? linkButton(text, () => sortBy(page, order)) : text,
     ),
   )
+  return table('clients', headings, all, (it) => row(it, losing.has(it.client_id), most, page))
 }
 
 /** @param {Client} it @param {boolean} losing @param {number} most @param {Page} page */
 const row = (it, losing, most, page) =>
-  h(
-    'tr',
+  tableRow(
     { key: it.client_id, class: losing ? 'failing' : '' },
-    h(
-      'th',
-      { scope: 'row' },
-      h('a.name.mono', { href: page.link('client', { id: it.client_id }) }, name(it.client_id, 60)),
-    ),
+    h('a.name.mono', { href: page.link('client', { id: it.client_id }) }, name(it.client_id, 60)),
     h('td', stateOf(it, losing, page.now)),
     h('td.name.roomy', name(it.user ?? '', 40)),
     h('td.roomy.mono.soft', host(it.address)),
@@ -212,7 +172,7 @@ const row = (it, losing, most, page) =>
 
 /** @param {Client} it @param {boolean} losing @param {Date} now */
 function stateOf(it, losing, now) {
-  const time = span((now.getTime() - new Date(it.since).getTime()) / 1000)
+  const time = age(it.since, now)
   if (losing) return state('failing', 'loses messages')
   return it.connected ? state('ok', time) : state('silent', `away ${time}`)
 }
@@ -231,42 +191,24 @@ function pages(clients, page) {
     { key: 'pages' },
     h('span', `${count(from + 1)} to ${count(from + clients.items.length)}`),
     from > 0 &&
-      h(
-        'button',
-        {
-          click() {
-            const cursor = before.pop() ?? ''
-            page.choose({ cursor, from: cursor ? from - perPage : '' })
-          },
-        },
-        before.length || from <= perPage ? 'Back' : 'First page',
-      ),
+      button(before.length || from <= perPage ? 'Back' : 'First page', () => {
+        const cursor = before.pop() ?? ''
+        page.choose({ cursor, from: cursor ? from - perPage : '' })
+      }),
     clients.next &&
-      h(
-        'button',
-        {
-          click() {
-            page.memory.before = [...before, page.at.get('cursor') ?? '']
-            page.choose({ cursor: clients.next, from: from + clients.items.length })
-          },
-        },
-        'Next',
-      ),
+      button('Next', () => {
+        page.memory.before = [...before, page.at.get('cursor') ?? '']
+        page.choose({ cursor: clients.next, from: from + clients.items.length })
+      }),
   )
 }
 
-/** @type {[string, string][]} */
-const ages = [
-  ['2160h', '90 days'],
-  ['720h', '30 days'],
-  ['168h', '7 days'],
-  ['24h', '1 day'],
-]
+const ages = { '2160h': '90 days', '720h': '30 days', '168h': '7 days', '24h': '1 day' }
 
 /** Ends sessions of clients that have been away for long. It counts them first. @param {Page} page */
 function purge(page) {
-  let age = ages[1][0]
-  /** @type {Answer<'/clients'> | any} */
+  let age = '720h'
+  /** @type {{ count: number, bytes: number } | undefined} */
   let gone
   const look = async (/** @type {() => void} */ redraw) => {
     gone = undefined
@@ -288,17 +230,10 @@ function purge(page) {
       return [
         field(
           'Of clients that have been away for',
-          h(
-            'select',
-            {
-              value: age,
-              change(/** @type {Event} */ event) {
-                age = /** @type {HTMLSelectElement} */ (event.target).value
-                look(redraw)
-              },
-            },
-            ages.map(([value, text]) => h('option', { value }, text)),
-          ),
+          select(ages, { value: age }, (value) => {
+            age = value
+            look(redraw)
+          }),
         ),
         h(
           'p',

@@ -1,12 +1,15 @@
-import { h } from '../dom.js'
 import { get } from '../api.js'
+import { h } from '../dom.js'
 import { count, name } from '../format.js'
-import { view } from '../view.js'
 import { head } from '../parts/head.js'
 import { state } from '../parts/state.js'
+import { scrolling, table, tableRow } from '../parts/table.js'
+import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
 /** @typedef {Answer<'/cluster'>['items'][number]} Member */
+
+const columns = ['Node', 'State', 'Role', 'Clients', 'Blocks behind', 'Version', 'Notes']
 
 export default view({
   title: 'Cluster',
@@ -17,23 +20,7 @@ export default view({
         ? 'Sessions, queues and retained messages belong to the cluster. Traffic in other views is that of this node.'
         : 'This node reaches no leader. It acknowledges no message until a majority of the nodes is back.',
     }),
-    h(
-      'div.scroll',
-      { tabIndex: 0, role: 'region', ariaLabel: 'Nodes' },
-      h(
-        'table.rows',
-        h(
-          'thead',
-          h(
-            'tr',
-            ['Node', 'State', 'Role', 'Clients', 'Blocks behind', 'Version', 'Notes'].map((it) =>
-              h('th', { scope: 'col' }, it),
-            ),
-          ),
-        ),
-        h('tbody', items.map(row)),
-      ),
-    ),
+    scrolling('Nodes', table('', columns, items, row)),
   ],
 })
 
@@ -49,10 +36,9 @@ function row(it) {
   const shape = it.state === 'ready' ? 'ok' : it.state.startsWith('drain') ? 'maintenance' : 'failing'
   /** @param {number | undefined} n */
   const figure = (n) => h('td', n === undefined ? h('span.soft', 'unknown') : count(n))
-  return h(
-    'tr',
+  return tableRow(
     { key: it.name, class: shape === 'failing' ? 'failing' : '' },
-    h('th', { scope: 'row' }, h('span.name', name(it.name, 60)), it.here && h('span.soft', ' (this one)')),
+    [h('span.name', name(it.name, 60)), it.here && h('span.soft', ' (this one)')],
     h('td', state(shape, it.state)),
     h('td', it.role),
     figure(it.clients),

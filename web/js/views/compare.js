@@ -1,7 +1,8 @@
 import { h } from '../dom.js'
 import { bytes, count, ms, name, plural } from '../format.js'
-import { field } from '../parts/dialog.js'
+import { field, onSubmit } from '../parts/controls.js'
 import { head, options } from '../parts/head.js'
+import { scrolling, tableHead, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
 
 /** @import { Page } from '../view.js' */
@@ -23,7 +24,7 @@ export default view({
       }),
       h(
         'form',
-        { ariaLabel: 'Results', submit: (/** @type {Event} */ event) => event.preventDefault() },
+        { ariaLabel: 'Results', submit: onSubmit() },
         field(
           'File with the results',
           h('input', { type: 'file', change: (/** @type {Event} */ event) => read(event, page) }),
@@ -78,18 +79,17 @@ function charts(all, page) {
   const measures = [
     { title: 'Bytes', of: (it) => it.sent_bytes + it.received_bytes, show: bytes },
     { title: 'Round trips', of: (it) => it.round_trips, show: count },
-    ...(messages
-      ? [
-          { title: 'Median latency', of: (/** @type {Result} */ it) => it.median_ms, show: ms },
-          { title: '99th percentile', of: (/** @type {Result} */ it) => it.p99_ms, show: ms },
-        ]
-      : []),
-    ...radios.map((radio) => ({
-      title: `Battery, ${radio}`,
-      of: (/** @type {Result} */ it) => it.battery_days?.[radio],
-      show: (/** @type {number} */ days) => plural(days, 'day'),
-    })),
   ]
+  if (messages) {
+    measures.push({ title: 'Median latency', of: (it) => it.median_ms, show: ms })
+    measures.push({ title: '99th percentile', of: (it) => it.p99_ms, show: ms })
+  }
+  for (const radio of radios)
+    measures.push({
+      title: `Battery, ${radio}`,
+      of: (it) => it.battery_days?.[radio],
+      show: (n) => plural(n, 'day'),
+    })
   return [
     options('Job', job, jobs, (it) => page.choose({ job: it })),
     h(
@@ -102,19 +102,11 @@ function charts(all, page) {
         .filter(Boolean)
         .join(', '),
     ),
-    h(
-      'div.scroll',
-      { tabIndex: 0, role: 'region', ariaLabel: job },
+    scrolling(
+      job,
       h(
         'table',
-        h(
-          'thead',
-          h(
-            'tr',
-            h('th', 'Transport'),
-            measures.map((it) => h('th', { key: it.title }, it.title)),
-          ),
-        ),
+        tableHead(['Transport', ...measures.map((it) => it.title)]),
         guarantees.map((guarantee) => rows(guarantee, results, measures)),
       ),
     ),
@@ -133,10 +125,9 @@ function rows(guarantee, results, measures) {
       { key: guarantee },
       h('tr', h('th', { colSpan: measures.length + 1, scope: 'rowgroup' }, guarantee)),
       some.map((it) =>
-        h(
-          'tr',
+        tableRow(
           { key: it.transport },
-          h('th', { scope: 'row' }, h('code.name', name(it.transport, 40))),
+          h('code.name', name(it.transport, 40)),
           measures.map((measure) => {
             const value = measure.of(it)
             const most = Math.max(...results.map((other) => measure.of(other) ?? 0))

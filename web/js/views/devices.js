@@ -1,12 +1,15 @@
 import '../charts/late.js'
-import { h } from '../dom.js'
 import { get, later } from '../api.js'
-import { count, name, plural, span } from '../format.js'
-import { view } from '../view.js'
+import { h } from '../dom.js'
+import { age, count, name, plural, secondsSince, span } from '../format.js'
+import { linkButton } from '../parts/controls.js'
 import { head } from '../parts/head.js'
+import { clientLink, probeLink } from '../parts/links.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
+import { column, table, tableRow } from '../parts/table.js'
 import { ago, time } from '../parts/time.js'
+import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -59,16 +62,15 @@ export default view({
         searchField(page, { label: 'Search devices' }),
         page.at.get('probe') && [
           h('span', 'Only those of ', h('span.name', name(page.at.get('probe') ?? ''))),
-          h('button.link', { click: () => page.choose({ probe: undefined }) }, 'Show all'),
+          linkButton('Show all', () => page.choose({ probe: undefined })),
         ],
       ),
-      late.devices > 0 ? table(late.latest, page) : h('p.empty', 'No device has such a name.'),
+      late.devices > 0 ? deviceTable(late.latest, page) : h('p.empty', 'No device has such a name.'),
       late.devices > late.latest.length &&
         h(
           'p.rest.soft',
           `${count(late.devices - late.latest.length)} more. `,
-          !page.at.get('all') &&
-            h('button.link', { click: () => page.choose({ all: 1 }) }, 'Show up to 1,000'),
+          !page.at.get('all') && linkButton('Show up to 1,000', () => page.choose({ all: 1 })),
         ),
       clients,
     ]
@@ -138,46 +140,32 @@ const order = (/** @type {Device} */ a, /** @type {Device} */ b) =>
 function share(it, page) {
   if (it.state === 'online') return 0
   const since = it.state === 'offline' ? it.offline_since : it.heard
-  const long = since && it.limit ? (page.now.getTime() - Date.parse(since)) / 1000 / it.limit : Infinity
+  const long = since && it.limit ? secondsSince(since, page.now) / it.limit : Infinity
   return missing(it) ? Math.max(1.01, long) : Math.min(1, long)
 }
 
+const columns = [
+  'Device',
+  'Last heard',
+  column('Usually every', 'number roomy'),
+  column('May be silent for', 'number roomy'),
+  column('Probe', 'roomy'),
+  column('Topic', 'roomy'),
+]
+
 /** @param {Device[]} all @param {Page} page */
-const table = (all, page) =>
-  h(
-    'table.rows.devices',
-    h(
-      'thead',
+const deviceTable = (all, page) =>
+  table('devices', columns, all.toSorted(order), (it) =>
+    tableRow(
+      { key: JSON.stringify([it.probe, it.location, it.device]), class: missing(it) ? 'failing' : '' },
+      h(missing(it) ? 'b.name' : 'span.name', name(it.device, 60)),
+      h('td', heard(it, page)),
+      h('td.number.roomy', it.usual_period ? span(it.usual_period) : ''),
+      h('td.number.roomy', it.limit ? span(it.limit) : ''),
+      h('td.roomy', probeLink(page, it.probe, 60)),
       h(
-        'tr',
-        h('th', { scope: 'col' }, 'Device'),
-        h('th', { scope: 'col' }, 'Last heard'),
-        h('th.number.roomy', { scope: 'col' }, 'Usually every'),
-        h('th.number.roomy', { scope: 'col' }, 'May be silent for'),
-        h('th.roomy', { scope: 'col' }, 'Probe'),
-        h('th.roomy', { scope: 'col' }, 'Topic'),
-      ),
-    ),
-    h(
-      'tbody',
-      all.toSorted(order).map((it) =>
-        h(
-          'tr',
-          {
-            key: JSON.stringify([it.probe, it.location, it.device]),
-            class: missing(it) ? 'failing' : '',
-          },
-          h('th', { scope: 'row' }, h(missing(it) ? 'b.name' : 'span.name', name(it.device, 60))),
-          h('td', heard(it, page)),
-          h('td.number.roomy', it.usual_period ? span(it.usual_period) : ''),
-          h('td.number.roomy', it.limit ? span(it.limit) : ''),
-          h('td.roomy', h('a.name', { href: page.link('probe', { probe: it.probe }) }, name(it.probe, 60))),
-          h(
-            'td.roomy',
-            it.topic &&
-              h('a.name.mono', { href: page.link('topics', { topic: it.topic }) }, name(it.topic, 60)),
-          ),
-        ),
+        'td.roomy',
+        it.topic && h('a.name.mono', { href: page.link('topics', { topic: it.topic }) }, name(it.topic, 60)),
       ),
     ),
   )
@@ -185,7 +173,7 @@ const table = (all, page) =>
 /** @param {Device} it @param {Page} page */
 function heard(it, page) {
   const since = it.state === 'offline' ? it.offline_since : it.heard
-  const long = since && span((page.now.getTime() - Date.parse(since)) / 1000)
+  const long = since && age(since, page.now)
   if (it.state === 'online') return state('ok', 'online')
   if (it.state === 'heard') return long ? state('ok', `${long} ago`) : state('silent', 'not heard yet')
   if (!since) return state('failing', it.state === 'offline' ? 'offline' : 'never heard')
@@ -212,37 +200,15 @@ const publishing = (all, page) =>
           ],
     ),
     all.items.length > 0 &&
-      h(
-        'table.rows',
-        h(
-          'thead',
+      table('', ['Client', 'Last heard', column('Usually every', 'number')], all.items, (it) =>
+        tableRow(
+          { key: it.client_id },
+          clientLink(page, it.client_id),
           h(
-            'tr',
-            h('th', { scope: 'col' }, 'Client'),
-            h('th', { scope: 'col' }, 'Last heard'),
-            h('th.number', { scope: 'col' }, 'Usually every'),
+            'td',
+            it.silent ? state('warning', `silent for ${age(it.heard, page.now)}`) : ago(it.heard, page.now),
           ),
-        ),
-        h(
-          'tbody',
-          all.items.map((it) =>
-            h(
-              'tr',
-              { key: it.client_id },
-              h(
-                'th',
-                { scope: 'row' },
-                h('a.name', { href: page.link('client', { id: it.client_id }) }, name(it.client_id, 60)),
-              ),
-              h(
-                'td',
-                it.silent
-                  ? state('warning', `silent for ${span((page.now.getTime() - Date.parse(it.heard)) / 1000)}`)
-                  : ago(it.heard, page.now),
-              ),
-              h('td.number', it.usual_period <= 1 ? '1 s or less' : span(it.usual_period)),
-            ),
-          ),
+          h('td.number', it.usual_period <= 1 ? '1 s or less' : span(it.usual_period)),
         ),
       ),
     all.next && h('p.rest.soft', 'There are more. Search to find them.'),

@@ -1,10 +1,12 @@
-import { h } from '../dom.js'
 import { get } from '../api.js'
-import { count, ms, name, percent, plural, span } from '../format.js'
-import { view } from '../view.js'
+import { h } from '../dom.js'
+import { age, count, ms, name, percent } from '../format.js'
 import { head } from '../parts/head.js'
+import { probeLink } from '../parts/links.js'
 import { mark, state, stateOf } from '../parts/state.js'
+import { column, scrolling, tableHead, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
+import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -17,14 +19,12 @@ export default view({
   needs: () => ({ agents: get('/monitor/agents'), probes: get('/monitor/probes') }),
   draw({ agents, probes }, page) {
     const silent = agents.items.filter((it) => it.state === 'late' || it.state === 'gone')
-    /** @type {Map<string, Map<string, Place>>} */
-    const rows = new Map()
-    for (const it of probes.items) {
-      if (!rows.has(it.probe)) rows.set(it.probe, new Map())
-      rows.get(it.probe)?.set(it.location, it)
-    }
+    const rows = [...Map.groupBy(probes.items, (it) => it.probe)].sort(
+      ([, a], [, b]) => failing(b) - failing(a),
+    )
+    const byLocation = Map.groupBy(probes.items, (it) => it.location)
     /** @param {Agent} it */
-    const bad = (it) => [...rows.values()].filter((row) => row.get(it.location)?.state === 'failing').length
+    const bad = (it) => failing(byLocation.get(it.location) ?? [])
     // What is wrong is visible without scrolling.
     const columns = agents.items.toSorted(
       (a, b) => Number(silent.includes(b)) - Number(silent.includes(a)) || bad(b) - bad(a),
@@ -35,26 +35,15 @@ export default view({
           agents.items.length === 1 &&
           'Run myelin monitor with --agent elsewhere to see the same services from there.',
       }),
-      h(
-        'div.scroll',
-        { tabIndex: 0, role: 'region', ariaLabel: 'Probes by location' },
+      scrolling(
+        'Probes by location',
         h(
           'table.rows.matrix',
-          h(
-            'thead',
-            h(
-              'tr',
-              h('th', { scope: 'col' }, 'Probe'),
-              columns.map((it) => h('th.name', { scope: 'col', key: it.location }, name(place(it), 60))),
-            ),
-          ),
+          tableHead(['Probe', ...columns.map((it) => column(name(place(it), 60), 'name'))]),
           h('tbody.about', facts(columns, page)),
           h(
             'tbody',
-            { key: 'probes' },
-            [...rows]
-              .toSorted(([, a], [, b]) => urgency(b) - urgency(a))
-              .map(([probe, row]) => line(probe, row, columns, page)),
+            rows.map(([probe, row]) => line(probe, row, columns, page)),
           ),
         ),
       ),
@@ -71,29 +60,26 @@ function title(all, silent) {
     return `Nothing is heard from ${count(silent.length)} of ${count(all.length)} locations`
   if (silent.length) return `Nothing is heard from ${silent.map((it) => name(place(it), 60)).join(', ')}`
   if (all.length === 2) return 'Both locations report'
-  return all.length === 1
-    ? `Probes run at ${plural(1, 'location')}`
-    : `All ${count(all.length)} locations report`
+  return all.length === 1 ? 'Probes run at 1 location' : `All ${count(all.length)} locations report`
 }
 
-/** @param {Map<string, Place>} row */
-const urgency = (row) => [...row.values()].filter((it) => it.state === 'failing').length
+/** @param {Place[]} places */
+const failing = (places) => places.filter((it) => it.state === 'failing').length
 
 /** What is known of each location. @param {Agent[]} columns @param {Page} page */
 function facts(columns, page) {
   /** @param {string} what @param {(it: Agent) => import('../dom.js').Content} tell */
   const row = (what, tell) =>
-    h(
-      'tr',
+    tableRow(
       { key: what },
-      h('th', { scope: 'row' }, what),
+      what,
       columns.map((it) => h('td', { key: it.location }, tell(it))),
     )
   return [
     row('Last report', (it) => {
       if (it.state === 'here') return 'this monitor'
       const seen = Date.parse(it.seen) + it.offset_ms // it is a time of the agent's clock
-      const long = `${span((page.now.getTime() - seen) / 1000)} ago`
+      const long = `${age(seen, page.now)} ago`
       return it.state === 'connected' ? long : state('silent', long)
     }),
     row('Runs that started', (it) =>
@@ -106,41 +92,35 @@ function facts(columns, page) {
       if (!it.uncertainty_ms) return h('span.soft', 'not measured')
       // offset_ms says how far the clock of the hub is ahead.
       const text = it.offset_ms > 0 ? `${ms(it.offset_ms)} behind` : `${ms(-it.offset_ms)} ahead`
-      if (Math.abs(it.offset_ms) <= it.uncertainty_ms)
-        return h('span', { title: `within ${ms(it.uncertainty_ms)}` }, 'right')
-      return h(
-        'span',
-        { class: Math.abs(it.offset_ms) > 1000 ? 'warn' : '', title: `within ${ms(it.uncertainty_ms)}` },
-        text,
-      )
+      const title = `within ${ms(it.uncertainty_ms)}`
+      if (Math.abs(it.offset_ms) <= it.uncertainty_ms) return h('span', { title }, 'right')
+      return h('span', { class: Math.abs(it.offset_ms) > 1000 ? 'warn' : '', title }, text)
     }),
     columns.some((it) => it.waiting > 0) &&
       row('Results that wait there', (it) => (it.waiting ? count(it.waiting) : '')),
   ]
 }
 
-/** @param {string} probe @param {Map<string, Place>} row @param {Agent[]} columns @param {Page} page */
+/** @param {string} probe @param {Place[]} row @param {Agent[]} columns @param {Page} page */
 const line = (probe, row, columns, page) =>
-  h(
-    'tr',
-    { key: probe, class: urgency(row) ? 'failing' : '' },
-    h('th', { scope: 'row' }, h('a.name', { href: page.link('probe', { probe }) }, name(probe, 60))),
+  tableRow(
+    { key: probe, class: failing(row) ? 'failing' : '' },
+    probeLink(page, probe, 60),
     columns.map((it) => {
-      const at = row.get(it.location)
+      const at = row.find(({ location }) => location === it.location)
       return h(
         'td',
         { key: it.location, title: at?.message ? name(at.message, 400) : undefined },
-        !at
-          ? h('span.unseen', 'does not run here')
-          : at.state === 'failing'
-            ? h(
-                'span.state.failing',
-                mark('failing'),
-                h('span', 'since ', time(at.since ?? page.now, page.now)),
-              )
-            : at.state === 'ok' || at.state === 'stale'
-              ? mark(stateOf(at.state))
-              : state(stateOf(at.state), at.state === 'new' ? 'not run yet' : at.state),
+        cell(at, page),
       )
     }),
   )
+
+/** The state of a probe at a location. @param {Place | undefined} at @param {Page} page */
+function cell(at, page) {
+  if (!at) return h('span.unseen', 'does not run here')
+  if (at.state === 'failing')
+    return h('span.state.failing', mark('failing'), h('span', 'since ', time(at.since ?? page.now, page.now)))
+  if (at.state === 'ok' || at.state === 'stale') return mark(stateOf(at.state))
+  return state(stateOf(at.state), at.state === 'new' ? 'not run yet' : at.state)
+}

@@ -4,9 +4,12 @@ import { get, maybe } from '../api.js'
 import { slotsOf, worst } from '../charts/timeline.js'
 import { h } from '../dom.js'
 import { brief, clock, count, ms, name, percent, plural, rate } from '../format.js'
+import { button } from '../parts/controls.js'
 import { options } from '../parts/head.js'
+import { probeLink } from '../parts/links.js'
 import { problem } from '../parts/problem.js'
 import { mark, stateOf } from '../parts/state.js'
+import { column, tableHead, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
@@ -34,10 +37,8 @@ export default view({
     const { probes, day, figures, history } = answers
     const problems = answers.problems?.items ?? []
     const shown = problems.slice(0, largest).map((it) => it.probe)
-    if (String(shown) !== String(page.memory.problems ?? [])) {
-      page.memory.problems = shown
-      page.draw()
-    }
+    if (String(shown) !== String(page.memory.problems ?? [])) page.remember({ problems: shown })
+    const hours = /** @type {Record<string, Timeline | undefined>} */ (answers)
     const all = join(probes?.items ?? [], day, figures)
     return [
       h('header.verdict', h('h1', verdict(all, problems, history)), h('p.lead', rest(all, problems))),
@@ -45,15 +46,13 @@ export default view({
         h(
           'section.problems',
           { ariaLabel: 'Problems' },
-          problems.map((it) =>
-            problem(
-              it,
-              page,
-              /** @type {Record<string, Timeline | undefined>} */ (answers)[hourOf(it.probe)],
-            ),
-          ),
+          problems.map((it) => problem(it, page, hours[hourOf(it.probe)])),
         ),
-      h('div.columns', history && broker(history, page), all.length > 0 ? table(all, page) : empty(page)),
+      h(
+        'div.columns',
+        history && broker(history, page),
+        all.length > 0 ? probeTable(all, page) : empty(page),
+      ),
     ]
   },
 })
@@ -83,16 +82,13 @@ const order = ['failing', 'stale', 'new', 'paused', 'ok']
 export function join(items, day, figures) {
   const days = new Map(day?.groups.map((group) => [group.of, group]))
   const times = new Map(figures?.items.map((it) => [it.of ?? '', it.p95]))
-  return [...Map.groupBy(items, (it) => it.probe)].map(([probe, places]) => {
-    const group = days.get(probe)
-    return {
-      name: probe,
-      places,
-      state: order.find((state) => places.some((place) => place.state === state)) ?? 'ok',
-      slots: slotsOf(group, day?.steps ?? 0),
-      p95: times.get(probe) ?? 0,
-    }
-  })
+  return [...Map.groupBy(items, (it) => it.probe)].map(([probe, places]) => ({
+    name: probe,
+    places,
+    state: order.find((state) => places.some((place) => place.state === state)) ?? 'ok',
+    slots: slotsOf(days.get(probe), day?.steps ?? 0),
+    p95: times.get(probe) ?? 0,
+  }))
 }
 
 /**
@@ -112,10 +108,9 @@ export function verdict(probes, problems, broker) {
   const warned = problems.filter(({ state }) => state === 'alert').length
   const parts = [
     failing > 0 && `${failing} of ${plural(probes.length, 'probe')} ${failing === 1 ? 'fails' : 'fail'}`,
-    locations.size > 0 &&
-      `${plural(locations.size, 'location')} ${locations.size === 1 ? 'is' : 'are'} silent`,
-    silent > 0 && `${plural(silent, 'probe')} ${silent === 1 ? 'is' : 'are'} not measured`,
-    warned > 0 && `${plural(warned, 'probe')} ${warned === 1 ? 'has' : 'have'} an alert`,
+    locations.size > 0 && `${plural(locations.size, 'location is', 'locations are')} silent`,
+    silent > 0 && `${plural(silent, 'probe is', 'probes are')} not measured`,
+    warned > 0 && `${plural(warned, 'probe has', 'probes have')} an alert`,
   ].filter(Boolean)
   if (parts.length) return `${parts.join(', ')}.`
   if (!probes.length) return broker ? 'The broker works.' : 'Nothing is measured yet.'
@@ -204,7 +199,7 @@ const figure = (label, { now, past }, format, bad = false) =>
 const fails = ({ state }) => state === 'failing' || state === 'stale'
 
 /** @param {Probe[]} all @param {Page} page */
-function table(all, page) {
+function probeTable(all, page) {
   const groups = [...Map.groupBy(all, (probe) => probe.places[0].labels?.group ?? '')]
   const folds = all.length >= foldFrom && groups.length > 1
   const bad = all.filter(fails)
@@ -218,24 +213,20 @@ function table(all, page) {
     ),
     h(
       'table.rows',
-      h(
-        'thead',
-        h(
-          'tr',
-          h('th', { scope: 'col' }, 'Probe'),
-          h('th.day', { scope: 'col' }, h('span.unseen', 'Last 24 hours'), times(page.now)),
-          h('th.number', { scope: 'col' }, '24 h'),
-          h('th.number', { scope: 'col', title: '95 of 100 runs took no longer' }, 'p95'),
-          h('th.number.days', { scope: 'col' }, 'Certificate'),
-        ),
-      ),
+      tableHead([
+        'Probe',
+        column([h('span.unseen', 'Last 24 hours'), times(page.now)], 'day'),
+        column('24 h', 'number'),
+        h('th.number', { scope: 'col', title: '95 of 100 runs took no longer' }, 'p95'),
+        column('Certificate', 'number days'),
+      ]),
       folds &&
         h(
           'tbody',
           { key: 'bad' },
           bad.map((probe) => row(probe, page)),
         ),
-      groups.map(([label, members]) => section(label, members, groups.length > 1, folds, page)),
+      groups.map(([label, members]) => probeGroup(label, members, groups.length > 1, folds, page)),
     ),
   )
 }
@@ -259,7 +250,7 @@ const times = (now) =>
  * @param {boolean} folds
  * @param {Page} page
  */
-function section(label, members, titled, folds, page) {
+function probeGroup(label, members, titled, folds, page) {
   const open = !folds || page.memory.open?.has(label)
   const shown = folds
     ? members.filter((probe) => !fails(probe))
@@ -285,7 +276,7 @@ function section(label, members, titled, folds, page) {
         h(
           'th',
           { scope: 'rowgroup', colSpan: open ? 5 : 1 },
-          folds ? h('button.fold', { 'aria-expanded': String(open), click: toggle }, name(text)) : name(text),
+          folds ? button(name(text), toggle, { class: 'fold', 'aria-expanded': String(open) }) : name(text),
           h('small', note),
         ),
         !open && shown.length > 0 && cells(shown, text),
@@ -296,16 +287,13 @@ function section(label, members, titled, folds, page) {
 
 /** @param {Probe} probe @param {Page} page */
 const row = (probe, page) =>
-  h(
-    'tr',
+  tableRow(
     { key: probe.name, class: probe.state },
-    h(
-      'th',
-      { scope: 'row' },
+    [
       mark(probe.places.every((place) => place.maintained) ? 'maintenance' : stateOf(probe.state)),
-      h('a.name', { href: page.link('probe', { probe: probe.name }) }, name(probe.name)),
+      probeLink(page, probe.name),
       h('small', probe.places[0].kind),
-    ),
+    ],
     cells([probe], probe.name),
   )
 

@@ -2,21 +2,23 @@ import '../charts/heat.js'
 import '../charts/marks.js'
 import '../charts/series.js'
 import '../charts/sheet.js'
-import { address, get, maybe, send } from '../api.js'
+import { address, between, get, maybe, send } from '../api.js'
 import { stepFor, times } from '../charts/scale.js'
 import { slotsOf } from '../charts/timeline.js'
-import { byOrder, colorOf, waterfall } from '../charts/waterfall.js'
+import { byOrder, colorOf } from '../charts/waterfall.js'
 import { h } from '../dom.js'
-import { count, ms, name, percent, plural, span } from '../format.js'
+import { age, count, ms, name, percent, plural, span } from '../format.js'
+import { button, checkbox, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
-import { head, options } from '../parts/head.js'
+import { head, options, section } from '../parts/head.js'
 import { runNow, works } from '../parts/run-now.js'
 import { silence } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
+import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
 import { view } from '../view.js'
-import { circumstances, failureOf, outcome, reason, titled } from './run.js'
+import { failureOf, outcome, reason, runDetails } from './run.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Content } from '../dom.js' */
@@ -36,11 +38,8 @@ const mostLines = 4
 /** The period in the address: the last hours, or a part that was chosen in the charts. @param {URLSearchParams} at */
 function periodOf(at) {
   const [from, to] = [Date.parse(at.get('from') ?? ''), Date.parse(at.get('to') ?? '')]
-  if (from < to) {
-    const limits = { from: new Date(from).toISOString(), to: new Date(to).toISOString() }
-    const before = { from: new Date(2 * from - to).toISOString(), to: limits.from }
-    return { chosen: '', long: to - from, limits, before }
-  }
+  if (from < to)
+    return { chosen: '', long: to - from, limits: between(from, to), before: between(2 * from - to, from) }
   const wanted = at.get('period') ?? usual
   const chosen = Object.hasOwn(periods, wanted) ? wanted : usual
   const minutes = periods[chosen] / 60e3
@@ -73,7 +72,8 @@ export default view({
   },
   draw({ it, summary, all, places, runs, events, past }, page) {
     const { chosen } = periodOf(page.at)
-    const bad = failingAt(it)
+    const bad = it.places.find((place) => place.state === 'failing')
+    const compare = () => page.choose({ compare: page.at.has('compare') ? undefined : 1 })
     return [
       head(name(it.probe), {
         path: [['Now', page.link('now')]],
@@ -89,14 +89,10 @@ export default view({
         h('h2', 'What happened'),
         h(
           'div.choices',
-          h(
-            'label.choice',
-            h('input', {
-              type: 'checkbox',
-              checked: page.at.has('compare'),
-              change: () => page.choose({ compare: page.at.has('compare') ? undefined : 1 }),
-            }),
+          checkbox(
             'Compare with the time before',
+            { checked: page.at.has('compare'), change: compare },
+            'choice',
           ),
           options('Period', chosen, Object.keys(periods), (period) =>
             page.choose({ period, from: undefined, to: undefined }),
@@ -113,9 +109,6 @@ export default view({
     ]
   },
 })
-
-/** @param {Probe} it */
-const failingAt = (it) => it.places.find((place) => place.state === 'failing')
 
 /** The cause without its class and phase, which the last runs have. @param {string} [message] */
 const causeOf = (message) => message?.replace(/^\w+ in phase \w+: /, '')
@@ -137,7 +130,7 @@ function lead(it, page) {
   const word = it.maintained
     ? 'is in maintenance'
     : (words[/** @type {keyof typeof words} */ (it.state)] ?? it.state)
-  const long = since && span((page.now.getTime() - since) / 1000)
+  const long = since && age(since, page.now)
   const text =
     !long || it.maintained ? word : it.state === 'stale' ? `${word} ${long} ago` : `${word} for ${long}`
   return [
@@ -160,54 +153,46 @@ function lead(it, page) {
 
 /** @param {Probe} it @param {Page} page */
 function actions(it, page) {
-  const { long } = periodOf(page.at)
-  const limits = periodOf(page.at).limits
+  const { long, limits } = periodOf(page.at)
   const csv = () =>
     download(page, address('/monitor/export', { probe: it.probe, ...limits }), `${it.probe}.csv`)
   return [
     page.may('operate') && [
-      h(
-        'button.main',
-        { click: () => run(it, page), disabled: Boolean(page.memory.running) },
-        page.memory.running ? 'Running…' : 'Run now',
-      ),
-      h('button', { click: () => silence(page, { probe: it.probe }) }, 'Silence…'),
-      h('button', { click: () => exclude(it, page, long) }, 'Exclude runs…'),
+      button(page.memory.running ? 'Running…' : 'Run now', () => run(it, page), {
+        class: 'main',
+        disabled: Boolean(page.memory.running),
+      }),
+      button('Silence…', () => silence(page, { probe: it.probe })),
+      button('Exclude runs…', () => exclude(it, page, long)),
     ],
-    h('button', { click: csv }, 'CSV'),
+    button('CSV', csv),
   ]
 }
 
 /** Runs the probe everywhere it runs, first where it fails. @param {Probe} it @param {Page} page */
 async function run(it, page) {
-  const { memory } = page
-  memory.running = true
-  page.draw()
+  page.remember({ running: true })
   const places = it.places.toSorted((a, b) => Number(b.state === 'failing') - Number(a.state === 'failing'))
   const all = await runNow(
     it.probe,
     places.map(({ location }) => location),
   )
-  memory.ran = { probe: it.probe, at: page.now, all, shown: all.find((one) => !works(one)) ?? all[0] }
-  memory.running = false
-  page.draw()
+  const shown = all.find((one) => !works(one)) ?? all[0]
+  page.remember({ running: false, ran: { probe: it.probe, at: page.now, all, shown } })
 }
 
 /** The results of "Run now". They are not in the history. @param {Page} page */
-function justRan({ memory, draw }) {
+function justRan({ memory, remember }) {
   /** @type {{ at: Date, all: Outcome[], shown: Outcome }} */
   const { at, all, shown } = memory.ran
-  const show = (/** @type {Outcome} */ it) => {
-    memory.ran.shown = it
-    draw()
-  }
+  const show = (/** @type {Outcome} */ it) => remember({ ran: { ...memory.ran, shown: it } })
   return h(
     'section.ran',
     { key: 'ran', ariaLabel: 'The run that you started' },
     h(
       'div.bar',
       h('h2', 'Run at ', exact(at)),
-      h('button', { click: () => ((memory.ran = undefined), draw()) }, 'Close'),
+      button('Close', () => remember({ ran: undefined })),
     ),
     h(
       'ul.outcomes',
@@ -216,25 +201,17 @@ function justRan({ memory, draw }) {
           'li',
           { key: it.location },
           all.length > 1
-            ? h(
-                'button.link.name',
-                { 'aria-pressed': String(it === shown), click: () => show(it) },
-                name(it.location || 'here', 60),
-              )
+            ? button(name(it.location || 'here', 60), () => show(it), {
+                class: 'link name',
+                'aria-pressed': String(it === shown),
+              })
             : h('b.name', name(it.location || 'here', 60)),
           it.run ? outcome(it.run) : state('silent', 'could not run'),
         ),
       ),
     ),
     shown.problem && reason({ class: 'failed', message: shown.problem.detail, hint: shown.problem.hint }),
-    shown.run && [
-      reason(shown.run),
-      h(
-        'div.halves',
-        h('section', titled(shown.run), waterfall(shown.run)),
-        h('div', circumstances(shown.run)),
-      ),
-    ],
+    shown.run && runDetails(shown.run),
   )
 }
 
@@ -312,18 +289,11 @@ const timeOr = (value) => (value === undefined ? 'no time' : ms(value))
 function recorder(it, all, places, past, page) {
   const from = Date.parse(all.from)
   const long = all.steps * all.step_ms
-  const line = all.groups[0]
-  const rows = [
-    ...places.groups.map((group) => runsRow(it, group, places)),
-    ...(line?.p50
-      ? [
-          durationRow(all, past),
-          phasesRow(all),
-          spreadRow(all),
-          places.groups.length > 1 && placesRow(places),
-        ]
-      : []),
-  ].filter((row) => typeof row === 'object')
+  const rows = places.groups.map((group) => runsRow(it, group, places))
+  if (all.groups[0]?.p50) {
+    rows.push(durationRow(all, past), phasesRow(all), spreadRow(all))
+    if (places.groups.length > 1) rows.push(placesRow(places))
+  }
   if (!rows.length) return h('p.empty', 'Nothing ran in this period.')
   const zoomed = page.at.has('from')
   return [
@@ -332,12 +302,8 @@ function recorder(it, all, places, past, page) {
       {
         ariaLabel: 'Charts on one axis of time. The arrow keys read them.',
         data: { from, step: all.step_ms, steps: all.steps, rows },
-        zoom: (/** @type {Event} */ event) => {
-          const { from, to } = /** @type {CustomEvent} */ (event).detail
-          page.choose({ from: new Date(from).toISOString(), to: new Date(to).toISOString() })
-        },
-        pick: (/** @type {Event} */ event) => {
-          const { row, step } = /** @type {CustomEvent} */ (event).detail
+        zoom: (/** @type {CustomEvent} */ { detail }) => page.choose(between(detail.from, detail.to)),
+        pick(/** @type {CustomEvent} */ { detail: { row, step } }) {
           if (rows[row].place !== undefined)
             openRun(it.probe, rows[row].place, from + step * all.step_ms, all.step_ms, page)
         },
@@ -365,11 +331,7 @@ function recorder(it, all, places, past, page) {
     h(
       'p.soft.help',
       zoomed
-        ? h(
-            'button.link',
-            { click: () => page.choose({ from: undefined, to: undefined }) },
-            'Show the whole period again',
-          )
+        ? linkButton('Show the whole period again', () => page.choose({ from: undefined, to: undefined }))
         : 'Drag to enlarge a part. Click a mark to see its run.',
     ),
   ]
@@ -377,26 +339,15 @@ function recorder(it, all, places, past, page) {
 
 /** Opens the first failed run of a step, or else its last one. @param {string} probe @param {string} location @param {number} from @param {number} long @param {Page} page */
 async function openRun(probe, location, from, long, page) {
-  const limits = {
-    probe,
-    location,
-    from: new Date(from).toISOString(),
-    to: new Date(from + long).toISOString(),
-    limit: 1,
-  }
+  const limits = { probe, location, ...between(from, from + long), limit: 1 }
   for (const failed of [true, false]) {
     const found = await send('GET', address('/monitor/runs', { ...limits, failed })).catch(() => undefined)
     if (found?.items.length) {
-      location_(page.link('run', { key: found.items[0].key }))
+      window.location.hash = page.link('run', { key: found.items[0].key })
       return
     }
   }
   page.say('The history has no run of this time any more.')
-}
-
-/** @param {string} href */
-const location_ = (href) => {
-  location.hash = href
 }
 
 /** Each run as a mark. @param {Probe} it @param {Timeline['groups'][number]} group @param {Timeline} line @returns {Row} */
@@ -548,30 +499,20 @@ const key = (entries) =>
 
 /** @param {Answer<'/monitor/runs'>['items']} items @param {Page} page */
 const lastRuns = (items, page) =>
-  h(
-    'section',
-    h('h2', 'Last runs'),
+  section(
+    'Last runs',
     items.length === 0 && h('p.soft', 'It has not run yet.'),
-    h(
-      'table.rows',
-      h(
-        'tbody',
-        items.map((it) =>
-          h(
-            'tr',
-            { key: it.key },
-            h(
-              'th',
-              { scope: 'row' },
-              mark(it.class === 'ok' ? 'ok' : it.class === 'missed' ? 'silent' : 'failing'),
-              h('a', { href: page.link('run', { key: it.key }) }, exact(it.scheduled)),
-            ),
-            h('td.name', name(it.location, 30)),
-            h(
-              'td.number',
-              it.class === 'ok' ? ms(it.total_ms) : it.class === 'missed' ? 'missed' : failureOf(it),
-            ),
-          ),
+    plainTable(items, (it) =>
+      tableRow(
+        { key: it.key },
+        [
+          mark(it.class === 'ok' ? 'ok' : it.class === 'missed' ? 'silent' : 'failing'),
+          h('a', { href: page.link('run', { key: it.key }) }, exact(it.scheduled)),
+        ],
+        h('td.name', name(it.location, 30)),
+        h(
+          'td.number',
+          it.class === 'ok' ? ms(it.total_ms) : it.class === 'missed' ? 'missed' : failureOf(it),
         ),
       ),
     ),
@@ -582,23 +523,15 @@ function failures(items) {
   const classes = Object.entries(items.find((it) => it.period === '30d' && !it.before)?.by_class ?? {}).sort(
     (a, b) => b[1] - a[1],
   )
-  return h(
-    'section',
-    h('h2', 'Failures in 30 days'),
+  return section(
+    'Failures in 30 days',
     classes.length === 0 && h('p.soft', 'No run failed.'),
-    h(
-      'table.rows',
-      h(
-        'tbody',
-        classes.map(([text, runs]) =>
-          h(
-            'tr',
-            { key: text },
-            h('th', { scope: 'row' }, failureOf({ class: text })),
-            h('td.share', h('i', { '--long': `${(runs / classes[0][1]) * 100}%` })),
-            h('td.number', count(runs)),
-          ),
-        ),
+    plainTable(classes, ([text, runs]) =>
+      tableRow(
+        { key: text },
+        failureOf({ class: text }),
+        h('td.share', h('i', { '--long': `${(runs / classes[0][1]) * 100}%` })),
+        h('td.number', count(runs)),
       ),
     ),
   )
@@ -618,9 +551,8 @@ const eventStates = {
 
 /** @param {Answer<'/monitor/events'>['items']} items @param {Page} page */
 const eventList = (items, page) =>
-  h(
-    'section',
-    h('h2', 'Events'),
+  section(
+    'Events',
     items.length === 0 && h('p.soft', 'Nothing has changed yet.'),
     h(
       'ol.events',

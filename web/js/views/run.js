@@ -1,14 +1,17 @@
+import { between, get, maybe } from '../api.js'
 import { waterfall } from '../charts/waterfall.js'
-import { get, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { bytes, ms, name, plural } from '../format.js'
-import { head } from '../parts/head.js'
+import { button } from '../parts/controls.js'
+import { head, section } from '../parts/head.js'
 import { mark, state } from '../parts/state.js'
+import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
 import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Run } from '../charts/waterfall.js' */
+/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 
 export default view({
@@ -23,19 +26,14 @@ export default view({
     const run = withPackets(answer, page.memory)
     const at = new Date(run.scheduled)
     if (page.memory.key !== run.key) {
-      const from = new Date(Math.floor(at.getTime() / 60e3) * 60e3)
-      page.memory.key = run.key
-      page.memory.beside = {
-        probe: run.probe,
-        from: from.toISOString(),
-        to: new Date(from.getTime() + 60e3).toISOString(),
-        limit: 50,
-      }
-      page.draw()
+      const minute = Math.floor(at.getTime() / 60e3) * 60e3
+      page.remember({
+        key: run.key,
+        beside: { probe: run.probe, ...between(minute, minute + 60e3), limit: 50 },
+      })
     }
     /** @param {string | undefined} key @param {string} text */
-    const step = (key, text) =>
-      h('button', { disabled: !key, click: () => key && page.choose({ key }) }, text)
+    const step = (key, text) => button(text, () => key && page.choose({ key }), { disabled: !key })
     return [
       head([exact(at), run.location && ` at ${name(run.location)}`], {
         path: [
@@ -49,12 +47,10 @@ export default view({
         ],
         actions: [step(run.earlier, '← Earlier'), step(run.later, 'Later →')],
       }),
-      reason(run),
-      h(
-        'div.halves',
-        h('section', titled(run), waterfall(run), !run.trace?.length && run.class === 'ok' && noPackets()),
-        h('div', circumstances(run), elsewhere(run, beside, page)),
-      ),
+      runDetails(run, {
+        note: !run.trace?.length && run.class === 'ok' && noPackets(),
+        aside: elsewhere(run, beside, page),
+      }),
     ]
   },
 })
@@ -95,8 +91,24 @@ export const reason = (run) =>
 /** @param {string} text */
 const capital = (text) => `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.?!]$/.test(text) ? '' : '.'}`
 
+/**
+ * Why a run failed, its phases, and its circumstances.
+ *
+ * @param {Run} run
+ * @param {{ elapsed?: number, note?: Content, aside?: Content }} [more] elapsed: time since the start of a run that is
+ *   in progress; note stands below the phases, and aside below the circumstances
+ */
+export const runDetails = (run, { elapsed, note, aside } = {}) => [
+  reason(run),
+  h(
+    'div.halves',
+    h('section', titled(run), waterfall(run, elapsed), note),
+    h('div', circumstances(run), aside),
+  ),
+]
+
 /** @param {Run} run */
-export const titled = (run) =>
+const titled = (run) =>
   h(
     'div.bar',
     h('h2', 'Phases and packets'),
@@ -107,9 +119,9 @@ const noPackets = () =>
   h('p.soft', 'Packets are kept for failed runs, and for the last run of each location.')
 
 /** @param {Run} run */
-export function circumstances(run) {
+function circumstances(run) {
   const { wire_sent: sent, wire_received: received } = run.values ?? {}
-  /** @type {[string, import('../dom.js').Content][]} */
+  /** @type {[string, Content][]} */
   const facts = [
     ['Address', run.address && h('code.name', name(run.address))],
     ['Kind', run.kind],
@@ -122,9 +134,8 @@ export function circumstances(run) {
       run.key && (run.excluded ? `not counted: ${run.excluded}` : run.class !== 'missed' && 'counted'),
     ],
   ]
-  return h(
-    'section',
-    h('h2', 'Circumstances'),
+  return section(
+    'Circumstances',
     h(
       'dl.facts',
       facts
@@ -138,26 +149,16 @@ export function circumstances(run) {
 function elsewhere(run, beside, page) {
   const others = beside?.items.filter((it) => it.location !== run.location) ?? []
   if (!others.length) return undefined
-  return h(
-    'section',
-    h('h2', 'Elsewhere in this minute'),
-    h(
-      'table.rows',
-      h(
-        'tbody',
-        others.map((it) =>
-          h(
-            'tr',
-            { key: it.key, class: it.class === 'ok' ? '' : 'failing' },
-            h(
-              'th',
-              { scope: 'row' },
-              mark(it.class === 'ok' ? 'ok' : it.class === 'missed' ? 'silent' : 'failing'),
-              h('a.name', { href: page.link('run', { key: it.key }) }, name(it.location || 'here')),
-            ),
-            h('td.number', it.class === 'ok' ? ms(it.total_ms) : failureOf(it)),
-          ),
-        ),
+  return section(
+    'Elsewhere in this minute',
+    plainTable(others, (it) =>
+      tableRow(
+        { key: it.key, class: it.class === 'ok' ? '' : 'failing' },
+        [
+          mark(it.class === 'ok' ? 'ok' : it.class === 'missed' ? 'silent' : 'failing'),
+          h('a.name', { href: page.link('run', { key: it.key }) }, name(it.location || 'here')),
+        ],
+        h('td.number', it.class === 'ok' ? ms(it.total_ms) : failureOf(it)),
       ),
     ),
   )

@@ -1,24 +1,23 @@
-import { waterfall } from '../charts/waterfall.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
-import { field } from '../parts/dialog.js'
+import { checkbox, field, onSubmit, select } from '../parts/controls.js'
 import { head } from '../parts/head.js'
 import { view } from '../view.js'
-import { circumstances, outcome, reason, titled } from './run.js'
+import { outcome, runDetails } from './run.js'
 
 /** @import { Page } from '../view.js' */
 
-/** What can be tested, as the API names it. @type {[string, string][]} */
-const kinds = [
-  ['roundtrip', 'Send a message and receive it'],
-  ['connect', 'Connect only'],
-  ['publish', 'Publish a message'],
-  ['qos', 'Loss and order of 100 messages'],
-  ['retained', 'Retained messages'],
-  ['session', 'Messages for an absent client'],
-  ['shared', 'Shared subscriptions'],
-  ['will', 'Will messages'],
-]
+/** What can be tested, as the API names it. */
+const kinds = {
+  roundtrip: 'Send a message and receive it',
+  connect: 'Connect only',
+  publish: 'Publish a message',
+  qos: 'Loss and order of 100 messages',
+  retained: 'Retained messages',
+  session: 'Messages for an absent client',
+  shared: 'Shared subscriptions',
+  will: 'Will messages',
+}
 
 const frame = 100 // ms between two pictures of a test that runs
 
@@ -44,14 +43,7 @@ export default view({
           memory.begun ? 'Testing, for up to 20 s' : outcome(memory.run),
           memory.run && h('code.name', name(memory.run.target)),
         ),
-      memory.run && [
-        reason(memory.run),
-        h(
-          'div.halves',
-          h('section', titled(memory.run), waterfall(memory.run, elapsed)),
-          h('div', circumstances(memory.run)),
-        ),
-      ],
+      memory.run && runDetails(memory.run, { elapsed }),
     ]
   },
 })
@@ -60,10 +52,9 @@ export default view({
 const form = (page) =>
   h(
     'form',
-    { submit: (/** @type {Event} */ event) => run(event, page), ariaLabel: 'Test an address' },
-    h(
-      'label.field.wide',
-      h('span', 'Address'),
+    { submit: onSubmit((values) => run(values, page)), ariaLabel: 'Test an address' },
+    field(
+      'Address',
       h('input', {
         name: 'target',
         required: true,
@@ -72,40 +63,22 @@ const form = (page) =>
         autocomplete: 'off',
         spellcheck: false,
       }),
+      'wide',
     ),
-    field(
-      'What to test',
-      h(
-        'select',
-        { name: 'kind' },
-        kinds.map(([value, text]) => h('option', { value }, text)),
-      ),
-    ),
+    field('What to test', select(kinds, { name: 'kind' })),
     field('User name', h('input', { name: 'username', autocomplete: 'off' })),
     field('Password', h('input', { name: 'password', type: 'password', autocomplete: 'new-password' })),
     field('Topic', h('input', { name: 'topic', placeholder: 'its own', autocomplete: 'off' })),
-    h('label.check', h('input', { name: 'insecure', type: 'checkbox' }), 'Accept any certificate'),
+    checkbox('Accept any certificate', { name: 'insecure' }, 'check'),
     h('button.main', { disabled: Boolean(page.memory.begun) }, 'Test'),
   )
 
-/** @param {Event} event @param {Page} page */
-async function run(event, page) {
-  event.preventDefault()
-  const { memory } = page
-  const { insecure, ...texts } = Object.fromEntries(
-    new FormData(/** @type {HTMLFormElement} */ (event.target)),
-  )
-  memory.begun = Date.now()
-  memory.run = undefined
+/** @param {FormData} values @param {Page} page */
+async function run(values, page) {
+  const test = { ...Object.fromEntries(values), insecure: values.has('insecure') }
+  page.remember({ begun: Date.now(), run: undefined })
   const timer = setInterval(page.draw, frame)
-  page.draw()
-  memory.run = await page.act(
-    'POST',
-    '/monitor/test',
-    { ...texts, insecure: Boolean(insecure) },
-    (part) => (memory.run = part),
-  )
+  const result = await page.act('POST', '/monitor/test', test, (part) => (page.memory.run = part))
   clearInterval(timer)
-  memory.begun = undefined
-  page.draw()
+  page.remember({ begun: undefined, run: result })
 }

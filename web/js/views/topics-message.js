@@ -1,11 +1,12 @@
 // The chosen topic: its last message, its numbers over time, and who gets it.
-import '../charts/lines.js'
 import { valueAt } from '../charts/lines.js'
 import { h } from '../dom.js'
-import { bytes, clock, count, name, plural, rate, span } from '../format.js'
+import { age, bytes, clock, count, name, plural, rate, span } from '../format.js'
+import { button, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
-import { options } from '../parts/head.js'
+import { options, section } from '../parts/head.js'
 import { clear } from '../parts/keys.js'
+import { clientLink } from '../parts/links.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
 import { exact } from '../parts/time.js'
 import { charts } from './topics.js'
@@ -27,6 +28,9 @@ export function message(topic, answers, page) {
   // The retained message is complete, but a later one may not be retained.
   const complete = retained && (!last || completes(retained, last)) ? retained : last
   const { sent: whole, note } = complete ? clear(topic, complete, page) : { sent: undefined }
+  const format = whole && formatOf(whole, page)
+  /** @param {string} field */
+  const choose = (field) => page.choose({ field })
   return h(
     'section.message',
     { key: topic, ariaLabel: 'Message' },
@@ -41,13 +45,13 @@ export function message(topic, answers, page) {
     ),
     h(
       'div.tabs',
-      whole && formatChoice(whole, page),
+      format && options('Show as', format.chosen, format.names, (as) => page.choose({ as })),
       page.may('operate') &&
         !topic.startsWith('$SYS') &&
-        h('button.danger.small', { click: () => remove(topic, page) }, 'Delete retained…'),
+        button('Delete retained…', () => remove(topic, page), { class: 'danger small' }),
     ),
     note && h('p.soft', note),
-    whole && body(whole, topic, answers, page),
+    format && payload(format.chosen, format.value, { chosen: fieldOf(topic, answers, page), choose }),
     last && whole === last && last.size > 1024 && h('p.soft', `The first kilobyte of ${bytes(last.size)}.`),
     chart(topic, answers, page),
     last &&
@@ -74,12 +78,9 @@ function title(topic) {
 /** @param {Answer<'/topics'>['items'][number]} it @param {Page} page */
 const about = (it, page) => [
   `${bytes(it.size)}, `,
-  it.since && `${span((page.now.getTime() - Date.parse(it.since)) / 1000)} ago, `,
+  it.since && `${age(it.since, page.now)} ago, `,
   `QoS ${it.qos}`,
-  it.client_id && [
-    ', from ',
-    h('a.name', { href: page.link('client', { id: it.client_id }) }, name(it.client_id, 60)),
-  ],
+  it.client_id && [', from ', clientLink(page, it.client_id)],
   it.retained && ', retained',
   it.rate > 0 && `, ${rate(it.rate)}`,
 ]
@@ -90,24 +91,6 @@ function formatOf(sent, page) {
   const names = /** @type {Format[]} */ (Object.keys(all))
   const chosen = names.find((it) => it === page.at.get('as')) ?? names[0]
   return { names, chosen, value: all[chosen] }
-}
-
-/** @param {Sent} sent @param {Page} page */
-function formatChoice(sent, page) {
-  const { names, chosen } = formatOf(sent, page)
-  return options('Show as', chosen, names, (as) => page.choose({ as }))
-}
-
-/** @param {Sent} sent @param {string} topic @param {Record<string, any>} answers @param {Page} page */
-function body(sent, topic, answers, page) {
-  const { chosen, value } = formatOf(sent, page)
-  return payload(
-    chosen,
-    value,
-    chosen === 'JSON' || chosen === 'CBOR'
-      ? { chosen: fieldOf(topic, answers, page), choose: (field) => page.choose({ field }) }
-      : undefined,
-  )
 }
 
 /**
@@ -148,6 +131,16 @@ function chart(topic, answers, page) {
   const from = Math.min(begin, to - 60_000)
   /** @type {number | undefined} */
   const moment = page.memory.moment
+  /** The button that keeps a line for a comparison, or removes it. @param {Of} line */
+  const toggle = ({ of, field }) => {
+    const rest = others.filter((it) => it.of !== of || it.field !== field)
+    if (rest.length < others.length)
+      return linkButton('remove', () => keep(rest, page), { ariaLabel: `Remove ${name(of)} ${name(field)}` })
+    const title = 'Keep this line, and choose another topic'
+    return others.length < 3 && linkButton('compare', () => keep(wanted, page), { title })
+  }
+  /** @param {number | undefined} at */
+  const read = (at) => page.remember({ moment: at })
   return h(
     'section.chart',
     { key: 'chart' },
@@ -160,39 +153,12 @@ function chart(topic, answers, page) {
           h('b.name', name(line.field || 'value', 60)),
           line.of !== topic && h('span.soft.mono.name', name(line.of, 60)),
           h('span', number(valueAt(line.points, moment ?? to))),
-          others.length > 0 && others.some((it) => it.of === line.of && it.field === line.field)
-            ? h(
-                'button.link',
-                {
-                  ariaLabel: `Remove ${name(line.of)} ${name(line.field)}`,
-                  click: () =>
-                    keep(
-                      others.filter((it) => it.of !== line.of || it.field !== line.field),
-                      page,
-                    ),
-                },
-                'remove',
-              )
-            : others.length < 3 &&
-                h(
-                  'button.link',
-                  { title: 'Keep this line, and choose another topic', click: () => keep(wanted, page) },
-                  'compare',
-                ),
+          toggle(line),
         ),
       ),
     ),
     h('m-lines', {
-      data: {
-        from,
-        to,
-        lines,
-        format: number,
-        read(/** @type {number | undefined} */ at) {
-          page.memory.moment = at
-          page.draw()
-        },
-      },
+      data: { from, to, lines, format: number, read },
       ariaLabel: `${lines.map((it) => name(it.field || it.of, 60)).join(', ')} over ${span((to - from) / 1000)}`,
     }),
     h(
@@ -212,9 +178,8 @@ const number = (value) => (value === undefined ? '' : String(+value.toPrecision(
 
 /** @param {Answer<'/subscriptions'> | undefined} list @param {Page} page */
 const readers = (list, page) =>
-  h(
-    'section',
-    h('h2', 'Who gets it'),
+  section(
+    'Who gets it',
     list && !list.items.length && h('p.soft', 'No client subscribes to it.'),
     h(
       'ul.events',
@@ -222,7 +187,7 @@ const readers = (list, page) =>
         h(
           'li',
           { key: `${it.client_id} ${it.filter}` },
-          h('a.name', { href: page.link('client', { id: it.client_id }) }, name(it.client_id, 60)),
+          clientLink(page, it.client_id),
           h('code.soft.name', name(it.filter, 80)),
           h('small.soft', `QoS ${it.qos}`),
         ),
@@ -244,9 +209,8 @@ function changes(all = []) {
     .slice(0, 6)
   return (
     list.length > 0 &&
-    h(
-      'section',
-      h('h2', 'What changed'),
+    section(
+      'What changed',
       h(
         'ul.events',
         list.map((it) =>

@@ -1,7 +1,8 @@
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
 import { devices, fromBase64, possible, update } from '../encryption.js'
-import { bytes, count, name, parseJSON, plural, rate, span } from '../format.js'
+import { bytes, count, name, parseJSON, plural, rate, secondsSince, span } from '../format.js'
+import { button, linkButton } from '../parts/controls.js'
 import { head } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
 import { publish } from '../parts/publish.js'
@@ -111,9 +112,8 @@ const heading = (top, page) =>
       top.sampled > 1 && h('span', `estimated from one of ${count(top.sampled)} messages`),
     ],
     actions: [
-      possible && h('button', { click: () => keys(page) }, 'Keys…'),
-      page.may('operate') &&
-        h('button', { click: () => publish(page, page.at.get('topic') ?? '') }, 'Publish…'),
+      possible && button('Keys…', () => keys(page)),
+      page.may('operate') && button('Publish…', () => publish(page, page.at.get('topic') ?? '')),
     ],
   })
 
@@ -189,16 +189,7 @@ const more = (place, list, depth, page) =>
     'li.none',
     { '--depth': depth, key: 'more' },
     list.items.length < 1000
-      ? h(
-          'button.link',
-          {
-            click() {
-              page.memory[`limit ${place}`] = list.items.length + 300
-              page.draw()
-            },
-          },
-          'Show more',
-        )
+      ? linkButton('Show more', () => page.remember({ [`limit ${place}`]: list.items.length + 300 }))
       : 'There are more. Use the filter to find them.',
   )
 
@@ -214,7 +205,7 @@ const more = (place, list, depth, page) =>
 function row(it, label, depth, branch, page) {
   const below = `${it.topic}/`
   const open = opened(page.memory).includes(below)
-  const age = it.since ? (page.now.getTime() - Date.parse(it.since)) / 1000 : undefined
+  const age = it.since ? secondsSince(it.since, page.now) : undefined
   return h(
     'button.row',
     {

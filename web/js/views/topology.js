@@ -1,6 +1,7 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
-import { bytes, count, name, rate } from '../format.js'
+import { bytes, count, name, rate, secondsSince } from '../format.js'
+import { choice } from '../parts/controls.js'
 import { flow } from '../parts/flow.js'
 import { head } from '../parts/head.js'
 import { view } from '../view.js'
@@ -24,20 +25,7 @@ export default view({
           ? [['All traffic', page.link('topology', { by: by === 'bytes' ? by : undefined })]]
           : undefined,
         lead: lead(flows, by),
-        actions: h(
-          'label.choice',
-          'Width',
-          h(
-            'select',
-            {
-              value: by,
-              change: (/** @type {Event} */ event) =>
-                page.choose({ by: /** @type {HTMLSelectElement} */ (event.target).value }),
-            },
-            h('option', { value: 'messages' }, 'messages'),
-            h('option', { value: 'bytes' }, 'bytes'),
-          ),
-        ),
+        actions: choice('Width', by, ['messages', 'bytes'], (by) => page.choose({ by })),
       }),
       h(
         'div.frame',
@@ -49,10 +37,7 @@ export default view({
                 width: page.memory.width,
                 by,
                 traced: page.memory.traced,
-                trace(traced) {
-                  page.memory.traced = traced
-                  page.draw()
-                },
+                trace: (traced) => page.remember({ traced }),
                 open: (column, it) => target(column, it, page),
               }),
       ),
@@ -69,8 +54,7 @@ export default view({
 function measure(element, page) {
   new ResizeObserver(() => {
     if (!element.clientWidth || page.memory.width === element.clientWidth) return
-    page.memory.width = element.clientWidth
-    page.draw()
+    page.remember({ width: element.clientWidth })
   }).observe(element)
 }
 
@@ -109,7 +93,7 @@ function target(column, row, page) {
 
 /** @param {Flows} flows @param {Page} page */
 function nothing(flows, page) {
-  const seconds = (page.now.getTime() - Date.parse(flows.collected_since)) / 1000
+  const seconds = secondsSince(flows.collected_since, page.now)
   return h(
     'p.empty',
     seconds < 10

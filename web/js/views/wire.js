@@ -1,10 +1,11 @@
 import { address, explain, request } from '../api.js'
 import { h } from '../dom.js'
 import { clock, count, name, plural } from '../format.js'
+import { addressField, button, checkbox, linkButton, onSubmit } from '../parts/controls.js'
 import { save } from '../parts/download.js'
-import { field } from '../parts/field.js'
 import { head } from '../parts/head.js'
 import { bytesOf, payload } from '../parts/payload.js'
+import { tableRow } from '../parts/table.js'
 import { readPieces } from '../stream.js'
 import { view } from '../view.js'
 
@@ -45,7 +46,7 @@ export default view({
       head('Packets', {
         lead: 'What clients and broker send each other, as it happens. Passwords and tokens are hidden.',
       }),
-      choice(page, watch),
+      question(page, watch),
       watch.fault && h('p.reason', { role: 'alert' }, h('b', watch.fault)),
       watch.packets.length
         ? h(
@@ -59,7 +60,7 @@ export default view({
             { role: 'status' },
             watch.running
               ? 'Waiting for the first packet.'
-              : 'Name a client or a topic, or watch everything. Nothing is recorded while nobody watches.',
+              : 'Name a client or a topic, or watch everything. Nothing is recorded until you start to watch.',
           ),
     ]
   },
@@ -153,41 +154,28 @@ class Watch {
 const filters = ['client', 'user', 'address', 'topic', 'filter']
 
 /** @param {Page} page @param {Watch} watch */
-function choice(page, watch) {
+function question(page, watch) {
+  const submit = onSubmit((form) => {
+    const what = Object.fromEntries(filters.map((key) => [key, String(form.get(key)).trim()]))
+    page.choose({ ...what, payloads: form.get('payloads') ? 'true' : '' })
+    page.memory.watch.stop()
+    page.memory.watch = new Watch(page.draw)
+    page.memory.watch.start({ ...what, payloads: form.get('payloads') ? true : undefined })
+  })
   return h(
     'form.question',
-    {
-      key: 'choice',
-      submit(/** @type {Event} */ event) {
-        event.preventDefault()
-        const form = new FormData(/** @type {HTMLFormElement} */ (event.target))
-        const what = Object.fromEntries(filters.map((key) => [key, String(form.get(key)).trim()]))
-        page.choose({ ...what, payloads: form.get('payloads') ? 'true' : '' })
-        page.memory.watch.stop()
-        page.memory.watch = new Watch(page.draw)
-        page.memory.watch.start({ ...what, payloads: form.get('payloads') ? true : undefined })
-      },
-    },
-    field(page, 'client', 'Client identifier', 'all'),
-    field(page, 'user', 'User', 'all'),
-    field(page, 'address', 'Address or network', '10.0.0.0/8'),
-    field(page, 'topic', 'Topic filter', 'all'),
-    field(page, 'filter', 'Condition', 'type == PUBLISH && qos > 0'),
-    h(
-      'label.retain',
-      h('input', { type: 'checkbox', name: 'payloads', checked: page.at.get('payloads') === 'true' }),
-      'with payloads',
-    ),
+    { key: 'choice', submit },
+    addressField(page, 'client', 'Client identifier', 'all'),
+    addressField(page, 'user', 'User', 'all'),
+    addressField(page, 'address', 'Address or network', '10.0.0.0/8'),
+    addressField(page, 'topic', 'Topic filter', 'all'),
+    addressField(page, 'filter', 'Condition', 'type == PUBLISH && qos > 0'),
+    checkbox('with payloads', { name: 'payloads', checked: page.at.get('payloads') === 'true' }, 'retain'),
     h('button.main', watch.running ? 'Watch again' : 'Watch'),
-    watch.running && h('button', { type: 'button', click: () => watch.stop() }, 'Stop'),
+    watch.running && button('Stop', () => watch.stop()),
     watch.packets.length > 0 && [
-      watch.running &&
-        h('button', { type: 'button', click: () => watch.pause() }, watch.paused ? 'Continue' : 'Pause'),
-      h(
-        'button',
-        { type: 'button', click: () => save(new Blob(watch.capture), 'packets.pcapng') },
-        'Save for Wireshark',
-      ),
+      watch.running && button(watch.paused ? 'Continue' : 'Pause', () => watch.pause()),
+      button('Save for Wireshark', () => save(new Blob(watch.capture), 'packets.pcapng')),
     ],
   )
 }
@@ -262,7 +250,7 @@ function detail(it, watch) {
     h(
       'header',
       h('h2', it.type),
-      h('button.link', { click: () => ((watch.chosen = undefined), watch.redraw()) }, 'Close'),
+      linkButton('Close', () => ((watch.chosen = undefined), watch.redraw())),
     ),
     h(
       'p.soft',
@@ -277,10 +265,9 @@ function detail(it, watch) {
       h(
         'tbody',
         (it.fields ?? []).map((field, i) =>
-          h(
-            'tr',
+          tableRow(
             { key: String(i), '--level': String(field.level ?? 0) },
-            h('th', { scope: 'row' }, name(field.name)),
+            name(field.name),
             h(
               'td.name',
               name(field.value, 300),

@@ -1,0 +1,66 @@
+// Buttons, and the controls of forms.
+import { h } from '../dom.js'
+
+/** @import { Content, Props } from '../dom.js' */
+/** @import { Page } from '../view.js' */
+
+/** A button that submits no form. @param {Content} text @param {() => unknown} click @param {Props} [props] */
+export const button = (text, click, props) => h('button', { type: 'button', click, ...props }, text)
+
+/** A button that looks like a link. @type {typeof button} */
+export const linkButton = (text, click, props) => button(text, click, { class: 'link', ...props })
+
+/** A labelled control. @param {string} label @param {Content} control @param {string} [kind] its class */
+export const field = (label, control, kind) => h('label.field', { class: kind }, h('span', label), control)
+
+/** @param {string} label @param {Props} props @param {string} [kind] class of the label */
+export const checkbox = (label, props, kind) =>
+  h('label', { class: kind }, h('input', { type: 'checkbox', ...props }), label)
+
+/**
+ * A drop-down list.
+ *
+ * @param {string[] | Record<string, string>} all the values, or a text for each value
+ * @param {Props} props
+ * @param {(value: string) => void} [choose]
+ */
+export function select(all, props, choose) {
+  const entries = Array.isArray(all) ? all.map((it) => [it, it]) : Object.entries(all)
+  const choices = entries.map(([value, text]) => h('option', { value }, text))
+  /** @param {Event} event */
+  const change = (event) => choose?.(/** @type {HTMLSelectElement} */ (event.target).value)
+  return h('select', { ...props, change }, choices)
+}
+
+/** A drop-down list beside its label. @param {string} label @param {string} value @param {Parameters<typeof select>[0]} all @param {(value: string) => void} choose */
+export const choice = (label, value, all, choose) => h('label.choice', label, select(all, { value }, choose))
+
+/** A listener that takes the values of a form, which the browser then does not send. @param {(values: FormData) => unknown} [take] */
+export const onSubmit = (take) => (/** @type {Event} */ event) => {
+  event.preventDefault()
+  take?.(new FormData(/** @type {HTMLFormElement} */ (event.target)))
+}
+
+/**
+ * A text field whose value stands in the address.
+ *
+ * @param {Page} page
+ * @param {string} key of the parameter, and the class of the field
+ * @param {string} label
+ * @param {string} hint what an empty field means, or an example
+ * @param {boolean} [required]
+ */
+export const addressField = (page, key, label, hint, required) =>
+  field(
+    label,
+    h('input', {
+      name: key,
+      value: page.at.get(key) ?? '',
+      placeholder: hint,
+      required,
+      autocomplete: 'off',
+      spellcheck: false,
+      maxLength: 1000,
+    }),
+    key,
+  )

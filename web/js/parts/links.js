@@ -1,0 +1,11 @@
+import { h } from '../dom.js'
+import { name } from '../format.js'
+
+/** @import { Page } from '../view.js' */
+
+/** @param {Page} page @param {string} probe @param {number} [most] characters of the name that are shown */
+export const probeLink = (page, probe, most) =>
+  h('a.name', { href: page.link('probe', { probe }) }, name(probe, most))
+
+/** @param {Page} page @param {string} id */
+export const clientLink = (page, id) => h('a.name', { href: page.link('client', { id }) }, name(id, 60))
