@@ -57,7 +57,9 @@ class Series extends Chart {
       pen.strokeStyle = color(name)
       pen.lineWidth = dashed ? 1.25 : 2
       pen.setLineDash(dashed ? [4, 3] : [])
-      for (const part of parts(values)) pen.stroke(path(outline(values, part)))
+      const line = new Path2D()
+      for (const part of parts(values)) line.addPath(path(outline(values, part)))
+      pen.stroke(line)
     }
     pen.setLineDash([])
     const labels = marks.map((tick) => ({ text: format(tick), y: y(tick) }))
