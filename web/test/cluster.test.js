@@ -1,4 +1,5 @@
 // Shows a cluster of three real nodes on the page, in Chromium.
+import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { launch } from './browser.js'
 import { freePort, Program, until } from './program.js'
@@ -39,6 +40,9 @@ test('the nodes of a cluster', { timeout: 300_000 }, async (t) => {
     'other settings: monitor.config, queue.max_messages',
   )
   await shows('runs the monitor', 'can take over the monitor')
+  await page.setViewport({ width: 360, height: 900 })
+  const fits = await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth)
+  assert.ok(fits, 'the table widens the page on a phone')
   await until('a drain begins', () => nodes[0].ctl('cluster', 'drain', 'n2').then(() => true)) // not during an election
   await shows('2 of 3 nodes are ready', 'n2 drained')
   await nodes[2].stop()
