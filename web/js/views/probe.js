@@ -464,12 +464,12 @@ const spreadRow = ({ groups: [line], spread_ms: limits = [] }) => ({
 const lineColors = ['publish', 'tls', 'connect', 'dns']
 
 /** The median at the slowest locations. @param {Timeline} places @returns {Row} */
-function placesRow({ groups, steps }) {
-  const middle = (/** @type {number[] | undefined} */ all) =>
-    (all ?? [])
-      .filter((v) => v > 0)
-      .sort((a, b) => a - b)
-      .at((all ?? []).length >> 1) ?? 0
+export function placesRow({ groups, steps }) {
+  /** The median of the steps that have a duration. @param {number[]} [all] */
+  const middle = (all = []) => {
+    const measured = all.filter((v) => v > 0).sort((a, b) => a - b)
+    return measured[measured.length >> 1] ?? 0
+  }
   const shown = groups
     .filter((group) => group.p50)
     .sort((a, b) => middle(b.p50) - middle(a.p50))

@@ -1,5 +1,6 @@
 import { draw } from '../../js/dom.js'
 import { join, verdict } from '../../js/views/now.js'
+import { placesRow } from '../../js/views/probe.js'
 import { message } from '../../js/views/topics-message.js'
 import { equal } from './equal.js'
 
@@ -19,6 +20,14 @@ export default {
     )
     equal(of('a attic stale', 'b attic ok'), '1 probe is not measured.')
     equal(of('a attic ok', 'b barn paused'), 'No probe fails.')
+  },
+  'the chart by location has the slowest one, also if most steps have no run'() {
+    /** @type {any} */
+    const timeline = {
+      steps: 3,
+      groups: [10, 20, 30, 40, 50].map((ms) => ({ of: `${ms}`, p50: [ms, 0, 0] })),
+    }
+    equal(placesRow(timeline).read(0), '20 ms to 50 ms')
   },
   'a retained message does not hide a later one of the same size'() {
     /** @param {string} retained @param {string} last */
