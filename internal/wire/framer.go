@@ -189,7 +189,7 @@ func (c *Conversation) packet(end int, at time.Time, b []byte, hdr, size int) {
 	c.deliver(p)
 }
 
-// parse decodes a packet. It returns nil for a malformed or incomplete one, but a PUBLISH may lack the end of its payload.
+// parse decodes a packet. It returns nil if that is malformed or incomplete, but a PUBLISH may lack its end.
 func parse(b []byte, hdr int, v packet.Version) (packet.Packet, error) {
 	if packet.FrameType(b) == packet.PUBLISH {
 		m := new(packet.Publish)
