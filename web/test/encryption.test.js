@@ -72,7 +72,7 @@ test('encrypted payloads', async (t) => {
     await page.evaluate(() => void (location.hash = '#/topics?topic=home/kitchen'))
     await shows('It is encrypted. Add keys…')
     await press('Add keys…')
-    await shows('whoever serves this page can change it, and read along')
+    await shows('the server of this page could change the page to read your messages')
     const input = await page.waitForSelector('dialog input[type=file]')
     await /** @type {import('puppeteer-core').ElementHandle<HTMLInputElement>} */ (input).uploadFile(
       file('page'),
