@@ -141,9 +141,11 @@ export class Feed {
 /** @param {number} time @param {AbortSignal} stopped */
 const pause = (time, stopped) =>
   new Promise((resolve) => {
-    const timer = setTimeout(resolve, time)
-    stopped.addEventListener('abort', () => {
+    const end = () => {
       clearTimeout(timer)
+      stopped.removeEventListener('abort', end)
       resolve(undefined)
-    })
+    }
+    const timer = setTimeout(end, time)
+    stopped.addEventListener('abort', end)
   })

@@ -64,6 +64,7 @@ class Asked {
   constructor(url, init, answer, reject) {
     this.url = decodeURIComponent(url)
     this.headers = init.headers
+    this.signal = init.signal
     this.answer = answer
     this.reject = reject
   }
@@ -190,6 +191,24 @@ export default {
     for (let i = 0; i < 2; i++)
       (await next.request()).answer(new Response('<h1>Bad gateway', { status: 502 }))
     equal(await lost(next), true)
+  }),
+
+  'a wait that has ended no longer listens for the stop': feedTest(async (feed, next) => {
+    feed.watch(
+      Array.from({ length: 101 }, (_, i) => `/${i}`),
+      '',
+    )
+    const first = await next.request()
+    const listeners = new Set()
+    Object.assign(first.signal ?? {}, {
+      /** @param {string} _type @param {unknown} listener */
+      addEventListener: (_type, listener) => listeners.add(listener),
+      /** @param {string} _type @param {unknown} listener */
+      removeEventListener: (_type, listener) => listeners.delete(listener),
+    })
+    first.fail()
+    await next.request()
+    equal(listeners.size, 1) // that of the second request
   }),
 
   'where a stream is held back it polls, and tries the stream again later': feedTest(async (feed, next) => {
