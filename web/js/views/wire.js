@@ -92,6 +92,7 @@ class Watch {
   async start(what) {
     const running = new AbortController()
     this.running = running
+    this.redraw()
     // The view has no end of its own: the stream ends with the address that began it.
     addEventListener('hashchange', () => location.hash.startsWith('#/wire') || running.abort(), {
       signal: running.signal,

@@ -2,6 +2,7 @@ import { draw } from '../../js/dom.js'
 import { join, verdict } from '../../js/views/now.js'
 import { placesRow } from '../../js/views/probe.js'
 import { message } from '../../js/views/topics-message.js'
+import wire from '../../js/views/wire.js'
 import { equal } from './equal.js'
 
 export default {
@@ -28,6 +29,29 @@ export default {
       groups: [10, 20, 30, 40, 50].map((ms) => ({ of: `${ms}`, p50: [ms, 0, 0] })),
     }
     equal(placesRow(timeline).read(0), '20 ms to 50 ms')
+  },
+  'a watch can be stopped before its first packet'() {
+    const root = document.createElement('div')
+    const show = () => draw(root, wire.draw({}, page))
+    /** @type {any} */
+    const page = { at: new URLSearchParams(), memory: {}, may: () => true, choose: show, draw: show }
+    const real = globalThis.fetch
+    /** @type {(AbortSignal | null | undefined)[]} */
+    const signals = []
+    globalThis.fetch = (_url, init) => new Promise(() => signals.push(init?.signal))
+    try {
+      show()
+      root.querySelector('form')?.dispatchEvent(new Event('submit'))
+      equal(root.querySelector('.empty')?.textContent, 'Waiting for the first packet.')
+      const stop = [...root.querySelectorAll('button')].find((it) => it.textContent === 'Stop')
+      stop?.click()
+      equal(
+        signals.map((it) => it?.aborted),
+        [true, true],
+      )
+    } finally {
+      globalThis.fetch = real
+    }
   },
   'a retained message does not hide a later one of the same size'() {
     /** @param {string} retained @param {string} last */
