@@ -102,12 +102,13 @@ function facts(columns, page) {
 }
 
 /** @param {string} probe @param {Place[]} row @param {Agent[]} columns @param {Page} page */
-const line = (probe, row, columns, page) =>
-  tableRow(
+function line(probe, row, columns, page) {
+  const byLocation = new Map(row.map((it) => [it.location, it]))
+  return tableRow(
     { key: probe, class: failing(row) ? 'failing' : '' },
     probeLink(page, probe, 60),
     columns.map((it) => {
-      const at = row.find(({ location }) => location === it.location)
+      const at = byLocation.get(it.location)
       return h(
         'td',
         { key: it.location, title: at?.message ? name(at.message, 400) : undefined },
@@ -115,6 +116,7 @@ const line = (probe, row, columns, page) =>
       )
     }),
   )
+}
 
 /** The state of a probe at a location. @param {Place | undefined} at @param {Page} page */
 function cell(at, page) {
