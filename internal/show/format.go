@@ -2,7 +2,6 @@ package show
 
 import (
 	"bytes"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -162,10 +161,8 @@ func (p *Field) append(b []byte, m *client.Received, clean bool) []byte {
 	switch p.Verb {
 	case 'p':
 		b, raw = append(b, cutBytes(m.Payload, p.Most)...), true
-	case 'x':
-		b = hex.AppendEncode(b, cutBytes(m.Payload, p.Most))
-	case 'X':
-		b = fmt.Appendf(b, "%X", cutBytes(m.Payload, p.Most))
+	case 'x', 'X':
+		b = appendHex(b, cutBytes(m.Payload, p.Most), p.Verb == 'X')
 	case 't', 'C', 'R', 'I', 'D', 'P':
 		b, raw = append(b, cutRunes(TextOf(m, p.Verb), p.Most)...), true
 	case 'j', 'J':

@@ -2,9 +2,7 @@ package show
 
 import (
 	"bytes"
-	"encoding/hex"
 	"encoding/json"
-	"fmt"
 
 	"github.com/myelin-mqtt/myelin/client"
 )
@@ -43,7 +41,7 @@ func (p *Printer) Append(b []byte, m *client.Received) ([]byte, error) {
 			b = Indent(b, at)
 		}
 	case Hex:
-		return fmt.Appendf(AppendClean(b, m.Topic), " (%d bytes)\n%s", len(m.Payload), hex.Dump(m.Payload)), nil
+		return appendDump(b, m), nil
 	case Custom:
 		longer, err := p.Format.Append(b, m, p.Clean)
 		if err != nil {

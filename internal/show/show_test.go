@@ -313,3 +313,11 @@ func FuzzShow(f *testing.F) {
 		}
 	})
 }
+
+// TestHexAllocatesNothing checks that a dump, which is five times as long as its payload, is not copied.
+func TestHexAllocatesNothing(t *testing.T) {
+	p, m, b := Printer{Style: Hex}, bare("0123456789abcdef\x00\xff"), make([]byte, 0, 1024)
+	if n := testing.AllocsPerRun(100, func() { _, _ = p.Append(b, m) }); n != 0 {
+		t.Errorf("%v allocations", n)
+	}
+}
