@@ -222,13 +222,15 @@ func clientFile(c *cobra.Command, env []string) string {
 // fileLayers returns the values from the file: for the command, and for all commands. It also checks the values for
 // other commands.
 func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, faults fault.Faults) {
-	// owners has the command for each section and key. c comes last, so that it owns the keys that it shares.
-	owners := map[string]map[string]*cobra.Command{allSection: {}}
+	// owners has the commands for each section and key.
+	owners := map[string]map[string][]*cobra.Command{allSection: {}}
 	others := clientCommands(p)
 	for _, x := range append(others, c) {
-		owners[x.Name()] = map[string]*cobra.Command{}
+		owners[x.Name()] = map[string][]*cobra.Command{}
 		for _, f := range settable(x) {
-			owners[x.Name()][fileKey(f)], owners[allSection][fileKey(f)] = x, x
+			key := fileKey(f)
+			owners[x.Name()][key] = []*cobra.Command{x}
+			owners[allSection][key] = append(owners[allSection][key], x)
 		}
 	}
 	sections := []string{allSection}
@@ -244,16 +246,16 @@ func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, f
 		if !known || e.Key == "" {
 			continue
 		}
-		owner := keys[e.Key]
-		if owner == nil {
+		commands := keys[e.Key]
+		if len(commands) == 0 {
 			what := fmt.Sprintf("unknown key %q in section %s", e.Key, e.Section)
 			faults = append(faults, e.At.With(what, likely(e.Key, slices.Sorted(maps.Keys(keys)))))
 			continue
 		}
-		g := given{at: e.At, flag: owner.Flags().Lookup(flagName(e.Key)), values: e.Values}
+		g := given{at: e.At, flag: c.Flags().Lookup(flagName(e.Key)), values: e.Values}
 		switch {
-		case owner != c:
-			faults = append(faults, g.put(owner.Flags())...)
+		case !slices.Contains(commands, c):
+			faults = append(faults, g.tryOn(commands, flagName(e.Key))...)
 		case e.Section == allSection:
 			all = append(all, g)
 		default:
@@ -261,6 +263,18 @@ func fileLayers(c *cobra.Command, p Process, name string) (section, all layer, f
 		}
 	}
 	return section, all, faults
+}
+
+// tryOn returns a fault if none of the commands accepts the values for its flag with this name. One name can have
+// another meaning in each command.
+func (g given) tryOn(commands []*cobra.Command, name string) (faults fault.Faults) {
+	for _, c := range commands {
+		g.flag = c.Flags().Lookup(name)
+		if faults = g.put(c.Flags()); len(faults) == 0 {
+			break
+		}
+	}
+	return faults
 }
 
 func fileKey(f *pflag.Flag) string { return strings.ReplaceAll(f.Name, "-", "_") }

@@ -264,3 +264,14 @@ func TestServerIgnoresClients(t *testing.T) {
 		t.Errorf("%q", env)
 	}
 }
+
+// TestKeyOfOtherCommands checks that a value in section all is valid if one of the other commands accepts it. quiet is
+// a switch for pub, and a duration for check.
+func TestKeyOfOtherCommands(t *testing.T) {
+	for value, want := range map[string]int{"true": 0, "2s": 0, "maybe": 1} {
+		_, _, faults := fileLayers(probeCommand(Process{}), Process{}, clientYAML(t, "all:\n  quiet: "+value))
+		if len(faults) != want {
+			t.Errorf("%s: %v", value, faults)
+		}
+	}
+}
