@@ -85,3 +85,12 @@ func TestProperties(t *testing.T) {
 	f("receive-maximum of connect: expected a number from 0 to 65535", "-D", "connect", "receive-maximum", "65536")
 	f("the will has no topic", "-D", "will", "content-type", "x")
 }
+
+// TestEmptyPropertyOverridesFlag checks that the will follows the same rule as the message.
+func TestEmptyPropertyOverridesFlag(t *testing.T) {
+	x, o := optionsOf(t, nil, "--content-type", "a", "--will-topic", "w", "--will-content-type", "a", "--will-delay", "5",
+		"-D", "publish", "content-type", "", "-D", "will", "content-type", "", "-D", "will", "will-delay-interval", "0")
+	if x.message.ContentType != "" || o.Will.ContentType != "" || o.Will.Delay != 0 {
+		t.Errorf("message %+v, will %+v", x.message, o.Will)
+	}
+}
