@@ -55,6 +55,7 @@ func (s *settings) apply(args []string) (words int, err error) {
 
 // optionsFile returns the path of the file of options, such as ~/.config/mosquitto_pub.
 func optionsFile(name string, env []string) string {
+	// Unlike config.Getenv, get distinguishes an empty variable from a missing one.
 	get := func(key string) (value string, ok bool) {
 		for _, e := range env {
 			if v, found := strings.CutPrefix(e, key+"="); found {
