@@ -25,7 +25,6 @@ const (
 	phaseTimeout = 5 * time.Second
 	runTimeout   = 30 * time.Second
 	maxPayload   = 16 << 20 // in bytes
-	maxSecret    = 64 << 10 // in bytes
 	maxCount     = 100_000  // messages
 )
 
@@ -350,11 +349,11 @@ func (b *builder) secret(field, value, file, env string) string {
 		return ""
 	}
 	if file != "" {
-		text, err := readable.File(b.path(file), maxSecret)
+		text, err := ReadSecret(b.path(file))
 		if err != nil {
 			b.fault(field+"_file", readable.Hint(b.path(file), err), "%v", err)
 		}
-		return strings.TrimSuffix(strings.TrimSuffix(string(text), "\n"), "\r")
+		return strings.TrimSuffix(strings.TrimSuffix(text, "\n"), "\r")
 	}
 	if env != "" {
 		if b.o.Getenv != nil {

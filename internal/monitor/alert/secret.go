@@ -3,11 +3,12 @@ package alert
 import (
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Secret is a text that can be stored outside of the configuration: `url: https://...`, `url: {file: hook}` or
@@ -59,11 +60,11 @@ func (p Place) resolve(name string, s *Secret) error {
 func (p Place) Find(s Secret) (string, error) {
 	switch {
 	case s.File != "":
-		b, err := os.ReadFile(p.Path(s.File))
+		text, err := probe.ReadSecret(p.Path(s.File))
 		if err != nil {
 			return "", fmt.Errorf("read a secret: %w", err)
 		}
-		return strings.TrimRight(string(b), "\r\n"), nil
+		return strings.TrimRight(text, "\r\n"), nil
 	case s.Env != "":
 		v := ""
 		if p.Getenv != nil {
