@@ -15,3 +15,19 @@ func TestMisspelledKeep(t *testing.T) {
 		t.Errorf("ignored: %s; keep: %+v", got, c.Keep)
 	}
 }
+
+// TestSpellingsOfSections reads sections as earlier releases did.
+func TestSpellingsOfSections(t *testing.T) {
+	for text, want := range map[string]Keep{
+		`keep: ""`:   {},
+		`status: ""`: {},
+		"keep: {<<: {results: 1h, hours: 1h}, hours: 2h}": {Results: Days(time.Hour), Hours: Days(2 * time.Hour)},
+	} {
+		c, err := Read("m.yaml", []byte(text+"\nprobes: [{name: a, target: 'mqtt://localhost'}]"), Options{})
+		if err != nil {
+			t.Errorf("%s: %v", text, err)
+		} else if c.Keep != want || len(c.Ignored) > 0 {
+			t.Errorf("%s: keep: %+v; ignored: %v", text, c.Keep, c.Ignored)
+		}
+	}
+}
