@@ -152,9 +152,12 @@ func (k *Keeper) Read(from time.Time, step time.Duration, steps int) ([]Row, err
 			sums[i].add(r)
 		}
 	}
-	err := k.store.read(first, first+steps*long, add)
+	end := first + steps*long
+	err := k.store.read(first, end, add)
 	for minute, r := range k.open {
-		add(minute, decode(r))
+		if minute >= first && minute < end { // without a file, a whole month is here
+			add(minute, decode(r))
+		}
 	}
 	if k.sum.n > 0 {
 		add(k.sum.minute, k.sum.row())

@@ -111,3 +111,19 @@ func TestMemory(t *testing.T) {
 		t.Errorf("%v, %v", rows, err)
 	}
 }
+
+// BenchmarkHourInMemory reads an hour out of a month without a data directory.
+func BenchmarkHourInMemory(b *testing.B) {
+	k, err := Open("")
+	if err != nil {
+		b.Fatal(err)
+	}
+	for i := range int(Kept / time.Minute) {
+		k.open[minuteOf(start)+i] = encode(Row{Clients: 1000, Received: 500, Memory: 1 << 30})
+	}
+	for b.Loop() {
+		if _, err := k.Read(start, time.Minute, 60); err != nil {
+			b.Fatal(err)
+		}
+	}
+}
