@@ -6,13 +6,17 @@ import (
 	"crypto/ed25519"
 	"crypto/rsa"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/go-jose/go-jose/v4"
 
@@ -29,16 +33,12 @@ type tokenKey struct {
 	fetched bool // it comes from a URL
 }
 
-// Algorithms returns the supported signature algorithms.
-func Algorithms() []string {
-	return []string{"HS256", "HS384", "HS512", "RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"}
-}
-
-func allAlgorithms() (all []jose.SignatureAlgorithm) {
-	for _, a := range Algorithms() {
-		all = append(all, jose.SignatureAlgorithm(a))
+// allAlgorithms returns the supported signature algorithms.
+func allAlgorithms() []jose.SignatureAlgorithm {
+	return []jose.SignatureAlgorithm{
+		jose.HS256, jose.HS384, jose.HS512, jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512,
+		jose.ES256, jose.ES384, jose.ES512, jose.EdDSA, ed25519Name,
 	}
-	return append(all, ed25519Name)
 }
 
 const leastRSA = 2048 // bits
@@ -82,12 +82,12 @@ func parseTokenKeys(file []byte) ([]tokenKey, error) {
 	switch trimmed := bytes.TrimSpace(text); {
 	case len(trimmed) == 0:
 		return nil, errors.New("the file is empty")
-	case trimmed[0] == '{':
+	case bytes.HasPrefix(bytes.TrimSpace(file), []byte("{")), jsonObject.Match(trimmed):
 		return parseJWKs(trimmed, true)
 	case bytes.Contains(text, []byte("-----BEGIN ")):
 		return parsePEM(text)
-	case isPublic(trimmed), isPublic(file), isPublic(bytes.TrimSpace(file)): // as a secret, it would let everybody sign tokens
-		return nil, hinted("the public key is not PEM", "convert it to PEM, which has lines with BEGIN and END")
+	case isPublic(file), isPublic(text): // as a secret, it would let everybody sign tokens
+		return nil, hinted("the public key is not PEM", "convert it to PEM, which has lines with BEGIN and END, and save it as UTF-8")
 	}
 	k, err := newTokenKey(bytes.TrimSuffix(bytes.TrimSuffix(file, []byte("\n")), []byte("\r")))
 	if err != nil {
@@ -96,21 +96,41 @@ func parseTokenKeys(file []byte) ([]tokenKey, error) {
 	return []tokenKey{k}, nil
 }
 
-// isPublic reports whether the text is a public key or certificate, in DER or Base64.
-func isPublic(text []byte) bool {
-	der := [][]byte{text}
-	packed := strings.Join(strings.Fields(string(text)), "")
-	for _, enc := range []*base64.Encoding{base64.StdEncoding, base64.RawStdEncoding, base64.URLEncoding, base64.RawURLEncoding} {
-		if b, err := enc.DecodeString(packed); err == nil {
-			der = append(der, b)
-		}
+// jsonObject tells JSON from a secret that begins with a brace, which is allowed after a byte-order mark.
+var jsonObject = regexp.MustCompile(`^\{\s*["}]`)
+
+// publicText finds a public key in a result of bareASCII: PEM or RFC 4716, a JWK, OpenSSH's format, or XML.
+var publicText = regexp.MustCompile(
+	`--BEGIN\w*(PUBLICKEY|CERTIFICATE)|kty:(RSA|EC|OKP)|(ssh-rsa|ssh-ed25519|ecdsa-sha2-nistp\d+)AAAA|<RSAKeyValue`)
+
+// isPublic reports whether a file has a public key or certificate in a well-known format, also inside Base64 or
+// hexadecimal. A raw key, such as the 32 bytes of Ed25519, cannot be told from a secret.
+func isPublic(file []byte) bool {
+	forms, text := [][]byte{file}, bareASCII(file)
+	unpadded, _, _ := strings.Cut(text, "=")
+	for _, decode := range []func(string) ([]byte, error){
+		base64.RawStdEncoding.DecodeString, base64.RawURLEncoding.DecodeString, hex.DecodeString,
+	} {
+		b, _ := decode(unpadded) // the part before an error may be a key
+		forms = append(forms, b)
 	}
-	return slices.ContainsFunc(der, func(b []byte) bool {
-		_, pkix := x509.ParsePKIXPublicKey(b)
-		_, pkcs1 := x509.ParsePKCS1PublicKey(b)
-		_, cert := x509.ParseCertificate(b)
-		return pkix == nil || pkcs1 == nil || cert == nil
-	})
+	return slices.ContainsFunc(forms, func(b []byte) bool { return publicText.MatchString(bareASCII(b)) || beginsWithPublicDER(b) })
+}
+
+// bareASCII returns the visible ASCII characters of b except quotes. They are the same in UTF-8, UTF-16 and UTF-32.
+func bareASCII(b []byte) string {
+	return string(slices.DeleteFunc(slices.Clone(b), func(c byte) bool { return c <= ' ' || c > '~' || c == '"' || c == '\'' }))
+}
+
+func beginsWithPublicDER(b []byte) bool {
+	var first asn1.RawValue
+	if _, err := asn1.Unmarshal(bytes.TrimLeftFunc(b, unicode.IsSpace), &first); err != nil {
+		return false
+	}
+	_, pkix := x509.ParsePKIXPublicKey(first.FullBytes)
+	_, pkcs1 := x509.ParsePKCS1PublicKey(first.FullBytes)
+	_, cert := x509.ParseCertificate(first.FullBytes)
+	return pkix == nil || pkcs1 == nil || cert == nil
 }
 
 func parsePEM(text []byte) (keys []tokenKey, err error) {

@@ -1,0 +1,57 @@
+package auth
+
+import (
+	"encoding/base64"
+	"encoding/hex"
+	"strings"
+	"testing"
+)
+
+// widen appends zeros to each character, which gives little-endian UTF-16 or UTF-32.
+func widen(text, zeros string) string { return strings.Join(strings.Split(text, ""), zeros) + zeros }
+
+func TestPublicKeysInOtherFormatsAreRefused(t *testing.T) {
+	const (
+		public = "MCowBQYDK2VwAyEAGb9ECWmEzf6FQbrBZ9w7lshQhqowtrbLDFw4rXAxZuE="
+		pem    = "-----BEGIN PUBLIC KEY-----\n" + public + "\n-----END PUBLIC KEY-----\n"
+		jwk    = `{"kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}`
+		ssh    = "AAAAC3NzaC1lZDI1NTE5AAAAIBm/RAlphM3+hUG6wWfcO5bIUIaqMLa2ywxcOK1wMWbh"
+	)
+	der, _ := base64.StdEncoding.DecodeString(public)
+	for name, file := range map[string]string{
+		"UTF-16 without a mark":  widen(pem, "\x00"),
+		"UTF-32":                 "\xFF\xFE\x00\x00" + widen(public, "\x00\x00\x00"),
+		"PEM appended to UTF-16": "\xFF\xFE\n\x00\n" + pem,
+		"PEM in Base64":          base64.StdEncoding.EncodeToString([]byte(pem)),
+		"JWK in Base64":          base64.RawURLEncoding.EncodeToString([]byte(jwk)),
+		"JWK after two marks":    "\uFEFF\uFEFF" + jwk,
+		"JWK after a comment":    "# the issuer\n" + jwk,
+		"array of JWKs":          "[" + jwk + "]",
+		"Base64 in quotes":       `"` + public + "\"\n",
+		"Base64, two keys":       public + "\n" + public + "\n",
+		"DER in hexadecimal":     hex.EncodeToString(der),
+		"DER, two keys":          string(der) + string(der),
+		"DER between lines":      "\n" + string(der[:len(der)-1]) + " \n",
+		"OpenSSH":                "ssh-ed25519 " + ssh + " ada\n",
+		"RFC 4716":               "---- BEGIN SSH2 PUBLIC KEY ----\n" + ssh + "\n---- END SSH2 PUBLIC KEY ----\n",
+		"XML":                    "<RSAKeyValue><Modulus>xjlC</Modulus><Exponent>AQAB</Exponent></RSAKeyValue>",
+	} {
+		if _, err := parseTokenKeys([]byte(file)); err == nil || !strings.Contains(err.Error(), "public key") {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestSecretsKeepTheirBytes(t *testing.T) {
+	for _, want := range []string{
+		secret, " " + secret + " ", `"` + secret + `"`, "[" + secret, "a\r" + secret, "ssh-rsa " + secret, "\x30\x40" + secret,
+		"\uFEFF" + secret, "\uFEFF{" + secret, "\xFF\xFE" + widen("{"+secret, "\x00"), "\xFE\xFF" + secret, strings.Repeat("\x80", 32),
+		base64.StdEncoding.EncodeToString([]byte("-----BEGIN PRIVATE KEY-----\n" + secret)),
+	} {
+		for _, end := range []string{"", "\n", "\r\n"} {
+			if keys, err := parseTokenKeys([]byte(want + end)); err != nil || string(keys[0].key.([]byte)) != want {
+				t.Errorf("%.20q: %v", want, err)
+			}
+		}
+	}
+}
