@@ -295,6 +295,9 @@ func TestVerifiedIsForgotten(t *testing.T) {
 		if v.get(d) {
 			t.Error("not forgotten")
 		}
+		if v.put(key("eve", "h", "p"), true, time.Minute); len(v.all) != 1 {
+			t.Error("the expired digest stays in memory")
+		}
 	})
 }
 

@@ -18,6 +18,7 @@ type cache[V any] struct {
 	secret [32]byte
 	mu     sync.Mutex
 	all    map[[32]byte]cached[V]
+	swept  clock.Mark // when expired decisions were last deleted
 }
 
 type cached[V any] struct {
@@ -29,7 +30,7 @@ type cached[V any] struct {
 const maxCached = 32 << 10
 
 func newCache[V any]() *cache[V] {
-	c := &cache[V]{all: map[[32]byte]cached[V]{}}
+	c := &cache[V]{all: map[[32]byte]cached[V]{}, swept: clock.NewMark()}
 	_, _ = rand.Read(c.secret[:]) // it never fails
 	return c
 }
@@ -55,7 +56,8 @@ func (c *cache[V]) get(key [32]byte) (none V) {
 	return none
 }
 
-// put remembers a decision. If the cache is full, expired decisions are deleted first, then arbitrary ones.
+// put remembers a decision. It deletes expired ones now and then, because a digest is easier to crack than a
+// password hash. If the cache is full, it also deletes arbitrary ones.
 func (c *cache[V]) put(key [32]byte, value V, keep time.Duration) {
 	if keep <= 0 {
 		return
@@ -63,8 +65,12 @@ func (c *cache[V]) put(key [32]byte, value V, keep time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	now := clock.NewMark()
-	if len(c.all) >= maxCached {
+	full := len(c.all) >= maxCached
+	if full || now.Sub(c.swept) >= time.Minute {
+		c.swept = now
 		maps.DeleteFunc(c.all, func(_ [32]byte, x cached[V]) bool { return now.Sub(x.until) >= 0 })
+	}
+	if full {
 		for old := range c.all {
 			if len(c.all) < maxCached*7/8 {
 				break
