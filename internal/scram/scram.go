@@ -242,6 +242,9 @@ func escape(user string) string {
 
 // unescape reverses escape. It fails for a name that escape cannot have written.
 func unescape(name string) (string, bool) {
+	if !strings.Contains(name, "=") { // the usual case; building the replacers costs kilobytes
+		return name, true
+	}
 	user := strings.NewReplacer("=3D", "=", "=2C", ",").Replace(name)
 	return user, escape(user) == name
 }
