@@ -116,7 +116,11 @@ const maxAnswers = 1 << 17
 // caller may be a handler.
 func (c *Client) awaitRoom(conn *connection) {
 	full := func() bool {
-		return c.answers >= maxAnswers || !c.o.Inline && c.unhandled >= c.o.Inbox && (c.blocked == 0 || c.unhandled >= 16*c.o.Inbox)
+		most := c.o.Inbox
+		if c.blocked > 0 {
+			most *= 16
+		}
+		return c.answers >= maxAnswers || !c.o.Inline && c.unhandled >= most
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
