@@ -440,6 +440,7 @@ func (d *reactor) accept(ln *Listener, so *socket) {
 		return
 	}
 	var fault error
+	var delay time.Duration
 	early := true // clients that connected before listen have not inherited the options
 	take := func(fd uintptr) bool {
 		for !ln.isClosed() {
@@ -447,7 +448,7 @@ func (d *reactor) accept(ln *Listener, so *socket) {
 			nfd, sa, err := unix.Accept4(int(fd), unix.SOCK_NONBLOCK|unix.SOCK_CLOEXEC)
 			switch err {
 			case nil:
-				fault = nil
+				delay = 0
 				if early {
 					d.setOptions(nfd, ln.unix)
 				}
@@ -463,12 +464,7 @@ func (d *reactor) accept(ln *Listener, so *socket) {
 		}
 		return true
 	}
-	var delay time.Duration
 	for rc.Read(take) == nil && !ln.isClosed() {
-		if fault == nil {
-			delay = 0
-			continue
-		}
 		delay = ln.backOff(so, delay, fault)
 	}
 }
