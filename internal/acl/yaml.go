@@ -69,6 +69,7 @@ func (q *qos) UnmarshalYAML(n *yaml.Node) error {
 
 // reader parses a policy file. It continues after an error.
 type reader struct {
+	filler yamlfile.Filler
 	name   string
 	faults fault.Faults
 	p      *Policy
@@ -100,7 +101,7 @@ func (r *reader) fault(n *yaml.Node, what, hint string) {
 // an error, because it may have been meant as a restriction, and `null` as the name of a user.
 func (r *reader) fill(n *yaml.Node, to any) bool {
 	before := len(r.faults)
-	r.faults = append(r.faults, yamlfile.Fill(r.name, n, to)...)
+	r.faults = append(r.faults, r.filler.Fill(r.name, n, to)...)
 	for i := 1; i < len(n.Content) && n.Kind == yaml.MappingNode; i += 2 {
 		key, val := n.Content[i-1].Value, n.Content[i]
 		list := val
@@ -126,7 +127,7 @@ func isEmpty(n *yaml.Node) bool {
 
 func (r *reader) policy(n *yaml.Node) {
 	var t policyText
-	r.faults = append(r.faults, yamlfile.Fill(r.name, n, &t)...)
+	r.faults = append(r.faults, r.filler.Fill(r.name, n, &t)...)
 	r.p.known = t.Roles
 	if !isNull(&t.Users) {
 		r.faults = append(r.faults, yamlfile.Pairs(r.name, &t.Users, "users", r.user)...)

@@ -174,10 +174,11 @@ func (c *Config) Fresh() (*Config, error) { return c.read() }
 
 // reader parses a configuration and continues after errors.
 type reader struct {
-	name  string
-	o     Options
-	c     *Config
-	lines map[string]int // of the probes
+	filler yamlfile.Filler
+	name   string
+	o      Options
+	c      *Config
+	lines  map[string]int // of the probes
 	// defaults is set after errors in the defaults were reported.
 	defaults  bool
 	notifiers []string // their names, also of those with errors
@@ -193,7 +194,7 @@ func (r *reader) fill(n *yaml.Node, to any) bool {
 	if n.Kind == 0 {
 		return true
 	}
-	faults := yamlfile.Fill(r.name, n, to)
+	faults := r.filler.Fill(r.name, n, to)
 	r.faults = append(r.faults, faults...)
 	return len(faults) == 0
 }
@@ -244,7 +245,7 @@ func (r *reader) top(n *yaml.Node) {
 		}
 	}
 	s := sections{}
-	for _, f := range yamlfile.Fill(r.name, n, &s) {
+	for _, f := range r.filler.Fill(r.name, n, &s) {
 		if strings.HasPrefix(f.What, "unknown key") && strings.Contains(f.What, `" in section `) { // keep or status
 			s.Ignored = append(s.Ignored, f)
 		} else {
@@ -287,7 +288,7 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	e := &entry{}
 	before := len(r.faults)
 	if defaults.Kind != 0 {
-		faults := yamlfile.Fill(r.name, defaults, e)
+		faults := r.filler.Fill(r.name, defaults, e)
 		if !r.defaults {
 			r.faults = append(r.faults, faults...)
 		}

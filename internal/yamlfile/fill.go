@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -18,8 +20,17 @@ import (
 
 // Fill fills the struct that to points to from a mapping, by its tags. It returns all faults with their lines. Unlike
 // Set it takes every spelling that YAML has for a value, such as an alias or `yes`, and a key without a value.
-func Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
-	structure := Walk(name, n, setting.Keys(reflect.TypeOf(to).Elem()), "", func(k setting.Key, _, val *yaml.Node) {
+func Fill(name string, n *yaml.Node, to any) fault.Faults { return new(Filler).Fill(name, n, to) }
+
+// Filler is for files with many mappings: it reads the tags of each struct only once. The zero value is ready to use.
+type Filler struct {
+	keys map[reflect.Type][]setting.Key
+}
+
+// Fill is like the function Fill.
+func (f *Filler) Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
+	keys := f.keysOf(reflect.TypeOf(to).Elem())
+	structure := Walk(name, plainSections(n, keys), keys, "", func(k setting.Key, _, val *yaml.Node) {
 		field := k.Value(to)
 		if field.Kind() == reflect.Slice && val.Kind == yaml.ScalarNode && !IsNull(val) { // a list of one
 			val = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{val}, Line: val.Line}
@@ -40,13 +51,51 @@ func Fill(name string, n *yaml.Node, to any) (faults fault.Faults) {
 	return faults
 }
 
+func (f *Filler) keysOf(t reflect.Type) []setting.Key {
+	if f.keys == nil {
+		f.keys = map[reflect.Type][]setting.Key{}
+	}
+	if f.keys[t] == nil {
+		f.keys[t] = setting.Keys(t)
+	}
+	return f.keys[t]
+}
+
+// plainSections returns a copy of a mapping whose sections are neither aliases nor merges. It leaves an invalid
+// section for Walk to report.
+func plainSections(m *yaml.Node, keys []setting.Key) *yaml.Node {
+	c := *m
+	c.Content = slices.Clone(m.Content)
+	for i := 1; i < len(c.Content); i += 2 {
+		val := c.Content[i]
+		if !isSection(keys, c.Content[i-1].Value) || val.Kind == yaml.MappingNode && !Has(val, "<<") {
+			continue
+		}
+		var values map[string]yaml.Node
+		if !IsNull(unquoted(val)) && val.Decode(&values) != nil {
+			continue
+		}
+		section := &yaml.Node{Kind: yaml.MappingNode, Line: val.Line}
+		for _, key := range slices.Sorted(maps.Keys(values)) {
+			section.Content = append(section.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key, Line: val.Line}, new(values[key]))
+		}
+		c.Content[i] = section
+	}
+	return &c
+}
+
 // plain returns a value in the spelling that Set takes. It leaves an invalid value for Set to report.
 func plain(k setting.Key, n *yaml.Node) *yaml.Node {
+	notText := func(n *yaml.Node) bool { return n.Kind != yaml.ScalarNode || n.Tag != "!!str" }
+	if k.Kind == setting.Text && !notText(n) ||
+		k.Kind == setting.Texts && n.Kind == yaml.SequenceNode && !slices.ContainsFunc(n.Content, notText) {
+		return n // most values of a large file need no copy
+	}
 	text := func(v any) *yaml.Node {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: fmt.Sprint(v), Line: n.Line}
 	}
 	value := cmp.Or(n.Alias, n)
-	if k.Kind != setting.Text && k.Kind != setting.Texts {
+	if n.Alias == nil && k.Kind != setting.Text && k.Kind != setting.Texts {
 		value = unquoted(value)
 	}
 	var (
@@ -64,7 +113,7 @@ func plain(k setting.Key, n *yaml.Node) *yaml.Node {
 		return text(i)
 	case k.Kind == setting.Fraction && value.Decode(&x) == nil:
 		return text(x)
-	case value.Decode(&s) == nil:
+	case value.Kind == yaml.ScalarNode && value.Decode(&s) == nil:
 		return text(s)
 	case value.Decode(&list) == nil:
 		value = &yaml.Node{Kind: yaml.SequenceNode, Line: n.Line}

@@ -28,7 +28,7 @@ func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each fu
 		switch {
 		case known && !strings.Contains(key.Value, "."):
 			each(k, key, val)
-		case section == "" && slices.ContainsFunc(keys, func(k setting.Key) bool { return strings.HasPrefix(k.Name, key.Value+".") }):
+		case section == "" && isSection(keys, key.Value):
 			inner = append(inner, Walk(name, val, keys, key.Value, each)...)
 		case section == "":
 			inner = append(inner, at(name, key, "unknown key "+fault.Quote(key.Value), likely(key.Value, keys, ""))...)
@@ -37,6 +37,11 @@ func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each fu
 		}
 	})
 	return append(faults, inner...)
+}
+
+func isSection(keys []setting.Key, name string) bool {
+	prefix := name + "."
+	return slices.ContainsFunc(keys, func(k setting.Key) bool { return strings.HasPrefix(k.Name, prefix) })
 }
 
 // likely returns the hint for an unknown key: a section instead of a name with a dot, the same name in another section,
@@ -107,7 +112,7 @@ func Texts(name string, k setting.Key, n *yaml.Node) (texts []string, faults fau
 		switch {
 		case IsNull(item):
 			return nil, at(name, item, k.Name+" has no value", "write one, such as "+k.Example()+", or remove the line")
-		case item.Kind != yaml.ScalarNode, !strings.HasPrefix(item.ShortTag(), "!!"),
+		case item.Kind != yaml.ScalarNode, hasOwnTag(item) && (item.Value == "" || !k.Has("digits")),
 			k.Kind == setting.Words && item != n && item.Value == "":
 			what, hint := k.Expected(Describe(item))
 			return nil, at(name, item, k.Name+": "+what, hint)

@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -45,6 +46,9 @@ func Describe(n *yaml.Node) string {
 	case yaml.AliasNode:
 		return "an alias, *" + n.Value
 	}
+	if hasOwnTag(n) {
+		return "a YAML tag (text that begins with ! needs quotes)" // it may be a password, so it is not shown
+	}
 	switch n.ShortTag() {
 	case "!!null":
 		return "nothing"
@@ -56,6 +60,9 @@ func Describe(n *yaml.Node) string {
 		return n.Value
 	}
 }
+
+// hasOwnTag reports whether a value has a tag that YAML does not define, such as !secret.
+func hasOwnTag(n *yaml.Node) bool { return !strings.HasPrefix(n.ShortTag(), "!!") }
 
 // at returns a fault at the line of a node.
 func at(name string, n *yaml.Node, what, hint string) fault.Faults {
