@@ -2,12 +2,14 @@ package broker
 
 import (
 	"reflect"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/setting"
 )
 
-// TestOptionTags checks that the defaults in tags agree with the exported constants.
+// TestOptionTags checks that the ranges in tags can be parsed, and that the defaults agree with the exported constants.
 func TestOptionTags(t *testing.T) {
 	constants := Options{
 		ConnectTimeout:     DefaultConnectTimeout,
@@ -33,6 +35,11 @@ func TestOptionTags(t *testing.T) {
 	keys := setting.Keys(reflect.TypeOf(got))
 	setting.SetDefaults(keys, &got)
 	for _, k := range keys {
+		for end := range strings.SplitSeq(k.Tag.Get("go"), "..") {
+			if _, err := strconv.ParseInt(end, 10, 64); end != "" && err != nil {
+				t.Errorf("%s: tag go: %v", k.Field, err)
+			}
+		}
 		if want := k.Value(&constants); !want.IsZero() && !want.Equal(k.Value(&got)) {
 			t.Errorf("%s: the default is %v, the constant %v", k.Field, k.Value(&got), want)
 		}

@@ -55,6 +55,7 @@ const (
 //	default:"64MiB"      the value that replaces 0
 //	go:"-1..65535"       the numbers that a Go program may use; either end may be open; without the tag, 0 or more
 //	range:"0..65535"     the numbers that a configuration file may use
+//	words:"auto reactor" the words that it may use; for an integer, they name its constants in order
 //	reload:"restart"     Reload cannot apply a change; "-": Reload does not report it
 type Options struct {
 	// Listeners are opened by Serve. Default: DefaultListeners, or none if NoListeners is set.
@@ -145,6 +146,8 @@ type Options struct {
 	Quotas []Quota
 	// Shared says which member of a shared subscription gets a message: `round_robin`: the next one; `random`: any;
 	// `sticky`: always the same one for a publisher; `least_inflight`: the one with the fewest messages in flight.
+	//
+	// A Go program uses the constants of Strategy, such as RoundRobin.
 	Shared Strategy `key:"shared.strategy" default:"round_robin" words:"round_robin random sticky least_inflight"`
 	// Retain limits the retained messages.
 	Retain RetainOptions `section:"retain" reload:"restart"`
