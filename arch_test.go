@@ -42,15 +42,39 @@ var layers = []struct {
 	{"internal/session", []string{"packet", "internal/qos"}},
 	{"internal/store", []string{"packet", "internal/histogram", "internal/route", "internal/qos", "internal/session"}},
 	{"internal/store/mem", []string{"packet", "internal/qos", "internal/session", "internal/store"}},
-	{"internal/store/disk", []string{"packet", "topic", "internal/control", "internal/histogram", "internal/ids", "internal/session", "internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs", "github.com/cockroachdb/pebble/v2/vfs/atomicfs", "github.com/cockroachdb/pebble/v2/sstable", "github.com/cockroachdb/pebble/v2/sstable/block", "github.com/cockroachdb/pebble/v2/sstable/colblk", "github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider", "golang.org/x/text/encoding/unicode", "golang.org/x/text/transform"}},
-	{"internal/store/replicated", []string{"packet", "topic", "internal/route", "internal/session", "internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs"}},
+	{
+		"internal/store/disk", []string{
+			"packet", "topic", "internal/control", "internal/histogram", "internal/ids", "internal/session",
+			"internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs",
+			"github.com/cockroachdb/pebble/v2/vfs/atomicfs", "github.com/cockroachdb/pebble/v2/sstable",
+			"github.com/cockroachdb/pebble/v2/sstable/block", "github.com/cockroachdb/pebble/v2/sstable/colblk",
+			"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider", "golang.org/x/text/encoding/unicode",
+			"golang.org/x/text/transform",
+		},
+	},
+	{
+		"internal/store/replicated", []string{
+			"packet", "topic", "internal/route", "internal/session", "internal/store",
+			"github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs",
+		},
+	},
 	{"internal/store/storetest", []string{"packet", "topic", "internal/route", "internal/store"}},
 	{"internal/transport", []string{"internal/quota", "internal/transport/ws", "golang.org/x/sys/unix"}},
 	{"internal/transport/ws", nil},
 
-	{"broker", []string{"packet", "topic", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota", "internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport"}},
+	{
+		"broker", []string{
+			"packet", "topic", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota",
+			"internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport",
+		},
+	},
 
-	{"internal/cluster", []string{"internal/cluster/standby", "broker", "internal/store", "internal/store/disk", "internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs"}},
+	{
+		"internal/cluster", []string{
+			"internal/cluster/standby", "broker", "internal/store", "internal/store/disk",
+			"internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs",
+		},
+	},
 	{"internal/leaf", []string{"broker", "packet", "topic", "internal/dial", "internal/store"}},
 	{"internal/cluster/standby", []string{"internal/store/disk"}},
 	{"internal/cluster/mesh", []string{"github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
@@ -64,9 +88,18 @@ var layers = []struct {
 	{"internal/setting", nil},
 	{"internal/yamlfile", []string{"go.yaml.in/yaml/v3"}},
 	{"internal/readable", nil},
-	{"internal/auth", []string{"packet", "broker", "internal/acl", "internal/follow", "internal/scram", "github.com/go-jose/go-jose/v4", "golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt"}},
+	{
+		"internal/auth", []string{
+			"packet", "broker", "internal/acl", "internal/follow", "internal/scram",
+			"github.com/go-jose/go-jose/v4", "golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt",
+		},
+	},
 
-	{"internal/dial", []string{"internal/transport/ws", "golang.org/x/net/proxy", "github.com/youmark/pkcs8", "software.sslmate.com/src/go-pkcs12"}},
+	{
+		"internal/dial", []string{
+			"internal/transport/ws", "golang.org/x/net/proxy", "github.com/youmark/pkcs8", "software.sslmate.com/src/go-pkcs12",
+		},
+	},
 	{"client", []string{"packet", "topic", "internal/qos", "internal/dial", "internal/scram"}},
 
 	{"encryption", []string{"client", "topic", "golang.org/x/crypto/chacha20poly1305"}},
@@ -76,15 +109,42 @@ var layers = []struct {
 	{"internal/otlp", nil},
 	{"internal/tap", []string{"broker", "internal/otlp", "internal/show", "internal/wire", "internal/wire/dissect", "packet", "topic"}},
 	{"internal/trends", []string{"broker", "go.etcd.io/bbolt"}},
-	{"internal/api", []string{"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect", "internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "packet", "topic", "broker", "internal/control", "internal/store/disk", "internal/probe", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series"}},
+	{
+		"internal/api", []string{
+			"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect",
+			"internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "packet",
+			"topic", "broker", "internal/control", "internal/store/disk", "internal/probe",
+			"internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series",
+		},
+	},
 	{"internal/certs", []string{"internal/follow", "golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
-	{"internal/metrics", []string{"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth", "internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/probe", "github.com/prometheus/client_golang/prometheus", "github.com/prometheus/client_golang/prometheus/collectors", "github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go"}},
+	{
+		"internal/metrics", []string{
+			"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth",
+			"internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote",
+			"internal/probe", "github.com/prometheus/client_golang/prometheus",
+			"github.com/prometheus/client_golang/prometheus/collectors",
+			"github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go",
+		},
+	},
 	{"internal/config", []string{"broker", "internal/auth", "internal/certs", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
 	{"internal/systemd", []string{"golang.org/x/sys/unix"}},
 	{"internal/mosquitto", []string{"internal/config", "go.yaml.in/yaml/v3"}},
 	{"internal/mosquittodb", []string{"packet", "topic", "internal/store/disk"}},
-	{"internal/acl", []string{"packet", "topic", "broker", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm"}},
-	{"internal/daemon", []string{"internal/cluster/standby", "internal/leaf", "internal/dial", "internal/cluster", "internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth", "internal/certs", "internal/config", "internal/control", "internal/follow", "internal/loglimit", "internal/metrics", "internal/monitor", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends"}},
+	{
+		"internal/acl", []string{
+			"packet", "topic", "broker", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr",
+			"github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm",
+		},
+	},
+	{
+		"internal/daemon", []string{
+			"internal/cluster/standby", "internal/leaf", "internal/dial", "internal/cluster",
+			"internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth",
+			"internal/certs", "internal/config", "internal/control", "internal/follow", "internal/loglimit", "internal/metrics",
+			"internal/monitor", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends",
+		},
+	},
 	{"internal/cli", []string{ // one a line, as everybody adds to it
 		"client",
 		"encryption",
@@ -126,31 +186,73 @@ var layers = []struct {
 		"golang.org/x/sys/unix",
 		"golang.org/x/term",
 	}},
-	{"internal/wire", []string{"packet", "internal/transport/ws", "internal/wire/capture", "internal/wire/decrypt", "internal/wire/dissect", "internal/wire/tcp"}},
+	{
+		"internal/wire", []string{
+			"packet", "internal/transport/ws", "internal/wire/capture", "internal/wire/decrypt",
+			"internal/wire/dissect", "internal/wire/tcp",
+		},
+	},
 	{"internal/wire/capture", nil},
 	{"internal/wire/tcp", []string{"internal/wire/capture"}},
 	{"internal/wire/decrypt", []string{"golang.org/x/crypto/chacha20poly1305"}},
 	{"internal/wire/dissect", []string{"packet"}},
 	{"internal/wire/hextext", nil},
 	{"internal/wire/live", []string{"internal/wire/capture", "golang.org/x/sys/unix"}},
-	{"internal/inspect", []string{"internal/wire/dissect", "packet", "internal/probe", "internal/show", "internal/wire", "internal/wire/capture"}},
+	{
+		"internal/inspect", []string{
+			"internal/wire/dissect", "packet", "internal/probe", "internal/show", "internal/wire", "internal/wire/capture",
+		},
+	},
 	{"internal/show", []string{"client", "github.com/itchyny/timefmt-go", "golang.org/x/text/width"}},
-	{"internal/mosquittotools", []string{"client", "packet", "topic", "internal/auth", "internal/dial", "internal/show", "golang.org/x/term"}},
+	{
+		"internal/mosquittotools", []string{
+			"client", "packet", "topic", "internal/auth", "internal/dial", "internal/show", "golang.org/x/term",
+		},
+	},
 	{"internal/jq", []string{"internal/show", "github.com/itchyny/gojq"}},
 	{"internal/watch", []string{"internal/show"}},
-	{"internal/load", []string{"packet", "topic", "client", "internal/yamlfile", "github.com/HdrHistogram/hdrhistogram-go", "go.yaml.in/yaml/v3"}},
+	{
+		"internal/load", []string{
+			"packet", "topic", "client", "internal/yamlfile", "github.com/HdrHistogram/hdrhistogram-go", "go.yaml.in/yaml/v3",
+		},
+	},
 	{"internal/raw", []string{"packet", "internal/dial"}},
 	{"internal/check", []string{"packet", "internal/dial", "internal/raw"}},
 	{"internal/compare", []string{"packet", "broker", "client", "internal/dial", "internal/raw", "golang.org/x/sys/unix"}},
-	{"internal/probe", []string{"encryption", "packet", "topic", "internal/yamlfile", "internal/dial", "internal/raw", "github.com/expr-lang/expr", "github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/file", "github.com/expr-lang/expr/vm"}},
-	{"internal/monitor", []string{"client", "internal/config", "internal/dial", "internal/yamlfile", "internal/histogram", "internal/monitor/remote", "internal/monitor/alert", "internal/monitor/slo", "internal/probe", "internal/monitor/series", "github.com/robfig/cron/v3", "go.yaml.in/yaml/v3"}},
+	{
+		"internal/probe", []string{
+			"encryption", "packet", "topic", "internal/yamlfile", "internal/dial", "internal/raw", "github.com/expr-lang/expr",
+			"github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/file", "github.com/expr-lang/expr/vm",
+		},
+	},
+	{
+		"internal/monitor", []string{
+			"client", "internal/config", "internal/dial", "internal/yamlfile", "internal/histogram",
+			"internal/monitor/remote", "internal/monitor/alert", "internal/monitor/slo", "internal/probe",
+			"internal/monitor/series", "github.com/robfig/cron/v3", "go.yaml.in/yaml/v3",
+		},
+	},
 	{"internal/monitor/slo", nil},
 	{"internal/monitor/remote", []string{"client", "packet", "topic", "internal/probe", "internal/monitor/alert"}},
-	{"internal/monitor/alert", []string{"client", "packet", "topic", "internal/probe", "internal/monitor/series", "internal/monitor/slo", "go.yaml.in/yaml/v3"}},
-	{"internal/monitor/series", []string{"internal/probe", "go.etcd.io/bbolt", "go.etcd.io/bbolt/errors", "github.com/klauspost/compress/zstd"}},
+	{
+		"internal/monitor/alert", []string{
+			"client", "packet", "topic", "internal/probe", "internal/monitor/series", "internal/monitor/slo", "go.yaml.in/yaml/v3",
+		},
+	},
+	{
+		"internal/monitor/series", []string{
+			"internal/probe", "go.etcd.io/bbolt", "go.etcd.io/bbolt/errors", "github.com/klauspost/compress/zstd",
+		},
+	},
 	{"cmd/myelin", []string{"internal/cli"}},
 
-	{"internal/bench", []string{"packet", "client", "internal/load", "internal/bench", "test/pki", "test/port", "github.com/HdrHistogram/hdrhistogram-go", "github.com/prometheus/client_model/go", "github.com/prometheus/common/expfmt", "github.com/prometheus/common/model", "golang.org/x/sys/unix"}},
+	{
+		"internal/bench", []string{
+			"packet", "client", "internal/load", "internal/bench", "test/pki", "test/port",
+			"github.com/HdrHistogram/hdrhistogram-go", "github.com/prometheus/client_model/go",
+			"github.com/prometheus/common/expfmt", "github.com/prometheus/common/model", "golang.org/x/sys/unix",
+		},
+	},
 	{"test", []string{"packet", "topic", "broker", "client", "test", "golang.org/x/sys/unix"}},
 	{"examples", public},
 }
@@ -462,8 +564,8 @@ const (
 	maxCommentWidth = 120
 )
 
-// TestLineWidth checks that lines fit on a screen. It skips generated files, and lines that cannot be broken or read
-// better whole: struct tags, raw strings, and rows of tables.
+// TestLineWidth checks that lines fit on a screen. It skips generated files, and lines that cannot be broken: struct
+// tags and raw strings.
 func TestLineWidth(t *testing.T) {
 	for _, files := range packages(t) {
 		for _, f := range slices.Concat(files.code, files.tests) {
@@ -498,32 +600,10 @@ func exemptLines(f file) map[int]bool {
 			for line := f.line(n.Pos()) + 1; line <= f.line(n.End()); line++ {
 				exempt[line] = true // of a raw string; others have one line
 			}
-		case *ast.CompositeLit:
-			for _, row := range tableRows(f, n) {
-				exempt[row] = true
-			}
 		}
 		return true
 	})
 	return exempt
-}
-
-// tableRows returns the lines of a literal's elements if it is a table: at least three elements are literals without a
-// type, on one line each, and these are more than half of all.
-func tableRows(f file, table *ast.CompositeLit) (rows []int) {
-	for _, x := range table.Elts {
-		if pair, ok := x.(*ast.KeyValueExpr); ok {
-			x = pair.Value
-		}
-		row, ok := x.(*ast.CompositeLit)
-		if ok && row.Type == nil && f.line(row.Pos()) == f.line(row.End()) {
-			rows = append(rows, f.line(row.Pos()))
-		}
-	}
-	if len(rows) < 3 || len(rows)*2 <= len(table.Elts) {
-		return nil
-	}
-	return rows
 }
 
 var citation = regexp.MustCompile(`\[(MQTT3?)-(\d[\d.-]*-\d+)\]`)

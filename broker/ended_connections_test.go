@@ -29,11 +29,17 @@ func TestOnlyBadPacketsCountAsBad(t *testing.T) {
 		bad     uint64
 	}{
 		{name: "store refuses a message", connect: old, send: message("a", "", 1, 1), fails: "publish", log: "message cannot be stored"},
-		{name: "store refuses an UNSUBSCRIBE", connect: old, send: &packet.Unsubscribe{ID: 1, Filters: []string{"a"}}, fails: "unsubscribe", log: "disk full"},
+		{
+			name: "store refuses an UNSUBSCRIBE", connect: old, send: &packet.Unsubscribe{ID: 1, Filters: []string{"a"}},
+			fails: "unsubscribe", log: "disk full",
+		},
 		{name: "login refused", connect: client, send: &packet.Auth{Code: packet.Reauthenticate, Method: "m"}, log: "account is closed"},
 		{name: "over quota", options: Options{Quotas: []Quota{{Client: Rates{BytesIn: 100}, Over: Disconnect}}}, connect: client,
 			send: message("a", strings.Repeat("x", 1000), 0, 0), log: "over its quota"},
-		{name: "protocol error", connect: client, send: &packet.Auth{Code: packet.Reauthenticate, Method: "other"}, log: "method changed", bad: 1},
+		{
+			name: "protocol error", connect: client, send: &packet.Auth{Code: packet.Reauthenticate, Method: "other"},
+			log: "method changed", bad: 1,
+		},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			x.options.Authenticator = refuseAgain

@@ -223,7 +223,9 @@ func TestSubscriptionIdentifier(t *testing.T) {
 	if m := next(t, fromOther); m.Topic != "b" || slices.Contains(m.SubscriptionIDs, 1) {
 		t.Errorf("%s by %d", m.Topic, m.SubscriptionIDs)
 	}
-	for _, subs := range [][]client.Subscription{{{Filter: "c", ID: 1}}, {{Filter: "c", ID: 1 << 28}}, {{Filter: "c", ID: 7}, {Filter: "d", ID: 8}}} {
+	for _, subs := range [][]client.Subscription{
+		{{Filter: "c", ID: 1}}, {{Filter: "c", ID: 1 << 28}}, {{Filter: "c", ID: 7}, {Filter: "d", ID: 8}},
+	} {
 		if _, err := c.Subscribe(ctx(t), chosen, subs...); err == nil {
 			t.Errorf("%+v was accepted", subs)
 		}

@@ -35,7 +35,8 @@ func TestRoute(t *testing.T) {
 		_, c, p := connectToFake(t, client.Options{OnMessage: name("other")}, packet.Connack{})
 		ids := map[string]uint32{}
 		for s, fs := range map[string][]client.Subscription{
-			"A": {client.Filter("a/+", 1), client.Filter("b/#", 0)}, "S": {client.Filter("$share/g/a/+", 2)}, "X": {client.Filter("a/x", 0)},
+			"A": {client.Filter("a/+", 1), client.Filter("b/#", 0)}, "S": {client.Filter("$share/g/a/+", 2)},
+			"X": {client.Filter("a/x", 0)},
 		} {
 			go c.Subscribe(t.Context(), name(s), fs...)
 			ids[s] = grantSubscribe(p).SubID

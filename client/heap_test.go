@@ -30,7 +30,8 @@ func TestIdleMemory(t *testing.T) {
 	urls := []string{tcp}
 	for _, l := range []broker.Listener{
 		{URL: "ws://127.0.0.1:0/mqtt"}, {URL: "tls://127.0.0.1:0", TLS: &tls.Config{Certificates: []tls.Certificate{own}}},
-		{URL: "wss://127.0.0.1:0/mqtt", TLS: &tls.Config{Certificates: []tls.Certificate{own}}}, {URL: "unix://" + filepath.Join(t.TempDir(), "s")},
+		{URL: "wss://127.0.0.1:0/mqtt", TLS: &tls.Config{Certificates: []tls.Certificate{own}}},
+		{URL: "unix://" + filepath.Join(t.TempDir(), "s")},
 	} {
 		if runtime.GOOS == "windows" && strings.HasPrefix(l.URL, "unix") {
 			continue

@@ -391,7 +391,9 @@ func TestLimitsOfServer(t *testing.T) {
 		f := newFake(t)
 		c, done := dialInBackground(t, f.options(client.Options{}))
 		var early []error // for messages that were accepted before the limits were known
-		for _, m := range []client.Message{{Topic: "x", QoS: 2}, {Topic: "x", QoS: 1, Payload: make([]byte, 200)}, {Topic: "x", QoS: 1, HasExpiry: true, Expiry: 1}} {
+		for _, m := range []client.Message{
+			{Topic: "x", QoS: 2}, {Topic: "x", QoS: 1, Payload: make([]byte, 200)}, {Topic: "x", QoS: 1, HasExpiry: true, Expiry: 1},
+		} {
 			if err := c.PublishAsync(t.Context(), &m, func(_ client.Receipt, err error) { early = append(early, err) }); err != nil {
 				t.Fatal(err)
 			}

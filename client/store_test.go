@@ -214,7 +214,11 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 		{
 			name:    "messages in their order",
 			commits: [][]Record{{message(7, "a")}, {message(8, "b"), message(11, "")}},
-			want:    State{Next: 12, Out: []Kept{{Seq: 7, At: 1007, Packet: []byte("a")}, {Seq: 8, At: 1008, Packet: []byte("b")}, {Seq: 11, At: 1011}}},
+			want: State{
+				Next: 12, Out: []Kept{
+					{Seq: 7, At: 1007, Packet: []byte("a")}, {Seq: 8, At: 1008, Packet: []byte("b")}, {Seq: 11, At: 1011},
+				},
+			},
 		},
 		{
 			name:    "an identifier, and another one",
@@ -232,9 +236,14 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 			want:    State{Next: 3},
 		},
 		{
-			name:    "received, twice, and forgotten",
-			commits: [][]Record{{{Kind: RecordReceived, ID: 5}, {Kind: RecordReceived, ID: 3}, {Kind: RecordReceived, ID: 5}, {Kind: RecordReceived, ID: 65535}}, {{Kind: RecordForgotten, ID: 5}}},
-			want:    State{In: []uint16{3, 65535}},
+			name: "received, twice, and forgotten",
+			commits: [][]Record{
+				{
+					{Kind: RecordReceived, ID: 5}, {Kind: RecordReceived, ID: 3}, {Kind: RecordReceived, ID: 5},
+					{Kind: RecordReceived, ID: 65535},
+				}, {{Kind: RecordForgotten, ID: 5}},
+			},
+			want: State{In: []uint16{3, 65535}},
 		},
 		{
 			name: "another session",
@@ -246,8 +255,13 @@ func testStore(t *testing.T, open func(*testing.T) (s Store, reopen func() Store
 			want: State{ClientID: "new", Next: 3, Out: []Kept{{Seq: 2, At: 1002, Packet: []byte("b")}}},
 		},
 		{
-			name:    "what is not there",
-			commits: [][]Record{{{Kind: RecordDone, Seq: 1}, {Kind: RecordSent, Seq: 2, ID: 3}, {Kind: RecordReleased, Seq: 2}, {Kind: RecordForgotten, ID: 4}}},
+			name: "what is not there",
+			commits: [][]Record{
+				{
+					{Kind: RecordDone, Seq: 1}, {Kind: RecordSent, Seq: 2, ID: 3}, {Kind: RecordReleased, Seq: 2},
+					{Kind: RecordForgotten, ID: 4},
+				},
+			},
 		},
 	}
 	for _, c := range cases {

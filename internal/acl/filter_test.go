@@ -14,7 +14,8 @@ func TestPatternsAndWildcardNames(t *testing.T) {
 		user, client, topic string
 		want                bool
 	}{
-		{"ab", "c", "open", true}, {"a+b", "c", "open", false}, {"ab", "c#", "open", false}, {"", "+", "open", false}, {"a+b", "c", "own", true},
+		{"ab", "c", "open", true}, {"a+b", "c", "open", false}, {"ab", "c#", "open", false},
+		{"", "+", "open", false}, {"a+b", "c", "own", true},
 	} {
 		if d := p.Decide(&Query{User: x.user, Client: x.client, Publish: true, Topic: x.topic}); d.Allow != x.want {
 			t.Errorf("%+v: %+v", x, d)

@@ -23,11 +23,16 @@ func TestCoversAndMeets(t *testing.T) {
 		rule, filter  string
 		covers, meets bool
 	}{
-		{"#", "#", true, true}, {"#", "a/b", true, true}, {"#", "+/+", true, true}, {"#", "$SYS/a", false, false}, {"+/a", "$SYS/a", false, false},
-		{"a/#", "a", true, true}, {"a/#", "a/#", true, true}, {"a/#", "a/+/b", true, true}, {"a/#", "#", false, true}, {"a/#", "+", false, true},
-		{"a", "a/#", false, true}, {"a/+", "a/#", false, true}, {"a/+/#", "a/#", false, true}, {"a/+", "a/+", true, true}, {"a/+", "a/b", true, true},
-		{"a/b", "a/+", false, true}, {"+/#", "#", true, true}, {"+/+/#", "#", false, true}, {"+", "#", false, true}, {"a/+/c", "a/b/+", false, true},
-		{"$SYS/#", "#", false, false}, {"$SYS/#", "+/a", false, false}, {"$SYS/#", "$SYS/a", true, true}, {"a/b", "a", false, false}, {"a", "a/b", false, false},
+		{"#", "#", true, true}, {"#", "a/b", true, true}, {"#", "+/+", true, true}, {"#", "$SYS/a", false, false},
+		{"+/a", "$SYS/a", false, false},
+		{"a/#", "a", true, true}, {"a/#", "a/#", true, true}, {"a/#", "a/+/b", true, true},
+		{"a/#", "#", false, true}, {"a/#", "+", false, true},
+		{"a", "a/#", false, true}, {"a/+", "a/#", false, true}, {"a/+/#", "a/#", false, true},
+		{"a/+", "a/+", true, true}, {"a/+", "a/b", true, true},
+		{"a/b", "a/+", false, true}, {"+/#", "#", true, true}, {"+/+/#", "#", false, true},
+		{"+", "#", false, true}, {"a/+/c", "a/b/+", false, true},
+		{"$SYS/#", "#", false, false}, {"$SYS/#", "+/a", false, false}, {"$SYS/#", "$SYS/a", true, true},
+		{"a/b", "a", false, false}, {"a", "a/b", false, false},
 		{"a//b", "a/+/b", false, true}, {"a/+/b", "a//b", true, true}, {"/+", "/", true, true},
 	} {
 		p := pat(t, x.rule)
@@ -113,9 +118,12 @@ func TestPlaceholdersDoNotWiden(t *testing.T) {
 		want                          bool
 	}{
 		{"c/%c/#", "one", "", "c/one/x", true}, {"c/%c/#", "one", "", "c/two/x", false}, {"c/d-%c-%u", "1", "u", "c/d-1-u", true},
-		{"c/%c", "+", "", "c/+", false}, {"c/%c", "+", "", "c/x", false}, {"c/%c", "#", "", "c/#", false}, {"c/%c", "a/b", "", "c/a/b", false},
-		{"c/%c", "", "", "c/", false}, {"c/%u", "x", "", "c/", false}, {"c/%c", "a\x00", "", "c/a\x00", false}, {"%u/#", "", "$SYS", "$SYS/x", false},
-		{"x%u/#", "", "$SYS", "x$SYS/x", true}, {"c/%c", "%u", "a", "c/a", false}, {"c/%c", "%u", "a", "c/%u", true}, {"c/100%", "", "", "c/100%", true}, {"c/%%c", "x", "", "c/%x", true},
+		{"c/%c", "+", "", "c/+", false}, {"c/%c", "+", "", "c/x", false}, {"c/%c", "#", "", "c/#", false},
+		{"c/%c", "a/b", "", "c/a/b", false},
+		{"c/%c", "", "", "c/", false}, {"c/%u", "x", "", "c/", false}, {"c/%c", "a\x00", "", "c/a\x00", false},
+		{"%u/#", "", "$SYS", "$SYS/x", false},
+		{"x%u/#", "", "$SYS", "x$SYS/x", true}, {"c/%c", "%u", "a", "c/a", false},
+		{"c/%c", "%u", "a", "c/%u", true}, {"c/100%", "", "", "c/100%", true}, {"c/%%c", "x", "", "c/%x", true},
 	} {
 		p, w := pat(t, x.pattern), &who{x.client, x.user}
 		if got := p.fits(w) && p.covers(x.filter, w); got != x.want {
@@ -135,7 +143,8 @@ func TestNamesDoNotLeadPastDenials(t *testing.T) {
 			user, topic string
 			allow       bool
 		}{
-			{"ada", "config/ada/x", false}, {"ada", "config/bob/x", true}, {"a/b", "config/a/b", false}, {"+", "config/+/x", false}, {"a/b", "other", true},
+			{"ada", "config/ada/x", false}, {"ada", "config/bob/x", true}, {"a/b", "config/a/b", false},
+			{"+", "config/+/x", false}, {"a/b", "other", true},
 			{"#", "config/x", false}, {"", "config//x", false}, {"", "config/x", true}, {"$x", "config/$x/y", false},
 		} {
 			if d := p.Decide(&Query{User: x.user, Client: "c", Topic: x.topic}); d.Allow != x.allow {

@@ -159,9 +159,11 @@ pattern readwrite both/%c
 		topic   string
 		allow   bool
 	}{
-		{"", false, "open/x", true}, {"", true, "open/x", false}, {"", false, "open/closed", false}, {"", false, "open/#", false}, {"bob", false, "open/x", false},
+		{"", false, "open/x", true}, {"", true, "open/x", false}, {"", false, "open/closed", false},
+		{"", false, "open/#", false}, {"bob", false, "open/x", false},
 		{"ada", true, "a/x", true}, {"ada", true, "a/secret/x", false}, {"ada", true, "a/b", true}, {"bob", true, "a/b", false},
-		{"ada", true, "with c1", false}, {"ada", true, "with %c", true}, {"ada", false, "in/ada/c1", true}, {"", true, "both/c1", true}, {"ada", false, "in/+/c1", false},
+		{"ada", true, "with c1", false}, {"ada", true, "with %c", true}, {"ada", false, "in/ada/c1", true},
+		{"", true, "both/c1", true}, {"ada", false, "in/+/c1", false},
 	} {
 		q := Query{User: x.user, Client: "c1", Publish: x.publish, Topic: x.topic}
 		if d := p.Decide(&q); d.Allow != x.allow {

@@ -16,7 +16,8 @@ func TestAddress(t *testing.T) {
 	w.watch()
 	at := strings.TrimPrefix(w.b.Addresses()[0], "tcp://")
 	for _, told := range []map[string]any{
-		{"target": "mqtt://ann:sesame@" + at, "password": "sesame"}, {"target": at, "kind": "will", "username": "ann", "password": "sesame"}, {"target": "tcp://" + at, "topic": "a/b"},
+		{"target": "mqtt://ann:sesame@" + at, "password": "sesame"},
+		{"target": at, "kind": "will", "username": "ann", "password": "sesame"}, {"target": "tcp://" + at, "topic": "a/b"},
 	} {
 		x := must[RunInfo](w, "test", told)
 		if x.Class != "ok" || x.Total <= 0 || x.Phases["connect"] <= 0 || len(x.Trace) < 6 ||
@@ -32,7 +33,8 @@ func TestAddress(t *testing.T) {
 		t.Errorf("the log is %s", s)
 	}
 	for _, told := range []map[string]any{
-		{}, {"target": "unix:///run/x.sock"}, {"target": "http://" + at}, {"target": at, "kind": "http"}, {"target": at, "kind": "silence"}, {"target": at, "topic": "a/#"},
+		{}, {"target": "unix:///run/x.sock"}, {"target": "http://" + at}, {"target": at, "kind": "http"},
+		{"target": at, "kind": "silence"}, {"target": at, "topic": "a/#"},
 	} {
 		if _, err := call[RunInfo](w, "test", told); status(err) != http.StatusBadRequest {
 			t.Errorf("%v: %v", told, err)

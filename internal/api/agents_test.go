@@ -57,7 +57,10 @@ func TestWorkOf(t *testing.T) {
 	at := time.Date(2026, 12, 1, 12, 0, 0, 0, time.UTC)
 	s := func(n int) time.Time { return at.Add(time.Duration(n) * time.Second) }
 	last := map[string]*probe.Result{"a": {Scheduled: s(10), Class: probe.FailTimeout}, "b": {Scheduled: s(0)}}
-	work := []remote.Work{{Probe: "a", State: "ok", Last: s(5), Next: s(10)}, {Probe: "b", State: "failing", Last: s(5), Next: s(15)}, {Probe: "c", State: "new", Next: s(20)}}
+	work := []remote.Work{
+		{Probe: "a", State: "ok", Last: s(5), Next: s(10)}, {Probe: "b", State: "failing", Last: s(5), Next: s(15)},
+		{Probe: "c", State: "new", Next: s(20)},
+	}
 	for _, x := range []struct {
 		of   remote.Status
 		want string

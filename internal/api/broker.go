@@ -101,7 +101,9 @@ type Memory struct {
 const maxHolders = 10
 
 func memory(ctx context.Context, s *Server, _ *none) (Page[Memory], error) {
-	samples := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"}}
+	samples := []metrics.Sample{
+		{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/objects:bytes"}, {Name: "/memory/classes/heap/stacks:bytes"},
+	}
 	metrics.Read(samples)
 	st, b := s.o.Broker.Stats(), s.o.Broker
 	_, slow := b.SlowClientBacklog()

@@ -166,7 +166,9 @@ func (w *world) checkAccess(client, user string) {
 	}); !e.Allowed || e.User != "eve" || e.Address != "" {
 		w.t.Errorf("as another user: %+v", e)
 	}
-	for _, bad := range []map[string]any{{"action": "publish", "topic": "a/#"}, {"action": "subscribe", "topic": "a/#/b"}, {"action": "publish", "topic": "a", "qos": 3}} {
+	for _, bad := range []map[string]any{
+		{"action": "publish", "topic": "a/#"}, {"action": "subscribe", "topic": "a/#/b"}, {"action": "publish", "topic": "a", "qos": 3},
+	} {
 		if _, err := call[Explanation](w, "explain", bad); status(err) != http.StatusBadRequest {
 			w.t.Errorf("%v: %v", bad, err)
 		}

@@ -30,7 +30,10 @@ func TestCommonTraits(t *testing.T) {
 		"a part of the house": {hall, office, []CommonTrait{{"topic", "home/hall/", 100, 0}, {"network", "10.0.7.0/24", 100, 0}, together}},
 		"all devices":         {hall, nil, []CommonTrait{together}},
 		"two devices":         {hall[:2], office, nil},
-		"any devices":         {append(office[:5:5], some(5, "home/hall/", "10.0.7.0/24", noon.Add(-100*time.Hour), time.Hour)...), append(office[5:], hall...), nil},
+		"any devices": {
+			append(office[:5:5], some(5, "home/hall/", "10.0.7.0/24", noon.Add(-100*time.Hour), time.Hour)...),
+			append(office[5:], hall...), nil,
+		},
 		"an exception": {
 			append(hall[:8:8], office[0]), append(office[1:], hall[8]),
 			[]CommonTrait{{"topic", "home/hall/", 89, 5}, {"network", "10.0.7.0/24", 89, 5}, {"since", "2026-12-22T12:00:07Z", 100, 0}},

@@ -104,7 +104,10 @@ func TestDevices(t *testing.T) {
 		told map[string]any
 		want string
 	}{
-		{nil, "plugs cellar lamp offline, plugs cellar plug online, sensors attic fan silent, sensors attic lamp silent, sensors cellar Heater heard, sensors cellar lamp heard"},
+		{
+			nil, "plugs cellar lamp offline, plugs cellar plug online, sensors attic fan silent, sensors " +
+				"attic lamp silent, sensors cellar Heater heard, sensors cellar lamp heard",
+		},
 		{map[string]any{"silent": true}, "plugs cellar lamp offline, sensors attic fan silent, sensors attic lamp silent"},
 		{map[string]any{"match": "heat"}, "sensors cellar Heater heard"},
 		{map[string]any{"match": "lamp", "probe": "sens*", "location": "cellar"}, "sensors cellar lamp heard"},

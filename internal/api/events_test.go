@@ -51,7 +51,9 @@ func (w *world) askEvents() {
 	if got := strings.Join(all, " "); got != "silence silence probe alert probe probe" {
 		w.t.Errorf("page by page there are %s", got)
 	}
-	for _, told := range []map[string]any{{"kind": "lunch"}, {"from": "yesterday"}, {"from": "2026-12-02", "to": "2026-12-01"}, {"limit": 0}, {"cursor": "2"}} {
+	for _, told := range []map[string]any{
+		{"kind": "lunch"}, {"from": "yesterday"}, {"from": "2026-12-02", "to": "2026-12-01"}, {"limit": 0}, {"cursor": "2"},
+	} {
 		if _, err := call[Page[EventInfo]](w, "events", told); status(err) != http.StatusBadRequest {
 			w.t.Errorf("%v: %v", told, err)
 		}

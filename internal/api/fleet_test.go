@@ -77,7 +77,8 @@ func BenchmarkFleet(b *testing.B) {
 		name, operation string
 		told            map[string]any
 	}{
-		{"probes", "probes", nil}, {"problems", "problems", nil}, {"status", "status", nil}, {"runs", "runs", map[string]any{"failed": true, "back": "30d"}},
+		{"probes", "probes", nil}, {"problems", "problems", nil}, {"status", "status", nil},
+		{"runs", "runs", map[string]any{"failed": true, "back": "30d"}},
 		{"timeline of a day by probe and location", "timeline", map[string]any{"by": "probe,location"}},
 		{"charts of a day of one probe", "timeline", map[string]any{"probe": "p7", "durations": true, "phases": true, "spread": true}},
 		{"summary of one probe", "summary", map[string]any{"probe": "p7"}},

@@ -122,7 +122,10 @@ func TestMonitorOperations(t *testing.T) {
 	if got := strings.Join(phases, ", "); got != "delivery 5, total 10, publish_size 63" { // a histogram is within 1 %
 		t.Errorf("all phases are %s", got)
 	}
-	for _, told := range []map[string]any{{"back": "1h", "until": "2h"}, {"step": "1m", "back": "9000h"}, {"phase": "lunch"}, {"by": "hose"}, {"by": "probe,hose"}, {"label": "house"}} {
+	for _, told := range []map[string]any{
+		{"back": "1h", "until": "2h"}, {"step": "1m", "back": "9000h"}, {"phase": "lunch"},
+		{"by": "hose"}, {"by": "probe,hose"}, {"label": "house"},
+	} {
 		if _, err := call[Page[Figure]](w, "figures", told); status(err) != http.StatusBadRequest {
 			t.Errorf("%v: %v", told, err)
 		}
@@ -156,7 +159,8 @@ func TestMonitorOperations(t *testing.T) {
 		t.Errorf("objectives are %+v", o)
 	}
 	for _, told := range []map[string]any{
-		{}, {"probe": "god"}, {"label": "house"}, {"label": "group=barn"}, {"probe": "bad", "until": "tomorrow"}, {"probe": "bad", "until": "2026-01-01T00:00:00Z"}, {"probe": "bad", "for": "0s"},
+		{}, {"probe": "god"}, {"label": "house"}, {"label": "group=barn"}, {"probe": "bad", "until": "tomorrow"},
+		{"probe": "bad", "until": "2026-01-01T00:00:00Z"}, {"probe": "bad", "for": "0s"},
 	} {
 		if _, err := call[SilenceInfo](w, "silence", told); status(err) != http.StatusBadRequest {
 			t.Errorf("a silence with %v: %v", told, err)

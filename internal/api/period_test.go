@@ -23,18 +23,25 @@ func TestPeriod(t *testing.T) {
 		period
 		from, to time.Time // zero: refused
 	}{
-		"back":                {period{Back: day}, now.Add(-day), now},
-		"back and until":      {period{Back: day, Until: time.Hour}, now.Add(-day), now.Add(-time.Hour)},
-		"from and to":         {period{Back: day, From: "2026-12-01T08:00:00+01:00", To: "2026-12-02T08:00:00.5Z"}, at("2026-12-01T07:00:00Z"), at("2026-12-02T08:00:00.5Z")},
+		"back":           {period{Back: day}, now.Add(-day), now},
+		"back and until": {period{Back: day, Until: time.Hour}, now.Add(-day), now.Add(-time.Hour)},
+		"from and to": {
+			period{Back: day, From: "2026-12-01T08:00:00+01:00", To: "2026-12-02T08:00:00.5Z"},
+			at("2026-12-01T07:00:00Z"), at("2026-12-02T08:00:00.5Z"),
+		},
 		"a plus, not escaped": {period{Back: day, From: "2026-12-01t08:00:00 01:00"}, at("2026-12-01T07:00:00Z"), now},
-		"dates":               {period{Back: day, From: "2026-12-01", To: " 2026-12-08 "}, at("2026-12-01T00:00:00Z"), at("2026-12-08T00:00:00Z")},
-		"to alone":            {period{Back: day, To: "2026-12-08"}, at("2026-12-07T00:00:00Z"), at("2026-12-08T00:00:00Z")},
-		"from and until":      {period{Back: day, From: "2026-12-01", Until: 48 * time.Hour}, at("2026-12-01T00:00:00Z"), now.Add(-2 * day)},
-		"until before back":   {period: period{Back: time.Hour, Until: day}},
-		"to before from":      {period: period{Back: day, From: "2026-12-08", To: "2026-12-01"}},
-		"no day":              {period: period{Back: day, From: "2026-02-30"}},
-		"no time":             {period: period{Back: day, To: "yesterday"}},
-		"backwards":           {period: period{Back: -day, To: "2026-12-08"}},
+		"dates": {
+			period{Back: day, From: "2026-12-01", To: " 2026-12-08 "}, at("2026-12-01T00:00:00Z"), at("2026-12-08T00:00:00Z"),
+		},
+		"to alone": {period{Back: day, To: "2026-12-08"}, at("2026-12-07T00:00:00Z"), at("2026-12-08T00:00:00Z")},
+		"from and until": {
+			period{Back: day, From: "2026-12-01", Until: 48 * time.Hour}, at("2026-12-01T00:00:00Z"), now.Add(-2 * day),
+		},
+		"until before back": {period: period{Back: time.Hour, Until: day}},
+		"to before from":    {period: period{Back: day, From: "2026-12-08", To: "2026-12-01"}},
+		"no day":            {period: period{Back: day, From: "2026-02-30"}},
+		"no time":           {period: period{Back: day, To: "yesterday"}},
+		"backwards":         {period: period{Back: -day, To: "2026-12-08"}},
 	} {
 		from, to, err := x.times(now)
 		if x.from.IsZero() {

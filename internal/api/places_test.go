@@ -23,12 +23,17 @@ func TestStateOfAProbe(t *testing.T) {
 		state monitor.State
 		want  string // everywhere together, and at each location
 	}{
-		"new":               {monitor.State{Active: true}, "new: here new"},
-		"works":             {monitor.State{Active: true, Last: fresh}, "ok: here ok"},
-		"stale":             {monitor.State{Active: true, Last: old}, "stale: here stale"},
-		"never stale":       {monitor.State{Active: true, Last: old, StaleAfter: -1}, "failing: here failing"},
-		"a dead agent":      {monitor.State{Active: true, Last: fresh, Places: []monitor.Place{at("attic", old)}}, "ok: here ok, attic stale"},
-		"fails in one":      {monitor.State{Active: true, Last: fresh, Places: []monitor.Place{at("attic", ago(time.Second, probe.FailTLS))}}, "failing: here ok, attic failing"},
+		"new":         {monitor.State{Active: true}, "new: here new"},
+		"works":       {monitor.State{Active: true, Last: fresh}, "ok: here ok"},
+		"stale":       {monitor.State{Active: true, Last: old}, "stale: here stale"},
+		"never stale": {monitor.State{Active: true, Last: old, StaleAfter: -1}, "failing: here failing"},
+		"a dead agent": {
+			monitor.State{Active: true, Last: fresh, Places: []monitor.Place{at("attic", old)}}, "ok: here ok, attic stale",
+		},
+		"fails in one": {
+			monitor.State{Active: true, Last: fresh, Places: []monitor.Place{at("attic", ago(time.Second, probe.FailTLS))}},
+			"failing: here ok, attic failing",
+		},
 		"elsewhere":         {monitor.State{Elsewhere: true, Places: []monitor.Place{at("attic", fresh)}}, "ok: attic ok"},
 		"elsewhere, stale":  {monitor.State{Elsewhere: true, Places: []monitor.Place{at("attic", old)}}, "stale: attic stale"},
 		"paused":            {monitor.State{Last: old}, "paused: here paused"},

@@ -87,7 +87,10 @@ func problemOf(err error) Problem {
 		{remote.ErrNoProbe, http.StatusNotFound, "`myelin ctl agents` lists what runs where"},
 		{remote.ErrNoAgent, http.StatusNotFound, "`myelin ctl agents` lists what runs where"},
 		{alert.ErrManySilences, http.StatusInsufficientStorage, "`myelin ctl silences` lists them"},
-		{alert.ErrNoSilence, http.StatusNotFound, "`myelin ctl silences` lists them; silences in the configuration can only be removed there"},
+		{
+			alert.ErrNoSilence, http.StatusNotFound,
+			"`myelin ctl silences` lists them; silences in the configuration can only be removed there",
+		},
 		{series.ErrCursor, http.StatusBadRequest, "use next of the previous page"},
 		{series.ErrTooMany, http.StatusBadRequest, "use a longer step"},
 	} {

@@ -59,15 +59,41 @@ func TestProblems(t *testing.T) {
 		maintained bool
 		want       string
 	}{
-		"works":                  {places: []monitor.Place{at("attic", h, s, probe.OK)}},
-		"fails, nobody knows":    {places: []monitor.Place{at("attic", 5*m, s, probe.FailTimeout), at("cellar", h, s, probe.OK)}, want: "failing [attic] works at [cellar]  since 5m0s: timeout, no answer at attic, look at it; [] quiet false"},
-		"fails at two":           {places: []monitor.Place{at("attic", 5*m, s, probe.FailTimeout), at("cellar", 6*m, s, probe.FailDNS)}, firing: []alert.Alert{slow, down}, want: "failing [attic cellar] works at [] critical since 6m0s: dns, no answer at cellar, look at it; [ops night] quiet false"},
-		"stale":                  {places: []monitor.Place{at("attic", h, 20*m, probe.FailTimeout)}, want: "stale [attic] works at []  since 20m0s: , nothing has run since 2026-12-20T11:40:00Z, ; [] quiet false"},
-		"fails here, dead there": {places: []monitor.Place{at("attic", h, 20*m, probe.OK), at("cellar", m, s, probe.FailDNS)}, want: "failing [cellar] works at []  since 1m0s: dns, no answer at cellar, look at it; [] quiet false"},
-		"slow":                   {places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow}, want: "alert [attic] works at [] warning since 30m0s: , it took 2s, ; [ops] quiet false"},
-		"silenced":               {places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow}, quiet: "slow", want: "alert [attic] works at [] warning since 30m0s: , it took 2s, ; [ops] quiet true"},
-		"half silenced":          {places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow, down}, quiet: "slow", want: "alert [attic] works at [] critical since 30m0s: , it took 2s, ; [ops night] quiet false"},
-		"maintained":             {places: []monitor.Place{at("attic", m, s, probe.FailTLS)}, maintained: true, want: "failing [attic] works at []  since 1m0s: tls, no answer at attic, look at it; [] quiet true"},
+		"works": {places: []monitor.Place{at("attic", h, s, probe.OK)}},
+		"fails, nobody knows": {
+			places: []monitor.Place{at("attic", 5*m, s, probe.FailTimeout), at("cellar", h, s, probe.OK)},
+			want:   "failing [attic] works at [cellar]  since 5m0s: timeout, no answer at attic, look at it; [] quiet false",
+		},
+		"fails at two": {
+			places: []monitor.Place{
+				at("attic", 5*m, s, probe.FailTimeout), at("cellar", 6*m, s, probe.FailDNS),
+			}, firing: []alert.Alert{slow, down}, want: "failing [attic cellar] works at [] critical since " +
+				"6m0s: dns, no answer at cellar, look at it; [ops night] quiet false",
+		},
+		"stale": {
+			places: []monitor.Place{at("attic", h, 20*m, probe.FailTimeout)},
+			want:   "stale [attic] works at []  since 20m0s: , nothing has run since 2026-12-20T11:40:00Z, ; [] quiet false",
+		},
+		"fails here, dead there": {
+			places: []monitor.Place{at("attic", h, 20*m, probe.OK), at("cellar", m, s, probe.FailDNS)},
+			want:   "failing [cellar] works at []  since 1m0s: dns, no answer at cellar, look at it; [] quiet false",
+		},
+		"slow": {
+			places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow},
+			want: "alert [attic] works at [] warning since 30m0s: , it took 2s, ; [ops] quiet false",
+		},
+		"silenced": {
+			places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow},
+			quiet: "slow", want: "alert [attic] works at [] warning since 30m0s: , it took 2s, ; [ops] quiet true",
+		},
+		"half silenced": {
+			places: []monitor.Place{at("attic", h, s, probe.OK)}, firing: []alert.Alert{slow, down},
+			quiet: "slow", want: "alert [attic] works at [] critical since 30m0s: , it took 2s, ; [ops night] quiet false",
+		},
+		"maintained": {
+			places: []monitor.Place{at("attic", m, s, probe.FailTLS)}, maintained: true,
+			want: "failing [attic] works at []  since 1m0s: tls, no answer at attic, look at it; [] quiet true",
+		},
 	} {
 		p, is := problemWith(&monitor.State{Elsewhere: true, Places: x.places, Maintained: x.maintained, StaleAfter: 5 * m},
 			x.firing, now, func(k alert.Key) bool { return k.Rule == x.quiet })

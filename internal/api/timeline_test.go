@@ -82,7 +82,9 @@ func TestTimeline(t *testing.T) {
 			t.Errorf("the spread is %v, with the limits %v", good.Spread, x.Limits)
 		}
 	}
-	for _, wrong := range []map[string]any{{"step": "90s"}, {"step": "0s"}, {"by": "hose"}, {"step": "1m", "back": "900000h"}, {"step": "1m", "back": "1000h", "spread": true}} {
+	for _, wrong := range []map[string]any{
+		{"step": "90s"}, {"step": "0s"}, {"by": "hose"}, {"step": "1m", "back": "900000h"}, {"step": "1m", "back": "1000h", "spread": true},
+	} {
 		if _, err := call[Timeline](w, "timeline", wrong); status(err) != http.StatusBadRequest {
 			t.Errorf("%v: %v", wrong, err)
 		}

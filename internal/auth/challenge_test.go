@@ -41,7 +41,10 @@ func TestSCRAM(t *testing.T) {
 	for _, x := range []struct {
 		user, password string
 		want           packet.Reason
-	}{{"ada", "secret", packet.Success}, {"ada", "wrong", packet.NotAuthorized}, {"eve", "secret", packet.NotAuthorized}, {"bob", "secret", packet.NotAuthorized}} {
+	}{
+		{"ada", "secret", packet.Success}, {"ada", "wrong", packet.NotAuthorized},
+		{"eve", "secret", packet.NotAuthorized}, {"bob", "secret", packet.NotAuthorized},
+	} {
 		if got := runSCRAM(t, g, nobody(), false, x.user, x.password); got != x.want {
 			t.Errorf("%+v: %v\n%s", x, got, log)
 		}

@@ -106,12 +106,16 @@ func TestListenerThatIsLeftOut(t *testing.T) {
 		o                     Options
 		acceptAnonymous, user bool
 	}{
-		"nobody is asked":     {Options{Listeners: map[string][]string{"tcp://:1884": nil}}, true, true},
-		"asked everywhere":    {Options{Methods: []string{PasswordFile}, Listeners: map[string][]string{"tcp://:1884": nil}}, false, true},
-		"another address":     {Options{Listeners: map[string][]string{"tcp://:1883": {PasswordFile}, "tcp://:1884": nil}}, false, true},
-		"the others are one":  {Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile}}}, false, true},
-		"the others differ":   {Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile}, "tcp://:1885": {Anonymous}}}, false, false},
-		"they agree on a way": {Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile, Anonymous}, "tcp://:1885": {Anonymous}}}, true, false},
+		"nobody is asked":    {Options{Listeners: map[string][]string{"tcp://:1884": nil}}, true, true},
+		"asked everywhere":   {Options{Methods: []string{PasswordFile}, Listeners: map[string][]string{"tcp://:1884": nil}}, false, true},
+		"another address":    {Options{Listeners: map[string][]string{"tcp://:1883": {PasswordFile}, "tcp://:1884": nil}}, false, true},
+		"the others are one": {Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile}}}, false, true},
+		"the others differ": {
+			Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile}, "tcp://:1885": {Anonymous}}}, false, false,
+		},
+		"they agree on a way": {
+			Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile, Anonymous}, "tcp://:1885": {Anonymous}}}, true, false,
+		},
 	} {
 		g, _ := open(t, Options{Listeners: map[string][]string{old: nil}})
 		x.o.PasswordFile = users1

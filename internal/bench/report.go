@@ -166,13 +166,37 @@ func Markdown(w io.Writer, e Env, loads []Load, brokers []Broker, rs []Result) e
 	paced := func(l Load) bool { return l.paced() }
 	latency := func(r Result) *Latency { return cmp.Or(r.Latency, &Latency{}) }
 	tables := []table{
-		{head: "Broker CPU-seconds per million deliveries", note: "User and system time of all the broker's threads. The figure to trust on a noisy machine.", low: true, digits: fine, pick: messages, of: func(r Result) float64 { return r.PerMillion }, goal: true},
-		{head: "Deliveries per second", digits: whole, pick: func(l Load) bool { return messages(l) && !paced(l) }, of: func(r Result) float64 { return r.Rate }},
-		{head: "How busy the broker's core was at that, in %", note: "Where it is not near 100 the generator was the slower one: the broker would have taken more.", digits: whole, pick: func(l Load) bool { return messages(l) && !paced(l) }, of: func(r Result) float64 { return 100 * r.CPU / r.Seconds }},
-		{head: "Latency at 10,000 messages/s, median, in µs", note: "From the time at which a message was due to be sent to the return of the read that brought it.", low: true, digits: whole, pick: paced, of: func(r Result) float64 { return latency(r).P50 }},
-		{head: "Latency at 10,000 messages/s, 99th percentile, in µs", low: true, digits: whole, pick: paced, of: func(r Result) float64 { return latency(r).P99 }},
-		{head: "Latency at 10,000 messages/s, 99.9th percentile, in µs", low: true, digits: whole, pick: paced, of: func(r Result) float64 { return latency(r).P999 }},
-		{head: "Resident bytes for each connection or subscription", low: true, digits: whole, pick: holds, of: func(r Result) float64 { return r.Each }, goal: true},
+		{
+			head: "Broker CPU-seconds per million deliveries", note: "User and system time of all the " +
+				"broker's threads. The figure to trust on a noisy machine.", low: true, digits: fine,
+			pick: messages, of: func(r Result) float64 { return r.PerMillion }, goal: true,
+		},
+		{
+			head: "Deliveries per second", digits: whole, pick: func(l Load) bool { return messages(l) && !paced(l) },
+			of: func(r Result) float64 { return r.Rate },
+		},
+		{
+			head: "How busy the broker's core was at that, in %", note: "Where it is not near 100 the " +
+				"generator was the slower one: the broker would have taken more.", digits: whole,
+			pick: func(l Load) bool { return messages(l) && !paced(l) }, of: func(r Result) float64 { return 100 * r.CPU / r.Seconds },
+		},
+		{
+			head: "Latency at 10,000 messages/s, median, in µs", note: "From the time at which a message " +
+				"was due to be sent to the return of the read that brought it.", low: true, digits: whole,
+			pick: paced, of: func(r Result) float64 { return latency(r).P50 },
+		},
+		{
+			head: "Latency at 10,000 messages/s, 99th percentile, in µs", low: true, digits: whole,
+			pick: paced, of: func(r Result) float64 { return latency(r).P99 },
+		},
+		{
+			head: "Latency at 10,000 messages/s, 99.9th percentile, in µs", low: true, digits: whole,
+			pick: paced, of: func(r Result) float64 { return latency(r).P999 },
+		},
+		{
+			head: "Resident bytes for each connection or subscription", low: true, digits: whole,
+			pick: holds, of: func(r Result) float64 { return r.Each }, goal: true,
+		},
 		{head: "Connections or subscriptions made per second", digits: whole, pick: holds, of: func(r Result) float64 { return r.PerSec }},
 	}
 	var b strings.Builder

@@ -313,12 +313,21 @@ func TestRevocation(t *testing.T) {
 		{"no list", w.ca.File, nil, false, "", "", ""},
 		{"root's", w.ca.File, []string{w.ca.Revoke("a.crl", later, bad.X509)}, false, "", "is revoked", "no revocation list of sub"},
 		{"root's, lenient", w.ca.File, []string{w.path("a.crl")}, true, "", "is revoked", ""},
-		{"out of date", w.ca.File, []string{w.ca.Revoke("b.crl", before, bad.X509)}, false, "out of date", "is revoked", "no revocation list of sub"},
+		{
+			"out of date", w.ca.File, []string{w.ca.Revoke("b.crl", before, bad.X509)}, false,
+			"out of date", "is revoked", "no revocation list of sub",
+		},
 		{"out of date, lenient", w.ca.File, []string{w.path("b.crl")}, true, "", "is revoked", ""},
 		{"both", bundle, []string{w.path("a.crl"), sub.Revoke("c.crl", later)}, false, "", "is revoked", ""},
-		{"both, the lower says so", bundle, []string{w.path("a.crl"), sub.Revoke("d.crl", later, below.X509)}, false, "", "is revoked", "is revoked"},
+		{
+			"both, the lower says so", bundle, []string{w.path("a.crl"), sub.Revoke("d.crl", later, below.X509)},
+			false, "", "is revoked", "is revoked",
+		},
 		{"both in one file", bundle, []string{pki.Join(w.path("ac.crl"), w.path("a.crl"), w.path("c.crl"))}, false, "", "is revoked", ""},
-		{"the lower authority is revoked", bundle, []string{w.ca.Revoke("e.crl", later, sub.Cert), w.path("c.crl")}, false, "", "", "is revoked"},
+		{
+			"the lower authority is revoked", bundle, []string{w.ca.Revoke("e.crl", later, sub.Cert), w.path("c.crl")},
+			false, "", "", "is revoked",
+		},
 		{"and does not stand in the bundle", w.ca.File, []string{w.path("e.crl")}, false, "", "", ": "},
 	} {
 		w.o.ClientCA, w.o.CRL, w.o.Lenient = x.ca, x.crl, x.lenient

@@ -85,7 +85,9 @@ func TestScope(t *testing.T) {
 	if faults != "" {
 		t.Fatal(faults)
 	}
-	for want, all := range map[string][]*x509.Certificate{"": {good1, good2}, "is revoked": {bad1, bad2}, "other distribution points": {other, none}} {
+	for want, all := range map[string][]*x509.Certificate{
+		"": {good1, good2}, "is revoked": {bad1, bad2}, "other distribution points": {other, none},
+	} {
 		for _, c := range all {
 			if err := ls.chain([]*x509.Certificate{c, ca}, now); (err == nil) != (want == "") ||
 				err != nil && !strings.Contains(err.Error(), want) {

@@ -37,7 +37,10 @@ func TestBroken(t *testing.T) {
 		{"qos-1", "PUBACK did not arrive", faulty.Lose(true, packet.PUBACK)},
 		{"qos-2", "PUBCOMP did not arrive", faulty.Lose(true, packet.PUBCOMP)},
 		{"qos-0", `payload "round 0!"`, faulty.OnMessage(func(m *packet.Message) { m.Payload = append(m.Payload, '!') })},
-		{"qos-granted", "QoS 2 arrives", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options = f.Options&^3 | 2 })},
+		{
+			"qos-granted", "QoS 2 arrives",
+			faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options = f.Options&^3 | 2 }),
+		},
 		{"exactly-once", "arrives twice", faulty.On(true, packet.PUBLISH, func(_ *faulty.Wire, b []byte) [][]byte {
 			var p packet.Publish
 			if p.Parse(b, 2, packet.V5) != nil {
@@ -68,8 +71,14 @@ func TestBroken(t *testing.T) {
 		{"topic-alias-server", "the client allows 0", faulty.OnConnect(func(k *packet.Connect) { k.AliasMax = 5 })},
 
 		{"retained", "RETAIN is not set", faulty.Flip(true, packet.PUBLISH, func(b byte) byte { return b &^ 1 })},
-		{"retain-handling", "subscription there", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &= 0xF })},
-		{"retain-as-published", "RETAIN false arrives", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &^= packet.RetainAsPublished })},
+		{
+			"retain-handling", "subscription there",
+			faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &= 0xF }),
+		},
+		{
+			"retain-as-published", "RETAIN false arrives",
+			faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &^= packet.RetainAsPublished }),
+		},
 
 		{"wildcard-plus", "got the message of", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
 			f.Filter = strings.ReplaceAll(f.Filter, "+/b", "#")
@@ -80,7 +89,10 @@ func TestBroken(t *testing.T) {
 		{"dollar-topics", "on \"$myelin-check/", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
 			f.Filter = strings.ReplaceAll(f.Filter, "+/", "$myelin-check/")
 		})},
-		{"overlap", "where a subscription has 2", faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &^= 3 })},
+		{
+			"overlap", "where a subscription has 2",
+			faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Options &^= 3 }),
+		},
 		{"unsubscribe", "UNSUBACK", faulty.Edit(false, func(_ *faulty.Wire, p packet.Packet) packet.Packet {
 			if u, ok := p.(*packet.Unsubscribe); ok {
 				u.Filters[0] = "other"
@@ -136,7 +148,10 @@ func TestBroken(t *testing.T) {
 		{"packet-size-server", "is still open", faulty.OnConnack(func(k *packet.Connack) { k.MaxPacket = new(uint32(100 << 10)) })},
 		{"packet-size", `"long`, faulty.OnConnect(func(k *packet.Connect) { k.MaxPacket = 0 })},
 		{"receive-maximum", "more than Receive Maximum 3", faulty.OnConnect(func(k *packet.Connect) { k.ReceiveMax = 0 })},
-		{"receive-maximum-server", "after the PUBREC of 1024 in flight of 1025", faulty.OnConnack(func(k *packet.Connack) { k.ReceiveMax = new(uint16(1025)) })},
+		{
+			"receive-maximum-server", "after the PUBREC of 1024 in flight of 1025",
+			faulty.OnConnack(func(k *packet.Connack) { k.ReceiveMax = new(uint16(1025)) }),
+		},
 		{"alias-maximum", "closed the connection", faulty.OnConnack(func(k *packet.Connack) { k.AliasMax = new(uint16(65)) })},
 		{"maximum-qos", "is still open", faulty.OnConnack(func(k *packet.Connack) { k.MaxQoS = new(packet.QoS(1)) })},
 		{"retain-unavailable", "is still open", faulty.OnConnack(func(k *packet.Connack) { k.RetainAvailable = new(false) })},

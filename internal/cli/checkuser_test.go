@@ -19,7 +19,9 @@ func TestUnitUser(t *testing.T) {
 		"no unit":      {fstest.MapFS{}, file, ""},
 		"the package":  {fstest.MapFS{"usr/lib/systemd/system/myelin.service": unit}, file, "myelin"},
 		"another file": {fstest.MapFS{"usr/lib/systemd/system/myelin.service": unit}, "/etc/myelin/my", ""},
-		"changed":      {fstest.MapFS{"lib/systemd/system/myelin.service": unit, "etc/systemd/system/myelin.service.d/user.conf": added}, file, "broker"},
+		"changed": {
+			fstest.MapFS{"lib/systemd/system/myelin.service": unit, "etc/systemd/system/myelin.service.d/user.conf": added}, file, "broker",
+		},
 	} {
 		if got := unitUser(x.files, x.file); got != x.want {
 			t.Errorf("%s: %q, want %q", what, got, x.want)

@@ -107,7 +107,8 @@ func TestStoreAsRoot(t *testing.T) {
 	}
 	dir, copied := filepath.Join(at, "data"), filepath.Join(at, "backups", "monday")
 	for _, args := range [][]string{
-		{"restore", dump, "--data", dir}, {"check", dir}, {"dump", dir}, {"queues", dir}, {"backup", copied, "--data", dir}, {"check", copied},
+		{"restore", dump, "--data", dir}, {"check", dir}, {"dump", dir}, {"queues", dir},
+		{"backup", copied, "--data", dir}, {"check", copied},
 	} {
 		var errs bytes.Buffer
 		if code := Run(t.Context(), Process{Args: append([]string{"store"}, args...), Stdout: &errs, Stderr: &errs}); code != 0 {

@@ -20,7 +20,8 @@ func TestDocumentedRadios(t *testing.T) {
 			name string
 			Parameter
 		}{
-			{"asleep", x.Asleep}, {"awake", x.Awake}, {"awake after an exchange", x.Tail}, {"round trip", x.RoundTrip}, {"throughput", x.Throughput},
+			{"asleep", x.Asleep}, {"awake", x.Awake}, {"awake after an exchange", x.Tail},
+			{"round trip", x.RoundTrip}, {"throughput", x.Throughput},
 		} {
 			fmt.Fprintf(&b, "| %s | %s | %g %s | %s |\n", x.Name, p.name, p.Value, p.Unit, p.Source)
 		}

@@ -496,7 +496,9 @@ listeners:
 	second, third := section, section
 	second.ClientCerts, second.UsernameFrom, second.MaxVersion, second.CRL, second.Reload = "required", "cn", "1.2", in("revoked.crl"), 0
 	third.Cert, third.Key, third.ClientCerts, third.ClientCA = in("c.pem"), nil, "none", ""
-	want := []Listener{{URL: "tcp://:1883"}, {URL: "tls://:8883", TLS: &section}, {URL: "wss://:8884", TLS: &second}, {URL: "tls://:8885", TLS: &third}}
+	want := []Listener{
+		{URL: "tcp://:1883"}, {URL: "tls://:8883", TLS: &section}, {URL: "wss://:8884", TLS: &second}, {URL: "tls://:8885", TLS: &third},
+	}
 	got, faults := Load(file, nil, nil)
 	if len(faults) > 0 {
 		t.Fatal(faults)
@@ -506,7 +508,8 @@ listeners:
 	}
 	// In the environment and as flags: for all listeners that have none of their own.
 	section.Cert, section.Key, section.ClientCA = []string{"x.crt", "y.crt"}, []string{"x.key", "y.key"}, filepath.Join(dir, "ca.crt")
-	got, faults = Load(file, []string{"MYELIN_TLS_CERT=x.crt, y.crt", "MYELIN_TLS_KEY=z.key"}, []Flag{{"tls-key", "x.key"}, {"tls-key", "y.key"}, {"listen", "tls://:1"}})
+	got, faults = Load(file, []string{"MYELIN_TLS_CERT=x.crt, y.crt", "MYELIN_TLS_KEY=z.key"},
+		[]Flag{{"tls-key", "x.key"}, {"tls-key", "y.key"}, {"listen", "tls://:1"}})
 	if d := diff([]Listener{{URL: "tls://:1", TLS: &section}}, got.Listeners); d != "" || len(faults) > 0 {
 		t.Errorf("%v (-want +got):\n%s", faults, d)
 	}

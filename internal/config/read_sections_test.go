@@ -45,7 +45,10 @@ func TestReadSections(t *testing.T) {
 		"2: a has no value", "3: b: expected a value, got a section", "4: d: expected a value, got a list")
 	f("all: x\n", []Entry{{At: Fault{Line: 1}, Section: "all"}}, `1: section all: expected keys with values, got the text "x"`)
 	f("- a\n", nil, "1: the file: expected keys with values, got a list")
-	f("all:\n  a: 1\n  a: 2\n", []Entry{{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}}, {At: Fault{Line: 3}, Section: "all", Key: "a", Values: []string{"2"}}},
+	f("all:\n  a: 1\n  a: 2\n", []Entry{
+		{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}},
+		{At: Fault{Line: 3}, Section: "all", Key: "a", Values: []string{"2"}},
+	},
 		`3: "a" appears twice`)
 	f("all:\n  a: &x 1\n  b: *x\n", []Entry{
 		{At: Fault{Line: 1}, Section: "all"}, {At: Fault{Line: 2}, Section: "all", Key: "a", Values: []string{"1"}},

@@ -63,9 +63,13 @@ func TestHeapWatch(t *testing.T) {
 		"one of 2,000 clients": {{14 * mb, 24 * mb, 0, true}},
 		"a quiet large one":    {{300 * mb, 500 * mb, 0, true}},
 		"little slack":         {{300 * mb, 315 * mb, 0, false}},
-		"in the surge":         {{300 * mb, 500 * mb, 400 * mb, false}, {300 * mb, 500 * mb, 430 * mb, false}, {300 * mb, 500 * mb, 431 * mb, true}},
-		"live above the held":  {{300 * mb, 200 * mb, 0, false}},
-		"what cannot be freed": {{300 * mb, 500 * mb, 0, true}, {300 * mb, 480 * mb, 0, false}, {300 * mb, 490 * mb, 0, false}, {300 * mb, 600 * mb, 0, true}},
+		"in the surge": {
+			{300 * mb, 500 * mb, 400 * mb, false}, {300 * mb, 500 * mb, 430 * mb, false}, {300 * mb, 500 * mb, 431 * mb, true},
+		},
+		"live above the held": {{300 * mb, 200 * mb, 0, false}},
+		"what cannot be freed": {
+			{300 * mb, 500 * mb, 0, true}, {300 * mb, 480 * mb, 0, false}, {300 * mb, 490 * mb, 0, false}, {300 * mb, 600 * mb, 0, true},
+		},
 	} {
 		var h heapWatch
 		for i, x := range looks {

@@ -11,7 +11,8 @@ import (
 // TestSplitByAuthentication: a broker's own probes go where nobody asks who they are.
 func TestSplitByAuthentication(t *testing.T) {
 	c := config.Config{Authentication: auth.Options{Methods: []string{"password_file"}}, Listeners: []config.Listener{
-		{URL: "a"}, {URL: "b", Authentication: []string{"jwt", "anonymous"}}, {URL: "c", Authentication: []string{"anonymous"}, TLS: &config.TLS{ClientCerts: "required"}},
+		{URL: "a"}, {URL: "b", Authentication: []string{"jwt", "anonymous"}},
+		{URL: "c", Authentication: []string{"anonymous"}, TLS: &config.TLS{ClientCerts: "required"}},
 	}}
 	open, closed := splitByAuthentication(c, []string{"a", "b", "c"})
 	if !slices.Equal(open, []string{"b"}) || !slices.Equal(closed, []string{"a", "c"}) {

@@ -126,7 +126,9 @@ func loginFile(c config.Config) string {
 // publicPaths returns the paths that http.open makes public.
 func publicPaths(open []string) (all []string) {
 	for _, name := range open {
-		all = append(all, map[string][]string{"health": {"/healthz", "/readyz"}, "metrics": {"/metrics"}, "status": {api.StatusPath}}[name]...)
+		all = append(all, map[string][]string{
+			"health": {"/healthz", "/readyz"}, "metrics": {"/metrics"}, "status": {api.StatusPath},
+		}[name]...)
 	}
 	return all
 }

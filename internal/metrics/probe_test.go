@@ -83,11 +83,26 @@ func TestProbe(t *testing.T) {
 		query, header string
 		want          []string // lines, as patterns
 	}{
-		{"target=mqtt://" + at, "", []string{`probe_success 1`, `probe_phase_duration_seconds{phase="delivery"} [\d.e-]+`, `probe_duration_seconds [\d.e-]+`, `probe_failure{class="timeout"} 0`, `probe_ip_protocol 4`}},
+		{
+			"target=mqtt://" + at, "", []string{
+				`probe_success 1`, `probe_phase_duration_seconds{phase="delivery"} [\d.e-]+`,
+				`probe_duration_seconds [\d.e-]+`, `probe_failure{class="timeout"} 0`, `probe_ip_protocol 4`,
+			},
+		},
 		{"module=strict&target=" + at, "", []string{`probe_success 0`, `probe_failure{class="assertion"} 1`}},
-		{"module=connect&target=" + at + "&debug=true", "Accept-Encoding: gzip", []string{`# .* -> CONNECT 5.0 .*`, `# ok ?`, `probe_success 1`}},
-		{"target=mqtt://127.0.0.1:1&debug=true", "", []string{`# connection in the phase tcp: .*refused.*`, `probe_failure{class="connection"} 1`}},
-		{"target=" + silent.Addr().String(), "X-Prometheus-Scrape-Timeout-Seconds: 0.2", []string{`probe_success 0`, `probe_failure{class="(limit|timeout)"} 1`}},
+		{
+			"module=connect&target=" + at + "&debug=true", "Accept-Encoding: gzip",
+			[]string{`# .* -> CONNECT 5.0 .*`, `# ok ?`, `probe_success 1`},
+		},
+		{
+			"target=mqtt://127.0.0.1:1&debug=true", "", []string{
+				`# connection in the phase tcp: .*refused.*`, `probe_failure{class="connection"} 1`,
+			},
+		},
+		{
+			"target=" + silent.Addr().String(), "X-Prometheus-Scrape-Timeout-Seconds: 0.2",
+			[]string{`probe_success 0`, `probe_failure{class="(limit|timeout)"} 1`},
+		},
 	} {
 		begin := time.Now()
 		status, text := get(x.query, x.header)

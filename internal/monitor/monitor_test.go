@@ -356,7 +356,10 @@ func TestPatterns(t *testing.T) {
 	for _, x := range []struct {
 		pattern, name string
 		want          bool
-	}{{"a", "a", true}, {"a", "ab", false}, {"a*", "ab", true}, {"*b", "ab", true}, {"a*a", "a", false}, {"a*c*e", "abcde", true}, {"a*c*e", "abde", false}, {"*", "", true}} {
+	}{
+		{"a", "a", true}, {"a", "ab", false}, {"a*", "ab", true}, {"*b", "ab", true}, {"a*a", "a", false},
+		{"a*c*e", "abcde", true}, {"a*c*e", "abde", false}, {"*", "", true},
+	} {
 		if alert.Like(x.pattern, x.name) != x.want {
 			t.Errorf("%q and %q: want %v", x.pattern, x.name, x.want)
 		}

@@ -54,16 +54,29 @@ func TestARuleForEachNeed(t *testing.T) {
 		after        time.Duration // between two evaluations
 		severity     string
 	}{
-		"refused":         {spacedRuns(1, sec, before, fails(probe.FailTimeout)), spacedRuns(1, sec, now, fails(probe.FailRefused)), 0, "critical"},
-		"down":            {spacedRuns(2, sec, before, fails(probe.FailTimeout)), spacedRuns(1, sec, now, fails(probe.FailDNS)), 0, "critical"},
-		"down everywhere": {spacedRuns(3, sec, before, from("attic", probe.FailTLS)), spacedRuns(2, sec, now, from("garage", probe.FailTLS)), 0, "critical"},
-		"cold":            {spacedRuns(1, sec, before, warm(15)), spacedRuns(1, sec, now, warm(14.9)), 0, "critical"},
-		"slower":          {spacedRuns(300, 4*time.Minute, before, ok), spacedRuns(100, 5*sec, now, lasts(250*time.Millisecond)), 0, "warning"},
-		"slow":            {spacedRuns(19, sec, before, lasts(time.Second)), spacedRuns(1, sec, now, lasts(time.Second)), 5 * time.Minute, "critical"},
-		"nothing runs":    {spacedRuns(1, sec, now, ok), nil, 24 * time.Hour, "critical"},
-		"certificate":     {spacedRuns(1, sec, before, ends(15)), spacedRuns(1, sec, now, ends(13)), 0, "warning"},
-		"budget":          {append(spacedRuns(700, 5*sec, before, ok), spacedRuns(2, sec, before.Add(500*time.Millisecond), fails(probe.FailTimeout))...), spacedRuns(20, sec, now, fails(probe.FailTimeout)), 0, "critical"},
-		"fast enough":     {spacedRuns(700, 5*sec, before, ok), spacedRuns(30, sec, now, lasts(400*time.Millisecond)), 0, "critical"},
+		"refused": {
+			spacedRuns(1, sec, before, fails(probe.FailTimeout)), spacedRuns(1, sec, now, fails(probe.FailRefused)), 0, "critical",
+		},
+		"down": {
+			spacedRuns(2, sec, before, fails(probe.FailTimeout)), spacedRuns(1, sec, now, fails(probe.FailDNS)), 0, "critical",
+		},
+		"down everywhere": {
+			spacedRuns(3, sec, before, from("attic", probe.FailTLS)), spacedRuns(2, sec, now, from("garage", probe.FailTLS)), 0, "critical",
+		},
+		"cold": {spacedRuns(1, sec, before, warm(15)), spacedRuns(1, sec, now, warm(14.9)), 0, "critical"},
+		"slower": {
+			spacedRuns(300, 4*time.Minute, before, ok), spacedRuns(100, 5*sec, now, lasts(250*time.Millisecond)), 0, "warning",
+		},
+		"slow": {
+			spacedRuns(19, sec, before, lasts(time.Second)), spacedRuns(1, sec, now, lasts(time.Second)), 5 * time.Minute, "critical",
+		},
+		"nothing runs": {spacedRuns(1, sec, now, ok), nil, 24 * time.Hour, "critical"},
+		"certificate":  {spacedRuns(1, sec, before, ends(15)), spacedRuns(1, sec, now, ends(13)), 0, "warning"},
+		"budget": {
+			append(spacedRuns(700, 5*sec, before, ok), spacedRuns(2, sec, before.Add(500*time.Millisecond),
+				fails(probe.FailTimeout))...), spacedRuns(20, sec, now, fails(probe.FailTimeout)), 0, "critical",
+		},
+		"fast enough": {spacedRuns(700, 5*sec, before, ok), spacedRuns(30, sec, now, lasts(400*time.Millisecond)), 0, "critical"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h, one := history(t), plan

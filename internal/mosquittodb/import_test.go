@@ -152,7 +152,8 @@ retained state/lamp=on
 `, since, until, until, until, until))
 			}
 			want := Report{Retained: 3, Sessions: 2, Subscriptions: 4, Queued: 8, Left: []Left{
-				{1, "session", "they have expired"}, {1, "queued message", "their sessions are not imported"}, {1, "session", "they end with the connection"},
+				{1, "session", "they have expired"}, {1, "queued message", "their sessions are not imported"},
+				{1, "session", "they end with the connection"},
 				{1, "queued message", "they have expired"}, {1, "queued message", "QoS 0 is not stored for clients that are away"},
 				{1, "retained message", "they have expired"},
 			}}
@@ -286,8 +287,16 @@ func TestImportRefuses(t *testing.T) {
 		{"QoS 3", with(func(f *builder) { f.message(1, 0, "a", "x", [2]byte{3, 0}, "") }), []string{"QoS 3", place}},
 		{"properties", with(func(f *builder) { f.message(1, 0, "a", "x", [2]byte{}, "\x09\x26\x00") }), []string{"properties", place}},
 		{"filter", with(func(f *builder) { f.client("c", "", 0, never).sub("c", "a/#/b", 0, 1, 0) }), []string{`"a/#/b"`}},
-		{"message twice", with(func(f *builder) { f.message(1, 0, "a", "x", [2]byte{}, "").message(1, 0, "b", "y", [2]byte{}, "") }), []string{"identifier 1"}},
-		{"client twice", with(func(f *builder) { f.client("c", "", 0, never).client("c", "", 0, never) }), []string{`client "c" has two sessions`}},
+		{
+			"message twice", with(func(f *builder) {
+				f.message(1, 0, "a", "x", [2]byte{}, "").message(1, 0, "b", "y", [2]byte{}, "")
+			}), []string{"identifier 1"},
+		},
+		{
+			"client twice", with(func(f *builder) {
+				f.client("c", "", 0, never).client("c", "", 0, never)
+			}), []string{`client "c" has two sessions`},
+		},
 		{"short record", with(func(f *builder) { f.put(kindClient, []byte{1, 2, 3}) }), []string{"3 bytes", place}},
 	} {
 		t.Run(x.name, func(t *testing.T) {

@@ -68,7 +68,10 @@ func flag(field *bool) func(string) error {
 
 func serverOptions(s *settings) []option {
 	return []option{
-		{"-h --host", "psr", "host", func(v string) error { s.host = strings.TrimSpace(v); return nil }, "host name or address of the server; default: localhost"},
+		{
+			"-h --host", "psr", "host", func(v string) error { s.host = strings.TrimSpace(v); return nil },
+			"host name or address of the server; default: localhost",
+		},
 		{"-p --port", "psr", "port", s.setPort, "its port; default: 1883, and 8883 with mqtts://"},
 		{"--unix", "psr", "path", text(&s.unix), "Unix socket of the server"},
 		{"-L --url", "psr", "URL", s.setURL, "all at once: mqtt://user:password@host:port/topic, or mqtts://"},
@@ -98,11 +101,23 @@ func sessionOptions(s *settings) []option {
 		}, "client identifier made of this prefix and the process identifier"},
 		{"-u --username", "psr", "username", func(v string) error { s.username, s.hasUser = v, true; return nil }, "user name"},
 		{"-P --pw", "psr", "password", func(v string) error { s.password, s.hasPass = v, true; return nil }, "password"},
-		{"-V --protocol-version", "psr", "version", s.setVersion, "mqttv5, mqttv311 or mqttv31; default: mqttv311, and mqttv5 for mosquitto_rr"},
-		{"-k --keepalive", "psr", "keepalive", number(&s.keepAlive, time.Second, 5, math.MaxUint16, "keepalive"), "seconds of silence before a ping; default: 60"},
-		{"-c --disable-clean-session", "psr", "", flag(&s.persistent), "resume the session that the server has for this client, and leave it there"},
+		{
+			"-V --protocol-version", "psr", "version", s.setVersion,
+			"mqttv5, mqttv311 or mqttv31; default: mqttv311, and mqttv5 for mosquitto_rr",
+		},
+		{
+			"-k --keepalive", "psr", "keepalive", number(&s.keepAlive, time.Second, 5, math.MaxUint16, "keepalive"),
+			"seconds of silence before a ping; default: 60",
+		},
+		{
+			"-c --disable-clean-session", "psr", "", flag(&s.persistent),
+			"resume the session that the server has for this client, and leave it there",
+		},
 		{"-x", "psr", "session expiry interval", s.setExpiry, "seconds that the server keeps the session (MQTT 5); -1: forever"},
-		{"-M", "psr", "number of messages", number(&s.inflight, 1, 1, math.MaxInt, "number of messages in flight"), "messages of QoS 1 and 2 in flight at most; default: 20"},
+		{
+			"-M", "psr", "number of messages", number(&s.inflight, 1, 1, math.MaxInt, "number of messages in flight"),
+			"messages of QoS 1 and 2 in flight at most; default: 20",
+		},
 	}
 }
 
@@ -162,7 +177,10 @@ func willOptions(s *settings) []option {
 			s.will.topic = v
 			return checkName("will", v)
 		}, "topic of the message that the server publishes when the connection breaks"},
-		{"--will-payload", "psr", "payload", func(v string) error { s.will.payload, s.will.hasPayload = v, true; return nil }, "its payload"},
+		{"--will-payload", "psr", "payload", func(v string) error {
+			s.will.payload, s.will.hasPayload = v, true
+			return nil
+		}, "its payload"},
 		{"--will-qos", "psr", "QoS", number(&s.will.qos, 1, 0, 2, "QoS"), "its quality of service"},
 		{"--will-retain", "psr", "", flag(&s.will.retain), "retain it"},
 	}

@@ -20,8 +20,14 @@ func TestWrongChecks(t *testing.T) {
 		check Check
 		want  string // all faults, one on each line
 	}{
-		{Check{Kind: "rondtrip", Version: "4"}, "kind: unknown kind \"rondtrip\"\nversion: unknown MQTT version \"4\"\ntarget: the probe has no target"},
-		{Check{Target: "http://h", QoS: new(packet.QoS(3))}, "qos: must be 0, 1 or 2, not 3\ntarget: unsupported scheme http: use ws:// for MQTT over WebSocket"},
+		{
+			Check{Kind: "rondtrip", Version: "4"},
+			"kind: unknown kind \"rondtrip\"\nversion: unknown MQTT version \"4\"\ntarget: the probe has no target",
+		},
+		{
+			Check{Target: "http://h", QoS: new(packet.QoS(3))},
+			"qos: must be 0, 1 or 2, not 3\ntarget: unsupported scheme http: use ws:// for MQTT over WebSocket",
+		},
 		{Check{Target: "mqtt://h", Kind: "http"}, "target: the kind http requires a URL with http:// or https://"},
 		{Check{Target: "mqtt://h", Kind: "tls"}, "target: the kind tls requires a URL with mqtts:// or wss://"},
 		{Check{Target: "mqtt://h", Publish: "a/+", Subscribe: "a/{nonse}"}, "publish: \"a/+\": "},
@@ -29,11 +35,23 @@ func TestWrongChecks(t *testing.T) {
 		{Check{Target: "mqtt://h", MessageJSON: `{"a": {b}}`}, "message_json: not valid JSON after replacing the placeholders"},
 		{Check{Target: "mqtt://h", Message: "ping", Publish: "a", Version: "3.1.1"}, "message: runs could not distinguish their messages"},
 		{Check{Target: "mqtt://h", MessageFile: "none"}, "message_file: open " + dir + "/none: no such file or directory"},
-		{Check{Target: "mqtt://h", PasswordEnv: "NONE", UsernameFile: "none"}, "username_file: open " + dir + "/none: no such file or directory\npassword_env: the environment variable NONE"},
-		{Check{Target: "mqtts://h", Cert: "none", Family: 5}, "family: must be 4 or 6, not 5\ncert: read client certificate " + dir + "/none: no such file or directory"},
-		{Check{Target: "mqtt://h", KeepAlive: time.Millisecond, Cut: true}, "keep_alive: must be in whole seconds, at most 65535s\ncut: requires the kind qos with QoS 1 or 2, because QoS 0 allows losses"},
+		{
+			Check{Target: "mqtt://h", PasswordEnv: "NONE", UsernameFile: "none"},
+			"username_file: open " + dir + "/none: no such file or directory\npassword_env: the environment variable NONE",
+		},
+		{
+			Check{Target: "mqtts://h", Cert: "none", Family: 5},
+			"family: must be 4 or 6, not 5\ncert: read client certificate " + dir + "/none: no such file or directory",
+		},
+		{
+			Check{Target: "mqtt://h", KeepAlive: time.Millisecond, Cut: true},
+			"keep_alive: must be in whole seconds, at most 65535s\ncut: requires the kind qos with QoS 1 or 2, because QoS 0 allows losses",
+		},
 		{Check{Target: "mqtt://h", Kind: "silence"}, "silent: the kind silence requires the time that a device may be silent"},
-		{Check{Target: "mqtt://h", Kind: "connect", Assert: []string{"connect < 1s", "delivery < 1s"}}, "assert[1]: delivery < 1s: the kind connect does not provide delivery"},
+		{
+			Check{Target: "mqtt://h", Kind: "connect", Assert: []string{"connect < 1s", "delivery < 1s"}},
+			"assert[1]: delivery < 1s: the kind connect does not provide delivery",
+		},
 	} {
 		_, err := Compile(x.check, Options{Folder: dir})
 		if _, ok := errors.AsType[fault.Faults](err); !ok || !strings.HasPrefix(err.Error(), x.want) {

@@ -105,9 +105,18 @@ func TestEncrypted(t *testing.T) {
 		{"shared", Check{Kind: "shared"}, intact, expectedFault{}},
 		{"qos", Check{Kind: "qos", Cut: true}, intact, expectedFault{}},
 		{"a changed byte", Check{}, every(1, altered), expectedFault{FailResponse, Delivery, "the payload was changed", 0}},
-		{"messages that were changed", Check{Kind: "qos", Count: 10}, every(10, altered), expectedFault{FailResponse, Delivery, "1 of 10 messages did not arrive intact, such as: the payload was changed", 0}},
-		{"a replay", Check{Kind: "qos", QoS: q0}, every(50, repeat), expectedFault{FailResponse, Delivery, "2 of 100 messages were received more than once at QoS 0", 0}},
-		{"a secret value", Check{Message: `{"secret": 5}`, Assert: []string{"payload.secret > 6"}}, intact, expectedFault{FailAssertion, Total, "payload.secret > 6: not fulfilled", 0}},
+		{
+			"messages that were changed", Check{Kind: "qos", Count: 10}, every(10, altered),
+			expectedFault{FailResponse, Delivery, "1 of 10 messages did not arrive intact, such as: the payload was changed", 0},
+		},
+		{
+			"a replay", Check{Kind: "qos", QoS: q0}, every(50, repeat),
+			expectedFault{FailResponse, Delivery, "2 of 100 messages were received more than once at QoS 0", 0},
+		},
+		{
+			"a secret value", Check{Message: `{"secret": 5}`, Assert: []string{"payload.secret > 6"}},
+			intact, expectedFault{FailAssertion, Total, "payload.secret > 6: not fulfilled", 0},
+		},
 	} {
 		address := startBroker(t, broker.Options{}) // on a shared broker, the wildcard would match the messages of other cases
 		wg.Go(func() {

@@ -163,24 +163,75 @@ func TestFaults(t *testing.T) {
 		fault faulty.Fault
 		want  expectedFault
 	}{
-		{"no CONNACK", trip, Connect, faulty.Lose(true, packet.CONNACK), expectedFault{FailTimeout, Connect, "CONNACK did not arrive within 1s", 0}},
-		{"refused", trip, Total, faulty.OnConnack(func(k *packet.Connack) { k.Code, k.ReasonString = packet.NotAuthorized, "go away" }), expectedFault{FailRefused, Connect, `CONNACK: Not authorized \(0x87\): go away`, packet.NotAuthorized}},
-		{"refused in 3.1.1", Check{Version: "3.1.1"}, Total, faulty.OnConnack(func(k *packet.Connack) { k.Code = packet.NotAuthorized }), expectedFault{FailRefused, Connect, `CONNACK: Not authorized \(0x87\)`, packet.NotAuthorized}},
-		{"cut at CONNECT", trip, Total, cutAt(packet.CONNECT), expectedFault{FailConnection, Connect, "the server closed the connection before sending CONNACK", 0}},
-		{"CONNACK malformed", trip, Total, faulty.On(true, packet.CONNACK, func(_ *faulty.Wire, b []byte) [][]byte { b[2] |= 2; return [][]byte{b} }), expectedFault{FailResponse, Connect, "the server violated the protocol: .*", 0}},
-		{"another packet", trip, Total, faulty.On(true, packet.CONNACK, func(*faulty.Wire, []byte) [][]byte { return [][]byte{{0xD0, 0}} }), expectedFault{FailResponse, Connect, "received PINGRESP instead of CONNACK", 0}},
-		{"low Maximum QoS", trip, Total, faulty.OnConnack(func(k *packet.Connack) { k.MaxQoS = new(packet.QoS(0)) }), expectedFault{FailResponse, Connect, "the server supports at most QoS 0, but the probe uses 1", 0}},
+		{
+			"no CONNACK", trip, Connect, faulty.Lose(true, packet.CONNACK),
+			expectedFault{FailTimeout, Connect, "CONNACK did not arrive within 1s", 0},
+		},
+		{
+			"refused", trip, Total, faulty.OnConnack(func(k *packet.Connack) {
+				k.Code, k.ReasonString = packet.NotAuthorized, "go away"
+			}), expectedFault{FailRefused, Connect, `CONNACK: Not authorized \(0x87\): go away`, packet.NotAuthorized},
+		},
+		{
+			"refused in 3.1.1", Check{Version: "3.1.1"}, Total,
+			faulty.OnConnack(func(k *packet.Connack) { k.Code = packet.NotAuthorized }),
+			expectedFault{FailRefused, Connect, `CONNACK: Not authorized \(0x87\)`, packet.NotAuthorized},
+		},
+		{
+			"cut at CONNECT", trip, Total, cutAt(packet.CONNECT), expectedFault{
+				FailConnection, Connect, "the server closed the connection before sending CONNACK", 0,
+			},
+		},
+		{
+			"CONNACK malformed", trip, Total,
+			faulty.On(true, packet.CONNACK, func(_ *faulty.Wire, b []byte) [][]byte { b[2] |= 2; return [][]byte{b} }),
+			expectedFault{FailResponse, Connect, "the server violated the protocol: .*", 0},
+		},
+		{
+			"another packet", trip, Total,
+			faulty.On(true, packet.CONNACK, func(*faulty.Wire, []byte) [][]byte { return [][]byte{{0xD0, 0}} }),
+			expectedFault{FailResponse, Connect, "received PINGRESP instead of CONNACK", 0},
+		},
+		{
+			"low Maximum QoS", trip, Total, faulty.OnConnack(func(k *packet.Connack) { k.MaxQoS = new(packet.QoS(0)) }),
+			expectedFault{FailResponse, Connect, "the server supports at most QoS 0, but the probe uses 1", 0},
+		},
 
-		{"no SUBACK", trip, Subscribe, faulty.Lose(true, packet.SUBACK), expectedFault{FailTimeout, Subscribe, "SUBACK did not arrive within 1s", 0}},
-		{"subscription refused", trip, Total, suback(packet.NotAuthorized), expectedFault{FailRefused, Subscribe, `SUBACK: Not authorized \(0x87\)`, packet.NotAuthorized}},
+		{
+			"no SUBACK", trip, Subscribe, faulty.Lose(true, packet.SUBACK),
+			expectedFault{FailTimeout, Subscribe, "SUBACK did not arrive within 1s", 0},
+		},
+		{
+			"subscription refused", trip, Total, suback(packet.NotAuthorized),
+			expectedFault{FailRefused, Subscribe, `SUBACK: Not authorized \(0x87\)`, packet.NotAuthorized},
+		},
 		{"less granted", trip, Total, suback(0), expectedFault{FailResponse, Subscribe, "the server granted QoS 0 instead of 1", 0}},
-		{"cut at SUBSCRIBE", trip, Total, cutAt(packet.SUBSCRIBE), expectedFault{FailConnection, Subscribe, "the server closed the connection before sending SUBACK", 0}},
+		{
+			"cut at SUBSCRIBE", trip, Total, cutAt(packet.SUBSCRIBE),
+			expectedFault{FailConnection, Subscribe, "the server closed the connection before sending SUBACK", 0},
+		},
 
-		{"no PUBACK", trip, Publish, faulty.Lose(true, packet.PUBACK), expectedFault{FailTimeout, Publish, "PUBACK did not arrive within 1s", 0}},
-		{"no PUBREC", Check{QoS: q2}, Publish, faulty.Lose(true, packet.PUBREC), expectedFault{FailTimeout, Publish, "PUBREC did not arrive within 1s", 0}},
-		{"no PUBCOMP", Check{QoS: q2}, Publish, faulty.Lose(true, packet.PUBCOMP), expectedFault{FailTimeout, Publish, "PUBCOMP did not arrive within 1s", 0}},
-		{"message refused", trip, Total, answer(packet.PUBACK, func(a *packet.Ack) { a.Code = packet.QuotaExceeded }), expectedFault{FailRefused, Publish, `PUBACK: Quota exceeded \(0x97\)`, packet.QuotaExceeded}},
-		{"cut at PUBLISH", trip, Total, cutAt(packet.PUBLISH), expectedFault{FailConnection, Publish, "the server closed the connection before sending PUBACK", 0}},
+		{
+			"no PUBACK", trip, Publish, faulty.Lose(true, packet.PUBACK),
+			expectedFault{FailTimeout, Publish, "PUBACK did not arrive within 1s", 0},
+		},
+		{
+			"no PUBREC", Check{QoS: q2}, Publish, faulty.Lose(true, packet.PUBREC),
+			expectedFault{FailTimeout, Publish, "PUBREC did not arrive within 1s", 0},
+		},
+		{
+			"no PUBCOMP", Check{QoS: q2}, Publish, faulty.Lose(true, packet.PUBCOMP),
+			expectedFault{FailTimeout, Publish, "PUBCOMP did not arrive within 1s", 0},
+		},
+		{
+			"message refused", trip, Total, answer(packet.PUBACK, func(a *packet.Ack) { a.Code = packet.QuotaExceeded }),
+			expectedFault{FailRefused, Publish, `PUBACK: Quota exceeded \(0x97\)`, packet.QuotaExceeded},
+		},
+		{
+			"cut at PUBLISH", trip, Total, cutAt(packet.PUBLISH), expectedFault{
+				FailConnection, Publish, "the server closed the connection before sending PUBACK", 0,
+			},
+		},
 		{"DISCONNECT in place of PUBACK", trip, Total, faulty.On(true, packet.PUBACK, func(w *faulty.Wire, _ []byte) [][]byte {
 			w.Cut = true
 			return [][]byte{(&packet.Disconnect{Code: packet.ServerBusy}).Append(nil, packet.V5)}
@@ -190,33 +241,120 @@ func TestFaults(t *testing.T) {
 		}},
 
 		{"message lost", trip, Delivery, every(1, drop), expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s", 0}},
-		{"message altered", trip, Total, every(1, altered), expectedFault{FailResponse, Delivery, `the payload has changed: received ".{12}" of 12 bytes instead of ".{12}" of 12`, 0}},
-		{"stale retained message", trip, Delivery, every(1, foreign), expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s; other messages: 1, retained: 1", 0}},
-		{"no PUBREL", Check{QoS: q2}, Delivery, faulty.Lose(true, packet.PUBREL), expectedFault{FailTimeout, Delivery, "PUBREL did not arrive within 1s", 0}},
+		{
+			"message altered", trip, Total, every(1, altered), expectedFault{
+				FailResponse, Delivery, `the payload has changed: received ".{12}" of 12 bytes instead of ".{12}" of 12`, 0,
+			},
+		},
+		{
+			"stale retained message", trip, Delivery, every(1, foreign),
+			expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s; other messages: 1, retained: 1", 0},
+		},
+		{
+			"no PUBREL", Check{QoS: q2}, Delivery, faulty.Lose(true, packet.PUBREL),
+			expectedFault{FailTimeout, Delivery, "PUBREL did not arrive within 1s", 0},
+		},
 
-		{"burst, lost", Check{Kind: "qos"}, Delivery, every(50, drop), expectedFault{FailResponse, Delivery, "2 of 100 messages were lost", 0}},
-		{"burst, lost at QoS 0", Check{Kind: "qos", QoS: q0, Count: 10}, Delivery, every(10, drop), expectedFault{FailResponse, Delivery, "1 of 10 messages were lost", 0}},
-		{"burst, twice at QoS 0", Check{Kind: "qos", QoS: q0}, Total, every(50, repeat), expectedFault{FailResponse, Delivery, "2 of 100 messages were received more than once at QoS 0", 0}},
-		{"burst, order", Check{Kind: "qos"}, Total, every(1, swap), expectedFault{FailResponse, Delivery, "50 of 100 messages were received out of order", 0}},
-		{"burst, no PUBACK", Check{Kind: "qos"}, Publish, faulty.Lose(true, packet.PUBACK), expectedFault{FailTimeout, Publish, "PUBACK did not arrive within 1s", 0}},
-		{"burst, cut, session forgotten", Check{Kind: "qos", Cut: true}, Total, faulty.OnConnack(func(k *packet.Connack) { k.SessionPresent = false }), expectedFault{FailResponse, Connect, "the server has lost the session", 0}},
+		{
+			"burst, lost", Check{Kind: "qos"}, Delivery, every(50, drop),
+			expectedFault{FailResponse, Delivery, "2 of 100 messages were lost", 0},
+		},
+		{
+			"burst, lost at QoS 0", Check{Kind: "qos", QoS: q0, Count: 10}, Delivery, every(10, drop),
+			expectedFault{FailResponse, Delivery, "1 of 10 messages were lost", 0},
+		},
+		{
+			"burst, twice at QoS 0", Check{Kind: "qos", QoS: q0}, Total, every(50, repeat),
+			expectedFault{FailResponse, Delivery, "2 of 100 messages were received more than once at QoS 0", 0},
+		},
+		{
+			"burst, order", Check{Kind: "qos"}, Total, every(1, swap),
+			expectedFault{FailResponse, Delivery, "50 of 100 messages were received out of order", 0},
+		},
+		{
+			"burst, no PUBACK", Check{Kind: "qos"}, Publish, faulty.Lose(true, packet.PUBACK),
+			expectedFault{FailTimeout, Publish, "PUBACK did not arrive within 1s", 0},
+		},
+		{
+			"burst, cut, session forgotten", Check{Kind: "qos", Cut: true}, Total,
+			faulty.OnConnack(func(k *packet.Connack) { k.SessionPresent = false }),
+			expectedFault{FailResponse, Connect, "the server has lost the session", 0},
+		},
 
-		{"session forgotten", Check{Kind: "session"}, Total, faulty.OnConnect(func(k *packet.Connect) { k.SessionExpiry = 0 }), expectedFault{FailResponse, Connect, "the server has lost the session", 0}},
-		{"session loses", Check{Kind: "session"}, Delivery, every(5, drop), expectedFault{FailResponse, Delivery, "2 of 10 messages were lost", 0}},
-		{"shared, to both", Check{Kind: "shared"}, Total, faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) { f.Filter = f.Filter[len("$share/abcdefghijkl/"):] }), expectedFault{FailResponse, Delivery, "10 of 10 messages were sent to both members", 0}},
-		{"no retained message", Check{Kind: "retained"}, Delivery, every(1, drop), expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s", 0}},
-		{"stale in place of retained", Check{Kind: "retained"}, Total, every(1, foreign), expectedFault{FailResponse, Delivery, `an outdated message is retained: received "stale" of 5 bytes instead of ".{12}" of 12`, 0}},
-		{"nothing is retained", Check{Kind: "retained"}, Total, faulty.OnConnack(func(k *packet.Connack) { k.RetainAvailable = new(false) }), expectedFault{FailResponse, Connect, "the server does not support retained messages", 0}},
-		{"no will", Check{Kind: "will"}, Delivery, faulty.OnConnect(func(k *packet.Connect) { k.Will = nil }), expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s", 0}},
-		{"connect, refused", Check{Kind: "connect"}, Total, faulty.OnConnack(func(k *packet.Connack) { k.Code = packet.ServerBusy }), expectedFault{FailRefused, Connect, `CONNACK: Server busy \(0x89\)`, packet.ServerBusy}},
-		{"publish, no PUBACK", Check{Kind: "publish"}, Publish, faulty.Lose(true, packet.PUBACK), expectedFault{FailTimeout, Publish, "PUBACK did not arrive within 1s", 0}},
-		{"nobody speaks", Check{Kind: "subscribe", Subscribe: "nobody/#"}, Response, faulty.Lose(true, packet.PINGRESP), expectedFault{FailTimeout, Response, "a message did not arrive within 1s", 0}},
-		{"a retained copy speaks", Check{Kind: "subscribe", Subscribe: "nobody/#"}, Response, faulty.On(true, packet.SUBACK, retainedAfter), expectedFault{FailTimeout, Response, "a message did not arrive within 1s; other messages: 1, retained: 1", 0}},
-		{"silence, subscription refused", Check{Kind: "silence", Subscribe: "home/+", Silent: time.Minute}, Total, suback(packet.NotAuthorized), expectedFault{FailRefused, Subscribe, `SUBACK: Not authorized \(0x87\)`, packet.NotAuthorized}},
-		{"a silent device", Check{Kind: "silence", Subscribe: "home/+", Silent: time.Millisecond, Listen: 10 * time.Millisecond, Devices: []string{"heater"}}, Total, faulty.Lose(true, packet.PINGRESP), expectedFault{FailTimeout, Response, "1 of 1 devices silent for more than 1ms: heater", 0}},
-		{"no answer", Check{Kind: "request"}, Response, faulty.Lose(true, packet.PINGRESP), expectedFault{FailTimeout, Response, "a message did not arrive within 1s", 0}},
-		{"assertion", Check{Assert: []string{"delivery < 0ms"}}, Total, faulty.Lose(true, packet.PINGRESP), expectedFault{FailAssertion, Total, "delivery < 0ms: delivery is .*", 0}},
-		{"assertion of JSON", Check{Message: `{"t": 12}`, Assert: []string{"payload.t > 15"}}, Total, faulty.Lose(true, packet.PINGRESP), expectedFault{FailAssertion, Total, "payload.t > 15: payload.t is 12", 0}},
+		{
+			"session forgotten", Check{Kind: "session"}, Total, faulty.OnConnect(func(k *packet.Connect) { k.SessionExpiry = 0 }),
+			expectedFault{FailResponse, Connect, "the server has lost the session", 0},
+		},
+		{
+			"session loses", Check{Kind: "session"}, Delivery, every(5, drop),
+			expectedFault{FailResponse, Delivery, "2 of 10 messages were lost", 0},
+		},
+		{
+			"shared, to both", Check{Kind: "shared"}, Total, faulty.OnSubscribe(func(_ *packet.Subscribe, f *packet.Subscription) {
+				f.Filter = f.Filter[len("$share/abcdefghijkl/"):]
+			}), expectedFault{FailResponse, Delivery, "10 of 10 messages were sent to both members", 0},
+		},
+		{
+			"no retained message", Check{Kind: "retained"}, Delivery, every(1, drop),
+			expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s", 0},
+		},
+		{
+			"stale in place of retained", Check{Kind: "retained"}, Total, every(1, foreign), expectedFault{
+				FailResponse, Delivery, `an outdated message is retained: received "stale" of 5 bytes instead of ".{12}" of 12`, 0,
+			},
+		},
+		{
+			"nothing is retained", Check{Kind: "retained"}, Total,
+			faulty.OnConnack(func(k *packet.Connack) { k.RetainAvailable = new(false) }),
+			expectedFault{FailResponse, Connect, "the server does not support retained messages", 0},
+		},
+		{
+			"no will", Check{Kind: "will"}, Delivery, faulty.OnConnect(func(k *packet.Connect) { k.Will = nil }),
+			expectedFault{FailTimeout, Delivery, "a message did not arrive within 1s", 0},
+		},
+		{
+			"connect, refused", Check{Kind: "connect"}, Total, faulty.OnConnack(func(k *packet.Connack) { k.Code = packet.ServerBusy }),
+			expectedFault{FailRefused, Connect, `CONNACK: Server busy \(0x89\)`, packet.ServerBusy},
+		},
+		{
+			"publish, no PUBACK", Check{Kind: "publish"}, Publish, faulty.Lose(true, packet.PUBACK),
+			expectedFault{FailTimeout, Publish, "PUBACK did not arrive within 1s", 0},
+		},
+		{
+			"nobody speaks", Check{Kind: "subscribe", Subscribe: "nobody/#"}, Response,
+			faulty.Lose(true, packet.PINGRESP), expectedFault{FailTimeout, Response, "a message did not arrive within 1s", 0},
+		},
+		{
+			"a retained copy speaks", Check{Kind: "subscribe", Subscribe: "nobody/#"}, Response,
+			faulty.On(true, packet.SUBACK, retainedAfter), expectedFault{
+				FailTimeout, Response, "a message did not arrive within 1s; other messages: 1, retained: 1", 0,
+			},
+		},
+		{
+			"silence, subscription refused", Check{Kind: "silence", Subscribe: "home/+", Silent: time.Minute},
+			Total, suback(packet.NotAuthorized), expectedFault{
+				FailRefused, Subscribe, `SUBACK: Not authorized \(0x87\)`, packet.NotAuthorized,
+			},
+		},
+		{
+			"a silent device", Check{
+				Kind: "silence", Subscribe: "home/+", Silent: time.Millisecond, Listen: 10 * time.Millisecond, Devices: []string{"heater"},
+			}, Total, faulty.Lose(true, packet.PINGRESP), expectedFault{
+				FailTimeout, Response, "1 of 1 devices silent for more than 1ms: heater", 0,
+			},
+		},
+		{
+			"no answer", Check{Kind: "request"}, Response, faulty.Lose(true, packet.PINGRESP),
+			expectedFault{FailTimeout, Response, "a message did not arrive within 1s", 0},
+		},
+		{
+			"assertion", Check{Assert: []string{"delivery < 0ms"}}, Total, faulty.Lose(true, packet.PINGRESP),
+			expectedFault{FailAssertion, Total, "delivery < 0ms: delivery is .*", 0},
+		},
+		{
+			"assertion of JSON", Check{Message: `{"t": 12}`, Assert: []string{"payload.t > 15"}},
+			Total, faulty.Lose(true, packet.PINGRESP), expectedFault{FailAssertion, Total, "payload.t > 15: payload.t is 12", 0},
+		},
 	} {
 		wg.Go(func() {
 			room <- struct{}{}
@@ -286,20 +424,63 @@ func TestFaultsBelow(t *testing.T) {
 		net          dial.Options
 		want         expectedFault
 	}{
-		{"name", "mqtt://broker.example", Total, dial.Options{Resolver: mute}, expectedFault{FailDNS, DNS, "look up broker.example: .*", 0}},
-		{"name, no answer", "mqtt://broker.example", DNS, dial.Options{Resolver: &net.Resolver{PreferGo: true, Dial: hang}}, expectedFault{FailDNS, DNS, "look up broker.example: timed out", 0}},
-		{"nobody listens", "mqtt://" + closed.Listener.Addr().String(), Total, dial.Options{}, expectedFault{FailConnection, TCP, "connect to 127.0.0.1:.*: connection refused", 0}},
-		{"no way", "mqtt://127.0.0.1", TCP, dial.Options{Dial: hang}, expectedFault{FailTimeout, TCP, "connect to 127.0.0.1:1883: timed out", 0}},
-		{"silent for TLS", "mqtts://" + nobody, TLS, dial.Options{}, expectedFault{FailTimeout, TLS, "TLS handshake with 127.0.0.1:.*: timed out", 0}},
-		{"no TLS", "mqtts://" + silent(t, "hello hello"), Total, dial.Options{}, expectedFault{FailTLS, TLS, "TLS handshake with 127.0.0.1:.*", 0}},
-		{"certificate expired", "mqtts://" + secure(expired), Total, dial.Options{TLS: &tls.Config{RootCAs: pki.Pool(ca)}}, expectedFault{FailTLS, TLS, "TLS handshake with 127.0.0.1:.*: the certificate expired at .*", 0}},
-		{"authority unknown", "mqtts://" + secure(ca.Server("127.0.0.1")), Total, dial.Options{}, expectedFault{FailTLS, TLS, "TLS handshake with 127.0.0.1:.*", 0}},
-		{"silent for WebSocket", "ws://" + nobody, WebSocket, dial.Options{}, expectedFault{FailTimeout, WebSocket, "WebSocket upgrade at ws://.*: timed out", 0}},
-		{"no WebSocket there", "ws://" + web.Listener.Addr().String(), Total, dial.Options{}, expectedFault{FailRefused, WebSocket, "WebSocket upgrade at ws://.*: HTTP 418 I'm a teapot: tea", 0}},
-		{"no HTTP", "ws://" + silent(t, "hello hello\n"), Total, dial.Options{}, expectedFault{FailResponse, WebSocket, "WebSocket upgrade at ws://.*: the answer is not HTTP: .*", 0}},
-		{"no MQTT", "mqtt://" + silent(t, "hello hello\n"), Total, dial.Options{}, expectedFault{FailResponse, Connect, "the answer is not MQTT: .*|received .* instead of CONNACK", 0}},
-		{"HTTP status", web.URL, Total, dial.Options{}, expectedFault{FailRefused, Response, "the server answered HTTP 418 I'm a teapot", 0}},
-		{"HTTP, silent", "http://" + nobody, Response, dial.Options{}, expectedFault{FailTimeout, Response, "the answer did not arrive within 1s", 0}},
+		{
+			"name", "mqtt://broker.example", Total, dial.Options{Resolver: mute},
+			expectedFault{FailDNS, DNS, "look up broker.example: .*", 0},
+		},
+		{
+			"name, no answer", "mqtt://broker.example", DNS, dial.Options{Resolver: &net.Resolver{PreferGo: true, Dial: hang}},
+			expectedFault{FailDNS, DNS, "look up broker.example: timed out", 0},
+		},
+		{
+			"nobody listens", "mqtt://" + closed.Listener.Addr().String(), Total, dial.Options{},
+			expectedFault{FailConnection, TCP, "connect to 127.0.0.1:.*: connection refused", 0},
+		},
+		{
+			"no way", "mqtt://127.0.0.1", TCP, dial.Options{Dial: hang},
+			expectedFault{FailTimeout, TCP, "connect to 127.0.0.1:1883: timed out", 0},
+		},
+		{
+			"silent for TLS", "mqtts://" + nobody, TLS, dial.Options{},
+			expectedFault{FailTimeout, TLS, "TLS handshake with 127.0.0.1:.*: timed out", 0},
+		},
+		{
+			"no TLS", "mqtts://" + silent(t, "hello hello"), Total, dial.Options{},
+			expectedFault{FailTLS, TLS, "TLS handshake with 127.0.0.1:.*", 0},
+		},
+		{
+			"certificate expired", "mqtts://" + secure(expired), Total, dial.Options{TLS: &tls.Config{RootCAs: pki.Pool(ca)}},
+			expectedFault{FailTLS, TLS, "TLS handshake with 127.0.0.1:.*: the certificate expired at .*", 0},
+		},
+		{
+			"authority unknown", "mqtts://" + secure(ca.Server("127.0.0.1")), Total, dial.Options{},
+			expectedFault{FailTLS, TLS, "TLS handshake with 127.0.0.1:.*", 0},
+		},
+		{
+			"silent for WebSocket", "ws://" + nobody, WebSocket, dial.Options{},
+			expectedFault{FailTimeout, WebSocket, "WebSocket upgrade at ws://.*: timed out", 0},
+		},
+		{
+			"no WebSocket there", "ws://" + web.Listener.Addr().String(), Total, dial.Options{},
+			expectedFault{FailRefused, WebSocket, "WebSocket upgrade at ws://.*: HTTP 418 I'm a teapot: tea", 0},
+		},
+		{
+			"no HTTP", "ws://" + silent(t, "hello hello\n"), Total, dial.Options{},
+			expectedFault{FailResponse, WebSocket, "WebSocket upgrade at ws://.*: the answer is not HTTP: .*", 0},
+		},
+		{
+			"no MQTT", "mqtt://" + silent(t, "hello hello\n"), Total, dial.Options{},
+			expectedFault{FailResponse, Connect, "the answer is not MQTT: .*|received .* instead of CONNACK", 0},
+		},
+		{
+			"HTTP status", web.URL, Total, dial.Options{}, expectedFault{
+				FailRefused, Response, "the server answered HTTP 418 I'm a teapot", 0,
+			},
+		},
+		{
+			"HTTP, silent", "http://" + nobody, Response, dial.Options{},
+			expectedFault{FailTimeout, Response, "the answer did not arrive within 1s", 0},
+		},
 	} {
 		kinds := []string{"roundtrip"}
 		switch scheme, _, _ := strings.Cut(x.target, ":"); scheme {

@@ -49,7 +49,10 @@ func TestKinds(t *testing.T) {
 			{Kind: "roundtrip", QoS: new(packet.QoS(0)), Size: 100_000, Assert: []string{"size == 100000"}},
 			{Kind: "connect"},
 			{Kind: "publish", QoS: new(packet.QoS(2))},
-			{Kind: "request", Publish: "heater/get", Subscribe: "heater/state", Message: "temperature", Assert: []string{"payload.temperature > 15"}},
+			{
+				Kind: "request", Publish: "heater/get", Subscribe: "heater/state", Message: "temperature",
+				Assert: []string{"payload.temperature > 15"},
+			},
 			{Kind: "qos", QoS: new(packet.QoS(0))},
 			{Kind: "qos", Count: 500, Assert: []string{"lost == 0", "duplicated == 0"}},
 			{Kind: "qos", QoS: new(packet.QoS(2)), Cut: true, Assert: []string{"duplicated == 0", "received == 100"}},

@@ -28,7 +28,8 @@ func TestStateWords(t *testing.T) {
 		{usual, "ready", "online"}, {usual, "sleeping", "online"}, {usual, "lost", "offline"}, {usual, "disconnected", "offline"}, // Homie
 		{usual, "Connected", "online"}, {usual, "Connection Lost", "offline"}, // ESPEasy
 		{usual, "2", "online"}, {usual, "0", "offline"}, // mqtt-smarthome
-		{usual, ` "ONLINE"` + "\r\n", "online"}, {usual, `{"status": "offline", "ts": 0}`, "offline"}, {usual, `{"online":false}`, "offline"},
+		{usual, ` "ONLINE"` + "\r\n", "online"}, {usual, `{"status": "offline", "ts": 0}`, "offline"},
+		{usual, `{"online":false}`, "offline"},
 		{usual, "ON", `"ON"`}, {usual, `{"state":"OFF"}`, `"{\"state\":\"OFF\"}"`}, {usual, `{"temperature":3}`, `"{\"temperature\":3}"`},
 		{own, "away", "offline"}, {own, `{"link":"none"}`, "offline"}, {own, `{"link":"up"}`, "online"},
 	} {
@@ -56,9 +57,18 @@ func TestRollStates(t *testing.T) {
 		failure string
 		message string
 	}{
-		{0, "heater Online r, lamp Online r, pump Offline r", "2 of 4 devices offline: boiler (never heard), pump", "new: heater, lamp, pump"},
-		{time.Minute, "boiler Online, heater Offline", "2 of 4 devices offline: heater for 0s, pump for more than 1m0s; online again: boiler after 1m0s", "online again: boiler after 1m0s"},
-		{3 * time.Minute, "pump Online", "1 of 4 devices offline: heater for 2m0s; online again: pump after 3m0s", "online again: pump after 3m0s"},
+		{
+			0, "heater Online r, lamp Online r, pump Offline r", "2 of 4 devices offline: boiler (never heard), pump",
+			"new: heater, lamp, pump",
+		},
+		{
+			time.Minute, "boiler Online, heater Offline", "2 of 4 devices offline: heater for 0s, pump " +
+				"for more than 1m0s; online again: boiler after 1m0s", "online again: boiler after 1m0s",
+		},
+		{
+			3 * time.Minute, "pump Online", "1 of 4 devices offline: heater for 2m0s; online again: pump after 3m0s",
+			"online again: pump after 3m0s",
+		},
 		{4 * time.Minute, "heater Online, lamp Online", "", "online again: heater after 3m0s"},
 		{5 * time.Minute, "lamp ", "", "gone: lamp"}, // its retained message is removed
 		{6 * time.Minute, "heater banana", `unknown device state, such as "banana": heater`, ""},

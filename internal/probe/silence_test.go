@@ -34,7 +34,10 @@ func TestRoll(t *testing.T) {
 		{0, []string{"heater"}, "lamp", "", "new: heater, lamp", 3},
 		{50 * time.Second, []string{"heater"}, "", "", "", 3},
 		{70 * time.Second, []string{"boiler"}, "lamp", "1 of 3 devices silent for more than 1m0s: lamp", "", 3},
-		{2 * time.Minute, []string{"lamp"}, "", "1 of 3 devices silent for more than 1m0s: heater; heard again: lamp after 2m0s", "heard again: lamp after 2m0s", 3},
+		{
+			2 * time.Minute, []string{"lamp"}, "", "1 of 3 devices silent for more than 1m0s: heater; heard again: lamp after 2m0s",
+			"heard again: lamp after 2m0s", 3,
+		},
 		{3 * time.Minute, []string{"heater", "boiler"}, "", "", "heard again: heater after 2m10s", 3},
 		{13 * time.Minute, []string{"heater"}, "", "1 of 2 devices silent for more than 1m0s: boiler", "gone: lamp", 2},
 		{14 * time.Minute, []string{"heater", "boiler", "lamp"}, "", "", "new: lamp; heard again: boiler after 11m0s", 3},
@@ -76,7 +79,8 @@ func TestNoDevicePublishes(t *testing.T) {
 func TestDeviceNames(t *testing.T) {
 	for _, x := range [][3]string{
 		{"home/+/state", "home/heater/state", "heater"}, {"home/#", "home/cellar/pump", "cellar/pump"}, {"+/+/state", "a/b/state", "a/b"},
-		{"$share/g/home/+", "home/x", "x"}, {"#", "a/b", "a/b"}, {"home/#", "home", "home"}, {"zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state"},
+		{"$share/g/home/+", "home/x", "x"}, {"#", "a/b", "a/b"}, {"home/#", "home", "home"},
+		{"zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state"},
 	} {
 		if got := deviceName(x[0], x[1]); got != x[2] {
 			t.Errorf("%s of %s: got %q, want %q", x[1], x[0], got, x[2])

@@ -30,14 +30,26 @@ func importedLines() []importCase {
 		{name: "a comment in the place of the address", in: "everybody", conf: "listener 1883 # all addresses\nallow_anonymous true\n"},
 		{name: "a comment behind a password file", in: "nobody", conf: "listener 1883\npassword_file users # ours\n"},
 		{name: "a password file twice", in: "nobody", conf: "listener 1883\npassword_file users\npassword_file users\n"},
-		{name: "an access file for each of two listeners", in: "nobody; nobody", conf: "listener 1883\nacl_file rules\nlistener 1884\nacl_file rules\n", doors: "1883 1884"},
-		{name: "anonymous access twice", in: "ada bob", conf: "listener 1883\nallow_anonymous true\nallow_anonymous false\npassword_file users\n"},
+		{
+			name: "an access file for each of two listeners", in: "nobody; nobody",
+			conf: "listener 1883\nacl_file rules\nlistener 1884\nacl_file rules\n", doors: "1883 1884",
+		},
+		{
+			name: "anonymous access twice", in: "ada bob",
+			conf: "listener 1883\nallow_anonymous true\nallow_anonymous false\npassword_file users\n",
+		},
 		{name: "an empty value", in: "nobody", conf: open1883 + "password_file\n"},
 		{name: "an option of a bridge without one", in: "nobody", conf: open1883 + "username ada\n"},
-		{name: "a bridge", in: "everybody", conf: open1883 + "connection cloud\naddress 127.0.0.1:9\ntopic # both\nremote_password secret\nstart_type lazy\n", noted: "bridges are not converted"},
+		{
+			name: "a bridge", in: "everybody", conf: open1883 + "connection cloud\naddress 127.0.0.1:9\n" +
+				"topic # both\nremote_password secret\nstart_type lazy\n", noted: "bridges are not converted",
+		},
 		{name: "no retained messages", in: "everybody", conf: open1883 + "retain_available false\n"},
 		{name: "a limit of payloads", in: "everybody", conf: open1883 + "message_size_limit 1000\n"},
-		{name: "a limit of connections", in: "everybody", conf: "listener 1883\nallow_anonymous true\nmax_connections 12   # small box\n", crowd: 13},
+		{
+			name: "a limit of connections", in: "everybody",
+			conf: "listener 1883\nallow_anonymous true\nmax_connections 12   # small box\n", crowd: 13,
+		},
 		{name: "connections without a limit", in: "everybody", conf: open1883 + "max_connections -1\n", crowd: 13},
 	}
 }
@@ -47,29 +59,68 @@ func importedListeners() []importCase {
 	return []importCase{
 		{name: "no configuration", in: "everybody", conf: "\n"},
 		{name: "no listener, but passwords", in: "anybody ada bob", conf: "password_file users\n"},
-		{name: "no listener, passwords and rules", in: "anybody ada bob", conf: "allow_anonymous false\npassword_file users\nacl_file rules\n", noted: "Mosquitto ignores this line"},
+		{
+			name: "no listener, passwords and rules", in: "anybody ada bob",
+			conf: "allow_anonymous false\npassword_file users\nacl_file rules\n", noted: "Mosquitto ignores this line",
+		},
 		{name: "a port alone", in: "nobody", conf: "port 1883\n", noted: "accepts no client on it"},
 		{name: "a port and everybody", in: "everybody", conf: "port 1883\nallow_anonymous true\n"},
-		{name: "a port behind a listener", in: "ada bob; ada bob", conf: "listener 1884\nport 1883\npassword_file users\n", doors: "1883 1884"},
-		{name: "a port with settings for each", in: "everybody; everybody", conf: perListener + "port 1883\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884"},
-		{name: "a limit before the first listener", in: "everybody; everybody", conf: "max_connections 9\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "opens another listener"},
+		{
+			name: "a port behind a listener", in: "ada bob; ada bob", conf: "listener 1884\nport 1883\npassword_file users\n",
+			doors: "1883 1884",
+		},
+		{
+			name: "a port with settings for each", in: "everybody; everybody",
+			conf: perListener + "port 1883\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884",
+		},
+		{
+			name: "a limit before the first listener", in: "everybody; everybody",
+			conf: "max_connections 9\nlistener 1884\nallow_anonymous true\n", doors: "1883 1884", noted: "opens another listener",
+		},
 		{name: "two listeners with one port", in: "nobody", conf: "max_connections 9\nlistener 1883 127.0.0.1\nallow_anonymous true\n"},
-		{name: "IPv4 and IPv6 with one port", in: "everybody; everybody", conf: "listener 1883 0.0.0.0\nlistener 1883 ::\nallow_anonymous true\n", doors: "1883 tcp6:1883"},
+		{
+			name: "IPv4 and IPv6 with one port", in: "everybody; everybody",
+			conf: "listener 1883 0.0.0.0\nlistener 1883 ::\nallow_anonymous true\n", doors: "1883 tcp6:1883",
+		},
 		{name: "IPv4 alone", in: "everybody; nobody", conf: "listener 1883 0.0.0.0\nallow_anonymous true\n", doors: "1883 tcp6:1883"},
 		{name: "IPv6 alone", in: "nobody; everybody", conf: open1883 + "socket_domain ipv6\n", doors: "1883 tcp6:1883"},
 		{name: "a mount point before the first listener", in: "nobody", conf: "mount_point home/\n" + open1883},
-		{name: "client identifiers before the first listener", in: "everybody", conf: perListener + "allow_zero_length_clientid true\n" + open1883},
+		{
+			name: "client identifiers before the first listener", in: "everybody",
+			conf: perListener + "allow_zero_length_clientid true\n" + open1883,
+		},
 		{name: "rules without a listener", in: "everybody", conf: perListener + "acl_file rules\n", noted: "Mosquitto ignores this line"},
-		{name: "an empty file of passwords", in: "anybody", conf: open1883 + "password_file none\n", files: map[string]string{"none": ""}, noted: "does not start with an empty password file"},
+		{
+			name: "an empty file of passwords", in: "anybody", conf: open1883 + "password_file none\n",
+			files: map[string]string{"none": ""}, noted: "does not start with an empty password file",
+		},
 		{name: "a limit without a listener", in: "everybody", conf: "max_connections 99\n"},
 		{name: "a listener that lets in nobody", in: "nobody", conf: "listener 1883\n"},
-		{name: "settings for each listener", in: "everybody; ada bob", conf: perListener + "listener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n", doors: "1883 1884", noted: "needs the right password"},
-		{name: "settings for each, with a comment", in: "everybody; ada bob", conf: "per_listener_settings true  # see below\nlistener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n", doors: "1883 1884", noted: "needs the right password"},
+		{
+			name: "settings for each listener", in: "everybody; ada bob",
+			conf:  perListener + "listener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n",
+			doors: "1883 1884", noted: "needs the right password",
+		},
+		{
+			name: "settings for each, with a comment", in: "everybody; ada bob", conf: "per_listener_settings true  # see below\n" +
+				"listener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n",
+			doors: "1883 1884", noted: "needs the right password",
+		},
 		{name: "settings for each, said too late", in: "nobody", conf: "allow_anonymous true\nper_listener_settings true\nlistener 1883\n"},
 		{name: "settings for all, said late", in: "everybody", conf: "allow_anonymous true\nper_listener_settings false\nlistener 1883\n"},
-		{name: "settings for all listeners", in: "anybody ada bob; anybody ada bob", conf: "listener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n", doors: "1883 1884"},
-		{name: "two files of passwords", in: "ada bob; nobody", conf: perListener + "listener 1883\npassword_file users\nlistener 1884\npassword_file others\n", files: map[string]string{"others": ""}, doors: "1883 1884"},
-		{name: "an included listener", in: "everybody; everybody", conf: open1883 + "include_dir conf.d\n", files: map[string]string{"conf.d/a.conf": "listener 1884\n"}, doors: "1883 1884"},
+		{
+			name: "settings for all listeners", in: "anybody ada bob; anybody ada bob",
+			conf: "listener 1883\nallow_anonymous true\nlistener 1884\npassword_file users\n", doors: "1883 1884",
+		},
+		{
+			name: "two files of passwords", in: "ada bob; nobody",
+			conf:  perListener + "listener 1883\npassword_file users\nlistener 1884\npassword_file others\n",
+			files: map[string]string{"others": ""}, doors: "1883 1884",
+		},
+		{
+			name: "an included listener", in: "everybody; everybody", conf: open1883 + "include_dir conf.d\n",
+			files: map[string]string{"conf.d/a.conf": "listener 1884\n"}, doors: "1883 1884",
+		},
 		{name: "a line behind an included listener", in: "nobody; ada bob",
 			conf:  perListener + "listener 1883\ninclude_dir conf.d\nallow_anonymous true\n",
 			files: map[string]string{"conf.d/a.conf": "listener 1884\npassword_file users\n"}, doors: "1883 1884"},
@@ -77,8 +128,14 @@ func importedListeners() []importCase {
 			conf:  perListener + open1883 + "include_dir conf.d\n" + secured + "require_certificate true\n",
 			files: map[string]string{"conf.d/a.conf": "listener 1884\nallow_anonymous true\n"},
 			doors: "1883 1884", noted: "loses such lines"},
-		{name: "an included line for each", in: "nobody", conf: perListener + "listener 1883\ninclude_dir conf.d\n", files: map[string]string{"conf.d/a.conf": "allow_anonymous true\n"}},
-		{name: "an included line for all", in: "ada bob", conf: open1883 + "include_dir conf.d\n", files: map[string]string{"conf.d/a.conf": "password_file users\nallow_anonymous false\n"}},
+		{
+			name: "an included line for each", in: "nobody", conf: perListener + "listener 1883\ninclude_dir conf.d\n",
+			files: map[string]string{"conf.d/a.conf": "allow_anonymous true\n"},
+		},
+		{
+			name: "an included line for all", in: "ada bob", conf: open1883 + "include_dir conf.d\n",
+			files: map[string]string{"conf.d/a.conf": "password_file users\nallow_anonymous false\n"},
+		},
 		{name: "the order of included files", in: "ada bob", conf: "listener 1883\npassword_file users\ninclude_dir conf.d\n",
 			files: map[string]string{"conf.d/B.conf": "allow_anonymous false\n", "conf.d/a.conf": "allow_anonymous true\n"}},
 		{name: "an include in an included file", in: "ada bob", conf: "listener 1883\npassword_file users\ninclude_dir conf.d\n",
@@ -89,11 +146,20 @@ func importedListeners() []importCase {
 				"conf.d/.a.conf": "allow_anonymous true\n", "conf.d/b.CONF": "allow_anonymous true\n",
 				"conf.d/.conf": "allow_anonymous true\n",
 			}},
-		{name: "an included folder with the name of a file", in: "nobody", conf: open1883 + "include_dir conf.d\n", files: map[string]string{"conf.d/a.conf/b.conf": "\n"}},
-		{name: "a plugin", in: "nobody", conf: "listener 1883\nallow_anonymous false\nplugin /usr/lib/x86_64-linux-gnu/mosquitto_dynamic_security.so\nplugin_opt_config_file dynsec.json\n"},
+		{
+			name: "an included folder with the name of a file", in: "nobody", conf: open1883 + "include_dir conf.d\n",
+			files: map[string]string{"conf.d/a.conf/b.conf": "\n"},
+		},
+		{
+			name: "a plugin", in: "nobody", conf: "listener 1883\nallow_anonymous false\n" +
+				"plugin /usr/lib/x86_64-linux-gnu/mosquitto_dynamic_security.so\nplugin_opt_config_file dynsec.json\n",
+		},
 		{name: "client identifiers with a prefix", in: "ada", conf: open1883 + "clientid_prefixes ada\n", noted: "have this prefix"},
 		{name: "client identifiers from user names", in: "ada wrong mute bob eve", conf: open1883 + "use_username_as_clientid true\n"},
-		{name: "WebSocket", in: "everybody; everybody", conf: open1883 + "listener 9001\nprotocol websockets   # for the browser\n", doors: "1883 ws:9001/*"},
+		{
+			name: "WebSocket", in: "everybody; everybody", conf: open1883 + "listener 9001\nprotocol websockets   # for the browser\n",
+			doors: "1883 ws:9001/*",
+		},
 	}
 }
 
@@ -103,25 +169,59 @@ func importedTLS() []importCase {
 	return []importCase{
 		{name: "TLS", in: "everybody", conf: tls + "allow_anonymous true\n", doors: "tls:8883"},
 		{name: "TLS with passwords", in: "ada bob ada+cert", conf: tls + "password_file users\n", doors: "tls:8883"},
-		{name: "a certificate without a key", in: "anybody ada wrong mute bob eve; everybody", conf: "listener 8883\ncertfile server.crt\nallow_anonymous true\n", doors: "tls:8883 8883"},
+		{
+			name: "a certificate without a key", in: "anybody ada wrong mute bob eve; everybody",
+			conf: "listener 8883\ncertfile server.crt\nallow_anonymous true\n", doors: "tls:8883 8883",
+		},
 		{name: "a required certificate without TLS", in: "everybody", conf: open1883 + "require_certificate true\n"},
-		{name: "certificates for devices only", in: "device ada+cert", conf: tls + "allow_anonymous true\nrequire_certificate true   # devices only\n", doors: "tls:8883"},
-		{name: "a certificate and a password", in: "ada+cert", conf: tls + "password_file users\nrequire_certificate true\n", doors: "tls:8883"},
+		{
+			name: "certificates for devices only", in: "device ada+cert",
+			conf: tls + "allow_anonymous true\nrequire_certificate true   # devices only\n", doors: "tls:8883",
+		},
+		{
+			name: "a certificate and a password", in: "ada+cert", conf: tls + "password_file users\nrequire_certificate true\n",
+			doors: "tls:8883",
+		},
 		{name: "a certificate and nothing else", in: "nobody", conf: tls + "require_certificate true\n", doors: "tls:8883"},
 		{name: "names from certificates", in: "device ada+cert",
 			conf: tls + "require_certificate true\nuse_identity_as_username true\nacl_file rules\n", doors: "tls:8883",
 			files: map[string]string{"rules": "user device\ntopic device/#\n"}},
-		{name: "names from certificates that are not required", in: "nobody", conf: tls + "use_identity_as_username true\nallow_anonymous true\n", doors: "tls:8883"},
+		{
+			name: "names from certificates that are not required", in: "nobody",
+			conf: tls + "use_identity_as_username true\nallow_anonymous true\n", doors: "tls:8883",
+		},
 		{name: "subjects of certificates as names", in: "device ada+cert",
 			conf: tls + "require_certificate true\nuse_subject_as_username true\nacl_file rules\n", doors: "tls:8883",
 			files: map[string]string{"rules": "user device\ntopic device/#\n"}, noted: "left out"},
-		{name: "a revoked certificate", in: "nobody", conf: tls + "require_certificate true\nallow_anonymous true\ncrlfile revoked.crl\n", doors: "tls:8883"},
-		{name: "another authority of clients", in: "nobody", conf: "listener 8883\ncertfile server.crt\nkeyfile server.key\ncafile stranger.crt\nrequire_certificate true\nallow_anonymous true\n", doors: "tls:8883"},
-		{name: "an authority of clients without its root", in: "nobody", conf: "listener 8883\ncertfile server.crt\nkeyfile server.key\ncafile sub.crt\nrequire_certificate true\nallow_anonymous true\n", doors: "tls:8883"},
-		{name: "no authority of clients", in: "nobody", conf: "listener 8883\ncertfile server.crt\nkeyfile server.key\nrequire_certificate true\nallow_anonymous true\n", doors: "tls:8883"},
-		{name: "a certificate without its authority's", in: "everybody", conf: "listener 8883\ncertfile alone.crt\nkeyfile alone.key\ncafile sub.crt\nallow_anonymous true\n", doors: "tls:8883"},
-		{name: "an unknown version of TLS", in: "nobody", conf: tls + "allow_anonymous true\ntls_version tlsv1.2 # or later\n", doors: "tls:8883"},
-		{name: "pre-shared keys", in: "nobody; nobody", conf: "listener 8883\npsk_hint home\npsk_file keys\nallow_anonymous true\n", files: map[string]string{"keys": "ada:0123\n"}, doors: "tls:8883 8883"},
+		{
+			name: "a revoked certificate", in: "nobody",
+			conf: tls + "require_certificate true\nallow_anonymous true\ncrlfile revoked.crl\n", doors: "tls:8883",
+		},
+		{
+			name: "another authority of clients", in: "nobody", conf: "listener 8883\ncertfile server.crt\n" +
+				"keyfile server.key\ncafile stranger.crt\nrequire_certificate true\nallow_anonymous true\n", doors: "tls:8883",
+		},
+		{
+			name: "an authority of clients without its root", in: "nobody", conf: "listener 8883\n" +
+				"certfile server.crt\nkeyfile server.key\ncafile sub.crt\nrequire_certificate true\nallow_anonymous true\n",
+			doors: "tls:8883",
+		},
+		{
+			name: "no authority of clients", in: "nobody", conf: "listener 8883\ncertfile server.crt\n" +
+				"keyfile server.key\nrequire_certificate true\nallow_anonymous true\n", doors: "tls:8883",
+		},
+		{
+			name: "a certificate without its authority's", in: "everybody",
+			conf: "listener 8883\ncertfile alone.crt\nkeyfile alone.key\ncafile sub.crt\nallow_anonymous true\n", doors: "tls:8883",
+		},
+		{
+			name: "an unknown version of TLS", in: "nobody", conf: tls + "allow_anonymous true\ntls_version tlsv1.2 # or later\n",
+			doors: "tls:8883",
+		},
+		{
+			name: "pre-shared keys", in: "nobody; nobody", conf: "listener 8883\npsk_hint home\npsk_file keys\nallow_anonymous true\n",
+			files: map[string]string{"keys": "ada:0123\n"}, doors: "tls:8883 8883",
+		},
 	}
 }
 

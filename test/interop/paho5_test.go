@@ -132,7 +132,9 @@ func TestPaho5Properties(t *testing.T) {
 			ResponseTopic:   topic + "/reply",
 			PayloadFormat:   paho.Byte(1),
 			MessageExpiry:   paho.Uint32(3600),
-			User:            paho.UserProperties{{Key: "b", Value: "1"}, {Key: "a", Value: "2"}, {Key: "b", Value: "0"}, {Key: "", Value: ""}},
+			User: paho.UserProperties{
+				{Key: "b", Value: "1"}, {Key: "a", Value: "2"}, {Key: "b", Value: "0"}, {Key: "", Value: ""},
+			},
 		}
 		p := text(topic, `{"n":1}`, 1)
 		p.Properties = props

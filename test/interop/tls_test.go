@@ -33,7 +33,10 @@ func TestOpenSSL(t *testing.T) {
 			{"1.2 where it begins at 1.3", "1.3", []string{"-tls1_2"}, []string{"protocol version"}, false},
 			{"ALPN", "plain", []string{"-alpn", "x-amzn,mqtt"}, []string{"ALPN protocol: mqtt"}, true},
 			{"ALPN without mqtt", "plain", []string{"-alpn", "h2"}, []string{"No ALPN negotiated"}, true},
-			{"by name", "plain", []string{"-servername", "other.example", "-verify_hostname", "other.example"}, []string{"subject=CN = other.example", "Verify return code: 0"}, true},
+			{
+				"by name", "plain", []string{"-servername", "other.example", "-verify_hostname", "other.example"},
+				[]string{"subject=CN = other.example", "Verify return code: 0"}, true,
+			},
 			{"by a name that none has", "plain", []string{"-servername", "x.example"}, []string{"subject=CN = localhost"}, true},
 			{"OCSP", "plain", []string{"-status"}, []string{"OCSP Response Status: successful", "Cert Status: good"}, true},
 			{"no OCSP", "plain", []string{"-status", "-servername", "other.example"}, []string{"OCSP response: no response sent"}, true},
@@ -112,7 +115,10 @@ func TestCurl(t *testing.T) {
 			name, want string
 			args       []string
 		}{
-			{"upgrade", "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=", []string{"-H", "Sec-WebSocket-Protocol: mqtt", url + "/mqtt"}},
+			{
+				"upgrade", "Sec-WebSocket-Accept: s3pPLMBiTxaQ9kYGzzhZRbK+xOo=",
+				[]string{"-H", "Sec-WebSocket-Protocol: mqtt", url + "/mqtt"},
+			},
 			{"another path", "404 Not Found", []string{"-H", "Sec-WebSocket-Protocol: mqtt", url + "/"}},
 			{"another protocol", "400 Bad Request", []string{"-H", "Sec-WebSocket-Protocol: chat", url + "/mqtt"}},
 			{"an authority that is not trusted", "certificate", []string{"--cacert", "/etc/ssl/certs/ca-certificates.crt", url + "/mqtt"}},

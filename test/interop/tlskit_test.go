@@ -55,7 +55,8 @@ func startSecure(t *testing.T, driver string) *secure {
 	const clients = "client_ca: clients.crt, crl: ca.crl, username_from: cn"
 	var addrs []string
 	for _, l := range []struct{ name, url, tls string }{
-		{"plain", "tls://%s", ""}, {"wss", "wss://%s/mqtt", ""}, {"1.2", "tls://%s", "max_version: '1.2'"}, {"1.3", "tls://%s", "min_version: '1.3'"},
+		{"plain", "tls://%s", ""}, {"wss", "wss://%s/mqtt", ""}, {"1.2", "tls://%s", "max_version: '1.2'"},
+		{"1.3", "tls://%s", "min_version: '1.3'"},
 		{"required", "tls://%s", "client_certs: required, " + clients}, {"optional", "tls://%s", "client_certs: optional, " + clients},
 	} {
 		addr, err := port.Free()

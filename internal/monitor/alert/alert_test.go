@@ -38,7 +38,10 @@ func TestAlertStates(t *testing.T) {
 		{"at once", Rule{}, "0 yes: firing, 1 yes: , 2 no: resolved, 3 no: , 4 yes: firing"},
 		{"after a while", Rule{For: 3 * time.Minute}, "0 yes: , 2 yes: , 3 yes: firing, 4 no: resolved"},
 		{"not long enough", Rule{For: 3 * time.Minute}, "0 yes: , 2 no: , 3 yes: , 5 yes: , 6 yes: firing"},
-		{"reminders", Rule{Remind: 10 * time.Minute}, "0 yes: firing, 9 yes: , 10 yes: reminder, 15 yes: , 20 yes: reminder, 21 no: resolved"},
+		{
+			"reminders", Rule{Remind: 10 * time.Minute},
+			"0 yes: firing, 9 yes: , 10 yes: reminder, 15 yes: , 20 yes: reminder, 21 no: resolved",
+		},
 		{"quiet", Rule{}, "0 quiet: , 5 quiet: , 6 yes: firing, 7 quiet: , 8 no: resolved"},
 		{"quiet, and over before", Rule{}, "0 quiet: , 5 no: "},
 		{"worse", Rule{}, "0 warning: firing, 1 yes: firing, 2 warning: , 3 yes: firing"},
@@ -328,12 +331,31 @@ func TestWaysOverHTTP(t *testing.T) {
 		path string
 		want []string
 	}{
-		{"webhook", Webhook{URL: Secret{Env: "HOOK"}, Secret: Secret{Text: "k"}}, "/hook", []string{`"title":"CRITICAL: heater (down): PUBACK did not arrive within 5s"`, `"state":"firing"`, `"class":"timeout"`}},
-		{"template", Webhook{URL: Secret{Text: s.URL}, Template: `{{range .Messages}}{{.Probe}} {{json .Summary}}{{end}}`}, "/", []string{`heater "the heater is silent"`}},
-		{"slack", Slack{URL: Secret{Text: s.URL}}, "/", []string{`{"text":"*CRITICAL: heater (down): PUBACK did not arrive within 5s*\nCRITICAL: heater (down)\nthe heater is silent\n`}},
-		{"ntfy", Ntfy{URL: Secret{Text: s.URL + "/kitchen"}, Token: Secret{Text: "t"}}, "/kitchen", []string{"\ncause: PUBACK did not arrive within 5s\nserver: mqtt://h, seen from cellar\ntry: is it there?"}},
-		{"pagerduty", PagerDuty{Key: Secret{Text: "key"}, URL: s.URL}, "/", []string{`"routing_key":"key"`, `"event_action":"trigger"`, `"dedup_key":"myelin/down/heater"`}},
-		{"alertmanager", Alertmanager{URL: Secret{Text: s.URL + "/"}}, "/api/v2/alerts", []string{`"alertname":"down"`, `"house":"1"`, `"startsAt":"2026-12-17T12:00:00Z"`}},
+		{
+			"webhook", Webhook{URL: Secret{Env: "HOOK"}, Secret: Secret{Text: "k"}}, "/hook",
+			[]string{`"title":"CRITICAL: heater (down): PUBACK did not arrive within 5s"`, `"state":"firing"`, `"class":"timeout"`},
+		},
+		{
+			"template", Webhook{URL: Secret{Text: s.URL}, Template: `{{range .Messages}}{{.Probe}} {{json .Summary}}{{end}}`},
+			"/", []string{`heater "the heater is silent"`},
+		},
+		{
+			"slack", Slack{URL: Secret{Text: s.URL}}, "/", []string{
+				`{"text":"*CRITICAL: heater (down): PUBACK did not arrive within 5s*\nCRITICAL: heater (down)\nthe heater is silent\n`,
+			},
+		},
+		{
+			"ntfy", Ntfy{URL: Secret{Text: s.URL + "/kitchen"}, Token: Secret{Text: "t"}}, "/kitchen",
+			[]string{"\ncause: PUBACK did not arrive within 5s\nserver: mqtt://h, seen from cellar\ntry: is it there?"},
+		},
+		{
+			"pagerduty", PagerDuty{Key: Secret{Text: "key"}, URL: s.URL}, "/",
+			[]string{`"routing_key":"key"`, `"event_action":"trigger"`, `"dedup_key":"myelin/down/heater"`},
+		},
+		{
+			"alertmanager", Alertmanager{URL: Secret{Text: s.URL + "/"}}, "/api/v2/alerts",
+			[]string{`"alertname":"down"`, `"house":"1"`, `"startsAt":"2026-12-17T12:00:00Z"`},
+		},
 	} {
 		w, err := x.o.Open(place)
 		if err != nil {

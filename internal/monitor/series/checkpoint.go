@@ -175,7 +175,10 @@ func (s *Store) Sweep(now time.Time) error {
 		for _, x := range []struct {
 			bucket []byte
 			keep   time.Duration
-		}{{bucketResults, max(s.o.Failed, s.o.Results)}, {bucketMinutes, s.o.Minutes}, {bucketQuarters, s.o.Minutes}, {bucketHours, s.o.Hours}, {bucketDays, s.o.Hours}} {
+		}{
+			{bucketResults, max(s.o.Failed, s.o.Results)}, {bucketMinutes, s.o.Minutes},
+			{bucketQuarters, s.o.Minutes}, {bucketHours, s.o.Hours}, {bucketDays, s.o.Hours},
+		} {
 			end := slot{hour: hourOf(now.Add(-x.keep))}.key()
 			c := tx.Bucket(x.bucket).Cursor()
 			for k, _ := c.First(); k != nil && bytes.Compare(k, end) < 0; k, _ = c.First() {

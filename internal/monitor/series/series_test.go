@@ -57,7 +57,8 @@ func run(name string, at time.Time, ms float64) probe.Result {
 		Scheduled: at, Start: at.Add(50 * time.Microsecond),
 		Target: "mqtt://broker.example:1883", Address: "192.0.2.7:1883", Version: "5.0",
 		Spans: []probe.Span{
-			{Phase: probe.DNS, Took: total / 20}, {Phase: probe.TCP, Begin: total / 20, Took: total / 10}, {Phase: probe.Connect, Begin: total / 6, Took: total / 5},
+			{Phase: probe.DNS, Took: total / 20}, {Phase: probe.TCP, Begin: total / 20, Took: total / 10},
+			{Phase: probe.Connect, Begin: total / 6, Took: total / 5},
 			{Phase: probe.Subscribe, Begin: total / 3, Took: total / 6}, {Phase: probe.Publish, Begin: total / 2, Took: total / 4},
 			{Phase: probe.Delivery, Begin: total / 2, Took: total / 3}, {Phase: probe.Total, Took: total},
 		},
@@ -133,7 +134,10 @@ func TestMeanAndDeviation(t *testing.T) {
 	if n := h.Above(20_000); n != 2 {
 		t.Errorf("%d are above 20 ms, want 2", n)
 	}
-	for _, x := range []struct{ limits, want []int64 }{{[]int64{15_000, 25_000, 35_000}, []int64{1, 1, 2}}, {[]int64{1, 25_000, 26_000, 90_000}, []int64{0, 2, 0, 2}}, {[]int64{1}, []int64{4}}, {nil, nil}} {
+	for _, x := range []struct{ limits, want []int64 }{
+		{[]int64{15_000, 25_000, 35_000}, []int64{1, 1, 2}}, {[]int64{1, 25_000, 26_000, 90_000}, []int64{0, 2, 0, 2}},
+		{[]int64{1}, []int64{4}}, {nil, nil},
+	} {
 		if got := h.Split(x.limits); fmt.Sprint(got) != fmt.Sprint(x.want) {
 			t.Errorf("split at %v: %v, want %v", x.limits, got, x.want)
 		}

@@ -21,9 +21,15 @@ func TestUpgrade(t *testing.T) {
 		status   int
 	}{
 		{"good", "", "", "/mqtt", 101},
-		{"lists and case", "Upgrade: websocket\r\nConnection: Upgrade", "upgrade: h2c, WebSocket\r\nconnection: keep-alive, UPGRADE", "/mqtt", 101},
+		{
+			"lists and case", "Upgrade: websocket\r\nConnection: Upgrade",
+			"upgrade: h2c, WebSocket\r\nconnection: keep-alive, UPGRADE", "/mqtt", 101,
+		},
 		{"several protocols", "Protocol: mqtt", "Protocol: mqttv3.1, mqtt", "/mqtt", 101},
-		{"protocols on two lines", "Sec-WebSocket-Protocol: mqtt", "Sec-WebSocket-Protocol: a\r\nSec-WebSocket-Protocol: mqtt", "/mqtt", 101},
+		{
+			"protocols on two lines", "Sec-WebSocket-Protocol: mqtt",
+			"Sec-WebSocket-Protocol: a\r\nSec-WebSocket-Protocol: mqtt", "/mqtt", 101,
+		},
 		{"query", "/mqtt ", "/mqtt?x=1 ", "/mqtt", 101},
 		{"other path", "", "", "/other", 404},
 		{"POST", "GET", "POST", "/mqtt", 405},
@@ -131,7 +137,8 @@ func TestPaths(t *testing.T) {
 	}{
 		{[]string{"/mqtt", "/"}, "/", true}, {[]string{"/mqtt", "/"}, "/mqtt", true}, {[]string{"/mqtt", "/"}, "/ws", false},
 		{[]string{"/*"}, "/", true}, {[]string{"/*"}, "/any/thing", true},
-		{[]string{"/a/*"}, "/a/b/c", true}, {[]string{"/a/*"}, "/a/", true}, {[]string{"/a/*"}, "/a", false}, {[]string{"/a/*"}, "/ab", false},
+		{[]string{"/a/*"}, "/a/b/c", true}, {[]string{"/a/*"}, "/a/", true}, {[]string{"/a/*"}, "/a", false},
+		{[]string{"/a/*"}, "/ab", false},
 		{[]string{"/a*"}, "/ab", false},
 	} {
 		reply, _, err := Upgrade([]byte(strings.Replace(request, "/mqtt ", x.path+" ", 1)), x.paths, nil)

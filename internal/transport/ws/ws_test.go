@@ -56,15 +56,24 @@ func TestOpen(t *testing.T) {
 		{"one", frame(0x82, []byte("hello")), "hello", "", ""},
 		{"empty", frame(0x82, nil), "", "", ""},
 		{"two", join(frame(0x82, []byte("ab")), frame(0x82, []byte("cd"))), "abcd", "", ""},
-		{"125, 126, 65536 bytes", join(frame(0x82, big[:125]), frame(0x82, big[:126]), frame(0x82, big[:65536])), string(join(big[:125], big[:126], big[:65536])), "", ""},
+		{
+			"125, 126, 65536 bytes", join(frame(0x82, big[:125]), frame(0x82, big[:126]), frame(0x82, big[:65536])),
+			string(join(big[:125], big[:126], big[:65536])), "", "",
+		},
 		{"fragments", join(frame(0x02, []byte("a")), frame(0x00, []byte("b")), frame(0x00, nil), frame(0x80, []byte("c"))), "abc", "", ""},
-		{"ping between fragments", join(frame(0x02, []byte("a")), frame(0x89, []byte("P")), frame(0x80, []byte("b"))), "ab", "\x8a\x01P", ""},
+		{
+			"ping between fragments", join(frame(0x02, []byte("a")), frame(0x89, []byte("P")), frame(0x80, []byte("b"))),
+			"ab", "\x8a\x01P", "",
+		},
 		{"empty ping", frame(0x89, nil), "", "\x8a\x00", ""},
 		{"longest ping", frame(0x89, big[:125]), "", "\x8a\x7d" + string(big[:125]), ""},
 		{"pong is ignored", join(frame(0x8A, []byte("x")), frame(0x82, []byte("y"))), "y", "", ""},
 		{"header cut off", frame(0x82, big[:300])[:3], "", "", ""},
 
-		{"close", join(frame(0x82, []byte("last")), frame(0x88, []byte("\x03\xe8bye")), frame(0x82, []byte("ignored"))), "last", "", `closed by the client (1000): "bye"`},
+		{
+			"close", join(frame(0x82, []byte("last")), frame(0x88, []byte("\x03\xe8bye")), frame(0x82, []byte("ignored"))),
+			"last", "", `closed by the client (1000): "bye"`,
+		},
 		{"close without status", frame(0x88, nil), "", "", "closed by the client (1005)"},
 		{"close with own status", frame(0x88, []byte{0x0f, 0xa0}), "", "", "closed by the client (4000)"},
 		{"close of one byte", frame(0x88, []byte{3}), "", "", "close frame of one byte (1002)"},
@@ -83,12 +92,18 @@ func TestOpen(t *testing.T) {
 		{"opcode 11", frame(0x8B, []byte("x")), "", "", "unknown opcode (1002)"},
 		{"continuation of nothing", frame(0x80, []byte("x")), "", "", "continuation of nothing (1002)"},
 		{"continuation after the end", join(frame(0x82, []byte("a")), frame(0x00, []byte("x"))), "a", "", "continuation of nothing (1002)"},
-		{"message in a message", join(frame(0x02, []byte("a")), frame(0x82, []byte("b"))), "a", "", "message begins inside of another (1002)"},
+		{
+			"message in a message", join(frame(0x02, []byte("a")), frame(0x82, []byte("b"))), "a",
+			"", "message begins inside of another (1002)",
+		},
 		{"text in a message", join(frame(0x02, []byte("a")), frame(0x81, []byte("b"))), "a", "", "message begins inside of another (1002)"},
 		{"fragmented ping", frame(0x09, []byte("x")), "", "", "control frame is fragmented (1002)"},
 		{"long ping", frame(0x89, big[:126]), "", "", "control frame is too long (1002)"},
 		{"16-bit length for 125", []byte{0x82, 0xFE, 0, 125, 1, 2, 3, 4}, "", "", "length is not in its shortest form (1002)"},
-		{"64-bit length for 65535", []byte{0x82, 0xFF, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF, 1, 2, 3, 4}, "", "", "length is not in its shortest form (1002)"},
+		{
+			"64-bit length for 65535", []byte{0x82, 0xFF, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF, 1, 2, 3, 4},
+			"", "", "length is not in its shortest form (1002)",
+		},
 		{"length of 2^63", []byte{0x82, 0xFF, 0x80, 0, 0, 0, 0, 0, 0, 0, 1, 2, 3, 4}, "", "", "length is out of range (1002)"},
 		{"beginning of a frame of 2^62", []byte{0x82, 0xFF, 0x40, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 'a', 'b'}, "ab", "", ""},
 	} {
@@ -128,8 +143,14 @@ func TestOpenServer(t *testing.T) {
 		err         string // part of it
 		within      bool
 	}{
-		{"sizes", join(serverFrame(0x82, big[:125]), serverFrame(0x82, nil), serverFrame(0x82, big[:126]), serverFrame(0x82, big[:65536])), string(join(big[:125], big[:126], big[:65536])), "", "", false},
-		{"fragments with a ping", join(serverFrame(0x02, []byte("a")), serverFrame(0x89, []byte("P")), serverFrame(0x80, []byte("b"))), "ab", "P", "", false},
+		{
+			"sizes", join(serverFrame(0x82, big[:125]), serverFrame(0x82, nil), serverFrame(0x82, big[:126]),
+				serverFrame(0x82, big[:65536])), string(join(big[:125], big[:126], big[:65536])), "", "", false,
+		},
+		{
+			"fragments with a ping",
+			join(serverFrame(0x02, []byte("a")), serverFrame(0x89, []byte("P")), serverFrame(0x80, []byte("b"))), "ab", "P", "", false,
+		},
 		{"header cut off", serverFrame(0x82, big[:300])[:3], "", "", "", true},
 		{"payload cut off", serverFrame(0x82, big[:300])[:5], "0", "", "", true},
 		{"message cut off", serverFrame(0x02, []byte("a")), "a", "", "", true},

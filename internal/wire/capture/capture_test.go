@@ -67,7 +67,10 @@ func TestPcap(t *testing.T) {
 		"big endian and ns": {pcap(binary.BigEndian, 0xA1B23C4D, 123_456_789, 0), at},
 		"of an old libpcap": {pcap(binary.LittleEndian, 0xA1B2CD34, 123_456, 8), micro},
 		"compressed":        {compressed(pcap(binary.LittleEndian, 0xA1B2C3D4, 123_456, 0)), micro},
-		"compressed in two": {slices.Concat(compressed(pcap(binary.BigEndian, 0xA1B2C3D4, 123_456, 0)[:30]), compressed(pcap(binary.BigEndian, 0xA1B2C3D4, 123_456, 0)[30:])), micro},
+		"compressed in two": {
+			slices.Concat(compressed(pcap(binary.BigEndian, 0xA1B2C3D4, 123_456, 0)[:30]),
+				compressed(pcap(binary.BigEndian, 0xA1B2C3D4, 123_456, 0)[30:])), micro,
+		},
 	} {
 		want := []Record{{x.at, Ethernet, []byte("one"), 3}, {x.at, Ethernet, []byte("three"), 50}}
 		if got, err := readAll(t, x.file); err != nil || !slices.EqualFunc(got, want, equal) {

@@ -72,14 +72,16 @@ func TestAssembler(t *testing.T) {
 		segments []Segment
 		want     string
 	}{
-		"in order":          {append(opened(100), up(100, "abc"), up(103, "def")), "0 abc, 0 def"},
-		"out of order":      {append(opened(100), up(103, "def"), up(100, "abc")), "0 abc, 0 def"},
-		"sent again":        {append(opened(100), up(100, "abc"), up(100, "abcd"), up(102, "cde")), "0 abc, 0 d, 0 e"},
-		"overlaps in wait":  {append(opened(100), up(102, "cd"), up(101, "bcdef"), up(100, "ab")), "0 ab, 0 cdef"},
-		"before the SYN":    {[]Segment{up(100, "abc"), up(103, "d")}, "0 abc, 0 d"},
-		"a keep-alive":      {append(opened(100), up(100, "abc"), up(102, "x"), up(103, "d")), "0 abc, 0 d"},
-		"not captured":      {slices.Concat(opened(100), []Segment{up(103, "def")}, acks), "0 gap 3, 0 def"},
-		"cut by the limit":  {append(opened(100), with(up(100, "ab"), func(s *Segment) { s.Missing = 2 }), up(104, "e")), "0 ab, 0 gap 2, 0 e"},
+		"in order":         {append(opened(100), up(100, "abc"), up(103, "def")), "0 abc, 0 def"},
+		"out of order":     {append(opened(100), up(103, "def"), up(100, "abc")), "0 abc, 0 def"},
+		"sent again":       {append(opened(100), up(100, "abc"), up(100, "abcd"), up(102, "cde")), "0 abc, 0 d, 0 e"},
+		"overlaps in wait": {append(opened(100), up(102, "cd"), up(101, "bcdef"), up(100, "ab")), "0 ab, 0 cdef"},
+		"before the SYN":   {[]Segment{up(100, "abc"), up(103, "d")}, "0 abc, 0 d"},
+		"a keep-alive":     {append(opened(100), up(100, "abc"), up(102, "x"), up(103, "d")), "0 abc, 0 d"},
+		"not captured":     {slices.Concat(opened(100), []Segment{up(103, "def")}, acks), "0 gap 3, 0 def"},
+		"cut by the limit": {
+			append(opened(100), with(up(100, "ab"), func(s *Segment) { s.Missing = 2 }), up(104, "e")), "0 ab, 0 gap 2, 0 e",
+		},
 		"numbers wrap":      {append(opened(0xFFFFFFFE), up(1, "def"), up(0xFFFFFFFE, "abc")), "0 abc, 0 def"},
 		"waits for the end": {append(opened(100), with(up(103, "d"), fin), up(100, "abc")), "0 abc, 0 d"},
 	} {

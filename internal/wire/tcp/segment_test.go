@@ -43,20 +43,27 @@ func TestDecode(t *testing.T) {
 		data []byte
 		from string
 	}{
-		"ethernet":               {capture.Ethernet, slices.Concat(macs, []byte{8, 0}, four, make([]byte, 6)), "192.0.2.7:1000"},
-		"ethernet and IPv6":      {capture.Ethernet, slices.Concat(macs, []byte{0x86, 0xDD}, six), "[2000::7]:1000"},
-		"VLAN":                   {capture.Ethernet, slices.Concat(macs, []byte{0x81, 0, 0, 5, 8, 0}, four), "192.0.2.7:1000"},
-		"two VLANs":              {capture.Ethernet, slices.Concat(macs, []byte{0x88, 0xA8, 0, 5, 0x81, 0, 0, 6, 8, 0}, four), "192.0.2.7:1000"},
-		"PPPoE":                  {capture.Ethernet, slices.Concat(macs, []byte{0x88, 0x64, 0x11, 0, 0, 1, 0, 9, 0, 0x21}, four), "192.0.2.7:1000"},
-		"Linux cooked":           {capture.Linux, slices.Concat(make([]byte, 14), []byte{8, 0}, four), "192.0.2.7:1000"},
-		"Linux cooked 2":         {capture.Linux2, slices.Concat([]byte{0x86, 0xDD}, make([]byte, 18), six), "[2000::7]:1000"},
-		"raw":                    {capture.Raw, four, "192.0.2.7:1000"},
-		"IPv6 only":              {capture.IPv6, six, "[2000::7]:1000"},
-		"null":                   {capture.Null, slices.Concat([]byte{2, 0, 0, 0}, four), "192.0.2.7:1000"},
-		"loop":                   {capture.Loop, slices.Concat([]byte{0, 0, 0, 24}, six), "[2000::7]:1000"},
-		"IPv6 extension headers": {capture.Raw, ip6(0, slices.Concat([]byte{60, 0, 0, 0, 0, 0, 0, 0, 6, 1}, make([]byte, 14), segmentBytes("hello"))), "[2000::7]:1000"},
-		"IPv4 in IPv6":           {capture.Raw, ip6(protoIPv4, four), "192.0.2.7:1000"},
-		"IPv6 in IPv4":           {capture.Raw, ip4(0, protoIPv6, six), "[2000::7]:1000"},
+		"ethernet":          {capture.Ethernet, slices.Concat(macs, []byte{8, 0}, four, make([]byte, 6)), "192.0.2.7:1000"},
+		"ethernet and IPv6": {capture.Ethernet, slices.Concat(macs, []byte{0x86, 0xDD}, six), "[2000::7]:1000"},
+		"VLAN":              {capture.Ethernet, slices.Concat(macs, []byte{0x81, 0, 0, 5, 8, 0}, four), "192.0.2.7:1000"},
+		"two VLANs": {
+			capture.Ethernet, slices.Concat(macs, []byte{0x88, 0xA8, 0, 5, 0x81, 0, 0, 6, 8, 0}, four), "192.0.2.7:1000",
+		},
+		"PPPoE": {
+			capture.Ethernet, slices.Concat(macs, []byte{0x88, 0x64, 0x11, 0, 0, 1, 0, 9, 0, 0x21}, four), "192.0.2.7:1000",
+		},
+		"Linux cooked":   {capture.Linux, slices.Concat(make([]byte, 14), []byte{8, 0}, four), "192.0.2.7:1000"},
+		"Linux cooked 2": {capture.Linux2, slices.Concat([]byte{0x86, 0xDD}, make([]byte, 18), six), "[2000::7]:1000"},
+		"raw":            {capture.Raw, four, "192.0.2.7:1000"},
+		"IPv6 only":      {capture.IPv6, six, "[2000::7]:1000"},
+		"null":           {capture.Null, slices.Concat([]byte{2, 0, 0, 0}, four), "192.0.2.7:1000"},
+		"loop":           {capture.Loop, slices.Concat([]byte{0, 0, 0, 24}, six), "[2000::7]:1000"},
+		"IPv6 extension headers": {
+			capture.Raw, ip6(0, slices.Concat([]byte{60, 0, 0, 0, 0, 0, 0, 0, 6, 1}, make([]byte, 14), segmentBytes("hello"))),
+			"[2000::7]:1000",
+		},
+		"IPv4 in IPv6": {capture.Raw, ip6(protoIPv4, four), "192.0.2.7:1000"},
+		"IPv6 in IPv4": {capture.Raw, ip4(0, protoIPv6, six), "[2000::7]:1000"},
 	} {
 		var d Decoder
 		s, ok := d.Decode(capture.Record{Link: x.link, Data: x.data, Size: len(x.data)})
