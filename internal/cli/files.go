@@ -9,6 +9,8 @@ import (
 	"os"
 	"strings"
 	"syscall"
+
+	"github.com/myelin-mqtt/myelin/internal/readable"
 )
 
 // readAll reads a stream of at most that many bytes.
@@ -39,7 +41,7 @@ func readLimited(name string, most int) ([]byte, error) {
 
 func readSecret(name string) (string, error) {
 	b, err := readLimited(name, maxSecret)
-	return trimLineBreak(string(b)), err
+	return trimLineBreak(readable.Secret(b)), err
 }
 
 func trimLineBreak(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r") }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"unicode"
 	"unicode/utf16"
 	"unicode/utf8"
 )
@@ -58,3 +59,20 @@ func fromUTF16(b []byte, order binary.ByteOrder) []byte {
 
 // At returns the position of the error in a file, as file:line.
 func (e *Encoding) At(file string) string { return fmt.Sprintf("%s:%d", file, e.Line) }
+
+// Secret returns the content of a file with a password or another secret. It converts text that begins with a
+// byte-order mark to plain UTF-8. Other content stays as it is, because a password may be binary.
+func Secret(file []byte) string {
+	wide := len(file)%2 == 0 && (bytes.HasPrefix(file, []byte("\xFF\xFE")) || bytes.HasPrefix(file, []byte("\xFE\xFF")))
+	if wide || bytes.HasPrefix(file, []byte("\xEF\xBB\xBF")) {
+		// Binary data can begin like a mark by chance.
+		if text, err := Text(file); err == nil && !bytes.ContainsFunc(text, unprintable) {
+			return string(text)
+		}
+	}
+	return string(file)
+}
+
+func unprintable(r rune) bool {
+	return r == utf8.RuneError || !unicode.IsGraphic(r) && !unicode.IsSpace(r)
+}
