@@ -223,27 +223,7 @@ type sections struct {
 	alert.Grouping // default for all notifiers
 }
 
-// plainSection rewrites what earlier releases accepted as a section, an empty text or a mapping with merges, as a plain
-// mapping. It leaves an invalid section for Fill to report.
-func plainSection(n *yaml.Node) *yaml.Node {
-	var values map[string]yaml.Node
-	if empty := n.Kind == yaml.ScalarNode && n.Value == ""; !empty && n.Decode(&values) != nil {
-		return n
-	}
-	plain := &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		val := values[key]
-		plain.Content = append(plain.Content, &yaml.Node{Kind: yaml.ScalarNode, Value: key, Line: val.Line}, &val)
-	}
-	return plain
-}
-
 func (r *reader) top(n *yaml.Node) {
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if key := n.Content[i].Value; key == "keep" || key == "status" {
-			n.Content[i+1] = plainSection(n.Content[i+1])
-		}
-	}
 	s := sections{}
 	for _, f := range r.filler.Fill(r.name, n, &s) {
 		if strings.HasPrefix(f.What, "unknown key") && strings.Contains(f.What, `" in section `) { // keep or status
