@@ -41,7 +41,8 @@ func (l *LeafSession) Reserve() error {
 	if s, ok := l.b.Session(store.LeafID); ok && !l.Reserved() {
 		if s.Subscriptions+s.Queued+s.Inflight > 0 {
 			return fault.WithHint(errors.New("a client has the session "+store.LeafID+", which a leaf needs for itself"),
-				"start without leaf.join, give the client another identifier, and run: myelin ctl end-session '"+store.LeafID+"'")
+				"start without leaf.join, give the client another identifier, and delete the session with its "+
+					"queued messages if you do not need them: myelin ctl end-session '"+store.LeafID+"'")
 		}
 		if err := l.b.EndSession(store.LeafID); err != nil {
 			return err
