@@ -107,10 +107,10 @@ chaos: ## a thousand faults in each test that breaks a client's connections (CHA
 	MYELIN_CHAOS=$(or $(CHAOS),1000) $(GO) test -count=1 -timeout 20m -run 'Chaos|Killed' ./client
 
 bench: build ## compare with other brokers, and write docs/reference/benchmarks.md (BENCH="-run q0" for a part, on the screen only)
-	$(GO) run ./internal/bench/cmd $(or $(BENCH),-md docs/reference/benchmarks.md)
+	$(GO) run ./test/bench/cmd $(or $(BENCH),-md docs/reference/benchmarks.md)
 
 bench-cluster: build ## compare one, three and five nodes, and three of NATS with its own MQTT
-	$(GO) run ./internal/bench/cmd -clusters 1,3,5,nats -seconds 4 -rounds 3
+	$(GO) run ./test/bench/cmd -clusters 1,3,5,nats -seconds 4 -rounds 3
 
 bench-client: build ## compare the client library with Eclipse Paho's (COUNT=5 for more runs, of which the best counts)
 	cd test/interop && $(GO) test -run '^$$' -bench 'BenchmarkClient|BenchmarkIdle' -benchtime 500ms -count $(or $(COUNT),3) -cpu 1 . | awk -f speed.awk
@@ -119,8 +119,8 @@ docs: build reference ## regenerate the references, including the result of the 
 	$(CONFORMANCE) -table docs/reference/conformance.md
 
 reference: ## the quick part of docs: the references of settings, commands, API and metrics, and the package table
-	$(GO) test ./internal/setting -run TestDocsOfFields -rewrite
-	$(GO) test ./internal/config ./internal/cli ./internal/metrics ./internal/api -run 'TestDocs' -rewrite
+	$(GO) test ./internal/base/setting -run TestDocsOfFields -rewrite
+	$(GO) test ./internal/server/config ./internal/cli ./internal/server/metrics ./internal/server/api -run 'TestDocs' -rewrite
 	$(GO) test . -run TestPackageTable -rewrite
 
 clean: ## remove the build output

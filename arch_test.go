@@ -31,21 +31,22 @@ var layers = []struct {
 	{"packet", nil},
 	{"topic", nil},
 
-	{"internal/ids", nil},
-	{"internal/traffic", []string{"topic"}},
-	{"internal/histogram", nil},
-	{"internal/loglimit", nil},
-	{"internal/quota", nil},
-	{"internal/clock", []string{"golang.org/x/sys/unix"}},
-	{"internal/qos", []string{"packet"}},
-	{"internal/route", []string{"topic"}},
-	{"internal/session", []string{"packet", "internal/qos"}},
-	{"internal/store", []string{"packet", "internal/histogram", "internal/route", "internal/qos", "internal/session"}},
-	{"internal/store/mem", []string{"packet", "internal/qos", "internal/session", "internal/store"}},
+	{"internal/core/ids", nil},
+	{"internal/observe/traffic", []string{"topic"}},
+	{"internal/base/histogram", nil},
+	{"internal/base/loglimit", nil},
+	{"internal/core/quota", nil},
+	{"internal/base/clock", []string{"golang.org/x/sys/unix"}},
+	{"internal/core/qos", []string{"packet"}},
+	{"internal/core/route", []string{"topic"}},
+	{"internal/core/session", []string{"packet", "internal/core/qos"}},
+	{"internal/core/store", []string{"packet", "internal/base/histogram", "internal/core/route", "internal/core/qos",
+		"internal/core/session"}},
+	{"internal/core/store/mem", []string{"packet", "internal/core/qos", "internal/core/session", "internal/core/store"}},
 	{
-		"internal/store/disk", []string{
-			"packet", "topic", "internal/control", "internal/histogram", "internal/ids", "internal/session",
-			"internal/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs",
+		"internal/core/store/disk", []string{
+			"packet", "topic", "internal/base/control", "internal/base/histogram", "internal/core/ids", "internal/core/session",
+			"internal/core/store", "github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs",
 			"github.com/cockroachdb/pebble/v2/vfs/atomicfs", "github.com/cockroachdb/pebble/v2/sstable",
 			"github.com/cockroachdb/pebble/v2/sstable/block", "github.com/cockroachdb/pebble/v2/sstable/colblk",
 			"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider", "golang.org/x/text/encoding/unicode",
@@ -53,126 +54,132 @@ var layers = []struct {
 		},
 	},
 	{
-		"internal/store/replicated", []string{
-			"packet", "topic", "internal/route", "internal/session", "internal/store",
+		"internal/core/store/replicated", []string{
+			"packet", "topic", "internal/core/route", "internal/core/session", "internal/core/store",
 			"github.com/cockroachdb/pebble/v2", "github.com/cockroachdb/pebble/v2/vfs",
 		},
 	},
-	{"internal/store/storetest", []string{"packet", "topic", "internal/route", "internal/store"}},
-	{"internal/transport", []string{"internal/quota", "internal/transport/ws", "golang.org/x/sys/unix"}},
-	{"internal/transport/ws", nil},
+	{"internal/core/store/storetest", []string{"packet", "topic", "internal/core/route", "internal/core/store"}},
+	{"internal/core/transport", []string{"internal/core/quota", "internal/core/transport/ws", "golang.org/x/sys/unix"}},
+	{"internal/core/transport/ws", nil},
 
 	{
 		"broker", []string{
-			"packet", "topic", "internal/histogram", "internal/ids", "internal/loglimit", "internal/qos", "internal/quota",
-			"internal/route", "internal/session", "internal/store", "internal/store/mem", "internal/store/disk", "internal/transport",
+			"packet", "topic", "internal/base/histogram", "internal/core/ids", "internal/base/loglimit", "internal/core/qos",
+			"internal/core/quota",
+			"internal/core/route", "internal/core/session", "internal/core/store", "internal/core/store/mem",
+			"internal/core/store/disk", "internal/core/transport",
 		},
 	},
 
 	{
-		"internal/cluster", []string{
-			"internal/cluster/standby", "broker", "internal/store", "internal/store/disk",
-			"internal/store/replicated", "github.com/cockroachdb/pebble/v2/vfs",
+		"internal/server/cluster", []string{
+			"internal/server/cluster/standby", "broker", "internal/core/store", "internal/core/store/disk",
+			"internal/core/store/replicated", "github.com/cockroachdb/pebble/v2/vfs",
 		},
 	},
-	{"internal/leaf", []string{"broker", "packet", "topic", "internal/dial", "internal/store"}},
-	{"internal/cluster/standby", []string{"internal/store/disk"}},
-	{"internal/cluster/mesh", []string{"github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
+	{"internal/server/leaf", []string{"broker", "packet", "topic", "internal/dial", "internal/core/store"}},
+	{"internal/server/cluster/standby", []string{"internal/core/store/disk"}},
+	{"internal/server/cluster/mesh", []string{"github.com/nats-io/nats-server/v2/server", "github.com/nats-io/nats.go"}},
 
-	{"internal/scram", nil},
-	{"internal/follow", nil},
-	{"internal/background", nil},
-	{"internal/phrase", nil},
-	{"internal/fault", nil},
-	{"internal/atomicfile", nil},
-	{"internal/setting", nil},
-	{"internal/yamlfile", []string{"go.yaml.in/yaml/v3"}},
-	{"internal/readable", nil},
+	{"internal/access/scram", nil},
+	{"internal/base/follow", nil},
+	{"internal/base/background", nil},
+	{"internal/base/phrase", nil},
+	{"internal/base/fault", nil},
+	{"internal/base/atomicfile", nil},
+	{"internal/base/setting", nil},
+	{"internal/base/yamlfile", []string{"go.yaml.in/yaml/v3"}},
+	{"internal/base/readable", nil},
 	{
-		"internal/auth", []string{
-			"packet", "broker", "internal/acl", "internal/follow", "internal/scram",
+		"internal/access/auth", []string{
+			"packet", "broker", "internal/access/acl", "internal/base/follow", "internal/access/scram",
 			"github.com/go-jose/go-jose/v4", "golang.org/x/crypto/argon2", "golang.org/x/crypto/bcrypt",
 		},
 	},
 
 	{
 		"internal/dial", []string{
-			"internal/transport/ws", "golang.org/x/net/proxy", "github.com/youmark/pkcs8", "software.sslmate.com/src/go-pkcs12",
+			"internal/core/transport/ws", "golang.org/x/net/proxy", "github.com/youmark/pkcs8", "software.sslmate.com/src/go-pkcs12",
 		},
 	},
-	{"client", []string{"packet", "topic", "internal/qos", "internal/dial", "internal/scram"}},
+	{"client", []string{"packet", "topic", "internal/core/qos", "internal/dial", "internal/access/scram"}},
 
 	{"encryption", []string{"client", "topic", "golang.org/x/crypto/chacha20poly1305"}},
 
-	{"internal/control", nil},
+	{"internal/base/control", nil},
 	{"web", nil},
-	{"internal/otlp", nil},
-	{"internal/tap", []string{"broker", "internal/otlp", "internal/show", "internal/wire", "internal/wire/dissect", "packet", "topic"}},
-	{"internal/trends", []string{"broker", "go.etcd.io/bbolt"}},
+	{"internal/observe/otlp", nil},
+	{"internal/observe/tap", []string{"broker", "internal/observe/otlp", "internal/tools/show", "internal/wire",
+		"internal/wire/dissect", "packet", "topic"}},
+	{"internal/observe/trends", []string{"broker", "go.etcd.io/bbolt"}},
 	{
-		"internal/api", []string{
-			"internal/leaf", "internal/cluster", "github.com/klauspost/compress/gzhttp", "internal/inspect",
-			"internal/tap", "internal/wire", "internal/traffic", "web", "internal/trends", "packet",
-			"topic", "broker", "internal/control", "internal/store/disk", "internal/probe",
+		"internal/server/api", []string{
+			"internal/server/leaf", "internal/server/cluster", "github.com/klauspost/compress/gzhttp", "internal/wire/inspect",
+			"internal/observe/tap", "internal/wire", "internal/observe/traffic", "web", "internal/observe/trends", "packet",
+			"topic", "broker", "internal/base/control", "internal/core/store/disk", "internal/monitor/probe",
 			"internal/monitor", "internal/monitor/alert", "internal/monitor/remote", "internal/monitor/series",
 		},
 	},
-	{"internal/certs", []string{"internal/follow", "golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
+	{"internal/access/certs", []string{"internal/base/follow", "golang.org/x/crypto/acme", "golang.org/x/crypto/acme/autocert"}},
 	{
-		"internal/metrics", []string{
-			"internal/leaf", "internal/cluster", "broker", "packet", "internal/acl", "internal/auth",
-			"internal/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote",
-			"internal/probe", "github.com/prometheus/client_golang/prometheus",
+		"internal/server/metrics", []string{
+			"internal/server/leaf", "internal/server/cluster", "broker", "packet", "internal/access/acl", "internal/access/auth",
+			"internal/base/histogram", "internal/monitor", "internal/monitor/alert", "internal/monitor/remote",
+			"internal/monitor/probe", "github.com/prometheus/client_golang/prometheus",
 			"github.com/prometheus/client_golang/prometheus/collectors",
 			"github.com/prometheus/client_golang/prometheus/promhttp", "github.com/prometheus/client_model/go",
 		},
 	},
-	{"internal/config", []string{"broker", "internal/auth", "internal/certs", "internal/yamlfile", "go.yaml.in/yaml/v3"}},
-	{"internal/systemd", []string{"golang.org/x/sys/unix"}},
-	{"internal/mosquitto", []string{"internal/config", "go.yaml.in/yaml/v3"}},
-	{"internal/mosquittodb", []string{"packet", "topic", "internal/store/disk"}},
+	{"internal/server/config", []string{"broker", "internal/access/auth", "internal/access/certs", "internal/base/yamlfile",
+		"go.yaml.in/yaml/v3"}},
+	{"internal/server/systemd", []string{"golang.org/x/sys/unix"}},
+	{"internal/mosquitto", []string{"internal/server/config", "go.yaml.in/yaml/v3"}},
+	{"internal/mosquitto/mosquittodb", []string{"packet", "topic", "internal/core/store/disk"}},
 	{
-		"internal/acl", []string{
-			"packet", "topic", "broker", "internal/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr",
+		"internal/access/acl", []string{
+			"packet", "topic", "broker", "internal/base/yamlfile", "go.yaml.in/yaml/v3", "github.com/expr-lang/expr",
 			"github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/vm",
 		},
 	},
 	{
-		"internal/daemon", []string{
-			"internal/cluster/standby", "internal/leaf", "internal/dial", "internal/cluster",
-			"internal/cluster/mesh", "broker", "internal/acl", "internal/api", "internal/auth",
-			"internal/certs", "internal/config", "internal/control", "internal/follow", "internal/loglimit", "internal/metrics",
-			"internal/monitor", "internal/store/disk", "internal/systemd", "internal/otlp", "internal/tap", "internal/trends",
+		"internal/server/daemon", []string{
+			"internal/server/cluster/standby", "internal/server/leaf", "internal/dial", "internal/server/cluster",
+			"internal/server/cluster/mesh", "broker", "internal/access/acl", "internal/server/api", "internal/access/auth",
+			"internal/access/certs", "internal/server/config", "internal/base/control", "internal/base/follow",
+			"internal/base/loglimit", "internal/server/metrics",
+			"internal/monitor", "internal/core/store/disk", "internal/server/systemd", "internal/observe/otlp",
+			"internal/observe/tap", "internal/observe/trends",
 		},
 	},
 	{"internal/cli", []string{ // one a line, as everybody adds to it
 		"client",
 		"encryption",
-		"internal/acl",
-		"internal/api",
-		"internal/auth",
-		"internal/check",
-		"internal/cluster/mesh",
-		"internal/compare",
-		"internal/config",
-		"internal/control",
-		"internal/daemon",
+		"internal/access/acl",
+		"internal/server/api",
+		"internal/access/auth",
+		"internal/tools/check",
+		"internal/server/cluster/mesh",
+		"internal/tools/compare",
+		"internal/server/config",
+		"internal/base/control",
+		"internal/server/daemon",
 		"internal/dial",
-		"internal/inspect",
-		"internal/jq",
-		"internal/load",
-		"internal/loglimit",
+		"internal/wire/inspect",
+		"internal/tools/jq",
+		"internal/tools/load",
+		"internal/base/loglimit",
 		"internal/monitor",
 		"internal/monitor/alert",
 		"internal/monitor/series",
 		"internal/mosquitto",
-		"internal/mosquittodb",
-		"internal/mosquittotools",
-		"internal/probe",
-		"internal/raw",
-		"internal/show",
-		"internal/store/disk",
-		"internal/watch",
+		"internal/mosquitto/mosquittodb",
+		"internal/mosquitto/mosquittotools",
+		"internal/monitor/probe",
+		"internal/dial/raw",
+		"internal/tools/show",
+		"internal/core/store/disk",
+		"internal/tools/watch",
 		"internal/wire",
 		"internal/wire/capture",
 		"internal/wire/decrypt",
@@ -188,7 +195,7 @@ var layers = []struct {
 	}},
 	{
 		"internal/wire", []string{
-			"packet", "internal/transport/ws", "internal/wire/capture", "internal/wire/decrypt",
+			"packet", "internal/core/transport/ws", "internal/wire/capture", "internal/wire/decrypt",
 			"internal/wire/dissect", "internal/wire/tcp",
 		},
 	},
@@ -199,69 +206,71 @@ var layers = []struct {
 	{"internal/wire/hextext", nil},
 	{"internal/wire/live", []string{"internal/wire/capture", "golang.org/x/sys/unix"}},
 	{
-		"internal/inspect", []string{
-			"internal/wire/dissect", "packet", "internal/probe", "internal/show", "internal/wire", "internal/wire/capture",
+		"internal/wire/inspect", []string{
+			"internal/wire/dissect", "packet", "internal/monitor/probe", "internal/tools/show", "internal/wire", "internal/wire/capture",
 		},
 	},
-	{"internal/show", []string{"client", "github.com/itchyny/timefmt-go", "golang.org/x/text/width"}},
+	{"internal/tools/show", []string{"client", "github.com/itchyny/timefmt-go", "golang.org/x/text/width"}},
 	{
-		"internal/mosquittotools", []string{
-			"client", "packet", "topic", "internal/auth", "internal/dial", "internal/show", "golang.org/x/term",
+		"internal/mosquitto/mosquittotools", []string{
+			"client", "packet", "topic", "internal/access/auth", "internal/dial", "internal/tools/show", "golang.org/x/term",
 		},
 	},
-	{"internal/jq", []string{"internal/show", "github.com/itchyny/gojq"}},
-	{"internal/watch", []string{"internal/show"}},
+	{"internal/tools/jq", []string{"internal/tools/show", "github.com/itchyny/gojq"}},
+	{"internal/tools/watch", []string{"internal/tools/show"}},
 	{
-		"internal/load", []string{
-			"packet", "topic", "client", "internal/yamlfile", "github.com/HdrHistogram/hdrhistogram-go", "go.yaml.in/yaml/v3",
+		"internal/tools/load", []string{
+			"packet", "topic", "client", "internal/base/yamlfile", "github.com/HdrHistogram/hdrhistogram-go", "go.yaml.in/yaml/v3",
 		},
 	},
-	{"internal/raw", []string{"packet", "internal/dial"}},
-	{"internal/check", []string{"packet", "internal/dial", "internal/raw"}},
-	{"internal/compare", []string{"packet", "broker", "client", "internal/dial", "internal/raw", "golang.org/x/sys/unix"}},
-	{
-		"internal/probe", []string{
-			"encryption", "packet", "topic", "internal/yamlfile", "internal/dial", "internal/raw", "github.com/expr-lang/expr",
-			"github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/file", "github.com/expr-lang/expr/vm",
-		},
-	},
+	{"internal/dial/raw", []string{"packet", "internal/dial"}},
+	{"internal/tools/check", []string{"packet", "internal/dial", "internal/dial/raw"}},
+	{"internal/tools/compare", []string{"packet", "broker", "client", "internal/dial", "internal/dial/raw", "golang.org/x/sys/unix"}},
 	{
 		"internal/monitor", []string{
-			"client", "internal/config", "internal/dial", "internal/yamlfile", "internal/histogram",
-			"internal/monitor/remote", "internal/monitor/alert", "internal/monitor/slo", "internal/probe",
+			"client", "internal/server/config", "internal/dial", "internal/base/yamlfile", "internal/base/histogram",
+			"internal/monitor/remote", "internal/monitor/alert", "internal/monitor/slo", "internal/monitor/probe",
 			"internal/monitor/series", "github.com/robfig/cron/v3", "go.yaml.in/yaml/v3",
 		},
 	},
+	{
+		"internal/monitor/probe", []string{
+			"encryption", "packet", "topic", "internal/base/yamlfile", "internal/dial", "internal/dial/raw", "github.com/expr-lang/expr",
+			"github.com/expr-lang/expr/ast", "github.com/expr-lang/expr/file", "github.com/expr-lang/expr/vm",
+		},
+	},
 	{"internal/monitor/slo", nil},
-	{"internal/monitor/remote", []string{"client", "packet", "topic", "internal/probe", "internal/monitor/alert"}},
+	{"internal/monitor/remote", []string{"client", "packet", "topic", "internal/monitor/probe", "internal/monitor/alert"}},
 	{
 		"internal/monitor/alert", []string{
-			"client", "packet", "topic", "internal/probe", "internal/monitor/series", "internal/monitor/slo", "go.yaml.in/yaml/v3",
+			"client", "packet", "topic", "internal/monitor/probe", "internal/monitor/series", "internal/monitor/slo", "go.yaml.in/yaml/v3",
 		},
 	},
 	{
 		"internal/monitor/series", []string{
-			"internal/probe", "go.etcd.io/bbolt", "go.etcd.io/bbolt/errors", "github.com/klauspost/compress/zstd",
+			"internal/monitor/probe", "go.etcd.io/bbolt", "go.etcd.io/bbolt/errors", "github.com/klauspost/compress/zstd",
 		},
 	},
 	{"cmd/myelin", []string{"internal/cli"}},
 
+	{"test", []string{"packet", "topic", "broker", "client", "test", "golang.org/x/sys/unix"}},
 	{
-		"internal/bench", []string{
-			"packet", "client", "internal/load", "internal/bench", "test/pki", "test/port",
+		"test/bench", []string{
+			"packet", "client", "internal/tools/load",
+			"internal/base/clock", "internal/base/phrase", "internal/base/background", "test/bench", "test/pki", "test/port",
 			"github.com/HdrHistogram/hdrhistogram-go", "github.com/prometheus/client_model/go",
 			"github.com/prometheus/common/expfmt", "github.com/prometheus/common/model", "golang.org/x/sys/unix",
 		},
 	},
-	{"test", []string{"packet", "topic", "broker", "client", "test", "golang.org/x/sys/unix"}},
 	{"examples", public},
 }
 
 // basics are small packages that layers does not repeat. Every package may import them, except that a pure package
 // imports only pure ones, and test and examples import none.
 var basics = []string{
-	"internal/atomicfile", "internal/background", "internal/clock", "internal/fault", "internal/phrase", "internal/readable",
-	"internal/setting",
+	"internal/base/atomicfile", "internal/base/background", "internal/base/clock", "internal/base/fault", "internal/base/phrase",
+	"internal/base/readable",
+	"internal/base/setting",
 }
 
 // public are the packages that other modules can import.
@@ -269,8 +278,8 @@ var public = []string{"packet", "topic", "broker", "client", "encryption"}
 
 // pure packages have no clock, no goroutine and no I/O.
 var pure = []string{
-	"packet", "topic", "internal/ids", "internal/phrase", "internal/qos", "internal/quota", "internal/route",
-	"internal/session", "internal/traffic", "internal/wire/dissect", "internal/wire/hextext",
+	"packet", "topic", "internal/core/ids", "internal/base/phrase", "internal/core/qos", "internal/core/quota", "internal/core/route",
+	"internal/core/session", "internal/observe/traffic", "internal/wire/dissect", "internal/wire/hextext",
 }
 
 // overBudget lists the files and functions that may exceed the length limit, each with its reason. A key is
@@ -341,7 +350,7 @@ func allowed(imported string, may []string) bool {
 	if own, ours := strings.CutPrefix(imported, module+"/"); ours {
 		return slices.ContainsFunc(may, func(m string) bool {
 			// Only folders whose packages stand apart name themselves, and mean all below them.
-			return own == m || (m == "test" || m == "internal/bench") && strings.HasPrefix(own, m+"/")
+			return own == m || (m == "test" || m == "test/bench") && strings.HasPrefix(own, m+"/")
 		})
 	}
 	if first, _, _ := strings.Cut(imported, "/"); !strings.Contains(first, ".") {
@@ -377,12 +386,13 @@ func TestPurePackages(t *testing.T) {
 	}
 }
 
-// TestDurationsCountElapsedTime checks that the broker and the client measure durations with internal/clock. People and
+// TestDurationsCountElapsedTime checks that the broker and the client measure durations with package clock. People and
 // NTP can set the wall clock.
 func TestDurationsCountElapsedTime(t *testing.T) {
 	for folder, files := range packages(t) {
-		if !slices.Contains([]string{"broker", "client", "internal/transport", "internal/auth", "internal/store"}, folder) &&
-			!strings.HasPrefix(folder, "internal/store/") {
+		if !slices.Contains([]string{"broker", "client", "internal/core/transport", "internal/access/auth",
+			"internal/core/store"}, folder) &&
+			!strings.HasPrefix(folder, "internal/core/store/") {
 			continue
 		}
 		for _, f := range files.code {
@@ -406,10 +416,10 @@ func TestDurationsCountElapsedTime(t *testing.T) {
 
 // globalState lists the files that may have a mutable package variable, each with its reason.
 var globalState = map[string]string{
-	"internal/cluster/mesh/timers.go": "NATS keeps its election timers in variables of its package",
-	"internal/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
+	"internal/server/cluster/mesh/timers.go": "NATS keeps its election timers in variables of its package",
+	"internal/core/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
 		"who owns each; built for tests only",
-	"internal/store/storetest/run.go": "tokens that no two calls of one process share; imported by tests only",
+	"internal/core/store/storetest/run.go": "tokens that no two calls of one process share; imported by tests only",
 }
 
 // TestNoGlobalState checks that no function changes a package variable, that no such variable has a mutable type, and

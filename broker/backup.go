@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // ErrInMemory is returned by Backup if the broker keeps everything in memory.

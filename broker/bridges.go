@@ -3,7 +3,7 @@ package broker
 import (
 	"strings"
 
-	sess "github.com/myelin-mqtt/myelin/internal/session"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

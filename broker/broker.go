@@ -13,12 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/background"
-	"github.com/myelin-mqtt/myelin/internal/clock"
-	"github.com/myelin-mqtt/myelin/internal/loglimit"
-	"github.com/myelin-mqtt/myelin/internal/route"
-	"github.com/myelin-mqtt/myelin/internal/store"
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

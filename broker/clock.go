@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // now returns the time that all limits and timeouts of the broker use, in Unix nanoseconds. Unlike the wall clock it

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
-	"github.com/myelin-mqtt/myelin/internal/store/storetest"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -3,10 +3,10 @@ package broker
 import (
 	"fmt"
 
-	"github.com/myelin-mqtt/myelin/internal/qos"
-	"github.com/myelin-mqtt/myelin/internal/route"
-	"github.com/myelin-mqtt/myelin/internal/store"
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -1,8 +1,8 @@
 package broker
 
 import (
-	sess "github.com/myelin-mqtt/myelin/internal/session"
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

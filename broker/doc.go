@@ -11,7 +11,7 @@
 // handles subscriptions, and registry.go decides which connection owns a session. The files inspect_*.go only answer
 // questions about the broker.
 //
-// The package connects others that know nothing about each other: packet for the wire format, internal/session for the
-// state of a client, internal/route for the subscribers of a topic, internal/store for everything that survives, and
-// internal/transport for connections.
+// The package connects others that know nothing about each other: packet for the wire format, internal/core/session for
+// the state of a client, internal/core/route for the subscribers of a topic, internal/core/store for everything that
+// survives, and internal/core/transport for connections.
 package broker

@@ -3,7 +3,7 @@ package broker
 import (
 	"crypto/tls"
 
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

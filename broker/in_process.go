@@ -8,8 +8,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/myelin-mqtt/myelin/internal/route"
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )

@@ -3,7 +3,7 @@ package broker
 import (
 	"sync"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // walkCluster is registry.walk for the sessions of a cluster.

@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 var (

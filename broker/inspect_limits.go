@@ -3,7 +3,7 @@ package broker
 import (
 	"reflect"
 
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // LimitInfo is a limit of the broker and how much of it is used.

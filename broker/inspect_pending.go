@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 

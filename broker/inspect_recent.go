@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // recent remembers the latest events of one kind. It is safe for concurrent use.

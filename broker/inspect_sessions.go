@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -5,8 +5,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/histogram"
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // stats are the broker's counters.

@@ -3,7 +3,7 @@ package broker
 import (
 	"sync/atomic"
 
-	sess "github.com/myelin-mqtt/myelin/internal/session"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 )
 
 // memoryQueues limits what is queued in memory for connected clients that are slower than their publishers, for all of

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
-	"github.com/myelin-mqtt/myelin/internal/store/storetest"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"unicode"
 
-	"github.com/myelin-mqtt/myelin/internal/setting"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
 // checkRanges returns an error for each exported number in a struct that is outside the range in its tag go.

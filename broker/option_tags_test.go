@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/setting"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
 )
 
 // TestOptionTags checks that the ranges in tags can be parsed, and that the defaults agree with the exported constants.

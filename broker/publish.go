@@ -5,11 +5,11 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/myelin-mqtt/myelin/internal/qos"
-	"github.com/myelin-mqtt/myelin/internal/route"
-	sess "github.com/myelin-mqtt/myelin/internal/session"
-	"github.com/myelin-mqtt/myelin/internal/store"
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

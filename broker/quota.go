@@ -6,7 +6,7 @@ import (
 	"time"
 	"weak"
 
-	"github.com/myelin-mqtt/myelin/internal/quota"
+	"github.com/myelin-mqtt/myelin/internal/core/quota"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

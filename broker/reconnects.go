@@ -5,8 +5,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/quota"
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	"github.com/myelin-mqtt/myelin/internal/core/quota"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

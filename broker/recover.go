@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/qos"
-	"github.com/myelin-mqtt/myelin/internal/store"
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
-	"github.com/myelin-mqtt/myelin/internal/store/mem"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/mem"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 

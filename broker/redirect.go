@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/background"
-	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/myelin-mqtt/myelin/internal/ids"
+	"github.com/myelin-mqtt/myelin/internal/core/ids"
 )
 
 // registry has all sessions by client identifier, and their owners. A session has at most one owner, normally its

@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"slices"
 
-	"github.com/myelin-mqtt/myelin/internal/transport"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // Reload applies new options to the running broker. It returns the names of the settings that have changed, and of

@@ -5,14 +5,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/qos"
-	"github.com/myelin-mqtt/myelin/internal/route"
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // retainedJob delivers the retained messages for a new subscription, in portions and at a limited rate, so that other
-// messages do not have to wait. The store has the messages; see internal/store/retained.go.
+// messages do not have to wait. The store has the messages; see internal/core/store/retained.go.
 type retainedJob struct {
 	filter      string
 	qos         packet.QoS

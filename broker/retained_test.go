@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )

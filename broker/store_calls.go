@@ -4,7 +4,7 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/myelin-mqtt/myelin/internal/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // storeCalls are a connection's calls of the store for anything but a PUBLISH: subscription changes and PUBRELs. The

@@ -8,7 +8,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/myelin-mqtt/myelin/internal/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

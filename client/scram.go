@@ -3,7 +3,7 @@ package client
 import (
 	"context"
 
-	"github.com/myelin-mqtt/myelin/internal/scram"
+	"github.com/myelin-mqtt/myelin/internal/access/scram"
 )
 
 // SCRAM returns an Authenticator for SCRAM-SHA-256, in which client and server prove that they know the password

@@ -8,7 +8,7 @@ import (
 	"io/fs"
 	"os"
 
-	"github.com/myelin-mqtt/myelin/internal/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 )
 
 // read reads a file of keys.

@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 )
 
 // memory is a file with the messages that were processed, so that they are recognized after a restart. It is a list of

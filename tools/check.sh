@@ -12,6 +12,6 @@ fi
 go_files=$(grep '\.go$' <<<"$files" || true)
 bad=$([ -z "$go_files" ] || gofmt -l $go_files)
 [ -z "$bad" ] || { echo "not formatted, run make fmt:"; echo "$bad"; exit 1; }
-packages=$(xargs -r -n1 dirname <<<"$go_files" | grep -v '^test/interop\|^internal/bench/mochi\|/testdata\|^tools' | sort -u | sed 's|^|./|' || true)
+packages=$(xargs -r -n1 dirname <<<"$go_files" | grep -v '^test/interop\|^test/bench/mochi\|/testdata\|^tools' | sort -u | sed 's|^|./|' || true)
 [ -z "$packages" ] || go vet $packages
 go test -vet=off -short . $(grep -vx './\.' <<<"$packages" || true)

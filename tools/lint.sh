@@ -32,8 +32,8 @@ check page
 check "$go" vet ./...
 # The tests and checks that are built only with a tag.
 check "$go" vet -tags conformance ./test/...
-check "$go" vet -tags poison ./internal/transport
-check "$go" vet -tags clockjump ./internal/clock
+check "$go" vet -tags poison ./internal/core/transport
+check "$go" vet -tags clockjump ./internal/base/clock
 # The code must also build for other systems. Vetting only the build tags is a cheap way to check all types. The full vet is
 # only needed for packages with system-specific files.
 for system in darwin windows; do
@@ -42,7 +42,7 @@ for system in darwin windows; do
 	check $there vet $($there list -f '{{if .IgnoredGoFiles}}{{.ImportPath}}{{end}}' ./...)
 done
 # Other modules of this repository.
-for mod in test/interop internal/bench/mochi; do
+for mod in test/interop test/bench/mochi; do
 	check env -C $mod "$go" vet ./...
 done
 check "$go" tool -modfile=tools/go.mod staticcheck -checks inherit,ST1005,ST1016,ST1020 ./...

@@ -10,18 +10,18 @@ module=$("$go" list -m)
 # The code of these packages starts no goroutine. The daemons that the scripts of cmd/myelin start have the race detector.
 without_race='
 	. cmd/myelin packet topic
-	internal/bench/scale
-	internal/atomicfile internal/config internal/fault internal/histogram internal/ids internal/inspect internal/loglimit
-	internal/phrase internal/setting
-	internal/monitor/series internal/monitor/slo internal/mosquitto internal/qos internal/quota internal/readable internal/route
-	internal/scram internal/session internal/show internal/traffic internal/transport/ws internal/trends internal/watch
-	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/tcp internal/yamlfile
+	test/bench/scale
+	internal/base/atomicfile internal/server/config internal/base/fault internal/base/histogram internal/core/ids internal/wire/inspect internal/base/loglimit
+	internal/base/phrase internal/base/setting
+	internal/monitor/series internal/monitor/slo internal/mosquitto internal/core/qos internal/core/quota internal/base/readable internal/core/route
+	internal/access/scram internal/core/session internal/tools/show internal/observe/traffic internal/core/transport/ws internal/observe/trends internal/tools/watch
+	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/tcp internal/base/yamlfile
 	test/diskfull test/install test/released'
 # Their tests that start goroutines are named Concurrent, and run again with the race detector.
-concurrent_in='packet internal/histogram internal/loglimit internal/quota internal/route'
+concurrent_in='packet internal/base/histogram internal/base/loglimit internal/core/quota internal/core/route'
 # These tests run again without the race detector. They count allocations, which it changes, or try very many cases.
 again='Alloc|Garbage|Size|Memory|ManyRetained|ListedOnce|ManyFilters|Giant|Crash|DiskError|Flip|Torn|CloseAnswers|WriteFails|NoRoomAnywhere|QueueModel'
-again_in='broker client internal/cluster/mesh internal/probe internal/store/disk internal/transport'
+again_in='broker client internal/server/cluster/mesh internal/monitor/probe internal/core/store/disk internal/core/transport'
 # These tests of the same packages process a lot of data. They always run without the race detector, and in CI also with it.
 bulk='
 	TestCrashAgain TestCrashChain TestLargestMessage TestManyMembersAreAway
@@ -32,7 +32,7 @@ bulk='
 # These packages play stories with processes that have realistic deadlines of a few seconds. They mostly wait.
 stories='examples/home test/incidents'
 # These packages start first, so that no processor is idle at the end.
-slowest='broker internal/store/disk cmd/myelin internal/transport internal/daemon internal/cli internal/cluster/mesh client'
+slowest='broker internal/core/store/disk cmd/myelin internal/core/transport internal/server/daemon internal/cli internal/server/cluster/mesh client'
 
 packages=$("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${@:-./...}")
 # paths prints the import path of each folder in a list.
@@ -80,7 +80,7 @@ test_without_race() {
 }
 
 # Several packages start the program. They would each build it.
-if [ -n "$(among "$stories internal/bench test/diskfull")" ]; then
+if [ -n "$(among "$stories test/bench test/diskfull")" ]; then
 	export TESTED_PROGRAM=$PWD/bin/myelin-tested
 	CGO_ENABLED=0 "$go" build "${build_flags[@]}" -trimpath -o "$TESTED_PROGRAM" ./cmd/myelin
 fi

@@ -19,8 +19,8 @@ import (
 
 	mqtt "github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
-	"github.com/myelin-mqtt/myelin/internal/api"
-	"github.com/myelin-mqtt/myelin/internal/control"
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

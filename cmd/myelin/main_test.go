@@ -78,7 +78,7 @@ func TestScripts(t *testing.T) {
 		Setup: func(e *testscript.Env) error {
 			e.Values[daemonKey{}] = &daemon{}
 			e.Values[authorityKey{}] = &authority{}
-			saved, err := filepath.Abs("../../internal/mosquittodb/testdata/2.0.11.db")
+			saved, err := filepath.Abs("../../internal/mosquitto/mosquittodb/testdata/2.0.11.db")
 			e.Setenv("SAVED", saved) // by Mosquitto
 			return err
 		},

@@ -14,9 +14,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/dial"
-	"github.com/myelin-mqtt/myelin/internal/load"
+	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
 
 func benchCommand(p Process) *cobra.Command {

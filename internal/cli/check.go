@@ -15,11 +15,11 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/myelin-mqtt/myelin/client"
-	checks "github.com/myelin-mqtt/myelin/internal/check"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/dial"
-	"github.com/myelin-mqtt/myelin/internal/fault"
-	"github.com/myelin-mqtt/myelin/internal/phrase"
-	"github.com/myelin-mqtt/myelin/internal/raw"
+	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+	checks "github.com/myelin-mqtt/myelin/internal/tools/check"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 func TestWrap(t *testing.T) {

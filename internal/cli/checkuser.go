@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // lookupUser finds a user by name or number. It also accepts a number without an entry in the system.

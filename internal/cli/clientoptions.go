@@ -18,7 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
 	"github.com/myelin-mqtt/myelin/internal/dial"
-	"github.com/myelin-mqtt/myelin/internal/mosquittotools"
+	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittotools"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

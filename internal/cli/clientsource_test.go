@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // filled reads a command line of `myelin pub` as Run does, and fills in the rest.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/cluster/mesh"
+	"github.com/myelin-mqtt/myelin/internal/server/cluster/mesh"
 )
 
 func clusterCommand() *cobra.Command {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/compare"
+	"github.com/myelin-mqtt/myelin/internal/tools/compare"
 )
 
 func TestCompare(t *testing.T) {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/auth"
-	"github.com/myelin-mqtt/myelin/internal/daemon"
-	"github.com/myelin-mqtt/myelin/internal/readable"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func configCommand(p Process) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
-	"github.com/myelin-mqtt/myelin/internal/daemon"
 	"github.com/myelin-mqtt/myelin/internal/mosquitto"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func importCommand() *cobra.Command {

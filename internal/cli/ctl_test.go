@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // TestInterruptedTap checks that it is no error to interrupt a tap.

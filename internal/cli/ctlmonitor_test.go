@@ -11,9 +11,9 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
-	"github.com/myelin-mqtt/myelin/internal/control"
+	"github.com/myelin-mqtt/myelin/internal/base/control"
 	past "github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // TestCtlWithTheMonitorsFile checks that --config accepts a broker's file, or a monitor's file in any common encoding.

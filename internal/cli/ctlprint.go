@@ -12,7 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // printer writes answers of the API: tables for people, JSON lines for programs.

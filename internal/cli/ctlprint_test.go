@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // TestCells checks that values have units, and that a missing value is a dash.

@@ -8,8 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
-	"github.com/myelin-mqtt/myelin/internal/daemon"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 // tokenCommand edits the token file of a running or stopped broker. It does not use the API: no token may create

@@ -12,10 +12,10 @@ import (
 
 	"golang.org/x/term"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
-	"github.com/myelin-mqtt/myelin/internal/config"
-	"github.com/myelin-mqtt/myelin/internal/show"
-	"github.com/myelin-mqtt/myelin/internal/watch"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 )
 
 // redrawn shows an answer of the broker repeatedly: in place on a terminal, otherwise one after the other.

@@ -11,7 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
 
 // TestRedrawn checks that the last answer stays while the broker is away, that a refusal ends the command, and that an

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"syscall"
 
-	"github.com/myelin-mqtt/myelin/internal/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // readAll reads a stream of at most that many bytes.

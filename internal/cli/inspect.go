@@ -15,12 +15,12 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/inspect"
-	"github.com/myelin-mqtt/myelin/internal/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/capture"
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
 	"github.com/myelin-mqtt/myelin/internal/wire/hextext"
+	"github.com/myelin-mqtt/myelin/internal/wire/inspect"
 	"github.com/myelin-mqtt/myelin/internal/wire/live"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/daemon"
-	"github.com/myelin-mqtt/myelin/internal/loglimit"
+	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func monitorCommand(p Process) *cobra.Command {

@@ -11,10 +11,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
-	"github.com/myelin-mqtt/myelin/internal/control"
-	"github.com/myelin-mqtt/myelin/internal/daemon"
+	"github.com/myelin-mqtt/myelin/internal/base/control"
 	past "github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 // exportCommand is like `myelin ctl export`, but the monitor need not run.

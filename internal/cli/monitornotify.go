@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/daemon"
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 // testNotifyCommand sends a test message to a notifier from the monitor's file. The monitor need not run.

@@ -12,7 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
-	"github.com/myelin-mqtt/myelin/internal/auth"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
 )
 
 // passwdFlags are the flags of `myelin passwd`.

@@ -3,8 +3,8 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/jq"
-	"github.com/myelin-mqtt/myelin/internal/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/jq"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // printFlags are the flags for the output of received messages.

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
-	"github.com/myelin-mqtt/myelin/internal/probe"
-	"github.com/myelin-mqtt/myelin/internal/watch"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 )
 
 // print prints a run.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // series contains the figures of several runs, and is the last line of --json. Durations are those of runs that

@@ -6,7 +6,7 @@ import (
 	"os"
 	"runtime/pprof"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // profiled runs the program, and writes a CPU profile to the file in MYELIN_CPUPROFILE.

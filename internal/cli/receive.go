@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/jq"
-	"github.com/myelin-mqtt/myelin/internal/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/jq"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 

@@ -15,9 +15,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/jq"
-	"github.com/myelin-mqtt/myelin/internal/show"
-	"github.com/myelin-mqtt/myelin/internal/watch"
+	"github.com/myelin-mqtt/myelin/internal/tools/jq"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

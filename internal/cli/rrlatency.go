@@ -11,7 +11,7 @@ import (
 	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // measure sends requests one after the other, and reports the round-trip times: from before the request is passed to

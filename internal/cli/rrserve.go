@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // maxAnswer limits the output of a command, in bytes.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"unsafe"
 
-	"github.com/myelin-mqtt/myelin/internal/mosquittotools"
+	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittotools"
 )
 
 // Arguments copies the program's arguments, and overwrites the passwords among the original ones, which the operating

@@ -1,7 +1,7 @@
 package cli
 
 import (
-	"github.com/myelin-mqtt/myelin/internal/daemon"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 	"github.com/spf13/cobra"
 )
 

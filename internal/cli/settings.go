@@ -5,8 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
-	"github.com/myelin-mqtt/myelin/internal/setting"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // settings contains the sources of the configuration. They can be read again for a reload.

@@ -13,10 +13,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/api"
-	"github.com/myelin-mqtt/myelin/internal/config"
-	"github.com/myelin-mqtt/myelin/internal/control"
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 func storeCommand(p Process) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/mosquittodb"
-	"github.com/myelin-mqtt/myelin/internal/phrase"
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittodb"
 )
 
 func storeImportCommand(p Process) *cobra.Command {

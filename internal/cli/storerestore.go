@@ -9,8 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
 func storeRestoreCommand(p Process) *cobra.Command {

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
 // nobody is a user without rights.

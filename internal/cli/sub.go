@@ -13,11 +13,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/background"
-	"github.com/myelin-mqtt/myelin/internal/clock"
-	"github.com/myelin-mqtt/myelin/internal/jq"
-	"github.com/myelin-mqtt/myelin/internal/show"
-	"github.com/myelin-mqtt/myelin/internal/watch"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/tools/jq"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )

@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/jq"
-	"github.com/myelin-mqtt/myelin/internal/show"
-	"github.com/myelin-mqtt/myelin/internal/watch"
+	"github.com/myelin-mqtt/myelin/internal/tools/jq"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/internal/tools/watch"
 )
 
 // watcher draws a table of topics: in place on a terminal, otherwise one table after the other.

@@ -5,7 +5,7 @@ import (
 	"strconv"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/transport/ws"
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 )
 
 // BenchmarkWrite writes packets of several sizes to a server that discards them.

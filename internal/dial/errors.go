@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // Error reports the phase in which connecting failed.

@@ -16,7 +16,7 @@ import (
 	"github.com/youmark/pkcs8"
 	"software.sslmate.com/src/go-pkcs12"
 
-	"github.com/myelin-mqtt/myelin/internal/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // maxFile is the maximum size in bytes of a file that LoadTLS reads. A bundle of all public authorities is a tenth

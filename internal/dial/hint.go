@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
 // Hint suggests what to do about an error from Target.Dial, LoadTLS, or a connection made by Target.Dial. It

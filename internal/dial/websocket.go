@@ -17,7 +17,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/transport/ws"
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 )
 
 // upgrade starts WebSocket on a connection. On failure it closes the connection.

@@ -14,12 +14,12 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/client"
-	"github.com/myelin-mqtt/myelin/internal/clock"
-	"github.com/myelin-mqtt/myelin/internal/config"
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/probe"
-	"github.com/myelin-mqtt/myelin/internal/yamlfile"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // Config is the parsed configuration of a monitor.

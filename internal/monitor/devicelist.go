@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Device is the state of a device as seen by a probe at a location.

@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // toChoose begins the piece with a rule for each need: see rules_test.go.

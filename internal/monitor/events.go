@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // setLast makes r the last run of a probe at a location. It records an event if the probe has started to succeed or

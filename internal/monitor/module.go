@@ -13,7 +13,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Module is a probe without a schedule. Each request to run it names the target, for example from Prometheus.

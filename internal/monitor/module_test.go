@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
 func TestModuleFaults(t *testing.T) {

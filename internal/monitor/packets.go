@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/phrase"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // The history stores packets of failed runs only. Those of the last run of each probe and location stay in memory, so

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
 func TestNotifiersGroupAsConfigured(t *testing.T) {

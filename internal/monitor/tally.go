@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/histogram"
+	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Tally counts the runs of a probe at a location since the start of the monitor, for Prometheus. Older data is in

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // securityFor returns the security options that apply to a listener.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // opened returns the listeners that Mosquitto opens, except one that it opens by accident.

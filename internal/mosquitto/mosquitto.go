@@ -17,7 +17,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // Options configures an import.

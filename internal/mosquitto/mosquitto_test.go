@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the expected outcomes anew; read the diff before you commit it")

@@ -10,7 +10,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // maxFile limits the size of a file.

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/config"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // largestPacket is the largest Remaining Length of MQTT.

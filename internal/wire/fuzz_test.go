@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/transport/ws"
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/decrypt"
 	"github.com/myelin-mqtt/myelin/internal/wire/tcp"

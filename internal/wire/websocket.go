@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/transport/ws"
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 )
 
 // errNoMQTT means that an HTTP connection is not upgraded to MQTT over WebSocket.

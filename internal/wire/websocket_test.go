@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/transport/ws"
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/dial"
-	"github.com/myelin-mqtt/myelin/internal/raw"
+	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

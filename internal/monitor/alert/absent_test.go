@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // TestValueThatAProbeDoesNotHave: a rule for all probes says nothing about one without the value, and the log says so

@@ -20,9 +20,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 var noon = time.Date(2026, 12, 17, 12, 0, 0, 0, time.UTC)

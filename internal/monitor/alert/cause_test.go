@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // inbox keeps whole messages.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // noteAlert records a message as an event, unless it contains nothing new, such as a reminder.

@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Facts defines the variables and functions for the condition of a Rule. They describe one probe.

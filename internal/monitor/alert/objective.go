@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // ProbeObjective is an objective and the definition of a good run: one that succeeds or, if Within is set, one that

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // TestObjectiveOverHistory runs a probe every minute at three locations, which all see the same failures.

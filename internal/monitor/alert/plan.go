@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Plan is the configuration of an Engine: rules, notifiers and probes.

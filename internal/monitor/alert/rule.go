@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/slo"
-	"github.com/myelin-mqtt/myelin/internal/probe"
 )
 
 // Rule defines when an alert fires and who is notified.

@@ -8,7 +8,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Secret is a text that can be stored outside of the configuration: `url: https://...`, `url: {file: hook}` or

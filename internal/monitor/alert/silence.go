@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 

@@ -6,7 +6,7 @@ import (
 	"os"
 	"slices"
 
-	"github.com/myelin-mqtt/myelin/internal/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 )
 
 // state is the content of Options.File.

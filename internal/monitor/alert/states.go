@@ -3,7 +3,7 @@ package alert
 import (
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Key identifies an alert.

@@ -10,7 +10,7 @@ import (
 	"time"
 	"unicode"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // worst returns the state and severity of a group. Firing alerts take precedence.

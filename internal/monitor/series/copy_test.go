@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 func TestACopyOfAnOpenHistoryHasAllResults(t *testing.T) {

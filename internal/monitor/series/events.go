@@ -14,7 +14,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // Event records a change of a probe, an alert, a notification or a silence. It is complete in itself, because the

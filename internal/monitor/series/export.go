@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Export selects results and their format.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Failed is equivalent to filtering all results: for stored ones, pending ones, and those whose hourly figures have

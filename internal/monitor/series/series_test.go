@@ -19,7 +19,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"pgregory.net/rapid"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 var day = time.Date(2026, 12, 17, 0, 0, 0, 0, time.UTC)

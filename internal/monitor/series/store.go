@@ -16,7 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
-	"github.com/myelin-mqtt/myelin/internal/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
 // Options configures a Store.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // Error says what in the text is not understood.

@@ -1,0 +1,117 @@
+package acl
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// granted is a rule in a client's credentials: in a token, or in the answer of a service. It applies to that client
+// only, so it has no users, roles or conditions.
+type granted struct {
+	Name   string   `json:"name"`
+	Allow  string   `json:"allow"`
+	Deny   string   `json:"deny"`
+	Topics []string `json:"topics"`
+	QoS    *int     `json:"qos"`
+	Retain *bool    `json:"retain"`
+}
+
+// Limits for the rules of one client.
+const (
+	maxGranted       = 64 << 10 // bytes
+	maxGrantedRules  = 100
+	maxGrantedTopics = 1000
+)
+
+// ParseGrant parses a JSON list of rules for one client. from says where they come from.
+func ParseGrant(from string, text []byte) (*Policy, error) {
+	if len(text) > maxGranted {
+		return nil, fmt.Errorf("the rules are longer than %d bytes", maxGranted)
+	}
+	var list []granted
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&list); err != nil {
+		return nil, fmt.Errorf("expected a list of rules such as [{\"allow\": \"publish\", \"topics\": [\"a/#\"]}]: %w", err)
+	}
+	if _, err := d.Token(); !errors.Is(err, io.EOF) {
+		return nil, errors.New("there is text after the list of rules")
+	}
+	if list == nil || len(list) > maxGrantedRules {
+		return nil, fmt.Errorf("expected a list of at most %d rules", maxGrantedRules)
+	}
+	p, topics := &Policy{Name: from}, 0
+	for i := range list {
+		x, err := list[i].rule()
+		if topics += len(list[i].Topics); err == nil && topics > maxGrantedTopics {
+			err = fmt.Errorf("more than %d topics", maxGrantedTopics)
+		}
+		if err != nil {
+			return nil, fmt.Errorf("rule %d: %w", i+1, err)
+		}
+		x.File, x.Line = from, i+1
+		p.rules = append(p.rules, x)
+	}
+	p.finish(nil)
+	return p, nil
+}
+
+func (g *granted) rule() (*rule, error) {
+	x := &rule{Rule: Rule{Name: g.Name, Allow: g.Allow != "", QoS: highest, Retain: g.Retain == nil || *g.Retain}}
+	switch action := g.Allow + g.Deny; {
+	case (g.Allow == "") == (g.Deny == ""):
+		return nil, errors.New("it needs either allow or deny")
+	case !x.setAction(action):
+		return nil, fmt.Errorf("%s is not publish, subscribe or both", fault.Quote(action))
+	case !x.Allow && (g.QoS != nil || g.Retain != nil):
+		return nil, errors.New("qos and retain are only possible with allow")
+	}
+	if g.QoS != nil {
+		if *g.QoS < 0 || *g.QoS > int(highest) {
+			return nil, errors.New("qos must be 0, 1 or 2")
+		}
+		x.QoS = packet.QoS(*g.QoS)
+	}
+	if len(g.Topics) == 0 {
+		return nil, errors.New("it has no topics")
+	}
+	for _, t := range g.Topics {
+		if err := x.addTopic(t); err != nil {
+			return nil, err
+		}
+	}
+	return x, nil
+}
+
+// decide combines a policy with a client's own rules; both can be nil. A rule that denies in either of them denies.
+// Otherwise one of them must allow. Without any rules, everything is allowed.
+func decide(p, grant *Policy, q *Query) Decision {
+	switch {
+	case grant == nil && p == nil:
+		return Decision{Allow: true, QoS: q.QoS, Rule: "no rules"}
+	case grant == nil:
+		return p.Decide(q)
+	case p == nil:
+		return grant.Decide(q)
+	}
+	a, b := p.Decide(q), grant.Decide(q)
+	a.Once = a.Once || b.Once
+	a.Work += b.Work
+	b.Once, b.Work = a.Once, a.Work
+	switch {
+	case a.Allow && b.Allow:
+		if b.QoS > a.QoS {
+			return b
+		}
+		return a
+	case a.Matched && !a.Allow, !b.Matched:
+		return a
+	}
+	return b
+}

@@ -1,0 +1,114 @@
+package acl
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// parseMosquitto reads Mosquitto's ACL file:
+//
+//	topic [read|write|readwrite|deny] FILTER
+//	user NAME
+//	pattern [read|write|readwrite|deny] FILTER
+//
+// `topic` lines before the first `user` apply to clients without a user name, later ones to that user. `pattern`
+// lines apply to everybody; only they have the placeholders %c and %u.
+//
+// Mosquitto ignores the order of the lines. It checks the user's denials first, then what the user is allowed, then
+// the patterns in the same way. This function sorts the rules accordingly, so that the first match decides.
+func parseMosquitto(name string, text []byte) (*Policy, fault.Faults) {
+	m := mosquitto{name: name}
+	for i, line := range strings.Split(string(text), "\n") {
+		m.line(i+1, line)
+	}
+	if len(m.faults) > 0 {
+		return nil, m.faults
+	}
+	p := &Policy{Name: name, rules: slices.Concat(m.rules[:]...)}
+	p.finish(nil)
+	return p, nil
+}
+
+type mosquitto struct {
+	name   string
+	user   string // of the last user line
+	rules  [4][]*rule
+	faults fault.Faults
+}
+
+func (m *mosquitto) fault(line int, what, hint string) {
+	m.faults = append(m.faults, fault.Fault{Where: m.name, Line: line, What: what, Hint: hint})
+}
+
+// line parses one line.
+func (m *mosquitto) line(n int, s string) {
+	s = strings.TrimSpace(s)
+	if s == "" || s[0] == '#' {
+		return
+	}
+	if !utf8.ValidString(s) {
+		e := readable.Encoding{Line: n}
+		m.fault(n, e.Error(), e.Hint())
+		return
+	}
+	verb, rest, _ := strings.Cut(s, " ")
+	rest = strings.TrimSpace(rest)
+	switch {
+	case verb != "topic" && verb != "pattern" && verb != "user":
+		m.fault(n, fault.Quote(verb)+" is not topic, pattern or user", "if it is a policy of Myelin, the name must end in .yaml")
+	case rest == "":
+		m.fault(n, verb+" needs a value", "")
+	case verb == "user":
+		m.user = rest
+	default:
+		m.rule(n, verb, rest)
+	}
+}
+
+// rule parses the value of topic or pattern.
+func (m *mosquitto) rule(n int, verb, rest string) {
+	r := &rule{Rule: Rule{File: m.name, Line: n, Allow: true, Publish: true, Subscribe: true, QoS: highest, Retain: true}}
+	if access, filter, more := strings.Cut(rest, " "); more {
+		rest = strings.TrimSpace(filter)
+		switch access {
+		case "read":
+			r.Publish = false
+		case "write":
+			r.Subscribe = false
+		case "readwrite":
+		case "deny":
+			r.Allow = false
+		default:
+			m.fault(n, fault.Quote(access)+" is not read, write, readwrite or deny",
+				"a topic filter with a space needs one of them before it")
+			return
+		}
+	}
+	p, err := newPattern(rest, verb == "topic")
+	if err != nil {
+		m.fault(n, fmt.Sprintf("topic filter %s: %v", fault.Quote(rest), err), "")
+		return
+	}
+	r.Topics, r.patterns = []string{rest}, []pattern{p}
+	list := 0
+	switch {
+	case verb == "pattern":
+		list, r.plain = 2, r.Allow // with or without a placeholder
+	case m.user != "":
+		r.Users = []string{m.user}
+	default:
+		r.Anonymous = true
+	}
+	if r.Allow {
+		list++
+	}
+	m.rules[list] = append(m.rules[list], r)
+}
+
+const highest = packet.QoS(2)

@@ -1,0 +1,321 @@
+package acl
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Policy is the content of one file of rules. It is immutable.
+type Policy struct {
+	Name  string // of the file
+	rules []*rule
+	tests []test
+
+	known []string            // roles that the file declares
+	users map[string]*roleSet // by user name; other users have no roles
+	index *index
+	facts sync.Pool // of *facts
+}
+
+// roleSet are the roles of a user.
+type roleSet struct {
+	roles []string
+	rules *rulesOf // for any of these roles
+}
+
+// Rule describes a rule of a policy.
+type Rule struct {
+	Name, File string // Name may be empty
+	Line       int
+	Allow      bool // false: it denies
+
+	Publish, Subscribe bool
+	Topics             []string
+
+	// Whom the rule applies to; everybody if all are empty.
+	Users, Roles []string
+	Anonymous    bool // clients without a user name
+
+	QoS    packet.QoS // the highest that it allows
+	Retain bool       // retained messages may be published
+	When   string     // the condition; "": always
+}
+
+// rule is a Rule that is prepared for decisions.
+type rule struct {
+	Rule
+	label    string     // name and line, for the log and `acl explain`
+	plain    bool       // not for clients with + or # in their user name or client identifier
+	patterns []pattern  // of Topics
+	when     *condition // nil: always
+}
+
+// setAction sets what the rule is about: publish, subscribe or both. It returns false for another word.
+func (r *rule) setAction(word string) bool {
+	r.Publish, r.Subscribe = word == "publish" || word == "both", word == "subscribe" || word == "both"
+	return r.Publish || r.Subscribe
+}
+
+// addTopic adds a topic filter, which may contain placeholders.
+func (r *rule) addTopic(filter string) error {
+	p, err := newPattern(filter, false)
+	if err == nil && p.ambiguous {
+		err = errTwoNames
+	}
+	if err != nil {
+		return fmt.Errorf("topic filter %s: %w", fault.Quote(filter), err)
+	}
+	r.Topics, r.patterns = append(r.Topics, filter), append(r.patterns, p)
+	return nil
+}
+
+// everybody reports whether the rule applies to everybody.
+func (r *rule) everybody() bool { return len(r.Users)+len(r.Roles) == 0 && !r.Anonymous }
+
+// Query asks whether a client may publish or subscribe.
+type Query struct {
+	User     string // "": none
+	Client   string // identifier
+	Publish  bool   // false: subscribe
+	Topic    string // a valid topic name, or a topic filter without $share
+	QoS      packet.QoS
+	Retain   bool
+	Address  string // the peer's: HOST:PORT or HOST
+	Listener string // URL
+	TLS      bool
+	Time     time.Time // for conditions; zero: now
+
+	// Receive asks Explain about messages with the topic, and not about a subscription to it.
+	Receive bool
+}
+
+// Decision is the answer to a Query.
+type Decision struct {
+	Allow bool
+	// Matched reports whether a rule matched.
+	Matched bool
+	// QoS is the highest QoS granted to a subscription.
+	QoS packet.QoS
+	// Once means that the decision depends on the time or the QoS, so it does not apply to the next message to the
+	// topic.
+	Once bool
+	// Rule is the name and line of the rule that decided. It is "no rule" if none matched, which denies.
+	Rule string
+	// Work is the cost of the decision: the number of rules that were checked. A condition counts as workOfCondition.
+	Work int
+}
+
+// mismatch is the reason why a rule does not match.
+type mismatch uint8
+
+const (
+	match mismatch = iota
+	mismatchWho
+	mismatchAction
+	mismatchName // a name cannot replace a placeholder
+	mismatchTopic
+	mismatchQoS
+	mismatchRetain
+	mismatchWhen
+)
+
+// Decide finds the first rule that matches. It denies if there is none. It allocates only to evaluate conditions.
+func (p *Policy) Decide(q *Query) Decision {
+	w := who{q.Client, q.User}
+	d := Decision{Rule: "no rule"}
+	var room [maxLists][]int32
+	lists := p.index.candidates(room[:0], q, p.rolesOf(q.User).rules)
+	var f *facts // created for the first condition
+	for at := first(lists); at >= 0; at = first(lists) {
+		r := p.rules[at]
+		d.Work++
+		if r.topic(q, &w) != match {
+			continue
+		}
+		if r.when != nil {
+			d.Work += workOfCondition
+			d.Once = d.Once || r.when.once
+			if f == nil {
+				f = p.factsOf(q)
+			}
+			if !r.when.holds(f, r.Allow) {
+				continue
+			}
+		}
+		d.Allow, d.Matched, d.QoS, d.Rule = r.Allow, true, min(q.QoS, r.QoS), r.label
+		break
+	}
+	if f != nil {
+		p.facts.Put(f)
+	}
+	return d
+}
+
+// Knows reports whether the file declares a role.
+func (p *Policy) Knows(role string) bool { return slices.Contains(p.known, role) }
+
+// rolesOf returns the roles of a user.
+func (p *Policy) rolesOf(user string) roleSet {
+	if s := p.users[user]; s != nil {
+		return *s
+	}
+	return roleSet{}
+}
+
+// factsOf returns the facts for q. The caller puts them back into the pool.
+func (p *Policy) factsOf(q *Query) *facts {
+	f, _ := p.facts.Get().(*facts)
+	if f == nil {
+		f = newFacts()
+	}
+	f.set(q)
+	return f
+}
+
+// concerns reports whether the rule applies to a user with these roles.
+func (r *rule) concerns(user string, roles []string) bool {
+	return r.everybody() || r.Anonymous && user == "" || slices.Contains(r.Users, user) ||
+		slices.ContainsFunc(r.Roles, func(x string) bool { return slices.Contains(roles, x) })
+}
+
+// explain returns why the rule does not match q, or that it matches.
+func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
+	switch {
+	case !r.concerns(q.User, roles):
+		return mismatchWho
+	case q.Publish && !r.Publish, !q.Publish && !r.Subscribe:
+		return mismatchAction
+	}
+	if m := r.topic(q, &who{q.Client, q.User}); m != match || r.when == nil {
+		return m
+	}
+	f := p.factsOf(q)
+	defer p.facts.Put(f)
+	if !r.when.holds(f, r.Allow) {
+		return mismatchWhen
+	}
+	return match
+}
+
+// topic checks the rule's patterns. A rule that denies a subscription matches if both have a topic in common. A rule
+// that allows one must cover all its topics.
+func (r *rule) topic(q *Query, w *who) mismatch {
+	m := mismatchTopic
+	if r.plain && (strings.ContainsAny(q.User, "+#") || strings.ContainsAny(q.Client, "+#")) {
+		return mismatchName
+	}
+	for i := range r.patterns {
+		p := &r.patterns[i]
+		if !r.Allow {
+			p = p.denied(w)
+		}
+		switch {
+		case r.Allow && !p.fits(w):
+			m = mismatchName
+			continue
+		case r.Allow || q.Publish:
+			if !p.covers(q.Topic, w) {
+				continue
+			}
+		case !p.meets(q.Topic, w):
+			continue
+		}
+		switch {
+		case !r.Allow || !q.Publish:
+			return match
+		case q.QoS > r.QoS:
+			return mismatchQoS
+		case q.Retain && !r.Retain:
+			return mismatchRetain
+		}
+		return match
+	}
+	return m
+}
+
+// Step is the result of one rule.
+type Step struct {
+	Rule string `json:"rule"`
+	Why  string `json:"why"`
+}
+
+// Explain decides like Decide. For each rule before the one that decided, it says why it did not match.
+func (p *Policy) Explain(q *Query) (Decision, []Step) {
+	roles := p.rolesOf(q.User).roles
+	var steps []Step
+	for _, r := range p.rules {
+		m := p.explain(r, q, roles)
+		if m == match {
+			break
+		}
+		steps = append(steps, Step{r.label, r.why(m, q)})
+	}
+	return p.Decide(q), steps
+}
+
+// why describes the reason why the rule did not match.
+func (r *rule) why(m mismatch, q *Query) string {
+	switch m {
+	case mismatchWho:
+		var whom []string
+		if len(r.Users) > 0 {
+			whom = append(whom, "users "+strings.Join(r.Users, ", "))
+		}
+		if len(r.Roles) > 0 {
+			whom = append(whom, "roles "+strings.Join(r.Roles, ", "))
+		}
+		if r.Anonymous {
+			whom = append(whom, "clients without a user name")
+		}
+		return "is for " + strings.Join(whom, " and ")
+	case mismatchAction:
+		if q.Publish {
+			return "is about subscribing"
+		}
+		return "is about publishing"
+	case mismatchName:
+		return "%c or %u cannot be replaced by a name that is empty, contains +, # or /, or starts the topic with $"
+	case mismatchTopic:
+		what := "does not match the topic: "
+		if !q.Publish {
+			what = "does not cover the whole filter: "
+			if !r.Allow {
+				what = "has no topic in common with the filter: "
+			}
+		}
+		return what + strings.Join(r.Topics, ", ")
+	case mismatchQoS:
+		return "allows at most QoS " + strconv.Itoa(int(r.QoS))
+	case mismatchRetain:
+		return "does not allow retained messages"
+	}
+	return "its condition is false: " + r.When
+}
+
+// finish prepares the policy for decisions after all rules are added. roles are by user name.
+func (p *Policy) finish(roles map[string][]string) {
+	for _, r := range p.rules {
+		r.label = r.File + ":" + strconv.Itoa(r.Line)
+		if r.Name != "" {
+			r.label = r.Name + " (" + r.label + ")"
+		}
+	}
+	p.index = newIndex(p.rules)
+	p.users = map[string]*roleSet{}
+	sets := map[string]*roleSet{}
+	for user, list := range roles {
+		sorted := slices.Compact(slices.Sorted(slices.Values(list)))
+		key := strings.Join(sorted, "\x00")
+		if sets[key] == nil {
+			sets[key] = &roleSet{sorted, p.index.forRoles(p.rules, sorted)}
+		}
+		p.users[user] = sets[key]
+	}
+}

@@ -1,0 +1,243 @@
+package auth
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"maps"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// Options configure an Authenticator.
+type Options struct {
+	// Authentication methods, tried in this order: `certificate`: the client's certificate contains its user name;
+	// `password_file`: user name and password from that file; `scram`: the same by SCRAM-SHA-256; `jwt`: a token, see
+	// section `jwt`; `http`: a service decides, see section `auth_http`; `anonymous`: clients without credentials. A
+	// method accepts, refuses, or does not know the credentials. A client that no method accepts is refused. A listener
+	// can have its own list `authentication`. If there is no method anywhere, everybody may connect.
+	Methods []string `key:"methods" words:"certificate password_file scram jwt http anonymous"`
+	// File of users with lines `USER:HASH`, written by `myelin passwd`; Mosquitto's files work, too. It is read again
+	// when it changes and at SIGHUP. An invalid line affects only its user; a file without a valid line changes
+	// nothing. A relative path in the configuration file is relative to that file's folder.
+	PasswordFile string `key:"password_file,file"`
+	// Number of passwords that are hashed at the same time. Each takes a processor and, by default, 19 MiB. 0: half of
+	// the processors that the program may use.
+	Workers int `key:"workers" range:"0..1024" reload:"restart"`
+	// Number of clients that may wait for that. Others are told that the server is busy (MQTT 5: reason code 0x89).
+	Queue int `key:"queue" default:"1024" range:"1..1048576" reload:"restart"`
+	// Time for which a returning client's password is not hashed again. Only a keyed digest is kept, in memory, never
+	// the password. 0: always hash.
+	Remember time.Duration `key:"remember" default:"10m" range:"0..24h" reload:"restart"`
+	// Delay of the answer to a wrong password. It doubles with each further one for the same user, and from the fifth
+	// on for the same address. Correct passwords are not delayed. 0: no delay.
+	SlowDown time.Duration `key:"slow_down" default:"250ms" range:"0..1m" reload:"restart"`
+	// Longest such delay.
+	SlowDownMax time.Duration `key:"slow_down_max" default:"5s" range:"0..1m" reload:"restart"`
+
+	JWT     JWTOptions     `section:"jwt"`
+	Service ServiceOptions `section:"auth_http"`
+
+	// Listeners are all listeners by URL, with their own methods. If only some have methods, and Methods is empty,
+	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
+	// name that another listener checks.
+	Listeners map[string][]string
+	// Patience is how long a client may wait for its password to be hashed. After that the server answers that it is
+	// busy. Default: 5 s. Like Logger and the settings that need a restart, it stays as it was at Open.
+	Patience time.Duration
+	// Logger gets a line for each refusal. Default: slog.Default().
+	Logger *slog.Logger
+}
+
+// Authenticator is a broker's Authenticator. Create it with Open, and run Watch to follow changed files.
+type Authenticator struct {
+	log      *slog.Logger
+	pool     *pool
+	slow     *refusalDelay
+	web      *httpRequests
+	verified *cache[bool] // correct passwords
+	remember time.Duration
+	key      []byte                              // see users
+	counts   map[string]*[verdicts]atomic.Uint64 // by method; noMethod counts the attempts that none decided
+
+	now atomic.Pointer[methodSet]
+
+	mu         sync.Mutex // held while methods or files change; guards the fields below
+	opened     []string   // URLs of the first Options' listeners, which stay open until a restart
+	lastFaults string     // the last errors that Reload returned or Watch logged
+}
+
+// methodSet is an immutable set of methods in use.
+type methodSet struct {
+	o              Options
+	methods        map[string]method
+	withFiles      []fileMethod
+	users          *passwords          // nil: no method uses the file
+	byListener     map[string][]method // by listener
+	others         []method            // of the other listeners
+	allowsEveryone bool                // everybody may connect everywhere
+}
+
+// noMethod is the method in the counts if no method decided.
+const noMethod = "none"
+
+// Open checks the options and reads the files. Call Close when the Authenticator is no longer needed.
+func Open(o Options) (*Authenticator, error) {
+	auth := newAuthenticator(o)
+	if err := auth.Use(o); err != nil {
+		auth.Close()
+		return nil, err
+	}
+	return auth, nil
+}
+
+// Check checks the options and reads the files as Open does. It sends no requests to other servers.
+func Check(o Options) error {
+	o.Logger = slog.New(slog.DiscardHandler)
+	auth := newAuthenticator(o)
+	defer auth.Close()
+	_, err := auth.Prepare(o)
+	return err
+}
+
+func newAuthenticator(o Options) *Authenticator {
+	workers := cmp.Or(o.Workers, max(1, runtime.GOMAXPROCS(0)/2))
+	auth := &Authenticator{
+		log:      cmp.Or(o.Logger, slog.Default()),
+		web:      newHTTPRequests(),
+		pool:     newPool(workers, cmp.Or(o.Queue, 1024), cmp.Or(o.Patience, 5*time.Second)),
+		slow:     newRefusalDelay(o.SlowDown, o.SlowDownMax),
+		verified: newCache[bool](),
+		remember: o.Remember,
+		key:      make([]byte, 32),
+		counts:   map[string]*[verdicts]atomic.Uint64{},
+		opened:   slices.Sorted(maps.Keys(o.Listeners)),
+	}
+	_, _ = rand.Read(auth.key) // it never fails
+	for _, n := range append(Names(), noMethod) {
+		auth.counts[n] = new([verdicts]atomic.Uint64)
+	}
+	return auth
+}
+
+// AllowsEveryone reports whether everybody may connect without any check.
+func (auth *Authenticator) AllowsEveryone() bool { return auth.now.Load().allowsEveryone }
+
+// Methods returns the names of a listener's methods, in the order in which they are tried. There are none if
+// everybody may connect.
+func (auth *Authenticator) Methods(listener string) []string {
+	names := []string{}
+	for _, m := range auth.now.Load().methodsOf(listener) {
+		if m.name() != noMethod {
+			names = append(names, m.name())
+		}
+	}
+	return names
+}
+
+// Users returns the users of the password file, sorted by name. It returns nil if no method uses the file.
+func (auth *Authenticator) Users() []string {
+	p := auth.now.Load().users
+	if p == nil {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(p.now.Load().byName))
+}
+
+// Wait implements broker.DelayReporter. It returns how long passwords and tokens wait to be checked.
+func (auth *Authenticator) Wait() time.Duration { return auth.pool.wait() }
+
+// methodsOf returns the methods of a listener.
+func (d *methodSet) methodsOf(listener string) []method {
+	if c, own := d.byListener[listener]; own {
+		return c
+	}
+	return d.others
+}
+
+// Close stops what Open started, and waits for it. Delayed refusals are sent at once.
+func (auth *Authenticator) Close() {
+	auth.slow.close()
+	auth.web.close()
+	auth.pool.close()
+}
+
+// Reload reads the files again. A file with an error changes nothing.
+func (auth *Authenticator) Reload() error {
+	err := auth.eachFile(load)
+	auth.faultsChanged(err)
+	return err
+}
+
+// eachFile calls f for every method that reads files.
+func (auth *Authenticator) eachFile(f func(k fileMethod) error) error {
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	var errs []error
+	for _, m := range auth.now.Load().withFiles {
+		errs = append(errs, f(m))
+	}
+	return errors.Join(errs...)
+}
+
+// faultsChanged remembers the errors of the files, and reports whether they differ from the last ones.
+func (auth *Authenticator) faultsChanged(err error) bool {
+	text := fault.Of(err).Error()
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	same := text == auth.lastFaults
+	auth.lastFaults = text
+	return !same
+}
+
+// checkInterval is the time between two checks for changed files.
+const checkInterval = 2 * time.Second
+
+// Watch follows the files until ctx is done. It calls changed when users or keys have changed, because some
+// connected clients may no longer be allowed.
+func (auth *Authenticator) Watch(ctx context.Context, changed func()) {
+	for range clock.Ticks(ctx.Done(), checkInterval) {
+		before := auth.files()
+		auth.reloadChanged()
+		if auth.files() != before {
+			changed()
+		}
+	}
+}
+
+// reloadChanged reads files that have changed. A file with an error is tried again each time, but logged once.
+func (auth *Authenticator) reloadChanged() {
+	if m, ok := auth.now.Load().methods[JWT].(*jwt); ok && m.web != nil {
+		m.web.refreshIfDue()
+	}
+	if err := auth.eachFile(reloadIfChanged); auth.faultsChanged(err) {
+		for _, f := range fault.Of(err) {
+			auth.log.Error("authentication not reloaded", "err", f.String(), "hint", f.Hint)
+		}
+	}
+}
+
+// Count is the number of attempts that a method has decided with one result.
+type Count struct {
+	Method, Result string // of Names, or none; accepted, refused or failed
+	N              uint64
+}
+
+// Counts returns the numbers of attempts, by method and result.
+func (auth *Authenticator) Counts() []Count {
+	var all []Count
+	for _, name := range slices.Sorted(maps.Keys(auth.counts)) {
+		c := auth.counts[name]
+		all = append(all,
+			Count{name, "accepted", c[yes].Load()}, Count{name, "failed", c[failed].Load()}, Count{name, "refused", c[no].Load()})
+	}
+	return all
+}

@@ -1,0 +1,192 @@
+package auth
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/scram"
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+)
+
+// Change is a change of one user in a password file.
+type Change struct {
+	User     string
+	Password []byte
+	Delete   bool
+	SCRAM    bool // store a SCRAM-SHA-256 verifier, which works with and without SCRAM
+	// Hash is the kind of hash if SCRAM is not set: Argon2id, or PBKDF2 or SHA512, which Mosquitto can read.
+	// Default: Argon2id.
+	Hash string
+}
+
+// Kinds of hashes. PBKDF2 and SHA512 have their names from `mosquitto_passwd -H`.
+const (
+	Argon2id = "argon2id"
+	PBKDF2   = "sha512-pbkdf2"
+	SHA512   = "sha512"
+)
+
+// ErrNoUser means that the user to delete is not in the file.
+var ErrNoUser = errors.New("no such user")
+
+// Edit changes a password file. It makes all changes, or none if there is an error. A new file has mode 0600; an
+// existing one keeps its mode, comments and order. The file is replaced atomically, and other callers wait
+// meanwhile.
+func Edit(file string, changes []Change) (created bool, err error) {
+	return edit(file, changes, func(old []byte) ([]byte, error) {
+		if u, faults := parseUsers(file, old, nil); len(faults) > 0 && len(u.all) == 0 {
+			return nil, faults // it may be another kind of file
+		}
+		text, _ := readable.Text(old) // a bad line stays as it is
+		return text, nil
+	})
+}
+
+// Create replaces the users of a file, or creates it.
+func Create(file string, changes []Change) error {
+	_, err := edit(file, changes, func([]byte) ([]byte, error) { return nil, nil })
+	return err
+}
+
+// HashPlain replaces the plain-text passwords in a file by hashes. Existing hashes stay.
+func HashPlain(file, hash string) error {
+	if _, err := os.Stat(file); err != nil {
+		return err
+	}
+	_, err := edit(file, nil, func(old []byte) ([]byte, error) {
+		text, err := readable.Text(old)
+		if err != nil {
+			return nil, err
+		}
+		lines := strings.SplitAfter(string(text), "\n")
+		for i, l := range lines {
+			l = strings.TrimRight(l, "\r\n")
+			if strings.TrimSpace(l) == "" || strings.HasPrefix(l, "#") {
+				continue
+			}
+			user, password, ok := strings.Cut(l, ":")
+			if !ok {
+				return nil, fault.Faults{{Where: file, Line: i + 1, What: "expected USER:PASSWORD, but there is no colon"}}
+			}
+			if _, err := parseHash(password); err == nil {
+				continue
+			}
+			hashed, err := Change{User: user, Password: []byte(password), Hash: hash}.line()
+			if err != nil {
+				return nil, fault.Faults{{Where: file, Line: i + 1, What: err.Error()}}
+			}
+			lines[i] = hashed
+		}
+		return []byte(strings.Join(lines, "")), nil
+	})
+	return err
+}
+
+// edit locks the file, passes its text to prepare, and makes the changes in the result.
+func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error)) (created bool, err error) {
+	lines := make([]string, len(changes)) // hash before the file is locked: it takes time
+	for i, c := range changes {
+		if lines[i], err = c.line(); err != nil {
+			return false, fmt.Errorf("user %s: %w", quote(c.User), err)
+		}
+	}
+	if real, err := filepath.EvalSymlinks(file); err == nil {
+		file = real // keep a symbolic link
+	}
+	f, created, err := atomicfile.Lock(file)
+	if err != nil {
+		return false, fmt.Errorf("lock password file: %w", err)
+	}
+	defer f.Close() //nolint:errcheck // it was only read, and held the lock
+	fi, err := f.Stat()
+	if err != nil {
+		return created, err
+	}
+	old, err := readable.File(file, maxFile)
+	if err != nil {
+		return created, fmt.Errorf("read password file: %w", err)
+	}
+	prepared, err := prepare(old)
+	if err != nil {
+		return created, err
+	}
+	text := strings.SplitAfter(string(prepared), "\n")
+	for i, c := range changes {
+		if text, err = replace(text, c, lines[i]); err != nil {
+			return created, fmt.Errorf("user %s: %w", quote(c.User), err)
+		}
+	}
+	next := []byte(strings.Join(text, ""))
+	if len(bytes.TrimSpace(next)) == 0 { // an empty file would be refused, and the last user would stay
+		next = []byte(noUsers + "\n")
+	}
+	if bytes.Equal(next, old) {
+		return created, nil
+	}
+	return created, exchange(file, next, fi)
+}
+
+// line returns the line for the user, or "" to delete it.
+func (c Change) line() (string, error) {
+	if err := checkUser(c.User); err != nil {
+		return "", err
+	}
+	if c.Delete {
+		return "", nil
+	}
+	switch {
+	case len(c.Password) == 0:
+		return "", errors.New("the password is empty")
+	case len(c.Password) > maxPassword:
+		return "", fmt.Errorf("the password is longer than %d bytes", maxPassword)
+	}
+	if !c.SCRAM {
+		text, err := hashFor(c.Hash, c.Password)
+		return c.User + ":" + text + "\n", err
+	}
+	v, err := scram.New(c.Password, scram.DefaultIterations)
+	if err != nil {
+		return "", err
+	}
+	return c.User + ":" + v.String() + "\n", nil
+}
+
+// replace replaces the lines of a user, or appends one.
+func replace(text []string, c Change, line string) ([]string, error) {
+	found := false
+	for i, l := range text {
+		if user, _, ok := strings.Cut(l, ":"); ok && user == c.User {
+			text[i], line, found = line, "", true
+		}
+	}
+	if found {
+		return text, nil
+	}
+	if c.Delete {
+		return nil, ErrNoUser
+	}
+	if n := len(text); n > 0 && text[n-1] != "" && !strings.HasSuffix(text[n-1], "\n") {
+		text[n-1] += "\n"
+	}
+	return append(text, line), nil
+}
+
+// exchange replaces a file atomically. The new one has the mode and the owner of the old one.
+func exchange(file string, text []byte, old fs.FileInfo) error {
+	err := atomicfile.Replace(file, func(f *os.File) error {
+		atomicfile.KeepOwner(f, old)
+		_, err := f.Write(text)
+		return errors.Join(err, f.Chmod(old.Mode().Perm()))
+	})
+	if err != nil {
+		return fmt.Errorf("write password file: %w", err)
+	}
+	return nil
+}

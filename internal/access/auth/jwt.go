@@ -1,0 +1,328 @@
+package auth
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/follow"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// TokenMethod is the Authentication Method of MQTT 5 that carries a token. With it a client can send a new token on
+// an existing connection.
+const TokenMethod = "OAUTH2-JWT"
+
+// JWTOptions configure which tokens are valid, and which claims are used.
+type JWTOptions struct {
+	// File, or list of files, with the keys that sign tokens: PEM with public keys or certificates, a JWK or a set of
+	// them, or a secret of at least 32 bytes. They are read again when they change.
+	Keys []string `key:"keys,file"`
+	// URL of a JWK set, `http://` or `https://`. Needs `audience`. Keys stay in use while the server cannot be reached.
+	URL string `key:"url" check:"web"`
+	// How often the set is fetched. It is also fetched when a token names an unknown key, at most every ten seconds.
+	Refresh time.Duration `key:"refresh" default:"1h" range:"10s..720h"`
+	// Accepted algorithms. None: every algorithm that fits the key. A key is never used for an algorithm of another
+	// kind.
+	Algorithms []string `key:"algorithms" words:"HS256 HS384 HS512 RS256 RS384 RS512 PS256 PS384 PS512 ES256 ES384 ES512 EdDSA"`
+	// Required claim `iss`. Empty: any.
+	Issuer string `key:"issuer"`
+	// Accepted values of the claim `aud`. None: any.
+	Audience []string `key:"audience"`
+	// Tolerated clock difference for `exp` and `nbf`.
+	Leeway time.Duration `key:"leeway" default:"30s" range:"0..1h"`
+	// Claim with the user name, which replaces that of the CONNECT.
+	Username string `key:"username" default:"sub" check:"claim"`
+	// Claim with the client identifier that the client must use. Empty: any.
+	ClientID string `key:"client_id"`
+	// Claim with access rules for the client, see docs/authorization.md. Empty: none.
+	Rules string `key:"rules"`
+}
+
+// jwt is the method for tokens, which are the password of a CONNECT or the data of an enhanced authentication.
+type jwt struct {
+	o     JWTOptions
+	algs  []jose.SignatureAlgorithm
+	pool  *pool
+	log   *slog.Logger
+	files follow.Files
+	local atomic.Pointer[[]tokenKey] // keys of the files
+	web   *keySet                    // nil without a URL
+}
+
+// newJWT returns the method without its keys, which are read and fetched later.
+func newJWT(o JWTOptions, p *pool, w *httpRequests, log *slog.Logger) (*jwt, error) {
+	m := &jwt{o: o, pool: p, log: log, algs: allAlgorithms()}
+	if len(o.Algorithms) > 0 {
+		m.algs = slices.DeleteFunc(m.algs, func(a jose.SignatureAlgorithm) bool {
+			return !slices.Contains(o.Algorithms, plainAlgorithm(a))
+		})
+	}
+	switch {
+	case len(o.Keys) == 0 && o.URL == "":
+		return nil, errors.New("method jwt needs keys: a file or a URL")
+	case o.URL != "" && len(o.Audience) == 0: // the operator of the URL signs tokens for other services, too
+		return nil, errors.New("method jwt with keys from a URL needs an audience")
+	}
+	if o.URL != "" {
+		m.web = newKeySet(o.URL, o.Refresh, w, log)
+	}
+	return m, nil
+}
+
+func (m *jwt) name() string                  { return JWT }
+func (m *jwt) supports(enhanced string) bool { return enhanced == "" || enhanced == TokenMethod }
+
+// read implements fileMethod.
+func (m *jwt) read() (take func(), err error) {
+	var files follow.Files
+	var all []tokenKey
+	var faults fault.Faults
+	var open []string // files of secrets that everybody can read
+	for _, name := range m.o.Keys {
+		f := files.Add(name)
+		text, err := readable.File(f.Name, maxFile)
+		if err != nil {
+			faults = append(faults, readFault(f.Name, "the token keys", err)...)
+			continue
+		}
+		keys, err := parseTokenKeys(text)
+		if err != nil {
+			faults = append(faults, fault.Fault{Where: f.Name, What: err.Error(), Hint: fault.Of(err)[0].Hint})
+			continue
+		}
+		if _, secret := keys[0].key.([]byte); secret && f.Open() {
+			open = append(open, f.Name)
+		}
+		all = append(all, keys...)
+	}
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	return func() {
+		m.files = files
+		m.local.Store(&all)
+		for _, name := range open {
+			m.log.Warn("every user of this machine can read the secret that signs tokens", "file", name)
+		}
+	}, nil
+}
+
+// changed implements fileMethod.
+func (m *jwt) changed() bool { return m.files.Changed() }
+
+const maxToken = 16 << 10
+
+func (m *jwt) check(r *request, done func(answer)) {
+	token := string(r.Password)
+	if r.Method != "" {
+		token = string(r.Data)
+	}
+	if len(token) > maxToken || strings.Count(token, ".") != 2 || !strings.HasPrefix(token, "ey") { // a JSON object
+		x := answer{why: "no token"}
+		if r.Method != "" {
+			x.verdict, x.code = no, packet.NotAuthorized
+		}
+		done(x)
+		return
+	}
+	sig, err := jose.ParseSignedCompact(token, m.algs)
+	if err != nil {
+		done(answer{verdict: no, why: "token: " + unprefixed(err)})
+		return
+	}
+	var verify func(again bool)
+	verify = func(again bool) { // in the pool, because it takes up to 0.2 ms
+		busy := func(why string) { done(answer{verdict: failed, code: packet.ServerBusy, why: why}) }
+		queued := m.pool.enqueue(r.from, func(late bool) {
+			if late {
+				busy("the token waited too long to be checked")
+				return
+			}
+			x := m.verify(r, token, sig)
+			if again || x.why != wrongSignature || !m.mayHaveNewKey(sig.Signatures[0].Header) {
+				done(x)
+				return
+			}
+			m.web.await("", func(err error) { // a key without a kid may have been replaced
+				if err != nil {
+					done(x)
+					return
+				}
+				verify(true)
+			})
+		})
+		if !queued {
+			busy("too many tokens are waiting to be checked")
+		}
+	}
+	h := sig.Signatures[0].Header
+	if m.web == nil || len(m.keys(h)) > 0 {
+		verify(false)
+		return
+	}
+	m.web.await(h.KeyID, func(err error) { // the key may be new
+		if err != nil {
+			done(answer{verdict: failed, code: packet.ServerUnavailable, why: "token keys: " + err.Error()})
+			return
+		}
+		verify(true)
+	})
+}
+
+const wrongSignature = "token: the signature is wrong"
+
+// mayHaveNewKey reports whether a new key may have signed the token: if the token or a key has no kid, the known keys
+// do not tell.
+func (m *jwt) mayHaveNewKey(h jose.Header) bool {
+	return m.web != nil && (h.KeyID == "" || slices.ContainsFunc(m.keys(h), func(k tokenKey) bool { return k.id == "" }))
+}
+
+// keys returns the keys that fit a token's header.
+func (m *jwt) keys(h jose.Header) (fit []tokenKey) {
+	all := *m.local.Load()
+	if m.web != nil {
+		all = slices.Concat(all, m.web.keys())
+	}
+	for _, k := range all {
+		if slices.Contains(k.algs, jose.SignatureAlgorithm(h.Algorithm)) && (k.id == "" || h.KeyID == "" || k.id == h.KeyID) {
+			fit = append(fit, k)
+		}
+	}
+	return fit
+}
+
+// maxTriedKeys bounds the keys that are tried for one token.
+const maxTriedKeys = 8
+
+// verify checks the signature and the claims.
+func (m *jwt) verify(r *request, token string, sig *jose.JSONWebSignature) answer {
+	bad := func(why string) answer { return answer{verdict: no, why: "token: " + why} }
+	keys := m.keys(sig.Signatures[0].Header)
+	if len(keys) == 0 {
+		return bad("no key matches its algorithm and kid")
+	}
+	for _, k := range keys[:min(len(keys), maxTriedKeys)] {
+		payload, err := verifySignature(token, sig, k.key)
+		if err != nil {
+			continue
+		}
+		x, err := m.claims(r, payload, time.Now())
+		if err != nil {
+			return bad(err.Error())
+		}
+		x.proof = byToken{&k}
+		return x
+	}
+	return answer{verdict: no, why: wrongSignature}
+}
+
+// claims are the claims of a token by name [RFC 7519, 4.1]. Names are case-sensitive.
+type claims map[string]json.RawMessage
+
+// time returns a claim that is a NumericDate. there reports whether the token has it.
+func (c claims) time(name string) (at time.Time, there bool, err error) {
+	raw, there := c[name]
+	if !there {
+		return at, false, nil
+	}
+	var f float64
+	if json.Unmarshal(raw, &f) != nil || f < 0 || f > 1<<40 || string(raw) == "null" {
+		return at, true, fmt.Errorf("claim %s is invalid", name)
+	}
+	return time.Unix(int64(f), 0), true, nil
+}
+
+// texts returns a claim that is a string or a list of strings.
+func (c claims) texts(name string) (all []string) {
+	var one string
+	if json.Unmarshal(c[name], &one) == nil && one != "" {
+		return []string{one}
+	}
+	if json.Unmarshal(c[name], &all) != nil {
+		return nil
+	}
+	return all
+}
+
+// name returns a claim that is a valid name.
+func (c claims) name(claim string) (s string, err error) {
+	if json.Unmarshal(c[claim], &s) != nil || checkName(s) != nil {
+		return "", fmt.Errorf("claim %s contains no valid name", claim)
+	}
+	return s, nil
+}
+
+// lifetime checks exp and nbf, and returns when the token expires.
+func (m *jwt) lifetime(c claims, now time.Time) (end time.Time, err error) {
+	end, there, err := c.time("exp")
+	switch {
+	case err != nil:
+		return end, err
+	case !there:
+		return end, errors.New("it has no exp, so it would never expire")
+	case !now.Before(end.Add(m.o.Leeway)):
+		return end, errors.New("it expired at " + end.UTC().Format(time.RFC3339))
+	}
+	from, _, err := c.time("nbf")
+	if err == nil && now.Add(m.o.Leeway).Before(from) {
+		err = errors.New("it is not valid before " + from.UTC().Format(time.RFC3339))
+	}
+	return end.Add(m.o.Leeway), err
+}
+
+// claims checks the claims of a token against the options and the client.
+func (m *jwt) claims(r *request, payload []byte, now time.Time) (x answer, err error) {
+	var c claims
+	if err := json.Unmarshal(payload, &c); err != nil {
+		return x, errors.New("its claims are not valid JSON")
+	}
+	if x.expires, err = m.lifetime(c, now); err != nil {
+		return x, err
+	}
+	iss, aud := c.texts("iss"), c.texts("aud")
+	switch {
+	case m.o.Issuer != "" && !slices.Equal(iss, []string{m.o.Issuer}):
+		return x, errors.New("its issuer is " + quote(strings.Join(iss, ", ")))
+	case len(m.o.Audience) > 0 && !slices.ContainsFunc(aud, func(a string) bool { return slices.Contains(m.o.Audience, a) }):
+		return x, errors.New("its audience is " + quote(strings.Join(aud, ", ")))
+	}
+	if x.user, err = c.name(m.o.Username); err != nil {
+		return x, err
+	}
+	if m.o.ClientID != "" {
+		id, err := c.name(m.o.ClientID)
+		if err != nil {
+			return x, err
+		}
+		if id != r.Client.ID {
+			return answer{verdict: no, code: packet.ClientIdentifierNotValid, why: "the token is for client identifier " + quote(id)}, nil
+		}
+	}
+	if raw, there := c[m.o.Rules]; there && m.o.Rules != "" {
+		if x.grant, err = acl.ParseGrant("token", raw); err != nil {
+			return x, fmt.Errorf("claim %s: %w", m.o.Rules, err)
+		}
+	}
+	x.verdict = yes
+	return x, nil
+}
+
+// unprefixed returns an error's text without the name of the library.
+func unprefixed(err error) string {
+	s := err.Error()
+	if i := strings.LastIndex(s, "go-jose: "); i >= 0 {
+		s = s[i+len("go-jose: "):]
+	}
+	return strings.TrimPrefix(s, "go-jose/")
+}

@@ -1,0 +1,84 @@
+package auth
+
+import (
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/base/follow"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// passwords is the method of the password file.
+type passwords struct {
+	file follow.File
+	auth *Authenticator
+	now  atomic.Pointer[users]
+}
+
+func (p *passwords) name() string                  { return PasswordFile }
+func (p *passwords) supports(enhanced string) bool { return enhanced == "" }
+
+func (p *passwords) check(r *request, done func(answer)) {
+	if r.user == "" || len(r.Password) == 0 {
+		done(answer{})
+		return
+	}
+	if len(r.Password) > maxPassword {
+		done(answer{verdict: no, why: "the password is too long"})
+		return
+	}
+	h, known := p.now.Load().find(r.user)
+	if h == nil {
+		done(answer{why: "no such user"})
+		return
+	}
+	d := p.auth.verified.key([]byte(r.user), []byte(h.text), r.Password) // a changed hash has another key
+	if p.auth.verified.get(d) && known {
+		done(answer{verdict: yes, proof: byPassword{h}})
+		return
+	}
+	busy := func(why string) { done(answer{verdict: failed, code: packet.ServerBusy, why: why}) }
+	queued := p.auth.pool.enqueue(r.from, func(late bool) {
+		if late {
+			busy("the password waited too long to be checked")
+			return
+		}
+		right := h.matches(r.Password)
+		switch {
+		case right && known:
+			p.auth.verified.put(d, true, p.auth.remember)
+			done(answer{verdict: yes, proof: byPassword{h}})
+		case known:
+			done(answer{verdict: no, why: "wrong password"})
+		default:
+			done(answer{why: "no such user"})
+		}
+	})
+	if !queued {
+		busy("too many passwords are waiting to be checked")
+	}
+}
+
+// read implements fileMethod.
+func (p *passwords) read() (take func(), err error) {
+	file := follow.File{Name: p.file.Name}
+	file.Read()
+	u, err := loadUsers(file.Name, p.auth.key)
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		p.file = file
+		p.now.Store(u)
+		if file.Open() {
+			p.auth.log.Warn("every user of this machine can read the password file", "file", file.Name)
+		}
+		for _, f := range u.bad {
+			p.auth.log.Warn("invalid line in the password file, its user cannot connect", "file", f.Where, "line", f.Line,
+				"err", f.What, "hint", f.Hint)
+		}
+		p.auth.log.Info("password file read", "file", file.Name, "users", len(u.all), "bad_lines", len(u.bad))
+	}, nil
+}
+
+// changed implements fileMethod.
+func (p *passwords) changed() bool { return p.file.Changed() }

@@ -1,0 +1,209 @@
+package auth
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"reflect"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/base/follow"
+)
+
+// Prepared is a change of an Authenticator's methods. Its options are checked and its files are read.
+type Prepared struct {
+	auth    *Authenticator
+	next    *methodSet
+	commits []func() // put the files into effect
+}
+
+// Use replaces the methods for new connections. If there is an error, nothing changes.
+func (auth *Authenticator) Use(o Options) error {
+	p, err := auth.Prepare(o)
+	if err == nil {
+		p.Commit()
+	}
+	return err
+}
+
+// Prepare checks options and reads their files. They take effect with Commit.
+//
+// A listener that is no longer in the options stays open until a restart. It then uses the methods of the listener
+// that now has its port, or else only those that all listeners have in common.
+func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
+	auth.mu.Lock()
+	defer auth.mu.Unlock()
+	p := &Prepared{auth: auth, next: &methodSet{o: o, methods: map[string]method{}, byListener: map[string][]method{}}}
+	d, old := p.next, auth.now.Load()
+	if old == nil {
+		old = &methodSet{}
+	}
+	var faults []error
+	failed := map[string]bool{}
+	chain := func(names []string) (c []method) {
+		for _, n := range names {
+			m, err := p.method(n, old)
+			if err != nil && !failed[err.Error()] { // two methods may share a file
+				faults, failed[err.Error()] = append(faults, err), true
+			}
+			c = append(c, m)
+		}
+		return c
+	}
+	for url, names := range o.Listeners {
+		if len(names) > 0 {
+			d.byListener[url] = chain(names)
+		}
+	}
+	if len(o.Methods) > 0 || len(d.byListener) > 0 {
+		d.others = chain(o.methodsOf(""))
+	} else {
+		d.others, d.allowsEveryone = []method{statelessMethod{noMethod, acceptAll}}, true
+	}
+	for _, url := range auth.opened {
+		if _, there := o.Listeners[url]; !there && !d.allowsEveryone {
+			d.byListener[url] = chain(o.orphaned(url))
+		}
+	}
+	if len(faults) > 0 {
+		return nil, errors.Join(faults...)
+	}
+	return p, nil
+}
+
+// Commit puts the methods into effect.
+func (p *Prepared) Commit() {
+	p.auth.mu.Lock()
+	defer p.auth.mu.Unlock()
+	for _, take := range p.commits {
+		take()
+	}
+	p.auth.now.Store(p.next)
+	p.auth.lastFaults = ""
+}
+
+// methodsOf returns the methods of a listener, provided that any listener has methods.
+func (o *Options) methodsOf(listener string) []string {
+	switch names := o.Listeners[listener]; {
+	case len(names) > 0:
+		return names
+	case len(o.Methods) > 0:
+		return o.Methods
+	}
+	return []string{Certificate, Anonymous}
+}
+
+// orphaned returns the methods of an open listener that is no longer in the options.
+func (o *Options) orphaned(listener string) []string {
+	all := Names()
+	for _, url := range slices.Sorted(maps.Keys(o.Listeners)) {
+		names := o.methodsOf(url)
+		if p := port(url); p != "" && p == port(listener) {
+			return names
+		}
+		all = slices.DeleteFunc(all, func(n string) bool { return !slices.Contains(names, n) })
+	}
+	return all
+}
+
+// port returns the port of a listener's URL, or "" if it has no fixed one.
+func port(listener string) string {
+	u, err := url.Parse(listener)
+	if err != nil || u.Port() == "0" {
+		return ""
+	}
+	return u.Port()
+}
+
+// method returns a method of the next methods. It reuses the old one if its options are the same.
+func (p *Prepared) method(name string, old *methodSet) (m method, err error) {
+	d := p.next
+	if m := d.methods[name]; m != nil {
+		return m, nil
+	}
+	switch name {
+	case Anonymous:
+		m = statelessMethod{Anonymous, acceptAnonymous}
+	case Certificate:
+		m = statelessMethod{Certificate, acceptCertificate}
+	case PasswordFile:
+		err = p.users(old)
+		m = d.users
+	case SCRAM:
+		err = p.users(old)
+		m = challenge{d.users}
+	case JWT:
+		m, err = p.tokens(old)
+	case Service:
+		m, err = p.service(old)
+	default:
+		err = fmt.Errorf("unknown authentication method %q", name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	d.methods[name] = m
+	return m, nil
+}
+
+// read reads the files of a method.
+func (p *Prepared) read(k fileMethod) error {
+	take, err := k.read()
+	if err == nil {
+		p.commits = append(p.commits, take)
+		p.next.withFiles = append(p.next.withFiles, k)
+	}
+	return err
+}
+
+// users reads the password file, once for the methods that use it.
+func (p *Prepared) users(old *methodSet) error {
+	d, auth := p.next, p.auth
+	if d.users != nil {
+		return nil
+	}
+	u := old.users
+	if u == nil || old.o.PasswordFile != d.o.PasswordFile {
+		u = &passwords{file: follow.File{Name: d.o.PasswordFile}, auth: auth}
+	}
+	if err := p.read(u); err != nil {
+		return err
+	}
+	d.users = u
+	return nil
+}
+
+func (p *Prepared) tokens(old *methodSet) (method, error) {
+	o, auth := p.next.o.JWT, p.auth
+	before, _ := old.methods[JWT].(*jwt)
+	if before != nil && reflect.DeepEqual(old.o.JWT, o) {
+		return before, p.read(before)
+	}
+	m, err := newJWT(o, auth.pool, auth.web, auth.log)
+	if err != nil {
+		return nil, err
+	}
+	if before != nil && o.URL != "" && before.o.URL == o.URL && before.o.Refresh == o.Refresh {
+		m.web = before.web // with the keys that it has
+	}
+	if m.web != nil {
+		p.commits = append(p.commits, func() {
+			warnUnencrypted(o.URL, "token keys are fetched without encryption and could be forged", auth.log)
+			m.web.refresh()
+		})
+	}
+	return m, p.read(m)
+}
+
+func (p *Prepared) service(old *methodSet) (method, error) {
+	o, auth := p.next.o.Service, p.auth
+	if before, _ := old.methods[Service].(*service); before != nil && old.o.Service == o {
+		return before, p.read(before)
+	}
+	m := &service{o: o, web: auth.web, log: auth.log, cache: newCache[answer](), running: make(chan struct{}, o.Requests)}
+	p.commits = append(p.commits, func() {
+		warnUnencrypted(o.URL, "passwords are sent to the authentication service without encryption", auth.log)
+	})
+	return m, p.read(m)
+}

@@ -1,0 +1,195 @@
+package auth
+
+import (
+	"bytes"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+)
+
+// maxFile bounds the files that are read, in bytes.
+const maxFile = 64 << 20
+
+// maxFaults bounds the errors that are reported for a password file.
+const maxFaults = 50
+
+func hinted(what, hint string) error { return fault.WithHint(errors.New(what), hint) }
+
+// users are the users of a password file.
+type users struct {
+	byName map[string]*hash
+	all    []*hash      // sorted by name
+	bad    fault.Faults // invalid lines, and those that a later line replaces
+	key    []byte       // selects the stand-in for a user who does not exist
+}
+
+// parseUsers parses a password file: lines USER:HASH, empty lines and comments that begin with #. An invalid line
+// disables its user, even if there is a valid one, too, and no other user. If a user has several valid lines, the last
+// one counts, as with Mosquitto. The faults are the invalid and the replaced lines, at most maxFaults.
+func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
+	u := &users{byName: map[string]*hash{}, key: key}
+	var faults fault.Faults
+	fault := func(line int, err error) {
+		if len(faults) == maxFaults {
+			return
+		}
+		faults = append(faults, fault.Fault{Where: name, Line: line, What: err.Error(), Hint: fault.Of(err)[0].Hint})
+	}
+	text, _ := readable.Text(file) // a name that is not UTF-8 makes its line invalid
+	lines := map[string]int{}
+	n := 0
+	for line := range strings.Lines(string(text)) {
+		n++
+		user, h, err := parseLine(strings.TrimRight(line, "\r\n"))
+		switch first, twice := lines[user]; {
+		case err != nil:
+			fault(n, err)
+			u.byName[user] = nil
+		case h == nil:
+			continue
+		case twice && u.byName[user] == nil:
+			fault(n, hinted("user "+quote(user)+" also has an invalid line", fmt.Sprintf("correct or delete line %d", first)))
+		case twice:
+			fault(first, hinted("user "+quote(user)+" is listed twice", fmt.Sprintf("line %d counts; delete this one", n)))
+			u.byName[user] = h
+		default:
+			u.byName[user] = h
+		}
+		lines[user] = n
+	}
+	for _, user := range slices.Sorted(maps.Keys(u.byName)) {
+		if h := u.byName[user]; h != nil {
+			u.all = append(u.all, h)
+		} else {
+			delete(u.byName, user)
+		}
+	}
+	return u, faults
+}
+
+// parseLine parses one line. Without a hash and an error the line is empty or a comment. For an invalid line it
+// returns the user if possible.
+func parseLine(line string) (user string, h *hash, err error) {
+	if strings.TrimSpace(line) == "" || strings.HasPrefix(line, "#") {
+		return "", nil, nil
+	}
+	user, text, ok := strings.Cut(line, ":")
+	if !ok {
+		return "", nil, hinted("expected USER:HASH, but there is no colon", "`myelin passwd` writes such lines")
+	}
+	if err := checkUser(user); err != nil {
+		return user, nil, err
+	}
+	h, err = parseHash(strings.TrimRight(text, " \t"))
+	return user, h, err
+}
+
+// maxUser is the length of the longest user name, in bytes.
+const maxUser = 1 << 10
+
+// checkName returns an error if the text cannot be a user name.
+func checkName(name string) error {
+	switch {
+	case name == "":
+		return errors.New("the user name is empty")
+	case len(name) > maxUser:
+		return fmt.Errorf("the user name is longer than %d bytes", maxUser)
+	case !utf8.ValidString(name):
+		return errors.New("the user name is not UTF-8")
+	case strings.ContainsFunc(name, unicode.IsControl):
+		return errors.New("the user name contains a control character")
+	}
+	return nil
+}
+
+// checkUser returns an error if the name is not possible in a password file.
+func checkUser(name string) error {
+	if err := checkName(name); err != nil {
+		return err
+	}
+	switch {
+	case strings.ContainsRune(name, ':'):
+		return errors.New("a user name cannot contain a colon")
+	case strings.HasPrefix(name, "#"):
+		return errors.New("a user name cannot begin with #, which starts a comment")
+	case strings.TrimSpace(name) != name:
+		return errors.New("the user name begins or ends with white space")
+	}
+	return nil
+}
+
+// find returns the hash to compare a password with. For an unknown user it is the hash of another one, always the
+// same for a name, so that the answer takes as long. It is nil only if the file has no users.
+func (u *users) find(name string) (h *hash, known bool) {
+	if h := u.byName[name]; h != nil {
+		return h, true
+	}
+	if len(u.all) == 0 {
+		return nil, false
+	}
+	m := hmac.New(sha256.New, u.key)
+	m.Write([]byte(name))
+	return u.all[binary.BigEndian.Uint64(m.Sum(nil))%uint64(len(u.all))], false
+}
+
+// readFault returns the fault for a file that cannot be read.
+func readFault(file, what string, err error) fault.Faults {
+	err = readable.Cause(err)
+	return fault.Faults{{Where: file, What: "cannot read " + what + ": " + err.Error(), Hint: readable.Hint(file, err)}}
+}
+
+// loadUsers reads a password file. An empty file is an error, because it is more likely truncated than meant to
+// refuse everybody; a comment says the latter.
+func loadUsers(name string, key []byte) (*users, error) {
+	text, err := readable.File(name, maxFile)
+	if err != nil {
+		faults := readFault(name, "the password file", err)
+		if errors.Is(err, fs.ErrNotExist) {
+			faults[0].Hint = "`myelin passwd " + name + " USER` creates it; or " + faults[0].Hint
+		}
+		return nil, faults
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return nil, fault.Faults{{
+			Where: name,
+			What:  "the password file is empty",
+			Hint:  "`myelin passwd` adds users; a line `" + noUsers + "` says that there are none",
+		}}
+	}
+	u, faults := parseUsers(name, text, key)
+	if len(faults) > 0 && len(u.all) == 0 {
+		return nil, faults
+	}
+	u.bad = faults
+	return u, nil
+}
+
+// BadLines returns the invalid and the replaced lines of a password file. It returns nil if the file cannot be used
+// at all.
+func BadLines(file string) fault.Faults {
+	u, err := loadUsers(file, nil)
+	if err != nil {
+		return nil
+	}
+	return u.bad
+}
+
+// noUsers is the only line of a password file whose last user was deleted.
+const noUsers = "# no users"
+
+// quote quotes a name for a message, and shortens a long one.
+func quote(name string) string { return fmt.Sprintf("%q", clip(name)) }
+
+func clip(name string) string { return phrase.Shorten(name, 64) }

@@ -1,0 +1,195 @@
+package certs
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/crypto/acme"
+	"golang.org/x/crypto/acme/autocert"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// IssuerOptions configure the certificates that an ACME authority issues.
+type IssuerOptions struct {
+	Domains []string // at least one; the first is the default for clients that request no known name
+	Email   string   // for messages from the authority; optional
+	// Directory is the URL of the authority. Default: Let's Encrypt. CA is a PEM file with the authorities that are
+	// trusted for that URL. Default: those of the system.
+	Directory, CA string
+	// Cache is a directory for the account's key and the certificates. It is created with mode 0700 if necessary.
+	Cache  string
+	Logger *slog.Logger
+}
+
+// Issuer gets certificates from an ACME authority (RFC 8555) and renews them in time. Handshakes never wait for it;
+// they use the certificates that it already has.
+type Issuer struct {
+	o     IssuerOptions
+	m     *autocert.Manager
+	life  context.Context // context of Run, which ends the requests
+	certs atomic.Pointer[map[string]*tls.Certificate]
+}
+
+const (
+	issueFirst = time.Second     // lets the listeners open before the authority connects
+	issueAgain = 2 * time.Minute // after a failure, then doubled: authorities limit failures per hour
+	issueCheck = time.Hour       // time between two checks for newer certificates
+)
+
+// NewIssuer checks the options. It sends no requests before Run.
+func NewIssuer(o IssuerOptions) (*Issuer, error) {
+	i := &Issuer{o: o, life: context.Background()}
+	i.certs.Store(&map[string]*tls.Certificate{})
+	t := http.DefaultTransport.(*http.Transport).Clone()
+	if o.CA != "" {
+		var l loader
+		t.TLSClientConfig = &tls.Config{RootCAs: x509.NewCertPool()}
+		for _, a := range l.certificates(o.CA, l.read(o.CA)) {
+			t.TLSClientConfig.RootCAs.AddCert(a)
+		}
+		if len(l.faults) > 0 {
+			return nil, l.faults
+		}
+	}
+	i.m = &autocert.Manager{
+		Prompt: autocert.AcceptTOS, Cache: autocert.DirCache(o.Cache), Email: o.Email, HostPolicy: autocert.HostWhitelist(o.Domains...),
+		Client: &acme.Client{DirectoryURL: o.Directory, HTTPClient: &http.Client{Transport: stoppable{i, t}, Timeout: time.Minute}},
+	}
+	return i, nil
+}
+
+// stoppable makes requests end with Run, because a Manager has no other way to end them.
+type stoppable struct {
+	i *Issuer
+	http.RoundTripper
+}
+
+func (m stoppable) RoundTrip(r *http.Request) (*http.Response, error) {
+	if err := m.i.life.Err(); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(r.Context())
+	stop := context.AfterFunc(m.i.life, cancel)
+	context.AfterFunc(ctx, func() { stop() })
+	return m.RoundTripper.RoundTrip(r.WithContext(ctx))
+}
+
+// Challenges answers the authority's HTTP requests on port 80. Without it, the authority must reach a listener of a
+// Set on port 443.
+func (i *Issuer) Challenges() http.Handler {
+	h := i.m.HTTPHandler(http.NotFoundHandler())
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if host, _, err := net.SplitHostPort(r.Host); err == nil { // a private authority may use another port
+			r.Host = host
+		}
+		h.ServeHTTP(w, r)
+	})
+}
+
+// Run gets and renews certificates until ctx is done.
+func (i *Issuer) Run(ctx context.Context) {
+	i.life = ctx
+	wait, again := issueFirst, issueAgain
+	for clock.Sleep(ctx, wait) == nil {
+		if i.fetch() {
+			wait, again = issueCheck, issueAgain
+		} else {
+			wait, again = again, min(2*again, issueCheck)
+		}
+	}
+}
+
+// fetch gets the certificates from the cache or from the authority.
+func (i *Issuer) fetch() (all bool) {
+	next, all := map[string]*tls.Certificate{}, true
+	for _, d := range i.o.Domains {
+		old := (*i.certs.Load())[d]
+		c, err := i.m.GetCertificate(&tls.ClientHelloInfo{ // as from a client with ECDSA, which every TLS 1.2 client supports
+			ServerName:       d,
+			CipherSuites:     []uint16{tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256},
+			SupportedCurves:  []tls.CurveID{tls.CurveP256},
+			SignatureSchemes: []tls.SignatureScheme{tls.ECDSAWithP256AndSHA256},
+		})
+		switch {
+		case i.life.Err() != nil:
+			return false
+		case err != nil:
+			all = false
+			i.o.Logger.Error("certificate not issued", "domain", d, "err", err,
+				"hint", "the authority must reach this machine by that name, on port 443 or, with acme.http, on port 80")
+			c = old
+		case old == nil || !old.Leaf.Equal(c.Leaf):
+			i.o.Logger.Info("certificate issued", "domain", d, "until", c.Leaf.NotAfter)
+		}
+		if c != nil {
+			next[d] = c
+		}
+	}
+	i.certs.Store(&next)
+	return all
+}
+
+// certificate returns the certificate for a handshake.
+func (i *Issuer) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+	all := *i.certs.Load()
+	if c := all[strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))]; c != nil {
+		return c, nil
+	}
+	if c := all[i.o.Domains[0]]; c != nil {
+		return c, nil
+	}
+	return nil, errors.New("the authority has not issued a certificate yet")
+}
+
+// list returns the existing certificates, in the order of the domains.
+func (i *Issuer) list() (all []Certificate) {
+	for _, d := range i.o.Domains {
+		if c := (*i.certs.Load())[d]; c != nil {
+			all = append(all, Certificate{File: i.o.Cache, Name: d, NotAfter: c.Leaf.NotAfter})
+		}
+	}
+	return all
+}
+
+// isChallenge reports whether the client is the authority, which checks that this server controls the domain (RFC
+// 8737).
+func isChallenge(protocols []string) bool { return slices.Equal(protocols, []string{acme.ALPNProto}) }
+
+// answer returns the TLS configuration for that check. It does not ask for a client certificate, because the
+// authority has none. Such connections must not be served, see Identify.
+func (i *Issuer) answer() *tls.Config {
+	return &tls.Config{
+		MinVersion:             tls.VersionTLS12,
+		GetCertificate:         i.m.GetCertificate,
+		NextProtos:             []string{acme.ALPNProto},
+		SessionTicketsDisabled: true,
+	}
+}
+
+// CheckDomain returns an error if an authority cannot issue a certificate for the domain.
+func CheckDomain(d string) error {
+	switch {
+	case d == "" || strings.ContainsAny(d, "/: @"):
+		return fmt.Errorf("%q is not a host name", d)
+	case strings.Contains(d, "*"):
+		return fmt.Errorf("%q: wildcards need a DNS challenge, which is not supported", d)
+	case !strings.Contains(strings.Trim(d, "."), "."):
+		return fmt.Errorf("%q: authorities need a name with a dot", d)
+	case net.ParseIP(d) != nil:
+		return fmt.Errorf("%q is an address, not a host name", d)
+	case d != strings.ToLower(d):
+		return fmt.Errorf("%q: write it in lower case", d)
+	}
+	return nil
+}

@@ -1,0 +1,308 @@
+// Package certs turns files of certificates, keys and revocation lists into the TLS configuration of a listener, and
+// follows changes of the files.
+//
+// A Set contains all files of one listener. They are read and checked together (load.go): certificates with keys and
+// OCSP responses (staple.go), and the authorities of clients with their revocation lists (crl.go). If there is an
+// error, the previous set stays in use. watch.go notices changed files. identity.go creates user names and client
+// identifiers from client certificates.
+//
+// The package does not listen and does not know MQTT. Start reading at Open.
+package certs
+
+import (
+	"cmp"
+	"crypto/rand"
+	"crypto/tls"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/follow"
+)
+
+// Clients says whether clients must send a certificate.
+type Clients uint8
+
+// Values of Clients.
+const (
+	None     Clients = iota // clients are not asked for a certificate
+	Optional                // a certificate is optional, but must be valid
+	Required                // a valid certificate is required
+)
+
+// Options configure the files of a set and the other TLS settings.
+type Options struct {
+	// Certificates of the server. The first is the default for clients that request no known name. At least one is
+	// needed, or an Issuer.
+	Certificates []Pair
+	Issuer       *Issuer
+	// Chain is a PEM file with authorities. Missing intermediate certificates are taken from it. Optional.
+	Chain string
+	// ClientCA is a PEM file with the authorities for client certificates. It is required unless Clients is None.
+	ClientCA string
+	Clients  Clients
+	// CRL are files with revocation lists, in PEM or DER. Each must be signed by an authority in ClientCA. Optional.
+	CRL []string
+	// Lenient accepts clients if the revocation list of their authority is missing or outdated. Revoked certificates
+	// are refused in any case.
+	Lenient bool
+	// MinVersion and MaxVersion are versions of package tls. Default: TLS 1.2, and the newest.
+	MinVersion, MaxVersion uint16
+	// Protocols are the ALPN protocols. Clients without ALPN are served. Clients that offer only other protocols are
+	// refused, see OtherProtocols.
+	Protocols []string
+	// OtherProtocols serves clients that offer only other ALPN protocols, without selecting one.
+	OtherProtocols bool
+	// RSAKeyExchange allows the TLS 1.2 cipher suites with RSA key exchange for clients that have no others. At
+	// least one certificate needs an RSA key.
+	RSAKeyExchange bool
+	// Username and ClientID are templates, see ParseTemplate. "": the client chooses.
+	Username, ClientID string
+	// Interval is the time between two checks for changed files. 0: they are read only by Reload.
+	Interval time.Duration
+	// Logger gets messages with Name as the attribute listener. Default: slog.Default().
+	Logger *slog.Logger
+	Name   string
+}
+
+// Pair is a certificate with its files.
+type Pair struct {
+	// Cert is a PEM file with the certificate, followed by intermediate ones. Key is a PEM file with the private
+	// key; "": it is in Cert.
+	Cert, Key string
+	// OCSP is a DER file with the OCSP response for the certificate, which is stapled. Optional.
+	OCSP string
+}
+
+// Certificate describes a certificate of a set.
+type Certificate struct {
+	File     string
+	Name     string // of its subject
+	NotAfter time.Time
+}
+
+// Stats are counters and the state of a set.
+type Stats struct {
+	Reloads, Refused uint64        // successful and failed reloads
+	Faulty           bool          // the current files have an error and are not in use
+	Certificates     []Certificate // certificates of the server, in the configured order
+}
+
+// Set contains the files of one listener. Its methods are safe for concurrent use.
+type Set struct {
+	now    atomic.Pointer[snapshot]
+	config *tls.Config
+
+	reloads, refused atomic.Uint64
+	faulty           atomic.Bool
+
+	mu         sync.Mutex // held during a reload; guards the fields below
+	o          Options
+	log        *slog.Logger
+	seen       follow.Files // state of the files at the last attempt
+	changed    bool         // they have changed since then
+	lastFaults string       // the last errors that were logged
+	trusted    func()       // see OnTrust
+	due        time.Time    // time of the next warning; zero: never
+}
+
+// snapshot is a valid, immutable set.
+type snapshot struct {
+	config     *tls.Config // for handshakes
+	others     bool        // see Options.OtherProtocols
+	user, id   *Template
+	server     []Certificate
+	issuer     *Issuer // provides certificates; nil: server has all
+	warnings   []string
+	terms      []expiry    // causes of future warnings
+	until      time.Time   // when the first OCSP response expires; zero: there is none
+	trust      [32]byte    // digest of what the checks of clients depend on
+	clients    clientCheck // checks connected clients
+	keys       [][32]byte
+	keyCreated time.Time // when the first of them was created
+}
+
+const (
+	keyLife = 24 * time.Hour // how long a key encrypts session tickets
+	maxKeys = 2              // number of keys that decrypt them
+)
+
+// Open reads the files. The error is a fault.Faults with all errors.
+func Open(o Options) (*Set, error) {
+	s := &Set{}
+	s.put(o)
+	p, seen, faults := load(o, time.Now())
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	s.seen = seen
+	p.freshKeys(time.Now(), nil)
+	s.now.Store(p)
+	s.config = &tls.Config{
+		MinVersion: tls.VersionTLS12, // the configurations returned below have their own
+		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+			p := s.now.Load()
+			if p.issuer != nil && isChallenge(h.SupportedProtos) {
+				return p.issuer.answer(), nil
+			}
+			known := func(protocol string) bool { return slices.Contains(p.config.NextProtos, protocol) }
+			if p.others && len(h.SupportedProtos) > 0 && !slices.ContainsFunc(h.SupportedProtos, known) {
+				c := p.config.Clone()
+				c.NextProtos = nil
+				return c, nil
+			}
+			return p.config, nil
+		},
+	}
+	s.warn(p)
+	return s, nil
+}
+
+func (s *Set) put(o Options) {
+	s.o, s.log = o, cmp.Or(o.Logger, slog.Default()).With("listener", o.Name)
+}
+
+// Config returns the configuration for a listener. It stays the same, and follows the files by itself.
+func (s *Set) Config() *tls.Config { return s.config }
+
+// Reload reads the files again. If one has an error, nothing changes; the failure is counted and logged, and
+// returned as a fault.Faults.
+func (s *Set) Reload() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.reload(true, s.log)
+}
+
+// Retry is like Reload, but does nothing unless files have changed or had an error. The caller reports the errors,
+// so they are not logged.
+func (s *Set) Retry() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.changed && !s.faulty.Load() && !s.seen.Differs() {
+		return nil
+	}
+	return s.reload(true, slog.New(slog.DiscardHandler))
+}
+
+// Prepared is a valid set of files for new options.
+type Prepared struct {
+	s    *Set
+	o    Options
+	next *snapshot
+	seen follow.Files
+}
+
+// Prepare reads the files for new options. They take effect with Commit. The error is a fault.Faults, which is
+// neither logged nor counted.
+func (s *Set) Prepare(o Options) (*Prepared, error) {
+	next, seen, faults := load(o, time.Now())
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	return &Prepared{s, o, next, seen}, nil
+}
+
+// Commit puts the files and the options into effect. Watch uses a new Interval after its next check.
+func (p *Prepared) Commit() {
+	p.s.mu.Lock()
+	defer p.s.mu.Unlock()
+	p.s.put(p.o)
+	p.s.apply(p.next, p.seen)
+}
+
+// reload puts the current files into effect if they are valid. Unless a caller asked for it, errors that were
+// already logged are not logged again. The caller holds mu.
+func (s *Set) reload(asked bool, log *slog.Logger) error {
+	p, seen, faults := load(s.o, time.Now())
+	if len(faults) > 0 {
+		s.faulty.Store(true)
+		if text := faults.Error(); asked || text != s.lastFaults {
+			s.lastFaults = text
+			s.refused.Add(1)
+			for _, f := range faults {
+				log.Error("certificates not reloaded, keeping the previous ones", "err", f.String(), "hint", f.Hint)
+			}
+		}
+		s.seen, s.changed = seen, false
+		return faults
+	}
+	s.apply(p, seen)
+	return nil
+}
+
+func (s *Set) apply(p *snapshot, seen follow.Files) {
+	now, old := time.Now(), s.now.Load()
+	p.freshKeys(now, old)
+	s.now.Store(p)
+	s.seen, s.changed, s.lastFaults = seen, false, ""
+	s.faulty.Store(false)
+	s.reloads.Add(1)
+	var names []string
+	for _, c := range p.certificates() {
+		names = append(names, c.Name)
+	}
+	days := int(cmp.Or(s.NotAfter(), now).Sub(now) / (24 * time.Hour))
+	s.log.Info("certificates reloaded", "names", strings.Join(names, ", "), "days_left", days, "sessions_kept", p.trust == old.trust)
+	s.warn(p)
+	if p.trust != old.trust && s.trusted != nil {
+		s.trusted()
+	}
+}
+
+// OnTrust sets a function that is called when the checks of clients have changed, so that Trusts may return
+// something else. f must not call the set.
+func (s *Set) OnTrust(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.trusted = f
+}
+
+// freshKeys gives a snapshot its keys for session tickets. It keeps those of the previous snapshot, unless the
+// checks of clients have changed: a resumed session skips the check of the certificate. The keys are in the same
+// configuration as the checks, so that a ticket from one set is never accepted by another.
+func (p *snapshot) freshKeys(now time.Time, old *snapshot) {
+	var keys [][32]byte
+	if old != nil && old.trust == p.trust {
+		keys, p.keyCreated = old.keys, old.keyCreated
+	}
+	if len(keys) == 0 || now.Sub(p.keyCreated) >= keyLife {
+		var k [32]byte
+		rand.Read(k[:]) // it never fails
+		keys = append([][32]byte{k}, keys[:min(len(keys), maxKeys-1)]...)
+		p.keyCreated = now
+	}
+	p.keys = keys
+	p.config.SetSessionTicketKeys(keys)
+}
+
+// rotateKeys replaces the snapshot by one with a new key. The caller holds mu.
+func (s *Set) rotateKeys(now time.Time) {
+	old := s.now.Load()
+	p := *old
+	p.config = old.config.Clone()
+	p.freshKeys(now, old)
+	s.now.Store(&p)
+}
+
+// Stats returns the counters and the state.
+func (s *Set) Stats() Stats {
+	return Stats{Reloads: s.reloads.Load(), Refused: s.refused.Load(), Faulty: s.faulty.Load(), Certificates: s.now.Load().certificates()}
+}
+
+// NotAfter returns when the first certificate of the server expires; zero: there is none yet.
+func (s *Set) NotAfter() (first time.Time) {
+	for _, c := range s.now.Load().certificates() {
+		first = earlier(first, c.NotAfter)
+	}
+	return first
+}
+
+func (p *snapshot) certificates() []Certificate {
+	if p.issuer != nil {
+		return p.issuer.list()
+	}
+	return p.server
+}

@@ -1,0 +1,70 @@
+package yamlfile
+
+import (
+	"fmt"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// Pairs calls each for every key of a mapping. That includes repeated keys, whose values may have further faults. what
+// names the mapping in faults, such as "section limits"; it may be empty.
+func Pairs(name string, m *yaml.Node, what string, each func(key, val *yaml.Node)) (faults fault.Faults) {
+	const hint = "write lines such as `key: value`"
+	if what != "" {
+		what += ": "
+	}
+	if m.Kind != yaml.MappingNode {
+		return at(name, m, what+"expected keys with values, got "+Describe(m), hint)
+	}
+	seen := map[string]int{}
+	for i := 0; i+1 < len(m.Content); i += 2 {
+		key, val := m.Content[i], m.Content[i+1]
+		if key.Kind != yaml.ScalarNode || key.ShortTag() == "!!merge" {
+			faults = append(faults, at(name, key, what+"expected plain keys, got "+Describe(key), hint)...)
+			continue
+		}
+		if line, twice := seen[key.Value]; twice {
+			faults = append(faults, at(name, key, fault.Quote(key.Value)+" appears twice", fmt.Sprintf("first given at line %d", line))...)
+		} else {
+			seen[key.Value] = key.Line
+		}
+		each(key, val)
+	}
+	return faults
+}
+
+// Describe names the type or value of a node for an error message.
+func Describe(n *yaml.Node) string {
+	switch n.Kind {
+	case yaml.MappingNode:
+		return "a section"
+	case yaml.SequenceNode:
+		return "a list"
+	case yaml.AliasNode:
+		return "an alias, *" + n.Value
+	}
+	if hasOwnTag(n) {
+		return "a YAML tag (text that begins with ! needs quotes)" // it may be a password, so it is not shown
+	}
+	switch n.ShortTag() {
+	case "!!null":
+		return "nothing"
+	case "!!str":
+		return "the text " + fault.Quote(n.Value)
+	case "!!merge":
+		return "a merge, <<"
+	default:
+		return n.Value
+	}
+}
+
+// hasOwnTag reports whether a value has a tag that YAML does not define, such as !secret.
+func hasOwnTag(n *yaml.Node) bool { return !strings.HasPrefix(n.ShortTag(), "!!") }
+
+// at returns a fault at the line of a node.
+func at(name string, n *yaml.Node, what, hint string) fault.Faults {
+	return fault.Faults{{Where: name, Line: n.Line, What: what, Hint: hint}}
+}

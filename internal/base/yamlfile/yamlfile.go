@@ -1,0 +1,76 @@
+// Package yamlfile reads YAML files that people write. It reports each fault with its line and a hint.
+package yamlfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+)
+
+// Parse returns the root of the one document in a file, nil if it is empty or has comments only. The text may be in
+// any encoding that editors save. most is the largest size in MiB.
+func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
+	if len(text) > most<<20 {
+		return nil, fault.Faults{{Where: name, What: fmt.Sprintf("the file is larger than %dMiB", most), Hint: "is it the right file?"}}
+	}
+	text, err := readable.Text(text)
+	if e, ok := errors.AsType[*readable.Encoding](err); ok {
+		return nil, fault.Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
+	}
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	var doc, second yaml.Node
+	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
+		return nil, nil
+	} else if err != nil {
+		return nil, fault.Faults{syntax(name, err)}
+	}
+	var faults fault.Faults
+	err = d.Decode(&second)
+	for err == nil && IsNull(second.Content[0]) { // a line `---` at the end of the file
+		second = yaml.Node{}
+		err = d.Decode(&second)
+	}
+	if err == nil {
+		faults = fault.Faults{{
+			Where: name,
+			Line:  second.Line,
+			What:  "a second document",
+			Hint:  "keep one document: everything from the line `---` on is left out",
+		}}
+	} else if !errors.Is(err, io.EOF) {
+		faults = fault.Faults{syntax(name, err)}
+	}
+	if root := doc.Content[0]; !IsNull(root) {
+		return root, faults
+	}
+	return nil, faults
+}
+
+// IsNull reports whether a value is missing.
+func IsNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
+
+var yamlLine = regexp.MustCompile(`^line (\d+): `)
+
+// syntax returns the place where the YAML reader stopped.
+func syntax(name string, err error) fault.Fault {
+	f := fault.Fault{
+		Where: name,
+		Hint:  "check the indentation and the colons near this line; text that begins with #, %, @ or * needs quotes",
+	}
+	text := strings.TrimPrefix(err.Error(), "yaml: ")
+	if m := yamlLine.FindStringSubmatch(text); m != nil {
+		f.Line, _ = strconv.Atoi(m[1]) // it is digits
+		text = text[len(m[0]):]
+	}
+	f.What = "not valid YAML: " + text
+	return f
+}

@@ -1,0 +1,138 @@
+package store
+
+import (
+	"errors"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Cluster is an Engine that several brokers share. It differs from the others:
+//
+//   - Every session is stored, also one that ends with its connection. Each Claim returns a new ClusterSession, which
+//     is valid until Detach. The broker forgets the session then, and Recover yields none.
+//   - Publish finds the subscribers itself and ignores its targets. Inbound.From is set for all messages of clients.
+//     The message may be a view.
+//   - The engine ends sessions that expire, and publishes delayed wills and those of clients whose node has failed.
+//   - A call takes effect when it completes, and the calls of one node take effect in their order.
+type Cluster interface {
+	Engine
+	// Available returns an error while this node cannot reach a majority.
+	Available() error
+	// NewForwarder returns a Forwarder for one goroutine.
+	NewForwarder() Forwarder
+	// Sessions describes up to limit sessions, in the order of their numbers, beginning with the number from.
+	Sessions(from uint64, limit int) []SessionInfo
+	// Session describes the session of a client.
+	Session(clientID string) (SessionInfo, bool)
+	// Subscriptions returns those of a client, ordered by filter.
+	Subscriptions(clientID string) []Sub
+	// SharedMembers returns the client identifiers of the members of a shared subscription.
+	SharedMembers(filter string) []string
+	// Absent returns the number of sessions that are connected to no node.
+	Absent() int
+	// EndSession ends the session of an absent client. It blocks.
+	EndSession(clientID string) error
+	// Disconnect asks the node of a client to end its connection, and reports whether it did. It blocks.
+	Disconnect(clientID string, code packet.Reason) bool
+}
+
+// The results of calls to a Cluster.
+var (
+	// ErrUnmatched completes a Publish that has succeeded, but found no subscriber.
+	ErrUnmatched = errors.New("no subscription matches")
+	// ErrSessionLost means that the connection does not own its session any more. The call may have taken effect.
+	ErrSessionLost = errors.New("the connection has lost its session")
+	// ErrOtherUser refuses a Claim.
+	ErrOtherUser = errors.New("the session belongs to another user")
+	// ErrConnected refuses EndSession.
+	ErrConnected = errors.New("the client is connected")
+)
+
+// ClusterSession is a Session of a Cluster.
+type ClusterSession interface {
+	Session
+	// RecordUnacknowledged stores the packet identifier of a QoS 1 message for the next connection.
+	RecordUnacknowledged(lsn uint64, id uint16)
+	// Flush completes when the calls before it have taken effect.
+	Flush(c Completer, tok uint64) (done bool)
+	// DropWill removes the will.
+	DropWill()
+	// Abandon is Detach for a connection that has ended before its CONNACK.
+	Abandon()
+	// CutOff reports whether the session was lost because this node cannot reach the others.
+	CutOff() bool
+}
+
+// ClusterSink is the Sink for a Claim to a Cluster.
+type ClusterSink interface {
+	Sink
+	// Evict asks the connection to end, because another node wants the session or has it.
+	Evict()
+	// HungUp reports whether the client has closed the connection. It may have connected again since.
+	HungUp() bool
+}
+
+// Forwarder sends QoS 0 messages directly to the nodes that have subscribers for them.
+type Forwarder interface {
+	// Forward sends m to other nodes, and returns the members of shared subscriptions that get it on this node. If ok
+	// is false, nothing was sent, and m has to go through Publish. m may be a view.
+	Forward(m *packet.Publish, publisher string) (members []Member, ok bool)
+}
+
+// Member is the member of a shared subscription that gets a message with QoS 0.
+type Member struct {
+	ClientID string
+	SubID    uint32
+	Retain   bool // Retain As Published
+}
+
+// Arrival is a message for those subscribers of a node that do not get it from their queues.
+type Arrival struct {
+	Msg       *packet.Publish
+	Publisher string // its client identifier, for No Local
+	Members   []Member
+	Queued    bool // clients get it from their queues even with QoS 0
+}
+
+// Node is the broker's side of a Cluster. The functions are called without locks, and must not block.
+type Node struct {
+	Rules Rules
+	// Now returns the broker's time in Unix nanoseconds.
+	Now        func() int64
+	Deliver    func([]Arrival)
+	Dropped    func(clientID string, m *packet.Publish, why Reason)
+	Expired    func() // a session has expired; one node is told
+	Disconnect func(clientID string, code packet.Reason) bool
+}
+
+// Rules are the settings that decide what a Cluster stores. Those of the node that started last apply to all.
+type Rules struct {
+	Queue            session.Limits
+	QueueQoS0        bool
+	MaxRetained      int
+	MaxRetainedBytes int64
+	NoRetain         bool
+	Shared           route.Strategy
+}
+
+// Connection describes a client's connection to the other nodes.
+type Connection struct {
+	Username, Address, Listener string
+	Version                     packet.Version
+}
+
+// SessionInfo describes a session of a Cluster.
+type SessionInfo struct {
+	Connection
+	Number        uint64 // from 1
+	ClientID      string
+	Node          string // "": the client is absent
+	Since         int64  // when the connection began or ended, as Node.Now
+	Expiry        uint32
+	Subscriptions int
+	Queued        int // including QoS 1 messages on their way to a connected client
+	Inflight      int
+	Bytes         int64
+}

@@ -1,0 +1,189 @@
+package disk
+
+import (
+	"encoding/binary"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// backlog is the queue of a session: references to messages, in order. As there may be millions, references are packed
+// into five to seven bytes each.
+type backlog struct {
+	first, last *chunk
+	at          int    // read position in first
+	n           int    // number of messages
+	bytes       int    // size of the messages
+	before      uint64 // the first number is stored as the difference to this one
+	end         uint64 // the last number
+}
+
+// chunk is a block of packed references.
+type chunk struct {
+	next *chunk
+	b    []byte
+}
+
+// The size of chunks starts low, because most queues are short, and doubles up to maxChunk.
+const (
+	minChunk = 32
+	maxChunk = 2048
+)
+
+// deliveryOpts has the properties of a delivery.
+type deliveryOpts struct {
+	subIDs *[]uint32 // subscription identifiers, if there is more than one
+	subID  uint32
+	qos    packet.QoS
+	flags  uint8
+}
+
+// optsOf returns the delivery options of a target.
+func optsOf(t *store.Target) deliveryOpts {
+	return deliveryOpts{subIDs: t.SubIDs, subID: t.SubID, qos: t.QoS, flags: t.Flags}
+}
+
+// ref is a reference to a message in a queue.
+type ref struct {
+	lsn uint64
+	deliveryOpts
+	size uint32 // of the topic and payload
+}
+
+// delivery returns the delivery of the message m, to which r refers.
+func (r *ref) delivery(m *packet.Publish) store.Delivery {
+	return store.Delivery{Msg: m, SubIDs: r.subIDs, LSN: r.lsn, SubID: r.subID, QoS: r.qos, Flags: r.flags}
+}
+
+// The bits of the first byte of a packed reference, and of a target on the disk.
+const (
+	targetQoS   = 3
+	targetFlags = 2 // shift
+	targetSub   = 1 << 4
+	targetMore  = 1 << 5
+)
+
+// head returns that first byte.
+func (h *deliveryOpts) head() byte {
+	b := byte(h.qos) | h.flags&(store.Retain|store.Shared)<<targetFlags
+	switch {
+	case h.subIDs != nil:
+		b |= targetMore
+	case h.subID != 0:
+		b |= targetSub
+	}
+	return b
+}
+
+// appendSubs appends the subscription identifiers that head announces.
+func (h *deliveryOpts) appendSubs(b []byte) []byte {
+	if h.subIDs != nil {
+		b = binary.AppendUvarint(b, uint64(len(*h.subIDs)))
+		for _, id := range *h.subIDs {
+			b = binary.AppendUvarint(b, uint64(id))
+		}
+	} else if h.subID != 0 {
+		b = binary.AppendUvarint(b, uint64(h.subID))
+	}
+	return b
+}
+
+// setHead decodes the first byte.
+func (h *deliveryOpts) setHead(b byte) {
+	h.qos, h.flags = packet.QoS(b&targetQoS), b>>targetFlags&(store.Retain|store.Shared)
+}
+
+// readSubs reads the subscription identifiers written by appendSubs.
+func (h *deliveryOpts) readSubs(head byte, in *reader) {
+	switch {
+	case head&targetMore != 0:
+		ids := make([]uint32, in.count())
+		for i := range ids {
+			ids[i] = uint32(in.uint())
+		}
+		h.subIDs = &ids
+	case head&targetSub != 0:
+		h.subID = uint32(in.uint())
+	}
+}
+
+// push appends a message. Its number must be the highest.
+func (l *backlog) push(r *ref) {
+	if l.n == 0 {
+		l.before = r.lsn
+		l.end = r.lsn
+	}
+	need := 1 + binary.MaxVarintLen64 + 2*binary.MaxVarintLen32
+	if r.subIDs != nil {
+		need += len(*r.subIDs) * binary.MaxVarintLen32
+	}
+	c := l.last
+	if c == nil || cap(c.b)-len(c.b) < need {
+		room := minChunk
+		if c != nil {
+			room = min(2*cap(c.b), maxChunk)
+		}
+		c = &chunk{b: make([]byte, 0, max(room, need))}
+		if l.last == nil {
+			l.first = c
+		} else {
+			l.last.next = c
+		}
+		l.last = c
+	}
+	c.b = binary.AppendUvarint(append(c.b, r.head()), r.lsn-l.end)
+	c.b = r.appendSubs(binary.AppendUvarint(c.b, uint64(r.size)))
+	l.end = r.lsn
+	l.n++
+	l.bytes += int(r.size)
+}
+
+// pop removes the first message. The backlog must not be empty.
+func (l *backlog) pop() ref {
+	p := l.walk()
+	r := p.next()
+	if l.n--; l.n == 0 {
+		*l = backlog{}
+		return r
+	}
+	l.first, l.at, l.before = p.c, p.at, p.lsn
+	l.bytes -= int(r.size)
+	return r
+}
+
+// place is a position in a backlog.
+type place struct {
+	c    *chunk
+	at   int
+	lsn  uint64
+	left int
+}
+
+// walk returns the position of the first message.
+func (l *backlog) walk() place { return place{l.first, l.at, l.before, l.n} }
+
+// next returns the message at the position and moves on. The caller checks left first.
+func (p *place) next() ref {
+	if p.at == len(p.c.b) {
+		p.c, p.at = p.c.next, 0
+	}
+	in := reader{b: p.c.b[p.at:]}
+	head := in.byte()
+	p.lsn += in.uint()
+	r := ref{lsn: p.lsn, size: uint32(in.uint())}
+	r.setHead(head)
+	r.readSubs(head, &in)
+	p.at = len(p.c.b) - len(in.b)
+	p.left--
+	return r
+}
+
+// head returns the number of the first message. The backlog must not be empty.
+func (l *backlog) head() uint64 {
+	c, at := l.first, l.at
+	if at == len(c.b) {
+		c, at = c.next, 0
+	}
+	d, _ := binary.Uvarint(c.b[at+1:])
+	return l.before + d
+}

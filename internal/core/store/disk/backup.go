@@ -1,0 +1,146 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+)
+
+// ErrNotEmpty is returned if the target directory of a backup contains files.
+var ErrNotEmpty = errors.New("it already exists, and is not empty")
+
+// Backup copies the store to dir, a directory of the operating system, which must be empty or not exist. The copy
+// contains everything that was acknowledged before the call, and possibly later changes. The engine continues to work.
+// Files are linked instead of copied if the file system supports that. dir never contains an incomplete copy.
+func (e *Engine) Backup(ctx context.Context, dir string) error {
+	e.mu.Lock()
+	err := e.err
+	if e.closing && err == nil {
+		err = ErrClosed
+	}
+	if err == nil {
+		e.users.Add(1)
+	}
+	e.mu.Unlock()
+	if err != nil {
+		return err
+	}
+	defer e.users.Done()
+	return createAtomically(dir, e.o.Dir, func(to string) (err error) {
+		defer catchPanic(&err, "")
+		if err := ctx.Err(); err != nil {
+			return err
+		}
+		var options []pebble.CheckpointOption
+		if e.o.Durability == Async { // otherwise the log contains everything already, and a flush might fail because of a full disk
+			options = append(options, pebble.WithFlushedWAL())
+		}
+		if err := e.db.Checkpoint(to, options...); err != nil {
+			return err
+		}
+		return writeAnchor(vfs.Default, to, e.o.Clock.Anchor())
+	})
+}
+
+// Backup copies a store that no process uses. See Engine.Backup.
+func (v *View) Backup(ctx context.Context, dir string) error {
+	names, err := v.fs.List(v.dir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", v.dir, err)
+	}
+	return createAtomically(dir, v.dir, func(to string) error {
+		if err := v.fs.MkdirAll(to, 0o700); err != nil {
+			return err
+		}
+		for _, name := range names {
+			from := v.fs.PathJoin(v.dir, name)
+			fi, err := os.Lstat(from)
+			if err != nil || !fi.Mode().IsRegular() || name == lockName || name == reserveName {
+				continue // a socket, a foreign directory or a deleted file
+			}
+			if err := ctx.Err(); err != nil {
+				return err
+			}
+			copyFile := vfs.Copy
+			if strings.HasSuffix(name, ".sst") { // tables never change
+				copyFile = linkOrCopy
+			}
+			if err := copyFile(vfs.NewSyncingFS(v.fs, vfs.SyncingFileOptions{}), from, v.fs.PathJoin(to, name)); err != nil {
+				return fmt.Errorf("copy %s: %w", name, err)
+			}
+		}
+		control.MatchOwner(to, v.dir)
+		return giveAll(to, v.dir)
+	})
+}
+
+// linkOrCopy links a file, or copies it if this user may not link it.
+func linkOrCopy(in vfs.FS, from, to string) error {
+	err := vfs.LinkOrCopy(in, from, to)
+	if errors.Is(err, fs.ErrPermission) {
+		return vfs.Copy(in, from, to)
+	}
+	return err
+}
+
+// createAtomically calls fill to create a directory next to dir, and renames it to dir when it is complete and synced.
+// Missing parent directories get the owner of the directory like.
+func createAtomically(dir, like string, fill func(to string) error) (err error) {
+	dir = filepath.Clean(dir)
+	there := false
+	switch names, err := os.ReadDir(dir); {
+	case err == nil && len(names) > 0:
+		return &fs.PathError{Op: "back up to", Path: dir, Err: ErrNotEmpty}
+	case err == nil:
+		there = true
+	case !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	parent := filepath.Dir(dir)
+	if err := makeDirs(parent, like); err != nil {
+		return err
+	}
+	tmp, err := os.MkdirTemp(parent, "."+filepath.Base(dir)+".incomplete-") // has mode 0700
+	if err != nil {
+		return err
+	}
+	defer func() {
+		err = errors.Join(err, os.RemoveAll(tmp))
+	}()
+	copied := filepath.Join(tmp, "store")
+	if err := fill(copied); err != nil {
+		return err
+	}
+	if err := os.Chmod(copied, 0o700); err != nil {
+		return err
+	}
+	if err := syncDir(vfs.Default, copied); err != nil {
+		return err
+	}
+	if there {
+		if err := os.Remove(dir); err != nil {
+			return fmt.Errorf("replace the empty directory: %w", err)
+		}
+	}
+	if err := os.Rename(copied, dir); err != nil {
+		return err
+	}
+	return syncDir(vfs.Default, parent)
+}
+
+func syncDir(in FS, dir string) error {
+	d, err := in.OpenDir(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(d.Sync(), d.Close())
+}

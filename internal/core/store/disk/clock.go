@@ -1,0 +1,88 @@
+package disk
+
+import (
+	"encoding/binary"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// clockName is the file that relates the times in the records to the clocks of the machine. The database ignores it.
+const clockName = "clock"
+
+// continueClock sets the clock so that it continues after the latest time in the records. last is that of all records
+// except messages, in Unix seconds. The clock is not in use yet.
+func (e *Engine) continueClock(last uint32) error {
+	newest, err := e.newestMessage()
+	if err != nil {
+		return err
+	}
+	a := readAnchor(e.o.FS, e.o.Dir)
+	e.o.Clock.Continue(a, int64(max(last, newest))*1e9)
+	if !e.o.Clock.Follows(a) {
+		e.KeepTime()
+	}
+	return nil
+}
+
+// KeepTime stores the relation of the clock to those of the machine. It must be called when the wall clock was set,
+// because a restarted machine needs it.
+func (e *Engine) KeepTime() {
+	if err := writeAnchor(e.o.FS, e.o.Dir, e.o.Clock.Anchor()); err != nil {
+		e.log.Warn("the time cannot be stored, so sessions may expire too early or too late after a restart", "dir", e.o.Dir, "err", err)
+	}
+}
+
+// newestMessage returns when the last message arrived, in Unix seconds, or 0 if there is none.
+func (e *Engine) newestMessage() (at uint32, err error) {
+	it, err := e.db.NewIter(withPrefix('m'))
+	if err != nil {
+		return 0, err
+	}
+	if it.Last() {
+		if key, v := it.Key(), it.Value(); len(key) == 10 && key[9] == kindMessage && len(v) >= messageHead {
+			at = binary.BigEndian.Uint32(v[1:])
+		}
+	}
+	return at, errors.Join(it.Error(), it.Close())
+}
+
+// readAnchor returns the stored anchor, or the zero Anchor if it cannot be read.
+func readAnchor(in FS, dir string) (a clock.Anchor) {
+	f, err := in.Open(in.PathJoin(dir, clockName))
+	if err != nil {
+		return a
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	b, err := io.ReadAll(io.LimitReader(f, 4096))
+	if err != nil || json.Unmarshal(b, &a) != nil {
+		return clock.Anchor{}
+	}
+	return a
+}
+
+// writeAnchor atomically replaces the file.
+func writeAnchor(in FS, dir string, a clock.Anchor) error {
+	b, err := json.Marshal(a)
+	if err != nil {
+		return err
+	}
+	name := in.PathJoin(dir, clockName)
+	f, err := in.Create(name+".new", vfs.WriteCategoryUnspecified)
+	if err != nil {
+		return fmt.Errorf("create %s: %w", name, err)
+	}
+	_, err = f.Write(b)
+	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
+		err = in.Rename(name+".new", name)
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	return syncDir(in, dir)
+}

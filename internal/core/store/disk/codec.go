@@ -1,0 +1,276 @@
+package disk
+
+import (
+	"encoding/binary"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The last byte of a message's key. The record of a group's targets precedes its first message.
+const (
+	kindTargets = 0
+	kindMessage = 1
+)
+
+// errShort means that a record is truncated or contains an impossible value.
+var errShort = store.ErrDamaged
+
+func appendMessageKey(dst []byte, lsn uint64, kind byte) []byte {
+	return append(binary.BigEndian.AppendUint64(append(dst, 'm'), lsn), kind)
+}
+
+func messageKey(lsn uint64, kind byte) []byte { return appendMessageKey(nil, lsn, kind) }
+
+func sidKey(prefix byte, sid uint64) []byte {
+	return binary.BigEndian.AppendUint64(append(make([]byte, 0, 32), prefix), sid)
+}
+
+func idKey(prefix byte, sid uint64, id uint16) []byte {
+	return binary.BigEndian.AppendUint16(sidKey(prefix, sid), id)
+}
+
+func filterKey(sid uint64, filter string) []byte { return append(sidKey('u', sid), filter...) }
+
+// userKey returns the key of a session's user name. It looks like a subscription with an empty filter, which cannot
+// exist, so that it is deleted with the subscriptions.
+func userKey(sid uint64) []byte { return sidKey('u', sid) }
+
+func isUserKey(key []byte) bool { return len(key) == 9 && key[0] == 'u' }
+
+func retainedKey(name []byte) []byte { return append([]byte{'r'}, name...) }
+
+// messageHead is the size of the header before the packet: version and time.
+const messageHead = 5
+
+func messageSize(m *packet.Publish) int { return messageHead + len(m.Bytes()) }
+
+func appendMessage(dst []byte, m *packet.Publish) []byte {
+	dst = binary.BigEndian.AppendUint32(append(dst, byte(m.Version())), m.At)
+	return append(dst, m.Bytes()...)
+}
+
+// parseMessage decodes a message. It copies v.
+func parseMessage(v []byte) (*packet.Publish, error) {
+	if len(v) < messageHead {
+		return nil, errShort
+	}
+	m, err := store.ParseMessage(v[messageHead:], packet.Version(v[0]))
+	if err != nil {
+		return nil, err
+	}
+	m.At = binary.BigEndian.Uint32(v[1:])
+	return m, nil
+}
+
+// appendTargets appends the record of a group's targets: the number of entries, and the targets of each entry that must
+// be written.
+func (g *group) appendTargets(b []byte, live []uint32) []byte {
+	b = binary.AppendUvarint(b, uint64(len(g.entries)))
+	b = binary.AppendUvarint(b, uint64(len(live)))
+	for _, i := range live {
+		x := &g.entries[i]
+		b = appendTargets(b, uint64(i), uint32(store.MessageSize(x.m)), g.targets[x.t0:x.t1])
+	}
+	return b
+}
+
+// appendTargets appends the index, size and targets of one message.
+func appendTargets(b []byte, place uint64, size uint32, to []target) []byte {
+	b = binary.AppendUvarint(b, place)
+	b = binary.AppendUvarint(b, uint64(size))
+	b = binary.AppendUvarint(b, uint64(len(to)))
+	for i := range to {
+		b = to[i].append(b)
+	}
+	return b
+}
+
+// eachTarget calls f for every target in a record. place is the index of the message in the group, n the number of
+// entries of the group, which is at least 1.
+func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h deliveryOpts)) (n uint64, err error) {
+	r := reader{b: v}
+	n = r.uint()
+	for range r.count() {
+		place := r.uint()
+		size := uint32(r.uint())
+		for range r.count() {
+			sid, h := r.target()
+			if !r.bad {
+				f(place, size, sid, h)
+			}
+		}
+	}
+	if r.bad || n == 0 {
+		return 0, errShort
+	}
+	return n, nil
+}
+
+func (t *target) append(b []byte) []byte {
+	b = binary.AppendUvarint(append(b, t.head()), t.q.sid)
+	return t.appendSubs(b)
+}
+
+// reader decodes a record. After an error, it returns zero values.
+type reader struct {
+	b   []byte
+	bad bool
+}
+
+func (r *reader) uint() uint64 {
+	x, n := binary.Uvarint(r.b)
+	if n <= 0 {
+		r.bad, r.b = true, nil
+		return 0
+	}
+	r.b = r.b[n:]
+	return x
+}
+
+// count reads a number of items, each of which takes at least one byte.
+func (r *reader) count() int {
+	n := r.uint()
+	if n > uint64(len(r.b)) {
+		r.bad, r.b = true, nil
+		return 0
+	}
+	return int(n)
+}
+
+func (r *reader) byte() byte {
+	if len(r.b) == 0 {
+		r.bad = true
+		return 0
+	}
+	x := r.b[0]
+	r.b = r.b[1:]
+	return x
+}
+
+func (r *reader) bytes(n int) []byte {
+	if n > len(r.b) {
+		r.bad, r.b = true, nil
+		return nil
+	}
+	x := r.b[:n]
+	r.b = r.b[n:]
+	return x
+}
+
+// target reads a target: the number of the session and the properties of the delivery.
+func (r *reader) target() (sid uint64, t deliveryOpts) {
+	head := r.byte()
+	t.setHead(head)
+	sid = r.uint()
+	t.readSubs(head, r)
+	return sid, t
+}
+
+// span is a range of numbers, including both ends.
+type span struct{ first, last uint64 }
+
+// appendCursor appends the progress of a session: the number up to which everything is finished, and finished ranges
+// after it. The caller holds mu.
+func (q *queue) appendCursor(b []byte) []byte {
+	last := q.floor() - 1
+	b = binary.AppendUvarint(b, last)
+	if q.w == nil {
+		return b
+	}
+	for _, x := range q.w.handedOut[q.w.begin:] {
+		if x.done && x.lsn > last {
+			b = binary.AppendUvarint(b, x.lsn-last)
+			b = binary.AppendUvarint(b, x.end-x.lsn)
+			last = x.end
+		}
+	}
+	return b
+}
+
+// parseCursor decodes a cursor: everything up to last and in the ranges beyond is finished.
+func parseCursor(v []byte) (last uint64, beyond []span, err error) {
+	r := reader{b: v}
+	last = r.uint()
+	at := last
+	for len(r.b) > 0 {
+		s := span{first: at + r.uint()}
+		s.last = s.first + r.uint()
+		at = s.last
+		beyond = append(beyond, s)
+	}
+	if r.bad {
+		return 0, nil, errShort
+	}
+	return last, beyond, nil
+}
+
+// The flags of a session's record.
+const (
+	sessionWill  = 1
+	sessionArmed = 2
+	sessionLeft  = 4 // the will has an origin: address and listener
+	sessionGrant = 8 // the client that left the will had a grant
+)
+
+// appendRecord appends the record of the session.
+func (q *queue) appendRecord(b []byte) []byte {
+	var bits byte
+	w := q.will()
+	if w != nil {
+		bits |= sessionWill
+		if w.Address != "" || w.Listener != "" {
+			bits |= sessionLeft
+		}
+		if w.Granted {
+			bits |= sessionGrant
+		}
+	}
+	if q.armed {
+		bits |= sessionArmed
+	}
+	b = append(b, bits)
+	b = binary.AppendUvarint(b, uint64(q.expiry))
+	b = binary.AppendUvarint(b, uint64(q.detached))
+	b = binary.AppendUvarint(b, uint64(q.size))
+	b = append(b, q.ClientID()...)
+	if w == nil {
+		return b
+	}
+	b = binary.AppendUvarint(b, uint64(w.Delay))
+	if bits&sessionLeft != 0 {
+		for _, s := range []string{w.Address, w.Listener} {
+			b = binary.AppendUvarint(b, uint64(len(s)))
+			b = append(b, s...)
+		}
+	}
+	return appendMessage(b, w.Msg)
+}
+
+// parseRecord decodes the record of a session.
+func (q *queue) parseRecord(v []byte) error {
+	r := reader{b: v}
+	bits := r.byte()
+	q.expiry, q.detached = uint32(r.uint()), uint32(r.uint())
+	q.setID(string(r.bytes(r.count())))
+	q.armed = bits&sessionArmed != 0
+	if bits&sessionWill != 0 && !r.bad {
+		w := &store.Will{Delay: uint32(r.uint()), Granted: bits&sessionGrant != 0}
+		if bits&sessionLeft != 0 {
+			w.Address, w.Listener = string(r.bytes(r.count())), string(r.bytes(r.count()))
+		}
+		if r.bad {
+			return errShort
+		}
+		m, err := parseMessage(r.b)
+		if err != nil {
+			return err
+		}
+		w.Msg = m
+		q.setWill(w)
+	}
+	if r.bad {
+		return errShort
+	}
+	return nil
+}

@@ -1,0 +1,419 @@
+// Package disk is a store in a Pebble database. It holds sessions, their queues, retained messages and QoS 2 state.
+// Changes are committed in groups; when a call completes, its changes are durable. DESIGN.md describes the keys, what
+// is synced when, and the guarantees. Start with Engine.Publish in publish.go and Engine.commit in group.go.
+package disk
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"log/slog"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+	"github.com/myelin-mqtt/myelin/internal/core/ids"
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Durability is the guarantee that a completed call gives.
+type Durability uint8
+
+const (
+	// Fsync: the changes are on the disk.
+	Fsync Durability = iota
+	// Async: the changes will reach the operating system soon, and the disk within a second.
+	Async
+)
+
+// FS is a file system.
+type FS = vfs.FS
+
+// Options configure an Engine.
+type Options struct {
+	// Dir is the directory of the database. It is created if necessary, with mode 0700.
+	Dir string
+	// FS is the file system. nil means that of the operating system.
+	FS FS
+	// Durability is Fsync or Async.
+	Durability Durability
+	// Limits apply to the queues of the sessions.
+	Limits session.Limits
+	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
+	Leaf *store.LeafMark
+	// MaxRetained and MaxRetainedBytes limit the retained messages; 0 means no limit. A message above a limit is
+	// delivered, but not retained; OnDrop is called, and the message that it should have replaced is removed.
+	MaxRetained      int
+	MaxRetainedBytes int64
+	// NoRetain turns off retained messages.
+	NoRetain bool
+	// CacheBytes limits the stored messages that are also kept in memory. 0 means 16 MiB.
+	CacheBytes int64
+	// MinFreeBytes is the free space below which the disk counts as full. Messages that must be stored are then
+	// rejected until there is a quarter more. 0 means 64 MiB, but at most an eighth of the disk. A negative value means
+	// that the disk is full only when it rejects a write.
+	MinFreeBytes int64
+	// ReserveBytes is the size of a file that is deleted when the disk rejects a write, so that pending writes can
+	// finish. 0 means 32 MiB, but at most an eighth of the disk; a negative value turns it off. MinFreeBytes and
+	// ReserveBytes have no effect on a file system that does not report its free space.
+	ReserveBytes int64
+	// MemTableBytes is the amount of data that the database collects in memory before it writes a table. 0 means 8 MiB.
+	MemTableBytes int
+	// MaxOpenFiles limits the files that the database keeps open. 0 means 1000; the minimum is 74.
+	MaxOpenFiles int
+	// SegmentMessages is the number of messages in a segment. 0 means 4096.
+	SegmentMessages int
+	// OnDrop is called for every message that is dropped because of a limit, because it expired or because its session
+	// ended. clientID is "" for a retained message. m is nil if the message is not in memory. OnDrop must not block and
+	// must not call the engine. It may be nil.
+	OnDrop func(clientID string, m *packet.Publish, why store.Reason)
+	// Clock is the source of all times in the store. Open sets it to the latest time in the store. nil means a new
+	// clock.
+	Clock *clock.Clock
+	// Logger receives faults. It may be nil.
+	Logger    *slog.Logger
+	restoring bool // set by Restore and Import while they fill the directory
+	// after is a store that the new one will be merged into. Numbers continue after those of that store.
+	after *Engine
+	// For tests.
+	pause time.Duration // between two attempts of a write that finds the disk full; 0 means 200 ms
+}
+
+var (
+	// ErrClosed is returned after Close.
+	ErrClosed = errors.New("store is closed")
+	// ErrFailed is returned for everything that must be stored after a write or a sync has failed, until the process
+	// ends.
+	ErrFailed = errors.New("store has failed, nothing is acknowledged until a restart")
+)
+
+// Engine is a store.Engine on disk.
+type Engine struct {
+	o          Options
+	log        *slog.Logger
+	db         *pebble.DB
+	lock       *pebble.Lock
+	cache      *pebble.Cache
+	goroutines sync.WaitGroup // the goroutines of the engine
+	space      *space
+	life       context.Context // Close cancels it
+	stop       context.CancelFunc
+	users      sync.WaitGroup // backups and sessions that are ending; Close waits for them
+
+	store.RetainedMessages // changes are guarded by mu
+
+	mu          sync.Mutex // guards the fields below; never held during I/O
+	commitDue   sync.Cond  // wakes the committer: the open group must be committed
+	notesReady  sync.Cond  // wakes the notifier: there are notes
+	sessions    *ids.Set[*queue]
+	loaded      []*queue // sessions stored when the engine was opened, by number, for Recover
+	sid, lsn    uint64
+	written     uint64   // the highest number in a committed group
+	open        *group   // collects new changes
+	recent      []*group // sealed groups whose messages are in memory, in order
+	recentN     int64    // the memory that their messages take
+	entries     int      // number of entries in recent
+	segments    []*segment
+	committing  *group     // sealed, but not committed yet
+	sealed      time.Time  // when committing was sealed
+	stalled     bool       // committing is waiting for free disk space
+	freed       freed      // deleted data that still takes room in tables
+	tidying     bool       // the tables are being rewritten
+	stored      int64      // bytes of messages written in the current second
+	busy        time.Time  // when many of them were last written
+	unsynced    bool       // something was written without a sync
+	dirty       []*queue   // sessions whose cursor must be written
+	dead        []*segment // segments to be deleted with the next group
+	notes       []note
+	readsReady  sync.Cond // wakes the readers: there are entries in toRead
+	toRead      []*queue
+	ahead       int64 // bytes of messages that were read for sessions and not delivered yet
+	largest     store.LargestQueues[*queue]
+	orphans     []uint64        // numbers of ended sessions whose subscriptions must be deleted
+	endedOnDisk map[string]bool // clients whose session has ended, but will exist again after a restart
+	err         error           // set if the engine has failed or is closed
+	fault       error           // the reason for a failure
+	closing     bool
+	drained     bool // the committer has stopped
+
+	queued, queuedBytes int64
+	dropped, expired    atomic.Uint64
+	failed              atomic.Bool // the failure was logged
+	opened              atomic.Bool
+	halt                halt
+	fatal               chan error // the reason why the database could not be opened; has a buffer of one
+	corrupted           sync.Map   // the files that Pebble reported as damaged
+	quiet               quiet
+	presence            presence
+	marks               marks
+	took, wrote         histogram.Histogram // see Commits
+}
+
+// note is a completion that the notifier must deliver.
+type note struct {
+	g       *group // if set, all completions of the group
+	c       store.Completer
+	tok     uint64
+	err     error
+	delayed bool // only report a delay
+}
+
+// cachedBlocks is the room for table blocks in the cache of the database. The same cache also holds the data that the
+// database collects in memory: a growing table, and one that is being written or kept for reuse.
+const cachedBlocks = 8 << 20
+
+// Open opens the store and reads everything except the messages.
+func Open(o Options) (*Engine, error) {
+	if o.FS == nil {
+		o.FS = systemFS()
+	}
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.DiscardHandler)
+	}
+	if o.OnDrop == nil {
+		o.OnDrop = func(string, *packet.Publish, store.Reason) {}
+	}
+	if o.Clock == nil {
+		o.Clock = clock.New()
+	}
+	o.CacheBytes = cmp.Or(o.CacheBytes, 16<<20)
+	o.MemTableBytes = cmp.Or(o.MemTableBytes, 8<<20)
+	o.SegmentMessages = cmp.Or(o.SegmentMessages, segSize)
+	e := &Engine{
+		o: o, log: o.Logger, sessions: ids.New[*queue](maphash.MakeSeed()), endedOnDisk: map[string]bool{},
+		fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
+	}
+	e.life, e.stop = context.WithCancel(context.Background())
+	e.commitDue.L, e.notesReady.L, e.readsReady.L = &e.mu, &e.mu, &e.mu
+	if err := o.FS.MkdirAll(o.Dir, 0o700); err != nil {
+		return nil, fmt.Errorf("create data directory: %w", err)
+	}
+	var err error
+	if e.lock, err = lock(o.Dir, o.FS); err != nil {
+		return nil, fmt.Errorf("open data directory %s: %w", o.Dir, err)
+	}
+	if err := errors.Join(e.presence.begin(o.FS, o.Dir), e.inspect()); err != nil {
+		return nil, errors.Join(fmt.Errorf("open data directory %s: %w", o.Dir, err), e.lock.Close())
+	}
+	e.cache = pebble.NewCache(cachedBlocks + 2*int64(o.MemTableBytes))
+	e.space = newSpace(e.life, &e.o, e.syncFailed)
+	if err := e.begin(); err != nil {
+		return nil, err
+	}
+	if b := o.after; b != nil {
+		b.mu.Lock()
+		e.sid, e.lsn = max(e.sid, b.sid), max(e.lsn, b.lsn)
+		b.mu.Unlock()
+	}
+	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes) // only now, so that all stored ones were loaded
+	e.written = e.lsn
+	rand.Read(e.marks.process[:])
+	e.open = e.newGroup()
+	e.opened.Store(true)
+	e.space.running.Store(true)
+	e.space.update()
+	e.goroutines.Go(e.commitLoop)
+	e.goroutines.Go(e.notifyLoop)
+	e.goroutines.Go(e.tick)
+	e.goroutines.Go(e.watch)
+	e.goroutines.Go(e.sweepLoop)
+	for range readers {
+		e.goroutines.Go(e.readLoop)
+	}
+	return e, nil
+}
+
+// begin opens and reads the database in a goroutine of its own, because that may never return. If the disk is full,
+// Pebble keeps trying to write tables; begin then returns an error, and the database is closed when there is room
+// again. If the database cannot continue, it blocks its goroutines or ends them through logger.Fatalf. It cannot be
+// closed then, and the directory stays locked until the process ends.
+func (e *Engine) begin() error {
+	done := make(chan error, 1)
+	go func() { done <- e.openDB() }()
+	var err error
+	select {
+	case err = <-done:
+		if err != nil {
+			err = errors.Join(err, e.lock.Close())
+		}
+	case err = <-e.fatal:
+	case err = <-e.space.starved:
+		go func() {
+			if <-done == nil {
+				e.closeDB()
+				e.cache.Unref()
+			}
+			e.lock.Close()
+		}()
+	}
+	switch {
+	case err == nil:
+		return nil
+	case noSpace(err):
+		return fmt.Errorf("open data directory %s: the disk is full: %w", e.o.Dir, err)
+	}
+	return fmt.Errorf("open data directory %s: %w", e.o.Dir, damaged(err, e.o.Dir))
+}
+
+// tick commits pending changes that no caller waits for.
+func (e *Engine) tick() {
+	for range clock.Ticks(e.life.Done(), time.Second) {
+		e.mu.Lock()
+		e.open.flush = e.unsynced && e.o.Durability == Async
+		e.open.due = e.open.due || e.open.flush || len(e.dirty) > 0 || len(e.dead) > 0
+		e.mu.Unlock()
+		e.commitDue.Signal()
+	}
+}
+
+// Stats implements store.Engine.
+func (e *Engine) Stats() store.Stats {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	retained, retainedBytes := e.RetainedSize()
+	return store.Stats{
+		Sessions: e.sessions.Len(), Queued: int(e.queued), QueuedBytes: e.queuedBytes,
+		Retained: retained, RetainedBytes: retainedBytes,
+		Dropped: e.dropped.Load(), Expired: e.expired.Load(), State: e.health(), Err: e.healthError(), Free: e.space.free.Load(),
+	}
+}
+
+// Commits implements store.CommitReporter.
+func (e *Engine) Commits() store.Commits {
+	return store.Commits{Took: e.took.Snapshot(), Messages: e.wrote.Snapshot()}
+}
+
+// Close implements store.Engine.
+func (e *Engine) Close(ctx context.Context) error {
+	e.mu.Lock()
+	if e.closing {
+		e.mu.Unlock()
+		return nil
+	}
+	e.closing = true
+	e.open.due, e.open.sync = true, true
+	e.mu.Unlock()
+	e.stop()
+	e.commitDue.Signal()
+	e.notesReady.Signal()
+	e.readsReady.Broadcast()
+	done := make(chan error, 1)
+	go func() {
+		e.goroutines.Wait()
+		e.users.Wait()
+		err := errors.Join(e.closeDB(), e.lock.Close())
+		e.cache.Unref()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		if !errors.Is(e.err, ErrClosed) {
+			err = errors.Join(e.err, err)
+		}
+		return err
+	case <-e.halt.halted: // the database is blocked
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.drained = true
+		e.notesReady.Signal()
+		return errors.Join(e.err, errors.New("database cannot be closed"))
+	case <-ctx.Done():
+		return fmt.Errorf("close store: %w", ctx.Err())
+	}
+}
+
+// closeDB closes the database, which may panic after a failure.
+func (e *Engine) closeDB() (err error) {
+	defer catchPanic(&err, "close database: ")
+	return e.db.Close()
+}
+
+// fail makes every later change fail. The caller must not hold mu.
+func (e *Engine) fail(err error) {
+	if !e.failed.Swap(true) {
+		e.log.Error("the store has failed; nothing is acknowledged until a restart", "dir", e.o.Dir, "err", err.Error())
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.err != nil {
+		return
+	}
+	e.err, e.fault = fmt.Errorf("%w: %w", ErrFailed, err), err
+	if e.committing != nil {
+		e.rememberEnded(e.committing.ended...)
+		e.notes = append(e.notes, note{g: e.committing, err: e.err})
+	}
+	g := e.open // its messages are still delivered
+	e.rememberEnded(g.ended...)
+	e.recent = append(e.recent, g)
+	e.open = e.newGroup()
+	e.notes = append(e.notes, note{g: g, err: e.err})
+	e.notesReady.Signal()
+	e.commitDue.Signal()
+}
+
+// databaseFailed makes the engine or Open fail. The caller may hold locks.
+func (e *Engine) databaseFailed(err error) {
+	if e.opened.Load() {
+		go e.fail(err)
+		return
+	}
+	select {
+	case e.fatal <- err: // received by begin
+	default: // begin has an error already
+	}
+}
+
+// rememberEnded remembers clients whose sessions have ended but cannot be removed from the disk any more. The caller
+// holds mu.
+func (e *Engine) rememberEnded(ids ...string) {
+	for _, id := range ids {
+		e.endedOnDisk[id] = true
+	}
+}
+
+// logger forwards the log of Pebble.
+type logger struct{ e *Engine }
+
+func (l logger) Infof(f string, args ...any) { l.e.log.Debug(fmt.Sprintf(f, args...)) }
+
+func (l logger) Errorf(f string, args ...any) {
+	l.e.quiet.log(l.e.log, time.Now(), fmt.Sprintf(f, args...))
+}
+
+// Fatalf must not return, because the database cannot continue. The process continues without acknowledging messages.
+func (l logger) Fatalf(f string, args ...any) {
+	l.e.databaseFailed(fmt.Errorf(f, args...))
+	runtime.Goexit()
+}
+
+// openDB opens the database and reads everything except the messages.
+func (e *Engine) openDB() (err error) {
+	defer catchPanic(&err, "")
+	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
+		FS: &haltFS{e.space.wrap(), e}, Cache: e.cache, MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
+		FormatMajorVersion: databaseFormat, Logger: logger{e}, Lock: e.lock, MaxOpenFiles: e.o.MaxOpenFiles,
+		EventListener: &pebble.EventListener{DataCorruption: e.corrupt},
+	})
+	if err == nil {
+		if err = e.load(); err == nil {
+			return nil
+		}
+		err = errors.Join(err, e.closeDB())
+	}
+	e.cache.Unref()
+	return err
+}

@@ -1,0 +1,402 @@
+package disk
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Parts selects what Dump yields.
+type Parts struct {
+	Sessions, Queues, Retained bool
+	// ClientID limits Sessions and Queues to one client. "" means all.
+	ClientID string
+}
+
+// SessionLine is a session in a dump.
+type SessionLine struct {
+	Type          string         `json:"type"` // "session"
+	ClientID      string         `json:"client_id"`
+	User          string         `json:"user,omitempty"`     // its owner, if there is one
+	Session       uint64         `json:"session"`            // its number in the store
+	Expiry        uint32         `json:"expiry"`             // seconds after Detached; 4294967295 means never
+	Detached      string         `json:"detached,omitempty"` // when its last connection ended; empty if it was connected
+	Will          *WillLine      `json:"will,omitempty"`
+	Subscriptions []SubLine      `json:"subscriptions"`
+	Inbound       []uint16       `json:"inbound,omitempty"`  // QoS 2 identifiers of messages whose PUBREL was not received
+	Outbound      []OutboundLine `json:"outbound,omitempty"` // QoS 2 messages in flight to the client
+	Queued        int            `json:"queued"`             // unfinished messages, including those in flight
+	QueuedBytes   int64          `json:"queued_bytes"`       // of topics and payloads
+}
+
+// WillLine is the will of a session.
+type WillLine struct {
+	MessageLine
+	Delay    uint32 `json:"delay"`             // seconds
+	Armed    bool   `json:"armed"`             // it must be published its delay after Detached
+	Address  string `json:"address,omitempty"` // of the client that left it, for access rules
+	Listener string `json:"listener,omitempty"`
+	Granted  bool   `json:"granted,omitempty"` // the client's credentials contained permissions
+}
+
+// SubLine is a subscription.
+type SubLine struct {
+	Filter            string     `json:"filter"`
+	ID                uint32     `json:"id,omitempty"`
+	QoS               packet.QoS `json:"qos"`
+	NoLocal           bool       `json:"no_local,omitempty"`
+	RetainAsPublished bool       `json:"retain_as_published,omitempty"`
+	RetainHandling    byte       `json:"retain_handling,omitempty"`
+	RetainedOwed      bool       `json:"retained_owed,omitempty"` // retained messages for it are not queued yet
+}
+
+// OutboundLine is a QoS 2 message in flight to the client.
+type OutboundLine struct {
+	ID       uint16 `json:"id"`
+	Message  uint64 `json:"message"`
+	Recorded bool   `json:"recorded"` // the client has answered with PUBREC
+}
+
+// QueuedLine is a message in the queue of a session. The lines of each session are in the order of its queue, but mixed
+// with those of other sessions.
+type QueuedLine struct {
+	Type            string     `json:"type"` // "queued"
+	ClientID        string     `json:"client_id"`
+	Session         uint64     `json:"session"`
+	Message         uint64     `json:"message"` // its number in the store, which is the same in all queues
+	ID              uint16     `json:"id,omitempty"`
+	DeliveryQoS     packet.QoS `json:"delivery_qos"`
+	DeliveryRetain  bool       `json:"delivery_retain,omitempty"`
+	Shared          bool       `json:"shared,omitempty"` // it matched a shared subscription
+	SubscriptionIDs []uint32   `json:"subscription_ids,omitempty"`
+	MessageLine
+}
+
+// RetainedLine is a retained message.
+type RetainedLine struct {
+	Type string `json:"type"` // "retained"
+	MessageLine
+}
+
+// FaultLine is something that could not be read.
+type FaultLine struct {
+	Type string `json:"type"` // "fault"
+	Fault
+}
+
+// MessageLine is a message as it was published.
+type MessageLine struct {
+	Topic          string      `json:"topic"`
+	QoS            packet.QoS  `json:"qos"`
+	Retain         bool        `json:"retain,omitempty"`
+	Received       string      `json:"received"`
+	Expires        string      `json:"expires,omitempty"`
+	PayloadFormat  byte        `json:"payload_format,omitempty"` // 1 if the publisher says that it is UTF-8
+	ContentType    string      `json:"content_type,omitempty"`
+	ResponseTopic  string      `json:"response_topic,omitempty"`
+	Correlation    []byte      `json:"correlation_base64,omitzero"` // empty differs from absent
+	UserProperties [][2]string `json:"user_properties,omitempty"`
+	Size           int64       `json:"size"`                     // of topic and payload, in bytes
+	Payload        *string     `json:"payload,omitempty"`        // if it is valid UTF-8
+	PayloadBase64  []byte      `json:"payload_base64,omitempty"` // if it is not valid UTF-8
+	// Made is the message itself, for Import. If it is set, all other fields except Topic are ignored.
+	Made *packet.Publish `json:"-"`
+}
+
+// when converts a time in the records to wall clock time.
+func (v *View) when(sec int64) string {
+	return time.Unix(sec, 0).Add(v.ahead).UTC().Format(time.RFC3339)
+}
+
+func (v *View) messageLine(m *packet.Publish) MessageLine {
+	p := m.Message()
+	l := MessageLine{
+		Topic: p.Topic, QoS: p.QoS, Retain: p.Retain, Received: v.when(int64(m.At)),
+		PayloadFormat: p.PayloadFormat, ContentType: p.ContentType,
+		ResponseTopic: p.ResponseTopic, Correlation: p.Correlation, Size: store.MessageSize(m),
+	}
+	if p.HasExpiry {
+		l.Expires = v.when(int64(m.At) + int64(p.Expiry))
+	}
+	for _, u := range p.User {
+		l.UserProperties = append(l.UserProperties, [2]string{u.Key, u.Value})
+	}
+	if utf8.Valid(p.Payload) {
+		l.Payload = new(string(p.Payload))
+	} else {
+		l.PayloadBase64 = p.Payload
+	}
+	return l
+}
+
+// Dump yields the contents of the store: a SessionLine for each session, a QueuedLine for each queued message of each
+// session, a RetainedLine for each retained message, and a FaultLine for each record that cannot be read. Damaged
+// records do not prevent others from being read.
+func (v *View) Dump(ctx context.Context, parts Parts, yield func(line any) error) error {
+	d := &dumper{View: v, ctx: ctx, parts: parts, yield: yield, told: map[string]bool{}}
+	err := d.run()
+	return errors.Join(d.failed, err)
+}
+
+// dumper creates one dump.
+type dumper struct {
+	*View
+	ctx      context.Context
+	parts    Parts
+	yield    func(line any) error
+	salvaged bool
+	told     map[string]bool // keys that have a FaultLine
+	failed   error           // the error of yield for a FaultLine
+}
+
+func (d *dumper) run() error {
+	for _, f := range d.lost {
+		d.fault(f)
+	}
+	if d.damage != nil && len(d.lost) == 0 {
+		d.fault(Fault{What: text(d.damage)})
+	}
+	if err := d.retry(func() error { return d.load(d.ctx, d.bad) }); err != nil {
+		return err
+	}
+	if d.parts.Sessions {
+		bad := func(key []byte, err error) {
+			if !errors.Is(err, errNoTargets) { // reported by queueDumper
+				d.bad(key, err)
+			}
+		}
+		if err := d.retry(func() error { return d.count(d.ctx, bad) }); err != nil {
+			return err
+		}
+		if err := d.all('s', d.session); err != nil {
+			return err
+		}
+	}
+	if d.parts.Queues {
+		q := queueDumper{dumper: d, to: map[uint64][]addressee{}}
+		if err := d.all('m', q.record); err != nil {
+			return err
+		}
+		q.missing()
+	}
+	if !d.parts.Retained {
+		return nil
+	}
+	return d.all('r', func(_, val []byte) error {
+		m, err := parseMessage(val)
+		if err != nil {
+			return err
+		}
+		return d.emit(&RetainedLine{"retained", d.messageLine(m)})
+	})
+}
+
+// yieldError is an error returned by yield. It ends the dump.
+type yieldError struct{ error }
+
+func (e yieldError) Unwrap() error { return e.error }
+
+func (d *dumper) emit(line any) error {
+	err := d.ctx.Err()
+	if err == nil {
+		err = d.yield(line)
+	}
+	if err != nil {
+		return yieldError{err}
+	}
+	return nil
+}
+
+func (d *dumper) fault(f Fault) {
+	d.failed = cmp.Or(d.failed, d.yield(&FaultLine{"fault", f}))
+}
+
+// bad yields a FaultLine for a record, unless there already is one.
+func (d *dumper) bad(key []byte, err error) {
+	if !d.told[string(key)] {
+		d.told[string(key)] = true
+		d.fault(Fault{Key: fmt.Sprintf("%x", key), Of: d.describe(key), What: text(err)})
+	}
+}
+
+// retry calls f. If a table is damaged, it calls f again without the unreadable parts of the table.
+func (d *dumper) retry(f func() error) error {
+	err := f()
+	var read *readError
+	if !errors.As(err, &read) || d.salvaged {
+		return err
+	}
+	d.salvaged = true
+	if err := d.salvage(d.ctx, d.fault); err != nil {
+		return errors.Join(read, err)
+	}
+	return f()
+}
+
+// all calls f for all records with a prefix, and continues after a record that f cannot read.
+func (d *dumper) all(prefix byte, f func(key, val []byte) error) error {
+	from := []byte{prefix}
+	return d.retry(func() error {
+		return eachRecord(d.db, between(from, []byte{prefix + 1}), func(key, val []byte) error {
+			err := f(key, val)
+			var read *readError
+			var refused yieldError
+			if errors.As(err, &read) || errors.As(err, &refused) {
+				return err
+			}
+			if err != nil {
+				d.bad(key, err)
+			}
+			from = append(append(from[:0], key...), 0)
+			return d.failed
+		})
+	})
+}
+
+// session yields a session, provided that load could read its record.
+func (d *dumper) session(key, val []byte) error {
+	sid := sidOf(key)
+	s := d.sessions[sid]
+	if s == nil || d.parts.ClientID != "" && s.id != d.parts.ClientID {
+		return nil
+	}
+	var q queue
+	if err := q.parseRecord(val); err != nil {
+		return err
+	}
+	l := &SessionLine{
+		Type: "session", ClientID: s.id, Session: sid, Expiry: q.expiry, Subscriptions: []SubLine{}, Queued: s.n, QueuedBytes: s.bytes,
+	}
+	if q.detached != 0 {
+		l.Detached = d.when(int64(q.detached))
+	}
+	if w := q.will(); w != nil {
+		l.Will = &WillLine{d.messageLine(w.Msg), w.Delay, q.armed, w.Address, w.Listener, w.Granted}
+	}
+	for lsn, x := range s.out {
+		if !s.done(lsn) {
+			l.Outbound = append(l.Outbound, OutboundLine{ID: x.id, Message: lsn, Recorded: x.recorded})
+		}
+	}
+	slices.SortFunc(l.Outbound, func(a, b OutboundLine) int { return cmp.Compare(a.Message, b.Message) })
+	err := eachRecord(d.db, ofSession('u', sid), func(key, val []byte) error {
+		if isUserKey(key) {
+			l.User = string(val)
+			return nil
+		}
+		x, err := parseSub(key, val)
+		if err != nil {
+			d.bad(key, err)
+			return nil
+		}
+		o := x.Options
+		l.Subscriptions = append(l.Subscriptions, SubLine{
+			Filter: x.Filter, ID: x.ID, QoS: o.QoS(), NoLocal: o.NoLocal(), RetainAsPublished: o.RetainAsPublished(),
+			RetainHandling: o.RetainHandling(), RetainedOwed: x.RetainedPending,
+		})
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	err = eachRecord(d.db, ofSession('d', sid), func(key, _ []byte) error {
+		if len(key) != 11 {
+			d.bad(key, errShort)
+			return nil
+		}
+		l.Inbound = append(l.Inbound, idOf(key))
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return d.emit(l)
+}
+
+// queueDumper yields the queued messages in the order in which they were stored.
+type queueDumper struct {
+	*dumper
+	to     map[uint64][]addressee // receivers of the messages in the current group that have not been read yet
+	end    uint64                 // the first number after the current group
+	orphan bool                   // a message outside of any group was reported
+}
+
+// addressee is a session that a message is queued for.
+type addressee struct {
+	sid uint64
+	deliveryOpts
+}
+
+func (q *queueDumper) record(key, val []byte) error {
+	if len(key) != 10 {
+		return errShort
+	}
+	lsn := sidOf(key)
+	if key[9] == kindTargets {
+		return q.targets(lsn, val)
+	}
+	if lsn >= q.end && !q.orphan {
+		q.orphan = true
+		return errNoTargets
+	}
+	to, ok := q.to[lsn]
+	if !ok {
+		return nil
+	}
+	m, err := parseMessage(val)
+	if err != nil {
+		delete(q.to, lsn)
+		return err
+	}
+	text := q.messageLine(m)
+	for _, a := range to {
+		s := q.sessions[a.sid]
+		l := &QueuedLine{
+			Type: "queued", ClientID: s.id, Session: a.sid, Message: lsn, ID: s.out[lsn].id, DeliveryQoS: a.qos,
+			DeliveryRetain: a.flags&store.Retain != 0, Shared: a.flags&store.Shared != 0, MessageLine: text,
+		}
+		if a.subIDs != nil {
+			l.SubscriptionIDs = *a.subIDs
+		} else if a.subID != 0 {
+			l.SubscriptionIDs = []uint32{a.subID}
+		}
+		if err := q.emit(l); err != nil {
+			return err
+		}
+	}
+	delete(q.to, lsn)
+	return nil
+}
+
+// targets reads the receivers of the messages in the next group.
+func (q *queueDumper) targets(first uint64, val []byte) error {
+	q.missing()
+	n, err := eachTarget(val, func(place uint64, _ uint32, sid uint64, h deliveryOpts) {
+		if s := q.sessions[sid]; s != nil && !s.done(first+place) && (q.parts.ClientID == "" || s.id == q.parts.ClientID) {
+			q.to[first+place] = append(q.to[first+place], addressee{sid, h})
+		}
+	})
+	q.end, q.orphan = first+n, err != nil
+	return err
+}
+
+// missing reports the messages of the current group that were not found.
+func (q *queueDumper) missing() {
+	if len(q.to) == 0 {
+		return
+	}
+	numbers := slices.Sorted(maps.Keys(q.to))
+	q.fault(Fault{
+		Of:   fmt.Sprintf("messages %d to %d", numbers[0], numbers[len(numbers)-1]),
+		What: fmt.Sprintf("%d of them wait for sessions, and are missing", len(numbers)),
+	})
+	clear(q.to)
+}

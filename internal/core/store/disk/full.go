@@ -1,0 +1,176 @@
+package disk
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// watchEvery is the interval between checks of the free disk space. After reportAfter, publishers are notified that
+// their group is waiting for space.
+const (
+	watchEvery  = time.Second
+	reportAfter = 2 * time.Second
+)
+
+// watch checks the free disk space and logs when the disk becomes full, and when it has room again.
+func (e *Engine) watch() {
+	t := time.NewTicker(watchEvery)
+	defer t.Stop()
+	blocked := false
+	for told := false; ; {
+		s := e.space
+		if !e.failed.Load() { // otherwise the directory may have been replaced
+			s.update()
+			if full := s.full.Load(); full != told {
+				told = full
+				e.logFull(full, &blocked)
+			}
+		}
+		select {
+		case <-e.life.Done():
+			return
+		case <-t.C:
+			if err := e.presence.check(e.o.FS, e.o.Dir); err != nil && !e.failed.Load() {
+				e.fail(err)
+			}
+			e.reportDelays()
+			e.tidy(time.Now())
+		case <-s.wakeWatch:
+		}
+	}
+}
+
+// logFull logs that messages are rejected or accepted again. blocked remembers whether the reason was something other
+// than a full disk.
+func (e *Engine) logFull(full bool, blocked *bool) {
+	s := e.space
+	cause := s.cause.Load()
+	switch {
+	case full && cause != nil:
+		*blocked = true
+		e.log.Error("data directory cannot be written; durable messages are rejected", "dir", e.o.Dir, "err", (*cause).Error())
+	case full:
+		*blocked = false
+		e.log.Error("disk is full; durable messages are rejected", "dir", e.o.Dir, "free", s.free.Load(), "min_free", s.minFree)
+	case *blocked:
+		e.log.Info("data directory can be written again; durable messages are accepted", "dir", e.o.Dir)
+	default:
+		e.log.Info("disk has free space again; durable messages are accepted", "dir", e.o.Dir, "free", s.free.Load())
+	}
+}
+
+// reportDelays notifies the callers that wait for a group which has not found free space for a while. It is called
+// once a second.
+func (e *Engine) reportDelays() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.stalled = e.err == nil && e.committing != nil && e.space.full.Load() && time.Since(e.sealed) >= reportAfter; !e.stalled {
+		return
+	}
+	for _, g := range []*group{e.committing, e.open} {
+		for i := range g.entries {
+			e.reportDelay(g.entries[i].c, g.entries[i].tok)
+		}
+		for _, w := range g.waiters {
+			e.reportDelay(w.c, w.tok)
+		}
+	}
+}
+
+func (e *Engine) reportDelay(c store.Completer, tok uint64) {
+	if _, ok := c.(store.DelayObserver); ok {
+		e.notes = append(e.notes, note{c: c, tok: tok, delayed: true})
+		e.notesReady.Signal()
+	}
+}
+
+// stuck reports whether nothing can be committed: the disk is full, and the reserve is used up. The caller holds mu.
+func (e *Engine) stuck() bool { return e.stalled || e.space.log.Load() > 0 }
+
+// writeError returns the reason why sessions and subscriptions cannot be stored, or nil. They are small, and the
+// remaining space is reserved for them. The caller holds mu.
+func (e *Engine) writeError() error {
+	switch {
+	case e.err != nil:
+		return e.err
+	case e.closing:
+		return ErrClosed
+	case e.stuck():
+		return e.space.refusal()
+	}
+	return nil
+}
+
+// refusal returns the error for everything that cannot be written at the moment.
+func (s *space) refusal() error {
+	if s.cause.Load() != nil {
+		return store.ErrBlocked
+	}
+	return store.ErrFull
+}
+
+// rejectIfStuck completes a call with refusal if nothing can be committed. The caller holds mu.
+func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
+	if e.err != nil || !e.stuck() {
+		return false
+	}
+	e.notes = append(e.notes, note{c: c, tok: tok, err: e.space.refusal()})
+	e.notesReady.Signal()
+	return true
+}
+
+// noRoom reports whether a message must be rejected because the disk is full. Wills and redeliveries were accepted
+// before, and removing a retained message frees space. The caller holds mu.
+func (e *Engine) noRoom(m *packet.Publish, targets int, in store.Inbound) bool {
+	if !e.space.full.Load() || in.Redelivery || in.WillOf != nil {
+		return false
+	}
+	clears := targets == 0 && in.From == nil && len(m.Payload()) == 0
+	return !clears || e.stuck() && m.QoS() > 0
+}
+
+// refuse rejects a message. A publisher with QoS 0 cannot be notified, so the retained message that it should have
+// replaced is removed as outdated. The caller holds mu.
+func (e *Engine) refuse(m *packet.Publish, targets int, l *deferredCalls) error {
+	if m.QoS() == 0 && m.Retain() && !e.o.NoRetain {
+		e.unretain(m.Topic())
+		e.requestCommit(nil, 0)
+		l.notRetained, l.why = true, store.DiskFull
+		if targets == 0 {
+			return nil
+		}
+	}
+	return e.space.refusal()
+}
+
+// health returns the state for Stats. The caller holds mu.
+func (e *Engine) health() store.Health {
+	switch {
+	case e.failed.Load():
+		return store.Failed
+	case e.space.full.Load():
+		return store.Full
+	}
+	return store.Healthy
+}
+
+// healthError returns the reason for health, or nil if the engine is healthy or the disk is full. The caller holds mu.
+func (e *Engine) healthError() error {
+	if e.failed.Load() {
+		return e.fault
+	}
+	if err := e.space.cause.Load(); err != nil && e.space.full.Load() {
+		return *err
+	}
+	return nil
+}
+
+// syncFailed is called after every failed sync: the contents of the disk are unknown from then on. The caller may hold
+// locks of the database.
+func (e *Engine) syncFailed(err error) {
+	if e.opened.Load() { // otherwise Open returns an error
+		go e.fail(err)
+	}
+}

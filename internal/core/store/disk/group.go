@@ -1,0 +1,434 @@
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// group is a set of changes that are committed together. The open group is guarded by the engine's lock. Once it is
+// sealed, the data to be written does not change.
+type group struct {
+	first     uint64 // number of the first entry
+	entries   []entry
+	targets   []target // the targets of all entries, one after the other
+	batch     *pebble.Batch
+	number    uint64 // identifies the group in its mark, see marks
+	waiters   []note // completions of everything except messages
+	claims    []claimed
+	ended     []string // clients whose sessions end with this group
+	segment   *segment
+	bytes     int64 // of its messages that are in memory
+	due       bool  // the group must be committed soon
+	sync      bool  // a caller waits for it, or it must reach the disk soon
+	flush     bool  // sync even if the durability is Async
+	committed bool
+}
+
+// entry is a message of a group.
+type entry struct {
+	m              *packet.Publish // nil if it is not needed in memory
+	c              store.Completer // nil if no caller waits, or if it was notified
+	tok            uint64
+	t0, t1         uint32 // its targets are group.targets[t0:t1]
+	live           int32  // number of unfinished targets
+	untilCommitted bool   // complete only after the commit, even if all targets have finished
+}
+
+// target is a session that receives a message.
+type target struct {
+	q *queue
+	deliveryOpts
+}
+
+// claimed is the answer to a Claim, which waits for the commit.
+type claimed struct {
+	sink store.Sink
+	s    store.Session
+	st   *store.State
+}
+
+// segment is a range of numbers whose messages are deleted together, when all their targets have finished.
+type segment struct {
+	first, end uint64 // its numbers are first <= n < end; end is 0 while it grows
+	live       int64  // number of unfinished targets
+	kept       int64  // messages left on the disk after the segment was thinned out, or 0
+	bytes      int64  // size of all messages written to it
+}
+
+// A segment ends after segSize messages (see Options.SegmentMessages) or segBytes of them. Its disk space is freed only
+// as a whole.
+const (
+	segSize  = 4096
+	segBytes = 16 << 20
+)
+
+// full reports whether the segment ends before the message with the number next.
+func (s *segment) full(next uint64, messages int) bool {
+	return next-s.first >= uint64(messages) || s.bytes >= segBytes
+}
+
+// newGroup returns an empty group. The caller holds mu.
+func (e *Engine) newGroup() *group {
+	g := &group{first: e.lsn + 1, segment: e.openSegment()}
+	if e.err == nil {
+		g.batch = e.db.NewBatch()
+		g.number = e.marks.put(g.batch)
+	}
+	return g
+}
+
+// openSegment returns the segment for the next group. The caller holds mu.
+func (e *Engine) openSegment() *segment {
+	if n := len(e.segments); n > 0 {
+		s := e.segments[n-1]
+		if s.end == 0 && !s.full(e.lsn+1, e.o.SegmentMessages) {
+			return s
+		}
+		if s.end == 0 {
+			e.closeSegment(s, e.lsn+1)
+		}
+	}
+	s := &segment{first: e.lsn + 1}
+	e.segments = append(e.segments, s)
+	return s
+}
+
+func (e *Engine) closeSegment(s *segment, end uint64) {
+	if s.end = end; s.live == 0 {
+		e.discardSegment(s)
+	}
+}
+
+// discardSegment schedules an unused segment for deletion. The caller holds mu.
+func (e *Engine) discardSegment(s *segment) {
+	e.dead = append(e.dead, s)
+	if i := e.segmentIndex(s.first); i < len(e.segments) && e.segments[i] == s {
+		e.segments = slices.Delete(e.segments, i, i+1)
+	}
+}
+
+// segmentIndex returns the index of the segment that contains a message, or -1.
+func (e *Engine) segmentIndex(lsn uint64) int {
+	n := len(e.segments)
+	if n > 0 && e.segments[n-1].first <= lsn {
+		return n - 1
+	}
+	return sort.Search(n, func(i int) bool { return e.segments[i].first > lsn }) - 1
+}
+
+// targetDone removes one target from a message. The caller holds mu.
+func (e *Engine) targetDone(lsn uint64) {
+	if i := e.segmentIndex(lsn); i >= 0 {
+		s := e.segments[i]
+		if s.live--; s.live == 0 && s.end != 0 {
+			e.discardSegment(s)
+		}
+	}
+	g, x := e.find(lsn)
+	if x == nil {
+		return
+	}
+	x.live--
+	switch {
+	case x.live > 0:
+	case g == e.open && !x.untilCommitted:
+		e.skipWrite(g, x)
+	case (g.committed || e.err != nil && g != e.open && g != e.committing) && x.m != nil:
+		e.release(g, x)
+	}
+}
+
+// skipWrite completes a message of the open group whose targets have all finished. It is never written.
+func (e *Engine) skipWrite(g *group, x *entry) {
+	if x.c != nil {
+		e.notes = append(e.notes, note{c: x.c, tok: x.tok})
+		x.c = nil
+		e.notesReady.Signal()
+	}
+	g.bytes -= cost(x.m)
+	x.m = nil
+}
+
+// release frees the memory of a message.
+func (e *Engine) release(g *group, x *entry) {
+	n := cost(x.m)
+	g.bytes -= n
+	e.recentN -= n
+	x.m = nil
+}
+
+// find returns the entry of a message and its group if they are in memory. The caller holds mu.
+func (e *Engine) find(lsn uint64) (*group, *entry) {
+	if g := e.open; lsn >= g.first {
+		return g, g.at(lsn)
+	}
+	i := sort.Search(len(e.recent), func(i int) bool { return e.recent[i].first > lsn }) - 1
+	if i < 0 {
+		return nil, nil
+	}
+	g := e.recent[i]
+	return g, g.at(lsn)
+}
+
+// at returns the entry with this number, or nil.
+func (g *group) at(lsn uint64) *entry {
+	if i := lsn - g.first; i < uint64(len(g.entries)) {
+		return &g.entries[i]
+	}
+	return nil
+}
+
+// requestCommit requests a commit of the open group, after which c is notified. It returns false if the engine has
+// failed; c is then notified of that. c may be nil. The caller holds mu.
+func (e *Engine) requestCommit(c store.Completer, tok uint64) bool {
+	if e.err != nil {
+		if c != nil {
+			e.notes = append(e.notes, note{c: c, tok: tok, err: e.err})
+			e.notesReady.Signal()
+		}
+		return false
+	}
+	g := e.open
+	if c != nil {
+		g.waiters = append(g.waiters, note{c: c, tok: tok})
+	}
+	g.due, g.sync = true, true
+	e.commitDue.Signal()
+	return true
+}
+
+func (e *Engine) commitLoop() {
+	ended := false
+	defer func() {
+		if !ended { // logger.Fatalf has ended the goroutine
+			e.fail(errors.New("the database has stopped"))
+		}
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.drained = true
+		e.notesReady.Signal()
+	}()
+	for e.commitNext() {
+	}
+	ended = true
+}
+
+// commitNext waits until the open group must be committed, and commits it. It returns false after the last one.
+func (e *Engine) commitNext() bool {
+	e.mu.Lock()
+	for !e.open.due && !e.closing && e.err == nil {
+		e.commitDue.Wait()
+	}
+	if e.err != nil {
+		e.mu.Unlock()
+		return false
+	}
+	last := e.closing
+	g := e.open
+	dead := slices.Clone(e.dead)
+	live := e.seal(g)
+	e.committing, e.sealed = g, time.Now()
+	e.mu.Unlock()
+
+	synced, err := e.commit(g, live)
+	if err != nil {
+		e.fail(err)
+		return false
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.err != nil { // it failed elsewhere, and the callers have been notified
+		return false
+	}
+	e.unsynced, e.committing, e.stalled = !synced, nil, false
+	e.freed.add(dead)
+	e.written = max(e.written, g.first+uint64(len(g.entries))-1)
+	g.committed = true
+	e.trimCache(g)
+	e.notes = append(e.notes, note{g: g})
+	e.notesReady.Signal()
+	if !last || e.open.due || len(e.dirty) > 0 {
+		return true
+	}
+	e.err = ErrClosed // set before mu is released, so that nothing is added to a group that is never written
+	e.open.batch.Close()
+	e.open.batch = nil
+	return false
+}
+
+// seal closes the open group and starts the next one. It returns the indexes of the entries that must be written. The
+// caller holds mu.
+func (e *Engine) seal(g *group) (live []uint32) {
+	for _, s := range e.dead {
+		g.batch.DeleteRange(messageKey(s.first, kindTargets), messageKey(s.end, kindTargets), nil)
+	}
+	e.dead = e.dead[:0]
+	var buf []byte
+	for _, q := range e.dirty {
+		if q.dirty = false; !q.ended {
+			buf = q.appendCursor(buf[:0])
+			g.batch.Set(sidKey('a', q.sid), buf, nil)
+		}
+	}
+	clear(e.dirty)
+	e.dirty = e.dirty[:0]
+	for i := range g.entries {
+		if x := &g.entries[i]; x.live > 0 {
+			live = append(live, uint32(i))
+			n := store.MessageSize(x.m)
+			g.segment.bytes += n
+			e.stored += n
+		}
+	}
+	e.recent = append(e.recent, g)
+	e.recentN += g.bytes
+	e.entries += len(g.entries)
+	if wrote := len(live) > 0 || g.batch.Count() > 0; e.syncs(g) && (wrote || g.flush) {
+		e.marks.synced = g.number
+	}
+	e.open = e.newGroup()
+	e.open.entries = make([]entry, 0, min(len(g.entries), 4096))
+	return live
+}
+
+// trimCache frees the memory that committed groups no longer need. The caller holds mu.
+func (e *Engine) trimCache(g *group) {
+	for i := range g.entries {
+		if x := &g.entries[i]; x.live == 0 && x.m != nil {
+			e.release(g, x)
+		}
+	}
+	n := 0
+	for ; n < len(e.recent) && e.recent[n].committed; n++ {
+		old := e.recent[n]
+		if old.bytes > 0 && e.recentN <= e.o.CacheBytes && e.entries <= maxEntries && len(e.recent)-n <= maxGroups {
+			break
+		}
+		e.recentN -= old.bytes
+		e.entries -= len(old.entries)
+	}
+	clear(e.recent[:n])
+	e.recent = e.recent[n:]
+}
+
+// These limits apply in addition to Options.CacheBytes, so that one old message cannot keep many newer groups in
+// memory.
+const (
+	maxEntries = 1 << 16
+	maxGroups  = 1 << 12
+)
+
+// cost returns the approximate memory that a message takes, including its entry and its share of the group.
+func cost(m *packet.Publish) int64 { return int64(len(m.Bytes())) + 320 }
+
+// commit writes a sealed group. synced reports whether it is on the disk.
+func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
+	defer catchPanic(&err, "write: ")
+	begin := time.Now()
+	if err := g.encode(live); err != nil {
+		return false, fmt.Errorf("encode: %w", err)
+	}
+	synced = e.syncs(g)
+	if g.batch.Count() == 0 && !g.flush {
+		return synced, g.batch.Close()
+	}
+	if synced {
+		if err := e.db.ApplyNoSyncWait(g.batch, pebble.Sync); err != nil {
+			return false, fmt.Errorf("write: %w", err)
+		}
+		if err := g.batch.SyncWait(); err != nil {
+			return false, fmt.Errorf("sync: %w", err)
+		}
+	} else if err := e.db.Apply(g.batch, pebble.NoSync); err != nil {
+		return false, fmt.Errorf("write: %w", err)
+	}
+	e.took.Observe(time.Since(begin).Seconds())
+	e.wrote.Observe(float64(len(live)))
+	return synced, g.batch.Close()
+}
+
+// syncs reports whether a group must be synced to the disk.
+func (e *Engine) syncs(g *group) bool { return e.o.Durability == Fsync && g.sync || g.flush }
+
+// encode adds the messages to the batch, preceded by the record of their targets.
+func (g *group) encode(live []uint32) error {
+	if len(live) == 0 {
+		return nil
+	}
+	n := 16
+	for _, i := range live {
+		n += 24 + 12*int(g.entries[i].t1-g.entries[i].t0)
+	}
+	if err := g.batch.Set(messageKey(g.first, kindTargets), g.appendTargets(make([]byte, 0, n), live), nil); err != nil {
+		return err
+	}
+	for _, i := range live {
+		m := g.entries[i].m
+		op := g.batch.SetDeferred(9+1, messageSize(m))
+		appendMessageKey(op.Key[:0], g.first+uint64(i), kindMessage)
+		appendMessage(op.Value[:0], m)
+		if err := op.Finish(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// notifyLoop delivers completions. It has its own goroutine because receivers may take locks that callers of the engine
+// hold.
+func (e *Engine) notifyLoop() {
+	for {
+		e.mu.Lock()
+		for len(e.notes) == 0 && !(e.closing && e.drained) {
+			e.notesReady.Wait()
+		}
+		notes := e.notes
+		e.notes = nil
+		e.mu.Unlock()
+		if len(notes) == 0 {
+			return
+		}
+		for _, n := range notes {
+			switch {
+			case n.g != nil:
+				n.g.notify(n.err)
+			case n.delayed:
+				n.c.(store.DelayObserver).Delayed(n.tok)
+			default:
+				n.c.Done(n.tok, n.err)
+			}
+		}
+	}
+}
+
+// notify notifies everyone who waits for the group, after it was committed or has failed.
+func (g *group) notify(err error) {
+	for i := range g.entries {
+		if x := &g.entries[i]; x.c != nil {
+			x.c.Done(x.tok, err)
+			x.c = nil
+		}
+	}
+	for _, w := range g.waiters {
+		w.c.Done(w.tok, err)
+	}
+	for _, c := range g.claims {
+		if err != nil {
+			c.sink.Claimed(nil, nil, err)
+		} else {
+			c.sink.Claimed(c.s, c.st, nil)
+		}
+	}
+	g.waiters, g.claims, g.ended = nil, nil, nil
+	if err == nil { // otherwise it may still be being encoded
+		g.targets = nil
+	}
+}

@@ -1,0 +1,138 @@
+package disk
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/objstorage/objstorageprovider"
+	"github.com/cockroachdb/pebble/v2/sstable"
+	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/atomicfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Contents describes the store to which Import adds data.
+type Contents struct{ e *Engine } // nil for an empty store
+
+// HasSession reports whether a client has a session.
+func (c Contents) HasSession(clientID string) bool {
+	return c.e != nil && c.e.sessions.Get(clientID) != nil
+}
+
+// Retained returns when the retained message of a topic arrived, in Unix seconds.
+func (c Contents) Retained(topic string) (received uint32, ok bool) {
+	if c.e == nil {
+		return 0, false
+	}
+	m := c.e.RetainedMessage(topic)
+	if m == nil {
+		return 0, false
+	}
+	return m.At, true
+}
+
+// Import adds the lines of a dump to the store in dir. If dir is empty or does not exist, it creates a store. No broker
+// may be using dir. The function lines yields pointers to SessionLine, QueuedLine and RetainedLine, in the order of
+// Dump. It must not yield sessions that exist already. Existing retained messages are replaced. After an error, or if
+// the process is killed, the store is unchanged.
+func Import(ctx context.Context, dir string, lines func(was Contents, yield func(line any) error) error) (n Restored, err error) {
+	switch manifest, err := atomicfs.ReadMarker(vfs.Default, dir, "manifest"); {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return n, err
+	case manifest != "":
+		return add(ctx, dir, lines)
+	}
+	err = inNewDir(dir, func() (err error) {
+		n, err = restoreLines(ctx, Options{Dir: dir}, func(yield func(any) error) error { return lines(Contents{}, yield) })
+		return err
+	})
+	return n, err
+}
+
+// add imports into an existing store. It creates a second store with the lines, whose numbers continue after the
+// existing ones. Then the database takes over the records of that store in a single step.
+func add(ctx context.Context, dir string, lines func(was Contents, yield func(line any) error) error) (n Restored, err error) {
+	e, err := Open(Options{Dir: dir, ReserveBytes: -1})
+	if err != nil {
+		return n, err
+	}
+	defer func() { // the files may have been created by root
+		err = errors.Join(err, e.Close(context.WithoutCancel(ctx)), giveAll(dir, dir))
+	}()
+	if err := giveAll(dir, dir); err != nil { // already now, in case the process is killed later
+		return n, err
+	}
+	tmp := filepath.Join(dir, ".import")
+	if err := errors.Join(os.RemoveAll(tmp), os.Mkdir(tmp, 0o700)); err != nil { // may be left by an earlier Import that was killed
+		return n, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	control.MatchOwner(tmp, dir)
+	o := Options{Dir: filepath.Join(tmp, "store"), after: e}
+	if n, err = restoreLines(ctx, o, func(yield func(any) error) error { return lines(Contents{e}, yield) }); err != nil {
+		return n, err
+	}
+	tables, err := exportTables(ctx, o.Dir, tmp, e.db.TableFormat())
+	if err != nil || len(tables) == 0 {
+		return n, err
+	}
+	if e.health() == store.Full {
+		return n, store.ErrFull
+	}
+	if err := giveAll(tmp, dir); err != nil {
+		return n, err
+	}
+	if err := e.db.Flush(); err != nil {
+		return n, fmt.Errorf("flush the store: %w", err)
+	}
+	if err := e.db.Ingest(ctx, tables); err != nil {
+		return n, fmt.Errorf("add to the store: %w", err)
+	}
+	return n, nil
+}
+
+// tableBytes is the size at which exportTables starts another table.
+const tableBytes = 64 << 20
+
+// exportTables writes the records of an unused store to tables in the directory to.
+func exportTables(ctx context.Context, dir, to string, format sstable.TableFormat) (tables []string, err error) {
+	v, err := OpenView(dir, nil)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	it, err := v.db.NewIter(nil)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, it.Close()) }()
+	var o pebble.Options
+	o.EnsureDefaults()
+	for it.First(); it.Valid(); {
+		if err := ctx.Err(); err != nil {
+			return nil, err
+		}
+		name := filepath.Join(to, fmt.Sprintf("%d.sst", len(tables)))
+		f, err := vfs.Default.Create(name, vfs.WriteCategoryUnspecified)
+		if err != nil {
+			return nil, err
+		}
+		w := sstable.NewWriter(objstorageprovider.NewFileWritable(f), o.MakeWriterOptions(0, format))
+		for size := 0; size < tableBytes && it.Valid() && err == nil; it.Next() {
+			size += len(it.Key()) + len(it.Value())
+			err = w.Set(it.Key(), it.Value())
+		}
+		if err = errors.Join(err, w.Close()); err != nil { // Close also syncs the file
+			return nil, fmt.Errorf("write %s: %w", name, err)
+		}
+		tables = append(tables, name)
+	}
+	return tables, it.Error()
+}

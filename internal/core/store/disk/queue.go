@@ -1,0 +1,411 @@
+package disk
+
+import (
+	"math"
+	"slices"
+	"sort"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// queue is a stored session with its queued messages. There may be millions, so data that few of them need is in a
+// window. All fields are guarded by the engine's lock, except that wait may be compared with nil without it.
+type queue struct {
+	e        *Engine
+	text     *byte // start of the client identifier
+	sid      uint64
+	last     uint64                  // the highest number of its messages, or of all messages when it was created
+	wait     atomic.Pointer[backlog] // nil if no messages are queued
+	w        *window                 // nil if it would be empty
+	detached uint32                  // when the connection ended, in Unix seconds; 0 while it is connected
+	expiry   uint32
+	size     uint16 // length of the client identifier
+	armed    bool   // the will must be published after its delay
+	ended    bool
+	ready    bool // Ready was or will be called, and Next has not emptied the queue since
+	dirty    bool // the cursor must be written
+	hasSubs  bool // it may have subscriptions
+}
+
+// setID sets the client identifier. It is stored without a string header because identifiers are at most 65,535 bytes
+// long.
+func (q *queue) setID(id string) { q.text, q.size = unsafe.StringData(id), uint16(len(id)) }
+
+// ClientID implements ids.Named.
+func (q *queue) ClientID() string { return unsafe.String(q.text, int(q.size)) }
+
+// sink returns the connection of the session, or nil.
+func (q *queue) sink() store.Sink {
+	if q.w == nil {
+		return nil
+	}
+	return q.w.sink
+}
+
+// will returns the will message, or nil.
+func (q *queue) will() *store.Will {
+	if q.w == nil {
+		return nil
+	}
+	return q.w.will
+}
+
+// setWill sets the will message; nil removes it.
+func (q *queue) setWill(w *store.Will) {
+	if w != nil {
+		q.ensureWindow().will = w
+	} else if q.w != nil {
+		q.w.will = nil
+	}
+}
+
+// window is the state of a session that is connected, or has messages in flight.
+type window struct {
+	sink      store.Sink // the connection, or nil
+	will      *store.Will
+	handedOut []handedOut // messages returned by Next, ordered by number
+	begin     int         // index of the first entry of handedOut that is still needed
+	read      []fetched
+	reading   int                 // number of messages requested from a reader; 0 if there is no request
+	inbound   map[uint16]struct{} // QoS 2 identifiers of the client
+	out       map[uint16]outbound // QoS 2 messages sent to the client, by packet identifier
+}
+
+// handedOut is a message that Next has returned, or a range of finished ones.
+type handedOut struct {
+	ref
+	end  uint64 // last number of a finished range
+	pid  uint16 // the packet identifier of a QoS 2 message that was sent
+	done bool
+}
+
+type outbound struct {
+	lsn      uint64
+	recorded bool
+}
+
+// ensureWindow returns the window and creates it if necessary.
+func (q *queue) ensureWindow() *window {
+	if q.w == nil {
+		q.w = new(window)
+	}
+	return q.w
+}
+
+// dropEmptyWindow removes the window if it is empty.
+func (q *queue) dropEmptyWindow() {
+	w := q.w
+	if w == nil || w.sink != nil || w.will != nil || w.reading != 0 {
+		return
+	}
+	if len(w.handedOut) == 0 && len(w.inbound) == 0 && len(w.out) == 0 {
+		q.w = nil
+	}
+}
+
+// n returns the number of queued messages.
+func (q *queue) n() int {
+	if b := q.wait.Load(); b != nil {
+		return b.n
+	}
+	return 0
+}
+
+// bytes returns the size of the queued messages.
+func (q *queue) bytes() int {
+	if b := q.wait.Load(); b != nil {
+		return b.bytes
+	}
+	return 0
+}
+
+// weight returns the size of the queue for Engine.largest.
+func (q *queue) weight() uint64 { return store.QueueWeight(q.n(), q.bytes()) }
+
+// waiting returns the number of the first queued message, or MaxUint64.
+func (q *queue) waiting() uint64 {
+	if b := q.wait.Load(); b != nil {
+		return b.head()
+	}
+	return math.MaxUint64
+}
+
+// save writes the record of the session with the open group.
+func (q *queue) save() {
+	q.e.open.batch.Set(sidKey('s', q.sid), q.appendRecord(nil), nil)
+}
+
+// refuses returns the error for the publisher of a message if the queue is full. It returns nil for a connected
+// session, which is merely slow.
+func (q *queue) refuses(size int) error {
+	if lim := &q.e.o.Limits; q.sink() == nil && !q.ended {
+		switch {
+		case lim.Full(q.n(), q.bytes(), size) && !q.e.o.Leaf.Covers(q.ClientID()):
+			return &store.QuotaError{ClientID: q.ClientID()}
+		case lim.Over(q.e.queued, q.e.queuedBytes, size):
+			return &store.QuotaError{ClientID: q.ClientID(), Total: true}
+		}
+	}
+	return nil
+}
+
+// enqueue queues a message. It returns false if the message is dropped.
+func (q *queue) enqueue(m *packet.Publish, t *store.Target, lsn uint64, size uint32, l *deferredCalls) bool {
+	if q.ended {
+		return false
+	}
+	lim := &q.e.o.Limits
+	promised := lim.Policy == session.Refuse && q.sink() == nil // publish has checked the limits
+	for !promised && lim.Full(q.n(), q.bytes(), int(size)) && !q.e.o.Leaf.Covers(q.ClientID()) {
+		if lim.Policy != session.DropOldest {
+			l.lost = append(l.lost, loss{q, m})
+			return false
+		}
+		q.dropOldest(l)
+	}
+	for !promised && lim.Over(q.e.queued, q.e.queuedBytes, int(size)) {
+		if lim.Policy != session.DropOldest && q.sink() != nil {
+			break // it is bounded by its own limits; other queues fill the store
+		}
+		most := q
+		if lim.Policy == session.DropOldest {
+			if m, ok := q.e.largest.Largest(); ok {
+				most = m
+			}
+		}
+		if lim.Policy != session.DropOldest || most.n() == 0 {
+			l.lost = append(l.lost, loss{q, m})
+			return false
+		}
+		most.dropOldest(l)
+	}
+	q.push(&ref{lsn: lsn, deliveryOpts: optsOf(t), size: size})
+	if q.sink() != nil && !q.ready {
+		q.ready = true
+		l.wake = append(l.wake, q.sink())
+	}
+	return true
+}
+
+// dropOldest drops the first queued message. The queue must not be empty.
+func (q *queue) dropOldest(l *deferredCalls) {
+	m := q.memory(q.waiting())
+	q.finish(q.handOut())
+	l.lost = append(l.lost, loss{q, m})
+}
+
+// push appends a message to the queue.
+func (q *queue) push(r *ref) {
+	b := q.wait.Load()
+	if b == nil {
+		b = new(backlog)
+		q.wait.Store(b)
+	}
+	was := q.weight()
+	b.push(r)
+	q.e.largest.Update(q, was, q.weight())
+	q.last = r.lsn
+	q.e.queued++
+	q.e.queuedBytes += int64(r.size)
+}
+
+// handOut moves the first queued message to handedOut and returns its index there. The queue must not be empty.
+func (q *queue) handOut() int {
+	was, b := q.weight(), q.wait.Load()
+	r := b.pop()
+	q.e.largest.Update(q, was, q.weight())
+	if b.n == 0 {
+		q.wait.Store(nil)
+	}
+	q.e.queued--
+	q.e.queuedBytes -= int64(r.size)
+	w := q.ensureWindow()
+	q.passed(r.lsn)
+	i := len(w.handedOut)
+	if i > w.begin && w.handedOut[i-1].lsn > r.lsn { // messages in flight before a restart come first
+		i = w.search(r.lsn)
+	}
+	w.handedOut = slices.Insert(w.handedOut, i, handedOut{ref: r, end: r.lsn})
+	return i
+}
+
+// search returns the index in handedOut of the first number that is at least lsn.
+func (w *window) search(lsn uint64) int {
+	return w.begin + sort.Search(len(w.handedOut)-w.begin, func(i int) bool { return w.handedOut[w.begin+i].lsn >= lsn })
+}
+
+// place returns the index of an unfinished message in handedOut, or -1.
+func (q *queue) place(lsn uint64) int {
+	if q.w == nil {
+		return -1
+	}
+	if i := q.w.search(lsn); i < len(q.w.handedOut) && q.w.handedOut[i].lsn == lsn && !q.w.handedOut[i].done {
+		return i
+	}
+	return -1
+}
+
+// finish marks the unfinished message at index i as finished.
+func (q *queue) finish(i int) {
+	w := q.w
+	x := &w.handedOut[i]
+	x.done, x.subIDs = true, nil
+	q.e.targetDone(x.lsn)
+	if !q.dirty {
+		q.dirty = true
+		q.e.dirty = append(q.e.dirty, q)
+	}
+	first := q.waiting()
+	if i > w.begin && i == len(w.handedOut)-1 && w.handedOut[i-1].done && first > x.lsn {
+		w.handedOut[i-1].end = x.lsn // merge dropped messages, so that they do not accumulate behind an unacknowledged one
+		w.handedOut = w.handedOut[:i]
+	}
+	for w.begin < len(w.handedOut) && w.handedOut[w.begin].done && w.handedOut[w.begin].lsn < first {
+		w.handedOut[w.begin] = handedOut{}
+		w.begin++
+	}
+	switch {
+	case w.begin == len(w.handedOut):
+		w.begin = 0
+		if w.handedOut = w.handedOut[:0]; cap(w.handedOut) > 16 {
+			w.handedOut = nil
+		}
+		q.dropEmptyWindow()
+	case w.begin >= 256 && 2*w.begin > len(w.handedOut):
+		k := copy(w.handedOut, w.handedOut[w.begin:])
+		clear(w.handedOut[k:])
+		w.handedOut, w.begin = w.handedOut[:k], 0
+	}
+}
+
+// floor returns the lowest number that may be unfinished.
+func (q *queue) floor() uint64 {
+	low := min(q.waiting(), q.last+1)
+	if w := q.w; w != nil {
+		for i := w.begin; i < len(w.handedOut) && w.handedOut[i].lsn < low; i++ {
+			if !w.handedOut[i].done {
+				return w.handedOut[i].lsn
+			}
+		}
+	}
+	return low
+}
+
+// memory returns a message if it is in memory, or nil.
+func (q *queue) memory(lsn uint64) *packet.Publish {
+	if m := q.e.inMemory(lsn); m != nil || q.w == nil {
+		return m
+	}
+	if r := q.w.fetched(lsn); r != nil {
+		return r.m
+	}
+	return nil
+}
+
+// inMemory returns a message if its group is in memory, or nil. The caller holds mu.
+func (e *Engine) inMemory(lsn uint64) *packet.Publish {
+	if _, x := e.find(lsn); x != nil {
+		return x.m
+	}
+	return nil
+}
+
+// ending collects what remains of an ended session.
+type ending struct {
+	q      *queue
+	shared []store.Delivery
+	lost   []*packet.Publish
+	disk   *pebble.Snapshot // a snapshot with the shared messages that are not in memory, or nil
+}
+
+// end discards the session. The caller holds mu and requests a commit.
+func (q *queue) end(l *ending) {
+	e := q.e
+	l.q = q
+	e.sessions.Delete(q.ClientID())
+	if b := q.wait.Load(); b != nil {
+		for p := b.walk(); p.left > 0; {
+			r := p.next()
+			m := q.memory(r.lsn)
+			if r.flags&store.Shared == 0 {
+				l.lost = append(l.lost, m)
+			} else {
+				l.shared = append(l.shared, r.delivery(m))
+				if m == nil && l.disk == nil && !e.closing { // the segment may be deleted when the lock is released
+					l.disk = e.db.NewSnapshot()
+					e.users.Add(1)
+				}
+			}
+			e.targetDone(r.lsn)
+		}
+		e.largest.Update(q, q.weight(), 0)
+		e.queued -= int64(b.n)
+		e.queuedBytes -= int64(b.bytes)
+	}
+	if q.w != nil {
+		q.keep(nil)
+		for _, x := range q.w.handedOut[q.w.begin:] {
+			if !x.done {
+				e.targetDone(x.lsn)
+			}
+		}
+	}
+	if e.err != nil {
+		e.rememberEnded(q.ClientID())
+	} else {
+		b := e.open.batch
+		e.open.ended = append(e.open.ended, q.ClientID())
+		b.Delete(sidKey('s', q.sid), nil)
+		b.Delete(sidKey('a', q.sid), nil)
+		if q.w != nil {
+			for id := range q.w.inbound {
+				b.Delete(idKey('d', q.sid, id), nil)
+			}
+			for id := range q.w.out {
+				b.Delete(idKey('o', q.sid, id), nil)
+			}
+		}
+		if q.hasSubs {
+			e.orphans = append(e.orphans, q.sid)
+		}
+	}
+	q.ended, q.w = true, nil
+	q.wait.Store(nil)
+}
+
+// tell reports the dropped messages and returns those that other sessions may get. It reads the disk and must be called
+// without holding mu.
+func (l *ending) tell() (shared []store.Delivery) {
+	if l.q == nil {
+		return nil
+	}
+	e := l.q.e
+	for _, m := range l.lost {
+		e.o.OnDrop(l.q.ClientID(), m, store.SessionEnded)
+	}
+	for _, d := range l.shared {
+		if d.Msg == nil && l.disk != nil {
+			m, err := readMessage(l.disk, d.LSN)
+			if err != nil {
+				l.q.unreadable(d.LSN, err)
+			}
+			d.Msg = m
+		}
+		if d.Msg != nil {
+			shared = append(shared, d)
+		}
+	}
+	if l.disk != nil {
+		defer e.users.Done()
+		if err := l.disk.Close(); err != nil {
+			e.log.Error("close snapshot", "err", err)
+		}
+	}
+	return shared
+}

@@ -1,0 +1,184 @@
+package disk
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Next never waits for the disk. Readers fetch the messages that it does not find in memory, in the order of the queue.
+// They also read ahead, because a client that acknowledges one message after the other would otherwise need a database
+// lookup for each. All sessions together read ahead at most readAhead bytes.
+
+// readers is the number of goroutines that read messages.
+const readers = 4
+
+const (
+	readMost  = 64        // messages fetched at a time without reading ahead
+	aheadMost = 512       // messages fetched at a time when reading ahead
+	readBytes = 256 << 10 // size of the messages fetched at a time
+	readAhead = 16 << 20  // no reading ahead while more fetched bytes are not delivered yet
+)
+
+// fetched is a message read by a reader, or the error.
+type fetched struct {
+	lsn  uint64
+	m    *packet.Publish
+	err  error
+	cost int32 // memory counted in Engine.ahead
+}
+
+// keep replaces the fetched messages of the session. The caller holds mu.
+func (q *queue) keep(read []fetched) {
+	for i := range q.w.read {
+		q.e.ahead -= int64(q.w.read[i].cost)
+	}
+	for i := range read {
+		if m := read[i].m; m != nil {
+			read[i].cost = int32(cost(m))
+			q.e.ahead += int64(read[i].cost)
+		}
+	}
+	q.w.read = read
+}
+
+// passed removes the fetched messages up to a number. The caller holds mu.
+func (q *queue) passed(lsn uint64) {
+	w := q.w
+	for len(w.read) > 0 && w.read[0].lsn <= lsn {
+		q.e.ahead -= int64(w.read[0].cost)
+		w.read[0] = fetched{}
+		w.read = w.read[1:]
+	}
+}
+
+// fetched returns the fetched message with a number, or nil.
+func (w *window) fetched(lsn uint64) *fetched {
+	for i := range w.read {
+		if w.read[i].lsn == lsn {
+			return &w.read[i]
+		}
+	}
+	return nil
+}
+
+// ask requests the first n queued messages from a reader. The caller holds mu.
+func (q *queue) ask(n int) {
+	if w := q.ensureWindow(); w.reading == 0 {
+		w.reading = min(n, readMost)
+		q.e.toRead = append(q.e.toRead, q)
+		q.e.readsReady.Signal()
+	}
+}
+
+// wanted returns the next queued messages that are not in memory. The caller holds mu.
+func (q *queue) wanted() (want []fetched) {
+	b := q.wait.Load()
+	if b == nil || q.w == nil {
+		return nil
+	}
+	most := q.w.reading
+	if q.e.ahead < readAhead {
+		most = aheadMost
+	}
+	bytes := 0
+	p := b.walk()
+	for range min(most, p.left) {
+		r := p.next()
+		if bytes += int(r.size); bytes > readBytes && len(want) > 0 {
+			break
+		}
+		if q.e.inMemory(r.lsn) == nil {
+			want = append(want, fetched{lsn: r.lsn})
+		}
+	}
+	return want
+}
+
+func (e *Engine) readLoop() {
+	for {
+		e.mu.Lock()
+		for len(e.toRead) == 0 && !e.closing {
+			e.readsReady.Wait()
+		}
+		if e.closing {
+			e.mu.Unlock()
+			return
+		}
+		q := e.toRead[0]
+		e.toRead[0] = nil
+		e.toRead = e.toRead[1:]
+		want := q.wanted()
+		e.mu.Unlock()
+
+		want = readMessages(e.db, want)
+
+		e.mu.Lock()
+		sink := q.sink()
+		if w := q.w; w != nil {
+			if w.reading = 0; sink != nil {
+				q.keep(want)
+				q.ready = true
+			}
+			q.dropEmptyWindow()
+		}
+		e.mu.Unlock()
+		if sink != nil {
+			sink.Ready()
+		}
+	}
+}
+
+// readMessages reads messages, which must be ordered by number. It stops early if a file cannot be opened at the
+// moment; the rest is requested again later.
+func readMessages(from pebble.Reader, want []fetched) []fetched {
+	if len(want) == 0 {
+		return nil
+	}
+	it, err := from.NewIter(between(messageKey(want[0].lsn, kindMessage), messageKey(want[len(want)-1].lsn+1, kindTargets)))
+	if err != nil {
+		it = nil
+	}
+	var key [10]byte
+	for i := range want {
+		x := &want[i]
+		k := appendMessageKey(key[:0], x.lsn, kindMessage)
+		if it != nil && it.SeekGE(k) && bytes.Equal(it.Key(), k) {
+			if v, err := it.ValueAndErr(); err == nil {
+				x.m, x.err = parseMessage(v)
+				continue
+			}
+		}
+		if x.m, x.err = readMessage(from, x.lsn); x.err != nil && isTemporary(x.err) {
+			want = want[:i]
+			break
+		}
+	}
+	if it != nil {
+		it.Close() //nolint:errcheck // errors were handled by readMessage
+	}
+	return want
+}
+
+// readMessage reads a message from the disk.
+func readMessage(from pebble.Reader, lsn uint64) (*packet.Publish, error) {
+	v, closer, err := from.Get(messageKey(lsn, kindMessage))
+	if err != nil {
+		return nil, err
+	}
+	m, err := parseMessage(v)
+	return m, cmp.Or(err, closer.Close())
+}
+
+// unreadable reports that a queued message cannot be read from the disk.
+func (q *queue) unreadable(lsn uint64, err error) {
+	q.e.log.Error("a queued message cannot be read", "client", q.ClientID(),
+		"key", fmt.Sprintf("%x", messageKey(lsn, kindMessage)), "err", damaged(err, q.e.o.Dir))
+	q.e.dropped.Add(1)
+	q.e.o.OnDrop(q.ClientID(), nil, store.Unreadable)
+}

@@ -1,0 +1,403 @@
+package disk
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// format is the version of the stored keys and records.
+const format = 2
+
+const (
+	keyFormat = "xformat"
+	keySid    = "xsid" // the highest session number used so far
+)
+
+// loading is temporary data for opening the store.
+type loading struct {
+	e    *Engine
+	all  []*queue                       // all sessions, by number
+	last uint32                         // the latest time in any record, in Unix seconds
+	sent map[uint64]map[uint64]recorded // QoS 2 messages in flight, by session and message number
+}
+
+// recorded is a stored QoS 2 message in flight.
+type recorded struct {
+	id uint16
+	outbound
+}
+
+// load reads everything except the messages and the subscriptions. The engine is not in use yet.
+func (e *Engine) load() error {
+	empty, err := checkFormat(e.db)
+	if err == nil && empty {
+		err = e.db.Set([]byte(keyFormat), []byte{format}, pebble.Sync)
+	}
+	if err != nil {
+		return err
+	}
+	if e.sid, err = highestSession(e.db); err != nil && !errors.Is(err, errShort) { // loading.session also raises it
+		return fmt.Errorf("read session numbers: %w", err)
+	}
+	l := &loading{e: e, sent: map[uint64]map[uint64]recorded{}}
+	for _, part := range []struct {
+		prefix byte
+		each   func(key, v []byte) error
+	}{
+		{'s', l.session},
+		{'a', l.cursor},
+		{'d', l.inbound},
+		{'o', l.outbound},
+		{'r', l.retained},
+	} {
+		if err := e.scan(part.prefix, part.each); err != nil {
+			return err
+		}
+	}
+	e.sessions.Reserve(len(l.all))
+	for _, q := range l.all {
+		e.sessions.Put(q)
+	}
+	e.loaded = l.all
+	if err := e.continueClock(l.last); err != nil {
+		return fmt.Errorf("read the time of the last message: %w", err)
+	}
+	if err := l.targets(); err != nil {
+		return err
+	}
+	for _, q := range l.all {
+		if q.w != nil { // the next cursor must include everything that this one has finished
+			for _, x := range q.w.handedOut {
+				q.last = max(q.last, x.end)
+			}
+		}
+		e.lsn = max(e.lsn, q.last)
+	}
+	return nil
+}
+
+// find returns the session with a number, or nil if it has ended.
+func (l *loading) find(sid uint64) *queue {
+	n := len(l.all)
+	if n == 0 {
+		return nil
+	}
+	if i := sid - l.all[0].sid; i < uint64(n) && l.all[i].sid == sid { // no session before it has ended
+		return l.all[i]
+	}
+	i, ok := slices.BinarySearchFunc(l.all, sid, func(q *queue, sid uint64) int { return cmp.Compare(q.sid, sid) })
+	if !ok {
+		return nil
+	}
+	return l.all[i]
+}
+
+// scan calls each for every key with this prefix.
+func (e *Engine) scan(prefix byte, each func(key, v []byte) error) error {
+	return eachRecord(e.db, withPrefix(prefix), func(key, v []byte) error { return inRecord(key, each(key, v)) })
+}
+
+// inRecord adds the key of a record to an error. It returns nil for nil.
+func inRecord(key []byte, err error) error {
+	if err != nil {
+		return fmt.Errorf("record %x: %w", key, err)
+	}
+	return nil
+}
+
+// sidOf returns the session number in a key, or 0.
+func sidOf(key []byte) uint64 {
+	if len(key) < 9 {
+		return 0
+	}
+	return binary.BigEndian.Uint64(key[1:])
+}
+
+// idOf returns the packet identifier in a result of idKey.
+func idOf(key []byte) uint16 { return binary.BigEndian.Uint16(key[9:]) }
+
+func (l *loading) session(key, v []byte) error {
+	q := &queue{e: l.e, sid: sidOf(key)}
+	if err := q.parseRecord(v); err != nil {
+		return err
+	}
+	l.all = append(l.all, q)
+	l.last = max(l.last, q.detached)
+	l.e.sid = max(l.e.sid, q.sid)
+	return nil
+}
+
+func (l *loading) cursor(key, v []byte) error {
+	last, beyond, err := parseCursor(v)
+	if err != nil {
+		return err
+	}
+	l.e.lsn = max(l.e.lsn, last)
+	q := l.find(sidOf(key))
+	if q == nil {
+		return nil
+	}
+	q.last = last
+	for _, s := range beyond { // the next cursor must contain them again
+		q.ensureWindow().handedOut = append(q.w.handedOut, handedOut{ref: ref{lsn: s.first}, end: s.last, done: true})
+	}
+	return nil
+}
+
+func (l *loading) inbound(key, _ []byte) error {
+	if len(key) != 11 {
+		return errShort
+	}
+	if q := l.find(sidOf(key)); q != nil {
+		q.ensureWindow().hold(idOf(key))
+	}
+	return nil
+}
+
+func (l *loading) outbound(key, v []byte) error {
+	x, err := parseOutbound(key, v)
+	if err != nil {
+		return err
+	}
+	sid := sidOf(key)
+	if l.sent[sid] == nil {
+		l.sent[sid] = map[uint64]recorded{}
+	}
+	l.sent[sid][x.lsn] = x
+	return nil
+}
+
+// parseOutbound decodes the record of a QoS 2 message in flight.
+func parseOutbound(key, v []byte) (x recorded, err error) {
+	r := reader{b: v}
+	o := outbound{recorded: r.byte() == 1, lsn: r.uint()}
+	if r.bad || len(key) != 11 {
+		return x, errShort
+	}
+	return recorded{id: idOf(key), outbound: o}, nil
+}
+
+func (l *loading) retained(_, v []byte) error {
+	m, err := parseMessage(v)
+	if err != nil {
+		return err
+	}
+	l.last = max(l.last, m.At)
+	l.e.SetRetained(m)
+	return nil
+}
+
+// targets reads the record of each group and skips the messages.
+func (l *loading) targets() error {
+	e := l.e
+	var last *segment
+	err := eachGroup(e.db, withPrefix('m'), func(key, v []byte) (uint64, error) {
+		if len(key) != 10 || key[9] != kindTargets {
+			return 0, fmt.Errorf("record %x: %w: message without a group", key, errShort)
+		}
+		first := sidOf(key)
+		if last != nil && last.full(first, e.o.SegmentMessages) {
+			last.end = first
+			last = nil
+		}
+		if last == nil {
+			last = &segment{first: first}
+			e.segments = append(e.segments, last)
+		}
+		n, err := l.group(last, first, v)
+		e.lsn = max(e.lsn, first+n-1)
+		return n, inRecord(key, err)
+	})
+	if err != nil {
+		return err
+	}
+	kept := e.segments[:0]
+	for i, s := range e.segments {
+		if i == len(e.segments)-1 {
+			s.end = e.lsn + 1
+		}
+		if s.live == 0 {
+			e.dead = append(e.dead, s)
+		} else {
+			kept = append(kept, s)
+		}
+	}
+	e.segments = kept
+	return nil
+}
+
+// group reads the targets of one group. n is the number of entries of the group.
+func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error) {
+	counted := uint64(0) // the last message that is included in s.bytes
+	return eachTarget(v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+		lsn := first + place
+		if lsn != counted {
+			counted = lsn
+			s.bytes += int64(size)
+		}
+		q := l.find(sid)
+		if q == nil || lsn <= q.last || q.finished(lsn) {
+			return
+		}
+		s.live++
+		r := ref{lsn: lsn, deliveryOpts: h, size: size}
+		x, sent := l.sent[sid][lsn]
+		if !sent {
+			q.push(&r)
+			return
+		}
+		w := q.ensureWindow()
+		i := w.search(lsn)
+		w.handedOut = slices.Insert(w.handedOut, i, handedOut{ref: r, end: lsn})
+		w.send(i, x.id, x.outbound)
+	})
+}
+
+// finished reports whether a number is in a finished range of the cursor.
+func (q *queue) finished(lsn uint64) bool {
+	if q.w == nil {
+		return false
+	}
+	i := q.w.search(lsn + 1)
+	return i > 0 && q.w.handedOut[i-1].done && lsn <= q.w.handedOut[i-1].end
+}
+
+// Recover implements store.Engine.
+func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
+	e.mu.Lock()
+	all := e.loaded
+	e.loaded = nil
+	e.mu.Unlock()
+	it, err := e.db.NewIter(withPrefix('u'))
+	if err != nil {
+		return fmt.Errorf("recover subscriptions: %w", err)
+	}
+	defer it.Close()
+	it.First()
+	subs := subscriptions{e: e, it: it}
+	now := e.o.Clock.Now() / 1e9
+	for _, q := range all {
+		st, err := q.stored(now)
+		if err == nil {
+			err = subs.of(q, st)
+		}
+		if err != nil {
+			return fmt.Errorf("recover session %q: %w", q.ClientID(), err)
+		}
+		if !yield(st) {
+			return nil
+		}
+	}
+	return subs.skipRest()
+}
+
+// subscriptions reads the subscriptions of all sessions, ordered by session number.
+type subscriptions struct {
+	e  *Engine
+	it *pebble.Iterator
+}
+
+// of reads the subscriptions and the user name of the next session.
+func (s *subscriptions) of(q *queue, st *store.StoredSession) error {
+	for ; s.it.Valid(); s.it.Next() {
+		sid := sidOf(s.it.Key())
+		if sid > q.sid {
+			break
+		}
+		if sid < q.sid {
+			s.orphan(sid)
+			continue
+		}
+		q.hasSubs = true
+		if isUserKey(s.it.Key()) {
+			st.User = string(s.it.Value())
+			continue
+		}
+		x, err := parseSub(s.it.Key(), s.it.Value())
+		if err != nil {
+			return inRecord(s.it.Key(), err)
+		}
+		st.Subs = append(st.Subs, x)
+	}
+	return s.it.Error()
+}
+
+// skipRest skips the remaining subscriptions, whose sessions have ended.
+func (s *subscriptions) skipRest() error {
+	for ; s.it.Valid(); s.it.Next() {
+		s.orphan(sidOf(s.it.Key()))
+	}
+	return s.it.Error()
+}
+
+// orphan schedules the subscriptions of an ended session for deletion.
+func (s *subscriptions) orphan(sid uint64) {
+	s.e.mu.Lock()
+	defer s.e.mu.Unlock()
+	if n := len(s.e.orphans); n == 0 || s.e.orphans[n-1] != sid {
+		s.e.orphans = append(s.e.orphans, sid)
+	}
+}
+
+// subOwed is a flag next to the subscription options, which use six bits.
+const subOwed = 0x80
+
+// appendSub encodes a subscription.
+func appendSub(b []byte, s *store.Sub) []byte {
+	bits := byte(s.Options)
+	if s.RetainedPending {
+		bits |= subOwed
+	}
+	return binary.AppendUvarint(append(b, bits), uint64(s.ID))
+}
+
+// parseSub decodes a subscription.
+func parseSub(key, v []byte) (s store.Sub, err error) {
+	r := reader{b: v}
+	bits := r.byte()
+	s = store.Sub{Options: packet.SubOptions(bits &^ subOwed), RetainedPending: bits&subOwed != 0, ID: uint32(r.uint())}
+	if r.bad || len(key) < 9 {
+		return s, errShort
+	}
+	s.Filter = string(key[9:])
+	return s, nil
+}
+
+// stored returns the session for Recover. A session that was connected during a crash becomes disconnected.
+func (q *queue) stored(now int64) (*store.StoredSession, error) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q.detached == 0 { // it was connected during the crash
+		q.detached, q.armed = uint32(now), q.will() != nil
+		if !e.requestCommit(nil, 0) {
+			return nil, e.err
+		}
+		q.save()
+	}
+	st := &store.StoredSession{
+		ClientID: q.ClientID(), Session: q, Expiry: q.expiry, Detached: int64(q.detached), Will: q.will(), WillArmed: q.armed,
+		Inbound: q.inboundIDs(), Out: q.outbounds(),
+	}
+	for i := range st.Out {
+		o := &st.Out[i]
+		k := q.place(o.LSN)
+		if o.PubrecSeen || k < 0 {
+			continue
+		}
+		m, err := readMessage(e.db, o.LSN)
+		if err != nil {
+			return nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
+		}
+		o.Delivery = q.w.handedOut[k].delivery(m)
+	}
+	return st, nil
+}

@@ -1,0 +1,116 @@
+package disk
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+)
+
+// inNewDir calls f, which writes to an empty directory, and removes the files if f fails. Until f has finished, a file
+// in the directory prevents brokers from using it.
+func inNewDir(dir string, f func() error) (err error) {
+	names, err := os.ReadDir(dir)
+	made := errors.Is(err, fs.ErrNotExist)
+	switch {
+	case err != nil && !made:
+		return err
+	case len(names) > 0 && exists(vfs.Default, filepath.Join(dir, restoringName)):
+		return ErrRestoring
+	case len(names) > 1 || len(names) == 1 && names[0].Name() != "lost+found": // exists on a new disk
+		return ErrNotEmpty
+	}
+	if err := makeDirs(dir, ""); err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			err = errors.Join(err, clean(dir, made))
+		}
+	}()
+	sign := filepath.Join(dir, restoringName)
+	note := []byte("`myelin store restore` or `import` has not finished writing this directory.\n")
+	if err := os.WriteFile(sign, note, 0o600); err != nil {
+		return err
+	}
+	if err := syncDir(vfs.Default, dir); err != nil {
+		return err
+	}
+	if made { // the parent of an existing directory may not be accessible for this user
+		if err := syncDir(vfs.Default, filepath.Dir(filepath.Clean(dir))); err != nil {
+			return err
+		}
+	}
+	if err := f(); err != nil {
+		return err
+	}
+	if err := giveAll(dir, dir); err != nil {
+		return err
+	}
+	if err := syncDir(vfs.Default, dir); err != nil {
+		return err
+	}
+	if err := os.Remove(sign); err != nil {
+		return err
+	}
+	return syncDir(vfs.Default, dir)
+}
+
+func exists(in FS, file string) bool {
+	_, err := in.Stat(file)
+	return err == nil
+}
+
+// clean removes the files that were created, restoringName last.
+func clean(dir string, made bool) error {
+	names, err := os.ReadDir(dir)
+	for _, x := range names {
+		if x.Name() != restoringName && x.Name() != "lost+found" {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, x.Name())))
+		}
+	}
+	if err != nil {
+		return err
+	}
+	if err := os.Remove(filepath.Join(dir, restoringName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if made {
+		return os.Remove(dir)
+	}
+	return nil
+}
+
+// makeDirs creates a directory and its missing parents with mode 0700. They get the owner of the directory like or, if
+// that is "", of the closest existing parent.
+func makeDirs(dir, like string) error {
+	var made []string
+	at := filepath.Clean(dir)
+	for ; !exists(vfs.Default, at) && at != filepath.Dir(at); at = filepath.Dir(at) {
+		made = append(made, at)
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if like == "" {
+		like = at
+	}
+	for _, x := range made {
+		control.MatchOwner(x, like)
+	}
+	return nil
+}
+
+// giveAll gives the files in a directory the owner of the directory like, so that a broker can use files that root has
+// created.
+func giveAll(dir, like string) error {
+	names, err := os.ReadDir(dir)
+	for _, x := range names {
+		control.MatchOwner(filepath.Join(dir, x.Name()), like)
+	}
+	return err
+}

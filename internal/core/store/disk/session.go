@@ -1,0 +1,375 @@
+package disk
+
+import (
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Claim implements store.Engine.
+func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
+	var l ending
+	e.mu.Lock()
+	q := e.sessions.Get(r.ClientID)
+	if q == nil && r.Expiry == 0 && !e.endedOnDisk[r.ClientID] { // there is no session, and none is created
+		e.mu.Unlock()
+		s.Claimed(nil, nil, nil)
+		return
+	}
+	if err := e.writeError(); err != nil {
+		e.mu.Unlock()
+		s.Claimed(nil, nil, err)
+		return
+	}
+	if r.Clean && q != nil {
+		q.end(&l)
+		q = nil
+	}
+	answer := claimed{sink: s}
+	switch {
+	case q != nil:
+		answer.st = &store.State{Queued: q.n(), Inbound: q.inboundIDs(), Out: q.outbounds()}
+	case r.Expiry > 0:
+		q = e.newQueue(r.ClientID)
+		e.sessions.Put(q)
+	}
+	if q != nil {
+		w := q.ensureWindow()
+		w.sink, w.will, q.ready = s, r.Will, false
+		q.expiry, q.armed, q.detached = r.Expiry, false, 0
+		q.save()
+		if r.User != "" {
+			q.hasSubs = true
+			e.open.batch.Set(userKey(q.sid), []byte(r.User), nil)
+		}
+		answer.s = q
+	}
+	e.requestCommit(nil, 0)
+	e.open.claims = append(e.open.claims, answer)
+	e.mu.Unlock()
+	l.tell()
+}
+
+// newQueue returns a session with the next number, and records that the number is used. The caller holds mu.
+func (e *Engine) newQueue(clientID string) *queue {
+	e.sid++
+	e.open.batch.Set([]byte(keySid), binary.BigEndian.AppendUint64(nil, e.sid), nil)
+	q := &queue{e: e, sid: e.sid, last: e.lsn}
+	q.setID(clientID)
+	return q
+}
+
+// inboundIDs returns the QoS 2 identifiers received from the client, in order.
+func (q *queue) inboundIDs() []uint16 {
+	if q.w == nil || len(q.w.inbound) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(q.w.inbound))
+}
+
+// outbounds returns the QoS 2 messages in flight, in order, without their contents.
+func (q *queue) outbounds() []store.Outbound {
+	if q.w == nil {
+		return nil
+	}
+	var out []store.Outbound
+	for id, o := range q.w.out {
+		out = append(out, store.Outbound{LSN: o.lsn, ID: id, PubrecSeen: o.recorded})
+	}
+	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.LSN, b.LSN) })
+	return out
+}
+
+// Next implements store.Session.
+func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
+	e := q.e
+	var expired []*packet.Publish
+	var bad []fetched
+	e.mu.Lock()
+	missing := false
+	for n < len(buf) && q.n() > 0 {
+		lsn := q.waiting()
+		m := e.inMemory(lsn)
+		if m == nil && q.w != nil {
+			if r := q.w.fetched(lsn); r != nil {
+				if m = r.m; m == nil { // it stays unfinished, and is tried again after a restart
+					bad = append(bad, *r)
+					q.handOut()
+					continue
+				}
+			}
+		}
+		if m == nil {
+			missing = true
+			break
+		}
+		i := q.handOut()
+		if _, over := m.Left(now); over { // [MQTT-3.3.2-5]
+			expired = append(expired, m)
+			q.finish(i)
+			continue
+		}
+		buf[n] = q.w.handedOut[i].delivery(m)
+		n++
+	}
+	q.ready = q.n() > 0
+	more = q.ready && !missing
+	if missing { // Ready is called when they have been read
+		q.ask(len(buf) - n)
+	}
+	e.mu.Unlock()
+	for _, r := range bad {
+		q.unreadable(r.lsn, r.err)
+	}
+	for _, m := range expired {
+		e.expired.Add(1)
+		e.o.OnDrop(q.ClientID(), m, store.Expired)
+	}
+	return n, more
+}
+
+// QueueRetained implements store.Session.
+func (q *queue) QueueRetained(name string, t store.Target) bool {
+	e := q.e
+	var l deferredCalls
+	e.mu.Lock()
+	m := e.RetainedMessage(name)
+	if m == nil || q.ended {
+		e.mu.Unlock()
+		return false
+	}
+	t.To, t.QoS = q, min(t.QoS, m.QoS())
+	if e.put(m, []store.Target{t}, false, nil, 0, &l) > 0 {
+		e.requestCommit(nil, 0)
+	}
+	e.mu.Unlock()
+	l.run(e)
+	return true
+}
+
+// Ack implements store.Session.
+func (q *queue) Ack(lsn ...uint64) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, n := range lsn {
+		i := q.place(n)
+		if i < 0 {
+			continue
+		}
+		w := q.w
+		if pid := w.handedOut[i].pid; pid != 0 && w.out[pid].lsn == n {
+			if delete(w.out, pid); len(w.out) == 0 {
+				w.out = nil
+			}
+			if e.err == nil { // in the same group as the cursor
+				e.open.batch.Delete(idKey('o', q.sid, pid), nil)
+			}
+		}
+		q.finish(i)
+	}
+}
+
+// Queued implements store.Session.
+func (q *queue) Queued() (messages, bytes int) {
+	if q.wait.Load() == nil { // most are empty, and a list of all sessions must not take the lock for each
+		return 0, 0
+	}
+	q.e.mu.Lock()
+	defer q.e.mu.Unlock()
+	return q.n(), q.bytes()
+}
+
+// Subscribe implements store.Session.
+func (q *queue) Subscribe(subs []store.Sub, c store.Completer, tok uint64) (done bool) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q.ended {
+		return true
+	}
+	if e.rejectIfStuck(c, tok) || !e.requestCommit(c, tok) {
+		return false
+	}
+	q.hasSubs = true
+	for _, s := range subs {
+		e.open.batch.Set(filterKey(q.sid, s.Filter), appendSub(nil, &s), nil)
+	}
+	return false
+}
+
+// RetainedQueued implements store.Session. It is stored together with the messages queued before it, or later.
+func (q *queue) RetainedQueued(sub store.Sub) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q.ended || e.err != nil {
+		return
+	}
+	sub.RetainedPending = false
+	e.open.batch.Set(filterKey(q.sid, sub.Filter), appendSub(nil, &sub), nil)
+	e.commitSoon()
+}
+
+// Unsubscribe implements store.Session.
+func (q *queue) Unsubscribe(filters []string, c store.Completer, tok uint64) (done bool) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q.ended {
+		return true
+	}
+	if !e.requestCommit(c, tok) {
+		return false
+	}
+	for _, f := range filters {
+		e.open.batch.Delete(filterKey(q.sid, f), nil)
+	}
+	return false
+}
+
+// hold stores a QoS 2 identifier of the publisher.
+func (q *queue) hold(id uint16) {
+	q.ensureWindow().hold(id)
+	q.e.open.batch.Set(idKey('d', q.sid, id), nil, nil)
+}
+
+func (w *window) hold(id uint16) {
+	if w.inbound == nil {
+		w.inbound = map[uint16]struct{}{}
+	}
+	w.inbound[id] = struct{}{}
+}
+
+// RecordPubrel implements store.Session.
+func (q *queue) RecordPubrel(id uint16, c store.Completer, tok uint64) (done bool) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q.ended || q.w == nil {
+		return true
+	}
+	if _, held := q.w.inbound[id]; !held {
+		return true
+	}
+	if !e.requestCommit(c, tok) {
+		return false
+	}
+	if delete(q.w.inbound, id); len(q.w.inbound) == 0 {
+		q.w.inbound = nil
+	}
+	e.open.batch.Delete(idKey('d', q.sid, id), nil)
+	return false
+}
+
+// RecordPublish implements store.Session.
+func (q *queue) RecordPublish(lsn uint64, id uint16, c store.Completer, tok uint64) (done bool) {
+	return q.record(id, outbound{lsn: lsn}, c, tok)
+}
+
+// RecordPubrec implements store.Session.
+func (q *queue) RecordPubrec(id uint16, c store.Completer, tok uint64) (done bool) {
+	var o outbound
+	q.e.mu.Lock()
+	if q.w != nil {
+		o = q.w.out[id]
+	}
+	q.e.mu.Unlock()
+	return q.record(id, outbound{o.lsn, true}, c, tok)
+}
+
+// record stores the state of a QoS 2 message in flight.
+func (q *queue) record(id uint16, o outbound, c store.Completer, tok uint64) (done bool) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	i := q.place(o.lsn)
+	if i < 0 || q.ended { // it is finished
+		return true
+	}
+	if !e.requestCommit(c, tok) {
+		return false
+	}
+	q.w.send(i, id, o)
+	v := binary.AppendUvarint([]byte{0}, o.lsn)
+	if o.recorded {
+		v[0] = 1
+	}
+	e.open.batch.Set(idKey('o', q.sid, id), v, nil)
+	return false
+}
+
+// send sets the QoS 2 identifier of the message at index i.
+func (w *window) send(i int, id uint16, o outbound) {
+	if w.out == nil {
+		w.out = map[uint16]outbound{}
+	}
+	w.handedOut[i].pid = id
+	w.out[id] = o
+}
+
+// Detach implements store.Session.
+func (q *queue) Detach(expiry uint32, armed bool, c store.Completer, tok uint64) (done bool) {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if q.ended {
+		return true
+	}
+	if w := q.w; w != nil {
+		w.sink = nil
+		q.keep(nil)
+		if !armed {
+			w.will = nil
+		}
+	}
+	q.expiry, q.detached, q.armed = expiry, uint32(e.o.Clock.Now()/1e9), q.will() != nil
+	q.dropEmptyWindow()
+	if e.requestCommit(c, tok) {
+		q.save()
+	}
+	return c == nil
+}
+
+// SharedDeliveries implements store.Session. It reads the disk without holding the lock, which is safe because the
+// session still needs the messages.
+func (q *queue) SharedDeliveries() (shared []store.Delivery) {
+	e := q.e
+	e.mu.Lock()
+	b := q.wait.Load()
+	if b == nil || e.closing {
+		e.mu.Unlock()
+		return nil
+	}
+	for p := b.walk(); p.left > 0; {
+		if r := p.next(); r.flags&store.Shared != 0 {
+			shared = append(shared, r.delivery(q.memory(r.lsn)))
+		}
+	}
+	e.users.Add(1)
+	e.mu.Unlock()
+	defer e.users.Done()
+	for i := range shared {
+		if d := &shared[i]; d.Msg == nil {
+			d.Msg, _ = readMessage(e.db, d.LSN) // End reports the error
+		}
+	}
+	return slices.DeleteFunc(shared, func(d store.Delivery) bool { return d.Msg == nil })
+}
+
+// End implements store.Session.
+func (q *queue) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {
+	var l ending
+	e := q.e
+	e.mu.Lock()
+	if done = q.ended || c == nil; !q.ended {
+		q.end(&l)
+		e.requestCommit(c, tok)
+	}
+	e.mu.Unlock()
+	return l.tell(), done
+}

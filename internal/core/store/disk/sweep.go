@@ -1,0 +1,248 @@
+package disk
+
+import (
+	"bytes"
+	"encoding/binary"
+	"fmt"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// The sweeper runs in the background. It deletes the subscriptions of ended sessions, and finished messages in segments
+// that a few slow sessions keep alive.
+//
+// sweepEvery is the interval between two runs.
+const sweepEvery = 5 * time.Second
+
+// A segment is thinned out when less than one in thinBelow messages is still needed.
+const thinBelow = 5
+
+func (e *Engine) sweepLoop() {
+	for range clock.Ticks(e.life.Done(), sweepEvery) {
+		if err := e.sweep(); err != nil {
+			e.log.Error("tidy the store", "err", err)
+		}
+	}
+}
+
+func (e *Engine) sweep() error {
+	e.mu.Lock()
+	orphans := e.orphans
+	e.orphans = nil
+	e.mu.Unlock()
+	for _, sid := range orphans {
+		if err := e.sweepFilters(sid); err != nil {
+			return fmt.Errorf("delete subscriptions: %w", err)
+		}
+	}
+	segments := e.sparse()
+	if len(segments) == 0 {
+		return nil
+	}
+	if err := e.thin(segments); err != nil {
+		return fmt.Errorf("thin out messages: %w", err)
+	}
+	return nil
+}
+
+// sweepAtOnce is the number of subscriptions deleted while holding the lock once. They are read without the lock.
+const sweepAtOnce = 256
+
+// sweepFilters deletes all subscriptions of a session.
+func (e *Engine) sweepFilters(sid uint64) error {
+	it, err := e.db.NewIter(ofSession('u', sid))
+	if err != nil {
+		return err
+	}
+	var keys [][]byte
+	for more := it.First(); more; {
+		for keys = keys[:0]; more && len(keys) < sweepAtOnce; more = it.Next() {
+			keys = append(keys, bytes.Clone(it.Key()))
+		}
+		e.mu.Lock()
+		if e.err != nil {
+			e.mu.Unlock()
+			break
+		}
+		for _, k := range keys {
+			e.open.batch.Delete(k, nil)
+		}
+		e.open.due = true
+		e.mu.Unlock()
+	}
+	return it.Close()
+}
+
+// thinMost is the maximum number of segments thinned out in one run.
+const thinMost = 64
+
+// sparse returns the segments that should be thinned out.
+func (e *Engine) sparse() (segments []*segment) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.err != nil || e.closing {
+		return nil
+	}
+	for _, s := range e.segments {
+		if s.end == 0 || s.end > e.written+1 || len(segments) == thinMost {
+			break // later segments are newer
+		}
+		if s.kept == 0 {
+			s.kept = int64(s.end - s.first)
+		}
+		if s.live < s.kept/thinBelow {
+			segments = append(segments, s)
+		}
+	}
+	return segments
+}
+
+// thin deletes the finished messages of segments, which must be completely on the disk.
+func (e *Engine) thin(segments []*segment) error {
+	all := make([][]groupRecord, len(segments))
+	by := map[uint64]*queue{}
+	for i, s := range segments {
+		keys := between(messageKey(s.first, kindTargets), messageKey(s.end, kindTargets))
+		err := eachGroup(e.db, keys, func(key, v []byte) (uint64, error) {
+			all[i] = append(all[i], groupRecord{sidOf(key), bytes.Clone(v)})
+			n, err := eachTarget(v, func(_ uint64, _ uint32, sid uint64, _ deliveryOpts) { by[sid] = nil })
+			return n, inRecord(key, err)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	e.eachQueue(func(q *queue) {
+		if _, ok := by[q.sid]; ok {
+			by[q.sid] = q
+		}
+	})
+	var buf []byte
+	for i, s := range segments {
+		live, kept := map[*queue]map[uint64]bool{}, int64(0)
+		for _, g := range all[i] {
+			e.mu.Lock()
+			if e.err != nil {
+				e.mu.Unlock()
+				return nil
+			}
+			if s.live > 0 { // otherwise the whole segment is deleted
+				var n int64
+				buf, n = e.thinGroup(g, s, by, live, buf[:0])
+				kept += n
+			}
+			e.mu.Unlock()
+		}
+		e.mu.Lock()
+		s.kept = max(kept, 1)
+		e.mu.Unlock()
+	}
+	return nil
+}
+
+// eachQueue calls f for every session while holding mu, which it releases from time to time. Sessions that start or end
+// meanwhile may be missed, and some sessions may be visited twice.
+func (e *Engine) eachQueue(f func(q *queue)) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for i, parts := 0, e.sessions.Parts(); i < parts; i++ {
+		for q := range e.sessions.Part(i) {
+			f(q)
+		}
+		e.mu.Unlock()
+		e.mu.Lock()
+		if now := e.sessions.Parts(); now != parts { // the set was rebuilt: start again
+			i, parts = -1, now
+		}
+	}
+}
+
+// needs reports whether the session still needs a message of a segment. live caches the needed messages by session. The
+// caller holds mu.
+func (q *queue) needs(lsn uint64, s *segment, live map[*queue]map[uint64]bool) bool {
+	if q == nil || q.ended {
+		return false
+	}
+	l, ok := live[q]
+	if !ok {
+		l = map[uint64]bool{}
+		live[q] = l
+		if b := q.wait.Load(); b != nil {
+			for p := b.walk(); p.left > 0; {
+				r := p.next()
+				if r.lsn >= s.end {
+					break
+				}
+				l[r.lsn] = true
+			}
+		}
+		if q.w != nil {
+			for _, x := range q.w.handedOut[q.w.begin:] {
+				if !x.done {
+					l[x.lsn] = true
+				}
+			}
+		}
+	}
+	return l[lsn]
+}
+
+// groupRecord is the stored record of a group's targets.
+type groupRecord struct {
+	first uint64
+	v     []byte
+}
+
+// listed is a message in the record of a group.
+type listed struct {
+	place   uint64
+	size    uint32
+	targets []target
+}
+
+// thinGroup rewrites the record of a group without the finished targets, and deletes messages that have no targets
+// left. Both are part of the open group, so that later changes to the segment come after them. by maps session numbers
+// to sessions, buf is reused. kept is the number of remaining messages. The caller holds mu.
+func (e *Engine) thinGroup(
+	g groupRecord, s *segment, by map[uint64]*queue, live map[*queue]map[uint64]bool, buf []byte,
+) (_ []byte, kept int64) {
+	var out []listed
+	n, err := eachTarget(g.v, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+		if k := len(out); k == 0 || out[k-1].place != place {
+			out = append(out, listed{place: place, size: size})
+		}
+		if q := by[sid]; q.needs(g.first+place, s, live) {
+			m := &out[len(out)-1]
+			m.targets = append(m.targets, target{q, h})
+		}
+	})
+	if err != nil {
+		return buf, int64(len(out))
+	}
+	b := e.open.batch
+	for _, m := range out {
+		if len(m.targets) > 0 {
+			kept++
+			continue
+		}
+		b.Delete(messageKey(g.first+m.place, kindMessage), nil)
+	}
+	if kept == int64(len(out)) {
+		return buf, kept
+	}
+	e.open.due = true
+	if kept == 0 {
+		b.Delete(messageKey(g.first, kindTargets), nil)
+		return buf, 0
+	}
+	buf = binary.AppendUvarint(buf, n)
+	buf = binary.AppendUvarint(buf, uint64(kept))
+	for _, m := range out {
+		if len(m.targets) > 0 {
+			buf = appendTargets(buf, m.place, m.size, m.targets)
+		}
+	}
+	b.Set(messageKey(g.first, kindTargets), buf, nil)
+	return buf, kept
+}

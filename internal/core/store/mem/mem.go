@@ -1,0 +1,154 @@
+// Package mem is a store in memory. Every call completes at once, and nothing survives the end of the process. Start
+// with Engine.Publish.
+package mem
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Options configure an Engine.
+type Options struct {
+	// Limits apply to the queues of the sessions.
+	Limits session.Limits
+	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
+	Leaf *store.LeafMark
+	// MaxRetained and MaxRetainedBytes limit the retained messages; 0 means no limit. A message above a limit is
+	// delivered, but not retained; OnDrop is called, and the message that it should have replaced is removed.
+	MaxRetained      int
+	MaxRetainedBytes int64
+	// NoRetain turns off retained messages.
+	NoRetain bool
+	// OnDrop is called for every message that is dropped because of a limit, because it expired or because its session
+	// ended. clientID is "" for a retained message. OnDrop must not block and must not call the engine. It may be nil.
+	OnDrop func(clientID string, m *packet.Publish, why store.Reason)
+}
+
+// Engine is a store.Engine in memory.
+type Engine struct {
+	o   Options
+	lsn atomic.Uint64
+
+	retainedMu sync.Mutex // serializes changes of RetainedMessages
+	store.RetainedMessages
+
+	mu       sync.Mutex // guards sessions
+	sessions map[string]*queue
+
+	queued, queuedBytes atomic.Int64
+	dropped, expired    atomic.Uint64
+	largest             store.LargestQueues[*queue]
+}
+
+// Open returns an empty store.
+func Open(o Options) *Engine {
+	if o.OnDrop == nil {
+		o.OnDrop = func(string, *packet.Publish, store.Reason) {}
+	}
+	e := &Engine{o: o, sessions: map[string]*queue{}}
+	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes)
+	return e
+}
+
+// Publish implements store.Engine.
+func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound, _ store.Completer, _ uint64) (done bool, err error) {
+	if e.o.Limits.Policy == session.Refuse {
+		for i := range to {
+			if err := to[i].To.(*queue).refuses(m); err != nil {
+				return true, err
+			}
+		}
+	}
+	if m.Retain() && !in.Redelivery && !e.o.NoRetain {
+		e.retain(m)
+	}
+	if len(to) == 0 {
+		return true, nil
+	}
+	lsn := e.lsn.Add(1)
+	for i := range to {
+		to[i].To.(*queue).put(m, "", &to[i], lsn)
+	}
+	return true, nil
+}
+
+// retain replaces or removes the retained message of a topic. [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-7]
+func (e *Engine) retain(m *packet.Publish) {
+	e.retainedMu.Lock()
+	defer e.retainedMu.Unlock()
+	if len(m.Payload()) == 0 {
+		e.RemoveRetained(string(m.Topic()))
+	} else if stored, _ := e.SetRetained(m); !stored {
+		e.o.OnDrop("", m, store.RetainedFull)
+	}
+}
+
+// ExpireRetained implements store.Engine.
+func (e *Engine) ExpireRetained(m *packet.Publish) {
+	topic := string(m.Topic())
+	e.retainedMu.Lock()
+	current := e.RetainedMessage(topic) == m
+	if current {
+		e.RemoveRetained(topic)
+	}
+	e.retainedMu.Unlock()
+	if current {
+		e.expired.Add(1)
+		e.o.OnDrop("", m, store.Expired)
+	}
+}
+
+// Claim implements store.Engine.
+func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
+	var discarded *queue
+	e.mu.Lock()
+	q := e.sessions[r.ClientID]
+	if r.Clean {
+		delete(e.sessions, r.ClientID)
+		discarded, q = q, nil
+	}
+	resumed := q != nil
+	if q == nil && r.Expiry > 0 {
+		q = &queue{e: e, id: r.ClientID}
+		e.sessions[r.ClientID] = q
+	}
+	e.mu.Unlock()
+	if discarded != nil {
+		discarded.End(nil, 0)
+	}
+	switch {
+	case q == nil:
+		s.Claimed(nil, nil, nil)
+	case resumed:
+		n, _ := q.Queued()
+		q.attach(s)
+		s.Claimed(q, &store.State{Queued: n}, nil)
+	default:
+		q.attach(s)
+		s.Claimed(q, nil, nil)
+	}
+}
+
+// Stats implements store.Engine.
+func (e *Engine) Stats() store.Stats {
+	e.mu.Lock()
+	n := len(e.sessions)
+	e.mu.Unlock()
+	retained, retainedBytes := e.RetainedSize()
+	return store.Stats{
+		Sessions: n, Queued: int(e.queued.Load()), QueuedBytes: e.queuedBytes.Load(),
+		Retained: retained, RetainedBytes: retainedBytes,
+		Dropped: e.dropped.Load(), Expired: e.expired.Load(), Free: -1,
+	}
+}
+
+// Recover implements store.Engine. There are never any stored sessions.
+func (e *Engine) Recover(func(*store.StoredSession) bool) error { return nil }
+
+// Close implements store.Engine.
+func (e *Engine) Close(context.Context) error { return nil }

@@ -1,0 +1,307 @@
+package replicated
+
+import (
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// The first bytes of the database's keys. Each row refers only to rows that are sorted before it.
+const (
+	keyHead         = 'a'
+	keyGroup        = 'g' // + filter
+	keyMessage      = 'm' // + serial
+	keyRetained     = 'r' // + topic
+	keySession      = 's' // + number
+	keySubscription = 'u' // + number of the session + filter
+	keyPage         = 'v' // + number of the session + number of the page
+)
+
+// pageSize is how many entries of a queue share a row.
+const pageSize = 128
+
+// ErrOtherCluster means that the state of this node was not made from the log that the other nodes have.
+var ErrOtherCluster = errors.New("it belongs to another cluster")
+
+func key(prefix byte, name string, numbers ...uint64) []byte {
+	k := append(make([]byte, 0, 1+8*len(numbers)+len(name)), prefix)
+	for _, n := range numbers {
+		k = binary.BigEndian.AppendUint64(k, n)
+	}
+	return append(k, name...)
+}
+
+// unsaved is what has changed since the last checkpoint. A message that was delivered in between is never written.
+type unsaved struct {
+	messages         []*message
+	sessions         []*session
+	groups, retained map[string]struct{}
+}
+
+// sessionChanges may name a thing several times.
+type sessionChanges struct {
+	filters []string
+	pages   []uint64
+}
+
+func newUnsaved() unsaved {
+	return unsaved{groups: map[string]struct{}{}, retained: map[string]struct{}{}}
+}
+
+func (u *unsaved) session(s *session) *sessionChanges {
+	if s.changes == nil {
+		s.changes = new(sessionChanges)
+		u.sessions = append(u.sessions, s)
+	}
+	return s.changes
+}
+
+func (u *unsaved) subscription(s *session, filter string) {
+	c := u.session(s)
+	c.filters = append(c.filters, filter)
+}
+
+func (u *unsaved) entry(s *session, serial uint64) {
+	c := u.session(s)
+	if recent := c.pages[max(0, len(c.pages)-2):]; !slices.Contains(recent, serial/pageSize) { // a queue has two ends
+		c.pages = append(c.pages, serial/pageSize)
+	}
+}
+
+// checkpoint calls write for each row that has changed. An empty value deletes the row. Nodes at the same position have
+// the same rows, whenever they made their checkpoints.
+func (st *state) checkpoint(write func(key, value []byte)) {
+	c := new(codec)
+	row := func(key []byte) {
+		write(key, c.b)
+		c.b = c.b[:0]
+	}
+	c.head(st)
+	row(key(keyHead, ""))
+	for name := range st.unsaved.groups {
+		if g := st.groups[name]; g != nil {
+			number(c, &g.turn)
+		}
+		row(key(keyGroup, name))
+	}
+	for _, m := range st.unsaved.messages {
+		if m == nil {
+			continue
+		}
+		if needed := m.references > 0; needed != m.saved {
+			if m.saved = needed; needed {
+				c.message(m)
+			}
+			row(key(keyMessage, "", m.serial))
+		}
+	}
+	for name := range st.unsaved.retained {
+		if m := st.retained[name]; m != nil {
+			number(c, &m.serial)
+		}
+		row(key(keyRetained, name))
+	}
+	for _, s := range st.unsaved.sessions {
+		if !s.ended {
+			c.session(s, nil)
+		}
+		row(key(keySession, "", s.number))
+		for _, filter := range s.changes.filters {
+			if sub, ok := s.subs[filter]; ok {
+				c.sub(&sub)
+			}
+			row(key(keySubscription, filter, s.number))
+		}
+		slices.Sort(s.changes.pages)
+		for _, page := range slices.Compact(s.changes.pages) {
+			c.writePage(&s.queue, page)
+			row(key(keyPage, "", s.number, page))
+		}
+	}
+	st.markSaved()
+}
+
+func (st *state) markSaved() {
+	for _, s := range st.unsaved.sessions {
+		s.changes = nil
+	}
+	st.unsaved = newUnsaved()
+}
+
+func (c *codec) head(st *state) {
+	c.version()
+	logID := st.logID
+	if c.text(&logID); logID != st.logID {
+		c.fail(ErrOtherCluster)
+	}
+	number(c, &st.position)
+	number(c, &st.now)
+	number(c, &st.uptime)
+	number(c, &st.serial)
+	c.rules(&st.rules)
+	for i := range c.length(len(st.nodes)) {
+		var n *node
+		if c.reading {
+			n = st.addNode(string(c.bytes(nil)))
+		} else {
+			n = st.nodes[i]
+			c.text(&n.name)
+		}
+		number(c, &n.incarnation)
+		number(c, &n.former)
+		number(c, &n.lastBlock)
+		number(c, &n.heard)
+		number(c, &n.saved)
+		c.flag(&n.up)
+	}
+}
+
+func (c *codec) message(m *message) {
+	number(c, &m.at)
+	c.publish(&m.publish)
+}
+
+// session needs l only for reading, like entry.
+func (c *codec) session(s *session, l *loader) {
+	c.text(&s.clientID)
+	c.text(&s.user)
+	number(c, &s.expiry)
+	number(c, &s.since)
+	number(c, &s.claimed)
+	c.will(&s.will)
+	if number(c, &s.epoch); s.epoch != 0 {
+		if !c.reading {
+			c.text(&s.node.name)
+		} else if s.node = l.node(string(c.bytes(nil))); s.node == nil {
+			c.fail(store.ErrDamaged)
+		}
+		c.connection(&s.connection)
+	}
+	number(c, &s.queue.first)
+	length := uint32(len(s.queue.entries))
+	if number(c, &length); c.reading && length > 0 {
+		s.queue.entries = make([]entry, length)
+	}
+	list(c, new(sortedKeys(s.inbound)), func(c *codec, id *uint16) {
+		if number(c, id); c.reading {
+			put(&s.inbound, *id, struct{}{})
+		}
+	})
+	list(c, new(sortedKeys(s.inflight)), func(c *codec, serial *uint64) {
+		number(c, serial)
+		f := s.inflight[*serial]
+		if number(c, &f.id); c.present(f.message != nil) {
+			c.entry(&f.entry, l)
+		}
+		if c.reading {
+			put(&s.inflight, *serial, f)
+		}
+	})
+}
+
+func (c *codec) entry(e *entry, l *loader) {
+	if c.reading {
+		e.message = l.readReference(c)
+	} else {
+		number(c, &e.message.serial)
+	}
+	c.options(&e.deliveryOptions)
+}
+
+func (c *codec) writePage(q *queue, page uint64) {
+	for serial := max(page*pageSize, q.first); serial < min((page+1)*pageSize, q.end()); serial++ {
+		if e := &q.entries[serial-q.first]; e.message != nil {
+			number(c, &serial)
+			c.entry(e, nil)
+		}
+	}
+}
+
+// loader builds a state from the rows of the database, which it gets in their order.
+type loader struct {
+	*state
+	messages map[uint64]*message
+}
+
+func (l *loader) row(key, value []byte) error {
+	c := reader(value)
+	var id uint64
+	if len(key) > 8 {
+		id = binary.BigEndian.Uint64(key[1:])
+	}
+	switch key[0] {
+	case keyHead:
+		c.head(l.state)
+	case keyGroup:
+		f, err := topic.ParseFilter(string(key[1:]))
+		if err != nil {
+			return err
+		}
+		number(c, &l.group(string(key[1:]), f).turn)
+	case keyMessage:
+		m := &message{serial: id, saved: true}
+		c.message(m)
+		put(&l.messages, id, m)
+	case keyRetained:
+		if m := l.readReference(c); m != nil {
+			l.retained[string(key[1:])] = m
+			l.retainedIndex.SetRetained(m.publish)
+		}
+	case keySession:
+		s := &session{number: id}
+		c.session(s, l)
+		if l.addSession(s); s.epoch != 0 {
+			l.byEpoch[s.epoch] = s
+		} else {
+			l.schedule(s)
+		}
+	case keySubscription, keyPage:
+		i, found := slices.BinarySearchFunc(l.byNumber, id, byNumber)
+		if !found {
+			return store.ErrDamaged
+		}
+		if key[0] == keyPage {
+			l.readPage(c, l.byNumber[i])
+			break
+		}
+		var sub store.Sub
+		c.sub(&sub)
+		l.subscribe(l.byNumber[i], sub)
+	}
+	return c.finish()
+}
+
+func (l *loader) readReference(c *codec) *message {
+	var serial uint64
+	number(c, &serial)
+	m := l.messages[serial]
+	if m == nil {
+		c.fail(store.ErrDamaged)
+		return nil
+	}
+	m.references++
+	return m
+}
+
+func (l *loader) readPage(c *codec, s *session) {
+	for q := &s.queue; len(c.b) > 0; {
+		var serial uint64
+		var e entry
+		number(c, &serial)
+		if c.entry(&e, l); c.err != nil || serial < q.first || serial >= q.end() {
+			c.fail(store.ErrDamaged)
+			return
+		}
+		q.entries[serial-q.first] = e
+		l.count(s, +1, e.message.size())
+	}
+}
+
+func (l *loader) finish() *state {
+	l.retainedIndex.LimitRetained(l.rules.MaxRetained, l.rules.MaxRetainedBytes)
+	l.markSaved()
+	return l.state
+}

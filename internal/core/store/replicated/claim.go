@@ -1,0 +1,142 @@
+package replicated
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// handoverTime is how many milliseconds a node has to release a session that another one wants. It uses them to record
+// the last acknowledgements, the packet identifiers in flight, and whether the client has sent a DISCONNECT.
+const handoverTime = 1000
+
+// sameMoment is how many milliseconds younger than a claim another connection may be, and still be evicted by it. A
+// claim that is older comes from a node that was cut off or paused, and its client has connected elsewhere since. This
+// matters if the node has not seen the client hang up.
+const sameMoment = 250
+
+// claim is a Claim in progress. It evicts only a connection that this node knew while the client had not hung up. So a
+// CONNECT that a client has given up cannot take the session from its next connection.
+type claim struct {
+	e        *Engine
+	request  store.ClaimRequest
+	sink     store.ClusterSink
+	began    int64  // the cluster's time of the CONNECT
+	outdated bool   // a younger connection has the session
+	seen     uint64 // see state.claim
+	deadline int64  // of the handover
+	owner    string // the node that has the session
+
+	handle *handle
+	state  *store.State
+}
+
+// Claim implements store.Engine. s must be a store.ClusterSink. A node has one Claim for each client at a time.
+func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
+	if err := e.Available(); err != nil {
+		s.Claimed(nil, nil, err)
+		return
+	}
+	began := min(e.now(), e.confirmedAt.Load()+heartbeatPeriod) + e.offset.Load() // a paused node reads a CONNECT late
+	e.mu.Lock()
+	st := e.state.Load()
+	c := &claim{e: e, request: r, sink: s.(store.ClusterSink), began: began, seen: st.serial}
+	existing := st.sessions[r.ClientID]
+	elsewhere := existing != nil && existing.node != nil && existing.node.name != st.self
+	e.mu.Unlock()
+	if elsewhere && c.sink.HungUp() {
+		s.Claimed(nil, nil, errOvertaken)
+		return
+	}
+	c.propose(claimPolitely)
+}
+
+func (c *claim) propose(mode claimMode) {
+	c.e.propose(record{kind: kindClaim, claim: &c.request, mode: mode, serial: c.seen}, c, 0)
+}
+
+// applied is called with the lock, before the next record changes the state.
+func (c *claim) applied(st *state, err error) {
+	s := st.sessions[c.request.ClientID]
+	switch err {
+	case errOvertaken:
+		c.seen, c.deadline, c.outdated = st.serial, 0, s.since > c.began+sameMoment
+	case store.ErrConnected:
+		c.deadline, c.owner = cmp.Or(c.deadline, c.e.now()+handoverTime), s.node.name
+		put(&c.e.handovers, s.clientID, c)
+	case nil:
+		c.handle = &handle{e: c.e, session: s, epoch: s.epoch, sink: c.sink, expiry: s.expiry}
+		if s.handle = c.handle; s.epoch != s.number {
+			c.state = c.handle.resume()
+		}
+	}
+}
+
+// Done implements store.Completer.
+func (c *claim) Done(_ uint64, err error) {
+	switch {
+	case err == store.ErrConnected: // it is proposed again after the handover
+	case err == errOvertaken && !c.outdated && !c.sink.HungUp():
+		c.propose(claimPolitely)
+	case err == nil:
+		c.sink.Claimed(c.handle, c.state, nil)
+	default:
+		c.sink.Claimed(nil, nil, err)
+	}
+}
+
+// overdueHandovers removes and returns the claims that have waited long enough, or wait for a node that is gone.
+func (e *Engine) overdueHandovers() (overdue []*claim) {
+	e.mu.Lock()
+	waiting := len(e.handovers)
+	e.mu.Unlock()
+	if waiting == 0 {
+		return nil
+	}
+	peers, now := e.net.Peers(), e.now()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for id, c := range e.handovers {
+		if now >= c.deadline || !slices.Contains(peers, c.owner) {
+			delete(e.handovers, id)
+			overdue = append(overdue, c)
+		}
+	}
+	return overdue
+}
+
+// resume returns what the broker needs to continue the session. The caller holds the lock.
+func (h *handle) resume() *store.State {
+	s := h.session
+	x := &store.State{Inbound: sortedKeys(s.inbound), Queued: s.queue.messages, Subs: s.subscriptions()}
+	for serial, f := range s.inflight {
+		o := store.Outbound{LSN: serial, ID: f.id, PubrecSeen: f.message == nil}
+		if f.message != nil {
+			o.Delivery = f.delivery(serial)
+			put(&h.awaitPubrec, f.id, serial)
+		}
+		x.Out = append(x.Out, o)
+	}
+	x.Out = inOrderOfSending(x.Out)
+	return x
+}
+
+func (s *session) subscriptions() (subs []store.Sub) {
+	for _, filter := range sortedKeys(s.subs) {
+		subs = append(subs, s.subs[filter])
+	}
+	return subs
+}
+
+// inOrderOfSending sorts by packet identifier. They wrap around, so the first is the one after the largest gap.
+func inOrderOfSending(out []store.Outbound) []store.Outbound {
+	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.ID, b.ID) })
+	first, largest := 0, uint16(0)
+	for i, o := range out {
+		if gap := o.ID - out[(i+len(out)-1)%len(out)].ID; gap > largest {
+			first, largest = i, gap
+		}
+	}
+	return slices.Concat(out[first:], out[:first])
+}

@@ -1,0 +1,194 @@
+package replicated
+
+import (
+	"encoding/binary"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// codec either appends values to b or reads them from it, so that one function describes each format. Numbers are
+// varints, and texts and lists begin with their length. After an error it reads zero values.
+type codec struct {
+	b       []byte
+	reading bool
+	err     error
+}
+
+func reader(b []byte) *codec { return &codec{b: b, reading: true} }
+
+func (c *codec) fail(err error) {
+	if c.b = nil; c.err == nil {
+		c.err = err
+	}
+}
+
+// finish returns an error unless exactly all bytes were read.
+func (c *codec) finish() error {
+	if len(c.b) > 0 {
+		c.fail(store.ErrDamaged)
+	}
+	return c.err
+}
+
+func number[T ~int | ~int64 | ~uint8 | ~uint16 | ~uint32 | ~uint64](c *codec, x *T) {
+	if !c.reading {
+		c.b = binary.AppendUvarint(c.b, uint64(*x))
+		return
+	}
+	v, n := binary.Uvarint(c.b)
+	if n <= 0 || uint64(T(v)) != v {
+		c.fail(store.ErrDamaged)
+		v, n = 0, 0
+	}
+	*x, c.b = T(v), c.b[n:]
+}
+
+// present writes a flag or reads one, and returns it.
+func (c *codec) present(is bool) bool {
+	var x uint8
+	if is {
+		x = 1
+	}
+	number(c, &x)
+	return x != 0
+}
+
+func (c *codec) flag(x *bool) {
+	if is := c.present(*x); c.reading {
+		*x = is
+	}
+}
+
+// length writes or reads a number of items, each of which takes at least one byte.
+func (c *codec) length(n int) int {
+	if number(c, &n); c.reading && (n < 0 || n > len(c.b)) {
+		c.fail(store.ErrDamaged)
+		return 0
+	}
+	return n
+}
+
+// bytes writes b, or returns a view of what it reads.
+func (c *codec) bytes(b []byte) []byte {
+	n := c.length(len(b))
+	if !c.reading {
+		c.b = append(c.b, b...)
+		return nil
+	}
+	view := c.b[:n]
+	c.b = c.b[n:]
+	return view
+}
+
+func (c *codec) text(s *string) {
+	if c.reading {
+		*s = string(c.bytes(nil))
+		return
+	}
+	c.length(len(*s))
+	c.b = append(c.b, *s...)
+}
+
+func list[T any](c *codec, all *[]T, each func(*codec, *T)) {
+	if n := c.length(len(*all)); c.reading && n > 0 {
+		*all = make([]T, n)
+	}
+	for i := range *all {
+		each(c, &(*all)[i])
+	}
+}
+
+// pointee returns what a pointer refers to. A codec that reads allocates it first.
+func pointee[T any](c *codec, p **T) *T {
+	if c.reading {
+		*p = new(T)
+	}
+	return *p
+}
+
+// version writes the format, or fails if it reads another one.
+func (c *codec) version() {
+	version := uint8(format)
+	if number(c, &version); version != format {
+		c.fail(formatError(version))
+	}
+}
+
+// publish leaves out the time of the message, because each node has its own clock.
+func (c *codec) publish(m **packet.Publish) {
+	if !c.reading {
+		c.b = append(c.b, byte((*m).Version()))
+		c.writePublish(*m)
+		return
+	}
+	var v packet.Version
+	number(c, &v)
+	var err error
+	if *m, err = store.ParseMessage(c.bytes(nil), v); err != nil {
+		c.fail(err)
+	}
+}
+
+// writePublish replaces a topic alias with the topic.
+func (c *codec) writePublish(m *packet.Publish) {
+	if m.Alias == 0 {
+		c.bytes(m.Bytes())
+		return
+	}
+	o := packet.PublishOpts{QoS: m.QoS(), Retain: m.Retain(), ID: m.ID}
+	o.Expiry, _ = m.Expiry()
+	c.length(packet.SizePublish(m, m.Version(), o))
+	c.b = packet.AppendPublish(c.b, m, m.Version(), o)
+}
+
+func (c *codec) will(w **store.Will) {
+	if c.present(*w != nil) {
+		will := pointee(c, w)
+		c.publish(&will.Msg)
+		number(c, &will.Delay)
+	}
+}
+
+func (c *codec) sub(s *store.Sub) {
+	c.text(&s.Filter)
+	number(c, &s.ID)
+	number(c, &s.Options)
+	c.flag(&s.RetainedPending)
+}
+
+func (c *codec) member(m *store.Member) {
+	c.text(&m.ClientID)
+	number(c, &m.SubID)
+	c.flag(&m.Retain)
+}
+
+func (c *codec) connection(x *store.Connection) {
+	c.text(&x.Username)
+	c.text(&x.Address)
+	c.text(&x.Listener)
+	number(c, &x.Version)
+}
+
+func (c *codec) rules(r *store.Rules) {
+	number(c, &r.Queue.Messages)
+	number(c, &r.Queue.Bytes)
+	number(c, &r.Queue.Policy)
+	number(c, &r.Queue.TotalMessages)
+	number(c, &r.Queue.TotalBytes)
+	c.flag(&r.QueueQoS0)
+	number(c, &r.MaxRetained)
+	number(c, &r.MaxRetainedBytes)
+	c.flag(&r.NoRetain)
+	number(c, &r.Shared)
+}
+
+func (c *codec) options(o *deliveryOptions) {
+	number(c, &o.qos)
+	number(c, &o.flags)
+	number(c, &o.subID)
+	number(c, &o.group)
+	if c.present(o.subIDs != nil) {
+		list(c, pointee(c, &o.subIDs), number)
+	}
+}

@@ -1,0 +1,258 @@
+// Package replicated is the store of a cluster. Each node appends its changes to one replicated log, and applies the
+// whole log to its own copy of the state: sessions, subscriptions, queues and retained messages. A call completes when
+// its node has applied it, so a majority has it on disk by then.
+//
+// Start with DESIGN.md, then with Engine.Publish. The files state*.go say what the records do.
+package replicated
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Options configure an Engine.
+type Options struct {
+	store.Node
+	Dir    string
+	FS     vfs.FS // nil: the disk
+	Logger *slog.Logger
+}
+
+// Engine is one node of a store.Cluster.
+type Engine struct {
+	o       Options
+	net     Network
+	db      *pebble.DB
+	life    context.Context
+	stop    context.CancelCauseFunc
+	running sync.WaitGroup
+
+	writer     writer
+	forwarding forwarding
+	delivered  delivered
+	barrier    barrier
+	copies     copies
+
+	// mu guards the contents of state and of the handles, and the fields of this group. Only the goroutine that applies
+	// blocks changes the state, so it may read without the lock.
+	mu        sync.Mutex
+	state     atomic.Pointer[state]
+	handovers map[string]*claim // by client identifier
+	digest    Digest
+
+	joined       atomic.Bool // the node has applied its hello, and so everything that happened before its start
+	firstJoin    chan struct{}
+	confirmedAt  atomic.Int64 // when the node last applied a block of its own
+	saved        atomic.Uint64
+	offset       atomic.Int64 // state.offset
+	nextDeadline atomic.Int64
+
+	// Only the goroutine that applies blocks uses these, and the checkpoint that it has begun.
+	greeted      bool // the state has the hello of this incarnation
+	saving       sync.WaitGroup
+	saveErr      error
+	savedAt      int64
+	unsavedBytes int
+}
+
+var (
+	errClosed     = errors.New("the node has stopped")
+	errCatchingUp = errors.New("this node is catching up with the cluster")
+	errNoMajority = errors.New("this node cannot reach a majority of the cluster")
+)
+
+const (
+	// goodbyeTime is how long Close waits for a majority.
+	goodbyeTime = 2 * time.Second
+	// callTime is how long the methods that block wait for one.
+	callTime = 10 * time.Second
+)
+
+// Open loads the state of this node, and returns when it has caught up with the log.
+func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
+	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1)}
+	e.life, e.stop = context.WithCancelCause(context.Background())
+	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	if err := e.openDatabase(); err != nil {
+		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
+	}
+	err := e.load()
+	if err == nil {
+		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive),
+			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect))
+	}
+	if err != nil {
+		return nil, errors.Join(err, e.Close(ctx))
+	}
+	e.writer.restart(&e.o.Rules)
+	e.running.Go(func() { e.stop(e.follow()) })
+	e.running.Go(e.write)
+	e.running.Go(e.sendForwarded)
+	e.running.Go(e.watchClients)
+	e.running.Go(e.runBarrier)
+	e.running.Go(e.tidy)
+	select {
+	case <-e.firstJoin:
+		return e, nil
+	case <-ctx.Done():
+		err = ctx.Err()
+	case <-e.life.Done():
+		err = e.Err()
+	}
+	closing, cancel := context.WithTimeout(context.Background(), goodbyeTime)
+	defer cancel()
+	return nil, errors.Join(err, e.Close(closing))
+}
+
+// Close implements store.Engine.
+func (e *Engine) Close(ctx context.Context) error {
+	if e.Available() == nil {
+		short, cancel := context.WithTimeout(ctx, goodbyeTime)
+		defer cancel()
+		if err := e.call(short, record{kind: kindGoodbye}); err != nil {
+			e.o.Logger.Warn("the cluster was not told that this node stops", "err", err)
+		}
+	}
+	e.stop(errClosed)
+	closed := make(chan error, 1)
+	go func() { // a database that has failed never answers
+		e.running.Wait()
+		closed <- errors.Join(e.copies.closeIdle(0), e.db.Close())
+	}()
+	select {
+	case err := <-closed:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// Stopped is closed when the engine has failed or was closed.
+func (e *Engine) Stopped() <-chan struct{} { return e.life.Done() }
+
+// Err returns why the engine has failed, or nil.
+func (e *Engine) Err() error {
+	if err := context.Cause(e.life); err != errClosed {
+		return err
+	}
+	return nil
+}
+
+// Available implements store.Cluster.
+func (e *Engine) Available() error {
+	switch {
+	case e.life.Err() != nil:
+		return context.Cause(e.life)
+	case !e.joined.Load():
+		return errCatchingUp
+	case e.now()-e.confirmedAt.Load() > lease:
+		return errNoMajority
+	}
+	return nil
+}
+
+// now returns the broker's time in milliseconds.
+func (e *Engine) now() int64 { return e.o.Now() / 1e6 }
+
+// Publish implements store.Engine.
+func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
+	r := record{kind: kindPublish, msg: m, id: from.ID}
+	if h, ok := from.From.(*handle); ok {
+		r.epoch = h.epoch
+	} else if h, ok := from.WillOf.(*handle); ok {
+		r.kind, r.epoch = kindPublishWill, h.epoch
+	}
+	if m.QoS() == 0 || r.kind == kindPublishWill {
+		e.announceForwarded()
+	}
+	if m.QoS() > 0 {
+		err = e.writer.add(r, c, tok)
+		return err != nil, err
+	}
+	release := e.forwarding.holdTopic(string(m.Topic()))
+	if err = e.writer.add(r, completion(func(err error) { release(); c.Done(tok, err) }), 0); err != nil {
+		release()
+	}
+	return err != nil, err
+}
+
+// completion is a function that is a store.Completer.
+type completion func(error)
+
+// Done implements store.Completer.
+func (f completion) Done(_ uint64, err error) { f(err) }
+
+// propose adds a record to the log, and returns false for the caller's done. Only records with lists or messages can be
+// too large, and their callers hold no lock that c needs.
+func (e *Engine) propose(r record, c store.Completer, tok uint64) bool {
+	if err := e.writer.add(r, c, tok); err != nil && c != nil {
+		c.Done(tok, err)
+	}
+	return false
+}
+
+// call adds a record to the log, and waits for its result.
+func (e *Engine) call(ctx context.Context, r record) error {
+	if err := e.Available(); err != nil {
+		return err
+	}
+	result := make(chan error, 1)
+	e.propose(r, completion(func(err error) { result <- err }), 0)
+	return e.await(ctx, result)
+}
+
+func (e *Engine) await(ctx context.Context, result <-chan error) error {
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return fmt.Errorf("wait for a majority of the cluster: %w", ctx.Err())
+	case <-e.life.Done():
+		return context.Cause(e.life)
+	}
+}
+
+// Recover implements store.Engine. Sessions stay in the engine until they are claimed.
+func (e *Engine) Recover(func(*store.StoredSession) bool) error { return nil }
+
+// Retained implements store.Engine.
+func (e *Engine) Retained(filter string) *route.Cursor[*packet.Publish] {
+	return e.state.Load().retainedIndex.Retained(filter)
+}
+
+// RetainedMessage implements store.Engine.
+func (e *Engine) RetainedMessage(name string) *packet.Publish {
+	return e.state.Load().retainedIndex.RetainedMessage(name)
+}
+
+// RetainedLevels implements store.Engine.
+func (e *Engine) RetainedLevels(above, after string, limit int) []route.Level[*packet.Publish] {
+	return e.state.Load().retainedIndex.RetainedLevels(above, after, limit)
+}
+
+// RetainedLevel implements store.Engine.
+func (e *Engine) RetainedLevel(name string) route.Level[*packet.Publish] {
+	return e.state.Load().retainedIndex.RetainedLevel(name)
+}
+
+// ExpireRetained implements store.Engine.
+func (e *Engine) ExpireRetained(p *packet.Publish) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	name := string(p.Topic())
+	if m := e.state.Load().retained[name]; m != nil && m.publish == p && e.Available() == nil {
+		e.propose(record{kind: kindExpireRetained, name: name, serial: m.serial}, nil, 0)
+	}
+}

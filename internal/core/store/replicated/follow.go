@@ -1,0 +1,169 @@
+package replicated
+
+import (
+	"errors"
+	"fmt"
+	"math"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// A checkpoint is written after this many milliseconds, or bytes of the log.
+const (
+	checkpointPeriod = 1000
+	checkpointBytes  = 32 << 20
+)
+
+// follow applies the log until the engine ends.
+func (e *Engine) follow() error {
+	defer e.saving.Wait()
+	for {
+		truncated, err := e.net.Follow(e.life, e.state.Load().position, e.apply)
+		if !truncated {
+			return err
+		}
+		if e.joined.Store(false); e.greeted {
+			e.o.Logger.Warn("this node is further behind than the log reaches, and starts again from a copy")
+			e.abandon()
+		}
+		e.saving.Wait()
+		if err := e.copyState(); err != nil {
+			return err
+		}
+		if err := e.load(); err != nil {
+			return err
+		}
+		st := e.state.Load()
+		if n := st.node(st.self); n != nil && e.writer.oldest(header{incarnation: n.incarnation, number: 1}) != nil {
+			e.writer.confirm(e.now()) // the copy includes the hello, so the node joins with its next block
+			e.greeted = true
+		}
+	}
+}
+
+// abandon gives up all clients and calls, because their results are in a part of the log that is gone.
+func (e *Engine) abandon() {
+	e.greeted = false
+	e.cutOffClients()
+	for _, b := range e.writer.restart(&e.o.Rules) {
+		for _, w := range b.waiters {
+			w.completer.Done(w.token, store.ErrSessionLost)
+		}
+	}
+}
+
+// apply applies one block, and tells the broker what has happened.
+func (e *Engine) apply(position uint64, encoded []byte) error {
+	h, records, err := decodeBlock(encoded)
+	if err != nil {
+		return fmt.Errorf("block %d of the log: %w", position, err)
+	}
+	st, now := e.state.Load(), e.now()
+	own := e.writer.oldest(h)
+	accepted, released := e.applyLocking(position, h, records, own)
+	switch {
+	case e.greeted && (st.node(st.self) == nil || accepted && own == nil && h.node == st.self):
+		return errors.New("this node was removed from the cluster, or another one has started with its name")
+	case e.joined.Load():
+		e.awaitForwarded(h.node, st.effects.forwarded)
+		e.report(&st.effects)
+	}
+	if own != nil && accepted {
+		e.greeted = true
+		e.writer.confirm(now)
+		e.confirmedAt.Store(now)
+		e.join(st)
+		for _, w := range own.waiters {
+			if w.listens {
+				e.barrier.hold(w, position)
+			} else {
+				w.completer.Done(w.token, w.err)
+			}
+		}
+	}
+	for _, h := range st.effects.evicted {
+		h.sink.Evict()
+	}
+	for _, c := range released {
+		c.propose(claimPolitely)
+	}
+	if e.unsavedBytes += len(encoded); st.effects.audit || now-e.savedAt >= checkpointPeriod || e.unsavedBytes >= checkpointBytes {
+		e.save(st.effects.audit)
+	}
+	clear(st.effects.arrivals)
+	st.effects = effects{arrivals: st.effects.arrivals[:0]}
+	return nil
+}
+
+// applyLocking changes the state. It leaves the results in own, which is nil for the blocks of other nodes. released
+// are the claims whose sessions have become free.
+func (e *Engine) applyLocking(position uint64, h header, records []byte, own *block) (accepted bool, released []*claim) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	st.offset = max(st.offset, h.time-e.now())
+	var waiters []waiter
+	if own != nil {
+		waiters = own.waiters
+	}
+	accepted = st.applyBlock(position, h, records, func(i int, r *record, err error) {
+		if len(waiters) == 0 || waiters[0].index != i {
+			return
+		}
+		waiters[0].listens = r.kind == kindSubscribe
+		if c, ok := waiters[0].completer.(*claim); ok {
+			c.applied(st, err)
+			waiters[0].listens = c.state != nil && len(c.state.Subs) > 0
+		}
+		if r.kind == kindClaim || r.kind == kindSubscribe || r.msg != nil && r.msg.QoS() == 0 {
+			e.forwarding.after.Store(position)
+		}
+		waiters[0].err = err
+		waiters = waiters[1:]
+	})
+	for _, id := range st.effects.released {
+		if c := e.handovers[id]; c != nil {
+			delete(e.handovers, id)
+			released = append(released, c)
+		}
+	}
+	next := int64(math.MaxInt64)
+	if s := st.deadlines.first(); s != nil {
+		next = s.deadline.key
+	}
+	e.nextDeadline.Store(next)
+	e.offset.Store(st.offset)
+	e.forwarding.off.Store(st.rules.QueueQoS0)
+	return accepted, released
+}
+
+func (e *Engine) join(st *state) {
+	if e.joined.Load() {
+		return
+	}
+	e.mu.Lock()
+	st.correctTimes()
+	e.mu.Unlock()
+	e.delivered.advance(st.position)
+	e.joined.Store(true)
+	signal(e.firstJoin)
+}
+
+func (e *Engine) report(x *effects) {
+	if len(x.arrivals) > 0 {
+		e.o.Deliver(x.arrivals)
+	}
+	for _, h := range x.ready {
+		h.sink.Ready()
+	}
+	for _, d := range x.drops {
+		e.o.Dropped(d.clientID, d.msg, d.why)
+	}
+	e.delivered.advance(e.state.Load().position)
+	for range x.expired {
+		e.o.Expired()
+	}
+	for _, name := range x.failed {
+		e.o.Logger.Warn("a node is silent, and its clients count as disconnected", "node", name)
+	}
+}

@@ -1,0 +1,231 @@
+package replicated
+
+import (
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+const (
+	fullFrame = 256 << 10
+	// maxOutbox is the number of bytes waiting for a node from which further messages are dropped.
+	maxOutbox = 32 << 20
+)
+
+var (
+	errNodeTooSlow = errors.New("too much waits to be sent")
+	errFramesLost  = errors.New("the connection was broken or too slow")
+)
+
+// forwarding carries QoS 0 messages from node to node without the log, in frames of many messages.
+type forwarding struct {
+	wake chan struct{} // buffered, for one wake-up
+	off  atomic.Bool   // QoS 0 messages are queued, so all go through the log
+	// after is the position that receivers must reach before they deliver a frame of this node. Thus a message does not
+	// overtake a retained one, and a request does not overtake the subscription for its response.
+	after      atomic.Uint64
+	sent, lost atomic.Uint64
+	holding    atomic.Bool // held is not empty
+
+	mu       sync.Mutex
+	outboxes map[string]*outbox
+	held     map[string]int // counts the QoS 0 messages on their way through the log, by topic
+}
+
+type outbox struct {
+	frames            []*frame
+	bytes             int
+	spare             []byte // room for the next frame
+	dropped           uint64
+	posted, announced progress
+}
+
+type frame struct {
+	codec
+	messages, after uint64
+}
+
+// frameHeader numbers the messages from one node to another, so that the receiver can count those that were lost.
+type frameHeader struct {
+	node   string
+	before progress
+	after  uint64
+}
+
+func (c *codec) frameHeader(h *frameHeader) {
+	c.version()
+	c.text(&h.node)
+	number(c, &h.before.stream)
+	number(c, &h.before.messages)
+	number(c, &h.after)
+}
+
+// forwarder implements store.Forwarder.
+type forwarder struct {
+	e       *Engine
+	state   *state
+	matches *route.Cache[*listener]
+	to      []destination
+}
+
+type destination struct {
+	node    string
+	members []store.Member
+}
+
+// NewForwarder implements store.Cluster.
+func (e *Engine) NewForwarder() store.Forwarder { return &forwarder{e: e} }
+
+func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []store.Member, ok bool) {
+	e := f.e
+	if m.QoS() > 0 || m.Retain() || len(m.Bytes()) > MaxPacket || e.forwarding.off.Load() || e.forwarding.holds(m.Topic()) {
+		return nil, false
+	}
+	if st := e.state.Load(); st != f.state {
+		f.state, f.matches = st, route.NewCache(st.listeners, 0)
+	}
+	f.to = f.to[:0]
+	for _, sub := range f.matches.Find(m.Topic()).Subs {
+		if sub.To.group == nil {
+			f.destination(sub.To.node)
+		} else if !f.pickMember(sub.To.group, publisher) {
+			e.o.Dropped("", m, store.NoMember)
+		}
+	}
+	for i := range f.to {
+		if d := &f.to[i]; d.node == f.state.self {
+			members = d.members
+		} else {
+			e.forwarding.post(f.state.self, d, m)
+		}
+	}
+	return members, true
+}
+
+func (f *forwarder) destination(node string) *destination {
+	i := slices.IndexFunc(f.to, func(d destination) bool { return d.node == node })
+	if i < 0 {
+		i, f.to = len(f.to), append(f.to, destination{node: node})
+	}
+	return &f.to[i]
+}
+
+func (f *forwarder) pickMember(g *group, publisher string) bool {
+	f.e.mu.Lock()
+	defer f.e.mu.Unlock()
+	if len(g.members) == 0 {
+		return false
+	}
+	s := g.pick(f.state.rules.Shared, &g.localTurn, publisher)
+	if s.node != nil {
+		d := f.destination(s.node.name)
+		d.members = append(d.members, g.member(s))
+	}
+	return s.node != nil
+}
+
+func (f *forwarding) post(self string, d *destination, m *packet.Publish) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	box := f.outboxes[d.node]
+	if box == nil {
+		box = &outbox{posted: progress{stream: rand.Uint64()}}
+		put(&f.outboxes, d.node, box)
+	}
+	if box.bytes >= maxOutbox {
+		box.dropped++
+		return
+	}
+	if n, after := len(box.frames), f.after.Load(); n == 0 || len(box.frames[n-1].b) >= fullFrame || box.frames[n-1].after != after {
+		box.frames = append(box.frames, &frame{codec: codec{b: box.spare}, after: after})
+		box.spare = nil
+		box.frames[n].frameHeader(&frameHeader{self, box.posted, after})
+		signal(f.wake)
+	}
+	last := box.frames[len(box.frames)-1]
+	before := len(last.b)
+	last.publish(&m)
+	list(&last.codec, &d.members, (*codec).member)
+	last.messages++
+	box.posted.messages++
+	box.bytes += len(last.b) - before
+}
+
+// sendForwarded empties the outboxes until the engine ends.
+func (e *Engine) sendForwarded() {
+	f := &e.forwarding
+	for {
+		select {
+		case <-e.life.Done():
+			return
+		case <-f.wake:
+		}
+		f.mu.Lock()
+		nodes := sortedKeys(f.outboxes)
+		f.mu.Unlock()
+		for _, node := range nodes {
+			e.sendOutbox(node)
+		}
+	}
+}
+
+func (e *Engine) sendOutbox(node string) {
+	f := &e.forwarding
+	f.mu.Lock()
+	box := f.outboxes[node]
+	frames, dropped := box.frames, box.dropped
+	box.frames, box.bytes, box.dropped = nil, 0, 0
+	f.mu.Unlock()
+	e.countLost(dropped, node, errNodeTooSlow)
+	for _, x := range frames {
+		if err := e.net.Send(node, "forward", x.b); err != nil {
+			e.countLost(x.messages, node, err)
+			continue
+		}
+		f.sent.Add(x.messages)
+	}
+	if len(frames) > 0 && cap(frames[0].b) <= 2*fullFrame {
+		f.mu.Lock()
+		box.spare = frames[0].b[:0]
+		f.mu.Unlock()
+	}
+}
+
+func (e *Engine) countLost(n uint64, node string, why error) {
+	if n > 0 {
+		e.forwarding.lost.Add(n)
+		e.o.Logger.Warn("QoS 0 messages were lost between two nodes", "node", node, "messages", n, "err", why)
+	}
+}
+
+func decodeFrame(data []byte, now uint32) (h frameHeader, arrivals []store.Arrival, err error) {
+	c := reader(data)
+	c.frameHeader(&h)
+	for len(c.b) > 0 {
+		arrivals = append(arrivals, store.Arrival{})
+		a := &arrivals[len(arrivals)-1]
+		c.publish(&a.Msg)
+		if list(c, &a.Members, (*codec).member); c.err == nil {
+			a.Msg.At = now
+		}
+	}
+	return h, arrivals, c.err
+}
+
+// receive delivers a frame from another node.
+func (e *Engine) receive(data []byte) ([]byte, error) {
+	h, arrivals, err := decodeFrame(data, uint32(e.now()/1000))
+	if err != nil || !e.joined.Load() || e.life.Err() != nil {
+		return nil, err // the next frame shows how many were lost
+	}
+	e.delivered.awaitPosition(h.after)
+	e.o.Deliver(arrivals)
+	e.countLost(e.delivered.addFrame(h, len(arrivals)), h.node, errFramesLost)
+	return nil, nil
+}

@@ -1,0 +1,145 @@
+package replicated
+
+import (
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// handle is a session as one connection has it. It implements store.ClusterSession.
+type handle struct {
+	e       *Engine
+	session *session
+	epoch   uint64
+	expiry  uint32 // of the claim
+	sink    store.ClusterSink
+
+	cutOff          atomic.Bool
+	retainedWaiting atomic.Int32 // calls of QueueRetained that are not applied yet
+
+	// Guarded by the engine's lock.
+	next              uint64 // the serial from which Next continues
+	taken, takenBytes int    // what the queue has before that
+	notified          bool   // Ready was called, and Next has not emptied the queue since
+	awaitPubrec       map[uint16]uint64
+}
+
+func (h *handle) propose(r record, c store.Completer, tok uint64) (done bool) {
+	r.epoch = h.epoch
+	return h.e.propose(r, c, tok)
+}
+
+func (h *handle) Subscribe(subs []store.Sub, c store.Completer, tok uint64) (done bool) {
+	return h.propose(record{kind: kindSubscribe, subs: subs}, c, tok)
+}
+
+func (h *handle) Unsubscribe(filters []string, c store.Completer, tok uint64) (done bool) {
+	return h.propose(record{kind: kindUnsubscribe, filters: filters}, c, tok)
+}
+
+func (h *handle) RetainedQueued(sub store.Sub) { h.Subscribe([]store.Sub{sub}, nil, 0) }
+
+func (h *handle) QueueRetained(name string, t store.Target) bool {
+	h.retainedWaiting.Add(1)
+	r := record{kind: kindQueueRetained, name: name, options: deliveryOptions{t.SubIDs, t.SubID, t.QoS, t.Flags, 0}}
+	h.propose(r, completion(func(error) {
+		if h.retainedWaiting.Add(-1) == 0 { // the broker may wait for room, although nothing was queued
+			h.sink.Ready()
+		}
+	}), 0)
+	return h.e.RetainedMessage(name) != nil
+}
+
+func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
+	var expired []store.Delivery
+	h.e.mu.Lock()
+	if q := &h.session.queue; h.session.handle == h {
+		for h.next = max(h.next, q.first); n < len(buf) && h.next < q.end(); h.next++ {
+			e := &q.entries[h.next-q.first]
+			if e.message == nil {
+				continue
+			}
+			h.taken, h.takenBytes = h.taken+1, h.takenBytes+e.message.size()
+			if _, over := e.message.publish.Left(now); over { // [MQTT-3.3.2-5]
+				expired = append(expired, e.delivery(h.next))
+				continue
+			}
+			buf[n] = e.delivery(h.next)
+			n++
+		}
+		more = h.taken < q.messages
+	}
+	h.notified = more
+	h.e.mu.Unlock()
+	for _, d := range expired {
+		h.Ack(d.LSN)
+		h.e.o.Dropped(h.session.clientID, d.Msg, store.Expired)
+	}
+	return n, more
+}
+
+func (h *handle) Queued() (messages, bytes int) {
+	h.e.mu.Lock()
+	defer h.e.mu.Unlock()
+	if h.session.handle != h {
+		return 0, 0
+	}
+	q := &h.session.queue
+	return q.messages - h.taken + int(h.retainedWaiting.Load()), q.bytes - h.takenBytes
+}
+
+func (h *handle) Ack(lsn ...uint64) {
+	for _, serial := range lsn {
+		h.propose(record{kind: kindAck, serial: serial}, nil, 0)
+	}
+}
+
+func (h *handle) RecordPublish(lsn uint64, id uint16, c store.Completer, tok uint64) (done bool) {
+	h.e.mu.Lock()
+	put(&h.awaitPubrec, id, lsn)
+	h.e.mu.Unlock()
+	return h.propose(record{kind: kindSent, serial: lsn, id: id, options: deliveryOptions{qos: 2}}, c, tok)
+}
+
+func (h *handle) RecordUnacknowledged(lsn uint64, id uint16) {
+	h.propose(record{kind: kindSent, serial: lsn, id: id, options: deliveryOptions{qos: 1}}, nil, 0)
+}
+
+func (h *handle) RecordPubrec(id uint16, c store.Completer, tok uint64) (done bool) {
+	h.e.mu.Lock()
+	serial, waits := h.awaitPubrec[id]
+	delete(h.awaitPubrec, id)
+	h.e.mu.Unlock()
+	return !waits || h.propose(record{kind: kindPubrec, serial: serial}, c, tok)
+}
+
+func (h *handle) RecordPubrel(id uint16, c store.Completer, tok uint64) (done bool) {
+	return h.propose(record{kind: kindPubrel, id: id}, c, tok)
+}
+
+func (h *handle) Detach(expiry uint32, armed bool, c store.Completer, tok uint64) (done bool) {
+	return h.propose(record{kind: kindDetach, expiry: expiry, armed: armed}, c, tok)
+}
+
+// SharedDeliveries returns none, like End, because the state gives them to other members itself.
+func (h *handle) SharedDeliveries() []store.Delivery { return nil }
+
+func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {
+	return nil, h.Detach(0, false, c, tok)
+}
+
+// Flush writes a record that changes nothing.
+func (h *handle) Flush(c store.Completer, tok uint64) (done bool) { return h.Unsubscribe(nil, c, tok) }
+
+func (h *handle) DropWill() { h.propose(record{kind: kindDropWill}, nil, 0) }
+
+// Abandon ends a new session, because its client was never told about it.
+func (h *handle) Abandon() {
+	if h.epoch == h.session.number {
+		h.End(nil, 0)
+	} else {
+		h.Detach(h.expiry, false, nil, 0)
+	}
+}
+
+func (h *handle) CutOff() bool { return h.cutOff.Load() }

@@ -1,0 +1,185 @@
+package replicated
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// importers is how many sessions are imported at a time, so that they share blocks.
+const importers = 64
+
+// Import adds the sessions and retained messages of a single broker to the cluster, and empties its queues. now is the
+// time of that store in Unix seconds. What the cluster has already stays, so an import that was interrupted can be
+// repeated with a fresh copy of the store. skipped counts the sessions whose client identifier is in use.
+func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skipped int, err error) {
+	if s := from.Stats(); s.Queued > 0 && e.o.Rules.Queue.Over(int64(s.Queued-1), s.QueuedBytes, 0) {
+		return 0, fmt.Errorf("its queues have %d messages of %d bytes: raise queue.total_messages or queue.total_bytes on all nodes",
+			s.Queued, s.QueuedBytes)
+	}
+	var sessions []store.StoredSession
+	err = from.Recover(func(s *store.StoredSession) bool {
+		sessions = append(sessions, *s)
+		return true
+	})
+	if err != nil {
+		return 0, err
+	}
+	// In a cluster, any client could take the session of a leaf.
+	if i := slices.IndexFunc(sessions, func(s store.StoredSession) bool { return s.OfLeaf() }); i >= 0 {
+		if sessions[i].Messages() > 0 {
+			return 0, errors.New("it has messages from its time as a leaf: " +
+				"start it as a leaf to forward them, or end the session " + store.LeafID)
+		}
+		sessions = slices.Delete(sessions, i, i+1)
+	}
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var all sync.WaitGroup
+	var existing atomic.Int64
+	for first := range importers {
+		all.Go(func() {
+			for i := first; i < len(sessions) && ctx.Err() == nil; i += importers {
+				x := &importer{e: e, ctx: ctx, from: from, now: now}
+				if err := x.session(&sessions[i]); err == errSessionExists {
+					existing.Add(1)
+				} else if err != nil {
+					fail(fmt.Errorf("session of %q: %w", sessions[i].ClientID, err))
+				}
+			}
+		})
+	}
+	if err := (&importer{e: e, ctx: ctx, from: from, now: now}).retained(); err != nil {
+		fail(err)
+	}
+	all.Wait()
+	return int(existing.Load()), context.Cause(ctx)
+}
+
+// importer writes records, and waits for them now and then. It does nothing after an error.
+type importer struct {
+	e     *Engine
+	ctx   context.Context
+	from  store.Engine
+	now   int64
+	epoch uint64
+	bytes int // since it last waited
+	err   error
+}
+
+func (x *importer) add(r record, wait bool) {
+	if r.epoch = x.epoch; r.msg != nil {
+		r.age = x.age(int64(r.msg.At))
+		x.bytes += len(r.msg.Bytes())
+	}
+	switch {
+	case x.err != nil:
+	case wait || x.bytes >= fullBlock:
+		x.bytes, x.err = 0, x.e.call(x.ctx, r)
+	default:
+		x.err = x.e.writer.add(r, nil, 0)
+	}
+}
+
+func (x *importer) age(second int64) int64 { return 1000 * max(0, x.now-second) }
+
+func (x *importer) message(d store.Delivery) {
+	x.add(record{kind: kindImportMessage, msg: d.Msg, options: deliveryOptions{d.SubIDs, d.SubID, d.QoS, d.Flags, 0}}, false)
+}
+
+func (x *importer) retained() error {
+	var last *packet.Publish
+	for c, more := x.from.Retained(""), true; more && x.err == nil; {
+		more = c.Next(1024, func(_ string, m *packet.Publish) bool {
+			if last != nil {
+				x.add(record{kind: kindImportRetained, msg: last}, false)
+			}
+			last = m
+			return true
+		})
+	}
+	if last != nil {
+		x.add(record{kind: kindImportRetained, msg: last}, true)
+	}
+	return x.err
+}
+
+// session gives the session its expiry last. If this node fails before, the session ends.
+func (x *importer) session(s *store.StoredSession) error {
+	sink := newBlockingSink()
+	c := &claim{e: x.e, sink: sink, request: store.ClaimRequest{ClientID: s.ClientID, User: s.User}}
+	if s.WillArmed {
+		c.request.Will = s.Will
+	}
+	c.propose(claimIfNew)
+	if err := x.e.await(x.ctx, sink.claimed); err != nil {
+		return err
+	}
+	x.epoch = c.handle.epoch
+	for _, id := range s.Inbound {
+		x.add(record{kind: kindImportInbound, id: id}, false)
+	}
+	next := uint64(0)
+	for _, o := range s.Out {
+		serial := math.MaxUint64 - uint64(o.ID) // one that the queue never has
+		if o.Delivery.Msg != nil {
+			x.message(o.Delivery)
+			serial, next = next, next+1
+		}
+		x.add(record{kind: kindSent, serial: serial, id: o.ID, options: deliveryOptions{qos: 2}}, false)
+	}
+	if err := x.queue(s); err != nil {
+		return errors.Join(x.err, err)
+	}
+	x.add(record{kind: kindSubscribe, subs: s.Subs}, false)
+	x.add(record{kind: kindDetach, expiry: s.Expiry, armed: true, age: x.age(s.Detached)}, true)
+	return x.err
+}
+
+func (x *importer) queue(s *store.StoredSession) error {
+	if n, _ := s.Session.Queued(); n == 0 {
+		return nil
+	}
+	sink := newBlockingSink()
+	x.from.Claim(store.ClaimRequest{ClientID: s.ClientID, Expiry: s.Expiry}, sink)
+	err := x.e.await(x.ctx, sink.claimed)
+	for buf := make([]store.Delivery, 64); err == nil && x.err == nil; {
+		n, more := s.Session.Next(buf, uint32(x.now))
+		for _, d := range buf[:n] {
+			x.message(d)
+			s.Session.Ack(d.LSN)
+		}
+		if left, _ := s.Session.Queued(); left == 0 {
+			break
+		} else if !more { // they are being read from the disk
+			err = x.e.await(x.ctx, sink.ready)
+		}
+	}
+	return err
+}
+
+// blockingSink is a store.ClusterSink for a goroutine that waits.
+type blockingSink struct{ claimed, ready chan error }
+
+func newBlockingSink() *blockingSink { return &blockingSink{make(chan error, 1), make(chan error, 1)} }
+
+func (s *blockingSink) Claimed(_ store.Session, _ *store.State, err error) { s.claimed <- err }
+
+func (s *blockingSink) Ready() {
+	select {
+	case s.ready <- nil:
+	default:
+	}
+}
+
+// Evict does nothing. If the session is taken, the next record fails.
+func (s *blockingSink) Evict() {}
+
+func (s *blockingSink) HungUp() bool { return false }

@@ -1,0 +1,135 @@
+package replicated
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Status describes one node.
+type Status struct {
+	Position        uint64 // of the last block that it has applied
+	Digest          Digest // from the last Audit
+	Forwarded, Lost uint64 // QoS 0 messages that it has sent to other nodes, and that were lost on the way
+}
+
+// Status returns the status of this node.
+func (e *Engine) Status() Status {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return Status{e.state.Load().position, e.digest, e.forwarding.sent.Load(), e.forwarding.lost.Load()}
+}
+
+// Audit makes all nodes compute a digest of their state at the same position. It appears in their Status later.
+func (e *Engine) Audit(ctx context.Context) error { return e.call(ctx, record{kind: kindAudit}) }
+
+// RemoveNode forgets a node that is gone for good.
+func (e *Engine) RemoveNode(ctx context.Context, name string) error {
+	return e.call(ctx, record{kind: kindRemoveNode, name: name})
+}
+
+// Stats implements store.Engine. The figures are those of the whole cluster.
+func (e *Engine) Stats() store.Stats {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	s := store.Stats{Sessions: len(st.sessions), Queued: int(st.queued), QueuedBytes: st.queuedBytes, Free: -1, Err: e.Err()}
+	if s.Retained, s.RetainedBytes = st.retainedIndex.RetainedSize(); s.Err != nil {
+		s.State = store.Failed
+	}
+	return s
+}
+
+// Absent implements store.Cluster.
+func (e *Engine) Absent() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	return len(st.sessions) - len(st.byEpoch)
+}
+
+// Sessions implements store.Cluster.
+func (e *Engine) Sessions(from uint64, limit int) (all []store.SessionInfo) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	for i, _ := slices.BinarySearchFunc(st.byNumber, from, byNumber); i < len(st.byNumber) && len(all) < limit; i++ {
+		if s := st.byNumber[i]; !s.ended {
+			all = append(all, st.describe(s))
+		}
+	}
+	return all
+}
+
+// Session implements store.Cluster.
+func (e *Engine) Session(clientID string) (store.SessionInfo, bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	if s := st.sessions[clientID]; s != nil {
+		return st.describe(s), true
+	}
+	return store.SessionInfo{}, false
+}
+
+func (st *state) describe(s *session) store.SessionInfo {
+	i := store.SessionInfo{
+		Connection: s.connection, Number: s.number, ClientID: s.clientID, Since: (s.since - st.offset) * 1e6, Expiry: s.expiry,
+		Subscriptions: len(s.subs), Queued: s.queue.messages, Inflight: len(s.inflight), Bytes: int64(s.queue.bytes),
+	}
+	if s.node != nil {
+		i.Node = s.node.name
+	}
+	return i
+}
+
+// Subscriptions implements store.Cluster.
+func (e *Engine) Subscriptions(clientID string) []store.Sub {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if s := e.state.Load().sessions[clientID]; s != nil {
+		return s.subscriptions()
+	}
+	return nil
+}
+
+// SharedMembers implements store.Cluster.
+func (e *Engine) SharedMembers(filter string) (clientIDs []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if g := e.state.Load().groups[filter]; g != nil {
+		for _, s := range g.members {
+			clientIDs = append(clientIDs, s.clientID)
+		}
+	}
+	return clientIDs
+}
+
+// EndSession implements store.Cluster.
+func (e *Engine) EndSession(clientID string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), callTime)
+	defer cancel()
+	return e.call(ctx, record{kind: kindEndSession, name: clientID})
+}
+
+// Disconnect implements store.Cluster.
+func (e *Engine) Disconnect(clientID string, code packet.Reason) bool {
+	s, _ := e.Session(clientID)
+	if s.Node == "" {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(e.life, callTime)
+	defer cancel()
+	_, err := e.net.Request(ctx, s.Node, "disconnect", append([]byte{byte(code)}, clientID...))
+	return err == nil
+}
+
+func (e *Engine) serveDisconnect(request []byte) ([]byte, error) {
+	if len(request) == 0 || !e.o.Disconnect(string(request[1:]), packet.Reason(request[0])) {
+		return nil, errors.New("the client is not connected")
+	}
+	return nil, nil
+}

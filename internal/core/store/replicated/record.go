@@ -1,0 +1,178 @@
+package replicated
+
+import (
+	"encoding/binary"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// format is the version of blocks, of forwarded messages and of the database. All nodes must get the same result from
+// a block, so a change of what a record does needs a new version, too.
+const format = 1
+
+// header begins a block, after the format. The records follow, each with its length, and then a CRC-32C of it all.
+type header struct {
+	node        string
+	incarnation uint64 // random, and new at each start of the node
+	number      uint64 // counts the blocks of an incarnation from 1
+	time        int64  // the node's estimate of the cluster's time
+	saved       uint64 // the position up to which the node has the state on its disk
+}
+
+func (c *codec) header(h *header) {
+	c.text(&h.node)
+	number(c, &h.incarnation)
+	number(c, &h.number)
+	number(c, &h.time)
+	number(c, &h.saved)
+}
+
+func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
+
+func encodeBlock(h header, records []byte) []byte {
+	c := codec{b: append(make([]byte, 0, 48+len(h.node)+len(records)), format)}
+	c.header(&h)
+	c.b = append(c.b, records...)
+	return binary.BigEndian.AppendUint32(c.b, checksum(c.b))
+}
+
+func decodeBlock(b []byte) (h header, records []byte, err error) {
+	end := len(b) - crc32.Size
+	if end < 1 || checksum(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
+		return h, nil, store.ErrDamaged
+	}
+	if b[0] != format {
+		return h, nil, formatError(b[0])
+	}
+	c := reader(b[1:end])
+	c.header(&h)
+	return h, c.b, c.err
+}
+
+func formatError(found uint8) error {
+	return fmt.Errorf("it has format %d, and this program knows format %d: upgrade this node", found, format)
+}
+
+// kind says what a record does. The numbers are stored.
+type kind uint8
+
+const (
+	kindHello kind = iota + 1 // a node has started
+	kindGoodbye
+	kindRemoveNode
+	kindAudit     // each node computes a digest of its state after this block
+	kindForwarded // the node has forwarded messages that another one must deliver before this block
+	kindClaim
+	kindEndSession
+	kindPublish
+	kindExpireRetained
+	kindImportRetained
+
+	// These act on the session that has the record's epoch.
+	kindDetach
+	kindPublishWill
+	kindDropWill
+	kindSubscribe
+	kindUnsubscribe
+	kindQueueRetained
+	kindSent
+	kindPubrec
+	kindPubrel
+	kindAck
+	kindImportMessage
+	kindImportInbound
+)
+
+// claimMode says what a claim does if the session exists.
+type claimMode uint8
+
+const (
+	claimPolitely claimMode = iota // if it is connected, ask its node to release it
+	claimByForce
+	claimIfNew
+)
+
+// record is one change of the state. Its kind says which fields it uses.
+type record struct {
+	kind    kind
+	epoch   uint64 // of the connection; 0: the record comes from the node itself
+	serial  uint64 // of an entry in the session's queue, of a retained message, or of the state
+	id      uint16 // packet identifier
+	armed   bool   // the will stays
+	mode    claimMode
+	expiry  uint32
+	age     int64  // milliseconds since an imported thing happened
+	name    string // a topic, client identifier or node
+	msg     *packet.Publish
+	options deliveryOptions
+	subs    []store.Sub
+	filters []string
+	claim   *store.ClaimRequest
+	rules   *store.Rules
+
+	forwarded progress
+}
+
+func (c *codec) record(r *record) {
+	number(c, &r.kind)
+	number(c, &r.epoch)
+	switch r.kind {
+	case kindGoodbye, kindAudit, kindDropWill:
+	case kindHello:
+		c.rules(pointee(c, &r.rules))
+	case kindRemoveNode, kindEndSession:
+		c.text(&r.name)
+	case kindClaim:
+		number(c, &r.mode)
+		number(c, &r.serial)
+		c.claim(pointee(c, &r.claim))
+	case kindPublish, kindPublishWill:
+		number(c, &r.id)
+		c.publish(&r.msg)
+	case kindForwarded:
+		c.text(&r.name)
+		number(c, &r.forwarded.stream)
+		number(c, &r.forwarded.messages)
+	case kindExpireRetained:
+		c.text(&r.name)
+		number(c, &r.serial)
+	case kindImportRetained, kindImportMessage:
+		number(c, &r.age)
+		c.options(&r.options)
+		c.publish(&r.msg)
+	case kindDetach:
+		number(c, &r.expiry)
+		number(c, &r.age)
+		c.flag(&r.armed)
+	case kindSubscribe:
+		list(c, &r.subs, (*codec).sub)
+	case kindUnsubscribe:
+		list(c, &r.filters, (*codec).text)
+	case kindQueueRetained:
+		c.text(&r.name)
+		c.options(&r.options)
+	case kindSent:
+		number(c, &r.serial)
+		number(c, &r.id)
+		number(c, &r.options.qos)
+	case kindPubrec, kindAck:
+		number(c, &r.serial)
+	case kindPubrel, kindImportInbound:
+		number(c, &r.id)
+	default:
+		c.fail(store.ErrDamaged)
+	}
+}
+
+func (c *codec) claim(r *store.ClaimRequest) {
+	c.text(&r.ClientID)
+	c.flag(&r.Clean)
+	number(c, &r.Expiry)
+	c.text(&r.User)
+	c.flag(&r.CheckUser)
+	c.will(&r.Will)
+	c.connection(&r.Connection)
+}

@@ -1,0 +1,296 @@
+package replicated
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Times of the state are milliseconds of the cluster's own clock; see DESIGN.md.
+const (
+	// firstTime leaves room for the past of imported sessions.
+	firstTime = 1 << 42
+	// lease is how long a node may be silent before its clients count as disconnected.
+	lease = 10_000
+	// maxUptimeStep is how much of a gap between two blocks counts against leases. A longer gap is the fault of the
+	// log.
+	maxUptimeStep = 1500
+)
+
+// state is what all nodes agree on. It depends on the blocks of the log alone: nothing that it stores may depend on
+// the order of a map or a route.Table, on a clock, or on the node that it is on.
+type state struct {
+	logID    string
+	position uint64 // of the last block
+	now      int64
+	uptime   int64  // like now, without the time in which the log stood still
+	serial   uint64 // the last number given to a session, a connection or a message
+	rules    store.Rules
+	nodes    []*node // ordered by name
+
+	sessions map[string]*session
+	groups   map[string]*group // by filter, with $share
+	retained map[string]*message
+
+	// Indexes.
+	byNumber      []*session // some have ended
+	byEpoch       map[uint64]*session
+	deadlines     ranking
+	largest       ranking
+	subscribers   *route.Table[*subscriber]
+	listeners     *route.Table[*listener]
+	matches       *route.Cache[*subscriber]
+	retainedIndex store.RetainedMessages
+	queued        int64
+	queuedBytes   int64
+
+	// The rest differs from node to node.
+	self    string
+	offset  int64 // the cluster's time minus the broker's
+	writer  *node // of the block that is being applied
+	targets []target
+	unsaved unsaved
+	effects effects
+}
+
+// node is a member of the cluster.
+type node struct {
+	name        string
+	incarnation uint64
+	former      uint64 // the incarnation before, whose hello may arrive again
+	lastBlock   uint64
+	heard       int64 // uptime
+	saved       uint64
+	up          bool
+
+	listener listener
+	filters  map[string]int // counts the subscriptions of its clients
+}
+
+// effects are what this node has to do because of a block.
+type effects struct {
+	arrivals  []store.Arrival
+	ready     []*handle
+	evicted   []*handle
+	released  []string // client identifiers
+	drops     []drop
+	expired   int
+	failed    []string // nodes
+	audit     bool
+	forwarded progress // what has to be delivered first
+}
+
+type drop struct {
+	clientID string
+	msg      *packet.Publish
+	why      store.Reason
+}
+
+func newState(logID, self string) *state {
+	st := &state{
+		logID: logID, self: self, now: firstTime,
+		sessions: map[string]*session{}, groups: map[string]*group{}, retained: map[string]*message{}, byEpoch: map[uint64]*session{},
+		deadlines:   ranking{rankOf: func(s *session) *rank { return &s.deadline }},
+		largest:     ranking{rankOf: func(s *session) *rank { return &s.size }},
+		subscribers: route.NewTable[*subscriber](), listeners: route.NewTable[*listener](), unsaved: newUnsaved(),
+	}
+	st.matches = route.NewCache(st.subscribers, 0)
+	return st
+}
+
+func (st *state) nextSerial() uint64 {
+	st.serial++
+	return st.serial
+}
+
+// applyBlock applies the records of a block, and calls result after each. It ignores the block and returns false unless
+// it is the next one of its node. So a node can repeat its blocks, and each counts once and in order.
+func (st *state) applyBlock(position uint64, h header, records []byte, result func(i int, r *record, err error)) bool {
+	st.position = position
+	n := st.node(h.node)
+	switch {
+	case h.number == 1 && (n == nil || n.incarnation != h.incarnation && n.former != h.incarnation):
+		if n == nil {
+			n = st.addNode(h.node)
+		}
+		n.former, n.incarnation = n.incarnation, h.incarnation
+	case n == nil || n.incarnation != h.incarnation:
+		return false
+	case h.number != n.lastBlock+1:
+		if n.lastBlock == 1 { // it is still catching up, and needs the log
+			n.heard = st.uptime
+		}
+		return false
+	}
+	if h.time > st.now {
+		st.uptime += min(h.time-st.now, maxUptimeStep)
+		st.now = h.time
+	}
+	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
+	st.writer = n
+	st.expire()
+	all, one, r := reader(records), reader(nil), new(record)
+	for i := 0; len(all.b) > 0; i++ {
+		one.b, one.err, *r = all.bytes(nil), nil, record{}
+		one.record(r)
+		err := one.finish()
+		if err == nil {
+			err = st.apply(r)
+		}
+		result(i, r, err)
+	}
+	return true
+}
+
+func (st *state) apply(r *record) error {
+	s := st.byEpoch[r.epoch]
+	if s == nil && (r.epoch != 0 || r.kind >= kindDetach) {
+		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client repeats others
+			st.reportDrop(nil, r.msg, store.SessionEnded)
+		}
+		return store.ErrSessionLost
+	}
+	switch r.kind {
+	case kindHello:
+		st.releaseAll(st.writer)
+		st.rules = *r.rules
+		st.retainedIndex.LimitRetained(st.rules.MaxRetained, st.rules.MaxRetainedBytes)
+	case kindGoodbye:
+		st.releaseAll(st.writer)
+		st.writer.up = false
+	case kindRemoveNode:
+		if n := st.node(r.name); n != nil && n != st.writer {
+			st.releaseAll(n)
+			st.nodes = slices.DeleteFunc(st.nodes, func(x *node) bool { return x == n })
+		}
+	case kindAudit:
+		st.effects.audit = true
+	case kindForwarded:
+		if r.name == st.self {
+			st.effects.forwarded = r.forwarded
+		}
+	case kindClaim:
+		return st.claim(r.claim, r.mode, r.serial)
+	case kindEndSession:
+		return st.endAbsent(r.name)
+	case kindPublish:
+		return st.publish(r.msg, s, r.id, r.msg.QoS() > 0)
+	case kindExpireRetained:
+		if m := st.retained[r.name]; m != nil && m.serial == r.serial {
+			st.reportDrop(nil, m.publish, store.Expired)
+			st.removeRetained(r.name)
+		}
+	case kindImportRetained:
+		if st.retained[string(r.msg.Topic())] == nil {
+			st.retain(st.newMessage(r.msg, st.now-r.age))
+		}
+	default:
+		st.applyToSession(s, r)
+	}
+	return nil
+}
+
+func (st *state) applyToSession(s *session, r *record) {
+	st.unsaved.session(s)
+	switch r.kind {
+	case kindDetach:
+		if s.expiry = r.expiry; !r.armed {
+			s.will = nil
+		}
+		st.release(s, st.now-r.age)
+	case kindPublishWill:
+		s.will = &store.Will{Msg: r.msg}
+		st.publishWill(s)
+	case kindDropWill:
+		s.will = nil
+	case kindSubscribe:
+		for _, sub := range r.subs {
+			st.subscribe(s, sub)
+		}
+	case kindUnsubscribe:
+		for _, filter := range r.filters {
+			st.unsubscribe(s, filter)
+		}
+	case kindQueueRetained:
+		if m := st.retained[r.name]; m != nil {
+			r.options.qos = min(r.options.qos, m.publish.QoS())
+			st.enqueueAll(m, []target{{s, r.options}}, false)
+		}
+	case kindImportMessage:
+		st.push(s, st.newMessage(r.msg, st.now-r.age), r.options)
+	case kindSent:
+		st.sent(s, r.serial, r.id, r.options.qos)
+	case kindPubrec:
+		if f, ok := s.inflight[r.serial]; ok {
+			st.unreference(f.message)
+			s.inflight[r.serial] = flight{id: f.id}
+		}
+	case kindAck:
+		st.acknowledge(s, r.serial)
+	case kindPubrel:
+		delete(s.inbound, r.id)
+	case kindImportInbound:
+		put(&s.inbound, r.id, struct{}{})
+	}
+}
+
+// put adds to a map that may be nil.
+func put[K comparable, V any](m *map[K]V, k K, v V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[k] = v
+}
+
+func sortedKeys[K cmp.Ordered, V any](m map[K]V) []K {
+	if len(m) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(m))
+}
+
+// node returns a node, or nil.
+func (st *state) node(name string) *node {
+	for _, n := range st.nodes {
+		if n.name == name {
+			return n
+		}
+	}
+	return nil
+}
+
+func (st *state) addNode(name string) *node {
+	n := &node{name: name, listener: listener{node: name}, filters: map[string]int{}}
+	st.nodes = append(st.nodes, n)
+	slices.SortFunc(st.nodes, func(a, b *node) int { return cmp.Compare(a.name, b.name) })
+	return n
+}
+
+// expire does what is due: it disconnects the clients of silent nodes, publishes delayed wills, and ends sessions.
+func (st *state) expire() {
+	for _, n := range st.nodes {
+		if n.up && st.uptime-n.heard > lease {
+			n.up = false
+			st.effects.failed = append(st.effects.failed, n.name)
+			st.releaseAll(n)
+		}
+	}
+	for s := st.deadlines.first(); s != nil && s.deadline.key <= st.now; s = st.deadlines.first() {
+		st.settle(s)
+	}
+}
+
+// reportDrop reports a lost message on one node: that of its subscriber, or else the one that caused the loss.
+func (st *state) reportDrop(s *session, m *packet.Publish, why store.Reason) {
+	d, n := drop{msg: m, why: why}, st.writer
+	if s != nil {
+		d.clientID, n = s.clientID, cmp.Or(s.node, n)
+	}
+	if n.name == st.self {
+		st.effects.drops = append(st.effects.drops, d)
+	}
+}

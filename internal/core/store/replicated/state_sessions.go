@@ -1,0 +1,218 @@
+package replicated
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+const neverExpires = math.MaxUint32
+
+var (
+	errSessionExists = errors.New("the session exists")
+	errOvertaken     = errors.New("another connection has taken the session meanwhile")
+)
+
+// session is the state of one client identifier.
+type session struct {
+	number   uint64
+	clientID string
+	user     string
+	expiry   uint32
+	claimed  uint64 // the epoch of its latest connection
+	since    int64  // when its connection began or ended
+	will     *store.Will
+	subs     map[string]store.Sub
+	inbound  map[uint16]struct{} // QoS 2 packet identifiers received in a PUBLISH, but not yet in a PUBREL
+	queue    queue
+	inflight map[uint64]flight // by the serial that they had in the queue
+
+	// These are zero while the client is absent. Each connection has a new epoch, and records with an older one have no
+	// effect. So a node that was paused or cut off cannot change a session that it has lost. The first epoch of a
+	// session is its number.
+	epoch      uint64
+	node       *node
+	connection store.Connection
+
+	ended          bool
+	deadline, size rank
+	subscriber     subscriber
+
+	// The rest differs from node to node.
+	handle  *handle // nil unless the client is connected to this process
+	changes *sessionChanges
+}
+
+func byNumber(s *session, number uint64) int { return cmp.Compare(s.number, number) }
+
+func (st *state) addSession(s *session) {
+	s.subscriber.session = s
+	st.sessions[s.clientID] = s
+	if len(st.byNumber) > 2*len(st.sessions) {
+		st.byNumber = slices.DeleteFunc(st.byNumber, func(s *session) bool { return s.ended })
+	}
+	st.byNumber = append(st.byNumber, s)
+}
+
+// claim gives a session to a new connection of the block's node. seen is state.serial as that node knew it.
+// [MQTT-3.1.4-3]
+func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error {
+	s := st.sessions[r.ClientID]
+	switch {
+	case s == nil:
+	case mode == claimIfNew:
+		return errSessionExists
+	case r.CheckUser && s.user != "" && s.user != r.User:
+		return store.ErrOtherUser
+	case s.claimed > seen:
+		return errOvertaken
+	case s.node != nil:
+		if s.handle != nil {
+			st.effects.evicted = append(st.effects.evicted, s.handle)
+		}
+		if mode == claimPolitely {
+			return store.ErrConnected
+		}
+		st.release(s, st.now)
+	}
+	if s != nil && !s.ended && r.Clean { // [MQTT-3.1.2-4]
+		st.end(s)
+	}
+	epoch := st.nextSerial()
+	if s == nil || s.ended {
+		s = &session{number: epoch, clientID: r.ClientID}
+		st.addSession(s)
+	}
+	s.user = cmp.Or(r.User, s.user)
+	s.expiry, s.since, s.will = r.Expiry, st.now, r.Will // [MQTT-3.1.3-9]
+	s.epoch, s.claimed, s.node, s.connection = epoch, epoch, st.writer, r.Connection
+	st.byEpoch[epoch] = s
+	st.deadlines.set(s, 0)
+	for filter := range s.subs {
+		st.listen(s.node, filter, +1)
+	}
+	st.unsaved.session(s)
+	return nil
+}
+
+// release records that the connection of a session has ended.
+func (st *state) release(s *session, at int64) {
+	st.disconnect(s, at)
+	st.settle(s)
+}
+
+func (st *state) disconnect(s *session, at int64) {
+	for filter := range s.subs {
+		st.listen(s.node, filter, -1)
+	}
+	delete(st.byEpoch, s.epoch)
+	s.epoch, s.node, s.connection, s.handle, s.since = 0, nil, store.Connection{}, nil, at
+	st.effects.released = append(st.effects.released, s.clientID)
+}
+
+// releaseAll releases the sessions of a node that has failed or stopped.
+func (st *state) releaseAll(n *node) {
+	var all []*session
+	for _, s := range st.byNumber {
+		if s.node != n {
+			continue
+		}
+		if h := s.handle; h != nil {
+			h.cutOff.Store(true)
+			st.effects.evicted = append(st.effects.evicted, h)
+		}
+		st.disconnect(s, st.now)
+		all = append(all, s)
+	}
+	for _, s := range all { // afterwards, so that shared subscriptions do not choose one of the others
+		st.settle(s)
+	}
+}
+
+// settle does what is due for an absent client, and schedules the rest.
+func (st *state) settle(s *session) {
+	st.unsaved.session(s)
+	if s.expiry != neverExpires && s.after(s.expiry) <= st.now { // [MQTT-4.1.0-2]
+		if s.expiry > 0 && st.writer.name == st.self {
+			st.effects.expired++
+		}
+		st.end(s)
+		return
+	}
+	if s.will != nil && s.after(s.will.Delay) <= st.now {
+		st.publishWill(s)
+	}
+	st.schedule(s)
+}
+
+func (s *session) after(seconds uint32) int64 { return s.since + 1000*int64(seconds) }
+
+func (st *state) schedule(s *session) {
+	switch {
+	case s.will != nil:
+		st.deadlines.set(s, s.after(min(s.will.Delay, s.expiry)))
+	case s.expiry != neverExpires:
+		st.deadlines.set(s, s.after(s.expiry))
+	default:
+		st.deadlines.set(s, 0)
+	}
+}
+
+// publishWill publishes and removes the will. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
+func (st *state) publishWill(s *session) {
+	if w := s.will; w != nil {
+		s.will = nil
+		_ = st.publish(w.Msg, nil, 0, false) // it cannot be refused
+	}
+}
+
+func (st *state) endAbsent(clientID string) error {
+	switch s := st.sessions[clientID]; {
+	case s == nil:
+	case s.node != nil:
+		return store.ErrConnected
+	default:
+		st.end(s)
+	}
+	return nil
+}
+
+// end discards the session of an absent client. Other members get its messages from shared subscriptions.
+func (st *state) end(s *session) {
+	s.ended = true
+	st.unsaved.session(s)
+	delete(st.sessions, s.clientID)
+	st.deadlines.set(s, 0)
+	var groups []*group
+	for _, filter := range sortedKeys(s.subs) {
+		st.unsubscribe(s, filter)
+		if g := st.groups[filter]; g != nil {
+			groups = append(groups, g)
+		}
+	}
+	var left []entry
+	for _, serial := range sortedKeys(s.inflight) {
+		if e := s.inflight[serial].entry; e.message != nil {
+			if e.qos == 2 { // [MQTT-4.8.2-5]
+				e.flags &^= store.Shared
+			}
+			left = append(left, e)
+		}
+	}
+	for s.queue.messages > 0 {
+		left = append(left, st.remove(s, s.queue.first))
+	}
+	s.inflight, s.inbound, s.subs = nil, nil, nil
+	for _, e := range left {
+		if e.flags&store.Shared == 0 {
+			st.reportDrop(s, e.message.publish, store.SessionEnded)
+		} else {
+			st.redistribute(e, groups)
+		}
+		st.unreference(e.message)
+	}
+	st.publishWill(s)
+}

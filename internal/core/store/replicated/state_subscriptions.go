@@ -1,0 +1,150 @@
+package replicated
+
+import (
+	"hash/crc32"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// subscriber gets messages from the log. It is either a session or a group.
+type subscriber struct {
+	session *session
+	group   *group
+}
+
+// listener gets forwarded messages. It is either a node or a group.
+type listener struct {
+	node  string
+	group *group
+}
+
+// group is a shared subscription. It takes the place of route.Group, whose choice depends on the history of the table.
+type group struct {
+	name    string       // the filter with $share
+	filter  topic.Filter // and without
+	members []*session   // ordered by number
+	turn    uint64
+	tag     uint16 // a hash of the name that is not 0
+
+	subscriber subscriber
+	listener   listener
+	localTurn  uint64 // for the messages that this node forwards
+}
+
+// subscribe adds or replaces a subscription. [MQTT-3.8.4-3]
+func (st *state) subscribe(s *session, sub store.Sub) {
+	f, err := topic.ParseFilter(sub.Filter)
+	if err != nil {
+		return // the broker refuses these
+	}
+	_, replaces := s.subs[sub.Filter]
+	put(&s.subs, sub.Filter, sub)
+	st.unsaved.subscription(s, sub.Filter)
+	if f.Share != "" {
+		g := st.group(sub.Filter, f)
+		if i, is := slices.BinarySearchFunc(g.members, s.number, byNumber); !is {
+			g.members = slices.Insert(g.members, i, s)
+		}
+		return
+	}
+	x := route.Sub[*subscriber]{To: &s.subscriber, ID: sub.ID, QoS: uint8(sub.Options.QoS())}
+	if sub.Options.NoLocal() {
+		x.Opts |= route.NoLocal
+	}
+	if sub.Options.RetainAsPublished() {
+		x.Opts |= route.RetainAsPublished
+	}
+	st.subscribers.Subscribe(f, x, !replaces)
+	if !replaces {
+		st.listen(s.node, sub.Filter, +1)
+	}
+}
+
+// group returns a shared subscription, and creates it if necessary.
+func (st *state) group(name string, f topic.Filter) *group {
+	g := st.groups[name]
+	if g == nil {
+		g = &group{name: name, filter: topic.Filter{Filter: f.Filter}, tag: max(1, uint16(checksum([]byte(name))))}
+		g.subscriber.group, g.listener.group = g, g
+		st.groups[name] = g
+		st.unsaved.groups[name] = struct{}{}
+		st.subscribers.Subscribe(g.filter, route.Sub[*subscriber]{To: &g.subscriber}, true)
+		st.listeners.Subscribe(g.filter, route.Sub[*listener]{To: &g.listener}, true)
+	}
+	return g
+}
+
+func (st *state) unsubscribe(s *session, filter string) {
+	if _, has := s.subs[filter]; !has {
+		return
+	}
+	delete(s.subs, filter)
+	st.unsaved.subscription(s, filter)
+	st.listen(s.node, filter, -1)
+	switch g := st.groups[filter]; {
+	case g == nil && s.ended:
+		st.subscribers.Forget(topic.Filter{Filter: filter}, &s.subscriber, (*subscriber).ended)
+	case g == nil:
+		st.subscribers.Unsubscribe(topic.Filter{Filter: filter}, &s.subscriber)
+	default:
+		i, _ := slices.BinarySearchFunc(g.members, s.number, byNumber)
+		if g.members = slices.Delete(g.members, i, i+1); len(g.members) == 0 {
+			delete(st.groups, filter)
+			st.unsaved.groups[filter] = struct{}{}
+			st.subscribers.Unsubscribe(g.filter, &g.subscriber)
+			st.listeners.Unsubscribe(g.filter, &g.listener)
+		}
+	}
+}
+
+func (s *subscriber) ended() bool { return s.session != nil && s.session.ended }
+
+// listen counts the subscriptions of another node's clients, so that it gets the QoS 0 messages that they want.
+func (st *state) listen(n *node, filter string, change int) {
+	if n == nil || n.name == st.self || strings.HasPrefix(filter, "$share/") {
+		return
+	}
+	switch n.filters[filter] += change; n.filters[filter] {
+	case 0:
+		delete(n.filters, filter)
+		st.listeners.Unsubscribe(topic.Filter{Filter: filter}, &n.listener)
+	case change:
+		st.listeners.Subscribe(topic.Filter{Filter: filter}, route.Sub[*listener]{To: &n.listener}, true)
+	}
+}
+
+// pick chooses the member that gets a message, and advances turn. It prefers members that are connected.
+func (g *group) pick(strategy route.Strategy, turn *uint64, publisher string) *session {
+	n, start := uint64(len(g.members)), *turn
+	*turn++
+	inTurn := false
+	switch {
+	case strategy == route.Sticky && publisher != "":
+		start = uint64(crc32.ChecksumIEEE([]byte(publisher)))
+	case strategy == route.Random:
+		start = start * 0x9E3779B97F4A7C15 >> 32
+	default:
+		inTurn = true
+	}
+	best := g.members[start%n]
+	for i := uint64(1); i < n && (best.node == nil || strategy == route.LeastInflight); i++ {
+		if s := g.members[(start+i)%n]; s.node != nil && (best.node == nil || s.load() < best.load()) {
+			if best = s; inTurn {
+				*turn = start + i + 1
+			}
+		}
+	}
+	return best
+}
+
+func (s *session) load() int { return s.queue.messages + len(s.inflight) }
+
+// member describes how a member gets a message with QoS 0.
+func (g *group) member(s *session) store.Member {
+	sub := s.subs[g.name]
+	return store.Member{ClientID: s.clientID, SubID: sub.ID, Retain: sub.Options.RetainAsPublished()}
+}

@@ -1,0 +1,287 @@
+package replicated
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+func publishOf(m packet.Message) *packet.Publish {
+	p, err := packet.NewPublish(&m, 0)
+	if err != nil {
+		panic(err)
+	}
+	return p
+}
+
+func encodeRecords(records ...record) []byte {
+	var all codec
+	for _, r := range records {
+		var one codec
+		one.record(&r)
+		all.bytes(one.b)
+	}
+	return all.b
+}
+
+// replica is a state with its database.
+type replica struct {
+	*state
+	rows map[string]string
+}
+
+func newReplica(name string) *replica { return &replica{newState("log", name), map[string]string{}} }
+
+// next returns the header of a node's next block.
+func (r *replica) next(node string, later int64) header {
+	h := header{node: node, incarnation: 1, number: 1, time: r.now + later}
+	if n := r.node(node); n != nil {
+		h.number = n.lastBlock + 1
+	}
+	return h
+}
+
+func (r *replica) apply(h header, records []byte) (failed []bool) {
+	r.applyBlock(r.position+1, h, records, func(_ int, _ *record, err error) { failed = append(failed, err != nil) })
+	return failed
+}
+
+func (r *replica) save() {
+	r.checkpoint(func(key, value []byte) {
+		if r.rows[string(key)] = string(value); len(value) == 0 {
+			delete(r.rows, string(key))
+		}
+	})
+}
+
+func (r *replica) restart(t *testing.T) {
+	t.Helper()
+	r.save()
+	l := loader{state: newState("log", r.self)}
+	for _, key := range sortedKeys(r.rows) {
+		if err := l.row([]byte(key), []byte(r.rows[key])); err != nil {
+			t.Fatalf("row %q: %v", key, err)
+		}
+	}
+	for serial, m := range l.messages {
+		if m.references == 0 {
+			t.Fatalf("message %d is stored, but nothing refers to it", serial)
+		}
+	}
+	if l.queued != r.queued || l.queuedBytes != r.queuedBytes {
+		t.Fatalf("%d messages of %d bytes are loaded, want %d of %d", l.queued, l.queuedBytes, r.queued, r.queuedBytes)
+	}
+	r.state = l.finish()
+}
+
+func oneOf[T any](r *rand.Rand, all ...T) T { return all[r.IntN(len(all))] }
+
+// randomRecord returns a record that mostly makes sense in a state.
+func randomRecord(r *rand.Rand, st *state) record {
+	id, name := fmt.Sprint("c", r.IntN(8)), oneOf(r, "a", "a/b", "a/c", "b")
+	filter := oneOf(r, "", "", "$share/g/", "$share/h/") + oneOf(r, "#", "a/#", "a/+", "a/b", "+")
+	m := packet.Message{Topic: name, QoS: packet.QoS(r.IntN(3)), Retain: r.IntN(5) == 0, Payload: []byte(strings.Repeat("x", r.IntN(4)*20))}
+	x := record{
+		kind: oneOf(r, kindPublish, kindPublish, kindSubscribe, kindClaim, kindAck, kind(1+r.IntN(int(kindImportInbound))), kindSent),
+		msg:  publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), expiry: oneOf[uint32](r, 0, 3, neverExpires),
+		armed: r.IntN(2) == 0, mode: claimMode(r.IntN(3)), options: deliveryOptions{qos: m.QoS}, filters: []string{filter},
+		subs: []store.Sub{{Filter: filter, ID: uint32(r.IntN(4)), Options: packet.SubOptions(r.IntN(3) | r.IntN(4)<<2)}},
+		rules: &store.Rules{
+			Queue:     sess.Limits{Messages: oneOf(r, 0, 5), Policy: sess.Policy(r.IntN(3)), TotalMessages: oneOf[int64](r, 0, 20)},
+			QueueQoS0: r.IntN(4) == 0, MaxRetained: r.IntN(4), Shared: route.Strategy(r.IntN(4)),
+		},
+	}
+	x.claim = &store.ClaimRequest{ClientID: id, Clean: r.IntN(10) == 0, Expiry: oneOf(r, x.expiry, 100, 100)}
+	x.claim.Will = oneOf(r, nil, &store.Will{Msg: x.msg, Delay: uint32(r.IntN(3))})
+	if s := st.sessions[id]; s != nil {
+		x.epoch, x.serial = s.epoch, s.queue.first+uint64(r.IntN(6))-2
+	}
+	if x.kind == kindClaim {
+		x.serial = st.serial
+	}
+	return x
+}
+
+// A node that often restarts from its database builds its indexes in another order, and has to agree all the same.
+func TestReplicasAgree(t *testing.T) {
+	for seed := range uint64(30) {
+		r, steady, restarting := rand.New(rand.NewPCG(seed, 0)), newReplica("n1"), newReplica("n2")
+		for range 400 {
+			h := steady.next(oneOf(r, "n1", "n1", "n1", "n2", "n2", "n3"), r.Int64N(1200))
+			records := encodeRecords(randomRecord(r, steady.state), randomRecord(r, steady.state), randomRecord(r, steady.state))
+			if a, b := steady.apply(h, records), restarting.apply(h, records); !slices.Equal(a, b) {
+				t.Fatalf("seed %d, block %d: records fail as %v on one node, and as %v on another", seed, steady.position, a, b)
+			}
+			if r.IntN(20) == 0 {
+				restarting.restart(t)
+			}
+		}
+		steady.restart(t)
+		restarting.restart(t)
+		if diff := cmp.Diff(steady.rows, restarting.rows); diff != "" {
+			t.Fatalf("seed %d: the databases differ:\n%s", seed, diff)
+		}
+	}
+}
+
+func TestFullQueues(t *testing.T) {
+	for _, c := range []struct {
+		limits           sess.Limits
+		want             string
+		dropped, refused int
+	}{
+		{sess.Limits{Messages: 3}, "cde", 2, 0},
+		{sess.Limits{Bytes: 4}, "de", 3, 0},
+		{sess.Limits{TotalMessages: 3}, "cde", 2, 0},
+		{sess.Limits{TotalBytes: 4}, "de", 3, 0},
+		{sess.Limits{Messages: 3, Policy: sess.DropNew}, "abc", 2, 0},
+		{sess.Limits{TotalMessages: 3, Policy: sess.DropNew}, "abc", 2, 0},
+		{sess.Limits{Messages: 3, Policy: sess.Refuse}, "abc", 0, 2},
+		{sess.Limits{TotalMessages: 3, Policy: sess.Refuse}, "abc", 0, 2},
+	} {
+		r := newReplica("n")
+		r.apply(r.next("n", 0), encodeRecords(
+			record{kind: kindHello, rules: &store.Rules{Queue: c.limits}},
+			record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: "c"}},
+			record{kind: kindSubscribe, epoch: 1, subs: []store.Sub{{Filter: "t", Options: 1}}},
+			record{kind: kindDetach, epoch: 1, expiry: 9}))
+		got, refused := "", 0
+		for _, payload := range []byte("abcde") {
+			m := publishOf(packet.Message{Topic: "t", QoS: 1, Payload: []byte{payload}})
+			if r.apply(r.next("n", 0), encodeRecords(record{kind: kindPublish, msg: m}))[0] {
+				refused++
+			}
+		}
+		for _, e := range r.sessions["c"].queue.entries {
+			got += string(e.message.publish.Payload())
+		}
+		if dropped := len(r.effects.drops); got != c.want || dropped != c.dropped || refused != c.refused {
+			t.Errorf("%+v: %s queued, %d dropped, %d refused", c, got, dropped, refused)
+		}
+	}
+}
+
+func TestSharedSubscriptionsPreferConnectedMembers(t *testing.T) {
+	up := new(node)
+	g := group{members: []*session{{clientID: "a", node: up, queue: queue{messages: 1}}, {clientID: "-"}, {clientID: "b", node: up}}}
+	for strategy, want := range map[route.Strategy][]string{
+		route.RoundRobin: {"ababab"}, route.LeastInflight: {"bbbbbb"}, route.Sticky: {"aaaaaa", "bbbbbb"},
+	} {
+		got, turn := "", uint64(0)
+		for range 6 {
+			got += g.pick(strategy, &turn, "publisher").clientID
+		}
+		if !slices.Contains(want, got) {
+			t.Errorf("strategy %d picks %s, want one of %q", strategy, got, want)
+		}
+	}
+}
+
+func TestEachGroupKeepsTheMessagesOfAnEndedMember(t *testing.T) {
+	r := newReplica("n")
+	a, b := store.Sub{Filter: "$share/a/t", Options: 1}, store.Sub{Filter: "$share/b/t", Options: 1}
+	for i, subs := range [][]store.Sub{{a, b}, {a}, {b}} {
+		r.apply(r.next("n", 0), encodeRecords(
+			record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: fmt.Sprint(i)}},
+			record{kind: kindSubscribe, epoch: uint64(i + 1), subs: subs}))
+	}
+	m := publishOf(packet.Message{Topic: "t", QoS: 1})
+	r.apply(r.next("n", 0), encodeRecords(record{kind: kindPublish, msg: m}, record{kind: kindDetach, epoch: 1}))
+	if a, b := r.sessions["1"].queue.messages, r.sessions["2"].queue.messages; a != 1 || b != 1 {
+		t.Errorf("the groups have %d and %d messages, want one each", a, b)
+	}
+}
+
+func TestARepeatedHelloOfAFormerProcessIsIgnored(t *testing.T) {
+	r := newReplica("n")
+	for _, incarnation := range []uint64{1, 2, 1} {
+		r.apply(header{node: "n", incarnation: incarnation, number: 1}, nil)
+	}
+	if got := r.node("n").incarnation; got != 2 {
+		t.Errorf("the incarnation is %d, want 2", got)
+	}
+}
+
+func TestPacketIdentifiersWrapAround(t *testing.T) {
+	got := inOrderOfSending([]store.Outbound{{ID: 2}, {ID: 65535}, {ID: 1}, {ID: 65530}})
+	if want := []store.Outbound{{ID: 65530}, {ID: 65535}, {ID: 1}, {ID: 2}}; !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestDamagedBlocksAreRefused(t *testing.T) {
+	block := encodeBlock(header{node: "n"}, encodeRecords(record{kind: kindAudit}))
+	for i := range block {
+		damaged := slices.Clone(block)
+		damaged[i] ^= 4
+		if _, _, err := decodeBlock(damaged); err == nil {
+			t.Errorf("a change of byte %d is not noticed", i)
+		}
+	}
+}
+
+// Whatever a block contains, the state can be saved and loaded afterwards.
+func FuzzRecords(f *testing.F) {
+	random, r := rand.New(rand.NewPCG(1, 0)), newReplica("n")
+	var records []byte
+	for range 60 {
+		one := encodeRecords(randomRecord(random, r.state))
+		r.apply(r.next("n", 0), one)
+		records = append(records, one...)
+	}
+	f.Add(records)
+	f.Fuzz(func(t *testing.T, records []byte) {
+		r := newReplica("other")
+		r.apply(r.next("n", 0), records)
+		r.restart(t)
+	})
+}
+
+func FuzzFrame(f *testing.F) {
+	var c codec
+	c.frameHeader(&frameHeader{node: "n"})
+	c.publish(new(publishOf(packet.Message{Topic: "t"})))
+	list(&c, &[]store.Member{{ClientID: "c"}}, (*codec).member)
+	f.Add(c.b)
+	f.Fuzz(func(t *testing.T, frame []byte) {
+		_, arrivals, err := decodeFrame(frame, 7)
+		for _, a := range arrivals {
+			if err == nil && a.Msg.At != 7 {
+				t.Errorf("%v has the time %d, want 7", a.Msg, a.Msg.At)
+			}
+		}
+	})
+}
+
+// testdata/format1.log has random blocks of format 1, each after its length. Every release must make the same rows of
+// them, or nodes of different releases disagree. Never change the file or the hash.
+func TestFormat1(t *testing.T) {
+	log, err := os.ReadFile("testdata/format1.log")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, hash := newReplica("n1"), sha256.New()
+	for blocks := reader(log); len(blocks.b) > 0; {
+		h, records, err := decodeBlock(blocks.bytes(nil))
+		if err != nil {
+			t.Fatal(err)
+		}
+		r.apply(h, records)
+		r.restart(t)
+		fmt.Fprintf(hash, "%x", r.rows)
+	}
+	if got, want := fmt.Sprintf("%.16x", hash.Sum(nil)), "b3c89bcc307892aa727ff880cd075d88"; got != want {
+		t.Errorf("the rows have the hash %s, want %s", got, want)
+	}
+}

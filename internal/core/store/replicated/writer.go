@@ -1,0 +1,216 @@
+package replicated
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// MaxPacket is the size of the largest packet that fits into the log.
+const MaxPacket = 20 << 20
+
+const (
+	maxRecord = MaxPacket + 1<<20
+	// fullBlock is the size from which a block takes no more records.
+	fullBlock = 256 << 10
+	// maxInFlight is small because a block costs the same whatever its size. Records collect while others are
+	// committed.
+	maxInFlight = 2
+	// maxWaiting is the number of bytes waiting for the log from which messages are refused.
+	maxWaiting = 256 << 20
+
+	// In milliseconds.
+	heartbeatPeriod = 1000
+	firstResend     = 700
+	lastResend      = 3000
+
+	// tick is how long acknowledgements wait for other records.
+	tick = 20 * time.Millisecond
+)
+
+var (
+	errTooLarge   = fmt.Errorf("too large for the cluster's log: %w", store.ErrQuota)
+	errLogTooSlow = fmt.Errorf("too much waits for the cluster's log: %w", store.ErrQuota)
+)
+
+// writer collects the records of this node in blocks, and keeps each block until the node has applied it.
+type writer struct {
+	wake chan struct{} // buffered, for one wake-up
+
+	mu          sync.Mutex
+	incarnation uint64
+	numbered    uint64   // blocks so far
+	blocks      []*block // the first inFlight of them were proposed
+	inFlight    int
+	bytes       int
+	progress    int64 // when a block was last applied, or sent without one before it
+	patience    int64 // how long after that the blocks are sent again
+	record      record
+	scratch     codec
+	spare       []byte // room for the records of the next block
+	lastWaiters int    // how many the last block had
+}
+
+type block struct {
+	records codec // until it is encoded
+	size    int   // of the records
+	count   int
+	waiters []waiter
+	urgent  bool
+	encoded []byte
+}
+
+// waiter waits for the result of a record.
+type waiter struct {
+	index     int // of the record in its block
+	completer store.Completer
+	token     uint64
+	err       error
+	listens   bool // this node has new subscriptions; see barrier
+}
+
+// restart begins a new incarnation, and returns the blocks of the old one.
+func (w *writer) restart(rules *store.Rules) (abandoned []*block) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	abandoned = w.blocks
+	w.incarnation, w.numbered, w.blocks, w.inFlight, w.bytes = rand.Uint64(), 0, nil, 0, 0
+	_ = w.addLocked(record{kind: kindHello, rules: rules}, nil, 0) // it is small
+	w.blocks = append(w.blocks, new(block))                        // the hello stays alone
+	return abandoned
+}
+
+// add adds a record to the next block. c may be nil.
+func (w *writer) add(r record, c store.Completer, token uint64) error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.addLocked(r, c, token)
+}
+
+func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
+	if r.kind == kindPublish && w.bytes > maxWaiting {
+		return errLogTooSlow
+	}
+	w.record = r // r itself would move to the heap
+	w.scratch.record(&w.record)
+	encoded := w.scratch.b
+	if w.record, w.scratch.b = (record{}), encoded[:0]; cap(encoded) > fullBlock {
+		w.scratch.b = nil
+	}
+	if len(encoded) > maxRecord {
+		return errTooLarge
+	}
+	if n := len(w.blocks); n == w.inFlight || w.blocks[n-1].size >= fullBlock {
+		w.blocks = append(w.blocks, &block{records: codec{b: w.spare}, waiters: make([]waiter, 0, w.lastWaiters)})
+		w.spare = nil
+	}
+	b := w.blocks[len(w.blocks)-1]
+	b.records.bytes(encoded)
+	w.bytes, b.size = w.bytes+len(b.records.b)-b.size, len(b.records.b)
+	if c != nil {
+		b.waiters = append(b.waiters, waiter{index: b.count, completer: c, token: token})
+	}
+	if b.count++; !b.urgent && r.kind != kindAck {
+		b.urgent = true
+		signal(w.wake)
+	}
+	return nil
+}
+
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// oldest returns the block that has to be applied next, if h is its header.
+func (w *writer) oldest(h header) *block {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.inFlight == 0 || h.incarnation != w.incarnation || h.number != w.numbered-uint64(w.inFlight)+1 {
+		return nil
+	}
+	return w.blocks[0]
+}
+
+// confirm removes the oldest block.
+func (w *writer) confirm(now int64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.bytes -= w.blocks[0].size
+	w.blocks[0] = nil
+	w.blocks, w.inFlight = w.blocks[1:], w.inFlight-1
+	w.progress, w.patience = now, firstResend
+	signal(w.wake)
+}
+
+// occasion is why the writer looks for blocks to send.
+type occasion struct {
+	now    int64
+	tick   bool // blocks that are not urgent go, too
+	due    bool // the state waits for the time to advance
+	resend bool
+}
+
+// due returns the blocks to propose now. h lacks what the writer knows.
+func (w *writer) due(h header, o occasion) (send [][]byte) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if late := o.now-w.progress >= w.patience; w.inFlight > 0 && (o.resend || late) {
+		for _, b := range w.blocks[:w.inFlight] {
+			send = append(send, b.encoded)
+		}
+		if late {
+			w.progress, w.patience = o.now, min(2*w.patience, lastResend)
+		}
+	}
+	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
+		w.blocks = append(w.blocks, &block{urgent: true})
+	}
+	for w.inFlight < min(maxInFlight, len(w.blocks)) {
+		b := w.blocks[w.inFlight]
+		if joining := w.numbered == 1 && w.inFlight == 1; joining || !b.urgent && !o.tick && w.inFlight == len(w.blocks)-1 {
+			break
+		}
+		if w.inFlight == 0 {
+			w.progress, w.patience = o.now, firstResend
+		}
+		w.inFlight, w.numbered = w.inFlight+1, w.numbered+1
+		h.incarnation, h.number = w.incarnation, w.numbered
+		b.encoded = encodeBlock(h, b.records.b)
+		if room := cap(b.records.b); room > cap(w.spare) && room <= 2*fullBlock {
+			w.spare = b.records.b[:0]
+		}
+		b.records.b, w.lastWaiters = nil, len(b.waiters)
+		send = append(send, b.encoded)
+	}
+	return send
+}
+
+// write proposes blocks until the engine ends.
+func (e *Engine) write() {
+	ticker := time.NewTicker(tick)
+	defer ticker.Stop()
+	for {
+		var o occasion
+		select {
+		case <-e.life.Done():
+			return
+		case <-e.writer.wake:
+		case <-ticker.C:
+			o.tick = true
+		case <-e.net.Resend():
+			o.resend = true
+		}
+		o.now = e.now()
+		h := header{node: e.net.Name(), time: o.now + e.offset.Load(), saved: e.saved.Load()}
+		o.due = o.tick && h.time >= e.nextDeadline.Load()
+		for _, b := range e.writer.due(h, o) {
+			e.net.Append(b)
+		}
+	}
+}

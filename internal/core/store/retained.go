@@ -1,0 +1,82 @@
+package store
+
+import (
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// MessageSize returns the size of a message as it counts towards limits: the bytes of its topic and payload.
+func MessageSize(m *packet.Publish) int64 { return int64(len(m.Topic()) + len(m.Payload())) }
+
+// RetainedMessages is the part of an Engine that holds the retained messages in memory. The caller
+// must serialize changes. Retained, RetainedMessage and RetainedSize may be called at any time. The zero value is empty
+// and has no limits.
+type RetainedMessages struct {
+	maxMessages int
+	maxBytes    int64
+	messages    route.Retained[*packet.Publish]
+	bytes       atomic.Int64
+}
+
+// LimitRetained sets the limits for SetRetained; 0 means no limit. Messages that are already retained stay.
+func (r *RetainedMessages) LimitRetained(messages int, bytes int64) {
+	r.maxMessages, r.maxBytes = messages, bytes
+}
+
+// Retained implements Engine.
+func (r *RetainedMessages) Retained(filter string) *route.Cursor[*packet.Publish] {
+	if filter == "" {
+		return r.messages.All()
+	}
+	return r.messages.Cursor(filter)
+}
+
+// RetainedMessage implements Engine.
+func (r *RetainedMessages) RetainedMessage(topic string) *packet.Publish {
+	m, _ := r.messages.Get(topic)
+	return m
+}
+
+// RetainedLevels implements Engine.
+func (r *RetainedMessages) RetainedLevels(above, after string, limit int) []route.Level[*packet.Publish] {
+	return r.messages.Levels(above, after, limit)
+}
+
+// RetainedLevel implements Engine.
+func (r *RetainedMessages) RetainedLevel(name string) route.Level[*packet.Publish] {
+	return r.messages.Level(name)
+}
+
+// RetainedSize returns the number of retained messages and their bytes.
+func (r *RetainedMessages) RetainedSize() (messages int, bytes int64) {
+	return r.messages.Len(), r.bytes.Load()
+}
+
+// SetRetained retains m, unless it is above a limit. Then the message that it should have replaced is outdated, and
+// removed.
+func (r *RetainedMessages) SetRetained(m *packet.Publish) (stored, removed bool) {
+	topic := string(m.Topic())
+	growth := MessageSize(m)
+	old, replaces := r.messages.Get(topic)
+	if replaces {
+		growth -= MessageSize(old)
+	}
+	if r.maxMessages > 0 && !replaces && r.messages.Len() >= r.maxMessages ||
+		r.maxBytes > 0 && growth > 0 && r.bytes.Load()+growth > r.maxBytes {
+		return false, r.RemoveRetained(topic)
+	}
+	r.messages.Set(topic, m)
+	r.bytes.Add(growth)
+	return true, false
+}
+
+// RemoveRetained removes the retained message of a topic and reports whether there was one.
+func (r *RetainedMessages) RemoveRetained(topic string) bool {
+	old, had := r.messages.Delete(topic)
+	if had {
+		r.bytes.Add(-MessageSize(old))
+	}
+	return had
+}

@@ -1,0 +1,337 @@
+// Package store defines how sessions, their queued messages, retained messages and QoS 2 state are stored. Package mem
+// implements it in memory, package disk in a database, package replicated on the nodes of a cluster. Start with Engine.
+//
+// The rules for engines and their callers:
+//
+//   - No method blocks, unless its comment says so. A method that cannot answer at once calls its Completer exactly
+//     once, from any goroutine and in any order.
+//   - A stored session gets QoS 1 and 2 messages only through Session.Next, even while it is connected, so that
+//     messages are sent in the order in which they were stored.
+package store
+
+import (
+	"context"
+	"errors"
+	"strconv"
+
+	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ErrQuota rejects a message because the queue of a session that must receive it is full, or all queues together are.
+// The publisher gets reason code 0x97.
+var ErrQuota = errors.New("quota exceeded")
+
+// QuotaError is an ErrQuota that names the client whose message did not fit. If Total is set, all queues together are
+// full, not the client's own.
+type QuotaError struct {
+	ClientID string
+	Total    bool
+}
+
+// Error implements error.
+func (e *QuotaError) Error() string {
+	if e.Total {
+		return "all queues together are full, and " + strconv.Quote(e.ClientID) + " is away"
+	}
+	return "queue of " + strconv.Quote(e.ClientID) + " is full"
+}
+
+// Is makes errors.Is(e, ErrQuota) true.
+func (*QuotaError) Is(target error) bool { return target == ErrQuota }
+
+// ErrFull rejects a message that must be stored while the disk is full. It is also an ErrQuota.
+var ErrFull error = fullError("disk is full")
+
+// ErrBlocked rejects a message that must be stored while the data directory cannot be written for a reason other than a
+// full disk. It is also an ErrFull.
+var ErrBlocked error = fullError("data directory cannot be written")
+
+type fullError string
+
+func (e fullError) Error() string { return string(e) }
+
+// Is makes errors.Is true for ErrQuota and ErrFull.
+func (fullError) Is(target error) bool { return target == ErrQuota || target == ErrFull }
+
+// Engine is a store. Its methods are safe for concurrent use.
+type Engine interface {
+	// Publish stores m for every session in to, and as a retained message if its RETAIN flag is set. m must not be
+	// modified afterwards; to is copied. If done is true, c is not called, and an error means that no session gets m.
+	// Otherwise, c.Done(tok, err) is called later. While the disk is full, Publish returns ErrFull, except for wills
+	// and redeliveries. A QoS 0 message that no session stores is then not retained, without an error.
+	Publish(m *packet.Publish, to []Target, from Inbound, c Completer, tok uint64) (done bool, err error)
+	// Claim creates, resumes or discards the session of a client. It answers with s.Claimed, possibly before it
+	// returns. As long as a session exists, it is always the same Session.
+	Claim(r ClaimRequest, s Sink)
+	// Retained finds the retained messages whose topics match filter. An empty filter finds all of them, including $
+	// topics. It only reads memory.
+	Retained(filter string) *route.Cursor[*packet.Publish]
+	// RetainedMessage returns the current retained message of a topic, or nil.
+	RetainedMessage(name string) *packet.Publish
+	// RetainedLevels lists the topics of retained messages by level; see route.Retained.Levels.
+	RetainedLevels(above, after string, limit int) []route.Level[*packet.Publish]
+	// RetainedLevel describes one of these levels.
+	RetainedLevel(name string) route.Level[*packet.Publish]
+	// ExpireRetained removes m, a retained message that has expired, unless another one has replaced it.
+	ExpireRetained(m *packet.Publish)
+	// Recover yields every session that was stored when the engine was opened. It must be called only once, before the
+	// first Claim. yield must not call the engine.
+	Recover(yield func(*StoredSession) bool) error
+	// Stats returns the contents and the state of the store.
+	Stats() Stats
+	// Close shuts down the engine. When it returns, everything that was accepted is durable.
+	Close(ctx context.Context) error
+}
+
+// Backuper is implemented by an Engine that can be copied while it runs.
+type Backuper interface {
+	// Backup copies the store to dir, which must be empty or not exist. The copy contains everything that was
+	// acknowledged before the call. Backup blocks.
+	Backup(ctx context.Context, dir string) error
+}
+
+// CommitReporter is implemented by an Engine that commits changes in groups.
+type CommitReporter interface {
+	Commits() Commits
+}
+
+// Commits has a histogram of the time in seconds that each group took to become durable, and one of the number of its
+// messages.
+type Commits struct {
+	Took, Messages histogram.Snapshot
+}
+
+// Target is a session that a message is stored for, with the properties of the delivery.
+type Target struct {
+	To     Session
+	SubIDs *[]uint32 // subscription identifiers, if there is more than one
+	SubID  uint32    // the only subscription identifier, or 0
+	QoS    packet.QoS
+	Flags  uint8 // Retain and Shared
+}
+
+// The flags of Target and Delivery. They have the same values as in package qos.
+const (
+	// Retain sets the RETAIN flag of the sent packet.
+	Retain = qos.Retain
+	// Shared marks a message that matched a shared subscription.
+	Shared = qos.Shared
+)
+
+// Inbound describes changes that must be stored atomically with a message.
+type Inbound struct {
+	// From is the session of the publisher, and ID its QoS 2 packet identifier. From is nil if there is none.
+	From Session
+	ID   uint16
+	// Redelivery is set if the message was stored before and is now delivered to another session. It is not retained
+	// again.
+	Redelivery bool
+	// WillOf is the session whose will the message is. The will is removed, so that it is published only once.
+	WillOf Session
+}
+
+// Completer receives the result of an asynchronous call. Done must not block.
+type Completer interface {
+	Done(tok uint64, err error)
+}
+
+// DelayObserver is a Completer that wants to know about long delays: the disk is full, and the call continues when
+// there is room. Delayed is called repeatedly until Done is called.
+type DelayObserver interface {
+	Completer
+	Delayed(tok uint64)
+}
+
+// ClaimRequest contains the parameters of Engine.Claim.
+type ClaimRequest struct {
+	ClientID string
+	Clean    bool // discard the stored session
+	// Expiry is the time in seconds that the session outlives its connection. If it is 0 and there is no stored
+	// session, none is created, and Sink.Claimed gets no Session.
+	Expiry uint32
+	User   string // the owner of the session from now on; "" leaves it unchanged
+	Will   *Will
+
+	// Only a Cluster needs these. With CheckUser it refuses a session whose owner is not User.
+	CheckUser  bool
+	Connection Connection
+}
+
+// Will is a will message with its delay in seconds.
+type Will struct {
+	Msg   *packet.Publish
+	Delay uint32
+	// The origin of the will, for access rules: the address of the client, the URL of the listener, and whether the
+	// client's credentials contained permissions.
+	Address, Listener string
+	Granted           bool
+}
+
+// WillKeeper is implemented by an Engine that can store the wills of sessions that are not stored themselves, so that
+// they are published after a crash of the broker.
+type WillKeeper interface {
+	// KeepWill stores a will soon, without a notification. It returns nil if it cannot.
+	KeepWill(clientID, user string, w *Will) KeptWill
+}
+
+// KeptWill is a will stored by KeepWill.
+type KeptWill interface {
+	// Drop removes the will, after everything that was published before the call.
+	Drop()
+	// Discard is Drop that calls c when the removal is durable.
+	Discard(c Completer)
+}
+
+// Sink is the broker's side of a claimed session. The engine calls it without holding locks. Its methods must not
+// block.
+type Sink interface {
+	// Claimed answers Engine.Claim. s is nil if the session is not stored. st is nil if the session is new.
+	Claimed(s Session, st *State, err error)
+	// Ready is called when Next can return messages. It is not called again until Next has returned more == false.
+	Ready()
+}
+
+// State is the state that a resumed session starts with.
+type State struct {
+	Inbound []uint16 // QoS 2 packet identifiers received in a PUBLISH, but not yet in a PUBREL
+	Out     []Outbound
+	Queued  int
+	Subs    []Sub // only from a Cluster
+}
+
+// Sub is a stored subscription.
+type Sub struct {
+	Filter  string
+	ID      uint32
+	Options packet.SubOptions
+	// RetainedPending is set as long as the retained messages for a new subscription are not queued yet.
+	// Session.RetainedQueued clears it.
+	RetainedPending bool
+}
+
+// Outbound is a QoS 2 message that was sent and is not completed. Next does not return it again. A Cluster also
+// knows those with QoS 1.
+type Outbound struct {
+	LSN        uint64
+	ID         uint16
+	PubrecSeen bool // the client has answered with PUBREC
+	// Delivery is the message. It is empty if PubrecSeen is set.
+	Delivery Delivery
+}
+
+// StoredSession is a session as it was stored when the engine was opened.
+type StoredSession struct {
+	ClientID string
+	User     string // the last ClaimRequest.User, or "" if there was none
+	Session  Session
+	Expiry   uint32 // seconds after Detached; 0xFFFFFFFF means never
+	Detached int64  // when its last connection ended, in Unix seconds; the time of Recover if it was connected during a crash
+	Will     *Will  // nil if there is none, or if it was published
+	// WillArmed is set if the will must be published its delay after Detached. This includes sessions that were
+	// connected during a crash.
+	WillArmed bool
+	Subs      []Sub
+	Inbound   []uint16   // QoS 2 packet identifiers received in a PUBLISH, but not yet in a PUBREL
+	Out       []Outbound // in the order of sending
+}
+
+// Reason says why a message was dropped.
+type Reason uint8
+
+// The reasons for dropping a message.
+const (
+	QueueFull Reason = iota
+	Expired
+	RetainedFull
+	SessionEnded
+	// DiskFull: a QoS 0 message was not retained because the disk is full.
+	DiskFull
+	// Unreadable: reading the message from the disk failed.
+	Unreadable
+	// NoMember: no member of the shared subscription can get the message.
+	NoMember
+)
+
+// Session is a stored session. If a method with a Completer returns done = true, the call is complete and the Completer
+// is not called.
+type Session interface {
+	// Subscribe stores new and changed subscriptions. Unsubscribe removes subscriptions.
+	Subscribe(subs []Sub, c Completer, tok uint64) (done bool)
+	Unsubscribe(filters []string, c Completer, tok uint64) (done bool)
+	// RetainedQueued clears RetainedPending of a subscription. The caller is not notified. No other call for the same
+	// filter may be in progress.
+	RetainedQueued(sub Sub)
+	// Next returns the next queued messages in order, at most len(buf). The caller passes as many as its send window
+	// has room for. Expired messages are skipped; now is the time in Unix seconds. more reports whether messages are
+	// left.
+	Next(buf []Delivery, now uint32) (n int, more bool)
+	// QueueRetained queues the current retained message of a topic, in the right order with other messages published to
+	// that topic. t has the properties of the delivery; t.To is ignored. It returns false if there is no retained
+	// message.
+	QueueRetained(name string, t Target) bool
+	// Ack ends deliveries that were acknowledged, have expired or were dropped.
+	Ack(lsn ...uint64)
+	// RecordPublish stores the packet identifier of a QoS 2 message before its PUBLISH is sent. RecordPubrec stores a
+	// received PUBREC before the PUBREL is sent. RecordPubrel stores a received PUBREL before the PUBCOMP is sent.
+	RecordPublish(lsn uint64, id uint16, c Completer, tok uint64) (done bool)
+	RecordPubrec(id uint16, c Completer, tok uint64) (done bool)
+	RecordPubrel(id uint16, c Completer, tok uint64) (done bool)
+	// Detach ends the connection. The session expires after expiry seconds. The will is published after its delay if
+	// armed is set, and discarded otherwise. The session may be claimed again before Detach has completed. c may be
+	// nil.
+	Detach(expiry uint32, armed bool, c Completer, tok uint64) (done bool)
+	// SharedDeliveries returns the queued messages that came through shared subscriptions. If the broker gives them to
+	// other sessions before it calls End, they survive a crash between the two calls.
+	SharedDeliveries() []Delivery
+	// End discards the session and its queue. It returns the queued messages that came through shared subscriptions. c
+	// may be nil.
+	End(c Completer, tok uint64) (shared []Delivery, done bool)
+	// Queued returns the number and bytes of the messages that Next has not returned yet.
+	Queued() (messages, bytes int)
+}
+
+// Delivery is a message returned by Next.
+type Delivery struct {
+	Msg    *packet.Publish
+	SubIDs *[]uint32
+	LSN    uint64
+	SubID  uint32
+	QoS    packet.QoS
+	Flags  uint8
+}
+
+// Stats describes the contents and the state of an engine.
+type Stats struct {
+	Sessions         int // connected or not
+	Queued           int // messages in all queues
+	QueuedBytes      int64
+	Retained         int
+	RetainedBytes    int64
+	Dropped, Expired uint64 // messages dropped from queues because of a limit, and because they expired
+	State            Health
+	// Err is the reason if State is not Healthy; nil if State says everything.
+	Err error
+	// Free is the free room on the disk in bytes, or -1 if it is unknown or there is no disk.
+	Free int64
+}
+
+// Health is the condition of an engine.
+type Health uint8
+
+const (
+	// Healthy means that the engine works normally.
+	Healthy Health = iota
+	// Full means that the disk is full or temporarily cannot be written. Messages that must be stored are rejected
+	// until it can.
+	Full
+	// Failed means that nothing can be stored until the broker is restarted.
+	Failed
+)
+
+// String returns the name used in the $SYS topic.
+func (h Health) String() string {
+	return [...]string{"ok", "full", "failed"}[min(h, Failed)]
+}

@@ -1,0 +1,109 @@
+package transport
+
+import (
+	"cmp"
+	"errors"
+	"io"
+
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
+)
+
+// end ends c. No more input is processed, but queued output is still written before the descriptor is closed. The owner
+// calls it.
+func (c *Conn) end(t *Turn, err error) {
+	if c.ended {
+		return
+	}
+	c.ended, c.pause = true, running
+	c.dropTail()
+	if c.connecting {
+		c.admitted()
+	}
+	c.mu.Lock()
+	c.closed = true
+	if !c.opened && !c.writer.busy() && !c.pending() {
+		c.eof = true // the peer has received nothing that lingering could protect
+	}
+	if w := c.ws(); w != nil && !w.upgrading && !c.failed && !c.eof {
+		w.close(err)
+	}
+	if l := c.tls(); l != nil {
+		l.owesCloseNotify = l.safe && !c.failed && !c.eof
+		l.abort(err)
+	}
+	var q *chunk
+	if c.failed && !c.writer.busy() {
+		q, c.out.n = c.out.take(), 0
+	}
+	rest := c.writer.busy() || !c.failed && c.pending()
+	c.notify = rest
+	if rest && c.writer == noWriter && c.dirty == clean {
+		c.dirty = dirty
+		t.dirty = append(t.dirty, c)
+	}
+	c.mu.Unlock()
+	drop(t, q)
+	s := c.l.s
+	if _, closed := errors.AsType[*ws.CloseError](err); closed {
+		err = io.EOF
+	}
+	if c.opened {
+		s.open.Add(-1)
+		s.h.Gone(t, c, err)
+	} else {
+		s.refuse(c.lis, c.RemoteAddr(), err)
+	}
+	s.drv.ended(t, c)
+	if !rest {
+		s.drv.drained(t, c)
+	}
+}
+
+// finished reports whether all output is written, so that an ended connection can be closed when the peer has finished,
+// and whether the connection has failed, so that it can be closed at once.
+func (c *Conn) finished() (done, failed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.writer.busy() && (c.failed || !c.pending()), c.failed
+}
+
+// abandon records that the owner has released the descriptor. last means that no writer uses it either. The caller must
+// then drop the unsent output.
+func (c *Conn) abandon() (unsent *chunk, last bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.gone, c.closed = true, true
+	if c.writer.busy() {
+		return nil, false
+	}
+	c.out.n = 0
+	return c.out.take(), true
+}
+
+// checkDeadline ends c if a timeout has expired.
+func (c *Conn) checkDeadline(t *Turn) {
+	s := c.l.s
+	if s.drv.wakeRequested(c) {
+		c.post(doWake)
+	}
+	switch {
+	case c.limit == 0:
+	case c.mustMakeRoom(t):
+		c.endCrowded(t)
+	case c.pause != running && !c.connecting && c.Queued() == 0:
+		// A paused connection cannot receive anything. But one that does not read its output times out.
+		c.seen = t.tick
+		s.drv.arm(t, c)
+	case int32(t.tick-c.due()) < 0:
+		s.drv.arm(t, c)
+	case c.ended:
+		s.drv.lingerExpired(t, c)
+	case !c.opened:
+		c.end(t, ErrTimeout)
+	default:
+		c.limit = 0
+		err := s.h.Timeout(t, c)
+		t.flushEarly()
+		c.end(t, cmp.Or(err, ErrTimeout))
+	}
+}

@@ -1,0 +1,184 @@
+package transport
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// ErrCrowded ends a connection that is not admitted yet, to make room for others: it had a fifth of the connect timeout
+// to send its request, or there is no memory for its incomplete message.
+var ErrCrowded = errors.New("too many connections that have not authenticated yet")
+
+// pendingConns counts the connections that are not admitted yet, from accept to Conn.KeepAlive. Their number is
+// limited, so that silent connections do not harm the others. Above half of the limit, they have less time, and the
+// server closes those that it is still waiting for. At the limit, no connection is rejected, but new ones stay in the
+// system's queue until there is room.
+type pendingConns struct {
+	n     atomic.Int64
+	bytes atomic.Int64  // memory for their incomplete messages
+	ended atomic.Uint64 // number of connections that were ended with ErrCrowded
+}
+
+// maxConnecting returns the maximum number of connections that are not admitted yet: MaxConnecting, or what the other
+// connections leave of MaxSockets.
+func (s *Server) maxConnecting() int64 {
+	most := int64(s.o.MaxConnecting)
+	if s.o.MaxSockets > 0 {
+		others := s.sockets.Load() - s.waiting.n.Load()
+		most = min(most, max(int64(s.o.MaxSockets)-others, 1))
+	}
+	return most
+}
+
+// hasRoom reports whether another connection may be accepted.
+func (s *Server) hasRoom() bool {
+	return s.waiting.n.Load() < int64(s.o.MaxConnecting) && (s.o.MaxSockets <= 0 || s.sockets.Load() < int64(s.o.MaxSockets))
+}
+
+// crowded reports whether connections that are not admitted use more than half of their limits.
+func (s *Server) crowded() bool {
+	return 2*s.waiting.n.Load() > s.maxConnecting() || 2*s.waiting.bytes.Load() > s.o.MaxConnectingBytes
+}
+
+// makeRoom waits until another connection may be accepted, or the listener is closed.
+func (ln *Listener) makeRoom() {
+	for !ln.s.hasRoom() {
+		if clock.Sleep(ln.life, 5*time.Millisecond) != nil {
+			return
+		}
+	}
+}
+
+// admitted stops counting c as not admitted. The owner calls it once.
+func (c *Conn) admitted() {
+	c.l.s.waiting.n.Add(-1)
+	if c.tail != nil {
+		c.l.s.waiting.bytes.Add(-int64(cap(c.tail.b)))
+	}
+	if c.admission == counted {
+		c.lis.filter.admitted(c.Peer().Addr())
+	}
+}
+
+// setTail replaces the tail and counts its memory.
+func (c *Conn) setTail(i *tail) {
+	if c.connecting {
+		n := 0
+		if i != nil {
+			n = cap(i.b)
+		}
+		if c.tail != nil {
+			n -= cap(c.tail.b)
+		}
+		c.l.s.waiting.bytes.Add(int64(n))
+	}
+	c.tail = i
+}
+
+// mustMakeRoom reports whether c must make room: it had enough time, and the server is waiting for it.
+func (c *Conn) mustMakeRoom(t *Turn) bool {
+	s := c.l.s
+	if !c.connecting || c.ended || c.pause != running || int32(t.tick-c.seen) <= int32(s.makeRoomAfter) {
+		return false
+	}
+	if l := c.tls(); l != nil && l.handshaking() {
+		return !l.hs.inLine && (s.crowded() || s.handshakes.crowded())
+	}
+	return s.crowded()
+}
+
+// checkMemory ends c if there is no memory for its incomplete message.
+func (c *Conn) checkMemory(t *Turn) {
+	s := c.l.s
+	if c.connecting && c.tail != nil && c.pause == running && s.waiting.bytes.Load() > s.o.MaxConnectingBytes {
+		c.endCrowded(t)
+	}
+}
+
+// endCrowded ends c to make room for others.
+func (c *Conn) endCrowded(t *Turn) {
+	if !c.ended {
+		c.l.s.waiting.ended.Add(1)
+		c.end(t, ErrCrowded)
+	}
+}
+
+// nextCheck returns the tick of the next call of checkDeadline: when c is due, or earlier if c may have to make room.
+func (c *Conn) nextCheck(tick uint32) uint32 {
+	due := c.due()
+	if soon := tick + c.l.s.makeRoomAfter + 1; c.connecting && !c.ended && int32(soon-due) < 0 {
+		return soon
+	}
+	return due
+}
+
+// handshakes limits the number of concurrent TLS handshakes. Further ones wait in line.
+type handshakes struct {
+	max int
+
+	mu   sync.Mutex
+	n    int
+	line []*tlsConn
+}
+
+// begin reserves a place for l and returns true, or adds l to the line. In that case, the owner receives doHandshake
+// when there may be a place.
+func (k *handshakes) begin(l *tlsConn) bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.n < k.max {
+		k.n++
+		return true
+	}
+	if len(k.line) == cap(k.line) {
+		k.line = slices.DeleteFunc(k.line, (*tlsConn).aborted)
+	}
+	k.line = append(k.line, l)
+	return false
+}
+
+// end releases a place.
+func (k *handshakes) end() {
+	k.mu.Lock()
+	k.n--
+	k.mu.Unlock()
+	k.next()
+}
+
+// next notifies a connection in line that there is a place. The newest is served first: those that have waited long
+// have probably given up.
+func (k *handshakes) next() {
+	k.mu.Lock()
+	var l *tlsConn
+	for n := len(k.line); k.n < k.max && l == nil && n > 0; n-- {
+		if !k.line[n-1].aborted() {
+			l = k.line[n-1]
+		}
+		k.line[n-1] = nil
+		k.line = k.line[:n-1]
+	}
+	k.mu.Unlock()
+	if l != nil {
+		l.c.post(doHandshake)
+	}
+}
+
+// wanted returns the number of handshakes that are running or in line.
+func (k *handshakes) wanted() int {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.line = slices.DeleteFunc(k.line, (*tlsConn).aborted)
+	return k.n + len(k.line)
+}
+
+// crowded reports whether more than half of the places are in use.
+func (k *handshakes) crowded() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return 2*k.n > k.max
+}

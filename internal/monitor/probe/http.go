@@ -1,0 +1,85 @@
+package probe
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+)
+
+// runHTTP implements the kind http: it posts the message to an HTTP endpoint, for comparison, and the response is the
+// received message. Without a message it sends a GET request. It does not follow redirects.
+func runHTTP(ctx context.Context, r *Run) error {
+	q, err := r.ask(ctx)
+	if err != nil {
+		return fmt.Errorf("create the request: %w", err)
+	}
+	c, err := establish(ctx, r, r.dial)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	r.enter(Response)
+	begin := time.Now()
+	_ = c.SetDeadline(begin.Add(r.limit(Response))) // cannot fail for a new connection
+	defer context.AfterFunc(ctx, func() { _ = c.SetDeadline(time.Unix(1, 0)) })()
+	a, body, err := converse(c, q)
+	if e, ok := err.(net.Error); ok && e.Timeout() {
+		return &raw.FaultError{Text: fmt.Sprintf("the answer did not arrive within %v", r.limit(Response)), Late: true}
+	}
+	if err != nil {
+		return fmt.Errorf("HTTP: %w", err)
+	}
+	r.span(Response, begin, time.Now())
+	r.noteBody(body)
+	r.facts.Status, r.facts.User = a.StatusCode, map[string]string{}
+	for k := range a.Header {
+		r.facts.User[k] = a.Header.Get(k)
+	}
+	r.Result.Values["status"] = float64(a.StatusCode)
+	if a.StatusCode >= http.StatusMultipleChoices && !r.asserts("status") {
+		return r.fail(FailRefused, "the server answered HTTP %s", a.Status)
+	}
+	return nil
+}
+
+// ask creates the request.
+func (r *Run) ask(ctx context.Context) (*http.Request, error) {
+	method, payload := http.MethodGet, []byte(nil)
+	if r.text != "" || r.fixed != nil || r.Size > 0 {
+		method, payload = http.MethodPost, r.payload()
+	}
+	q, err := http.NewRequestWithContext(ctx, method, r.Target, bytes.NewReader(payload))
+	if err != nil {
+		return nil, err
+	}
+	r.Result.PublishBytes = len(payload)
+	for _, p := range r.marks() {
+		q.Header.Set(p.Key, p.Value)
+	}
+	if r.username != "" {
+		q.SetBasicAuth(r.username, string(r.password))
+	}
+	q.Close = true
+	return q, nil
+}
+
+// converse sends the request and reads the complete response.
+func converse(c net.Conn, q *http.Request) (*http.Response, []byte, error) {
+	if err := q.Write(c); err != nil {
+		return nil, nil, err
+	}
+	a, err := http.ReadResponse(bufio.NewReader(c), q)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer a.Body.Close()
+	b, err := io.ReadAll(io.LimitReader(a.Body, maxPayload))
+	return a, b, err
+}

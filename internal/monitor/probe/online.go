@@ -1,0 +1,212 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+const (
+	// settled is the pause after which all retained messages count as received.
+	settled = 500 * time.Millisecond
+	// backWithin is how long devices may take to reconnect after the monitor has connected, because a restarted
+	// broker may have lost retained messages.
+	backWithin = 5 * time.Minute
+	// lostFor is the time without a state message after which a device is removed.
+	lostFor = 24 * time.Hour
+)
+
+// online implements the kind online: it checks that the retained state message of each device, usually also its
+// will, says that it is online. The connection is kept between runs, as for the kind silence.
+func online(ctx context.Context, r *Run) error {
+	p := r.Probe // kept beyond the run
+	fresh, err := r.keepListening(ctx, func(t *deviceTable, name string, at time.Time, m *packet.Publish) {
+		p.hearState(t, name, string(m.Payload()), at, m.Retain())
+	})
+	if err != nil {
+		return err
+	}
+	if fresh {
+		if err := r.retainedStates(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.refusedSince(); err != nil {
+		return err
+	}
+	return r.rollStates(&p.listener.table, time.Now())
+}
+
+// retainedStates waits for the retained messages of a new subscription.
+func (r *Run) retainedStates(ctx context.Context) error {
+	if r.Listen > 0 {
+		return clock.Sleep(ctx, r.Listen)
+	}
+	most := r.limit(Response)
+	if end, ok := ctx.Deadline(); ok { // leave time for the evaluation
+		most = min(most, time.Until(end)/2)
+	}
+	end := time.After(most)
+	var quiet <-chan time.Time
+	for {
+		select {
+		case <-r.Probe.listener.came:
+			quiet = time.After(settled)
+		case <-quiet:
+			return nil
+		case <-end:
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// hearState processes a state message. The table is locked.
+func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retained bool) {
+	offline, err := p.saysOffline(says)
+	if err == nil && !offline && says == "" { // the retained message was removed
+		if d := t.all[name]; d != nil {
+			delete(t.all, name)
+			t.removed = append(t.removed, name)
+		}
+		return
+	}
+	d, _ := t.hear(name, at, retained)
+	if d == nil {
+		return
+	}
+	if d.Gone {
+		d.Gone = false
+		t.joined = append(t.joined, name)
+	}
+	d.unclear = err != nil
+	switch {
+	case err != nil:
+		if t.unclear = err.Error(); p.device != nil {
+			t.unclear = "that of an encrypted message"
+		}
+	case !offline:
+		if d.Away != 0 {
+			t.back(name, d, time.Duration(at.UnixMilli()-d.Away)*time.Millisecond)
+		}
+		d.Away = 0
+	case d.Away == 0:
+		d.Away = max(at.UnixMilli(), 1)
+		d.Longer = retained
+	}
+}
+
+// state contains the variables for the condition Offline.
+type state struct {
+	Payload any    `expr:"payload"`
+	Text    string `expr:"text"`
+}
+
+// saysOffline interprets a state message.
+func (p *Probe) saysOffline(text string) (bool, error) {
+	v := decodePayload(text)
+	if p.offline != nil {
+		offline, err := p.offline.Holds(state{v, text})
+		if err != nil {
+			err = fmt.Errorf("%.40q: %w", text, err)
+		}
+		return offline, err
+	}
+	if text == "" {
+		return false, nil
+	}
+	if o, ok := v.(map[string]any); ok {
+		v = cmp.Or(o["state"], o["status"], o["online"], v)
+	}
+	// Common wills are offline (Tasmota, ESPHome, zigbee2mqtt, Home Assistant), false (Shelly), disconnected and lost
+	// (Homie), connection lost (ESPEasy) and 0 (mqtt-smarthome). A sleeping Homie device counts as online.
+	switch strings.ToLower(strings.TrimSpace(fmt.Sprint(v))) {
+	case "offline", "false", "0", "disconnected", "lost", "connection lost", "unavailable", "not_available", "dead", "down":
+		return true, nil
+	case "online", "true", "1", "2", "connected", "ready", "init", "sleeping", "alert", "available", "alive", "up":
+		return false, nil
+	}
+	return false, fmt.Errorf("%.40q", text)
+}
+
+// rollStates evaluates the state of all devices.
+func (r *Run) rollStates(t *deviceTable, now time.Time) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	connected, there := time.Duration(0), 0
+	if !t.since.IsZero() {
+		connected = now.Sub(t.since)
+	}
+	var offline, unclear []string
+	gone := t.removed
+	t.removed = nil
+	for name, d := range t.all {
+		if d.Gone {
+			if t.time(now)-d.Listened > lostFor+goneListed {
+				delete(t.all, name)
+			}
+			continue
+		}
+		if !d.seen {
+			switch {
+			case connected > lostFor && !d.named:
+				t.remove(name, d)
+				gone = append(gone, name)
+				continue
+			case d.Away == 0 && (d.Unheard || d.Retained && connected > max(backWithin, r.Silent)):
+				d.Away = now.Add(-connected).UnixMilli()
+				d.Longer = true
+			}
+		}
+		there++
+		if d.unclear {
+			unclear = append(unclear, name)
+		} else if d.Away != 0 && now.UnixMilli()-d.Away >= r.Silent.Milliseconds() {
+			offline = append(offline, name)
+			d.Reported = true
+		}
+	}
+	r.Result.Values["devices_offline"] = float64(len(offline))
+	back, err := t.news(r, there, gone, "online again")
+	r.Result.Silent = t.missing(offline)
+	switch {
+	case err != nil:
+		return err
+	case there == 0:
+		return &failure{
+			FailTimeout,
+			"no device publishes its state under " + r.filter(),
+			"is the topic correct, and are the messages retained? `myelin sub --retained-only` lists retained messages",
+		}
+	case len(offline) > 0:
+		names := List(offline, maxNamed, func(name string) string { return t.all[name].absence(name, now) })
+		return r.fail(FailAssertion, "%d of %d devices offline: %s%s", len(offline), there, names, back)
+	case len(unclear) > 0:
+		return &failure{
+			FailResponse,
+			fmt.Sprintf("unknown device state, such as %s: %s", t.unclear, some(unclear)),
+			"define what means offline, for example `offline: text == \"away\"`",
+		}
+	}
+	return nil
+}
+
+// absence describes how long a device has been offline, as far as known.
+func (d *device) absence(name string, now time.Time) string {
+	away := time.Duration(max(0, now.UnixMilli()-d.Away)/1000) * time.Second
+	switch {
+	case d.Unheard:
+		return name + " (never heard)"
+	case d.Longer && away == 0:
+		return name
+	case d.Longer:
+		return fmt.Sprintf("%s for more than %v", name, away)
+	}
+	return fmt.Sprintf("%s for %v", name, away)
+}

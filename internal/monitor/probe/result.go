@@ -1,0 +1,161 @@
+package probe
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+)
+
+// Phase is a part of a run that is measured separately.
+type Phase uint8
+
+// The phases in their order.
+const (
+	DNS        Phase = iota // name resolution
+	TCP                     // connecting to one address
+	TLS                     // TLS handshake
+	WebSocket               // WebSocket upgrade
+	Connect                 // from CONNECT to CONNACK
+	Subscribe               // from SUBSCRIBE to SUBACK
+	Publish                 // from PUBLISH to PUBACK or PUBCOMP; at QoS 0 until it is written
+	Delivery                // from PUBLISH to the arrival at the subscriber
+	Response                // from the request to the answer
+	Disconnect              // from DISCONNECT to the end of the connection
+	Total                   // the whole run
+	Phases                  // number of phases
+)
+
+var phaseNames = [Phases]string{
+	"dns", "tcp", "tls", "websocket", "connect", "subscribe", "publish", "delivery", "response", "disconnect", "total",
+}
+
+// String returns the name used in configurations, results and metrics.
+func (p Phase) String() string {
+	if p < Phases {
+		return phaseNames[p]
+	}
+	return fmt.Sprintf("phase %d", uint8(p))
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (p Phase) MarshalText() ([]byte, error) { return []byte(p.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (p *Phase) UnmarshalText(b []byte) error {
+	if i := slices.Index(phaseNames[:], string(b)); i >= 0 {
+		*p = Phase(i)
+		return nil
+	}
+	return fmt.Errorf("unknown phase %q: use one of %s", b, strings.Join(phaseNames[:], ", "))
+}
+
+// Class is the class of a failure.
+type Class uint8
+
+// Classes of failures. OK means success.
+const (
+	OK             Class = iota
+	FailDNS              // the name has no address or cannot be resolved
+	FailConnection       // no connection, or it was interrupted
+	FailTLS              // handshake or certificate
+	FailRefused          // refused with a reason code
+	FailResponse         // wrong answer, such as another payload, a loss, a duplicate or a protocol violation
+	FailTimeout          // no answer in time
+	FailAssertion        // the run succeeded, but an assertion is false
+	FailLimit            // stopped by a limit of the monitor
+	Classes              // number of classes
+)
+
+var classNames = [Classes]string{"ok", "dns", "connection", "tls", "refused", "response", "timeout", "assertion", "limit"}
+
+// String returns the name used in results, metrics and alerts.
+func (c Class) String() string {
+	if c < Classes {
+		return classNames[c]
+	}
+	return fmt.Sprintf("class %d", uint8(c))
+}
+
+// MarshalText implements encoding.TextMarshaler.
+func (c Class) MarshalText() ([]byte, error) { return []byte(c.String()), nil }
+
+// UnmarshalText implements encoding.TextUnmarshaler.
+func (c *Class) UnmarshalText(b []byte) error {
+	if i := slices.Index(classNames[:], string(b)); i >= 0 {
+		*c = Class(i)
+		return nil
+	}
+	return fmt.Errorf("unknown class of failure %q", b)
+}
+
+// Span is the timing of a successful phase. Begin is relative to the start of the run.
+type Span struct {
+	Phase Phase         `json:"phase"`
+	Begin time.Duration `json:"begin"`
+	Took  time.Duration `json:"took"`
+}
+
+// Result is the result of one run.
+type Result struct {
+	Probe    string `json:"probe"`
+	Kind     string `json:"kind"`
+	Location string `json:"location,omitempty"` // where the probe ran
+	Run      uint64 `json:"run"`                // number of the run, from 1, for each probe and location
+	// Scheduled is when the run was due, and Start when it began.
+	Scheduled time.Time `json:"scheduled"`
+	Start     time.Time `json:"start"`
+	// Missed reports that the run could not start in time. Most other fields are then empty.
+	Missed bool `json:"missed,omitempty"`
+	// Excluded is the reason why the run is ignored in the adjusted availability, such as maintenance, or empty.
+	Excluded string `json:"excluded,omitempty"`
+	// Target is the URL without secrets, and Address the IP address and port that were used.
+	Target  string `json:"target"`
+	Address string `json:"address,omitempty"`
+	Version string `json:"version,omitempty"` // MQTT version, such as 5.0
+
+	Spans []Span `json:"spans,omitempty"` // ordered by start
+	// PublishBytes and SubscribeBytes are the sizes of the sent and received payloads.
+	PublishBytes   int `json:"publish_bytes,omitempty"`
+	SubscribeBytes int `json:"subscribe_bytes,omitempty"`
+	// Sent, Received, Lost, Duplicated and Disordered count messages, for kinds that send several.
+	Sent       int `json:"sent,omitempty"`
+	Received   int `json:"received,omitempty"`
+	Lost       int `json:"lost,omitempty"`
+	Duplicated int `json:"duplicated,omitempty"`
+	Disordered int `json:"disordered,omitempty"`
+
+	// Class is OK or the class of the failure. For a failure, Phase is where it occurred, Message describes it,
+	// Hint suggests what to do, and Code is the reason code, if any.
+	Class   Class  `json:"class"`
+	Phase   Phase  `json:"phase,omitempty"`
+	Message string `json:"message,omitempty"`
+	Hint    string `json:"hint,omitempty"`
+	Code    *uint8 `json:"code,omitempty"`
+
+	// CertificateEnd is when the server's certificate expires, or zero without TLS.
+	CertificateEnd time.Time `json:"certificate_end,omitzero"`
+	// Values contains numbers from the payload and from the probe, for assertions and alerts.
+	Values map[string]float64 `json:"values,omitempty"`
+	// Silent lists the devices that are silent (kind silence) or offline (kind online). Returned lists devices that
+	// have recovered since the last run. They are not stored in the history.
+	Silent   []string `json:"silent,omitempty"`
+	Returned []Return `json:"returned,omitempty"`
+	// Packets contains the decoded packets with their times. They are kept after failures or on request.
+	Packets []Packet `json:"packets,omitempty"`
+}
+
+// Packet is a packet of a run, or the end of a connection.
+type Packet = raw.Packet
+
+// Took returns the duration of a phase, and whether it was completed.
+func (r *Result) Took(p Phase) (time.Duration, bool) {
+	for _, s := range r.Spans {
+		if s.Phase == p {
+			return s.Took, true
+		}
+	}
+	return 0, false
+}

@@ -1,0 +1,220 @@
+package probe
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/dial/raw"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Occasion describes a single run.
+type Occasion struct {
+	// Run is the number of the run at this location, from 1.
+	Run uint64
+	// Scheduled is when the run was due; zero means now.
+	Scheduled time.Time
+	// Location is the location of the monitor.
+	Location string
+	// Packets keeps the packets of a successful run, too.
+	Packets bool
+	// Progress, if set, shows the run while it is in progress.
+	Progress *Progress
+}
+
+// Run is a run in progress, as used by the kinds. It must not be used concurrently.
+type Run struct {
+	*Probe
+	Result *Result
+
+	began  time.Time // with a monotonic clock reading
+	end    time.Time // end of the total duration, zero means now
+	nonce  string
+	words  *strings.Replacer
+	client *raw.Client
+	kept   bool // the probe keeps the client's connection after the run
+	line   line
+	phase  Phase // current phase
+	// version is the MQTT version of the run.
+	version packet.Version
+	facts   Facts
+	tls     *tls.ConnectionState // from the first connection
+	// progress is Occasion.Progress.
+	progress *Progress
+}
+
+// maxPackets is the maximum number of packets kept for a run, half of them from the beginning.
+const maxPackets = 200
+
+// Run runs the probe once. It ends within Timeout, plus a short time for cleaning up. If no version is configured
+// and the server does not support 5.0, it runs again with 3.1.1 and remembers this for later runs.
+func (p *Probe) Run(ctx context.Context, o Occasion) Result {
+	older := p.older.Load()
+	r := p.run(ctx, o)
+	switch {
+	case !p.either || !refusesVersion(&r):
+	case older:
+		p.older.Store(false) // the next run tries 5.0 again
+	default:
+		p.older.Store(true)
+		again := p.run(ctx, o)
+		if _, in := again.Took(Connect); in {
+			return again
+		}
+		p.older.Store(false)
+	}
+	return r
+}
+
+// refusesVersion reports whether the server may have rejected the MQTT version. Some servers only close the
+// connection.
+func refusesVersion(r *Result) bool {
+	if r.Code != nil && packet.Reason(*r.Code) == packet.UnsupportedProtocolVersion {
+		return true
+	}
+	return r.Phase == Connect && r.Class == FailConnection
+}
+
+// run runs the probe once with one MQTT version.
+func (p *Probe) run(ctx context.Context, o Occasion) Result {
+	r := p.start(o)
+	limited, cancel := context.WithTimeout(ctx, p.Timeout)
+	defer cancel()
+	err := p.kind.run(limited, r)
+	if err == nil {
+		r.span(Total, r.began, cmp.Or(r.end, time.Now()))
+	}
+	r.figures()
+	if err == nil {
+		r.enter(Total)
+		err = r.judge()
+	}
+	if err != nil {
+		r.failed(err, limited, ctx)
+	}
+	if err != nil || o.Packets {
+		r.Result.Packets = r.client.Trace.Packets()
+	}
+	if r.kept {
+		return *r.Result
+	}
+	// A failed cleanup is not a failure of the service.
+	if left := r.client.Cleanup(ctx); left != nil && err == nil {
+		r.Result.Message = "cleanup failed: " + strings.ReplaceAll(left.Error(), "\n", ", ")
+	}
+	return *r.Result
+}
+
+// Close closes connections that a probe keeps between runs. No run may be in progress.
+func (p *Probe) Close() { p.listener.close() }
+
+// start creates a run.
+func (p *Probe) start(o Occasion) *Run {
+	now := time.Now()
+	if o.Scheduled.IsZero() {
+		o.Scheduled = now
+	}
+	r := &Run{Probe: p, began: now, nonce: strings.ToLower(rand.Text()[:12]), version: p.version}
+	if p.older.Load() {
+		r.version = packet.V311
+	}
+	r.Result = &Result{
+		Probe: p.Name, Kind: p.Kind, Location: o.Location, Run: o.Run, Scheduled: o.Scheduled.UTC().Round(0), Start: now.UTC().Round(0),
+		Target: p.shown, Version: r.version.String(), Values: map[string]float64{},
+	}
+	r.words = placeholders(r.Result, r.nonce)
+	clients := 0
+	r.client = &raw.Client{
+		Server:         p.target,
+		Net:            p.net,
+		ConnectTimeout: p.Timeout,
+		Version:        r.version,
+		Username:       p.username,
+		Password:       p.password,
+		NewID: func() string {
+			clients++
+			switch {
+			case p.ClientID == "":
+				return fmt.Sprintf("mp%s%d", r.nonce, clients)
+			case clients == 1:
+				return r.words.Replace(p.ClientID)
+			}
+			return fmt.Sprintf("%s%d", r.words.Replace(p.ClientID), clients)
+		},
+		Timeout:   phaseTimeout,
+		MaxPacket: maxPayload + 128<<10,
+		MaxQoS:    2,
+		Trace:     raw.Trace{Began: now, Most: maxPackets, First: maxPackets / 2, Discreet: p.discreet},
+	}
+	r.progress = o.Progress
+	r.progress.update(r)
+	return r
+}
+
+// placeholders returns the replacer for the placeholders of a run.
+func placeholders(r *Result, nonce string) *strings.Replacer {
+	return strings.NewReplacer(
+		"{run}", strconv.FormatUint(r.Run, 10),
+		"{nonce}", nonce,
+		"{time}", r.Start.Format(time.RFC3339Nano),
+		"{location}", r.Location,
+		"{name}", r.Probe,
+	)
+}
+
+// figures records values that are independent of the result.
+func (r *Run) figures() {
+	r.Result.Values["wire_sent"] = float64(r.line.sent.Load())
+	r.Result.Values["wire_received"] = float64(r.line.received.Load())
+	f, s := &r.facts, r.Result
+	if !s.CertificateEnd.IsZero() {
+		f.CertificateDays = int(math.Floor(s.CertificateEnd.Sub(r.began).Hours() / 24))
+		r.Result.Values["certificate_days"] = float64(f.CertificateDays)
+	}
+	if r.tls != nil && r.tls.Version >= tls.VersionTLS10 {
+		f.TLSVersion = float64(10+r.tls.Version-tls.VersionTLS10) / 10
+	}
+	f.Sent, f.Received, f.Lost, f.Duplicated, f.Disordered, f.Values = s.Sent, s.Received, s.Lost, s.Duplicated, s.Disordered, s.Values
+	for p, to := range f.phases() {
+		*to, _ = s.Took(p)
+	}
+}
+
+// phases returns pointers to the durations by phase.
+func (f *Facts) phases() map[Phase]*time.Duration {
+	return map[Phase]*time.Duration{
+		DNS: &f.DNS, TCP: &f.TCP, TLS: &f.TLS, WebSocket: &f.WebSocket, Connect: &f.Connect, Subscribe: &f.Subscribe, Publish: &f.Publish,
+		Delivery: &f.Delivery, Response: &f.Response, Disconnect: &f.Disconnect, Total: &f.Total,
+	}
+}
+
+// asserts reports whether an assertion uses a variable. The probe then leaves its evaluation to the assertion.
+func (r *Run) asserts(name string) bool {
+	return slices.ContainsFunc(r.assertions, func(a *assertion) bool { return slices.Contains(a.names, name) })
+}
+
+// judge evaluates the assertions.
+func (r *Run) judge() error {
+	for _, a := range r.assertions {
+		err := a.check(&r.facts, func(name string) bool {
+			var p Phase
+			if p.UnmarshalText([]byte(name)) != nil {
+				return true
+			}
+			_, there := r.Result.Took(p)
+			return there
+		})
+		if err != nil {
+			return r.fail(FailAssertion, "%v", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,195 @@
+package probe
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// deviceListener contains what a probe of the kind silence or online keeps between runs: a connection that receives
+// messages continuously, and the known devices.
+type deviceListener struct {
+	table deviceTable
+
+	mu      sync.Mutex // guards the fields below
+	running bool       // connected; otherwise ended is the reason
+	ended   error
+	refused error // why the last undecryptable message was ignored
+	stop    context.CancelFunc
+	wg      sync.WaitGroup
+	came    chan struct{} // signals a received message
+}
+
+// hearing processes a message from a device. The table is locked.
+type hearing func(t *deviceTable, name string, at time.Time, p *packet.Publish)
+
+// silence implements the kind silence: it checks that each device under a wildcard sends messages in time. The
+// first run connects, and later ones use the same connection. If it breaks, the next run fails, and the one after
+// that connects again.
+func silence(ctx context.Context, r *Run) error {
+	if _, err := r.keepListening(ctx, func(t *deviceTable, name string, at time.Time, p *packet.Publish) {
+		t.spoke(name, at, p.Retain())
+	}); err != nil {
+		return err
+	}
+	if err := clock.Sleep(ctx, r.Listen); err != nil {
+		return err
+	}
+	if err := r.refusedSince(); err != nil {
+		return err
+	}
+	return r.roll(&r.Probe.listener.table, time.Now())
+}
+
+// spoke records a message.
+func (t *deviceTable) spoke(name string, at time.Time, retained bool) {
+	d, quiet := t.hear(name, at, retained)
+	if d != nil && !retained {
+		t.back(name, d, quiet)
+	}
+}
+
+// keepListening ensures that there is a connection and reports whether it is new. It returns an error if the
+// previous one was interrupted.
+func (r *Run) keepListening(ctx context.Context, hear hearing) (fresh bool, err error) {
+	e := &r.Probe.listener
+	e.mu.Lock()
+	running, ended := e.running, e.ended
+	e.ended = nil
+	e.mu.Unlock()
+	if ended != nil {
+		r.enter(Response)
+		return false, fmt.Errorf("since the last run: %w", ended)
+	}
+	if !running {
+		if err := r.listen(ctx, e, hear); err != nil {
+			return false, err
+		}
+	}
+	r.enter(Response)
+	return !running, nil
+}
+
+// refusedSince returns a failure if a message since the last run was not decrypted.
+func (r *Run) refusedSince() error {
+	e := &r.Probe.listener
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.refused == nil {
+		return nil
+	}
+	defer func() { e.refused = nil }()
+	return r.undecryptable(e.refused)
+}
+
+// listen connects and starts to record messages.
+func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error {
+	filter := r.filter()
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, filter)
+	if err != nil {
+		return err
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.running { // a concurrent run was faster
+		return nil
+	}
+	e.table.begin(time.Now(), filter, r.Devices)
+	r.kept = true
+	listening, stop := context.WithCancel(context.Background())
+	e.stop, e.running, e.came = stop, true, make(chan struct{}, 1)
+	c.Since, c.Timeout, c.KeepAlive = time.Time{}, 1000*time.Hour, r.KeepAlive/2
+	came, probe, conns := e.came, r.Probe, r.client
+	e.wg.Go(func() {
+		err := c.Each(listening, func(p *packet.Publish) bool {
+			p, err := probe.decrypt(p)
+			name := deviceName(filter, string(p.Topic()))
+			if err == nil {
+				e.table.mu.Lock()
+				hear(&e.table, name, c.At, p)
+				e.table.mu.Unlock()
+			} else {
+				e.mu.Lock()
+				e.refused = fmt.Errorf("a message of %s does not count: %w", name, err)
+				e.mu.Unlock()
+			}
+			select {
+			case came <- struct{}{}:
+			default:
+			}
+			return true
+		})
+		e.table.end(time.Now())
+		_ = conns.Cleanup(listening)
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		e.running = false
+		if listening.Err() == nil {
+			e.ended = err
+		}
+	})
+	return nil
+}
+
+// roll evaluates the silence of all devices.
+func (r *Run) roll(t *deviceTable, now time.Time) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	listened, there := t.time(now), 0
+	var silent, gone []string
+	for name, d := range t.all {
+		quiet := listened - d.Listened
+		switch {
+		case d.Gone:
+			if quiet > goneAfter*r.Silent+goneListed {
+				delete(t.all, name)
+			}
+			continue
+		case quiet > goneAfter*r.Silent && !d.named:
+			t.remove(name, d)
+			gone = append(gone, name)
+			continue
+		case quiet > r.Silent+d.grace(r.Silent):
+			silent = append(silent, name)
+			d.Reported = true
+		}
+		there++
+	}
+	r.Result.Values["devices_silent"] = float64(len(silent))
+	back, err := t.news(r, there, gone, "heard again")
+	if err != nil {
+		return err
+	}
+	if there == 0 && listened > r.Silent {
+		return r.fail(FailTimeout, "no message from any device under %s for %v", r.filter(), r.Silent)
+	}
+	r.Result.Silent = t.missing(silent)
+	if len(silent) > 0 {
+		return r.fail(FailTimeout, "%d of %d devices silent for more than %v: %s%s", len(silent), there, r.Silent, some(silent), back)
+	}
+	return nil
+}
+
+// grace returns additional time for a device after an interruption of listening, because its next message may only
+// be due now.
+func (d *device) grace(silent time.Duration) time.Duration {
+	if d.fresh || d.Reported {
+		return 0
+	}
+	return min(d.usual(), silent)
+}
+
+// close closes the connection.
+func (e *deviceListener) close() {
+	e.mu.Lock()
+	stop := e.stop
+	e.mu.Unlock()
+	if stop != nil {
+		stop()
+	}
+	e.wg.Wait()
+}

@@ -1,0 +1,75 @@
+package mosquittotools
+
+import (
+	"fmt"
+	"strconv"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+)
+
+// format is the format of -F. It behaves like mosquitto_sub, while `myelin sub` behaves like the manual of
+// mosquitto_sub: here widths count bytes, and a payload is cut to its minimum width.
+type format []show.Field
+
+func parseFormat(s string) (format, error) { return show.ParseFields(s, false) }
+
+// append adds the formatted message. ok is false if a payload should be JSON, but is not. The other fields are added in
+// any case.
+func (f format) append(b []byte, m *client.Received, pretty bool) (_ []byte, ok bool) {
+	ok = true
+	for _, x := range f {
+		switch {
+		case x.Kind == 0:
+			b = append(b, x.Text...)
+		case x.Kind == '@':
+			b = show.AppendTime(b, x.Verb, m.At)
+		case x.Verb == 'j' || x.Verb == 'J':
+			v, valid := describeMessage(m, x.Verb == 'J')
+			if ok = ok && valid; valid {
+				b = v.append(b, pretty, 0)
+			}
+		default:
+			b = appendField(b, x, m)
+		}
+	}
+	return b, ok
+}
+
+// appendField adds a field %X, cut and padded where mosquitto_sub does that.
+func appendField(b []byte, f show.Field, m *client.Received) []byte {
+	at, payload := len(b), m.Payload
+	if f.Least > 0 {
+		payload = payload[:min(len(payload), f.Least)]
+	}
+	switch f.Verb {
+	case 'q', 'r', 'U':
+		return show.AppendNumber(b, m, f.Verb)
+	case 'D', 'P':
+		return append(b, show.TextOf(m, f.Verb)...)
+	case 't', 'I', 'C', 'R':
+		text := show.TextOf(m, f.Verb)
+		if f.Verb == 'R' && text == "" {
+			return b
+		}
+		if f.Most >= 0 {
+			text = phrase.Cut(text, f.Most)
+		}
+		return f.Pad(append(b, text...), at, len(text), false)
+	case 'p':
+		b = append(b, payload...)
+	case 'x', 'X':
+		if f.Least > 0 {
+			payload = payload[:len(payload)/2]
+		}
+		b = fmt.Appendf(b, "%"+string(f.Verb), payload)
+	case 'S':
+		if len(m.SubscriptionIDs) > 0 {
+			b = strconv.AppendUint(b, uint64(m.SubscriptionIDs[0]), 10)
+		}
+	default:
+		b = show.AppendNumber(b, m, f.Verb)
+	}
+	return f.Pad(b, at, len(b)-at, f.Zero && (!f.Left || len(b) == at))
+}

@@ -1,0 +1,156 @@
+package mosquittotools
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// errTimeout ends a subscriber after the timeout of -W.
+var errTimeout = failuref(exitTimeout, "Timed out")
+
+// errDone ends a subscriber that is finished.
+var errDone = errors.New("done")
+
+// subscriber prints messages for mosquitto_sub.
+type subscriber struct {
+	*tool
+	ctx   context.Context
+	stop  context.CancelCauseFunc
+	count int // of the messages that were printed
+}
+
+// subscribe runs mosquitto_sub.
+func (t *tool) subscribe(ctx context.Context) error {
+	o, err := t.clientOptions()
+	if err != nil {
+		return err
+	}
+	x := &subscriber{tool: t}
+	x.ctx, x.stop = context.WithCancelCause(ctx)
+	defer x.stop(nil)
+	o.ManualAck = true
+	o.OnMessage = x.take // queued messages of the session
+	o.OnState = func(e client.StateEvent) {
+		var refused *client.ReasonError
+		if e.State == client.Waiting && errors.As(e.Err, &refused) && refused.Permanent() {
+			x.stop(t.failed(e.Err))
+		}
+	}
+	if err := t.connect(ctx, o); err != nil {
+		return err
+	}
+	if t.limit > 0 {
+		defer time.AfterFunc(t.limit, func() { x.stop(errTimeout) }).Stop()
+	}
+	go x.ask()
+	select {
+	case <-x.ctx.Done():
+	case <-x.c.Done():
+		return t.failed(errors.Join(x.c.Err(), client.ErrClosed))
+	}
+	t.end(ctx)
+	if why := context.Cause(x.ctx); ctx.Err() == nil && !errors.Is(why, errDone) {
+		return why
+	}
+	return nil
+}
+
+// end disconnects. After a signal, the server publishes the will.
+func (t *tool) end(ctx context.Context) {
+	if ctx.Err() != nil && t.will.topic != "" && t.version >= packet.V5 {
+		t.properties.disconnect.Code = packet.DisconnectWithWillMessage
+	}
+	t.disconnect()
+}
+
+// ask sends the subscriptions.
+func (x *subscriber) ask() {
+	if _, err := x.c.Subscribe(x.ctx, x.take, x.subscriptions(x.topics...)...); err != nil {
+		var refused *client.SubscribeError
+		if !errors.As(err, &refused) {
+			return // the connection or the tool has ended
+		}
+		if !slices.ContainsFunc(refused.Codes, func(c packet.Reason) bool { return !c.Failed() }) {
+			x.complain("All subscription requests were denied.")
+			x.stop(errDone) // with exit code 0, like Mosquitto's tool
+			return
+		}
+		x.complain("Warning: %s", show.Clean(refused.Error()))
+	}
+	if len(x.unsubscribe) > 0 {
+		_ = x.c.Unsubscribe(x.ctx, x.unsubscribe...)
+	}
+	if x.onlySubscribe {
+		x.stop(errDone)
+	}
+}
+
+func (s *settings) subscriptions(filters ...string) (all []client.Subscription) {
+	for _, f := range filters {
+		all = append(all, client.Subscription{Filter: f, QoS: s.qos, RetainAsPublished: s.asPublished, ID: s.properties.subscriptionID})
+	}
+	return all
+}
+
+// take prints a message, and then acknowledges it.
+func (x *subscriber) take(m *client.Received) {
+	if x.ctx.Err() != nil {
+		return // the server sends it again if it keeps the session
+	}
+	if x.onlyRetained && !m.Retain {
+		x.stop(errDone)
+		return
+	}
+	wanted := !(x.noRetained && m.Retain) && !slices.ContainsFunc(x.without, func(f string) bool { return topic.Match(f, m.Topic) })
+	if wanted && x.remove && m.Retain {
+		_ = x.c.PublishAsync(x.ctx, &client.Message{Topic: m.Topic, Retain: true, QoS: packet.AtLeastOnce}, nil)
+	}
+	if !wanted || x.share < 100*rand.Float64() {
+		m.Ack()
+		return
+	}
+	if err := x.printMessage(m); err != nil {
+		x.stop(err)
+		return
+	}
+	m.Ack()
+	if x.count++; x.count == x.settings.count {
+		x.stop(errDone)
+	}
+}
+
+// printMessage prints a message in the selected format.
+func (t *tool) printMessage(m *client.Received) error {
+	if t.properties.subscriptionID == 0 {
+		m.SubscriptionIDs = nil // the client's own
+	}
+	var b []byte
+	switch {
+	case t.formatted:
+		var ok bool
+		if b, ok = t.format.append(b, m, t.pretty); !ok {
+			t.complain("Error: The payload is not valid JSON on topic %s.", show.Clean(m.Topic))
+		}
+	case t.verbose && len(m.Payload) == 0:
+		b = append(append(b, m.Topic...), " (null)"...)
+	case len(m.Payload) == 0:
+		return nil
+	case t.verbose:
+		b = append(append(append(b, m.Topic...), ' '), m.Payload...)
+	default:
+		b = append(b, m.Payload...)
+	}
+	if !t.noNewline {
+		b = append(b, '\n')
+	}
+	_, err := t.out.Write(b) // SIGPIPE ends the program when the reader is gone
+	return err
+}

@@ -1,0 +1,137 @@
+package tap
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/observe/otlp"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Spans turns the steps of messages with a traceparent into spans: one for the broker's work until the publisher has
+// its acknowledgement, and below it one for each subscriber until that has acknowledged the message.
+type Spans struct {
+	add func(otlp.Span) bool
+
+	mu   sync.Mutex // guards the field below
+	open map[*Message]*openSpans
+}
+
+// openSpans are those of a message.
+type openSpans struct {
+	broker  otlp.Span
+	done    bool      // the span of the broker was added
+	routed  time.Time // where the spans of subscribers begin
+	waiting int       // recipients without a span; -1: not routed
+}
+
+// NewSpans returns Spans that pass each finished span to add.
+func NewSpans(add func(otlp.Span) bool) *Spans {
+	return &Spans{add: add, open: map[*Message]*openSpans{}}
+}
+
+func newID() string {
+	var b [8]byte
+	rand.Read(b[:]) // it never fails
+	return hex.EncodeToString(b[:])
+}
+
+// Step processes a step of a Tracer.
+func (x *Spans) Step(s Step) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	m := s.Message
+	o := x.open[m]
+	if o == nil {
+		parent, ok := otlp.ParseParent(m.Parent)
+		if s.Kind != Published || !ok || !parent.Sampled {
+			return
+		}
+		x.sweep(s.At)
+		o = &openSpans{routed: s.At, waiting: -1, broker: otlp.Span{
+			Parent: parent, ID: newID(), Name: "publish " + m.Topic, Kind: otlp.Server,
+			Begin: s.At, End: s.At, Attributes: attributes(m, m.Publisher),
+		}}
+		x.open[m] = o
+		return
+	}
+	switch s.Kind {
+	case Routed:
+		o.routed, o.waiting = s.At, len(s.To)
+		o.broker.Attributes["mqtt.recipients"] = s.Recipients
+		if m.QoS == 0 {
+			x.finish(o, &s)
+		}
+	case Acknowledged, Refused:
+		x.finish(o, &s)
+	case Sent:
+		if s.QoS == packet.AtMostOnce {
+			x.deliver(o, &s, "")
+		}
+	case Received:
+		if s.Code.Failed() {
+			x.deliver(o, &s, s.Code.String())
+		} else if s.QoS == packet.AtLeastOnce { // otherwise PUBCOMP follows
+			x.deliver(o, &s, "")
+		}
+	case Completed:
+		x.deliver(o, &s, "")
+	case Lost:
+		x.deliver(o, &s, s.Why)
+	}
+	if o.done && o.waiting <= 0 {
+		delete(x.open, m)
+	}
+}
+
+func attributes(m *Message, client string) map[string]any {
+	return map[string]any{
+		"messaging.system": "mqtt", "messaging.destination.name": m.Topic, "messaging.client.id": client,
+		"messaging.message.body.size": m.Size,
+	}
+}
+
+// finish adds the span of the broker.
+func (x *Spans) finish(o *openSpans, s *Step) {
+	if o.done {
+		return
+	}
+	o.done, o.broker.End, o.broker.Err = true, s.At, s.Why
+	if s.Code.Failed() {
+		o.broker.Err = s.Code.String()
+	}
+	x.add(o.broker)
+}
+
+// deliver adds the span of a subscriber.
+func (x *Spans) deliver(o *openSpans, s *Step, fault string) {
+	o.waiting--
+	parent := o.broker.Parent
+	parent.Span = o.broker.ID
+	x.add(otlp.Span{
+		Parent: parent, ID: newID(), Name: "deliver " + s.Message.Topic, Kind: otlp.Producer, Begin: o.routed, End: s.At,
+		Attributes: attributes(s.Message, s.Client), Err: fault,
+	})
+}
+
+// sweep ends messages that were not acknowledged for a long time, and the oldest one if there are too many.
+func (x *Spans) sweep(now time.Time) {
+	var oldest *Message
+	for m := range x.open {
+		if now.Sub(m.Begin) > followedFor {
+			x.giveUp(m, now)
+		} else if oldest == nil || m.Number < oldest.Number {
+			oldest = m
+		}
+	}
+	if len(x.open) >= maxFollowed {
+		x.giveUp(oldest, now)
+	}
+}
+
+func (x *Spans) giveUp(m *Message, now time.Time) {
+	x.finish(x.open[m], &Step{At: now, Why: "not acknowledged"})
+	delete(x.open, m)
+}

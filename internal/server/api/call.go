@@ -1,0 +1,129 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+)
+
+// Caller calls the API of a broker. It returns network errors, control.ErrNotRunning, or the Problem that the broker
+// reports.
+type Caller struct {
+	base, token string
+	http        http.Client
+}
+
+// Local returns a Caller for the broker that uses a data directory on this machine.
+func Local(dir string) *Caller {
+	return &Caller{base: "http://broker", http: http.Client{Transport: &http.Transport{
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) { return control.Dial(ctx, dir) },
+	}}}
+}
+
+// Remote returns a Caller for the broker with this URL. It follows no redirects, so that the token is not sent
+// elsewhere.
+func Remote(base, token string, t *http.Transport) *Caller {
+	return &Caller{base: strings.TrimSuffix(base, "/"), token: token, http: http.Client{
+		Transport: t, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}}
+}
+
+// maxAnswer bounds the size of an answer, in bytes.
+const maxAnswer = 1 << 30
+
+// Call runs an operation. values are its parameters by name. The answer is decoded into into.
+func (c *Caller) Call(ctx context.Context, o Operation, values map[string]any, into any) error {
+	body, err := c.ask(ctx, o, values)
+	if err != nil {
+		return err
+	}
+	defer body.Close() //nolint:errcheck // it was only read
+	if err := json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(into); err != nil {
+		return fmt.Errorf("read the broker's answer: %w", err)
+	}
+	return nil
+}
+
+// Copy runs an operation that answers with a Stream, and writes the text to w.
+func (c *Caller) Copy(ctx context.Context, o Operation, values map[string]any, to io.Writer) error {
+	body, err := c.ask(ctx, o, values)
+	if err != nil {
+		return err
+	}
+	defer body.Close() //nolint:errcheck // it was only read
+	if _, err := io.Copy(to, body); err != nil {
+		return fmt.Errorf("copy the answer: %w", err)
+	}
+	return nil
+}
+
+// ask sends the request and returns the answer. The caller closes it.
+func (c *Caller) ask(ctx context.Context, o Operation, values map[string]any) (io.ReadCloser, error) {
+	path, query, body := o.Path, url.Values{}, map[string]any{}
+	for _, p := range o.Params {
+		v, there := values[p.Name]
+		switch {
+		case p.In == "path":
+			segment := url.PathEscape(fmt.Sprint(v))
+			if segment == "." || segment == ".." { // they would mean a directory
+				query.Set(p.Name, segment)
+				segment = "-"
+			}
+			path = strings.ReplaceAll(path, "{"+p.Name+"}", segment)
+		case !there:
+		case p.In == "query":
+			query.Set(p.Name, fmt.Sprint(v))
+		default:
+			body[p.Name] = v
+		}
+	}
+	text := []byte(nil)
+	if o.HasBody() {
+		var err error
+		if text, err = json.Marshal(body); err != nil {
+			return nil, err
+		}
+	}
+	r, err := http.NewRequestWithContext(ctx, o.Method, c.base+Prefix+path+"?"+query.Encode(), bytes.NewReader(text))
+	if err != nil {
+		return nil, err
+	}
+	if c.token != "" {
+		r.Header.Set("Authorization", "Bearer "+c.token)
+	}
+	a, err := c.http.Do(r)
+	if errors.Is(err, control.ErrNotRunning) {
+		return nil, control.ErrNotRunning
+	}
+	if err != nil {
+		return nil, fmt.Errorf("call the broker: %w", err)
+	}
+	if a.StatusCode == http.StatusOK {
+		return a.Body, nil
+	}
+	defer a.Body.Close() //nolint:errcheck // it was only read
+	var p Problem
+	if err := json.NewDecoder(io.LimitReader(a.Body, maxAnswer)).Decode(&p); err != nil || p.Detail == "" {
+		return nil, fmt.Errorf("call the broker: %s", a.Status)
+	}
+	return nil, p
+}
+
+// Find returns the operation with this name.
+func Find(name string) (Operation, bool) {
+	for _, o := range Operations() {
+		if o.Name == name {
+			return o, true
+		}
+	}
+	return Operation{}, false
+}

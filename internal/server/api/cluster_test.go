@@ -1,0 +1,73 @@
+package api
+
+import (
+	"log/slog"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/server/cluster"
+	"github.com/myelin-mqtt/myelin/test/simulated"
+)
+
+func ofCluster(o Operation) bool { return strings.HasPrefix(o.Path, "/cluster") }
+
+func startNode(t *testing.T, net cluster.Network) *cluster.Node {
+	data, err := cluster.OpenData(t.Context(), t.TempDir(), 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	quiet, started, ended := slog.New(slog.DiscardHandler), make(chan struct{}), make(chan error)
+	n, err := cluster.Open(t.Context(), net, cluster.Options{
+		Broker: broker.Options{NoListeners: true, Logger: quiet, Events: broker.Events{Started: func() { close(started) }}},
+		Data:   data, Logger: quiet, Settings: func() map[string]string { return nil },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() { ended <- n.Broker.Serve(t.Context()) }()
+	t.Cleanup(func() {
+		<-ended
+		data.Close()
+	})
+	<-started
+	return n
+}
+
+func TestClusterOperations(t *testing.T) {
+	if _, err := call[Page[Node]](newWorld(t), "cluster", nil); status(err) != http.StatusNotFound {
+		t.Errorf("without a cluster: %v", err)
+	}
+	net := simulated.New("log")
+	w := newWorld(t, func(o *Options) { o.Cluster = startNode(t, net.Join("a")) })
+	startNode(t, net.Join("b"))
+	net.Join("c").Cut(true)
+	expect := func(want string) {
+		t.Helper()
+		var got []string
+		for _, n := range must[Page[Node]](w, "cluster", nil).Items {
+			if got = append(got, n.Name+" "+n.State); (n.Lag == nil) != (n.State == cluster.Unreachable) {
+				t.Errorf("%+v has the wrong figures", n)
+			}
+		}
+		if strings.Join(got, ", ") != want {
+			t.Errorf("got %q, want %s", got, want)
+		}
+	}
+	must[Done](w, "cluster-drain", map[string]any{"node": "b"})
+	expect("a ready, b drained, c unreachable")
+	if _, err := call[Done](w, "cluster-drain", map[string]any{"node": "x"}); status(err) != http.StatusNotFound {
+		t.Errorf("an unknown node: %v", err)
+	}
+	if _, err := call[Page[NodeDigest]](w, "cluster-verify", nil); status(err) != http.StatusConflict {
+		t.Errorf("verify without a node: %v", err)
+	}
+	must[Done](w, "cluster-resume", map[string]any{"node": "b"})
+	must[Done](w, "cluster-remove", map[string]any{"node": "c"})
+	expect("a ready, b ready")
+	if got := must[Page[NodeDigest]](w, "cluster-verify", nil).Items; len(got) != 2 || got[0].Hash == "" {
+		t.Errorf("got %v, want two hashes", got)
+	}
+	w.tried(ofCluster)
+}

@@ -1,0 +1,238 @@
+package api
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+)
+
+// A login lets a browser in without a token of its own. `myelin ctl open` creates a code through the control socket
+// and prints a link with it. The page exchanges the code for a signed session, which survives a restart of the
+// program. To end all sessions, remove the file with the key and restart.
+const (
+	codeTime    = 10 * time.Minute
+	sessionTime = 30 * 24 * time.Hour
+	maxCodes    = 100 // unused codes; further ones replace the oldest
+)
+
+// session is what a browser sends as its token: this as JSON, and its signature.
+type session struct {
+	Name    string    `json:"name"`
+	Role    string    `json:"role"`
+	Expires time.Time `json:"expires"`
+}
+
+const sessionPrefix = "session_"
+
+// logins creates codes and sessions.
+type logins struct {
+	file string // with the key; "": only in memory
+
+	mu    sync.Mutex
+	key   []byte // nil: not read yet
+	codes []loginCode
+}
+
+type loginCode struct {
+	hash    [sha256.Size]byte
+	session session
+	expires time.Time
+}
+
+// newCode returns a code that logs in once as this caller.
+func (l *logins) newCode(who caller, now time.Time) string {
+	text := rand.Text()
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.codes) >= maxCodes {
+		l.codes = l.codes[1:]
+	}
+	l.codes = append(l.codes, loginCode{sha256.Sum256([]byte(text)), session{Name: who.name, Role: who.role.String()}, now.Add(codeTime)})
+	return text
+}
+
+// use exchanges a code for a session. The code does not work again.
+func (l *logins) use(code string, now time.Time) (session, bool) {
+	hash := sha256.Sum256([]byte(strings.TrimSpace(code)))
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for i, c := range l.codes {
+		if c.hash == hash {
+			l.codes = slices.Delete(l.codes, i, i+1)
+			c.session.Expires = now.Add(sessionTime).Truncate(time.Second)
+			return c.session, now.Before(c.expires)
+		}
+	}
+	return session{}, false
+}
+
+// sign returns the text that a browser sends as its token.
+func (l *logins) sign(s session) (string, error) {
+	text, err := json.Marshal(s)
+	if err != nil {
+		return "", err
+	}
+	sum, err := l.sum(text)
+	if err != nil {
+		return "", err
+	}
+	return sessionPrefix + encode(text) + "." + encode(sum), nil
+}
+
+// open returns the caller of a session. It returns false if the session has expired or was not signed here.
+func (l *logins) open(token string, now time.Time) (caller, bool) {
+	body, signature, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
+	text, wrong := base64.RawURLEncoding.DecodeString(body)
+	sum, err := base64.RawURLEncoding.DecodeString(signature)
+	if wrong != nil || err != nil || !strings.HasPrefix(token, sessionPrefix) {
+		return caller{}, false
+	}
+	if want, err := l.sum(text); err != nil || !hmac.Equal(sum, want) {
+		return caller{}, false
+	}
+	var s session
+	if json.Unmarshal(text, &s) != nil || !now.Before(s.Expires) {
+		return caller{}, false
+	}
+	role, err := ParseRole(s.Role)
+	return caller{s.Name, role}, err == nil
+}
+
+func encode(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
+
+// sum signs a text. The first call reads the key, or creates it.
+func (l *logins) sum(text []byte) ([]byte, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.key == nil {
+		key, err := readKey(l.file)
+		if err != nil {
+			return nil, fmt.Errorf("read the key that signs logins: %w", err)
+		}
+		l.key = key
+	}
+	h := hmac.New(sha256.New, l.key)
+	h.Write(text)
+	return h.Sum(nil), nil
+}
+
+const keyBytes = 32
+
+func readKey(file string) ([]byte, error) {
+	if file != "" {
+		key, err := os.ReadFile(file)
+		if err == nil && len(key) == keyBytes {
+			return key, nil
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+	}
+	key := make([]byte, keyBytes)
+	rand.Read(key) // it never fails
+	if file == "" {
+		return key, nil
+	}
+	return key, atomicfile.Replace(file, func(f *os.File) error {
+		_, err := f.Write(key)
+		return err
+	})
+}
+
+// LoginLink is a link that logs in once.
+type LoginLink struct {
+	URL     string    `json:"url"`
+	Expires time.Time `json:"expires"`
+}
+
+func openPage(ctx context.Context, s *Server, _ *none) (LoginLink, error) {
+	if d, _ := ctx.Value(arrivalKey{}).(arrival); !d.socket {
+		return LoginLink{}, Problem{
+			Status: http.StatusForbidden, Detail: "only the control socket creates login links",
+			Hint: "run `myelin ctl open` on the machine of the broker, or log in with a token",
+		}
+	}
+	if s.page.Load() == nil {
+		return LoginLink{}, Problem{
+			Status: http.StatusConflict,
+			Detail: "the HTTP server has no listener",
+			Hint:   "set `listen` in section http",
+		}
+	}
+	return LoginLink{s.LoginLink(), time.Now().Add(codeTime).UTC().Truncate(time.Second)}, nil
+}
+
+// LoginLink returns a link to the page that logs the owner in, once and within 10 minutes. It returns "" if no address
+// was set with SetAddress.
+func (s *Server) LoginLink() string {
+	base := s.page.Load()
+	if base == nil {
+		return ""
+	}
+	return *base + "/#code=" + s.logins.newCode(caller{"owner", Admin}, time.Now())
+}
+
+type logInIn struct {
+	Code secret `json:"code" use:"req" doc:"Code of a link from open. It works once, for 10 minutes."`
+}
+
+// Login is a new session of a browser.
+type Login struct {
+	Token   string    `json:"token" doc:"To send as the bearer token of each request."`
+	Expires time.Time `json:"expires"`
+}
+
+func logIn(_ context.Context, s *Server, in *logInIn) (Login, error) {
+	x, ok := s.logins.use(string(in.Code), time.Now())
+	if !ok {
+		return Login{}, Problem{
+			Status: http.StatusUnauthorized,
+			Detail: "this link was used before, or is older than 10 minutes",
+			Hint:   "run `myelin ctl open` for a new one",
+		}
+	}
+	text, err := s.logins.sign(x)
+	return Login{text, x.Expires}, err
+}
+
+// Visitor says who is asking, and what this program is.
+type Visitor struct {
+	Name    string `json:"name,omitempty" doc:"Name of the token. Absent: not logged in."`
+	Role    string `json:"role" doc:"open (not logged in), read, operate or admin."`
+	Cluster bool   `json:"cluster,omitempty" doc:"The broker is a node of a cluster."`
+	Healthy bool   `json:"healthy" doc:"The broker accepts clients, or the monitor runs its probes."`
+	Broker  bool   `json:"broker" doc:"This program has a broker."`
+	Monitor bool   `json:"monitor" doc:"This program or its cluster has a monitor."`
+	Version string `json:"version,omitempty" doc:"Only after a login."`
+}
+
+func whoami(ctx context.Context, s *Server, _ *none) (Visitor, error) {
+	who := callerOf(ctx)
+	_, noMonitor := s.monitoring()
+	v := Visitor{
+		Name:    who.name,
+		Role:    who.role.String(),
+		Broker:  s.o.Broker != nil,
+		Monitor: noMonitor == nil || errors.Is(noMonitor, errNoRunner),
+		Cluster: s.o.Cluster != nil,
+		Healthy: s.healthy() == nil && s.ready() == nil,
+	}
+	if who.role > Open {
+		v.Version = s.o.Version
+	}
+	return v, nil
+}

@@ -1,0 +1,102 @@
+package api
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"net/http"
+	"strings"
+	"syscall"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
+	"github.com/myelin-mqtt/myelin/internal/monitor/series"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Problem is an error response (RFC 9457) with a hint.
+type Problem struct {
+	Title  string `json:"title"` // text of the status
+	Status int    `json:"status"`
+	Detail string `json:"detail"`         // what went wrong
+	Hint   string `json:"hint,omitempty"` // what to do
+}
+
+// Error implements error.
+func (p Problem) Error() string { return p.Detail }
+
+// refuse sends a problem.
+func refuse(w http.ResponseWriter, p Problem) {
+	p.Title = http.StatusText(p.Status)
+	h := w.Header()
+	h.Set("Content-Type", "application/problem+json")
+	h.Set("Cache-Control", "no-store")
+	w.WriteHeader(p.Status)
+	_ = json.NewEncoder(w).Encode(p) // fails only if the client is gone
+}
+
+// badRequest returns the problem for an invalid request.
+func badRequest(what, hint string) Problem {
+	return Problem{Status: http.StatusBadRequest, Detail: what, Hint: hint}
+}
+
+// notFound returns the problem for something that does not exist.
+func notFound(what, hint string) Problem {
+	return Problem{Status: http.StatusNotFound, Detail: what, Hint: hint}
+}
+
+const hintNotWritable = "choose a directory that the broker's user and service can write to, " +
+	"or use `myelin store backup`, which writes the copy as you"
+
+// problemOf returns the problem for an error. It is the zero value for nil.
+func problemOf(err error) Problem {
+	var p Problem
+	var wrong *packet.Error
+	var long *http.MaxBytesError
+	var syntax *json.SyntaxError
+	var kind *json.UnmarshalTypeError
+	switch {
+	case err == nil, errors.As(err, &p):
+		return p
+	case errors.As(err, &long):
+		return Problem{Status: http.StatusRequestEntityTooLarge, Detail: fmt.Sprintf("the body is longer than %d bytes", long.Limit)}
+	case errors.As(err, &syntax), errors.As(err, &kind), errors.As(err, &wrong),
+		strings.HasPrefix(err.Error(), "json: "), errors.Is(err, io.ErrUnexpectedEOF):
+		return badRequest(err.Error(), "")
+	}
+	p = Problem{Status: http.StatusInternalServerError, Detail: err.Error(), Hint: "the broker's log may say why"}
+	for _, x := range []struct {
+		err    error
+		status int
+		hint   string
+	}{
+		{broker.ErrNoSession, http.StatusNotFound, ""},
+		{broker.ErrConnected, http.StatusConflict, "disconnect it first"},
+		{broker.ErrInMemory, http.StatusConflict, ""},
+		{disk.ErrNotEmpty, http.StatusConflict, "choose a directory that does not exist yet"},
+		{fs.ErrPermission, http.StatusUnprocessableEntity, hintNotWritable},
+		{syscall.EROFS, http.StatusUnprocessableEntity, hintNotWritable},
+		{broker.ErrQuota, http.StatusInsufficientStorage, "a queue or the disk is full"},
+		{broker.ErrClosed, http.StatusServiceUnavailable, ""},
+		{monitor.ErrNoProbe, http.StatusNotFound, "`myelin ctl probes` lists them"},
+		{remote.ErrNoProbe, http.StatusNotFound, "`myelin ctl agents` lists what runs where"},
+		{remote.ErrNoAgent, http.StatusNotFound, "`myelin ctl agents` lists what runs where"},
+		{alert.ErrManySilences, http.StatusInsufficientStorage, "`myelin ctl silences` lists them"},
+		{
+			alert.ErrNoSilence, http.StatusNotFound,
+			"`myelin ctl silences` lists them; silences in the configuration can only be removed there",
+		},
+		{series.ErrCursor, http.StatusBadRequest, "use next of the previous page"},
+		{series.ErrTooMany, http.StatusBadRequest, "use a longer step"},
+	} {
+		if errors.Is(err, x.err) {
+			p.Status, p.Hint = x.status, x.hint
+		}
+	}
+	return p
+}

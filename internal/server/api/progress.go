@@ -1,0 +1,65 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// An operation that takes long can show its answer while it grows. A client that accepts jsonLines gets a line whenever
+// it has changed. The last line is the answer.
+const (
+	jsonLines    = "application/jsonl"
+	progressStep = 100 * time.Millisecond // between two looks at the answer
+)
+
+// answerLines writes an answer in lines.
+type answerLines struct {
+	to   http.ResponseWriter
+	sent []byte // the last line; nil: none was sent
+}
+
+type linesKey struct{}
+
+// withLines returns the context for an operation, which showProgress uses.
+func withLines(w http.ResponseWriter, r *http.Request) (context.Context, *answerLines) {
+	l := &answerLines{to: w}
+	if !strings.Contains(r.Header.Get("Accept"), jsonLines) {
+		return r.Context(), l
+	}
+	return context.WithValue(r.Context(), linesKey{}, l), l
+}
+
+// send sends a line, unless it is the same as the last one.
+func (l *answerLines) send(x any) {
+	line, err := jsonLine(x)
+	if err != nil || bytes.Equal(line, l.sent) {
+		return
+	}
+	if l.sent == nil {
+		l.to.Header().Set("Content-Type", jsonLines)
+	}
+	l.sent = line
+	_, _ = deadlineWriter{l.to, true}.Write(l.sent) // fails only if the client is gone
+}
+
+// showProgress sends what look returns to a client that wants to see it, until the returned function is called. look
+// returns nil if there is nothing to see yet.
+func showProgress(ctx context.Context, look func() any) (stop func()) {
+	l, ok := ctx.Value(linesKey{}).(*answerLines)
+	if !ok {
+		return func() {}
+	}
+	return background.Start(ctx, func(ctx context.Context) {
+		for range clock.Ticks(ctx.Done(), progressStep) {
+			if x := look(); x != nil {
+				l.send(x)
+			}
+		}
+	})
+}

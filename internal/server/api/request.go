@@ -1,0 +1,182 @@
+package api
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// serveOperation parses the parameters, runs the operation and sends the answer.
+func (s *Server) serveOperation(o Operation) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if s.o.Broker == nil && !o.Monitors() {
+			refuse(w, notFound("this program runs a monitor, not a broker", "use the HTTP server of the broker"))
+			return
+		}
+		if node := s.runner(r.Context()); node != "" && o.needsMonitor() {
+			s.forwardOperation(node, o, w, r)
+			return
+		}
+		in := reflect.New(o.in)
+		out, err := any(nil), o.read(r, in)
+		ctx, lines := withLines(w, r)
+		if err == nil {
+			out, err = o.run(ctx, s, in.Interface())
+		}
+		p := problemOf(err)
+		if o.Method != http.MethodGet || o.Taps() {
+			s.audit(r, o, in.Elem(), p)
+		}
+		if lines.sent != nil {
+			if err != nil {
+				panic(http.ErrAbortHandler) // the client notices that the answer is incomplete
+			}
+			lines.send(out)
+			return
+		}
+		if err != nil {
+			refuse(w, p)
+			return
+		}
+		if x, ok := out.(Stream); ok {
+			x.serve(w)
+			return
+		}
+		sendJSON(w, r, out)
+	})
+}
+
+// jsonLine encodes an answer without escapes for HTML.
+func jsonLine(answer any) ([]byte, error) {
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	err := e.Encode(answer)
+	return text.Bytes(), err
+}
+
+// sendJSON sends an answer, unless the caller names its ETag. The tag is weak, because the answer may be compressed.
+func sendJSON(w http.ResponseWriter, r *http.Request, answer any) {
+	text, err := jsonLine(answer)
+	if err != nil {
+		refuse(w, problemOf(err))
+		return
+	}
+	if r.Method == http.MethodGet {
+		tag := fmt.Sprintf(`"%.12x"`, sha256.Sum256(text))
+		w.Header().Set("ETag", "W/"+tag)
+		if strings.Contains(r.Header.Get("If-None-Match"), tag) {
+			w.WriteHeader(http.StatusNotModified)
+			return
+		}
+	}
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = w.Write(text) // fails only if the client is gone
+}
+
+// audit logs who changed what, from where, and the result.
+func (s *Server) audit(r *http.Request, o Operation, in reflect.Value, p Problem) {
+	about := []any{"who", callerOf(r.Context()).name, "address", r.RemoteAddr, "operation", o.Name}
+	if node := r.Context().Value(viaKey{}); node != nil {
+		about = append(about, "via", node)
+	}
+	for _, x := range o.Params {
+		if v := in.FieldByIndex(x.index); !v.IsZero() && x.Name != "payload" && x.Name != "payload_base64" {
+			about = append(about, x.Name, fmt.Sprint(reflect.Indirect(v)))
+		}
+	}
+	outcome := "ok"
+	if p.Status != 0 {
+		outcome = p.Detail
+	}
+	s.o.Logger.Info("audit", append(about, "outcome", outcome)...)
+}
+
+// read fills the parameters from the request. An unknown parameter is an error.
+func (o Operation) read(r *http.Request, in reflect.Value) error {
+	query, err := url.ParseQuery(r.URL.RawQuery)
+	if err != nil {
+		return badRequest("the query is invalid: "+err.Error(), "")
+	}
+	if o.HasBody() {
+		d := json.NewDecoder(r.Body)
+		d.DisallowUnknownFields()
+		if err := d.Decode(in.Interface()); err != nil && !errors.Is(err, io.EOF) {
+			return err
+		}
+		if d.More() {
+			return badRequest("there is more than one JSON value", "")
+		}
+	}
+	for _, p := range o.Params {
+		field, v := in.Elem().FieldByIndex(p.index), ""
+		if p.In == "path" && !query.Has(p.Name) {
+			v = r.PathValue(p.Name)
+		} else if p.In != "body" {
+			// Browsers remove the segments . and .. from a path, so the query can have its parameters, too.
+			if len(query[p.Name]) > 1 {
+				return badRequest(p.Name+" is given more than once", "")
+			}
+			v = query.Get(p.Name)
+			delete(query, p.Name)
+		}
+		if v == "" && field.IsZero() {
+			v = p.Default
+		}
+		if v != "" {
+			if err := setField(field, v); err != nil {
+				return badRequest(fmt.Sprintf("%s: %q is not %s", p.Name, v, kindName(p.Kind)), "")
+			}
+		}
+		if p.Required && field.IsZero() {
+			return badRequest(p.Name+" is missing", p.Doc)
+		}
+		if s := field.String(); p.Values != nil && !slices.Contains(p.Values, s) {
+			return badRequest(fmt.Sprintf("%s: %q is not possible", p.Name, s), "use one of "+strings.Join(p.Values, ", "))
+		}
+	}
+	for name := range query {
+		return badRequest(fmt.Sprintf("unknown parameter %q", name), "openapi.json lists them")
+	}
+	return nil
+}
+
+func setField(field reflect.Value, v string) (err error) {
+	switch x := field.Addr().Interface().(type) {
+	case *string:
+		*x = v
+	case *bool:
+		*x, err = strconv.ParseBool(v)
+	case *int:
+		*x, err = strconv.Atoi(v)
+	case *int64:
+		*x, err = strconv.ParseInt(v, 10, 64)
+	case *time.Duration:
+		*x, err = clock.ParseDuration(v)
+	default:
+		err = errors.ErrUnsupported
+	}
+	return err
+}
+
+func kindName(t reflect.Type) string {
+	switch {
+	case t == reflect.TypeFor[time.Duration]():
+		return "a duration such as 30d, 24h or 10m"
+	case t.Kind() == reflect.Bool:
+		return "true or false"
+	}
+	return "a number"
+}

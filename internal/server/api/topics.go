@@ -1,0 +1,226 @@
+package api
+
+import (
+	"context"
+	"encoding/base64"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// TopicInfo is a topic, or a level that topics have in common, or both.
+type TopicInfo struct {
+	Topic    string    `json:"topic" doc:"The topic name up to this level."`
+	Topics   int       `json:"topics" doc:"Number of topics with this beginning, itself included: those with a retained message or a recent one."`
+	Rate     float64   `json:"rate" doc:"Messages per second to these topics, as the average of the last minute."`
+	Retained bool      `json:"retained" doc:"The topic itself has a retained message."`
+	Since    time.Time `json:"since,omitzero" doc:"When the last message of the topic itself was published. Absent: none is known."`
+	Client   string    `json:"client_id,omitempty" wide:"1" doc:"The client that published it, if known."`
+	QoS      int       `json:"qos" wide:"1"`
+	Size     int       `json:"size" unit:"bytes" doc:"Bytes of its payload."`
+	Payload  *string   `json:"payload,omitempty" doc:"The beginning of its payload, if that is UTF-8."`
+	Base64   string    `json:"payload_base64,omitempty" wide:"1" doc:"The beginning of its payload in base64, if it is not UTF-8."`
+}
+
+// Sample says how traffic was collected.
+type Sample struct {
+	Begin   time.Time `json:"collected_since" doc:"Traffic is collected from the first request on, and until half a minute after the last one."`
+	Sampled int       `json:"sampled" doc:"1: all messages were counted. n: there were too many, so one of n was, and rates are estimates."`
+}
+
+func sampleNote(s Sample) string {
+	switch {
+	case time.Since(s.Begin) < time.Second:
+		return "rates are collected from now on: repeat the command, or use --watch"
+	case s.Sampled > 1:
+		return fmt.Sprintf("rates are estimates from one of %d messages", s.Sampled)
+	}
+	return ""
+}
+
+// TopicList is a list of topics.
+type TopicList struct {
+	Page[TopicInfo]
+	Sample
+	Others float64 `json:"others_rate" doc:"Messages per second to further topics on this level, for which there was no room."`
+}
+
+// Note returns a remark about the list, or "".
+func (l TopicList) Note() string { return sampleNote(l.Sample) }
+
+type topicsIn struct {
+	Below   string `query:"below" use:"arg" doc:"List the levels below this one, such as home/kitchen. Empty: the first levels."`
+	Filter  string `query:"filter" doc:"List the topics that match this topic filter instead."`
+	Sort    string `query:"sort" def:"name" enum:"name,rate" doc:"Order. With rate, the busiest come first."`
+	Payload int    `query:"payload" def:"128" doc:"How many bytes of each payload are shown, up to 1024."`
+	Paging
+}
+
+func topics(ctx context.Context, s *Server, in *topicsIn) (list TopicList, err error) {
+	if in.Payload < 0 || in.Payload > traffic.MaxValue {
+		return list, badRequest("payload: must be 0 to 1024", "retained shows whole payloads")
+	}
+	from, err := parseCursor[listCursor](in.Cursor)
+	if err != nil {
+		return list, err
+	}
+	if in.Filter != "" {
+		if in.Below != "" {
+			return list, badRequest("below and filter exclude each other", "use only one")
+		}
+		if err := checkFilter(in.Filter); err != nil {
+			return list, err
+		}
+	} else if in.Below != "" && !strings.HasSuffix(in.Below, "/") {
+		in.Below += "/"
+	}
+	t := topicLister{b: s.o.Broker, in: in, from: from}
+	list.Sample = s.traffic.collected(func(now time.Time, c *traffic.Collector) {
+		if in.Filter != "" {
+			list.Page = t.merge(c, c.All(now, func(name string) bool { return topic.Match(in.Filter, name) }), t.matching)
+			return
+		}
+		busy, others := c.Topics(now, in.Below)
+		list.Page, list.Others = t.merge(c, busy, t.below), rounded(others.Messages)
+	})
+	return list, ctx.Err()
+}
+
+const filterHint = "for example: home/+/temperature or home/#"
+
+// checkFilter accepts a topic filter without $share.
+func checkFilter(filter string) error {
+	if f, err := topic.ParseFilter(filter); err != nil || f.Share != "" {
+		return badRequest(fmt.Sprintf("%.100q is not a topic filter", filter), filterHint)
+	}
+	return nil
+}
+
+// topicLister merges the topics that have traffic with those that only have retained messages.
+type topicLister struct {
+	b    *broker.Broker
+	in   *topicsIn
+	from listCursor // the last topic of the page before; its ID is empty if there is none
+}
+
+// topicRow is a topic in the order of the list.
+type topicRow struct {
+	listCursor // the rate, or 0 if it does not matter, and the place among the siblings
+	seen       *traffic.Topic
+	kept       broker.RetainedLevel
+}
+
+// merge returns a page of topics. quiet yields those with retained messages, in their order, from one place on.
+func (t *topicLister) merge(
+	c *traffic.Collector, busy []traffic.Topic, quiet func(after string, yield func(broker.RetainedLevel) bool),
+) (page Page[TopicInfo]) {
+	var rows []topicRow
+	known := map[string]bool{}
+	for i := range busy {
+		x := topicRow{seen: &busy[i], kept: t.b.RetainedLevel(busy[i].Name)}
+		if x.ID = x.kept.Place(); t.in.Sort == "rate" {
+			x.Key = int64(math.Ceil(1000 * rounded(x.seen.Rates.Messages)))
+		}
+		if known[x.seen.Name] = true; t.from.ID == "" || x.compare(t.from) > 0 {
+			rows = append(rows, x)
+		}
+	}
+	after, n := "", 0
+	if t.from.Key == 0 {
+		after = t.from.ID
+	}
+	quiet(after, func(l broker.RetainedLevel) bool {
+		if !known[l.Topic] {
+			rows = append(rows, topicRow{listCursor: listCursor{ID: l.Place()}, kept: l})
+			n++
+		}
+		return n <= t.in.Limit // one more shows whether there is a next page
+	})
+	slices.SortFunc(rows, func(a, b topicRow) int { return a.compare(b.listCursor) })
+	if len(rows) > t.in.Limit {
+		rows = rows[:t.in.Limit]
+		page.Next = rows[t.in.Limit-1].String()
+	}
+	for i := range rows {
+		page.Items = append(page.Items, t.describe(c, &rows[i]))
+	}
+	return page
+}
+
+// below yields the levels below one that have retained messages.
+func (t *topicLister) below(after string, yield func(broker.RetainedLevel) bool) {
+	for {
+		const atOnce = 256
+		levels := t.b.RetainedLevels(t.in.Below, after, atOnce)
+		for _, l := range levels {
+			if after = l.Place(); l.Topics > 0 && !yield(l) {
+				return
+			}
+		}
+		if len(levels) < atOnce {
+			return
+		}
+	}
+}
+
+// matching yields the retained messages that match the filter.
+func (t *topicLister) matching(after string, yield func(broker.RetainedLevel) bool) {
+	if !topic.HasWildcard(t.in.Filter) { // it may be below $SYS
+		if l := t.b.RetainedLevel(t.in.Filter); l.Message != nil && after == "" {
+			yield(l)
+		}
+		return
+	}
+	_ = t.b.Retained(t.in.Filter, after, func(m broker.RetainedInfo) bool { // the filter is valid
+		return yield(broker.RetainedLevel{Topic: m.Topic, Topics: 1, Message: &m})
+	})
+}
+
+func (t *topicLister) describe(c *traffic.Collector, r *topicRow) TopicInfo {
+	x := TopicInfo{Topic: r.kept.Topic, Topics: r.kept.Topics, Retained: r.kept.Message != nil}
+	if r.seen != nil {
+		x.Rate = rounded(r.seen.Rates.Messages)
+		c.Each(x.Topic, func(name string) {
+			if t.b.RetainedLevel(name).Message == nil {
+				x.Topics++
+			}
+		})
+	}
+	var payload []byte
+	switch {
+	case r.seen != nil && r.seen.Last != nil:
+		m := r.seen.Last
+		x.Since, x.Client, x.QoS, x.Size, payload = m.At.UTC().Truncate(time.Second), m.Client, int(m.QoS), m.Size, m.Payload
+	case r.kept.Message != nil:
+		m := r.kept.Message
+		x.Since, x.QoS, x.Size, payload = m.Since, int(m.QoS), m.Size, m.Message().Payload
+	default:
+		return x
+	}
+	cut := payload[:min(len(payload), t.in.Payload)]
+	for i := 1; i < utf8.UTFMax && len(cut) < x.Size && len(cut) > 0 && !utf8.Valid(cut); i++ { // part of a character
+		cut = cut[:len(cut)-1]
+	}
+	if utf8.Valid(cut) {
+		x.Payload = new(string(cut))
+	} else {
+		x.Base64 = base64.StdEncoding.EncodeToString(payload[:min(len(payload), t.in.Payload)])
+	}
+	return x
+}
+
+// rounded returns a rate with two or three digits, so that it stays the same while little changes.
+func rounded(rate float64) float64 {
+	if rate < 0.001 {
+		return 0
+	}
+	unit := math.Pow(10, math.Floor(math.Log10(rate))-1)
+	return math.Round(math.Round(rate/unit)*unit*1000) / 1000
+}

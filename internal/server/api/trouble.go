@@ -1,0 +1,128 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"net/netip"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+)
+
+// Trouble is why a client needs attention.
+type Trouble struct {
+	ClientID  string    `json:"client_id" doc:"Empty: the client has sent no identifier. Only the first 1000 bytes of a longer one."`
+	Kind      string    `json:"kind" doc:"lost: messages to it were dropped; rejected: messages from it were not accepted; refused: it cannot connect; unstable: its connections break again and again."`
+	Reason    string    `json:"reason" doc:"Why messages were dropped, or the name of the MQTT 5 reason code of its last connection."`
+	Text      string    `json:"text,omitempty" doc:"Details of its last connection, or the topic of the last message."`
+	Count     uint64    `json:"count" doc:"Messages, or connections."`
+	Since     time.Time `json:"since" doc:"The first one that is remembered."`
+	Last      time.Time `json:"last"`
+	Address   string    `json:"address,omitempty" doc:"Where its last connection came from."`
+	Connected bool      `json:"connected"`
+}
+
+type troubleIn struct {
+	Period time.Duration `query:"period" def:"1h" doc:"Only trouble within this time."`
+	Limit  int           `query:"limit" def:"100" doc:"Maximum number."`
+}
+
+// troublePeriod is for one client.
+const troublePeriod = time.Hour
+
+// maxListed is how many bytes of a name are in lists of up to a thousand losses or failures. A client may choose a name
+// of 64 KiB.
+const maxListed = 1000
+
+// shorten returns the beginning of a long text, cut between two characters.
+func shorten(text string) string { return phrase.Cut(text, maxListed) }
+
+// fewBreaks is how many broken connections are usual.
+const fewBreaks = 2
+
+func trouble(_ context.Context, s *Server, in *troubleIn) (Page[Trouble], error) {
+	all := troubleOf(s.o.Broker, "", in.Period)
+	return Page[Trouble]{Items: all[:min(len(all), max(0, in.Limit))]}, nil
+}
+
+// troubleOf returns the trouble of a client, or of all if id is empty, the worst first.
+func troubleOf(b *broker.Broker, id string, period time.Duration) []Trouble {
+	from := time.Now().Add(-period)
+	all := append(lossesOf(b, id, from), failuresOf(b, id, from)...)
+	order := []string{"lost", "refused", "unstable", "rejected"}
+	slices.SortStableFunc(all, func(a, b Trouble) int {
+		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)), b.Last.Compare(a.Last))
+	})
+	return all
+}
+
+// lossesOf returns the clients that have lost messages, without those that expired as their publishers wanted.
+func lossesOf(b *broker.Broker, id string, from time.Time) []Trouble {
+	all := []Trouble{}
+	for _, l := range b.RecentLosses(id) {
+		if l.Last.Before(from) || l.Why == broker.DropExpired || l.Why == broker.DropSessionEnded {
+			continue
+		}
+		i, ok := b.Session(l.ClientID)
+		if !ok {
+			continue
+		}
+		x := Trouble{
+			ClientID:  shorten(l.ClientID),
+			Kind:      "lost",
+			Reason:    l.Why.String(),
+			Text:      shorten(l.Topic),
+			Count:     l.Messages,
+			Since:     l.First,
+			Last:      l.Last,
+			Address:   i.Address,
+			Connected: i.Connected,
+		}
+		if l.Refused {
+			x.Kind = "rejected"
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+// failuresOf returns the clients that cannot connect, and those whose connections break often. One that is connected
+// since its last refusal has no trouble.
+func failuresOf(b *broker.Broker, id string, from time.Time) (all []Trouble) {
+	type key struct{ client, address string }
+	at := map[key]int{}
+	for _, f := range b.RecentFailures(id) { // the latest first
+		if f.At.Before(from) {
+			break
+		}
+		k := key{client: f.ClientID}
+		if f.ClientID == "" {
+			k.address = f.Address
+			if a, err := netip.ParseAddrPort(f.Address); err == nil { // each connection has another port
+				k.address = a.Addr().String()
+			}
+		}
+		n, known := at[k]
+		if !known {
+			n, at[k] = len(all), len(all)
+			x := Trouble{
+				ClientID: shorten(f.ClientID),
+				Kind:     "unstable",
+				Reason:   f.Code.String(),
+				Text:     shorten(f.Text),
+				Last:     f.At,
+				Address:  f.Address,
+			}
+			i, _ := b.Session(f.ClientID)
+			if x.Connected = i.Connected; f.Refused && !i.Connected {
+				x.Kind = "refused"
+			}
+			all = append(all, x)
+		}
+		all[n].Count++
+		all[n].Since = f.At
+	}
+	return slices.DeleteFunc(all, func(x Trouble) bool { return x.Kind == "unstable" && x.Count <= fewBreaks })
+}

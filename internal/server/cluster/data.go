@@ -1,0 +1,102 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+)
+
+// defaultMinFree leaves room for a second of the log and a checkpoint.
+const defaultMinFree = 256 << 20
+
+// Data is the data directory of a node. The node's own files are in its folder cluster.
+type Data struct {
+	io.Closer // releases the directory
+
+	dir       string
+	minFree   int64
+	hasImport bool
+}
+
+// OpenData locks a data directory. The node stops if its disk has fewer than minFree bytes left; 0 is the default.
+func OpenData(ctx context.Context, dir string, minFree int64) (*Data, error) {
+	d := &Data{dir: dir, minFree: cmp.Or(minFree, defaultMinFree)}
+	if err := d.checkRoom(); err != nil {
+		return nil, err
+	}
+	single, err := disk.OpenView(dir, nil)
+	if d.hasImport = err == nil; d.hasImport { // the import empties the queues, so it gets a copy
+		err = errors.Join(os.RemoveAll(d.importDir()), single.Backup(ctx, d.importDir()), single.Close())
+	}
+	if err != nil && !errors.Is(err, disk.ErrNoStore) && !errors.Is(err, disk.ErrInCluster) {
+		return nil, err
+	}
+	if d.Closer, err = disk.Lock(dir); err != nil {
+		return nil, fmt.Errorf("open data directory %s: %w", dir, err)
+	}
+	return d, nil
+}
+
+// LogDir returns the folder for the node's copy of the log.
+func (d *Data) LogDir() string { return filepath.Join(d.dir, "cluster", "log") }
+
+func (d *Data) stateDir() string { return filepath.Join(d.dir, "cluster", "state") }
+
+func (d *Data) importDir() string { return filepath.Join(d.dir, "cluster", "import") }
+
+func (d *Data) checkRoom() error {
+	if u, err := vfs.Default.GetDiskUsage(d.dir); err == nil && int64(u.AvailBytes) < d.minFree {
+		return fmt.Errorf("the disk of %s has %d MiB left, and a node needs %d MiB (disk.min_free)", d.dir, u.AvailBytes>>20, d.minFree>>20)
+	}
+	return nil
+}
+
+// handOver gives the cluster what a single broker has left in the directory, and marks that as outdated.
+func (d *Data) handOver(ctx context.Context, to *replicated.Engine, log *slog.Logger) error {
+	if d.hasImport {
+		if err := d.importTo(ctx, to, log); err != nil {
+			return fmt.Errorf("bring the contents of %s into the cluster: %w", d.dir, err)
+		}
+	}
+	err := atomicfile.Replace(filepath.Join(d.dir, disk.ClusterMark), func(f *os.File) error {
+		_, err := f.WriteString("This directory belongs to a node of a cluster. Its sessions and messages are in the folder cluster.\n")
+		return err
+	})
+	return errors.Join(err, os.RemoveAll(d.importDir()))
+}
+
+func (d *Data) importTo(ctx context.Context, to *replicated.Engine, log *slog.Logger) error {
+	time := clock.New()
+	from, err := disk.Open(disk.Options{Dir: d.importDir(), Durability: disk.Async, Clock: time, Logger: log})
+	if err != nil {
+		return err
+	}
+	had := from.Stats()
+	skipped, err := to.Import(ctx, from, time.Now()/1e9)
+	left := from.Stats()
+	if left.Dropped > 0 {
+		err = errors.Join(err, fmt.Errorf("%d messages cannot be read", left.Dropped))
+	}
+	if err = errors.Join(err, from.Close(ctx)); err != nil {
+		return err
+	}
+	log.Info("the cluster has taken over this broker's data", "sessions", had.Sessions-skipped,
+		"queued", had.Queued-left.Queued-int(left.Expired), "expired", left.Expired, "retained", had.Retained)
+	if skipped > 0 {
+		log.Warn("some sessions were left out, because the cluster has sessions of these clients",
+			"sessions", skipped, "queued", left.Queued)
+	}
+	return nil
+}

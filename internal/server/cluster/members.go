@@ -1,0 +1,147 @@
+package cluster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+)
+
+// The states of a Member.
+const (
+	Ready       = "ready"
+	NotReady    = "not ready"
+	Draining    = "draining"
+	Drained     = "drained"
+	Unreachable = "unreachable"
+)
+
+const answerTime = 2 * time.Second
+
+// Member describes a node.
+type Member struct {
+	Report
+	Name, Role string
+	Here       bool     // it is the node that was asked
+	Lag        uint64   // blocks that another node has applied, and this one has not
+	Differs    []string // the settings that differ from those of the node that was asked
+}
+
+// Report is what a node says about itself. It travels as JSON, so the names of its fields must stay.
+type Report struct {
+	replicated.Status
+	State, Problem         string
+	Version, PublicAddress string
+	Monitor                string // see standby.Group.Role
+	Clients                int64
+	Settings               map[string]string
+}
+
+func (n *Node) serveReport([]byte) ([]byte, error) {
+	r := Report{
+		Status: n.engine.Status(), State: Ready, Version: n.o.Version, PublicAddress: n.o.PublicAddress,
+		Clients: n.Broker.Stats().Connected, Settings: n.o.Settings(), Monitor: n.Monitor.Role(),
+	}
+	switch err, draining := n.Broker.Ready(), n.draining.Load(); {
+	case draining && r.Clients > 0:
+		r.State = Draining
+	case draining:
+		r.State = Drained
+	case err != nil:
+		r.State, r.Problem = NotReady, err.Error()
+	case !n.net.Current():
+		r.State, r.Problem = NotReady, "its copy of the log is catching up, or the log has no leader"
+	}
+	return json.Marshal(r)
+}
+
+func (n *Node) report(ctx context.Context, name string) (r Report) {
+	if name != n.net.Name() && !slices.Contains(n.net.Peers(), name) {
+		return Report{State: Unreachable}
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerTime)
+	defer cancel()
+	answer, err := n.net.Request(ctx, name, "report", nil)
+	if err != nil || json.Unmarshal(answer, &r) != nil {
+		return Report{State: NotReady, Problem: "it is connected but does not answer, as while it catches up"}
+	}
+	return r
+}
+
+// Members asks all nodes how they are. They are ordered by name.
+func (n *Node) Members(ctx context.Context) []Member {
+	roles := n.net.Roles()
+	members := make([]Member, len(roles))
+	var asking sync.WaitGroup
+	for i, name := range slices.Sorted(maps.Keys(roles)) {
+		asking.Go(func() {
+			members[i] = Member{Report: n.report(ctx, name), Name: name, Role: roles[name], Here: name == n.net.Name()}
+		})
+	}
+	asking.Wait()
+	newest, own := uint64(0), n.o.Settings()
+	for _, m := range members {
+		newest = max(newest, m.Position)
+	}
+	for i := range members {
+		m := &members[i]
+		if m.Answered() {
+			m.Lag = newest - m.Position
+		}
+		for _, key := range slices.Sorted(maps.Keys(own)) {
+			if other, known := m.Settings[key]; known && other != own[key] {
+				m.Differs = append(m.Differs, key)
+			}
+		}
+	}
+	return members
+}
+
+// Answered reports whether the node has told its figures.
+func (r *Report) Answered() bool { return r.Position > 0 }
+
+// ErrDiverged means that two nodes have different states at the same position of the log.
+var ErrDiverged = errors.New("the states of the nodes differ")
+
+// Verify makes all nodes hash their states at the same position of the log, and compares the results.
+func (n *Node) Verify(ctx context.Context) ([]Member, error) {
+	before := n.engine.Status().Position
+	if err := n.engine.Audit(ctx); err != nil {
+		return nil, err
+	}
+	for {
+		members := n.Members(ctx)
+		position := before + 1
+		for _, m := range members {
+			if m.State == Unreachable {
+				return nil, fmt.Errorf("node %s cannot be reached", m.Name)
+			}
+			position = max(position, m.Digest.Position)
+		}
+		late := slices.IndexFunc(members, func(m Member) bool { return m.Digest.Position != position })
+		if late < 0 {
+			return members, compareDigests(members)
+		}
+		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
+			return nil, fmt.Errorf("node %s has not hashed its state in time", members[late].Name)
+		}
+	}
+}
+
+func compareDigests(members []Member) error {
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.Digest != members[0].Digest }) {
+		return nil
+	}
+	list := ""
+	for _, m := range members {
+		list += ", " + m.Name + " has " + m.Digest.Hash
+	}
+	return fmt.Errorf("%w:%s", ErrDiverged, list[1:])
+}

@@ -1,0 +1,138 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+const maintainInterval = 250 * time.Millisecond
+
+// Member describes a node of the cluster.
+type Member struct {
+	Name      string
+	Role      string // "leader", "follower", or "reader" for a node without a copy of the log
+	Reachable bool
+}
+
+// Members returns all known members, sorted by name. It uses local knowledge and does not block.
+func (m *Mesh) Members() []Member { return slices.Clone(m.view.Load().members) }
+
+// Peers returns the sorted names of the other members that can be reached now. A peer may still be starting.
+func (m *Mesh) Peers() []string {
+	var names []string
+	for _, member := range m.view.Load().members {
+		if member.Reachable && member.Name != m.Name() {
+			names = append(names, member.Name)
+		}
+	}
+	return names
+}
+
+// StepDown gives up leadership, if this node has it, and waits for the new leader. The node may be elected again later.
+func (m *Mesh) StepDown(ctx context.Context) error {
+	led := m.Leads()
+	return m.retry(ctx, "hand over leadership", func() error {
+		v := m.view.Load()
+		for _, group := range []string{v.logGroup, metaGroup} {
+			if n := lookupRaftNode(m.server, group); n != nil {
+				_ = n.StepDown() // fails only if this node is not the leader
+			}
+		}
+		if led && (v.own.Leads || v.leader == "") {
+			return errors.New("no other node has taken over")
+		}
+		return nil
+	})
+}
+
+// Remove takes a stopped node out of the cluster, and waits until the log no longer depends on it. All other nodes must
+// be running, and at least three. The name cannot be used again.
+func (m *Mesh) Remove(ctx context.Context, name string) error {
+	id, err := m.view.Load().removable(name)
+	if err != nil {
+		return fmt.Errorf("remove node %s: %w", name, err)
+	}
+	return m.retry(ctx, "remove node "+name, func() error {
+		v := m.view.Load()
+		if _, member := v.own.Nodes[id]; member {
+			if _, err := v.removable(name); err != nil {
+				return err
+			}
+			return cmp.Or(m.removePeer(ctx, id), errors.New("it is still a member"))
+		}
+		m.roster.addRemoved(map[string]string{id: name})
+		if slices.Contains(v.replicas, id) || len(v.replicas) != v.wantedReplicas() {
+			return errors.New("it is removed, but the log is still moving")
+		}
+		return m.roster.save()
+	})
+}
+
+// removable returns the ID of a member, or the reason why it must stay. Changes of membership during faults can lose
+// data.
+func (v *view) removable(name string) (string, error) {
+	var found, down string
+	for id, n := range v.own.Nodes {
+		if other := cmp.Or(n.Name, id); other == name {
+			found = id
+		} else if !v.reaches(id) {
+			down = max(down, other)
+		}
+	}
+	switch {
+	case found == "":
+		return "", errors.New("the cluster has no such node")
+	case v.reaches(found):
+		return "", errors.New("it is still running: stop it first")
+	case len(v.own.Nodes) <= minNodes:
+		return "", errors.New("fewer than three nodes would remain: add a node first")
+	case down != "":
+		return "", fmt.Errorf("node %s is down too: start it first", down)
+	}
+	return found, nil
+}
+
+func (v *view) wantedReplicas() int {
+	if len(v.members) >= maxReplicas {
+		return maxReplicas
+	}
+	return minNodes
+}
+
+// maintain saves the roster, and does the periodic work of the leaders of both Raft groups.
+func (m *Mesh) maintain() {
+	for clock.Sleep(m.ctx, maintainInterval) == nil {
+		if err := m.roster.save(); err != nil {
+			m.fail(err)
+		}
+		v := m.view.Load()
+		if err := errors.Join(m.expel(v), m.resize(v), m.limitReplay(v)); err != nil {
+			m.logger.Debug("the upkeep of the cluster is postponed", "error", err)
+		}
+	}
+	if err := m.roster.save(); err != nil {
+		m.logger.Warn("stopping with an outdated list of members", "error", err)
+	}
+}
+
+// resize acts only on the leader of the meta group, which knows the current members, and only while all are running.
+func (m *Mesh) resize(v *view) error {
+	down := slices.ContainsFunc(v.members, func(member Member) bool { return !member.Reachable })
+	if down || len(v.replicas) == v.wantedReplicas() || !m.server.JetStreamIsLeader() {
+		return nil
+	}
+	info, err := m.logInfo(m.ctx)
+	if err != nil || info.Config.Replicas == v.wantedReplicas() {
+		return err
+	}
+	info.Config.Replicas = v.wantedReplicas()
+	return call(m.ctx, m.logConn, updateSubject, info.Config, &server.ApiResponse{})
+}

@@ -1,0 +1,105 @@
+package mesh
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+)
+
+// roster is what a node remembers besides the log. Raft stores only the IDs of members. With their addresses, any
+// majority finds together after a restart, whatever Join says.
+type roster struct {
+	path string
+
+	saving sync.Mutex
+	saved  []byte // the content of the file
+
+	mu    sync.Mutex
+	state rosterState
+}
+
+type rosterState struct {
+	Name    string            `json:"name"`
+	LogID   string            `json:"log_id"`
+	Nodes   map[string]node   `json:"nodes"`             // by ID; replaced, never changed
+	Removed map[string]string `json:"removed,omitempty"` // names by ID; replaced, never changed
+}
+
+type node struct {
+	Name    string `json:"name"`
+	Address string `json:"address,omitempty"`
+}
+
+func loadRoster(dir, name string) (*roster, error) {
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return nil, fmt.Errorf("create the directory of the log: %w", err)
+	}
+	r := &roster{path: filepath.Join(dir, "members.json")}
+	r.state.Name = name
+	var err error
+	if r.saved, err = os.ReadFile(r.path); err == nil {
+		err = json.Unmarshal(r.saved, &r.state)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, fmt.Errorf("read %s: %w", r.path, err)
+	}
+	if r.state.Name != name {
+		return nil, fmt.Errorf("%s belongs to node %q, but this node is named %q", dir, r.state.Name, name)
+	}
+	return r, nil
+}
+
+func (r *roster) get() rosterState {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.state
+}
+
+func (r *roster) setNodes(nodes map[string]node) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state.Nodes = nodes
+}
+
+func (r *roster) addRemoved(names map[string]string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(names) > 0 {
+		all := maps.Clone(names)
+		maps.Copy(all, r.state.Removed)
+		r.state.Removed = all
+	}
+}
+
+func (r *roster) setLogID(id string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.state.LogID = id
+}
+
+// save writes the file if its content has changed.
+func (r *roster) save() error {
+	r.saving.Lock()
+	defer r.saving.Unlock()
+	content, err := json.Marshal(r.get())
+	if err != nil || bytes.Equal(content, r.saved) {
+		return err
+	}
+	err = atomicfile.Replace(r.path, func(f *os.File) error {
+		_, err := f.Write(content)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("save the members of the cluster: %w", err)
+	}
+	r.saved = content
+	return nil
+}

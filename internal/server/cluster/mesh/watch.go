@@ -1,0 +1,250 @@
+package mesh
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+const (
+	beatSubject = "beat"
+	metaGroup   = "_meta_"
+
+	watchInterval    = 50 * time.Millisecond
+	beatInterval     = 100 * time.Millisecond
+	suspectAfter     = 500 * time.Millisecond // without a heartbeat, a leader is replaced
+	unreachableAfter = 5 * time.Second        // without a heartbeat, a connected node counts as down
+	resendPeriod     = 150 * time.Millisecond // a new leader may begin to receive this long after its election
+)
+
+// beat is a heartbeat: what a node tells all others about itself.
+type beat struct {
+	node
+	ID       string          `json:"id"`
+	Nodes    map[string]node `json:"nodes"` // tells a new node the names of members that are down
+	KnowsLog bool            `json:"knows_log,omitempty"`
+	Leads    bool            `json:"leads,omitempty"`
+	Term     uint64          `json:"term,omitempty"`
+	Replicas []string        `json:"replicas,omitempty"` // only from the leader
+	Meta     *candidacy      `json:"meta,omitempty"`
+	Log      *candidacy      `json:"log,omitempty"`
+
+	// Older nodes do not send these.
+	LogID   string            `json:"log_id,omitempty"`
+	Removed map[string]string `json:"removed,omitempty"` // names by ID
+	Index   uint64            `json:"index,omitempty"`   // of the last Raft entry
+	Pace    time.Duration     `json:"pace,omitempty"`    // see pacer
+
+	received time.Time
+}
+
+// view is what a node knows about the cluster at one time. It is immutable, and refers to nodes by their Raft IDs.
+type view struct {
+	own        beat
+	peers      map[string]beat // the other nodes that can be reached
+	connecting bool            // a node has some routes, but cannot be reached
+	members    []Member
+	admitted   bool // this node is a member
+
+	logExists bool
+	logGroup  string            // "" if this node has no copy of the log
+	raft      server.RaftzGroup // this node's state in that group
+	pace      time.Duration     // the pause after each block
+	leader    string
+	term      uint64
+	replicas  []string
+	current   bool // see Mesh.Current
+	isolated  bool // Raft takes this node for the leader, but it does not hear a majority
+}
+
+// sendBeats runs apart from watch, which waits for Raft's locks and thus for the disk.
+func (m *Mesh) sendBeats() {
+	for clock.Sleep(m.ctx, beatInterval) == nil {
+		m.sendBeat()
+	}
+}
+
+func (m *Mesh) sendBeat() {
+	if data, err := json.Marshal(m.view.Load().own); err == nil {
+		_ = m.beatConn.Publish(beatSubject, data) // the next one follows soon
+	}
+}
+
+func (m *Mesh) receiveBeat(msg *nats.Msg) {
+	b := beat{received: time.Now()}
+	if json.Unmarshal(msg.Data, &b) != nil || b.ID == "" || b.Name == m.Name() || m.roster.get().Removed[b.ID] != "" {
+		return
+	}
+	m.learnRemovals(b)
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.beats[b.ID] = b
+}
+
+// watch keeps the view current, replaces lost leaders and signals Resend.
+func (m *Mesh) watch() {
+	var metaDetector, logDetector detector
+	var pacer pacer
+	var rewinder rewinder
+	var elected time.Time
+	for interval := time.Duration(0); clock.Sleep(m.ctx, interval) == nil; {
+		if !m.server.JetStreamEnabled() {
+			m.fail(errors.New("the replicated log has shut down on this node"))
+		}
+		old := m.view.Load()
+		v := m.observe(old)
+		now := time.Now()
+		if rewinder.due(now, v.raft) && m.restartCatchup(v.logGroup) {
+			m.logger.Debug("asking again to catch up", "index", v.own.Index)
+		}
+		v.own.Pace = pacer.update(now, v.own.Index, v.peers[v.leader].Index, 1+len(v.peers))
+		v.current = v.current && pacer.backlog() < maxBacklog
+		v.pace = min(v.slowest().Pace, maxPace)
+		m.view.Store(v)
+		m.reportPace(old, v)
+		m.prompt(old, v)
+		if v.leader != old.leader || v.term != old.term {
+			elected = now
+		}
+		if v.own.Log != nil && old.own.Log == nil || v.own.Leads != old.own.Leads {
+			m.sendBeat()
+		}
+		if metaDetector.due(now, v.own.Meta, v.rivals(func(b beat) *candidacy { return b.Meta })) {
+			m.campaign(metaGroup)
+		}
+		if logDetector.due(now, v.own.Log, v.rivals(func(b beat) *candidacy { return b.Log })) {
+			m.campaign(v.logGroup)
+		}
+		// A node that was cut off may find the same leader again, so the loss of a leader counts as a change too.
+		if v.leader != "" && (m.refused.Swap(false) || now.Sub(elected) < resendPeriod) {
+			select {
+			case m.resend <- struct{}{}:
+			default:
+			}
+		}
+		interval = watchInterval
+		if v.leader == "" && now.Sub(elected) < time.Second {
+			interval /= 5
+		}
+	}
+}
+
+func (m *Mesh) observe(old *view) *view {
+	v := &view{replicas: old.replicas}
+	v.own = beat{ID: m.server.Node(), node: node{m.Name(), cmp.Or(m.options.Advertise, m.options.Listen)}}
+	v.own.LogID, v.own.Removed = m.LogID(), m.roster.get().Removed
+	v.peers, v.connecting = m.reachable()
+	if name, group := m.raftGroup(systemAccount); name != "" {
+		v.own.Meta = v.candidacy(group)
+	}
+	m.observeLog(v)
+	m.observeMembers(v)
+	return v
+}
+
+// reachable returns the nodes that are fully connected and send heartbeats, and whether there are routes to others.
+func (m *Mesh) reachable() (peers map[string]beat, connecting bool) {
+	routes, hosts := map[string]int{}, map[string]string{}
+	if status, err := m.server.Routez(nil); err == nil {
+		for _, r := range status.Routes {
+			routes[r.RemoteName]++
+			hosts[r.RemoteName] = max(hosts[r.RemoteName], r.IP) // the same choice each time
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	maps.DeleteFunc(m.beats, func(_ string, b beat) bool { return routes[b.Name] == 0 || time.Since(b.received) > unreachableAfter })
+	peers = map[string]beat{}
+	for id, b := range m.beats {
+		if routes[b.Name] >= routesPerNode {
+			b.Address = withHost(b.Address, hosts[b.Name])
+			peers[id] = b
+		}
+	}
+	return peers, len(routes) > len(peers)
+}
+
+// raftGroup returns the only Raft group of an account. The name is "" if this node is not in it.
+func (m *Mesh) raftGroup(account string) (string, server.RaftzGroup) {
+	for name, group := range (*m.server.Raftz(&server.RaftzOptions{AccountFilter: account}))[account] {
+		return name, group
+	}
+	return "", server.RaftzGroup{}
+}
+
+func (m *Mesh) observeLog(v *view) {
+	var group server.RaftzGroup
+	v.logGroup, group = m.raftGroup(logAccount)
+	v.own.KnowsLog = v.logGroup != "" || m.LogID() != ""
+	v.raft, v.own.Term, v.own.Index = group, group.Term, group.PIndex
+	if group.PIndex > 0 { // JetStream chooses the first leader
+		v.own.Log = v.candidacy(group)
+	}
+	if n := lookupRaftNode(m.server, v.logGroup); n != nil && n.Leader() {
+		// Raft lets a leader without a majority continue for many seconds.
+		replicas := n.PeerNames()
+		present := slices.DeleteFunc(slices.Clone(replicas), func(id string) bool { return !v.reaches(id) })
+		if len(present) >= group.QuorumNeeded {
+			v.own.Leads, v.own.Replicas = true, replicas
+		}
+		silent := func(id string) bool { return id != v.own.ID && time.Since(v.peers[id].received) > suspectAfter }
+		v.isolated = len(slices.DeleteFunc(present, silent)) < group.QuorumNeeded
+	}
+	for _, b := range append(slices.Collect(maps.Values(v.peers)), v.own) {
+		v.logExists = v.logExists || b.KnowsLog
+		if b.Leads && b.Term > v.term {
+			v.leader, v.term, v.replicas = b.ID, b.Term, b.Replicas
+		}
+	}
+	follows := group.Leader == v.leader && group.PTerm == v.term && !group.CatchingUp && !group.Paused && !group.Observer
+	v.current = v.leader != "" && (follows || !slices.Contains(v.replicas, v.own.ID))
+}
+
+func (m *Mesh) observeMembers(v *view) {
+	known := m.roster.get().Nodes
+	ids := slices.Collect(maps.Keys(known))
+	if n := lookupRaftNode(m.server, metaGroup); n != nil && n.Healthy() {
+		ids = n.VotingPeerNames()
+	}
+	v.own.Nodes = map[string]node{}
+	for _, id := range ids {
+		n := cmp.Or(v.peers[id].node, known[id])
+		if id == v.own.ID {
+			n, v.admitted = node{Name: m.Name()}, true
+		}
+		for _, b := range v.peers {
+			n = cmp.Or(n, b.Nodes[id])
+		}
+		v.own.Nodes[id] = n
+		v.members = append(v.members, Member{Name: cmp.Or(n.Name, id), Role: v.role(id), Reachable: v.reaches(id)})
+	}
+	slices.SortFunc(v.members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	m.roster.setNodes(v.own.Nodes)
+	// A node that was removed while it was down still lists itself.
+	if leader, ok := v.peers[v.leader]; ok && v.admitted {
+		_, v.admitted = leader.Nodes[v.own.ID]
+	}
+}
+
+func (v *view) reaches(id string) bool {
+	_, ok := v.peers[id]
+	return ok || id == v.own.ID
+}
+
+func (v *view) role(id string) string {
+	switch {
+	case id == v.leader:
+		return "leader"
+	case slices.Contains(v.replicas, id):
+		return "follower"
+	}
+	return "reader"
+}

@@ -1,0 +1,109 @@
+// Package cluster runs a broker as a node of a cluster, and answers the operator: how the nodes are, whether their
+// states agree, and how to take one out. Package mesh connects the nodes, and package replicated is their store.
+//
+// Start with Open.
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+	"github.com/myelin-mqtt/myelin/internal/server/cluster/standby"
+)
+
+// MaxPacket is the size of the largest packet that a cluster can store.
+const MaxPacket = replicated.MaxPacket
+
+// Network connects the nodes, and knows the members.
+type Network interface {
+	replicated.Network
+	// Roles returns the role of each member by its name.
+	Roles() map[string]string
+	// Current reports whether the log has a leader, and this node's copy of it is not catching up.
+	Current() bool
+	// StepDown gives up the leadership, if this node has it.
+	StepDown(ctx context.Context) error
+	// Remove takes a stopped node out of the cluster, unless that is unsafe.
+	Remove(ctx context.Context, name string) error
+}
+
+// Options configure a Node.
+type Options struct {
+	Broker        broker.Options
+	Data          *Data
+	Version       string
+	PublicAddress string
+	Monitors      bool // the node has a monitor, see standby.New
+	// Settings returns a fingerprint of each setting that should be the same on all nodes.
+	Settings func() map[string]string
+	Logger   *slog.Logger
+}
+
+// Node is a broker in a cluster.
+type Node struct {
+	Broker  *broker.Broker
+	Monitor *standby.Group // the caller runs its Watch, which must outlast the broker
+
+	o        Options
+	net      Network
+	engine   *replicated.Engine
+	draining atomic.Bool
+
+	mu       sync.Mutex // guards endDrain
+	endDrain func()
+}
+
+// Open returns a node that has caught up with the cluster. If the data directory has the store of a single broker, the
+// cluster gets its contents. The caller serves or closes Node.Broker.
+func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
+	n := &Node{o: o, net: net, endDrain: func() {}}
+	if n.Monitor, err = standby.New(net, o.Monitors, o.Logger); err != nil {
+		return nil, err
+	}
+	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
+		n.engine, err = replicated.Open(ctx, net, replicated.Options{Node: node, Dir: o.Data.stateDir(), Logger: o.Logger})
+		return n.engine, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err = o.Data.handOver(ctx, n.engine, o.Logger); err == nil {
+		err = errors.Join(net.Handle("report", n.serveReport), net.Handle("drain", n.serveDrain))
+	}
+	if err != nil {
+		n.Broker.Close()
+		return nil, err
+	}
+	return n, nil
+}
+
+// Figures are what a node knows about the cluster without asking the others.
+type Figures struct {
+	replicated.Status
+	Members, Reachable int
+	Leads, Available   bool
+	Monitors           bool
+	MonitorFailures    uint64
+}
+
+// Figures returns the figures for metrics.
+func (n *Node) Figures() Figures {
+	return Figures{
+		n.engine.Status(), len(n.net.Roles()), len(n.net.Peers()) + 1, n.net.Leads(), n.engine.Available() == nil,
+		n.Monitor.Role() == standby.Runs, n.Monitor.Failures(),
+	}
+}
+
+// Remove takes a stopped node out of the cluster for good.
+func (n *Node) Remove(ctx context.Context, name string) error {
+	if err := n.net.Remove(ctx, name); err != nil {
+		return err
+	}
+	return n.engine.RemoveNode(ctx, name)
+}

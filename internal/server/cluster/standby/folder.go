@@ -1,0 +1,180 @@
+package standby
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+)
+
+// What this package keeps in the monitor's folder.
+const (
+	ownDir      = "cluster"
+	stampFile   = "cluster/stamp.json"
+	journalFile = "cluster/journal.jsonl" // patches that are complete, and may be partly applied
+	partialDir  = "cluster/.kept"         // names with a dot are temporary
+	dividedDir  = "cluster/kept-divided"  // the last history that lost after a short division of the cluster
+	keptPrefix  = "cluster/kept-"         // other histories that lost; they are never removed
+)
+
+// folder is the monitor's folder on this node. Other nodes call diff; all else runs in the goroutine of Serve.
+type folder struct {
+	Options
+	log   *slog.Logger
+	lock  io.Closer
+	stamp atomic.Pointer[stamp]
+
+	mu      sync.Mutex // guards the files and the fields below; never held while another node is asked
+	monitor Monitor    // nil: it does not run
+	hashed  map[string]hashed
+	kept    *stamp // of the history that was last set aside
+}
+
+func (f *folder) path(name string) string { return filepath.Join(f.Dir, filepath.FromSlash(name)) }
+
+func openFolder(o Options, log *slog.Logger) (f *folder, err error) {
+	f = &folder{Options: o, log: log, hashed: map[string]hashed{}}
+	if err := os.MkdirAll(f.path(ownDir), 0o700); err != nil {
+		return nil, err
+	}
+	if f.lock, err = disk.Lock(f.path(ownDir)); err != nil {
+		return nil, fmt.Errorf("each node needs a folder of its own: %w", err)
+	}
+	if err := f.load(); err != nil {
+		return nil, errors.Join(err, f.lock.Close())
+	}
+	return f, nil
+}
+
+func (f *folder) close() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.lock.Close()
+}
+
+// load cleans up after a crash, and finds the stamp of the history.
+func (f *folder) load() error {
+	left, err := fs.Glob(os.DirFS(f.Dir), ownDir+"/.*")
+	for _, name := range left {
+		err = errors.Join(err, os.RemoveAll(f.path(name)))
+	}
+	if err = errors.Join(err, f.replay()); err != nil {
+		return err
+	}
+	covered, err := f.Covered()
+	if err != nil {
+		return err
+	}
+	s := &stamp{Format: format}
+	switch text, err := os.ReadFile(f.path(stampFile)); {
+	case covered == 0:
+	case errors.Is(err, fs.ErrNotExist):
+		s = newStamp(covered)
+	case err != nil:
+		return err
+	case json.Unmarshal(text, s) != nil || s.Format != format:
+		return fmt.Errorf("%s is damaged, or from a later version", stampFile)
+	case s.score() == 0:
+		s = newStamp(covered)
+	case f.changedSinceStamp():
+		s = newStamp(0).plus(s.score())
+	}
+	return f.setStamp(s)
+}
+
+// changedSinceStamp reports whether a program that knows no stamps has used the history, such as an earlier version.
+// A jump of the clock can only cause a history to be kept needlessly.
+func (f *folder) changedSinceStamp() bool {
+	stamped, err := os.Stat(f.path(stampFile))
+	if err != nil {
+		return true
+	}
+	changed := false
+	return f.each(func(x file) error {
+		changed = changed || x.info.ModTime().Sub(stamped.ModTime()) > (yieldRounds*round+time.Minute)
+		return nil
+	}) != nil || changed
+}
+
+func (f *folder) setStamp(s *stamp) error {
+	f.stamp.Store(s)
+	return atomicfile.Replace(f.path(stampFile), func(w *os.File) error { return json.NewEncoder(w).Encode(s) })
+}
+
+// advance raises the score. The monitor goes on even if the disk fails.
+func (f *folder) advance(points int64) {
+	if err := f.setStamp(f.stamp.Load().plus(points)); err != nil {
+		f.log.Error("cannot store the progress of the monitor's history", "err", err)
+	}
+}
+
+func (f *folder) start() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.replay(); err != nil {
+		return err
+	}
+	f.stamp.Store(f.stamp.Load().nextTurn())
+	f.advance(0)
+	m, err := f.Start()
+	if err == nil {
+		f.monitor = m
+		f.advance(1)
+	}
+	return err
+}
+
+// stop stops the monitor. If its history is wanted, it gets a higher score than all copies, which lack its end.
+func (f *folder) stop(wanted bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.monitor.Stop()
+	if f.monitor = nil; wanted {
+		f.advance(1)
+	}
+}
+
+// keep sets the history aside, unless the one that will replace it continues it.
+func (f *folder) keep(next *stamp) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	own, to := f.stamp.Load(), f.path(dividedDir)
+	if own.score() == 0 || own == f.kept || next.lacks(own) <= moment {
+		return nil
+	}
+	err := os.MkdirAll(f.path(partialDir), 0o700)
+	if err == nil {
+		err = f.each(func(x file) error {
+			return f.edit(partialDir+"/"+x.name, func(w *os.File) error {
+				_, err := io.Copy(w, x.File)
+				return errors.Join(err, w.Sync())
+			})
+		})
+	}
+	if next.lacks(own) > shortDivision {
+		to = f.path(keptPrefix + time.Now().UTC().Format("20060102-150405"))
+	} else if err == nil {
+		err = os.RemoveAll(to)
+	}
+	if err == nil {
+		f.syncDirs(partialDir)
+		err = os.Rename(f.path(partialDir), to)
+	}
+	if err != nil {
+		return fmt.Errorf("set this node's history aside: %w", errors.Join(err, os.RemoveAll(f.path(partialDir))))
+	}
+	f.kept = own
+	f.log.Warn("the monitor continues the history of another node, and that of this node was set aside", "folder", to,
+		"hint", "`myelin monitor export --data FOLDER` reads it; delete it when you no longer need it")
+	return nil
+}

@@ -1,0 +1,85 @@
+// Package config reads a YAML file, the environment and the flags into one plain struct. It reports all errors at once,
+// each with its location and a hint.
+//
+// A setting is a field of Config or of a struct in it, such as broker.Options, with its documentation as the comment,
+// and its name, default and range as tags. The file's keys, the environment variables, the flags and
+// docs/reference/configuration.md all come from that. Flags override the environment, which overrides the file.
+//
+// The package does not know what the settings do: package daemon hands them to the broker. It starts no goroutine and
+// reads nothing but the file that it is given. Start reading at Load.
+package config
+
+import (
+	"reflect"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+)
+
+// Config holds every setting of `myelin serve`, with defaults filled in. Each comment is the documentation of its
+// setting.
+type Config struct {
+	// Addresses where clients connect: `tcp://host:port`, `tls://host:port`, `unix:///path/of/socket`,
+	// `ws://host:port/path` or `wss://host:port/path`. The default path is `/mqtt`; `/*` accepts any. Without a host,
+	// all addresses of the machine are used; `localhost` is 127.0.0.1 and ::1. In the file an entry is a URL, or `url`
+	// with the listener's own settings, such as a section `tls`. A flag is repeated for each URL; in the environment,
+	// commas separate them. They replace the list in the file, which replaces the default.
+	Listeners []Listener `key:"listeners" name:"listen" reload:"restart"`
+	// Directory for sessions with their queues, and for retained messages. It is created with mode 0700. A relative
+	// path in the file, and the default, are relative to the file's folder; in the environment, in a flag, or without a
+	// file, to the working directory.
+	Data string `key:"data,file" default:"myelin-data" check:"data" reload:"restart"`
+	// What an acknowledgement promises: `fsync`: the message is on disk; `async`: it will be within a second; `memory`:
+	// nothing after the end of the program, and `data` is not used.
+	Durability string `key:"durability" default:"fsync" words:"fsync async memory" reload:"restart"`
+	// Whether clients without a client identifier are accepted and get one. `false`: they are refused.
+	AllowEmptyClientID bool `key:"allow_empty_client_id" default:"true"`
+	// Loopback address (`127.0.0.1:6060`) that serves Go's profiles under /debug/pprof/. Empty: off.
+	Pprof string `key:"pprof" check:"pprof" reload:"restart"`
+
+	Access         Access         `section:"access"`                  // for listeners without a section of their own
+	Socket         broker.Socket  `section:"socket" reload:"restart"` // likewise
+	Authentication auth.Options   `section:"authentication"`          // with the sections jwt and auth_http
+	Authorization  Authorization  `section:"authorization"`
+	TLS            TLS            `section:"tls"` // for listeners without a section of their own
+	ACME           ACME           `section:"acme" reload:"restart"`
+	Log            Log            `section:"log"`
+	Broker         broker.Options `zero:"default"` // limits, queue and more; its Quotas include those of users and listeners
+	Retain         Retain         `section:"retain" reload:"restart"`
+	Quotas         broker.Quota   `section:"quotas"` // unless the listener or the user overrides them
+	HTTP           HTTP           `section:"http" reload:"restart"`
+	Cluster        Cluster        `section:"cluster" reload:"restart"`
+	Leaf           Leaf           `section:"leaf" reload:"restart"`
+	Tracing        Tracing        `section:"tracing" reload:"restart"`
+	Monitor        Monitor        `section:"monitor" reload:"restart"`
+}
+
+// Retain holds the opposite of broker.RetainOptions.Disabled.
+type Retain struct {
+	// Whether messages can be retained. `false`: MQTT 5 clients that send one are disconnected (reason code 0x9A);
+	// messages of older clients are delivered and not retained.
+	Enabled bool `key:"enabled" default:"true"`
+}
+
+// Listener is one place where clients connect.
+type Listener struct {
+	URL string `key:"url,digits"` // tcp or tls://host:port, unix:///path, ws or wss://host:port/path
+	TLS *TLS   `key:"tls"`        // merged with section tls; nil unless the scheme is tls or wss
+	// Systemd is the name of the socket that systemd has opened for the listener. If it is empty, sockets are matched
+	// by address.
+	Systemd string `key:"systemd,digits"`
+	// Access is the listener's own section, merged with the general one. It is nil if the listener has none.
+	Access *Access        `key:"access"`
+	Socket *broker.Socket `key:"socket"` // likewise
+	Quotas *broker.Quota  `key:"quotas"` // likewise
+	// Authentication lists the listener's own methods. If it is empty, section authentication applies.
+	Authentication []string `key:"authentication"`
+}
+
+// Default returns the default settings. The broker then listens on loopback only.
+func Default() Config {
+	c := Config{Listeners: []Listener{{URL: "tcp://localhost:1883"}, {URL: "ws://localhost:8083/mqtt"}}}
+	setting.SetDefaults(setting.Keys(reflect.TypeOf(c)), &c)
+	return c
+}

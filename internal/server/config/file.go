@@ -1,0 +1,95 @@
+package config
+
+import (
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+)
+
+// maxFile is the largest size of a configuration file, in MiB.
+const maxFile = 1
+
+// readFile reads the settings of the YAML file.
+func (l *loader) readFile() {
+	for _, k := range l.keys {
+		if k.Has("file") && k.Default != "" {
+			k.Set(&l.cfg, filepath.Join(filepath.Dir(l.file), k.Default))
+		}
+	}
+	root := l.document()
+	if root == nil {
+		return
+	}
+	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}})
+	l.add(yamlfile.Walk(l.file, root, keys, "", func(k setting.Key, key, val *yaml.Node) {
+		switch k.Name {
+		case "listeners":
+			l.readListeners(val)
+		case "quotas.users", "quotas.roles":
+			l.readUserQuotas(key.Value, val)
+		default:
+			l.add(yamlfile.Set(l.file, k, val, &l.cfg))
+			l.places[k.Name] = l.at(val)
+		}
+	}))
+}
+
+// document returns the root of the file. It is nil if the file is empty or cannot be read.
+func (l *loader) document() *yaml.Node {
+	text, err := readable.File(l.file, maxFile<<20)
+	if err != nil {
+		hint := "check the path given with --config"
+		if errors.Is(err, fs.ErrPermission) {
+			hint = readable.Hint(l.file, err)
+		}
+		l.fault(Fault{Where: l.file}, "cannot read the file: "+readable.Cause(err).Error(), hint)
+		return nil
+	}
+	root, faults := yamlfile.Parse(l.file, text, maxFile)
+	l.add(faults)
+	return root
+}
+
+func (l *loader) at(n *yaml.Node) Fault { return Fault{Where: l.file, Line: n.Line} }
+
+// section holds the keys that a listener or user overrides.
+type section struct {
+	cfg    Config
+	keys   []setting.Key
+	places map[string]Fault // of the keys
+	at     Fault
+}
+
+// readSection reads a section of a listener or user. It has the same keys as the general section.
+func (l *loader) readSection(name string, key, val *yaml.Node) *section {
+	s := &section{at: l.at(key), places: map[string]Fault{}}
+	l.add(yamlfile.Walk(l.file, val, l.keys, name, func(k setting.Key, key, val *yaml.Node) {
+		l.add(yamlfile.Set(l.file, k, val, &s.cfg))
+		s.keys, s.places[k.Name] = append(s.keys, k), l.at(key)
+	}))
+	return s
+}
+
+// with returns the configuration with the keys of a section applied. s may be nil.
+func (c Config) with(s *section) Config {
+	if s != nil {
+		for _, k := range s.keys {
+			k.Value(&c).Set(k.Value(&s.cfg))
+		}
+	}
+	return c
+}
+
+// Section reads a section in another file, such as the monitor's. All other settings have their defaults.
+func Section(file, name string, val *yaml.Node) (Config, Faults) {
+	l := newLoader(file)
+	s := l.readSection(name, val, val)
+	return l.cfg.with(s), l.sorted()
+}

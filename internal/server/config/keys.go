@@ -1,0 +1,79 @@
+package config
+
+import (
+	"cmp"
+	_ "embed"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+)
+
+// Key is one setting of Config. Besides the tags of package setting, a field may have these:
+//
+//	reload:"restart"  a reload cannot apply a change
+//	check:"web"       the function in checks that checks it further
+//	name:"listen"     the name of its flag and variable, if it differs from the key
+//	whose:"a client"  replaces "the clients" in its documentation
+type Key struct {
+	setting.Key
+	Env          string // "MYELIN_LIMITS_MAX_PACKET_SIZE"
+	Flag         string // without dashes: "limits-max-packet-size"
+	NeedsRestart bool
+}
+
+// URLs is the kind of the setting listeners.
+const URLs setting.Kind = "list of URLs"
+
+//go:embed documentation.txt
+var documentation string
+
+// Keys returns all settings, section by section.
+func Keys() (all []Key) {
+	keys := setting.Document(setting.Keys(reflect.TypeFor[Config]()), documentation)
+	order, checks := map[string]int{}, checks()
+	for i, k := range append(keys, boundKeys(keys)...) {
+		if whose := k.Tag.Get("whose"); whose != "" {
+			k.Doc = strings.Replace(k.Doc, "the clients", whose, 1)
+		}
+		if k.Name == "listeners" {
+			k.Kind = URLs
+		}
+		k.Check = checks[k.Tag.Get("check")]
+		name := cmp.Or(k.Tag.Get("name"), strings.ReplaceAll(k.Name, ".", "_"))
+		all = append(all, Key{
+			Key: k, Env: envPrefix + strings.ToUpper(name), Flag: strings.ReplaceAll(name, "_", "-"),
+			NeedsRestart: k.Tag.Get("reload") == "restart",
+		})
+		section, _ := k.Section()
+		order[section] = cmp.Or(order[section], i+1)
+		order[k.Name] = order[section]
+	}
+	slices.SortStableFunc(all, func(a, b Key) int { return order[a.Name] - order[b.Name] })
+	return all
+}
+
+// boundKeys returns a key in section quotas for each field of broker.Bounds. It is written like the limit that it
+// lowers.
+func boundKeys(keys []setting.Key) (all []setting.Key) {
+	quotas, _ := reflect.TypeFor[Config]().FieldByName("Quotas")
+	for _, k := range keys {
+		section, name := k.Section()
+		if bound, ok := quotas.Type.FieldByName(strings.TrimPrefix(k.Field, "Options.")); ok && section == "limits" {
+			k.Name, k.Index, k.Min, k.Default = "quotas."+name, slices.Concat(quotas.Index, bound.Index), 0, ""
+			k.Doc = "As `" + name + "` of section `limits`; the lower value applies. 0: no additional limit."
+			all = append(all, k)
+		}
+	}
+	return all
+}
+
+// DefaultText returns the default as it is written in a file. It is empty for the listeners.
+func (k Key) DefaultText() string { return cmp.Or(k.Default, k.Format(new(Config))) }
+
+var urlPassword = regexp.MustCompile(`(://[^/@:\s]*):[^/@\s]*@`)
+
+// Shown returns the setting for display, without passwords in URLs.
+func (k Key) Shown(c Config) string { return urlPassword.ReplaceAllString(k.Format(&c), "$1:hidden@") }

@@ -1,0 +1,159 @@
+package config
+
+import (
+	"fmt"
+	"net/url"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+)
+
+// listenerSource says where a listener was given, and holds its own sections by name.
+type listenerSource struct {
+	at  Fault
+	own map[string]*section
+}
+
+// addListener adds a listener if its URL is valid.
+func (l *loader) addListener(n Listener, from listenerSource) {
+	if what, hint := checkURL(n.URL); what != "" {
+		l.fault(from.at, "listeners: "+what, hint)
+		return
+	}
+	l.cfg.Listeners, l.listeners = append(l.cfg.Listeners, n), append(l.listeners, from)
+}
+
+// readListeners reads the list of listeners. Each is a URL, or a mapping with `url` and further settings.
+func (l *loader) readListeners(n *yaml.Node) {
+	const try = "write a list of lines such as `- tcp://127.0.0.1:1883`"
+	if n.Kind != yaml.SequenceNode {
+		l.fault(l.at(n), "listeners: expected a list, got "+yamlfile.Describe(n), try)
+		return
+	}
+	if len(n.Content) == 0 {
+		l.fault(l.at(n), "listeners: the list is empty", try)
+	}
+	l.cfg.Listeners, l.listeners = nil, nil
+	for _, item := range n.Content {
+		switch {
+		case item.Kind == yaml.ScalarNode && item.ShortTag() == "!!str":
+			l.addListener(Listener{URL: item.Value}, listenerSource{at: l.at(item)})
+		case item.Kind == yaml.MappingNode:
+			l.readListener(item)
+		default:
+			l.fault(l.at(item), "listeners: expected a URL, or `url: ...`, in each item, got "+yamlfile.Describe(item), try)
+		}
+	}
+}
+
+// readListener reads a listener that is written as a mapping.
+func (l *loader) readListener(item *yaml.Node) {
+	var n Listener
+	from, before := listenerSource{at: l.at(yamlfile.At(item, "url")), own: map[string]*section{}}, len(l.faults)
+	methods, _ := setting.Find(l.keys, "authentication.methods")
+	l.add(yamlfile.Walk(l.file, item, setting.Keys(reflect.TypeOf(n)), "", func(k setting.Key, key, val *yaml.Node) {
+		switch {
+		case k.Kind == setting.Other:
+			from.own[k.Name] = l.readSection(k.Name, key, val)
+		case k.Name != "authentication":
+			l.add(yamlfile.Set(l.file, k, val, &n))
+		case val.Kind != yaml.SequenceNode || len(val.Content) == 0:
+			l.fault(l.at(val), "authentication of a listener: expected a list of methods, got "+yamlfile.Describe(val),
+				"write one such as "+methods.Example()+"; each method is configured in its own section")
+		default:
+			methods.Index = k.Index
+			l.add(yamlfile.Set(l.file, methods, val, &n))
+		}
+	}))
+	if n.URL != "" {
+		l.addListener(n, from)
+	} else if len(l.faults) == before { // else the key may be misspelled, which is reported
+		l.fault(from.at, "listeners: an item without `url`", "add `url: tcp://127.0.0.1:1883` to it, or remove it")
+	}
+}
+
+// mergeListeners merges the general sections with each listener's own.
+func (l *loader) mergeListeners() {
+	for i, from := range l.listeners {
+		n := &l.cfg.Listeners[i]
+		if s := from.own["access"]; s != nil {
+			n.Access = new(l.cfg.with(s).Access)
+		}
+		if s := from.own["socket"]; s != nil {
+			n.Socket = new(l.cfg.with(s).Socket)
+		}
+		if s := from.own["quotas"]; s != nil {
+			l.checkBounds(s)
+			n.Quotas = new(l.cfg.with(s).Quotas)
+		}
+		general, at, own := l.cfg, from.at, from.own["tls"]
+		if own != nil {
+			at = own.at
+			if _, ok := own.places["tls.cert"]; ok { // its own certificate does not inherit the general key
+				general.TLS.Key, general.TLS.OCSP = nil, nil
+			}
+		}
+		if n.secure() {
+			n.TLS = new(general.with(own).TLS)
+			l.checkTLS(at, n)
+		} else if own != nil {
+			l.fault(at, fmt.Sprintf("listeners: %s has a section tls, but does not use TLS", fault.Quote(n.URL)),
+				"write tls:// instead of tcp://, or wss:// instead of ws://")
+		}
+	}
+}
+
+// String returns the URL.
+func (n Listener) String() string { return n.URL }
+
+// Local reports whether only this machine can reach the listener.
+func (n Listener) Local() bool {
+	u, err := url.Parse(n.URL)
+	return err == nil && (u.Scheme == "unix" || isLoopback(u.Hostname()))
+}
+
+func (n Listener) secure() bool {
+	return strings.HasPrefix(n.URL, "tls:") || strings.HasPrefix(n.URL, "wss:")
+}
+
+// checkTLS reports TLS settings that are incomplete or contradict each other.
+func (l *loader) checkTLS(o Fault, n *Listener) {
+	t := n.TLS
+	bad := func(what, hint string) { l.fault(o, "listeners: "+fault.Quote(n.URL)+" "+what, hint) }
+	switch k, c, s := len(t.Key), len(t.Cert), len(t.OCSP); {
+	case c == 0 && len(l.cfg.ACME.Domains) > 0: // ACME provides the certificates
+	case c == 0:
+		bad("has no certificate",
+			"give `cert` and `key` in a section `tls`, of the listener or for all, or with --tls-cert and --tls-key; "+
+				"or name `domains` in section `acme`")
+	case slices.Contains(t.Cert, "") || slices.Contains(t.Key, ""):
+		bad("has a certificate or a key without a name", "name the file")
+	case k > 0 && k != c:
+		bad(fmt.Sprintf("has %d certificates and %d keys", c, k),
+			"give one key for each certificate, in the same order, or none if the keys are in the certificate files")
+	case s > 0 && s != c:
+		bad(fmt.Sprintf("has %d certificates and %d OCSP responses", c, s),
+			`give one for each certificate, in the same order, "" where there is none`)
+	}
+	switch {
+	case t.ClientCerts != "none" && t.ClientCA == "":
+		bad("asks clients for certificates, but trusts no authority", "name its file as `client_ca`")
+	case t.ClientCerts == "none" && (t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""):
+		bad("has settings for client certificates, but does not ask for one", "write required or optional for `client_certs`")
+	case t.ClientCerts == "optional" && t.ClientIDFrom != "":
+		bad("takes client identifiers from optional certificates: a client without one could use a device's identifier",
+			"write `client_certs: required`, and another listener for clients without a certificate")
+	}
+	if t.MaxVersion < t.MinVersion {
+		bad("has a max_version below its min_version", "")
+	}
+	if t.RSAKeyExchange && t.MinVersion == "1.3" {
+		bad("allows RSA key exchange, which TLS 1.3 does not have", "write 1.2 for `min_version`")
+	}
+}

@@ -1,0 +1,193 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+)
+
+const envPrefix = "MYELIN_"
+
+// Flag is one flag of the command line, as it was written.
+type Flag struct {
+	Name  string // without dashes
+	Value string
+}
+
+// Load reads the defaults, the file, the environment and the flags. Each overrides the ones before it. file may be "".
+// env has the form of os.Environ; empty values are ignored. The Config is valid only if there are no Faults.
+func Load(file string, env []string, flags []Flag) (Config, Faults) {
+	l := newLoader(file)
+	if file != "" {
+		l.readFile()
+	}
+	l.readEnv(env)
+	l.readFlags(flags)
+	l.checkListeners()
+	l.checkCluster()
+	l.mergeListeners()
+	l.mergeQuotas()
+	return l.cfg, l.sorted()
+}
+
+// Fault is one thing that is wrong with the settings. Without a text it is the place of a setting.
+type Fault = fault.Fault
+
+// Faults lists all errors: first the file's by line, then the environment's by name, then the flags' in their order.
+type Faults = fault.Faults
+
+// loader holds what Load has read so far.
+type loader struct {
+	file       string
+	cfg        Config
+	keys       []setting.Key
+	env, flags []string         // the other names of keys
+	places     map[string]Fault // where each key was last set
+	listeners  []listenerSource // none for the default listeners
+	users      []userSection
+	faults     Faults
+}
+
+func newLoader(file string) *loader {
+	l := &loader{file: file, cfg: Default(), places: map[string]Fault{}}
+	for _, k := range Keys() {
+		l.keys, l.env, l.flags = append(l.keys, k.Key), append(l.env, k.Env), append(l.flags, k.Flag)
+	}
+	return l
+}
+
+func (l *loader) add(faults Faults) { l.faults = append(l.faults, faults...) }
+
+func (l *loader) fault(at Fault, what, hint string) { l.faults = append(l.faults, at.With(what, hint)) }
+
+func (l *loader) sorted() Faults {
+	l.faults.Sort()
+	return l.faults
+}
+
+// put sets one key from the environment or a flag. The first value from either replaces a list; further values are
+// appended.
+func (l *loader) put(k setting.Key, v string, at Fault) {
+	switch {
+	case l.places[k.Name] == at:
+	case k.Kind == URLs:
+		l.cfg.Listeners, l.listeners = nil, nil
+	case k.Kind == setting.Texts:
+		k.Value(&l.cfg).SetZero()
+	}
+	l.places[k.Name] = at
+	if k.Kind == URLs {
+		l.addListener(Listener{URL: v}, listenerSource{at: at})
+	} else if what, hint := k.Set(&l.cfg, v); what != "" {
+		l.fault(at, what, hint)
+	}
+}
+
+func (l *loader) readEnv(env []string) {
+	for _, e := range slices.Sorted(slices.Values(env)) {
+		name, v, _ := strings.Cut(e, "=")
+		if v == "" || !strings.HasPrefix(name, envPrefix) || foreignEnv(name) {
+			continue // some launchers unset a variable by making it empty
+		}
+		switch i, at := slices.Index(l.env, name), (Fault{Where: name}); {
+		case i < 0:
+			l.fault(at, "no such setting", fault.Suggest(name, l.env, "`myelin serve --help` lists the names"))
+		case l.keys[i].Kind == URLs || l.keys[i].Kind == setting.Texts:
+			for item := range strings.SplitSeq(v, ",") {
+				l.put(l.keys[i], strings.TrimSpace(item), at)
+			}
+		default:
+			l.put(l.keys[i], v, at)
+		}
+	}
+}
+
+// foreignEnv reports whether a variable is not a setting. Package cli reads some itself, and Kubernetes sets others if
+// there is a service called myelin.
+func foreignEnv(name string) bool {
+	switch name {
+	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_PORT":
+		return true
+	}
+	return strings.HasPrefix(name, "MYELIN_PORT_") || strings.HasPrefix(name, "MYELIN_SERVICE_")
+}
+
+func (l *loader) readFlags(flags []Flag) {
+	for _, f := range flags {
+		at := Fault{Where: "--" + f.Name}
+		if i := slices.Index(l.flags, f.Name); i >= 0 {
+			l.put(l.keys[i], f.Value, at)
+		} else {
+			l.fault(at, "no such setting", fault.Suggest(f.Name, l.flags, "`myelin serve --help` lists the flags"))
+		}
+	}
+}
+
+// checkListeners reports addresses that appear twice.
+func (l *loader) checkListeners() {
+	seen := map[string]Fault{}
+	for i, from := range l.listeners {
+		url := l.cfg.Listeners[i].URL
+		address := endpoint(url)
+		if first, twice := seen[address]; twice {
+			hint := "first given by " + first.Place()
+			if strings.HasPrefix(url, "ws") {
+				hint += "; access.paths gives one listener several paths"
+			}
+			l.fault(from.at, fmt.Sprintf("listeners: %s appears twice", fault.Quote(url)), hint)
+		} else if address != "" {
+			seen[address] = from.at
+		}
+	}
+}
+
+// Changed names the keys that differ between two configurations, in general or for a listener that both have.
+func Changed(a, b Config) (names []string) {
+	pairs := [][2]*Config{{&a, &b}}
+	for _, x := range a.Listeners {
+		if i := slices.IndexFunc(b.Listeners, func(y Listener) bool { return y.URL == x.URL }); i >= 0 {
+			pairs = append(pairs, [2]*Config{new(x.Settings(a)), new(b.Listeners[i].Settings(b))})
+		}
+	}
+	for _, k := range Keys() {
+		if slices.ContainsFunc(pairs, func(p [2]*Config) bool { return k.Format(p[0]) != k.Format(p[1]) }) {
+			names = append(names, k.Name)
+		}
+	}
+	return names
+}
+
+// Settings returns c with the listener's own sections in place of the general ones.
+func (n Listener) Settings(c Config) Config {
+	if n.TLS != nil {
+		c.TLS = *n.TLS
+	}
+	if n.Access != nil {
+		c.Access = *n.Access
+	}
+	if n.Socket != nil {
+		c.Socket = *n.Socket
+	}
+	if n.Quotas != nil {
+		c.Quotas = *n.Quotas
+	}
+	if len(n.Authentication) > 0 {
+		c.Authentication.Methods = n.Authentication
+	}
+	return c
+}
+
+// Getenv finds variables in an environment as os.Environ returns it.
+func Getenv(env []string) func(string) string {
+	return func(name string) (value string) {
+		for _, e := range env {
+			if v, ok := strings.CutPrefix(e, name+"="); ok {
+				value = v
+			}
+		}
+		return value
+	}
+}

@@ -1,0 +1,104 @@
+package daemon
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// access answers the API's questions about users and access rules.
+func (d *daemon) access() *api.Access {
+	return &api.Access{Rules: d.accessRules, Users: d.accessUsers, Explain: d.explainAccess}
+}
+
+func (d *daemon) accessRules() api.AccessRules {
+	c := *d.current.Load()
+	all := api.AccessRules{
+		Page:           api.Page[api.AccessRule]{Items: []api.AccessRule{}},
+		Subscribe:      cmp.Or(c.Authorization.Subscribe, "refuse"),
+		Authentication: []api.AccessCheck{},
+	}
+	for _, l := range c.Listeners {
+		all.Authentication = append(all.Authentication, api.AccessCheck{Listener: l.URL, Methods: d.authenticator.Methods(l.URL)})
+	}
+	p := d.rules.Policy()
+	if p == nil {
+		return all
+	}
+	all.File = p.Name
+	for _, r := range p.Rules() {
+		x := api.AccessRule{
+			Name:      r.Name,
+			Place:     fmt.Sprintf("%s:%d", r.File, r.Line),
+			Effect:    "deny",
+			Action:    "both",
+			Topics:    r.Topics,
+			Users:     r.Users,
+			Roles:     r.Roles,
+			Anonymous: r.Anonymous,
+			QoS:       int(r.QoS),
+			Retain:    r.Retain,
+			When:      r.When,
+		}
+		if r.Allow {
+			x.Effect = "allow"
+		}
+		if !r.Subscribe {
+			x.Action = "publish"
+		} else if !r.Publish {
+			x.Action = "subscribe"
+		}
+		all.Items = append(all.Items, x)
+	}
+	return all
+}
+
+// accessUsers joins the users of the password file with those of the access rules.
+func (d *daemon) accessUsers() []api.AccessUser {
+	all := map[string]api.AccessUser{}
+	for _, name := range d.authenticator.Users() {
+		all[name] = api.AccessUser{Name: name, Password: true}
+	}
+	if p := d.rules.Policy(); p != nil {
+		for _, name := range p.Users() {
+			all[name] = api.AccessUser{Name: name, Password: all[name].Password}
+		}
+		for name, u := range all {
+			u.Roles = d.rules.Roles(name)
+			all[name] = u
+		}
+	}
+	return slices.SortedFunc(maps.Values(all), func(a, b api.AccessUser) int { return strings.Compare(a.Name, b.Name) })
+}
+
+func (d *daemon) explainAccess(q api.AccessQuestion) api.Explanation {
+	got, before := d.rules.Explain(&acl.Query{
+		User:     q.User,
+		Client:   q.ClientID,
+		Publish:  q.Publish,
+		Receive:  q.Receive,
+		Topic:    q.Topic,
+		QoS:      q.QoS,
+		Retain:   q.Retain,
+		Address:  q.Address,
+		Listener: q.Listener,
+		TLS:      acl.Encrypted(q.Listener),
+	}, q.Grant)
+	e := api.Explanation{
+		Allowed: got.Allow,
+		QoS:     int(got.QoS),
+		Rule:    got.Rule,
+		Before:  []api.RuleMismatch{},
+		User:    q.User,
+		Address: q.Address,
+	}
+	for _, s := range before {
+		e.Before = append(e.Before, api.RuleMismatch(s))
+	}
+	return e
+}

@@ -1,0 +1,117 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// openAuthentication opens the authenticator of the broker.
+func (d *daemon) openAuthentication() (stop func(), err error) {
+	o, err := authOptions(d.started)
+	if err != nil {
+		return nil, err
+	}
+	o.Logger = d.log
+	if d.authenticator, err = auth.Open(o); err != nil {
+		return nil, err
+	}
+	if d.authenticator.AllowsEveryone() {
+		if beyond := beyondLoopback(d.started.Listeners); len(beyond) > 0 {
+			d.log.Warn("other machines may connect without authentication", "listeners", strings.Join(beyond, ","),
+				"hint", "write `methods` in section authentication, such as password_file; `myelin passwd` makes the file")
+		} else {
+			d.log.Info("programs on this machine may connect without authentication")
+		}
+	}
+	return d.authenticator.Close, nil
+}
+
+// beyondLoopback returns the URLs of the listeners that other machines can reach.
+func beyondLoopback(all []config.Listener) (urls []string) {
+	for _, l := range all {
+		if !l.Local() {
+			urls = append(urls, l.URL)
+		}
+	}
+	return urls
+}
+
+// authOptions completes section authentication with the listeners' own methods.
+func authOptions(c config.Config) (auth.Options, error) {
+	o := c.Authentication
+	o.Listeners, o.Patience = map[string][]string{}, c.Broker.ConnectTimeout/2
+	var faults []error
+	certified := false
+	for _, l := range c.Listeners {
+		own, named := l.Authentication, l.TLS != nil && l.TLS.UsernameFrom != ""
+		certified = certified || named
+		switch {
+		case slices.Contains(own, auth.Certificate) && !named:
+			faults = append(faults,
+				fault.New("listener "+l.URL+": method certificate needs a user name from the certificate",
+					"write username_from in its section tls"))
+		case len(own)+len(o.Methods) == 0 && named: // the name of a client without a certificate would be unchecked
+			own = []string{auth.Certificate, auth.Anonymous}
+		}
+		if before, twice := o.Listeners[l.URL]; twice && !slices.Equal(before, own) {
+			faults = append(faults, fault.New("two listeners "+l.URL+" differ in authentication", "give them ports"))
+		}
+		o.Listeners[l.URL] = own
+	}
+	if slices.Contains(o.Methods, auth.Certificate) && !certified {
+		faults = append(faults,
+			fault.New("authentication.methods: no listener takes user names from certificates",
+				"write username_from in section tls, or remove the method certificate"))
+	}
+	return o, errors.Join(append(faults, checkMethods(c)...)...)
+}
+
+// checkMethods finds methods without their settings, and settings that no method uses: they would seem to protect the
+// broker.
+func checkMethods(c config.Config) (faults []error) {
+	a := c.Authentication
+	for _, x := range []struct {
+		set     bool
+		key     string
+		methods []string
+		hint    string
+	}{
+		{a.PasswordFile != "", "authentication.password_file", []string{auth.PasswordFile, auth.SCRAM}, "`myelin passwd` makes the file"},
+		{len(a.JWT.Keys) > 0 || a.JWT.URL != "", "jwt.keys", []string{auth.JWT}, "or url of section jwt"},
+		{a.Service.URL != "", "auth_http.url", []string{auth.Service}, "docs/authentication.md describes the requests"},
+	} {
+		switch used := usesMethod(c, x.methods...); {
+		case used && !x.set:
+			faults = append(faults, fault.New("authentication: method "+x.methods[0]+" needs "+x.key, x.hint))
+		case !used && x.set:
+			faults = append(faults, fault.New(x.key+": no method uses it", "write `methods: ["+x.methods[0]+"]` in section authentication"))
+		}
+	}
+	if a.JWT.URL != "" && len(a.JWT.Audience) == 0 {
+		faults = append(faults,
+			fault.New("jwt.url needs jwt.audience, because the provider also issues tokens for other services",
+				"write the value of the claim aud in tokens for this broker"))
+	}
+	return faults
+}
+
+// usesMethod reports whether one of the methods is configured, in general or for a listener.
+func usesMethod(c config.Config, names ...string) bool {
+	all := slices.Clone(c.Authentication.Methods)
+	for _, l := range c.Listeners {
+		all = append(all, l.Authentication...)
+	}
+	return slices.ContainsFunc(all, func(m string) bool { return slices.Contains(names, m) })
+}
+
+// watchAuthentication reads the files of the authenticator again when they change.
+func (d *daemon) watchAuthentication() (stop func(), err error) {
+	return background.Start(context.Background(), func(ctx context.Context) { d.authenticator.Watch(ctx, d.broker.RevalidateClients) }), nil
+}

@@ -1,0 +1,104 @@
+package daemon
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/follow"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// loadRules reads the file of access rules; nil: there is none. The tests in the file must pass.
+func loadRules(c config.Config) (*acl.Policy, error) {
+	if c.Authorization.Policy == "" {
+		return nil, nil
+	}
+	p, faults := acl.Load(c.Authorization.Policy, c.Authorization.Format)
+	if len(faults) == 0 {
+		faults = p.Run()
+	}
+	if len(faults) == 0 {
+		faults = unknownRoles(p, c)
+	}
+	if len(faults) > 0 {
+		return nil, faults
+	}
+	return p, nil
+}
+
+// unknownRoles returns a fault for each quota whose role is not in the access rules.
+func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
+	for _, q := range c.Broker.Quotas {
+		if q.Roles != nil && q.Listeners == nil && !p.Knows(q.Roles[0]) {
+			faults = append(faults, fault.Fault{
+				Where: "quotas.roles." + q.Roles[0],
+				What:  "there is no such role in " + c.Authorization.Policy,
+				Hint:  "write it in the list `roles` there, and give it to users",
+			})
+		}
+	}
+	return faults
+}
+
+// hasAccessRules reports whether there can be access rules: in a file, in tokens, or from an authentication service.
+func hasAccessRules(c config.Config) bool {
+	return c.Authorization.Policy != "" || c.Authentication.JWT.Rules != "" && usesMethod(c, auth.JWT) || usesMethod(c, auth.Service)
+}
+
+// openRules makes the broker's Authorizer.
+func (d *daemon) openRules(c config.Config) error {
+	d.rules = acl.NewAuthorizer(nil)
+	take, err := d.readRules(c)
+	if err == nil {
+		take()
+	}
+	return err
+}
+
+// lookEvery is how often the file of access rules is checked for changes.
+const lookEvery = 2 * time.Second
+
+// followRules reads the file of access rules again when it has changed. A file with an error changes nothing, and is
+// tried again at the next check.
+func (d *daemon) followRules() {
+	if d.rulesFile.Name == "" || !d.rulesFile.Changed() {
+		return
+	}
+	take, err := d.readRules(*d.current.Load())
+	if err == nil {
+		take()
+		d.broker.Reauthorize()
+		return
+	}
+	if err.Error() == d.loggedRulesFault {
+		return
+	}
+	d.loggedRulesFault = err.Error()
+	for _, f := range fault.Of(err) {
+		d.log.Error("access rules not reloaded", "err", f.String(), "hint", f.Hint)
+	}
+}
+
+// readRules reads the file of access rules. take puts them into effect; call Broker.Reauthorize after it.
+func (d *daemon) readRules(c config.Config) (take func(), err error) {
+	file := follow.File{Name: c.Authorization.Policy}
+	file.Read()
+	p, err := loadRules(c)
+	if err != nil {
+		return nil, err
+	}
+	return func() {
+		d.rulesFile, d.loggedRulesFault = file, ""
+		if file.Loose() {
+			d.log.Warn("the access rules can be changed by every user of this machine", "file", file.Name)
+		}
+		if before := d.rules.Ruled(); p != nil || before {
+			d.rules.Set(p, c.Authorization.Subscribe == "filter")
+			if d.broker != nil {
+				d.log.Info("access rules reloaded", "file", file.Name)
+			}
+		}
+	}, nil
+}

@@ -1,0 +1,185 @@
+package daemon
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"log/slog"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/certs"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// listenerCerts holds the certificates of one listener.
+type listenerCerts struct {
+	url string
+	set *certs.Set
+}
+
+// openCerts reads the certificates of the listeners and of the HTTP server.
+func (d *daemon) openCerts() (stop func(), err error) {
+	if d.issuer, err = openIssuer(d.started, d.log); err == nil {
+		d.certs, d.web, err = openCerts(d.started, d.issuer, d.log)
+	}
+	return func() {}, err
+}
+
+// openCerts reads the certificates of all listeners and of the HTTP server. A set is nil if there is no TLS. The error
+// is a fault.Faults.
+func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all []listenerCerts, web *certs.Set, err error) {
+	var faults fault.Faults
+	open := func(name string, o certs.Options) *certs.Set {
+		set, err := certs.Open(o)
+		faults = append(faults, certFaults(name, err)...)
+		return set
+	}
+	for _, l := range cfg.Listeners {
+		if l.TLS != nil {
+			all = append(all, listenerCerts{l.URL, open("listener "+l.URL, certOptions(l, issuer, log))})
+		}
+	}
+	if cfg.HTTP.Cert != "" {
+		web = open("http", webCerts(cfg, log))
+	} else if cfg.HTTP.Key != "" {
+		faults = append(faults, fault.Fault{
+			Where: "http.key",
+			What:  "the key has no certificate",
+			Hint:  "name it with `cert` in section http",
+		})
+	}
+	return all, web, faults.Err()
+}
+
+// certFaults returns the faults of a set of certificates. name is the place of those without a file.
+func certFaults(name string, err error) (all fault.Faults) {
+	var fs fault.Faults
+	errors.As(err, &fs)
+	for _, f := range fs {
+		f.Where = cmp.Or(f.Where, name)
+		all = append(all, f)
+	}
+	return all
+}
+
+func certOptions(l config.Listener, issuer *certs.Issuer, log *slog.Logger) certs.Options {
+	t := l.TLS
+	o := certs.Options{
+		Chain:          t.Chain,
+		ClientCA:       t.ClientCA,
+		Clients:        clientCerts()[t.ClientCerts],
+		CRL:            t.CRL,
+		Lenient:        t.CRLMode == "lenient",
+		MinVersion:     tlsVersions()[t.MinVersion],
+		MaxVersion:     tlsVersions()[t.MaxVersion],
+		RSAKeyExchange: t.RSAKeyExchange,
+		Protocols:      []string{"mqtt"},
+		OtherProtocols: true,
+		Username:       t.UsernameFrom,
+		ClientID:       t.ClientIDFrom,
+		Interval:       t.Reload,
+		Logger:         log,
+		Name:           l.URL,
+	}
+	if l.URL[0] == 'w' {
+		o.Protocols, o.OtherProtocols = []string{"http/1.1"}, false // the WebSocket handshake needs it
+	}
+	if issued(l) {
+		o.Issuer = issuer
+	}
+	for i, c := range t.Cert {
+		p := certs.Pair{Cert: c}
+		if i < len(t.Key) {
+			p.Key = t.Key[i]
+		}
+		if i < len(t.OCSP) {
+			p.OCSP = t.OCSP[i]
+		}
+		o.Certificates = append(o.Certificates, p)
+	}
+	return o
+}
+
+func clientCerts() map[string]certs.Clients {
+	return map[string]certs.Clients{"none": certs.None, "optional": certs.Optional, "required": certs.Required}
+}
+
+func tlsVersions() map[string]uint16 {
+	return map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
+}
+
+// certSets returns the open certificates of each listener. An entry is nil if the listener had none at the start.
+func (d *daemon) certSets(c config.Config) []*certs.Set {
+	free := append([]listenerCerts(nil), d.certs...)
+	sets := make([]*certs.Set, len(c.Listeners))
+	for i, l := range c.Listeners {
+		for j, s := range free {
+			if s.url == l.URL {
+				sets[i], free = s.set, append(free[:j], free[j+1:]...)
+				break
+			}
+		}
+	}
+	return sets
+}
+
+// addCertificates adds the certificates to the broker's listeners.
+func (d *daemon) addCertificates(ls []broker.Listener, c config.Config) {
+	for i, set := range d.certSets(c) {
+		switch l := c.Listeners[i]; {
+		case l.TLS == nil:
+		case set == nil: // a reload added the listener; it opens after a restart
+			ls[i].TLS = &tls.Config{}
+		default:
+			ls[i].TLS, ls[i].Identify, ls[i].CertificateEnd, ls[i].RevocationEnd = set.Config(), set.Identify, set.NotAfter, set.ListsEnd
+			ls[i].Trusts = set.Trusts // even without client certificates, because a reload may require them
+			ls[i].CertificateFault = func() bool { return set.Stats().Faulty }
+		}
+	}
+}
+
+// prepareCerts reads the certificates of the open listeners, with the settings of a new configuration.
+func (d *daemon) prepareCerts(next config.Config) (all []*certs.Prepared, err error) {
+	var faults fault.Faults
+	for i, set := range d.certSets(next) {
+		l := next.Listeners[i]
+		if set == nil || issued(l) && d.issuer == nil { // ACME starts only after a restart
+			continue
+		}
+		p, err := set.Prepare(certOptions(l, d.issuer, d.log))
+		if err != nil {
+			faults = append(faults, certFaults("listener "+l.URL, err)...)
+			continue
+		}
+		all = append(all, p)
+	}
+	return all, faults.Err()
+}
+
+// refreshCerts reloads the changed certificates of each listener separately.
+func (d *daemon) refreshCerts() error {
+	var faults fault.Faults
+	for _, s := range d.certs {
+		faults = append(faults, certFaults("listener "+s.url, s.set.Retry())...)
+	}
+	if d.web != nil {
+		faults = append(faults, certFaults("http", d.web.Retry())...)
+	}
+	return faults.Err()
+}
+
+// watchCerts reads certificates again when their files change.
+func (d *daemon) watchCerts() (stop func(), err error) {
+	var watch []func(context.Context)
+	for _, s := range d.certs {
+		s.set.OnTrust(d.broker.RevalidateClients)
+		watch = append(watch, s.set.Watch)
+	}
+	if d.web != nil {
+		watch = append(watch, d.web.Watch)
+	}
+	return background.Start(context.Background(), watch...), nil
+}

@@ -1,0 +1,70 @@
+package daemon
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log/slog"
+
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// Check finds every fault of a configuration and of the files that it names. The start, a reload and `myelin config
+// check` all use it.
+func Check(cfg config.Config, env []string, warnings io.Writer) error {
+	var faults []error
+	add := func(err error) { faults = append(faults, err) }
+	warn := slog.New(slog.NewTextHandler(warnings, nil))
+	if cfg.Monitor.Config != "" {
+		c, err := NewMonitor(MonitorOptions{File: cfg.Monitor.Config, Env: env}).Read()
+		if add(err); err == nil {
+			warnIgnored(c, warn)
+		}
+	}
+	_, err := loadRules(cfg)
+	add(err)
+	issuer, err := openIssuer(cfg, warn)
+	if err == nil {
+		_, _, err = openCerts(cfg, issuer, warn)
+	}
+	add(err)
+	o, err := authOptions(cfg)
+	if err == nil {
+		err = auth.Check(o)
+	}
+	add(err)
+	add(checkTokens(cfg.HTTP.Tokens))
+	add(checkLog(cfg.Log.File))
+	add(checkOptions(cfg))
+	add(checkCluster(cfg))
+	add(checkLeaf(cfg))
+	return errors.Join(faults...)
+}
+
+// checkTokens checks the API's token file. A missing file means that there are no tokens yet.
+func checkTokens(file string) error {
+	if file == "" {
+		return nil
+	}
+	_, err := api.ReadTokens(file)
+	if err == nil {
+		return nil
+	}
+	return fault.WithHint(err, cmp.Or(readable.Hint(file, err), "`myelin ctl token add` writes such lines"))
+}
+
+// checkOptions validates the broker's options.
+func checkOptions(cfg config.Config) error {
+	o := options(cfg)
+	for i, l := range cfg.Listeners {
+		if l.TLS != nil {
+			o.Listeners[i].TLS = &tls.Config{MinVersion: tls.VersionTLS12} // openCerts makes and checks the real one
+		}
+	}
+	return o.Validate()
+}

@@ -1,0 +1,159 @@
+package daemon
+
+import (
+	"context"
+	"crypto/sha256"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/server/cluster"
+	"github.com/myelin-mqtt/myelin/internal/server/cluster/mesh"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// checkCluster finds what a node would refuse.
+func checkCluster(c config.Config) error {
+	switch listens, joins := c.Cluster.Listen != "", len(c.Cluster.Addresses()) > 0; {
+	case !listens && !joins:
+		return nil
+	case !listens:
+		return fault.New("cluster.join needs cluster.listen", "add --cluster-listen :7883")
+	case !joins:
+		return fault.New("cluster.listen needs cluster.join", "name the nodes with --join host:port,host:port")
+	}
+	_, err := clusterTLS(c.Cluster)
+	if c.Broker.MaxPacketSize > cluster.MaxPacket {
+		tooLarge := fmt.Errorf("limits.max_packet_size: a cluster takes packets of up to %d MiB", cluster.MaxPacket>>20)
+		err = errors.Join(err, fault.WithHint(tooLarge, "lower the setting"))
+	}
+	return err
+}
+
+// clusterTLS returns nil if the nodes talk without TLS.
+func clusterTLS(c config.Cluster) (t *tls.Config, err error) {
+	switch {
+	case c.Cert != "":
+		return mesh.TLSFromFiles(c.Cert, c.Key, c.CA)
+	case c.SecretFile == "":
+		return nil, nil
+	}
+	secret, err := os.ReadFile(c.SecretFile)
+	if err == nil {
+		t, err = mesh.TLSFromSecret(secret)
+	}
+	if err != nil {
+		return nil, fault.WithHint(fmt.Errorf("read the cluster's secret in %s: %w", c.SecretFile, readable.Cause(err)),
+			"copy the file from another node, or make one for a new cluster with `myelin cluster secret`")
+	}
+	return t, nil
+}
+
+// openNode opens the broker as a node of a cluster. It waits for a majority. Call leave after the broker has ended.
+func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), err error) {
+	c := d.started
+	data, err := cluster.OpenData(ctx, c.Data, c.Broker.MinFreeDisk)
+	if err != nil {
+		return nil, err
+	}
+	m, err := d.openMesh(ctx, data.LogDir())
+	if err != nil {
+		return nil, errors.Join(ListenHint(err, "--cluster-listen"), data.Close())
+	}
+	stopWatching := background.Start(context.Background(), func(ctx context.Context) {
+		select {
+		case <-ctx.Done():
+		case err := <-m.Failed():
+			d.fail(err)
+		}
+	})
+	closeMesh := func() {
+		stopWatching()
+		m.Close()
+		_ = data.Close() // the lock ends with the process
+	}
+	d.node, err = cluster.Open(ctx, network{m}, cluster.Options{
+		Broker: o, Data: data, Version: d.version, PublicAddress: c.Cluster.PublicAddress, Settings: d.sharedSettings, Logger: d.log,
+		Monitors: c.Monitor.Config != "" || c.Monitor.Self,
+	})
+	if err != nil {
+		closeMesh()
+		return nil, err
+	}
+	d.broker = d.node.Broker
+	d.log.Info("joined the cluster", "node", m.Name(), "nodes", len(m.Members()))
+	stopNode := background.Start(context.Background(), d.node.Monitor.Watch, func(ctx context.Context) {
+		if err := d.node.Watch(ctx); err != nil {
+			d.fail(err)
+		}
+	})
+	return func() {
+		stopNode()
+		closeMesh()
+	}, nil
+}
+
+func (d *daemon) openMesh(ctx context.Context, dir string) (_ *mesh.Mesh, err error) {
+	c := d.started.Cluster
+	o := mesh.Options{Name: c.Name, Dir: dir, Listen: c.Listen, Advertise: c.Advertise, Join: c.Addresses(), Logger: d.log}
+	if o.Name == "" {
+		if o.Name, err = os.Hostname(); err != nil {
+			return nil, fault.WithHint(err, "name the node with --cluster-name")
+		}
+	}
+	if o.TLS, err = clusterTLS(c); err != nil {
+		return nil, err
+	}
+	return mesh.Open(ctx, o)
+}
+
+// network implements cluster.Network.
+type network struct{ *mesh.Mesh }
+
+func (n network) Roles() map[string]string {
+	roles := map[string]string{}
+	for _, m := range n.Members() {
+		roles[m.Name] = m.Role
+	}
+	return roles
+}
+
+// sharedSettings returns what should be the same on all nodes. For users, access rules and probes it is a hash of their
+// files.
+func (d *daemon) sharedSettings() map[string]string {
+	all := map[string]string{}
+	for _, s := range d.settings() {
+		section, _, _ := strings.Cut(s.Key, ".")
+		if slices.Contains([]string{"authentication", "authorization", "queue", "retain", "shared", "quotas"}, section) {
+			all[s.Key] = s.Value
+		}
+	}
+	c := d.current.Load()
+	all["authentication.password_file"] = hashFile(c.Authentication.PasswordFile)
+	all["authorization.policy"] = hashFile(c.Authorization.Policy)
+	if m := d.started.Monitor; m.Config != "" || m.Self { // not every node needs a monitor
+		all["monitor.config"] = hashFile(m.Config)
+	}
+	return all
+}
+
+func hashFile(name string) string {
+	content, err := os.ReadFile(name)
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(content))
+}
+
+// fail stops a node that cannot go on. Its clients find another one.
+func (d *daemon) fail(err error) {
+	d.log.Error("this node cannot go on, and stops", "err", err)
+	d.stops.fail(err)
+}

@@ -1,0 +1,125 @@
+package daemon
+
+import (
+	"context"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// gcPercent starts a collection when the heap has grown by half; Go's default waits until it has doubled. The message
+// path leaves little garbage, so this costs no measurable CPU and saves a quarter of the resident memory. startPercent
+// applies while the data directory is read, and keeps the peak close to the memory needed afterwards. GOGC overrides
+// both.
+const (
+	gcPercent    = 50
+	startPercent = 25
+)
+
+// largeStart is the heap size from which it is worth releasing memory after the start.
+const largeStart = 64 << 20
+
+// tuneGC sets startPercent unless GOGC is set. Call ready after the start: it sets gcPercent and releases the memory
+// used for reading a large data directory, which an idle broker would otherwise hold for minutes. undo restores the
+// previous setting.
+func tuneGC(env []string) (ready, undo func()) {
+	return func() {
+		setGCPercent(env, gcPercent)
+		settleHeap()
+	}, setGCPercent(env, startPercent)
+}
+
+// monitorPercent makes collections rare in a monitor. It has a small live heap and allocates for every run, and on a
+// single core a collection delays the runs.
+const monitorPercent = 400
+
+// setGCPercent sets the growth of the heap between collections, unless the environment says otherwise.
+func setGCPercent(env []string, percent int) (undo func()) {
+	if fixedGC(env) {
+		return func() {}
+	}
+	old := debug.SetGCPercent(percent)
+	return func() { debug.SetGCPercent(old) }
+}
+
+// fixedGC reports whether the environment says how much the heap may grow.
+func fixedGC(env []string) bool { return config.Getenv(env)("GOGC") != "" }
+
+func settleHeap() {
+	var m runtime.MemStats
+	if runtime.ReadMemStats(&m); m.HeapSys > largeStart {
+		debug.FreeOSMemory()
+	}
+}
+
+// tidyEvery is how often keepTidy checks the heap. tidySlack is the smallest amount that is worth a collection.
+const (
+	tidyEvery = 2 * time.Second
+	tidySlack = 4 << 20
+)
+
+// keepTidy returns memory to the system after a surge, until the returned function is called. The collector does not
+// run while nothing is allocated, so a broker that has just accepted a million clients would keep twice the memory it
+// needs. keepTidy does nothing if GOGC is set.
+func keepTidy(env []string) (stop func()) {
+	if fixedGC(env) {
+		return func() {}
+	}
+	return background.Start(context.Background(), func(ctx context.Context) {
+		h := heapWatch{samples: heapSamples()}
+		for range clock.Ticks(ctx.Done(), tidyEvery) {
+			if h.surplus(h.read()) {
+				debug.FreeOSMemory()
+				debug.FreeOSMemory() // pooled objects survive one collection
+				h.left = h.read().slack()
+			}
+		}
+	})
+}
+
+// heapState holds the runtime's heap statistics, in bytes.
+type heapState struct {
+	live    uint64 // in use after the last collection
+	held    uint64 // obtained from the system and not yet released
+	alloced uint64 // total of all allocations
+}
+
+// slack returns the memory that the heap holds but does not use.
+func (s heapState) slack() uint64 { return s.held - min(s.live, s.held) }
+
+// heapWatch decides when memory is given back.
+type heapWatch struct {
+	samples []metrics.Sample
+	alloced uint64 // at the previous check
+	left    uint64 // the slack that remained after the last release
+}
+
+// surplus reports whether a collection is worthwhile now. The slack must have grown by a sixteenth of the live heap.
+// Allocation must also be low, or the memory would be needed again at once.
+func (h *heapWatch) surplus(s heapState) bool {
+	grown := s.alloced - min(h.alloced, s.alloced)
+	h.alloced = s.alloced
+	h.left = min(h.left, s.slack())
+	return s.slack()-h.left > max(tidySlack, s.live/16) && grown < s.slack()/16
+}
+
+func heapSamples() []metrics.Sample {
+	return []metrics.Sample{
+		{Name: "/gc/heap/live:bytes"},
+		{Name: "/gc/heap/allocs:bytes"},
+		{Name: "/memory/classes/heap/objects:bytes"},
+		{Name: "/memory/classes/heap/unused:bytes"},
+		{Name: "/memory/classes/heap/free:bytes"},
+	}
+}
+
+func (h *heapWatch) read() heapState {
+	metrics.Read(h.samples)
+	v := func(i int) uint64 { return h.samples[i].Value.Uint64() }
+	return heapState{live: v(0), alloced: v(1), held: v(2) + v(3) + v(4)}
+}

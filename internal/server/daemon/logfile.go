@@ -1,0 +1,89 @@
+package daemon
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// logFile writes the log to a file. It is safe for concurrent use.
+type logFile struct {
+	name string
+	mu   sync.Mutex
+	to   *os.File
+}
+
+// openLog opens the log file, and creates it and its folder if needed. Without a name the log goes to stderr.
+func openLog(name string, stderr io.Writer) (w io.Writer, file *logFile, err error) {
+	if name == "" {
+		return stderr, nil, nil
+	}
+	if err := os.MkdirAll(filepath.Dir(name), 0o750); err != nil {
+		return nil, nil, logFault(err)
+	}
+	file = &logFile{name: name}
+	if err := file.reopen(); err != nil {
+		return nil, nil, err
+	}
+	return file, file, nil
+}
+
+// reopen opens the file by name again, after a program such as logrotate has moved it. After an error the old file
+// stays in use.
+func (l *logFile) reopen() error {
+	if l == nil {
+		return nil
+	}
+	f, err := os.OpenFile(l.name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
+	if err != nil {
+		return logFault(err)
+	}
+	l.mu.Lock()
+	old := l.to
+	l.to = f
+	l.mu.Unlock()
+	if old != nil {
+		return old.Close()
+	}
+	return nil
+}
+
+// Write implements io.Writer.
+func (l *logFile) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.to.Write(b)
+}
+
+// close closes the file. Nothing may be logged after it.
+func (l *logFile) close() {
+	if l != nil {
+		_ = l.to.Close()
+	}
+}
+
+// checkLog returns an error if the log file exists and cannot be written.
+func checkLog(name string) error {
+	if name == "" {
+		return nil
+	}
+	f, err := os.OpenFile(name, os.O_WRONLY|os.O_APPEND, 0)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return logFault(err)
+	}
+	return f.Close()
+}
+
+func logFault(err error) error {
+	return fault.WithHint(fmt.Errorf("open the log: %w", err),
+		"let this user write to its folder, or remove `log.file`: the log then goes to standard error")
+}

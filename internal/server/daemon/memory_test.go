@@ -1,0 +1,45 @@
+package daemon
+
+import (
+	"math"
+	"runtime/debug"
+	"testing"
+	"testing/fstest"
+
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+func TestGroupMemory(t *testing.T) {
+	file := func(s string) *fstest.MapFile { return &fstest.MapFile{Data: []byte(s)} }
+	for name, x := range map[string]struct {
+		root fstest.MapFS
+		want int64
+	}{
+		"none":      {fstest.MapFS{}, 0},
+		"container": {fstest.MapFS{"proc/self/cgroup": file("0::/\n"), "sys/fs/cgroup/memory.max": file("1000\n")}, 1000},
+		"no limit":  {fstest.MapFS{"proc/self/cgroup": file("0::/a\n"), "sys/fs/cgroup/a/memory.max": file("max\n")}, 0},
+		"unit of a slice": {fstest.MapFS{
+			"proc/self/cgroup": file("0::/s.slice/m.service\n"), "sys/fs/cgroup/s.slice/m.service/memory.max": file("3000\n"),
+			"sys/fs/cgroup/s.slice/memory.max": file("2000\n"),
+		}, 2000},
+		"version 1": {fstest.MapFS{
+			"proc/self/cgroup": file("5:cpu,cpuacct:/x\n4:memory:/x\n"), "sys/fs/cgroup/memory/x/memory.limit_in_bytes": file("4000\n"),
+			"sys/fs/cgroup/memory/memory.limit_in_bytes": file("9223372036854771712\n"),
+		}, 4000},
+	} {
+		if got := groupMemory(x.root); got != x.want {
+			t.Errorf("%s: %d, want %d", name, got, x.want)
+		}
+	}
+	c := config.Default()
+	c.Broker.MaxMemory = 1 << 40
+	undo := limitMemory(c, nil, fstest.MapFS{})
+	if got := debug.SetMemoryLimit(-1); got != 1<<40 {
+		t.Errorf("the collector's limit is %d", got)
+	}
+	undo()
+	limitMemory(c, []string{"GOMEMLIMIT=1GiB"}, fstest.MapFS{})()
+	if got := debug.SetMemoryLimit(-1); got != math.MaxInt64 {
+		t.Errorf("a limit of %d is left", got)
+	}
+}

@@ -1,0 +1,70 @@
+package daemon
+
+import (
+	"context"
+	"path/filepath"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/metrics"
+)
+
+// monitorWeb is the address of the HTTP server of a monitor without a broker. It differs from webDefault, so that both
+// can run on one machine.
+const monitorWeb = "127.0.0.1:8091"
+
+// openWeb starts the HTTP server of a monitor without a broker. It has the same settings, tokens and control socket as
+// that of a broker.
+func (x *Monitor) openWeb(ctx context.Context, c *monitor.Config) (stop func(), err error) {
+	cfg := webOf(c)
+	x.web = c.HTTP
+	_, certs, err := openCerts(cfg, nil, x.log)
+	if err != nil {
+		return nil, err
+	}
+	s := api.New(api.Options{
+		Logger: x.log, Tokens: TokenFile(cfg), Logins: loginFile(cfg), Public: publicPaths(cfg.HTTP.Open),
+		Version: x.Version, Data: cfg.Data, Monitor: x.seen.Load,
+	})
+	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{Monitor: x.figures, Version: x.Version, Logger: x.log}))
+	s.Handle("GET /probe", api.Open, metrics.Prober(x.figures, x.log))
+	if err := (httpEndpoints{cfg, monitorWeb, certs, x.log}).open(ctx, s); err != nil {
+		return nil, err
+	}
+	if certs == nil {
+		return s.Close, nil
+	}
+	stopWatching := background.Start(ctx, certs.Watch)
+	return func() {
+		s.Close()
+		stopWatching()
+	}, nil
+}
+
+// webOf is the configuration of the HTTP server.
+func webOf(c *monitor.Config) config.Config {
+	cfg := config.Default()
+	cfg.Listeners, cfg.Data = nil, c.Data
+	if abs, err := filepath.Abs(c.Data); err == nil {
+		cfg.Data = abs
+	}
+	if c.HTTP != nil {
+		cfg.HTTP = *c.HTTP
+	}
+	return cfg
+}
+
+// figures are where /metrics finds the monitor's; nil: it does not run.
+func (x *Monitor) figures() *metrics.Monitoring {
+	m := x.seen.Load()
+	if m == nil {
+		return nil
+	}
+	f := &metrics.Monitoring{Monitor: m.Monitor, Alerts: m.Alerts}
+	if m.Hub != nil {
+		f.Agents = m.Hub.Agents
+	}
+	return f
+}

@@ -1,0 +1,44 @@
+package daemon
+
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// options completes the broker's options in a configuration. The caller adds what does not come from a file.
+func options(c config.Config) broker.Options {
+	o := c.Broker
+	o.DataDir, o.Durability = c.Data, c.Durability
+	o.RefuseEmptyClientID, o.Retain.Disabled = !c.AllowEmptyClientID, !c.Retain.Enabled
+	for _, l := range c.Listeners {
+		own := l.Settings(c)
+		own.Access.Origins = origins(l, c, own.Access.Origins)
+		o.Listeners = append(o.Listeners, broker.Listener{
+			URL: l.URL, Access: own.Access.Access, Socket: own.Socket, UsernameAsClientID: own.Access.UsernameAsClientID,
+		})
+	}
+	return o
+}
+
+// origins returns the origins whose pages may connect. The default keeps other sites from using a visitor's browser to
+// reach a loopback listener without authentication, or to present the visitor's client certificate.
+func origins(l config.Listener, c config.Config, named []string) []string {
+	switch {
+	case len(named) > 0:
+		return named
+	case l.Local() && allowsAnonymous(l, c):
+		return []string{"local"}
+	case l.TLS != nil && l.TLS.ClientCerts != "none":
+		return []string{"same"}
+	}
+	return nil
+}
+
+// allowsAnonymous reports whether a listener's methods accept clients without credentials.
+func allowsAnonymous(l config.Listener, c config.Config) bool {
+	methods := l.Settings(c).Authentication.Methods
+	return len(methods) == 0 || slices.Contains(methods, auth.Anonymous)
+}

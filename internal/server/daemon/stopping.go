@@ -1,0 +1,77 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// ErrUnfinished means that a service was still running a few seconds after the grace time. The log names it.
+var ErrUnfinished = errors.New("not everything has ended in time")
+
+// stopTime is the extra time after the grace time in which the remaining services must stop.
+const stopTime = 3 * time.Second
+
+// stopping limits how long the program takes to stop. Acknowledged data is already stored, so the program may exit
+// while services still run.
+type stopping struct {
+	fail  context.CancelCauseFunc // stops the program with an error
+	log   atomic.Pointer[slog.Logger]
+	grace atomic.Int64 // nanoseconds
+	step  atomic.Pointer[string]
+}
+
+// within calls run. After ctx ends, it waits at most the grace time plus stopTime. The caller must then end the
+// process.
+func (s *stopping) within(ctx context.Context, cfg config.Config, run func() error) error {
+	s.grace.Store(int64(cfg.Broker.ShutdownGrace))
+	done := make(chan error, 1)
+	go func() { done <- run() }()
+	select {
+	case err := <-done:
+		return err
+	case <-ctx.Done():
+	}
+	late := time.NewTimer(time.Duration(s.grace.Load()) + stopTime)
+	defer late.Stop()
+	select {
+	case err := <-done:
+		return err
+	case <-late.C:
+	}
+	s.logUnfinished()
+	return ErrUnfinished
+}
+
+// logUnfinished logs which service has not stopped, unless the log itself is blocked.
+func (s *stopping) logUnfinished() {
+	log, step := s.log.Load(), s.step.Load()
+	if log == nil {
+		return
+	}
+	waits := "the clients and the store"
+	if step != nil {
+		waits = *step
+	}
+	said := make(chan struct{})
+	go func() {
+		log.Error("stopped before everything had ended; what was acknowledged is stored", "waited_for", waits)
+		close(said)
+	}()
+	select {
+	case <-said:
+	case <-time.After(time.Second):
+	}
+}
+
+// part wraps stop, so that logUnfinished can name the service that hangs.
+func (s *stopping) part(name string, stop func()) func() {
+	return func() {
+		s.step.Store(&name)
+		stop()
+	}
+}

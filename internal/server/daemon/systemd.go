@@ -1,0 +1,121 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/systemd"
+)
+
+// statusEvery is how often systemd is told how many clients there are.
+const statusEvery = 10 * time.Second
+
+// notify sends a state to systemd, if it has started the program.
+func (d *daemon) notify(state ...string) {
+	if err := d.manager.Notify(state...); err != nil {
+		d.log.Warn("cannot notify systemd", "err", err)
+	}
+}
+
+// notifySystemd reports the broker's status to systemd until the returned function is called. It feeds the watchdog
+// only while the event loops and the store work, so that systemd restarts a broker that hangs.
+func (d *daemon) notifySystemd(ctx context.Context) (stop func()) {
+	if d.manager == nil {
+		return func() {}
+	}
+	every := statusEvery
+	if w := d.manager.Watchdog(); w > 0 {
+		every = min(every, w/3)
+	}
+	return background.Start(context.Background(), func(stopped context.Context) {
+		tick := time.NewTicker(max(every, time.Millisecond))
+		defer tick.Stop()
+		for leaving := ctx.Done(); ; {
+			select {
+			case <-tick.C:
+				if isHealthy(d.broker, every) {
+					d.notify("WATCHDOG=1", d.status())
+				}
+			case <-leaving:
+				leaving = nil
+				d.notify("STOPPING=1", "STATUS=Shutting down",
+					fmt.Sprint("EXTEND_TIMEOUT_USEC=", (time.Duration(d.stops.grace.Load())+stopTime+time.Second).Microseconds()))
+			case <-stopped.Done():
+				return
+			}
+		}
+	})
+}
+
+// isHealthy reports whether the store works and every event loop lags less than the given time.
+func isHealthy(b *broker.Broker, within time.Duration) bool {
+	return b.Healthy() == nil && b.Stats().LoopLag < within
+}
+
+func (d *daemon) status() string {
+	text := fmt.Sprintf("STATUS=%d clients connected, %d listeners", d.broker.Stats().Connected, len(d.broker.Addresses()))
+	if last, _ := d.reloads.state(); len(last.faults) > 0 {
+		text += "; configuration not reloaded: " + strings.Join(strings.Fields(last.faults[0].String()), " ") // one line
+	}
+	return text
+}
+
+// takeSockets gives the listeners the sockets that systemd has opened for them: by the name that a listener has in
+// `systemd`, else by its address.
+func takeSockets(to []broker.Listener, c config.Config, env []string) error {
+	sockets, err := systemd.Sockets(config.Getenv(env), os.Getpid())
+	if err != nil {
+		return err
+	}
+	for i, l := range c.Listeners {
+		for k, s := range sockets {
+			if s.Listener != nil && (l.Systemd == s.Name && l.Systemd != "" || l.Systemd == "" && sameAddress(l.URL, s.Addr())) {
+				to[i].Open, sockets[k].Listener = s.Listener, nil
+				break
+			}
+		}
+		if l.Systemd != "" && to[i].Open == nil {
+			return fault.WithHint(fmt.Errorf("listener %s: systemd has opened no socket %q", l.URL, l.Systemd),
+				"start the socket's unit, which has FileDescriptorName="+l.Systemd)
+		}
+	}
+	for _, s := range sockets {
+		if s.Listener != nil {
+			err = errors.Join(err,
+				fmt.Errorf("no listener matches the socket %q on %s that systemd has opened", s.Name, s.Addr()),
+				s.Close())
+		}
+	}
+	if err != nil {
+		return fault.WithHint(err, "write a listener with its address, or with `systemd: NAME`")
+	}
+	return nil
+}
+
+// sameAddress reports whether a socket has the address of a listener.
+func sameAddress(listener string, at net.Addr) bool {
+	u, err := url.Parse(listener)
+	if err != nil {
+		return false
+	}
+	if u.Scheme == "unix" || at.Network() == "unix" {
+		return u.Scheme == at.Network() && u.Host+u.Path == at.String()
+	}
+	want, err := net.ResolveTCPAddr("tcp", u.Host)
+	have, ok := at.(*net.TCPAddr)
+	if err != nil || !ok || want.Port != have.Port {
+		return false
+	}
+	everywhere := want.IP == nil || want.IP.IsUnspecified()
+	return everywhere && have.IP.IsUnspecified() || want.IP.Equal(have.IP)
+}

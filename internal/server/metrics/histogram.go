@@ -1,0 +1,81 @@
+package metrics
+
+import (
+	"math"
+
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+)
+
+// octaves are the powers of two for which a histogram has classic buckets, for scrapers that request text.
+type octaves struct{ from, to int }
+
+var (
+	latency = octaves{-13, 4} // for durations in this program: 122 µs to 16 s
+	waits   = octaves{-10, 5} // for the phases of a probe: 1 ms to 32 s
+)
+
+// histogramMetric is a histogram with native and classic buckets. The broker's buckets are those of a native
+// histogram; every eighth bound is that of a classic bucket.
+type histogramMetric struct {
+	desc    *prometheus.Desc
+	labels  []*dto.LabelPair
+	h       histogram.Snapshot
+	octaves octaves
+}
+
+// snapshot converts a histogram of the broker.
+func snapshot(h broker.Histogram) histogram.Snapshot {
+	s := histogram.Snapshot{Count: h.Count, Sum: h.Sum}
+	for _, b := range h.Buckets {
+		s.Buckets = append(s.Buckets, histogram.Bucket(b))
+	}
+	return s
+}
+
+// Desc implements prometheus.Metric.
+func (m *histogramMetric) Desc() *prometheus.Desc { return m.desc }
+
+// Write implements prometheus.Metric.
+func (m *histogramMetric) Write(out *dto.Metric) error {
+	x := &dto.Histogram{SampleCount: &m.h.Count, SampleSum: &m.h.Sum}
+	m.classic(x)
+	m.native(x)
+	out.Label, out.Histogram = m.labels, x
+	return nil
+}
+
+func (m *histogramMetric) classic(x *dto.Histogram) {
+	i, below := 0, uint64(0)
+	for o := m.octaves.from; o <= m.octaves.to; o++ {
+		for ; i < len(m.h.Buckets) && m.h.Buckets[i].Key <= o*histogram.PerOctave; i++ {
+			below += m.h.Buckets[i].N
+		}
+		x.Bucket = append(x.Bucket, &dto.Bucket{UpperBound: new(math.Ldexp(1, o)), CumulativeCount: new(below)})
+	}
+}
+
+// native writes the buckets as runs of adjacent ones. Each count is the difference from the previous one. The first
+// bucket includes everything down to zero.
+func (m *histogramMetric) native(x *dto.Histogram) {
+	x.Schema = new(int32(histogram.Schema))
+	x.ZeroThreshold = new(math.Ldexp(1, histogram.First/histogram.PerOctave))
+	x.ZeroCount = new(uint64(0))
+	next, last := 0, int64(0) // the key after the last bucket, and that bucket's count
+	for _, b := range m.h.Buckets {
+		if b.Key == histogram.First {
+			x.ZeroCount = &b.N
+			continue
+		}
+		if n := len(x.PositiveSpan); n > 0 && b.Key == next {
+			*x.PositiveSpan[n-1].Length++
+		} else {
+			x.PositiveSpan = append(x.PositiveSpan, &dto.BucketSpan{Offset: new(int32(b.Key - next)), Length: new(uint32(1))})
+		}
+		x.PositiveDelta = append(x.PositiveDelta, int64(b.N)-last)
+		next, last = b.Key+1, int64(b.N)
+	}
+}

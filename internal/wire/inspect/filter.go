@@ -1,0 +1,121 @@
+package inspect
+
+import (
+	"bytes"
+	"encoding/json"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/wire"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Facts are the variables of a filter. The names that assertions of probes also have mean the same.
+type Facts struct {
+	Type    string            `expr:"type"`    // such as PUBLISH
+	From    string            `expr:"from"`    // "client" or "server"
+	Client  string            `expr:"client"`  // client identifier
+	Address string            `expr:"address"` // of the client, with its port
+	Version string            `expr:"version"` // such as "5.0"
+	Length  int               `expr:"length"`  // of the packet in bytes
+	ID      int               `expr:"id"`      // packet identifier
+	Topic   string            `expr:"topic"`
+	QoS     int               `expr:"qos"`
+	Retain  bool              `expr:"retain"`
+	Dup     bool              `expr:"dup"`
+	Payload any               `expr:"payload"` // decoded if it is JSON, otherwise text
+	Text    string            `expr:"text"`    // the payload as text
+	Size    int               `expr:"size"`    // of the payload in bytes
+	User    map[string]string `expr:"user"`    // user properties of a PUBLISH
+	Filters []string          `expr:"filters"` // of SUBSCRIBE and UNSUBSCRIBE
+	Reason  int               `expr:"reason"`  // the highest reason code
+	Failed  bool              `expr:"failed"`  // a reason code is an error
+	Invalid bool              `expr:"malformed"`
+
+	// The packet types, so that they can be written without quotation marks.
+	CONNECT     string `expr:"CONNECT"`
+	CONNACK     string `expr:"CONNACK"`
+	PUBLISH     string `expr:"PUBLISH"`
+	PUBACK      string `expr:"PUBACK"`
+	PUBREC      string `expr:"PUBREC"`
+	PUBREL      string `expr:"PUBREL"`
+	PUBCOMP     string `expr:"PUBCOMP"`
+	SUBSCRIBE   string `expr:"SUBSCRIBE"`
+	SUBACK      string `expr:"SUBACK"`
+	UNSUBSCRIBE string `expr:"UNSUBSCRIBE"`
+	UNSUBACK    string `expr:"UNSUBACK"`
+	PINGREQ     string `expr:"PINGREQ"`
+	PINGRESP    string `expr:"PINGRESP"`
+	DISCONNECT  string `expr:"DISCONNECT"`
+	AUTH        string `expr:"AUTH"`
+}
+
+// withTypes returns facts that have only the packet types.
+func withTypes() Facts {
+	return Facts{
+		CONNECT: "CONNECT", CONNACK: "CONNACK", PUBLISH: "PUBLISH", PUBACK: "PUBACK", PUBREC: "PUBREC", PUBREL: "PUBREL",
+		PUBCOMP: "PUBCOMP", SUBSCRIBE: "SUBSCRIBE", SUBACK: "SUBACK", UNSUBSCRIBE: "UNSUBSCRIBE", UNSUBACK: "UNSUBACK",
+		PINGREQ: "PINGREQ", PINGRESP: "PINGRESP", DISCONNECT: "DISCONNECT", AUTH: "AUTH",
+	}
+}
+
+// Filter selects packets with an expression such as `type == PUBLISH && topic startsWith "home/"`.
+type Filter struct {
+	condition *probe.Condition
+	payload   bool // the expression looks into the payload
+}
+
+// NewFilter compiles an expression.
+func NewFilter(source string) (*Filter, error) {
+	c, err := probe.NewCondition(source, Facts{}, nil)
+	if err != nil {
+		return nil, err
+	}
+	return &Filter{condition: c, payload: strings.Contains(source, "payload") || strings.Contains(source, "text")}, nil
+}
+
+// Match reports whether the expression is true for a packet. It is false if the expression needs something that the
+// packet does not have, such as a field of a JSON payload.
+func (f *Filter) Match(x *wire.Packet) bool {
+	yes, err := f.condition.Holds(f.facts(x))
+	return err == nil && yes
+}
+
+func (f *Filter) facts(x *wire.Packet) Facts {
+	v := withTypes()
+	v.Type, v.From, v.Version = x.Type().String(), sideName(x.FromClient), x.Version.String()
+	v.Length, v.Invalid = x.Size, x.Fault != nil
+	v.Client, v.Address = x.Conversation.ID, x.Conversation.Client.String()
+	v.ID, v.Filters = int(identifier(x.Decoded)), filters(x.Decoded)
+	for _, r := range reasons(x.Decoded) {
+		v.Reason = max(v.Reason, int(r))
+		v.Failed = v.Failed || r.Failed()
+	}
+	if m, ok := x.Decoded.(*packet.Publish); ok {
+		v.Topic, v.QoS, v.Retain, v.Dup = string(m.Topic()), int(m.QoS()), m.Retain(), m.Dup()
+		v.Size = len(m.Payload()) + x.Size - len(x.Bytes)
+		for key, value := range m.User() {
+			if v.User == nil {
+				v.User = map[string]string{}
+			}
+			v.User[string(key)] = string(value)
+		}
+		if f.payload {
+			v.Text = string(m.Payload())
+			v.Payload = decodedPayload(m.Payload())
+		}
+	}
+	return v
+}
+
+// decodedPayload returns the value of a JSON payload, and otherwise its text.
+func decodedPayload(b []byte) any {
+	if first := bytes.TrimLeft(b, " \t\r\n"); len(first) == 0 || !bytes.ContainsRune([]byte(`{["-0123456789tfn`), rune(first[0])) {
+		return string(b)
+	}
+	var v any
+	if json.Unmarshal(b, &v) != nil {
+		return string(b)
+	}
+	return v
+}

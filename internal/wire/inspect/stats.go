@@ -1,0 +1,118 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/internal/wire"
+)
+
+const (
+	maxNames = 100_000 // topics and clients that are counted one by one
+	maxTop   = 10      // of them that are printed
+)
+
+// Stats counts packets. The zero value is ready to use.
+type Stats struct {
+	First, Last   time.Time
+	Total         Volume
+	Conversations int
+	Malformed     int
+	Types         map[string]*Volume
+	Topics        map[string]*Volume
+	Clients       map[string]*Volume
+	Failures      map[string]int // by packet type and reason
+
+	seen map[int]bool
+}
+
+// Packet counts a packet.
+func (s *Stats) Packet(x *wire.Packet) error {
+	if s.Types == nil {
+		s.Types, s.Topics, s.Clients = map[string]*Volume{}, map[string]*Volume{}, map[string]*Volume{}
+		s.Failures, s.seen = map[string]int{}, map[int]bool{}
+		s.First = x.Time
+	}
+	s.Last = x.Time
+	s.Total.add(x.Size)
+	if !s.seen[x.Conversation.Number] && len(s.seen) < 10*maxNames {
+		s.seen[x.Conversation.Number] = true
+		s.Conversations++
+	}
+	if x.Fault != nil {
+		s.Malformed++
+	}
+	addTo(s.Types, x.Type().String(), x.Size)
+	addTo(s.Clients, clientName(x.Conversation), x.Size)
+	if t := x.Topic(); t != "" {
+		addTo(s.Topics, t, x.Size)
+	}
+	for _, r := range reasons(x.Decoded) {
+		if r.Failed() {
+			s.Failures[fmt.Sprintf("%v %v", x.Type(), r)]++
+		}
+	}
+	return nil
+}
+
+// others counts the names that are not counted individually.
+const others = "(others)"
+
+func addTo(m map[string]*Volume, name string, size int) {
+	v := m[name]
+	if v == nil {
+		if len(m) >= maxNames {
+			name = others
+		}
+		if v = m[name]; v == nil {
+			v = &Volume{}
+			m[name] = v
+		}
+	}
+	v.add(size)
+}
+
+// Text returns the statistics as a table.
+func (s *Stats) Text() string {
+	var b strings.Builder
+	span := s.Last.Sub(s.First)
+	fmt.Fprintf(&b, "%s, %s, %s", count(s.Total.Packets, "packet"), bytesOf(s.Total.Bytes), count(s.Conversations, "conversation"))
+	if span > 0 {
+		fmt.Fprintf(&b, ", %s, %.3g packets a second", short(span), float64(s.Total.Packets)/span.Seconds())
+	}
+	if s.Malformed > 0 {
+		fmt.Fprintf(&b, ", %s malformed", grouped(s.Malformed))
+	}
+	b.WriteByte('\n')
+	table := func(title string, m map[string]*Volume) {
+		if len(m) == 0 {
+			return
+		}
+		fmt.Fprintf(&b, "\n%-40s %10s %14s\n", title, "packets", "bytes")
+		names := slices.SortedFunc(maps.Keys(m), func(x, y string) int {
+			return cmp.Or(cmp.Compare(m[y].Packets, m[x].Packets), cmp.Compare(x, y))
+		})
+		for i, n := range names {
+			if i == maxTop && len(names) > maxTop+1 {
+				fmt.Fprintf(&b, "and %s\n", grouped(len(names)-i)+" more")
+				break
+			}
+			fmt.Fprintf(&b, "%s %10s %14s\n", show.Fit(show.Clean(n), 40, false), grouped(m[n].Packets), grouped(m[n].Bytes))
+		}
+	}
+	table("type", s.Types)
+	table("topic", s.Topics)
+	table("client", s.Clients)
+	if len(s.Failures) > 0 {
+		fmt.Fprintf(&b, "\n%-51s %14s\n", "failure", "packets")
+		for _, n := range slices.Sorted(maps.Keys(s.Failures)) {
+			fmt.Fprintf(&b, "%-51s %14s\n", n, grouped(s.Failures[n]))
+		}
+	}
+	return b.String()
+}

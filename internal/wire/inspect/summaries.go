@@ -1,0 +1,293 @@
+package inspect
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
+	"github.com/myelin-mqtt/myelin/internal/wire"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Summaries collects what is worth knowing about each conversation.
+type Summaries struct {
+	conversations map[*wire.Conversation]*Conversation
+}
+
+// Conversation sums up a conversation.
+type Conversation struct {
+	*wire.Conversation
+	KeepAlive     time.Duration
+	Silences      []Silence // the first ones that are longer than the keep alive interval
+	MoreSilences  int
+	ClientPackets Volume
+	ServerPackets Volume
+	Malformed     int
+	exchanges
+	lastFromClient time.Time
+}
+
+// Silence is a time without packets from the client.
+type Silence struct {
+	From time.Time
+	For  time.Duration
+}
+
+// Volume counts packets and their bytes.
+type Volume struct {
+	Packets int `json:"packets"`
+	Bytes   int `json:"bytes"`
+}
+
+func (v *Volume) add(size int) {
+	v.Packets++
+	v.Bytes += size
+}
+
+// Packet processes the next packet.
+func (s *Summaries) Packet(x *wire.Packet) {
+	c := s.conversations[x.Conversation]
+	if c == nil {
+		c = &Conversation{Conversation: x.Conversation}
+		if s.conversations == nil {
+			s.conversations = map[*wire.Conversation]*Conversation{}
+		}
+		s.conversations[x.Conversation] = c
+	}
+	if x.Fault != nil {
+		c.Malformed++
+	}
+	if !x.FromClient {
+		c.ServerPackets.add(x.Size)
+	} else {
+		c.ClientPackets.add(x.Size)
+		c.silence(x.Time)
+		c.lastFromClient = x.Time
+	}
+	switch p := x.Decoded.(type) {
+	case *packet.Connect:
+		c.KeepAlive = time.Duration(p.KeepAlive) * time.Second
+	case *packet.Connack:
+		if p.ServerKeepAlive != nil {
+			c.KeepAlive = time.Duration(*p.ServerKeepAlive) * time.Second
+		}
+	}
+	c.exchanges.packet(x)
+}
+
+// silence notes if the client was silent for longer than it promised.
+func (c *Conversation) silence(now time.Time) {
+	if c.KeepAlive == 0 || c.lastFromClient.IsZero() {
+		return
+	}
+	// A client that uses the whole interval is not late, but its packet needs some time.
+	if d := now.Sub(c.lastFromClient); d > c.KeepAlive+c.KeepAlive/20 {
+		if len(c.Silences) == maxListed {
+			c.MoreSilences++
+			return
+		}
+		c.Silences = append(c.Silences, Silence{c.lastFromClient, d})
+	}
+}
+
+// End returns the summary of a conversation that has ended, and forgets it.
+func (s *Summaries) End(c *wire.Conversation) *Conversation {
+	x := s.conversations[c]
+	if x == nil {
+		x = &Conversation{Conversation: c}
+	}
+	delete(s.conversations, c)
+	if !c.Closed.IsZero() {
+		x.silence(c.Closed)
+	}
+	return x
+}
+
+// Text returns the summary as indented lines.
+func (c *Conversation) Text() string {
+	var b strings.Builder
+	line := func(format string, args ...any) { fmt.Fprintf(&b, "    "+format+"\n", args...) }
+	fmt.Fprintf(&b, "conversation %d: %s\n", c.Number, c.title())
+	line("%s", c.lifetime())
+	var phases []string
+	for _, p := range c.phases() {
+		phases = append(phases, p.name+" after "+short(p.took))
+	}
+	if len(phases) > 0 {
+		line("%s", strings.Join(phases, ", "))
+	}
+	if c.Failure != "" {
+		line("%s", show.Clean(c.Failure))
+	}
+	line("client: %s, %s; server: %s, %s", count(c.ClientPackets.Packets, "packet"), bytesOf(c.ClientPackets.Bytes),
+		count(c.ServerPackets.Packets, "packet"), bytesOf(c.ServerPackets.Bytes))
+	if c.Malformed > 0 {
+		line("malformed: %s", count(c.Malformed, "packet"))
+	}
+	for _, t := range []packet.Type{packet.PUBLISH, packet.SUBSCRIBE, packet.UNSUBSCRIBE, packet.PINGREQ} {
+		if k := c.kinds[t]; k != nil && k.Count > 1 {
+			mean := k.Total / time.Duration(k.Count)
+			line("%s answered %s times, after %s on average, %s at most", t, grouped(k.Count), short(mean), short(k.Max))
+		} else if k != nil && t == packet.PINGREQ {
+			line("%s answered after %s", t, short(k.Max))
+		}
+	}
+	c.writeExchanges(line)
+	for _, s := range c.Silences {
+		line("keep alive is %s, but nothing came from the client for %s from %s on",
+			short(c.KeepAlive), short(s.For), s.From.Format(clockLayout))
+	}
+	if c.MoreSilences > 0 {
+		line("and %s", count(c.MoreSilences, "more silence"))
+	}
+	for _, side := range []struct {
+		name   string
+		resent int
+		lost   int64
+	}{{"client", c.ClientResent, c.ClientLost}, {"server", c.ServerResent, c.ServerLost}} {
+		if side.resent > 0 {
+			line("the %s sent %s again (TCP)", side.name, count(side.resent, "segment"))
+		}
+		if side.lost > 0 {
+			line("the capture lacks %s from the %s", bytesOf(int(side.lost)), side.name)
+		}
+	}
+	return b.String()
+}
+
+// title names the client, the addresses and the protocols.
+func (c *Conversation) title() string {
+	parts := []string{}
+	if c.ID != "" {
+		parts = append(parts, show.Clean(c.ID))
+	}
+	if c.Username != "" {
+		parts = append(parts, "user "+show.Clean(c.Username))
+	}
+	if c.Client.IsValid() {
+		from := c.Client.String()
+		if c.Proxied.IsValid() {
+			from = c.Proxied.String() + " through " + from
+		}
+		parts = append(parts, from+" -> "+c.Server.String())
+	}
+	if c.Version != 0 {
+		version := "MQTT " + c.Version.String()
+		if c.Guessed {
+			version += " (a guess, as the CONNECT was not captured)"
+		}
+		parts = append(parts, version)
+	}
+	parts = append(parts, c.Layers...)
+	if c.ServerName != "" {
+		parts = append(parts, "server name "+show.Clean(c.ServerName))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (c *Conversation) lifetime() string {
+	began := c.First
+	if !c.Opened.IsZero() {
+		began = c.Opened
+	}
+	if began.IsZero() {
+		return "without times"
+	}
+	s := fmt.Sprintf("began %s, lasted %s", began.Format("2006-01-02 "+clockLayout), short(c.Closed.Sub(began)))
+	switch c.Ended {
+	case wire.ByClose:
+		return s + ", closed by the " + sideName(c.EndedByClient)
+	case wire.ByReset:
+		return s + ", reset by the " + sideName(c.EndedByClient)
+	}
+	return s + ", still open at the end of the capture"
+}
+
+// phase is a part of establishing a connection.
+type phase struct {
+	name string
+	took time.Duration
+}
+
+// phases returns the phases that were captured.
+func (c *Conversation) phases() (all []phase) {
+	last := c.Ready
+	add := func(name string, from, to time.Time) {
+		if !from.IsZero() && !to.IsZero() {
+			all = append(all, phase{name, to.Sub(from)})
+			last = to
+		}
+	}
+	add("TCP", c.Opened, c.Ready)
+	add("TLS", last, c.Decrypted)
+	add("WebSocket", last, c.Upgraded)
+	if k := c.kinds[packet.CONNECT]; k != nil {
+		all = append(all, phase{"CONNACK", k.Max})
+	}
+	return all
+}
+
+// writeExchanges lists the slowest exchanges, those that were sent again, and those without an answer.
+func (c *Conversation) writeExchanges(line func(string, ...any)) {
+	listed := slices.Clone(c.slowest)
+	slices.SortFunc(listed, func(a, b *Exchange) int { return a.Steps[0].Time.Compare(b.Steps[0].Time) })
+	for _, e := range listed {
+		line("%s", e)
+	}
+	done := 0
+	for t, k := range c.kinds {
+		if t == packet.PUBLISH || t == packet.SUBSCRIBE || t == packet.UNSUBSCRIBE {
+			done += k.Count
+		}
+	}
+	if more := done - len(listed); more > 0 {
+		line("and %s", count(more, "faster exchange"))
+	}
+	for _, e := range c.resent {
+		line("sent again: %s", e)
+	}
+	if more := c.again - len(c.resent); more > 0 {
+		line("and %s with packets that were sent again", count(more, "more exchange"))
+	}
+	missing := c.unanswered()
+	for _, e := range missing[:min(len(missing), maxListed)] {
+		line("without an answer since %s: %s", e.Steps[len(e.Steps)-1].Time.Format(clockLayout), e)
+	}
+	if more := len(missing) + c.missing - maxListed; more > 0 {
+		line("and %s without an answer", count(more, "more request"))
+	}
+}
+
+// String returns a line such as `-> PUBLISH m5 "a/b": PUBREC +0.21 ms, PUBREL +0.05 ms, PUBCOMP +0.18 ms`.
+func (e *Exchange) String() string {
+	s := arrow(e.FromClient) + " " + e.Steps[0].Type.String()
+	if e.ID != 0 {
+		s += fmt.Sprintf(" m%d", e.ID)
+	}
+	if e.Topic != "" {
+		s += fmt.Sprintf(" %q", e.Topic)
+	}
+	for i, step := range e.Steps[1:] {
+		s += [...]string{": ", ", "}[min(i, 1)]
+		s += fmt.Sprintf("%v +%s", step.Type, short(step.Time.Sub(e.Steps[i].Time)))
+		if step.Failed != 0 {
+			s += " " + step.Failed.String()
+		}
+	}
+	return s
+}
+
+// short writes a duration with three digits.
+func short(d time.Duration) string {
+	switch {
+	case d < 10*time.Millisecond:
+		return fmt.Sprintf("%.2f ms", d.Seconds()*1e3)
+	case d < time.Second:
+		return fmt.Sprintf("%.0f ms", d.Seconds()*1e3)
+	case d < 100*time.Second:
+		return fmt.Sprintf("%.3g s", d.Seconds())
+	}
+	return d.Round(time.Second).String()
+}

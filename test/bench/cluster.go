@@ -1,0 +1,116 @@
+//go:build linux
+
+package bench
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/tools/load"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/port"
+)
+
+// Cluster is a number of nodes of one program.
+type Cluster struct {
+	Name   string
+	Nodes  int
+	window int // QoS 1 messages in flight for each publisher
+	// command starts node i. peers has the addresses at which the nodes find each other.
+	command func(s Setup, i int, peers []string) (argv []string, err error)
+}
+
+// MyelinCluster returns nodes with TLS between them, or a single broker.
+func MyelinCluster(path string, nodes int) Cluster {
+	return Cluster{product, nodes, 20, func(s Setup, i int, peers []string) ([]string, error) {
+		argv, err := Myelin(path).Command(s)
+		if nodes == 1 || err != nil {
+			return argv, err
+		}
+		secret := filepath.Join(s.Dir, "..", "secret")
+		if i == 0 {
+			err = exec.Command(path, "cluster", "secret", secret).Run()
+		}
+		return append(argv, "--cluster-name", fmt.Sprint("n", i), "--cluster-listen", peers[i], "--join", strings.Join(peers, ","),
+			"--cluster-secret-file", secret), err
+	}}
+}
+
+// NATSCluster returns three NATS servers with their own MQTT. They sync before they acknowledge, like Myelin, but have
+// no TLS between them. Their window is smaller, because they close connections if too many messages wait.
+func NATSCluster(path string) Cluster {
+	const settings = `server_name: n%d
+listen: "127.0.0.1:-1"
+jetstream {store_dir: %q, sync_interval: always}
+cluster {name: bench, listen: %q, routes: ["nats://%s"]}
+mqtt {listen: %q, stream_replicas: 3}
+`
+	return Cluster{"nats", 3, 5, func(s Setup, i int, peers []string) ([]string, error) {
+		file := filepath.Join(s.Dir, "nats.conf")
+		text := fmt.Appendf(nil, settings, i, s.Dir, peers[i], strings.Join(peers, `", "nats://`), s.Addr)
+		return []string{path, "-c", file}, os.WriteFile(file, text, 0o600)
+	}}
+}
+
+// joinWithin bounds the time from the start of a node to its first client.
+const joinWithin = time.Minute
+
+// nodes are the processes of a cluster.
+type nodes []*process
+
+// launch starts the nodes in dir, and waits until all accept clients. The caller stops them, also after an error.
+func (c Cluster) launch(ctx context.Context, dir string) (all nodes, err error) {
+	addresses := make([]string, 2*c.Nodes)
+	for i := range addresses {
+		if addresses[i], err = port.Free(); err != nil {
+			return nil, err
+		}
+	}
+	for i, address := range addresses[c.Nodes:] {
+		p := &process{name: c.Name, setup: Setup{Addr: netip.MustParseAddrPort(address), Keep: true}}
+		if p.setup.Dir, err = os.MkdirTemp(dir, "node"); err != nil {
+			return all, err
+		}
+		all = append(all, p)
+		if p.argv, err = c.command(p.setup, i, addresses[:c.Nodes]); err != nil {
+			return all, err
+		}
+		p.argv = append([]string{"env", "-u", "GOMAXPROCS"}, p.argv...)
+	}
+	return all, load.Parallel(ctx, len(all), 0, func(ctx context.Context, i int) error { return all[i].join(ctx) })
+}
+
+func (all nodes) stop() {
+	for _, p := range all {
+		p.kill()
+		p.stop()
+	}
+}
+
+// join starts a node, and waits until it accepts a client.
+func (p *process) join(ctx context.Context) error {
+	err := p.start(ctx, joinWithin)
+	if err == nil {
+		var c *client.Client
+		if c, err = p.connect(ctx); err == nil {
+			return c.Disconnect(ctx)
+		}
+	}
+	return fmt.Errorf("start %s: %w%s", p.name, err, p.said())
+}
+
+// connect returns a client that reconnects.
+func (p *process) connect(ctx context.Context) (*client.Client, error) {
+	ctx, cancel := context.WithTimeout(ctx, joinWithin)
+	defer cancel()
+	return client.Dial(ctx, p.setup.url(), client.Options{
+		Version: packet.V311, CleanStart: true, RetryConnect: true, MinBackoff: 50 * time.Millisecond, MaxBackoff: 100 * time.Millisecond,
+	})
+}

@@ -1,0 +1,79 @@
+//go:build linux
+
+package bench
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/tools/load"
+)
+
+// TestMyelin runs small loads of each kind on the built program, which is killed and started again where the load
+// has it so.
+func TestMyelin(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "myelin")
+	if built := os.Getenv("TESTED_PROGRAM"); built != "" {
+		if err := os.Symlink(built, path); err != nil {
+			t.Fatal(err)
+		}
+	} else if out, err := exec.Command("go", "build", "-o", path, "../../cmd/myelin").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	small := func(l Load) Load {
+		p := &l.Plan
+		p.Publishers, p.Subscribers, p.Clients = min(p.Publishers, 10), min(p.Subscribers, 200), min(p.Clients, 100)
+		p.Topics, p.Count = min(p.Topics, 10), min(p.Count, 20_000)
+		if l.Name == "monitor-1000" {
+			p.Rate = float64(p.Clients)
+		}
+		if p.Load == load.P2P {
+			p.Subscribers = p.Publishers
+		}
+		return l
+	}
+	timing := Timing{
+		Warm: 10 * time.Millisecond, Measure: time.Second, Stall: 30 * time.Second, Settle: 10 * time.Millisecond, Limit: time.Minute,
+	}
+	var loads []Load
+	for _, l := range Loads() {
+		switch l.Name {
+		case "p2p-q0-tls", "p2p-q1-durable", "paced-q0", "subs", "monitor-1000",
+			"store-q1", "store-alone", "heavy-sessions", "heavy-retained":
+			loads = append(loads, small(l))
+		}
+	}
+	rs := Run(t.Context(), Plan{Loads: loads, Brokers: []Broker{Myelin(path)}, Rounds: 1, Core: -1, Dir: t.TempDir(), Timing: timing})
+	if len(rs) != len(loads) {
+		t.Errorf("%d results of %d loads", len(rs), len(loads))
+	}
+	for i, r := range rs {
+		t.Logf("%s, %.1f s", Line(r), r.Seconds)
+		if r.Error != "" || r.RSS == 0 {
+			t.Errorf("%+v", r)
+		}
+		switch l := loads[i]; {
+		case l.Trial != nil:
+			for _, f := range l.Figures {
+				if _, ok := r.Figures[f.Key]; !ok {
+					t.Errorf("%s has no %s", l.Name, f.Key)
+				}
+			}
+			if r.Figures["lost"] != 0 {
+				t.Errorf("%s has lost %v messages", l.Name, r.Figures["lost"])
+			}
+		case l.holds():
+			if r.PerSec == 0 {
+				t.Errorf("%+v", r)
+			}
+		case r.Deliveries == 0 || r.Rate == 0 || l.Plan.Open() != (r.Latency != nil):
+			t.Errorf("%+v", r)
+		}
+	}
+	if left, _ := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
+		t.Errorf("left behind: %v", left)
+	}
+}
