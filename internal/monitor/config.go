@@ -19,7 +19,6 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
-	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // Config is the parsed configuration of a monitor.
@@ -40,8 +39,8 @@ type Config struct {
 	Hub, Agents *client.Options
 	// Status configures the public status page.
 	Status Status `section:"status"`
-	// HTTP configures the HTTP server of a monitor without a broker. If it is nil, defaults are used.
-	HTTP *config.HTTP
+	// HTTP is what Options.ReadHTTP returned. It is nil if the file has no section http.
+	HTTP any
 	// Locations lists the agents that the hub accepts. If it is nil, it accepts all that the broker allows.
 	Locations []string
 	// Ignored describes the parts of the file that have no effect. They are not errors, because the first release
@@ -146,6 +145,9 @@ type Options struct {
 	Getenv func(string) string
 	// Location and Hub (a URL) override the file unless they are empty.
 	Location, Hub string
+	// ReadHTTP parses the section http, which belongs to the server that shows the monitor. If it is nil, the section
+	// is skipped.
+	ReadHTTP func(*yaml.Node) (any, fault.Faults)
 }
 
 // Read parses a configuration. The error is a fault.Faults that lists all errors with their lines. What follows the
@@ -257,9 +259,9 @@ func (r *reader) top(n *yaml.Node) {
 	}
 	r.alerts(&s)
 	r.links(&s)
-	if s.HTTP.Kind != 0 { // same section as in the broker's configuration
-		c, faults := config.Section(r.name, "http", &s.HTTP)
-		r.c.HTTP, r.faults = &c.HTTP, append(r.faults, faults...)
+	if s.HTTP.Kind != 0 && r.o.ReadHTTP != nil {
+		settings, faults := r.o.ReadHTTP(&s.HTTP)
+		r.c.HTTP, r.faults = settings, append(r.faults, faults...)
 	}
 }
 

@@ -27,7 +27,7 @@ type Monitor struct {
 	log *slog.Logger
 	// startHTTP starts the monitor's own HTTP server. It is nil beside a broker.
 	startHTTP func(context.Context, *monitor.Config) (stop func(), err error)
-	web       *config.HTTP // the settings of that server
+	web       any // the section http with which that server was started
 	// A monitor beside a broker gets new configurations through updates. One without reads its file at each signal.
 	updates chan *monitor.Config
 
@@ -49,7 +49,7 @@ func (x *Monitor) Read() (*monitor.Config, error) {
 }
 
 func (x *Monitor) parse(text []byte) (*monitor.Config, error) {
-	return monitor.Read(x.File, text, monitor.Options{Hub: x.Hub, Location: x.Location, Getenv: config.Getenv(x.Env)})
+	return monitor.Read(x.File, text, monitor.Options{Hub: x.Hub, Location: x.Location, Getenv: config.Getenv(x.Env), ReadHTTP: x.readHTTP})
 }
 
 // serve runs the probes until ctx ends.

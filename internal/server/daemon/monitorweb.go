@@ -4,7 +4,10 @@ import (
 	"context"
 	"path/filepath"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -43,6 +46,12 @@ func (x *Monitor) openWeb(ctx context.Context, c *monitor.Config) (stop func(), 
 	}, nil
 }
 
+// readHTTP parses the section http of the monitor's file, which is the same as in the broker's configuration.
+func (x *Monitor) readHTTP(n *yaml.Node) (any, fault.Faults) {
+	c, faults := config.Section(x.File, "http", n)
+	return c.HTTP, faults
+}
+
 // webOf is the configuration of the HTTP server.
 func webOf(c *monitor.Config) config.Config {
 	cfg := config.Default()
@@ -50,8 +59,8 @@ func webOf(c *monitor.Config) config.Config {
 	if abs, err := filepath.Abs(c.Data); err == nil {
 		cfg.Data = abs
 	}
-	if c.HTTP != nil {
-		cfg.HTTP = *c.HTTP
+	if settings, ok := c.HTTP.(config.HTTP); ok {
+		cfg.HTTP = settings
 	}
 	return cfg
 }
