@@ -118,10 +118,10 @@ bench-client: build ## compare the client library with Eclipse Paho's (COUNT=5 f
 docs: build reference ## regenerate the references, including the result of the conformance suite, which takes minutes
 	$(CONFORMANCE) -table docs/reference/conformance.md
 
-reference: ## the quick part of docs: the references of settings, commands, API and metrics, and the package table
+reference: ## the quick part of docs: the references of settings, commands, API and metrics, and the table of folders
 	$(GO) test ./internal/base/setting -run TestDocsOfFields -rewrite
 	$(GO) test ./internal/server/config ./internal/cli ./internal/server/metrics ./internal/server/api -run 'TestDocs' -rewrite
-	$(GO) test . -run TestPackageTable -rewrite
+	$(GO) test ./test/architecture -run TestFolderTable -rewrite
 
 clean: ## remove the build output
 	rm -rf bin

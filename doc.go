@@ -1,4 +1,4 @@
-// Package myelin is the root of the module. It holds no code, only the tests of the architecture.
+// Package myelin is the root of the module. It holds no code.
 //
 // A program that embeds the broker imports package broker; client, encryption, packet and topic are the other public
 // packages. The program itself is cmd/myelin. ARCHITECTURE.md follows a message through the packages.

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Runs all tests of the named packages (default: all). The race detector makes code five to ten times slower, so the lists
-# below say where it is left out. racedetector_test.go checks that they hide no test.
+# below say where it is left out. test/architecture checks that they hide no test.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -9,14 +9,15 @@ module=$("$go" list -m)
 
 # The code of these packages starts no goroutine. The daemons that the scripts of cmd/myelin start have the race detector.
 without_race='
-	. cmd/myelin packet topic
-	test/bench/scale
-	internal/base/atomicfile internal/server/config internal/base/fault internal/base/histogram internal/core/ids internal/wire/inspect internal/base/loglimit
-	internal/base/phrase internal/base/setting
-	internal/monitor/series internal/monitor/slo internal/mosquitto internal/core/qos internal/core/quota internal/base/readable internal/core/route
-	internal/access/scram internal/core/session internal/tools/show internal/observe/traffic internal/core/transport/ws internal/observe/trends internal/tools/watch
-	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/tcp internal/base/yamlfile
-	test/diskfull test/install test/released'
+	cmd/myelin packet topic
+	internal/access/scram
+	internal/base/atomicfile internal/base/fault internal/base/histogram internal/base/loglimit internal/base/phrase
+	internal/base/readable internal/base/setting internal/base/yamlfile
+	internal/core/ids internal/core/qos internal/core/quota internal/core/route internal/core/session internal/core/transport/ws
+	internal/monitor/series internal/monitor/slo internal/mosquitto internal/observe/traffic internal/observe/trends
+	internal/server/config internal/tools/show internal/tools/watch
+	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/inspect internal/wire/tcp
+	test/architecture test/bench/scale test/diskfull test/install test/released'
 # Their tests that start goroutines are named Concurrent, and run again with the race detector.
 concurrent_in='packet internal/base/histogram internal/base/loglimit internal/core/quota internal/core/route'
 # These tests run again without the race detector. They count allocations, which it changes, or try very many cases.
@@ -36,7 +37,7 @@ slowest='broker internal/core/store/disk cmd/myelin internal/core/transport inte
 
 packages=$("$go" list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "${@:-./...}")
 # paths prints the import path of each folder in a list.
-paths() { printf "$module/%s\n" $1 | sed 's|/\.$||'; }
+paths() { printf "$module/%s\n" $1; }
 # among prints the chosen packages that are in a list, and except prints the others.
 among() { grep -Fx "$(paths "$1")" <<<"$packages" || true; }
 except() { grep -Fxv "$(paths "$1")" <<<"$packages" || true; }

@@ -1,4 +1,4 @@
-package myelin_test
+package architecture
 
 import (
 	"go/ast"
