@@ -24,15 +24,16 @@ type goroutines struct {
 type gconn struct {
 	owner sync.Mutex
 	nc    net.Conn
-	rc    syscall.RawConn
+	rc    syscall.RawConn // nil if nc is not a socket
 	timer *time.Timer
 	kick  chan struct{} // check again: there was a request while the goroutine was waiting
 	clear chan struct{} // closed when all output of an ended connection is written
 
 	// Used by the owner only.
 	sock        sock
-	clearClosed bool // clear is closed
-	wakeTimer   bool // the timer is set for WakeAfter
+	plain       *plainReader // set before the goroutine starts, if sock cannot be used
+	clearClosed bool         // clear is closed
+	wakeTimer   bool         // the timer is set for WakeAfter
 
 	// Used by the writer only.
 	wr wsock
@@ -126,9 +127,19 @@ func (d *goroutines) accept(ln *Listener, so *socket) {
 	}
 }
 
+// socketOf returns the socket of a connection, or nil. The listener in ListenOptions.Open may return any net.Conn.
+func socketOf(nc net.Conn) syscall.RawConn {
+	if s, ok := nc.(syscall.Conn); ok {
+		if rc, err := s.SyscallConn(); err == nil {
+			return rc
+		}
+	}
+	return nil
+}
+
 // open creates a connection for nc and starts its goroutine.
 func (d *goroutines) open(ln *Listener, nc net.Conn, from netip.AddrPort, p admission) {
-	g := &gconn{nc: nc, kick: make(chan struct{}, 1), clear: make(chan struct{})}
+	g := &gconn{nc: nc, rc: socketOf(nc), kick: make(chan struct{}, 1), clear: make(chan struct{})}
 	c := newConn(d.s.leastBusy(), ln, from, p, tickAt(d.s.start, d.s.clock.Now()))
 	if c.x == nil {
 		c.x = &extra{}

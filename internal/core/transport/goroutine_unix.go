@@ -28,14 +28,17 @@ type wsock struct {
 
 // fileOf returns the file descriptor of a connection. It must only be used for its number.
 func fileOf(nc net.Conn) (n int) {
-	if rc, err := nc.(syscall.Conn).SyscallConn(); err == nil {
+	if rc := socketOf(nc); rc != nil {
 		_ = rc.Control(func(fd uintptr) { n = int(fd) }) // fails if nc is closed
 	}
 	return n
 }
 
 func (g *gconn) init(c *Conn) {
-	g.rc, _ = g.nc.(syscall.Conn).SyscallConn() // never fails for a net.TCPConn or net.UnixConn
+	if g.rc == nil {
+		g.plain = new(plainReader)
+		return
+	}
 	d := c.l.s.drv.(*goroutines)
 	g.sock.ready = func(fd uintptr) bool {
 		g.sock.fd = int(fd)
@@ -49,6 +52,9 @@ func (g *gconn) init(c *Conn) {
 
 // wait serves the connection. It returns true when the connection has ended, and false after rouse was called.
 func (g *gconn) wait(d *goroutines, c *Conn) (over bool) {
+	if g.plain != nil {
+		return g.waitPlain(d, c)
+	}
 	err := g.rc.Read(g.sock.ready)
 	if err == nil {
 		return true
@@ -60,9 +66,17 @@ func (g *gconn) wait(d *goroutines, c *Conn) (over bool) {
 	return true
 }
 
-func (g *gconn) read(p []byte) (int, error) { return sysRead(g.sock.fd, p) }
+func (g *gconn) read(p []byte) (int, error) {
+	if g.plain != nil {
+		return g.readPlain(p)
+	}
+	return sysRead(g.sock.fd, p)
+}
 
 func (g *gconn) tryWrite(t *Turn, bufs [][]byte) (int, error) {
+	if g.plain != nil {
+		return 0, syscall.EAGAIN
+	}
 	g.wr.t, g.wr.bufs = t, bufs
 	if err := g.rc.Write(g.wr.try); err != nil {
 		return 0, err
@@ -73,6 +87,9 @@ func (g *gconn) tryWrite(t *Turn, bufs [][]byte) (int, error) {
 
 // dead reports whether the peer has reset the connection. A paused connection would not notice it by reading.
 func (g *gconn) dead() bool {
+	if g.plain != nil {
+		return false
+	}
 	fds := []unix.PollFd{{Fd: int32(g.sock.fd)}}
 	n, err := unix.Poll(fds, 0)
 	return err == nil && n == 1 && fds[0].Revents&unix.POLLERR != 0

@@ -1,10 +1,6 @@
 package transport
 
-import (
-	"syscall"
-
-	"golang.org/x/sys/unix"
-)
+import "golang.org/x/sys/unix"
 
 // HungUp reports whether the connection has ended or the peer has finished sending, even if input is left to read. Any
 // goroutine may call it. It costs a system call.
@@ -22,8 +18,8 @@ func (c *Conn) HungUp() (hungUp bool) {
 	case c.closed:
 		return true
 	case c.x != nil && c.x.g != nil:
-		raw, err := c.x.g.nc.(syscall.Conn).SyscallConn()
-		return err != nil || raw.Control(poll) != nil || hungUp
+		raw := c.x.g.rc
+		return raw != nil && (raw.Control(poll) != nil || hungUp)
 	}
 	poll(uintptr(c.fd))
 	return hungUp
