@@ -67,9 +67,7 @@ const patience = 30 * time.Second
 func each(t *testing.T, f func(t *testing.T, io string)) {
 	for _, io := range []string{"reactor", "goroutine"} {
 		t.Run(io, func(t *testing.T) {
-			if !*rewrite {
-				t.Parallel()
-			}
+			t.Parallel()
 			f(t, io)
 		})
 	}
@@ -115,6 +113,11 @@ func start(t testing.TB, o Options) *running {
 // tryStart is start for a broker whose start may fail.
 func tryStart(t testing.TB, o Options) (*running, error) {
 	t.Helper()
+	return tryStartOn(t, o, Listener{URL: "tcp://127.0.0.1:0"})
+}
+
+func tryStartOn(t testing.TB, o Options, l Listener) (*running, error) {
+	t.Helper()
 	r := &running{t: t, logs: new(logs)}
 	o.NoListeners = true
 	if o.Logger == nil {
@@ -128,7 +131,7 @@ func tryStart(t testing.TB, o Options) (*running, error) {
 		return nil, err
 	}
 	r.Broker, b.load.anyLag = b, true
-	url, err := b.Listen(Listener{URL: "tcp://127.0.0.1:0"})
+	url, err := b.Listen(l)
 	if err != nil {
 		t.Fatalf("listen: %v", err)
 	}

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"encoding/hex"
 	"flag"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -20,8 +20,13 @@ import (
 
 var rewrite = flag.Bool("rewrite", false, "rewrite the expected output of testdata/script")
 
-// TestScripts runs testdata/script/*.txt. Lines that begin with a letter are commands, which are the methods of script.
-// Lines that begin with two spaces are what the clients received after a command. The rest is comment.
+// TestScripts runs testdata/script/*.txt on memory, on disk and on three nodes. Lines that begin with a letter are
+// commands, which are the methods of script. Lines that begin with two spaces are what the clients received after a
+// command. The rest is comment.
+//
+// Where a cluster may answer differently, the line "  in a cluster, because REASON:" follows, and then all that the
+// clients receive there. If only the order is open, "  in a cluster in any order, because REASON" is enough. The flag
+// -rewrite leaves these lines as they are.
 func TestScripts(t *testing.T) {
 	t.Parallel()
 	skipOnDisk(t)
@@ -31,88 +36,179 @@ func TestScripts(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
-			each(t, func(t *testing.T, io string) { runScript(t, file, io, 0) })
-			for seed := range uint64(5) {
-				t.Run(fmt.Sprint("late", seed), func(t *testing.T) {
-					if !*rewrite {
-						t.Parallel()
+			if *rewrite {
+				rewriteScript(t, file)
+			}
+			for _, on := range scriptSetups() {
+				t.Run(on.name, func(t *testing.T) {
+					t.Parallel()
+					if on.nodes == 0 {
+						checkScript(t, file, on)
+					} else {
+						synctest.Test(t, func(t *testing.T) { checkScript(t, file, on) })
 					}
-					runScript(t, file, "goroutine", seed+1)
 				})
 			}
 		})
 	}
 }
 
-// runScript runs one script. If seed is not 0, the store answers late and in random order, so that the packets after a
-// command may come in another order.
-func runScript(t *testing.T, file, io string, seed uint64) {
-	want, err := os.ReadFile(file)
+// setup is what a script runs on.
+type setup struct {
+	name string
+	io   string
+	// If seed is not 0, the store answers late and in random order, so that the packets after a command may come in
+	// another order.
+	seed uint64
+	// nodes is the number of brokers with a disk, which run in a bubble; see script_bubble_test.go. 0: one broker with
+	// memory and sockets.
+	nodes int
+	// roaming clients connect to another node each time. Others return to their first one.
+	roaming bool
+}
+
+func scriptSetups() []setup {
+	all := []setup{
+		{name: "reactor", io: "reactor"},
+		{name: "goroutine", io: "goroutine"},
+		{name: "disk", io: "goroutine", nodes: 1},
+		{name: "cluster", io: "goroutine", nodes: 3},
+		{name: "roaming", io: "goroutine", nodes: 3, roaming: true},
+	}
+	for n := range uint64(5) {
+		all = append(all, setup{name: fmt.Sprint("late", n), io: "goroutine", seed: n + 1})
+	}
+	return all
+}
+
+// scriptStep is a command or a comment, with the indented lines after it.
+type scriptStep struct {
+	number    int
+	text      string
+	want      []string
+	inCluster []string // the line with the reason, and what a cluster sends instead; nil: the same
+}
+
+const (
+	otherInCluster    = "in a cluster, because "
+	anyOrderInCluster = "in a cluster in any order, because "
+)
+
+func readScript(t *testing.T, file string) (steps []scriptStep) {
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &script{t: t, peers: map[string]*peer{}, o: Options{IO: io, SysInterval: -1, TopicAliasOutbound: -1}}
-	if seed != 0 {
-		s.o.wrapStore = func(e store.Engine) store.Engine {
-			s.late = storetest.Async(e, seed)
-			return s.late
-		}
-	}
-	var got bytes.Buffer
-	for n, line := range strings.Split(strings.TrimSuffix(string(want), "\n"), "\n") {
-		if strings.HasPrefix(line, "  ") {
+	for n, line := range strings.Split(strings.TrimSuffix(string(text), "\n"), "\n") {
+		output, indented := strings.CutPrefix(line, "  ")
+		if !indented || n == 0 {
+			steps = append(steps, scriptStep{number: n + 1, text: line})
 			continue
 		}
-		fmt.Fprintln(&got, line)
-		if line == "" || !(line[0] >= 'a' && line[0] <= 'z') {
-			continue
-		}
-		s.line = fmt.Sprintf("%s:%d: %s", file, n+1, line)
-		s.do(strings.Fields(line))
-		for _, l := range s.settle() {
-			fmt.Fprintln(&got, "  "+l)
+		last := &steps[len(steps)-1]
+		if last.inCluster != nil || strings.HasPrefix(output, otherInCluster) || strings.HasPrefix(output, anyOrderInCluster) {
+			last.inCluster = append(last.inCluster, output)
+		} else {
+			last.want = append(last.want, output)
 		}
 	}
-	if seed != 0 {
-		if a, b := sorted(got.String()), sorted(string(want)); a != b {
-			t.Errorf("%s, seed %d: got\n%s\nwant\n%s", file, seed, a, b)
+	return steps
+}
+
+func checkScript(t *testing.T, file string, on setup) {
+	s := newScript(t, on)
+	for _, step := range readScript(t, file) {
+		got, want, anyOrder := s.run(file, step), step.want, on.seed != 0
+		switch {
+		case on.nodes <= 1 || step.inCluster == nil:
+		case strings.HasPrefix(step.inCluster[0], anyOrderInCluster):
+			anyOrder = true
+		case slices.Equal(step.inCluster[1:], want):
+			t.Errorf("%s: the lines for a cluster do not differ", s.line)
+		default:
+			want = step.inCluster[1:]
 		}
-		return
-	}
-	if *rewrite {
-		if err := os.WriteFile(file, got.Bytes(), 0o644); err != nil {
-			t.Fatal(err)
+		if anyOrder {
+			slices.Sort(got)
+			slices.Sort(want)
 		}
-		return
-	}
-	if !bytes.Equal(got.Bytes(), want) {
-		t.Errorf("%s: got\n%s\nwant\n%s", file, got.Bytes(), want)
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got\n%swant\n%s", s.line, indented(got), indented(want))
+		}
 	}
 }
 
-// sorted sorts the packets after each command.
-func sorted(script string) string {
-	lines := strings.Split(script, "\n")
-	for i := 0; i < len(lines); {
-		j := i
-		for j < len(lines) && strings.HasPrefix(lines[j], "  ") {
-			j++
-		}
-		slices.Sort(lines[i:j])
-		i = max(j, i+1)
+func rewriteScript(t *testing.T, file string) {
+	s, text := newScript(t, setup{io: "goroutine"}), ""
+	for _, step := range readScript(t, file) {
+		text += step.text + "\n" + indented(s.run(file, step)) + indented(step.inCluster)
 	}
-	return strings.Join(lines, "\n")
+	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
+		t.Fatal(err)
+	}
 }
 
-// script is a broker with named clients.
+func indented(lines []string) (text string) {
+	for _, l := range lines {
+		text += "  " + l + "\n"
+	}
+	return text
+}
+
+// script is a broker or a cluster with named clients.
 type script struct {
 	t     *testing.T
+	on    setup
 	line  string
 	o     Options
-	b     *running
+	nodes []*running // started by the first command after the options
 	peers map[string]*peer
 	order []string
 	late  *storetest.Engine // nil: the store answers immediately
+	pipes *pipes            // nil: the clients have sockets
+}
+
+func newScript(t *testing.T, on setup) *script {
+	s := &script{t: t, on: on, peers: map[string]*peer{}, o: Options{IO: on.io, SysInterval: -1, TopicAliasOutbound: -1}}
+	if on.seed != 0 {
+		s.o.wrapStore = func(e store.Engine) store.Engine {
+			s.late = storetest.Async(e, on.seed)
+			return s.late
+		}
+	}
+	return s
+}
+
+// run runs a step, and returns what the clients received.
+func (s *script) run(file string, step scriptStep) (out []string) {
+	s.line = fmt.Sprintf("%s:%d: %s", file, step.number, step.text)
+	if step.text == "" || step.text[0] < 'a' || step.text[0] > 'z' {
+		return nil
+	}
+	s.do(strings.Fields(step.text))
+	got := map[string][]string{}
+	if s.pipes != nil {
+		s.settleBubble(got)
+	} else {
+		s.settle(got)
+	}
+	for _, name := range s.order {
+		out = append(out, got[name]...)
+	}
+	s.order = slices.DeleteFunc(s.order, func(name string) bool { return s.peers[name] == nil })
+	return out
+}
+
+// start starts the brokers, and stops their clocks.
+func (s *script) start() {
+	if s.on.nodes == 0 {
+		s.nodes = []*running{start(s.t, s.o)}
+	} else {
+		s.startInBubble()
+	}
+	for _, b := range s.nodes {
+		b.testNow.Store(b.now())
+	}
 }
 
 func (s *script) fatalf(format string, args ...any) {
@@ -160,9 +256,8 @@ func (s *script) do(f []string) {
 		s.options(w)
 		return
 	}
-	if s.b == nil {
-		s.b = start(s.t, s.o)
-		s.b.testNow.Store(time.Now().UnixNano())
+	if s.nodes == nil {
+		s.start()
 	}
 	if f[0] == "advance" {
 		d, err := time.ParseDuration(w.plain[0])
@@ -219,8 +314,9 @@ func (s *script) do(f []string) {
 	case "drop":
 		p.c.Close()
 		delete(s.peers, name)
-		s.t.Helper()
-		s.left()
+		if s.pipes == nil {
+			s.left()
+		}
 	case "raw":
 		b, err := hex.DecodeString(strings.Join(w.plain, ""))
 		if err != nil {
@@ -228,7 +324,7 @@ func (s *script) do(f []string) {
 		}
 		p.raw(b)
 	case "kick":
-		if !s.b.Disconnect(name, code) {
+		if !s.nodes[0].Disconnect(name, code) {
 			s.fatalf("not connected")
 		}
 	default:
@@ -238,7 +334,7 @@ func (s *script) do(f []string) {
 
 // left waits until the broker has no more connections than there are peers.
 func (s *script) left() {
-	eventually(s.t, "connection gone", func() bool { return s.b.Stats().Connected <= int64(len(s.peers)) })
+	eventually(s.t, "connection gone", func() bool { return s.nodes[0].Stats().Connected <= int64(len(s.peers)) })
 }
 
 func (s *script) options(w *words) {
@@ -277,7 +373,12 @@ func (s *script) connect(name string, w *words) {
 			QoS: packet.QoS(w.num("wq", 0)), Retain: w.has("wretain")},
 			Delay: uint32(w.num("delay", 0))}
 	}
-	p := s.b.dial(c.Version)
+	var p *peer
+	if s.pipes != nil {
+		p = s.dialInBubble(name, c.Version)
+	} else {
+		p = s.nodes[0].dial(c.Version)
+	}
 	if old := s.peers[name]; old == nil {
 		s.order = append(s.order, name)
 	} else {
@@ -314,24 +415,22 @@ func (s *script) publish(p *peer, w *words) {
 	p.raw(packet.AppendPublish(nil, x, p.v, o))
 }
 
-// advance moves the broker's clock, and does what is due.
+// advance moves the clocks of the brokers, and does what is due.
 func (s *script) advance(d time.Duration) {
-	b := s.b.Broker
-	b.testNow.Add(int64(d))
-	b.scanDeadlines()
-	for {
-		x, _ := b.expirer.next(b.now())
-		if x == nil {
-			return
+	for _, b := range s.nodes {
+		b.testNow.Add(int64(d))
+	}
+	for _, b := range s.nodes {
+		b.scanDeadlines()
+		for x, _ := b.expirer.next(b.now()); x != nil; x, _ = b.expirer.next(b.now()) {
+			b.expire(x)
 		}
-		b.expire(x)
 	}
 }
 
-// settle waits until nothing is in progress, and returns what the clients received. Loops wake each other, so an
+// settle waits until nothing is in progress, and records what the clients received. Loops wake each other, so an
 // answered ping alone proves nothing: no connection may have a pending signal before and after a round of pings.
-func (s *script) settle() (out []string) {
-	got := map[string][]string{}
+func (s *script) settle(got map[string][]string) {
 	s.ping(got) // the broker has read the command by now
 	// quiet does not see a connection that is being handled, but ping waits for it. After two rounds without any event,
 	// nothing is left, and no connection has passed work to one that was checked before.
@@ -342,16 +441,11 @@ func (s *script) settle() (out []string) {
 			still = -1
 		}
 	}
-	for _, name := range s.order {
-		out = append(out, got[name]...)
-	}
-	s.order = slices.DeleteFunc(s.order, func(name string) bool { return s.peers[name] == nil })
-	return out
 }
 
 // quiet reports whether nothing is in progress in the broker.
 func (s *script) quiet() bool {
-	return s.b == nil || (s.late == nil || s.late.Idle()) && s.b.quiet()
+	return s.nodes == nil || (s.late == nil || s.late.Idle()) && s.nodes[0].quiet()
 }
 
 // made returns the number of late answers of the store.
