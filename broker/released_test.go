@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestReleased checks that all $SYS topics and drop reasons of the first release exist.
+// TestReleased checks that all $SYS topics and drop reasons of the releases exist.
 func TestReleased(t *testing.T) {
 	list, err := os.ReadFile("../test/released/testdata/sys_topics.txt")
 	if err != nil {

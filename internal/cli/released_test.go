@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// TestReleased checks that each command and flag of the first release is there, hidden ones included.
+// TestReleased checks that each command and flag of the releases is there, hidden ones included.
 func TestReleased(t *testing.T) {
 	list, err := os.ReadFile("../../test/released/testdata/commands.txt")
 	if err != nil {

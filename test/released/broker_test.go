@@ -19,6 +19,7 @@ import (
 // TestBrokerAPI compiles a use of each exported name.
 func TestBrokerAPI(*testing.T) {
 	var _ func() []broker.Listener = broker.DefaultListeners
+	var _ func() int = broker.DescriptorLimit
 	var _ func() []broker.DropReason = broker.DropReasons
 	var _ error = broker.ErrClosed
 	var _ error = broker.ErrConnected
@@ -26,6 +27,8 @@ func TestBrokerAPI(*testing.T) {
 	var _ error = broker.ErrNoSession
 	var _ error = broker.ErrQuota
 	var _ func(o broker.Options) (*broker.Broker, error) = broker.New
+	var _ func(b *broker.Broker) *broker.LeafSession = broker.NewLeafSession
+	_ = broker.NewNode
 	_ = func(x *broker.Access) {
 		var _ []netip.Prefix = x.Allow
 		var _ []netip.Prefix = x.Deny
@@ -36,6 +39,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ float64 = x.RatePerAddr
 		var _ []netip.Prefix = x.Proxies
 		var _ []string = x.Origins
+		var _ []string = x.Paths
 	}
 	_ = func(x *broker.AccessRequest) {
 		var _ *broker.Client = x.Client
@@ -45,6 +49,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ bool = x.Retain
 		var _ string = x.Rule
 		var _ bool = x.Once
+		var _ int = x.Work
 	}
 	var _ = broker.Action(*new(uint8))
 	var _ broker.Action
@@ -96,7 +101,10 @@ func TestBrokerAPI(*testing.T) {
 		var _ func() []string = x.Addresses
 		var _ func(ctx context.Context, dir string) error = x.Backup
 		var _ func(ctx context.Context, topics []string) error = x.ClearRetained
+		var _ func(f func(clientID string, in uint64, out uint64)) = x.ClientMessages
 		var _ func() = x.Close
+		var _ func(clientID string) (broker.Client, bool) = x.ConnectedClient
+		var _ func() (limit int, clients int) = x.Descriptors
 		var _ func(clientID string, code packet.Reason) bool = x.Disconnect
 		var _ func(clientID string) error = x.EndSession
 		var _ func(clientID string) []broker.End = x.Ends
@@ -107,21 +115,40 @@ func TestBrokerAPI(*testing.T) {
 		var _ func(clientID string) (all []broker.LimitInfo) = x.LimitsOf
 		var _ func(l broker.Listener) (string, error) = x.Listen
 		var _ func() []broker.ListenerInfo = x.Listeners
+		var _ func(f func(broker.LostMessage) bool) []broker.LostMessage = x.LostMessages
+		var _ func(f func(broker.Observation)) (stop func()) = x.Observe
 		var _ func(ctx context.Context, m broker.Message) error = x.Publish
+		var _ func() (all []broker.LimitInfo) = x.QueueLimits
 		var _ func(order broker.HolderOrder, limit int) broker.Queues = x.Queues
 		var _ func() error = x.Ready
+		var _ func() = x.Reauthorize
+		var _ func(clientID string) []broker.Failure = x.RecentFailures
+		var _ func(clientID string) []broker.Loss = x.RecentLosses
+		var _ func(r broker.Redirection) (stop func()) = x.Redirect
+		var _ func(clientID string) (all []broker.RefusedSubscription) = x.RefusedSubscriptions
 		var _ func() = x.Rejudge
 		var _ func(o broker.Options) (applied []string, needRestart []string, err error) = x.Reload
 		var _ func(filter string, after string, f func(broker.RetainedInfo) bool) error = x.Retained
+		var _ func(topic string) broker.RetainedLevel = x.RetainedLevel
+		var _ func(above string, after string, limit int) []broker.RetainedLevel = x.RetainedLevels
+		var _ func() = x.RevalidateClients
 		var _ func() = x.Review
 		var _ func(ctx context.Context) error = x.Serve
 		var _ func(clientID string) (broker.SessionInfo, bool) = x.Session
 		var _ func(from broker.Place, f func(broker.SessionInfo) bool) (next broker.Place) = x.Sessions
+		var _ func(filter string) (members []string) = x.SharedMembers
+		var _ func() (messages int64, bytes int64) = x.SlowClientBacklog
 		var _ func() broker.Stats = x.Stats
 		var _ func(filter string, o broker.SubscribeOptions, f func(*broker.Message)) (*broker.Subscription, error) = x.Subscribe
 		var _ func(from broker.Place, behind string,
 			f func(broker.SubscriptionInfo) bool) (next broker.Place, last string) = x.Subscriptions
 		var _ func(clientID string, f func(broker.SubscriptionInfo) bool) error = x.SubscriptionsOf
+		var _ func(f func(*broker.TapEvent)) (stop func()) = x.Tap
+		var _ func(clientID string, f func(broker.UnacknowledgedMessage) bool) error = x.UnacknowledgedMessages
+	}
+	_ = func(x *broker.Bucket) {
+		var _ int = x.Key
+		var _ uint64 = x.N
 	}
 	_ = func(x *broker.Client) {
 		var _ string = x.ID
@@ -136,6 +163,14 @@ func TestBrokerAPI(*testing.T) {
 	}
 	var _ = broker.Decision(*new(uint8))
 	var _ broker.Decision
+	var _ broker.DelayReporter = interface {
+		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
+		Wait() time.Duration
+	}(nil)
+	var _ interface {
+		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
+		Wait() time.Duration
+	} = broker.DelayReporter(nil)
 	var _ = broker.DropReason(*new(uint8))
 	_ = func(x *broker.DropReason) {
 		var _ func() string = x.String
@@ -158,10 +193,18 @@ func TestBrokerAPI(*testing.T) {
 		var _ func(c *broker.Client, filter string) = x.Unsubscribed
 		var _ func(clientID string, topic string, why broker.DropReason) = x.Dropped
 	}
+	_ = func(x *broker.Failure) {
+		var _ time.Time = x.At
+		var _ string = x.ClientID
+		var _ string = x.Address
+		var _ bool = x.Refused
+		var _ packet.Reason = x.Code
+		var _ string = x.Text
+	}
 	_ = func(x *broker.Histogram) {
 		var _ uint64 = x.Count
 		var _ float64 = x.Sum
-		_ = x.Buckets
+		var _ []broker.Bucket = x.Buckets
 		var _ func(v float64) = x.Observe
 	}
 	_ = func(x *broker.Holder) {
@@ -172,6 +215,13 @@ func TestBrokerAPI(*testing.T) {
 	}
 	var _ = broker.HolderOrder(*new(uint8))
 	var _ broker.HolderOrder
+	_ = func(x *broker.LeafSession) {
+		var _ func() (net.Conn, error) = x.Dial
+		var _ func(ctx context.Context) error = x.Release
+		var _ func() error = x.Reserve
+		var _ func() bool = x.Reserved
+		var _ func(ctx context.Context, filters []string) error = x.Subscribe
+	}
 	_ = func(x *broker.LimitInfo) {
 		var _ string = x.Name
 		var _ int64 = x.Limit
@@ -184,6 +234,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ broker.Socket = x.Socket
 		var _ *tls.Config = x.TLS
 		var _ func(*tls.ConnectionState) (username string, clientID string, err error) = x.Identify
+		var _ bool = x.UsernameAsClientID
 		var _ func(*tls.ConnectionState) error = x.Trusts
 		var _ func() time.Time = x.CertificateEnd
 		var _ func() time.Time = x.RevocationEnd
@@ -205,7 +256,23 @@ func TestBrokerAPI(*testing.T) {
 	_ = func(x *broker.Load) {
 		var _ func() string = x.String
 	}
+	_ = func(x *broker.Loss) {
+		var _ string = x.ClientID
+		var _ bool = x.Refused
+		var _ broker.DropReason = x.Why
+		var _ string = x.Topic
+		var _ uint64 = x.Messages
+		var _ time.Time = x.First
+		var _ time.Time = x.Last
+	}
 	var _ broker.LostGrant
+	_ = func(x *broker.LostMessage) {
+		var _ string = x.ClientID
+		var _ bool = x.Refused
+		var _ broker.DropReason = x.Why
+		var _ string = x.Topic
+		var _ time.Time = x.At
+	}
 	_ = func(x *broker.Message) {
 		var _ string = x.Topic
 		var _ []byte = x.Payload
@@ -220,6 +287,14 @@ func TestBrokerAPI(*testing.T) {
 		var _ []packet.UserProperty = x.User
 		var _ func() error = x.Check
 	}
+	_ = func(x *broker.Observation) {
+		var _ broker.ObservationKind = x.Kind
+		var _ broker.DropReason = x.Why
+		var _ string = x.ClientID
+		var _ *packet.Publish = x.Message
+	}
+	var _ = broker.ObservationKind(*new(uint8))
+	var _ broker.ObservationKind
 	_ = func(x *broker.Options) {
 		var _ []broker.Listener = x.Listeners
 		var _ bool = x.NoListeners
@@ -227,11 +302,14 @@ func TestBrokerAPI(*testing.T) {
 		var _ int = x.Loops
 		var _ int64 = x.MaxMemory
 		var _ int = x.MaxConnections
+		var _ int = x.ReservedFiles
 		var _ time.Duration = x.ConnectTimeout
 		var _ int = x.MaxConnecting
 		var _ int64 = x.MaxConnectingBytes
 		var _ int = x.MaxHandshakes
 		var _ int = x.MaxPacketSize
+		var _ int = x.MaxPayloadSize
+		var _ int64 = x.MaxPartialBytes
 		var _ int = x.MaxConnectSize
 		var _ uint16 = x.MaxKeepAlive
 		var _ uint16 = x.ReceiveMaximum
@@ -255,12 +333,15 @@ func TestBrokerAPI(*testing.T) {
 		var _ int64 = x.MinFreeDisk
 		var _ time.Duration = x.SysInterval
 		var _ time.Duration = x.ShutdownGrace
+		var _ bool = x.ShutdownDisconnect
 		var _ string = x.ResponseInformation
 		var _ broker.Authenticator = x.Authenticator
 		var _ broker.Authorizer = x.Authorizer
 		var _ broker.Events = x.Events
 		var _ *slog.Logger = x.Logger
+		var _ bool = x.LimitLog
 		var _ string = x.Version
+		var _ func() error = x.Validate
 	}
 	var _ = broker.OverQuota(*new(uint8))
 	var _ broker.OverQuota
@@ -274,8 +355,16 @@ func TestBrokerAPI(*testing.T) {
 		var _ broker.QueuePolicy = x.Policy
 		var _ bool = x.QoS0
 	}
+	var _ = broker.QueueOrder(*new(uint8))
+	var _ broker.QueueOrder
 	var _ = broker.QueuePolicy(*new(uint8))
 	var _ broker.QueuePolicy
+	_ = func(x *broker.QueueReport) {
+		var _ int = x.Holders
+		var _ int = x.Messages
+		var _ int64 = x.Bytes
+		var _ []broker.SessionQueue = x.Top
+	}
 	_ = func(x *broker.Queues) {
 		var _ int = x.Holders
 		var _ int = x.Messages
@@ -298,6 +387,33 @@ func TestBrokerAPI(*testing.T) {
 		var _ float64 = x.MessagesOut
 		var _ float64 = x.BytesOut
 	}
+	var _ broker.ReadFilter = interface {
+		Access(q *broker.AccessRequest, done func()) broker.Decision
+		Epoch() uint32
+		Filters() bool
+	}(nil)
+	var _ interface {
+		Access(q *broker.AccessRequest, done func()) broker.Decision
+		Epoch() uint32
+		Filters() bool
+	} = broker.ReadFilter(nil)
+	_ = func(x *broker.Recipient) {
+		var _ string = x.ClientID
+		var _ bool = x.Shared
+		var _ bool = x.Stored
+	}
+	_ = func(x *broker.Redirection) {
+		var _ []string = x.Servers
+		var _ bool = x.Permanent
+		var _ int = x.Rate
+	}
+	_ = func(x *broker.RefusedSubscription) {
+		var _ string = x.ClientID
+		var _ string = x.Filter
+		var _ packet.Reason = x.Code
+		var _ string = x.Rule
+		var _ time.Time = x.At
+	}
 	_ = func(x *broker.RetainOptions) {
 		var _ bool = x.Disabled
 		var _ int = x.MaxMessages
@@ -311,6 +427,20 @@ func TestBrokerAPI(*testing.T) {
 		var _ int = x.Size
 		var _ func() *broker.Message = x.Message
 	}
+	_ = func(x *broker.RetainedLevel) {
+		var _ string = x.Topic
+		var _ int = x.Topics
+		var _ *broker.RetainedInfo = x.Message
+		var _ func() string = x.Place
+	}
+	var _ broker.Revalidator = interface {
+		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
+		StillValid(c *broker.Client) bool
+	}(nil)
+	var _ interface {
+		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
+		StillValid(c *broker.Client) bool
+	} = broker.Revalidator(nil)
 	var _ broker.Reviewer = interface {
 		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
 		Stands(c *broker.Client) bool
@@ -319,6 +449,16 @@ func TestBrokerAPI(*testing.T) {
 		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
 		Stands(c *broker.Client) bool
 	} = broker.Reviewer(nil)
+	var _ broker.RoleProvider = interface {
+		Access(q *broker.AccessRequest, done func()) broker.Decision
+		Epoch() uint32
+		Roles(username string) []string
+	}(nil)
+	var _ interface {
+		Access(q *broker.AccessRequest, done func()) broker.Decision
+		Epoch() uint32
+		Roles(username string) []string
+	} = broker.RoleProvider(nil)
 	var _ broker.RoleTeller = interface {
 		Access(q *broker.AccessRequest, done func()) broker.Decision
 		Epoch() uint32
@@ -329,6 +469,8 @@ func TestBrokerAPI(*testing.T) {
 		Epoch() uint32
 		Roles(username string) []string
 	} = broker.RoleTeller(nil)
+	var _ = broker.SessionCursor(*new(uint64))
+	var _ broker.SessionCursor
 	_ = func(x *broker.SessionInfo) {
 		var _ string = x.ClientID
 		var _ bool = x.Connected
@@ -348,6 +490,13 @@ func TestBrokerAPI(*testing.T) {
 		var _ uint64 = x.PayloadIn
 		var _ uint64 = x.PayloadOut
 		var _ []broker.DropReason = x.Dropped
+		var _ string = x.Node
+	}
+	_ = func(x *broker.SessionQueue) {
+		var _ string = x.ClientID
+		var _ int = x.Messages
+		var _ int64 = x.Bytes
+		var _ bool = x.Connected
 	}
 	_ = func(x *broker.Socket) {
 		var _ fs.FileMode = x.Mode
@@ -385,6 +534,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ broker.Histogram = x.Later
 		var _ broker.Histogram = x.Commits
 		var _ broker.Histogram = x.Committed
+		var _ int64 = x.MostClients
 		var _ int64 = x.Sockets
 		var _ uint64 = x.Handshakes
 		var _ map[string]uint64 = x.RefusedFor
@@ -420,12 +570,35 @@ func TestBrokerAPI(*testing.T) {
 		var _ uint32 = x.ID
 		var _ packet.SubOptions = x.Options
 	}
+	var _ broker.TapConnection
+	_ = func(x *broker.TapEvent) {
+		var _ broker.TapKind = x.Kind
+		var _ broker.TapConnection = x.Connection
+		var _ broker.Client = x.Client
+		var _ []byte = x.Head
+		var _ []byte = x.Payload
+		var _ []byte = x.Topic
+		var _ uint64 = x.Token
+		var _ []broker.Recipient = x.To
+		var _ int = x.Recipients
+		var _ packet.QoS = x.QoS
+		var _ bool = x.Retain
+		var _ bool = x.Will
+		var _ error = x.Err
+	}
+	var _ = broker.TapKind(*new(uint8))
+	var _ broker.TapKind
 	_ = func(x *broker.Traffic) {
 		var _ [3]uint64 = x.In
 		var _ [3]uint64 = x.Out
 		var _ [3]uint64 = x.BytesIn
 		var _ [3]uint64 = x.BytesOut
 	}
+	_ = func(x *broker.UnacknowledgedMessage) {
+		var _ string = x.Topic
+		var _ time.Time = x.Published
+	}
+	var _ broker.UnknownGrant
 	var _ broker.Waiter = interface {
 		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
 		Wait() time.Duration
@@ -445,6 +618,7 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.Busy", broker.Busy, broker.Load(2)},
 		{"broker.ByBytes", broker.ByBytes, broker.HolderOrder(0)},
 		{"broker.ByMessages", broker.ByMessages, broker.HolderOrder(1)},
+		{"broker.ConnectionEnded", broker.ConnectionEnded, broker.TapKind(4)},
 		{"broker.Crowded", broker.Crowded, broker.Load(1)},
 		{"broker.DefaultConnectTimeout", broker.DefaultConnectTimeout, time.Duration(10000000000)},
 		{"broker.DefaultMaxConnectSize", broker.DefaultMaxConnectSize, 131072},
@@ -453,10 +627,13 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.DefaultMaxInflight", broker.DefaultMaxInflight, 1024},
 		{"broker.DefaultMaxInflightBytes", broker.DefaultMaxInflightBytes, 4194304},
 		{"broker.DefaultMaxOutboundBytes", broker.DefaultMaxOutboundBytes, 4194304},
+		{"broker.DefaultMaxPacketSize", broker.DefaultMaxPacketSize, 16777216},
+		{"broker.DefaultMaxPartialBytes", broker.DefaultMaxPartialBytes, 134217728},
 		{"broker.DefaultMaxReconnects", broker.DefaultMaxReconnects, 300},
 		{"broker.DefaultQueueBytes", broker.DefaultQueueBytes, 33554432},
 		{"broker.DefaultQueueMessages", broker.DefaultQueueMessages, 10000},
 		{"broker.DefaultReceiveMaximum", broker.DefaultReceiveMaximum, 1024},
+		{"broker.DefaultReservedFiles", broker.DefaultReservedFiles, 32},
 		{"broker.DefaultShutdownGrace", broker.DefaultShutdownGrace, time.Duration(10000000000)},
 		{"broker.DefaultSysInterval", broker.DefaultSysInterval, time.Duration(10000000000)},
 		{"broker.DefaultTopicAliasMaximum", broker.DefaultTopicAliasMaximum, 64},
@@ -483,13 +660,22 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.DropUnreadable", broker.DropUnreadable, broker.DropReason(9)},
 		{"broker.Later", broker.Later, broker.Decision(2)},
 		{"broker.LeastInflight", broker.LeastInflight, broker.Strategy(3)},
+		{"broker.Lost", broker.Lost, broker.ObservationKind(2)},
 		{"broker.MaxPacketSize", broker.MaxPacketSize, 268435460},
+		{"broker.MessageRouted", broker.MessageRouted, broker.TapKind(2)},
+		{"broker.MessageStored", broker.MessageStored, broker.TapKind(3)},
 		{"broker.Normal", broker.Normal, broker.Load(0)},
+		{"broker.PacketReceived", broker.PacketReceived, broker.TapKind(0)},
+		{"broker.PacketSent", broker.PacketSent, broker.TapKind(1)},
 		{"broker.Publish", broker.Publish, broker.Action(0)},
+		{"broker.Published", broker.Published, broker.ObservationKind(0)},
 		{"broker.Random", broker.Random, broker.Strategy(1)},
+		{"broker.Receive", broker.Receive, broker.Action(2)},
 		{"broker.Refuse", broker.Refuse, broker.QueuePolicy(2)},
 		{"broker.RefuseMessages", broker.RefuseMessages, broker.OverQuota(1)},
+		{"broker.Refused", broker.Refused, broker.ObservationKind(3)},
 		{"broker.RoundRobin", broker.RoundRobin, broker.Strategy(0)},
+		{"broker.Sent", broker.Sent, broker.ObservationKind(1)},
 		{"broker.Shedding", broker.Shedding, broker.Load(3)},
 		{"broker.Slow", broker.Slow, broker.OverQuota(0)},
 		{"broker.Sticky", broker.Sticky, broker.Strategy(2)},

@@ -5,6 +5,7 @@ package released
 import (
 	"context"
 	"crypto/tls"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -70,13 +71,23 @@ func TestClientAPI(*testing.T) {
 	var _ = client.ConnState(*new(uint8))
 	var _ client.ConnState
 	_ = func(x *client.DialError) {
-		_ = x.Phase
+		var _ client.Phase = x.Phase
 		var _ string = x.Address
 		var _ error = x.Err
 		var _ func() string = x.Error
 		var _ func() bool = x.Timeout
 		var _ func() error = x.Unwrap
 	}
+	var _ client.Encryption = interface {
+		Open(topic string, payload []byte, retained bool) ([]byte, error)
+		Seal(topic string, payload []byte) ([]byte, error)
+		SealWill(topic string, payload []byte) ([]byte, error)
+	}(nil)
+	var _ interface {
+		Open(topic string, payload []byte, retained bool) ([]byte, error)
+		Seal(topic string, payload []byte) ([]byte, error)
+		SealWill(topic string, payload []byte) ([]byte, error)
+	} = client.Encryption(nil)
 	_ = func(x *client.File) {
 		var _ func() error = x.Close
 		var _ func(records []client.Record) error = x.Commit
@@ -137,6 +148,7 @@ func TestClientAPI(*testing.T) {
 		var _ []packet.UserProperty = x.User
 		var _ []packet.UserProperty = x.SubscribeUser
 		var _ []packet.UserProperty = x.UnsubscribeUser
+		var _ int = x.MaxFilters
 		var _ uint16 = x.ReceiveMaximum
 		var _ uint16 = x.MaxInflight
 		var _ uint32 = x.MaxPacket
@@ -163,6 +175,8 @@ func TestClientAPI(*testing.T) {
 		var _ bool = x.Inline
 		var _ bool = x.Lend
 		var _ client.Handler = x.OnMessage
+		var _ client.Encryption = x.Encryption
+		var _ func(*client.Received, error) = x.OnUndecryptable
 		var _ client.Trace = x.Trace
 		var _ *slog.Logger = x.Log
 	}
@@ -172,8 +186,12 @@ func TestClientAPI(*testing.T) {
 		var _ []byte = x.Bytes
 		var _ packet.Version = x.Version
 	}
+	var _ = client.Phase(*new(uint8))
+	_ = func(x *client.Phase) {
+		var _ func() string = x.String
+	}
 	_ = func(x *client.PhaseEvent) {
-		_ = x.Phase
+		var _ client.Phase = x.Phase
 		var _ time.Time = x.Begin
 		var _ time.Time = x.End
 		var _ string = x.Address
@@ -188,6 +206,7 @@ func TestClientAPI(*testing.T) {
 		var _ string = x.Reason
 		var _ string = x.Server
 		var _ func() string = x.Error
+		var _ func() bool = x.Permanent
 	}
 	_ = func(x *client.Receipt) {
 		var _ packet.Reason = x.Code
@@ -213,6 +232,20 @@ func TestClientAPI(*testing.T) {
 	}
 	var _ = client.RecordKind(*new(uint8))
 	var _ client.RecordKind
+	var _ client.ReplayMemory = interface {
+		Done(topic string, payload []byte, retained bool)
+		Open(topic string, payload []byte, retained bool) ([]byte, error)
+		Remember(file string) (io.Closer, error)
+		Seal(topic string, payload []byte) ([]byte, error)
+		SealWill(topic string, payload []byte) ([]byte, error)
+	}(nil)
+	var _ interface {
+		Done(topic string, payload []byte, retained bool)
+		Open(topic string, payload []byte, retained bool) ([]byte, error)
+		Remember(file string) (io.Closer, error)
+		Seal(topic string, payload []byte) ([]byte, error)
+		SealWill(topic string, payload []byte) ([]byte, error)
+	} = client.ReplayMemory(nil)
 	_ = func(x *client.Session) {
 		var _ string = x.Server
 		var _ packet.Version = x.Version
@@ -250,6 +283,7 @@ func TestClientAPI(*testing.T) {
 		var _ uint64 = x.Resent
 		var _ uint64 = x.Duplicates
 		var _ uint64 = x.Unwanted
+		var _ uint64 = x.Undecryptable
 		var _ uint64 = x.Dropped
 		var _ int = x.Queued
 		var _ int = x.Inflight
@@ -260,6 +294,7 @@ func TestClientAPI(*testing.T) {
 		var _ string = x.Location
 		var _ string = x.Text
 		var _ func() string = x.Error
+		var _ func() error = x.Unwrap
 	}
 	var _ client.Store = interface {
 		Close() error
@@ -284,6 +319,7 @@ func TestClientAPI(*testing.T) {
 		var _ bool = x.NoLocal
 		var _ bool = x.RetainAsPublished
 		var _ byte = x.RetainHandling
+		var _ uint32 = x.ID
 	}
 	_ = func(x *client.TLSFiles) {
 		var _ []string = x.CAs
@@ -294,6 +330,8 @@ func TestClientAPI(*testing.T) {
 		var _ string = x.ServerName
 		var _ []string = x.ALPN
 		var _ bool = x.Insecure
+		var _ bool = x.AnyName
+		var _ string = x.Ciphers
 		var _ string = x.MinVersion
 		var _ string = x.MaxVersion
 	}
@@ -313,6 +351,10 @@ func TestConstantsOfClient(t *testing.T) {
 		{"client.Connecting", client.Connecting, client.ConnState(1)},
 		{"client.DropOldest", client.DropOldest, client.QueueFull(2)},
 		{"client.Idle", client.Idle, client.ConnState(0)},
+		{"client.PhaseDNS", client.PhaseDNS, client.Phase(1)},
+		{"client.PhaseTCP", client.PhaseTCP, client.Phase(2)},
+		{"client.PhaseTLS", client.PhaseTLS, client.Phase(3)},
+		{"client.PhaseWebSocket", client.PhaseWebSocket, client.Phase(4)},
 		{"client.RecordDone", client.RecordDone, client.RecordKind(4)},
 		{"client.RecordForgotten", client.RecordForgotten, client.RecordKind(6)},
 		{"client.RecordMessage", client.RecordMessage, client.RecordKind(1)},

@@ -1,4 +1,4 @@
-// Package released lists what the first release, commit 1b3d19d, promises to users and their programs. Its tests
+// Package released lists what the releases, commits 1b3d19d and 2f447d3, promise to users and their programs. Its tests
 // compile a use of each exported name of the Go API. The lists in testdata are compared with the program by
 // TestReleased in internal/cli, internal/server/config, internal/server/metrics, internal/server/api and broker.
 //

@@ -16,12 +16,16 @@ func TestPacketAPI(*testing.T) {
 	var _ func(dst []byte, p *packet.Publish, v packet.Version, o packet.PublishOpts) []byte = packet.AppendPublish
 	var _ func(v packet.Version, q packet.QoS) (f packet.Form) = packet.FormOf
 	var _ func(b []byte, max int) (n int, hdr int, err error) = packet.Frame
+	var _ func(b []byte, max int) (skip int, n int, hdr int, err error) = packet.FrameLenient
+	var _ func(b []byte) int = packet.FrameSize
 	var _ func(b []byte) packet.Type = packet.FrameType
+	var _ func(err error) bool = packet.IsTooLarge
 	var _ func(m *packet.Message, now uint32) (*packet.Publish, error) = packet.NewPublish
 	var _ func(b []byte, max int, v packet.Version) (p packet.Packet, n int, err error) = packet.Parse
 	var _ func(b []byte, hdr int, v packet.Version) (id uint16, code packet.Reason, err error) = packet.ParseAck
 	var _ func(dst []byte, qos packet.QoS, retain bool, dup bool) = packet.PatchFlags
 	var _ func(dst []byte, at int, id uint16) = packet.PatchID
+	var _ func(b []byte) (head []byte, n int, err error) = packet.PublishHead
 	var _ func(m *packet.Message, v packet.Version, o packet.PublishOpts) int = packet.SizeMessage
 	var _ func(p *packet.Publish, v packet.Version, o packet.PublishOpts) int = packet.SizePublish
 	_ = func(x *packet.Ack) {
@@ -77,6 +81,7 @@ func TestPacketAPI(*testing.T) {
 	_ = func(x *packet.Connect) {
 		var _ packet.Version = x.Version
 		var _ bool = x.CleanStart
+		var _ bool = x.Bridge
 		var _ uint16 = x.KeepAlive
 		var _ string = x.ClientID
 		var _ *packet.Will = x.Will
@@ -167,6 +172,7 @@ func TestPacketAPI(*testing.T) {
 	}
 	var _ = packet.PropID(*new(uint8))
 	_ = func(x *packet.PropID) {
+		var _ func(t packet.Type) bool = x.Allowed
 		var _ func() string = x.String
 	}
 	_ = func(x *packet.Publish) {

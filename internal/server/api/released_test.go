@@ -60,7 +60,7 @@ func (d *specification) lines() (all []string) {
 	return all
 }
 
-// TestReleased checks that each route, parameter and field of the first release is there.
+// TestReleased checks that each route, parameter and field of the releases is there.
 func TestReleased(t *testing.T) {
 	text, err := os.ReadFile("openapi.json")
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// TestReleased checks that each setting of the first release has its names, its kind and its values.
+// TestReleased checks that each setting of the releases has its names, its kind and its values.
 func TestReleased(t *testing.T) {
 	list, err := os.ReadFile("../../../test/released/testdata/settings.txt")
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// TestReleased checks that each metric of the first release is documented with its type and labels. TestDocs compares
+// TestReleased checks that each metric of the releases is documented with its type and labels. TestDocs compares
 // the document with the program.
 func TestReleased(t *testing.T) {
 	list, err := os.ReadFile("../../../test/released/testdata/metrics.txt")
