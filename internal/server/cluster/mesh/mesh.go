@@ -133,7 +133,7 @@ func (m *Mesh) fail(err error) {
 func (m *Mesh) stop() {
 	m.cancel()
 	if m.server != nil {
-		m.server.Shutdown()
+		shutDown(m.server)
 	}
 	for _, c := range []*nats.Conn{m.logConn, m.messageConn, m.beatConn, m.systemConn} {
 		if c != nil {
