@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build deb run home home-faults test fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos bench bench-cluster bench-client docs reference clean help
+.PHONY: all check build deb run home home-faults test fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -105,6 +105,9 @@ siege: build ## attack the program in a dozen ways beside a hundred clients that
 
 chaos: ## a thousand faults in each test that breaks a client's connections (CHAOS=100 for less)
 	MYELIN_CHAOS=$(or $(CHAOS),1000) $(GO) test -count=1 -timeout 20m -run 'Chaos|Killed' ./client
+
+stories: ## tell new random stories to the broker for an hour on each of memory, disk and three nodes (STORIES="-for 1m", or "-shape disk")
+	$(GO) test ./test/stories -v -timeout 0 -run Random -summary -seed $$(date +%s)000000 -for 1h $(STORIES)
 
 bench: build ## compare with other brokers, and write docs/reference/benchmarks.md (BENCH="-run q0" for a part, on the screen only)
 	$(GO) run ./test/bench/cmd $(or $(BENCH),-md docs/reference/benchmarks.md)

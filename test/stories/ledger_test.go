@@ -1,0 +1,404 @@
+//go:build unix
+
+package stories
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// claim is the right of one session, or of one group, to one message. A delivery settles it, or a justified loss.
+type claim struct {
+	*message
+	session  *session
+	group    *group
+	filters  []string     // the subscriptions of the session that it is for
+	levels   []packet.QoS // with which it may come; a group adds the one of its member
+	former   []*session   // members that have left the group since
+	retained bool         // it is for a new subscription
+	optional bool         // it may come, but need not
+	refused  bool         // the publisher was refused, so it is optional and takes no room
+	repeat   bool         // it may come again, as QoS 1 allows
+	volatile bool         // its group had no durable member
+	made     int          // the step in which it began to wait
+
+	state     state
+	to        *session   // from here on for a message that was sent
+	sentWith  packet.QoS //
+	id        uint16
+	settled   time.Time
+	overtaken string // what has come too early
+	unordered bool   // it is retained, and live messages need not wait for it any longer
+	counted   string // a drop that was counted for it without a justification
+}
+
+type state int
+
+const (
+	waiting  state = iota
+	sent           // and not acknowledged
+	released       // PUBREC was sent, but not PUBCOMP
+	done
+	lost
+)
+
+// loss is a drop that the broker has counted, with the claims for which it was justified. The broker does not tell
+// which subscription it has dropped a message for, so the first of them that is missed uses it up.
+type loss struct{ among []*claim }
+
+// unsynced is how long it may take until an acknowledgement of a subscriber is on the disk, see durability.md.
+const unsynced = 2 * time.Second
+
+func (c *claim) String() string {
+	what := fmt.Sprintf("%s (%s, QoS %d)", c.name, c.topic, c.qos)
+	if c.group != nil {
+		return what + " for " + c.group.filter
+	}
+	return what + " for " + c.session.id
+}
+
+// sort names the sort of a claim, for the kind of a failure.
+func (c *claim) sort() string {
+	switch {
+	case c.group != nil:
+		return "shared message"
+	case c.retained:
+		return "retained message"
+	case c.will:
+		return "will"
+	case c.levels[0] == 0:
+		return "QoS 0 message"
+	}
+	return "message"
+}
+
+func (m *model) add(c *claim) {
+	c.made = m.step
+	m.claims = append(m.claims, c)
+}
+
+// receivers returns the sessions that could get the message of a claim, now or when their clients return.
+func (m *model) receivers(c *claim) []*session {
+	if c.group != nil {
+		return m.readers(c.group, c.message)
+	}
+	if c.session.ended || !m.mayRead(c.session, c.topic) {
+		return nil
+	}
+	return []*session{c.session}
+}
+
+// concerns reports whether a claim may be in the queue of a session.
+func (c *claim) concerns(s *session) bool {
+	return c.session == s || c.to == s || c.group != nil && (slices.Contains(c.group.members, s) || slices.Contains(c.former, s))
+}
+
+// levelsFor returns each QoS with which a session may get the message of a claim.
+func (c *claim) levelsFor(s *session) []packet.QoS {
+	if c.group != nil && s.subs[c.group.filter] != nil {
+		return append(slices.Clone(c.levels), min(c.qos, s.subs[c.group.filter].QoS()))
+	}
+	return c.levels
+}
+
+// account checks what has happened in a step, and then that nothing is overdue.
+func (m *model) account(events []event) {
+	m.elapse()
+	for _, c := range m.claims {
+		c.unordered = c.unordered || c.retained && c.state == waiting && m.stopsWaiting(c.session)
+	}
+	for _, e := range events { // first, because a queue may have been at its longest before any delivery
+		if e.kind == dropped {
+			m.drop(e)
+		}
+	}
+	for _, e := range events {
+		if e.link != nil && e.link.session != nil && e.kind == received {
+			m.receive(e)
+		} else if e.link != nil && e.link.session != nil {
+			m.acknowledge(e)
+		}
+	}
+	for _, s := range m.sessions {
+		if s.link != nil && s.link.closed {
+			m.fail("disconnected", "the broker has closed the connection of %s", s.id)
+		}
+	}
+	for _, c := range m.claims {
+		if c.state == waiting && m.isLost(c) {
+			m.miss(c, "")
+		}
+	}
+	for _, c := range m.claims {
+		m.checkOverdue(c)
+	}
+	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool { return s.ended })
+	m.step, m.began = m.step+1, time.Now()
+	for _, s := range m.sessions {
+		clear(s.removed)
+		for filter, sub := range s.subs {
+			if !sub.fetching.IsZero() && m.fetches(s, filter) {
+				sub.fetching = m.began
+			}
+		}
+	}
+}
+
+// fetches reports whether retained messages may still be on their way to a subscription.
+func (m *model) fetches(s *session, filter string) bool {
+	return slices.ContainsFunc(m.claims, func(c *claim) bool {
+		return c.retained && c.session == s && slices.Contains(c.filters, filter) &&
+			(c.state == sent || c.state == released || c.state == waiting && !m.hasRoom(s, 0))
+	})
+}
+
+// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].
+func (m *model) hasRoom(s *session, others int) bool {
+	for _, c := range m.claims {
+		if c.to == s && (c.state == sent || c.state == released) {
+			others++
+		}
+	}
+	return s.link != nil && (s.link.window == 0 || others < s.link.window)
+}
+
+// checkOverdue fails if the broker rests although it could send the message of a claim.
+func (m *model) checkOverdue(c *claim) {
+	if c.state == sent && c.to.link != nil && !c.to.link.flying[c.id] && len(c.to.link.flying) == 0 && !c.optional {
+		m.miss(c, "not sent again") // [MQTT-4.4.0-1]
+	}
+	if c.state != waiting || c.optional {
+		return
+	}
+	// A message of a group may wait for a slow member, but not for an absent one.
+	present := slices.DeleteFunc(m.receivers(c), func(s *session) bool { return s.link == nil })
+	if len(present) > 0 && !slices.ContainsFunc(present, func(s *session) bool { return !m.hasRoom(s, 0) }) {
+		if c.retained && c.expires.possibly(time.Now()) { // it is not a loss that a retained message expires
+			c.optional = true
+			return
+		}
+		m.miss(c, "not delivered")
+	}
+}
+
+// miss settles a claim with a loss that was counted, or fails.
+func (m *model) miss(c *claim, what string) {
+	best := -1
+	for i, l := range m.losses {
+		if slices.Contains(l.among, c) && (best < 0 || len(l.among) < len(m.losses[best].among)) {
+			best = i
+		}
+	}
+	switch {
+	case best >= 0:
+		m.losses = slices.Delete(m.losses, best, best+1)
+		m.settle(c, lost)
+	case c.counted != "":
+		m.fail(c.sort()+" dropped without a reason: "+c.counted, "%v is counted as %q, which nothing justifies", c, c.counted)
+	default:
+		m.fail(c.sort()+" "+what, "%v is %s, and no counter shows a loss", c, what)
+	}
+}
+
+func (m *model) settle(c *claim, how state) {
+	c.state, c.settled = how, time.Now()
+	for _, l := range m.losses {
+		l.among = slices.DeleteFunc(l.among, func(x *claim) bool { return x == c })
+	}
+}
+
+// unaccounted reports whether a claim has neither been delivered nor counted, when all clients have got all they can.
+func (m *model) unaccounted(c *claim) bool {
+	return c.state == waiting && !c.optional && !c.retained && (c.group == nil || len(c.group.members) == 0 || len(m.receivers(c)) > 0)
+}
+
+func (m *model) awaitsCounts() bool {
+	return slices.ContainsFunc(m.claims, func(c *claim) bool {
+		return m.unaccounted(c) && !slices.ContainsFunc(m.losses, func(l *loss) bool { return slices.Contains(l.among, c) })
+	})
+}
+
+func (m *model) finish() {
+	for _, c := range m.claims {
+		if m.unaccounted(c) {
+			m.miss(c, "gone with its session")
+		}
+	}
+}
+
+// receive finds the claim for a PUBLISH that a client has got.
+func (m *model) receive(e event) {
+	l, s, p := e.link, e.link.session, e.publish
+	if p.QoS() > 0 {
+		if l.flying[p.ID] || l.window > 0 && len(l.flying) >= l.window {
+			m.fail("window exceeded", "%s gets %v with %v in flight [MQTT-3.3.4-9]", s.id, p, l.flying)
+		}
+		l.flying[p.ID] = true
+	}
+	var best *claim
+	problem := "message without a claim"
+	for _, c := range m.claims {
+		if c.name != e.name || c.topic != e.topic || !c.concerns(s) || !m.isFor(c, p) {
+			continue
+		}
+		if c.state == sent && c.to == s && c.id == p.ID && p.Dup() && p.QoS() == c.sentWith {
+			return // [MQTT-4.4.0-1]
+		}
+		if why := m.objection(c, e); why != "" {
+			problem = c.sort() + " " + why
+		} else if best == nil || best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS()) {
+			best = c
+		}
+	}
+	if best == nil {
+		m.fail(problem, "%s gets %s: %v", s.id, e.name, p)
+		return
+	}
+	m.checkOrder(best, e)
+	if best.to, best.id, best.sentWith, best.optional = s, p.ID, p.QoS(), false; p.QoS() == 0 {
+		m.settle(best, done)
+	} else if best.state = sent; s.link != l {
+		m.interruptClaim(best)
+	}
+}
+
+// isFor reports whether a PUBLISH may be for the subscription of a claim.
+func (m *model) isFor(c *claim, p *packet.Publish) bool {
+	ids := p.SubIDs(nil)
+	if len(ids) == 0 {
+		return true
+	}
+	filter := m.filters[ids[0]-1]
+	if c.group != nil {
+		return filter == c.group.filter
+	}
+	return !strings.HasPrefix(filter, "$share/") && (!c.retained || len(c.filters) == 0 || c.filters[0] == filter)
+}
+
+// objection returns why a PUBLISH cannot settle a claim, or "".
+func (m *model) objection(c *claim, e event) string {
+	s, p := e.link.session, e.publish
+	begun := p.Dup() || c.repeat && c.to == s // a delivery that has begun is completed in any case
+	switch {
+	case c.state == lost:
+		return "delivered although counted as lost"
+	case c.state != waiting:
+		return "delivered twice"
+	case c.retained && !p.Retain() || p.Retain() && !c.retain: // [MQTT-3.3.1-9]
+		return "with the wrong retain flag"
+	case c.group != nil && !begun && !slices.Contains(c.group.members, s) && c.made != m.step && s.left != m.step:
+		return "delivered to a former member"
+	case !slices.Contains(c.levelsFor(s), p.QoS()): // [MQTT-3.8.4-8]
+		return "with the wrong QoS"
+	case !begun && !m.mayRead(s, c.topic):
+		return "delivered against the rules"
+	case !begun && c.expires.certainly(e.at): // [MQTT-3.3.2-5]
+		return "delivered after its expiry"
+	}
+	return ""
+}
+
+// checkOrder fails if a message was overtaken, and notes which ones it overtakes.
+func (m *model) checkOrder(c *claim, e event) {
+	if c.overtaken != "" {
+		m.fail(c.overtaken, "%v comes too late", c)
+	}
+	if c.group != nil || c.retained || c.repeat || c.name == "empty" {
+		return
+	}
+	ahead := 0
+	for _, old := range m.claims[:slices.Index(m.claims, c)] {
+		if old.state != waiting || !old.concerns(c.session) {
+			continue
+		}
+		same := old.from == c.from && old.topic == c.topic && !old.retained && !old.will && !c.will
+		switch {
+		case old.group != nil || old.optional || old.name == "empty":
+		case same && old.qos == c.qos && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
+			old.overtaken = "message overtaken by a later one"
+		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
+			old.overtaken = "message overtaken by one with QoS 0"
+		case old.retained && !old.unordered:
+			old.overtaken = "retained message overtaken by a live one"
+		}
+		if old.qos > 0 {
+			ahead++
+		}
+	}
+}
+
+// stopsWaiting reports whether the live messages of a session may go ahead of its retained ones: when they reach half of
+// the queue's limit or the outbound limit, or when the connection ends.
+func (m *model) stopsWaiting(s *session) bool {
+	n, size := 0, 0
+	for _, c := range m.claims {
+		if c.concerns(s) && c.state <= released && !c.retained {
+			n, size = n+1, size+c.size+overhead
+		}
+	}
+	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
+}
+
+func (m *model) acknowledge(e event) {
+	if e.ack.Kind != packet.PUBREC {
+		delete(e.link.flying, e.ack.ID)
+	}
+	for _, c := range m.claims {
+		if c.to == e.link.session && c.id == e.ack.ID && (c.state == sent || c.state == released) {
+			if e.ack.Kind == packet.PUBREC {
+				c.state = released
+			} else {
+				m.settle(c, done)
+			}
+		}
+	}
+}
+
+// interrupt is the end of a session's connection.
+func (m *model) interrupt(s *session) {
+	for _, c := range m.claims {
+		if c.to == s && c.state == sent {
+			m.interruptClaim(c)
+		} else if c.state == waiting && c.concerns(s) && slices.Contains(c.levelsFor(s), 0) {
+			c.optional = true // it may have been on its way
+		}
+	}
+	m.fetchAgain(s, m.began)
+}
+
+// interruptClaim returns a message that a member has not acknowledged to its group, unless it has QoS 2 [MQTT-4.8.2-4].
+// The member may still get it again when it returns.
+func (m *model) interruptClaim(c *claim) {
+	if c.group != nil && c.sentWith == 1 {
+		c.state, c.made, c.repeat = waiting, m.step, true
+		m.mayRepeat(c)
+	}
+}
+
+func (m *model) mayRepeat(c *claim) {
+	again := *c
+	again.state, again.optional, again.repeat, again.overtaken = waiting, true, true, ""
+	m.add(&again)
+}
+
+// forget makes claims optional that a restart may lose, and allows what it may repeat, see durability.md.
+func (m *model) forget(killed bool) {
+	for _, c := range m.claims {
+		recent := killed && m.began.Sub(c.settled) < unsynced
+		switch {
+		case m.shape == inMemory:
+			c.optional = true
+		case c.state == waiting:
+			volatile := c.session != nil && c.session.ended || c.group != nil && (len(c.group.members) == 0 || c.volatile && m.shape == onDisk)
+			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
+		case c.state == sent && c.sentWith == 1 && c.to.link == nil: // its packet identifier is not stored
+			c.state, c.repeat = waiting, true
+		case recent && (c.state == lost || c.state == done && c.sentWith < 2):
+			m.mayRepeat(c)
+		}
+	}
+}

@@ -1,0 +1,114 @@
+//go:build unix
+
+package stories
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// overhead is more than a PUBLISH of a story needs besides its payload.
+const overhead = 32
+
+// drop notes a loss that the broker has counted.
+func (m *model) drop(e event) {
+	l := new(loss)
+	for _, c := range m.claims {
+		if c.state > sent || c.refused || m.isLost(c) || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
+			continue
+		}
+		if e.client != "" && c.group == nil && c.session.id != e.client {
+			continue
+		}
+		if m.justifies(c, e) {
+			l.among = append(l.among, c)
+		} else if e.name != "" || c.counted == "" {
+			c.counted = e.why.String()
+		}
+	}
+	m.losses = append(m.losses, l)
+}
+
+// isLost reports whether the broker has counted a loss that can only be this claim.
+func (m *model) isLost(c *claim) bool {
+	return slices.ContainsFunc(m.losses, func(l *loss) bool { return len(l.among) == 1 && l.among[0] == c })
+}
+
+// justifies reports whether the situation is a reason to drop the message of a claim.
+func (m *model) justifies(c *claim, e event) bool {
+	if c.state == sent && c.group == nil && e.why != broker.DropSessionEnded && m.shape != inCluster {
+		return false // [MQTT-4.4.0-1]; in a cluster the queue also holds the messages in flight
+	}
+	atMostOnce := c.qos == 0 || slices.Contains(c.levels, 0)
+	switch e.why {
+	case broker.DropExpired:
+		return c.expires.possibly(e.at)
+	case broker.DropQueueFull, broker.DropRefused:
+		return !c.retained && slices.ContainsFunc(m.sessions, func(s *session) bool { return m.overflows(s, c, e.at) })
+	case broker.DropSlow:
+		return m.isSlow(c)
+	case broker.DropDiskFull:
+		return m.diskFull && atMostOnce && !c.retained
+	case broker.DropDenied:
+		return len(m.receivers(c)) == 0 || c.group == nil && !c.session.wants(c.topic)
+	case broker.DropSessionEnded, broker.DropNoMember:
+		if c.group == nil {
+			return c.session.ended
+		}
+		return c.state == sent && c.to.ended || !slices.ContainsFunc(m.receivers(c), func(s *session) bool {
+			return s.link != nil && s.left != m.step || min(c.qos, s.subs[c.group.filter].QoS()) > 0
+		})
+	}
+	return false
+}
+
+func (s *session) wants(name string) bool {
+	for filter := range s.subs {
+		if topic.Match(plain(filter), name) {
+			return true
+		}
+	}
+	return false
+}
+
+// overflows reports whether the queue of a session may exceed its limit with a claim. Expired messages do not count, nor
+// do retained ones before they are sent. A will may fill a queue to twice its limit.
+func (m *model) overflows(s *session, c *claim, at time.Time) bool {
+	n, limit := 1, m.queueLimit()
+	if c.will && c.made == m.step {
+		limit *= 2
+	}
+	for _, x := range m.claims {
+		if x != c && (x.to == s && (x.state == sent || x.state == released) ||
+			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !m.isLost(x) && !x.expires.certainly(at)) {
+			n++
+		}
+	}
+	return c.concerns(s) && n > limit
+}
+
+// isSlow reports whether a live QoS 0 message comes in a burst that exceeds the outbound limit. The clients of a story
+// read at once, so one large message, those in flight, a backlog or retained messages do not make them slow.
+func (m *model) isSlow(c *claim) bool {
+	return !c.retained && c.step == m.step && slices.ContainsFunc(m.sessions, func(s *session) bool {
+		sum, largest := 0, 0
+		for _, x := range m.claims {
+			if x != c && x.concerns(s) && x.step == m.step && !x.retained && (x.group != nil || slices.Contains(x.levels, 0)) {
+				sum, largest = sum+x.size+overhead, max(largest, x.size)
+			}
+		}
+		return c.concerns(s) && sum-largest > m.outboundLimit()
+	})
+}
+
+func (m *model) queueLimit() int {
+	return cmp.Or(m.settings.number("queue"), broker.DefaultQueueMessages)
+}
+
+func (m *model) outboundLimit() int {
+	return cmp.Or(m.settings.number("outbound"), broker.DefaultMaxOutboundBytes)
+}

@@ -1,0 +1,241 @@
+//go:build unix
+
+package stories
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+	"github.com/myelin-mqtt/myelin/test/simulated"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// shape is how the broker keeps its data.
+type shape string
+
+const (
+	inMemory  shape = "memory"
+	onDisk    shape = "disk"
+	inCluster shape = "cluster"
+)
+
+// site runs one broker, or three nodes.
+type site struct {
+	shape    shape
+	settings words
+	rules    *rules
+	dropped  func(event)
+	log      *simulated.Cluster
+	nodes    []*node
+	full     atomic.Bool
+	serving  sync.WaitGroup
+}
+
+// node is a broker from its start to its end.
+type node struct {
+	*broker.Broker
+	listener *listener
+	files    *vfs.MemFS
+	network  *simulated.Node
+	stop     context.CancelFunc
+	killed   atomic.Bool
+	ended    atomic.Bool
+	drops    atomic.Uint64 // those that it has reported
+}
+
+func (s *site) open() {
+	s.nodes = make([]*node, 1)
+	if s.shape == inCluster {
+		s.nodes, s.log = make([]*node, 3), simulated.New("log")
+	}
+	for i := range s.nodes {
+		s.start(i, vfs.NewCrashableMem())
+	}
+}
+
+func (s *site) close() {
+	for _, n := range s.nodes {
+		n.stop()
+	}
+	s.serving.Wait()
+}
+
+func (s *site) options() broker.Options {
+	set := s.settings
+	o := broker.Options{
+		IO: "goroutine", Loops: 1, SysInterval: -1, MaxMemory: -1, MaxReconnects: -1, Authorizer: s.rules,
+		Logger: slog.New(slog.DiscardHandler), MaxOutboundBytes: set.number("outbound"),
+		Queue: broker.QueueOptions{
+			MaxMessages: set.number("queue"), QoS0: set.has("qos0"),
+			Policy: map[string]broker.QueuePolicy{"drop_new": broker.DropNew, "refuse": broker.Refuse}[set.text("policy")],
+		},
+		Shared: map[string]broker.Strategy{
+			"random": broker.Random, "sticky": broker.Sticky, "least_inflight": broker.LeastInflight,
+		}[set.text("shared")],
+	}
+	if *transcript {
+		o.Logger = slog.New(slog.NewTextHandler(os.Stdout, &slog.HandlerOptions{Level: slog.LevelWarn}))
+	}
+	return o
+}
+
+func (s *site) start(i int, files *vfs.MemFS) {
+	n := &node{files: files, listener: &listener{arrivals: make(chan *socket), closed: make(chan struct{})}}
+	o := s.options()
+	o.Listeners = []broker.Listener{{URL: "tcp://story:1883", Open: n.listener}}
+	report := func(e event) {
+		if n.drops.Add(1); !n.killed.Load() {
+			s.dropped(e)
+		}
+	}
+	var observed atomic.Bool // an observer learns more, but misses what is dropped during the start
+	o.Events.Dropped = func(client, name string, why broker.DropReason) {
+		if !observed.Load() {
+			report(event{kind: dropped, client: client, topic: name, why: why})
+		}
+	}
+	n.Broker = s.newBroker(n, fmt.Sprint("node", i+1), o)
+	synctest.Wait()
+	observed.Store(true)
+	n.Observe(func(x broker.Observation) {
+		if x.Kind == broker.Lost || x.Kind == broker.Refused {
+			e := event{kind: dropped, client: x.ClientID, why: x.Why}
+			if x.Message != nil {
+				e.topic, e.name = string(x.Message.Topic()), nameOf(x.Message)
+			}
+			report(e)
+		}
+	})
+	ctx, stop := context.WithCancel(context.Background())
+	n.stop, s.nodes[i] = stop, n
+	s.serving.Go(func() { check(n.Serve(ctx)); n.ended.Store(true) })
+	synctest.Wait()
+}
+
+func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker {
+	switch s.shape {
+	case inCluster:
+		n.network = s.log.Join(name)
+		return must(broker.NewNode(o, func(b store.Node) (store.Cluster, error) {
+			return replicated.Open(context.Background(), n.network, replicated.Options{Node: b, Dir: "data", FS: n.files, Logger: o.Logger})
+		}))
+	case onDisk:
+		// Without the file clock, the wall clock of the bubble tells how long the broker was off, and not the real one.
+		_ = n.files.Remove("data/clock")
+		o.DataDir = "data"
+		hook := reflect.ValueOf(&o).Elem().FieldByName("tuneDisk") // it is for tests, and so not exported
+		*(*func(*disk.Options))(hook.Addr().UnsafePointer()) = func(d *disk.Options) {
+			d.FS, d.ReserveBytes, d.MemTableBytes = gauge{n.files, &s.full}, -1, 256<<10
+		}
+	}
+	return must(broker.New(o))
+}
+
+// kill ends a node, and returns what it had synced to its disk. Nothing that it does from now on has an effect.
+func (n *node) kill() *vfs.MemFS {
+	if n.killed.Store(true); n.network != nil {
+		n.network.Cut(true)
+	}
+	left := n.files.CrashClone(vfs.CrashCloneCfg{RNG: rand.New(rand.NewPCG(0, 0))})
+	n.stop()
+	return left
+}
+
+// uncounted returns how many drops the node has reported that its counters do not show.
+func (n *node) uncounted() int {
+	missing := int(n.drops.Load())
+	for _, count := range n.Stats().Dropped {
+		missing -= int(count)
+	}
+	return missing
+}
+
+// gauge is a file system that reports less than disk.min_free while full is set.
+type gauge struct {
+	vfs.FS
+	full *atomic.Bool
+}
+
+// GetDiskUsage implements vfs.FS.
+func (g gauge) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	const size = 1 << 30
+	if g.full.Load() {
+		return vfs.DiskUsage{TotalBytes: size, AvailBytes: 40 << 20, UsedBytes: size - 40<<20}, nil
+	}
+	return vfs.DiskUsage{TotalBytes: size, AvailBytes: size}, nil
+}
+
+// rules are access rules that allow everything except what a story has denied. They implement broker.ReadFilter.
+type rules struct {
+	filter bool
+	mu     sync.Mutex
+	epoch  uint32
+	denied map[rule]bool
+}
+
+type rule struct{ client, action, topic string }
+
+func (r *rules) set(x rule, denied bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.epoch++
+	r.denied[x] = denied
+}
+
+// denies reports whether an action is denied for any topic that matches filter.
+func (r *rules) denies(client, action, filter string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for x, denied := range r.denied {
+		if denied && x.client == client && x.action == action && topic.Match(filter, x.topic) {
+			return true
+		}
+	}
+	return false
+}
+
+func (r *rules) Access(q *broker.AccessRequest, _ func()) broker.Decision {
+	action := "read"
+	if q.Action == broker.Publish {
+		action = "write"
+	}
+	if q.Action == broker.Subscribe && r.filter || !r.denies(q.Client.ID, action, q.Topic) {
+		return broker.Allow
+	}
+	return broker.Deny
+}
+
+func (r *rules) Epoch() uint32 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.epoch
+}
+
+func (r *rules) Filters() bool { return r.filter }
+
+func seconds(n int) time.Duration { return time.Duration(n) * time.Second }
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](v T, err error) T {
+	check(err)
+	return v
+}

@@ -1,0 +1,130 @@
+//go:build unix
+
+package stories
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"runtime/pprof"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+var (
+	count      = flag.Int("stories", 0, "the number of random stories on each shape; 0: a set that takes a few seconds")
+	duration   = flag.Duration("for", 0, "tell random stories for this long on each shape, in place of -stories")
+	firstSeed  = flag.Uint64("seed", 1, "the seed of the first random story")
+	onlyShape  = flag.String("shape", "", "memory, disk or cluster; default: all")
+	summary    = flag.Bool("summary", false, "continue after a failure, and print the shortest story of each kind")
+	transcript = flag.Bool("transcript", false, "print each line, and the packets and drops that follow it")
+)
+
+var fixedSet = map[shape]int{inMemory: 600, onDisk: 250, inCluster: 80}
+
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // the heap is small, and each story starts new brokers
+	check(os.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1"))
+	os.Exit(m.Run())
+}
+
+func eachShape(t *testing.T, f func(*testing.T, shape)) {
+	if _, known := fixedSet[shape(*onlyShape)]; !known && *onlyShape != "" {
+		t.Fatalf("there is no shape %q", *onlyShape)
+	}
+	for _, on := range []shape{inMemory, onDisk, inCluster} {
+		if *onlyShape == "" || shape(*onlyShape) == on {
+			t.Run(string(on), func(t *testing.T) { f(t, on) })
+		}
+	}
+}
+
+// TestFiles plays the stories that have failed once.
+func TestFiles(t *testing.T) {
+	eachShape(t, func(t *testing.T, on shape) {
+		for _, file := range must(filepath.Glob("testdata/*.story")) {
+			t.Run(strings.TrimSuffix(filepath.Base(file), ".story"), func(t *testing.T) {
+				s, err := read(string(must(os.ReadFile(file))))
+				if err != nil {
+					t.Fatal(err)
+				}
+				if f := play(t, on, s); f != nil {
+					t.Errorf("%s\n%s", f.kind, f.text)
+				}
+			})
+		}
+	})
+}
+
+// finding is a kind of failure.
+type finding struct {
+	failure
+	seeds    []uint64
+	shortest story
+}
+
+func TestRandom(t *testing.T) {
+	eachShape(t, func(t *testing.T, on shape) {
+		found := map[string]*finding{}
+		told, failed, began := 0, 0, time.Now()
+		for seed := *firstSeed; more(on, told, began) && (*summary || failed == 0); seed++ {
+			// If the broker panics, the label in the stack trace tells the seed.
+			pprof.Do(t.Context(), pprof.Labels("seed", fmt.Sprint(seed)), func(context.Context) {
+				if told++; !examine(t, on, seed, found) {
+					failed++
+				}
+			})
+		}
+		t.Logf("%d of %d stories from seed %d fail, in %v", failed, told, *firstSeed, time.Since(began).Round(time.Millisecond))
+		for _, kind := range slices.Sorted(maps.Keys(found)) {
+			f := found[kind]
+			t.Errorf("\n# %s\n# %s\n# on %s, %d times, seeds %v\n%v", kind, f.text, on, len(f.seeds), f.seeds[:min(len(f.seeds), 5)], f.shortest)
+		}
+	})
+}
+
+func more(on shape, told int, began time.Time) bool {
+	switch {
+	case *duration > 0:
+		return time.Since(began) < *duration
+	case *count > 0:
+		return told < *count
+	}
+	return told < fixedSet[on]
+}
+
+// examine plays a random story, and reports whether it holds. It shrinks the first few failures of each kind.
+func examine(t *testing.T, on shape, seed uint64, found map[string]*finding) bool {
+	s := generate(seed)
+	got := play(t, on, s)
+	if got == nil {
+		return true
+	}
+	if found[got.kind] == nil {
+		found[got.kind] = new(finding)
+	}
+	f := found[got.kind]
+	if f.seeds = append(f.seeds, seed); len(f.seeds) > 2 || *transcript && f.shortest != nil {
+		return false
+	}
+	if !*transcript {
+		s = shrink(s, func(s story) bool {
+			other := play(t, on, s)
+			if other == nil || other.kind != got.kind {
+				return false
+			}
+			got = other
+			return true
+		})
+	}
+	if f.shortest == nil || len(s.String()) < len(f.shortest.String()) {
+		f.failure, f.shortest = *got, s
+	}
+	return false
+}
