@@ -91,7 +91,8 @@ func (l *link) ask(w words) *request {
 
 func (l *link) sendMessage(r *request, dup bool) {
 	m := r.message.encode()
-	l.out = packet.AppendMessage(l.out, &m, l.version, packet.PublishOpts{QoS: m.QoS, Retain: m.Retain, Dup: dup, ID: r.id, Expiry: m.Expiry})
+	o := packet.PublishOpts{QoS: m.QoS, Retain: m.Retain, Dup: dup, ID: r.id, Expiry: m.Expiry}
+	l.out = packet.AppendMessage(l.out, &m, l.version, o)
 }
 
 // resume continues the client's QoS 2 messages in a session that is present [MQTT-4.4.0-1]. A client that has withheld

@@ -8,8 +8,8 @@
 //	go test ./test/stories -run Files/disk/NAME -transcript    all that happens in testdata/NAME.story
 //	make stories                                               new stories for hours
 //
-// A story that fails is shrunk and printed. Save it in testdata when you mend the fault. Start with model_test.go and
-// ledger_test.go, which are the specification. story_test.go explains the lines of a story.
+// A story that fails is shrunk and printed. Save it in testdata when you mend the fault. story_test.go explains the
+// lines of a story. Start with it, and then with model_test.go, which is the specification.
 //
 // Stories run in a testing/synctest bubble, so time is virtual, and the broker is at rest after each line. The test
 // therefore does not see races between clients, or a crash in the middle of a write. The crash tests of package broker,

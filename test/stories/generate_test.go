@@ -81,8 +81,10 @@ func (g *generator) event(c string) string {
 		return g.connect("p")
 	case n < 72 && g.uses["hold"]:
 		return c + pick(g, " hold", " hold", " hold", " ack", " ack one")
-	case n >= 72 && n < 78 && g.uses["batch"]:
+	case n >= 72 && n < 76 && g.uses["batch"]:
 		return g.batch(c)
+	case n >= 76 && n < 78 && g.uses["batch"]:
+		return c + " sub " + pick(g, g.held[c]...) + g.qos() + " amid=" + pick(g, g.topics...)
 	case n >= 78 && n < 84 && g.uses["rules"]:
 		return g.rule(c)
 	case n >= 84 && n < 87 && g.uses["disk"]:

@@ -23,7 +23,7 @@ type claim struct {
 	optional bool         // it may come, but need not
 	refused  bool         // the publisher was refused, so it is optional and takes no room
 	repeat   bool         // it may come again, as QoS 1 allows
-	volatile bool         // its group had no durable member
+	volatile bool         // its group had no durable member, so a single broker keeps it in memory
 	made     int          // the step in which it began to wait
 
 	state     state
@@ -95,6 +95,13 @@ func (m *model) receivers(c *claim) []*session {
 // concerns reports whether a claim may be in the queue of a session.
 func (c *claim) concerns(s *session) bool {
 	return c.session == s || c.to == s || c.group != nil && (slices.Contains(c.group.members, s) || slices.Contains(c.former, s))
+}
+
+// allow lets a message also come with the QoS that a subscription has been granted.
+func (c *claim) allow(granted packet.QoS) {
+	if !slices.Contains(c.levels, min(c.qos, granted)) {
+		c.levels = append(c.levels, min(c.qos, granted))
+	}
 }
 
 // levelsFor returns each QoS with which a session may get the message of a claim.
@@ -302,47 +309,6 @@ func (m *model) objection(c *claim, e event) string {
 	return ""
 }
 
-// checkOrder fails if a message was overtaken, and notes which ones it overtakes.
-func (m *model) checkOrder(c *claim, e event) {
-	if c.overtaken != "" {
-		m.fail(c.overtaken, "%v comes too late", c)
-	}
-	if c.group != nil || c.retained || c.repeat || c.name == "empty" {
-		return
-	}
-	ahead := 0
-	for _, old := range m.claims[:slices.Index(m.claims, c)] {
-		if old.state != waiting || !old.concerns(c.session) {
-			continue
-		}
-		same := old.from == c.from && old.topic == c.topic && !old.retained && !old.will && !c.will
-		switch {
-		case old.group != nil || old.optional || old.name == "empty":
-		case same && old.qos == c.qos && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
-			old.overtaken = "message overtaken by a later one"
-		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
-			old.overtaken = "message overtaken by one with QoS 0"
-		case old.retained && !old.unordered:
-			old.overtaken = "retained message overtaken by a live one"
-		}
-		if old.qos > 0 {
-			ahead++
-		}
-	}
-}
-
-// stopsWaiting reports whether the live messages of a session may go ahead of its retained ones: when they reach half of
-// the queue's limit or the outbound limit, or when the connection ends.
-func (m *model) stopsWaiting(s *session) bool {
-	n, size := 0, 0
-	for _, c := range m.claims {
-		if c.concerns(s) && c.state <= released && !c.retained {
-			n, size = n+1, size+c.size+overhead
-		}
-	}
-	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
-}
-
 func (m *model) acknowledge(e event) {
 	if e.ack.Kind != packet.PUBREC {
 		delete(e.link.flying, e.ack.ID)
@@ -393,7 +359,7 @@ func (m *model) forget(killed bool) {
 		case m.shape == inMemory:
 			c.optional = true
 		case c.state == waiting:
-			volatile := c.session != nil && c.session.ended || c.group != nil && (len(c.group.members) == 0 || c.volatile && m.shape == onDisk)
+			volatile := c.session != nil && c.session.ended || c.group != nil && len(c.group.members) == 0 || c.volatile
 			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
 		case c.state == sent && c.sentWith == 1 && c.to.link == nil: // its packet identifier is not stored
 			c.state, c.repeat = waiting, true

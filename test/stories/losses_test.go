@@ -75,8 +75,8 @@ func (s *session) wants(name string) bool {
 	return false
 }
 
-// overflows reports whether the queue of a session may exceed its limit with a claim. Expired messages do not count, nor
-// do retained ones before they are sent. A will may fill a queue to twice its limit.
+// overflows reports whether the queue of a session may exceed its limit with a claim. Expired messages do not count,
+// nor do retained ones before they are sent. A will may fill a queue to twice its limit.
 func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	n, limit := 1, m.queueLimit()
 	if c.will && c.made == m.step {

@@ -145,6 +145,15 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 	return must(broker.New(o))
 }
 
+// lag delays all nodes of a cluster but one.
+func (s *site) lag(except int, d time.Duration) {
+	for i, n := range s.nodes {
+		if i != except {
+			n.network.Lag(d)
+		}
+	}
+}
+
 // kill ends a node, and returns what it had synced to its disk. Nothing that it does from now on has an effect.
 func (n *node) kill() *vfs.MemFS {
 	if n.killed.Store(true); n.network != nil {

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// socket is one end of a pair of Unix sockets. The broker needs a real descriptor, but a goroutine that waits in the
-// network poller would stop the clock of the bubble. So the two ends wake each other through a sync.Cond.
+// socket is one end of a pair of Unix sockets. With a real descriptor the broker reads and writes as it does in
+// production. A goroutine that waits in the network poller would stop the clock of the bubble, so the two ends wake
+// each other through a sync.Cond.
 type socket struct {
 	fd       int
 	changed  *sync.Cond // of both ends; its lock guards the fields below

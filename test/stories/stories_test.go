@@ -62,6 +62,28 @@ func TestFiles(t *testing.T) {
 	})
 }
 
+func TestShrink(t *testing.T) {
+	s := story{"set queue=2 qos0", "a sub t qos=1", "wait 5", "p pub u; pub t qos=2 retain", "a drop"}
+	got := shrink(s, func(s story) bool {
+		return strings.Contains(s.String(), "sub t") && strings.Contains(s.String(), "retain")
+	})
+	if want := (story{"a sub t", "p pub t retain"}); !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAPrintedStoryCanBeRead(t *testing.T) {
+	for seed := range uint64(200) {
+		want := generate(seed)
+		if got, err := read("# a comment\n" + want.String()); err != nil || !slices.Equal(got, want) {
+			t.Fatalf("seed %d: got %q, %v; want %q", seed, got, err, want)
+		}
+	}
+	if _, err := read("a pub t qso=1"); err == nil {
+		t.Error("an unknown option is accepted")
+	}
+}
+
 // finding is a kind of failure.
 type finding struct {
 	failure
@@ -84,7 +106,8 @@ func TestRandom(t *testing.T) {
 		t.Logf("%d of %d stories from seed %d fail, in %v", failed, told, *firstSeed, time.Since(began).Round(time.Millisecond))
 		for _, kind := range slices.Sorted(maps.Keys(found)) {
 			f := found[kind]
-			t.Errorf("\n# %s\n# %s\n# on %s, %d times, seeds %v\n%v", kind, f.text, on, len(f.seeds), f.seeds[:min(len(f.seeds), 5)], f.shortest)
+			first := f.seeds[:min(len(f.seeds), 5)]
+			t.Errorf("\n# %s\n# %s\n# on %s, %d times, seeds %v\n%v", kind, f.text, on, len(f.seeds), first, f.shortest)
 		}
 	})
 }

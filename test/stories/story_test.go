@@ -15,6 +15,7 @@ import (
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
 //	a sub t qos=1 nolocal rap rh=1                                       rap is Retain As Published, rh Retain Handling
+//	a sub t qos=1 amid=t                                                 replaces it while client q publishes to t
 //	a unsub t
 //	a pub t qos=1 retain expiry=3 size=20000 times=3 empty
 //	a pub t; sub t; pub t                                                several packets in one write
@@ -37,7 +38,7 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue policy qos0 shared outbound filter v3 keep clean window node will qos retain delay
-	nolocal rap rh expiry size times empty one down`)
+	nolocal rap rh amid expiry size times empty one down`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{

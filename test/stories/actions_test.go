@@ -1,0 +1,194 @@
+//go:build unix
+
+package stories
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// act does what a line with a client says.
+func (p *player) act(c *client, parts []words) {
+	switch w, l := parts[0], c.link; w[0] {
+	case "connect":
+		p.connect(c, w)
+	case "hold":
+		c.holds = true
+	case "ack":
+		if c.holds = c.holds && w.has("one"); l != nil {
+			l.acknowledge(1, p.record)
+			p.step(func() {})
+		}
+	case "drop", "disconnect":
+		if l != nil {
+			p.leave(l, w)
+		}
+	default:
+		if l == nil {
+			p.connect(c, c.last)
+		}
+		switch {
+		case c.link == nil || p.model.failure != nil:
+		case w.text("amid") != "" && c.link.session.subs[w[1]] != nil:
+			p.replace(c.link, w)
+		default:
+			p.write(c.link, parts)
+		}
+	}
+}
+
+func (p *player) connect(c *client, w words) {
+	l := &link{client: c, node: max(w.number("node")-1, 0) % len(p.nodes), version: packet.V5}
+	k := packet.Connect{ClientID: c.id, CleanStart: w.has("clean"), SessionExpiry: uint32(w.number("keep"))}
+	if k.ReceiveMax = uint16(w.number("window")); w.has("v3") {
+		l.version, k.CleanStart, k.SessionExpiry, k.ReceiveMax = packet.V311, k.SessionExpiry == 0, min(k.SessionExpiry, 1)*3600, 0
+	}
+	r := l.ask(w)
+	if name := w.text("will"); name != "" {
+		r.message = p.newMessage(l, name, w)
+		if k.Will = (&packet.Will{Message: r.message.encode()}); !w.has("v3") {
+			k.Will.Delay = uint32(w.number("delay"))
+		}
+	}
+	k.Version, l.socket = l.version, p.nodes[l.node].listener.dial()
+	l.send(&k)
+	p.links, c.last = append(p.links, l), w
+	p.step(func() {
+		if p.model.connect(l, &k, r); !l.closed {
+			c.link = l
+		}
+	})
+}
+
+func (p *player) leave(l *link, w words) {
+	will := w[0] == "drop" || w.has("will") && l.version == packet.V5
+	switch {
+	case w[0] == "drop":
+		l.close()
+		p.links = slices.DeleteFunc(p.links, func(x *link) bool { return x == l })
+	case will:
+		l.send(&packet.Disconnect{Code: packet.DisconnectWithWillMessage})
+	default:
+		l.send(&packet.Disconnect{})
+	}
+	l.deaf = true
+	p.step(func() { p.model.disconnect(l, will) })
+}
+
+// write sends packets in one write.
+func (p *player) write(l *link, parts []words) {
+	var all []*request
+	for _, w := range parts {
+		for range max(w.number("times"), 1) {
+			if w[0] == "sub" && !p.mayUse(l.client, w[1]) || l.closed {
+				continue
+			}
+			all = append(all, p.request(l, w))
+			// A refusal ends a 3.1.1 connection, and nobody could tell what became of the packets behind it.
+			if l.version < packet.V5 && (p.full.Load() || p.settings.text("policy") == "refuse") {
+				p.step(func() { p.model.request(l, all) })
+				all = nil
+			}
+		}
+	}
+	if len(all) > 0 {
+		p.step(func() { p.model.request(l, all) })
+	}
+}
+
+// replace replaces a subscription while another client publishes with each QoS. In a cluster the other nodes lag,
+// so that messages arrive between the SUBSCRIBE and its SUBACK.
+func (p *player) replace(l *link, w words) {
+	if q := p.clients["q"]; q == nil || q.link == nil {
+		line := p.model.line
+		p.tell("q connect node=2")
+		p.model.line = line
+	}
+	q := p.clients["q"].link
+	if q == nil || q == l {
+		return
+	}
+	p.lag(l.node, 4*time.Millisecond)
+	var traffic []*request
+	var subscribe *request
+	for i := range 6 {
+		if i == 1 {
+			subscribe = p.request(l, w)
+		}
+		traffic = append(traffic, p.request(q, words{"pub", w.text("amid"), fmt.Sprint("qos=", (i+1)%3)}))
+		p.exchange()
+		time.Sleep(time.Millisecond)
+	}
+	p.lag(l.node, 0)
+	p.step(func() {
+		p.model.request(q, traffic)
+		p.model.request(l, []*request{subscribe})
+	})
+}
+
+func (p *player) request(l *link, w words) *request {
+	r := l.ask(w)
+	switch w[0] {
+	case "sub":
+		l.send(&packet.Subscribe{
+			ID: r.id, SubID: p.model.identify(w[1]), Filters: []packet.Subscription{{Filter: w[1], Options: subOptions(l, w)}},
+		})
+	case "unsub":
+		l.send(&packet.Unsubscribe{ID: r.id, Filters: []string{w[1]}})
+	case "pub":
+		r.message = p.newMessage(l, w[1], w)
+		if l.sendMessage(r, false); r.message.qos == 0 {
+			l.answer(r.id, packet.Success)
+		}
+	}
+	return r
+}
+
+// mayUse reports whether a client may subscribe to a filter. MQTT 3.1.1 does not tell which subscription a message is
+// for. So such a client has either one shared subscription or none.
+func (p *player) mayUse(c *client, filter string) bool {
+	if !strings.HasPrefix(filter, "$share/") {
+		filter = "not shared"
+	}
+	c.only = cmp.Or(c.only, filter)
+	return !p.old[c.id] || c.only == filter
+}
+
+func subOptions(l *link, w words) packet.SubOptions {
+	o := packet.SubOptions(w.number("qos"))
+	if l.version < packet.V5 {
+		return o
+	}
+	if w.has("nolocal") && !strings.HasPrefix(w[1], "$share/") { // [MQTT-3.8.3-4]
+		o |= packet.NoLocal
+	}
+	if w.has("rap") {
+		o |= packet.RetainAsPublished
+	}
+	return o | packet.SubOptions(w.number("rh"))<<packet.RetainHandlingShift
+}
+
+func (p *player) newMessage(l *link, topic string, w words) *message {
+	p.names++
+	m := &message{name: fmt.Sprint("m", p.names), from: l.id, topic: topic, qos: packet.QoS(w.number("qos")), retain: w.has("retain")}
+	if m.size, m.will = w.number("size"), w[0] == "connect"; w.has("empty") {
+		m.name, m.size = "empty", 0
+	}
+	if l.version == packet.V5 {
+		m.expiry = w.number("expiry")
+	}
+	return m
+}
+
+func (m *message) encode() packet.Message {
+	x := packet.Message{Topic: m.topic, QoS: m.qos, Retain: m.retain, Expiry: uint32(m.expiry), HasExpiry: m.expiry > 0}
+	if m.name != "empty" {
+		x.Payload = fmt.Appendf(nil, "%-*s", m.size, m.name)
+	}
+	return x
+}

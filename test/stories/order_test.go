@@ -1,0 +1,48 @@
+//go:build unix
+
+package stories
+
+import (
+	"slices"
+)
+
+// checkOrder fails if a message was overtaken, and notes which ones it overtakes.
+func (m *model) checkOrder(c *claim, e event) {
+	if c.overtaken != "" {
+		m.fail(c.overtaken, "%v comes too late", c)
+	}
+	if c.group != nil || c.retained || c.repeat || c.name == "empty" {
+		return
+	}
+	ahead := 0
+	for _, old := range m.claims[:slices.Index(m.claims, c)] {
+		if old.state != waiting || !old.concerns(c.session) {
+			continue
+		}
+		same := old.from == c.from && old.topic == c.topic && !old.retained && !old.will && !c.will
+		switch {
+		case old.group != nil || old.optional || old.name == "empty":
+		case same && old.qos == c.qos && len(old.levels) == 1 && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
+			old.overtaken = "message overtaken by a later one"
+		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
+			old.overtaken = "message overtaken by one with QoS 0"
+		case old.retained && !old.unordered:
+			old.overtaken = "retained message overtaken by a live one"
+		}
+		if old.qos > 0 {
+			ahead++
+		}
+	}
+}
+
+// stopsWaiting reports whether the live messages of a session may go ahead of its retained ones: when they reach
+// half of the queue's limit or the outbound limit, or when the connection ends.
+func (m *model) stopsWaiting(s *session) bool {
+	n, size := 0, 0
+	for _, c := range m.claims {
+		if c.concerns(s) && c.state <= released && !c.retained {
+			n, size = n+1, size+c.size+overhead
+		}
+	}
+	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
+}
