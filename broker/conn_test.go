@@ -2,7 +2,6 @@ package broker
 
 import (
 	"io"
-	"net"
 	"slices"
 	"strings"
 	"testing"
@@ -85,19 +84,25 @@ func TestCongestionEndsWhereMoreIsQueuedMeanwhile(t *testing.T) {
 func TestKeepAliveOfAClientThatDoesNotRead(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
-		r := start(t, Options{IO: io, SysInterval: -1, MaxOutboundBytes: 1 << 16})
-		p, _ := r.connect(packet.Connect{ClientID: "p", CleanStart: true, KeepAlive: 1})
-		if err := p.c.(*net.TCPConn).SetReadBuffer(4096); err != nil { // so that few answers fill it
-			t.Fatal(err)
+		// More than the sockets hold waits for the client from the start. Its own pings would need millions of answers.
+		fill := func(c *Client, _ bool) {
+			server := c.io.Data.(*conn).b.net
+			tt := server.Borrow()
+			defer server.Return(tt)
+			c.io.Append(tt, make([]byte, 16<<20))
 		}
-		go func() { // until the broker stops reading, and closes the connection
-			pings := []byte(strings.Repeat("\xc0\x00", 1<<16))
+		r := start(t, Options{IO: io, SysInterval: -1, MaxOutboundBytes: 1 << 16, Events: Events{Connected: fill}})
+		p := r.dial(packet.V5)
+		p.send(&packet.Connect{Version: packet.V5, ClientID: "p", CleanStart: true, KeepAlive: 1})
+		go func() { // until the broker closes the connection
+			pings := []byte(strings.Repeat("\xc0\x00", 1<<10))
 			for {
 				if _, err := p.c.Write(pings); err != nil {
 					return
 				}
 			}
 		}()
+		r.logs.await(t, "keep alive timeout")
 		eventually(t, "cut off", func() bool { return r.Stats().Connected == 0 })
 		p.c.Close()
 	})

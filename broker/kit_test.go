@@ -91,6 +91,12 @@ func (l *logs) String() string {
 	return l.b.String()
 }
 
+// await waits for a text. The broker may change a counter or a state before it logs that.
+func (l *logs) await(t testing.TB, text string) {
+	t.Helper()
+	eventually(t, "a log line with "+text, func() bool { return strings.Contains(l.String(), text) })
+}
+
 // running is a broker under test.
 type running struct {
 	*Broker

@@ -120,9 +120,8 @@ func TestCrowdShutsNobodyOut(t *testing.T) {
 	r.client("late")
 	g.wait.Store(0)
 	eventually(t, "calm", func() bool { return r.Stats().Load == Normal })
-	if log := r.logs.String(); !strings.Contains(log, "broker is crowded") || !strings.Contains(log, "load is normal again") {
-		t.Errorf("log:\n%s", log)
-	}
+	r.logs.await(t, "broker is crowded")
+	r.logs.await(t, "load is normal again")
 }
 
 // TestOverload checks that a busy broker refuses new clients and serves the others, and that an overloaded one drops

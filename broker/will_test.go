@@ -40,9 +40,7 @@ func TestDelayedWillIsAuthorizedWhenDue(t *testing.T) {
 		}
 		eventually(t, "the will to be revoked", func() bool { return r.Stats().DeniedPublishes == 1 })
 		s.quiet()
-		if log := r.logs.String(); !strings.Contains(log, `msg="will revoked" client="p w/lost"`) {
-			t.Errorf("the log:\n%s", log)
-		}
+		r.logs.await(t, `msg="will revoked" client="p w/lost"`)
 	})
 }
 

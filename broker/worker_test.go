@@ -1,11 +1,13 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
 	"runtime"
 	"sync/atomic"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -15,7 +17,6 @@ type expensiveRules struct {
 	began, goOn chan struct{}
 	busy        atomic.Int32 // decisions about the client "busy"
 	before      atomic.Int32 // those before the first one about another client
-	free        bool         // they cost nothing
 }
 
 func (d *expensiveRules) Epoch() uint32 { return 1 }
@@ -25,9 +26,7 @@ func (d *expensiveRules) Access(q *AccessRequest, _ func()) Decision {
 		d.before.CompareAndSwap(-1, d.busy.Load())
 		return Allow
 	}
-	if !d.free {
-		q.Work = maxWorkPerFeed + 2000
-	}
+	q.Work = maxWorkPerFeed + 2000
 	if d.busy.Add(1) == 1 {
 		close(d.began)
 		<-d.goOn
@@ -38,35 +37,27 @@ func (d *expensiveRules) Access(q *AccessRequest, _ func()) Decision {
 	return Allow
 }
 
-// TestFanOutTakesTurns checks that a client with many subscribers does not block others on its loop.
+// TestFanOutTakesTurns checks that a client with many subscribers gives up its loop after a bounded number of messages.
+// TestExpensiveDecisionsTakeTurns checks that other clients get their turn then.
 func TestFanOutTakesTurns(t *testing.T) {
 	t.Parallel()
-	if runtime.GOOS != "linux" {
-		t.Skip("clients share a loop with the reactor only")
-	}
-	const many, subscribers = 1000, 200
-	d := &expensiveRules{began: make(chan struct{}), goOn: make(chan struct{}), free: true}
-	d.before.Store(-1)
-	r := start(t, Options{IO: "reactor", Loops: 1, SysInterval: -1, Authorizer: d})
+	const subscribers = 25 * deliveriesPerWork
+	const most = maxWorkPerFeed/(subscribers/deliveriesPerWork) + 1
+	r := start(t, Options{IO: "goroutine", SysInterval: -1})
 	for range subscribers {
-		s, err := r.Subscribe("new/#", SubscribeOptions{}, func(*Message) {})
+		s, err := r.Subscribe("t", SubscribeOptions{}, func(*Message) {})
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer s.Close()
 	}
-	busy, other := r.client("busy"), r.client("other")
-	var publishes []packet.Packet
-	for i := range many {
-		publishes = append(publishes, message(fmt.Sprint("new/", i), "", 0, 0))
-	}
-	busy.send(publishes...)
-	<-d.began
-	other.send(message("a", "", 0, 0))
-	close(d.goOn)
-	eventually(t, "all decisions", func() bool { return d.busy.Load() == many && d.before.Load() >= 0 })
-	if n, most := int(d.before.Load()), maxWorkPerFeed/(subscribers/deliveriesPerWork)+1; n > 2*most {
-		t.Errorf("%d messages to %d subscribers came before the other client's", n, subscribers)
+	r.waitUntilLoopIdle(r.client("busy"))
+	tt := r.net.Borrow()
+	defer r.net.Return(tt)
+	publish := message("t", "", 0, 0).Append(nil, packet.V5)
+	used, err := (&handler{r.Broker}).Feed(tt, r.online("busy"), bytes.Repeat(publish, 2*most))
+	if n := used / len(publish); err != transport.ErrYield || n > most {
+		t.Errorf("got %v after %d messages to %d subscribers, want %v after %d at most", err, n, subscribers, transport.ErrYield, most)
 	}
 }
 
