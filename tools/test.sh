@@ -17,7 +17,7 @@ without_race='
 	internal/monitor/series internal/monitor/slo internal/mosquitto internal/observe/traffic internal/observe/trends
 	internal/server/config internal/tools/show internal/tools/watch
 	internal/wire/capture internal/wire/decrypt internal/wire/dissect internal/wire/hextext internal/wire/inspect internal/wire/tcp
-	test/architecture test/bench/scale test/diskfull test/install test/released test/stories'
+	test/architecture test/bench/scale test/diskfull test/install test/released'
 # Their tests that start goroutines are named Concurrent, and run again with the race detector.
 concurrent_in='packet internal/base/histogram internal/base/loglimit internal/core/quota internal/core/route'
 # These tests run again without the race detector. They count allocations, which it changes, or try very many cases.

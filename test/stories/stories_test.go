@@ -23,12 +23,16 @@ var (
 	firstSeed  = flag.Uint64("seed", 1, "the seed of the first random story")
 	onlyShape  = flag.String("shape", "", "memory, disk or cluster; default: all")
 	summary    = flag.Bool("summary", false, "continue after a failure, and print the shortest story of each kind")
+	shrinks    = flag.Int("shrink", 2, "the number of failures of each kind that are shrunk and logged")
 	transcript = flag.Bool("transcript", false, "print each line, and the packets and drops that follow it")
 )
 
-var fixedSet = map[shape]int{inMemory: 600, onDisk: 250, inCluster: 80}
+var fixedSet = map[shape]int{inMemory: 700, onDisk: 300, inCluster: 100}
 
 func TestMain(m *testing.M) {
+	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+		fixedSet = map[shape]int{inMemory: 200, onDisk: 60, inCluster: 20}
+	}
 	debug.SetGCPercent(800) // the heap is small, and each story starts new brokers
 	check(os.Setenv("GODEBUG", os.Getenv("GODEBUG")+",tracebacklabels=1"))
 	os.Exit(m.Run())
@@ -133,10 +137,10 @@ func examine(t *testing.T, on shape, seed uint64, found map[string]*finding) boo
 		found[got.kind] = new(finding)
 	}
 	f := found[got.kind]
-	if f.seeds = append(f.seeds, seed); len(f.seeds) > 2 || *transcript && f.shortest != nil {
+	if f.seeds = append(f.seeds, seed); len(f.seeds) > *shrinks && f.shortest != nil {
 		return false
 	}
-	if !*transcript {
+	if *shrinks > 0 && !*transcript {
 		s = shrink(s, func(s story) bool {
 			other := play(t, on, s)
 			if other == nil || other.kind != got.kind {
@@ -145,6 +149,7 @@ func examine(t *testing.T, on shape, seed uint64, found map[string]*finding) boo
 			got = other
 			return true
 		})
+		t.Logf("seed %d: %s: %s", seed, got.kind, strings.Join(s, " | "))
 	}
 	if f.shortest == nil || len(s.String()) < len(f.shortest.String()) {
 		f.failure, f.shortest = *got, s
