@@ -1,6 +1,24 @@
-// Package released lists what the releases, commits 1b3d19d and 2f447d3, promise to users and their programs. Its tests
-// compile a use of each exported name of the Go API. The lists in testdata are compared with the program by
-// TestReleased in internal/cli, internal/server/config, internal/server/metrics, internal/server/api and broker.
+// Package released holds what the releases, commits 1b3d19d and 2f447d3, promise to users and their programs.
 //
+// # Names
+//
+// Its tests compile a use of each exported name of the Go API. The lists in testdata are compared with the program by
+// TestReleased in internal/cli, internal/server/config, internal/server/metrics, internal/server/api and broker.
 // No name is ever removed from these lists. A renamed thing keeps its old name as an alias.
+//
+// # Data
+//
+// The archives in testdata/2f447d3 have files that the program of that commit wrote: as a broker, as three nodes of a
+// cluster with a monitor, as a leaf with its hub, and with `myelin key`. Each server was ended with SIGKILL. The tests
+// start today's program on them, and check through MQTT that each message arrives once and in order. sessions_test.go
+// says what the clients left, data_test.go how the servers ran, and keys_test.go what was sealed. The keys and the
+// cluster's secret were made for these tests.
+//
+// The functions named write in these files made the archives, and they are never made again. For a new release, add
+// it to releases in archive_test.go, build its program, and run
+//
+//	go test ./test/released -record /path/to/myelin
+//
+// The data of 1b3d19d are beside the packages that read them: internal/core/store/storetest, internal/monitor and
+// client.
 package released

@@ -1,0 +1,102 @@
+//go:build unix
+
+package released
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+)
+
+// releases lists the folders of testdata that have archives. -record writes to the last one.
+var releases = []string{"2f447d3"}
+
+const (
+	notesFile   = "notes.json"
+	reserveFile = "reserve" // space that a broker keeps free; it has no data
+)
+
+// forReleases unpacks the archive of each release, and calls check with today's program. With -record, it first calls
+// write with that program, unless the archive exists.
+func forReleases(t *testing.T, archive string, write, check func(*site)) {
+	t.Parallel()
+	today, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for i, release := range releases {
+		t.Run(release, func(t *testing.T) {
+			name := filepath.Join("testdata", release, archive+".tar.gz")
+			if _, err := os.Stat(name); err != nil && *record != "" && i == len(releases)-1 {
+				old := &site{T: t, program: *record, dir: t.TempDir(), notes: notes{Time: time.Now().UTC()}}
+				write(old)
+				old.pack(name)
+			}
+			s := &site{T: t, program: today, dir: t.TempDir()}
+			s.unpack(name)
+			check(s)
+		})
+	}
+}
+
+// pack writes the files of the site and its notes to an archive.
+func (s *site) pack(archive string) {
+	if s.Failed() {
+		s.FailNow()
+	}
+	text, err := json.MarshalIndent(s.notes, "", "\t")
+	s.must(err)
+	s.write(notesFile, text)
+	var b bytes.Buffer
+	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
+	s.must(err)
+	w := tar.NewWriter(z)
+	s.must(fs.WalkDir(os.DirFS(s.dir), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir():
+			return w.WriteHeader(&tar.Header{Name: name + "/", Mode: 0o700})
+		case !d.Type().IsRegular() || d.Name() == reserveFile:
+			return nil
+		}
+		content := s.read(name)
+		if bytes.Contains(content, []byte(s.dir)) {
+			s.Errorf("%s contains the path %s", name, s.dir)
+		}
+		s.must(w.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(content))}))
+		_, err = w.Write(content)
+		return err
+	}))
+	s.must(errors.Join(w.Close(), z.Close(), os.MkdirAll(filepath.Dir(archive), 0o755), os.WriteFile(archive, b.Bytes(), 0o644)))
+}
+
+func (s *site) unpack(archive string) {
+	packed, err := os.ReadFile(archive)
+	s.must(err)
+	z, err := gzip.NewReader(bytes.NewReader(packed))
+	s.must(err)
+	for r := tar.NewReader(z); ; {
+		h, err := r.Next()
+		if err == io.EOF {
+			break
+		}
+		s.must(err)
+		if h.Typeflag == tar.TypeDir {
+			s.must(os.MkdirAll(s.path(h.Name), 0o700))
+			continue
+		}
+		content, err := io.ReadAll(r)
+		s.must(err)
+		s.write(h.Name, content)
+	}
+	s.must(json.Unmarshal(s.read(notesFile), &s.notes))
+}
