@@ -80,10 +80,10 @@ func (m *model) publish(x *message, doubtful bool) {
 	}
 	for _, filter := range slices.Sorted(maps.Keys(m.groups)) {
 		if g := m.groups[filter]; topic.Match(plain(filter), x.topic) {
-			durable := slices.ContainsFunc(g.members, func(s *session) bool { return s.expiry > 0 })
-			m.add(&claim{message: x, group: g, optional: doubtful || len(m.readers(g, x)) == 0, volatile: !durable && m.shape != inCluster})
+			m.entitleGroup(g, x, doubtful)
 		}
 	}
+	m.noteStranded()
 	if x.retain {
 		m.retain(x, doubtful)
 	}
@@ -95,12 +95,12 @@ func (m *model) entitle(s *session, x *message, doubtful bool) {
 	for filter, sub := range s.subs {
 		if own := sub.NoLocal() && x.from == s.id; matches(filter, x) && (!own || x.will) { // [MQTT-3.8.3-3]
 			c.filters, c.optional = append(c.filters, filter), c.optional && own
-			c.levels[0] = max(c.levels[0], min(x.qos, sub.QoS()))
+			c.levels[0], c.flagged = max(c.levels[0], min(x.qos, sub.QoS())), c.flagged || x.retain && sub.RetainAsPublished()
 		}
 	}
 	for filter, o := range s.removed { // an UNSUBSCRIBE takes effect by the time of its UNSUBACK
 		if matches(filter, x) {
-			c.levels = append(c.levels, min(x.qos, o.QoS()))
+			c.levels, c.flagged = append(c.levels, min(x.qos, o.QoS())), c.flagged || x.retain && o.RetainAsPublished()
 		}
 	}
 	away, leaving, readable := s.link == nil && s.left != m.step, s.left == m.step, m.mayRead(s, x.topic)
@@ -110,6 +110,21 @@ func (m *model) entitle(s *session, x *message, doubtful bool) {
 	case !readable && m.rules.filter: // without the filter, its subscription is revoked when it returns
 	default:
 		c.optional = c.optional || doubtful || !readable || s.ended || leaving && c.levels[0] == 0
+		m.add(c)
+	}
+}
+
+// entitleGroup gives a group one claim, which any member can settle that may read the message.
+func (m *model) entitleGroup(g *group, x *message, doubtful bool) {
+	durable := slices.ContainsFunc(g.members, func(s *session) bool { return s.expiry > 0 })
+	c := &claim{message: x, group: g, flagged: x.retain, volatile: !durable && m.shape != inCluster}
+	for _, s := range m.sessions {
+		if o, removed := s.removed[g.filter]; removed {
+			c.former = append(c.former, s)
+			c.allow(o.QoS())
+		}
+	}
+	if c.optional = doubtful || len(m.readers(g, x)) == 0; len(g.members)+len(c.former) > 0 {
 		m.add(c)
 	}
 }
@@ -168,6 +183,7 @@ func (m *model) subscribe(s *session, filter string, o packet.SubOptions) {
 				}
 			}
 			c.allow(highest)
+			c.flagged = c.flagged || c.retain && o.RetainAsPublished()
 			c.optional = c.optional || c.retained && fetches
 		}
 	}
@@ -192,7 +208,7 @@ func (m *model) offer(s *session, filter string, x *message, optional bool) {
 	if x.name != "empty" { // [MQTT-3.3.1-7]
 		m.add(&claim{
 			message: x, session: s, retained: true, filters: []string{filter}, levels: []packet.QoS{min(x.qos, s.subs[filter].QoS())},
-			optional: optional || !m.mayRead(s, x.topic),
+			flagged: true, optional: optional || !m.mayRead(s, x.topic),
 		})
 	}
 }
@@ -227,15 +243,14 @@ func (m *model) leaveGroup(s *session, filter string) {
 	if g == nil || !slices.Contains(g.members, s) {
 		return
 	}
-	if g.members = slices.DeleteFunc(g.members, func(x *session) bool { return x == s }); len(g.members) == 0 {
-		delete(m.groups, filter)
-	}
+	g.members = slices.DeleteFunc(g.members, func(x *session) bool { return x == s })
 	for _, c := range m.claims {
 		if c.group == g {
 			c.allow(s.subs[filter].QoS())
 			c.former = append(c.former, s)
 		}
 	}
+	m.noteStranded()
 }
 
 // unsubscribe removes a subscription. The messages that came for it from the given step on need not be delivered.

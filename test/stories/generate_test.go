@@ -23,10 +23,18 @@ type generator struct {
 
 var features = strings.Fields("v3 shared retain will expiry hold queue qos0 large rules disk restart kill batch options")
 
+// themes are features that often fail together. A story has one of them besides its random features.
+var themes = []string{
+	"", "", "shared hold", "shared rules restart", "queue expiry", "queue rules restart", "retain hold", "will disk", "qos0 large",
+}
+
 func generate(seed uint64) story {
 	g := &generator{Rand: rand.New(rand.NewPCG(seed, 28)), uses: map[string]bool{}, held: map[string][]string{}}
 	for _, f := range features {
 		g.uses[f] = g.IntN(5) < 2
+	}
+	for f := range strings.FieldsSeq(pick(g, themes...)) {
+		g.uses[f] = true
 	}
 	g.clients = []string{"a", "b", "c", "d"}[:2+g.IntN(3)]
 	g.topics = []string{"t/1", "t/2", "u"}[:1+g.IntN(3)]
@@ -34,6 +42,12 @@ func generate(seed uint64) story {
 	s := story{g.settings()}
 	for _, c := range g.clients {
 		s = append(s, g.connect(c), c+" "+g.subscribe(c))
+		if g.uses["shared"] && g.IntN(2) == 0 {
+			s = append(s, c+" "+g.subscribe(c))
+		}
+		if g.uses["hold"] && g.IntN(3) == 0 {
+			s = append(s, c+" hold")
+		}
 	}
 	for n := len(s) + 8 + g.IntN(25); len(s) < n; {
 		if line := g.event(pick(g, g.clients...)); line != "" {

@@ -22,6 +22,8 @@ type claim struct {
 	retained bool         // it is for a new subscription
 	optional bool         // it may come, but need not
 	refused  bool         // the publisher was refused, so it is optional and takes no room
+	flagged  bool         // it may come with the retain flag
+	stranded bool         // at some time in this step no member of its group could take it
 	repeat   bool         // it may come again, as QoS 1 allows
 	volatile bool         // its group had no durable member, so a single broker keeps it in memory
 	made     int          // the step in which it began to wait
@@ -115,6 +117,7 @@ func (c *claim) levelsFor(s *session) []packet.QoS {
 // account checks what has happened in a step, and then that nothing is overdue.
 func (m *model) account(events []event) {
 	m.elapse()
+	m.noteStranded()
 	for _, c := range m.claims {
 		c.unordered = c.unordered || c.retained && c.state == waiting && m.stopsWaiting(c.session)
 	}
@@ -142,13 +145,15 @@ func (m *model) account(events []event) {
 	}
 	for _, c := range m.claims {
 		m.checkOverdue(c)
+		c.stranded = false
 	}
 	m.sessions = slices.DeleteFunc(m.sessions, func(s *session) bool { return s.ended })
+	began := m.began
 	m.step, m.began = m.step+1, time.Now()
 	for _, s := range m.sessions {
 		clear(s.removed)
 		for filter, sub := range s.subs {
-			if !sub.fetching.IsZero() && m.fetches(s, filter) {
+			if !sub.fetching.Before(began) && (s.link == nil || m.fetches(s, filter)) {
 				sub.fetching = m.began
 			}
 		}
@@ -232,7 +237,7 @@ func (m *model) awaitsCounts() bool {
 func (m *model) finish() {
 	for _, c := range m.claims {
 		if m.unaccounted(c) {
-			m.miss(c, "gone with its session")
+			m.miss(c, "gone")
 		}
 	}
 }
@@ -295,7 +300,7 @@ func (m *model) objection(c *claim, e event) string {
 		return "delivered although counted as lost"
 	case c.state != waiting:
 		return "delivered twice"
-	case c.retained && !p.Retain() || p.Retain() && !c.retain: // [MQTT-3.3.1-9]
+	case c.retained && !p.Retain() || p.Retain() && !c.flagged: // [MQTT-3.3.1-12]
 		return "with the wrong retain flag"
 	case c.group != nil && !begun && !slices.Contains(c.group.members, s) && c.made != m.step && s.left != m.step:
 		return "delivered to a former member"
@@ -334,6 +339,7 @@ func (m *model) interrupt(s *session) {
 		}
 	}
 	m.fetchAgain(s, m.began)
+	m.noteStranded()
 }
 
 // interruptClaim returns a message that a member has not acknowledged to its group, unless it has QoS 2 [MQTT-4.8.2-4].
@@ -362,7 +368,7 @@ func (m *model) forget(killed bool) {
 			volatile := c.session != nil && c.session.ended || c.group != nil && len(c.group.members) == 0 || c.volatile
 			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
 		case c.state == sent && c.sentWith == 1 && c.to.link == nil: // its packet identifier is not stored
-			c.state, c.repeat = waiting, true
+			c.state, c.repeat, c.optional = waiting, true, c.to.ended
 		case recent && (c.state == lost || c.state == done && c.sentWith < 2):
 			m.mayRepeat(c)
 		}

@@ -59,11 +59,18 @@ func (m *model) justifies(c *claim, e event) bool {
 		if c.group == nil {
 			return c.session.ended
 		}
-		return c.state == sent && c.to.ended || !slices.ContainsFunc(m.receivers(c), func(s *session) bool {
-			return s.link != nil && s.left != m.step || min(c.qos, s.subs[c.group.filter].QoS()) > 0
-		})
+		return c.state == sent && c.to.ended || c.stranded
 	}
 	return false
+}
+
+// noteStranded marks the claims of groups that no member can take now. An absent member takes none with QoS 0.
+func (m *model) noteStranded() {
+	for _, c := range m.claims {
+		c.stranded = c.stranded || c.group != nil && !slices.ContainsFunc(m.receivers(c), func(s *session) bool {
+			return s.link != nil || min(c.qos, s.subs[c.group.filter].QoS()) > 0
+		})
+	}
 }
 
 func (s *session) wants(name string) bool {

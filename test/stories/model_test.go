@@ -71,7 +71,7 @@ type subscription struct {
 	fetching time.Time // the last step at which retained messages were on their way to it
 }
 
-// group is a shared subscription. It exists as long as it has members.
+// group is a shared subscription.
 type group struct {
 	filter  string
 	members []*session

@@ -11,7 +11,7 @@ func (m *model) checkOrder(c *claim, e event) {
 	if c.overtaken != "" {
 		m.fail(c.overtaken, "%v comes too late", c)
 	}
-	if c.group != nil || c.retained || c.repeat || c.name == "empty" {
+	if c.group != nil || c.repeat || c.name == "empty" {
 		return
 	}
 	ahead := 0
@@ -22,6 +22,10 @@ func (m *model) checkOrder(c *claim, e event) {
 		same := old.from == c.from && old.topic == c.topic && !old.retained && !old.will && !c.will
 		switch {
 		case old.group != nil || old.optional || old.name == "empty":
+		case c.retained:
+			if !old.retained && old.retain && old.topic == c.topic && old.message != c.message && !c.optional {
+				old.overtaken = "older value overtaken by the retained one"
+			}
 		case same && old.qos == c.qos && len(old.levels) == 1 && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
 			old.overtaken = "message overtaken by a later one"
 		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
