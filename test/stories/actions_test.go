@@ -14,7 +14,15 @@ import (
 
 // act does what a line with a client says.
 func (p *player) act(c *client, parts []words) {
+	if slices.ContainsFunc(parts, func(w words) bool { return slices.Contains(words{"connect", "unsub", "drop", "disconnect"}, w[0]) }) {
+		p.catchUp(c)
+	}
 	switch w, l := parts[0], c.link; w[0] {
+	case "stall":
+		c.stalls = true
+	case "read":
+		p.catchUp(c)
+		c.stalls = false
 	case "connect":
 		p.connect(c, w)
 	case "hold":
@@ -39,6 +47,14 @@ func (p *player) act(c *client, parts []words) {
 		default:
 			p.write(c.link, parts)
 		}
+	}
+}
+
+// catchUp ends the stall of a connection. The model must know what was sent before a connection or subscription ends.
+func (p *player) catchUp(c *client) {
+	if c.stalls && c.link != nil {
+		c.stalls = false
+		p.step(func() {})
 	}
 }
 
@@ -91,6 +107,7 @@ func (p *player) write(l *link, parts []words) {
 			all = append(all, p.request(l, w))
 			// A refusal ends a 3.1.1 connection, and nobody could tell what became of the packets behind it.
 			if l.version < packet.V5 && (p.full.Load() || p.settings.text("policy") == "refuse") {
+				l.stalls = false
 				p.step(func() { p.model.request(l, all) })
 				all = nil
 			}

@@ -46,6 +46,7 @@ type client struct {
 	last       words // its last connect
 	link       *link // nil without a connection
 	holds      bool
+	stalls     bool
 	packetID   uint16
 	unreleased []*request // its QoS 2 messages without a PUBCOMP
 	only       string     // see mayUse
@@ -63,9 +64,12 @@ type link struct {
 	deaf     bool         // it is ending, so it sends nothing more
 	closed   bool
 
-	session *session        // for the model
-	window  int             // for the model: its Receive Maximum
-	flying  map[uint16]bool // for the model: the messages on this connection that are not acknowledged completely
+	// The rest belongs to the model.
+	session  *session
+	window   int             // its Receive Maximum
+	flying   map[uint16]bool // the messages on this connection that are not acknowledged completely
+	unread   int             // the first step of which it may not have read everything
+	unreadAt time.Time       // when that step began
 }
 
 // request is a packet of a client, with the broker's answer.
@@ -117,6 +121,9 @@ func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 		if l.out, moved = l.out[n:], n > 0; err != nil {
 			l.out = nil
 		}
+	}
+	if l.stalls && len(l.requests) == 0 {
+		return moved
 	}
 	n, ended := l.socket.poll(buffer)
 	for l.in = append(l.in, buffer[:n]...); ; {

@@ -91,8 +91,10 @@ func (g *generator) event(c string) string {
 		return g.connect(c)
 	case n < 60:
 		return c + pick(g, " drop", " drop", " disconnect", " disconnect"+g.maybe("will", 50, "will"))
-	case n < 62:
+	case n < 61:
 		return g.connect("p")
+	case n < 65 && g.uses["large"]:
+		return c + pick(g, " stall", " stall", " read")
 	case n < 72 && g.uses["hold"]:
 		return c + pick(g, " hold", " hold", " hold", " ack", " ack one")
 	case n >= 72 && n < 76 && g.uses["batch"]:

@@ -151,7 +151,9 @@ func (m *model) account(events []event) {
 	began := m.began
 	m.step, m.began = m.step+1, time.Now()
 	for _, s := range m.sessions {
-		clear(s.removed)
+		if clear(s.removed); s.link != nil && !s.link.stalls {
+			s.link.unread, s.link.unreadAt = m.step, m.began
+		}
 		for filter, sub := range s.subs {
 			if !sub.fetching.Before(began) && (s.link == nil || m.fetches(s, filter)) {
 				sub.fetching = m.began
@@ -175,12 +177,12 @@ func (m *model) hasRoom(s *session, others int) bool {
 			others++
 		}
 	}
-	return s.link != nil && (s.link.window == 0 || others < s.link.window)
+	return s.link != nil && !s.link.stalls && (s.link.window == 0 || others < s.link.window)
 }
 
 // checkOverdue fails if the broker rests although it could send the message of a claim.
 func (m *model) checkOverdue(c *claim) {
-	if c.state == sent && c.to.link != nil && !c.to.link.flying[c.id] && len(c.to.link.flying) == 0 && !c.optional {
+	if c.state == sent && c.to.link != nil && len(c.to.link.flying) == 0 && !c.to.link.stalls {
 		m.miss(c, "not sent again") // [MQTT-4.4.0-1]
 	}
 	if c.state != waiting || c.optional {
@@ -308,7 +310,7 @@ func (m *model) objection(c *claim, e event) string {
 		return "with the wrong QoS"
 	case !begun && !m.mayRead(s, c.topic):
 		return "delivered against the rules"
-	case !begun && c.expires.certainly(e.at): // [MQTT-3.3.2-5]
+	case !begun && c.expires.certainly(e.link.unreadAt): // [MQTT-3.3.2-5]
 		return "delivered after its expiry"
 	}
 	return ""

@@ -89,6 +89,9 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	if c.will && c.made == m.step {
 		limit *= 2
 	}
+	if s.link != nil { // what it has not read may be in flight
+		at = s.link.unreadAt
+	}
 	for _, x := range m.claims {
 		if x != c && (x.to == s && (x.state == sent || x.state == released) ||
 			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !m.isLost(x) && !x.expires.certainly(at)) {
@@ -98,13 +101,16 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	return c.concerns(s) && n > limit
 }
 
-// isSlow reports whether a live QoS 0 message comes in a burst that exceeds the outbound limit. The clients of a story
-// read at once, so one large message, those in flight, a backlog or retained messages do not make them slow.
+// isSlow reports whether a client has more live QoS 0 messages to read than the outbound limit allows. The largest one,
+// messages in flight, a backlog and retained messages do not make it slow.
 func (m *model) isSlow(c *claim) bool {
 	return !c.retained && c.step == m.step && slices.ContainsFunc(m.sessions, func(s *session) bool {
-		sum, largest := 0, 0
+		sum, largest, since := 0, 0, m.step
+		if s.link != nil {
+			since = s.link.unread
+		}
 		for _, x := range m.claims {
-			if x != c && x.concerns(s) && x.step == m.step && !x.retained && (x.group != nil || slices.Contains(x.levels, 0)) {
+			if x != c && x.concerns(s) && x.step >= since && !x.retained && (x.group != nil || slices.Contains(x.levels, 0)) {
 				sum, largest = sum+x.size+overhead, max(largest, x.size)
 			}
 		}

@@ -144,6 +144,7 @@ func (m *model) connect(l *link, k *packet.Connect, r *request) {
 		s.delay = int(k.Will.Delay)
 	}
 	l.session, l.window, l.flying = s, int(k.ReceiveMax), map[uint16]bool{}
+	l.unread, l.unreadAt = m.step, m.began
 	m.revoke(s)
 }
 

@@ -79,7 +79,10 @@ func (p *player) finish() {
 		p.tell("disk free")
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.clients)) {
-		if c := p.clients[id]; c.holds {
+		if p.clients[id].stalls {
+			p.tell(id + " read")
+		}
+		if p.clients[id].holds {
 			p.tell(id + " ack")
 		}
 		if s := p.model.session(id); s != nil && s.link == nil {
@@ -169,6 +172,11 @@ func (p *player) exchange() (moved bool) {
 
 // operate does what a line without a client says.
 func (p *player) operate(w words) {
+	if w[0] != "wait" && w[0] != "disk" {
+		for _, id := range slices.Sorted(maps.Keys(p.clients)) {
+			p.catchUp(p.clients[id])
+		}
+	}
 	switch w[0] {
 	case "wait":
 		p.pass(seconds(must(strconv.Atoi(w[1]))))

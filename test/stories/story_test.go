@@ -21,6 +21,8 @@ import (
 //	a pub t; sub t; pub t                                                several packets in one write
 //	a hold                                                               withholds its acknowledgements from now on
 //	a ack one                                                            sends the oldest one; without one, all from now on
+//	a stall                                                              reads only while it waits for an answer
+//	a read                                                               reads everything again
 //	a disconnect will
 //	a drop                                                               closes the connection without a DISCONNECT
 //	deny a read t, allow a write t                                       changes the access rules
@@ -43,7 +45,7 @@ var vocabulary = strings.Fields(`queue policy qos0 shared outbound filter v3 kee
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{
 	"set": 0, "deny": 3, "allow": 3, "disk": 1, "wait": 1, "restart": 0, "kill": 0,
-	"connect": 0, "sub": 1, "unsub": 1, "pub": 1, "hold": 0, "ack": 0, "disconnect": 0, "drop": 0,
+	"connect": 0, "sub": 1, "unsub": 1, "pub": 1, "hold": 0, "stall": 0, "read": 0, "ack": 0, "disconnect": 0, "drop": 0,
 }
 
 // parse returns the client of a line, if it has one, and the parts between its semicolons.
