@@ -45,6 +45,9 @@ func generate(seed uint64) story {
 		if g.uses["shared"] && g.IntN(2) == 0 {
 			s = append(s, c+" "+g.subscribe(c))
 		}
+		if g.uses["rules"] && g.IntN(3) == 0 {
+			s = append(s, g.rule(c))
+		}
 		if g.uses["hold"] && g.IntN(3) == 0 {
 			s = append(s, c+" hold")
 		}

@@ -139,7 +139,8 @@ func (m *model) account(events []event) {
 		}
 	}
 	for _, c := range m.claims {
-		if c.state == waiting && m.isLost(c) {
+		unread := slices.ContainsFunc(m.receivers(c), func(s *session) bool { return s.link != nil && s.link.stalls })
+		if c.state == waiting && m.isLost(c) && !unread {
 			m.miss(c, "")
 		}
 	}
@@ -273,7 +274,8 @@ func (m *model) receive(e event) {
 		return
 	}
 	m.checkOrder(best, e)
-	if best.to, best.id, best.sentWith, best.optional = s, p.ID, p.QoS(), false; p.QoS() == 0 {
+	best.to, best.id, best.sentWith, best.optional = s, p.ID, p.QoS(), best.optional && s.link != l
+	if p.QoS() == 0 {
 		m.settle(best, done)
 	} else if best.state = sent; s.link != l {
 		m.interruptClaim(best)

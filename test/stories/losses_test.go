@@ -16,6 +16,10 @@ const overhead = 32
 
 // drop notes a loss that the broker has counted.
 func (m *model) drop(e event) {
+	if s := m.session(e.client); s != nil && e.name != "" && e.why == broker.DropQueueFull &&
+		!slices.ContainsFunc(m.claims, func(c *claim) bool { return c.name == e.name && c.concerns(s) }) {
+		m.fail("message queued without a claim", "%s is dropped from the queue of %s, where it does not belong", e.name, s.id)
+	}
 	l := new(loss)
 	for _, c := range m.claims {
 		if c.state > sent || c.refused || m.isLost(c) || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
