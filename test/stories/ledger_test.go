@@ -220,7 +220,9 @@ func (m *model) miss(c *claim, what string) {
 }
 
 func (m *model) settle(c *claim, how state) {
-	c.state, c.settled = how, time.Now()
+	if c.state, c.settled = how, time.Now(); how == done && m.shape == inCluster {
+		return // a cluster also counts the drop of a message that it has sent
+	}
 	for _, l := range m.losses {
 		l.among = slices.DeleteFunc(l.among, func(x *claim) bool { return x == c })
 	}

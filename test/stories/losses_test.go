@@ -16,16 +16,16 @@ const overhead = 32
 
 // drop notes a loss that the broker has counted.
 func (m *model) drop(e event) {
-	if s := m.session(e.client); s != nil && e.name != "" && e.why == broker.DropQueueFull &&
-		!slices.ContainsFunc(m.claims, func(c *claim) bool { return c.name == e.name && c.concerns(s) }) {
-		m.fail("message queued without a claim", "%s is dropped from the queue of %s, where it does not belong", e.name, s.id)
+	if e.client != "" && e.name != "" && e.why == broker.DropQueueFull &&
+		!slices.ContainsFunc(m.claims, func(c *claim) bool { return c.name == e.name && c.concernsClient(e.client) }) {
+		m.fail("message queued without a claim", "%s is dropped from the queue of %s, where it does not belong", e.name, e.client)
 	}
 	l := new(loss)
 	for _, c := range m.claims {
 		if c.state > sent || c.refused || m.isLost(c) || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
 			continue
 		}
-		if e.client != "" && c.group == nil && c.session.id != e.client {
+		if e.client != "" && !c.concernsClient(e.client) {
 			continue
 		}
 		if m.justifies(c, e) {
@@ -35,6 +35,13 @@ func (m *model) drop(e event) {
 		}
 	}
 	m.losses = append(m.losses, l)
+}
+
+func (c *claim) concernsClient(id string) bool {
+	if c.group == nil {
+		return c.session.id == id
+	}
+	return slices.ContainsFunc(slices.Concat(c.group.members, c.former), func(s *session) bool { return s.id == id })
 }
 
 // isLost reports whether the broker has counted a loss that can only be this claim.
