@@ -3,7 +3,7 @@ package architecture
 import (
 	"go/ast"
 	"go/token"
-	"os"
+	"io/fs"
 	"path"
 	"regexp"
 	"slices"
@@ -315,7 +315,7 @@ var citation = regexp.MustCompile(`\[(MQTT3?)-(\d[\d.-]*-\d+)\]`)
 // 3.1.1 if 5.0 has none with that number; [MQTT3-x] is one of 3.1.1. That standard misprints 3.8.3-4 as 3-8.3-4, so
 // both forms are accepted.
 func TestCitations(t *testing.T) {
-	list, err := os.ReadFile("test/architecture/testdata/statements.txt")
+	list, err := fs.ReadFile(repository, "test/architecture/testdata/statements.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,9 +2,7 @@ package architecture
 
 import (
 	"io/fs"
-	"os"
 	"path"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -35,13 +33,13 @@ func TestLinks(t *testing.T) {
 				to = path.Join(path.Dir(name), target)
 			}
 			if anchor == "" {
-				if _, err := os.Stat(to); err != nil {
+				if _, err := fs.Stat(repository, to); err != nil {
 					t.Errorf("%s links to %s, which does not exist", name, m[1])
 				}
 				continue
 			}
 			if known[to] == nil {
-				b, err := os.ReadFile(to)
+				b, err := fs.ReadFile(repository, to)
 				if err != nil {
 					t.Errorf("%s links to %s, which does not exist", name, m[1])
 					continue
@@ -71,7 +69,7 @@ func TestNamedDocumentsExist(t *testing.T) {
 			continue // the expression is slow
 		}
 		for _, doc := range document.FindAllString(text, -1) {
-			if _, err := os.Stat(doc); err != nil {
+			if _, err := fs.Stat(repository, doc); err != nil {
 				t.Errorf("%s names %s, which does not exist", name, doc)
 			}
 		}
@@ -80,11 +78,11 @@ func TestNamedDocumentsExist(t *testing.T) {
 
 // TestHeadlineFigures: the figures in README.md are those of the benchmarks.
 func TestHeadlineFigures(t *testing.T) {
-	readme, err := os.ReadFile("README.md")
+	readme, err := fs.ReadFile(repository, "README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	benchmarks, err := os.ReadFile("docs/reference/benchmarks.md")
+	benchmarks, err := fs.ReadFile(repository, "docs/reference/benchmarks.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +101,7 @@ func TestHeadlineFigures(t *testing.T) {
 
 // TestChangelogIsShort limits the length of CHANGELOG.md. It is merged by union, which can bring back removed lines.
 func TestChangelogIsShort(t *testing.T) {
-	text, err := os.ReadFile("CHANGELOG.md")
+	text, err := fs.ReadFile(repository, "CHANGELOG.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,12 +112,12 @@ func TestChangelogIsShort(t *testing.T) {
 
 // TestArchitectureNamesFiles: the source files that ARCHITECTURE.md names exist.
 func TestArchitectureNamesFiles(t *testing.T) {
-	text, err := os.ReadFile("ARCHITECTURE.md")
+	text, err := fs.ReadFile(repository, "ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range sourceFile.FindAllStringSubmatch(string(text), -1) {
-		if _, err := os.Stat(m[1]); err != nil {
+		if _, err := fs.Stat(repository, m[1]); err != nil {
 			t.Errorf("ARCHITECTURE.md names %s, which does not exist", m[1])
 		}
 	}
@@ -129,7 +127,7 @@ func TestArchitectureNamesFiles(t *testing.T) {
 func filesOf(t *testing.T, endings ...string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(repository, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -140,8 +138,8 @@ func filesOf(t *testing.T, endings ...string) map[string]string {
 		if d.IsDir() || !slices.ContainsFunc(endings, func(e string) bool { return strings.HasSuffix(name, e) }) {
 			return nil
 		}
-		b, err := os.ReadFile(name)
-		all[filepath.ToSlash(name)] = string(b)
+		b, err := fs.ReadFile(repository, name)
+		all[name] = string(b)
 		return err
 	})
 	if err != nil {

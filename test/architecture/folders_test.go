@@ -3,6 +3,7 @@ package architecture
 import (
 	"flag"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path"
@@ -184,7 +185,7 @@ func TestClientsAreLight(t *testing.T) {
 // TestFolderTable checks that ARCHITECTURE.md shows the folders with their packages and imports.
 func TestFolderTable(t *testing.T) {
 	const begin, end = "<!-- folders: written by make reference -->\n", "<!-- end of folders -->"
-	old, err := os.ReadFile("ARCHITECTURE.md")
+	old, err := fs.ReadFile(repository, "ARCHITECTURE.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +195,7 @@ func TestFolderTable(t *testing.T) {
 		t.Fatal("ARCHITECTURE.md has no place for the table of folders")
 	}
 	if text := head + begin + folderTable(slices.Sorted(maps.Keys(packages(t)))) + end + tail; *rewrite {
-		if err := os.WriteFile("ARCHITECTURE.md", []byte(text), 0o644); err != nil {
+		if err := os.WriteFile(path.Join(root, "ARCHITECTURE.md"), []byte(text), 0o644); err != nil {
 			t.Fatal(err)
 		}
 	} else if text != string(old) {

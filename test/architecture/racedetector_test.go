@@ -2,7 +2,7 @@ package architecture
 
 import (
 	"go/ast"
-	"os"
+	"io/fs"
 	"regexp"
 	"slices"
 	"strings"
@@ -87,7 +87,7 @@ func TestBulkTestsRun(t *testing.T) {
 // scriptVariable returns the value of a variable in tools/test.sh.
 func scriptVariable(t *testing.T, name string) string {
 	t.Helper()
-	script, err := os.ReadFile("tools/test.sh")
+	script, err := fs.ReadFile(repository, "tools/test.sh")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -10,10 +10,8 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
-	"log"
 	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,19 +21,16 @@ import (
 
 const module = "github.com/myelin-mqtt/myelin"
 
-// TestMain runs the tests in the root of the repository, to which all their paths are relative.
-func TestMain(m *testing.M) {
-	if err := os.Chdir("../.."); err != nil {
-		log.Fatal(err)
-	}
-	m.Run()
-}
+const root = "../.."
 
-// within reports whether a path is root, or is below it.
-func within(name, root string) bool { return name == root || strings.HasPrefix(name, root+"/") }
+// repository has the files that the tests read. A change of directory in TestMain would hide them from Go's test cache.
+var repository = os.DirFS(root)
 
-func withinAny(name string, roots []string) bool {
-	return slices.ContainsFunc(roots, func(root string) bool { return within(name, root) })
+// within reports whether a path is dir, or is below it.
+func within(name, dir string) bool { return name == dir || strings.HasPrefix(name, dir+"/") }
+
+func withinAny(name string, dirs []string) bool {
+	return slices.ContainsFunc(dirs, func(dir string) bool { return within(name, dir) })
 }
 
 // standard reports whether an import path belongs to the standard library.
@@ -95,7 +90,7 @@ func packages(t *testing.T) map[string]pkg {
 // parsePackages parses each file once for all tests.
 var parsePackages = sync.OnceValues(func() (map[string]pkg, error) {
 	all := map[string]pkg{}
-	err := filepath.WalkDir(".", func(name string, d fs.DirEntry, err error) error {
+	err := fs.WalkDir(repository, ".", func(name string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -105,8 +100,8 @@ var parsePackages = sync.OnceValues(func() (map[string]pkg, error) {
 		if !strings.HasSuffix(name, ".go") {
 			return nil
 		}
-		f := file{name: filepath.ToSlash(name), set: token.NewFileSet()}
-		if f.text, err = os.ReadFile(name); err != nil {
+		f := file{name: name, set: token.NewFileSet()}
+		if f.text, err = fs.ReadFile(repository, name); err != nil {
 			return err
 		}
 		if f.syntax, err = parser.ParseFile(f.set, name, f.text, parser.ParseComments|parser.SkipObjectResolution); err != nil {
@@ -133,7 +128,7 @@ func enter(name string, d fs.DirEntry) error {
 	if d.Name() == "testdata" || d.Name() == "node_modules" || strings.HasPrefix(d.Name(), ".") || strings.HasPrefix(d.Name(), "_") {
 		return fs.SkipDir
 	}
-	if _, err := os.Stat(filepath.Join(name, "go.mod")); err == nil {
+	if _, err := fs.Stat(repository, path.Join(name, "go.mod")); err == nil {
 		return fs.SkipDir
 	}
 	return nil
