@@ -10,6 +10,7 @@ import (
 	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -116,7 +117,9 @@ func TestNoClientCertificate(t *testing.T) {
 }
 
 // TestCloseAfterFailedWrite checks that Close does not wait to send close_notify to a server that does not read.
-func TestCloseAfterFailedWrite(t *testing.T) {
+func TestCloseAfterFailedWrite(t *testing.T) { synctest.Test(t, closeAfterFailedWrite) }
+
+func closeAfterFailedWrite(t *testing.T) {
 	a := newAuthority(t, "test authority")
 	own := a.server(t)
 	// A write to a pipe blocks until the other end reads.
@@ -136,7 +139,7 @@ func TestCloseAfterFailedWrite(t *testing.T) {
 	}
 	begin := time.Now()
 	_ = conn.Close()
-	if d := time.Since(begin); d > 3*time.Second {
+	if d := time.Since(begin); d > 0 {
 		t.Errorf("close took %v", d)
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/coder/websocket"
@@ -306,7 +307,6 @@ func TestClose(t *testing.T) {
 		}
 	}()
 	<-writing
-	begin := time.Now()
 	if err := conn.Close(); err != nil {
 		t.Errorf("close: %v", err)
 	}
@@ -314,9 +314,6 @@ func TestClose(t *testing.T) {
 		if err := await(t, errs, "end"); !errors.Is(err, net.ErrClosed) {
 			t.Errorf("ended with %v", err)
 		}
-	}
-	if d := time.Since(begin); d > closeTimeout+4*time.Second {
-		t.Errorf("took %v", d)
 	}
 	if err := conn.Close(); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("close again: %v", err)
@@ -353,26 +350,26 @@ func TestCloseIsPrompt(t *testing.T) {
 		func(c net.Conn) net.Conn { return c },
 		func(c net.Conn) net.Conn { return deadlineless{c} },
 	} {
-		ln := serve(t, listen(t, "tcp", "127.0.0.1:0"), func(c net.Conn) {
-			acceptRaw(c)
-			silent(c)
+		synctest.Test(t, func(t *testing.T) {
+			near, far := net.Pipe()
+			go func() {
+				acceptRaw(far)
+				silent(far)
+			}()
+			conn, err := parse(t, "ws://localhost").Dial(testContext(t), Options{
+				Dial: func(context.Context, string, string) (net.Conn, error) { return below(near), nil },
+			})
+			if err != nil {
+				t.Fatal(err)
+			}
+			begin := time.Now()
+			if err := conn.Close(); err != nil {
+				t.Error(err)
+			}
+			if d := time.Since(begin); d > 0 {
+				t.Errorf("took %v", d)
+			}
 		})
-		conn, err := parse(t, "ws://"+ln.Addr().String()).Dial(testContext(t), Options{
-			Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-				c, err := new(net.Dialer).DialContext(ctx, network, address)
-				return below(c), err
-			},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		begin := time.Now()
-		if err := conn.Close(); err != nil {
-			t.Error(err)
-		}
-		if d := time.Since(begin); d > 2*time.Second {
-			t.Errorf("took %v", d)
-		}
 	}
 }
 

@@ -173,7 +173,7 @@ func TestRunEndsWithItsContext(t *testing.T) {
 	if rs := Run(ctx, Plan{Loads: Loads(), Brokers: []Broker{b}, Rounds: 1, Core: -1, Timing: Timing{Limit: time.Minute}}); len(rs) != 0 {
 		t.Errorf("got %v", rs)
 	}
-	if d := time.Since(from); d > 5*time.Second {
+	if d := time.Since(from); d >= startWithin { // it has waited for the broker to listen
 		t.Errorf("it took %v to end", d)
 	}
 }

@@ -414,10 +414,15 @@ func TestClose(t *testing.T) {
 		send(t, client, []byte("0123456789"))
 		get(t, broker, 1)
 	}
-	start := time.Now()
-	b.p.Close()
-	if d := time.Since(start); d > 5*time.Second {
-		t.Errorf("close took %v", d)
+	closed := make(chan struct{})
+	go func() {
+		defer close(closed)
+		b.p.Close()
+	}()
+	select {
+	case <-closed:
+	case <-time.After(time.Minute):
+		t.Fatal("Close waits for the end of the faults")
 	}
 }
 

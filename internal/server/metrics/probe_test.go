@@ -78,7 +78,7 @@ func TestProbe(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer silent.Close()
-	get := probeEndpoint(t, "modules:\n  - {name: strict, assert: [delivery < 1ns]}\n")
+	get := probeEndpoint(t, "modules:\n  - {name: strict, assert: [delivery < 1ns]}\n  - {name: patient, timeouts: {connect: 1h}}\n")
 	for _, x := range []struct {
 		query, header string
 		want          []string // lines, as patterns
@@ -100,7 +100,7 @@ func TestProbe(t *testing.T) {
 			},
 		},
 		{
-			"target=" + silent.Addr().String(), "X-Prometheus-Scrape-Timeout-Seconds: 0.2",
+			"module=patient&target=" + silent.Addr().String(), "X-Prometheus-Scrape-Timeout-Seconds: 0.2",
 			[]string{`probe_success 0`, `probe_failure{class="(limit|timeout)"} 1`},
 		},
 	} {
@@ -111,7 +111,7 @@ func TestProbe(t *testing.T) {
 				t.Errorf("%s: %d, no line is like %s:\n%s", x.query, status, want, text)
 			}
 		}
-		if took := time.Since(begin); took > 4*time.Second { // a phase has 5 s
+		if took := time.Since(begin); took >= longestProbe {
 			t.Errorf("%s takes %v, whatever time the scrape has", x.query, took)
 		}
 	}
