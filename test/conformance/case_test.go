@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 // testCase is one behaviour that a server is held to, in the versions named. Its result is the result of the statements
@@ -33,6 +34,7 @@ type env struct {
 	*testing.T
 	v      byte
 	prefix string
+	began  time.Time
 	n      atomic.Int32
 }
 
@@ -166,7 +168,7 @@ func TestCases(t *testing.T) {
 				t.Run(c.name+"/"+versionNames[v], func(t *testing.T) {
 					t.Parallel()
 					t.Cleanup(func() { res.put(c.name, v, t) })
-					c.run(&env{T: t, v: v, prefix: fmt.Sprintf("%s%d%d", target.run, i, v) + "x"})
+					c.run(&env{T: t, v: v, began: time.Now(), prefix: fmt.Sprintf("%s%d%d", target.run, i, v) + "x"})
 				})
 			}
 		}

@@ -368,4 +368,5 @@ func (c *client) drop() {
 		}
 	}
 	c.nc.Close()
+	c.awaitLog()
 }

@@ -54,6 +54,16 @@ func nextAddress() string {
 	return target.nodes[int(target.turn.Add(1))%len(target.nodes)].tcp
 }
 
+// awaitLog waits until a cluster has the changes that the client's node has made so far. A node closes a broken
+// connection before the others know that, but it answers a later CONNECT only afterwards.
+func (c *client) awaitLog() {
+	c.e.Helper()
+	address := c.nc.RemoteAddr().String()
+	if i := slices.IndexFunc(target.nodes, func(p *process) bool { return p.tcp == address }); i >= 0 {
+		target.nodes[i].in(c.e, connect{}).nc.Close()
+	}
+}
+
 // receiveMixed expects messages whose QoS alternates. A single broker keeps them all in order. A cluster keeps those
 // with the same QoS in order, which is what [MQTT-4.6.0-5] demands.
 func (c *client) receiveMixed(payloads ...string) {

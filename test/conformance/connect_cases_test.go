@@ -433,26 +433,41 @@ func splitEverywhere(e *env) {
 // keepAliveTimeout: one and a half times the keep alive after the last packet the connection ends, and the will is
 // sent. A server keep alive in CONNACK counts instead.
 func keepAliveTimeout(e *env) {
-	pub, sub := e.pair(e.topic("will"), 0)
-	pub.alive()
-	c := e.connect(connect{keepAlive: 1, will: &will{topic: e.topic("will"), payload: "dead"}})
-	interval := time.Duration(c.hello.number(pServerKeepAlive, 1)) * time.Second
-	at := time.Now()
-	c.closed(0x8D)
-	if d := time.Since(at); d < interval*3/2-100*time.Millisecond || d > interval*3/2+4*time.Second {
-		e.Errorf("closed after %v with a keep alive of %v", d, interval)
-	}
-	sub.receive("dead")
+	e.inTime(1, func(e *env, seconds uint32) bool {
+		pub, sub := e.pair(e.topic("will"), 0)
+		pub.alive()
+		at := time.Now()
+		c := e.connect(connect{keepAlive: uint16(seconds), will: &will{topic: e.topic("will"), payload: "dead"}})
+		interval := duration(c.hello.number(pServerKeepAlive, seconds))
+		c.closed(0x8D)
+		d := time.Since(at)
+		if d < interval*3/2-100*time.Millisecond {
+			e.Errorf("closed after %v with a keep alive of %v", d, interval)
+		}
+		sub.receive("dead")
+		return d < interval*3/2+4*time.Second
+	})
 }
 
 // keepAliveAnyPacket: every packet counts, not only PINGREQ.
 func keepAliveAnyPacket(e *env) {
-	c := e.connect(connect{keepAlive: 2})
-	for range 4 {
-		time.Sleep(1200 * time.Millisecond) // time itself is what is tested
-		c.publish(message{topic: e.topic("x"), payload: "x"})
-	}
-	c.alive()
+	e.inTime(2, func(e *env, seconds uint32) bool {
+		last := time.Now()
+		c := e.connect(connect{keepAlive: uint16(seconds)})
+		for range 4 {
+			time.Sleep(duration(seconds) * 6 / 10) // time itself is what is tested
+			at := time.Now()
+			c.write(message{topic: e.topic("x"), payload: "x", qos: 1, id: c.free()}.bytes(e.v))
+			if p, err := c.read(patience); err != nil || p.typ != tPUBACK {
+				if d := time.Since(last); d < duration(seconds)*3/2 {
+					e.Fatalf("got %v, %v only %v after the last packet, with a keep alive of %d s", p, err, d, seconds)
+				}
+				return false
+			}
+			last = at
+		}
+		return true
+	})
 }
 
 func keepAliveOff(e *env) {

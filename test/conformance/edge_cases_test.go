@@ -50,9 +50,7 @@ func expiryBehindWindow(e *env) {
 		first := sub.message()
 		time.Sleep(2200 * time.Millisecond) // longer than the expiry
 		sub.finish(first)
-		if p := sub.receive("lasts"); p.number(pMessageExpiry, 0) > 98 || p.number(pMessageExpiry, 0) < 90 {
-			e.Errorf("got %s, want an expiry of 100 s less two", p)
-		}
+		e.wantExpiry(sub.receive("lasts"), 2, e.began)
 		sub.receive("ever")
 		sub.nothing(pub, 2)
 	}

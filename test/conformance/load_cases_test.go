@@ -236,14 +236,7 @@ func manyInFlightResumed(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	const n = 500
-	go func() {
-		for i := range n {
-			pub.write(message{topic: e.topic("t"), payload: fmt.Sprint(i), qos: 1, id: 1}.bytes(e.v))
-			if _, err := pub.read(patience); err != nil {
-				return
-			}
-		}
-	}()
+	pub.publishAll(n, func(int) string { return e.topic("t") })
 	var ids []uint16
 	for i := range n {
 		p := sub.message()
@@ -271,26 +264,38 @@ func manyInFlightResumed(e *env) {
 func manyConnections(e *env) {
 	const n = 150
 	var clients []*client
-	for i := range n {
-		c := e.client()
+	for range n {
+		clients = append(clients, e.begin(connect{}))
+	}
+	for i, c := range clients {
+		c.welcome()
 		c.send(subscribe(e.v, 1, nil, filter{e.topic("all"), byte(i % 3)}, filter{e.topic(fmt.Sprint("one/", i)), 1}))
-		clients = append(clients, c)
 	}
 	for _, c := range clients {
 		c.ackFor(tSUBACK, 1)
 	}
-	pub := e.client()
-	pub.publish(message{topic: e.topic("all"), payload: pattern("all", 5000), qos: 2})
-	for i := range n {
-		pub.publish(message{topic: e.topic(fmt.Sprint("one/", i)), payload: fmt.Sprint(i), qos: 1})
-	}
+	pub, text := e.client(), pattern("all", 5000)
+	pub.publish(message{topic: e.topic("all"), payload: text, qos: 2})
+	pub.publishAll(n, func(i int) string { return e.topic(fmt.Sprint("one/", i)) })
 	for i, c := range clients {
-		p := c.message()
-		c.finish(p)
-		if d := same(p.payload, pattern("all", 5000)); d != "" || p.qos() != byte(i%3) {
-			e.Fatalf("client %d: got %s: %s", i, p, d)
+		if p := c.receiveOf(text, fmt.Sprint(i))[text]; p.qos() != byte(i%3) {
+			e.Fatalf("client %d: got %s", i, p)
 		}
-		c.receive(fmt.Sprint(i))
+	}
+}
+
+// publishAll publishes the numbers below n with QoS 1. It waits for the acknowledgements of several at once.
+func (c *client) publishAll(n int, topic func(i int) string) {
+	c.e.Helper()
+	window := int(min(c.hello.number(pReceiveMax, 50), 50))
+	for first := 0; first < n; first += window {
+		end := min(first+window, n)
+		for i := first; i < end; i++ {
+			c.send(message{topic: topic(i), payload: fmt.Sprint(i), qos: 1, id: uint16(i + 1)}.bytes(c.v))
+		}
+		for i := first; i < end; i++ {
+			c.ackFor(tPUBACK, uint16(i+1))
+		}
 	}
 }
 
@@ -314,7 +319,11 @@ func badMutations(e *env) {
 		good[3] = message{payload: "payload", qos: 2, id: 3, props: [][]byte{pU16(pAlias, 1)}}.bytes(e.v)
 		good = append(good, ackCode(tPUBACK, 1, 0, pStr(pReasonString, "r")), ackCode(tPUBREC, 2, 0x10))
 	}
-	for range 1200 {
+	n := 1200
+	if target.nodes != nil { // each conversation waits for the log several times
+		n = 400
+	}
+	for range n {
 		stream := slices.Clone(good)
 		from := r.IntN(len(stream)) // most of the time the CONNECT is good
 		for i := from; i < len(stream); i++ {

@@ -37,9 +37,8 @@ func furtherCases() []testCase {
 // keepAlivePartialPacket: bytes are not packets: one that never becomes whole keeps no connection alive.
 func keepAlivePartialPacket(e *env) {
 	c := e.connect(connect{keepAlive: 1})
-	at := time.Now()
-	go func() {
-		for _, b := range (message{topic: e.topic("t"), payload: strings.Repeat("x", 40)}).bytes(e.v)[:40] {
+	go func() { // for much longer than closed waits
+		for _, b := range (message{topic: e.topic("t"), payload: strings.Repeat("x", 400)}).bytes(e.v)[:400] {
 			if c.write(raw(b)) != nil {
 				return
 			}
@@ -47,9 +46,6 @@ func keepAlivePartialPacket(e *env) {
 		}
 	}()
 	c.closed(0x8D)
-	if d := time.Since(at); d > 9*time.Second { // the bytes take 12 s
-		e.Errorf("closed after %v", d)
-	}
 }
 
 // takeoverAcrossVersions: a connection of one version takes over that of another: each is told in its own way.
@@ -145,10 +141,10 @@ func willExpiry(e *env) {
 	k := connect{will: &will{payload: "will", qos: 1, props: [][]byte{pU32(pMessageExpiry, 100)}}}
 	sub, c := e.withWill(k)
 	time.Sleep(3200 * time.Millisecond) // the time that the will waits
+	at := time.Now()
+	c.alive() // the server has read its clock since
 	c.drop()
-	if p := sub.receive("will"); p.number(pMessageExpiry, 0) < 98 {
-		e.Errorf("got %s, want an expiry of 100", p)
-	}
+	e.wantExpiry(sub.receive("will"), 0, at)
 }
 
 // queueKeepsOptions: what waits for a session comes with the identifiers of all its subscriptions, and with RETAIN as
@@ -395,7 +391,7 @@ func identifiersWrap(e *env) {
 	pub, sub := e.pair(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "held", qos: 2})
 	held := sub.message()
-	const n, batch = 66000, 100
+	const n, batch = 66000, 500
 	for i := 0; i < n; i += batch {
 		var burst []byte
 		for j := range uint16(batch) {

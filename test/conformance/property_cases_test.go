@@ -37,8 +37,8 @@ func forwardedProps() [][]byte {
 func checkForwarded(e *env, p *packet) {
 	e.Helper()
 	str := func(id byte) string { q, _ := p.prop(id); return q.str }
-	left := p.number(pMessageExpiry, 0)
-	if p.number(pPayloadFormat, 0) != 1 || left < 90 || left > 100 || str(pContentType) != "type" || str(pResponseTopic) != "re/ply" ||
+	e.wantExpiry(p, 0, e.began)
+	if p.number(pPayloadFormat, 0) != 1 || str(pContentType) != "type" || str(pResponseTopic) != "re/ply" ||
 		str(pCorrelation) != "\x00\x01" {
 		e.Errorf("got %s, want the properties as they were sent", p)
 	}
@@ -133,17 +133,13 @@ func expiryRemaining(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
 	pub.publish(message{topic: e.topic("t"), payload: "at once", qos: 1, props: [][]byte{pU32(pMessageExpiry, 100)}})
-	if p := sub.receive("at once"); p.number(pMessageExpiry, 0) < 90 || p.number(pMessageExpiry, 0) > 100 {
-		e.Errorf("got %s, want an expiry of 100", p)
-	}
+	e.wantExpiry(sub.receive("at once"), 0, e.began)
 	sub.disconnect()
 	pub.publish(message{topic: e.topic("t"), payload: "waited", qos: 1, props: [][]byte{pU32(pMessageExpiry, 100)}})
 	pub.publish(message{topic: e.topic("t"), payload: "ever", qos: 1})
 	time.Sleep(2200 * time.Millisecond) // the time that the message waits
 	sub = e.connect(lasting(sub.id))
-	if p := sub.receive("waited"); p.number(pMessageExpiry, 0) < 90 || p.number(pMessageExpiry, 0) > 98 {
-		e.Errorf("got %s, want an expiry of 100 s less the two seconds that it waited", p)
-	}
+	e.wantExpiry(sub.receive("waited"), 2, e.began)
 	if p := sub.receive("ever"); p.number(pMessageExpiry, 0) != 0 {
 		e.Errorf("got %s, with an expiry that nobody set", p)
 	}
@@ -165,16 +161,25 @@ func expiryPassed(e *env) {
 
 // expiryNotInFlight: once it was sent, a message is sent again after its expiry all the same, and its flow goes on to
 // the end; so does the flow from a publisher.
-func expiryNotInFlight(e *env) {
+func expiryNotInFlight(e *env) { e.inTime(2, expiresInFlight) }
+
+func expiresInFlight(e *env, seconds uint32) bool {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 2)
-	expiry := [][]byte{pU32(pMessageExpiry, 1)}
+	expiry := [][]byte{pU32(pMessageExpiry, seconds)}
 	pub.publish(message{topic: e.topic("t"), payload: "m", qos: 2, props: expiry})
+	pub.publish(message{topic: e.topic("t"), payload: "fence", qos: 2})
 	first := sub.message()
+	if first.payload != "m" {
+		if d := time.Since(e.began); d < duration(seconds-1) { // a server may count whole seconds
+			e.Fatalf("got %s after %v, want the message before it", first, d)
+		}
+		return false
+	}
 	sub.drop()
 	pub.send(message{topic: e.topic("other"), payload: "m", qos: 2, id: 5, props: expiry}.bytes(e.v))
 	pub.ackFor(tPUBREC, 5)
-	time.Sleep(2200 * time.Millisecond) // longer than the expiry
+	time.Sleep(duration(seconds) + 200*time.Millisecond) // longer than the expiry
 	sub = e.connect(lasting(sub.id))
 	p := sub.message()
 	if p.id != first.id || !p.dup() || p.payload != "m" {
@@ -185,6 +190,7 @@ func expiryNotInFlight(e *env) {
 	if p := pub.ackFor(tPUBCOMP, 5); p.code != 0 {
 		e.Errorf("got %s", p)
 	}
+	return true
 }
 
 func (e *env) refusesProps(codes []byte, props ...[]byte) {

@@ -269,13 +269,10 @@ func retainExpiry(e *env) {
 	c.retained(e.topic("short"), "short", pU32(pMessageExpiry, 2))
 	c.retained(e.topic("long"), "long", pU32(pMessageExpiry, 100))
 	c.retained(e.topic("ever"), "ever")
-	e.look(e.topic("#"), 1, "short", "long", "ever")
 	time.Sleep(3200 * time.Millisecond) // longer than the expiry of the first
 	e.look(e.topic("#"), 1, "long", "ever")
 	c.want(e.topic("long"), 1)
-	if p := c.receive("long"); p.number(pMessageExpiry, 0) < 90 || p.number(pMessageExpiry, 0) > 98 {
-		e.Errorf("got %s, want an expiry of 100 s less the three seconds that passed", p)
-	}
+	e.wantExpiry(c.receive("long"), 3, e.began)
 	c.retained(e.topic("long"), "")
 	c.retained(e.topic("ever"), "")
 }

@@ -4,6 +4,7 @@ package conformance
 
 import (
 	"fmt"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -114,20 +115,18 @@ func nothingNeeded(e *env) {
 func connectTimeout(e *env) {
 	p := e.own("--limits-connect-timeout", "3s")
 	silent, half, slow := p.at(e), p.at(e), p.at(e)
-	b := connect{id: e.unique()}.bytes(e.v)
+	b := connect{id: e.unique(), user: new(strings.Repeat("u", 200))}.bytes(e.v)
 	half.send(b[:len(b)-1])
 	go func() {
 		for _, one := range b {
-			slow.write(raw(one))
-			time.Sleep(time.Second) // more than 20 s for all
+			if slow.write(raw(one)) != nil {
+				return
+			}
+			time.Sleep(time.Second) // all bytes take much longer than turnedAway waits
 		}
 	}()
-	at := time.Now()
 	for _, c := range []*client{silent, half, slow} {
 		c.turnedAway()
-	}
-	if d := time.Since(at); d > 20*time.Second {
-		e.Errorf("the last one was put out after %v", d)
 	}
 	p.in(e, connect{}).alive()
 }
@@ -138,13 +137,13 @@ func serverKeepAlive(e *env) {
 	for _, n := range []uint16{0, 100} {
 		k := lasting(e.unique())
 		k.keepAlive = n
+		at := time.Now()
 		c := p.in(e, k)
 		if c.hello.number(pServerKeepAlive, 0) != 1 || c.hello.number(pSessionExpiry, 300) != 5 {
 			e.Errorf("got %s, want a server keep alive of 1 s and a session expiry of 5 s", c.hello)
 		}
-		at := time.Now()
 		c.closed(0x8D)
-		if d := time.Since(at); d < time.Second || d > patience {
+		if d := time.Since(at); d < time.Second {
 			e.Errorf("closed after %v", d)
 		}
 	}

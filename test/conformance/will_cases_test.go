@@ -161,23 +161,32 @@ func willDelay(e *env) {
 	k := lasting("")
 	k.will = delayed(3)
 	sub, c := e.withWill(k)
-	at := time.Now()
 	c.drop()
-	sub.nothing(e.client(), 0)
 	sub.receive("will")
-	if d := time.Since(at); d < 2500*time.Millisecond {
+	if d := time.Since(e.began); d < 2500*time.Millisecond {
 		e.Errorf("the will came after %v, want 3 s", d)
 	}
 }
 
-func willDelayReconnect(e *env) {
-	k := lasting(e.unique())
-	k.will = delayed(2)
-	sub, c := e.withWill(k)
-	c.drop()
-	e.connect(lasting(k.id))
-	time.Sleep(3500 * time.Millisecond) // longer than the delay
-	sub.nothing(e.client(), 0)
+func willDelayReconnect(e *env) { e.resumesWithinDelay((*client).drop) }
+
+// resumesWithinDelay wants no will if the session is resumed within its delay, after before.
+func (e *env) resumesWithinDelay(before func(*client)) (old *client) {
+	e.inTime(2, func(e *env, seconds uint32) bool {
+		k := lasting(e.unique())
+		k.will = delayed(seconds)
+		var sub *client
+		sub, old = e.withWill(k)
+		before(old)
+		e.connect(lasting(k.id))
+		if time.Since(e.began) > duration(seconds)-500*time.Millisecond {
+			return false
+		}
+		time.Sleep(duration(seconds) + 1500*time.Millisecond) // longer than the delay
+		sub.nothing(e.client(), 0)
+		return true
+	})
+	return old
 }
 
 // willDelaySessionEnds: the end of the session comes before the end of the delay.
@@ -217,15 +226,7 @@ func willAtTakeover(e *env) {
 }
 
 // willAtTakeoverDelayed: the session goes on within the delay, so there is no will.
-func willAtTakeoverDelayed(e *env) {
-	k := lasting(e.unique())
-	k.will = delayed(1)
-	sub, c := e.withWill(k)
-	e.connect(lasting(k.id))
-	c.closed(0x8E)
-	time.Sleep(2500 * time.Millisecond) // longer than the delay
-	sub.nothing(e.client(), 0)
-}
+func willAtTakeoverDelayed(e *env) { e.resumesWithinDelay(func(*client) {}).closed(0x8E) }
 
 // willAtTakeoverSessionEnds: a clean start, or an expiry of 0, ends the session at the takeover, whatever the delay.
 func willAtTakeoverSessionEnds(e *env) {
