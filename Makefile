@@ -70,7 +70,7 @@ conformance-websocket:
 conformance-memory:
 	$(CONFORMANCE) -serve "--durability memory"
 
-conformance-cluster: build ## the same cases across three nodes; some have time limits that need an idle machine
+conformance-cluster: build ## the same cases, with their clients spread over three nodes
 	$(CONFORMANCE) -nodes 3 -parallel 16
 
 interop-deps: ## install third-party clients, for make interop
