@@ -14,14 +14,13 @@ import (
 
 // act does what a line with a client says.
 func (p *player) act(c *client, parts []words) {
-	if slices.ContainsFunc(parts, func(w words) bool { return slices.Contains(words{"connect", "unsub", "drop", "disconnect"}, w[0]) }) {
+	if slices.ContainsFunc(parts, func(w words) bool { return !slices.Contains(words{"stall", "hold", "ack", "sub"}, w[0]) }) {
 		p.catchUp(c)
 	}
 	switch w, l := parts[0], c.link; w[0] {
 	case "stall":
 		c.stalls = true
 	case "read":
-		p.catchUp(c)
 		c.stalls = false
 	case "connect":
 		p.connect(c, w)
@@ -50,7 +49,8 @@ func (p *player) act(c *client, parts []words) {
 	}
 }
 
-// catchUp ends the stall of a connection. The model must know what was sent before a connection or subscription ends.
+// catchUp ends the stall of a connection. The model must know what was sent before a connection or subscription ends,
+// and the broker does not read from a client whose output is full.
 func (p *player) catchUp(c *client) {
 	if c.stalls && c.link != nil {
 		c.stalls = false
@@ -75,7 +75,7 @@ func (p *player) connect(c *client, w words) {
 	l.send(&k)
 	p.links, c.last = append(p.links, l), w
 	p.step(func() {
-		if p.model.connect(l, &k, r); !l.closed {
+		if p.model.connect(l, &k, r); !l.closed && !r.code.Failed() {
 			c.link = l
 		}
 	})
@@ -107,7 +107,6 @@ func (p *player) write(l *link, parts []words) {
 			all = append(all, p.request(l, w))
 			// A refusal ends a 3.1.1 connection, and nobody could tell what became of the packets behind it.
 			if l.version < packet.V5 && (p.full.Load() || p.settings.text("policy") == "refuse") {
-				l.stalls = false
 				p.step(func() { p.model.request(l, all) })
 				all = nil
 			}

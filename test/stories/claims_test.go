@@ -75,12 +75,13 @@ func (m *model) publish(x *message, doubtful bool) {
 	if x.step, x.at = m.step, time.Now(); x.expiry > 0 {
 		x.expires = m.after(x.expiry)
 	}
+	optional := doubtful || x.name == "empty" && m.settings.number("queue") > 0 // nobody can tell which one a queue drops
 	for _, s := range m.sessions {
-		m.entitle(s, x, doubtful)
+		m.entitle(s, x, optional)
 	}
 	for _, filter := range slices.Sorted(maps.Keys(m.groups)) {
 		if g := m.groups[filter]; topic.Match(plain(filter), x.topic) {
-			m.entitleGroup(g, x, doubtful)
+			m.entitleGroup(g, x, optional)
 		}
 	}
 	m.noteStranded()

@@ -122,7 +122,7 @@ func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 			l.out = nil
 		}
 	}
-	if l.stalls && len(l.requests) == 0 {
+	if l.stalls && len(l.requests) == 0 && l.client.link == l {
 		return moved
 	}
 	n, ended := l.socket.poll(buffer)

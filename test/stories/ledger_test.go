@@ -49,8 +49,11 @@ const (
 )
 
 // loss is a drop that the broker has counted, with the claims for which it was justified. The broker does not tell
-// which subscription it has dropped a message for, so the first of them that is missed uses it up.
-type loss struct{ among []*claim }
+// which subscription it has dropped a message for, so it can settle any one of them.
+type loss struct {
+	among   []*claim
+	settles *claim
+}
 
 // unsynced is how long it may take until an acknowledgement of a subscriber is on the disk, see durability.md.
 const unsynced = 2 * time.Second
@@ -155,30 +158,37 @@ func (m *model) account(events []event) {
 		if clear(s.removed); s.link != nil && !s.link.stalls {
 			s.link.unread, s.link.unreadAt = m.step, m.began
 		}
-		for filter, sub := range s.subs {
-			if !sub.fetching.Before(began) && (s.link == nil || m.fetches(s, filter)) {
+		for _, sub := range s.subs {
+			if !sub.fetching.Before(began) && (s.link == nil || m.fetches(s)) {
 				sub.fetching = m.began
 			}
 		}
 	}
 }
 
-// fetches reports whether retained messages may still be on their way to a subscription.
-func (m *model) fetches(s *session, filter string) bool {
+// fetches reports whether retained messages may still be on their way to a session.
+func (m *model) fetches(s *session) bool {
 	return slices.ContainsFunc(m.claims, func(c *claim) bool {
-		return c.retained && c.session == s && slices.Contains(c.filters, filter) &&
-			(c.state == sent || c.state == released || c.state == waiting && !m.hasRoom(s, 0))
+		return c.retained && c.session == s && (c.state == sent || c.state == released || c.state == waiting && !m.hasRoom(s, 0))
 	})
 }
 
-// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].
+// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9]. Retained messages, and
+// the live ones behind them, also wait for acknowledgements while the queue is half full.
 func (m *model) hasRoom(s *session, others int) bool {
+	flying, queued, fetching := 0, 0, false
 	for _, c := range m.claims {
-		if c.to == s && (c.state == sent || c.state == released) {
-			others++
+		switch {
+		case c.to == s && (c.state == sent || c.state == released):
+			flying++
+		case c.state == waiting && c.concerns(s):
+			queued, fetching = queued+1, fetching || c.retained
 		}
 	}
-	return s.link != nil && !s.link.stalls && (s.link.window == 0 || others < s.link.window)
+	if s.link == nil || s.link.stalls || fetching && flying > 0 && flying+queued > m.queueLimit()/2 {
+		return false
+	}
+	return s.link.window == 0 || flying+others < s.link.window
 }
 
 // checkOverdue fails if the broker rests although it could send the message of a claim.
@@ -202,15 +212,8 @@ func (m *model) checkOverdue(c *claim) {
 
 // miss settles a claim with a loss that was counted, or fails.
 func (m *model) miss(c *claim, what string) {
-	best := -1
-	for i, l := range m.losses {
-		if slices.Contains(l.among, c) && (best < 0 || len(l.among) < len(m.losses[best].among)) {
-			best = i
-		}
-	}
 	switch {
-	case best >= 0:
-		m.losses = slices.Delete(m.losses, best, best+1)
+	case m.assign(c, map[*loss]bool{}):
 		m.settle(c, lost)
 	case c.counted != "":
 		m.fail(c.sort()+" dropped without a reason: "+c.counted, "%v is counted as %q, which nothing justifies", c, c.counted)
@@ -220,11 +223,10 @@ func (m *model) miss(c *claim, what string) {
 }
 
 func (m *model) settle(c *claim, how state) {
-	if c.state, c.settled = how, time.Now(); how == done && m.shape == inCluster {
-		return // a cluster also counts the drop of a message that it has sent
-	}
-	for _, l := range m.losses {
-		l.among = slices.DeleteFunc(l.among, func(x *claim) bool { return x == c })
+	if c.state, c.settled = how, time.Now(); how == done && m.shape != inCluster { // a cluster may count what it has sent
+		for _, l := range m.losses {
+			l.among = slices.DeleteFunc(l.among, func(x *claim) bool { return x == c })
+		}
 	}
 }
 
@@ -342,6 +344,8 @@ func (m *model) interrupt(s *session) {
 			m.interruptClaim(c)
 		} else if c.state == waiting && c.concerns(s) && slices.Contains(c.levelsFor(s), 0) {
 			c.optional = true // it may have been on its way
+		} else if c.state == waiting && c.group != nil && c.concerns(s) && c.made == m.step && slices.Contains(c.levelsFor(s), 1) {
+			m.mayRepeat(c) // the member may get it just before the end, and then another one
 		}
 	}
 	m.fetchAgain(s, m.began)
@@ -369,6 +373,8 @@ func (m *model) forget(killed bool) {
 		recent := killed && m.began.Sub(c.settled) < unsynced
 		switch {
 		case m.shape == inMemory:
+			c.optional = true
+		case c.state == waiting && killed && c.stranded && c.step == m.step: // the count may be lost, too
 			c.optional = true
 		case c.state == waiting:
 			volatile := c.session != nil && c.session.ended || c.group != nil && len(c.group.members) == 0 || c.volatile

@@ -37,6 +37,19 @@ func (m *model) drop(e event) {
 	m.losses = append(m.losses, l)
 }
 
+// assign finds a loss for a claim. It takes one from another claim if there is a second one for that.
+func (m *model) assign(c *claim, tried map[*loss]bool) bool {
+	for _, l := range m.losses {
+		if slices.Contains(l.among, c) && !tried[l] {
+			if tried[l] = true; l.settles == nil || m.assign(l.settles, tried) {
+				l.settles = c
+				return true
+			}
+		}
+	}
+	return false
+}
+
 func (c *claim) concernsClient(id string) bool {
 	if c.group == nil {
 		return c.session.id == id
@@ -93,10 +106,10 @@ func (s *session) wants(name string) bool {
 	return false
 }
 
-// overflows reports whether the queue of a session may exceed its limit with a claim. Expired messages do not count,
-// nor do retained ones before they are sent. A will may fill a queue to twice its limit.
+// overflows reports whether the queue of a session may exceed its limit with a claim. Expired messages do not count.
+// Retained ones take half of the queue at most, and a will may fill it to twice its limit.
 func (m *model) overflows(s *session, c *claim, at time.Time) bool {
-	n, limit := 1, m.queueLimit()
+	n, retained, limit := 1, 0, m.queueLimit()
 	if c.will && c.made == m.step {
 		limit *= 2
 	}
@@ -107,9 +120,11 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 		if x != c && (x.to == s && (x.state == sent || x.state == released) ||
 			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !m.isLost(x) && !x.expires.certainly(at)) {
 			n++
+		} else if x.retained && x.session == s && x.state == waiting {
+			retained++
 		}
 	}
-	return c.concerns(s) && n > limit
+	return c.concerns(s) && n+min(retained, max(m.queueLimit()/2, 1)) > limit
 }
 
 // isSlow reports whether a client has more live QoS 0 messages to read than the outbound limit allows. The largest one,
