@@ -15,7 +15,7 @@ import (
 // request handles the packets of one write.
 func (m *model) request(l *link, all []*request) {
 	s := l.session
-	for _, r := range all {
+	for i, r := range all {
 		switch w := r.words; {
 		case w[0] == "pub":
 			m.accept(l, r)
@@ -34,7 +34,26 @@ func (m *model) request(l *link, all []*request) {
 			m.fail("wrong SUBACK", "%s gets %v for %v", l.id, r.code, w)
 		default:
 			m.subscribe(s, w[1], subOptions(l, w))
+			m.overtake(s, w[1], all[:i])
 		}
+	}
+}
+
+// overtake lets a SUBSCRIBE in a cluster take effect before the retained QoS 0 messages in front of it. Nothing has
+// told the client that those have arrived. It then gets an older value as retained, and the newer ones live.
+func (m *model) overtake(s *session, filter string, before []*request) {
+	for _, r := range before {
+		x := r.message
+		if m.shape != inCluster || x == nil || x.qos > 0 || len(x.replaced) == 0 || !matches(filter, x) {
+			continue
+		}
+		for _, c := range m.claims {
+			c.optional = c.optional || c.retained && c.session == s && c.message == x
+		}
+		for _, old := range x.replaced {
+			m.offer(s, filter, old, true)
+		}
+		m.entitle(s, x, true)
 	}
 }
 

@@ -150,7 +150,11 @@ func (l *link) close() {
 
 func (l *link) handle(p packet.Packet, record func(event)) {
 	if *transcript {
-		tell("\t%s gets %v", l.id, p)
+		name := ""
+		if m, ok := p.(*packet.Publish); ok {
+			name = nameOf(m) + ": "
+		}
+		tell("\t%s gets %s%v", l.id, name, p)
 	}
 	switch p := p.(type) {
 	case *packet.Connack:

@@ -173,22 +173,32 @@ func (m *model) fetches(s *session) bool {
 	})
 }
 
-// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9]. Retained messages, and
-// the live ones behind them, also wait for acknowledgements while the queue is half full.
+// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].
 func (m *model) hasRoom(s *session, others int) bool {
-	flying, queued, fetching := 0, 0, false
-	for _, c := range m.claims {
-		switch {
-		case c.to == s && (c.state == sent || c.state == released):
-			flying++
-		case c.state == waiting && c.concerns(s):
-			queued, fetching = queued+1, fetching || c.retained
-		}
-	}
-	if s.link == nil || s.link.stalls || fetching && flying > 0 && flying+queued > m.queueLimit()/2 {
+	fetching := m.count(func(c *claim) bool { return c.retained && c.session == s && c.state == waiting }) > 0
+	if s.link == nil || s.link.stalls || fetching && m.isHalfFull(s) {
 		return false
 	}
-	return s.link.window == 0 || flying+others < s.link.window
+	return s.link.window == 0 || m.inFlight(s)+others < s.link.window
+}
+
+// isHalfFull reports whether retained messages, and those of absent members, wait for the client's acknowledgements.
+func (m *model) isHalfFull(s *session) bool {
+	flying := m.inFlight(s)
+	return flying > 0 && flying+m.count(func(c *claim) bool { return c.state == waiting && c.concerns(s) }) > m.queueLimit()/2
+}
+
+func (m *model) inFlight(s *session) int {
+	return m.count(func(c *claim) bool { return c.to == s && (c.state == sent || c.state == released) })
+}
+
+func (m *model) count(is func(*claim) bool) (n int) {
+	for _, c := range m.claims {
+		if is(c) {
+			n++
+		}
+	}
+	return n
 }
 
 // checkOverdue fails if the broker rests although it could send the message of a claim.
@@ -201,7 +211,8 @@ func (m *model) checkOverdue(c *claim) {
 	}
 	// A message of a group may wait for a slow member, but not for an absent one.
 	present := slices.DeleteFunc(m.receivers(c), func(s *session) bool { return s.link == nil })
-	if len(present) > 0 && !slices.ContainsFunc(present, func(s *session) bool { return !m.hasRoom(s, 0) }) {
+	busy := func(s *session) bool { return !m.hasRoom(s, 0) || c.group != nil && m.isHalfFull(s) }
+	if len(present) > 0 && !slices.ContainsFunc(present, busy) {
 		if c.retained && c.expires.possibly(time.Now()) { // it is not a loss that a retained message expires
 			c.optional = true
 			return
@@ -373,8 +384,6 @@ func (m *model) forget(killed bool) {
 		recent := killed && m.began.Sub(c.settled) < unsynced
 		switch {
 		case m.shape == inMemory:
-			c.optional = true
-		case c.state == waiting && killed && c.stranded && c.step == m.step: // the count may be lost, too
 			c.optional = true
 		case c.state == waiting:
 			volatile := c.session != nil && c.session.ended || c.group != nil && len(c.group.members) == 0 || c.volatile

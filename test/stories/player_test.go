@@ -138,7 +138,7 @@ func (p *player) settle() {
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); {
 		p.exchange()
 		time.Sleep(pause)
-		if !p.exchange() && !slices.ContainsFunc(p.links, func(l *link) bool { return len(l.requests) > 0 }) {
+		if !p.exchange() && p.level() && !slices.ContainsFunc(p.links, func(l *link) bool { return len(l.requests) > 0 }) {
 			return
 		}
 	}

@@ -51,6 +51,7 @@ type node struct {
 	listener *listener
 	files    *vfs.MemFS
 	network  *simulated.Node
+	engine   *replicated.Engine
 	stop     context.CancelFunc
 	killed   atomic.Bool
 	ended    atomic.Bool
@@ -131,7 +132,9 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 	case inCluster:
 		n.network = s.log.Join(name)
 		return must(broker.NewNode(o, func(b store.Node) (store.Cluster, error) {
-			return replicated.Open(context.Background(), n.network, replicated.Options{Node: b, Dir: "data", FS: n.files, Logger: o.Logger})
+			state := replicated.Options{Node: b, Dir: "data", FS: n.files, Logger: o.Logger}
+			n.engine = must(replicated.Open(context.Background(), n.network, state))
+			return n.engine, nil
 		}))
 	case onDisk:
 		// Without the file clock, the wall clock of the bubble tells how long the broker was off, and not the real one.
@@ -152,6 +155,17 @@ func (s *site) lag(except int, d time.Duration) {
 			n.network.Lag(d)
 		}
 	}
+}
+
+// level reports whether all nodes that run have applied the same part of the log.
+func (s *site) level() bool {
+	positions := map[uint64]bool{}
+	for _, n := range s.nodes {
+		if n.engine != nil && !n.killed.Load() && n.engine.Available() == nil {
+			positions[n.engine.Status().Position] = true
+		}
+	}
+	return len(positions) <= 1
 }
 
 // kill ends a node, and returns what it had synced to its disk. Nothing that it does from now on has an effect.
