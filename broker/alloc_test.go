@@ -55,7 +55,7 @@ type flow struct {
 	acks    [2][4]byte
 }
 
-type shape struct {
+type pattern struct {
 	name    string
 	q       packet.QoS
 	pub     packet.Version
@@ -67,7 +67,7 @@ type shape struct {
 	filter  bool   // the access rules filter what subscribers get
 }
 
-func newFlow(tb testing.TB, x shape) *flow {
+func newFlow(tb testing.TB, x pattern) *flow {
 	o := Options{IO: "goroutine", SysInterval: -1}
 	if x.filter {
 		o.Authorizer = &ownTopics{}
@@ -133,7 +133,7 @@ func TestAllocations(t *testing.T) {
 	if raceEnabled {
 		t.Skip("the race detector allocates")
 	}
-	for _, x := range []shape{
+	for _, x := range []pattern{
 		{name: "q0 v4", pub: 4, sub: 4, targets: 1},
 		{name: "q0 v5", pub: 5, sub: 5, targets: 1},
 		{name: "q0 v5 properties", pub: 5, sub: 5, props: true, targets: 1},
@@ -175,9 +175,9 @@ func TestSizes(t *testing.T) {
 	}{
 		{"conn", unsafe.Sizeof(conn{}), 112},
 		{"session", unsafe.Sizeof(session{}), 96},
-		{"active", unsafe.Sizeof(liveState{}), 224},
+		{"active", unsafe.Sizeof(liveState{}), 240},
 		{"subscription", unsafe.Sizeof(subscription{}), 16},
-		{"qos.Slot", unsafe.Sizeof(qos.Slot{}), 32},
+		{"qos.Slot", unsafe.Sizeof(qos.Slot{}), 40},
 		{"packet.Publish", unsafe.Sizeof(packet.Publish{}), 80},
 	} {
 		if x.got > x.most {
@@ -188,7 +188,7 @@ func TestSizes(t *testing.T) {
 
 // BenchmarkFeed measures the broker's work for one delivery, with acknowledgements and one write per turn.
 func BenchmarkFeed(b *testing.B) {
-	for _, x := range []shape{
+	for _, x := range []pattern{
 		{name: "p2p-q0-v4", pub: 4, sub: 4, targets: 1},
 		{name: "p2p-q0-v5", pub: 5, sub: 5, targets: 1},
 		{name: "p2p-q0-v5props", pub: 5, sub: 5, props: true, targets: 1},

@@ -31,7 +31,9 @@ type Broker struct {
 	table                *route.Table[*session]
 	registry             registry
 	store                store.Engine
-	cluster              store.Cluster  // the store, if the broker is a node of a cluster
+	cluster              store.Cluster // the store, if the broker is a node of a cluster
+	shape                shape
+	handovers            handovers
 	isLeaf               atomic.Bool    // see LeafSession.Reserve
 	leafMark             store.LeafMark // it is a leaf, or still has the session from when it was one
 	absent               absentSessions
@@ -59,7 +61,8 @@ type Broker struct {
 	observers            watchers[observer]
 	taps                 watchers[tap]
 	largePackets         largePackets
-	discarded            sync.Map // PUBLISHes that are being skipped: *conn to *discardedPublish
+	discarded            sync.Map  // PUBLISHes that are being skipped: *conn to *discardedPublish
+	readCheckers         sync.Pool // of *worker, see forbidden
 	draining             atomic.Bool
 	testNow              atomic.Int64  // set by tests that stop the clock; 0: it runs
 	closed               chan struct{} // closed when the shutdown begins
@@ -102,6 +105,7 @@ func New(o Options) (*Broker, error) {
 	b.opts.Store(&o)
 	b.registry.init()
 	b.expirer.init()
+	b.handovers.init()
 	b.files = processFiles(&o)
 	var err error
 	if b.store, err = b.openStore(&o); err != nil {
@@ -210,7 +214,7 @@ func (b *Broker) Serve(ctx context.Context) error {
 	if f := b.options().Events.Started; f != nil {
 		f()
 	}
-	stop := background.Start(context.Background(), b.runExpirer, b.publishSys, b.sweepRetained, b.watchLoad, b.watchClock)
+	stop := background.Start(context.Background(), b.runExpirer, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
 	select {
 	case <-ctx.Done():
 	case <-b.closed:

@@ -21,24 +21,42 @@ func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, 
 	return New(o)
 }
 
-// node returns what the store of a cluster needs from the broker.
-func (b *Broker) node(o *Options) store.Node {
+// storeNode returns what the store of a cluster needs from the broker.
+func (b *Broker) storeNode(o *Options) store.Node {
 	return store.Node{
 		Rules: store.Rules{
 			Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		},
 		Now: b.now, Deliver: b.deliverArrivals, Dropped: b.storeDropped, Disconnect: b.disconnectHere,
-		Expired: func() { b.stats.sessionsExpired.Add(1) },
+		Expired: func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
 }
 
-// completeClaim adds what a cluster has to know about the connection.
-func (c *conn) completeClaim(t *worker, r *store.ClaimRequest) {
-	who := c.describe()
-	r.Connection = store.Connection{Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver}
+// node is the shape of a broker in a cluster.
+type node struct{ b *Broker }
+
+func (node) routesInStore() bool    { return true }
+func (node) cutOff(s *session) bool { return s.inCluster().CutOff() }
+func (node) willRevoked(s *session) { s.inCluster().DropWill() }
+
+func (node) decline(_ *worker, s *session, taken []store.Delivery) {
+	for _, d := range taken {
+		s.inCluster().Decline(d)
+	}
+}
+
+func (x node) abandon(s *session, opened store.Session) {
+	if x.b.forgetSession(s); opened != nil {
+		opened.(store.ClusterSession).Abandon()
+	}
+	x.b.registry.release(s, true)
+}
+
+func (node) completeClaim(t *worker, c *conn, r *store.ClaimRequest) {
+	r.Connection = c.storedConnection(t)
 	if r.CheckUser = c.userTag(t) != anyUser; r.CheckUser {
-		r.User = who.Username
+		r.User = r.Connection.Username
 	}
 	if r.Will != nil && bytes.HasPrefix(r.Will.Msg.Topic(), sysPrefix) { // each node has its own $SYS
 		r.Will = nil
@@ -51,9 +69,9 @@ func (k *storeSink) Evict() { k.c.signal(sigEvict) }
 // HungUp implements store.ClusterSink.
 func (k *storeSink) HungUp() bool { return k.c.io.HungUp() }
 
-// refuseGivenUp refuses a CONNECT whose client has hung up, if it would evict a client that has not. A node that has
+// admit refuses a CONNECT whose client has hung up, if it would evict a client that has not. A node that has
 // stalled finds several attempts of one client, and reads them in any order.
-func (c *conn) refuseGivenUp(t *worker) error {
+func (node) admit(t *worker, c *conn) error {
 	if owner := c.b.registry.connected(c.connect.id); owner != nil && c.io.HungUp() && !owner.io.HungUp() {
 		return c.refuseConnect(t, packet.ServerUnavailable, "the client has hung up, and has another connection")
 	}
@@ -62,22 +80,27 @@ func (c *conn) refuseGivenUp(t *worker) error {
 
 func (s *session) inCluster() store.ClusterSession { return s.store.(store.ClusterSession) }
 
-// returnSession gives a session back to the cluster when its connection has ended.
-func (b *Broker) returnSession(t *worker, s *session, w store.Completer) (done bool) {
-	expiry := s.expiry.Load()
-	if s.will != nil && min(s.will.Delay, expiry) == 0 {
+// leave gives a session back to the cluster.
+func (x node) leave(t *worker, s *session, w store.Completer) (done, gone bool) {
+	b, expiry := x.b, s.expiry.Load()
+	if s.will != nil && sess.WillAt(0, 1, s.will.Delay, expiry) == 0 {
 		b.publishWill(t, s, true)
 	}
+	var unsent []store.Move
 	s.mu.Lock()
-	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool { // [MQTT-4.4.0-1]
-		if id != 0 && x.QoS == 1 && x.Flags&qos.Durable != 0 {
+	for id, x := range s.out.Send.Unacked {
+		switch {
+		case id == 0 || x.Flags&qos.Durable == 0 || x.Msg == nil:
+		case x.QoS == 1: // [MQTT-4.4.0-1]
 			s.inCluster().RecordUnacknowledged(x.LSN, id)
+		case x.Flags&qos.Shared != 0 && !x.WasSent(): // the cluster only knows that it has a packet identifier
+			unsent = append(unsent, store.Move{Delivery: deliveryOf(x), Taken: true})
 		}
-		return true
-	})
+	}
 	s.mu.Unlock()
+	b.store.HandOn(s.store, unsent)
 	b.forgetSession(s)
-	return s.store.Detach(expiry, s.will != nil, w, 0)
+	return s.store.Detach(expiry, s.will != nil, w, 0), true
 }
 
 // forgetSession removes a session from this node.
@@ -85,22 +108,16 @@ func (b *Broker) forgetSession(s *session) {
 	s.mu.Lock()
 	s.load.Store(route.Never)
 	if s.liveState != nil {
-		s.out = sess.Out{}
+		s.out, s.held = sess.Out{}, nil
 		b.memoryQueues.update(s)
 	}
 	s.mu.Unlock()
 	b.forgetSubscriptions(s)
 }
 
-// awaitsSubscription reports whether a PUBLISH has to wait for an earlier SUBSCRIBE. Clients send a request
-// without waiting for the SUBACK, and would miss the response.
-func (c *conn) awaitsSubscription() bool {
-	return c.b.cluster != nil && c.calls != nil && c.calls.subscribes > 0
-}
-
-// answerPingInOrder sends a PINGRESP when the client's earlier packets have taken effect. Clients use it to learn that,
+// answerPing sends a PINGRESP when the client's earlier packets have taken effect. Clients use it to learn that,
 // for example after a retained message with QoS 0. The ping of an idle client does not use the log.
-func (c *conn) answerPingInOrder(t *worker) error {
+func (node) answerPing(t *worker, c *conn) error {
 	published := c.flags&flagPublishStored != 0
 	c.flags &^= flagPublishStored
 	if !published && (c.calls == nil || len(c.calls.pending) == 0) {
@@ -123,15 +140,8 @@ func (t *worker) distributeInCluster(m *publication) (outcome, error) {
 	if t.forwarder == nil {
 		t.forwarder = t.b.cluster.NewForwarder()
 	}
-	if t.taps != nil {
-		t.beginReadCheck(m.msg.Topic())
-		t.targets, t.picked, t.recipients = t.targets[:0], t.picked[:0], t.recipients[:0]
-		t.addTargets(m)
-		t.tapRouted(m)
-	}
-	if t.observers != nil {
-		observe(t.observers, m.from, Observation{Kind: Published, Message: m.msg})
-	}
+	t.tapRoutedInCluster(m)
+	t.observePublished(m)
 	a := store.Arrival{Msg: m.msg}
 	if m.from != nil {
 		a.Publisher, m.inbound.From = m.from.ClientID(), m.from.store
@@ -164,22 +174,26 @@ func (b *Broker) deliverArrivals(all []store.Arrival) {
 }
 
 func (t *worker) deliverArrival(a *store.Arrival, m *publication) {
-	if len(m.entry.Subs)+len(a.Members) == 0 {
+	if len(m.entry.Subs)+len(a.Members)+len(a.Direct) == 0 {
 		return
 	}
 	if m.kept == nil && len(m.msg.Payload()) >= refPayloadSize && len(m.entry.Subs) > 1 {
 		m.kept = t.keepMessage(m.msg)
 	}
-	t.expiry, _ = m.msg.Expiry()
-	t.enc.Reset(m.msg, t.expiry)
-	t.beginReadCheck(m.msg.Topic())
+	expiry, _ := m.msg.Expiry()
+	t.beginMessage(m.msg, expiry)
 	for i := range m.entry.Subs {
-		if to := m.entry.Subs[i].To; to.ClientID() == a.Publisher {
-			m.from = to
+		sub := &m.entry.Subs[i]
+		if a.Logged && sub.Opts&route.Durable != 0 { // only in-process subscriptions are not
+			continue
 		}
-		sub, ids, ok := subscriptionFor(m, &m.entry.Subs[i])
-		if ok && (sub.Opts&route.Durable == 0 || !a.Queued && min(m.msg.QoS(), packet.QoS(sub.QoS)) == 0) {
-			t.deliver(sub, ids, m.msg, m.kept, 0)
+		if sub, ids := m.entry.For(sub, sub.To.ClientID() == a.Publisher); sub != nil {
+			t.deliver(sub, ids, m, 0)
+		}
+	}
+	for _, x := range a.Direct {
+		if k, ok := x.To.(*storeSink); ok {
+			t.deliverWith(k.s, m.msg, &sendOptions{subIDs: x.SubIDs, subID: x.SubID, flags: x.Flags, kept: m.kept}, x.Tail)
 		}
 	}
 	for _, x := range a.Members {
@@ -187,7 +201,7 @@ func (t *worker) deliverArrival(a *store.Arrival, m *publication) {
 		if x.Retain {
 			sub.Opts = route.RetainAsPublished
 		}
-		if sub.To == nil || !t.deliver(&sub, nil, m.msg, m.kept, qos.Shared) {
+		if sub.To == nil || !t.deliver(&sub, nil, m, 0) {
 			t.b.recordDrop(nil, m.msg, DropNoMember)
 		}
 	}

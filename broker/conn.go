@@ -292,11 +292,7 @@ func (c *conn) onPingreq(t *worker, b []byte, hdr int) error {
 	if len(b) != hdr {
 		return c.fail(t, packet.MalformedPacket, "PINGREQ with a body")
 	}
-	if c.b.cluster != nil {
-		return c.answerPingInOrder(t)
-	}
-	t.sendPingresp()
-	return nil
+	return c.b.shape.answerPing(t, c)
 }
 
 func (t *worker) sendPingresp() {

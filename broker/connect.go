@@ -4,6 +4,7 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -56,6 +57,7 @@ type pendingConnect struct {
 	claimSent     bool                    // the store was asked for the session
 	claimAnswer   atomic.Pointer[openedSession]
 	oldSession    endProgress
+	willStored    bool
 	shared        bool // others have a reference to this struct, so it is not reused
 }
 
@@ -104,7 +106,7 @@ func (t *worker) recycle(u *pendingConnect) {
 	u.Connect = packet.Connect{}
 	u.id, u.assigned, u.agreedExpiry, u.agreedKeepAlive, u.notBefore = "", false, 0, 0, 0
 	u.authData, u.grant, u.proof, u.credentialsEnd = nil, nil, nil, time.Time{}
-	u.waitsForOwner, u.claimSent, u.oldSession = false, false, endDone
+	u.waitsForOwner, u.claimSent, u.oldSession, u.willStored = false, false, endDone, false
 	u.answer.Store(nil)
 	u.session.Store(nil)
 	u.claimAnswer.Store(nil)
@@ -247,8 +249,8 @@ func (c *conn) advanceConnect(t *worker) error {
 			}
 		case stThrottled:
 			next = stWaitingForOwner
-			if err = c.throttle(t); err == nil && c.b.cluster != nil {
-				err = c.refuseGivenUp(t)
+			if err = c.throttle(t); err == nil {
+				err = c.b.shape.admit(t, c)
 			}
 			if err == nil {
 				c.requestSession()
@@ -394,8 +396,7 @@ func (c *conn) openSession(t *worker) error {
 // knows whose session it is.
 func (c *conn) settleOldSession(t *worker, s *session) (_ *session, userStored bool, err error) {
 	u := c.connect
-	willDue, sessionDue := s.dueTimes()
-	expired := sessionDue != 0 && t.nowNano >= sessionDue // [MQTT-4.1.0-2]
+	willDue, expired := s.timers().Due(t.nowNano)
 	user := c.userTag(t)
 	userStored = s.userTag == user
 	if !expired && !c.b.registry.bind(s, user) {
@@ -404,7 +405,7 @@ func (c *conn) settleOldSession(t *worker, s *session) (_ *session, userStored b
 	switch {
 	case expired:
 		c.b.stats.sessionsExpired.Add(1)
-	case willDue != 0 && t.nowNano >= willDue:
+	case willDue:
 		c.b.publishWill(t, s, true)
 	}
 	if s.store == nil || !u.CleanStart && !expired {
@@ -438,9 +439,7 @@ func (c *conn) claimSession(t *worker, s *session, userStored bool) error {
 	}
 	c.b.expirer.cancel(s)
 	s.setWill(w) // [MQTT-3.1.3-9]
-	if c.b.cluster != nil {
-		c.completeClaim(t, &r)
-	}
+	c.b.shape.completeClaim(t, c, &r)
 	u.claimSent = true
 	c.b.store.Claim(r, &storeSink{c, s})
 	return nil
@@ -455,7 +454,7 @@ type storeSink struct {
 // Claimed implements store.Sink.
 func (k *storeSink) Claimed(s store.Session, st *store.State, err error) {
 	if !k.c.connect.claimAnswer.CompareAndSwap(nil, &openedSession{s, st, err}) {
-		k.c.b.dropOpenedSession(k.s, s)
+		k.c.b.shape.abandon(k.s, s)
 		return
 	}
 	k.c.signal(sigSessionOpened)
@@ -491,16 +490,15 @@ func (c *conn) goOnline(t *worker) error {
 	s, resumed := u.session.Load(), a.st != nil
 	if s.store == nil { // else it is the same store.Session, which others may be reading
 		s.setStore(a.s)
-		if resumed && c.b.cluster != nil {
+		if resumed { // only in a cluster: a single broker has all stored sessions
 			if err := c.b.restore(s, a.st); err != nil {
 				return c.refuseConnectFor(t, packet.ServerUnavailable, "the session cannot be resumed", "resume session: "+err.Error())
 			}
 		}
 	}
-	if !c.reauthorizeSubscriptions(t, s, c.sharedClient().authorizerDone) {
+	if !c.reauthorizeSubscriptions(t, s, c.sharedClient().authorizerDone) || !c.keepWill(s) {
 		return transport.ErrPaused
 	}
-	c.keepWill(s)
 	c.sendConnack(t, resumed)
 	c.attach(t, s)
 	if u.Username != "" || u.grant != nil || u.proof != nil {
@@ -606,18 +604,16 @@ func (c *conn) attach(t *worker, s *session) {
 	t.flush(c)
 	s.storeHasMore = s.store != nil
 	s.recheckFilters = t.opts.Authorizer != nil && !c.isLeaf()
-	s.shared = 0
-	for _, x := range s.subs() {
-		if strings.HasPrefix(x.filter(), "$share/") {
-			s.shared++
-		}
-	}
+	s.member = s.member || slices.ContainsFunc(s.subs(), func(x subscription) bool { return isShared(x.filter()) })
+	s.out.Burst, s.sentStoredQoS0 = 0, false
 	s.updateLoad()
 	if c.retainedJobs, s.retainedJobs = s.retainedJobs, nil; c.retainedJobs != nil {
 		c.retainedJobs.wakePending = nil // it was for the last connection
 	}
 	s.mu.Unlock()
-	t.pump(s)
+	if t.pump(s); s.member {
+		c.b.joinedGroups(s)
+	}
 	c.continueRetained(t)
 }
 

@@ -53,8 +53,8 @@ func (x *detachWaiter) Done(_ uint64, err error) {
 }
 
 // detach separates the session from the connection, because of err. The session stays until its expiry, or is
-// discarded. If done is false, the store has yet to record that, and calls w, which may be nil.
-func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
+// discarded. If it returns false, the store has yet to record that, and calls w, which may be nil.
+func (c *conn) detach(t *worker, err error, w store.Completer) bool {
 	s := c.s
 	s.mu.Lock()
 	s.io, s.aliases = nil, nil
@@ -62,7 +62,8 @@ func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
 		s.retainedJobs = c.retainedJobs
 	}
 	s.updateLoad()
-	s.mu.Unlock()
+	t.endHolding(s)
+	t.unlock(s)
 	if c.code == packet.Success && !errors.Is(err, errDisconnected) {
 		c.code = packet.UnspecifiedError
 	}
@@ -73,20 +74,7 @@ func (c *conn) detach(t *worker, err error, w store.Completer) (done bool) {
 	if w := s.lastWill(); w != nil {
 		w.client = c.describe().withoutConnection()
 	}
-	ended := s.store == nil || s.expiry.Load() == 0
-	switch {
-	case c.b.cluster != nil:
-		done, ended = c.b.returnSession(t, s, w), true
-	case ended:
-		done = c.b.discardSession(t, s, w)
-	default:
-		if s.will != nil && (s.will.Delay > 0 || c.b.publishWill(t, s, false) == Later) {
-			// Whichever comes first (3.1.3.2.2).
-			s.willAt = t.nowNano + int64(min(s.will.Delay, s.expiry.Load()))*1e9
-		}
-		done = s.store.Detach(s.expiry.Load(), s.will != nil, w, 0)
-		c.b.startAway(s, t.nowNano)
-	}
+	done, ended := c.b.shape.leave(t, s, w)
 	c.s, c.retainedJobs = nil, nil
 	c.b.registry.release(s, ended)
 	c.io.Listener().Data().(*listenerState).connected.Add(-1)

@@ -150,7 +150,7 @@ func (b *Broker) storeDropped(clientID string, m *packet.Publish, why store.Reas
 	}
 	var s *session
 	if clientID != "" {
-		if s = b.registry.lookup(clientID); s == nil && b.cluster != nil {
+		if s = b.registry.lookup(clientID); s == nil && b.shape.routesInStore() {
 			s = b.absent.get(clientID)
 		}
 	}

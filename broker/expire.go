@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -71,24 +73,18 @@ func (e *expirer) init() {
 	e.bySession = map[*session]*deadline{}
 }
 
-// dueTimes returns when the will of a session without an owner is published, and when the session expires, in Unix
-// nanoseconds. 0: never.
-func (s *session) dueTimes() (will, end int64) {
+// timers returns those of a session without an owner, in Unix nanoseconds.
+func (s *session) timers() sess.Timers {
+	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, s.expiry.Load())}
 	if s.liveState != nil && s.will != nil {
-		will = s.willAt
+		t.Will = s.will.at
 	}
-	if expiry := s.expiry.Load(); expiry != neverExpires {
-		end = (int64(s.awaySince.Load()) + int64(expiry)) * 1e9
-	}
-	return will, end
+	return t
 }
 
 // schedule adds the session's next deadline, if it is within the horizon. The caller owns the session.
 func (b *Broker) schedule(s *session) {
-	at, end := s.dueTimes()
-	if end != 0 && (at == 0 || end < at) {
-		at = end
-	}
+	at := s.timers().Next()
 	if at == 0 {
 		return
 	}
@@ -200,17 +196,17 @@ func (b *Broker) expire(s *session) {
 	}
 	t := b.borrow()
 	now := t.nowNano
-	will, end := s.dueTimes()
-	ended := end != 0 && now >= end
-	if will != 0 && now >= will {
+	timers := s.timers()
+	will, ended := timers.Due(now)
+	if will {
 		switch b.publishWill(t, s, ended) {
 		case Later:
-			s.willAt = now + int64(time.Second)
+			s.will.at = now + int64(time.Second)
 		case Deny:
 			if s.store != nil && !ended { // otherwise the will would be back after a restart
 				left := s.expiry.Load()
-				if end != 0 {
-					left = uint32((end-now)/1e9) + 1
+				if timers.End != 0 {
+					left = uint32((timers.End-now)/1e9) + 1
 				}
 				s.store.Detach(left, false, nil, 0)
 			}
@@ -245,9 +241,12 @@ func (b *Broker) expireRetained(ctx context.Context) {
 	}
 }
 
-// sweepRetained calls expireRetained every minute.
-func (b *Broker) sweepRetained(ctx context.Context) {
+// sweepMessages removes expired messages every minute.
+func (b *Broker) sweepMessages(ctx context.Context) {
 	for range clock.Ticks(ctx.Done(), time.Minute) {
 		b.expireRetained(ctx)
+		if s, ok := b.store.(store.Sweeper); ok {
+			s.DropExpired()
+		}
 	}
 }

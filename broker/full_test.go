@@ -108,7 +108,10 @@ func TestDiskIsFull(t *testing.T) {
 		n.subscribe("$SYS/broker/store/state", 0)
 		for m := expect[*packet.Publish](n); string(m.Payload()) != "full"; m = expect[*packet.Publish](n) {
 		}
-		if d := r.Stats().Dropped; d["disk full"] != 1 || d["refused"] != 6 {
+		if m := r.store.RetainedMessage("r"); m == nil || string(m.Payload()) != "zero" {
+			t.Errorf("retained is %v, want the message with QoS 0", m)
+		}
+		if d := r.Stats().Dropped; d["disk full"] != 0 || d["refused"] != 6 {
 			t.Errorf("dropped %v", d)
 		}
 		fs.SetLimit(64 << 20)

@@ -111,6 +111,9 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 	l.s.liveState = &liveState{permission: &readPermission{local: l}}
 	l.s.updateLoad()
 	b.table.Subscribe(parsed, route.Sub[*session]{To: l.s, QoS: 2, Opts: route.RetainAsPublished}, true)
+	if parsed.Shared() {
+		b.handovers.joined(b.table.Group(parsed))
+	}
 	l.wg.Go(func() {
 		if parsed.Share == "" && !o.NoRetained && !l.deliverRetained(f) {
 			return
@@ -118,7 +121,9 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 		for {
 			select {
 			case m := <-l.queue:
-				f(m)
+				if f(m); len(l.queue) == 0 {
+					b.handovers.roomFreed()
+				}
 			case <-l.done:
 				return
 			case <-b.drained:

@@ -3,6 +3,8 @@ package broker
 import (
 	"cmp"
 	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // SessionQueue tells how many messages a session has: those that are queued, and those in flight to its client.
@@ -78,6 +80,9 @@ func (s *session) queueSize() SessionQueue {
 	if s.liveState != nil {
 		h.Messages = s.out.Send.Live() + s.out.Send.Queued()
 		h.Bytes = int64(s.out.Send.Bytes + s.out.Send.QueueBytes)
+		for _, m := range s.held.messages() {
+			h.Messages, h.Bytes = h.Messages+1, h.Bytes+store.MessageSize(m)
+		}
 		h.Connected = s.io != nil || s.inProcess() != nil
 	}
 	s.mu.Unlock()

@@ -86,3 +86,10 @@ func observe(all []*observer, s *session, x Observation) {
 		o.call(x)
 	}
 }
+
+// observePublished tells the observers about a message that was accepted.
+func (t *worker) observePublished(m *publication) {
+	if t.observers != nil {
+		observe(t.observers, m.from, Observation{Kind: Published, Message: m.msg})
+	}
+}

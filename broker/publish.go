@@ -3,9 +3,7 @@ package broker
 import (
 	"bytes"
 	"errors"
-	"slices"
 
-	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -16,7 +14,7 @@ import (
 // The way of a PUBLISH and its acknowledgement:
 //
 //  1. onPublish checks the packet: its topic, the access rules, the limits, whether it is a duplicate.
-//  2. conn.publishAndAck calls worker.distribute, which finds the subscribers, gives the message to the store for
+//  2. conn.publishAndAck calls worker.distribute (distribute.go). It finds the subscribers, stores the message for
 //     sessions that outlive their connections and for retained messages, and delivers it to everyone else.
 //  3. If the store is done when its call returns, or has nothing to do, conn.ack sends the PUBACK or PUBREC.
 //  4. Otherwise the outcome is pending. The session remembers that the acknowledgement is due (In.Wait), and the client
@@ -28,30 +26,6 @@ import (
 // If the connection ends before step 5, no acknowledgement is sent, and the client publishes the message again.
 
 var sysPrefix = []byte("$SYS/")
-
-// publication is a message on its way to its subscribers.
-type publication struct {
-	msg   *packet.Publish        // may be a view into the loop's read buffer
-	kept  *packet.Publish        // the same as a copy that outlives the turn; nil until it is needed
-	entry *route.Entry[*session] // the subscriptions that match
-	from  *session               // of the publisher; nil: the broker itself or a program
-
-	willOf *session // the session whose will it is
-
-	// For the store. completer gets token if the outcome is pending.
-	inbound   store.Inbound
-	completer store.Completer
-	token     uint64
-}
-
-// outcome is what has become of a publication that was not refused.
-type outcome uint8
-
-const (
-	delivered outcome = iota // a subscriber gets it, or it is retained
-	unmatched                // no subscriber gets it
-	pending                  // the store will call the completer
-)
 
 // onPublish handles a PUBLISH from a client.
 func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
@@ -161,7 +135,7 @@ func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*sessi
 	m := publication{msg: p, entry: e, from: c.s, completer: ignoreResult{}}
 	if v.Ack != 0 {
 		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before the one below
-		if v.Ack == packet.PUBREC && c.s.store != nil {
+		if v.Ack == packet.PUBREC && c.s.durable() {
 			m.inbound = store.Inbound{From: c.s.store, ID: p.ID}
 		}
 	}
@@ -197,183 +171,6 @@ func (b *Broker) sessionToBlame(from *session, err error) *session {
 		}
 	}
 	return from
-}
-
-// distribute sends a message to everyone who has subscribed to it. Sessions that outlive their connections, and
-// retained messages, come first: the store has to accept the message for them. If it refuses, no subscriber gets the
-// message, and distribute returns the store's error.
-func (t *worker) distribute(m *publication) (outcome, error) {
-	if t.b.cluster != nil {
-		return t.distributeInCluster(m)
-	}
-	p := m.msg
-	expiry, _ := p.Expiry()
-	if m.kept != nil {
-		expiry = t.remainingExpiry(m.kept)
-	} else if p.Retain() || p.QoS() > 0 && len(m.entry.Subs)+len(m.entry.Groups) > 0 ||
-		len(p.Payload()) >= refPayloadSize && len(m.entry.Subs) > 1 {
-		m.kept = t.keepMessage(p)
-	}
-	t.enc.Reset(p, expiry)
-	t.expiry = expiry
-	t.beginReadCheck(p.Topic())
-	t.work += len(m.entry.Subs) / deliveriesPerWork
-
-	t.targets, t.picked, t.recipients = t.targets[:0], t.picked[:0], t.recipients[:0]
-	for _, g := range m.entry.Groups {
-		t.pickMember(g, m)
-	}
-	t.addTargets(m)
-	if t.taps != nil {
-		t.tapRouted(m)
-	}
-	done, bypass := true, false
-	if p.Retain() || len(t.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
-		var err error
-		if done, bypass, err = t.storeMessage(m); err != nil {
-			return 0, err
-		}
-	}
-	if t.observers != nil {
-		observe(t.observers, m.from, Observation{Kind: Published, Message: p})
-	}
-
-	matched := p.Retain() || len(t.targets) > 0
-	for i := range m.entry.Subs { // storeMessage may have replaced the entry
-		if t.deliverToSubscriber(&m.entry.Subs[i], m, bypass) {
-			matched = true
-		}
-	}
-	for i := range t.picked {
-		if t.deliverToMember(&t.picked[i], m) {
-			matched = true
-		}
-	}
-	switch {
-	case !done:
-		return pending, nil
-	case !matched:
-		return unmatched, nil
-	}
-	return delivered, nil
-}
-
-// storeMessage gives the message to the store, with t.targets. bypass means that the disk is full but the message has
-// QoS 0, and is delivered directly to those who are connected.
-func (t *worker) storeMessage(m *publication) (done, bypass bool, err error) {
-	if m.kept == nil {
-		m.kept = t.keepMessage(m.msg)
-	}
-	epoch := t.epoch
-	done, err = t.b.store.Publish(m.kept, t.targets, m.inbound, m.completer, m.token)
-	if done && err != nil {
-		if m.msg.QoS() > 0 || !errors.Is(err, store.ErrFull) {
-			clear(t.targets)
-			return true, false, err
-		}
-		bypass = true
-	}
-	if m.msg.Retain() && t.b.table.Epoch() != epoch {
-		t.matchAgain(m)
-	}
-	clear(t.targets) // but not its length, from which distribute sees that there were targets
-	return done, bypass, nil
-}
-
-// matchAgain finds the subscribers of a retained message again, because the subscriptions have changed since. A new
-// subscriber would otherwise miss the message, as it came too late for the first search and too early to find the
-// message retained.
-func (t *worker) matchAgain(m *publication) {
-	m.entry = t.find(m.msg.Topic())
-	n := len(t.targets)
-	served := make(map[store.Session]bool, n)
-	for _, x := range t.targets {
-		if x.Flags&qos.Shared == 0 {
-			served[x.To] = true
-		}
-	}
-	t.addTargets(m)
-	fresh := slices.DeleteFunc(t.targets[n:], func(x store.Target) bool { return served[x.To] })
-	if len(fresh) > 0 {
-		t.b.store.Publish(m.kept, fresh, store.Inbound{Redelivery: true}, ignoreResult{}, 0)
-	}
-}
-
-// refPayloadSize is the size from which payloads are queued by reference instead of being copied. A QoS 0 message with
-// a single subscriber is always copied.
-const refPayloadSize = 4096
-
-// viaStore reports whether a subscriber gets a message from the store: if its session outlives its connection, for QoS
-// 1 and 2. With Queue.QoS0 it gets QoS 0 messages from it too, even while it is connected: otherwise such a message
-// would overtake those that are queued. A LeafSession also gets all retained messages from it.
-func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
-	return sub.Opts&route.Durable != 0 &&
-		(sub.QoS > 0 && p.QoS() > 0 || t.opts.Queue.QoS0 || p.Retain() && t.b.leafMark.Covers(sub.To.ClientID()))
-}
-
-// addTargets adds the sessions that get the message from the store to t.targets.
-func (t *worker) addTargets(m *publication) {
-	if !t.opts.Queue.QoS0 && (m.msg.QoS() == 0 && !m.msg.Retain() || m.entry.Durable == 0) {
-		return
-	}
-	for i := range m.entry.Subs {
-		if !t.viaStore(&m.entry.Subs[i], m.msg) {
-			continue
-		}
-		sub, ids, ok := subscriptionFor(m, &m.entry.Subs[i])
-		if !ok || !t.viaStore(sub, m.msg) || sub.To.ended() || !t.mayRead(sub.To, m.msg.Topic()) {
-			continue
-		}
-		t.addTarget(sub, ids, m.msg, 0)
-	}
-}
-
-func (t *worker) addTarget(sub *route.Sub[*session], ids []uint32, p *packet.Publish, flags uint8) {
-	if t.taps != nil {
-		t.recipients = append(t.recipients, Recipient{sub.To.ClientID(), flags&qos.Shared != 0, true})
-	}
-	x := store.Target{To: sub.To.store, SubID: sub.ID, QoS: min(p.QoS(), packet.QoS(sub.QoS)), Flags: flags}
-	if len(ids) > 1 {
-		x.SubIDs = keepSubIDs(ids)
-	}
-	if p.Retain() && sub.Opts&route.RetainAsPublished != 0 { // [MQTT-3.3.1-13]
-		x.Flags |= qos.Retain
-	}
-	t.targets = append(t.targets, x)
-}
-
-// subscriptionFor returns the subscription through which a session gets a message, and the identifiers of all that
-// match. The publisher does not get it through those with No Local. [MQTT-3.8.3-3]
-func subscriptionFor(m *publication, sub *route.Sub[*session]) (_ *route.Sub[*session], ids []uint32, ok bool) {
-	if sub.To == m.from {
-		if sub.Opts&route.NoLocal != 0 {
-			return nil, nil, false
-		}
-		if o, ok := m.entry.Own[m.from]; ok {
-			return &o.Sub, o.IDs, true
-		}
-	}
-	return sub, m.entry.More[sub.To], true
-}
-
-// deliverToSubscriber delivers a message to one session, unless the store does. With bypass the store does not, and
-// sessions without a connection lose the message.
-func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, bypass bool) bool {
-	var ids []uint32
-	if sub.To == m.from || m.entry.More != nil {
-		var ok bool
-		if sub, ids, ok = subscriptionFor(m, sub); !ok {
-			return false
-		}
-	}
-	if !bypass && t.viaStore(sub, m.msg) {
-		return true
-	}
-	ok := t.deliver(sub, ids, m.msg, m.kept, 0)
-	if bypass && !ok && sub.Opts&route.Durable != 0 {
-		t.b.recordDrop(sub.To, m.msg, DropDiskFull)
-	}
-	return ok
 }
 
 // ack acknowledges a PUBLISH. If earlier acknowledgements still wait for the store, it leaves after them.
@@ -448,7 +245,7 @@ func (c *conn) onCommitted(t *worker) error {
 // identifier.
 func (c *conn) waitsForPubrec(tok uint64) bool {
 	typ, waits := c.s.in.AckFor(tok)
-	return waits && typ == packet.PUBREC && c.s.store != nil
+	return waits && typ == packet.PUBREC && c.s.durable()
 }
 
 // refuseDelayed refuses a message that waits for room on the disk. It may still be stored and delivered later. At QoS 2

@@ -1,6 +1,11 @@
 package broker
 
-import "hash/maphash"
+import (
+	"hash/maphash"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
 
 // ReadFilter is an Authorizer that can deny single messages to a subscriber. While Filters returns true, the broker
 // asks Access with the action Receive before it delivers a message, and drops what is denied.
@@ -8,6 +13,16 @@ type ReadFilter interface {
 	Authorizer
 	// Filters may only change together with Epoch.
 	Filters() bool
+}
+
+// GrantKeeper is a ReadFilter whose grants can be stored with a session. Without it, all messages are queued for a
+// client with a Grant after a restart and in a cluster, and those that it may not read are dropped at their delivery.
+type GrantKeeper interface {
+	ReadFilter
+	// FormatGrant returns a Client.Grant as text, or "" if it cannot.
+	FormatGrant(grant any) string
+	// ParseGrant returns the grant for such a text, or nil.
+	ParseGrant(text string) any
 }
 
 // readPermission remembers which topics the client of a session may read.
@@ -46,7 +61,7 @@ func (t *worker) beginReadCheck(topic []byte) {
 // beginReadCheck. The caller holds s.mu.
 func (t *worker) mayReadLocked(s *session, topic []byte) bool {
 	if !t.readCheck.on || s.liveState == nil || s.permission == nil || s.permission.who == nil {
-		return true // if the client has not connected since the broker was started, pump asks when it does
+		return true // if it is not known who the client is, pump asks when it connects
 	}
 	r := s.permission
 	if r.rules != t.readCheck.rules {
@@ -141,4 +156,64 @@ func (a *liveState) inProcess() *Subscription {
 		return nil
 	}
 	return a.permission.local
+}
+
+// filters reports whether the Authorizer denies single messages.
+func (b *Broker) filters() bool {
+	f := b.options().readFilter
+	return f != nil && f.Filters()
+}
+
+// storedConnection returns what the store keeps about the client.
+func (c *conn) storedConnection(t *worker) store.Connection {
+	who := c.describe()
+	x := store.Connection{
+		Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver,
+		FromCertificate: who.FromCertificate, Granted: who.Grant != nil,
+	}
+	if k, ok := t.opts.readFilter.(GrantKeeper); ok && x.Granted && k.Filters() {
+		x.Grant = k.FormatGrant(who.Grant)
+	}
+	return x
+}
+
+// restorePermission lets the Authorizer filter the messages for a client that is not connected here, if enough is known
+// about it. The caller owns the session.
+func (b *Broker) restorePermission(s *session, x *store.Connection) {
+	if *x == (store.Connection{}) || !b.filters() {
+		return
+	}
+	who := &Client{
+		ID: s.ClientID(), Username: x.Username, FromCertificate: x.FromCertificate,
+		Address: x.Address, Listener: x.Listener, Version: x.Version,
+	}
+	if k, ok := b.options().readFilter.(GrantKeeper); ok && x.Grant != "" {
+		who.Grant = k.ParseGrant(x.Grant)
+	}
+	if who.Grant != nil || !x.Granted {
+		s.ensureLive()
+		s.mu.Lock()
+		s.permission = &readPermission{who: who}
+		s.mu.Unlock()
+	}
+}
+
+// forbidden implements store.Node.Forbidden. A session stands in for each reader, and remembers its decisions.
+func (b *Broker) forbidden(topic []byte, readers []*store.Reader) []*store.Reader {
+	t, ok := b.readCheckers.Get().(*worker) // not borrowed, because the store may ask before the loops exist
+	if !ok {
+		t = &worker{b: b}
+	}
+	defer b.readCheckers.Put(t)
+	t.opts = b.options()
+	t.beginReadCheck(topic)
+	return slices.DeleteFunc(readers, func(r *store.Reader) bool {
+		s, ok := r.Cache.Load().(*session)
+		if !ok {
+			s = newSession(r.ClientID)
+			b.restorePermission(s, &r.Connection)
+			r.Cache.Store(s)
+		}
+		return t.mayRead(s, topic)
+	})
 }

@@ -114,7 +114,11 @@ func (c *conn) reauthenticated(t *worker) error {
 	c.revalidateIfMissed(c.connect)
 	c.connect = nil
 	c.sendAuth(t, packet.Success, a)
+	if c.s.durable() {
+		c.s.store.Identify(c.storedConnection(t))
+	}
 	c.reauthorize(t)
+	c.io.Wake() // messages may have waited for a subscription that is revoked now
 	return nil
 }
 

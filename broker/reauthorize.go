@@ -131,25 +131,47 @@ func (c *conn) revoke(t *worker, s *session, taken []revocation) {
 			s.removeSubscription(s.findSubscription(x.filter))
 			if s.liveState != nil {
 				s.recheckFilters = true
-				if f.Share != "" && s.shared > 0 {
-					s.shared--
-				}
 			}
-			s.mu.Unlock()
+			if s.mu.Unlock(); f.Shared() {
+				c.b.handovers.left(s)
+			}
 			c.b.stats.revoked.Add(1)
 			if e := t.opts.Events.Unsubscribed; e != nil {
 				e(c.describe(), x.filter)
 			}
 		}
 	}
-	if s.store != nil && len(gone) > 0 {
-		s.store.Unsubscribe(gone, ignoreResult{}, 0)
+	if s.durable() && len(gone) > 0 {
+		s.unsubscribeInStore(gone)
 	}
-	if s.store != nil && len(low) > 0 {
+	if s.durable() && len(low) > 0 {
 		s.store.Subscribe(low, ignoreResult{}, 0)
 	}
 	c.b.log.Warn("subscriptions revoked", "client", s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(),
 		"filters", len(gone), "lower_qos", len(low), "first", taken[0].filter, "rule", taken[0].rule)
+}
+
+// unsubscribeInStore removes forbidden subscriptions from the store. Until that is done a cluster still finds them, so
+// each message is checked.
+func (s *session) unsubscribeInStore(filters []string) {
+	s.ensureLive()
+	s.mu.Lock()
+	s.revoking++
+	s.mu.Unlock()
+	if s.store.Unsubscribe(filters, (*revokeWaiter)(s), 0) {
+		(*revokeWaiter)(s).Done(0, nil)
+	}
+}
+
+type revokeWaiter session
+
+// Done implements store.Completer.
+func (x *revokeWaiter) Done(uint64, error) {
+	s := (*session)(x)
+	s.mu.Lock()
+	s.revoking--
+	s.recheckFilters = true
+	s.mu.Unlock()
 }
 
 // lowerQoS lowers the QoS of a subscription.
@@ -182,7 +204,9 @@ func (c *conn) reauthorize(t *worker) {
 			c.b.revokeWill(t, c.s, c.sharedClient())
 		}
 	}
-	c.reauthorizeSubscriptions(t, c.s, again)
+	if c.reauthorizeSubscriptions(t, c.s, again) && c.s.member {
+		c.b.joinedGroups(c.s)
+	}
 }
 
 // matchesSubscription reports whether a queued message still matches a subscription of the session. The caller holds
@@ -212,11 +236,19 @@ func (t *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 	return false
 }
 
+// matchesOnce is matchesSubscription outside of pump.
+func (t *worker) matchesOnce(s *session, m *packet.Publish) bool {
+	matches := t.matchesSubscription(s, m)
+	t.waitingFilters = nil
+	return matches
+}
+
 // afterPump is called when queued messages were sent. If none are left, later messages need no check by
 // matchesSubscription. The caller holds s.mu.
 func (t *worker) afterPump(s *session) {
 	t.waitingFilters = nil
-	if s.recheckFilters && !s.storeHasMore && s.out.Send.Queued() == 0 && !s.out.Send.Pending() {
+	if s.recheckFilters && s.revoking == 0 && s.held == nil && s.out.Send.Queued() == 0 && !s.out.Send.Pending() &&
+		(s.store == nil || s.store.Tail() == 0) {
 		s.recheckFilters = false
 	}
 }

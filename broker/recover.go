@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/core/store/mem"
@@ -17,12 +18,15 @@ import (
 // openStore opens the store that the options select.
 func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	if o.openCluster != nil {
-		b.cluster, err = o.openCluster(b.node(o))
+		b.shape = node{b}
+		b.cluster, err = o.openCluster(b.storeNode(o))
 		return b.cluster, err
 	}
+	b.shape = single{b}
+	now := func() uint32 { return uint32(b.now() / 1e9) }
 	if o.Durability == "memory" {
 		e = mem.Open(mem.Options{
-			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped,
+			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		})
 	} else {
@@ -32,7 +36,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		}
 		do := disk.Options{
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
-			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Logger: o.Logger, Clock: b.clock,
+			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		}
 		if o.tuneDisk != nil {
@@ -83,10 +87,13 @@ func (b *Broker) adopt(st *store.StoredSession) error {
 	}
 	if st.WillArmed && st.Will != nil {
 		s.setWill(willOf(st))
-		s.willAt = (st.Detached + int64(min(st.Will.Delay, s.expiry.Load()))) * 1e9
+		s.will.at = sess.WillAt(st.Detached*1e9, 1e9, st.Will.Delay, st.Expiry)
 	}
+	b.restorePermission(s, &st.Connection)
 	b.startAway(s, st.Detached*1e9)
-	b.registry.add(s)
+	if b.registry.add(s); st.HasShared {
+		b.handovers.check(s)
+	}
 	return nil
 }
 
@@ -108,7 +115,7 @@ func (b *Broker) restore(s *session, st *store.State) error {
 		x := qos.Slot{LSN: o.LSN, QoS: 2, Flags: qos.Durable, State: qos.Released}
 		if d := &o.Delivery; !o.PubrecSeen {
 			x.Msg, x.SubIDs, x.SubID, x.QoS, x.State = d.Msg, d.SubIDs, d.SubID, cmp.Or(d.QoS, 2), qos.Sent
-			x.Flags |= d.Flags
+			x.Flags, x.Group = x.Flags|d.Flags, d.Group
 		}
 		if !s.out.Send.Restore(o.ID, x) {
 			return errors.New("duplicate packet identifier in the session of " + s.ClientID())

@@ -3,7 +3,6 @@ package broker
 import (
 	"errors"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -101,7 +100,7 @@ func (c *conn) giveBackSession() {
 			return // storeSink.Claimed will release it
 		}
 		if a := u.claimAnswer.Load(); a.err == nil {
-			c.b.dropOpenedSession(s, a.s)
+			c.b.shape.abandon(s, a.s)
 			return
 		}
 		s.setWill(nil) // this connection's
@@ -112,30 +111,4 @@ func (c *conn) giveBackSession() {
 		c.b.schedule(s)
 	}
 	c.b.registry.release(s, s.store == nil)
-}
-
-// dropOpenedSession releases a session that the store has opened for a connection that has ended. A new session is
-// discarded, because its client was never told about it.
-func (b *Broker) dropOpenedSession(s *session, opened store.Session) {
-	if b.cluster != nil {
-		if b.forgetSession(s); opened != nil {
-			opened.(store.ClusterSession).Abandon()
-		}
-		b.registry.release(s, true)
-		return
-	}
-	isNew := s.store == nil
-	if isNew {
-		s.setStore(opened)
-	}
-	s.setWill(nil)
-	if isNew || s.store == nil {
-		t := b.borrow()
-		b.discardSession(t, s, nil)
-		b.giveBack(t)
-	} else {
-		s.store.Detach(s.expiry.Load(), false, nil, 0)
-		b.startAway(s, b.now())
-	}
-	b.registry.release(s, isNew)
 }

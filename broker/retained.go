@@ -30,9 +30,8 @@ type retainedJob struct {
 }
 
 const (
-	retainedNodes = 128       // nodes of the topic index that are searched in one turn
-	retainedRoom  = 256 << 10 // bytes in the out-queue above which the job waits
-	retainedAhead = 256       // messages in the session's queue above which it waits
+	retainedNodes = 128 // nodes of the topic index that are searched in one turn
+	retainedAhead = 256 // messages in the session's queue above which a job waits
 )
 
 // pace limits how many retained messages a loop sends per millisecond, to all its clients, so that new messages need
@@ -81,15 +80,6 @@ func (c *conn) mayContinueRetained(t *worker, j *retainedJob) bool {
 	return false
 }
 
-// startRetained begins to send the retained messages for a subscription. [MQTT-3.3.1-9]
-func (c *conn) startRetained(t *worker, j *retainedJob) {
-	alone := c.retainedJobs == nil
-	c.retainedJobs = c.b.addRetained(c.retainedJobs, j)
-	if alone {
-		c.continueRetained(t)
-	}
-}
-
 // addRetained appends a job to the list, and returns the first job.
 func (b *Broker) addRetained(first, j *retainedJob) *retainedJob {
 	if j.sys = j.filter == "$SYS" || strings.HasPrefix(j.filter, "$SYS/"); j.sys {
@@ -113,36 +103,53 @@ func (b *Broker) addRetained(first, j *retainedJob) *retainedJob {
 	return first
 }
 
-// finishRetainedJob continues with the next job. The messages for a durable subscription are in the store by now, and
-// RetainedQueued records that, so that they are not sent again after a restart. It is not recorded while a call of the
-// client is pending, which could be for the same filter.
+// finishRetainedJob continues with the next job.
 func (c *conn) finishRetainedJob() {
 	j := c.retainedJobs
-	if c.s.store != nil && j.qos > 0 && (c.calls == nil || len(c.calls.pending) == 0) {
-		if i := c.s.findSubscription(j.filter); i >= 0 {
-			x := &c.s.subs()[i]
-			c.s.store.RetainedQueued(store.Sub{Filter: j.filter, ID: x.id, Options: x.options})
-		}
+	if c.s.durable() && j.qos > 0 {
+		c.ensureCalls().retainedQueued = append(c.calls.retainedQueued, j.filter)
 	}
 	if j.next != nil {
 		j.next.last, j.next.byFilter = j.last, j.byFilter // both exist if there are two jobs
 		delete(j.byFilter, j.filter)
 	}
 	c.retainedJobs = j.next
+	c.recordRetainedQueued()
+}
+
+// recordRetainedQueued tells the store which subscriptions have got their retained messages, so that those are not sent
+// again after a restart. That waits while the store changes a subscription, which could be one of them.
+func (c *conn) recordRetainedQueued() {
+	a := c.calls
+	if a == nil || a.subscribes+a.unsubscribes > 0 {
+		return
+	}
+	for _, filter := range a.retainedQueued {
+		if i := c.s.findSubscription(filter); i >= 0 && c.retainedJobs.find(filter) == nil {
+			x := &c.s.subs()[i]
+			c.s.store.RetainedQueued(store.Sub{Filter: filter, ID: x.id, Options: x.options})
+		}
+	}
+	a.retainedQueued = nil
+}
+
+// find returns the job for a filter if it is j or a later one, or nil. j may be nil.
+func (j *retainedJob) find(filter string) *retainedJob {
+	if j != nil && j.filter != filter {
+		return j.byFilter[filter]
+	}
+	return j
 }
 
 // stop ends the job for a filter that the client has unsubscribed from, if it is j or a later one [MQTT-3.10.4-2].
 func (j *retainedJob) stop(filter string) {
-	if j != nil && j.filter != filter {
-		j = j.byFilter[filter]
-	}
-	if j != nil {
+	if j = j.find(filter); j != nil {
 		j.done, j.topics = true, nil
 	}
 }
 
-// continueRetained sends retained messages as far as there is room. It is called again when the out-queue is empty or
-// the window has room, and after each portion.
+// continueRetained sends retained messages as far as there is room [MQTT-3.3.1-9]. It is called again when the
+// out-queue is empty or the window has room, and after each portion.
 func (c *conn) continueRetained(t *worker) {
 	for c.retainedJobs != nil {
 		j := c.retainedJobs
@@ -155,11 +162,10 @@ func (c *conn) continueRetained(t *worker) {
 			})
 		}
 		for i, name := range j.topics {
-			if !c.hasRetainedRoom(t, j) || !c.mayContinueRetained(t, j) {
+			if !c.mayContinueRetained(t, j) || !c.sendRetained(t, j, name) {
 				j.topics = append(j.topics[:0:0], j.topics[i:]...)
 				return
 			}
-			t.pace.sent(j.qos, c.sendRetained(t, j, name))
 		}
 		clear(j.topics)
 		j.topics = j.topics[:0]
@@ -169,66 +175,82 @@ func (c *conn) continueRetained(t *worker) {
 			return
 		case j.done:
 			c.finishRetainedJob()
+			c.retainedSent(t)
 		}
 	}
 }
 
-// hasRetainedRoom reports whether the client can take another retained message now. If not, the connection will be
-// woken when it can.
-func (c *conn) hasRetainedRoom(t *worker, j *retainedJob) bool {
-	if c.io.Queued() > retainedRoom {
-		c.io.NotifyDrained()
+// hasRetainedRoom reports whether the client can take a retained message with this QoS now. If not, the connection will
+// be woken when it can. The caller holds s.mu.
+func (t *worker) hasRetainedRoom(s *session, q packet.QoS, size int) bool {
+	send := &s.out.Send
+	switch {
+	case s.io.Queued() > burstRoom:
+		s.io.NotifyDrained()
 		return false
-	}
-	if j.qos == 0 && !t.opts.metered {
+	case t.opts.metered && t.overQuota(s), !s.backlogSent():
+		return false
+	case q == 0:
 		return true
+	case !s.durable():
+		return send.Queued() == 0 && (send.Room() > 0 || send.Live() == 0)
 	}
-	s := c.s
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if j.qos == 0 || t.opts.metered && t.overQuota(s) {
-		return !t.overQuota(s)
+	l := t.opts.limits()
+	queued, bytes := s.store.Queued()
+	n, bytes := queued+send.Live()+send.Queued(), bytes+send.Bytes+send.QueueBytes // a cluster counts them all
+	if h := s.held; h != nil && len(h.stored) > 0 && !l.Spare(n+len(h.stored), bytes+h.bytes, size) {
+		if n > 0 {
+			return false
+		}
+		t.flushHeld(s) // only the held messages are in the way
+		return t.hasRetainedRoom(s, q, size)
 	}
-	if s.store != nil {
-		n, _ := s.store.Queued()
-		return n < retainedAhead || s.out.Send.Live() == 0 && c.b.cluster == nil // a cluster queues them later
-	}
-	return s.out.Send.Queued() == 0 && (s.out.Send.Room() > 0 || s.out.Send.Live() == 0)
+	return queued < retainedAhead && l.Spare(n, bytes, size)
 }
 
-// sendRetained sends the current retained message of a topic, with RETAIN set [MQTT-3.3.1-8], and returns the size of
-// its payload. It reads the message under the lock of the session or its queue. Since new messages are retained before
-// they are delivered, the client gets the newest one last.
-func (c *conn) sendRetained(t *worker, j *retainedJob, name string) int {
+// sendRetained sends the retained message of a topic, with RETAIN set [MQTT-3.3.1-8]. It returns false if the client
+// has no room for it yet. It reads the message under the lock of the session or its queue. Since new messages are
+// retained before they are delivered, the client gets the newest one last.
+func (c *conn) sendRetained(t *worker, j *retainedJob, name string) bool {
 	s := c.s
-	if t.beginReadCheck([]byte(name)); !t.mayRead(s, []byte(name)) {
-		return 0
-	}
-	if s.store != nil && j.qos > 0 && !j.sys {
-		if m := c.b.store.RetainedMessage(name); m != nil && m.QoS() > 0 {
-			s.store.QueueRetained(name, store.Target{SubID: j.id, QoS: j.qos, Flags: qos.Retain})
-			return len(m.Payload())
-		}
-	}
 	s.mu.Lock()
 	m := c.b.currentRetained(j, name)
-	if m == nil {
-		s.mu.Unlock()
-		return 0
+	if m != nil {
+		t.beginReadCheck(m.Topic())
 	}
-	left, expired := m.Left(t.now)
-	if expired { // [MQTT-3.3.2-5]
+	if m == nil || !t.mayReadLocked(s, m.Topic()) {
+		s.mu.Unlock()
+		return true
+	}
+	if _, expired := m.Left(t.now); expired { // [MQTT-3.3.2-5]
 		s.mu.Unlock()
 		c.b.store.ExpireRetained(m)
-		return 0
+		return true
 	}
-	t.enc.Reset(m, left)
-	t.expiry = left
-	f := sendOptions{qos: min(j.qos, m.QoS()), retain: true, subID: j.id, kept: m}
-	lost := t.deliverLocked(s, m, &f, 0)
-	s.mu.Unlock()
-	lost.report(t.b, s)
-	return len(m.Payload())
+	if !t.hasRetainedRoom(s, min(j.qos, m.QoS()), int(store.MessageSize(m))) {
+		t.unlock(s)
+		return false
+	}
+	t.pace.sent(j.qos, len(m.Payload()))
+	if s.durable() && min(j.qos, m.QoS()) > 0 && !j.sys {
+		if s.held != nil {
+			s.held.replays++
+		}
+		t.unlock(s)
+		s.store.QueueRetained(name, store.Target{SubID: j.id, QoS: j.qos, Flags: qos.Retain | qos.Replay})
+		return true
+	}
+	if s.held != nil { // the changes that follow must be newer
+		if first := s.held.updates[name]; first != nil && min(j.qos, first.QoS()) <= min(j.qos, m.QoS()) {
+			if _, expired := first.Left(t.now); !expired {
+				m = first
+			}
+		}
+	}
+	t.beginMessage(m, t.remainingExpiry(m))
+	t.sendOrQueue(s, m, &sendOptions{qos: min(j.qos, m.QoS()), flags: qos.Retain, subID: j.id, kept: m, burst: true})
+	t.unlock(s)
+	return true
 }
 
 func (b *Broker) currentRetained(j *retainedJob, name string) *packet.Publish {

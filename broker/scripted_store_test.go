@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -128,6 +129,11 @@ func (x *scriptedStore) Publish(m *packet.Publish, to []store.Target, in store.I
 		return false, nil
 	}
 	return x.Engine.Publish(m, own, in, c, tok)
+}
+
+// HandOn implements store.Engine.
+func (x *scriptedStore) HandOn(from store.Session, moves []store.Move) {
+	storetest.HandOnUnwrapped(x.Engine, from, moves, unwrap)
 }
 
 // Claim implements store.Engine.

@@ -2,12 +2,10 @@ package broker
 
 import (
 	"errors"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -22,7 +20,7 @@ import (
 type session struct {
 	mu          sync.Mutex    // guards liveState, its fields and the subscriptions; never held together with another session's
 	*liveState                // nil if the client is not connected, and nothing is queued or in flight
-	load        atomic.Int32  // messages in flight; -1: not connected, -2: ended
+	load        atomic.Int32  // see updateLoad
 	loggedDrops atomic.Uint32 // a bit for each DropReason that was logged on this connection
 
 	// The subscriptions. The owner writes them under mu, and reads them without.
@@ -37,6 +35,8 @@ type session struct {
 	idText *byte // the client identifier, which never changes
 	idLen  uint16
 
+	spooled bool // store is only for shared subscriptions, see conn.spool; changed like store
+
 	// Guarded by the lock of the registry's shard.
 	userTag uint32 // the user that the session belongs to, see Broker.userTag; 0: anybody may take it
 	owner   *conn
@@ -49,22 +49,24 @@ type liveState struct {
 	out          sess.Out
 	permission   *readPermission // which messages the client may read; nil: all
 	aliases      *aliases        // the topic aliases of this connection
+	held         *heldMessages   // nil: no message waits for another
 	retainedJobs *retainedJob    // retained messages that the last connection did not finish
 	results      []storeResult   // the store's results for messages that the client has published
 	hasResults   atomic.Bool     // results is not empty
 	storeReady   atomic.Bool     // the store has called Ready since storeHasMore was set
 
 	// Only the owner uses these.
-	in     *sess.In // nil until it is needed
-	will   *sessionWill
-	willAt int64 // when a delayed will is due, in Unix nanoseconds; 0: not yet known
+	in   *sess.In // nil until it is needed
+	will *sessionWill
 
 	maxPacket      uint32 // the client's Maximum Packet Size; 0: no limit
 	ver            packet.Version
 	recheckFilters bool   // queued messages are only sent if a subscription still matches them
 	storeHasMore   bool   // the store has messages that did not fit into the window
 	bridge         bool   // the client is an MQTT 3.x bridge
-	shared         uint16 // the number of shared subscriptions
+	sentStoredQoS0 bool   // see awaitSocket
+	member         bool   // it has a shared subscription, or may still have messages of one
+	revoking       uint8  // calls of the store that remove forbidden subscriptions
 	since          uint32 // when the connection began, in Unix seconds
 
 	countedMessages, countedBytes int32 // what memoryQueues has counted for this session
@@ -103,7 +105,8 @@ func (s *session) dropIdleState() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if a.io == nil && a.permission == nil && a.retainedJobs == nil && a.will == nil && a.out.Idle() && (a.in == nil || a.in.Idle()) {
+	if a.io == nil && a.permission == nil && a.retainedJobs == nil && a.held == nil && a.will == nil && a.revoking == 0 &&
+		a.out.Idle() && (a.in == nil || a.in.Idle()) {
 		s.liveState = nil
 	}
 }
@@ -132,7 +135,7 @@ func (s *session) setWill(w *sessionWill) {
 	if old := s.liveState.will; old != nil && old.stored != nil {
 		old.stored.Drop()
 	}
-	s.liveState.will, s.liveState.willAt = w, 0
+	s.liveState.will = w
 }
 
 // lastWill returns the will, or nil. Only the owner may call it.
@@ -187,7 +190,7 @@ func (s *session) takeResults() []storeResult {
 	return done
 }
 
-const neverExpires = 0xFFFFFFFF
+const neverExpires = sess.NeverExpires
 
 // subscription is one topic filter of a session. It has a pointer and a length of 2 bytes instead of a string, to save
 // memory.
@@ -228,7 +231,8 @@ func (s *session) ClientID() string { return unsafe.String(s.idText, int(s.idLen
 // ended reports whether the session has ended.
 func (s *session) ended() bool { return s.load.Load() <= route.Never }
 
-func (s *session) durable() bool { return s.store != nil }
+// durable reports whether the store has the whole session.
+func (s *session) durable() bool { return s.store != nil && !s.spooled }
 
 // wake is called by the store when messages are queued. The loop that owns the connection will fetch them.
 func (s *session) wake() {
@@ -243,17 +247,20 @@ func (s *session) wake() {
 	io.Wake()
 }
 
-// rank tells shared subscriptions how busy a member is.
-func rank(s *session) int { return int(s.load.Load()) }
+// waitingLoad is added to the load of a session whose messages wait in memory.
+const waitingLoad = 1 << 30
 
-// updateLoad updates what rank returns. The caller holds mu.
+// updateLoad tells shared subscriptions how busy a member is: load is the number of its unfinished messages, or
+// route.Offline, or route.Never if it has ended. The caller holds mu.
 func (s *session) updateLoad() {
 	switch {
 	case s.ended():
 	case !s.reachable():
 		s.load.Store(route.Offline)
+	case s.out.Send.Queued() > 0:
+		s.load.Store(int32(waitingLoad + s.out.Send.Live() + s.out.Send.Queued()))
 	default:
-		s.load.Store(int32(s.out.Send.Live() + s.out.Send.Queued()))
+		s.load.Store(int32(s.out.Send.Live()))
 	}
 }
 
@@ -316,32 +323,35 @@ func (s *session) removeSubscription(i int) {
 // unacknowledged messages from shared subscriptions to other members. Only the owner may call it, after the connection
 // was detached. If done is false, the store has yet to record the end, and calls c, which may be nil.
 func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done bool) {
-	done = true
-	var again []store.Delivery
-	var lost []*packet.Publish
 	s.mu.Lock()
 	s.load.Store(route.Never)
-	if s.liveState != nil {
-		again, lost = s.takeUndelivered()
-		s.out = sess.Out{}
-		b.memoryQueues.update(s)
-	}
+	member := s.store != nil || s.liveState != nil && s.member
 	s.mu.Unlock()
 	b.forgetSubscriptions(s)
 	b.publishWill(t, s, true) // before the store deletes it
-	for _, m := range lost {
-		b.recordDrop(s, m, DropSessionEnded)
+	if member {
+		for x := b.newHandover(s); !x.finished; {
+			x.step(t)
+		}
 	}
-	if s.store == nil {
-		t.redistribute(s, again)
-	} else { // give them to others before they are deleted here
-		shared := s.store.SharedDeliveries()
-		t.redistribute(s, append(again, shared...))
-		var rest []store.Delivery
-		rest, done = s.store.End(c, 0)
-		t.redistribute(s, slices.DeleteFunc(rest, func(d store.Delivery) bool {
-			return slices.ContainsFunc(shared, func(o store.Delivery) bool { return o.LSN == d.LSN })
-		}))
+	if s.mu.Lock(); s.liveState != nil {
+		for _, x := range s.out.Send.Unacked {
+			if x.Msg != nil {
+				t.lose(x.Msg, DropSessionEnded)
+			}
+		}
+		for _, m := range s.held.messages() {
+			t.lose(m, DropSessionEnded)
+		}
+		s.out, s.held = sess.Out{}, nil
+		b.memoryQueues.update(s)
+	}
+	t.unlock(s)
+	if done = true; s.store != nil {
+		var late []store.Delivery
+		if late, done = s.store.End(c, 0); late != nil {
+			t.handOnTaken(s, late)
+		}
 	}
 	s.mu.Lock()
 	s.single[0], s.set = subscription{}, nil
@@ -364,19 +374,4 @@ func (b *Broker) forgetSubscriptions(s *session) {
 			b.table.Forget(f, s, (*session).ended)
 		}
 	}
-}
-
-// takeUndelivered returns the messages in memory that were not acknowledged. Those in again came through shared
-// subscriptions and may go to another member. QoS 2 messages that were sent must not [MQTT-4.8.2-5]. The caller holds
-// mu.
-func (s *session) takeUndelivered() (again []store.Delivery, lost []*packet.Publish) {
-	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
-		if x.Flags&qos.Shared != 0 && x.Msg != nil && (id == 0 || x.QoS == 1) {
-			again = append(again, store.Delivery{Msg: x.Msg, QoS: x.QoS, Flags: x.Flags})
-		} else if x.Msg != nil {
-			lost = append(lost, x.Msg)
-		}
-		return true
-	})
-	return again, lost
 }

@@ -1,106 +1,178 @@
 package broker
 
 import (
-	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// picked is the member of a shared subscription that was chosen to get a message.
-type picked struct {
-	group  *route.Group[*session]
-	member route.Sub[*session]
-	found  bool
+// A message of a shared subscription belongs to its group until a member has acknowledged it. This file chooses the
+// member whose queue gets it, and handover.go moves it to another one.
+
+// choice is a message for which a member is chosen. beginReadCheck must have been called for it.
+type choice struct {
+	group *route.Group[*session]
+	msg   *packet.Publish
+	key   uint64 // for Random and Sticky
+
+	offered bool                 // only a connected member with room to spare takes it
+	planned map[*session]backlog // what the members are about to get; may be nil
+	sawFull bool                 // a result: a connected member had no room
 }
 
-// pickMember chooses a member. If it gets the message from the store, it becomes a target, else deliverToMember serves
-// it after the store has accepted the message.
-func (t *worker) pickMember(g *route.Group[*session], m *publication) {
-	p := m.msg
-	sub, ok := g.Pick(route.Strategy(t.opts.Shared), t.memberKey(m.from, g), rank)
-	for range 8 { // the access rules may allow another member to read the message
-		if !ok || t.mayRead(sub.To, p.Topic()) {
-			break
-		}
-		sub, ok = g.Pick(route.Strategy(t.opts.Shared), t.random(), rank)
+// backlog is what waits for a session.
+type backlog struct{ messages, bytes int }
+
+// pick returns the member that gets a message, or nil.
+func (t *worker) pick(c *choice) *route.Sub[*session] {
+	// Looking at a queue takes its lock. Most of the time the first member has room, so the others are not asked.
+	strategy := route.Strategy(t.opts.Shared)
+	sub := c.group.Pick(strategy, c.key, func(sub *route.Sub[*session]) int { return t.rank(c, sub, c.offered) })
+	if sub == nil || c.offered || !t.isFull(c, sub) {
+		return sub
 	}
-	if ok && p.QoS() > 0 && sub.QoS > 0 && sub.To.durable() {
-		t.addTarget(&sub, nil, p, qos.Shared)
+	return c.group.Pick(strategy, c.key, func(sub *route.Sub[*session]) int { return t.rank(c, sub, true) })
+}
+
+// rank returns the rank of a member for route.Pick. Without checkRoom, its queue counts as not full.
+func (t *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
+	load := int(sub.To.load.Load())
+	if load == route.Never || c.offered && load < 0 {
+		return route.Never
+	}
+	m := route.Member{
+		Load: load, Connected: load >= 0, Keeps: sub.Queues(uint8(c.msg.QoS()), false), MayRead: t.mayRead(sub.To, c.msg.Topic()),
+	}
+	if c.planned != nil {
+		m.Load += c.planned[sub.To].messages
+	}
+	m.Full = checkRoom && m.MayRead && t.isFull(c, sub)
+	if c.sawFull = c.sawFull || m.Full && m.Connected; m.Full && c.offered {
+		return route.Never
+	}
+	return m.Rank()
+}
+
+// isFull reports whether the queue of a member has no room for a message.
+func (t *worker) isFull(c *choice, sub *route.Sub[*session]) bool {
+	s, stored := sub.To, storesFor(c.group, sub)
+	if !c.offered && (c.msg.QoS() == 0 || sub.QoS == 0 || !stored && c.planned == nil && s.load.Load() < waitingLoad) {
+		return false
+	}
+	b, limits := c.planned[s], t.opts.limits()
+	if stored {
+		n, bytes := s.store.Queued()
+		b.messages, b.bytes = b.messages+n, b.bytes+bytes
+	} else if !s.addBacklog(&b, &limits, sub.QoS == 0) {
+		return true
+	}
+	if c.offered {
+		return !limits.Spare(b.messages, b.bytes, int(store.MessageSize(c.msg)))
+	}
+	return limits.Full(b.messages, b.bytes, int(store.MessageSize(c.msg)))
+}
+
+// addBacklog adds what waits for a member in memory, and corrects the limits for an in-process subscription. It returns
+// false if a member that gets QoS 0 has to wait for its socket.
+func (s *session) addBacklog(b *backlog, limits *sess.Limits, qos0 bool) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case !s.reachable():
+	case s.io == nil:
+		queue := s.inProcess().queue
+		b.messages, limits.Messages = b.messages+len(queue), cap(queue)
+	case qos0 && s.io.Queued() > burstRoom:
+		s.io.NotifyDrained()
+		return false
+	default:
+		b.messages, b.bytes = b.messages+s.out.Send.Queued(), b.bytes+s.out.Send.QueueBytes
+	}
+	return true
+}
+
+// storesFor reports whether a member gets the messages of a group from the store. While one member is durable, all do:
+// a crash must not take a message that it could have got.
+func storesFor(g *route.Group[*session], sub *route.Sub[*session]) bool {
+	return sub.Opts&route.Durable != 0 || sub.Opts&route.Spooled != 0 && g.Durable()
+}
+
+// spool gives a session that ends with its connection a queue in the store, for storesFor.
+func (c *conn) spool() {
+	s := c.s
+	k, ok := c.b.store.(store.Keeper)
+	if !ok || s.store != nil {
+		return
+	}
+	r := store.ClaimRequest{ClientID: s.ClientID()}
+	var kept store.KeptWill
+	w := s.lastWill()
+	if w != nil {
+		r.Will, r.User, kept = w.Will, c.describe().Username, w.stored
+	}
+	q := k.KeepQueue(r, kept, &storeSink{c, s})
+	if q == nil {
+		return
+	}
+	if w != nil {
+		w.stored = nil
+	}
+	s.mu.Lock()
+	s.store, s.spooled = q, true
+	s.mu.Unlock()
+}
+
+// picked is the member of a shared subscription that was chosen for a new message.
+type picked struct {
+	group   *route.Group[*session]
+	member  *route.Sub[*session] // nil: there is none
+	changes uint64               // handovers.changes before the choice
+	stored  bool                 // it is one of the targets
+	sawFull bool
+}
+
+// pickMember chooses a member for a new message. If it gets the message from the store, it becomes a target.
+func (t *worker) pickMember(g *route.Group[*session], m *publication) {
+	c := choice{group: g, msg: m.msg, key: t.random()}
+	if t.opts.Shared == Sticky && m.from != nil {
+		c.key = t.b.hash(m.from.ClientID())
+	}
+	k := picked{group: g, changes: t.b.handovers.changes.Load()}
+	k.member = t.pick(&c)
+	k.sawFull = c.sawFull
+	if sub := k.member; sub != nil && m.msg.QoS() > 0 && sub.QoS > 0 && storesFor(g, sub) {
+		k.stored, t.targets = true, append(t.targets, targetOf(sub, nil, m.msg, g.Tag()))
 		if l := sub.To.load.Load(); l >= 0 { // an estimate until its own loop updates the load
 			sub.To.load.CompareAndSwap(l, l+1)
 		}
-		return
 	}
-	t.picked = append(t.picked, picked{g, sub, ok})
+	t.picked = append(t.picked, k)
 }
 
-// deliverToMember delivers to the chosen member, or to another one if it has just disconnected.
-func (t *worker) deliverToMember(k *picked, m *publication) bool {
-	p := m.msg
-	viaStore := func() bool {
-		return k.found && m.kept != nil && k.member.To.durable() && p.QoS() > 0 && k.member.QoS > 0
-	}
-	for range 3 { // Pick prefers members that are connected
-		if !k.found || viaStore() {
-			break
-		}
-		if t.deliver(&k.member, nil, p, m.kept, qos.Shared) {
-			return true
-		}
-		k.member, k.found = k.group.Pick(route.Strategy(t.opts.Shared), t.random(), rank)
-	}
-	if viaStore() {
-		t.addTarget(&k.member, nil, p, qos.Shared)
-		last := t.targets[len(t.targets)-1:]
-		if _, err := t.b.store.Publish(m.kept, last, store.Inbound{Redelivery: true}, ignoreResult{}, 0); err == nil {
-			return true
-		}
-	}
-	t.b.recordDrop(nil, p, DropNoMember)
-	return false
-}
-
-// redistribute gives the messages that s has not processed to other members of its shared subscriptions.
-func (t *worker) redistribute(s *session, unprocessed []store.Delivery) {
-	for _, d := range unprocessed {
-		left, expired := d.Msg.Left(t.now)
-		if expired { // [MQTT-3.3.2-5]
-			t.b.recordDrop(s, d.Msg, DropExpired)
+// deliverToMembers delivers a message to the chosen members that do not get it from the store, and reports whether any
+// group has taken it. See storeMessage for bypass.
+func (t *worker) deliverToMembers(m *publication, bypass bool) (matched bool) {
+	var missed []store.Delivery
+	for _, k := range t.picked {
+		switch {
+		case k.member == nil:
+			t.b.recordDrop(nil, m.msg, DropNoMember)
 			continue
+		case k.stored && !bypass, t.deliver(k.member, nil, m, k.group.Tag()):
+			t.b.handovers.recheck(k.member.To, k.changes, k.sawFull)
+		default: // it has just disconnected
+			if m.kept == nil {
+				m.kept = t.keepMessage(m.msg)
+			}
+			missed = append(missed, store.Delivery{Msg: m.kept, LSN: noLSN, Group: k.group.Tag()})
 		}
-		g := t.groupOf(s, d.Msg)
-		if g == nil { // s has unsubscribed, or was the last member
-			t.b.recordDrop(s, d.Msg, DropNoMember)
-			continue
-		}
-		t.enc.Reset(d.Msg, left)
-		t.expiry = left
-		t.beginReadCheck(d.Msg.Topic())
-		t.targets = t.targets[:0]
-		sub, ok := g.Pick(route.Strategy(t.opts.Shared), t.random(), rank)
-		t.deliverToMember(&picked{g, sub, ok}, &publication{msg: d.Msg, kept: d.Msg})
+		matched = true
 	}
-}
-
-// groupOf returns the shared subscription through which s got a message, or nil.
-func (t *worker) groupOf(s *session, m *packet.Publish) *route.Group[*session] {
-	for _, sub := range s.subs() {
-		f, err := topic.ParseFilter(sub.filter())
-		if err == nil && f.Share != "" && topic.Match(f.Filter, string(m.Topic())) {
-			return t.b.table.Group(f)
-		}
+	if missed != nil {
+		t.handOnTaken(nil, missed)
 	}
-	return nil
-}
-
-// memberKey is what Random and Sticky choose by: a random number, or the publisher.
-func (t *worker) memberKey(from *session, g *route.Group[*session]) uint64 {
-	if t.opts.Shared == Sticky && from != nil {
-		return t.b.hash(from.ClientID())
-	}
-	return t.random()
+	return matched
 }
 
 // random is a xorshift generator. It only has to spread load.

@@ -122,16 +122,16 @@ func TestSharedIsGivenAwayBeforeTheEnd(t *testing.T) {
 	t.Parallel()
 	r, x := startScripted(t, Options{})
 	r.leaveSession("a", "$share/g/t")
+	r.leaveSession("b", "$share/g/t")
 	p := r.client("p")
-	for range 3 {
+	for range 6 {
 		p.publish(packet.Message{Topic: "t", Payload: []byte("x")})
 	}
-	r.leaveSession("b", "$share/g/t")
 	queued := func(id string) int {
 		n, _ := r.registry.lookup(id).store.Queued()
 		return n
 	}
-	if queued("a") != 3 || queued("b") != 0 {
+	if queued("a") != 3 || queued("b") != 3 {
 		t.Fatalf("%d and %d wait", queued("a"), queued("b"))
 	}
 	var atEnd atomic.Int32
@@ -139,10 +139,10 @@ func TestSharedIsGivenAwayBeforeTheEnd(t *testing.T) {
 	x.onEnd = func() { atEnd.Store(int32(queued("b"))) }
 	x.mu.Unlock()
 	r.client("a") // with a clean start
-	if n := atEnd.Load(); n != 3 {
-		t.Errorf("%d wait for the other at the end, want 3", n)
+	if n := atEnd.Load(); n != 6 {
+		t.Errorf("%d wait for the other at the end, want 6", n)
 	}
-	if n := queued("b"); n != 3 {
-		t.Errorf("%d wait for the other, want 3", n)
+	if n := queued("b"); n != 6 {
+		t.Errorf("%d wait for the other, want 6", n)
 	}
 }

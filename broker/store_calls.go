@@ -14,10 +14,12 @@ type storeCalls struct {
 	results []storeResult // left by other goroutines, guarded by mu
 
 	// Only the connection's owner uses the rest.
-	pending    []pendingCall
-	lastToken  uint64
-	partial    begunSubscribe
-	subscribes int // how many of the pending calls are for a SUBSCRIBE
+	pending        []pendingCall
+	lastToken      uint64
+	partial        begunSubscribe
+	subscribes     int      // how many of the pending calls are for a SUBSCRIBE
+	unsubscribes   int      // and for an UNSUBSCRIBE
+	retainedQueued []string // see recordRetainedQueued
 }
 
 type storeResult struct {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -22,7 +21,7 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 		if f.Filter == "" { // [MQTT-4.7.3-1]
 			return c.fail(t, packet.MalformedPacket, "topic filter is empty")
 		}
-		if f.Options.NoLocal() && strings.HasPrefix(f.Filter, "$share/") { // [MQTT-3.8.3-4]
+		if f.Options.NoLocal() && isShared(f.Filter) { // [MQTT-3.8.3-4]
 			return c.fail(t, packet.ProtocolError, "no local on a shared subscription")
 		}
 	}
@@ -78,9 +77,18 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 		c.calls.partial = begunSubscribe{}
 	}
 	c.logRefused(t, &p, codes)
-	if c.s.store == nil || len(subs) == 0 {
+	if !c.s.durable() || len(subs) == 0 {
 		c.subscribed(t, &p, codes)
 		return nil
+	}
+	return c.storeSubscriptions(t, &p, codes, subs, rules)
+}
+
+// storeSubscriptions answers a SUBSCRIBE when the store has subs. rules is the epoch of the access rules that have
+// allowed them.
+func (c *conn) storeSubscriptions(t *worker, p *packet.Subscribe, codes []packet.Reason, subs []store.Sub, rules uint32) error {
+	if c.b.shape.routesInStore() {
+		c.expectRetained(p, codes)
 	}
 	c.ensureCalls().subscribes++
 	return c.callStore(t, func(tok uint64) bool { return c.s.store.Subscribe(subs, c, tok) }, func(t *worker, err error) error {
@@ -88,8 +96,14 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 		if t.rulesEpoch() != rules { // the rules have changed meanwhile
 			c.signal(sigReauthorize)
 		}
-		return c.storedSubs(t, &p, codes, err)
+		return c.storedSubs(t, p, codes, err)
 	})
+}
+
+// awaitsSubscription reports whether a PUBLISH has to wait for an earlier SUBSCRIBE. Clients send a request
+// without waiting for the SUBACK, and would miss the response.
+func (c *conn) awaitsSubscription() bool {
+	return c.calls != nil && c.calls.subscribes > 0
 }
 
 // begunSubscribe has the decisions on the first filters of a SUBSCRIBE that was interrupted to let other clients have
@@ -196,6 +210,7 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 	if s.permission == nil && t.opts.readFilter != nil { // the Authorizer may have begun to filter messages since the CONNECT
 		c.updateReadPermission(t)
 	}
+	c.expectRetained(p, codes)
 	var retained []retainedJob
 	for i, f := range p.Filters {
 		if codes[i].Failed() {
@@ -204,7 +219,12 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 		filter, _ := topic.ParseFilter(f.Filter) // it has been parsed before
 		sub := newSubscription(f.Filter, p.SubID, f.Options)
 		fresh := c.keepSubscription(sub, filter)
-		c.b.table.Subscribe(filter, s.routeSub(p.SubID, f.Options), fresh)
+		if filter.Shared() && f.Options.QoS() > 0 {
+			c.spool()
+		}
+		if c.b.table.Subscribe(filter, s.routeSub(p.SubID, f.Options), fresh); filter.Shared() {
+			c.b.handovers.joined(c.b.table.Group(filter))
+		}
 		if c.bringsRetained(&f, fresh) {
 			retained = append(retained, retainedJob{filter: filter.Filter, qos: f.Options.QoS(), id: p.SubID})
 		}
@@ -223,14 +243,28 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 	t.counts.out[packet.SUBACK]++
 	t.flush(c)
 	for i := range retained {
-		c.startRetained(t, &retained[i])
+		c.retainedJobs = c.b.addRetained(c.retainedJobs, &retained[i])
+	}
+	c.continueRetained(t)
+	c.retainedSent(t)
+	c.recordRetainedQueued()
+}
+
+// expectRetained makes new messages wait if a SUBSCRIBE brings retained ones. The caller has yet to make it take
+// effect.
+func (c *conn) expectRetained(p *packet.Subscribe, codes []packet.Reason) {
+	for i := range p.Filters {
+		if f := &p.Filters[i]; !codes[i].Failed() && c.bringsRetained(f, c.s.findSubscription(f.Filter) < 0) {
+			c.s.holdForRetained()
+			return
+		}
 	}
 }
 
 // bringsRetained reports whether the client gets retained messages for a subscription. fresh means that it had none
 // with this filter. [MQTT-3.3.1-9], [MQTT-3.3.1-10], [MQTT-3.3.1-11]
 func (c *conn) bringsRetained(f *packet.Subscription, fresh bool) bool {
-	return !strings.HasPrefix(f.Filter, "$share/") && (f.Options.RetainHandling() == 0 || f.Options.RetainHandling() == 1 && fresh)
+	return !isShared(f.Filter) && (f.Options.RetainHandling() == 0 || f.Options.RetainHandling() == 1 && fresh)
 }
 
 // keepSubscription adds a subscription to the session, or replaces the one with the same filter. fresh means that there
@@ -246,7 +280,7 @@ func (c *conn) keepSubscription(sub subscription, f topic.Filter) (fresh bool) {
 	}
 	s.addSubscription(sub)
 	if f.Share != "" {
-		s.shared++
+		s.member = true
 		s.updateLoad()
 	}
 	return true
@@ -267,6 +301,8 @@ func (s *session) routeFlags(o packet.SubOptions) (bits uint8) {
 	}
 	if s.durable() {
 		bits |= route.Durable
+	} else if s.spooled {
+		bits |= route.Spooled
 	}
 	return bits
 }
@@ -284,15 +320,17 @@ func (c *conn) onUnsubscribe(t *worker, b []byte, hdr int) error {
 	if err := c.fits(t, &packet.Unsuback{Codes: make([]packet.Reason, len(p.Filters))}); err != nil {
 		return err
 	}
-	if c.s.store == nil {
+	if !c.s.durable() {
 		c.unsubscribed(t, &p)
 		return nil
 	}
+	c.ensureCalls().unsubscribes++
 	return c.callStore(t, func(tok uint64) bool { return c.s.store.Unsubscribe(p.Filters, c, tok) }, func(t *worker, err error) error {
-		if err != nil {
+		if c.calls.unsubscribes--; err != nil {
 			return c.endConnection(t, packet.UnspecifiedError, "unsubscribe: "+err.Error())
 		}
 		c.unsubscribed(t, &p)
+		c.recordRetainedQueued()
 		return nil
 	})
 }
@@ -317,13 +355,15 @@ func (c *conn) unsubscribed(t *worker, p *packet.Unsubscribe) {
 		}
 		s.mu.Lock()
 		s.removeSubscription(j)
-		if f.Share != "" {
-			s.shared--
+		if s.mu.Unlock(); f.Shared() {
+			c.b.handovers.left(s)
 		}
-		s.mu.Unlock()
 		if e := t.opts.Events.Unsubscribed; e != nil {
 			e(c.describe(), name)
 		}
+	}
+	if c.retainedJobs != nil { // other messages may wait for a job that was stopped
+		c.io.Wake()
 	}
 	a := packet.Unsuback{ID: p.ID, Codes: codes} // [MQTT-3.10.4-5], [MQTT-3.11.3-1]
 	t.answers = a.Append(t.answers, c.ver)

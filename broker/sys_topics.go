@@ -176,10 +176,8 @@ func (t *worker) setSys(name, value string) {
 	}
 	b.sys.Set(name, p)
 	e := t.routes.Find(p.Topic())
-	t.enc.Reset(p, 0)
-	t.expiry = 0
-	t.beginReadCheck(p.Topic())
+	t.beginMessage(p, 0)
 	for i := range e.Subs { // without the store, because the next value will come soon
-		t.deliver(&e.Subs[i], e.More[e.Subs[i].To], p, p, 0)
+		t.deliver(&e.Subs[i], e.More[e.Subs[i].To], &publication{msg: p, kept: p}, 0)
 	}
 }

@@ -138,10 +138,24 @@ func (t *worker) tapSent(s *session, topic, head, payload []byte) {
 	t.tell(&e)
 }
 
-// tapRouted reports who gets a message. t.recipients has those that get it from the store.
+// tapRouted reports who gets a message, if there is a tap. t.picked has the members of shared subscriptions.
 func (t *worker) tapRouted(m *publication) {
+	if t.taps != nil {
+		t.tapRecipients(m)
+	}
+}
+
+// tapRoutedInCluster is tapRouted for a node, which does not know the members.
+func (t *worker) tapRoutedInCluster(m *publication) {
+	if t.taps != nil {
+		t.beginReadCheck(m.msg.Topic())
+		t.tapRecipients(m)
+	}
+}
+
+func (t *worker) tapRecipients(m *publication) {
 	e := TapEvent{
-		Kind: MessageRouted, Topic: m.msg.Topic(), Payload: m.msg.Payload(), Token: m.token, To: t.recipients,
+		Kind: MessageRouted, Topic: m.msg.Topic(), Payload: m.msg.Payload(), Token: m.token, To: t.recipients[:0],
 		QoS: m.msg.QoS(), Retain: m.msg.Retain(), Will: m.willOf != nil,
 	}
 	if m.willOf != nil {
@@ -154,14 +168,19 @@ func (t *worker) tapRouted(m *publication) {
 		m.from.mu.Unlock()
 	}
 	for i := range m.entry.Subs {
-		sub, _, ok := subscriptionFor(m, &m.entry.Subs[i])
-		if ok && !t.viaStore(sub, m.msg) && t.reaches(sub.To, e.Topic) {
+		switch sub, _ := m.entry.For(&m.entry.Subs[i], m.entry.Subs[i].To == m.from); {
+		case sub == nil || sub.To.ended():
+		case t.viaStore(sub, m.msg):
+			if t.mayRead(sub.To, e.Topic) {
+				e.To = append(e.To, Recipient{ClientID: sub.To.ClientID(), Stored: true})
+			}
+		case t.reaches(sub.To, e.Topic):
 			e.To = append(e.To, Recipient{ClientID: sub.To.ClientID()})
 		}
 	}
-	for i := range t.picked {
-		if t.picked[i].found {
-			e.To = append(e.To, Recipient{ClientID: t.picked[i].member.To.ClientID(), Shared: true})
+	for _, k := range t.picked {
+		if k.member != nil {
+			e.To = append(e.To, Recipient{k.member.To.ClientID(), true, k.stored})
 		}
 	}
 	t.recipients = e.To[:0]

@@ -119,7 +119,7 @@ func TestTapUnreadable(t *testing.T) {
 func BenchmarkTap(b *testing.B) {
 	for _, taps := range []int{0, 1} {
 		b.Run(fmt.Sprint(taps), func(b *testing.B) {
-			f := newFlow(b, shape{q: 1, pub: 5, sub: 5, targets: 1})
+			f := newFlow(b, pattern{q: 1, pub: 5, sub: 5, targets: 1})
 			for range taps {
 				defer f.r.Tap(func(*TapEvent) {})()
 			}

@@ -22,6 +22,7 @@ const (
 	sigRevalidate                            // the rules about who may connect have changed
 	sigMemoryFree                            // memory is reserved for a large packet
 	sigLargePacketTooSlow                    // others wait for the memory of this client's packet
+	sigWillStored                            // the store has the will of a session that ends with its connection
 	sigRedirect                              // see Broker.Redirect
 )
 
@@ -109,7 +110,7 @@ func (c *conn) onWake(t *worker) error {
 
 // yieldSession ends a connection that has to give up its session. [MQTT-3.1.4-3]
 func (c *conn) yieldSession(t *worker) error {
-	if c.b.cluster != nil && c.s.inCluster().CutOff() {
+	if c.b.shape.cutOff(c.s) {
 		return c.sendAway(t, packet.UseAnotherServer, "this node is cut off from the cluster")
 	}
 	c.b.stats.takeovers.Add(1)
@@ -122,6 +123,9 @@ func (c *conn) takeStoreResults(t *worker, sig uint32) error {
 		if c.connect.oldSession = endDone; sig&sigDetachFailed != 0 {
 			c.connect.oldSession = endFailed
 		}
+	}
+	if sig&sigWillStored != 0 && c.connect != nil {
+		c.connect.willStored = true
 	}
 	if c.state == stOnline {
 		if err := c.onCommitted(t); err != nil {
@@ -178,6 +182,8 @@ func (c *conn) continueDeliveries(t *worker) {
 	c.resumeWithinQuota(t)
 	if c.s.storeReady.Load() {
 		t.pump(c.s)
+	} else if c.s.member {
+		c.b.handovers.roomFreed() // it may have waited for the socket
 	}
 	c.continueRetained(t)
 }

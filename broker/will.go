@@ -1,6 +1,7 @@
 package broker
 
 import (
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -8,6 +9,7 @@ import (
 // sessionWill is the will of a session.
 type sessionWill struct {
 	*store.Will
+	at           int64          // when it is due, in Unix nanoseconds; 0: not yet known
 	client       *Client        // set when the connection has ended
 	allowedEpoch int64          // the epoch of the access rules that allowed it, or neverAllowed
 	stored       store.KeptWill // the store's copy, if the session itself is not stored
@@ -22,13 +24,28 @@ func (c *conn) newWill(m *packet.Publish) *store.Will {
 	return &store.Will{Msg: m, Delay: c.connect.Will.Delay, Address: who.Address, Listener: who.Listener, Granted: who.Grant != nil}
 }
 
-// keepWill stores the will of a session that is not stored, so that it is published after a crash.
-func (c *conn) keepWill(s *session) {
+// keepWill stores the will of a session that is not stored, so that it is published after a crash. It returns false
+// while the CONNACK has to wait for that.
+func (c *conn) keepWill(s *session) bool {
 	w := s.lastWill()
-	if k, ok := c.b.store.(store.WillKeeper); ok && w != nil && s.store == nil {
-		w.stored = k.KeepWill(s.ClientID(), c.sharedClient().Username, w.Will)
+	k, ok := c.b.store.(store.Keeper)
+	if !ok || w == nil || s.store != nil {
+		return true
 	}
+	if w.stored == nil {
+		w.stored = k.KeepWill(s.ClientID(), c.sharedClient().Username, w.Will, (*willWaiter)(c))
+	}
+	return w.stored == nil || c.connect.willStored
 }
+
+// willWaiter is a connection that waits until the store has its will.
+type willWaiter conn
+
+// Done implements store.Completer. If the store has failed, the will is only in memory.
+func (x *willWaiter) Done(uint64, error) { (*conn)(x).signal(sigWillStored) }
+
+// Delayed implements store.DelayObserver. The client does not wait for room on the disk.
+func (x *willWaiter) Delayed(tok uint64) { x.Done(tok, nil) }
 
 // willOf returns the will of a stored session.
 func willOf(st *store.StoredSession) *sessionWill {
@@ -74,10 +91,11 @@ func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 		return Allow
 	}
 	will := publication{
-		msg: &m, kept: &m, entry: t.find(m.Topic()), willOf: s, inbound: store.Inbound{WillOf: s.store}, completer: ignoreResult{},
+		msg: &m, kept: &m, entry: t.find(m.Topic()), kind: sess.Irreplaceable, willOf: s,
+		inbound: store.Inbound{Will: true, WillOf: s.store}, completer: ignoreResult{},
 	}
 	if _, err := t.distribute(&will); err != nil {
-		b.recordDrop(b.sessionToBlame(nil, err), &m, DropRefused)
+		b.recordDrop(nil, &m, DropRefused)
 	}
 	if kept != nil {
 		kept.Drop()
@@ -108,9 +126,7 @@ func (t *worker) reauthorizeWill(w *sessionWill, who *Client, done func()) Decis
 func (b *Broker) revokeWill(t *worker, s *session, who *Client) {
 	w := s.lastWill()
 	s.setWill(nil)
-	if b.cluster != nil {
-		s.inCluster().DropWill()
-	}
+	b.shape.willRevoked(s)
 	b.stats.deniedPubs.Add(1)
 	b.log.Warn("will revoked", "client", s.ClientID(), "user", who.Username, "address", who.Address,
 		"topic", string(w.Msg.Topic()), "rule", t.decidingRule())

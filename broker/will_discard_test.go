@@ -18,9 +18,15 @@ type slowWills struct {
 	removals chan store.Completer
 }
 
-func (s slowWills) KeepWill(string, string, *store.Will) store.KeptWill { return s }
-func (s slowWills) Drop()                                               { s.removals <- ignoreResult{} }
-func (s slowWills) Discard(c store.Completer)                           { s.removals <- c }
+func (s slowWills) KeepWill(_, _ string, _ *store.Will, c store.Completer) store.KeptWill {
+	c.Done(0, nil)
+	return s
+}
+
+func (slowWills) KeepQueue(store.ClaimRequest, store.KeptWill, store.Sink) store.Session { return nil }
+
+func (s slowWills) Drop()                     { s.removals <- ignoreResult{} }
+func (s slowWills) Discard(c store.Completer) { s.removals <- c }
 
 func TestDisconnectWaitsUntilTheWillIsRemoved(t *testing.T) {
 	removals := make(chan store.Completer, 1)

@@ -25,13 +25,15 @@ type worker struct {
 
 	forwarder store.Forwarder // nil until a cluster needs it
 
-	answers          []byte         // for the client whose input is handled; flush appends them to its out-queue
-	head             []byte         // of the PUBLISH that is being sent
-	targets          []store.Target // of the message that is being published
-	picked           []picked       // members of shared subscriptions that get the message
-	epoch            uint64         // of the subscriptions, see find
-	expiry           uint32         // the rest of the expiry interval of the message in enc
-	seed             uint64         // of random
+	answers          []byte           // for the client whose input is handled; flush appends them to its out-queue
+	head             []byte           // of the PUBLISH that is being sent
+	targets          []store.Target   // of the message that is being published
+	picked           []picked         // members of shared subscriptions that get the message
+	lost             []lostMessage    // see unlock
+	declined         []store.Delivery // see deny
+	epoch            uint64           // of the subscriptions, see find
+	expiry           uint32           // the rest of the expiry interval of the message in enc
+	seed             uint64           // of random
 	next             [32]store.Delivery
 	id               [1]uint32
 	counts           counts
@@ -50,7 +52,7 @@ type worker struct {
 	waitingFilters   *topic.Tree[struct{}] // see matchesSubscription
 	observers        []*observer           // nil: there are none
 	taps             []*tap                // likewise
-	recipients       []Recipient           // for a tap: those that get the message from the store
+	recipients       []Recipient           // for a tap
 }
 
 func (b *Broker) newWorker() *worker {

@@ -64,6 +64,23 @@ func (a *Authorizer) Epoch() uint32 { return a.now.Load().epoch }
 // Filters implements broker.ReadFilter.
 func (a *Authorizer) Filters() bool { return a.now.Load().filter }
 
+// FormatGrant implements broker.GrantKeeper.
+func (a *Authorizer) FormatGrant(grant any) string {
+	if p, ok := grant.(*Policy); ok && p != nil && p.text != "" {
+		return p.Name + " " + p.text
+	}
+	return ""
+}
+
+// ParseGrant implements broker.GrantKeeper.
+func (a *Authorizer) ParseGrant(text string) any {
+	from, rules, _ := strings.Cut(text, " ")
+	if p, err := ParseGrant(from, []byte(rules)); err == nil {
+		return p
+	}
+	return nil
+}
+
 // Roles implements broker.RoleProvider.
 func (a *Authorizer) Roles(username string) []string {
 	if p := a.now.Load().policy; p != nil && username != "" {

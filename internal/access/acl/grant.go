@@ -46,7 +46,7 @@ func ParseGrant(from string, text []byte) (*Policy, error) {
 	if list == nil || len(list) > maxGrantedRules {
 		return nil, fmt.Errorf("expected a list of at most %d rules", maxGrantedRules)
 	}
-	p, topics := &Policy{Name: from}, 0
+	p, topics := &Policy{Name: from, text: string(text)}, 0
 	for i := range list {
 		x, err := list[i].rule()
 		if topics += len(list[i].Topics); err == nil && topics > maxGrantedTopics {

@@ -15,6 +15,7 @@ import (
 // Policy is the content of one file of rules. It is immutable.
 type Policy struct {
 	Name  string // of the file
+	text  string // what ParseGrant has read
 	rules []*rule
 	tests []test
 

@@ -26,6 +26,8 @@ const (
 	Retain uint8 = 1 << iota
 	// Shared marks messages from shared subscriptions.
 	Shared
+	// Replay marks retained messages that are sent because of a new subscription.
+	Replay
 	// Durable marks messages from the store, which has to know when the handshake is finished.
 	Durable
 	// Resend marks messages that were sent on an earlier connection. They are sent again with the DUP flag
@@ -43,10 +45,14 @@ type Slot struct {
 	SubIDs *[]uint32       // subscription identifiers if there are several
 	LSN    uint64          // the store's number of a Durable message
 	SubID  uint32          // the only subscription identifier; 0: none
+	Group  uint32          // the route.Tag of a Shared message; 0: unknown
 	QoS    packet.QoS      // as granted: 1 or 2
 	Flags  uint8
 	State  State
 }
+
+// WasSent reports whether the receiver may have the message.
+func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
 
 // size returns the bytes that count for limits.
 func (x *Slot) size() int {
@@ -180,6 +186,37 @@ func (s *Sender) DropOldest() (x Slot, ok bool) {
 	s.unqueue()
 	return x, true
 }
+
+// DropQueued removes the queued messages for which drop returns true. It calls drop once for each, in order.
+func (s *Sender) DropQueued(drop func(*Slot) bool) {
+	for range s.queue.n {
+		x := *s.queue.at(0)
+		gone := drop(s.queue.at(0))
+		if s.queue.drop(); gone {
+			s.QueueBytes -= x.size()
+		} else {
+			s.queue.push(x)
+		}
+	}
+	s.queue.shrink()
+}
+
+// DropFunc is DropQueued for the window and the queue.
+func (s *Sender) DropFunc(drop func(*Slot) bool) {
+	var ids []uint16
+	for id, x := range s.Unacked {
+		if id != 0 && drop(x) {
+			ids = append(ids, id)
+		}
+	}
+	for _, id := range ids {
+		s.Drop(id)
+	}
+	s.DropQueued(drop)
+}
+
+// AwaitsStore reports whether the next message to send is Held.
+func (s *Sender) AwaitsStore() bool { return s.Pending() && s.win.at(int(s.next)).State == Held }
 
 // unqueue removes the oldest queued message.
 func (s *Sender) unqueue() {

@@ -14,7 +14,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%s has %d bytes, want at most %d", what, got, most)
 		}
 	}
-	f("Slot", unsafe.Sizeof(Slot{}), 32)
+	f("Slot", unsafe.Sizeof(Slot{}), 40)
 	f("Sender", unsafe.Sizeof(Sender{}), 112)
 	f("Receiver", unsafe.Sizeof(Receiver{}), 48)
 }

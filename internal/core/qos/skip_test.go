@@ -3,8 +3,9 @@ package qos
 import (
 	"testing"
 
-	"github.com/myelin-mqtt/myelin/packet"
 	"pgregory.net/rapid"
+
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // TestSkip checks that skipped identifiers do not affect the messages around them.

@@ -290,7 +290,7 @@ func BenchmarkPick(b *testing.B) {
 			rank := func(s *sess) int { return s.n }
 			b.ReportAllocs()
 			for i := uint64(0); b.Loop(); i++ {
-				g.Pick(Strategy(st), i, rank)
+				g.Pick(Strategy(st), i, bySession(rank))
 			}
 		})
 	}

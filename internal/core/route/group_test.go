@@ -17,12 +17,20 @@ func groupOf(n int) (*Table[*sess], *Group[*sess], []*sess) {
 	return table, table.Group(f), all
 }
 
+// bySession adapts a rank function, which may be nil.
+func bySession(rank func(*sess) int) func(*Sub[*sess]) int {
+	if rank == nil {
+		return nil
+	}
+	return func(s *Sub[*sess]) int { return rank(s.To) }
+}
+
 // picks counts how often each member is chosen for the keys 0 to n-1.
 func picks(g *Group[*sess], st Strategy, n int, rank func(*sess) int) map[int]int {
 	got := map[int]int{}
 	for k := range n {
-		s, ok := g.Pick(st, uint64(k), rank)
-		if !ok {
+		s := g.Pick(st, uint64(k), bySession(rank))
+		if s == nil {
 			got[-1]++
 			continue
 		}
@@ -88,7 +96,7 @@ func TestPickSticky(t *testing.T) {
 	where := func(rank func(*sess) int) []int {
 		at := make([]int, keys)
 		for k := range at {
-			s, _ := g.Pick(Sticky, uint64(k), rank)
+			s := g.Pick(Sticky, uint64(k), bySession(rank))
 			at[k] = s.To.n
 		}
 		return at
@@ -141,7 +149,7 @@ func TestPickLeastInflight(t *testing.T) {
 		busy[s] = i + 10
 	}
 	for range 10 {
-		s, _ := g.Pick(LeastInflight, 0, rank)
+		s := g.Pick(LeastInflight, 0, bySession(rank))
 		busy[s.To]++
 	}
 	for _, s := range all[:4] { // 10+11+12+13+10 messages are 14 for each
@@ -152,7 +160,7 @@ func TestPickLeastInflight(t *testing.T) {
 	_, g, all = groupOf(3 * leastWindow) // in large groups only some of the members are compared
 	asked := 0
 	for range all {
-		g.Pick(LeastInflight, 0, func(*sess) int { asked++; return 0 })
+		g.Pick(LeastInflight, 0, func(*Sub[*sess]) int { asked++; return 0 })
 	}
 	if asked > len(all)*leastWindow {
 		t.Errorf("asked %d times for %d messages", asked, len(all))
@@ -182,7 +190,7 @@ func BenchmarkPickLarge(b *testing.B) {
 	for name, st := range map[string]Strategy{"Sticky": Sticky, "LeastInflight": LeastInflight} {
 		b.Run(name, func(b *testing.B) {
 			for i := uint64(0); b.Loop(); i++ {
-				g.Pick(st, i, func(s *sess) int { return s.n })
+				g.Pick(st, i, func(s *Sub[*sess]) int { return s.To.n })
 			}
 		})
 	}

@@ -172,7 +172,7 @@ func (l *list[T]) join(f topic.Filter, s Sub[T], fresh bool, count *counters) *l
 	g := l.group(f.Share)
 	switch {
 	case g == nil:
-		g = &Group[T]{filter: f}
+		g = &Group[T]{filter: f, tag: Tag(f)}
 		l = l.withGroup(g)
 		count.groups.Add(1)
 	case g.members.Load() == nil: // it has ended, but is still in the list
@@ -180,6 +180,9 @@ func (l *list[T]) join(f topic.Filter, s Sub[T], fresh bool, count *counters) *l
 		count.groups.Add(1)
 	}
 	m, added := g.members.Load().add(s, fresh)
+	if s.Opts&Durable != 0 {
+		g.durable.Store(true)
+	}
 	g.members.Store(m)
 	count.shared.Add(int64(added))
 	return l
@@ -218,8 +221,12 @@ func (l *list[T]) leave(name string, to T, gone func(T) bool, count *counters) (
 	if g == nil || g.members.Load() == nil {
 		return l, 0
 	}
+	before := len(g.Members())
 	m, removed := g.members.Load().forget(to, gone)
 	g.members.Store(m)
+	if rest := g.Members(); g.Durable() && len(rest) != before {
+		g.durable.Store(slices.ContainsFunc(rest, func(s Sub[T]) bool { return s.Opts&Durable != 0 }))
+	}
 	count.shared.Add(-int64(removed))
 	if m != nil {
 		return l, removed

@@ -15,6 +15,7 @@ const (
 	NoLocal           uint8 = 1 << iota // messages that the session has published itself are not sent
 	RetainAsPublished                   // the publisher's RETAIN flag is kept
 	Durable                             // the session outlives its connection, so the store has to record its messages
+	Spooled                             // it does not, but the store can keep its messages for a Group that is Durable
 )
 
 // Sub is a session's subscription to one filter.

@@ -142,8 +142,8 @@ func TestGroupAndPlain(t *testing.T) {
 		t.Fatalf("got %d subs and %d groups", len(e.Subs), len(e.Groups))
 	}
 	g := e.Groups[0]
-	if s, ok := g.Pick(RoundRobin, 0, nil); !ok || s.To != a || s.QoS != 2 || g.Len() != 1 {
-		t.Fatalf("picked %+v %v of %d", s, ok, g.Len())
+	if s := g.Pick(RoundRobin, 0, nil); s == nil || s.To != a || s.QoS != 2 || g.Len() != 1 {
+		t.Fatalf("picked %+v %v of %d", s, s != nil, g.Len())
 	}
 	if g.Name() != "g" || g.Filter() != shared || table.Group(shared) != g {
 		t.Fatalf("group %q %v", g.Name(), g.Filter())
@@ -152,7 +152,7 @@ func TestGroupAndPlain(t *testing.T) {
 	if table.Group(shared) != nil || len(cache.Find([]byte("x/y")).Groups) != 0 || g.Len() != 0 {
 		t.Fatal("the group outlives its last member")
 	}
-	if s, ok := g.Pick(RoundRobin, 0, nil); ok {
+	if s := g.Pick(RoundRobin, 0, nil); s != nil {
 		t.Fatalf("picked %+v from a group that has ended", s)
 	}
 	if st := table.Stats(); st != (Stats{Subscriptions: 1}) {
@@ -446,8 +446,8 @@ func TestForgetConcurrent(t *testing.T) {
 				}
 			}
 			for _, g := range e.Groups {
-				g.Pick(Strategy(i%4), i, func(e *ender) int {
-					if e.gone.Load() {
+				g.Pick(Strategy(i%4), i, func(e *Sub[*ender]) int {
+					if e.To.gone.Load() {
 						return Never
 					}
 					return 0

@@ -5,78 +5,65 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Policy decides what happens to a message for a session whose queue is full.
-type Policy uint8
-
-// The policies of a full queue.
-const (
-	// DropOldest drops the oldest messages in the queue to make room.
-	DropOldest Policy = iota
-	// DropNew drops the new message.
-	DropNew
-	// Refuse refuses the message with reason code 0x97. For a client that is connected but slow it works like DropNew.
-	Refuse
-)
-
-// Limits are the limits for one session's queue, and for all stored queues together.
-type Limits struct {
-	Messages int // 0: no limit
-	Bytes    int // topics and payloads; 0: no limit
-	Policy   Policy
-	// TotalMessages and TotalBytes are for all stored sessions together. 0: no limit.
-	TotalMessages, TotalBytes int64
-}
-
-// Full reports whether a queue with n messages of have bytes has no room for another one of size bytes.
-func (l *Limits) Full(n, have, size int) bool {
-	return l.Messages > 0 && n >= l.Messages || l.Bytes > 0 && n > 0 && have+size > l.Bytes
-}
-
-// Over is Full for all sessions together.
-func (l *Limits) Over(n, have int64, size int) bool {
-	return l.TotalMessages > 0 && n >= l.TotalMessages || l.TotalBytes > 0 && n > 0 && have+int64(size) > l.TotalBytes
-}
-
-// Totals reports whether there is a limit for all sessions together.
-func (l *Limits) Totals() bool { return l.TotalMessages > 0 || l.TotalBytes > 0 }
-
 // Out is the sending half of a session.
 type Out struct {
-	Send qos.Sender
+	Send     qos.Sender
+	Burst    int32 // bytes on the way to the socket that do not show that the client is slow
+	earliest Earliest
 }
 
 // Idle reports whether nothing is in flight or queued.
 func (o *Out) Idle() bool { return o.Send.Live() == 0 && o.Send.Queued() == 0 }
 
-// Delivery is the result of Deliver.
-type Delivery struct {
-	// ID is the packet identifier to send the message with. 0: it was queued or dropped.
-	ID uint16
-	// Dropped is a message that was dropped because the queue is full, or nil.
-	Dropped *packet.Publish
-	// Drops is the number of dropped messages. A large message can displace several small ones.
-	Drops int
+// Loss is a message that was dropped from a queue, because it had expired or else because the queue was full.
+type Loss struct {
+	Slot    qos.Slot
+	Expired bool
 }
 
-// Deliver returns a packet identifier to send a QoS 1 or 2 message with, or queues the message within the limits l.
-func (o *Out) Deliver(x qos.Slot, l *Limits) Delivery {
+// Deliver returns a packet identifier to send a QoS 1 or 2 message with. It returns 0 if it has queued the message
+// within the limits l, or dropped it. lost has the dropped messages. now is the time in Unix seconds.
+func (o *Out) Deliver(x qos.Slot, l *Limits, kind Kind, now uint32) (id uint16, lost []Loss) {
 	s := &o.Send
 	if s.Queued() == 0 && s.Room() > 0 {
-		return Delivery{ID: s.Send(x)}
+		return s.Send(x), nil
 	}
-	var d Delivery
 	if size := len(x.Msg.Payload()) + len(x.Msg.Topic()); l.Full(s.Queued(), s.QueueBytes, size) {
-		if l.Policy != DropOldest {
-			return Delivery{Dropped: x.Msg, Drops: 1}
-		}
-		for s.Queued() > 0 && l.Full(s.Queued(), s.QueueBytes, size) {
-			old, _ := s.DropOldest()
-			d.Dropped = old.Msg
-			d.Drops++
+		q := &outQueue{o: o, now: now}
+		admitted := l.Admit(q, Offer{Size: size, Kind: kind})
+		if lost = q.lost; !admitted {
+			return 0, append(lost, Loss{Slot: x})
 		}
 	}
-	d.ID = s.Send(x)
-	return d
+	o.earliest.Add(Deadline(x.Msg))
+	return s.Send(x), lost
+}
+
+// outQueue implements Queue for the messages that wait for room in the window.
+type outQueue struct {
+	o    *Out
+	now  uint32
+	lost []Loss
+}
+
+func (q *outQueue) Fill() (messages, bytes int) { return q.o.Send.Queued(), q.o.Send.QueueBytes }
+
+func (q *outQueue) DropOldest() {
+	x, _ := q.o.Send.DropOldest()
+	q.lost = append(q.lost, Loss{Slot: x})
+}
+
+func (q *outQueue) DropExpired() {
+	if !q.o.earliest.Reset(q.now) {
+		return
+	}
+	q.o.Send.DropQueued(func(x *qos.Slot) bool {
+		expired := q.o.earliest.Sift(Deadline(x.Msg), q.now)
+		if expired {
+			q.lost = append(q.lost, Loss{*x, true})
+		}
+		return expired
+	})
 }
 
 // Reply tells what to do after an acknowledgement from the subscriber.

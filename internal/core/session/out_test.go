@@ -35,18 +35,33 @@ func TestFull(t *testing.T) {
 	f(Limits{Messages: 5, Bytes: 10}, 4, 10, 1, true)
 }
 
+// delivery is the result of Deliver, with the last message that was dropped.
+type delivery struct {
+	ID      uint16
+	Dropped *packet.Publish
+	Drops   int
+}
+
+func deliver(o *Out, x qos.Slot, l *Limits) (d delivery) {
+	id, lost := o.Deliver(x, l, Refusable, 0)
+	if d.ID, d.Drops = id, len(lost); d.Drops > 0 {
+		d.Dropped = lost[d.Drops-1].Slot.Msg
+	}
+	return d
+}
+
 // TestDeliver queues messages of different sizes while the window is full, and checks what happens to the last one.
 func TestDeliver(t *testing.T) {
 	f := func(what string, l Limits, sizes []int, drops int, dropped int, left ...int) {
 		t.Helper()
 		var o Out
 		o.Send.Max = 1
-		if d := o.Deliver(qos.Slot{Msg: kept(t, 1), QoS: 1}, &l); d.ID != 1 || d.Drops != 0 {
+		if d := deliver(&o, qos.Slot{Msg: kept(t, 1), QoS: 1}, &l); d.ID != 1 || d.Drops != 0 {
 			t.Fatalf("%s: the first: %+v", what, d)
 		}
-		var d Delivery
+		var d delivery
 		for _, n := range sizes {
-			d = o.Deliver(qos.Slot{Msg: kept(t, n), QoS: 1}, &l)
+			d = deliver(&o, qos.Slot{Msg: kept(t, n), QoS: 1}, &l)
 		}
 		got := 0
 		if d.Dropped != nil {
@@ -81,10 +96,10 @@ func TestDeliverBehindQueue(t *testing.T) {
 	var o Out
 	o.Send.Max = 1
 	l := Limits{Messages: 1}
-	first := o.Deliver(qos.Slot{Msg: kept(t, 1), QoS: 1, LSN: 1}, &l)
-	o.Deliver(qos.Slot{Msg: kept(t, 1), QoS: 1, LSN: 2}, &l)
+	first := deliver(&o, qos.Slot{Msg: kept(t, 1), QoS: 1, LSN: 1}, &l)
+	deliver(&o, qos.Slot{Msg: kept(t, 1), QoS: 1, LSN: 2}, &l)
 	o.Acked(packet.PUBACK, first.ID, packet.Success)
-	if d := o.Deliver(qos.Slot{Msg: kept(t, 1), QoS: 1, LSN: 3}, &l); d.ID == 0 || d.Drops != 1 {
+	if d := deliver(&o, qos.Slot{Msg: kept(t, 1), QoS: 1, LSN: 3}, &l); d.ID == 0 || d.Drops != 1 {
 		t.Errorf("the queue had to be emptied for it: %+v, want an identifier", d)
 	}
 	if id, x, ok := o.Send.Next(); ok {
@@ -134,7 +149,7 @@ func TestAcked(t *testing.T) {
 		for i, st := range states {
 			var o Out
 			o.Send.Max = 5
-			o.Deliver(qos.Slot{Msg: kept(t, 3), QoS: st.qos, LSN: 77}, &Limits{})
+			deliver(&o, qos.Slot{Msg: kept(t, 3), QoS: st.qos, LSN: 77}, &Limits{})
 			st.do(&o)
 			r := o.Acked(p.typ, 1, p.code)
 			got := want{r.Send, r.Code, r.Done, r.Recorded, o.Send.Live()}
@@ -165,7 +180,7 @@ func TestDeliverModel(t *testing.T) {
 		for range rapid.IntRange(0, 150).Draw(t, "steps") {
 			if rapid.IntRange(0, 2).Draw(t, "do") > 0 {
 				made++
-				d := o.Deliver(qos.Slot{Msg: kept(t, rapid.IntRange(1, 30).Draw(t, "size")), QoS: 1, LSN: made}, &l)
+				d := deliver(&o, qos.Slot{Msg: kept(t, rapid.IntRange(1, 30).Draw(t, "size")), QoS: 1, LSN: made}, &l)
 				dropped += d.Drops
 				if (d.Dropped != nil) != (d.Drops > 0) {
 					t.Fatalf("Deliver: %+v", d)
@@ -213,7 +228,7 @@ func TestOutDoesNotAllocate(t *testing.T) {
 		o.Send.Max = 10
 		x, l := qos.Slot{Msg: kept(t, 10), QoS: q}, Limits{Messages: 100}
 		do := func() {
-			d := o.Deliver(x, &l)
+			d := deliver(&o, x, &l)
 			if q == 2 {
 				o.Acked(packet.PUBREC, d.ID, packet.Success)
 				o.Acked(packet.PUBCOMP, d.ID, packet.Success)

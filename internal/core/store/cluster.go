@@ -2,6 +2,7 @@ package store
 
 import (
 	"errors"
+	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
@@ -14,6 +15,7 @@ import (
 //     is valid until Detach. The broker forgets the session then, and Recover yields none.
 //   - Publish finds the subscribers itself and ignores its targets. Inbound.From is set for all messages of clients.
 //     The message may be a view.
+//   - The engine hands on the messages of absent members. HandOn chooses the members itself, too.
 //   - The engine ends sessions that expire, and publishes delayed wills and those of clients whose node has failed.
 //   - A call takes effect when it completes, and the calls of one node take effect in their order.
 type Cluster interface {
@@ -57,6 +59,8 @@ type ClusterSession interface {
 	RecordUnacknowledged(lsn uint64, id uint16)
 	// Flush completes when the calls before it have taken effect.
 	Flush(c Completer, tok uint64) (done bool)
+	// Decline hands on a message of a shared subscription that Next has returned, and that the client may not read.
+	Decline(d Delivery)
 	// DropWill removes the will.
 	DropWill()
 	// Abandon is Detach for a connection that has ended before its CONNACK.
@@ -93,7 +97,27 @@ type Arrival struct {
 	Msg       *packet.Publish
 	Publisher string // its client identifier, for No Local
 	Members   []Member
-	Queued    bool // clients get it from their queues even with QoS 0
+	// Logged means that the message comes from the log. Then the cluster has decided which clients get it, by the
+	// subscriptions at its place there: they are in Direct. For other messages the broker decides.
+	Logged bool
+	Direct []Direct
+}
+
+// Direct is a connection that gets a message with QoS 0.
+type Direct struct {
+	To     Sink
+	SubIDs *[]uint32
+	Tail   uint64 // of its queue at that moment, see Session.Tail
+	SubID  uint32
+	Flags  uint8
+}
+
+// Reader is the client of a session, wherever it is connected or has been.
+type Reader struct {
+	ClientID   string
+	Connection Connection
+	Session    uint64       // its number
+	Cache      atomic.Value // belongs to the broker
 }
 
 // Node is the broker's side of a Cluster. The functions are called without locks, and must not block.
@@ -105,6 +129,10 @@ type Node struct {
 	Dropped    func(clientID string, m *packet.Publish, why Reason)
 	Expired    func() // a session has expired; one node is told
 	Disconnect func(clientID string, code packet.Reason) bool
+	// Filters reports whether the access rules deny single messages. If so, Forbidden returns those of the readers that
+	// may not read a topic, in the same slice. Both may be nil.
+	Filters   func() bool
+	Forbidden func(topic []byte, readers []*Reader) []*Reader
 }
 
 // Rules are the settings that decide what a Cluster stores. Those of the node that started last apply to all.
@@ -115,12 +143,6 @@ type Rules struct {
 	MaxRetainedBytes int64
 	NoRetain         bool
 	Shared           route.Strategy
-}
-
-// Connection describes a client's connection to the other nodes.
-type Connection struct {
-	Username, Address, Listener string
-	Version                     packet.Version
 }
 
 // SessionInfo describes a session of a Cluster.

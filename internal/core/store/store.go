@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -49,6 +50,9 @@ var ErrFull error = fullError("disk is full")
 // full disk. It is also an ErrFull.
 var ErrBlocked error = fullError("data directory cannot be written")
 
+// ErrMemberEnded rejects a message because the member that was chosen for it has ended since. The caller chooses again.
+var ErrMemberEnded = errors.New("the member of the shared subscription has ended")
+
 type fullError string
 
 func (e fullError) Error() string { return string(e) }
@@ -61,8 +65,11 @@ type Engine interface {
 	// Publish stores m for every session in to, and as a retained message if its RETAIN flag is set. m must not be
 	// modified afterwards; to is copied. If done is true, c is not called, and an error means that no session gets m.
 	// Otherwise, c.Done(tok, err) is called later. While the disk is full, Publish returns ErrFull, except for wills
-	// and redeliveries. A QoS 0 message that no session stores is then not retained, without an error.
+	// and redeliveries. A QoS 0 message is retained even then, but not queued.
 	Publish(m *packet.Publish, to []Target, from Inbound, c Completer, tok uint64) (done bool, err error)
+	// HandOn moves messages of shared subscriptions from one session to others, so that a crash leaves each in exactly
+	// one queue. from is nil if the messages are not in the store. It sets Move.Done.
+	HandOn(from Session, moves []Move)
 	// Claim creates, resumes or discards the session of a client. It answers with s.Claimed, possibly before it
 	// returns. As long as a session exists, it is always the same Session.
 	Claim(r ClaimRequest, s Sink)
@@ -93,6 +100,9 @@ type Backuper interface {
 	Backup(ctx context.Context, dir string) error
 }
 
+// Sweeper is implemented by an Engine that has to be told to look for expired messages in queues that are not full.
+type Sweeper interface{ DropExpired() }
+
 // CommitReporter is implemented by an Engine that commits changes in groups.
 type CommitReporter interface {
 	Commits() Commits
@@ -109,8 +119,20 @@ type Target struct {
 	To     Session
 	SubIDs *[]uint32 // subscription identifiers, if there is more than one
 	SubID  uint32    // the only subscription identifier, or 0
+	Group  uint32    // the route.Tag of a Shared message
 	QoS    packet.QoS
-	Flags  uint8 // Retain and Shared
+	Flags  uint8
+}
+
+// Move is a message for Engine.HandOn.
+type Move struct {
+	Delivery
+	// Taken means that Next or End has returned the message, and the caller will not send it.
+	Taken bool
+	// To is the member that gets it. If To.To is nil, the message is only removed.
+	To Target
+	// Done is false if nothing has changed, because that member has ended or the message has left the queue.
+	Done bool
 }
 
 // The flags of Target and Delivery. They have the same values as in package qos.
@@ -119,6 +141,8 @@ const (
 	Retain = qos.Retain
 	// Shared marks a message that matched a shared subscription.
 	Shared = qos.Shared
+	// Replay marks a retained message for a new subscription.
+	Replay = qos.Replay
 )
 
 // Inbound describes changes that must be stored atomically with a message.
@@ -129,8 +153,21 @@ type Inbound struct {
 	// Redelivery is set if the message was stored before and is now delivered to another session. It is not retained
 	// again.
 	Redelivery bool
-	// WillOf is the session whose will the message is. The will is removed, so that it is published only once.
+	// Will is set for a will, and WillOf is its session if that is stored. The will is removed, so that it is published
+	// only once.
+	Will   bool
 	WillOf Session
+}
+
+// Kind returns how much a queue owes to the message.
+func (in Inbound) Kind(m *packet.Publish) session.Kind {
+	switch {
+	case in.Will || in.WillOf != nil || in.Redelivery:
+		return session.Irreplaceable
+	case m.QoS() > 0:
+		return session.Refusable
+	}
+	return session.Unanswered
 }
 
 // Completer receives the result of an asynchronous call. Done must not block.
@@ -151,13 +188,12 @@ type ClaimRequest struct {
 	Clean    bool // discard the stored session
 	// Expiry is the time in seconds that the session outlives its connection. If it is 0 and there is no stored
 	// session, none is created, and Sink.Claimed gets no Session.
-	Expiry uint32
-	User   string // the owner of the session from now on; "" leaves it unchanged
-	Will   *Will
-
-	// Only a Cluster needs these. With CheckUser it refuses a session whose owner is not User.
-	CheckUser  bool
+	Expiry     uint32
+	User       string // the owner of the session from now on; "" leaves it unchanged
+	Will       *Will
 	Connection Connection
+	// CheckUser makes a Cluster refuse a session whose owner is not User.
+	CheckUser bool
 }
 
 // Will is a will message with its delay in seconds.
@@ -170,11 +206,14 @@ type Will struct {
 	Granted           bool
 }
 
-// WillKeeper is implemented by an Engine that can store the wills of sessions that are not stored themselves, so that
-// they are published after a crash of the broker.
-type WillKeeper interface {
-	// KeepWill stores a will soon, without a notification. It returns nil if it cannot.
-	KeepWill(clientID, user string, w *Will) KeptWill
+// Keeper is implemented by an Engine that survives a crash. It keeps what a session that ends with its connection owes
+// to others. After a crash, Recover yields such a session with an expiry of 0. The methods return nil if they cannot
+// store anything.
+type Keeper interface {
+	// KeepWill stores a will, and calls c when it is durable.
+	KeepWill(clientID, user string, w *Will, c Completer) KeptWill
+	// KeepQueue returns a queue for messages of shared subscriptions. It takes the place of kept, which may be nil.
+	KeepQueue(r ClaimRequest, kept KeptWill, s Sink) Session
 }
 
 // KeptWill is a will stored by KeepWill.
@@ -224,12 +263,14 @@ type Outbound struct {
 
 // StoredSession is a session as it was stored when the engine was opened.
 type StoredSession struct {
-	ClientID string
-	User     string // the last ClaimRequest.User, or "" if there was none
-	Session  Session
-	Expiry   uint32 // seconds after Detached; 0xFFFFFFFF means never
-	Detached int64  // when its last connection ended, in Unix seconds; the time of Recover if it was connected during a crash
-	Will     *Will  // nil if there is none, or if it was published
+	ClientID   string
+	User       string // the last ClaimRequest.User, or "" if there was none
+	Session    Session
+	Connection Connection // the last one; zero if it is not known
+	HasShared  bool       // messages of shared subscriptions are queued
+	Expiry     uint32     // seconds after Detached; 0xFFFFFFFF means never
+	Detached   int64      // when its last connection ended, in Unix seconds; the time of Recover if it was connected during a crash
+	Will       *Will      // nil if there is none, or if it was published
 	// WillArmed is set if the will must be published its delay after Detached. This includes sessions that were
 	// connected during a crash.
 	WillArmed bool
@@ -283,15 +324,24 @@ type Session interface {
 	// armed is set, and discarded otherwise. The session may be claimed again before Detach has completed. c may be
 	// nil.
 	Detach(expiry uint32, armed bool, c Completer, tok uint64) (done bool)
-	// SharedDeliveries returns the queued messages that came through shared subscriptions. If the broker gives them to
-	// other sessions before it calls End, they survive a crash between the two calls.
-	SharedDeliveries() []Delivery
+	// Identify replaces the Connection of the Claim, when the client has authenticated again.
+	Identify(Connection)
+	// SharedDeliveries returns some of the queued messages of shared subscriptions, from the LSN from on, and leaves
+	// them in the queue. want chooses by Delivery.Group, and is called with a lock held. next is where to continue, or
+	// 0. It may read the disk.
+	SharedDeliveries(want func(group uint32) bool, from uint64) (some []Delivery, next uint64)
 	// End discards the session and its queue. It returns the queued messages that came through shared subscriptions. c
 	// may be nil.
 	End(c Completer, tok uint64) (shared []Delivery, done bool)
 	// Queued returns the number and bytes of the messages that Next has not returned yet.
 	Queued() (messages, bytes int)
+	// Tail returns a number above the LSNs of those messages, and not above that of any later one. It returns 0 if
+	// there are none, and takes no lock then.
+	Tail() uint64
 }
+
+// SharedAtOnce is the number of messages that SharedDeliveries returns at most.
+const SharedAtOnce = 256
 
 // Delivery is a message returned by Next.
 type Delivery struct {
@@ -299,6 +349,7 @@ type Delivery struct {
 	SubIDs *[]uint32
 	LSN    uint64
 	SubID  uint32
+	Group  uint32 // see Target; 0 in data of older releases
 	QoS    packet.QoS
 	Flags  uint8
 }

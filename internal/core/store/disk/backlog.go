@@ -3,6 +3,7 @@ package disk
 import (
 	"encoding/binary"
 
+	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -16,6 +17,8 @@ type backlog struct {
 	bytes       int    // size of the messages
 	before      uint64 // the first number is stored as the difference to this one
 	end         uint64 // the last number
+	earliest    session.Earliest
+	shared      uint32 // number of messages from shared subscriptions
 }
 
 // chunk is a block of packed references.
@@ -32,15 +35,17 @@ const (
 
 // deliveryOpts has the properties of a delivery.
 type deliveryOpts struct {
-	subIDs *[]uint32 // subscription identifiers, if there is more than one
-	subID  uint32
-	qos    packet.QoS
-	flags  uint8
+	subIDs   *[]uint32 // subscription identifiers, if there is more than one
+	subID    uint32
+	group    uint32 // see store.Target
+	deadline uint32 // see session.Deadline
+	qos      packet.QoS
+	flags    uint8
 }
 
-// optsOf returns the delivery options of a target.
-func optsOf(t *store.Target) deliveryOpts {
-	return deliveryOpts{subIDs: t.SubIDs, subID: t.SubID, qos: t.QoS, flags: t.Flags}
+// optsOf returns the delivery options of a target of m.
+func optsOf(t *store.Target, m *packet.Publish) deliveryOpts {
+	return deliveryOpts{t.SubIDs, t.SubID, t.Group, session.Deadline(m), t.QoS, t.Flags}
 }
 
 // ref is a reference to a message in a queue.
@@ -52,7 +57,7 @@ type ref struct {
 
 // delivery returns the delivery of the message m, to which r refers.
 func (r *ref) delivery(m *packet.Publish) store.Delivery {
-	return store.Delivery{Msg: m, SubIDs: r.subIDs, LSN: r.lsn, SubID: r.subID, QoS: r.qos, Flags: r.flags}
+	return store.Delivery{Msg: m, SubIDs: r.subIDs, LSN: r.lsn, SubID: r.subID, Group: r.group, QoS: r.qos, Flags: r.flags}
 }
 
 // The bits of the first byte of a packed reference, and of a target on the disk.
@@ -61,6 +66,9 @@ const (
 	targetFlags = 2 // shift
 	targetSub   = 1 << 4
 	targetMore  = 1 << 5
+	// Format 2 does not have the rest.
+	targetDeadline = 1 << 6
+	targetOrigin   = 1 << 7 // with store.Shared a group follows; otherwise it stands for store.Replay
 )
 
 // head returns that first byte.
@@ -72,11 +80,25 @@ func (h *deliveryOpts) head() byte {
 	case h.subID != 0:
 		b |= targetSub
 	}
+	if h.deadline != 0 {
+		b |= targetDeadline
+	}
+	if h.hasGroup() || h.flags&store.Replay != 0 {
+		b |= targetOrigin
+	}
 	return b
 }
 
-// appendSubs appends the subscription identifiers that head announces.
-func (h *deliveryOpts) appendSubs(b []byte) []byte {
+func (h *deliveryOpts) hasGroup() bool { return h.group != 0 && h.flags&store.Shared != 0 }
+
+// appendRest appends the fields that head announces.
+func (h *deliveryOpts) appendRest(b []byte) []byte {
+	if h.deadline != 0 {
+		b = binary.AppendUvarint(b, uint64(h.deadline))
+	}
+	if h.hasGroup() {
+		b = binary.AppendUvarint(b, uint64(h.group))
+	}
 	if h.subIDs != nil {
 		b = binary.AppendUvarint(b, uint64(len(*h.subIDs)))
 		for _, id := range *h.subIDs {
@@ -88,13 +110,19 @@ func (h *deliveryOpts) appendSubs(b []byte) []byte {
 	return b
 }
 
-// setHead decodes the first byte.
-func (h *deliveryOpts) setHead(b byte) {
-	h.qos, h.flags = packet.QoS(b&targetQoS), b>>targetFlags&(store.Retain|store.Shared)
-}
-
-// readSubs reads the subscription identifiers written by appendSubs.
-func (h *deliveryOpts) readSubs(head byte, in *reader) {
+// read decodes the first byte, and reads what appendRest has written.
+func (h *deliveryOpts) read(head byte, in *reader) {
+	h.qos, h.flags = packet.QoS(head&targetQoS), head>>targetFlags&(store.Retain|store.Shared)
+	if head&targetDeadline != 0 {
+		h.deadline = uint32(in.uint())
+	}
+	switch {
+	case head&targetOrigin == 0:
+	case h.flags&store.Shared != 0:
+		h.group = uint32(in.uint())
+	default:
+		h.flags |= store.Replay
+	}
 	switch {
 	case head&targetMore != 0:
 		ids := make([]uint32, in.count())
@@ -114,6 +142,9 @@ func (l *backlog) push(r *ref) {
 		l.end = r.lsn
 	}
 	need := 1 + binary.MaxVarintLen64 + 2*binary.MaxVarintLen32
+	if r.deadline|r.group != 0 {
+		need += 2 * binary.MaxVarintLen32
+	}
 	if r.subIDs != nil {
 		need += len(*r.subIDs) * binary.MaxVarintLen32
 	}
@@ -132,10 +163,14 @@ func (l *backlog) push(r *ref) {
 		l.last = c
 	}
 	c.b = binary.AppendUvarint(append(c.b, r.head()), r.lsn-l.end)
-	c.b = r.appendSubs(binary.AppendUvarint(c.b, uint64(r.size)))
+	c.b = r.appendRest(binary.AppendUvarint(c.b, uint64(r.size)))
 	l.end = r.lsn
 	l.n++
 	l.bytes += int(r.size)
+	l.earliest.Add(r.deadline)
+	if r.flags&store.Shared != 0 {
+		l.shared++
+	}
 }
 
 // pop removes the first message. The backlog must not be empty.
@@ -148,6 +183,9 @@ func (l *backlog) pop() ref {
 	}
 	l.first, l.at, l.before = p.c, p.at, p.lsn
 	l.bytes -= int(r.size)
+	if r.flags&store.Shared != 0 {
+		l.shared--
+	}
 	return r
 }
 
@@ -171,8 +209,7 @@ func (p *place) next() ref {
 	head := in.byte()
 	p.lsn += in.uint()
 	r := ref{lsn: p.lsn, size: uint32(in.uint())}
-	r.setHead(head)
-	r.readSubs(head, &in)
+	r.read(head, &in)
 	p.at = len(p.c.b) - len(in.b)
 	p.left--
 	return r

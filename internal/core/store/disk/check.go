@@ -67,13 +67,13 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 		c.damaged(v.damage)
 	}
 	c.tables(ctx)
-	_, err = checkFormat(v.db)
+	found, err := checkFormat(v.db)
 	var other *FormatError
 	switch {
 	case errors.As(err, &other):
 		return c.sum, errors.Join(fmt.Errorf("open data directory %s: %w", dir, err), v.Close())
 	case err == nil:
-		c.sum.Format = format
+		c.sum.Format = cmp.Or(found, format)
 	case c.sum.Faults == 0:
 		c.fault(Fault{What: text(err)})
 	}
@@ -288,6 +288,10 @@ func (c *checker) session(key, _ []byte) error {
 func (c *checker) sub(key, val []byte) error {
 	if isUserKey(key) {
 		return c.belongs(key, nil)
+	}
+	if isConnectionKey(key) {
+		_, err := store.ParseConnection(val)
+		return cmp.Or(err, c.belongs(key, nil))
 	}
 	s, err := parseSub(key, val)
 	if err != nil {

@@ -38,6 +38,11 @@ func userKey(sid uint64) []byte { return sidKey('u', sid) }
 
 func isUserKey(key []byte) bool { return len(key) == 9 && key[0] == 'u' }
 
+// connectionKey returns the key of a session's store.Connection. Its filter cannot exist either.
+func connectionKey(sid uint64) []byte { return filterKey(sid, "\x00") }
+
+func isConnectionKey(key []byte) bool { return len(key) == 10 && key[0] == 'u' && key[9] == 0 }
+
 func retainedKey(name []byte) []byte { return append([]byte{'r'}, name...) }
 
 // messageHead is the size of the header before the packet: version and time.
@@ -109,7 +114,7 @@ func eachTarget(v []byte, f func(place uint64, size uint32, sid uint64, h delive
 
 func (t *target) append(b []byte) []byte {
 	b = binary.AppendUvarint(append(b, t.head()), t.q.sid)
-	return t.appendSubs(b)
+	return t.appendRest(b)
 }
 
 // reader decodes a record. After an error, it returns zero values.
@@ -161,9 +166,8 @@ func (r *reader) bytes(n int) []byte {
 // target reads a target: the number of the session and the properties of the delivery.
 func (r *reader) target() (sid uint64, t deliveryOpts) {
 	head := r.byte()
-	t.setHead(head)
 	sid = r.uint()
-	t.readSubs(head, r)
+	t.read(head, r)
 	return sid, t
 }
 

@@ -81,6 +81,8 @@ type Options struct {
 	// Clock is the source of all times in the store. Open sets it to the latest time in the store. nil means a new
 	// clock.
 	Clock *clock.Clock
+	// Now returns the time by which queued messages expire, in Unix seconds. nil means that of Clock.
+	Now func() uint32
 	// Logger receives faults. It may be nil.
 	Logger    *slog.Logger
 	restoring bool // set by Restore and Import while they fill the directory
@@ -147,6 +149,11 @@ type Engine struct {
 	closing     bool
 	drained     bool // the committer has stopped
 
+	later           deferredCalls       // see unlock
+	earliest        session.Earliest    // of all queues
+	unsavedRetained map[string]struct{} // topics whose retained message is written with the next group
+	retainedGrowth  int64               // bytes that retained messages have taken since the disk is full
+
 	queued, queuedBytes int64
 	dropped, expired    atomic.Uint64
 	failed              atomic.Bool // the failure was logged
@@ -187,12 +194,15 @@ func Open(o Options) (*Engine, error) {
 	if o.Clock == nil {
 		o.Clock = clock.New()
 	}
+	if c := o.Clock; o.Now == nil {
+		o.Now = func() uint32 { return uint32(c.Now() / 1e9) }
+	}
 	o.CacheBytes = cmp.Or(o.CacheBytes, 16<<20)
 	o.MemTableBytes = cmp.Or(o.MemTableBytes, 8<<20)
 	o.SegmentMessages = cmp.Or(o.SegmentMessages, segSize)
 	e := &Engine{
 		o: o, log: o.Logger, sessions: ids.New[*queue](maphash.MakeSeed()), endedOnDisk: map[string]bool{},
-		fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
+		unsavedRetained: map[string]struct{}{}, fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
 	}
 	e.life, e.stop = context.WithCancel(context.Background())
 	e.commitDue.L, e.notesReady.L, e.readsReady.L = &e.mu, &e.mu, &e.mu
@@ -266,12 +276,13 @@ func (e *Engine) begin() error {
 	return fmt.Errorf("open data directory %s: %w", e.o.Dir, damaged(err, e.o.Dir))
 }
 
-// tick commits pending changes that no caller waits for.
+// tick commits and syncs pending changes that no caller waits for. Without a sync they could stay in a buffer of the
+// process for ever.
 func (e *Engine) tick() {
 	for range clock.Ticks(e.life.Done(), time.Second) {
 		e.mu.Lock()
-		e.open.flush = e.unsynced && e.o.Durability == Async
-		e.open.due = e.open.due || e.open.flush || len(e.dirty) > 0 || len(e.dead) > 0
+		e.open.flush = e.unsynced || len(e.dirty) > 0
+		e.open.due = e.open.due || e.open.flush || len(e.dead) > 0
 		e.mu.Unlock()
 		e.commitDue.Signal()
 	}

@@ -23,6 +23,9 @@ import (
 func open(t testing.TB, o Options, l storetest.Limits) *Engine {
 	t.Helper()
 	o.Limits = session.Limits{Messages: l.Messages, Bytes: l.Bytes, Policy: session.Policy(l.Policy), TotalMessages: l.TotalMessages}
+	if o.Now == nil {
+		o.Now = func() uint32 { return 0 } // tests give the time to Next
+	}
 	e, err := Open(o)
 	if err != nil {
 		t.Fatal(err)

@@ -23,18 +23,30 @@ type Parts struct {
 
 // SessionLine is a session in a dump.
 type SessionLine struct {
-	Type          string         `json:"type"` // "session"
-	ClientID      string         `json:"client_id"`
-	User          string         `json:"user,omitempty"`     // its owner, if there is one
-	Session       uint64         `json:"session"`            // its number in the store
-	Expiry        uint32         `json:"expiry"`             // seconds after Detached; 4294967295 means never
-	Detached      string         `json:"detached,omitempty"` // when its last connection ended; empty if it was connected
-	Will          *WillLine      `json:"will,omitempty"`
-	Subscriptions []SubLine      `json:"subscriptions"`
-	Inbound       []uint16       `json:"inbound,omitempty"`  // QoS 2 identifiers of messages whose PUBREL was not received
-	Outbound      []OutboundLine `json:"outbound,omitempty"` // QoS 2 messages in flight to the client
-	Queued        int            `json:"queued"`             // unfinished messages, including those in flight
-	QueuedBytes   int64          `json:"queued_bytes"`       // of topics and payloads
+	Type          string          `json:"type"` // "session"
+	ClientID      string          `json:"client_id"`
+	User          string          `json:"user,omitempty"`     // its owner, if there is one
+	Session       uint64          `json:"session"`            // its number in the store
+	Expiry        uint32          `json:"expiry"`             // seconds after Detached; 4294967295 means never
+	Detached      string          `json:"detached,omitempty"` // when its last connection ended; empty if it was connected
+	Connection    *ConnectionLine `json:"connection,omitempty"`
+	Will          *WillLine       `json:"will,omitempty"`
+	Subscriptions []SubLine       `json:"subscriptions"`
+	Inbound       []uint16        `json:"inbound,omitempty"`  // QoS 2 identifiers of messages whose PUBREL was not received
+	Outbound      []OutboundLine  `json:"outbound,omitempty"` // QoS 2 messages in flight to the client
+	Queued        int             `json:"queued"`             // unfinished messages, including those in flight
+	QueuedBytes   int64           `json:"queued_bytes"`       // of topics and payloads
+}
+
+// ConnectionLine is the last connection of a session, for the access rules. See store.Connection.
+type ConnectionLine struct {
+	Username        string         `json:"username,omitempty"`
+	Address         string         `json:"address,omitempty"`
+	Listener        string         `json:"listener,omitempty"`
+	Version         packet.Version `json:"version"`
+	FromCertificate bool           `json:"from_certificate,omitempty"`
+	Granted         bool           `json:"granted,omitempty"`
+	Grant           string         `json:"grant,omitempty"`
 }
 
 // WillLine is the will of a session.
@@ -76,6 +88,7 @@ type QueuedLine struct {
 	DeliveryQoS     packet.QoS `json:"delivery_qos"`
 	DeliveryRetain  bool       `json:"delivery_retain,omitempty"`
 	Shared          bool       `json:"shared,omitempty"` // it matched a shared subscription
+	Group           uint32     `json:"group,omitempty"`  // a checksum of that subscription
 	SubscriptionIDs []uint32   `json:"subscription_ids,omitempty"`
 	MessageLine
 }
@@ -292,6 +305,14 @@ func (d *dumper) session(key, val []byte) error {
 			l.User = string(val)
 			return nil
 		}
+		if isConnectionKey(key) {
+			if c, err := store.ParseConnection(val); err != nil {
+				d.bad(key, err)
+			} else {
+				l.Connection = (*ConnectionLine)(&c)
+			}
+			return nil
+		}
 		x, err := parseSub(key, val)
 		if err != nil {
 			d.bad(key, err)
@@ -361,7 +382,7 @@ func (q *queueDumper) record(key, val []byte) error {
 		s := q.sessions[a.sid]
 		l := &QueuedLine{
 			Type: "queued", ClientID: s.id, Session: a.sid, Message: lsn, ID: s.out[lsn].id, DeliveryQoS: a.qos,
-			DeliveryRetain: a.flags&store.Retain != 0, Shared: a.flags&store.Shared != 0, MessageLine: text,
+			DeliveryRetain: a.flags&store.Retain != 0, Shared: a.flags&store.Shared != 0, Group: a.group, MessageLine: text,
 		}
 		if a.subIDs != nil {
 			l.SubscriptionIDs = *a.subIDs

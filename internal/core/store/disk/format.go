@@ -33,7 +33,7 @@ func (e *FormatError) Error() string {
 	case e.Version < 0:
 		return "it holds data without a format version, so this program did not make it"
 	}
-	return fmt.Sprintf("it has format version %d, and this program knows version %d only", e.Version, format)
+	return fmt.Sprintf("it has format version %d, and this program knows versions %d to %d", e.Version, oldestFormat, format)
 }
 
 // author returns which version of myelin has written the directory.
@@ -52,27 +52,27 @@ func (e *FormatError) Hint() string {
 	return e.author() + " myelin wrote it: run that one, or name another directory with --data"
 }
 
-// checkFormat returns an error if the records have an unknown format. An empty database has none yet.
-func checkFormat(db *pebble.DB) (empty bool, err error) {
+// checkFormat returns the format of the records, or an error if it is unknown. An empty database has format 0.
+func checkFormat(db *pebble.DB) (found int, err error) {
 	switch v, err := getRecord(db, keyFormat); {
 	case errors.Is(err, pebble.ErrNotFound):
 	case err != nil:
-		return false, fmt.Errorf("read format version: %w", err)
+		return 0, fmt.Errorf("read format version: %w", err)
 	case len(v) != 1:
-		return false, fmt.Errorf("format version: %w", errShort)
-	case v[0] != format:
-		return false, &FormatError{Version: int(v[0])}
+		return 0, fmt.Errorf("format version: %w", errShort)
+	case v[0] < oldestFormat || v[0] > format:
+		return 0, &FormatError{Version: int(v[0])}
 	default:
-		return false, nil
+		return int(v[0]), nil
 	}
 	it, err := db.NewIter(nil)
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	if it.First() {
-		return false, errors.Join(&FormatError{Version: -1}, it.Close())
+		return 0, errors.Join(&FormatError{Version: -1}, it.Close())
 	}
-	return true, cmp.Or(it.Error(), it.Close())
+	return 0, cmp.Or(it.Error(), it.Close())
 }
 
 // checkDatabase returns an error if this version of Pebble cannot read the files. Pebble itself would report that as

@@ -121,26 +121,43 @@ func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
 	return true
 }
 
-// noRoom reports whether a message must be rejected because the disk is full. Wills and redeliveries were accepted
-// before, and removing a retained message frees space. The caller holds mu.
+// noRoom reports whether a message must be rejected because the disk is full. Removing a retained message frees space.
+// The caller holds mu.
 func (e *Engine) noRoom(m *packet.Publish, targets int, in store.Inbound) bool {
-	if !e.space.full.Load() || in.Redelivery || in.WillOf != nil {
+	if !e.space.full.Load() {
+		e.retainedGrowth = 0
 		return false
 	}
 	clears := targets == 0 && in.From == nil && len(m.Payload()) == 0
 	return !clears || e.stuck() && m.QoS() > 0
 }
 
-// refuse rejects a message. A publisher with QoS 0 cannot be notified, so the retained message that it should have
-// replaced is removed as outdated. The caller holds mu.
-func (e *Engine) refuse(m *packet.Publish, targets int, l *deferredCalls) error {
-	if m.QoS() == 0 && m.Retain() && !e.o.NoRetain {
+// While the disk is full, retained QoS 0 messages may take maxRetainedGrowth more bytes. After that a topic can still
+// be updated with a message that is not larger than the last, or than smallRetained.
+const (
+	maxRetainedGrowth = 8 << 20
+	smallRetained     = 4 << 10
+)
+
+// refuse rejects a message. A publisher with QoS 0 cannot be told and does not send again, so its message is still
+// retained. If that is not possible, the one that it should have replaced is removed as outdated. The caller holds mu.
+func (e *Engine) refuse(m *packet.Publish, targets int, retain bool) error {
+	if m.QoS() > 0 || !retain {
+		return e.space.refusal()
+	}
+	growth, old := cost(m), e.RetainedMessage(string(m.Topic()))
+	if old != nil {
+		growth -= cost(old)
+	}
+	if e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 || old != nil && (growth <= 0 || cost(m) <= smallRetained) {
+		e.retainedGrowth += growth
+		e.retain(m)
+	} else {
 		e.unretain(m.Topic())
-		e.requestCommit(nil, 0)
-		l.notRetained, l.why = true, store.DiskFull
-		if targets == 0 {
-			return nil
-		}
+		e.later.lost = append(e.later.lost, loss{"", m, store.DiskFull})
+	}
+	if e.requestCommit(nil, 0); targets == 0 {
+		return nil
 	}
 	return e.space.refusal()
 }

@@ -271,6 +271,12 @@ func (e *Engine) seal(g *group) (live []uint32) {
 		g.batch.DeleteRange(messageKey(s.first, kindTargets), messageKey(s.end, kindTargets), nil)
 	}
 	e.dead = e.dead[:0]
+	for topic := range e.unsavedRetained {
+		if m := e.RetainedMessage(topic); m != nil {
+			g.writeRetained(m)
+		}
+	}
+	clear(e.unsavedRetained)
 	var buf []byte
 	for _, q := range e.dirty {
 		if q.dirty = false; !q.ended {

@@ -9,45 +9,44 @@ import (
 // deferredCalls collects calls that must wait until the engine's lock is released: OnDrop for dropped messages, and
 // Ready for sessions.
 type deferredCalls struct {
-	lost        []loss
-	wake        []store.Sink
-	notRetained bool
-	why         store.Reason // it was not retained
+	lost []loss
+	wake []store.Sink
 }
 
 type loss struct {
-	q *queue
-	m *packet.Publish
+	clientID string
+	m        *packet.Publish
+	why      store.Reason
 }
 
-// run makes the calls. The caller must not hold mu.
-func (l *deferredCalls) run(e *Engine) {
+// unlock releases mu, and makes the deferred calls.
+func (e *Engine) unlock() {
+	l := e.later
+	e.later = deferredCalls{}
+	e.mu.Unlock()
 	for _, s := range l.wake {
 		s.Ready()
 	}
 	for _, x := range l.lost {
-		e.dropped.Add(1)
-		e.o.OnDrop(x.q.ClientID(), x.m, store.QueueFull)
+		switch x.why {
+		case store.QueueFull:
+			e.dropped.Add(1)
+		case store.Expired:
+			e.expired.Add(1)
+		}
+		e.o.OnDrop(x.clientID, x.m, x.why)
 	}
 }
 
 // Publish implements store.Engine.
 func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
-	var l deferredCalls
 	e.mu.Lock()
-	done, err = e.publish(m, to, in, c, tok, &l)
-	e.mu.Unlock()
-	if l.notRetained {
-		e.o.OnDrop("", m, l.why)
+	defer e.unlock()
+	for i := range to {
+		if to[i].Flags&store.Shared != 0 && to[i].To.(*queue).ended {
+			return true, store.ErrMemberEnded
+		}
 	}
-	l.run(e)
-	return done, err
-}
-
-// publish implements Publish. The caller holds mu.
-func (e *Engine) publish(
-	m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64, l *deferredCalls,
-) (done bool, err error) {
 	retain := m.Retain() && !in.Redelivery && !e.o.NoRetain
 	from, _ := in.From.(*queue)
 	if from != nil && from.ended {
@@ -61,51 +60,72 @@ func (e *Engine) publish(
 			q.save()
 		}
 	}
+	kind := in.Kind(m)
 	switch {
 	case len(to) == 0 && !retain && from == nil:
 		return true, nil
 	case e.err != nil:
+		if retain && kind != session.Refusable { // it is still delivered, so only memory can stay up to date
+			if e.RemoveRetained(string(m.Topic())); len(m.Payload()) > 0 {
+				e.SetRetained(m)
+			}
+		}
 		return true, e.err
 	case e.closing: // otherwise Close would never finish
 		return true, ErrClosed
-	case e.noRoom(m, len(to), in):
-		return true, e.refuse(m, len(to), l)
-	case e.o.Limits.Policy == session.Refuse:
-		for i := range to {
-			if err := to[i].To.(*queue).refuses(int(store.MessageSize(m))); err != nil {
-				return true, err
-			}
-		}
+	case kind != session.Irreplaceable && e.noRoom(m, len(to), in):
+		return true, e.refuse(m, len(to), retain)
+	}
+	o, err := e.offer(m, to, kind)
+	if err != nil {
+		return true, err
 	}
 	if retain {
-		l.notRetained, l.why = e.retain(m), store.RetainedFull
+		e.retain(m)
 	}
 	if from != nil {
 		from.hold(in.ID)
 	}
 	hard := retain || from != nil
-	if n := e.put(m, to, hard, c, tok, l); n == 0 {
+	if n := e.put(m, to, o, hard, c, tok); n == 0 {
 		if !hard { // no session takes the message
 			return true, nil
 		}
 		e.requestCommit(c, tok)
 		return false, nil
 	}
-	g := e.open
-	g.due, g.sync = true, true
-	e.commitDue.Signal()
+	e.o.Limits.Trim((*allQueues)(to[0].To.(*queue)))
+	e.requestCommit(nil, 0)
 	return false, nil
+}
+
+// offer describes a message for its targets, or returns why its publisher is refused. The caller holds mu.
+func (e *Engine) offer(m *packet.Publish, to []store.Target, kind session.Kind) (o session.Offer, err error) {
+	if len(to) > 0 {
+		o = to[0].To.(*queue).offer(m, kind)
+	}
+	for i := 0; i < len(to) && err == nil && e.o.Limits.MayRefuse(kind); i++ {
+		err = to[i].To.(*queue).refuses(o)
+	}
+	return o, err
+}
+
+// queueOne queues a message that the store had before for one session. The caller holds mu.
+func (e *Engine) queueOne(m *packet.Publish, t store.Target, kind session.Kind) {
+	q := t.To.(*queue)
+	if e.put(m, []store.Target{t}, q.offer(m, kind), false, nil, 0) > 0 {
+		e.o.Limits.Trim((*allQueues)(q))
+		e.requestCommit(nil, 0)
+	}
 }
 
 // put assigns a number to the message and queues it for its targets. It returns how many of them accept it. The caller
 // holds mu.
-func (e *Engine) put(m *packet.Publish, to []store.Target, hard bool, c store.Completer, tok uint64, l *deferredCalls) (n int32) {
+func (e *Engine) put(m *packet.Publish, to []store.Target, o session.Offer, hard bool, c store.Completer, tok uint64) (n int32) {
 	g := e.open
 	lsn := g.first + uint64(len(g.entries))
 	t0 := uint32(len(g.targets))
-	bytes := uint32(store.MessageSize(m))
-	// untilCommitted, because the next queue may push the message out of the first one if all are full together.
-	g.entries = append(g.entries, entry{m: m, t0: t0, untilCommitted: true})
+	g.entries = append(g.entries, entry{m: m, t0: t0})
 	e.lsn = lsn
 	g.bytes += cost(m)
 	var second []store.Target // sessions that match several times get the message again, under another number
@@ -116,8 +136,8 @@ func (e *Engine) put(m *packet.Publish, to []store.Target, hard bool, c store.Co
 			second = append(second, *t)
 			continue
 		}
-		if q.enqueue(m, t, lsn, bytes, l) {
-			g.targets = append(g.targets, target{q: q, deliveryOpts: optsOf(t)})
+		if r := (ref{lsn, optsOf(t, m), uint32(o.Size)}); q.enqueue(m, &r, o) {
+			g.targets = append(g.targets, target{q, r.deliveryOpts})
 			n++
 		}
 	}
@@ -133,33 +153,50 @@ func (e *Engine) put(m *packet.Publish, to []store.Target, hard bool, c store.Co
 	g.segment.live += int64(n)
 	if len(second) > 0 {
 		x.untilCommitted = true // c covers both numbers
-		e.put(m, second, true, nil, 0, l)
-	} else if x.live == 0 && !hard {
-		e.skipWrite(g, x)
+		e.put(m, second, o, true, nil, 0)
 	}
 	return n
 }
 
-// retain replaces or removes the retained message of a topic. full reports that m was rejected because of a limit. The
-// caller holds mu. [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-7]
-func (e *Engine) retain(m *packet.Publish) (full bool) {
+// retain replaces or removes the retained message of a topic. The caller holds mu. [MQTT-3.3.1-5] [MQTT-3.3.1-6]
+// [MQTT-3.3.1-7]
+func (e *Engine) retain(m *packet.Publish) {
 	if len(m.Payload()) == 0 {
 		e.unretain(m.Topic())
-		return false
+		return
 	}
 	stored, removed := e.SetRetained(m)
+	if !stored {
+		e.later.lost = append(e.later.lost, loss{"", m, store.RetainedFull})
+	}
 	switch {
 	case stored:
-		e.open.batch.Set(retainedKey(m.Topic()), appendMessage(make([]byte, 0, messageSize(m)), m), nil)
+		e.saveRetained(m.Topic(), m)
 	case removed:
-		e.open.batch.Delete(retainedKey(m.Topic()), nil)
+		e.saveRetained(m.Topic(), nil)
 	}
-	return !stored
+}
+
+// saveRetained writes the retained message of a topic, or deletes it if m is nil. While nothing can be committed, it
+// only notes the topic, so that the open group does not grow with each update. The caller holds mu.
+func (e *Engine) saveRetained(topic []byte, m *packet.Publish) {
+	switch {
+	case m == nil:
+		e.open.batch.Delete(retainedKey(topic), nil)
+	case m.QoS() == 0 && e.stuck():
+		e.unsavedRetained[string(topic)] = struct{}{}
+	default:
+		e.open.writeRetained(m)
+	}
+}
+
+func (g *group) writeRetained(m *packet.Publish) {
+	g.batch.Set(retainedKey(m.Topic()), appendMessage(make([]byte, 0, messageSize(m)), m), nil)
 }
 
 func (e *Engine) unretain(topic []byte) {
 	if e.RemoveRetained(string(topic)) {
-		e.open.batch.Delete(retainedKey(topic), nil)
+		e.saveRetained(topic, nil)
 	}
 }
 

@@ -7,9 +7,6 @@ import (
 	"sync/atomic"
 	"unsafe"
 
-	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -141,65 +138,6 @@ func (q *queue) save() {
 	q.e.open.batch.Set(sidKey('s', q.sid), q.appendRecord(nil), nil)
 }
 
-// refuses returns the error for the publisher of a message if the queue is full. It returns nil for a connected
-// session, which is merely slow.
-func (q *queue) refuses(size int) error {
-	if lim := &q.e.o.Limits; q.sink() == nil && !q.ended {
-		switch {
-		case lim.Full(q.n(), q.bytes(), size) && !q.e.o.Leaf.Covers(q.ClientID()):
-			return &store.QuotaError{ClientID: q.ClientID()}
-		case lim.Over(q.e.queued, q.e.queuedBytes, size):
-			return &store.QuotaError{ClientID: q.ClientID(), Total: true}
-		}
-	}
-	return nil
-}
-
-// enqueue queues a message. It returns false if the message is dropped.
-func (q *queue) enqueue(m *packet.Publish, t *store.Target, lsn uint64, size uint32, l *deferredCalls) bool {
-	if q.ended {
-		return false
-	}
-	lim := &q.e.o.Limits
-	promised := lim.Policy == session.Refuse && q.sink() == nil // publish has checked the limits
-	for !promised && lim.Full(q.n(), q.bytes(), int(size)) && !q.e.o.Leaf.Covers(q.ClientID()) {
-		if lim.Policy != session.DropOldest {
-			l.lost = append(l.lost, loss{q, m})
-			return false
-		}
-		q.dropOldest(l)
-	}
-	for !promised && lim.Over(q.e.queued, q.e.queuedBytes, int(size)) {
-		if lim.Policy != session.DropOldest && q.sink() != nil {
-			break // it is bounded by its own limits; other queues fill the store
-		}
-		most := q
-		if lim.Policy == session.DropOldest {
-			if m, ok := q.e.largest.Largest(); ok {
-				most = m
-			}
-		}
-		if lim.Policy != session.DropOldest || most.n() == 0 {
-			l.lost = append(l.lost, loss{q, m})
-			return false
-		}
-		most.dropOldest(l)
-	}
-	q.push(&ref{lsn: lsn, deliveryOpts: optsOf(t), size: size})
-	if q.sink() != nil && !q.ready {
-		q.ready = true
-		l.wake = append(l.wake, q.sink())
-	}
-	return true
-}
-
-// dropOldest drops the first queued message. The queue must not be empty.
-func (q *queue) dropOldest(l *deferredCalls) {
-	m := q.memory(q.waiting())
-	q.finish(q.handOut())
-	l.lost = append(l.lost, loss{q, m})
-}
-
 // push appends a message to the queue.
 func (q *queue) push(r *ref) {
 	b := q.wait.Load()
@@ -210,6 +148,7 @@ func (q *queue) push(r *ref) {
 	was := q.weight()
 	b.push(r)
 	q.e.largest.Update(q, was, q.weight())
+	q.e.earliest.Add(r.deadline)
 	q.last = r.lsn
 	q.e.queued++
 	q.e.queuedBytes += int64(r.size)
@@ -230,6 +169,12 @@ func (q *queue) handOut() int {
 	i := len(w.handedOut)
 	if i > w.begin && w.handedOut[i-1].lsn > r.lsn { // messages in flight before a restart come first
 		i = w.search(r.lsn)
+		if w.begin > 0 { // many ranges may follow, see remove
+			copy(w.handedOut[w.begin-1:], w.handedOut[w.begin:i])
+			w.begin--
+			w.handedOut[i-1] = handedOut{ref: r, end: r.lsn}
+			return i - 1
+		}
 	}
 	w.handedOut = slices.Insert(w.handedOut, i, handedOut{ref: r, end: r.lsn})
 	return i
@@ -257,10 +202,7 @@ func (q *queue) finish(i int) {
 	x := &w.handedOut[i]
 	x.done, x.subIDs = true, nil
 	q.e.targetDone(x.lsn)
-	if !q.dirty {
-		q.dirty = true
-		q.e.dirty = append(q.e.dirty, q)
-	}
+	q.markDirty()
 	first := q.waiting()
 	if i > w.begin && i == len(w.handedOut)-1 && w.handedOut[i-1].done && first > x.lsn {
 		w.handedOut[i-1].end = x.lsn // merge dropped messages, so that they do not accumulate behind an unacknowledged one
@@ -281,6 +223,14 @@ func (q *queue) finish(i int) {
 		k := copy(w.handedOut, w.handedOut[w.begin:])
 		clear(w.handedOut[k:])
 		w.handedOut, w.begin = w.handedOut[:k], 0
+	}
+}
+
+// markDirty makes the next group write the cursor.
+func (q *queue) markDirty() {
+	if !q.dirty {
+		q.dirty = true
+		q.e.dirty = append(q.e.dirty, q)
 	}
 }
 
@@ -314,98 +264,4 @@ func (e *Engine) inMemory(lsn uint64) *packet.Publish {
 		return x.m
 	}
 	return nil
-}
-
-// ending collects what remains of an ended session.
-type ending struct {
-	q      *queue
-	shared []store.Delivery
-	lost   []*packet.Publish
-	disk   *pebble.Snapshot // a snapshot with the shared messages that are not in memory, or nil
-}
-
-// end discards the session. The caller holds mu and requests a commit.
-func (q *queue) end(l *ending) {
-	e := q.e
-	l.q = q
-	e.sessions.Delete(q.ClientID())
-	if b := q.wait.Load(); b != nil {
-		for p := b.walk(); p.left > 0; {
-			r := p.next()
-			m := q.memory(r.lsn)
-			if r.flags&store.Shared == 0 {
-				l.lost = append(l.lost, m)
-			} else {
-				l.shared = append(l.shared, r.delivery(m))
-				if m == nil && l.disk == nil && !e.closing { // the segment may be deleted when the lock is released
-					l.disk = e.db.NewSnapshot()
-					e.users.Add(1)
-				}
-			}
-			e.targetDone(r.lsn)
-		}
-		e.largest.Update(q, q.weight(), 0)
-		e.queued -= int64(b.n)
-		e.queuedBytes -= int64(b.bytes)
-	}
-	if q.w != nil {
-		q.keep(nil)
-		for _, x := range q.w.handedOut[q.w.begin:] {
-			if !x.done {
-				e.targetDone(x.lsn)
-			}
-		}
-	}
-	if e.err != nil {
-		e.rememberEnded(q.ClientID())
-	} else {
-		b := e.open.batch
-		e.open.ended = append(e.open.ended, q.ClientID())
-		b.Delete(sidKey('s', q.sid), nil)
-		b.Delete(sidKey('a', q.sid), nil)
-		if q.w != nil {
-			for id := range q.w.inbound {
-				b.Delete(idKey('d', q.sid, id), nil)
-			}
-			for id := range q.w.out {
-				b.Delete(idKey('o', q.sid, id), nil)
-			}
-		}
-		if q.hasSubs {
-			e.orphans = append(e.orphans, q.sid)
-		}
-	}
-	q.ended, q.w = true, nil
-	q.wait.Store(nil)
-}
-
-// tell reports the dropped messages and returns those that other sessions may get. It reads the disk and must be called
-// without holding mu.
-func (l *ending) tell() (shared []store.Delivery) {
-	if l.q == nil {
-		return nil
-	}
-	e := l.q.e
-	for _, m := range l.lost {
-		e.o.OnDrop(l.q.ClientID(), m, store.SessionEnded)
-	}
-	for _, d := range l.shared {
-		if d.Msg == nil && l.disk != nil {
-			m, err := readMessage(l.disk, d.LSN)
-			if err != nil {
-				l.q.unreadable(d.LSN, err)
-			}
-			d.Msg = m
-		}
-		if d.Msg != nil {
-			shared = append(shared, d)
-		}
-	}
-	if l.disk != nil {
-		defer e.users.Done()
-		if err := l.disk.Close(); err != nil {
-			e.log.Error("close snapshot", "err", err)
-		}
-	}
-	return shared
 }

@@ -13,8 +13,11 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// format is the version of the stored keys and records.
-const format = 2
+// format is the version of the stored keys and records. It only adds to oldestFormat, so Open just raises the number.
+const (
+	format       = 3
+	oldestFormat = 2
+)
 
 const (
 	keyFormat = "xformat"
@@ -37,8 +40,8 @@ type recorded struct {
 
 // load reads everything except the messages and the subscriptions. The engine is not in use yet.
 func (e *Engine) load() error {
-	empty, err := checkFormat(e.db)
-	if err == nil && empty {
+	found, err := checkFormat(e.db)
+	if err == nil && found != format {
 		err = e.db.Set([]byte(keyFormat), []byte{format}, pebble.Sync)
 	}
 	if err != nil {
@@ -321,6 +324,13 @@ func (s *subscriptions) of(q *queue, st *store.StoredSession) error {
 			st.User = string(s.it.Value())
 			continue
 		}
+		if isConnectionKey(s.it.Key()) {
+			var err error
+			if st.Connection, err = store.ParseConnection(s.it.Value()); err != nil {
+				return inRecord(s.it.Key(), err)
+			}
+			continue
+		}
 		x, err := parseSub(s.it.Key(), s.it.Value())
 		if err != nil {
 			return inRecord(s.it.Key(), err)
@@ -386,6 +396,9 @@ func (q *queue) stored(now int64) (*store.StoredSession, error) {
 	st := &store.StoredSession{
 		ClientID: q.ClientID(), Session: q, Expiry: q.expiry, Detached: int64(q.detached), Will: q.will(), WillArmed: q.armed,
 		Inbound: q.inboundIDs(), Out: q.outbounds(),
+	}
+	if b := q.wait.Load(); b != nil {
+		st.HasShared = b.shared > 0
 	}
 	for i := range st.Out {
 		o := &st.Out[i]

@@ -137,7 +137,11 @@ func (r *restorer) session(l *SessionLine) error {
 		return err
 	}
 	r.pending.begin(callCost)
-	r.e.Claim(store.ClaimRequest{ClientID: l.ClientID, Expiry: max(1, l.Expiry), User: l.User, Will: will}, &r.pending)
+	claim := store.ClaimRequest{ClientID: l.ClientID, Expiry: max(1, l.Expiry), User: l.User, Will: will}
+	if l.Connection != nil {
+		claim.Connection = store.Connection(*l.Connection)
+	}
+	r.e.Claim(claim, &r.pending)
 	s := &restored{outbound: map[uint64]OutboundLine{}, queued: l.Queued}
 	for _, o := range l.Outbound {
 		s.outbound[o.Message] = o
@@ -195,7 +199,7 @@ func (r *restorer) queued(l *QueuedLine) error {
 	} else if !reflect.DeepEqual(l.MessageLine, r.line.MessageLine) {
 		return fmt.Errorf("message %d is not the same as in the line before", l.Message)
 	}
-	t := store.Target{To: s.q, QoS: l.DeliveryQoS}
+	t := store.Target{To: s.q, QoS: l.DeliveryQoS, Group: l.Group}
 	if l.DeliveryRetain {
 		t.Flags |= store.Retain
 	}

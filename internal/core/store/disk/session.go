@@ -6,8 +6,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Claim implements store.Engine.
@@ -42,16 +42,34 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 		w.sink, w.will, q.ready = s, r.Will, false
 		q.expiry, q.armed, q.detached = r.Expiry, false, 0
 		q.save()
-		if r.User != "" {
-			q.hasSubs = true
-			e.open.batch.Set(userKey(q.sid), []byte(r.User), nil)
-		}
+		q.saveClient(r.User, &r.Connection)
 		answer.s = q
 	}
 	e.requestCommit(nil, 0)
 	e.open.claims = append(e.open.claims, answer)
 	e.mu.Unlock()
 	l.tell()
+}
+
+// saveClient writes the owner and the connection of a session, unless they are empty. The caller holds mu.
+func (q *queue) saveClient(user string, c *store.Connection) {
+	if user != "" {
+		q.hasSubs = true
+		q.e.open.batch.Set(userKey(q.sid), []byte(user), nil)
+	}
+	if *c != (store.Connection{}) {
+		q.hasSubs = true
+		q.e.open.batch.Set(connectionKey(q.sid), c.Append(nil), nil)
+	}
+}
+
+// Identify implements store.Session.
+func (q *queue) Identify(c store.Connection) {
+	q.e.mu.Lock()
+	defer q.e.mu.Unlock()
+	if !q.ended && q.e.requestCommit(nil, 0) {
+		q.saveClient("", &c)
+	}
 }
 
 // newQueue returns a session with the next number, and records that the number is used. The caller holds mu.
@@ -87,7 +105,6 @@ func (q *queue) outbounds() []store.Outbound {
 // Next implements store.Session.
 func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	e := q.e
-	var expired []*packet.Publish
 	var bad []fetched
 	e.mu.Lock()
 	missing := false
@@ -109,7 +126,7 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 		}
 		i := q.handOut()
 		if _, over := m.Left(now); over { // [MQTT-3.3.2-5]
-			expired = append(expired, m)
+			e.later.lost = append(e.later.lost, loss{q.ClientID(), m, store.Expired})
 			q.finish(i)
 			continue
 		}
@@ -121,57 +138,61 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	if missing { // Ready is called when they have been read
 		q.ask(len(buf) - n)
 	}
-	e.mu.Unlock()
+	e.unlock()
 	for _, r := range bad {
 		q.unreadable(r.lsn, r.err)
-	}
-	for _, m := range expired {
-		e.expired.Add(1)
-		e.o.OnDrop(q.ClientID(), m, store.Expired)
 	}
 	return n, more
 }
 
 // QueueRetained implements store.Session.
 func (q *queue) QueueRetained(name string, t store.Target) bool {
-	e := q.e
-	var l deferredCalls
-	e.mu.Lock()
-	m := e.RetainedMessage(name)
+	q.e.mu.Lock()
+	defer q.e.unlock()
+	m := q.e.RetainedMessage(name)
 	if m == nil || q.ended {
-		e.mu.Unlock()
 		return false
 	}
 	t.To, t.QoS = q, min(t.QoS, m.QoS())
-	if e.put(m, []store.Target{t}, false, nil, 0, &l) > 0 {
-		e.requestCommit(nil, 0)
-	}
-	e.mu.Unlock()
-	l.run(e)
+	q.e.queueOne(m, t, session.Unanswered)
 	return true
 }
 
 // Ack implements store.Session.
 func (q *queue) Ack(lsn ...uint64) {
-	e := q.e
-	e.mu.Lock()
-	defer e.mu.Unlock()
+	q.e.mu.Lock()
+	defer q.e.mu.Unlock()
 	for _, n := range lsn {
-		i := q.place(n)
-		if i < 0 {
-			continue
-		}
-		w := q.w
-		if pid := w.handedOut[i].pid; pid != 0 && w.out[pid].lsn == n {
-			if delete(w.out, pid); len(w.out) == 0 {
-				w.out = nil
-			}
-			if e.err == nil { // in the same group as the cursor
-				e.open.batch.Delete(idKey('o', q.sid, pid), nil)
-			}
-		}
-		q.finish(i)
+		q.ack(n)
 	}
+}
+
+// ack finishes a message that Next has returned. The caller holds mu.
+func (q *queue) ack(lsn uint64) {
+	i := q.place(lsn)
+	if i < 0 {
+		return
+	}
+	w := q.w
+	if pid := w.handedOut[i].pid; pid != 0 && w.out[pid].lsn == lsn {
+		if delete(w.out, pid); len(w.out) == 0 {
+			w.out = nil
+		}
+		if q.e.err == nil { // in the same group as the cursor
+			q.e.open.batch.Delete(idKey('o', q.sid, pid), nil)
+		}
+	}
+	q.finish(i)
+}
+
+// Tail implements store.Session.
+func (q *queue) Tail() uint64 {
+	if q.wait.Load() == nil {
+		return 0
+	}
+	q.e.mu.Lock()
+	defer q.e.mu.Unlock()
+	return q.last + 1
 }
 
 // Queued implements store.Session.
@@ -333,32 +354,6 @@ func (q *queue) Detach(expiry uint32, armed bool, c store.Completer, tok uint64)
 		q.save()
 	}
 	return c == nil
-}
-
-// SharedDeliveries implements store.Session. It reads the disk without holding the lock, which is safe because the
-// session still needs the messages.
-func (q *queue) SharedDeliveries() (shared []store.Delivery) {
-	e := q.e
-	e.mu.Lock()
-	b := q.wait.Load()
-	if b == nil || e.closing {
-		e.mu.Unlock()
-		return nil
-	}
-	for p := b.walk(); p.left > 0; {
-		if r := p.next(); r.flags&store.Shared != 0 {
-			shared = append(shared, r.delivery(q.memory(r.lsn)))
-		}
-	}
-	e.users.Add(1)
-	e.mu.Unlock()
-	defer e.users.Done()
-	for i := range shared {
-		if d := &shared[i]; d.Msg == nil {
-			d.Msg, _ = readMessage(e.db, d.LSN) // End reports the error
-		}
-	}
-	return slices.DeleteFunc(shared, func(d store.Delivery) bool { return d.Msg == nil })
 }
 
 // End implements store.Session.

@@ -132,19 +132,20 @@ func TestDiskFull(t *testing.T) {
 		}
 	}
 	for what, err := range map[string]error{
-		"nobody":          e.push(t, message(t, "t", "3", 1, false)),
-		"clear":           e.push(t, message(t, "r/1", "", 1, true)),
-		"QoS 0, retained": e.push(t, message(t, "r/2", "3", 0, true)),
+		"nobody":           e.push(t, message(t, "t", "3", 1, false)),
+		"clear":            e.push(t, message(t, "r/1", "", 1, true)),
+		"QoS 0, retained":  e.push(t, message(t, "r/2", "3", 0, true)),
+		"QoS 0, too large": e.push(t, message(t, "r/3", strings.Repeat("x", maxRetainedGrowth), 0, true)),
 	} {
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
 		}
 	}
-	if n := e.Stats().Retained; n != 0 {
-		t.Errorf("%d messages are retained", n)
+	if n, m := e.Stats().Retained, e.RetainedMessage("r/2"); n != 1 || m == nil || string(m.Payload()) != "3" {
+		t.Errorf("%d messages are retained, r/2 is %v; want only its update", n, m)
 	}
 	mu.Lock()
-	if want := []string{fmt.Sprint("r/2 ", store.DiskFull)}; !slices.Equal(dropped, want) {
+	if want := []string{fmt.Sprint("r/3 ", store.DiskFull)}; !slices.Equal(dropped, want) {
 		t.Errorf("dropped %q, want %q", dropped, want)
 	}
 	mu.Unlock()

@@ -286,6 +286,8 @@ func (v *View) describe(key []byte) string {
 		return "cursor of " + of()
 	case isUserKey(key):
 		return "user name of " + of()
+	case isConnectionKey(key):
+		return "last connection of " + of()
 	case k == 'u' && len(key) > 9:
 		return fmt.Sprintf("subscription to %q of %s", key[9:], of())
 	case k == 'd' && len(key) == 11:

@@ -9,8 +9,8 @@ type keptWill struct {
 	sid uint64
 }
 
-// KeepWill implements store.WillKeeper.
-func (e *Engine) KeepWill(clientID, user string, w *store.Will) store.KeptWill {
+// KeepWill implements store.Keeper.
+func (e *Engine) KeepWill(clientID, user string, w *store.Will, c store.Completer) store.KeptWill {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.writeError() != nil {
@@ -19,11 +19,28 @@ func (e *Engine) KeepWill(clientID, user string, w *store.Will) store.KeptWill {
 	q := e.newQueue(clientID)
 	q.setWill(w)
 	q.save()
-	if user != "" {
-		e.open.batch.Set(userKey(q.sid), []byte(user), nil)
-	}
-	e.commitSoon()
+	q.saveClient(user, new(store.Connection))
+	e.requestCommit(c, 0)
 	return keptWill{e, q.sid}
+}
+
+// KeepQueue implements store.Keeper.
+func (e *Engine) KeepQueue(r store.ClaimRequest, kept store.KeptWill, s store.Sink) store.Session {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.writeError() != nil {
+		return nil
+	}
+	if k, ok := kept.(keptWill); ok {
+		k.remove()
+	}
+	q := e.newQueue(r.ClientID)
+	e.sessions.Put(q)
+	q.w = &window{sink: s, will: r.Will}
+	q.save()
+	q.saveClient(r.User, &r.Connection)
+	e.requestCommit(nil, 0)
+	return q
 }
 
 // Drop implements store.KeptWill.
@@ -31,9 +48,8 @@ func (k keptWill) Drop() {
 	e := k.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.err == nil {
+	if e.requestCommit(nil, 0) {
 		k.remove()
-		e.commitSoon()
 	}
 }
 

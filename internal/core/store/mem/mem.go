@@ -4,6 +4,8 @@ package mem
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -16,6 +18,8 @@ import (
 type Options struct {
 	// Limits apply to the queues of the sessions.
 	Limits session.Limits
+	// Now returns the time in Unix seconds. If it is nil, messages expire only in Next.
+	Now func() uint32
 	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
 	Leaf *store.LeafMark
 	// MaxRetained and MaxRetainedBytes limit the retained messages; 0 means no limit. A message above a limit is
@@ -40,6 +44,12 @@ type Engine struct {
 	mu       sync.Mutex // guards sessions
 	sessions map[string]*queue
 
+	// ending is locked to end a session, and read-locked while messages are given to members of shared subscriptions.
+	ending sync.RWMutex
+
+	earliestMu sync.Mutex
+	earliest   session.Earliest // of all queues
+
 	queued, queuedBytes atomic.Int64
 	dropped, expired    atomic.Uint64
 	largest             store.LargestQueues[*queue]
@@ -50,6 +60,9 @@ func Open(o Options) *Engine {
 	if o.OnDrop == nil {
 		o.OnDrop = func(string, *packet.Publish, store.Reason) {}
 	}
+	if o.Now == nil {
+		o.Now = func() uint32 { return 0 }
+	}
 	e := &Engine{o: o, sessions: map[string]*queue{}}
 	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes)
 	return e
@@ -57,9 +70,20 @@ func Open(o Options) *Engine {
 
 // Publish implements store.Engine.
 func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound, _ store.Completer, _ uint64) (done bool, err error) {
-	if e.o.Limits.Policy == session.Refuse {
+	if slices.ContainsFunc(to, func(t store.Target) bool { return t.Flags&store.Shared != 0 }) {
+		e.ending.RLock()
+		defer e.ending.RUnlock()
+		if slices.ContainsFunc(to, func(t store.Target) bool { return t.Flags&store.Shared != 0 && t.To.(*queue).ended }) {
+			return true, store.ErrMemberEnded
+		}
+	}
+	var o session.Offer
+	if len(to) > 0 {
+		o = to[0].To.(*queue).offer(m, in.Kind(m))
+	}
+	if e.o.Limits.MayRefuse(o.Kind) {
 		for i := range to {
-			if err := to[i].To.(*queue).refuses(m); err != nil {
+			if err := to[i].To.(*queue).refuses(o); err != nil {
 				return true, err
 			}
 		}
@@ -67,14 +91,70 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	if m.Retain() && !in.Redelivery && !e.o.NoRetain {
 		e.retain(m)
 	}
-	if len(to) == 0 {
-		return true, nil
-	}
-	lsn := e.lsn.Add(1)
 	for i := range to {
-		to[i].To.(*queue).put(m, "", &to[i], lsn)
+		to[i].To.(*queue).put(m, &to[i], o)
 	}
 	return true, nil
+}
+
+// HandOn implements store.Engine.
+func (e *Engine) HandOn(from store.Session, moves []store.Move) {
+	e.ending.RLock()
+	defer e.ending.RUnlock()
+	queued := map[uint64]*store.Move{}
+	for i := range moves {
+		switch x := &moves[i]; {
+		case x.To.To != nil && x.To.To.(*queue).ended:
+		case x.Taken:
+			x.Done = true
+		default:
+			queued[x.LSN] = x
+		}
+	}
+	if q, ok := from.(*queue); ok && len(queued) > 0 {
+		q.mu.Lock()
+		q.remove(func(d *store.Delivery) (gone, last bool) {
+			x := queued[d.LSN]
+			if delete(queued, d.LSN); x != nil {
+				x.Done = true
+			}
+			return x != nil, len(queued) == 0
+		})
+		q.unlock()
+	}
+	for i := range moves {
+		if x := &moves[i]; x.Done && x.To.To != nil {
+			q := x.To.To.(*queue)
+			q.put(x.Msg, &x.To, q.offer(x.Msg, session.Irreplaceable))
+		}
+	}
+}
+
+// DropExpired implements store.Sweeper.
+func (e *Engine) DropExpired() {
+	e.earliestMu.Lock()
+	search := e.earliest.Reset(e.o.Now())
+	e.earliestMu.Unlock()
+	if !search {
+		return
+	}
+	e.mu.Lock()
+	all := slices.Collect(maps.Values(e.sessions))
+	e.mu.Unlock()
+	for _, q := range all {
+		q.mu.Lock()
+		q.DropExpired()
+		e.noteDeadline(uint32(q.earliest))
+		q.unlock()
+	}
+}
+
+func (e *Engine) noteDeadline(deadline uint32) {
+	if deadline != 0 {
+		e.earliestMu.Lock()
+		e.earliest.Add(deadline)
+		e.earliestMu.Unlock()
+	}
 }
 
 // retain replaces or removes the retained message of a topic. [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-7]

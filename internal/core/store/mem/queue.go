@@ -2,8 +2,8 @@ package mem
 
 import (
 	"sync"
+	"sync/atomic"
 
-	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -14,13 +14,17 @@ type queue struct {
 	e  *Engine
 	id string
 
-	mu    sync.Mutex // guards the fields below
-	sink  store.Sink // the connection of the session, or nil
-	items []store.Delivery
-	head  int // index of the first message in items
-	bytes int
-	ended bool
-	ready bool // Ready was called, and Next has not emptied the queue since
+	tail atomic.Uint64 // see Tail
+
+	mu       sync.Mutex // guards the fields below
+	sink     store.Sink // the connection of the session, or nil
+	items    []store.Delivery
+	head     int // index of the first message in items
+	bytes    int
+	lost     []loss // unlock reports them
+	earliest session.Earliest
+	ended    bool // changed with Engine.ending locked, too
+	ready    bool // Ready was called, and Next has not emptied the queue since
 }
 
 func (q *queue) attach(s store.Sink) {
@@ -32,18 +36,86 @@ func (q *queue) attach(s store.Sink) {
 // n returns the number of queued messages.
 func (q *queue) n() int { return len(q.items) - q.head }
 
-// refuses returns the error for the publisher of m if the queue is full. It returns nil for a connected session, which
-// is merely slow.
-func (q *queue) refuses(m *packet.Publish) error {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if n := int(store.MessageSize(m)); q.sink == nil {
-		switch {
-		case q.e.o.Limits.Full(q.n(), q.bytes, n) && !q.e.o.Leaf.Covers(q.id):
-			return &store.QuotaError{ClientID: q.id}
-		case q.e.over(n):
-			return &store.QuotaError{ClientID: q.id, Total: true}
+type loss struct {
+	m   *packet.Publish
+	why store.Reason
+}
+
+// unlock releases the lock, and reports the messages that were dropped meanwhile.
+func (q *queue) unlock() {
+	lost := q.lost
+	q.lost = nil
+	q.mu.Unlock()
+	for _, l := range lost {
+		switch l.why {
+		case store.QueueFull:
+			q.e.dropped.Add(1)
+		case store.Expired:
+			q.e.expired.Add(1)
 		}
+		q.e.o.OnDrop(q.id, l.m, l.why)
+	}
+}
+
+// Fill implements session.Queue. The caller holds the lock, as for the next two.
+func (q *queue) Fill() (messages, bytes int) { return q.n(), q.bytes }
+
+// DropOldest implements session.Queue.
+func (q *queue) DropOldest() { q.lost = append(q.lost, loss{q.pop().Msg, store.QueueFull}) }
+
+// DropExpired implements session.Queue.
+func (q *queue) DropExpired() {
+	now := q.e.o.Now()
+	if !q.earliest.Reset(now) {
+		return
+	}
+	q.remove(func(d *store.Delivery) (gone, last bool) {
+		if gone = q.earliest.Sift(session.Deadline(d.Msg), now); gone {
+			q.lost = append(q.lost, loss{d.Msg, store.Expired})
+		}
+		return gone, false
+	})
+}
+
+// allQueues implements session.Queues. If all queues are small, DropOldest takes from this one.
+type allQueues queue
+
+func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued.Load(), a.e.queuedBytes.Load() }
+
+func (a *allQueues) DropExpired() { a.e.DropExpired() }
+
+func (a *allQueues) DropOldest() bool {
+	q, large := a.e.largest.Largest()
+	if !large {
+		q = (*queue)(a)
+	}
+	q.mu.Lock()
+	defer q.unlock()
+	if q.n() == 0 {
+		return large // another goroutine has emptied it
+	}
+	q.DropOldest()
+	return true
+}
+
+// offer describes a message for all queues. The caller must not hold the lock of one.
+func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
+	size := int(store.MessageSize(m))
+	return session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
+}
+
+// describe completes an offer. The caller holds the lock.
+func (q *queue) describe(o session.Offer) session.Offer {
+	o.Absent, o.Unlimited = q.sink == nil, q.e.o.Leaf.Covers(q.id)
+	return o
+}
+
+// refuses returns the error for the publisher of a message, if there is one.
+func (q *queue) refuses(o session.Offer) error {
+	q.mu.Lock()
+	defer q.unlock()
+	if refused, total := q.e.o.Limits.Refuses(q, q.describe(o)); refused && !q.ended {
+		return &store.QuotaError{ClientID: q.id, Total: total}
 	}
 	return nil
 }
@@ -51,120 +123,91 @@ func (q *queue) refuses(m *packet.Publish) error {
 // QueueRetained implements store.Session. The message is looked up while the queue is locked. A newer message is
 // retained before it is queued, so it is either found here or queued afterwards.
 func (q *queue) QueueRetained(name string, t store.Target) bool {
-	return q.put(nil, name, &t, q.e.lsn.Add(1))
-}
-
-// put queues m or, if m is nil, the retained message of name, and notifies the connection.
-func (q *queue) put(m *packet.Publish, name string, t *store.Target, lsn uint64) bool {
-	var dropped []*packet.Publish
-	q.mu.Lock()
+	m := q.e.RetainedMessage(name)
 	if m == nil {
-		m = q.e.RetainedMessage(name)
-	}
-	if m == nil || q.ended {
-		q.mu.Unlock()
 		return false
 	}
-	if name != "" {
-		t.QoS = min(t.QoS, m.QoS())
-	}
-	l, n := &q.e.o.Limits, int(store.MessageSize(m))
-	promised := l.Policy == session.Refuse && q.sink == nil // Publish has accepted it, but others may have been faster
-	for !promised && l.Full(q.n(), q.bytes, n) && !q.e.o.Leaf.Covers(q.id) {
-		if l.Policy != session.DropOldest {
-			q.mu.Unlock()
-			q.reportDropped(m)
-			return true
-		}
-		dropped = append(dropped, q.pop().Msg)
-	}
-	if !promised && l.Policy != session.DropOldest && q.sink == nil && q.e.over(n) {
-		q.mu.Unlock()
-		q.reportDropped(m)
-		return true
-	}
-	was := q.weight()
-	q.items = append(q.items, store.Delivery{Msg: m, SubIDs: t.SubIDs, LSN: lsn, SubID: t.SubID, QoS: t.QoS, Flags: t.Flags})
-	q.bytes += n
-	q.e.queued.Add(1)
-	q.e.queuedBytes.Add(int64(n))
-	q.e.largest.Update(q, was, q.weight())
-	sink := q.sink
-	if q.ready {
-		sink = nil
-	}
-	q.ready = q.ready || sink != nil
-	q.mu.Unlock()
-	if sink != nil {
-		sink.Ready()
-	}
-	for _, m := range dropped {
-		q.reportDropped(m)
-	}
-	q.e.relieve(q)
-	return true
-}
-
-// reportDropped counts and reports a message for which there was no room. The caller must not hold the lock.
-func (q *queue) reportDropped(m *packet.Publish) {
-	q.e.dropped.Add(1)
-	q.e.o.OnDrop(q.id, m, store.QueueFull)
-}
-
-// weight returns the size of the queue for Engine.largest.
-func (q *queue) weight() uint64 { return store.QueueWeight(q.n(), q.bytes) }
-
-// over reports whether all queues together have no room for a message of this size.
-func (e *Engine) over(size int) bool {
-	return e.o.Limits.Over(e.queued.Load(), e.queuedBytes.Load(), size)
-}
-
-// relieve drops messages from the largest queues, or from q, until all queues together are within their limits. The
-// caller must not hold any lock.
-func (e *Engine) relieve(q *queue) {
-	l := &e.o.Limits
-	if l.Policy != session.DropOldest || !l.Totals() {
-		return
-	}
-	for l.TotalMessages > 0 && e.queued.Load() > l.TotalMessages ||
-		l.TotalBytes > 0 && e.queued.Load() > 1 && e.queuedBytes.Load() > l.TotalBytes {
-		most, ok := e.largest.Largest()
-		if !ok {
-			most = q
-		}
-		if !most.dropOldest() && most == q {
-			return // the other queues have been emptied meanwhile
-		}
-	}
-}
-
-// dropOldest drops the oldest message. It returns false if the queue is empty.
-func (q *queue) dropOldest() bool {
+	o := q.offer(m, session.Unanswered)
 	q.mu.Lock()
-	if q.n() == 0 {
-		q.mu.Unlock()
+	if m = q.e.RetainedMessage(name); m == nil || q.ended {
+		q.unlock()
 		return false
 	}
-	m := q.pop().Msg
-	q.mu.Unlock()
-	q.reportDropped(m)
+	t.QoS, o.Size = min(t.QoS, m.QoS()), int(store.MessageSize(m))
+	q.putAndUnlock(m, &t, o)
 	return true
+}
+
+// put queues a message within the limits, and notifies the connection.
+func (q *queue) put(m *packet.Publish, t *store.Target, o session.Offer) {
+	q.mu.Lock()
+	q.putAndUnlock(m, t, o)
+}
+
+func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer) {
+	var wake store.Sink
+	switch {
+	case q.ended:
+	case !q.e.o.Limits.Admit(q, q.describe(o)):
+		q.lost = append(q.lost, loss{m, store.QueueFull})
+	default:
+		lsn, deadline := q.e.lsn.Add(1), session.Deadline(m)
+		q.items = append(q.items, store.Delivery{
+			Msg: m, SubIDs: t.SubIDs, LSN: lsn, SubID: t.SubID, Group: t.Group, QoS: t.QoS, Flags: t.Flags,
+		})
+		q.tail.Store(lsn + 1)
+		q.count(+1, o.Size)
+		q.earliest.Add(deadline)
+		q.e.noteDeadline(deadline)
+		if !q.ready && q.sink != nil {
+			wake, q.ready = q.sink, true
+		}
+	}
+	q.unlock()
+	if wake != nil {
+		wake.Ready()
+	}
+	q.e.o.Limits.Trim((*allQueues)(q))
+}
+
+// count follows a change of items by one message.
+func (q *queue) count(messages, bytes int) {
+	was := store.QueueWeight(q.n()-messages, q.bytes)
+	q.bytes += bytes
+	q.e.queued.Add(int64(messages))
+	q.e.queuedBytes.Add(int64(bytes))
+	q.e.largest.Update(q, was, store.QueueWeight(q.n(), q.bytes))
+}
+
+// remove calls judge for the messages in order, until it returns last, and removes those that are gone. The caller
+// holds the lock.
+func (q *queue) remove(judge func(*store.Delivery) (gone, last bool)) {
+	var kept, removed []store.Delivery
+	for i, last := q.head, false; i < len(q.items) && !last; i++ {
+		var gone bool
+		if gone, last = judge(&q.items[i]); gone {
+			removed = append(removed, q.items[i])
+		} else {
+			kept = append(kept, q.items[i])
+		}
+	}
+	copy(q.items[q.head:], removed)
+	copy(q.items[q.head+len(removed):], kept)
+	for range removed {
+		q.pop()
+	}
 }
 
 // pop removes the oldest message. The caller holds the lock and has checked that the queue is not empty.
 func (q *queue) pop() store.Delivery {
-	was := q.weight()
 	d := q.items[q.head]
 	q.items[q.head] = store.Delivery{}
 	q.head++
-	n := int(store.MessageSize(d.Msg))
-	q.bytes -= n
-	q.e.queued.Add(-1)
-	q.e.queuedBytes.Add(int64(-n))
-	q.e.largest.Update(q, was, q.weight())
+	q.count(-1, -int(store.MessageSize(d.Msg)))
 	switch {
 	case q.head == len(q.items):
 		q.head = 0
+		q.tail.Store(0)
 		if q.items = q.items[:0]; cap(q.items) > 64 {
 			q.items = nil
 		}
@@ -178,12 +221,11 @@ func (q *queue) pop() store.Delivery {
 
 // Next implements store.Session.
 func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
-	var expired []*packet.Publish
 	q.mu.Lock()
 	for n < len(buf) && q.n() > 0 {
 		d := q.pop()
 		if _, over := d.Msg.Left(now); over { // [MQTT-3.3.2-5]
-			expired = append(expired, d.Msg)
+			q.lost = append(q.lost, loss{d.Msg, store.Expired})
 			continue
 		}
 		buf[n] = d
@@ -191,11 +233,7 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	}
 	more = q.n() > 0
 	q.ready = more
-	q.mu.Unlock()
-	for _, m := range expired {
-		q.e.expired.Add(1)
-		q.e.o.OnDrop(q.id, m, store.Expired)
-	}
+	q.unlock()
 	return n, more
 }
 
@@ -219,40 +257,48 @@ func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool
 		delete(q.e.sessions, q.id)
 	}
 	q.e.mu.Unlock()
-	var lost []*packet.Publish
+	q.e.ending.Lock()
 	q.mu.Lock()
 	q.ended, q.sink = true, nil
+	q.e.ending.Unlock()
 	for q.n() > 0 {
-		if d := q.pop(); d.Flags&qos.Shared != 0 {
+		if d := q.pop(); d.Flags&store.Shared != 0 {
 			shared = append(shared, d)
 		} else {
-			lost = append(lost, d.Msg)
+			q.lost = append(q.lost, loss{d.Msg, store.SessionEnded})
 		}
 	}
 	q.items = nil
-	q.mu.Unlock()
-	for _, m := range lost {
-		q.e.o.OnDrop(q.id, m, store.SessionEnded)
-	}
+	q.unlock()
 	return shared, true
 }
 
 // SharedDeliveries implements store.Session.
-func (q *queue) SharedDeliveries() (shared []store.Delivery) {
+func (q *queue) SharedDeliveries(want func(uint32) bool, from uint64) (some []store.Delivery, next uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for _, d := range q.items[q.head:] {
-		if d.Flags&qos.Shared != 0 {
-			shared = append(shared, d)
+		switch {
+		case d.LSN < from || d.Flags&store.Shared == 0 || !want(d.Group):
+		case len(some) == store.SharedAtOnce:
+			return some, d.LSN
+		default:
+			some = append(some, d)
 		}
 	}
-	return shared
+	return some, 0
 }
+
+// Tail implements store.Session.
+func (q *queue) Tail() uint64 { return q.tail.Load() }
 
 // The state of subscriptions and QoS 2 messages need not be stored, as nothing survives a restart.
 
 // Subscribe implements store.Session.
 func (q *queue) Subscribe([]store.Sub, store.Completer, uint64) bool { return true }
+
+// Identify implements store.Session.
+func (q *queue) Identify(store.Connection) {}
 
 // RetainedQueued implements store.Session.
 func (q *queue) RetainedQueued(store.Sub) {}

@@ -83,7 +83,7 @@ func (st *state) checkpoint(write func(key, value []byte)) {
 	row(key(keyHead, ""))
 	for name := range st.unsaved.groups {
 		if g := st.groups[name]; g != nil {
-			number(c, &g.turn)
+			c.group(st, g)
 		}
 		row(key(keyGroup, name))
 	}
@@ -91,8 +91,8 @@ func (st *state) checkpoint(write func(key, value []byte)) {
 		if m == nil {
 			continue
 		}
-		if needed := m.references > 0; needed != m.saved {
-			if m.saved = needed; needed {
+		if needed := m.references > 0; needed != m.saved || m.changed {
+			if m.saved, m.changed = needed, false; needed {
 				c.message(m)
 			}
 			row(key(keyMessage, "", m.serial))
@@ -132,7 +132,7 @@ func (st *state) markSaved() {
 }
 
 func (c *codec) head(st *state) {
-	c.version()
+	c.version(&st.format, format)
 	logID := st.logID
 	if c.text(&logID); logID != st.logID {
 		c.fail(ErrOtherCluster)
@@ -162,6 +162,14 @@ func (c *codec) head(st *state) {
 func (c *codec) message(m *message) {
 	number(c, &m.at)
 	c.publish(&m.publish)
+	c.forbidden(&m.forbidden)
+}
+
+func (c *codec) group(st *state, g *group) {
+	number(c, &g.turn)
+	if c.more(st.unsettled[g.name] != nil) && c.present(true) && c.reading {
+		put(&st.unsettled, g.name, g)
+	}
 }
 
 // session needs l only for reading, like entry.
@@ -200,6 +208,9 @@ func (c *codec) session(s *session, l *loader) {
 			put(&s.inflight, *serial, f)
 		}
 	})
+	if c.more(hasDetails(&s.connection) || s.epoch == 0 && s.connection != store.Connection{}) {
+		c.wholeConnection(&s.connection)
+	}
 }
 
 func (c *codec) entry(e *entry, l *loader) {
@@ -240,7 +251,7 @@ func (l *loader) row(key, value []byte) error {
 		if err != nil {
 			return err
 		}
-		number(c, &l.group(string(key[1:]), f).turn)
+		c.group(l.state, l.group(string(key[1:]), f))
 	case keyMessage:
 		m := &message{serial: id, saved: true}
 		c.message(m)
@@ -296,7 +307,7 @@ func (l *loader) readPage(c *codec, s *session) {
 			return
 		}
 		q.entries[serial-q.first] = e
-		l.count(s, +1, e.message.size())
+		l.count(s, +1, &e)
 	}
 }
 

@@ -53,6 +53,9 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 }
 
 func (c *claim) propose(mode claimMode) {
+	if !c.e.upgraded.Load() {
+		c.request.Connection = withoutDetails(&c.request.Connection)
+	}
 	c.e.propose(record{kind: kindClaim, claim: &c.request, mode: mode, serial: c.seen}, c, 0)
 }
 
@@ -67,6 +70,9 @@ func (c *claim) applied(st *state, err error) {
 		put(&c.e.handovers, s.clientID, c)
 	case nil:
 		c.handle = &handle{e: c.e, session: s, epoch: s.epoch, sink: c.sink, expiry: s.expiry}
+		if s.queue.messages > 0 {
+			c.handle.tail.Store(s.queue.end())
+		}
 		if s.handle = c.handle; s.epoch != s.number {
 			c.state = c.handle.resume()
 		}

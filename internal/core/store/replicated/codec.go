@@ -107,11 +107,24 @@ func pointee[T any](c *codec, p **T) *T {
 	return *p
 }
 
-// version writes the format, or fails if it reads another one.
-func (c *codec) version() {
-	version := uint8(format)
-	if number(c, &version); version != format {
-		c.fail(formatError(version))
+// version writes a format, or fails if it reads one that is not from oldestFormat to newest.
+func (c *codec) version(version *uint8, newest uint8) {
+	if number(c, version); *version < oldestFormat || *version > newest {
+		c.fail(formatError(*version))
+	}
+}
+
+// more reports whether an optional field at the end of a record or row is there. Format 1 has none.
+func (c *codec) more(write bool) bool {
+	if c.reading {
+		return len(c.b) > 0
+	}
+	return write
+}
+
+func (c *codec) forbidden(sessions *[]uint64) {
+	if c.more(len(*sessions) > 0) {
+		list(c, sessions, number)
 	}
 }
 
@@ -168,6 +181,24 @@ func (c *codec) connection(x *store.Connection) {
 	c.text(&x.Address)
 	c.text(&x.Listener)
 	number(c, &x.Version)
+}
+
+// hasDetails reports whether a connection has fields that codec.connection leaves out.
+func hasDetails(x *store.Connection) bool { return *x != withoutDetails(x) }
+
+func withoutDetails(x *store.Connection) store.Connection {
+	return store.Connection{Username: x.Username, Address: x.Address, Listener: x.Listener, Version: x.Version}
+}
+
+func (c *codec) wholeConnection(x *store.Connection) {
+	if !c.reading {
+		c.bytes(x.Append(nil))
+		return
+	}
+	var err error
+	if *x, err = store.ParseConnection(c.bytes(nil)); err != nil {
+		c.fail(err)
+	}
 }
 
 func (c *codec) rules(r *store.Rules) {

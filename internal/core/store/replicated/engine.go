@@ -53,6 +53,7 @@ type Engine struct {
 	digest    Digest
 
 	joined       atomic.Bool // the node has applied its hello, and so everything that happened before its start
+	upgraded     atomic.Bool // the node may write format 2
 	firstJoin    chan struct{}
 	confirmedAt  atomic.Int64 // when the node last applied a block of its own
 	saved        atomic.Uint64
@@ -85,13 +86,14 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
 	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	e.writer.format = e.writtenFormat
 	if err := e.openDatabase(); err != nil {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
 	}
 	err := e.load()
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive),
-			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect))
+			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat))
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
@@ -105,6 +107,8 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.running.Go(e.tidy)
 	select {
 	case <-e.firstJoin:
+		e.tryUpgrade()
+		e.running.Go(e.negotiate)
 		return e, nil
 	case <-ctx.Done():
 		err = ctx.Err()
@@ -169,6 +173,7 @@ func (e *Engine) now() int64 { return e.o.Now() / 1e6 }
 // Publish implements store.Engine.
 func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
 	r := record{kind: kindPublish, msg: m, id: from.ID}
+	r.forbidden = e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
 	if h, ok := from.From.(*handle); ok {
 		r.epoch = h.epoch
 	} else if h, ok := from.WillOf.(*handle); ok {
@@ -186,6 +191,17 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 		release()
 	}
 	return err != nil, err
+}
+
+// HandOn implements store.Engine. The state chooses the members.
+func (e *Engine) HandOn(from store.Session, moves []store.Move) {
+	h := from.(*handle)
+	for i := range moves {
+		if x := &moves[i]; e.upgraded.Load() && (x.Taken || h.reserve(x.LSN)) {
+			x.Done = true
+			h.propose(record{kind: kindHandOn, serial: x.LSN}, nil, 0)
+		}
+	}
 }
 
 // completion is a function that is a store.Completer.

@@ -67,6 +67,8 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	case e.joined.Load():
 		e.awaitForwarded(h.node, st.effects.forwarded)
 		e.report(&st.effects)
+	case own != nil: // its hello has disconnected its former clients
+		e.reportLosses(&st.effects)
 	}
 	if own != nil && accepted {
 		e.greeted = true
@@ -91,7 +93,9 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		e.save(st.effects.audit)
 	}
 	clear(st.effects.arrivals)
-	st.effects = effects{arrivals: st.effects.arrivals[:0]}
+	clear(st.effects.direct)
+	clear(st.targets)
+	st.effects = effects{arrivals: st.effects.arrivals[:0], direct: st.effects.direct[:0]}
 	return nil
 }
 
@@ -133,6 +137,9 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 	}
 	e.nextDeadline.Store(next)
 	e.offset.Store(st.offset)
+	if st.format == format {
+		e.upgraded.Store(true)
+	}
 	e.forwarding.off.Store(st.rules.QueueQoS0)
 	return accepted, released
 }
@@ -156,14 +163,19 @@ func (e *Engine) report(x *effects) {
 	for _, h := range x.ready {
 		h.sink.Ready()
 	}
-	for _, d := range x.drops {
-		e.o.Dropped(d.clientID, d.msg, d.why)
-	}
+	e.reportLosses(x)
 	e.delivered.advance(e.state.Load().position)
-	for range x.expired {
-		e.o.Expired()
-	}
 	for _, name := range x.failed {
 		e.o.Logger.Warn("a node is silent, and its clients count as disconnected", "node", name)
 	}
+}
+
+func (e *Engine) reportLosses(x *effects) {
+	for _, d := range x.drops {
+		e.o.Dropped(d.clientID, d.msg, d.why)
+	}
+	for range x.expired {
+		e.o.Expired()
+	}
+	e.check(x.unchecked)
 }

@@ -59,7 +59,7 @@ type frameHeader struct {
 }
 
 func (c *codec) frameHeader(h *frameHeader) {
-	c.version()
+	c.version(new(uint8(frameFormat)), frameFormat)
 	c.text(&h.node)
 	number(c, &h.before.stream)
 	number(c, &h.before.messages)
@@ -94,7 +94,7 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 	for _, sub := range f.matches.Find(m.Topic()).Subs {
 		if sub.To.group == nil {
 			f.destination(sub.To.node)
-		} else if !f.pickMember(sub.To.group, publisher) {
+		} else if !f.pickMember(sub.To.group, m, publisher) {
 			e.o.Dropped("", m, store.NoMember)
 		}
 	}
@@ -116,18 +116,18 @@ func (f *forwarder) destination(node string) *destination {
 	return &f.to[i]
 }
 
-func (f *forwarder) pickMember(g *group, publisher string) bool {
+func (f *forwarder) pickMember(g *group, m *packet.Publish, publisher string) bool {
+	c := choice{publish: m, publisher: publisher}
+	c.forbidden = f.e.forbidden(m, func(*state) []*session { return g.members })
 	f.e.mu.Lock()
 	defer f.e.mu.Unlock()
-	if len(g.members) == 0 {
+	s := f.state.pick(g, &g.localTurn, &c)
+	if s == nil || s.node == nil {
 		return false
 	}
-	s := g.pick(f.state.rules.Shared, &g.localTurn, publisher)
-	if s.node != nil {
-		d := f.destination(s.node.name)
-		d.members = append(d.members, g.member(s))
-	}
-	return s.node != nil
+	d := f.destination(s.node.name)
+	d.members = append(d.members, g.member(s))
+	return true
 }
 
 func (f *forwarding) post(self string, d *destination, m *packet.Publish) {

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"math"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -16,12 +17,15 @@ type handle struct {
 
 	cutOff          atomic.Bool
 	retainedWaiting atomic.Int32 // calls of QueueRetained that are not applied yet
+	retainedBytes   atomic.Int64 // of their messages
+	tail            atomic.Uint64
 
 	// Guarded by the engine's lock.
 	next              uint64 // the serial from which Next continues
 	taken, takenBytes int    // what the queue has before that
 	notified          bool   // Ready was called, and Next has not emptied the queue since
 	awaitPubrec       map[uint16]uint64
+	leaving           map[uint64]bool // by serial: they are being handed on, and Next skips them
 }
 
 func (h *handle) propose(r record, c store.Completer, tok uint64) (done bool) {
@@ -40,14 +44,20 @@ func (h *handle) Unsubscribe(filters []string, c store.Completer, tok uint64) (d
 func (h *handle) RetainedQueued(sub store.Sub) { h.Subscribe([]store.Sub{sub}, nil, 0) }
 
 func (h *handle) QueueRetained(name string, t store.Target) bool {
+	m := h.e.RetainedMessage(name)
+	if m == nil {
+		return false
+	}
+	size := store.MessageSize(m)
 	h.retainedWaiting.Add(1)
+	h.retainedBytes.Add(size)
 	r := record{kind: kindQueueRetained, name: name, options: deliveryOptions{t.SubIDs, t.SubID, t.QoS, t.Flags, 0}}
 	h.propose(r, completion(func(error) {
-		if h.retainedWaiting.Add(-1) == 0 { // the broker may wait for room, although nothing was queued
+		if h.retainedBytes.Add(-size); h.retainedWaiting.Add(-1) == 0 { // the broker may wait for room, although nothing was queued
 			h.sink.Ready()
 		}
 	}), 0)
-	return h.e.RetainedMessage(name) != nil
+	return true
 }
 
 func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
@@ -60,6 +70,9 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 				continue
 			}
 			h.taken, h.takenBytes = h.taken+1, h.takenBytes+e.message.size()
+			if h.leaving[h.next] {
+				continue
+			}
 			if _, over := e.message.publish.Left(now); over { // [MQTT-3.3.2-5]
 				expired = append(expired, e.delivery(h.next))
 				continue
@@ -69,7 +82,9 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 		}
 		more = h.taken < q.messages
 	}
-	h.notified = more
+	if h.notified = more; !more {
+		h.tail.Store(0)
+	}
 	h.e.mu.Unlock()
 	for _, d := range expired {
 		h.Ack(d.LSN)
@@ -85,8 +100,10 @@ func (h *handle) Queued() (messages, bytes int) {
 		return 0, 0
 	}
 	q := &h.session.queue
-	return q.messages - h.taken + int(h.retainedWaiting.Load()), q.bytes - h.takenBytes
+	return q.messages - h.taken + int(h.retainedWaiting.Load()), q.bytes - h.takenBytes + int(h.retainedBytes.Load())
 }
+
+func (h *handle) Tail() uint64 { return h.tail.Load() }
 
 func (h *handle) Ack(lsn ...uint64) {
 	for _, serial := range lsn {
@@ -121,9 +138,53 @@ func (h *handle) Detach(expiry uint32, armed bool, c store.Completer, tok uint64
 	return h.propose(record{kind: kindDetach, expiry: expiry, armed: armed}, c, tok)
 }
 
-// SharedDeliveries returns none, like End, because the state gives them to other members itself.
-func (h *handle) SharedDeliveries() []store.Delivery { return nil }
+func (h *handle) Identify(c store.Connection) {
+	if h.e.upgraded.Load() {
+		h.propose(record{kind: kindIdentify, connection: c}, nil, 0)
+	}
+}
 
+// SharedDeliveries returns only messages whose tag is certain.
+func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) (some []store.Delivery, next uint64) {
+	h.e.mu.Lock()
+	defer h.e.mu.Unlock()
+	q := &h.session.queue
+	if h.session.handle != h || q.shared == 0 {
+		return nil, 0
+	}
+	for serial := max(from, h.next, q.first); serial < q.end(); serial++ {
+		switch e := &q.entries[serial-q.first]; {
+		case e.message == nil || e.group <= math.MaxUint16 || h.leaving[serial] || !want(e.group):
+		case len(some) == store.SharedAtOnce:
+			return some, serial
+		default:
+			some = append(some, e.delivery(serial))
+		}
+	}
+	return some, 0
+}
+
+// reserve keeps Next from returning a message. It reports false if that is too late.
+func (h *handle) reserve(serial uint64) bool {
+	h.e.mu.Lock()
+	defer h.e.mu.Unlock()
+	free := h.session.handle == h && serial >= max(h.next, h.session.queue.first)
+	if free {
+		put(&h.leaving, serial, true)
+	}
+	return free
+}
+
+func (h *handle) Decline(d store.Delivery) {
+	if !h.e.upgraded.Load() {
+		h.Ack(d.LSN)
+		h.e.o.Dropped(h.session.clientID, d.Msg, store.NoMember)
+		return
+	}
+	h.propose(record{kind: kindHandOn, serial: d.LSN, forbidden: []uint64{h.session.number}}, nil, 0)
+}
+
+// End returns no messages, because the state gives them to other members itself.
 func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {
 	return nil, h.Detach(0, false, c, tok)
 }

@@ -91,7 +91,7 @@ func (x *importer) add(r record, wait bool) {
 func (x *importer) age(second int64) int64 { return 1000 * max(0, x.now-second) }
 
 func (x *importer) message(d store.Delivery) {
-	x.add(record{kind: kindImportMessage, msg: d.Msg, options: deliveryOptions{d.SubIDs, d.SubID, d.QoS, d.Flags, 0}}, false)
+	x.add(record{kind: kindImportMessage, msg: d.Msg, options: deliveryOptions{d.SubIDs, d.SubID, d.QoS, d.Flags, d.Group}}, false)
 }
 
 func (x *importer) retained() error {
@@ -114,7 +114,7 @@ func (x *importer) retained() error {
 // session gives the session its expiry last. If this node fails before, the session ends.
 func (x *importer) session(s *store.StoredSession) error {
 	sink := newBlockingSink()
-	c := &claim{e: x.e, sink: sink, request: store.ClaimRequest{ClientID: s.ClientID, User: s.User}}
+	c := &claim{e: x.e, sink: sink, request: store.ClaimRequest{ClientID: s.ClientID, User: s.User, Connection: s.Connection}}
 	if s.WillArmed {
 		c.request.Will = s.Will
 	}

@@ -77,11 +77,11 @@ func (e *Engine) Session(clientID string) (store.SessionInfo, bool) {
 
 func (st *state) describe(s *session) store.SessionInfo {
 	i := store.SessionInfo{
-		Connection: s.connection, Number: s.number, ClientID: s.clientID, Since: (s.since - st.offset) * 1e6, Expiry: s.expiry,
+		Number: s.number, ClientID: s.clientID, Since: (s.since - st.offset) * 1e6, Expiry: s.expiry,
 		Subscriptions: len(s.subs), Queued: s.queue.messages, Inflight: len(s.inflight), Bytes: int64(s.queue.bytes),
 	}
 	if s.node != nil {
-		i.Node = s.node.name
+		i.Node, i.Connection = s.node.name, s.connection
 	}
 	return i
 }

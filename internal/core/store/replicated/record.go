@@ -9,12 +9,17 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// format is the version of blocks, of forwarded messages and of the database. All nodes must get the same result from
-// a block, so a change of what a record does needs a new version, too.
-const format = 1
+// The versions of blocks and of the database. All nodes must get the same result from a block, so a change of what a
+// record does needs a new version, too. See upgrade.go.
+const (
+	oldestFormat = 1
+	format       = 2
+	frameFormat  = 1 // of forwarded messages
+)
 
-// header begins a block, after the format. The records follow, each with its length, and then a CRC-32C of it all.
+// header begins a block. The records follow, each with its length, and then a CRC-32C of it all.
 type header struct {
+	format      uint8
 	node        string
 	incarnation uint64 // random, and new at each start of the node
 	number      uint64 // counts the blocks of an incarnation from 1
@@ -33,7 +38,7 @@ func (c *codec) header(h *header) {
 func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
 
 func encodeBlock(h header, records []byte) []byte {
-	c := codec{b: append(make([]byte, 0, 48+len(h.node)+len(records)), format)}
+	c := codec{b: append(make([]byte, 0, 48+len(h.node)+len(records)), max(h.format, oldestFormat))}
 	c.header(&h)
 	c.b = append(c.b, records...)
 	return binary.BigEndian.AppendUint32(c.b, checksum(c.b))
@@ -44,7 +49,7 @@ func decodeBlock(b []byte) (h header, records []byte, err error) {
 	if end < 1 || checksum(b[:end]) != binary.BigEndian.Uint32(b[end:]) {
 		return h, nil, store.ErrDamaged
 	}
-	if b[0] != format {
+	if h.format = b[0]; h.format < oldestFormat || h.format > format {
 		return h, nil, formatError(b[0])
 	}
 	c := reader(b[1:end])
@@ -84,6 +89,11 @@ const (
 	kindAck
 	kindImportMessage
 	kindImportInbound
+
+	// Format 1 does not have these.
+	kindIdentify
+	kindHandOn
+	kindForbid // acts on an absent session
 )
 
 // claimMode says what a claim does if the session exists.
@@ -113,6 +123,9 @@ type record struct {
 	claim   *store.ClaimRequest
 	rules   *store.Rules
 
+	connection store.Connection
+	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
+
 	forwarded progress
 }
 
@@ -129,9 +142,19 @@ func (c *codec) record(r *record) {
 		number(c, &r.mode)
 		number(c, &r.serial)
 		c.claim(pointee(c, &r.claim))
+		if c.more(hasDetails(&r.claim.Connection)) {
+			c.wholeConnection(&r.claim.Connection)
+		}
 	case kindPublish, kindPublishWill:
 		number(c, &r.id)
 		c.publish(&r.msg)
+		c.forbidden(&r.forbidden)
+	case kindIdentify:
+		c.wholeConnection(&r.connection)
+	case kindHandOn, kindForbid:
+		c.text(&r.name)
+		number(c, &r.serial)
+		c.forbidden(&r.forbidden)
 	case kindForwarded:
 		c.text(&r.name)
 		number(c, &r.forwarded.stream)

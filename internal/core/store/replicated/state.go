@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -19,12 +20,15 @@ const (
 	// maxUptimeStep is how much of a gap between two blocks counts against leases. A longer gap is the fault of the
 	// log.
 	maxUptimeStep = 1500
+	// sweepPeriod is how often queues that are not full lose their expired messages.
+	sweepPeriod = 60_000
 )
 
 // state is what all nodes agree on. It depends on the blocks of the log alone: nothing that it stores may depend on
 // the order of a map or a route.Table, on a clock, or on the node that it is on.
 type state struct {
 	logID    string
+	format   uint8
 	position uint64 // of the last block
 	now      int64
 	uptime   int64  // like now, without the time in which the log stood still
@@ -35,6 +39,8 @@ type state struct {
 	sessions map[string]*session
 	groups   map[string]*group // by filter, with $share
 	retained map[string]*message
+	// unsettled are the groups whose absent members may have messages that a connected one can take.
+	unsettled map[string]*group
 
 	// Indexes.
 	byNumber      []*session // some have ended
@@ -47,12 +53,15 @@ type state struct {
 	retainedIndex store.RetainedMessages
 	queued        int64
 	queuedBytes   int64
+	earliest      sess.Earliest // of all queues
 
 	// The rest differs from node to node.
 	self    string
-	offset  int64 // the cluster's time minus the broker's
-	writer  *node // of the block that is being applied
+	offset  int64    // the cluster's time minus the broker's
+	writer  *node    // of the block that is being applied
+	dying   *session // whose will is being published, before the record of its disconnection
 	targets []target
+	scratch oneQueue
 	unsaved unsaved
 	effects effects
 }
@@ -74,6 +83,8 @@ type node struct {
 // effects are what this node has to do because of a block.
 type effects struct {
 	arrivals  []store.Arrival
+	direct    []store.Direct // of all arrivals
+	unchecked []unchecked
 	ready     []*handle
 	evicted   []*handle
 	released  []string // client identifiers
@@ -92,7 +103,7 @@ type drop struct {
 
 func newState(logID, self string) *state {
 	st := &state{
-		logID: logID, self: self, now: firstTime,
+		logID: logID, format: oldestFormat, self: self, now: firstTime,
 		sessions: map[string]*session{}, groups: map[string]*group{}, retained: map[string]*message{}, byEpoch: map[uint64]*session{},
 		deadlines:   ranking{rankOf: func(s *session) *rank { return &s.deadline }},
 		largest:     ranking{rankOf: func(s *session) *rank { return &s.size }},
@@ -126,13 +137,19 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		}
 		return false
 	}
+	if h.format > st.format {
+		st.upgrade(h.format)
+	}
+	newMinute := h.time/sweepPeriod > st.now/sweepPeriod
 	if h.time > st.now {
 		st.uptime += min(h.time-st.now, maxUptimeStep)
 		st.now = h.time
 	}
 	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
 	st.writer = n
-	st.expire()
+	if st.expire(); newMinute {
+		(*allQueues)(st).DropExpired()
+	}
 	all, one, r := reader(records), reader(nil), new(record)
 	for i := 0; len(all.b) > 0; i++ {
 		one.b, one.err, *r = all.bytes(nil), nil, record{}
@@ -143,12 +160,13 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		}
 		result(i, r, err)
 	}
+	st.settleGroups()
 	return true
 }
 
 func (st *state) apply(r *record) error {
 	s := st.byEpoch[r.epoch]
-	if s == nil && (r.epoch != 0 || r.kind >= kindDetach) {
+	if s == nil && (r.epoch != 0 || r.kind >= kindDetach && r.kind != kindForbid) {
 		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client repeats others
 			st.reportDrop(nil, r.msg, store.SessionEnded)
 		}
@@ -178,7 +196,11 @@ func (st *state) apply(r *record) error {
 	case kindEndSession:
 		return st.endAbsent(r.name)
 	case kindPublish:
-		return st.publish(r.msg, s, r.id, r.msg.QoS() > 0)
+		return st.publish(r, s, store.Inbound{}.Kind(r.msg))
+	case kindForbid:
+		if s := st.sessions[r.name]; s != nil && s.node == nil && slices.Contains(r.forbidden, s.number) {
+			st.withdraw(s, r.serial, true)
+		}
 	case kindExpireRetained:
 		if m := st.retained[r.name]; m != nil && m.serial == r.serial {
 			st.reportDrop(nil, m.publish, store.Expired)
@@ -203,8 +225,13 @@ func (st *state) applyToSession(s *session, r *record) {
 		}
 		st.release(s, st.now-r.age)
 	case kindPublishWill:
-		s.will = &store.Will{Msg: r.msg}
-		st.publishWill(s)
+		s.will, st.dying = nil, s
+		_ = st.publish(&record{msg: r.msg, forbidden: r.forbidden}, nil, st.irreplaceable()) // it cannot be refused
+		st.dying = nil
+	case kindIdentify:
+		s.connection, s.reader = r.connection, nil
+	case kindHandOn:
+		st.withdraw(s, r.serial, len(r.forbidden) > 0)
 	case kindDropWill:
 		s.will = nil
 	case kindSubscribe:
@@ -218,7 +245,7 @@ func (st *state) applyToSession(s *session, r *record) {
 	case kindQueueRetained:
 		if m := st.retained[r.name]; m != nil {
 			r.options.qos = min(r.options.qos, m.publish.QoS())
-			st.enqueueAll(m, []target{{s, r.options}}, false)
+			st.enqueueAll(m, []target{{s, r.options}}, sess.Unanswered)
 		}
 	case kindImportMessage:
 		st.push(s, st.newMessage(r.msg, st.now-r.age), r.options)
@@ -230,7 +257,7 @@ func (st *state) applyToSession(s *session, r *record) {
 			s.inflight[r.serial] = flight{id: f.id}
 		}
 	case kindAck:
-		st.acknowledge(s, r.serial)
+		st.unreference(st.take(s, r.serial).message)
 	case kindPubrel:
 		delete(s.inbound, r.id)
 	case kindImportInbound:

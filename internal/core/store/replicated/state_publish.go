@@ -1,14 +1,13 @@
 package replicated
 
 import (
-	"cmp"
+	"math"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // message is kept once, for all queues that have it and as a retained message.
@@ -19,6 +18,8 @@ type message struct {
 	references int32
 	unsavedAt  int32 // its index in unsaved.messages, unless it is saved
 	saved      bool
+	changed    bool     // since it was saved
+	forbidden  []uint64 // see record; only for the messages of shared subscriptions
 }
 
 // target is a session that a message is queued for.
@@ -33,6 +34,18 @@ func (st *state) newMessage(p *packet.Publish, at int64) *message {
 }
 
 func (st *state) localSecond(at int64) uint32 { return uint32((at - st.offset) / 1000) }
+
+// deadline is session.Deadline by the cluster's clock, see state.second.
+func (m *message) deadline() uint32 {
+	expiry, expires := m.publish.Expiry()
+	if !expires {
+		return 0
+	}
+	return uint32(min(max(1, (m.at-firstTime+999)/1000+int64(expiry)), math.MaxUint32))
+}
+
+// second returns the cluster's time in seconds.
+func (st *state) second() uint32 { return uint32((st.now - firstTime) / 1000) }
 
 func (m *message) size() int { return int(store.MessageSize(m.publish)) }
 
@@ -57,31 +70,31 @@ func (st *state) unreference(m *message) {
 	}
 }
 
-// publish gives a message to the subscriptions that exist at its place in the log. from is nil unless a client has
-// published it, and id is 0 unless it has QoS 2.
-func (st *state) publish(p *packet.Publish, from *session, id uint16, mayRefuse bool) error {
-	a := store.Arrival{Msg: p, Queued: st.rules.QueueQoS0}
+// publish gives the message of a record to the subscriptions that exist at its place in the log. from is nil unless a
+// client has published it.
+func (st *state) publish(r *record, from *session, kind sess.Kind) error {
+	p := r.msg
+	a := store.Arrival{Msg: p, Logged: true}
 	if from != nil {
 		a.Publisher = from.clientID
 	}
 	st.targets = st.targets[:0]
-	matched := st.match(&a, from)
-	defer clear(st.targets)
-	checked := mayRefuse && st.rules.Queue.Policy == sess.Refuse
-	if checked {
-		if err := st.refusal(p); err != nil {
-			return err
-		}
+	matched, shared := st.match(&a, from, r.forbidden)
+	if err := st.refusal(p, kind); err != nil {
+		return err
 	}
-	if from != nil && id != 0 {
-		put(&from.inbound, id, struct{}{})
+	if from != nil && r.id != 0 {
+		put(&from.inbound, r.id, struct{}{})
 		st.unsaved.session(from)
 	}
 	m := st.newMessage(p, st.now)
+	if shared {
+		m.forbidden = r.forbidden
+	}
 	if p.Retain() && !st.rules.NoRetain {
 		st.retain(m)
 	}
-	st.enqueueAll(m, st.targets, checked)
+	st.enqueueAll(m, st.targets, kind)
 	st.effects.arrivals = append(st.effects.arrivals, a)
 	if !matched && !p.Retain() {
 		return store.ErrUnmatched
@@ -89,89 +102,55 @@ func (st *state) publish(p *packet.Publish, from *session, id uint16, mayRefuse 
 	return nil
 }
 
-// match fills st.targets and a.Members, and reports whether any subscription matches.
-func (st *state) match(a *store.Arrival, from *session) (matched bool) {
-	found := st.matches.Find(a.Msg.Topic())
+// match fills st.targets, a.Direct and a.Members. It reports whether any subscription matches, and whether a shared one
+// does.
+func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (matched, shared bool) {
+	found, direct := st.matches.Find(a.Msg.Topic()), len(st.effects.direct)
 	var groups []*group
-	for _, sub := range found.Subs {
-		s, ids := sub.To.session, found.More[sub.To]
-		switch {
-		case s == nil:
-			groups = append(groups, sub.To.group)
+	for i := range found.Subs {
+		s := found.Subs[i].To.session
+		if s == nil {
+			groups = append(groups, found.Subs[i].To.group)
 			continue
-		case s.ended, s == from && sub.Opts&route.NoLocal != 0: // [MQTT-3.8.3-3]
+		}
+		sub, ids := found.For(&found.Subs[i], s == from)
+		if sub == nil || s.ended || s.isIn(forbidden) {
 			continue
-		case s == from:
-			if own, ok := found.Own[sub.To]; ok {
-				sub, ids = own.Sub, own.IDs
-			}
 		}
 		matched = true
-		o := newOptions(a.Msg, packet.QoS(sub.QoS), sub.ID, sub.Opts&route.RetainAsPublished != 0)
+		o := newOptions(a.Msg, sub)
 		if len(ids) > 1 {
 			o.subID, o.subIDs = 0, new(slices.Sorted(slices.Values(ids)))
 		}
-		if o.qos > 0 || st.rules.QueueQoS0 {
+		if sub.Queues(uint8(a.Msg.QoS()), st.rules.QueueQoS0) {
 			st.targets = append(st.targets, target{s, o})
+		} else if h := s.handle; h != nil {
+			x := store.Direct{To: h.sink, SubIDs: o.subIDs, Tail: h.Tail(), SubID: o.subID, Flags: o.flags}
+			st.effects.direct = append(st.effects.direct, x)
 		}
 	}
-	slices.SortFunc(groups, func(a, b *group) int { return cmp.Compare(a.name, b.name) })
+	a.Direct = st.effects.direct[direct:]
+	slices.SortFunc(groups, byName)
 	for _, g := range groups {
-		switch t := st.pickMember(g, a.Msg, a.Publisher); {
+		switch t := st.pickMember(g, &choice{publish: a.Msg, publisher: a.Publisher, forbidden: forbidden}); {
 		case t.options.qos > 0:
 			st.targets = append(st.targets, t)
-		case t.session.node == nil:
+		case t.session == nil || t.session.node == nil:
 			st.reportDrop(nil, a.Msg, store.NoMember)
 		case t.session.handle != nil:
 			a.Members = append(a.Members, g.member(t.session))
 		}
 	}
-	return matched || len(groups) > 0
+	return matched || len(groups) > 0, len(groups) > 0
 }
 
-func newOptions(p *packet.Publish, granted packet.QoS, subID uint32, retainAsPublished bool) deliveryOptions {
-	o := deliveryOptions{qos: min(p.QoS(), granted), subID: subID} // [MQTT-3.8.4-8]
-	if p.Retain() && retainAsPublished {                           // [MQTT-3.3.1-13]
+func newOptions(p *packet.Publish, sub *route.Sub[*subscriber]) deliveryOptions {
+	q, retain := sub.Sends(uint8(p.QoS()), p.Retain())
+	o := deliveryOptions{qos: packet.QoS(q), subID: sub.ID}
+	if retain {
 		o.flags = store.Retain
 	}
 	return o
-}
-
-func (st *state) pickMember(g *group, p *packet.Publish, publisher string) target {
-	s := g.pick(st.rules.Shared, &g.turn, publisher)
-	st.unsaved.groups[g.name] = struct{}{}
-	sub := s.subs[g.name]
-	o := newOptions(p, sub.Options.QoS(), sub.ID, sub.Options.RetainAsPublished())
-	o.flags |= store.Shared
-	o.group = g.tag
-	return target{s, o}
-}
-
-// redistribute gives a message of an ended session to another member of the group that it came through.
-func (st *state) redistribute(e entry, groups []*group) {
-	m := e.message
-	for _, g := range groups {
-		if cmp.Or(e.group, g.tag) == g.tag && topic.Match(g.filter.Filter, string(m.publish.Topic())) {
-			st.enqueueAll(m, []target{st.pickMember(g, m.publish, "")}, false)
-			return
-		}
-	}
-	st.reportDrop(nil, m.publish, store.NoMember)
-}
-
-// refusal returns an error if an absent client in st.targets has no room for the message.
-func (st *state) refusal(p *packet.Publish) error {
-	limits, size := &st.rules.Queue, int(store.MessageSize(p))
-	for _, t := range st.targets {
-		switch s := t.session; {
-		case s.node != nil:
-		case limits.Full(s.queue.messages, s.queue.bytes, size):
-			return &store.QuotaError{ClientID: s.clientID}
-		case limits.Over(st.queued, st.queuedBytes, size):
-			return &store.QuotaError{ClientID: s.clientID, Total: true}
-		}
-	}
-	return nil
 }
 
 // retain replaces or removes the retained message of a topic. [MQTT-3.3.1-5] [MQTT-3.3.1-6] [MQTT-3.3.1-7]

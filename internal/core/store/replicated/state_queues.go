@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"iter"
 	"math/bits"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -13,6 +14,8 @@ type queue struct {
 	entries         []entry // the first one has a message
 	first           uint64  // the serial of entries[0]; those of the others follow
 	messages, bytes int
+	shared          int32 // messages of shared subscriptions
+	earliest        sess.Earliest
 }
 
 type entry struct {
@@ -25,7 +28,7 @@ type deliveryOptions struct {
 	subID  uint32
 	qos    packet.QoS
 	flags  uint8
-	group  uint16 // the tag of the shared subscription; 0: unknown
+	group  uint32 // see group.owns
 }
 
 // flight is a message whose packet identifier the next connection has to use. It has no message after its PUBREC.
@@ -37,35 +40,110 @@ type flight struct {
 func (q *queue) end() uint64 { return q.first + uint64(len(q.entries)) }
 
 func (e *entry) delivery(serial uint64) store.Delivery {
-	return store.Delivery{Msg: e.message.publish, LSN: serial, SubIDs: e.subIDs, SubID: e.subID, QoS: e.qos, Flags: e.flags}
+	return store.Delivery{Msg: e.message.publish, LSN: serial, SubIDs: e.subIDs, SubID: e.subID, Group: e.group, QoS: e.qos, Flags: e.flags}
 }
 
-// enqueueAll queues a message within the limits. The result does not depend on the order of the sessions. checked
-// means that the message was not refused for lack of room, so absent clients must get it.
-func (st *state) enqueueAll(m *message, to []target, checked bool) {
-	limits, size := &st.rules.Queue, m.size()
-	allFull := limits.Over(st.queued, st.queuedBytes, size)
-	for _, t := range to {
-		switch s := t.session; {
-		case limits.Policy == sess.DropOldest:
-			for s.queue.messages > 0 && limits.Full(s.queue.messages, s.queue.bytes, size) {
-				st.dropOldest(s)
-			}
-		case checked && s.node == nil:
-		case limits.Full(s.queue.messages, s.queue.bytes, size), allFull && s.node == nil:
-			st.reportDrop(s, m.publish, store.QueueFull)
-			continue
+// refusal returns the error for the publisher of a message for st.targets, if there is one. Its effects do not depend
+// on the order of the sessions.
+func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
+	limits := &st.rules.Queue
+	if !limits.MayRefuse(kind) {
+		return nil
+	}
+	o := st.offer(p, kind)
+	for _, t := range st.targets {
+		o.Absent = t.session.node == nil
+		if refused, total := limits.Refuses(st.queueOf(t.session), o); refused && err == nil {
+			err = &store.QuotaError{ClientID: t.session.clientID, Total: total}
 		}
-		st.push(t.session, m, t.options)
 	}
-	for limits.Policy == sess.DropOldest && st.queued > 1 && limits.Over(st.queued-1, st.queuedBytes, 0) {
-		st.dropOldest(st.largest.first())
+	return err
+}
+
+func (st *state) offer(p *packet.Publish, kind sess.Kind) sess.Offer {
+	size := int(store.MessageSize(p))
+	return sess.Offer{Size: size, Kind: kind, AllFull: st.rules.Queue.AllFull((*allQueues)(st), size, kind)}
+}
+
+// enqueueAll queues a message within the limits. The result does not depend on the order of the sessions.
+func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
+	limits, o := &st.rules.Queue, st.offer(m.publish, kind)
+	for _, t := range to {
+		if o.Absent = t.session.node == nil; st.format == 1 {
+			st.shrinkInFormat1(t.session, o.Size)
+		}
+		if limits.Admit(st.queueOf(t.session), o) {
+			st.push(t.session, m, t.options)
+		} else {
+			st.reportDrop(t.session, m.publish, store.QueueFull)
+		}
+	}
+	limits.Trim((*allQueues)(st))
+}
+
+// oneQueue implements session.Queue.
+type oneQueue struct {
+	*state
+	s *session
+}
+
+// queueOf returns the queue of a session. It is valid until the next call.
+func (st *state) queueOf(s *session) *oneQueue {
+	st.scratch = oneQueue{st, s}
+	return &st.scratch
+}
+
+func (q *oneQueue) Fill() (messages, bytes int) { return q.s.queue.messages, q.s.queue.bytes }
+
+func (q *oneQueue) DropOldest() { q.drop(q.s, q.s.queue.first, store.QueueFull) }
+
+func (q *oneQueue) DropExpired() {
+	x, now := &q.s.queue, q.second()
+	if q.format == 1 || !x.earliest.Reset(now) {
+		return
+	}
+	for serial, e := range x.all() {
+		if x.earliest.Sift(e.message.deadline(), now) {
+			q.drop(q.s, serial, store.Expired)
+		}
 	}
 }
 
-func (st *state) dropOldest(s *session) {
-	m := st.remove(s, s.queue.first).message
-	st.reportDrop(s, m.publish, store.QueueFull)
+// allQueues implements session.Queues.
+type allQueues state
+
+func (a *allQueues) Fill() (messages, bytes int64) { return a.queued, a.queuedBytes }
+
+func (a *allQueues) DropOldest() bool {
+	s := a.largest.first()
+	(*state)(a).drop(s, s.queue.first, store.QueueFull)
+	return true
+}
+
+func (a *allQueues) DropExpired() {
+	if st := (*state)(a); st.format > 1 && st.earliest.Reset(st.second()) {
+		for _, s := range st.byNumber {
+			st.queueOf(s).DropExpired()
+			st.earliest.Add(uint32(s.queue.earliest))
+		}
+	}
+}
+
+// all yields the entries with their serials. The caller may remove and add entries meanwhile, and does not get the new
+// ones.
+func (q *queue) all() iter.Seq2[uint64, entry] {
+	return func(yield func(uint64, entry) bool) {
+		for serial, end := q.first, q.end(); serial < end; serial = max(serial+1, q.first) {
+			if e := q.entries[serial-q.first]; e.message != nil && !yield(serial, e) {
+				return
+			}
+		}
+	}
+}
+
+func (st *state) drop(s *session, serial uint64, why store.Reason) {
+	m := st.remove(s, serial).message
+	st.reportDrop(s, m.publish, why)
 	st.unreference(m)
 }
 
@@ -73,10 +151,12 @@ func (st *state) push(s *session, m *message, o deliveryOptions) {
 	st.unsaved.entry(s, s.queue.end())
 	s.queue.entries = append(s.queue.entries, entry{m, o})
 	st.reference(m)
-	st.count(s, +1, m.size())
-	if h := s.handle; h != nil && !h.notified {
-		h.notified = true
-		st.effects.ready = append(st.effects.ready, h)
+	st.count(s, +1, &entry{m, o})
+	if h := s.handle; h != nil {
+		if h.tail.Store(s.queue.end()); !h.notified {
+			h.notified = true
+			st.effects.ready = append(st.effects.ready, h)
+		}
 	}
 }
 
@@ -93,17 +173,27 @@ func (st *state) remove(s *session, serial uint64) (e entry) {
 	if len(q.entries) == 0 {
 		q.entries = nil
 	}
-	size := e.message.size()
 	st.unsaved.entry(s, serial)
-	st.count(s, -1, -size)
-	if h := s.handle; h != nil && serial < h.next {
-		h.taken, h.takenBytes = h.taken-1, h.takenBytes-size
+	st.count(s, -1, &e)
+	if h := s.handle; h != nil {
+		if delete(h.leaving, serial); serial < h.next {
+			h.taken, h.takenBytes = h.taken-1, h.takenBytes-e.message.size()
+		}
 	}
 	return e
 }
 
-func (st *state) count(s *session, messages, bytes int) {
-	q := &s.queue
+// count adds an entry to the indexes, or removes it if messages is -1.
+func (st *state) count(s *session, messages int, e *entry) {
+	q, bytes := &s.queue, messages*e.message.size()
+	if e.flags&store.Shared != 0 {
+		q.shared += int32(messages)
+	}
+	if messages > 0 {
+		deadline := e.message.deadline()
+		q.earliest.Add(deadline)
+		st.earliest.Add(deadline)
+	}
 	q.messages, q.bytes = q.messages+messages, q.bytes+bytes
 	st.queued, st.queuedBytes = st.queued+int64(messages), st.queuedBytes+int64(bytes)
 	st.largest.set(s, -int64(bits.Len64(store.QueueWeight(q.messages, q.bytes)))) // by powers of two, which change rarely
@@ -118,13 +208,4 @@ func (st *state) sent(s *session, serial uint64, id uint16, q packet.QoS) {
 	if e := st.remove(s, serial); e.message != nil || q == 2 {
 		put(&s.inflight, serial, flight{e, id})
 	}
-}
-
-func (st *state) acknowledge(s *session, serial uint64) {
-	if f, ok := s.inflight[serial]; ok {
-		delete(s.inflight, serial)
-		st.unreference(f.message)
-		return
-	}
-	st.unreference(st.remove(s, serial).message)
 }

@@ -3,13 +3,13 @@ package replicated
 import (
 	"cmp"
 	"errors"
-	"math"
 	"slices"
 
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-const neverExpires = math.MaxUint32
+const neverExpires = sess.NeverExpires
 
 var (
 	errSessionExists = errors.New("the session exists")
@@ -33,20 +33,28 @@ type session struct {
 	// These are zero while the client is absent. Each connection has a new epoch, and records with an older one have no
 	// effect. So a node that was paused or cut off cannot change a session that it has lost. The first epoch of a
 	// session is its number.
-	epoch      uint64
-	node       *node
-	connection store.Connection
+	epoch uint64
+	node  *node
+
+	connection store.Connection // the last one; zero if it is not known
 
 	ended          bool
 	deadline, size rank
 	subscriber     subscriber
 
 	// The rest differs from node to node.
-	handle  *handle // nil unless the client is connected to this process
+	handle  *handle       // nil unless the client is connected to this process
+	reader  *store.Reader // nil until it is needed
 	changes *sessionChanges
 }
 
 func byNumber(s *session, number uint64) int { return cmp.Compare(s.number, number) }
+
+// isIn reports whether the session is in an ordered list of numbers.
+func (s *session) isIn(numbers []uint64) bool {
+	_, found := slices.BinarySearch(numbers, s.number)
+	return found
+}
 
 func (st *state) addSession(s *session) {
 	s.subscriber.session = s
@@ -88,11 +96,14 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 	}
 	s.user = cmp.Or(r.User, s.user)
 	s.expiry, s.since, s.will = r.Expiry, st.now, r.Will // [MQTT-3.1.3-9]
-	s.epoch, s.claimed, s.node, s.connection = epoch, epoch, st.writer, r.Connection
+	s.epoch, s.claimed, s.node, s.connection, s.reader = epoch, epoch, st.writer, r.Connection, nil
 	st.byEpoch[epoch] = s
 	st.deadlines.set(s, 0)
 	for filter := range s.subs {
 		st.listen(s.node, filter, +1)
+		if g := st.groups[filter]; g != nil {
+			st.unsettle(g)
+		}
 	}
 	st.unsaved.session(s)
 	return nil
@@ -102,6 +113,7 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 func (st *state) release(s *session, at int64) {
 	st.disconnect(s, at)
 	st.settle(s)
+	st.leaveGroups(s)
 }
 
 func (st *state) disconnect(s *session, at int64) {
@@ -109,7 +121,9 @@ func (st *state) disconnect(s *session, at int64) {
 		st.listen(s.node, filter, -1)
 	}
 	delete(st.byEpoch, s.epoch)
-	s.epoch, s.node, s.connection, s.handle, s.since = 0, nil, store.Connection{}, nil, at
+	if s.epoch, s.node, s.handle, s.since = 0, nil, nil, at; st.format == 1 {
+		s.connection, s.reader = store.Connection{}, nil
+	}
 	st.effects.released = append(st.effects.released, s.clientID)
 }
 
@@ -129,43 +143,43 @@ func (st *state) releaseAll(n *node) {
 	}
 	for _, s := range all { // afterwards, so that shared subscriptions do not choose one of the others
 		st.settle(s)
+		st.leaveGroups(s)
 	}
 }
 
 // settle does what is due for an absent client, and schedules the rest.
 func (st *state) settle(s *session) {
 	st.unsaved.session(s)
-	if s.expiry != neverExpires && s.after(s.expiry) <= st.now { // [MQTT-4.1.0-2]
+	willDue, endDue := s.timers().Due(st.now)
+	if endDue {
 		if s.expiry > 0 && st.writer.name == st.self {
 			st.effects.expired++
 		}
 		st.end(s)
 		return
 	}
-	if s.will != nil && s.after(s.will.Delay) <= st.now {
+	if willDue {
 		st.publishWill(s)
 	}
 	st.schedule(s)
 }
 
-func (s *session) after(seconds uint32) int64 { return s.since + 1000*int64(seconds) }
-
-func (st *state) schedule(s *session) {
-	switch {
-	case s.will != nil:
-		st.deadlines.set(s, s.after(min(s.will.Delay, s.expiry)))
-	case s.expiry != neverExpires:
-		st.deadlines.set(s, s.after(s.expiry))
-	default:
-		st.deadlines.set(s, 0)
+func (s *session) timers() sess.Timers {
+	t := sess.Timers{End: sess.EndAt(s.since, 1000, s.expiry)}
+	if s.will != nil {
+		t.Will = sess.WillAt(s.since, 1000, s.will.Delay, s.expiry)
 	}
+	return t
 }
+
+func (st *state) schedule(s *session) { st.deadlines.set(s, s.timers().Next()) }
 
 // publishWill publishes and removes the will. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
 func (st *state) publishWill(s *session) {
 	if w := s.will; w != nil {
 		s.will = nil
-		_ = st.publish(w.Msg, nil, 0, false) // it cannot be refused
+		_ = st.publish(&record{msg: w.Msg}, nil, st.irreplaceable()) // it cannot be refused
+		st.noteUnchecked(w.Msg)
 	}
 }
 
@@ -196,7 +210,7 @@ func (st *state) end(s *session) {
 	var left []entry
 	for _, serial := range sortedKeys(s.inflight) {
 		if e := s.inflight[serial].entry; e.message != nil {
-			if e.qos == 2 { // [MQTT-4.8.2-5]
+			if (sess.Holder{Ended: true}).Fate(e.qos, true) == sess.Stays {
 				e.flags &^= store.Shared
 			}
 			left = append(left, e)
@@ -209,10 +223,10 @@ func (st *state) end(s *session) {
 	for _, e := range left {
 		if e.flags&store.Shared == 0 {
 			st.reportDrop(s, e.message.publish, store.SessionEnded)
+			st.unreference(e.message)
 		} else {
-			st.redistribute(e, groups)
+			st.handOn(e, groups)
 		}
-		st.unreference(e.message)
 	}
 	st.publishWill(s)
 }

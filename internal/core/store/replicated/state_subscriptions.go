@@ -1,7 +1,6 @@
 package replicated
 
 import (
-	"hash/crc32"
 	"slices"
 	"strings"
 
@@ -22,13 +21,13 @@ type listener struct {
 	group *group
 }
 
-// group is a shared subscription. It takes the place of route.Group, whose choice depends on the history of the table.
+// group is a shared subscription. It takes the place of route.Group, whose order depends on the history of the table.
 type group struct {
 	name    string       // the filter with $share
 	filter  topic.Filter // and without
 	members []*session   // ordered by number
 	turn    uint64
-	tag     uint16 // a hash of the name that is not 0
+	tag     uint32 // see route.Tag
 
 	subscriber subscriber
 	listener   listener
@@ -49,26 +48,32 @@ func (st *state) subscribe(s *session, sub store.Sub) {
 		if i, is := slices.BinarySearchFunc(g.members, s.number, byNumber); !is {
 			g.members = slices.Insert(g.members, i, s)
 		}
+		st.unsettle(g)
 		return
 	}
-	x := route.Sub[*subscriber]{To: &s.subscriber, ID: sub.ID, QoS: uint8(sub.Options.QoS())}
+	st.subscribers.Subscribe(f, s.routeSub(sub), !replaces)
+	if !replaces {
+		st.listen(s.node, sub.Filter, +1)
+	}
+}
+
+// routeSub returns a subscription as package route has it.
+func (s *session) routeSub(sub store.Sub) route.Sub[*subscriber] {
+	x := route.Sub[*subscriber]{To: &s.subscriber, ID: sub.ID, QoS: uint8(sub.Options.QoS()), Opts: route.Durable}
 	if sub.Options.NoLocal() {
 		x.Opts |= route.NoLocal
 	}
 	if sub.Options.RetainAsPublished() {
 		x.Opts |= route.RetainAsPublished
 	}
-	st.subscribers.Subscribe(f, x, !replaces)
-	if !replaces {
-		st.listen(s.node, sub.Filter, +1)
-	}
+	return x
 }
 
 // group returns a shared subscription, and creates it if necessary.
 func (st *state) group(name string, f topic.Filter) *group {
 	g := st.groups[name]
 	if g == nil {
-		g = &group{name: name, filter: topic.Filter{Filter: f.Filter}, tag: max(1, uint16(checksum([]byte(name))))}
+		g = &group{name: name, filter: topic.Filter{Filter: f.Filter}, tag: route.Tag(f)}
 		g.subscriber.group, g.listener.group = g, g
 		st.groups[name] = g
 		st.unsaved.groups[name] = struct{}{}
@@ -94,6 +99,7 @@ func (st *state) unsubscribe(s *session, filter string) {
 		i, _ := slices.BinarySearchFunc(g.members, s.number, byNumber)
 		if g.members = slices.Delete(g.members, i, i+1); len(g.members) == 0 {
 			delete(st.groups, filter)
+			delete(st.unsettled, filter)
 			st.unsaved.groups[filter] = struct{}{}
 			st.subscribers.Unsubscribe(g.filter, &g.subscriber)
 			st.listeners.Unsubscribe(g.filter, &g.listener)
@@ -115,36 +121,4 @@ func (st *state) listen(n *node, filter string, change int) {
 	case change:
 		st.listeners.Subscribe(topic.Filter{Filter: filter}, route.Sub[*listener]{To: &n.listener}, true)
 	}
-}
-
-// pick chooses the member that gets a message, and advances turn. It prefers members that are connected.
-func (g *group) pick(strategy route.Strategy, turn *uint64, publisher string) *session {
-	n, start := uint64(len(g.members)), *turn
-	*turn++
-	inTurn := false
-	switch {
-	case strategy == route.Sticky && publisher != "":
-		start = uint64(crc32.ChecksumIEEE([]byte(publisher)))
-	case strategy == route.Random:
-		start = start * 0x9E3779B97F4A7C15 >> 32
-	default:
-		inTurn = true
-	}
-	best := g.members[start%n]
-	for i := uint64(1); i < n && (best.node == nil || strategy == route.LeastInflight); i++ {
-		if s := g.members[(start+i)%n]; s.node != nil && (best.node == nil || s.load() < best.load()) {
-			if best = s; inTurn {
-				*turn = start + i + 1
-			}
-		}
-	}
-	return best
-}
-
-func (s *session) load() int { return s.queue.messages + len(s.inflight) }
-
-// member describes how a member gets a message with QoS 0.
-func (g *group) member(s *session) store.Member {
-	sub := s.subs[g.name]
-	return store.Member{ClientID: s.clientID, SubID: sub.ID, Retain: sub.Options.RetainAsPublished()}
 }

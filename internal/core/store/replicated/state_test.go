@@ -45,7 +45,7 @@ func newReplica(name string) *replica { return &replica{newState("log", name), m
 
 // next returns the header of a node's next block.
 func (r *replica) next(node string, later int64) header {
-	h := header{node: node, incarnation: 1, number: 1, time: r.now + later}
+	h := header{format: format, node: node, incarnation: 1, number: 1, time: r.now + later}
 	if n := r.node(node); n != nil {
 		h.number = n.lastBlock + 1
 	}
@@ -92,9 +92,11 @@ func randomRecord(r *rand.Rand, st *state) record {
 	id, name := fmt.Sprint("c", r.IntN(8)), oneOf(r, "a", "a/b", "a/c", "b")
 	filter := oneOf(r, "", "", "$share/g/", "$share/h/") + oneOf(r, "#", "a/#", "a/+", "a/b", "+")
 	m := packet.Message{Topic: name, QoS: packet.QoS(r.IntN(3)), Retain: r.IntN(5) == 0, Payload: []byte(strings.Repeat("x", r.IntN(4)*20))}
+	m.HasExpiry, m.Expiry = r.IntN(3) == 0, uint32(r.IntN(10))
 	x := record{
-		kind: oneOf(r, kindPublish, kindPublish, kindSubscribe, kindClaim, kindAck, kind(1+r.IntN(int(kindImportInbound))), kindSent),
-		msg:  publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), expiry: oneOf[uint32](r, 0, 3, neverExpires),
+		kind: oneOf(r, kindPublish, kindPublish, kindSubscribe, kindClaim, kindAck, kind(1+r.IntN(int(kindForbid))), kindSent,
+			kindDetach, kindHandOn),
+		msg: publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), expiry: oneOf[uint32](r, 0, 3, neverExpires),
 		armed: r.IntN(2) == 0, mode: claimMode(r.IntN(3)), options: deliveryOptions{qos: m.QoS}, filters: []string{filter},
 		subs: []store.Sub{{Filter: filter, ID: uint32(r.IntN(4)), Options: packet.SubOptions(r.IntN(3) | r.IntN(4)<<2)}},
 		rules: &store.Rules{
@@ -106,6 +108,11 @@ func randomRecord(r *rand.Rand, st *state) record {
 	x.claim.Will = oneOf(r, nil, &store.Will{Msg: x.msg, Delay: uint32(r.IntN(3))})
 	if s := st.sessions[id]; s != nil {
 		x.epoch, x.serial = s.epoch, s.queue.first+uint64(r.IntN(6))-2
+	}
+	x.connection = oneOf(r, store.Connection{}, store.Connection{Username: "u"}, store.Connection{Granted: true, Grant: "g"})
+	x.claim.Connection = x.connection
+	if s := st.sessions[fmt.Sprint("c", r.IntN(24))]; s != nil {
+		x.forbidden = []uint64{s.number}
 	}
 	if x.kind == kindClaim {
 		x.serial = st.serial
@@ -180,7 +187,8 @@ func TestSharedSubscriptionsPreferConnectedMembers(t *testing.T) {
 	} {
 		got, turn := "", uint64(0)
 		for range 6 {
-			got += g.pick(strategy, &turn, "publisher").clientID
+			st := state{format: format, rules: store.Rules{Shared: strategy}}
+			got += st.pick(&g, &turn, &choice{publish: publishOf(packet.Message{Topic: "t"}), publisher: "publisher"}).clientID
 		}
 		if !slices.Contains(want, got) {
 			t.Errorf("strategy %d picks %s, want one of %q", strategy, got, want)

@@ -38,7 +38,8 @@ var (
 
 // writer collects the records of this node in blocks, and keeps each block until the node has applied it.
 type writer struct {
-	wake chan struct{} // buffered, for one wake-up
+	wake   chan struct{} // buffered, for one wake-up
+	format func() uint8  // is called with the lock, so that it covers all records that were added
 
 	mu          sync.Mutex
 	incarnation uint64
@@ -171,7 +172,7 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
 		w.blocks = append(w.blocks, &block{urgent: true})
 	}
-	for w.inFlight < min(maxInFlight, len(w.blocks)) {
+	for h.format = w.format(); w.inFlight < min(maxInFlight, len(w.blocks)); {
 		b := w.blocks[w.inFlight]
 		if joining := w.numbered == 1 && w.inFlight == 1; joining || !b.urgent && !o.tick && w.inFlight == len(w.blocks)-1 {
 			break

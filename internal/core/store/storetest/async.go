@@ -4,6 +4,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -134,10 +135,35 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 		in.WillOf = h.inner
 	}
 	l := late{e, c}
-	if done, err := e.inner.Publish(m, own, in, l, tok); done {
+	switch done, err := e.inner.Publish(m, own, in, l, tok); {
+	case err == store.ErrMemberEnded:
+		return true, err
+	case done:
 		l.Done(tok, err)
 	}
 	return false, nil
+}
+
+// HandOn implements store.Engine.
+func (e *Engine) HandOn(from store.Session, moves []store.Move) {
+	HandOnUnwrapped(e.inner, from, moves, func(s store.Session) store.Session { return s.(*handle).inner })
+}
+
+// HandOnUnwrapped calls HandOn for an engine that wraps the sessions of another one.
+func HandOnUnwrapped(inner store.Engine, from store.Session, moves []store.Move, unwrap func(store.Session) store.Session) {
+	if from != nil {
+		from = unwrap(from)
+	}
+	own := slices.Clone(moves)
+	for i := range own {
+		if to := &own[i].To; to.To != nil {
+			to.To = unwrap(to.To)
+		}
+	}
+	inner.HandOn(from, own)
+	for i := range own {
+		moves[i].Done = own[i].Done
+	}
 }
 
 // Claim implements store.Engine.
@@ -264,7 +290,15 @@ func (h *handle) Detach(expiry uint32, armed bool, c store.Completer, tok uint64
 }
 
 // SharedDeliveries implements store.Session.
-func (h *handle) SharedDeliveries() []store.Delivery { return h.inner.SharedDeliveries() }
+func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) ([]store.Delivery, uint64) {
+	return h.inner.SharedDeliveries(want, from)
+}
+
+// Identify implements store.Session.
+func (h *handle) Identify(c store.Connection) { h.inner.Identify(c) }
+
+// Tail implements store.Session.
+func (h *handle) Tail() uint64 { return h.inner.Tail() }
 
 // End implements store.Session.
 func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {

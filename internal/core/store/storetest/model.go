@@ -103,7 +103,7 @@ func (m *model) publish() {
 			continue
 		}
 		t := p.c.target()
-		if w.shared = m.r.IntN(4) == 0; w.shared {
+		if w.shared = m.r.IntN(4) == 0 && !isRetained; w.shared { // for a topic that comes again, a cluster would leave the group
 			t.Flags = store.Shared
 		}
 		to, peers = append(to, t), append(peers, p)

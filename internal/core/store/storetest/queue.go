@@ -382,12 +382,27 @@ func (k *kit) halfShared() *client {
 	return a
 }
 
+// testSharedDeliveries checks that messages move from the middle of one queue to the end of another.
 func testSharedDeliveries(k *kit) {
-	a := k.halfShared()
-	if got := topics(a.s.SharedDeliveries()); !slices.Equal(got, []string{"t/2", "t/4"}) {
-		k.Errorf("Shared returns %q, want t/2 and t/4", got)
+	a, b, ended := k.halfShared(), k.session("b"), k.session("ended")
+	ended.s.End(nil, 0)
+	if some, _ := a.s.SharedDeliveries(func(uint32) bool { return false }, 0); len(some) != 0 {
+		k.Errorf("SharedDeliveries returns %q, which are not wanted", topics(some))
 	}
-	a.expect("they stay in the queue", 0, "t/1", "t/2", "t/3", "t/4", "t/5")
+	some, next := a.s.SharedDeliveries(func(uint32) bool { return true }, 0)
+	if got := topics(some); !slices.Equal(got, []string{"t/2", "t/4"}) || next != 0 {
+		k.Fatalf("SharedDeliveries returns %q and %d, want t/2, t/4 and 0", got, next)
+	}
+	moves := []store.Move{{Delivery: some[0], To: b.target()}, {Delivery: some[1], To: ended.target()}}
+	if k.e.HandOn(a.s, moves); !moves[0].Done || moves[1].Done {
+		k.Errorf("the moves to a session and to one that has ended are done: %v and %v", moves[0].Done, moves[1].Done)
+	}
+	again := []store.Move{{Delivery: some[0], To: b.target()}}
+	if k.e.HandOn(a.s, again); again[0].Done {
+		k.Errorf("a message moves twice")
+	}
+	a.expect("the others stay in the queue", 0, "t/1", "t/3", "t/4", "t/5")
+	b.expect("it has moved", 0, "t/2")
 }
 
 // testEnd checks that End discards the queue, but returns the messages from shared subscriptions in order.

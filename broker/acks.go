@@ -1,0 +1,154 @@
+package broker
+
+import (
+	"fmt"
+
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// onAck handles a PUBACK, PUBREC, PUBREL or PUBCOMP.
+func (c *conn) onAck(t *worker, typ packet.Type, b []byte, hdr int) error {
+	id, code, err := packet.ParseAck(b, hdr, c.ver)
+	if err != nil {
+		return c.failMalformed(t, b, err)
+	}
+	if typ == packet.PUBREL {
+		return c.onPubrel(t, id)
+	}
+	s := c.s
+	s.mu.Lock()
+	r := s.out.Acked(typ, id, code)
+	waits := r.Done && (s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil ||
+		s.store != nil && (s.storeHasMore || s.storeReady.Load()))
+	if r.Done && s.member {
+		s.updateLoad()
+	}
+	held := false
+	if s.store != nil && r.Slot.Flags&qos.Durable != 0 {
+		switch {
+		case r.Done:
+			s.store.Ack(r.Slot.LSN)
+		case r.Recorded && !s.store.RecordPubrec(id, &qos2Recorder{t.b, s, s.io}, uint64(id)|pubrecToken):
+			s.out.Send.Hold(id, qos.Recorded)
+			held = true
+		}
+	}
+	s.mu.Unlock()
+	if r.Send != 0 && !held {
+		t.answerAck(r.Send, c.ver, id, r.Code)
+	}
+	if waits {
+		t.pump(s)
+	}
+	if r.Done && c.retainedJobs != nil {
+		c.continueRetained(t)
+	}
+	return nil
+}
+
+// onPubrel finishes receiving a QoS 2 message [MQTT-4.3.3-11].
+func (c *conn) onPubrel(t *worker, id uint16) error {
+	code := c.inbound().Release(id)
+	again := c.calls != nil && len(c.calls.pending) > 0 // an earlier PUBREL for the same message may still wait for the store
+	if c.s.durable() && (code == packet.Success || again) {
+		return c.callStore(t, func(tok uint64) bool { return c.s.store.RecordPubrel(id, c, tok) }, func(t *worker, err error) error {
+			if err != nil {
+				return c.endConnection(t, packet.UnspecifiedError, "release: "+err.Error())
+			}
+			t.answerAck(packet.PUBCOMP, c.ver, id, code)
+			return nil
+		})
+	}
+	t.answerAck(packet.PUBCOMP, c.ver, id, code)
+	return nil
+}
+
+// answerAck sends a PUBACK, PUBREC, PUBREL or PUBCOMP to the client whose turn it is.
+func (t *worker) answerAck(typ packet.Type, v packet.Version, id uint16, code packet.Reason) {
+	t.answers = packet.AppendAck(t.answers, typ, v, id, code)
+	t.counts.out[typ]++
+}
+
+// recordPublish lets the store record the packet identifier of a QoS 2 message. pumpWindow sends the message after
+// that. The caller holds s.mu.
+func (t *worker) recordPublish(s *session, id uint16, lsn uint64) {
+	if s.store.RecordPublish(lsn, id, &qos2Recorder{t.b, s, s.io}, uint64(id)) {
+		s.out.Send.Hold(id, qos.Sent)
+	}
+}
+
+// recordUnanswered repeats the calls of recordPublish and RecordPubrec that the store did not finish for the last
+// connection. The caller holds s.mu.
+func (t *worker) recordUnanswered(s *session) {
+	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
+		switch {
+		case id == 0 || s.store == nil:
+		case x.State == qos.Held:
+			t.recordPublish(s, id, x.LSN)
+		case x.State == qos.Recorded && s.store.RecordPubrec(id, &qos2Recorder{t.b, s, s.io}, uint64(id)|pubrecToken):
+			s.out.Send.Settle(id, qos.Recorded)
+			t.answerAck(packet.PUBREL, s.ver, id, packet.Success)
+		}
+		return true
+	})
+}
+
+// qos2Recorder gets the store's results for the outgoing QoS 2 messages of a session. The token is the packet
+// identifier, plus pubrecToken for a PUBREC.
+type qos2Recorder struct {
+	b  *Broker
+	s  *session
+	io *transport.Conn // the connection at the time of the call
+}
+
+const pubrecToken = 1 << 16
+
+// Done implements store.Completer.
+func (o *qos2Recorder) Done(tok uint64, err error) {
+	if err == store.ErrSessionLost { // the cluster evicts the connection
+		return
+	}
+	t := o.b.borrow()
+	defer o.b.giveBack(t)
+	s, id := o.s, uint16(tok)
+	s.mu.Lock()
+	if err != nil { // the next connection will repeat the call
+		if s.connection() != nil && s.io == o.io {
+			s.io.Close(fmt.Errorf("store the state of a QoS 2 message: %w", err))
+		}
+		s.mu.Unlock()
+		o.b.log.Error("the state of a QoS 2 message cannot be stored", "client", s.ClientID(), "err", err)
+		return
+	}
+	switch {
+	case s.liveState == nil: // the session has ended
+	case tok&pubrecToken != 0:
+		if s.out.Send.Settle(id, qos.Recorded) && s.io != nil {
+			release := packet.AppendAck(nil, packet.PUBREL, s.ver, id, packet.Success)
+			if t.taps != nil {
+				t.tapSent(s, nil, release, nil)
+			}
+			s.io.Append(t.turn, release)
+			t.counts.out[packet.PUBREL]++
+		}
+	default:
+		if s.out.Send.Settle(id, qos.Held); s.io != nil && s.held != nil {
+			defer s.io.Wake() // retained messages may wait for this one
+		}
+	}
+	s.mu.Unlock()
+	t.pump(s) // the results come in any order, the messages leave in theirs
+}
+
+// Delayed implements store.DelayObserver. While the disk has no room, QoS 0 messages do not wait for it.
+func (o *qos2Recorder) Delayed(uint64) {
+	t := o.b.borrow()
+	defer o.b.giveBack(t)
+	if o.s.mu.Lock(); o.s.connection() != nil && o.s.held != nil {
+		t.flushHeld(o.s)
+	}
+	t.unlock(o.s)
+}

@@ -1,0 +1,212 @@
+package broker
+
+import (
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// publication is a message on its way to its subscribers.
+type publication struct {
+	msg   *packet.Publish        // may be a view into the loop's read buffer
+	kept  *packet.Publish        // the same as a copy that outlives the turn; nil until it is needed
+	entry *route.Entry[*session] // the subscriptions that match
+	from  *session               // of the publisher; nil: the broker itself or a program
+	kind  sess.Kind
+
+	willOf *session // the session whose will it is
+
+	// For the store. completer gets token if the outcome is pending.
+	inbound   store.Inbound
+	completer store.Completer
+	token     uint64
+}
+
+// outcome is what has become of a publication that was not refused.
+type outcome uint8
+
+const (
+	delivered outcome = iota // a subscriber gets it, or it is retained
+	unmatched                // no subscriber gets it
+	pending                  // the store will call the completer
+)
+
+// refPayloadSize is the size from which payloads are queued by reference instead of being copied. A QoS 0 message with
+// a single subscriber is always copied.
+const refPayloadSize = 4096
+
+// distribute sends a message to everyone who has subscribed to it. Sessions that outlive their connections, and
+// retained messages, come first: the store has to accept the message for them. If it refuses, no subscriber gets the
+// message, and distribute returns the store's error.
+func (t *worker) distribute(m *publication) (outcome, error) {
+	if t.b.cluster != nil { // not a method of shape, through which m would move to the heap
+		return t.distributeInCluster(m)
+	}
+	p := m.msg
+	expiry, _ := p.Expiry()
+	if m.kept != nil {
+		expiry = t.remainingExpiry(m.kept)
+	} else if p.Retain() || p.QoS() > 0 && len(m.entry.Subs)+len(m.entry.Groups) > 0 ||
+		len(p.Payload()) >= refPayloadSize && len(m.entry.Subs) > 1 {
+		m.kept = t.keepMessage(p)
+	}
+	t.beginMessage(p, expiry)
+	t.work += len(m.entry.Subs) / deliveriesPerWork
+
+	t.findTargets(m)
+	t.tapRouted(m)
+	done, bypass, outdated := true, false, false
+	if p.Retain() || len(t.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
+		var err error
+		if done, bypass, err = t.storeMessage(m); err != nil {
+			return 0, err
+		}
+		outdated = p.Retain() && t.b.table.Epoch() != t.epoch
+	}
+	t.observePublished(m)
+
+	matched := p.Retain() || len(t.targets) > 0
+	for i := range m.entry.Subs {
+		if t.deliverToSubscriber(&m.entry.Subs[i], m, bypass) {
+			matched = true
+		}
+	}
+	if outdated {
+		t.deliverToNewcomers(m)
+	}
+	if len(t.picked) > 0 && t.deliverToMembers(m, bypass) {
+		matched = true
+	}
+	switch {
+	case !done:
+		return pending, nil
+	case !matched:
+		return unmatched, nil
+	}
+	return delivered, nil
+}
+
+// beginMessage prepares the worker to send a message, of whose expiry interval this much is left.
+func (t *worker) beginMessage(p *packet.Publish, expiry uint32) {
+	t.enc.Reset(p, expiry)
+	t.expiry = expiry
+	t.beginReadCheck(p.Topic())
+}
+
+// findTargets chooses the members of shared subscriptions, and puts the sessions that get the message from the store
+// into t.targets.
+func (t *worker) findTargets(m *publication) {
+	t.targets, t.picked = t.targets[:0], t.picked[:0]
+	for _, g := range m.entry.Groups {
+		t.pickMember(g, m)
+	}
+	if !t.opts.Queue.QoS0 && (m.msg.QoS() == 0 && !m.msg.Retain() || m.entry.Durable == 0) {
+		return
+	}
+	for i := range m.entry.Subs {
+		t.addTarget(&m.entry.Subs[i], m)
+	}
+}
+
+// storeMessage gives the message to the store, with t.targets. bypass means that the store cannot take a message that
+// its publisher will not send again. It is delivered directly to those who are connected.
+func (t *worker) storeMessage(m *publication) (done, bypass bool, err error) {
+	if m.kept == nil {
+		m.kept = t.keepMessage(m.msg)
+	}
+	for {
+		done, err = t.b.store.Publish(m.kept, t.targets, m.inbound, m.completer, m.token)
+		clear(t.targets) // but not its length, from which distribute sees that there were targets
+		if err != store.ErrMemberEnded {
+			break
+		}
+		t.findTargets(m)
+	}
+	// A will with QoS 2 is an exception: a store that has failed still has it, and publishes it after the restart.
+	if err != nil && m.inbound.Kind(m.msg) != sess.Refusable && m.msg.QoS() < 2 {
+		return true, true, nil
+	}
+	return done, false, err
+}
+
+// deliverToNewcomers delivers a retained message to those who have subscribed while it was stored. They would otherwise
+// miss it: they came too late for the first search, and too early to find the message retained.
+func (t *worker) deliverToNewcomers(m *publication) {
+	served := make(map[*session]bool, len(m.entry.Subs))
+	for _, sub := range m.entry.Subs {
+		served[sub.To] = true
+	}
+	m.entry, t.targets = t.find(m.msg.Topic()), t.targets[:0]
+	for i := range m.entry.Subs {
+		if sub := &m.entry.Subs[i]; !served[sub.To] {
+			t.addTarget(sub, m)
+			t.deliverToSubscriber(sub, m, false)
+		}
+	}
+	if len(t.targets) > 0 {
+		_, _ = t.b.store.Publish(m.kept, t.targets, store.Inbound{Redelivery: true}, ignoreResult{}, 0) // only a failed store refuses
+		clear(t.targets)
+	}
+}
+
+// viaStore reports whether a subscriber gets a message from the store. A LeafSession also gets all retained messages
+// from it.
+func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
+	return sub.Opts&route.Durable != 0 &&
+		sub.Queues(uint8(p.QoS()), t.opts.Queue.QoS0 || p.Retain() && t.b.leafMark.Covers(sub.To.ClientID()))
+}
+
+// addTarget adds a subscriber to t.targets if it gets the message from the store.
+func (t *worker) addTarget(sub *route.Sub[*session], m *publication) {
+	if !t.viaStore(sub, m.msg) {
+		return
+	}
+	sub, ids := m.entry.For(sub, sub.To == m.from)
+	if sub != nil && t.viaStore(sub, m.msg) && !sub.To.ended() && t.mayRead(sub.To, m.msg.Topic()) {
+		t.targets = append(t.targets, targetOf(sub, ids, m.msg, 0))
+	}
+}
+
+// targetOf returns how a subscriber gets a message from the store. group is 0 unless it is a member.
+func targetOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) store.Target {
+	f := optionsOf(sub, ids, p, group)
+	return store.Target{To: sub.To.store, SubID: f.subID, SubIDs: f.subIDs, Group: group, QoS: f.qos, Flags: f.flags}
+}
+
+// optionsOf returns how a subscriber gets a message.
+func optionsOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) sendOptions {
+	q, retain := sub.Sends(uint8(p.QoS()), p.Retain())
+	f := sendOptions{qos: packet.QoS(q), subID: sub.ID, group: group}
+	if retain {
+		f.flags = qos.Retain
+	}
+	if group != 0 {
+		f.flags |= qos.Shared
+	}
+	if len(ids) > 1 {
+		f.subIDs = new(ids)
+	}
+	return f
+}
+
+// deliverToSubscriber delivers a message to one session, unless the store does. With bypass the store does not, and
+// sessions without a connection lose the message.
+func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, bypass bool) bool {
+	var ids []uint32
+	if sub.To == m.from || m.entry.More != nil {
+		if sub, ids = m.entry.For(sub, sub.To == m.from); sub == nil {
+			return false
+		}
+	}
+	stored := t.viaStore(sub, m.msg)
+	if stored && !bypass {
+		return true
+	}
+	ok := t.deliver(sub, ids, m, 0)
+	if stored && !ok && !sub.To.ended() && t.mayRead(sub.To, m.msg.Topic()) {
+		t.b.recordDrop(sub.To, m.msg, DropDiskFull)
+	}
+	return ok
+}

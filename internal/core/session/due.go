@@ -1,0 +1,77 @@
+package session
+
+import (
+	"math"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// NeverExpires is the Session Expiry Interval of a session that exists for ever.
+const NeverExpires = math.MaxUint32
+
+// Timers say when the will of an absent client is published, and when its session ends. 0: never. The caller chooses
+// the unit.
+type Timers struct{ Will, End int64 }
+
+// WillAt returns when the will of a client that left at since is published: after its delay or with the end of the
+// session, whichever comes first (3.1.3.2.2). second is the length of a second. [MQTT-3.1.2-8]
+func WillAt(since, second int64, delay, expiry uint32) int64 {
+	return since + second*int64(min(delay, expiry))
+}
+
+// EndAt is WillAt for the end of the session. [MQTT-4.1.0-2]
+func EndAt(since, second int64, expiry uint32) int64 {
+	if expiry == NeverExpires {
+		return 0
+	}
+	return since + second*int64(expiry)
+}
+
+// Due reports what has to happen at a time.
+func (t Timers) Due(now int64) (will, end bool) {
+	return t.Will != 0 && now >= t.Will, t.End != 0 && now >= t.End
+}
+
+// Next returns the earlier time, or 0.
+func (t Timers) Next() int64 {
+	if t.Will == 0 || t.End != 0 && t.End < t.Will {
+		return t.End
+	}
+	return t.Will
+}
+
+// Deadline returns the Unix second from which a message has expired, or 0 if it does not expire. [MQTT-3.3.2-5]
+func Deadline(m *packet.Publish) uint32 {
+	expiry, expires := m.Expiry()
+	if !expires {
+		return 0
+	}
+	return uint32(min(max(1, uint64(m.At)+uint64(expiry)), math.MaxUint32))
+}
+
+// Earliest is a time before which no message of a queue expires, so that a full queue is only searched if that can
+// make room. 0: none expires.
+type Earliest uint32
+
+// Add notes the deadline of a message in the queue.
+func (e *Earliest) Add(deadline uint32) {
+	if deadline != 0 && (*e == 0 || deadline < uint32(*e)) {
+		*e = Earliest(deadline)
+	}
+}
+
+// Reset reports whether a message may have expired. If so, the caller has to call Sift for each.
+func (e *Earliest) Reset(now uint32) (search bool) {
+	if search = *e != 0 && now >= uint32(*e); search {
+		*e = 0
+	}
+	return search
+}
+
+// Sift reports whether a message has expired. If not, it notes the deadline.
+func (e *Earliest) Sift(deadline, now uint32) (expired bool) {
+	if expired = deadline != 0 && now >= deadline; !expired {
+		e.Add(deadline)
+	}
+	return expired
+}

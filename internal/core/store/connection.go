@@ -1,0 +1,60 @@
+package store
+
+import (
+	"encoding/binary"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Connection describes a client's connection. It is stored with the session, so that the access rules can judge the
+// client on other nodes and after a restart.
+type Connection struct {
+	Username, Address, Listener string
+	Version                     packet.Version
+	FromCertificate             bool   // the user name is from the client's certificate
+	Granted                     bool   // its credentials contained permissions
+	Grant                       string // those permissions, if they can be stored
+}
+
+// Bits of the second byte of a stored Connection.
+const (
+	connectionCertificate = 1 << iota
+	connectionGranted
+)
+
+// Append appends the stored form.
+func (c *Connection) Append(b []byte) []byte {
+	var bits byte
+	if c.FromCertificate {
+		bits |= connectionCertificate
+	}
+	if c.Granted {
+		bits |= connectionGranted
+	}
+	b = append(b, byte(c.Version), bits)
+	for _, s := range c.texts() {
+		b = append(binary.AppendUvarint(b, uint64(len(*s))), *s...)
+	}
+	return b
+}
+
+func (c *Connection) texts() [4]*string {
+	return [4]*string{&c.Username, &c.Address, &c.Listener, &c.Grant}
+}
+
+// ParseConnection decodes what Append has written.
+func ParseConnection(b []byte) (c Connection, err error) {
+	if len(b) < 2 {
+		return c, ErrDamaged
+	}
+	c.Version, c.FromCertificate, c.Granted = packet.Version(b[0]), b[1]&connectionCertificate != 0, b[1]&connectionGranted != 0
+	all, at := string(b), 2
+	for _, s := range c.texts() {
+		size, n := binary.Uvarint(b[at:])
+		if at += n; n <= 0 || size > uint64(len(b)-at) {
+			return Connection{}, ErrDamaged
+		}
+		*s, at = all[at:at+int(size)], at+int(size)
+	}
+	return c, nil
+}

@@ -1,0 +1,102 @@
+package disk
+
+import (
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ending collects what remains of an ended session.
+type ending struct {
+	q      *queue
+	shared []store.Delivery
+	lost   []*packet.Publish
+	disk   *pebble.Snapshot // a snapshot with the shared messages that are not in memory, or nil
+}
+
+// end discards the session. The caller holds mu and requests a commit.
+func (q *queue) end(l *ending) {
+	e := q.e
+	l.q = q
+	e.sessions.Delete(q.ClientID())
+	if b := q.wait.Load(); b != nil {
+		for p := b.walk(); p.left > 0; {
+			r := p.next()
+			m := q.memory(r.lsn)
+			if r.flags&store.Shared == 0 {
+				l.lost = append(l.lost, m)
+			} else {
+				l.shared = append(l.shared, r.delivery(m))
+				if m == nil && l.disk == nil && !e.closing { // the segment may be deleted when the lock is released
+					l.disk = e.db.NewSnapshot()
+					e.users.Add(1)
+				}
+			}
+			e.targetDone(r.lsn)
+		}
+		e.largest.Update(q, q.weight(), 0)
+		e.queued -= int64(b.n)
+		e.queuedBytes -= int64(b.bytes)
+	}
+	if q.w != nil {
+		q.keep(nil)
+		for _, x := range q.w.handedOut[q.w.begin:] {
+			if !x.done {
+				e.targetDone(x.lsn)
+			}
+		}
+	}
+	if e.err != nil {
+		e.rememberEnded(q.ClientID())
+	} else {
+		b := e.open.batch
+		e.open.ended = append(e.open.ended, q.ClientID())
+		b.Delete(sidKey('s', q.sid), nil)
+		b.Delete(sidKey('a', q.sid), nil)
+		if q.w != nil {
+			for id := range q.w.inbound {
+				b.Delete(idKey('d', q.sid, id), nil)
+			}
+			for id := range q.w.out {
+				b.Delete(idKey('o', q.sid, id), nil)
+			}
+		}
+		if q.hasSubs {
+			e.orphans = append(e.orphans, q.sid)
+		}
+	}
+	q.ended, q.w = true, nil
+	q.wait.Store(nil)
+}
+
+// tell reports the dropped messages and returns those that other sessions may get. It reads the disk and must be called
+// without holding mu.
+func (l *ending) tell() (shared []store.Delivery) {
+	if l.q == nil {
+		return nil
+	}
+	e := l.q.e
+	for _, m := range l.lost {
+		e.o.OnDrop(l.q.ClientID(), m, store.SessionEnded)
+	}
+	for _, d := range l.shared {
+		if d.Msg == nil && l.disk != nil {
+			m, err := readMessage(l.disk, d.LSN)
+			if err != nil {
+				l.q.unreadable(d.LSN, err)
+			}
+			d.Msg = m
+		}
+		if d.Msg != nil {
+			shared = append(shared, d)
+		}
+	}
+	if l.disk != nil {
+		defer e.users.Done()
+		if err := l.disk.Close(); err != nil {
+			e.log.Error("close snapshot", "err", err)
+		}
+	}
+	return shared
+}

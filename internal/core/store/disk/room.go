@@ -1,0 +1,185 @@
+package disk
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Package session decides what a full queue does. This file carries it out. Callers hold the engine's lock, unless a
+// comment says otherwise.
+
+// offer describes a message for all queues.
+func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
+	size := int(store.MessageSize(m))
+	return session.Offer{Size: size, Kind: kind, AllFull: q.e.o.Limits.AllFull((*allQueues)(q), size, kind)}
+}
+
+// describe completes an offer.
+func (q *queue) describe(o session.Offer) session.Offer {
+	o.Absent, o.Unlimited = q.sink() == nil, q.e.o.Leaf.Covers(q.ClientID())
+	return o
+}
+
+// refuses returns the error for the publisher of a message, if there is one.
+func (q *queue) refuses(o session.Offer) error {
+	if refused, total := q.e.o.Limits.Refuses(q, q.describe(o)); refused && !q.ended {
+		return &store.QuotaError{ClientID: q.ClientID(), Total: total}
+	}
+	return nil
+}
+
+// enqueue queues a message. It returns false if the message is dropped.
+func (q *queue) enqueue(m *packet.Publish, r *ref, o session.Offer) bool {
+	e := q.e
+	if q.ended {
+		return false
+	}
+	if !e.o.Limits.Admit(q, q.describe(o)) {
+		e.later.lost = append(e.later.lost, loss{q.ClientID(), m, store.QueueFull})
+		return false
+	}
+	q.push(r)
+	if q.sink() != nil && !q.ready {
+		q.ready = true
+		e.later.wake = append(e.later.wake, q.sink())
+	}
+	return true
+}
+
+// Fill implements session.Queue.
+func (q *queue) Fill() (messages, bytes int) { return q.n(), q.bytes() }
+
+// DropOldest implements session.Queue.
+func (q *queue) DropOldest() {
+	q.lose(q.waiting(), store.QueueFull)
+	q.finish(q.handOut())
+}
+
+func (q *queue) lose(lsn uint64, why store.Reason) {
+	q.e.later.lost = append(q.e.later.lost, loss{q.ClientID(), q.memory(lsn), why})
+}
+
+// DropExpired implements session.Queue.
+func (q *queue) DropExpired() {
+	b := q.wait.Load()
+	if b == nil || b.earliest == 0 {
+		return
+	}
+	now := q.e.o.Now()
+	if !b.earliest.Reset(now) {
+		return
+	}
+	var expired []uint64
+	for p := b.walk(); p.left > 0; {
+		if r := p.next(); b.earliest.Sift(r.deadline, now) {
+			q.lose(r.lsn, store.Expired)
+			expired = append(expired, r.lsn)
+		}
+	}
+	q.remove(expired)
+}
+
+// remove finishes queued messages, whose numbers are in order.
+func (q *queue) remove(gone []uint64) {
+	for ; len(gone) > 0 && gone[0] == q.waiting(); gone = gone[1:] {
+		q.finish(q.handOut())
+	}
+	if len(gone) == 0 {
+		return
+	}
+	e, w, old, was := q.e, q.ensureWindow(), q.wait.Load(), q.weight()
+	kept, ranges := new(backlog), slices.Clone(w.handedOut[w.begin:])
+	for p := old.walk(); p.left > 0; {
+		r := p.next()
+		if len(gone) == 0 || r.lsn != gone[0] {
+			kept.push(&r)
+			continue
+		}
+		gone = gone[1:]
+		e.targetDone(r.lsn)
+		ranges = append(ranges, handedOut{ref: ref{lsn: r.lsn}, end: r.lsn, done: true})
+	}
+	q.wait.Store(kept) // it has the first message at least
+	e.queued -= int64(old.n - kept.n)
+	e.queuedBytes -= int64(old.bytes - kept.bytes)
+	e.largest.Update(q, was, q.weight())
+	w.handedOut, w.begin = joinRanges(ranges, kept), 0
+	q.markDirty()
+}
+
+// joinRanges sorts messages, and joins finished ones that have no queued message between them. That keeps the cursor
+// short.
+func joinRanges(all []handedOut, queued *backlog) []handedOut {
+	slices.SortFunc(all, func(a, b handedOut) int { return cmp.Compare(a.lsn, b.lsn) })
+	p, joined := queued.walk(), all[:0]
+	advance := func() uint64 {
+		if p.left == 0 {
+			return math.MaxUint64
+		}
+		return p.next().lsn
+	}
+	next := advance()
+	for _, x := range all {
+		if n := len(joined); n > 0 && joined[n-1].done && x.done && next > x.lsn {
+			joined[n-1].end = max(joined[n-1].end, x.end)
+			continue
+		}
+		for next < x.lsn {
+			next = advance()
+		}
+		joined = append(joined, x)
+	}
+	return slices.Clone(joined)
+}
+
+// allQueues implements session.Queues. If all queues are small, DropOldest takes from this one.
+type allQueues queue
+
+func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued, a.e.queuedBytes }
+
+func (a *allQueues) DropExpired() {
+	e := a.e
+	if e.earliest == 0 || !e.earliest.Reset(e.o.Now()) {
+		return
+	}
+	for q := range e.sessions.All() {
+		q.sweep()
+	}
+}
+
+func (a *allQueues) DropOldest() bool {
+	q, large := a.e.largest.Largest()
+	if !large {
+		q = (*queue)(a)
+	}
+	if q.n() == 0 {
+		return false
+	}
+	q.DropOldest()
+	return true
+}
+
+// sweep is DropExpired for a search of all queues.
+func (q *queue) sweep() {
+	q.DropExpired()
+	if b := q.wait.Load(); b != nil {
+		q.e.earliest.Add(uint32(b.earliest))
+	}
+}
+
+// DropExpired implements store.Sweeper. It takes the lock itself.
+func (e *Engine) DropExpired() {
+	e.mu.Lock()
+	search := e.err == nil && e.earliest.Reset(e.o.Now())
+	e.mu.Unlock()
+	if search {
+		e.eachQueue((*queue).sweep)
+		e.mu.Lock()
+		e.unlock()
+	}
+}

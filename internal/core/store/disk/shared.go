@@ -1,0 +1,91 @@
+package disk
+
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// sharedBytes is the size of the messages that SharedDeliveries reads at a time.
+const sharedBytes = 4 << 20
+
+// SharedDeliveries implements store.Session. It reads the disk without holding the lock, and leaves out a message that
+// is deleted meanwhile.
+func (q *queue) SharedDeliveries(want func(uint32) bool, from uint64) (some []store.Delivery, next uint64) {
+	e := q.e
+	e.mu.Lock()
+	b := q.wait.Load()
+	if b == nil || b.shared == 0 || e.closing {
+		e.mu.Unlock()
+		return nil, 0
+	}
+	for p, bytes := b.walk(), 0; p.left > 0 && next == 0; {
+		switch r := p.next(); {
+		case r.lsn < from || r.flags&store.Shared == 0 || !want(r.group):
+		case len(some) == store.SharedAtOnce || bytes >= sharedBytes:
+			next = r.lsn
+		default:
+			some, bytes = append(some, r.delivery(q.memory(r.lsn))), bytes+int(r.size)
+		}
+	}
+	e.users.Add(1)
+	e.mu.Unlock()
+	defer e.users.Done()
+	for i := range some {
+		if d := &some[i]; d.Msg == nil {
+			d.Msg, _ = readMessage(e.db, d.LSN) // Next or End reports the error
+		}
+	}
+	return slices.DeleteFunc(some, func(d store.Delivery) bool { return d.Msg == nil }), next
+}
+
+// HandOn implements store.Engine. The copies and the cursor of from are in the same group.
+func (e *Engine) HandOn(from store.Session, moves []store.Move) {
+	e.mu.Lock()
+	defer e.unlock()
+	e.requestCommit(nil, 0) // if the engine has failed, the messages move in memory
+	queued := map[uint64]*store.Move{}
+	for i := range moves {
+		switch x := &moves[i]; {
+		case x.To.To != nil && x.To.To.(*queue).ended:
+		case x.Taken:
+			x.Done = true
+		default:
+			queued[x.LSN] = x
+		}
+	}
+	if q, ok := from.(*queue); ok {
+		q.give(moves, queued)
+	}
+	for i := range moves {
+		if x := &moves[i]; x.Done && x.To.To != nil {
+			e.queueOne(x.Msg, x.To, session.Irreplaceable)
+		}
+	}
+}
+
+// give finishes the moves that are Done, and those of queued that are still in the queue. The caller holds mu.
+func (q *queue) give(moves []store.Move, queued map[uint64]*store.Move) {
+	var gone []uint64
+	if b := q.wait.Load(); b != nil {
+		for p := b.walk(); p.left > 0 && len(gone) < len(queued); {
+			if x := queued[p.next().lsn]; x != nil {
+				x.Done, gone = true, append(gone, x.LSN)
+			}
+		}
+	}
+	for i := range moves {
+		x := &moves[i]
+		if !x.Done {
+			continue
+		}
+		if g, original := q.e.find(x.LSN); original != nil && g == q.e.open {
+			original.untilCommitted = true // its publisher has to wait for the copy
+		}
+		if x.Taken {
+			q.ack(x.LSN)
+		}
+	}
+	q.remove(gone)
+}

@@ -1,0 +1,234 @@
+package replicated
+
+import (
+	"cmp"
+	"hash/crc32"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// choice is a message for which a member of a group is chosen.
+type choice struct {
+	publish   *packet.Publish
+	publisher string
+	forbidden []uint64
+	offered   bool // only a connected member with room to spare takes it
+	sawFull   bool // a result: a connected member had no room
+}
+
+// pick chooses the member that gets a message, and advances turn. It returns nil if there is none.
+func (st *state) pick(g *group, turn *uint64, c *choice) *session {
+	if st.format == 1 {
+		return g.pickInFormat1(st.rules.Shared, turn, c.publisher)
+	}
+	key, size, limits := *turn*0x9E3779B97F4A7C15>>32, int(store.MessageSize(c.publish)), &st.rules.Queue
+	if st.rules.Shared == route.Sticky && c.publisher != "" {
+		key = uint64(crc32.ChecksumIEEE([]byte(c.publisher)))
+	}
+	i, skipped := route.Pick(st.rules.Shared, len(g.members), *turn, key, func(i int) int {
+		s := g.members[i]
+		x := route.Member{Load: s.load(), Connected: s.node != nil && s != st.dying, MayRead: !s.isIn(c.forbidden)}
+		x.Keeps = min(c.publish.QoS(), s.subs[g.name].Options.QoS()) > 0
+		if x.Full = x.Keeps && limits.Full(s.queue.messages, s.queue.bytes, size); c.offered {
+			x.Full = !limits.Spare(s.queue.messages, s.queue.bytes, size)
+		}
+		c.sawFull = c.sawFull || x.Full && x.Connected && x.MayRead
+		if c.offered && (x.Full || !x.Connected) {
+			return route.Never
+		}
+		return x.Rank()
+	})
+	if i < 0 {
+		return nil
+	}
+	*turn += 1 + uint64(skipped)
+	return g.members[i]
+}
+
+func (s *session) load() int { return s.queue.messages + len(s.inflight) }
+
+// member describes how a member gets a message with QoS 0.
+func (g *group) member(s *session) store.Member {
+	sub := s.subs[g.name]
+	return store.Member{ClientID: s.clientID, SubID: sub.ID, Retain: sub.Options.RetainAsPublished()}
+}
+
+// pickMember is pick for a message of the log. The target has no session if there is no member.
+func (st *state) pickMember(g *group, c *choice) target {
+	s := st.pick(g, &g.turn, c)
+	if s == nil {
+		return target{}
+	}
+	if st.unsaved.groups[g.name] = struct{}{}; c.sawFull && s.node == nil {
+		st.unsettle(g)
+	}
+	o := newOptions(c.publish, new(s.routeSub(s.subs[g.name])))
+	if o.flags, o.group = o.flags|store.Shared, g.tag; st.format == 1 {
+		o.group = g.tagInFormat1()
+	}
+	return target{s, o}
+}
+
+// owns reports whether an entry came through the group. Entries of older releases have a shorter tag, or none.
+func (g *group) owns(e entry) bool {
+	return e.flags&store.Shared != 0 && (e.group == g.tag ||
+		(e.group == 0 || e.group == g.tagInFormat1()) && topic.Match(g.filter.Filter, string(e.message.publish.Topic())))
+}
+
+// groupsOf returns the groups of which a session is a member, in the order of their names.
+func (st *state) groupsOf(s *session) (groups []*group) {
+	for filter := range s.subs {
+		if g := st.groups[filter]; g != nil {
+			groups = append(groups, g)
+		}
+	}
+	slices.SortFunc(groups, byName)
+	return groups
+}
+
+func byName(a, b *group) int { return cmp.Compare(a.name, b.name) }
+
+// groupOf returns the group that an entry came through, or nil if it has ended. own are the groups of its session.
+func (st *state) groupOf(e entry, own []*group) *group {
+	if i := slices.IndexFunc(own, func(g *group) bool { return g.owns(e) }); i >= 0 {
+		return own[i]
+	}
+	var found *group
+	if st.format > 1 && e.group != 0 { // the session has unsubscribed
+		for _, sub := range st.matches.Find(e.message.publish.Topic()).Subs {
+			if g := sub.To.group; g != nil && g.owns(e) && (found == nil || byName(g, found) < 0) {
+				found = g
+			}
+		}
+	}
+	return found
+}
+
+// handOn gives an entry that was removed from its session to another member, or drops it. It releases the entry's
+// reference.
+func (st *state) handOn(e entry, own []*group) {
+	m, t := e.message, target{}
+	if g := st.groupOf(e, own); g != nil {
+		t = st.pickMember(g, &choice{publish: m.publish, forbidden: m.forbidden})
+	}
+	if t.session == nil {
+		st.reportDrop(nil, m.publish, store.NoMember)
+	} else {
+		st.enqueueAll(m, []target{t}, st.irreplaceable())
+	}
+	st.unreference(m)
+}
+
+// take removes a message from a session, whether it is queued or in flight. The caller gets its reference, which is nil
+// if there was none.
+func (st *state) take(s *session, serial uint64) entry {
+	if f, ok := s.inflight[serial]; ok {
+		st.unsaved.session(s)
+		delete(s.inflight, serial)
+		return f.entry
+	}
+	return st.remove(s, serial)
+}
+
+// withdraw takes a message away from a session that will not send it.
+func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
+	e := st.take(s, serial)
+	m := e.message
+	if m == nil || e.flags&store.Shared == 0 {
+		st.unreference(m)
+		return
+	}
+	if i, known := slices.BinarySearch(m.forbidden, s.number); forbidden && !known {
+		if m.forbidden = slices.Insert(slices.Clip(m.forbidden), i, s.number); m.saved && !m.changed {
+			m.changed = true
+			st.unsaved.messages = append(st.unsaved.messages, m)
+		}
+	}
+	st.handOn(e, st.groupsOf(s))
+}
+
+// eachShared calls f for the messages of shared subscriptions that a session has, until it returns false. take removes
+// the message like state.take.
+func (st *state) eachShared(s *session, f func(e entry, sent bool, take func() entry) bool) {
+	for _, serial := range sortedKeys(s.inflight) {
+		e := s.inflight[serial].entry
+		if e.message != nil && e.flags&store.Shared != 0 && !f(e, true, func() entry { return st.take(s, serial) }) {
+			return
+		}
+	}
+	for serial, e := range s.queue.all() {
+		if s.queue.shared == 0 || e.flags&store.Shared != 0 && !f(e, false, func() entry { return st.remove(s, serial) }) {
+			return
+		}
+	}
+}
+
+// leaveGroups hands on what a client that has just become absent has of groups that it is not a member of. The other
+// groups are settled at the end of the block.
+func (st *state) leaveGroups(s *session) {
+	if st.format == 1 || s.queue.shared == 0 && len(s.inflight) == 0 {
+		return
+	}
+	own := st.groupsOf(s)
+	for _, g := range own {
+		st.unsettle(g)
+	}
+	st.eachShared(s, func(e entry, sent bool, take func() entry) bool {
+		member := e.group == 0 || slices.ContainsFunc(own, func(g *group) bool { return g.owns(e) })
+		if (sess.Holder{Member: member}).Fate(e.qos, sent) == sess.Leaves {
+			st.handOn(take(), own)
+		}
+		return true
+	})
+}
+
+// unsettle makes the end of the block look at a group.
+func (st *state) unsettle(g *group) {
+	if st.format > 1 && st.unsettled[g.name] == nil {
+		put(&st.unsettled, g.name, g)
+		st.unsaved.groups[g.name] = struct{}{}
+	}
+}
+
+// settleGroups moves messages from absent members to connected ones, as far as those have room to spare.
+func (st *state) settleGroups() {
+	for _, name := range sortedKeys(st.unsettled) {
+		if st.settleGroup(st.unsettled[name]) {
+			delete(st.unsettled, name)
+			st.unsaved.groups[name] = struct{}{}
+		}
+	}
+}
+
+func (st *state) settleGroup(g *group) (settled bool) {
+	if !slices.ContainsFunc(g.members, func(s *session) bool { return s.node != nil }) {
+		return true
+	}
+	settled = true
+	for _, s := range g.members {
+		if s.node != nil {
+			continue
+		}
+		st.eachShared(s, func(e entry, sent bool, take func() entry) bool {
+			if !g.owns(e) || (sess.Holder{Member: true}).Fate(e.qos, sent) == sess.Stays {
+				return true
+			}
+			c := choice{publish: e.message.publish, forbidden: e.message.forbidden, offered: true}
+			t := st.pickMember(g, &c)
+			if t.session == nil {
+				settled = settled && !c.sawFull
+				return !c.sawFull
+			}
+			m := take().message
+			st.enqueueAll(m, []target{t}, sess.Irreplaceable)
+			st.unreference(m)
+			return true
+		})
+	}
+	return settled
+}
