@@ -139,6 +139,9 @@ func (m *model) entitleGroup(g *group, x *message, doubtful bool) {
 	durable := slices.ContainsFunc(g.members, func(s *session) bool { return s.expiry > 0 })
 	c := &claim{message: x, group: g, flagged: x.retain, volatile: !durable && m.shape != inCluster}
 	for _, s := range m.sessions {
+		if !m.mayRead(s, x.topic) {
+			c.barred = append(c.barred, s)
+		}
 		if o, removed := s.removed[g.filter]; removed {
 			c.former = append(c.former, s)
 			c.allow(o.QoS())
@@ -203,7 +206,9 @@ func (m *model) subscribe(s *session, filter string, o packet.SubOptions) {
 				}
 			}
 			c.allow(highest)
-			c.flagged = c.flagged || c.retain && o.RetainAsPublished()
+			if !c.flagged && c.retain && o.RetainAsPublished() {
+				c.flagged, c.reflagged = true, true
+			}
 			c.optional = c.optional || c.retained && fetches
 		}
 	}

@@ -21,6 +21,7 @@ type event struct {
 	link        *link
 	publish     *packet.Publish
 	ack         packet.Ack
+	behind      int // the acknowledgements before it in its write
 }
 
 type eventKind int
@@ -68,6 +69,7 @@ type link struct {
 	session  *session
 	window   int             // its Receive Maximum
 	flying   map[uint16]bool // the messages on this connection that are not acknowledged completely
+	slack    int             // acknowledgements of its last write that the broker may not have read when it sends
 	unread   int             // the first step of which it may not have read everything
 	unreadAt time.Time       // when that step began
 }
@@ -206,9 +208,9 @@ func (l *link) answer(id uint16, code packet.Reason) *request {
 // acknowledge sends the n oldest acknowledgements that the client owes.
 func (l *link) acknowledge(n int, record func(event)) {
 	n = min(n, len(l.owed))
-	for _, a := range l.owed[:n] {
+	for i, a := range l.owed[:n] {
 		if l.send(&a); a.Kind != packet.PUBREL {
-			record(event{kind: acknowledged, link: l, ack: a})
+			record(event{kind: acknowledged, link: l, ack: a, behind: i})
 			continue
 		}
 		for _, r := range l.unreleased {

@@ -14,19 +14,21 @@ import (
 // claim is the right of one session, or of one group, to one message. A delivery settles it, or a justified loss.
 type claim struct {
 	*message
-	session  *session
-	group    *group
-	filters  []string     // the subscriptions of the session that it is for
-	levels   []packet.QoS // with which it may come; a group adds the one of its member
-	former   []*session   // members that have left the group since
-	retained bool         // it is for a new subscription
-	optional bool         // it may come, but need not
-	refused  bool         // the publisher was refused, so it is optional and takes no room
-	flagged  bool         // it may come with the retain flag
-	stranded bool         // at some time in this step no member of its group could take it
-	repeat   bool         // it may come again, as QoS 1 allows
-	volatile bool         // its group had no durable member, so a single broker keeps it in memory
-	made     int          // the step in which it began to wait
+	session   *session
+	group     *group
+	filters   []string     // the subscriptions of the session that it is for
+	levels    []packet.QoS // with which it may come; a group adds the one of its member
+	barred    []*session   // those that the rules did not allow to read it when it was published
+	former    []*session   // members that have left the group since
+	retained  bool         // it is for a new subscription
+	optional  bool         // it may come, but need not
+	refused   bool         // the publisher was refused, so it is optional and takes no room
+	flagged   bool         // it may come with the retain flag
+	reflagged bool         // but only because its subscription was replaced
+	stranded  bool         // at some time in this step no member of its group could take it
+	repeat    bool         // it may come again, as QoS 1 allows
+	volatile  bool         // its group had no durable member, so a single broker keeps it in memory
+	made      int          // the step in which it began to wait
 
 	state     state
 	to        *session   // from here on for a message that was sent
@@ -156,7 +158,7 @@ func (m *model) account(events []event) {
 	m.step, m.began = m.step+1, time.Now()
 	for _, s := range m.sessions {
 		if clear(s.removed); s.link != nil && !s.link.stalls {
-			s.link.unread, s.link.unreadAt = m.step, m.began
+			s.link.unread, s.link.unreadAt, s.link.slack = m.step, m.began, 0
 		}
 		for _, sub := range s.subs {
 			if !sub.fetching.Before(began) && (s.link == nil || m.fetches(s)) {
@@ -173,34 +175,6 @@ func (m *model) fetches(s *session) bool {
 	})
 }
 
-// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].
-func (m *model) hasRoom(s *session, others int) bool {
-	fetching := m.count(func(c *claim) bool { return c.retained && c.session == s && c.state == waiting }) > 0
-	if s.link == nil || s.link.stalls || fetching && m.isHalfFull(s) {
-		return false
-	}
-	return s.link.window == 0 || m.inFlight(s)+others < s.link.window
-}
-
-// isHalfFull reports whether retained messages, and those of absent members, wait for the client's acknowledgements.
-func (m *model) isHalfFull(s *session) bool {
-	flying := m.inFlight(s)
-	return flying > 0 && flying+m.count(func(c *claim) bool { return c.state == waiting && c.concerns(s) }) > m.queueLimit()/2
-}
-
-func (m *model) inFlight(s *session) int {
-	return m.count(func(c *claim) bool { return c.to == s && (c.state == sent || c.state == released) })
-}
-
-func (m *model) count(is func(*claim) bool) (n int) {
-	for _, c := range m.claims {
-		if is(c) {
-			n++
-		}
-	}
-	return n
-}
-
 // checkOverdue fails if the broker rests although it could send the message of a claim.
 func (m *model) checkOverdue(c *claim) {
 	if c.state == sent && c.to.link != nil && len(c.to.link.flying) == 0 && !c.to.link.stalls {
@@ -210,7 +184,10 @@ func (m *model) checkOverdue(c *claim) {
 		return
 	}
 	// A message of a group may wait for a slow member, but not for an absent one.
-	present := slices.DeleteFunc(m.receivers(c), func(s *session) bool { return s.link == nil })
+	present := slices.DeleteFunc(m.receivers(c), func(s *session) bool { return s.link == nil || slices.Contains(c.barred, s) })
+	if c.repeat && c.to.link != nil { // after a takeover it may stay with the member
+		present = append(present, c.to)
+	}
 	busy := func(s *session) bool { return !m.hasRoom(s, 0) || c.group != nil && m.isHalfFull(s) }
 	if len(present) > 0 && !slices.ContainsFunc(present, busy) {
 		if c.retained && c.expires.possibly(time.Now()) { // it is not a loss that a retained message expires
@@ -280,7 +257,7 @@ func (m *model) receive(e event) {
 		}
 		if why := m.objection(c, e); why != "" {
 			problem = c.sort() + " " + why
-		} else if best == nil || best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS()) {
+		} else if best == nil || best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS()) || best.reflagged && c.retained {
 			best = c
 		}
 	}
@@ -334,7 +311,7 @@ func (m *model) objection(c *claim, e event) string {
 }
 
 func (m *model) acknowledge(e event) {
-	if e.ack.Kind != packet.PUBREC {
+	if e.link.slack = e.behind; e.ack.Kind != packet.PUBREC {
 		delete(e.link.flying, e.ack.ID)
 	}
 	for _, c := range m.claims {

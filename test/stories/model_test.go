@@ -13,7 +13,7 @@ import (
 
 // model is what the standards and the guides say, without a look at the broker's code. This file has the life of
 // sessions. claims_test.go says who is entitled to which message, ledger_test.go how a delivery settles such a claim,
-// losses_test.go when a drop does, and order_test.go which messages must come first.
+// losses_test.go when a drop does, and order_test.go which messages come first and which may wait.
 type model struct {
 	shape    shape
 	settings words

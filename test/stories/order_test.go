@@ -14,7 +14,7 @@ func (m *model) checkOrder(c *claim, e event) {
 	if c.group != nil || c.repeat || c.name == "empty" {
 		return
 	}
-	ahead := 0
+	ahead := e.link.slack
 	for _, old := range m.claims[:slices.Index(m.claims, c)] {
 		if old.state != waiting || !old.concerns(c.session) {
 			continue
@@ -49,4 +49,32 @@ func (m *model) stopsWaiting(s *session) bool {
 		}
 	}
 	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
+}
+
+// hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].
+func (m *model) hasRoom(s *session, others int) bool {
+	fetching := m.count(func(c *claim) bool { return c.retained && c.session == s && c.state == waiting }) > 0
+	if s.link == nil || s.link.stalls || fetching && m.isHalfFull(s) {
+		return false
+	}
+	return s.link.window == 0 || m.inFlight(s)+others < s.link.window
+}
+
+// isHalfFull reports whether retained messages, and those of absent members, wait for the client's acknowledgements.
+func (m *model) isHalfFull(s *session) bool {
+	flying := m.inFlight(s)
+	return flying > 0 && flying+m.count(func(c *claim) bool { return c.state == waiting && c.concerns(s) }) > m.queueLimit()/2
+}
+
+func (m *model) inFlight(s *session) int {
+	return m.count(func(c *claim) bool { return c.to == s && (c.state == sent || c.state == released) })
+}
+
+func (m *model) count(is func(*claim) bool) (n int) {
+	for _, c := range m.claims {
+		if is(c) {
+			n++
+		}
+	}
+	return n
 }
