@@ -20,8 +20,8 @@ func (b *Broker) Backup(ctx context.Context, dir string) error {
 	if b.isClosed() {
 		return ErrClosed
 	}
-	if b.cluster != nil {
-		return errors.New("a node of a cluster cannot be backed up while it runs")
+	if err := b.shape.requireSingle("be backed up while it runs"); err != nil {
+		return err
 	}
 	s, ok := b.store.(store.Backuper)
 	if !ok {

@@ -33,6 +33,7 @@ type Broker struct {
 	store                store.Engine
 	cluster              store.Cluster // the store, if the broker is a node of a cluster
 	shape                shape
+	directory            directory
 	handovers            handovers
 	isLeaf               atomic.Bool    // see LeafSession.Reserve
 	leafMark             store.LeafMark // it is a leaf, or still has the session from when it was one
@@ -283,14 +284,5 @@ func (b *Broker) Close() {
 // Disconnect ends a client's connection. MQTT 5 clients get the reason code. It returns false if the client is not
 // connected.
 func (b *Broker) Disconnect(clientID string, code packet.Reason) bool {
-	return b.disconnectHere(clientID, code) || b.cluster != nil && b.cluster.Disconnect(clientID, code)
-}
-
-func (b *Broker) disconnectHere(clientID string, code packet.Reason) bool {
-	c := b.registry.connected(clientID)
-	if c == nil {
-		return false
-	}
-	c.signal(sigDisconnect | uint32(code)<<disconnectCodeShift)
-	return true
+	return b.directory.disconnect(clientID, code)
 }

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"errors"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -28,7 +29,7 @@ func (b *Broker) storeNode(o *Options) store.Node {
 			Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		},
-		Now: b.now, Deliver: b.deliverArrivals, Dropped: b.storeDropped, Disconnect: b.disconnectHere,
+		Now: b.now, Deliver: b.deliverArrivals, Dropped: b.storeDropped, Disconnect: localSessions{b}.disconnect,
 		Expired: func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
 }
@@ -36,9 +37,14 @@ func (b *Broker) storeNode(o *Options) store.Node {
 // node is the shape of a broker in a cluster.
 type node struct{ b *Broker }
 
+func (x node) available() error     { return x.b.cluster.Available() }
 func (node) routesInStore() bool    { return true }
 func (node) cutOff(s *session) bool { return s.inCluster().CutOff() }
 func (node) willRevoked(s *session) { s.inCluster().DropWill() }
+
+func (node) requireSingle(action string) error {
+	return errors.New("a node of a cluster cannot " + action)
+}
 
 func (node) decline(_ *worker, s *session, taken []store.Delivery) {
 	for _, d := range taken {

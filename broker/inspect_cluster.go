@@ -4,12 +4,69 @@ import (
 	"sync"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// walkCluster is registry.walk for the sessions of a cluster.
-func (b *Broker) walkCluster(from SessionCursor, f func(store.SessionInfo) bool) (next SessionCursor) {
+// clusterSessions is the directory of the sessions in the store of a cluster.
+type clusterSessions struct {
+	b     *Broker
+	local localSessions // those whose clients are connected to this node
+}
+
+func (d clusterSessions) count() int { return d.local.count() + d.b.cluster.Absent() }
+
+func (d clusterSessions) walk(from SessionCursor, f func(SessionInfo) bool) SessionCursor {
+	return d.walkStore(from, func(s store.SessionInfo) bool { return f(d.info(s)) })
+}
+
+func (d clusterSessions) walkSubscriptions(from SessionCursor, f subscriptionsVisitor) SessionCursor {
+	return d.walkStore(from, func(s store.SessionInfo) bool {
+		return f(SessionCursor(s.Number), s.ClientID, d.storedSubscriptions(s.ClientID))
+	})
+}
+
+func (d clusterSessions) eachQueue(f func(SessionQueue)) {
+	d.walk(0, func(s SessionInfo) bool {
+		f(SessionQueue{s.ClientID, s.Queued + s.Inflight, s.Bytes, s.Connected})
+		return true
+	})
+}
+
+func (d clusterSessions) session(clientID string) (SessionInfo, bool) {
+	if s, ok := d.b.cluster.Session(clientID); ok {
+		return d.info(s), true
+	}
+	return SessionInfo{}, false
+}
+
+func (d clusterSessions) subscriptions(clientID string) ([]subscription, bool) {
+	if subs, ok := d.local.subscriptions(clientID); ok {
+		return subs, true
+	}
+	_, ok := d.b.cluster.Session(clientID)
+	return d.storedSubscriptions(clientID), ok
+}
+
+func (d clusterSessions) members(filter string, _ topic.Filter) []string {
+	return d.b.cluster.SharedMembers(filter)
+}
+
+func (d clusterSessions) disconnect(clientID string, code packet.Reason) bool {
+	return d.local.disconnect(clientID, code) || d.b.cluster.Disconnect(clientID, code)
+}
+
+func (d clusterSessions) end(clientID string) error {
+	if _, ok := d.b.cluster.Session(clientID); ok {
+		return d.b.cluster.EndSession(clientID)
+	}
+	return d.local.end(clientID)
+}
+
+// walkStore is registry.walk for the store of a cluster.
+func (d clusterSessions) walkStore(from SessionCursor, f func(store.SessionInfo) bool) (next SessionCursor) {
 	for {
-		some := b.cluster.Sessions(uint64(from), 256)
+		some := d.b.cluster.Sessions(uint64(from), 256)
 		if len(some) == 0 {
 			return 0
 		}
@@ -22,30 +79,22 @@ func (b *Broker) walkCluster(from SessionCursor, f func(store.SessionInfo) bool)
 	}
 }
 
-// inCluster reports whether the broker is a node of a cluster that has this session.
-func (b *Broker) inCluster(clientID string) (has bool) {
-	if b.cluster != nil {
-		_, has = b.cluster.Session(clientID)
-	}
-	return has
-}
-
-// clusterInfo describes a session of a cluster. Only the node of a client knows its traffic.
-func (b *Broker) clusterInfo(s store.SessionInfo) SessionInfo {
-	if i, _ := b.sessionHere(s.ClientID); i.Connected {
+// info describes a session of a cluster. Only the node of a client knows its traffic.
+func (d clusterSessions) info(s store.SessionInfo) SessionInfo {
+	if i, _ := d.local.session(s.ClientID); i.Connected {
 		i.Node = s.Node
 		return i
 	}
 	return SessionInfo{
-		ClientID: s.ClientID, Connected: s.Node != "", Node: s.Node, Since: b.wallSecond(uint32(s.Since / 1e9)), Expiry: s.Expiry,
+		ClientID: s.ClientID, Connected: s.Node != "", Node: s.Node, Since: d.b.wallSecond(uint32(s.Since / 1e9)), Expiry: s.Expiry,
 		Subscriptions: s.Subscriptions, Queued: s.Queued, Inflight: s.Inflight, Bytes: s.Bytes,
 		Username: s.Username, Address: s.Address, Listener: s.Listener, Version: s.Version,
 	}
 }
 
-// clusterSubscriptions returns the subscriptions of a client, ordered by filter.
-func (b *Broker) clusterSubscriptions(clientID string) (subs []subscription) {
-	for _, x := range b.cluster.Subscriptions(clientID) {
+// storedSubscriptions returns the subscriptions of a client, ordered by filter.
+func (d clusterSessions) storedSubscriptions(clientID string) (subs []subscription) {
+	for _, x := range d.b.cluster.Subscriptions(clientID) {
 		subs = append(subs, newSubscription(x.Filter, x.ID, x.Options))
 	}
 	return subs

@@ -38,10 +38,9 @@ func (b *Broker) Ready() error {
 		return errStarting
 	case b.redirection.Load() != nil:
 		return errRedirecting
-	case b.cluster != nil:
-		if err := b.cluster.Available(); err != nil {
-			return err
-		}
+	}
+	if err := b.shape.available(); err != nil {
+		return err
 	}
 	if err := b.Healthy(); err != nil {
 		return err

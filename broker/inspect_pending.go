@@ -39,18 +39,7 @@ func (b *Broker) SharedMembers(filter string) (members []string) {
 	if err != nil || f.Share == "" {
 		return nil
 	}
-	if b.cluster != nil {
-		return slices.Sorted(slices.Values(b.cluster.SharedMembers(filter)))
-	}
-	g := b.table.Group(f)
-	if g == nil {
-		return nil
-	}
-	for _, m := range g.Members() {
-		if !m.To.ended() {
-			members = append(members, m.To.ClientID())
-		}
-	}
+	members = b.directory.members(filter, f)
 	slices.Sort(members)
 	return members
 }

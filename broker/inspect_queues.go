@@ -44,7 +44,7 @@ func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 		return cmp.Or(by, cmp.Compare(x.ClientID, y.ClientID))
 	}
 	var q QueueReport
-	b.eachQueue(func(h SessionQueue) {
+	b.directory.eachQueue(func(h SessionQueue) {
 		if h.Messages == 0 {
 			return
 		}
@@ -59,17 +59,6 @@ func (b *Broker) Queues(order QueueOrder, limit int) QueueReport {
 		}
 	})
 	return q
-}
-
-func (b *Broker) eachQueue(f func(SessionQueue)) {
-	if b.cluster == nil {
-		b.registry.eachSession(func(s *session) { f(s.queueSize()) })
-		return
-	}
-	b.Sessions(0, func(s SessionInfo) bool {
-		f(SessionQueue{s.ClientID, s.Queued + s.Inflight, s.Bytes, s.Connected})
-		return true
-	})
 }
 
 // queueSize returns the messages of the session. The caller need not own it.

@@ -37,10 +37,7 @@ type SessionInfo struct {
 // session, so that a later call can continue with it, or 0 at the end. The first call uses 0. The order has no meaning.
 // Sessions may begin and end meanwhile: no lock is held while f runs.
 func (b *Broker) Sessions(from SessionCursor, f func(SessionInfo) bool) (next SessionCursor) {
-	if b.cluster != nil {
-		return b.walkCluster(from, func(s store.SessionInfo) bool { return f(b.clusterInfo(s)) })
-	}
-	return b.registry.walk(from, func(m visitedSession) bool { return f(b.info(m.s, m.c)) })
+	return b.directory.walk(from, f)
 }
 
 // ClientMessages calls f with the messages from and to each connected client since it connected. It is faster than
@@ -62,23 +59,7 @@ func (b *Broker) ClientMessages(f func(clientID string, in, out uint64)) {
 }
 
 // Session returns the session of a client identifier, and whether there is one.
-func (b *Broker) Session(clientID string) (SessionInfo, bool) {
-	if b.cluster == nil {
-		return b.sessionHere(clientID)
-	}
-	if s, ok := b.cluster.Session(clientID); ok {
-		return b.clusterInfo(s), true
-	}
-	return SessionInfo{}, false
-}
-
-func (b *Broker) sessionHere(clientID string) (SessionInfo, bool) {
-	s := b.registry.lookup(clientID)
-	if s == nil {
-		return SessionInfo{}, false
-	}
-	return b.info(s, b.registry.connected(clientID)), true
-}
+func (b *Broker) Session(clientID string) (SessionInfo, bool) { return b.directory.session(clientID) }
 
 // info describes a session that c owns. c may be nil.
 func (b *Broker) info(s *session, c *conn) SessionInfo {
@@ -134,7 +115,7 @@ type SubscriptionInfo struct {
 // session are ordered by filter. To continue, pass the results to the next call: next is the cursor, 0 at the end, and
 // last is the last filter of that session for which f returned true. The first call uses 0 and "".
 func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(SubscriptionInfo) bool) (next SessionCursor, last string) {
-	visit := func(at SessionCursor, clientID string, subs []subscription) bool {
+	next = b.directory.walkSubscriptions(from, func(at SessionCursor, clientID string, subs []subscription) bool {
 		if last = ""; at == from {
 			last = behind
 		}
@@ -148,25 +129,14 @@ func (b *Broker) Subscriptions(from SessionCursor, behind string, f func(Subscri
 			last = x.filter()
 		}
 		return true
-	}
-	if b.cluster != nil {
-		next = b.walkCluster(from, func(s store.SessionInfo) bool {
-			return visit(SessionCursor(s.Number), s.ClientID, b.clusterSubscriptions(s.ClientID))
-		})
-	} else {
-		next = b.registry.walk(from, func(m visitedSession) bool { return visit(m.at, m.s.ClientID(), m.s.sorted()) })
-	}
+	})
 	return next, last
 }
 
 // SubscriptionsOf calls f for the subscriptions of one session, ordered by filter, until f returns false.
 func (b *Broker) SubscriptionsOf(clientID string, f func(SubscriptionInfo) bool) error {
-	var subs []subscription
-	if s := b.registry.lookup(clientID); s != nil {
-		subs = s.sorted()
-	} else if b.inCluster(clientID) {
-		subs = b.clusterSubscriptions(clientID)
-	} else {
+	subs, ok := b.directory.subscriptions(clientID)
+	if !ok {
 		return ErrNoSession
 	}
 	for _, x := range subs {
@@ -194,29 +164,7 @@ var (
 )
 
 // EndSession ends the session of a client that is not connected, including its subscriptions and queued messages.
-func (b *Broker) EndSession(clientID string) error {
-	if b.inCluster(clientID) {
-		return b.cluster.EndSession(clientID)
-	}
-	b.apiCalls.RLock()
-	defer b.apiCalls.RUnlock()
-	if b.isClosed() {
-		return ErrClosed
-	}
-	s := b.registry.lookup(clientID)
-	if s == nil {
-		return ErrNoSession
-	}
-	// The expirer's owner can be shared, because it does the same. A client that connects now waits.
-	if !b.registry.tryAcquire(s, &b.expirer.owner) {
-		return ErrConnected
-	}
-	t := b.borrow()
-	b.discardSession(t, s, nil)
-	b.registry.release(s, true)
-	b.giveBack(t)
-	return nil
-}
+func (b *Broker) EndSession(clientID string) error { return b.directory.end(clientID) }
 
 // ConnectedClient describes a client that is connected, as its Authorizer knows it.
 func (b *Broker) ConnectedClient(clientID string) (Client, bool) {

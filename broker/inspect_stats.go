@@ -139,13 +139,9 @@ func (h *Histogram) Observe(v float64) {
 // Stats returns the broker's figures.
 func (b *Broker) Stats() Stats {
 	s, st, net, tab := &b.stats, b.store.Stats(), b.net.Stats(), b.table.Stats()
-	sessions, _ := b.registry.count()
-	if b.cluster != nil {
-		sessions += b.cluster.Absent()
-	}
 	r := Stats{
 		Connected: s.connected.Load(), ConnectedMax: s.connectedMax.Load(), Connects: s.connects.Load(),
-		Refused: s.refused.Load(), Takeovers: s.takeovers.Load(), Sessions: sessions,
+		Refused: s.refused.Load(), Takeovers: s.takeovers.Load(), Sessions: b.directory.count(),
 		Subscriptions: tab.Subscriptions, Shared: tab.Shared, Retained: st.Retained, RetainedBytes: st.RetainedBytes,
 		Queued: st.Queued, QueuedBytes: st.QueuedBytes, BytesIn: net.BytesIn, BytesOut: net.BytesOut,
 		Own: s.own.load(), Direct: newHistogram(s.direct.Snapshot()), Later: newHistogram(s.later.Snapshot()),

@@ -149,11 +149,11 @@ func (l *LeafSession) edit(ctx context.Context, f func(*session) error) error {
 	b := l.b
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()
-	switch {
+	switch err := b.shape.requireSingle("be a leaf"); {
 	case b.isClosed():
 		return ErrClosed
-	case b.cluster != nil:
-		return errors.New("a node of a cluster cannot be a leaf")
+	case err != nil:
+		return err
 	case !l.Reserved():
 		return errors.New("the client identifier " + store.LeafID + " is not reserved")
 	}

@@ -15,14 +15,14 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// openStore opens the store that the options select.
+// openStore opens the store that the options select, and chooses the shape and the directory that go with it.
 func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	if o.openCluster != nil {
-		b.shape = node{b}
+		b.shape, b.directory = node{b}, clusterSessions{b, localSessions{b}}
 		b.cluster, err = o.openCluster(b.storeNode(o))
 		return b.cluster, err
 	}
-	b.shape = single{b}
+	b.shape, b.directory = single{b}, localSessions{b}
 	now := func() uint32 { return uint32(b.now() / 1e9) }
 	if o.Durability == "memory" {
 		e = mem.Open(mem.Options{

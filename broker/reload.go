@@ -23,7 +23,7 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 		before := reflect.ValueOf(old).Elem().FieldByIndex(f.Index)
 		switch tag := f.Tag.Get("reload"); {
 		case !f.IsExported() || tag == "-":
-		case tag == "restart" || f.Name == "Shared" && b.cluster != nil: // a node announces its strategy only when it starts
+		case tag == "restart" || f.Name == "Shared" && b.shape.routesInStore(): // a node announces its strategy only when it starts
 			if !sameOption(before, v) {
 				needRestart = append(needRestart, optionName(f.Name))
 			}

@@ -8,6 +8,10 @@ import (
 // shape is what differs between a single broker and a node of a cluster, where the store has the sessions. See single
 // below, and node in cluster.go.
 type shape interface {
+	// available returns an error while the store cannot be reached.
+	available() error
+	// requireSingle returns an error that names the action, unless the broker is a single one.
+	requireSingle(action string) error
 	// admit may refuse a client before it asks for its session.
 	admit(t *worker, c *conn) error
 	// completeClaim adds what the store has to know about the connection.
@@ -33,6 +37,8 @@ type shape interface {
 // single is the shape of a broker that has all its sessions.
 type single struct{ b *Broker }
 
+func (single) available() error           { return nil }
+func (single) requireSingle(string) error { return nil }
 func (single) admit(*worker, *conn) error { return nil }
 func (single) cutOff(*session) bool       { return false }
 func (single) routesInStore() bool        { return false }
