@@ -148,9 +148,7 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 		}
 		if err != nil {
 			if !c.mayDiscard(err, in[used:]) {
-				if t.taps != nil {
-					c.tapUnreadable(t, in[used:], err)
-				}
+				c.tapUnreadable(t, in[used:], err)
 				return used, c.failMalformed(t, in[used:], err)
 			}
 			n, err = c.beginDiscard(t, in[used:])
@@ -169,21 +167,19 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 		if n > smallPacket && c.flags&flagLargePacket != 0 {
 			c.releaseLargePacket(t)
 		}
-		if t.taps != nil {
-			c.tapReceived(t, in[used:used+n], hdr)
-		}
+		b := in[used : used+n : used+n]
+		c.tapReceived(t, b, hdr)
 		if !t.opts.metered || c.state != stOnline {
-			err = c.handlePacket(t, in[used:used+n:used+n], hdr)
+			err = c.handlePacket(t, b, hdr)
 		} else {
-			err = c.handleMetered(t, in[used:used+n:used+n], hdr)
-		}
-		if (err == errRetryPacket || err == errYield) && t.taps != nil {
-			c.flags |= flagTapped
+			err = c.handleMetered(t, b, hdr)
 		}
 		switch err {
 		case errRetryPacket:
+			c.tapSkipRetry(t)
 			return used, transport.ErrPaused
 		case errYield:
+			c.tapSkipRetry(t)
 			return used, transport.ErrYield
 		}
 		t.counts.in[packet.FrameType(in[used:])]++
@@ -320,17 +316,14 @@ func (c *conn) fail(t *worker, code packet.Reason, text string) error {
 	if c.state != stOnline {
 		return c.refuseConnect(t, code, text)
 	}
-	c.b.stats.badPackets.Add(1)
-	c.b.log.Warn("packet refused",
-		"client", c.s.ClientID(), "address", c.io.RemoteAddr(), "code", code.String(), "err", text)
+	c.reportBadPacket(code, text)
 	return c.disconnect(t, code, text)
 }
 
 // endConnection ends the connection of a client that has kept to the protocol, but cannot be served further. MQTT 5
 // clients are told why. Use fail for a packet that the standard forbids.
 func (c *conn) endConnection(t *worker, code packet.Reason, text string) error {
-	c.b.log.Warn("connection ended",
-		"client", c.s.ClientID(), "address", c.io.RemoteAddr(), "code", code.String(), "err", text)
+	c.logEnd("connection ended", code, text)
 	return c.disconnect(t, code, text)
 }
 
@@ -371,7 +364,7 @@ func (h *handler) Timeout(tt *transport.Turn, tc *transport.Conn) error {
 	defer t.finish(c)
 	switch c.state {
 	case stOnline:
-		c.b.log.Info("keep alive timeout", "client", c.s.ClientID(), "address", c.io.RemoteAddr())
+		c.logKeepAliveTimeout()
 		return c.disconnect(t, packet.KeepAliveTimeout, "keep alive timeout") // [MQTT-3.1.2-22]
 	case stDisconnecting:
 		c.state = stClosed
@@ -393,10 +386,7 @@ func (h *handler) Gone(tt *transport.Turn, tc *transport.Conn, err error) {
 }
 
 func (c *conn) onGone(t *worker, err error) {
-	if t.taps != nil { // at the end, because messages are sent to the session until detach
-		e := &TapEvent{Kind: ConnectionEnded, Connection: TapConnection{c.io}, Client: c.tapClient(), Err: err}
-		defer t.tell(e)
-	}
+	defer t.emit(c.endedEvent(t, err)) // at the end, because messages are sent to the session until detach
 	c.releaseSlot()
 	if c.flags&(flagLargePacket|flagAwaitsMemory) != 0 {
 		c.releaseLargePacket(t)
@@ -416,23 +406,6 @@ func (c *conn) onGone(t *worker, err error) {
 		_ = c.connectFailed(fmt.Errorf("ended before CONNACK: %w", err))
 	case err != nil && !errors.Is(err, io.EOF):
 		_ = c.connectFailed(err)
-	}
-}
-
-// Refused implements transport.Handler.
-func (h *handler) Refused(l *transport.Listener, addr string, why error) {
-	if errors.Is(why, io.EOF) {
-		return // a port scan, a health check
-	}
-	b := h.b
-	b.stats.refused.Add(1)
-	url := ""
-	if l != nil {
-		url = l.URL()
-	}
-	b.log.Warn("connection refused", "address", addr, "listener", url, "err", why)
-	if f := b.options().Events.Refused; f != nil {
-		f(addr, packet.UnspecifiedError, why)
 	}
 }
 

@@ -511,24 +511,11 @@ func (c *conn) goOnline(t *worker) error {
 	if s.hasResults.Load() { // from the time without a connection
 		c.io.Wake()
 	}
-	c.countConnected()
-	if f := t.opts.Events.Connected; f != nil {
-		f(c.describe(), resumed)
-	}
+	c.reportConnected(t, resumed)
 	if c.b.draining.Load() { // the shutdown began after checkConnect, and may have missed this client
 		c.signal(sigShutdown)
 	}
 	return nil
-}
-
-func (c *conn) countConnected() {
-	c.io.Listener().Data().(*listenerState).connected.Add(1)
-	st := &c.b.stats
-	st.connects.Add(1)
-	n := st.connected.Add(1)
-	for most := st.connectedMax.Load(); n > most && !st.connectedMax.CompareAndSwap(most, n); {
-		most = st.connectedMax.Load()
-	}
 }
 
 // successConnack returns the CONNACK of success. It has the properties that differ from the protocol's defaults, and

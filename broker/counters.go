@@ -69,6 +69,13 @@ func (t *worker) newCountsFor(ln *transport.Listener) *listenerCounts {
 	return f
 }
 
+// countPublish counts a message from the client whose input is handled. It is small enough to be inlined.
+func (t *worker) countPublish(listener *listenerCounts, p *packet.Publish) {
+	listener.countReceived(p)
+	t.counts.messages++
+	t.counts.payload += uint64(len(p.Payload()))
+}
+
 // countReceived counts a published message.
 func (f *listenerCounts) countReceived(p *packet.Publish) {
 	f.In[p.QoS()]++

@@ -30,10 +30,7 @@ func (c *conn) beginDiscard(t *worker, in []byte) (used int, err error) {
 	case head == nil:
 		return 0, nil
 	}
-	if t.taps != nil {
-		_, hdr, _ := packet.Frame(head, 0) // its length differs from that in the packet
-		c.tapReceived(t, in[:n], n-len(head)+hdr)
-	}
+	c.tapDiscarded(t, in[:n], head)
 	n-- // leave at least one byte for discard, even if there is no payload
 	size := packet.FrameSize(in)
 	c.flags |= flagDiscarding

@@ -67,18 +67,14 @@ func (c *conn) detach(t *worker, err error, w store.Completer) bool {
 	if c.code == packet.Success && !errors.Is(err, errDisconnected) {
 		c.code = packet.UnspecifiedError
 	}
-	c.recordFailure(s.ClientID(), t.nowNano, err)
-	if f := t.opts.Events.Disconnected; f != nil {
-		f(c.describe(), c.code, err)
-	}
+	c.reportDisconnected(t, err)
 	if w := s.lastWill(); w != nil {
 		w.client = c.describe().withoutConnection()
 	}
 	done, ended := c.b.shape.leave(t, s, w)
 	c.s, c.retainedJobs = nil, nil
 	c.b.registry.release(s, ended)
-	c.io.Listener().Data().(*listenerState).connected.Add(-1)
-	c.b.stats.connected.Add(-1)
+	c.countDisconnected()
 	return done
 }
 

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"errors"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -14,7 +15,7 @@ type DropReason uint8
 const (
 	// DropQueueFull: the session's queue was full.
 	DropQueueFull DropReason = iota
-	// DropSlow: it has QoS 0, and too much waits to be written to the client.
+	// DropSlow: it has QoS 0, and the client's send queue is full.
 	DropSlow
 	// DropExpired: its expiry interval had passed.
 	DropExpired
@@ -91,6 +92,24 @@ func (b *Broker) recordRefusal(s *session, m *packet.Publish, why DropReason, bl
 	b.countDrop(Refused, s, m, why, blame, more...)
 }
 
+// recordDenial is recordRefusal for a message that an access rule forbids.
+func (b *Broker) recordDenial(s *session, m *packet.Publish, rule string) {
+	b.stats.deniedPubs.Add(1)
+	b.recordRefusal(s, m, DropDenied, rule)
+}
+
+// recordStoreRefusal records a message that the store has refused. The loss belongs to the session whose full queue has
+// caused it, or else to the publisher.
+func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error) {
+	if q, ok := errors.AsType[*store.QuotaError](err); ok {
+		if s := b.registry.lookup(q.ClientID); s != nil && s != from {
+			b.recordDrop(s, m, DropRefused)
+			return
+		}
+	}
+	b.recordRefusal(from, m, DropRefused, "")
+}
+
 func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
 	observe(b.observers.load(), s, Observation{Kind: kind, Why: why, Message: m})
 	b.stats.drops[why].Add(1)
@@ -104,7 +123,7 @@ func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, 
 		}
 		last, now := b.stats.lastLogged[why].Load(), b.now()
 		if (last == 0 || now-last > int64(time.Hour)) && b.stats.lastLogged[why].CompareAndSwap(last, now) {
-			b.log.Warn("message dropped, counting further ones with this reason for an hour",
+			b.log.Warn("message dropped, further drops are only counted for an hour",
 				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)
 		}
 		return
@@ -125,7 +144,7 @@ func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, 
 			about = append(about, "rule", blame)
 		}
 		address, user := b.registry.peer(s)
-		b.log.Warn("message dropped, counting further ones of this client with this reason",
+		b.log.Warn("message dropped, further drops are only counted",
 			append(about, "client", s.ClientID(), "user", user, "address", address,
 				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)...)
 	}

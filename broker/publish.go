@@ -57,9 +57,7 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 			return c.fail(t, v.Code, "too many messages in flight")
 		}
 	}
-	t.countsFor(c.io).countReceived(p)
-	t.counts.messages++
-	t.counts.payload += uint64(len(p.Payload()))
+	t.countPublish(t.countsFor(c.io), p)
 	switch {
 	case v.Duplicate: // [MQTT-4.3.3-10]
 		if tok, pending := c.s.in.PendingCommit(p.ID); pending {
@@ -145,11 +143,7 @@ func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*sessi
 	}
 	switch {
 	case err != nil:
-		if s := t.b.sessionToBlame(c.s, err); s != c.s {
-			t.b.recordDrop(s, p, DropRefused)
-		} else {
-			t.b.recordRefusal(s, p, DropRefused, "")
-		}
+		t.b.recordStoreRefusal(c.s, p, err)
 		return c.refuseMessage(t, p, v, err)
 	case v.Ack == 0:
 	case out == pending:
@@ -160,17 +154,6 @@ func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*sessi
 		c.ack(t, v.Ack, p.ID, packet.Success)
 	}
 	return nil
-}
-
-// sessionToBlame returns the session whose full queue has caused the store to refuse a message, or the publisher's.
-func (b *Broker) sessionToBlame(from *session, err error) *session {
-	var q *store.QuotaError
-	if errors.As(err, &q) {
-		if s := b.registry.lookup(q.ClientID); s != nil {
-			return s
-		}
-	}
-	return from
 }
 
 // ack acknowledges a PUBLISH. If earlier acknowledgements still wait for the store, it leaves after them.
@@ -205,9 +188,7 @@ func (c *conn) onCommitted(t *worker) error {
 				code = packet.NoMatchingSubscribers
 			}
 		}
-		if t.taps != nil {
-			c.tapStored(t, r.token, r.err)
-		}
+		c.tapStored(t, r.token, r.err)
 		switch {
 		case r.err == store.ErrSessionLost: // without an answer, so that the client sends it again
 			c.flags |= flagEvicted
@@ -302,8 +283,7 @@ func (c *conn) refuseMessage(t *worker, p *packet.Publish, v sess.Verdict, err e
 
 // denyPublish drops a PUBLISH that the access rules forbid. [MQTT3-3.3.5-2]
 func (c *conn) denyPublish(t *worker, p *packet.Publish, v sess.Verdict) error {
-	t.b.stats.deniedPubs.Add(1)
-	t.b.recordRefusal(c.s, p, DropDenied, t.decidingRule())
+	t.b.recordDenial(c.s, p, t.decidingRule())
 	c.ackDropped(t, p, v, packet.NotAuthorized)
 	return nil
 }

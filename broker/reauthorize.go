@@ -135,10 +135,7 @@ func (c *conn) revoke(t *worker, s *session, taken []revocation) {
 			if s.mu.Unlock(); f.Shared() {
 				c.b.handovers.left(s)
 			}
-			c.b.stats.revoked.Add(1)
-			if e := t.opts.Events.Unsubscribed; e != nil {
-				e(c.describe(), x.filter)
-			}
+			c.reportRevokedFilter(t, x.filter)
 		}
 	}
 	if s.durable() && len(gone) > 0 {
@@ -147,8 +144,7 @@ func (c *conn) revoke(t *worker, s *session, taken []revocation) {
 	if s.durable() && len(low) > 0 {
 		s.store.Subscribe(low, ignoreResult{}, 0)
 	}
-	c.b.log.Warn("subscriptions revoked", "client", s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(),
-		"filters", len(gone), "lower_qos", len(low), "first", taken[0].filter, "rule", taken[0].rule)
+	c.logRevocations(s, taken[0], len(gone), len(low))
 }
 
 // unsubscribeInStore removes forbidden subscriptions from the store. Until that is done a cluster still finds them, so
@@ -250,17 +246,5 @@ func (t *worker) afterPump(s *session) {
 	if s.recheckFilters && s.revoking == 0 && s.held == nil && s.out.Send.Queued() == 0 && !s.out.Send.Pending() &&
 		(s.store == nil || s.store.Tail() == 0) {
 		s.recheckFilters = false
-	}
-}
-
-// denySubscription counts a subscription that the access rules forbid, and logs the first one of each connection.
-func (c *conn) denySubscription(t *worker, filter string) {
-	c.b.stats.deniedSubs.Add(1)
-	c.b.refusedSubscriptions.add(RefusedSubscription{c.s.ClientID(), filter, packet.NotAuthorized, t.decidingRule(), c.b.wall(t.nowNano)})
-	const bit = 1 << 31 // not used by any DropReason
-	if c.s.loggedDrops.Or(bit)&bit == 0 {
-		c.b.log.Warn("subscription denied, counting further ones of this client",
-			"client", c.s.ClientID(), "user", c.sharedClient().Username,
-			"address", c.io.RemoteAddr(), "filter", filter, "rule", t.decidingRule())
 	}
 }

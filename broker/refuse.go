@@ -1,11 +1,6 @@
 package broker
 
-import (
-	"errors"
-
-	"github.com/myelin-mqtt/myelin/internal/core/transport"
-	"github.com/myelin-mqtt/myelin/packet"
-)
+import "github.com/myelin-mqtt/myelin/packet"
 
 // refuseConnect answers a CONNECT with a failure, and ends the connection. [MQTT-3.2.2-7], [MQTT-3.2.2-6]
 func (c *conn) refuseConnect(t *worker, code packet.Reason, text string) error {
@@ -53,35 +48,11 @@ func (c *conn) sendFailedConnack(t *worker, code packet.Reason, text string) {
 }
 
 // connectFailed is the way out for every connection that ends without a successful CONNACK. It gives back the session,
-// counts and logs the refusal, and returns err.
+// reports the refusal, and returns err.
 func (c *conn) connectFailed(err error) error {
 	c.state = stClosed
 	c.giveBackSession()
-	c.b.stats.refused.Add(1)
-	code, text := packet.UnspecifiedError, err.Error()
-	o, closed := errors.AsType[*closeError](err)
-	if closed {
-		code, text = o.code, o.text
-	}
-	switch {
-	case errors.Is(err, transport.ErrCrowded): // transport has counted it
-	case err == errNoConnect:
-		c.b.stats.silent.Add(1)
-	case o != nil && o.counter != nil:
-		o.counter.Add(1)
-	default:
-		c.b.stats.refusedFor[code].Add(1)
-	}
-	id := ""
-	if c.connect != nil {
-		id = c.connect.id
-	}
-	address := c.io.RemoteAddr()
-	c.b.log.Warn("connection refused", "client", id, "address", address, "code", code.String(), "err", text)
-	c.b.failures.add(Failure{At: c.b.wall(c.b.now()), ClientID: id, Address: address, Refused: true, Code: code, Text: text})
-	if f := c.b.options().Events.Refused; f != nil {
-		f(address, code, err)
-	}
+	c.reportRefused(err)
 	return err
 }
 

@@ -166,7 +166,7 @@ func (s *session) Done(tok uint64, err error) {
 }
 
 // errDelayed is a result that is not final: the message waits for space on the disk, and Done will be called again.
-var errDelayed = errors.New("late")
+var errDelayed = errors.New("commit is delayed")
 
 // Delayed implements store.DelayObserver. The store repeats the call for a later connection.
 func (s *session) Delayed(tok uint64) {

@@ -76,7 +76,7 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 	if begun != nil {
 		c.calls.partial = begunSubscribe{}
 	}
-	c.logRefused(t, &p, codes)
+	c.reportRefusedFilters(t, &p, codes)
 	if !c.s.durable() || len(subs) == 0 {
 		c.subscribed(t, &p, codes)
 		return nil
@@ -154,39 +154,21 @@ func (c *conn) storedSubs(t *worker, p *packet.Subscribe, codes []packet.Reason,
 
 // fits ends the connection if the answer exceeds the client's Maximum Packet Size [MQTT-3.1.2-24].
 func (c *conn) fits(t *worker, answer interface{ Length(packet.Version) int }) error {
-	if most := c.s.maxPacket; most > 0 && answer.Length(c.ver) > int(most) {
+	if limit := c.s.maxPacket; limit > 0 && answer.Length(c.ver) > int(limit) {
 		return c.fail(t, packet.PacketTooLarge, "the answer exceeds the client's maximum packet size")
 	}
 	return nil
-}
-
-// logRefused writes a log line if filters were refused. Those that the access rules forbid are logged by
-// denySubscription.
-func (c *conn) logRefused(t *worker, p *packet.Subscribe, codes []packet.Reason) {
-	refused, first := 0, 0
-	for i, code := range codes {
-		if code.Failed() && code != packet.NotAuthorized {
-			c.b.refusedSubscriptions.add(RefusedSubscription{c.s.ClientID(), p.Filters[i].Filter, code, "", c.b.wall(t.nowNano)})
-			if refused++; refused == 1 {
-				first = i
-			}
-		}
-	}
-	if refused > 0 {
-		c.b.log.Warn("subscription refused", "client", c.s.ClientID(), "address", c.io.RemoteAddr(), "filters", refused,
-			"first", p.Filters[first].Filter, "code", codes[first].String())
-	}
 }
 
 // maySubscribe decides on one filter. It returns the granted QoS or the reason for the refusal, or wait if the
 // Authorizer needs time. newFilters are those before it in the same packet.
 func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[string]bool) (code packet.Reason, wait bool) {
 	filter, err := topic.ParseFilter(f.Filter)
-	most := c.bounds(t)
+	limits := c.bounds(t)
 	switch {
-	case err != nil, most.MaxTopicLevels > 0 && levels(filter.Filter) > most.MaxTopicLevels:
+	case err != nil, limits.MaxTopicLevels > 0 && levels(filter.Filter) > limits.MaxTopicLevels:
 		return packet.TopicFilterInvalid, false
-	case most.MaxSubscriptions > 0 && len(c.s.subs())+len(newFilters) >= most.MaxSubscriptions &&
+	case limits.MaxSubscriptions > 0 && len(c.s.subs())+len(newFilters) >= limits.MaxSubscriptions &&
 		c.s.findSubscription(f.Filter) < 0 && !newFilters[f.Filter]:
 		return packet.QuotaExceeded, false
 	}
@@ -196,7 +178,7 @@ func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[st
 		case Later:
 			return 0, true
 		case Deny:
-			c.denySubscription(t, f.Filter)
+			c.reportDeniedFilter(t, f.Filter)
 			return packet.NotAuthorized, false
 		}
 		f.Options = withGrantedQoS(f.Options, q.QoS)
@@ -228,9 +210,7 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 		if c.bringsRetained(&f, fresh) {
 			retained = append(retained, retainedJob{filter: filter.Filter, qos: f.Options.QoS(), id: p.SubID})
 		}
-		if e := t.opts.Events.Subscribed; e != nil {
-			e(c.describe(), f.Filter, f.Options.QoS())
-		}
+		c.reportSubscribed(t, f.Filter, f.Options.QoS())
 	}
 	for i, code := range codes {
 		if code.Failed() && c.ver < packet.V5 {
@@ -358,9 +338,7 @@ func (c *conn) unsubscribed(t *worker, p *packet.Unsubscribe) {
 		if s.mu.Unlock(); f.Shared() {
 			c.b.handovers.left(s)
 		}
-		if e := t.opts.Events.Unsubscribed; e != nil {
-			e(c.describe(), name)
-		}
+		c.reportUnsubscribed(t, name)
 	}
 	if c.retainedJobs != nil { // other messages may wait for a job that was stopped
 		c.io.Wake()

@@ -74,12 +74,15 @@ func (b *Broker) Tap(f func(*TapEvent)) (stop func()) {
 // tap is a function that Tap was called with. Its address identifies it.
 type tap struct{ call func(*TapEvent) }
 
-// tell calls all taps.
-func (t *worker) tell(e *TapEvent) {
+// emit calls all taps. e may be nil if there are none.
+func (t *worker) emit(e *TapEvent) {
 	for _, x := range t.taps {
 		x.call(e)
 	}
 }
+
+// Functions that run for each packet, such as tapReceived, only check for taps and leave the work to another function,
+// so that the compiler inlines them.
 
 // tapClient describes the client of c, which this goroutine owns.
 func (c *conn) tapClient() Client {
@@ -90,6 +93,27 @@ func (c *conn) tapClient() Client {
 // tapReceived reports a packet before it is handled. A packet that was handled in part and is handled again is reported
 // once.
 func (c *conn) tapReceived(t *worker, b []byte, hdr int) {
+	if t.taps != nil {
+		c.emitReceived(t, b, hdr)
+	}
+}
+
+// tapSkipRetry keeps the packet that waits from being reported again.
+func (c *conn) tapSkipRetry(t *worker) {
+	if t.taps != nil {
+		c.flags |= flagTapped
+	}
+}
+
+// tapDiscarded reports the beginning b of a PUBLISH that is skipped. head is the packet without its payload.
+func (c *conn) tapDiscarded(t *worker, b, head []byte) {
+	if t.taps != nil {
+		_, hdr, _ := packet.Frame(head, 0) // its length differs from that in the packet
+		c.emitReceived(t, b, len(b)-len(head)+hdr)
+	}
+}
+
+func (c *conn) emitReceived(t *worker, b []byte, hdr int) {
 	if c.flags&flagTapped != 0 {
 		c.flags &^= flagTapped
 		return
@@ -104,13 +128,15 @@ func (c *conn) tapReceived(t *worker, b []byte, hdr int) {
 			e.Topic = p.Topic()
 		}
 	}
-	t.tell(&e)
+	t.emit(&e)
 }
 
 // tapUnreadable reports the beginning of bytes that are not a packet.
 func (c *conn) tapUnreadable(t *worker, b []byte, err error) {
-	const most = 1024
-	t.tell(&TapEvent{Kind: PacketReceived, Connection: TapConnection{c.io}, Client: c.tapClient(), Head: b[:min(len(b), most)], Err: err})
+	if t.taps != nil {
+		head := b[:min(len(b), 1024)]
+		t.emit(&TapEvent{Kind: PacketReceived, Connection: TapConnection{c.io}, Client: c.tapClient(), Head: head, Err: err})
+	}
 }
 
 // tapAnswers reports the packets in t.answers.
@@ -121,7 +147,7 @@ func (c *conn) tapAnswers(t *worker) {
 		if err != nil || n == 0 {
 			return // the broker only sends whole packets
 		}
-		t.tell(&TapEvent{Kind: PacketSent, Connection: TapConnection{c.io}, Client: who, Head: b[:n]})
+		t.emit(&TapEvent{Kind: PacketSent, Connection: TapConnection{c.io}, Client: who, Head: b[:n]})
 		b = b[n:]
 	}
 }
@@ -135,7 +161,7 @@ func (t *worker) tapSent(s *session, topic, head, payload []byte) {
 			e.Client.Username = who.Username
 		}
 	}
-	t.tell(&e)
+	t.emit(&e)
 }
 
 // tapRouted reports who gets a message, if there is a tap. t.picked has the members of shared subscriptions.
@@ -186,7 +212,7 @@ func (t *worker) tapRecipients(m *publication) {
 	t.recipients = e.To[:0]
 	e.Recipients = len(e.To)
 	e.To = e.To[:min(len(e.To), maxRecipients)]
-	t.tell(&e)
+	t.emit(&e)
 }
 
 // reaches reports whether a client is connected and may read messages of a topic, see beginReadCheck.
@@ -198,5 +224,19 @@ func (t *worker) reaches(s *session, topic []byte) bool {
 
 // tapStored reports the store's answer about a message.
 func (c *conn) tapStored(t *worker, token uint64, err error) {
-	t.tell(&TapEvent{Kind: MessageStored, Connection: TapConnection{c.io}, Client: c.tapClient(), Token: token, Err: err})
+	if t.taps != nil {
+		c.emitStored(t, token, err)
+	}
+}
+
+func (c *conn) emitStored(t *worker, token uint64, err error) {
+	t.emit(&TapEvent{Kind: MessageStored, Connection: TapConnection{c.io}, Client: c.tapClient(), Token: token, Err: err})
+}
+
+// endedEvent returns the last event of a connection, or nil if there is no tap.
+func (c *conn) endedEvent(t *worker, err error) *TapEvent {
+	if t.taps == nil {
+		return nil
+	}
+	return &TapEvent{Kind: ConnectionEnded, Connection: TapConnection{c.io}, Client: c.tapClient(), Err: err}
 }

@@ -153,8 +153,7 @@ func (c *conn) endIfAsked(t *worker, sig uint32) error {
 		return c.largePacketTooSlow(t)
 	}
 	if sig&sigCredentialsExpired != 0 && c.expired(t) {
-		c.b.log.Info("credentials expired",
-			"client", c.s.ClientID(), "user", c.describe().Username, "address", c.io.RemoteAddr())
+		c.logCredentialsExpired()
 		return c.disconnect(t, packet.MaximumConnectTime, "credentials expired")
 	}
 	if sig&sigRevalidate != 0 {

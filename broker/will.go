@@ -127,7 +127,5 @@ func (b *Broker) revokeWill(t *worker, s *session, who *Client) {
 	w := s.lastWill()
 	s.setWill(nil)
 	b.shape.willRevoked(s)
-	b.stats.deniedPubs.Add(1)
-	b.log.Warn("will revoked", "client", s.ClientID(), "user", who.Username, "address", who.Address,
-		"topic", string(w.Msg.Topic()), "rule", t.decidingRule())
+	b.reportWillRevoked(t, s, w, who)
 }
