@@ -6,10 +6,34 @@
 //
 // # Reading the source
 //
-// conn.go handles the packets of a connection, and wake.go everything else that happens to it. connect.go follows a
-// CONNECT, and publish.go a PUBLISH with its acknowledgement. deliver.go sends messages to subscribers, subscribe.go
-// handles subscriptions, and registry.go decides which connection owns a session. The files inspect_*.go only answer
-// questions about the broker.
+// The package has three jobs. broker.go creates and ends the Broker, and recover.go opens its store.
+//
+// The protocol:
+//
+//   - conn.go handles the packets of a connection, and wake.go everything else that happens to it.
+//   - connect.go checks and authenticates a CONNECT, and connect_session.go opens the session. registry.go decides
+//     which connection owns a session. refuse.go, disconnect.go, will.go and expire.go handle the ways to end.
+//   - publish.go follows a PUBLISH to its acknowledgement, and distribute.go decides who gets the message.
+//   - deliver.go sends a message to a subscriber, and pump.go sends those that were queued. held.go keeps new messages
+//     waiting behind those that have to go first. acks.go handles the acknowledgements.
+//   - subscribe.go handles subscriptions, and retained.go their retained messages. shared_subscriptions.go chooses the
+//     member of a group, and handover.go passes messages on to another member.
+//   - shape.go names what differs between a single broker and a node of a cluster. cluster.go is the node's half.
+//
+// Admission and limits:
+//
+//   - auth.go defines Authenticator and Authorizer. reauthorize.go and revalidate.go apply changed rules to connected
+//     clients, and read_filter.go applies the access rules to each message.
+//   - client_limits.go, quota.go and reconnects.go limit one client.
+//   - descriptors.go, large_packets.go, memory_queues.go and load.go limit all clients together.
+//
+// Diagnostics, which the protocol calls and which decide nothing:
+//
+//   - report.go logs and counts what happens to connections and subscriptions, and calls Events. drops.go does that for
+//     lost messages. counters.go counts the traffic.
+//   - tap.go shows packets to a program, and observe.go messages. sys_topics.go publishes the broker's figures.
+//   - The files inspect_*.go answer questions about the broker. They find sessions through directory.go, which also
+//     disconnects and ends them on request.
 //
 // The package connects others that know nothing about each other: packet for the wire format, internal/core/session for
 // the state of a client, internal/core/route for the subscribers of a topic, internal/core/store for everything that

@@ -1,0 +1,279 @@
+package broker
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The second half of a CONNECT: the client is admitted, and gets its session and the CONNACK. See connect.go for the
+// order of the steps.
+
+// endProgress is how far the store has got with ending the session that a CONNECT replaces.
+type endProgress uint8
+
+const (
+	endDone    endProgress = iota // ended, or there was none
+	endPending                    // it could still come back after a crash
+	endFailed
+)
+
+// openedSession is the store's answer to Claim.
+type openedSession struct {
+	s   store.Session
+	st  *store.State // nil if the session is new
+	err error
+}
+
+var (
+	// abandonedOpen is in the place of the store's answer if the connection has not waited for it.
+	abandonedOpen openedSession
+
+	errOldSessionStays = errors.New("the old session cannot be discarded")
+)
+
+// requestSession asks the registry for the session. If another connection has it, that one is disconnected, and this
+// one waits.
+func (c *conn) requestSession() {
+	u := c.connect
+	if s := c.b.registry.acquire(u.id, c); s != nil {
+		u.session.Store(s)
+	} else {
+		u.waitsForOwner, u.shared = true, true
+	}
+}
+
+// openSession asks the store for the session as soon as this connection owns it.
+func (c *conn) openSession(t *worker) error {
+	u := c.connect
+	s := u.session.Load()
+	if s == nil {
+		return transport.ErrPaused
+	}
+	u.waitsForOwner = false
+	s, userStored, err := c.settleOldSession(t, s)
+	if err != nil {
+		return err
+	}
+	return c.claimSession(t, s, userStored)
+}
+
+// settleOldSession does what is due before the client continues its session: the expirer may be late, after a restart
+// for example. It replaces a session that has expired or that the client does not want. userStored means that the store
+// knows whose session it is.
+func (c *conn) settleOldSession(t *worker, s *session) (_ *session, userStored bool, err error) {
+	u := c.connect
+	willDue, expired := s.timers().Due(t.nowNano)
+	user := c.userTag(t)
+	userStored = s.userTag == user
+	if !expired && !c.b.registry.bind(s, user) {
+		return nil, false, c.refuseConnect(t, packet.NotAuthorized, otherUsersSession)
+	}
+	switch {
+	case expired:
+		c.b.stats.sessionsExpired.Add(1)
+	case willDue:
+		c.b.publishWill(t, s, true)
+	}
+	if s.store == nil || !u.CleanStart && !expired {
+		return s, userStored, nil
+	}
+	fresh := newSession(u.id) // [MQTT-3.1.2-4]
+	c.b.registry.replace(s, fresh)
+	if !c.b.discardSession(t, s, (*detachWaiter)(c)) {
+		u.oldSession = endPending
+	}
+	u.session.Store(fresh)
+	c.b.registry.bind(fresh, user)
+	return fresh, false, nil
+}
+
+// claimSession asks the store for the session, and gives it the will.
+func (c *conn) claimSession(t *worker, s *session, userStored bool) error {
+	u := c.connect
+	r := store.ClaimRequest{ClientID: u.id, Clean: u.CleanStart, Expiry: u.agreedExpiry}
+	if !userStored && c.userTag(t) != anyUser {
+		r.User = u.Username
+	}
+	var w *sessionWill
+	if u.Will != nil {
+		m, err := packet.NewPublish(&u.Will.Message, t.now)
+		if err != nil {
+			return c.refuseConnect(t, packet.TopicNameInvalid, "will: "+err.Error())
+		}
+		r.Will = c.newWill(m)
+		w = &sessionWill{Will: r.Will, allowedEpoch: u.willEpoch}
+	}
+	c.b.expirer.cancel(s)
+	s.setWill(w) // [MQTT-3.1.3-9]
+	c.b.shape.completeClaim(t, c, &r)
+	u.claimSent = true
+	c.b.store.Claim(r, &storeSink{c, s})
+	return nil
+}
+
+// storeSink is what the store calls about a session.
+type storeSink struct {
+	c *conn // that has asked for the session
+	s *session
+}
+
+// Claimed implements store.Sink.
+func (k *storeSink) Claimed(s store.Session, st *store.State, err error) {
+	if !k.c.connect.claimAnswer.CompareAndSwap(nil, &openedSession{s, st, err}) {
+		k.c.b.shape.abandon(k.s, s)
+		return
+	}
+	k.c.signal(sigSessionOpened)
+}
+
+// Ready implements store.Sink.
+func (k *storeSink) Ready() { k.s.wake() }
+
+// goOnline finishes the CONNECT when the store has opened the session.
+func (c *conn) goOnline(t *worker) error {
+	u := c.connect
+	a := u.claimAnswer.Load()
+	if a == nil || u.oldSession == endPending {
+		return transport.ErrPaused
+	}
+	if a.err == nil && u.oldSession == endFailed {
+		if a.s != nil {
+			a.s.End(nil, 0)
+		}
+		a = &openedSession{err: errOldSessionStays}
+		u.claimAnswer.Store(a)
+	}
+	if a.err == store.ErrOtherUser {
+		return c.refuseConnect(t, packet.NotAuthorized, otherUsersSession)
+	}
+	if a.err != nil {
+		code := packet.ServerUnavailable
+		if errors.Is(a.err, store.ErrQuota) {
+			code = packet.QuotaExceeded
+		}
+		return c.refuseConnectFor(t, code, "the session cannot be stored", "open session: "+a.err.Error())
+	}
+	s, resumed := u.session.Load(), a.st != nil
+	if s.store == nil { // else it is the same store.Session, which others may be reading
+		s.setStore(a.s)
+		if resumed { // only in a cluster: a single broker has all stored sessions
+			if err := c.b.restore(s, a.st); err != nil {
+				return c.refuseConnectFor(t, packet.ServerUnavailable, "the session cannot be resumed", "resume session: "+err.Error())
+			}
+		}
+	}
+	if !c.reauthorizeSubscriptions(t, s, c.sharedClient().authorizerDone) || !c.keepWill(s) {
+		return transport.ErrPaused
+	}
+	c.sendConnack(t, resumed)
+	c.attach(t, s)
+	if u.Username != "" || u.grant != nil || u.proof != nil {
+		c.client.Store(c.describe())
+	}
+	c.endsAt(t, u.credentialsEnd)
+	c.revalidateIfMissed(u)
+	c.connect = nil
+	t.recycle(u)
+	if s.hasResults.Load() { // from the time without a connection
+		c.io.Wake()
+	}
+	c.reportConnected(t, resumed)
+	if c.b.draining.Load() { // the shutdown began after checkConnect, and may have missed this client
+		c.signal(sigShutdown)
+	}
+	return nil
+}
+
+// successConnack returns the CONNACK of success. It has the properties that differ from the protocol's defaults, and
+// always the Maximum Packet Size.
+func (c *conn) successConnack(t *worker) *packet.Connack {
+	u := c.connect
+	a := &t.connack
+	*a = packet.Connack{}
+	if c.ver < packet.V5 {
+		return a
+	}
+	if u.agreedExpiry != u.SessionExpiry {
+		a.SessionExpiry = &u.agreedExpiry
+	}
+	a.ReceiveMax, a.AliasMax = &c.receiveMax, &c.aliasMax
+	a.User = c.limitsForLeaf(t)
+	if c.maxPacket < MaxPacketSize {
+		a.MaxPacket = &c.maxPacket
+	}
+	if u.assigned { // [MQTT-3.1.3-7]
+		a.AssignedClientID = u.id
+	}
+	if t.opts.Retain.Disabled {
+		a.RetainAvailable = new(false)
+	}
+	if u.agreedKeepAlive != u.KeepAlive {
+		a.ServerKeepAlive = &u.agreedKeepAlive
+	}
+	if u.RequestResponseInfo { // [MQTT-3.1.2-28]
+		a.ResponseInfo = t.opts.ResponseInformation
+	}
+	if u.HasAuthMethod { // [MQTT-4.12.0-5]
+		a.AuthMethod, a.AuthData = u.AuthMethod, u.authData
+	}
+	return a
+}
+
+// sendConnack sends the CONNACK of success [MQTT-3.2.0-1].
+func (c *conn) sendConnack(t *worker, sessionPresent bool) {
+	a := c.successConnack(t)
+	a.SessionPresent = sessionPresent // [MQTT-3.2.2-2], [MQTT-3.2.2-3]
+	t.answers = a.Append(t.answers, c.ver)
+	t.counts.out[packet.CONNACK]++
+	*a = packet.Connack{}
+}
+
+// attach connects the session to this connection: messages go to it from now on, beginning with those that the last
+// connection has not acknowledged.
+func (c *conn) attach(t *worker, s *session) {
+	u := c.connect
+	s.expiry.Store(u.agreedExpiry)
+	c.io.KeepAlive(t.turn, keepAliveTimeout(u.agreedKeepAlive))
+	t.flush(c) // the CONNACK goes first
+	c.s = s
+	s.ensureLive()
+	if s.in != nil {
+		s.in.Resume(c.receiveMax, c.aliasMax)
+	}
+
+	s.mu.Lock()
+	s.ver, s.maxPacket, s.bridge = c.ver, u.MaxPacket, u.Bridge
+	s.loggedDrops.Store(0)
+	if n := min(int(u.AliasMax), t.opts.TopicAliasOutbound); n > 0 {
+		s.aliases = &aliases{max: uint16(n)}
+	}
+	s.out.Send.MaxBytes = u.windowBytes
+	s.out.Send.Resume(u.window, func(id uint16) { // [MQTT-4.4.0-1]
+		t.answerAck(packet.PUBREL, c.ver, id, packet.Success)
+	})
+	s.permission = c.newReadPermission(t)
+	s.io, s.since, s.messages, s.payload = c.io, t.now, 0, 0
+	t.recordUnanswered(s)
+	t.flush(c)
+	s.storeHasMore = s.store != nil
+	s.recheckFilters = t.opts.Authorizer != nil && !c.isLeaf()
+	s.member = s.member || slices.ContainsFunc(s.subs(), func(x subscription) bool { return isShared(x.filter()) })
+	s.out.Burst, s.sentStoredQoS0 = 0, false
+	s.updateLoad()
+	if c.retainedJobs, s.retainedJobs = s.retainedJobs, nil; c.retainedJobs != nil {
+		c.retainedJobs.wakePending = nil // it was for the last connection
+	}
+	s.mu.Unlock()
+	if t.pump(s); s.member {
+		c.b.joinedGroups(s)
+	}
+	c.continueRetained(t)
+}
+
+// keepAliveTimeout is one and a half times the keep alive interval [MQTT-3.1.2-22].
+func keepAliveTimeout(sec uint16) time.Duration { return time.Duration(sec) * 3 * time.Second / 2 }
