@@ -180,12 +180,12 @@ func (m *model) checkOverdue(c *claim) {
 	if c.state == sent && c.to.link != nil && len(c.to.link.flying) == 0 && !c.to.link.stalls {
 		m.miss(c, "not sent again") // [MQTT-4.4.0-1]
 	}
-	if c.state != waiting || c.optional {
+	if c.state != waiting || c.optional || c.group != nil && c.expires.possibly(time.Now()) { // it may be counted later
 		return
 	}
 	// A message of a group may wait for a slow member, but not for an absent one.
 	present := slices.DeleteFunc(m.receivers(c), func(s *session) bool { return s.link == nil || slices.Contains(c.barred, s) })
-	if c.repeat && c.to.link != nil { // after a takeover it may stay with the member
+	if len(present) > 0 && c.repeat && c.to.link != nil { // after a takeover it may stay with the member
 		present = append(present, c.to)
 	}
 	busy := func(s *session) bool { return !m.hasRoom(s, 0) || c.group != nil && m.isHalfFull(s) }

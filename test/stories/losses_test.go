@@ -72,7 +72,10 @@ func (m *model) justifies(c *claim, e event) bool {
 	case broker.DropExpired:
 		return c.expires.possibly(e.at)
 	case broker.DropQueueFull, broker.DropRefused:
-		return !c.retained && slices.ContainsFunc(m.sessions, func(s *session) bool { return m.overflows(s, c, e.at) })
+		if c.retained && (m.settings.text("policy") != "" || m.count(func(x *claim) bool { return m.isNewFor(x, c.session) }) == 0) {
+			return false // only newer live messages may push it out
+		}
+		return slices.ContainsFunc(m.sessions, func(s *session) bool { return m.overflows(s, c, e.at) })
 	case broker.DropSlow:
 		return m.isSlow(c)
 	case broker.DropDiskFull:
@@ -88,11 +91,15 @@ func (m *model) justifies(c *claim, e event) bool {
 	return false
 }
 
+func (m *model) isNewFor(c *claim, s *session) bool {
+	return !c.retained && c.made == m.step && c.concerns(s)
+}
+
 // noteStranded marks the claims of groups that no member can take now. An absent member takes none with QoS 0.
 func (m *model) noteStranded() {
 	for _, c := range m.claims {
 		c.stranded = c.stranded || c.group != nil && !slices.ContainsFunc(m.receivers(c), func(s *session) bool {
-			return s.link != nil || min(c.qos, s.subs[c.group.filter].QoS()) > 0
+			return !slices.Contains(c.barred, s) && (s.link != nil || min(c.qos, s.subs[c.group.filter].QoS()) > 0)
 		})
 	}
 }

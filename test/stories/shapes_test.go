@@ -54,6 +54,7 @@ type node struct {
 	engine   *replicated.Engine
 	stop     context.CancelFunc
 	killed   atomic.Bool
+	applying atomic.Bool
 	ended    atomic.Bool
 	drops    atomic.Uint64 // those that it has reported
 }
@@ -133,7 +134,7 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 		n.network = s.log.Join(name)
 		return must(broker.NewNode(o, func(b store.Node) (store.Cluster, error) {
 			state := replicated.Options{Node: b, Dir: "data", FS: n.files, Logger: o.Logger}
-			n.engine = must(replicated.Open(context.Background(), n.network, state))
+			n.engine = must(replicated.Open(context.Background(), follower{n.network, &n.applying}, state))
 			return n.engine, nil
 		}))
 	case onDisk:
@@ -162,7 +163,9 @@ func (s *site) level() bool {
 	positions := map[uint64]bool{}
 	for _, n := range s.nodes {
 		if n.engine != nil && !n.killed.Load() && n.engine.Available() == nil {
-			positions[n.engine.Status().Position] = true
+			if positions[n.engine.Status().Position] = true; n.applying.Load() {
+				return false
+			}
 		}
 	}
 	return len(positions) <= 1
@@ -185,6 +188,21 @@ func (n *node) uncounted() int {
 		missing -= int(count)
 	}
 	return missing
+}
+
+// follower is the network of a node. It shows whether the node is in the middle of a block, where it may wait.
+type follower struct {
+	*simulated.Node
+	applying *atomic.Bool
+}
+
+// Follow implements replicated.Network.
+func (f follower) Follow(ctx context.Context, after uint64, apply func(uint64, []byte) error) (truncated bool, err error) {
+	return f.Node.Follow(ctx, after, func(position uint64, block []byte) error {
+		f.applying.Store(true)
+		defer f.applying.Store(false)
+		return apply(position, block)
+	})
 }
 
 // gauge is a file system that reports less than disk.min_free while full is set.
