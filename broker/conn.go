@@ -73,6 +73,7 @@ const (
 	flagAwaitsMemory                           // paused until there is memory for a large packet
 	flagDiscarding                             // a PUBLISH that is too large is being skipped
 	flagTapped                                 // the packet that waits was reported to the taps
+	flagAwaitsAcks                             // paused until the store has the client's messages
 	flagPublishStored                          // a message has gone to the store since the last PINGREQ
 )
 

@@ -36,8 +36,8 @@ func (t *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication,
 // deliverWith is deliver with options. Only stored messages with an LSN below tail are older than this one.
 func (t *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	s.mu.Lock()
-	if !s.reachable() || t.readCheck.on && !t.mayReadLocked(s, p.Topic()) || s.revoking > 0 && !t.matchesOnce(s, p) {
-		s.mu.Unlock()
+	if !s.reachable() || t.readCheck.on && !t.mayReadLocked(s, p.Topic()) || s.revoking > 0 && !t.matchesSubscription(s, p) {
+		t.unlock(s)
 		return false
 	}
 	before := t.counts.out[packet.PUBLISH]
@@ -130,14 +130,21 @@ func (t *worker) drop(s *session, id uint16, x *qos.Slot, why DropReason) {
 	t.lose(x.Msg, why)
 }
 
-// unlock releases s.mu, and counts the messages that the session has lost meanwhile.
+// unlock releases s.mu, and deals with the messages that the session has lost or declined meanwhile.
 func (t *worker) unlock(s *session) {
-	if s.mu.Unlock(); len(t.lost) > 0 {
-		t.recordLost(s)
+	if s.mu.Unlock(); len(t.lost) > 0 || t.declined != nil || t.waitingFilters != nil || t.waitingGroups != nil {
+		t.afterUnlock(s)
 	}
 }
 
-func (t *worker) recordLost(s *session) {
+func (t *worker) afterUnlock(s *session) {
+	t.waitingFilters, t.waitingGroups = nil, nil
+	if t.declined != nil {
+		other := t.b.borrow() // t may be in the middle of a message
+		t.b.shape.decline(other, s, t.declined)
+		t.b.giveBack(other)
+		t.declined = nil
+	}
 	for _, l := range t.lost {
 		t.b.recordDrop(s, l.m, l.why)
 	}

@@ -1,13 +1,8 @@
 package broker
 
 import (
-	"context"
-	"maps"
 	"math"
 	"slices"
-	"strings"
-	"sync"
-	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -17,146 +12,16 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// handovers moves messages of shared subscriptions away from sessions that cannot deliver them. Package session decides
-// which: see Holder. A goroutine does the work, because it may have to read the disk.
-type handovers struct {
-	changes atomic.Uint64 // counts the members that have come or gone
-	waiting atomic.Bool   // messages may wait until a member has room
-	wake    chan struct{} // buffered, for one wake-up
-
-	mu      sync.Mutex
-	holders map[*session]bool
-	groups  map[*route.Group[*session]]bool // all their absent members are holders
-}
-
-func (h *handovers) init() {
-	h.wake, h.holders, h.groups = make(chan struct{}, 1), map[*session]bool{}, map[*route.Group[*session]]bool{}
-}
-
-func (h *handovers) wakeUp() {
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
-}
-
-// left is called after a member has disconnected or unsubscribed.
-func (h *handovers) left(s *session) {
-	h.changes.Add(1)
-	h.check(s)
-}
-
-func (h *handovers) check(s *session) {
-	h.mu.Lock()
-	h.holders[s] = true
-	h.mu.Unlock()
-	h.wakeUp()
-}
-
-// recheck is called after a member has got a message. changes is from before it was chosen, and sawFull means that it
-// was chosen because another one had no room.
-func (h *handovers) recheck(s *session, changes uint64, sawFull bool) {
-	if h.changes.Load() != changes || sawFull && s.load.Load() == route.Offline {
-		h.check(s)
-	}
-}
-
-// joined is called after a member has connected or subscribed, or may read more than before. g may be nil.
-func (h *handovers) joined(g *route.Group[*session]) {
-	h.changes.Add(1)
-	if g == nil || !g.Durable() {
-		return
-	}
-	h.mu.Lock()
-	h.groups[g] = true
-	h.mu.Unlock()
-	h.wakeUp()
-}
-
-// roomFreed is called when nothing waits for a member any more.
-func (h *handovers) roomFreed() {
-	if h.waiting.Load() {
-		h.wakeUp()
-	}
-}
-
-// takeWork adds the sessions that have to be checked to holders.
-func (h *handovers) takeWork(holders map[*session]bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	maps.Copy(holders, h.holders)
-	for g := range h.groups {
-		for _, sub := range g.Members() {
-			if sub.To.load.Load() == route.Offline {
-				holders[sub.To] = true
-			}
-		}
-	}
-	h.holders, h.groups = map[*session]bool{}, map[*route.Group[*session]]bool{}
-}
-
-func (b *Broker) runHandovers(ctx context.Context) {
-	h, holders := &b.handovers, map[*session]bool{}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-h.wake:
-		}
-		h.waiting.Store(true)
-		h.takeWork(holders)
-		for s := range holders {
-			if ctx.Err() == nil && (s.ended() || !b.handOnFor(ctx, s)) {
-				delete(holders, s)
-			}
-		}
-		h.waiting.Store(len(holders) > 0)
-	}
-}
-
-// handOnFor moves what a session cannot deliver, and reports whether some of it waits until a member has room.
-func (b *Broker) handOnFor(ctx context.Context, s *session) (blocked bool) {
-	for x := b.newHandover(s); !x.finished && ctx.Err() == nil; {
-		t := b.borrow() // for one step, so that the members get their messages meanwhile
-		x.step(t)
-		b.giveBack(t)
-		if x.finished && x.blocked && x.moved { // the members may have sent what they got
-			x = b.newHandover(s)
-		}
-		blocked = x.blocked
-	}
-	return blocked
-}
-
-// joinedGroups tells the handovers about all shared subscriptions of a connected session. Only the owner may call it.
-func (b *Broker) joinedGroups(s *session) {
-	for _, g := range b.groupsOf(s.subs()) {
-		b.handovers.joined(g)
-	}
-}
-
-// groupsOf returns the shared subscriptions among subs.
-func (b *Broker) groupsOf(subs []subscription) (groups []*route.Group[*session]) {
-	for i := range subs {
-		if !isShared(subs[i].filter()) {
-			continue
-		}
-		f, _ := topic.ParseFilter(subs[i].filter()) // it has been parsed before
-		if g := b.table.Group(f); g != nil {
-			groups = append(groups, g)
-		}
-	}
-	return groups
-}
-
-func isShared(filter string) bool { return strings.HasPrefix(filter, "$share/") }
-
 // handover is one search through the messages of a session.
 type handover struct {
 	from   *session // nil: the messages are in no queue
 	stored store.Session
 	groups []*route.Group[*session] // of which it is a member, or was until it ended
 	holder sess.Holder
+
+	room       map[*route.Group[*session]]groupRoom // remembers takes; nil unless messages are offered
+	offers     map[uint32]bool                      // by tag: a member has room for offered messages; 0 stands for any group
+	onlyOffers bool                                 // an earlier search has moved all that had to leave
 
 	begun    bool   // the messages in memory were looked at
 	next     uint64 // where the search of the store continues
@@ -165,22 +30,26 @@ type handover struct {
 	blocked  bool // a connected member had no room
 }
 
-func (b *Broker) newHandover(s *session) *handover {
-	if s == nil {
-		return new(handover)
-	}
+// readHolder finds out what the session is now.
+func (x *handover) readHolder(b *Broker) {
+	s := x.from
 	s.mu.Lock()
 	subs := slices.Clone(s.subs())
-	x := &handover{from: s, stored: s.store, holder: sess.Holder{Ended: s.ended(), Connected: s.connection() != nil}}
+	x.stored, x.holder = s.store, sess.Holder{Ended: s.ended(), Connected: s.connection() != nil}
 	s.mu.Unlock()
+	if b.shape.routesInStore() { // which hands on for all others
+		x.holder = sess.Holder{Connected: true}
+	}
 	x.groups = b.groupsOf(subs)
-	return x
 }
 
-// fate decides about a message. One from an older release does not name its group.
+// maxOldTag is the highest tag of messages from older releases, whose group is not certain.
+const maxOldTag = math.MaxUint16
+
+// fate decides about a message.
 func (x *handover) fate(group uint32, q packet.QoS, sent bool) sess.Fate {
 	h := x.holder
-	h.Member = group == 0 || slices.ContainsFunc(x.groups, func(g *route.Group[*session]) bool { return g.Tag() == group })
+	h.Member = group <= maxOldTag || slices.ContainsFunc(x.groups, func(g *route.Group[*session]) bool { return g.Tag() == group })
 	return h.Fate(q, sent)
 }
 
@@ -199,29 +68,52 @@ func (x *handover) groupOf(t *worker, d *store.Delivery) *route.Group[*session] 
 	return nil
 }
 
+// groupRoom says whether the connected members of a group can take offered messages.
+type groupRoom struct{ connected, spare bool }
+
+// takes reports whether a connected member of a group has room to spare.
+func (x *handover) takes(t *worker, g *route.Group[*session]) bool {
+	r, known := x.room[g]
+	for i, members := 0, g.Members(); !known && !r.spare && i < len(members); i++ {
+		if members[i].To.load.Load() >= 0 {
+			r = groupRoom{true, !t.lacksRoom(&choice{group: g, offered: true}, &members[i], 0)}
+		}
+	}
+	x.room[g], x.blocked = r, x.blocked || r.connected && !r.spare
+	return r.spare
+}
+
 // step moves the messages in memory, or a part of those in the store.
 func (x *handover) step(t *worker) {
-	if !x.begun {
-		x.begun = true
+	x.readHolder(t.b)
+	x.offers = map[uint32]bool{}
+	if !x.holder.Connected && !x.holder.Ended {
+		for _, g := range x.groups {
+			x.offers[g.Tag()] = x.takes(t, g)
+			x.offers[0] = x.offers[0] || x.offers[g.Tag()]
+		}
+	}
+	switch {
+	case x.onlyOffers && !x.offers[0]:
+		x.finished = true
+	case !x.begun:
 		x.moveSlots(t)
-		x.finished = x.stored == nil || x.blocked
-		return
+		x.begun, x.finished = true, x.stored == nil
+	default:
+		some, next := x.stored.SharedDeliveries(func(group uint32) bool { return x.moves(group, 0, false) }, x.next)
+		p := t.b.newPlan()
+		for _, d := range some {
+			x.add(t, &p, d, false, x.fate(d.Group, 0, false))
+		}
+		x.carryOut(t, &p)
+		x.next, x.finished = next, next == 0
 	}
-	wanted := map[uint32]bool{} // the groups that have a connected member
-	for _, g := range x.groups {
-		wanted[g.Tag()] = slices.ContainsFunc(g.Members(), func(sub route.Sub[*session]) bool { return sub.To.load.Load() >= 0 })
-		wanted[0] = wanted[0] || wanted[g.Tag()]
-	}
-	some, next := x.stored.SharedDeliveries(func(group uint32) bool {
-		fate := x.fate(group, 0, false)
-		return fate == sess.Leaves || fate == sess.Offered && wanted[group]
-	}, x.next)
-	p := t.b.newPlan()
-	for _, d := range some {
-		x.add(t, &p, d, false, x.fate(d.Group, 0, false))
-	}
-	x.carryOut(t, &p)
-	x.next, x.finished = next, next == 0 || x.blocked && len(x.groups) == 1 && len(p.moves) == 0
+}
+
+// moves reports whether a member is looked for. See fate for the parameters.
+func (x *handover) moves(group uint32, q packet.QoS, sent bool) bool {
+	fate := x.fate(group, q, sent)
+	return fate == sess.Leaves || fate == sess.Offered && x.offers[group]
 }
 
 // moveSlots moves messages that are in flight or queued in memory. It chooses the members without the lock, and then
@@ -233,7 +125,7 @@ func (x *handover) moveSlots(t *worker) {
 		group uint32
 	}
 	leaving := func(slot *qos.Slot) bool {
-		return slot.Msg != nil && slot.Flags&qos.Shared != 0 && x.fate(slot.Group, slot.QoS, slot.WasSent()) != sess.Stays
+		return slot.Msg != nil && slot.Flags&qos.Shared != 0 && x.moves(slot.Group, slot.QoS, slot.WasSent())
 	}
 	var slots []qos.Slot
 	if s.mu.Lock(); s.liveState != nil {
@@ -315,6 +207,9 @@ func (x *handover) add(t *worker, p *plan, d store.Delivery, taken bool, fate se
 			k.member = t.pick(&c)
 			k.sawFull = c.sawFull
 		}
+		if k.member != nil && k.member.To == x.from && !taken { // it has just come back
+			return
+		}
 		if k.member == nil && fate == sess.Offered {
 			x.blocked = x.blocked || k.sawFull
 			return
@@ -343,7 +238,10 @@ func (x *handover) carryOut(t *worker, p *plan) {
 		for i := range p.moves {
 			move, k := &p.moves[i], &p.members[i]
 			left, expired := move.Msg.Left(t.now)
-			x.moved = x.moved || move.Done
+			if move.Done {
+				x.moved = true
+				delete(x.room, k.group)
+			}
 			switch {
 			case !move.Done && !move.Taken: // it is still in the queue, or its holder has sent it
 				if k.stored && k.member.To.ended() {
@@ -381,7 +279,10 @@ func (t *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bo
 
 // handOnTaken gives messages that a session will not send to other members. s is nil if they are in no queue.
 func (t *worker) handOnTaken(s *session, taken []store.Delivery) {
-	x, p := t.b.newHandover(s), t.b.newPlan()
+	x, p := &handover{from: s}, t.b.newPlan()
+	if s != nil {
+		x.readHolder(t.b)
+	}
 	for _, d := range taken {
 		x.add(t, &p, d, true, sess.Leaves)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -272,5 +273,27 @@ func (m *churnMember) handle(got packet.Packet) {
 		m.write(&packet.Ack{Kind: packet.PUBCOMP, ID: got.(*packet.Ack).ID})
 	default:
 		m.t.Errorf("%s got %v, want a PUBLISH or PUBREL", m.id, got)
+	}
+}
+
+// TestAHolderThatReturnsKeepsItsMessages checks that a search which began while a member was absent ends, and leaves
+// its queue alone.
+func TestAHolderThatReturnsKeepsItsMessages(t *testing.T) {
+	t.Parallel()
+	r := start(t, Options{SysInterval: -1})
+	r.leaveSession("a", "$share/g/x")
+	p := r.client("p")
+	for range 600 {
+		p.publishAcked(message("x", "m", 1, 1))
+	}
+	s, w := r.registry.lookup("a"), r.borrow()
+	defer r.giveBack(w)
+	x := &handover{from: s, room: map[*route.Group[*session]]groupRoom{}}
+	x.step(w)
+	tail := s.store.Tail()
+	a, _ := r.connect(packet.Connect{ClientID: "a", SessionExpiry: 100, ReceiveMax: 1})
+	expect[*packet.Publish](a)
+	if x.step(w); !x.finished || s.store.Tail() != tail {
+		t.Errorf("finished: %v, %d messages were queued again", x.finished, s.store.Tail()-tail)
 	}
 }

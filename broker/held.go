@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"math"
 	"slices"
 
@@ -19,31 +18,46 @@ import (
 // They take up to MaxOutboundBytes, and as much as the queue. Then the order is given up, and nothing is lost. Messages
 // of shared subscriptions with QoS 1 or 2 never wait here, because another member may have to take them.
 type heldMessages struct {
-	direct []heldDirect
-	stored []heldStored
-	bytes  int // of all
+	direct  []heldDirect
+	stored  []store.Delivery
+	bytes   int // of all
+	sent    int // how many have left direct
+	largest int // the bytes of one, which do not count towards the limit
 	// The number and the bytes of those in direct that have QoS 1 or 2.
 	reliable, reliableBytes int
 	reached                 uint64 // the store has returned all LSNs below
 
-	forRetained bool   // new messages wait for retained ones
-	asking      bool   // not all of these have been sent or stored
-	replays     int    // how many the store has yet to return
-	backlog     uint64 // stored messages with lower LSNs are older than the SUBSCRIBE
+	forRetained bool // new messages wait for retained ones
+	asking      bool // not all of these have been sent or stored
+	replays     int  // how many the store has yet to return
+	since       mark // the SUBSCRIBE whose retained messages are being sent
 	// updates has, by topic, the first held message that has replaced a retained one.
-	updates map[string]*packet.Publish
+	updates map[string]update
+}
+
+type update struct {
+	msg  *packet.Publish
+	tail uint64 // stored messages with lower LSNs are older
 }
 
 type heldDirect struct {
 	sendOptions
-	tail        uint64 // stored messages with lower LSNs are older
-	forRetained bool
+	tail uint64 // stored messages with lower LSNs are older
 }
 
-type heldStored struct {
-	store.Delivery
-	forRetained bool
+// mark is a moment in the messages of a session. Those from this place of direct on, counting from the first that was
+// ever held, and stored ones from this LSN on, are newer.
+type mark struct {
+	of     *heldMessages
+	direct int
+	lsn    uint64
 }
+
+// directWaits reports whether the first message of direct waits for retained ones.
+func (h *heldMessages) directWaits() bool { return h.forRetained && h.sent >= h.since.direct }
+
+// storedWaits is directWaits for a stored message.
+func (h *heldMessages) storedWaits(lsn uint64) bool { return h.forRetained && lsn >= h.since.lsn }
 
 // heldSize returns the memory that a held message takes.
 func heldSize(m *packet.Publish) int { return int(store.MessageSize(m)) + 64 }
@@ -56,20 +70,20 @@ func (s *session) ensureHeld() *heldMessages {
 	return s.held
 }
 
-// add counts a message.
-func (h *heldMessages) add(m *packet.Publish, forRetained bool) {
-	h.bytes += heldSize(m)
-	if forRetained && m.Retain() && len(m.Payload()) > 0 && h.updates[string(m.Topic())] == nil {
+// add counts a message. Stored messages with an LSN below tail are older.
+func (h *heldMessages) add(m *packet.Publish, tail uint64, forRetained bool) {
+	h.bytes, h.largest = h.bytes+heldSize(m), max(h.largest, heldSize(m))
+	if forRetained && m.Retain() && len(m.Payload()) > 0 && h.updates[string(m.Topic())].msg == nil {
 		if h.updates == nil {
-			h.updates = map[string]*packet.Publish{}
+			h.updates = map[string]update{}
 		}
-		h.updates[string(m.Topic())] = m
+		h.updates[string(m.Topic())] = update{m, tail}
 	}
 }
 
 // blocked reports whether a stored message waits for something else than retained messages.
 func (h *heldMessages) blocked() bool {
-	return len(h.stored) > 0 && !(h.forRetained && h.stored[0].forRetained)
+	return len(h.stored) > 0 && !h.storedWaits(h.stored[0].LSN)
 }
 
 // hold keeps a message that does not come from the store, if it has to wait. See deliverWith for tail. The caller holds
@@ -77,6 +91,12 @@ func (h *heldMessages) blocked() bool {
 func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	if f.qos > 0 && f.group != 0 {
 		return false
+	}
+	size := int(store.MessageSize(p))
+	if h, l := s.held, t.opts.limits(); h != nil && (t.holdsTooMuch(h) || f.qos > 0 && l.Full(h.reliable, h.reliableBytes, size)) {
+		expiry := t.expiry
+		t.stopWaiting(s)
+		t.beginMessage(p, expiry)
 	}
 	if f.qos > 0 || s.store == nil {
 		tail = 0
@@ -88,14 +108,8 @@ func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		f.qos == 0 && !f.burst && t.isSlow(s, s.io.Queued()) {
 		return false
 	}
-	h, size := s.ensureHeld(), int(store.MessageSize(p))
-	if l := t.opts.limits(); h.bytes > t.opts.MaxOutboundBytes || f.qos > 0 && l.Full(h.reliable, h.reliableBytes, size) {
-		expiry := t.expiry
-		t.flushHeld(s)
-		t.beginMessage(p, expiry)
-		return false
-	}
-	x := heldDirect{*f, tail, h.forRetained}
+	h := s.ensureHeld()
+	x := heldDirect{*f, max(tail, h.reached)}
 	if x.burst = true; x.kept == nil {
 		x.kept = t.keepMessage(p)
 	}
@@ -103,35 +117,53 @@ func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		h.reliable, h.reliableBytes = h.reliable+1, h.reliableBytes+size
 	}
 	h.direct = append(h.direct, x)
-	h.add(x.kept, x.forRetained)
+	h.add(x.kept, x.tail, h.forRetained)
 	return true
+}
+
+func (t *worker) holdsTooMuch(h *heldMessages) bool {
+	return h.bytes-h.largest > t.opts.MaxOutboundBytes
+}
+
+// stopWaiting sends the held messages, because there are too many. They stay behind what the store can return at once.
+// The caller holds s.mu.
+func (t *worker) stopWaiting(s *session) {
+	if s.held.forRetained, s.held.updates = false, nil; s.store != nil {
+		s.storeHasMore = true
+		t.pumpStore(s)
+	}
+	if s.held != nil {
+		t.releaseHeld(s, true)
+	}
+	if h := s.held; h != nil && (t.holdsTooMuch(h) || h.reliable > 0) {
+		t.flushHeld(s)
+	}
 }
 
 // holdStored sends the held messages that are older than one from the store, and keeps that one if it has to wait.
 // The caller holds s.mu.
 func (t *worker) holdStored(s *session, d *store.Delivery) bool {
 	if h := s.held; h != nil {
-		if h.reached = d.LSN; h.bytes > t.opts.MaxOutboundBytes {
-			t.flushHeld(s)
-			return false
+		if h.reached = d.LSN; t.holdsTooMuch(h) {
+			h.forRetained, h.updates = false, nil // for other reasons they only wait until pumpStore stops
 		}
 		t.releaseHeld(s, false)
 	}
 	h := s.ensureHeld()
 	h.reached = d.LSN + 1
-	forRetained := h.forRetained && d.LSN >= h.backlog
+	forRetained := h.storedWaits(d.LSN)
 	if d.Flags&qos.Replay != 0 && forRetained {
-		// If the topic has changed twice, its newest message must not come before the older change.
-		first := h.updates[string(d.Msg.Topic())]
-		if h.replays--; first == nil || bytes.Equal(first.Payload(), d.Msg.Payload()) {
-			return false
+		h.replays--
+		if first := h.firstUpdate(d.Msg, d.QoS, d.LSN, t.now); first != nil {
+			d.Msg, d.QoS = first, min(d.QoS, first.QoS())
 		}
+		return false
 	}
 	if d.QoS > 0 && d.Flags&qos.Shared != 0 || !forRetained && len(h.stored) == 0 && (d.QoS > 0 || !s.hasUnsent()) {
 		return false
 	}
-	h.stored = append(h.stored, heldStored{*d, forRetained})
-	h.add(d.Msg, forRetained)
+	h.stored = append(h.stored, *d)
+	h.add(d.Msg, d.LSN, forRetained)
 	return true
 }
 
@@ -139,7 +171,7 @@ func (t *worker) holdStored(s *session, d *store.Delivery) bool {
 // in its hands. The caller holds s.mu.
 func (t *worker) releaseHeld(s *session, idle bool) {
 	h := s.held
-	if idle && h.forRetained && !h.asking && !s.hasUnsent() && (h.replays <= 0 || s.storedMessages() == 0) {
+	if idle && h.forRetained && !h.asking && s.replaysSent() {
 		h.forRetained, h.updates = false, nil
 	}
 	for {
@@ -150,7 +182,7 @@ func (t *worker) releaseHeld(s *session, idle bool) {
 			older = math.MaxUint64
 		}
 		switch {
-		case len(h.direct) > 0 && h.direct[0].tail <= older && !(h.forRetained && h.direct[0].forRetained):
+		case len(h.direct) > 0 && h.direct[0].tail <= older && !h.directWaits():
 			if s.out.Send.AwaitsStore() {
 				return
 			}
@@ -166,14 +198,6 @@ func (t *worker) releaseHeld(s *session, idle bool) {
 	}
 }
 
-// storedMessages returns how many messages the store has for the session. The caller holds s.mu.
-func (s *session) storedMessages() (n int) {
-	if s.store != nil {
-		n, _ = s.store.Queued()
-	}
-	return n
-}
-
 // flushHeld sends all held messages now. The caller holds s.mu.
 func (t *worker) flushHeld(s *session) {
 	for h := s.held; len(h.direct)+len(h.stored) > 0; {
@@ -183,18 +207,18 @@ func (t *worker) flushHeld(s *session) {
 			t.sendFirstStored(s)
 		}
 	}
-	s.held, t.waitingFilters = nil, nil
+	s.held = nil
 }
 
 func (t *worker) sendFirstDirect(s *session) {
 	h := s.held
 	f := h.direct[0].sendOptions
-	h.direct[0], h.direct = heldDirect{}, h.direct[1:]
+	h.direct[0], h.direct, h.sent = heldDirect{}, h.direct[1:], h.sent+1
 	if h.bytes -= heldSize(f.kept); f.qos > 0 {
 		h.reliable, h.reliableBytes = h.reliable-1, h.reliableBytes-int(store.MessageSize(f.kept))
 	}
 	switch left, expired := f.kept.Left(t.now); {
-	case !t.stillEntitled(s, f.kept):
+	case !t.stillEntitled(s, f.kept, f.group):
 		t.lose(f.kept, DropDenied)
 	case expired && f.kept.At != t.now: // an interval of 0 lets a message go to those who are connected
 		t.lose(f.kept, DropExpired)
@@ -206,8 +230,8 @@ func (t *worker) sendFirstDirect(s *session) {
 
 func (t *worker) sendFirstStored(s *session) {
 	h := s.held
-	d := h.stored[0].Delivery
-	h.stored[0], h.stored = heldStored{}, h.stored[1:]
+	d := h.stored[0]
+	h.stored[0], h.stored = store.Delivery{}, h.stored[1:]
 	h.bytes -= heldSize(d.Msg)
 	if _, expired := d.Msg.Left(t.now); expired { // [MQTT-3.3.2-5]
 		s.store.Ack(d.LSN)
@@ -215,44 +239,6 @@ func (t *worker) sendFirstStored(s *session) {
 		return
 	}
 	t.sendStored(s, &d)
-}
-
-// holdForRetained makes new messages wait for the retained ones of a SUBSCRIBE, until retainedSent is called.
-func (s *session) holdForRetained() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	h := s.ensureHeld()
-	if !h.forRetained {
-		if h.forRetained, h.replays, h.backlog = true, 0, h.reached; s.store != nil {
-			h.backlog = max(h.backlog, s.store.Tail())
-		}
-	}
-	h.asking = true
-}
-
-// backlogSent reports whether the messages from before the SUBSCRIBE were sent. The retained message of their topic is
-// newer. The caller holds s.mu.
-func (s *session) backlogSent() bool {
-	h := s.held
-	return h == nil || !h.forRetained || s.out.Send.Queued() == 0 && !h.blocked() && (len(h.direct) == 0 || h.direct[0].forRetained) &&
-		(h.reached >= h.backlog && (h.replays > 0 || !s.out.Send.AwaitsStore()) || !s.hasUnsent() && s.store.Tail() == 0)
-}
-
-// retainedSent ends holdForRetained, unless more retained messages are due.
-func (c *conn) retainedSent(t *worker) {
-	s := c.s
-	if c.retainedJobs != nil || c.awaitsSubscription() {
-		return
-	}
-	s.mu.Lock()
-	waits := s.held != nil && s.held.asking
-	if waits {
-		s.held.asking = false
-	}
-	s.mu.Unlock()
-	if waits {
-		t.pump(s)
-	}
 }
 
 // endHolding is called when the connection has ended. Messages with QoS 0 that are not stored end with it, and the next

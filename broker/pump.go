@@ -28,10 +28,6 @@ func (t *worker) pump(s *session) {
 		t.afterPump(s)
 	}
 	t.unlock(s)
-	if declined := t.declined; declined != nil {
-		t.declined = nil
-		t.b.shape.decline(t, s, declined)
-	}
 }
 
 // pumpWindow sends unacknowledged messages again, and those queued in memory. The caller holds s.mu.
@@ -46,7 +42,7 @@ func (t *worker) pumpWindow(s *session) {
 		}
 		_, expired := x.Msg.Left(t.now)
 		switch again := x.Flags&qos.Resend != 0; {
-		case !again && !t.stillEntitled(s, x.Msg):
+		case !again && !t.stillEntitled(s, x.Msg, x.Group):
 			t.deny(s, id, &x)
 		case expired && !again: // [MQTT-3.3.2-5]; a message that was sent before must be sent again, [MQTT-4.3.3-7]
 			t.drop(s, id, &x, DropExpired)
@@ -58,15 +54,24 @@ func (t *worker) pumpWindow(s *session) {
 	}
 }
 
-// stillEntitled reports whether the client may get a message that has waited. The caller holds s.mu.
-func (t *worker) stillEntitled(s *session, m *packet.Publish) bool {
-	t.beginReadCheck(m.Topic())
-	return t.mayReadLocked(s, m.Topic()) && (!s.recheckFilters || t.matchesSubscription(s, m))
+// stillEntitled reports whether the client may get a message that has waited. group is the tag of its shared
+// subscription, or 0. The caller holds s.mu.
+func (t *worker) stillEntitled(s *session, m *packet.Publish, group uint32) bool {
+	switch t.beginReadCheck(m.Topic()); {
+	case !t.mayReadLocked(s, m.Topic()):
+		return false
+	case !s.recheckFilters:
+		return true
+	case group > maxOldTag:
+		return t.isMember(s, group)
+	}
+	return t.matchesSubscription(s, m)
 }
 
-// deny drops a message that the client may not get. If it belongs to a group, pump hands it on. The caller holds s.mu.
+// deny drops a message that the client may not get. If it belongs to a group, unlock hands it on. The caller holds
+// s.mu.
 func (t *worker) deny(s *session, id uint16, x *qos.Slot) {
-	if x.Flags&qos.Shared == 0 || x.QoS == 0 {
+	if x.Flags&qos.Shared == 0 {
 		t.drop(s, id, x, DropDenied)
 		return
 	}
@@ -147,7 +152,7 @@ func (t *worker) sendStored(s *session, d *store.Delivery) {
 	}
 	x := qos.Slot{Msg: d.Msg, SubIDs: d.SubIDs, LSN: d.LSN, SubID: d.SubID, Group: d.Group, QoS: d.QoS, Flags: d.Flags | qos.Durable}
 	switch {
-	case !t.stillEntitled(s, d.Msg):
+	case !t.stillEntitled(s, d.Msg, d.Group):
 		t.deny(s, 0, &x)
 		return
 	case d.QoS == 0:

@@ -149,3 +149,39 @@ func TestReadDecisionsAreRemembered(t *testing.T) {
 		t.Errorf("%d places", len(r.decisions))
 	}
 }
+
+// ownGrant is a GrantKeeper. A client may read the topic that is its grant.
+type ownGrant struct{ ownTopics }
+
+func (*ownGrant) Auth(r *AuthRequest, done func(AuthAnswer)) {
+	done(AuthAnswer{Grant: r.Client.Username})
+}
+func (*ownGrant) FormatGrant(grant any) string { return grant.(string) }
+func (*ownGrant) ParseGrant(text string) any   { return text }
+
+func (*ownGrant) Access(q *AccessRequest, _ func()) Decision {
+	if q.Action != Receive || q.Client.Grant == q.Topic {
+		return Allow
+	}
+	return Deny
+}
+
+// TestGrantsSurviveARestart checks that forbidden messages do not push out others, and that a grant that cannot be
+// stored costs no message while there is room.
+func TestGrantsSurviveARestart(t *testing.T) {
+	t.Parallel()
+	rules := new(ownGrant)
+	for limit, authorizer := range map[int]Authorizer{1: rules, 2: struct{ ReadFilter }{rules}} {
+		o := Options{DataDir: t.TempDir(), Authenticator: rules, Authorizer: authorizer, Queue: QueueOptions{MaxMessages: limit}}
+		r := start(t, o)
+		a := r.login("a", "own")
+		a.subscribe("#", 1)
+		a.leave(r)
+		r.Close()
+		r = start(t, o)
+		p := r.login("p", "p")
+		p.publishAcked(message("own", "good", 1, 1))
+		p.publishAcked(message("other", "forbidden", 1, 2))
+		r.login("a", "own").expectPayloads("good")
+	}
+}

@@ -3,6 +3,7 @@ package broker
 import (
 	"cmp"
 
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -232,17 +233,22 @@ func (t *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 	return false
 }
 
-// matchesOnce is matchesSubscription outside of pump.
-func (t *worker) matchesOnce(s *session, m *packet.Publish) bool {
-	matches := t.matchesSubscription(s, m)
-	t.waitingFilters = nil
-	return matches
+// isMember is matchesSubscription for the message of a shared subscription with this tag.
+func (t *worker) isMember(s *session, group uint32) bool {
+	if t.waitingGroups == nil {
+		t.waitingGroups = map[uint32]bool{}
+		for _, x := range s.subs() {
+			if f, err := topic.ParseFilter(x.filter()); err == nil && f.Shared() {
+				t.waitingGroups[route.Tag(f)] = true
+			}
+		}
+	}
+	return t.waitingGroups[group]
 }
 
 // afterPump is called when queued messages were sent. If none are left, later messages need no check by
 // matchesSubscription. The caller holds s.mu.
 func (t *worker) afterPump(s *session) {
-	t.waitingFilters = nil
 	if s.recheckFilters && s.revoking == 0 && s.held == nil && s.out.Send.Queued() == 0 && !s.out.Send.Pending() &&
 		(s.store == nil || s.store.Tail() == 0) {
 		s.recheckFilters = false

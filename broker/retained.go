@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -17,6 +18,7 @@ type retainedJob struct {
 	filter      string
 	qos         packet.QoS
 	id          uint32
+	since       mark // its SUBSCRIBE
 	sys         bool // the $SYS topics, which are not in the store
 	done        bool // the cursor has reached the end
 	cursor      *route.Cursor[*packet.Publish]
@@ -182,13 +184,13 @@ func (c *conn) continueRetained(t *worker) {
 
 // hasRetainedRoom reports whether the client can take a retained message with this QoS now. If not, the connection will
 // be woken when it can. The caller holds s.mu.
-func (t *worker) hasRetainedRoom(s *session, q packet.QoS, size int) bool {
+func (t *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size int) bool {
 	send := &s.out.Send
 	switch {
 	case s.io.Queued() > burstRoom:
 		s.io.NotifyDrained()
 		return false
-	case t.opts.metered && t.overQuota(s), !s.backlogSent():
+	case t.opts.metered && t.overQuota(s), !t.olderSent(s, j.since):
 		return false
 	case q == 0:
 		return true
@@ -202,8 +204,10 @@ func (t *worker) hasRetainedRoom(s *session, q packet.QoS, size int) bool {
 		if n > 0 {
 			return false
 		}
-		t.flushHeld(s) // only the held messages are in the way
-		return t.hasRetainedRoom(s, q, size)
+		if h.forRetained { // only the held messages are in the way
+			t.stopWaiting(s)
+			return t.hasRetainedRoom(s, j, q, size)
+		}
 	}
 	return queued < retainedAhead && l.Spare(n, bytes, size)
 }
@@ -227,7 +231,7 @@ func (c *conn) sendRetained(t *worker, j *retainedJob, name string) bool {
 		c.b.store.ExpireRetained(m)
 		return true
 	}
-	if !t.hasRetainedRoom(s, min(j.qos, m.QoS()), int(store.MessageSize(m))) {
+	if !t.hasRetainedRoom(s, j, min(j.qos, m.QoS()), int(store.MessageSize(m))) {
 		t.unlock(s)
 		return false
 	}
@@ -240,15 +244,10 @@ func (c *conn) sendRetained(t *worker, j *retainedJob, name string) bool {
 		s.store.QueueRetained(name, store.Target{SubID: j.id, QoS: j.qos, Flags: qos.Retain | qos.Replay})
 		return true
 	}
-	if s.held != nil { // the changes that follow must be newer
-		if first := s.held.updates[name]; first != nil && min(j.qos, first.QoS()) <= min(j.qos, m.QoS()) {
-			if _, expired := first.Left(t.now); !expired {
-				m = first
-			}
-		}
-	}
+	q := min(j.qos, m.QoS())
+	m = cmp.Or(s.held.firstUpdate(m, q, noLSN, t.now), m)
 	t.beginMessage(m, t.remainingExpiry(m))
-	t.sendOrQueue(s, m, &sendOptions{qos: min(j.qos, m.QoS()), flags: qos.Retain, subID: j.id, kept: m, burst: true})
+	t.sendOrQueue(s, m, &sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, kept: m, burst: true})
 	t.unlock(s)
 	return true
 }

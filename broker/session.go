@@ -329,8 +329,11 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 	s.mu.Unlock()
 	b.forgetSubscriptions(s)
 	b.publishWill(t, s, true) // before the store deletes it
+	if s.store != nil {
+		s.store.Leave()
+	}
 	if member {
-		for x := b.newHandover(s); !x.finished; {
+		for x := (&handover{from: s}); !x.finished; {
 			x.step(t)
 		}
 	}
@@ -348,9 +351,9 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 	}
 	t.unlock(s)
 	if done = true; s.store != nil {
-		var late []store.Delivery
-		if late, done = s.store.End(c, 0); late != nil {
-			t.handOnTaken(s, late)
+		var rest []store.Delivery // only if the store could not read them before
+		if rest, done = s.store.End(c, 0); rest != nil {
+			t.handOnTaken(s, rest)
 		}
 	}
 	s.mu.Lock()

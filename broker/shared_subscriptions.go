@@ -60,17 +60,23 @@ func (t *worker) isFull(c *choice, sub *route.Sub[*session]) bool {
 	if !c.offered && (c.msg.QoS() == 0 || sub.QoS == 0 || !stored && c.planned == nil && s.load.Load() < waitingLoad) {
 		return false
 	}
+	return t.lacksRoom(c, sub, int(store.MessageSize(c.msg)))
+}
+
+// lacksRoom is isFull without its shortcuts, for a message of this size.
+func (t *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
+	s := sub.To
 	b, limits := c.planned[s], t.opts.limits()
-	if stored {
+	if storesFor(c.group, sub) {
 		n, bytes := s.store.Queued()
 		b.messages, b.bytes = b.messages+n, b.bytes+bytes
 	} else if !s.addBacklog(&b, &limits, sub.QoS == 0) {
 		return true
 	}
 	if c.offered {
-		return !limits.Spare(b.messages, b.bytes, int(store.MessageSize(c.msg)))
+		return !limits.Spare(b.messages, b.bytes, size)
 	}
-	return limits.Full(b.messages, b.bytes, int(store.MessageSize(c.msg)))
+	return limits.Full(b.messages, b.bytes, size)
 }
 
 // addBacklog adds what waits for a member in memory, and corrects the limits for an in-process subscription. It returns

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"strconv"
@@ -13,6 +14,10 @@ import (
 
 // onSubscribe handles a SUBSCRIBE. [MQTT-3.8.4-1], [MQTT-3.8.4-5]
 func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
+	if c.awaitsAcks() && c.b.shape.routesInStore() { // so that its own messages count as older, see mark
+		c.flags |= flagInputPaused | flagAwaitsAcks
+		return errRetryPacket
+	}
 	var p packet.Subscribe
 	if err := p.Parse(b, hdr, c.ver); err != nil {
 		return c.failMalformed(t, b, err)
@@ -78,7 +83,7 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 	}
 	c.reportRefusedFilters(t, &p, codes)
 	if !c.s.durable() || len(subs) == 0 {
-		c.subscribed(t, &p, codes)
+		c.subscribed(t, &p, codes, mark{})
 		return nil
 	}
 	return c.storeSubscriptions(t, &p, codes, subs, rules)
@@ -87,8 +92,9 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 // storeSubscriptions answers a SUBSCRIBE when the store has subs. rules is the epoch of the access rules that have
 // allowed them.
 func (c *conn) storeSubscriptions(t *worker, p *packet.Subscribe, codes []packet.Reason, subs []store.Sub, rules uint32) error {
+	var since mark
 	if c.b.shape.routesInStore() {
-		c.expectRetained(p, codes)
+		since = c.expectRetained(p, codes)
 	}
 	c.ensureCalls().subscribes++
 	return c.callStore(t, func(tok uint64) bool { return c.s.store.Subscribe(subs, c, tok) }, func(t *worker, err error) error {
@@ -96,7 +102,7 @@ func (c *conn) storeSubscriptions(t *worker, p *packet.Subscribe, codes []packet
 		if t.rulesEpoch() != rules { // the rules have changed meanwhile
 			c.signal(sigReauthorize)
 		}
-		return c.storedSubs(t, p, codes, err)
+		return c.storedSubs(t, p, codes, since, err)
 	})
 }
 
@@ -105,6 +111,9 @@ func (c *conn) storeSubscriptions(t *worker, p *packet.Subscribe, codes []packet
 func (c *conn) awaitsSubscription() bool {
 	return c.calls != nil && c.calls.subscribes > 0
 }
+
+// awaitsAcks reports whether a message of the client with QoS 1 or 2 waits for the store.
+func (c *conn) awaitsAcks() bool { return c.s != nil && c.s.in != nil && c.s.in.Waiting() > 0 }
 
 // begunSubscribe has the decisions on the first filters of a SUBSCRIBE that was interrupted to let other clients have
 // their turn.
@@ -135,7 +144,7 @@ func (c *conn) begun(rules uint32) []filterResult {
 }
 
 // storedSubs answers a SUBSCRIBE when the store is done.
-func (c *conn) storedSubs(t *worker, p *packet.Subscribe, codes []packet.Reason, err error) error {
+func (c *conn) storedSubs(t *worker, p *packet.Subscribe, codes []packet.Reason, since mark, err error) error {
 	if err != nil {
 		code := packet.UnspecifiedError
 		if errors.Is(err, store.ErrQuota) {
@@ -148,7 +157,7 @@ func (c *conn) storedSubs(t *worker, p *packet.Subscribe, codes []packet.Reason,
 			codes[i] = code
 		}
 	}
-	c.subscribed(t, p, codes)
+	c.subscribed(t, p, codes, since)
 	return nil
 }
 
@@ -186,13 +195,14 @@ func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[st
 	return packet.Reason(f.Options.QoS()), false // [MQTT-3.8.4-7]
 }
 
-// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages.
-func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason) {
+// subscribed adds the granted subscriptions, sends the SUBACK, and begins to send retained messages. since is zero
+// unless the subscriptions have taken effect in the store.
+func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason, since mark) {
 	s := c.s
 	if s.permission == nil && t.opts.readFilter != nil { // the Authorizer may have begun to filter messages since the CONNECT
 		c.updateReadPermission(t)
 	}
-	c.expectRetained(p, codes)
+	since = cmp.Or(since, c.expectRetained(p, codes))
 	var retained []retainedJob
 	for i, f := range p.Filters {
 		if codes[i].Failed() {
@@ -208,7 +218,7 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 			c.b.handovers.joined(c.b.table.Group(filter))
 		}
 		if c.bringsRetained(&f, fresh) {
-			retained = append(retained, retainedJob{filter: filter.Filter, qos: f.Options.QoS(), id: p.SubID})
+			retained = append(retained, retainedJob{filter: filter.Filter, qos: f.Options.QoS(), id: p.SubID, since: since})
 		}
 		c.reportSubscribed(t, f.Filter, f.Options.QoS())
 	}
@@ -232,13 +242,13 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason)
 
 // expectRetained makes new messages wait if a SUBSCRIBE brings retained ones. The caller has yet to make it take
 // effect.
-func (c *conn) expectRetained(p *packet.Subscribe, codes []packet.Reason) {
+func (c *conn) expectRetained(p *packet.Subscribe, codes []packet.Reason) mark {
 	for i := range p.Filters {
 		if f := &p.Filters[i]; !codes[i].Failed() && c.bringsRetained(f, c.s.findSubscription(f.Filter) < 0) {
-			c.s.holdForRetained()
-			return
+			return c.s.holdForRetained()
 		}
 	}
+	return mark{}
 }
 
 // bringsRetained reports whether the client gets retained messages for a subscription. fresh means that it had none

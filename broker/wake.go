@@ -196,6 +196,9 @@ func (c *conn) resumeInput(t *worker, sig uint32) {
 			c.wakeWhenDrained() // this turn has used up the last request for it
 		}
 	}
+	if c.flags&flagAwaitsAcks != 0 && !c.awaitsAcks() {
+		c.flags &^= flagAwaitsAcks
+	}
 	if sig&sigMemoryFree != 0 && c.flags&flagAwaitsMemory != 0 {
 		c.flags = c.flags&^flagAwaitsMemory | flagLargePacket
 	}
@@ -208,6 +211,6 @@ func (c *conn) resumeInput(t *worker, sig uint32) {
 
 // mustStayPaused reports whether there is still a reason not to read from the client.
 func (c *conn) mustStayPaused() bool {
-	const reasons = flagReauthenticating | flagCongested | flagAwaitsAuthorizer | flagOverQuota | flagAwaitsMemory
+	const reasons = flagReauthenticating | flagCongested | flagAwaitsAuthorizer | flagOverQuota | flagAwaitsMemory | flagAwaitsAcks
 	return c.connecting() || c.flags&reasons != 0 || c.awaitsSubscription()
 }

@@ -50,6 +50,7 @@ type worker struct {
 	revalidationWork int                   // see maxReauthorizeWork
 	beganAt          int64                 // when this turn of the loop began, in Unix nanoseconds
 	waitingFilters   *topic.Tree[struct{}] // see matchesSubscription
+	waitingGroups    map[uint32]bool       // see isMember
 	observers        []*observer           // nil: there are none
 	taps             []*tap                // likewise
 	recipients       []Recipient           // for a tap

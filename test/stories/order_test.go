@@ -29,7 +29,9 @@ func (m *model) checkOrder(c *claim, e event) {
 		case same && old.qos == c.qos && len(old.levels) == 1 && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
 			old.overtaken = "message overtaken by a later one"
 		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
-			old.overtaken = "message overtaken by one with QoS 0"
+			if _, size := m.liveMessages(c.session); !slices.Contains(old.levels, 2) || size < m.outboundLimit() { // QoS 2 awaits the disk
+				old.overtaken = "message overtaken by one with QoS 0"
+			}
 		case old.retained && !old.unordered:
 			old.overtaken = "retained message overtaken by a live one"
 		}
@@ -42,13 +44,17 @@ func (m *model) checkOrder(c *claim, e event) {
 // stopsWaiting reports whether the live messages of a session may go ahead of its retained ones: when they reach
 // half of the queue's limit or the outbound limit, or when the connection ends.
 func (m *model) stopsWaiting(s *session) bool {
-	n, size := 0, 0
+	n, size := m.liveMessages(s)
+	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
+}
+
+func (m *model) liveMessages(s *session) (n, size int) {
 	for _, c := range m.claims {
 		if c.concerns(s) && c.state <= released && !c.retained {
 			n, size = n+1, size+c.size+overhead
 		}
 	}
-	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
+	return n, size
 }
 
 // hasRoom reports whether a client can take another message after so many others [MQTT-3.3.4-9].

@@ -17,6 +17,17 @@ func granting(t testing.TB, text string) *Policy {
 	return p
 }
 
+func TestAGrantCanBeStored(t *testing.T) {
+	var a broker.GrantKeeper = NewAuthorizer(nil)
+	stored := a.FormatGrant(granting(t, `[{"allow": "subscribe", "topics": ["own/%c"]}]`))
+	who := &broker.Client{ID: "c", Grant: a.ParseGrant(stored)}
+	for name, want := range map[string]broker.Decision{"own/c": broker.Allow, "own/d": broker.Deny} {
+		if got := a.Access(&broker.AccessRequest{Client: who, Action: broker.Receive, Topic: name}, nil); got != want {
+			t.Errorf("%s: got %v, want %v", name, got, want)
+		}
+	}
+}
+
 // TestGrants checks that a denial by either the grant or the policy wins. Otherwise one of them must allow the access.
 func TestGrants(t *testing.T) {
 	p := parsed(t, "p.yaml", `

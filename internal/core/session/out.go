@@ -81,6 +81,7 @@ type Reply struct {
 // Acked handles a PUBACK, PUBREC or PUBCOMP from the subscriber. For unknown identifiers it only answers a PUBREC, with
 // PUBREL and reason code 0x92.
 func (o *Out) Acked(t packet.Type, id uint16, code packet.Reason) Reply {
+	o.Burst = max(o.Burst, int32(o.Send.Bytes)) // a write counts as queued until all of it is done
 	if t != packet.PUBREC {
 		x, ok := o.Send.Ack(t, id)
 		return Reply{Done: ok, Slot: x}

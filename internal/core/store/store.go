@@ -330,6 +330,8 @@ type Session interface {
 	// them in the queue. want chooses by Delivery.Group, and is called with a lock held. next is where to continue, or
 	// 0. It may read the disk.
 	SharedDeliveries(want func(group uint32) bool, from uint64) (some []Delivery, next uint64)
+	// Leave announces End. From now on the session takes no messages of shared subscriptions, as if it had ended.
+	Leave()
 	// End discards the session and its queue. It returns the queued messages that came through shared subscriptions. c
 	// may be nil.
 	End(c Completer, tok uint64) (shared []Delivery, done bool)
@@ -340,8 +342,9 @@ type Session interface {
 	Tail() uint64
 }
 
-// SharedAtOnce is the number of messages that SharedDeliveries returns at most.
-const SharedAtOnce = 256
+// SharedAtOnce returns how many messages SharedDeliveries returns at most from a queue of this length. Each call may
+// have to look at the whole queue.
+func SharedAtOnce(queued int) int { return max(256, queued/8) }
 
 // Delivery is a message returned by Next.
 type Delivery struct {

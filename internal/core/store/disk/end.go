@@ -66,7 +66,7 @@ func (q *queue) end(l *ending) {
 			e.orphans = append(e.orphans, q.sid)
 		}
 	}
-	q.ended, q.w = true, nil
+	q.left, q.ended, q.w = true, true, nil
 	q.wait.Store(nil)
 }
 

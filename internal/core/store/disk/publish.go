@@ -43,7 +43,7 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	e.mu.Lock()
 	defer e.unlock()
 	for i := range to {
-		if to[i].Flags&store.Shared != 0 && to[i].To.(*queue).ended {
+		if to[i].Flags&store.Shared != 0 && to[i].To.(*queue).left {
 			return true, store.ErrMemberEnded
 		}
 	}

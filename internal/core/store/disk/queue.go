@@ -24,6 +24,7 @@ type queue struct {
 	expiry   uint32
 	size     uint16 // length of the client identifier
 	armed    bool   // the will must be published after its delay
+	left     bool   // see Leave; also set when it has ended
 	ended    bool
 	ready    bool // Ready was or will be called, and Next has not emptied the queue since
 	dirty    bool // the cursor must be written

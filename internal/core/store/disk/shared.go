@@ -23,7 +23,7 @@ func (q *queue) SharedDeliveries(want func(uint32) bool, from uint64) (some []st
 	for p, bytes := b.walk(), 0; p.left > 0 && next == 0; {
 		switch r := p.next(); {
 		case r.lsn < from || r.flags&store.Shared == 0 || !want(r.group):
-		case len(some) == store.SharedAtOnce || bytes >= sharedBytes:
+		case len(some) == store.SharedAtOnce(b.n) || bytes >= sharedBytes:
 			next = r.lsn
 		default:
 			some, bytes = append(some, r.delivery(q.memory(r.lsn))), bytes+int(r.size)
@@ -40,6 +40,13 @@ func (q *queue) SharedDeliveries(want func(uint32) bool, from uint64) (some []st
 	return slices.DeleteFunc(some, func(d store.Delivery) bool { return d.Msg == nil }), next
 }
 
+// Leave implements store.Session.
+func (q *queue) Leave() {
+	q.e.mu.Lock()
+	q.left = true
+	q.e.mu.Unlock()
+}
+
 // HandOn implements store.Engine. The copies and the cursor of from are in the same group.
 func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	e.mu.Lock()
@@ -48,7 +55,7 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	queued := map[uint64]*store.Move{}
 	for i := range moves {
 		switch x := &moves[i]; {
-		case x.To.To != nil && x.To.To.(*queue).ended:
+		case x.To.To != nil && x.To.To.(*queue).left:
 		case x.Taken:
 			x.Done = true
 		default:

@@ -44,7 +44,7 @@ type Engine struct {
 	mu       sync.Mutex // guards sessions
 	sessions map[string]*queue
 
-	// ending is locked to end a session, and read-locked while messages are given to members of shared subscriptions.
+	// ending is locked for Leave, and read-locked while messages are given to members of shared subscriptions.
 	ending sync.RWMutex
 
 	earliestMu sync.Mutex
@@ -73,7 +73,7 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	if slices.ContainsFunc(to, func(t store.Target) bool { return t.Flags&store.Shared != 0 }) {
 		e.ending.RLock()
 		defer e.ending.RUnlock()
-		if slices.ContainsFunc(to, func(t store.Target) bool { return t.Flags&store.Shared != 0 && t.To.(*queue).ended }) {
+		if slices.ContainsFunc(to, func(t store.Target) bool { return t.Flags&store.Shared != 0 && t.To.(*queue).left }) {
 			return true, store.ErrMemberEnded
 		}
 	}
@@ -104,7 +104,7 @@ func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	queued := map[uint64]*store.Move{}
 	for i := range moves {
 		switch x := &moves[i]; {
-		case x.To.To != nil && x.To.To.(*queue).ended:
+		case x.To.To != nil && x.To.To.(*queue).left:
 		case x.Taken:
 			x.Done = true
 		default:

@@ -15,6 +15,7 @@ type queue struct {
 	id string
 
 	tail atomic.Uint64 // see Tail
+	left bool          // see Leave; guarded by Engine.ending
 
 	mu       sync.Mutex // guards the fields below
 	sink     store.Sink // the connection of the session, or nil
@@ -23,7 +24,7 @@ type queue struct {
 	bytes    int
 	lost     []loss // unlock reports them
 	earliest session.Earliest
-	ended    bool // changed with Engine.ending locked, too
+	ended    bool
 	ready    bool // Ready was called, and Next has not emptied the queue since
 }
 
@@ -250,6 +251,13 @@ func (q *queue) Detach(uint32, bool, store.Completer, uint64) (done bool) {
 	return true
 }
 
+// Leave implements store.Session.
+func (q *queue) Leave() {
+	q.e.ending.Lock()
+	q.left = true
+	q.e.ending.Unlock()
+}
+
 // End implements store.Session.
 func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool) {
 	q.e.mu.Lock()
@@ -257,10 +265,9 @@ func (q *queue) End(store.Completer, uint64) (shared []store.Delivery, done bool
 		delete(q.e.sessions, q.id)
 	}
 	q.e.mu.Unlock()
-	q.e.ending.Lock()
+	q.Leave()
 	q.mu.Lock()
 	q.ended, q.sink = true, nil
-	q.e.ending.Unlock()
 	for q.n() > 0 {
 		if d := q.pop(); d.Flags&store.Shared != 0 {
 			shared = append(shared, d)
@@ -280,7 +287,7 @@ func (q *queue) SharedDeliveries(want func(uint32) bool, from uint64) (some []st
 	for _, d := range q.items[q.head:] {
 		switch {
 		case d.LSN < from || d.Flags&store.Shared == 0 || !want(d.Group):
-		case len(some) == store.SharedAtOnce:
+		case len(some) == store.SharedAtOnce(q.n()):
 			return some, d.LSN
 		default:
 			some = append(some, d)

@@ -29,16 +29,21 @@ type testNode struct {
 	disk    *vfs.MemFS
 	skew    time.Duration // of its clock
 	arrived chan string   // payloads with QoS 0
+	old     bool          // it does not say which format it reads, like the release with format 1
 }
 
 // withNodes runs a test with three nodes, whose clocks differ by hours. Afterwards their states must be equal.
 func withNodes(t *testing.T, test func(t *testing.T, a, b, c *testNode)) {
+	withOldNodes(t, false, test)
+}
+
+func withOldNodes(t *testing.T, old bool, test func(t *testing.T, a, b, c *testNode)) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := simulated.New("log")
 		var nodes []*testNode
 		for i, name := range []string{"a", "b", "c"} {
 			n := &testNode{t: t, name: name, cluster: cluster, disk: vfs.NewCrashableMem(), skew: time.Duration(i) * time.Hour}
-			n.arrived = make(chan string, 100)
+			n.arrived, n.old = make(chan string, 100), old
 			n.must(n.start())
 			defer n.crash()
 			nodes = append(nodes, n)
@@ -64,7 +69,11 @@ func (n *testNode) start() (err error) {
 	n.link = n.cluster.Join(n.name)
 	ctx, cancel := context.WithTimeout(n.t.Context(), time.Minute)
 	defer cancel()
-	n.Engine, err = Open(ctx, n.link, Options{Dir: "/state", FS: n.disk, Logger: slog.New(slog.DiscardHandler), Node: store.Node{
+	var link Network = n.link
+	if n.old {
+		link = oldNode{link}
+	}
+	n.Engine, err = Open(ctx, link, Options{Dir: "/state", FS: n.disk, Logger: slog.New(slog.DiscardHandler), Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() },
 		Deliver: func(all []store.Arrival) {
 			for _, a := range all {

@@ -155,7 +155,7 @@ func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) (some []s
 	for serial := max(from, h.next, q.first); serial < q.end(); serial++ {
 		switch e := &q.entries[serial-q.first]; {
 		case e.message == nil || e.group <= math.MaxUint16 || h.leaving[serial] || !want(e.group):
-		case len(some) == store.SharedAtOnce:
+		case len(some) == store.SharedAtOnce(q.messages):
 			return some, serial
 		default:
 			some = append(some, e.delivery(serial))
@@ -184,7 +184,9 @@ func (h *handle) Decline(d store.Delivery) {
 	h.propose(record{kind: kindHandOn, serial: d.LSN, forbidden: []uint64{h.session.number}}, nil, 0)
 }
 
-// End returns no messages, because the state gives them to other members itself.
+// Leave does nothing, and End returns no messages, because the state gives them to other members itself.
+func (h *handle) Leave() {}
+
 func (h *handle) End(c store.Completer, tok uint64) (shared []store.Delivery, done bool) {
 	return nil, h.Detach(0, false, c, tok)
 }

@@ -91,6 +91,9 @@ func (x *importer) add(r record, wait bool) {
 func (x *importer) age(second int64) int64 { return 1000 * max(0, x.now-second) }
 
 func (x *importer) message(d store.Delivery) {
+	if !x.e.upgraded.Load() {
+		d.Group = 0
+	}
 	x.add(record{kind: kindImportMessage, msg: d.Msg, options: deliveryOptions{d.SubIDs, d.SubID, d.QoS, d.Flags, d.Group}}, false)
 }
 

@@ -57,9 +57,10 @@ type state struct {
 
 	// The rest differs from node to node.
 	self    string
-	offset  int64    // the cluster's time minus the broker's
-	writer  *node    // of the block that is being applied
-	dying   *session // whose will is being published, before the record of its disconnection
+	offset  int64             // the cluster's time minus the broker's
+	writer  *node             // of the block that is being applied
+	sparse  map[*session]bool // see compact
+	dying   *session          // whose will is being published, before the record of its disconnection
 	targets []target
 	scratch oneQueue
 	unsaved unsaved
@@ -161,6 +162,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		result(i, r, err)
 	}
 	st.settleGroups()
+	st.compact()
 	return true
 }
 

@@ -17,8 +17,8 @@ type choice struct {
 	publish   *packet.Publish
 	publisher string
 	forbidden []uint64
-	offered   bool // only a connected member with room to spare takes it
-	sawFull   bool // a result: a connected member had no room
+	takers    []*session // if not nil, the message is only offered to these, and one takes it if it has room to spare
+	sawFull   bool       // a result: a connected member had no room
 }
 
 // pick chooses the member that gets a message, and advances turn. It returns nil if there is none.
@@ -30,15 +30,19 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 	if st.rules.Shared == route.Sticky && c.publisher != "" {
 		key = uint64(crc32.ChecksumIEEE([]byte(c.publisher)))
 	}
-	i, skipped := route.Pick(st.rules.Shared, len(g.members), *turn, key, func(i int) int {
-		s := g.members[i]
+	members, offered := g.members, c.takers != nil
+	if offered {
+		members = c.takers
+	}
+	i, skipped := route.Pick(st.rules.Shared, len(members), *turn, key, func(i int) int {
+		s := members[i]
 		x := route.Member{Load: s.load(), Connected: s.node != nil && s != st.dying, MayRead: !s.isIn(c.forbidden)}
 		x.Keeps = min(c.publish.QoS(), s.subs[g.name].Options.QoS()) > 0
-		if x.Full = x.Keeps && limits.Full(s.queue.messages, s.queue.bytes, size); c.offered {
+		if x.Full = x.Keeps && limits.Full(s.queue.messages, s.queue.bytes, size); offered {
 			x.Full = !limits.Spare(s.queue.messages, s.queue.bytes, size)
 		}
 		c.sawFull = c.sawFull || x.Full && x.Connected && x.MayRead
-		if c.offered && (x.Full || !x.Connected) {
+		if offered && x.Full {
 			return route.Never
 		}
 		return x.Rank()
@@ -47,7 +51,7 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 		return nil
 	}
 	*turn += 1 + uint64(skipped)
-	return g.members[i]
+	return members[i]
 }
 
 func (s *session) load() int { return s.queue.messages + len(s.inflight) }
@@ -206,19 +210,28 @@ func (st *state) settleGroups() {
 }
 
 func (st *state) settleGroup(g *group) (settled bool) {
-	if !slices.ContainsFunc(g.members, func(s *session) bool { return s.node != nil }) {
+	var connected, holders []*session
+	for _, s := range g.members {
+		if s.node != nil {
+			connected = append(connected, s)
+		} else if s.queue.shared > 0 || len(s.inflight) > 0 {
+			holders = append(holders, s)
+		}
+	}
+	if connected == nil {
 		return true
 	}
 	settled = true
-	for _, s := range g.members {
-		if s.node != nil {
-			continue
+	for _, s := range holders {
+		if !slices.ContainsFunc(connected, func(s *session) bool { return st.rules.Queue.Spare(s.queue.messages, s.queue.bytes, 0) }) {
+			return false
 		}
+		st.queueOf(s).DropExpired()
 		st.eachShared(s, func(e entry, sent bool, take func() entry) bool {
 			if !g.owns(e) || (sess.Holder{Member: true}).Fate(e.qos, sent) == sess.Stays {
 				return true
 			}
-			c := choice{publish: e.message.publish, forbidden: e.message.forbidden, offered: true}
+			c := choice{publish: e.message.publish, forbidden: e.message.forbidden, takers: connected}
 			t := st.pickMember(g, &c)
 			if t.session == nil {
 				settled = settled && !c.sawFull

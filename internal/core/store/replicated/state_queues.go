@@ -174,13 +174,30 @@ func (st *state) remove(s *session, serial uint64) (e entry) {
 		q.entries = nil
 	}
 	st.unsaved.entry(s, serial)
-	st.count(s, -1, &e)
+	if st.count(s, -1, &e); st.format > 1 && s.node == nil && len(q.entries) > 2*q.messages+64 {
+		put(&st.sparse, s, true)
+	}
 	if h := s.handle; h != nil {
 		if delete(h.leaving, serial); serial < h.next {
 			h.taken, h.takenBytes = h.taken-1, h.takenBytes-e.message.size()
 		}
 	}
 	return e
+}
+
+// compact closes the gaps in the queues of absent clients, which would otherwise grow behind an old message.
+func (st *state) compact() {
+	for s := range st.sparse { // each changes only itself
+		for serial := range s.queue.all() {
+			if s.node != nil {
+				break
+			}
+			e := st.remove(s, serial)
+			st.push(s, e.message, e.deliveryOptions)
+			st.unreference(e.message)
+		}
+	}
+	st.sparse = nil
 }
 
 // count adds an entry to the indexes, or removes it if messages is -1.

@@ -124,8 +124,11 @@ func randomRecord(r *rand.Rand, st *state) record {
 func TestReplicasAgree(t *testing.T) {
 	for seed := range uint64(30) {
 		r, steady, restarting := rand.New(rand.NewPCG(seed, 0)), newReplica("n1"), newReplica("n2")
-		for range 400 {
+		for i := range 400 {
 			h := steady.next(oneOf(r, "n1", "n1", "n1", "n2", "n2", "n3"), r.Int64N(1200))
+			if i < 100 {
+				h.format = oldestFormat
+			}
 			records := encodeRecords(randomRecord(r, steady.state), randomRecord(r, steady.state), randomRecord(r, steady.state))
 			if a, b := steady.apply(h, records), restarting.apply(h, records); !slices.Equal(a, b) {
 				t.Fatalf("seed %d, block %d: records fail as %v on one node, and as %v on another", seed, steady.position, a, b)
@@ -176,6 +179,24 @@ func TestFullQueues(t *testing.T) {
 		if dropped := len(r.effects.drops); got != c.want || dropped != c.dropped || refused != c.refused {
 			t.Errorf("%+v: %s queued, %d dropped, %d refused", c, got, dropped, refused)
 		}
+	}
+}
+
+func TestExpiredMessagesLeaveNoGaps(t *testing.T) {
+	r := newReplica("n")
+	r.apply(r.next("n", 0), encodeRecords(
+		record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: "c"}},
+		record{kind: kindSubscribe, epoch: 1, subs: []store.Sub{{Filter: "t", Options: 1}}},
+		record{kind: kindDetach, epoch: 1, expiry: neverExpires},
+		record{kind: kindPublish, msg: publishOf(packet.Message{Topic: "t", QoS: 1, Payload: []byte("stays")})}))
+	for i := range 2000 {
+		m := publishOf(packet.Message{Topic: "t", QoS: 1, Expiry: 1, HasExpiry: true})
+		if r.apply(r.next("n", 1000), encodeRecords(record{kind: kindPublish, msg: m})); i%100 == 0 {
+			r.restart(t)
+		}
+	}
+	if q := r.sessions["c"].queue; len(q.entries) > 200 || string(q.entries[0].message.publish.Payload()) != "stays" {
+		t.Errorf("%d messages take %d entries, and the first is %v", q.messages, len(q.entries), q.entries[0].message.publish)
 	}
 }
 
@@ -272,24 +293,28 @@ func FuzzFrame(f *testing.F) {
 	})
 }
 
-// testdata/format1.log has random blocks of format 1, each after its length. Every release must make the same rows of
-// them, or nodes of different releases disagree. Never change the file or the hash.
-func TestFormat1(t *testing.T) {
-	log, err := os.ReadFile("testdata/format1.log")
-	if err != nil {
-		t.Fatal(err)
-	}
-	r, hash := newReplica("n1"), sha256.New()
-	for blocks := reader(log); len(blocks.b) > 0; {
-		h, records, err := decodeBlock(blocks.bytes(nil))
+// The logs in testdata have random blocks of each format, each after its length. Every release must make the same rows
+// of them, or nodes of different releases disagree. Never change the files or the hashes.
+func TestFormats(t *testing.T) {
+	for name, want := range map[string]string{
+		"format1.log": "b3c89bcc307892aa727ff880cd075d88", "format2.log": "d64269179bd1b18482f15c6ecaede946",
+	} {
+		log, err := os.ReadFile("testdata/" + name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		r.apply(h, records)
-		r.restart(t)
-		fmt.Fprintf(hash, "%x", r.rows)
-	}
-	if got, want := fmt.Sprintf("%.16x", hash.Sum(nil)), "b3c89bcc307892aa727ff880cd075d88"; got != want {
-		t.Errorf("the rows have the hash %s, want %s", got, want)
+		r, hash := newReplica("n1"), sha256.New()
+		for blocks := reader(log); len(blocks.b) > 0; {
+			h, records, err := decodeBlock(blocks.bytes(nil))
+			if err != nil {
+				t.Fatal(err)
+			}
+			r.apply(h, records)
+			r.restart(t)
+			fmt.Fprintf(hash, "%x", r.rows)
+		}
+		if got := fmt.Sprintf("%.16x", hash.Sum(nil)); got != want {
+			t.Errorf("%s: the rows have the hash %s, want %s", name, got, want)
+		}
 	}
 }

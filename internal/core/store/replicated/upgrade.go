@@ -43,9 +43,6 @@ func (e *Engine) tryUpgrade() (behind string) {
 	ctx, cancel := context.WithTimeout(e.life, askPeriod)
 	defer cancel()
 	for _, n := range nodes {
-		if n.name == e.net.Name() {
-			continue
-		}
 		if answer, err := e.net.Request(ctx, n.name, "format", nil); err != nil || len(answer) != 1 || answer[0] < format {
 			return n.name
 		}

@@ -294,6 +294,9 @@ func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) ([]store.
 	return h.inner.SharedDeliveries(want, from)
 }
 
+// Leave implements store.Session.
+func (h *handle) Leave() { h.inner.Leave() }
+
 // Identify implements store.Session.
 func (h *handle) Identify(c store.Connection) { h.inner.Identify(c) }
 

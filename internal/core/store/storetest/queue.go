@@ -385,7 +385,7 @@ func (k *kit) halfShared() *client {
 // testSharedDeliveries checks that messages move from the middle of one queue to the end of another.
 func testSharedDeliveries(k *kit) {
 	a, b, ended := k.halfShared(), k.session("b"), k.session("ended")
-	ended.s.End(nil, 0)
+	ended.s.Leave()
 	if some, _ := a.s.SharedDeliveries(func(uint32) bool { return false }, 0); len(some) != 0 {
 		k.Errorf("SharedDeliveries returns %q, which are not wanted", topics(some))
 	}
@@ -395,7 +395,7 @@ func testSharedDeliveries(k *kit) {
 	}
 	moves := []store.Move{{Delivery: some[0], To: b.target()}, {Delivery: some[1], To: ended.target()}}
 	if k.e.HandOn(a.s, moves); !moves[0].Done || moves[1].Done {
-		k.Errorf("the moves to a session and to one that has ended are done: %v and %v", moves[0].Done, moves[1].Done)
+		k.Errorf("the moves to a session and to one that leaves are done: %v and %v", moves[0].Done, moves[1].Done)
 	}
 	again := []store.Move{{Delivery: some[0], To: b.target()}}
 	if k.e.HandOn(a.s, again); again[0].Done {

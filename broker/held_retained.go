@@ -1,0 +1,89 @@
+package broker
+
+import "github.com/myelin-mqtt/myelin/packet"
+
+// This file has the part of heldMessages that lets retained messages go first.
+
+// holdForRetained makes new messages wait for the retained ones of a SUBSCRIBE, until retainedSent is called. It
+// returns the present moment.
+func (s *session) holdForRetained() mark {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	h := s.ensureHeld()
+	now := mark{h, h.sent + len(h.direct), h.reached}
+	if s.store != nil {
+		now.lsn = max(now.lsn, s.store.Tail())
+	}
+	if h.asking = true; !h.forRetained {
+		h.forRetained, h.replays, h.since = true, 0, now
+	}
+	return now
+}
+
+// olderSent reports whether the messages from before a SUBSCRIBE were sent, which are older than the retained message
+// of their topic. Some may have waited for the retained messages of an earlier SUBSCRIBE. The caller holds s.mu.
+func (t *worker) olderSent(s *session, subscribe mark) bool {
+	h := s.held
+	if h == nil || !h.forRetained {
+		return true
+	}
+	if subscribe.of == h && (subscribe.direct > h.since.direct || subscribe.lsn > h.since.lsn) {
+		if !s.replaysSent() {
+			return false
+		}
+		h.since, h.updates = subscribe, nil
+		t.releaseHeld(s, true)
+	}
+	if s.out.Send.Queued() > 0 || h.blocked() || len(h.direct) > 0 && !h.directWaits() {
+		return false
+	}
+	if h.reached >= h.since.lsn {
+		return h.replays > 0 || !s.out.Send.AwaitsStore()
+	}
+	return !s.out.Send.AwaitsStore() && s.store.Tail() == 0
+}
+
+// retainedSent ends holdForRetained, unless more retained messages are due.
+func (c *conn) retainedSent(t *worker) {
+	s := c.s
+	if c.retainedJobs != nil || c.awaitsSubscription() {
+		return
+	}
+	s.mu.Lock()
+	waits := s.held != nil && s.held.asking
+	if waits {
+		s.held.asking = false
+	}
+	s.mu.Unlock()
+	if waits {
+		t.pump(s)
+	}
+}
+
+// firstUpdate returns the message to send in place of a retained one with this QoS and LSN, or nil. If its topic has
+// changed while others waited, the client gets the first new value as the retained one, so that the held ones are not
+// older. h may be nil.
+func (h *heldMessages) firstUpdate(m *packet.Publish, q packet.QoS, lsn uint64, now uint32) *packet.Publish {
+	if h == nil {
+		return nil
+	}
+	u := h.updates[string(m.Topic())]
+	if u.msg == nil || u.tail > lsn || q == m.QoS() && u.msg.QoS() > q { // it might need a higher QoS
+		return nil
+	}
+	if _, expired := u.msg.Left(now); expired {
+		return nil
+	}
+	return u.msg
+}
+
+// replaysSent reports whether the retained messages that were queued have been sent. The caller holds s.mu.
+func (s *session) replaysSent() bool {
+	if s.held.replays > 0 {
+		if n, _ := s.store.Queued(); n > 0 {
+			return false
+		}
+		s.held.replays = 0 // the rest has expired
+	}
+	return !s.hasUnsent()
+}
