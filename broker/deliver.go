@@ -22,14 +22,18 @@ type sendOptions struct {
 	burst  bool // the broker sends it at its own pace, so it does not show that the client is slow
 }
 
+func (f *sendOptions) slot() qos.Slot {
+	return qos.Slot{Msg: f.kept, SubID: f.subID, SubIDs: f.subIDs, Group: f.group, QoS: f.qos, Flags: f.flags}
+}
+
 func (f *sendOptions) retain() bool { return f.flags&qos.Retain != 0 }
 func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-3.3.1-1]
 
 // deliver sends a message to one session, without the store. beginMessage must have been called. It returns false if
 // the session has no connection, or if its client may not read the message.
 func (t *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) bool {
-	f := optionsOf(sub, ids, m.msg, group)
-	f.kept, f.kind = m.kept, m.kind
+	f := sendOptions{kept: m.kept, kind: m.kind}
+	f.set(sub, ids, m.msg, group)
 	return t.deliverWith(sub.To, m.msg, &f, math.MaxUint64)
 }
 
@@ -71,12 +75,24 @@ func (t *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 		}
 		return
 	}
-	x := qos.Slot{Msg: f.kept, SubID: f.subID, SubIDs: f.subIDs, Group: f.group, QoS: f.qos, Flags: f.flags}
-	l := t.b.memoryQueues.limits(t.opts, s)
-	var lost []sess.Loss
-	if f.id, lost = s.out.Deliver(x, &l, f.kind, t.now); f.id == 0 || s.countedMessages != 0 {
-		t.b.memoryQueues.update(s)
+	if send := &s.out.Send; send.Queued() == 0 && send.Room() > 0 {
+		f.id = send.Send(f.slot())
+	} else {
+		f.id = t.queue(s, f)
 	}
+	if f.id != 0 && !t.send(s, p, f) {
+		t.drop(s, f.id, &qos.Slot{Msg: p}, DropTooLarge) // [MQTT-3.1.2-25]
+	}
+	if s.member {
+		s.updateLoad()
+	}
+}
+
+// queue is sendOrQueue while the window is full. It returns a packet identifier if the message is to be sent now.
+func (t *worker) queue(s *session, f *sendOptions) uint16 {
+	l := t.b.memoryQueues.limits(t.opts, s)
+	id, lost := s.out.Deliver(f.slot(), &l, f.kind, t.now)
+	t.b.memoryQueues.update(s)
 	for i := range lost {
 		why := DropQueueFull
 		if lost[i].Expired {
@@ -84,12 +100,7 @@ func (t *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 		}
 		t.drop(s, 0, &lost[i].Slot, why)
 	}
-	if f.id != 0 && !t.send(s, p, f) {
-		t.drop(s, f.id, &x, DropTooLarge) // [MQTT-3.1.2-25]
-	}
-	if s.member {
-		s.updateLoad()
-	}
+	return id
 }
 
 // burstRoom is the number of bytes in the out-queue above which the broker waits for the socket, before it sends more

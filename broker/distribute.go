@@ -171,14 +171,15 @@ func (t *worker) addTarget(sub *route.Sub[*session], m *publication) {
 
 // targetOf returns how a subscriber gets a message from the store. group is 0 unless it is a member.
 func targetOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) store.Target {
-	f := optionsOf(sub, ids, p, group)
+	var f sendOptions
+	f.set(sub, ids, p, group)
 	return store.Target{To: sub.To.store, SubID: f.subID, SubIDs: f.subIDs, Group: group, QoS: f.qos, Flags: f.flags}
 }
 
-// optionsOf returns how a subscriber gets a message.
-func optionsOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) sendOptions {
+// set says how a subscriber gets a message.
+func (f *sendOptions) set(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) {
 	q, retain := sub.Sends(uint8(p.QoS()), p.Retain())
-	f := sendOptions{qos: packet.QoS(q), subID: sub.ID, group: group}
+	f.qos, f.subID, f.group = packet.QoS(q), sub.ID, group
 	if retain {
 		f.flags = qos.Retain
 	}
@@ -188,7 +189,6 @@ func optionsOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group 
 	if len(ids) > 1 {
 		f.subIDs = new(ids)
 	}
-	return f
 }
 
 // deliverToSubscriber delivers a message to one session, unless the store does. With bypass the store does not, and
