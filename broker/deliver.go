@@ -32,8 +32,8 @@ func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-
 // deliver sends a message to one session, without the store. beginMessage must have been called. It returns false if
 // the session has no connection, or if its client may not read the message.
 func (t *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) bool {
-	f := sendOptions{kept: m.kept, kind: m.kind}
-	f.set(sub, ids, m.msg, group)
+	f := sendOptions{kept: m.kept, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
+	f.qos, f.flags = sendsWith(sub, m.msg, group)
 	return t.deliverWith(sub.To, m.msg, &f, math.MaxUint64)
 }
 
@@ -51,11 +51,17 @@ func (t *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail
 			t.lose(p, DropSubscriber)
 		}
 	case (s.held != nil || f.qos == 0 && s.store != nil) && t.hold(s, p, f, tail):
+	case f.qos == 0 && !f.burst && !t.opts.metered && s.io.Queued()+len(p.Payload()) <= t.opts.MaxOutboundBytes:
+		if s.out.Burst = 0; !t.send(s, p, f) { // the short way through sendOrQueue
+			t.lose(p, DropTooLarge)
+		}
 	default:
 		t.sendOrQueue(s, p, f)
 	}
 	t.counts.direct += t.counts.out[packet.PUBLISH] - before
-	t.unlock(s)
+	if s.mu.Unlock(); t.unsettled { // unlock, which is too large to be inlined
+		t.afterUnlock(s)
+	}
 	return true
 }
 
@@ -129,7 +135,7 @@ type lostMessage struct {
 
 // lose notes a message for unlock.
 func (t *worker) lose(m *packet.Publish, why DropReason) {
-	t.lost = append(t.lost, lostMessage{m, why})
+	t.lost, t.unsettled = append(t.lost, lostMessage{m, why}), true
 }
 
 // drop ends the handshake of a message that is not sent. id is 0 if it has none. The caller holds s.mu.
@@ -143,13 +149,13 @@ func (t *worker) drop(s *session, id uint16, x *qos.Slot, why DropReason) {
 
 // unlock releases s.mu, and deals with the messages that the session has lost or declined meanwhile.
 func (t *worker) unlock(s *session) {
-	if s.mu.Unlock(); len(t.lost) > 0 || t.declined != nil || t.waitingFilters != nil || t.waitingGroups != nil {
+	if s.mu.Unlock(); t.unsettled {
 		t.afterUnlock(s)
 	}
 }
 
 func (t *worker) afterUnlock(s *session) {
-	t.waitingFilters, t.waitingGroups = nil, nil
+	t.unsettled, t.waitingFilters, t.waitingGroups = false, nil, nil
 	if t.declined != nil {
 		other := t.b.borrow() // t may be in the middle of a message
 		t.b.shape.decline(other, s, t.declined)

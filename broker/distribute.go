@@ -160,7 +160,7 @@ func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
 
 // addTarget adds a subscriber to t.targets if it gets the message from the store.
 func (t *worker) addTarget(sub *route.Sub[*session], m *publication) {
-	if !t.viaStore(sub, m.msg) {
+	if sub.Opts&route.Durable == 0 {
 		return
 	}
 	sub, ids := m.entry.For(sub, sub.To == m.from)
@@ -171,24 +171,28 @@ func (t *worker) addTarget(sub *route.Sub[*session], m *publication) {
 
 // targetOf returns how a subscriber gets a message from the store. group is 0 unless it is a member.
 func targetOf(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) store.Target {
-	var f sendOptions
-	f.set(sub, ids, p, group)
-	return store.Target{To: sub.To.store, SubID: f.subID, SubIDs: f.subIDs, Group: group, QoS: f.qos, Flags: f.flags}
+	q, flags := sendsWith(sub, p, group)
+	return store.Target{To: sub.To.store, SubID: sub.ID, SubIDs: several(ids), Group: group, QoS: q, Flags: flags}
 }
 
-// set says how a subscriber gets a message.
-func (f *sendOptions) set(sub *route.Sub[*session], ids []uint32, p *packet.Publish, group uint32) {
+// sendsWith returns the QoS and the flags with which a subscriber gets a message.
+func sendsWith(sub *route.Sub[*session], p *packet.Publish, group uint32) (_ packet.QoS, flags uint8) {
 	q, retain := sub.Sends(uint8(p.QoS()), p.Retain())
-	f.qos, f.subID, f.group = packet.QoS(q), sub.ID, group
 	if retain {
-		f.flags = qos.Retain
+		flags = qos.Retain
 	}
 	if group != 0 {
-		f.flags |= qos.Shared
+		flags |= qos.Shared
 	}
+	return packet.QoS(q), flags
+}
+
+// several returns subscription identifiers that outlive the call, or nil unless there are several.
+func several(ids []uint32) *[]uint32 {
 	if len(ids) > 1 {
-		f.subIDs = new(ids)
+		return new(ids)
 	}
+	return nil
 }
 
 // deliverToSubscriber delivers a message to one session, unless the store does. With bypass the store does not, and
@@ -200,7 +204,7 @@ func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, b
 			return false
 		}
 	}
-	stored := t.viaStore(sub, m.msg)
+	stored := sub.Opts&route.Durable != 0 && t.viaStore(sub, m.msg) // the first test saves a call
 	if stored && !bypass {
 		return true
 	}

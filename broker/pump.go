@@ -76,7 +76,7 @@ func (t *worker) deny(s *session, id uint16, x *qos.Slot) {
 		return
 	}
 	s.out.Send.Drop(id)
-	t.declined = append(t.declined, deliveryOf(x))
+	t.declined, t.unsettled = append(t.declined, deliveryOf(x)), true
 }
 
 // deliveryOf returns a message in memory as the store has it. Its LSN is noLSN unless it is from there.

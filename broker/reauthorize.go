@@ -220,7 +220,7 @@ func (t *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 		return false
 	}
 	if t.waitingFilters == nil {
-		t.waitingFilters = new(topic.Tree[struct{}])
+		t.waitingFilters, t.unsettled = new(topic.Tree[struct{}]), true
 		for i := range subs {
 			if f, err := topic.ParseFilter(subs[i].filter()); err == nil {
 				t.waitingFilters.Set(f.Filter, struct{}{})
@@ -236,7 +236,7 @@ func (t *worker) matchesSubscription(s *session, m *packet.Publish) bool {
 // isMember is matchesSubscription for the message of a shared subscription with this tag.
 func (t *worker) isMember(s *session, group uint32) bool {
 	if t.waitingGroups == nil {
-		t.waitingGroups = map[uint32]bool{}
+		t.waitingGroups, t.unsettled = map[uint32]bool{}, true
 		for _, x := range s.subs() {
 			if f, err := topic.ParseFilter(x.filter()); err == nil && f.Shared() {
 				t.waitingGroups[route.Tag(f)] = true

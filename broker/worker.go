@@ -41,6 +41,7 @@ type worker struct {
 	connack          packet.Connack
 	suback           packet.Suback
 	pace             pace   // of retained messages
+	unsettled        bool   // afterUnlock has work
 	dropQoS0         bool   // the broker is overloaded
 	oversize         int    // the size of a PUBLISH that was skipped; 0: it is complete
 	overQuotaName    string // set while a PUBLISH is refused because of this quota

@@ -168,7 +168,9 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 	if wake != nil {
 		wake.Ready()
 	}
-	q.e.o.Limits.Trim((*allQueues)(q))
+	if l := &q.e.o.Limits; l.Over(q.e.queued.Load(), q.e.queuedBytes.Load(), 0) {
+		l.Trim((*allQueues)(q))
+	}
 }
 
 // count follows a change of items by one message.
