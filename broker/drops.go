@@ -99,10 +99,10 @@ func (b *Broker) recordDenial(s *session, m *packet.Publish, rule string) {
 }
 
 // recordStoreRefusal records a message that the store has refused. The loss belongs to the session whose full queue has
-// caused it, or else to the publisher.
+// caused it, or else to the publisher. m is nil if the refusal comes later.
 func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error) {
 	if q, ok := errors.AsType[*store.QuotaError](err); ok {
-		if s := b.registry.lookup(q.ClientID); s != nil && s != from {
+		if s := b.sessionOf(q.ClientID); s != nil && s != from {
 			b.recordDrop(s, m, DropRefused)
 			return
 		}
@@ -167,11 +167,17 @@ func (b *Broker) storeDropped(clientID string, m *packet.Publish, why store.Reas
 	case store.NoMember:
 		reason = DropNoMember
 	}
-	var s *session
-	if clientID != "" {
-		if s = b.registry.lookup(clientID); s == nil && b.shape.routesInStore() {
-			s = b.absent.get(clientID)
-		}
+	b.recordDrop(b.sessionOf(clientID), m, reason)
+}
+
+// sessionOf returns the session to which the losses of a client are recorded, or nil.
+func (b *Broker) sessionOf(clientID string) *session {
+	if clientID == "" {
+		return nil
 	}
-	b.recordDrop(s, m, reason)
+	s := b.registry.lookup(clientID)
+	if s == nil && b.shape.routesInStore() {
+		s = b.absent.get(clientID)
+	}
+	return s
 }

@@ -209,7 +209,7 @@ func (c *conn) onCommitted(t *worker) error {
 			code = packet.UnspecifiedError
 		}
 		if r.err != nil {
-			t.b.stats.drops[DropRefused].Add(1)
+			t.b.recordStoreRefusal(c.s, nil, r.err)
 		}
 		c.s.in.Commit(r.token, code)
 	}
@@ -240,7 +240,7 @@ func (c *conn) refuseDelayed(t *worker, tok uint64) bool {
 	case typ == packet.PUBREC:
 		return false
 	}
-	t.b.stats.drops[DropRefused].Add(1)
+	t.b.recordStoreRefusal(c.s, nil, store.ErrFull)
 	c.s.in.Commit(tok, packet.QuotaExceeded)
 	return true
 }

@@ -42,6 +42,9 @@ type recorded struct {
 func (e *Engine) load() error {
 	found, err := checkFormat(e.db)
 	if err == nil && found != format {
+		if found != 0 {
+			e.log.Info("the data directory gets a new format, which earlier versions cannot open", "from", found, "to", format)
+		}
 		err = e.db.Set([]byte(keyFormat), []byte{format}, pebble.Sync)
 	}
 	if err != nil {

@@ -259,7 +259,9 @@ func (st *state) applyToSession(s *session, r *record) {
 			s.inflight[r.serial] = flight{id: f.id}
 		}
 	case kindAck:
-		st.unreference(st.take(s, r.serial).message)
+		if st.unreference(st.take(s, r.serial).message); s.handle != nil {
+			delete(s.handle.displaced, r.serial)
+		}
 	case kindPubrel:
 		delete(s.inbound, r.id)
 	case kindImportInbound:

@@ -113,15 +113,15 @@ func (st *state) groupOf(e entry, own []*group) *group {
 	return found
 }
 
-// handOn gives an entry that was removed from its session to another member, or drops it. It releases the entry's
+// handOn gives an entry that was removed from a session to another member, or drops it. It releases the entry's
 // reference.
-func (st *state) handOn(e entry, own []*group) {
+func (st *state) handOn(from *session, e entry, own []*group) {
 	m, t := e.message, target{}
 	if g := st.groupOf(e, own); g != nil {
 		t = st.pickMember(g, &choice{publish: m.publish, forbidden: m.forbidden})
 	}
 	if t.session == nil {
-		st.reportDrop(nil, m.publish, store.NoMember)
+		st.reportDrop(from, m.publish, store.NoMember)
 	} else {
 		st.enqueueAll(m, []target{t}, st.irreplaceable())
 	}
@@ -153,7 +153,7 @@ func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 			st.unsaved.messages = append(st.unsaved.messages, m)
 		}
 	}
-	st.handOn(e, st.groupsOf(s))
+	st.handOn(s, e, st.groupsOf(s))
 }
 
 // eachShared calls f for the messages of shared subscriptions that a session has, until it returns false. take removes
@@ -185,7 +185,7 @@ func (st *state) leaveGroups(s *session) {
 	st.eachShared(s, func(e entry, sent bool, take func() entry) bool {
 		member := e.group == 0 || slices.ContainsFunc(own, func(g *group) bool { return g.owns(e) })
 		if (sess.Holder{Member: member}).Fate(e.qos, sent) == sess.Leaves {
-			st.handOn(take(), own)
+			st.handOn(s, take(), own)
 		}
 		return true
 	})

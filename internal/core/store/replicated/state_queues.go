@@ -141,9 +141,14 @@ func (q *queue) all() iter.Seq2[uint64, entry] {
 	}
 }
 
+// drop removes a queued message.
 func (st *state) drop(s *session, serial uint64, why store.Reason) {
 	m := st.remove(s, serial).message
-	st.reportDrop(s, m.publish, why)
+	if h := s.handle; h != nil && serial < h.next {
+		put(&h.displaced, serial, drop{s.clientID, m.publish, why})
+	} else {
+		st.reportDrop(s, m.publish, why)
+	}
 	st.unreference(m)
 }
 
