@@ -38,7 +38,7 @@ func (t *worker) pick(c *choice) *route.Sub[*session] {
 // rank returns the rank of a member for route.Pick. Without checkRoom, its queue counts as not full.
 func (t *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 	load := int(sub.To.load.Load())
-	if load == route.Never || c.offered && load < 0 {
+	if load == route.Never || load < 0 && (c.offered || c.msg.QoS() == 0) { // spares the access rules
 		return route.Never
 	}
 	m := route.Member{

@@ -39,7 +39,7 @@ func TestLedger(t *testing.T) {
 		{"shared and lost", 2, [][]int{{1}, {3}}, "lacks"},
 		{"shared and repeated", 2, [][]int{{1, 3}, {3}}, "twice"},
 		{"shared and overtaken at QoS 1", 1, [][]int{{3, 1}, {1, 2}}, ""},
-		{"shared and overtaken at QoS 2", 2, [][]int{{3, 1}, {2}}, "after message 3"},
+		{"shared and handed on at QoS 2", 2, [][]int{{3, 1}, {2}}, ""},
 	} {
 		var l ledger
 		l.addStream(c.qos)

@@ -89,8 +89,8 @@ func (l *ledger) receive(r *reader, member, stream, number int) error {
 	}
 	l.deliveries++
 	x, qos := &r.receipts[stream], l.streams[stream].qos
-	// A QoS 1 message that its publisher repeats may reach another member, so a shared subscription has no order there.
-	ordered := qos == 2 || len(x.last) == 1
+	// A member also gets older messages that waited for an absent one, so a shared subscription has no order.
+	ordered := len(x.last) == 1
 	switch repeated := number <= x.complete || x.ahead[number]; {
 	case repeated && qos == 2:
 		return fmt.Errorf("%s got QoS 2 message %d of publisher %d twice", r.name, number, stream)

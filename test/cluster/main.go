@@ -7,7 +7,8 @@
 //
 // Clients publish and subscribe all the time. Some stay with one node, and others move. After each fault:
 //
-//   - Each subscriber and a shared subscription have every acknowledged message, in order, and at QoS 2 once.
+//   - Each subscriber and a shared subscription have every acknowledged message, at QoS 2 once. A subscriber has them
+//     in order.
 //   - QoS 0 messages flow between all nodes again. None came twice or out of order.
 //   - The wills of a killed node's clients were published once, and none after a DISCONNECT.
 //   - Each node has the retained messages.
