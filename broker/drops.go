@@ -113,9 +113,15 @@ func (b *Broker) recordStoreRefusal(from *session, m *packet.Publish, err error)
 func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, why DropReason, blame string, more ...any) {
 	observe(b.observers.load(), s, Observation{Kind: kind, Why: why, Message: m})
 	b.stats.drops[why].Add(1)
-	name, q := "", packet.QoS(0) // without m, the message is only on the disk
+	name := "" // without m, only the store has the message
 	if m != nil {
-		name, q = string(m.Topic()), m.QoS()
+		name = string(m.Topic())
+	}
+	describe := func(about ...any) []any {
+		if about = append(about, "why", why.String(), "code", why.code().String()); m == nil {
+			return about
+		}
+		return append(about, "topic", name, "qos", m.QoS())
 	}
 	if s == nil {
 		if f := b.options().Events.Dropped; f != nil {
@@ -123,8 +129,7 @@ func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, 
 		}
 		last, now := b.stats.lastLogged[why].Load(), b.now()
 		if (last == 0 || now-last > int64(time.Hour)) && b.stats.lastLogged[why].CompareAndSwap(last, now) {
-			b.log.Warn("message dropped, further drops are only counted for an hour",
-				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)
+			b.log.Warn("message dropped, further drops are only counted for an hour", describe()...)
 		}
 		return
 	}
@@ -145,8 +150,7 @@ func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, 
 		}
 		address, user := b.registry.peer(s)
 		b.log.Warn("message dropped, further drops are only counted",
-			append(about, "client", s.ClientID(), "user", user, "address", address,
-				"why", why.String(), "code", why.code().String(), "topic", name, "qos", q)...)
+			describe(append(about, "client", s.ClientID(), "user", user, "address", address)...)...)
 	}
 }
 

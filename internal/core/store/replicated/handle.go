@@ -25,7 +25,6 @@ type handle struct {
 	taken, takenBytes int    // what the queue has before that
 	notified          bool   // Ready was called, and Next has not emptied the queue since
 	awaitPubrec       map[uint16]uint64
-	displaced         map[uint64]drop // by serial: the queue has dropped them after Next; lost unless they are acknowledged
 	leaving           map[uint64]bool // by serial: they are being handed on, and Next skips them
 }
 

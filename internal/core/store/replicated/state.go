@@ -259,9 +259,7 @@ func (st *state) applyToSession(s *session, r *record) {
 			s.inflight[r.serial] = flight{id: f.id}
 		}
 	case kindAck:
-		if st.unreference(st.take(s, r.serial).message); s.handle != nil {
-			delete(s.handle.displaced, r.serial)
-		}
+		st.unreference(st.take(s, r.serial).message)
 	case kindPubrel:
 		delete(s.inbound, r.id)
 	case kindImportInbound:

@@ -141,14 +141,11 @@ func (q *queue) all() iter.Seq2[uint64, entry] {
 	}
 }
 
-// drop removes a queued message.
+// drop removes a queued message. It counts as lost at once, even if its client has been sent it and may acknowledge it:
+// if the count waited for that, a crash would hide the loss.
 func (st *state) drop(s *session, serial uint64, why store.Reason) {
 	m := st.remove(s, serial).message
-	if h := s.handle; h != nil && serial < h.next {
-		put(&h.displaced, serial, drop{s.clientID, m.publish, why})
-	} else {
-		st.reportDrop(s, m.publish, why)
-	}
+	st.reportDrop(s, m.publish, why)
 	st.unreference(m)
 }
 

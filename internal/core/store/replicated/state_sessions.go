@@ -120,11 +120,6 @@ func (st *state) disconnect(s *session, at int64) {
 	for filter := range s.subs {
 		st.listen(s.node, filter, -1)
 	}
-	if h := s.handle; h != nil {
-		for _, serial := range sortedKeys(h.displaced) {
-			st.effects.drops = append(st.effects.drops, h.displaced[serial])
-		}
-	}
 	delete(st.byEpoch, s.epoch)
 	if s.epoch, s.node, s.handle, s.since = 0, nil, nil, at; st.format == 1 {
 		s.connection, s.reader = store.Connection{}, nil

@@ -182,24 +182,6 @@ func TestFullQueues(t *testing.T) {
 	}
 }
 
-// A full queue can drop a message that its client has been sent.
-func TestAnAcknowledgedMessageIsNotCountedAsDropped(t *testing.T) {
-	r, m := newReplica("n"), record{kind: kindPublish, msg: publishOf(packet.Message{Topic: "t", QoS: 1})}
-	r.apply(r.next("n", 0), encodeRecords(
-		record{kind: kindHello, rules: &store.Rules{Queue: sess.Limits{Messages: 2}}},
-		record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: "c"}},
-		record{kind: kindSubscribe, epoch: 1, subs: []store.Sub{{Filter: "t", Options: 1}}}, m, m))
-	r.sessions["c"].handle = &handle{next: 2}
-	r.apply(r.next("n", 0), encodeRecords(m, m, record{kind: kindAck, epoch: 1, serial: 0}))
-	if n := len(r.effects.drops); n != 0 {
-		t.Errorf("%d messages count as dropped while the client can acknowledge them", n)
-	}
-	r.apply(r.next("n", 0), encodeRecords(record{kind: kindDetach, epoch: 1, expiry: 9}))
-	if n := len(r.effects.drops); n != 1 {
-		t.Errorf("%d messages count as dropped, want the one that was not acknowledged", n)
-	}
-}
-
 func TestExpiredMessagesLeaveNoGaps(t *testing.T) {
 	r := newReplica("n")
 	r.apply(r.next("n", 0), encodeRecords(
