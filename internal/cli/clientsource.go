@@ -148,12 +148,10 @@ func settable(c *cobra.Command) (flags []*pflag.Flag) {
 // envLayers returns the values from the environment: for the command, and for all commands.
 func envLayers(c *cobra.Command, env []string) (own, general layer, faults fault.Faults) {
 	values := map[string]string{}
-	for _, e := range env {
-		// Some launchers set a variable to an empty value to unset it. For a service called myelin, Kubernetes sets
-		// MYELIN_PORT to a URL.
+	for _, e := range config.WithoutServices(env) {
+		// Some launchers set a variable to an empty value to unset it.
 		n, v, _ := strings.Cut(e, "=")
-		isServiceURL := n == "MYELIN_PORT" && strings.Contains(v, "://")
-		if v != "" && strings.HasPrefix(n, envPrefix) && !isServiceURL {
+		if v != "" && strings.HasPrefix(n, envPrefix) {
 			values[n] = v
 		}
 	}

@@ -77,6 +77,7 @@ func TestFlagPrecedence(t *testing.T) {
 	f("property", "publish content-type x", []string{"MYELIN_PROPERTY=publish content-type x"})
 	// Kubernetes sets this where a service is called myelin.
 	f("port", "0", []string{"MYELIN_PORT=tcp://10.0.0.1:1883"})
+	f("port", "0", []string{"MYELIN_PUB_PORT=tcp://10.0.0.1:1883", "MYELIN_PUB_SERVICE_HOST=10.0.0.1"}) // or myelin-pub
 	f("port", "1884", []string{"MYELIN_PORT=1884"})
 	// Variables of the broker's settings do not affect clients.
 	f("config", "", []string{"MYELIN_CONFIG=nothing.yaml"})

@@ -152,7 +152,7 @@ func TestKeyNames(t *testing.T) {
 			}
 			seen[n] = true
 		}
-		if foreignEnv(k.Env) {
+		if foreignEnv(k.Env) || serviceVariable.MatchString(k.Env+"=tcp://") {
 			t.Errorf("%s is taken for a name of Kubernetes", k.Env)
 		}
 		if k.Doc == "" || !strings.HasSuffix(k.Doc, ".") || strings.Contains(k.Doc, "|") {

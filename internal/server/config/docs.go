@@ -49,7 +49,7 @@ const docsHead = `<!-- Written by internal/server/config from the fields of Conf
 and stores its data in the folder myelin-data of the working directory.
 
 Each setting can be given in a YAML file (` + "`--config myelin.yaml`" + ` or ` + "`MYELIN_CONFIG`" + `), in the environment and as a flag. Flags override the environment, which overrides the file.
-An empty environment variable is ignored. All errors are reported at once, with file and line, and end the program before it listens;
+An empty environment variable is ignored, and so are those that Kubernetes sets for services. All errors are reported at once, with file and line, and end the program before it listens;
 ` + "`myelin config check --config myelin.yaml`" + ` does only that. On SIGHUP the file is read again: a log line names the settings that have changed and those that need a restart. Some changes apply only to new connections.
 A file with an error changes nothing.
 

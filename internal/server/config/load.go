@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -87,7 +88,7 @@ func (l *loader) put(k setting.Key, v string, at Fault) {
 }
 
 func (l *loader) readEnv(env []string) {
-	for _, e := range slices.Sorted(slices.Values(env)) {
+	for _, e := range slices.Sorted(slices.Values(WithoutServices(env))) {
 		name, v, _ := strings.Cut(e, "=")
 		if v == "" || !strings.HasPrefix(name, envPrefix) || foreignEnv(name) {
 			continue // some launchers unset a variable by making it empty
@@ -105,8 +106,8 @@ func (l *loader) readEnv(env []string) {
 	}
 }
 
-// foreignEnv reports whether a variable is not a setting. Package cli reads some itself, and Kubernetes sets others if
-// there is a service called myelin.
+// foreignEnv reports whether a variable is not a setting. Package cli reads some itself, and the others are left to
+// whatever starts the program.
 func foreignEnv(name string) bool {
 	switch name {
 	case "MYELIN_CONFIG", "MYELIN_CPUPROFILE", "MYELIN_PORT":
@@ -178,6 +179,16 @@ func (n Listener) Settings(c Config) Config {
 		c.Authentication.Methods = n.Authentication
 	}
 	return c
+}
+
+// serviceVariable matches what Kubernetes sets in every pod for each service of its namespace.
+var serviceVariable = regexp.MustCompile(
+	`^\w+_(SERVICE_(HOST|PORT(_\w+)?)=|PORT=(tcp|udp|sctp)://|PORT_\d+_(TCP|UDP|SCTP)(_PROTO|_PORT|_ADDR)?=)`)
+
+// WithoutServices returns env without the variables that Kubernetes sets for services. Those of a service such as
+// myelin-mqtt look like settings.
+func WithoutServices(env []string) []string {
+	return slices.DeleteFunc(slices.Clone(env), serviceVariable.MatchString)
 }
 
 // Getenv finds variables in an environment as os.Environ returns it.
