@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
@@ -32,10 +31,10 @@ func monitorCommand(p Process) *cobra.Command {
 			if err == nil && agent && cfg.Hub == nil {
 				err = usage("an agent needs a hub", "name its broker with --hub, or `hub` in the file")
 			}
-			log := daemon.NewLogger(p.Stderr, format, daemon.Levels()[level])
-			defer loglimit.Close(log)
+			log := daemon.NewLog(p.Stderr, format, daemon.Levels()[level])
+			defer log.Close()
 			if err == nil && check {
-				err = m.Check(c.Context(), cfg, log)
+				err = m.Check(c.Context(), cfg, log.Logger)
 			}
 			if err != nil {
 				return err

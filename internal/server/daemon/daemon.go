@@ -68,12 +68,13 @@ func Serve(ctx context.Context, p Process, c config.Config, load func() (config.
 func serve(ctx context.Context, p Process, c config.Config, load func() (config.Config, error), stops *stopping) error {
 	ready, undo := tuneGC(p.Env)
 	defer undo()
-	log, level, file, err := startLog(c.Log, p.Stderr)
+	out, level, file, err := startLog(c.Log, p.Stderr)
 	if err != nil {
 		return err
 	}
 	defer file.close()
-	defer loglimit.Close(log)
+	defer out.Close()
+	log := out.Logger
 	stops.log.Store(log)
 	log.Info("starting", "version", p.Version, "commit", p.Commit)
 	if err := Check(c, p.Env, io.Discard); err != nil {
@@ -83,7 +84,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 
 	d := &daemon{
 		log: log, logFile: file, level: level, load: load, env: p.Env, signals: p.Signals, started: c, version: p.Version,
-		manager: systemd.Open(config.Getenv(p.Env), os.Getpid()), stops: stops, linkTo: p.LoginLink,
+		manager: systemd.Open(config.Getenv(p.Env), os.Getpid()), stops: stops, linkTo: p.LoginLink, lostLines: out.queue.lost.Load,
 	}
 	d.current.Store(&c)
 	d.reloads.succeeded(time.Now())
@@ -164,23 +165,27 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 }
 
 // startLog opens the log. The file is nil if it goes to stderr.
-func startLog(c config.Log, stderr io.Writer) (*slog.Logger, *slog.LevelVar, *logFile, error) {
+func startLog(c config.Log, stderr io.Writer) (*Log, *slog.LevelVar, *logFile, error) {
 	w, file, err := openLog(c.File, stderr)
 	if err != nil {
 		return nil, nil, nil, err
 	}
 	level := new(slog.LevelVar)
 	level.Set(Levels()[c.Level])
-	return NewLogger(w, c.Format, level), level, file, nil
+	return NewLog(w, c.Format, level), level, file, nil
 }
 
 // NewLogger returns a logger that omits repeated lines. Close it with loglimit.Close.
 func NewLogger(w io.Writer, format string, level slog.Leveler) *slog.Logger {
+	return slog.New(loglimit.New(newHandler(w, format, level)))
+}
+
+func newHandler(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {
-		return slog.New(loglimit.New(slog.NewJSONHandler(w, o)))
+		return slog.NewJSONHandler(w, o)
 	}
-	return slog.New(loglimit.New(slog.NewTextHandler(w, o)))
+	return slog.NewTextHandler(w, o)
 }
 
 // Levels returns the log levels by name.
@@ -196,6 +201,7 @@ type daemon struct {
 	authenticator *auth.Authenticator
 	log           *slog.Logger
 	logFile       *logFile // nil: it goes to standard error
+	lostLines     func() uint64
 	level         *slog.LevelVar
 	load          func() (config.Config, error)
 	env           []string // NAME=value

@@ -7,7 +7,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
+	"sync/atomic"
+	"syscall"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
@@ -15,8 +16,7 @@ import (
 // logFile writes the log to a file. It is safe for concurrent use.
 type logFile struct {
 	name string
-	mu   sync.Mutex
-	to   *os.File
+	to   atomic.Pointer[os.File] // no lock, because a write may stall
 }
 
 // openLog opens the log file, and creates it and its folder if needed. Without a name the log goes to stderr.
@@ -40,15 +40,15 @@ func (l *logFile) reopen() error {
 	if l == nil {
 		return nil
 	}
-	f, err := os.OpenFile(l.name, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o640)
+	flags := os.O_WRONLY | os.O_CREATE | os.O_APPEND
+	if l.to.Load() != nil {
+		flags |= syscall.O_NONBLOCK // a reload does not wait for the reader of a named pipe
+	}
+	f, err := os.OpenFile(l.name, flags, 0o640)
 	if err != nil {
 		return logFault(err)
 	}
-	l.mu.Lock()
-	old := l.to
-	l.to = f
-	l.mu.Unlock()
-	if old != nil {
+	if old := l.to.Swap(f); old != nil {
 		return old.Close()
 	}
 	return nil
@@ -56,15 +56,18 @@ func (l *logFile) reopen() error {
 
 // Write implements io.Writer.
 func (l *logFile) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.to.Write(b)
+	for {
+		f := l.to.Load()
+		if n, err := f.Write(b); err == nil || f == l.to.Load() { // otherwise reopen has closed f
+			return n, err
+		}
+	}
 }
 
 // close closes the file. Nothing may be logged after it.
 func (l *logFile) close() {
 	if l != nil {
-		_ = l.to.Close()
+		_ = l.to.Load().Close()
 	}
 }
 

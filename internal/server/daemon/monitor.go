@@ -27,7 +27,8 @@ type Monitor struct {
 	log *slog.Logger
 	// startHTTP starts the monitor's own HTTP server. It is nil beside a broker.
 	startHTTP func(context.Context, *monitor.Config) (stop func(), err error)
-	web       any // the section http with which that server was started
+	lostLines func() uint64 // of the log, for that server
+	web       any           // the section http with which that server was started
 	// A monitor beside a broker gets new configurations through updates. One without reads its file at each signal.
 	updates chan *monitor.Config
 

@@ -31,7 +31,9 @@ func (x *Monitor) openWeb(ctx context.Context, c *monitor.Config) (stop func(), 
 		Logger: x.log, Tokens: TokenFile(cfg), Logins: loginFile(cfg), Public: publicPaths(cfg.HTTP.Open),
 		Version: x.Version, Data: cfg.Data, Monitor: x.seen.Load,
 	})
-	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{Monitor: x.figures, Version: x.Version, Logger: x.log}))
+	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{
+		Monitor: x.figures, Version: x.Version, Logger: x.log, LostLines: x.lostLines,
+	}))
 	s.Handle("GET /probe", api.Open, metrics.Prober(x.figures, x.log))
 	if err := (httpEndpoints{cfg, monitorWeb, certs, x.log}).open(ctx, s); err != nil {
 		return nil, err

@@ -20,8 +20,10 @@ import (
 )
 
 // HangUps returns the SIGHUPs that the process receives from now on. They are caught until the process ends: an
-// uncaught one would kill it while it starts or stops. Further ones are dropped while one waits.
+// uncaught one would kill it while it starts or stops. Further ones are dropped while one waits. SIGPIPE is caught
+// too, so that the process outlives the reader of its log.
 func HangUps() <-chan os.Signal {
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // child processes would inherit signal.Ignore
 	c := make(chan os.Signal, 1)
 	signal.Notify(c, syscall.SIGHUP)
 	return c

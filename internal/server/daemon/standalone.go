@@ -33,9 +33,9 @@ func (x *Monitor) Check(ctx context.Context, c *monitor.Config, log *slog.Logger
 }
 
 // Serve runs the probes until ctx ends.
-func (x *Monitor) Serve(ctx context.Context, c *monitor.Config, log *slog.Logger) error {
+func (x *Monitor) Serve(ctx context.Context, c *monitor.Config, log *Log) error {
 	defer limitMemory(config.Config{}, x.Env, os.DirFS("/"))()
 	defer setGCPercent(x.Env, monitorPercent)()
-	x.startHTTP = x.openWeb
-	return x.serve(ctx, c, log)
+	x.startHTTP, x.lostLines = x.openWeb, log.queue.lost.Load
+	return x.serve(ctx, c, log.Logger)
 }

@@ -47,7 +47,7 @@ func (s *stopping) within(ctx context.Context, cfg config.Config, run func() err
 	return ErrUnfinished
 }
 
-// logUnfinished logs which service has not stopped, unless the log itself is blocked.
+// logUnfinished logs which service has not stopped.
 func (s *stopping) logUnfinished() {
 	log, step := s.log.Load(), s.step.Load()
 	if log == nil {
@@ -57,15 +57,7 @@ func (s *stopping) logUnfinished() {
 	if step != nil {
 		waits = *step
 	}
-	said := make(chan struct{})
-	go func() {
-		log.Error("stopped before everything had ended; what was acknowledged is stored", "waited_for", waits)
-		close(said)
-	}()
-	select {
-	case <-said:
-	case <-time.After(time.Second):
-	}
+	log.Error("stopped before everything had ended; what was acknowledged is stored", "waited_for", waits)
 }
 
 // part wraps stop, so that logUnfinished can name the service that hangs.

@@ -59,6 +59,8 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Monitor: d.monitoring.figures,
 		Version: d.version,
 		Logger:  d.log,
+
+		LostLines: d.lostLines,
 		Reloads: func() metrics.Reloads {
 			now, failed := d.reloads.state()
 			return metrics.Reloads{Successful: now.tried.IsZero(), Since: now.since, Failed: failed}

@@ -31,6 +31,8 @@ type Options struct {
 	Rules func() []acl.Count
 	// Reloads returns the state of the configuration file. nil: it is never reloaded.
 	Reloads func() Reloads
+	// LostLines counts the lines that the log could not write. It can be nil.
+	LostLines func() uint64
 	// Monitor returns the monitor in this program. It can be nil, or return nil.
 	Monitor func() *Monitoring
 	Version string // of the program
@@ -84,6 +86,10 @@ func (o Options) collect(s *scrape) {
 		if m := o.Monitor(); m != nil {
 			s.monitor(m)
 		}
+	}
+	lost := s.metric("log_lines_lost_total", "Log lines that were not written, because their reader was slow or gone, or the disk full.")
+	if o.LostLines != nil {
+		lost.add(float64(o.LostLines()))
 	}
 	build := s.metric("build_info", "1, with the version as labels.", "version", "goversion")
 	build.add(1, o.Version, runtime.Version())

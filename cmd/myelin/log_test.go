@@ -1,0 +1,37 @@
+//go:build unix
+
+package main
+
+import (
+	"bufio"
+	"context"
+	"os/exec"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestLogReaderEnds checks that lines which nobody reads do not kill the broker: it stops in order, and logs that.
+func TestLogReaderEnds(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, daemonProgram(),
+		"serve", "--listen", "tcp://127.0.0.1:0", "--http-listen", "off", "--data", t.TempDir())
+	log, err := cmd.StderrPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	for lines := bufio.NewScanner(log); lines.Scan(); {
+		if strings.Contains(lines.Text(), "url=tcp://") {
+			break
+		}
+	}
+	_ = log.Close()
+	_ = cmd.Process.Signal(syscall.SIGTERM) // Wait reports if it has ended before
+	if err := cmd.Wait(); err != nil {
+		t.Errorf("got %v, want exit code 0", err)
+	}
+}

@@ -1,0 +1,127 @@
+package daemon
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
+)
+
+const (
+	maxLogQueue = 256 << 10              // bytes that wait for a reader of the log; further lines are lost
+	logPatience = 250 * time.Millisecond // the longest wait for a line to be written
+	logShare    = 20                     // in the long run, such waits take at most 1/logShare of the time
+	logFlush    = time.Second            // the longest wait for the last lines
+)
+
+// Log is the log of a service. A reader that is slow, stalls or ends loses lines, and does not stop the service.
+type Log struct {
+	*slog.Logger
+	queue *logQueue
+}
+
+// NewLog returns a Log that writes to w. Call Close at the end of the program.
+func NewLog(w io.Writer, format string, level slog.Leveler) *Log {
+	q := &logQueue{to: w, notice: newHandler(w, format, level)}
+	return &Log{NewLogger(q, format, level), q}
+}
+
+// Close writes the last lines. If the reader stalls, a goroutine stays in its write until the process ends.
+func (l *Log) Close() {
+	loglimit.Close(l.Logger)
+	l.queue.mu.Lock()
+	written := l.queue.written
+	l.queue.mu.Unlock()
+	if written != nil {
+		awaitLog(written, logFlush)
+	}
+}
+
+// logQueue passes lines to a writer that may block or fail.
+type logQueue struct {
+	to       io.Writer
+	notice   slog.Handler  // writes directly to the writer
+	lost     atomic.Uint64 // lines since the start
+	reported uint64        // those that the log has mentioned; used by drain only
+
+	mu      sync.Mutex
+	lines   [][]byte
+	size    int           // of lines, and of those that drain has taken
+	written chan struct{} // closed when drain ends; nil: it does not run
+	paid    time.Time     // when the waits so far will have taken 1/logShare of the time
+}
+
+// Write queues one line. Unless the reader is behind, it waits until the line is written, so that a crash loses none.
+func (q *logQueue) Write(line []byte) (int, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	behind := q.written != nil
+	if behind && q.size+len(line) > maxLogQueue {
+		q.lost.Add(1)
+		return len(line), nil
+	}
+	q.lines, q.size = append(q.lines, bytes.Clone(line)), q.size+len(line)
+	if behind {
+		return len(line), nil
+	}
+	written, start := make(chan struct{}), time.Now()
+	q.written = written
+	go q.drain()
+	debt := max(q.paid.Sub(start), 0)
+	q.mu.Unlock()
+	awaitLog(written, logPatience-debt/logShare)
+	q.mu.Lock()
+	q.paid = start.Add(debt + logShare*time.Since(start))
+	return len(line), nil
+}
+
+// drain writes until no line is left.
+func (q *logQueue) drain() {
+	for taken := 0; ; {
+		q.mu.Lock()
+		lines := q.lines
+		q.lines, q.size, taken = nil, q.size-taken, 0
+		if len(lines) == 0 {
+			close(q.written)
+			q.written = nil
+			q.mu.Unlock()
+			return
+		}
+		q.mu.Unlock()
+		var err error
+		for _, line := range lines {
+			taken += len(line)
+			if _, err = q.to.Write(line); err != nil {
+				q.lost.Add(1)
+			}
+		}
+		if err == nil {
+			q.report()
+		}
+	}
+}
+
+// report logs how many lines were lost since it last did so.
+func (q *logQueue) report() {
+	n := q.lost.Load() - q.reported
+	if n == 0 {
+		return
+	}
+	r := slog.NewRecord(time.Now(), slog.LevelError, "log lines lost: they could not be written in time, or at all", 0)
+	r.Add("lines", n)
+	if q.notice.Handle(context.Background(), r) == nil {
+		q.reported += n
+	}
+}
+
+func awaitLog(written <-chan struct{}, most time.Duration) {
+	select {
+	case <-written:
+	case <-time.After(most):
+	}
+}
