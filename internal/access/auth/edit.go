@@ -37,8 +37,8 @@ const (
 var ErrNoUser = errors.New("no such user")
 
 // Edit changes a password file. It makes all changes, or none if there is an error. A new file has mode 0600; an
-// existing one keeps its mode, comments and order. The file is replaced atomically, and other callers wait
-// meanwhile.
+// existing one keeps its mode, comments and order. The file is replaced atomically unless it is mounted alone, and
+// other callers wait meanwhile.
 func Edit(file string, changes []Change) (created bool, err error) {
 	return edit(file, changes, func(old []byte) ([]byte, error) {
 		if u, faults := parseUsers(file, old, nil); len(faults) > 0 && len(u.all) == 0 {
@@ -178,12 +178,11 @@ func replace(text []string, c Change, line string) ([]string, error) {
 	return append(text, line), nil
 }
 
-// exchange replaces a file atomically. The new one has the mode and the owner of the old one.
+// exchange replaces a file. The new one has the mode and the owner of the old one.
 func exchange(file string, text []byte, old fs.FileInfo) error {
-	err := atomicfile.Replace(file, func(f *os.File) error {
+	err := atomicfile.ReplaceLines(file, text, func(f *os.File) error {
 		atomicfile.KeepOwner(f, old)
-		_, err := f.Write(text)
-		return errors.Join(err, f.Chmod(old.Mode().Perm()))
+		return f.Chmod(old.Mode().Perm())
 	})
 	if err != nil {
 		return fmt.Errorf("write password file: %w", err)

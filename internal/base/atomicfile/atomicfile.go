@@ -2,9 +2,14 @@
 package atomicfile
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"syscall"
 )
 
 // Replace replaces the file name by what write puts into a new one, whose mode is 0600 unless write changes it. After
@@ -19,7 +24,9 @@ func Replace(name string, write func(*os.File) error) error {
 		err = f.Sync()
 	}
 	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), name)
+		if err = os.Rename(f.Name(), name); errors.Is(err, syscall.EBUSY) {
+			err = fmt.Errorf("%w; if the file is mounted alone, mount its folder instead", err)
+		}
 	}
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
@@ -29,4 +36,42 @@ func Replace(name string, write func(*os.File) error) error {
 		_ = d.Close()
 	}
 	return nil
+}
+
+// ReplaceLines is like Replace for a text in which empty lines mean nothing. prepare sets the owner and the mode of the
+// new file. A file that cannot be replaced, because it is mounted alone or its folder is not writable, is overwritten
+// in place. That is safe against a full disk, but not against a power cut.
+func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error {
+	err := Replace(name, func(f *os.File) error {
+		errPrepare := prepare(f)
+		_, err := f.Write(text)
+		return errors.Join(errPrepare, err)
+	})
+	if !errors.Is(err, syscall.EBUSY) && !errors.Is(err, syscall.EROFS) && !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	f, errOpen := os.OpenFile(name, os.O_WRONLY, 0)
+	if errors.Is(errOpen, fs.ErrNotExist) {
+		return err
+	} else if errOpen != nil {
+		return errOpen
+	}
+	return errors.Join(overwrite(f, text), f.Close())
+}
+
+// overwrite writes text over the content of f. After each step f holds the old lines or the new ones.
+func overwrite(f *os.File, text []byte) error {
+	old, err := f.Stat()
+	if err != nil {
+		return err
+	}
+	size := int64(len(text))
+	padding := func(n int64) []byte { return bytes.Repeat([]byte("\n"), int(max(n, 0))) }
+	if _, err := f.WriteAt(padding(size-old.Size()), old.Size()); err != nil { // claims the space
+		return errors.Join(err, f.Truncate(old.Size()))
+	}
+	if _, err := f.WriteAt(slices.Concat(text, padding(old.Size()-size)), 0); err != nil {
+		return err
+	}
+	return errors.Join(f.Truncate(size), f.Sync())
 }

@@ -101,7 +101,7 @@ func RemoveToken(file, name string) error {
 // noTokens is the only line of a file whose last token was removed.
 const noTokens = "# no tokens"
 
-// writeTokens replaces the file atomically.
+// writeTokens replaces the file.
 func writeTokens(file string, all []Token) error {
 	var b strings.Builder
 	for _, t := range all {
@@ -110,16 +110,14 @@ func writeTokens(file string, all []Token) error {
 	if len(all) == 0 {
 		b.WriteString(noTokens + "\n")
 	}
-	err := atomicfile.Replace(file, func(f *os.File) error {
+	err := atomicfile.ReplaceLines(file, []byte(b.String()), func(f *os.File) error {
 		// If root edits the file of a service, the service must be able to read it.
 		control.MatchOwner(f.Name(), filepath.Dir(file))
-		var err error
-		if old, errOld := os.Stat(file); errOld == nil {
+		if old, err := os.Stat(file); err == nil {
 			control.MatchOwner(f.Name(), file)
-			err = f.Chmod(old.Mode().Perm())
+			return f.Chmod(old.Mode().Perm())
 		}
-		_, errWrite := f.WriteString(b.String())
-		return errors.Join(err, errWrite)
+		return nil
 	})
 	if err != nil {
 		return fmt.Errorf("write tokens: %w", err)

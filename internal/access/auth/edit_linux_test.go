@@ -1,0 +1,45 @@
+package auth
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+// TestEditMountedAlone edits a file that is mounted as in a container, in a writable and in a read-only folder.
+func TestEditMountedAlone(t *testing.T) {
+	outside, dir := filepath.Join(t.TempDir(), "users"), t.TempDir()
+	inside := filepath.Join(dir, "users")
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(errors.Join(os.WriteFile(outside, []byte("# users\n"), 0o600), os.WriteFile(inside, nil, 0o600)))
+	runtime.LockOSThread() // the thread, which gets its own mounts, ends with the test
+	if err := syscall.Unshare(syscall.CLONE_NEWNS); err != nil {
+		t.Skipf("this user may not mount: %v", err)
+	}
+	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
+		t.Skipf("this user may not mount: %v", err)
+	}
+	must(syscall.Mount(dir, dir, "", syscall.MS_BIND, ""))
+	defer func() { must(syscall.Unmount(dir, syscall.MNT_DETACH)) }()
+	must(syscall.Mount(outside, inside, "", syscall.MS_BIND, ""))
+	for _, folder := range []uintptr{0, syscall.MS_RDONLY} {
+		must(syscall.Mount("", dir, "", syscall.MS_REMOUNT|syscall.MS_BIND|folder, ""))
+		_, err := Edit(inside, []Change{{User: "ada", Password: []byte("secret"), Hash: SHA512}})
+		if text, _ := os.ReadFile(outside); err != nil || !strings.HasPrefix(string(text), "# users\nada:$6$") {
+			t.Errorf("after adding a user: %q, %v", text, err)
+		}
+		_, err = Edit(inside, []Change{{User: "ada", Delete: true}})
+		if text, _ := os.ReadFile(outside); err != nil || string(text) != "# users\n" {
+			t.Errorf("after deleting the user: %q, %v", text, err)
+		}
+	}
+}
