@@ -78,7 +78,8 @@ type Access struct {
 	// RatePerAddr limits the new connections per second from one address. 0: no limit.
 	RatePerAddr float64 `key:"rate_per_address,whole" range:"0..1073741824"`
 	// Proxies lists the addresses and networks of proxies. Their connections must begin with a PROXY header, version 1
-	// or 2, which contains the client's address. Headers from other addresses are invalid.
+	// or 2, which contains the client's address. Headers from other addresses are invalid. Over WebSocket, a proxy may
+	// instead append the address to `X-Forwarded-For`; that of other senders is ignored.
 	Proxies []netip.Prefix `key:"proxies"`
 	// Origins lists the origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages
 	// of this machine; `same`: pages of the host that they connect to; `*`: all. None: all, except that in `myelin

@@ -148,6 +148,9 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 		return 0, nil
 	}
 	if !c.opened {
+		if hasProxyHeader(b) {
+			return 0, errStrayProxy
+		}
 		c.opened = true
 		c.l.s.open.Add(1)
 		c.l.s.h.Open(t, c)

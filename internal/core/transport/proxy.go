@@ -4,13 +4,19 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"net/http"
 	"net/netip"
 	"strconv"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 )
 
 // ErrProxy ends a connection of a proxy that does not start with a valid PROXY header.
 var ErrProxy = errors.New("no PROXY header")
+
+// errStrayProxy ends a connection that starts with a PROXY header although it may not.
+var errStrayProxy = errors.New("PROXY header from an address that is not in access.proxies")
 
 // proxyConn is the PROXY layer of a connection until its header is complete.
 type proxyConn struct{ head []byte }
@@ -32,6 +38,11 @@ func proxyHeader(b []byte) (from netip.AddrPort, n int, err error) {
 		return proxyHeader1(b)
 	}
 	return from, 0, ErrProxy
+}
+
+// hasProxyHeader reports whether b starts like a PROXY header. No CONNECT, HTTP request or TLS record does.
+func hasProxyHeader(b []byte) bool {
+	return bytes.HasPrefix(b, []byte("PROXY ")) || bytes.HasPrefix(b, []byte(proxyV2))
 }
 
 // proxyHeader1 decodes a header of version 1, such as `PROXY TCP4 192.0.2.7 192.0.2.1 40000 1883`.
@@ -117,22 +128,21 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 		b = append(p.head, b...)
 	}
 	from, k, err := proxyHeader(b)
-	switch {
+	switch w := c.ws(); {
+	case err != nil && w != nil && (b[0] == 'G' || b[0] == handshakeRecord): // GET or TLS: a proxy for HTTP
+		w.forwarded, err = true, nil
 	case err != nil:
-		c.end(t, err)
-		return stopped
 	case k == 0: // proxyHeader limits its length
 		p.head = append([]byte(nil), b...)
 		return more
+	default:
+		err = c.enterAs(from)
 	}
-	c.x.px = nil
-	if from.IsValid() { // otherwise the address of the proxy counts
-		c.addr, c.port = from.Addr().As16(), from.Port()
-	}
-	if c.admission, err = c.lis.filter.enter(netip.AddrFrom16(c.addr), c.l.s.clock.Now()); err != nil {
+	if err != nil {
 		c.end(t, err)
 		return stopped
 	}
+	c.x.px = nil
 	c.firstInput(t, b[k:])
 	if poison {
 		spoil(raw[:n])
@@ -141,6 +151,31 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 		return stopped
 	}
 	return more
+}
+
+// enterAs gives c the address that its proxy has named, and passes it through the listener's filter.
+func (c *Conn) enterAs(from netip.AddrPort) (err error) {
+	if from.IsValid() { // otherwise the address of the proxy counts
+		c.addr, c.port = from.Addr().As16(), from.Port()
+	}
+	c.admission, err = c.lis.filter.enter(netip.AddrFrom16(c.addr), c.l.s.clock.Now())
+	return err
+}
+
+// enterForwarded is enterAs for the address in the upgrade request of a proxy. It returns the response to an error.
+func (c *Conn) enterForwarded(request []byte) (refusal []byte, err error) {
+	from, fault := ws.ForwardedFor(request, c.lis.filter.o.Load().proxied)
+	if fault != nil {
+		return fault.Response(), fault
+	}
+	if err = c.enterAs(netip.AddrPortFrom(from, c.port)); err == nil {
+		return nil, nil
+	}
+	fault = &ws.UpgradeError{Status: http.StatusTooManyRequests, Text: err.Error()}
+	if err == ErrDenied {
+		fault.Status = http.StatusForbidden
+	}
+	return fault.Response(), err
 }
 
 // firstInput passes the data after the header to the next layer.

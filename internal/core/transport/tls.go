@@ -16,6 +16,8 @@ import (
 const (
 	sealSize = 64 << 10 // amount of plaintext encrypted at a time
 	maxInbox = 32 << 10 // maximum amount of data waiting for a running handshake
+
+	handshakeRecord = 22 // first byte of a record of the handshake
 )
 
 // tlsConn is the TLS layer of a connection. It is also the net.Conn of its tls.Conn: Read returns data that the owner
@@ -235,6 +237,8 @@ func (l *tlsConn) feedHandshake(t *Turn, b []byte) {
 	s := l.c.l.s
 	if s.waiting.bytes.Add(int64(len(b))) > s.o.MaxConnectingBytes {
 		l.c.endCrowded(t)
+	} else if hasProxyHeader(h.inbox) {
+		l.c.end(t, errStrayProxy)
 	} else if whole {
 		l.begin(t)
 	}
@@ -243,8 +247,8 @@ func (l *tlsConn) feedHandshake(t *Turn, b []byte) {
 // recordWhole reports whether the first record is complete, or can never be. An incomplete record does not start a
 // handshake.
 func recordWhole(b []byte) bool {
-	const head, shake = 5, 22
-	return b[0] != shake || len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:])) || len(b) >= maxInbox/2
+	const head = 5
+	return b[0] != handshakeRecord || len(b) >= head && len(b) >= head+int(binary.BigEndian.Uint16(b[3:])) || len(b) >= maxInbox/2
 }
 
 // begin starts the handshake or waits in line for a place. The timeout starts again with the handshake.

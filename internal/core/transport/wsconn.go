@@ -18,6 +18,7 @@ type wsConn struct {
 	in        ws.Reader
 	err       error // ends the connection after the kept input was fed
 	upgrading bool
+	forwarded bool // the peer is a proxy that has sent no PROXY header, so the request must name the client
 
 	// Guarded by the mutex of the connection.
 	ctl []byte // upgrade response and pongs, to be sent between two frames
@@ -33,11 +34,20 @@ type wsConn struct {
 func (c *Conn) wsInput(t *Turn, buf []byte, k int) ([]byte, error) {
 	w := c.x.ws
 	if w.upgrading {
+		if hasProxyHeader(buf) {
+			c.end(t, errStrayProxy)
+			return nil, nil
+		}
 		a := c.lis.filter.o.Load()
 		reply, used, err := ws.Upgrade(buf, append([]string{c.lis.path}, a.Paths...), a.Origins)
 		if used == 0 {
 			c.keep(buf, 0)
 			return nil, nil
+		}
+		if err == nil && w.forwarded {
+			if refusal, why := c.enterForwarded(buf[:used]); why != nil {
+				reply, err = refusal, why
+			}
 		}
 		c.dropTail() // it was shorter than tailCopied, so buf does not belong to it
 		c.control(t, reply)

@@ -39,18 +39,39 @@ func Upgrade(b []byte, paths, origins []string) (reply []byte, used int, err err
 		if len(b) >= MaxHead {
 			fault = &UpgradeError{Status: http.StatusRequestHeaderFieldsTooLarge, Text: "request head is too long"}
 		}
-		return refusal(fault), len(b), fault
+		return fault.Response(), len(b), fault
 	}
 	used = i + 4
 	key, protocol, fault := check(head[:used], paths, origins)
 	if fault != nil {
-		return refusal(fault), used, fault
+		return fault.Response(), used, fault
 	}
 	reply = append(reply, "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: "...)
 	reply = append(reply, Accept(key)...)
 	// [MQTT-6.0.0-4] mqtt is selected if the client offers it
 	reply = append(reply, "\r\nSec-WebSocket-Protocol: "+protocol+"\r\n\r\n"...)
 	return reply, used, nil
+}
+
+// ForwardedFor returns the client's address from the X-Forwarded-For of a request that a proxy has sent. Each proxy
+// appends the address of its peer, so the client is the last one that is not a proxy. It may have forged earlier ones.
+func ForwardedFor(request []byte, isProxy func(netip.Addr) bool) (from netip.Addr, fault *UpgradeError) {
+	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request)))
+	if err != nil || r.Header["X-Forwarded-For"] == nil {
+		return from, &UpgradeError{http.StatusBadRequest, "a proxy in access.proxies must send X-Forwarded-For or a PROXY header"}
+	}
+	for _, text := range slices.Backward(strings.Split(strings.Join(r.Header["X-Forwarded-For"], ","), ",")) {
+		text = strings.Trim(text, " \t")
+		if withPort, err := netip.ParseAddrPort(text); err == nil {
+			from = withPort.Addr()
+		} else if from, err = netip.ParseAddr(text); err != nil {
+			return from, &UpgradeError{http.StatusBadRequest, quote(text) + " in X-Forwarded-For is not an IP address"}
+		}
+		if !isProxy(from) {
+			break
+		}
+	}
+	return from, nil
 }
 
 // UpgradeError is the reason for rejecting an upgrade. Status is the HTTP status of the response.
@@ -181,8 +202,8 @@ func Accept(key string) string {
 	return base64.StdEncoding.EncodeToString(sum[:])
 }
 
-// refusal returns the HTTP response for an error.
-func refusal(e *UpgradeError) []byte {
+// Response returns the HTTP response for the error.
+func (e *UpgradeError) Response() []byte {
 	b := fmt.Appendf(nil, "HTTP/1.1 %d %s\r\nConnection: close\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: %d\r\n",
 		e.Status, http.StatusText(e.Status), len(e.Text)+1)
 	switch e.Status {
