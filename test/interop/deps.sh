@@ -1,6 +1,6 @@
 #!/bin/sh
-# Installs what the interop tests need: Mosquitto's broker and tools, Prometheus and tshark (Debian or Ubuntu), the npm
-# client, the Go modules. It may be run again at any time, asks nothing, and leaves no service running.
+# Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, tshark and BearSSL (Debian or Ubuntu),
+# the npm client, the Go modules. It may be run again at any time, asks nothing, and leaves no service running.
 set -eu
 cd "$(dirname "$0")"
 
@@ -14,6 +14,8 @@ command -v node >/dev/null || missing="$missing nodejs"
 command -v npm >/dev/null || missing="$missing npm"
 command -v promtool >/dev/null || missing="$missing prometheus"
 command -v tshark >/dev/null || missing="$missing tshark"
+command -v cc >/dev/null || missing="$missing gcc"
+echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6-dev libbearssl-dev"
 # For test/cluster.
 if [ "$(uname)" = Linux ]; then
 	command -v ip >/dev/null || missing="$missing iproute2"

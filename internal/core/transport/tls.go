@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"strings"
 	"sync"
 	"time"
 )
@@ -32,6 +31,8 @@ type tlsConn struct {
 	rest []byte // the part of in that is kept while the input is paused
 	eof  bool   // the peer has finished sending, but earlier data must still be processed
 	safe bool   // the handshake was successful
+
+	record uint16 // the most plaintext that the client wants in a record, or 0; set before the handshake
 
 	// Guarded by the mutex of the connection.
 	owesCloseNotify bool // close_notify must be sent after all other output
@@ -57,19 +58,6 @@ type handshake struct {
 	done    bool
 	result  error
 }
-
-// tlsError ends a connection whose handshake has failed.
-type tlsError struct{ err error }
-
-func (e *tlsError) Error() string {
-	text := "tls handshake: " + e.err.Error()
-	if strings.Contains(text, "no cipher suite supported by both") {
-		text += "; tls.rsa_key_exchange allows those of old devices"
-	}
-	return text
-}
-
-func (e *tlsError) Unwrap() error { return e.err }
 
 func newTLS(c *Conn, cfg *tls.Config) *tlsConn {
 	l := &tlsConn{c: c, hs: &handshake{}}
@@ -259,7 +247,7 @@ func (l *tlsConn) begin(t *Turn) {
 	}
 	l.c.seen = t.tick
 	s.waiting.bytes.Add(-int64(len(h.inbox)))
-	h.started = true
+	h.started, l.record = true, recordLimit(h.inbox)
 	s.connWG.Go(func() {
 		err := l.tc.Handshake()
 		s.handshakes.end()
@@ -420,7 +408,7 @@ func (c *Conn) tlsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err er
 		clear(bufs)
 		t.seal = plain
 		l.useTurnBuffer(t)
-		if _, err := l.tc.Write(plain); err != nil {
+		if err := l.seal(plain); err != nil {
 			return q, done, fmt.Errorf("tls: %w", err)
 		}
 		m := len(plain)
@@ -430,6 +418,17 @@ func (c *Conn) tlsWrite(t *Turn, q *chunk, n int) (rest *chunk, done int, err er
 		q = sent(t, q, m)
 		done += m
 	}
+}
+
+// seal encrypts plain, in records that the client can take.
+func (l *tlsConn) seal(plain []byte) error {
+	for n := int(l.record); n > 0 && len(plain) > n; plain = plain[n:] {
+		if _, err := l.tc.Write(plain[:n]); err != nil {
+			return err
+		}
+	}
+	_, err := l.tc.Write(plain)
+	return err
 }
 
 // useTurnBuffer lets the ciphertext use the buffer of the turn.

@@ -113,18 +113,24 @@ func (h *holding) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// TestTLSOldModem checks that the error names the setting for clients that support only RSA key exchange.
-func TestTLSOldModem(t *testing.T) {
+// TestTLSOnlyRSA checks that the error says what clients need that support only cipher suites for RSA.
+func TestTLSOnlyRSA(t *testing.T) {
 	refused := make(chan error, 10)
 	_, ln := serve(t, &echo{refused: func(why error) { refused <- why }}, "tls", Options{})
-	old := clientConfig().Clone()
-	old.MaxVersion, old.CipherSuites = tls.VersionTLS12, []uint16{tls.TLS_RSA_WITH_AES_128_CBC_SHA}
-	if c, err := tls.Dial("tcp", ln.Addr().String(), old); err == nil {
-		_ = c.Close()
-		t.Fatal("it was let in")
-	}
-	if err := await(t, refused, "refusal"); !strings.Contains(err.Error(), "tls.rsa_key_exchange") {
-		t.Error(err)
+	for suite, want := range map[uint16]string{
+		tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256:   "use an RSA certificate",
+		tls.TLS_RSA_WITH_AES_128_CBC_SHA:            "use an RSA certificate and set tls.rsa_key_exchange",
+		tls.TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA256: "allows those of old devices",
+	} {
+		old := clientConfig().Clone()
+		old.MaxVersion, old.CipherSuites = tls.VersionTLS12, []uint16{suite}
+		if c, err := tls.Dial("tcp", ln.Addr().String(), old); err == nil {
+			_ = c.Close()
+			t.Fatal("it was let in")
+		}
+		if err := await(t, refused, "refusal"); !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%s: got %q, want it to end with %q", tls.CipherSuiteName(suite), err, want)
+		}
 	}
 }
 
