@@ -69,6 +69,7 @@ func (p *passwords) read() (take func(), err error) {
 	return func() {
 		p.file = file
 		p.now.Store(u)
+		file.WarnIfStale(p.auth.log)
 		if file.Open() {
 			p.auth.log.Warn("every user of this machine can read the password file", "file", file.Name)
 		}

@@ -4,6 +4,7 @@
 package follow
 
 import (
+	"log/slog"
 	"os"
 	"slices"
 )
@@ -52,6 +53,15 @@ func (f *File) Loose() bool {
 	return f.seen != nil && f.seen.Mode().Perm()&0o002 != 0 && f.seen.Mode().IsRegular()
 }
 
+// WarnIfStale logs if the file, when last read, was mounted alone and had been replaced where it comes from. The mount
+// then shows the old content for good.
+func (f *File) WarnIfStale(log *slog.Logger) {
+	if f.seen != nil && orphaned(f.seen) {
+		log.Warn("a mounted file was replaced outside of the container, and its old content stays in effect", "file", f.Name,
+			"hint", "restart the container, and mount the folder instead of the file")
+	}
+}
+
 // Files are watched files that are read together.
 type Files []*File
 
@@ -85,5 +95,5 @@ func same(a, b os.FileInfo) bool {
 	if a == nil || b == nil {
 		return a == nil && b == nil
 	}
-	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode()
+	return os.SameFile(a, b) && a.Size() == b.Size() && a.ModTime().Equal(b.ModTime()) && a.Mode() == b.Mode() && orphaned(a) == orphaned(b)
 }

@@ -91,6 +91,7 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 	}
 	return func() {
 		d.rulesFile, d.loggedRulesFault = file, ""
+		file.WarnIfStale(d.log)
 		if file.Loose() {
 			d.log.Warn("the access rules can be changed by every user of this machine", "file", file.Name)
 		}
