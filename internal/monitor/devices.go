@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -28,6 +29,21 @@ const (
 func (m *Monitor) deviceFile(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	return filepath.Join(m.history.Dir(), devicesFolder, hex.EncodeToString(sum[:8])+".jsonl")
+}
+
+// ForgetDevice makes a device no longer count for a probe at this location, and stores that.
+func (m *Monitor) ForgetDevice(probeName, device string) error {
+	j := m.allJobs()[probeName]
+	if j == nil {
+		return ErrNoProbe
+	}
+	if err := j.ready.Forget(device); err != nil {
+		return err
+	}
+	if err := m.saveDevicesOf(j.ready); err != nil {
+		return fmt.Errorf("the device is forgotten, but that is not stored yet: %w", err)
+	}
+	return nil
 }
 
 // recallDevices loads the stored devices for new probes. Call it before they run.
@@ -59,6 +75,8 @@ func (m *Monitor) saveDevices() {
 }
 
 func (m *Monitor) saveDevicesOf(p *probe.Probe) error {
+	m.savingDevices.Lock()
+	defer m.savingDevices.Unlock()
 	name := m.deviceFile(p.Name)
 	if err := os.MkdirAll(filepath.Dir(name), 0o700); err != nil {
 		return err

@@ -25,7 +25,8 @@ type Monitor struct {
 	wake      chan struct{} // the schedule has changed
 	full      chan struct{} // the history should write a checkpoint
 
-	reporting sync.Mutex // ensures that listeners are not called concurrently
+	reporting     sync.Mutex // ensures that listeners are not called concurrently
+	savingDevices sync.Mutex // ensures that an older state does not replace a newer one
 
 	mu      sync.Mutex // guards the fields below
 	c       *Config

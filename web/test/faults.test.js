@@ -48,12 +48,17 @@ let browser
 /** @type {import('puppeteer-core').Page} */
 let page
 let address = ''
+let role = 'read'
 
 const server = createServer(async (request, answer) => {
   const url = new URL(request.url ?? '/', 'http://localhost')
   if (url.pathname === '/api/v1/session') {
     answer.writeHead(200, { 'content-type': 'application/json' })
-    return answer.end(JSON.stringify({ role: 'read', healthy: true, broker: true, monitor: false }))
+    return answer.end(JSON.stringify({ role, healthy: true, broker: true, monitor: false }))
+  }
+  if (request.method === 'DELETE') {
+    answer.writeHead(200, { 'content-type': 'application/json' })
+    return answer.end('{}')
   }
   if (url.pathname === '/api/v1/stream') {
     answer.writeHead(200, { 'content-type': 'text/event-stream' })
@@ -123,4 +128,17 @@ test('a view opens without its stylesheet, says so, and loads it the next time',
   await page.evaluate(() => void (location.hash = '#/clients'))
   await page.waitForSelector('main.clients table')
   assert.equal(await page.$$eval('link[href="css/clients.css"]', (all) => all.length), 1)
+})
+
+test('an operator forgets a silent device', async () => {
+  const lamp = { device: 'hall/lamp', probe: 'my home', state: 'silent', topic: 'home/hall/lamp' }
+  answers['/monitor/devices/late'] = [200, { devices: 1, silent: 1, latest: [lamp] }]
+  role = 'operate'
+  await page.goto('about:blank')
+  await page.goto(`${address}#/devices`)
+  await page.locator('tr.failing button').click()
+  const sent = page.waitForRequest((request) => request.method() === 'DELETE')
+  await page.locator('dialog button.main').click()
+  assert.equal((await sent).url(), `${address}api/v1/monitor/probes/my%20home/devices?device=hall%2Flamp`)
+  await notified(page, 'The device is forgotten.')
 })

@@ -50,6 +50,9 @@ type Check struct {
 	Silent  time.Duration `key:"silent"`
 	Devices []string      `key:"devices"`
 	Listen  time.Duration `key:"listen"`
+	// ForgetAfter is how long a device that is not in Devices may be silent or offline before it no longer counts.
+	// By default it counts until it returns or an operator removes it.
+	ForgetAfter time.Duration `key:"forget_after"`
 	// Offline is the condition for a state message that means offline, for the kind online. The default recognizes
 	// the words of common devices.
 	Offline string `key:"offline"`

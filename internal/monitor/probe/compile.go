@@ -385,6 +385,9 @@ func (b *builder) timeouts() {
 			b.fault(field, "for example 10s", "%v is not a valid duration", d)
 		}
 	}
+	if p.ForgetAfter != 0 && p.ForgetAfter <= p.Silent {
+		b.fault("forget_after", "for example 168h", "%v is not longer than silent, so no device would be reported", p.ForgetAfter)
+	}
 }
 
 // conditions compiles the assertions and checks that the kind provides their variables.

@@ -1,6 +1,8 @@
 package probe
 
 import (
+	"errors"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -32,7 +34,7 @@ const (
 	DeviceSilent  = "silent"  // its messages are overdue
 	DeviceOnline  = "online"  // according to its state message
 	DeviceOffline = "offline" // according to its state message, or it never sent one
-	DeviceLeft    = "gone"    // silent for so long that it no longer counts
+	DeviceLeft    = "gone"    // forgotten, by an operator or after ForgetAfter
 )
 
 // Missing reports whether the device is silent or offline.
@@ -93,6 +95,28 @@ func (p *Probe) ListDevices(behind string, most int, wanted func(*DeviceState) b
 		first[i].Usual, first[i].Topic = t.all[first[i].Device].usual(), topicOf(t.filter, first[i].Device)
 	}
 	return first
+}
+
+// Errors of Forget.
+var (
+	ErrNoDevice     = errors.New("the probe does not know this device here")
+	ErrListedDevice = errors.New("the probe's configuration requires this device")
+)
+
+// Forget makes a device no longer count, until it sends a message again or says that it is online.
+func (p *Probe) Forget(name string) error {
+	t := &p.listener.table
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch d := t.all[name]; {
+	case slices.Contains(p.Devices, name):
+		return fmt.Errorf("forget %.100q: %w", name, ErrListedDevice)
+	case d == nil:
+		return fmt.Errorf("forget %.100q: %w", name, ErrNoDevice)
+	case !d.Gone:
+		t.remove(name, d)
+	}
+	return nil
 }
 
 // stateOf returns the current state of a device. The table is locked.

@@ -24,11 +24,11 @@ type deviceTable struct {
 	gone     []string // names of removed devices, oldest first; some may have returned
 	listened time.Duration
 	since    time.Time // start of the current connection, zero without one
-	tooMany  bool      // a device was ignored since the last run
+	tooMany  bool      // a device was ignored for lack of room, and there is still none
 
 	joined   []string // new devices since the last run
 	returned []Return // recovered since the last run
-	removed  []string // devices whose state message was removed since the last run
+	removed  []string // devices that were forgotten since the last run
 	unclear  string   // the last state message that was not understood
 	last     []string // names in the last result
 }
@@ -39,7 +39,7 @@ type device struct {
 	Away     int64         `json:"away,omitempty"`     // start of being offline, Unix time in ms; 0 if online
 	Listened time.Duration `json:"listened,omitempty"` // listening time of the last message, or when it became known
 	Reported bool          `json:"reported,omitempty"` // reported as silent or offline by a run
-	Gone     bool          `json:"gone,omitempty"`     // silent for so long that it no longer counts
+	Gone     bool          `json:"gone,omitempty"`     // forgotten; it is kept so that its retained message does not add it again
 	Longer   bool          `json:"longer,omitempty"`   // was offline before it became known
 	Retained bool          `json:"retained,omitempty"` // had a retained message, so there should be one
 	Unheard  bool          `json:"unheard,omitempty"`  // not even a retained message was received
@@ -76,17 +76,19 @@ const (
 	maxDevices = 100_000
 	// maxReturned limits the recovered devices listed in a result.
 	maxReturned = 1000
-	// A device is removed after goneAfter times the allowed silence, and remains listed for goneListed.
-	goneAfter  = 10
+	// goneListed is how long after its last message a forgotten device remains listed at least.
 	goneListed = 30 * 24 * time.Hour
 )
 
 // time returns the listening time at now. mu is held.
-func (t *deviceTable) time(now time.Time) time.Duration {
+func (t *deviceTable) time(now time.Time) time.Duration { return t.listened + t.connected(now) }
+
+// connected returns the age of the current connection, or 0 without one. mu is held.
+func (t *deviceTable) connected(now time.Time) time.Duration {
 	if t.since.IsZero() {
-		return t.listened
+		return 0
 	}
-	return t.listened + max(0, now.Sub(t.since))
+	return max(0, now.Sub(t.since))
 }
 
 // begin starts the listening time for a new connection. named lists the required devices.
@@ -152,8 +154,8 @@ func (t *deviceTable) add(name string, now time.Time) *device {
 
 // remove marks a device as gone. mu is held.
 func (t *deviceTable) remove(name string, d *device) {
-	d.Gone = true
-	t.gone = append(t.gone, name)
+	d.Gone, d.Reported = true, false
+	t.gone, t.removed = append(t.gone, name), append(t.removed, name)
 	if len(t.gone) <= 2*len(t.all)+100 {
 		return
 	}
@@ -170,7 +172,19 @@ func (t *deviceTable) remove(name string, d *device) {
 	t.gone = left
 }
 
-// room reports whether another device can be added. If necessary it forgets a removed one. mu is held.
+// counts reports whether a device counts, after it has been missing for the given time. It applies the probe's
+// ForgetAfter, and deletes forgotten devices that have no retained message. mu is held.
+func (t *deviceTable) counts(name string, d *device, now time.Time, missing, forgetAfter time.Duration) bool {
+	switch {
+	case !d.Gone && !d.named && forgetAfter > 0 && missing > forgetAfter:
+		t.remove(name, d)
+	case d.Gone && !d.seen && t.connected(now) > backWithin && t.time(now)-d.Listened > goneListed:
+		delete(t.all, name)
+	}
+	return !d.Gone
+}
+
+// room reports whether another device can be added. If necessary it deletes a forgotten one. mu is held.
 func (t *deviceTable) room() bool {
 	for len(t.all) >= maxDevices && len(t.gone) > 0 {
 		if d := t.all[t.gone[0]]; d != nil && d.Gone {
@@ -192,9 +206,6 @@ func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device,
 		}
 		d = t.add(name, at)
 		t.joined = append(t.joined, name)
-	} else if d.Gone && !retained {
-		t.joined = append(t.joined, name)
-		d.Gone, d.Reported = false, false
 	}
 	d.Unheard, d.seen = false, true
 	if retained {
@@ -211,6 +222,14 @@ func (t *deviceTable) hear(name string, at time.Time, retained bool) (d *device,
 	d.fresh = true
 	d.Heard, d.Listened = at.UnixMilli(), t.time(at)
 	return d, quiet
+}
+
+// revive makes a forgotten device count again. mu is held.
+func (t *deviceTable) revive(name string, d *device) {
+	if d.Gone {
+		d.Gone, d.Reported = false, false
+		t.joined = append(t.joined, name)
+	}
 }
 
 // back records the recovery of a reported device. mu is held.
@@ -233,12 +252,16 @@ func (d *device) usual() time.Duration {
 
 // news adds the number of devices and the changes since the last run to the result. It returns the part about recovered
 // devices for use in an error message, and a failure if there were too many devices. mu is held.
-func (t *deviceTable) news(r *Run, devices int, gone []string, again string) (back string, err error) {
-	if t.tooMany {
-		err = r.fail(FailLimit, "more than %d devices", maxDevices)
+func (t *deviceTable) news(r *Run, devices int, again string) (back string, err error) {
+	if t.tooMany = t.tooMany && devices >= maxDevices; t.tooMany {
+		err = &failure{
+			FailLimit,
+			fmt.Sprintf("more than %d devices: new ones are not watched", maxDevices),
+			"divide them among several probes, or remove those that no longer exist with `forget_after` or `myelin ctl forget-device`",
+		}
 	}
-	joined, returned := t.joined, t.returned
-	t.joined, t.returned, t.tooMany = nil, nil, false
+	joined, gone, returned := t.joined, t.removed, t.returned
+	t.joined, t.removed, t.returned = nil, nil, nil
 	r.facts.Devices = devices
 	r.Result.Values["devices"] = float64(devices)
 	r.Result.Values["devices_joined"] = float64(len(joined))

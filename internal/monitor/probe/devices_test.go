@@ -2,6 +2,7 @@ package probe
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"maps"
 	"runtime"
@@ -182,9 +183,12 @@ func TestManyDevices(t *testing.T) {
 		t.Errorf("%d pages", n)
 	}
 	heard(p, begin, "one more")
-	if err := p.start(Occasion{}).roll(table, begin); err == nil || err.Error() != "more than 100000 devices" {
-		t.Errorf("got %v", err)
+	for range 2 { // the failure stands, although the device has not tried again
+		if err := p.start(Occasion{}).roll(table, begin); err == nil || !strings.HasPrefix(err.Error(), "more than 100000 devices") {
+			t.Errorf("got %v", err)
+		}
 	}
+	p.ForgetAfter = 10 * time.Minute
 	heard(p, begin.Add(11*time.Minute), "sensor-000000000000")
 	if r := p.start(Occasion{}); r.roll(table, begin.Add(11*time.Minute)) != nil || r.Result.Values["devices"] != 1 {
 		t.Errorf("got %+v", r.Result)
@@ -201,6 +205,7 @@ func TestManyDevices(t *testing.T) {
 func TestRemovedDeviceIsNamed(t *testing.T) {
 	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute}
 	before := compile(t, c)
+	before.ForgetAfter = 10 * time.Minute
 	now := time.Now()
 	begin := now.Add(-20 * time.Minute)
 	before.listener.table.begin(begin, c.Subscribe, nil)
@@ -224,6 +229,7 @@ func TestRemovedDeviceIsNamed(t *testing.T) {
 // TestDeviceComesAndGoes: a device that is removed and heard again for years takes no more memory.
 func TestDeviceComesAndGoes(t *testing.T) {
 	c := Check{Name: "home", Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Second}
+	c.ForgetAfter = 10 * time.Second
 	p := compile(t, c)
 	now := time.Now()
 	p.listener.table.begin(now, c.Subscribe, nil)
@@ -238,5 +244,66 @@ func TestDeviceComesAndGoes(t *testing.T) {
 	}
 	if n := len(p.listener.table.gone); n > 1000 {
 		t.Errorf("%d names are kept for one device", n)
+	}
+}
+
+// TestDeadDevice checks that a dead device is reported for years, until an operator or forget_after removes it. Its
+// retained message does not add it again after a restart, but its return does.
+func TestDeadDevice(t *testing.T) {
+	const year = 365 * 24 * time.Hour
+	for _, kind := range []string{"silence", "online"} {
+		for _, forgetAfter := range []time.Duration{0, 2 * year} {
+			c := Check{
+				Kind: kind, Target: "mqtt://localhost", Subscribe: "home/+", Silent: time.Minute, Devices: []string{"lamp"},
+				ForgetAfter: forgetAfter,
+			}
+			p, now := compile(t, c), time.Now()
+			say := func(name, state string, retained bool) {
+				if kind == "online" {
+					p.hearState(&p.listener.table, name, state, now, retained)
+				} else {
+					p.listener.table.spoke(name, now, retained)
+				}
+			}
+			expect := func(when string, later time.Duration, devices int, missing ...string) {
+				t.Helper()
+				now = now.Add(later)
+				say("lamp", "online", false)
+				r := p.start(Occasion{})
+				roll := map[string]func(*deviceTable, time.Time) error{"silence": r.roll, "online": r.rollStates}[kind]
+				err := roll(&p.listener.table, now)
+				if (err != nil) != (missing != nil) || !slices.Equal(r.Result.Silent, missing) || r.facts.Devices != devices {
+					t.Errorf("%s, forget_after %v, %s: %v of %d devices, want %v of %d",
+						kind, forgetAfter, when, err, r.facts.Devices, missing, devices)
+				}
+			}
+			reconnect := func() {
+				p.listener.table.end(now)
+				p = restart(t, p, c)
+				p.listener.table.begin(now, c.Subscribe, c.Devices)
+			}
+			p.listener.table.begin(now, c.Subscribe, c.Devices)
+			say("freezer", "offline", false)
+			reconnect()
+			expect("after a year", year, 2, "freezer")
+			if forgetAfter == 0 {
+				if err := p.Forget("freezer"); err != nil {
+					t.Error(err)
+				}
+			}
+			say("freezer", "offline", true)
+			expect("forgotten", 2*year, 1)
+			expect("much later", year, 1)
+			reconnect()
+			say("freezer", "offline", true)
+			expect("after a restart", time.Hour, 1)
+			say("freezer", "online", false)
+			expect("returned", 0, 2)
+			for name, want := range map[string]error{"lamp": ErrListedDevice, "toaster": ErrNoDevice} {
+				if err := p.Forget(name); !errors.Is(err, want) {
+					t.Errorf("forget %s: %v, want %v", name, err, want)
+				}
+			}
+		}
 	}
 }

@@ -17,8 +17,6 @@ const (
 	// backWithin is how long devices may take to reconnect after the monitor has connected, because a restarted
 	// broker may have lost retained messages.
 	backWithin = 5 * time.Minute
-	// lostFor is the time without a state message after which a device is removed.
-	lostFor = 24 * time.Hour
 )
 
 // online implements the kind online: it checks that the retained state message of each device, usually also its
@@ -71,7 +69,11 @@ func (r *Run) retainedStates(ctx context.Context) error {
 func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retained bool) {
 	offline, err := p.saysOffline(says)
 	if err == nil && !offline && says == "" { // the retained message was removed
-		if d := t.all[name]; d != nil {
+		if d := t.all[name]; d != nil && d.named { // it must be there
+			if d.unclear = false; d.Away == 0 {
+				d.Away, d.Longer = at.UnixMilli(), false
+			}
+		} else if d != nil {
 			delete(t.all, name)
 			t.removed = append(t.removed, name)
 		}
@@ -81,9 +83,8 @@ func (p *Probe) hearState(t *deviceTable, name, says string, at time.Time, retai
 	if d == nil {
 		return
 	}
-	if d.Gone {
-		d.Gone = false
-		t.joined = append(t.joined, name)
+	if !offline {
+		t.revive(name, d)
 	}
 	d.unclear = err != nil
 	switch {
@@ -139,41 +140,30 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	connected, there := time.Duration(0), 0
-	if !t.since.IsZero() {
-		connected = now.Sub(t.since)
-	}
+	connected, there := t.connected(now), 0
 	var offline, unclear []string
-	gone := t.removed
-	t.removed = nil
 	for name, d := range t.all {
-		if d.Gone {
-			if t.time(now)-d.Listened > lostFor+goneListed {
-				delete(t.all, name)
-			}
-			continue
+		if !d.seen && d.Away == 0 && (d.Unheard || d.Retained && connected > max(backWithin, r.Silent)) {
+			d.Away = now.Add(-connected).UnixMilli()
+			d.Longer = true
 		}
-		if !d.seen {
-			switch {
-			case connected > lostFor && !d.named:
-				t.remove(name, d)
-				gone = append(gone, name)
-				continue
-			case d.Away == 0 && (d.Unheard || d.Retained && connected > max(backWithin, r.Silent)):
-				d.Away = now.Add(-connected).UnixMilli()
-				d.Longer = true
-			}
+		away := time.Duration(0)
+		if d.Away != 0 {
+			away = now.Sub(time.UnixMilli(d.Away))
+		}
+		if !t.counts(name, d, now, away, r.ForgetAfter) {
+			continue
 		}
 		there++
 		if d.unclear {
 			unclear = append(unclear, name)
-		} else if d.Away != 0 && now.UnixMilli()-d.Away >= r.Silent.Milliseconds() {
+		} else if d.Away != 0 && away >= r.Silent {
 			offline = append(offline, name)
 			d.Reported = true
 		}
 	}
 	r.Result.Values["devices_offline"] = float64(len(offline))
-	back, err := t.news(r, there, gone, "online again")
+	back, err := t.news(r, there, "online again")
 	r.Result.Silent = t.missing(offline)
 	switch {
 	case err != nil:

@@ -51,6 +51,7 @@ func TestRollStates(t *testing.T) {
 	begin := time.Now()
 	table := &p.listener.table
 	table.begin(begin, p.Subscribe, p.Devices)
+	const back = "online again: heater after 41h35m0s, pump after 41h35m0s"
 	for _, s := range []struct {
 		after   time.Duration
 		say     string // device, payload, and r where it is retained
@@ -82,7 +83,8 @@ func TestRollStates(t *testing.T) {
 		{18 * time.Minute, "reconnect", "", ""}, // the hub's state is not retained, and is not missed
 		{24 * time.Minute, "heater Online r, boiler Online r, pump Online r", "", ""},
 		{25 * time.Minute, "reconnect", "", ""},
-		{41 * time.Hour, "boiler Online", "", "gone: heater, hub, pump"},
+		{41 * time.Hour, "boiler Online", "2 of 4 devices offline: heater for more than 40h35m0s, pump for more than 40h35m0s", ""},
+		{42 * time.Hour, "heater Online, pump Online, boiler ", "1 of 4 devices offline: boiler for 0s; " + back, back}, // it is listed
 	} {
 		now := begin.Add(s.after)
 		if s.say == "reconnect" {

@@ -49,6 +49,7 @@ func silence(ctx context.Context, r *Run) error {
 func (t *deviceTable) spoke(name string, at time.Time, retained bool) {
 	d, quiet := t.hear(name, at, retained)
 	if d != nil && !retained {
+		t.revive(name, d)
 		t.back(name, d, quiet)
 	}
 }
@@ -140,34 +141,27 @@ func (r *Run) roll(t *deviceTable, now time.Time) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	listened, there := t.time(now), 0
-	var silent, gone []string
+	var silent []string
 	for name, d := range t.all {
 		quiet := listened - d.Listened
-		switch {
-		case d.Gone:
-			if quiet > goneAfter*r.Silent+goneListed {
-				delete(t.all, name)
-			}
+		if !t.counts(name, d, now, quiet, r.ForgetAfter) {
 			continue
-		case quiet > goneAfter*r.Silent && !d.named:
-			t.remove(name, d)
-			gone = append(gone, name)
-			continue
-		case quiet > r.Silent+d.grace(r.Silent):
+		}
+		if quiet > r.Silent+d.grace(r.Silent) {
 			silent = append(silent, name)
 			d.Reported = true
 		}
 		there++
 	}
 	r.Result.Values["devices_silent"] = float64(len(silent))
-	back, err := t.news(r, there, gone, "heard again")
+	back, err := t.news(r, there, "heard again")
+	r.Result.Silent = t.missing(silent)
 	if err != nil {
 		return err
 	}
 	if there == 0 && listened > r.Silent {
 		return r.fail(FailTimeout, "no message from any device under %s for %v", r.filter(), r.Silent)
 	}
-	r.Result.Silent = t.missing(silent)
 	if len(silent) > 0 {
 		return r.fail(FailTimeout, "%d of %d devices silent for more than %v: %s%s", len(silent), there, r.Silent, some(silent), back)
 	}

@@ -14,11 +14,12 @@ import (
 	"github.com/myelin-mqtt/myelin/test/faulty"
 )
 
-// TestRoll checks that a device that stops publishing becomes silent and later gone, and that its return is reported. A
-// listed device is expected even if it was never seen.
+// TestRoll checks that a device that stops publishing becomes silent and, with forget_after, gone,
+// and that its return is reported. A listed device is expected even if it was never seen.
 func TestRoll(t *testing.T) {
 	p := compile(t, Check{
 		Kind: "silence", Target: "mqtt://localhost", Subscribe: "home/+/state", Silent: time.Minute, Devices: []string{"boiler"},
+		ForgetAfter: 10 * time.Minute,
 	})
 	begin := time.Now()
 	table := &p.listener.table

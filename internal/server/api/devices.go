@@ -16,7 +16,7 @@ type DeviceInfo struct {
 	Device   string    `json:"device"`
 	Probe    string    `json:"probe"`
 	Location string    `json:"location"`
-	State    string    `json:"state" doc:"heard or silent, online or offline, or gone: it has been silent for so long that it is no longer counted."`
+	State    string    `json:"state" doc:"heard or silent, online or offline, or gone: forget-device or forget_after has removed it, and it is no longer counted."`
 	Heard    time.Time `json:"heard,omitzero" doc:"Time of its last message, without retained copies."`
 	Offline  time.Time `json:"offline_since,omitzero" doc:"When it went offline, or when the monitor first noticed that."`
 	Usual    int64     `json:"usual_period,omitempty" unit:"seconds" doc:"The median time between its last messages, in seconds."`
@@ -67,4 +67,22 @@ func devices(_ context.Context, m Monitoring, in *devicesIn) (page Page[DeviceIn
 		page.Items = append(page.Items, deviceInfo(&all[i]))
 	}
 	return page, nil
+}
+
+type forgetDeviceIn struct {
+	Probe  string `path:"probe" doc:"Name of the probe."`
+	Device string `query:"device" doc:"Name of the device, as devices lists it."`
+}
+
+// ForgottenDevice is a device that no longer counts for a probe.
+type ForgottenDevice struct {
+	Device string `json:"device"`
+	Probe  string `json:"probe"`
+}
+
+func forgetDevice(_ context.Context, m Monitoring, in *forgetDeviceIn) (ForgottenDevice, error) {
+	if in.Device == "" {
+		return ForgottenDevice{}, badRequest("device: its name is required", "`myelin ctl devices --silent` lists the missing ones")
+	}
+	return ForgottenDevice{in.Device, in.Probe}, m.Monitor.ForgetDevice(in.Probe, in.Device)
 }

@@ -143,4 +143,14 @@ func TestDevices(t *testing.T) {
 			t.Errorf("%v: %v", told, err)
 		}
 	}
+	must[ForgottenDevice](w, "forget-device", map[string]any{"probe": "plugs", "device": "lamp"})
+	if got := must[Page[DeviceInfo]](w, "devices", map[string]any{"probe": "plugs"}).Items; got[0].State != probe.DeviceLeft {
+		t.Errorf("after forget-device the devices are %+v", got)
+	}
+	if r, err := m.Now(t.Context(), "plugs"); err != nil || r.Class != probe.OK || r.Message != "gone: lamp" {
+		t.Errorf("after forget-device a run gives %+v, %v", r, err)
+	}
+	if stored, _ := filepath.Glob(filepath.Join(w.monitor.History.Dir(), "devices", "*")); len(stored) != 1 {
+		t.Errorf("forget-device has stored %v, want one file", stored)
+	}
 }

@@ -184,6 +184,11 @@ func TestMonitorOperations(t *testing.T) {
 	must[Page[AgentInfo]](w, "agents", nil)
 	must[Page[DeviceInfo]](w, "devices", nil) // see devices_test.go
 	must[LateDevices](w, "late-devices", nil)
+	unknown := map[string]any{"probe": "good", "device": "a/b"}
+	if _, err := call[ForgottenDevice](w, "forget-device", unknown); status(err) != http.StatusNotFound {
+		t.Errorf("an unknown device is forgotten: %v", err)
+	}
+	w.done["forget-device"] = true // TestDevices forgets a known one
 	if x := must[RunInfo](w, "run-probe", map[string]any{"probe": "good"}); x.Class != "ok" ||
 		x.Total <= 0 || len(x.Packets) == 0 || len(x.Trace) != len(x.Packets) || x.Trace[0].Phase != "connect" || x.Begins["connect"] <= 0 {
 		t.Errorf("a run brings %+v", x)

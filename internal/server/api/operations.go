@@ -103,6 +103,8 @@ func monitorOperations() []Operation {
 		monitorOp("devices", get, "/monitor/devices", Read,
 			"List the devices that probes listen to: when each was last heard, and which are silent or offline.",
 			devices),
+		monitorOp("forget-device", del, "/monitor/probes/{probe}/devices", Operate,
+			"Stop reporting a device that no longer exists. It counts again if it returns.", forgetDevice),
 		op("late-devices", get, "/monitor/devices/late", Read,
 			"Count devices by how long they have been silent, and list those that are the most overdue.", lateDevices),
 		monitorOp("events", get, "/monitor/events", Read,

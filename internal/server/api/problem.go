@@ -14,6 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -91,6 +92,11 @@ func problemOf(err error) Problem {
 			alert.ErrNoSilence, http.StatusNotFound,
 			"`myelin ctl silences` lists them; silences in the configuration can only be removed there",
 		},
+		{
+			probe.ErrNoDevice, http.StatusNotFound,
+			"`myelin ctl devices` lists them; for a device at another location, run this command at its agent",
+		},
+		{probe.ErrListedDevice, http.StatusConflict, "remove it from `devices` in the monitor's file, and reload"},
 		{series.ErrCursor, http.StatusBadRequest, "use next of the previous page"},
 		{series.ErrTooMany, http.StatusBadRequest, "use a longer step"},
 	} {

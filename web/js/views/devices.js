@@ -3,6 +3,7 @@ import { get, later } from '../api.js'
 import { h } from '../dom.js'
 import { age, count, name, plural, secondsSince, span } from '../format.js'
 import { linkButton } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
 import { head } from '../parts/head.js'
 import { clientLink, probeLink } from '../parts/links.js'
 import { searchField } from '../parts/search.js'
@@ -159,7 +160,12 @@ const deviceTable = (all, page) =>
     tableRow(
       { key: JSON.stringify([it.probe, it.location, it.device]), class: missing(it) ? 'failing' : '' },
       h(missing(it) ? 'b.name' : 'span.name', name(it.device, 60)),
-      h('td', heard(it, page)),
+      h(
+        'td',
+        heard(it, page),
+        // A device without a topic is known only to an agent.
+        missing(it) && it.topic && page.may('operate') && [' ', linkButton('Forget', () => forget(it, page))],
+      ),
       h('td.number.roomy', it.usual_period ? span(it.usual_period) : ''),
       h('td.number.roomy', it.limit ? span(it.limit) : ''),
       h('td.roomy', probeLink(page, it.probe, 60)),
@@ -169,6 +175,23 @@ const deviceTable = (all, page) =>
       ),
     ),
   )
+
+/** @param {Device} it @param {Page} page */
+const forget = (it, page) =>
+  dialog({
+    title: `Forget ${name(it.device, 60)}?`,
+    action: 'Forget',
+    content: () => h('p', 'The probe no longer reports this device. It counts again if it returns.'),
+    async run() {
+      const query = new URLSearchParams({ device: it.device })
+      const done = await page.act(
+        'DELETE',
+        `/monitor/probes/${encodeURIComponent(it.probe)}/devices?${query}`,
+      )
+      if (done) page.say('The device is forgotten.')
+      return done !== undefined
+    },
+  })
 
 /** @param {Device} it @param {Page} page */
 function heard(it, page) {
