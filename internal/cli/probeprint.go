@@ -100,6 +100,9 @@ func sizes(r *probe.Result) string {
 	if !r.CertificateEnd.IsZero() {
 		s += fmt.Sprintf("; certificate until %s", r.CertificateEnd.Format(time.DateOnly))
 	}
+	if r.CertificateAuthority != "" {
+		s += " (that of the authority " + r.CertificateAuthority + ")"
+	}
 	return s
 }
 

@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"net"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -29,6 +31,26 @@ func (t Target) handshake(ctx context.Context, below net.Conn, o Options) (net.C
 		return nil, fail(ctx, TLS, t.Address(), err)
 	}
 	return conn, nil
+}
+
+// FirstToExpire returns the certificate whose end makes the server's chain invalid, and its name if it belongs to an
+// authority. Of several verified chains the one that lasts longest counts, and without one what the server has sent.
+// s must have a certificate.
+func FirstToExpire(s *tls.ConnectionState) (first *x509.Certificate, authority string) {
+	chains := s.VerifiedChains
+	if len(chains) == 0 {
+		chains = [][]*x509.Certificate{s.PeerCertificates}
+	}
+	for _, chain := range chains {
+		c := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first == nil || c.NotAfter.After(first.NotAfter) {
+			first = c
+		}
+	}
+	if first.Equal(s.PeerCertificates[0]) {
+		return first, ""
+	}
+	return first, printable(cmp.Or(first.Subject.CommonName, first.Subject.String()), 80)
 }
 
 // tlsConfig sets the defaults of a TLS configuration.

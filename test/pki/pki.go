@@ -40,16 +40,19 @@ type Leaf struct {
 // New makes a root in a folder, with files called after its name.
 func New(dir, name string) *Authority {
 	a := &Authority{Key: key(), File: filepath.Join(dir, name+".crt"), dir: dir}
-	t := authority(name, 1)
+	t := authority(name, 1, time.Now().AddDate(10, 0, 0))
 	a.Cert = sign(t, t, a.Key.Public(), a.Key)
 	write(a.File, "CERTIFICATE", a.Cert.Raw)
 	return a
 }
 
 // Sub makes an authority under a.
-func (a *Authority) Sub(name string) *Authority {
+func (a *Authority) Sub(name string) *Authority { return a.SubUntil(name, a.Cert.NotAfter) }
+
+// SubUntil makes an authority under a that expires at end.
+func (a *Authority) SubUntil(name string, end time.Time) *Authority {
 	s := &Authority{Key: key(), File: filepath.Join(a.dir, name+".crt"), dir: a.dir, parent: a}
-	s.Cert = sign(authority(name, a.next()), a.Cert, s.Key.Public(), a.Key)
+	s.Cert = sign(authority(name, a.next(), end), a.Cert, s.Key.Public(), a.Key)
 	write(s.File, "CERTIFICATE", s.Cert.Raw)
 	return s
 }
@@ -135,10 +138,10 @@ func (a *Authority) next() int64 {
 	return 100 + a.serial
 }
 
-func authority(name string, serial int64) *x509.Certificate {
+func authority(name string, serial int64, end time.Time) *x509.Certificate {
 	return &x509.Certificate{
 		SerialNumber: big.NewInt(serial), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(24 * time.Hour),
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: end,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 }

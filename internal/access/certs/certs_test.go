@@ -528,6 +528,17 @@ func TestWarnings(t *testing.T) {
 	}
 }
 
+// TestIntermediateExpiresFirst checks that the end of a chain is that of its first certificate to expire.
+func TestIntermediateExpiresFirst(t *testing.T) {
+	w := newWorld(t)
+	sub := w.ca.SubUntil("sub", time.Now().Add(5*time.Hour))
+	leaf := sub.Server("below")
+	w.o.Certificates = []Pair{{Cert: leaf.Cert, Key: leaf.Key}}
+	if got := w.open().NotAfter(); !got.Equal(sub.Cert.NotAfter) || !strings.Contains(w.log.String(), "the authority sub expires in") {
+		t.Errorf("it ends %v, want %v; the log has\n%s", got, sub.Cert.NotAfter, w.log)
+	}
+}
+
 // TestBrokenSetIsRefused checks that the previous set stays in use, and that the log and the statistics report that.
 func TestBrokenSetIsRefused(t *testing.T) {
 	w := newWorld(t)

@@ -51,12 +51,12 @@ func load(o Options, now time.Time) (p *snapshot, seen follow.Files, faults faul
 		l.authorities = l.certificates(o.Chain, l.read(o.Chain))
 	}
 	for _, pair := range o.Certificates {
-		cert, until := l.pair(pair)
+		cert, first, until := l.pair(pair)
 		if cert.Leaf == nil {
 			continue // already reported
 		}
 		c.Certificates = append(c.Certificates, cert)
-		p.server = append(p.server, Certificate{File: pair.Cert, Name: name(cert.Leaf), NotAfter: cert.Leaf.NotAfter})
+		p.server = append(p.server, Certificate{File: pair.Cert, Name: name(first), NotAfter: first.NotAfter})
 		p.until = earlier(p.until, until)
 	}
 	if p.issuer = o.Issuer; p.issuer != nil {
@@ -168,8 +168,8 @@ func (l *loader) certificates(file string, text []byte) []*x509.Certificate {
 }
 
 // pair reads a certificate with its key and its OCSP response, which expires at until. It has no leaf after an
-// error.
-func (l *loader) pair(p Pair) (cert tls.Certificate, until time.Time) {
+// error. first is the certificate of its chain that expires first.
+func (l *loader) pair(p Pair) (cert tls.Certificate, first *x509.Certificate, until time.Time) {
 	text := l.read(p.Cert)
 	chain := l.certificates(p.Cert, text)
 	keyFile := p.Cert
@@ -178,7 +178,7 @@ func (l *loader) pair(p Pair) (cert tls.Certificate, until time.Time) {
 	}
 	key := l.key(keyFile, text)
 	if chain == nil || key == nil {
-		return cert, until
+		return cert, nil, until
 	}
 	leaf := chain[0]
 	owner := slices.IndexFunc(chain, func(c *x509.Certificate) bool {
@@ -191,10 +191,14 @@ func (l *loader) pair(p Pair) (cert tls.Certificate, until time.Time) {
 			hint = "it matches another certificate in that file: the server's own must come first"
 		}
 		l.fault(keyFile, "the key does not match the certificate in "+p.Cert, hint)
-		return cert, until
+		return cert, nil, until
 	}
 	chain = l.complete(chain)
 	l.judge(p.Cert, chain)
+	first = slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+	if first != leaf {
+		l.terms = append(l.terms, expiry{file: p.Cert, what: "the authority " + name(first), end: first.NotAfter, warnBefore: warnBefore})
+	}
 	if slices.ContainsFunc(l.seen, func(f *follow.File) bool { return f.Name == keyFile && f.Open() }) {
 		l.warn("%s: every user of this machine can read the private key", keyFile)
 	}
@@ -205,7 +209,7 @@ func (l *loader) pair(p Pair) (cert tls.Certificate, until time.Time) {
 	if p.OCSP != "" {
 		cert.OCSPStaple, until = l.staple(p.OCSP, leaf)
 	}
-	return cert, until
+	return cert, first, until
 }
 
 // complete adds missing intermediate certificates from Options.Chain. The root is not needed, because clients have

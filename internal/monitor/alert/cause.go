@@ -86,7 +86,11 @@ func (r *Rule) cause(now time.Time, s *subject, noted *cause) string {
 				word = "ended"
 			}
 			noted.at(x.Location)
-			noted.note("the certificate of %s %s on %s", x.Target, word, x.CertificateEnd.UTC().Format(inUTC))
+			whose := x.Target
+			if x.CertificateAuthority != "" {
+				whose = fmt.Sprintf("the authority %s in the chain of %s", x.CertificateAuthority, x.Target)
+			}
+			noted.note("the certificate of %s %s on %s", whose, word, x.CertificateEnd.UTC().Format(inUTC))
 		}
 	}
 	failure, x := "", r.witness(s, false)

@@ -97,6 +97,9 @@ func TestCertificateAlert(t *testing.T) {
 			w.observeRun(func(r *probe.Result) { r.CertificateEnd = end.Add(1000 * time.Hour) })
 			time.Sleep(groupWait)
 			wants(t, "with a new certificate", x.take(), "RESOLVED: p (certificate)")
+			w.observeRun(func(r *probe.Result) { r.CertificateEnd, r.CertificateAuthority = end, "Home CA" })
+			time.Sleep(groupWait)
+			wants(t, "with an old authority", x.take(), "the certificate of the authority Home CA in the chain of mqtts://localhost ends")
 		})
 }
 

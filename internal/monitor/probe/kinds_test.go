@@ -105,7 +105,8 @@ func TestSubscribe(t *testing.T) {
 // TestTLS checks that certificates and a server's weak settings are reported.
 func TestTLS(t *testing.T) {
 	ca := pki.New(t.TempDir(), "home")
-	leaf := ca.Server("localhost", "127.0.0.1").TLS
+	sub := ca.SubUntil("attic", time.Now().Add(time.Hour)) // it expires before the server's certificate
+	leaf := sub.Server("localhost", "127.0.0.1").TLS
 	web := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
 		b, _ := io.ReadAll(q.Body)
 		_, _ = w.Write(b)
@@ -117,7 +118,7 @@ func TestTLS(t *testing.T) {
 	r := once(t, Check{
 		Kind: "tls", Target: "mqtts://" + place, CA: []string{ca.File}, Assert: []string{"tls_version >= 1.2", "certificate_days >= 0"},
 	})
-	if r.Class != OK || r.CertificateEnd.IsZero() || r.Values["obsolete_tls"] != 1 {
+	if r.Class != OK || !r.CertificateEnd.Equal(sub.Cert.NotAfter) || r.CertificateAuthority != "attic" || r.Values["obsolete_tls"] != 1 {
 		t.Errorf("got %+v", r)
 	}
 	r = once(t, Check{

@@ -130,8 +130,11 @@ func (r *Run) event(e dial.Event) {
 		r.span(Phase(e.Phase-dial.DNS), e.Begin, e.End)
 	}
 	if e.State != nil && len(e.State.PeerCertificates) > 0 && r.Result.CertificateEnd.IsZero() {
-		r.Result.CertificateEnd = e.State.PeerCertificates[0].NotAfter
-		r.tls = e.State
+		first, authority := dial.FirstToExpire(e.State)
+		r.Result.CertificateEnd, r.tls = first.NotAfter, e.State
+		if !r.discreet {
+			r.Result.CertificateAuthority = authority
+		}
 	}
 }
 

@@ -135,8 +135,10 @@ type Result struct {
 	Hint    string `json:"hint,omitempty"`
 	Code    *uint8 `json:"code,omitempty"`
 
-	// CertificateEnd is when the server's certificate expires, or zero without TLS.
-	CertificateEnd time.Time `json:"certificate_end,omitzero"`
+	// CertificateEnd is when the first certificate of the server's chain expires, or zero without TLS.
+	// CertificateAuthority is the name of that certificate, unless it is the server's own.
+	CertificateEnd       time.Time `json:"certificate_end,omitzero"`
+	CertificateAuthority string    `json:"certificate_authority,omitempty"`
 	// Values contains numbers from the payload and from the probe, for assertions and alerts.
 	Values map[string]float64 `json:"values,omitempty"`
 	// Silent lists the devices that are silent (kind silence) or offline (kind online). Returned lists devices that

@@ -136,6 +136,9 @@ func encode(r *probe.Result) ([]byte, error) {
 	for _, name := range slices.Sorted(maps.Keys(r.Values)) {
 		b = binary.LittleEndian.AppendUint64(appendText(b, name), math.Float64bits(r.Values[name]))
 	}
+	if r.CertificateAuthority != "" { // optional, and ignored by releases that do not know it
+		b = appendText(b, r.CertificateAuthority)
+	}
 	return b, nil
 }
 
@@ -215,6 +218,9 @@ func (w row) decode(hour uint32, of Series) (*probe.Result, error) {
 			x.Values = map[string]float64{}
 		}
 		x.Values[name] = math.Float64frombits(binary.LittleEndian.Uint64(v))
+	}
+	if len(r.b) > 0 {
+		x.CertificateAuthority = r.text()
 	}
 	if r.bad {
 		return nil, errRow

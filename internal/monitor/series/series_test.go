@@ -150,6 +150,7 @@ func TestMeanAndDeviation(t *testing.T) {
 func TestResultsComeBackAsTheyWere(t *testing.T) {
 	s := open(t, Options{})
 	ok, bad := run("heater", day.Add(10*time.Second), 12.5), failed("heater", day.Add(20*time.Second), probe.FailTimeout)
+	ok.CertificateAuthority = "home"
 	ok.CertificateEnd, ok.Values = day.AddDate(0, 3, 0), map[string]float64{"temperature": 21.5, "a": -1}
 	missed := probe.Result{
 		Probe: "heater", Location: "cellar", Kind: "roundtrip", Scheduled: day.Add(30 * time.Second),

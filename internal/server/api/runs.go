@@ -32,7 +32,8 @@ type RunInfo struct {
 	Begins    map[string]float64 `json:"phase_begins_ms,omitempty" wide:"1" doc:"Start of each of these phases, counted from the start of the run."`
 	Publish   int                `json:"publish_size" wide:"1" doc:"Payload bytes sent."`
 	Subscribe int                `json:"subscribe_size" wide:"1" doc:"Payload bytes received."`
-	Days      *int               `json:"certificate_days,omitempty" wide:"1" doc:"Days until the server's certificate expires."`
+	Days      *int               `json:"certificate_days,omitempty" wide:"1" doc:"Days until the first certificate of the server's chain expires."`
+	Authority string             `json:"certificate_authority,omitempty" wide:"1" doc:"Name of that certificate, unless it is the server's own."`
 	Values    map[string]float64 `json:"values,omitempty" wide:"1" doc:"Values from the payload and from the kind of probe."`
 	Packets   []string           `json:"packets,omitempty" wide:"1" doc:"Packets of the run as text, if it failed, was started by hand, or is the last one of its probe and location."`
 	Trace     []PacketInfo       `json:"trace,omitempty" wide:"1" show:"json" doc:"The same as objects."`
@@ -77,6 +78,7 @@ func describeRun(r *probe.Result, class, phase string) RunInfo {
 		Subscribe: r.SubscribeBytes,
 		Values:    r.Values,
 		Days:      daysUntil(r.CertificateEnd, r.Start),
+		Authority: r.CertificateAuthority,
 	}
 	for _, s := range r.Spans {
 		if x.Phases == nil {

@@ -126,7 +126,8 @@ func (s *scrape) result(r *probe.Result) {
 	if r.Code != nil {
 		s.value("probe_mqtt_reason_code", float64(*r.Code), "Reason code of the refusal.")
 	}
-	s.metric("probe_ssl_earliest_cert_expiry", "When the server's certificate expires, in Unix time.").addTime(r.CertificateEnd)
+	s.metric("probe_ssl_earliest_cert_expiry", "When the first certificate of the server's chain expires, in Unix time.").
+		addTime(r.CertificateEnd)
 	if host, _, err := net.SplitHostPort(r.Address); err == nil {
 		s.value("probe_ip_protocol", map[bool]float64{true: 6, false: 4}[strings.Contains(host, ":")], "4 or 6.")
 	}

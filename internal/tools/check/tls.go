@@ -22,9 +22,15 @@ func tlsDetails(t *trial) {
 		return
 	}
 	leaf := state.PeerCertificates[0]
-	days := int(math.Floor(time.Until(leaf.NotAfter).Hours() / 24))
+	first, authority := dial.FirstToExpire(state)
+	days := int(math.Floor(time.Until(first.NotAfter).Hours() / 24))
 	t.setDetail("%s %s", tls.VersionName(state.Version), tls.CipherSuiteName(state.CipherSuite))
 	t.also("%s by %s, chain of %d, %d days left", leaf.Subject.CommonName, leaf.Issuer.CommonName, len(state.PeerCertificates), days)
+	which := "the certificate"
+	if authority != "" {
+		which += " of the authority " + authority
+		t.also("%s ends first", which)
+	}
 	if len(state.VerifiedChains) == 0 {
 		t.also("not verified")
 	}
@@ -43,7 +49,7 @@ func tlsDetails(t *trial) {
 	}
 	t.value("chain", chain)
 	if days < 0 {
-		t.conclude(Broken, "the certificate expired on %s", leaf.NotAfter.Format(time.DateOnly))
+		t.conclude(Broken, "%s expired on %s", which, first.NotAfter.Format(time.DateOnly))
 		return
 	}
 	if t.o.Server.Scheme == "tls" {
