@@ -23,7 +23,8 @@ type Check struct {
 
 	// Publish is the topic for publishing. The default is a unique topic for each run.
 	Publish string `key:"publish"`
-	// Subscribe is the topic filter for subscribing. The default is the topic in Publish.
+	// Subscribe is the topic filter for subscribing. The default is the topic in Publish. For the kinds silence and
+	// online, further levels may follow #.
 	Subscribe string `key:"subscribe"`
 	// Message, MessageFile and MessageJSON define the payload: a text, the content of a file, or a text that must
 	// be valid JSON after replacing placeholders. The default is the nonce.

@@ -69,6 +69,7 @@ type Probe struct {
 	offline    *Condition // for the kind online; nil for the default
 	discreet   bool       // see Options
 	ownTopic   bool       // the topic is unique to the run
+	asks       bool       // the kind online publishes its message to ask the devices for their state
 	stamp      string
 	device     *encryption.Device // nil: payloads are not encrypted
 	keysAt     atomic.Int64       // when the device asked for new keys, Unix time in ns
@@ -254,6 +255,11 @@ func sample(text string) string {
 // topics processes the topics and ensures that a run can recognize its own messages.
 func (b *builder) topics() {
 	p := b.p
+	p.asks = p.Kind == "online" && p.Publish != "" && p.Message+p.MessageJSON+p.MessageFile != ""
+	subscribe := checkFilter
+	if p.WatchesDevices() {
+		subscribe = checkDeviceFilter
+	}
 	if p.Publish == "" && p.Subscribe != "" && !strings.ContainsAny(p.Subscribe, "+#") {
 		p.Publish = p.Subscribe
 	}
@@ -268,7 +274,7 @@ func (b *builder) topics() {
 	for _, f := range []struct {
 		field, value string
 		check        func(string) error
-	}{{"publish", p.Publish, topic.CheckName}, {"subscribe", p.Subscribe, checkFilter}} {
+	}{{"publish", p.Publish, topic.CheckName}, {"subscribe", p.Subscribe, subscribe}} {
 		s := sample(f.value)
 		if strings.ContainsAny(s, "{}") {
 			b.fault(f.field, hint, "%.100q contains an unknown placeholder", f.value)

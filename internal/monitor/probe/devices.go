@@ -8,8 +8,6 @@ import (
 	"strings"
 	"sync"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // deviceTable contains the devices that match the probe's topic filter. It is kept across connections, changes of
@@ -127,9 +125,8 @@ func (t *deviceTable) move(filter string) {
 	}
 	before, old := t.filter, t.all
 	t.filter, t.all, t.gone = filter, map[string]*device{}, nil
-	f, err := topic.ParseFilter(filter)
 	for was, d := range old {
-		if heard := topicOf(before, was); err == nil && topic.Match(f.Filter, heard) {
+		if heard := topicOf(before, was); isDevice(filter, heard) {
 			name := deviceName(filter, heard)
 			t.all[name] = d
 			if d.Gone {
@@ -313,46 +310,4 @@ func List[T any](all []T, most int, text func(T) string) string {
 		s += fmt.Sprintf(" and %d more", len(all)-most)
 	}
 	return s
-}
-
-// deviceName returns the name of a device: the levels of its topic that match wildcards in the filter, or the whole
-// topic if there are none.
-func deviceName(filter, heard string) string {
-	if f, err := topic.ParseFilter(filter); err == nil {
-		filter = f.Filter
-	}
-	var levels []string
-	whole := heard
-	for level := range topic.Levels(filter) {
-		own, rest, _ := topic.Cut(heard)
-		switch level {
-		case "#":
-			return cmp.Or(strings.Join(append(levels, heard), "/"), whole)
-		case "+":
-			levels = append(levels, own)
-		}
-		heard = rest
-	}
-	return cmp.Or(strings.Join(levels, "/"), whole)
-}
-
-// topicOf returns the topic for a device name; it is the inverse of deviceName.
-func topicOf(filter, name string) string {
-	if f, err := topic.ParseFilter(filter); err == nil {
-		filter = f.Filter
-	}
-	if !topic.HasWildcard(filter) {
-		return name
-	}
-	var levels []string
-	for level := range topic.Levels(filter) {
-		switch level {
-		case "#":
-			return strings.Join(append(levels, name), "/")
-		case "+":
-			level, name, _ = topic.Cut(name)
-		}
-		levels = append(levels, level)
-	}
-	return strings.Join(levels, "/")
 }

@@ -107,6 +107,7 @@ func TestOtherFilter(t *testing.T) {
 	for filter, want := range map[string]string{
 		"home/+/+": "heater/state lamp/power lamp/state", "home/+/state": "heater lamp",
 		"home/lamp/#": "power state", "$share/a/+/lamp/power": "home", "garden/#": "",
+		"home/#/state": "heater lamp", "#/power": "home/lamp", "home/lamp/#/state": "",
 	} {
 		c.Subscribe = filter
 		taken := compile(t, c)

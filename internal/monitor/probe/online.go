@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -38,6 +39,18 @@ func online(ctx context.Context, r *Run) error {
 		return err
 	}
 	return r.rollStates(&p.listener.table, time.Now())
+}
+
+// askForStates publishes the probe's message, to which devices answer with their state. It uses QoS 0, so that it
+// need not read from the connection, on which states are already arriving.
+func (r *Run) askForStates(ctx context.Context, c *raw.Conn) error {
+	m := r.message()
+	m.QoS = packet.AtMostOnce
+	ms, err := r.beginPublish(c, []*packet.Message{m})
+	if err == nil {
+		_, err = c.SendPublish(ctx, ms[0])
+	}
+	return err
 }
 
 // retainedStates waits for the retained messages of a new subscription.
@@ -143,7 +156,7 @@ func (r *Run) rollStates(t *deviceTable, now time.Time) error {
 	connected, there := t.connected(now), 0
 	var offline, unclear []string
 	for name, d := range t.all {
-		if !d.seen && d.Away == 0 && (d.Unheard || d.Retained && connected > max(backWithin, r.Silent)) {
+		if !d.seen && d.Away == 0 && (d.Unheard || (d.Retained || r.asks) && connected > max(backWithin, r.Silent)) {
 			d.Away = now.Add(-connected).UnixMilli()
 			d.Longer = true
 		}

@@ -174,3 +174,61 @@ func TestRetainedMessage(t *testing.T) {
 		}
 	}
 }
+
+// TestNamesWithSlashes checks that devices of zigbee2mqtt are found whatever their names, and nothing else is.
+func TestNamesWithSlashes(t *testing.T) {
+	address := startBroker(t, broker.Options{})
+	bridge := startHeater(t, address)
+	for _, name := range []string{"plug/availability", "hall/lamp/availability", "hall/lamp", "bridge/state", "availability"} {
+		m := &client.Message{Topic: "zigbee2mqtt/" + name, Payload: []byte(`{"state":"offline"}`), QoS: 1, Retain: true}
+		if _, err := bridge.Publish(t.Context(), m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	p := compile(t, Check{Kind: "online", Target: address, Subscribe: "zigbee2mqtt/#/availability", Listen: time.Millisecond})
+	var r Result
+	for deadline := time.Now().Add(time.Minute); len(r.Silent) < 2 && time.Now().Before(deadline); {
+		r = p.Run(t.Context(), Occasion{})
+	}
+	if want := []string{"hall/lamp", "plug"}; !slices.Equal(r.Silent, want) {
+		t.Errorf("got %+v, want %v offline", r, want)
+	}
+	for _, c := range []Check{
+		{Kind: "subscribe", Subscribe: "a/#/b"}, {Kind: "online", Subscribe: "a/#/+"}, {Kind: "online", Subscribe: "a#/b"},
+	} {
+		c.Target = address
+		if _, err := Compile(c, Options{}); err == nil {
+			t.Errorf("the kind %s accepts %s", c.Kind, c.Subscribe)
+		}
+	}
+}
+
+// TestAskedDevices checks that devices without a retained state are found, and missed if they no longer answer.
+func TestAskedDevices(t *testing.T) {
+	address := startBroker(t, broker.Options{})
+	shelly := startHeater(t, address)
+	_, err := shelly.Subscribe(t.Context(), func(*client.Received) {
+		_ = shelly.PublishAsync(t.Context(), &client.Message{Topic: "shellies/plug/online", Payload: []byte("true")}, nil)
+	}, client.Subscription{Filter: "shellies/command"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	c := Check{
+		Kind: "online", Target: address, Subscribe: "shellies/+/online", Publish: "shellies/command", Message: "announce",
+		Listen: time.Millisecond,
+	}
+	p := compile(t, c)
+	var r Result
+	for deadline := time.Now().Add(time.Minute); r.Values["devices"] == 0 && time.Now().Before(deadline); {
+		r = p.Run(t.Context(), Occasion{})
+	}
+	if r.Class != OK {
+		t.Fatalf("got %+v", r)
+	}
+	p, now := restart(t, p, c), time.Now()
+	p.listener.table.begin(now, c.Subscribe, nil)
+	if err := p.start(Occasion{}).rollStates(&p.listener.table, now.Add(2*backWithin)); err == nil ||
+		!strings.HasPrefix(err.Error(), "1 of 1 devices offline: plug") {
+		t.Errorf("without an answer: %v", err)
+	}
+}

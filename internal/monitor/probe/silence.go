@@ -90,7 +90,11 @@ func (r *Run) refusedSince() error {
 // listen connects and starts to record messages.
 func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error {
 	filter := r.filter()
-	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, filter)
+	mqtt, suffix := cutSuffix(filter)
+	c, err := r.subscriber(ctx, packet.Connect{CleanStart: true}, mqtt)
+	if err == nil && r.asks {
+		err = r.askForStates(ctx, c)
+	}
 	if err != nil {
 		return err
 	}
@@ -107,6 +111,9 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 	came, probe, conns := e.came, r.Probe, r.client
 	e.wg.Go(func() {
 		err := c.Each(listening, func(p *packet.Publish) bool {
+			if suffix != "" && !isDevice(filter, string(p.Topic())) {
+				return true
+			}
 			p, err := probe.decrypt(p)
 			name := deviceName(filter, string(p.Topic()))
 			if err == nil {

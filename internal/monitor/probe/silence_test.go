@@ -81,6 +81,7 @@ func TestDeviceNames(t *testing.T) {
 	for _, x := range [][3]string{
 		{"home/+/state", "home/heater/state", "heater"}, {"home/#", "home/cellar/pump", "cellar/pump"}, {"+/+/state", "a/b/state", "a/b"},
 		{"$share/g/home/+", "home/x", "x"}, {"#", "a/b", "a/b"}, {"home/#", "home", "home"},
+		{"zigbee2mqtt/#/availability", "zigbee2mqtt/hall/lamp/availability", "hall/lamp"}, {"+/#/a/b", "x/y/a/b", "x/y"},
 		{"zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state", "zigbee2mqtt/bridge/state"},
 	} {
 		if got := deviceName(x[0], x[1]); got != x[2] {

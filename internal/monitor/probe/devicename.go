@@ -1,0 +1,78 @@
+package probe
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// cutSuffix splits the filter of a probe that watches devices into an MQTT filter and the levels after #, which MQTT
+// does not allow. zigbee2mqtt/#/availability gives zigbee2mqtt/# and /availability.
+func cutSuffix(filter string) (mqtt, suffix string) {
+	if i := strings.Index(filter, "#/"); i >= 0 {
+		return filter[:i+1], filter[i+1:]
+	}
+	return filter, ""
+}
+
+// checkDeviceFilter validates a filter in which levels without wildcards may follow #.
+func checkDeviceFilter(filter string) error {
+	mqtt, suffix := cutSuffix(filter)
+	if err := checkFilter(mqtt); err != nil || suffix == "" {
+		return err
+	}
+	return topic.CheckName(suffix)
+}
+
+// isDevice reports whether a topic matches the filter. A # that has levels after it matches at least one level.
+func isDevice(filter, heard string) bool {
+	mqtt, suffix := cutSuffix(filter)
+	f, err := topic.ParseFilter(mqtt)
+	heard, ok := strings.CutSuffix(heard, suffix)
+	return err == nil && ok && topic.Match(f.Filter, heard) && (suffix == "" || strings.Count(heard, "/") >= strings.Count(f.Filter, "/"))
+}
+
+// deviceName returns the name of a device: the levels of its topic that match wildcards in the filter, or the whole
+// topic if there are none.
+func deviceName(filter, heard string) string {
+	filter, suffix := cutSuffix(filter)
+	if f, err := topic.ParseFilter(filter); err == nil {
+		filter = f.Filter
+	}
+	var levels []string
+	whole, heard := heard, strings.TrimSuffix(heard, suffix)
+	for level := range topic.Levels(filter) {
+		own, rest, _ := topic.Cut(heard)
+		switch level {
+		case "#":
+			return cmp.Or(strings.Join(append(levels, heard), "/"), whole)
+		case "+":
+			levels = append(levels, own)
+		}
+		heard = rest
+	}
+	return cmp.Or(strings.Join(levels, "/"), whole)
+}
+
+// topicOf returns the topic for a device name; it is the inverse of deviceName.
+func topicOf(filter, name string) string {
+	filter, suffix := cutSuffix(filter)
+	if f, err := topic.ParseFilter(filter); err == nil {
+		filter = f.Filter
+	}
+	if !topic.HasWildcard(filter) {
+		return name
+	}
+	var levels []string
+	for level := range topic.Levels(filter) {
+		switch level {
+		case "#":
+			return strings.Join(append(levels, name), "/") + suffix
+		case "+":
+			level, name, _ = topic.Cut(name)
+		}
+		levels = append(levels, level)
+	}
+	return strings.Join(levels, "/")
+}
