@@ -112,6 +112,7 @@ func (m *Email) connect(ctx context.Context) (*smtp.Client, error) {
 	}
 	name := helloName(conn.LocalAddr())
 	secure := &tls.Config{ServerName: m.host, MinVersion: tls.VersionTLS12, RootCAs: m.roots}
+	secure.InsecureSkipVerify = m.trusts(conn.RemoteAddr())
 	if strings.HasSuffix(m.Server, ":465") {
 		conn = tls.Client(conn, secure)
 	}
@@ -124,6 +125,13 @@ func (m *Email) connect(ctx context.Context) (*smtp.Client, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// trusts reports whether a server's certificate need not be verified: the connection does not leave this machine, and
+// carries no password. Postfix and Exim come with a self-signed certificate.
+func (m *Email) trusts(server net.Addr) bool {
+	a, ok := server.(*net.TCPAddr)
+	return ok && a.IP.IsLoopback() && m.Username == ""
 }
 
 // greet introduces this machine, starts TLS if the server supports it, and logs in.

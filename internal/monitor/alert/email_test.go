@@ -300,3 +300,21 @@ func TestEmailLogin(t *testing.T) {
 		}
 	}
 }
+
+// TestEmailSelfSigned checks that an unknown certificate is accepted only on this machine and without a password.
+func TestEmailSelfSigned(t *testing.T) {
+	web := httptest.NewTLSServer(nil)
+	defer web.Close()
+	s := startMailServer(t, &mailServer{auth: "PLAIN", tls: &tls.Config{Certificates: web.TLS.Certificates}})
+	m := Email{Server: s.address, From: "m@example.org", To: []string{"ops@example.org"}}
+	if err := open(t, m).Send(t.Context(), messages()); err != nil || s.recipients() != "ops@example.org" {
+		t.Errorf("without a password: %v", err)
+	}
+	if m.trusts(&net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)}) {
+		t.Error("a server on another machine is not verified")
+	}
+	m.Username, m.Password = "monitor", Secret{Text: "s3cret"}
+	if err := open(t, m).Send(t.Context(), messages()); !errors.As(err, new(*tls.CertificateVerificationError)) || s.recipients() != "" {
+		t.Errorf("with a password: %v, want an error about the certificate", err)
+	}
+}
