@@ -41,7 +41,12 @@ func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
 	if c.Hub != nil {
 		plan.Rules = nil // the hub sends the alerts
 	}
-	maintained := func(name string, now time.Time) bool { return s.Monitor.Maintained(name, now) }
+	maintained := func(name string, now time.Time) bool {
+		if s.Monitor == nil { // the alerts are reading earlier runs
+			return c.Maintained(name, now)
+		}
+		return s.Monitor.Maintained(name, now)
+	}
 	if s.Alerts, err = openAlerts(c, plan, s.History, log, maintained); err != nil {
 		return nil, errors.Join(err, s.History.Close())
 	}

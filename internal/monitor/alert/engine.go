@@ -118,7 +118,11 @@ func (e *Engine) Evaluate(rs []probe.Result) {
 func (e *Engine) add(rs []probe.Result) (touched []*subject) {
 	for i := range rs {
 		if s := e.subjects[rs[i].Probe]; s != nil {
-			s.add(&rs[i])
+			r := rs[i]
+			if e.o.Quiet != nil && e.o.Quiet(s.name, r.Scheduled) { // an agent's file may lack the window
+				r.Excluded = series.Maintenance
+			}
+			s.add(&r)
 			if !slices.Contains(touched, s) {
 				touched = append(touched, s)
 			}

@@ -99,7 +99,7 @@ func (w *world) works(names ...string) { w.see(probe.OK, names) }
 func (w *world) see(c probe.Class, names []string) {
 	for _, name := range names {
 		r := result(time.Now(), c, time.Millisecond)
-		r.Probe = name
+		r.Probe, r.Scheduled = name, r.Start
 		w.e.Evaluate([]probe.Result{r})
 	}
 }
@@ -285,7 +285,9 @@ func TestNoNotificationsDuringMaintenance(t *testing.T) {
 		if got := l.take(); got != "firing b1" {
 			t.Errorf("during maintenance: %s", got)
 		}
-		time.Sleep(2 * time.Minute)
+		time.Sleep(time.Minute)
+		w.fails("a1")
+		time.Sleep(time.Minute)
 		if got := l.take(); got != "firing a1" {
 			t.Errorf("after it: %s", got)
 		}

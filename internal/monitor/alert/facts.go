@@ -165,14 +165,34 @@ func (s *subject) newest() *probe.Result { return s.last(func(*probe.Result) boo
 
 func succeeded(r *probe.Result) bool { return r.Class == probe.OK }
 
-// failed counts the failures of a class in the last n runs. The class OK means any failure.
+// failed counts the failures of a class in the last n runs. The class OK means any failure. Failures
+// during maintenance count only until a run succeeds.
 func failed(all []probe.Result, n int, c probe.Class) (k int) {
-	for _, r := range all[max(0, len(all)-n):] {
-		if r.Class != probe.OK && (c == probe.OK || r.Class == c) {
+	recovered := false
+	for i := len(all) - 1; i >= max(0, len(all)-n); i-- {
+		switch r := &all[i]; {
+		case succeeded(r):
+			recovered = true
+		case recovered && r.Excluded == series.Maintenance:
+		case c == probe.OK || r.Class == c:
 			k++
 		}
 	}
 	return k
+}
+
+// failedInMaintenance reports whether the probe fails, but only in runs during maintenance. The next run shows whether
+// the outage has outlasted it.
+func (s *subject) failedInMaintenance() (only bool) {
+	for _, all := range s.recent {
+		if last := &all[len(all)-1]; s.measured(all) && !succeeded(last) {
+			if last.Excluded != series.Maintenance {
+				return false
+			}
+			only = true
+		}
+	}
+	return only
 }
 
 // givenUp is the silence after which a location counts as removed.
@@ -231,7 +251,8 @@ func (s *subject) facts(past History, why *cause) *Facts {
 			return n
 		},
 		Errors: func(d time.Duration) int {
-			n := int(window(d).Errors())
+			x := window(d)
+			n := int(x.Errors() - x.ExcludedFailed)
 			why.note("%d failures in %v", n, d)
 			return n
 		},

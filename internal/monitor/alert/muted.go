@@ -24,7 +24,7 @@ const (
 
 // muted returns why notifications about an alert are not sent. mu is held.
 func (e *Engine) muted(now time.Time, r *Rule, s *subject) Muted {
-	if e.o.Quiet != nil && e.o.Quiet(s.name, now) {
+	if e.o.Quiet != nil && e.o.Quiet(s.name, now) || s.failedInMaintenance() {
 		return Muted{Reason: ByMaintenance}
 	}
 	until := now // the end of the longest silence

@@ -1,9 +1,13 @@
 package alert
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
 func TestMutedSaysWhy(t *testing.T) {
@@ -39,4 +43,48 @@ func TestMutedSaysWhy(t *testing.T) {
 			t.Errorf("device fires after %v", d)
 		}
 	})
+}
+
+// TestOutageInMaintenance checks that only an outage that outlasts the window is reported, with the first run after it.
+func TestOutageInMaintenance(t *testing.T) {
+	for runs, want := range map[string]string{ // one each minute; | is the end of the window
+		"FFFF.|...": "",
+		"FFFFF|...": "",
+		"FFFF.|F..": "",
+		"FFFFF|F":   "firing a1",
+	} {
+		dir := t.TempDir()
+		synctest.Test(t, func(t *testing.T) {
+			ops := &summaryNotifier{}
+			w := newWorld(t, dir, Plan{
+				Rules:  []*Rule{{Name: "down", When: "failed(5) >= 3", To: []string{"ops"}}},
+				Probes: houses(), Notifiers: map[string]Route{"ops": {Way: ops}},
+			})
+			w.stop()
+			end := time.Now().Add(4*time.Minute + time.Second)
+			w.o.Quiet = func(_ string, at time.Time) bool { return at.Before(end) }
+			w.start()
+			defer w.stop()
+			for _, run := range strings.Replace(runs, "|", "", 1) {
+				r := result(time.Now(), map[rune]probe.Class{'F': probe.FailTimeout}[run], time.Millisecond)
+				r.Probe, r.Scheduled = "a1", time.Now()
+				w.e.Evaluate([]probe.Result{r})
+				time.Sleep(time.Minute)
+			}
+			if got := ops.take(); got != want {
+				t.Errorf("%s: got %q, want %q", runs, got, want)
+			}
+		})
+	}
+}
+
+func TestErrorsWithoutMaintenance(t *testing.T) {
+	past := func(string, time.Time, time.Time) (f series.Figures, _ error) {
+		f.Add(&probe.Result{Class: probe.FailTimeout})
+		f.Add(&probe.Result{Class: probe.FailTimeout, Excluded: series.Maintenance})
+		return f, nil
+	}
+	if n := new(subject).facts(past, new(cause)).Errors(time.Hour); n != 1 {
+		t.Errorf("%d errors, want 1", n)
+	}
 }
