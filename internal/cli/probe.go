@@ -35,7 +35,7 @@ func probeCommand(p Process) *cobra.Command {
 			"An assertion is a condition that must be true after a successful run: `delivery < 300ms`, `payload.temperature > 15`,\n" +
 			"`text matches \"^ok\"`, `certificate_days > 14`.\n\n" +
 			"The exit code is the class of the last failure: 15 dns, 4 connection, 8 tls, 5 refused, 14 response, 27 timeout,\n" +
-			"16 assertion, 9 limit. With --nagios it is 0, 1, 2 or 3.",
+			"16 assertion, 9 limit. It is also 9 if the run exceeds --timeout. With --nagios it is 0, 1, 2 or 3.",
 		Example: "  myelin probe mqtt://localhost:1883\n" +
 			"  myelin probe mqtts://broker.example --cafile ca.pem -u kitchen --password-file password --assert 'delivery < 300ms'\n" +
 			"  myelin probe --count 60 --interval 10s mqtt://localhost\n" +
@@ -317,6 +317,9 @@ func probeError(r *probe.Result) error {
 		probe.FailDNS: exitName, probe.FailConnection: exitNoConnection, probe.FailTLS: exitTLS, probe.FailRefused: exitRefused,
 		probe.FailResponse: exitProtocol, probe.FailTimeout: exitTimeout, probe.FailAssertion: exitAssertion, probe.FailLimit: exitLimit,
 	}[r.Class]
+	if r.Overran {
+		code = exitLimit
+	}
 	where := fmt.Sprintf("%v in the phase %v", r.Class, r.Phase)
 	if r.Class == probe.FailAssertion || r.Class.String() == r.Phase.String() {
 		where = r.Class.String()

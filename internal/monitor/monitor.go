@@ -265,14 +265,14 @@ func (m *Monitor) run(ctx context.Context, j *job, o probe.Occasion) {
 	}
 }
 
-// afterwards returns results for runs that were due while r was in progress. If r failed, they count as failed too,
+// afterwards returns results for runs that were due while r was in progress. If r failed, they fail with its class,
 // because a server that hangs is as bad as one that is down. Otherwise they were missed. mu is held.
 func (m *Monitor) afterwards(j *job, r *probe.Result) (all []probe.Result) {
 	for _, due := range j.behind {
 		x := m.missed(j, due)
 		if r.Class != probe.OK {
 			j.runs++
-			x.Missed, x.Run, x.Target, x.Class, x.Phase, x.Hint = false, j.runs, r.Target, probe.FailTimeout, r.Phase, r.Hint
+			x.Missed, x.Run, x.Target, x.Class, x.Phase, x.Hint = false, j.runs, r.Target, r.Class, r.Phase, r.Hint
 			x.Message = r.Message + " (this run was waiting for the one of " + r.Scheduled.UTC().Format("15:04:05") + ")"
 		}
 		if m.c.Maintained(j.Name, due) {

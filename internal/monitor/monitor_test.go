@@ -123,8 +123,8 @@ func TestHangingServer(t *testing.T) {
 		c.probes[0].run = func(_ context.Context, o probe.Occasion) probe.Result {
 			time.Sleep(9 * time.Second)
 			return probe.Result{
-				Probe: "p", Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled, Class: probe.FailTimeout,
-				Phase: probe.Connect, Message: "no CONNACK",
+				Probe: "p", Run: o.Run, Scheduled: o.Scheduled, Start: o.Scheduled, Class: probe.FailDNS,
+				Phase: probe.DNS, Message: "no answer",
 			}
 		}
 		m := New(c, h, quiet(), func(rs []probe.Result) { all = append(all, rs...) })
@@ -135,7 +135,7 @@ func TestHangingServer(t *testing.T) {
 		}
 	})
 	for i, r := range all {
-		if r.Missed || r.Class != probe.FailTimeout || i > 0 && r.Scheduled.Sub(all[i-1].Scheduled) != 2*time.Second {
+		if r.Missed || r.Class != probe.FailDNS || i > 0 && r.Scheduled.Sub(all[i-1].Scheduled) != 2*time.Second {
 			t.Errorf("run %d: %+v", i, r)
 		}
 	}

@@ -16,19 +16,22 @@ func TestHangingServer(t *testing.T) {
 	defer ln.Close() //nolint:errcheck // the test is over
 	target := "mqtt://" + ln.Addr().String()
 	for _, c := range []struct {
-		check Check
-		class Class
-		says  string
+		check   Check
+		overran bool
+		says    string
 	}{
-		{Check{Target: target, Timeout: 300 * time.Millisecond}, FailLimit, "no answer to CONNECT after 300ms"},
+		{Check{Target: target, Timeout: 300 * time.Millisecond}, true, "no answer to CONNECT after 300ms"},
 		{
 			Check{Target: target, Timeouts: map[Phase]time.Duration{Connect: 300 * time.Millisecond}},
-			FailTimeout, "CONNACK did not arrive within 300ms",
+			false, "CONNACK did not arrive within 300ms",
 		},
 	} {
 		r := once(t, c.check)
-		if r.Class != c.class || r.Phase != Connect || r.Message != c.says || !strings.Contains(r.Hint, "does not answer") {
+		if r.Class != FailTimeout || r.Phase != Connect || r.Message != c.says || !strings.Contains(r.Hint, "does not answer") {
 			t.Errorf("got %v in %v: %s (%s)", r.Class, r.Phase, r.Message, r.Hint)
+		}
+		if r.Overran != c.overran || r.FailedAfter < 300*time.Millisecond {
+			t.Errorf("%s: it failed after %v, overran: %v", c.says, r.FailedAfter, r.Overran)
 		}
 	}
 }

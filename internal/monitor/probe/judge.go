@@ -8,6 +8,7 @@ import (
 	"io"
 	"net"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/dial"
@@ -41,6 +42,7 @@ func (r *Run) failed(err error, limited, ctx context.Context) {
 	}
 	s := r.Result
 	s.Phase, s.Message, s.Hint = r.phase, err.Error(), dial.Hint(err)
+	s.FailedAfter = time.Since(r.began)
 	var own *failure
 	switch {
 	case errors.As(err, &own):
@@ -48,7 +50,10 @@ func (r *Run) failed(err error, limited, ctx context.Context) {
 	case ctx.Err() != nil:
 		s.Class, s.Message, s.Hint = FailLimit, "the run was stopped", ""
 	case limited.Err() != nil:
-		s.Class, s.Message, s.Hint = FailLimit, r.hung(), r.hintHung()
+		s.Class, s.Message, s.Hint, s.Overran = FailTimeout, r.hung(), r.hintHung(), true
+		if r.phase == DNS { // as after the timeout of this phase
+			s.Class = FailDNS
+		}
 	default:
 		s.Class = r.classify(err)
 	}

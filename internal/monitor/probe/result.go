@@ -134,6 +134,9 @@ type Result struct {
 	Message string `json:"message,omitempty"`
 	Hint    string `json:"hint,omitempty"`
 	Code    *uint8 `json:"code,omitempty"`
+	// FailedAfter is the duration of a run that failed. Overran reports that the timeout of the whole run ended it.
+	FailedAfter time.Duration `json:"failed_after,omitempty"`
+	Overran     bool          `json:"overran,omitempty"`
 
 	// CertificateEnd is when the first certificate of the server's chain expires, or zero without TLS.
 	// CertificateAuthority is the name of that certificate, unless it is the server's own.

@@ -22,6 +22,7 @@ type RunInfo struct {
 	Message   string             `json:"message,omitempty"`
 	Hint      string             `json:"hint,omitempty" wide:"1"`
 	Total     float64            `json:"total_ms" doc:"Duration. 0 if it failed."`
+	Failed    float64            `json:"failed_after_ms,omitempty" wide:"1" doc:"Duration, if it failed."`
 	Late      float64            `json:"late_ms" wide:"1" doc:"Delay after the scheduled time."`
 	Kind      string             `json:"kind,omitempty" wide:"1" doc:"Kind of the probe."`
 	Version   string             `json:"mqtt_version,omitempty" wide:"1"`
@@ -71,6 +72,7 @@ func describeRun(r *probe.Result, class, phase string) RunInfo {
 		Late:      milliseconds(r.Start.Sub(r.Scheduled)),
 		Excluded:  r.Excluded,
 		Code:      r.Code,
+		Failed:    milliseconds(r.FailedAfter),
 		Kind:      r.Kind,
 		Version:   r.Version,
 		Target:    r.Target,

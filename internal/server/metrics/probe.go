@@ -106,10 +106,7 @@ func refusal(err error) string {
 func (s *scrape) result(r *probe.Result) {
 	s.value("probe_success", truth(r.Class == probe.OK), "1: the run succeeded.")
 	took, _ := r.Took(probe.Total)
-	for _, span := range r.Spans { // for a failed run: until the last completed phase
-		took = max(took, span.Begin+span.Took)
-	}
-	s.value("probe_duration_seconds", took.Seconds(), "Duration of the run, or of its completed phases if it failed.")
+	s.value("probe_duration_seconds", max(took, r.FailedAfter).Seconds(), "Duration of the run, also if it failed.")
 	phases := s.metric("probe_phase_duration_seconds", "Duration of each completed phase.", "phase")
 	for p := range probe.Phases {
 		if took, ok := r.Took(p); ok {

@@ -101,7 +101,7 @@ func TestProbe(t *testing.T) {
 		},
 		{
 			"module=patient&target=" + silent.Addr().String(), "X-Prometheus-Scrape-Timeout-Seconds: 0.2",
-			[]string{`probe_success 0`, `probe_failure{class="(limit|timeout)"} 1`},
+			[]string{`probe_success 0`, `probe_failure{class="timeout"} 1`, `probe_duration_seconds (0\.[1-9]|[1-9])[\d.]*`},
 		},
 	} {
 		begin := time.Now()
