@@ -22,6 +22,8 @@ tests:
       - {series: 'myelin_monitor_agent_clock_offset_seconds{instance="well",location="x"}', values: '3600x60'}
       - {series: 'myelin_monitor_deliveries_total{instance="well",way="ops",result="delivered"}', values: '0+1x60'}
       - {series: 'myelin_monitor_deliveries_total{instance="well",way="ops",result="lost"}', values: '2x60'}
+      - {series: 'myelin_monitor_deliveries_total{instance="well",way="retried",result="again"}', values: '0x26 1x34'}
+      - {series: 'myelin_monitor_deliveries_total{instance="well",way="retried",result="delivered"}', values: '0x27 1x33'}
 
       - {series: 'up{job="myelin-monitor",instance="ill"}', values: '1x37 0x20'}
       - {series: 'myelin_probe_up{instance="ill",probe="a",location="x"}', values: '1x30 0x30'}
@@ -35,6 +37,8 @@ tests:
       - {series: 'myelin_monitor_agent_last_seen_timestamp_seconds{instance="ill",location="x"}', values: '60x60'}
       - {series: 'myelin_monitor_agent_clock_offset_seconds{instance="ill",location="x"}', values: '0x60'}
       - {series: 'myelin_monitor_deliveries_total{instance="ill",way="ops",result="again"}', values: '0+1x60'}
+      - {series: 'myelin_monitor_deliveries_total{instance="ill",way="refusing",result="lost"}', values: '0x20 1x40'}
+      - {series: 'myelin_monitor_deliveries_total{instance="ill",way="refusing",result="delivered"}', values: '0+1x60'}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 40m
@@ -45,7 +49,7 @@ tests:
           - {labels: '{alertname="MyelinProbesMissed",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinProbeCertificateEnds",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinAgentSilent",instance="ill"}', value: 1}
-          - {labels: '{alertname="MyelinAlertsUndelivered",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinAlertsUndelivered",instance="ill"}', value: 2}
     alert_rule_test:
       - alertname: MyelinProbeCertificateEnds
         eval_time: 40m
@@ -54,4 +58,4 @@ tests:
             exp_annotations:
               summary: "The server certificate of a expires soon"
               description: "It is good for another 9d 23h 20m 0s. Then clients cannot connect any more."
-              action: "Renew it. `myelin probe --kind tls` shows the chain that the server presents."
+              action: "Renew it. `myelin probe --kind tls` names the certificate if it is an authority's."

@@ -53,7 +53,7 @@ groups:
         annotations:
           summary: "The server certificate of {{ $labels.probe }} expires soon"
           description: "It is good for another {{ $value | humanizeDuration }}. Then clients cannot connect any more."
-          action: "Renew it. `myelin probe --kind tls` shows the chain that the server presents."
+          action: "Renew it. `myelin probe --kind tls` names the certificate if it is an authority's."
 
       - alert: MyelinAgentSilent
         expr: time() - (myelin_monitor_agent_last_seen_timestamp_seconds + myelin_monitor_agent_clock_offset_seconds) > 300
@@ -64,10 +64,17 @@ groups:
           action: "Check the agent's log. If only its connection is down, its results arrive later and count for the time when they were due."
 
       - alert: MyelinAlertsUndelivered
-        expr: sum by (instance, way) (increase(myelin_monitor_deliveries_total{result=~"again|lost"}[30m])) > 0
+        # The monitor tries again every ten minutes at least, so the shorter window has an attempt while it fails.
+        expr: |
+          sum by (instance, way) (increase(myelin_monitor_deliveries_total{result="lost"}[30m])) > 0
+          or (
+            sum by (instance, way) (increase(myelin_monitor_deliveries_total{result="again"}[15m])) > 0
+            unless
+            sum by (instance, way) (increase(myelin_monitor_deliveries_total{result="delivered"}[15m])) > 0
+          )
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot send notifications by {{ $labels.way }}"
-          description: "Deliveries of the monitor's own alerts have failed for ten minutes."
+          description: "Deliveries of the monitor's own alerts have failed for ten minutes, or were given up."
           action: "`myelin ctl deliveries` has the errors."

@@ -30,7 +30,11 @@ tests:
       - {series: 'myelin_tls_certificate_fault{job="myelin",instance="well",listener="tls"}', values: '0x60'}
       - {series: 'myelin_connections_max{job="myelin",instance="well"}', values: '750x60'}
       - {series: 'myelin_config_last_reload_successful{job="myelin",instance="well"}', values: '1x60'}
+      - {series: 'myelin_cluster_available{job="myelin",instance="well"}', values: '1x39 0 1x20'}
+      - {series: 'myelin_leaf_up{job="myelin",instance="well"}', values: '1x37 0x3 1x20'}
 
+      - {series: 'myelin_cluster_available{job="myelin",instance="ill"}', values: '1x30 0x30'}
+      - {series: 'myelin_leaf_up{job="myelin",instance="ill"}', values: '1x30 0x30'}
       - {series: 'up{job="myelin",instance="ill"}', values: '1x37 0x20'}
       - {series: 'myelin_connections{job="myelin",instance="ill",listener="tcp"}', values: '50x60'}
       - {series: 'myelin_connections{job="myelin",instance="ill",listener="tls"}', values: '100x34 0x20'}
@@ -60,6 +64,8 @@ tests:
         exp_samples:
           - {labels: '{alertname="MyelinDown",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinClientsGone",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinNoMajority",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinLeafDown",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinStoreFailed",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinDiskFull",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinDiskFillsUp",instance="ill"}', value: 1}

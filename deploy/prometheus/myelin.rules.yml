@@ -23,6 +23,24 @@ groups:
           description: "{{ $value }} clients are connected; ten minutes ago there were more than twice as many."
           action: "Compare myelin_connections by listener: if one has lost all its clients, check its network, certificate or load balancer. myelin_connections_refused_total shows whether clients try to reconnect, and why they fail."
 
+      - alert: MyelinNoMajority
+        expr: myelin_cluster_available == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has no majority of its cluster"
+          description: "For a minute this node has not written to the cluster's log. It acknowledges nothing that must be stored."
+          action: "Compare myelin_cluster_nodes_reachable with myelin_cluster_nodes. Start the missing nodes, or repair the network between them."
+
+      - alert: MyelinLeafDown
+        expr: myelin_leaf_up == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leaf {{ $labels.instance }} does not reach its cluster"
+          description: "Its line has been down for five minutes. Messages for the cluster wait in its queue."
+          action: "The leaf's log has the reason. Check the line, the cluster, and the leaf's credentials. myelin_leaf_messages_queued shows how much waits."
+
       - alert: MyelinStoreFailed
         expr: myelin_store_state{state="failed"} == 1
         labels: {severity: critical}

@@ -124,11 +124,11 @@ func TestBrokenScrape(t *testing.T) {
 }
 
 // gather returns the metrics by name, after the library has validated them.
-func gather(t *testing.T) map[string]*dto.MetricFamily {
+func gather(t *testing.T, more ...prometheus.Collector) map[string]*dto.MetricFamily {
 	t.Helper()
 	r := prometheus.NewPedanticRegistry()
 	o := options(t)
-	r.MustRegister(collector(o.collect))
+	r.MustRegister(append(more, collector(o.collect))...)
 	all, err := r.Gather()
 	if err != nil {
 		t.Fatal(err)

@@ -52,7 +52,11 @@ func rules(t *testing.T, name string) []rule {
 
 // TestRules: each alert says what to do, and has a test in which it fires.
 func TestRules(t *testing.T) {
-	all := gather(t)
+	all := gather(t, collector(func(s *scrape) {
+		s.prefix = prefix
+		s.cluster(cluster.Figures{})
+		s.leaf(leaf.Status{})
+	}))
 	for _, name := range shipped() {
 		tests, err := os.ReadFile("../../../deploy/prometheus/" + name + ".rules.test.yml")
 		if err != nil {
