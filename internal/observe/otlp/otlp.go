@@ -1,15 +1,12 @@
 // Package otlp sends spans to an OpenTelemetry collector, with OTLP over HTTP in JSON. It sends only finished spans, in
-// batches, and drops those that the collector does not accept.
+// batches. It tries again after temporary errors, and then drops those that the collector does not accept.
 package otlp
 
 import (
-	"bytes"
 	"context"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"strings"
@@ -91,7 +88,8 @@ func New(url, version string) *Exporter {
 	if _, rest, _ := strings.Cut(url, "://"); !strings.Contains(strings.TrimSuffix(rest, "/"), "/") {
 		url = strings.TrimSuffix(url, "/") + "/v1/traces"
 	}
-	return &Exporter{url: url, version: version, client: http.Client{Timeout: sendTime}, queue: make(chan Span, maxQueued)}
+	client := http.Client{Timeout: sendTime, CheckRedirect: keepPost}
+	return &Exporter{url: url, version: version, client: client, queue: make(chan Span, maxQueued)}
 }
 
 // Add queues a span. It returns false if the queue is full. Then the span is lost, and Run reports it.
@@ -105,7 +103,8 @@ func (e *Exporter) Add(s Span) bool {
 	}
 }
 
-// Run sends spans until ctx ends, and then those that are left. failed gets the error of a batch, and its length.
+// Run sends spans until ctx ends, and then those that are left. failed gets each error, and the number of
+// spans that it has cost.
 func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 	tick := time.NewTicker(maxWait)
 	defer tick.Stop()
@@ -117,14 +116,14 @@ func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 		if len(batch) == 0 {
 			return true
 		}
-		err := e.send(context.WithoutCancel(ctx), batch)
+		lost, err := e.send(ctx, batch)
 		if err != nil {
-			failed(err, len(batch))
+			failed(err, lost)
 		}
-		batch = batch[:0]
-		return err == nil
+		ok, batch = lost < len(batch), batch[:0]
+		return ok
 	}
-	for {
+	for ctx.Err() == nil {
 		select {
 		case s := <-e.queue:
 			if batch = append(batch, s); len(batch) >= maxBatch {
@@ -133,39 +132,16 @@ func (e *Exporter) Run(ctx context.Context, failed func(err error, spans int)) {
 		case <-tick.C:
 			send()
 		case <-ctx.Done():
-			for len(e.queue) > 0 {
-				if len(batch) >= maxBatch && !send() {
-					failed(errStopped, len(e.queue)) // the others would only wait, too
-					return
-				}
-				batch = append(batch, <-e.queue)
-			}
-			send()
-			return
 		}
 	}
-}
-
-func (e *Exporter) send(ctx context.Context, batch []Span) error {
-	text, err := json.Marshal(e.request(batch))
-	if err != nil {
-		return err
+	for len(e.queue) > 0 {
+		if len(batch) >= maxBatch && !send() {
+			failed(errStopped, len(e.queue)) // the others would only wait, too
+			return
+		}
+		batch = append(batch, <-e.queue)
 	}
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, e.url, bytes.NewReader(text))
-	if err != nil {
-		return err
-	}
-	r.Header.Set("Content-Type", "application/json")
-	a, err := e.client.Do(r)
-	if err != nil {
-		return err
-	}
-	defer a.Body.Close() //nolint:errcheck // it was only read
-	_, _ = io.Copy(io.Discard, io.LimitReader(a.Body, 64<<10))
-	if a.StatusCode/100 != 2 {
-		return fmt.Errorf("it answers %s", a.Status)
-	}
-	return nil
+	send()
 }
 
 // object is a message of the protocol that needs no type of its own.

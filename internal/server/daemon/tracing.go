@@ -23,10 +23,14 @@ func (d *daemon) exportSpans() (stop func()) {
 	}
 	lost := 0
 	var logged time.Time
+	var last error
+	report := func() {
+		d.log.Warn("the collector does not accept spans", "url", shown, "err", last, "lost", lost)
+		logged, lost = time.Now(), 0
+	}
 	failed := func(err error, spans int) {
-		if lost += spans; time.Since(logged) > time.Minute {
-			d.log.Warn("the collector does not accept spans", "url", shown, "err", err, "lost", lost)
-			logged, lost = time.Now(), 0
+		if lost, last = lost+spans, err; time.Since(logged) > time.Minute {
+			report()
 		}
 	}
 	spans := tap.NewSpans(e.Add)
@@ -39,5 +43,8 @@ func (d *daemon) exportSpans() (stop func()) {
 		untap()
 		unobserve()
 		stopSending()
+		if lost > 0 {
+			report()
+		}
 	}
 }
