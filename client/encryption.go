@@ -2,8 +2,10 @@ package client
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -28,6 +30,36 @@ type ReplayMemory interface {
 	// Done records that a message was processed. It gets the arguments of Open, before the message is acknowledged. It
 	// must not call the client.
 	Done(topic string, payload []byte, retained bool)
+}
+
+// WillChecker is an Encryption that knows when readers no longer accept a will. A server keeps the will of a connection
+// until its end, so the client then disconnects and connects again, unless Options.NoReconnect is set.
+type WillChecker interface {
+	Encryption
+	// WillOutdated reports whether a result of SealWill must be replaced. It is called after each successful Open,
+	// which may have brought new keys.
+	WillOutdated(topic string, sealed []byte) bool
+}
+
+var errNewWill = errors.New("the will must be encrypted with a new key")
+
+// checkWill ends the connection if its will is outdated. The DISCONNECT makes the server discard the will.
+func (c *Client) checkWill() {
+	checker, ok := c.o.Encryption.(WillChecker)
+	if !ok || c.o.Will == nil || c.o.NoReconnect {
+		return
+	}
+	c.mu.Lock()
+	conn := c.conn
+	c.mu.Unlock()
+	if conn == nil || !checker.WillOutdated(conn.will.Topic, conn.will.Payload) || !conn.cause.CompareAndSwap(nil, &errNewWill) {
+		return
+	}
+	_ = conn.SetReadDeadline(time.Now().Add(c.o.AckTimeout)) // in case the server does not close the connection
+	c.mu.Lock()
+	conn.retiring = true
+	c.mu.Unlock()
+	c.wakeWriter()
 }
 
 // remember opens the memory of received messages, if the client has a folder and an Encryption for it.
@@ -95,6 +127,7 @@ func (m *Received) decrypt() bool {
 	payload, err := m.c.o.Encryption.Open(m.Topic, sealed, m.Retain)
 	c := m.c
 	if err == nil {
+		c.checkWill()
 		m.Payload = payload
 		if waits := c.o.ManualAck && m.QoS == 1; waits || c.replays != nil {
 			c.mu.Lock()

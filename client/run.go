@@ -34,6 +34,10 @@ type connection struct {
 	inline        []arrival   // messages of one read, with Options.Inline; used by the reader
 	lent          []*Received // reused messages, with Options.Lend; used by the reader
 
+	will     *packet.Will // as it was sent
+	retiring bool         // the writer must send DISCONNECT, so that the next connection has a new will; guarded by mu
+	retired  bool         // it has done that; used by the writer
+
 	cause   atomic.Pointer[error] // why the client closed the connection, nil if it did not
 	sentAt  int64                 // time of the last write, in nanoseconds since Client.start; used by the writer
 	writeBy int64                 // current write deadline
@@ -181,6 +185,7 @@ func (c *Client) handshake(ctx context.Context, conn *connection, clean bool) er
 	if err != nil {
 		return err
 	}
+	conn.will = p.Will
 	if err := c.writePacket(conn, p); err != nil {
 		return err
 	}

@@ -123,8 +123,13 @@ func (c *Client) flush(b *batch) bool {
 	}
 	conn := c.conn
 	b.link = conn
-	if conn != nil {
+	retired, retiring := conn != nil && conn.retired, false
+	if conn != nil && !retired {
 		c.pump()
+		if retiring = conn.retiring && !c.leaving; retiring {
+			c.sendPacket(&packet.Disconnect{})
+			conn.retired = true
+		}
 	}
 	b.out, c.out, c.answers = c.out, b.out[:0], 0
 	b.onWritten, c.onWritten = c.onWritten, b.onWritten[:0]
@@ -138,8 +143,10 @@ func (c *Client) flush(b *batch) bool {
 		return false
 	}
 	var err error
-	if conn != nil && len(b.out) > 0 {
-		if err = c.writeOut(conn, b.out); leaving && err == nil {
+	if retired { // nothing may follow a DISCONNECT [MQTT-3.14.4-1]
+		err = errNewWill
+	} else if conn != nil && len(b.out) > 0 {
+		if err = c.writeOut(conn, b.out); (leaving || retiring) && err == nil {
 			conn.closeWrite()
 		}
 	}

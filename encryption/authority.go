@@ -125,7 +125,7 @@ const (
 	// message.
 	lead = time.Minute
 	// grace is how long devices accept messages with a key that was replaced because a device was revoked. Others may
-	// get the new key a little later.
+	// get the new key a little later. It is part of the format of key messages: see Key.revokes.
 	grace = 5 * time.Minute
 )
 
@@ -135,21 +135,31 @@ func (a *Authority) Rotate(filter string, overlap time.Duration) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error { return f.rotate(filter, lead, max(overlap, 2*lead)) })
 }
 
-// rotate replaces the key of a filter after a time, and ends the old one later.
+// rotate replaces the key of a filter after a time, and ends the old ones later. Without that time, it is a revocation.
+// The ends tell devices which keys were revoked, so a rotation must neither change such an end nor create one.
 func (f *authorityFile) rotate(filter string, begin, end time.Duration) error {
-	now, algorithm := time.Now(), Algorithm(0)
-	until := now.Add(end).UTC().Truncate(time.Second)
-	for i := range f.Keys {
-		if k := &f.Keys[i]; k.Topics == filter {
-			if algorithm = k.Algorithm; k.Until.IsZero() || k.Until.After(until) {
-				k.Until = until
-			}
-		}
-	}
-	if algorithm == 0 {
+	first := slices.IndexFunc(f.Keys, func(k Key) bool { return k.Topics == filter })
+	if first < 0 {
 		return fmt.Errorf("%w: %s", ErrNoTopics, filter)
 	}
-	return f.add(filter, algorithm, now.Add(begin))
+	now := time.Now()
+	if err := f.add(filter, f.Keys[first].Algorithm, now.Add(begin)); err != nil {
+		return err
+	}
+	old, until := &f.Keys[first], now.Add(end).UTC().Truncate(time.Second)
+	for i := first + 1; i < len(f.Keys); i++ {
+		k := &f.Keys[i]
+		if k.Topics != filter {
+			continue
+		}
+		if !k.revokes(old) && (old.Until.IsZero() || old.Until.After(until)) {
+			if old.Until = until; begin > 0 && k.revokes(old) {
+				old.Until = until.Add(time.Second)
+			}
+		}
+		old = k
+	}
+	return nil
 }
 
 // Grant gives a device the keys of a filter. publicKey is Device.PublicKey; it may be empty if the authority knows the
@@ -209,7 +219,8 @@ func (f *authorityFile) find(device string) *Grantee {
 }
 
 // Revoke takes the keys of a filter from a device, or all keys if filter is empty. It replaces them at once, so that
-// the device cannot read anything that others send after they got the new ones.
+// the device cannot read anything that others send after they got the new ones. Five minutes later, devices
+// refuse all messages with the earlier keys, also retained ones.
 func (a *Authority) Revoke(device, filter string) error {
 	return edit(a.file, &a.state, func(f *authorityFile) error {
 		g := f.find(device)

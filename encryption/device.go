@@ -28,7 +28,8 @@ type Device struct {
 	state   deviceFile
 	private hpke.PrivateKey
 	sealers map[sender]*sealer
-	next    map[sender]counters // numbers that this program may use
+	series  map[sender]*series // by the sender that the authority gave to the device
+	boot    string             // see bootID
 	history *history
 	memory  atomic.Pointer[memory] // nil without Remember
 
@@ -48,19 +49,6 @@ type deviceFile struct {
 	// Next has the next unused number of a message, by key and sender. Numbers are reserved before they are used.
 	Next map[string]uint64 `json:"next,omitempty"`
 }
-
-// counters are reserved numbers of messages.
-type counters struct{ next, end, size uint64 }
-
-const (
-	// reserved is how many numbers a program reserves at first. Those that it does not use are lost. A busy one
-	// reserves twice as many each time, up to maxReserved.
-	reserved    = 1024
-	maxReserved = 1 << 17
-	// jump is how far the lowest message number advances per second since the key was created. So a device whose file
-	// was restored from a copy repeats no number, unless it has sent messages faster than that.
-	jump = 1 << 16
-)
 
 // KeyKind is the kind of a device's own key.
 type KeyKind bool
@@ -127,8 +115,8 @@ func OpenDevice(file string) (*Device, error) {
 
 func newDevice(file string, state deviceFile) (*Device, error) {
 	d := &Device{
-		name: state.Name, file: file, state: state,
-		sealers: map[sender]*sealer{}, next: map[sender]counters{}, history: newHistory(),
+		name: state.Name, file: file, state: state, boot: bootID(),
+		sealers: map[sender]*sealer{}, series: map[sender]*series{}, history: newHistory(),
 	}
 	kem, err := kemWith(state.KEM)
 	if err == nil {
@@ -245,8 +233,8 @@ func (d *Device) seal(topic string, payload []byte, offset uint32) ([]byte, erro
 	if key == nil {
 		return nil, fmt.Errorf("%w: the key for %s was revoked", ErrNoKey, filter)
 	}
-	h := header{key: key.ID, sender: key.Sender + offset}
-	if h.counter, err = d.count(h, key); err != nil {
+	h, err := d.number(key, offset)
+	if err != nil {
 		return nil, err
 	}
 	s, err := d.sealer(h, key)
@@ -256,48 +244,33 @@ func (d *Device) seal(topic string, payload []byte, offset uint32) ([]byte, erro
 	return s.seal(h, topic, payload), nil
 }
 
-// current returns the key to seal with: the last one that has begun. If the clock of this device is wrong and none has
-// begun, it is the last one, since a device whose keys were revoked may know the others.
+// WillOutdated reports whether readers will refuse a will from SealWill, and would accept one that is sealed now: its
+// key was revoked, or the topic has got a key of its own.
+func (d *Device) WillOutdated(topic string, sealed []byte) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	filter, err := d.keyFor(d.original(topic))
+	if err != nil || len(sealed) == 0 || d.current(filter, time.Now()) == nil {
+		return false
+	}
+	h, _, err := parse(sealed)
+	i := slices.IndexFunc(d.state.Keys, func(k Key) bool { return k.ID == h.key && k.Topics == filter })
+	return err != nil || i < 0 || !revokedAt(d.state.Keys[i:]).IsZero()
+}
+
+// current returns the key to seal with: the last one that has begun. The clock of this device may be wrong, so a key
+// that replaces a revoked one has always begun, and the last key is used if none has.
 func (d *Device) current(filter string, now time.Time) *Key {
 	var last, begun *Key
 	for i := range d.state.Keys {
 		if k := &d.state.Keys[i]; k.Topics == filter {
-			if last = k; !k.From.After(now) {
+			if !k.From.After(now) || last != nil && k.revokes(last) {
 				begun = k
 			}
+			last = k
 		}
 	}
 	return cmp.Or(begun, last)
-}
-
-// count returns the number of the next message. Numbers are stored before they are used, so that none is used twice.
-func (d *Device) count(h header, key *Key) (uint64, error) {
-	from := sender{h.key, h.sender}
-	c := d.next[from]
-	if c.next == c.end {
-		name, least := fmt.Sprintf("%d/%d", h.key, h.sender), uint64(0)
-		if age := time.Since(key.From); age > 0 {
-			least = uint64(age.Seconds() * jump)
-		}
-		err := d.update(func(f *deviceFile) error {
-			if f.Next == nil {
-				f.Next = map[string]uint64{}
-			}
-			c.next, c.size = max(f.Next[name], least), min(max(2*c.size, reserved), maxReserved)
-			c.end = c.next + c.size
-			f.Next[name] = c.end
-			return nil
-		})
-		if err != nil {
-			return 0, err
-		}
-	}
-	if c.next > maxCounter {
-		return 0, fmt.Errorf("key %d has encrypted as many messages as it can: rotate it", h.key)
-	}
-	c.next++
-	d.next[from] = c
-	return c.next - 1, nil
 }
 
 // Open decrypts a payload that was received on a topic. retained reports whether it was a retained message. It returns
@@ -325,8 +298,8 @@ func (d *Device) Open(topic string, payload []byte, retained bool) ([]byte, erro
 		if k.ID != h.key || k.Topics != filter {
 			continue
 		}
-		if !retained && !k.Until.IsZero() && time.Now().After(k.Until) {
-			return nil, fmt.Errorf("%w: it was replaced at %s", ErrNoKey, k.Until.Format(time.RFC3339))
+		if err := accepted(d.state.Keys[i:], retained || h.sender >= willSender, time.Now()); err != nil {
+			return nil, err
 		}
 		s, err := d.sealer(h, k)
 		if err != nil {

@@ -16,15 +16,53 @@ type Key struct {
 	Topics    string    `json:"topics"` // filter
 	Algorithm Algorithm `json:"algorithm"`
 	Secret    []byte    `json:"secret"` // 32 bytes
-	// Sender is the number of the device in messages with this key. In an Authority it is 0.
+	// Sender is the number of the device, from which it derives the senders of its messages. In an Authority it is 0.
 	Sender uint32 `json:"sender,omitempty"`
 	// From is when devices begin to seal with this key, and Until when they stop accepting new messages with it, after
-	// it was replaced. Retained messages can be opened forever. A zero Until means that it was not replaced.
+	// it was replaced. Retained messages and wills can be opened until a device that had the key is revoked. A zero
+	// Until means that it was not replaced.
 	From  time.Time `json:"from"`
 	Until time.Time `json:"until,omitzero"`
 }
 
 const secretBytes = 32
+
+// revokes reports whether k has replaced the previous key of its filter because a device was revoked. Key messages have
+// no field for this: only a revocation lets two keys overlap by exactly grace.
+func (k *Key) revokes(previous *Key) bool { return previous.Until.Equal(k.From.Add(grace)) }
+
+// revokedAt returns when a device that had keys[0] was first revoked, or the zero time. keys are in the order of their
+// creation. A device gets all earlier keys of a filter, so each later revocation counts.
+func revokedAt(keys []Key) time.Time {
+	previous := &keys[0]
+	for i := 1; i < len(keys); i++ {
+		if k := &keys[i]; k.Topics == previous.Topics {
+			if k.revokes(previous) {
+				return k.From
+			}
+			previous = k
+		}
+	}
+	return time.Time{}
+}
+
+// accepted returns an error if messages with keys[0] are no longer accepted. kept reports whether a broker may have
+// kept the message for a long time. That does not count after a revocation: whoever has the secret can choose the
+// sender, the number and the retain flag, so nothing proves that a message is older.
+func accepted(keys []Key, kept bool, now time.Time) error {
+	until := keys[0].Until
+	if until.IsZero() {
+		return nil
+	}
+	// A clock that is far behind the revocation is wrong, and must not extend the grace.
+	if at := revokedAt(keys); !at.IsZero() && now.Sub(at).Abs() > grace {
+		return fmt.Errorf("%w: it was revoked at %s", ErrNoKey, at.Format(time.RFC3339))
+	}
+	if !kept && now.After(until) {
+		return fmt.Errorf("%w: it was replaced at %s", ErrNoKey, until.Format(time.RFC3339))
+	}
+	return nil
+}
 
 // withoutSecrets returns copies of the keys that may be shown.
 func withoutSecrets(keys []Key) []Key {

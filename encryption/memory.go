@@ -85,7 +85,7 @@ func (x *history) apply(r record) {
 		s.floor = max(s.floor, r.number)
 	case recordLast:
 		x.clock = max(x.clock, r.at)
-		x.setLast(arrived{sender: r.sender, counter: r.number, topic: r.value, at: r.at})
+		x.setLast(arrived{sender: r.sender, counter: r.number, topic: r.value, at: r.at}, false)
 	}
 }
 

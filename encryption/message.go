@@ -59,8 +59,7 @@ const (
 	// willSender is added to the number of a device for its will, which is sealed long before it is published. As the
 	// message of another sender it does not look outdated.
 	willSender = 1 << 31
-	// pageSender is added to the number of a device by the web page, so that a program with the same file never uses
-	// the same nonce.
+	// pageSender is the lowest sender of the web page. Those of devices are below it.
 	pageSender = 1 << 30
 	// maxCounter is the highest number of a message: 6 bytes.
 	maxCounter = 1<<48 - 1

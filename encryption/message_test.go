@@ -338,41 +338,6 @@ func TestMostSpecificKey(t *testing.T) {
 	}
 }
 
-// TestNumbers never uses a number twice: not after a restart, not in two programs, and not with a restored file.
-func TestNumbers(t *testing.T) {
-	_, all := group(t, "heater")
-	file := all[0].file
-	used := map[uint64]bool{}
-	take := func(d *Device, n int) {
-		t.Helper()
-		for range n {
-			h, _, err := parse(seal(t, d, "home/kitchen", "x"))
-			if err != nil || used[h.counter] {
-				t.Fatalf("number %d was used before", h.counter)
-			}
-			used[h.counter] = true
-		}
-	}
-	first, err := OpenDevice(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	second, err := OpenDevice(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for range 3 {
-		take(first, reserved-1)
-		take(second, 2)
-	}
-	// A copy from an hour ago: the numbers continue with the age of the key.
-	first.state.Keys[0].From = first.state.Keys[0].From.Add(-time.Hour)
-	first.next = map[sender]counters{}
-	if h, _, _ := parse(seal(t, first, "home/kitchen", "x")); h.counter < 3600*jump {
-		t.Errorf("the number is %d", h.counter)
-	}
-}
-
 // TestGrants refuses key messages of others, for others, and old ones.
 func TestGrants(t *testing.T) {
 	a, all := group(t, "heater", "display")

@@ -36,6 +36,7 @@ type last struct {
 	sender
 	counter uint64
 	at      int64 // when it was the last one on its topic
+	ahead   bool  // it has only come as a retained message, which may have overtaken a queue
 }
 
 // Limits of a history.
@@ -74,15 +75,15 @@ func topicHash(topic string) uint64 {
 // add is like accept, but also works for messages read from the memory file.
 func (x *history) add(m arrived) bool {
 	x.clock = max(x.clock, m.at) // a clock that was set back must not change the order
-	if m.retained {
-		if x.outdated(m) {
-			return false
-		}
-	} else if !x.addNumber(m.sender, m.counter) {
+	if m.retained && x.outdated(m) {
+		return false
+	}
+	first := x.addNumber(m.sender, m.counter)
+	if !first && !m.retained {
 		return false
 	}
 	m.at = x.clock
-	x.setLast(m)
+	x.setLast(m, first && m.retained)
 	return true
 }
 
@@ -97,16 +98,26 @@ func (x *history) outdated(m arrived) bool {
 	return m.counter < all[i].counter || slices.ContainsFunc(all, later)
 }
 
-// setLast remembers a message as the last one on its topic, unless its sender has sent a newer one.
-func (x *history) setLast(m arrived) {
+// setLast remembers a message as the last one on its topic, unless its sender has sent a newer one. If that one has
+// overtaken m as a retained message, its copy in the queue is accepted, so that the reader ends with the newest value.
+func (x *history) setLast(m arrived, ahead bool) {
 	all := x.topics[m.topic]
 	for i := range all {
-		if all[i].sender == m.sender {
-			if m.counter >= all[i].counter {
-				all[i].counter, all[i].at = m.counter, m.at
+		l := &all[i]
+		switch {
+		case l.sender != m.sender:
+			continue
+		case m.counter > l.counter:
+			l.counter, l.at, l.ahead = m.counter, m.at, ahead
+		case m.counter == l.counter:
+			l.at = m.at
+		case l.ahead:
+			l.ahead = false
+			if blocks := x.numbersOf(l.sender).blocks; blocks[l.counter/64] != 0 {
+				blocks[l.counter/64] &^= 1 << (l.counter % 64)
 			}
-			return
 		}
+		return
 	}
 	if len(all) == maxWriters {
 		all = slices.Delete(all, 0, 1)
@@ -114,7 +125,7 @@ func (x *history) setLast(m arrived) {
 	if all == nil && len(x.topics) >= maxTopics {
 		clear(x.topics) // rather accept a replay than lose a message
 	}
-	x.topics[m.topic] = append(all, last{m.sender, m.counter, m.at})
+	x.topics[m.topic] = append(all, last{m.sender, m.counter, m.at, ahead})
 }
 
 // addNumber remembers the number of a message, and reports whether it was new.

@@ -70,6 +70,31 @@ func TestRetainedOfSeveral(t *testing.T) {
 	}
 }
 
+// TestLiveAfterRetained refuses a retained message that comes again as a live one, also after a restart.
+func TestLiveAfterRetained(t *testing.T) {
+	_, all := group(t, "heater", "display")
+	m, file := seal(t, all[0], "home/door", "open"), t.TempDir()+"/received"
+	for _, first := range []bool{true, false} {
+		d := reopen(t, all[1])
+		memory, err := d.Remember(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if first {
+			if _, err := d.Open("home/door", m, true); err != nil {
+				t.Fatal(err)
+			}
+			d.Done("home/door", m, true)
+		}
+		if got, err := d.Open("home/door", m, false); !errors.Is(err, ErrReplay) {
+			t.Errorf("first start: %t: got %q, %v, want ErrReplay", first, got, err)
+		}
+		if err := memory.Close(); err != nil {
+			t.Fatal(err)
+		}
+	}
+}
+
 // TestQueueAfterRetained receives a retained message before the queued ones that led to it. The last one must come
 // last.
 func TestQueueAfterRetained(t *testing.T) {

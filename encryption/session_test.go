@@ -2,6 +2,7 @@ package encryption_test
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"log/slog"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // home is a broker, and a device that writes encrypted messages.
@@ -192,6 +194,40 @@ func TestUnprocessedAfterRestart(t *testing.T) {
 		t.Errorf("%q", m.Payload)
 	}
 	x.stop(t)
+}
+
+// TestWillAfterRevocation connects again with a will under the new key, and the server does not publish the old one.
+func TestWillAfterRevocation(t *testing.T) {
+	h := newHome(t)
+	connected := make(chan struct{}, 10)
+	c := h.dial(client.Options{
+		Encryption: h.heater, Will: &packet.Will{Message: packet.Message{Topic: "home/heater", Payload: []byte("offline")}},
+		OnState: func(e client.StateEvent) {
+			if e.State == client.Connected {
+				connected <- struct{}{}
+			}
+		},
+	})
+	receive(t, connected)
+	if err := errors.Join(h.heater.Follow(t.Context(), c), h.authority.Revoke("display", "")); err != nil {
+		t.Fatal(err)
+	}
+	all, err := h.authority.Messages()
+	if err != nil {
+		t.Fatal(err)
+	}
+	keys := &client.Message{Topic: all[0].Topic, Payload: all[0].Payload, QoS: 1, Retain: true}
+	if _, err := h.raw.Publish(t.Context(), keys); err != nil {
+		t.Fatal(err)
+	}
+	receive(t, connected)
+	if err := errors.Join(h.heater.Follow(t.Context(), c), c.Close()); err != nil {
+		t.Fatal(err)
+	}
+	will := receive(t, h.sealed)
+	if got, want := binary.BigEndian.Uint16(will.Payload[5:]), h.authority.Keys()[1].ID; got != want || c.Stats().Connects != 2 {
+		t.Errorf("the first will has key %d after %d connections, want key %d after 2", got, c.Stats().Connects, want)
+	}
 }
 
 // TestRedelivery breaks the connection while a handler has a message. The server repeats it, which is neither passed on

@@ -175,7 +175,8 @@ func revokeKeyCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use: "revoke DEVICE [FILTER]", Short: "Take the keys from a device", Args: wantArgs(1, 2),
 		Long: "Take the key of a filter, or all keys, from a device, and replace them at once.\n" +
-			"The device can still read what it received before.",
+			"The device can still read what it received before. After five minutes, readers refuse all messages with the earlier\n" +
+			"keys, also retained ones: let the other devices publish their state again.",
 	}
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		return a.Revoke(args[0], strings.Join(args[1:], ""))

@@ -9,8 +9,8 @@ import { parseJSON } from './format.js'
 export const possible = globalThis.isSecureContext && Boolean(globalThis.crypto?.subtle)
 
 const sealedHead = [0x83, 0x40, 0xa2, 0x04, 0x48]
-const pageSender = 2 ** 30 // is added to the sender's number, since a program may have the same file
-const perSecond = 65_536 // numbers of messages that pass in each second of a key's life
+const pageSender = 2 ** 30 // the senders of programs are lower
+const grace = 300 // seconds for which a revoked key is still accepted
 const algorithms = /** @type {Record<string, { code: number, bytes: number }>} */ ({
   'AES-128-GCM': { code: 1, bytes: 16 },
   'AES-256-GCM': { code: 3, bytes: 32 },
@@ -55,24 +55,21 @@ const done = (request) =>
     request.onerror = () => reject(request.error)
   })
 
-/** @param {'devices' | 'numbers'} name @returns {Promise<IDBObjectStore>} */
-async function store(name) {
+/** @returns {Promise<IDBObjectStore>} */
+async function store() {
   const request = indexedDB.open('myelin-keys', 1)
-  request.onupgradeneeded = () => {
-    request.result.createObjectStore('devices', { keyPath: 'name' })
-    request.result.createObjectStore('numbers')
-  }
-  return (await done(request)).transaction(name, 'readwrite').objectStore(name)
+  request.onupgradeneeded = () => void request.result.createObjectStore('devices', { keyPath: 'name' })
+  return (await done(request)).transaction('devices', 'readwrite').objectStore('devices')
 }
 
 /** Reads the keys that this browser has. */
 export async function load() {
-  if (possible) all = await done((await store('devices')).getAll())
+  if (possible) all = await done((await store()).getAll())
 }
 
 /** @param {string} name */
 export async function forget(name) {
-  await done((await store('devices')).delete(name))
+  await done((await store()).delete(name))
   await load()
 }
 
@@ -97,7 +94,7 @@ export async function add(text) {
       secret: await secret(fromBase64(it.secret)),
     })
   if (file.kem === 0x20) await addOwnKey(device, fromBase64(file.private_key))
-  await done((await store('devices')).put(device))
+  await done((await store()).put(device))
   await load()
   return device
 }
@@ -142,6 +139,9 @@ function keysFor(device, topic) {
   const filter = filterFor(device, topic)
   return device.keys.filter((it) => it.topics === filter)
 }
+
+/** Whether a key has replaced the one before it because a device was revoked. @param {Key[]} keys @param {number} i */
+const revokes = (keys, i) => i > 0 && keys[i - 1].until === keys[i].from + grace
 
 /** The device that encrypts messages to a topic, perhaps without a key any more. @param {string} topic */
 export const writer = (topic) =>
@@ -193,8 +193,11 @@ const mark = async (topic) => new Uint8Array(await crypto.subtle.digest('SHA-256
 export async function open(topic, payload) {
   const id = numberOf(payload.slice(5, 7))
   for (const device of all) {
-    const key = keysFor(device, topic).find((it) => it.id === id)
+    const keys = keysFor(device, topic)
+    const key = keys.find((it) => it.id === id)
     if (!key) continue
+    const next = keys.find((_, i) => i > keys.indexOf(key) && revokes(keys, i))
+    if (next && Math.abs(Date.now() / 1000 - next.from) > grace) throw new Error('Its key was revoked.')
     const { aes, iv } = await sender(key, payload.slice(5, 11))
     const counter = payload.slice(15, 15 + payload[14] - 0x40)
     const rest = payload.slice(15 + counter.length)
@@ -211,6 +214,12 @@ export async function open(topic, payload) {
   throw new Error('This browser does not have its key.')
 }
 
+/** @param {number} bits at most 48 */
+const random = (bits) => numberOf(crypto.getRandomValues(new Uint8Array(6))) % 2 ** bits
+
+// Each page is a random sender with a random first number, so no nonce depends on the clock or on what is stored.
+const series = { sender: pageSender + random(30), next: random(47) }
+
 /**
  * Encrypts a payload.
  *
@@ -222,17 +231,10 @@ export async function seal(device, topic, payload) {
   const keys = keysFor(device, topic)
   if (!keys.length) throw new Error('Not published: the key of this topic was taken from this browser.')
   const seconds = Date.now() / 1000
-  const key = keys.findLast((it) => it.from <= seconds) ?? keys[keys.length - 1]
-  const names = [...number(key.id, 2), ...number(key.sender + pageSender, 4)]
+  const key = keys.findLast((it, i) => it.from <= seconds || revokes(keys, i)) ?? keys[keys.length - 1]
+  const names = [...number(key.id, 2), ...number(series.sender, 4)]
+  const next = series.next++
   const { aes, iv } = await sender(key, names)
-
-  // The number is stored before it is used, so that no other tab uses it.
-  const numbers = await store('numbers')
-  const used = `${key.id} ${key.sender}`
-  const least = Math.max(0, Math.floor((seconds - key.from) * perSecond))
-  const next = Math.max((await done(numbers.get(used))) ?? 0, least)
-  await done(numbers.put(next + 1, used))
-
   const counter = number(next, Math.max(1, Math.ceil(Math.log2(next + 1) / 8)))
   const text = await crypto.subtle.encrypt(parameters(iv, counter, topic), aes, payload)
   return join(
@@ -333,7 +335,7 @@ export async function update(device, message) {
   const revoked = [...device.revoked, ...device.keys.map((it) => it.topics)].filter(
     (filter) => !keys.some((it) => it.topics === filter),
   )
-  await done((await store('devices')).put({ ...device, keys, revoked, grant }))
+  await done((await store()).put({ ...device, keys, revoked, grant }))
   await load()
   return true
 }

@@ -141,6 +141,24 @@ test('encrypted payloads', async (t) => {
     await shows('warm')
   })
 
+  await t.test('the page refuses a revoked key after five minutes', async () => {
+    const results = await page.evaluate(async () => {
+      const { devices, open, seal } = await import(new URL('js/encryption.js', document.baseURI).href)
+      const [device] = devices()
+      const sealed = await seal({ ...device, keys: device.keys.slice(0, 1) }, 'home/door', new Uint8Array(1))
+      const { now } = Date
+      const all = []
+      for (const seconds of [300, 301, -301]) {
+        Date.now = () => (device.keys[1].from + seconds) * 1000
+        const opened = open('home/door', sealed) // it reads the clock before it waits
+        Date.now = now
+        all.push(await opened.then(() => 'opened').catch(String))
+      }
+      return all
+    })
+    assert.deepEqual(results, ['opened', 'Error: Its key was revoked.', 'Error: Its key was revoked.'])
+  })
+
   await t.test('nothing is published in clear after the keys were taken from the page', async () => {
     await key('revoke', 'page')
     await until('the page knows', () =>
