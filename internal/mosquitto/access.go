@@ -2,7 +2,6 @@ package mosquitto
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -12,14 +11,6 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
-
-// securityFor returns the security options that apply to a listener.
-func (c *conversion) securityFor(l *listener) options {
-	if c.perListener {
-		return l.security
-	}
-	return c.all
-}
 
 // implicit reports whether the listener exists only because the file has none.
 func (c *conversion) implicit(l *listener) bool {
@@ -34,26 +25,29 @@ func (c *conversion) empty(l line) bool {
 
 // anonymous reports whether a listener accepts clients without a user name.
 func (c *conversion) anonymous(l *listener) bool {
-	said := c.securityFor(l)["allow_anonymous"]
+	said := l.applied["allow_anonymous"]
 	implicit := c.implicit(l)
 	if said.key != "" {
 		if implicit && !said.yes() {
-			c.note(said, "Mosquitto ignores this line without a `listener`; Myelin does not")
+			c.note(said, "Mosquitto ignores this line without a `listener` in version 2.0; Myelin does not")
 		}
 		return said.yes()
 	}
-	return implicit || l == c.first && c.perListener
+	if l == c.first && c.perListener && !implicit {
+		c.note(l.at, "anonymous clients are refused, as by Mosquitto 2.1. Version 2.0 accepts them here: "+
+			"add `allow_anonymous true` for that")
+	}
+	return implicit
 }
 
 // access translates the authentication and access rules of a listener.
 func (c *conversion) access(l *listener) *obstacle {
-	s := c.securityFor(l)
-	users := s["password_file"]
-	anonymous := c.anonymous(l)
-	if p := cmp.Or(s["plugin"], s["auth_plugin"], c.all["global_plugin"]); p.key != "" {
-		return &obstacle{p, "a plugin controls its authentication and access. Create a password file for `authentication` with " +
-			"`myelin passwd`, and write access rules (docs/authorization.md)"}
+	s, o := c.securityFor(l)
+	if o != nil {
+		return o
 	}
+	l.applied = s
+	users, anonymous := s["password_file"], c.anonymous(l)
 	switch subject := l.own["use_subject_as_username"]; {
 	case l.named() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
 		return &obstacle{subject, "its access rules use whole certificate subjects as user names, and Myelin uses a part of them. See " +
@@ -133,8 +127,12 @@ func (c *conversion) finishMethods() {
 
 // finishShared translates options that are global in Myelin, but belong to a listener in Mosquitto.
 func (c *conversion) finishShared() {
+	c.finishAliases("max_topic_alias", "limits.topic_alias_maximum", 10)
+	c.finishAliases("max_topic_alias_broker", "limits.topic_alias_outbound", 0) // version 2.0 sets none
 	for _, l := range c.open {
-		s := c.securityFor(l)
+		s := l.applied
+		c.noteEach(s, "Go's TLS has no pre-shared keys. Give clients certificates (docs/tls.md)", "psk_file")
+		c.noteEach(s, ownIdentifiers, "auto_id_prefix")
 		if file, ok := c.settings["authorization.policy"]; ok && s["acl_file"].key == "" {
 			c.note(l.at, "access rules apply to all listeners: those of %s apply to this one, too", file.value)
 		}
@@ -148,6 +146,23 @@ func (c *conversion) finishShared() {
 			continue
 		}
 		c.set("allow_empty_client_id", fmt.Sprint(z.yes()), z)
+	}
+}
+
+// finishAliases sets a limit of topic aliases to the lowest one of the listeners. usual is Mosquitto's default.
+func (c *conversion) finishAliases(option, key string, usual int64) {
+	of := func(l *listener) int64 {
+		if at, ok := l.own[option]; ok {
+			return at.number64()
+		}
+		return usual
+	}
+	lowest := slices.MinFunc(c.open, func(a, b *listener) int { return int(of(a) - of(b)) })
+	c.set(key, fmt.Sprint(of(lowest)), lowest.own[option])
+	for _, l := range c.open {
+		if of(l) != of(lowest) {
+			c.noteEach(l.own, "`"+key+"` applies to all listeners, and has the lowest value of them", option)
+		}
 	}
 }
 

@@ -3,6 +3,7 @@ package mosquitto
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"slices"
 	"strings"
@@ -20,6 +21,11 @@ func (c *conversion) opened() []*listener {
 	case cause.key == "port", cause.key == "bind_address", cause.key != "" && len(all) == 0:
 		c.first.at = cause
 		c.first.port, c.first.host = cmp.Or(c.first.own["port"].word(), "1883"), c.first.own["bind_address"].text()
+		if c.implicit(c.first) {
+			c.first.host = "localhost"
+			c.note(cause, "without a `listener`, only this machine can connect, as with Mosquitto 2.1. Version 2.0 may accept others: "+
+				"add `listener 1883` before this line for that")
+		}
 		all = append([]*listener{c.first}, all...)
 	case cause.key != "":
 		c.checkPorts(append([]*listener{{at: cause, port: "1883", own: options{}}}, all...))
@@ -29,6 +35,20 @@ func (c *conversion) opened() []*listener {
 		all = []*listener{c.first}
 	}
 	return all
+}
+
+// noteUnopened notes the lines before the first `listener`, if they belong to none.
+func (c *conversion) noteUnopened(all []*listener) {
+	if slices.Contains(all, c.first) {
+		return
+	}
+	const why = "it has no effect, because no `listener` comes before it in its file"
+	for _, o := range []options{c.first.own, c.first.security} {
+		c.noteEach(o, why, slices.Collect(maps.Keys(o))...)
+	}
+	for _, p := range c.first.plugins {
+		c.note(p.at, why)
+	}
 }
 
 // checkPorts reports listeners with the same port and address. Mosquitto does not start with them.
@@ -137,7 +157,7 @@ func (c *conversion) openingLine() line {
 		}
 	}
 	switch most, qos := own["max_connections"], own["max_qos"]; {
-	case c.first.webSocket():
+	case c.first.webSocket(), own["protocol"].word() == "http_api":
 		return own["protocol"]
 	case most.key != "" && most.number64() >= 0:
 		return most
@@ -165,7 +185,6 @@ func closing(port string) [][2]string {
 		{"bind_interface", "use an address of the interface instead, such as tcp://192.0.2.7:" + port},
 		{"psk_hint", "Go's TLS has no pre-shared keys. Give clients certificates (docs/tls.md)"},
 		{"enable_proxy_protocol", "write it with the addresses of the proxies, in `access.proxies`"},
-		{"listener_allow_anonymous", "set its authentication methods yourself (docs/authentication.md)"},
 		{"accept_protocol_versions", "Myelin accepts all versions of MQTT"},
 		{"websockets_origin", "write the origins of web pages in `access.origins`"},
 	}
@@ -177,18 +196,21 @@ func (c *conversion) listener(l *listener) *obstacle {
 		return &obstacle{at, "only clients whose identifiers have this prefix may connect, and Myelin has no such setting. Remove " +
 			"the line, and write a policy with `when: client startsWith \"...\"` (docs/authorization.md)"}
 	}
-	if l.lost.key != "" {
-		return &obstacle{l.lost, "this line follows an include_dir that adds listeners, and Mosquitto 2.0 loses such lines. Move " +
-			"include_dir to the end of the file, and import again"}
+	if c.undone.key != "" {
+		return &obstacle{c.undone, "Mosquitto 2.0 follows this line, and 2.1 the earlier one. Remove one of them, and import again"}
+	}
+	if l.unclear != nil {
+		return l.unclear
+	}
+	if at := l.own["protocol"]; at.word() == "http_api" {
+		return &obstacle{at, "Myelin has an API and a web page of its own, on `http.listen` (docs/api.md)"}
 	}
 	for _, o := range closing(l.port) {
 		if at, there := l.own[o[0]]; there {
 			return &obstacle{at, o[1]}
 		}
 	}
-	if !l.secure() {
-		c.plain(l)
-	} else if o := c.tls(l); o != nil {
+	if o := c.tls(l); o != nil {
 		return o
 	}
 	if a := l.addresses(); l.port != "0" && len(a) == 1 && unspecified(a[0]) {
@@ -210,19 +232,16 @@ func (c *conversion) listener(l *listener) *obstacle {
 
 // noteSocket notes the options of a listener that have no counterpart and do not protect anything.
 func (c *conversion) noteSocket(l *listener) {
-	for _, o := range [][2]string{
-		{"http_dir", "Myelin serves no files: use a web server"},
-		{"max_qos", "the QoS is not limited: a policy can limit the QoS of topics (docs/authorization.md)"},
-		{"max_topic_alias", "`limits.topic_alias_maximum` applies to all listeners"},
-		{"ciphers", otherCiphers}, {"ciphers_tls1.3", otherCiphers}, {"dhparamfile", otherCiphers}, {"tls_engine", "keys are PEM files"},
-	} {
-		if at, there := l.own[o[0]]; there {
-			c.note(at, "%s", o[1])
-		}
-	}
+	c.noteEach(l.own, "Myelin serves no files: use a web server", "http_dir")
+	c.noteEach(l.own, "the QoS is not limited: a policy can limit the QoS of topics (docs/authorization.md)", "max_qos")
+	c.noteEach(l.own, "Go chooses the ciphers; it has no weak ones", "ciphers", "ciphers_tls1.3", "dhparamfile")
+	c.noteEach(l.own, "keys are PEM files", "tls_engine", "tls_keyform", "tls_engine_kpass_sha1")
+	c.noteEach(l.own, "Myelin refuses expired certificates: renew them", "disable_client_cert_date_checks")
+	c.noteEach(l.own, "it has no effect without `enable_proxy_protocol`", "proxy_protocol_v2_require_tls")
+	c.noteEach(l.own, ownIdentifiers, "listener_auto_id_prefix")
 }
 
-const otherCiphers = "Go chooses the ciphers; it has no weak ones"
+const ownIdentifiers = "the identifiers that Myelin assigns do not have this prefix: adapt access rules that rely on it"
 
 // secure reports whether a listener uses TLS. Mosquitto requires both files for it.
 func (l *listener) secure() bool { return l.own["certfile"].key != "" && l.own["keyfile"].key != "" }
@@ -235,15 +254,15 @@ func (l *listener) named() bool {
 }
 
 // plain notes the TLS options of a listener without TLS.
-func (c *conversion) plain(l *listener) {
-	for _, key := range []string{"certfile", "keyfile", "require_certificate"} {
-		if at := l.own[key]; at.key != "" && at.rest != "false" {
-			c.note(at,
-				"it has no effect without both certfile and keyfile: the listener on port %s does not use TLS, as with Mosquitto",
-				l.port)
-			return
-		}
+func (c *conversion) plain(l *listener) *obstacle {
+	if l.own.is("use_identity_as_username") && l.own.is("require_certificate") {
+		return &obstacle{l.at, "it takes user names from certificates, but does not use TLS, so Mosquitto 2.1 accepts no client. " +
+			"Add certfile and keyfile"}
 	}
+	why := "it has no effect without both certfile and keyfile: the listener on port " + l.port + " does not use TLS, as with Mosquitto"
+	c.noteEach(l.own, why, "certfile", "keyfile", "require_certificate", "cafile", "capath", "crlfile", "tls_version",
+		"use_identity_as_username", "use_subject_as_username")
+	return nil
 }
 
 // url returns the address of a listener.
@@ -259,8 +278,8 @@ func (c *conversion) url(l *listener) (string, bool) {
 		return "", false
 	}
 	host := l.host
-	if host == "" {
-		host = map[string]string{"ipv4": "0.0.0.0", "ipv6": "::"}[l.own["socket_domain"].word()]
+	if a := l.addresses(); len(a) == 1 { // socket_domain may have chosen it
+		host = a[0]
 	}
 	scheme, path := "tcp", ""
 	if l.webSocket() {
@@ -272,13 +291,20 @@ func (c *conversion) url(l *listener) (string, bool) {
 	return scheme + "://" + net.JoinHostPort(host, fmt.Sprint(n)) + path, true
 }
 
+const unasked = "it has no effect, because the listener does not ask for client certificates"
+
 // tls translates the TLS options.
 func (c *conversion) tls(l *listener) *obstacle {
+	if !l.secure() {
+		return c.plain(l)
+	}
 	add := func(key, value string) { l.tls = append(l.tls, key+": "+value) }
 	add("cert", scalar(c.file(l.own["certfile"])))
 	add("key", scalar(c.file(l.own["keyfile"])))
 	if ca := l.own["cafile"]; ca.key != "" && incomplete(c.path(l.own["certfile"].text()), c.path(ca.text())) {
 		add("chain", scalar(c.file(ca)))
+	} else if !l.own.is("require_certificate") {
+		c.noteEach(l.own, unasked, "cafile")
 	}
 	switch v := l.own["tls_version"]; v.text() {
 	case "", "tlsv1.2":
@@ -295,6 +321,7 @@ func (c *conversion) tls(l *listener) *obstacle {
 			return &obstacle{l.at, "it takes user names from certificates, but does not ask for any, so Mosquitto accepts no " +
 				"client. Add `require_certificate true`"}
 		}
+		c.noteEach(l.own, unasked, "capath", "crlfile")
 		return nil
 	}
 	ca := l.own["cafile"]
@@ -306,6 +333,7 @@ func (c *conversion) tls(l *listener) *obstacle {
 	if why := unrooted(file); why != "" {
 		return &obstacle{ca, why}
 	}
+	c.noteEach(l.own, "only the authorities in `cafile` count: add those of this folder to that file", "capath")
 	add("client_ca", scalar(file))
 	add("client_certs", "required")
 	if crl := l.own["crlfile"]; crl.key != "" {

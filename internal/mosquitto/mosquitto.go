@@ -2,11 +2,11 @@
 // result never accepts a client, and never permits an action, that Mosquitto refuses with the same file.
 //
 // The package reads the configuration with its included files, and the authorities in `cafile`. It writes nothing. It
-// knows Myelin's settings by name, and does not check the result. It parses files like Mosquitto 2.0.11; test/interop
-// compares both brokers.
+// knows Myelin's settings by name, and does not check the result. It reads files like Mosquitto 2.0.11 and 2.1.2, and
+// takes the stricter reading where they differ. test/interop compares the result with version 2.0.
 //
 // Start with Import here. Then see read.go (lines), options.go (what Mosquitto accepts), sections.go (what a line
-// belongs to), listener.go, access.go, settings.go and write.go.
+// belongs to), listener.go, access.go, plugin.go, settings.go and write.go.
 package mosquitto
 
 import (
@@ -80,6 +80,8 @@ func translate(file string, lines []line, o Options) (Result, error) {
 		settings: map[string]setting{},
 		all:      options{},
 		general:  options{},
+		noted:    map[int]bool{},
+		loaded:   map[string]*plugin{},
 		missing:  map[string]bool{},
 	}
 	c.first = &listener{own: options{}, security: options{}}
@@ -87,6 +89,7 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	c.checkBridges()
 	all := c.opened()
 	c.checkPorts(all)
+	c.noteUnopened(all)
 	if len(c.faults) > 0 {
 		return Result{Lines: c.lines}, &RefusedError{c.faults}
 	}
@@ -108,16 +111,20 @@ type conversion struct {
 	perListener bool    // listeners have security options of their own
 	all         options // security options of all listeners
 	secured     bool    // there was a security option
-	plugged     bool    // there was a plugin
+	undone      line    // a `per_listener_settings false` after a true one
 	lacking     line    // an include_dir that does not exist
 	general     options
 	first       *listener   // the one without a `listener` line, which other lines may open
 	listeners   []*listener // of `listener` lines
 	bridges     []*connection
+	plugins     []*plugin
+	loaded      map[string]*plugin // by the name that plugin_load gave them
+	global      []*plugin          // those for all listeners
 
 	settings map[string]setting
 	open     []*listener // those that are translated
 	notes    []Note
+	noted    map[int]bool // by the order of the line
 	faults   []string
 	missing  map[string]bool // files that were noted as missing
 }
@@ -140,7 +147,16 @@ func (c *conversion) note(at line, format string, args ...any) {
 	if at.key != "" {
 		n.Where, n.Line = at.where(), phrase.Printable(at.String())
 	}
-	c.notes = append(c.notes, n)
+	c.notes, c.noted[at.order] = append(c.notes, n), true
+}
+
+// noteEach adds a note to each of some options that is present and has none yet.
+func (c *conversion) noteEach(o options, do string, keys ...string) {
+	for _, key := range keys {
+		if at, ok := o[key]; ok && !c.noted[at.order] {
+			c.note(at, "%s", do)
+		}
+	}
 }
 
 func (c *conversion) fault(at line, what string) {

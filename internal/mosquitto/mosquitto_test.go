@@ -78,6 +78,11 @@ func TestImportFails(t *testing.T) {
 		"max_connections 9\nlistener 1883\nallow_anonymous true": "a.conf:2: listener: another " +
 			"listener has port 1883, because of a.conf:1",
 		"listener 1883 localhost\nbind_address 127.0.0.1":                   "another listener has port 1883, because of a.conf:2",
+		"listener 1883\nplugin_use pw":                                      "a.conf:2: plugin_use: it must follow",
+		"plugin_load pw a.so\nplugin_use pw":                                "a.conf:2: plugin_use: it must follow",
+		"plugin_load pw a.so\nplugin_load pw b.so":                          "a.conf:2: plugin_load: it needs a new name",
+		"plugin mosquitto_acl_file.so\nplugin_opt_file a":                   "a.conf:2: plugin_opt_file: the only option",
+		"listener_allow_anonymous false\nlistener 1883":                     "a.conf:1: listener_allow_anonymous: it must follow",
 		"include_dir missing":                                               "no listener is left",
 		"listener 1883\nallow_anonymous false\nplugin /usr/lib/dynsec.so\n": "no listener is left",
 		strings.Repeat("#", maxFile+1):                                      "larger than",

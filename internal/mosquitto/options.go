@@ -28,6 +28,7 @@ const (
 	socket         // the listener before it
 	security       // with per_listener_settings the listener before it, else all
 	bridge         // the connection before it
+	plugins        // see pluginLine
 )
 
 // option describes an option of Mosquitto.
@@ -64,12 +65,13 @@ var knownOptions = []struct {
 	{option{scope: socket, kind: number}, "max_connections"},
 	{option{scope: socket, kind: bounded, max: 2}, "max_qos"},
 	{option{scope: socket, kind: bounded, max: math.MaxUint16}, "max_topic_alias"},
-	{option{scope: socket, kind: word, words: []string{"mqtt", "websockets"}}, "protocol"},
+	{option{scope: socket, kind: word, words: []string{"mqtt", "websockets", "http_api"}}, "protocol"},
 	{option{scope: socket, kind: word, words: []string{"ipv4", "ipv6"}}, "socket_domain"},
 
-	{option{scope: security, kind: truth}, "allow_anonymous allow_zero_length_clientid auth_plugin_deny_special_chars"},
+	{option{scope: security, kind: truth}, "allow_anonymous allow_zero_length_clientid"},
 	{option{scope: security, kind: text}, "password_file acl_file psk_file auto_id_prefix"},
-	{option{scope: security, kind: free}, "plugin auth_plugin"},
+	{option{scope: plugins, kind: free}, "plugin auth_plugin"},
+	{option{scope: plugins, kind: truth}, "auth_plugin_deny_special_chars"},
 
 	{option{scope: bridge, kind: free, secret: true}, "address addresses topic clientid cleansession idle_timeout keepalive_interval " +
 		"notifications notification_topic notifications_local_only username password restart_timeout round_robin " +
@@ -83,17 +85,20 @@ var knownOptions = []struct {
 	{option{kind: truth}, "enable_control_api"},
 	{option{kind: free}, "retain_expiry_interval"},
 	{option{kind: number}, "global_max_clients global_max_connections packet_buffer_size"},
-	{option{scope: socket, kind: truth}, "listener_allow_anonymous disable_client_cert_date_checks"},
+	{option{scope: socket, kind: truth}, "listener_allow_anonymous disable_client_cert_date_checks proxy_protocol_v2_require_tls"},
 	{option{scope: socket, kind: text}, "listener_auto_id_prefix"},
 	{option{scope: socket, kind: free}, "enable_proxy_protocol accept_protocol_versions websockets_origin"},
 	{option{scope: socket, kind: bounded, max: math.MaxUint16}, "max_topic_alias_broker"},
-	{option{scope: security, kind: free}, "global_plugin"},
+	{option{scope: plugins, kind: free}, "global_plugin plugin_load plugin_use"},
+	{option{scope: bridge, kind: free, secret: true}, "bridge_ciphers bridge_ciphers_tls1.3 bridge_max_topic_alias " +
+		"bridge_receive_maximum bridge_reload_type bridge_session_expiry_interval bridge_tcp_keepalive " +
+		"bridge_tcp_user_timeout bridge_tls_use_os_certs"},
 }
 
 // optionOf returns the option with a name.
 func optionOf(key string) (option, bool) {
 	if strings.HasPrefix(key, "auth_opt_") || strings.HasPrefix(key, "plugin_opt_") {
-		return option{kind: free, scope: security, secret: true}, true
+		return option{kind: free, scope: plugins, secret: true}, true
 	}
 	for _, known := range knownOptions {
 		if slices.Contains(strings.Fields(known.keys), key) {

@@ -1,6 +1,7 @@
 package mosquitto
 
 import (
+	"cmp"
 	"errors"
 	"io/fs"
 	"strings"
@@ -13,10 +14,12 @@ type listener struct {
 	host     string // or the path of a Unix socket
 	own      options
 	security options // with per_listener_settings
-	grown    bool    // an include_dir has added listeners since this one
-	lost     line    // its first line after that
+	plugins  []*plugin
+	grown    bool      // an include_dir has added listeners since this one
+	unclear  *obstacle // a line that may or may not belong to it
 
 	// Its translation.
+	applied options // see securityFor
 	url     string
 	methods []string // of authentication; none: all clients may connect
 	access  []string // settings of its section access
@@ -34,6 +37,8 @@ type connection struct {
 type section struct {
 	to     *listener
 	bridge *connection
+	plugin *plugin
+	ported bool // there was a `port` or `bind_address` line, and no `listener` since
 }
 
 // read processes the lines of a file. Only the main file may include others, and each included file begins with the
@@ -43,6 +48,7 @@ func (c *conversion) read(lines []line, main bool) {
 	for _, l := range lines {
 		c.lines++
 		l.order = c.lines
+		l.key = cmp.Or(map[string]string{"maximum_qos": "max_qos", "retained_persistence": "persistence"}[l.key], l.key)
 		o, known := optionOf(l.key)
 		switch why := o.fault(l); {
 		case !known:
@@ -88,20 +94,23 @@ func (c *conversion) line(l line, o option, s *section) {
 	own := c.general
 	switch {
 	case l.key == "listener":
-		s.to = c.addListener(l)
+		s.to, s.ported = c.addListener(l), false
 		return
 	case l.key == "connection":
 		s.bridge = &connection{at: l}
 		c.bridges = append(c.bridges, s.bridge)
 		return
 	case l.key == "port", l.key == "bind_address":
-		own = c.first.own
+		own, s.ported = c.first.own, true
 		if own[l.key].key != "" {
 			c.fault(l, "it appears twice")
 		}
 	case l.key == "per_listener_settings":
 		if c.secured && l.yes() {
 			c.fault(l, "it must come before password_file, allow_anonymous and other security options")
+		}
+		if c.perListener && !l.yes() {
+			c.undone = l
 		}
 		c.perListener = l.yes()
 	case o.scope == bridge:
@@ -112,14 +121,16 @@ func (c *conversion) line(l line, o option, s *section) {
 		s.bridge.addressed = s.bridge.addressed || strings.HasPrefix(l.key, "address")
 		s.bridge.used = s.bridge.used || l.key == "topic"
 		return
+	case o.scope == plugins:
+		c.pluginLine(l, s)
+		return
 	case o.scope == security:
-		own = c.securityOf(l, s.to)
-	case l.key == "mount_point" && len(c.listeners) == 0:
+		own = c.securityOf(l, s)
+	case l.key == "mount_point" && len(c.listeners) == 0, l.key == "listener_allow_anonymous" && s.to == c.first && !s.ported:
 		c.fault(l, "it must follow a `listener` line")
 		return
 	case o.scope == socket:
-		own = s.to.own
-		s.to.checkLost(l)
+		own = c.owner(l, s).own
 	}
 	if o.kind == text && own[l.key].key != "" {
 		c.fault(l, "it appears twice")
@@ -130,27 +141,25 @@ func (c *conversion) line(l line, o option, s *section) {
 }
 
 // securityOf returns the options to which a security line belongs.
-func (c *conversion) securityOf(l line, to *listener) options {
-	c.secured = true
-	switch {
-	case strings.HasSuffix(l.key, "plugin"):
-		c.plugged = true
-	case !c.plugged && (strings.HasPrefix(l.key, "auth_") || strings.HasPrefix(l.key, "plugin_")):
-		c.fault(l, "it must follow a `plugin` line")
-	}
-	if c.perListener && l.key != "global_plugin" {
-		to.checkLost(l)
-		return to.security
+func (c *conversion) securityOf(l line, s *section) options {
+	if c.secured = true; c.perListener {
+		return c.owner(l, s).security
 	}
 	return c.all
 }
 
-// checkLost remembers a line after an include_dir that has added listeners. Mosquitto 2.0 writes such a line to memory
-// that no longer belongs to the listener, so that its effect is undefined.
-func (l *listener) checkLost(at line) {
-	if l.grown && l.lost.key == "" {
-		l.lost = at
+// owner returns the listener to which a line belongs, and marks the listeners for which that is not certain.
+func (c *conversion) owner(l line, s *section) *listener {
+	switch {
+	case s.to.grown: // the line is written to memory that no longer belongs to the listener
+		s.to.unclear = cmp.Or(s.to.unclear, &obstacle{l, "this line follows an include_dir that adds listeners, and Mosquitto 2.0 " +
+			"loses such lines. Move include_dir to the end of the file, and import again"})
+	case s.ported && s.to != c.first:
+		o := &obstacle{l, "this line belongs to the `listener` before it in Mosquitto 2.0, and to `port` or `bind_address` in 2.1. " +
+			"Replace these by a `listener` line, and import again"}
+		s.to.unclear, c.first.unclear = cmp.Or(s.to.unclear, o), cmp.Or(c.first.unclear, o)
 	}
+	return s.to
 }
 
 func (c *conversion) addListener(at line) *listener {

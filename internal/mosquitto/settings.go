@@ -7,8 +7,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-
-	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
 // largestPacket is the largest Remaining Length of MQTT.
@@ -41,7 +39,7 @@ func (c *conversion) setting(l line) {
 		limit("limits.max_payload_size", 1, largestPacket, "", "0")
 		limit("limits.max_will_size", 1, largestPacket, "", "0")
 	case "global_max_connections", "global_max_clients":
-		limit("limits.max_connections", 1, 1<<30, "", "0")
+		c.connections(l)
 	case "sys_interval":
 		limit("sys.interval", 1, 86400, "s", "0")
 	case "queue_qos0_messages":
@@ -59,7 +57,7 @@ func (c *conversion) setting(l line) {
 	case "pid_file", "autosave_interval", "autosave_on_changes", "set_tcp_nodelay", "connection_messages", "websockets_headers_size",
 		"websockets_log_level", "allow_duplicate_messages", "retry_interval", "packet_buffer_size", "log_timestamp",
 		"log_timestamp_format", "log_facility":
-	// Myelin needs no setting for their purpose.
+		c.note(l, noSetting)
 	case "user":
 		c.note(l, "Myelin does not change its user: start it as the right one, as the package's service does")
 	case "memory_limit":
@@ -76,16 +74,35 @@ func (c *conversion) setting(l line) {
 	}
 }
 
+const noSetting = "Myelin needs no setting for this"
+
+// connections sets the limit of connections, unless another line has set a lower one.
+func (c *conversion) connections(l line) {
+	const key = "limits.max_connections"
+	if before := c.settings[key].from; l.number64() > 0 && (before.key == "" || before.key == l.key || l.number64() < before.number64()) {
+		c.set(key, fmt.Sprint(min(l.number64(), 1<<30)), l)
+	}
+	if l.key == "global_max_clients" {
+		c.note(l, "`%s` has the lower of this and global_max_connections, and does not count absent clients", key)
+	}
+}
+
 func (c *conversion) expiration(l line) {
-	hours := map[string]int64{"h": 1, "d": 24, "w": 7 * 24, "m": 30 * 24, "y": 365 * 24}
+	const hour, day = 3600, 24 * 3600
+	seconds := map[string]int64{"s": 1, "h": hour, "d": day, "w": 7 * day, "m": 30 * day, "y": 365 * day}
 	v := l.word()
-	unit, n := hours[v[len(v)-1:]], l.number64()
+	unit, n := seconds[v[len(v)-1:]], l.number64()
 	if unit == 0 || n <= 0 {
-		c.fault(l, "the value must be a number with h, d, w, m or y, such as 14d")
+		c.fault(l, "the value must be a number with s, h, d, w, m or y, such as 14d")
 		return
 	}
-	const most = math.MaxUint32 / 3600
-	c.set("limits.max_session_expiry", fmt.Sprintf("%dh", min(min(n, most)*unit, most)), l)
+	const most = math.MaxUint32 / hour * hour
+	n = min(min(n, most)*unit, most)
+	value := fmt.Sprint(n, "s")
+	if n%hour == 0 {
+		value = fmt.Sprint(n/hour, "h")
+	}
+	c.set("limits.max_session_expiry", value, l)
 }
 
 // logType sets the level of the log, unless another line has asked for more.
@@ -98,7 +115,7 @@ func (c *conversion) logType(l line) {
 		level = "warn"
 	case "notice", "information", "all", "subscribe", "unsubscribe", "websockets":
 		level = "info"
-	case "debug":
+	case "debug", "internal":
 		level = "debug"
 	default:
 		c.fault(l, "there is no such type")
@@ -113,8 +130,8 @@ func (c *conversion) logType(l line) {
 func (c *conversion) logDestination(l line) {
 	to, name, _ := strings.Cut(strings.TrimLeft(l.rest, " "), " ")
 	switch name = strings.TrimSpace(name); {
-	case to == "stderr", to == "stdout":
-	case to == "syslog", to == "topic", to == "none", to == "dlt":
+	case to == "stderr":
+	case to == "stdout", to == "android", to == "syslog", to == "topic", to == "none", to == "dlt":
 		c.note(l, "the log goes to standard error: systemd keeps it (`journalctl -u myelin`), or the shell (`2>> myelin.log`)")
 	case to != "file":
 		c.fault(l, "there is no such destination")
@@ -140,12 +157,14 @@ func (c *conversion) checkBridges() {
 
 // finishSettings translates settings that depend on several lines.
 func (c *conversion) finishSettings() {
-	c.finishSizes()
+	c.finishDefaults()
+	stored := c.finishPlugins()
 	kept, said := c.general["persistence"]
 	where, placed := c.general["persistence_location"]
 	switch {
-	case said && !kept.yes():
+	case said && !kept.yes() && !stored:
 		c.set("durability", "memory", kept)
+		c.noteEach(c.general, "it has no effect with `persistence false`", "persistence_location", "persistence_file")
 		return
 	case !placed && c.dir == "/etc/mosquitto": // the new file is for the service, which may not write there
 		c.set("data", "/var/lib/myelin", line{})
@@ -157,26 +176,26 @@ func (c *conversion) finishSettings() {
 	default:
 		c.set("data", scalar(filepath.Join(c.path(where.text()), "myelin-data")), where)
 	}
-	if said {
+	if kept.yes() {
 		name := cmp.Or(c.general["persistence_file"].text(), "mosquitto.db")
 		c.note(kept, "`myelin store import %s` imports the retained messages, sessions and queues", filepath.Join(where.text(), name))
+	} else {
+		c.noteEach(c.general, "it has no effect without `persistence true`", "persistence_file")
 	}
 }
 
-// finishSizes sets the packet size for the largest message of the old file, or notes Myelin's limit.
-func (c *conversion) finishSizes() {
-	usual := int64(config.Default().Broker.MaxPacketSize)
-	limit := c.general["message_size_limit"]
-	switch n := limit.number64(); {
-	case c.general["max_packet_size"].key != "":
-	case n == 0:
-		c.note(line{},
-			"Mosquitto does not limit the size of packets. Myelin's limit is %dMiB: set `limits.max_packet_size` for larger messages",
-			usual>>20)
-	case n+packetRoom > usual:
-		c.set("limits.max_packet_size", fmt.Sprint(min(n+packetRoom, largestPacket)), limit)
+// finishDefaults sets the limits that Mosquitto has without a line. Devices may rely on them, such as one that has
+// memory for only 20 messages.
+func (c *conversion) finishDefaults() {
+	if c.general["max_packet_size"].key == "" {
+		c.note(line{}, "packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise "+
+			"`limits.max_packet_size` for larger messages")
+	}
+	for key, value := range map[string]string{
+		"limits.max_inflight": "20", "limits.max_packet_size": "2000000", "queue.max_messages": "1000", "queue.policy": "drop_new",
+	} {
+		if _, said := c.settings[key]; !said {
+			c.set(key, value, line{})
+		}
 	}
 }
-
-// packetRoom is the space in a packet for everything but the payload, such as the topic and the properties.
-const packetRoom = 128 << 10

@@ -18,7 +18,8 @@ func (c *conversion) write(file string) []byte {
 	b := new(bytes.Buffer)
 	fmt.Fprintf(b,
 		"# Created by `myelin config import` from %s.\n"+
-			"# `myelin config check` checks it; docs/reference/configuration.md lists all keys.\n\n",
+			"# `myelin config check` checks it; docs/reference/configuration.md lists all keys.\n"+
+			"# Limits without the number of a line are Mosquitto's defaults.\n\n",
 		phrase.Printable(file))
 	b.WriteString("listeners:\n")
 	for _, x := range c.open {

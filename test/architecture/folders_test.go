@@ -57,7 +57,7 @@ var folders = []folder{
 		github.com/prometheus/client_golang github.com/prometheus/client_model go.yaml.in/yaml/v3 golang.org/x/sys`,
 	},
 	{
-		"internal/mosquitto", "Mosquitto's files and commands", "core access dial client tools server",
+		"internal/mosquitto", "Mosquitto's files and commands", "core access dial client tools",
 		"go.yaml.in/yaml/v3 golang.org/x/term",
 	},
 	{

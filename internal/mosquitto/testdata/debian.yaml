@@ -1,16 +1,28 @@
 # Created by `myelin config import` from debian.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
+# Limits without the number of a line are Mosquitto's defaults.
 
 listeners:
   - url: tcp://localhost:1883
 data: /var/lib/myelin # debian.conf:4
+limits:
+  max_inflight: 20
+  max_packet_size: 2000000
+  topic_alias_maximum: 10
+  topic_alias_outbound: 0
 log:
   file: /var/log/myelin/myelin.log # debian.conf:5
+queue:
+  max_messages: 1000
+  policy: drop_new
 
 # Options without a counterpart, or with another meaning:
 #
 # the whole file
-#     Mosquitto does not limit the size of packets. Myelin's limit is 16MiB: set `limits.max_packet_size` for larger messages
+#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#
+# debian.conf:2: pid_file /run/mosquitto/mosquitto.pid
+#     Myelin needs no setting for this
 #
 # debian.conf:3: persistence true
 #     `myelin store import /var/lib/mosquitto/mosquitto.db` imports the retained messages, sessions and queues

@@ -1,5 +1,6 @@
 # Created by `myelin config import` from listeners.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
+# Limits without the number of a line are Mosquitto's defaults.
 
 listeners:
   - url: tcp://127.0.0.1:1883 # listeners.conf:5
@@ -18,11 +19,22 @@ authorization:
   format: mosquitto # listeners.conf:11
   policy: DIR/rules # listeners.conf:11
   subscribe: filter # listeners.conf:11
+limits:
+  max_inflight: 20
+  max_packet_size: 2000000
+  topic_alias_maximum: 10
+  topic_alias_outbound: 0
+queue:
+  max_messages: 1000
+  policy: drop_new
 
 # Options without a counterpart, or with another meaning:
 #
 # the whole file
-#     Mosquitto does not limit the size of packets. Myelin's limit is 16MiB: set `limits.max_packet_size` for larger messages
+#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#
+# listeners.conf:2: allow_zero_length_clientid true
+#     it has no effect, because no `listener` comes before it in its file
 #
 # listeners.conf:5: listener 1883 127.0.0.1
 #     other listeners check passwords, so a client that sends a user name needs the right password here, too

@@ -1,12 +1,22 @@
 # Created by `myelin config import` from old.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
+# Limits without the number of a line are Mosquitto's defaults.
 
 listeners:
   - url: tcp://192.0.2.7:1884 # old.conf:3
     access: {max_connections: 500}
 limits:
   max_inflight: 65535 # old.conf:7
+  max_packet_size: 2000000
   max_payload_size: 4096 # old.conf:8
   max_will_size: 4096 # old.conf:8
+  topic_alias_maximum: 10
+  topic_alias_outbound: 0
 queue:
   max_messages: 0 # old.conf:6
+  policy: drop_new
+
+# Options without a counterpart, or with another meaning:
+#
+# the whole file
+#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages

@@ -1,5 +1,6 @@
 # Created by `myelin config import` from tls.conf.
 # `myelin config check` checks it; docs/reference/configuration.md lists all keys.
+# Limits without the number of a line are Mosquitto's defaults.
 
 listeners:
   - url: tcp://localhost:1883 # tls.conf:8
@@ -22,9 +23,15 @@ listeners:
       key: DIR/certs/server.key
 durability: memory # tls.conf:1
 limits:
+  max_inflight: 20
   max_keep_alive: 600s # tls.conf:2
+  max_packet_size: 2000000
   max_session_expiry: 336h # tls.conf:6
+  topic_alias_maximum: 10
+  topic_alias_outbound: 0
 queue:
+  max_messages: 1000
+  policy: drop_new
   qos0: true # tls.conf:3
 retain:
   enabled: false # tls.conf:4
@@ -34,7 +41,7 @@ sys:
 # Options without a counterpart, or with another meaning:
 #
 # the whole file
-#     Mosquitto does not limit the size of packets. Myelin's limit is 16MiB: set `limits.max_packet_size` for larger messages
+#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
 #
 # tls.conf:8: listener 1883 localhost
 #     other listeners check user names, so a client that sends one is refused here

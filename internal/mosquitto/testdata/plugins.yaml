@@ -1,0 +1,51 @@
+# Created by `myelin config import` from plugins.conf.
+# `myelin config check` checks it; docs/reference/configuration.md lists all keys.
+# Limits without the number of a line are Mosquitto's defaults.
+
+listeners:
+  - url: tcp://:1883 # plugins.conf:12
+    authentication: [password_file]
+  - url: tcp://127.0.0.1:1884 # plugins.conf:15
+    authentication: [password_file, anonymous]
+data: /var/lib/myelin # plugins.conf:2
+authentication:
+  password_file: DIR/users # plugins.conf:9
+authorization:
+  format: mosquitto # plugins.conf:7
+  policy: DIR/rules # plugins.conf:7
+  subscribe: filter # plugins.conf:7
+limits:
+  max_inflight: 20
+  max_packet_size: 2000000
+  max_session_expiry: 90s # plugins.conf:3
+  topic_alias_maximum: 5 # plugins.conf:14
+  topic_alias_outbound: 0
+queue:
+  max_messages: 1000
+  policy: drop_new
+
+# Options without a counterpart, or with another meaning:
+#
+# the whole file
+#     packets have up to 2000000 bytes, as with Mosquitto 2.1. Version 2.0 has no limit: raise `limits.max_packet_size` for larger messages
+#
+# plugins.conf:4: global_plugin /usr/lib/mosquitto_persist_sqlite.so
+#     Myelin stores sessions and messages itself, in `data`. `myelin store import` does not read SQLite, so it starts without the old ones
+#
+# plugins.conf:5: plugin_opt_sync ...
+#     Myelin needs no setting for this
+#
+# plugins.conf:7: plugin_opt_acl_file ...
+#     DIR/rules does not exist, and Myelin does not start without it
+#
+# plugins.conf:9: plugin_opt_password_file ...
+#     DIR/users does not exist, and Myelin does not start without it. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
+#
+# plugins.conf:10: plugin_load spare
+#     it has no effect, because no `plugin_use` line names it
+#
+# plugins.conf:15: listener 1884 127.0.0.1
+#     other listeners check passwords, so a client that sends a user name needs the right password here, too
+#
+# plugins.conf:18: protocol http_api
+#     the listener on port 9883 is left out: Myelin has an API and a web page of its own, on `http.listen` (docs/api.md)
