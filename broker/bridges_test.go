@@ -8,12 +8,12 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-const stateOf = "$SYS/broker/connection/%s/state"
+const stateAt = "$SYS/broker/connection/%s/state"
 
 // bridge connects like a Mosquitto bridge.
 func (r *running) bridge(id string, v packet.Version) *peer {
 	r.t.Helper()
-	name := fmt.Sprintf(stateOf, id)
+	name := fmt.Sprintf(stateAt, id)
 	p, _ := r.connect(packet.Connect{
 		Version: v, Bridge: v < packet.V5, CleanStart: true, ClientID: id,
 		Will: &packet.Will{Message: packet.Message{Topic: name, Payload: []byte("0"), QoS: 1, Retain: true}},
@@ -31,17 +31,17 @@ func TestBridgeState(t *testing.T) {
 			id := fmt.Sprintf("edge.%d", v)
 			p := r.bridge(id, v)
 			s := r.client(fmt.Sprint("s", v))
-			s.subscribe(fmt.Sprintf(stateOf, "+"), 1)
-			if m := expect[*packet.Publish](s); string(m.Topic()) != fmt.Sprintf(stateOf, id) || string(m.Payload()) != "1" || !m.Retain() {
+			s.subscribe(fmt.Sprintf(stateAt, "+"), 1)
+			if m := expect[*packet.Publish](s); string(m.Topic()) != fmt.Sprintf(stateAt, id) || string(m.Payload()) != "1" || !m.Retain() {
 				t.Errorf("%v: got %v", v, m)
 			}
 			p.c.Close()
-			if m := expect[*packet.Publish](s); string(m.Topic()) != fmt.Sprintf(stateOf, id) || string(m.Payload()) != "0" {
+			if m := expect[*packet.Publish](s); string(m.Topic()) != fmt.Sprintf(stateAt, id) || string(m.Payload()) != "0" {
 				t.Errorf("%v: after the end got %v", v, m)
 			}
 			s.send(&packet.Disconnect{})
 			s.closed()
-			r.sys.Delete(fmt.Sprintf(stateOf, id))
+			r.sys.Delete(fmt.Sprintf(stateAt, id))
 		}
 	})
 }
@@ -51,13 +51,13 @@ func TestBridgeStateOfOthers(t *testing.T) {
 	t.Parallel()
 	r := start(t, Options{SysInterval: -1})
 	for _, x := range []struct{ id, topic, payload string }{
-		{"a", fmt.Sprintf(stateOf, "b"), "1"},
-		{"a", fmt.Sprintf(stateOf, "a"), "2"},
-		{"a", fmt.Sprintf(stateOf, "a"), ""},
-		{"a", fmt.Sprintf(stateOf, "a"), "10"},
-		{"a", fmt.Sprintf(stateOf, "a") + "/x", "1"},
+		{"a", fmt.Sprintf(stateAt, "b"), "1"},
+		{"a", fmt.Sprintf(stateAt, "a"), "2"},
+		{"a", fmt.Sprintf(stateAt, "a"), ""},
+		{"a", fmt.Sprintf(stateAt, "a"), "10"},
+		{"a", fmt.Sprintf(stateAt, "a") + "/x", "1"},
 		{"a", "$SYS/broker/uptime", "1"},
-		{"a/b", fmt.Sprintf(stateOf, "a/b"), "1"},
+		{"a/b", fmt.Sprintf(stateAt, "a/b"), "1"},
 	} {
 		p, _ := r.connect(packet.Connect{ClientID: x.id, CleanStart: true})
 		p.send(pub(packet.Message{Topic: x.topic, Payload: []byte(x.payload), QoS: 1, Retain: true}, 1))
@@ -75,7 +75,7 @@ func TestBridgeStateOfOthers(t *testing.T) {
 
 func TestBridgeStateNeedsTheRight(t *testing.T) {
 	t.Parallel()
-	name := fmt.Sprintf(stateOf, "a")
+	name := fmt.Sprintf(stateAt, "a")
 	r := start(t, Options{SysInterval: -1, Authorizer: &rules{deny: map[string]bool{name: true}, late: map[string]bool{}}})
 	p := r.client("a")
 	p.send(pub(packet.Message{Topic: name, Payload: []byte("1"), QoS: 1, Retain: true}, 1))
@@ -90,7 +90,7 @@ func TestBridgeStatesAreBounded(t *testing.T) {
 	r := start(t, Options{SysInterval: -1})
 	say := func(id string) packet.Reason {
 		p := r.client(id)
-		p.send(pub(packet.Message{Topic: fmt.Sprintf(stateOf, id), Payload: []byte("1"), QoS: 1, Retain: true}, 1))
+		p.send(pub(packet.Message{Topic: fmt.Sprintf(stateAt, id), Payload: []byte("1"), QoS: 1, Retain: true}, 1))
 		code := expect[*packet.Ack](p).Code
 		p.c.Close()
 		return code

@@ -73,8 +73,9 @@ type Broker struct {
 	apiCalls             sync.RWMutex // read-locked during calls that need the store, locked to begin the shutdown
 	closing              sync.Once
 
-	mu        sync.Mutex // guards listeners
+	mu        sync.Mutex // guards the fields below
 	listeners []*transport.Listener
+	retired   []*traffic // of closed listeners, so that the totals never fall
 }
 
 var (
@@ -153,22 +154,29 @@ func ipv6PortTaken(l Listener, all []Listener) bool {
 
 // listen is Listen. With onlyIPv4, localhost means 127.0.0.1 but not ::1.
 func (b *Broker) listen(l Listener, onlyIPv4 bool) (string, error) {
-	ln, err := b.net.Listen(l.URL, transport.ListenOptions{
-		OnlyIPv4: onlyIPv4, Access: transport.Access(l.Access), Socket: transport.Socket(l.Socket),
-		Data: &listenerState{Listener: l}, TLS: l.TLS, Open: l.Open,
-	})
+	ln, err := b.openListener(&listenerState{Listener: l, onlyIPv4: onlyIPv4}, l.Access)
 	if err != nil {
 		return "", err
 	}
 	b.mu.Lock()
 	b.listeners = append(b.listeners, ln)
 	b.mu.Unlock()
+	b.logListening(ln)
+	return address(ln), nil
+}
+
+func (b *Broker) openListener(s *listenerState, a Access) (*transport.Listener, error) {
+	return b.net.Listen(s.URL, transport.ListenOptions{
+		OnlyIPv4: s.onlyIPv4, Access: transport.Access(a), Socket: transport.Socket(s.Socket), Data: s, TLS: s.TLS, Open: s.Open,
+	})
+}
+
+func (b *Broker) logListening(ln *transport.Listener) {
 	text := []any{"url", address(ln)}
 	if ln.Localhost() {
 		text = append(text, "addresses", fmt.Sprint(ln.Addrs()))
 	}
 	b.log.Info("listening", text...)
-	return address(ln), nil
 }
 
 // address returns the listener's URL with the port that is in use.

@@ -134,7 +134,10 @@ func (c *conn) identify(u *pendingConnect) (packet.Reason, string) {
 	if err := c.checkTrust(); err != nil { // the TLS handshake may be some time ago
 		return packet.NotAuthorized, err.Error()
 	}
-	l := c.io.Listener().Data().(*listenerState)
+	l := stateOf(c.io.Listener())
+	if l.closed.Load() {
+		return packet.ServerUnavailable, errListenerClosed.Error()
+	}
 	if l.Identify != nil {
 		if code, text := c.identifyByCertificate(u, l.Identify); code != packet.Success {
 			return code, text

@@ -62,7 +62,7 @@ func (t *worker) newCountsFor(ln *transport.Listener) *listenerCounts {
 		t.counts.byListener = append(t.counts.byListener, listenerCounts{})
 	}
 	f := &t.counts.byListener[ln.Number()]
-	f.to = &ln.Data().(*listenerState).traffic
+	f.to = &stateOf(ln).traffic
 	if ln.URL() == leafListener { // Stats does not list it
 		f.to = t.counts.byListener[0].to
 	}

@@ -159,8 +159,11 @@ func (b *Broker) Stats() Stats {
 		x := c.Commits()
 		r.Commits, r.Committed = newHistogram(x.Took), newHistogram(x.Messages)
 	}
-	r.Listeners = b.listenerStats()
-	r.add(r.Own)
+	var closed []Traffic
+	r.Listeners, closed = b.listenerStats()
+	for _, n := range append(closed, r.Own) {
+		r.add(n)
+	}
 	for _, l := range r.Listeners {
 		r.add(l.Traffic)
 		if l.CertificateFault {

@@ -7,6 +7,8 @@ import (
 	"net/netip"
 	"sync/atomic"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
 // Listener is an address where the broker accepts connections.
@@ -104,9 +106,16 @@ type Socket struct {
 // listenerState is a Listener that is open.
 type listenerState struct {
 	Listener
+	onlyIPv4  bool        // localhost does not include ::1
+	closed    atomic.Bool // it refuses clients, see SetListeners
 	connected atomic.Int64
 	traffic   traffic
+	// former holds its earlier sockets, which a failed SetListeners has closed. Their clients are still connected.
+	// Broker.mu guards it.
+	former []*transport.Listener
 }
+
+func stateOf(ln *transport.Listener) *listenerState { return ln.Data().(*listenerState) }
 
 // ListenerInfo describes an open listener.
 type ListenerInfo struct {
@@ -121,6 +130,9 @@ func (b *Broker) Listeners() []ListenerInfo {
 	all := make([]ListenerInfo, len(b.listeners))
 	for i, l := range b.listeners {
 		all[i] = ListenerInfo{URL: address(l), Connections: l.Open()}
+		for _, former := range stateOf(l).former {
+			all[i].Connections += former.Open()
+		}
 	}
 	return all
 }
@@ -139,12 +151,16 @@ type ListenerStats struct {
 	CertificateFault bool
 }
 
-func (b *Broker) listenerStats() []ListenerStats {
+// listenerStats returns the figures of the open listeners, and the traffic of the closed ones.
+func (b *Broker) listenerStats() (all []ListenerStats, closed []Traffic) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	all := make([]ListenerStats, len(b.listeners))
+	for _, x := range b.retired {
+		closed = append(closed, x.load())
+	}
+	all = make([]ListenerStats, len(b.listeners))
 	for i, ln := range b.listeners {
-		l := ln.Data().(*listenerState)
+		l := stateOf(ln)
 		all[i] = ListenerStats{URL: address(ln), Connected: l.connected.Load(), Traffic: l.traffic.load()}
 		if l.CertificateEnd != nil {
 			all[i].CertificateEnd = l.CertificateEnd()
@@ -154,5 +170,5 @@ func (b *Broker) listenerStats() []ListenerStats {
 		}
 		all[i].CertificateFault = l.CertificateFault != nil && l.CertificateFault()
 	}
-	return all
+	return all, closed
 }

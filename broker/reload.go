@@ -10,7 +10,7 @@ import (
 
 // Reload applies new options to the running broker. It returns the names of the settings that have changed, and of
 // those that differ but need a restart. Events and Logger never change. Authenticator and Authorizer stay if o has
-// none. A connection keeps the limits that its CONNACK promised.
+// none. A connection keeps the limits that its CONNACK promised. To open and close listeners, use SetListeners.
 func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("check options: %w", err)
@@ -93,6 +93,9 @@ func (b *Broker) applyAccess(o *Options, next []Listener) (changed bool) {
 	find = accessFinder(next)
 	for _, ln := range b.listeners {
 		ln.SetAccess(transport.Access(find(ln.URL(), Access(ln.Access()))))
+		for _, former := range stateOf(ln).former {
+			former.SetAccess(ln.Access())
+		}
 	}
 	return changed
 }

@@ -13,7 +13,7 @@ import (
 
 // reportConnected reports a successful CONNACK.
 func (c *conn) reportConnected(t *worker, resumed bool) {
-	c.io.Listener().Data().(*listenerState).connected.Add(1)
+	stateOf(c.io.Listener()).connected.Add(1)
 	st := &c.b.stats
 	st.connects.Add(1)
 	n := st.connected.Add(1)
@@ -35,7 +35,7 @@ func (c *conn) reportDisconnected(t *worker, err error) {
 
 // countDisconnected counts a connection that has released its session.
 func (c *conn) countDisconnected() {
-	c.io.Listener().Data().(*listenerState).connected.Add(-1)
+	stateOf(c.io.Listener()).connected.Add(-1)
 	c.b.stats.connected.Add(-1)
 }
 

@@ -36,7 +36,8 @@ func (b *Broker) RevalidateClients() {
 	auth := b.options().Authenticator
 	b.revalidations.Add(1) // first, so that clients still connecting notice it; see revalidateIfMissed
 	b.registry.eachConnected(func(c *conn) {
-		suspect := !c.io.Allowed() || c.io.Listener().Data().(*listenerState).Trusts != nil
+		l := stateOf(c.io.Listener())
+		suspect := l.closed.Load() || !c.io.Allowed() || l.Trusts != nil
 		if !suspect {
 			who := c.client.Load()
 			suspect = auth != nil && (who == nil || !stillValid(auth, who))
@@ -51,6 +52,9 @@ var errRevoked = errors.New("the client would no longer be accepted")
 
 // revalidate ends the connection if its client would no longer be accepted.
 func (c *conn) revalidate(t *worker) error {
+	if stateOf(c.io.Listener()).closed.Load() {
+		return c.sendAway(t, packet.ServerShuttingDown, errListenerClosed.Error())
+	}
 	why := c.checkTrust()
 	if why == nil && !stillValid(t.opts.Authenticator, c.describe()) {
 		why = errRevoked
@@ -68,7 +72,7 @@ func (c *conn) checkTrust() error {
 	if !c.io.Allowed() {
 		return transport.ErrDenied
 	}
-	if f := c.io.Listener().Data().(*listenerState).Trusts; f != nil {
+	if f := stateOf(c.io.Listener()).Trusts; f != nil {
 		return f(c.io.TLS())
 	}
 	return nil

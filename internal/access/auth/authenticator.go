@@ -71,7 +71,6 @@ type Authenticator struct {
 	now atomic.Pointer[methodSet]
 
 	mu         sync.Mutex // held while methods or files change; guards the fields below
-	opened     []string   // URLs of the first Options' listeners, which stay open until a restart
 	lastFaults string     // the last errors that Reload returned or Watch logged
 }
 
@@ -119,7 +118,6 @@ func newAuthenticator(o Options) *Authenticator {
 		remember: o.Remember,
 		key:      make([]byte, 32),
 		counts:   map[string]*[verdicts]atomic.Uint64{},
-		opened:   slices.Sorted(maps.Keys(o.Listeners)),
 	}
 	_, _ = rand.Read(auth.key) // it never fails
 	for _, n := range append(Names(), noMethod) {

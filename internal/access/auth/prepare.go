@@ -3,10 +3,7 @@ package auth
 import (
 	"errors"
 	"fmt"
-	"maps"
-	"net/url"
 	"reflect"
-	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 )
@@ -29,8 +26,7 @@ func (auth *Authenticator) Use(o Options) error {
 
 // Prepare checks options and reads their files. They take effect with Commit.
 //
-// A listener that is no longer in the options stays open until a restart. It then uses the methods of the listener
-// that now has its port, or else only those that all listeners have in common.
+// A listener that is no longer in the options accepts nobody, because its last clients may still be connecting.
 func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
@@ -56,14 +52,17 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 			d.byListener[url] = chain(names)
 		}
 	}
-	if len(o.Methods) > 0 || len(d.byListener) > 0 {
-		d.others = chain(o.methodsOf(""))
-	} else {
+	switch {
+	case len(o.Methods) > 0:
+		d.others = chain(o.Methods)
+	case len(d.byListener) > 0:
+		d.others = chain([]string{Certificate, Anonymous})
+	default:
 		d.others, d.allowsEveryone = []method{statelessMethod{noMethod, acceptAll}}, true
 	}
-	for _, url := range auth.opened {
-		if _, there := o.Listeners[url]; !there && !d.allowsEveryone {
-			d.byListener[url] = chain(o.orphaned(url))
+	for url := range old.o.Listeners {
+		if _, there := o.Listeners[url]; !there {
+			d.byListener[url] = nil
 		}
 	}
 	if len(faults) > 0 {
@@ -81,39 +80,6 @@ func (p *Prepared) Commit() {
 	}
 	p.auth.now.Store(p.next)
 	p.auth.lastFaults = ""
-}
-
-// methodsOf returns the methods of a listener, provided that any listener has methods.
-func (o *Options) methodsOf(listener string) []string {
-	switch names := o.Listeners[listener]; {
-	case len(names) > 0:
-		return names
-	case len(o.Methods) > 0:
-		return o.Methods
-	}
-	return []string{Certificate, Anonymous}
-}
-
-// orphaned returns the methods of an open listener that is no longer in the options.
-func (o *Options) orphaned(listener string) []string {
-	all := Names()
-	for _, url := range slices.Sorted(maps.Keys(o.Listeners)) {
-		names := o.methodsOf(url)
-		if p := port(url); p != "" && p == port(listener) {
-			return names
-		}
-		all = slices.DeleteFunc(all, func(n string) bool { return !slices.Contains(names, n) })
-	}
-	return all
-}
-
-// port returns the port of a listener's URL, or "" if it has no fixed one.
-func port(listener string) string {
-	u, err := url.Parse(listener)
-	if err != nil || u.Port() == "0" {
-		return ""
-	}
-	return u.Port()
 }
 
 // method returns a method of the next methods. It reuses the old one if its options are the same.

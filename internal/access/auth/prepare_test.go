@@ -98,36 +98,16 @@ func TestDeleteLastUser(t *testing.T) {
 	}
 }
 
-// TestListenerThatIsLeftOut checks that a removed listener, which stays open until a restart, admits no more clients
-// than the options allow.
+// TestListenerThatIsLeftOut checks that a removed listener does not inherit the methods of the others.
 func TestListenerThatIsLeftOut(t *testing.T) {
-	const old = "tcp://127.0.0.1:1883"
-	for what, x := range map[string]struct {
-		o                     Options
-		acceptAnonymous, user bool
-	}{
-		"nobody is asked":    {Options{Listeners: map[string][]string{"tcp://:1884": nil}}, true, true},
-		"asked everywhere":   {Options{Methods: []string{PasswordFile}, Listeners: map[string][]string{"tcp://:1884": nil}}, false, true},
-		"another address":    {Options{Listeners: map[string][]string{"tcp://:1883": {PasswordFile}, "tcp://:1884": nil}}, false, true},
-		"the others are one": {Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile}}}, false, true},
-		"the others differ": {
-			Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile}, "tcp://:1885": {Anonymous}}}, false, false,
-		},
-		"they agree on a way": {
-			Options{Listeners: map[string][]string{"tcp://:1884": {PasswordFile, Anonymous}, "tcp://:1885": {Anonymous}}}, true, false,
-		},
-	} {
-		g, _ := open(t, Options{Listeners: map[string][]string{old: nil}})
-		x.o.PasswordFile = users1
-		if err := g.Use(x.o); err != nil {
+	const old = "tcp://:1883"
+	for _, methods := range [][]string{nil, {Anonymous}} {
+		g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1, Listeners: map[string][]string{old: nil}})
+		if err := g.Use(Options{Methods: methods, Listeners: map[string][]string{"tcp://localhost:1883": nil}}); err != nil {
 			t.Fatal(err)
 		}
-		in := func(user, password string) bool {
-			return ask(g, &broker.AuthRequest{Client: &broker.Client{Username: user, Listener: old}, Password: []byte(password)}).
-				Code == packet.Success
-		}
-		if a, b := in("", ""), in("ada", "secret"); a != x.acceptAnonymous || b != x.user {
-			t.Errorf("%s: without a name %v, with a password %v", what, a, b)
+		if got := ask(g, &broker.AuthRequest{Client: &broker.Client{Listener: old}}).Code; got != packet.NotAuthorized {
+			t.Errorf("methods %v: got %v, want %v", methods, got, packet.NotAuthorized)
 		}
 	}
 }

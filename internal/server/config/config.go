@@ -25,7 +25,7 @@ type Config struct {
 	// all addresses of the machine are used; `localhost` is 127.0.0.1 and ::1. In the file an entry is a URL, or `url`
 	// with the listener's own settings, such as a section `tls`. A flag is repeated for each URL; in the environment,
 	// commas separate them. They replace the list in the file, which replaces the default.
-	Listeners []Listener `key:"listeners" name:"listen" reload:"restart"`
+	Listeners []Listener `key:"listeners" name:"listen"`
 	// Directory for sessions with their queues, and for retained messages. It is created with mode 0700. A relative
 	// path in the file, and the default, are relative to the file's folder; in the environment, in a flag, or without a
 	// file, to the working directory.
@@ -38,9 +38,9 @@ type Config struct {
 	// Loopback address (`127.0.0.1:6060`) that serves Go's profiles under /debug/pprof/. Empty: off.
 	Pprof string `key:"pprof" check:"pprof" reload:"restart"`
 
-	Access         Access         `section:"access"`                  // for listeners without a section of their own
-	Socket         broker.Socket  `section:"socket" reload:"restart"` // likewise
-	Authentication auth.Options   `section:"authentication"`          // with the sections jwt and auth_http
+	Access         Access         `section:"access"`         // for listeners without a section of their own
+	Socket         broker.Socket  `section:"socket"`         // likewise
+	Authentication auth.Options   `section:"authentication"` // with the sections jwt and auth_http
 	Authorization  Authorization  `section:"authorization"`
 	TLS            TLS            `section:"tls"` // for listeners without a section of their own
 	ACME           ACME           `section:"acme" reload:"restart"`
@@ -53,6 +53,13 @@ type Config struct {
 	Leaf           Leaf           `section:"leaf" reload:"restart"`
 	Tracing        Tracing        `section:"tracing" reload:"restart"`
 	Monitor        Monitor        `section:"monitor" reload:"restart"`
+
+	Source Source
+}
+
+// Source says where a configuration came from. It holds no settings.
+type Source struct {
+	EmptyFile string // the name of the file, if it has nothing but comments
 }
 
 // Retain holds the opposite of broker.RetainOptions.Disabled.

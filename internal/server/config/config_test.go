@@ -115,6 +115,7 @@ func TestKeysCoverConfig(t *testing.T) {
 	fields := leaves(reflect.ValueOf(&c).Elem())
 	for _, derived := range []string{
 		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
+		"Source.EmptyFile", "Source.Listeners",
 	} {
 		delete(fields, derived)
 	}
@@ -683,7 +684,8 @@ func TestTags(t *testing.T) {
 
 // diff compares configurations and their parts.
 func diff(want, got any) string {
-	return cmp.Diff(want, got, cmpopts.IgnoreUnexported(broker.Options{}), cmpopts.EquateComparable(netip.Prefix{}))
+	return cmp.Diff(want, got, cmpopts.IgnoreTypes(Source{}), cmpopts.IgnoreUnexported(broker.Options{}),
+		cmpopts.EquateComparable(netip.Prefix{}))
 }
 
 func networks(texts ...string) (all []netip.Prefix) {

@@ -10,7 +10,7 @@ import (
 type Access struct {
 	broker.Access
 	// Whether the user name replaces the client identifier. Clients without a user name are then refused.
-	UsernameAsClientID bool `key:"username_as_client_id" reload:"restart"`
+	UsernameAsClientID bool `key:"username_as_client_id"`
 }
 
 // TLS says how connections are encrypted, and which clients may make them. Paths are ready to open.

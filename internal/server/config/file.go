@@ -25,6 +25,7 @@ func (l *loader) readFile() {
 	}
 	root := l.document()
 	if root == nil {
+		l.cfg.Source.EmptyFile = l.file
 		return
 	}
 	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}})

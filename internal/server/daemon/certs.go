@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
@@ -16,8 +17,9 @@ import (
 
 // listenerCerts holds the certificates of one listener.
 type listenerCerts struct {
-	url string
-	set *certs.Set
+	url  string
+	set  *certs.Set
+	stop func() // ends the watching of its files; nil: not watched yet
 }
 
 // openCerts reads the certificates of the listeners and of the HTTP server.
@@ -39,7 +41,7 @@ func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all [
 	}
 	for _, l := range cfg.Listeners {
 		if l.TLS != nil {
-			all = append(all, listenerCerts{l.URL, open("listener "+l.URL, certOptions(l, issuer, log))})
+			all = append(all, listenerCerts{url: l.URL, set: open("listener "+l.URL, certOptions(l, issuer, log))})
 		}
 	}
 	if cfg.HTTP.Cert != "" {
@@ -111,52 +113,53 @@ func tlsVersions() map[string]uint16 {
 	return map[string]uint16{"1.2": tls.VersionTLS12, "1.3": tls.VersionTLS13}
 }
 
-// certSets returns the open certificates of each listener. An entry is nil if the listener had none at the start.
-func (d *daemon) certSets(c config.Config) []*certs.Set {
-	free := append([]listenerCerts(nil), d.certs...)
-	sets := make([]*certs.Set, len(c.Listeners))
+// addCertificates adds the certificates to the broker's listeners. all has an entry for each listener with TLS, in
+// their order.
+func addCertificates(ls []broker.Listener, c config.Config, all []listenerCerts) {
 	for i, l := range c.Listeners {
-		for j, s := range free {
-			if s.url == l.URL {
-				sets[i], free = s.set, append(free[:j], free[j+1:]...)
-				break
-			}
+		if l.TLS == nil {
+			continue
 		}
-	}
-	return sets
-}
-
-// addCertificates adds the certificates to the broker's listeners.
-func (d *daemon) addCertificates(ls []broker.Listener, c config.Config) {
-	for i, set := range d.certSets(c) {
-		switch l := c.Listeners[i]; {
-		case l.TLS == nil:
-		case set == nil: // a reload added the listener; it opens after a restart
-			ls[i].TLS = &tls.Config{}
-		default:
-			ls[i].TLS, ls[i].Identify, ls[i].CertificateEnd, ls[i].RevocationEnd = set.Config(), set.Identify, set.NotAfter, set.ListsEnd
-			ls[i].Trusts = set.Trusts // even without client certificates, because a reload may require them
-			ls[i].CertificateFault = func() bool { return set.Stats().Faulty }
-		}
+		set := all[0].set
+		all = all[1:]
+		ls[i].TLS, ls[i].Identify, ls[i].CertificateEnd, ls[i].RevocationEnd = set.Config(), set.Identify, set.NotAfter, set.ListsEnd
+		ls[i].Trusts = set.Trusts // even without client certificates, because a reload may require them
+		ls[i].CertificateFault = func() bool { return set.Stats().Faulty }
 	}
 }
 
-// prepareCerts reads the certificates of the open listeners, with the settings of a new configuration.
-func (d *daemon) prepareCerts(next config.Config) (all []*certs.Prepared, err error) {
+// prepareCerts reads the certificates of the listeners in a new configuration. A listener that stays keeps its set.
+// commit puts them into effect.
+func (d *daemon) prepareCerts(next config.Config) (all []listenerCerts, commit func(), err error) {
 	var faults fault.Faults
-	for i, set := range d.certSets(next) {
-		l := next.Listeners[i]
-		if set == nil || issued(l) && d.issuer == nil { // ACME starts only after a restart
+	var prepared []*certs.Prepared
+	unused := slices.Clone(d.certs)
+	for _, l := range next.Listeners {
+		if l.TLS == nil {
 			continue
 		}
-		p, err := set.Prepare(certOptions(l, d.issuer, d.log))
-		if err != nil {
-			faults = append(faults, certFaults("listener "+l.URL, err)...)
-			continue
+		s, o := listenerCerts{url: l.URL}, certOptions(l, d.issuer, d.log)
+		if i := slices.IndexFunc(unused, func(x listenerCerts) bool { return x.url == l.URL }); i < 0 {
+			s.set, err = certs.Open(o)
+		} else {
+			var p *certs.Prepared
+			s = unused[i]
+			unused = slices.Delete(unused, i, i+1)
+			p, err = s.set.Prepare(o)
+			prepared = append(prepared, p)
 		}
-		all = append(all, p)
+		all, faults = append(all, s), append(faults, certFaults("listener "+l.URL, err)...)
 	}
-	return all, faults.Err()
+	return all, func() {
+		for _, s := range unused {
+			s.stop()
+		}
+		for _, p := range prepared {
+			p.Commit()
+		}
+		d.certs = all
+		d.watchNewCerts()
+	}, faults.Err()
 }
 
 // refreshCerts reloads the changed certificates of each listener separately.
@@ -173,13 +176,25 @@ func (d *daemon) refreshCerts() error {
 
 // watchCerts reads certificates again when their files change.
 func (d *daemon) watchCerts() (stop func(), err error) {
-	var watch []func(context.Context)
-	for _, s := range d.certs {
-		s.set.OnTrust(d.broker.RevalidateClients)
-		watch = append(watch, s.set.Watch)
-	}
+	d.watchNewCerts()
+	stopWeb := func() {}
 	if d.web != nil {
-		watch = append(watch, d.web.Watch)
+		stopWeb = background.Start(context.Background(), d.web.Watch)
 	}
-	return background.Start(context.Background(), watch...), nil
+	return func() {
+		stopWeb()
+		for _, s := range d.certs {
+			s.stop()
+		}
+	}, nil
+}
+
+// watchNewCerts watches the files of the listeners' certificates that are not watched yet.
+func (d *daemon) watchNewCerts() {
+	for i, s := range d.certs {
+		if s.stop == nil {
+			s.set.OnTrust(d.broker.RevalidateClients)
+			d.certs[i].stop = background.Start(context.Background(), s.set.Watch)
+		}
+	}
 }

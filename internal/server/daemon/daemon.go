@@ -240,7 +240,7 @@ func (d *daemon) options(c config.Config) broker.Options {
 		o.Authorizer = d.rules
 	}
 	o.Version = "myelin version " + d.version
-	d.addCertificates(o.Listeners, c)
+	addCertificates(o.Listeners, c, d.certs)
 	return o
 }
 

@@ -45,8 +45,8 @@ func TestEveryKeyHasAnEffect(t *testing.T) {
 // key's tag says.
 func TestReloadAccountsForEveryKey(t *testing.T) {
 	for _, k := range config.Keys() {
-		if isOwn(k) {
-			continue
+		if isOwn(k) || k.Name == "listeners" || k.Name == "access.username_as_client_id" || strings.HasPrefix(k.Name, "socket.") {
+			continue // SetListeners applies the latter, see TestListenersObeyTheFile
 		}
 		before, after := config.Default(), changed(t, k)
 		switch before.Data = t.TempDir(); k.Name {

@@ -11,8 +11,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
-	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -49,9 +49,11 @@ func (d *daemon) reloadOnSignal(ctx context.Context) {
 type update struct {
 	next          config.Config
 	authenticator *auth.Prepared
-	certs         []*certs.Prepared
+	listeners     []broker.Listener
+	certs         func()          // puts the listeners' certificates into effect
 	rules         func()          // puts the access rules into effect
 	monitor       *monitor.Config // nil: the monitor stays as it is
+	fixed         []string        // after commit: the broker's options that need a restart
 }
 
 // reload reads the configuration again, with the files that it names. All of it takes effect, or nothing.
@@ -62,15 +64,21 @@ func (d *daemon) reload() {
 		return
 	}
 	u, err := d.prepare(next)
+	if err == nil {
+		err = ListenHint(d.broker.SetListeners(u.listeners, func() { d.commit(u) }), "`listeners`")
+	}
 	if err != nil {
 		d.reject(err, d.authenticator.AllowsEveryone() && usesMethod(next, auth.Names()...))
 		return
 	}
-	d.commit(u)
+	d.report(u)
 }
 
 // prepare reads and checks everything, as the start and `myelin config check` do. Nothing changes.
 func (d *daemon) prepare(next config.Config) (u *update, err error) {
+	if err := d.checkChange(next); err != nil {
+		return nil, err
+	}
 	if err := Check(next, d.env, io.Discard); err != nil {
 		return nil, err
 	}
@@ -81,7 +89,11 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	if o, faults[0] = authOptions(next); faults[0] == nil {
 		u.authenticator, faults[0] = d.authenticator.Prepare(o)
 	}
-	u.certs, faults[1] = d.prepareCerts(next)
+	var sets []listenerCerts
+	if sets, u.certs, faults[1] = d.prepareCerts(next); faults[1] == nil {
+		u.listeners = options(next).Listeners
+		addCertificates(u.listeners, next, sets)
+	}
 	u.rules, faults[2] = d.readRules(next)
 	if file := d.started.Monitor.Config; file != "" && file == next.Monitor.Config {
 		u.monitor, faults[3] = d.monitoring.Read()
@@ -89,30 +101,54 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 	return u, errors.Join(faults[:]...)
 }
 
+// checkChange refuses a configuration that cannot replace the one in effect, although a start might accept it.
+func (d *daemon) checkChange(next config.Config) error {
+	now := d.current.Load()
+	if file := next.Source.EmptyFile; file != "" && now.Source.EmptyFile == "" { // probably truncated
+		return fault.Faults{{Where: file, What: "the file has no settings", Hint: "restore it, or write `{}` to return to the defaults"}}
+	}
+	const restart = "restart the broker to apply this configuration"
+	for _, l := range next.Listeners {
+		has := func(x config.Listener) bool { return x.URL == l.URL && x.Systemd == l.Systemd }
+		known := slices.ContainsFunc(now.Listeners, func(x config.Listener) bool { return x.URL == l.URL })
+		switch {
+		case (known || l.Systemd != "") && !slices.ContainsFunc(now.Listeners, has):
+			return fault.New("listener "+l.URL+": systemd passes its sockets only at the start", restart)
+		case issued(l) && d.issuer == nil:
+			return fault.New("listener "+l.URL+": ACME was not running before", restart)
+		}
+	}
+	sameURL := func(a, b config.Listener) bool { return a.URL == b.URL }
+	if m := d.started.Monitor; m.Self && m.Config == "" && !slices.EqualFunc(now.Listeners, next.Listeners, sameURL) {
+		return fault.New("listeners: monitor.self probes the listeners of the start, and they have changed", restart)
+	}
+	return nil
+}
+
 // commit puts a configuration into effect. Nothing in it can fail.
 func (d *daemon) commit(u *update) {
-	for _, c := range u.certs {
-		c.Commit()
-	}
+	u.certs()
 	if d.web != nil {
 		_ = d.web.Reload() // it logs its own errors; other file names need a restart
 	}
 	u.rules()
 	u.authenticator.Commit()
-	_, fixed, err := d.broker.Reload(d.options(u.next))
-	if err != nil { // Check has validated them
+	var err error
+	if _, u.fixed, err = d.broker.Reload(d.options(u.next)); err != nil { // Check has validated them
 		d.log.Error("the broker refuses its new options", "err", err)
 	}
-	// Clients may have connected between two of these steps.
-	d.broker.RevalidateClients()
-	d.broker.Reauthorize()
+	d.broker.Reauthorize() // clients may have connected between two of these steps; SetListeners revalidates them
 	d.level.Set(Levels()[u.next.Log.Level])
 	if u.monitor != nil {
 		d.monitoring.replace(u.monitor)
 	}
+}
+
+// report records and logs a configuration that has taken effect.
+func (d *daemon) report(u *update) {
 	var live, later []string
 	for _, k := range config.Keys() {
-		if k.NeedsRestart || k.Name == "shared.strategy" && slices.Contains(fixed, "shared") { // fixed only in a cluster
+		if k.NeedsRestart || k.Name == "shared.strategy" && slices.Contains(u.fixed, "shared") { // fixed only in a cluster
 			later = append(later, k.Name)
 		} else {
 			live = append(live, k.Name)

@@ -1,0 +1,148 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"path/filepath"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
+)
+
+var errListenerClosed = errors.New("the listener is closed")
+
+// SetListeners replaces the listeners of a broker that is being served. A listener stays open, with its clients, if
+// next has one with the same URL, Socket and UsernameAsClientID; Reload changes its Access. The other listeners are
+// closed and their clients disconnected, and the rest of next is opened.
+//
+// It calls apply once nothing can fail, at a moment when neither the listeners that close nor those that open accept
+// clients. So apply can replace the rules of the former by those of the latter. After an error apply is not called,
+// and the listeners are as before, unless the error also says that one could not be opened again. A listener with a
+// socket in Open cannot be closed. Do not call SetListeners at the same time as itself, Listen or Reload.
+func (b *Broker) SetListeners(next []Listener, apply func()) error {
+	c, err := b.planListeners(next)
+	if err != nil {
+		return err
+	}
+	if err := c.openSockets(); err != nil {
+		return errors.Join(err, c.undo())
+	}
+	for _, ln := range c.closing {
+		b.retire(ln)
+	}
+	b.mu.Lock()
+	b.listeners = c.all
+	b.mu.Unlock()
+	o := *b.options()
+	o.Listeners = slices.Clone(next)
+	b.opts.Store(&o)
+	apply()
+	b.RevalidateClients()
+	for _, ln := range c.opened {
+		stateOf(ln).closed.Store(false)
+		b.logListening(ln)
+	}
+	return nil
+}
+
+// listenerChange is a call of SetListeners.
+type listenerChange struct {
+	b       *Broker
+	next    []Listener
+	all     []*transport.Listener // of next; nil: not open yet
+	closing []*transport.Listener // not in next
+	yielded []*transport.Listener // those of closing whose socket was closed early, because a new listener needs the port
+	opened  []*transport.Listener
+}
+
+// planListeners pairs the open listeners with those of next, in their order.
+func (b *Broker) planListeners(next []Listener) (*listenerChange, error) {
+	b.mu.Lock()
+	c := &listenerChange{b: b, next: next, all: make([]*transport.Listener, len(next)), closing: slices.Clone(b.listeners)}
+	b.mu.Unlock()
+	for i, l := range next {
+		k := slices.IndexFunc(c.closing, func(ln *transport.Listener) bool {
+			return stateOf(ln).same(l) && stateOf(ln).onlyIPv4 == ipv6PortTaken(l, next)
+		})
+		if k >= 0 {
+			c.all[i] = c.closing[k]
+			c.closing = slices.Delete(c.closing, k, k+1)
+		}
+	}
+	for _, ln := range c.closing {
+		if stateOf(ln).Open != nil {
+			return nil, fmt.Errorf("listener %s was given an open socket, and changes only with a restart", ln.URL())
+		}
+	}
+	return c, nil
+}
+
+// openSockets opens the new listeners. They refuse clients for now.
+func (c *listenerChange) openSockets() error {
+	for i, l := range c.next {
+		if c.all[i] != nil {
+			continue
+		}
+		for _, ln := range c.closing {
+			if portOf(address(ln)) == portOf(l.URL) && !slices.Contains(c.yielded, ln) {
+				_ = ln.Close() // if the socket is still there, the new one fails
+				c.yielded = append(c.yielded, ln)
+			}
+		}
+		s := &listenerState{Listener: l, onlyIPv4: ipv6PortTaken(l, c.next)}
+		s.closed.Store(true)
+		ln, err := c.b.openListener(s, l.Access)
+		if err != nil {
+			return err
+		}
+		c.all[i], c.opened = ln, append(c.opened, ln)
+	}
+	return nil
+}
+
+// undo closes the new listeners, and opens the sockets again that had to make room. Their clients are still connected.
+func (c *listenerChange) undo() (faults error) {
+	b := c.b
+	for _, ln := range c.opened {
+		_ = ln.Close() // it has accepted nobody
+	}
+	for _, old := range c.yielded {
+		s := stateOf(old)
+		ln, err := b.openListener(s, Access(old.Access()))
+		if err != nil {
+			b.retire(old)
+			b.RevalidateClients()
+			faults = errors.Join(faults, fmt.Errorf("open the previous listener again: %w", err))
+			continue
+		}
+		b.mu.Lock()
+		b.listeners[slices.Index(b.listeners, old)], s.former = ln, append(s.former, old)
+		b.mu.Unlock()
+	}
+	return faults
+}
+
+// retire closes a listener for good. The next call of RevalidateClients disconnects its clients.
+func (b *Broker) retire(ln *transport.Listener) {
+	s := stateOf(ln)
+	s.closed.Store(true)
+	_ = ln.Close() // it refuses clients in any case
+	b.mu.Lock()
+	b.listeners = slices.DeleteFunc(b.listeners, func(x *transport.Listener) bool { return x == ln })
+	b.retired = append(b.retired, &s.traffic)
+	b.mu.Unlock()
+	b.log.Info("no longer listening", "url", address(ln))
+}
+
+// portOf returns the port in a listener's URL, or the path of a Unix socket.
+func portOf(listener string) string {
+	u, err := url.Parse(listener)
+	switch {
+	case err != nil:
+		return ""
+	case u.Scheme == "unix":
+		return filepath.Clean(u.Host + u.Path)
+	}
+	return u.Port()
+}

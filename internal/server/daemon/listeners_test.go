@@ -1,0 +1,222 @@
+package daemon
+
+import (
+	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// door is a listener of a random configuration. The zero value means that there is none.
+type door struct {
+	open   bool
+	method string      // its own; "": the general one
+	mode   fs.FileMode // of a Unix socket
+	certs  string      // client_certs of a TLS listener
+}
+
+// doors is a random configuration: two Unix sockets and a TLS listener.
+type doors struct {
+	general string // method; "": none
+	at      [3]door
+}
+
+const tlsDoor = 2
+
+func randomDoors(r *rand.Rand) (d doors) {
+	pick := func(words ...string) string { return words[r.IntN(len(words))] }
+	d.general = pick("", "password_file")
+	for i := range d.at {
+		if r.IntN(3) == 0 {
+			continue
+		}
+		d.at[i] = door{open: true, method: pick("", "", "password_file", "anonymous")}
+		if i == tlsDoor {
+			d.at[i].certs = pick("none", "required")
+		} else {
+			d.at[i].mode = []fs.FileMode{0o600, 0o660}[r.IntN(2)]
+		}
+	}
+	return d
+}
+
+// admits reports whether a listener accepts a user, who has no certificate. Only ada is in the password file.
+func (d doors) admits(i int, user string) bool {
+	method := d.at[i].method
+	if method == "" {
+		method = d.general
+	}
+	switch {
+	case !d.at[i].open || d.at[i].certs == "required":
+		return false
+	case method == "password_file":
+		return user == "ada"
+	}
+	return user == "" || method+d.at[0].method+d.at[1].method+d.at[2].method == ""
+}
+
+// file returns the configuration file. The listener last is appended to the others.
+func (d doors) file(r *reloading, urls [3]string, last string) string {
+	text := "durability: memory\nhttp: {listen: off}\n" + r.tls + "listeners:\n"
+	for i, x := range d.at {
+		if !x.open {
+			continue
+		}
+		text += "  - url: " + urls[i] + "\n"
+		if x.method != "" {
+			text += "    authentication: [" + x.method + "]\n"
+		}
+		if x.mode != 0 {
+			text += fmt.Sprintf("    socket: {mode: '%04o'}\n", x.mode)
+		}
+		if x.certs == "required" {
+			text += "    tls: {client_certs: required, client_ca: ca.crt}\n"
+		}
+	}
+	text += "  - url: " + last + "\n"
+	switch {
+	case d.general != "":
+		text += "authentication: {methods: [password_file], password_file: users}\n"
+	case strings.Contains(text, "password_file"):
+		text += "authentication: {password_file: users}\n"
+	}
+	return text
+}
+
+// TestListenersObeyTheFile reloads one random configuration after the other. Some are empty, or have a listener that
+// cannot be opened. After each reload the sockets and the connected clients must be those of the file in force.
+func TestListenersObeyTheFile(t *testing.T) {
+	r := startReloading(t, "")
+	r.users("users", "ada")
+	dir, err := os.MkdirTemp("", "m") // short enough for sockets
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	conf, err := client.LoadTLS(client.TLSFiles{CAs: []string{r.path("ca.crt")}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	urls := [3]string{"unix://" + filepath.Join(dir, "a"), "unix://" + filepath.Join(dir, "b"), "tls://localhost:0"}
+	addresses := urls
+	type visit struct {
+		door int
+		user string
+	}
+	connected := map[visit]*client.Client{}
+	defer func() {
+		for _, c := range connected {
+			c.Close()
+		}
+	}()
+	var now doors
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 40 {
+		before, next, want := now, randomDoors(random), "not reloaded"
+		text := next.file(r, urls, "tcp://127.0.0.1:0")
+		switch n := random.IntN(8); {
+		case n == 0:
+			text = "# nothing\n"
+		case n < 3:
+			text = next.file(r, urls, "unix://"+filepath.Join(dir, "missing", "c"))
+		default:
+			now, want = next, "reloaded"
+		}
+		r.write("myelin.yaml", text)
+		if got := r.hangUp(`msg="configuration (reloaded|not reloaded)"`); got != want {
+			t.Fatalf("got %s, want %s:\n%s\n%s", got, want, text, r.log.String()[r.seen:])
+		}
+		if now.at[tlsDoor].open && !before.at[tlsDoor].open {
+			addresses[tlsDoor] = r.log.awaitAfter(t, r.seen, `msg=listening url=(tls://\S+)`)
+		}
+		for v, c := range connected {
+			if now == before {
+				if _, err := c.Publish(r.ctx, &client.Message{Topic: "a", QoS: 1}); err != nil {
+					t.Fatalf("%+v is disconnected by a reload that changes nothing: %v\n%s", v, err, text)
+				}
+				continue
+			}
+			if !now.admits(v.door, v.user) || now.at[v.door].mode != before.at[v.door].mode {
+				select {
+				case <-c.Done():
+				case <-r.ctx.Done():
+					t.Fatalf("from %+v to %+v: %+v stays connected", before, now, v)
+				}
+			}
+			c.Close()
+			delete(connected, v)
+		}
+		for i, x := range now.at {
+			if i == tlsDoor && !x.open {
+				continue // another program may have its port now
+			}
+			var mode fs.FileMode
+			if info, err := os.Stat(strings.TrimPrefix(urls[i], "unix://")); err == nil {
+				mode = info.Mode().Perm()
+			}
+			if mode != x.mode {
+				t.Fatalf("from %+v to %+v: socket %d has the mode %o, want %o", before, now, i, mode, x.mode)
+			}
+			for _, user := range []string{"", "ada", "eve"} {
+				o := client.Options{NoReconnect: true, Username: user}
+				if user != "" {
+					o.Password = []byte("secret")
+				}
+				if i == tlsDoor {
+					o.TLS = conf
+				}
+				c, err := client.Dial(r.ctx, addresses[i], o)
+				if err == nil && connected[visit{i, user}] == nil {
+					connected[visit{i, user}] = c
+				} else if err == nil {
+					c.Close()
+				}
+				if want := now.admits(i, user); (err == nil) != want {
+					t.Fatalf("from %+v to %+v: listener %d answers %q with %v, want admitted: %t", before, now, i, user, err, want)
+				}
+			}
+		}
+	}
+}
+
+// TestChangesThatNeedARestart checks which valid configurations a reload refuses.
+func TestChangesThatNeedARestart(t *testing.T) {
+	const one = "listeners: ['tcp://localhost:1']\n"
+	for _, x := range []struct{ from, to, want string }{
+		{one, "", "the file has no settings"},
+		{one, "{}", ""},
+		{"", "# still empty", ""},
+		{one, "listeners: [{url: 'tcp://localhost:1', systemd: a}]", "systemd passes"},
+		{one, "listeners: [{url: 'tcp://localhost:2', systemd: a}]", "systemd passes"},
+		{"listeners: [{url: 'tcp://localhost:1', systemd: a}]", one, "systemd passes"},
+		{one, "listeners: ['tls://localhost:1']\nacme: {domains: mqtt.example.org}", "ACME"},
+		{one + "monitor: {self: true}", "monitor: {self: true}", "monitor.self"},
+		{one + "monitor: {self: true}", one + "monitor: {self: true}", ""},
+	} {
+		d := &daemon{started: loadText(t, x.from)}
+		d.current.Store(&d.started)
+		if got := fault.Of(d.checkChange(loadText(t, x.to))).Error(); !strings.Contains(got, x.want) || x.want == "" && got != "" {
+			t.Errorf("from %q to %q: got %q, want %q", x.from, x.to, got, x.want)
+		}
+	}
+}
+
+func loadText(t *testing.T, text string) config.Config {
+	t.Helper()
+	file := filepath.Join(t.TempDir(), "m.yaml")
+	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c, faults := config.Load(file, nil, nil)
+	if len(faults) > 0 {
+		t.Fatal(faults)
+	}
+	return c
+}
