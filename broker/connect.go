@@ -107,7 +107,7 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 		c.flags |= flagNoProblemInfo
 	}
 	u.revalidations = c.b.revalidations.Load()
-	code, text := c.identify(u)
+	code, text := c.identify(t, u)
 	if code == packet.Success {
 		code, text = c.checkConnect(t, u)
 	}
@@ -129,10 +129,13 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 }
 
 // identify determines the client identifier and the user name, from the client's certificate if the listener says so.
-func (c *conn) identify(u *pendingConnect) (packet.Reason, string) {
+func (c *conn) identify(t *worker, u *pendingConnect) (packet.Reason, string) {
 	u.id = u.ClientID
 	if err := c.checkTrust(); err != nil { // the TLS handshake may be some time ago
 		return packet.NotAuthorized, err.Error()
+	}
+	if end := certificateEnd(c.io.TLS()); !end.IsZero() && !end.After(c.b.wall(t.nowNano)) {
+		return packet.NotAuthorized, "the client's certificate has expired"
 	}
 	l := stateOf(c.io.Listener())
 	if l.closed.Load() {

@@ -175,7 +175,7 @@ func (c *conn) goOnline(t *worker) error {
 	if u.Username != "" || u.grant != nil || u.proof != nil {
 		c.client.Store(c.describe())
 	}
-	c.endsAt(t, u.credentialsEnd)
+	c.endsAt(t, c.accessEnd(u.credentialsEnd))
 	c.revalidateIfMissed(u)
 	c.connect = nil
 	t.recycle(u)

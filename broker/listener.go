@@ -25,7 +25,8 @@ type Listener struct {
 	// Socket sets the permissions of a Unix socket.
 	Socket Socket
 	// TLS is required for tls and wss, and not allowed for others. Use its GetConfigForClient to replace certificates
-	// while the broker runs.
+	// while the broker runs. A client with a verified certificate is disconnected when that expires, with reason code
+	// 0xA0.
 	TLS *tls.Config
 	// Identify returns the identity that the certificate of a client stands for, before the Authenticator is asked. A
 	// user name replaces the one in the CONNECT. A client identifier is assigned to clients that send none; a client

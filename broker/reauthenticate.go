@@ -1,6 +1,9 @@
 package broker
 
 import (
+	"crypto/tls"
+	"crypto/x509"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -12,6 +15,30 @@ type authState struct {
 	state  any    // AuthAnswer.State
 	timer  *time.Timer
 	ends   time.Time // when the credentials expire, by the wall clock; zero: never
+}
+
+// accessEnd returns when the connection has to end: when the client's credentials expire, or its certificate if that
+// is earlier. The zero time means never.
+func (c *conn) accessEnd(credentials time.Time) time.Time {
+	if end := certificateEnd(c.io.TLS()); credentials.IsZero() || !end.IsZero() && end.Before(credentials) {
+		return end
+	}
+	return credentials
+}
+
+// certificateEnd returns when the last verified chain of a client's certificate expires, or the zero time if there is
+// none. A chain expires with the first of its certificates.
+func certificateEnd(cs *tls.ConnectionState) (last time.Time) {
+	if cs == nil {
+		return last
+	}
+	for _, chain := range cs.VerifiedChains {
+		first := slices.MinFunc(chain, func(a, b *x509.Certificate) int { return a.NotAfter.Compare(b.NotAfter) })
+		if first.NotAfter.After(last) {
+			last = first.NotAfter
+		}
+	}
+	return last
 }
 
 // endsAt sets when the credentials expire.
@@ -110,7 +137,7 @@ func (c *conn) reauthenticated(t *worker) error {
 		who.Username, who.FromCertificate = a.Username, who.FromCertificate && a.Username == who.Username
 	}
 	c.client.Store(&who)
-	c.endsAt(t, a.Expires)
+	c.endsAt(t, c.accessEnd(a.Expires))
 	c.revalidateIfMissed(c.connect)
 	c.connect = nil
 	c.sendAuth(t, packet.Success, a)
