@@ -65,7 +65,7 @@ const watch = connect((message) => {
     if (!message.lost) open() // a view that did not load
   } else {
     answers.set(message.answer.path, message.answer)
-    if (message.answer.status === 401) return void logOut()
+    if (message.answer.status === 401) return void forgetLogin()
   }
   schedule()
 })
@@ -348,7 +348,18 @@ async function logInWith(form) {
   await meet()
 }
 
-function logOut() {
+/** Ends the session at the server. An API token stays valid, and is only forgotten. */
+async function logOut() {
+  try {
+    if (token.get().startsWith('session_')) await send('DELETE', '/session')
+  } catch (error) {
+    const failure = /** @type {Problem} */ (error)
+    if (failure.status !== 401) refused = `Only this browser has forgotten the login: ${explain(failure)}`
+  }
+  forgetLogin()
+}
+
+function forgetLogin() {
   token.set('')
   visitor = undefined
   answers.clear()
@@ -369,7 +380,7 @@ async function meet() {
       return meet()
     }
     refused = token.get().startsWith('session_')
-      ? 'You were logged out: the session has expired.'
+      ? 'You were logged out: the session has ended.'
       : 'There is no such token. Was it removed?'
     token.set('')
     visitor = await send('GET', '/session').catch(() => ({

@@ -151,7 +151,9 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 			})
 			return
 		}
-		permit(need, h).ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), callerKey{}, who)))
+		ctx, done := s.logins.during(context.WithValue(r.Context(), callerKey{}, who), given)
+		defer done()
+		permit(need, h).ServeHTTP(w, r.WithContext(ctx))
 	})
 }
 

@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,7 +23,7 @@ import (
 
 // A login lets a browser in without a token of its own. `myelin ctl open` creates a code through the control socket
 // and prints a link with it. The page exchanges the code for a signed session, which survives a restart of the
-// program. To end all sessions, remove the file with the key and restart.
+// program. So does its end, see logout.go. To end all sessions, remove the file with the key and restart.
 const (
 	codeTime    = 10 * time.Minute
 	sessionTime = 30 * 24 * time.Hour
@@ -31,6 +32,7 @@ const (
 
 // session is what a browser sends as its token: this as JSON, and its signature.
 type session struct {
+	ID      string    `json:"id,omitempty"` // tells apart the logins of one second
 	Name    string    `json:"name"`
 	Role    string    `json:"role"`
 	Expires time.Time `json:"expires"`
@@ -45,7 +47,12 @@ type logins struct {
 	mu    sync.Mutex
 	key   []byte // nil: not read yet
 	codes []loginCode
+	ended map[signature]time.Time           // sessions that were logged out, with their expiry; read with the key
+	inUse map[*context.CancelFunc]signature // the running requests of sessions
 }
+
+// signature identifies a session.
+type signature = [sha256.Size]byte
 
 type loginCode struct {
 	hash    [sha256.Size]byte
@@ -73,7 +80,7 @@ func (l *logins) use(code string, now time.Time) (session, bool) {
 	for i, c := range l.codes {
 		if c.hash == hash {
 			l.codes = slices.Delete(l.codes, i, i+1)
-			c.session.Expires = now.Add(sessionTime).Truncate(time.Second)
+			c.session.ID, c.session.Expires = rand.Text(), now.Add(sessionTime).Truncate(time.Second)
 			return c.session, now.Before(c.expires)
 		}
 	}
@@ -93,23 +100,32 @@ func (l *logins) sign(s session) (string, error) {
 	return sessionPrefix + encode(text) + "." + encode(sum), nil
 }
 
-// open returns the caller of a session. It returns false if the session has expired or was not signed here.
+// open returns the caller of a session. It returns false if the session has expired, was logged out, or was not signed
+// here.
 func (l *logins) open(token string, now time.Time) (caller, bool) {
-	body, signature, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
-	text, wrong := base64.RawURLEncoding.DecodeString(body)
-	sum, err := base64.RawURLEncoding.DecodeString(signature)
-	if wrong != nil || err != nil || !strings.HasPrefix(token, sessionPrefix) {
-		return caller{}, false
-	}
-	if want, err := l.sum(text); err != nil || !hmac.Equal(sum, want) {
-		return caller{}, false
-	}
-	var s session
-	if json.Unmarshal(text, &s) != nil || !now.Before(s.Expires) {
+	s, id, ok := l.verify(token)
+	l.mu.Lock()
+	_, ended := l.ended[id]
+	l.mu.Unlock()
+	if !ok || ended || !now.Before(s.Expires) {
 		return caller{}, false
 	}
 	role, err := ParseRole(s.Role)
 	return caller{s.Name, role}, err == nil
+}
+
+// verify returns the session in a token, if it was signed here.
+func (l *logins) verify(token string) (s session, id signature, ok bool) {
+	body, signed, _ := strings.Cut(strings.TrimPrefix(token, sessionPrefix), ".")
+	text, wrong := base64.RawURLEncoding.DecodeString(body)
+	sum, err := base64.RawURLEncoding.DecodeString(signed)
+	if wrong != nil || err != nil || !strings.HasPrefix(token, sessionPrefix) {
+		return s, id, false
+	}
+	if want, err := l.sum(text); err != nil || !hmac.Equal(sum, want) || json.Unmarshal(text, &s) != nil {
+		return s, id, false
+	}
+	return s, signature(sum), true
 }
 
 func encode(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
@@ -119,36 +135,58 @@ func (l *logins) sum(text []byte) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.key == nil {
-		key, err := readKey(l.file)
-		if err != nil {
+		if err := l.load(); err != nil {
 			return nil, fmt.Errorf("read the key that signs logins: %w", err)
 		}
-		l.key = key
 	}
 	h := hmac.New(sha256.New, l.key)
 	h.Write(text)
 	return h.Sum(nil), nil
 }
 
-const keyBytes = 32
+// The file holds the key, followed by a record for each session that was logged out: its signature, and its expiry in
+// Unix seconds.
+const (
+	keyBytes    = 32
+	recordBytes = sha256.Size + 8
+)
 
-func readKey(file string) ([]byte, error) {
-	if file != "" {
-		key, err := os.ReadFile(file)
-		if err == nil && len(key) == keyBytes {
-			return key, nil
+// load reads the file. If it is missing or damaged, a new key ends all sessions. The caller holds mu.
+func (l *logins) load() error {
+	l.ended = map[signature]time.Time{}
+	if l.file != "" {
+		b, err := os.ReadFile(l.file)
+		if err == nil && len(b)%recordBytes == keyBytes {
+			l.key = b[:keyBytes]
+			for r := range slices.Chunk(b[keyBytes:], recordBytes) {
+				l.ended[signature(r)] = time.Unix(int64(binary.BigEndian.Uint64(r[sha256.Size:])), 0)
+			}
+			return nil
 		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
+			return err
 		}
 	}
 	key := make([]byte, keyBytes)
 	rand.Read(key) // it never fails
-	if file == "" {
-		return key, nil
+	err := l.save(key)
+	if err == nil {
+		l.key = key
 	}
-	return key, atomicfile.Replace(file, func(f *os.File) error {
-		_, err := f.Write(key)
+	return err
+}
+
+// save writes the file. The caller holds mu.
+func (l *logins) save(key []byte) error {
+	if l.file == "" {
+		return nil
+	}
+	b := slices.Clone(key)
+	for id, expires := range l.ended {
+		b = binary.BigEndian.AppendUint64(append(b, id[:]...), uint64(expires.Unix()))
+	}
+	return atomicfile.Replace(l.file, func(f *os.File) error {
+		_, err := f.Write(b)
 		return err
 	})
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"io"
 	"net/http"
@@ -72,6 +73,82 @@ func TestLoginLink(t *testing.T) {
 	changed[len(changed)-3] ^= 1
 	if got := request(t, "GET", base+"/stats", string(changed), "", nil); got != http.StatusUnauthorized {
 		t.Errorf("a changed session: %d", got)
+	}
+}
+
+// TestLogOut checks that a logout ends a session with its stream, and no other session.
+func TestLogOut(t *testing.T) {
+	w := newWorld(t)
+	base := "http://" + w.url + Prefix
+	var mine, other Login
+	for _, login := range []*Login{&mine, &other} {
+		_, code, _ := strings.Cut(must[LoginLink](w, "open", nil).URL, "#code=")
+		request(t, "POST", base+"/session", "", `{"code":"`+code+`"}`, login)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/stream?watch=/stats", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Header.Set("Authorization", "Bearer "+mine.Token)
+	events, err := http.DefaultClient.Do(r)
+	if err != nil || events.StatusCode != http.StatusOK {
+		t.Fatal(events, err)
+	}
+	defer events.Body.Close() //nolint:errcheck // it was only read
+	for _, x := range []struct {
+		method, path, token string
+		want                int
+	}{
+		{"DELETE", "/session", "", http.StatusBadRequest},
+		{"DELETE", "/session", mine.Token, http.StatusOK},
+		{"GET", "/stats", mine.Token, http.StatusUnauthorized},
+		{"GET", "/stats", other.Token, http.StatusOK},
+	} {
+		if got := request(t, x.method, base+x.path, x.token, "", nil); got != x.want {
+			t.Errorf("%+v: got %d", x, got)
+		}
+	}
+	if _, err := io.Copy(io.Discard, events.Body); err != nil {
+		t.Errorf("the stream has not ended: %v", err)
+	}
+}
+
+// TestLogOutIsStored checks that a logout survives a restart, and is forgotten when its session has expired.
+func TestLogOutIsStored(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0)
+	l := &logins{file: filepath.Join(t.TempDir(), "login.key")}
+	logIn := func(now time.Time) string {
+		s, _ := l.use(l.newCode(caller{"owner", Admin}, now), now)
+		token, err := l.sign(s)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return token
+	}
+	logOut := func(token string, now time.Time) error {
+		s, id, _ := l.verify(token)
+		return l.end(s, id, now)
+	}
+	ended, other := logIn(now), logIn(now)
+	if err := logOut(ended, now); err != nil {
+		t.Fatal(err)
+	}
+	l = &logins{file: l.file}
+	for token, want := range map[string]bool{ended: false, ended + "\n": false, other: true} { // base64 skips line breaks
+		if _, got := l.open(token, now); got != want {
+			t.Errorf("after a restart %q is valid: %t, want %t", token, got, want)
+		}
+	}
+	later := now.Add(2 * sessionTime)
+	last := logIn(later)
+	l.file = filepath.Join(l.file, "not a folder")
+	if err := logOut(last, later); err == nil || len(l.ended) != 1 {
+		t.Errorf("got %v and %d ended sessions, want an error and 1", err, len(l.ended))
+	}
+	if _, ok := l.open(last, later); ok {
+		t.Error("a session stays valid if its end cannot be stored")
 	}
 }
 

@@ -15,6 +15,7 @@ func brokerOperations() []Operation {
 	return []Operation{
 		op("whoami", get, "/session", Open, "Show who is asking, and whether this program is healthy.", whoami),
 		op("log-in", post, "/session", Open, "Exchange the code of a link from open for a session.", logIn),
+		op("log-out", del, "/session", Open, "End the session that sends this request, with its streams.", logOut),
 		op("open", post, "/session/link", Admin,
 			"Create a link to the web page that logs you in. It works once, for 10 minutes.", openPage),
 		op("stream", get, "/stream", Read,
