@@ -51,6 +51,9 @@ func checkCommand(p Process) *cobra.Command {
 			for _, f := range auth.BadLines(cfg.Authentication.PasswordFile) {
 				fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: %v; this user may not connect\n", f)
 			}
+			for _, f := range daemon.Warnings(cfg) {
+				fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: %v\nmyelin: hint: %s\n", f, f.Hint)
+			}
 			what := cmp.Or(s.file, "no file given; defaults and environment")
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s: ok\nchecked as the user %s\n", what, readable.Who())
 			return err

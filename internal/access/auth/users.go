@@ -186,6 +186,15 @@ func BadLines(file string) fault.Faults {
 	return u.bad
 }
 
+// InFile returns a function that reports whether a password file has a user. It returns nil if the file cannot be used.
+func InFile(file string) func(user string) bool {
+	u, err := loadUsers(file, nil)
+	if err != nil {
+		return nil
+	}
+	return func(user string) bool { return u.byName[user] != nil }
+}
+
 // noUsers is the only line of a password file whose last user was deleted.
 const noUsers = "# no users"
 

@@ -59,7 +59,8 @@ type Config struct {
 
 // Source says where a configuration came from. It holds no settings.
 type Source struct {
-	EmptyFile string // the name of the file, if it has nothing but comments
+	EmptyFile string  // the name of the file, if it has nothing but comments
+	Listeners []Fault // the place of each listener; none for the default ones
 }
 
 // Retain holds the opposite of broker.RetainOptions.Disabled.

@@ -82,6 +82,7 @@ func (l *loader) readListener(item *yaml.Node) {
 func (l *loader) mergeListeners() {
 	for i, from := range l.listeners {
 		n := &l.cfg.Listeners[i]
+		l.cfg.Source.Listeners = append(l.cfg.Source.Listeners, from.at)
 		if s := from.own["access"]; s != nil {
 			n.Access = new(l.cfg.with(s).Access)
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
@@ -22,25 +21,11 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 	if d.authenticator, err = auth.Open(o); err != nil {
 		return nil, err
 	}
-	if d.authenticator.AllowsEveryone() {
-		if beyond := beyondLoopback(d.started.Listeners); len(beyond) > 0 {
-			d.log.Warn("other machines may connect without authentication", "listeners", strings.Join(beyond, ","),
-				"hint", "write `methods` in section authentication, such as password_file; `myelin passwd` makes the file")
-		} else {
-			d.log.Info("programs on this machine may connect without authentication")
-		}
+	d.warnOfOpenListeners(d.started)
+	if d.authenticator.AllowsEveryone() && !slices.ContainsFunc(d.started.Listeners, func(l config.Listener) bool { return !l.Local() }) {
+		d.log.Info("programs on this machine may connect without authentication")
 	}
 	return d.authenticator.Close, nil
-}
-
-// beyondLoopback returns the URLs of the listeners that other machines can reach.
-func beyondLoopback(all []config.Listener) (urls []string) {
-	for _, l := range all {
-		if !l.Local() {
-			urls = append(urls, l.URL)
-		}
-	}
-	return urls
 }
 
 // authOptions completes section authentication with the listeners' own methods.

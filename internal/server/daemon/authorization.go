@@ -89,7 +89,11 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+	doubts := doubtfulRules(c, p)
 	return func() {
+		for _, f := range doubts {
+			d.log.Warn("an access rule may match nothing", "err", f.String(), "hint", f.Hint)
+		}
 		d.rulesFile, d.loggedRulesFault = file, ""
 		file.WarnIfStale(d.log)
 		if file.Loose() {

@@ -1,0 +1,49 @@
+package daemon
+
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// Warnings returns what is valid in a configuration that has passed Check, but probably not meant. The start and a
+// reload log the same.
+func Warnings(c config.Config) fault.Faults {
+	p, _ := loadRules(c) // Check has reported the errors
+	return append(openListeners(c), doubtfulRules(c, p)...)
+}
+
+// openListeners returns a warning for each listener that other machines can reach, if it has no method and requires no
+// certificate. The method anonymous says that this is meant.
+func openListeners(c config.Config) (all fault.Faults) {
+	for i, at := range c.Source.Listeners {
+		l := c.Listeners[i]
+		if !l.Local() && len(l.Settings(c).Authentication.Methods) == 0 && (l.TLS == nil || l.TLS.ClientCerts != "required") {
+			all = append(all, at.With("listener "+l.URL+" accepts clients from other machines without authentication",
+				"write `methods` in section authentication: password_file (see `myelin passwd`), or anonymous if this is meant"))
+		}
+	}
+	return all
+}
+
+// doubtfulRules returns a warning for each denial that seems to match nothing. p may be nil.
+func doubtfulRules(c config.Config, p *acl.Policy) fault.Faults {
+	if p == nil {
+		return nil
+	}
+	fromCertificate := func(l config.Listener) bool { return l.TLS != nil && l.TLS.UsernameFrom != "" }
+	if c.Authentication.PasswordFile == "" || usesMethod(c, auth.JWT, auth.Service) || slices.ContainsFunc(c.Listeners, fromCertificate) {
+		return p.Doubts(nil) // no file lists all users
+	}
+	return p.Doubts(auth.InFile(c.Authentication.PasswordFile))
+}
+
+// warnOfOpenListeners logs the listeners that lack authentication.
+func (d *daemon) warnOfOpenListeners(c config.Config) {
+	for _, f := range openListeners(c) {
+		d.log.Warn("other machines may connect without authentication", "err", f.String(), "hint", f.Hint)
+	}
+}
