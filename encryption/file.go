@@ -9,11 +9,15 @@ import (
 	"os"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
+
+// maxFile limits a file of keys, in bytes.
+const maxFile = 64 << 20
 
 // read reads a file of keys.
 func read(name string, into any) error {
-	text, err := os.ReadFile(name)
+	text, err := readable.File(name, maxFile)
 	if err != nil {
 		return fmt.Errorf("read keys: %w", err)
 	}

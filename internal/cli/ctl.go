@@ -12,7 +12,6 @@ import (
 	"maps"
 	"math"
 	"net/http"
-	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -24,6 +23,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
@@ -84,7 +84,7 @@ func (x *reach) ofMonitor() string {
 	if x.file == "" || x.data != "" {
 		return ""
 	}
-	text, err := os.ReadFile(x.file)
+	text, err := readable.File(x.file, monitor.MaxFile<<20)
 	if err != nil {
 		return "" // reading it as a broker's file reports the error
 	}
@@ -113,7 +113,7 @@ func (x *reach) caller(ctx context.Context, o api.Operation) (*api.Caller, error
 	}
 	token := x.variable("MYELIN_CTL_TOKEN")
 	if x.tokenFile != "" {
-		text, err := os.ReadFile(x.tokenFile)
+		text, err := readable.File(x.tokenFile, maxSecret)
 		if err != nil {
 			return nil, fmt.Errorf("read token: %w", err)
 		}
@@ -121,7 +121,7 @@ func (x *reach) caller(ctx context.Context, o api.Operation) (*api.Caller, error
 	}
 	t := &http.Transport{Proxy: http.ProxyFromEnvironment}
 	if x.ca != "" {
-		text, err := os.ReadFile(x.ca)
+		text, err := readable.File(x.ca, readable.MaxList)
 		if err != nil {
 			return nil, fmt.Errorf("read authorities: %w", err)
 		}

@@ -15,28 +15,14 @@ import (
 
 // readAll reads a stream of at most that many bytes.
 func readAll(r io.Reader, most int) ([]byte, error) {
-	b, err := io.ReadAll(io.LimitReader(r, int64(most)+1))
-	switch {
-	case err != nil:
-		return nil, err
-	case len(b) > most:
-		return nil, withCode(exitLimit, fmt.Errorf("it is longer than %d bytes", most), "is it the right file?")
-	}
-	return b, nil
+	b, err := readable.All(r, most)
+	return b, fileError(err)
 }
 
 // readLimited reads a file of at most most bytes. "-" has no special meaning.
 func readLimited(name string, most int) ([]byte, error) {
-	r, err := os.Open(name)
-	if err != nil {
-		return nil, fileError(err)
-	}
-	defer r.Close() //nolint:errcheck // it was only read
-	b, err := readAll(r, most)
-	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", name, err)
-	}
-	return b, nil
+	b, err := readable.File(name, most)
+	return b, fileError(err)
 }
 
 func readSecret(name string) (string, error) {
@@ -46,9 +32,14 @@ func readSecret(name string) (string, error) {
 
 func trimLineBreak(s string) string { return strings.TrimSuffix(strings.TrimSuffix(s, "\n"), "\r") }
 
+// fileError adds a hint and an exit code to the error of opening or reading a file, which may be nil.
 func fileError(err error) error {
 	var h string
 	switch {
+	case err == nil:
+		return nil
+	case errors.As(err, new(readable.TooLarge)):
+		return withCode(exitLimit, err, "is it the right file?")
 	case errors.Is(err, os.ErrNotExist):
 		h = "check the path"
 	case errors.Is(err, os.ErrPermission):

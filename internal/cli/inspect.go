@@ -179,20 +179,23 @@ func (i *inspection) options() (o wire.Options, err error) {
 	return o, nil
 }
 
+// maxKeyLog limits a key log, in bytes.
+const maxKeyLog = 256 << 20
+
 // readKeys reads the key log. For a live capture the file stays open, because clients append to it.
 func (i *inspection) readKeys() error {
 	file, err := os.Open(i.keylog)
 	if err != nil {
 		return fileError(err)
 	}
-	b, err := io.ReadAll(file)
+	b, err := readAll(file, maxKeyLog)
 	if err != nil {
-		return errors.Join(err, file.Close())
+		return errors.Join(fmt.Errorf("read %s: %w", i.keylog, err), file.Close())
 	}
 	if i.device != "" {
 		i.keys.Add(b)
 		i.keys.More = func() []byte {
-			more, _ := io.ReadAll(file) // without it, the connection stays encrypted, which is reported
+			more, _ := readable.All(file, maxKeyLog) // without it, the connection stays encrypted, which is reported
 			return more
 		}
 		return nil

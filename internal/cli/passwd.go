@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // passwdFlags are the flags of `myelin passwd`.
@@ -123,10 +125,23 @@ func (f passwdFlags) changes(c *cobra.Command, args []string) ([]auth.Change, er
 	return []auth.Change{{User: args[1], Password: password, SCRAM: f.scram, Hash: f.hash}}, nil
 }
 
+// Limits of --batch. A password file could not hold more.
+const (
+	maxBatch      = 64 << 20 // bytes
+	maxBatchUsers = 1_000_000
+)
+
 // lines reads USER:PASSWORD from each line.
 func (f passwdFlags) lines(r io.Reader) ([]auth.Change, error) {
+	text, err := readAll(r, maxBatch)
+	if err != nil {
+		return nil, fmt.Errorf("read standard input: %w", err)
+	}
+	if bytes.Count(text, []byte("\n")) > maxBatchUsers {
+		return nil, withCode(exitLimit, fmt.Errorf("standard input has more than %d lines", maxBatchUsers), "is it the right file?")
+	}
 	var changes []auth.Change
-	s := bufio.NewScanner(r)
+	s := bufio.NewScanner(bytes.NewReader(text))
 	s.Buffer(nil, maxSecret)
 	for n := 1; s.Scan(); n++ {
 		line := strings.TrimSuffix(s.Text(), "\r")
@@ -158,11 +173,11 @@ func (f passwdFlags) password(c *cobra.Command) ([]byte, error) {
 	if t, ok := in.(*os.File); ok && f.file == "" && term.IsTerminal(int(t.Fd())) {
 		return askTwice(t, c.ErrOrStderr())
 	}
-	line, err := bufio.NewReader(io.LimitReader(in, maxSecret)).ReadString('\n')
+	line, err := readable.Lines(in, maxSecret)()
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("read standard input: %w", err)
 	}
-	return []byte(trimLineBreak(line)), nil
+	return bytes.TrimSuffix(line, []byte("\r")), nil
 }
 
 // askTwice reads a password from the terminal without showing it.

@@ -1,8 +1,6 @@
 package cli
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -77,31 +76,19 @@ func (s *sourceFlags) open(stdin io.Reader) (next func() ([]byte, error), err er
 	}, nil
 }
 
-// maxLine limits a line of standard input, in bytes.
-const maxLine = 16 << 20
-
 // lineReader reads lines without their line breaks. The last line need not have one.
 func lineReader(r io.Reader) func() ([]byte, error) {
-	b := bufio.NewReaderSize(r, 64<<10)
+	next := readable.Lines(r, readable.MaxLine)
 	return func() ([]byte, error) {
-		var line []byte
-		for {
-			part, err := b.ReadSlice('\n')
-			line = append(line, part...)
-			switch {
-			case errors.Is(err, bufio.ErrBufferFull):
-				if len(line) > maxLine {
-					return nil, withCode(exitLimit, fmt.Errorf("a line of standard input is longer than %d bytes", maxLine),
-						"send such messages with -f or -s")
-				}
-			case errors.Is(err, io.EOF) && len(line) == 0:
-				return nil, io.EOF
-			case err != nil && !errors.Is(err, io.EOF):
-				return nil, fmt.Errorf("read standard input: %w", err)
-			default:
-				return bytes.TrimSuffix(line, []byte("\n")), nil
-			}
+		line, err := next()
+		switch {
+		case errors.Is(err, readable.TooLarge(readable.MaxLine)):
+			return nil, withCode(exitLimit, fmt.Errorf("a line of standard input is longer than %d bytes", readable.MaxLine),
+				"send such messages with -f or -s")
+		case err != nil && !errors.Is(err, io.EOF):
+			return nil, fmt.Errorf("read standard input: %w", err)
 		}
+		return line, err
 	}
 }
 

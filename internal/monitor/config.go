@@ -89,7 +89,8 @@ const (
 	leastInterval   = time.Second
 	defaultInterval = time.Minute
 	defaultRunning  = 2000
-	maxFile         = 16 // MiB
+	// MaxFile is the largest size of the file, in MiB.
+	MaxFile = 16
 )
 
 // timing contains the settings of a probe for its schedule, in addition to those of probe.Check.
@@ -153,7 +154,7 @@ type Options struct {
 // Read parses a configuration. The error is a fault.Faults that lists all errors with their lines. What follows the
 // first YAML document has no effect.
 func Read(name string, text []byte, o Options) (*Config, error) {
-	root, faults := yamlfile.Parse(name, text, maxFile)
+	root, faults := yamlfile.Parse(name, text, MaxFile)
 	if root == nil && faults == nil {
 		faults = fault.Faults{{Where: name, What: "the file is empty", Hint: "add a list `probes`"}}
 	}
@@ -195,6 +196,9 @@ func (r *reader) fault(n *yaml.Node, hint, what string, args ...any) {
 func (r *reader) fill(n *yaml.Node, to any) bool {
 	if n.Kind == 0 {
 		return true
+	}
+	if r.faults.Enough() {
+		return false
 	}
 	faults := r.filler.Fill(r.name, n, to)
 	r.faults = append(r.faults, faults...)
@@ -246,15 +250,19 @@ func (r *reader) top(n *yaml.Node) {
 	if len(s.Probes)+len(s.Modules) == 0 && len(r.faults) == 0 {
 		r.fault(n, "write `probes:` and below it `- name: home` and `  target: mqtt://localhost:1883`", "there are no probes")
 	}
-	for i := range s.Probes {
+	if faults := yamlfile.Repeated(r.name, &s.Defaults, len(s.Probes)); faults != nil {
+		r.faults = append(r.faults, faults...)
+		return
+	}
+	for i := 0; i < len(s.Probes) && !r.faults.Enough(); i++ {
 		if e := r.probe(&s.Defaults, &s.Probes[i]); e != nil {
 			r.c.probes = append(r.c.probes, e)
 		}
 	}
-	for i := range s.Modules {
+	for i := 0; i < len(s.Modules) && !r.faults.Enough(); i++ {
 		r.module(&s.Modules[i])
 	}
-	for i := range s.Maintenance {
+	for i := 0; i < len(s.Maintenance) && !r.faults.Enough(); i++ {
 		r.window(&s.Maintenance[i], slices.Collect(maps.Keys(r.lines)))
 	}
 	r.alerts(&s)

@@ -29,7 +29,7 @@ func (c *Config) Covered() (time.Duration, error) { return series.Covered(c.Data
 // DataIn returns the folder of the history from a monitor's configuration without validating the file. ok is false
 // if it is another kind of file, such as a broker's configuration.
 func DataIn(name string, text []byte) (dir string, ok bool) {
-	root, _ := yamlfile.Parse(name, text, maxFile)
+	root, _ := yamlfile.Parse(name, text, MaxFile)
 	if root == nil || root.Kind != yaml.MappingNode || !yamlfile.Has(root, "probes") && !yamlfile.Has(root, "modules") {
 		return "", false
 	}

@@ -82,7 +82,7 @@ func (r *reader) alerts(s *sections) {
 			p.Stale[e.Name] = gap + max(e.Timeout, 30*time.Second)
 		}
 	}
-	for i := range s.Notify {
+	for i := 0; i < len(s.Notify) && !r.faults.Enough(); i++ {
 		var x struct {
 			Name string `key:"name"`
 		}
@@ -90,12 +90,12 @@ func (r *reader) alerts(s *sections) {
 		r.notifiers = append(r.notifiers, x.Name)
 		r.notifier(&s.Notify[i], s.Grouping, p.Notifiers)
 	}
-	for i := range s.Alerts {
+	for i := 0; i < len(s.Alerts) && !r.faults.Enough(); i++ {
 		x := &alert.Rule{}
 		r.fill(&s.Alerts[i], x)
 		r.rule(&s.Alerts[i], x, &p)
 	}
-	for i := range s.Objectives {
+	for i := 0; i < len(s.Objectives) && !r.faults.Enough(); i++ {
 		x := objective{Window: Days(30 * 24 * time.Hour)}
 		r.fill(&s.Objectives[i], &x)
 		o := alert.ProbeObjective{
@@ -114,11 +114,14 @@ func (r *reader) alerts(s *sections) {
 		}
 		r.rule(&s.Objectives[i], alert.ObjectiveRule(x.Name, o, x.Probes, x.To), &p)
 	}
+	if r.faults.Enough() {
+		return // the rules are incomplete
+	}
 	if len(p.Notifiers) > 0 && len(s.Alerts)+len(s.Objectives) == 0 {
 		r.rule(&yaml.Node{}, &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}, &p)
 	}
 	r.causes(s.Alerts, &p)
-	for i := range s.Silences {
+	for i := 0; i < len(s.Silences) && !r.faults.Enough(); i++ {
 		var x alert.Silence
 		if !r.fill(&s.Silences[i], &x) {
 			continue

@@ -5,11 +5,11 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // implicit reports whether the listener exists only because the file has none.
@@ -19,7 +19,7 @@ func (c *conversion) implicit(l *listener) bool {
 
 // empty reports whether a line names an empty file.
 func (c *conversion) empty(l line) bool {
-	text, err := os.ReadFile(c.path(l.text()))
+	text, err := readable.File(c.path(l.text()), maxFile)
 	return err == nil && len(bytes.TrimSpace(text)) == 0
 }
 
@@ -177,7 +177,7 @@ func incomplete(certificate, authorities string) bool {
 
 // certificatesOf returns the readable certificates of a PEM file.
 func certificatesOf(file string) (all []*x509.Certificate) {
-	text, err := os.ReadFile(file)
+	text, err := readable.File(file, readable.MaxList)
 	if err != nil {
 		return nil
 	}

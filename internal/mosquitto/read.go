@@ -16,6 +16,9 @@ import (
 // maxFile limits the size of a file.
 const maxFile = 4 << 20
 
+// maxOptions limits the options in one file.
+const maxOptions = 20_000
+
 // line is a line with an option.
 type line struct {
 	file   string
@@ -85,6 +88,9 @@ func parse(name string, text []byte) ([]line, error) {
 		s = strings.TrimRight(s, "\r")
 		if strings.HasPrefix(s, "#") || strings.Trim(s, " ") == "" {
 			continue
+		}
+		if len(all) == maxOptions {
+			return nil, fmt.Errorf("%s: the file has more than %d options: is it the right one?", filepath.Base(name), maxOptions)
 		}
 		key, rest, _ := strings.Cut(strings.TrimLeft(s, " "), " ")
 		all = append(all, line{file: name, number: i + 1, key: key, rest: rest})

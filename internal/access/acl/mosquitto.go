@@ -49,7 +49,7 @@ func (m *mosquitto) fault(line int, what, hint string) {
 // line parses one line.
 func (m *mosquitto) line(n int, s string) {
 	s = strings.TrimSpace(s)
-	if s == "" || s[0] == '#' {
+	if s == "" || s[0] == '#' || m.faults.Enough() {
 		return
 	}
 	if !utf8.ValidString(s) {

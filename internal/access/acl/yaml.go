@@ -100,6 +100,9 @@ func (r *reader) fault(n *yaml.Node, what, hint string) {
 // fill fills a struct from a mapping, and reports whether there was no error. A key or a list item without a value is
 // an error, because it may have been meant as a restriction, and `null` as the name of a user.
 func (r *reader) fill(n *yaml.Node, to any) bool {
+	if r.faults.Enough() {
+		return false
+	}
 	before := len(r.faults)
 	r.faults = append(r.faults, r.filler.Fill(r.name, n, to)...)
 	for i := 1; i < len(n.Content) && n.Kind == yaml.MappingNode; i += 2 {

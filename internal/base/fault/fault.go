@@ -1,5 +1,5 @@
-// Package fault describes errors in the files and settings that people write. All errors are reported at once, each
-// with its location and a hint.
+// Package fault describes errors in the files and settings that people write. Up to 1000 errors are reported at once,
+// each with its location and a hint.
 package fault
 
 import (
@@ -53,6 +53,10 @@ func (fs Faults) Error() string {
 	}
 	return strings.Join(lines, "\n")
 }
+
+// Enough reports whether a reader should stop looking for faults: the file is probably of another kind, and millions of
+// faults would fill the memory.
+func (fs Faults) Enough() bool { return len(fs) >= 1000 }
 
 // Sort orders the faults of one file by line. Those without a line come last.
 func (fs Faults) Sort() {

@@ -1,12 +1,32 @@
 package readable
 
 import (
+	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
+	"net"
 	"os"
 )
+
+// Limits for kinds of input that several packages read, in bytes.
+const (
+	MaxSmall = 1 << 20  // secrets, keys and options
+	MaxLine  = 16 << 20 // a line of standard input that becomes a message
+	MaxList  = 32 << 20 // certificates and tokens
+)
+
+// TooLarge is the error for an input above its limit. Its value is that limit in bytes.
+type TooLarge int
+
+func (most TooLarge) Error() string {
+	if most%(1<<20) == 0 {
+		return fmt.Sprintf("it is larger than %d MiB", int(most>>20))
+	}
+	return fmt.Sprintf("it is larger than %d bytes", int(most))
+}
 
 // File reads a file of up to most bytes. Errors are of type *fs.PathError.
 func File(name string, most int) ([]byte, error) {
@@ -15,15 +35,79 @@ func File(name string, most int) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
-	b, err := io.ReadAll(io.LimitReader(f, int64(most)+1))
-	if len(b) > most {
-		limit := fmt.Sprint(most, " bytes")
-		if most%(1<<20) == 0 {
-			limit = fmt.Sprint(most>>20, " MiB")
-		}
-		return nil, &fs.PathError{Op: "read", Path: name, Err: errors.New("it is larger than " + limit)}
+	b, err := All(f, most)
+	if errors.Is(err, TooLarge(most)) {
+		err = &fs.PathError{Op: "read", Path: name, Err: err}
 	}
 	return b, err
+}
+
+// All reads a stream of up to most bytes to its end. It refuses a regular file by its size, without using memory.
+func All(r io.Reader, most int) ([]byte, error) {
+	if f, ok := r.(*os.File); ok && remaining(f) > int64(most) {
+		return nil, TooLarge(most)
+	}
+	var parts [][]byte // joined only if all is well, because that doubles the memory
+	for n := 0; n <= most; {
+		part, err := io.ReadAll(io.LimitReader(r, int64(min(most+1-n, 1<<20))))
+		if err != nil {
+			return nil, err
+		}
+		parts = append(parts, part)
+		if n += len(part); len(part) < 1<<20 && n <= most {
+			return bytes.Join(parts, nil), nil
+		}
+	}
+	return nil, TooLarge(most)
+}
+
+// remaining returns the number of unread bytes in a regular file, and 0 for other files.
+func remaining(f *os.File) int64 {
+	info, err := f.Stat()
+	if err != nil || !info.Mode().IsRegular() {
+		return 0
+	}
+	at, _ := f.Seek(0, io.SeekCurrent) // 0 after an error
+	return info.Size() - at
+}
+
+// Lines returns a function that reads the next line of up to most bytes, without its line feed. The last line need not
+// have one. After it, the error is io.EOF.
+func Lines(r io.Reader, most int) (next func() ([]byte, error)) {
+	b := bufio.NewReaderSize(r, 64<<10)
+	return func() ([]byte, error) {
+		var line []byte
+		for {
+			part, err := b.ReadSlice('\n')
+			line = append(line, bytes.TrimSuffix(part, []byte("\n"))...)
+			switch {
+			case len(line) > most:
+				return nil, TooLarge(most)
+			case errors.Is(err, bufio.ErrBufferFull):
+			case err == nil, errors.Is(err, io.EOF) && len(line) > 0:
+				return line, nil
+			default:
+				return nil, err
+			}
+		}
+	}
+}
+
+// Conn returns a connection from which up to most bytes can be read in all.
+func Conn(c net.Conn, most int) net.Conn { return &limitedConn{c, most, most} }
+
+type limitedConn struct {
+	net.Conn
+	most, left int
+}
+
+func (c *limitedConn) Read(b []byte) (int, error) {
+	if c.left == 0 {
+		return 0, fmt.Errorf("read the answer: %w", TooLarge(c.most))
+	}
+	n, err := c.Conn.Read(b[:min(len(b), c.left)])
+	c.left -= n
+	return n, err
 }
 
 // Cause removes the operation and the path from an error, for messages that already name the file.

@@ -30,6 +30,7 @@ func Walk(name string, m *yaml.Node, keys []setting.Key, section string, each fu
 			each(k, key, val)
 		case section == "" && isSection(keys, key.Value):
 			inner = append(inner, Walk(name, val, keys, key.Value, each)...)
+		case inner.Enough():
 		case section == "":
 			inner = append(inner, at(name, key, "unknown key "+fault.Quote(key.Value), likely(key.Value, keys, ""))...)
 		default:

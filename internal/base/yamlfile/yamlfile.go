@@ -26,6 +26,10 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	if e, ok := errors.AsType[*readable.Encoding](err); ok {
 		return nil, fault.Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
 	}
+	if values(text) > maxValues {
+		what := fmt.Sprintf("the file has more than %d values", maxValues)
+		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
+	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	var doc, second yaml.Node
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
@@ -33,7 +37,10 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	} else if err != nil {
 		return nil, fault.Faults{syntax(name, err)}
 	}
-	var faults fault.Faults
+	faults := Repeated(name, &doc, 1)
+	if faults != nil {
+		return nil, faults
+	}
 	err = d.Decode(&second)
 	for err == nil && IsNull(second.Content[0]) { // a line `---` at the end of the file
 		second = yaml.Node{}

@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 	"unicode/utf16"
@@ -108,6 +109,29 @@ func TestSpellings(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%q: got %s, want %s", text, got, want)
+		}
+	}
+}
+
+func TestLimits(t *testing.T) {
+	const expanded = "f.yaml:1: with all its repetitions, this has more than 3000000 values"
+	list := func(item string, n int) string { return "[" + strings.Repeat(item+",", n) + "]\n" }
+	doubling := "- &a0 [x]\n"
+	for i := range 70 {
+		doubling += fmt.Sprintf("- &a%d [*a%d, *a%[2]d]\n", i+1, i)
+	}
+	for name, c := range map[string]struct{ text, want string }{
+		"a long list":     {list("a", maxValues), "f.yaml: the file has more than 1000000 values"},
+		"nested lists":    {strings.Repeat("- ", maxValues+1), "f.yaml: the file has more than 1000000 values"},
+		"many aliases":    {"a: &a " + list("x", 2000) + "b: " + list("*a", 2000), expanded},
+		"fewer aliases":   {"a: &a " + list("x", 1000) + "b: " + list("*a", 1000), ""},
+		"nested aliases":  {doubling, expanded},
+		"a circle":        {"&a [*a]", expanded},
+		"a long text":     {"a: &a " + strings.Repeat("x", 200_000) + "\nb: " + list("*a", 1000), expanded},
+		"a large mapping": {"a: &a {" + strings.Repeat("k,", 3000) + "}\nb: " + list("*a", 100), expanded},
+	} {
+		if _, faults := Parse("f.yaml", []byte(c.text), 4); faults.Error() != c.want {
+			t.Errorf("%s: got %q, want %q", name, faults.Error(), c.want)
 		}
 	}
 }

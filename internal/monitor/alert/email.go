@@ -20,6 +20,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // Email sends an e-mail over SMTP.
@@ -110,6 +112,7 @@ func (m *Email) connect(ctx context.Context) (*smtp.Client, error) {
 	if d, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(d) // cannot fail for a new connection
 	}
+	conn = readable.Conn(conn, readable.MaxSmall) // package smtp reads replies of any length
 	name := helloName(conn.LocalAddr())
 	secure := &tls.Config{ServerName: m.host, MinVersion: tls.VersionTLS12, RootCAs: m.roots}
 	secure.InsecureSkipVerify = m.trusts(conn.RemoteAddr())

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -78,7 +77,7 @@ func optionsFile(name string, env []string) string {
 // readFile reads a file with an option on each line: its name, a space, and its value, which is the rest of the line.
 // The file need not exist.
 func (s *settings) readFile(path string) error {
-	b, err := os.ReadFile(path)
+	b, err := readable.File(path, readable.MaxSmall)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	} else if err != nil {

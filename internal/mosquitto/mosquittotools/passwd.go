@@ -1,7 +1,6 @@
 package mosquittotools
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +11,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // errPasswdUsage is returned for an invalid command line of mosquitto_passwd.
@@ -135,7 +135,7 @@ func (o passwdOptions) run(p Process) error {
 // askPassword reads a password twice, from the terminal or from two lines of standard input.
 func askPassword(p Process) ([]byte, error) {
 	var read [2]string
-	lines := bufio.NewReader(p.Stdin)
+	next := readable.Lines(p.Stdin, readable.MaxSmall)
 	for i, prompt := range []string{"Password: ", "Reenter password: "} {
 		fmt.Fprint(p.Stdout, prompt)
 		if t, ok := p.Stdin.(*os.File); ok && term.IsTerminal(int(t.Fd())) {
@@ -145,11 +145,11 @@ func askPassword(p Process) ([]byte, error) {
 			}
 			read[i] = string(b)
 		} else {
-			line, err := lines.ReadString('\n')
+			line, err := next()
 			if err != nil && !errors.Is(err, io.EOF) {
 				return nil, fmt.Errorf("read the password: %w", err)
 			}
-			read[i] = strings.TrimRight(line, "\r\n")
+			read[i] = strings.TrimRight(string(line), "\r")
 		}
 		if read[i] == "" {
 			return nil, errors.New("the password is empty")

@@ -1,11 +1,8 @@
 package mosquittotools
 
 import (
-	"bufio"
-	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"time"
 
@@ -56,10 +53,7 @@ func (t *tool) loadPayload(m *client.Message) (err error) {
 	case 'f':
 		m.Payload, err = readable.File(t.source.text, packet.MaxRemaining)
 	case 's':
-		m.Payload, err = io.ReadAll(io.LimitReader(t.stdin, packet.MaxRemaining+1))
-		if len(m.Payload) > packet.MaxRemaining {
-			err = fmt.Errorf("it is longer than %d bytes", packet.MaxRemaining)
-		} else if err == nil && len(m.Payload) == 0 {
+		if m.Payload, err = readable.All(t.stdin, packet.MaxRemaining); err == nil && len(m.Payload) == 0 {
 			err = errors.New("standard input is empty")
 		}
 	}
@@ -105,24 +99,26 @@ func (t *tool) repeat(ctx context.Context, m *client.Message) error {
 // lines publishes each line as soon as it is read.
 func (t *tool) lines(ctx context.Context, m *client.Message) error {
 	lines := make(chan []byte)
-	go func() { // a blocked read lasts until the end of the program
+	var ended error // set before lines is closed
+	go func() {     // a blocked read lasts until the end of the program
 		defer close(lines)
-		in := bufio.NewReader(t.stdin)
+		next := readable.Lines(t.stdin, readable.MaxLine)
 		for {
-			line, err := in.ReadBytes('\n')
-			if len(line) > 0 {
-				lines <- bytes.TrimSuffix(line, []byte("\n"))
-			}
-			if err != nil {
+			var line []byte
+			if line, ended = next(); ended != nil {
 				return
 			}
+			lines <- line
 		}
 	}()
 	for {
 		select {
 		case line, ok := <-lines:
-			if !ok {
+			if !ok && errors.Is(ended, io.EOF) {
 				return nil
+			} else if !ok {
+				_ = t.c.Flush(ctx) // the earlier lines; publish reports a lost connection
+				return failuref(exitFailure, "Error: read line %d of standard input: %v.", t.sent+1, ended)
 			}
 			m.Payload = line
 			if err := t.send(ctx, m); err != nil {

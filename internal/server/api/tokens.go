@@ -19,6 +19,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // Token is an API token. Its secret has 256 random bits, and the file contains only its SHA-256. It cannot be
@@ -34,7 +35,7 @@ var ErrNoToken = errors.New("no such token")
 
 // ReadTokens reads a file with lines NAME:ROLE:SHA256. A missing file has no tokens.
 func ReadTokens(file string) ([]Token, error) {
-	text, err := os.ReadFile(file)
+	text, err := readable.File(file, readable.MaxList)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

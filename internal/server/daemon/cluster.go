@@ -6,6 +6,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"strings"
@@ -45,7 +46,7 @@ func clusterTLS(c config.Cluster) (t *tls.Config, err error) {
 	case c.SecretFile == "":
 		return nil, nil
 	}
-	secret, err := os.ReadFile(c.SecretFile)
+	secret, err := readable.File(c.SecretFile, readable.MaxSmall)
 	if err == nil {
 		t, err = mesh.TLSFromSecret(secret)
 	}
@@ -145,11 +146,16 @@ func (d *daemon) sharedSettings() map[string]string {
 }
 
 func hashFile(name string) string {
-	content, err := os.ReadFile(name)
+	f, err := os.Open(name)
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%x", sha256.Sum256(content))
+	defer f.Close() //nolint:errcheck // it was only read
+	h := sha256.New()
+	if _, err := io.Copy(h, io.LimitReader(f, 64<<20)); err != nil { // larger files are refused where they are parsed
+		return ""
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
 }
 
 // fail stops a node that cannot go on. Its clients find another one.

@@ -38,7 +38,7 @@ type Monitor struct {
 
 // Read reads the monitor's file.
 func (x *Monitor) Read() (*monitor.Config, error) {
-	text, err := os.ReadFile(x.File)
+	text, err := readable.File(x.File, monitor.MaxFile<<20)
 	if err != nil {
 		hint := "name it with --config"
 		if errors.Is(err, os.ErrPermission) {

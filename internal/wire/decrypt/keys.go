@@ -40,6 +40,9 @@ func labelOf(name []byte) label {
 // maxSecrets limits the secrets in memory.
 const maxSecrets = 2_000_000
 
+// maxLine is longer than any line with a secret, in bytes.
+const maxLine = 1 << 10
+
 // secretID identifies a secret by the random of the ClientHello.
 type secretID struct {
 	label  label
@@ -93,6 +96,6 @@ func (k *Keys) find(l label, random [32]byte) []byte {
 	k.partial = append(k.partial, k.More()...)
 	end := bytes.LastIndexByte(k.partial, '\n') + 1
 	k.Add(k.partial[:end])
-	k.partial = append(k.partial[:0], k.partial[end:]...)
+	k.partial = bytes.Clone(k.partial[end:min(end+maxLine, len(k.partial))])
 	return k.secrets[id]
 }

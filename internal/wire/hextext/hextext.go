@@ -28,12 +28,15 @@ var ErrEmpty = errors.New("no hexadecimal bytes in the text")
 // maxBytes limits the result, because a dump can say that a line is repeated.
 const maxBytes = 64 << 20
 
+// maxLine limits a line, whose words need many times its size in memory.
+const maxLine = 8 << 20
+
 // Parse returns the blocks of bytes in a text. A dump with offsets has a new block wherever the offsets begin again,
 // and other text has a new one after each empty line.
 func Parse(text string) (blocks [][]byte, err error) {
 	r := &reader{}
-	for i, line := range strings.Split(strings.ReplaceAll(text, "\r\n", "\n"), "\n") {
-		r.line = i + 1
+	for line := range strings.SplitSeq(text, "\n") {
+		r.line++
 		if err := r.add(line); err != nil {
 			return nil, err
 		}
@@ -49,6 +52,7 @@ func Parse(text string) (blocks [][]byte, err error) {
 type reader struct {
 	line   int
 	blocks [][]byte
+	before int // bytes in blocks
 	block  []byte
 	repeat bool   // the line before was "*", which stands for repetitions of the one before
 	row    []byte // the last line of a dump
@@ -58,7 +62,7 @@ type reader struct {
 
 func (r *reader) end() {
 	if len(r.block) > 0 {
-		r.blocks = append(r.blocks, r.block)
+		r.blocks, r.before = append(r.blocks, r.block), r.before+len(r.block)
 	}
 	r.block, r.row, r.repeat = nil, nil, false
 }
@@ -76,6 +80,9 @@ var (
 )
 
 func (r *reader) add(line string) error {
+	if len(line) > maxLine {
+		return &Error{r.line, "it is longer than 8 MiB"}
+	}
 	line = strings.TrimRight(line, " \t\r")
 	if strings.TrimSpace(line) == "*" && r.row != nil {
 		r.repeat = true
@@ -97,8 +104,8 @@ func (r *reader) add(line string) error {
 	if err != nil {
 		return err
 	}
-	if len(r.block)+len(b) > maxBytes {
-		return &Error{r.line, "too many bytes"}
+	if r.before+len(r.block)+len(b) > maxBytes {
+		return &Error{r.line, "the text stands for more than 64 MiB"}
 	}
 	r.block = append(r.block, b...)
 	return nil
@@ -141,7 +148,7 @@ func (r *reader) dumpLine(offset string, colon bool, rest string) error {
 			at = octal
 		}
 	}
-	if err != nil || at > maxBytes {
+	if err != nil || at > maxBytes || uint64(r.before)+at > maxBytes {
 		return &Error{r.line, fmt.Sprintf("the offset %s is too large", offset)}
 	}
 	if at == 0 && len(r.block) > 0 {

@@ -84,3 +84,13 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestLimits(t *testing.T) {
+	if _, err := Parse(strings.Repeat("0", maxLine+2)); err == nil || err.Error() != "line 1: it is longer than 8 MiB" {
+		t.Errorf("a long line: %v", err)
+	}
+	const dump = "00000000  c0 00 c0 00 c0 00 c0 00  c0 00 c0 00 c0 00 c0 00\n*\n"
+	if _, err := Parse(dump + "00000020\n" + dump + "04000000\n"); err == nil || err.Error() != "line 6: the offset 04000000 is too large" {
+		t.Errorf("blocks that are too large together: %v", err)
+	}
+}

@@ -41,6 +41,12 @@ const maxLine = 1 << 30
 func eachLine(dump io.Reader, f func(line any) error) error {
 	s := bufio.NewScanner(transform.NewReader(dump, unicode.BOMOverride(transform.Nop)))
 	s.Buffer(make([]byte, 64<<10), maxLine)
+	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
+		if len(data) > 1<<20 && bytes.IndexByte(data, '\n') < 0 && !bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
+			return 0, nil, bufio.ErrTooLong // another kind of file need not fill the memory
+		}
+		return bufio.ScanLines(data, atEOF)
+	})
 	n := 1
 	for ; s.Scan(); n++ {
 		text := bytes.TrimSpace(s.Bytes())

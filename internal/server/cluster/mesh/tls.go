@@ -12,7 +12,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -68,7 +67,7 @@ func TLSFromSecret(fileContent []byte) (*tls.Config, error) {
 func TLSFromFiles(cert, key, ca string) (*tls.Config, error) {
 	var texts [3][]byte
 	for i, file := range []string{cert, key, ca} {
-		content, err := os.ReadFile(file)
+		content, err := readable.File(file, readable.MaxList)
 		if err != nil {
 			return nil, fmt.Errorf("load the cluster's certificates: %w", err)
 		}

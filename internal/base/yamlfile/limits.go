@@ -1,0 +1,69 @@
+package yamlfile
+
+import (
+	"fmt"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// The size of a file does not bound the work: a value of two bytes needs hundreds in memory, and an alias repeats
+// any number of values.
+const (
+	maxValues   = 1_000_000 // keys and values that are written in a file
+	maxExpanded = 3_000_000 // the same with every alias replaced, see weights.of
+)
+
+// Repeated returns a fault if n is too large to be read that many times, as defaults are for each item of a list.
+func Repeated(name string, n *yaml.Node, times int) fault.Faults {
+	if (weights{}).of(n) <= maxExpanded/max(times, 1) {
+		return nil
+	}
+	return at(name, n, fmt.Sprintf("with all its repetitions, this has more than %d values", maxExpanded),
+		"an alias or a default counts at each use, and long texts and mappings with thousands of keys count more")
+}
+
+// values estimates the number of keys and values by the marks that introduce them, before any memory is allocated.
+func values(text []byte) (n int) {
+	for i, c := range text {
+		switch c {
+		case ',', '[', '{':
+			n++
+		case '-', '?', ':':
+			if i+1 == len(text) || text[i+1] <= ' ' || text[i+1] >= 0x80 { // a space or any kind of line break
+				n++
+			}
+		}
+	}
+	return n
+}
+
+// weights remembers the weights of the nodes that have an anchor.
+type weights map[*yaml.Node]int
+
+// of returns the work of reading a node, in values, up to maxExpanded+1. The parser limits the depth.
+func (w weights) of(n *yaml.Node) int {
+	const tooMuch = maxExpanded + 1
+	if n.Alias != nil {
+		n = n.Alias
+	}
+	if known, ok := w[n]; ok {
+		return known
+	}
+	if n.Anchor != "" {
+		w[n] = tooMuch // for an alias inside its own anchor
+	}
+	sum := 1 + len(n.Value)/64
+	if n.Kind == yaml.MappingNode { // the YAML library compares each key with every other one
+		keys := min(len(n.Content)/2, 40_000)
+		sum += keys * keys / 256
+	}
+	for _, x := range n.Content {
+		sum = min(sum+w.of(x), tooMuch)
+	}
+	if n.Anchor != "" {
+		w[n] = sum
+	}
+	return sum
+}
