@@ -191,7 +191,7 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 	}
 	if o.Method == http.MethodGet && !o.Streams() {
 		c.Flags().BoolVar(&again, "watch", false, "update the output until interrupted")
-		c.Flags().DurationVar(&every, "interval", every, "time between two updates with --watch")
+		durationVar(c, &every, "interval", "time between two updates with --watch")
 	}
 	if !o.Streams() {
 		c.Flags().BoolVar(&asJSON, "json", false, "print JSON; lists have one item per line")

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
@@ -215,6 +216,18 @@ func (g flagGroup) seconds(p *time.Duration, name, short, doc string) {
 	g.add(secondsValue(p, parseSeconds), name, short, doc)
 }
 
+// durationVar adds a flag for a duration with a unit. Unlike pflag's own, it takes days.
+func durationVar(c *cobra.Command, p *time.Duration, name, doc string) {
+	parse := func(s string) (time.Duration, error) {
+		d, err := clock.ParseDuration(s)
+		if err != nil {
+			err = expected("a duration such as 30d, 24h or 10s", s)
+		}
+		return d, err
+	}
+	c.Flags().Var(&value{kind: "duration", set: parseInto(p, parse), show: func() string { return p.String() }}, name, doc)
+}
+
 // secondsValue returns the value of a duration that the help shows in seconds.
 func secondsValue(p *time.Duration, parse func(string) (time.Duration, error)) *value {
 	return &value{kind: "seconds", set: parseInto(p, parse), show: func() string { return strconv.FormatFloat(p.Seconds(), 'f', -1, 64) }}
@@ -232,7 +245,7 @@ func wholeSeconds(most uint32) func(string) (time.Duration, error) {
 }
 
 func parseSeconds(s string) (time.Duration, error) {
-	if d, err := time.ParseDuration(s); err == nil && d >= 0 {
+	if d, err := clock.ParseDuration(s); err == nil && d >= 0 {
 		return d, nil
 	}
 	if n, err := strconv.ParseFloat(s, 64); err == nil && n >= 0 && n < math.MaxInt64/float64(time.Second) {

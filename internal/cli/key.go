@@ -167,7 +167,7 @@ func rotateKeyCommand(p Process) *cobra.Command {
 		Long: "Replace the key of a filter.\n" +
 			"Devices use the new one after a minute, and accept messages with the old one for the time of the overlap.",
 	}
-	c.Flags().DurationVar(&overlap, "overlap", overlap, "how long messages with the old key are accepted")
+	durationVar(c, &overlap, "overlap", "how long messages with the old key are accepted")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error { return a.Rotate(args[0], overlap) })
 }
 

@@ -1,17 +1,25 @@
 package clock
 
 import (
-	"strconv"
+	"cmp"
+	"fmt"
+	"math"
 	"strings"
 	"time"
 )
 
-// ParseDuration reads what time.ParseDuration does, and whole days, such as 30d.
+// ParseDuration reads what time.ParseDuration does, after an optional number of days: 30d, 1.5d or 1d12h. A day has 24
+// hours.
 func ParseDuration(v string) (time.Duration, error) {
-	if days, ok := strings.CutSuffix(v, "d"); ok {
-		if n, err := strconv.ParseUint(days, 10, 16); err == nil {
-			return time.Duration(n) * 24 * time.Hour, nil
-		}
+	days, rest, found := strings.Cut(v, "d")
+	if !found {
+		return time.ParseDuration(v)
 	}
-	return time.ParseDuration(v)
+	hours, err := time.ParseDuration(days + "h")
+	more, errRest := time.ParseDuration(cmp.Or(rest, "0"))
+	if err != nil || errRest != nil || strings.Trim(days, "0123456789.") != "" || strings.ContainsAny(rest, "+-") ||
+		hours > (math.MaxInt64-more)/24 {
+		return 0, fmt.Errorf("invalid duration %q", v)
+	}
+	return 24*hours + more, nil
 }

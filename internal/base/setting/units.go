@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
 // Size is a number of bytes, written 512, 64KiB, 1MB.
@@ -53,7 +55,7 @@ func (k Key) parse(v string) (n int64, ok bool) {
 	case Bytes:
 		return ParseSize(v)
 	case Span:
-		d, err := time.ParseDuration(v)
+		d, err := clock.ParseDuration(v)
 		return int64(d), err == nil
 	}
 	n, err := strconv.ParseInt(v, 10, 64)

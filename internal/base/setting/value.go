@@ -192,7 +192,7 @@ func (k Key) Expected(got string) (what, hint string) {
 	case Bytes:
 		kind, how = "a size", "bytes or a unit of B, kB, KiB, MB, MiB, GB or GiB"
 	case Span:
-		kind, how = "a duration", "a number with a unit of ms, s, m or h"
+		kind, how = "a duration", "a number with a unit of ms, s, m, h or d"
 	case Words:
 		kind, how = "words", "a list"
 	}

@@ -35,9 +35,12 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {
 		return nil, nil
 	} else if err != nil {
-		return nil, fault.Faults{syntax(name, err)}
+		return nil, fault.Faults{syntax(name, text, err)}
 	}
 	faults := Repeated(name, &doc, 1)
+	if faults == nil {
+		faults = misread(name, &doc)
+	}
 	if faults != nil {
 		return nil, faults
 	}
@@ -54,7 +57,7 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 			Hint:  "keep one document: everything from the line `---` on is left out",
 		}}
 	} else if !errors.Is(err, io.EOF) {
-		faults = fault.Faults{syntax(name, err)}
+		faults = fault.Faults{syntax(name, text, err)}
 	}
 	if root := doc.Content[0]; !IsNull(root) {
 		return root, faults
@@ -68,7 +71,7 @@ func IsNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag(
 var yamlLine = regexp.MustCompile(`^line (\d+): `)
 
 // syntax returns the place where the YAML reader stopped.
-func syntax(name string, err error) fault.Fault {
+func syntax(name string, file []byte, err error) fault.Fault {
 	f := fault.Fault{
 		Where: name,
 		Hint:  "check the indentation and the colons near this line; text that begins with #, %, @ or * needs quotes",
@@ -79,5 +82,8 @@ func syntax(name string, err error) fault.Fault {
 		text = text[len(m[0]):]
 	}
 	f.What = "not valid YAML: " + text
+	if line, r := oddSpace(file, f.Line); line > 0 && causes(file, r, err) {
+		return spaceFault(name, line, r)
+	}
 	return f
 }

@@ -62,13 +62,23 @@ func TestEmptyInQuotes(t *testing.T) {
 
 func TestFaults(t *testing.T) {
 	for text, want := range map[string]string{
-		"nmae: x":                `f.yaml:1: unknown key "nmae"`,
-		"name: x\nname: y":       `f.yaml:2: "name" appears twice`,
-		"# the wait\nwait: long": `f.yaml:2: wait: expected a duration, got "long"`,
-		"name: [":                "f.yaml:1: not valid YAML: did not find expected node content",
-		"name: x\n---\nname: y":  "f.yaml:2: a second document",
-		"name: x\n---\n--- y":    "f.yaml:3: a second document",
-		"# K\xFCche":             "f.yaml:1: it is not UTF-8, but probably Windows-1252 or another encoding of one byte for each character",
+		"nmae: x":                      `f.yaml:1: unknown key "nmae"`,
+		"name: x\nname: y":             `f.yaml:2: "name" appears twice`,
+		"# the wait\nwait: long":       `f.yaml:2: wait: expected a duration, got "long"`,
+		"name: [":                      "f.yaml:1: not valid YAML: did not find expected node content",
+		"name: x\n---\nname: y":        "f.yaml:2: a second document",
+		"name: x\n---\n--- y":          "f.yaml:3: a second document",
+		"ports:\n\t- 1":                "f.yaml:2: not valid YAML: a tab stands where YAML needs a space",
+		"ports:\n  - 1\n\t- 2":         "f.yaml:3: not valid YAML: a tab stands where YAML needs a space",
+		"ports:\n\u00A0 - 1":           "f.yaml:2: not valid YAML: a no-break space (U+00A0) stands where YAML needs a space",
+		"a:\n\u00A0\u00A0b: 1":         "f.yaml:2: not valid YAML: a no-break space (U+00A0) stands where YAML needs a space",
+		"name:\u00A0x":                 "f.yaml:1: not valid YAML: a no-break space (U+00A0) stands where YAML needs a space",
+		"wait: 1s\nname:\u00A0x\n":     "f.yaml:2: not valid YAML: a no-break space (U+00A0) stands where YAML needs a space",
+		"ports:\n  -\u20031":           "f.yaml:2: not valid YAML: an unusual space (U+2003) stands where YAML needs a space",
+		"name:\ta:\u00A0b\nwait: 1d":   "",
+		"a: b: c\nname: |\n  x\n  \ty": "f.yaml: not valid YAML: mapping values are not allowed in this context",
+
+		"# K\xFCche": "f.yaml:1: it is not UTF-8, but probably Windows-1252 or another encoding of one byte for each character",
 	} {
 		root, faults := Parse("f.yaml", []byte(text), 1)
 		if root != nil && faults == nil {

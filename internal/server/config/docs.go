@@ -53,7 +53,7 @@ An empty environment variable is ignored, and so are those that Kubernetes sets 
 ` + "`myelin config check --config myelin.yaml`" + ` does only that. On SIGHUP the file is read again: a log line names the settings that have changed and those that need a restart. Some changes apply only to new connections.
 A file with an error changes nothing.
 
-Sizes are bytes, or a number with B, kB, KiB, MB, MiB, GB or GiB. Durations are numbers with ms, s, m or h (` + "`1m30s`" + `).
+Sizes are bytes, or a number with B, kB, KiB, MB, MiB, GB or GiB. Durations are numbers with ms, s, m, h or d (` + "`1m30s`" + `).
 
 Two more things are read from the environment: ` + "`MYELIN_CONFIG`" + `, the file, and ` + "`MYELIN_CPUPROFILE`" + `, a file that gets a CPU profile of the whole run.
 ` + "`GOMAXPROCS`, `GOMEMLIMIT` and `GOGC`" + ` work as in every Go program.

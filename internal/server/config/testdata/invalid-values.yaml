@@ -10,7 +10,7 @@ limits:
   max_connect_packet: 64k
   receive_maximum: 65536
   max_keep_alive: 1500ms
-  max_session_expiry: 7d
+  max_session_expiry: 1w
   connect_timeout: 0
   max_outbound_bytes: -1
 queue:
