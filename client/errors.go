@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -47,10 +48,10 @@ type ReasonError struct {
 func (e *ReasonError) Error() string {
 	s := fmt.Sprintf("%s: %s", e.Packet, e.Code)
 	if e.Reason != "" {
-		s += ": " + e.Reason
+		s += ": " + phrase.Printable(e.Reason)
 	}
 	if e.Server != "" {
-		s += " (use " + e.Server + ")"
+		s += " (use " + phrase.Printable(e.Server) + ")"
 	}
 	return s
 }
@@ -80,7 +81,7 @@ func (e *SubscribeError) Error() string {
 		if c.Failed() && i < len(e.Filters) {
 			s := fmt.Sprintf("%s: %q: %s", e.Packet, e.Filters[i], c)
 			if e.Reason != "" {
-				s += ": " + e.Reason
+				s += ": " + phrase.Printable(e.Reason)
 			}
 			return s
 		}

@@ -23,6 +23,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/mosquitto/mosquittotools"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // Process contains the arguments, environment and streams of the program.
@@ -83,9 +84,9 @@ func report(w io.Writer, env []string, err error) int {
 		red, off = "\x1b[1;31m", "\x1b[0m"
 	}
 	for _, f := range fault.Of(err) {
-		fmt.Fprintf(w, "myelin: %serror:%s %s\n", red, off, f)
+		fmt.Fprintf(w, "myelin: %serror:%s %s\n", red, off, show.AppendCleanLines(nil, []byte(f.String())))
 		if f.Hint != "" {
-			fmt.Fprintf(w, "myelin: hint: %s\n", f.Hint)
+			fmt.Fprintf(w, "myelin: hint: %s\n", show.AppendCleanLines(nil, []byte(f.Hint)))
 		}
 	}
 	return code

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // clientCommands returns the commands that are MQTT clients. They share the flags for the connection (clientflags.go),
@@ -137,7 +138,7 @@ func within(ctx context.Context, wait time.Duration) (context.Context, context.C
 
 // warn prints a warning on standard error, except with --quiet.
 func (f *clientFlags) warn(format string, args ...any) {
-	fmt.Fprintf(f.messages, "myelin: warning: "+format+"\n", args...)
+	fmt.Fprintf(phrase.Escaping(f.messages), "myelin: warning: "+format+"\n", args...)
 }
 
 // isClient reports whether newClient made the command.

@@ -23,6 +23,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -254,6 +255,9 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 	}
 	print := printer{out: out, json: asJSON, also: also}
 	if o.Streams() {
+		if params["pcapng"] != true {
+			out = phrase.Escaping(out)
+		}
 		err := closedPipe(caller.Copy(ctx, o, params, out))
 		if o.Taps() && ctx.Err() != nil {
 			return nil // the user has seen enough

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -41,6 +42,6 @@ func (f *clientFlags) trace(o *client.Options) {
 }
 
 func (f *clientFlags) debugf(at time.Time, format string, args ...any) {
-	fmt.Fprintf(f.messages, "myelin: debug: %8.3fms "+format+"\n",
+	fmt.Fprintf(phrase.Escaping(f.messages), "myelin: debug: %8.3fms "+format+"\n",
 		append([]any{thousandths(at.Sub(f.start))}, args...)...)
 }

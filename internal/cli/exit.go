@@ -10,6 +10,7 @@ import (
 	"syscall"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -149,7 +150,7 @@ func classifyReason(e *client.ReasonError) (code int, hint string) {
 		case e.Code == packet.ServerBusy:
 			return exitRefused, "try again later"
 		case e.Server != "":
-			return exitRefused, "connect to " + e.Server + " instead"
+			return exitRefused, "connect to " + phrase.Printable(e.Server) + " instead"
 		}
 		return exitRefused, "the server's log may say why"
 	}

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
@@ -81,7 +82,7 @@ func createNew(name string, content []byte, mode fs.FileMode, hint string) error
 
 // writeJSON writes a value as a line of JSON.
 func writeJSON(w io.Writer, v any) error {
-	e := json.NewEncoder(w)
+	e := json.NewEncoder(phrase.Escaping(w))
 	e.SetEscapeHTML(false)
 	return e.Encode(v)
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/capture"
@@ -91,7 +92,7 @@ func (i *inspection) run(c *cobra.Command, args []string) (err error) {
 	if err := i.check(args, c.InOrStdin()); err != nil {
 		return err
 	}
-	i.out, i.messages = bufio.NewWriter(c.OutOrStdout()), c.ErrOrStderr()
+	i.out, i.messages = bufio.NewWriter(phrase.Escaping(c.OutOrStdout())), c.ErrOrStderr()
 	options, err := i.options()
 	if err != nil {
 		return err

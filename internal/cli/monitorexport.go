@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	past "github.com/myelin-mqtt/myelin/internal/monitor/series"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
@@ -56,7 +57,7 @@ func historyCommand(p Process, c *cobra.Command) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return errors.Join(ctlFailed(closedPipe(caller.Copy(c.Context(), o, params, c.OutOrStdout()))), done())
+		return errors.Join(ctlFailed(closedPipe(caller.Copy(c.Context(), o, params, phrase.Escaping(c.OutOrStdout())))), done())
 	}
 	return c
 }

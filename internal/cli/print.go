@@ -33,7 +33,7 @@ func (p *printFlags) register(c *cobra.Command) {
 
 // printer returns the printer for the flags, and the filter of --jq or nil.
 func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
-	terminal := screenOf(f.out.to, f.process.Env) != nil
+	terminal := isTerminal(f.out.to)
 	s := show.Printer{NoNewline: p.noNewline, Clean: terminal && !p.raw, Pretty: p.pretty}
 	var err error
 	switch {

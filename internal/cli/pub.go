@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -199,7 +200,7 @@ func (x *publisher) settle(m *client.Message, r result) error {
 	if r.err != nil {
 		line.Error = r.err.Error()
 	}
-	return json.NewEncoder(x.out).Encode(line)
+	return json.NewEncoder(phrase.Escaping(x.out)).Encode(line)
 }
 
 // ackLine is one line of --json.

@@ -288,3 +288,23 @@ func TestPubDebug(t *testing.T) {
 		}
 	}
 }
+
+// TestTextOfAServer checks that a reason string can neither control a terminal nor start a line.
+func TestTextOfAServer(t *testing.T) {
+	const reason = "\x1b[2J\u009b\nforged"
+	at := fakeBroker(t, func(_ packet.Packet, c net.Conn) {
+		_, _ = c.Write(append([]byte{0xE0, byte(5 + len(reason)), 0x98, byte(3 + len(reason)), 0x1F, 0, byte(len(reason))}, reason...))
+	})
+	for _, args := range [][]string{{"pub", "-m", "x", "-q", "1"}, {"pub", "-m", "x", "-q", "1", "-d"}, {"sub", "--no-reconnect"}} {
+		_, stdout, stderr := ran(t.Context(), nil, append(args, "-L", "mqtt://"+at+"/t")...)
+		all := stdout + stderr
+		if !strings.Contains(all, "forged") || strings.ContainsAny(all, "\x1b\u009b") || strings.Contains(all, "\nforged") {
+			t.Errorf("%v: %q", args, all)
+		}
+	}
+	var got strings.Builder
+	report(&got, nil, withHint(errors.New("a\x1b[2J"), "b\x1b[2J"))
+	if err := writeJSON(&got, "c\u009b"); err != nil || strings.ContainsAny(got.String(), "\x1b\u009b") {
+		t.Errorf("got %q, %v", got.String(), err)
+	}
+}

@@ -69,7 +69,7 @@ func importMosquitto(ctx context.Context, file, dir string, o mosquittodb.Option
 // printDamage lists the unreadable parts of a file.
 func printDamage(w io.Writer, d *mosquittodb.DamageError) error {
 	for _, f := range d.Faults {
-		if _, err := fmt.Fprintf(w, "damaged: %v\n", f); err != nil {
+		if _, err := fmt.Fprintf(phrase.Escaping(w), "damaged: %v\n", f); err != nil {
 			return err
 		}
 	}

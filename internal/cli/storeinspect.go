@@ -46,7 +46,7 @@ type summaryLine struct {
 
 // check verifies the store in the directory at, which is dir or a copy of it.
 func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) error {
-	w := bufio.NewWriter(out)
+	w := bufio.NewWriter(phrase.Escaping(out))
 	sum, err := disk.Check(ctx, at, nil, func(f disk.Fault) {
 		if asJSON {
 			_ = writeJSON(w, disk.FaultLine{Type: "fault", Fault: f}) // Flush returns the error
@@ -131,7 +131,7 @@ func dump(ctx context.Context, dir string, parts disk.Parts, out, notes io.Write
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriter(out)
+	w := bufio.NewWriter(phrase.Escaping(out))
 	faults := 0
 	err = v.Dump(ctx, parts, func(line any) error {
 		if f, ok := line.(*disk.FaultLine); ok {

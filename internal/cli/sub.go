@@ -243,7 +243,8 @@ func reportReconnects(o *client.Options, w io.Writer, stop context.CancelCauseFu
 			stop(e.Err)
 		case !broken:
 			broken = true
-			fmt.Fprintf(w, "myelin: warning: connection lost (%v), connecting again; --no-reconnect ends the program instead\n", e.Err)
+			fmt.Fprintf(w, "myelin: warning: connection lost (%s), connecting again; --no-reconnect ends the program instead\n",
+				show.Clean(fmt.Sprint(e.Err)))
 		}
 	}
 }

@@ -1,6 +1,9 @@
 package phrase
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestPhrases(t *testing.T) {
 	for _, c := range []struct{ got, want string }{
@@ -19,6 +22,22 @@ func TestPhrases(t *testing.T) {
 	} {
 		if c.got != c.want {
 			t.Errorf("got %q, want %q", c.got, c.want)
+		}
+	}
+}
+
+func TestEscaping(t *testing.T) {
+	const text, want = "kü€\t\x1b[2J\r\x7f\u009b\u202e\xff.\n", "kü€\t" + `\u001b[2J\u000d\u007f\u009b\u202e\ufffd.` + "\n"
+	for cut := range len(text) {
+		var got strings.Builder
+		w := Escaping(&got)
+		for _, part := range []string{text[:cut], text[cut:]} {
+			if n, err := w.Write([]byte(part)); n != len(part) || err != nil {
+				t.Fatalf("wrote %d of %d bytes: %v", n, len(part), err)
+			}
+		}
+		if got.String() != want {
+			t.Errorf("cut at %d: got %q, want %q", cut, got.String(), want)
 		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -34,7 +35,7 @@ func (d *debugLog) packet(e client.PacketEvent) {
 }
 
 func (d *debugLog) printf(format string, args ...any) {
-	fmt.Fprintf(d.out, "Client %s "+format+"\n", append([]any{d.id}, args...)...)
+	fmt.Fprintf(phrase.Escaping(d.out), "Client %s "+format+"\n", append([]any{d.id}, args...)...)
 }
 
 func (d *debugLog) sent(p packet.Packet) {

@@ -16,10 +16,11 @@ type format []show.Field
 func parseFormat(s string) (format, error) { return show.ParseFields(s, false) }
 
 // append adds the formatted message. ok is false if a payload should be JSON, but is not. The other fields are added in
-// any case.
-func (f format) append(b []byte, m *client.Received, pretty bool) (_ []byte, ok bool) {
+// any case. clean escapes the control characters of the message, but not those of the format.
+func (f format) append(b []byte, m *client.Received, pretty, clean bool) (_ []byte, ok bool) {
 	ok = true
 	for _, x := range f {
+		at := len(b)
 		switch {
 		case x.Kind == 0:
 			b = append(b, x.Text...)
@@ -32,6 +33,9 @@ func (f format) append(b []byte, m *client.Received, pretty bool) (_ []byte, ok 
 			}
 		default:
 			b = appendField(b, x, m)
+		}
+		if clean && x.Kind != 0 {
+			b = append(b[:at], show.AppendCleanLines(nil, b[at:])...)
 		}
 	}
 	return b, ok

@@ -1,6 +1,7 @@
 package mosquittotools
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -38,7 +39,7 @@ func TestFormat(t *testing.T) {
 			t.Errorf("%s: %v", format, err)
 			continue
 		}
-		if got, _ := f.append(nil, m, false); string(got) != want {
+		if got, _ := f.append(nil, m, false, false); string(got) != want {
 			t.Errorf("%s:\ngot  %q\nwant %q", format, got, want)
 		}
 	}
@@ -72,6 +73,26 @@ func TestParsedPayload(t *testing.T) {
 		m.Payload = []byte(text)
 		if _, ok := describeMessage(m, true); ok {
 			t.Errorf("%s is JSON", text)
+		}
+	}
+}
+
+func TestControlCharactersOnATerminal(t *testing.T) {
+	f, err := parseFormat(`\e[1m%p`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct {
+		terminal, formatted bool
+		want                string
+	}{{false, false, "\x1b[2J\n"}, {true, false, `\x1b[2J` + "\n"}, {true, true, "\x1b[1m" + `\x1b[2J` + "\n"}} {
+		var got strings.Builder
+		x := &tool{settings: &settings{}, out: &output{to: &got}, terminal: c.terminal}
+		x.format, x.formatted = f, c.formatted
+		m := &client.Received{}
+		m.Payload = []byte("\x1b[2J")
+		if err := x.printMessage(m); err != nil || got.String() != c.want {
+			t.Errorf("%+v: got %q, %v", c, got.String(), err)
 		}
 	}
 }

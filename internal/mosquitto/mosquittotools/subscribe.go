@@ -136,7 +136,7 @@ func (t *tool) printMessage(m *client.Received) error {
 	switch {
 	case t.formatted:
 		var ok bool
-		if b, ok = t.format.append(b, m, t.pretty); !ok {
+		if b, ok = t.format.append(b, m, t.pretty, t.terminal); !ok {
 			t.complain("Error: The payload is not valid JSON on topic %s.", show.Clean(m.Topic))
 		}
 	case t.verbose && len(m.Payload) == 0:
@@ -147,6 +147,9 @@ func (t *tool) printMessage(m *client.Received) error {
 		b = append(append(append(b, m.Topic...), ' '), m.Payload...)
 	default:
 		b = append(b, m.Payload...)
+	}
+	if t.terminal && !t.formatted {
+		b = show.AppendCleanLines(nil, b)
 	}
 	if !t.noNewline {
 		b = append(b, '\n')

@@ -10,11 +10,15 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"sync"
 
+	"golang.org/x/term"
+
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // Process contains the arguments, environment and streams of the program.
@@ -43,6 +47,9 @@ func Run(ctx context.Context, name string, p Process) int {
 	}
 	s, err := readSettings(name, p)
 	t := &tool{settings: s, stdin: p.Stdin, out: &output{to: p.Stdout}, err: &output{to: p.Stderr}}
+	if f, ok := p.Stdout.(*os.File); ok {
+		t.terminal = term.IsTerminal(int(f.Fd()))
+	}
 	if err == nil {
 		err = map[string]func(context.Context) error{
 			"mosquitto_pub": t.publish,
@@ -60,7 +67,9 @@ type tool struct {
 	out   *output
 	err   *output
 	c     *client.Client // set by connect
-	sent  int            // messages
+	// terminal is set if out is one. Only then are control characters of messages escaped.
+	terminal bool
+	sent     int // messages
 }
 
 // output is a stream to which several goroutines write.
@@ -140,6 +149,6 @@ func (t *tool) report(err error, p Process) int {
 // complain prints an error while the tool runs.
 func (t *tool) complain(format string, args ...any) {
 	if !t.quiet {
-		fmt.Fprintf(t.err, format+"\n", args...)
+		fmt.Fprintf(phrase.Escaping(t.err), format+"\n", args...)
 	}
 }

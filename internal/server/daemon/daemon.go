@@ -25,6 +25,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -183,7 +184,7 @@ func NewLogger(w io.Writer, format string, level slog.Leveler) *slog.Logger {
 func newHandler(w io.Writer, format string, level slog.Leveler) slog.Handler {
 	o := &slog.HandlerOptions{Level: level}
 	if format == "json" {
-		return slog.NewJSONHandler(w, o)
+		return slog.NewJSONHandler(phrase.Escaping(w), o)
 	}
 	return slog.NewTextHandler(w, o)
 }

@@ -9,6 +9,8 @@ import (
 	"strconv"
 
 	"github.com/HdrHistogram/hdrhistogram-go"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // WriteJSON writes results as one JSON object. Durations are in seconds, latencies in microseconds and sizes in
@@ -18,7 +20,7 @@ func WriteJSON(w io.Writer, all []*Result, ratios []Ratio) error {
 	for _, r := range all {
 		out.Results = append(out.Results, newJSONResult(r))
 	}
-	enc := json.NewEncoder(w)
+	enc := json.NewEncoder(phrase.Escaping(w))
 	enc.SetIndent("", "  ")
 	enc.SetEscapeHTML(false)
 	return enc.Encode(out)
