@@ -30,5 +30,6 @@ func main() {
 		Stdout: os.Stdout,
 		Stderr: os.Stderr,
 		Build:  cli.Build{Version: version, Commit: commit},
+		Grace:  3 * time.Second,
 	}))
 }

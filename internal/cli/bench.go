@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
@@ -144,6 +145,7 @@ func (x *benchmark) run(ctx context.Context, f *clientFlags) error {
 	// The generator has little live memory and produces much garbage. With this room the collector runs rarely, which
 	// saves a tenth of the CPU time. The room itself is never touched.
 	room := make([]byte, garbageRoom)
+	needsToStop(ctx, 30*time.Second) // to remove its sessions from the broker
 	err = x.loads(ctx, plans)
 	runtime.KeepAlive(room)
 	return cmp.Or(err, out.write(x))

@@ -14,6 +14,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -34,12 +35,22 @@ type Process struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 	Build          Build
+	// Grace is the time that a command has to end after its context, unless it asks for more. After it Run returns, and
+	// the caller must end the process. 0 means no limit.
+	Grace time.Duration
 }
 
 // Run runs the command line until it is done or ctx ends, prints errors, and returns the exit code.
 //
 // Under the name of one of Mosquitto's tools, the program behaves like that tool.
 func Run(ctx context.Context, p Process) int {
+	if p.Grace == 0 {
+		return p.run(ctx)
+	}
+	return stoppable(ctx, p.Grace, p.run)
+}
+
+func (p Process) run(ctx context.Context) int {
 	if tool := mosquittotools.Name(p.Name); tool != "" {
 		warnOfSecrets(p)
 		return mosquittotools.Run(ctx, tool, mosquittotools.Process{
@@ -72,6 +83,12 @@ func report(w io.Writer, env []string, err error) int {
 	code := exitFailure
 	if first, ok := errors.AsType[*hinted](err); ok {
 		code = first.code
+	}
+	if err == context.Canceled { //nolint:errorlint // a wrapped one says what was interrupted
+		return exitInterrupted
+	}
+	if code == exitFailure && errors.Is(err, context.Canceled) {
+		code = exitInterrupted
 	}
 	if errors.Is(err, daemon.ErrUnfinished) {
 		return exitUnfinished // the log names what did not end

@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/wire"
@@ -111,17 +112,20 @@ func (i *inspection) run(c *cobra.Command, args []string) (err error) {
 	case i.hex != "":
 		err = i.text("--hex", []byte(i.hex))
 	case len(args) == 0:
-		err = i.read("standard input", c.InOrStdin())
+		err = i.read("standard input", stdin(c))
 	}
 	for _, name := range args {
 		if err == nil && name == "-" {
-			err = i.read("standard input", c.InOrStdin())
+			err = i.read("standard input", stdin(c))
 		} else if err == nil {
-			err = i.file(name)
+			err = i.file(c.Context(), name)
 		}
 	}
 	i.decoder.Close()
-	if err == nil && i.err == nil {
+	if errors.Is(err, context.Canceled) { // the statistics so far are printed
+		err = withCode(exitInterrupted, errSilent, "")
+	}
+	if (err == nil || errors.Is(err, errSilent)) && i.err == nil {
 		i.finish()
 	}
 	return closedPipe(errors.Join(err, i.err, i.out.Flush()))
@@ -233,13 +237,13 @@ func (i *inspection) openExport(inputs []string) (done func() error, err error) 
 	return func() error { return errors.Join(i.exported.Flush(), file.Close()) }, nil
 }
 
-func (i *inspection) file(name string) error {
-	file, err := os.Open(name)
+func (i *inspection) file(ctx context.Context, name string) error {
+	file, err := background.Await(ctx, func() (*os.File, error) { return os.Open(name) }) // a named pipe waits for its writer
 	if err != nil {
 		return fileError(err)
 	}
 	defer file.Close() //nolint:errcheck // it was only read
-	return i.read(name, file)
+	return i.read(name, background.Reader(ctx, file))
 }
 
 // maxText limits hexadecimal text, in bytes.

@@ -2,9 +2,11 @@ package cli
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
@@ -27,7 +29,7 @@ func monitorCommand(p Process) *cobra.Command {
 				o.Signals = daemon.HangUps() // before the file is read, so that no later change is missed
 			}
 			m := daemon.NewMonitor(o)
-			cfg, err := m.Read()
+			cfg, err := background.Await(c.Context(), m.Read)
 			if err == nil && agent && cfg.Hub == nil {
 				err = usage("an agent needs a hub", "name its broker with --hub, or `hub` in the file")
 			}
@@ -43,6 +45,7 @@ func monitorCommand(p Process) *cobra.Command {
 				_, err = fmt.Fprintf(c.OutOrStdout(), "%s: ok\n", file)
 				return err
 			}
+			needsToStop(c.Context(), time.Minute) // to store results, and finish notifications
 			return m.Serve(c.Context(), cfg, log)
 		},
 	}

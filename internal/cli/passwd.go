@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/tools/prompt"
 )
 
 // passwdFlags are the flags of `myelin passwd`.
@@ -112,7 +114,7 @@ func (f passwdFlags) check(args []string) error {
 func (f passwdFlags) changes(c *cobra.Command, args []string) ([]auth.Change, error) {
 	switch {
 	case f.batch:
-		return f.lines(c.InOrStdin())
+		return f.lines(stdin(c))
 	case f.remove:
 		return []auth.Change{{User: args[1], Delete: true}}, nil
 	case f.argument:
@@ -169,11 +171,10 @@ func (f passwdFlags) password(c *cobra.Command) ([]byte, error) {
 		s, err := readSecret(f.file)
 		return []byte(s), err
 	}
-	in := c.InOrStdin()
-	if t, ok := in.(*os.File); ok && f.file == "" && term.IsTerminal(int(t.Fd())) {
-		return askTwice(t, c.ErrOrStderr())
+	if t, ok := c.InOrStdin().(*os.File); ok && f.file == "" && term.IsTerminal(int(t.Fd())) {
+		return askTwice(c.Context(), t, c.ErrOrStderr())
 	}
-	line, err := readable.Lines(in, maxSecret)()
+	line, err := readable.Lines(stdin(c), maxSecret)()
 	if err != nil && !errors.Is(err, io.EOF) {
 		return nil, fmt.Errorf("read standard input: %w", err)
 	}
@@ -181,11 +182,11 @@ func (f passwdFlags) password(c *cobra.Command) ([]byte, error) {
 }
 
 // askTwice reads a password from the terminal without showing it.
-func askTwice(t *os.File, w io.Writer) ([]byte, error) {
+func askTwice(ctx context.Context, t *os.File, w io.Writer) ([]byte, error) {
 	var read [2][]byte
-	for i, prompt := range []string{"Password: ", "Again: "} {
-		fmt.Fprint(w, prompt)
-		b, err := term.ReadPassword(int(t.Fd()))
+	for i, question := range []string{"Password: ", "Again: "} {
+		fmt.Fprint(w, question)
+		b, err := prompt.Password(ctx, t)
 		fmt.Fprintln(w)
 		if err != nil {
 			return nil, fmt.Errorf("read password: %w", err)

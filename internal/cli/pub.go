@@ -89,7 +89,7 @@ func (x *publisher) run(ctx context.Context, f *clientFlags) error {
 		return err
 	}
 	o.QueueQoS0 = f.reconnect
-	next, err := x.source.open(f.command.InOrStdin())
+	next, err := x.source.open(ctx, f.command.InOrStdin())
 	if err != nil {
 		return err
 	}

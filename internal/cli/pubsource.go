@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -50,13 +51,14 @@ func (s *sourceFlags) check(f *clientFlags) error {
 }
 
 // open returns a function that reads the next payload, and returns io.EOF after the last one.
-func (s *sourceFlags) open(stdin io.Reader) (next func() ([]byte, error), err error) {
+func (s *sourceFlags) open(ctx context.Context, stdin io.Reader) (next func() ([]byte, error), err error) {
 	payload := []byte(s.text)
 	switch {
 	case s.lines:
 		return lineReader(stdin), nil
 	case s.stdin:
-		if payload, err = readAll(stdin, packet.MaxRemaining); err != nil {
+		payload, err = background.Await(ctx, func() ([]byte, error) { return readAll(stdin, packet.MaxRemaining) })
+		if err != nil {
 			return nil, fmt.Errorf("read standard input: %w", err)
 		}
 	case s.file != "":

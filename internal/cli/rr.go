@@ -114,7 +114,7 @@ func (x *rr) run(ctx context.Context, f *clientFlags) error {
 	if err != nil {
 		return err
 	}
-	next, err := x.source.open(f.command.InOrStdin())
+	next, err := x.source.open(ctx, f.command.InOrStdin())
 	if err != nil {
 		return err
 	}

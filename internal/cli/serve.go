@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 	"github.com/spf13/cobra"
+	"math"
 )
 
 func serveCommand(p Process) *cobra.Command {
@@ -36,6 +37,7 @@ func serveCommand(p Process) *cobra.Command {
 			if link {
 				process.LoginLink = p.Stderr
 			}
+			needsToStop(c.Context(), math.MaxInt64) // shutdown_grace limits it
 			return daemon.Serve(c.Context(), process, cfg, s.load)
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -62,6 +63,7 @@ func onData(c *cobra.Command, p Process, run func(dir string, args []string) err
 		if err != nil {
 			return err
 		}
+		needsToStop(c.Context(), 10*time.Second) // to remove incomplete files
 		return run(dir, args)
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
@@ -27,13 +28,13 @@ func storeRestoreCommand(p Process) *cobra.Command {
 	}
 	onData(c, p, func(dir string, args []string) error {
 		if args[0] == "-" {
-			return restore(c.Context(), dir, c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr())
+			return restore(c.Context(), dir, stdin(c), c.OutOrStdout(), c.ErrOrStderr())
 		}
 		dump, err := os.Open(args[0])
 		if err != nil {
 			return err
 		}
-		err = restore(c.Context(), dir, dump, c.OutOrStdout(), c.ErrOrStderr())
+		err = restore(c.Context(), dir, background.Reader(c.Context(), dump), c.OutOrStdout(), c.ErrOrStderr())
 		return errors.Join(err, dump.Close())
 	})
 	return c

@@ -42,7 +42,7 @@ var folders = []folder{
 	{
 		"internal/tools", "the work behind the client commands", "broker dial client",
 		`github.com/HdrHistogram/hdrhistogram-go github.com/itchyny/gojq github.com/itchyny/timefmt-go go.yaml.in/yaml/v3
-		golang.org/x/sys golang.org/x/text`,
+		golang.org/x/sys golang.org/x/term golang.org/x/text`,
 	},
 	{
 		"internal/monitor", "probes, their history and alerts", "dial client encryption",

@@ -3,6 +3,7 @@ package background
 
 import (
 	"context"
+	"io"
 	"sync"
 )
 
@@ -18,4 +19,40 @@ func Start(ctx context.Context, tasks ...func(context.Context)) (stop func()) {
 		cancel()
 		all.Wait()
 	}
+}
+
+// Await returns the result of f, or the error of ctx if that ends first. It is for calls that cannot be interrupted,
+// such as a read of standard input. f may then run until the end of the program, so it must share no memory.
+func Await[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
+	if ctx.Err() != nil {
+		return none, ctx.Err()
+	}
+	var result T
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		result, err = f()
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return result, err
+	case <-ctx.Done():
+		return none, ctx.Err()
+	}
+}
+
+// Reader returns a reader that fails when ctx ends, also while it waits for r.
+func Reader(ctx context.Context, r io.Reader) io.Reader { return &reader{ctx: ctx, from: r} }
+
+type reader struct {
+	ctx  context.Context
+	from io.Reader
+	own  [64 << 10]byte // an abandoned read must not write to the caller's buffer
+}
+
+func (r *reader) Read(b []byte) (int, error) {
+	own := r.own[:min(len(b), len(r.own))]
+	n, err := Await(r.ctx, func() (int, error) { return r.from.Read(own) })
+	return copy(b, own[:n]), err
 }

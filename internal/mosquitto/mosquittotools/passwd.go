@@ -1,6 +1,7 @@
 package mosquittotools
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +12,9 @@ import (
 	"golang.org/x/term"
 
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/tools/prompt"
 )
 
 // errPasswdUsage is returned for an invalid command line of mosquitto_passwd.
@@ -38,15 +41,17 @@ type passwdOptions struct {
 	words                          []string // file, user, password
 }
 
-func passwd(p Process) int {
+func passwd(ctx context.Context, p Process) int {
 	o, err := readPasswdOptions(p.Args)
 	if err == nil {
-		err = o.run(p)
+		err = o.run(ctx, p)
 	}
 	var failed *failure
 	switch {
 	case err == nil:
 		return 0
+	case errors.Is(err, context.Canceled):
+		return exitInterrupted
 	case errors.Is(err, errPasswdUsage):
 		fmt.Fprint(p.Stdout, passwdHelp)
 	default:
@@ -104,7 +109,7 @@ func readPasswdOptions(args []string) (o passwdOptions, err error) {
 	return o, nil
 }
 
-func (o passwdOptions) run(p Process) error {
+func (o passwdOptions) run(ctx context.Context, p Process) error {
 	file := o.words[0]
 	if o.upgrade {
 		return auth.HashPlain(file, o.hash)
@@ -121,7 +126,7 @@ func (o passwdOptions) run(p Process) error {
 		c.Password = []byte(o.words[2])
 	default:
 		var err error
-		if c.Password, err = askPassword(p); err != nil {
+		if c.Password, err = askPassword(ctx, p); err != nil {
 			return err
 		}
 	}
@@ -133,13 +138,13 @@ func (o passwdOptions) run(p Process) error {
 }
 
 // askPassword reads a password twice, from the terminal or from two lines of standard input.
-func askPassword(p Process) ([]byte, error) {
+func askPassword(ctx context.Context, p Process) ([]byte, error) {
 	var read [2]string
-	next := readable.Lines(p.Stdin, readable.MaxSmall)
-	for i, prompt := range []string{"Password: ", "Reenter password: "} {
-		fmt.Fprint(p.Stdout, prompt)
+	next := readable.Lines(background.Reader(ctx, p.Stdin), readable.MaxSmall)
+	for i, question := range []string{"Password: ", "Reenter password: "} {
+		fmt.Fprint(p.Stdout, question)
 		if t, ok := p.Stdin.(*os.File); ok && term.IsTerminal(int(t.Fd())) {
-			b, err := term.ReadPassword(int(t.Fd()))
+			b, err := prompt.Password(ctx, t)
 			if err != nil {
 				return nil, fmt.Errorf("read the password: %w", err)
 			}

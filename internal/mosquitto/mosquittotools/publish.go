@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -15,7 +16,7 @@ import (
 func (t *tool) publish(ctx context.Context) error {
 	m := t.properties.publish
 	m.Topic, m.QoS, m.Retain = t.topics[0], t.qos, t.settings.retain
-	if err := t.loadPayload(&m); err != nil {
+	if err := t.loadPayload(ctx, &m); err != nil {
 		return err
 	}
 	o, err := t.clientOptions()
@@ -46,16 +47,20 @@ func (t *tool) publish(ctx context.Context) error {
 }
 
 // loadPayload reads the payload, unless each line of standard input is a payload.
-func (t *tool) loadPayload(m *client.Message) (err error) {
+func (t *tool) loadPayload(ctx context.Context, m *client.Message) (err error) {
 	switch t.source.kind {
 	case 'm':
 		m.Payload = []byte(t.source.text)
 	case 'f':
 		m.Payload, err = readable.File(t.source.text, packet.MaxRemaining)
 	case 's':
-		if m.Payload, err = readable.All(t.stdin, packet.MaxRemaining); err == nil && len(m.Payload) == 0 {
+		m.Payload, err = background.Await(ctx, func() ([]byte, error) { return readable.All(t.stdin, packet.MaxRemaining) })
+		if err == nil && len(m.Payload) == 0 {
 			err = errors.New("standard input is empty")
 		}
+	}
+	if ctx.Err() != nil {
+		return failuref(exitInterrupted, "Interrupted")
 	}
 	if err != nil {
 		return failuref(exitFailure, "Error: load the message: %v.", err)

@@ -13,7 +13,7 @@ import (
 func (t *tool) request(ctx context.Context) error {
 	m := t.properties.publish
 	m.Topic, m.QoS, m.ResponseTopic = t.topics[0], t.qos, t.response
-	if err := t.loadPayload(&m); err != nil {
+	if err := t.loadPayload(ctx, &m); err != nil {
 		return err
 	}
 	o, err := t.clientOptions()

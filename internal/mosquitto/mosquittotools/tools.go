@@ -43,7 +43,7 @@ func Name(program string) string {
 // Run runs the tool with this name until it is done or ctx ends, prints errors, and returns the exit code.
 func Run(ctx context.Context, name string, p Process) int {
 	if name == "mosquitto_passwd" {
-		return passwd(p)
+		return passwd(ctx, p)
 	}
 	s, err := readSettings(name, p)
 	t := &tool{settings: s, stdin: p.Stdin, out: &output{to: p.Stdout}, err: &output{to: p.Stderr}}
