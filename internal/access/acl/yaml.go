@@ -80,7 +80,7 @@ type reader struct {
 // parseYAML parses a policy file.
 func parseYAML(name string, text []byte) (*Policy, fault.Faults) {
 	r := &reader{name: name, p: &Policy{Name: name}, users: map[string][]string{}, seen: map[string]int{}}
-	root, faults := yamlfile.Parse(name, text, maxFile>>20)
+	root, faults := yamlfile.ParseFleet(name, text, maxFile>>20, "users")
 	r.faults = faults
 	if root != nil { // an empty policy denies everything
 		r.policy(root)

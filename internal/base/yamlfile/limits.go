@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"fmt"
+	"slices"
 
 	"go.yaml.in/yaml/v3"
 
@@ -22,6 +23,18 @@ func Repeated(name string, n *yaml.Node, times int) fault.Faults {
 	}
 	return at(name, n, fmt.Sprintf("with all its repetitions, this has more than %d values", maxExpanded),
 		"an alias or a default counts at each use, and long texts and mappings with thousands of keys count more")
+}
+
+// flatten returns a document for Repeated in which the section table is a list, so that its keys count only once.
+func flatten(doc *yaml.Node, table string) *yaml.Node {
+	root := *doc.Content[0]
+	i := slices.Index(root.Content, At(&root, table)) + 1
+	if table == "" || i == 0 || root.Content[i].Kind != yaml.MappingNode {
+		return doc
+	}
+	root.Content = slices.Clone(root.Content)
+	root.Content[i] = &yaml.Node{Kind: yaml.SequenceNode, Content: root.Content[i].Content}
+	return &root
 }
 
 // values estimates the number of keys and values by the marks that introduce them, before any memory is allocated.

@@ -19,6 +19,16 @@ import (
 // Parse returns the root of the one document in a file, nil if it is empty or has comments only. The text may be in
 // any encoding that editors save. most is the largest size in MiB.
 func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
+	return parse(name, text, most, maxValues, "")
+}
+
+// ParseFleet is Parse for a file that may have a line for each device of a fleet. It takes more values, and any number
+// of keys in the section table, which the caller must read with Pairs.
+func ParseFleet(name string, text []byte, most int, table string) (*yaml.Node, fault.Faults) {
+	return parse(name, text, most, maxExpanded, table)
+}
+
+func parse(name string, text []byte, most, mostValues int, table string) (*yaml.Node, fault.Faults) {
 	if len(text) > most<<20 {
 		return nil, fault.Faults{{Where: name, What: fmt.Sprintf("the file is larger than %dMiB", most), Hint: "is it the right file?"}}
 	}
@@ -26,8 +36,8 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	if e, ok := errors.AsType[*readable.Encoding](err); ok {
 		return nil, fault.Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
 	}
-	if values(text) > maxValues {
-		what := fmt.Sprintf("the file has more than %d values", maxValues)
+	if values(text) > mostValues {
+		what := fmt.Sprintf("the file has more than %d values", mostValues)
 		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
 	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
@@ -37,7 +47,7 @@ func Parse(name string, text []byte, most int) (*yaml.Node, fault.Faults) {
 	} else if err != nil {
 		return nil, fault.Faults{syntax(name, text, err)}
 	}
-	faults := Repeated(name, &doc, 1)
+	faults := Repeated(name, flatten(&doc, table), 1)
 	if faults == nil {
 		faults = misread(name, &doc)
 	}

@@ -123,6 +123,23 @@ func TestSpellings(t *testing.T) {
 	}
 }
 
+func TestLimitsOfAFleet(t *testing.T) {
+	wide := "{" + strings.Repeat("k,", 30_000) + "}\n"
+	for text, refused := range map[string]bool{
+		"users: " + wide: false,
+		"other: " + wide: true,
+		"# " + strings.Repeat(",", maxValues+1) + "\na: b":                                            false,
+		"# " + strings.Repeat(",", maxExpanded+1) + "\na: b":                                          true,
+		"a: &a [" + strings.Repeat("x,", 2000) + "]\nusers: {" + strings.Repeat("k: *a,", 2000) + "}": true,
+		"[users, x]":          false,
+		"&a {users: {k: *a}}": true,
+	} {
+		if _, faults := ParseFleet("f.yaml", []byte(text), 4, "users"); refused != (faults != nil) {
+			t.Errorf("%.30q, %d bytes: got %v", text, len(text), faults)
+		}
+	}
+}
+
 func TestLimits(t *testing.T) {
 	const expanded = "f.yaml:1: with all its repetitions, this has more than 3000000 values"
 	list := func(item string, n int) string { return "[" + strings.Repeat(item+",", n) + "]\n" }
