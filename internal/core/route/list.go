@@ -70,6 +70,16 @@ func (l *list[T]) extra() *extra[T] {
 	return l.more.extra
 }
 
+// has reports whether to subscribes to f, whose list l is.
+func (l *list[T]) has(f topic.Filter, to T) bool {
+	is := func(s Sub[T]) bool { return s.To == to }
+	if f.Shared() {
+		g := l.group(f.Share)
+		return g != nil && slices.ContainsFunc(g.Members(), is)
+	}
+	return l != nil && slices.ContainsFunc(l.subs(), is)
+}
+
 // add returns the list with s, and 1 if s.To is new in it. fresh means that the caller knows that it is.
 func (l *list[T]) add(s Sub[T], fresh bool) (nl *list[T], added int) {
 	if l == nil {

@@ -93,6 +93,7 @@ func (t *Table[T]) Forget(f topic.Filter, to T, gone func(T) bool) bool {
 		return false
 	}
 	l := n.subs.Load()
+	had := gone == nil && l.has(f, to) // removed may be 0 nevertheless, if a cleaning corrects the number
 	nl, removed := l, 0
 	if f.Shared() {
 		nl, removed = l.leave(f.Share, to, gone, &t.count)
@@ -107,7 +108,7 @@ func (t *Table[T]) Forget(f topic.Filter, to T, gone func(T) bool) bool {
 		}
 		t.epoch.Add(1)
 	}
-	return removed != 0
+	return had || removed != 0
 }
 
 // Epoch returns a number that changes with the table. A result that was computed after a call of Epoch is valid as long

@@ -493,5 +493,21 @@ func TestForgetConcurrent(t *testing.T) {
 	}
 }
 
+// An ended session is counted twice if a cleaning has removed it before it is forgotten.
+func TestUnsubscribeWhileACleaningCorrectsTheCount(t *testing.T) {
+	table, f := NewTable[*ender](), topic.Filter{Filter: "x"}
+	stay := make([]*ender, 2*shortList)
+	for i := range stay {
+		stay[i] = new(ender)
+		table.Subscribe(f, Sub[*ender]{To: stay[i]}, true)
+	}
+	table.Forget(f, new(ender), func(e *ender) bool { return e.gone.Load() })
+	for i, e := range stay {
+		if !table.Unsubscribe(f, e) {
+			t.Errorf("subscriber %d is not there", i)
+		}
+	}
+}
+
 // ender is a session that may end at any time.
 type ender struct{ gone atomic.Bool }
