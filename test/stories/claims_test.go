@@ -297,3 +297,9 @@ func (m *model) unsubscribe(s *session, filter string, since int) {
 		}
 	}
 }
+
+// wasMember reports whether a session has been a member of a group at some time in this step.
+func (m *model) wasMember(s *session, g *group) bool {
+	_, removed := s.removed[g.filter]
+	return removed || slices.Contains(g.members, s)
+}

@@ -298,7 +298,7 @@ func (m *model) objection(c *claim, e event) string {
 		return "delivered twice"
 	case c.retained && !p.Retain() || p.Retain() && !c.flagged: // [MQTT-3.3.1-12]
 		return "with the wrong retain flag"
-	case c.group != nil && !begun && !slices.Contains(c.group.members, s) && c.made != m.step && s.left != m.step:
+	case c.group != nil && !begun && !m.wasMember(s, c.group) && c.made != m.step && s.left != m.step:
 		return "delivered to a former member"
 	case !slices.Contains(c.levelsFor(s), p.QoS()): // [MQTT-3.8.4-8]
 		return "with the wrong QoS"
