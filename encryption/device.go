@@ -386,14 +386,24 @@ func (d *Device) Follow(ctx context.Context, c *client.Client) error {
 	if d.bridge.prefix != "" && d.bridge.original == "" {
 		filters = append(filters, client.Filter(d.bridge.prefix+TopicOf(d.name), 1))
 	}
-	// A server sends retained messages before it answers the next request, so the second answer proves that the first
-	// subscription has brought them.
+	// A server usually sends retained messages before it answers the next request, so the second answer shows that the
+	// first subscription has brought them.
 	for range 2 {
 		if _, err := c.Subscribe(ctx, func(m *client.Received) { m.Ack() }, filters...); err != nil {
 			return fmt.Errorf("subscribe to the keys of %s: %w", d.name, err)
 		}
 	}
+	// The standard does not promise that order, and a device without any keys can do nothing, so it waits a little.
+	for limit := time.Now().Add(time.Second); d.awaitsFirstKeys() && ctx.Err() == nil && time.Now().Before(limit); {
+		time.Sleep(5 * time.Millisecond)
+	}
 	return nil
+}
+
+func (d *Device) awaitsFirstKeys() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.state.Grant == 0 && len(d.state.Keys) == 0
 }
 
 // update changes the stored state. The caller holds mu.
