@@ -105,7 +105,7 @@ func (c *listenerChange) openSockets() error {
 func (c *listenerChange) undo() (faults error) {
 	b := c.b
 	for _, ln := range c.opened {
-		_ = ln.Close() // it has accepted nobody
+		_ = ln.Close() // it has accepted no client
 	}
 	for _, old := range c.yielded {
 		s := stateOf(old)

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestSetListeners checks that a closed listener admits nobody who had reached it before, that a new one admits nobody
+// TestSetListeners checks that a closed listener refuses clients that reached it earlier, that a new one refuses all
 // before the rules are applied, and that the totals keep the traffic of the closed one.
 func TestSetListeners(t *testing.T) {
 	t.Parallel()

@@ -47,7 +47,7 @@ func revokedAt(keys []Key) time.Time {
 }
 
 // accepted returns an error if messages with keys[0] are no longer accepted. kept reports whether a broker may have
-// kept the message for a long time. That does not count after a revocation: whoever has the secret can choose the
+// kept the message for a long time. That does not count after a revocation: a holder of the secret can choose the
 // sender, the number and the retain flag, so nothing proves that a message is older.
 func accepted(keys []Key, kept bool, now time.Time) error {
 	until := keys[0].Until

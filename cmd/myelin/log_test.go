@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// TestLogReaderEnds checks that lines which nobody reads do not kill the broker: it stops in order, and logs that.
+// TestLogReaderEnds checks that a log without a reader does not kill the broker: it stops in order, and logs that.
 func TestLogReaderEnds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()

@@ -105,7 +105,7 @@ func (p *player) write(l *link, parts []words) {
 				continue
 			}
 			all = append(all, p.request(l, w))
-			// A refusal ends a 3.1.1 connection, and nobody could tell what became of the packets behind it.
+			// A refusal ends a 3.1.1 connection, and the model could not tell what became of the packets behind it.
 			if l.version < packet.V5 && (p.full.Load() || p.settings.text("policy") == "refuse") {
 				p.step(func() { p.model.request(l, all) })
 				all = nil

@@ -94,7 +94,7 @@ func (m *model) publish(x *message, doubtful bool) {
 	if x.step, x.at = m.step, time.Now(); x.expiry > 0 {
 		x.expires = m.after(x.expiry)
 	}
-	optional := doubtful || x.name == "empty" && m.settings.number("queue") > 0 // nobody can tell which one a queue drops
+	optional := doubtful || x.name == "empty" && m.settings.number("queue") > 0 // a drop does not tell them apart
 	for _, s := range m.sessions {
 		m.entitle(s, x, optional)
 	}

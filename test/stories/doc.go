@@ -1,5 +1,5 @@
 // Package stories tells random stories to the broker, and accounts for every message with a model. A message that was
-// accepted reaches all who are entitled to it and nobody else, or it is dropped for a reason that a counter shows and
+// accepted reaches exactly the clients that are entitled to it, or it is dropped for a reason that a counter shows and
 // that the situation justifies. Each story runs on three shapes: memory, disk and a cluster of three nodes.
 //
 //	go test ./test/stories                                     the files in testdata, and a fixed set of random stories

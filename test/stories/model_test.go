@@ -236,7 +236,7 @@ func (m *model) restart(cut []*link, killed bool) {
 	if m.shape == inMemory {
 		clear(m.retained)
 	}
-	for name, all := range m.retained { // nobody was told that a QoS 0 message is stored
+	for name, all := range m.retained { // no client was told that a QoS 0 message is stored
 		if last := all[len(all)-1]; killed && last.qos == 0 && !last.will && m.began.Sub(last.at) < unsynced {
 			m.retained[name] = append(slices.Clone(last.replaced), all...)
 		}

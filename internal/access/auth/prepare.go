@@ -26,7 +26,7 @@ func (auth *Authenticator) Use(o Options) error {
 
 // Prepare checks options and reads their files. They take effect with Commit.
 //
-// A listener that is no longer in the options accepts nobody, because its last clients may still be connecting.
+// A listener that is missing from the options refuses all clients, because its last clients may still be connecting.
 func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 	auth.mu.Lock()
 	defer auth.mu.Unlock()
