@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"strconv"
 	"sync"
@@ -110,7 +111,7 @@ func (s *sub) register(c *cobra.Command) {
 		},
 		show: func() string { return strconv.FormatFloat(s.share, 'g', -1, 64) },
 	}, "random-filter", "", "print only this percentage of the messages, chosen at random")
-	number(g, &s.count, 1, 1<<53, "count", "C", "end after this many messages")
+	number(g, &s.count, 1, min(1<<53, math.MaxInt), "count", "C", "end after this many messages")
 	g.seconds(&s.wait, "wait", "W", "end after this time, with exit code 27")
 	g.toggle(&s.justSub, "exit-after-subscribe", "E", "end after the subscriptions are acknowledged")
 	g.exclude("no-retained", "retained-only")
