@@ -221,7 +221,7 @@ func (c *conn) pauseIfCongested(t *worker) error {
 	switch {
 	case c.state != stOnline:
 		return nil
-	case c.io.Queued() >= 4*t.opts.MaxOutboundBytes:
+	case c.io.Queued()/4 >= t.opts.MaxOutboundBytes:
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
 	default:

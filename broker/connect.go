@@ -100,6 +100,7 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 		return c.failMalformed(t, b, err)
 	}
 	c.connect = u
+	u.MaxPacket = min(u.MaxPacket, packet.MaxSize) // so that it fits into an int
 	if u.HasAuthMethod {
 		c.auth = &authState{method: u.AuthMethod}
 	}

@@ -192,7 +192,7 @@ func (w *world) leave(c *client, k *link) bool {
 // connect connects a client, which may replace its own connection.
 func (w *world) connect(c *client) bool {
 	p := packet.Connect{ReceiveMax: uint16([]int{0, 2, 5}[w.r.IntN(3)]),
-		SessionExpiry: uint32([]int{0, 100_000, 100_000, neverExpires}[w.r.IntN(4)]),
+		SessionExpiry: []uint32{0, 100_000, 100_000, neverExpires}[w.r.IntN(4)],
 		CleanStart:    w.r.IntN(5) == 0, RequestProblemInfo: true}
 	switch {
 	case c.keen || w.last:

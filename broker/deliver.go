@@ -122,7 +122,7 @@ func (t *worker) isSlow(s *session, queued int) bool {
 // noteBurst updates s.out.Burst for a QoS 0 message that was added to queued bytes. The caller holds s.mu.
 func (t *worker) noteBurst(s *session, queued, size int, burst bool) {
 	if burst {
-		size += min(queued, burstRoom+t.opts.MaxOutboundBytes)
+		size += burstRoom + min(queued-burstRoom, t.opts.MaxOutboundBytes)
 	}
 	s.out.Burst = int32(min(max(min(int(s.out.Burst), queued), size), math.MaxInt32))
 }

@@ -375,7 +375,7 @@ func (conn *connection) applyConnack(o *Options) {
 		conn.maxQoS = *a.MaxQoS
 	}
 	if a.MaxPacket != nil {
-		conn.maxPacket = *a.MaxPacket
+		conn.maxPacket = min(*a.MaxPacket, packet.MaxSize) // so that it fits into an int
 	}
 	if a.ServerKeepAlive != nil { // [MQTT-3.1.2-21]
 		conn.keepAlive = time.Duration(*a.ServerKeepAlive) * time.Second

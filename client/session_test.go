@@ -385,6 +385,20 @@ func TestAliases(t *testing.T) {
 	})
 }
 
+// TestMaxPacketOverflow checks the largest limit that a server can announce, which an int of 32 bits cannot hold.
+func TestMaxPacketOverflow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake(t)
+		c, done := dialInBackground(t, f.options(client.Options{}))
+		f.accept(packet.Connack{MaxPacket: ptr(uint32(1<<32 - 1))})
+		<-done
+		if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x"}, nil); err != nil {
+			t.Error(err)
+		}
+		c.Close()
+	})
+}
+
 // TestLimitsOfServer checks that the client enforces the limits in the CONNACK.
 func TestLimitsOfServer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -138,7 +138,7 @@ func (e *env) limited(k connect, size uint32) *client {
 	e.Helper()
 	k.props = append(k.props, pU32(pMaximumPacket, size))
 	c := e.begin(k)
-	c.limit = int(size)
+	c.limit = int(min(size, 1<<30))
 	return c.welcome()
 }
 
@@ -165,6 +165,9 @@ func maximumPacketSize(e *env) {
 	sub = e.limited(k, 150)
 	sub.receive("queued")
 	sub.quiet()
+	sub.drop()
+	pub.publish(message{topic: e.topic("t"), payload: "under the largest limit", qos: 1})
+	e.limited(k, 0xFFFFFFFF).receive("under the largest limit")
 }
 
 // maximumPacketSizeShared: in a shared group a message that is too large for one may go to another or to nobody, but
