@@ -26,7 +26,7 @@ type Limits struct {
 
 // Full reports whether a queue with n messages of have bytes has no room for another one of size bytes.
 func (l *Limits) Full(n, have, size int) bool {
-	return l.Messages > 0 && n >= l.Messages || l.Bytes > 0 && n > 0 && have+size > l.Bytes
+	return l.Messages > 0 && n >= l.Messages || l.Bytes > 0 && n > 0 && have > l.Bytes-size
 }
 
 // Over is Full for all sessions together.
@@ -36,7 +36,9 @@ func (l *Limits) Over(n, have int64, size int) bool {
 
 // Spare reports whether the broker may add a message that can also wait elsewhere: a retained one, or one from the
 // queue of an absent member. They leave half of the queue to new messages.
-func (l *Limits) Spare(n, have, size int) bool { return n == 0 || !l.Full(2*n+1, 2*have+size, size) }
+func (l *Limits) Spare(n, have, size int) bool {
+	return n == 0 || !l.Full(2*n+1, have, size) && (l.Bytes <= 0 || have <= l.Bytes/2-size)
+}
 
 // Kind says how much a queue owes to a message.
 type Kind uint8

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"math"
 	"strings"
 	"testing"
 )
@@ -55,6 +56,17 @@ func TestFullQueue(t *testing.T) {
 				t.Errorf("%s, %+v: %s becomes %s, want %s", c.name, l, c.before, q, c.want)
 			}
 		}
+	}
+}
+
+// TestQueueOverflow checks limits at which sums no longer fit into an int, as 2 GiB on 32 bits.
+func TestQueueOverflow(t *testing.T) {
+	l := Limits{Bytes: math.MaxInt}
+	if !l.Full(1, math.MaxInt-1, 2) || l.Full(1, math.MaxInt-1, 1) {
+		t.Error("the queue is not full exactly at its limit")
+	}
+	if l.Spare(1, math.MaxInt/2, 1) || l.Spare(1, math.MaxInt/2+1, 1) || !l.Spare(1, math.MaxInt/2-1, 1) {
+		t.Error("the spare room does not end at half of the limit")
 	}
 }
 

@@ -14,7 +14,7 @@ type backlog struct {
 	first, last *chunk
 	at          int    // read position in first
 	n           int    // number of messages
-	bytes       int    // size of the messages
+	bytes       int64  // size of the messages
 	before      uint64 // the first number is stored as the difference to this one
 	end         uint64 // the last number
 	earliest    session.Earliest
@@ -166,7 +166,7 @@ func (l *backlog) push(r *ref) {
 	c.b = r.appendRest(binary.AppendUvarint(c.b, uint64(r.size)))
 	l.end = r.lsn
 	l.n++
-	l.bytes += int(r.size)
+	l.bytes += int64(r.size)
 	l.earliest.Add(r.deadline)
 	if r.flags&store.Shared != 0 {
 		l.shared++
@@ -182,7 +182,7 @@ func (l *backlog) pop() ref {
 		return r
 	}
 	l.first, l.at, l.before = p.c, p.at, p.lsn
-	l.bytes -= int(r.size)
+	l.bytes -= int64(r.size)
 	if r.flags&store.Shared != 0 {
 		l.shared--
 	}

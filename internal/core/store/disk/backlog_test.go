@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"math"
 	"reflect"
 	"testing"
 	"unsafe"
@@ -15,7 +16,7 @@ func TestBacklog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l backlog
 		var want []ref
-		lsn, bytes := uint64(0), 0
+		lsn, bytes := uint64(0), int64(0)
 		for range rapid.IntRange(1, 400).Draw(t, "steps") {
 			if rapid.IntRange(0, 2).Draw(t, "do") > 0 {
 				lsn += rapid.Uint64Range(1, 1<<rapid.IntRange(0, 40).Draw(t, "gap")).Draw(t, "far")
@@ -30,7 +31,7 @@ func TestBacklog(t *testing.T) {
 				}
 				l.push(&r)
 				want = append(want, r)
-				bytes += int(r.size)
+				bytes += int64(r.size)
 			} else if len(want) > 0 {
 				if got := l.head(); got != want[0].lsn {
 					t.Fatalf("the first is %d, want %d", got, want[0].lsn)
@@ -38,7 +39,7 @@ func TestBacklog(t *testing.T) {
 				if got := l.pop(); !reflect.DeepEqual(got, want[0]) {
 					t.Fatalf("%+v comes out, want %+v", got, want[0])
 				}
-				bytes -= int(want[0].size)
+				bytes -= int64(want[0].size)
 				want = want[1:]
 			}
 			if l.n != len(want) || l.n > 0 && l.bytes != bytes {
@@ -55,6 +56,19 @@ func TestBacklog(t *testing.T) {
 			t.Fatalf("%d are walked over, want %d", i, len(want))
 		}
 	})
+}
+
+// TestBacklogOverflow checks a queue of 4 GiB, which fits on a disk but not into an int of 32 bits.
+func TestBacklogOverflow(t *testing.T) {
+	var l backlog
+	for i := range uint64(32) {
+		l.push(&ref{lsn: 1 + i, size: 128 << 20})
+	}
+	var q queue
+	q.wait.Store(&l)
+	if got, want := q.bytes(), min(4<<30, math.MaxInt); got != want {
+		t.Errorf("got %d bytes, want %d", got, want)
+	}
 }
 
 // TestBacklogSize checks the memory per reference, and that removed ones take none.

@@ -37,7 +37,7 @@ func (q *queue) end(l *ending) {
 		}
 		e.largest.Update(q, q.weight(), 0)
 		e.queued -= int64(b.n)
-		e.queuedBytes -= int64(b.bytes)
+		e.queuedBytes -= b.bytes
 	}
 	if q.w != nil {
 		q.keep(nil)

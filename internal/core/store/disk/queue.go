@@ -118,7 +118,7 @@ func (q *queue) n() int {
 // bytes returns the size of the queued messages.
 func (q *queue) bytes() int {
 	if b := q.wait.Load(); b != nil {
-		return b.bytes
+		return int(min(b.bytes, math.MaxInt))
 	}
 	return 0
 }

@@ -106,7 +106,7 @@ func (q *queue) remove(gone []uint64) {
 	}
 	q.wait.Store(kept) // it has the first message at least
 	e.queued -= int64(old.n - kept.n)
-	e.queuedBytes -= int64(old.bytes - kept.bytes)
+	e.queuedBytes -= old.bytes - kept.bytes
 	e.largest.Update(q, was, q.weight())
 	w.handedOut, w.begin = joinRanges(ranges, kept), 0
 	q.markDirty()

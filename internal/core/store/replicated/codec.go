@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"encoding/binary"
+	"math"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -203,7 +204,10 @@ func (c *codec) wholeConnection(x *store.Connection) {
 
 func (c *codec) rules(r *store.Rules) {
 	number(c, &r.Queue.Messages)
-	number(c, &r.Queue.Bytes)
+	bytes := int64(r.Queue.Bytes)
+	if number(c, &bytes); c.reading {
+		r.Queue.Bytes = int(min(bytes, math.MaxInt)) // no queue in the memory of a 32-bit node reaches either limit
+	}
 	number(c, &r.Queue.Policy)
 	number(c, &r.Queue.TotalMessages)
 	number(c, &r.Queue.TotalBytes)
