@@ -1,6 +1,7 @@
 package setting
 
 import (
+	"reflect"
 	"testing"
 	"time"
 )
@@ -41,5 +42,16 @@ func TestSpans(t *testing.T) {
 		if back, err := time.ParseDuration(want); err != nil || back != d {
 			t.Errorf("%s is read as %v, %v", want, back, err)
 		}
+	}
+}
+
+// TestSettingOverflow checks the hint for a size that is in the setting's range, but too large for an int of 32 bits.
+func TestSettingOverflow(t *testing.T) {
+	var x struct {
+		Size int32 `key:"size,bytes" range:"0..1024GiB"`
+	}
+	const want = "a 32-bit program takes less than 2GiB"
+	if _, hint := Keys(reflect.TypeOf(x))[0].Set(&x, "8GiB"); hint != want || x.Size != 0 {
+		t.Errorf("got %d and the hint %q, want 0 and %q", x.Size, hint, want)
 	}
 }

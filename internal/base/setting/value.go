@@ -118,6 +118,9 @@ func (k Key) setNumber(field reflect.Value, v string) (what, hint string) {
 	if n /= k.unit(field); n == 0 && k.zeroIsDefault() {
 		n = -1
 	}
+	if field.CanInt() && field.OverflowInt(n) && k.Max < math.MaxInt64 { // the range was written for 64 bits
+		return fault.Quote(v) + " is out of range", "a 32-bit program takes less than " + k.FormatNumber(1<<31)
+	}
 	if field.CanInt() && field.OverflowInt(n) || field.CanUint() && (n < 0 || field.OverflowUint(uint64(n))) {
 		return fault.Quote(v) + " is out of range", "write a smaller number, without a sign"
 	}
