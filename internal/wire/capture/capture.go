@@ -124,6 +124,9 @@ func (c *Reader) read(n int) ([]byte, error) {
 	return c.buf.Bytes(), err
 }
 
+// frameSize returns the size that a file claims for a frame on the wire, up to maxRecord.
+func frameSize(claimed uint32) int { return int(min(claimed, maxRecord)) }
+
 // header reads exactly len(b) bytes. The error is io.EOF if there are none.
 func (c *Reader) header(b []byte) error {
 	_, err := io.ReadFull(c.in, b)

@@ -82,6 +82,15 @@ func TestPcap(t *testing.T) {
 	}
 }
 
+// TestFrameSizeOverflow checks that the size on the wire is bounded, because readers add it to other numbers.
+func TestFrameSizeOverflow(t *testing.T) {
+	file := pcap(binary.BigEndian, 0xA1B2C3D4, 0, 0)
+	binary.BigEndian.PutUint32(file[24+12:], 1<<31)
+	if got, err := readAll(t, file); err != nil || got[0].Size != maxRecord {
+		t.Errorf("got %v, %v, want a first frame of %d bytes", got, err, maxRecord)
+	}
+}
+
 func compressed(b []byte) []byte {
 	var out bytes.Buffer
 	z := gzip.NewWriter(&out)

@@ -62,6 +62,6 @@ func (c *Reader) nextPcap() (Record, error) {
 		Time: time.Unix(int64(c.order.Uint32(b[0:])), fraction),
 		Link: c.pcap.link,
 		Data: data,
-		Size: int(c.order.Uint32(b[12:])),
+		Size: frameSize(c.order.Uint32(b[12:])),
 	}, nil
 }

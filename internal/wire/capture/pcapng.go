@@ -166,7 +166,7 @@ func (c *Reader) packetBlock(kind uint32, b []byte) (Record, error) {
 		Time: i.time(c.order.Uint32(b[4:]), c.order.Uint32(b[8:])),
 		Link: i.link,
 		Data: b[20 : 20+n],
-		Size: int(c.order.Uint32(b[16:])),
+		Size: frameSize(c.order.Uint32(b[16:])),
 	}, nil
 }
 
@@ -180,7 +180,7 @@ func (c *Reader) simpleBlock(b []byte) (Record, error) {
 	if snap := c.ng[0].snap; snap != 0 {
 		n = min(n, snap)
 	}
-	return Record{Link: c.ng[0].link, Data: b[4 : 4+n], Size: int(size)}, nil
+	return Record{Link: c.ng[0].link, Data: b[4 : 4+n], Size: frameSize(size)}, nil
 }
 
 func (c *Reader) secrets(b []byte) error {

@@ -132,7 +132,7 @@ func (s *exchanges) answer(key exchangeKey, x *wire.Packet, last bool) {
 
 // keepSlow keeps the slowest exchanges.
 func (s *exchanges) keepSlow(e *Exchange) {
-	at, _ := slices.BinarySearchFunc(s.slowest, e, func(a, b *Exchange) int { return int(b.Duration() - a.Duration()) })
+	at, _ := slices.BinarySearchFunc(s.slowest, e, func(a, b *Exchange) int { return cmp.Compare(b.Duration(), a.Duration()) })
 	if at == maxListed {
 		return
 	}

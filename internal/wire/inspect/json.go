@@ -242,7 +242,7 @@ func (p *JSON) Stats(s *Stats) error {
 		First         string             `json:"first,omitempty"`
 		Last          string             `json:"last,omitempty"`
 		Packets       int                `json:"packets"`
-		Bytes         int                `json:"bytes"`
+		Bytes         int64              `json:"bytes"`
 		Conversations int                `json:"conversations"`
 		Malformed     int                `json:"malformed"`
 		Types         map[string]*Volume `json:"types"`

@@ -124,10 +124,10 @@ func appendFields(b []byte, x *wire.Packet) []byte {
 	return b
 }
 
-func bytesOf(n int) string { return count(n, "byte") }
+func bytesOf[T int | int64](n T) string { return count(n, "byte") }
 
 // count returns a number with its noun, such as "1 byte" or "12,345 bytes".
-func count(n int, noun string) string { return phrase.Grouped(phrase.Count(n, noun)) }
+func count[T int | int64](n T, noun string) string { return phrase.Grouped(phrase.Count(n, noun)) }
 
 // grouped writes a number with commas between thousands.
-func grouped(n int) string { return phrase.Grouped(strconv.Itoa(n)) }
+func grouped[T int | int64](n T) string { return phrase.Grouped(strconv.FormatInt(int64(n), 10)) }

@@ -37,13 +37,13 @@ type Silence struct {
 
 // Volume counts packets and their bytes.
 type Volume struct {
-	Packets int `json:"packets"`
-	Bytes   int `json:"bytes"`
+	Packets int   `json:"packets"`
+	Bytes   int64 `json:"bytes"`
 }
 
 func (v *Volume) add(size int) {
 	v.Packets++
-	v.Bytes += size
+	v.Bytes += int64(size)
 }
 
 // Packet processes the next packet.
@@ -151,7 +151,7 @@ func (c *Conversation) Text() string {
 			line("the %s sent %s again (TCP)", side.name, count(side.resent, "segment"))
 		}
 		if side.lost > 0 {
-			line("the capture lacks %s from the %s", bytesOf(int(side.lost)), side.name)
+			line("the capture lacks %s from the %s", bytesOf(side.lost), side.name)
 		}
 	}
 	return b.String()

@@ -119,8 +119,9 @@ func (r *reader) time() time.Time {
 		return time.Now()
 	}
 	for _, m := range messages {
-		if m.Header.Type == unix.SCM_TIMESTAMPNS && len(m.Data) >= 16 {
-			return time.Unix(int64(binary.NativeEndian.Uint64(m.Data)), int64(binary.NativeEndian.Uint64(m.Data[8:])))
+		var t unix.Timespec // its size depends on the architecture
+		if _, err := binary.Decode(m.Data, binary.NativeEndian, &t); err == nil && m.Header.Type == unix.SCM_TIMESTAMPNS {
+			return time.Unix(t.Unix())
 		}
 	}
 	return time.Now()

@@ -4,6 +4,7 @@ package live
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"io/fs"
 	"net"
@@ -80,6 +81,21 @@ func TestLoopback(t *testing.T) {
 	}
 	if len(got) != len(want) {
 		t.Errorf("%d packets, want %d: %v", len(got), len(want), got)
+	}
+}
+
+// TestTimeOfKernel checks that a frame gets the time in its control message, whose layout depends on the architecture.
+func TestTimeOfKernel(t *testing.T) {
+	want := time.Unix(1_700_000_000, 123_456_789)
+	stamp := unix.NsecToTimespec(want.UnixNano())
+	head := unix.Cmsghdr{Level: unix.SOL_SOCKET, Type: unix.SCM_TIMESTAMPNS}
+	head.SetLen(unix.CmsgLen(binary.Size(stamp)))
+	control, err := binary.Append(nil, binary.NativeEndian, struct {
+		unix.Cmsghdr
+		unix.Timespec
+	}{head, stamp})
+	if got := (&reader{control: control, size: len(control)}).time(); err != nil || !got.Equal(want) {
+		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
 }
 
