@@ -1,6 +1,7 @@
 package dial
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +76,7 @@ func TestRace(t *testing.T) {
 					got = append(got, event{e.Address, e.Begin.Sub(start), e.End.Sub(start), e.Err})
 				})
 				// The order of two simultaneous attempts is undefined.
-				byBegin := func(a, b event) int { return int(a.begin - b.begin) }
+				byBegin := func(a, b event) int { return cmp.Compare(a.begin, b.begin) }
 				slices.SortStableFunc(got, byBegin)
 				slices.SortStableFunc(events, byBegin)
 				if !slices.Equal(got, events) {

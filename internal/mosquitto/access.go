@@ -2,6 +2,7 @@ package mosquitto
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/x509"
 	"encoding/pem"
 	"fmt"
@@ -157,7 +158,7 @@ func (c *conversion) finishAliases(option, key string, usual int64) {
 		}
 		return usual
 	}
-	lowest := slices.MinFunc(c.open, func(a, b *listener) int { return int(of(a) - of(b)) })
+	lowest := slices.MinFunc(c.open, func(a, b *listener) int { return cmp.Compare(of(a), of(b)) })
 	c.set(key, fmt.Sprint(of(lowest)), lowest.own[option])
 	for _, l := range c.open {
 		if of(l) != of(lowest) {

@@ -71,7 +71,7 @@ func Cores() ([]int, error) {
 // InMemory reports whether a directory is on a file system in memory.
 func InMemory(dir string) bool {
 	var fs unix.Statfs_t
-	return unix.Statfs(dir, &fs) == nil && (fs.Type == unix.TMPFS_MAGIC || fs.Type == unix.RAMFS_MAGIC)
+	return unix.Statfs(dir, &fs) == nil && (fs.Type == unix.TMPFS_MAGIC || uint32(fs.Type) == unix.RAMFS_MAGIC)
 }
 
 // LoadAverage returns the load average of the last minute.

@@ -11,7 +11,7 @@ func filesystem(dir string) string {
 	if syscall.Statfs(dir, &s) != nil {
 		return ""
 	}
-	switch s.Type {
+	switch uint32(s.Type) {
 	case 0x01021994:
 		return "tmpfs: nothing is on a disk"
 	case 0xEF53:

@@ -181,7 +181,7 @@ func (h *hash) parseArgon2(parts []string) error {
 	if h.memory < 8*h.lanes {
 		return errors.New("argon2id: m must be at least 8 times p")
 	}
-	if h.memory*h.n > maxArgonWork {
+	if h.n > maxArgonWork/h.memory {
 		return fmt.Errorf("argon2id: m times t may be %d at most", maxArgonWork)
 	}
 	return h.binary(base64.RawStdEncoding, parts[4], parts[5], 4, 64)

@@ -345,7 +345,7 @@ func TestKeyFilesAreFollowed(t *testing.T) {
 
 // FuzzToken checks that only tokens signed with the keys are accepted.
 func FuzzToken(f *testing.F) {
-	good := sign(f, jose.HS256, []byte(secret), "", map[string]any{"sub": "ada", "exp": 1 << 39})
+	good := sign(f, jose.HS256, []byte(secret), "", map[string]any{"sub": "ada", "exp": int64(1 << 39)})
 	f.Add(good)
 	f.Add(strings.Replace(good, ".", "..", 1))
 	f.Add("eyJhbGciOiJub25lIn0.e30.")

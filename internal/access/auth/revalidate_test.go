@@ -35,7 +35,7 @@ func TestStillValid(t *testing.T) {
 	who := map[string]*broker.Client{
 		"ada":   in(broker.Client{Username: "ada"}, "one"),
 		"eve":   in(broker.Client{Username: "eve"}, "one"),
-		"token": in(broker.Client{}, sign(t, jose.HS256, []byte(first), "", map[string]any{"sub": "eve", "exp": 4102444800})),
+		"token": in(broker.Client{}, sign(t, jose.HS256, []byte(first), "", map[string]any{"sub": "eve", "exp": int64(4102444800)})),
 		"cert":  in(broker.Client{Username: "eve", FromCertificate: true}, ""),
 		"":      in(broker.Client{}, ""),
 	}

@@ -121,7 +121,7 @@ func (s *Store) Latest() (map[Series]Latest, error) {
 				return err
 			}
 			id := binary.BigEndian.Uint32(k)
-			if int(id) >= len(v.names) {
+			if id >= uint32(len(v.names)) {
 				return nil // added in the meantime
 			}
 			r, err := x.decode(x.hour, v.names[id])

@@ -118,7 +118,7 @@ func (v *view) each(bucket []byte, from, end uint32, f func(at slot, val []byte)
 // selects reports whether the query selects the series of a slot. It omits a series that has reached the database
 // after the names were read.
 func (v *view) selects(at slot) bool {
-	return int(at.series) < len(v.names) && (v.ids == nil || v.ids[at.series])
+	return at.series < uint32(len(v.names)) && (v.ids == nil || v.ids[at.series])
 }
 
 // slots returns the selected hours with data, ordered by time.

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"runtime"
 	"slices"
@@ -215,7 +216,7 @@ func (s *settings) setURL(v string) error {
 // leadingInt returns the number at the beginning of the text, like atoi in C, or 0 if there is none.
 func leadingInt(text string) int {
 	n, _ := leadingInt64(text)
-	return int(n)
+	return int(min(max(n, math.MinInt), math.MaxInt))
 }
 
 func leadingInt64(text string) (n int64, ok bool) {

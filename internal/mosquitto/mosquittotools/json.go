@@ -32,7 +32,7 @@ func textValue(s string) value {
 	return value{text: append(b, '"')}
 }
 
-func numberValue(n int) value { return value{text: strconv.AppendInt(nil, int64(n), 10)} }
+func numberValue[T int | uint32](n T) value { return value{text: strconv.AppendInt(nil, int64(n), 10)} }
 
 // floatValue uses 15 digits, or 17 if the value needs them.
 func floatValue(n float64) value {
@@ -136,10 +136,10 @@ func describeProperties(m *client.Received) value {
 		p.set("user-properties", user)
 	}
 	if len(m.SubscriptionIDs) > 0 {
-		p.set("subscription-identifier", numberValue(int(m.SubscriptionIDs[0])))
+		p.set("subscription-identifier", numberValue(m.SubscriptionIDs[0]))
 	}
 	if m.HasExpiry {
-		p.set("message-expiry-interval", numberValue(int(m.Expiry)))
+		p.set("message-expiry-interval", numberValue(m.Expiry))
 	}
 	return p
 }

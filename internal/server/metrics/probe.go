@@ -142,7 +142,7 @@ func journal(r *probe.Result) string {
 		b.WriteString("# " + phrase.Printable(text) + "\n") // text from a server must not start a new line
 	}
 	line("%s, %s at %s, MQTT %s", r.Kind, r.Target, r.Address, r.Version)
-	spans := slices.SortedStableFunc(slices.Values(r.Spans), func(a, b probe.Span) int { return int(a.Begin - b.Begin) })
+	spans := slices.SortedStableFunc(slices.Values(r.Spans), func(a, b probe.Span) int { return cmp.Compare(a.Begin, b.Begin) })
 	for _, s := range spans {
 		line("%9.2f ms  %-10v took %.2f ms", s.Begin.Seconds()*1e3, s.Phase, s.Took.Seconds()*1e3)
 	}

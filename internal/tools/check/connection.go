@@ -70,7 +70,7 @@ func connackLimits(t *trial) {
 	a := &c.raw.Connack
 	limit(t, "receive maximum", "receive_maximum", a.ReceiveMax, "")
 	if a.MaxPacket != nil {
-		t.also("packets up to %s", size(int(*a.MaxPacket)))
+		t.also("packets up to %s", size(*a.MaxPacket))
 		t.value("maximum_packet_size", *a.MaxPacket)
 	}
 	limit(t, "topic aliases", "topic_alias_maximum", a.AliasMax, "")

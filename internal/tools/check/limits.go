@@ -108,7 +108,7 @@ func longestPayload(t *trial) {
 func (t *trial) room(m *packet.Message) (n int, announced bool) {
 	most := packet.MaxSize
 	if p := t.connack.MaxPacket; p != nil {
-		most, announced = int(*p), true
+		most, announced = int(min(*p, packet.MaxSize)), true
 	}
 	// Topic, identifier and properties, and the fixed header with the shortest length that fits.
 	rest := 2 + len(m.Topic)
@@ -130,7 +130,7 @@ func (t *trial) room(m *packet.Message) (n int, announced bool) {
 }
 
 // size formats a number of bytes.
-func size(n int) string {
+func size[T int | uint32](n T) string {
 	switch {
 	case n > 0 && n%(1<<20) == 0:
 		return fmt.Sprintf("%d MiB", n>>20)
@@ -207,7 +207,7 @@ func longestClientID(t *trial) {
 		t.conclude(Unknown, "%d bytes: %s", least, refusal)
 	}
 	high, end := 65535, "the protocol's maximum"
-	if most := t.connack.MaxPacket; most != nil && int(*most) < 66<<10 {
+	if most := t.connack.MaxPacket; most != nil && *most < 66<<10 {
 		// The rest of a CONNECT is short, apart from the credentials.
 		high, end = max(int(*most)-64-len(t.o.Username)-len(t.o.Password), least), "the most that fits into the Maximum Packet Size"
 	}

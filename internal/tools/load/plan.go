@@ -183,7 +183,7 @@ func (p *Plan) check(fault func(key, what, hint string)) {
 		fault("subscribers", fmt.Sprintf("%d publishers cannot reach %d subscribers", p.Publishers, p.Subscribers),
 			"use fewer subscribers, or fan-out")
 	}
-	if p.streams() > maxPairs || p.sequences() > maxPairs {
+	if int64(p.Publishers)*int64(p.each())*int64(p.trackers()) > maxPairs {
 		fault("topics", "too many pairs of publisher, topic and subscriber to follow each", "use fewer of them")
 	}
 	if err := topic.CheckName(p.Topic); err != nil || len(p.Topic) > 1000 {
@@ -211,10 +211,13 @@ func (p *Plan) each() int {
 func (p *Plan) streams() int { return p.Publishers * p.each() }
 
 // sequences returns the number of streams that all receivers together have to track.
-func (p *Plan) sequences() int {
+func (p *Plan) sequences() int { return p.streams() * p.trackers() }
+
+// trackers returns the number of receivers that track each stream.
+func (p *Plan) trackers() int {
 	switch p.Load {
 	case FanOut, Shared:
-		return p.streams() * max(p.Subscribers, 1)
+		return max(p.Subscribers, 1)
 	}
-	return p.streams()
+	return 1
 }

@@ -64,7 +64,7 @@ func (r *receiver) handle(m *client.Received) {
 // mine reports whether the receiver should receive the stream.
 func (r *receiver) mine(stream uint32) bool {
 	p := &r.f.plan
-	if int(stream) >= p.streams() {
+	if stream >= uint32(p.streams()) {
 		return false
 	}
 	pub, t := int(stream)/p.each(), int(stream)%p.each()

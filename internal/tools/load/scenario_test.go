@@ -110,7 +110,7 @@ func TestScenarioFaults(t *testing.T) {
 	f("load: idle\nduration: 0s\ncount: 7\n", "bench.yaml:2: idle connections have nothing to count")
 	f("topic: a/+\n", `bench.yaml:1: "a/+" cannot begin a topic`)
 	f("topic: ''\n", `bench.yaml:1: "" cannot begin a topic`)
-	f("load: fan-out\nclients: 100000\npublishers: 10000\n",
+	f("load: fan-out\nclients: 65536\npublishers: 65536\n", // the product is 0 in 32 bits
 		"bench.yaml:1: too many pairs of publisher, topic and subscriber to follow each")
 	f("load: p2p\n"+strings.Repeat("#", MaxScenario<<20), "bench.yaml: the file is larger than 1MiB")
 	f("loads:\n"+strings.Repeat("- load: p2p\n", maxLoads+1), "bench.yaml:2: more than 1000 loads")

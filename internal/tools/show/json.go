@@ -199,7 +199,7 @@ func properties(m *client.Received) map[string]any {
 		v["payload_format"] = int(m.PayloadFormat)
 	}
 	if m.HasExpiry {
-		v["message_expiry"] = int(m.Expiry)
+		v["message_expiry"] = json.Number(strconv.FormatUint(uint64(m.Expiry), 10)) // an int may have 32 bits
 	}
 	if m.ContentType != "" {
 		v["content_type"] = m.ContentType

@@ -168,7 +168,9 @@ func TestJSON(t *testing.T) {
 
 // TestValue checks that jq gets the same value as the JSON line, except for a payload that is itself JSON.
 func TestValue(t *testing.T) {
-	for _, m := range []*client.Received{full(), bare("text"), bare("\xff"), bare("")} {
+	lasting := full()
+	lasting.Expiry = 1<<32 - 1
+	for _, m := range []*client.Received{full(), lasting, bare("text"), bare("\xff"), bare("")} {
 		value, err := json.Marshal(Value(m))
 		if err != nil {
 			t.Fatal(err)
