@@ -87,6 +87,8 @@ type Client struct {
 	handling   bool // a goroutine is calling handlers
 	blocked    int  // callers waiting for an acknowledgement
 
+	collections []*collection // of the running calls of SubscribeRetained
+
 	// Decrypting.
 	replays    ReplayMemory // nil without a folder for it
 	replayFile io.Closer

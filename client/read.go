@@ -220,6 +220,9 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 	} else {
 		p.Decode(&m.Message)
 	}
+	for _, x := range c.collections {
+		x.add(&p, m.Topic)
+	}
 	if len(a.to.handlers) == 0 {
 		c.stats.Unwanted++
 		c.acknowledge(m)

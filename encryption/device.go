@@ -379,31 +379,22 @@ func (f *deviceFile) replaceKeys(keys []Key) {
 	f.Keys, f.Revoked = keys, slices.DeleteFunc(f.Revoked, has)
 }
 
-// Follow subscribes to the key messages of this device, and returns when the current one was read. Each message that
-// the client receives passes through Open, which takes the keys from it.
+// Follow subscribes to the key messages of this device, and returns when it has the keys of the retained one. Later
+// messages pass through Open, which takes their keys. If the client has resumed a session, a server may send the queue
+// first, and the keys may then arrive after Follow has returned.
 func (d *Device) Follow(ctx context.Context, c *client.Client) error {
 	filters := []client.Subscription{client.Filter(TopicOf(d.name), 1)}
 	if d.bridge.prefix != "" && d.bridge.original == "" {
 		filters = append(filters, client.Filter(d.bridge.prefix+TopicOf(d.name), 1))
 	}
-	// A server usually sends retained messages before it answers the next request, so the second answer shows that the
-	// first subscription has brought them.
-	for range 2 {
-		if _, err := c.Subscribe(ctx, func(m *client.Received) { m.Ack() }, filters...); err != nil {
-			return fmt.Errorf("subscribe to the keys of %s: %w", d.name, err)
-		}
+	retained, err := c.SubscribeRetained(ctx, func(m *client.Received) { m.Ack() }, filters...)
+	if err != nil {
+		return fmt.Errorf("subscribe to the keys of %s: %w", d.name, err)
 	}
-	// The standard does not promise that order, and a device without any keys can do nothing, so it waits a little.
-	for limit := time.Now().Add(time.Second); d.awaitsFirstKeys() && ctx.Err() == nil && time.Now().Before(limit); {
-		time.Sleep(5 * time.Millisecond)
+	for _, m := range retained {
+		_ = d.Update(m.Payload) // the client reports an error when the message passes through Open
 	}
 	return nil
-}
-
-func (d *Device) awaitsFirstKeys() bool {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.state.Grant == 0 && len(d.state.Keys) == 0
 }
 
 // update changes the stored state. The caller holds mu.

@@ -77,6 +77,22 @@ func (h *home) grant(name string) *encryption.Device {
 	return d
 }
 
+// revoke takes the keys from a device, and publishes the new ones of the heater.
+func (h *home) revoke(name string) {
+	h.t.Helper()
+	if err := h.authority.Revoke(name, ""); err != nil {
+		h.t.Fatal(err)
+	}
+	all, err := h.authority.Messages()
+	if err != nil {
+		h.t.Fatal(err)
+	}
+	keys := &client.Message{Topic: all[0].Topic, Payload: all[0].Payload, QoS: 1, Retain: true}
+	if _, err := h.raw.Publish(h.t.Context(), keys); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
 func (h *home) dial(o client.Options) *client.Client {
 	h.t.Helper()
 	ctx, cancel := context.WithTimeout(h.t.Context(), 30*time.Second)
@@ -209,17 +225,10 @@ func TestWillAfterRevocation(t *testing.T) {
 		},
 	})
 	receive(t, connected)
-	if err := errors.Join(h.heater.Follow(t.Context(), c), h.authority.Revoke("display", "")); err != nil {
+	if err := h.heater.Follow(t.Context(), c); err != nil {
 		t.Fatal(err)
 	}
-	all, err := h.authority.Messages()
-	if err != nil {
-		t.Fatal(err)
-	}
-	keys := &client.Message{Topic: all[0].Topic, Payload: all[0].Payload, QoS: 1, Retain: true}
-	if _, err := h.raw.Publish(t.Context(), keys); err != nil {
-		t.Fatal(err)
-	}
+	h.revoke("display")
 	receive(t, connected)
 	if err := errors.Join(h.heater.Follow(t.Context(), c), c.Close()); err != nil {
 		t.Fatal(err)
@@ -227,6 +236,23 @@ func TestWillAfterRevocation(t *testing.T) {
 	will := receive(t, h.sealed)
 	if got, want := binary.BigEndian.Uint16(will.Payload[5:]), h.authority.Keys()[1].ID; got != want || c.Stats().Connects != 2 {
 		t.Errorf("the first will has key %d after %d connections, want key %d after 2", got, c.Stats().Connects, want)
+	}
+}
+
+// TestFollow has the current keys when it returns, although a handler is busy and the receive window is full.
+func TestFollow(t *testing.T) {
+	h := newHome(t)
+	c := h.dial(client.Options{Encryption: h.heater, ReceiveMaximum: 1})
+	busy := make(chan struct{})
+	h.subscribe(c, func(*client.Received) { busy <- struct{}{}; <-t.Context().Done() })
+	h.publish("21")
+	receive(t, busy)
+	h.revoke("display")
+	if err := h.heater.Follow(t.Context(), c); err != nil {
+		t.Fatal(err)
+	}
+	if got := h.heater.Keys(); len(got) != 2 {
+		t.Errorf("the device has the keys %v, want the revoked one and the new one", got)
 	}
 }
 

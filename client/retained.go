@@ -1,0 +1,53 @@
+package client
+
+import (
+	"context"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// collection has the retained messages that have arrived during a call of SubscribeRetained.
+type collection struct {
+	subs     []Subscription
+	messages []*Message
+}
+
+// SubscribeRetained is like Subscribe, but also returns the retained messages of the subscriptions, without waiting for
+// any handler. They are not decrypted. A message may be in the result twice, and h gets it twice.
+//
+// MQTT does not mark the last retained message. So the client subscribes twice, and returns what has arrived before the
+// second SUBACK. A server may send messages later if there are many, or if a session's queue comes first. Only h gets
+// those.
+func (c *Client) SubscribeRetained(ctx context.Context, h Handler, subs ...Subscription) ([]*Message, error) {
+	x := &collection{subs: slices.Clone(subs)}
+	for i := range x.subs {
+		x.subs[i].QoS = 0 // waits neither for the receive window nor for the server's disk
+	}
+	c.mu.Lock()
+	c.collections = append(c.collections, x)
+	c.mu.Unlock()
+	var err error
+	for again := true; again; {
+		before := c.Stats().Connects
+		if _, err = c.Subscribe(ctx, h, x.subs...); err == nil {
+			_, err = c.Subscribe(ctx, h, subs...)
+		}
+		again = err == nil && c.Stats().Connects != before // the messages may have been lost with the connection
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.collections = slices.DeleteFunc(c.collections, func(y *collection) bool { return y == x })
+	return x.messages, err
+}
+
+// add keeps a copy of a message if it is a retained one of the subscriptions; Client.mu is held.
+func (x *collection) add(p *packet.Publish, name string) {
+	if p.Retain() && slices.ContainsFunc(x.subs, func(s Subscription) bool { return topic.Match(s.Filter, name) }) {
+		m := new(Message)
+		p.Decode(m)
+		m.Topic = name
+		x.messages = append(x.messages, m)
+	}
+}
