@@ -21,15 +21,15 @@ import (
 // Device has the keys of one client. Its methods may be called from any goroutine. Two clients must not share a Device,
 // since each message counts as received after the first one has it.
 type Device struct {
-	name string
-	file string // "": in memory
+	name       string
+	file       string // "": in memory
+	seriesFile string // see reserveShared
 
 	mu      sync.Mutex
 	state   deviceFile
 	private hpke.PrivateKey
 	sealers map[sender]*sealer
-	series  map[sender]*series // by the sender that the authority gave to the device
-	boot    string             // see bootID
+	series  series
 	history *history
 	memory  atomic.Pointer[memory] // nil without Remember
 
@@ -46,7 +46,7 @@ type deviceFile struct {
 	Keys       []Key             `json:"keys"`
 	// Revoked has the filters whose keys were taken from the device. Their topics still count as encrypted.
 	Revoked []string `json:"revoked,omitempty"`
-	// Next has the next unused number of a message, by key and sender. Numbers are reserved before they are used.
+	// Next has the numbers that earlier versions have reserved for their messages. It is kept for them.
 	Next map[string]uint64 `json:"next,omitempty"`
 }
 
@@ -115,8 +115,8 @@ func OpenDevice(file string) (*Device, error) {
 
 func newDevice(file string, state deviceFile) (*Device, error) {
 	d := &Device{
-		name: state.Name, file: file, state: state, boot: bootID(),
-		sealers: map[sender]*sealer{}, series: map[sender]*series{}, history: newHistory(),
+		name: state.Name, file: file, state: state, seriesFile: sharedSeriesFile(),
+		sealers: map[sender]*sealer{}, history: newHistory(),
 	}
 	kem, err := kemWith(state.KEM)
 	if err == nil {
@@ -233,10 +233,7 @@ func (d *Device) seal(topic string, payload []byte, offset uint32) ([]byte, erro
 	if key == nil {
 		return nil, fmt.Errorf("%w: the key for %s was revoked", ErrNoKey, filter)
 	}
-	h, err := d.number(key, offset)
-	if err != nil {
-		return nil, err
-	}
+	h := d.number(key, offset)
 	s, err := d.sealer(h, key)
 	if err != nil {
 		return nil, err
@@ -355,15 +352,19 @@ func (d *Device) updateKeys(message []byte) error {
 	if err != nil {
 		return err
 	}
-	err = d.update(func(f *deviceFile) error {
+	take := func(f *deviceFile) error {
 		if number > f.Grant {
 			f.replaceKeys(keys)
 			f.Grant = number
 		}
 		return nil
-	})
+	}
+	_ = take(&d.state) // also if the file cannot be written, because the old keys may be revoked
 	clear(d.sealers)
-	return err
+	if d.file == "" {
+		return nil
+	}
+	return edit(d.file, &d.state, take)
 }
 
 // replaceKeys sets the keys, and remembers the filters that no longer have one.
@@ -395,14 +396,6 @@ func (d *Device) Follow(ctx context.Context, c *client.Client) error {
 		_ = d.Update(m.Payload) // the client reports an error when the message passes through Open
 	}
 	return nil
-}
-
-// update changes the stored state. The caller holds mu.
-func (d *Device) update(change func(*deviceFile) error) error {
-	if d.file == "" {
-		return change(&d.state)
-	}
-	return edit(d.file, &d.state, change)
 }
 
 // Keys returns the device's keys without their secrets, by filter and age.

@@ -1,6 +1,7 @@
 package encryption
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"pgregory.net/rapid"
 )
 
 // TestDocumentedKeys opens the key message of docs/encryption.md with the key file that is shown there.
@@ -107,6 +110,38 @@ func TestEndOfKey(t *testing.T) {
 			})
 		})
 	}
+}
+
+// TestRotationOrRevocation changes a key at the times when ends and beginnings coincide. For each key, devices must
+// find the first revocation after its creation, and no other.
+func TestRotationOrRevocation(t *testing.T) {
+	times := rapid.SampledFrom([]time.Duration{
+		0, time.Second / 2, time.Second, lead, 2 * lead, grace - 2*lead, grace - lead, grace, grace + time.Second, grace + lead, time.Hour,
+	})
+	rapid.Check(t, func(t *rapid.T) {
+		rapid.SyncTest(t, func(t *rapid.T) {
+			f, want := authorityFile{Keys: []Key{{Topics: "a"}}}, []time.Time{{}}
+			for range 20 {
+				time.Sleep(times.Draw(t, "pause"))
+				begin, end := lead, max(times.Draw(t, "overlap"), 2*lead)
+				if rapid.IntRange(0, 3).Draw(t, "kind") == 3 {
+					begin, end = 0, grace
+					for i := range want {
+						want[i] = cmp.Or(want[i], time.Now().UTC().Truncate(time.Second))
+					}
+				}
+				if err := f.rotate("a", begin, end); err != nil {
+					t.Fatal(err)
+				}
+				want = append(want, time.Time{})
+				for i := range want {
+					if got := revokedAt(f.Keys[i:]); !got.Equal(want[i]) {
+						t.Fatalf("key %d was revoked at %s, want %s", i, got, want[i])
+					}
+				}
+			}
+		})
+	})
 }
 
 // TestRevocationWithEarlyClock neither accepts nor uses a revoked key if the clock is before the revocation.

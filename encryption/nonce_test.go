@@ -1,11 +1,10 @@
 package encryption
 
 import (
-	"fmt"
+	"errors"
 	"os"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 // reopen returns a device as after a start of its program.
@@ -41,77 +40,47 @@ func (used nonces) take(t *testing.T, d *Device, n int) (h header) {
 	return h
 }
 
-// TestSameFileAtEachStart repeats no nonce although the file forgets what was used.
+// TestSameFileAtEachStart repeats no nonce although the file and the clock are the same at each start.
 func TestSameFileAtEachStart(t *testing.T) {
-	for name, x := range map[string]struct {
-		boots    []string
-		age      time.Duration // of the key at the first start
-		pause    time.Duration // between the starts
-		messages int
-	}{
-		"the clock is before the key":        {[]string{"a", "a"}, -time.Hour, 0, 1},
-		"the same without a boot identifier": {[]string{"", ""}, -time.Hour, 0, 1},
-		"each boot begins at the same time":  {[]string{"a", "b"}, time.Hour, 0, 1},
-		"the program starts again":           {[]string{"a", "a"}, time.Hour, time.Millisecond, 1},
-		"it was faster than the clock":       {[]string{"a", "a"}, time.Hour, time.Millisecond, 200},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				_, all := group(t, "heater")
-				image, used := all[0].state, nonces{}
-				image.Keys[0].From = time.Now().Add(-x.age)
-				for _, boot := range x.boots {
-					if err := write(all[0].file, image); err != nil {
-						t.Fatal(err)
-					}
-					d := reopen(t, all[0])
-					d.boot = boot
-					used.take(t, d, x.messages)
-					time.Sleep(x.pause)
+	for _, shared := range []string{sharedSeriesFile(), ""} {
+		synctest.Test(t, func(t *testing.T) {
+			_, all := group(t, "heater")
+			image, used := all[0].state, nonces{}
+			for range 2 {
+				if err := write(all[0].file, image); err != nil {
+					t.Fatal(err)
 				}
-			})
+				d := reopen(t, all[0])
+				d.seriesFile = shared
+				used.take(t, d, 1)
+			}
 		})
 	}
 }
 
-// TestSharedSeries keeps one sender with rising numbers for the programs of one boot, and repeats no nonce in programs
-// that run at the same time. The file does not grow with the boots.
-func TestSharedSeries(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		_, all := group(t, "heater")
-		used := nonces{}
-		for boot := range 2 {
-			start := func() *Device {
-				d := reopen(t, all[0])
-				d.boot = fmt.Sprint(boot)
-				return d
-			}
-			time.Sleep(time.Second)
-			before := used.take(t, start(), 1)
-			time.Sleep(time.Second)
-			first, second := start(), start()
-			if h := used.take(t, first, 1); h.sender != before.sender || h.counter <= before.counter {
-				t.Errorf("%+v follows %+v", h, before)
-			}
-			used.take(t, second, 1)
-			time.Sleep(time.Second)
-			used.take(t, first, reserved+1)
-		}
-		if next := reopen(t, all[0]).state.Next; len(next) != 2 {
-			t.Errorf("the file has the numbers %v, want those for messages and for wills", next)
-		}
-	})
+// TestEndOfSeries changes to another series when the numbers of one are used up.
+func TestEndOfSeries(t *testing.T) {
+	_, all := group(t, "heater")
+	all[0].seriesFile, all[0].series = "", series{next: maxCounter, end: maxCounter + 1}
+	if h := (nonces{}).take(t, all[0], 1); h.counter > maxCounter>>1 || h.counter == 0 {
+		t.Errorf("got the number %d, want a random first one", h.counter)
+	}
 }
 
-// TestNumbersNotStored seals nothing with numbers that could not be stored.
-func TestNumbersNotStored(t *testing.T) {
-	_, all := group(t, "heater")
-	if err := os.Remove(all[0].file); err != nil {
+// TestFileNotWritable uses new keys although they cannot be stored, and reports that.
+func TestFileNotWritable(t *testing.T) {
+	a, all := group(t, "heater", "phone")
+	if err := errors.Join(os.Remove(all[0].file), a.Revoke("phone", "")); err != nil {
 		t.Fatal(err)
 	}
-	for range 2 {
-		if b, err := all[0].Seal("home/kitchen", []byte("x")); err == nil {
-			t.Errorf("got %x, want an error", b)
-		}
+	messages, err := a.Messages()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := all[0].Update(messages[0].Payload); err == nil {
+		t.Error("got no error, want one that names the file")
+	}
+	if got, err := all[1].Open("home/door", seal(t, all[0], "home/door", "1234"), false); !errors.Is(err, ErrNoKey) {
+		t.Errorf("the revoked device got %q, %v, want ErrNoKey", got, err)
 	}
 }

@@ -1,6 +1,7 @@
 package encryption
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"maps"
@@ -58,6 +59,9 @@ type seen struct {
 	floor  uint64            // blocks before this one are forgotten: their messages count as received
 }
 
+// has reports whether a number counts as received.
+func (s *seen) has(n uint64) bool { return n/64 < s.floor || s.blocks[n/64]&(1<<(n%64)) != 0 }
+
 func newHistory() *history {
 	return &history{senders: map[sender]*seen{}, topics: map[uint64][]last{}}
 }
@@ -91,7 +95,11 @@ func (x *history) add(m arrived) bool {
 func (x *history) outdated(m arrived) bool {
 	all := x.topics[m.topic]
 	i := slices.IndexFunc(all, func(l last) bool { return l.sender == m.sender })
-	if i < 0 || m.counter > all[i].counter {
+	if i < 0 { // if the message was received before, later senders have taken the place of its own
+		s := x.senders[m.sender]
+		return len(all) == maxWriters && s != nil && s.has(m.counter)
+	}
+	if m.counter > all[i].counter {
 		return false
 	}
 	later := func(l last) bool { return l.at > all[i].at+replaced }
@@ -120,7 +128,8 @@ func (x *history) setLast(m arrived, ahead bool) {
 		return
 	}
 	if len(all) == maxWriters {
-		all = slices.Delete(all, 0, 1)
+		oldest := slices.Index(all, slices.MinFunc(all, func(a, b last) int { return cmp.Compare(a.at, b.at) }))
+		all = slices.Delete(all, oldest, oldest+1)
 	}
 	if all == nil && len(x.topics) >= maxTopics {
 		clear(x.topics) // rather accept a replay than lose a message
@@ -131,12 +140,11 @@ func (x *history) setLast(m arrived, ahead bool) {
 // addNumber remembers the number of a message, and reports whether it was new.
 func (x *history) addNumber(from sender, n uint64) bool {
 	s := x.numbersOf(from)
-	block, bit := n/64, uint64(1)<<(n%64)
-	old, known := s.blocks[block]
-	if block < s.floor || old&bit != 0 {
+	if s.has(n) {
 		return false
 	}
-	s.blocks[block] = old | bit
+	old, known := s.blocks[n/64]
+	s.blocks[n/64] = old | 1<<(n%64)
 	if !known {
 		x.blocks++
 	}

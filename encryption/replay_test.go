@@ -70,6 +70,22 @@ func TestRetainedOfSeveral(t *testing.T) {
 	}
 }
 
+// TestRetainedOfForgottenWriter refuses a replaced retained message although so many senders have followed that its own
+// is no longer among those of the topic. A sender that keeps writing stays among them.
+func TestRetainedOfForgottenWriter(t *testing.T) {
+	x, now := newHistory(), time.Now()
+	for i := range uint32(2 * maxWriters) {
+		now = now.Add(time.Second)
+		steady := header{sender: 100, counter: uint64(i)}
+		if !x.accept(steady, "t", false, now) || !x.accept(header{sender: i}, "t", false, now) || !x.accept(steady, "t", true, now) {
+			t.Fatalf("a current message of round %d is refused", i)
+		}
+	}
+	if x.accept(header{sender: 0}, "t", true, now) {
+		t.Error("the first message is accepted again")
+	}
+}
+
 // TestLiveAfterRetained refuses a retained message that comes again as a live one, also after a restart.
 func TestLiveAfterRetained(t *testing.T) {
 	_, all := group(t, "heater", "display")

@@ -51,7 +51,7 @@ func (b *builder) keys() {
 	}
 	prefix, original, _ := strings.Cut(p.KeysPrefix, "=")
 	p.device.SetBridge(prefix, original)
-	p.stamp += p.device.Name() + " " + p.device.PublicKey() + "\n" // the file itself changes by use
+	p.stamp += p.device.Name() + " " + p.device.PublicKey() + "\n" // the file itself changes with new keys
 	for _, topic := range []string{p.Publish, p.Subscribe} {
 		topic = sample(topic)
 		if len(p.device.Topics()) > 0 && !strings.ContainsAny(topic, "+#") && !p.device.Encrypts(topic) {
