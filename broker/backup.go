@@ -12,7 +12,7 @@ import (
 var ErrInMemory = errors.New("everything is in memory, so there is nothing to back up")
 
 // Backup copies the data directory to dir while the broker runs. dir must not exist or must be empty. It can be the
-// DataDir of another broker, and contains everything that was acknowledged before the call.
+// DataDir of another broker, and contains everything that was accepted before the call.
 //
 // Files are linked if the file system can do that, so that a copy on the same disk needs little space at first. After
 // an error there is no copy. ctx is checked only before the work begins.

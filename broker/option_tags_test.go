@@ -25,6 +25,7 @@ func TestOptionTags(t *testing.T) {
 		TopicAliasOutbound: DefaultTopicAliasOutbound,
 		MaxOutboundBytes:   DefaultMaxOutboundBytes,
 		MaxReconnects:      DefaultMaxReconnects,
+		SaveInterval:       DefaultSaveInterval,
 		SysInterval:        DefaultSysInterval,
 		ShutdownGrace:      DefaultShutdownGrace,
 		Queue: QueueOptions{

@@ -166,6 +166,10 @@ type Options struct {
 	//
 	// If it is negative, the disk counts as full only when a write fails.
 	MinFreeDisk int64 `key:"disk.min_free,bytes" range:"0..1048576GiB" go:".." reload:"restart"`
+	// SaveInterval is the longest time until retained and queued QoS 0 messages are on the disk. No client waits for
+	// them, so they are collected, which spares an SD card. A crash can lose those of this time. It has no effect in a
+	// cluster. -1: they are written at once.
+	SaveInterval time.Duration `key:"disk.save_interval,seconds" default:"1m" range:"0..24h" go:".." reload:"restart"`
 
 	// SysInterval says how often the topics under $SYS/broker/ are updated. A configuration takes whole seconds. -1:
 	// they do not exist.
@@ -266,6 +270,7 @@ const (
 	DefaultQueueBytes         = 32 << 20
 	DefaultTotalMessages      = 10_000_000
 	DefaultTotalBytes         = 1 << 30 // in memory only; there is no limit on disk
+	DefaultSaveInterval       = time.Minute
 	DefaultSysInterval        = 10 * time.Second
 	DefaultShutdownGrace      = 10 * time.Second
 	// MaxPacketSize is the size of the largest packet that the protocol allows.

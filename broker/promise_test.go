@@ -1,8 +1,11 @@
 package broker
 
 import (
+	"fmt"
 	"testing"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -324,5 +327,27 @@ func TestPromiseRecordedTwice(t *testing.T) {
 	end(nil)
 	if a := expect[*packet.Ack](p); a.Kind != packet.PUBREL || a.Code.Failed() {
 		t.Errorf("got %v", a)
+	}
+}
+
+// TestQoS0WaitsForTheNextWrite checks that retained QoS 0 messages of clients cause no write of their own, and that
+// Broker.Publish is durable at every QoS.
+func TestQoS0WaitsForTheNextWrite(t *testing.T) {
+	t.Parallel()
+	fs := vfs.NewCrashableMem()
+	r := start(t, Options{DataDir: "data", dataFS: fs, SaveInterval: time.Hour})
+	p := r.client("p")
+	for i := range 20 {
+		p.send(pub(packet.Message{Topic: fmt.Sprint("t/", i), Payload: []byte("x"), Retain: true}, 0))
+		p.quiet()
+	}
+	if err := r.Publish(t.Context(), Message{Topic: "last", Payload: []byte("x"), Retain: true}); err != nil {
+		t.Fatal(err)
+	}
+	if n := r.Stats().Commits.Count; n != 1 {
+		t.Errorf("%d writes, want 1", n)
+	}
+	if n := start(t, Options{DataDir: "data", dataFS: fs.CrashClone(vfs.CrashCloneCfg{})}).Stats().Retained; n != 21 {
+		t.Errorf("%d retained messages after a power cut, want 21", n)
 	}
 }

@@ -130,7 +130,7 @@ func (c *conn) mayPublish(t *worker, p *packet.Publish, e *route.Entry[*session]
 
 // publishAndAck publishes a client's message, and acknowledges it as soon as the store allows.
 func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*session], v sess.Verdict) error {
-	m := publication{msg: p, entry: e, from: c.s, completer: ignoreResult{}}
+	m := publication{msg: p, entry: e, from: c.s, completer: ignoreResult{}, inbound: store.Inbound{Unawaited: v.Ack == 0}}
 	if v.Ack != 0 {
 		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before the one below
 		if v.Ack == packet.PUBREC && c.s.durable() {

@@ -19,7 +19,7 @@ import (
 // Information about devices is stored in one file for each probe, below the folder of the history.
 const (
 	devicesFolder = "devices"
-	keepDevices   = time.Minute
+	keepDevices   = 5 * time.Minute
 	// unusedDevices is how long the file of a removed probe is kept.
 	unusedDevices = 30 * 24 * time.Hour
 )

@@ -137,6 +137,8 @@ const (
 	writeEvery = time.Second // events
 	writeAgain = time.Minute // events, after an error
 	maxPending = 32 << 20
+	// A checkpoint rewrites many pages, which wears out an SD card. Less data than this waits for the next sweep.
+	minPending = 256 << 10
 )
 
 // Run runs probes until ctx ends. It then waits for runs in progress and stores their results.
@@ -295,12 +297,15 @@ func (m *Monitor) tend(ctx context.Context) {
 		case <-m.full:
 			m.logFailure("write a checkpoint of", m.history.Checkpoint())
 		case <-fold:
-			m.logFailure("write a checkpoint of", m.history.Checkpoint())
+			if m.history.Pending() >= minPending {
+				m.logFailure("write a checkpoint of", m.history.Checkpoint())
+			}
 		case <-write.C:
 			err := m.history.WriteEvents()
 			m.logFailure("write events to", err)
 			write.Reset(map[bool]time.Duration{true: writeEvery, false: writeAgain}[err == nil])
 		case now := <-sweep:
+			m.logFailure("write a checkpoint of", m.history.Checkpoint())
 			m.logFailure("sweep", m.history.Sweep(now))
 		}
 	}

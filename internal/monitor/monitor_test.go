@@ -17,6 +17,7 @@ import (
 
 	"go.uber.org/goleak"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
@@ -364,4 +365,24 @@ func TestPatterns(t *testing.T) {
 			t.Errorf("%q and %q: want %v", x.pattern, x.name, x.want)
 		}
 	}
+}
+
+// TestFewResultsAreFoldedHourly checks that a small monitor seldom writes its database.
+func TestFewResultsAreFoldedHourly(t *testing.T) {
+	h := history(t)
+	synctest.Test(t, func(t *testing.T) {
+		c := read(t, "probes: [{name: a, target: mqtt://localhost, interval: 1m}]")
+		succeedAfter(c.probes[0], time.Millisecond, new(atomic.Int64))
+		defer background.Start(t.Context(), func(ctx context.Context) { New(c, h, quiet()).Run(ctx) })()
+		time.Sleep(4 * time.Minute)
+		few := h.Pending()
+		time.Sleep(55 * time.Minute)
+		if n := h.Pending(); n < 10*few {
+			t.Errorf("%d bytes are pending after 4 minutes and %d after 59, want all results", few, n)
+		}
+		time.Sleep(2 * time.Minute)
+		if n := h.Pending(); n >= few {
+			t.Errorf("%d bytes are pending after 61 minutes, want those of one minute", n)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -59,6 +60,11 @@ type loss struct {
 
 // unsynced is how long it may take until an acknowledgement of a subscriber is on the disk, see durability.md.
 const unsynced = 2 * time.Second
+
+// mayBeUnsaved reports whether a kill can undo a change of this time that no one has waited for.
+func (m *model) mayBeUnsaved(at time.Time) bool {
+	return m.began.Sub(at) < unsynced || m.shape == onDisk && m.began.Sub(at) <= broker.DefaultSaveInterval
+}
 
 func (c *claim) String() string {
 	what := fmt.Sprintf("%s (%s, QoS %d)", c.name, c.topic, c.qos)
@@ -358,7 +364,6 @@ func (m *model) mayRepeat(c *claim) {
 // forget makes claims optional that a restart may lose, and allows what it may repeat, see durability.md.
 func (m *model) forget(killed bool) {
 	for _, c := range m.claims {
-		recent := killed && m.began.Sub(c.settled) < unsynced
 		switch {
 		case m.shape == inMemory:
 			c.optional = true
@@ -367,7 +372,7 @@ func (m *model) forget(killed bool) {
 			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
 		case c.state == sent && c.sentWith == 1 && c.to.link == nil: // its packet identifier is not stored
 			c.state, c.repeat, c.optional = waiting, true, c.to.ended
-		case recent && (c.state == lost || c.state == done && c.sentWith < 2):
+		case killed && (c.state == lost && m.mayBeUnsaved(c.settled) || c.state == done && c.sentWith < 2 && m.began.Sub(c.settled) < unsynced):
 			m.mayRepeat(c)
 		}
 	}

@@ -237,9 +237,13 @@ func (m *model) restart(cut []*link, killed bool) {
 		clear(m.retained)
 	}
 	for name, all := range m.retained { // no client was told that a QoS 0 message is stored
-		if last := all[len(all)-1]; killed && last.qos == 0 && !last.will && m.began.Sub(last.at) < unsynced {
-			m.retained[name] = append(slices.Clone(last.replaced), all...)
+		for i := len(all) - 1; killed && i >= 0; i-- {
+			if x := all[i]; x.qos == 0 && !x.will && m.mayBeUnsaved(x.at) {
+				older := slices.DeleteFunc(slices.Clone(x.replaced), func(old *message) bool { return slices.Contains(all, old) })
+				all, i = append(older, all...), i+len(older)
+			}
 		}
+		m.retained[name] = all
 	}
 	m.forget(killed)
 }

@@ -96,7 +96,7 @@ type Engine interface {
 // Backuper is implemented by an Engine that can be copied while it runs.
 type Backuper interface {
 	// Backup copies the store to dir, which must be empty or not exist. The copy contains everything that was
-	// acknowledged before the call. Backup blocks.
+	// accepted before the call. Backup blocks.
 	Backup(ctx context.Context, dir string) error
 }
 
@@ -157,6 +157,8 @@ type Inbound struct {
 	// only once.
 	Will   bool
 	WillOf Session
+	// Unawaited is set if no one waits for the message to be stored. The engine may complete the call before that.
+	Unawaited bool
 }
 
 // Kind returns how much a queue owes to the message.

@@ -12,8 +12,8 @@ import (
 	"go.etcd.io/bbolt"
 )
 
-// Checkpoint moves appended results to the database, updates the statistics and syncs the file. Call it every few
-// minutes.
+// Checkpoint moves appended results to the database, updates the statistics and syncs the file. Call it at least
+// once an hour.
 func (s *Store) Checkpoint() error {
 	s.folding.Lock()
 	defer s.folding.Unlock()

@@ -19,7 +19,7 @@ import (
 var ErrNotEmpty = errors.New("it already exists, and is not empty")
 
 // Backup copies the store to dir, a directory of the operating system, which must be empty or not exist. The copy
-// contains everything that was acknowledged before the call, and possibly later changes. The engine continues to work.
+// contains everything that was accepted before the call, and possibly later changes. The engine continues to work.
 // Files are linked instead of copied if the file system supports that. dir never contains an incomplete copy.
 func (e *Engine) Backup(ctx context.Context, dir string) error {
 	e.mu.Lock()
@@ -35,6 +35,7 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		return err
 	}
 	defer e.users.Done()
+	e.savePostponed()
 	return createAtomically(dir, e.o.Dir, func(to string) (err error) {
 		defer catchPanic(&err, "")
 		if err := ctx.Err(); err != nil {

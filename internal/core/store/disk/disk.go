@@ -48,6 +48,9 @@ type Options struct {
 	FS FS
 	// Durability is Fsync or Async.
 	Durability Durability
+	// SaveInterval is the longest time for which changes that no one waits for stay in memory. If it is not positive,
+	// they are written at once.
+	SaveInterval time.Duration
 	// Limits apply to the queues of the sessions.
 	Limits session.Limits
 	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
@@ -149,10 +152,9 @@ type Engine struct {
 	closing     bool
 	drained     bool // the committer has stopped
 
-	later           deferredCalls       // see unlock
-	earliest        session.Earliest    // of all queues
-	unsavedRetained map[string]struct{} // topics whose retained message is written with the next group
-	retainedGrowth  int64               // bytes that retained messages have taken since the disk is full
+	later          deferredCalls    // see unlock
+	earliest       session.Earliest // of all queues
+	retainedGrowth int64            // bytes that retained messages have taken since the disk is full
 
 	queued, queuedBytes int64
 	dropped, expired    atomic.Uint64
@@ -202,7 +204,7 @@ func Open(o Options) (*Engine, error) {
 	o.SegmentMessages = cmp.Or(o.SegmentMessages, segSize)
 	e := &Engine{
 		o: o, log: o.Logger, sessions: ids.New[*queue](maphash.MakeSeed()), endedOnDisk: map[string]bool{},
-		unsavedRetained: map[string]struct{}{}, fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
+		fatal: make(chan error, 1), halt: halt{halted: make(chan struct{})},
 	}
 	e.life, e.stop = context.WithCancel(context.Background())
 	e.commitDue.L, e.notesReady.L, e.readsReady.L = &e.mu, &e.mu, &e.mu
@@ -274,18 +276,6 @@ func (e *Engine) begin() error {
 		return fmt.Errorf("open data directory %s: the disk is full: %w", e.o.Dir, err)
 	}
 	return fmt.Errorf("open data directory %s: %w", e.o.Dir, damaged(err, e.o.Dir))
-}
-
-// tick commits and syncs pending changes that no caller waits for. Without a sync they could stay in a buffer of the
-// process for ever.
-func (e *Engine) tick() {
-	for range clock.Ticks(e.life.Done(), time.Second) {
-		e.mu.Lock()
-		e.open.flush = e.unsynced || len(e.dirty) > 0
-		e.open.due = e.open.due || e.open.flush || len(e.dead) > 0
-		e.mu.Unlock()
-		e.commitDue.Signal()
-	}
 }
 
 // Stats implements store.Engine.

@@ -156,7 +156,7 @@ func (e *Engine) refuse(m *packet.Publish, targets int, retain bool) error {
 		e.unretain(m.Topic())
 		e.later.lost = append(e.later.lost, loss{"", m, store.DiskFull})
 	}
-	if e.requestCommit(nil, 0); targets == 0 {
+	if e.postpone(); targets == 0 {
 		return nil
 	}
 	return e.space.refusal()

@@ -30,6 +30,10 @@ type group struct {
 	sync      bool  // a caller waits for it, or it must reach the disk soon
 	flush     bool  // sync even if the durability is Async
 	committed bool
+
+	delay         time.Duration              // the time left until tick commits it
+	retained      map[string]*packet.Publish // changed retained messages by topic; nil for a removed one
+	retainedBytes int64                      // the memory that they take
 }
 
 // entry is a message of a group.
@@ -77,7 +81,7 @@ func (s *segment) full(next uint64, messages int) bool {
 
 // newGroup returns an empty group. The caller holds mu.
 func (e *Engine) newGroup() *group {
-	g := &group{first: e.lsn + 1, segment: e.openSegment()}
+	g := &group{first: e.lsn + 1, segment: e.openSegment(e.lsn + 1), delay: never}
 	if e.err == nil {
 		g.batch = e.db.NewBatch()
 		g.number = e.marks.put(g.batch)
@@ -85,18 +89,18 @@ func (e *Engine) newGroup() *group {
 	return g
 }
 
-// openSegment returns the segment for the next group. The caller holds mu.
-func (e *Engine) openSegment() *segment {
+// openSegment returns the segment for the group that starts with the number first. The caller holds mu.
+func (e *Engine) openSegment(first uint64) *segment {
 	if n := len(e.segments); n > 0 {
 		s := e.segments[n-1]
-		if s.end == 0 && !s.full(e.lsn+1, e.o.SegmentMessages) {
+		if s.end == 0 && !s.full(first, e.o.SegmentMessages) {
 			return s
 		}
 		if s.end == 0 {
-			e.closeSegment(s, e.lsn+1)
+			e.closeSegment(s, first)
 		}
 	}
-	s := &segment{first: e.lsn + 1}
+	s := &segment{first: first}
 	e.segments = append(e.segments, s)
 	return s
 }
@@ -271,12 +275,6 @@ func (e *Engine) seal(g *group) (live []uint32) {
 		g.batch.DeleteRange(messageKey(s.first, kindTargets), messageKey(s.end, kindTargets), nil)
 	}
 	e.dead = e.dead[:0]
-	for topic := range e.unsavedRetained {
-		if m := e.RetainedMessage(topic); m != nil {
-			g.writeRetained(m)
-		}
-	}
-	clear(e.unsavedRetained)
 	var buf []byte
 	for _, q := range e.dirty {
 		if q.dirty = false; !q.ended {
@@ -297,7 +295,8 @@ func (e *Engine) seal(g *group) (live []uint32) {
 	e.recent = append(e.recent, g)
 	e.recentN += g.bytes
 	e.entries += len(g.entries)
-	if wrote := len(live) > 0 || g.batch.Count() > 0; e.syncs(g) && (wrote || g.flush) {
+	g.flush = g.flush || e.unsynced && e.syncs(g) // even if it is empty: its callers may rely on the group before
+	if wrote := len(live) > 0 || len(g.retained) > 0 || g.batch.Count() > 0; e.syncs(g) && (wrote || g.flush) {
 		e.marks.synced = g.number
 	}
 	e.open = e.newGroup()
@@ -332,8 +331,11 @@ const (
 	maxGroups  = 1 << 12
 )
 
-// cost returns the approximate memory that a message takes, including its entry and its share of the group.
-func cost(m *packet.Publish) int64 { return int64(len(m.Bytes())) + 320 }
+// cost returns the approximate memory that a message takes.
+func cost(m *packet.Publish) int64 { return int64(len(m.Bytes())) + entryCost }
+
+// entryCost is the memory for the entry of a message, and for its share of the group.
+const entryCost = 320
 
 // commit writes a sealed group. synced reports whether it is on the disk.
 func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
@@ -364,8 +366,18 @@ func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
 // syncs reports whether a group must be synced to the disk.
 func (e *Engine) syncs(g *group) bool { return e.o.Durability == Fsync && g.sync || g.flush }
 
-// encode adds the messages to the batch, preceded by the record of their targets.
+// encode adds the retained messages to the batch, and then the queued ones, preceded by the record of their targets.
 func (g *group) encode(live []uint32) error {
+	var buf []byte
+	for topic, m := range g.retained {
+		if key := retainedKey([]byte(topic)); m == nil {
+			g.batch.Delete(key, nil)
+		} else {
+			buf = appendMessage(buf[:0], m)
+			g.batch.Set(key, buf, nil)
+		}
+	}
+	g.retained = nil
 	if len(live) == 0 {
 		return nil
 	}

@@ -86,17 +86,23 @@ func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	if from != nil {
 		from.hold(in.ID)
 	}
-	hard := retain || from != nil
-	if n := e.put(m, to, o, hard, c, tok); n == 0 {
-		if !hard { // no session takes the message
-			return true, nil
-		}
-		e.requestCommit(c, tok)
-		return false, nil
+	if in.Unawaited {
+		c = nil
 	}
-	e.o.Limits.Trim((*allQueues)(to[0].To.(*queue)))
-	e.requestCommit(nil, 0)
-	return false, nil
+	hard := retain || from != nil
+	switch queued := e.put(m, to, o, hard && !in.Unawaited, c, tok) > 0; {
+	case queued:
+		e.o.Limits.Trim((*allQueues)(to[0].To.(*queue)))
+		c = nil // the entry of the message has it
+	case !hard: // no session takes the message
+		return true, nil
+	}
+	if in.Unawaited {
+		e.postpone()
+	} else {
+		e.requestCommit(c, tok)
+	}
+	return in.Unawaited, nil
 }
 
 // offer describes a message for its targets, or returns why its publisher is refused. The caller holds mu.
@@ -171,32 +177,15 @@ func (e *Engine) retain(m *packet.Publish) {
 	}
 	switch {
 	case stored:
-		e.saveRetained(m.Topic(), m)
+		e.open.saveRetained(m.Topic(), m)
 	case removed:
-		e.saveRetained(m.Topic(), nil)
+		e.open.saveRetained(m.Topic(), nil)
 	}
-}
-
-// saveRetained writes the retained message of a topic, or deletes it if m is nil. While nothing can be committed, it
-// only notes the topic, so that the open group does not grow with each update. The caller holds mu.
-func (e *Engine) saveRetained(topic []byte, m *packet.Publish) {
-	switch {
-	case m == nil:
-		e.open.batch.Delete(retainedKey(topic), nil)
-	case m.QoS() == 0 && e.stuck():
-		e.unsavedRetained[string(topic)] = struct{}{}
-	default:
-		e.open.writeRetained(m)
-	}
-}
-
-func (g *group) writeRetained(m *packet.Publish) {
-	g.batch.Set(retainedKey(m.Topic()), appendMessage(make([]byte, 0, messageSize(m)), m), nil)
 }
 
 func (e *Engine) unretain(topic []byte) {
 	if e.RemoveRetained(string(topic)) {
-		e.saveRetained(topic, nil)
+		e.open.saveRetained(topic, nil)
 	}
 }
 
@@ -205,11 +194,8 @@ func (e *Engine) ExpireRetained(m *packet.Publish) {
 	e.mu.Lock()
 	current := e.RetainedMessage(string(m.Topic())) == m
 	if current {
-		if e.requestCommit(nil, 0) {
-			e.unretain(m.Topic())
-		} else { // the engine has failed: only memory can change
-			e.RemoveRetained(string(m.Topic()))
-		}
+		e.unretain(m.Topic())
+		e.postpone()
 	}
 	e.mu.Unlock()
 	if current {

@@ -229,6 +229,7 @@ func (q *queue) finish(i int) {
 
 // markDirty makes the next group write the cursor.
 func (q *queue) markDirty() {
+	q.e.open.saveWithin(q.e.o.SaveInterval)
 	if !q.dirty {
 		q.dirty = true
 		q.e.dirty = append(q.e.dirty, q)

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -181,6 +182,9 @@ func (q *queue) ack(lsn uint64) {
 		if q.e.err == nil { // in the same group as the cursor
 			q.e.open.batch.Delete(idKey('o', q.sid, pid), nil)
 		}
+	}
+	if lsn < q.e.open.first { // it is on the disk, so a crash would repeat it
+		q.e.open.saveWithin(time.Second)
 	}
 	q.finish(i)
 }

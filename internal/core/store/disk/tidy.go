@@ -49,10 +49,10 @@ func (e *Engine) tidy(now time.Time) {
 	if e.err != nil || e.stuck() || !full && now.Sub(e.busy) < idleAfter {
 		return
 	}
-	if n := len(e.segments); n > 0 && len(e.open.entries) == 0 {
-		if s := e.segments[n-1]; s.end == 0 && s.live == 0 && s.first <= e.lsn && (full || s.bytes >= tidyLeast) {
-			e.closeSegment(s, e.lsn+1)
-			e.open.segment, e.open.due = e.openSegment(), true
+	if n, next := len(e.segments), e.open.first; n > 0 {
+		if s := e.segments[n-1]; s.end == 0 && s.live == 0 && s.first < next && (full || s.bytes >= tidyLeast) {
+			e.closeSegment(s, next)
+			e.open.segment, e.open.due = e.openSegment(next), true
 			e.commitDue.Signal()
 		}
 	}
