@@ -118,7 +118,8 @@ func New(o Options) (*Broker, error) {
 	b.net, err = transport.New(&handler{b}, transport.Options{
 		Driver: driver(o.IO), Loops: o.Loops, ConnectTimeout: o.ConnectTimeout, Logger: o.Logger,
 		MaxSockets: b.files.sockets, ScarceFrom: b.files.scarceFrom,
-		MaxConnecting: o.MaxConnecting, MaxConnectingBytes: o.MaxConnectingBytes, MaxHandshakes: o.MaxHandshakes, Clock: b.clock,
+		MaxConnecting: o.MaxConnecting, MaxConnectingBytes: o.fit(o.MaxConnectingBytes, DefaultMaxConnectingBytes),
+		MaxHandshakes: int(o.fit(int64(o.MaxHandshakes), DefaultMaxHandshakes)), Clock: b.clock,
 	})
 	if err != nil {
 		defer closeLog()

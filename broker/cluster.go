@@ -29,7 +29,7 @@ func (b *Broker) storeNode(o *Options) store.Node {
 			Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		},
-		Now: b.now, Deliver: b.deliverArrivals, Dropped: b.storeDropped, Disconnect: localSessions{b}.disconnect,
+		Memory: o.budget(), Now: b.now, Deliver: b.deliverArrivals, Dropped: b.storeDropped, Disconnect: localSessions{b}.disconnect,
 		Expired: func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
 }

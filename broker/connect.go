@@ -201,7 +201,7 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		return packet.ServerUnavailable, "server shuts down"
 	case c.b.redirection.Load() != nil:
 		return c.b.redirection.Load().code(), errRedirecting.Error()
-	case c.b.load.now() >= Busy && !c.isLeaf(): // its backlog may be what fills the memory
+	case c.b.load.now() >= Busy && !c.isLeaf() && !c.b.hasQueue(u.id): // their backlog may be what fills the memory
 		return packet.ServerBusy, "server is busy: " + c.b.load.reason()
 	case u.HasAuthMethod && t.opts.Authenticator == nil: // [MQTT-4.12.0-1]
 		return packet.BadAuthenticationMethod, "authentication method " + strconv.Quote(u.AuthMethod) + " is not supported"
@@ -212,6 +212,13 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		return packet.NotAuthorized, "will to a topic that belongs to the broker"
 	}
 	return u.checkWillSize(&t.opts.defaultQuota.Bounds)
+}
+
+// hasQueue reports whether messages wait in the durable session of a client identifier. Whether the client may have
+// that session is decided later, as always.
+func (b *Broker) hasQueue(clientID string) bool {
+	s, _ := b.directory.session(clientID)
+	return s.Expiry > 0 && s.Queued+s.Inflight > 0
 }
 
 // connecting reports whether advanceConnect has to be called when the connection is woken.

@@ -38,7 +38,7 @@ func (c *conn) reserveLargePacket(t *worker, b []byte) error {
 	if size <= smallPacket || c.state != stOnline {
 		return nil
 	}
-	if !t.b.largePackets.reserve(c, size, len(b), t.opts.MaxPartialBytes, t.nowNano) {
+	if !t.b.largePackets.reserve(c, size, len(b), t.opts.fit(t.opts.MaxPartialBytes, DefaultMaxPartialBytes), t.nowNano) {
 		c.flags |= flagAwaitsMemory
 		return c.pause()
 	}
@@ -49,7 +49,7 @@ func (c *conn) reserveLargePacket(t *worker, b []byte) error {
 // releaseLargePacket gives back the memory of a packet, or ends the wait for it.
 func (c *conn) releaseLargePacket(t *worker) {
 	c.flags &^= flagLargePacket | flagAwaitsMemory
-	t.b.largePackets.release(c, t.opts.MaxPartialBytes, t.nowNano)
+	t.b.largePackets.release(c, t.opts.fit(t.opts.MaxPartialBytes, DefaultMaxPartialBytes), t.nowNano)
 }
 
 func (r *largePackets) reserve(c *conn, size, have int, budget, now int64) bool {

@@ -3,12 +3,14 @@ package broker
 import (
 	"context"
 	"fmt"
+	"runtime/debug"
 	"runtime/metrics"
 	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
@@ -54,8 +56,9 @@ func (l *sustained) add(x int64) int64 {
 
 // load is what the broker knows about its load.
 type load struct {
-	sustainedLag   sustained // only used by watchLoad, like the next
+	sustainedLag   sustained // only used by watchLoad, like the next two
 	sustainedCrowd sustained
+	nextRelease    time.Time    // see memoryNeeded
 	lag            atomic.Int64 // see Stats.LoopLag
 	memory         atomic.Int64 // see memoryInUse
 	state          atomic.Uint32
@@ -161,9 +164,28 @@ func memoryInUse(samples []metrics.Sample) int64 {
 func (b *Broker) watchLoad(ctx context.Context) {
 	used := memorySamples()
 	for range clock.Ticks(ctx.Done(), loadPeriod) {
-		b.updateLoad(b.net.Lag(), memoryInUse(used), b.net.ConnectLoad())
+		b.updateLoad(b.net.Lag(), b.memoryNeeded(func() int64 { return memoryInUse(used) }), b.net.ConnectLoad())
 		b.logFull(time.Now())
 	}
+}
+
+// releaseEvery is the shortest time between two releases of the caches while the broker stays busy.
+const releaseEvery = 2 * time.Second
+
+// memoryNeeded returns the memory in use. If clients would be refused because of it, it first releases the caches and
+// collects garbage, without which the figure of an idle broker would not fall.
+func (b *Broker) memoryNeeded(inUse func() int64) int64 {
+	l, memory, begin := &b.load, inUse(), time.Now()
+	is, _ := assessLoad(l.now(), loadFigures{memory: memory, budget: b.options().MaxMemory})
+	if is < Busy || l.now() >= Busy && begin.Before(l.nextRelease) {
+		return memory
+	}
+	if c, ok := b.store.(store.Cacher); ok {
+		c.ReleaseCaches()
+	}
+	debug.FreeOSMemory()
+	l.nextRelease = time.Now().Add(max(releaseEvery, 20*time.Since(begin))) // a large heap takes long
+	return inUse()
 }
 
 // updateLoad updates the load level, and logs a change.

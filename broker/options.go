@@ -71,6 +71,7 @@ type Options struct {
 	// reason code 0x89); from nine tenths on, QoS 0 messages are dropped, too. The same happens when the event loops
 	// are far behind. `myelin serve` also makes the garbage collector work harder to stay below it. 0: `GOMEMLIMIT`;
 	// else, in `myelin serve`, nine tenths of what the control group of the container or unit allows; else no limit.
+	// Below 512 MiB, caches and buffers shrink in proportion.
 	//
 	// -1 means no limit.
 	MaxMemory int64 `key:"limits.memory,bytes" range:"0..1048576GiB" go:"-1.."`
@@ -351,6 +352,17 @@ func (o *Options) setDefaults() {
 	o.compileQuotas()
 	def(&o.Logger, slog.Default())
 	def(&o.Version, "myelin")
+}
+
+// budget returns the memory that caches and buffers follow.
+func (o *Options) budget() store.Budget { return store.Budget(o.MaxMemory) }
+
+// fit returns the limit for a buffer of all connections. A default shrinks with the budget.
+func (o *Options) fit(limit, byDefault int64) int64 {
+	if limit == byDefault {
+		return o.budget().Share(limit)
+	}
+	return limit
 }
 
 // limits returns the queue limits as the session package has them: 0 is no limit.

@@ -36,8 +36,8 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		}
 		do := disk.Options{
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
-			SaveInterval: o.SaveInterval,
-			Limits:       o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
+			SaveInterval: o.SaveInterval, Memory: o.budget(),
+			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		}
 		if o.tuneDisk != nil {

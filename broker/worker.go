@@ -58,7 +58,7 @@ type worker struct {
 }
 
 func (b *Broker) newWorker() *worker {
-	t := &worker{b: b, routes: route.NewCache(b.table, 0), seed: rand.Uint64() | 1}
+	t := &worker{b: b, routes: route.NewCache(b.table, int(b.options().budget().Share(route.CacheSlots))), seed: rand.Uint64() | 1}
 	t.counts.byListener = []listenerCounts{{to: &b.stats.own}}
 	return t
 }

@@ -372,7 +372,8 @@ func (m *model) forget(killed bool) {
 			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
 		case c.state == sent && c.sentWith == 1 && c.to.link == nil: // its packet identifier is not stored
 			c.state, c.repeat, c.optional = waiting, true, c.to.ended
-		case killed && (c.state == lost && m.mayBeUnsaved(c.settled) || c.state == done && c.sentWith < 2 && m.began.Sub(c.settled) < unsynced):
+		case killed && c.state == lost && m.mayBeUnsaved(c.settled),
+			killed && c.state == done && c.sentWith < 2 && m.began.Sub(c.settled) < unsynced:
 			m.mayRepeat(c)
 		}
 	}

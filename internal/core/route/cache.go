@@ -29,13 +29,13 @@ func (e *Entry[T]) Name() string {
 }
 
 const (
-	// cacheSlots is the default number of names in a cache.
-	cacheSlots = 8192
+	// CacheSlots is the default number of names in a cache.
+	CacheSlots = 8192
 	// maxCachedName is the length of the longest name that is cached, in bytes.
 	maxCachedName = 1024
 	// maxCachedSubs is the number of subscribers in all entries together. Entries share the lists of the table if
 	// possible, but an outdated list only exists for the entries that have it. Without this limit a few thousand topics
-	// with a few thousand subscribers each would fill the memory.
+	// with a few thousand subscribers each would fill the memory. A cache with fewer slots has a lower limit.
 	maxCachedSubs = 1 << 20
 	// maxCachedEntry is the number of subscribers in one entry. With more, finding them takes little time compared to
 	// the deliveries.
@@ -59,7 +59,7 @@ type Cache[T comparable] struct {
 // NewCache returns a cache of t for the given number of names, rounded up to a power of two. 0: 8192.
 func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 	if slots <= 0 {
-		slots = cacheSlots
+		slots = CacheSlots
 	}
 	n := 1
 	for n < slots {
@@ -123,7 +123,7 @@ func (c *Cache[T]) miss(name []byte, h, epoch uint64) *Entry[T] {
 // put sets slot i. It must be a new entry, because the address of an entry identifies its name.
 func (c *Cache[T]) put(i int, n *Entry[T]) {
 	c.drop(i)
-	for c.weight+n.weight > maxCachedSubs {
+	for c.weight+n.weight > max(maxCachedSubs/CacheSlots*min(len(c.entries), CacheSlots), maxCachedEntry) {
 		c.drop(c.turn())
 	}
 	c.entries[i] = n

@@ -122,7 +122,8 @@ type Reader struct {
 
 // Node is the broker's side of a Cluster. The functions are called without locks, and must not block.
 type Node struct {
-	Rules Rules
+	Rules  Rules
+	Memory Budget
 	// Now returns the broker's time in Unix nanoseconds.
 	Now        func() int64
 	Deliver    func([]Arrival)

@@ -61,6 +61,8 @@ type Options struct {
 	MaxRetainedBytes int64
 	// NoRetain turns off retained messages.
 	NoRetain bool
+	// Memory reduces the caches of the engine, and the defaults of CacheBytes and MemTableBytes.
+	Memory store.Budget
 	// CacheBytes limits the stored messages that are also kept in memory. 0 means 16 MiB.
 	CacheBytes int64
 	// MinFreeBytes is the free space below which the disk counts as full. Messages that must be stored are then
@@ -199,8 +201,8 @@ func Open(o Options) (*Engine, error) {
 	if c := o.Clock; o.Now == nil {
 		o.Now = func() uint32 { return uint32(c.Now() / 1e9) }
 	}
-	o.CacheBytes = cmp.Or(o.CacheBytes, 16<<20)
-	o.MemTableBytes = cmp.Or(o.MemTableBytes, 8<<20)
+	o.CacheBytes = cmp.Or(o.CacheBytes, o.Memory.Share(16<<20))
+	o.MemTableBytes = cmp.Or(o.MemTableBytes, int(o.Memory.Share(8<<20)))
 	o.SegmentMessages = cmp.Or(o.SegmentMessages, segSize)
 	e := &Engine{
 		o: o, log: o.Logger, sessions: ids.New[*queue](maphash.MakeSeed()), endedOnDisk: map[string]bool{},
@@ -218,7 +220,7 @@ func Open(o Options) (*Engine, error) {
 	if err := errors.Join(e.presence.begin(o.FS, o.Dir), e.inspect()); err != nil {
 		return nil, errors.Join(fmt.Errorf("open data directory %s: %w", o.Dir, err), e.lock.Close())
 	}
-	e.cache = pebble.NewCache(cachedBlocks + 2*int64(o.MemTableBytes))
+	e.cache = pebble.NewCache(o.Memory.Share(cachedBlocks) + 2*int64(o.MemTableBytes))
 	e.space = newSpace(e.life, &e.o, e.syncFailed)
 	if err := e.begin(); err != nil {
 		return nil, err

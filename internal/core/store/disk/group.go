@@ -311,10 +311,25 @@ func (e *Engine) trimCache(g *group) {
 			e.release(g, x)
 		}
 	}
+	e.evict(e.o.CacheBytes)
+}
+
+// ReleaseCaches implements store.Cacher.
+func (e *Engine) ReleaseCaches() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if !e.closing {
+		e.evict(0)
+		e.cache.Reserve(int(e.cache.MaxSize()))() // a reservation evicts blocks
+	}
+}
+
+// evict forgets the oldest committed groups until the others take at most this many bytes. The caller holds mu.
+func (e *Engine) evict(most int64) {
 	n := 0
 	for ; n < len(e.recent) && e.recent[n].committed; n++ {
 		old := e.recent[n]
-		if old.bytes > 0 && e.recentN <= e.o.CacheBytes && e.entries <= maxEntries && len(e.recent)-n <= maxGroups {
+		if old.bytes > 0 && e.recentN <= most && e.entries <= maxEntries && len(e.recent)-n <= maxGroups {
 			break
 		}
 		e.recentN -= old.bytes

@@ -89,3 +89,28 @@ func TestPushedOutBySelf(t *testing.T) {
 		t.Errorf("%d are delivered, want the last one", n)
 	}
 }
+
+// TestCachesFollowTheBudget checks that a small budget bounds the caches, and that releasing them loses no message.
+func TestCachesFollowTheBudget(t *testing.T) {
+	e := openWithLimitedSpace(t, vfs.NewMem(), Options{Memory: 32 << 20})
+	s := claim(t, e, store.ClaimRequest{ClientID: "s", Expiry: 100}).s
+	for range 40 {
+		if err := e.push(t, message(t, "t", string(make([]byte, 100_000)), 1, false), s); err != nil {
+			t.Fatal(err)
+		}
+	}
+	cached := func() int64 {
+		e.mu.Lock()
+		defer e.mu.Unlock()
+		return e.recentN
+	}
+	if n := cached() + e.cache.MaxSize(); cached() == 0 || n > 3<<20 {
+		t.Errorf("the caches take %d bytes, want at most 3 MiB", n)
+	}
+	if e.ReleaseCaches(); cached() != 0 {
+		t.Errorf("%d bytes are cached after the release", cached())
+	}
+	if n := len(bodies(s)); n != 40 {
+		t.Errorf("%d messages, want 40", n)
+	}
+}

@@ -83,7 +83,7 @@ func (q *queue) wanted() (want []fetched) {
 		return nil
 	}
 	most := q.w.reading
-	if q.e.ahead < readAhead {
+	if q.e.ahead < q.e.o.Memory.Share(readAhead) {
 		most = aheadMost
 	}
 	bytes := 0

@@ -37,7 +37,8 @@ func (l pebbleLog) Fatalf(format string, args ...any) {
 
 func (e *Engine) openDatabase() (err error) {
 	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
-		FS: e.o.FS, MemTableSize: 16 << 20, MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
+		FS: e.o.FS, MemTableSize: uint64(e.o.Memory.Share(16 << 20)), CacheSize: e.o.Memory.Share(8 << 20),
+		MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
 		FormatMajorVersion: pebble.FormatValueSeparation, Logger: pebbleLog{e.o.Logger, e.stop},
 	})
 	return err

@@ -1,0 +1,92 @@
+package broker
+
+import (
+	"log/slog"
+	"testing"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/simulated"
+)
+
+// TestBusyBrokerAdmitsOwnerOfQueue checks that the owner of a queue passes the memory guard, and no one else.
+func TestBusyBrokerAdmitsOwnerOfQueue(t *testing.T) {
+	for name, o := range map[string]Options{
+		"memory": {},
+		"disk":   {DataDir: "data", dataFS: vfs.NewMem()},
+		"cluster": {openCluster: func(n store.Node) (store.Cluster, error) {
+			return replicated.Open(t.Context(), simulated.New("log").Join("node"),
+				replicated.Options{Node: n, Dir: "state", FS: vfs.NewMem(), Logger: slog.New(slog.DiscardHandler)})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			o.Authenticator = authFunc(passwords)
+			r := start(t, o)
+			connect := func(id, password string, want packet.Reason) *peer {
+				t.Helper()
+				p := r.dial(packet.V5)
+				p.send(&packet.Connect{
+					Version: packet.V5, ClientID: id, SessionExpiry: 100,
+					Username: "ada", HasUsername: true, Password: []byte(password), HasPassword: true,
+				})
+				if a := expect[*packet.Connack](p); a.Code != want {
+					t.Fatalf("%s with the password %q: %v, want %v", id, password, a.Code, want)
+				}
+				return p
+			}
+			for _, id := range []string{"owner", "idle"} {
+				p := connect(id, "secret", packet.Success)
+				p.subscribe(id, 1)
+				p.send(&packet.Disconnect{})
+				p.closed()
+			}
+			if err := r.Publish(t.Context(), Message{Topic: "owner", Payload: []byte("x"), QoS: 1}); err != nil {
+				t.Fatal(err)
+			}
+			small := *r.options()
+			small.MaxMemory = 1
+			r.opts.Store(&small)
+			eventually(t, "overload", func() bool { return r.Stats().Load == Shedding })
+			connect("new", "secret", packet.ServerBusy)
+			connect("idle", "secret", packet.ServerBusy)
+			connect("owner", "guess", passwords(&AuthRequest{Client: &Client{}}).Code)
+			expect[*packet.Publish](connect("owner", "secret", packet.Success))
+		})
+	}
+}
+
+// cachingStore has a cache that takes all the memory until it is released.
+type cachingStore struct {
+	store.Engine
+	cached int64
+}
+
+func (s *cachingStore) ReleaseCaches() { s.cached = 0 }
+
+func TestCachesAreReleasedBeforeARefusal(t *testing.T) {
+	s := new(cachingStore)
+	b, err := New(Options{MaxMemory: 100 << 20, wrapStore: func(e store.Engine) store.Engine { s.Engine = e; return s }})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer b.Close()
+	for cached, want := range map[int64]int64{70 << 20: 70 << 20, 80 << 20: 0} {
+		s.cached = cached
+		if got := b.memoryNeeded(func() int64 { return s.cached }); got != want {
+			t.Errorf("with %d bytes cached %d are needed, want %d", cached, got, want)
+		}
+	}
+}
+
+func TestDefaultBuffersFollowTheLimit(t *testing.T) {
+	r := start(t, Options{MaxMemory: 64 << 20})
+	if got := r.net.ConnectLoad().MaxHandshakes; got != DefaultMaxHandshakes/8 {
+		t.Errorf("%d handshakes, want an eighth of the default", got)
+	}
+	if got := start(t, Options{MaxMemory: 64 << 20, MaxHandshakes: 500}).net.ConnectLoad().MaxHandshakes; got != 500 {
+		t.Errorf("%d handshakes, want the 500 that are set", got)
+	}
+}
