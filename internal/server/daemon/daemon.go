@@ -203,6 +203,7 @@ type daemon struct {
 	log           *slog.Logger
 	logFile       *logFile // nil: it goes to standard error
 	lostLines     func() uint64
+	lostSpans     atomic.Uint64
 	level         *slog.LevelVar
 	load          func() (config.Config, error)
 	env           []string // NAME=value

@@ -29,6 +29,7 @@ func (d *daemon) exportSpans() (stop func()) {
 		logged, lost = time.Now(), 0
 	}
 	failed := func(err error, spans int) {
+		d.lostSpans.Add(uint64(spans))
 		if lost, last = lost+spans, err; time.Since(logged) > time.Minute {
 			report()
 		}

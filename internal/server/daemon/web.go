@@ -61,6 +61,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Logger:  d.log,
 
 		LostLines: d.lostLines,
+		LostSpans: d.lostSpans.Load,
 		Reloads: func() metrics.Reloads {
 			now, failed := d.reloads.state()
 			return metrics.Reloads{Successful: now.tried.IsZero(), Since: now.since, Failed: failed}

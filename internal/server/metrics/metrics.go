@@ -33,6 +33,8 @@ type Options struct {
 	Reloads func() Reloads
 	// LostLines counts the lines that the log could not write. It can be nil.
 	LostLines func() uint64
+	// LostSpans counts the spans that have not reached the collector, or that it has rejected. It can be nil.
+	LostSpans func() uint64
 	// Monitor returns the monitor in this program. It can be nil, or return nil.
 	Monitor func() *Monitoring
 	Version string // of the program
@@ -90,6 +92,10 @@ func (o Options) collect(s *scrape) {
 	lost := s.metric("log_lines_lost_total", "Log lines that were not written, because their reader was slow or gone, or the disk full.")
 	if o.LostLines != nil {
 		lost.add(float64(o.LostLines()))
+	}
+	spans := s.metric("tracing_spans_lost_total", "Spans that the collector has rejected, or that did not reach it. The log says why.")
+	if o.LostSpans != nil {
+		spans.add(float64(o.LostSpans()))
 	}
 	build := s.metric("build_info", "1, with the version as labels.", "version", "goversion")
 	build.add(1, o.Version, runtime.Version())

@@ -48,6 +48,7 @@ func options(t *testing.T) Options {
 		Broker: b, Auth: gate.Counts, Rules: rules.Counts, Monitor: func() *Monitoring { return m },
 		Version: "v1", Logger: slog.New(slog.DiscardHandler),
 		LostLines: func() uint64 { return 7 },
+		LostSpans: func() uint64 { return 3 },
 		Reloads:   func() Reloads { return Reloads{Successful: true, Since: end()} },
 	}
 }
@@ -72,6 +73,7 @@ func TestScrape(t *testing.T) {
 		`myelin_payload_received_bytes_total{listener="broker",qos="1"} 4`,
 		`myelin_retained_messages 1`,
 		`myelin_log_lines_lost_total 7`,
+		`myelin_tracing_spans_lost_total 3`,
 		`myelin_messages_dropped_total{reason="queue full"} 0`, // a rate needs a starting value
 		`myelin_connections_refused_total{reason="not authorized"} 0`,
 		`myelin_store_state{state="ok"} 1`,
