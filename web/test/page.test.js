@@ -380,6 +380,25 @@ test('the page', async (t) => {
   })
 })
 
+test('"Log out" ends the session at the server', async (t) => {
+  const context = await browser.createBrowserContext()
+  t.after(() => context.close())
+  const own = await newPage(context)
+  await own.goto(await link())
+  await own.waitForSelector('main.now .view h1')
+  const token = await own.evaluate(async () =>
+    (await import(new URL('js/api.js', document.baseURI).href)).token.get(),
+  )
+  const status = async () => {
+    const headers = { authorization: `Bearer ${token}` }
+    return (await fetch(`http://127.0.0.1:${program.http}/api/v1/clients`, { headers })).status
+  }
+  assert.equal(await status(), 200)
+  await click(own, 'button', 'Log out')
+  await own.waitForSelector('#token')
+  assert.equal(await status(), 401)
+})
+
 /** Serious faults that axe finds in the page. */
 async function accessibility(tab = page) {
   await tab.evaluate(axe)
