@@ -9,6 +9,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -25,6 +26,8 @@ func checkCluster(c config.Config) error {
 	switch listens, joins := c.Cluster.Listen != "", len(c.Cluster.Addresses()) > 0; {
 	case !listens && !joins:
 		return nil
+	case strconv.IntSize == 32: // NATS panics at an unaligned atomic operation
+		return fault.New("a 32-bit program cannot be a node of a cluster", "use a 64-bit system, or make this broker a leaf")
 	case !listens:
 		return fault.New("cluster.join needs cluster.listen", "add --cluster-listen :7883")
 	case !joins:

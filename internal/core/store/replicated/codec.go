@@ -2,7 +2,6 @@ package replicated
 
 import (
 	"encoding/binary"
-	"math"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -204,10 +203,7 @@ func (c *codec) wholeConnection(x *store.Connection) {
 
 func (c *codec) rules(r *store.Rules) {
 	number(c, &r.Queue.Messages)
-	bytes := int64(r.Queue.Bytes)
-	if number(c, &bytes); c.reading {
-		r.Queue.Bytes = int(min(bytes, math.MaxInt)) // no queue in the memory of a 32-bit node reaches either limit
-	}
+	number(c, &r.Queue.Bytes)
 	number(c, &r.Queue.Policy)
 	number(c, &r.Queue.TotalMessages)
 	number(c, &r.Queue.TotalBytes)

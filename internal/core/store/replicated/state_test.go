@@ -2,9 +2,7 @@ package replicated
 
 import (
 	"crypto/sha256"
-	"encoding/binary"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -293,16 +291,6 @@ func FuzzFrame(f *testing.F) {
 			}
 		}
 	})
-}
-
-// TestRulesOverflow checks that a node with 32 bits can read the queue limit of one with 64.
-func TestRulesOverflow(t *testing.T) {
-	var r store.Rules
-	c := reader(append(binary.AppendUvarint([]byte{0}, 8<<30), make([]byte, 8)...))
-	c.rules(&r)
-	if err, want := c.finish(), min(8<<30, math.MaxInt); err != nil || r.Queue.Bytes != want {
-		t.Errorf("got %d, %v, want %d", r.Queue.Bytes, err, want)
-	}
 }
 
 // The logs in testdata have random blocks of each format, each after its length. Every release must make the same rows
