@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build deb run home home-faults test fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -22,11 +22,16 @@ check: ## vet and test the changed packages, in under a minute
 build: ## bin/myelin, static
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/myelin ./cmd/myelin
 
+# bin/myelin-arm, and so on. Raspberry Pi OS calls ARMv6 armhf, and Debian's armhf runs that code, too.
+build-for-%:
+	GOARCH=$* GOARM=6 CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/myelin-$* ./cmd/myelin
+
+build-32: build-for-386 build-for-arm ## bin/myelin-386 and bin/myelin-arm, for 32-bit x86 and ARM
+
 # The native program writes the man pages. The program for ARCH goes into the package.
 ARCH ?= $(shell $(GO) env GOARCH)
 
-deb: build ## packages for Debian and Ubuntu in bin (ARCH=arm64 for another machine)
-	GOARCH=$(ARCH) CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/myelin-$(ARCH) ./cmd/myelin
+deb: build build-for-$(ARCH) ## packages for Debian and Ubuntu in bin (ARCH=arm64, arm or 386 for another machine)
 	VERSION='$(VERSION)' ARCH=$(ARCH) packaging/deb.sh
 
 run: build ## build, then serve MQTT on localhost:1883 and WebSocket on localhost:8083/mqtt, monitor both, and print a link to the web page
@@ -43,6 +48,10 @@ home-faults: build ## pull plugs, cut lines and kill the broker of such a home, 
 test: ## all tests of the module, both connection drivers, with the race detector for concurrent code
 	@GO=$(GO) tools/test.sh $(PACKAGES)
 
+test-386: ## the tests of numbers that overflow on 32 bits, as 32-bit programs; needs Linux on x86
+	GOARCH=386 CGO_ENABLED=0 $(GO) test -trimpath -vet=off -run 'Overflow|TestValue|TestScenarioFaults|TestTimeOfKernel' \
+		./client ./internal/core/store/disk ./internal/tools/load ./internal/tools/show ./internal/wire/live
+
 fuzz: ## each fuzz target for a minute (FUZZTIME=10s for less)
 	tools/fuzz.sh
 
@@ -55,9 +64,10 @@ fmt-check:
 lint: ## gofmt, vet for three systems and each build tag, staticcheck, unreachable code, and the page
 	tools/lint.sh
 
-CONFORMANCE = MYELIN_BIN=$(CURDIR)/bin/myelin $(GO) test -tags conformance -count=1 -timeout 30m ./test/conformance
+PROGRAM = myelin
+CONFORMANCE = MYELIN_BIN=$(CURDIR)/bin/$(PROGRAM) $(GO) test -tags conformance -count=1 -timeout 30m ./test/conformance
 CONFORMANCE_RUNS = conformance-default conformance-goroutine conformance-websocket conformance-memory
-.PHONY: $(CONFORMANCE_RUNS) conformance-cluster
+.PHONY: $(CONFORMANCE_RUNS) conformance-386 conformance-cluster
 
 conformance: build ## one case for each normative statement, against the real program: both drivers, WebSocket, and without a disk
 	@$(MAKE) --no-print-directory -j1 $(CONFORMANCE_RUNS) # side by side they miss time limits
@@ -69,6 +79,10 @@ conformance-websocket:
 	$(CONFORMANCE) -ws
 conformance-memory:
 	$(CONFORMANCE) -serve "--durability memory"
+
+conformance-386: PROGRAM = myelin-386
+conformance-386: build-for-386 ## the same cases against the 32-bit program; needs Linux on x86
+	$(CONFORMANCE)
 
 conformance-cluster: build ## the same cases, with their clients spread over three nodes
 	$(CONFORMANCE) -nodes 3 -parallel 16
@@ -130,4 +144,4 @@ clean: ## remove the build output
 	rm -rf bin
 
 help: ## this list
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "make %-13s %s\n", $$1, $$2}' Makefile
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "make %-13s %s\n", $$1, $$2}' Makefile

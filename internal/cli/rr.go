@@ -70,7 +70,8 @@ func (x *rr) register(c *cobra.Command) {
 	g = newGroup(c, "Answers")
 	g.text(&x.response, "response", "e",
 		"`topic` for the answers (default: one of this client's own, or with MQTT 3.1.1 or --keys one below that of the request)")
-	number(g, &x.count, 1, min(1<<31, math.MaxInt), "count", "C", "answers to each request (default 1), or with --latency number of requests (default 100)")
+	number(g, &x.count, 1, min(1<<31, math.MaxInt), "count", "C",
+		"answers to each request (default 1), or with --latency number of requests (default 100)")
 	g.toggle(&x.fresh, "no-retained", "R", "ignore retained messages")
 	x.wait = 10 * time.Second
 	g.seconds(&x.wait, "wait", "W", "longest wait for the answers to a request, or with --serve for the command; 0: forever")

@@ -32,7 +32,7 @@ func names(e *Entry[*sess]) map[int]bool {
 }
 
 func TestSizes(t *testing.T) {
-	if n := unsafe.Sizeof(Sub[*sess]{}); n != 16 {
+	if n := unsafe.Sizeof(Sub[*sess]{}); n > 16 {
 		t.Errorf("Sub has %d bytes", n)
 	}
 	if n := unsafe.Sizeof(node[*sess]{}); n > 32 {
@@ -41,7 +41,7 @@ func TestSizes(t *testing.T) {
 	if n := unsafe.Sizeof(list[*sess]{}); n > 24 {
 		t.Errorf("list has %d bytes", n)
 	}
-	if n := unsafe.Sizeof(shard[*sess]{}); n != 64 {
+	if n := unsafe.Sizeof(shard[*sess]{}); n != 64 && unsafe.Sizeof(0) == 8 {
 		t.Errorf("shard has %d bytes", n)
 	}
 }

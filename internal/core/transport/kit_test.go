@@ -135,7 +135,7 @@ func message(b []byte) int {
 		return 0
 	}
 	n := 4 + int(b[0])<<24 + int(b[1])<<16 + int(b[2])<<8 + int(b[3])
-	if n > len(b) {
+	if n < 0 || n > len(b) { // n < 0: on 32 bits
 		return 0
 	}
 	return n

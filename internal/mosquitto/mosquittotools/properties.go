@@ -50,7 +50,10 @@ type property struct {
 	key   string // of a user property
 }
 
-func (p property) number() uint32 { return uint32(leadingInt(p.value)) }
+func (p property) number() uint32 {
+	n, _ := leadingInt64(p.value)
+	return uint32(n)
+}
 
 // addProperty parses `-D command name value`, or for a user property `-D command user-property key value`, and returns
 // the number of words.

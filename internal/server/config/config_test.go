@@ -669,6 +669,9 @@ func TestTags(t *testing.T) {
 			if k.Min < 0 || k.Max <= k.Min || k.Max == math.MaxInt64 {
 				t.Errorf("%s: its range is %d to %d", k.Name, k.Min, k.Max)
 			}
+			if k.Value(&defaults).Kind() == reflect.Int {
+				k.Max = min(k.Max, math.MaxInt)
+			}
 			for _, n := range []int64{k.Min, k.Max} {
 				var c Config
 				if what, _ := k.Set(&c, k.FormatNumber(n)); what != "" || k.Number(&c) != n || c.Broker.Validate() != nil {
