@@ -44,6 +44,7 @@ type pendingConnect struct {
 	windowBytes     int32  // and their bytes
 	notBefore       int64  // when a throttled client may go on, in Unix nanoseconds
 	revalidations   uint32 // Broker.revalidations when the CONNECT came
+	ruleChanges     uint32 // Options.ruleChanges at that time
 
 	answer         atomic.Pointer[AuthAnswer] // set by the Authenticator, from any goroutine
 	authData       []byte                     // for the CONNACK of an enhanced authentication
@@ -93,6 +94,9 @@ func (t *worker) recycle(u *pendingConnect) {
 
 // onConnect handles a CONNECT.
 func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
+	if err := c.awaitRules(t); err != nil {
+		return err
+	}
 	u := t.newPendingConnect()
 	err := u.Parse(b, hdr, 0)
 	c.ver = u.Version
@@ -107,7 +111,7 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 	if !u.RequestProblemInfo {
 		c.flags |= flagNoProblemInfo
 	}
-	u.revalidations = c.b.revalidations.Load()
+	u.revalidations, u.ruleChanges = c.b.revalidations.Load(), t.opts.ruleChanges
 	code, text := c.identify(t, u)
 	if code == packet.Success {
 		code, text = c.checkConnect(t, u)
@@ -237,6 +241,9 @@ func (c *conn) advanceConnect(t *worker) error {
 		case stAuthorizingWill:
 			next = stThrottled
 			if err = c.authorizeWill(t); err == nil {
+				err = c.refuseMixedRules(t)
+			}
+			if err == nil {
 				err = c.refuseOtherUser(t)
 			}
 		case stThrottled:

@@ -81,9 +81,12 @@ type Access struct {
 	// RatePerAddr limits the new connections per second from one address. 0: no limit.
 	RatePerAddr float64 `key:"rate_per_address,whole" range:"0..1073741824"`
 	// Proxies lists the addresses and networks of proxies. Their connections must begin with a PROXY header, version 1
-	// or 2, which contains the client's address. Headers from other addresses are invalid. Over WebSocket, a proxy may
-	// instead append the address to `X-Forwarded-For`; that of other senders is ignored.
+	// or 2, which contains the client's address. Headers from other addresses are invalid.
 	Proxies []netip.Prefix `key:"proxies"`
+	// HTTPProxies lists the addresses and networks of proxies that read WebSocket upgrades and append the client's
+	// address to `X-Forwarded-For`. That header is ignored from other addresses, and from those that are also in
+	// `proxies`. Never list a proxy that passes TCP through: its clients could choose their address.
+	HTTPProxies []netip.Prefix `key:"http_proxies"`
 	// Origins lists the origins (`https://app.example.org`) whose web pages may connect over WebSocket. `local`: pages
 	// of this machine; `same`: pages of the host that they connect to; `*`: all. None: all, except that in `myelin
 	// serve` a loopback listener without authentication accepts only `local`, and one with client certificates only

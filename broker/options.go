@@ -211,6 +211,8 @@ type Options struct {
 	metered        bool
 	roles          RoleProvider // nil if no quota has roles
 	readFilter     ReadFilter   // the Authorizer, if it is a ReadFilter
+	// ruleChanges counts each start and end of apply in SetListeners, so it is odd while old and new rules are mixed.
+	ruleChanges uint32
 	// openCluster is set by NewNode.
 	openCluster func(store.Node) (store.Cluster, error)
 	// wrapStore lets tests put something between the broker and its store.

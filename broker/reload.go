@@ -57,7 +57,7 @@ func keepProgramOptions(from, to *Options) {
 	if to.Authorizer == nil {
 		to.Authorizer = from.Authorizer
 	}
-	to.ReservedFiles = from.ReservedFiles
+	to.ReservedFiles, to.ruleChanges = from.ReservedFiles, from.ruleChanges
 	to.wrapStore, to.openCluster = from.wrapStore, from.openCluster
 	to.dataFS, to.tuneDisk = from.dataFS, from.tuneDisk
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 var errListenerClosed = errors.New("the listener is closed")
@@ -16,10 +17,11 @@ var errListenerClosed = errors.New("the listener is closed")
 // next has one with the same URL, Socket and UsernameAsClientID; Reload changes its Access. The other listeners are
 // closed and their clients disconnected, and the rest of next is opened.
 //
-// It calls apply once nothing can fail, at a moment when neither the listeners that close nor those that open accept
-// clients. So apply can replace the rules of the former by those of the latter. After an error apply is not called,
-// and the listeners are as before, unless the error also says that one could not be opened again. A listener with a
-// socket in Open cannot be closed. Do not call SetListeners at the same time as itself, Listen or Reload.
+// It calls apply once nothing can fail, and admits no client meanwhile, so apply can replace the rules in several
+// steps. On a listener that stays, a CONNECT waits for the end of apply, and one that is being checked already is
+// refused with reason code 0x88. After an error apply is not called, and the listeners are as before, unless the error
+// also says that one could not be opened again. A listener with a socket in Open cannot be closed. Do not call
+// SetListeners at the same time as itself, Listen or Reload.
 func (b *Broker) SetListeners(next []Listener, apply func()) error {
 	c, err := b.planListeners(next)
 	if err != nil {
@@ -36,14 +38,37 @@ func (b *Broker) SetListeners(next []Listener, apply func()) error {
 	b.mu.Unlock()
 	o := *b.options()
 	o.Listeners = slices.Clone(next)
+	o.ruleChanges++
 	b.opts.Store(&o)
 	apply()
+	applied := *b.options()
+	applied.ruleChanges++
+	b.opts.Store(&applied)
 	b.RevalidateClients()
 	for _, ln := range c.opened {
 		stateOf(ln).closed.Store(false)
 		b.logListening(ln)
 	}
 	return nil
+}
+
+// awaitRules delays a CONNECT while SetListeners changes the rules of its listener.
+func (c *conn) awaitRules(t *worker) error {
+	if t.opts.ruleChanges%2 == 0 || stateOf(c.io.Listener()).closed.Load() {
+		return nil
+	}
+	c.io.WakeAfter(t.turn, 0)
+	c.flags |= flagInputPaused
+	return errRetryPacket
+}
+
+// refuseMixedRules refuses a client if the rules have changed while it was being checked: it may have passed some old
+// ones and some new ones.
+func (c *conn) refuseMixedRules(t *worker) error {
+	if n := c.connect.ruleChanges; n%2 == 0 && n == c.b.options().ruleChanges && !c.io.OriginsChanged() {
+		return nil
+	}
+	return c.refuseConnect(t, packet.ServerUnavailable, "the configuration has changed during the handshake")
 }
 
 // listenerChange is a call of SetListeners.

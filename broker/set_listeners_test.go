@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -45,6 +46,55 @@ func TestSetListeners(t *testing.T) {
 			t.Errorf("got %d messages and %d listeners, want 1 and 1", s.PublishIn, len(s.Listeners))
 		}
 	})
+}
+
+// TestSetListenersMixesNoRules checks that a mix of old and new rules admits no client.
+func TestSetListenersMixesNoRules(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, io string) {
+		g := &doorman{slow: make(chan func(AuthAnswer), 1)}
+		r := start(t, Options{IO: io, SysInterval: -1, Authenticator: g})
+		eventually(t, "the broker is served", func() bool { return r.Ready() == nil })
+		early, during := r.dial(packet.V5), r.dial(packet.V5)
+		if err := r.SetListeners([]Listener{{URL: "tcp://127.0.0.1:0"}}, func() {
+			g.open.Store(true)
+			during.send(&packet.Connect{Version: packet.V5, ClientID: "during"})
+			eventually(t, "the broker reads the CONNECT", func() bool { return r.Stats().BytesIn > 0 })
+			g.open.Store(false)
+		}); err != nil {
+			t.Fatal(err)
+		}
+		if a := expect[*packet.Connack](during); a.Code != packet.NotAuthorized {
+			t.Errorf("a CONNECT during the change: got %v, want %v", a, packet.NotAuthorized)
+		}
+
+		early.send(&packet.Connect{Version: packet.V5, ClientID: "slow"})
+		answer := <-g.slow
+		if err := r.SetListeners([]Listener{{URL: "tcp://127.0.0.1:0"}}, func() {}); err != nil {
+			t.Fatal(err)
+		}
+		answer(AuthAnswer{})
+		if a := expect[*packet.Connack](early); a.Code != packet.ServerUnavailable {
+			t.Errorf("a CONNECT across the change: got %v, want %v", a, packet.ServerUnavailable)
+		}
+	})
+}
+
+// doorman admits clients while it is open. The test answers for the client "slow".
+type doorman struct {
+	open atomic.Bool
+	slow chan func(AuthAnswer)
+}
+
+func (d *doorman) Auth(r *AuthRequest, done func(AuthAnswer)) {
+	switch {
+	case r.Client.ID == "slow":
+		d.slow <- done
+	case d.open.Load():
+		done(AuthAnswer{})
+	default:
+		done(AuthAnswer{Code: packet.NotAuthorized})
+	}
 }
 
 // TestSetListenersFails checks that the clients of a listener that had to make room stay, and obey later reloads.

@@ -72,6 +72,10 @@ func (o *Access) allows(a netip.Addr) bool {
 // proxied reports whether connections from the address start with a PROXY header.
 func (o *Access) proxied(a netip.Addr) bool { return contains(o.Proxies, a) }
 
+// forwards reports whether the address belongs to a proxy that appends to X-Forwarded-For. One that sends a PROXY
+// header passes on whatever the client has written there.
+func (o *Access) forwards(a netip.Addr) bool { return contains(o.HTTPProxies, a) && !o.proxied(a) }
+
 func contains(ps []netip.Prefix, a netip.Addr) bool {
 	a = a.Unmap().WithZone("")
 	return slices.ContainsFunc(ps, func(p netip.Prefix) bool { return p.Contains(a) })

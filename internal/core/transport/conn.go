@@ -102,7 +102,9 @@ func (c *Conn) ws() *wsConn {
 // newConn returns a newly accepted connection.
 func newConn(l *loop, ln *Listener, from netip.AddrPort, p admission, tick uint32) *Conn {
 	c := &Conn{l: l, lis: ln, connecting: true, admission: p, seen: tick, limit: ticksIn(ln.s.o.ConnectTimeout)}
-	proxied := from.IsValid() && p == unchecked
+	unnamed := from.IsValid() && p == unchecked // a proxy will name the client
+	forwarded := unnamed && ln.path != "" && ln.filter.o.Load().forwards(from.Addr())
+	proxied := unnamed && !forwarded
 	if from.IsValid() {
 		c.addr, c.port = from.Addr().As16(), from.Port()
 	}
@@ -113,7 +115,7 @@ func newConn(l *loop, ln *Listener, from netip.AddrPort, p admission, tick uint3
 		c.x.px = &proxyConn{}
 	}
 	if ln.path != "" {
-		c.x.ws = &wsConn{upgrading: true}
+		c.x.ws = &wsConn{upgrading: true, forwarded: forwarded}
 	}
 	if ln.secure {
 		c.x.tls = newTLS(c, ln.o.TLS)

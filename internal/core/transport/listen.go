@@ -93,9 +93,10 @@ type Access struct {
 	// many connections as are allowed in a second. Default: no limit.
 	Rate, RatePerAddr float64
 	// Proxies are the addresses of proxies. Their connections start with a PROXY header of version 1 or 2, which
-	// contains the client's address. The header is an error from any other address. Over WebSocket, a proxy may send
-	// X-Forwarded-For instead.
+	// contains the client's address. The header is an error from any other address.
 	Proxies []netip.Prefix
+	// HTTPProxies are the addresses of proxies whose WebSocket upgrades name the client in X-Forwarded-For.
+	HTTPProxies []netip.Prefix
 	// Origins are the web origins whose pages may connect over WebSocket, such as https://app.example. "local" means
 	// those of this machine, "same" those of the requested host, "*" all. Default: all. Clients other than browsers are
 	// not affected.

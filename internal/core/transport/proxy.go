@@ -128,9 +128,7 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 		b = append(p.head, b...)
 	}
 	from, k, err := proxyHeader(b)
-	switch w := c.ws(); {
-	case err != nil && w != nil && (b[0] == 'G' || b[0] == handshakeRecord): // GET or TLS: a proxy for HTTP
-		w.forwarded, err = true, nil
+	switch {
 	case err != nil:
 	case k == 0: // proxyHeader limits its length
 		p.head = append([]byte(nil), b...)
@@ -164,7 +162,7 @@ func (c *Conn) enterAs(from netip.AddrPort) (err error) {
 
 // enterForwarded is enterAs for the address in the upgrade request of a proxy. It returns the response to an error.
 func (c *Conn) enterForwarded(request []byte) (refusal []byte, err error) {
-	from, fault := ws.ForwardedFor(request, c.lis.filter.o.Load().proxied)
+	from, fault := ws.ForwardedFor(request, c.lis.filter.o.Load().forwards)
 	if fault != nil {
 		return fault.Response(), fault
 	}

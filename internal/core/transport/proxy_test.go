@@ -34,12 +34,16 @@ func TestForwardedFor(t *testing.T) {
 				}
 				return ln
 			}
-			direct := listen(Access{Proxies: prefixes("10.0.0.0/8")})
-			behind := listen(Access{Proxies: prefixes("127.0.0.0/8", "10.0.0.0/8"), Deny: prefixes("192.0.2.66/32"), MaxConnsPerAddr: 1})
+			direct := listen(Access{HTTPProxies: prefixes("10.0.0.0/8")})
+			passing := listen(Access{Proxies: prefixes("127.0.0.0/8", "172.16.0.0/12"), HTTPProxies: prefixes("127.0.0.0/8", "10.0.0.0/8")})
+			behind := listen(Access{
+				HTTPProxies: prefixes("127.0.0.0/8", "10.0.0.0/8"), Proxies: prefixes("172.16.0.0/12"),
+				Deny: prefixes("192.0.2.66/32"), MaxConnsPerAddr: 1,
+			})
 			for _, x := range []struct {
 				ln               *Listener
 				proxy, forwarded string // | separates header lines
-				status           int
+				status           int    // 0: the connection is closed
 				want             string
 			}{
 				{direct, "", "192.0.2.1", 101, "127.0.0.1"},
@@ -48,7 +52,10 @@ func TestForwardedFor(t *testing.T) {
 				{behind, "", "192.0.2.99|192.0.2.3:4000", 101, "192.0.2.3"},
 				{behind, "", "2001:db8::1", 101, "2001:db8::1"},
 				{behind, "", "10.0.0.2, 10.0.0.1", 101, "10.0.0.2"},
-				{behind, "PROXY TCP4 192.0.2.4 192.0.2.1 40000 1883\r\n", "192.0.2.99", 101, "192.0.2.4"},
+				{behind, "", "192.0.2.99, 172.16.0.1", 101, "172.16.0.1"}, // that one has appended nothing
+				{passing, "PROXY TCP4 192.0.2.4 192.0.2.1 40000 1883\r\n", "192.0.2.99", 101, "192.0.2.4"},
+				{passing, "PROXY UNKNOWN\r\n", "192.0.2.99", 101, "127.0.0.1"},
+				{passing, "", "192.0.2.99", 0, ""},
 				{behind, "", "192.0.2.1", 429, ""},
 				{behind, "", "192.0.2.99, ::ffff:192.0.2.66", 403, ""},
 				{behind, "", "192.0.2.99, unknown", 400, ""},
@@ -63,8 +70,11 @@ func TestForwardedFor(t *testing.T) {
 				for v := range strings.FieldsFuncSeq(x.forwarded, func(r rune) bool { return r == '|' }) {
 					header += "X-Forwarded-For: " + v + "\r\n"
 				}
-				send(t, nc, []byte(strings.Replace(upgradeRequest, "Host:", header+"Host:", 1)))
+				_, _ = nc.Write([]byte(strings.Replace(upgradeRequest, "Host:", header+"Host:", 1))) // reading reports an error, too
 				r, err := http.ReadResponse(bufio.NewReader(nc), nil)
+				if x.status == 0 && err != nil {
+					continue
+				}
 				if err != nil || r.StatusCode != x.status {
 					t.Fatalf("%s, %q: got %v, %v, want status %d", scheme, x.forwarded, r, err, x.status)
 				}
@@ -75,6 +85,26 @@ func TestForwardedFor(t *testing.T) {
 				if got := await(t, addrs, "connection"); got != x.want {
 					t.Errorf("%s, %q: got address %s, want %s", scheme, x.forwarded, got, x.want)
 				}
+			}
+		}
+	})
+}
+
+// TestOriginsChanged checks that a handler can tell whether an upgrade was allowed by the origins in force.
+func TestOriginsChanged(t *testing.T) {
+	eachDriver(t, func(t *testing.T, driver string) {
+		changed := make(chan bool, 1)
+		_, ln := serve(t, &echo{open: func(_ *Turn, c *Conn) { changed <- c.OriginsChanged() }}, "ws", Options{Driver: driver})
+		for _, next := range []Access{{MaxConns: 5}, {Origins: []string{"local"}}} {
+			nc := dialSocket(t, ln)
+			send(t, nc, []byte(upgradeRequest))
+			if _, err := http.ReadResponse(bufio.NewReader(nc), nil); err != nil {
+				t.Fatal(err)
+			}
+			ln.SetAccess(next)
+			send(t, nc, clientFrame(0x82, frame(1, 10)))
+			if got, want := await(t, changed, "connection"), next.Origins != nil; got != want {
+				t.Errorf("%+v: got %t, want %t", next, got, want)
 			}
 		}
 	})

@@ -344,7 +344,7 @@ func (s *Server) isClosed() bool {
 // admit decides whether a new connection is accepted, and counts it. from is not valid for a Unix socket.
 func (s *Server) admit(ln *Listener, from netip.AddrPort, now int64) (p admission, err error) {
 	o := ln.filter.o.Load()
-	own := from.IsValid() && !o.proxied(from.Addr()) // otherwise a proxy will send the address
+	own := from.IsValid() && !o.proxied(from.Addr()) && (ln.path == "" || !o.forwards(from.Addr())) // else a proxy names the client
 	if own && !o.allows(from.Addr()) {
 		return unchecked, ErrDenied // checked first, so that the attempt does not count
 	}

@@ -3,6 +3,7 @@ package transport
 import (
 	"errors"
 	"io"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/transport/ws"
 )
@@ -18,7 +19,8 @@ type wsConn struct {
 	in        ws.Reader
 	err       error // ends the connection after the kept input was fed
 	upgrading bool
-	forwarded bool // the peer is a proxy that has sent no PROXY header, so the request must name the client
+	forwarded bool    // the peer is in Access.HTTPProxies, so the request must name the client
+	upgraded  *Access // what the request was checked against
 
 	// Guarded by the mutex of the connection.
 	ctl []byte // upgrade response and pongs, to be sent between two frames
@@ -27,6 +29,13 @@ type wsConn struct {
 	// Used by the writer only.
 	pre  []byte // to be sent first: control frames and the header of the next frame
 	left int    // unsent payload bytes of the current frame
+}
+
+// OriginsChanged reports whether Access.Origins has changed since the WebSocket upgrade of c. Only the owner may call
+// it.
+func (c *Conn) OriginsChanged() bool {
+	w := c.ws()
+	return w != nil && !slices.Equal(w.upgraded.Origins, c.lis.filter.o.Load().Origins)
 }
 
 // wsInput decodes new input, which starts at offset k of buf. It returns the data to be fed, or nil, and an error that
@@ -55,7 +64,7 @@ func (c *Conn) wsInput(t *Turn, buf []byte, k int) ([]byte, error) {
 			c.end(t, err)
 			return nil, nil
 		}
-		w.upgrading = false
+		w.upgrading, w.upgraded = false, a
 		buf, k = buf[used:], 0
 	}
 	n, err := w.in.Open(buf[k:], &t.ctl)

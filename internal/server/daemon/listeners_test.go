@@ -3,7 +3,6 @@ package daemon
 import (
 	"fmt"
 	"io/fs"
-	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,7 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// door is a listener of a random configuration. The zero value means that there is none.
+// door is a listener of a configuration. The zero value means that there is none.
 type door struct {
 	open   bool
 	method string      // its own; "": the general one
@@ -22,7 +21,7 @@ type door struct {
 	certs  string      // client_certs of a TLS listener
 }
 
-// doors is a random configuration: two Unix sockets and a TLS listener.
+// doors is a configuration: two Unix sockets and a TLS listener.
 type doors struct {
 	general string // method; "": none
 	at      [3]door
@@ -30,21 +29,27 @@ type doors struct {
 
 const tlsDoor = 2
 
-func randomDoors(r *rand.Rand) (d doors) {
-	pick := func(words ...string) string { return words[r.IntN(len(words))] }
-	d.general = pick("", "password_file")
-	for i := range d.at {
-		if r.IntN(3) == 0 {
-			continue
-		}
-		d.at[i] = door{open: true, method: pick("", "", "password_file", "anonymous")}
-		if i == tlsDoor {
-			d.at[i].certs = pick("none", "required")
-		} else {
-			d.at[i].mode = []fs.FileMode{0o600, 0o660}[r.IntN(2)]
+// doorPairs returns a sequence of configurations in which each follows each, including itself.
+func doorPairs() (sequence []doors) {
+	const password, anonymous = "password_file", "anonymous"
+	unix := func(method string, mode fs.FileMode) door { return door{open: true, method: method, mode: mode} }
+	secure := func(method, certs string) door { return door{open: true, method: method, certs: certs} }
+	all := []doors{
+		{},
+		{"", [3]door{unix("", 0o600), {}, secure("", "none")}},
+		{"", [3]door{unix("", 0o660), unix("", 0o600), secure("", "required")}},
+		{"", [3]door{unix(password, 0o600), unix("", 0o660), secure(anonymous, "none")}},
+		{password, [3]door{unix("", 0o600), unix("", 0o600), secure("", "none")}},
+		{password, [3]door{{}, unix(anonymous, 0o660), secure("", "required")}},
+		{password, [3]door{unix(anonymous, 0o660), unix(password, 0o600), {}}},
+	}
+	for i, a := range all {
+		sequence = append(sequence, a)
+		for _, b := range all[i+1:] {
+			sequence = append(sequence, a, b)
 		}
 	}
-	return d
+	return append(sequence, all[0])
 }
 
 // admits reports whether a listener accepts a user, who has no certificate. Only ada is in the password file.
@@ -90,8 +95,9 @@ func (d doors) file(r *reloading, urls [3]string, last string) string {
 	return text
 }
 
-// TestListenersObeyTheFile reloads one random configuration after the other. Some are empty, or have a listener that
-// cannot be opened. After each reload the sockets and the connected clients must be those of the file in force.
+// TestListenersObeyTheFile goes through all ordered pairs of some configurations. Each is first tried with a listener
+// that cannot be opened, or as an empty file. After each reload the sockets and the connected clients must be those
+// of the file in force.
 func TestListenersObeyTheFile(t *testing.T) {
 	r := startReloading(t, "")
 	r.users("users", "ada")
@@ -117,14 +123,14 @@ func TestListenersObeyTheFile(t *testing.T) {
 		}
 	}()
 	var now doors
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 40 {
-		before, next, want := now, randomDoors(random), "not reloaded"
+	sequence := doorPairs()
+	for step := range 2 * len(sequence) {
+		before, next, want := now, sequence[step/2], "not reloaded"
 		text := next.file(r, urls, "tcp://127.0.0.1:0")
-		switch n := random.IntN(8); {
-		case n == 0:
+		switch {
+		case step%10 == 0:
 			text = "# nothing\n"
-		case n < 3:
+		case step%2 == 0:
 			text = next.file(r, urls, "unix://"+filepath.Join(dir, "missing", "c"))
 		default:
 			now, want = next, "reloaded"

@@ -125,7 +125,7 @@ func (d *daemon) checkChange(next config.Config) error {
 	return nil
 }
 
-// commit puts a configuration into effect. Nothing in it can fail.
+// commit puts a configuration into effect. Nothing in it can fail, and no client is admitted meanwhile.
 func (d *daemon) commit(u *update) {
 	u.certs()
 	if d.web != nil {
@@ -137,7 +137,7 @@ func (d *daemon) commit(u *update) {
 	if _, u.fixed, err = d.broker.Reload(d.options(u.next)); err != nil { // Check has validated them
 		d.log.Error("the broker refuses its new options", "err", err)
 	}
-	d.broker.Reauthorize() // clients may have connected between two of these steps; SetListeners revalidates them
+	d.broker.Reauthorize()
 	d.level.Set(Levels()[u.next.Log.Level])
 	if u.monitor != nil {
 		d.monitoring.replace(u.monitor)

@@ -58,7 +58,7 @@ func Upgrade(b []byte, paths, origins []string) (reply []byte, used int, err err
 func ForwardedFor(request []byte, isProxy func(netip.Addr) bool) (from netip.Addr, fault *UpgradeError) {
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(request)))
 	if err != nil || r.Header["X-Forwarded-For"] == nil {
-		return from, &UpgradeError{http.StatusBadRequest, "a proxy in access.proxies must send X-Forwarded-For or a PROXY header"}
+		return from, &UpgradeError{http.StatusBadRequest, "a proxy in access.http_proxies must send X-Forwarded-For"}
 	}
 	for _, text := range slices.Backward(strings.Split(strings.Join(r.Header["X-Forwarded-For"], ","), ",")) {
 		text = strings.Trim(text, " \t")
