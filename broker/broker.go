@@ -41,6 +41,7 @@ type Broker struct {
 	redirection          atomic.Pointer[Redirection]
 	redirected           atomic.Uint64
 	expirer              expirer
+	checkUsers           chan struct{} // wakes runOrphans; buffered, for one wake-up
 	stats                stats
 	memoryQueues         memoryQueues
 	failures             failures
@@ -99,7 +100,7 @@ func New(o Options) (*Broker, error) {
 	}
 	b := &Broker{
 		log: o.Logger, closeLog: closeLog, table: route.NewTable[*session](), sys: new(route.Retained[*packet.Publish]),
-		closed: make(chan struct{}), drained: make(chan struct{}), clock: clock.New(),
+		closed: make(chan struct{}), drained: make(chan struct{}), checkUsers: make(chan struct{}, 1), clock: clock.New(),
 	}
 	if o.wallClock != nil {
 		b.clock = clock.NewWith(o.wallClock)
@@ -224,7 +225,8 @@ func (b *Broker) Serve(ctx context.Context) error {
 	if f := b.options().Events.Started; f != nil {
 		f()
 	}
-	stop := background.Start(context.Background(), b.runExpirer, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
+	stop := background.Start(context.Background(),
+		b.runExpirer, b.runOrphans, b.runHandovers, b.publishSys, b.sweepMessages, b.watchLoad, b.watchClock)
 	select {
 	case <-ctx.Done():
 	case <-b.closed:

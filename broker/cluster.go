@@ -59,8 +59,14 @@ func (x node) abandon(s *session, opened store.Session) {
 	x.b.registry.release(s, true)
 }
 
-func (node) completeClaim(t *worker, c *conn, r *store.ClaimRequest) {
+func (node) identify(s *session, c store.Connection) { s.store.Identify(c) }
+
+func (x node) completeClaim(t *worker, c *conn, r *store.ClaimRequest) {
 	r.Connection = c.storedConnection(t)
+	if _, ok := t.opts.Authenticator.(UserKeeper); ok && !r.Clean { // runOrphans may be late
+		old, _ := x.b.cluster.Session(r.ClientID)
+		r.Clean = x.b.stateOfUser(x.b.storedUser(r.ClientID, old.Owner, old.OwnerID)) == UserDeleted
+	}
 	if r.CheckUser = c.userTag(t) != anyUser; r.CheckUser {
 		r.User = r.Connection.Username
 	}

@@ -63,23 +63,26 @@ func (c *conn) openSession(t *worker) error {
 }
 
 // settleOldSession does what is due before the client continues its session: the expirer may be late, after a restart
-// for example. It replaces a session that has expired or that the client does not want. userStored means that the store
-// knows whose session it is.
+// for example. It replaces a session that has expired, that a deleted user has left, or that the client does not want.
+// userStored means that the store knows whose session it is.
 func (c *conn) settleOldSession(t *worker, s *session) (_ *session, userStored bool, err error) {
 	u := c.connect
 	willDue, expired := s.timers().Due(t.nowNano)
 	user := c.userTag(t)
 	userStored = s.userTag == user
-	if !expired && !c.b.registry.bind(s, user) {
+	deleted := s.store != nil && c.b.stateOfUser(c.b.registry.user(s)) == UserDeleted
+	if !expired && !deleted && !c.b.registry.bind(s, user) {
 		return nil, false, c.refuseConnect(t, packet.NotAuthorized, otherUsersSession)
 	}
 	switch {
 	case expired:
 		c.b.stats.sessionsExpired.Add(1)
+	case deleted:
+		c.b.logDeleted(u.id, c.b.registry.user(s))
 	case willDue:
 		c.b.publishWill(t, s, true)
 	}
-	if s.store == nil || !u.CleanStart && !expired {
+	if s.store == nil || !u.CleanStart && !expired && !deleted {
 		return s, userStored, nil
 	}
 	fresh := newSession(u.id) // [MQTT-3.1.2-4]

@@ -19,6 +19,11 @@ type directory interface {
 	members(filter string, parsed topic.Filter) []string
 	disconnect(clientID string, code packet.Reason) bool
 	end(clientID string) error
+	// eachUser calls f for the stored sessions whose users can be deleted, and perhaps for others. uncheckedWill means
+	// that the store will publish a will without asking. f must not call the registry.
+	eachUser(f func(o orphan, uncheckedWill bool))
+	// disown ends the will or the session of an absent client, unless the session has another user by now.
+	disown(o orphan) error
 }
 
 // subscriptionsVisitor gets the subscriptions of one session, ordered by filter. It returns false to stop the walk.
@@ -78,19 +83,38 @@ func (d localSessions) disconnect(clientID string, code packet.Reason) bool {
 }
 
 func (d localSessions) end(clientID string) error {
+	return d.endIf(d.b.registry.lookup(clientID), func() bool { return true })
+}
+
+func (d localSessions) eachUser(f func(orphan, bool)) {
+	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}, false) })
+}
+
+func (d localSessions) disown(o orphan) error {
+	s := d.b.registry.lookup(o.clientID)
+	return d.endIf(s, func() bool { return d.b.registry.user(s) == o.user })
+}
+
+// endIf ends the session of an absent client if still returns true. No client can take the session meanwhile. s may be
+// nil.
+func (d localSessions) endIf(s *session, still func() bool) error {
 	b := d.b
 	b.apiCalls.RLock()
 	defer b.apiCalls.RUnlock()
 	if b.isClosed() {
 		return ErrClosed
 	}
-	s := b.registry.lookup(clientID)
 	if s == nil {
 		return ErrNoSession
 	}
 	// The expirer's owner can be shared, because it does the same. A client that connects now waits.
 	if !b.registry.tryAcquire(s, &b.expirer.owner) {
 		return ErrConnected
+	}
+	if !still() {
+		b.schedule(s) // the expirer may have skipped it meanwhile
+		b.registry.release(s, false)
+		return ErrNoSession
 	}
 	t := b.borrow()
 	b.discardSession(t, s, nil)

@@ -68,6 +68,9 @@ func (c *conn) detach(t *worker, err error, w store.Completer) bool {
 		c.code = packet.UnspecifiedError
 	}
 	c.reportDisconnected(t, err)
+	if c.checkUser(t) {
+		defer c.b.usersChanged()
+	}
 	if w := s.lastWill(); w != nil {
 		w.client = c.describe().withoutConnection()
 	}

@@ -63,6 +63,17 @@ func (d clusterSessions) end(clientID string) error {
 	return d.local.end(clientID)
 }
 
+func (d clusterSessions) eachUser(f func(orphan, bool)) {
+	d.walkStore(0, func(s store.SessionInfo) bool {
+		f(orphan{clientID: s.ClientID, user: d.b.storedUser(s.ClientID, s.Owner, s.OwnerID), storedID: s.OwnerID}, s.HasWill)
+		return true
+	})
+}
+
+func (d clusterSessions) disown(o orphan) error {
+	return d.b.cluster.Disown(o.clientID, o.storedID, o.deleted)
+}
+
 // walkStore is registry.walk for the store of a cluster.
 func (d clusterSessions) walkStore(from SessionCursor, f func(store.SessionInfo) bool) (next SessionCursor) {
 	for {

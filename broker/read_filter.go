@@ -169,7 +169,7 @@ func (c *conn) storedConnection(t *worker) store.Connection {
 	who := c.describe()
 	x := store.Connection{
 		Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver,
-		FromCertificate: who.FromCertificate, Granted: who.Grant != nil,
+		FromCertificate: who.FromCertificate, Granted: who.Grant != nil, UserID: c.b.userOf(who).id,
 	}
 	if k, ok := t.opts.readFilter.(GrantKeeper); ok && x.Granted && k.Filters() {
 		x.Grant = k.FormatGrant(who.Grant)

@@ -142,7 +142,7 @@ func (c *conn) reauthenticated(t *worker) error {
 	c.connect = nil
 	c.sendAuth(t, packet.Success, a)
 	if c.s.durable() {
-		c.s.store.Identify(c.storedConnection(t))
+		c.b.shape.identify(c.s, c.storedConnection(t))
 	}
 	c.reauthorize(t)
 	c.io.Wake() // messages may have waited for a subscription that is revoked now

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
@@ -86,8 +87,10 @@ func (b *Broker) adopt(st *store.StoredSession) error {
 	if err := b.restore(s, &store.State{Inbound: st.Inbound, Out: st.Out, Subs: st.Subs}); err != nil {
 		return err
 	}
+	u := b.storedUser(st.ClientID, st.User, st.Connection.UserID)
+	b.registry.setUser(s, user{u.name, strings.Clone(u.id)}) // without the rest of the connection
 	if st.WillArmed && st.Will != nil {
-		s.setWill(willOf(st))
+		s.setWill(willOf(st, u))
 		s.will.at = sess.WillAt(st.Detached*1e9, 1e9, st.Will.Delay, st.Expiry)
 	}
 	b.restorePermission(s, &st.Connection)

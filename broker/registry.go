@@ -24,6 +24,7 @@ type shard struct {
 	sessions *ids.Set[*session]
 	owned    int                  // sessions with an owner
 	waiting  map[*session][]*conn // connections that wait for the session's owner to leave
+	users    map[*session]user    // of durable sessions, if they can be deleted; sessions have no room for them
 }
 
 func (r *registry) init() {
@@ -31,6 +32,7 @@ func (r *registry) init() {
 	for i := range r.shards {
 		r.shards[i].sessions = ids.New[*session](r.seed)
 		r.shards[i].waiting = map[*session][]*conn{}
+		r.shards[i].users = map[*session]user{}
 	}
 }
 
@@ -80,6 +82,38 @@ func (r *registry) bind(s *session, user uint32) bool {
 		s.userTag = user
 	}
 	return true
+}
+
+// setUser records the user of a durable session.
+func (r *registry) setUser(s *session, u user) {
+	sh := r.shard(s.ClientID())
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if u.id == "" {
+		delete(sh.users, s)
+	} else {
+		sh.users[s] = u
+	}
+}
+
+// user returns what setUser has recorded.
+func (r *registry) user(s *session) user {
+	sh := r.shard(s.ClientID())
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.users[s]
+}
+
+// eachUser calls f for all that setUser has recorded. f must not call the registry.
+func (r *registry) eachUser(f func(clientID string, u user)) {
+	for i := range r.shards {
+		sh := &r.shards[i]
+		sh.mu.Lock()
+		for s, u := range sh.users {
+			f(s.ClientID(), u)
+		}
+		sh.mu.Unlock()
+	}
 }
 
 // ownedByOther reports whether the session is connected and belongs to another user. That client is not evicted.
@@ -133,6 +167,7 @@ func (r *registry) replace(old, s *session) {
 	s.owner, old.owner = old.owner, nil
 	sh.setWaiting(s, sh.waiting[old])
 	sh.setWaiting(old, nil)
+	delete(sh.users, old)
 	sh.sessions.Put(s)
 }
 
@@ -162,7 +197,9 @@ func (r *registry) release(s *session, ended bool) {
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
 	line := sh.waiting[s]
-	sh.setOwner(s, nil)
+	if sh.setOwner(s, nil); ended {
+		delete(sh.users, s)
+	}
 	if len(line) == 0 {
 		if ended {
 			sh.sessions.Delete(s.ClientID())

@@ -31,7 +31,8 @@ func stillValid(a Authenticator, c *Client) bool {
 
 // RevalidateClients disconnects the clients that would no longer be accepted, with reason code 0x87. Call it after the
 // rules about who may connect have changed. It asks the Authenticator, if that is a Revalidator, and checks
-// Listener.Access and Listener.Trusts. It returns before the clients are disconnected.
+// Listener.Access and Listener.Trusts. If it is a UserKeeper, the sessions of deleted users end. RevalidateClients
+// returns before the work is done.
 func (b *Broker) RevalidateClients() {
 	auth := b.options().Authenticator
 	b.revalidations.Add(1) // first, so that clients still connecting notice it; see revalidateIfMissed
@@ -46,6 +47,7 @@ func (b *Broker) RevalidateClients() {
 			c.signal(sigRevalidate) // the connection's owner decides
 		}
 	})
+	b.usersChanged()
 }
 
 var errRevoked = errors.New("the client would no longer be accepted")

@@ -16,6 +16,8 @@ type shape interface {
 	admit(t *worker, c *conn) error
 	// completeClaim adds what the store has to know about the connection.
 	completeClaim(t *worker, c *conn, r *store.ClaimRequest)
+	// identify records the client of a durable session, when it has authenticated again.
+	identify(s *session, x store.Connection)
 	// abandon releases a session that the store has opened for a connection that has ended. A new session is
 	// discarded, because its client was never told about it. opened may be nil.
 	abandon(s *session, opened store.Session)
@@ -46,10 +48,16 @@ func (single) routesInStore() bool        { return false }
 // willRevoked does nothing, because the access rules are asked again after a restart.
 func (single) willRevoked(*session) {}
 
-func (single) completeClaim(t *worker, c *conn, r *store.ClaimRequest) {
-	if r.Expiry > 0 {
+func (x single) completeClaim(t *worker, c *conn, r *store.ClaimRequest) {
+	if s := c.connect.session.Load(); r.Expiry > 0 || s.store != nil {
 		r.Connection = c.storedConnection(t)
+		x.b.registry.setUser(s, user{r.Connection.Username, r.Connection.UserID})
 	}
+}
+
+func (x single) identify(s *session, c store.Connection) {
+	x.b.registry.setUser(s, user{c.Username, c.UserID})
+	s.store.Identify(c)
 }
 
 func (single) answerPing(t *worker, _ *conn) error {

@@ -48,8 +48,11 @@ func (x *willWaiter) Done(uint64, error) { (*conn)(x).signal(sigWillStored) }
 func (x *willWaiter) Delayed(tok uint64) { x.Done(tok, nil) }
 
 // willOf returns the will of a stored session.
-func willOf(st *store.StoredSession) *sessionWill {
+func willOf(st *store.StoredSession, u user) *sessionWill {
 	by := &Client{ID: st.ClientID, Username: st.User, Address: st.Will.Address, Listener: st.Will.Listener}
+	if u.id != "" {
+		by.Proof = u
+	}
 	if st.Will.Granted {
 		by.Grant = UnknownGrant{}
 	}
@@ -59,7 +62,7 @@ func willOf(st *store.StoredSession) *sessionWill {
 // withoutConnection returns a copy that does not keep the connection in memory.
 func (c *Client) withoutConnection() *Client {
 	return &Client{
-		ID: c.ID, Username: c.Username, FromCertificate: c.FromCertificate, Grant: c.Grant,
+		ID: c.ID, Username: c.Username, FromCertificate: c.FromCertificate, Grant: c.Grant, Proof: c.Proof,
 		Address: c.Address, Listener: c.Listener, Version: c.Version,
 	}
 }
@@ -104,7 +107,12 @@ func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 }
 
 // reauthorizeWill asks the Authorizer whether the will may be published, unless the same rules have allowed it before.
+// The will of a user that is gone may not.
 func (t *worker) reauthorizeWill(w *sessionWill, who *Client, done func()) Decision {
+	if _, ok := t.opts.Authenticator.(UserKeeper); ok && t.b.stateOfUser(t.b.userOf(who)) != UserExists {
+		t.denyForUser()
+		return Deny
+	}
 	a := t.opts.Authorizer
 	if a == nil {
 		return Allow

@@ -9,7 +9,8 @@
 // - service.go: an HTTP service that decides
 //
 // Slow work runs in pool.go and web.go, never on an event loop. slow.go delays refusals. revalidate.go decides who
-// stays connected when methods or files change. edit.go changes a password file for `myelin passwd`.
+// stays connected when methods or files change, and deleted.go whose sessions end. edit.go changes a password file
+// for `myelin passwd`.
 //
 // The log says who was refused, by which method and why, and contains no secrets. Package acl decides what a client
 // may do afterwards.

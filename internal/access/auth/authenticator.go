@@ -29,6 +29,9 @@ type Options struct {
 	// when it changes and at SIGHUP. An invalid line affects only its user; a file without a valid line changes
 	// nothing. A relative path in the configuration file is relative to that file's folder.
 	PasswordFile string `key:"password_file,file"`
+	// Time for which the sessions of a user stay when its line is missing from that file, because the file may be
+	// damaged. Then they end. `myelin passwd --delete` ends them at once.
+	KeepMissing time.Duration `key:"keep_missing" default:"10m" range:"0..8760h"`
 	// Number of passwords that are hashed at the same time. Each takes a processor and, by default, 19 MiB. 0: half of
 	// the processors that the program may use.
 	Workers int `key:"workers" range:"0..1024" reload:"restart"`
@@ -50,6 +53,8 @@ type Options struct {
 	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
 	// name that another listener checks.
 	Listeners map[string][]string
+	// Node is the name of the broker in its cluster, or "" if it runs alone. It stays as it was at Open.
+	Node string
 	// Patience is how long a client may wait for its password to be hashed. After that the server answers that it is
 	// busy. Default: 5 s. Like Logger and the settings that need a restart, it stays as it was at Open.
 	Patience time.Duration
@@ -68,7 +73,10 @@ type Authenticator struct {
 	key      []byte                              // see users
 	counts   map[string]*[verdicts]atomic.Uint64 // by method; noMethod counts the attempts that none decided
 
-	now atomic.Pointer[methodSet]
+	now         atomic.Pointer[methodSet]
+	departures  departures
+	node        string
+	keepMissing atomic.Int64 // Options.KeepMissing
 
 	mu         sync.Mutex // held while methods or files change; guards the fields below
 	lastFaults string     // the last errors that Reload returned or Watch logged
@@ -116,6 +124,7 @@ func newAuthenticator(o Options) *Authenticator {
 		slow:     newRefusalDelay(o.SlowDown, o.SlowDownMax),
 		verified: newCache[bool](),
 		remember: o.Remember,
+		node:     o.Node,
 		key:      make([]byte, 32),
 		counts:   map[string]*[verdicts]atomic.Uint64{},
 	}

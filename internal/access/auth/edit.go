@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/access/scram"
@@ -78,7 +79,7 @@ func HashPlain(file, hash string) error {
 			if _, err := parseHash(password); err == nil {
 				continue
 			}
-			hashed, err := Change{User: user, Password: []byte(password), Hash: hash}.line()
+			hashed, err := Change{User: user, Password: []byte(password), Hash: hash}.line(nil)
 			if err != nil {
 				return nil, fault.Faults{{Where: file, Line: i + 1, What: err.Error()}}
 			}
@@ -91,9 +92,11 @@ func HashPlain(file, hash string) error {
 
 // edit locks the file, passes its text to prepare, and makes the changes in the result.
 func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error)) (created bool, err error) {
-	lines := make([]string, len(changes)) // hash before the file is locked: it takes time
+	lines := make([]string, len(changes))   // hash before the file is locked: it takes time
+	seen, _ := readable.File(file, maxFile) // an error is reported below
+	before, _ := parseUsers(file, seen, nil)
 	for i, c := range changes {
-		if lines[i], err = c.line(); err != nil {
+		if lines[i], err = c.line(before.byName[c.User]); err != nil {
 			return false, fmt.Errorf("user %s: %w", quote(c.User), err)
 		}
 	}
@@ -118,12 +121,22 @@ func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error
 		return created, err
 	}
 	text := strings.SplitAfter(string(prepared), "\n")
+	now := before
+	if !bytes.Equal(old, seen) { // another caller was faster
+		now, _ = parseUsers(file, old, nil)
+	}
 	for i, c := range changes {
-		if text, err = replace(text, c, lines[i]); err != nil {
+		if h, was := now.byName[c.User], before.byName[c.User]; (h == nil) != (was == nil) || h != nil && h.userID() != was.userID() {
+			lines[i], err = c.line(h)
+		}
+		if err == nil {
+			text, err = replace(text, c, lines[i])
+		}
+		if err != nil {
 			return created, fmt.Errorf("user %s: %w", quote(c.User), err)
 		}
 	}
-	next := []byte(strings.Join(text, ""))
+	next := []byte(strings.Join(forgetOldDeletions(text), ""))
 	if len(bytes.TrimSpace(next)) == 0 { // an empty file would be refused, and the last user would stay
 		next = []byte(noUsers + "\n")
 	}
@@ -133,49 +146,73 @@ func edit(file string, changes []Change, prepare func(old []byte) ([]byte, error
 	return created, exchange(file, next, fi)
 }
 
-// line returns the line for the user, or "" to delete it.
-func (c Change) line() (string, error) {
+// line returns what replaces the user's line. old is its hash, or nil if it has none. See deleted.go for identifiers.
+func (c Change) line(old *hash) (string, error) {
 	if err := checkUser(c.User); err != nil {
 		return "", err
 	}
-	if c.Delete {
-		return "", nil
+	var id []byte
+	if old != nil {
+		id = new(old.userID())[:]
 	}
 	switch {
+	case c.Delete && old == nil:
+		return "", nil
+	case c.Delete:
+		return identity{c.User, old.userID()}.deletedLine(), nil
 	case len(c.Password) == 0:
 		return "", errors.New("the password is empty")
 	case len(c.Password) > maxPassword:
 		return "", fmt.Errorf("the password is longer than %d bytes", maxPassword)
 	}
 	if !c.SCRAM {
-		text, err := hashFor(c.Hash, c.Password)
+		text, err := hashFor(c.Hash, c.Password, id)
 		return c.User + ":" + text + "\n", err
 	}
-	v, err := scram.New(c.Password, scram.DefaultIterations)
+	v, err := scram.WithSalt(c.Password, newSalt(saltBytes, id), scram.DefaultIterations)
 	if err != nil {
 		return "", err
 	}
 	return c.User + ":" + v.String() + "\n", nil
 }
 
-// replace replaces the lines of a user, or appends one.
+// replace replaces the lines of a user, or appends one. The line of a deletion is always appended, so that these stay
+// in order.
 func replace(text []string, c Change, line string) ([]string, error) {
 	found := false
 	for i, l := range text {
 		if user, _, ok := strings.Cut(l, ":"); ok && user == c.User {
-			text[i], line, found = line, "", true
+			if text[i], found = "", true; !c.Delete {
+				text[i], line = line, ""
+			}
 		}
 	}
-	if found {
-		return text, nil
-	}
-	if c.Delete {
+	switch {
+	case c.Delete && !found:
 		return nil, ErrNoUser
+	case line == "":
+		return text, nil
 	}
 	if n := len(text); n > 0 && text[n-1] != "" && !strings.HasSuffix(text[n-1], "\n") {
 		text[n-1] += "\n"
 	}
 	return append(text, line), nil
+}
+
+// maxDeletions is the number of deleted users that a file remembers.
+const maxDeletions = 1000
+
+// forgetOldDeletions empties the first lines of deleted users if there are too many.
+func forgetOldDeletions(text []string) []string {
+	n := 0
+	for i, l := range slices.Backward(text) {
+		if _, ok := parseDeleted(l); ok {
+			if n++; n > maxDeletions {
+				text[i] = ""
+			}
+		}
+	}
+	return text
 }
 
 // exchange replaces a file. The new one has the mode and the owner of the old one.

@@ -91,13 +91,15 @@ func (h *hash) matches(password []byte) bool {
 	return subtle.ConstantTimeCompare(is, h.sum) == 1
 }
 
-// hashFor hashes a password. kind is one of Change.Hash.
-func hashFor(kind string, password []byte) (string, error) {
+// hashFor hashes a password. kind is one of Change.Hash. The salt begins with id, which may be nil.
+func hashFor(kind string, password, id []byte) (string, error) {
 	if kind == "" || kind == Argon2id {
-		return newHash(password), nil
+		salt := newSalt(saltBytes, id)
+		sum := argon2.IDKey(password, salt, argonPasses, argonMemory, argonLanes, sumBytes)
+		b := base64.RawStdEncoding.EncodeToString
+		return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, argonMemory, argonPasses, argonLanes, b(salt), b(sum)), nil
 	}
-	salt := make([]byte, 12) // Mosquitto reads no other length
-	_, _ = rand.Read(salt)   // it never fails
+	salt := newSalt(12, id) // Mosquitto reads no other length
 	b := base64.StdEncoding.EncodeToString
 	switch kind {
 	case SHA512:
@@ -110,13 +112,11 @@ func hashFor(kind string, password []byte) (string, error) {
 	return "", fmt.Errorf("unknown kind of hash %q: it is %s, %s or %s", kind, Argon2id, PBKDF2, SHA512)
 }
 
-// newHash hashes a password with argon2id.
-func newHash(password []byte) string {
-	salt := make([]byte, saltBytes)
-	_, _ = rand.Read(salt) // it never fails
-	sum := argon2.IDKey(password, salt, argonPasses, argonMemory, argonLanes, sumBytes)
-	b := base64.RawStdEncoding.EncodeToString
-	return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, argonMemory, argonPasses, argonLanes, b(salt), b(sum))
+// newSalt returns n bytes that are random after a prefix.
+func newSalt(n int, prefix []byte) []byte {
+	salt := make([]byte, n)
+	_, _ = rand.Read(salt[copy(salt, prefix):]) // it never fails
+	return salt
 }
 
 // parseHash parses a hash. Its errors do not contain the text.

@@ -76,3 +76,9 @@ func write(t *testing.T, name, text string) string {
 	}
 	return name
 }
+
+// newHash hashes the password of a new user.
+func newHash(password []byte) string {
+	text, _ := hashFor(Argon2id, password, nil)
+	return text
+}

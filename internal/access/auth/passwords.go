@@ -2,6 +2,7 @@ package auth
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -68,7 +69,13 @@ func (p *passwords) read() (take func(), err error) {
 	}
 	return func() {
 		p.file = file
+		keep := time.Duration(p.auth.keepMissing.Load())
+		gone := p.auth.departures.follow(u, keep, time.Now())
 		p.now.Store(u)
+		if len(gone) > 0 {
+			p.auth.log.Warn("users are missing from the password file; their sessions end unless their lines return in time",
+				"file", file.Name, "users", len(gone), "first", clip(gone[0]), "time", keep.String())
+		}
 		file.WarnIfStale(p.auth.log)
 		if file.Open() {
 			p.auth.log.Warn("every user of this machine can read the password file", "file", file.Name)

@@ -75,6 +75,7 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 func (p *Prepared) Commit() {
 	p.auth.mu.Lock()
 	defer p.auth.mu.Unlock()
+	p.auth.keepMissing.Store(int64(p.next.o.KeepMissing))
 	for _, take := range p.commits {
 		take()
 	}

@@ -33,13 +33,19 @@ type users struct {
 	all    []*hash      // sorted by name
 	bad    fault.Faults // invalid lines, and those that a later line replaces
 	key    []byte       // selects the stand-in for a user who does not exist
+
+	invalid map[string]bool            // the users of invalid lines
+	deleted map[string][][idBytes]byte // the identifiers of deleted users, by name
 }
+
+// hasLine reports whether the file has a line for the user, valid or not.
+func (u *users) hasLine(name string) bool { return u.byName[name] != nil || u.invalid[name] }
 
 // parseUsers parses a password file: lines USER:HASH, empty lines and comments that begin with #. An invalid line
 // disables its user, even if there is a valid one, too, and no other user. If a user has several valid lines, the last
 // one counts, as with Mosquitto. The faults are the invalid and the replaced lines, at most maxFaults.
 func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
-	u := &users{byName: map[string]*hash{}, key: key}
+	u := &users{byName: map[string]*hash{}, key: key, invalid: map[string]bool{}, deleted: map[string][][idBytes]byte{}}
 	var faults fault.Faults
 	fault := func(line int, err error) {
 		if len(faults) == maxFaults {
@@ -58,6 +64,9 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 			fault(n, err)
 			u.byName[user] = nil
 		case h == nil:
+			if gone, ok := parseDeleted(line); ok {
+				u.deleted[gone.name] = append(u.deleted[gone.name], gone.id)
+			}
 			continue
 		case twice && u.byName[user] == nil:
 			fault(n, hinted("user "+quote(user)+" also has an invalid line", fmt.Sprintf("correct or delete line %d", first)))
@@ -74,6 +83,7 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 			u.all = append(u.all, h)
 		} else {
 			delete(u.byName, user)
+			u.invalid[user] = true
 		}
 	}
 	return u, faults
@@ -195,7 +205,7 @@ func InFile(file string) func(user string) bool {
 	return func(user string) bool { return u.byName[user] != nil }
 }
 
-// noUsers is the only line of a password file whose last user was deleted.
+// noUsers is the only line of a password file without users.
 const noUsers = "# no users"
 
 // quote quotes a name for a message, and shortens a long one.

@@ -38,6 +38,11 @@ const (
 func New(password []byte, iterations int) (Verifier, error) {
 	salt := make([]byte, saltBytes)
 	_, _ = rand.Read(salt) // never fails
+	return WithSalt(password, salt, iterations)
+}
+
+// WithSalt is New with a given salt.
+func WithSalt(password, salt []byte, iterations int) (Verifier, error) {
 	v, _, err := derive(password, salt, iterations)
 	return v, err
 }

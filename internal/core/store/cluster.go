@@ -36,6 +36,9 @@ type Cluster interface {
 	Absent() int
 	// EndSession ends the session of an absent client. It blocks.
 	EndSession(clientID string) error
+	// Disown removes the will of an absent client, and with end its whole session. It does nothing unless the session
+	// still has this Connection.UserID. It blocks.
+	Disown(clientID, userID string, end bool) error
 	// Disconnect asks the node of a client to end its connection, and reports whether it did. It blocks.
 	Disconnect(clientID string, code packet.Reason) bool
 }
@@ -48,7 +51,7 @@ var (
 	ErrSessionLost = errors.New("the connection has lost its session")
 	// ErrOtherUser refuses a Claim.
 	ErrOtherUser = errors.New("the session belongs to another user")
-	// ErrConnected refuses EndSession.
+	// ErrConnected refuses EndSession and Disown.
 	ErrConnected = errors.New("the client is connected")
 )
 
@@ -148,14 +151,17 @@ type Rules struct {
 
 // SessionInfo describes a session of a Cluster.
 type SessionInfo struct {
-	Connection
-	Number        uint64 // from 1
-	ClientID      string
-	Node          string // "": the client is absent
-	Since         int64  // when the connection began or ended, as Node.Now
-	Expiry        uint32
-	Subscriptions int
-	Queued        int // including QoS 1 messages on their way to a connected client
-	Inflight      int
-	Bytes         int64
+	Connection // zero if the client is absent
+	// Owner is the last ClaimRequest.User, and OwnerID the last Connection.UserID.
+	Owner, OwnerID string
+	HasWill        bool
+	Number         uint64 // from 1
+	ClientID       string
+	Node           string // "": the client is absent
+	Since          int64  // when the connection began or ended, as Node.Now
+	Expiry         uint32
+	Subscriptions  int
+	Queued         int // including QoS 1 messages on their way to a connected client
+	Inflight       int
+	Bytes          int64
 }

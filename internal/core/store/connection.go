@@ -14,12 +14,14 @@ type Connection struct {
 	FromCertificate             bool   // the user name is from the client's certificate
 	Granted                     bool   // its credentials contained permissions
 	Grant                       string // those permissions, if they can be stored
+	UserID                      string // tells its user from others of the same name, see broker.UserKeeper
 }
 
 // Bits of the second byte of a stored Connection.
 const (
 	connectionCertificate = 1 << iota
 	connectionGranted
+	connectionUserID // it follows the other texts
 )
 
 // Append appends the stored form.
@@ -31,15 +33,22 @@ func (c *Connection) Append(b []byte) []byte {
 	if c.Granted {
 		bits |= connectionGranted
 	}
+	if c.UserID != "" {
+		bits |= connectionUserID
+	}
 	b = append(b, byte(c.Version), bits)
-	for _, s := range c.texts() {
+	for _, s := range c.texts(bits) {
 		b = append(binary.AppendUvarint(b, uint64(len(*s))), *s...)
 	}
 	return b
 }
 
-func (c *Connection) texts() [4]*string {
-	return [4]*string{&c.Username, &c.Address, &c.Listener, &c.Grant}
+func (c *Connection) texts(bits byte) []*string {
+	all := []*string{&c.Username, &c.Address, &c.Listener, &c.Grant, &c.UserID}
+	if bits&connectionUserID == 0 {
+		return all[:len(all)-1]
+	}
+	return all
 }
 
 // ParseConnection decodes what Append has written.
@@ -49,7 +58,7 @@ func ParseConnection(b []byte) (c Connection, err error) {
 	}
 	c.Version, c.FromCertificate, c.Granted = packet.Version(b[0]), b[1]&connectionCertificate != 0, b[1]&connectionGranted != 0
 	all, at := string(b), 2
-	for _, s := range c.texts() {
+	for _, s := range c.texts(b[1]) {
 		size, n := binary.Uvarint(b[at:])
 		if at += n; n <= 0 || size > uint64(len(b)-at) {
 			return Connection{}, ErrDamaged

@@ -18,6 +18,9 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 		return nil, err
 	}
 	o.Logger = d.log
+	if o.Node, err = nodeName(d.started.Cluster); err != nil {
+		return nil, err
+	}
 	if d.authenticator, err = auth.Open(o); err != nil {
 		return nil, err
 	}

@@ -104,13 +104,25 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	}, nil
 }
 
+// nodeName returns the name of this node, or "" if the broker runs alone.
+func nodeName(c config.Cluster) (name string, err error) {
+	switch {
+	case c.Listen == "":
+		return "", nil
+	case c.Name != "":
+		return c.Name, nil
+	}
+	if name, err = os.Hostname(); err != nil {
+		return "", fault.WithHint(err, "name the node with --cluster-name")
+	}
+	return name, nil
+}
+
 func (d *daemon) openMesh(ctx context.Context, dir string) (_ *mesh.Mesh, err error) {
 	c := d.started.Cluster
-	o := mesh.Options{Name: c.Name, Dir: dir, Listen: c.Listen, Advertise: c.Advertise, Join: c.Addresses(), Logger: d.log}
-	if o.Name == "" {
-		if o.Name, err = os.Hostname(); err != nil {
-			return nil, fault.WithHint(err, "name the node with --cluster-name")
-		}
+	o := mesh.Options{Dir: dir, Listen: c.Listen, Advertise: c.Advertise, Join: c.Addresses(), Logger: d.log}
+	if o.Name, err = nodeName(c); err != nil {
+		return nil, err
 	}
 	if o.TLS, err = clusterTLS(c); err != nil {
 		return nil, err

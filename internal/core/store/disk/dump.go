@@ -47,6 +47,7 @@ type ConnectionLine struct {
 	FromCertificate bool           `json:"from_certificate,omitempty"`
 	Granted         bool           `json:"granted,omitempty"`
 	Grant           string         `json:"grant,omitempty"`
+	UserID          string         `json:"user_id,omitempty"`
 }
 
 // WillLine is the will of a session.

@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"cmp"
+	"context"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -90,6 +91,55 @@ func (c *claim) Done(_ uint64, err error) {
 	default:
 		c.sink.Claimed(nil, nil, err)
 	}
+}
+
+// Disown implements store.Cluster. It claims the session like a client without a will, and leaves again.
+func (e *Engine) Disown(clientID, userID string, end bool) error {
+	if err := e.Available(); err != nil {
+		return err
+	}
+	e.mu.Lock()
+	st := e.state.Load()
+	s := st.sessions[clientID]
+	switch {
+	case s == nil || s.connection.UserID != userID || s.will == nil && !end:
+		e.mu.Unlock()
+		return nil
+	case s.node != nil:
+		e.mu.Unlock()
+		return store.ErrConnected
+	}
+	r, since := store.ClaimRequest{ClientID: clientID, Expiry: s.expiry, Connection: s.connection}, s.since
+	if end {
+		r.Expiry = 0
+	}
+	sink := newBlockingSink()
+	c := &claim{e: e, request: r, sink: leavingSink{sink, e, r.Expiry, since}, seen: st.serial}
+	e.mu.Unlock()
+	c.propose(claimPolitely)
+	ctx, cancel := context.WithTimeout(e.life, callTime)
+	defer cancel()
+	return e.await(ctx, sink.claimed)
+}
+
+// leavingSink gives a session back as soon as it has it, and restores the time since which its client is absent.
+type leavingSink struct {
+	store.ClusterSink
+	e      *Engine
+	expiry uint32
+	since  int64
+}
+
+// HungUp keeps the claim from evicting a client that has connected meanwhile.
+func (leavingSink) HungUp() bool { return true }
+
+func (k leavingSink) Claimed(s store.Session, st *store.State, err error) {
+	if err != nil {
+		k.ClusterSink.Claimed(s, st, err)
+		return
+	}
+	detach := record{kind: kindDetach, epoch: s.(*handle).epoch, expiry: k.expiry, age: max(0, k.e.now()+k.e.offset.Load()-k.since)}
+	k.e.propose(detach, completion(func(err error) { k.ClusterSink.Claimed(s, st, err) }), 0)
 }
 
 // overdueHandovers removes and returns the claims that have waited long enough, or wait for a node that is gone.

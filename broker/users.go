@@ -1,0 +1,171 @@
+package broker
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// UserKeeper is an Authenticator whose users can be deleted. The broker ends the sessions of a deleted user without
+// publishing their wills, so that a new user of that name inherits nothing. It asks about all sessions at its start and
+// at RevalidateClients. Both methods must return immediately, and must not call the broker.
+type UserKeeper interface {
+	Authenticator
+	// UserID returns a short text that tells the user of a client from earlier and later users of the same name, or ""
+	// if the user cannot be deleted. It is stored with the session. For a session that was stored without one, c has no
+	// Proof.
+	UserID(c *Client) string
+	// UserState says what has become of such a user.
+	UserState(username, id string) UserState
+}
+
+// UserState is the answer of a UserKeeper.
+type UserState uint8
+
+const (
+	// UserExists means that nothing changes.
+	UserExists UserState = iota
+	// UserMissing means that the user may come back. Its sessions stay, but its wills are not published. The broker
+	// asks again every few seconds.
+	UserMissing
+	// UserDeleted ends the user's sessions.
+	UserDeleted
+)
+
+// user is the user of a session. It is the Proof of a client that has not connected since the start.
+type user struct{ name, id string }
+
+// userOf returns the user of a client. Its id is empty if it cannot be deleted.
+func (b *Broker) userOf(c *Client) user {
+	if u, ok := c.Proof.(user); ok {
+		return u
+	}
+	if k, ok := b.options().Authenticator.(UserKeeper); ok && c.Username != "" {
+		return user{c.Username, k.UserID(c)}
+	}
+	return user{}
+}
+
+// storedUser returns the user of a stored session, from its owner and its Connection.UserID.
+func (b *Broker) storedUser(clientID, owner, id string) user {
+	if id != "" {
+		return user{owner, id}
+	}
+	return b.userOf(&Client{ID: clientID, Username: owner})
+}
+
+func (b *Broker) stateOfUser(u user) UserState {
+	if k, ok := b.options().Authenticator.(UserKeeper); ok && u.id != "" {
+		return k.UserState(u.name, u.id)
+	}
+	return UserExists
+}
+
+// checkUser is called when a connection ends. If its user is gone, so is its will. The caller calls usersChanged then,
+// once it has released the session.
+func (c *conn) checkUser(t *worker) (gone bool) {
+	s, b := c.s, c.b
+	if _, ok := t.opts.Authenticator.(UserKeeper); !ok || s.lastWill() == nil && s.expiry.Load() == 0 {
+		return false
+	}
+	if b.stateOfUser(b.userOf(c.sharedClient())) == UserExists {
+		return false
+	}
+	if s.lastWill() != nil {
+		t.denyForUser()
+		b.revokeWill(t, s, c.sharedClient())
+	}
+	return true
+}
+
+// denyForUser records why a will is denied, for the log.
+func (t *worker) denyForUser() { t.access = AccessRequest{Rule: "its user no longer exists"} }
+
+// usersChanged makes runOrphans look at the sessions again.
+func (b *Broker) usersChanged() {
+	select {
+	case b.checkUsers <- struct{}{}:
+	default:
+	}
+}
+
+const (
+	orphanPeriod  = 2 * time.Second // between two searches, while users are missing
+	orphanPause   = 20              // a search takes at most one part in this many of the time
+	orphansAtOnce = 64              // in a cluster, each waits for the log
+)
+
+// runOrphans ends the sessions of deleted users.
+func (b *Broker) runOrphans(ctx context.Context) {
+	for {
+		began := time.Now()
+		orphans, left := b.findOrphans()
+		pause := time.After(orphanPause * time.Since(began))
+		var again <-chan time.Time
+		if !b.disownAll(ctx, orphans) || left {
+			again = time.After(orphanPeriod)
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-b.checkUsers:
+		case <-again:
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-pause:
+		}
+	}
+}
+
+// orphan is a session whose user is gone.
+type orphan struct {
+	clientID string
+	user     user
+	storedID string // in a cluster, the Connection.UserID of the session
+	deleted  bool   // else the user is missing, and only the will ends
+}
+
+// findOrphans returns the sessions that need directory.disown, and whether some have missing users.
+func (b *Broker) findOrphans() (orphans []orphan, missing bool) {
+	if _, ok := b.options().Authenticator.(UserKeeper); !ok {
+		return nil, false
+	}
+	b.directory.eachUser(func(o orphan, uncheckedWill bool) {
+		state := b.stateOfUser(o.user)
+		missing = missing || state == UserMissing
+		if o.deleted = state == UserDeleted; o.deleted || state == UserMissing && uncheckedWill {
+			orphans = append(orphans, o)
+		}
+	})
+	return orphans, missing
+}
+
+// disownAll returns false if some of the sessions stay, for example because their clients are still connected.
+func (b *Broker) disownAll(ctx context.Context, orphans []orphan) bool {
+	var failed atomic.Bool
+	for some := range slices.Chunk(orphans, orphansAtOnce) {
+		if ctx.Err() != nil {
+			return false
+		}
+		var wg sync.WaitGroup
+		for _, o := range some {
+			wg.Go(func() {
+				if b.directory.disown(o) != nil {
+					failed.Store(true)
+				} else if o.deleted {
+					b.logDeleted(o.clientID, o.user)
+				}
+			})
+		}
+		wg.Wait()
+	}
+	return !failed.Load()
+}
+
+func (b *Broker) logDeleted(clientID string, u user) {
+	b.log.Info("session ended, because its user was deleted", "client", clientID, "user", u.name)
+}

@@ -1,0 +1,193 @@
+package auth
+
+import (
+	"encoding/hex"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+)
+
+// A user of the password file has an identifier, so that it can be told from a later user of the same name. It is the
+// first bytes of its salt, which `myelin passwd` keeps when the password changes. Other tools do not, so another
+// identifier alone proves nothing. A user counts as deleted only if
+//
+//   - the file has the line with which `myelin passwd --delete` has replaced it,
+//   - it was missing from the file, and its name has come back with another identifier, or
+//   - it has been missing for Options.KeepMissing.
+
+// idBytes is the length of an identifier. Mosquitto's salts have 12 bytes, and half of them stay random.
+const idBytes = 6
+
+// userID returns the identifier of the user that has this hash.
+func (h *hash) userID() (id [idBytes]byte) {
+	switch h.scheme {
+	case bcrypted:
+		copy(id[:], h.text[len("$2b$10$"):])
+	case scrammed:
+		copy(id[:], h.scram.Salt)
+	default:
+		copy(id[:], h.salt)
+	}
+	return id
+}
+
+// identity is a user of the password file.
+type identity struct {
+	name string
+	id   [idBytes]byte
+}
+
+// deletedPrefix begins the line that stands for a deleted user. Other programs take it for a comment.
+const deletedPrefix = "# deleted "
+
+func (u identity) deletedLine() string {
+	return deletedPrefix + u.name + ":" + hex.EncodeToString(u.id[:]) + "\n"
+}
+
+// parseDeleted parses such a line, without its end.
+func parseDeleted(line string) (u identity, ok bool) {
+	if line, ok = strings.CutPrefix(line, deletedPrefix); !ok {
+		return u, false
+	}
+	name, id, _ := strings.Cut(strings.TrimRight(line, " \t\r\n"), ":")
+	return parseIdentity(name, id)
+}
+
+func parseIdentity(name, id string) (u identity, ok bool) {
+	if u.name = name; len(id) != 2*idBytes {
+		return u, false
+	}
+	_, err := hex.Decode(u.id[:], []byte(id))
+	return u, err == nil
+}
+
+// UserID implements broker.UserKeeper. In a cluster it includes the node, because each has its own file.
+func (auth *Authenticator) UserID(c *broker.Client) string {
+	d := auth.now.Load()
+	var id [idBytes]byte
+	switch by := c.Proof.(type) {
+	case byPassword:
+		id = by.userID()
+	case bySCRAM:
+		id = by.userID()
+	case nil: // of a stored will or an older release, if only the file can have vouched for the name
+		if d.users == nil || d.methods[JWT] != nil || d.methods[Service] != nil || d.methods[Certificate] != nil {
+			return ""
+		}
+		id = auth.departures.guess(c.Username)
+		return hex.EncodeToString(id[:])
+	default:
+		return ""
+	}
+	return hex.EncodeToString(id[:]) + auth.node
+}
+
+// UserState implements broker.UserKeeper.
+func (auth *Authenticator) UserState(name, id string) broker.UserState {
+	d, n := auth.now.Load(), min(len(id), 2*idBytes)
+	u, ok := parseIdentity(name, id[:n])
+	if !ok || d.users == nil {
+		return broker.UserExists
+	}
+	if h := d.users.now.Load().byName[name]; h != nil && h.userID() == u.id {
+		return broker.UserExists
+	}
+	return auth.departures.state(u, auth.node == "" || auth.node == id[n:], time.Duration(auth.keepMissing.Load()), time.Now())
+}
+
+// departures follows the users that leave the password file.
+type departures struct {
+	mu       sync.Mutex
+	file     *users // the last one; nil: none was read
+	missing  map[string]*absence
+	replaced map[identity]time.Time // users whose names others have taken, and when
+}
+
+// absence is a name that the file no longer has.
+type absence struct {
+	since time.Time
+	ids   [][idBytes]byte // that its user had
+}
+
+// departureMemory is how long a departure is remembered after its sessions were due to end.
+const departureMemory = 24 * time.Hour
+
+// follow notes the changes of a new file. It returns the names that have gone missing.
+func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gone []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.file == nil {
+		d.file, d.missing, d.replaced = &users{}, map[string]*absence{}, map[identity]time.Time{}
+	}
+	maps.DeleteFunc(d.replaced, func(_ identity, at time.Time) bool { return now.Sub(at) > departureMemory })
+	for name, a := range d.missing {
+		h := next.byName[name]
+		if h != nil && !slices.Contains(a.ids, h.userID()) {
+			for _, id := range a.ids {
+				if id != ([idBytes]byte{}) { // see guess
+					d.replaced[identity{name, id}] = now
+				}
+			}
+		}
+		if h != nil || now.Sub(a.since)-keep > departureMemory {
+			delete(d.missing, name)
+		}
+	}
+	for name, h := range d.file.byName {
+		if !next.hasLine(name) {
+			d.missing[name] = &absence{now, [][idBytes]byte{h.userID()}}
+			if !slices.Contains(next.deleted[name], h.userID()) {
+				gone = append(gone, name)
+			}
+		}
+	}
+	d.file = next
+	slices.Sort(gone)
+	return gone
+}
+
+// state returns what has become of a user. ours means that this broker's file had the user, even if this process has
+// not seen it there.
+func (d *departures) state(u identity, ours bool, keep time.Duration, now time.Time) broker.UserState {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	_, replaced := d.replaced[u]
+	a := d.missing[u.name]
+	switch h := d.file.byName[u.name]; {
+	case h != nil && h.userID() == u.id:
+		return broker.UserExists
+	case replaced || slices.Contains(d.file.deleted[u.name], u.id):
+		return broker.UserDeleted
+	case d.file.hasLine(u.name), !ours && (a == nil || !slices.Contains(a.ids, u.id)):
+		return broker.UserExists
+	case a == nil:
+		a = &absence{since: now}
+		d.missing[u.name] = a
+	}
+	if !slices.Contains(a.ids, u.id) {
+		a.ids = append(a.ids, u.id)
+	}
+	if now.Sub(a.since) < keep {
+		return broker.UserMissing
+	}
+	return broker.UserDeleted
+}
+
+// guess returns the identifier of the user that has a name, or had it last. It is zero if none is known.
+func (d *departures) guess(name string) (id [idBytes]byte) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	switch h, a, deleted := d.file.byName[name], d.missing[name], d.file.deleted[name]; {
+	case h != nil:
+		return h.userID()
+	case a != nil:
+		return a.ids[0]
+	case len(deleted) > 0 && !d.file.hasLine(name):
+		return deleted[len(deleted)-1]
+	}
+	return id
+}
