@@ -66,7 +66,7 @@ func passwdCommand(p Process) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().BoolVarP(&f.remove, "delete", "D", false, "delete the user")
+	c.Flags().BoolVarP(&f.remove, "delete", "D", false, "delete the user; the broker ends its sessions")
 	c.Flags().BoolVar(&f.batch, "batch", false, "read lines USER:PASSWORD from standard input, and accept all of them or none")
 	c.Flags().BoolVar(&f.scram, "scram", false, "allow SCRAM-SHA-256 besides the password")
 	c.Flags().BoolVarP(&f.argument, "password-argument", "b", false,

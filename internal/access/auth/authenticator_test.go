@@ -406,7 +406,7 @@ func TestEdit(t *testing.T) {
 	if _, err := Edit(link, []Change{{User: "eve", Delete: true}}); err != nil {
 		t.Error(err)
 	}
-	if fi, err := os.Lstat(link); err != nil || fi.Mode().IsRegular() || strings.Contains(read(), "eve") {
+	if fi, err := os.Lstat(link); err != nil || fi.Mode().IsRegular() || strings.Contains(read(), "eve:$") {
 		t.Error("the link is none any more")
 	}
 	if all, _ := filepath.Glob(filepath.Join(filepath.Dir(file), ".*")); len(all) > 0 {

@@ -34,11 +34,13 @@ func TestEditMountedAlone(t *testing.T) {
 	for _, folder := range []uintptr{0, syscall.MS_RDONLY} {
 		must(syscall.Mount("", dir, "", syscall.MS_REMOUNT|syscall.MS_BIND|folder, ""))
 		_, err := Edit(inside, []Change{{User: "ada", Password: []byte("secret"), Hash: SHA512}})
-		if text, _ := os.ReadFile(outside); err != nil || !strings.HasPrefix(string(text), "# users\nada:$6$") {
+		text, _ := os.ReadFile(outside)
+		if err != nil || !strings.HasPrefix(string(text), "# users\n") || !strings.Contains(string(text), "\nada:$6$") {
 			t.Errorf("after adding a user: %q, %v", text, err)
 		}
 		_, err = Edit(inside, []Change{{User: "ada", Delete: true}})
-		if text, _ := os.ReadFile(outside); err != nil || string(text) != "# users\n" {
+		text, _ = os.ReadFile(outside)
+		if err != nil || !strings.HasPrefix(string(text), "# users\n# deleted ada:") || strings.Contains(string(text), "$") {
 			t.Errorf("after deleting the user: %q, %v", text, err)
 		}
 	}

@@ -1,0 +1,326 @@
+package daemon
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/port"
+)
+
+// site is one broker, or the nodes of a cluster, with a password file each.
+type site struct {
+	t     *testing.T
+	ctx   context.Context
+	nodes []*siteNode
+}
+
+type siteNode struct {
+	users   string // the password file
+	flags   []config.Flag
+	log     *logged
+	signals chan os.Signal
+	url     string
+	stop    func()
+}
+
+// eachSite runs a test with a broker on disk, and with three nodes. They know the users ada, eve and watcher.
+func eachSite(t *testing.T, keepMissing string, test func(t *testing.T, s *site)) {
+	t.Parallel()
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			t.Parallel()
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+			defer cancel()
+			s := &site{t: t, ctx: ctx}
+			var join []string
+			for range size {
+				address, err := port.Free()
+				if err != nil {
+					t.Fatal(err)
+				}
+				join = append(join, address)
+			}
+			for i := range size {
+				n := &siteNode{users: filepath.Join(t.TempDir(), "users")}
+				settings := map[string]string{
+					"data": t.TempDir(), "listen": "tcp://127.0.0.1:0", "http-listen": "off", "authentication-methods": "password_file",
+					"authentication-password-file": n.users, "authentication-keep-missing": keepMissing,
+				}
+				if size > 1 {
+					settings["cluster-name"], settings["cluster-listen"], settings["join"] = fmt.Sprint("n", i), join[i], strings.Join(join, ",")
+				}
+				for name, value := range settings {
+					n.flags = append(n.flags, config.Flag{Name: name, Value: value})
+				}
+				s.nodes = append(s.nodes, n)
+			}
+			s.passwd(password("ada"), password("eve"), password("watcher"))
+			s.start()
+			defer s.stop()
+			test(t, s)
+		})
+	}
+}
+
+func password(user string) auth.Change {
+	return auth.Change{User: user, Password: []byte("secret"), Hash: auth.SHA512}
+}
+
+func (s *site) start() {
+	for _, n := range s.nodes {
+		n.log, n.signals = new(logged), make(chan os.Signal)
+		load := func() (config.Config, error) {
+			c, faults := config.Load("", nil, n.flags)
+			if len(faults) > 0 {
+				return c, faults
+			}
+			return c, nil
+		}
+		c, err := load()
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		n.stop = background.Start(context.Background(), func(ctx context.Context) {
+			if err := Serve(ctx, Process{Stderr: n.log, Signals: n.signals}, c, load); err != nil {
+				s.t.Log(err)
+			}
+		})
+	}
+	for _, n := range s.nodes {
+		n.url = n.log.await(s.t, `msg=listening url=(tcp://[0-9.:]+)`)
+	}
+}
+
+func (s *site) stop() {
+	for _, n := range s.nodes {
+		go n.stop() // all at once
+	}
+	for _, n := range s.nodes {
+		n.stop()
+	}
+}
+
+// passwd changes the file of each node on its own, so that their hashes differ.
+func (s *site) passwd(changes ...auth.Change) {
+	for _, c := range changes {
+		for _, n := range s.nodes {
+			if _, err := auth.Edit(n.users, []auth.Change{c}); err != nil {
+				s.t.Fatal(err)
+			}
+		}
+	}
+}
+
+// edit replaces what matches a pattern in each file, as an editor would. undo restores the files.
+func (s *site) edit(pattern, with string) (undo func()) {
+	write := func(n *siteNode, text []byte) {
+		if err := os.WriteFile(n.users, text, 0o600); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	old := map[*siteNode][]byte{}
+	for _, n := range s.nodes {
+		old[n], _ = os.ReadFile(n.users)
+		write(n, regexp.MustCompile(pattern).ReplaceAll(old[n], []byte(with)))
+	}
+	return func() {
+		for n, text := range old {
+			write(n, text)
+		}
+	}
+}
+
+func (s *site) reload() {
+	for _, n := range s.nodes {
+		before := len(n.log.String())
+		n.signals <- syscall.SIGHUP
+		n.log.awaitAfter(s.t, before, `configuration (not )?reloaded`)
+	}
+}
+
+// awaitEnd waits until a node has ended the session.
+func (s *site) awaitEnd(clientID string) {
+	s.t.Helper()
+	for !slices.ContainsFunc(s.nodes, func(n *siteNode) bool {
+		return strings.Contains(n.log.String(), `its user was deleted" client=`+clientID)
+	}) {
+		select {
+		case <-s.ctx.Done():
+			s.t.Fatalf("the session of %s stays:\n%s", clientID, s.nodes[0].log)
+		case <-time.After(5 * time.Millisecond):
+		}
+	}
+}
+
+// dial connects to a node, which may not have a majority yet.
+func (s *site) dial(node int, user string, o client.Options) *client.Client {
+	s.t.Helper()
+	o.Username, o.Password, o.NoReconnect = user, []byte("secret"), true
+	for {
+		c, err := client.Dial(s.ctx, s.nodes[node%len(s.nodes)].url, o)
+		if err == nil {
+			s.t.Cleanup(func() { c.Close() })
+			return c
+		}
+		if s.ctx.Err() != nil || !strings.Contains(err.Error(), "0x88") {
+			s.t.Fatal(err)
+		}
+		time.Sleep(20 * time.Millisecond)
+	}
+}
+
+// device connects a durable session with a will, and subscribes to its own topic.
+func (s *site) device(user, clientID string, willDelay uint32) *client.Client {
+	s.t.Helper()
+	c := s.dial(0, user, client.Options{
+		ClientID: clientID, SessionExpiry: 24 * time.Hour,
+		Will: &packet.Will{Message: packet.Message{Topic: "wills/" + clientID, Payload: []byte("x"), QoS: 1, Retain: true}, Delay: willDelay},
+	})
+	if _, err := c.Subscribe(s.ctx, func(*client.Received) {}, client.Filter("to/"+clientID, 1)); err != nil {
+		s.t.Fatal(err)
+	}
+	return c
+}
+
+// absent leaves such a session behind. Its will is due in an hour, or when the session ends.
+func (s *site) absent(user, clientID string) {
+	s.t.Helper()
+	if err := s.device(user, clientID, 3600).DisconnectWith(s.ctx, &packet.Disconnect{Code: packet.DisconnectWithWillMessage}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// collects publishes a message for a session, and reports whether anybody has subscribed to it.
+func (s *site) collects(clientID string) bool {
+	s.t.Helper()
+	r, err := s.dial(1, "watcher", client.Options{}).Publish(s.ctx, &client.Message{Topic: "to/" + clientID, QoS: 1})
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	return r.Code != packet.NoMatchingSubscribers
+}
+
+// resumes reports whether a user finds a session, at the last node.
+func (s *site) resumes(user, clientID string) bool {
+	s.t.Helper()
+	c := s.dial(2, user, client.Options{ClientID: clientID, SessionExpiry: time.Hour})
+	defer c.Disconnect(s.ctx)
+	session, _ := c.Session()
+	return session.Connack.SessionPresent
+}
+
+// wills returns the topics of the wills that were published.
+func (s *site) wills() (topics []string) {
+	s.t.Helper()
+	c, got := s.dial(1, "watcher", client.Options{}), make(chan string, 10)
+	if _, err := c.Subscribe(s.ctx, func(m *client.Received) { got <- m.Topic }, client.Filter("wills/+", 1)); err != nil {
+		s.t.Fatal(err)
+	}
+	if _, err := c.Publish(s.ctx, &client.Message{Topic: "wills/end", QoS: 1}); err != nil {
+		s.t.Fatal(err)
+	}
+	for {
+		select {
+		case <-s.ctx.Done():
+			s.t.Fatal("the last message is missing")
+		case name := <-got:
+			if name == "wills/end" {
+				return topics
+			}
+			topics = append(topics, name)
+		}
+	}
+}
+
+func TestADeletedUserLeavesNothing(t *testing.T) {
+	eachSite(t, "1h", func(t *testing.T, s *site) {
+		s.absent("eve", "away")
+		s.absent("ada", "other")
+		connected := s.device("eve", "here", 0)
+		s.passwd(password("eve"), auth.Change{User: "eve", Delete: true}) // the broker never sees the new password
+		s.reload()
+		<-connected.Done()
+		s.awaitEnd("away")
+		s.awaitEnd("here")
+		if away, here, other := s.collects("away"), s.collects("here"), s.collects("other"); away || here || !other {
+			t.Errorf("away collects: %t, here: %t, other: %t; want only other", away, here, other)
+		}
+		if wills := s.wills(); len(wills) > 0 {
+			t.Errorf("published %v", wills)
+		}
+
+		s.passwd(password("eve"))
+		s.reload()
+		s.absent("eve", "second")
+		s.stop()
+		s.passwd(auth.Change{User: "eve", Delete: true}, password("eve"), password("ada"))
+		s.start()
+		s.awaitEnd("second")
+		if s.resumes("eve", "second") {
+			t.Error("a user that was replaced while the broker was down has passed on its session")
+		}
+		if !s.resumes("ada", "other") {
+			t.Error("a new password has cost a session")
+		}
+		if wills := s.wills(); len(wills) > 0 {
+			t.Errorf("published %v", wills)
+		}
+	})
+}
+
+func TestABrokenPasswordFileCostsNoSession(t *testing.T) {
+	eachSite(t, "1h", func(t *testing.T, s *site) {
+		s.absent("eve", "away")
+		for _, x := range [][2]string{{`(?s).*`, ""}, {`(?s).*`, "junk"}, {`eve:.*`, "eve:$6$cut"}, {`eve:.*\n`, ""}} {
+			undo := s.edit(x[0], x[1])
+			if s.reload(); !s.collects("away") {
+				t.Errorf("the session stops collecting when %q becomes %q", x[0], x[1])
+			}
+			undo()
+			s.reload()
+		}
+		s.stop()
+		undo := s.edit(`eve:.*\n`, "")
+		s.start()
+		undo()
+		if s.reload(); !s.resumes("eve", "away") {
+			t.Error("the session is lost")
+		}
+	})
+}
+
+func TestAUserDeletedWithAnEditor(t *testing.T) {
+	eachSite(t, "3s", func(t *testing.T, s *site) {
+		s.absent("eve", "away")
+		s.absent("ada", "replaced")
+		connected := s.device("eve", "here", 0)
+		s.edit(`(eve|ada):.*\n`, "")
+		s.reload()
+		<-connected.Done()
+		s.passwd(password("ada"))
+		if s.reload(); s.resumes("ada", "replaced") {
+			t.Error("a new user has inherited a session")
+		}
+		s.awaitEnd("away")
+		s.awaitEnd("here")
+		if wills := s.wills(); len(wills) > 0 || s.collects("away") {
+			t.Errorf("published %v, or the session still collects", wills)
+		}
+		if !s.resumes("ada", "replaced") {
+			t.Error("the new user has lost its own session")
+		}
+	})
+}
