@@ -168,7 +168,7 @@ mosquitto_pub --help > out; mosquitto_pub --version > out
 
 # Password files.
 mosquitto_passwd -b f ann secret
-mosquitto_passwd -c -b f ann secret; mosquitto_passwd -b f bob secret; mosquitto_passwd -H sha512 -b f bob other; cut -c 1-7 f; mosquitto_passwd -D f ann; cut -c 1-7 f; mosquitto_passwd -D f ann
+mosquitto_passwd -c -b f ann secret; mosquitto_passwd -b f bob secret; mosquitto_passwd -H sha512 -b f bob other; cut -c 1-7 f; mosquitto_passwd -D f ann; grep -v '^#' f | cut -c 1-7; mosquitto_passwd -D f ann
 printf 'secret\nsecret\n' | mosquitto_passwd -c f ann; cut -c 1-7 f; printf 'secret\nother\n' | mosquitto_passwd f ann
 printf 'ann:secret\nbob:other\n' > f; mosquitto_passwd -U f; cut -c 1-7 f
 printf 'ann:secret\nbob\n' > f; mosquitto_passwd -U f; cat f
