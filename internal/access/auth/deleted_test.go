@@ -123,7 +123,8 @@ func TestDeletionsAreBounded(t *testing.T) {
 	}
 	got, _ := os.ReadFile(file)
 	lines := strings.Split(strings.TrimSpace(string(got)), "\n")
-	if n := len(lines); n != maxDeletions || !strings.HasPrefix(lines[0], "# deleted u1:") || !strings.HasPrefix(lines[n-1], "# deleted ada:") {
+	n := len(lines)
+	if n != maxDeletions || !strings.HasPrefix(lines[0], "# deleted u1:") || !strings.HasPrefix(lines[n-1], "# deleted ada:") {
 		t.Errorf("%d lines, from %q to %q", n, lines[0], lines[n-1])
 	}
 }

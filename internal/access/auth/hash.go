@@ -97,7 +97,8 @@ func hashFor(kind string, password, id []byte) (string, error) {
 		salt := newSalt(saltBytes, id)
 		sum := argon2.IDKey(password, salt, argonPasses, argonMemory, argonLanes, sumBytes)
 		b := base64.RawStdEncoding.EncodeToString
-		return fmt.Sprintf("$argon2id$v=%d$m=%d,t=%d,p=%d$%s$%s", argon2.Version, argonMemory, argonPasses, argonLanes, b(salt), b(sum)), nil
+		costs := fmt.Sprintf("m=%d,t=%d,p=%d", argonMemory, argonPasses, argonLanes)
+		return fmt.Sprintf("$argon2id$v=%d$%s$%s$%s", argon2.Version, costs, b(salt), b(sum)), nil
 	}
 	salt := newSalt(12, id) // Mosquitto reads no other length
 	b := base64.StdEncoding.EncodeToString

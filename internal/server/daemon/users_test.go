@@ -60,7 +60,8 @@ func eachSite(t *testing.T, keepMissing string, test func(t *testing.T, s *site)
 					"authentication-password-file": n.users, "authentication-keep-missing": keepMissing,
 				}
 				if size > 1 {
-					settings["cluster-name"], settings["cluster-listen"], settings["join"] = fmt.Sprint("n", i), join[i], strings.Join(join, ",")
+					settings["cluster-name"], settings["cluster-listen"] = fmt.Sprint("n", i), join[i]
+					settings["join"] = strings.Join(join, ",")
 				}
 				for name, value := range settings {
 					n.flags = append(n.flags, config.Flag{Name: name, Value: value})
@@ -185,9 +186,10 @@ func (s *site) dial(node int, user string, o client.Options) *client.Client {
 // device connects a durable session with a will, and subscribes to its own topic.
 func (s *site) device(user, clientID string, willDelay uint32) *client.Client {
 	s.t.Helper()
+	will := packet.Message{Topic: "wills/" + clientID, Payload: []byte("x"), QoS: 1, Retain: true}
 	c := s.dial(0, user, client.Options{
 		ClientID: clientID, SessionExpiry: 24 * time.Hour,
-		Will: &packet.Will{Message: packet.Message{Topic: "wills/" + clientID, Payload: []byte("x"), QoS: 1, Retain: true}, Delay: willDelay},
+		Will: &packet.Will{Message: will, Delay: willDelay},
 	})
 	if _, err := c.Subscribe(s.ctx, func(*client.Received) {}, client.Filter("to/"+clientID, 1)); err != nil {
 		s.t.Fatal(err)
