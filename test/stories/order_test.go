@@ -14,11 +14,12 @@ func (m *model) checkOrder(c *claim, e event) {
 	if c.group != nil || c.repeat || c.name == "empty" {
 		return
 	}
-	ahead := e.link.slack
+	ahead, awaitsDisk := e.link.slack, false
 	for _, old := range m.claims[:slices.Index(m.claims, c)] {
 		if old.state != waiting || !old.concerns(c.session) {
 			continue
 		}
+		awaitsDisk = awaitsDisk || slices.Contains(old.levels, 2) // and so do the messages behind it
 		same := old.from == c.from && old.topic == c.topic && !old.retained && !old.will && !c.will
 		switch {
 		case old.group != nil || old.optional || old.name == "empty":
@@ -29,7 +30,7 @@ func (m *model) checkOrder(c *claim, e event) {
 		case same && old.qos == c.qos && len(old.levels) == 1 && slices.Equal(old.levels, c.levels): // [MQTT-4.6.0-5]
 			old.overtaken = "message overtaken by a later one"
 		case same && m.shape != inCluster && e.publish.QoS() == 0 && !slices.Contains(old.levels, 0) && m.hasRoom(c.session, ahead):
-			if _, size := m.liveMessages(c.session); !slices.Contains(old.levels, 2) || size < m.outboundLimit() { // QoS 2 awaits the disk
+			if _, size := m.liveMessages(c.session); !awaitsDisk || size < m.outboundLimit() {
 				old.overtaken = "message overtaken by one with QoS 0"
 			}
 		case old.retained && !old.unordered:
