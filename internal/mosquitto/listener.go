@@ -185,7 +185,6 @@ func closing(port string) [][2]string {
 		{"bind_interface", "use an address of the interface instead, such as tcp://192.0.2.7:" + port},
 		{"psk_hint", "Go's TLS has no pre-shared keys. Give clients certificates (docs/tls.md)"},
 		{"enable_proxy_protocol", "write it with the addresses of the proxies, in `access.proxies`"},
-		{"accept_protocol_versions", "Myelin accepts all versions of MQTT"},
 		{"websockets_origin", "write the origins of web pages in `access.origins`"},
 	}
 }
@@ -210,6 +209,9 @@ func (c *conversion) listener(l *listener) *obstacle {
 			return &obstacle{at, o[1]}
 		}
 	}
+	if o := c.versions(l); o != nil {
+		return o
+	}
 	if o := c.tls(l); o != nil {
 		return o
 	}
@@ -228,6 +230,23 @@ func (c *conversion) listener(l *listener) *obstacle {
 		l.access = append(l.access, "username_as_client_id: true")
 	}
 	return c.access(l)
+}
+
+// versions returns an obstacle if a listener refuses a version of MQTT.
+func (c *conversion) versions(l *listener) *obstacle {
+	at, ok := l.own["accept_protocol_versions"]
+	if !ok {
+		return nil
+	}
+	if l == c.first {
+		return &obstacle{at, "Mosquitto accepts this option only after a `listener` line"}
+	}
+	listed := strings.Fields(strings.ReplaceAll(at.rest, ",", " "))
+	if !slices.Contains(listed, "3") || !slices.Contains(listed, "4") || !slices.Contains(listed, "5") {
+		return &obstacle{at, "Myelin accepts all versions of MQTT"}
+	}
+	c.note(at, noSetting)
+	return nil
 }
 
 // noteSocket notes the options of a listener that have no counterpart and do not protect anything.

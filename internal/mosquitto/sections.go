@@ -106,7 +106,7 @@ func (c *conversion) line(l line, o option, s *section) {
 			c.fault(l, "it appears twice")
 		}
 	case l.key == "per_listener_settings":
-		if c.secured && l.yes() {
+		if c.secured && l.yes() && !c.perListener {
 			c.fault(l, "it must come before password_file, allow_anonymous and other security options")
 		}
 		if c.perListener && !l.yes() {
@@ -133,11 +133,21 @@ func (c *conversion) line(l line, o option, s *section) {
 		own = c.owner(l, s).own
 	}
 	if o.kind == text && own[l.key].key != "" {
-		c.fault(l, "it appears twice")
+		c.repeated(own[l.key], l, s)
 	}
 	if own[l.key] = l; o.scope == general {
 		c.setting(l)
 	}
+}
+
+// repeated handles a second line for an option that Mosquitto 2.0 accepts only once. Version 2.1 takes the last file of
+// passwords or access rules. With per_listener_settings, it needs a listener before the line.
+func (c *conversion) repeated(before, l line, s *section) {
+	if l.key != "password_file" && l.key != "acl_file" || c.perListener && s.to == c.first && !s.ported {
+		c.fault(l, "it appears twice")
+		return
+	}
+	c.note(before, "it has no effect, because %s replaces it, as in Mosquitto 2.1. Version 2.0 does not start with both", l.where())
 }
 
 // securityOf returns the options to which a security line belongs.

@@ -25,6 +25,7 @@ func (c *conversion) setting(l line) {
 	switch l.key {
 	case "max_inflight_messages":
 		limit("limits.max_inflight", 1, math.MaxUint16, "", "65535")
+		limit("limits.receive_maximum", 1, math.MaxUint16, "", "65535") // as in Mosquitto, it binds only MQTT 5 clients
 	case "max_inflight_bytes":
 		limit("limits.max_inflight_bytes", 1024, 1<<40, "", "1024GiB")
 	case "max_queued_messages":
@@ -192,7 +193,8 @@ func (c *conversion) finishDefaults() {
 			"`limits.max_packet_size` for larger messages")
 	}
 	for key, value := range map[string]string{
-		"limits.max_inflight": "20", "limits.max_packet_size": "2000000", "queue.max_messages": "1000", "queue.policy": "drop_new",
+		"limits.max_inflight": "20", "limits.receive_maximum": "20", "limits.max_packet_size": "2000000",
+		"queue.max_messages": "1000", "queue.policy": "drop_new",
 	} {
 		if _, said := c.settings[key]; !said {
 			c.set(key, value, line{})

@@ -38,6 +38,16 @@ func TestVersion21(t *testing.T) {
 		each + "per_listener_settings false\n" + everybody + "listener 1":                 "",
 		each + "listener 1\n" + everybody + "port 2\npassword_file users":                 "",
 		everybody + "listener 1\nrequire_certificate true\nuse_identity_as_username true": "",
+		everybody + "listener 1\nrequire_certificate true":                                ":1 []",
+		everybody + "listener 1\nuse_identity_as_username true":                           ":1 []",
+
+		everybody + "listener 1\naccept_protocol_versions 3,4,5":                             ":1 []",
+		everybody + "listener 1\naccept_protocol_versions 5, 4\t3":                           ":1 []",
+		everybody + "listener 1\naccept_protocol_versions 4,5":                               "",
+		everybody + "listener 1\naccept_protocol_versions 345":                               "",
+		everybody + "listener 1\naccept_protocol_versions 3,4,5\naccept_protocol_versions 5": "",
+		everybody + "port 1\naccept_protocol_versions 3,4,5":                                 "",
+		each + "listener 1\n" + everybody + each + "listener 2":                              ":1 []",
 
 		"listener 1\nlistener_allow_anonymous true\nlistener 2":                   ":1 []",
 		everybody + "listener 1\nlistener_allow_anonymous false\nlistener 2":      ":2 []",
@@ -80,6 +90,46 @@ func TestVersion21(t *testing.T) {
 		}
 		if got := strings.Join(got, " "); got != want {
 			t.Errorf("%q: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+// TestRepeatedFile checks that the last password_file or acl_file counts, and that the one before it gets a note.
+func TestRepeatedFile(t *testing.T) {
+	for _, file := range []string{
+		"listener 1\nallow_anonymous true\n%[1]s old\nlistener 2\n%[1]s new",
+		"per_listener_settings true\nlistener 1\n%[1]s old\n%[1]s new\nallow_anonymous true",
+		"per_listener_settings true\nport 1\n%[1]s old\n%[1]s new\nallow_anonymous true",
+	} {
+		for _, key := range []string{"password_file", "acl_file"} {
+			text := fmt.Sprintf(file, key)
+			r, err := imported(t, text)
+			if err != nil {
+				t.Errorf("%q: %v", text, err)
+				continue
+			}
+			c := loads(t, r.YAML)
+			if got := filepath.Base(c.Authentication.PasswordFile + c.Authorization.Policy); got != "new" {
+				t.Errorf("%q: got the file %q, want new", text, got)
+			}
+			if !slices.ContainsFunc(r.Notes, func(n Note) bool { return n.Where == "a.conf:3" && strings.Contains(n.Do, "replaces") }) {
+				t.Errorf("%q: got the notes %v, want one that line 3 is replaced", text, r.Notes)
+			}
+		}
+	}
+}
+
+// TestInflight checks that max_inflight_messages limits both directions.
+func TestInflight(t *testing.T) {
+	for text, want := range map[string]string{"": "20", "max_inflight_messages 5": "5", "max_inflight_messages 0": "65535"} {
+		r, err := imported(t, text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, key := range []string{"max_inflight", "receive_maximum"} {
+			if !regexp.MustCompile(`\n  ` + key + `: ` + want + `\s`).Match(r.YAML) {
+				t.Errorf("%q: want %s: %s, got:\n%s", text, key, want, r.YAML)
+			}
 		}
 	}
 }

@@ -29,11 +29,7 @@ func importedLines() []importCase {
 		{name: "a comment behind a listener", in: "everybody", conf: "listener 1883 127.0.0.1 # mine\nallow_anonymous true\n"},
 		{name: "a comment in the place of the address", in: "everybody", conf: "listener 1883 # all addresses\nallow_anonymous true\n"},
 		{name: "a comment behind a password file", in: "nobody", conf: "listener 1883\npassword_file users # ours\n"},
-		{name: "a password file twice", in: "nobody", conf: "listener 1883\npassword_file users\npassword_file users\n"},
-		{
-			name: "an access file for each of two listeners", in: "nobody; nobody",
-			conf: "listener 1883\nacl_file rules\nlistener 1884\nacl_file rules\n", doors: "1883 1884",
-		},
+		{name: "a prefix of identifiers twice", in: "nobody", conf: open1883 + "auto_id_prefix a\nauto_id_prefix a\n"},
 		{
 			name: "anonymous access twice", in: "ada bob",
 			conf: "listener 1883\nallow_anonymous true\nallow_anonymous false\npassword_file users\n",

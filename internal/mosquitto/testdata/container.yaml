@@ -17,6 +17,7 @@ limits:
   max_packet_size: 2000000
   max_payload_size: 4096 # container.conf:7
   max_will_size: 4096 # container.conf:7
+  receive_maximum: 20
   topic_alias_maximum: 10
   topic_alias_outbound: 0
 log:

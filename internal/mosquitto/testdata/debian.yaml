@@ -8,6 +8,7 @@ data: /var/lib/myelin # debian.conf:4
 limits:
   max_inflight: 20
   max_packet_size: 2000000
+  receive_maximum: 20
   topic_alias_maximum: 10
   topic_alias_outbound: 0
 log:

@@ -10,6 +10,7 @@ limits:
   max_packet_size: 2000000
   max_payload_size: 4096 # old.conf:8
   max_will_size: 4096 # old.conf:8
+  receive_maximum: 65535 # old.conf:7
   topic_alias_maximum: 10
   topic_alias_outbound: 0
 queue:

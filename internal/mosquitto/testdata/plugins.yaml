@@ -18,6 +18,7 @@ limits:
   max_inflight: 20
   max_packet_size: 2000000
   max_session_expiry: 90s # plugins.conf:3
+  receive_maximum: 20
   topic_alias_maximum: 5 # plugins.conf:14
   topic_alias_outbound: 0
 queue:

@@ -27,6 +27,7 @@ limits:
   max_keep_alive: 600s # tls.conf:2
   max_packet_size: 2000000
   max_session_expiry: 336h # tls.conf:6
+  receive_maximum: 20
   topic_alias_maximum: 10
   topic_alias_outbound: 0
 queue:
