@@ -125,6 +125,16 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 	return c
 }
 
+// refuseRevoked returns an error if a device has lost all its keys. Its file may have been stolen, and a grant to the
+// public key that the authority remembers would make it work again.
+func refuseRevoked(a *encryption.Authority, device string) error {
+	if slices.ContainsFunc(a.Devices(), func(g encryption.Grantee) bool { return g.Name == device && len(g.Topics) == 0 }) {
+		return withHint(fmt.Errorf("%s was revoked, and every copy of its old file would get the key", device),
+			"give it a new file with --create, or name the public key of a file that you trust with --public-key")
+	}
+	return nil
+}
+
 func grantKeyCommand(p Process) *cobra.Command {
 	var public, create string
 	var small bool
@@ -140,6 +150,9 @@ func grantKeyCommand(p Process) *cobra.Command {
 	c.Flags().BoolVar(&small, "x25519", false, "with --create: a short key, for browsers, which does not resist quantum computers")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		if create == "" {
+			if err := refuseRevoked(a, args[1]); err != nil && public == "" {
+				return err
+			}
 			return a.Grant(args[1], public, args[0])
 		}
 		d, err := encryption.NewDevice(create, args[1], a.PublicKey(), encryption.KeyKind(small))

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // Doubts returns the denials that are valid, but probably do not deny what they were meant to. exists reports whether
@@ -17,14 +18,14 @@ func (p *Policy) Doubts(exists func(user string) bool) (all fault.Faults) {
 			given[role] = true
 		}
 	}
-	var publishAll, subscribeAll *rule // the first rules that allow it to everybody
+	publish, subscribe := p.newOpenTopics(), p.newOpenTopics()
 	for _, r := range p.rules {
 		if r.Allow {
-			if publishAll == nil && r.Publish && r.allowsAll() && r.QoS == highest && r.Retain {
-				publishAll = r
+			if r.Publish && r.QoS == highest && r.Retain {
+				publish.add(r)
 			}
-			if subscribeAll == nil && r.Subscribe && r.allowsAll() {
-				subscribeAll = r
+			if r.Subscribe {
+				subscribe.add(r)
 			}
 			continue
 		}
@@ -38,23 +39,70 @@ func (p *Policy) Doubts(exists func(user string) bool) (all fault.Faults) {
 				doubt("names the role "+fault.Quote(role)+", which no user has", "give it to users in the section `users`")
 			}
 		}
-		if slices.ContainsFunc(r.Topics, func(t string) bool { return strings.HasPrefix(t, "$") }) {
-			continue // # does not cover them
-		}
 		const order = "the first rule that matches decides: move the denial before it"
-		if r.Publish && publishAll != nil {
-			doubt(fmt.Sprintf("never applies to publishing, because line %d allows every topic", publishAll.Line), order)
-		} else if r.Subscribe && subscribeAll != nil {
-			doubt(fmt.Sprintf("never applies to subscribing, because line %d allows every topic", subscribeAll.Line), order)
+		if before, what := publish.shadow(r); r.Publish && before != nil {
+			doubt(fmt.Sprintf("never applies to publishing, because line %d allows %s", before.Line, what), order)
+		} else if before, what := subscribe.shadow(r); r.Subscribe && before != nil {
+			doubt(fmt.Sprintf("never applies to subscribing, because line %d allows %s", before.Line, what), order)
 		}
 	}
 	all.Sort()
 	return all
 }
 
-// allowsAll reports whether a rule that allows applies to everybody, always, and to the filter #.
-func (r *rule) allowsAll() bool {
-	return r.everybody() && r.when == nil && slices.Contains(r.Topics, "#")
+// openTopics has, by user name, the filters that the rules so far always allow, with the first such rule. The name ""
+// stands for everybody.
+type openTopics map[string]*topic.Tree[*rule]
+
+// newOpenTopics has room for everybody, and for the first users that denials name. A fleet has too many.
+func (p *Policy) newOpenTopics() openTopics {
+	o := openTopics{"": {}}
+	for _, r := range p.rules {
+		for _, u := range r.Users {
+			if !r.Allow && len(o) < maxDoubtedUsers {
+				o[u] = new(topic.Tree[*rule])
+			}
+		}
+	}
+	return o
+}
+
+const maxDoubtedUsers = 100
+
+func (o openTopics) add(r *rule) {
+	users := slices.DeleteFunc(slices.Clone(r.Users), func(u string) bool { return o[u] == nil })
+	if r.everybody() {
+		users = []string{""}
+	}
+	if r.when != nil {
+		return
+	}
+	for _, u := range users {
+		for _, filter := range r.Topics {
+			if _, known := o[u].Get(filter); !known {
+				o[u].Set(filter, r)
+			}
+		}
+	}
+}
+
+// shadow returns an earlier rule that allows one of a denial's topics to one of its users, and names that topic.
+func (o openTopics) shadow(denial *rule) (before *rule, what string) {
+	for _, u := range append([]string{""}, denial.Users...) {
+		if o[u] == nil {
+			continue
+		}
+		for _, t := range denial.Topics {
+			for filter, r := range o[u].Matching(t) {
+				if filter == "#" {
+					return r, "every topic"
+				} else if strings.HasSuffix(filter, "#") || !strings.HasSuffix(t, "#") {
+					return r, fault.Quote(t)
+				}
+			}
+		}
+	}
+	return nil, ""
 }
 
 func (r *rule) doubtTopics(doubt func(what, hint string)) {

@@ -28,6 +28,11 @@ func TestDoubts(t *testing.T) {
 		{"{allow: subscribe, topics: '#'}, {deny: publish, topics: a}", nil, ""},
 		{"{allow: publish, topics: '#', retain: false}, " + secret, nil, ""},
 		{"{allow: both, topics: '#', users: ada}, {allow: both, topics: '#', when: tls}, " + secret, nil, ""},
+		{"{allow: both, topics: home/#}, {deny: both, topics: home/safe}", nil, `line 3 allows "home/safe"`},
+		{"{allow: both, topics: home/+}, {deny: both, topics: home/#}", nil, ""},
+		{"{allow: both, topics: home/lamp}, {deny: both, topics: home/+}", nil, ""},
+		{"{allow: both, topics: '#', users: ada}, {deny: both, topics: a, users: ada}", nil, "never applies"},
+		{"{allow: both, topics: '#', users: ada}, {deny: both, topics: a, users: eve}", nil, ""},
 		{all + ", {deny: both, topics: $SYS/#}", nil, ""},
 	} {
 		p, faults := Parse("r.yaml", Auto, []byte("roles: [kid, guest]\nusers: {ada: [kid]}\nrules: ["+x.rules+"]"))

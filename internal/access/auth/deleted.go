@@ -16,7 +16,8 @@ import (
 // identifier alone proves nothing. A user counts as deleted only if
 //
 //   - the file has the line with which `myelin passwd --delete` has replaced it,
-//   - it was missing from the file, and its name has come back with another identifier, or
+//   - it was missing from the file, and its name has come back with another identifier, unless the whole file had to
+//     be written again, or
 //   - it has been missing for Options.KeepMissing.
 
 // idBytes is the length of an identifier. Mosquitto's salts have 12 bytes, and half of them stay random.
@@ -96,13 +97,24 @@ func (auth *Authenticator) UserState(name, id string) broker.UserState {
 	if h := d.users.now.Load().byName[name]; h != nil && h.userID() == u.id {
 		return broker.UserExists
 	}
-	return auth.departures.state(u, auth.node == "" || auth.node == id[n:], time.Duration(auth.keepMissing.Load()), time.Now())
+	state, news := auth.departures.state(u, auth.node == "" || auth.node == id[n:], time.Duration(auth.keepMissing.Load()), time.Now())
+	if news {
+		auth.logMissing(d.o.PasswordFile, []string{name})
+	}
+	return state
+}
+
+func (auth *Authenticator) logMissing(file string, names []string) {
+	auth.log.Warn("users are missing from the password file, and their sessions will end", "file", file, "users", len(names),
+		"first", clip(names[0]), "after", time.Duration(auth.keepMissing.Load()).String(),
+		"hint", "if this is a mistake, restore their old lines; a new line is a new user")
 }
 
 // departures follows the users that leave the password file.
 type departures struct {
 	mu       sync.Mutex
 	file     *users // the last one; nil: none was read
+	unusable bool   // it has been missing or broken since
 	missing  map[string]*absence
 	replaced map[identity]time.Time // users whose names others have taken, and when
 }
@@ -111,10 +123,18 @@ type departures struct {
 type absence struct {
 	since time.Time
 	ids   [][idBytes]byte // that its user had
+	lost  bool            // with the whole file, so the user may return with any line
 }
 
 // departureMemory is how long a departure is remembered after its sessions were due to end.
 const departureMemory = 24 * time.Hour
+
+// noteUnusable records that the file could not be used.
+func (d *departures) noteUnusable() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.unusable = true
+}
 
 // follow notes the changes of a new file. It returns the names that have gone missing.
 func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gone []string) {
@@ -126,7 +146,7 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 	maps.DeleteFunc(d.replaced, func(_ identity, at time.Time) bool { return now.Sub(at) > departureMemory })
 	for name, a := range d.missing {
 		h := next.byName[name]
-		if h != nil && !slices.Contains(a.ids, h.userID()) {
+		if h != nil && !a.lost && !slices.Contains(a.ids, h.userID()) {
 			for _, id := range a.ids {
 				if id != ([idBytes]byte{}) { // see guess
 					d.replaced[identity{name, id}] = now
@@ -139,42 +159,42 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 	}
 	for name, h := range d.file.byName {
 		if !next.hasLine(name) {
-			d.missing[name] = &absence{now, [][idBytes]byte{h.userID()}}
+			d.missing[name] = &absence{now, [][idBytes]byte{h.userID()}, d.unusable}
 			if !slices.Contains(next.deleted[name], h.userID()) {
 				gone = append(gone, name)
 			}
 		}
 	}
-	d.file = next
+	d.file, d.unusable = next, false
 	slices.Sort(gone)
 	return gone
 }
 
 // state returns what has become of a user. ours means that this broker's file had the user, even if this process has
-// not seen it there.
-func (d *departures) state(u identity, ours bool, keep time.Duration, now time.Time) broker.UserState {
+// not seen it there. news means that it was not known to be missing.
+func (d *departures) state(u identity, ours bool, keep time.Duration, now time.Time) (_ broker.UserState, news bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, replaced := d.replaced[u]
 	a := d.missing[u.name]
 	switch h := d.file.byName[u.name]; {
 	case h != nil && h.userID() == u.id:
-		return broker.UserExists
+		return broker.UserExists, news
 	case replaced || slices.Contains(d.file.deleted[u.name], u.id):
-		return broker.UserDeleted
+		return broker.UserDeleted, news
 	case d.file.hasLine(u.name), !ours && (a == nil || !slices.Contains(a.ids, u.id)):
-		return broker.UserExists
+		return broker.UserExists, news
 	case a == nil:
-		a = &absence{since: now}
+		a, news = &absence{since: now}, true
 		d.missing[u.name] = a
 	}
 	if !slices.Contains(a.ids, u.id) {
 		a.ids = append(a.ids, u.id)
 	}
 	if now.Sub(a.since) < keep {
-		return broker.UserMissing
+		return broker.UserMissing, news
 	}
-	return broker.UserDeleted
+	return broker.UserDeleted, news
 }
 
 // guess returns the identifier of the user that has a name, or had it last. It is zero if none is known.

@@ -36,6 +36,8 @@ func TestUserState(t *testing.T) {
 		"new password":              {[]string{newAda + bob, wait}, broker.UserExists},
 		"invalid line":              {[]string{"ada:$6$\n" + bob, wait}, broker.UserExists},
 		"invalid line, then a new":  {[]string{"ada:$6$\n" + bob, newAda + bob}, broker.UserExists},
+		"a lost colon, then a new":  {[]string{strings.Replace(ada, ":", "", 1) + bob, newAda + bob}, broker.UserExists},
+		"the file is written again": {[]string{"", bob, newAda + bob, wait}, broker.UserExists},
 		"empty file":                {[]string{"", wait}, broker.UserExists},
 		"missing":                   {[]string{bob}, broker.UserMissing},
 		"missing for long":          {[]string{bob, wait}, broker.UserDeleted},
@@ -132,11 +134,14 @@ func TestDeletionsAreBounded(t *testing.T) {
 // TestSessionsWithoutAnID checks the sessions of older releases, which only have a user name.
 func TestSessionsWithoutAnID(t *testing.T) {
 	file := write(t, "users", mosquittoLine("ada")+identity{"eve", [idBytes]byte{1}}.deletedLine())
-	g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: file, KeepMissing: time.Hour})
+	g, log := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: file, KeepMissing: time.Hour})
 	for user, want := range map[string]broker.UserState{"ada": broker.UserExists, "eve": broker.UserDeleted, "bob": broker.UserMissing} {
 		if got := g.UserState(user, g.UserID(&broker.Client{Username: user})); got != want {
 			t.Errorf("%s is in state %d, want %d", user, got, want)
 		}
+	}
+	if !strings.Contains(log.String(), "first=bob after=1h") {
+		t.Errorf("the log does not warn of the missing user:\n%s", log)
 	}
 	g, _ = open(t, Options{Methods: []string{Certificate, PasswordFile}, PasswordFile: file})
 	if id := g.UserID(&broker.Client{Username: "eve"}); id != "" {

@@ -65,16 +65,14 @@ func (p *passwords) read() (take func(), err error) {
 	file.Read()
 	u, err := loadUsers(file.Name, p.auth.key)
 	if err != nil {
+		p.auth.departures.noteUnusable()
 		return nil, err
 	}
 	return func() {
 		p.file = file
-		keep := time.Duration(p.auth.keepMissing.Load())
-		gone := p.auth.departures.follow(u, keep, time.Now())
-		p.now.Store(u)
-		if len(gone) > 0 {
-			p.auth.log.Warn("users are missing from the password file; their sessions end unless their lines return in time",
-				"file", file.Name, "users", len(gone), "first", clip(gone[0]), "time", keep.String())
+		gone := p.auth.departures.follow(u, time.Duration(p.auth.keepMissing.Load()), time.Now())
+		if p.now.Store(u); len(gone) > 0 {
+			p.auth.logMissing(file.Name, gone)
 		}
 		file.WarnIfStale(p.auth.log)
 		if file.Open() {

@@ -63,6 +63,9 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 		case err != nil:
 			fault(n, err)
 			u.byName[user] = nil
+			if before, _, ok := strings.Cut(line, "$"); ok && user == "" { // only the colon may be lost
+				u.invalid[strings.TrimRight(before, " \t;=,")] = true
+			}
 		case h == nil:
 			if gone, ok := parseDeleted(line); ok {
 				u.deleted[gone.name] = append(u.deleted[gone.name], gone.id)

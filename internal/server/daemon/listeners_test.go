@@ -203,6 +203,9 @@ func TestChangesThatNeedARestart(t *testing.T) {
 		{one, "listeners: [{url: 'tcp://localhost:2', systemd: a}]", "systemd passes"},
 		{"listeners: [{url: 'tcp://localhost:1', systemd: a}]", one, "systemd passes"},
 		{one, "listeners: ['tls://localhost:1']\nacme: {domains: mqtt.example.org}", "ACME"},
+		{"http: {listen: ':1'}", "http: {listen: 'off'}", "would stay open"},
+		{"pprof: 127.0.0.1:1", "{}", "would stay open"},
+		{"http: {listen: 'off'}", "http: {listen: ':1'}", ""},
 		{one + "monitor: {self: true}", "monitor: {self: true}", "monitor.self"},
 		{one + "monitor: {self: true}", one + "monitor: {self: true}", ""},
 	} {
@@ -211,6 +214,12 @@ func TestChangesThatNeedARestart(t *testing.T) {
 		if got := fault.Of(d.checkChange(loadText(t, x.to))).Error(); !strings.Contains(got, x.want) || x.want == "" && got != "" {
 			t.Errorf("from %q to %q: got %q, want %q", x.from, x.to, got, x.want)
 		}
+	}
+}
+
+func TestAnEmptyFileIsDoubted(t *testing.T) {
+	if empty, meant := Warnings(loadText(t, "# nothing")), Warnings(loadText(t, "{}")); len(empty) != 1 || len(meant) != 0 {
+		t.Errorf("got the warnings %v and %v, want only the first", empty, meant)
 	}
 }
 

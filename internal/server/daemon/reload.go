@@ -104,8 +104,8 @@ func (d *daemon) prepare(next config.Config) (u *update, err error) {
 // checkChange refuses a configuration that cannot replace the one in effect, although a start might accept it.
 func (d *daemon) checkChange(next config.Config) error {
 	now := d.current.Load()
-	if file := next.Source.EmptyFile; file != "" && now.Source.EmptyFile == "" { // probably truncated
-		return fault.Faults{{Where: file, What: "the file has no settings", Hint: "restore it, or write `{}` to return to the defaults"}}
+	if faults := emptyFile(next); faults != nil && now.Source.EmptyFile == "" {
+		return faults
 	}
 	const restart = "restart the broker to apply this configuration"
 	for _, l := range next.Listeners {
@@ -116,6 +116,15 @@ func (d *daemon) checkChange(next config.Config) error {
 			return fault.New("listener "+l.URL+": systemd passes its sockets only at the start", restart)
 		case issued(l) && d.issuer == nil:
 			return fault.New("listener "+l.URL+": ACME was not running before", restart)
+		}
+	}
+	for _, x := range [][3]string{
+		{"http.listen", d.started.HTTP.Listen, next.HTTP.Listen},
+		{"pprof", d.started.Pprof, next.Pprof},
+		{"cluster.listen", d.started.Cluster.Listen, next.Cluster.Listen},
+	} {
+		if key, open := x[0], x[1]; open != x[2] && open != "" && open != "off" {
+			return fault.New(key+": the socket for "+open+" would stay open", restart)
 		}
 	}
 	sameURL := func(a, b config.Listener) bool { return a.URL == b.URL }

@@ -36,44 +36,49 @@ type siteNode struct {
 	stop    func()
 }
 
-// eachSite runs a test with a broker on disk, and with three nodes. They know the users ada, eve and watcher.
-func eachSite(t *testing.T, keepMissing string, test func(t *testing.T, s *site)) {
-	t.Parallel()
+// TestDeletedUsers plays its stories one after the other, with a broker on disk and with three nodes. It does not run
+// in parallel, because a cluster needs the processors.
+func TestDeletedUsers(t *testing.T) {
 	for _, size := range []int{1, 3} {
 		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
-			t.Parallel()
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-			defer cancel()
-			s := &site{t: t, ctx: ctx}
-			var join []string
-			for range size {
-				address, err := port.Free()
-				if err != nil {
-					t.Fatal(err)
-				}
-				join = append(join, address)
-			}
-			for i := range size {
-				n := &siteNode{users: filepath.Join(t.TempDir(), "users")}
-				settings := map[string]string{
-					"data": t.TempDir(), "listen": "tcp://127.0.0.1:0", "http-listen": "off", "authentication-methods": "password_file",
-					"authentication-password-file": n.users, "authentication-keep-missing": keepMissing,
-				}
-				if size > 1 {
-					settings["cluster-name"], settings["cluster-listen"] = fmt.Sprint("n", i), join[i]
-					settings["join"] = strings.Join(join, ",")
-				}
-				for name, value := range settings {
-					n.flags = append(n.flags, config.Flag{Name: name, Value: value})
-				}
-				s.nodes = append(s.nodes, n)
-			}
+			s := newSite(t, size)
+			defer s.stop()
 			s.passwd(password("ada"), password("eve"), password("watcher"))
 			s.start()
-			defer s.stop()
-			test(t, s)
+			aBrokenFileCostsNoSession(t, s)
+			aDeletedUserLeavesNothing(t, s)
+			aUserIsDeletedWithAnEditor(t, s)
 		})
 	}
+}
+
+func newSite(t *testing.T, size int) *site {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	t.Cleanup(cancel)
+	s := &site{t: t, ctx: ctx}
+	var join []string
+	for range size {
+		address, err := port.Free()
+		if err != nil {
+			t.Fatal(err)
+		}
+		join = append(join, address)
+	}
+	for i := range size {
+		n := &siteNode{users: filepath.Join(t.TempDir(), "users"), stop: func() {}}
+		settings := map[string]string{
+			"data": t.TempDir(), "listen": "tcp://127.0.0.1:0", "http-listen": "off", "authentication-methods": "password_file",
+			"authentication-password-file": n.users,
+		}
+		if size > 1 {
+			settings["cluster-name"], settings["cluster-listen"], settings["join"] = fmt.Sprint("n", i), join[i], strings.Join(join, ",")
+		}
+		for name, value := range settings {
+			n.flags = append(n.flags, config.Flag{Name: name, Value: value})
+		}
+		s.nodes = append(s.nodes, n)
+	}
+	return s
 }
 
 func password(user string) auth.Change {
@@ -101,6 +106,7 @@ func (s *site) start() {
 		})
 	}
 	for _, n := range s.nodes {
+		s.await("msg=listening url=tcp", n)
 		n.url = n.log.await(s.t, `msg=listening url=(tcp://[0-9.:]+)`)
 	}
 }
@@ -152,24 +158,28 @@ func (s *site) reload() {
 	}
 }
 
-// awaitEnd waits until a node has ended the session.
-func (s *site) awaitEnd(clientID string) {
+// await waits until one of the nodes has logged a text.
+func (s *site) await(text string, nodes ...*siteNode) {
 	s.t.Helper()
-	for !slices.ContainsFunc(s.nodes, func(n *siteNode) bool {
-		return strings.Contains(n.log.String(), `its user was deleted" client=`+clientID)
-	}) {
+	for !slices.ContainsFunc(nodes, func(n *siteNode) bool { return strings.Contains(n.log.String(), text) }) {
 		select {
 		case <-s.ctx.Done():
-			s.t.Fatalf("the session of %s stays:\n%s", clientID, s.nodes[0].log)
+			s.t.Fatalf("no %s in the log:\n%s", text, nodes[0].log)
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
 }
 
+// awaitEnd waits until a node has ended the session.
+func (s *site) awaitEnd(clientID string) {
+	s.t.Helper()
+	s.await(`its user was deleted" client=`+clientID+" ", s.nodes...)
+}
+
 // dial connects to a node, which may not have a majority yet.
 func (s *site) dial(node int, user string, o client.Options) *client.Client {
 	s.t.Helper()
-	o.Username, o.Password, o.NoReconnect = user, []byte("secret"), true
+	o.Username, o.Password, o.NoReconnect, o.ConnectTimeout = user, []byte("secret"), true, time.Minute
 	for {
 		c, err := client.Dial(s.ctx, s.nodes[node%len(s.nodes)].url, o)
 		if err == nil {
@@ -247,82 +257,75 @@ func (s *site) wills() (topics []string) {
 	}
 }
 
-func TestADeletedUserLeavesNothing(t *testing.T) {
-	eachSite(t, "1h", func(t *testing.T, s *site) {
-		s.absent("eve", "away")
-		s.absent("ada", "other")
-		connected := s.device("eve", "here", 0)
-		s.passwd(password("eve"), auth.Change{User: "eve", Delete: true}) // the broker never sees the new password
-		s.reload()
-		<-connected.Done()
-		s.awaitEnd("away")
-		s.awaitEnd("here")
-		if away, here, other := s.collects("away"), s.collects("here"), s.collects("other"); away || here || !other {
-			t.Errorf("away collects: %t, here: %t, other: %t; want only other", away, here, other)
+func aBrokenFileCostsNoSession(t *testing.T, s *site) {
+	s.absent("eve", "kept")
+	for _, x := range [][2]string{{`(?s).*`, ""}, {`(?s).*`, "junk"}, {`eve:.*`, "eve:$$6$$cut"}, {`eve:.*\n`, ""}} {
+		undo := s.edit(x[0], x[1])
+		if s.reload(); !s.collects("kept") {
+			t.Errorf("the session stops collecting when %q becomes %q", x[0], x[1])
 		}
-		if wills := s.wills(); len(wills) > 0 {
-			t.Errorf("published %v", wills)
-		}
-
-		s.passwd(password("eve"))
-		s.reload()
-		s.absent("eve", "second")
-		s.stop()
-		s.passwd(auth.Change{User: "eve", Delete: true}, password("eve"), password("ada"))
-		s.start()
-		s.awaitEnd("second")
-		if s.resumes("eve", "second") {
-			t.Error("a user that was replaced while the broker was down has passed on its session")
-		}
-		if !s.resumes("ada", "other") {
-			t.Error("a new password has cost a session")
-		}
-		if wills := s.wills(); len(wills) > 0 {
-			t.Errorf("published %v", wills)
-		}
-	})
-}
-
-func TestABrokenPasswordFileCostsNoSession(t *testing.T) {
-	eachSite(t, "1h", func(t *testing.T, s *site) {
-		s.absent("eve", "away")
-		for _, x := range [][2]string{{`(?s).*`, ""}, {`(?s).*`, "junk"}, {`eve:.*`, "eve:$6$cut"}, {`eve:.*\n`, ""}} {
-			undo := s.edit(x[0], x[1])
-			if s.reload(); !s.collects("away") {
-				t.Errorf("the session stops collecting when %q becomes %q", x[0], x[1])
-			}
-			undo()
-			s.reload()
-		}
-		s.stop()
-		undo := s.edit(`eve:.*\n`, "")
-		s.start()
 		undo()
-		if s.reload(); !s.resumes("eve", "away") {
-			t.Error("the session is lost")
-		}
-	})
+		s.reload()
+	}
+	if !s.resumes("eve", "kept") {
+		t.Error("the session is lost")
+	}
 }
 
-func TestAUserDeletedWithAnEditor(t *testing.T) {
-	eachSite(t, "3s", func(t *testing.T, s *site) {
-		s.absent("eve", "away")
-		s.absent("ada", "replaced")
-		connected := s.device("eve", "here", 0)
-		s.edit(`(eve|ada):.*\n`, "")
-		s.reload()
-		<-connected.Done()
-		s.passwd(password("ada"))
-		if s.reload(); s.resumes("ada", "replaced") {
-			t.Error("a new user has inherited a session")
-		}
-		s.awaitEnd("away")
-		s.awaitEnd("here")
-		if wills := s.wills(); len(wills) > 0 || s.collects("away") {
-			t.Errorf("published %v, or the session still collects", wills)
-		}
-		if !s.resumes("ada", "replaced") {
-			t.Error("the new user has lost its own session")
-		}
-	})
+func aDeletedUserLeavesNothing(t *testing.T, s *site) {
+	s.absent("eve", "away")
+	s.absent("ada", "other")
+	connected := s.device("eve", "here", 0)
+	s.passwd(auth.Change{User: "eve", Delete: true})
+	s.reload()
+	<-connected.Done()
+	s.awaitEnd("away")
+	s.awaitEnd("here")
+	if away, here, other := s.collects("away"), s.collects("here"), s.collects("other"); away || here || !other {
+		t.Errorf("away collects: %t, here: %t, other: %t; want only other", away, here, other)
+	}
+
+	s.passwd(password("eve"))
+	s.reload()
+	s.absent("eve", "second")
+	s.stop()
+	s.passwd(password("eve"), auth.Change{User: "eve", Delete: true}, password("eve"), password("ada"))
+	undo := s.edit(`ada:.*\n`, "")
+	s.start()
+	s.awaitEnd("second")
+	if s.resumes("eve", "second") {
+		t.Error("a user that was replaced while the broker was down has passed on its session")
+	}
+	undo()
+	if s.reload(); !s.resumes("ada", "other") {
+		t.Error("a new password, or a start without its line, has cost a session")
+	}
+	if wills := s.wills(); len(wills) > 0 {
+		t.Errorf("published %v", wills)
+	}
+}
+
+func aUserIsDeletedWithAnEditor(t *testing.T, s *site) {
+	s.absent("eve", "gone")
+	s.absent("ada", "replaced")
+	connected := s.device("eve", "present", 0)
+	s.edit(`(?m)^(eve|ada):.*\n`, "")
+	s.reload()
+	<-connected.Done()
+	s.passwd(password("ada"))
+	if s.reload(); s.resumes("ada", "replaced") {
+		t.Error("a new user has inherited a session")
+	}
+	for _, n := range s.nodes {
+		n.flags = append(n.flags, config.Flag{Name: "authentication-keep-missing", Value: "0"})
+	}
+	s.reload()
+	s.awaitEnd("gone")
+	s.awaitEnd("present")
+	if wills := s.wills(); len(wills) > 0 || s.collects("gone") {
+		t.Errorf("published %v, or the session still collects", wills)
+	}
+	if !s.resumes("ada", "replaced") {
+		t.Error("the new user has lost its own session")
+	}
 }

@@ -13,7 +13,15 @@ import (
 // reload log the same.
 func Warnings(c config.Config) fault.Faults {
 	p, _ := loadRules(c) // Check has reported the errors
-	return append(openListeners(c), doubtfulRules(c, p)...)
+	return slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, p))
+}
+
+// emptyFile returns a fault if the configuration file has no settings, because it was probably truncated.
+func emptyFile(c config.Config) fault.Faults {
+	if c.Source.EmptyFile == "" {
+		return nil
+	}
+	return fault.Faults{{Where: c.Source.EmptyFile, What: "the file has no settings", Hint: "restore it, or write `{}` for the defaults"}}
 }
 
 // openListeners returns a warning for each listener that other machines can reach, if it has no method and requires no
@@ -41,8 +49,11 @@ func doubtfulRules(c config.Config, p *acl.Policy) fault.Faults {
 	return p.Doubts(auth.InFile(c.Authentication.PasswordFile))
 }
 
-// warnOfOpenListeners logs the listeners that lack authentication.
+// warnOfOpenListeners logs the listeners that lack authentication, and a file that may have lost it.
 func (d *daemon) warnOfOpenListeners(c config.Config) {
+	for _, f := range emptyFile(c) {
+		d.log.Warn("the defaults apply", "err", f.String(), "hint", f.Hint)
+	}
 	for _, f := range openListeners(c) {
 		d.log.Warn("other machines may connect without authentication", "err", f.String(), "hint", f.Hint)
 	}
