@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // memory is a file with the messages that were processed, so that they are recognized after a restart. It is a list of
@@ -48,6 +49,8 @@ const (
 	recordBytes = 32
 	// slack is how much longer than twice its summary a file can be. It is then replaced by a new summary.
 	slack = 1 << 20
+	// maxMemory limits the size of the file. The limits of a history keep it below a third of this.
+	maxMemory = 256 << 20
 )
 
 func (r record) append(b []byte) []byte {
@@ -107,7 +110,7 @@ func (x *history) summarize() (b []byte) {
 
 // openMemory reads the file, which may not exist, and also adds its content to another history.
 func openMemory(name string, also *history) (*memory, error) {
-	b, err := os.ReadFile(name)
+	b, err := readable.File(name, maxMemory)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}

@@ -1,10 +1,13 @@
 package encryption
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // TestMemory recognizes the messages of a file, which stays short and may be damaged.
@@ -81,5 +84,18 @@ func TestSummaryKeepsTimes(t *testing.T) {
 		if err := m.Close(); err != nil {
 			t.Fatal(err)
 		}
+	}
+}
+
+func TestMemoryLimit(t *testing.T) {
+	if longest := 2*(maxSenders+maxBlocks+maxTopics*maxWriters)*recordBytes + slack; longest > maxMemory/3 {
+		t.Errorf("a file can have %d bytes, which is too close to the limit of %d", longest, maxMemory)
+	}
+	name := filepath.Join(t.TempDir(), "received")
+	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, maxMemory+1)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := openMemory(name, newHistory()); !errors.Is(err, readable.TooLarge(maxMemory)) {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }

@@ -3,10 +3,12 @@ package alert
 import (
 	"bytes"
 	"encoding/json"
+	"errors"
 	"os"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // state is the content of Options.File.
@@ -20,20 +22,25 @@ type state struct {
 	Deliveries []Delivery `json:"deliveries,omitempty"`
 }
 
+// maxState limits the size of the file. A larger one counts as damaged.
+const maxState = 512 << 20
+
 // load reads the state. It ignores a damaged file, because sending alerts twice is better than not at all.
 func (e *Engine) load() (waiting map[string][]Message, err error) {
 	if e.o.File == "" {
 		return nil, nil
 	}
-	b, err := os.ReadFile(e.o.File)
+	b, err := readable.File(e.o.File, maxState)
 	if os.IsNotExist(err) {
 		return nil, nil
 	}
-	if err != nil {
+	var s state
+	if err == nil {
+		err = json.Unmarshal(b, &s)
+	} else if !errors.Is(err, readable.TooLarge(maxState)) {
 		return nil, err
 	}
-	var s state
-	if err := json.Unmarshal(b, &s); err != nil {
+	if err != nil {
 		e.o.Logger.Error("the stored state of the alerts is damaged: alerts may be sent again, and silences are lost",
 			"file", e.o.File, "err", err)
 		return nil, nil

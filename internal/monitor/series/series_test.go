@@ -273,6 +273,18 @@ func TestACutEndIsLeftOut(t *testing.T) {
 	}
 }
 
+func TestLongJunkAtTheEndIsLeftOut(t *testing.T) {
+	dir := t.TempDir()
+	s := open(t, Options{Dir: dir})
+	must(t, s.Append([]probe.Result{run("a", day, 5)}))
+	const junk = 2 * maxRecord
+	must(t, os.Truncate(s.inbox.f.Name(), s.inbox.size+junk))
+	n := 0
+	if torn, err := readWAL(s.inbox.f.Name(), func(Series, uint32, row) { n++ }); n != 1 || torn != junk || err != nil {
+		t.Errorf("got %d results, %d other bytes, %v, want 1 and %d", n, torn, err, junk)
+	}
+}
+
 func TestOldDataIsPurged(t *testing.T) {
 	s := open(t, Options{Results: 5 * time.Hour, Failed: 10 * time.Hour, Minutes: 20 * time.Hour, Hours: 40 * time.Hour})
 	for i := range 48 {

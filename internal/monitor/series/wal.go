@@ -1,9 +1,11 @@
 package series
 
 import (
+	"bufio"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -81,25 +83,38 @@ func listWALs(dir string) (numbers []uint32, err error) {
 }
 
 // readWAL calls f for each result in a log. It stops at an incomplete record, which a power failure can leave, and
-// returns the number of remaining bytes.
+// returns the number of remaining bytes. Only records have a limit, because a log grows while checkpoints fail.
 func readWAL(path string, f func(of Series, hour uint32, w row)) (torn int64, err error) {
-	b, err := os.ReadFile(path)
+	file, err := os.Open(path)
 	if err != nil {
 		return 0, err
 	}
-	for len(b) >= headLength {
-		n := binary.BigEndian.Uint32(b)
-		if n > maxRecord || int(n) > len(b)-headLength {
+	defer file.Close() //nolint:errcheck // it was only read
+	info, err := file.Stat()
+	if err != nil {
+		return 0, err
+	}
+	in, left := bufio.NewReaderSize(file, 64<<10), info.Size()
+	var head [headLength]byte
+	for left >= headLength {
+		if _, err := io.ReadFull(in, head[:]); err != nil {
+			return 0, err
+		}
+		n := int64(binary.BigEndian.Uint32(head[:]))
+		if n > maxRecord || n > left-headLength {
 			break
 		}
-		body := b[headLength : headLength+n]
+		body := make([]byte, n) // f keeps it
+		if _, err := io.ReadFull(in, body); err != nil {
+			return 0, err
+		}
 		r := reader{b: body}
 		of, at := Series{r.text(), r.text()}, r.bytes(8)
-		if r.bad || crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(b[4:]) {
+		if r.bad || crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.BigEndian.Uint32(head[4:]) {
 			break
 		}
 		f(of, binary.BigEndian.Uint32(at), row{binary.BigEndian.Uint32(at[4:]), r.b})
-		b = b[headLength+n:]
+		left -= headLength + n
 	}
-	return int64(len(b)), nil
+	return left, nil
 }

@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // A login lets a browser in without a token of its own. `myelin ctl open` creates a code through the control socket
@@ -149,13 +150,14 @@ func (l *logins) sum(text []byte) ([]byte, error) {
 const (
 	keyBytes    = 32
 	recordBytes = sha256.Size + 8
+	maxLogins   = 64 << 20 // 1.6 million logouts within sessionTime; a larger file counts as damaged
 )
 
 // load reads the file. If it is missing or damaged, a new key ends all sessions. The caller holds mu.
 func (l *logins) load() error {
 	l.ended = map[signature]time.Time{}
 	if l.file != "" {
-		b, err := os.ReadFile(l.file)
+		b, err := readable.File(l.file, maxLogins)
 		if err == nil && len(b)%recordBytes == keyBytes {
 			l.key = b[:keyBytes]
 			for r := range slices.Chunk(b[keyBytes:], recordBytes) {
@@ -163,7 +165,7 @@ func (l *logins) load() error {
 			}
 			return nil
 		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, readable.TooLarge(maxLogins)) {
 			return err
 		}
 	}

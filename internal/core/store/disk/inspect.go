@@ -2,13 +2,15 @@ package disk
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // Pebble reads its logs up to the first incomplete record and treats that as the end, unless it finds a sign that more
@@ -130,7 +132,10 @@ func checkOptions(dir string, in FS, name string) error {
 		return fmt.Errorf("open %s: %w", name, err)
 	}
 	defer f.Close()
-	text, err := io.ReadAll(f)
+	text, err := readable.All(f, readable.MaxSmall)
+	if errors.Is(err, readable.TooLarge(readable.MaxSmall)) {
+		return &DamageError{File: name, Offset: -1, What: err.Error()}
+	}
 	if err != nil {
 		return fmt.Errorf("read %s: %w", name, err)
 	}

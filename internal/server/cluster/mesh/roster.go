@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // roster is what a node remembers besides the log. Raft stores only the IDs of members. With their addresses, any
@@ -45,11 +46,11 @@ func loadRoster(dir, name string) (*roster, error) {
 	r := &roster{path: filepath.Join(dir, "members.json")}
 	r.state.Name = name
 	var err error
-	if r.saved, err = os.ReadFile(r.path); err == nil {
+	if r.saved, err = readable.File(r.path, readable.MaxList); err == nil {
 		err = json.Unmarshal(r.saved, &r.state)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read %s: %w", r.path, err)
+		return nil, fmt.Errorf("read %s: %w", r.path, readable.Cause(err))
 	}
 	if r.state.Name != name {
 		return nil, fmt.Errorf("%s belongs to node %q, but this node is named %q", dir, r.state.Name, name)

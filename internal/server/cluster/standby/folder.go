@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
@@ -76,7 +77,7 @@ func (f *folder) load() error {
 		return err
 	}
 	s := &stamp{Format: format}
-	switch text, err := os.ReadFile(f.path(stampFile)); {
+	switch text, err := readable.File(f.path(stampFile), readable.MaxSmall); {
 	case covered == 0:
 	case errors.Is(err, fs.ErrNotExist):
 		s = newStamp(covered)
