@@ -230,7 +230,7 @@ func TestPubInput(t *testing.T) {
 	}
 	f(exitFailure, "read standard input: broken", iotest.ErrReader(errors.New("broken")), "-l")
 	f(exitFailure, "read standard input: broken", iotest.ErrReader(errors.New("broken")), "-s")
-	f(exitLimit, "a line of standard input is longer than", endless("x"), "-l")
+	f(exitLimit, "a line of standard input is longer than", endless(strings.Repeat("x", 64)), "-l")
 	f(exitOK, "", strings.NewReader(""), "-l")
 	f(exitOK, "", strings.NewReader(""), "-s")
 

@@ -86,7 +86,7 @@ func lineReader(r io.Reader) func() ([]byte, error) {
 		switch {
 		case errors.Is(err, readable.TooLarge(readable.MaxLine)):
 			return nil, withCode(exitLimit, fmt.Errorf("a line of standard input is longer than %d bytes", readable.MaxLine),
-				"send such messages with -f or -s")
+				"no MQTT message can be that large")
 		case err != nil && !errors.Is(err, io.EOF):
 			return nil, fmt.Errorf("read standard input: %w", err)
 		}

@@ -13,9 +13,9 @@ import (
 
 // Limits for kinds of input that several packages read, in bytes.
 const (
-	MaxSmall = 1 << 20  // secrets, keys and options
-	MaxLine  = 16 << 20 // a line of standard input that becomes a message
-	MaxList  = 32 << 20 // certificates and tokens
+	MaxSmall = 1 << 20   // secrets, keys and options
+	MaxLine  = 256 << 20 // a line of standard input that becomes a message: no MQTT packet holds more
+	MaxList  = 32 << 20  // certificates and tokens
 )
 
 // TooLarge is the error for an input above its limit. Its value is that limit in bytes.
@@ -74,20 +74,32 @@ func remaining(f *os.File) int64 {
 // Lines returns a function that reads the next line of up to most bytes, without its line feed. The last line need not
 // have one. After it, the error is io.EOF.
 func Lines(r io.Reader, most int) (next func() ([]byte, error)) {
+	return CheckedLines(r, most, func([][]byte, int) error { return nil })
+}
+
+// CheckedLines is Lines for a caller that can refuse a long line before its end. check gets the parts of the line so far
+// and their total size, after each part but the last.
+func CheckedLines(r io.Reader, most int, check func(parts [][]byte, size int) error) (next func() ([]byte, error)) {
 	b := bufio.NewReaderSize(r, 64<<10)
 	return func() ([]byte, error) {
-		var line []byte
-		for {
+		var parts [][]byte // joined only if all is well, because a growing slice needs several times the memory
+		for size := 0; ; {
 			part, err := b.ReadSlice('\n')
-			line = append(line, bytes.TrimSuffix(part, []byte("\n"))...)
-			switch {
-			case len(line) > most:
+			part = bytes.TrimSuffix(part, []byte("\n"))
+			switch size += len(part); {
+			case size > most:
 				return nil, TooLarge(most)
 			case errors.Is(err, bufio.ErrBufferFull):
-			case err == nil, errors.Is(err, io.EOF) && len(line) > 0:
-				return line, nil
-			default:
+				parts = append(parts, bytes.Clone(part))
+				if err := check(parts, size); err != nil {
+					return nil, err
+				}
+			case err != nil && (size == 0 || !errors.Is(err, io.EOF)):
 				return nil, err
+			case parts == nil:
+				return append([]byte(nil), part...), nil
+			default:
+				return bytes.Join(append(parts, part), nil), nil
 			}
 		}
 	}

@@ -73,3 +73,18 @@ func TestConnLimit(t *testing.T) {
 		t.Errorf("got %q, %v", b, err)
 	}
 }
+
+func TestLongLines(t *testing.T) {
+	for _, size := range []int{64<<10 - 1, 64 << 10, 64<<10 + 1, 200_000} {
+		want := strings.Repeat("0123456", size)[:size]
+		next := Lines(strings.NewReader(want+"\n"+want), size)
+		for range 2 {
+			if line, err := next(); err != nil || string(line) != want {
+				t.Errorf("%d bytes: got %d, %v", size, len(line), err)
+			}
+		}
+		if _, err := next(); !errors.Is(err, io.EOF) {
+			t.Errorf("%d bytes: got %v after the last line", size, err)
+		}
+	}
+}

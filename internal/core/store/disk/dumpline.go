@@ -1,7 +1,6 @@
 package disk
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -15,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -32,25 +32,21 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the cause.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// maxLine limits the length of a line. It is enough for the largest payload as text or in base64, but not if every byte
-// is escaped.
-const maxLine = 1 << 30
-
 // eachLine calls f for each line of a dump, with a pointer to the struct for its type. The dump may have a byte-order
 // mark, be encoded in UTF-16 with such a mark, and have empty lines and Windows line endings.
 func eachLine(dump io.Reader, f func(line any) error) error {
-	s := bufio.NewScanner(transform.NewReader(dump, unicode.BOMOverride(transform.Nop)))
-	s.Buffer(make([]byte, 64<<10), maxLine)
-	s.Split(func(data []byte, atEOF bool) (int, []byte, error) {
-		if len(data) > 1<<20 && bytes.IndexByte(data, '\n') < 0 && !bytes.HasPrefix(bytes.TrimSpace(data), []byte("{")) {
-			return 0, nil, bufio.ErrTooLong // another kind of file need not fill the memory
+	next := readable.CheckedLines(transform.NewReader(dump, unicode.BOMOverride(transform.Nop)), math.MaxInt, new(longLine).check)
+	for n := 1; ; n++ {
+		text, err := next()
+		switch {
+		case errors.Is(err, io.EOF):
+			return nil
+		case errors.Is(err, errLongLine):
+			return &LineError{n, err}
+		case err != nil:
+			return fmt.Errorf("read the dump: %w", err)
 		}
-		return bufio.ScanLines(data, atEOF)
-	})
-	n := 1
-	for ; s.Scan(); n++ {
-		text := bytes.TrimSpace(s.Bytes())
-		if len(text) == 0 {
+		if text = bytes.TrimSpace(text); len(text) == 0 {
 			continue
 		}
 		line, err := parseLine(text)
@@ -61,13 +57,6 @@ func eachLine(dump io.Reader, f func(line any) error) error {
 			return &LineError{n, err}
 		}
 	}
-	switch err := s.Err(); {
-	case errors.Is(err, bufio.ErrTooLong):
-		return &LineError{n, errors.New("it is too long for a line of a dump")}
-	case err != nil:
-		return fmt.Errorf("read the dump: %w", err)
-	}
-	return nil
 }
 
 func parseLine(text []byte) (line any, err error) {
