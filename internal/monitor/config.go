@@ -154,6 +154,9 @@ type Options struct {
 // Read parses a configuration. The error is a fault.Faults that lists all errors with their lines. What follows the
 // first YAML document has no effect.
 func Read(name string, text []byte, o Options) (*Config, error) {
+	if faults := foreign(name, text); faults != nil {
+		return nil, faults
+	}
 	root, faults := yamlfile.Parse(name, text, MaxFile)
 	if root == nil && faults == nil {
 		faults = fault.Faults{{Where: name, What: "the file is empty", Hint: "add a list `probes`"}}

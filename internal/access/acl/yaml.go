@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -80,6 +82,11 @@ type reader struct {
 // parseYAML parses a policy file.
 func parseYAML(name string, text []byte) (*Policy, fault.Faults) {
 	r := &reader{name: name, p: &Policy{Name: name}, users: map[string][]string{}, seen: map[string]int{}}
+	if root := yamlfile.Beginning(text); root != nil {
+		if faults := shape(name, root); len(faults) > 0 {
+			return nil, faults
+		}
+	}
 	root, faults := yamlfile.ParseFleet(name, text, maxFile>>20, "users")
 	r.faults = faults
 	if root != nil { // an empty policy denies everything
@@ -91,6 +98,29 @@ func parseYAML(name string, text []byte) (*Policy, fault.Faults) {
 	}
 	r.p.finish(r.users)
 	return r.p, nil
+}
+
+// shape returns faults in the structure of a policy, which may be only the beginning of a file.
+func shape(name string, root *yaml.Node) (faults fault.Faults) {
+	pairs := func(n *yaml.Node, what string) {
+		faults = append(faults, yamlfile.Pairs(name, n, what, func(_, _ *yaml.Node) {})...)
+	}
+	outer := yamlfile.Walk(name, root, setting.Keys(reflect.TypeFor[policyText]()), "", func(k setting.Key, _, val *yaml.Node) {
+		switch {
+		case len(val.Content) == 0:
+		case k.Name == "users":
+			pairs(val, "users")
+		case k.Name != "roles" && val.Kind == yaml.SequenceNode:
+			for _, item := range val.Content[:len(val.Content)-1] { // the last one may be incomplete
+				if item.Kind != yaml.MappingNode && item.Kind != yaml.AliasNode && !faults.Enough() {
+					pairs(item, "")
+				}
+			}
+		}
+	})
+	faults = append(outer, faults...)
+	faults.Sort()
+	return faults
 }
 
 func (r *reader) fault(n *yaml.Node, what, hint string) {
@@ -129,6 +159,10 @@ func isEmpty(n *yaml.Node) bool {
 }
 
 func (r *reader) policy(n *yaml.Node) {
+	if faults := shape(r.name, n); faults.Enough() { // before Fill copies millions of items
+		r.faults = append(r.faults, faults...)
+		return
+	}
 	var t policyText
 	r.faults = append(r.faults, r.filler.Fill(r.name, n, &t)...)
 	r.p.known = t.Roles

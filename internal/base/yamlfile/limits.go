@@ -37,19 +37,42 @@ func flatten(doc *yaml.Node, table string) *yaml.Node {
 	return &root
 }
 
-// values estimates the number of keys and values by the marks that introduce them, before any memory is allocated.
-func values(text []byte) (n int) {
+// values estimates the number of keys and values before any memory is allocated. marks counts the characters that
+// introduce one. nodes also counts the values that need no mark, and comments, which need as much memory.
+func values(text []byte) (marks, nodes int) {
+	var last, bracket byte // the latest mark, and the latest bracket
 	for i, c := range text {
 		switch c {
-		case ',', '[', '{':
-			n++
-		case '-', '?', ':':
-			if i+1 == len(text) || text[i+1] <= ' ' || text[i+1] >= 0x80 { // a space or any kind of line break
-				n++
+		case '[', '{':
+			bracket = c
+		case ']', '}':
+			bracket = c
+			continue
+		case '#':
+			if i > 0 && text[i-1] == ' ' {
+				nodes++
 			}
+			continue
+		case ',':
+			if bracket == '{' && last != ':' { // {a, b}
+				nodes++
+			}
+		case '-', '?', ':':
+			if i+1 < len(text) && text[i+1] > ' ' && text[i+1] < 0x80 { // neither a space nor any kind of line break
+				if c == ':' && i > 0 && (text[i-1] == '"' || text[i-1] == '\'') { // {"a":1}
+					nodes, last = nodes+1, c
+				}
+				continue
+			}
+			if c != '-' && last != ',' && last != '{' { // the key has no mark of its own
+				nodes++
+			}
+		default:
+			continue
 		}
+		marks, nodes, last = marks+1, nodes+1, c
 	}
-	return n
+	return marks, nodes
 }
 
 // weights remembers the weights of the nodes that have an anchor.

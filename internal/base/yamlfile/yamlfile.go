@@ -36,7 +36,7 @@ func parse(name string, text []byte, most, mostValues int, table string) (*yaml.
 	if e, ok := errors.AsType[*readable.Encoding](err); ok {
 		return nil, fault.Faults{{Where: name, Line: e.Line, What: e.Error(), Hint: e.Hint()}}
 	}
-	if values(text) > mostValues {
+	if marks, nodes := values(text); marks > mostValues || nodes > maxExpanded {
 		what := fmt.Sprintf("the file has more than %d values", mostValues)
 		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
 	}
@@ -55,7 +55,7 @@ func parse(name string, text []byte, most, mostValues int, table string) (*yaml.
 		return nil, faults
 	}
 	err = d.Decode(&second)
-	for err == nil && IsNull(second.Content[0]) { // a line `---` at the end of the file
+	for n := 0; err == nil && IsNull(second.Content[0]) && n < 1000; n++ { // a line `---` at the end of the file
 		second = yaml.Node{}
 		err = d.Decode(&second)
 	}
