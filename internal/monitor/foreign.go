@@ -19,7 +19,7 @@ func foreign(name string, text []byte) fault.Faults {
 		return nil
 	}
 	faults := yamlfile.Walk(name, root, setting.Keys(reflect.TypeFor[sections]()), "", func(setting.Key, *yaml.Node, *yaml.Node) {})
-	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return strings.Contains(f.What, "section ") }) // Read is more lenient there
+	faults = slices.DeleteFunc(faults, func(f fault.Fault) bool { return strings.Contains(f.What, "section ") }) // Read is lenient there
 	if len(faults) == 0 {
 		return nil
 	}

@@ -77,8 +77,8 @@ func Lines(r io.Reader, most int) (next func() ([]byte, error)) {
 	return CheckedLines(r, most, func([][]byte, int) error { return nil })
 }
 
-// CheckedLines is Lines for a caller that can refuse a long line before its end. check gets the parts of the line so far
-// and their total size, after each part but the last.
+// CheckedLines is Lines for a caller that can refuse a long line before its end. check gets the parts of the line
+// so far and their total size, after each part but the last.
 func CheckedLines(r io.Reader, most int, check func(parts [][]byte, size int) error) (next func() ([]byte, error)) {
 	b := bufio.NewReaderSize(r, 64<<10)
 	return func() ([]byte, error) {

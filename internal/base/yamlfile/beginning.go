@@ -10,7 +10,7 @@ import (
 )
 
 // Beginning returns the root of the first 64 KiB of a file that is larger than 1 MiB. With it a caller can refuse
-// another kind of file without the seconds that parsing all of it takes. The last value at each depth may be incomplete.
+// another kind of file without the seconds that parsing all of it takes. Its last values may be incomplete.
 // The result is nil if the file is small, or if its beginning is not a list or a mapping.
 func Beginning(file []byte) *yaml.Node {
 	if len(file) <= 1<<20 {
@@ -27,8 +27,8 @@ func Beginning(file []byte) *yaml.Node {
 	return nil
 }
 
-// closers returns the brackets that close the open ones in a text. Brackets in quotes or comments can make it wrong, and
-// then the text does not parse.
+// closers returns the brackets that close the open ones in a text. Brackets in quotes or comments can make it wrong.
+// Then the text does not parse.
 func closers(text []byte) (b []byte) {
 	for _, c := range text {
 		switch {

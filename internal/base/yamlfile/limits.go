@@ -14,6 +14,7 @@ import (
 const (
 	maxValues   = 1_000_000 // keys and values that are written in a file
 	maxExpanded = 3_000_000 // the same with every alias replaced, see weights.of
+	maxComments = 1_000_000 // at the ends of lines; the parser keeps each in memory
 )
 
 // Repeated returns a fault if n is too large to be read that many times, as defaults are for each item of a list.
@@ -38,7 +39,7 @@ func flatten(doc *yaml.Node, table string) *yaml.Node {
 }
 
 // values estimates the number of keys and values before any memory is allocated. marks counts the characters that
-// introduce one. nodes also counts the values that need no mark, and comments, which need as much memory.
+// introduce one. nodes also counts the values that need no mark.
 func values(text []byte) (marks, nodes int) {
 	var last, bracket byte // the latest mark, and the latest bracket
 	for i, c := range text {
@@ -47,11 +48,6 @@ func values(text []byte) (marks, nodes int) {
 			bracket = c
 		case ']', '}':
 			bracket = c
-			continue
-		case '#':
-			if i > 0 && text[i-1] == ' ' {
-				nodes++
-			}
 			continue
 		case ',':
 			if bracket == '{' && last != ':' { // {a, b}

@@ -40,6 +40,10 @@ func parse(name string, text []byte, most, mostValues int, table string) (*yaml.
 		what := fmt.Sprintf("the file has more than %d values", mostValues)
 		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
 	}
+	if bytes.Count(text, []byte(" #"))+bytes.Count(text, []byte("\t#")) > maxComments {
+		what := fmt.Sprintf("the file has more than %d comments", maxComments)
+		return nil, fault.Faults{{Where: name, What: what, Hint: "is it the right file?"}}
+	}
 	d := yaml.NewDecoder(bytes.NewReader(text))
 	var doc, second yaml.Node
 	if err := d.Decode(&doc); errors.Is(err, io.EOF) {

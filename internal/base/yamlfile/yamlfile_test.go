@@ -150,6 +150,7 @@ func TestLimits(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"a long list":     {list("a", maxValues), "f.yaml: the file has more than 1000000 values"},
 		"nested lists":    {strings.Repeat("- ", maxValues+1), "f.yaml: the file has more than 1000000 values"},
+		"many comments":   {strings.Repeat(" #\n", maxComments+1), "f.yaml: the file has more than 1000000 comments"},
 		"many aliases":    {"a: &a " + list("x", 2000) + "b: " + list("*a", 2000), expanded},
 		"fewer aliases":   {"a: &a " + list("x", 1000) + "b: " + list("*a", 1000), ""},
 		"nested aliases":  {doubling, expanded},
@@ -165,7 +166,7 @@ func TestLimits(t *testing.T) {
 
 func TestValuesAreCounted(t *testing.T) {
 	for text, want := range map[string]int{
-		"a:\nb:\n": 4, "a: [b]\nc: d": 5, "- {a: b, c: [d, e]}": 7, "{a, b, c, d: e}": 8, `{"a":1,"b":2}`: 4, "- a # b": 2, "- a/#": 1,
+		"a:\nb:\n": 4, "a: [b]\nc: d": 5, "- {a: b, c: [d, e]}": 7, "{a, b, c, d: e}": 8, `{"a":1,"b":2}`: 4,
 	} {
 		if _, got := values([]byte(text)); got != want {
 			t.Errorf("%q: got %d, want %d", text, got, want)

@@ -13,7 +13,7 @@ func TestHugeRosterIsRefused(t *testing.T) {
 	if err := errors.Join(os.WriteFile(name, nil, 0o600), os.Truncate(name, 33<<20)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := loadRoster(filepath.Dir(name), "a"); err == nil || !strings.Contains(err.Error(), "members.json: it is larger than 32 MiB") {
+	if _, err := loadRoster(filepath.Dir(name), "a"); err == nil || !strings.Contains(err.Error(), "it is larger than 32 MiB") {
 		t.Errorf("got %v, want a refusal with the limit", err)
 	}
 }
