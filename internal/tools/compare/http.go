@@ -39,7 +39,7 @@ func startHTTP(t Transport, secure *security, reading func([]byte)) (*httpServic
 	s := &httpService{transport: t, base: "http://" + ln.Addr().String(), ended: make(chan struct{})}
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /"+fmt.Sprintf(readingsOf, "{name}"), func(w http.ResponseWriter, r *http.Request) {
-		b, err := io.ReadAll(r.Body)
+		b, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 1<<20))
 		if err != nil {
 			http.Error(w, "the reading is incomplete", http.StatusBadRequest)
 			return
