@@ -130,14 +130,14 @@ func changeCommand(p Process, c *cobra.Command, change func(a *encryption.Author
 func refuseRevoked(a *encryption.Authority, device string) error {
 	if slices.ContainsFunc(a.Devices(), func(g encryption.Grantee) bool { return g.Name == device && len(g.Topics) == 0 }) {
 		return withHint(fmt.Errorf("%s was revoked, and every copy of its old file would get the key", device),
-			"give it a new file with --create, or name the public key of a file that you trust with --public-key")
+			"give it a new file with --create or --public-key, or add --again if nobody else has the old one")
 	}
 	return nil
 }
 
 func grantKeyCommand(p Process) *cobra.Command {
 	var public, create string
-	var small bool
+	var small, again bool
 	c := &cobra.Command{
 		Use: "grant FILTER DEVICE", Short: "Give a device the key of a filter", Args: wantArgs(2, 2),
 		Long: "Give a device the key of a filter, and publish it.\n" +
@@ -147,10 +147,11 @@ func grantKeyCommand(p Process) *cobra.Command {
 	}
 	c.Flags().StringVar(&public, "public-key", "", "`key` of a new device, from `myelin key device`")
 	c.Flags().StringVar(&create, "create", "", "`file` of a new device, to create here")
+	c.Flags().BoolVar(&again, "again", false, "trust the old file of a device that was revoked")
 	c.Flags().BoolVar(&small, "x25519", false, "with --create: a short key, for browsers, which does not resist quantum computers")
 	return changeCommand(p, c, func(a *encryption.Authority, args []string) error {
 		if create == "" {
-			if err := refuseRevoked(a, args[1]); err != nil && public == "" {
+			if err := refuseRevoked(a, args[1]); err != nil && public == "" && !again {
 				return err
 			}
 			return a.Grant(args[1], public, args[0])

@@ -136,7 +136,7 @@ test('encrypted payloads', async (t) => {
 
   await t.test('the page takes new keys', async () => {
     await key('revoke', 'heater')
-    await key('grant', 'home/#', 'heater')
+    await key('grant', 'home/#', 'heater', '--again')
     await pub('-t', 'home/kitchen', '-m', 'warm')
     await shows('warm')
   })
