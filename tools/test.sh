@@ -29,7 +29,7 @@ bulk='
 	TestFileFarGroup TestFileLargeCommit TestFileLogAsMessage TestFileTorn
 	TestManyDevices
 	TestCheckFindsBrokenReferences TestDumpDamagedTable TestFanOutSpace TestFlip TestIdleSpace TestInspectionChangesNothing
-	TestSegmentSize TestTorn'
+	TestLargestMessageFitsInALine TestLongLineIsRead TestSegmentSize TestTorn'
 # These packages play stories with processes that have realistic deadlines of a few seconds. They mostly wait.
 stories='examples/home test/incidents'
 # These packages start first, so that no processor is idle at the end.
