@@ -34,7 +34,7 @@ const (
 	UserDeleted
 )
 
-// user is the user of a session. It is the Proof of a client that has not connected since the start.
+// user is the user of a session. It also serves as Client.Proof for a will that was loaded from the store.
 type user struct{ name, id string }
 
 // userOf returns the user of a client. Its id is empty if it cannot be deleted.
@@ -63,8 +63,8 @@ func (b *Broker) stateOfUser(u user) UserState {
 	return UserExists
 }
 
-// checkUser is called when a connection ends. If its user is gone, so is its will. The caller calls usersChanged then,
-// once it has released the session.
+// checkUser drops the will of an ending connection if its user is gone. In that case the caller releases the session,
+// and then calls usersChanged.
 func (c *conn) checkUser(t *worker) (gone bool) {
 	s, b := c.s, c.b
 	if _, ok := t.opts.Authenticator.(UserKeeper); !ok || s.lastWill() == nil && s.expiry.Load() == 0 {
@@ -93,18 +93,18 @@ func (b *Broker) usersChanged() {
 
 const (
 	orphanPeriod  = 2 * time.Second // between two searches, while users are missing
-	orphanPause   = 20              // a search takes at most one part in this many of the time
-	orphansAtOnce = 64              // in a cluster, each waits for the log
+	orphanPause   = 20              // the pause after a search, as a multiple of its duration
+	orphansAtOnce = 64              // sessions that end in parallel; in a cluster, each waits for the log
 )
 
 // runOrphans ends the sessions of deleted users.
 func (b *Broker) runOrphans(ctx context.Context) {
 	for {
 		began := time.Now()
-		orphans, left := b.findOrphans()
+		orphans, missing := b.findOrphans()
 		pause := time.After(orphanPause * time.Since(began))
 		var again <-chan time.Time
-		if !b.disownAll(ctx, orphans) || left {
+		if !b.disownAll(ctx, orphans) || missing {
 			again = time.After(orphanPeriod)
 		}
 		select {
