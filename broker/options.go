@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -357,7 +358,7 @@ func (o *Options) setDefaults() {
 }
 
 // budget returns the memory that caches and buffers follow.
-func (o *Options) budget() store.Budget { return store.Budget(o.MaxMemory) }
+func (o *Options) budget() budget.Memory { return budget.Memory(o.MaxMemory) }
 
 // fit returns the limit for a buffer of all connections. A default shrinks with the budget.
 func (o *Options) fit(limit, byDefault int64) int64 {

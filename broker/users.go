@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -154,11 +155,11 @@ func (b *Broker) disownAll(ctx context.Context, orphans []orphan) bool {
 		var wg sync.WaitGroup
 		for _, o := range some {
 			wg.Go(func() {
-				if b.directory.disown(o) != nil {
+				err := b.directory.disown(o)
+				if err != nil {
 					failed.Store(true)
-				} else if o.deleted {
-					b.logDeleted(o.clientID, o.user)
 				}
+				b.logDisowned(o, err)
 			})
 		}
 		wg.Wait()
@@ -168,4 +169,16 @@ func (b *Broker) disownAll(ctx context.Context, orphans []orphan) bool {
 
 func (b *Broker) logDeleted(clientID string, u user) {
 	b.log.Info("session ended, because its user was deleted", "client", clientID, "user", u.name)
+}
+
+// logDisowned logs the result of directory.disown. A client that is still connected is no fault: it is being
+// disconnected.
+func (b *Broker) logDisowned(o orphan, err error) {
+	switch {
+	case err == nil && o.deleted:
+		b.logDeleted(o.clientID, o.user)
+	case err == nil, b.isClosed(), errors.Is(err, ErrConnected), errors.Is(err, ErrNoSession):
+	default:
+		b.log.Warn("cannot end the session of a user who is gone; trying again", "client", o.clientID, "user", o.user.name, "error", err)
+	}
 }

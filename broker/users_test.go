@@ -43,3 +43,30 @@ func TestANewUserIsFasterThanTheSearch(t *testing.T) {
 		t.Error("the new user has lost its own session")
 	}
 }
+
+// TestAUserIsDeletedWhileTheDiskIsFull also checks that the session does not return after a restart.
+func TestAUserIsDeletedWhileTheDiskIsFull(t *testing.T) {
+	t.Parallel()
+	g := new(generations)
+	o := Options{Authenticator: g}
+	r, fs := startSmallDisk(t, o)
+	ada := packet.Connect{ClientID: "phone", HasUsername: true, Username: "ada", SessionExpiry: 3600}
+	p, _ := r.connect(ada)
+	p.subscribe("a", 1)
+	p.send(&packet.Disconnect{})
+	p.closed()
+	r.client("p").publishAcked(message("a", "private", 1, 1))
+	fs.SetFree(1 << 20)
+	r.waitForStore("full")
+
+	g.now.Add(1)
+	r.RevalidateClients()
+	eventually(t, "the session has ended", func() bool { _, ok := r.Session("phone"); return !ok })
+	r.Close()
+	g.now.Add(-1) // the broker must not depend on a second search
+	fs.SetFree(32 << 20)
+	o.DataDir, o.dataFS, o.SysInterval = "data", fs, -1
+	if _, a := start(t, o).connect(ada); a.SessionPresent {
+		t.Error("the session has returned")
+	}
+}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/monitor/remote"
@@ -357,7 +358,7 @@ func (m *Monitor) report(all []probe.Result, here bool) {
 	m.mu.Lock()
 	m.tallies.add(all, m.jobs, here)
 	m.mu.Unlock()
-	if m.history.Pending() > maxPending {
+	if int64(m.history.Pending()) > budget.OfProgram().Share(maxPending) {
 		notify(m.full)
 	}
 	m.reporting.Lock()

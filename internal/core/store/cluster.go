@@ -4,6 +4,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -126,7 +127,7 @@ type Reader struct {
 // Node is the broker's side of a Cluster. The functions are called without locks, and must not block.
 type Node struct {
 	Rules  Rules
-	Memory Budget
+	Memory budget.Memory
 	// Now returns the broker's time in Unix nanoseconds.
 	Now        func() int64
 	Deliver    func([]Arrival)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/wire"
 	"github.com/myelin-mqtt/myelin/internal/wire/dissect"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -21,7 +22,7 @@ import (
 // Limits of a tap. Packets beyond them are counted and not shown, so that a slow viewer costs the broker nothing.
 const (
 	maxWaiting      = 8192     // packets
-	maxWaitingBytes = 16 << 20 // bytes of them
+	maxWaitingBytes = 16 << 20 // bytes of them; fewer on a small machine
 )
 
 // MaxRate is the highest number of packets that a Tap shows in a second.
@@ -58,6 +59,7 @@ type Tap struct {
 	choice Choice
 	queue  chan item
 	bytes  atomic.Int64 // in queue
+	most   int64        // for bytes
 
 	mu    sync.Mutex // guards the fields below; may be locked while the broker holds the lock of a session
 	conns map[broker.TapConnection]*connection
@@ -86,7 +88,11 @@ type item struct {
 
 // New returns a Tap for at most rate packets a second. Pass its method Observe to Broker.Tap, and then call Run.
 func New(c Choice, rate int) *Tap {
-	return &Tap{choice: c, limit: Limiter{Rate: rate}, queue: make(chan item, maxWaiting), conns: map[broker.TapConnection]*connection{}}
+	memory := budget.OfProgram()
+	return &Tap{
+		choice: c, limit: Limiter{Rate: rate}, conns: map[broker.TapConnection]*connection{},
+		queue: make(chan item, memory.Share(maxWaiting)), most: memory.Share(maxWaitingBytes),
+	}
 }
 
 // Observe processes an event from Broker.Tap.
@@ -168,7 +174,7 @@ func withConnectFields(who broker.Client, b []byte) broker.Client {
 
 // put queues an item. If there is no room, it counts the item and returns false. mu is held.
 func (t *Tap) put(x item) bool {
-	if t.bytes.Load() > maxWaitingBytes || len(t.queue) == cap(t.queue) {
+	if t.bytes.Load() > t.most || len(t.queue) == cap(t.queue) {
 		t.limit.missed++
 		return false
 	}

@@ -3,6 +3,7 @@ package tap
 import (
 	"bytes"
 	"context"
+	"runtime/debug"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -143,4 +144,17 @@ func TestRate(t *testing.T) {
 			t.Errorf("%d packets are shown and %d missed, want 6 and 14", shown, missed)
 		}
 	})
+}
+
+// TestSmallMachine checks that a viewer that does not read holds a part of the program's memory limit.
+func TestSmallMachine(t *testing.T) {
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
+	x := New(Choice{}, MaxRate)
+	head := packet.AppendMessage(nil, &packet.Message{Topic: "a", Payload: make([]byte, 60_000)}, packet.V5, packet.PublishOpts{})
+	for range 200 {
+		x.Observe(&broker.TapEvent{Client: broker.Client{ID: "c", Version: packet.V5}, Head: head})
+	}
+	if n := x.bytes.Load(); n < 1<<20 || n > 3<<20 || x.limit.missed == 0 {
+		t.Errorf("%d bytes wait, and %d packets are counted as missed", n, x.limit.missed)
+	}
 }

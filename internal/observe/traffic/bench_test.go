@@ -8,7 +8,7 @@ import (
 
 // BenchmarkPicture draws a fleet of a hundred thousand clients.
 func BenchmarkPicture(b *testing.B) {
-	c, now := New(start), start.Add(time.Second)
+	c, now := New(start, MaxBytes), start.Add(time.Second)
 	for i := range 100_000 {
 		topic := fmt.Sprintf("chargers/%05d/1/%s", i, []string{"state", "meter"}[i%2])
 		c.Add(now, &Event{Weight: 1, Client: fmt.Sprintf("cp-%05d", i), Topic: topic})
@@ -21,7 +21,7 @@ func BenchmarkPicture(b *testing.B) {
 
 // BenchmarkAdd adds messages of a fleet that does not fit.
 func BenchmarkAdd(b *testing.B) {
-	c := New(start)
+	c := New(start, MaxBytes)
 	var all []*Event
 	for i := range 100_000 {
 		all = append(all, published(fmt.Sprintf("cp-%05d", i), fmt.Sprintf("chargers/%05d/1/state", i), `{"power":7.4}`))

@@ -7,14 +7,13 @@ const MaxValue = 1 << 10
 
 // Limits of a Collector.
 const (
-	maxNodes   = 10_000   // levels of topics
-	maxBytes   = 16 << 20 // of the names and values of topics
-	maxDepth   = 32       // levels of a topic that have nodes
-	maxFlows   = 8192     // pairs of a client and a topic, for each direction
-	maxGroups  = 1024     // pairs of groups, for each direction
-	maxLines   = 256      // numbers that are followed
-	maxPoints  = 1024     // of a line
-	maxFilters = 32       // of topics whose numbers are followed
+	maxNodes   = 10_000 // levels of topics
+	maxDepth   = 32     // levels of a topic that have nodes
+	maxFlows   = 8192   // pairs of a client and a topic, for each direction
+	maxGroups  = 1024   // pairs of groups, for each direction
+	maxLines   = 256    // numbers that are followed
+	maxPoints  = 1024   // of a line
+	maxFilters = 32     // of topics whose numbers are followed
 
 	maxPublishers    = 10_000 // clients whose pauses are followed
 	maxPublisherName = 256    // bytes
@@ -52,10 +51,13 @@ type Collector struct {
 	lines
 }
 
-// New returns an empty Collector.
-func New(now time.Time) *Collector {
+// MaxBytes is the size of the names and values of topics that a Collector keeps on a large machine.
+const MaxBytes = 16 << 20
+
+// New returns an empty Collector that keeps at most maxBytes of the names and values of topics.
+func New(now time.Time, maxBytes int) *Collector {
 	c := &Collector{since: now, seed: 1, publishers: map[string]*reports{}}
-	c.tree.root = &node{}
+	c.tree = tree{root: &node{}, maxBytes: maxBytes}
 	c.published, c.delivered = newFlows(), newFlows()
 	return c
 }

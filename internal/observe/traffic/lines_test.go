@@ -67,7 +67,7 @@ func FuzzNumbers(f *testing.F) {
 // TestFollow checks that numbers are collected only on request, and that the extremes are kept when there are too many
 // points.
 func TestFollow(t *testing.T) {
-	c, now := New(start), start
+	c, now := New(start, MaxBytes), start
 	c.Add(now, published("p", "a/x", `{"t":1}`))
 	if all, ok := c.Follow(now, "a/+", "t"); !ok || len(all) != 0 {
 		t.Fatalf("%+v", all)

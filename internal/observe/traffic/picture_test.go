@@ -43,7 +43,7 @@ func names(p *Picture, c Column) string {
 
 // TestHome: a few clients each have a row, and topics are grouped by their siblings.
 func TestHome(t *testing.T) {
-	c := New(start)
+	c := New(start, MaxBytes)
 	now := start.Add(time.Second)
 	add := func(client, topic string, n int) {
 		c.Add(now, &Event{Weight: n, Client: client, Topic: topic})
@@ -85,7 +85,7 @@ func TestHome(t *testing.T) {
 
 // TestFleet: a hundred thousand clients have one row, and one that loses messages has its own.
 func TestFleet(t *testing.T) {
-	c := New(start)
+	c := New(start, MaxBytes)
 	now := start.Add(30 * time.Second)
 	const n = 50_000
 	for i := range n {

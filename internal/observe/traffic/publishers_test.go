@@ -9,7 +9,7 @@ import (
 )
 
 func TestPublishers(t *testing.T) {
-	c := New(start)
+	c := New(start, MaxBytes)
 	c.Add(start, published("once", "t", ""))
 	var heard time.Time
 	for i := range 9 { // three messages each minute
@@ -29,7 +29,7 @@ func TestPublishers(t *testing.T) {
 }
 
 func TestPublishersAreBounded(t *testing.T) {
-	c, long := New(start), strings.Repeat("x", maxPublisherName+1)
+	c, long := New(start, MaxBytes), strings.Repeat("x", maxPublisherName+1)
 	if c.Add(start, published(long, "t", "")); len(c.publishers) != 0 {
 		t.Error("a long name is kept")
 	}

@@ -17,7 +17,7 @@ func published(client, topic, payload string) *Event {
 
 // TestTopics checks counts, rates and last values at each level.
 func TestTopics(t *testing.T) {
-	c := New(start)
+	c := New(start, MaxBytes)
 	for i := range 30 {
 		c.Add(start.Add(time.Duration(i)*time.Second), published("p", "home/kitchen/temperature", fmt.Sprint(i)))
 	}
@@ -58,7 +58,7 @@ func TestTopics(t *testing.T) {
 
 // TestWatchedLevelsHavePrecedence checks that a level that is looked at gets its topics even if there is no room.
 func TestWatchedLevelsHavePrecedence(t *testing.T) {
-	c, now := New(start), start
+	c, now := New(start, MaxBytes), start
 	for i := range 2 * maxNodes {
 		c.Add(now, published("p", fmt.Sprintf("fleet/%d", i), "x"))
 	}
@@ -84,7 +84,7 @@ func TestWatchedLevelsHavePrecedence(t *testing.T) {
 func TestBounds(t *testing.T) {
 	for seed := range uint64(3) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		c, now := New(start), start
+		c, now := New(start, MaxBytes), start
 		word := func() string {
 			switch r.IntN(20) {
 			case 0:
@@ -134,7 +134,7 @@ func TestBounds(t *testing.T) {
 				t.Fatalf("node %.40q: index %d at %d, %v below %v", n.name, n.index, i, below, n.total)
 			}
 		}
-		if bytes != c.bytes || bytes > maxBytes+MaxValue {
+		if bytes != c.bytes || bytes > MaxBytes+MaxValue {
 			t.Errorf("%d bytes, counted %d", bytes, c.bytes)
 		}
 		column := Column(seed)

@@ -9,9 +9,10 @@ import (
 
 // tree has the levels of topics. Each node counts the messages of all topics below it, also of those that have no node.
 type tree struct {
-	root  *node
-	nodes []*node // without root, in any order
-	bytes int     // of their names and values
+	root     *node
+	nodes    []*node // without root, in any order
+	bytes    int     // of their names and values
+	maxBytes int
 }
 
 type node struct {
@@ -97,7 +98,7 @@ func cut(b []byte) []byte {
 
 // grow adds the level topic[begin:end] below a node, or returns nil if there is no room.
 func (c *Collector) grow(now time.Time, below *node, topic string, begin, end int) *node {
-	for len(c.nodes) >= maxNodes || c.bytes+end > maxBytes {
+	for len(c.nodes) >= maxNodes || c.bytes+end > c.maxBytes {
 		if !c.makeRoom(now, now.Sub(below.watched) < watchedFor) {
 			return nil
 		}

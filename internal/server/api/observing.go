@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -36,6 +37,8 @@ type observation struct {
 	filters atomic.Pointer[[]string] // topics whose payloads are needed
 	stop    chan struct{}
 
+	maxWaiting int64
+
 	mu      sync.Mutex // guards the fields below
 	traffic *traffic.Collector
 	asked   time.Time
@@ -46,7 +49,7 @@ func (o *observing) collected(f func(now time.Time, c *traffic.Collector)) Sampl
 	now := time.Now()
 	x := o.begin(now)
 	if x == nil { // the server ends
-		f(now, traffic.New(now))
+		f(now, traffic.New(now, 0))
 		return Sample{now.UTC().Truncate(time.Second), 1}
 	}
 	x.mu.Lock()
@@ -69,7 +72,11 @@ func (o *observing) begin(now time.Time) *observation {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.now == nil && !o.closed {
-		x := &observation{events: make(chan traffic.Event, 8192), stop: make(chan struct{}), traffic: traffic.New(now), asked: now}
+		memory := budget.OfProgram()
+		x := &observation{
+			events: make(chan traffic.Event, memory.Share(8192)), maxWaiting: memory.Share(maxWaitingBytes), stop: make(chan struct{}),
+			traffic: traffic.New(now, int(memory.Share(traffic.MaxBytes))), asked: now,
+		}
 		o.now = x
 		stop := o.broker.Observe(x.observe)
 		o.run.Go(func() {
@@ -155,7 +162,7 @@ func (x *observation) observe(o broker.Observation) {
 	if e.Weight == 0 && most == traffic.MaxValue {
 		return
 	}
-	if x.waiting.Load() >= maxWaitingBytes {
+	if x.waiting.Load() >= x.maxWaiting {
 		x.samples[kind].Halve() // the collector is too slow
 		return
 	}

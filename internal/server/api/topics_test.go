@@ -156,7 +156,8 @@ func TestNobodyWatches(t *testing.T) {
 
 // TestWaitingTrafficIsLimited checks that large payloads do not fill the memory while the collector is busy.
 func TestWaitingTrafficIsLimited(t *testing.T) {
-	x := observation{events: make(chan traffic.Event, 8192), traffic: traffic.New(time.Now())}
+	x := observation{events: make(chan traffic.Event, 8192), traffic: traffic.New(time.Now(), traffic.MaxBytes)}
+	x.maxWaiting = maxWaitingBytes
 	x.filters.Store(&[]string{"t"})
 	m, err := packet.NewPublish(&packet.Message{Topic: "t", Payload: make([]byte, traffic.MaxJSON)}, 0)
 	if err != nil {

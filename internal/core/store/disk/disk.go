@@ -19,6 +19,7 @@ import (
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 	"github.com/myelin-mqtt/myelin/internal/core/ids"
@@ -62,7 +63,7 @@ type Options struct {
 	// NoRetain turns off retained messages.
 	NoRetain bool
 	// Memory reduces the caches of the engine, and the defaults of CacheBytes and MemTableBytes.
-	Memory store.Budget
+	Memory budget.Memory
 	// CacheBytes limits the stored messages that are also kept in memory. 0 means 16 MiB.
 	CacheBytes int64
 	// MinFreeBytes is the free space below which the disk counts as full. Messages that must be stored are then

@@ -64,7 +64,7 @@ func eachRow(db pebble.Reader, from []byte, f func(key, value []byte) error) err
 
 // load reads the state from the database. Rows without a head are left from a copy that was interrupted.
 func (e *Engine) load() error {
-	l := loader{state: newState(e.net.LogID(), e.net.Name())}
+	l := loader{state: newState(e.net.LogID(), e.net.Name(), e.o.Memory)}
 	_, head, err := e.db.Get(key(keyHead, ""))
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):

@@ -86,7 +86,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
 	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
-	e.writer.format = e.writtenFormat
+	e.writer.format, e.writer.memory = e.writtenFormat, e.o.Memory
 	if err := e.openDatabase(); err != nil {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
 	}

@@ -88,7 +88,7 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 		return nil, false
 	}
 	if st := e.state.Load(); st != f.state {
-		f.state, f.matches = st, route.NewCache(st.listeners, 0)
+		f.state, f.matches = st, route.NewCache(st.listeners, int(e.o.Memory.Share(route.CacheSlots)))
 	}
 	f.to = f.to[:0]
 	for _, sub := range f.matches.Find(m.Topic()).Subs {
@@ -102,7 +102,7 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 		if d := &f.to[i]; d.node == f.state.self {
 			members = d.members
 		} else {
-			e.forwarding.post(f.state.self, d, m)
+			e.forwarding.post(f.state.self, d, m, int(e.o.Memory.Share(maxOutbox)))
 		}
 	}
 	return members, true
@@ -130,7 +130,7 @@ func (f *forwarder) pickMember(g *group, m *packet.Publish, publisher string) bo
 	return true
 }
 
-func (f *forwarding) post(self string, d *destination, m *packet.Publish) {
+func (f *forwarding) post(self string, d *destination, m *packet.Publish, maxBytes int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	box := f.outboxes[d.node]
@@ -138,7 +138,7 @@ func (f *forwarding) post(self string, d *destination, m *packet.Publish) {
 		box = &outbox{posted: progress{stream: rand.Uint64()}}
 		put(&f.outboxes, d.node, box)
 	}
-	if box.bytes >= maxOutbox {
+	if box.bytes >= maxBytes {
 		box.dropped++
 		return
 	}

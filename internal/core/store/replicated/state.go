@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -102,7 +103,7 @@ type drop struct {
 	why      store.Reason
 }
 
-func newState(logID, self string) *state {
+func newState(logID, self string, memory budget.Memory) *state {
 	st := &state{
 		logID: logID, format: oldestFormat, self: self, now: firstTime,
 		sessions: map[string]*session{}, groups: map[string]*group{}, retained: map[string]*message{}, byEpoch: map[uint64]*session{},
@@ -110,7 +111,7 @@ func newState(logID, self string) *state {
 		largest:     ranking{rankOf: func(s *session) *rank { return &s.size }},
 		subscribers: route.NewTable[*subscriber](), listeners: route.NewTable[*listener](), unsaved: newUnsaved(),
 	}
-	st.matches = route.NewCache(st.subscribers, 0)
+	st.matches = route.NewCache(st.subscribers, int(memory.Share(route.CacheSlots)))
 	return st
 }
 

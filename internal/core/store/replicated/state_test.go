@@ -41,7 +41,7 @@ type replica struct {
 	rows map[string]string
 }
 
-func newReplica(name string) *replica { return &replica{newState("log", name), map[string]string{}} }
+func newReplica(name string) *replica { return &replica{newState("log", name, 0), map[string]string{}} }
 
 // next returns the header of a node's next block.
 func (r *replica) next(node string, later int64) header {
@@ -68,7 +68,7 @@ func (r *replica) save() {
 func (r *replica) restart(t *testing.T) {
 	t.Helper()
 	r.save()
-	l := loader{state: newState("log", r.self)}
+	l := loader{state: newState("log", r.self, 0)}
 	for _, key := range sortedKeys(r.rows) {
 		if err := l.row([]byte(key), []byte(r.rows[key])); err != nil {
 			t.Fatalf("row %q: %v", key, err)

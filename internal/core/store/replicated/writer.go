@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -40,6 +41,7 @@ var (
 type writer struct {
 	wake   chan struct{} // buffered, for one wake-up
 	format func() uint8  // is called with the lock, so that it covers all records that were added
+	memory budget.Memory
 
 	mu          sync.Mutex
 	incarnation uint64
@@ -92,7 +94,7 @@ func (w *writer) add(r record, c store.Completer, token uint64) error {
 }
 
 func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
-	if r.kind == kindPublish && w.bytes > maxWaiting {
+	if r.kind == kindPublish && int64(w.bytes) > w.memory.Share(maxWaiting) {
 		return errLogTooSlow
 	}
 	w.record = r // r itself would move to the heap
