@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -18,35 +19,48 @@ func (c *conn) onAck(t *worker, typ packet.Type, b []byte, hdr int) error {
 	if typ == packet.PUBREL {
 		return c.onPubrel(t, id)
 	}
-	s := c.s
-	s.mu.Lock()
-	r := s.out.Acked(typ, id, code)
-	waits := r.Done && (s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil ||
-		s.store != nil && (s.storeHasMore || s.storeReady.Load()))
-	if r.Done && s.member {
-		s.updateLoad()
+	if t.acks = append(t.acks, sess.Ack{Type: typ, Code: code, ID: id}); len(t.acks) == maxAcks || t.taps != nil {
+		c.takeAcks(t)
 	}
-	held := false
-	if s.store != nil && r.Slot.Flags&qos.Durable != 0 {
-		switch {
-		case r.Done:
-			s.store.Ack(r.Slot.LSN)
-		case r.Recorded && !s.store.RecordPubrec(id, &qos2Recorder{t.b, s, s.io}, uint64(id)|pubrecToken):
-			s.out.Send.Hold(id, qos.Recorded)
-			held = true
+	return nil
+}
+
+// takeAcks handles the acknowledgements of the batch, and sends the messages that have waited for them.
+func (c *conn) takeAcks(t *worker) {
+	s, done := c.s, false
+	s.mu.Lock()
+	for _, a := range t.acks {
+		r := s.out.Acked(a.Type, a.ID, a.Code)
+		done = done || r.Done
+		if s.store != nil && r.Slot.Flags&qos.Durable != 0 {
+			switch {
+			case r.Done:
+				t.finished = append(t.finished, r.Slot.LSN)
+			case r.Recorded && !s.store.RecordPubrec(a.ID, &qos2Recorder{t.b, s, s.io}, uint64(a.ID)|pubrecToken):
+				s.out.Send.Hold(a.ID, qos.Recorded)
+				continue
+			}
+		}
+		if r.Send != 0 {
+			t.answerAck(r.Send, c.ver, a.ID, r.Code)
 		}
 	}
-	s.mu.Unlock()
-	if r.Send != 0 && !held {
-		t.answerAck(r.Send, c.ver, id, r.Code)
+	if len(t.finished) > 0 {
+		s.store.Ack(t.finished...)
 	}
+	t.acks, t.finished = t.acks[:0], t.finished[:0]
+	waits := done && (s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil ||
+		s.store != nil && (s.storeHasMore || s.storeReady.Load()))
+	if done && s.member {
+		s.updateLoad()
+	}
+	s.mu.Unlock()
 	if waits {
 		t.pump(s)
 	}
-	if r.Done && c.retainedJobs != nil {
+	if done && c.retainedJobs != nil {
 		c.continueRetained(t)
 	}
-	return nil
 }
 
 // onPubrel finishes receiving a QoS 2 message [MQTT-4.3.3-11].

@@ -177,7 +177,7 @@ func TestSizes(t *testing.T) {
 		{"session", unsafe.Sizeof(session{}), 96},
 		{"active", unsafe.Sizeof(liveState{}), 240},
 		{"subscription", unsafe.Sizeof(subscription{}), 16},
-		{"qos.Slot", unsafe.Sizeof(qos.Slot{}), 40},
+		{"qos.Slot", unsafe.Sizeof(qos.Slot{}), 48},
 		{"packet.Publish", unsafe.Sizeof(packet.Publish{}), 80},
 	} {
 		if x.got > x.most {

@@ -181,16 +181,13 @@ func (b *Broker) deliverArrivals(all []store.Arrival) {
 	defer b.giveBack(t)
 	for i := range all {
 		a := &all[i]
-		t.deliverArrival(a, &publication{msg: a.Msg, kept: a.Msg, entry: t.find(a.Msg.Topic())})
+		t.deliverArrival(a, &publication{msg: a.Msg, copies: copies{kept: a.Msg}, entry: t.find(a.Msg.Topic())})
 	}
 }
 
 func (t *worker) deliverArrival(a *store.Arrival, m *publication) {
 	if len(m.entry.Subs)+len(a.Members)+len(a.Direct) == 0 {
 		return
-	}
-	if m.kept == nil && len(m.msg.Payload()) >= refPayloadSize && len(m.entry.Subs) > 1 {
-		m.kept = t.keepMessage(m.msg)
 	}
 	expiry, _ := m.msg.Expiry()
 	t.beginMessage(m.msg, expiry)
@@ -205,7 +202,7 @@ func (t *worker) deliverArrival(a *store.Arrival, m *publication) {
 	}
 	for _, x := range a.Direct {
 		if k, ok := x.To.(*storeSink); ok {
-			t.deliverWith(k.s, m.msg, &sendOptions{subIDs: x.SubIDs, subID: x.SubID, flags: x.Flags, kept: m.kept}, x.Tail)
+			t.deliverWith(k.s, m.msg, &sendOptions{subIDs: x.SubIDs, subID: x.SubID, flags: x.Flags, copies: m.copies}, x.Tail)
 		}
 	}
 	for _, x := range a.Members {

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -122,7 +123,14 @@ func (h *handler) Open(_ *transport.Turn, io *transport.Conn) {
 func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used int, err error) {
 	c, t := tc.Data.(*conn), tt.Local.(*worker)
 	t.begin(tt)
-	defer t.finish(c)
+	used, err = c.handleInput(t, in)
+	err = cmp.Or(c.endBatch(t), err)
+	t.finish(c)
+	return used, err
+}
+
+// handleInput is Feed, except that it may leave a batch.
+func (c *conn) handleInput(t *worker, in []byte) (used int, err error) {
 	if c.flags&flagDiscarding != 0 {
 		if used, err = c.discard(t, in); err != nil || c.flags&flagDiscarding != 0 {
 			return used, err
@@ -147,6 +155,11 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 			skip, n, hdr, err = packet.FrameLenient(in[used:], limit)
 			used += skip
 		}
+		if err != nil || n == 0 || !t.joinsBatch(packet.FrameType(in[used:])) {
+			if err := c.endBatch(t); err != nil {
+				return used, err
+			}
+		}
 		if err != nil {
 			if !c.mayDiscard(err, in[used:]) {
 				c.tapUnreadable(t, in[used:], err)
@@ -169,6 +182,7 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 			c.releaseLargePacket(t)
 		}
 		b := in[used : used+n : used+n]
+		t.publishFollows = used+n < len(in) && packet.FrameType(in[used+n:]) == packet.PUBLISH
 		c.tapReceived(t, b, hdr)
 		if !t.opts.metered || c.state != stOnline {
 			err = c.handlePacket(t, b, hdr)
@@ -186,8 +200,8 @@ func (h *handler) Feed(tt *transport.Turn, tc *transport.Conn, in []byte) (used 
 		t.counts.in[packet.FrameType(in[used:])]++
 		used += n
 		if err == nil && t.work > maxWorkPerFeed {
-			if err = c.pauseIfCongested(t); err == nil {
-				err = transport.ErrYield
+			if err = c.endBatch(t); err == nil {
+				err = cmp.Or(c.pauseIfCongested(t), transport.ErrYield)
 			}
 		}
 		if err != nil {
@@ -289,6 +303,7 @@ func (c *conn) onPingreq(t *worker, b []byte, hdr int) error {
 	if len(b) != hdr {
 		return c.fail(t, packet.MalformedPacket, "PINGREQ with a body")
 	}
+	c.s.rest()
 	return c.b.shape.answerPing(t, c)
 }
 
@@ -330,6 +345,9 @@ func (c *conn) endConnection(t *worker, code packet.Reason, text string) error {
 
 // disconnect ends the connection, with a DISCONNECT to an MQTT 5 client.
 func (c *conn) disconnect(t *worker, code packet.Reason, text string) error {
+	if err := c.endBatch(t); err != nil {
+		return err
+	}
 	if c.ver >= packet.V5 {
 		d := packet.Disconnect{Code: code, ServerReference: c.b.serverReference(code)}
 		if c.flags&flagNoProblemInfo == 0 {

@@ -105,16 +105,6 @@ func (t *worker) countDelayed(s *session, m *packet.Publish) {
 	l.key, l.n, l.sum = k, l.n+1, l.sum+sec
 }
 
-// keepMessage returns a copy of p that outlives the turn, with the time of arrival.
-func (t *worker) keepMessage(p *packet.Publish) *packet.Publish {
-	k := p.Keep(t.now)
-	k.Nano = t.nowFraction()
-	return k
-}
-
-// nowFraction returns the nanoseconds of the current second, as Publish.Nano has them: never 0.
-func (t *worker) nowFraction() uint32 { return uint32(max(1, t.nowNano%1e9)) }
-
 // Flushing implements transport.Handler. It adds the turn's counters to the broker's.
 func (h *handler) Flushing(tt *transport.Turn) {
 	n, s := &tt.Local.(*worker).counts, &h.b.stats

@@ -11,10 +11,10 @@ import (
 
 // sendOptions are how one session gets a message.
 type sendOptions struct {
-	subIDs *[]uint32       // if there are several subscription identifiers
-	kept   *packet.Publish // the message, if it outlives the turn: then its payload may be queued by reference
-	subID  uint32          // the only subscription identifier; 0: none
-	group  uint32          // see qos.Slot
+	copies
+	subIDs *[]uint32 // if there are several subscription identifiers
+	subID  uint32    // the only subscription identifier; 0: none
+	group  uint32    // see qos.Slot
 	id     uint16
 	qos    packet.QoS
 	flags  uint8 // of a qos.Slot
@@ -22,26 +22,41 @@ type sendOptions struct {
 	burst  bool // the broker sends it at its own pace, so it does not show that the client is slow
 }
 
-func (f *sendOptions) slot() qos.Slot {
-	return qos.Slot{Msg: f.kept, SubID: f.subID, SubIDs: f.subIDs, Group: f.group, QoS: f.qos, Flags: f.flags}
-}
-
 func (f *sendOptions) retain() bool { return f.flags&qos.Retain != 0 }
 func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-3.3.1-1]
 
-// deliver sends a message to one session, without the store. beginMessage must have been called. It returns false if
+// deliver sends a message or a run to one session, without the store. beginMessage must have been called. It returns false if
 // the session has no connection, or if its client may not read the message.
-func (t *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) bool {
-	f := sendOptions{kept: m.kept, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
+func (t *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) (ok bool) {
+	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
 	f.qos, f.flags = sendsWith(sub, m.msg, group)
-	return t.deliverWith(sub.To, m.msg, &f, math.MaxUint64)
+	s := sub.To
+	s.mu.Lock()
+	if m.run == nil {
+		ok = t.deliverLocked(s, m.msg, &f, math.MaxUint64)
+		m.copies = f.copies
+	}
+	for i := range m.run {
+		x := &m.run[i]
+		t.enc, f.copies = &x.enc, x.copies
+		t.expiry, _ = x.Expiry()
+		ok = t.deliverLocked(s, &x.Publish, &f, math.MaxUint64) || ok
+		x.kept = f.kept
+	}
+	t.unlock(s)
+	return ok
 }
 
 // deliverWith is deliver with options. Only stored messages with an LSN below tail are older than this one.
 func (t *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	s.mu.Lock()
+	defer t.unlock(s)
+	return t.deliverLocked(s, p, f, tail)
+}
+
+// deliverLocked is deliverWith for a caller that holds s.mu.
+func (t *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, tail uint64) bool {
 	if !s.reachable() || t.readCheck.on && !t.mayReadLocked(s, p.Topic()) || s.revoking > 0 && !t.matchesSubscription(s, p) {
-		t.unlock(s)
 		return false
 	}
 	before := t.counts.out[packet.PUBLISH]
@@ -59,9 +74,6 @@ func (t *worker) deliverWith(s *session, p *packet.Publish, f *sendOptions, tail
 		t.sendOrQueue(s, p, f)
 	}
 	t.counts.direct += t.counts.out[packet.PUBLISH] - before
-	if s.mu.Unlock(); t.unsettled { // unlock, which is too large to be inlined
-		t.afterUnlock(s)
-	}
 	return true
 }
 
@@ -82,9 +94,9 @@ func (t *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 		return
 	}
 	if send := &s.out.Send; send.Queued() == 0 && send.Room() > 0 {
-		f.id = send.Send(f.slot())
+		f.id = send.Send(t.windowSlot(s, p, f))
 	} else {
-		f.id = t.queue(s, f)
+		f.id = t.queue(s, p, f)
 	}
 	if f.id != 0 && !t.send(s, p, f) {
 		t.drop(s, f.id, &qos.Slot{Msg: p}, DropTooLarge) // [MQTT-3.1.2-25]
@@ -95,9 +107,9 @@ func (t *worker) sendOrQueue(s *session, p *packet.Publish, f *sendOptions) {
 }
 
 // queue is sendOrQueue while the window is full. It returns a packet identifier if the message is to be sent now.
-func (t *worker) queue(s *session, f *sendOptions) uint16 {
+func (t *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
 	l := t.b.memoryQueues.limits(t.opts, s)
-	id, lost := s.out.Deliver(f.slot(), &l, f.kind, t.now)
+	id, lost := s.out.Deliver(t.slot(p, f), &l, f.kind, t.now)
 	t.b.memoryQueues.update(s)
 	for i := range lost {
 		why := DropQueueFull
@@ -197,7 +209,7 @@ func (t *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	if f.kept != nil && len(payload) >= refPayloadSize {
 		s.io.AppendRef(t.turn, t.head, f.kept.Payload())
 	} else {
-		s.io.AppendBoth(t.turn, t.head, payload)
+		s.io.AppendInput(t.turn, t.head, payload)
 	}
 	if t.opts.metered {
 		t.chargeOut(s, len(t.head)+len(payload))

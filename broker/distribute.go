@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"cmp"
+
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -10,11 +12,14 @@ import (
 
 // publication is a message on its way to its subscribers.
 type publication struct {
-	msg   *packet.Publish        // may be a view into the loop's read buffer
-	kept  *packet.Publish        // the same as a copy that outlives the turn; nil until it is needed
+	msg *packet.Publish // may be a view into the loop's read buffer
+	copies
 	entry *route.Entry[*session] // the subscriptions that match
 	from  *session               // of the publisher; nil: the broker itself or a program
 	kind  sess.Kind
+
+	run       []received // nil, or msg and the messages that go with it; distribute may shorten it
+	storedRun bool       // see storeRun
 
 	willOf *session // the session whose will it is
 
@@ -33,13 +38,12 @@ const (
 	pending                  // the store will call the completer
 )
 
-// refPayloadSize is the size from which payloads are queued by reference instead of being copied. A QoS 0 message with
-// a single subscriber is always copied.
+// refPayloadSize is the size from which payloads are queued by reference instead of being copied.
 const refPayloadSize = 4096
 
 // distribute sends a message to everyone who has subscribed to it. Sessions that outlive their connections, and
 // retained messages, come first: the store has to accept the message for them. If it refuses, no subscriber gets the
-// message, and distribute returns the store's error.
+// message, and distribute returns the store's error. For a run, the outcome is that of its last message.
 func (t *worker) distribute(m *publication) (outcome, error) {
 	if t.b.cluster != nil { // not a method of shape, through which m would move to the heap
 		return t.distributeInCluster(m)
@@ -48,23 +52,34 @@ func (t *worker) distribute(m *publication) (outcome, error) {
 	expiry, _ := p.Expiry()
 	if m.kept != nil {
 		expiry = t.remainingExpiry(m.kept)
-	} else if p.Retain() || p.QoS() > 0 && len(m.entry.Subs)+len(m.entry.Groups) > 0 ||
-		len(p.Payload()) >= refPayloadSize && len(m.entry.Subs) > 1 {
-		m.kept = t.keepMessage(p)
 	}
+	m.topic = cmp.Or(m.topic, m.entry.Name())
 	t.beginMessage(p, expiry)
-	t.work += len(m.entry.Subs) / deliveriesPerWork
 
 	t.findTargets(m)
 	t.tapRouted(m)
 	done, bypass, outdated := true, false, false
 	if p.Retain() || len(t.targets) > 0 || m.inbound.From != nil || m.inbound.WillOf != nil {
 		var err error
-		if done, bypass, err = t.storeMessage(m); err != nil {
+		if m.run != nil {
+			done, bypass, err = t.storeRun(m)
+		} else {
+			done, bypass, err = t.storeMessage(m)
+		}
+		if err != nil && len(m.run) <= 1 {
 			return 0, err
+		}
+		if err != nil { // the refused message is handled on its own next
+			m.run, done = m.run[:len(m.run)-1], false
 		}
 		outdated = p.Retain() && t.b.table.Epoch() != t.epoch
 	}
+	for i := range m.run {
+		x := &m.run[i]
+		expiry, _ = x.Expiry()
+		x.enc.Reset(&x.Publish, expiry)
+	}
+	t.work += max(1, len(m.run)) * len(m.entry.Subs) / deliveriesPerWork
 	t.observePublished(m)
 
 	matched := p.Retain() || len(t.targets) > 0
@@ -113,11 +128,8 @@ func (t *worker) findTargets(m *publication) {
 // storeMessage gives the message to the store, with t.targets. bypass means that the store cannot take a message that
 // its publisher will not send again. It is delivered directly to those who are connected.
 func (t *worker) storeMessage(m *publication) (done, bypass bool, err error) {
-	if m.kept == nil {
-		m.kept = t.keepMessage(m.msg)
-	}
 	for {
-		done, err = t.b.store.Publish(m.kept, t.targets, m.inbound, m.completer, m.token)
+		done, err = t.b.store.Publish(t.keep(m.msg, &m.copies), t.targets, m.inbound, m.completer, m.token)
 		clear(t.targets) // but not its length, from which distribute sees that there were targets
 		if err != store.ErrMemberEnded {
 			break

@@ -267,7 +267,7 @@ func (x *handover) carryOut(t *worker, p *plan) {
 // deliverHandedOn gives a message to a member that does not get it from the store.
 func (t *worker) deliverHandedOn(k *picked, m *packet.Publish, expiry uint32) bool {
 	t.beginMessage(m, expiry)
-	f := sendOptions{kept: m, kind: sess.Irreplaceable, subID: k.member.ID, group: k.group.Tag()}
+	f := sendOptions{copies: copies{kept: m}, kind: sess.Irreplaceable, subID: k.member.ID, group: k.group.Tag()}
 	f.qos, f.flags = sendsWith(k.member, m, f.group)
 	if s := k.member.To; f.qos == 0 {
 		s.mu.Lock()

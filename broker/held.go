@@ -109,11 +109,9 @@ func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		return false
 	}
 	h := s.ensureHeld()
+	t.keep(p, &f.copies)
 	x := heldDirect{*f, max(tail, h.reached)}
-	if x.burst = true; x.kept == nil {
-		x.kept = t.keepMessage(p)
-	}
-	if f.qos > 0 {
+	if x.burst = true; f.qos > 0 {
 		h.reliable, h.reliableBytes = h.reliable+1, h.reliableBytes+size
 	}
 	h.direct = append(h.direct, x)

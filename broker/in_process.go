@@ -51,7 +51,7 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 
 // publishKept publishes a message that has no publisher and will not be changed.
 func (t *worker) publishKept(p *packet.Publish, c store.Completer) (outcome, error) {
-	return t.distribute(&publication{msg: p, kept: p, entry: t.find(p.Topic()), completer: c})
+	return t.distribute(&publication{msg: p, copies: copies{kept: p}, entry: t.find(p.Topic()), completer: c})
 }
 
 // publishResult receives the store's result.

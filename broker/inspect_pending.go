@@ -27,7 +27,8 @@ func (b *Broker) UnacknowledgedMessages(clientID string, f func(UnacknowledgedMe
 		return nil
 	}
 	s.out.Send.Unacked(func(id uint16, x *qos.Slot) bool {
-		return x.Msg == nil || id != 0 && f(UnacknowledgedMessage{string(x.Msg.Topic()), b.wallSecond(x.Msg.At)})
+		name, at := x.Summary()
+		return name == "" || id != 0 && f(UnacknowledgedMessage{name, b.wallSecond(at)})
 	})
 	return nil
 }

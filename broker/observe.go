@@ -16,7 +16,8 @@ type Observation struct {
 	// ClientID is the publisher of a message that was Published or Refused, and otherwise the subscriber. It is empty
 	// if the broker or the program published the message, and if the loss affects no particular session.
 	ClientID string
-	// Message is valid until the function returns. It is nil if a lost message was only on the disk.
+	// Message is valid until the function returns. It is nil if a lost message was only on the disk. It has
+	// no payload if it was sent before Observe was called, and its session ends without having acknowledged it.
 	Message *packet.Publish
 }
 
@@ -91,5 +92,8 @@ func observe(all []*observer, s *session, x Observation) {
 func (t *worker) observePublished(m *publication) {
 	if t.observers != nil {
 		observe(t.observers, m.from, Observation{Kind: Published, Message: m.msg})
+		for i := 1; i < len(m.run); i++ {
+			observe(t.observers, m.from, Observation{Kind: Published, Message: &m.run[i].Publish})
+		}
 	}
 }

@@ -14,6 +14,7 @@ import (
 // The way of a PUBLISH and its acknowledgement:
 //
 //  1. onPublish checks the packet: its topic, the access rules, the limits, whether it is a duplicate.
+//     Messages that arrive together and go the same way take the next steps as one run (batch.go).
 //  2. conn.publishAndAck calls worker.distribute (distribute.go). It finds the subscribers, stores the message for
 //     sessions that outlive their connections and for retained messages, and delivers it to everyone else.
 //  3. If the store is done when its call returns, or has nothing to do, conn.ack sends the PUBACK or PUBREC.
@@ -58,6 +59,14 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 		}
 	}
 	t.countPublish(t.countsFor(c.io), p)
+	tooLarge := t.opts.MaxPayloadSize > 0 && len(p.Payload()) > t.opts.MaxPayloadSize
+	shed := t.dropQoS0 && p.QoS() == 0 // set by worker.begin
+	if !v.Duplicate && access == Allow && t.oversize == 0 && !bridgeState && !tooLarge && !shed && t.overQuotaName == "" {
+		return c.collect(t, p, e, v)
+	}
+	if err := c.endRunBefore(t, p, v); err != nil {
+		return err
+	}
 	switch {
 	case v.Duplicate: // [MQTT-4.3.3-10]
 		if tok, pending := c.s.in.PendingCommit(p.ID); pending {
@@ -72,18 +81,16 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 		return c.ackTooLarge(t, p, v)
 	case bridgeState:
 		return c.onBridgeState(t, p, v)
-	case t.opts.MaxPayloadSize > 0 && len(p.Payload()) > t.opts.MaxPayloadSize:
+	case tooLarge:
 		t.b.recordRefusal(c.s, p, DropTooLarge, "limits.max_payload_size", "bytes", len(p.Payload()))
 		c.ackDropped(t, p, v, packet.QuotaExceeded)
 		return nil
-	case t.dropQoS0 && p.QoS() == 0: // set by worker.begin
+	case shed:
 		t.b.recordRefusal(c.s, p, DropOverload, "")
 		return nil
-	case t.overQuotaName != "": // set by handleMetered
-		t.b.recordRefusal(c.s, p, DropQuota, t.overQuotaName)
-		return c.refuseMessage(t, p, v, store.ErrQuota)
 	}
-	return c.publishAndAck(t, p, e, v)
+	t.b.recordRefusal(c.s, p, DropQuota, t.overQuotaName) // set by handleMetered
+	return c.refuseMessage(t, p, v, store.ErrQuota)
 }
 
 // parsePublish parses the packet, and ends the connection if the standard or the CONNACK does not allow it.
@@ -128,16 +135,33 @@ func (c *conn) mayPublish(t *worker, p *packet.Publish, e *route.Entry[*session]
 	return d
 }
 
-// publishAndAck publishes a client's message, and acknowledges it as soon as the store allows.
-func (c *conn) publishAndAck(t *worker, p *packet.Publish, e *route.Entry[*session], v sess.Verdict) error {
-	m := publication{msg: p, entry: e, from: c.s, completer: ignoreResult{}, inbound: store.Inbound{Unawaited: v.Ack == 0}}
+// publishAndAck publishes a client's message or run, and acknowledges it as soon as the store allows.
+func (c *conn) publishAndAck(t *worker, m *publication, v sess.Verdict) error {
+	m.from, m.completer, m.inbound.Unawaited = c.s, ignoreResult{}, v.Ack == 0
 	if v.Ack != 0 {
-		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before the one below
+		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before answerPublish
 		if v.Ack == packet.PUBREC && c.s.durable() {
-			m.inbound = store.Inbound{From: c.s.store, ID: p.ID}
+			m.inbound = store.Inbound{From: c.s.store, ID: m.msg.ID}
 		}
 	}
-	out, err := t.distribute(&m)
+	out, err := t.distribute(m)
+	if m.run == nil {
+		return c.answerPublish(t, m.msg, v, out, err)
+	}
+	for i := range m.run {
+		x, out := &m.run[i], out
+		if m.storedRun && i < len(m.run)-1 {
+			out = pending
+		}
+		if err := c.answerPublish(t, &x.Publish, x.verdict, out, err); err != nil {
+			return err // a refused message is alone
+		}
+	}
+	return nil
+}
+
+// answerPublish tells a client what distribute has done with its message, now or after the commit.
+func (c *conn) answerPublish(t *worker, p *packet.Publish, v sess.Verdict, out outcome, err error) error {
 	if out == pending {
 		c.flags |= flagPublishStored
 	}

@@ -97,7 +97,7 @@ func (t *worker) sendSlot(s *session, x *qos.Slot, id uint16) {
 	if x.Flags&(qos.Resend|qos.Retain) == 0 {
 		t.countDelayed(s, x.Msg)
 	}
-	f := sendOptions{qos: x.QoS, flags: x.Flags, id: id, subID: x.SubID, subIDs: x.SubIDs, kept: x.Msg, burst: true}
+	f := sendOptions{qos: x.QoS, flags: x.Flags, id: id, subID: x.SubID, subIDs: x.SubIDs, copies: copies{kept: x.Msg}, burst: true}
 	if x.QoS == 0 {
 		t.sendOrQueue(s, x.Msg, &f)
 	} else if !t.send(s, x.Msg, &f) {

@@ -247,7 +247,7 @@ func (c *conn) sendRetained(t *worker, j *retainedJob, name string) bool {
 	q := min(j.qos, m.QoS())
 	m = cmp.Or(s.held.firstUpdate(m, q, noLSN, t.now), m)
 	t.beginMessage(m, t.remainingExpiry(m))
-	t.sendOrQueue(s, m, &sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, kept: m, burst: true})
+	t.sendOrQueue(s, m, &sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true})
 	t.unlock(s)
 	return true
 }

@@ -111,6 +111,16 @@ func (s *session) dropIdleState() {
 	}
 }
 
+// rest frees the memory that a burst of messages has left. Only the owner may call it, while liveState exists.
+func (s *session) rest() {
+	if s.in != nil {
+		s.in.Recv.Rest()
+	}
+	s.mu.Lock()
+	s.out.Send.Rest()
+	s.mu.Unlock()
+}
+
 // connection returns the connection that messages are sent to, or nil. The caller holds mu.
 func (s *session) connection() *transport.Conn {
 	if s.liveState == nil {
@@ -339,8 +349,8 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 	}
 	if s.mu.Lock(); s.liveState != nil {
 		for _, x := range s.out.Send.Unacked {
-			if x.Msg != nil {
-				t.lose(x.Msg, DropSessionEnded)
+			if m := messageOf(x); m != nil {
+				t.lose(m, DropSessionEnded)
 			}
 		}
 		for _, m := range s.held.messages() {

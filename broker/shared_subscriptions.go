@@ -168,10 +168,7 @@ func (t *worker) deliverToMembers(m *publication, bypass bool) (matched bool) {
 		case k.stored && !bypass, t.deliver(k.member, nil, m, k.group.Tag()):
 			t.b.handovers.recheck(k.member.To, k.changes, k.sawFull)
 		default: // it has just disconnected
-			if m.kept == nil {
-				m.kept = t.keepMessage(m.msg)
-			}
-			missed = append(missed, store.Delivery{Msg: m.kept, LSN: noLSN, Group: k.group.Tag()})
+			missed = append(missed, store.Delivery{Msg: t.keep(m.msg, &m.copies), LSN: noLSN, Group: k.group.Tag()})
 		}
 		matched = true
 	}

@@ -178,6 +178,6 @@ func (t *worker) setSys(name, value string) {
 	e := t.routes.Find(p.Topic())
 	t.beginMessage(p, 0)
 	for i := range e.Subs { // without the store, because the next value will come soon
-		t.deliver(&e.Subs[i], e.More[e.Subs[i].To], &publication{msg: p, kept: p}, 0)
+		t.deliver(&e.Subs[i], e.More[e.Subs[i].To], &publication{msg: p, copies: copies{kept: p}}, 0)
 	}
 }

@@ -94,7 +94,7 @@ func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 		return Allow
 	}
 	will := publication{
-		msg: &m, kept: &m, entry: t.find(m.Topic()), kind: sess.Irreplaceable, willOf: s,
+		msg: &m, copies: copies{kept: &m}, entry: t.find(m.Topic()), kind: sess.Irreplaceable, willOf: s,
 		inbound: store.Inbound{Will: true, WillOf: s.store}, completer: ignoreResult{},
 	}
 	if _, err := t.distribute(&will); err != nil {

@@ -20,8 +20,15 @@ type worker struct {
 	nowNano int64  // Unix nanoseconds
 	now     uint32 // Unix seconds
 	pub     packet.Publish
-	enc     packet.Encoder
+	enc     *packet.Encoder // of the message that is being sent: ownEnc, or that of a message in the run
+	ownEnc  packet.Encoder
 	routes  *route.Cache[*session]
+
+	batch
+	publishFollows bool                    // the packet after the one that is handled is a PUBLISH
+	keptRun        [maxRun]*packet.Publish // see storeRun
+	finished       []uint64                // see takeAcks
+	topics         []byte                  // see keepTopic
 
 	forwarder store.Forwarder // nil until a cluster needs it
 
@@ -59,6 +66,7 @@ type worker struct {
 
 func (b *Broker) newWorker() *worker {
 	t := &worker{b: b, routes: route.NewCache(b.table, int(b.options().budget().Share(route.CacheSlots))), seed: rand.Uint64() | 1}
+	t.enc = &t.ownEnc
 	t.counts.byListener = []listenerCounts{{to: &b.stats.own}}
 	return t
 }
@@ -101,7 +109,7 @@ func (t *worker) finish(c *conn) {
 	if len(t.pub.Bytes()) > keptInput { // it refers to the input
 		t.pub = packet.Publish{}
 	}
-	t.enc.Reset(nil, 0)
+	t.ownEnc.Reset(nil, 0)
 	t.access = AccessRequest{}
 }
 
@@ -134,7 +142,7 @@ func (b *Broker) borrow() *worker {
 }
 
 func (b *Broker) giveBack(t *worker) {
-	t.enc.Reset(nil, 0)
+	t.ownEnc.Reset(nil, 0)
 	t.access = AccessRequest{}
 	b.net.Return(t.turn)
 }

@@ -48,8 +48,11 @@ type Encoder struct {
 // has none. Slices returned earlier become invalid. p must not change until the next Reset.
 func (e *Encoder) Reset(p *Publish, expiry uint32) {
 	e.p, e.expiry, e.heads, e.whole = p, expiry, 0, 0
+	if p == nil || e.large {
+		e.frame = [forms][]byte{} // it may refer to the last packet
+	}
 	if e.large {
-		e.frame, e.buf, e.large = [forms][]byte{}, [forms][]byte{}, false
+		e.buf, e.large = [forms][]byte{}, false
 	}
 }
 

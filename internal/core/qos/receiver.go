@@ -40,7 +40,7 @@ func (r *Receiver) Publish(id uint16) (dup, ok bool) {
 // Begin counts a message in flight. It returns false if the peer exceeds the Receive Maximum. Call Begin and End for
 // QoS 1 messages; Publish calls it for QoS 2.
 func (r *Receiver) Begin() bool {
-	if r.Max != 0 && r.used >= int(r.Max) {
+	if r.Full() {
 		return false
 	}
 	r.used++
@@ -66,11 +66,21 @@ func (r *Receiver) Release(id uint16) (held bool) {
 	}
 	r.remove(i)
 	r.n--
-	if r.n == 0 && len(r.set) > 64 {
-		r.set = nil
-	}
+	r.freeAbove(2 * ringBusy)
 	return true
 }
+
+// Rest frees memory that is not in use. Call it when the peer is idle.
+func (r *Receiver) Rest() { r.freeAbove(ringKeep) }
+
+func (r *Receiver) freeAbove(length int) {
+	if r.n == 0 && len(r.set) > length {
+		r.set = nil
+	}
+}
+
+// Full reports whether one more message would exceed the Receive Maximum.
+func (r *Receiver) Full() bool { return r.Max != 0 && r.used >= int(r.Max) }
 
 // Held reports whether the identifier waits for its PUBREL.
 func (r *Receiver) Held(id uint16) bool { _, ok := r.find(id); return ok }

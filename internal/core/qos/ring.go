@@ -8,8 +8,9 @@ type ring struct {
 }
 
 const (
-	ringMinimum = 4  // the length of the first allocation
-	ringKeep    = 64 // an empty ring keeps at most this length
+	ringMinimum = 4    // the length of the first allocation
+	ringKeep    = 64   // a ring at rest keeps at most this length
+	ringBusy    = 1024 // an empty one keeps this length, because the next burst may come soon
 )
 
 // at returns slot i, counted from the front.
@@ -37,8 +38,13 @@ func (r *ring) grow() {
 	r.slots, r.head = b, 0
 }
 
-func (r *ring) shrink() {
-	if r.n == 0 && len(r.slots) > ringKeep {
-		r.slots, r.head = nil, 0
+func (r *ring) shrink() { r.freeAbove(ringBusy) }
+func (r *ring) rest()   { r.freeAbove(ringKeep) }
+
+func (r *ring) freeAbove(length int) {
+	if r.n == 0 {
+		if r.head = 0; len(r.slots) > length { // the first slots are the most likely to be in the processor's cache
+			r.slots = nil
+		}
 	}
 }

@@ -2,66 +2,6 @@ package qos
 
 import "github.com/myelin-mqtt/myelin/packet"
 
-// State is the state of a Slot in its handshake.
-type State uint8
-
-// The states of a Slot.
-const (
-	// Free means that the handshake is finished.
-	Free State = iota
-	// Held has a packet identifier, and waits for the store before it may be sent. Hold and Settle end the wait, and
-	// Next returns it then.
-	Held
-	// Sent waits for a PUBACK (QoS 1) or a PUBREC (QoS 2).
-	Sent
-	// Recorded has received its PUBREC, and waits for the store before the PUBREL may be sent.
-	Recorded
-	// Released waits for a PUBCOMP. The message itself is no longer needed.
-	Released
-)
-
-// Flags of a Slot. The Sender only uses Resend, which it sets.
-const (
-	// Retain means that the message is sent with the RETAIN flag.
-	Retain uint8 = 1 << iota
-	// Shared marks messages from shared subscriptions.
-	Shared
-	// Replay marks retained messages that are sent because of a new subscription.
-	Replay
-	// Durable marks messages from the store, which has to know when the handshake is finished.
-	Durable
-	// Resend marks messages that were sent on an earlier connection. They are sent again with the DUP flag
-	// [MQTT-3.3.1-1].
-	Resend
-	// counted marks slots that count for the Receive Maximum on this connection.
-	counted
-	// handedOut marks slots that Send or Next has returned on this connection.
-	handedOut
-)
-
-// Slot is an outgoing message of QoS 1 or 2.
-type Slot struct {
-	Msg    *packet.Publish // nil in the state Released
-	SubIDs *[]uint32       // subscription identifiers if there are several
-	LSN    uint64          // the store's number of a Durable message
-	SubID  uint32          // the only subscription identifier; 0: none
-	Group  uint32          // the route.Tag of a Shared message; 0: unknown
-	QoS    packet.QoS      // as granted: 1 or 2
-	Flags  uint8
-	State  State
-}
-
-// WasSent reports whether the receiver may have the message.
-func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
-
-// size returns the bytes that count for limits.
-func (x *Slot) size() int {
-	if x.Msg == nil {
-		return 0
-	}
-	return len(x.Msg.Payload()) + len(x.Msg.Topic())
-}
-
 // Sender is the sending half. The zero value is ready for use when Max is set.
 //
 // Packet identifiers are assigned in sequence, so that the slot of an identifier can be computed. The window is in the
@@ -335,7 +275,7 @@ func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 	case p.State == Sent:
 		x = *p
 		s.Bytes -= p.size()
-		p.Msg, p.SubIDs = nil, nil
+		p.Msg, p.SubIDs, p.topic = nil, nil, nil
 		p.State = Released
 		s.skipSent()
 		return x, Release
@@ -399,6 +339,12 @@ func (s *Sender) trim() {
 	}
 	s.skipSent()
 	s.win.shrink()
+}
+
+// Rest frees the memory of an empty window and queue. Call it when the peer is idle.
+func (s *Sender) Rest() {
+	s.win.rest()
+	s.queue.rest()
 }
 
 // Resume begins a new connection with the peer's Receive Maximum. Everything in the window has to be sent again. Next

@@ -14,7 +14,7 @@ func TestSizes(t *testing.T) {
 			t.Errorf("%s has %d bytes, want at most %d", what, got, most)
 		}
 	}
-	f("Slot", unsafe.Sizeof(Slot{}), 40)
+	f("Slot", unsafe.Sizeof(Slot{}), 48)
 	f("Sender", unsafe.Sizeof(Sender{}), 112)
 	f("Receiver", unsafe.Sizeof(Receiver{}), 48)
 }
@@ -108,7 +108,7 @@ func TestAcknowledgedBeforeSentAgain(t *testing.T) {
 	}
 }
 
-// TestSenderGivesMemoryBack checks that an empty window and an empty queue are small.
+// TestSenderGivesMemoryBack checks that an empty window and an empty queue are small at rest.
 func TestSenderGivesMemoryBack(t *testing.T) {
 	f := func(what string, empty func(s *Sender)) {
 		t.Helper()
@@ -117,13 +117,14 @@ func TestSenderGivesMemoryBack(t *testing.T) {
 			s.Send(Slot{Msg: message(t, "a", 1), QoS: 1})
 		}
 		empty(&s)
+		s.Rest()
 		if len(s.queue.slots) > ringKeep {
 			t.Errorf("%s: an empty queue has memory for %d", what, len(s.queue.slots))
 		}
 		for s.Live() > 0 {
 			s.Drop(s.id(0))
 		}
-		if len(s.win.slots) > ringKeep || s.Bytes != 0 || s.QueueBytes != 0 {
+		if s.Rest(); len(s.win.slots) > ringKeep || s.Bytes != 0 || s.QueueBytes != 0 {
 			t.Errorf("%s: an empty window has memory for %d, and %d and %d bytes", what, len(s.win.slots), s.Bytes, s.QueueBytes)
 		}
 	}

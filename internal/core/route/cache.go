@@ -42,9 +42,9 @@ const (
 	maxCachedEntry = maxCachedSubs / 16
 )
 
-// Cache caches the results for one loop. It is direct-mapped. An entry is made when a name is used for the second time,
-// so that names that are used once do not replace others. Entries are valid until the table's epoch changes. A Cache is
-// not safe for concurrent use.
+// Cache caches the results for one loop. A name has two possible slots. An entry is made when a name is used for the
+// second time, so that names that are used once do not replace others. Entries are valid until the table's epoch
+// changes. A Cache is not safe for concurrent use.
 type Cache[T comparable] struct {
 	t       *Table[T]
 	entries []*Entry[T]
@@ -61,7 +61,7 @@ func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 	if slots <= 0 {
 		slots = CacheSlots
 	}
-	n := 1
+	n := 2
 	for n < slots {
 		n *= 2
 	}
@@ -73,22 +73,35 @@ func NewCache[T comparable](t *Table[T], slots int) *Cache[T] {
 func (c *Cache[T]) Find(name []byte) *Entry[T] {
 	h := maphash.Bytes(c.t.seed, name)
 	epoch := c.t.epoch.Load() // before the search: if the table changes meanwhile, the result is outdated but not wrong
-	e := c.entries[h&uint64(len(c.entries)-1)]
-	if e != nil && e.epoch == epoch && e.name == string(name) {
-		return e
+	i, known := c.slot(name, h)
+	if known && c.entries[i].epoch == epoch {
+		return c.entries[i]
 	}
-	return c.miss(name, h, epoch)
+	return c.miss(name, h, epoch, i, known)
 }
 
-// miss searches the table, and caches the result if the name has been used before.
-func (c *Cache[T]) miss(name []byte, h, epoch uint64) *Entry[T] {
+// slot returns the slot that has a name, or else the one that it should get.
+func (c *Cache[T]) slot(name []byte, h uint64) (i int, known bool) {
+	mask := uint64(len(c.entries) - 1)
+	first, second := int(h&mask), int(h>>32&mask)
+	a := c.entries[first]
+	if a != nil && a.name == string(name) {
+		return first, true
+	}
+	b := c.entries[second]
+	if known = b != nil && b.name == string(name); known || a != nil && (b == nil || h&(1<<31) != 0) {
+		return second, known
+	}
+	return first, false
+}
+
+// miss searches the table, and caches the result in slot i if the name has been used before.
+func (c *Cache[T]) miss(name []byte, h, epoch uint64, i int, known bool) *Entry[T] {
 	if len(name) == 0 {
 		c.scratch = Entry[T]{}
 		return &c.scratch
 	}
-	i, tag := int(h&uint64(len(c.entries)-1)), uint32(h>>32)|1
-	old := c.entries[i]
-	known := old != nil && old.name == string(name)
+	old, tag := c.entries[i], uint32(h>>24)|1
 	// The search compares strings. This one is not used after the search, and the caller's bytes do not change
 	// meanwhile.
 	c.walker.walk(c.t, unsafe.String(&name[0], len(name)), h)

@@ -18,6 +18,12 @@ func (r *Result[T]) For(sub *Sub[T], own bool) (_ *Sub[T], ids []uint32) {
 	return sub, r.More[sub.To]
 }
 
+// SameList reports whether both results are one list of subscribers, and have nothing else.
+func (r *Result[T]) SameList(o *Result[T]) bool {
+	return len(r.Subs) == len(o.Subs) && len(r.Subs) > 0 && &r.Subs[0] == &o.Subs[0] &&
+		len(r.Groups)+len(r.More)+len(r.Own)+len(o.Groups)+len(o.More)+len(o.Own) == 0
+}
+
 // Sends returns the QoS and the RETAIN flag with which the subscriber gets a message that was published with these.
 // [MQTT-3.8.4-8], [MQTT-3.3.1-12], [MQTT-3.3.1-13]
 func (s *Sub[T]) Sends(qos uint8, retain bool) (uint8, bool) {

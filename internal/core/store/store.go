@@ -93,6 +93,13 @@ type Engine interface {
 	Close(ctx context.Context) error
 }
 
+// RunPublisher is implemented by an Engine that takes several messages faster than one after the other.
+type RunPublisher interface {
+	// PublishRun calls Publish for the messages in order, with consecutive tokens and without an Inbound. It stops
+	// after the first call that is done, and returns the number of calls and the result of the last one.
+	PublishRun(all []*packet.Publish, to []Target, c Completer, firstToken uint64) (n int, done bool, err error)
+}
+
 // Backuper is implemented by an Engine that can be copied while it runs.
 type Backuper interface {
 	// Backup copies the store to dir, which must be empty or not exist. The copy contains everything that was

@@ -20,18 +20,18 @@ type Conn struct {
 	addr [16]byte // of the peer; IPv4 in mapped form, zero if there is none
 
 	// Used by the owner only.
-	tail       *tail  // unconsumed input
-	fd         int32  // reactor; set once
-	slot       uint32 // reactor
-	at         uint32 // reactor: the tick of its entry in the wheel, or 0
-	seen       uint32 // tick of the last input, or of the start of the current limit
-	limit      uint32 // Timeout is due this many ticks after seen; 0 means never
+	tail       *buffer // unconsumed input
+	fd         int32   // reactor; set once
+	slot       uint32  // reactor
+	at         uint32  // reactor: the tick of its entry in the wheel, or 0
+	seen       uint32  // tick of the last input, or of the start of the current limit
+	limit      uint32  // Timeout is due this many ticks after seen; 0 means never
 	opened     bool
 	connecting bool // limit is the connect timeout, which input does not extend
 	pause      pause
 	hup        bool // the peer has finished sending, so read to the end even after a short read
 	eof        bool // everything was read
-	listed     bool // reactor: it is in epoll.more
+	flow       flow
 	ended      bool
 
 	admission admission // the result of the listener's address filter
@@ -60,6 +60,14 @@ const (
 	paused         // Feed has returned ErrPaused
 	resuming       // Resume was called after that
 	yielding       // Feed has returned ErrYield; readable continues
+)
+
+// flow is what the reactor knows about the input of a connection.
+type flow uint8
+
+const (
+	listed flow = 1 << iota // it is in epoll.more or epoll.loud
+	loud                    // its last read has returned much
 )
 
 // dirt tells whether a connection is already in a list of connections to write.
@@ -156,7 +164,7 @@ func (c *Conn) AppendRef(t *Turn, head, payload []byte) {
 	if !c.closed {
 		c.out.add(t, head)
 		if len(payload) >= refMin {
-			c.out.addRef(t, payload)
+			c.out.addRef(t, payload, nil)
 		} else {
 			c.out.add(t, payload)
 		}

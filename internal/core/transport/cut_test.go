@@ -183,7 +183,7 @@ func TestQueueModel(t *testing.T) {
 				model = append(model, p...)
 			case 2:
 				p := frame(step, 4+r.IntN(10_000))
-				q.addRef(turn, p)
+				q.addRef(turn, p, nil)
 				model = append(model, p...)
 			case 3:
 				tail := q.take()

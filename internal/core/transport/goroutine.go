@@ -194,7 +194,7 @@ func (d *goroutines) turn(c *Conn) (over bool) {
 			if over = c.ended; over {
 				break
 			}
-			if again = c.readable(t) == more; !again {
+			if again = c.readable(t, readSize) == more; !again {
 				over = c.ended
 				break
 			}

@@ -16,8 +16,10 @@ const (
 	stopped                   // the connection is paused or has ended
 )
 
-// readable reads once and processes the data. The owner calls it.
-func (c *Conn) readable(t *Turn) readResult {
+// readable reads once and processes the data. size is about how much it reads. The owner calls it.
+func (c *Conn) readable(t *Turn, size int) readResult {
+	wasLoud := c.flow&loud != 0
+	c.flow &^= loud
 	if c.ended {
 		return c.discard(t)
 	}
@@ -36,18 +38,20 @@ func (c *Conn) readable(t *Turn) readResult {
 		return c.tlsReadable(t)
 	}
 	buf, k := c.readBuffer(t)
-	room := buf[k:min(k+readSize, len(buf))]
+	room := buf[k:min(k+size+size/16, len(buf))] // a little more, for the headers of payloads with round sizes
 	n, err := c.l.s.drv.read(c, room)
 	if n == 0 || err != nil {
 		return c.noInput(t, err)
 	}
 	t.in += uint64(n)
 	c.input(t, buf[:k+n], k)
-	c.checkMemory(t)
-	switch {
-	case c.pause != running:
+	if c.checkMemory(t); c.pause != running {
 		return stopped
-	case n == len(room) || c.hup || c.x != nil && c.x.g != nil:
+	}
+	if n >= readSize && !c.connecting || wasLoud && n == len(room) {
+		c.flow |= loud
+	}
+	if n == len(room) || c.hup || c.x != nil && c.x.g != nil {
 		return more // the goroutine driver does not set hup, so it must read to the end
 	}
 	return drained
@@ -80,7 +84,7 @@ func (c *Conn) readBuffer(t *Turn) (buf []byte, k int) {
 		copy(buf, c.tail.b)
 		return buf, k
 	}
-	if cap(c.tail.b)-k < readSize/4 {
+	if cap(c.tail.b)-k < tailCopied {
 		c.reserve(2 * cap(c.tail.b))
 	}
 	return c.tail.b[:cap(c.tail.b)], k
@@ -88,13 +92,13 @@ func (c *Conn) readBuffer(t *Turn) (buf []byte, k int) {
 
 // reserve makes room for n bytes in the tail.
 func (c *Conn) reserve(n int) {
-	i, old := c.l.s.pools.tail(n), c.tail
+	i, old := c.l.s.pools.buffer(n), c.tail
 	if old != nil {
 		i.b = append(i.b, old.b...)
 	}
 	c.setTail(i)
 	if old != nil {
-		c.l.s.pools.putTail(old)
+		c.l.s.pools.put(old)
 	}
 }
 
@@ -116,9 +120,7 @@ func (c *Conn) input(t *Turn, buf []byte, k int) {
 		c.seen = t.tick
 	}
 	c.keep(buf[used:], used)
-	if poison {
-		spoil(t.buf)
-	}
+	spoil(t.buf[:min(len(buf), len(t.buf))])
 	c.handleFeedError(t, err, last)
 }
 
@@ -155,7 +157,9 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 		c.l.s.open.Add(1)
 		c.l.s.h.Open(t, c)
 	}
+	t.input = b
 	used, err = c.l.s.h.Feed(t, c, b)
+	t.endLoans()
 	t.flushEarly()
 	return used, err
 }
@@ -169,8 +173,10 @@ func (c *Conn) keep(rest []byte, moved int) {
 	}
 	own := c.tail != nil && len(c.tail.b) > tailCopied // readBuffer has returned this buffer
 	if own && cap(c.tail.b) > tailLarge && len(rest) <= cap(c.tail.b)/4 {
-		c.setTail(&tail{})
-		own = false // release the large buffer
+		large := c.tail
+		defer c.l.s.pools.put(large) // after rest is copied
+		c.setTail(nil)
+		own = false
 	}
 	if own {
 		c.tail.b = c.tail.b[:len(rest)]
@@ -182,18 +188,26 @@ func (c *Conn) keep(rest []byte, moved int) {
 	if c.tail == nil || cap(c.tail.b) < len(rest) {
 		c.dropTail()
 		if n := 2 * len(rest); c.connecting && n < tailSmall { // incomplete first messages are usually small
-			c.setTail(&tail{make([]byte, 0, n)})
+			c.setTail(&buffer{b: make([]byte, 0, n)})
 		} else {
-			c.setTail(c.l.s.pools.tail(len(rest)))
+			c.setTail(c.l.s.pools.buffer(tailSize(len(rest))))
 		}
 	}
 	c.tail.b = append(c.tail.b[:0], rest...)
 }
 
+// tailSize returns the size of a buffer for a tail of n bytes. A long one has room for the next read.
+func tailSize(n int) int {
+	if n <= tailCopied {
+		return max(n, tailSmall)
+	}
+	return max(n+tailCopied, tailLarge)
+}
+
 func (c *Conn) dropTail() {
 	if old := c.tail; old != nil {
 		c.setTail(nil)
-		c.l.s.pools.putTail(old)
+		c.l.s.pools.put(old)
 	}
 }
 
@@ -267,10 +281,3 @@ func (c *Conn) fail(t *Turn, err error) {
 }
 
 var errReset = fmt.Errorf("read: %w", syscall.ECONNRESET)
-
-// spoil overwrites a buffer, to find Handlers that keep a part of it.
-func spoil(b []byte) {
-	for i := range b {
-		b[i] = 0xDB
-	}
-}

@@ -77,6 +77,13 @@ func (m *mailbox) rouse() {
 	}
 }
 
+// awake spares others the call that wakes the loop, which an event has done.
+func (m *mailbox) awake() {
+	m.mu.Lock()
+	m.asleep = false
+	m.mu.Unlock()
+}
+
 // take returns the posted entries. Call done afterwards.
 func (m *mailbox) take() []post {
 	m.mu.Lock()

@@ -37,6 +37,7 @@ func (c *Conn) push(t *Turn) {
 		q, n := c.takeOut()
 		c.mu.Unlock()
 		q, n, err := c.write(t, q, n)
+		t.copyUnsent(q)
 		total += n
 		c.mu.Lock()
 		c.out.n -= n

@@ -66,7 +66,7 @@ func (c *Conn) admitted() {
 }
 
 // setTail replaces the tail and counts its memory.
-func (c *Conn) setTail(i *tail) {
+func (c *Conn) setTail(i *buffer) {
 	if c.connecting {
 		n := 0
 		if i != nil {

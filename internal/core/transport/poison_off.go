@@ -1,7 +1,6 @@
-//go:build !poison
+//go:build !poison && !race
 
 package transport
 
-// poison is set by a build tag. It makes the server overwrite the read buffer after each Feed, to find handlers that
-// keep a part of it.
+// poison is set by a build tag, and with the race detector. See spoil.
 const poison = false

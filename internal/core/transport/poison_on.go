@@ -1,4 +1,4 @@
-//go:build poison
+//go:build poison || race
 
 package transport
 

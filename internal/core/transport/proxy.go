@@ -142,9 +142,7 @@ func (c *Conn) proxyReadable(t *Turn) readResult {
 	}
 	c.x.px = nil
 	c.firstInput(t, b[k:])
-	if poison {
-		spoil(raw[:n])
-	}
+	spoil(raw[:n])
 	if c.pause != running || c.ended {
 		return stopped
 	}

@@ -1,9 +1,8 @@
 package transport
 
-import "sync"
-
-// chunkSize makes a chunk take 8 KiB in total.
-const chunkSize = 8192 - 64
+// chunkSize makes a chunk fill one of the allocator's sizes. With a power of two, the beginnings of all chunks would
+// compete for the same places in the processor's cache.
+const chunkSize = 6784 - 72
 
 // chunk is an element of an output queue: copied bytes, with references to large payloads in between.
 type chunk struct {
@@ -19,6 +18,7 @@ type chunk struct {
 type ref struct {
 	p  []byte
 	at int
+	in *buffer // holds p, and counts this reference; nil if p is not pooled
 }
 
 // outq is an output queue. It is a circular chain of chunks, so that a single pointer gives access to both ends. A
@@ -43,14 +43,14 @@ func (q *outq) add(t *Turn, p []byte) {
 	}
 }
 
-// addRef appends p without copying it. It must never be modified.
-func (q *outq) addRef(t *Turn, p []byte) {
+// addRef appends p without copying it. See ref for in.
+func (q *outq) addRef(t *Turn, p []byte, in *buffer) {
 	q.n += len(p)
 	k := q.tail
 	if k == nil {
 		k = q.grow(t)
 	}
-	k.refs = append(k.refs, ref{p: p, at: k.w})
+	k.refs = append(k.refs, ref{p: p, at: k.w, in: in})
 }
 
 // grow appends an empty chunk.
@@ -132,6 +132,7 @@ func sent(t *Turn, tail *chunk, n int) *chunk {
 			if k.off < len(x.p) {
 				return tail
 			}
+			t.s.pools.release(x.in)
 			*x = ref{}
 			k.k++
 			k.off = 0
@@ -162,58 +163,5 @@ func drop(t *Turn, tail *chunk) {
 			tail.next = k.next
 		}
 		t.release(k)
-	}
-}
-
-// pools hold unused buffers.
-type pools struct {
-	chunks       sync.Pool
-	small, large sync.Pool // for tails
-}
-
-func (k *chunk) reset() {
-	clear(k.refs)
-	k.next, k.r, k.w, k.k, k.off, k.refs = nil, 0, 0, 0, 0, k.refs[:0]
-}
-
-// tail is the unconsumed input of a connection.
-type tail struct{ b []byte }
-
-// The sizes of pooled tails. Larger ones are not reused.
-const (
-	tailSmall = 8 << 10
-	tailLarge = 80 << 10
-)
-
-func (p *pools) chunk() *chunk {
-	if k, ok := p.chunks.Get().(*chunk); ok {
-		return k
-	}
-	return new(chunk)
-}
-
-func (p *pools) tail(size int) *tail {
-	pool := &p.small
-	switch {
-	case size > tailLarge:
-		return &tail{make([]byte, 0, size)}
-	case size > tailSmall:
-		pool, size = &p.large, tailLarge
-	default:
-		size = tailSmall
-	}
-	if i, ok := pool.Get().(*tail); ok {
-		return i
-	}
-	return &tail{make([]byte, 0, size)}
-}
-
-func (p *pools) putTail(i *tail) {
-	i.b = i.b[:0]
-	switch cap(i.b) {
-	case tailSmall:
-		p.small.Put(i)
-	case tailLarge:
-		p.large.Put(i)
 	}
 }

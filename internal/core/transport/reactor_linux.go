@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"os"
 	"runtime"
+	"slices"
 	"syscall"
 	"time"
 
@@ -33,6 +34,7 @@ type epoll struct {
 	empty        []uint32 // indexes of free slots
 	more         []*Conn  // connections that may have more input, which no further event will report
 	spare        []*Conn
+	loud         []*Conn // the same for loud connections, in the order in which they are served
 	wheel        wheel
 	lingering    map[*Conn]int // unsent bytes of ended connections whose first linger time has expired
 	discarded    map[*Conn]int // number of bytes received by ended connections
@@ -117,10 +119,11 @@ func (d *reactor) run(l *loop) {
 // turns runs turns. It returns false when there is nothing to do, and true when the loop must end.
 func (d *reactor) turns(l *loop) bool {
 	e, t := l.ep, l.t
+	l.mail.awake()
 	overdue := e.armed == 0 // a deadline may have expired
 	for i := 1; ; i++ {
 		n := epollWait(e.fd, e.events[:])
-		if n == 0 && len(e.more) == 0 && !overdue && l.mail.sleep() {
+		if n == 0 && len(e.more)+len(e.loud) == 0 && !overdue && l.mail.sleep() {
 			d.armLoop(l)
 			return false
 		}
@@ -131,6 +134,7 @@ func (d *reactor) turns(l *loop) bool {
 			d.handle(t, e, &e.events[i])
 		}
 		d.readMore(t, e)
+		d.readLoud(t, e)
 		d.expire(t, e)
 		l.runPosted()
 		t.end()
@@ -198,10 +202,8 @@ func (d *reactor) handle(t *Turn, e *epoll, ev *unix.EpollEvent) {
 		c.fail(t, errReset)
 		return
 	}
-	if ev.Events&(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 && !c.listed {
-		if c.readable(t) == more {
-			d.readOn(t, c)
-		}
+	if ev.Events&(unix.EPOLLIN|unix.EPOLLRDHUP|unix.EPOLLHUP|unix.EPOLLERR) != 0 && (c.flow != 0 || c.readable(t, readSize) == more) {
+		d.readOn(t, c)
 	}
 }
 
@@ -228,20 +230,38 @@ func (d *reactor) readMore(t *Turn, e *epoll) {
 	list := e.more
 	e.more = e.spare[:0]
 	for _, c := range list {
-		c.listed = false
-		if !c.gone && c.readable(t) == more {
-			d.readOn(t, c)
-		}
+		d.readListed(t, c, readSize)
 	}
 	clear(list)
 	e.spare = list[:0]
 }
 
-func (d *reactor) readOn(_ *Turn, c *Conn) {
-	if !c.listed {
-		c.listed = true
-		c.l.ep.more = append(c.l.ep.more, c)
+// readLoud serves some of the loud connections. Together they get one share of the turn for each of them, but in larger
+// reads, which make larger writes. So a quiet connection waits no longer than if each had read its share.
+func (d *reactor) readLoud(t *Turn, e *epoll) {
+	left, n := len(e.loud)*readSize, 0
+	for waiting := len(e.loud); n < waiting && left >= readSize; n++ {
+		before := t.in
+		d.readListed(t, e.loud[n], min(left, loudSize))
+		left -= int(t.in - before)
 	}
+	e.loud = slices.Delete(e.loud, 0, n)
+}
+
+func (d *reactor) readListed(t *Turn, c *Conn, size int) {
+	if c.flow &^= listed; !c.gone && c.readable(t, size) == more {
+		d.readOn(t, c)
+	}
+}
+
+func (d *reactor) readOn(_ *Turn, c *Conn) {
+	switch e := c.l.ep; c.flow {
+	case 0:
+		e.more = append(e.more, c)
+	case loud:
+		e.loud = append(e.loud, c)
+	}
+	c.flow |= listed
 }
 
 func (d *reactor) start(t *Turn, c *Conn) {

@@ -94,6 +94,7 @@ type Stats struct {
 
 // Server manages the connections of its listeners for a Handler.
 type Server struct {
+	maxRead       int // maximum size of one read
 	maxWrite      int // maximum size of one write
 	most          int // maximum size of one flush
 	h             Handler
@@ -162,7 +163,7 @@ var (
 func New(h Handler, o Options) (*Server, error) {
 	o.setDefaults()
 	s := &Server{
-		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxWrite: writeSize, most: writeMost,
+		h: h, o: o, log: o.Logger, clock: o.Clock, start: o.Clock.Now(), maxRead: loudSize, maxWrite: writeSize, most: writeMost,
 		listeners: map[*Listener]struct{}{}, trims: inputBuffers(),
 	}
 	s.handshakes.max, s.makeRoomAfter = o.MaxHandshakes, ticksIn(o.ConnectTimeout/5)
@@ -175,7 +176,7 @@ func New(h Handler, o Options) (*Server, error) {
 	var err error
 	switch o.Driver {
 	case "goroutine":
-		s.drv, s.maxWrite, s.most = newGoroutines(s), waitSize, waitSize
+		s.drv, s.maxRead, s.maxWrite, s.most = newGoroutines(s), readSize, waitSize, waitSize
 	case "reactor":
 		s.drv, err = newReactor(s)
 	default:

@@ -3,6 +3,7 @@
 package transport
 
 import (
+	"math/bits"
 	"syscall"
 	"unsafe"
 
@@ -15,9 +16,17 @@ import (
 // vec is the array of iovecs in a Turn.
 type vec [maxPieces]syscall.Iovec
 
+// Calls for sockets skip the checks of the file system, which take a tenth of the time of a small message. Old kernels
+// for 32-bit processors do not have them.
+const socketCalls = bits.UintSize == 64
+
 func sysRead(fd int, p []byte) (int, error) {
+	call := uintptr(unix.SYS_READ)
+	if socketCalls {
+		call = unix.SYS_RECVFROM
+	}
 	for {
-		n, _, e := syscall.RawSyscall(syscall.SYS_READ, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)))
+		n, _, e := syscall.RawSyscall6(call, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), 0, 0, 0)
 		switch e {
 		case 0:
 			return int(n), nil
@@ -32,9 +41,8 @@ func sysWritev(fd int, bufs [][]byte, t *Turn) (int, error) {
 	for {
 		var n uintptr
 		var e syscall.Errno
-		if len(bufs) == 1 {
-			p := bufs[0]
-			n, _, e = syscall.RawSyscall(syscall.SYS_WRITE, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)))
+		if p := bufs[0]; len(bufs) == 1 && socketCalls {
+			n, _, e = syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), unix.MSG_NOSIGNAL, 0, 0)
 		} else {
 			for i, p := range bufs {
 				t.vec[i].Base = &p[0]

@@ -168,9 +168,7 @@ func (c *Conn) tlsReadable(t *Turn) readResult {
 	} else {
 		c.tlsInput(t, raw[:n])
 	}
-	if poison {
-		spoil(raw[:n])
-	}
+	spoil(raw[:n])
 	switch {
 	case c.pause != running || c.ended:
 		return stopped

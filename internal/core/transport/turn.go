@@ -6,7 +6,10 @@ import (
 )
 
 const (
-	readSize   = 64 << 10 // maximum number of bytes read from a connection in one turn
+	readSize   = 64 << 10     // the share of a connection in the input of one turn
+	loudSize   = 4 * readSize // what the reactor reads at once from a connection that uses up its share, and then less often
+	tailSmall  = 8 << 10
+	tailLarge  = 80 << 10 // a longer tail is replaced when little of it is needed
 	tailCopied = 16 << 10 // a shorter unconsumed tail is copied before the next read, a longer one is read into
 	earlySize  = 48 << 10 // a connection with more queued output is written before the end of the turn
 	writeSize  = 256 << 10
@@ -32,7 +35,9 @@ type Turn struct {
 	early []*Conn   // those of them with much output
 	away  [][]*Conn // connections to be written by other loops, by loop
 
-	buf  []byte // tailCopied + readSize bytes, allocated by the first read
+	loans
+
+	buf  []byte // for a tail and a read, allocated by the first read
 	bufs [][]byte
 	vec  vec    // bufs in the form of the system call
 	ctl  []byte // replies of a ws.Reader
@@ -141,7 +146,7 @@ func (t *Turn) flushEarly() {
 
 func (t *Turn) buffer() []byte {
 	if t.buf == nil {
-		t.buf = make([]byte, tailCopied+readSize)
+		t.buf = make([]byte, tailCopied+t.s.maxRead)
 	}
 	return t.buf
 }
@@ -163,7 +168,12 @@ func (t *Turn) chunk() *chunk {
 }
 
 func (t *Turn) release(k *chunk) {
-	k.reset()
+	for _, x := range k.refs[k.k:] { // of a connection that has ended
+		t.s.pools.release(x.in)
+	}
+	clear(k.refs)
+	spoil(k.b[:k.w])
+	k.next, k.r, k.w, k.k, k.off, k.refs = nil, 0, 0, 0, 0, k.refs[:0]
 	if t.nfree < maxFree {
 		k.next, t.free = t.free, k
 		t.nfree++

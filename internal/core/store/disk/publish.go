@@ -42,6 +42,21 @@ func (e *Engine) unlock() {
 func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
 	e.mu.Lock()
 	defer e.unlock()
+	return e.publish(m, to, in, c, tok)
+}
+
+// PublishRun implements store.RunPublisher.
+func (e *Engine) PublishRun(all []*packet.Publish, to []store.Target, c store.Completer, tok uint64) (n int, done bool, err error) {
+	e.mu.Lock()
+	defer e.unlock()
+	for ; n < len(all) && !done; n++ {
+		done, err = e.publish(all[n], to, store.Inbound{}, c, tok+uint64(n))
+	}
+	return n, done, err
+}
+
+// publish is Publish for a caller that holds mu.
+func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
 	for i := range to {
 		if to[i].Flags&store.Shared != 0 && to[i].To.(*queue).left {
 			return true, store.ErrMemberEnded

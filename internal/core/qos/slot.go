@@ -1,0 +1,90 @@
+package qos
+
+import (
+	"unsafe"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// State is the state of a Slot in its handshake.
+type State uint8
+
+// The states of a Slot.
+const (
+	// Free means that the handshake is finished.
+	Free State = iota
+	// Held has a packet identifier, and waits for the store before it may be sent. Hold and Settle end the wait, and
+	// Next returns it then.
+	Held
+	// Sent waits for a PUBACK (QoS 1) or a PUBREC (QoS 2).
+	Sent
+	// Recorded has received its PUBREC, and waits for the store before the PUBREL may be sent.
+	Recorded
+	// Released waits for a PUBCOMP. The message itself is no longer needed.
+	Released
+)
+
+// Flags of a Slot. The Sender only uses Resend, which it sets.
+const (
+	// Retain means that the message is sent with the RETAIN flag.
+	Retain uint8 = 1 << iota
+	// Shared marks messages from shared subscriptions.
+	Shared
+	// Replay marks retained messages that are sent because of a new subscription.
+	Replay
+	// Durable marks messages from the store, which has to know when the handshake is finished.
+	Durable
+	// Resend marks messages that were sent on an earlier connection. They are sent again with the DUP flag
+	// [MQTT-3.3.1-1].
+	Resend
+	// counted marks slots that count for the Receive Maximum on this connection.
+	counted
+	// handedOut marks slots that Send or Next has returned on this connection.
+	handedOut
+)
+
+// Slot is an outgoing message of QoS 1 or 2.
+type Slot struct {
+	Msg    *packet.Publish // nil in the state Released, and after Summarize
+	SubIDs *[]uint32       // subscription identifiers if there are several
+	LSN    uint64          // the store's number of a Durable message; after Summarize, its size and time
+	SubID  uint32          // the only subscription identifier; 0: none
+	Group  uint32          // the route.Tag of a Shared message; 0: unknown
+	QoS    packet.QoS      // as granted: 1 or 2
+	Flags  uint8
+	State  State
+
+	topicLen uint16
+	topic    *byte // set by Summarize
+}
+
+// WasSent reports whether the receiver may have the message.
+func (x *Slot) WasSent() bool { return x.Flags&(handedOut|Resend) != 0 }
+
+// Summarize makes a slot without Msg stand for a message with this topic, size of the payload and Publish.At. Such a
+// slot must enter the window at once, and cannot be sent again.
+func (x *Slot) Summarize(topic string, payload int, at uint32) {
+	x.topic, x.topicLen, x.LSN = unsafe.StringData(topic), uint16(len(topic)), uint64(len(topic)+payload)<<32|uint64(at)
+}
+
+// Summary returns the topic and the Publish.At of the message. The topic is empty if the receiver has the message.
+func (x *Slot) Summary() (topic string, at uint32) {
+	switch {
+	case x.Msg != nil:
+		return string(x.Msg.Topic()), x.Msg.At
+	case x.topic != nil:
+		return unsafe.String(x.topic, x.topicLen), uint32(x.LSN)
+	}
+	return "", 0
+}
+
+// size returns the bytes that count for limits.
+func (x *Slot) size() int {
+	switch {
+	case x.Msg != nil:
+		return len(x.Msg.Payload()) + len(x.Msg.Topic())
+	case x.topic != nil:
+		return int(x.LSN >> 32)
+	}
+	return 0
+}
