@@ -46,7 +46,7 @@ func (c *conn) takeAcks(t *worker) {
 		}
 	}
 	if len(t.finished) > 0 {
-		s.store.Ack(t.finished...)
+		t.finishStored(s.store)
 	}
 	t.acks, t.finished = t.acks[:0], t.finished[:0]
 	waits := done && (s.out.Send.Queued() > 0 || s.out.Send.Pending() || s.held != nil ||
@@ -55,12 +55,39 @@ func (c *conn) takeAcks(t *worker) {
 		s.updateLoad()
 	}
 	s.mu.Unlock()
-	if waits {
+	if t.completePublishes(); waits {
 		t.pump(s)
 	}
 	if done && c.retainedJobs != nil {
 		c.continueRetained(t)
 	}
+}
+
+// finishStored tells the store about t.finished. completePublishes must follow, when no session is locked.
+func (t *worker) finishStored(q store.Session) {
+	if f, ok := q.(store.Finisher); ok {
+		t.completed = f.Finish(t.finished, t.completed)
+	} else {
+		q.Ack(t.finished...)
+	}
+}
+
+// completePublishes tells publishers about messages that need not be stored, because their subscribers have them.
+func (t *worker) completePublishes() {
+	for rest := t.completed; len(rest) > 0; {
+		n := 1
+		if s, ok := rest[0].To.(*session); ok {
+			for n < len(rest) && rest[n].To == store.Completer(s) {
+				n++
+			}
+			s.addResults(rest[:n], nil)
+		} else {
+			rest[0].To.Done(rest[0].Token, nil)
+		}
+		rest = rest[n:]
+	}
+	clear(t.completed)
+	t.completed = t.completed[:0]
 }
 
 // onPubrel finishes receiving a QoS 2 message [MQTT-4.3.3-11].

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"fmt"
 	"runtime"
 	"strings"
@@ -48,11 +49,12 @@ type flow struct {
 	feeder
 	pub     *transport.Conn
 	subs    []*transport.Conn
-	publish []byte // with packet identifier 1
-	release []byte // its PUBREL
+	publish []byte // with packet identifiers from 1
+	release []byte // their PUBRELs
 	q       packet.QoS
 	id      uint16 // packet identifier of the next delivery
-	acks    [2][4]byte
+	run     int
+	acks    []byte
 }
 
 type pattern struct {
@@ -64,6 +66,8 @@ type pattern struct {
 	subID   uint32
 	targets int
 	expiry  uint32 // of the subscribers' sessions
+	run     int    // messages in one read; 0 means 1
+	size    int    // of the payload; 0 means 256
 	filter  bool   // the access rules filter what subscribers get
 }
 
@@ -73,7 +77,7 @@ func newFlow(tb testing.TB, x pattern) *flow {
 		o.Authorizer = &ownTopics{}
 	}
 	r := start(tb, o)
-	f := &flow{feeder: feeder{r: r, h: &handler{r.Broker}}, q: x.q, id: 1}
+	f := &flow{feeder: feeder{r: r, h: &handler{r.Broker}}, q: x.q, id: 1, run: max(x.run, 1)}
 	for i := range x.targets {
 		id := fmt.Sprint("sub", i)
 		s, _ := r.connect(packet.Connect{Version: x.sub, ClientID: id, CleanStart: true, SessionExpiry: x.expiry})
@@ -88,7 +92,7 @@ func newFlow(tb testing.TB, x pattern) *flow {
 	p, _ := r.connect(packet.Connect{Version: x.pub, ClientID: "pub", CleanStart: true})
 	p.drain()
 	f.pub = r.online("pub")
-	m := packet.Message{Topic: "bench/topic", Payload: make([]byte, 256), QoS: x.q}
+	m := packet.Message{Topic: "bench/topic", Payload: make([]byte, cmp.Or(x.size, 256)), QoS: x.q}
 	if x.props {
 		m.ContentType, m.User = "text/plain", []packet.UserProperty{{Key: "a", Value: "b"}, {Key: "c", Value: "d"}}
 	}
@@ -96,38 +100,44 @@ func newFlow(tb testing.TB, x pattern) *flow {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	f.publish = packet.AppendPublish(nil, k, x.pub, packet.PublishOpts{QoS: x.q, ID: 1})
-	f.release = packet.AppendAck(nil, packet.PUBREL, x.pub, 1, packet.Success)
+	for i := range uint16(f.run) {
+		f.publish = packet.AppendPublish(f.publish, k, x.pub, packet.PublishOpts{QoS: x.q, ID: 1 + i})
+		f.release = packet.AppendAck(f.release, packet.PUBREL, x.pub, 1+i, packet.Success)
+	}
 	f.tt = r.net.Borrow()
 	tb.Cleanup(func() { r.net.Return(f.tt) })
 	return f
 }
 
-// once publishes one message, and sends all acknowledgements.
+// once publishes one run of messages, and sends all acknowledgements.
 func (f *flow) once(tb testing.TB) {
 	f.feed(tb, f.pub, f.publish)
-	if f.q == 2 {
+	switch f.q {
+	case 1:
+		f.acknowledge(tb, packet.PUBACK)
+	case 2:
 		f.feed(tb, f.pub, f.release)
+		f.acknowledge(tb, packet.PUBREC)
+		f.acknowledge(tb, packet.PUBCOMP)
 	}
-	if f.q > 0 {
-		for _, s := range f.subs {
-			switch f.q {
-			case 1:
-				f.feed(tb, s, packet.AppendAck(f.acks[0][:0], packet.PUBACK, packet.V311, f.id, 0))
-			case 2:
-				f.feed(tb, s, packet.AppendAck(f.acks[0][:0], packet.PUBREC, packet.V311, f.id, 0))
-				f.feed(tb, s, packet.AppendAck(f.acks[0][:0], packet.PUBCOMP, packet.V311, f.id, 0))
-			}
-		}
-		if f.id++; f.id == 0 {
-			f.id = 1
-		}
-	}
+	f.id = f.idAfter(f.run)
 	f.tt.Flush()
 }
 
-// TestAllocations limits the allocations of the message path: none for QoS 0, at most two for a QoS 1 or 2 PUBLISH with
-// any number of subscribers, and none for an acknowledgement.
+func (f *flow) idAfter(n int) uint16 { return uint16((int(f.id)+n-1)%65535 + 1) }
+
+func (f *flow) acknowledge(tb testing.TB, typ packet.Type) {
+	f.acks = f.acks[:0]
+	for i := range f.run {
+		f.acks = packet.AppendAck(f.acks, typ, packet.V311, f.idAfter(i), 0)
+	}
+	for _, s := range f.subs {
+		f.feed(tb, s, f.acks)
+	}
+}
+
+// TestAllocations checks that a message and its acknowledgements allocate nothing between clean sessions. For durable
+// sessions the message is copied once.
 func TestAllocations(t *testing.T) {
 	skipOnDisk(t)
 	if raceEnabled {
@@ -146,19 +156,24 @@ func TestAllocations(t *testing.T) {
 		{name: "q1 fan-out", q: 1, pub: 4, sub: 5, targets: 50},
 		{name: "q2 v5", q: 2, pub: 5, sub: 5, targets: 1},
 		{name: "q2 fan-out identifier", q: 2, pub: 5, sub: 5, subID: 3, targets: 50},
+		{name: "q0 run", pub: 5, sub: 4, targets: 2, run: 100, size: 1},
+		{name: "q1 run", q: 1, pub: 4, sub: 5, targets: 2, run: 100, size: 1},
+		{name: "q2 run", q: 2, pub: 5, sub: 5, targets: 2, run: 100, size: 1},
+		{name: "q1 large", q: 1, pub: 5, sub: 5, targets: 2, size: refPayloadSize},
+		{name: "q1 access rules", q: 1, pub: 5, sub: 5, targets: 2, filter: true},
 		{name: "q1 durable", q: 1, pub: 5, sub: 5, targets: 1, expiry: 100},
 	} {
 		t.Run(x.name, func(t *testing.T) {
 			f := newFlow(t, x)
 			rounds := 2000
-			if x.targets > 1 && !thorough() {
-				rounds = 200 // each target costs a system call
+			if x.targets > 1 && (x.run+x.size > 0 || !thorough()) {
+				rounds = 100 // each target costs a system call
 			}
 			for range rounds { // until pools and windows have reached their size
 				f.once(t)
 			}
 			want := 0.0
-			if x.q > 0 {
+			if x.expiry > 0 {
 				want = 2
 			}
 			if got := testing.AllocsPerRun(rounds, func() { f.once(t) }); got > want {
@@ -196,6 +211,8 @@ func BenchmarkFeed(b *testing.B) {
 		{name: "p2p-q0-v4to5", pub: 4, sub: 5, targets: 1},
 		{name: "p2p-q1-v4", q: 1, pub: 4, sub: 4, targets: 1},
 		{name: "p2p-q1-v5", q: 1, pub: 5, sub: 5, targets: 1},
+		{name: "p2p-q1-run", q: 1, pub: 4, sub: 4, targets: 1, run: 20},
+		{name: "fanout-q1-run", q: 1, pub: 4, sub: 4, targets: 100, run: 10},
 		{name: "p2p-q2-v5", q: 2, pub: 5, sub: 5, targets: 1},
 		{name: "p2p-q1-durable", q: 1, pub: 5, sub: 5, targets: 1, expiry: 100},
 		{name: "fan1000-q0-v4", pub: 4, sub: 4, targets: 1000},
@@ -212,7 +229,7 @@ func BenchmarkFeed(b *testing.B) {
 				f.once(b)
 				n++
 			}
-			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(n*x.targets), "ns/delivery")
+			b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(n*x.targets*f.run), "ns/delivery")
 		})
 	}
 }

@@ -25,8 +25,8 @@ type sendOptions struct {
 func (f *sendOptions) retain() bool { return f.flags&qos.Retain != 0 }
 func (f *sendOptions) dup() bool    { return f.flags&qos.Resend != 0 } // [MQTT-3.3.1-1]
 
-// deliver sends a message or a run to one session, without the store. beginMessage must have been called. It returns false if
-// the session has no connection, or if its client may not read the message.
+// deliver sends a message or a run to one session, without the store. beginMessage must have been called. It returns
+// false if the session has no connection, or if its client may not read the message.
 func (t *worker) deliver(sub *route.Sub[*session], ids []uint32, m *publication, group uint32) (ok bool) {
 	f := sendOptions{copies: m.copies, kind: m.kind, subID: sub.ID, subIDs: several(ids), group: group}
 	f.qos, f.flags = sendsWith(sub, m.msg, group)

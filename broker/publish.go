@@ -200,7 +200,7 @@ func (c *conn) sendAck(t *worker, typ packet.Type, id uint16, code packet.Reason
 // onCommitted handles what the store has reported about the client's messages since the last call, and sends the
 // acknowledgements that this allows.
 func (c *conn) onCommitted(t *worker) error {
-	results := c.s.takeResults()
+	results := t.takeResults(c.s)
 	if results == nil || c.s.in == nil { // without in, they belong to an earlier connection
 		return nil
 	}

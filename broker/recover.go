@@ -37,7 +37,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		}
 		do := disk.Options{
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
-			SaveInterval: o.SaveInterval, Memory: o.budget(),
+			SaveInterval: o.SaveInterval, Memory: o.budget(), AckWait: ackWait,
 			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		}
@@ -147,3 +147,6 @@ func (b *Broker) closeStore(grace time.Duration) {
 		b.log.Error("close store", "err", err)
 	}
 }
+
+// ackWait is how long a message for connected subscribers may wait for their acknowledgements instead of the disk.
+const ackWait = time.Millisecond

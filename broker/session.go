@@ -118,6 +118,9 @@ func (s *session) rest() {
 	}
 	s.mu.Lock()
 	s.out.Send.Rest()
+	if len(s.results) == 0 {
+		s.results = nil
+	}
 	s.mu.Unlock()
 }
 
@@ -159,14 +162,19 @@ func (s *session) lastWill() *sessionWill {
 // Done implements store.Completer for the messages that the client has published. It may be called from any goroutine.
 // The result goes to the current connection, even if the message came on an earlier one. Without liveState it is
 // dropped, because no acknowledgement is waiting.
-func (s *session) Done(tok uint64, err error) {
+func (s *session) Done(tok uint64, err error) { s.addResults([]store.Completion{{Token: tok}}, err) }
+
+// addResults is Done for several messages.
+func (s *session) addResults(all []store.Completion, err error) {
 	s.mu.Lock()
 	a := s.liveState
 	if a == nil {
 		s.mu.Unlock()
 		return
 	}
-	a.results = append(a.results, storeResult{tok, err})
+	for _, x := range all {
+		a.results = append(a.results, storeResult{x.Token, err})
+	}
 	a.hasResults.Store(true)
 	io := a.io
 	s.mu.Unlock()
@@ -188,15 +196,18 @@ func (s *session) Delayed(tok uint64) {
 	}
 }
 
-// takeResults returns and removes the store's results. The session is connected.
-func (s *session) takeResults() []storeResult {
+// takeResults returns and removes the store's results, which are valid until the next call. The session is connected.
+func (t *worker) takeResults(s *session) []storeResult {
 	if !s.hasResults.Swap(false) {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	done := s.results
-	s.results = nil
+	if s.results = nil; cap(done) <= maxRun {
+		t.results, s.results = append(t.results[:0], done...), done[:0]
+		return t.results
+	}
 	return done
 }
 

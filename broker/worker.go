@@ -28,6 +28,8 @@ type worker struct {
 	publishFollows bool                    // the packet after the one that is handled is a PUBLISH
 	keptRun        [maxRun]*packet.Publish // see storeRun
 	finished       []uint64                // see takeAcks
+	completed      []store.Completion      // likewise
+	results        []storeResult           // see takeResults
 	topics         []byte                  // see keepTopic
 
 	forwarder store.Forwarder // nil until a cluster needs it

@@ -100,6 +100,19 @@ type RunPublisher interface {
 	PublishRun(all []*packet.Publish, to []Target, c Completer, firstToken uint64) (n int, done bool, err error)
 }
 
+// Finisher is implemented by a Session whose acknowledgements can complete calls of Publish.
+type Finisher interface {
+	// Finish is Ack that appends these calls to done. The caller must complete them, without an error. That saves the
+	// switch to another goroutine.
+	Finish(lsns []uint64, done []Completion) []Completion
+}
+
+// Completion is a call of a Completer.
+type Completion struct {
+	To    Completer
+	Token uint64
+}
+
 // Backuper is implemented by an Engine that can be copied while it runs.
 type Backuper interface {
 	// Backup copies the store to dir, which must be empty or not exist. The copy contains everything that was

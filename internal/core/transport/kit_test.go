@@ -147,10 +147,13 @@ func echoAll(t *Turn, c *Conn, b []byte) (used int, err error) {
 		if n == 0 {
 			return used, nil
 		}
-		if n > 8192 { // without copying
-			c.AppendRef(t, b[used:used+7], bytes.Clone(b[used+7:used+n]))
-		} else {
+		switch {
+		case n <= 8192:
 			c.Append(t, b[used:used+n])
+		case n%3 == 0:
+			c.AppendRef(t, b[used:used+7], bytes.Clone(b[used+7:used+n]))
+		default:
+			c.AppendInput(t, b[used:used+7], b[used+7:used+n])
 		}
 		used += n
 	}

@@ -42,7 +42,8 @@ func sysWritev(fd int, bufs [][]byte, t *Turn) (int, error) {
 		var n uintptr
 		var e syscall.Errno
 		if p := bufs[0]; len(bufs) == 1 && socketCalls {
-			n, _, e = syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)), unix.MSG_NOSIGNAL, 0, 0)
+			n, _, e = syscall.RawSyscall6(unix.SYS_SENDTO, uintptr(fd), uintptr(unsafe.Pointer(&p[0])), uintptr(len(p)),
+				unix.MSG_NOSIGNAL, 0, 0)
 		} else {
 			for i, p := range bufs {
 				t.vec[i].Base = &p[0]

@@ -155,7 +155,7 @@ func (l *backlog) push(r *ref) {
 			room = min(2*cap(c.b), maxChunk)
 		}
 		c = &chunk{b: make([]byte, 0, max(room, need))}
-		if l.last == nil {
+		if l.n == 0 {
 			l.first = c
 		} else {
 			l.last.next = c
@@ -178,7 +178,9 @@ func (l *backlog) pop() ref {
 	p := l.walk()
 	r := p.next()
 	if l.n--; l.n == 0 {
-		*l = backlog{}
+		if *l = (backlog{}); cap(p.c.b) <= maxSpareBacklog {
+			p.c.b, l.first, l.last = p.c.b[:0], p.c, p.c
+		}
 		return r
 	}
 	l.first, l.at, l.before = p.c, p.at, p.lsn

@@ -52,6 +52,9 @@ type Options struct {
 	// SaveInterval is the longest time for which changes that no one waits for stay in memory. If it is not positive,
 	// they are written at once.
 	SaveInterval time.Duration
+	// AckWait is about how long a message for connected sessions waits for their acknowledgements before it is
+	// committed. 0 means that it does not wait.
+	AckWait time.Duration
 	// Limits apply to the queues of the sessions.
 	Limits session.Limits
 	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
@@ -158,6 +161,14 @@ type Engine struct {
 	later          deferredCalls    // see unlock
 	earliest       session.Earliest // of all queues
 	retainedGrowth int64            // bytes that retained messages have taken since the disk is full
+
+	ackTimer    *time.Timer   // see checkAcks; nil unless it runs
+	acksChecked time.Duration // by Options.Clock
+	finishing   bool          // Finish is running, and its caller delivers finished
+	finished    []store.Completion
+
+	spareWindows  spares[[]handedOut]
+	spareBacklogs spares[*backlog]
 
 	queued, queuedBytes int64
 	dropped, expired    atomic.Uint64

@@ -31,6 +31,10 @@ type group struct {
 	flush     bool  // sync even if the durability is Async
 	committed bool
 
+	settled int           // no caller waits for the entries before this index
+	watched int           // the entries before this index are late at lateAt
+	lateAt  time.Duration // by Options.Clock
+
 	delay         time.Duration              // the time left until tick commits it
 	retained      map[string]*packet.Publish // changed retained messages by topic; nil for a removed one
 	retainedBytes int64                      // the memory that they take
@@ -152,13 +156,16 @@ func (e *Engine) targetDone(lsn uint64) {
 
 // skipWrite completes a message of the open group whose targets have all finished. It is never written.
 func (e *Engine) skipWrite(g *group, x *entry) {
-	if x.c != nil {
+	switch {
+	case x.c == nil:
+	case e.finishing:
+		e.finished = append(e.finished, store.Completion{To: x.c, Token: x.tok})
+	default:
 		e.notes = append(e.notes, note{c: x.c, tok: x.tok})
-		x.c = nil
 		e.notesReady.Signal()
 	}
 	g.bytes -= cost(x.m)
-	x.m = nil
+	x.c, x.m = nil, nil
 }
 
 // release frees the memory of a message.
@@ -300,7 +307,8 @@ func (e *Engine) seal(g *group) (live []uint32) {
 		e.marks.synced = g.number
 	}
 	e.open = e.newGroup()
-	e.open.entries = make([]entry, 0, min(len(g.entries), 4096))
+	e.open.entries = make([]entry, 0, min(len(g.entries)*9/8, segSize*9/8))
+	e.open.targets = make([]target, 0, min(len(g.targets)*9/8, segSize*9/8))
 	return live
 }
 

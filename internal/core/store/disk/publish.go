@@ -42,6 +42,7 @@ func (e *Engine) unlock() {
 func (e *Engine) Publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
 	e.mu.Lock()
 	defer e.unlock()
+	defer e.checkAcks()
 	return e.publish(m, to, in, c, tok)
 }
 
@@ -52,6 +53,7 @@ func (e *Engine) PublishRun(all []*packet.Publish, to []store.Target, c store.Co
 	for ; n < len(all) && !done; n++ {
 		done, err = e.publish(all[n], to, store.Inbound{}, c, tok+uint64(n))
 	}
+	e.checkAcks()
 	return n, done, err
 }
 
@@ -108,6 +110,9 @@ func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound,
 	switch queued := e.put(m, to, o, hard && !in.Unawaited, c, tok) > 0; {
 	case queued:
 		e.o.Limits.Trim((*allQueues)(to[0].To.(*queue)))
+		if c != nil && e.awaitAcks() {
+			return false, nil
+		}
 		c = nil // the entry of the message has it
 	case !hard: // no session takes the message
 		return true, nil

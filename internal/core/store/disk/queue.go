@@ -70,9 +70,10 @@ type window struct {
 	handedOut []handedOut // messages returned by Next, ordered by number
 	begin     int         // index of the first entry of handedOut that is still needed
 	read      []fetched
-	reading   int                 // number of messages requested from a reader; 0 if there is no request
-	inbound   map[uint16]struct{} // QoS 2 identifiers of the client
-	out       map[uint16]outbound // QoS 2 messages sent to the client, by packet identifier
+	patience
+	reading int                 // number of messages requested from a reader; 0 if there is no request
+	inbound map[uint16]struct{} // QoS 2 identifiers of the client
+	out     map[uint16]outbound // QoS 2 messages sent to the client, by packet identifier
 }
 
 // handedOut is a message that Next has returned, or a range of finished ones.
@@ -143,7 +144,9 @@ func (q *queue) save() {
 func (q *queue) push(r *ref) {
 	b := q.wait.Load()
 	if b == nil {
-		b = new(backlog)
+		if b = q.e.spareBacklogs.take(); b == nil {
+			b = new(backlog)
+		}
 		q.wait.Store(b)
 	}
 	was := q.weight()
@@ -162,11 +165,15 @@ func (q *queue) handOut() int {
 	q.e.largest.Update(q, was, q.weight())
 	if b.n == 0 {
 		q.wait.Store(nil)
+		q.e.spareBacklogs.put(b)
 	}
 	q.e.queued--
 	q.e.queuedBytes -= int64(r.size)
 	w := q.ensureWindow()
 	q.passed(r.lsn)
+	if w.handedOut == nil {
+		w.handedOut = q.e.spareWindows.take()
+	}
 	i := len(w.handedOut)
 	if i > w.begin && w.handedOut[i-1].lsn > r.lsn { // messages in flight before a restart come first
 		i = w.search(r.lsn)
@@ -215,10 +222,10 @@ func (q *queue) finish(i int) {
 	}
 	switch {
 	case w.begin == len(w.handedOut):
-		w.begin = 0
-		if w.handedOut = w.handedOut[:0]; cap(w.handedOut) > 16 {
-			w.handedOut = nil
+		if cap(w.handedOut) <= maxSpareWindow {
+			q.e.spareWindows.put(w.handedOut[:0])
 		}
+		w.handedOut, w.begin = nil, 0
 		q.dropEmptyWindow()
 	case w.begin >= 256 && 2*w.begin > len(w.handedOut):
 		k := copy(w.handedOut, w.handedOut[w.begin:])

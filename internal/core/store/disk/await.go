@@ -1,0 +1,111 @@
+package disk
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// A message that all its subscribers have acknowledged needs no disk. A subscriber nearby does that faster than a sync,
+// and at a fraction of its cost. So a message for connected subscribers waits a moment for them before it is committed.
+// Its publisher gets no acknowledgement until one of the two has happened.
+//
+// A subscriber that was too late is not waited for with its next messages: one at first, and twice as many each time.
+
+// maxMisses makes a subscriber that is always too late delay one message in 1,024.
+const maxMisses = 10
+
+// patience is what the engine has learned about the speed of a subscriber.
+type patience struct {
+	misses uint8  // in a row
+	skip   uint16 // messages that do not wait for it
+}
+
+// awaitAcks leaves the last message of the open group to its subscribers, if they are likely to be quick. The caller
+// holds mu, and calls checkAcks before it unlocks it.
+func (e *Engine) awaitAcks() bool {
+	g := e.open
+	x := &g.entries[len(g.entries)-1]
+	if e.o.AckWait <= 0 || g.due || x.untilCommitted || len(g.entries) >= segSize {
+		return false
+	}
+	quick := true
+	for _, t := range g.targets[x.t0:x.t1] {
+		switch {
+		case t.qos != 1 || t.q.sink() == nil:
+			return false
+		case t.q.w.skip > 0:
+			t.q.w.skip, quick = t.q.w.skip-1, false
+		}
+	}
+	g.sync = true
+	return quick
+}
+
+// busyFactor makes the timer longer while messages come so often that each checks the earlier ones. Every sleep of the
+// program with a timer that is due within a few milliseconds costs as much as a fifth of a message.
+const busyFactor = 10
+
+// checkAcks commits the open group if a message has waited for AckWait, and else makes sure that it is called again. It
+// watches all messages that wait, and then those that have come meanwhile. The caller holds mu.
+func (e *Engine) checkAcks() {
+	g := e.open
+	for g.settled < len(g.entries) && g.entries[g.settled].c == nil {
+		g.settled++
+	}
+	if g.due || e.err != nil || g.settled == len(g.entries) {
+		return
+	}
+	now := time.Duration(e.o.Clock.Now())
+	if g.settled >= g.watched {
+		g.watched, g.lateAt = len(g.entries), now+e.o.AckWait
+	}
+	if now >= g.lateAt {
+		g.noteMisses()
+		e.requestCommit(nil, 0)
+		return
+	}
+	wait := g.lateAt - now
+	if now-e.acksChecked < e.o.AckWait/2 {
+		wait = busyFactor * e.o.AckWait
+	}
+	if e.acksChecked = now; e.ackTimer == nil {
+		e.ackTimer = time.AfterFunc(wait, e.acksDue)
+	}
+}
+
+// acksDue is the function of ackTimer.
+func (e *Engine) acksDue() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.ackTimer = nil
+	e.checkAcks()
+}
+
+// noteMisses finds the subscribers that have not acknowledged a watched message.
+func (g *group) noteMisses() {
+	for i := g.settled; i < g.watched; i++ {
+		x := &g.entries[i]
+		for _, t := range g.targets[x.t0:x.t1] {
+			if w := t.q.w; x.c != nil && w != nil && w.skip == 0 && t.q.floor() <= g.first+uint64(i) {
+				w.skip, w.misses = 1<<w.misses, min(w.misses+1, maxMisses)
+			}
+		}
+	}
+}
+
+// Finish implements store.Finisher.
+func (q *queue) Finish(lsns []uint64, done []store.Completion) []store.Completion {
+	e := q.e
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.finished, e.finishing = done, true
+	for _, n := range lsns {
+		q.ack(n)
+	}
+	if len(e.finished) > len(done) && q.w != nil && q.w.skip == 0 {
+		q.w.misses = 0
+	}
+	done, e.finished, e.finishing = e.finished, nil, false
+	return done
+}

@@ -1,0 +1,107 @@
+package disk
+
+import (
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+const testAckWait = time.Millisecond
+
+// subscriber is a connected session of a card.
+type subscriber struct {
+	*card
+	s store.Session
+}
+
+func withSubscriber(t *testing.T, name string, f func(s subscriber)) {
+	onCard(t, name, Options{AckWait: testAckWait}, func(c *card) {
+		f(subscriber{c, claim(c.t, c.Engine, store.ClaimRequest{ClientID: "s", Expiry: 100}).s})
+	})
+}
+
+// publish returns the answer that the publisher waits for.
+func (s subscriber) publish() answer {
+	a := make(answer, 1)
+	if done, err := s.Publish(message(s.t, "a", "x", 1, false), []store.Target{{To: s.s, QoS: 1}}, store.Inbound{}, a, 0); done {
+		s.t.Fatalf("done at once, with %v", err)
+	}
+	synctest.Wait()
+	return a
+}
+
+// acknowledge takes all messages and finishes them.
+func (s subscriber) acknowledge() {
+	buf := make([]store.Delivery, 100)
+	n, _ := next(s.s, buf, 0)
+	for _, d := range buf[:n] {
+		for _, x := range s.s.(store.Finisher).Finish([]uint64{d.LSN}, nil) {
+			x.To.Done(x.Token, nil)
+		}
+	}
+}
+
+func TestAwaitAcks(t *testing.T) {
+	withSubscriber(t, "a quick subscriber spares the disk", func(s subscriber) {
+		before := s.writes()
+		for range 1000 {
+			a := s.publish()
+			if time.Sleep(testAckWait / 10); len(a) > 0 {
+				s.t.Fatal("the publisher is answered, although neither subscriber nor disk has the message")
+			}
+			if s.acknowledge(); len(a) == 0 {
+				s.t.Fatal("the publisher is not answered")
+			}
+		}
+		if n := s.writes() - before; n > 0 {
+			s.t.Errorf("%d writes", n)
+		}
+	})
+	for name, pause := range map[string]time.Duration{"rare messages": time.Second, "frequent messages": testAckWait / 10} {
+		withSubscriber(t, "a subscriber stops after "+name, func(s subscriber) {
+			for range 25 {
+				s.publish()
+				s.acknowledge()
+				time.Sleep(pause)
+			}
+			began := time.Now()
+			if err := await(s.t, s.publish()); err != nil {
+				s.t.Fatal(err)
+			}
+			if took := time.Since(began); took > testAckWait && pause == time.Second || took > busyFactor*testAckWait {
+				s.t.Errorf("the publisher has waited %v", took)
+			}
+			if s.cut().Stats().Queued == 0 {
+				s.t.Error("a power cut takes an acknowledged message")
+			}
+		})
+	}
+	withSubscriber(t, "a slow subscriber is waited for less and less", func(s subscriber) {
+		var waited []int
+		for i := range 20 {
+			a := s.publish()
+			if len(a) == 0 {
+				waited = append(waited, i)
+			}
+			time.Sleep(20 * testAckWait)
+			s.acknowledge()
+		}
+		if want := []int{0, 2, 5, 10, 19}; !slices.Equal(waited, want) {
+			s.t.Errorf("these messages have waited: %v, want %v", waited, want)
+		}
+	})
+	withSubscriber(t, "an absent subscriber is not waited for", func(s subscriber) {
+		if s.s.Detach(100, false, nil, 0); len(s.publish()) == 0 {
+			s.t.Error("the publisher is not answered")
+		}
+	})
+	withSubscriber(t, "the store closes", func(s subscriber) {
+		a := s.publish()
+		if shut(s.Engine); await(s.t, a) != nil || s.cut().Stats().Queued != 1 {
+			s.t.Error("the message is not stored")
+		}
+	})
+}

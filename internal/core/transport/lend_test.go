@@ -1,0 +1,112 @@
+package transport
+
+import (
+	"cmp"
+	"io"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+)
+
+// hub returns a Handler that sends each message to all connections that have sent a message of four bytes.
+func hub() *echo {
+	var mu sync.Mutex
+	var members []*Conn
+	return &echo{feed: func(t *Turn, c *Conn, b []byte) (used int, _ error) {
+		for n := message(b); n > 0; n = message(b[used:]) {
+			m := b[used : used+n]
+			used += n
+			mu.Lock()
+			to := members
+			if n == 4 {
+				members, to = append(members, c), []*Conn{c}
+			}
+			mu.Unlock()
+			for _, x := range to {
+				x.AppendInput(t, m[:4], m[4:])
+			}
+		}
+		return used, nil
+	}}
+}
+
+func join(t *testing.T, ln *Listener) net.Conn {
+	c := dial(t, ln)
+	send(t, c, frame(0, 4))
+	expect(t, c, frame(0, 4))
+	return c
+}
+
+// TestPayloadsOutliveTheInput sends large messages to a receiver that reads at once, to one that reads them all later,
+// and to one that leaves with a full queue. Meanwhile the buffers for input and copies are reused many times.
+func TestPayloadsOutliveTheInput(t *testing.T) {
+	eachAtOnce(t, func(t *testing.T, driver, scheme string) {
+		_, ln := serve(t, hub(), scheme, Options{Driver: driver, Loops: 2, SndBuf: 32 << 10})
+		quick, late, leaving := join(t, ln), join(t, ln), join(t, ln)
+		sender, r := dial(t, ln), rand.New(rand.NewPCG(1, 2))
+		var all []byte
+		for round := range 12 {
+			var some []byte
+			for range 1 + r.IntN(6) {
+				some = append(some, frame(r.Int(), []int{100, refMin + 3, refMin + 4, 20_000, 70_000}[r.IntN(5)])...)
+			}
+			send(t, sender, some)
+			expect(t, quick, some)
+			if all = append(all, some...); round == 6 {
+				_ = leaving.Close()
+			}
+		}
+		expect(t, late, all)
+	})
+}
+
+// TestManyReceivers has more receivers than one call of Feed writes to.
+func TestManyReceivers(t *testing.T) {
+	eachDriver(t, func(t *testing.T, driver string) {
+		_, ln := serve(t, hub(), "unix", Options{Driver: driver, Loops: 2})
+		var receivers []net.Conn
+		for range maxBorrowers + 3 {
+			receivers = append(receivers, join(t, ln))
+		}
+		both := slices.Concat(frame(1, lendFrom), frame(2, refMin+4))
+		send(t, dial(t, ln), both)
+		for _, c := range receivers {
+			expect(t, c, both)
+		}
+	})
+}
+
+func TestLargePayloadsAllocateNothing(t *testing.T) {
+	if raceEnabled {
+		t.Skip("the race detector empties pools at random")
+	}
+	for _, size := range []int{refMin + 4, 64 << 10, 1 << 20} {
+		_, ln := serve(t, hub(), "tcp", Options{Loops: 1})
+		receivers, sender := []net.Conn{join(t, ln), join(t, ln)}, dial(t, ln)
+		m, got := frame(1, size), make([]byte, size)
+		once := func() {
+			send(t, sender, m)
+			for _, c := range receivers {
+				if _, err := io.ReadFull(c, got); err != nil {
+					t.Fatal(err)
+				}
+			}
+		}
+		if n := testing.AllocsPerRun(100, once); n > 0 {
+			t.Errorf("%v allocations for a message of %d bytes", n, size)
+		}
+	}
+}
+
+func TestSizeClasses(t *testing.T) {
+	sizes := map[int]int{}
+	for n := 0; n <= maxPooled; n += 1 + n/100 {
+		size, i := sizeClass(n)
+		if size < n || size > max(minPooled, n+n/4) || i < 0 || i >= len(pools{}.buffers) || cmp.Or(sizes[i], size) != size {
+			t.Fatalf("%d bytes get %d, in pool %d", n, size, i)
+		}
+		sizes[i] = size
+	}
+}
