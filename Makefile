@@ -114,14 +114,15 @@ cluster-torture: build ## run a cluster through faults, and account for every me
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
 	$(GO) run ./test/cluster $(CLUSTER)
 
-siege: build ## attack the program in a dozen ways beside a hundred clients that must notice nothing (SIEGE="-short", or "-run TLS")
-	$(GO) run ./test/siege $(SIEGE)
+siege: ## attack the program in a dozen ways beside a hundred clients that must notice nothing (SIEGE="-short", or "-run TLS")
+	CGO_ENABLED=0 $(GO) build -trimpath -tags poison -o bin/myelin-poison ./cmd/myelin
+	$(GO) run ./test/siege -program bin/myelin-poison $(SIEGE)
 
 chaos: ## a thousand faults in each test that breaks a client's connections (CHAOS=100 for less)
 	MYELIN_CHAOS=$(or $(CHAOS),1000) $(GO) test -count=1 -timeout 20m -run 'Chaos|Killed' ./client
 
 stories: ## tell new random stories to the broker for an hour on each of memory, disk and three nodes (STORIES="-for 1m", or "-shape disk")
-	$(GO) test ./test/stories -v -timeout 0 -run Random -summary -seed $$(date +%s)000000 -for 1h $(STORIES)
+	$(GO) test -tags poison ./test/stories -v -timeout 0 -run Random -summary -seed $$(date +%s)000000 -for 1h $(STORIES)
 
 bench: build ## compare with other brokers, and write docs/reference/benchmarks.md (BENCH="-run q0" for a part, on the screen only)
 	$(GO) run ./test/bench/cmd $(or $(BENCH),-md docs/reference/benchmarks.md)

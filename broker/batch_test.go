@@ -49,7 +49,6 @@ func playBurst(t *testing.T, packets [][]byte, v packet.Version, together bool) 
 	r := start(t, Options{
 		SysInterval: -1, DataDir: "data", dataFS: vfs.NewMem(), MaxPayloadSize: 5000, Queue: QueueOptions{MaxMessages: 7, Policy: Refuse},
 	})
-	defer r.stop()
 	r.leaveSession("absent", "full")
 	old, _ := r.connect(packet.Connect{Version: packet.V311, ClientID: "old", CleanStart: true})
 	old.subscribe("#", 1)
@@ -93,7 +92,9 @@ func TestRunsChangeNothing(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(6) {
 		v := []packet.Version{packet.V5, packet.V311}[seed%2]
-		want, got := playBurst(t, burst(seed, v), v, false), playBurst(t, burst(seed, v), v, true)
+		var want, got []string
+		t.Run("one by one", func(t *testing.T) { want = playBurst(t, burst(seed, v), v, false) })
+		t.Run("together", func(t *testing.T) { got = playBurst(t, burst(seed, v), v, true) })
 		for i := range max(len(want), len(got)) {
 			if i >= len(want) || i >= len(got) || got[i] != want[i] {
 				t.Fatalf("seed %d, packet %d: got %q, want %q", seed, i, append(got, "")[i], append(want, "")[i])

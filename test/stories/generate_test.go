@@ -57,6 +57,7 @@ func generate(seed uint64) story {
 			s = append(s, line)
 		}
 	}
+	s[0] += g.maybe("", 50, "unobserved")
 	for i := range s {
 		s[i] = format(parse(s[i]))
 	}

@@ -112,16 +112,18 @@ func (s *site) start(i int, files *vfs.MemFS) {
 	}
 	n.Broker = s.newBroker(n, fmt.Sprint("node", i+1), o)
 	synctest.Wait()
-	observed.Store(true)
-	n.Observe(func(x broker.Observation) {
-		if x.Kind == broker.Lost || x.Kind == broker.Refused {
-			e := event{kind: dropped, client: x.ClientID, why: x.Why}
-			if x.Message != nil {
-				e.topic, e.name = string(x.Message.Topic()), nameOf(x.Message)
+	if !s.settings.has("unobserved") {
+		observed.Store(true)
+		n.Observe(func(x broker.Observation) {
+			if x.Kind == broker.Lost || x.Kind == broker.Refused {
+				e := event{kind: dropped, client: x.ClientID, why: x.Why}
+				if x.Message != nil {
+					e.topic, e.name = string(x.Message.Topic()), nameOf(x.Message)
+				}
+				report(e)
 			}
-			report(e)
-		}
-	})
+		})
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	n.stop, s.nodes[i] = stop, n
 	s.serving.Go(func() { check(n.Serve(ctx)); n.ended.Store(true) })

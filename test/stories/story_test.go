@@ -12,6 +12,7 @@ import (
 // A story has one event in each line. Times are in seconds, and a line that begins with # is a comment.
 //
 //	set queue=2 policy=refuse qos0 shared=sticky outbound=8000 filter    settings; filter is `subscribe: filter`
+//	set unobserved                                                       without an observer, for which the broker keeps more
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
 //	a sub t qos=1 nolocal rap rh=1                                       rap is Retain As Published, rh Retain Handling
@@ -39,7 +40,7 @@ func (s story) String() string { return strings.Join(s, "\n") }
 // words are a line, or one packet of a line.
 type words []string
 
-var vocabulary = strings.Fields(`queue policy qos0 shared outbound filter v3 keep clean window node will qos retain delay
+var vocabulary = strings.Fields(`queue policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain delay
 	nolocal rap rh amid expiry size times empty one down`)
 
 // operands is the number of words between each verb and its options.
