@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
@@ -57,23 +58,41 @@ func settleHeap() {
 	}
 }
 
-// tidyEvery is how often keepTidy checks the heap. tidySlack is the smallest amount that is worth a collection.
 const (
-	tidyEvery = 2 * time.Second
-	tidySlack = 4 << 20
+	paceEvery  = 250 * time.Millisecond // how often keepTidy calls pacedPercent
+	tidyEvery  = 8                      // and after how many of these calls it looks for unused memory
+	tidySlack  = 4 << 20                // the smallest amount that is worth a collection
+	maxGarbage = 32 << 20               // that pacedPercent allows; less on a small machine
 )
 
-// keepTidy returns memory to the system after a surge, until the returned function is called. The collector does not
-// run while nothing is allocated, so a broker that has just accepted a million clients would keep twice the memory it
-// needs. keepTidy does nothing if GOGC is set.
+// pacedPercent returns the growth of the heap between collections. Messages for durable sessions and for a cluster
+// leave garbage, and a small heap would be collected dozens of times a second. So it may grow by what was allocated in
+// the last paceEvery. The result changes in large steps, because each change stops the program for a moment.
+func pacedPercent(live, allocated, most uint64) int {
+	percent := uint64(gcPercent)
+	for live > 0 && 2*percent*live/100 <= min(allocated, most) {
+		percent *= 2
+	}
+	return int(percent)
+}
+
+// keepTidy paces the collector, and returns memory to the system after a surge, until the returned function is called.
+// The collector does not run while nothing is allocated, so a broker that has just accepted a million clients would
+// keep twice the memory it needs. keepTidy does nothing if GOGC is set.
 func keepTidy(env []string) (stop func()) {
 	if fixedGC(env) {
 		return func() {}
 	}
 	return background.Start(context.Background(), func(ctx context.Context) {
 		h := heapWatch{samples: heapSamples()}
-		for range clock.Ticks(ctx.Done(), tidyEvery) {
-			if h.surplus(h.read()) {
+		last, percent, ticks := h.read(), gcPercent, 0
+		for range clock.Ticks(ctx.Done(), paceEvery) {
+			s := h.read()
+			if p := pacedPercent(s.live, s.alloced-last.alloced, uint64(budget.OfProgram().Share(maxGarbage))); p != percent {
+				percent = p
+				debug.SetGCPercent(p)
+			}
+			if last, ticks = s, ticks+1; ticks%tidyEvery == 0 && h.surplus(s) {
 				debug.FreeOSMemory()
 				debug.FreeOSMemory() // pooled objects survive one collection
 				h.left = h.read().slack()

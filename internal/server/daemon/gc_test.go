@@ -52,6 +52,25 @@ func TestTuneMonitorGC(t *testing.T) {
 	}
 }
 
+func TestPacedPercent(t *testing.T) {
+	const mb = 1 << 20
+	for name, x := range map[string]struct {
+		live, allocated, most uint64
+		want                  int
+	}{
+		"before the first collection": {0, 40 * mb, 32 * mb, gcPercent},
+		"little garbage":              {8 * mb, 7 * mb, 32 * mb, gcPercent},
+		"some garbage":                {8 * mb, 20 * mb, 32 * mb, 200},
+		"much garbage":                {8 * mb, 900 * mb, 32 * mb, 400},
+		"a small machine":             {8 * mb, 900 * mb, 4 * mb, gcPercent},
+		"a large heap":                {500 * mb, 900 * mb, 32 * mb, gcPercent},
+	} {
+		if got := pacedPercent(x.live, x.allocated, x.most); got != x.want {
+			t.Errorf("%s: %d, want %d", name, got, x.want)
+		}
+	}
+}
+
 func TestHeapWatch(t *testing.T) {
 	const mb = 1 << 20
 	type look struct {
