@@ -75,6 +75,7 @@ func (f *flow) outage(ctx context.Context) error {
 	f.closing.Store(true)
 	err := f.Outage(ctx)
 	f.halt()
+	f.endLoops()
 	f.closeAll(ctx, f.conns)
 	f.conns = nil
 	return err

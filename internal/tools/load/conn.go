@@ -4,10 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
+	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -54,6 +58,7 @@ type role struct {
 	durable  bool
 	resume   bool // continue the session instead of starting a new one
 	blocking bool // its handler may wait, so it cannot run inline
+	plain    bool // a loop may take it over
 	inflight int
 	handler  client.Handler // receives the messages that were queued for the session
 	lost     func(error)    // called when the connection breaks
@@ -84,12 +89,51 @@ func (t *Target) connect(ctx context.Context, r role) (Conn, error) {
 			}
 		}
 	}
-	c, err := t.Dial(ctx, o)
+	connect := t.Dial
+	if r.plain && hasPoller && o.Encryption == nil && o.Trace.Packet == nil && !slices.ContainsFunc(o.Servers, layered) {
+		connect = t.dialPlain
+	}
+	c, err := connect(ctx, o)
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
 	up.Store(true)
 	return c, nil
+}
+
+// plain is a client that has nothing between its packets and its socket, so that a loop can take the socket over.
+type plain struct {
+	*client.Client
+	options client.Options
+	session client.Session
+	socket  syscall.Conn
+}
+
+// layered reports whether a URL needs TLS or WebSocket.
+func layered(server string) bool {
+	t, _ := dial.Parse(server) // the client reports an error
+	return t.Scheme != "tcp" && t.Scheme != "unix"
+}
+
+// dialPlain is like Dial, but returns a *plain if it can.
+func (t *Target) dialPlain(ctx context.Context, o client.Options) (Conn, error) {
+	var last net.Conn // the client may need several attempts
+	open := o.Dial
+	if open == nil {
+		open = new(net.Dialer).DialContext
+	}
+	o.Dial = func(ctx context.Context, network, address string) (_ net.Conn, err error) {
+		last, err = open(ctx, network, address)
+		return last, err
+	}
+	c, err := t.Dial(ctx, o)
+	own, isClient := c.(*client.Client)
+	socket, isSocket := last.(syscall.Conn)
+	if !isClient || !isSocket {
+		return c, err
+	}
+	session, _ := own.Session()
+	return &plain{own, o, session, socket}, nil
 }
 
 // disconnect closes a connection, with a DISCONNECT if that is possible soon.

@@ -18,18 +18,20 @@ type flow struct {
 	subs    []*receiver
 	conns   []Conn
 	workers []*worker
+	loops   []*loop // of the workers, while they own the connections
+	looping sync.WaitGroup
 
 	// Streams are numbered by publisher, then by topic.
 	seqs    []sequence
 	last    []uint64 // Shared: the last number plus one, for each stream and member
 	stripes []sync.Mutex
 
-	events  int64 // number of events that complete a message: its deliveries and its acknowledgement
-	acks    bool  // wait for acknowledgements; at QoS 0, until the message is written
-	ack     *recorder
-	flights sync.Pool
-	stopped atomic.Bool
-	stop    chan struct{} // closed with stopped
+	copies   int64 // deliveries of each message during the run
+	acks     bool  // wait for acknowledgements; at QoS 0, until the message is written
+	ack      *recorder
+	receipts sync.Pool
+	stopped  atomic.Bool
+	stop     chan struct{} // closed with stopped
 }
 
 // parts returns the number of histograms that share the recording.
@@ -38,12 +40,16 @@ func parts() int { return min(2*runtime.GOMAXPROCS(0), 8) }
 func (f *flow) run(ctx context.Context) error {
 	f.prepare()
 	defer func() {
+		f.endLoops()
 		f.closeAll(ctx, f.conns)
 		if f.plan.Load == Offline || f.plan.Durable {
 			f.forget(ctx)
 		}
 	}()
 	if err := f.connect(ctx); err != nil {
+		return err
+	}
+	if err := f.takeOver(); err != nil {
 		return err
 	}
 	if f.res.Usage != nil {
@@ -65,10 +71,7 @@ func (f *flow) run(ctx context.Context) error {
 func (f *flow) prepare() {
 	p := &f.plan
 	f.acks = p.QoS > 0 || p.Load == Publish
-	f.events = int64(p.receivers())
-	if f.acks {
-		f.events++
-	}
+	f.copies = int64(p.receivers())
 	f.seqs = make([]sequence, p.streams())
 	switch p.Load {
 	case FanOut:
@@ -81,10 +84,10 @@ func (f *flow) prepare() {
 	}
 	f.ack = newRecorder(parts(), p.Open())
 	f.stop = make(chan struct{})
-	f.flights.New = func() any {
-		fl := new(flight)
-		fl.fn = fl.acked
-		return fl
+	f.receipts.New = func() any {
+		r := new(receipt)
+		r.fn = r.done
+		return r
 	}
 	receivers := p.Subscribers
 	if p.Load == Request {
@@ -93,13 +96,13 @@ func (f *flow) prepare() {
 	for i := range receivers {
 		f.subs = append(f.subs, &receiver{f: f, index: i})
 	}
-	n := min(runtime.GOMAXPROCS(0), p.Publishers)
+	n := min(runtime.GOMAXPROCS(0), max(p.Publishers, p.Subscribers)) // in a loop, a worker without publishers has receivers
 	for range n {
 		f.workers = append(f.workers, &worker{f: f, wake: make(chan struct{}, 1)})
 	}
 	for i := range p.Publishers {
 		w := f.workers[i%n]
-		pub := &publisher{f: f, w: w, index: i, payload: make([]byte, p.Size), topics: f.topics(i)}
+		pub := &publisher{f: f, w: w, index: i, topics: f.topics(i)}
 		w.pubs = append(w.pubs, pub)
 		f.pubs = append(f.pubs, pub)
 	}
@@ -153,13 +156,13 @@ func (f *flow) filters(sub int) []string {
 func (f *flow) connect(ctx context.Context) error {
 	run, subs := ctx, f.plan.Subscribers
 	conns, err := f.connectAll(ctx, subs+f.plan.Publishers, func(i int) role {
-		if i < subs {
-			return f.subscriber(i)
-		}
 		r := f.role("p", i-subs)
-		if !f.plan.Open() {
+		if i < subs {
+			r = f.subscriber(i)
+		} else if !f.plan.Open() {
 			r.inflight = f.plan.Window
 		}
+		r.plain = f.plan.Load != Request
 		return r
 	}, func(ctx context.Context, i int, c Conn) error {
 		if i < subs {
@@ -211,6 +214,7 @@ func (f *flow) subscriber(i int) role {
 // finish closes all connections and counts errors. whole reports that the run was completed, so that missing
 // messages count as lost. No client runs afterwards.
 func (f *flow) finish(ctx context.Context, whole bool) {
+	f.endLoops()
 	faults := &f.res.Faults
 	var unpromised uint64
 	for _, p := range f.pubs {

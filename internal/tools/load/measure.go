@@ -22,7 +22,15 @@ func (f *flow) measure(ctx context.Context) error {
 	var wg sync.WaitGroup
 	for i, w := range f.workers {
 		w.pace = f.pace.part(i, len(w.pubs), len(f.pubs))
-		wg.Go(func() { w.run(ctx) })
+		for _, p := range w.pubs {
+			p.complete(0, 0) // offers it in a closed loop
+		}
+		if w.loop == nil {
+			wg.Go(func() { w.run(ctx) })
+			continue
+		}
+		wg.Add(1)
+		f.looping.Go(func() { w.loop.run(ctx, wg.Done) })
 	}
 	go func() {
 		wg.Wait()
@@ -189,10 +197,10 @@ func (f *flow) writeOff() error {
 		return fmt.Errorf("nothing came back for %v", time.Duration(2*grace))
 	}
 	for _, p := range f.pubs {
-		out := p.underway()
-		if out > 0 && now-max(p.at.Load(), p.off, f.pace.first) > grace {
+		acks, deliveries := p.underway()
+		if acks+deliveries > 0 && now-max(p.at.Load(), p.off, f.pace.first) > grace {
 			p.off = now
-			p.complete(out)
+			p.complete(acks, deliveries)
 		}
 	}
 	return nil
@@ -224,7 +232,8 @@ func (f *flow) drain() {
 // underway returns the number of outstanding deliveries and acknowledgements.
 func (f *flow) underway() (n int64) {
 	for _, p := range f.pubs {
-		n += p.underway()
+		acks, deliveries := p.underway()
+		n += acks + deliveries
 	}
 	return n
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // tick is the unit of times in /proc, which is the same on all supported Linux systems.
@@ -20,7 +22,12 @@ func ProcessMeter(pid int) (Meter, error) {
 		if err != nil {
 			return 0, 0, err
 		}
-		return parseStat(stat, int64(os.Getpagesize()))
+		cpu, rss, err = parseStat(stat, int64(os.Getpagesize()))
+		// The process's CPU clock is finer than ticks. Its number is that of clock_getcpuclockid(3).
+		if t := (unix.Timespec{}); unix.ClockGettime(int32(^pid<<3|2), &t) == nil {
+			cpu = time.Duration(t.Nano())
+		}
+		return cpu, rss, err
 	}
 	_, _, err := m()
 	if errors.Is(err, os.ErrNotExist) {

@@ -110,7 +110,7 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 				return nil
 			}
 		}
-		if to := o.to.Load(); ctx.Err() != nil || to > 0 && o.clock() >= to || !o.admit(due) {
+		if to := o.to.Load(); ctx.Err() != nil || to > 0 && o.clock() >= to || o.admit(due, 1) == 0 {
 			return nil
 		}
 		at := o.clock()
@@ -130,9 +130,9 @@ func (o *ops) client(ctx context.Context, i int, do func(context.Context, int, u
 		}
 		o.done.Add(1)
 		if o.measured(due) {
-			o.main.add(i, at-due+int64(took), int64(took))
+			o.main.add(i, 1, at-due+int64(took), int64(took))
 			if o.lag != nil {
-				o.lag.add(i, at-due, 0)
+				o.lag.add(i, 1, at-due, 0)
 			}
 		}
 	}

@@ -71,6 +71,7 @@ type jsonPlan struct {
 	QoS         int     `json:"qos"`
 	Rate        float64 `json:"rate"`
 	Window      int     `json:"window"`
+	Credit      int     `json:"credit"`
 	Duration    float64 `json:"duration_seconds"`
 	WarmUp      float64 `json:"warm_up_seconds"`
 	Ramp        float64 `json:"ramp_seconds"`
@@ -109,7 +110,7 @@ func newJSONResult(r *Result) jsonResult {
 	j := jsonResult{
 		Name: p.Name, Broker: r.Broker, Round: r.Round + 1,
 		Plan: jsonPlan{
-			p.Load, p.Clients, p.Publishers, p.Subscribers, p.Topics, p.Size, int(p.QoS), p.Rate, p.Window,
+			p.Load, p.Clients, p.Publishers, p.Subscribers, p.Topics, p.Size, int(p.QoS), p.Rate, p.Window, p.credit(),
 			p.Duration.Seconds(), p.WarmUp.Seconds(), p.Ramp.Seconds(), p.Count,
 		},
 		Connections: r.Connections, Opening: r.Opening.Seconds(), Opened: times(r.Opened),

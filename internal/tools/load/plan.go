@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -63,6 +64,9 @@ type Plan struct {
 	Rate float64 `key:"rate" range:"0..1000000000" flag:"N"`
 	// closed loop: messages that a publisher has in flight (default 20; fan-in and shared 1)
 	Window int `key:"window" default:"20" range:"1..65536" flag:"N"`
+	// closed loop: messages that a publisher may be ahead of their delivery; the window then limits only the
+	// unacknowledged ones (default: as window)
+	Credit int `key:"credit" range:"1..65536" flag:"N"`
 	// how long to measure (default 10s; with a count: until it is reached)
 	Duration time.Duration `key:"duration" range:"0..8760h" flag:"DURATION"`
 	// how long to run before that (default 1s; idle and offline 0s)
@@ -83,6 +87,12 @@ func (p *Plan) Messages() bool {
 // Open reports whether the loop is open: messages are sent when they are due, even if previous ones are not
 // completed.
 func (p *Plan) Open() bool { return p.Rate > 0 }
+
+// maxWindow is the highest window or credit.
+const maxWindow = 65536
+
+// credit returns how many messages a publisher may be ahead of their delivery.
+func (p *Plan) credit() int { return cmp.Or(p.Credit, p.Window) }
 
 // receivers returns how many subscribers receive each message during the run.
 func (p *Plan) receivers() int {

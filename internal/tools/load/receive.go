@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // receiver receives messages on one connection. Its handler is never called concurrently.
@@ -19,46 +20,68 @@ type receiver struct {
 	strays     atomic.Uint64
 }
 
-// handle records a message: its position in the stream, its latency, and the space it frees in the publisher's
-// window.
+// handle records a message from a client.
 func (r *receiver) handle(m *client.Received) {
-	f := r.f
-	s, ok := readStamp(m.Payload)
-	if !ok || s.run != f.nonce || len(m.Payload) != f.plan.Size || m.QoS != f.plan.QoS || !r.mine(s.stream) {
+	if s, ok := r.check(m.Payload, m.QoS); ok {
+		r.arrived(s, 1, int64(m.At.Sub(r.f.epoch)))
+	}
+}
+
+// check returns the stamp of a message, or counts it as a stray.
+func (r *receiver) check(payload []byte, qos packet.QoS) (stamp, bool) {
+	s, ok := readStamp(payload)
+	if f := r.f; !ok || s.run != f.nonce || len(payload) != f.plan.Size || qos != f.plan.QoS {
 		r.strays.Add(1)
+		return s, false
+	}
+	return s, true
+}
+
+// arrived records n consecutive messages, of which s is the first: their position in the stream, their latency, and the
+// credit that they give back to the publisher.
+func (r *receiver) arrived(s stamp, n int, at int64) {
+	f := r.f
+	if !r.mine(s.stream) {
+		r.strays.Add(uint64(n))
 		return
 	}
-	at := int64(m.At.Sub(f.epoch))
-	v, skipped := r.place(s)
-	switch v {
-	case again:
-		r.duplicated.Add(1)
-		return
-	case late:
-		r.reordered.Add(1)
-	}
-	r.got.Add(1)
 	p := f.pubs[int(s.stream)/f.plan.each()]
-	p.at.Store(at)
-	if f.plan.Load == Offline { // its latency would include the absence
-		if f.Outage == nil || s.seq < p.promised(r.index) {
-			r.kept.Add(1)
+	lossy := f.plan.QoS == 0 && f.plan.Load != Shared // skipped messages are lost, and give their credit back
+	var fresh, kept, freed uint64
+	for end := s.seq + uint64(n); s.seq < end; s.seq++ {
+		v, skipped := r.place(s)
+		switch v {
+		case again:
+			r.duplicated.Add(1)
+			continue
+		case late:
+			r.reordered.Add(1)
 		}
+		fresh++
+		switch {
+		case f.copies == 0: // Offline
+			if f.Outage == nil || s.seq < p.promised(r.index) {
+				kept++
+			}
+		case !lossy:
+			freed++
+		case v != late:
+			freed += 1 + skipped
+		}
+	}
+	if fresh == 0 {
+		return
+	}
+	r.got.Add(fresh)
+	p.at.Store(at)
+	if f.copies == 0 { // the latency would include the absence
+		r.kept.Add(kept)
 		return
 	}
 	if f.measured(s.due) {
-		f.main.add(r.index, at-s.due, at-s.due-s.waited)
+		f.main.add(r.index, int(fresh), at-s.due, at-s.due-s.waited)
 	}
-	events := int64(1)
-	if f.plan.QoS == 0 && f.plan.Load != Shared { // skipped messages are lost, and free their place in the window
-		events += int64(skipped)
-		if v == late {
-			events = 0
-		}
-	}
-	if events > 0 {
-		p.complete(events)
-	}
+	p.complete(0, int64(freed))
 }
 
 // mine reports whether the receiver should receive the stream.

@@ -73,14 +73,14 @@ func newRecorder(parts int, open bool) *recorder {
 	return r
 }
 
-// add records a latency in one of the histograms. Values above an hour count as an hour.
-func (r *recorder) add(at int, corrected, raw int64) {
+// add records a latency n times in one of the histograms. Values above an hour count as an hour.
+func (r *recorder) add(at, n int, corrected, raw int64) {
 	p := &r.parts[at%len(r.parts)]
 	corrected, raw = min(max(corrected, 1), longest), min(max(raw, 1), longest)
 	p.mu.Lock()
-	_ = p.now.Corrected.RecordValue(corrected) // it is within the range
+	_ = p.now.Corrected.RecordValues(corrected, int64(n)) // it is within the range
 	if r.open {
-		_ = p.now.Raw.RecordValue(raw)
+		_ = p.now.Raw.RecordValues(raw, int64(n))
 	}
 	p.mu.Unlock()
 }

@@ -95,6 +95,9 @@ func describe(p *Plan) string {
 		who += fmt.Sprintf(", open loop at %s/s", number(p.Rate))
 	case p.Messages():
 		who += fmt.Sprintf(", window %d", p.Window)
+		if p.credit() != p.Window {
+			who += fmt.Sprintf(", credit %d", p.Credit)
+		}
 	}
 	return who
 }

@@ -28,6 +28,9 @@ type Runner struct {
 	Outage func(context.Context) error
 	// Back is the number of absent sessions that return. 0: all.
 	Back int
+	// Spin lets an open loop poll instead of sleeping, so that waking the generator adds neither to the latency nor to
+	// the broker's work. It needs cores of its own.
+	Spin bool
 
 	pause func(time.Duration) // replaces the function pause in tests; nil: pause itself
 }
@@ -144,12 +147,13 @@ func (b *bench) measured(due int64) bool {
 	return from >= 0 && due >= from && (to == 0 || due < to)
 }
 
-// admit reports whether another message may be sent that is due at this time.
-func (b *bench) admit(due int64) bool {
+// admit returns how many of n further messages may be sent that are due at this time.
+func (b *bench) admit(due int64, n int) int {
 	if b.plan.Count == 0 || due < b.from.Load() {
-		return true
+		return n
 	}
-	return b.taken.Add(1) <= b.plan.Count
+	before := b.taken.Add(uint64(n)) - uint64(n)
+	return int(min(uint64(n), b.plan.Count-min(before, b.plan.Count)))
 }
 
 // note records the first error.
@@ -212,7 +216,7 @@ func (b *bench) connectAll(
 		if err != nil {
 			return err
 		}
-		took.add(i, int64(time.Since(at)), 0)
+		took.add(i, 1, int64(time.Since(at)), 0)
 		conns[i] = c
 		b.open.Add(1)
 		return ready(ctx, i, c)

@@ -1,0 +1,115 @@
+package load
+
+import (
+	"cmp"
+	"errors"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// link is the connection of a publisher or a receiver after a loop has taken it over. It does only what a load needs:
+// it never reconnects, and so keeps no message. Only its loop uses it.
+type link struct {
+	loop   *loop
+	socket socket
+	key    int
+	pub    *publisher // one of these two is set
+	sub    *receiver
+
+	// What was agreed with the broker.
+	version   packet.Version
+	keepAlive time.Duration
+	quota     int // of unacknowledged messages
+	aliases   int // topic aliases that may be sent
+	maxPacket int // of a received packet
+
+	// Input, see link_read.go.
+	head       []byte   // the beginning of an incomplete packet
+	have       int      // how much of that packet has arrived
+	unreleased []uint64 // QoS 2: a bit for each packet identifier that waits for its PUBREL
+
+	// Output, see link_write.go.
+	flights flights
+	unsent  []byte // goes before any further message
+	blocked bool   // the socket has taken only a part
+	dirty   bool   // it is in the loop's list
+	pingAt  int64
+
+	closed bool
+}
+
+func newLink(c *plain) *link {
+	o, ack := &c.options, &c.session.Connack
+	k := &link{
+		version: c.session.Version, keepAlive: max(cmp.Or(o.KeepAlive, time.Minute), 0), quota: int(o.MaxInflight),
+		maxPacket: int(min(cmp.Or(o.MaxPacket, 16<<20), packet.MaxSize)),
+	}
+	if ack.ServerKeepAlive != nil {
+		k.keepAlive = time.Duration(*ack.ServerKeepAlive) * time.Second
+	}
+	if ack.ReceiveMax != nil {
+		k.quota = min(k.quota, int(*ack.ReceiveMax))
+	}
+	if ack.AliasMax != nil {
+		k.aliases = min(cmp.Or(o.SendAliases, 16), int(*ack.AliasMax))
+	}
+	return k
+}
+
+// carries reports whether a link can replace c. If the broker may not accept the plan's messages, the client stays,
+// and reports that.
+func carries(c Conn, p *Plan) bool {
+	own, ok := c.(*plain)
+	if !ok || own.State() != client.Connected {
+		return false
+	}
+	ack := &own.session.Connack
+	const headers = 100 // more than a packet adds to the payload and the plan's topic
+	return (ack.MaxQoS == nil || *ack.MaxQoS >= p.QoS) && (ack.MaxPacket == nil || int64(*ack.MaxPacket) >= int64(p.Size+len(p.Topic)+headers))
+}
+
+// ready handles an event of the socket.
+func (k *link) ready() {
+	if k.blocked {
+		k.touch()
+	}
+	if err := k.read(); err != nil {
+		k.fail(err)
+	}
+}
+
+// touch has the loop call flush.
+func (k *link) touch() {
+	if !k.dirty {
+		k.dirty = true
+		k.loop.dirty = append(k.loop.dirty, k)
+	}
+}
+
+// fail closes a broken connection, and gives up its messages.
+func (k *link) fail(cause error) {
+	k.close()
+	err := errors.New("connection lost: " + cause.Error()) // not a refusal, even if a DISCONNECT had a reason
+	k.loop.f.lost(err)
+	if k.pub != nil {
+		k.pub.dead = true
+		for range k.flights.open() {
+			k.pub.giveUp(err)
+		}
+	}
+}
+
+// disconnect closes the connection, with a DISCONNECT if the socket takes it.
+func (k *link) disconnect() {
+	if !k.closed {
+		_, _ = k.socket.write((&packet.Disconnect{}).Append(k.unsent, k.version))
+		k.close()
+	}
+}
+
+func (k *link) close() {
+	k.socket.close()
+	k.closed = true
+}

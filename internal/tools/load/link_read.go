@@ -1,0 +1,154 @@
+package load
+
+import (
+	"fmt"
+
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// headBytes is how much of an incomplete packet is kept: enough for topic, properties and stamp. Nothing looks at the
+// rest of a payload, so only its length is remembered.
+const headBytes = 4 << 10
+
+// input is what one read has brought and is not recorded yet.
+type input struct {
+	at    int64 // when it arrived
+	first stamp // of n messages that differ only in their numbers, which are consecutive
+	n     int
+	acks  acks
+}
+
+// read reads once, and handles the packets that are complete.
+func (k *link) read() error {
+	l := k.loop
+	if len(l.in) < k.have+batchBytes {
+		l.in = make([]byte, 2*(k.have+batchBytes))
+	}
+	n, err := k.socket.read(l.in[k.have:])
+	if n == 0 {
+		return err
+	}
+	copy(l.in, k.head)
+	in := input{at: l.f.clock()}
+	rest, err := k.parse(l.in[:k.have+n], &in)
+	k.head, k.have = append(k.head[:0], rest[:min(len(rest), headBytes)]...), len(rest)
+	k.recordArrivals(&in)
+	in.acks.record(k.pub)
+	if len(k.unsent) > 0 || k.flights.waiting() > 0 {
+		k.touch()
+	}
+	return err
+}
+
+// parse handles the packets in b, and returns the incomplete one at its end.
+func (k *link) parse(b []byte, in *input) (rest []byte, err error) {
+	for {
+		n, hdr, err := packet.Frame(b, k.maxPacket)
+		if n == 0 {
+			return b, err
+		}
+		switch t := packet.FrameType(b); t {
+		case packet.PUBLISH:
+			err = k.message(b[:n], hdr, in)
+		case packet.PUBACK, packet.PUBREC, packet.PUBREL, packet.PUBCOMP:
+			err = k.answer(b[:n], hdr, in)
+		case packet.PINGRESP:
+		case packet.DISCONNECT:
+			var d packet.Disconnect
+			if err = d.Parse(b[:n], hdr, k.version); err == nil {
+				err = &client.ReasonError{Packet: t, Code: d.Code, Reason: d.ReasonString, Server: d.ServerReference}
+			}
+		default:
+			err = fmt.Errorf("unexpected %s", t)
+		}
+		if err != nil {
+			return nil, err
+		}
+		b = b[n:]
+	}
+}
+
+// message handles a PUBLISH.
+func (k *link) message(b []byte, hdr int, in *input) error {
+	var m packet.Publish
+	if err := m.Parse(b, hdr, k.version); err != nil {
+		return err
+	}
+	switch m.QoS() {
+	case packet.AtLeastOnce:
+		k.reply(packet.PUBACK, m.ID)
+	case packet.ExactlyOnce:
+		k.reply(packet.PUBREC, m.ID)
+		if k.setUnreleased(m.ID, true) { // the protocol allows this repetition [MQTT-4.3.3-10]
+			return nil
+		}
+	}
+	if k.sub == nil {
+		return nil
+	}
+	s, ok := k.sub.check(m.Payload(), m.QoS())
+	if !ok {
+		return nil
+	}
+	next := in.first
+	if next.seq += uint64(in.n); s != next {
+		k.recordArrivals(in)
+		in.first = s
+	}
+	in.n++
+	return nil
+}
+
+func (k *link) recordArrivals(in *input) {
+	if in.n > 0 {
+		k.sub.arrived(in.first, in.n, in.at)
+		in.n = 0
+	}
+}
+
+// answer handles a PUBACK, PUBREC, PUBREL or PUBCOMP.
+func (k *link) answer(b []byte, hdr int, in *input) error {
+	id, code, err := packet.ParseAck(b, hdr, k.version)
+	switch t := packet.FrameType(b); {
+	case err != nil:
+		return err
+	case t == packet.PUBREL:
+		k.setUnreleased(id, false)
+		k.reply(packet.PUBCOMP, id)
+	case t == packet.PUBREC && !code.Failed():
+		k.reply(packet.PUBREL, id)
+	default:
+		timing, ok := k.flights.land(id)
+		if ok && code.Failed() {
+			k.pub.giveUp(refusal(b, hdr, k.version))
+		} else if ok {
+			in.acks.add(k.pub, timing)
+		}
+	}
+	return nil
+}
+
+// refusal returns the error in an acknowledgement that ParseAck has checked.
+func refusal(b []byte, hdr int, v packet.Version) error {
+	var a packet.Ack
+	_ = a.Parse(b, hdr, v)
+	return &client.ReasonError{Packet: a.Kind, Code: a.Code, Reason: a.ReasonString}
+}
+
+func (k *link) reply(t packet.Type, id uint16) {
+	k.unsent = packet.AppendAck(k.unsent, t, k.version, id, packet.Success)
+}
+
+// setUnreleased sets whether a packet identifier waits for its PUBREL, and returns whether it did before.
+func (k *link) setUnreleased(id uint16, waits bool) (before bool) {
+	if k.unreleased == nil {
+		k.unreleased = make([]uint64, (ids+1)/64)
+	}
+	word, bit := &k.unreleased[id/64], uint64(1)<<(id%64)
+	before = *word&bit != 0
+	if *word &^= bit; waits {
+		*word |= bit
+	}
+	return before
+}

@@ -1,0 +1,108 @@
+package load
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// maxWaiting is the number of messages that may wait in a link before an open loop falls behind, as in package client.
+const maxWaiting = 10_000
+
+// flush writes answers and messages until the socket takes no more.
+func (k *link) flush() {
+	for !k.closed {
+		b := k.unsent
+		if len(b) == 0 && k.pub != nil {
+			b = k.encode()
+		}
+		if len(b) == 0 {
+			return
+		}
+		n, err := k.socket.write(b)
+		k.unsent = append(k.unsent[:0], b[n:]...)
+		if blocked := n < len(b); err == nil && blocked != k.blocked {
+			k.blocked = blocked
+			err = k.loop.poller.watchWrites(k.socket, k.key, blocked)
+		}
+		if err != nil {
+			k.fail(err)
+		}
+		if k.blocked {
+			return
+		}
+	}
+}
+
+// encode returns the next waiting messages as packets, in the loop's buffer.
+func (k *link) encode() []byte {
+	f, q := k.loop.f, &k.flights
+	b := k.loop.out[:0]
+	var written acks
+	for n := q.writable(k.quota); n > 0 && len(b) < batchBytes; n-- {
+		t := *q.at(q.written)
+		b = k.appendMessage(b, q.written, t)
+		q.written++
+		if f.plan.QoS == 0 {
+			q.first++
+			if f.acks {
+				written.add(k.pub, t)
+			}
+		}
+	}
+	written.record(k.pub)
+	k.loop.out = b
+	return b
+}
+
+// appendMessage appends message n as a PUBLISH. The payload after the stamp is whatever earlier messages have left in
+// the buffer, which saves copying it.
+func (k *link) appendMessage(b []byte, n uint64, t timing) []byte {
+	p, plan := k.pub, &k.loop.f.plan
+	s, turn := p.stamp(n, t)
+	topic, aliased := p.topics[turn], turn < k.aliases
+	if aliased && s.seq > 0 {
+		topic = ""
+	}
+	var fields [6]byte // between the topic and the payload
+	rest := fields[:0]
+	if plan.QoS > 0 {
+		rest = binary.BigEndian.AppendUint16(rest, uint16(n%ids+1))
+	}
+	if aliased {
+		rest = binary.BigEndian.AppendUint16(append(rest, 3, byte(packet.PropTopicAlias)), uint16(turn+1))
+	} else if k.version >= packet.V5 {
+		rest = append(rest, 0)
+	}
+	size := 2 + len(topic) + len(rest) + plan.Size
+	b = append(slices.Grow(b, 5+size), byte(packet.PUBLISH)<<4|byte(plan.QoS)<<1)
+	b = binary.AppendUvarint(b, uint64(size))
+	b = append(binary.BigEndian.AppendUint16(b, uint16(len(topic))), topic...)
+	b = append(b, rest...)
+	payload := len(b)
+	b = b[:payload+plan.Size]
+	s.put(b[payload:])
+	return b
+}
+
+// acks is a number of acknowledged messages with the same timing, which are recorded together.
+type acks struct {
+	timing
+	n int
+}
+
+func (a *acks) add(p *publisher, t timing) {
+	if t != a.timing {
+		a.record(p)
+		a.timing = t
+	}
+	a.n++
+}
+
+func (a *acks) record(p *publisher) {
+	if a.n > 0 {
+		p.acknowledged(a.n, a.timing)
+		a.n = 0
+	}
+}
