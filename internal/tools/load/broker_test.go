@@ -15,6 +15,16 @@ func serve(t testing.TB) string {
 	return "tcp://" + inprocess.Serve(t, broker.Listener{URL: "tcp://127.0.0.1:0"})
 }
 
+// TestWebSocket runs a load that stays with the clients.
+func TestWebSocket(t *testing.T) {
+	url := "ws://" + inprocess.Serve(t, broker.Listener{URL: "ws://127.0.0.1:0"})
+	target := Target{Dial: Dial, Options: client.Options{Servers: []string{url}}}
+	r := (&Runner{Target: target}).Run(t.Context(), plan(t, "load=p2p clients=2 count=500 qos=1 credit=50 warm-up=0s"))
+	if err := r.Failed(); err != nil || r.Received != 500 {
+		t.Error(err, r.Received)
+	}
+}
+
 // TestBroker runs every load against our broker with each QoS and version. No message may be lost, duplicated or
 // reordered.
 func TestBroker(t *testing.T) {
@@ -30,6 +40,7 @@ func TestBroker(t *testing.T) {
 			"load=offline subscribers=10 publishers=2 count=1000",
 			"load=connect clients=5 count=50", "load=subscribe clients=5 count=200", "load=idle clients=20 topics=2 duration=50ms",
 			"load=idle clients=20 topics=2 filter=%c/+/%n duration=50ms", "load=p2p clients=5 count=500 qos=1 durable=true",
+			"load=p2p clients=2 count=40 qos=1 size=300000", "load=p2p clients=1 count=5000 qos=1 window=2000 credit=3000 size=28",
 			"load=p2p clients=5 rate=2000 duration=300ms qos=1",
 		} {
 			p := plan(t, words+" warm-up=0s")

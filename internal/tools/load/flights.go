@@ -44,7 +44,7 @@ func (q *flights) open() int { return int(q.end-q.first) - q.early }
 // writable returns how many messages may be written if at most quota may be unacknowledged.
 func (q *flights) writable(quota int) int {
 	span := int(q.written - q.first)
-	return min(q.waiting(), quota-span+q.early, ids-span)
+	return max(min(q.waiting(), quota-span+q.early, ids-span), 0)
 }
 
 // land ends the flight of the message with a packet identifier. ok is false if there is none.

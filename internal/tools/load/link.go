@@ -2,7 +2,7 @@ package load
 
 import (
 	"cmp"
-	"errors"
+	"fmt"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -32,6 +32,7 @@ type link struct {
 
 	// Output, see link_write.go.
 	flights flights
+	idAt    int    // the offset of the packet identifier in the last packet of appendMessage
 	unsent  []byte // goes before any further message
 	blocked bool   // the socket has taken only a part
 	dirty   bool   // it is in the loop's list
@@ -67,11 +68,15 @@ func carries(c Conn, p *Plan) bool {
 	}
 	ack := &own.session.Connack
 	const headers = 100 // more than a packet adds to the payload and the plan's topic
-	return (ack.MaxQoS == nil || *ack.MaxQoS >= p.QoS) && (ack.MaxPacket == nil || int64(*ack.MaxPacket) >= int64(p.Size+len(p.Topic)+headers))
+	fits := ack.MaxPacket == nil || int64(*ack.MaxPacket) >= int64(p.Size+len(p.Topic)+headers)
+	return fits && (ack.MaxQoS == nil || *ack.MaxQoS >= p.QoS)
 }
 
 // ready handles an event of the socket.
 func (k *link) ready() {
+	if k.closed { // a child process may keep its socket in the poller for a moment
+		return
+	}
 	if k.blocked {
 		k.touch()
 	}
@@ -91,12 +96,11 @@ func (k *link) touch() {
 // fail closes a broken connection, and gives up its messages.
 func (k *link) fail(cause error) {
 	k.close()
-	err := errors.New("connection lost: " + cause.Error()) // not a refusal, even if a DISCONNECT had a reason
-	k.loop.f.lost(err)
+	k.loop.f.lost(fmt.Errorf("connection lost: %w", cause))
 	if k.pub != nil {
 		k.pub.dead = true
 		for range k.flights.open() {
-			k.pub.giveUp(err)
+			k.pub.giveUp(client.ErrClosed)
 		}
 	}
 }

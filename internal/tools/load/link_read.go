@@ -1,6 +1,8 @@
 package load
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -13,10 +15,25 @@ const headBytes = 4 << 10
 
 // input is what one read has brought and is not recorded yet.
 type input struct {
-	at    int64 // when it arrived
-	first stamp // of n messages that differ only in their numbers, which are consecutive
+	at   int64 // when it arrived
+	acks acks
+
+	// A series of n messages that differ only in their packet identifiers and their numbers, which are consecutive.
 	n     int
-	acks  acks
+	first stamp
+	model []byte // the packet of the first
+	// The offsets in it of the packet identifier, of what follows that, and of the payload.
+	idAt, idEnd, payloadAt int
+}
+
+// continues reports whether the PUBLISH b is the next of the series. That is much cheaper than parsing it.
+func (in *input) continues(b []byte) bool {
+	if in.n == 0 || len(b) != len(in.model) {
+		return false
+	}
+	m, seq, due, end := in.model, in.payloadAt+seqAt, in.payloadAt+dueAt, in.payloadAt+HeaderSize
+	return get48(b[seq:]) == in.first.seq+uint64(in.n) && bytes.Equal(b[due:end], m[due:end]) &&
+		bytes.Equal(b[in.idEnd:seq], m[in.idEnd:seq]) && bytes.Equal(b[:in.idAt], m[:in.idAt])
 }
 
 // read reads once, and handles the packets that are complete.
@@ -71,33 +88,39 @@ func (k *link) parse(b []byte, in *input) (rest []byte, err error) {
 
 // message handles a PUBLISH.
 func (k *link) message(b []byte, hdr int, in *input) error {
+	qos := packet.QoS(b[0] >> 1 & 3)
+	if in.continues(b) {
+		if k.acknowledge(qos, binary.BigEndian.Uint16(b[in.idAt:])) {
+			in.n++
+		}
+		return nil
+	}
 	var m packet.Publish
 	if err := m.Parse(b, hdr, k.version); err != nil {
 		return err
 	}
-	switch m.QoS() {
-	case packet.AtLeastOnce:
-		k.reply(packet.PUBACK, m.ID)
-	case packet.ExactlyOnce:
-		k.reply(packet.PUBREC, m.ID)
-		if k.setUnreleased(m.ID, true) { // the protocol allows this repetition [MQTT-4.3.3-10]
-			return nil
-		}
-	}
-	if k.sub == nil {
+	if !k.acknowledge(qos, m.ID) || k.sub == nil {
 		return nil
 	}
-	s, ok := k.sub.check(m.Payload(), m.QoS())
-	if !ok {
-		return nil
-	}
-	next := in.first
-	if next.seq += uint64(in.n); s != next {
+	if s, ok := k.sub.check(m.Payload(), qos); ok {
 		k.recordArrivals(in)
-		in.first = s
+		in.n, in.first, in.model = 1, s, b
+		in.idAt, in.payloadAt = hdr+2+len(m.Topic()), len(b)-len(m.Payload())
+		in.idEnd = in.idAt + 2*int(min(qos, 1))
 	}
-	in.n++
 	return nil
+}
+
+// acknowledge answers a message. It returns false for a repetition that QoS 2 allows. [MQTT-4.3.3-10]
+func (k *link) acknowledge(qos packet.QoS, id uint16) (fresh bool) {
+	switch qos {
+	case packet.AtLeastOnce:
+		k.reply(packet.PUBACK, id)
+	case packet.ExactlyOnce:
+		k.reply(packet.PUBREC, id)
+		return !k.setUnreleased(id, true)
+	}
+	return true
 }
 
 func (k *link) recordArrivals(in *input) {
@@ -151,4 +174,25 @@ func (k *link) setUnreleased(id uint16, waits bool) (before bool) {
 		*word |= bit
 	}
 	return before
+}
+
+// acks is a number of acknowledged messages with the same timing, which are recorded together.
+type acks struct {
+	timing
+	n int
+}
+
+func (a *acks) add(p *publisher, t timing) {
+	if t != a.timing {
+		a.record(p)
+		a.timing = t
+	}
+	a.n++
+}
+
+func (a *acks) record(p *publisher) {
+	if a.n > 0 {
+		p.acknowledged(a.n, a.timing)
+		a.n = 0
+	}
 }

@@ -39,20 +39,34 @@ func (k *link) flush() {
 func (k *link) encode() []byte {
 	f, q := k.loop.f, &k.flights
 	b := k.loop.out[:0]
-	var written acks
-	for n := q.writable(k.quota); n > 0 && len(b) < batchBytes; n-- {
-		t := *q.at(q.written)
-		b = k.appendMessage(b, q.written, t)
-		q.written++
+	for end := q.written + uint64(q.writable(k.quota)); q.written < end && len(b) < batchBytes; {
+		from, first, t := len(b), q.written, *q.at(q.written)
+		b = k.appendMessage(b, first, t)
+		model, alike := b[from:], len(k.pub.topics) == 1 && (first > 0 || k.aliases <= 0)
+		for q.written++; alike && q.written < end && len(b) < batchBytes && *q.at(q.written) == t; q.written++ {
+			b = k.appendLike(b, model, q.written)
+		}
 		if f.plan.QoS == 0 {
-			q.first++
+			q.first = q.written
 			if f.acks {
-				written.add(k.pub, t)
+				k.pub.acknowledged(int(q.written-first), t)
 			}
 		}
 	}
-	written.record(k.pub)
 	k.loop.out = b
+	return b
+}
+
+// appendLike appends message n, which differs from the packet model only in its number and packet identifier.
+func (k *link) appendLike(b, model []byte, n uint64) []byte {
+	plan, from := &k.loop.f.plan, len(b)
+	payload := len(model) - plan.Size
+	b = slices.Grow(b, len(model))[:from+len(model)]
+	copy(b[from:], model[:payload+HeaderSize])
+	put48(b[from+payload+seqAt:], n)
+	if plan.QoS > 0 {
+		binary.BigEndian.PutUint16(b[from+k.idAt:], uint16(n%ids+1))
+	}
 	return b
 }
 
@@ -76,33 +90,14 @@ func (k *link) appendMessage(b []byte, n uint64, t timing) []byte {
 		rest = append(rest, 0)
 	}
 	size := 2 + len(topic) + len(rest) + plan.Size
+	from := len(b)
 	b = append(slices.Grow(b, 5+size), byte(packet.PUBLISH)<<4|byte(plan.QoS)<<1)
 	b = binary.AppendUvarint(b, uint64(size))
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(topic))), topic...)
+	k.idAt = len(b) - from
 	b = append(b, rest...)
 	payload := len(b)
 	b = b[:payload+plan.Size]
 	s.put(b[payload:])
 	return b
-}
-
-// acks is a number of acknowledged messages with the same timing, which are recorded together.
-type acks struct {
-	timing
-	n int
-}
-
-func (a *acks) add(p *publisher, t timing) {
-	if t != a.timing {
-		a.record(p)
-		a.timing = t
-	}
-	a.n++
-}
-
-func (a *acks) record(p *publisher) {
-	if a.n > 0 {
-		p.acknowledged(a.n, a.timing)
-		a.n = 0
-	}
 }

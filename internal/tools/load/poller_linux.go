@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"encoding/binary"
 	"io"
 	"os"
 	"syscall"
@@ -88,7 +89,7 @@ func (p *poller) wait(d time.Duration, ready []int32) []int32 {
 }
 
 func (p *poller) wake() {
-	_, _ = unix.Write(p.bell, []byte{1, 0, 0, 0, 0, 0, 0, 0})
+	_, _ = unix.Write(p.bell, binary.NativeEndian.AppendUint64(nil, 1))
 }
 
 func (p *poller) close() {

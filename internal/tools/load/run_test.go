@@ -98,6 +98,22 @@ func TestLoads(t *testing.T) {
 	})
 }
 
+// TestCredit: without deliveries a publisher stops at its credit, and without acknowledgements at its window.
+func TestCredit(t *testing.T) {
+	f := func(words string, tune func(*fake), sent uint64) {
+		t.Helper()
+		try(t, "load=p2p clients=1 qos=1 warm-up=0s duration=100ms "+words, tune, func(r *Result) {
+			if r.Sent != sent {
+				t.Errorf("%s: sent %d, want %d", words, r.Sent, sent)
+			}
+		})
+	}
+	silent := func(b *fake) { b.copies = func(int, *client.Message) int { return 0 } }
+	f("window=3", silent, 3)
+	f("window=3 credit=10", silent, 10)
+	f("window=3 credit=10", func(b *fake) { b.noAck = func(int) bool { return true } }, 3)
+}
+
 func TestConnectSubscribeIdle(t *testing.T) {
 	f := func(words string, least uint64) {
 		t.Helper()

@@ -16,13 +16,16 @@ type stamp struct {
 
 const max48 = 1<<48 - 1
 
+// The offsets of seq and of the field after it.
+const seqAt, dueAt = 8, 14
+
 // put writes the stamp to the beginning of a payload of at least HeaderSize bytes.
 func (s stamp) put(b []byte) {
 	_ = b[HeaderSize-1]
 	binary.BigEndian.PutUint32(b, s.run)
 	binary.BigEndian.PutUint32(b[4:], s.stream)
-	put48(b[8:], s.seq)
-	binary.BigEndian.PutUint64(b[14:], uint64(s.due))
+	put48(b[seqAt:], s.seq)
+	binary.BigEndian.PutUint64(b[dueAt:], uint64(s.due))
 	put48(b[22:], uint64(min(max(s.waited, 0), max48)))
 }
 
@@ -34,8 +37,8 @@ func readStamp(b []byte) (s stamp, ok bool) {
 	return stamp{
 		run:    binary.BigEndian.Uint32(b),
 		stream: binary.BigEndian.Uint32(b[4:]),
-		seq:    get48(b[8:]),
-		due:    int64(binary.BigEndian.Uint64(b[14:])),
+		seq:    get48(b[seqAt:]),
+		due:    int64(binary.BigEndian.Uint64(b[dueAt:])),
 		waited: int64(get48(b[22:])),
 	}, true
 }

@@ -1,0 +1,32 @@
+package load
+
+import "testing"
+
+// TestFlights acknowledges messages out of order, across the end of the packet identifiers and while the ring grows.
+func TestFlights(t *testing.T) {
+	const start, quota = ids - 2, 4
+	q := flights{first: start, written: start, end: start}
+	for i := range int64(6) {
+		q.add(1, timing{due: i})
+	}
+	land := func(id uint16, due int64, writable int) {
+		t.Helper()
+		got, ok := q.land(id)
+		if !ok {
+			got.due = landed
+		}
+		if got.due != due || q.writable(quota) != writable {
+			t.Errorf("%d: due %d, %d writable; want %d and %d", id, got.due, q.writable(quota), due, writable)
+		}
+	}
+	land(65534, landed, 4) // not written yet
+	q.written += quota
+	land(1, 2, 1)
+	land(1, landed, 1)
+	land(3, landed, 1)
+	land(65534, 0, 2)
+	land(65535, 1, 2)
+	if q.first != start+3 || q.open() != 3 {
+		t.Errorf("%+v", q)
+	}
+}
