@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -124,8 +124,11 @@ chaos: ## a thousand faults in each test that breaks a client's connections (CHA
 stories: ## tell new random stories to the broker for an hour on each of memory, disk and three nodes (STORIES="-for 1m", or "-shape disk")
 	$(GO) test -tags poison ./test/stories -v -timeout 0 -run Random -summary -seed $$(date +%s)000000 -for 1h $(STORIES)
 
-bench: build ## compare with other brokers, and write docs/reference/benchmarks.md (BENCH="-run q0" for a part, on the screen only)
-	$(GO) run ./test/bench/cmd $(or $(BENCH),-md docs/reference/benchmarks.md)
+bench: build ## compare with other brokers, and write the figures of the documents (BENCH="-run q0" for a part, on the screen only)
+	$(GO) run ./test/bench/cmd $(or $(BENCH),-write)
+
+bench-long: build ## the same for the long measurements: millions of sessions, subscriptions and messages, TLS, the monitor
+	$(GO) run ./test/bench/cmd -long -seconds 1.5 -rounds 4 -write
 
 bench-cluster: build ## compare one, three and five nodes, and three of NATS with its own MQTT
 	$(GO) run ./test/bench/cmd -clusters 1,3,5,nats -seconds 4 -rounds 3

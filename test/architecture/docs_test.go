@@ -15,7 +15,7 @@ var (
 	fenced       = regexp.MustCompile("(?ms)^```.*?^```")
 	notInAnchor  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 	document     = regexp.MustCompile(`\bdocs/[\w/-]+\.md\b`)
-	headline     = regexp.MustCompile(`(?m)^\| [^|]+ \| ([\d.,]+) \| ([\d.,]+) \|$`)
+	headline     = regexp.MustCompile(`\| [\d.,]+(?:×| µs)? `)
 	sourceFile   = regexp.MustCompile("`([a-z][\\w/-]*\\.go)`")
 )
 
@@ -86,15 +86,13 @@ func TestHeadlineFigures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	rows := headline.FindAllStringSubmatch(string(readme), -1)
-	if len(rows) == 0 {
+	figures := headline.FindAllString(string(readme), -1)
+	if len(figures) == 0 {
 		t.Fatal("README.md has no figures")
 	}
-	for _, row := range rows {
-		for _, figure := range row[1:] {
-			if !regexp.MustCompile(`\| ` + regexp.QuoteMeta(figure) + ` [|(]`).Match(benchmarks) {
-				t.Errorf("README.md has the figure %s, which the benchmarks do not have: take theirs", figure)
-			}
+	for _, figure := range figures {
+		if !strings.Contains(string(benchmarks), figure+"|") {
+			t.Errorf("README.md has the figure %s, which the benchmarks do not have: run make bench", figure[2:])
 		}
 	}
 }

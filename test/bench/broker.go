@@ -3,32 +3,49 @@
 package bench
 
 import (
-	"bytes"
 	"context"
 	"fmt"
-	"net"
 	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync/atomic"
-	"syscall"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/tools/load"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/pki"
-	"github.com/myelin-mqtt/myelin/test/port"
 )
 
 // Broker is a program to measure.
 type Broker struct {
-	Name    string
+	Name    string // in the tables
 	Version string
+	Role    Role
 	Path    string // of its program
 	// Command returns the command that starts the broker with a Setup and without authentication.
 	Command func(Setup) (argv []string, err error)
+	// Lacks reports whether the broker cannot run a load. nil: it can run all.
+	Lacks func(Load) bool
+}
+
+// Role says why a broker is measured.
+type Role uint8
+
+// The roles.
+const (
+	Rival   Role = iota // another broker
+	Product             // the Myelin that all others are compared with
+	Earlier             // an earlier commit of it
+	Floor               // the least that the loads can cost
+)
+
+// flashMQ is the name of the rival for which the loads have goals.
+const flashMQ = "FlashMQ"
+
+// runs reports whether the broker takes part in a load.
+func (b Broker) runs(l Load) bool {
+	return (b.Role == Product || !l.Alone) && (b.Lacks == nil || !b.Lacks(l))
 }
 
 // Setup configures a broker for one run.
@@ -51,11 +68,18 @@ func (s *Setup) url() string {
 	return "tcp://" + s.Addr.String()
 }
 
+// configured writes a configuration file, and returns the command that starts a program with it.
+func (s *Setup) configured(path string, lines ...string) (argv []string, err error) {
+	file := filepath.Join(s.Dir, "broker.conf")
+	return []string{path, "-c", file}, os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
+}
+
 // Myelin returns the broker at path. It always has a data directory, and syncs it.
 func Myelin(path string) Broker {
 	return Broker{
-		Name:    product,
+		Name:    "Myelin",
 		Version: versionOf(path, "version"),
+		Role:    Product,
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
 			argv := []string{path, "serve", "--listen", s.url(), "--http-listen", "off", "--data", filepath.Join(s.Dir, "data")}
@@ -70,11 +94,82 @@ func Myelin(path string) Broker {
 	}
 }
 
+// EarlierMyelin returns the broker at path, which was built from a commit.
+func EarlierMyelin(path, commit string) Broker {
+	b := Myelin(path)
+	b.Name, b.Version, b.Role = "Myelin "+commit, "", Earlier
+	b.Lacks = func(l Load) bool { return l.Trial != nil }
+	return b
+}
+
+// FlashMQ returns the broker at path, with one thread, without Nagle's algorithm, and with queues that drop nothing. It
+// saves its state as by default: every hour, and when it stops.
+func FlashMQ(path string) Broker {
+	return Broker{
+		Name:    flashMQ,
+		Version: versionOf(path, "--version"),
+		Path:    path,
+		Command: func(s Setup) ([]string, error) {
+			lines := []string{
+				"thread_count 1",
+				"allow_anonymous true",
+				"log_level warning",
+				"max_qos_msg_pending_per_client 65535",
+				"max_qos_bytes_pending_per_client 1073741824",
+				"client_max_write_buffer_size 1073741824",
+			}
+			if s.Keep {
+				lines = append(lines, "storage_dir "+s.Dir)
+			}
+			lines = append(lines, "listen {", "protocol mqtt", "inet_protocol ip4", "tcp_nodelay true",
+				fmt.Sprint("inet4_bind_address ", s.Addr.Addr()), fmt.Sprint("port ", s.Addr.Port()))
+			if s.TLS != nil {
+				lines = append(lines, "fullchain "+s.TLS.Cert, "privkey "+s.TLS.Key)
+			}
+			return s.configured(path, append(lines, "}")...)
+		},
+	}
+}
+
+// NATS returns the server at path with its own MQTT, which has no version 5.0. It keeps sessions and messages of QoS 1
+// and 2 in files, and syncs them as by default: every two minutes.
+func NATS(path string) Broker {
+	return Broker{
+		Name:    "NATS",
+		Version: versionOf(path, "--version"),
+		Path:    path,
+		Command: func(s Setup) ([]string, error) {
+			lines := []string{
+				"server_name: bench", `listen: "127.0.0.1:-1"`, fmt.Sprintf("jetstream {store_dir: %q}", s.Dir),
+				"mqtt {", fmt.Sprintf("listen: %q", s.Addr),
+			}
+			if s.TLS != nil {
+				lines = append(lines, fmt.Sprintf("tls {cert_file: %q, key_file: %q}", s.TLS.Cert, s.TLS.Key))
+			}
+			return s.configured(path, append(lines, "}")...)
+		},
+		Lacks: func(l Load) bool {
+			return l.Version == packet.V5 || l.Plan.Load == load.Shared || l.holds() || l.Trial != nil
+		},
+	}
+}
+
+// Forwarder is the program built from the folder forwarder.
+func Forwarder(path string) Broker {
+	return Broker{
+		Name:    "forwarder",
+		Role:    Floor,
+		Path:    path,
+		Command: func(s Setup) ([]string, error) { return []string{path, s.Addr.String()}, nil },
+		Lacks:   func(l Load) bool { return l.Keep || l.TLS || l.Plan.Load == load.Shared || l.holds() || l.Trial != nil },
+	}
+}
+
 // Mosquitto returns the broker at path. Its limits on queues and messages in flight are off, and so is Nagle's
 // algorithm, as in the other brokers. It saves its state as by default: every half hour, and when it stops.
 func Mosquitto(path string) Broker {
 	return Broker{
-		Name:    "mosquitto",
+		Name:    "Mosquitto",
 		Version: versionOf(path, "-h"),
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
@@ -96,9 +191,7 @@ func Mosquitto(path string) Broker {
 			if os.Getuid() == 0 {
 				lines = append(lines, "user root")
 			}
-			file := filepath.Join(s.Dir, "mosquitto.conf")
-			err := os.WriteFile(file, []byte(strings.Join(lines, "\n")+"\n"), 0o600)
-			return []string{path, "-c", file}, err
+			return s.configured(path, lines...)
 		},
 	}
 }
@@ -119,141 +212,15 @@ func Mochi(path string) Broker {
 	}
 }
 
-// versionOf returns the first line of a program's output, whatever its exit code is.
+// versionOf returns the first word of a program's output that has a digit, whatever its exit code is.
 func versionOf(path, arg string) string {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
 	out, _ := exec.CommandContext(ctx, path, arg).CombinedOutput()
-	line, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
-	return line
-}
-
-// process is a broker that runs.
-type process struct {
-	name  string
-	path  string
-	argv  []string
-	setup Setup
-	run   atomic.Pointer[running]
-}
-
-// running is a process from its start to its exit.
-type running struct {
-	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended
-	err  error         // of its end
-}
-
-// startWithin bounds the time from the first start of a broker to its first connection.
-const startWithin = 10 * time.Second
-
-// launch starts b on core (any, if negative) with a directory in root and waits until it listens. The caller has
-// to stop it.
-func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *process, err error) {
-	dir, err := os.MkdirTemp(root, "myelin-bench-")
-	if err != nil {
-		return nil, err
-	}
-	p := &process{name: b.Name, path: b.Path}
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("start %s: %w%s", b.Name, err, p.said())
-			p.stop()
-		}
-	}()
-	p.setup = Setup{Dir: dir, Keep: l.Keep}
-	addr, err := port.Free()
-	if err != nil {
-		return nil, err
-	}
-	p.setup.Addr = netip.MustParseAddrPort(addr)
-	if l.TLS {
-		p.setup.CA = pki.New(dir, "ca")
-		p.setup.TLS = p.setup.CA.Server(p.setup.Addr.Addr().String())
-	}
-	if p.argv, err = b.Command(p.setup); err != nil {
-		return nil, err
-	}
-	if core >= 0 {
-		p.argv = append([]string{"taskset", "-c", strconv.Itoa(core)}, p.argv...)
-	}
-	return p, p.start(ctx, startWithin)
-}
-
-// start starts the program and waits until it listens.
-func (p *process) start(ctx context.Context, within time.Duration) error {
-	log, err := os.OpenFile(p.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	defer log.Close()
-	cmd := exec.Command(p.argv[0], p.argv[1:]...)
-	cmd.Stdout, cmd.Stderr, cmd.Dir = log, log, p.setup.Dir
-	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
-	// Linux shares a busy core fairly between sessions, so the broker gets its own.
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL, Setsid: true}
-	if err := cmd.Start(); err != nil {
-		return err
-	}
-	r := &running{cmd: cmd, done: make(chan struct{})}
-	p.run.Store(r)
-	go func() {
-		r.err = cmd.Wait()
-		close(r.done)
-	}()
-	ctx, cancel := context.WithTimeout(ctx, within)
-	defer cancel()
-	for range clock.Ticks(ctx.Done(), 10*time.Millisecond) {
-		if c, err := net.DialTimeout("tcp", p.setup.Addr.String(), time.Second); err == nil {
-			return c.Close()
-		}
-		if err := p.alive(); err != nil {
-			return err
+	for word := range strings.FieldsSeq(string(out)) {
+		if strings.ContainsAny(word, "0123456789") {
+			return word
 		}
 	}
-	return fmt.Errorf("nothing listens on %v: %w", p.setup.Addr, ctx.Err())
-}
-
-func (p *process) logFile() string { return filepath.Join(p.setup.Dir, "log") }
-
-// kill ends the program with SIGKILL: nothing that it has only in its memory survives.
-func (p *process) kill() {
-	if r := p.run.Load(); r != nil {
-		_ = r.cmd.Process.Kill()
-		<-r.done
-	}
-}
-
-// said quotes the end of what the broker wrote, for errors.
-func (p *process) said() string {
-	b, _ := os.ReadFile(p.logFile())
-	b = bytes.TrimSpace(b)
-	if len(b) == 0 {
-		return ""
-	}
-	return fmt.Sprintf("; it wrote: %s", b[max(len(b)-500, 0):])
-}
-
-// stop ends the broker, waits for its exit and removes its files.
-func (p *process) stop() {
-	if r := p.run.Load(); r != nil {
-		_ = r.cmd.Process.Signal(syscall.SIGTERM)
-		select {
-		case <-r.done:
-		case <-time.After(5 * time.Second):
-			p.kill()
-		}
-	}
-	_ = os.RemoveAll(p.setup.Dir)
-}
-
-// alive returns an error if the broker has ended by itself.
-func (p *process) alive() error {
-	r := p.run.Load()
-	select {
-	case <-r.done:
-		return fmt.Errorf("the broker has ended (%v)", r.err)
-	default:
-		return nil
-	}
+	return ""
 }

@@ -29,7 +29,7 @@ type Cluster struct {
 
 // MyelinCluster returns nodes with TLS between them, or a single broker.
 func MyelinCluster(path string, nodes int) Cluster {
-	return Cluster{product, nodes, 20, func(s Setup, i int, peers []string) ([]string, error) {
+	return Cluster{"myelin", nodes, 20, func(s Setup, i int, peers []string) ([]string, error) {
 		argv, err := Myelin(path).Command(s)
 		if nodes == 1 || err != nil {
 			return argv, err
@@ -53,9 +53,7 @@ cluster {name: bench, listen: %q, routes: ["nats://%s"]}
 mqtt {listen: %q, stream_replicas: 3}
 `
 	return Cluster{"nats", 3, 5, func(s Setup, i int, peers []string) ([]string, error) {
-		file := filepath.Join(s.Dir, "nats.conf")
-		text := fmt.Appendf(nil, settings, i, s.Dir, peers[i], strings.Join(peers, `", "nats://`), s.Addr)
-		return []string{path, "-c", file}, os.WriteFile(file, text, 0o600)
+		return s.configured(path, fmt.Sprintf(settings, i, s.Dir, peers[i], strings.Join(peers, `", "nats://`), s.Addr))
 	}}
 }
 
@@ -89,7 +87,6 @@ func (c Cluster) launch(ctx context.Context, dir string) (all nodes, err error) 
 
 func (all nodes) stop() {
 	for _, p := range all {
-		p.kill()
 		p.stop()
 	}
 }

@@ -72,7 +72,7 @@ func (p ClusterPlan) measure(ctx context.Context, c Cluster) (cells []string, er
 			first, second = append(first, a), append(second, b)
 		}
 		for _, v := range []float64{load.Median(first), load.Median(second)} {
-			cells = append(cells, number(v, fine(v)))
+			cells = append(cells, number(v))
 		}
 	}
 	if c.Nodes == 1 {
@@ -89,7 +89,7 @@ func (p ClusterPlan) measure(ctx context.Context, c Cluster) (cells []string, er
 		}
 		longest = max(longest, silence)
 	}
-	return append(cells, number(longest.Seconds(), 2)), nil
+	return append(cells, number(longest.Seconds())), nil
 }
 
 // run connects each client to a random node. It also returns the CPU time of the busiest node for each message.

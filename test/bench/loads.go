@@ -4,6 +4,7 @@ package bench
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
@@ -16,14 +17,22 @@ type Load struct {
 	Title   string // its name in the tables
 	Version packet.Version
 	Plan    load.Plan // without durations
-	TLS     bool
-	Goal    float64 // the most that Myelin may take, in the unit of the load's measure; 0: none
-
 	Trial   func(*trial) error
-	Figures []Figure // what the trial gives, in the order of the table
-	Keep    bool     // sessions have to outlive the broker's process, as far as it can do that
-	Alone   bool     // only the first broker runs it
-	Heavy   bool     // as Alone, and takes long: it is run once
+	TLS     bool
+	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
+
+	Goal    float64  // the most CPU time that Myelin may take for a delivery, as a share of FlashMQ's; only in the first table
+	Figures []Figure // its rows in the other tables
+
+	Long  bool // it is not part of the main run
+	Alone bool // only Myelin runs it
+	Once  bool // it has one round
+}
+
+// Figure is one of the quantities that a load gives.
+type Figure struct {
+	Key   string // in Result.Figures
+	Title string // with its unit
 }
 
 // Connections bounds how many the load has open at a time.
@@ -34,77 +43,76 @@ func (l *Load) Connections() int {
 // holds reports whether the load consists of idle connections.
 func (l *Load) holds() bool { return l.Plan.Load == load.Idle }
 
-// paced reports whether the load sends at a fixed rate and measures latency.
-func (l *Load) paced() bool { return l.Trial == nil && l.Plan.Open() }
-
-// Loads lists everything that is measured, in the order of the tables. The goals are those of the project, for a
-// broker on one core.
+// Loads lists everything that is measured, in the order of the tables.
 func Loads() []Load {
-	const near = 1.2 // MQTT 5 may cost a fifth more than 3.1.1
-	p2p := func(v packet.Version, qos packet.QoS, name string, goal float64) Load {
-		return Load{
-			Name:    fmt.Sprintf("p2p-q%d-%s", qos, name),
-			Title:   fmt.Sprintf("point to point 100 -> 100, 256 B, QoS %d, %s", qos, v),
-			Version: v,
-			Goal:    goal,
-			Plan:    load.Plan{Load: load.P2P, Publishers: 100, Subscribers: 100, Size: 256, QoS: qos, Window: 20},
-		}
+	long := slices.Concat(variants(), trials())
+	for i := range long {
+		long[i].Long = true
 	}
-	lasting := p2p(packet.V311, 1, "durable", 3)
-	lasting.Title, lasting.Plan.Durable, lasting.Keep = lasting.Title+", durable sessions", true, true
-	secure := p2p(packet.V311, 0, "tls", 0.8) // the goal comes from fewer clients, which send more at a time
-	secure.Plan.Publishers, secure.Plan.Subscribers, secure.Plan.Window = 20, 20, 200
-	secure.Title, secure.TLS = "point to point 20 -> 20, 256 B, QoS 0, 3.1.1, TLS", true
-	fan := func(qos packet.QoS, goal float64) Load {
-		return Load{
-			Name:    fmt.Sprintf("fanout-q%d", qos),
-			Title:   fmt.Sprintf("fan-out 5 -> 1000, 64 B, QoS %d", qos),
-			Version: packet.V311,
-			Goal:    goal,
-			Plan:    load.Plan{Load: load.FanOut, Publishers: 5, Subscribers: 1000, Size: 64, QoS: qos, Window: 10},
-		}
+	return slices.Concat(deliveries(), []Load{
+		idle("idle", "10,000 idle connections, one subscription each", "connection", 10_000, 1, ""),
+		{
+			Name:  "store-q1",
+			Title: "messages of 256 B at QoS 1 for 1000 sessions away",
+			Plan:  load.Plan{Load: load.Offline, Publishers: 10, Subscribers: 1000, Size: 256, QoS: 1, Window: 100},
+			Keep:  true, Once: true, Trial: tryStore,
+			Figures: []Figure{{"rate", "acknowledged per second"}, {"lost", "acknowledged, and lost by `kill -9`"}},
+		},
+	}, long)
+}
+
+// pairs returns the plan of 100 publishers with a subscriber each.
+func pairs(qos packet.QoS, size, credit int) load.Plan {
+	return load.Plan{Load: load.P2P, Publishers: 100, Subscribers: 100, Size: size, QoS: qos, Window: 20, Credit: credit}
+}
+
+// fan returns a plan with other numbers of clients.
+func fan(kind load.Kind, publishers, subscribers int, qos packet.QoS, size, window int) load.Plan {
+	return load.Plan{Load: kind, Publishers: publishers, Subscribers: subscribers, Size: size, QoS: qos, Window: window}
+}
+
+// deliveries lists the loads of the first table.
+func deliveries() []Load {
+	paced, durable := pairs(1, 256, 0), pairs(1, 256, 500)
+	paced.Rate, durable.Durable = 10_000, true
+	both := paced
+	both.Durable = true
+	latency := []Figure{{"p50", "median latency, µs"}, {"p99", "99th percentile, µs"}}
+	return []Load{
+		{Name: "p2p-q0", Title: "256 B, QoS 0", Goal: 0.5, Plan: pairs(0, 256, 1000)},
+		{Name: "p2p-q1", Title: "256 B, QoS 1", Goal: 0.55, Plan: pairs(1, 256, 500)},
+		{Name: "p2p-q1-v5", Title: "256 B, QoS 1, MQTT 5", Goal: 0.6, Plan: pairs(1, 256, 500), Version: packet.V5},
+		{Name: "p2p-q2", Title: "256 B, QoS 2", Goal: 0.5, Plan: pairs(2, 256, 500)},
+		{Name: "p2p-4k", Title: "4 KiB", Goal: 0.6, Plan: pairs(1, 4<<10, 20)},
+		{Name: "p2p-64k", Title: "64 KiB, 10 pairs", Goal: 0.7, Plan: fan(load.P2P, 10, 10, 1, 64<<10, 4)},
+		{Name: "fanout-64k", Title: "64 KiB, 1 to 10", Goal: 0.7, Plan: fan(load.FanOut, 1, 10, 1, 64<<10, 4)},
+		{Name: "fanout-q1", Title: "64 B, 5 to 1000", Goal: 0.7, Plan: fan(load.FanOut, 5, 1000, 1, 64, 10)},
+		{Name: "fanin-q1", Title: "256 B, 1000 to 5", Goal: 0.7, Plan: fan(load.FanIn, 1000, 5, 1, 256, 2)},
+		{Name: "paced", Title: "10,000 messages/s", Goal: 0.9, Plan: paced, Figures: latency},
+		{Name: "durable", Title: "durable sessions", Goal: 0.8, Plan: durable, Keep: true},
+		{Name: "durable-paced", Title: "durable sessions, 10,000/s", Goal: 1, Plan: both, Keep: true, Figures: latency},
 	}
-	in := func(kind load.Kind, name, title string) Load {
-		return Load{
-			Name: name, Title: "fan-in 1000 -> 5, 64 B, QoS 1" + title, Version: packet.V311, Goal: 8,
-			Plan: load.Plan{Load: kind, Publishers: 1000, Subscribers: 5, Size: 64, QoS: 1, Window: 1},
-		}
+}
+
+// variants lists further plans.
+func variants() []Load {
+	cpu := []Figure{{"cpu", "CPU time of a delivery, µs"}}
+	secure := fan(load.P2P, 20, 20, 0, 256, 200)
+	return []Load{
+		{Name: "p2p-q0-tls", Title: "TLS, 20 pairs, 256 B, QoS 0", Plan: secure, TLS: true, Figures: cpu},
+		{Name: "fanout-q0", Title: "64 B, 5 to 1000, QoS 0", Plan: fan(load.FanOut, 5, 1000, 0, 64, 10), Figures: cpu},
+		{Name: "shared", Title: "64 B, 1000 to 5 with a shared subscription", Plan: fan(load.Shared, 1000, 5, 1, 64, 1), Figures: cpu},
+		idle("subs", "1,000,000 subscriptions client/+/n", "subscription", 1000, 1000, "%c/+/%n"),
+		idle("subs-deep", "1,000,000 subscriptions client/n/+/state", "subscription", 1000, 1000, "%c/%n/+/state"),
 	}
-	paced := func(qos packet.QoS, goal float64) Load {
-		l := p2p(packet.V311, qos, "", goal)
-		l.Name, l.Title = fmt.Sprintf("paced-q%d", qos), fmt.Sprintf("paced 10,000/s, 100 -> 100, 256 B, QoS %d", qos)
-		l.Plan.Rate = 10_000
-		return l
+}
+
+// idle returns a load that measures the memory of connections or subscriptions.
+func idle(name, title, unit string, clients, topics int, filter string) Load {
+	return Load{
+		Name: name, Title: title, Once: true, Figures: []Figure{{"bytes", "resident bytes per " + unit}},
+		Plan: load.Plan{Load: load.Idle, Clients: clients, Topics: topics, Filter: filter},
 	}
-	idle := func(name, title string, clients, topics int, filter string, goal float64) Load {
-		return Load{
-			Name:    name,
-			Title:   title,
-			Version: packet.V311,
-			Goal:    goal,
-			Plan:    load.Plan{Load: load.Idle, Clients: clients, Topics: topics, Filter: filter},
-		}
-	}
-	all := []Load{
-		p2p(packet.V311, 0, "v311", 0.6),
-		p2p(packet.V5, 0, "v5", 0.6*near),
-		p2p(packet.V311, 1, "v311", 1.8),
-		p2p(packet.V5, 1, "v5", 1.8*near),
-		p2p(packet.V311, 2, "v311", 2.8),
-		p2p(packet.V5, 2, "v5", 2.8*near),
-		lasting,
-		secure,
-		fan(0, 0.6),
-		fan(1, 0.75),
-		in(load.FanIn, "fanin-q1", ""),
-		in(load.Shared, "fanin-q1-share", ", $share"),
-		paced(0, 33),
-		paced(1, 0),
-		idle("idle", "10,000 idle connections, one exact subscription each", 10_000, 1, "", 1200),
-		idle("subs", "1,000,000 subscriptions client/+/n, 1000 clients", 1000, 1000, "%c/+/%n", 300),
-		idle("subs-deep", "1,000,000 subscriptions client/n/+/state, 1000 clients", 1000, 1000, "%c/%n/+/state", 300),
-	}
-	return append(all, trials()...)
 }
 
 // trials lists what is measured with sessions that outlive their connections, with retained messages, and with TLS.
@@ -115,42 +123,28 @@ func trials() []Load {
 		{
 			Name: "tls", Title: "2,000 idle TLS connections", TLS: true, Trial: tryTLS,
 			Figures: []Figure{
-				{"handshake", "broker CPU of a handshake with CONNECT, µs", AtMost, 600},
-				{"bytes", "resident bytes each", AtMost, 6500},
-				{"after", "resident bytes each after 16 KiB each way", AtMost, 6500},
-			},
-		},
-		{
-			Name:  "store-q1",
-			Title: "1000 sessions away, 10 publishers, 256 B, QoS 1, each message to the next session",
-			Plan:  load.Plan{Load: load.Offline, Publishers: 10, Subscribers: 1000, Size: 256, QoS: 1, Window: 100},
-			Keep:  true,
-			Trial: tryStore,
-			Figures: []Figure{
-				{"rate", "acknowledged per second", AtLeast, 200_000},
-				{"cpu", "broker CPU-seconds per million", AtMost, 5},
-				{"lost", "acknowledged and lost by kill -9", AtMost, 0},
-				{"restart", "restart, s", NoGoal, 0},
-				{"drained", "delivered per second after it", NoGoal, 0},
+				{"handshake", "broker CPU of a handshake with CONNECT, µs"},
+				{"bytes", "resident bytes each"},
+				{"after", "resident bytes each after 16 KiB each way"},
 			},
 		},
 		{
 			Name: "store-alone", Title: "1 session away, 1 publisher, 256 B, QoS 1, one message under way",
 			Plan: load.Plan{Subscribers: 1, Size: 256}, Keep: true, Alone: true, Trial: tryAlone,
 			Figures: []Figure{
-				{"ack", "median acknowledgement, µs", NoGoal, 0},
-				{"sync", "median of a bare write and fsync between them, µs", NoGoal, 0},
-				{"ratio", "acknowledgement / bare fsync", AtMost, 1.5},
+				{"ack", "median acknowledgement, µs"},
+				{"sync", "median of a bare write and fsync between them, µs"},
+				{"ratio", "acknowledgement / bare fsync"},
 			},
 		},
 		{
 			Name: "store-wide", Title: "10,000 sessions away, each message to all",
 			Plan: load.Plan{Subscribers: 10_000, Size: 128 << 10}, Keep: true, Alone: true, Trial: tryWide,
 			Figures: []Figure{
-				{"ack", "median acknowledgement of 128 KiB, ms", AtMost, 10},
-				{"slowest", "slowest of 20, ms", NoGoal, 0},
-				{"payloads", "written to the disk per message, in payloads", AtMost, 2},
-				{"lost", "lost", AtMost, 0},
+				{"ack", "median acknowledgement of 128 KiB, ms"},
+				{"slowest", "slowest of 20, ms"},
+				{"payloads", "written to the disk per message, in payloads"},
+				{"lost", "lost"},
 			},
 		},
 		{
@@ -158,40 +152,40 @@ func trials() []Load {
 			Title: "10,000,000 messages of 64 B queued for 1000 sessions away",
 			Plan:  load.Plan{Load: load.Offline, Publishers: 10, Subscribers: 1000, Size: 64, QoS: 1, Window: 200, Count: 10_000_000},
 			Keep:  true,
-			Heavy: true,
+			Alone: true, Once: true,
 			Trial: tryQueued,
 			Figures: []Figure{
-				{"rate", "acknowledged per second", NoGoal, 0},
-				{"rss", "with all of them queued," + mb, AtMost, 300},
-				{"restart", "restart after kill -9, s", AtMost, 5},
-				{"rss-after", "after the restart," + mb, AtMost, 300},
-				{"peak", "the most since the restart," + mb, NoGoal, 0},
-				{"lost", "lost of those of 10 sessions", AtMost, 0},
+				{"rate", "acknowledged per second"},
+				{"rss", "with all of them queued," + mb},
+				{"restart", "restart after kill -9, s"},
+				{"rss-after", "after the restart," + mb},
+				{"peak", "the most since the restart," + mb},
+				{"lost", "lost of those of 10 sessions"},
 			},
 		},
 		{
 			Name: "heavy-sessions", Title: "1,000,000 sessions away, one subscription each",
-			Plan: load.Plan{Subscribers: 1_000_000}, Keep: true, Heavy: true, Trial: tryMany,
+			Plan: load.Plan{Subscribers: 1_000_000}, Keep: true, Alone: true, Once: true, Trial: tryMany,
 			Figures: []Figure{
-				{"made", "made per second", NoGoal, 0},
-				{"rss", "with all of them," + mb, AtMost, 400},
-				{"restart", "restart after kill -9, s", AtMost, 5},
-				{"rss-after", "after the restart," + mb, AtMost, 400},
-				{"peak", "the most since the restart," + mb, NoGoal, 0},
+				{"made", "made per second"},
+				{"rss", "with all of them," + mb},
+				{"restart", "restart after kill -9, s"},
+				{"rss-after", "after the restart," + mb},
+				{"peak", "the most since the restart," + mb},
 			},
 		},
 		{
 			Name: "heavy-retained", Title: "1,000,000 retained messages of 64 B, and 1000 live ones a second",
-			Plan: load.Plan{Size: 64, Count: 1_000_000}, Heavy: true, Trial: tryRetained,
+			Plan: load.Plan{Size: 64, Count: 1_000_000}, Alone: true, Once: true, Trial: tryRetained,
 			Figures: []Figure{
-				{"made", "acknowledged per second", NoGoal, 0},
-				{"bytes", "resident bytes each, beside the payload", AtMost, 300},
-				{"restart", "restart after kill -9, s", NoGoal, 0},
-				{"delivered", "delivered to one that subscribes to #, complete, per second", NoGoal, 0},
-				{"alone", "median latency of live messages before, µs", NoGoal, 0},
-				{"beside", "median latency of live messages meanwhile, µs", NoGoal, 0},
-				{"ratio", "meanwhile / before", AtMost, 2},
-				{"peak", "the most since the restart," + mb, NoGoal, 0},
+				{"made", "acknowledged per second"},
+				{"bytes", "resident bytes each, beside the payload"},
+				{"restart", "restart after kill -9, s"},
+				{"delivered", "delivered to one that subscribes to #, complete, per second"},
+				{"alone", "median latency of live messages before, µs"},
+				{"beside", "median latency of live messages meanwhile, µs"},
+				{"ratio", "meanwhile / before"},
+				{"peak", "the most since the restart," + mb},
 			},
 		},
 	}
@@ -209,11 +203,11 @@ func fleet(n int, every time.Duration) Load {
 		Trial: tryFleet,
 		Plan:  load.Plan{Clients: n, Rate: float64(n) / every.Seconds()},
 		Figures: []Figure{
-			{"missed", "runs missed", AtMost, 0},
-			{"failed", "runs failed", AtMost, 0},
-			{"late", "99 of 100 runs begin behind their time by at most, ms", AtMost, 5},
-			{"cpu", "CPU of a run, ms", NoGoal, 0},
-			{"peak", "the most" + mb, AtMost, 300},
+			{"missed", "runs missed"},
+			{"failed", "runs failed"},
+			{"late", "99 of 100 runs begin behind their time by at most, ms"},
+			{"cpu", "CPU of a run, ms"},
+			{"peak", "the most" + mb},
 		},
 	}
 }

@@ -97,7 +97,7 @@ func Machine() (machine, kernel string) {
 	var u unix.Utsname
 	kernel = "unknown kernel"
 	if unix.Uname(&u) == nil {
-		kernel = "Linux " + unix.ByteSliceToString(u.Release[:])
+		kernel, _, _ = strings.Cut("Linux "+unix.ByteSliceToString(u.Release[:]), "-")
 	}
 	return fmt.Sprintf("%d cores of %s%s", runtime.NumCPU(), model, memory), kernel
 }

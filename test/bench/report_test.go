@@ -4,132 +4,125 @@ package bench
 
 import (
 	"context"
-	"encoding/json"
+	"encoding/xml"
+	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
 
 func TestNumber(t *testing.T) {
-	for _, c := range []struct {
-		v      float64
-		digits int
-		want   string
-	}{
-		{0.374, 2, "0.37"}, {12, 0, "12"}, {999, 0, "999"}, {1000, 0, "1,000"}, {1234567.8, 1, "1,234,567.8"},
-		{-1500, 0, "-1,500"}, {-100, 0, "-100"},
-	} {
-		if got := number(c.v, c.digits); got != c.want {
-			t.Errorf("%v: got %s, want %s", c.v, got, c.want)
+	for v, want := range map[float64]string{0.374: "0.37", 12: "12", 12.34: "12.3", 1234567.8: "1,234,568"} {
+		if got := number(v); got != want {
+			t.Errorf("%v: got %s, want %s", v, got, want)
 		}
 	}
 }
 
-func TestGather(t *testing.T) {
-	rs := []Result{
-		{Load: "a", Broker: "x", PerMillion: 3}, {Load: "a", Broker: "x", PerMillion: 1}, {Load: "a", Broker: "x", PerMillion: 10},
-		{Load: "a", Broker: "y", PerMillion: 100}, {Load: "b", Broker: "x", PerMillion: 100},
-		{Load: "b", Broker: "y", PerMillion: 1}, {Load: "b", Broker: "y", Error: "stuck"},
-		{Load: "c", Broker: "x", PerMillion: 2}, {Load: "c", Broker: "x", PerMillion: 4},
+// sample returns a report in which the machine's speed changes from round to round.
+func sample() *Report {
+	r := &Report{
+		Loads: []Load{
+			{Name: "p2p-q0", Title: "small", Goal: 0.5}, {Name: "b", Title: "<large>", Goal: 0.7, Figures: []Figure{{"cpu", "µs"}}},
+			{Name: "c", Title: "third", Goal: 1}, {Name: "d", Title: "fourth", Goal: 1},
+		},
+		Brokers: []Broker{{Name: "Myelin", Role: Product}, {Name: "old", Role: Earlier}, {Name: flashMQ, Version: "1.2"}, {Name: "slow"}},
 	}
-	of := func(r Result) float64 { return r.PerMillion }
-	for _, c := range []struct {
-		load, broker string
-		rate         float64
-		low          bool
-		want         cell
-	}{
-		{"a", "x", 0, true, cell{best: 1, median: 3, ok: true}},
-		{"a", "x", 0, false, cell{best: 10, median: 3, ok: true}},
-		{"b", "y", 0, true, cell{failed: "stuck"}},
-		{"c", "x", 0, true, cell{best: 2, median: 3, ok: true}},
-		{"a", "x", 10, true, cell{best: 3, median: 3, ok: true}},
-		{"d", "x", 0, true, cell{}},
-	} {
-		if got := gather(rs, Load{Name: c.load, Plan: load.Plan{Rate: c.rate}}, c.broker, c.low, of); got != c.want {
-			t.Errorf("%s on %s: got %+v, want %+v", c.load, c.broker, got, c.want)
+	add := func(load, broker string, cpu ...float64) {
+		for round, v := range cpu {
+			got := figures{"cpu": v, "rate": 1500, "busy": 99}
+			r.Results = append(r.Results, Result{Load: load, Broker: broker, Round: round, Figures: got})
+		}
+	}
+	for _, l := range r.Loads {
+		add(l.Name, "Myelin", 1, 2.5, 10)
+	}
+	add("p2p-q0", flashMQ, 2, 20, 20)
+	add("p2p-q0", "slow", 30)
+	add("p2p-q0", "old", 0.8)
+	add("b", flashMQ, 0.8, 2, 8)
+	add("c", "slow", 3)
+	add("d", "slow", 4)
+	r.Results = append(r.Results, Result{Load: "b", Broker: "slow", Error: "1 messages lost" + itWrote + "/a/path"})
+	return r
+}
+
+func contains(t *testing.T, text string, parts ...string) {
+	t.Helper()
+	for _, want := range parts {
+		if !strings.Contains(text, want) {
+			t.Errorf("%q is missing in\n%s", want, text)
 		}
 	}
 }
 
 func TestMarkdown(t *testing.T) {
-	loads := []Load{
-		{Name: "p", Title: "pairs", Goal: 0.5}, {Name: "q", Title: "others", Goal: 2},
-		{Name: "h", Title: "held", Plan: load.Plan{Load: load.Idle}, Goal: 1200},
-	}
-	brokers := []Broker{{Name: "myelin"}, {Name: "other"}}
-	rs := []Result{
-		{Load: "p", Broker: "myelin", PerMillion: 0.4, Rate: 2_000_000}, {Load: "p", Broker: "myelin", PerMillion: 0.6, Rate: 1_000_000},
-		{Load: "p", Broker: "other", PerMillion: 4, Rate: 200_000},
-		{Load: "q", Broker: "myelin", PerMillion: 3, Rate: 1000}, {Load: "q", Broker: "other", Error: "1 messages lost"},
-		{Load: "h", Broker: "myelin", Each: 779}, {Load: "h", Broker: "other", Each: 1558},
-	}
-	var b strings.Builder
-	if err := Markdown(&b, Env{Rounds: 2, Seconds: 2, Command: "make bench", Brokers: map[string]string{"other": "2.0"}},
-		loads, brokers, rs); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{
-		"`make bench`", "other is `2.0`", "2 rounds of 2 s",
-		"| load | myelin | other | other / myelin | goal for myelin |\n| --- | --- | --- | --- | --- |\n",
-		"| pairs | 0.40 (0.50) | 4.00 | 10.00 | at most 0.50, reached |\n",
-		"| others | 3.00 | failed | - | at most 2, **missed** |\n",
-		"| pairs | 2,000,000 (1,500,000) | 200,000 | 0.10 |\n",
-		"| held | 779 | 1,558 | 2.00 | at most 1,200, reached |\n",
-		"- q, other, round 1: 1 messages lost\n",
-	} {
-		if !strings.Contains(b.String(), want) {
-			t.Errorf("%q is missing in\n%s", want, b.String())
-		}
-	}
-	if strings.Contains(b.String(), "Latency") {
-		t.Error("there is a table of latency without a paced load")
-	}
-	if err := Markdown(&b, Env{}, nil, brokers, nil); err == nil {
-		t.Error("tables of nothing")
-	}
+	r := sample()
+	contains(t, r.Markdown(),
+		"| CPU time of a delivery | Myelin | FlashMQ | slow | old |\n",
+		"| small | 2.50 µs | 2.0× | 30× | 0.80× |\n", // not the ratio of the medians, which is 8
+		"| <large> | 2.50 µs | 0.80× | failed | - |\n",
+		"least well in *<large>* (FlashMQ 0.80×), *small* (FlashMQ 2.0×) and *third* (slow 3.0×).",
+		"| <large> | µs | 2.50 | 2 | failed | - |\n",
+		"| small | 1,500 | 99 % | 0.50 | 0.50, reached |\n",
+		"| <large> | 1,500 | 99 % | 1.25 | 0.70, **missed** |\n",
+		"FlashMQ 1.2", "slow failed `b`: 1 messages lost.\n")
+	r.Brokers = r.Brokers[:2]
+	contains(t, r.Markdown(), "over old's", "| small | 1,500 | 99 % | 1.25 | 1.10, **missed** |\n")
 }
 
-func TestReplace(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "b.md")
-	for _, c := range []struct{ before, want string }{
-		{"head\n" + Begin + "\nold\n" + End + "\ntail\n", "head\n" + Begin + "\nnew\n" + End + "\ntail\n"},
-		{"head\n", ""},
-		{End + Begin, ""},
-	} {
-		if err := os.WriteFile(file, []byte(c.before), 0o600); err != nil {
+// TestPublish writes into copies of the documents. Each run leaves the other's sections alone.
+func TestPublish(t *testing.T) {
+	const document, chart = "docs/reference/benchmarks.md", "docs/images/benchmarks.svg"
+	root, r := t.TempDir(), sample()
+	if r.Publish(root) == nil {
+		t.Error("documents that do not exist are written")
+	}
+	read := func(root, name string) string {
+		b, err := os.ReadFile(filepath.Join(root, name))
+		if err != nil {
 			t.Fatal(err)
 		}
-		err := Replace(file, "new\n")
-		after, errRead := os.ReadFile(file)
-		if errRead != nil {
-			t.Fatal(errRead)
+		return string(b)
+	}
+	for _, name := range []string{"README.md", document, chart} {
+		file := filepath.Join(root, name)
+		if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), os.WriteFile(file, []byte(read("../..", name)), 0o600)); err != nil {
+			t.Fatal(err)
 		}
-		if c.want == "" {
-			if err == nil || string(after) != c.before {
-				t.Errorf("%q: error %v, now %q; want an error and nothing changed", c.before, err, after)
-			}
-		} else if err != nil || string(after) != c.want {
-			t.Errorf("%q: error %v, now %q", c.before, err, after)
-		}
+	}
+	_, long, _ := strings.Cut(read(root, document), "<!-- end of details -->")
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, read(root, document), r.summary(), r.goals(), long)
+	contains(t, read(root, "README.md"), ": small | 2.50 µs | 2.0× | 30× |\n", ": <large> | 2.50 µs | 0.80× |")
+	var svg struct {
+		Texts []string `xml:"text"`
+	}
+	if err := xml.Unmarshal([]byte(read(root, chart)), &svg); err != nil || !slices.Contains(svg.Texts, "<large>") {
+		t.Errorf("the chart has %q, %v", svg.Texts, err)
+	}
+	first, _, _ := strings.Cut(read(root, document), "<!-- long:")
+	r.Loads[0].Long = true
+	if err := r.Publish(root); err != nil {
+		t.Fatal(err)
+	}
+	contains(t, read(root, document), first, r.others()+r.method()+"<!-- end of long")
+	if replace(filepath.Join(root, document), "other", "") == nil {
+		t.Error("a section without markers is written")
 	}
 }
 
-func TestJSON(t *testing.T) {
-	var b strings.Builder
-	if err := WriteJSON(&b, Env{Machine: "m"}, []Result{{Load: "p", Broker: "x", PerMillion: 1.5}}); err != nil {
-		t.Fatal(err)
-	}
-	var back struct {
-		Env     Env
-		Results []Result
-	}
-	if err := json.Unmarshal([]byte(b.String()), &back); err != nil || back.Env.Machine != "m" || back.Results[0].PerMillion != 1.5 {
-		t.Errorf("got %+v, %v from %s", back, err, b.String())
+func TestFailureIsNotRepeated(t *testing.T) {
+	sorry := Broker{Name: "sorry", Command: func(Setup) ([]string, error) { return nil, errors.New("no luck") }}
+	absent := Broker{Name: "absent", Lacks: func(Load) bool { return true }}
+	plan := Plan{Loads: Loads()[:1], Brokers: []Broker{sorry, absent}, Rounds: 3, Dir: t.TempDir(), Timing: Timing{Limit: time.Minute}}
+	if rs := Run(t.Context(), plan); len(rs) != 1 || !strings.Contains(rs[0].Error, "no luck") {
+		t.Errorf("got %+v, want one failed run", rs)
 	}
 }
 
@@ -195,22 +188,8 @@ func TestLoadsAreSound(t *testing.T) {
 			t.Errorf("%s appears twice", l.Name)
 		}
 		seen[l.Name] = true
-		if l.Trial == nil {
-			if l.Plan.Messages() && (l.Plan.Window > 0 || l.Plan.Open()) && l.Plan.Size >= load.HeaderSize ||
-				l.holds() && l.Plan.Topics > 0 {
-				continue
-			}
-			t.Errorf("%s: %+v", l.Name, l.Plan)
-		}
-		keys := map[string]bool{}
-		for _, f := range l.Figures {
-			if keys[f.Key] || f.Rule == NoGoal && f.Goal != 0 {
-				t.Errorf("%s: %+v", l.Name, f)
-			}
-			keys[f.Key] = true
-		}
-		if len(keys) == 0 {
-			t.Errorf("%s gives nothing", l.Name)
+		if l.Goal == 0 && len(l.Figures) == 0 || l.Goal != 0 && l.Long {
+			t.Errorf("%s is in no table", l.Name)
 		}
 	}
 }

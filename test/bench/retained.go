@@ -135,7 +135,7 @@ func (x *trial) late(total int) error {
 	}
 	x.got["delivered"] = float64(total) / time.Since(from).Seconds()
 	stop()
-	x.got["alone"], x.got["beside"] = latency(alone.Latency.Corrected).P50, latency(beside.Latency.Corrected).P50
+	x.got["alone"], x.got["beside"] = latency(alone, 50), latency(beside, 50)
 	x.got["ratio"] = x.got["beside"] / x.got["alone"]
 	return nil
 }

@@ -6,10 +6,9 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
+	"math"
 	"runtime/debug"
 	"time"
-
-	"github.com/HdrHistogram/hdrhistogram-go"
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
@@ -17,47 +16,23 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// Result holds the figures of one run of one load on one broker. Those that the load does not measure are zero.
+// Result is one run of one load on one broker.
 type Result struct {
 	Load    string  `json:"load"`
 	Broker  string  `json:"broker"`
 	Round   int     `json:"round"`
 	Error   string  `json:"error,omitempty"` // why the run does not count
-	Faults  faults  `json:"faults"`
-	RSS     int64   `json:"rss_bytes"`
-	Seconds float64 `json:"seconds"`
-
-	// Of a load with messages.
-	Deliveries uint64   `json:"deliveries,omitempty"`
-	Rate       float64  `json:"deliveries_per_second,omitempty"`
-	CPU        float64  `json:"broker_cpu_seconds,omitempty"`
-	Busy       float64  `json:"generator_busy,omitempty"` // of its core, up to 1
-	PerMillion float64  `json:"cpu_seconds_per_million,omitempty"`
-	Latency    *Latency `json:"latency_microseconds,omitempty"` // of a paced one
-
-	// Of a load with idle connections.
-	Each   float64 `json:"bytes_each,omitempty"`      // resident, per connection or subscription
-	PerSec float64 `json:"made_per_second,omitempty"` // connections or subscriptions
-
-	// Of a trial, by the keys of its load's figures.
-	Figures map[string]float64 `json:"figures,omitempty"`
+	Figures figures `json:"figures"`
 }
 
-// faults counts what went wrong with messages.
-type faults struct {
-	Lost       uint64 `json:"lost"`
-	Duplicated uint64 `json:"duplicated"`
-	Reordered  uint64 `json:"reordered"`
-}
-
-// Latency is in microseconds, from the time at which a message was due to be sent.
-type Latency struct {
-	P50  float64 `json:"p50"`
-	P90  float64 `json:"p90"`
-	P99  float64 `json:"p99"`
-	P999 float64 `json:"p99_9"`
-	Max  float64 `json:"max"`
-}
+// figures are what a run has measured, by key. A load with messages has:
+//
+//	cpu        the broker's CPU time for a delivery, in microseconds
+//	rate       deliveries per second
+//	busy       how busy the broker's core was, in percent
+//	generator  the same for the generator's
+//	p50, p99   latency in microseconds, if the load has a pace
+type figures map[string]float64
 
 // Plan says what to run.
 type Plan struct {
@@ -70,28 +45,28 @@ type Plan struct {
 	Report  func(Result) // called after each run
 }
 
-// Run runs every load on every broker, as often as there are rounds, with the brokers of a round one after the other.
-// The rounds after the first are for the first of the brokers, and not for what only holds connections: that takes
-// long. A load that is Heavy runs once, and like one that is Alone on the first of the brokers only.
-// It returns what it has when ctx ends.
+// Run runs the loads in order, each round of a load on one broker after the other. The first two brokers run in every
+// round, and the others in every third one. A broker that fails a load does not repeat it. Run returns what it has
+// when ctx ends.
 func Run(ctx context.Context, p Plan) []Result {
 	var all []Result
 	for _, l := range p.Loads {
+		failed := make([]bool, len(p.Brokers))
 		for round := range p.Rounds {
 			for i, b := range p.Brokers {
-				if i > 0 && (l.Heavy || l.Alone) || round > 0 && (i > 0 || l.Heavy || l.holds()) {
+				if !b.runs(l) || failed[i] || round > 0 && l.Once || round%3 != 0 && i > 1 {
 					continue
 				}
+				got, err := once(ctx, l, b, p)
 				if ctx.Err() != nil {
 					return all
 				}
-				r, err := once(ctx, l, b, p)
-				if ctx.Err() != nil {
-					return all
+				if err == nil && b.Role == Product && got["lost"] > 0 {
+					err = fmt.Errorf("%.0f acknowledged messages lost", got["lost"])
 				}
-				r.Load, r.Broker, r.Round = l.Name, b.Name, round
+				r := Result{Load: l.Name, Broker: b.Name, Round: round, Figures: got}
 				if err != nil {
-					r.Error = err.Error()
+					r.Error, failed[i] = err.Error(), true
 				}
 				all = append(all, r)
 				if p.Report != nil {
@@ -104,12 +79,12 @@ func Run(ctx context.Context, p Plan) []Result {
 }
 
 // once runs one load on a new process of one broker.
-func once(ctx context.Context, l Load, b Broker, plan Plan) (r Result, err error) {
+func once(ctx context.Context, l Load, b Broker, plan Plan) (_ figures, err error) {
 	ctx, cancel := context.WithTimeout(ctx, plan.Timing.Limit)
 	defer cancel()
 	p, err := launch(ctx, b, l, plan.Core, plan.Dir)
 	if err != nil {
-		return r, err
+		return nil, err
 	}
 	// The generator sees its connections end then, wherever it is.
 	stopped := context.AfterFunc(ctx, func() { _ = p.run.Load().cmd.Process.Kill() })
@@ -127,53 +102,52 @@ func once(ctx context.Context, l Load, b Broker, plan Plan) (r Result, err error
 		p.stop()
 		debug.FreeOSMemory() // so that the next load starts with an empty heap
 	}()
-	if l.Trial != nil {
-		return trying(ctx, l, p, plan.Timing)
-	}
-	return loading(ctx, l, p, plan.Timing)
-}
-
-// loading measures a load that is not a trial.
-func loading(ctx context.Context, l Load, p *process, t Timing) (r Result, err error) {
-	plan := l.Plan
-	plan.WarmUp, plan.Duration = t.Warm, t.Measure
-	if l.holds() {
-		// One-time costs of code that runs for the first time are not counted.
-		plan.Clients, plan.Duration, plan.WarmUp = max(plan.Clients/100, 1), 100*time.Millisecond, 0
-		if x := p.load(ctx, l, plan, t); x.Err != nil {
-			return r, x.Err
+	switch {
+	case l.Trial != nil:
+		if b.Role == Rival { // what it has lost is missing in every run, and not worth a long wait
+			plan.Timing.Stall /= 5
 		}
-		plan.Clients, plan.Duration = l.Plan.Clients, t.Settle
+		return trying(ctx, l, p, plan.Timing)
+	case l.holds():
+		return holding(ctx, l, p, plan.Timing)
 	}
-	x := p.load(ctx, l, plan, t)
-	f := x.Faults
-	r.Faults = faults{f.Lost, f.Duplicated, f.Reordered}
-	if x.Usage == nil {
-		return r, x.Err
-	}
-	r.Seconds, r.RSS, r.CPU, r.Busy = x.Measured.Seconds(), x.Usage.RSS, x.Usage.CPU.Seconds(), x.Busy
-	if l.holds() {
-		r.Each = float64(x.Usage.Each) / float64(plan.Topics)
-		r.PerSec = float64(x.Connections*plan.Topics) / x.Opening.Seconds()
-		return r, x.Failed()
-	}
-	r.Deliveries, r.Rate = x.Received, x.Rate()
-	r.PerMillion = r.CPU / float64(max(r.Deliveries, 1)) * 1e6
-	if plan.Open() {
-		r.Latency = latency(x.Latency.Corrected)
-	}
-	if err := x.Failed(); err != nil {
-		return r, err
-	}
-	if r.Faults != (faults{}) { // at QoS 0 as well
-		return r, fmt.Errorf("%d messages lost, %d duplicated, %d out of order", f.Lost, f.Duplicated, f.Reordered)
-	}
-	return r, nil
+	return delivering(ctx, l, p, plan)
 }
 
-// load runs a plan on the broker.
-func (p *process) load(ctx context.Context, l Load, plan load.Plan, t Timing) *load.Result {
-	return p.runner(l).Run(ctx, complete(plan, t))
+// holding measures idle connections.
+func holding(ctx context.Context, l Load, p *process, t Timing) (figures, error) {
+	few, all := l.Plan, l.Plan // the few come first, so that one-time costs do not count
+	few.Clients, few.Duration, all.Duration = max(few.Clients/100, 1), 100*time.Millisecond, t.Settle
+	if x := p.runner(l).Run(ctx, complete(few, t)); x.Err != nil {
+		return nil, x.Err
+	}
+	x := p.runner(l).Run(ctx, complete(all, t))
+	if err := x.Failed(); err != nil {
+		return nil, err
+	}
+	return figures{"bytes": float64(x.Usage.Each) / float64(all.Topics)}, nil
+}
+
+// delivering measures a load with messages.
+func delivering(ctx context.Context, l Load, p *process, plan Plan) (figures, error) {
+	l.Plan.WarmUp, l.Plan.Duration = plan.Timing.Warm, plan.Timing.Measure
+	r := p.runner(l)
+	r.Spin = plan.Core >= 0
+	x := r.Run(ctx, complete(l.Plan, plan.Timing))
+	if err := x.Failed(); err != nil {
+		return nil, err
+	}
+	if f := x.Faults; f.Lost+f.Duplicated+f.Reordered > 0 { // at QoS 0 as well
+		return nil, fmt.Errorf("%d messages lost, %d duplicated, %d out of order", f.Lost, f.Duplicated, f.Reordered)
+	}
+	cpu := x.Usage.CPU.Seconds()
+	got := figures{
+		"cpu": 1e6 * cpu / float64(x.Received), "rate": x.Rate(), "busy": 100 * cpu / x.Measured.Seconds(), "generator": 100 * x.Busy,
+	}
+	if l.Plan.Open() {
+		got["p50"], got["p99"] = latency(x, 50), latency(x, 99)
+	}
+	return got, nil
 }
 
 // complete fills in what all plans have.
@@ -186,16 +160,20 @@ func (p *process) runner(l Load) *load.Runner {
 	return &load.Runner{Target: load.Target{Name: p.name, Options: p.options(l.Version), Dial: load.Dial, Meter: p.meter}}
 }
 
-// options are those of every client: no keep alive, so that nothing but the load is sent.
+// options are those of every client: no keep alive, so that nothing but the load is sent, and no topic aliases or
+// quota, so that the versions get the same load.
 func (p *process) options(v packet.Version) client.Options {
-	o := client.Options{Servers: []string{p.setup.url()}, Version: max(v, packet.V311), KeepAlive: -1}
+	o := client.Options{
+		Servers: []string{p.setup.url()}, Version: max(v, packet.V311), KeepAlive: -1,
+		SendAliases: -1, TopicAliasMaximum: -1, ReceiveMaximum: math.MaxUint16,
+	}
 	if p.setup.TLS != nil {
 		o.TLS = &tls.Config{RootCAs: pki.Pool(p.setup.CA)}
 	}
 	return o
 }
 
-func latency(h *hdrhistogram.Histogram) *Latency {
-	us := func(q float64) float64 { return float64(h.ValueAtQuantile(q)) / 1000 }
-	return &Latency{P50: us(50), P90: us(90), P99: us(99), P999: us(99.9), Max: float64(h.Max()) / 1000}
+// latency returns a percentile in microseconds, from the time at which a message was due.
+func latency(r *load.Result, percentile float64) float64 {
+	return float64(r.Latency.Corrected.ValueAtPercentile(percentile)) / 1000
 }

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -41,7 +42,7 @@ func TestMyelin(t *testing.T) {
 	var loads []Load
 	for _, l := range Loads() {
 		switch l.Name {
-		case "p2p-q0-tls", "p2p-q1-durable", "paced-q0", "subs", "monitor-1000",
+		case "p2p-q0-tls", "durable", "paced", "subs", "monitor-1000",
 			"store-q1", "store-alone", "heavy-sessions", "heavy-retained":
 			loads = append(loads, small(l))
 		}
@@ -51,29 +52,36 @@ func TestMyelin(t *testing.T) {
 		t.Errorf("%d results of %d loads", len(rs), len(loads))
 	}
 	for i, r := range rs {
-		t.Logf("%s, %.1f s", Line(r), r.Seconds)
-		if r.Error != "" || r.RSS == 0 {
+		t.Log(Line(r))
+		l := loads[i]
+		if r.Error != "" || l.Goal != 0 && r.Figures["rate"] == 0 {
 			t.Errorf("%+v", r)
 		}
-		switch l := loads[i]; {
-		case l.Trial != nil:
-			for _, f := range l.Figures {
-				if _, ok := r.Figures[f.Key]; !ok {
-					t.Errorf("%s has no %s", l.Name, f.Key)
-				}
+		for _, f := range l.Figures {
+			if _, ok := r.Figures[f.Key]; !ok {
+				t.Errorf("%s has no %s", l.Name, f.Key)
 			}
-			if r.Figures["lost"] != 0 {
-				t.Errorf("%s has lost %v messages", l.Name, r.Figures["lost"])
-			}
-		case l.holds():
-			if r.PerSec == 0 {
-				t.Errorf("%+v", r)
-			}
-		case r.Deliveries == 0 || r.Rate == 0 || l.Plan.Open() != (r.Latency != nil):
-			t.Errorf("%+v", r)
 		}
 	}
 	if left, _ := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
 		t.Errorf("left behind: %v", left)
+	}
+}
+
+// TestForwarder: the floor delivers every message of the loads that it runs, once and in order.
+func TestForwarder(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "forwarder")
+	if out, err := exec.Command("go", "build", "-o", path, "./forwarder").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	loads := deliveries()
+	for i := range loads {
+		p := &loads[i].Plan
+		p.Publishers, p.Subscribers, p.Count = min(p.Publishers, 5), min(p.Subscribers, 5), 200
+	}
+	timing := Timing{Stall: 30 * time.Second, Limit: time.Minute}
+	rs := Run(t.Context(), Plan{Loads: loads, Brokers: []Broker{Forwarder(path)}, Rounds: 1, Core: -1, Dir: t.TempDir(), Timing: timing})
+	if len(rs) == 0 || slices.ContainsFunc(rs, func(r Result) bool { return r.Error != "" }) {
+		t.Errorf("%+v", rs)
 	}
 }

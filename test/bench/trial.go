@@ -17,44 +17,20 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
 
-// Figure is one of the quantities that a trial gives.
-type Figure struct {
-	Key   string // in Result.Figures
-	Title string // with its unit
-	Rule  Rule
-	Goal  float64
-}
-
-// Rule is the kind of a figure's goal.
-type Rule uint8
-
-const (
-	// NoGoal: the figure is for information.
-	NoGoal Rule = iota
-	// AtMost and AtLeast bound the figure.
-	AtMost
-	AtLeast
-)
-
 // trial is a run of a load that is more than a plan: with a broker that is killed, or with clients of its own.
 type trial struct {
 	ctx  context.Context
 	load Load
 	p    *process
 	t    Timing
-	got  map[string]float64
+	got  figures
 }
 
 // trying runs a load that is a trial.
-func trying(ctx context.Context, l Load, p *process, t Timing) (r Result, err error) {
-	x := &trial{ctx: ctx, load: l, p: p, t: t, got: map[string]float64{}}
-	from := time.Now()
-	err = l.Trial(x)
-	r.Seconds = time.Since(from).Seconds()
-	r.Figures = x.got
-	_, rss, wrong := p.meter()
-	r.RSS = rss
-	return r, errors.Join(err, wrong)
+func trying(ctx context.Context, l Load, p *process, t Timing) (figures, error) {
+	x := &trial{ctx: ctx, load: l, p: p, t: t, got: figures{}}
+	err := l.Trial(x)
+	return x.got, err
 }
 
 // restart kills the broker and starts it again.
@@ -131,7 +107,6 @@ func (x *trial) offline(plan load.Plan, back int, outage func(context.Context) e
 	}
 	x.got["rate"] = res.Rate()
 	x.got["cpu"] = float64(res.Usage.Message) / 1e3
-	x.got["drained"] = float64(res.Return.Received) / max(res.Return.Took.Seconds(), 1e-3)
 	x.got["lost"] = float64(res.Faults.Lost)
 	if f := res.Faults; f.Duplicated+f.Reordered > 0 {
 		return fmt.Errorf("%d messages duplicated, %d out of order", f.Duplicated, f.Reordered)

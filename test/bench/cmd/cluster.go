@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os/exec"
 	"path/filepath"
 	"runtime/debug"
 	"strconv"
@@ -16,9 +15,9 @@ import (
 	"github.com/myelin-mqtt/myelin/test/bench"
 )
 
-// compareClusters measures the clusters that -clusters names. It builds NATS in dir, in the version that Myelin embeds.
+// compareClusters measures the clusters that -clusters names. It builds NATS in dir.
 func compareClusters(ctx context.Context, o options, dir string, out io.Writer) error {
-	myelin, err := locate(ctx, "myelin", o, dir)
+	myelin, err := program(o.myelin)
 	if err != nil {
 		return fmt.Errorf("find myelin: %w", err)
 	}
@@ -26,14 +25,13 @@ func compareClusters(ctx context.Context, o options, dir string, out io.Writer) 
 	for name := range strings.SplitSeq(o.clusters, ",") {
 		switch n, _ := strconv.Atoi(name); {
 		case name == "nats":
-			path := filepath.Join(dir, name)
-			build := exec.CommandContext(ctx, "go", "build", "-o", path, "github.com/nats-io/nats-server/v2")
-			if said, err := build.CombinedOutput(); err != nil {
-				return fmt.Errorf("build NATS: %w: %s", err, said)
+			path, err := build(ctx, ".", natsServer, filepath.Join(dir, name))
+			if err != nil {
+				return fmt.Errorf("build NATS: %w", err)
 			}
 			p.Clusters = append(p.Clusters, bench.NATSCluster(path))
 		case n == 1 || n >= 3 && n <= 9:
-			p.Clusters = append(p.Clusters, bench.MyelinCluster(myelin.Path, n))
+			p.Clusters = append(p.Clusters, bench.MyelinCluster(myelin, n))
 		default:
 			return fmt.Errorf("-clusters has %q, but takes 1, 3 to 9, and nats", name)
 		}

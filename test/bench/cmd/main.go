@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"regexp"
@@ -37,49 +36,66 @@ func main() {
 
 // options are the flags.
 type options struct {
-	run       *regexp.Regexp
-	brokers   []string
-	seconds   float64
-	rounds    int
-	json, md  string
-	dir       string
-	list      bool
-	paths     map[string]string // of the brokers' programs
-	mochiFrom string
-	clusters  string
+	run      *regexp.Regexp // nil: a whole part
+	long     bool
+	write    bool
+	brokers  []string
+	seconds  float64
+	rounds   int
+	json     string
+	dir      string
+	list     bool
+	clusters string
+
+	myelin, flashMQ, mosquitto string // paths of programs
+	earlier                    string
 }
 
 func parse(args []string, errs io.Writer) (o options, err error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(errs)
-	run := f.String("run", "", "run only the loads whose names match this regular `expression`")
-	brokers := f.String("brokers", "myelin,mosquitto,mochi", "the brokers to run, the one to compare with first")
-	f.Float64Var(&o.seconds, "seconds", 1.5, "how long each run is measured")
-	f.IntVar(&o.rounds, "rounds", 2, "how often each load with messages runs on the first broker; on the others, once")
+	run := f.String("run", "", "run the loads whose names match this regular `expression`, long ones too")
+	f.BoolVar(&o.long, "long", false, "run the long measurements instead of the main ones")
+	f.BoolVar(&o.write, "write", false, "put the results into the documents")
+	brokers := f.String("brokers", "flashmq,earlier,mosquitto,nats,mochi,forwarder", "the peers of Myelin; the first runs in every round")
+	f.Float64Var(&o.seconds, "seconds", 0.5, "how long each run is measured")
+	f.IntVar(&o.rounds, "rounds", 7, "how often each load with messages runs")
 	f.StringVar(&o.json, "json", "", "write all results to this `file`")
-	f.StringVar(&o.md, "md", "", "replace the tables between the markers of this `file`")
 	f.StringVar(&o.dir, "dir", os.TempDir(), "`folder` for the brokers' directories, on a real disk; they are removed at the end")
 	f.BoolVar(&o.list, "list", false, "list the loads and exit")
-	myelin := f.String("myelin", filepath.Join("bin", "myelin"), "`path` of Myelin")
-	mosquitto := f.String("mosquitto", "", "`path` of Mosquitto (default: where it is installed)")
-	mochi := f.String("mochi", "", "`path` of mochi's program (default: built from -mochi-source)")
-	f.StringVar(&o.mochiFrom, "mochi-source", filepath.Join("test", "bench", "mochi"), "`folder` to build mochi from")
+	f.StringVar(&o.myelin, "myelin", filepath.Join("bin", "myelin"), "`path` of Myelin")
+	f.StringVar(&o.earlier, "earlier", "2f447d3", "the `commit` of the earlier Myelin")
+	f.StringVar(&o.flashMQ, "flashmq", os.Getenv("FLASHMQ"), "`path` of FlashMQ (default: the variable FLASHMQ)")
+	f.StringVar(&o.mosquitto, "mosquitto", "", "`path` of Mosquitto (default: where it is installed)")
 	f.StringVar(&o.clusters, "clusters", "", "compare clusters instead: a `list` of numbers of nodes, and nats")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
-	if f.NArg() > 0 {
+	o.brokers = strings.Split(*brokers, ",")
+	switch {
+	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
+	case o.seconds <= 0 || o.seconds > 600 || o.rounds < 1 || o.rounds > 100:
+		return o, errors.New("-seconds has to be between 0 and 600, -rounds between 1 and 100")
+	case *run == "":
+		return o, nil
+	case o.write:
+		return o, errors.New("-write needs all loads of its tables: leave out -run")
 	}
 	if o.run, err = regexp.Compile(*run); err != nil {
 		return o, fmt.Errorf("read -run: %w", err)
 	}
-	if o.seconds <= 0 || o.seconds > 600 || o.rounds < 1 || o.rounds > 100 {
-		return o, errors.New("-seconds has to be between 0 and 600, -rounds between 1 and 100")
-	}
-	o.brokers = strings.Split(*brokers, ",")
-	o.paths = map[string]string{"myelin": *myelin, "mosquitto": *mosquitto, "mochi": *mochi}
 	return o, nil
+}
+
+// loads returns the loads that the flags select.
+func (o options) loads() []bench.Load {
+	return slices.DeleteFunc(bench.Loads(), func(l bench.Load) bool {
+		if o.run != nil {
+			return !o.run.MatchString(l.Name)
+		}
+		return l.Long != o.long
+	})
 }
 
 func run(ctx context.Context, args []string, out, errs io.Writer) error {
@@ -90,7 +106,7 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if err != nil {
 		return err
 	}
-	loads := slices.DeleteFunc(bench.Loads(), func(l bench.Load) bool { return !o.run.MatchString(l.Name) })
+	loads := o.loads()
 	if o.list {
 		for _, l := range loads {
 			fmt.Fprintf(out, "%-15s %s\n", l.Name, l.Title)
@@ -108,51 +124,54 @@ func run(ctx context.Context, args []string, out, errs io.Writer) error {
 	if o.clusters != "" {
 		return compareClusters(ctx, o, dir, out)
 	}
-	brokers, env, err := find(ctx, o, dir)
+	r := bench.Report{Env: describe(o, args), Loads: loads}
+	if r.Brokers, err = find(ctx, o, dir, &r.Env); err != nil {
+		return err
+	}
+	core, err := prepare(loads, &r.Env)
 	if err != nil {
 		return err
 	}
-	if bench.InMemory(o.dir) {
-		env.Comments = append(env.Comments,
-			fmt.Sprintf("%s is in memory: nothing that is said about the disk holds; -dir chooses another folder.", o.dir))
-	}
-	// A machine with other work shows in rates and latencies, and the reader should know.
-	if busy := bench.LoadAverage(); busy > 0.5 {
-		env.Comments = append(env.Comments, fmt.Sprintf("The machine had other work: a load average of %.1f before the first run.", busy))
-	}
-	for _, c := range env.Comments {
+	for _, c := range r.Env.Comments {
 		fmt.Fprintln(errs, "bench:", c)
 	}
-	core, err := prepare(loads, &env)
-	if err != nil {
-		return err
-	}
-	failed := false
 	measure := time.Duration(o.seconds * float64(time.Second))
-	rs := bench.Run(ctx, bench.Plan{
-		Loads: loads, Brokers: brokers, Rounds: o.rounds, Core: core, Dir: o.dir,
+	r.Results = bench.Run(ctx, bench.Plan{
+		Loads: loads, Brokers: r.Brokers, Rounds: o.rounds, Core: core, Dir: o.dir,
 		Timing: bench.Timing{
-			Warm:    500 * time.Millisecond,
-			Measure: measure,
-			Stall:   10 * time.Second,
-			Settle:  6 * time.Second,
-			Limit:   5*time.Minute + measure,
+			Warm: measure / 3, Measure: measure, Stall: 10 * time.Second, Settle: 6 * time.Second, Limit: 5*time.Minute + measure,
 		},
-		Report: func(r bench.Result) {
-			fmt.Fprintln(errs, bench.Line(r))
-			failed = failed || r.Error != "" && r.Broker == brokers[0].Name
-		},
+		Report: func(r bench.Result) { fmt.Fprintln(errs, bench.Line(r)) },
 	})
-	if err := write(o, env, loads, brokers, rs, out); err != nil {
-		return err
+	fmt.Fprint(out, r.Markdown())
+	if o.json != "" {
+		if err := r.WriteJSON(o.json); err != nil {
+			return err
+		}
 	}
 	switch {
 	case ctx.Err() != nil:
 		return errors.New("interrupted")
-	case failed:
-		return fmt.Errorf("runs on %s have failed", brokers[0].Name)
+	case slices.ContainsFunc(r.Results, func(x bench.Result) bool { return x.Error != "" && x.Broker == r.Brokers[0].Name }):
+		return errors.New("runs on Myelin have failed")
+	case o.write:
+		return r.Publish(".")
 	}
 	return nil
+}
+
+// describe returns where and how the run takes place.
+func describe(o options, args []string) bench.Env {
+	command := strings.Join(append([]string{"go run ./test/bench/cmd"}, args...), " ")
+	env := bench.Env{Command: command, Go: runtime.Version(), Rounds: o.rounds, Seconds: o.seconds}
+	env.Machine, env.Kernel = bench.Machine()
+	if bench.InMemory(o.dir) {
+		env.Comments = append(env.Comments, "The brokers' directories were in memory, so nothing that is said about the disk holds.")
+	}
+	if busy := bench.LoadAverage(); busy > 0.5 {
+		env.Comments = append(env.Comments, fmt.Sprintf("The load average was %.1f before the run.", busy))
+	}
+	return env
 }
 
 // prepare gives the generator and the brokers a core each if there are two, and raises the limit of open files.
@@ -175,96 +194,9 @@ func prepare(loads []bench.Load, env *bench.Env) (core int, err error) {
 	debug.SetGCPercent(400)
 	debug.SetMemoryLimit(1 << 30)
 	if len(cores) < 2 {
-		env.Comments = append(env.Comments, "There was one core only.")
+		env.Comments = append(env.Comments, "The brokers shared the only core with the generator.")
 		return -1, nil
 	}
 	runtime.GOMAXPROCS(1)
-	env.Pinned = true
 	return cores[0], bench.Pin(cores[1])
-}
-
-// find locates the requested brokers. A missing one is skipped with a note, unless it is the first.
-func find(ctx context.Context, o options, dir string) ([]bench.Broker, bench.Env, error) {
-	env := bench.Env{
-		Date:    time.Now().UTC().Format(time.DateOnly),
-		Command: strings.Join(append([]string{"go run ./test/bench/cmd"}, os.Args[1:]...), " "),
-		Go:      runtime.Version(), Brokers: map[string]string{}, Rounds: o.rounds, Seconds: o.seconds,
-	}
-	env.Machine, env.Kernel = bench.Machine()
-	var brokers []bench.Broker
-	for i, name := range o.brokers {
-		b, err := locate(ctx, name, o, dir)
-		if err != nil {
-			if i == 0 {
-				return nil, env, fmt.Errorf("find %s: %w", name, err)
-			}
-			env.Comments = append(env.Comments, fmt.Sprintf("Left out: %s (%v).", name, err))
-			continue
-		}
-		brokers = append(brokers, b)
-		env.Brokers[name] = b.Version
-	}
-	return brokers, env, nil
-}
-
-func locate(ctx context.Context, name string, o options, dir string) (bench.Broker, error) {
-	path := o.paths[name]
-	var err error
-	switch name {
-	case "myelin":
-		if path, err = filepath.Abs(path); err == nil {
-			_, err = os.Stat(path)
-		}
-		if err != nil {
-			return bench.Broker{}, err
-		}
-		return bench.Myelin(path), nil
-	case "mosquitto":
-		if path == "" {
-			// Debian installs it in a directory that is only in root's PATH.
-			if path, err = exec.LookPath("mosquitto"); err != nil {
-				path, err = exec.LookPath("/usr/sbin/mosquitto")
-			}
-		}
-		if err != nil {
-			return bench.Broker{}, err
-		}
-		return bench.Mosquitto(path), nil
-	case "mochi":
-		if path == "" {
-			path = filepath.Join(dir, "mochi")
-			ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
-			defer cancel()
-			cmd := exec.CommandContext(ctx, "go", "build", "-o", path, ".")
-			cmd.Dir = o.mochiFrom
-			if out, err := cmd.CombinedOutput(); err != nil {
-				last := strings.TrimSpace(string(out))
-				return bench.Broker{}, fmt.Errorf("build it: %w: %s", err, last[strings.LastIndexByte(last, '\n')+1:])
-			}
-		}
-		return bench.Mochi(path), nil
-	}
-	return bench.Broker{}, errors.New("the brokers are myelin, mosquitto and mochi")
-}
-
-// write puts the results where the flags want them; without flags the tables go to out.
-func write(o options, env bench.Env, loads []bench.Load, brokers []bench.Broker, rs []bench.Result, out io.Writer) error {
-	var b strings.Builder
-	if err := bench.Markdown(&b, env, loads, brokers, rs); err != nil {
-		return err
-	}
-	fmt.Fprint(out, b.String())
-	if o.json != "" {
-		var j strings.Builder
-		if err := bench.WriteJSON(&j, env, rs); err != nil {
-			return fmt.Errorf("write JSON: %w", err)
-		}
-		if err := os.WriteFile(o.json, []byte(j.String()), 0o644); err != nil {
-			return err
-		}
-	}
-	if o.md != "" {
-		return bench.Replace(o.md, b.String())
-	}
-	return nil
 }

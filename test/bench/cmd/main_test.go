@@ -18,8 +18,10 @@ func TestBadFlags(t *testing.T) {
 		{"-seconds 0", "-seconds has to be"},
 		{"-rounds 0", "-rounds between"},
 		{"more", `unexpected argument "more"`},
-		{"-brokers other -run p2p-q0-v311", "the brokers are"},
-		{"-brokers myelin -myelin /nonexistent/myelin -run p2p-q0-v311", "find myelin"},
+		{"-write -run p2p", "-write needs all loads"},
+		{"-brokers other -myelin /bin/true", "the brokers are"},
+		{"-flashmq /nonexistent/flashmq -myelin /bin/true", "find flashmq"},
+		{"-myelin /nonexistent/myelin", "find myelin"},
 		{"-clusters 2 -myelin /bin/true", "takes 1, 3 to 9"},
 		{"-nosuchflag", "not defined"},
 	} {
@@ -33,10 +35,10 @@ func TestBadFlags(t *testing.T) {
 
 func TestList(t *testing.T) {
 	var out, errs strings.Builder
-	if err := run(context.Background(), []string{"-list", "-run", "^paced"}, &out, &errs); err != nil {
+	if err := run(context.Background(), []string{"-list", "-run", "^durable"}, &out, &errs); err != nil {
 		t.Fatal(err)
 	}
-	if n := strings.Count(out.String(), "\n"); n != 2 || !strings.HasPrefix(out.String(), "paced-q0 ") {
+	if n := strings.Count(out.String(), "\n"); n != 2 || !strings.HasPrefix(out.String(), "durable ") {
 		t.Errorf("got %q", out.String())
 	}
 }

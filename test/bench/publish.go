@@ -1,0 +1,40 @@
+//go:build linux
+
+package bench
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// Publish puts the results into the documents of the repository at root. The main run and the long one each have
+// their own sections.
+func (r *Report) Publish(root string) error {
+	document := filepath.Join(root, "docs/reference/benchmarks.md")
+	if r.Loads[0].Long {
+		return replace(document, "long", r.others()+r.method())
+	}
+	return errors.Join(
+		replace(document, "summary", r.summary()),
+		replace(document, "details", r.others()+r.goals()+r.method()),
+		replace(filepath.Join(root, "README.md"), "front", r.front()),
+		os.WriteFile(filepath.Join(root, "docs/images/benchmarks.svg"), []byte(r.chart()), 0o644))
+}
+
+// replace puts text between the markers of a section in a file.
+func replace(file, section, text string) error {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	begin, end := "<!-- "+section+": written by make bench -->", "<!-- end of "+section+" -->"
+	before, rest, _ := strings.Cut(string(b), begin)
+	_, after, found := strings.Cut(rest, end)
+	if !found {
+		return fmt.Errorf("replace the tables in %s: the markers %s and %s are not there", file, begin, end)
+	}
+	return os.WriteFile(file, []byte(before+begin+"\n\n"+text+end+after), 0o644)
+}

@@ -1,0 +1,168 @@
+//go:build linux
+
+package bench
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+)
+
+// Markdown returns all tables.
+func (r *Report) Markdown() string { return r.summary() + r.others() + r.goals() + r.method() }
+
+// table formats a Markdown table, unless it has no rows. Figures follow the first labels columns.
+func table(labels int, head []string, rows [][]string) string {
+	if len(rows) == 0 {
+		return ""
+	}
+	rule := slices.Concat(slices.Repeat([]string{"---"}, labels), slices.Repeat([]string{"---:"}, len(head)-labels))
+	var b strings.Builder
+	for _, row := range slices.Concat([][]string{head, rule}, rows) {
+		fmt.Fprintf(&b, "| %s |\n", strings.Join(row, " | "))
+	}
+	return b.String() + "\n"
+}
+
+// across returns a row: its labels, and a cell for each broker.
+func across(brokers []Broker, cell func(Broker) string, labels ...string) []string {
+	for _, b := range brokers {
+		labels = append(labels, cell(b))
+	}
+	return labels
+}
+
+func nameOf(b Broker) string { return b.Name }
+
+// cost formats the CPU time of a delivery: Myelin's in microseconds, another broker's as a multiple of that.
+func (r *Report) cost(l Load, b Broker) string {
+	if b.Role == Product {
+		return r.figure(l, b, "cpu").format(microseconds)
+	}
+	return r.factor(l, b).format(times)
+}
+
+// summary is the first table, and the loads in which Myelin's lead is smallest.
+func (r *Report) summary() string {
+	brokers := r.with(Product, Rival, Earlier, Floor)
+	var rows [][]string
+	for _, l := range r.headline() {
+		rows = append(rows, across(brokers, func(b Broker) string { return r.cost(l, b) }, l.Title))
+	}
+	text := table(1, across(brokers, nameOf, "CPU time of a delivery"), rows)
+	var closest []string
+	for _, x := range r.leads() {
+		closest = append(closest, fmt.Sprintf("*%s* (%s %s)", x.load.Title, x.rival.Name, times(x.factor)))
+	}
+	if len(closest) > 3 {
+		text += fmt.Sprintf("Myelin does least well in %s, %s and %s. Below 1× the other is ahead.\n\n", closest[0], closest[1], closest[2])
+	}
+	return text
+}
+
+// others has a row for each figure of the loads.
+func (r *Report) others() string {
+	brokers := slices.DeleteFunc(r.with(Product, Rival, Earlier), func(b Broker) bool {
+		return !slices.ContainsFunc(r.Loads, func(l Load) bool { return len(l.Figures) > 0 && b.runs(l) })
+	})
+	var rows [][]string
+	for _, l := range r.Loads {
+		title := l.Title
+		for _, f := range l.Figures {
+			rows = append(rows, across(brokers, func(b Broker) string { return r.figure(l, b, f.Key).format(number) }, title, f.Title))
+			title = ""
+		}
+	}
+	return table(2, across(brokers, nameOf, "load", "figure"), rows)
+}
+
+// noWorse is the goal beside an earlier Myelin: its CPU time, and a tenth for noise.
+const noWorse = 1.1
+
+// goals compares Myelin with FlashMQ, or else with its earlier commit, and shows whether the generator kept it busy.
+func (r *Report) goals() string {
+	peer := slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.Name == flashMQ })
+	if peer < 0 {
+		peer = slices.IndexFunc(r.Brokers, func(b Broker) bool { return b.Role == Earlier })
+	}
+	head := []string{"load", "Myelin's deliveries/s", "its core busy"}
+	if peer >= 0 {
+		head = append(head, "its CPU time over "+r.Brokers[peer].Name+"'s", "goal")
+	}
+	whole := func(v float64) string { return number(math.Round(v)) }
+	var rows [][]string
+	for _, l := range r.headline() {
+		row := []string{l.Title, r.figure(l, r.Brokers[0], "rate").format(whole), r.figure(l, r.Brokers[0], "busy").format(whole) + " %"}
+		if peer >= 0 {
+			row = append(row, r.judge(l, r.Brokers[peer])...)
+		}
+		rows = append(rows, row)
+	}
+	return table(1, head, rows)
+}
+
+// judge returns the cells of Myelin's share of a peer's CPU time, and of its goal.
+func (r *Report) judge(l Load, peer Broker) []string {
+	goal := l.Goal
+	if peer.Role == Earlier {
+		goal = noWorse
+	}
+	c := r.factor(l, peer)
+	if !c.ok {
+		return []string{"-", fmt.Sprintf("%.2f", goal)}
+	}
+	share, verdict := math.Round(100/c.value)/100, "reached"
+	if share > goal {
+		verdict = "**missed**"
+	}
+	return []string{fmt.Sprintf("%.2f", share), fmt.Sprintf("%.2f, %s", goal, verdict)}
+}
+
+// method says how the results were measured, and which runs have failed.
+func (r *Report) method() string {
+	var versions []string
+	for _, b := range r.Brokers {
+		if b.Version != "" {
+			versions = append(versions, b.Name+" "+b.Version)
+		}
+	}
+	e := &r.Env
+	sentences := append([]string{
+		fmt.Sprintf("Measured with `%s` on %s, %s, %s.", e.Command, e.Machine, e.Kernel, e.Go),
+		fmt.Sprintf("Medians of up to %d rounds of %g s.", e.Rounds, e.Seconds), strings.Join(versions, ", ") + ".",
+	}, e.Comments...)
+	text := strings.Join(sentences, " ") + "\n\n"
+	for _, x := range r.Results {
+		if x.Error != "" {
+			reason, _, _ := strings.Cut(x.Error, itWrote)
+			text += fmt.Sprintf("%s failed `%s`: %s.\n\n", x.Broker, x.Load, strings.ReplaceAll(reason, "\n", " "))
+		}
+	}
+	return text
+}
+
+// front is the table of the README: a few loads, the one with the smallest lead, and two rivals.
+func (r *Report) front() string {
+	brokers := r.with(Product, Rival)
+	brokers = brokers[:min(len(brokers), 3)]
+	shown := []string{"p2p-q0", "p2p-q1", "p2p-64k"}
+	if leads := r.leads(); len(leads) > 0 {
+		shown = append(shown, leads[0].load.Name)
+	}
+	var rows [][]string
+	for _, l := range r.Loads {
+		figure := func(key, title string) {
+			rows = append(rows, across(brokers, func(b Broker) string { return r.figure(l, b, key).format(number) }, title))
+		}
+		switch {
+		case slices.Contains(shown, l.Name):
+			rows = append(rows, across(brokers, func(b Broker) string { return r.cost(l, b) }, "CPU time of a delivery: "+l.Title))
+		case l.Name == "idle":
+			figure("bytes", "bytes of memory per idle connection")
+		case l.Name == "store-q1":
+			figure("lost", "acknowledged messages lost by `kill -9`")
+		}
+	}
+	return table(1, across(brokers, nameOf, "one processor core"), rows)
+}
