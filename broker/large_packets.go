@@ -12,8 +12,8 @@ import (
 type largePackets struct {
 	mu       sync.Mutex
 	used     int64 // the sizes of the packets that have memory
-	arriving map[*conn]*largePacket
-	waiting  []*largePacket // in the order of their arrival
+	arriving map[*conn]largePacket
+	waiting  []largePacket // in the order of their arrival
 }
 
 // largePacket is a large packet that has arrived in part.
@@ -43,6 +43,7 @@ func (c *conn) reserveLargePacket(t *worker, b []byte) error {
 		return c.pause()
 	}
 	c.flags |= flagLargePacket
+	t.turn.Expect(size)
 	return nil
 }
 
@@ -55,11 +56,12 @@ func (c *conn) releaseLargePacket(t *worker) {
 func (r *largePackets) reserve(c *conn, size, have int, budget, now int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if a := r.arriving[c]; a != nil {
+	if a, ok := r.arriving[c]; ok {
 		a.have = have
+		r.arriving[c] = a
 		return true
 	}
-	a := &largePacket{c, size, have, now}
+	a := largePacket{c, size, have, now}
 	if len(r.waiting) == 0 && r.tryReserve(a, budget) {
 		return true
 	}
@@ -68,12 +70,12 @@ func (r *largePackets) reserve(c *conn, size, have int, budget, now int64) bool 
 }
 
 // tryReserve reserves memory for a packet if there is enough. The caller holds mu.
-func (r *largePackets) tryReserve(a *largePacket, budget int64) bool {
+func (r *largePackets) tryReserve(a largePacket, budget int64) bool {
 	if r.used > 0 && r.used+int64(a.size) > budget {
 		return false
 	}
 	if r.arriving == nil {
-		r.arriving = map[*conn]*largePacket{}
+		r.arriving = map[*conn]largePacket{}
 	}
 	r.used += int64(a.size)
 	r.arriving[a.c] = a
@@ -84,7 +86,7 @@ func (r *largePackets) tryReserve(a *largePacket, budget int64) bool {
 func (r *largePackets) release(c *conn, budget, now int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if a := r.arriving[c]; a != nil {
+	if a, ok := r.arriving[c]; ok {
 		r.used -= int64(a.size)
 		delete(r.arriving, c)
 	}
@@ -92,8 +94,7 @@ func (r *largePackets) release(c *conn, budget, now int64) {
 	for _, a := range r.waiting {
 		switch {
 		case a.c == c:
-		case len(still) == 0 && r.tryReserve(a, budget):
-			a.since = now
+		case len(still) == 0 && r.tryReserve(largePacket{a.c, a.size, a.have, now}, budget):
 			a.c.signal(sigMemoryFree)
 		default:
 			still = append(still, a)

@@ -119,7 +119,7 @@ func (c *Conn) input(t *Turn, buf []byte, k int) {
 	if !c.connecting && (used > 0 || len(buf)-k >= lifeMin) {
 		c.seen = t.tick
 	}
-	c.keep(buf[used:], used)
+	c.keep(buf[used:], used, t.expected)
 	spoil(t.buf[:min(len(buf), len(t.buf))])
 	c.handleFeedError(t, err, last)
 }
@@ -157,51 +157,50 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 		c.l.s.open.Add(1)
 		c.l.s.h.Open(t, c)
 	}
-	t.input = b
+	t.input, t.expected = b, 0
 	used, err = c.l.s.h.Feed(t, c, b)
 	t.endLoans()
 	t.flushEarly()
 	return used, err
 }
 
+// maxAdvance is how many times its input a connection gets as memory. A header alone must not take much.
+const maxAdvance = 16
+
 // keep stores rest as the tail. rest is the end of the buffer that was fed, starting at offset moved, and may be part
-// of the tail's own buffer.
-func (c *Conn) keep(rest []byte, moved int) {
+// of the tail's own buffer. expected is the size that it will reach, or 0.
+func (c *Conn) keep(rest []byte, moved, expected int) {
 	if len(rest) == 0 {
 		c.dropTail()
 		return
 	}
-	own := c.tail != nil && len(c.tail.b) > tailCopied // readBuffer has returned this buffer
-	if own && cap(c.tail.b) > tailLarge && len(rest) <= cap(c.tail.b)/4 {
-		large := c.tail
-		defer c.l.s.pools.put(large) // after rest is copied
-		c.setTail(nil)
-		own = false
+	old, need := c.tail, len(rest)
+	if need < expected && expected/maxAdvance <= need {
+		need = expected
 	}
-	if own {
-		c.tail.b = c.tail.b[:len(rest)]
-		if moved > 0 {
-			copy(c.tail.b, rest)
+	switch {
+	case old == nil || cap(old.b) < need || cap(old.b) > max(tailLarge, 4*need):
+		c.setTail(c.newTail(need))
+		c.tail.b = append(c.tail.b, rest...)
+		if old != nil {
+			c.l.s.pools.put(old)
 		}
-		return
+	case moved == 0 && len(old.b) > tailCopied: // readBuffer has returned this buffer
+		old.b = old.b[:len(rest)]
+	default:
+		old.b = append(old.b[:0], rest...)
 	}
-	if c.tail == nil || cap(c.tail.b) < len(rest) {
-		c.dropTail()
-		if n := 2 * len(rest); c.connecting && n < tailSmall { // incomplete first messages are usually small
-			c.setTail(&buffer{b: make([]byte, 0, n)})
-		} else {
-			c.setTail(c.l.s.pools.buffer(tailSize(len(rest))))
-		}
-	}
-	c.tail.b = append(c.tail.b[:0], rest...)
 }
 
-// tailSize returns the size of a buffer for a tail of n bytes. A long one has room for the next read.
-func tailSize(n int) int {
-	if n <= tailCopied {
-		return max(n, tailSmall)
+// newTail returns a buffer for a tail of n bytes. A long one has room for the next read.
+func (c *Conn) newTail(n int) *buffer {
+	switch {
+	case c.connecting && 2*n < tailSmall: // incomplete first messages are usually small
+		return &buffer{b: make([]byte, 0, 2*n)}
+	case n <= tailCopied:
+		return c.l.s.pools.buffer(max(n, tailSmall))
 	}
-	return max(n+tailCopied, tailLarge)
+	return c.l.s.pools.buffer(max(n+tailCopied, tailLarge))
 }
 
 func (c *Conn) dropTail() {

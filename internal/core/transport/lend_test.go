@@ -2,6 +2,7 @@ package transport
 
 import (
 	"cmp"
+	"encoding/binary"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -27,6 +28,9 @@ func hub() *echo {
 			for _, x := range to {
 				x.AppendInput(t, m[:4], m[4:])
 			}
+		}
+		if len(b)-used >= 4 {
+			t.Expect(4 + int(binary.BigEndian.Uint32(b[used:])))
 		}
 		return used, nil
 	}}
@@ -97,6 +101,18 @@ func TestLargePayloadsAllocateNothing(t *testing.T) {
 		if n := testing.AllocsPerRun(100, once); n > 0 {
 			t.Errorf("%v allocations for a message of %d bytes", n, size)
 		}
+	}
+}
+
+// TestExpectedMemory checks that a connection gets the memory for a large message only when it has sent a part of it.
+func TestExpectedMemory(t *testing.T) {
+	const size = 2 << 20
+	c := &Conn{l: &loop{s: new(Server)}}
+	if c.keep(make([]byte, 5), 0, size); cap(c.tail.b) > tailSmall {
+		t.Errorf("a header takes %d bytes", cap(c.tail.b))
+	}
+	if c.keep(make([]byte, size/maxAdvance), 0, size); cap(c.tail.b) < size {
+		t.Errorf("%d bytes of room for a message of %d", cap(c.tail.b), size)
 	}
 }
 

@@ -134,10 +134,15 @@ func (d *reactor) turns(l *loop) bool {
 			d.handle(t, e, &e.events[i])
 		}
 		d.readMore(t, e)
-		d.readLoud(t, e)
 		d.expire(t, e)
 		l.runPosted()
 		t.end()
+		if len(e.loud) > 0 && !l.exit { // in a turn of their own, so that the others have their answers
+			t.begin()
+			d.readLoud(t, e)
+			l.runPosted()
+			t.end()
+		}
 		if l.exit {
 			return true
 		}

@@ -36,6 +36,7 @@ type Turn struct {
 	away  [][]*Conn // connections to be written by other loops, by loop
 
 	loans
+	expected int // see Expect
 
 	buf  []byte // for a tail and a read, allocated by the first read
 	bufs [][]byte
@@ -60,6 +61,10 @@ func (t *Turn) begin() {
 	t.Now = t.s.clock.Now()
 	t.tick = tickAt(t.s.start, t.Now)
 }
+
+// Expect tells the size of the message that this call of Feed leaves incomplete. The memory for all of it is then taken
+// early, which saves copies.
+func (t *Turn) Expect(size int) { t.expected = size }
 
 // Took returns how long the turn has lasted.
 func (t *Turn) Took() time.Duration { return time.Duration(t.s.clock.Now() - t.Now) }
