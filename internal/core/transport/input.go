@@ -18,7 +18,6 @@ const (
 
 // readable reads once and processes the data. size is about how much it reads. The owner calls it.
 func (c *Conn) readable(t *Turn, size int) readResult {
-	wasLoud := c.flow&loud != 0
 	c.flow &^= loud
 	if c.ended {
 		return c.discard(t)
@@ -37,7 +36,7 @@ func (c *Conn) readable(t *Turn, size int) readResult {
 	if c.tls() != nil {
 		return c.tlsReadable(t)
 	}
-	buf, k := c.readBuffer(t)
+	buf, k := c.readBuffer(t, size)
 	room := buf[k:min(k+size+size/16, len(buf))] // a little more, for the headers of payloads with round sizes
 	n, err := c.l.s.drv.read(c, room)
 	if n == 0 || err != nil {
@@ -48,7 +47,7 @@ func (c *Conn) readable(t *Turn, size int) readResult {
 	if c.checkMemory(t); c.pause != running {
 		return stopped
 	}
-	if n >= readSize && !c.connecting || wasLoud && n == len(room) {
+	if k+n >= readSize && n >= tailCopied && !c.connecting {
 		c.flow |= loud
 	}
 	if n == len(room) || c.hup || c.x != nil && c.x.g != nil {
@@ -74,12 +73,13 @@ func (c *Conn) noInput(t *Turn, err error) readResult {
 }
 
 // readBuffer returns a buffer that starts with the k bytes of the unconsumed tail and has room for a read after them.
-func (c *Conn) readBuffer(t *Turn) (buf []byte, k int) {
+// The more is to be read, the longer is a tail that is worth a copy.
+func (c *Conn) readBuffer(t *Turn, size int) (buf []byte, k int) {
 	if c.tail == nil {
 		return t.buffer(), 0
 	}
 	k = len(c.tail.b)
-	if k <= tailCopied {
+	if k <= size/4 {
 		buf = t.buffer()
 		copy(buf, c.tail.b)
 		return buf, k
@@ -119,7 +119,7 @@ func (c *Conn) input(t *Turn, buf []byte, k int) {
 	if !c.connecting && (used > 0 || len(buf)-k >= lifeMin) {
 		c.seen = t.tick
 	}
-	c.keep(buf[used:], used, t.expected)
+	c.keep(buf[used:], t.expected)
 	spoil(t.buf[:min(len(buf), len(t.buf))])
 	c.handleFeedError(t, err, last)
 }
@@ -167,9 +167,8 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 // maxAdvance is how many times its input a connection gets as memory. A header alone must not take much.
 const maxAdvance = 16
 
-// keep stores rest as the tail. rest is the end of the buffer that was fed, starting at offset moved, and may be part
-// of the tail's own buffer. expected is the size that it will reach, or 0.
-func (c *Conn) keep(rest []byte, moved, expected int) {
+// keep stores rest as the tail. rest may be part of the tail's own buffer. expected is the size that it will reach, or 0.
+func (c *Conn) keep(rest []byte, expected int) {
 	if len(rest) == 0 {
 		c.dropTail()
 		return
@@ -185,7 +184,7 @@ func (c *Conn) keep(rest []byte, moved, expected int) {
 		if old != nil {
 			c.l.s.pools.put(old)
 		}
-	case moved == 0 && len(old.b) > tailCopied: // readBuffer has returned this buffer
+	case &rest[0] == &old.b[0]: // readBuffer has returned this buffer
 		old.b = old.b[:len(rest)]
 	default:
 		old.b = append(old.b[:0], rest...)

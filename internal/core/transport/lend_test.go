@@ -108,10 +108,10 @@ func TestLargePayloadsAllocateNothing(t *testing.T) {
 func TestExpectedMemory(t *testing.T) {
 	const size = 2 << 20
 	c := &Conn{l: &loop{s: new(Server)}}
-	if c.keep(make([]byte, 5), 0, size); cap(c.tail.b) > tailSmall {
+	if c.keep(make([]byte, 5), size); cap(c.tail.b) > tailSmall {
 		t.Errorf("a header takes %d bytes", cap(c.tail.b))
 	}
-	if c.keep(make([]byte, size/maxAdvance), 0, size); cap(c.tail.b) < size {
+	if c.keep(make([]byte, size/maxAdvance), size); cap(c.tail.b) < size {
 		t.Errorf("%d bytes of room for a message of %d", cap(c.tail.b), size)
 	}
 }

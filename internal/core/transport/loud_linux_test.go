@@ -52,7 +52,7 @@ func TestLoudConnections(t *testing.T) {
 				send(t, dial(t, ln), []byte{0})
 			}
 			await(t, done, "end of the flood")
-			if most := n * (readSize + readSize/8); longest > most || largest < min(n*readSize, loudSize) {
+			if most := max(n, 2) * (readSize + readSize/8); longest > most || largest < min(n*readSize, loudSize) {
 				t.Errorf("a turn has read %d bytes, want at most %d; the largest read had %d", longest, most, largest)
 			}
 			for _, a := range got {

@@ -241,10 +241,10 @@ func (d *reactor) readMore(t *Turn, e *epoll) {
 	e.spare = list[:0]
 }
 
-// readLoud serves some of the loud connections. Together they get one share of the turn for each of them, but in larger
-// reads, which make larger writes. So a quiet connection waits no longer than if each had read its share.
+// readLoud serves some of the loud connections. Together they get one share of the turn for each of them, and two at
+// least. They read it in larger parts, which make larger writes.
 func (d *reactor) readLoud(t *Turn, e *epoll) {
-	left, n := len(e.loud)*readSize, 0
+	left, n := max(len(e.loud), 2)*readSize, 0
 	for waiting := len(e.loud); n < waiting && left >= readSize; n++ {
 		before := t.in
 		d.readListed(t, e.loud[n], min(left, loudSize))

@@ -315,7 +315,7 @@ func (c *Conn) tlsInput(t *Turn, b []byte) {
 	l := c.x.tls
 	l.in = b
 	for c.pause == running && !c.ended {
-		buf, k := c.readBuffer(t)
+		buf, k := c.readBuffer(t, readSize)
 		n, err := k, error(nil)
 		for n < len(buf) && err == nil {
 			var m int

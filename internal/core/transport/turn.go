@@ -151,7 +151,7 @@ func (t *Turn) flushEarly() {
 
 func (t *Turn) buffer() []byte {
 	if t.buf == nil {
-		t.buf = make([]byte, tailCopied+t.s.maxRead)
+		t.buf = make([]byte, t.s.maxRead+t.s.maxRead/4)
 	}
 	return t.buf
 }

@@ -50,7 +50,7 @@ func (c *Conn) wsInput(t *Turn, buf []byte, k int) ([]byte, error) {
 		a := c.lis.filter.o.Load()
 		reply, used, err := ws.Upgrade(buf, append([]string{c.lis.path}, a.Paths...), a.Origins)
 		if used == 0 {
-			c.keep(buf, 0, 0)
+			c.keep(buf, 0)
 			return nil, nil
 		}
 		if err == nil && w.forwarded {
