@@ -47,7 +47,7 @@ func (c *Conn) readable(t *Turn, size int) readResult {
 	if c.checkMemory(t); c.pause != running {
 		return stopped
 	}
-	if k+n >= readSize && n >= tailCopied && !c.connecting {
+	if k+n >= readSize && n >= tailCopied && !c.connecting && c.ws() == nil { // each ping of a WebSocket takes memory for its answer
 		c.flow |= loud
 	}
 	if n == len(room) || c.hup || c.x != nil && c.x.g != nil {

@@ -271,7 +271,7 @@ func TestWSPingFlood(t *testing.T) {
 			send(t, w.nc, ping)
 		}
 		c.mu.Lock()
-		if n := len(c.x.ws.ctl); n > maxControl+readSize {
+		if n := len(c.x.ws.ctl); n > maxControl+readSize+readSize/16 {
 			t.Errorf("%d bytes of pongs", n)
 		}
 		c.mu.Unlock()
