@@ -192,6 +192,10 @@ type Options struct {
 	Authenticator Authenticator `reload:"-"`
 	// Authorizer decides who may publish and subscribe to which topics. Default: everything is allowed.
 	Authorizer Authorizer `reload:"-"`
+	// UseCatalog is for `myelin serve`, and other modules cannot use it. New calls it once with the catalog of the
+	// store, or with nil if there is none, before it recovers sessions or asks the Authenticator or the Authorizer. An
+	// error makes New fail.
+	UseCatalog func(store.Catalog) error `reload:"-"`
 	// Events are called when something happens.
 	Events Events `reload:"-"`
 	// Logger gets a line for each refused connection and packet, and for each reason to drop a client's messages.

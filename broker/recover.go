@@ -20,8 +20,10 @@ import (
 func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	if o.openCluster != nil {
 		b.shape, b.directory = node{b}, clusterSessions{b, localSessions{b}}
-		b.cluster, err = o.openCluster(b.storeNode(o))
-		return b.cluster, err
+		if b.cluster, err = o.openCluster(b.storeNode(o)); err != nil {
+			return nil, err
+		}
+		return b.cluster, offerCatalog(o, b.cluster)
 	}
 	b.shape, b.directory = single{b}, localSessions{b}
 	now := func() uint32 { return uint32(b.now() / 1e9) }
@@ -50,10 +52,28 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		}
 		o.Logger.Info("data directory opened", "dir", o.DataDir, "durability", o.Durability)
 	}
+	if err := offerCatalog(o, e); err != nil {
+		return nil, err
+	}
 	if o.wrapStore != nil {
 		e = o.wrapStore(e)
 	}
 	return e, nil
+}
+
+// offerCatalog calls Options.UseCatalog, and closes the store if that fails.
+func offerCatalog(o *Options, e store.Engine) error {
+	if o.UseCatalog == nil {
+		return nil
+	}
+	var catalog store.Catalog
+	if c, ok := e.(store.Cataloger); ok {
+		catalog = c.Catalog()
+	}
+	if err := o.UseCatalog(catalog); err != nil {
+		return errors.Join(err, e.Close(context.Background()))
+	}
+	return nil
 }
 
 // recover loads the sessions that the store has kept.

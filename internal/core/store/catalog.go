@@ -18,8 +18,8 @@ type Catalog interface {
 	Follow(prefix string, f func([]Record)) error
 	// Get returns a record. Its Version is 0 if there is none.
 	Get(key string) (Record, error)
-	// Audit calls f for the audit entries of the changes before a version, newest first, until f returns false. 0 begins
-	// with the newest. f must keep no entry.
+	// Audit calls f for the audit entries of the changes before a version, newest first, until f returns false. 0
+	// begins with the newest. f must keep no entry.
 	Audit(before uint64, f func(version uint64, entry []byte) bool) error
 }
 
@@ -56,3 +56,6 @@ const (
 
 // ErrStale refuses a Change, because a record has another version than its Edit expects.
 var ErrStale = errors.New("someone else has changed it meanwhile")
+
+// Cataloger is implemented by an Engine that has a Catalog.
+type Cataloger interface{ Catalog() Catalog }

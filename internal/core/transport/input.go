@@ -167,7 +167,7 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 // maxAdvance is how many times its input a connection gets as memory. A header alone must not take much.
 const maxAdvance = 16
 
-// keep stores rest as the tail. rest may be part of the tail's own buffer. expected is the size that it will reach, or 0.
+// keep stores rest, which may be part of its own buffer, as the tail. expected is the size that it will reach, or 0.
 func (c *Conn) keep(rest []byte, expected int) {
 	if len(rest) == 0 {
 		c.dropTail()

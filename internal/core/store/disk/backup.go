@@ -22,16 +22,7 @@ var ErrNotEmpty = errors.New("it already exists, and is not empty")
 // contains everything that was accepted before the call, and possibly later changes. The engine continues to work.
 // Files are linked instead of copied if the file system supports that. dir never contains an incomplete copy.
 func (e *Engine) Backup(ctx context.Context, dir string) error {
-	e.mu.Lock()
-	err := e.err
-	if e.closing && err == nil {
-		err = ErrClosed
-	}
-	if err == nil {
-		e.users.Add(1)
-	}
-	e.mu.Unlock()
-	if err != nil {
+	if err := e.use(); err != nil {
 		return err
 	}
 	defer e.users.Done()

@@ -25,6 +25,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/ids"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -120,7 +121,8 @@ type Engine struct {
 	space      *space
 	life       context.Context // Close cancels it
 	stop       context.CancelFunc
-	users      sync.WaitGroup // backups and sessions that are ending; Close waits for them
+	users      sync.WaitGroup // backups, changes of the catalog and sessions that are ending; Close waits for them
+	catalog    catalog
 
 	store.RetainedMessages // changes are guarded by mu
 
@@ -244,6 +246,7 @@ func Open(o Options) (*Engine, error) {
 	}
 	e.LimitRetained(o.MaxRetained, o.MaxRetainedBytes) // only now, so that all stored ones were loaded
 	e.written = e.lsn
+	e.catalog = catalog{Table: catalogdb.New(e.db), e: e, turn: make(chan struct{}, 1)}
 	rand.Read(e.marks.process[:])
 	e.open = e.newGroup()
 	e.opened.Store(true)
@@ -327,7 +330,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	go func() {
 		e.goroutines.Wait()
 		e.users.Wait()
-		err := errors.Join(e.closeDB(), e.lock.Close())
+		err := errors.Join(e.catalog.Close(), e.closeDB(), e.lock.Close())
 		e.cache.Unref()
 		done <- err
 	}()
@@ -348,6 +351,20 @@ func (e *Engine) Close(ctx context.Context) error {
 	case <-ctx.Done():
 		return fmt.Errorf("close store: %w", ctx.Err())
 	}
+}
+
+// use keeps the database open until the caller calls users.Done, unless it returns an error.
+func (e *Engine) use() error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case e.err != nil:
+		return e.err
+	case e.closing:
+		return ErrClosed
+	}
+	e.users.Add(1)
+	return nil
 }
 
 // closeDB closes the database, which may panic after a failure.

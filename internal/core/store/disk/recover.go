@@ -13,9 +13,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// format is the version of the stored keys and records. It only adds to oldestFormat, so Open just raises the number.
+// The versions of the stored keys and records. Each only adds to the one before, so an upgrade just raises the number.
 const (
-	format       = 3
+	format       = 4 // from the first change of the catalog on
+	plainFormat  = 3 // Open raises older ones to it
 	oldestFormat = 2
 )
 
@@ -41,11 +42,11 @@ type recorded struct {
 // load reads everything except the messages and the subscriptions. The engine is not in use yet.
 func (e *Engine) load() error {
 	found, err := checkFormat(e.db)
-	if err == nil && found != format {
+	if err == nil && found < plainFormat {
 		if found != 0 {
-			e.log.Info("the data directory gets a new format, which earlier versions cannot open", "from", found, "to", format)
+			e.logNewFormat(found, plainFormat)
 		}
-		err = e.db.Set([]byte(keyFormat), []byte{format}, pebble.Sync)
+		err = e.db.Set([]byte(keyFormat), []byte{plainFormat}, pebble.Sync)
 	}
 	if err != nil {
 		return err
@@ -88,6 +89,10 @@ func (e *Engine) load() error {
 		e.lsn = max(e.lsn, q.last)
 	}
 	return nil
+}
+
+func (e *Engine) logNewFormat(from, to int) {
+	e.log.Info("the data directory gets a new format, which earlier versions cannot open", "from", from, "to", to)
 }
 
 // find returns the session with a number, or nil if it has ended.

@@ -1,0 +1,121 @@
+// Package catalogdb keeps a store.Catalog in a Pebble database, for the stores on disk and in a cluster. The store
+// decides when a change is written, and when it is durable. Start with Prepare, then with Table.
+package catalogdb
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Prefix is the first byte of the keys of all rows.
+const Prefix = 'c'
+
+// Kind says what a row holds. It is the second byte of its key.
+type Kind byte
+
+// The kinds of rows.
+const (
+	KindAudit   Kind = 'a' // key: + version, 8 bytes; value: the entry
+	KindRecord  Kind = 'r' // key: + the record's key; value: its version as a varint, then its value
+	KindVersion Kind = 'v' // value: the version of the last change, as a varint
+)
+
+// Row is a row of the database. Only a KindRecord has a Key, and a KindVersion has no Value.
+type Row struct {
+	Kind Kind
+	store.Record
+}
+
+func (r Row) key() []byte {
+	k := append(make([]byte, 0, 10+len(r.Key)), Prefix, byte(r.Kind))
+	if r.Kind == KindAudit {
+		return binary.BigEndian.AppendUint64(k, r.Version)
+	}
+	return append(k, r.Key...)
+}
+
+// Write adds the row to a batch. A record or an audit entry without a value is deleted.
+func (r Row) Write(b *pebble.Batch) error {
+	switch {
+	case len(r.Value) == 0 && r.Kind != KindVersion:
+		return b.Delete(r.key(), nil)
+	case r.Kind == KindAudit:
+		return b.Set(r.key(), r.Value, nil)
+	}
+	return b.Set(r.key(), append(binary.AppendUvarint(nil, r.Version), r.Value...), nil)
+}
+
+// ParseRow decodes a row. Its Value is a part of value.
+func ParseRow(key, value []byte) (r Row, err error) {
+	if len(key) < 2 {
+		return r, store.ErrDamaged
+	}
+	r.Kind, key = Kind(key[1]), key[2:]
+	if r.Kind == KindAudit && len(key) == 8 {
+		r.Version, r.Value = binary.BigEndian.Uint64(key), value
+	} else if version, n := binary.Uvarint(value); n > 0 {
+		r.Record = store.Record{Key: string(key), Value: value[n:], Version: version}
+	}
+	if !r.Valid() {
+		return Row{}, store.ErrDamaged
+	}
+	return r, nil
+}
+
+// Valid reports whether the row can be in a database.
+func (r Row) Valid() bool {
+	known := r.Kind == KindAudit || r.Kind == KindRecord || r.Kind == KindVersion
+	return known && r.Version > 0 && (r.Key != "") == (r.Kind == KindRecord) && (len(r.Value) == 0) == (r.Kind == KindVersion)
+}
+
+// rows reads the rows of a catalog as they were at one moment. After an error it finds none, and close returns it.
+type rows struct {
+	it  *pebble.Iterator
+	err error
+}
+
+func readRows(db pebble.Reader) (*rows, error) {
+	it, err := db.NewIter(&pebble.IterOptions{LowerBound: []byte{Prefix}, UpperBound: []byte{Prefix + 1}})
+	return &rows{it: it}, err
+}
+
+// current returns the row that the iterator has moved to, if it has this kind. Its Value is valid until the next move.
+func (r *rows) current(moved bool, kind Kind) (row Row, ok bool) {
+	if r.err = cmp.Or(r.err, r.it.Error()); !moved || r.err != nil {
+		return row, false
+	}
+	value, err := r.it.ValueAndErr()
+	if err == nil {
+		row, err = ParseRow(r.it.Key(), value)
+	}
+	if err != nil {
+		r.err = fmt.Errorf("row %q: %w", r.it.Key(), err)
+	}
+	return row, row.Kind == kind
+}
+
+// seek returns the first row of a kind whose Key is not before this one.
+func (r *rows) seek(kind Kind, key string) (Row, bool) {
+	return r.current(r.it.SeekGE(Row{kind, store.Record{Key: key}}.key()), kind)
+}
+
+// find returns the contents of a row. Their Version is 0 if there is none.
+func (r *rows) find(kind Kind, key string) store.Record {
+	if row, ok := r.seek(kind, key); ok && row.Key == key {
+		return row.Record
+	}
+	return store.Record{Key: key}
+}
+
+func (r *rows) close() error {
+	if err := errors.Join(r.err, r.it.Close()); err != nil {
+		return fmt.Errorf("read the catalog: %w", err)
+	}
+	return nil
+}

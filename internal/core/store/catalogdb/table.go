@@ -1,0 +1,165 @@
+package catalogdb
+
+import (
+	"cmp"
+	"errors"
+	"math"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Table is the reading side of a store.Catalog. The store calls Hold before it writes, and Show when the change is
+// durable. In between, readers see the catalog as it was.
+type Table struct {
+	db *pebble.DB
+
+	// telling is locked while followers are called, so that each gets every change once and in order.
+	telling   sync.Mutex
+	followers []follower
+
+	mu      sync.Mutex       // guards the fields below
+	held    *pebble.Snapshot // nil: readers see the database
+	closed  bool
+	readers sync.WaitGroup
+}
+
+type follower struct {
+	prefix string
+	tell   func([]store.Record)
+}
+
+// A follower gets the existing records in portions of about this size.
+const (
+	portionRecords = 1024
+	portionBytes   = 256 << 10
+)
+
+var errClosed = errors.New("the catalog is closed")
+
+// New returns the Table of a database.
+func New(db *pebble.DB) *Table { return &Table{db: db} }
+
+// Close waits for the readers. It must be called before the database is closed.
+func (t *Table) Close() error {
+	t.mu.Lock()
+	t.closed = true
+	t.mu.Unlock()
+	t.readers.Wait()
+	return t.release()
+}
+
+// Hold hides what is written from now on. It does nothing if the table is held already.
+func (t *Table) Hold() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.held == nil {
+		t.held = t.db.NewSnapshot()
+	}
+}
+
+func (t *Table) release() (err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.held != nil {
+		err, t.held = t.held.Close(), nil
+	}
+	return err
+}
+
+// Show ends Hold after one change was written, and tells the followers.
+func (t *Table) Show(c store.Change, version uint64) error {
+	t.telling.Lock()
+	defer t.telling.Unlock()
+	err := t.release()
+	for _, f := range t.followers {
+		var records []store.Record
+		for _, e := range c.Edits {
+			if strings.HasPrefix(e.Key, f.prefix) {
+				records = append(records, store.Record{Key: e.Key, Value: e.Value, Version: version})
+			}
+		}
+		if len(records) > 0 {
+			f.tell(records)
+		}
+	}
+	return err
+}
+
+// read calls f with the rows that readers may see.
+func (t *Table) read(f func(*rows)) error {
+	r, err := t.beginRead()
+	if err != nil {
+		return err
+	}
+	defer t.readers.Done()
+	f(r)
+	return r.close()
+}
+
+func (t *Table) beginRead() (r *rows, err error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	switch {
+	case t.closed:
+		return nil, errClosed
+	case t.held != nil:
+		r, err = readRows(t.held)
+	default:
+		r, err = readRows(t.db)
+	}
+	if err == nil {
+		t.readers.Add(1)
+	}
+	return r, err
+}
+
+// Follow implements store.Catalog.
+func (t *Table) Follow(prefix string, f func([]store.Record)) error {
+	t.telling.Lock()
+	defer t.telling.Unlock()
+	err := t.read(func(r *rows) {
+		var portion []store.Record
+		var values []byte
+		for row, ok := r.seek(KindRecord, prefix); ok && strings.HasPrefix(row.Key, prefix); row, ok = r.current(r.it.Next(), KindRecord) {
+			n := len(values)
+			values = append(values, row.Value...)
+			row.Value = slices.Clip(values[n:])
+			if portion = append(portion, row.Record); len(portion) == portionRecords || len(values) >= portionBytes {
+				f(portion)
+				portion, values = portion[:0], values[:0]
+			}
+		}
+		if len(portion) > 0 {
+			f(portion)
+		}
+	})
+	if err == nil {
+		t.followers = append(t.followers, follower{prefix, f})
+	}
+	return err
+}
+
+// Get implements store.Catalog.
+func (t *Table) Get(key string) (found store.Record, err error) {
+	err = t.read(func(r *rows) {
+		found = r.find(KindRecord, key)
+		found.Value = slices.Clone(found.Value)
+	})
+	return found, err
+}
+
+// Audit implements store.Catalog.
+func (t *Table) Audit(before uint64, f func(version uint64, entry []byte) bool) error {
+	end := Row{KindAudit, store.Record{Version: cmp.Or(before, math.MaxUint64)}}.key()
+	return t.read(func(r *rows) {
+		row, ok := r.current(r.it.SeekLT(end), KindAudit)
+		for ok && f(row.Version, row.Value) {
+			row, ok = r.current(r.it.Prev(), KindAudit)
+		}
+	})
+}
