@@ -39,13 +39,14 @@ func ctlCommand(p Process) *cobra.Command {
 		Long: "Inspect and control a running broker, with everything that its HTTP API offers.\n\n" +
 			"By default this is the broker of this machine's configuration. It is reached through the socket in its " +
 			"data directory, without a token.\n" +
-			"A monitor without a broker is reached in the same way, if its folder monitor-data is here, or if --data " +
-			"names the folder or --config its file.\n" +
+			"If there is none, it is the broker or monitor that you have started elsewhere on this machine. " +
+			"--data chooses one by its folder, and --config by its file.\n" +
 			"For another machine use --url, and a token in a file or in MYELIN_CTL_TOKEN.",
 		Example: "  myelin ctl clients --sort bytes --limit 10\n" +
 			"  myelin ctl clients --sort publish_in --watch\n" +
 			"  myelin ctl client sensor-7 --json\n" +
 			"  myelin ctl clear-retained 'old/#' --dry-run",
+		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return findRunning(c, p) },
 	}
 	var last *cobra.Command
 	for _, o := range api.Operations() {
@@ -58,7 +59,7 @@ func ctlCommand(p Process) *cobra.Command {
 			c.AddCommand(last)
 		}
 	}
-	return parent(c, tokenCommand(p))
+	return groupByTask(parent(c, tokenCommand(p)))
 }
 
 // reach contains the flags that locate the broker.
@@ -101,11 +102,8 @@ func (x *reach) caller(ctx context.Context, o api.Operation) (*api.Caller, error
 			return api.Local(dir), nil
 		}
 		dir, err := x.find(nil)
-		if o.Monitors() && dir == config.Default().Data {
-			if c, err := control.Dial(ctx, monitorData); err == nil {
-				_ = c.Close() // it only tested whether the monitor runs
-				dir = monitorData
-			}
+		if o.Monitors() && dir == config.Default().Data && control.Answers(ctx, monitorData) {
+			dir = monitorData
 		}
 		return api.Local(dir), err
 	}

@@ -59,6 +59,7 @@ type Config struct {
 
 // Source says where a configuration came from. It holds no settings.
 type Source struct {
+	File      string  // "": there is none
 	EmptyFile string  // the name of the file, if it has nothing but comments
 	Listeners []Fault // the place of each listener; none for the default ones
 }

@@ -115,7 +115,7 @@ func TestKeysCoverConfig(t *testing.T) {
 	fields := leaves(reflect.ValueOf(&c).Elem())
 	for _, derived := range []string{
 		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
-		"Authentication.Node", "Source.EmptyFile", "Source.Listeners",
+		"Authentication.Node", "Source.File", "Source.EmptyFile", "Source.Listeners",
 	} {
 		delete(fields, derived)
 	}

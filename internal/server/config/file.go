@@ -18,6 +18,7 @@ const maxFile = 1
 
 // readFile reads the settings of the YAML file.
 func (l *loader) readFile() {
+	l.cfg.Source.File = l.file
 	for _, k := range l.keys {
 		if k.Has("file") && k.Default != "" {
 			k.Set(&l.cfg, filepath.Join(filepath.Dir(l.file), k.Default))

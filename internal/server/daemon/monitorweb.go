@@ -35,7 +35,7 @@ func (x *Monitor) openWeb(ctx context.Context, c *monitor.Config) (stop func(), 
 		Monitor: x.figures, Version: x.Version, Logger: x.log, LostLines: x.lostLines,
 	}))
 	s.Handle("GET /probe", api.Open, metrics.Prober(x.figures, x.log))
-	if err := (httpEndpoints{cfg, monitorWeb, certs, x.log}).open(ctx, s); err != nil {
+	if err := (httpEndpoints{cfg, monitorWeb, certs, x.log, x.Env}).open(ctx, s); err != nil {
 		return nil, err
 	}
 	if certs == nil {

@@ -68,7 +68,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		},
 	}))
 	s.HandleAtMonitor("GET /probe", api.Open, metrics.Prober(d.monitoring.figures, d.log))
-	return s.Close, httpEndpoints{c, webDefault, d.web, d.log}.open(ctx, s)
+	return s.Close, httpEndpoints{c, webDefault, d.web, d.log, d.env}.open(ctx, s)
 }
 
 // printLoginLink prints a link to the web page if the user has requested one and there is a page.
@@ -87,6 +87,7 @@ type httpEndpoints struct {
 	usual         string // address if `http.listen` is auto
 	certs         *certs.Set
 	log           *slog.Logger
+	env           []string // NAME=value
 }
 
 // open makes the server listen on the control socket, which closes with ctx, and on the address in section http. After
@@ -179,7 +180,15 @@ func (d httpEndpoints) control(ctx context.Context, s *api.Server) {
 		return
 	}
 	s.Serve(ln)
-	context.AfterFunc(ctx, func() { _ = ln.Close() }) // it only removes the socket
+	program := control.Program{Data: d.Data, Config: d.Source.File, Monitor: d.usual == monitorWeb}
+	forget, err := control.RegisterOf(config.Getenv(d.env)).Add(program)
+	if err != nil {
+		d.log.Debug("`myelin ctl` needs --data to find this program from another folder", "err", err)
+	}
+	context.AfterFunc(ctx, func() {
+		forget()
+		_ = ln.Close() // it only removes the socket
+	})
 }
 
 // listen opens the HTTP server's listener, or returns nil if it has none. The program still starts if the default port
