@@ -60,6 +60,7 @@ type Broker struct {
 	serial               atomic.Uint64 // numbers the in-process subscriptions
 	bridges              atomic.Int32  // the number of bridge states in sys
 	refusedSubscriptions refusedSubscriptions
+	denials              recent[Denial]
 	observers            watchers[observer]
 	taps                 watchers[tap]
 	largePackets         largePackets

@@ -12,6 +12,7 @@ import (
 type Failure struct {
 	At       time.Time
 	ClientID string // empty if the client did not send it
+	Username string // as the client sent it, at most 256 bytes; it may not have been verified
 	Address  string
 	Refused  bool // it got no successful CONNACK
 	Code     packet.Reason
@@ -25,7 +26,7 @@ const maxFailures = 1024
 type failures struct{ recent[Failure] }
 
 func (e *failures) add(x Failure) {
-	x.Text = truncateText(x.Text)
+	x.Text, x.Username = truncateText(x.Text), truncateText(x.Username)
 	e.put(x, maxFailures)
 }
 
@@ -50,5 +51,7 @@ func (c *conn) recordFailure(id string, now int64, err error) {
 	case err != nil:
 		text = err.Error()
 	}
-	c.b.failures.add(Failure{At: c.b.wall(now), ClientID: id, Address: c.io.RemoteAddr(), Code: c.code, Text: text})
+	c.b.failures.add(Failure{
+		At: c.b.wall(now), ClientID: id, Username: c.describe().Username, Address: c.io.RemoteAddr(), Code: c.code, Text: text,
+	})
 }

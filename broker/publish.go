@@ -308,6 +308,7 @@ func (c *conn) refuseMessage(t *worker, p *packet.Publish, v sess.Verdict, err e
 // denyPublish drops a PUBLISH that the access rules forbid. [MQTT3-3.3.5-2]
 func (c *conn) denyPublish(t *worker, p *packet.Publish, v sess.Verdict) error {
 	t.b.recordDenial(c.s, p, t.decidingRule())
+	c.rememberDenial(t, Publish, string(p.Topic()))
 	c.ackDropped(t, p, v, packet.NotAuthorized)
 	return nil
 }

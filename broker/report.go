@@ -56,13 +56,15 @@ func (c *conn) reportRefused(err error) {
 	default:
 		c.b.stats.refusedFor[code].Add(1)
 	}
-	id := ""
+	id, user := "", ""
 	if c.connect != nil {
-		id = c.connect.id
+		id, user = c.connect.id, c.connect.Username
 	}
 	address := c.io.RemoteAddr()
 	c.b.log.Warn("connection refused", "client", id, "address", address, "code", code.String(), "err", text)
-	c.b.failures.add(Failure{At: c.b.wall(c.b.now()), ClientID: id, Address: address, Refused: true, Code: code, Text: text})
+	c.b.failures.add(Failure{
+		At: c.b.wall(c.b.now()), ClientID: id, Username: user, Address: address, Refused: true, Code: code, Text: text,
+	})
 	if f := c.b.options().Events.Refused; f != nil {
 		f(address, code, err)
 	}
@@ -80,6 +82,7 @@ func (h *handler) Refused(l *transport.Listener, addr string, why error) {
 		url = l.URL()
 	}
 	b.log.Warn("connection refused", "address", addr, "listener", url, "err", why)
+	b.failures.add(Failure{At: b.wall(b.now()), Address: addr, Refused: true, Code: packet.UnspecifiedError, Text: why.Error()})
 	if f := b.options().Events.Refused; f != nil {
 		f(addr, packet.UnspecifiedError, why)
 	}
@@ -136,6 +139,7 @@ func (c *conn) reportRefusedFilters(t *worker, p *packet.Subscribe, codes []pack
 // reportDeniedFilter counts a subscription that the access rules forbid, and logs the first one of each connection.
 func (c *conn) reportDeniedFilter(t *worker, filter string) {
 	c.b.stats.deniedSubs.Add(1)
+	c.rememberDenial(t, Subscribe, filter)
 	c.b.refusedSubscriptions.add(RefusedSubscription{c.s.ClientID(), filter, packet.NotAuthorized, t.decidingRule(), c.b.wall(t.nowNano)})
 	const bit = 1 << 31 // not used by any DropReason
 	if c.s.loggedDrops.Or(bit)&bit == 0 {

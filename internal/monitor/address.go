@@ -21,6 +21,7 @@ type Address struct {
 	Password []byte // nil: none
 	Topic    string // to publish and subscribe to; empty: one for this run
 	Insecure bool   // accept any certificate
+	Location string // where the test runs, for its result
 	// Progress, if set, shows the test while it is in progress.
 	Progress *probe.Progress
 }
@@ -38,10 +39,10 @@ type AddressError struct{ What, Hint string }
 
 func (e *AddressError) Error() string { return e.What }
 
-// Test tests an address once, from this monitor's location. The result is not stored. It has the packets, but nothing
-// else that the server sent, because the address may belong to a server that the caller cannot reach. For the same
-// reason the test uses no secrets or files of the monitor, and no Unix sockets.
-func (m *Monitor) Test(ctx context.Context, a Address) (probe.Result, error) {
+// Test tests the address once. It needs no monitor, and the result is not stored. The result has the packets, but
+// nothing else that the server sent, because the address may belong to a server that the caller cannot reach. For the
+// same reason the test uses no secrets or files of a monitor, and no Unix sockets.
+func (a Address) Test(ctx context.Context) (probe.Result, error) {
 	const such = "for example mqtt://broker.example:1883"
 	t, err := dial.Parse(a.Target)
 	switch {
@@ -61,7 +62,7 @@ func (m *Monitor) Test(ctx context.Context, a Address) (probe.Result, error) {
 		return probe.Result{}, &AddressError{first.String(), first.Hint}
 	}
 	defer p.Close()
-	r := p.Run(ctx, probe.Occasion{Run: 1, Location: m.Location(), Packets: true, Progress: a.Progress})
+	r := p.Run(ctx, probe.Occasion{Run: 1, Location: a.Location, Packets: true, Progress: a.Progress})
 	maps.DeleteFunc(r.Values, func(name string, _ float64) bool { return strings.HasPrefix(name, "payload") })
 	return r, nil
 }

@@ -102,8 +102,6 @@ async function open() {
   }
   follow()
   render()
-  // On a phone the views are a bar that scrolls.
-  document.querySelector('.rail [aria-current]')?.scrollIntoView({ block: 'nearest', inline: 'center' })
   if (!same && !first) {
     document.getElementById('main')?.focus({ preventScroll: true })
     scrollTo(0, 0)

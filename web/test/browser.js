@@ -1,8 +1,14 @@
 // Starts Chromium for the tests.
+import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
 import puppeteer from 'puppeteer-core'
 import { patience, until } from './program.js'
 
+/** @import { Program } from './program.js' */
 /** @import { Browser, BrowserContext, Page } from 'puppeteer-core' */
+
+const axe = await readFile(new URL('../node_modules/axe-core/axe.min.js', import.meta.url), 'utf8')
 
 /**
  * Starts a browser that reaches nothing but this machine.
@@ -86,3 +92,79 @@ export const click = (page, selector, label) =>
       label,
     ),
   )
+
+/** What the page shows, with single spaces. @param {Page} page */
+export const textOf = (page) => page.$eval('body', (body) => body.innerText.replace(/\s+/g, ' '))
+
+/** Waits until the page shows all these texts. @param {Page} page @param {string[]} wanted */
+export const showsAll = (page, ...wanted) =>
+  until(`the page shows ${wanted.join(', ')}`, async () => {
+    const all = await textOf(page)
+    const missing = wanted.filter((one) => !all.includes(one))
+    if (missing.length) throw new Error(`missing ${missing} in: ${all.slice(0, 2000)}`)
+    return true
+  })
+
+/** @param {Page} page @param {string} name @param {string} [params] */
+export async function openView(page, name, params) {
+  await page.evaluate((hash) => void (location.hash = hash), `#/${name}${params ? `?${params}` : ''}`)
+  await page.waitForSelector(`main.${name} .view > :not(.waiting)`)
+}
+
+/** Serious faults that axe finds in the page. @param {Page} tab */
+export async function accessibility(tab) {
+  await tab.evaluate(axe)
+  const { violations } = await tab.evaluate(() => /** @type {any} */ (globalThis).axe.run())
+  return violations
+    .filter((/** @type {any} */ it) => ['serious', 'critical'].includes(it.impact))
+    .map(
+      (/** @type {any} */ it) =>
+        `${it.id}: ${it.nodes.map((/** @type {any} */ node) => `${node.html.slice(0, 200)} ${node.failureSummary}`).join('; ')}`,
+    )
+}
+
+/**
+ * Starts a browser for one test, and logs in as an administrator. An error in the page fails the test.
+ *
+ * @param {import('node:test').TestContext} t
+ * @param {Program} program it is removed at the end
+ */
+export async function visit(t, program) {
+  t.after(() => program.remove())
+  const browser = await launch()
+  t.after(() => browser.close())
+  const page = await newPage(browser)
+  /** @type {string[]} */
+  const faults = []
+  page.on('pageerror', (error) => faults.push(String(error)))
+  t.after(() => assert.deepEqual(faults, []))
+  await page.setViewport({ width: 1280, height: 900 })
+  await page.goto(String((await program.ctl('open')).match(/http\S+/)?.[0]))
+  await page.waitForSelector('main.now .view h1')
+  return page
+}
+
+/**
+ * Checks that the page fits a phone and a desktop, and is accessible in both themes. If SCREENSHOTS names a folder, it
+ * gets a picture of each.
+ *
+ * @param {Page} page
+ * @param {string} name of the pictures
+ */
+export async function looksRight(page, name) {
+  for (const [width, theme] of /** @type {const} */ ([
+    [390, 'light'],
+    [390, 'dark'],
+    [1280, 'dark'],
+    [1280, 'light'],
+  ])) {
+    await page.setViewport({ width, height: 900 })
+    await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: theme }])
+    await until(`${name} fits into ${width} px`, () =>
+      page.evaluate(() => document.documentElement.scrollWidth <= innerWidth),
+    )
+    if ((width === 390) === (theme === 'dark')) assert.deepEqual(await accessibility(page), [], name)
+    const folder = process.env.SCREENSHOTS
+    if (folder) await page.screenshot({ path: join(folder, `${name}-${width}-${theme}.png`) })
+  }
+}

@@ -25,13 +25,27 @@ function packet(type, ...parts) {
  *
  * @param {number} port
  * @param {string} id
- * @param {{ keep?: number }} [more]
+ * @param {{ keep?: number, user?: string, password?: string }} [more]
  */
-export async function connect(port, id, { keep = 0 } = {}) {
+export async function connect(port, id, { keep = 0, user, password = '' } = {}) {
   const socket = createConnection({ port, host: '127.0.0.1', noDelay: true })
   const expiry = Buffer.from([17, 0, 0, 0, 0])
   expiry.writeUInt32BE(keep, 1)
-  socket.write(packet(0x10, string('MQTT'), 5, 0, 0, 0, expiry.length, expiry, string(id)))
+  const login = user === undefined ? [] : [string(user), string(password)]
+  socket.write(
+    packet(
+      0x10,
+      string('MQTT'),
+      5,
+      login.length ? 0xc0 : 0,
+      0,
+      0,
+      expiry.length,
+      expiry,
+      string(id),
+      ...login,
+    ),
+  )
   const [answer] = await once(socket, 'data')
   if (answer[0] !== 0x20 || answer[3]) throw new Error(`${id.slice(0, 50)}: refused with ${answer[3]}`)
   socket.resume() // messages are received and not looked at

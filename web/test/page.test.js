@@ -1,10 +1,9 @@
 // Uses the page in Chromium as people do, against the real program with real traffic.
 import assert from 'node:assert/strict'
-import { readFile } from 'node:fs/promises'
 import { createServer as createHTTPServer } from 'node:http'
 import { createServer } from 'node:net'
 import { after, before, test } from 'node:test'
-import { asker, click, launch, newPage } from './browser.js'
+import { accessibility, asker, click, launch, newPage, openView, showsAll, textOf } from './browser.js'
 import { connect } from './mqtt.js'
 import { freePort, Program, until } from './program.js'
 import { views } from './views.js'
@@ -17,7 +16,6 @@ const hostile = [
 ]
 /** Buttons that need the role operate. */
 const forbidden = /^(Run now|Silence|Exclude|Disconnect|End|Publish|Delete|Test$)/
-const axe = await readFile(new URL('../node_modules/axe-core/axe.min.js', import.meta.url), 'utf8')
 
 /** @type {Program} */
 let program
@@ -89,27 +87,15 @@ after(async () => {
   door.close()
 })
 
-/** What the view shows, with single spaces. */
-const text = () =>
-  page.$eval('body', (body) => /** @type {HTMLElement} */ (body).innerText.replace(/\s+/g, ' '))
-
+const text = () => textOf(page)
 /** @param {string[]} wanted */
-const shows = (...wanted) =>
-  until(`the page shows ${wanted.join(', ')}`, async () => {
-    const all = await text()
-    const missing = wanted.filter((one) => !all.includes(one))
-    if (missing.length) throw new Error(`missing ${missing} in: ${all.slice(0, 2000)}`)
-    return true
-  })
+const shows = (...wanted) => showsAll(page, ...wanted)
 
 /** @type {ReturnType<typeof asker>} */
 let ask
 
 /** @param {string} name @param {string} [params] */
-async function open(name, params) {
-  await page.evaluate((hash) => void (location.hash = hash), `#/${name}${params ? `?${params}` : ''}`)
-  await page.waitForSelector(`main.${name} .view > :not(.waiting)`)
-}
+const open = (name, params) => openView(page, name, params)
 
 const link = async () => /** @type {string} */ ((await program.ctl('open')).match(/http\S+/)?.[0])
 
@@ -162,7 +148,7 @@ test('the page', async (t) => {
         })
       for (const theme of ['light', 'dark']) {
         await page.emulateMediaFeatures([{ name: 'prefers-color-scheme', value: theme }])
-        assert.deepEqual(await accessibility(), [], theme)
+        assert.deepEqual(await accessibility(page), [], theme)
       }
       for (const width of [360, 1280, 2560]) {
         await page.setViewport({ width, height: 900 })
@@ -398,18 +384,6 @@ test('"Log out" ends the session at the server', async (t) => {
   await own.waitForSelector('#token')
   assert.equal(await status(), 401)
 })
-
-/** Serious faults that axe finds in the page. */
-async function accessibility(tab = page) {
-  await tab.evaluate(axe)
-  const { violations } = await tab.evaluate(() => /** @type {any} */ (globalThis).axe.run())
-  return violations
-    .filter((/** @type {any} */ it) => ['serious', 'critical'].includes(it.impact))
-    .map(
-      (/** @type {any} */ it) =>
-        `${it.id}: ${it.nodes.map((/** @type {any} */ node) => `${node.html.slice(0, 200)} ${node.failureSummary}`).join('; ')}`,
-    )
-}
 
 /** Presses the button with this name. @param {string} label @param {string} [within] selector */
 const press = (label, within = '') => click(page, `${within}button`, label)

@@ -46,7 +46,7 @@ export class Program {
   /**
    * Starts a broker that runs these probes, and waits until it is ready.
    *
-   * @param {(mqttPort: number) => string} monitor content of the monitor's file
+   * @param {((mqttPort: number) => string) | undefined} monitor content of the monitor's file; undefined: no monitor
    * @param {string[]} [flags]
    * @param {string} [rules] content of the file of access rules
    */
@@ -55,10 +55,13 @@ export class Program {
     it.folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
     it.flags = flags
     ;[it.mqtt, it.http] = [await freePort(), await freePort()]
-    await writeFile(join(it.folder, 'monitor.yaml'), monitor(it.mqtt))
+    if (monitor) {
+      await writeFile(join(it.folder, 'monitor.yaml'), monitor(it.mqtt))
+      it.flags = [...it.flags, '--monitor-config', join(it.folder, 'monitor.yaml')]
+    }
     if (rules) {
       await writeFile(join(it.folder, 'rules.yaml'), rules)
-      it.flags = [...flags, '--authorization-policy', join(it.folder, 'rules.yaml')]
+      it.flags = [...it.flags, '--authorization-policy', join(it.folder, 'rules.yaml')]
     }
     await it.run()
     return it
@@ -69,8 +72,13 @@ export class Program {
     const child = spawn(
       binary,
       [
-        ...['serve', '--data', join(this.folder, 'data'), '--listen', `tcp://127.0.0.1:${this.mqtt}`],
-        ...['--http-listen', `127.0.0.1:${this.http}`, '--monitor-config', join(this.folder, 'monitor.yaml')],
+        ...[
+          'serve',
+          '--data',
+          join(this.folder, 'data'),
+          ...(this.flags.includes('--config') ? [] : ['--listen', `tcp://127.0.0.1:${this.mqtt}`]),
+        ],
+        ...['--http-listen', `127.0.0.1:${this.http}`],
         ...this.flags,
       ],
       { stdio: ['ignore', 'ignore', 'pipe'] },
@@ -81,6 +89,11 @@ export class Program {
       if (child.exitCode !== null) throw new Error(`the program ended:\n${this.#log}`)
       return (await fetch(`http://127.0.0.1:${this.http}/readyz`)).ok
     })
+  }
+
+  /** Makes it read its configuration again. */
+  reload() {
+    this.#process?.kill('SIGHUP')
   }
 
   async stop() {

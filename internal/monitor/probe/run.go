@@ -122,7 +122,7 @@ func (p *Probe) start(o Occasion) *Run {
 	if o.Scheduled.IsZero() {
 		o.Scheduled = now
 	}
-	r := &Run{Probe: p, began: now, nonce: strings.ToLower(rand.Text()[:12]), version: p.version}
+	r := &Run{Probe: p, began: now, nonce: strings.ToLower(rand.Text()[:nonceLength]), version: p.version}
 	if p.older.Load() {
 		r.version = packet.V311
 	}
@@ -143,7 +143,7 @@ func (p *Probe) start(o Occasion) *Run {
 			clients++
 			switch {
 			case p.ClientID == "":
-				return fmt.Sprintf("mp%s%d", r.nonce, clients)
+				return fmt.Sprintf("%s%s%d", clientPrefix, r.nonce, clients)
 			case clients == 1:
 				return r.words.Replace(p.ClientID)
 			}

@@ -19,6 +19,21 @@ import (
 // mark is the name of the user property that marks all packets of a probe. Its value is the nonce.
 const mark = "myelin-probe"
 
+// The identifier of a probe's client consists of this prefix, the nonce, and the number of the client in its run.
+const (
+	clientPrefix = "mp"
+	nonceLength  = 12
+)
+
+// IsOwn reports whether a probe has chosen this client identifier or this topic. It does not recognize those that the
+// probe's settings name.
+func IsOwn(clientID, topic string) bool {
+	rest, prefixed := strings.CutPrefix(clientID, clientPrefix)
+	generated := prefixed && len(rest) > nonceLength && strings.Trim(rest[:nonceLength], "abcdefghijklmnopqrstuvwxyz234567") == "" &&
+		strings.Trim(rest[nonceLength:], "0123456789") == ""
+	return generated || strings.HasPrefix(topic, mark+"/")
+}
+
 func (r *Run) marks() []packet.UserProperty {
 	all := []packet.UserProperty{{Key: mark, Value: r.nonce}}
 	for _, k := range slices.Sorted(maps.Keys(r.UserProperties)) {

@@ -15,7 +15,7 @@ func BenchmarkPicture(b *testing.B) {
 		c.Add(now, &Event{Kind: Sent, Weight: 1, Client: fmt.Sprintf("recorder-%d", i%3), Topic: topic})
 	}
 	for b.Loop() {
-		c.Picture(now, Publishers, nil)
+		c.Picture(now, Publishers, nil, nil)
 	}
 }
 

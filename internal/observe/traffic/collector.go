@@ -1,6 +1,10 @@
 package traffic
 
-import "time"
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
 
 // MaxValue is how much of a payload is kept, in bytes.
 const MaxValue = 1 << 10
@@ -34,11 +38,12 @@ const (
 type Event struct {
 	Kind    Kind
 	QoS     uint8
-	Weight  int // how many messages the event stands for; 0: it only counts for Lines
+	Weight  int // how many messages the event stands for; 0: it only counts for Follow and Messages
 	Client  string
 	Topic   string
-	Payload []byte // may be cut
-	Size    int    // of the whole payload
+	Payload []byte          // may be cut
+	Size    int             // of the whole payload
+	Header  *packet.Message // see Message
 }
 
 // Collector collects events. Create it with New.
@@ -65,7 +70,7 @@ func New(now time.Time, maxBytes int) *Collector {
 // Since returns when the collector was created.
 func (c *Collector) Since() time.Time { return c.since }
 
-// Add counts an event. It keeps Topic, Client and Payload.
+// Add counts an event. It keeps Topic, Client, Payload and Header.
 func (c *Collector) Add(now time.Time, e *Event) {
 	if e.Kind == Published {
 		c.lines.add(now, e)

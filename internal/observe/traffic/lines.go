@@ -17,10 +17,11 @@ import (
 // MaxJSON is the size of the largest payload whose numbers are followed, in bytes.
 const MaxJSON = 64 << 10
 
-// lines has the numbers in the payloads of some topics over time.
+// lines has the numbers in the payloads of some topics over time, and their last messages.
 type lines struct {
-	filters map[string]time.Time // when each was last asked for
-	lines   map[lineName]*Line
+	filters  map[string]time.Time // when each was last asked for
+	lines    map[lineName]*Line
+	messages map[string][]Message // by topic, which is also among the filters
 }
 
 type lineName struct{ topic, field string }
@@ -47,14 +48,9 @@ const followedFor = 5 * time.Minute
 // Follow returns the numbers that have come for the topics that match a filter, and collects further ones for some
 // minutes. field selects one of the numbers in each payload; empty selects all.
 func (c *Collector) Follow(now time.Time, filter, field string) (found []Line, ok bool) {
-	c.lines.expire(now)
-	if _, has := c.filters[filter]; !has && len(c.filters) >= maxFilters {
+	if !c.lines.follow(now, filter) {
 		return nil, false
 	}
-	if c.filters == nil {
-		c.filters, c.lines.lines = map[string]time.Time{}, map[lineName]*Line{}
-	}
-	c.filters[filter] = now
 	for name, l := range c.lines.lines {
 		if (field == "" || field == name.field) && topic.Match(filter, name.topic) {
 			x := *l
@@ -66,12 +62,26 @@ func (c *Collector) Follow(now time.Time, filter, field string) (found []Line, o
 	return found, true
 }
 
-// expire forgets filters that were not asked for recently, and their lines.
+// follow adds a filter, or renews it. It returns false if there is no room.
+func (l *lines) follow(now time.Time, filter string) bool {
+	l.expire(now)
+	if _, has := l.filters[filter]; !has && len(l.filters) >= maxFilters {
+		return false
+	}
+	if l.filters == nil {
+		l.filters, l.lines, l.messages = map[string]time.Time{}, map[lineName]*Line{}, map[string][]Message{}
+	}
+	l.filters[filter] = now
+	return true
+}
+
+// expire forgets filters that were not asked for recently, with their lines and messages.
 func (l *lines) expire(now time.Time) {
 	old := len(l.filters)
 	maps.DeleteFunc(l.filters, func(_ string, asked time.Time) bool { return now.Sub(asked) >= followedFor })
 	if len(l.filters) < old {
 		maps.DeleteFunc(l.lines, func(name lineName, _ *Line) bool { return !l.follows(name.topic) })
+		maps.DeleteFunc(l.messages, func(name string, _ []Message) bool { return l.filters[name].IsZero() })
 	}
 }
 
@@ -91,6 +101,7 @@ func (c *Collector) Filters(now time.Time) []string {
 }
 
 func (l *lines) add(now time.Time, e *Event) {
+	l.keep(e.Topic, Message{Value{Client: e.Client, QoS: e.QoS, Payload: e.Payload, Size: e.Size, At: now}, e.Header})
 	if len(l.filters) == 0 || len(e.Payload) < e.Size || !l.follows(e.Topic) {
 		return
 	}

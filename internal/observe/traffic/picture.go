@@ -77,9 +77,10 @@ func (f *flows) edges(now time.Time) (all []edge) {
 }
 
 // Picture returns the flow of messages. If open is not nil, it shows only what passes through the row of that name, and
-// what this row consists of.
-func (c *Collector) Picture(now time.Time, column Column, open *string) Picture {
-	published, delivered := c.published.edges(now), c.delivered.edges(now)
+// what this row consists of. If hide is not nil, it selects the messages that are left out.
+func (c *Collector) Picture(now time.Time, column Column, open *string, hide func(client, topic string) bool) Picture {
+	hidden := func(e edge) bool { return hide != nil && hide(e.client, e.topic) }
+	published, delivered := slices.DeleteFunc(c.published.edges(now), hidden), slices.DeleteFunc(c.delivered.edges(now), hidden)
 	p := newPainter(c, now, published, delivered)
 	if open == nil {
 		return p.paint()

@@ -60,7 +60,7 @@ func TestHome(t *testing.T) {
 	}
 	add("front", "doors/front", 2)
 	add("phone-1", "lights/hall/set", 1)
-	p := c.Picture(now, Topics, nil)
+	p := c.Picture(now, Topics, nil, nil)
 	if got, want := names(&p, Topics), "energy/grid(1) energy/house(1) energy/solar(1) sensors/+/state(6) "+
 		"homeassistant/light/+/config(10) homeassistant/sensor/+/config(10) doors/front(1) lights/hall/set(1)"; got != want {
 		t.Errorf("topics: %s\nwant %s", got, want)
@@ -69,13 +69,13 @@ func TestHome(t *testing.T) {
 		t.Errorf("publishers: %s", got)
 	}
 	row := "sensors/+/state"
-	p = c.Picture(now, Topics, &row)
+	p = c.Picture(now, Topics, &row, nil)
 	if got, want := names(&p, Topics), "sensors/bathroom/state(1) sensors/boiler/state(1) sensors/garden/state(1) "+
 		"sensors/hall/state(1) sensors/kitchen/state(1) sensors/living-room/state(1)"; got != want {
 		t.Errorf("opened: %s\nwant %s", got, want)
 	}
 	inner := "energy/+" // no row has this name, as when a row inside another one is opened
-	if p := c.Picture(now, Topics, &inner); names(&p, Topics) != "energy/grid(1) energy/house(1) energy/solar(1)" {
+	if p := c.Picture(now, Topics, &inner, nil); names(&p, Topics) != "energy/grid(1) energy/house(1) energy/solar(1)" {
 		t.Errorf("opened inside: %s", names(&p, Topics))
 	}
 	if len(p.Rows[Publishers]) != 6 || len(p.Rows[Subscribers]) != 1 {
@@ -98,7 +98,7 @@ func TestFleet(t *testing.T) {
 		c.Add(now, &Event{Weight: 50, Client: name, Topic: "notes/" + name})
 	}
 	c.Add(now, &Event{Kind: Lost, Weight: 3, Client: "billing", Topic: "chargers/00001/1/state"})
-	p := c.Picture(now, Publishers, nil)
+	p := c.Picture(now, Publishers, nil, nil)
 	fleet := p.Rows[Publishers][0]
 	if fleet.Name != "cp-*" || !fleet.About || fleet.Members < 42_000 || fleet.Members > 58_000 || fleet.Out.Messages != n/30.0 {
 		t.Errorf("%+v", fleet)
@@ -115,7 +115,7 @@ func TestFleet(t *testing.T) {
 	if p.Subscriber("billing") != 0 || p.Subscriber("nobody") != -1 {
 		t.Error("the row of a subscriber is wrong")
 	}
-	p = c.Picture(now, Publishers, &fleet.Name)
+	p = c.Picture(now, Publishers, &fleet.Name, nil)
 	if rows := p.Rows[Publishers]; len(rows) != MaxRows || !strings.HasPrefix(rows[0].Name, "cp-") ||
 		rows[0].Members != 1 || rows[MaxRows-1].Name != "" {
 		t.Errorf("opened: %s", names(&p, Publishers))

@@ -138,7 +138,7 @@ func TestBounds(t *testing.T) {
 			t.Errorf("%d bytes, counted %d", bytes, c.bytes)
 		}
 		column := Column(seed)
-		p := c.Picture(now, column, nil)
+		p := c.Picture(now, column, nil, nil)
 		var got counts
 		for _, b := range p.Published {
 			got.add(counts{messages: b.Messages, lost: b.Lost})
@@ -147,7 +147,7 @@ func TestBounds(t *testing.T) {
 			t.Errorf("the picture has %+v, want %+v", got, want)
 		}
 		checkPicture(t, &p)
-		opened := c.Picture(now, column, &p.Rows[column][0].Name)
+		opened := c.Picture(now, column, &p.Rows[column][0].Name, nil)
 		checkPicture(t, &opened)
 		if len(opened.Rows[column]) == 0 {
 			t.Error("nothing is in the first row")

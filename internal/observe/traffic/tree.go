@@ -31,7 +31,7 @@ type node struct {
 type Value struct {
 	Client  string
 	QoS     uint8
-	Payload []byte // at most the first kilobyte
+	Payload []byte // may be cut
 	Size    int    // of the whole payload
 	At      time.Time
 }

@@ -55,10 +55,6 @@ type testIn struct {
 const running = "running"
 
 func testAddress(ctx context.Context, s *Server, in *testIn) (RunInfo, error) {
-	m, err := s.monitoring()
-	if err != nil {
-		return RunInfo{}, err
-	}
 	if wait := s.tests.take(time.Now()); wait > 0 {
 		return RunInfo{}, Problem{
 			Status: http.StatusTooManyRequests, Detail: fmt.Sprintf("there were %d tests in the last %v", maxTests, testTime),
@@ -69,6 +65,9 @@ func testAddress(ctx context.Context, s *Server, in *testIn) (RunInfo, error) {
 	if in.Password != "" {
 		a.Password = []byte(in.Password)
 	}
+	if m, err := s.monitoring(); err == nil {
+		a.Location = m.Monitor.Location()
+	}
 	a.Progress = new(probe.Progress)
 	stop := showProgress(ctx, func() any {
 		r, begun := a.Progress.Result()
@@ -77,7 +76,7 @@ func testAddress(ctx context.Context, s *Server, in *testIn) (RunInfo, error) {
 		}
 		return describeRun(&r, running, r.Phase.String())
 	})
-	r, err := m.Monitor.Test(ctx, a)
+	r, err := a.Test(ctx)
 	stop()
 	if wrong, ok := errors.AsType[*monitor.AddressError](err); ok {
 		return RunInfo{}, badRequest(wrong.What, wrong.Hint)

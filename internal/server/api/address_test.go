@@ -42,6 +42,13 @@ func TestAddress(t *testing.T) {
 	}
 }
 
+func TestAddressWithoutMonitor(t *testing.T) {
+	w := newWorld(t)
+	if x := must[RunInfo](w, "test", map[string]any{"target": w.b.Addresses()[0]}); x.Class != "ok" {
+		t.Errorf("got %+v, want the class ok", x)
+	}
+}
+
 // TestAddressShowsNoAnswers: the answer of a server that is not MQTT stays on the machine.
 func TestAddressShowsNoAnswers(t *testing.T) {
 	w := newWorld(t)

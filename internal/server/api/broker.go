@@ -25,7 +25,7 @@ type purgeIn struct {
 func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 	gone := Removed{DryRun: in.DryRun, Some: []string{}}
 	if in.sessionFilter == (sessionFilter{}) {
-		return gone, badRequest("no sessions are selected", "use match, away_for or holds")
+		return gone, badRequest("no sessions are selected", "use match, user, away_for or holds")
 	}
 	now := time.Now()
 	s.o.Broker.Sessions(0, func(i broker.SessionInfo) bool {

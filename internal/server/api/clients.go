@@ -59,12 +59,14 @@ func clientOf(i broker.SessionInfo, rates *rates) Client {
 // sessionFilter selects sessions.
 type sessionFilter struct {
 	Match   string        `query:"match" doc:"Only those with this text in their client identifier, user name or address."`
+	User    string        `query:"user" doc:"Only those of the user with exactly this name."`
 	AwayFor time.Duration `query:"away_for" doc:"Only those that have been absent for this time, such as 30d."`
 	Holds   int64         `query:"holds" unit:"bytes" doc:"Only those whose queues have at least this many bytes."`
 }
 
 func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
-	return i.Bytes >= c.Holds && (c.AwayFor == 0 || !i.Connected && now.Sub(i.Since) >= c.AwayFor) &&
+	return i.Bytes >= c.Holds && (c.User == "" || i.Username == c.User) &&
+		(c.AwayFor == 0 || !i.Connected && now.Sub(i.Since) >= c.AwayFor) &&
 		(c.Match == "" ||
 			strings.Contains(i.ClientID, c.Match) ||
 			strings.Contains(i.Username, c.Match) ||
@@ -129,6 +131,7 @@ type ClientLimit struct {
 type End struct {
 	At       time.Time `json:"at"`
 	ClientID string    `json:"client_id" doc:"Only the first 1000 bytes of a longer one."`
+	User     string    `json:"user,omitempty" doc:"The user name that the client sent."`
 	Address  string    `json:"address"`
 	Refused  bool      `json:"refused" doc:"The connection was refused."`
 	Code     int       `json:"code" doc:"The MQTT 5 reason code."`
@@ -145,6 +148,7 @@ func endsOf(b *broker.Broker, id string, most int) []End {
 		all = append(all, End{
 			At:       e.At,
 			ClientID: shorten(e.ClientID),
+			User:     e.Username,
 			Address:  e.Address,
 			Refused:  e.Refused,
 			Code:     int(e.Code),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 )
 
@@ -46,17 +47,23 @@ type FlowBand struct {
 type flowsIn struct {
 	Open string `query:"open" def:"none" enum:"none,publishers,topics,subscribers" doc:"Show what is in one row of this column."`
 	Row  string `query:"row" doc:"Name of this row. Empty: the others."`
+
+	HideProbes bool `query:"hide_probes" doc:"Leave out the clients and topics that probes have chosen for themselves."`
 }
 
 func flows(_ context.Context, s *Server, in *flowsIn) (Flows, error) {
 	columns := []string{"publishers", "topics", "subscribers"}
 	var p traffic.Picture
 	var out Flows
+	var hide func(client, topic string) bool
+	if in.HideProbes {
+		hide = probe.IsOwn
+	}
 	out.Sample = s.traffic.collected(func(now time.Time, c *traffic.Collector) {
 		if at := slices.Index(columns, in.Open); at >= 0 {
-			p = c.Picture(now, traffic.Column(at), &in.Row)
+			p = c.Picture(now, traffic.Column(at), &in.Row, hide)
 		} else {
-			p = c.Picture(now, 0, nil)
+			p = c.Picture(now, 0, nil, hide)
 		}
 	})
 	out.Publishers, out.Topics, out.Subscribers = flowRows(p.Rows[0]), flowRows(p.Rows[1]), flowRows(p.Rows[2])

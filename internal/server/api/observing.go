@@ -10,6 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
+	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -170,6 +171,11 @@ func (x *observation) observe(o broker.Observation) {
 	e.QoS, e.Client, e.Topic, e.Size = uint8(o.Message.QoS()), o.ClientID, string(o.Message.Topic()), len(payload)
 	if kind == traffic.Published {
 		e.Payload = slices.Clone(payload[:min(len(payload), most)])
+	}
+	if most == traffic.MaxJSON && len(o.Message.Props()) <= traffic.MaxProperties {
+		e.Header = new(packet.Message)
+		o.Message.View(e.Header)
+		e.Header.Payload = nil // it is the only part that refers to the broker's buffer
 	}
 	x.waiting.Add(eventBytes(&e))
 	select {

@@ -43,6 +43,9 @@ func brokerOperations() []Operation {
 		op("topic-history", get, "/topics/history", Read,
 			"Show numbers in the payloads of some topics over time. "+
 				"They are collected from the first request until five minutes after the last one.", topicHistory),
+		op("topic-messages", get, "/topics/messages", Read,
+			"List the last 20 messages of a topic with their properties, newest first. "+
+				"They are collected from the first request on, as long as requests follow.", topicMessages),
 		op("flows", get, "/flows", Read,
 			"Show who sends what to whom: publishers, topics and subscribers with the rates between them. "+
 				"They are collected from the first request until half a minute after the last one.", flows),
@@ -55,6 +58,8 @@ func brokerOperations() []Operation {
 		op("users", get, "/access/users", Admin, "List the users that the password file and the access rules name.", users),
 		op("explain", get, "/access/explain", Admin,
 			"Show whether a client may publish or subscribe to a topic, and which rule decides.", explain),
+		op("denied", get, "/access/denied", Admin,
+			"List the topics that a user has recently tried to use, and that the access rules still forbid.", denied),
 		op("why", get, "/why", Admin,
 			"Explain why a client gets the messages of a topic, or not: its session, its subscriptions, the access rules, "+
 				"and what it has lost.", why),

@@ -316,6 +316,8 @@ func TestOperations(t *testing.T) {
 	must[Queues](w, "queues", map[string]any{"limit": 1, "sort": "messages"})
 	must[TopicList](w, "topics", nil)
 	must[Page[TopicField]](w, "topic-history", map[string]any{"filter": "a"})
+	must[Page[TopicMessage]](w, "topic-messages", map[string]any{"topic": "a"})
+	must[Page[Denied]](w, "denied", map[string]any{"user": "nobody"})
 	must[PublisherList](w, "publishers", nil)
 	must[Flows](w, "flows", nil)
 	must[Delivery](w, "why", map[string]any{"client": "nobody", "topic": "a"})

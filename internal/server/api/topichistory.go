@@ -31,6 +31,11 @@ type topicHistoryIn struct {
 	From   string `query:"from" doc:"Only points from this time on, such as 2026-12-20T08:00:00Z."`
 }
 
+var errTooManyTopics = Problem{
+	Status: http.StatusTooManyRequests, Detail: "the history of too many topics is collected at the same time",
+	Hint: "use one filter for several topics, or try again in five minutes",
+}
+
 func topicHistory(_ context.Context, s *Server, in *topicHistoryIn) (page Page[TopicField], err error) {
 	from, err := readTime("from", in.From, time.Time{})
 	if err := cmp.Or(checkFilter(in.Filter), err); err != nil {
@@ -40,10 +45,7 @@ func topicHistory(_ context.Context, s *Server, in *topicHistoryIn) (page Page[T
 	room := false
 	s.traffic.collected(func(now time.Time, c *traffic.Collector) { lines, room = c.Follow(now, in.Filter, in.Field) })
 	if !room {
-		return page, Problem{
-			Status: http.StatusTooManyRequests, Detail: "the history of too many topics is collected at the same time",
-			Hint: "use one filter for several topics, or try again in five minutes",
-		}
+		return page, errTooManyTopics
 	}
 	for _, l := range lines {
 		x := TopicField{Topic: l.Topic, Field: l.Field, Value: l.Points[len(l.Points)-1].Last, Points: []TopicPoint{}}

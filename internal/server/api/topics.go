@@ -58,6 +58,7 @@ func (l TopicList) Note() string { return sampleNote(l.Sample) }
 type topicsIn struct {
 	Below   string `query:"below" use:"arg" doc:"List the levels below this one, such as home/kitchen. Empty: the first levels."`
 	Filter  string `query:"filter" doc:"List the topics that match this topic filter instead."`
+	Search  string `query:"search" doc:"List the topics whose names contain all of these words instead, ignoring case."`
 	Sort    string `query:"sort" def:"name" enum:"name,rate" doc:"Order. With rate, the busiest come first."`
 	Payload int    `query:"payload" def:"128" doc:"How many bytes of each payload are shown, up to 1024."`
 	Paging
@@ -71,20 +72,20 @@ func topics(ctx context.Context, s *Server, in *topicsIn) (list TopicList, err e
 	if err != nil {
 		return list, err
 	}
+	if in.Below != "" && in.Filter+in.Search != "" {
+		return list, badRequest("below excludes filter and search", "use only one")
+	}
 	if in.Filter != "" {
-		if in.Below != "" {
-			return list, badRequest("below and filter exclude each other", "use only one")
-		}
 		if err := checkFilter(in.Filter); err != nil {
 			return list, err
 		}
 	} else if in.Below != "" && !strings.HasSuffix(in.Below, "/") {
 		in.Below += "/"
 	}
-	t := topicLister{b: s.o.Broker, in: in, from: from}
+	t := topicLister{b: s.o.Broker, in: in, from: from, words: strings.Fields(strings.ToLower(in.Search))}
 	list.Sample = s.traffic.collected(func(now time.Time, c *traffic.Collector) {
-		if in.Filter != "" {
-			list.Page = t.merge(c, c.All(now, func(name string) bool { return topic.Match(in.Filter, name) }), t.matching)
+		if in.Filter != "" || in.Search != "" {
+			list.Page = t.merge(c, c.All(now, t.selects), t.matching)
 			return
 		}
 		busy, others := c.Topics(now, in.Below)
@@ -105,9 +106,10 @@ func checkFilter(filter string) error {
 
 // topicLister merges the topics that have traffic with those that only have retained messages.
 type topicLister struct {
-	b    *broker.Broker
-	in   *topicsIn
-	from listCursor // the last topic of the page before; its ID is empty if there is none
+	b     *broker.Broker
+	in    *topicsIn
+	words []string   // of the search, in lower case
+	from  listCursor // the last topic of the page before; its ID is empty if there is none
 }
 
 // topicRow is a topic in the order of the list.
@@ -170,16 +172,24 @@ func (t *topicLister) below(after string, yield func(broker.RetainedLevel) bool)
 	}
 }
 
-// matching yields the retained messages that match the filter.
+// selects reports whether a topic matches the filter and the search.
+func (t *topicLister) selects(name string) bool {
+	if t.in.Filter != "" && !topic.Match(t.in.Filter, name) {
+		return false
+	}
+	return !slices.ContainsFunc(t.words, func(word string) bool { return !strings.Contains(strings.ToLower(name), word) })
+}
+
+// matching yields the retained messages that match the filter and the search.
 func (t *topicLister) matching(after string, yield func(broker.RetainedLevel) bool) {
-	if !topic.HasWildcard(t.in.Filter) { // it may be below $SYS
-		if l := t.b.RetainedLevel(t.in.Filter); l.Message != nil && after == "" {
+	if t.in.Filter != "" && !topic.HasWildcard(t.in.Filter) { // it may be below $SYS
+		if l := t.b.RetainedLevel(t.in.Filter); l.Message != nil && after == "" && t.selects(l.Topic) {
 			yield(l)
 		}
 		return
 	}
 	_ = t.b.Retained(t.in.Filter, after, func(m broker.RetainedInfo) bool { // the filter is valid
-		return yield(broker.RetainedLevel{Topic: m.Topic, Topics: 1, Message: &m})
+		return !t.selects(m.Topic) || yield(broker.RetainedLevel{Topic: m.Topic, Topics: 1, Message: &m})
 	})
 }
 
@@ -204,16 +214,21 @@ func (t *topicLister) describe(c *traffic.Collector, r *topicRow) TopicInfo {
 	default:
 		return x
 	}
-	cut := payload[:min(len(payload), t.in.Payload)]
-	for i := 1; i < utf8.UTFMax && len(cut) < x.Size && len(cut) > 0 && !utf8.Valid(cut); i++ { // part of a character
+	x.Payload, x.Base64 = textOrBase64(payload[:min(len(payload), t.in.Payload)], x.Size)
+	return x
+}
+
+// textOrBase64 returns the beginning of a payload as text if it is UTF-8, and otherwise in base64. size is that of the
+// whole payload.
+func textOrBase64(beginning []byte, size int) (text *string, encoded string) {
+	cut := beginning
+	for i := 1; i < utf8.UTFMax && len(cut) < size && len(cut) > 0 && !utf8.Valid(cut); i++ { // part of a character
 		cut = cut[:len(cut)-1]
 	}
 	if utf8.Valid(cut) {
-		x.Payload = new(string(cut))
-	} else {
-		x.Base64 = base64.StdEncoding.EncodeToString(payload[:min(len(payload), t.in.Payload)])
+		return new(string(cut)), ""
 	}
-	return x
+	return nil, base64.StdEncoding.EncodeToString(beginning)
 }
 
 // rounded returns a rate with two or three digits, so that it stays the same while little changes.

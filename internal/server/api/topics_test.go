@@ -61,6 +61,9 @@ func TestTopics(t *testing.T) {
 		{map[string]any{"filter": "a/#", "limit": 2}, "a=1 a/x/1=1 a/x/2=1 a/x/new=1"},
 		{map[string]any{"filter": "a/x/2"}, "a/x/2=1"},
 		{map[string]any{"filter": "nothing"}, ""},
+		{map[string]any{"search": "X", "limit": 1}, "a/x/1=1 a/x/2=1 a/x/new=1"},
+		{map[string]any{"search": "quiet b"}, "b/quiet=1"},
+		{map[string]any{"search": "1", "filter": "live/#"}, "live/1=1"},
 		{map[string]any{"below": "nothing"}, ""},
 	} {
 		if got := topicsOf(w, x.in); got != x.want {

@@ -20,6 +20,7 @@ type Trouble struct {
 	Count     uint64    `json:"count" doc:"Messages, or connections."`
 	Since     time.Time `json:"since" doc:"The first one that is remembered."`
 	Last      time.Time `json:"last"`
+	User      string    `json:"user,omitempty" doc:"The user name of its last connection."`
 	Address   string    `json:"address,omitempty" doc:"Where its last connection came from."`
 	Connected bool      `json:"connected"`
 }
@@ -77,6 +78,7 @@ func lossesOf(b *broker.Broker, id string, from time.Time) []Trouble {
 			Count:     l.Messages,
 			Since:     l.First,
 			Last:      l.Last,
+			User:      shorten(i.Username),
 			Address:   i.Address,
 			Connected: i.Connected,
 		}
@@ -113,6 +115,7 @@ func failuresOf(b *broker.Broker, id string, from time.Time) (all []Trouble) {
 				Reason:   f.Code.String(),
 				Text:     shorten(f.Text),
 				Last:     f.At,
+				User:     f.Username,
 				Address:  f.Address,
 			}
 			i, _ := b.Session(f.ClientID)

@@ -64,8 +64,16 @@ export function keys(page) {
 /** @param {Pick<Sent, 'payload_base64'>} sent */
 export const encrypted = (sent) => isSealed(fromBase64((sent.payload_base64 ?? '').slice(0, 8)))
 
-/** The clear payload of an encrypted message, as soon as it is known. @param {string} topic @param {Sent} sent @param {Page} page @returns {Clear} */
-export function clear(topic, sent, page) {
+/**
+ * The clear payload of an encrypted message, as soon as it is known.
+ *
+ * @param {string} topic
+ * @param {Sent} sent
+ * @param {Page} page
+ * @param {string} [place] in the memory; each message that is shown at the same time needs its own
+ * @returns {Clear}
+ */
+export function clear(topic, sent, page, place = 'clear') {
   if (!encrypted(sent)) return { sent }
   if (!possible)
     return { sent, note: 'It is encrypted. To decrypt it, open this page over HTTPS or on localhost.' }
@@ -77,8 +85,8 @@ export function clear(topic, sent, page) {
   const payload = fromBase64(sent.payload_base64 ?? '')
   if (payload.length < sent.size) return { sent, note: 'It is encrypted, and too long to be decrypted here.' }
   const of = [topic, sent.payload_base64, ...devices().map((it) => `${it.name} ${it.grant}`)].join('\n')
-  if (page.memory.clear?.of !== of) {
-    const clear = (page.memory.clear = { of, sent, note: 'It is encrypted.' })
+  if (page.memory[place]?.of !== of) {
+    const clear = (page.memory[place] = { of, sent, note: 'It is encrypted.' })
     void open(topic, payload)
       .then((it) => {
         clear.sent = { ...text(it.payload), size: it.payload.length }
@@ -87,7 +95,7 @@ export function clear(topic, sent, page) {
       .catch((/** @type {Error} */ error) => (clear.note = `It is encrypted. ${error.message}`))
       .then(page.draw)
   }
-  return page.memory.clear
+  return page.memory[place]
 }
 
 /** @param {Uint8Array} payload */

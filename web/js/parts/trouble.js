@@ -1,6 +1,7 @@
 // Why a client needs attention, in words.
 import { h } from '../dom.js'
 import { count, name, plural, secondsSince } from '../format.js'
+import { linkButton } from './controls.js'
 import { clientLink } from './links.js'
 import { mark } from './state.js'
 import { time } from './time.js'
@@ -10,6 +11,7 @@ import { time } from './time.js'
 /** @import { State } from './state.js' */
 /** @typedef {Answer<'/trouble'>['items'][number]} Trouble */
 
+const fewTroubles = 4
 const current = 60 // seconds after a loss in which more are expected
 
 /** Whether messages are being lost. @param {Trouble} it @param {Date} now */
@@ -45,17 +47,21 @@ export const why = (it) =>
     ? 'It is away, and its queue is full.'
     : it.kind === 'lost' || it.kind === 'rejected'
       ? (reasons[it.reason] ?? `Reason: ${it.reason}.`)
-      : [it.reason, it.text].filter(Boolean).join(': ')
+      : cause(it)
+
+/** Why a connection was refused or has ended. @param {{ reason: string, text?: string }} it */
+export const cause = ({ reason, text }) =>
+  text && /^unspecified/i.test(reason) ? text : [reason, text].filter(Boolean).join(': ')
 
 /** How much, and since when. @param {Trouble} it @param {Date} now */
 export const extent = (it, now) => [
-  it.kind === 'lost' || it.kind === 'rejected' ? plural(it.count, 'message') : `${count(it.count)} times`,
+  it.kind === 'lost' || it.kind === 'rejected' ? plural(it.count, 'message') : plural(it.count, 'time'),
   ' since ',
   time(it.since, now),
 ]
 
 /** One line in a list of clients with trouble. @param {Trouble} it @param {Page} page */
-export const trouble = (it, page) =>
+const trouble = (it, page) =>
   h(
     'li',
     { key: `${it.kind} ${it.reason} ${it.client_id} ${it.client_id ? '' : it.address}` },
@@ -68,8 +74,32 @@ export const trouble = (it, page) =>
           ? clientLink(page, it.client_id)
           : ['A client at ', h('span.name', name(it.address ?? ''))],
         ` ${verb(it, page.now)}`,
+        it.kind === 'refused' && it.user && [' as ', h('span.name', name(it.user, 60))],
       ),
       h('span.name', name(why(it), 300)),
     ),
     h('p.extent', extent(it, page.now)),
   )
+
+/** "2 clients need attention". @param {Trouble[]} all */
+export const needAttention = (all) =>
+  `${plural(new Set(all.map((it) => it.client_id || it.address)).size, 'client needs', 'clients need')} attention`
+
+/** Clients that lose messages, or cannot connect. @param {Trouble[]} all @param {Page} page */
+export function attention(all, page) {
+  if (!all.length) return null
+  const open = page.at.get('trouble') === 'all'
+  return h(
+    'section.troubles',
+    { key: 'troubles' },
+    h('h2', needAttention(all)),
+    h(
+      'ul',
+      all.slice(0, open ? undefined : fewTroubles).map((it) => trouble(it, page)),
+    ),
+    all.length > fewTroubles &&
+      linkButton(open ? 'Show fewer' : `Show all ${count(all.length)}`, () =>
+        page.choose({ trouble: open ? '' : 'all' }),
+      ),
+  )
+}

@@ -5,7 +5,7 @@ import { addressField, checkbox, field, onSubmit, select } from '../parts/contro
 import { head, options, section } from '../parts/head.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
-import { column, plainTable, table, tableRow } from '../parts/table.js'
+import { plainTable, table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
 
 /** @import { Answer, Problem } from '../api.js' */
@@ -169,8 +169,8 @@ const same = (it, label) => label === it.place || label.endsWith(`(${it.place})`
 /** @param {Rule[]} all @param {Explanation | Problem | undefined} answer */
 function ruleTable(all, answer) {
   const told = answer && 'before' in answer ? answer : undefined
-  const columns = ['Rule', 'Topics', 'For', column('Only if', 'roomy'), column('Written in', 'roomy')]
-  return table('rules', columns, all, (it) => {
+  const columns = ['Rule', 'Topics', 'For', 'Only if', 'Written in']
+  return table('rules stacked', columns, all, (it) => {
     const decides = told && same(it, told.rule)
     const missed = told?.before.find(({ rule }) => same(it, rule))
     return tableRow(
@@ -186,8 +186,8 @@ function ruleTable(all, answer) {
         it.topics.map((topic) => h('span.name.topic', { key: topic }, name(topic, 200))),
       ),
       h('td.audience', audience(it)),
-      h('td.roomy', conditions(it)),
-      h('td.roomy.small.soft.name', name(it.place)),
+      h('td', conditions(it)),
+      h('td.small.soft.name', name(it.place)),
     )
   })
 }

@@ -1,13 +1,14 @@
 import { get, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { age, brief, bytes, count, name, plural, rate } from '../format.js'
+import { openListeners } from '../parts/broker-faults.js'
 import { button, choice, field, linkButton, onSubmit, select } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { head, options } from '../parts/head.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
-import { losesNow, trouble } from '../parts/trouble.js'
+import { attention, losesNow } from '../parts/trouble.js'
 import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
@@ -16,7 +17,6 @@ import { view } from '../view.js'
 /** @typedef {Answer<'/trouble'>['items'][number]} Trouble */
 
 const perPage = 50
-const fewTroubles = 4
 
 /** The orders, with their names in the list of choices. */
 const orders = {
@@ -37,6 +37,7 @@ export default view({
   needs: (at) => ({
     stats: get('/stats'),
     troubles: maybe(get('/trouble')),
+    listeners: get('/listeners'),
     clients: get('/clients', {
       match: at.get('match'),
       state: at.get('state'),
@@ -45,9 +46,10 @@ export default view({
       limit: perPage,
     }),
   }),
-  draw({ stats, troubles, clients }, page) {
+  draw({ stats, troubles, listeners, clients }, page) {
     const away = Math.max(0, stats.sessions - stats.connected)
-    if (!stats.sessions && !stats.connected) return [head('No clients'), first()]
+    if (!stats.sessions && !stats.connected)
+      return [head('No client is connected'), attention(troubles?.items ?? [], page), first(listeners)]
     return [
       head(plural(stats.connected + away, 'client'), {
         lead: [h('span', `${count(stats.connected)} connected`), h('span', `${count(away)} away`)],
@@ -61,10 +63,12 @@ export default view({
   },
 })
 
-const first = () =>
+/** @param {Answer<'/listeners'>} listeners */
+const first = (listeners) =>
   h(
     'div.empty',
-    h('p', 'No client is connected, and none has left a session. This connects the first one:'),
+    h('p', openListeners(listeners)),
+    h('p', 'This connects the first client, on the machine of the broker:'),
     h('pre', "myelin sub -t 'home/#' -v"),
   )
 
@@ -75,26 +79,6 @@ const noMatch = (page) =>
     'No client matches. ',
     linkButton('Show all', () => page.choose({ match: '', state: '', cursor: '', from: '' })),
   )
-
-/** Clients that lose messages, or cannot connect. @param {Trouble[]} all @param {Page} page */
-function attention(all, page) {
-  if (!all.length) return null
-  const open = page.at.get('trouble') === 'all'
-  const clients = new Set(all.map((it) => it.client_id || it.address)).size
-  return h(
-    'section.troubles',
-    { key: 'troubles' },
-    h('h2', `${plural(clients, 'client needs', 'clients need')} attention`),
-    h(
-      'ul',
-      all.slice(0, open ? undefined : fewTroubles).map((it) => trouble(it, page)),
-    ),
-    all.length > fewTroubles &&
-      linkButton(open ? 'Show fewer' : `Show all ${count(all.length)}`, () =>
-        page.choose({ trouble: open ? '' : 'all' }),
-      ),
-  )
-}
 
 /** @param {Page} page */
 const search = (page) =>

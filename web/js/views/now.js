@@ -4,12 +4,14 @@ import { get, maybe } from '../api.js'
 import { slotsOf, worst } from '../charts/timeline.js'
 import { h } from '../dom.js'
 import { brief, clock, count, ms, name, percent, plural, rate } from '../format.js'
+import { brokerFault, brokerFaults } from '../parts/broker-faults.js'
 import { button } from '../parts/controls.js'
 import { options } from '../parts/head.js'
 import { probeLink } from '../parts/links.js'
 import { problem } from '../parts/problem.js'
 import { mark, stateOf } from '../parts/state.js'
 import { column, tableHead, tableRow } from '../parts/table.js'
+import { attention, needAttention } from '../parts/trouble.js'
 import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
@@ -31,6 +33,9 @@ export default view({
     day: maybe(get('/monitor/timeline', { back: '24h', step: '15m', by: 'probe' })),
     figures: maybe(get('/monitor/figures', { back: '24h', by: 'probe' })),
     history: maybe(get('/history', { back: periods[periodOf(at)] })),
+    state: maybe(get('/store')),
+    listeners: maybe(get('/listeners')),
+    troubles: maybe(get('/trouble')),
     ...lastHours(memory.problems ?? []),
   }),
   draw(answers, page) {
@@ -40,14 +45,24 @@ export default view({
     if (String(shown) !== String(page.memory.problems ?? [])) page.remember({ problems: shown })
     const hours = /** @type {Record<string, Timeline | undefined>} */ (answers)
     const all = join(probes?.items ?? [], day, figures)
+    const faults = brokerFaults(answers.state, answers.listeners, page.now)
+    const troubles = answers.troubles?.items ?? []
+    const other = faults.length
+      ? 'The broker needs attention'
+      : troubles.length
+        ? needAttention(troubles)
+        : ''
     return [
-      h('header.verdict', h('h1', verdict(all, problems, history)), h('p.lead', rest(all, problems))),
-      problems.length > 0 &&
+      h('header.verdict', h('h1', verdict(all, problems, history, other)), h('p.lead', rest(all, problems))),
+      problems.length + faults.length > 0 &&
         h(
           'section.problems',
           { ariaLabel: 'Problems' },
+          faults.filter((it) => it.critical).map(brokerFault),
           problems.map((it) => problem(it, page, hours[hourOf(it.probe)])),
+          faults.filter((it) => !it.critical).map(brokerFault),
         ),
+      attention(troubles, page),
       h(
         'div.columns',
         history && broker(history, page),
@@ -97,8 +112,9 @@ export function join(items, day, figures) {
  * @param {Pick<Probe, 'state' | 'places'>[]} probes
  * @param {Pick<Problem, 'state' | 'quiet'>[]} problems
  * @param {unknown} broker
+ * @param {string} [other] trouble that no probe shows
  */
-export function verdict(probes, problems, broker) {
+export function verdict(probes, problems, broker, other) {
   const failing = probes.filter(({ state }) => state === 'failing').length
   const locations = silentLocations(probes.flatMap(({ places }) => places))
   const silent = probes.filter(
@@ -113,6 +129,7 @@ export function verdict(probes, problems, broker) {
     warned > 0 && `${plural(warned, 'probe has', 'probes have')} an alert`,
   ].filter(Boolean)
   if (parts.length) return `${parts.join(', ')}.`
+  if (other) return `${other}.`
   if (!probes.length) return broker ? 'The broker works.' : 'Nothing is measured yet.'
   return probes.every(({ state }) => state === 'ok') ? 'Everything works.' : 'No probe fails.'
 }
@@ -127,7 +144,7 @@ function silentLocations(places) {
 /** @param {Probe[]} probes @param {Problem[]} problems */
 function rest(probes, problems) {
   const ok = probes.filter(({ state }) => state === 'ok').length
-  if (!probes.length) return 'No probe checks it.'
+  if (!probes.length) return 'No probe checks the service.'
   if (problems.length && ok < probes.length)
     return ok > 0 && `The other ${ok === 1 ? 'probe works' : `${count(ok)} probes work`}.`
   const shaky = probes.filter(({ slots }) => slots.some((share) => share > 0)).length

@@ -8,7 +8,7 @@ import { options, section } from '../parts/head.js'
 import { clear } from '../parts/keys.js'
 import { clientLink } from '../parts/links.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
-import { exact } from '../parts/time.js'
+import { lastMessages, properties } from './topics-history.js'
 import { charts } from './topics.js'
 
 /** @import { Answer } from '../api.js' */
@@ -28,6 +28,8 @@ export function message(topic, answers, page) {
   // The retained message is complete, but a later one may not be retained.
   const complete = retained && (!last || completes(retained, last)) ? retained : last
   const { sent: whole, note } = complete ? clear(topic, complete, page) : { sent: undefined }
+  /** @type {Answer<'/topics/messages'>['items']} */
+  const messages = answers[`messages ${topic}`]?.items ?? []
   const format = whole && formatOf(whole, page)
   /** @param {string} field */
   const choose = (field) => page.choose({ field })
@@ -47,19 +49,24 @@ export function message(topic, answers, page) {
       'div.tabs',
       format && options('Show as', format.chosen, format.names, (as) => page.choose({ as })),
       page.may('operate') &&
-        !topic.startsWith('$SYS') &&
-        button('Delete retained…', () => remove(topic, page), { class: 'danger small' }),
+        !topic.startsWith('$SYS') && [
+          retained &&
+            button('Delete retained…', () => remove(topic, page), { class: 'danger small', key: 'one' }),
+          // This filter also matches the topic itself.
+          answers[`below ${topic}`]?.items.length > 0 &&
+            button('Delete with all below…', () => remove(`${topic}/#`, page), {
+              class: 'danger small',
+              key: 'all',
+            }),
+        ],
     ),
     note && h('p.soft', note),
     format && payload(format.chosen, format.value, { chosen: fieldOf(topic, answers, page), choose }),
     last && whole === last && last.size > 1024 && h('p.soft', `The first kilobyte of ${bytes(last.size)}.`),
+    last && properties(messages[0]),
     chart(topic, answers, page),
-    last &&
-      h(
-        'div.beside',
-        readers(answers[`readers ${topic}`], page),
-        changes(answers[`history ${topic}`]?.items),
-      ),
+    lastMessages(topic, messages, page),
+    last && h('div.beside', readers(answers[`readers ${topic}`], page)),
   )
 }
 
@@ -196,40 +203,8 @@ const readers = (list, page) =>
     list?.next && h('p.soft', 'And more.'),
   )
 
-/** The last numbers that were different from the ones before. @param {History[] | undefined} all */
-function changes(all = []) {
-  const list = all
-    .flatMap(({ field, points }) =>
-      points.slice(1).flatMap(({ at, value }, i) => {
-        const before = points[i].value
-        return value === before ? [] : [{ field, at, before, value }]
-      }),
-    )
-    .toSorted((a, b) => Date.parse(b.at) - Date.parse(a.at))
-    .slice(0, 6)
-  return (
-    list.length > 0 &&
-    section(
-      'What changed',
-      h(
-        'ul.events',
-        list.map((it) =>
-          h(
-            'li',
-            { key: `${it.at} ${it.field}` },
-            exact(it.at),
-            h('code.soft.name', name(it.field || 'value', 60)),
-            h('code', `${number(it.before)} → ${number(it.value)}`),
-          ),
-        ),
-      ),
-    )
-  )
-}
-
-/** Shows what would be deleted, and asks. @param {string} topic @param {Page} page */
-async function remove(topic, page) {
-  const filter = `${topic}/#` // this also matches the topic itself
+/** Shows what would be deleted, and asks. @param {string} filter @param {Page} page */
+async function remove(filter, page) {
   /** @param {boolean} dry */
   const path = (dry) => `/retained?${new URLSearchParams({ filter, dry_run: String(dry) })}`
   /** @type {{ count: number, bytes: number, some: string[] } | undefined} */

@@ -26,6 +26,9 @@ export const above = (topic) =>
 /** Whether the API can be asked for a topic. @param {string} topic */
 const short = (topic) => encodeURIComponent(topic).length <= longest
 
+/** Whether a search is a topic filter, and not words. @param {string} text */
+const isFilter = (text) => /(^|\/)(\+(\/|$)|#$)/.test(text) || text.startsWith('$SYS/')
+
 /** The levels that are open, the last opened first. @param {Record<string, any>} memory @returns {string[]} */
 const opened = (memory) => (memory.open ??= [])
 
@@ -45,7 +48,10 @@ export default view({
     const all = { top: get('/topics', { limit: limit('') }) }
     for (const { name } of devices())
       all[`keys ${name}`] = later(get('/retained', { filter: `myelin/keys/${name}`, payload: 65536 }))
-    if (filter) all.found = later(get('/topics', { filter, limit: limit('found') }))
+    if (filter)
+      all.found = later(
+        get('/topics', { [isFilter(filter) ? 'filter' : 'search']: filter, limit: limit('found') }),
+      )
     else
       for (const level of opened(memory))
         if (short(level)) all[`in ${level}`] = later(get('/topics', { below: level, limit: limit(level) }))
@@ -53,6 +59,8 @@ export default view({
       // The names contain the topic, so that no message appears under the name of another topic.
       all[`chosen ${topic}`] = later(get('/topics', { filter: topic, payload: 1024 }))
       all[`retained ${topic}`] = later(get('/retained', { filter: topic, payload: 65536 }))
+      all[`below ${topic}`] = later(get('/retained', { filter: `${topic}/+/#`, payload: 0, limit: 1 }))
+      all[`messages ${topic}`] = later(get('/topics/messages', { topic }))
       all[`readers ${topic}`] = later(get('/subscriptions', { topic, limit: 20 }))
       for (const { of } of charts(at)) all[`history ${of}`] = later(get('/topics/history', { filter: of }))
       all[`history ${topic}`] = later(get('/topics/history', { filter: topic }))
@@ -73,8 +81,8 @@ export default view({
           'section.tree',
           { ariaLabel: 'Topics' },
           searchField(page, {
-            label: 'Topic filter',
-            placeholder: 'Find topics, such as sensors/+/state',
+            label: 'Search topics',
+            placeholder: 'Any word, or a filter such as home/+/state',
             filter: 'filter',
             mono: true,
           }),

@@ -1,7 +1,7 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
 import { bytes, count, name, rate, secondsSince } from '../format.js'
-import { choice } from '../parts/controls.js'
+import { checkbox, choice } from '../parts/controls.js'
 import { flow } from '../parts/flow.js'
 import { head } from '../parts/head.js'
 import { view } from '../view.js'
@@ -13,7 +13,7 @@ export default view({
   title: 'Topology',
   style: true,
   needs: (at) => ({
-    flows: get('/flows', { open: at.get('open'), row: at.get('row') }),
+    flows: get('/flows', { open: at.get('open'), row: at.get('row'), hide_probes: !at.get('probes') }),
   }),
   draw({ flows }, page) {
     const by = page.at.get('by') === 'bytes' ? 'bytes' : 'messages'
@@ -21,11 +21,19 @@ export default view({
     const row = page.at.get('row') ?? ''
     return [
       head(opened ? (row ? name(row, 80) : `other ${opened}`) : 'Who sends what to whom', {
-        path: opened
-          ? [['All traffic', page.link('topology', { by: by === 'bytes' ? by : undefined })]]
-          : undefined,
+        path: opened ? [['All traffic', page.link('topology', kept(page))]] : undefined,
         lead: lead(flows, by),
-        actions: choice('Width', by, ['messages', 'bytes'], (by) => page.choose({ by })),
+        actions: [
+          checkbox(
+            'Show probes',
+            {
+              checked: Boolean(page.at.get('probes')),
+              change: () => page.choose({ probes: page.at.get('probes') ? '' : 1 }),
+            },
+            'choice',
+          ),
+          choice('Width', by, ['messages', 'bytes'], (by) => page.choose({ by })),
+        ],
       }),
       h(
         'div.frame',
@@ -49,6 +57,9 @@ export default view({
     ]
   },
 })
+
+/** The choices that stay when a row is opened or closed. @param {Page} page */
+const kept = (page) => ({ by: page.at.get('by'), probes: page.at.get('probes') })
 
 /** Draws again when there is more or less room. @param {Element} element @param {Page} page */
 function measure(element, page) {
@@ -86,7 +97,7 @@ function target(column, row, page) {
   // What the others are depends on what is shown.
   if (!row.name && page.at.get('open')) return undefined
   return {
-    href: page.link('topology', { open: column, row: row.name, by: page.at.get('by') }),
+    href: page.link('topology', { open: column, row: row.name, ...kept(page) }),
     title: 'Show what is in it',
   }
 }
@@ -94,12 +105,16 @@ function target(column, row, page) {
 /** @param {Flows} flows @param {Page} page */
 function nothing(flows, page) {
   const seconds = secondsSince(flows.collected_since, page.now)
+  if (page.at.get('open') && seconds >= 10) return h('p.empty', 'Nothing has passed here in the last minute.')
   return h(
-    'p.empty',
-    seconds < 10
-      ? 'Waiting for messages. They are counted only while this view is open.'
-      : page.at.get('open')
-        ? 'Nothing has passed here in the last minute.'
+    'div.empty',
+    h(
+      'p',
+      seconds < 10
+        ? 'Waiting for messages. They are counted only while this view is open.'
         : 'No message has passed in the last minute.',
+    ),
+    h('p', 'Connect a device, or publish a message on the machine of the broker:'),
+    h('pre', 'myelin pub -t home/kitchen -m 21.5'),
   )
 }

@@ -1,0 +1,53 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Denied is a topic that a user has tried to use, and that the access rules forbid.
+type Denied struct {
+	Action   string    `json:"action" doc:"publish or subscribe."`
+	Topic    string    `json:"topic" doc:"Topic name, or topic filter without $share. Only the first 256 bytes of a longer one."`
+	ClientID string    `json:"client_id" doc:"The client that tried it last."`
+	Last     time.Time `json:"last"`
+	Rule     string    `json:"rule" doc:"The rule that denies it, or \"no rule\"."`
+}
+
+type deniedIn struct {
+	User string `query:"user" use:"argreq" doc:"User name."`
+}
+
+// maxDenied is how many topics are listed.
+const maxDenied = 100
+
+func denied(ctx context.Context, s *Server, in *deniedIn) (page Page[Denied], err error) {
+	if s.o.Access == nil {
+		return page, errNoAccess
+	}
+	seen := map[explainIn]bool{}
+	for _, d := range s.o.Broker.Denials(in.User) {
+		q := explainIn{Action: "subscribe", Topic: d.Topic, User: in.User}
+		if d.Action == broker.Publish {
+			q.Action = "publish"
+		} else if f, err := topic.ParseFilter(d.Topic); err == nil {
+			q.Topic = f.Filter
+		}
+		if seen[q] {
+			continue
+		}
+		seen[q] = true
+		q.Client = d.ClientID
+		// The rules may have changed since. An error means that the cut has made the topic invalid.
+		if now, err := explain(ctx, s, &q); err == nil && !now.Allowed {
+			page.Items = append(page.Items, Denied{q.Action, q.Topic, shorten(d.ClientID), d.At.UTC().Truncate(time.Second), now.Rule})
+		}
+		if len(page.Items) == maxDenied {
+			break
+		}
+	}
+	return page, nil
+}

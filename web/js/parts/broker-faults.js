@@ -1,0 +1,80 @@
+// What is wrong with the broker itself. No probe is needed to know it.
+import { h } from '../dom.js'
+import { name } from '../format.js'
+import { shape } from './state.js'
+import { time } from './time.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Content } from '../dom.js' */
+/** @typedef {{ title: string, critical: boolean, causes?: string[], advice: Content }} Fault */
+
+const mostCauses = 5
+
+/**
+ * The faults of the broker, the worst first.
+ *
+ * @param {Answer<'/store'> | undefined} state
+ * @param {Answer<'/listeners'> | undefined} listeners
+ * @param {Date} now
+ */
+export function brokerFaults(state, listeners, now) {
+  /** @type {Fault[]} */
+  const all = []
+  if (state?.store === 'failed')
+    all.push({
+      title: 'The store has failed',
+      critical: true,
+      advice: 'The log says why. Remove the cause, and restart the broker.',
+    })
+  if (state?.store === 'full')
+    all.push({
+      title: 'The disk is full',
+      critical: true,
+      advice: 'Messages that must be stored are refused. Free some space.',
+    })
+  if (listeners?.items.length === 0)
+    all.push({
+      title: 'No listener is open',
+      critical: true,
+      advice: 'No client can connect. The log says why.',
+    })
+  if (state?.reload_failed)
+    all.push({
+      title: 'The new configuration was rejected',
+      critical: false,
+      causes: state.reload_faults,
+      advice: [
+        'The reload at ',
+        time(state.reload_failed, now),
+        ' failed, so the configuration from ',
+        time(state.configuration_since, now),
+        ' is still in effect. Correct the error, and reload again. ',
+        listeners && openListeners(listeners),
+      ],
+    })
+  return all
+}
+
+/** Where clients can connect, in a sentence. @param {Answer<'/listeners'>} listeners */
+export const openListeners = ({ items }) =>
+  items.length
+    ? [
+        'The broker listens only on ',
+        items.map(({ url }, i) => [i > 0 && ', ', h('code.name', name(url))]),
+        '.',
+      ]
+    : 'No listener is open.'
+
+/** A fault in the form of a probe's problem. @param {Fault} it */
+export const brokerFault = ({ title, critical, causes = [], advice }) =>
+  h(
+    'article.problem.own',
+    { key: `broker ${title}`, class: critical ? 'critical' : 'warning' },
+    h('header', shape(critical ? 'failing' : 'warning'), h('h2', title)),
+    h(
+      'div',
+      causes.slice(0, mostCauses).map((text) => h('p.cause.name', name(text, 400))),
+      causes.length > mostCauses && h('p', `The log has ${causes.length - mostCauses} more.`),
+      h('p', advice),
+    ),
+  )

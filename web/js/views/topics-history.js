@@ -1,0 +1,110 @@
+// The last messages of the chosen topic, each with what it has changed.
+import { difference } from '../difference.js'
+import { h } from '../dom.js'
+import { bytes, count, name } from '../format.js'
+import { clear } from '../parts/keys.js'
+import { clientLink } from '../parts/links.js'
+import { bytesOf, formats, payload } from '../parts/payload.js'
+import { exact } from '../parts/time.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Change } from '../difference.js' */
+/** @import { Format } from '../parts/payload.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/topics/messages'>['items'][number]} Message */
+
+const mostChanges = 6 // of one message
+
+/** The MQTT 5 properties of a message. @param {Message | undefined} it */
+export const properties = (it) =>
+  it?.properties &&
+  h(
+    'dl.facts.properties',
+    { ariaLabel: 'Properties' },
+    it.properties.map((one) =>
+      h(
+        'div',
+        h('dt.name', { class: one.user ? 'mono' : '' }, name(one.name)),
+        h('dd.name.mono', name(one.value, 2000)),
+      ),
+    ),
+  )
+
+/** The list stands still while one of its messages is open. @param {string} topic @param {Message[]} latest @param {Page} page */
+export function lastMessages(topic, latest, page) {
+  /** @type {{ topic: string, all: Message[], index: number } | undefined} */
+  const open = page.memory.reading?.topic === topic ? page.memory.reading : undefined
+  const all = open?.all ?? latest
+  if (!all.length) return false
+  return h(
+    'section.history',
+    { key: 'history' },
+    h('h2', 'Last messages'),
+    h(
+      'p.soft',
+      open
+        ? 'The list is paused until you close the message.'
+        : 'They are collected while the topic is open.',
+    ),
+    h(
+      'ol',
+      all.map((it, index) => {
+        const chosen = open?.index === index
+        const click = () => page.remember({ reading: chosen ? undefined : { topic, all, index } })
+        return h(
+          'li',
+          h(
+            'button',
+            { type: 'button', ariaExpanded: String(chosen), click },
+            exact(it.at),
+            h('span', changes(all[index + 1], it)),
+          ),
+          chosen && details(topic, it, page),
+        )
+      }),
+    ),
+  )
+}
+
+/** Whether only the beginning of the payload is known. @param {Message} it */
+const isCut = (it) => bytesOf(it).length < it.size
+
+/** @param {Message | undefined} before @param {Message} it */
+function changes(before, it) {
+  if (!before || isCut(before) || isCut(it))
+    return h('code.name', it.payload ? name(it.payload, 80) : bytes(it.size))
+  const all = difference(before, it)
+  if (!all.length) return h('span.soft', 'unchanged')
+  return [
+    all.slice(0, mostChanges).map(change),
+    all.length > mostChanges && h('span.soft', `and ${count(all.length - mostChanges)} more`),
+  ]
+}
+
+/** @param {Change} it */
+const change = ({ field, before, after }) =>
+  h(
+    'code',
+    field && [h('span.soft.name', name(field, 60)), ' '],
+    before === undefined ? 'added ' : h('del.name', name(before, 60) || 'empty'),
+    before !== undefined && (after === undefined ? ' removed' : ' → '),
+    after !== undefined && h('ins.name', name(after, 60) || 'empty'),
+  )
+
+/** @param {string} topic @param {Message} it @param {Page} page */
+function details(topic, it, page) {
+  const { sent, note } = clear(topic, it, page, 'earlier')
+  const [format, value] = sent ? Object.entries(formats(sent))[0] : []
+  return h(
+    'div',
+    h(
+      'p.soft',
+      `${bytes(it.size)}, QoS ${it.qos}`,
+      it.client_id && [', from ', clientLink(page, it.client_id)],
+      isCut(it) && '. This is its beginning.',
+    ),
+    note && h('p.soft', note),
+    format && payload(/** @type {Format} */ (format), value),
+    properties(it),
+  )
+}
