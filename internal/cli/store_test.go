@@ -113,6 +113,29 @@ func TestDumpOfDamage(t *testing.T) {
 	}
 }
 
+func TestDumpShowsTheCatalogOnlyWithSecrets(t *testing.T) {
+	const lines = `{"type":"catalog","kind":"record","key":"u/ada","version":2,"value":"hash"}
+{"type":"catalog","kind":"version","version":3}
+`
+	dir := filepath.Join(t.TempDir(), "data")
+	for _, c := range []struct{ args, out, notes string }{
+		{"restore -", "restored 1 record of the catalog", ""},
+		{"check", "catalog: 1 record,", ""},
+		{"dump", "", "leaves out 2 lines"},
+		{"dump --sessions", "", ""},
+		{"dump --secrets", lines, ""},
+		{"dump --sessions --secrets", lines, ""},
+	} {
+		var out, notes bytes.Buffer
+		args := append(strings.Fields("store "+c.args), "--data", dir)
+		code := Run(t.Context(), Process{Args: args, Stdin: strings.NewReader(lines), Stdout: &out, Stderr: &notes})
+		has := func(got, want string) bool { return strings.Contains(got, want) && (got == "") == (want == "") }
+		if code != 0 || !has(out.String(), c.out) || !has(notes.String(), c.notes) {
+			t.Errorf("%s: exit code %d\n%s\n%s", c.args, code, out.String(), notes.String())
+		}
+	}
+}
+
 type quietDB struct{}
 
 func (quietDB) Infof(string, ...any)  {}

@@ -68,7 +68,7 @@ func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) erro
 	if sum.Faults > 0 {
 		return withHint(fmt.Errorf("%s is damaged: %s", dir, phrase.Count(sum.Faults, "fault")),
 			"copy it before you start a broker on it; then use a backup, "+
-				"or `myelin store dump` and `myelin store restore`, which keep what can be read")
+				"or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read")
 	}
 	return nil
 }
@@ -81,6 +81,10 @@ func printSummary(w io.Writer, dir string, s disk.Summary) {
 	fmt.Fprintf(w, "QoS 2: %s of publishers, %s in flight to clients\n",
 		phrase.Count(s.Inbound, "identifier"), phrase.Count(s.Outbound, "message"))
 	fmt.Fprintf(w, "%s with %d bytes\n", phrase.Count(s.Retained, "retained message"), s.RetainedBytes)
+	if s.Records+s.AuditEntries > 0 {
+		fmt.Fprintf(w, "catalog: %s, and the audit trail of %s\n",
+			phrase.Count(s.Records, "record"), phrase.Count(s.AuditEntries, "change"))
+	}
 	if s.Torn > 0 {
 		fmt.Fprintf(w, "%s at the end of a log were cut off by a crash; none of them was acknowledged\n", phrase.Count(s.Torn, "byte"))
 	}
@@ -94,6 +98,7 @@ func printSummary(w io.Writer, dir string, s disk.Summary) {
 
 func storeDumpCommand(p Process) *cobra.Command {
 	var parts disk.Parts
+	var secrets bool
 	c := &cobra.Command{
 		Use:   "dump [DIR]",
 		Short: "Write sessions, queues and retained messages as JSON lines",
@@ -101,6 +106,7 @@ func storeDumpCommand(p Process) *cobra.Command {
 			"  session   a session: subscriptions, expiry, will, QoS 2 state, size of its queue\n" +
 			"  queued    a message that waits for a session, or is in flight to its client\n" +
 			"  retained  a retained message\n" +
+			"  catalog   a stored user, role, token or key, or an audit entry; only with --secrets\n" +
 			"  fault     unreadable data, also reported on standard error; the exit code is then 1\n\n" +
 			"The queued messages of a session are in order; those of several sessions are mixed.\n" +
 			"The payload is in payload if it is UTF-8, else in payload_base64. Times are in UTC, sizes in bytes, " +
@@ -112,35 +118,47 @@ func storeDumpCommand(p Process) *cobra.Command {
 	onData(c, p, func(dir string, _ []string) error {
 		if !parts.Sessions && !parts.Queues && !parts.Retained {
 			parts.Sessions, parts.Queues, parts.Retained = true, true, parts.ClientID == ""
+			parts.Catalog = parts.ClientID == ""
 		}
+		parts.Catalog = parts.Catalog || secrets
 		return still(c.Context(), dir, c.ErrOrStderr(), func(at string) error {
-			return dump(c.Context(), at, parts, c.OutOrStdout(), c.ErrOrStderr())
+			return dump(c.Context(), at, parts, secrets, c.OutOrStdout(), c.ErrOrStderr())
 		})
 	})
 	c.Flags().BoolVar(&parts.Sessions, "sessions", false, "sessions; without this and the next two: everything")
 	c.Flags().BoolVar(&parts.Queues, "queues", false, "queued messages")
 	c.Flags().BoolVar(&parts.Retained, "retained", false, "the retained messages")
+	c.Flags().BoolVar(&secrets, "secrets", false, "also the catalog: stored users with their password hashes, roles, tokens and keys")
 	c.Flags().StringVar(&parts.ClientID, "client", "", "only the session and queue of this client `identifier`")
 	return c
 }
 
 // dump writes the store as JSON lines. Unreadable parts are also listed in notes, for users who redirect the output to
-// a file.
-func dump(ctx context.Context, dir string, parts disk.Parts, out, notes io.Writer) error {
+// a file. Without secrets, the lines of the catalog are only counted.
+func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, notes io.Writer) error {
 	v, err := disk.OpenDamaged(dir, nil)
 	if err != nil {
 		return err
 	}
 	w := bufio.NewWriter(phrase.Escaping(out))
-	faults := 0
+	faults, leftOut := 0, 0
 	err = v.Dump(ctx, parts, func(line any) error {
+		if _, ok := line.(*disk.CatalogLine); ok && !secrets {
+			leftOut++
+			return nil
+		}
 		if f, ok := line.(*disk.FaultLine); ok {
 			faults++
 			fmt.Fprint(notes, "myelin: ", faultText(f.Fault))
 		}
 		return writeJSON(w, line)
 	})
-	if err = errors.Join(err, w.Flush(), v.Close()); err != nil || faults == 0 {
+	err = errors.Join(err, w.Flush(), v.Close())
+	if leftOut > 0 {
+		fmt.Fprintf(notes, "myelin: note: the dump leaves out %s with stored users, roles, tokens and keys; --secrets includes them\n",
+			phrase.Count(leftOut, "line"))
+	}
+	if err != nil || faults == 0 {
 		return err
 	}
 	return withHint(fmt.Errorf("%s is damaged: %s; the dump has what could be read", dir, phrase.Count(faults, "fault")),

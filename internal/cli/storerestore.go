@@ -20,9 +20,10 @@ func storeRestoreCommand(p Process) *cobra.Command {
 		Short: "Create a data directory from a dump",
 		Long: "Create a data directory from the output of `myelin store dump` in the file DUMP; - is standard input.\n\n" +
 			"The directory must not exist, or be empty. It gets the sessions with their users, subscriptions, wills, " +
-			"queues and QoS 2 state, and the retained messages.\n" +
+			"queues and QoS 2 state, and the retained messages. A dump with --secrets also has the stored users, " +
+			"roles, tokens and keys.\n" +
 			"An invalid line stops the command with its number and the cause, and leaves the directory empty.",
-		Example: "  myelin store dump /var/lib/damaged > dump.jsonl\n" +
+		Example: "  myelin store dump /var/lib/damaged --secrets > dump.jsonl\n" +
 			"  myelin store restore dump.jsonl --data /var/lib/restored",
 		Args: oneArgument("the file of the dump", ""),
 	}
@@ -55,5 +56,9 @@ func restore(ctx context.Context, dir string, dump io.Reader, out, notes io.Writ
 	_, err = fmt.Fprintf(out, "%s: restored %s with %s, %s queued %s, and %s\n", dir,
 		phrase.Count(n.Sessions, "session"), phrase.Count(n.Subscriptions, "subscription"),
 		phrase.Count(n.Messages, "message"), phrase.Count(n.Queued, "time"), phrase.Count(n.Retained, "retained message"))
+	if n.Records > 0 && err == nil {
+		_, err = fmt.Fprintf(out, "%s: restored %s of the catalog; users and tokens that were revoked after the dump are valid again\n",
+			dir, phrase.Count(n.Records, "record"))
+	}
 	return err
 }

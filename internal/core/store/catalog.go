@@ -14,7 +14,8 @@ type Catalog interface {
 	// Follow calls f for the records whose keys begin with prefix, in portions and ordered by key, and then returns.
 	// Afterwards f gets these records of each change, in the order of the changes and after they are durable. A removed
 	// record has no Value. Calls of f do not overlap. f must return soon, keep no Value, and call neither the Catalog
-	// nor the Engine.
+	// nor the Engine. A node that was cut off for long gets the sum of the changes that it has missed, in portions and
+	// ordered by key.
 	Follow(prefix string, f func([]Record)) error
 	// Get returns a record. Its Version is 0 if there is none.
 	Get(key string) (Record, error)

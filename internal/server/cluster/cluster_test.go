@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/internal/dial"
 	"github.com/myelin-mqtt/myelin/internal/dial/raw"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -47,11 +49,14 @@ func serve(t *testing.T, b *broker.Broker) {
 	eventually(t, "the broker is ready", func() bool { return b.Ready() == nil })
 }
 
-func startNode(t *testing.T, net Network, dir, driver string) *Node {
+func startNode(t *testing.T, net Network, dir, driver string, changes ...func(*broker.Options)) *Node {
 	data, err := OpenData(t.Context(), dir, 1)
 	check(t, err)
 	t.Cleanup(func() { check(t, data.Close()) })
 	o := brokerOptions(driver)
+	for _, change := range changes {
+		change(&o)
+	}
 	n, err := Open(t.Context(), net, Options{
 		Broker: o, Data: data, PublicAddress: net.Name() + ".example", Logger: o.Logger,
 		Settings: func() map[string]string { return map[string]string{"io": driver} },
@@ -261,6 +266,10 @@ func TestDifferencesAreReported(t *testing.T) {
 func TestTheFirstNodeKeepsItsData(t *testing.T) {
 	o := brokerOptions("auto")
 	o.DataDir = t.TempDir()
+	o.UseCatalog = func(c store.Catalog) error {
+		_, err := c.Change(t.Context(), store.Change{Edits: []store.Edit{storetest.Put("user", "ada", 0)}})
+		return err
+	}
 	single, err := broker.New(o)
 	check(t, err)
 	serve(t, single)
@@ -276,7 +285,13 @@ func TestTheFirstNodeKeepsItsData(t *testing.T) {
 
 	t.Run("in the cluster", func(t *testing.T) {
 		net := simulated.New("log")
-		startNode(t, net.Join("a"), o.DataDir, "auto")
+		found := ""
+		startNode(t, net.Join("a"), o.DataDir, "auto", func(o *broker.Options) {
+			o.UseCatalog = func(c store.Catalog) error { found = storetest.Follow(t, c, "").Take(); return nil }
+		})
+		if found != "user=ada@1" {
+			t.Errorf("the program finds %q in the catalog", found)
+		}
 		b := startNode(t, net.Join("b"), t.TempDir(), "auto")
 		s := connect(t, b.Broker, "s")
 		if again := s.expect("in flight"); again.ID != first.ID {

@@ -84,6 +84,13 @@ func (d *Data) importTo(ctx context.Context, to *replicated.Engine, log *slog.Lo
 		return err
 	}
 	had := from.Stats()
+	records, err := to.ImportCatalog(ctx, from.Catalog())
+	if err != nil {
+		return errors.Join(err, from.Close(ctx))
+	}
+	if records > 0 {
+		log.Warn("some stored users, roles or keys were left out, because the cluster has others with these names", "records", records)
+	}
 	skipped, err := to.Import(ctx, from, time.Now()/1e9)
 	left := from.Stats()
 	if left.Dropped > 0 {

@@ -68,15 +68,18 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 	}
 	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
 		n.engine, err = replicated.Open(ctx, net, replicated.Options{Node: node, Dir: o.Data.stateDir(), Logger: o.Logger})
-		return n.engine, err
+		if err != nil {
+			return nil, err
+		}
+		if err := o.Data.handOver(ctx, n.engine, o.Logger); err != nil { // before the program finds the catalog empty
+			return nil, errors.Join(err, n.engine.Close(context.WithoutCancel(ctx)))
+		}
+		return n.engine, nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	if err = o.Data.handOver(ctx, n.engine, o.Logger); err == nil {
-		err = errors.Join(net.Handle("report", n.serveReport), net.Handle("drain", n.serveDrain))
-	}
-	if err != nil {
+	if err := errors.Join(net.Handle("report", n.serveReport), net.Handle("drain", n.serveDrain)); err != nil {
 		n.Broker.Close()
 		return nil, err
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -105,12 +106,46 @@ func (r *rows) seek(kind Kind, key string) (Row, bool) {
 	return r.current(r.it.SeekGE(Row{kind, store.Record{Key: key}}.key()), kind)
 }
 
+// first and next go through the records whose keys begin with a prefix.
+func (r *rows) first(prefix string) (store.Record, bool) {
+	row, ok := r.seek(KindRecord, prefix)
+	return row.Record, ok && strings.HasPrefix(row.Key, prefix)
+}
+
+func (r *rows) next(prefix string) (store.Record, bool) {
+	row, ok := r.current(r.it.Next(), KindRecord)
+	return row.Record, ok && strings.HasPrefix(row.Key, prefix)
+}
+
 // find returns the contents of a row. Their Version is 0 if there is none.
 func (r *rows) find(kind Kind, key string) store.Record {
 	if row, ok := r.seek(kind, key); ok && row.Key == key {
 		return row.Record
 	}
 	return store.Record{Key: key}
+}
+
+// LastVersion returns the version of the last change, or 0.
+func LastVersion(db pebble.Reader) (uint64, error) {
+	r, err := readRows(db)
+	if err != nil {
+		return 0, err
+	}
+	version := r.find(KindVersion, "").Version
+	return version, r.close()
+}
+
+// Describe says what the row with this key holds.
+func Describe(key []byte) string {
+	switch {
+	case len(key) > 2 && Kind(key[1]) == KindRecord:
+		return fmt.Sprintf("record %q of the catalog", key[2:])
+	case len(key) == 10 && Kind(key[1]) == KindAudit:
+		return fmt.Sprintf("audit entry %d", binary.BigEndian.Uint64(key[2:]))
+	case len(key) == 2 && Kind(key[1]) == KindVersion:
+		return "version of the catalog"
+	}
+	return fmt.Sprintf("row %x of the catalog", key)
 }
 
 func (r *rows) close() error {

@@ -28,17 +28,6 @@ type Table struct {
 	readers sync.WaitGroup
 }
 
-type follower struct {
-	prefix string
-	tell   func([]store.Record)
-}
-
-// A follower gets the existing records in portions of about this size.
-const (
-	portionRecords = 1024
-	portionBytes   = 256 << 10
-)
-
 var errClosed = errors.New("the catalog is closed")
 
 // New returns the Table of a database.
@@ -90,6 +79,27 @@ func (t *Table) Show(c store.Change, version uint64) error {
 	return err
 }
 
+// ShowDifference ends Hold after any number of changes, and tells the followers the records that differ. A removed one
+// has the version of the last change.
+func (t *Table) ShowDifference() error {
+	t.telling.Lock()
+	defer t.telling.Unlock()
+	after, err := readRows(t.db)
+	if err != nil {
+		return err
+	}
+	before, err := t.beginRead()
+	if err != nil {
+		return errors.Join(err, after.close())
+	}
+	defer t.readers.Done()
+	err = t.release()
+	for _, f := range t.followers {
+		f.tellDifference(before, after)
+	}
+	return errors.Join(err, before.close(), after.close())
+}
+
 // read calls f with the rows that readers may see.
 func (t *Table) read(f func(*rows)) error {
 	r, err := t.beginRead()
@@ -123,20 +133,11 @@ func (t *Table) Follow(prefix string, f func([]store.Record)) error {
 	t.telling.Lock()
 	defer t.telling.Unlock()
 	err := t.read(func(r *rows) {
-		var portion []store.Record
-		var values []byte
-		for row, ok := r.seek(KindRecord, prefix); ok && strings.HasPrefix(row.Key, prefix); row, ok = r.current(r.it.Next(), KindRecord) {
-			n := len(values)
-			values = append(values, row.Value...)
-			row.Value = slices.Clip(values[n:])
-			if portion = append(portion, row.Record); len(portion) == portionRecords || len(values) >= portionBytes {
-				f(portion)
-				portion, values = portion[:0], values[:0]
-			}
+		p := portion{tell: f}
+		for x, ok := r.first(prefix); ok; x, ok = r.next(prefix) {
+			p.add(x)
 		}
-		if len(portion) > 0 {
-			f(portion)
-		}
+		p.flush()
 	})
 	if err == nil {
 		t.followers = append(t.followers, follower{prefix, f})

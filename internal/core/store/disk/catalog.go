@@ -62,7 +62,7 @@ func (k *catalog) apply(c store.Change) (uint64, error) {
 	}
 	k.Hold()
 	committed := make(result, 1)
-	if err := k.e.writeCatalog(b, c.Revokes, committed); err != nil {
+	if err := k.e.writeCatalog(b, c.Revokes, committed, 0); err != nil {
 		if k.e.failed.Load() {
 			return 0, err
 		}
@@ -84,7 +84,7 @@ type result chan error
 func (r result) Done(_ uint64, err error) { r <- err }
 
 // writeCatalog adds rows of the catalog to the open group, which is synced whatever the durability.
-func (e *Engine) writeCatalog(rows *pebble.Batch, revokes bool, c store.Completer) error {
+func (e *Engine) writeCatalog(rows *pebble.Batch, revokes bool, c store.Completer, tok uint64) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if err := e.writeError(); err != nil {
@@ -99,6 +99,6 @@ func (e *Engine) writeCatalog(rows *pebble.Batch, revokes bool, c store.Complete
 	}
 	g.batch.Set([]byte(keyFormat), []byte{format}, nil)
 	g.flush = true
-	e.requestCommit(c, 0)
+	e.requestCommit(c, tok)
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -41,6 +42,8 @@ type Summary struct {
 	QueuedBytes   int64 `json:"queued_bytes"`
 	Retained      int   `json:"retained"`
 	RetainedBytes int64 `json:"retained_bytes"`
+	Records       int   `json:"catalog_records,omitempty"`
+	AuditEntries  int   `json:"audit_entries,omitempty"`
 	// Torn is the number of bytes at the end of logs that belong to a record torn by a crash. It was never
 	// acknowledged, and is ignored when the store is opened.
 	Torn int64 `json:"torn"`
@@ -242,6 +245,7 @@ func (c *checker) records(ctx context.Context) {
 	check('d', c.inbound)
 	check('o', func(key, _ []byte) error { return c.belongs(key, &c.sum.Outbound) })
 	check('r', c.retained)
+	c.catalog(ctx)
 	err = c.messages(ctx)
 	c.unreadable(ctx, err)
 	c.unknownRecords()
@@ -323,6 +327,24 @@ func (c *checker) retained(key, val []byte) error {
 	return nil
 }
 
+func (c *checker) catalog(ctx context.Context) {
+	last, unknown := catalogdb.LastVersion(c.db) // an error is found again below
+	c.unreadable(ctx, c.each(ctx, catalogdb.Prefix, func(key, val []byte) error {
+		r, err := catalogdb.ParseRow(key, val)
+		switch {
+		case err != nil:
+			return err
+		case r.Version > last && unknown == nil:
+			return fmt.Errorf("it has version %d, but the last change has %d", r.Version, last)
+		case r.Kind == catalogdb.KindRecord:
+			c.sum.Records++
+		case r.Kind == catalogdb.KindAudit:
+			c.sum.AuditEntries++
+		}
+		return nil
+	}, c.bad))
+}
+
 // unknownRecords reports records with unknown keys.
 func (c *checker) unknownRecords() {
 	it, err := c.db.NewIter(nil)
@@ -331,7 +353,7 @@ func (c *checker) unknownRecords() {
 	}
 	for ok := it.First(); ok; {
 		key := it.Key()
-		if len(key) > 0 && strings.IndexByte("admorsu", key[0]) >= 0 { // skip to the next prefix
+		if len(key) > 0 && strings.IndexByte("acdmorsu", key[0]) >= 0 { // skip to the next prefix
 			ok = it.SeekGE([]byte{key[0] + 1})
 			continue
 		}

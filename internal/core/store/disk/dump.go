@@ -11,12 +11,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Parts selects what Dump yields.
 type Parts struct {
-	Sessions, Queues, Retained bool
+	Sessions, Queues, Retained, Catalog bool
 	// ClientID limits Sessions and Queues to one client. "" means all.
 	ClientID string
 }
@@ -152,8 +153,8 @@ func (v *View) messageLine(m *packet.Publish) MessageLine {
 }
 
 // Dump yields the contents of the store: a SessionLine for each session, a QueuedLine for each queued message of each
-// session, a RetainedLine for each retained message, and a FaultLine for each record that cannot be read. Damaged
-// records do not prevent others from being read.
+// session, a RetainedLine for each retained message, a CatalogLine for each row of the catalog, and a FaultLine for
+// each record that cannot be read. Damaged records do not prevent others from being read.
 func (v *View) Dump(ctx context.Context, parts Parts, yield func(line any) error) error {
 	d := &dumper{View: v, ctx: ctx, parts: parts, yield: yield, told: map[string]bool{}}
 	err := d.run()
@@ -200,6 +201,11 @@ func (d *dumper) run() error {
 			return err
 		}
 		q.missing()
+	}
+	if d.parts.Catalog {
+		if err := d.all(catalogdb.Prefix, d.catalog); err != nil {
+			return err
+		}
 	}
 	if !d.parts.Retained {
 		return nil

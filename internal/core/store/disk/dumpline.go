@@ -81,6 +81,8 @@ func parseLine(text []byte) (line any, err error) {
 		line = new(QueuedLine)
 	case "retained":
 		line = new(RetainedLine)
+	case "catalog":
+		line = new(CatalogLine)
 	case "fault":
 		line = new(FaultLine)
 	default:

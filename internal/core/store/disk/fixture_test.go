@@ -22,7 +22,7 @@ func dumped(t testing.TB, dir string) []byte {
 	var out bytes.Buffer
 	w := json.NewEncoder(&out)
 	w.SetEscapeHTML(false)
-	err = v.Dump(context.Background(), Parts{Sessions: true, Queues: true, Retained: true}, w.Encode)
+	err = v.Dump(context.Background(), Parts{Sessions: true, Queues: true, Retained: true, Catalog: true}, w.Encode)
 	if err := errors.Join(err, v.Close()); err != nil {
 		t.Fatal(err)
 	}

@@ -101,14 +101,15 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 // tableBytes is the size at which exportTables starts another table.
 const tableBytes = 64 << 20
 
-// exportTables writes the records of an unused store to tables in the directory to.
+// exportTables writes the records of an unused store to tables in the directory to. It leaves out the format, which
+// may be older than that of the store that gets them.
 func exportTables(ctx context.Context, dir, to string, format sstable.TableFormat) (tables []string, err error) {
 	v, err := OpenView(dir, nil)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { err = errors.Join(err, v.Close()) }()
-	it, err := v.db.NewIter(nil)
+	it, err := v.db.NewIter(&pebble.IterOptions{SkipPoint: func(key []byte) bool { return string(key) == keyFormat }})
 	if err != nil {
 		return nil, err
 	}

@@ -35,7 +35,8 @@ func (e *DamageError) Error() string {
 
 // Hint suggests what to do.
 func (e *DamageError) Hint() string {
-	return "copy the directory, run `myelin store check`, check the disk, and restore a backup or the output of `myelin store dump`"
+	return "copy the directory, run `myelin store check`, check the disk, " +
+		"and restore a backup or the output of `myelin store dump --secrets`"
 }
 
 // Values of DamageError.What.

@@ -20,7 +20,9 @@ const (
 )
 
 // longFields are the fields that can make a line longer than shortFields.
-var longFields = []string{"payload", "payload_base64", "user_properties", "will", "connection", "subscriptions", "outbound"}
+var longFields = []string{
+	"payload", "payload_base64", "user_properties", "will", "connection", "subscriptions", "outbound", "value", "value_base64",
+}
 
 var errLongLine = errors.New("it is too long for a line of a dump")
 

@@ -21,6 +21,7 @@ type Restored struct {
 	Messages      int // each counted once
 	Queued        int // counted once for each session that they are queued for
 	Retained      int
+	Records       int // of the catalog
 	// Missing is the number of queued messages that belong to sessions of the dump, but are not in the dump.
 	Missing int
 	// Faults is the number of lines of type fault: records that could not be read when the dump was made.
@@ -45,7 +46,7 @@ func restoreLines(ctx context.Context, o Options, lines func(yield func(line any
 	if err != nil {
 		return Restored{}, err
 	}
-	r := &restorer{e: e, sessions: map[string]*restored{}}
+	r := &restorer{e: e, sessions: map[string]*restored{}, catalog: restoredCatalog{keys: map[string]bool{}}}
 	r.pending.moved.L = &r.pending.mu
 	err = r.run(ctx, lines)
 	for _, s := range r.sessions {
@@ -58,6 +59,7 @@ func restoreLines(ctx context.Context, o Options, lines func(yield func(line any
 type restorer struct {
 	e        *Engine
 	sessions map[string]*restored
+	catalog  restoredCatalog
 	pending  pending
 	n        Restored
 
@@ -91,7 +93,7 @@ func (r *restorer) run(ctx context.Context, lines func(yield func(line any) erro
 		return r.take(line)
 	})
 	if err == nil {
-		err = r.publish()
+		err = cmp.Or(r.publish(), r.storeCatalog())
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -108,6 +110,8 @@ func (r *restorer) take(line any) error {
 		return r.queued(l)
 	case *RetainedLine:
 		return r.retained(l)
+	case *CatalogLine:
+		return r.catalogRow(l)
 	case *FaultLine:
 		r.n.Faults++
 	}

@@ -16,6 +16,8 @@ import (
 	"github.com/cockroachdb/pebble/v2/sstable/block"
 	"github.com/cockroachdb/pebble/v2/sstable/colblk"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 )
 
 // Pebble stops reading at the first unreadable block of any table, so that one bad block can hide all records.
@@ -272,6 +274,8 @@ func blockEnds(ctx context.Context, r *sstable.Reader) (ends [][]byte, err error
 func (v *View) describeRange(from, to []byte) string {
 	switch {
 	case len(from) == 0 || len(to) == 0 || from[0] != to[0]:
+	case from[0] == catalogdb.Prefix:
+		return fmt.Sprintf("from %s to %s", catalogdb.Describe(from), catalogdb.Describe(to))
 	case from[0] == 'r':
 		return fmt.Sprintf("retained messages from topic %q to %q", from[1:], to[1:])
 	case len(from) < 9 || len(to) < 9:

@@ -62,7 +62,7 @@ func damagedDump(t testing.TB, dir string) (lines int, faults []string, dump []b
 	}
 	var out bytes.Buffer
 	w := json.NewEncoder(&out)
-	err = v.Dump(context.Background(), Parts{Sessions: true, Queues: true, Retained: true}, func(line any) error {
+	err = v.Dump(context.Background(), Parts{Sessions: true, Queues: true, Retained: true, Catalog: true}, func(line any) error {
 		if f, ok := line.(*FaultLine); ok {
 			faults = append(faults, f.File+" "+f.Of+": "+f.What)
 		} else {

@@ -11,6 +11,8 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 )
 
 // View gives access to a store that no process is using. It only reads, except that it creates the lock file if that is
@@ -278,6 +280,8 @@ func (v *View) describe(key []byte) string {
 		return "format version"
 	case string(key) == keySid:
 		return "highest session number"
+	case k == catalogdb.Prefix:
+		return catalogdb.Describe(key)
 	case k == 'r':
 		return fmt.Sprintf("retained message of %q", key[1:])
 	case k == 's' && len(key) == 9:

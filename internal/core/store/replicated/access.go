@@ -80,8 +80,17 @@ func (st *state) noteUnchecked(will *packet.Publish) {
 	}
 }
 
-// check withdraws the wills that their clients may not read.
+// check withdraws the wills that their clients may not read. Before Recover it only remembers them, because the
+// access rules may depend on the catalog.
 func (e *Engine) check(wills []unchecked) {
+	if len(wills) == 0 {
+		return
+	}
+	e.mu.Lock()
+	if !e.recovered {
+		e.unchecked, wills = append(e.unchecked, wills...), nil
+	}
+	e.mu.Unlock()
 	for _, w := range wills {
 		if forbidden := e.forbidden(w.msg, func(*state) []*session { return []*session{w.session} }); forbidden != nil {
 			e.propose(record{kind: kindForbid, name: w.session.clientID, serial: w.serial, forbidden: forbidden}, nil, 0)

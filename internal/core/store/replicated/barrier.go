@@ -22,7 +22,8 @@ const (
 var errBehind = errors.New("the node has not reached that position")
 
 // barrier holds back the results of new subscriptions until the other nodes know them. Each node decides by its own
-// state where a QoS 0 message goes, and a client expects all that are published after its SUBACK.
+// state where a QoS 0 message goes, and a client expects all that are published after its SUBACK. Changes of the
+// catalog wait in the same way.
 type barrier struct {
 	wake chan struct{} // buffered, for one wake-up
 

@@ -12,6 +12,7 @@ import (
 // The first bytes of the database's keys. Each row refers only to rows that are sorted before it.
 const (
 	keyHead         = 'a'
+	keyApplied      = 'b' // the place of the catalog's last change; the rows of catalogdb follow
 	keyGroup        = 'g' // + filter
 	keyMessage      = 'm' // + serial
 	keyRetained     = 'r' // + topic

@@ -81,6 +81,13 @@ func (c *codec) bytes(b []byte) []byte {
 	return view
 }
 
+// value is bytes for a field. What is empty is read as nil.
+func (c *codec) value(b *[]byte) {
+	if view := c.bytes(*b); len(view) > 0 {
+		*b = view
+	}
+}
+
 func (c *codec) text(s *string) {
 	if c.reading {
 		*s = string(c.bytes(nil))

@@ -65,12 +65,17 @@ func eachRow(db pebble.Reader, from []byte, f func(key, value []byte) error) err
 // load reads the state from the database. Rows without a head are left from a copy that was interrupted.
 func (e *Engine) load() error {
 	l := loader{state: newState(e.net.LogID(), e.net.Name(), e.o.Memory)}
-	_, head, err := e.db.Get(key(keyHead, ""))
+	head, closer, err := e.db.Get(key(keyHead, ""))
 	switch {
 	case errors.Is(err, pebble.ErrNotFound):
 		err = e.clearDatabase()
 	case err == nil:
-		err = errors.Join(head.Close(), eachRow(e.db, nil, l.row))
+		if err = errors.Join(l.row(key(keyHead, ""), head), closer.Close()); err == nil {
+			err = eachRow(e.db, key(keyGroup, ""), l.row)
+		}
+	}
+	if err == nil {
+		err = e.catalog.load()
 	}
 	if err != nil {
 		return fmt.Errorf("read the state in %s: %w", e.o.Dir, err)
@@ -115,6 +120,9 @@ func (e *Engine) save(audit bool) {
 			e.running.Go(func() { e.computeDigest(snapshot, position) })
 		}
 	})
+	if audit {
+		e.saving.Wait() // the snapshot must not have later changes of the catalog
+	}
 }
 
 func (e *Engine) computeDigest(snapshot *pebble.Snapshot, position uint64) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -44,6 +45,7 @@ type Engine struct {
 	delivered  delivered
 	barrier    barrier
 	copies     copies
+	catalog    catalog
 
 	// mu guards the contents of state and of the handles, and the fields of this group. Only the goroutine that applies
 	// blocks changes the state, so it may read without the lock.
@@ -51,6 +53,8 @@ type Engine struct {
 	state     atomic.Pointer[state]
 	handovers map[string]*claim // by client identifier
 	digest    Digest
+	recovered bool        // the broker has called Recover, so its access rules are complete
+	unchecked []unchecked // until then
 
 	joined       atomic.Bool // the node has applied its hello, and so everything that happened before its start
 	upgraded     atomic.Bool // the node may write format 2
@@ -90,6 +94,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	if err := e.openDatabase(); err != nil {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
 	}
+	e.catalog = catalog{Table: catalogdb.New(e.db), e: e}
 	err := e.load()
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive),
@@ -133,7 +138,7 @@ func (e *Engine) Close(ctx context.Context) error {
 	closed := make(chan error, 1)
 	go func() { // a database that has failed never answers
 		e.running.Wait()
-		closed <- errors.Join(e.copies.closeIdle(0), e.db.Close())
+		closed <- errors.Join(e.copies.closeIdle(0), e.catalog.Close(), e.db.Close())
 	}()
 	select {
 	case err := <-closed:
@@ -241,7 +246,14 @@ func (e *Engine) await(ctx context.Context, result <-chan error) error {
 }
 
 // Recover implements store.Engine. Sessions stay in the engine until they are claimed.
-func (e *Engine) Recover(func(*store.StoredSession) bool) error { return nil }
+func (e *Engine) Recover(func(*store.StoredSession) bool) error {
+	e.mu.Lock()
+	wills := e.unchecked
+	e.recovered, e.unchecked = true, nil
+	e.mu.Unlock()
+	e.check(wills)
+	return nil
+}
 
 // Retained implements store.Engine.
 func (e *Engine) Retained(filter string) *route.Cursor[*packet.Publish] {

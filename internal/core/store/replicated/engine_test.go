@@ -27,9 +27,10 @@ type testNode struct {
 	cluster *simulated.Cluster
 	link    *simulated.Node
 	disk    *vfs.MemFS
-	skew    time.Duration // of its clock
-	arrived chan string   // payloads with QoS 0
-	old     bool          // it does not say which format it reads, like the release with format 1
+	skew    time.Duration         // of its clock
+	arrived chan string           // payloads with QoS 0
+	old     bool                  // it does not say which format it reads, like the release with format 1
+	wrap    func(Network) Network // may be nil
 }
 
 // withNodes runs a test with three nodes, whose clocks differ by hours. Afterwards their states must be equal.
@@ -72,6 +73,9 @@ func (n *testNode) start() (err error) {
 	var link Network = n.link
 	if n.old {
 		link = oldNode{link}
+	}
+	if n.wrap != nil {
+		link = n.wrap(link)
 	}
 	n.Engine, err = Open(ctx, link, Options{Dir: "/state", FS: n.disk, Logger: slog.New(slog.DiscardHandler), Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() },

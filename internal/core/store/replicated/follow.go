@@ -27,6 +27,7 @@ func (e *Engine) follow() error {
 			e.abandon()
 		}
 		e.saving.Wait()
+		e.catalog.beginCopy()
 		if err := e.copyState(); err != nil {
 			return err
 		}
@@ -59,8 +60,11 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		return fmt.Errorf("block %d of the log: %w", position, err)
 	}
 	st, now := e.state.Load(), e.now()
-	own := e.writer.oldest(h)
+	own, formatBefore := e.writer.oldest(h), st.format
 	accepted, released := e.applyLocking(position, h, records, own)
+	if err := e.updateCatalog(st.effects.changes, own != nil && accepted); err != nil {
+		return fmt.Errorf("update the catalog in %s: %w", e.o.Dir, err)
+	}
 	switch {
 	case e.greeted && (st.node(st.self) == nil || accepted && own == nil && h.node == st.self):
 		return errors.New("this node was removed from the cluster, or another one has started with its name")
@@ -89,13 +93,27 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	for _, c := range released {
 		c.propose(claimPolitely)
 	}
-	if e.unsavedBytes += len(encoded); st.effects.audit || now-e.savedAt >= checkpointPeriod || e.unsavedBytes >= checkpointBytes {
+	e.unsavedBytes += len(encoded)
+	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod || e.unsavedBytes >= checkpointBytes {
 		e.save(st.effects.audit)
 	}
 	clear(st.effects.arrivals)
 	clear(st.effects.direct)
 	clear(st.targets)
 	st.effects = effects{arrivals: st.effects.arrivals[:0], direct: st.effects.direct[:0]}
+	return nil
+}
+
+// updateCatalog applies the changes of a block. current means that the block is this node's own.
+func (e *Engine) updateCatalog(changes []loggedChange, current bool) error {
+	for _, c := range changes {
+		if err := e.catalog.apply(c); err != nil {
+			return err
+		}
+	}
+	if current {
+		return e.catalog.caughtUp()
+	}
 	return nil
 }
 
@@ -111,7 +129,15 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 		waiters = own.waiters
 	}
 	accepted = st.applyBlock(position, h, records, func(i int, r *record, err error) {
-		if len(waiters) == 0 || waiters[0].index != i {
+		awaited := len(waiters) > 0 && waiters[0].index == i
+		if r.kind == kindChange && err == nil {
+			c := loggedChange{Change: r.change, at: place{position, i}}
+			if awaited {
+				c.waiter = &waiters[0]
+			}
+			st.effects.changes = append(st.effects.changes, c)
+		}
+		if !awaited {
 			return
 		}
 		waiters[0].listens = r.kind == kindSubscribe
@@ -137,7 +163,7 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 	}
 	e.nextDeadline.Store(next)
 	e.offset.Store(st.offset)
-	if st.format == format {
+	if st.format >= plainFormat {
 		e.upgraded.Store(true)
 	}
 	e.forwarding.off.Store(st.rules.QueueQoS0)

@@ -63,6 +63,41 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	return int(existing.Load()), context.Cause(ctx)
 }
 
+// ImportCatalog adds the records of a single broker's catalog whose keys the cluster does not have. skipped counts
+// those that it has with another value.
+func (e *Engine) ImportCatalog(ctx context.Context, from store.Catalog) (skipped int, err error) {
+	var failed error
+	err = from.Follow("", func(records []store.Record) {
+		if failed != nil {
+			return
+		}
+		n := 0
+		for failed = store.ErrStale; errors.Is(failed, store.ErrStale); {
+			n, failed = e.importRecords(ctx, records)
+		}
+		skipped += n
+	})
+	return skipped, errors.Join(err, failed)
+}
+
+func (e *Engine) importRecords(ctx context.Context, records []store.Record) (skipped int, err error) {
+	var c store.Change
+	for _, r := range records {
+		switch has, err := e.catalog.Get(r.Key); {
+		case err != nil:
+			return 0, err
+		case has.Version == 0:
+			c.Edits = append(c.Edits, store.Edit{Key: r.Key, Value: r.Value})
+		case !slices.Equal(has.Value, r.Value):
+			skipped++
+		}
+	}
+	if len(c.Edits) > 0 {
+		_, err = e.catalog.Change(ctx, c)
+	}
+	return skipped, err
+}
+
 // importer writes records, and waits for them now and then. It does nothing after an error.
 type importer struct {
 	e     *Engine

@@ -13,7 +13,8 @@ import (
 // record does needs a new version, too. See upgrade.go.
 const (
 	oldestFormat = 1
-	format       = 2
+	plainFormat  = 2 // of a cluster without a catalog
+	format       = 3
 	frameFormat  = 1 // of forwarded messages
 )
 
@@ -94,6 +95,9 @@ const (
 	kindIdentify
 	kindHandOn
 	kindForbid // acts on an absent session
+
+	// Format 2 does not have this.
+	kindChange // of the catalog
 )
 
 // claimMode says what a claim does if the session exists.
@@ -122,6 +126,7 @@ type record struct {
 	filters []string
 	claim   *store.ClaimRequest
 	rules   *store.Rules
+	change  *store.Change // its edits are ordered by key
 
 	connection store.Connection
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
@@ -149,6 +154,8 @@ func (c *codec) record(r *record) {
 		number(c, &r.id)
 		c.publish(&r.msg)
 		c.forbidden(&r.forbidden)
+	case kindChange:
+		c.change(pointee(c, &r.change))
 	case kindIdentify:
 		c.wholeConnection(&r.connection)
 	case kindHandOn, kindForbid:

@@ -93,6 +93,7 @@ type effects struct {
 	drops     []drop
 	expired   int
 	failed    []string // nodes
+	changes   []loggedChange
 	audit     bool
 	forwarded progress // what has to be delivered first
 }
@@ -169,7 +170,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 
 func (st *state) apply(r *record) error {
 	s := st.byEpoch[r.epoch]
-	if s == nil && (r.epoch != 0 || r.kind >= kindDetach && r.kind != kindForbid) {
+	if s == nil && (r.epoch != 0 || r.kind >= kindDetach && r.kind < kindForbid) {
 		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client repeats others
 			st.reportDrop(nil, r.msg, store.SessionEnded)
 		}
@@ -190,6 +191,10 @@ func (st *state) apply(r *record) error {
 		}
 	case kindAudit:
 		st.effects.audit = true
+	case kindChange: // the engine applies it, see catalog
+		if st.format < format {
+			return store.ErrDamaged
+		}
 	case kindForwarded:
 		if r.name == st.self {
 			st.effects.forwarded = r.forwarded

@@ -45,7 +45,7 @@ func newReplica(name string) *replica { return &replica{newState("log", name, 0)
 
 // next returns the header of a node's next block.
 func (r *replica) next(node string, later int64) header {
-	h := header{format: format, node: node, incarnation: 1, number: 1, time: r.now + later}
+	h := header{format: plainFormat, node: node, incarnation: 1, number: 1, time: r.now + later}
 	if n := r.node(node); n != nil {
 		h.number = n.lastBlock + 1
 	}

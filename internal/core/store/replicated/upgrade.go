@@ -14,6 +14,8 @@ import (
 // A cluster works in format 1 until all its nodes can read format 2. The first node that finds this writes its next
 // block in format 2, and from that block on the state follows the new rules. Until then it must do exactly what a node
 // of the older release does; the functions named InFormat1 have what differs.
+//
+// Format 3 only adds the catalog. A cluster gets it with the first block that has a change of the catalog.
 
 // askPeriod is how often a node asks the others for their format, and how long it waits for an answer.
 const askPeriod = time.Second
@@ -37,27 +39,41 @@ func (e *Engine) tryUpgrade() (behind string) {
 	if e.upgraded.Load() || e.Available() != nil {
 		return ""
 	}
-	e.mu.Lock()
-	nodes := slices.Clone(e.state.Load().nodes)
-	e.mu.Unlock()
+	if node := e.nodeWithout(e.life, plainFormat); node != "" {
+		return node
+	}
+	e.upgraded.Store(true)
 	ctx, cancel := context.WithTimeout(e.life, askPeriod)
 	defer cancel()
+	_ = e.call(ctx, record{kind: kindForwarded}) // it changes nothing; after an error a later block does the same
+	return ""
+}
+
+// nodeWithout returns a node that does not say that it can read a format, unless the cluster has that already.
+func (e *Engine) nodeWithout(ctx context.Context, wanted uint8) string {
+	e.mu.Lock()
+	st := e.state.Load()
+	has, nodes := st.format, slices.Clone(st.nodes)
+	e.mu.Unlock()
+	if has >= wanted {
+		return ""
+	}
+	ctx, cancel := context.WithTimeout(ctx, askPeriod)
+	defer cancel()
 	for _, n := range nodes {
-		if answer, err := e.net.Request(ctx, n.name, "format", nil); err != nil || len(answer) != 1 || answer[0] < format {
+		if answer, err := e.net.Request(ctx, n.name, "format", nil); err != nil || len(answer) != 1 || answer[0] < wanted {
 			return n.name
 		}
 	}
-	e.upgraded.Store(true)
-	_ = e.call(ctx, record{kind: kindForwarded}) // it changes nothing; after an error a later block does the same
 	return ""
 }
 
 func serveFormat([]byte) ([]byte, error) { return []byte{format}, nil }
 
-// writtenFormat returns the format of this node's next blocks.
+// writtenFormat returns the format of this node's next blocks, unless they change the catalog.
 func (e *Engine) writtenFormat() uint8 {
 	if e.upgraded.Load() {
-		return format
+		return plainFormat
 	}
 	return oldestFormat
 }

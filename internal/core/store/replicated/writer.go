@@ -63,6 +63,7 @@ type block struct {
 	count   int
 	waiters []waiter
 	urgent  bool
+	format  uint8 // the oldest one that has all its records, if that is newer than the node's
 	encoded []byte
 }
 
@@ -72,7 +73,7 @@ type waiter struct {
 	completer store.Completer
 	token     uint64
 	err       error
-	listens   bool // this node has new subscriptions; see barrier
+	listens   bool // the other nodes must know the result first; see barrier
 }
 
 // restart begins a new incarnation, and returns the blocks of the old one.
@@ -115,6 +116,9 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	w.bytes, b.size = w.bytes+len(b.records.b)-b.size, len(b.records.b)
 	if c != nil {
 		b.waiters = append(b.waiters, waiter{index: b.count, completer: c, token: token})
+	}
+	if r.kind == kindChange {
+		b.format = format
 	}
 	if b.count++; !b.urgent && r.kind != kindAck {
 		b.urgent = true
@@ -174,7 +178,7 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
 		w.blocks = append(w.blocks, &block{urgent: true})
 	}
-	for h.format = w.format(); w.inFlight < min(maxInFlight, len(w.blocks)); {
+	for usual := w.format(); w.inFlight < min(maxInFlight, len(w.blocks)); {
 		b := w.blocks[w.inFlight]
 		if joining := w.numbered == 1 && w.inFlight == 1; joining || !b.urgent && !o.tick && w.inFlight == len(w.blocks)-1 {
 			break
@@ -183,7 +187,7 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 			w.progress, w.patience = o.now, firstResend
 		}
 		w.inFlight, w.numbered = w.inFlight+1, w.numbered+1
-		h.incarnation, h.number = w.incarnation, w.numbered
+		h.format, h.incarnation, h.number = max(usual, b.format), w.incarnation, w.numbered
 		b.encoded = encodeBlock(h, b.records.b)
 		if room := cap(b.records.b); room > cap(w.spare) && room <= 2*fullBlock {
 			w.spare = b.records.b[:0]

@@ -1,0 +1,65 @@
+package catalogdb
+
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+type follower struct {
+	prefix string
+	tell   func([]store.Record)
+}
+
+func (f follower) tellDifference(before, after *rows) {
+	p, last := portion{tell: f.tell}, after.find(KindVersion, "").Version
+	was, hadMore := before.first(f.prefix)
+	is, hasMore := after.first(f.prefix)
+	for (hadMore || hasMore) && before.err == nil && after.err == nil {
+		switch {
+		case !hasMore || hadMore && was.Key < is.Key:
+			p.add(store.Record{Key: was.Key, Version: last})
+			was, hadMore = before.next(f.prefix)
+		case !hadMore || is.Key < was.Key:
+			p.add(is)
+			is, hasMore = after.next(f.prefix)
+		default:
+			if is.Version != was.Version {
+				p.add(is)
+			}
+			was, hadMore = before.next(f.prefix)
+			is, hasMore = after.next(f.prefix)
+		}
+	}
+	p.flush()
+}
+
+// portion collects copies of records for one call of a follower.
+type portion struct {
+	tell    func([]store.Record)
+	records []store.Record
+	values  []byte
+}
+
+// A portion is full when it reaches one of these.
+const (
+	portionRecords = 1024
+	portionBytes   = 256 << 10
+)
+
+func (p *portion) add(r store.Record) {
+	if n := len(p.values); len(r.Value) > 0 {
+		p.values = append(p.values, r.Value...)
+		r.Value = slices.Clip(p.values[n:])
+	}
+	if p.records = append(p.records, r); len(p.records) == portionRecords || len(p.values) >= portionBytes {
+		p.flush()
+	}
+}
+
+func (p *portion) flush() {
+	if len(p.records) > 0 {
+		p.tell(p.records)
+	}
+	p.records, p.values = p.records[:0], p.values[:0]
+}
