@@ -33,6 +33,8 @@ const (
 	UserMissing
 	// UserDeleted ends the user's sessions.
 	UserDeleted
+	// UserDisabled is UserMissing, except that the broker only asks again at RevalidateClients.
+	UserDisabled
 )
 
 // user is the user of a session. It also serves as Client.Proof for a will that was loaded from the store.
@@ -138,7 +140,7 @@ func (b *Broker) findOrphans() (orphans []orphan, missing bool) {
 	b.directory.eachUser(func(o orphan, uncheckedWill bool) {
 		state := b.stateOfUser(o.user)
 		missing = missing || state == UserMissing
-		if o.deleted = state == UserDeleted; o.deleted || state == UserMissing && uncheckedWill {
+		if o.deleted = state == UserDeleted; o.deleted || state != UserExists && uncheckedWill {
 			orphans = append(orphans, o)
 		}
 	})

@@ -27,6 +27,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
@@ -48,15 +49,22 @@ func ctlCommand(p Process) *cobra.Command {
 			"  myelin ctl clear-retained 'old/#' --dry-run",
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return findRunning(c, p) },
 	}
-	var last *cobra.Command
+	parents := map[string]*cobra.Command{
+		"user":   {Use: "user", Short: "Add, change and remove stored users and devices"},
+		"role":   {Use: "role", Short: "List, set and remove stored roles"},
+		"access": {Use: "access", Short: "Export and import stored users and roles"},
+	}
+	for _, p := range parents {
+		c.AddCommand(parent(p))
+	}
 	for _, o := range api.Operations() {
-		switch {
-		case o.Need == api.Open: // for the web page
-		case o.Command() != o.Name: // it follows its parent
-			last.AddCommand(operationCommand(p, o))
+		switch first, _, below := strings.Cut(o.Command(), " "); {
+		case o.Need == api.Open, first == "token": // for the web page; see tokenCommand
+		case below:
+			parents[first].AddCommand(operationCommand(p, o))
 		default:
-			last = operationCommand(p, o)
-			c.AddCommand(last)
+			parents[first] = operationCommand(p, o)
+			c.AddCommand(parents[first])
 		}
 	}
 	return groupByTask(parent(c, tokenCommand(p)))
@@ -139,7 +147,7 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 	var x reach
 	var asJSON, again bool
 	every := 2 * time.Second
-	var args []string
+	var args []api.Param
 	least := 0
 	c := &cobra.Command{Short: strings.TrimSuffix(strings.SplitN(o.Doc, ". ", 2)[0], "."), Long: o.Doc}
 	c.Use = o.Command()[strings.IndexByte(o.Command(), ' ')+1:]
@@ -150,7 +158,7 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 			continue
 		}
 		name := strings.ToUpper(a.Name)
-		args = append(args, a.Name)
+		args = append(args, a)
 		c.Long += "\n\n" + name + ": " + a.Doc
 		if a.Required {
 			c.Use += " " + name
@@ -166,7 +174,11 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 			return err
 		}
 		for i, v := range given {
-			params[args[i]] = v
+			if params[args[i].Name] = v; args[i].File {
+				if params[args[i].Name], err = readText(v); err != nil {
+					return err
+				}
+			}
 		}
 		if user := x.variable("USER"); user != "" && c.Flags().Lookup("who") != nil && params["who"] == nil {
 			params["who"] = user // the control socket does not identify users
@@ -221,7 +233,16 @@ func paramFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	case a.Secret: // other users of the machine see arguments
 		name, doc = name+"-file", "`file` that holds the "+a.Name
 		add("file", "", "", func(s string) (any, error) { return readSecret(s) })
-	case a.Kind == reflect.TypeFor[bool]():
+	case a.File:
+		name, doc = "file", "`file` with "+strings.ToLower(doc[:1])+doc[1:]
+		add("file", "", "", func(s string) (any, error) { return readText(s) })
+	case a.Kind == reflect.TypeFor[[]string]():
+		doc += " (repeat the flag for several)"
+		add("string", "", "", func(s string) (any, error) {
+			before, _ := params[a.Name].([]string)
+			return append(before, s), nil
+		})
+	case a.Kind == reflect.TypeFor[bool](), a.Kind == reflect.TypeFor[*bool]():
 		add("bool", "false", "true or false", func(s string) (any, error) { return strconv.ParseBool(s) }).NoOptDefVal = "true"
 	case a.Kind == reflect.TypeFor[time.Duration]():
 		add("duration", a.Default, "30d, 24h or 10m", func(s string) (any, error) { return clock.ParseDuration(s) })
@@ -240,6 +261,18 @@ func paramFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	default:
 		add("string", a.Default, "", func(s string) (any, error) { return s, nil })
 	}
+}
+
+// readText reads a file for the API, however it is encoded.
+func readText(name string) (string, error) {
+	text, err := readable.File(name, accounts.MaxImport)
+	if err == nil {
+		text, err = readable.Text(text)
+	}
+	if e, ok := errors.AsType[*readable.Encoding](err); ok {
+		return "", withHint(fmt.Errorf("%s: %w", e.At(name), err), e.Hint())
+	}
+	return string(text), err
 }
 
 // pageMost is the maximum page size of the API.

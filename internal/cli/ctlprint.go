@@ -12,6 +12,7 @@ import (
 	"text/tabwriter"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
@@ -94,6 +95,10 @@ const longList = 100
 func (p *printer) one(v reflect.Value) error {
 	if p.json {
 		return closedPipe(writeJSON(p.out, v.Interface()))
+	}
+	if x, ok := v.Interface().(interface{ Text() string }); ok {
+		_, err := io.WriteString(phrase.Escaping(p.out), x.Text())
+		return closedPipe(err)
 	}
 	w := tabwriter.NewWriter(p.out, 0, 8, 2, ' ', 0)
 	var below []reflect.Value

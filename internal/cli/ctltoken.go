@@ -4,77 +4,134 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/control"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
-// tokenCommand edits the token file of a running or stopped broker. It does not use the API: no token may create
-// another one.
+// tokenCommand changes the stored tokens of a running broker that has such, and otherwise the file of tokens.
 func tokenCommand(p Process) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "token",
 		Short: "Manage tokens for the HTTP API",
-		Long: "Edit the file of tokens for the HTTP API. It contains only their hashes. A running broker reads it when it changes.\n\n" +
+		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps them in its store, for all nodes. " +
+			"Otherwise these commands edit a file, which a running broker reads when it changes. Both have only hashes.\n\n" +
 			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
 			"publish; admin may do everything.",
 	}
 	role := "read"
-	add := tokenEdit(p, "add NAME", "Create a token and print it", 1, func(c *cobra.Command, file string, args []string) error {
+	add := tokenEdit(p, "add NAME", "Create a token and print it", 1, func(t tokenPlace, args []string) error {
 		r, err := api.ParseRole(role)
 		if err != nil {
 			return usage("--role: "+err.Error(), "write read, operate or admin")
 		}
-		secret, err := api.AddToken(file, args[0], r)
-		if errors.Is(err, fs.ErrNotExist) {
-			return withHint(err, "start the broker once to create its data directory, or set the file with `http.tokens`")
+		var x api.NewToken
+		if t.store != nil {
+			err = t.call("token-add", map[string]any{"name": args[0], "role": role}, &x)
+		} else if x.Token, err = api.AddToken(t.file, args[0], r); errors.Is(err, fs.ErrNotExist) {
+			err = withHint(err, "start the broker once to create its data directory, or set the file with `http.tokens`")
 		}
-		if err != nil {
-			return err
+		if err == nil {
+			_, err = fmt.Fprintln(t.c.OutOrStdout(), x.Token)
 		}
-		_, err = fmt.Fprintln(c.OutOrStdout(), secret)
 		return err
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
 	add.Flags().StringVar(&role, "role", role, "`role`: read, operate or admin")
 	complete(add, "role", "read", "operate", "admin")
-	return parent(c, add, tokenEdit(p, "remove NAME", "Remove a token", 1, func(_ *cobra.Command, file string, args []string) error {
-		err := api.RemoveToken(file, args[0])
-		if errors.Is(err, api.ErrNoToken) {
-			return withHint(fmt.Errorf("%s has no token %q", file, args[0]), "`myelin ctl token list` lists their names")
-		}
-		return err
-	}), tokenEdit(p, "list", "List tokens by name", 0, func(c *cobra.Command, file string, _ []string) error {
-		all, err := api.ReadTokens(file)
-		if err != nil {
-			return err
-		}
-		w := tabwriter.NewWriter(c.OutOrStdout(), 0, 8, 2, ' ', 0)
-		fmt.Fprintln(w, "NAME\tROLE")
-		for _, t := range all {
-			fmt.Fprintf(w, "%s\t%s\n", t.Name, t.Role)
-		}
-		return w.Flush()
-	}))
+	return parent(c, add, tokenEdit(p, "remove NAME", "Remove a token", 1, removeToken),
+		tokenEdit(p, "list", "List tokens by name", 0, listTokens))
 }
 
-func tokenEdit(p Process, use, short string, args int, do func(c *cobra.Command, file string, args []string) error) *cobra.Command {
-	var d dataDir
-	c := &cobra.Command{Use: use, Short: short, Args: wantArgs(args, args)}
-	c.RunE = func(c *cobra.Command, given []string) error {
-		cfg, err := d.config()
+// tokenPlace is where the tokens of a broker are.
+type tokenPlace struct {
+	c      *cobra.Command
+	file   string            // "": the broker is elsewhere
+	store  *api.Caller       // nil: no broker answers that stores tokens
+	listed []api.ListedToken // by that broker
+}
+
+func (t tokenPlace) call(name string, params map[string]any, answer any) error {
+	o, _ := api.Find(name)
+	return ctlFailed(t.store.Call(t.c.Context(), o, params, answer))
+}
+
+func removeToken(t tokenPlace, args []string) error {
+	if t.file == "" || slices.ContainsFunc(t.listed, func(x api.ListedToken) bool { return x.Name == args[0] && x.Stored }) {
+		return t.call("token-remove", map[string]any{"name": args[0]}, new(api.RemovedName))
+	}
+	err := api.RemoveToken(t.file, args[0])
+	if errors.Is(err, api.ErrNoToken) {
+		return withHint(fmt.Errorf("%s has no token %q", t.file, args[0]), "`myelin ctl token list` lists their names")
+	}
+	return err
+}
+
+func listTokens(t tokenPlace, _ []string) error {
+	if t.store == nil {
+		all, err := api.ReadTokens(t.file)
 		if err != nil {
 			return err
 		}
-		file := daemon.TokenFile(cfg)
-		if file == "" {
-			return withHint(errors.New("the broker stores nothing on disk, so it has no token file"), "set one with `http.tokens`")
+		for _, x := range all {
+			t.listed = append(t.listed, api.ListedToken{Name: x.Name, Role: x.Role.String()})
 		}
-		return do(c, file, given)
 	}
-	d.withData(c, p)
+	w := tabwriter.NewWriter(t.c.OutOrStdout(), 0, 8, 2, ' ', 0)
+	fmt.Fprintln(w, "NAME\tROLE")
+	for _, x := range t.listed {
+		fmt.Fprintf(w, "%s\t%s\n", show.Clean(x.Name), show.Clean(x.Role))
+	}
+	return w.Flush()
+}
+
+func tokenEdit(p Process, use, short string, args int, do func(t tokenPlace, args []string) error) *cobra.Command {
+	var x reach
+	c := &cobra.Command{Use: use, Short: short, Args: wantArgs(args, args)}
+	c.RunE = func(c *cobra.Command, given []string) error {
+		t, err := x.tokens(c)
+		if err != nil {
+			return err
+		}
+		return do(t, given)
+	}
+	x.with(c, p)
 	return c
+}
+
+// tokens finds the tokens of the broker. Only --url on the command line names a broker elsewhere: the environment may
+// be meant for other commands, which need the token that is about to be made.
+func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
+	t.c = c
+	stores := c.Flags().Changed("url")
+	if !stores {
+		cfg, err := x.config()
+		if err != nil {
+			return t, err
+		}
+		if t.file, x.url, stores = daemon.TokenFile(cfg), "", cfg.Identity.Enabled; t.file == "" {
+			return t, withHint(errors.New("the broker stores nothing on disk, so it has no token file"), "set one with `http.tokens`")
+		}
+	}
+	o, _ := api.Find("token-list")
+	caller, err := x.caller(c.Context(), o)
+	if err != nil {
+		return t, err
+	}
+	var page api.Page[api.ListedToken]
+	switch err := caller.Call(c.Context(), o, nil, &page); {
+	case err == nil:
+		t.store, t.listed = caller, page.Items
+	case x.url != "" || stores && !errors.Is(err, control.ErrNotRunning):
+		return t, ctlFailed(err)
+	case stores:
+		fmt.Fprintln(c.ErrOrStderr(), "myelin: note: the broker is not running, so this concerns only the file of tokens")
+	}
+	return t, nil
 }

@@ -30,7 +30,7 @@ var folders = []folder{
 	{"internal/core", "the parts of the broker", "", pebble + " golang.org/x/sys golang.org/x/text"},
 	{"broker", "connections and sessions", "core", ""},
 	{
-		"internal/access", "who may connect, and do what", "broker",
+		"internal/access", "who may connect, and do what", "core broker",
 		"github.com/expr-lang/expr github.com/go-jose/go-jose/v4 go.yaml.in/yaml/v3 golang.org/x/crypto",
 	},
 	{

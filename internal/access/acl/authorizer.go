@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
 // Authorizer is a broker.Authorizer. It decides by a policy, which can be replaced at any time, and by the client's
@@ -15,8 +16,9 @@ type Authorizer struct {
 }
 
 type state struct {
-	policy *Policy // nil: no policy
-	filter bool    // see Set
+	policy *Policy            // nil: no policy
+	filter bool               // see Set
+	stored identity.Directory // see UseStored
 	epoch  uint32
 }
 
@@ -47,16 +49,23 @@ func NewAuthorizer(p *Policy) *Authorizer {
 // Set replaces the policy. With filter, every subscription is granted, but the client gets only messages that it
 // could subscribe to without filter. Call Broker.Reauthorize afterwards.
 func (a *Authorizer) Set(p *Policy, filter bool) {
+	a.change(func(s *state) { s.policy, s.filter = p, filter })
+}
+
+// change begins a new epoch.
+func (a *Authorizer) change(edit func(*state)) {
 	for {
 		old := a.now.Load()
-		if a.now.CompareAndSwap(old, &state{policy: p, filter: filter, epoch: old.epoch + 1}) {
+		next := *old
+		next.epoch++
+		if edit(&next); a.now.CompareAndSwap(old, &next) {
 			return
 		}
 	}
 }
 
-// Ruled reports whether there is a policy.
-func (a *Authorizer) Ruled() bool { return a.now.Load().policy != nil }
+// Ruled reports whether there is a policy, or stored roles.
+func (a *Authorizer) Ruled() bool { s := a.now.Load(); return s.policy != nil || s.stored != nil }
 
 // Epoch implements broker.Authorizer.
 func (a *Authorizer) Epoch() uint32 { return a.now.Load().epoch }
@@ -83,8 +92,12 @@ func (a *Authorizer) ParseGrant(text string) any {
 
 // Roles implements broker.RoleProvider.
 func (a *Authorizer) Roles(username string) []string {
-	if p := a.now.Load().policy; p != nil && username != "" {
-		return p.rolesOf(username).roles
+	s := a.now.Load()
+	if u := s.storedUser(username); u != nil && (s.policy == nil || s.policy.users[username] == nil) {
+		return u.Roles
+	}
+	if s.policy != nil && username != "" {
+		return s.policy.rolesOf(username).roles
 	}
 	return nil
 }
@@ -94,7 +107,7 @@ func (a *Authorizer) Access(q *broker.AccessRequest, _ func()) broker.Decision {
 	c := q.Client
 	grant, _ := c.Grant.(*Policy)
 	now := a.now.Load()
-	d := decide(now.policy, grant, &Query{
+	d := now.decide(grant, &Query{
 		User: c.Username, Client: c.ID, Publish: q.Action == broker.Publish, Topic: q.Topic, QoS: q.QoS, Retain: q.Retain,
 		Address: c.Address, Listener: c.Listener, TLS: Encrypted(c.Listener),
 	})

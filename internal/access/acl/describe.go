@@ -25,9 +25,9 @@ func (a *Authorizer) Policy() *Policy { return a.now.Load().policy }
 func (a *Authorizer) Explain(q *Query, grant any) (Decision, []Step) {
 	now := a.now.Load()
 	own, _ := grant.(*Policy)
-	d := decide(now.policy, own, q)
+	d := now.decide(own, q)
 	var steps []Step
-	for _, p := range []*Policy{now.policy, own} {
+	for _, p := range slices.Concat([]*Policy{now.policy}, now.rolesOf(q.stored), []*Policy{own}) {
 		if p == nil {
 			continue
 		}

@@ -20,11 +20,13 @@ type test struct {
 func (p *Policy) Tests() int { return len(p.tests) }
 
 // Run runs the tests of the file and returns the failures.
-func (p *Policy) Run() fault.Faults {
+func (p *Policy) Run() fault.Faults { return p.run(p.Decide) }
+
+func (p *Policy) run(decide func(*Query) Decision) fault.Faults {
 	var faults fault.Faults
 	for i := range p.tests {
 		t := &p.tests[i]
-		d := p.Decide(&t.q)
+		d := decide(new(t.q))
 		var what string
 		switch {
 		case d.Allow != t.allow:

@@ -14,12 +14,12 @@ import (
 // granted is a rule in a client's credentials: in a token, or in the answer of a service. It applies to that client
 // only, so it has no users, roles or conditions.
 type granted struct {
-	Name   string   `json:"name"`
-	Allow  string   `json:"allow"`
-	Deny   string   `json:"deny"`
+	Name   string   `json:"name,omitempty"`
+	Allow  string   `json:"allow,omitempty"`
+	Deny   string   `json:"deny,omitempty"`
 	Topics []string `json:"topics"`
-	QoS    *int     `json:"qos"`
-	Retain *bool    `json:"retain"`
+	QoS    *int     `json:"qos,omitempty"`
+	Retain *bool    `json:"retain,omitempty"`
 }
 
 // Limits for the rules of one client.
@@ -30,7 +30,10 @@ const (
 )
 
 // ParseGrant parses a JSON list of rules for one client. from says where they come from.
-func ParseGrant(from string, text []byte) (*Policy, error) {
+func ParseGrant(from string, text []byte) (*Policy, error) { return parseGranted(from, text, false) }
+
+// parseGranted parses the rules of a client, or of a stored role.
+func parseGranted(from string, text []byte, ofRole bool) (*Policy, error) {
 	if len(text) > maxGranted {
 		return nil, fmt.Errorf("the rules are longer than %d bytes", maxGranted)
 	}
@@ -48,7 +51,7 @@ func ParseGrant(from string, text []byte) (*Policy, error) {
 	}
 	p, topics := &Policy{Name: from, text: string(text)}, 0
 	for i := range list {
-		x, err := list[i].rule()
+		x, err := list[i].rule(ofRole)
 		if topics += len(list[i].Topics); err == nil && topics > maxGrantedTopics {
 			err = fmt.Errorf("more than %d topics", maxGrantedTopics)
 		}
@@ -62,8 +65,8 @@ func ParseGrant(from string, text []byte) (*Policy, error) {
 	return p, nil
 }
 
-func (g *granted) rule() (*rule, error) {
-	x := &rule{Rule: Rule{Name: g.Name, Allow: g.Allow != "", QoS: highest, Retain: g.Retain == nil || *g.Retain}}
+func (g *granted) rule(ofRole bool) (*rule, error) {
+	x := &rule{ofRole: ofRole, Rule: Rule{Name: g.Name, Allow: g.Allow != "", QoS: highest, Retain: g.Retain == nil || *g.Retain}}
 	switch action := g.Allow + g.Deny; {
 	case (g.Allow == "") == (g.Deny == ""):
 		return nil, errors.New("it needs either allow or deny")
@@ -89,18 +92,18 @@ func (g *granted) rule() (*rule, error) {
 	return x, nil
 }
 
-// decide combines a policy with a client's own rules; both can be nil. A rule that denies in either of them denies.
-// Otherwise one of them must allow. Without any rules, everything is allowed.
-func decide(p, grant *Policy, q *Query) Decision {
-	switch {
-	case grant == nil && p == nil:
+// decide combines the rules of the broker with a client's own rules, which can be nil. A rule that denies in either of
+// them denies. Otherwise one of them must allow. Without any rules, everything is allowed.
+func (s *state) decide(grant *Policy, q *Query) Decision {
+	switch ruled := s.policy != nil || s.stored != nil; {
+	case grant == nil && !ruled:
 		return Decision{Allow: true, QoS: q.QoS, Rule: "no rules"}
 	case grant == nil:
-		return p.Decide(q)
-	case p == nil:
+		return s.firstMatch(q)
+	case !ruled:
 		return grant.Decide(q)
 	}
-	a, b := p.Decide(q), grant.Decide(q)
+	a, b := s.firstMatch(q), grant.Decide(q)
 	a.Once = a.Once || b.Once
 	a.Work += b.Work
 	b.Once, b.Work = a.Once, a.Work

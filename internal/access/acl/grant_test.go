@@ -107,7 +107,7 @@ func FuzzGrant(f *testing.F) {
 			t.Fatal("a policy, or an error")
 		}
 		if p != nil {
-			decide(p, p, &Query{User: "a", Client: "c", Topic: "a/#"})
+			(&state{policy: p}).decide(p, &Query{User: "a", Client: "c", Topic: "a/#"})
 		}
 	})
 }

@@ -6,15 +6,18 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// pattern is the parsed topic filter of a rule. %c and %u stand for the client identifier and the user name.
+// pattern is the parsed topic filter of a rule. %c and %u stand for the client identifier and the user name. In a
+// stored role, %{NAME} stands for an attribute of the user.
 type pattern struct {
-	levels []level
-	client bool     // contains %c
-	user   bool     // contains %u
-	wide   *pattern // with placeholders: everything below the levels before the first one
+	levels     []level
+	client     bool     // contains %c
+	user       bool     // contains %u
+	attributes []string // those that it contains
+	wide       *pattern // with placeholders: everything below the levels before the first one
 	// ambiguous means that a level contains two placeholders. A client could then choose one name so that it extends
 	// into the other.
 	ambiguous bool
@@ -46,16 +49,36 @@ const (
 	none placeholder = iota
 	clientID
 	userName
+	attribute // the text of the part is its name
 )
 
 // who are the values of the placeholders.
-type who struct{ client, user string }
+type who struct {
+	client, user string
+	stored       *identity.User // may be nil
+}
 
-func (w *who) value(p placeholder) string {
-	if p == clientID {
+// value returns the text that a part stands for.
+func (w *who) value(p *part) string {
+	switch p.what {
+	case none:
+		return p.text
+	case clientID:
 		return w.client
+	case userName:
+		return w.user
 	}
-	return w.user
+	return w.stored.Attribute(p.text)
+}
+
+// hasAttributes reports whether all these attributes can be part of a level.
+func (w *who) hasAttributes(names []string) bool {
+	for _, name := range names {
+		if !plain(w.stored.Attribute(name)) {
+			return false
+		}
+	}
+	return true
 }
 
 var errTwoNames = errors.New("one level can contain only one of %c and %u: put a / between them")
@@ -64,12 +87,28 @@ var errShare = errors.New("$share is not allowed in a rule: shared subscriptions
 
 // newPattern parses a topic filter. literally treats %c and %u as ordinary text.
 func newPattern(text string, literally bool) (pattern, error) {
+	if literally {
+		return parsePattern(text, nil)
+	}
+	return parsePattern(text, namePlaceholders)
+}
+
+var (
+	namePlaceholders = regexp.MustCompile("%[cu]")
+	rolePlaceholders = regexp.MustCompile(`%[cu]|%\{[\w.@-]+\}`)
+)
+
+// parsePattern is newPattern for certain placeholders, or none.
+func parsePattern(text string, placeholders *regexp.Regexp) (pattern, error) {
 	if strings.HasPrefix(text, "$share/") {
 		return pattern{}, errShare
 	}
 	plain := text
-	if !literally { // any text works for this check
-		plain = strings.NewReplacer("%c", "c", "%u", "u").Replace(text)
+	if placeholders != nil { // any text works for this check
+		plain = placeholders.ReplaceAllString(text, "x")
+	}
+	if placeholders == rolePlaceholders && strings.Contains(plain, "%{") {
+		return pattern{}, errors.New("an attribute is written as %{NAME}, with letters, digits and ._@-")
 	}
 	if _, err := topic.ParseFilter(plain); err != nil {
 		return pattern{}, err
@@ -82,8 +121,8 @@ func newPattern(text string, literally bool) (pattern, error) {
 		case "#":
 			p.levels = append(p.levels, level{kind: hash})
 		default:
-			w := p.word(l, literally)
-			if p.wide == nil && (p.client || p.user) {
+			w := p.word(l, placeholders)
+			if p.wide == nil && (p.client || p.user || p.attributes != nil) {
 				p.wide = &pattern{levels: append(slices.Clone(p.levels), level{kind: hash})}
 			}
 			p.levels = append(p.levels, w)
@@ -92,12 +131,10 @@ func newPattern(text string, literally bool) (pattern, error) {
 	return p, nil
 }
 
-var placeholders = regexp.MustCompile("%[cu]")
-
 // word parses one level.
-func (p *pattern) word(s string, literally bool) (l level) {
+func (p *pattern) word(s string, placeholders *regexp.Regexp) (l level) {
 	var names [][]int
-	if !literally {
+	if placeholders != nil {
 		names = placeholders.FindAllStringIndex(s, -1)
 	}
 	p.ambiguous = p.ambiguous || len(names) > 1
@@ -106,10 +143,14 @@ func (p *pattern) word(s string, literally bool) (l level) {
 		if at[0] > end {
 			l.parts = append(l.parts, part{text: s[end:at[0]]})
 		}
-		if end = at[1]; s[at[0]:end] == "%c" {
+		switch end = at[1]; s[at[0]:end] {
+		case "%c":
 			l.parts, p.client = append(l.parts, part{what: clientID}), true
-		} else {
+		case "%u":
 			l.parts, p.user = append(l.parts, part{what: userName}), true
+		default:
+			name := s[at[0]+2 : end-1]
+			l.parts, p.attributes = append(l.parts, part{name, attribute}), append(p.attributes, name)
 		}
 	}
 	if end < len(s) || s == "" {
@@ -122,17 +163,18 @@ func (p *pattern) word(s string, literally bool) (l level) {
 // would widen the pattern, an empty one would leave an empty level, and a leading $ would lead to topics that
 // wildcards do not match.
 func (p *pattern) fits(w *who) bool {
-	if p.client && !plain(w.client) || p.user && !plain(w.user) {
+	if p.client && !plain(w.client) || p.user && !plain(w.user) || !w.hasAttributes(p.attributes) {
 		return false
 	}
 	first := p.levels[0]
-	return first.kind != word || first.parts[0].what == none || w.value(first.parts[0].what)[0] != '$'
+	return first.kind != word || first.parts[0].what == none || w.value(&first.parts[0])[0] != '$'
 }
 
 // denied returns the pattern for a denying rule. An unsuitable name must not evade the rule, so the rule then
 // applies to every topic that could be meant.
 func (p *pattern) denied(w *who) *pattern {
-	if p.client && strings.ContainsAny(w.client, "+#/\x00") || p.user && strings.ContainsAny(w.user, "+#/\x00") {
+	if p.client && strings.ContainsAny(w.client, "+#/\x00") || p.user && strings.ContainsAny(w.user, "+#/\x00") ||
+		!w.hasAttributes(p.attributes) {
 		return p.wide
 	}
 	return p
@@ -146,10 +188,7 @@ func plain(name string) bool {
 // is reports whether a level without wildcards equals s.
 func (l *level) is(s string, w *who) bool {
 	for i := range l.parts {
-		text := l.parts[i].text
-		if l.parts[i].what != none {
-			text = w.value(l.parts[i].what)
-		}
+		text := w.value(&l.parts[i])
 		if !strings.HasPrefix(s, text) {
 			return false
 		}

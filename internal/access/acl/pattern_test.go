@@ -125,7 +125,7 @@ func TestPlaceholdersDoNotWiden(t *testing.T) {
 		{"x%u/#", "", "$SYS", "x$SYS/x", true}, {"c/%c", "%u", "a", "c/a", false},
 		{"c/%c", "%u", "a", "c/%u", true}, {"c/100%", "", "", "c/100%", true}, {"c/%%c", "x", "", "c/%x", true},
 	} {
-		p, w := pat(t, x.pattern), &who{x.client, x.user}
+		p, w := pat(t, x.pattern), &who{client: x.client, user: x.user}
 		if got := p.fits(w) && p.covers(x.filter, w); got != x.want {
 			t.Errorf("%q for client %q, user %q: covers %q: %v", x.pattern, x.client, x.user, x.filter, got)
 		}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -23,6 +24,8 @@ type Policy struct {
 	users map[string]*roleSet // by user name; other users have no roles
 	index *index
 	facts sync.Pool // of *facts
+
+	profiles sync.Map // the *roleSet of each *identity.Profile
 }
 
 // roleSet are the roles of a user.
@@ -54,6 +57,7 @@ type rule struct {
 	Rule
 	label    string     // name and line, for the log and `acl explain`
 	plain    bool       // not for clients with + or # in their user name or client identifier
+	ofRole   bool       // it belongs to a stored role, and may use attributes
 	patterns []pattern  // of Topics
 	when     *condition // nil: always
 }
@@ -66,7 +70,11 @@ func (r *rule) setAction(word string) bool {
 
 // addTopic adds a topic filter, which may contain placeholders.
 func (r *rule) addTopic(filter string) error {
-	p, err := newPattern(filter, false)
+	placeholders := namePlaceholders
+	if r.ofRole {
+		placeholders = rolePlaceholders
+	}
+	p, err := parsePattern(filter, placeholders)
 	if err == nil && p.ambiguous {
 		err = errTwoNames
 	}
@@ -95,6 +103,8 @@ type Query struct {
 
 	// Receive asks Explain about messages with the topic, and not about a subscription to it.
 	Receive bool
+
+	stored *identity.User // the user, if it is stored; an Authorizer sets it
 }
 
 // Decision is the answer to a Query.
@@ -129,10 +139,10 @@ const (
 
 // Decide finds the first rule that matches. It denies if there is none. It allocates only to evaluate conditions.
 func (p *Policy) Decide(q *Query) Decision {
-	w := who{q.Client, q.User}
+	w := who{q.Client, q.User, q.stored}
 	d := Decision{Rule: "no rule"}
 	var room [maxLists][]int32
-	lists := p.index.candidates(room[:0], q, p.rolesOf(q.User).rules)
+	lists := p.index.candidates(room[:0], q, p.rolesFor(q).rules)
 	var f *facts // created for the first condition
 	for at := first(lists); at >= 0; at = first(lists) {
 		r := p.rules[at]
@@ -194,7 +204,7 @@ func (p *Policy) explain(r *rule, q *Query, roles []string) mismatch {
 	case q.Publish && !r.Publish, !q.Publish && !r.Subscribe:
 		return mismatchAction
 	}
-	if m := r.topic(q, &who{q.Client, q.User}); m != match || r.when == nil {
+	if m := r.topic(q, &who{q.Client, q.User, q.stored}); m != match || r.when == nil {
 		return m
 	}
 	f := p.factsOf(q)
@@ -249,7 +259,7 @@ type Step struct {
 
 // Explain decides like Decide. For each rule before the one that decided, it says why it did not match.
 func (p *Policy) Explain(q *Query) (Decision, []Step) {
-	roles := p.rolesOf(q.User).roles
+	roles := p.rolesFor(q).roles
 	var steps []Step
 	for _, r := range p.rules {
 		m := p.explain(r, q, roles)
@@ -282,7 +292,7 @@ func (r *rule) why(m mismatch, q *Query) string {
 		}
 		return "is about publishing"
 	case mismatchName:
-		return "%c or %u cannot be replaced by a name that is empty, contains +, # or /, or starts the topic with $"
+		return "a placeholder cannot be replaced by a name that is empty, contains +, # or /, or starts the topic with $"
 	case mismatchTopic:
 		what := "does not match the topic: "
 		if !q.Publish {

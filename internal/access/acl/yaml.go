@@ -76,6 +76,7 @@ type reader struct {
 	faults fault.Faults
 	p      *Policy
 	users  map[string][]string
+	ofRole bool           // it reads the rules of a stored role
 	seen   map[string]int // lines of rules by their names
 }
 
@@ -210,7 +211,7 @@ func (r *reader) rule(n *yaml.Node) {
 	if !r.fill(n, &t) {
 		return
 	}
-	x := &rule{Rule: Rule{
+	x := &rule{ofRole: r.ofRole, Rule: Rule{
 		File: r.name, Line: n.Line, Name: t.Name, Allow: t.Allow != "",
 		Users: t.Users, Roles: t.Roles, Anonymous: t.Anonymous, QoS: packet.QoS(t.QoS), Retain: t.Retain, When: t.When,
 	}}

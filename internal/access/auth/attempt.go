@@ -98,6 +98,11 @@ func (a *attempt) end(by string, x answer) {
 	if c := a.r.Client.Username; x.verdict == yes && a.r.Reauthenticate && user != c {
 		x = answer{verdict: no, code: packet.NotAuthorized, why: "the user differs from that of the connection"}
 	}
+	if x.verdict == yes {
+		if why := a.auth.stored.objects(user, by, a.r.Client); why != "" {
+			x = answer{verdict: no, code: packet.NotAuthorized, why: why}
+		}
+	}
 	log := func(level slog.Level, what string, more ...any) {
 		if ctx := context.Background(); a.auth.log.Enabled(ctx, level) {
 			a.auth.log.Log(ctx, level, what, append([]any{"user", clip(user), "client", clip(a.r.Client.ID),

@@ -5,6 +5,7 @@
 // refused (attempt.go). This file defines a method and contains the simple ones.
 //
 // - passwords.go: the password file, with hash.go and users.go; challenge.go: the same users with SCRAM
+// - stored.go: the users of package identity
 // - jwt.go: tokens, with the keys of jwtkeys.go and keyset.go
 // - service.go: an HTTP service that decides
 //
@@ -28,6 +29,7 @@ import (
 // The names of the methods.
 const (
 	Certificate  = "certificate"   // a user name from the client's certificate
+	Identity     = "identity"      // a stored user with its password
 	PasswordFile = "password_file" // a user name and password of the password file
 	SCRAM        = "scram"         // SCRAM-SHA-256 with a password of that file
 	JWT          = "jwt"           // a token
@@ -36,7 +38,9 @@ const (
 )
 
 // Names returns the names of all methods.
-func Names() []string { return []string{Certificate, PasswordFile, SCRAM, JWT, Service, Anonymous} }
+func Names() []string {
+	return []string{Certificate, Identity, PasswordFile, SCRAM, JWT, Service, Anonymous}
+}
 
 // method is one way to authenticate. check must return at once. It calls done exactly once, from any goroutine.
 type method interface {

@@ -20,11 +20,12 @@ import (
 // Options configure an Authenticator.
 type Options struct {
 	// Authentication methods, tried in this order: `certificate`: the client's certificate contains its user name;
-	// `password_file`: user name and password from that file; `scram`: the same by SCRAM-SHA-256; `jwt`: a token, see
-	// section `jwt`; `http`: a service decides, see section `auth_http`; `anonymous`: clients without credentials. A
-	// method accepts, refuses, or does not know the credentials. A client that no method accepts is refused. A listener
-	// can have its own list `authentication`. If there is no method anywhere, everybody may connect.
-	Methods []string `key:"methods" words:"certificate password_file scram jwt http anonymous"`
+	// `identity`: a stored user, see section `identity`; `password_file`: user name and password from that file;
+	// `scram`: the same by SCRAM-SHA-256; `jwt`: a token, see section `jwt`; `http`: a service decides, see section
+	// `auth_http`; `anonymous`: clients without credentials. A method accepts, refuses, or does not know the
+	// credentials. A client that no method accepts is refused. A listener can have its own list `authentication`. If
+	// there is no method anywhere, everybody may connect.
+	Methods []string `key:"methods" words:"certificate identity password_file scram jwt http anonymous"`
 	// File of users with lines `USER:HASH`, written by `myelin passwd`; Mosquitto's files work, too. It is read again
 	// when it changes and at SIGHUP. An invalid line affects only its user; a file without a valid line changes
 	// nothing. A relative path in the configuration file is relative to that file's folder.
@@ -53,6 +54,8 @@ type Options struct {
 	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
 	// name that another listener checks.
 	Listeners map[string][]string
+	// Stored has the stored users, if there can be any. It stays as it was at Open.
+	Stored Stored
 	// Node is the name of the broker in its cluster, or "" if it runs alone. It stays as it was at Open.
 	Node string
 	// Patience is how long a client may wait for its password to be hashed. After that the server answers that it is
@@ -76,6 +79,7 @@ type Authenticator struct {
 	now         atomic.Pointer[methodSet]
 	departures  departures
 	node        string
+	stored      Stored
 	keepMissing atomic.Int64 // Options.KeepMissing
 
 	mu         sync.Mutex // held while methods or files change; guards the fields below
@@ -125,6 +129,7 @@ func newAuthenticator(o Options) *Authenticator {
 		verified: newCache[bool](),
 		remember: o.Remember,
 		node:     o.Node,
+		stored:   o.Stored,
 		key:      make([]byte, 32),
 		counts:   map[string]*[verdicts]atomic.Uint64{},
 	}
@@ -157,6 +162,12 @@ func (auth *Authenticator) Users() []string {
 		return nil
 	}
 	return slices.Sorted(maps.Keys(p.now.Load().byName))
+}
+
+// Lists reports whether the password file is in use and has a user.
+func (auth *Authenticator) Lists(user string) bool {
+	p := auth.now.Load().users
+	return p != nil && p.now.Load().hasLine(user)
 }
 
 // Wait implements broker.DelayReporter. It returns how long passwords and tokens wait to be checked.

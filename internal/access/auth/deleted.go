@@ -36,8 +36,8 @@ func (h *hash) userID() (id [idBytes]byte) {
 	return id
 }
 
-// identity is a user of the password file.
-type identity struct {
+// fileUser is a user of the password file.
+type fileUser struct {
 	name string
 	id   [idBytes]byte
 }
@@ -45,20 +45,20 @@ type identity struct {
 // deletedPrefix begins the line that stands for a deleted user. Other programs take it for a comment.
 const deletedPrefix = "# deleted "
 
-func (u identity) deletedLine() string {
+func (u fileUser) deletedLine() string {
 	return deletedPrefix + u.name + ":" + hex.EncodeToString(u.id[:]) + "\n"
 }
 
 // parseDeleted parses such a line, without its end.
-func parseDeleted(line string) (u identity, ok bool) {
+func parseDeleted(line string) (u fileUser, ok bool) {
 	if line, ok = strings.CutPrefix(line, deletedPrefix); !ok {
 		return u, false
 	}
 	name, id, _ := strings.Cut(strings.TrimRight(line, " \t\r\n"), ":")
-	return parseIdentity(name, id)
+	return parseFileUser(name, id)
 }
 
-func parseIdentity(name, id string) (u identity, ok bool) {
+func parseFileUser(name, id string) (u fileUser, ok bool) {
 	if u.name = name; len(id) != 2*idBytes {
 		return u, false
 	}
@@ -68,6 +68,9 @@ func parseIdentity(name, id string) (u identity, ok bool) {
 
 // UserID implements broker.UserKeeper. In a cluster it includes the node, because each has its own file.
 func (auth *Authenticator) UserID(c *broker.Client) string {
+	if id := auth.stored.userID(c); id != "" {
+		return id
+	}
 	d := auth.now.Load()
 	var id [idBytes]byte
 	switch by := c.Proof.(type) {
@@ -89,8 +92,11 @@ func (auth *Authenticator) UserID(c *broker.Client) string {
 
 // UserState implements broker.UserKeeper.
 func (auth *Authenticator) UserState(name, id string) broker.UserState {
+	if state, ok := auth.stored.state(name, id); ok {
+		return state
+	}
 	d, n := auth.now.Load(), min(len(id), 2*idBytes)
-	u, ok := parseIdentity(name, id[:n])
+	u, ok := parseFileUser(name, id[:n])
 	if !ok || d.users == nil {
 		return broker.UserExists
 	}
@@ -116,7 +122,7 @@ type departures struct {
 	file     *users // the last one; nil: none was read
 	unusable bool   // it has been missing or broken since
 	missing  map[string]*absence
-	replaced map[identity]time.Time // users whose names others have taken, and when
+	replaced map[fileUser]time.Time // users whose names others have taken, and when
 }
 
 // absence is a name that the file no longer has.
@@ -141,15 +147,15 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.file == nil {
-		d.file, d.missing, d.replaced = &users{}, map[string]*absence{}, map[identity]time.Time{}
+		d.file, d.missing, d.replaced = &users{}, map[string]*absence{}, map[fileUser]time.Time{}
 	}
-	maps.DeleteFunc(d.replaced, func(_ identity, at time.Time) bool { return now.Sub(at) > departureMemory })
+	maps.DeleteFunc(d.replaced, func(_ fileUser, at time.Time) bool { return now.Sub(at) > departureMemory })
 	for name, a := range d.missing {
 		h := next.byName[name]
 		if h != nil && !a.lost && !slices.Contains(a.ids, h.userID()) {
 			for _, id := range a.ids {
 				if id != ([idBytes]byte{}) { // see guess
-					d.replaced[identity{name, id}] = now
+					d.replaced[fileUser{name, id}] = now
 				}
 			}
 		}
@@ -172,7 +178,7 @@ func (d *departures) follow(next *users, keep time.Duration, now time.Time) (gon
 
 // state returns what has become of a user. ours means that this broker's file had the user, even if this process has
 // not seen it there. news means that it was not known to be missing.
-func (d *departures) state(u identity, ours bool, keep time.Duration, now time.Time) (_ broker.UserState, news bool) {
+func (d *departures) state(u fileUser, ours bool, keep time.Duration, now time.Time) (_ broker.UserState, news bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	_, replaced := d.replaced[u]

@@ -117,7 +117,7 @@ func TestPasswdKeepsTheUser(t *testing.T) {
 func TestDeletionsAreBounded(t *testing.T) {
 	text := mosquittoLine("ada")
 	for i := range maxDeletions {
-		text += identity{name: fmt.Sprint("u", i)}.deletedLine()
+		text += fileUser{name: fmt.Sprint("u", i)}.deletedLine()
 	}
 	file := write(t, "users", text)
 	if _, err := Edit(file, []Change{{User: "ada", Delete: true}}); err != nil {
@@ -133,7 +133,7 @@ func TestDeletionsAreBounded(t *testing.T) {
 
 // TestSessionsWithoutAnID checks the sessions of older releases, which only have a user name.
 func TestSessionsWithoutAnID(t *testing.T) {
-	file := write(t, "users", mosquittoLine("ada")+identity{"eve", [idBytes]byte{1}}.deletedLine())
+	file := write(t, "users", mosquittoLine("ada")+fileUser{"eve", [idBytes]byte{1}}.deletedLine())
 	g, log := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: file, KeepMissing: time.Hour})
 	for user, want := range map[string]broker.UserState{"ada": broker.UserExists, "eve": broker.UserDeleted, "bob": broker.UserMissing} {
 		if got := g.UserState(user, g.UserID(&broker.Client{Username: user})); got != want {

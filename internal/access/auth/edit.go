@@ -159,7 +159,7 @@ func (c Change) line(old *hash) (string, error) {
 	case c.Delete && old == nil:
 		return "", nil
 	case c.Delete:
-		return identity{c.User, old.userID()}.deletedLine(), nil
+		return fileUser{c.User, old.userID()}.deletedLine(), nil
 	case len(c.Password) == 0:
 		return "", errors.New("the password is empty")
 	case len(c.Password) > maxPassword:

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -32,22 +33,27 @@ func (p *passwords) check(r *request, done func(answer)) {
 		done(answer{why: "no such user"})
 		return
 	}
-	d := p.auth.verified.key([]byte(r.user), []byte(h.text), r.Password) // a changed hash has another key
-	if p.auth.verified.get(d) && known {
-		done(answer{verdict: yes, proof: byPassword{h}})
+	p.auth.verify(r, []*hash{h}, known, done, func(int) answer { return answer{verdict: yes, proof: byPassword{h}} })
+}
+
+// verify checks a password against the hashes of its user, in the pool unless it was right a short while ago. accept
+// returns the answer if one of them matches. If the user is not known, the hashes are another's and only take the time.
+func (auth *Authenticator) verify(r *request, hashes []*hash, known bool, done func(answer), accept func(i int) answer) {
+	key := func(h *hash) [32]byte { return auth.verified.key([]byte(r.user), []byte(h.text), r.Password) } // new for a changed hash
+	if i := slices.IndexFunc(hashes, func(h *hash) bool { return auth.verified.get(key(h)) }); i >= 0 && known {
+		done(accept(i))
 		return
 	}
 	busy := func(why string) { done(answer{verdict: failed, code: packet.ServerBusy, why: why}) }
-	queued := p.auth.pool.enqueue(r.from, func(late bool) {
+	queued := auth.pool.enqueue(r.from, func(late bool) {
 		if late {
 			busy("the password waited too long to be checked")
 			return
 		}
-		right := h.matches(r.Password)
-		switch {
-		case right && known:
-			p.auth.verified.put(d, true, p.auth.remember)
-			done(answer{verdict: yes, proof: byPassword{h}})
+		switch i := slices.IndexFunc(hashes, func(h *hash) bool { return h.matches(r.Password) }); {
+		case i >= 0 && known:
+			auth.verified.put(key(hashes[i]), true, auth.remember)
+			done(accept(i))
 		case known:
 			done(answer{verdict: no, why: "wrong password"})
 		default:

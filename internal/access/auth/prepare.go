@@ -94,6 +94,8 @@ func (p *Prepared) method(name string, old *methodSet) (m method, err error) {
 		m = statelessMethod{Anonymous, acceptAnonymous}
 	case Certificate:
 		m = statelessMethod{Certificate, acceptCertificate}
+	case Identity:
+		m = storedUsers{p.auth}
 	case PasswordFile:
 		err = p.users(old)
 		m = d.users

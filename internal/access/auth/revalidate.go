@@ -6,15 +6,18 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
 // The types of Client.Proof, which records how a client was authenticated. It is nil if broker.Client has all that is
 // needed. They need no memory per client.
 type (
-	byPassword struct{ *hash }     // the hash that its password matched
-	bySCRAM    struct{ *hash }     // the verifier that its proof matched
-	byToken    struct{ *tokenKey } // the key that signed its token
-	byService  struct{}
+	byPassword  struct{ *hash }     // the hash that its password matched
+	bySCRAM     struct{ *hash }     // the verifier that its proof matched
+	byToken     struct{ *tokenKey } // the key that signed its token
+	byService   struct{}
+	byStored    struct{ *identity.User } // its Password has matched
+	byOldStored struct{ *identity.User } // its OldPassword
 )
 
 // StillValid implements broker.Revalidator. A client stays connected as long as its listener has the method that
@@ -24,7 +27,7 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	d := auth.now.Load()
 	chain := d.methodsOf(c.Listener)
 	has := func(name string) bool {
-		return slices.ContainsFunc(chain, func(m method) bool { return m.name() == name })
+		return slices.ContainsFunc(chain, func(m method) bool { return m.name() == name }) && auth.stored.objects(c.Username, name, c) == ""
 	}
 	if has(noMethod) {
 		return true
@@ -36,6 +39,10 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 		return has(SCRAM) && d.users.isCurrent(c.Username, by.hash)
 	case byToken:
 		return has(JWT) && d.methods[JWT].(*jwt).isCurrent(by.tokenKey)
+	case byStored:
+		return has(Identity) && auth.stored.isCurrent(by.User, by.Password)
+	case byOldStored:
+		return has(Identity) && auth.stored.isCurrent(by.User, by.OldPassword)
 	case byService:
 		return has(Service)
 	}

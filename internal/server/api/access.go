@@ -22,7 +22,8 @@ type Access struct {
 // AccessRules are the access rules in effect.
 type AccessRules struct {
 	Page[AccessRule]
-	File           string        `json:"file,omitempty" doc:"File of the rules. Absent: there is none, and all clients may publish and subscribe to all topics."`
+	File           string        `json:"file,omitempty" doc:"File of the rules. Absent: there is none, and without stored roles all clients may publish and subscribe to all topics."`
+	Stored         bool          `json:"stored,omitempty" doc:"The rules of stored roles follow, and whatever no rule allows is denied."`
 	Subscribe      string        `json:"subscribe" doc:"refuse: subscriptions that no rule allows are refused. filter: they are granted, and the client gets only messages that it may read."`
 	Authentication []AccessCheck `json:"authentication" doc:"How clients prove who they are."`
 }
@@ -48,11 +49,20 @@ type AccessRule struct {
 	When      string   `json:"when,omitempty" doc:"Its condition."`
 }
 
-// AccessUser is a user of the password file or of the access rules.
+// AccessUser is a stored user, or one of the password file or of the access rules.
 type AccessUser struct {
 	Name     string   `json:"name"`
 	Roles    []string `json:"roles,omitempty"`
-	Password bool     `json:"password" doc:"The user is in the password file."`
+	Password bool     `json:"password" doc:"The user has a password."`
+
+	Stored     bool              `json:"stored,omitempty" doc:"The user is in the store, and can be changed here. Only such a user has the fields below."`
+	Disabled   bool              `json:"disabled,omitempty"`
+	Kind       string            `json:"kind,omitempty"`
+	Plain      bool              `json:"plain,omitempty" wide:"1" doc:"It connects without TLS."`
+	ClientID   string            `json:"client_id,omitempty" wide:"1" doc:"The only client identifier that it may use."`
+	Attributes map[string]string `json:"attributes,omitempty"`
+	Methods    []string          `json:"methods,omitempty" wide:"1" doc:"Other methods of authentication that may vouch for it."`
+	Version    uint64            `json:"version,omitempty" wide:"1"`
 }
 
 // AccessQuestion asks whether a client may publish or subscribe to a topic.
@@ -106,16 +116,32 @@ func users(_ context.Context, s *Server, in *usersIn) (page Page[AccessUser], er
 	if err != nil {
 		return page, err
 	}
+	has := func(text string) bool { return strings.Contains(text, in.Match) }
+	// The page has one item too many, which shows that there are more. A million users are not sorted for it.
+	wanted := func(name string, roles []string) bool {
+		full := len(page.Items) > in.Limit
+		return name > from.ID && (!full || name < page.Items[in.Limit].Name) && (has(name) || slices.ContainsFunc(roles, has))
+	}
+	add := func(u AccessUser) {
+		i, found := slices.BinarySearchFunc(page.Items, u, func(a, b AccessUser) int { return strings.Compare(a.Name, b.Name) })
+		if !found {
+			page.Items = slices.Insert(page.Items, i, u)[:min(len(page.Items), in.Limit)+1]
+		}
+	}
+	if s.o.Accounts != nil {
+		for u := range s.o.Accounts.Table().Users {
+			if wanted(u.Name, u.Roles) {
+				add(storedUser(u))
+			}
+		}
+	}
 	for _, u := range s.o.Access.Users() {
-		has := func(text string) bool { return strings.Contains(text, in.Match) }
-		if u.Name <= from.ID || !has(u.Name) && !slices.ContainsFunc(u.Roles, has) {
-			continue
+		if wanted(u.Name, u.Roles) {
+			add(u)
 		}
-		if len(page.Items) == in.Limit {
-			page.Next = listCursor{ID: page.Items[in.Limit-1].Name}.String()
-			break
-		}
-		page.Items = append(page.Items, u)
+	}
+	if len(page.Items) > in.Limit {
+		page.Items, page.Next = page.Items[:in.Limit], listCursor{ID: page.Items[in.Limit-1].Name}.String()
 	}
 	return page, nil
 }

@@ -130,7 +130,7 @@ func (s *Server) serveNode(ctx context.Context, from string, question []byte, an
 	if err := json.Unmarshal(question, &f); err != nil {
 		return err
 	}
-	ctx = context.WithValue(context.WithValue(ctx, viaKey{}, from), callerKey{}, caller{f.Who, f.Role})
+	ctx = context.WithValue(context.WithValue(ctx, viaKey{}, from), callerKey{}, caller{name: f.Who, role: f.Role})
 	r, err := http.NewRequestWithContext(ctx, f.Method, f.URL, bytes.NewReader(f.Body))
 	if err != nil {
 		return err

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 )
 
 // Role is a set of permissions. Each role includes the ones before it.
@@ -51,8 +53,9 @@ func arrivalOf(ln net.Listener) arrival {
 
 // caller is the sender of a request.
 type caller struct {
-	name string
-	role Role
+	name    string
+	role    Role
+	address string // empty at the control socket
 }
 
 type callerKey struct{}
@@ -85,7 +88,11 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 			Hint:   "open the address directly",
 		})
 	default:
-		r.Body = http.MaxBytesReader(w, r.Body, bodyBytes)
+		most := int64(bodyBytes)
+		if r.URL.Path == Prefix+importPath { // it is read only from an administrator
+			most = accounts.MaxImport * 3 / 2 // quotes are escaped
+		}
+		r.Body = http.MaxBytesReader(w, r.Body, most)
 		if h, pattern := s.mux.Handler(r); pattern == "" {
 			other := captured{header: w.Header()} // takes the status and the header Allow, without the plain text
 			h.ServeHTTP(&other, r)
@@ -133,9 +140,9 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 		given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
 		switch known, ok := s.callerWith(given); {
 		case d.socket:
-			who = caller{"control socket", Admin}
+			who = caller{name: "control socket", role: Admin}
 		case bearer && ok:
-			who = known
+			who, who.address = known, r.RemoteAddr
 		case bearer:
 			wrong = "unknown token"
 			s.o.Logger.Warn("http request refused", "address", r.RemoteAddr, "err", wrong)
@@ -163,7 +170,10 @@ func (s *Server) callerWith(token string) (caller, bool) {
 		return s.logins.open(token, time.Now())
 	}
 	t, ok := s.tokens.find(token)
-	return caller{t.Name, t.Role}, ok
+	if !ok {
+		t, ok = s.storedToken(token)
+	}
+	return caller{name: t.Name, role: t.Role}, ok
 }
 
 // public reports whether a path needs no token on any listener.

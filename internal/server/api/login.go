@@ -112,7 +112,7 @@ func (l *logins) open(token string, now time.Time) (caller, bool) {
 		return caller{}, false
 	}
 	role, err := ParseRole(s.Role)
-	return caller{s.Name, role}, err == nil
+	return caller{name: s.Name, role: role}, err == nil
 }
 
 // verify returns the session in a token, if it was signed here.
@@ -223,7 +223,7 @@ func (s *Server) LoginLink() string {
 	if base == nil {
 		return ""
 	}
-	return *base + "/#code=" + s.logins.newCode(caller{"owner", Admin}, time.Now())
+	return *base + "/#code=" + s.logins.newCode(caller{name: "owner", role: Admin}, time.Now())
 }
 
 type logInIn struct {

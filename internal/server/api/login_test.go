@@ -120,7 +120,7 @@ func TestLogOutIsStored(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	l := &logins{file: filepath.Join(t.TempDir(), "login.key")}
 	logIn := func(now time.Time) string {
-		s, _ := l.use(l.newCode(caller{"owner", Admin}, now), now)
+		s, _ := l.use(l.newCode(caller{name: "owner", role: Admin}, now), now)
 		token, err := l.sign(s)
 		if err != nil {
 			t.Fatal(err)
@@ -157,7 +157,7 @@ func TestSessions(t *testing.T) {
 	now := time.Unix(1_800_000_000, 0)
 	file := filepath.Join(t.TempDir(), "login.key")
 	l := &logins{file: file}
-	s, ok := l.use(l.newCode(caller{"owner", Operate}, now), now)
+	s, ok := l.use(l.newCode(caller{name: "owner", role: Operate}, now), now)
 	if !ok {
 		t.Fatal("the code does not work")
 	}
@@ -166,7 +166,7 @@ func TestSessions(t *testing.T) {
 		t.Fatal(err)
 	}
 	restarted := &logins{file: file}
-	if who, ok := restarted.open(text, now); !ok || who != (caller{"owner", Operate}) {
+	if who, ok := restarted.open(text, now); !ok || who != (caller{name: "owner", role: Operate}) {
 		t.Errorf("after a restart: %+v, %t", who, ok)
 	}
 	if _, ok := restarted.open(text, now.Add(sessionTime)); ok {
@@ -175,7 +175,7 @@ func TestSessions(t *testing.T) {
 	if _, ok := new(logins).open(text, now); ok {
 		t.Error("another key accepts it")
 	}
-	if _, ok := l.use(l.newCode(caller{"owner", Admin}, now), now.Add(codeTime)); ok {
+	if _, ok := l.use(l.newCode(caller{name: "owner", role: Admin}, now), now.Add(codeTime)); ok {
 		t.Error("the code does not expire")
 	}
 	for _, wrong := range []string{"", sessionPrefix, sessionPrefix + ".", sessionPrefix + "e30.e30", "x" + text} {
@@ -183,9 +183,9 @@ func TestSessions(t *testing.T) {
 			t.Errorf("%q is accepted", wrong)
 		}
 	}
-	first := l.newCode(caller{"owner", Admin}, now)
+	first := l.newCode(caller{name: "owner", role: Admin}, now)
 	for range maxCodes {
-		l.newCode(caller{"owner", Admin}, now)
+		l.newCode(caller{name: "owner", role: Admin}, now)
 	}
 	if _, ok := l.use(first, now); ok || len(l.codes) != maxCodes {
 		t.Errorf("%d codes are kept", len(l.codes))

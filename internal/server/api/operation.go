@@ -38,6 +38,7 @@ type Param struct {
 	Arg       bool // the command has an argument for it, not a flag
 	Size      bool // a number of bytes
 	Secret    bool // a command reads it from a file
+	File      bool // it is the text of a file
 
 	index []int
 }
@@ -73,7 +74,7 @@ func op[In, Out any](
 			continue
 		}
 		p := Param{Doc: x.Tag.Get("doc"), Kind: x.Type, Default: x.Tag.Get("def"), Size: x.Tag.Get("unit") == "bytes", index: x.Index}
-		p.Secret = x.Type == reflect.TypeFor[secret]()
+		p.Secret, p.File = x.Type == reflect.TypeFor[secret](), x.Type == reflect.TypeFor[fileText]()
 		for _, in := range []string{"path", "query", "json"} {
 			if n := x.Tag.Get(in); n != "" && n != "-" {
 				p.Name, p.In = strings.TrimSuffix(n, ",omitempty"), in
@@ -136,7 +137,9 @@ func monitorsOnly(text []byte) []byte {
 }
 
 // Taps reports whether the operation shows what clients send, while they do, until the caller has seen enough.
-func (o Operation) Taps() bool { return o.Streams() && o.Need == Admin }
+func (o Operation) Taps() bool {
+	return o.Streams() && o.Need == Admin && !strings.HasPrefix(o.Path, "/access/")
+}
 
 // Streams reports whether the answer is a Stream.
 func (o Operation) Streams() bool { return o.Out == reflect.TypeFor[Stream]() }
@@ -153,4 +156,9 @@ func (o Operation) Items() reflect.Type {
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
 // Command returns the words of the operation's command after `myelin ctl`.
-func (o Operation) Command() string { return strings.Replace(o.Name, "cluster-", "cluster ", 1) }
+func (o Operation) Command() string {
+	if group, rest, ok := strings.Cut(o.Name, "-"); ok && slices.Contains([]string{"cluster", "user", "role", "token", "access"}, group) {
+		return group + " " + rest
+	}
+	return o.Name
+}

@@ -7,7 +7,7 @@ import (
 
 // Operations returns the table of everything that the API can do.
 func Operations() []Operation {
-	return slices.Concat(brokerOperations(), monitorOperations())
+	return slices.Concat(brokerOperations(), identityOperations(), monitorOperations())
 }
 
 func brokerOperations() []Operation {
@@ -55,7 +55,8 @@ func brokerOperations() []Operation {
 		op("publish", post, "/publish", Operate, "Publish a message. The answer comes when the message is stored.", publish),
 		op("ends", get, "/ends", Read, "List the last refused and broken connections.", ends),
 		op("rules", get, "/access/rules", Admin, "List the access rules in effect, in the order in which they are checked.", rules),
-		op("users", get, "/access/users", Admin, "List the users that the password file and the access rules name.", users),
+		op("users", get, "/access/users", Admin,
+			"List the stored users, and those that the password file and the access rules name.", users),
 		op("explain", get, "/access/explain", Admin,
 			"Show whether a client may publish or subscribe to a topic, and which rule decides.", explain),
 		op("denied", get, "/access/denied", Admin,

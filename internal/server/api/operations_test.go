@@ -20,6 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	mqtt "github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 )
 
@@ -35,6 +36,7 @@ type world struct {
 	done    map[string]bool // operations that have answered
 	monitor *Monitoring     // nil: there is none
 	server  *Server
+	catalog store.Catalog
 }
 
 func newWorld(t *testing.T, changes ...func(*Options)) *world {
@@ -51,7 +53,7 @@ func newWorld(t *testing.T, changes ...func(*Options)) *world {
 	quiet := slog.New(slog.DiscardHandler)
 	w.b, err = broker.New(broker.Options{
 		NoListeners: true, DataDir: dir, SysInterval: -1, Logger: quiet, Queue: broker.QueueOptions{MaxMessages: 10},
-		MaxTopicLevels: 100,
+		MaxTopicLevels: 100, UseCatalog: func(c store.Catalog) error { w.catalog = c; return nil },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -328,7 +330,7 @@ func TestOperations(t *testing.T) {
 	if _, err := call[Backup](w, "backup", map[string]any{"dir": to}); status(err) != http.StatusConflict {
 		t.Errorf("backup again: %v", err)
 	}
-	w.tried(func(o Operation) bool { return !o.Monitors() && !ofCluster(o) && o.Name != "leaf" })
+	w.tried(func(o Operation) bool { return !o.Monitors() && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) })
 }
 
 // tried: each of some operations has answered.

@@ -36,7 +36,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			out, err = o.run(ctx, s, in.Interface())
 		}
 		p := problemOf(err)
-		if o.Method != http.MethodGet || o.Taps() {
+		if o.Method != http.MethodGet || o.Streams() && o.Need == Admin {
 			s.audit(r, o, in.Elem(), p)
 		}
 		if lines.sent != nil {

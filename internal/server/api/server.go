@@ -16,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 	"github.com/myelin-mqtt/myelin/web"
@@ -44,6 +45,10 @@ type Options struct {
 	Monitor func() *Monitoring
 	// Access knows the users and the access rules. nil: there are none.
 	Access *Access
+	// Accounts has the stored users, roles and tokens. nil: there are none.
+	Accounts *accounts.Service
+	// Reach says how devices reach the broker. It may be nil.
+	Reach func() Reach
 }
 
 // Server is an HTTP server with any number of listeners. Create it with New, add handlers with Handle, then call

@@ -82,9 +82,11 @@ func AddToken(file, name string, role Role) (secret string, err error) {
 	if slices.ContainsFunc(all, func(t Token) bool { return t.Name == name }) {
 		return "", fmt.Errorf("a token %q already exists", name)
 	}
-	secret = "myelin_" + rand.Text() + rand.Text()
+	secret = newSecret()
 	return secret, writeTokens(file, append(all, Token{name, role, sha256.Sum256([]byte(secret))}))
 }
+
+func newSecret() string { return "myelin_" + rand.Text() + rand.Text() }
 
 // RemoveToken removes a token from a file.
 func RemoveToken(file, name string) error {
@@ -140,19 +142,24 @@ type tokens struct {
 
 // find returns the token with this secret.
 func (t *tokens) find(secret string) (Token, bool) {
-	if t.file == "" {
-		return Token{}, false
-	}
-	hash := sha256.Sum256([]byte(secret))
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.follow()
+	hash, all := sha256.Sum256([]byte(secret)), t.list()
 	// The time of this comparison reveals only hashes.
-	i := slices.IndexFunc(t.all, func(x Token) bool { return x.hash == hash })
+	i := slices.IndexFunc(all, func(x Token) bool { return x.hash == hash })
 	if i < 0 {
 		return Token{}, false
 	}
-	return t.all[i], true
+	return all[i], true
+}
+
+// list returns the tokens, which must not be changed.
+func (t *tokens) list() []Token {
+	if t.file == "" {
+		return nil
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.follow()
+	return t.all
 }
 
 // follow reads the file if it has changed. A file with an error changes nothing, and is tried again at the next

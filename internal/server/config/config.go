@@ -42,6 +42,7 @@ type Config struct {
 	Socket         broker.Socket  `section:"socket"`         // likewise
 	Authentication auth.Options   `section:"authentication"` // with the sections jwt and auth_http
 	Authorization  Authorization  `section:"authorization"`
+	Identity       Identity       `section:"identity" reload:"restart"`
 	TLS            TLS            `section:"tls"` // for listeners without a section of their own
 	ACME           ACME           `section:"acme" reload:"restart"`
 	Log            Log            `section:"log"`

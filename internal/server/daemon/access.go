@@ -22,6 +22,7 @@ func (d *daemon) accessRules() api.AccessRules {
 		Page:           api.Page[api.AccessRule]{Items: []api.AccessRule{}},
 		Subscribe:      cmp.Or(c.Authorization.Subscribe, "refuse"),
 		Authentication: []api.AccessCheck{},
+		Stored:         d.accounts != nil,
 	}
 	for _, l := range c.Listeners {
 		all.Authentication = append(all.Authentication, api.AccessCheck{Listener: l.URL, Methods: d.authenticator.Methods(l.URL)})
@@ -36,7 +37,7 @@ func (d *daemon) accessRules() api.AccessRules {
 			Name:      r.Name,
 			Place:     fmt.Sprintf("%s:%d", r.File, r.Line),
 			Effect:    "deny",
-			Action:    "both",
+			Action:    r.Action(),
 			Topics:    r.Topics,
 			Users:     r.Users,
 			Roles:     r.Roles,
@@ -47,11 +48,6 @@ func (d *daemon) accessRules() api.AccessRules {
 		}
 		if r.Allow {
 			x.Effect = "allow"
-		}
-		if !r.Subscribe {
-			x.Action = "publish"
-		} else if !r.Publish {
-			x.Action = "subscribe"
 		}
 		all.Items = append(all.Items, x)
 	}

@@ -17,7 +17,7 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
-	o.Logger = d.log
+	o.Logger, o.Stored = d.log, d.storedUsers()
 	if o.Node, err = nodeName(d.started.Cluster); err != nil {
 		return nil, err
 	}
@@ -35,16 +35,21 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 func authOptions(c config.Config) (auth.Options, error) {
 	o := c.Authentication
 	o.Listeners, o.Patience = map[string][]string{}, c.Broker.ConnectTimeout/2
-	var faults []error
+	if c.Identity.Enabled && !slices.Contains(o.Methods, auth.Identity) {
+		o.Methods = slices.Concat([]string{auth.Identity}, o.Methods)
+	}
+	faults := []error{checkIdentity(c)}
 	certified := false
 	for _, l := range c.Listeners {
-		own, named := l.Authentication, l.TLS != nil && l.TLS.UsernameFrom != ""
+		own, named := l.Authentication, namesUsers(l)
 		certified = certified || named
 		switch {
 		case slices.Contains(own, auth.Certificate) && !named:
 			faults = append(faults,
 				fault.New("listener "+l.URL+": method certificate needs a user name from the certificate",
 					"write username_from in its section tls"))
+		case len(own)+len(c.Authentication.Methods) == 0 && named && c.Identity.Enabled:
+			own = []string{auth.Certificate, auth.Identity}
 		case len(own)+len(o.Methods) == 0 && named: // the name of a client without a certificate would be unchecked
 			own = []string{auth.Certificate, auth.Anonymous}
 		}

@@ -31,7 +31,7 @@ func loadRules(c config.Config) (*acl.Policy, error) {
 // unknownRoles returns a fault for each quota whose role is not in the access rules.
 func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
 	for _, q := range c.Broker.Quotas {
-		if q.Roles != nil && q.Listeners == nil && !p.Knows(q.Roles[0]) {
+		if q.Roles != nil && q.Listeners == nil && !p.Knows(q.Roles[0]) && !c.Identity.Enabled {
 			faults = append(faults, fault.Fault{
 				Where: "quotas.roles." + q.Roles[0],
 				What:  "there is no such role in " + c.Authorization.Policy,
@@ -42,9 +42,11 @@ func unknownRoles(p *acl.Policy, c config.Config) (faults fault.Faults) {
 	return faults
 }
 
-// hasAccessRules reports whether there can be access rules: in a file, in tokens, or from an authentication service.
+// hasAccessRules reports whether there can be access rules: in a file, in stored roles, in tokens, or from an
+// authentication service.
 func hasAccessRules(c config.Config) bool {
-	return c.Authorization.Policy != "" || c.Authentication.JWT.Rules != "" && usesMethod(c, auth.JWT) || usesMethod(c, auth.Service)
+	return c.Authorization.Policy != "" || c.Identity.Enabled ||
+		c.Authentication.JWT.Rules != "" && usesMethod(c, auth.JWT) || usesMethod(c, auth.Service)
 }
 
 // openRules makes the broker's Authorizer.
@@ -99,9 +101,9 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 		if file.Loose() {
 			d.log.Warn("the access rules can be changed by every user of this machine", "file", file.Name)
 		}
-		if before := d.rules.Ruled(); p != nil || before {
+		if before := d.rules.Ruled(); p != nil || before || c.Identity.Enabled {
 			d.rules.Set(p, c.Authorization.Subscribe == "filter")
-			if d.broker != nil {
+			if d.broker != nil && (p != nil || !c.Identity.Enabled) {
 				d.log.Info("access rules reloaded", "file", file.Name)
 			}
 		}

@@ -22,11 +22,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/leaf"
@@ -99,6 +102,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the certificates", d.openCerts},
 		{"the authentication", d.openAuthentication},
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
+		{"the stored users", d.followAccounts},
 		{"the line to the cluster", func() (func(), error) { return d.openLeaf(ctx) }},
 		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(p.Env), nil }},
 		{"the profiling server", d.servePprof},
@@ -137,6 +141,7 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	o := d.options(c)
+	o.UseCatalog = d.useCatalog
 	o.ReservedFiles = reservedFiles(c, broker.DescriptorLimit())
 	if err := takeSockets(o.Listeners, c, d.env); err != nil {
 		return nil, err
@@ -200,6 +205,9 @@ type daemon struct {
 	node          *cluster.Node // nil: the broker runs alone
 	leaf          *leaf.Link    // nil: the broker is not a leaf
 	authenticator *auth.Authenticator
+	catalog       store.Catalog   // nil: the store has none
+	identities    *identity.Table // nil unless section identity is enabled, like accounts
+	accounts      *accounts.Service
 	log           *slog.Logger
 	logFile       *logFile // nil: it goes to standard error
 	lostLines     func() uint64

@@ -108,6 +108,9 @@ func (d *daemon) checkChange(next config.Config) error {
 		return faults
 	}
 	const restart = "restart the broker to apply this configuration"
+	if next.Identity != d.started.Identity { // it decides who may connect, so it cannot wait while the rest changes
+		return fault.New("section identity has changed", restart)
+	}
 	for _, l := range next.Listeners {
 		has := func(x config.Listener) bool { return x.URL == l.URL && x.Systemd == l.Systemd }
 		known := slices.ContainsFunc(now.Listeners, func(x config.Listener) bool { return x.URL == l.URL })

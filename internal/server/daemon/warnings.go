@@ -29,7 +29,8 @@ func emptyFile(c config.Config) fault.Faults {
 func openListeners(c config.Config) (all fault.Faults) {
 	for i, at := range c.Source.Listeners {
 		l := c.Listeners[i]
-		if !l.Local() && len(l.Settings(c).Authentication.Methods) == 0 && (l.TLS == nil || l.TLS.ClientCerts != "required") {
+		if !l.Local() && !c.Identity.Enabled && len(l.Settings(c).Authentication.Methods) == 0 &&
+			(l.TLS == nil || l.TLS.ClientCerts != "required") {
 			all = append(all, at.With("listener "+l.URL+" accepts clients from other machines without authentication",
 				"write `methods` in section authentication: password_file (see `myelin passwd`), or anonymous if this is meant"))
 		}
@@ -42,8 +43,8 @@ func doubtfulRules(c config.Config, p *acl.Policy) fault.Faults {
 	if p == nil {
 		return nil
 	}
-	fromCertificate := func(l config.Listener) bool { return l.TLS != nil && l.TLS.UsernameFrom != "" }
-	if c.Authentication.PasswordFile == "" || usesMethod(c, auth.JWT, auth.Service) || slices.ContainsFunc(c.Listeners, fromCertificate) {
+	if c.Authentication.PasswordFile == "" || c.Identity.Enabled || usesMethod(c, auth.JWT, auth.Service) ||
+		slices.ContainsFunc(c.Listeners, namesUsers) {
 		return p.Doubts(nil) // no file lists all users
 	}
 	return p.Doubts(auth.InFile(c.Authentication.PasswordFile))

@@ -48,6 +48,8 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Trends:     d.trends,
 		MaxConns:   webConns(broker.DescriptorLimit()),
 		Access:     d.access(),
+		Accounts:   d.accounts,
+		Reach:      d.reach,
 	})
 	d.loginLink = s.LoginLink
 	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{

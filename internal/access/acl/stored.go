@@ -1,0 +1,171 @@
+package acl
+
+import (
+	"encoding/json"
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+)
+
+// The rules of the file come first, then those of a stored user's roles in their order. So the file can hold denials
+// that no stored role lifts. A stored user can also have roles of the file.
+
+// UseStored adds stored users and roles to the rules. From then on, whatever no rule allows is denied. Call it again
+// whenever the rights of a user have changed, and then Broker.Reauthorize.
+func (a *Authorizer) UseStored(d identity.Directory) { a.change(func(s *state) { s.stored = d }) }
+
+// With returns an Authorizer that decides as a would with other stored users and roles.
+func (a *Authorizer) With(d identity.Directory) *Authorizer {
+	other := new(Authorizer)
+	other.now.Store(a.now.Load())
+	other.UseStored(d)
+	return other
+}
+
+// RunTests runs the tests of the file, with the stored roles, and returns the failures.
+func (a *Authorizer) RunTests() fault.Faults {
+	s := a.now.Load()
+	if s.policy == nil {
+		return nil
+	}
+	return s.policy.run(s.firstMatch)
+}
+
+func (s *state) storedUser(name string) *identity.User {
+	if s.stored == nil || name == "" {
+		return nil
+	}
+	return s.stored.User(name)
+}
+
+// firstMatch decides by the file and by the stored roles of the user.
+func (s *state) firstMatch(q *Query) Decision {
+	q.stored = s.storedUser(q.User)
+	d := Decision{Rule: "no rule"}
+	if s.policy != nil {
+		d = s.policy.Decide(q)
+	}
+	for i := 0; q.stored != nil && i < len(q.stored.Roles) && !d.Matched; i++ {
+		if r := s.stored.Role(q.stored.Roles[i]); r != nil {
+			before := d
+			d = compiled(r).Decide(q)
+			d.Once, d.Work = before.Once, d.Work+before.Work
+		}
+	}
+	return d
+}
+
+// rolesOf returns the rules of the stored roles of a user, which may be nil.
+func (s *state) rolesOf(u *identity.User) (all []*Policy) {
+	for i := 0; u != nil && i < len(u.Roles); i++ {
+		if r := s.stored.Role(u.Roles[i]); r != nil {
+			all = append(all, compiled(r))
+		}
+	}
+	return all
+}
+
+// compiled returns the rules of a role. A role that cannot be read denies everything, because it may have denials.
+func compiled(r *identity.Role) *Policy {
+	if p, ok := r.Compiled.Load().(*Policy); ok {
+		return p
+	}
+	p, err := parseGranted("role "+r.Name, []byte(r.Rules), true)
+	if err != nil {
+		p, _ = ParseGrant("unreadable role "+r.Name, []byte(`[{"deny": "both", "topics": ["#", "$SYS/#"]}]`))
+	}
+	r.Compiled.Store(p)
+	return p
+}
+
+// RulesOf describes the rules of a stored role.
+func RulesOf(r *identity.Role) []Rule { return compiled(r).Rules() }
+
+// rolesFor returns the roles of the file that the user of a query has. The file decides about the users that it names.
+func (p *Policy) rolesFor(q *Query) roleSet {
+	if q.stored == nil || len(p.known) == 0 || p.users[q.User] != nil {
+		return p.rolesOf(q.User)
+	}
+	if s, ok := p.profiles.Load(q.stored.Profile); ok {
+		return *s.(*roleSet)
+	}
+	s := &roleSet{q.stored.Roles, p.index.forRoles(p.rules, q.stored.Roles)}
+	p.profiles.Store(q.stored.Profile, s)
+	return *s
+}
+
+// Names reports whether the file gives roles to a user.
+func (p *Policy) Names(user string) bool { return p.users[user] != nil }
+
+// ParseRole reads the rules of a role: a list in YAML or JSON, written like `rules` in a file. name is for the errors.
+func ParseRole(name string, text []byte) ([]Rule, error) {
+	root, faults := yamlfile.Parse(name, text, 1)
+	if root != nil && root.Kind == yaml.MappingNode && len(root.Content) == 2 && root.Content[0].Value == "rules" {
+		root = root.Content[1]
+	}
+	if faults == nil && (root == nil || root.Kind != yaml.SequenceNode) {
+		faults = fault.Faults{{Where: name, What: "expected a list of rules", Hint: "such as `- {allow: publish, topics: [sensors/%u/#]}`"}}
+	}
+	if faults != nil {
+		return nil, faults
+	}
+	r := &reader{name: name, p: new(Policy), seen: map[string]int{}, ofRole: true}
+	for _, n := range root.Content {
+		if key := firstKey(n, "users", "roles", "anonymous", "when"); key != "" {
+			r.fault(yamlfile.At(n, key), key+" is not possible in a role", "write such a rule into the file of access rules")
+		} else {
+			r.rule(n)
+		}
+	}
+	if len(r.faults) > 0 {
+		r.faults.Sort()
+		return nil, r.faults
+	}
+	return r.p.Rules(), nil
+}
+
+// firstKey returns the first of these keys that a mapping has, or "".
+func firstKey(n *yaml.Node, keys ...string) string {
+	if i := slices.IndexFunc(keys, func(key string) bool { return yamlfile.Has(n, key) }); i >= 0 {
+		return keys[i]
+	}
+	return ""
+}
+
+// FormatRole returns rules as identity.Role has them. It fails if they exceed the limits of a role.
+func FormatRole(rules []Rule) (string, error) {
+	list := make([]granted, len(rules))
+	for i, r := range rules {
+		g := granted{Name: r.Name, Deny: r.Action(), Topics: r.Topics}
+		if r.Allow {
+			g.Allow, g.Deny = g.Deny, ""
+		}
+		if r.QoS != highest {
+			g.QoS = new(int(r.QoS))
+		}
+		if !r.Retain {
+			g.Retain = new(false)
+		}
+		list[i] = g
+	}
+	text, err := json.Marshal(list)
+	if err == nil {
+		_, err = parseGranted("", text, true)
+	}
+	return string(text), err
+}
+
+// Action returns what a rule is about: publish, subscribe or both.
+func (r *Rule) Action() string {
+	switch {
+	case !r.Subscribe:
+		return "publish"
+	case !r.Publish:
+		return "subscribe"
+	}
+	return "both"
+}

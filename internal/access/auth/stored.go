@@ -1,0 +1,189 @@
+package auth
+
+import (
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+)
+
+// Stored is what an Authenticator knows about stored users. In the zero value there are none.
+type Stored struct {
+	Table *identity.Table
+	// OnlyMarkedPlain refuses users that are not marked Plain on network listeners without encryption.
+	OnlyMarkedPlain bool
+	// Replaced is called when a user that still has an old password has used its new one. It must return at once.
+	Replaced func(*identity.User)
+}
+
+func (s *Stored) user(name string) *identity.User {
+	if s.Table == nil || name == "" {
+		return nil
+	}
+	return s.Table.User(name)
+}
+
+// storedUsers is the method Identity.
+type storedUsers struct{ auth *Authenticator }
+
+func (storedUsers) name() string                  { return Identity }
+func (storedUsers) supports(enhanced string) bool { return enhanced == "" }
+
+// check chooses between the fast and the slow hash by the password alone, so that its time reveals no user.
+func (m storedUsers) check(r *request, done func(answer)) {
+	s := &m.auth.stored
+	if s.Table == nil || r.user == "" || len(r.Password) == 0 || len(r.Password) > maxPassword {
+		done(answer{})
+		return
+	}
+	u, texts, why := s.user(r.user), [2]string{}, "no such user"
+	if u != nil {
+		texts, why = [2]string{u.Password, u.OldPassword}, "wrong password"
+	}
+	pass := func(x answer) { // a later method may know the password as a token
+		if x.verdict == undecided {
+			x.why = why
+		}
+		done(x)
+	}
+	if identity.IsGenerated(r.Password) {
+		if isNew, isOld := identity.MatchesFast(texts[0], r.Password), identity.MatchesFast(texts[1], r.Password); isNew || isOld {
+			done(s.accept(u, isNew))
+		} else {
+			pass(answer{})
+		}
+		return
+	}
+	hashes := slowHashes(texts[:]...)
+	known := len(hashes) > 0
+	if !known {
+		hashes = slowHashes(s.Table.ChosenPassword())
+	}
+	if len(hashes) == 0 {
+		pass(answer{})
+		return
+	}
+	m.auth.verify(r, hashes, known, pass, func(i int) answer { return s.accept(u, hashes[i].text == u.Password) })
+}
+
+// slowHashes parses the hashes of passwords that were not generated.
+func slowHashes(texts ...string) (all []*hash) {
+	for _, text := range texts {
+		if h, err := parseHash(text); err == nil {
+			all = append(all, h)
+		}
+	}
+	return all
+}
+
+func (s *Stored) accept(u *identity.User, isNew bool) answer {
+	if !isNew {
+		return answer{verdict: yes, proof: byOldStored{u}}
+	}
+	if u.OldPassword != "" {
+		s.Replaced(u)
+	}
+	return answer{verdict: yes, proof: byStored{u}}
+}
+
+// objects returns why a stored user may not connect although a method has accepted it, or "". Another method needs the
+// user's consent. Otherwise whoever issues tokens or certificates could become any device.
+func (s *Stored) objects(name, method string, c *broker.Client) string {
+	switch u := s.user(name); {
+	case u == nil:
+		return ""
+	case u.Disabled:
+		return "the user is disabled"
+	case method != Identity && !slices.Contains(u.Methods, method):
+		return "a stored user has this name, and does not list the method " + method
+	case u.ClientID != "" && u.ClientID != c.ID:
+		return "the user may only use the client identifier " + quote(u.ClientID)
+	case s.OnlyMarkedPlain && !u.Plain && (strings.HasPrefix(c.Listener, "tcp:") || strings.HasPrefix(c.Listener, "ws:")):
+		return "the user must connect with TLS, or be marked plain"
+	}
+	return ""
+}
+
+// isCurrent reports whether a user still has a password that it had.
+func (s *Stored) isCurrent(was *identity.User, hash string) bool {
+	u := s.user(was.Name)
+	return u != nil && u.ID == was.ID && (u.Password == hash || u.OldPassword == hash)
+}
+
+// storedID begins the broker.UserKeeper identifier of a stored user. Those of the password file begin with hex digits.
+const storedID = "s"
+
+// userID returns the identifier of a client's user, or "" if that is not stored.
+func (s *Stored) userID(c *broker.Client) string {
+	var u *identity.User
+	switch by := c.Proof.(type) {
+	case byStored:
+		u = by.User
+	case byOldStored:
+		u = by.User
+	default:
+		if u = s.user(c.Username); u == nil || len(u.Methods) == 0 {
+			return ""
+		}
+	}
+	return storedID + strconv.FormatUint(u.ID, 10)
+}
+
+// state returns what has become of a user. ok is false if the stored users say nothing about it.
+func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
+	u := s.user(name)
+	digits, stored := strings.CutPrefix(id, storedID)
+	number, _ := strconv.ParseUint(digits, 10, 64)
+	switch {
+	case !stored && !wasImported(u, id):
+		return 0, false
+	case stored && s.Table != nil && s.Table.Removed(name, number):
+		return broker.UserDeleted, true
+	case u != nil && u.Disabled:
+		return broker.UserDisabled, true
+	}
+	return broker.UserExists, true
+}
+
+// wasImported reports whether a stored user has the hash of a user of the password file, whose sessions it keeps.
+func wasImported(u *identity.User, id string) bool {
+	return u != nil && slices.ContainsFunc(slowHashes(u.Password, u.OldPassword), func(h *hash) bool {
+		own := h.userID()
+		return strings.HasPrefix(id, hex.EncodeToString(own[:]))
+	})
+}
+
+// HashChosen returns the hash of a password that a person has chosen for a stored user.
+func HashChosen(password []byte) (string, error) {
+	switch {
+	case len(password) > maxPassword:
+		return "", fmt.Errorf("the password is longer than %d bytes", maxPassword)
+	case identity.IsGenerated(password):
+		return "", errors.New("the password looks like a generated one; choose another, or have one generated")
+	}
+	return hashFor(Argon2id, password, nil)
+}
+
+// Matches reports whether a password has the hash of a stored user. It may take long.
+func Matches(hash string, password []byte) bool {
+	h, err := parseHash(hash)
+	return err == nil && h.matches(password) || identity.MatchesFast(hash, password)
+}
+
+// CheckHash returns an error unless a stored user can have a hash.
+func CheckHash(text string) error {
+	if identity.IsFastHash(text) {
+		return nil
+	}
+	if strings.ContainsFunc(text, unicode.IsSpace) {
+		return errors.New("the hash contains a space")
+	}
+	_, err := parseHash(text)
+	return err
+}

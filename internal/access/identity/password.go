@@ -1,0 +1,56 @@
+package identity
+
+import (
+	"bytes"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/subtle"
+	"encoding/base64"
+	"strings"
+)
+
+// A generated password has 128 random bits. Nobody can guess it, so a slow hash would add nothing.
+const (
+	generatedPrefix = "myl"
+	generatedLength = len(generatedPrefix) + 26 // Tasmota takes 32 characters
+
+	fastPrefix = "$sha256$" // the salt, a $ and the sum of salt and password follow
+	saltLength = 12
+	fastLength = len(fastPrefix) + saltLength + 1 + 43
+)
+
+// NewPassword generates a password, and returns it with its hash.
+func NewPassword() (password, hash string) {
+	password = (generatedPrefix + rand.Text())[:generatedLength]
+	return password, string(appendFastHash(nil, rand.Text()[:saltLength], []byte(password)))
+}
+
+func appendFastHash(b []byte, salt string, password []byte) []byte {
+	sum := sha256.Sum256(append(append(make([]byte, 0, 64), salt...), password...))
+	b = append(append(append(b, fastPrefix...), salt...), '$')
+	return base64.RawStdEncoding.AppendEncode(b, sum[:])
+}
+
+// IsGenerated reports whether a password has the form of those from NewPassword.
+func IsGenerated(password []byte) bool {
+	rest, ok := bytes.CutPrefix(password, []byte(generatedPrefix))
+	return ok && len(password) == generatedLength && len(bytes.Trim(rest, "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567")) == 0
+}
+
+// IsFastHash reports whether a hash has the form of those from NewPassword.
+func IsFastHash(hash string) bool {
+	return len(hash) == fastLength && strings.HasPrefix(hash, fastPrefix) &&
+		!strings.ContainsFunc(hash, func(r rune) bool { return r <= ' ' })
+}
+
+// MatchesFast reports whether a generated password has this hash. It takes the same time for any hash, also for none.
+func MatchesFast(hash string, password []byte) bool {
+	if len(hash) != fastLength {
+		hash = noHash
+	}
+	is := appendFastHash(make([]byte, 0, fastLength), hash[len(fastPrefix):][:saltLength], password)
+	return subtle.ConstantTimeCompare(is, []byte(hash)) == 1
+}
+
+// noHash has the length of a fast hash, and matches no password.
+const noHash = "----------------------------------------------------------------"

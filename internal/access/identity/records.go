@@ -1,0 +1,166 @@
+package identity
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Prefix begins the keys of all records. The kind of a record, a slash and its name follow.
+const Prefix = "identity/"
+
+const (
+	userKind  = "user"
+	roleKind  = "role"
+	tokenKind = "token"
+)
+
+// User is a person, a program or a device.
+type User struct {
+	Name string
+	// ID tells the user from earlier and later ones of the same name. It is the version of the change that has added
+	// it, and 0 until then.
+	ID      uint64
+	Version uint64
+	// Password is a hash, or empty. OldPassword is the one that it replaces, until the new one is first used.
+	Password, OldPassword string
+	ClientID              string      // the only one that it may use; "": any
+	Attributes            []Attribute // sorted by name
+	*Profile
+}
+
+// Profile is what many users have in common. Equal ones in a Table have the same address.
+type Profile struct {
+	Kind     string
+	Roles    []string // in the order in which their rules are checked
+	Methods  []string // other methods of authentication that may vouch for the user
+	Disabled bool
+	Plain    bool // it may connect without encryption
+}
+
+// Attribute is a value for the placeholder %{Name} in the rules of a role.
+type Attribute struct{ Name, Value string }
+
+// Attribute returns the value of an attribute, or "". u may be nil.
+func (u *User) Attribute(name string) string {
+	for i := 0; u != nil && i < len(u.Attributes); i++ {
+		if u.Attributes[i].Name == name {
+			return u.Attributes[i].Value
+		}
+	}
+	return ""
+}
+
+// Clone returns a copy that may be changed.
+func (u *User) Clone() *User {
+	c, p := *u, *u.Profile
+	p.Roles, p.Methods = slices.Clone(p.Roles), slices.Clone(p.Methods)
+	c.Profile, c.Attributes = &p, slices.Clone(u.Attributes)
+	return &c
+}
+
+// UserKey returns the key of a user's record.
+func UserKey(name string) string { return Prefix + userKind + "/" + name }
+
+// Value returns the record of a user that has passed Check. Its lines are: the format 1; the ID; the two hashes; the
+// client identifier; the profile; and NAME=VALUE for each attribute. The profile has four fields with spaces between
+// them: the letters d for disabled and p for plain; the kind; the roles and the methods, each with commas between them.
+func (u *User) Value() []byte {
+	flags := ""
+	if u.Disabled {
+		flags += "d"
+	}
+	if u.Plain {
+		flags += "p"
+	}
+	b := fmt.Appendf(nil, "1\n%d\n%s\n%s\n%s\n%s %s %s %s", u.ID, u.Password, u.OldPassword, u.ClientID,
+		flags, u.Kind, strings.Join(u.Roles, ","), strings.Join(u.Methods, ","))
+	for _, a := range u.Attributes {
+		b = fmt.Appendf(b, "\n%s=%s", a.Name, a.Value)
+	}
+	return b
+}
+
+var errFormat = errors.New("it is damaged, or a later version has written it")
+
+func (t *Table) parseUser(name string, r store.Record) (*User, error) {
+	var f [6]string
+	rest := string(r.Value)
+	for i := range f {
+		f[i], rest, _ = strings.Cut(rest, "\n")
+	}
+	id, err := strconv.ParseUint(f[1], 10, 64)
+	u := &User{
+		Name: name, ID: cmp.Or(id, r.Version), Version: r.Version, Password: f[2], OldPassword: f[3], ClientID: f[4],
+		Profile: t.profile(f[5]),
+	}
+	if f[0] != "1" || err != nil || u.Profile == nil {
+		return nil, errFormat
+	}
+	for line := range strings.Lines(rest) {
+		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
+		u.Attributes = append(u.Attributes, Attribute{name, value})
+	}
+	return u, nil
+}
+
+// profile returns the profile with this text, or nil if the text is invalid.
+func (t *Table) profile(text string) *Profile {
+	if p := t.profiles[text]; p != nil {
+		return p
+	}
+	text = strings.Clone(text)
+	f := strings.Split(text, " ")
+	if len(f) != 4 || strings.Trim(f[0], "dp") != "" {
+		return nil
+	}
+	list := func(s string) []string { return strings.FieldsFunc(s, func(r rune) bool { return r == ',' }) }
+	p := &Profile{
+		Disabled: strings.Contains(f[0], "d"), Plain: strings.Contains(f[0], "p"), Kind: f[1], Roles: list(f[2]), Methods: list(f[3]),
+	}
+	t.profiles[text] = p
+	return p
+}
+
+// Role is a named list of rules.
+type Role struct {
+	Name    string
+	Rules   string // in JSON, which is also its record; package acl reads it
+	Version uint64
+	// Compiled is left to package acl.
+	Compiled atomic.Value
+}
+
+// RoleKey returns the key of a role's record.
+func RoleKey(name string) string { return Prefix + roleKind + "/" + name }
+
+// Token is a token of the HTTP API.
+type Token struct {
+	Name    string
+	Role    string // of the API
+	Hash    [sha256.Size]byte
+	Version uint64
+}
+
+// TokenKey returns the key of a token's record.
+func TokenKey(name string) string { return Prefix + tokenKind + "/" + name }
+
+// Value returns the record of a token: ROLE:SHA256.
+func (x *Token) Value() []byte { return fmt.Appendf(nil, "%s:%x", x.Role, x.Hash) }
+
+func parseToken(name string, r store.Record) (*Token, error) {
+	role, digits, _ := strings.Cut(string(r.Value), ":")
+	hash, err := hex.DecodeString(digits)
+	if err != nil || len(hash) != sha256.Size {
+		return nil, errFormat
+	}
+	return &Token{name, role, [sha256.Size]byte(hash), r.Version}, nil
+}

@@ -1,0 +1,179 @@
+// Package accounts changes the stored users, roles and API tokens. It checks each change, writes it to the catalog of
+// the store with its audit entry, and lets it reach the connected clients. Package identity holds the result.
+//
+// Start reading at Service.change. users.go, roles.go and tokens.go have the changes, and kinds.go what devices need.
+package accounts
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Options configure a Service.
+type Options struct {
+	Table *identity.Table
+	Rules *acl.Authorizer
+	// InPasswordFile returns the name of the password file if it has a user, or "".
+	InPasswordFile func(user string) string
+	// OtherMethods reports whether clients can get a user name in another way than with a stored password.
+	OtherMethods func() bool
+	Logger       *slog.Logger
+}
+
+// Service changes stored users, roles and tokens. Its methods are safe for concurrent use.
+type Service struct {
+	o       Options
+	catalog store.Catalog
+	loaded  atomic.Bool
+	effects atomic.Uint32 // of changes that Run has yet to pass on
+	wake    chan struct{}
+	renewed sync.Map // names of users whose old password has to end
+}
+
+// Open fills the table from the catalog, keeps it up to date, and makes the rules use it.
+func Open(catalog store.Catalog, o Options) (*Service, error) {
+	s := &Service{o: o, catalog: catalog, wake: make(chan struct{}, 1)}
+	var newest uint64 // it may have removed a user, and so have left no record
+	err := catalog.Audit(0, func(version uint64, _ []byte) bool { newest = version; return false })
+	if err == nil {
+		err = catalog.Follow(identity.Prefix, s.apply)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the stored users: %w", err)
+	}
+	o.Table.Reached(newest)
+	s.loaded.Store(true)
+	o.Rules.UseStored(o.Table)
+	return s, nil
+}
+
+// Table returns the users, roles and tokens in effect.
+func (s *Service) Table() *identity.Table { return s.o.Table }
+
+func (s *Service) apply(records []store.Record) {
+	effect, err := s.o.Table.Apply(records)
+	if err != nil {
+		s.o.Logger.Error("a stored user or token cannot be used", "err", err)
+	}
+	if !s.loaded.Load() {
+		return
+	}
+	if effect&identity.Rights != 0 {
+		s.o.Rules.UseStored(s.o.Table)
+	}
+	s.effects.Or(uint32(effect))
+	s.notify()
+}
+
+func (s *Service) notify() {
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
+}
+
+// Replaced ends the old password of a user that has used its new one. It returns at once.
+func (s *Service) Replaced(u *identity.User) {
+	s.renewed.Store(u.Name, u.Password)
+	s.notify()
+}
+
+// Run lets changes reach the clients of a broker, until ctx ends.
+func (s *Service) Run(ctx context.Context, b *broker.Broker) {
+	var ending sync.WaitGroup
+	defer ending.Wait()
+	var busy atomic.Bool
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.wake:
+		}
+		effect := identity.Effect(s.effects.Swap(0))
+		if effect&identity.Revoked != 0 || effect&identity.Added != 0 && s.o.OtherMethods() {
+			b.RevalidateClients()
+		}
+		if effect&identity.Rights != 0 {
+			b.Reauthorize()
+		}
+		if !busy.Swap(true) { // it waits for the store, and a revocation must not
+			ending.Go(func() {
+				some := s.endOldPasswords(ctx)
+				if busy.Store(false); some {
+					s.notify() // for those that have come meanwhile
+				}
+			})
+		}
+	}
+}
+
+// Actor is who makes a change.
+type Actor struct{ Name, Address string }
+
+// The kinds of errors that are the caller's. Others are those of the store.
+var (
+	ErrInvalid  = errors.New("invalid")
+	ErrNotFound = errors.New("not found")
+	ErrConflict = errors.New("conflict")
+)
+
+// refusal is an error of one of these kinds.
+type refusal struct {
+	error
+	kind error
+	hint string
+}
+
+func (r refusal) Unwrap() []error { return []error{r.error, r.kind} }
+func (r refusal) Hint() string    { return r.hint }
+
+func refuse(kind error, hint, format string, args ...any) error {
+	return refusal{fmt.Errorf(format, args...), kind, hint}
+}
+
+func invalid(err error) error {
+	if err == nil {
+		return nil
+	}
+	return refusal{err, ErrInvalid, ""}
+}
+
+// attempts is how often a change is made anew if another one has come between its reading and its writing.
+const attempts = 4
+
+// change makes a draft with edit, checks it, and stores it unless dry is set.
+func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*draft) error) (err error) {
+	for range attempts {
+		d := newDraft(s)
+		if err = edit(d); err != nil {
+			return err
+		}
+		if failed := s.o.Rules.With(d).RunTests(); len(failed) > 0 && !d.revokes {
+			return refuse(ErrConflict, "change the test first, if this is meant", "the file of access rules objects: %w", failed)
+		}
+		if dry {
+			return nil
+		}
+		if err = d.store(ctx, by); !errors.Is(err, store.ErrStale) {
+			return err
+		}
+	}
+	return refuse(ErrConflict, "try again", "%w", err)
+}
+
+// expect returns an error unless a version is the one that the caller has seen. 0 accepts any.
+func expect(what, name string, is, seen uint64) error {
+	if seen != 0 && seen != is {
+		return refuse(ErrConflict, "look at it again", "%s %q: %w", what, name, store.ErrStale)
+	}
+	return nil
+}

@@ -1,0 +1,72 @@
+package accounts
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+)
+
+// Entry is an entry of the audit trail, and in JSON its stored form. It has no secrets.
+type Entry struct {
+	Version uint64    `json:"-"`
+	Time    time.Time `json:"time"`
+	Who     string    `json:"who"`
+	Address string    `json:"address,omitempty"`
+	Changes []Change  `json:"changes"`
+	More    int       `json:"more,omitempty"` // changes of an import that are not described
+}
+
+// Change describes a user, role or token before and after a change. A text is empty if it did not exist.
+type Change struct {
+	Of     string `json:"of"` // user, role or token
+	Name   string `json:"name"`
+	Before string `json:"before,omitempty"`
+	After  string `json:"after,omitempty"`
+}
+
+// maxDescribed limits the bytes of the changes in an entry, apart from the last.
+const maxDescribed = 16 << 10
+
+func newEntry(now time.Time, by Actor, steps []step) Entry {
+	e, size := Entry{Time: now.UTC().Truncate(time.Second), Who: by.Name, Address: by.Address}, 0
+	for i := 0; i < len(steps) && size < maxDescribed; i++ {
+		c := steps[i].describe()
+		e.Changes, size = append(e.Changes, c), size+len(c.Name)+len(c.Before)+len(c.After)
+	}
+	e.More = len(steps) - len(e.Changes)
+	return e
+}
+
+// describeUser returns "" for nil.
+func describeUser(u *identity.User) string {
+	if u == nil {
+		return ""
+	}
+	parts := []string{"roles [" + strings.Join(u.Roles, " ") + "]"}
+	add := func(is bool, text string) {
+		if is {
+			parts = append(parts, text)
+		}
+	}
+	for _, a := range u.Attributes {
+		add(true, a.Name+"="+a.Value)
+	}
+	add(u.Kind != "", "kind "+u.Kind)
+	add(u.ClientID != "", fmt.Sprintf("client %q", u.ClientID))
+	add(len(u.Methods) > 0, "methods ["+strings.Join(u.Methods, " ")+"]")
+	add(u.Plain, "plain")
+	add(u.Disabled, "disabled")
+	add(u.OldPassword != "", "two passwords")
+	return strings.Join(parts, ", ")
+}
+
+// Audit calls f for the entries before a version, newest first, until f returns false. 0 begins with the newest.
+func (s *Service) Audit(before uint64, f func(Entry) bool) error {
+	return s.catalog.Audit(before, func(version uint64, text []byte) bool {
+		e := Entry{Version: version}
+		return json.Unmarshal(text, &e) != nil || len(e.Changes) == 0 || f(e) // other parts of the program have entries, too
+	})
+}

@@ -1,0 +1,109 @@
+package accounts
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// draft is a change that is not stored yet. It is an identity.Directory with the change applied.
+type draft struct {
+	s       *Service
+	users   map[string]*identity.User // nil: removed
+	roles   map[string]*identity.Role // likewise
+	steps   []step
+	revokes bool // it only takes access away, which neither a full disk nor a test may prevent
+}
+
+// step is an edit with its description for the audit trail.
+type step struct {
+	store.Edit
+	describe func() Change
+}
+
+func newDraft(s *Service) *draft {
+	return &draft{s: s, users: map[string]*identity.User{}, roles: map[string]*identity.Role{}}
+}
+
+// User implements identity.Directory.
+func (d *draft) User(name string) *identity.User {
+	if u, changed := d.users[name]; changed {
+		return u
+	}
+	return d.s.o.Table.User(name)
+}
+
+// Role implements identity.Directory.
+func (d *draft) Role(name string) *identity.Role {
+	if r, changed := d.roles[name]; changed {
+		return r
+	}
+	return d.s.o.Table.Role(name)
+}
+
+// putUser replaces a user, once in a draft. old is nil for a new one, and u for one that is removed.
+func (d *draft) putUser(old, u *identity.User) {
+	name := cmp.Or(old, u).Name
+	e := store.Edit{Key: identity.UserKey(name)}
+	if u != nil {
+		e.Value = u.Value()
+	}
+	if old != nil {
+		if e.Expect = old.Version; bytes.Equal(e.Value, old.Value()) {
+			return
+		}
+	}
+	d.users[name] = u
+	d.steps = append(d.steps, step{e, func() Change {
+		c := Change{Of: "user", Name: name, Before: describeUser(old), After: describeUser(u)}
+		if old != nil && u != nil && u.Password != old.Password {
+			c.After += ", new password"
+		}
+		return c
+	}})
+}
+
+// putRole replaces a role, once in a draft. Without rules it is removed.
+func (d *draft) putRole(old *identity.Role, name, rules string) {
+	e, c := store.Edit{Key: identity.RoleKey(name), Value: []byte(rules)}, Change{Of: "role", Name: name, After: rules}
+	if old != nil {
+		e.Expect, c.Before = old.Version, old.Rules
+	}
+	if c.Before == c.After {
+		return
+	}
+	if d.roles[name] = nil; rules != "" {
+		d.roles[name] = &identity.Role{Name: name, Rules: rules}
+	}
+	d.steps = append(d.steps, step{e, func() Change { return c }})
+}
+
+// partBytes is the size of the edits of one change. Only an import is larger, and is stored in parts.
+const partBytes = store.MaxChange - 1<<20
+
+// store writes the draft to the catalog.
+func (d *draft) store(ctx context.Context, by Actor) error {
+	for rest := d.steps; len(rest) > 0; {
+		c, size := store.Change{Revokes: d.revokes}, 0
+		for _, x := range rest {
+			if size += len(x.Key) + len(x.Value); size > partBytes {
+				break
+			}
+			c.Edits = append(c.Edits, x.Edit)
+		}
+		var err error
+		if c.Audit, err = json.Marshal(newEntry(time.Now(), by, rest[:len(c.Edits)])); err != nil {
+			return err
+		}
+		if _, err := d.s.catalog.Change(ctx, c); err != nil {
+			return err
+		}
+		rest = rest[len(c.Edits):]
+	}
+	return nil
+}

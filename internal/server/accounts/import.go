@@ -1,0 +1,196 @@
+package accounts
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// MaxImport is the size of the largest file that can be imported, in bytes.
+const MaxImport = 256 << 20
+
+// maxChosen limits the passwords in one import that have to be hashed. Each takes about 30 ms.
+const maxChosen = 500
+
+// item is a role or a user of a file that is imported.
+type item struct {
+	line int
+	name string
+
+	rules []byte // nil unless it is a role
+
+	Fields
+	whole         bool // what the fields leave out has its default, and does not stay as it is
+	kind          string
+	kindGivesRole bool
+	chosen        string // a password
+	hash, oldHash string
+}
+
+// Imported is the result of an import.
+type Imported struct {
+	Added, Changed, Unchanged, Removed int         // users and roles
+	Passwords                          [][2]string // name and password of each new user for whom the file had none
+}
+
+// importer is one attempt of an import.
+type importer struct {
+	*draft
+	Imported
+	seen   map[string]int // the line of each key
+	chosen int
+}
+
+// Import adds and changes the users and roles of a file: an export, a password file or a table. prune removes the users
+// that it does not have, and for an export also the roles. If a line has a fault, nothing changes; nor does it with
+// dry.
+func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry bool) (result Imported, err error) {
+	items, export, faults := parseImport(text)
+	if len(items)+len(faults) == 0 {
+		return result, refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")
+	}
+	err = s.change(ctx, by, dry, func(d *draft) error {
+		m := &importer{draft: d, seen: make(map[string]int, len(items))}
+		all := m.takeAll(ctx, items, slices.Clone(faults))
+		if len(all) > 0 || ctx.Err() != nil {
+			all.Sort()
+			return cmp.Or(ctx.Err(), invalid(all.Err()))
+		}
+		if prune {
+			m.prune(export)
+		}
+		if result = m.Imported; dry {
+			result.Passwords = nil
+		}
+		return nil
+	})
+	return result, err
+}
+
+// takeAll takes the roles, and then the users who may have them. It adds to faults.
+func (m *importer) takeAll(ctx context.Context, items []item, faults fault.Faults) fault.Faults {
+	for _, roles := range []bool{true, false} {
+		for i := 0; i < len(items) && !faults.Enough() && ctx.Err() == nil; i++ {
+			if x := &items[i]; roles == (x.rules != nil) {
+				for _, f := range fault.Of(m.take(x)) {
+					faults = append(faults, atLine(x.line, f.What, f.Hint))
+				}
+			}
+		}
+	}
+	return faults
+}
+
+func atLine(n int, what, hint string) fault.Fault {
+	return fault.Fault{Where: "file", Line: n, What: what, Hint: hint}
+}
+
+// take puts an item into the draft.
+func (m *importer) take(x *item) (err error) {
+	key, existed, before := identity.UserKey(x.name), m.User(x.name) != nil, len(m.steps)
+	if x.rules != nil {
+		key, existed = identity.RoleKey(x.name), m.Role(x.name) != nil
+	}
+	if first, twice := m.seen[key]; twice {
+		return fmt.Errorf("%s is also in line %d", fault.Quote(x.name), first)
+	}
+	if m.seen[key] = x.line; x.rules == nil {
+		err = m.takeUser(x)
+	} else if rules, wrong := acl.ParseRole("", x.rules); wrong != nil {
+		err = wrong
+	} else {
+		err = m.saveRole(x.name, rules)
+	}
+	switch {
+	case !existed:
+		m.Added++
+	case len(m.steps) > before:
+		m.Changed++
+	default:
+		m.Unchanged++
+	}
+	return err
+}
+
+func (m *importer) takeUser(x *item) error {
+	old := m.User(x.name)
+	u := &identity.User{Name: x.name, Profile: new(identity.Profile)}
+	if old != nil {
+		if u = old.Clone(); x.whole {
+			u.Attributes, u.Profile = nil, new(identity.Profile)
+		}
+	}
+	if err := x.applyTo(u); err != nil {
+		return err
+	}
+	if x.kindGivesRole {
+		if err := m.giveKind(u, x.kind); err != nil {
+			return err
+		}
+	} else if x.kind != "" {
+		k, err := FindKind(x.kind)
+		if u.Kind = k.Name; err != nil {
+			return err
+		}
+	}
+	if err := m.setPassword(u, x); err != nil {
+		return err
+	}
+	return m.saveUser(old, u)
+}
+
+// setPassword gives a clone the password of an item. One that it already has stays, so an import can be repeated.
+func (m *importer) setPassword(u *identity.User, x *item) (err error) {
+	switch {
+	case x.hash != "":
+		u.Password, u.OldPassword = x.hash, x.oldHash
+		if err = auth.CheckHash(x.hash); err == nil && x.oldHash != "" {
+			err = auth.CheckHash(x.oldHash)
+		}
+	case x.chosen != "":
+		if m.chosen++; m.chosen > maxChosen {
+			return fault.WithHint(errors.New("there are too many passwords to hash"),
+				fmt.Sprintf("import at most %d at a time, or leave them out to have them generated", maxChosen))
+		}
+		if !auth.Matches(u.Password, []byte(x.chosen)) {
+			_, u.Password, err = password(x.chosen)
+			u.OldPassword = ""
+		}
+	case u.Password == "":
+		var generated string
+		generated, u.Password = identity.NewPassword()
+		m.Passwords = append(m.Passwords, [2]string{u.Name, generated})
+	}
+	return err
+}
+
+// prune removes the users that the file does not have, and with roles also the roles that no user has then.
+func (m *importer) prune(roles bool) {
+	before := len(m.steps)
+	for u := range m.s.o.Table.Users {
+		if m.seen[identity.UserKey(u.Name)] == 0 {
+			m.putUser(u, nil)
+		}
+	}
+	if roles {
+		held := map[string]bool{}
+		for u := range m.allUsers {
+			for _, name := range u.Roles {
+				held[name] = true
+			}
+		}
+		for r := range m.s.o.Table.Roles() {
+			if m.seen[identity.RoleKey(r.Name)] == 0 && !held[r.Name] {
+				m.putRole(r, r.Name, "")
+			}
+		}
+	}
+	m.Removed = len(m.steps) - before
+}

@@ -1,0 +1,225 @@
+package accounts
+
+import (
+	"bytes"
+	"encoding/csv"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// parseImport reads a file in UTF-8, whose first line tells its format.
+func parseImport(text []byte) (items []item, export bool, faults fault.Faults) {
+	text = bytes.TrimPrefix(text, []byte("\ufeff"))
+	for l := range bytes.Lines(text) {
+		switch l = bytes.TrimSpace(l); {
+		case len(l) == 0 || l[0] == '#':
+			continue
+		case l[0] == '{':
+			items, faults = eachLine(text, parseExported)
+			return items, true, faults
+		case regexp.MustCompile(`^[^,;\t]*:\$`).Match(l):
+			items, faults = eachLine(text, parsePassword)
+		default:
+			items, faults = parseTable(text)
+		}
+		break
+	}
+	return items, false, faults
+}
+
+// eachLine parses the lines that are neither empty nor comments.
+func eachLine(text []byte, parse func([]byte) (item, error)) (items []item, faults fault.Faults) {
+	n := 0
+	for l := range bytes.Lines(text) {
+		if n, l = n+1, bytes.TrimSpace(l); len(l) == 0 || l[0] == '#' {
+			continue
+		}
+		x, err := parse(l)
+		if x.line = n; err == nil {
+			items = append(items, x)
+		} else if faults = append(faults, atLine(n, err.Error(), "")); faults.Enough() || len(l) == 1 {
+			break // a lone brace begins another kind of JSON
+		}
+	}
+	return items, faults
+}
+
+func parsePassword(l []byte) (item, error) {
+	name, hash, _ := strings.Cut(string(l), ":")
+	if hash == "" {
+		return item{}, errors.New("expected USER:HASH")
+	}
+	return item{name: name, hash: hash}, nil
+}
+
+func parseExported(text []byte) (item, error) {
+	var l line
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	if err := d.Decode(&l); err != nil {
+		return item{}, fmt.Errorf("expected one user or role in each line, as `myelin ctl access export` writes them: %w", err)
+	}
+	switch {
+	case d.InputOffset() < int64(len(text)):
+		return item{}, errors.New("there is text after the object")
+	case l.Role != "" && l.User == "" && l.Rules != nil:
+		return item{name: l.Role, rules: l.Rules}, nil
+	case l.User == "" || l.Role != "" || l.Rules != nil:
+		return item{}, errors.New("expected either user, or role with rules; a user has a list roles")
+	}
+	x := item{name: l.User, whole: true, kind: l.Kind, hash: l.Hash, oldHash: l.OldHash}
+	x.Fields = Fields{Roles: l.Roles, Methods: l.Methods, ClientID: new(l.ClientID), Plain: new(l.Plain), Disabled: new(l.Disabled)}
+	for name, value := range l.Attributes {
+		if strings.Contains(name, "=") {
+			return item{}, identity.CheckName("an attribute", name)
+		}
+		x.Attributes = append(x.Attributes, name+"="+value)
+	}
+	return x, nil
+}
+
+// separator returns the separator of a table, and whether the first line only names it, as Excel allows.
+func separator(text []byte) (comma rune, named bool) {
+	first, _, _ := bytes.Cut(bytes.TrimSpace(text), []byte("\n"))
+	if s, ok := bytes.CutPrefix(bytes.TrimRight(first, "\r"), []byte("sep=")); ok && len(s) == 1 {
+		return rune(s[0]), true
+	}
+	if i := bytes.IndexAny(first, ",;\t"); i >= 0 {
+		return rune(first[i]), false
+	}
+	return ',', false
+}
+
+// parseTable reads CSV whose first row names the columns.
+func parseTable(text []byte) (items []item, faults fault.Faults) {
+	if !bytes.Contains(text, []byte("\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	r := csv.NewReader(bytes.NewReader(text))
+	var skip bool
+	r.Comma, skip = separator(text)
+	r.FieldsPerRecord, r.ReuseRecord = -1, true
+	var columns []column
+	for !faults.Enough() {
+		row, err := r.Read()
+		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
+			return items, append(faults, atLine(wrong.Line, wrong.Err.Error(), ""))
+		} else if err == io.EOF {
+			break
+		} else if err != nil {
+			return items, append(faults, atLine(1, err.Error(), ""))
+		}
+		n, _ := r.FieldPos(0)
+		switch {
+		case skip || strings.TrimSpace(strings.Join(row, "")) == "":
+			skip = false
+		case columns == nil:
+			if columns, err = parseTitles(row); err != nil {
+				return nil, fault.Faults{atLine(n, err.Error(), titlesHint)}
+			}
+		default:
+			x := item{line: n, kindGivesRole: true}
+			if err := x.fill(columns, row); err != nil {
+				faults = append(faults, atLine(n, err.Error(), ""))
+			} else {
+				items = append(items, x)
+			}
+		}
+	}
+	return items, faults
+}
+
+const titlesHint = "the first row names the columns: user, and any of password, hash, kind, roles, client_id, plain, disabled, " +
+	"and attribute.NAME"
+
+// column is the title of a column in its plain spelling, or an attribute's name and =. It is empty without a title.
+type column string
+
+func parseTitles(row []string) (columns []column, err error) {
+	for _, title := range row {
+		title = strings.TrimSpace(title)
+		c := strings.NewReplacer("_", "", "-", "", " ", "").Replace(strings.ToLower(title))
+		switch before, name, ok := strings.Cut(title, "."); {
+		case ok && strings.EqualFold(before, "attribute"):
+			if c = name + "="; identity.CheckName("an attribute", name) != nil {
+				return nil, identity.CheckName("an attribute", name)
+			}
+		case c == "name" || c == "username":
+			c = "user"
+		case c == "role":
+			c = "roles"
+		case c != "" && !slices.Contains(strings.Fields("user password hash kind roles clientid plain disabled"), c):
+			return nil, fmt.Errorf("column %d has an unknown title", len(columns)+1) // it may be a password
+		}
+		if c != "" && slices.Contains(columns, column(c)) {
+			return nil, fmt.Errorf("there are two columns %s", fault.Quote(title))
+		}
+		columns = append(columns, column(c))
+	}
+	if !slices.Contains(columns, "user") {
+		return nil, errors.New("there is no column user")
+	}
+	return columns, nil
+}
+
+// fill sets an item from a row. Cells that are missing at its end are empty.
+func (x *item) fill(columns []column, row []string) (err error) {
+	for i := 0; i < max(len(columns), len(row)) && err == nil; i++ {
+		var c column
+		var raw string
+		if i < len(columns) {
+			c = columns[i]
+		}
+		if i < len(row) {
+			raw = row[i]
+		}
+		switch cell := strings.TrimSpace(raw); c {
+		case "":
+			if cell != "" {
+				err = fmt.Errorf("column %d has a value, but no title", i+1)
+			}
+		case "user":
+			x.name = cell
+		case "password":
+			if x.chosen = raw; raw != cell {
+				err = errors.New("the password begins or ends with a space")
+			}
+		case "hash":
+			x.hash = cell
+		case "kind":
+			x.kind = cell
+		case "roles":
+			x.Roles = []string{cell}
+		case "clientid":
+			x.ClientID = &cell
+		case "plain":
+			x.Plain, err = parseSwitch(c, cell)
+		case "disabled":
+			x.Disabled, err = parseSwitch(c, cell)
+		default:
+			x.Attributes = append(x.Attributes, string(c)+cell)
+		}
+	}
+	if err == nil && x.hash != "" && x.chosen != "" {
+		err = errors.New("the user has both a password and a hash")
+	}
+	return err
+}
+
+func parseSwitch(c column, cell string) (*bool, error) {
+	switch strings.ToLower(cell) {
+	case "yes", "true", "1", "x":
+		return new(true), nil
+	case "no", "false", "0", "":
+		return new(false), nil
+	}
+	return nil, fmt.Errorf("%s is %s, and not yes or no", c, fault.Quote(cell))
+}

@@ -1,0 +1,140 @@
+package accounts
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// fileOfRole returns the file that defines a role, or "".
+func (s *Service) fileOfRole(name string) string {
+	if p := s.o.Rules.Policy(); p != nil && p.Knows(name) {
+		return p.Name
+	}
+	return ""
+}
+
+// saveRole checks a role, and puts it into the draft.
+func (d *draft) saveRole(name string, rules []acl.Rule) error {
+	if err := identity.CheckName("a role", name); err != nil {
+		return invalid(err)
+	}
+	old := d.Role(name)
+	if file := d.s.fileOfRole(name); file != "" && old == nil {
+		return refuse(ErrConflict, "change it there, or choose another name", "the role %q belongs to %s", name, file)
+	}
+	text, err := acl.FormatRole(rules)
+	if err == nil {
+		d.putRole(old, name, text)
+	}
+	return invalid(err)
+}
+
+// SetRole adds a role, or replaces its rules, which are a list in YAML or JSON. version is the one that the caller has
+// seen, or 0. The result decides as the broker does afterwards; with dry nothing is stored.
+func (s *Service) SetRole(ctx context.Context, by Actor, name string, text []byte, version uint64, dry bool) (*acl.Authorizer, error) {
+	rules, err := acl.ParseRole("rules", text)
+	if err != nil {
+		return nil, invalid(err)
+	}
+	var after *acl.Authorizer
+	err = s.change(ctx, by, dry, func(d *draft) error {
+		after = s.o.Rules.With(d)
+		return cmp.Or(expect("role", name, cmp.Or(d.Role(name), new(identity.Role)).Version, version), d.saveRole(name, rules))
+	})
+	return after, err
+}
+
+// RemoveRole removes a role that no user has. Otherwise its denials would end unnoticed.
+func (s *Service) RemoveRole(ctx context.Context, by Actor, name string) error {
+	return s.change(ctx, by, false, func(d *draft) error { return d.removeRole(name) })
+}
+
+func (d *draft) removeRole(name string) error {
+	old := d.Role(name)
+	switch file := d.s.fileOfRole(name); {
+	case old == nil && file != "":
+		return refuse(ErrConflict, "remove it there", "the role %s belongs to %s", fault.Quote(name), file)
+	case old == nil:
+		return refuse(ErrNotFound, "`myelin ctl role list` lists them", "there is no role %s", fault.Quote(name))
+	}
+	if user := d.holder(name); user != "" {
+		return refuse(ErrConflict, "`myelin ctl users --match "+name+"` lists all who have it", "the user %q has the role %q", user, name)
+	}
+	d.putRole(old, name, "")
+	return nil
+}
+
+// holder returns a user who has a role, or "".
+func (d *draft) holder(role string) string {
+	for u := range d.allUsers {
+		if slices.Contains(u.Roles, role) {
+			return u.Name
+		}
+	}
+	return ""
+}
+
+// allUsers yields the users as they are after the draft.
+func (d *draft) allUsers(yield func(*identity.User) bool) {
+	for _, u := range d.users {
+		if u != nil && !yield(u) {
+			return
+		}
+	}
+	for u := range d.s.o.Table.Users {
+		if _, changed := d.users[u.Name]; !changed && !yield(u) {
+			return
+		}
+	}
+}
+
+// ownRole returns the name of the role that has what Allow has allowed a user.
+func ownRole(user string) string { return "@" + user }
+
+// Allow lets one user publish to a topic or subscribe to a filter, by a rule in a role of its own. That role comes
+// last, so it lifts no denial. Allow returns the role and the rule; with dry it stores nothing.
+func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool, topic string, dry bool) (role, rule string, err error) {
+	q := acl.Query{User: name, Publish: publish, Topic: topic}
+	if err := q.CheckTopic(); err != nil {
+		return "", "", refuse(ErrInvalid, "", "topic %s: %w", fault.Quote(topic), err)
+	}
+	if strings.Contains(topic, "%c") || strings.Contains(topic, "%u") || strings.Contains(topic, "%{") { // a client has chosen it
+		return "", "", refuse(ErrInvalid, "write the rule into a role, if that is meant",
+			"a rule would read %s as a placeholder", fault.Quote(topic))
+	}
+	added := acl.Rule{Allow: true, Publish: publish, Subscribe: !publish, Topics: []string{q.Topic}, QoS: packet.ExactlyOnce, Retain: true}
+	if rule, err = acl.FormatRole([]acl.Rule{added}); err != nil {
+		return "", "", invalid(err)
+	}
+	role = ownRole(name)
+	return role, strings.Trim(rule, "[]"), s.change(ctx, by, dry, func(d *draft) error {
+		old, err := d.existing(name, 0)
+		if err != nil {
+			return err
+		}
+		q.Client, q.Receive = cmp.Or(old.ClientID, name), !publish
+		switch now, _ := s.o.Rules.Explain(&q, nil); {
+		case now.Allow:
+			return nil
+		case now.Matched:
+			return refuse(ErrConflict, "change that rule, if this is meant", "%s denies it", now.Rule)
+		}
+		var rules []acl.Rule
+		if r := d.Role(role); r != nil {
+			rules = acl.RulesOf(r)
+		}
+		u := old.Clone()
+		u.Roles = names(append(u.Roles, role))
+		if err := d.saveRole(role, append(rules, added)); err != nil {
+			return err
+		}
+		return d.saveUser(old, u)
+	})
+}

@@ -1,0 +1,219 @@
+package accounts
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+)
+
+// Fields are the settings of a user that a caller wants to change. What is nil stays as it is.
+type Fields struct {
+	Roles, Methods  []string
+	Attributes      []string // NAME=VALUE; without a value the attribute is removed
+	ClientID        *string
+	Plain, Disabled *bool
+}
+
+// applyTo changes a clone.
+func (f *Fields) applyTo(u *identity.User) error {
+	if f.Roles != nil {
+		u.Roles = names(f.Roles)
+	}
+	if f.Methods != nil {
+		u.Methods = names(f.Methods)
+	}
+	for _, a := range f.Attributes {
+		name, value, ok := strings.Cut(a, "=")
+		if !ok {
+			return refuse(ErrInvalid, "for example site=oslo; site= removes it", "attribute %s has no =", fault.Quote(a))
+		}
+		u.SetAttribute(name, value)
+	}
+	set(&u.ClientID, f.ClientID)
+	set(&u.Plain, f.Plain)
+	set(&u.Disabled, f.Disabled)
+	return nil
+}
+
+func set[T any](to, from *T) {
+	if from != nil {
+		*to = *from
+	}
+}
+
+// names returns the names in a list whose items may have several, each once.
+func names(list []string) (all []string) {
+	for name := range strings.FieldsFuncSeq(strings.Join(list, " "), func(r rune) bool { return strings.ContainsRune(" ,;", r) }) {
+		if len(all) > 1000 || !slices.Contains(all, name) { // so many are refused later
+			all = append(all, name)
+		}
+	}
+	return all
+}
+
+// saveUser checks a user, and puts it into the draft. old is nil for a new one.
+func (d *draft) saveUser(old, u *identity.User) error {
+	if err := u.Check(); err != nil {
+		return invalid(err)
+	}
+	if file := d.s.fileOfUser(u.Name); file != "" && old == nil {
+		return refuse(ErrConflict, "change it there, or remove it there first", "the user %q belongs to %s", u.Name, file)
+	}
+	for _, m := range u.Methods {
+		if m == auth.Identity || m == auth.Anonymous || !slices.Contains(auth.Names(), m) {
+			return refuse(ErrInvalid, "use certificate, password_file, scram, jwt or http", "%s is not another method", fault.Quote(m))
+		}
+	}
+	for _, name := range u.Roles {
+		switch r := d.Role(name); {
+		case old != nil && slices.Contains(old.Roles, name):
+		case r == nil && d.s.fileOfRole(name) == "":
+			return refuse(ErrInvalid, "`myelin ctl role list` lists them, and `role set` adds one", "there is no role %q", name)
+		case r != nil && reachesOthers(u.Name, r):
+			return refuse(ErrInvalid, "choose another name", "with the role %s, the name %q reaches topics of other devices", name, u.Name)
+		}
+	}
+	d.putUser(old, u)
+	return nil
+}
+
+// fileOfUser returns the file that defines a user, or "".
+func (s *Service) fileOfUser(name string) string {
+	if p := s.o.Rules.Policy(); p != nil && p.Names(name) {
+		return p.Name
+	}
+	return s.o.InPasswordFile(name)
+}
+
+// existing returns a stored user. version is as for expect.
+func (d *draft) existing(name string, version uint64) (*identity.User, error) {
+	u := d.User(name)
+	if file := d.s.fileOfUser(name); u == nil && file != "" {
+		return nil, refuse(ErrConflict, "change it there", "the user %s belongs to %s", fault.Quote(name), file)
+	}
+	if u == nil {
+		return nil, refuse(ErrNotFound, "`myelin ctl users` lists them", "there is no user %s", fault.Quote(name))
+	}
+	return u, expect("user", name, u.Version, version)
+}
+
+// password returns a generated password with its hash, or only the hash of one that was chosen.
+func password(chosen string) (generated, hash string, err error) {
+	if chosen == "" {
+		generated, hash = identity.NewPassword()
+		return generated, hash, nil
+	}
+	hash, err = auth.HashChosen([]byte(chosen))
+	return "", hash, invalid(err)
+}
+
+// AddUser adds a user, and returns its password unless one was chosen. A kind gives it the role of that kind, after the
+// others.
+func (s *Service) AddUser(ctx context.Context, by Actor, name, kind, chosen string, f Fields) (generated string, err error) {
+	generated, hash, err := password(chosen)
+	if err != nil {
+		return "", err
+	}
+	return generated, s.change(ctx, by, false, func(d *draft) error {
+		if d.User(name) != nil {
+			return refuse(ErrConflict, "`myelin ctl user password` gives it a new password", "the user %q already exists", name)
+		}
+		u := &identity.User{Name: name, Password: hash, Profile: new(identity.Profile)}
+		if err := cmp.Or(f.applyTo(u), d.giveKind(u, kind)); err != nil {
+			return err
+		}
+		return d.saveUser(nil, u)
+	})
+}
+
+// SetUser changes the settings of a user. version is the one that the caller has seen, or 0.
+func (s *Service) SetUser(ctx context.Context, by Actor, name string, version uint64, f Fields) error {
+	return s.changeUser(ctx, by, name, version, func(_ *draft, u *identity.User) error { return f.applyTo(u) })
+}
+
+// Disable ends the connections of a user and refuses new ones. Its sessions stay.
+func (s *Service) Disable(ctx context.Context, by Actor, name string) error {
+	return s.changeUser(ctx, by, name, 0, func(d *draft, u *identity.User) error {
+		d.revokes, u.Disabled = true, true
+		return nil
+	})
+}
+
+// NewPassword gives a user a new password, and returns it unless it was chosen. The one in use keeps working until the
+// new one is first used, unless revoke is set.
+func (s *Service) NewPassword(ctx context.Context, by Actor, name, chosen string, revoke bool) (generated string, err error) {
+	generated, hash, err := password(chosen)
+	if err != nil {
+		return "", err
+	}
+	return generated, s.changeUser(ctx, by, name, 0, func(d *draft, u *identity.User) error {
+		if u.Password, u.OldPassword = hash, cmp.Or(u.OldPassword, u.Password); revoke {
+			d.revokes, u.OldPassword = true, ""
+		}
+		return nil
+	})
+}
+
+// changeUser lets edit change a clone of a user.
+func (s *Service) changeUser(ctx context.Context, by Actor, name string, version uint64, edit func(*draft, *identity.User) error) error {
+	return s.change(ctx, by, false, func(d *draft) error {
+		old, err := d.existing(name, version)
+		if err != nil {
+			return err
+		}
+		u := old.Clone()
+		if err := edit(d, u); err != nil {
+			return err
+		}
+		return d.saveUser(old, u)
+	})
+}
+
+// RemoveUser removes a user. Its connections, sessions, queues and wills end, and so does the role that Allow has made.
+func (s *Service) RemoveUser(ctx context.Context, by Actor, name string) error {
+	return s.change(ctx, by, false, func(d *draft) error {
+		old, err := d.existing(name, 0)
+		if err != nil {
+			return err
+		}
+		d.revokes = true
+		d.putUser(old, nil)
+		if own := d.Role(ownRole(name)); own != nil && d.holder(own.Name) == "" {
+			d.putRole(own, own.Name, "")
+		}
+		return nil
+	})
+}
+
+// endOldPasswords ends the old passwords that Replaced has noted, and reports whether there were any. After a failure
+// the next login notes them again.
+func (s *Service) endOldPasswords(ctx context.Context) bool {
+	used := map[string]string{}
+	for name, hash := range s.renewed.Range {
+		used[name.(string)] = hash.(string)
+		s.renewed.Delete(name)
+	}
+	if len(used) == 0 {
+		return false
+	}
+	err := s.change(ctx, Actor{Name: "first use of a new password"}, false, func(d *draft) error {
+		d.revokes = true
+		for name, hash := range used {
+			if old := d.User(name); old != nil && old.Password == hash {
+				u := old.Clone()
+				u.OldPassword = ""
+				d.putUser(old, u)
+			}
+		}
+		return nil
+	})
+	if err != nil && ctx.Err() == nil {
+		s.o.Logger.Warn("old passwords still work, although the new ones are in use", "users", len(used), "err", err)
+	}
+	return true
+}

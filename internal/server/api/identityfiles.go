@@ -1,0 +1,48 @@
+package api
+
+import (
+	"context"
+	"io"
+)
+
+// importPath is the only path that takes a body above bodyBytes.
+const importPath = "/access/import"
+
+type exportUsersIn struct {
+	Secrets bool `query:"secrets" doc:"With the hashes of the passwords."`
+}
+
+func exportUsers(_ context.Context, e editor, in *exportUsersIn) (Stream, error) {
+	return Stream{Type: "application/jsonl", write: func(w io.Writer) error { return e.Export(w, in.Secrets) }}, nil
+}
+
+type importIn struct {
+	File   fileText `json:"file" use:"argreq" doc:"The text of the file, up to 256 MiB."`
+	Prune  bool     `json:"prune,omitempty" doc:"Remove the users that the file does not have. An export also removes roles."`
+	DryRun bool     `json:"dry_run,omitempty" doc:"Only check the file, and count what would change."`
+}
+
+// Import is what an import has changed. It counts users and roles together.
+type Import struct {
+	Stored    bool           `json:"stored" doc:"False after a dry run."`
+	Added     int            `json:"added"`
+	Changed   int            `json:"changed"`
+	Unchanged int            `json:"unchanged"`
+	Removed   int            `json:"removed"`
+	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
+}
+
+// UserPassword is the generated password of a user.
+type UserPassword struct {
+	User     string `json:"user"`
+	Password string `json:"password"`
+}
+
+func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
+	r, err := e.Import(ctx, e.by, []byte(in.File), in.Prune, in.DryRun)
+	answer := Import{!in.DryRun, r.Added, r.Changed, r.Unchanged, r.Removed, make([]UserPassword, len(r.Passwords))}
+	for i, p := range r.Passwords {
+		answer.Passwords[i] = UserPassword{p[0], p[1]}
+	}
+	return answer, err
+}

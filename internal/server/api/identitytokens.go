@@ -1,0 +1,81 @@
+package api
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// ListedToken is a token of the API, without its secret.
+type ListedToken struct {
+	Name   string `json:"name"`
+	Role   string `json:"role"`
+	Stored bool   `json:"stored" doc:"It is in the store. Otherwise it is in the file of tokens, and can only be removed there."`
+}
+
+func listTokens(_ context.Context, e editor, _ *none) (page Page[ListedToken], _ error) {
+	for _, t := range e.server.tokens.list() {
+		page.Items = append(page.Items, ListedToken{t.Name, t.Role.String(), false})
+	}
+	for t := range e.Table().Tokens() {
+		page.Items = append(page.Items, ListedToken{t.Name, t.Role, true})
+	}
+	slices.SortFunc(page.Items, func(a, b ListedToken) int { return strings.Compare(a.Name, b.Name) })
+	return page, nil
+}
+
+type addTokenIn struct {
+	Name string `json:"name" use:"argreq" doc:"Name of the token."`
+	Role string `json:"role,omitempty" def:"read" enum:"read,operate,admin" doc:"What it may do."`
+}
+
+// NewToken is a token that was just created.
+type NewToken struct {
+	Token string `json:"token" doc:"Its secret. It is not stored, and cannot be shown again."`
+}
+
+func addToken(ctx context.Context, e editor, in *addTokenIn) (NewToken, error) {
+	if err := e.notInTokenFile(in.Name); err != nil {
+		return NewToken{}, err
+	}
+	secret := newSecret()
+	return NewToken{secret}, e.AddToken(ctx, e.by, in.Name, in.Role, secret)
+}
+
+type tokenIn struct {
+	Name string `path:"name" doc:"Name of the token."`
+}
+
+func removeToken(ctx context.Context, e editor, in *tokenIn) (RemovedName, error) {
+	if err := e.notInTokenFile(in.Name); err != nil && e.Table().Token(in.Name) == nil {
+		return RemovedName{}, err
+	}
+	return RemovedName{in.Name}, e.RemoveToken(ctx, e.by, in.Name)
+}
+
+func (e editor) notInTokenFile(name string) error {
+	if !slices.ContainsFunc(e.server.tokens.list(), func(t Token) bool { return t.Name == name }) {
+		return nil
+	}
+	return Problem{
+		Status: http.StatusConflict, Detail: fmt.Sprintf("the token %q belongs to %s", name, e.server.tokens.file),
+		Hint: "`myelin ctl token remove` on the broker's machine removes it there",
+	}
+}
+
+// storedToken returns the stored token with this secret. The time of the comparison reveals only hashes.
+func (s *Server) storedToken(secret string) (Token, bool) {
+	if s.o.Accounts == nil {
+		return Token{}, false
+	}
+	hash := sha256.Sum256([]byte(secret))
+	for t := range s.o.Accounts.Table().Tokens() {
+		if role, err := ParseRole(t.Role); t.Hash == hash && err == nil {
+			return Token{Name: t.Name, Role: role}, true
+		}
+	}
+	return Token{}, false
+}

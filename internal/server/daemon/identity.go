@@ -1,0 +1,112 @@
+package daemon
+
+import (
+	"context"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// checkIdentity finds what contradicts section identity.
+func checkIdentity(c config.Config) error {
+	switch {
+	case c.Identity.Enabled && c.Durability == "memory":
+		return fault.New("identity.enabled: with `durability: memory` the users would be lost at each stop", "use fsync or async")
+	case !c.Identity.Enabled && usesMethod(c, auth.Identity):
+		return fault.New("authentication: method identity needs identity.enabled", "write `enabled: true` in section identity")
+	}
+	return nil
+}
+
+// storedUsers creates the table of stored users, which stays empty until the store is open.
+func (d *daemon) storedUsers() auth.Stored {
+	c := d.started.Identity
+	if !c.Enabled {
+		return auth.Stored{}
+	}
+	d.identities = identity.NewTable()
+	replaced := func(u *identity.User) { d.accounts.Replaced(u) }
+	return auth.Stored{Table: d.identities, OnlyMarkedPlain: c.Plain == "marked", Replaced: replaced}
+}
+
+// useCatalog is called when the store is open, before the broker asks about any user.
+func (d *daemon) useCatalog(catalog store.Catalog) (err error) {
+	if d.catalog = catalog; d.identities == nil {
+		return nil
+	}
+	if catalog == nil {
+		return fault.New("identity.enabled: this store cannot keep users", "use a password file")
+	}
+	d.accounts, err = accounts.Open(catalog, accounts.Options{
+		Table: d.identities, Rules: d.rules, Logger: d.log,
+		InPasswordFile: func(user string) string {
+			if !d.authenticator.Lists(user) {
+				return ""
+			}
+			return d.current.Load().Authentication.PasswordFile
+		},
+		OtherMethods: func() bool {
+			c := *d.current.Load()
+			return usesMethod(c, auth.PasswordFile, auth.SCRAM, auth.JWT, auth.Service) || slices.ContainsFunc(c.Listeners, namesUsers)
+		},
+	})
+	return err
+}
+
+// namesUsers reports whether a listener takes user names from certificates.
+func namesUsers(l config.Listener) bool { return l.TLS != nil && l.TLS.UsernameFrom != "" }
+
+// followAccounts lets changes of stored users reach the connected clients.
+func (d *daemon) followAccounts() (stop func(), err error) {
+	if d.accounts == nil {
+		return func() {}, nil
+	}
+	return background.Start(context.Background(), func(ctx context.Context) { d.accounts.Run(ctx, d.broker) }), nil
+}
+
+// reach returns how devices reach the first listeners with and without TLS. Those of a network come before local ones.
+func (d *daemon) reach() (r api.Reach) {
+	for _, local := range []bool{false, true} {
+		for _, l := range d.broker.Listeners() {
+			u, err := url.Parse(l.URL)
+			if err != nil || (config.Listener{URL: l.URL}).Local() != local {
+				continue
+			}
+			port := map[string]*int{"tls": &r.TLSPort, "tcp": &r.PlainPort}[u.Scheme]
+			if port == nil || *port != 0 {
+				continue
+			}
+			if *port, _ = strconv.Atoi(u.Port()); r.Hosts == nil {
+				r.Hosts = hostsOf(u.Hostname())
+			}
+		}
+		if r.TLSPort+r.PlainPort != 0 {
+			break
+		}
+	}
+	return r
+}
+
+// hostsOf returns the addresses at which a listener for this host can be reached.
+func hostsOf(host string) (all []string) {
+	if ip := net.ParseIP(host); host != "" && !ip.IsUnspecified() {
+		return []string{host}
+	}
+	addresses, _ := net.InterfaceAddrs() // without them a device is told localhost
+	for _, a := range addresses {
+		if n, ok := a.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() {
+			all = append(all, n.IP.String())
+		}
+	}
+	return all
+}
