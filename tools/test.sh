@@ -21,7 +21,7 @@ without_race='
 # Their tests that start goroutines are named Concurrent, and run again with the race detector.
 concurrent_in='packet internal/base/histogram internal/base/loglimit internal/core/quota internal/core/route'
 # These tests run again without the race detector. They count allocations, which it changes, or try very many cases.
-again='Alloc|Garbage|Size|Memory|ManyRetained|ListedOnce|ManyFilters|Giant|Crash|DiskError|Flip|Torn|CloseAnswers|WriteFails|NoRoomAnywhere|QueueModel'
+again='Alloc|Garbage|Size|Memory|ManyRetained|ListedOnce|ManyFilters|Giant|Crash|DiskError|Flip|Torn|CloseAnswers|WriteFails|NoRoomAnywhere|QueueModel|CatalogSurvives'
 again_in='broker client internal/server/cluster/mesh internal/monitor/probe internal/core/store/disk internal/core/transport'
 # These tests of the same packages process a lot of data. They always run without the race detector, and in CI also with it.
 bulk='

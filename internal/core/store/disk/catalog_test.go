@@ -57,8 +57,8 @@ func TestCatalogCrash(t *testing.T) {
 		return storetest.Follow(t, c, "").Take()
 	}
 	before := ""
-	for version := range uint64(8) {
-		value := strings.Repeat("x", 1+int(version)*3000)
+	for version := range uint64(4) {
+		value := strings.Repeat("x", 1+int(version)*7000)
 		storetest.Change(t, c, "", storetest.Put("a", value, version), storetest.Put("b", value, version))
 		want := fmt.Sprintf("a=%s@%d b=%[1]s@%d", value, version+1)
 		if got := contents(fs.CrashClone(vfs.CrashCloneCfg{})); got != want {

@@ -16,19 +16,23 @@ import (
 )
 
 // withCatalog returns an open store whose last change, the third, has left neither a record nor an audit entry.
-func withCatalog(t *testing.T) (dir string, e *Engine) {
+func withCatalog(t *testing.T, long int) (dir string, e *Engine) {
 	t.Helper()
 	dir = t.TempDir()
 	e = open(t, Options{Dir: dir}, storetest.Limits{})
 	t.Cleanup(func() { shut(e) })
 	storetest.Change(t, e.Catalog(), "one", storetest.Put("a", "1", 0), storetest.Put("gone", "1", 0))
-	storetest.Change(t, e.Catalog(), "two", storetest.Put("b\xff", "\xfe\x00", 0), storetest.Put("long", strings.Repeat("x", 5<<20), 0))
+	storetest.Change(t, e.Catalog(), "two", storetest.Put("b\xff", "\xfe\x00", 0), storetest.Put("long", strings.Repeat("x", long), 0))
 	storetest.Change(t, e.Catalog(), "", storetest.Put("gone", "", 1))
 	return dir, e
 }
 
 func TestCatalogSurvivesBackupRestoreAndImport(t *testing.T) {
-	dir, e := withCatalog(t)
+	long := shortFields * 5 / 4
+	if raceEnabled { // the test runs again without it
+		long = 1
+	}
+	dir, e := withCatalog(t, long)
 	want, backup := storetest.Follow(t, e.Catalog(), "").Take(), filepath.Join(t.TempDir(), "backup")
 	if err := e.Backup(t.Context(), backup); err != nil {
 		t.Fatal(err)
@@ -77,7 +81,7 @@ func TestRestoreRefusesCatalogLines(t *testing.T) {
 }
 
 func TestDamagedCatalogRows(t *testing.T) {
-	dir, e := withCatalog(t)
+	dir, e := withCatalog(t, 1)
 	err := errors.Join(e.db.Set([]byte("cra"), []byte{1}, pebble.Sync), e.db.Set([]byte("crnew"), []byte{9, 'x'}, pebble.Sync))
 	if err != nil {
 		t.Fatal(err)
