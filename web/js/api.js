@@ -18,7 +18,7 @@ import { readPieces } from './stream.js'
  * A GET request whose answer a view shows. The page asks again whenever the answer may have changed.
  *
  * @template T
- * @typedef {{ path: string, optional: boolean, later?: boolean, mayLack?: boolean, answer?: T }} Query
+ * @typedef {{ path: string, optional: boolean, later?: boolean, harmless?: number[], answer?: T }} Query
  */
 
 /**
@@ -48,7 +48,17 @@ export const maybe = (query) => ({ path: query.path, optional: true })
  * @param {Query<T>} query
  * @returns {Query<T | undefined>}
  */
-export const ifExists = (query) => ({ ...query, mayLack: true })
+export const ifExists = (query) => ({ ...query, harmless: [404] })
+
+/**
+ * A query that needs a higher role than the visitor may have, or a part of the program that may be turned off. The view
+ * then gets undefined.
+ *
+ * @template T
+ * @param {Query<T>} query
+ * @returns {Query<T | undefined>}
+ */
+export const ifAvailable = (query) => ({ ...query, harmless: [403, 409] })
 
 /**
  * A query that the view does not wait for: it gets undefined until there is an answer, and if there is an error.

@@ -33,6 +33,12 @@ const views = {
   test: { under: 'now' },
   compare: { under: 'now' },
   client: { under: 'clients' },
+  add: { under: 'access' },
+  users: { under: 'access' },
+  user: { under: 'access' },
+  roles: { under: 'access' },
+  tokens: { under: 'access' },
+  audit: { under: 'access' },
 }
 const roles = ['open', 'read', 'operate', 'admin']
 const problemsPath = '/monitor/problems'
@@ -194,7 +200,7 @@ function content({ view, queries, last }) {
     else if (!answer && name in last) data[name] = last[name]
     else if (!answer && query.later) continue
     else if (!answer) return waitingFor('Asking Myelin…')
-    else if (!query.optional && !(query.mayLack && answer.status === 404)) return failed(answer.body)
+    else if (!query.optional && !query.harmless?.includes(answer.status)) return failed(answer.body)
   }
   return view.draw(data, page())
 }

@@ -15,7 +15,7 @@ const hostile = [
   'L'.repeat(65_535),
 ]
 /** Buttons that need the role operate. */
-const forbidden = /^(Run now|Silence|Exclude|Disconnect|End|Publish|Delete|Test$)/
+const forbidden = /^(Run now|Silence|Exclude|Disconnect|End|Publish|Delete|Add a|Remove|Test$)/
 
 /** @type {Program} */
 let program

@@ -14,7 +14,7 @@ const expected = {
   access: {
     params: 'topic=secret/key&client=heater',
     path: '/access/explain?action=publish&topic=secret/key&client=heater',
-    shows: (it) => ['No.', `Decided by ${it.rule}`, '2 rules', 'ada operator', 'any user name is accepted'],
+    shows: (it) => ['No.', `Decided by ${it.rule}`, '2 rules', 'any user name is accepted'],
   },
   alerts: {
     path: '/monitor/objectives',
@@ -48,6 +48,9 @@ const expected = {
       'temperature',
     ],
   },
+  add: { path: '/session', shows: () => ['identity: enabled: true'] },
+  users: { path: '/access/users', shows: () => ['ada operator', 'identity: enabled: true'] },
+  user: { params: 'name=ada', path: '/access/users', shows: () => ['Roles operator', 'Not connected yet.'] },
   topology: {
     path: '/flows',
     shows: (it) => [it.publishers[0].name, it.topics[0].name, 'recorder'],

@@ -105,6 +105,7 @@ func rules(_ context.Context, s *Server, _ *none) (AccessRules, error) {
 
 type usersIn struct {
 	Match string `query:"match" doc:"Only those with this text in their name or a role."`
+	Name  string `query:"name" doc:"Only the user with exactly this name."`
 	Paging
 }
 
@@ -119,6 +120,9 @@ func users(_ context.Context, s *Server, in *usersIn) (page Page[AccessUser], er
 	has := func(text string) bool { return strings.Contains(text, in.Match) }
 	// The page has one item too many, which shows that there are more. A million users are not sorted for it.
 	wanted := func(name string, roles []string) bool {
+		if in.Name != "" && name != in.Name {
+			return false
+		}
 		full := len(page.Items) > in.Limit
 		return name > from.ID && (!full || name < page.Items[in.Limit].Name) && (has(name) || slices.ContainsFunc(roles, has))
 	}

@@ -154,6 +154,11 @@ func (w *world) checkAccess(client, user string) {
 	if len(page.Items) != 2 || len(rest.Items) != 1 || rest.Items[0].Name != "eve" || rest.Next != "" {
 		w.t.Errorf("%+v, then %+v", page, rest)
 	}
+	for name, want := range map[string]int{"ada": 1, "ad": 0} {
+		if found := must[Page[AccessUser]](w, "users", map[string]any{"name": name}).Items; len(found) != want {
+			w.t.Errorf("name %s: got %+v, want %d users", name, found, want)
+		}
+	}
 	if found := must[Page[AccessUser]](w, "users", map[string]any{"match": "oper"}).Items; len(found) != 1 || found[0].Name != "ada" {
 		w.t.Errorf("with the role: %+v", found)
 	}

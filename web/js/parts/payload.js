@@ -64,7 +64,7 @@ export function payload(format, value, fields) {
 }
 
 /** Line breaks stay. @param {string} text */
-const visible = (text) =>
+export const visible = (text) =>
   text
     .slice(0, longest)
     .split('\n')

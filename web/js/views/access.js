@@ -1,9 +1,9 @@
-import { address, get, maybe, send } from '../api.js'
+import { address, get, ifAvailable, send } from '../api.js'
 import { h } from '../dom.js'
-import { count, name, plural } from '../format.js'
+import { name, plural } from '../format.js'
+import { accessHead, unavailable } from '../parts/access.js'
 import { addressField, checkbox, field, onSubmit, select } from '../parts/controls.js'
-import { head, options, section } from '../parts/head.js'
-import { searchField } from '../parts/search.js'
+import { options, section } from '../parts/head.js'
 import { state } from '../parts/state.js'
 import { plainTable, table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
@@ -14,42 +14,39 @@ import { view } from '../view.js'
 /** @typedef {Rules['items'][number]} Rule */
 /** @typedef {Answer<'/access/explain'>} Explanation */
 
-const perPage = 100
-
 export default view({
   title: 'Access',
   style: true,
-  needs: (at) => ({
-    rules: maybe(get('/access/rules')),
-    users: maybe(get('/access/users', { match: at.get('match'), limit: perPage })),
+  needs: () => ({
+    rules: ifAvailable(get('/access/rules')),
   }),
-  draw({ rules, users }, page) {
-    if (!rules)
-      return [
-        head('Access'),
-        h(
-          'p.empty',
-          'Users and access rules are shown to administrators only. Log in with a token of the role admin.',
-        ),
-      ]
+  draw({ rules }, page) {
+    if (!rules) return [accessHead('access', page), unavailable(page)]
     const answer = ask(rules, page)
     return [
-      head('Access', { lead: summary(rules) }),
+      accessHead('access', page, summary(rules)),
       question(page),
       answer && verdict(answer, rules, page),
       h('h2', rules.file ? plural(rules.items.length, 'rule') : 'Rules'),
       rules.items.length
         ? [
-            h('p.soft', 'The first rule that matches decides. What no rule allows is denied.'),
+            h(
+              'p.soft',
+              'The first rule that matches decides. ',
+              rules.stored && ['The ', rolesLink(page), ' of the user follow these rules. '],
+              'What no rule allows is denied.',
+            ),
             ruleTable(rules.items, answer),
           ]
         : h(
             'p.soft',
-            rules.file
-              ? 'There are none, so everything is denied.'
-              : 'There is no file of rules, so every client may publish and subscribe to all topics.',
+            rules.stored
+              ? ['No file has rules, so only the ', rolesLink(page), ' of each user decide.']
+              : rules.file
+                ? 'There are none, so everything is denied.'
+                : 'There is no file of rules, so every client may publish and subscribe to all topics.',
           ),
-      h('div.beside', people(users, page), authentication(rules)),
+      authentication(rules),
     ]
   },
 })
@@ -58,7 +55,12 @@ export default view({
 const summary = (rules) =>
   rules.file
     ? [h('span', 'Rules from ', h('code.name', name(rules.file)))]
-    : state('warning', 'Without rules, every client may publish and subscribe to all topics.')
+    : rules.stored
+      ? 'What no rule allows is denied.'
+      : state('warning', 'Without rules, every client may publish and subscribe to all topics.')
+
+/** @param {Page} page */
+const rolesLink = (page) => h('a', { href: page.link('roles') }, 'roles')
 
 const asked = ['action', 'topic', 'client', 'user', 'qos', 'retain']
 
@@ -209,36 +211,10 @@ const conditions = (it) => [
   it.effect === 'allow' && it.action !== 'subscribe' && !it.retain && h('p', 'not retained'),
 ]
 
-/** @param {Answer<'/access/users'> | undefined} users @param {Page} page */
-const people = (users, page) =>
-  h(
-    'section.people',
-    h('h2', 'Users'),
-    h(
-      'form.search',
-      { role: 'search', submit: onSubmit() },
-      searchField(page, { label: 'Search users', placeholder: 'Name or role' }),
-    ),
-    users?.items.length
-      ? plainTable(users.items, (user) =>
-          tableRow(
-            { key: user.name },
-            h('a.name', { href: page.link('clients', { match: user.name }) }, name(user.name, 60)),
-            h('td.name', name(user.roles?.join(', ') ?? '', 200)),
-            h('td.soft.number', user.password ? '' : 'no password here'),
-          ),
-        )
-      : h(
-          'p.soft',
-          'The password file and the rules name no ',
-          page.at.get('match') ? 'such user.' : 'users.',
-        ),
-    users?.next && h('p.soft', `These are the first ${count(perPage)}. Search for others.`),
-  )
-
 /** @type {Record<string, string>} */
 const methods = {
   certificate: 'certificate',
+  identity: 'stored user',
   password_file: 'password file',
   scram: 'SCRAM',
   jwt: 'token',

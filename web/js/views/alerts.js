@@ -47,6 +47,7 @@ export default view({
           h('h2', 'Objectives'),
           h('ul', some('objectives', objectives.items.toSorted(worst), 9, page, objective)),
         ),
+      alerts.items.length + objectives.items.length + past.items.length === 0 && first(),
       week(past.items, alerts.items, page),
       h(
         'div.beside',
@@ -57,6 +58,16 @@ export default view({
     ]
   },
 })
+
+const first = () =>
+  h(
+    'div.empty',
+    h(
+      'p',
+      'Alerts are rules in the file of the monitor. This one fires when three of the last five runs of a probe have failed:',
+    ),
+    h('pre', 'alerts:\n  - name: down\n    when: failed(5) >= 3'),
+  )
 
 /** @param {Alert[]} all */
 function others(all) {

@@ -49,7 +49,7 @@ export default view({
   draw({ stats, troubles, listeners, clients }, page) {
     const away = Math.max(0, stats.sessions - stats.connected)
     if (!stats.sessions && !stats.connected)
-      return [head('No client is connected'), attention(troubles?.items ?? [], page), first(listeners)]
+      return [head('No client is connected'), attention(troubles?.items ?? [], page), first(listeners, page)]
     return [
       head(plural(stats.connected + away, 'client'), {
         lead: [h('span', `${count(stats.connected)} connected`), h('span', `${count(away)} away`)],
@@ -63,12 +63,14 @@ export default view({
   },
 })
 
-/** @param {Answer<'/listeners'>} listeners */
-const first = (listeners) =>
+/** @param {Answer<'/listeners'>} listeners @param {Page} page */
+const first = (listeners, page) =>
   h(
     'div.empty',
     h('p', openListeners(listeners)),
-    h('p', 'This connects the first client, on the machine of the broker:'),
+    page.may('admin') &&
+      h('p', h('a', { href: page.link('add') }, 'Add a device'), ' to get its settings and its password.'),
+    h('p', 'If the broker asks for no password, this connects a client on its machine:'),
     h('pre', "myelin sub -t 'home/#' -v"),
   )
 

@@ -1,0 +1,90 @@
+// What the views under Access have in common.
+import { h } from '../dom.js'
+import { button } from './controls.js'
+import { dialog } from './dialog.js'
+import { head } from './head.js'
+
+/** @import { Content } from '../dom.js' */
+/** @import { Page } from '../view.js' */
+
+const tabs = { access: 'Rules', users: 'Users', roles: 'Roles', tokens: 'Tokens', audit: 'Audit trail' }
+
+/** The top of a view, with links to the others. @param {keyof typeof tabs} current @param {Page} page @param {Content} [lead] */
+export const accessHead = (current, page, lead) => [
+  head('Access', {
+    lead,
+    actions:
+      page.may('admin') &&
+      button('Add a device', () => (location.hash = page.link('add')), { class: 'main' }),
+  }),
+  h(
+    'nav.subviews',
+    { ariaLabel: 'Access' },
+    Object.entries(tabs).map(([view, label]) =>
+      h('a', { href: page.link(view), 'aria-current': view === current ? 'page' : undefined }, label),
+    ),
+  ),
+]
+
+/** Why a view has no data, and what to do about it. @param {Page} page */
+export const unavailable = (page) =>
+  page.may('admin')
+    ? h(
+        'div.empty',
+        h(
+          'p',
+          'This broker stores no users. To manage devices, roles and tokens here, add this to its configuration and restart it:',
+        ),
+        h('pre', 'identity:\n  enabled: true'),
+        h(
+          'p',
+          'The flag ',
+          h('code', '--identity-enabled'),
+          ' does the same. From then on, whatever no rule allows is denied, so read docs/users.md first.',
+        ),
+      )
+    : h(
+        'p.empty',
+        'Users and access rules are shown to administrators only. Log in with a token of the role admin.',
+      )
+
+/**
+ * Sends a request, and says that it is done. The result tells a dialog whether to close.
+ *
+ * @param {Page} page
+ * @param {string} done
+ * @param {[method: string, path: string, body?: unknown]} request
+ */
+export async function change(page, done, ...request) {
+  const answer = await page.act(...request)
+  if (answer) page.say(done)
+  return answer !== undefined
+}
+
+/**
+ * Asks before it removes a user, a role or a token.
+ *
+ * @param {Page} page
+ * @param {{ what: string, effect: string, path: string, then?: () => void }} it
+ */
+export const remove = (page, { what, effect, path, then }) =>
+  dialog({
+    title: `Remove ${what}?`,
+    action: 'Remove',
+    danger: true,
+    content: () => h('p', `${effect} You cannot undo this.`),
+    async run() {
+      const done = await change(page, `Removed ${what}.`, 'DELETE', path)
+      if (done) then?.()
+      return done
+    },
+  })
+
+/** The properties of a field for the name of a new user, role or token. */
+export const nameInput = {
+  required: true,
+  maxLength: 64,
+  autocomplete: 'off',
+  autocapitalize: 'none',
+  spellcheck: false,
+}

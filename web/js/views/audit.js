@@ -1,0 +1,74 @@
+import { get, ifAvailable } from '../api.js'
+import { h } from '../dom.js'
+import { name } from '../format.js'
+import { accessHead, unavailable } from '../parts/access.js'
+import { onSubmit } from '../parts/controls.js'
+import { searchField } from '../parts/search.js'
+import { table, tableRow } from '../parts/table.js'
+import { time } from '../parts/time.js'
+import { view } from '../view.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+
+export default view({
+  title: 'Audit trail',
+  style: ['access'],
+  needs: (at) => ({
+    audit: ifAvailable(get('/access/audit', { user: at.get('user'), cursor: at.get('cursor'), limit: 50 })),
+  }),
+  draw({ audit }, page) {
+    if (!audit) return [accessHead('audit', page), unavailable(page)]
+    const user = page.at.get('user')
+    return [
+      accessHead('audit', page),
+      h(
+        'form.search',
+        { role: 'search', submit: onSubmit() },
+        searchField(page, {
+          label: 'Only this user',
+          placeholder: 'The whole name of a user',
+          filter: 'user',
+          also: { cursor: '' },
+        }),
+      ),
+      audit.items.length
+        ? table('stacked listed', ['Change', 'When and by whom', 'Values'], audit.items, (it) =>
+            row(it, page),
+          )
+        : h(
+            'p.empty',
+            user
+              ? 'No change of this user is recorded.'
+              : 'Nothing was changed yet. Each change of a user, a role or a token is listed here.',
+          ),
+      h(
+        'p.after',
+        page.at.get('cursor') && [h('a', { href: page.link('audit', { user }) }, 'Newest'), ' '],
+        audit.next && h('a', { href: page.link('audit', { user, cursor: audit.next }) }, 'Older'),
+      ),
+    ]
+  },
+})
+
+/** @param {Answer<'/access/audit'>['items'][number]} it @param {Page} page */
+const row = (it, page) =>
+  tableRow(
+    {},
+    [
+      `${it.of} `,
+      h('b.name', name(it.name, 80)),
+      it.before ? (it.after ? ' changed' : ' removed') : it.after && ' added',
+    ],
+    h(
+      'td',
+      time(it.time, page.now),
+      ', ',
+      h('span.name', name(it.who)),
+      it.address && h('p.small.soft.name', name(it.address)),
+    ),
+    h('td.values', value('before', it.before), value('after', it.after)),
+  )
+
+/** @param {string} label @param {string | undefined} text */
+const value = (label, text) => text && h('p', h('span.soft', `${label} `), h('code.name', name(text, 2000)))

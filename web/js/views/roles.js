@@ -1,0 +1,114 @@
+import { address, get, ifAvailable } from '../api.js'
+import { h } from '../dom.js'
+import { count, name, plural } from '../format.js'
+import { accessHead, nameInput, remove, unavailable } from '../parts/access.js'
+import { button, field, onSubmit } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
+import { visible } from '../parts/payload.js'
+import { rulesText } from '../parts/rules.js'
+import { searchField } from '../parts/search.js'
+import { table, tableRow } from '../parts/table.js'
+import { view } from '../view.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/access/roles'>['items'][number]} Role */
+
+const most = 1000 // roles
+const example = '- allow: both\n  topics: [devices/%u/#]\n'
+
+export default view({
+  title: 'Roles',
+  style: ['access'],
+  needs: () => ({ roles: ifAvailable(get('/access/roles', { limit: most })) }),
+  draw({ roles }, page) {
+    if (!roles) return [accessHead('roles', page), unavailable(page)]
+    const shown = roles.items.filter((it) => it.name.includes(page.at.get('match') ?? ''))
+    return [
+      accessHead('roles', page),
+      h(
+        'form.search',
+        { role: 'search', submit: onSubmit() },
+        searchField(page, { label: 'Search roles' }),
+        button('Add a role…', () => edit(undefined, page, roles.items)),
+      ),
+      shown.length
+        ? table('stacked listed', ['Role', 'Rules, in their order', h('td')], shown, (it) => row(it, page))
+        : h(
+            'p.empty',
+            page.at.get('match')
+              ? 'No stored role has such a name. Those of the file are under Rules.'
+              : 'A role is a list of rules that users share. Adding a device creates the role of its kind.',
+          ),
+      roles.next &&
+        h(
+          'p.soft.after',
+          `Only the first ${count(most)} are searched. The command myelin ctl role list shows all.`,
+        ),
+    ]
+  },
+})
+
+/** @param {string} role */
+const pathOf = (role) => address('/access/roles/{role}', { role })
+
+/** @param {Role} it @param {Page} page */
+const row = (it, page) =>
+  tableRow(
+    { key: it.name },
+    h(
+      'a.name',
+      { href: page.link('users', { match: it.name }), title: 'Show its users' },
+      h('b', name(it.name)),
+    ),
+    h('td.mono.name.lines', visible(rulesText(it.rules))),
+    h(
+      'td.number',
+      button('Edit…', () => edit(it, page)),
+      ' ',
+      button(
+        'Remove…',
+        () =>
+          remove(page, {
+            what: `the role ${name(it.name)}`,
+            effect: 'This works only if no user has it.',
+            path: pathOf(it.name),
+          }),
+        { class: 'danger' },
+      ),
+    ),
+  )
+
+/** @param {Role | undefined} it undefined: a new one @param {Page} page @param {Role[]} [others] must not be replaced */
+const edit = (it, page, others = []) =>
+  dialog({
+    title: it ? `Rules of ${name(it.name)}` : 'Add a role',
+    action: 'Save',
+    content: () => [
+      !it && field('Name', h('input', { ...nameInput, name: 'role' })),
+      field(
+        'Rules',
+        h('textarea.mono', {
+          name: 'rules',
+          rows: 10,
+          required: true,
+          spellcheck: false,
+          value: it ? rulesText(it.rules) : example,
+        }),
+      ),
+      h(
+        'p.soft',
+        'Write YAML or JSON. The first rule that matches decides. %u is the user name, and %c the client identifier. Subscriptions that the rules no longer allow end at once.',
+      ),
+    ],
+    async run(form) {
+      const role = it?.name ?? String(form.get('role')).trim()
+      if (others.some((other) => other.name === role)) {
+        page.say(`The role ${name(role)} already exists.`)
+        return false
+      }
+      const done = await page.act('POST', pathOf(role), { rules: form.get('rules'), version: it?.version })
+      if (done) page.say(done.ending ? `Saved. ${plural(done.ending, 'subscription')} ended.` : 'Saved.')
+      return done !== undefined
+    },
+  })

@@ -1,0 +1,79 @@
+import { address, get, ifAvailable } from '../api.js'
+import { h } from '../dom.js'
+import { name } from '../format.js'
+import { accessHead, nameInput, remove, unavailable } from '../parts/access.js'
+import { button, field, onSubmit, select } from '../parts/controls.js'
+import { section } from '../parts/head.js'
+import { secret } from '../parts/secret.js'
+import { table, tableRow } from '../parts/table.js'
+import { view } from '../view.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+
+const roles = {
+  read: 'read: sees, but changes nothing',
+  operate: 'operate: also acts on clients',
+  admin: 'admin: may do everything',
+}
+
+export default view({
+  title: 'Tokens',
+  style: ['access'],
+  needs: () => ({ tokens: ifAvailable(get('/access/tokens')) }),
+  draw({ tokens }, page) {
+    if (!tokens) return [accessHead('tokens', page), unavailable(page)]
+    const { added } = page.memory
+    return [
+      accessHead('tokens', page),
+      h(
+        'form.question',
+        { submit: onSubmit((values) => add(values, page)) },
+        field('Name', h('input', { ...nameInput, name: 'name', placeholder: 'grafana' })),
+        field('Role', select(roles, { name: 'role' })),
+        h('button', 'Add a token'),
+      ),
+      added && section(['The token ', h('span.name', name(added.name))], secret(added.token, page)),
+      tokens.items.length
+        ? h(
+            'section',
+            table('', ['Token', 'Role', h('td')], tokens.items, (it) => row(it, page)),
+          )
+        : h(
+            'p.empty',
+            'There is no token yet. A token lets a program use the API, or a person log in to this page. Devices need none.',
+          ),
+    ]
+  },
+})
+
+/** @param {Answer<'/access/tokens'>['items'][number]} it @param {Page} page */
+const row = (it, page) =>
+  tableRow(
+    { key: it.name },
+    h('b.name', name(it.name)),
+    h('td', it.role),
+    h(
+      'td.number',
+      !it.stored
+        ? h('span.soft', 'in the file of tokens')
+        : button(
+            'Remove…',
+            () =>
+              remove(page, {
+                what: `the token ${name(it.name)}`,
+                effect: 'Whoever uses it loses access at once.',
+                path: address('/access/tokens/{name}', { name: it.name }),
+                then: () => page.memory.added?.name === it.name && page.remember({ added: undefined }),
+              }),
+            { class: 'danger' },
+          ),
+    ),
+  )
+
+/** @param {FormData} values @param {Page} page */
+async function add(values, page) {
+  const wanted = { name: String(values.get('name')).trim(), role: values.get('role') }
+  const answer = await page.act('POST', '/access/tokens', wanted)
+  if (answer) page.remember({ added: { name: wanted.name, token: answer.token } })
+}
