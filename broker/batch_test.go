@@ -144,3 +144,18 @@ func TestRunIsWithinReceiveMaximum(t *testing.T) {
 		expect[*packet.Ack](p)
 	}
 }
+
+// TestLargeReadsMakeNoSubscriberSlow checks that one read does not fill a small send queue before anything is written.
+func TestLargeReadsMakeNoSubscriberSlow(t *testing.T) {
+	r := start(t, Options{IO: "goroutine", SysInterval: -1, MaxOutboundBytes: 96 << 10})
+	s, _ := r.client("s"), r.client("p")
+	s.subscribe("a", 0)
+	r.waitUntilLoopIdle(s)
+	f := feeder{r: r, h: &handler{r.Broker}, tt: r.net.Borrow()}
+	const n = 500
+	f.feed(t, r.online("p"), slices.Repeat(message("a", strings.Repeat("x", 256), 0, 0).Append(nil, packet.V5), n))
+	r.net.Return(f.tt)
+	if got := len(s.untilPing()); got != n {
+		t.Errorf("%d of %d messages have arrived", got, n)
+	}
+}

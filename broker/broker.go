@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/loglimit"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
@@ -63,6 +64,7 @@ type Broker struct {
 	denials              recent[Denial]
 	observers            watchers[observer]
 	taps                 watchers[tap]
+	windows              qos.Pool
 	largePackets         largePackets
 	discarded            sync.Map  // PUBLISHes that are being skipped: *conn to *discardedPublish
 	readCheckers         sync.Pool // of *worker, see forbidden

@@ -136,7 +136,14 @@ func (c *conn) handleInput(t *worker, in []byte) (used int, err error) {
 			return used, err
 		}
 	}
-	for {
+	for written := used; ; {
+		if used-written >= smallPacket && t.opts.MaxOutboundBytes < 2*len(in) { // or a quick subscriber would seem slow
+			if err := c.endBatch(t); err != nil {
+				return used, err
+			}
+			written = used
+			t.turn.WriteEarly()
+		}
 		if c.state == stDisconnecting { // keep reading, only to notice that the client closes
 			return len(in), nil
 		}
@@ -303,7 +310,6 @@ func (c *conn) onPingreq(t *worker, b []byte, hdr int) error {
 	if len(b) != hdr {
 		return c.fail(t, packet.MalformedPacket, "PINGREQ with a body")
 	}
-	c.s.rest()
 	return c.b.shape.answerPing(t, c)
 }
 

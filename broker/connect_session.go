@@ -255,7 +255,7 @@ func (c *conn) attach(t *worker, s *session) {
 	if n := min(int(u.AliasMax), t.opts.TopicAliasOutbound); n > 0 {
 		s.aliases = &aliases{max: uint16(n)}
 	}
-	s.out.Send.MaxBytes = u.windowBytes
+	s.out.Send.MaxBytes, s.out.Send.Pool = u.windowBytes, &c.b.windows
 	s.out.Send.Resume(u.window, func(id uint16) { // [MQTT-4.4.0-1]
 		t.answerAck(packet.PUBREL, c.ver, id, packet.Success)
 	})

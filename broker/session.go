@@ -2,6 +2,7 @@ package broker
 
 import (
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -111,19 +112,6 @@ func (s *session) dropIdleState() {
 	}
 }
 
-// rest frees the memory that a burst of messages has left. Only the owner may call it, while liveState exists.
-func (s *session) rest() {
-	if s.in != nil {
-		s.in.Recv.Rest()
-	}
-	s.mu.Lock()
-	s.out.Send.Rest()
-	if len(s.results) == 0 {
-		s.results = nil
-	}
-	s.mu.Unlock()
-}
-
 // connection returns the connection that messages are sent to, or nil. The caller holds mu.
 func (s *session) connection() *transport.Conn {
 	if s.liveState == nil {
@@ -172,6 +160,7 @@ func (s *session) addResults(all []store.Completion, err error) {
 		s.mu.Unlock()
 		return
 	}
+	a.results = slices.Grow(a.results, len(all))
 	for _, x := range all {
 		a.results = append(a.results, storeResult{x.Token, err})
 	}
@@ -204,7 +193,7 @@ func (t *worker) takeResults(s *session) []storeResult {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	done := s.results
-	if s.results = nil; cap(done) <= maxRun {
+	if s.results = nil; cap(done) <= 4 { // a slow publisher allocates nothing, and an idle one holds little
 		t.results, s.results = append(t.results[:0], done...), done[:0]
 		return t.results
 	}

@@ -335,8 +335,8 @@ func (p *pair) check() {
 		return true
 	})
 	f("Unacked", i, len(all))
-	if len(m.window) == 0 && len(s.win.slots) > ringKeep || len(m.queue) == 0 && len(s.queue.slots) > ringKeep {
-		p.t.Fatalf("empty, and holds memory for %d and %d", len(s.win.slots), len(s.queue.slots))
+	if len(m.window) == 0 && int(s.win.size) > ringKeep || len(m.queue) == 0 && int(s.queue.size) > ringKeep {
+		p.t.Fatalf("empty, and holds memory for %d and %d", int(s.win.size), int(s.queue.size))
 	}
 }
 

@@ -66,17 +66,10 @@ func (r *Receiver) Release(id uint16) (held bool) {
 	}
 	r.remove(i)
 	r.n--
-	r.freeAbove(2 * ringBusy)
-	return true
-}
-
-// Rest frees memory that is not in use. Call it when the peer is idle.
-func (r *Receiver) Rest() { r.freeAbove(ringKeep) }
-
-func (r *Receiver) freeAbove(length int) {
-	if r.n == 0 && len(r.set) > length {
+	if r.n == 0 && len(r.set) > 256 {
 		r.set = nil
 	}
+	return true
 }
 
 // Full reports whether one more message would exceed the Receive Maximum.

@@ -1,24 +1,34 @@
 package qos
 
+import (
+	"math/bits"
+	"sync"
+	"unsafe"
+)
+
 // ring is a queue of slots in a ring buffer. It grows by doubling, and frees its memory when it is empty.
 type ring struct {
-	slots []Slot // the length is a power of two or 0
+	first *Slot // of size slots; a slice would make each connection larger
+	size  int32 // a power of two or 0
 	head  int32
 	n     int32
 }
 
 const (
-	ringMinimum = 4    // the length of the first allocation
-	ringKeep    = 64   // a ring at rest keeps at most this length
-	ringBusy    = 1024 // an empty one keeps this length, because the next burst may come soon
+	ringMinimum = 4  // the size of the first allocation
+	ringKeep    = 64 // an empty ring keeps at most this size
 )
 
-// at returns slot i, counted from the front.
-func (r *ring) at(i int) *Slot { return &r.slots[(int(r.head)+i)&(len(r.slots)-1)] }
+func (r *ring) slots() []Slot { return unsafe.Slice(r.first, r.size) }
 
-func (r *ring) push(x Slot) {
-	if int(r.n) == len(r.slots) {
-		r.grow()
+// at returns slot i, counted from the front.
+func (r *ring) at(i int) *Slot {
+	return (*Slot)(unsafe.Add(unsafe.Pointer(r.first), uintptr((r.head+int32(i))&(r.size-1))*unsafe.Sizeof(Slot{})))
+}
+
+func (r *ring) push(x Slot, p *Pool) {
+	if r.n == r.size {
+		r.grow(p)
 	}
 	r.n++
 	*r.at(int(r.n) - 1) = x
@@ -27,24 +37,54 @@ func (r *ring) push(x Slot) {
 // drop removes the front without freeing memory.
 func (r *ring) drop() {
 	*r.at(0) = Slot{}
-	r.head = int32((int(r.head) + 1) & (len(r.slots) - 1))
+	r.head = (r.head + 1) & (r.size - 1)
 	r.n--
 }
 
-func (r *ring) grow() {
-	b := make([]Slot, max(ringMinimum, 2*len(r.slots)))
-	k := copy(b, r.slots[r.head:])
-	copy(b[k:], r.slots[:r.head])
-	r.slots, r.head = b, 0
+func (r *ring) grow(p *Pool) {
+	old, b := r.slots(), p.get(max(ringMinimum, 2*int(r.size)))
+	k := copy(b, old[r.head:])
+	copy(b[k:], old[:r.head])
+	r.first, r.size, r.head = &b[0], int32(len(b)), 0
+	clear(old)
+	p.put(old)
 }
 
-func (r *ring) shrink() { r.freeAbove(ringBusy) }
-func (r *ring) rest()   { r.freeAbove(ringKeep) }
+func (r *ring) shrink(p *Pool) {
+	if r.n > 0 {
+		return
+	}
+	if r.head = 0; r.size > ringKeep { // the first slots are the most likely to be in the processor's cache
+		p.put(r.slots())
+		r.first, r.size = nil, 0
+	}
+}
 
-func (r *ring) freeAbove(length int) {
-	if r.n == 0 {
-		if r.head = 0; len(r.slots) > length { // the first slots are the most likely to be in the processor's cache
-			r.slots = nil
+// Pool passes memory from Senders that have become idle to busy ones, so that a burst allocates nothing and leaves
+// nothing behind. It is safe for concurrent use. A nil Pool keeps nothing.
+type Pool struct {
+	bySize [11]sync.Pool // *Slot, by the logarithm of their number
+}
+
+func (p *Pool) of(size int) *sync.Pool {
+	if i := bits.TrailingZeros(uint(size)); p != nil && i < len(p.bySize) {
+		return &p.bySize[i]
+	}
+	return nil
+}
+
+func (p *Pool) get(size int) []Slot {
+	if from := p.of(size); from != nil {
+		if first, ok := from.Get().(*Slot); ok {
+			return unsafe.Slice(first, size)
 		}
+	}
+	return make([]Slot, size)
+}
+
+// put takes empty slots.
+func (p *Pool) put(slots []Slot) {
+	if to := p.of(len(slots)); to != nil {
+		to.Put(&slots[0])
 	}
 }

@@ -9,6 +9,8 @@ import "github.com/myelin-mqtt/myelin/packet"
 type Sender struct {
 	win   ring // from the oldest unacknowledged message to the newest
 	queue ring // messages that wait for room in the window
+	// Pool may be nil.
+	Pool *Pool
 	// Bytes are the topics and payloads in the window, and QueueBytes those in the queue.
 	Bytes, QueueBytes int
 	first             uint16 // the packet identifier of the first slot in the window; 0: no identifier was assigned yet
@@ -47,7 +49,7 @@ func (s *Sender) Pending() bool { return s.next < uint16(s.win.n) }
 func (s *Sender) Send(x Slot) (id uint16) {
 	if s.queue.n > 0 || s.Room() == 0 {
 		s.QueueBytes += x.size()
-		s.queue.push(x)
+		s.queue.push(x, s.Pool)
 		return 0
 	}
 	return s.enter(x)
@@ -72,7 +74,7 @@ func (s *Sender) Skip() (id uint16) {
 		return 0
 	}
 	s.first = max(s.first, 1)
-	s.win.push(Slot{})
+	s.win.push(Slot{}, s.Pool)
 	s.trim()
 	return id
 }
@@ -135,10 +137,10 @@ func (s *Sender) DropQueued(drop func(*Slot) bool) {
 		if s.queue.drop(); gone {
 			s.QueueBytes -= x.size()
 		} else {
-			s.queue.push(x)
+			s.queue.push(x, s.Pool)
 		}
 	}
-	s.queue.shrink()
+	s.queue.shrink(s.Pool)
 }
 
 // DropFunc is DropQueued for the window and the queue.
@@ -162,7 +164,7 @@ func (s *Sender) AwaitsStore() bool { return s.Pending() && s.win.at(int(s.next)
 func (s *Sender) unqueue() {
 	s.QueueBytes -= s.queue.at(0).size()
 	s.queue.drop()
-	s.queue.shrink()
+	s.queue.shrink(s.Pool)
 }
 
 // enter adds x to the window, which must have room.
@@ -179,7 +181,7 @@ func (s *Sender) enter(x Slot) (id uint16) {
 		}
 	}
 	s.Bytes += x.size()
-	s.win.push(x)
+	s.win.push(x, s.Pool)
 	s.live++
 	s.inFlight++
 	return s.id(int(s.win.n) - 1)
@@ -338,13 +340,7 @@ func (s *Sender) trim() {
 		s.resumed = max(s.resumed, 1) - 1
 	}
 	s.skipSent()
-	s.win.shrink()
-}
-
-// Rest frees the memory of an empty window and queue. Call it when the peer is idle.
-func (s *Sender) Rest() {
-	s.win.rest()
-	s.queue.rest()
+	s.win.shrink(s.Pool)
 }
 
 // Resume begins a new connection with the peer's Receive Maximum. Everything in the window has to be sent again. Next
@@ -379,11 +375,11 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 		return false
 	}
 	for int(s.win.n) < i {
-		s.win.push(Slot{})
+		s.win.push(Slot{}, s.Pool)
 	}
 	x.Flags |= handedOut // on an earlier connection, so that it is sent again with DUP
 	s.Bytes += x.size()
-	s.win.push(x)
+	s.win.push(x, s.Pool)
 	s.live++
 	return true
 }

@@ -40,8 +40,8 @@ func TestEveryIdentifier(t *testing.T) {
 	if id, _, ok := s.Next(); !ok || id != 1 {
 		t.Errorf("the queued one has identifier %d, %v, want 1", id, ok)
 	}
-	if s.win.n != 1 || len(s.win.slots) != ringMinimum {
-		t.Errorf("one message in flight in a window of %d", len(s.win.slots))
+	if s.win.n != 1 || s.win.size != ringMinimum {
+		t.Errorf("one message in flight in a window of %d", s.win.size)
 	}
 }
 
@@ -75,8 +75,8 @@ func TestOneIsNeverAcknowledged(t *testing.T) {
 		if id, x, ok := s.Next(); !ok || id != stuck || x.LSN != 7 {
 			t.Errorf("after the acknowledgement: %d %+v %v", id, x, ok)
 		}
-		if len(s.win.slots) > ringKeep {
-			t.Errorf("one in flight in a window of %d", len(s.win.slots))
+		if s.win.size > ringKeep {
+			t.Errorf("one in flight in a window of %d", s.win.size)
 		}
 	}
 	f(1)
@@ -108,7 +108,7 @@ func TestAcknowledgedBeforeSentAgain(t *testing.T) {
 	}
 }
 
-// TestSenderGivesMemoryBack checks that an empty window and an empty queue are small at rest.
+// TestSenderGivesMemoryBack checks that an empty window and an empty queue are small.
 func TestSenderGivesMemoryBack(t *testing.T) {
 	f := func(what string, empty func(s *Sender)) {
 		t.Helper()
@@ -117,15 +117,14 @@ func TestSenderGivesMemoryBack(t *testing.T) {
 			s.Send(Slot{Msg: message(t, "a", 1), QoS: 1})
 		}
 		empty(&s)
-		s.Rest()
-		if len(s.queue.slots) > ringKeep {
-			t.Errorf("%s: an empty queue has memory for %d", what, len(s.queue.slots))
+		if s.queue.size > ringKeep {
+			t.Errorf("%s: an empty queue has memory for %d", what, s.queue.size)
 		}
 		for s.Live() > 0 {
 			s.Drop(s.id(0))
 		}
-		if s.Rest(); len(s.win.slots) > ringKeep || s.Bytes != 0 || s.QueueBytes != 0 {
-			t.Errorf("%s: an empty window has memory for %d, and %d and %d bytes", what, len(s.win.slots), s.Bytes, s.QueueBytes)
+		if s.win.size > ringKeep || s.Bytes != 0 || s.QueueBytes != 0 {
+			t.Errorf("%s: an empty window has memory for %d, and %d and %d bytes", what, s.win.size, s.Bytes, s.QueueBytes)
 		}
 	}
 	f("dropped", func(s *Sender) {

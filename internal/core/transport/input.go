@@ -159,8 +159,8 @@ func (c *Conn) feed(t *Turn, b []byte) (used int, err error) {
 	}
 	t.input, t.expected = b, 0
 	used, err = c.l.s.h.Feed(t, c, b)
-	t.endLoans()
-	t.flushEarly()
+	t.WriteEarly()
+	t.input = nil
 	return used, err
 }
 

@@ -112,5 +112,5 @@ func (t *Turn) endLoans() {
 	}
 	clear(t.borrowers)
 	clear(t.copies)
-	t.loans = loans{borrowers: t.borrowers[:0], copies: t.copies[:0]}
+	t.borrowers, t.copies = t.borrowers[:0], t.copies[:0]
 }

@@ -137,6 +137,13 @@ func (t *Turn) sendAway(dirty []*Conn) []*Conn {
 	return mine
 }
 
+// WriteEarly writes the connections that have much output, as happens at the end of each call of Feed. The Handler may
+// call it during Feed, while it holds no lock.
+func (t *Turn) WriteEarly() {
+	t.endLoans()
+	t.flushEarly()
+}
+
 // flushEarly writes the connections whose queues became long during a call of the Handler.
 func (t *Turn) flushEarly() {
 	if len(t.early) == 0 {

@@ -2,6 +2,7 @@ package tap
 
 import (
 	"bytes"
+	"cmp"
 	"hash/maphash"
 	"slices"
 	"strings"
@@ -72,9 +73,10 @@ type Message struct {
 type progress uint8
 
 const (
-	waiting progress = iota // it was not sent
-	done                    // it was sent, or is lost
-	resent                  // the connection has ended before the acknowledgement
+	waiting  progress = iota // it was not sent
+	inFlight                 // it was sent, and the recipient has to acknowledge it
+	done                     // the recipient has it, or it is lost
+	resent                   // the connection has ended before the acknowledgement
 )
 
 // Limits of a Tracer.
@@ -168,12 +170,22 @@ func (t *Tracer) ObserveLoss(o broker.Observation) {
 				s.Message = m
 			}
 		}
-	} else if s.Message = t.find(h, o.ClientID, waiting); s.Message != nil {
+	} else if s.Message = t.findLost(h, o); s.Message != nil {
 		s.Message.to[o.ClientID] = done
 	}
 	if s.Message != nil {
 		t.step(s)
 	}
+}
+
+// findLost returns the message of a loss. One that was sent can only be lost with its session. mu is held.
+func (t *Tracer) findLost(hash uint64, o broker.Observation) *Message {
+	if o.Why == broker.DropSessionEnded {
+		if m := cmp.Or(t.find(hash, o.ClientID, inFlight), t.find(hash, o.ClientID, resent)); m != nil {
+			return m
+		}
+	}
+	return t.find(hash, o.ClientID, waiting)
 }
 
 func (t *Tracer) hash(name, payload []byte) uint64 {
@@ -300,7 +312,9 @@ func (t *Tracer) sent(e *broker.TapEvent, now time.Time) {
 	}
 	m := t.find(h, e.Client.ID, at)
 	if m != nil {
-		m.to[e.Client.ID] = done
+		if m.to[e.Client.ID] = done; q > 0 {
+			m.to[e.Client.ID] = inFlight
+		}
 	} else if retain { // for a new subscription
 		for _, x := range t.equal[h] {
 			if x.retain {
@@ -348,7 +362,9 @@ func (t *Tracer) answered(e *broker.TapEvent, typ packet.Type, now time.Time) {
 	case typ == packet.PUBCOMP:
 		s.Kind = Completed
 	default:
-		s.Kind = Received
+		if s.Kind = Received; s.Message.to[e.Client.ID] == inFlight {
+			s.Message.to[e.Client.ID] = done
+		}
 	}
 	t.step(s)
 }
@@ -358,7 +374,7 @@ func (t *Tracer) ended(e *broker.TapEvent) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, m := range t.outbound[e.Connection] {
-		if _, ok := m.to[e.Client.ID]; ok {
+		if m.to[e.Client.ID] == inFlight {
 			m.to[e.Client.ID] = resent
 		}
 	}

@@ -94,6 +94,22 @@ func TestEqualMessages(t *testing.T) {
 	}
 }
 
+// TestLossInFlight shows a message that ends with its session, and not an equal one that was acknowledged.
+func TestLossInFlight(t *testing.T) {
+	x := newTraced(t)
+	for id := range uint16(2) {
+		x.message(broker.PacketReceived, "pub", "a", packet.PublishOpts{})
+		x.routed("pub", "a", "phone")
+		x.message(broker.PacketSent, "phone", "a", packet.PublishOpts{QoS: 1, ID: id + 1})
+	}
+	x.steps = nil
+	ack := packet.AppendAck(nil, packet.PUBACK, packet.V5, 1, 0)
+	x.Observe(&broker.TapEvent{Client: broker.Client{ID: "phone", Version: packet.V5}, Head: ack})
+	p, _ := packet.NewPublish(&packet.Message{Topic: "a", Payload: []byte("a")}, 0)
+	x.ObserveLoss(broker.Observation{Kind: broker.Lost, Why: broker.DropSessionEnded, ClientID: "phone", Message: p})
+	x.want("1 received phone", "2 lost phone")
+}
+
 // TestTracerIsBounded publishes more messages than a Tracer follows, which nobody acknowledges.
 func TestTracerIsBounded(t *testing.T) {
 	x := newTraced(t)

@@ -119,6 +119,14 @@ type ClientDetail struct {
 	Limits  []ClientLimit `json:"limits" doc:"Limits of its queue, and further limits and rates while it is connected."`
 	Trouble []Trouble     `json:"trouble" doc:"What needs attention: messages that it lost, and broken connections, in the last hour."`
 	Ends    []End         `json:"ends" doc:"Its last refused and broken connections, newest first."`
+
+	Unacknowledged []Unacknowledged `json:"unacknowledged,omitempty" doc:"The oldest ten messages that it has not acknowledged."`
+}
+
+// Unacknowledged is a message that was sent to a client.
+type Unacknowledged struct {
+	Topic     string    `json:"unacknowledged_topic" doc:"Only the first 1000 bytes of a longer one."`
+	Published time.Time `json:"published"`
 }
 
 // ClientLimit is a limit of a client: the lower of section limits and its quota.
@@ -171,6 +179,10 @@ func client(_ context.Context, s *Server, in *clientIn) (ClientDetail, error) {
 		d.Limits = append(d.Limits, ClientLimit{l.Name, l.Limit})
 	}
 	if ok {
+		_ = s.o.Broker.UnacknowledgedMessages(in.ID, func(m broker.UnacknowledgedMessage) bool { // it fails if the session has just ended
+			d.Unacknowledged = append(d.Unacknowledged, Unacknowledged{shorten(m.Topic), m.Published})
+			return len(d.Unacknowledged) < 10
+		})
 		return d, nil
 	}
 	p := notFound(fmt.Sprintf("there is no client %q", in.ID), "")
