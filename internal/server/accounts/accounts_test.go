@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/big"
+	"runtime/debug"
 	"strings"
 	"testing"
 
@@ -202,6 +203,15 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 				t.Errorf("%q: line %d is not named in %v", text, n, err)
 			}
 		}
+	}
+}
+
+func TestImportFitsTheMemory(t *testing.T) {
+	k := open(t, "")
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(64 << 20))
+	_, err := k.Import(t.Context(), Actor{}, []byte("user\n"+strings.Repeat("a\r", 20_000)), false, false)
+	if !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), "at most 16384 lines") {
+		t.Errorf("got %.100v", err)
 	}
 }
 

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -10,11 +11,36 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
 // MaxImport is the size of the largest file that can be imported, in bytes.
 const MaxImport = 256 << 20
+
+// An import holds about lineMemory bytes for each line until it is stored. It may take half of the memory limit.
+const (
+	maxLines   = 2_000_000
+	lineMemory = 2 << 10
+)
+
+// ImportLimit returns the size of the largest file that can be imported within the memory limit, and its lines.
+func ImportLimit() (size, lines int) {
+	most := int64(budget.OfProgram()) / 2
+	return int(min(MaxImport, most/8)), int(min(maxLines, most/lineMemory))
+}
+
+// checkSize refuses a file that is too large, before memory is taken for it.
+func checkSize(text []byte) error {
+	size, lines := ImportLimit()
+	n := 0
+	for range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
+		if n++; n > lines || len(text) > size {
+			return refuse(ErrInvalid, "import it in parts, without --prune", "this broker imports at most %d lines and %d KiB", lines, size>>10)
+		}
+	}
+	return nil
+}
 
 // maxChosen limits the passwords in one import that have to be hashed. Each takes about 30 ms.
 const maxChosen = 500
@@ -52,6 +78,9 @@ type importer struct {
 // that it does not have, and for an export also the roles. If a line has a fault, nothing changes; nor does it with
 // dry.
 func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry bool) (result Imported, err error) {
+	if err := checkSize(text); err != nil {
+		return result, err
+	}
 	items, export, faults := parseImport(text)
 	if len(items)+len(faults) == 0 {
 		return result, refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")

@@ -90,7 +90,8 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	default:
 		most := int64(bodyBytes)
 		if r.URL.Path == Prefix+importPath { // it is read only from an administrator
-			most = accounts.MaxImport * 3 / 2 // quotes are escaped
+			size, _ := accounts.ImportLimit()
+			most = int64(size) * 3 / 2 // quotes are escaped
 		}
 		r.Body = http.MaxBytesReader(w, r.Body, most)
 		if h, pattern := s.mux.Handler(r); pattern == "" {
