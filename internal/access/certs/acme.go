@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"log/slog"
 	"net"
@@ -20,8 +19,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// IssuerOptions configure the certificates that an ACME authority issues.
-type IssuerOptions struct {
+// ACMEOptions configure the certificates that an ACME authority issues.
+type ACMEOptions struct {
 	Domains []string // at least one; the first is the default for clients that request no known name
 	Email   string   // for messages from the authority; optional
 	// Directory is the URL of the authority. Default: Let's Encrypt. CA is a PEM file with the authorities that are
@@ -32,10 +31,9 @@ type IssuerOptions struct {
 	Logger *slog.Logger
 }
 
-// Issuer gets certificates from an ACME authority (RFC 8555) and renews them in time. Handshakes never wait for it;
-// they use the certificates that it already has.
-type Issuer struct {
-	o     IssuerOptions
+// ACME is an Issuer that gets certificates from an ACME authority (RFC 8555) and renews them in time.
+type ACME struct {
+	o     ACMEOptions
 	m     *autocert.Manager
 	life  context.Context // context of Run, which ends the requests
 	certs atomic.Pointer[map[string]*tls.Certificate]
@@ -47,9 +45,9 @@ const (
 	issueCheck = time.Hour       // time between two checks for newer certificates
 )
 
-// NewIssuer checks the options. It sends no requests before Run.
-func NewIssuer(o IssuerOptions) (*Issuer, error) {
-	i := &Issuer{o: o, life: context.Background()}
+// NewACME checks the options. It sends no requests before Run.
+func NewACME(o ACMEOptions) (*ACME, error) {
+	i := &ACME{o: o, life: context.Background()}
 	i.certs.Store(&map[string]*tls.Certificate{})
 	t := http.DefaultTransport.(*http.Transport).Clone()
 	if o.CA != "" {
@@ -71,7 +69,7 @@ func NewIssuer(o IssuerOptions) (*Issuer, error) {
 
 // stoppable makes requests end with Run, because a Manager has no other way to end them.
 type stoppable struct {
-	i *Issuer
+	i *ACME
 	http.RoundTripper
 }
 
@@ -87,7 +85,7 @@ func (m stoppable) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // Challenges answers the authority's HTTP requests on port 80. Without it, the authority must reach a listener of a
 // Set on port 443.
-func (i *Issuer) Challenges() http.Handler {
+func (i *ACME) Challenges() http.Handler {
 	h := i.m.HTTPHandler(http.NotFoundHandler())
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if host, _, err := net.SplitHostPort(r.Host); err == nil { // a private authority may use another port
@@ -98,7 +96,7 @@ func (i *Issuer) Challenges() http.Handler {
 }
 
 // Run gets and renews certificates until ctx is done.
-func (i *Issuer) Run(ctx context.Context) {
+func (i *ACME) Run(ctx context.Context) {
 	i.life = ctx
 	wait, again := issueFirst, issueAgain
 	for clock.Sleep(ctx, wait) == nil {
@@ -111,7 +109,7 @@ func (i *Issuer) Run(ctx context.Context) {
 }
 
 // fetch gets the certificates from the cache or from the authority.
-func (i *Issuer) fetch() (all bool) {
+func (i *ACME) fetch() (all bool) {
 	next, all := map[string]*tls.Certificate{}, true
 	for _, d := range i.o.Domains {
 		old := (*i.certs.Load())[d]
@@ -141,7 +139,7 @@ func (i *Issuer) fetch() (all bool) {
 }
 
 // certificate returns the certificate for a handshake.
-func (i *Issuer) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+func (i *ACME) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
 	all := *i.certs.Load()
 	if c := all[strings.ToLower(strings.TrimSuffix(hello.ServerName, "."))]; c != nil {
 		return c, nil
@@ -149,11 +147,11 @@ func (i *Issuer) certificate(hello *tls.ClientHelloInfo) (*tls.Certificate, erro
 	if c := all[i.o.Domains[0]]; c != nil {
 		return c, nil
 	}
-	return nil, errors.New("the authority has not issued a certificate yet")
+	return nil, errNotIssued
 }
 
 // list returns the existing certificates, in the order of the domains.
-func (i *Issuer) list() (all []Certificate) {
+func (i *ACME) list() (all []Certificate) {
 	for _, d := range i.o.Domains {
 		if c := (*i.certs.Load())[d]; c != nil {
 			all = append(all, Certificate{File: i.o.Cache, Name: d, NotAfter: c.Leaf.NotAfter})
@@ -168,7 +166,7 @@ func isChallenge(protocols []string) bool { return slices.Equal(protocols, []str
 
 // answer returns the TLS configuration for that check. It does not ask for a client certificate, because the
 // authority has none. Such connections must not be served, see Identify.
-func (i *Issuer) answer() *tls.Config {
+func (i *ACME) answer() *tls.Config {
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS12,
 		GetCertificate:         i.m.GetCertificate,

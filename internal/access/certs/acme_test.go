@@ -21,7 +21,7 @@ func TestCheckDomain(t *testing.T) {
 // client certificate, whatever the listener requires.
 func TestAChallengeIsNoClient(t *testing.T) {
 	w := newWorld(t)
-	issuer, err := NewIssuer(IssuerOptions{Domains: []string{"a.example", "b.example"}, Cache: w.path("acme"), Logger: w.o.Logger})
+	issuer, err := NewACME(ACMEOptions{Domains: []string{"a.example", "b.example"}, Cache: w.path("acme"), Logger: w.o.Logger})
 	if err != nil {
 		t.Fatal(err)
 	}

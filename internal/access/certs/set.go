@@ -4,7 +4,7 @@
 // A Set contains all files of one listener. They are read and checked together (load.go): certificates with keys and
 // OCSP responses (staple.go), and the authorities of clients with their revocation lists (crl.go). If there is an
 // error, the previous set stays in use. watch.go notices changed files. identity.go creates user names and client
-// identifiers from client certificates.
+// identifiers from client certificates. Instead of files, acme.go or authority.go can provide certificates.
 //
 // The package does not listen and does not know MQTT. Start reading at Open.
 package certs
@@ -13,6 +13,7 @@ import (
 	"cmp"
 	"crypto/rand"
 	"crypto/tls"
+	"errors"
 	"log/slog"
 	"slices"
 	"strings"
@@ -38,7 +39,7 @@ type Options struct {
 	// Certificates of the server. The first is the default for clients that request no known name. At least one is
 	// needed, or an Issuer.
 	Certificates []Pair
-	Issuer       *Issuer
+	Issuer       Issuer
 	// Chain is a PEM file with authorities. Missing intermediate certificates are taken from it. Optional.
 	Chain string
 	// ClientCA is a PEM file with the authorities for client certificates. It is required unless Clients is None.
@@ -67,6 +68,15 @@ type Options struct {
 	Logger *slog.Logger
 	Name   string
 }
+
+// Issuer provides certificates in place of files: an ACME, or an Authority. Handshakes never wait for it; they use the
+// certificates that it already has.
+type Issuer interface {
+	certificate(*tls.ClientHelloInfo) (*tls.Certificate, error)
+	list() []Certificate
+}
+
+var errNotIssued = errors.New("the authority has not issued a certificate yet")
 
 // Pair is a certificate with its files.
 type Pair struct {
@@ -115,7 +125,7 @@ type snapshot struct {
 	others     bool        // see Options.OtherProtocols
 	user, id   *Template
 	server     []Certificate
-	issuer     *Issuer // provides certificates; nil: server has all
+	issuer     Issuer // provides certificates; nil: server has all
 	warnings   []string
 	terms      []expiry    // causes of future warnings
 	until      time.Time   // when the first OCSP response expires; zero: there is none
@@ -145,8 +155,8 @@ func Open(o Options) (*Set, error) {
 		MinVersion: tls.VersionTLS12, // the configurations returned below have their own
 		GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
 			p := s.now.Load()
-			if p.issuer != nil && isChallenge(h.SupportedProtos) {
-				return p.issuer.answer(), nil
+			if acme, ok := p.issuer.(*ACME); ok && isChallenge(h.SupportedProtos) {
+				return acme.answer(), nil
 			}
 			known := func(protocol string) bool { return slices.Contains(p.config.NextProtos, protocol) }
 			if p.others && len(h.SupportedProtos) > 0 && !slices.ContainsFunc(h.SupportedProtos, known) {

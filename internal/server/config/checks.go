@@ -17,7 +17,7 @@ func checks() map[string]func(v string) (what, hint string) {
 	return map[string]func(v string) (what, hint string){
 		"data": checkData, "claim": checkClaim, "pprof": checkPprof, "http": checkHTTP, "web": checkWeb, "domain": checkDomain,
 		"origin": checkOrigin, "path": checkPath, "template": checkTemplate,
-		"address": checkAddress, "addresses": checkAddresses,
+		"address": checkAddress, "addresses": checkAddresses, "name": checkName,
 	}
 }
 
@@ -76,6 +76,13 @@ func checkWeb(v string) (what, hint string) {
 func checkDomain(v string) (what, hint string) {
 	if err := certs.CheckDomain(v); err != nil {
 		return err.Error(), "write names such as mqtt.example.org"
+	}
+	return "", ""
+}
+
+func checkName(v string) (what, hint string) {
+	if err := certs.CheckName(v); err != nil {
+		return err.Error(), "write names such as broker.lan or 192.168.1.10, without a port"
 	}
 	return "", ""
 }

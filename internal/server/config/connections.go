@@ -21,6 +21,16 @@ type TLS struct {
 	// PEM file with the unencrypted private key; for several certificates, one each in the same order. None: the keys
 	// are in the certificate files.
 	Key []string `key:"key,file"`
+	// Whether the broker is its own certificate authority, for all TLS listeners without `cert`. The keys are created
+	// at the first start, and kept in `data`. Devices trust the authority's certificate, which `myelin ctl user add`
+	// prints. A listener cannot override this key and the next two.
+	Authority bool `key:"authority" reload:"restart"`
+	// Kind of the keys that this authority creates: `rsa`: 2048 bits, which all devices support; `ecdsa`: P-256, whose
+	// handshakes need much less CPU time. Existing keys stay.
+	AuthorityKey string `key:"authority_key" default:"rsa" words:"rsa ecdsa" reload:"restart"`
+	// Host names and IP addresses under which devices reach the broker, for the certificate of this authority. It also
+	// has the machine's name and addresses. None: devices are told these addresses.
+	Names []string `key:"names" check:"name" reload:"restart"`
 	// DER file with the authority's OCSP response for the certificate, which is sent to clients; for several
 	// certificates, one each in the same order, or `""`.
 	OCSP []string `key:"ocsp,file"`

@@ -96,6 +96,11 @@ func (l *loader) mergeListeners() {
 		general, at, own := l.cfg, from.at, from.own["tls"]
 		if own != nil {
 			at = own.at
+			for _, key := range []string{"tls.authority", "tls.authority_key", "tls.names"} {
+				if place, ok := own.places[key]; ok {
+					l.fault(place, key+": all listeners share one authority", "move it to the general section tls")
+				}
+			}
 			if _, ok := own.places["tls.cert"]; ok { // its own certificate does not inherit the general key
 				general.TLS.Key, general.TLS.OCSP = nil, nil
 			}
@@ -128,11 +133,11 @@ func (l *loader) checkTLS(o Fault, n *Listener) {
 	t := n.TLS
 	bad := func(what, hint string) { l.fault(o, "listeners: "+fault.Quote(n.URL)+" "+what, hint) }
 	switch k, c, s := len(t.Key), len(t.Cert), len(t.OCSP); {
-	case c == 0 && len(l.cfg.ACME.Domains) > 0: // ACME provides the certificates
+	case c == 0 && (len(l.cfg.ACME.Domains) > 0 || t.Authority): // an issuer provides the certificates
 	case c == 0:
 		bad("has no certificate",
 			"give `cert` and `key` in a section `tls`, of the listener or for all, or with --tls-cert and --tls-key; "+
-				"or name `domains` in section `acme`")
+				"or name `domains` in section `acme`; or let the broker issue one with --tls-authority")
 	case slices.Contains(t.Cert, "") || slices.Contains(t.Key, ""):
 		bad("has a certificate or a key without a name", "name the file")
 	case k > 0 && k != c:

@@ -20,6 +20,8 @@ type HTTP struct {
 	Cert string `key:"cert,file"`
 	// PEM file with the private key. Empty: it is in the certificate file.
 	Key string `key:"key,file"`
+	// Whether the HTTP server speaks only HTTPS, with the certificate of `tls.authority`, unless `cert` names another.
+	Authority bool `key:"authority"`
 	// File with the tokens of the API. `myelin ctl token` edits it, and it is read again when it changes. Empty:
 	// `tokens` in the `data` directory, if it exists.
 	Tokens string `key:"tokens,file"`

@@ -15,17 +15,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
-// openIssuer returns the ACME issuer, or nil if the configuration does not use ACME.
-func openIssuer(cfg config.Config, log *slog.Logger) (*certs.Issuer, error) {
+// openACME returns the issuer for section acme.
+func openACME(cfg config.Config, log *slog.Logger) (certs.Issuer, error) {
 	a := cfg.ACME
-	if len(a.Domains) == 0 {
-		return nil, nil
-	}
 	if !slices.ContainsFunc(cfg.Listeners, issued) {
 		return nil, fault.New("acme.domains: no listener uses these certificates",
 			"add a listener such as tls://:8883, without `cert`")
 	}
-	i, err := certs.NewIssuer(certs.IssuerOptions{
+	i, err := certs.NewACME(certs.ACMEOptions{
 		Domains:   a.Domains,
 		Email:     a.Email,
 		Directory: a.Directory,
@@ -39,22 +36,20 @@ func openIssuer(cfg config.Config, log *slog.Logger) (*certs.Issuer, error) {
 	return i, nil
 }
 
-// issued reports whether a listener's certificates come from the issuer.
-func issued(l config.Listener) bool { return l.TLS != nil && len(l.TLS.Cert) == 0 }
-
-// runIssuer obtains certificates. Its HTTP server answers only the challenges of the authority.
-func (d *daemon) runIssuer() (stop func(), err error) {
-	if d.issuer == nil {
+// runACME obtains certificates. Its HTTP server answers only the challenges of the authority.
+func (d *daemon) runACME() (stop func(), err error) {
+	issuer, ok := d.issuer.(*certs.ACME)
+	if !ok {
 		return func() {}, nil
 	}
 	if d.started.ACME.HTTP == "" {
-		return background.Start(context.Background(), d.issuer.Run), nil
+		return background.Start(context.Background(), issuer.Run), nil
 	}
 	ln, err := net.Listen("tcp", d.started.ACME.HTTP)
 	if err != nil {
 		return nil, ListenHint(fmt.Errorf("listen for acme.http: %w", err), "--acme-http")
 	}
 	server := &http.Server{ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, MaxHeaderBytes: 8 << 10}
-	server.Handler = d.issuer.Challenges()
-	return background.Start(context.Background(), d.issuer.Run, d.httpTask("acme.http", server, ln)), nil
+	server.Handler = issuer.Challenges()
+	return background.Start(context.Background(), issuer.Run, d.httpTask("acme.http", server, ln)), nil
 }

@@ -30,9 +30,27 @@ func (d *daemon) openCerts() (stop func(), err error) {
 	return func() {}, err
 }
 
+// openIssuer returns what provides the certificates that no file has, or nil.
+func openIssuer(c config.Config, log *slog.Logger) (certs.Issuer, error) {
+	switch acme := len(c.ACME.Domains) > 0; {
+	case acme && c.TLS.Authority:
+		return nil, fault.New("tls.authority and acme.domains both provide the certificates of listeners", "remove one of them")
+	case acme:
+		return openACME(c, log)
+	case !c.TLS.Authority:
+		return nil, nil
+	case c.Durability == "memory":
+		return nil, fault.New("tls.authority needs a data directory for its keys", "choose another `durability` than memory")
+	}
+	return newAuthority(c, log), nil
+}
+
+// issued reports whether a listener's certificates come from the issuer.
+func issued(l config.Listener) bool { return l.TLS != nil && len(l.TLS.Cert) == 0 }
+
 // openCerts reads the certificates of all listeners and of the HTTP server. A set is nil if there is no TLS. The error
 // is a fault.Faults.
-func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all []listenerCerts, web *certs.Set, err error) {
+func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []listenerCerts, web *certs.Set, err error) {
 	var faults fault.Faults
 	open := func(name string, o certs.Options) *certs.Set {
 		set, err := certs.Open(o)
@@ -44,13 +62,23 @@ func openCerts(cfg config.Config, issuer *certs.Issuer, log *slog.Logger) (all [
 			all = append(all, listenerCerts{url: l.URL, set: open("listener "+l.URL, certOptions(l, issuer, log))})
 		}
 	}
-	if cfg.HTTP.Cert != "" {
-		web = open("http", webCerts(cfg, log))
-	} else if cfg.HTTP.Key != "" {
+	switch o := webCerts(cfg, log); {
+	case cfg.HTTP.Cert != "":
+		web = open("http", o)
+	case cfg.HTTP.Key != "":
 		faults = append(faults, fault.Fault{
 			Where: "http.key",
 			What:  "the key has no certificate",
 			Hint:  "name it with `cert` in section http",
+		})
+	case cfg.HTTP.Authority && cfg.TLS.Authority:
+		o.Certificates, o.Issuer = nil, issuer
+		web = open("http", o)
+	case cfg.HTTP.Authority:
+		faults = append(faults, fault.Fault{
+			Where: "http.authority",
+			What:  "there is no authority",
+			Hint:  "a broker has one with `authority: true` in section tls",
 		})
 	}
 	return all, web, faults.Err()
@@ -67,7 +95,7 @@ func certFaults(name string, err error) (all fault.Faults) {
 	return all
 }
 
-func certOptions(l config.Listener, issuer *certs.Issuer, log *slog.Logger) certs.Options {
+func certOptions(l config.Listener, issuer certs.Issuer, log *slog.Logger) certs.Options {
 	t := l.TLS
 	o := certs.Options{
 		Chain:          t.Chain,

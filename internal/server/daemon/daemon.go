@@ -103,13 +103,14 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the authentication", d.openAuthentication},
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
 		{"the stored users", d.followAccounts},
+		{"the authority", func() (func(), error) { return d.runAuthority(ctx) }},
 		{"the line to the cluster", func() (func(), error) { return d.openLeaf(ctx) }},
 		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(p.Env), nil }},
 		{"the profiling server", d.servePprof},
 		{"the figures for charts", d.keepTrends},
 		{"the HTTP server", func() (func(), error) { return d.openWeb(ctx) }},
 		{"the spans for the collector", func() (func(), error) { return d.exportSpans(), nil }},
-		{"ACME", d.runIssuer},
+		{"ACME", d.runACME},
 		{"the certificate watcher", d.watchCerts},
 		{"the monitor", func() (func(), error) { return d.startMonitor(ctx, c, p.Env) }},
 		{"a reload", func() (func(), error) { return func() { d.following() }, nil }}, // it starts when the listeners are open
@@ -226,8 +227,8 @@ type daemon struct {
 	loginLink        func() string
 	linkTo           io.Writer
 	certs            []listenerCerts
-	web              *certs.Set    // of the HTTP server; nil: no TLS
-	issuer           *certs.Issuer // nil: there is none
+	web              *certs.Set   // of the HTTP server; nil: no TLS
+	issuer           certs.Issuer // nil: there is none
 	rules            *acl.Authorizer
 	stops            *stopping
 	rulesFile        follow.File // used by the goroutine that reloads

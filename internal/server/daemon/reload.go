@@ -117,6 +117,8 @@ func (d *daemon) checkChange(next config.Config) error {
 		switch {
 		case (known || l.Systemd != "") && !slices.ContainsFunc(now.Listeners, has):
 			return fault.New("listener "+l.URL+": systemd passes its sockets only at the start", restart)
+		case issued(l) && d.issuer == nil && next.TLS.Authority:
+			return fault.New("listener "+l.URL+": tls.authority was off before", restart)
 		case issued(l) && d.issuer == nil:
 			return fault.New("listener "+l.URL+": ACME was not running before", restart)
 		}

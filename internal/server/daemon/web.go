@@ -108,15 +108,18 @@ func (d httpEndpoints) open(ctx context.Context, s *api.Server) error {
 	return nil
 }
 
-// pageURL returns the URL of the web page, for a browser on this machine.
-func pageURL(scheme string, a net.Addr) string {
+// pageURL returns the URL of the web page, for a browser on this machine. With the broker's own authority it is also for
+// other machines, because the certificate has the names under which they reach this one.
+func (d httpEndpoints) pageURL(scheme string, a net.Addr) string {
 	at, ok := a.(*net.TCPAddr)
 	if !ok {
 		return scheme + "://" + a.String()
 	}
 	host := at.IP.String()
 	if at.IP.IsUnspecified() {
-		host = "localhost"
+		if host = "localhost"; d.HTTP.Authority && d.HTTP.Cert == "" {
+			host = deviceHosts(d.Config, machineAddresses())[0]
+		}
 	}
 	return scheme + "://" + net.JoinHostPort(host, strconv.Itoa(at.Port))
 }
@@ -223,7 +226,7 @@ func (d httpEndpoints) listen() (ln net.Listener, url string, err error) {
 			"hint", "give `cert` and `key` in section http")
 	}
 	d.log.Info("serving HTTP", "url", scheme+"://"+ln.Addr().String())
-	return ln, pageURL(scheme, ln.Addr()), nil
+	return ln, d.pageURL(scheme, ln.Addr()), nil
 }
 
 // webCerts returns the options of the HTTP server's certificate.

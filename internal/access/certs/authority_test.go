@@ -1,0 +1,117 @@
+package certs
+
+import (
+	"context"
+	"crypto/x509"
+	"errors"
+	"log/slog"
+	"slices"
+	"testing"
+	"time"
+)
+
+// records are Records in memory.
+type records struct {
+	values   map[string][]byte
+	versions map[string]uint64
+	before   func() error // runs once, before the next Put, which fails with its error
+}
+
+func newRecords() *records {
+	return &records{values: map[string][]byte{}, versions: map[string]uint64{}}
+}
+
+func (r *records) Get(name string) ([]byte, uint64, error) {
+	return r.values[name], r.versions[name], nil
+}
+
+func (r *records) Put(_ context.Context, name string, value []byte, version uint64) error {
+	if f := r.before; f != nil {
+		r.before = nil
+		if err := f(); err != nil {
+			return err
+		}
+	}
+	if r.versions[name] != version {
+		return errors.New("stale")
+	}
+	r.values[name], r.versions[name] = value, version+1
+	return nil
+}
+
+func authorityFor(node string, names ...string) *Authority {
+	return NewAuthority(AuthorityOptions{
+		ECDSA: true, Node: node, Names: func() []string { return names }, Logger: slog.New(slog.DiscardHandler),
+	})
+}
+
+// TestAuthorityRenews starts an authority again and again with the same records.
+func TestAuthorityRenews(t *testing.T) {
+	r, start := newRecords(), time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	if err := authorityFor("", "a").renew(t.Context(), r, time.Unix(0, 0)); err == nil || len(r.values) > 0 {
+		t.Fatalf("in 1970: %v, and %d records", err, len(r.values))
+	}
+	var last *x509.Certificate
+	var firstRoot string
+	for _, x := range []struct {
+		what                 string
+		day                  int
+		address              string
+		full, renewed, fails bool
+	}{
+		{what: "the first start", address: "192.0.2.1", renewed: true},
+		{what: "half a year later", day: 180, address: "192.0.2.1"},
+		{what: "another address", day: 181, address: "2001:db8::2", renewed: true},
+		{what: "an early clock", day: -9000, address: "2001:db8::2"},
+		{what: "an early clock and another address", day: 180, address: "192.0.2.3", fails: true},
+		{what: "a full disk", day: 481, address: "2001:db8::2", full: true, fails: true},
+		{what: "two months before the end", day: 481, address: "2001:db8::2", renewed: true},
+		{what: "after 38 years", day: 38 * 365, address: "2001:db8::2", renewed: true},
+	} {
+		if x.full {
+			r.before = func() error { return errors.New("full") }
+		}
+		a, now := authorityFor("", x.address, "broker.lan"), start.AddDate(0, 0, x.day)
+		err := a.renew(t.Context(), r, now)
+		c, root := a.Issued()
+		if c == nil || (err != nil) != x.fails || c.Equal(last) == x.renewed {
+			t.Fatalf("%s: error %v, certificate %t, the same %t", x.what, err, c != nil, c.Equal(last))
+		}
+		if last == nil {
+			firstRoot = root
+		} else if root != firstRoot || !slices.Equal(c.RawSubjectPublicKeyInfo, last.RawSubjectPublicKeyInfo) {
+			t.Errorf("%s: the authority or the key has changed", x.what)
+		}
+		if last = c; !x.renewed {
+			continue
+		}
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(root))
+		for _, at := range []time.Time{now.Add(-time.Hour), now.AddDate(1, 0, 0)} {
+			if _, err := c.Verify(x509.VerifyOptions{Roots: roots, DNSName: x.address, CurrentTime: at}); err != nil {
+				t.Errorf("%s: %v", x.what, err)
+			}
+		}
+		if !slices.Equal(c.DNSNames, []string{x.address, "broker.lan"}) {
+			t.Errorf("%s: the host names are %v", x.what, c.DNSNames)
+		}
+	}
+}
+
+// TestAuthorityOfCluster checks that nodes that start together agree on the keys, and keep their own names.
+func TestAuthorityOfCluster(t *testing.T) {
+	r, now := newRecords(), time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	a, b := authorityFor("a", "a.lan"), authorityFor("b", "b.lan")
+	r.before = func() error { return b.renew(t.Context(), r, now) }
+	if err := errors.Join(a.renew(t.Context(), r, now), b.renew(t.Context(), r, now)); err != nil {
+		t.Fatal(err)
+	}
+	ofA, rootOfA := a.Issued()
+	ofB, rootOfB := b.Issued()
+	if rootOfA != rootOfB || !slices.Equal(ofA.RawSubjectPublicKeyInfo, ofB.RawSubjectPublicKeyInfo) {
+		t.Error("the nodes have different keys")
+	}
+	if err := errors.Join(ofA.VerifyHostname("a.lan"), ofB.VerifyHostname("b.lan")); err != nil || r.versions["servers/b"] != 1 {
+		t.Errorf("%v, after %d certificates for b", err, r.versions["servers/b"])
+	}
+}

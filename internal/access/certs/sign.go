@@ -1,0 +1,106 @@
+package certs
+
+import (
+	"crypto"
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/rand"
+	"crypto/rsa"
+	"crypto/x509"
+	"crypto/x509/pkix"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"time"
+)
+
+// backdated is how long before its creation a certificate is valid, for clients whose clocks are behind.
+const backdated = 24 * time.Hour
+
+// authorityKeys are what an Authority creates once.
+type authorityKeys struct {
+	root           *x509.Certificate
+	signer, server crypto.Signer
+}
+
+// storedKeys are the same in DER.
+type storedKeys struct {
+	Root   []byte `json:"root"`
+	Signer []byte `json:"signer"`
+	Server []byte `json:"server"`
+}
+
+// newKeys creates an authority, and the key of its servers. The authority has no name constraints, because mbedTLS 2.28
+// cannot parse critical ones.
+func newKeys(useECDSA bool, now time.Time) (s storedKeys, err error) {
+	var keys [2]crypto.Signer
+	for i, der := range []*[]byte{&s.Signer, &s.Server} {
+		if useECDSA {
+			keys[i], err = ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+		} else {
+			keys[i], err = rsa.GenerateKey(rand.Reader, 2048)
+		}
+		if err == nil {
+			*der, err = x509.MarshalPKCS8PrivateKey(keys[i])
+		}
+		if err != nil {
+			return s, err
+		}
+	}
+	t := &x509.Certificate{
+		Subject:   pkix.Name{CommonName: "Myelin authority " + rand.Text()[:8]}, // clients look up authorities by name
+		NotBefore: now.Add(-backdated), NotAfter: now.AddDate(40, 0, 0),
+		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
+		IsCA:     true, BasicConstraintsValid: true, MaxPathLenZero: true,
+	}
+	s.Root, err = x509.CreateCertificate(rand.Reader, t, t, keys[0].Public(), keys[0])
+	return s, err
+}
+
+func (s storedKeys) parse() (*authorityKeys, error) {
+	root, err := x509.ParseCertificate(s.Root)
+	signer, errSigner := x509.ParsePKCS8PrivateKey(s.Signer)
+	server, errServer := x509.ParsePKCS8PrivateKey(s.Server)
+	k := &authorityKeys{root: root}
+	k.signer, _ = signer.(crypto.Signer)
+	k.server, _ = server.(crypto.Signer)
+	if err != nil || k.signer == nil || k.server == nil {
+		return nil, errors.Join(errors.New("the stored keys of the authority are damaged"), err, errSigner, errServer)
+	}
+	return k, nil
+}
+
+// sign returns a certificate for the server. Addresses are also written as host names, because mbedTLS 2.28 and BearSSL
+// compare only those.
+func (k *authorityKeys) sign(names []string, now time.Time) (*x509.Certificate, error) {
+	t := &x509.Certificate{
+		Subject: pkix.Name{CommonName: "Myelin broker"}, DNSNames: names,
+		NotBefore: now.Add(-backdated), NotAfter: now.AddDate(1, 0, 0),
+		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		BasicConstraintsValid: true,
+	}
+	if _, ok := k.server.(*rsa.PrivateKey); ok {
+		t.KeyUsage |= x509.KeyUsageKeyEncipherment // see Options.RSAKeyExchange
+	}
+	for _, n := range names {
+		if ip := net.ParseIP(n); ip != nil {
+			t.IPAddresses = append(t.IPAddresses, ip)
+		}
+	}
+	der, err := x509.CreateCertificate(rand.Reader, t, k.root, k.server.Public(), k.signer)
+	if err != nil {
+		return nil, err
+	}
+	return x509.ParseCertificate(der)
+}
+
+var hostName = regexp.MustCompile(`^[\w-]{1,63}(\.[\w-]{1,63})*$`)
+
+// CheckName returns an error if an Authority cannot write a name into a certificate.
+func CheckName(name string) error {
+	if net.ParseIP(name) == nil && (len(name) > 253 || !hostName.MatchString(name)) {
+		return fmt.Errorf("%q is neither a host name nor an IP address", name)
+	}
+	return nil
+}

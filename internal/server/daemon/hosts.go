@@ -1,0 +1,83 @@
+package daemon
+
+import (
+	"net"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/certs"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// machineAddresses returns the addresses of this machine in its networks, IPv4 first. Public IPv6 addresses are left
+// out, because most of them last only a day.
+func machineAddresses() []string {
+	var v4, v6 []string
+	all, _ := net.Interfaces() // without them only tls.names and loopback remain
+	for _, i := range all {
+		addresses, _ := i.Addrs() // likewise
+		for _, a := range addresses {
+			switch n, ok := a.(*net.IPNet); {
+			case !ok || i.Flags&net.FlagRunning == 0 || !n.IP.IsGlobalUnicast():
+			case n.IP.To4() != nil:
+				v4 = append(v4, n.IP.String())
+			case n.IP.IsPrivate():
+				v6 = append(v6, n.IP.String())
+			}
+		}
+	}
+	return append(v4, v6...)
+}
+
+// listenerHosts returns the hosts of the listeners that use the authority. machine stands in for a listener on all
+// addresses.
+func listenerHosts(c config.Config, machine []string) (hosts []string) {
+	for _, l := range c.Listeners {
+		switch u, err := url.Parse(l.URL); {
+		case err != nil || !issued(l):
+		case u.Hostname() == "" || net.ParseIP(u.Hostname()).IsUnspecified():
+			hosts = append(hosts, machine...)
+		default:
+			hosts = append(hosts, u.Hostname())
+		}
+	}
+	return hosts
+}
+
+// certifiedNames returns every name under which a client may reach a broker with its own authority.
+func certifiedNames(c config.Config, machine []string) []string {
+	host, _ := os.Hostname() // usable drops an empty one
+	short, _, _ := strings.Cut(host, ".")
+	return usable(slices.Concat(c.TLS.Names, listenerHosts(c, nil), machine, []string{host, short + ".local", "localhost", "127.0.0.1", "::1"}))
+}
+
+// deviceHosts returns those of them that devices are told, at least one. Addresses come first, because small devices
+// cannot resolve all names. tls.names replaces the machine's own, which nobody can reach if it is a container.
+func deviceHosts(c config.Config, machine []string) []string {
+	hosts := c.TLS.Names
+	if len(hosts) == 0 {
+		hosts = listenerHosts(c, machine)
+	}
+	if hosts = usable(hosts); len(hosts) == 0 {
+		return []string{"127.0.0.1"}
+	}
+	isAddress := func(h string) bool { return net.ParseIP(h) != nil }
+	names := slices.DeleteFunc(slices.Clone(hosts), isAddress)
+	return append(slices.DeleteFunc(hosts, func(h string) bool { return !isAddress(h) }), names...)
+}
+
+// usable returns the names that a certificate can have, each once and in its usual spelling.
+func usable(names []string) (all []string) {
+	for _, n := range names {
+		if a, err := netip.ParseAddr(n); err == nil {
+			n = a.String()
+		}
+		if n = strings.ToLower(n); certs.CheckName(n) == nil && !slices.Contains(all, n) {
+			all = append(all, n)
+		}
+	}
+	return all
+}

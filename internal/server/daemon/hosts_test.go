@@ -1,0 +1,33 @@
+package daemon
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// TestDeviceHosts checks which hosts devices are told, and that the certificate has them.
+func TestDeviceHosts(t *testing.T) {
+	for _, x := range []struct{ listener, names, machine, want string }{
+		{"tls://:8883", "", "192.0.2.1 fd00::1", "192.0.2.1 fd00::1"},
+		{"tls://0.0.0.0:8883", "", "192.0.2.1", "192.0.2.1"},
+		{"tls://:8883", "", "", "127.0.0.1"},
+		{"tls://192.0.2.2:8883", "", "192.0.2.1", "192.0.2.2"},
+		{"tls://:8883", "Broker.lan 192.0.2.9 FD00:0::9 broker.lan", "172.17.0.2", "192.0.2.9 fd00::9 broker.lan"},
+	} {
+		c := config.Config{Listeners: []config.Listener{{URL: "tcp://192.0.2.99:1883"}, {URL: x.listener, TLS: &config.TLS{}}}}
+		c.TLS.Names = strings.Fields(x.names)
+		machine := strings.Fields(x.machine)
+		got, certified := deviceHosts(c, machine), certifiedNames(c, machine)
+		if strings.Join(got, " ") != x.want {
+			t.Errorf("%+v: got %v", x, got)
+		}
+		for _, h := range slices.Concat(got, machine) {
+			if !slices.Contains(certified, h) {
+				t.Errorf("%+v: the certificate has %v, but not %s", x, certified, h)
+			}
+		}
+	}
+}
