@@ -144,7 +144,8 @@ func rootCommand(p Process) *cobra.Command {
 		Use:   "myelin",
 		Short: "An MQTT broker, and clients",
 		Long:  "Myelin is an MQTT broker with clients and a monitor. The broker speaks MQTT 3.1, 3.1.1 and 5.0.",
-		Example: "  myelin serve\n" +
+		Example: "  myelin serve --init\n" +
+			"  myelin serve\n" +
 			"  myelin pub -t home/kitchen -m 21.5\n" +
 			"  myelin sub -t 'home/#' -v\n" +
 			"  myelin serve --listen tcp://:1883 --listen ws://:8083/mqtt\n" +
@@ -158,6 +159,7 @@ func rootCommand(p Process) *cobra.Command {
 	root.SetVersionTemplate("myelin {{.Version}}\n")
 	root.AddCommand(serveCommand(p), configCommand(p), aclCommand(), passwdCommand(p), keyCommand(p), storeCommand(p), ctlCommand(p),
 		versionCommand(p), monitorCommand(p), compareCommand(), inspectCommand(), clusterCommand(), docsCommand())
+	root.AddCommand(initCommand(p))
 	root.AddCommand(clientCommands(p)...)
 	root.AddCommand(helpTopics()...)
 	return parent(root)

@@ -8,20 +8,26 @@ import (
 
 func serveCommand(p Process) *cobra.Command {
 	var s settings
-	var link bool
+	var first firstStart
+	var link, initial bool
 	c := &cobra.Command{
 		Use:   "serve",
 		Short: "Run the broker",
 		Long: "Run the broker until SIGTERM or SIGINT. A second signal kills it.\n\n" +
 			"Without configuration it listens only on tcp://localhost:1883 and ws://localhost:8083/mqtt.\n" +
+			"With --init it serves a local network, with TLS and passwords, see `myelin init`.\n" +
 			"Every flag can also be a key in the file or a variable in the environment: --limits-max-inflight is max_inflight in the\n" +
 			"section limits, and MYELIN_LIMITS_MAX_INFLIGHT. `myelin config check` reads all of them. SIGHUP reads the file again.",
 		Example: "  myelin serve\n" +
+			"  myelin serve --init\n" +
 			"  myelin serve --listen tcp://:1883 --listen unix:///run/myelin.sock\n" +
 			"  myelin serve --config myelin.yaml --log-level debug",
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			signals := daemon.HangUps() // before the file is read, so that no later change is missed
+			if err := first.prepare(c, &s, initial); err != nil {
+				return err
+			}
 			cfg, err := s.load()
 			if err != nil {
 				return err
@@ -33,8 +39,9 @@ func serveCommand(p Process) *cobra.Command {
 				Signals: signals,
 				Version: build.Version,
 				Commit:  build.Commit,
+				Welcome: initial,
 			}
-			if link {
+			if link || initial {
 				process.LoginLink = p.Stderr
 			}
 			needsToStop(c.Context(), math.MaxInt64) // shutdown_grace limits it
@@ -44,5 +51,8 @@ func serveCommand(p Process) *cobra.Command {
 	s.withFile(c, p)
 	s.withKeys(c)
 	c.Flags().BoolVar(&link, "login-link", false, "print a link to the web page that logs you in")
+	c.Flags().BoolVar(&initial, "init", false,
+		"use "+firstFile+" or the file of --config, write it if there is none, and print the addresses and a login link")
+	first.with(c)
 	return c
 }

@@ -44,6 +44,8 @@ type Process struct {
 	Version, Commit string
 	// LoginLink, if not nil, receives a one-time login link to the web page once the broker listens.
 	LoginLink io.Writer
+	// Welcome puts the addresses and the fingerprint of the certificate before that link.
+	Welcome bool
 }
 
 // service is a part of the daemon that is started once.
@@ -89,6 +91,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	d := &daemon{
 		log: log, logFile: file, level: level, load: load, env: p.Env, signals: p.Signals, started: c, version: p.Version,
 		manager: systemd.Open(config.Getenv(p.Env), os.Getpid()), stops: stops, linkTo: p.LoginLink, lostLines: out.queue.lost.Load,
+		welcomes: p.Welcome,
 	}
 	d.current.Store(&c)
 	d.reloads.succeeded(time.Now())
@@ -226,6 +229,7 @@ type daemon struct {
 	// loginLink creates a link to the web page, and linkTo gets it; nil: the user has not requested one.
 	loginLink        func() string
 	linkTo           io.Writer
+	welcomes         bool // see Process.Welcome
 	certs            []listenerCerts
 	web              *certs.Set   // of the HTTP server; nil: no TLS
 	issuer           certs.Issuer // nil: there is none

@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -78,9 +79,14 @@ func (d *daemon) printLoginLink() {
 	if d.linkTo == nil {
 		return
 	}
-	if link := d.loginLink(); link != "" {
-		_, _ = fmt.Fprintf(d.linkTo, "\nOpen this page in a browser. The link logs you in, once and within 10 minutes:\n\n  %s\n\n", link)
+	text := ""
+	if d.welcomes {
+		text = d.welcome()
 	}
+	if link := d.loginLink(); link != "" {
+		text += "\nOpen this page in a browser. The link logs you in, once and within 10 minutes:\n\n  " + link + "\n\n"
+	}
+	_, _ = io.WriteString(d.linkTo, text) // at once, so that no line of the log comes in between
 }
 
 // httpEndpoints are the listeners of an HTTP server.

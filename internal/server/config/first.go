@@ -1,0 +1,43 @@
+package config
+
+import (
+	_ "embed"
+	"strconv"
+	"strings"
+	"text/template"
+
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+)
+
+// First holds the choices for a first configuration file.
+type First struct {
+	Names   []string // see TLS.Names
+	Key     string   // see TLS.AuthorityKey
+	TLSOnly bool     // no listener without TLS
+}
+
+//go:embed first.yaml.tmpl
+var firstText string
+
+// Text returns the file for a broker in a local network. The error is a Faults, which names the flags of `myelin init`.
+func (f First) Text() (string, error) {
+	l := newLoader("")
+	check := func(key, flag, value string) {
+		k, _ := setting.Find(l.keys, key)
+		l.put(k, value, Fault{Where: flag})
+	}
+	check("tls.authority_key", "--key", f.Key)
+	var names []string
+	for _, n := range f.Names {
+		check("tls.names", "--name", n)
+		names = append(names, strconv.Quote(n))
+	}
+	if len(l.faults) > 0 {
+		return "", l.faults
+	}
+	var b strings.Builder
+	err := template.Must(template.New("").Parse(firstText)).Execute(&b, map[string]any{
+		"Names": strings.Join(names, ", "), "Key": f.Key, "Plain": !f.TLSOnly,
+	})
+	return b.String(), err
+}
