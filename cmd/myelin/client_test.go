@@ -8,6 +8,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -36,10 +37,12 @@ import (
 //	tlsfront VAR ADDRESS     a TLS server in front of an address; its port is in $VAR, its authority in ca.pem
 //	authority                make root.crt with below it localhost.crt and device.crt, their keys, and none.crl, which revokes nothing;
 //	                         root.crt stays if it is there, and device.crt, too
+//	field NAME FILE          write a text of the JSON object that the last program has printed to a file
 //	revoke FILE              write a list that revokes device.crt
 func clientCmds() map[string]func(ts *testscript.TestScript, neg bool, args []string) {
 	return map[string]func(ts *testscript.TestScript, neg bool, args []string){
 		"authority": makeAuthority,
+		"field":     field,
 		"revoke":    revoke,
 		"captured":  captured,
 		"examples":  examples,
@@ -217,4 +220,17 @@ func TestExamplesRun(t *testing.T) {
 			t.Errorf("no script runs the examples of `myelin %s`", name)
 		}
 	}
+}
+
+func field(ts *testscript.TestScript, neg bool, args []string) {
+	if neg || len(args) != 2 {
+		ts.Fatalf("usage: field NAME FILE")
+	}
+	var object map[string]any
+	ts.Check(json.Unmarshal([]byte(ts.ReadFile("stdout")), &object))
+	text, _ := object[args[0]].(string)
+	if text == "" {
+		ts.Fatalf("there is no text %s", args[0])
+	}
+	ts.Check(os.WriteFile(ts.MkAbs(args[1]), []byte(text), 0o600))
 }

@@ -62,3 +62,18 @@ func examplesOf(t *testing.T, command string) []string {
 	}
 	return all
 }
+
+// TestFirstDeviceGuide checks that a script runs each command of docs/first-device.md.
+func TestFirstDeviceGuide(t *testing.T) {
+	guide, err := os.ReadFile("../../docs/first-device.md")
+	script, errScript := os.ReadFile("testdata/script/first-device.txtar")
+	commands := regexp.MustCompile(`(?m)^myelin (.*)$`).FindAllSubmatch(guide, -1)
+	if len(commands) == 0 {
+		t.Fatal("the guide has no commands: ", err, errScript)
+	}
+	for _, c := range commands {
+		if !regexp.MustCompile(`(?m)^(start|exec myelin) ` + regexp.QuoteMeta(string(c[1])) + `( |$)`).Match(script) {
+			t.Errorf("the script does not run `%s`", c[0])
+		}
+	}
+}

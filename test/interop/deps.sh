@@ -1,6 +1,7 @@
 #!/bin/sh
-# Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, tshark and BearSSL (Debian or Ubuntu),
-# the npm client, the Go modules. It may be run again at any time, asks nothing, and leaves no service running.
+# Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, tshark, BearSSL, mbedTLS and Python
+# (Debian or Ubuntu), the npm client, the Go modules. It may be run again at any time, asks nothing, and leaves no
+# service running.
 set -eu
 cd "$(dirname "$0")"
 
@@ -16,6 +17,8 @@ command -v promtool >/dev/null || missing="$missing prometheus"
 command -v tshark >/dev/null || missing="$missing tshark"
 command -v cc >/dev/null || missing="$missing gcc"
 echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6-dev libbearssl-dev"
+echo '#include <mbedtls/ssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libmbedtls-dev"
+command -v python3 >/dev/null || missing="$missing python3"
 # For test/cluster.
 if [ "$(uname)" = Linux ]; then
 	command -v ip >/dev/null || missing="$missing iproute2"

@@ -44,6 +44,7 @@ type Monitor struct {
 	// is read again at SIGHUP. Empty: none.
 	Config string `key:"config,file"`
 	// Whether the broker monitors itself: every 10 s it sends a message through each of its listeners that accept
-	// clients without credentials. `monitor.config` replaces these probes.
+	// clients without credentials. With `identity.enabled` it logs in by itself, and also probes the others, unless
+	// they require a certificate. `monitor.config` replaces these probes.
 	Self bool `key:"self"`
 }

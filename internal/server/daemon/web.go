@@ -114,8 +114,8 @@ func (d httpEndpoints) open(ctx context.Context, s *api.Server) error {
 	return nil
 }
 
-// pageURL returns the URL of the web page, for a browser on this machine. With the broker's own authority it is also for
-// other machines, because the certificate has the names under which they reach this one.
+// pageURL returns the URL of the web page, for a browser on this machine. With the broker's own authority it has
+// the host that devices are told, so that it works on other machines, too.
 func (d httpEndpoints) pageURL(scheme string, a net.Addr) string {
 	at, ok := a.(*net.TCPAddr)
 	if !ok {

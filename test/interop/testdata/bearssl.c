@@ -1,9 +1,11 @@
 // A TLS client with the buffers of a microcontroller, for records of 1 KiB. File descriptor 3 is its connection.
 // It sends its standard input, and copies as many bytes of the answer as its argument says to its standard output.
+// With a host and the DER file of an authority as further arguments, it verifies the server.
 #include <bearssl.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 static int receive(void *unused, unsigned char *b, size_t n) {
@@ -19,6 +21,23 @@ static unsigned trust(const br_x509_class **x) {
 	return err == BR_ERR_X509_NOT_TRUSTED ? 0 : err;
 }
 
+static void append(void *to, const void *b, size_t n) {
+	br_x500_name *name = to;
+	memcpy(name->data + name->len, b, n);
+	name->len += n;
+}
+
+static br_x509_trust_anchor *authority(const char *file) {
+	static unsigned char der[4096], name[sizeof der];
+	static br_x509_decoder_context decoder;
+	static br_x509_trust_anchor anchor = {.dn = {name, 0}, .flags = BR_X509_TA_CA};
+
+	br_x509_decoder_init(&decoder, append, &anchor.dn);
+	br_x509_decoder_push(&decoder, der, fread(der, 1, sizeof der, fopen(file, "rb")));
+	anchor.pkey = *br_x509_decoder_get_pkey(&decoder);
+	return &anchor;
+}
+
 int main(int argc, char **argv) {
 	static unsigned char in[1024 + 325], out[1024 + 85], b[256]; // 325 and 85 are BearSSL's overheads
 	br_ssl_client_context client;
@@ -27,11 +46,13 @@ int main(int argc, char **argv) {
 	br_sslio_context io;
 
 	fcntl(3, F_SETFL, 0); // blocking
-	br_ssl_client_init_full(&client, &chain, NULL, 0);
+	br_ssl_client_init_full(&client, &chain, argc > 3 ? authority(argv[3]) : NULL, argc > 3);
 	br_ssl_engine_set_buffers_bidi(&client.eng, in, sizeof in, out, sizeof out);
-	trusting.end_chain = trust;
-	chain.vtable = &trusting;
-	br_ssl_client_reset(&client, NULL, 0);
+	if (argc <= 3) {
+		trusting.end_chain = trust;
+		chain.vtable = &trusting;
+	}
+	br_ssl_client_reset(&client, argv[2], 0);
 	br_sslio_init(&io, &client.eng, receive, NULL, transmit, NULL);
 
 	for (size_t n; (n = fread(b, 1, sizeof b, stdin)) > 0;) {
