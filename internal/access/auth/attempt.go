@@ -18,6 +18,9 @@ type step struct {
 
 // Auth implements broker.Authenticator.
 func (auth *Authenticator) Auth(r *broker.AuthRequest, done func(broker.AuthAnswer)) {
+	if auth.admitOwn(r, done) {
+		return
+	}
 	a := &attempt{auth: auth, r: &request{AuthRequest: r, user: r.Client.Username, from: network(r.Client.Address)}, done: done}
 	if !auth.slow.admits(a.r.from) {
 		a.end(noMethod, answer{verdict: failed, code: packet.ConnectionRateExceeded, why: "too many failed attempts from this address"})

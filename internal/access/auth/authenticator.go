@@ -76,6 +76,7 @@ type Authenticator struct {
 	key      []byte                              // see users
 	counts   map[string]*[verdicts]atomic.Uint64 // by method; noMethod counts the attempts that none decided
 
+	own         atomic.Pointer[Own] // see Admit
 	now         atomic.Pointer[methodSet]
 	departures  departures
 	node        string

@@ -45,6 +45,8 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 		return has(Identity) && auth.stored.isCurrent(by.User, by.OldPassword)
 	case byService:
 		return has(Service)
+	case byOwn:
+		return true
 	}
 	return c.FromCertificate && has(Certificate) || c.Username == "" && has(Anonymous)
 }

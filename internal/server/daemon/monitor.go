@@ -217,7 +217,13 @@ func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config) (err erro
 			names = namesInCluster(open)
 		}
 		m.File = filepath.Join(dir, "self.yaml")
-		if what, err = m.parse(selfProbes(open, names)); err != nil {
+		login := ""
+		if c.Identity.Enabled {
+			if login, err = d.admitMonitor(); err != nil {
+				return err
+			}
+		}
+		if what, err = m.parse(selfProbes(open, names, login)); err != nil {
 			return err
 		}
 	}
@@ -227,15 +233,15 @@ func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config) (err erro
 	return m.serve(ctx, what, d.log)
 }
 
-// splitByAuthentication separates the listeners that a client can use without a user name and a certificate, as the
-// broker's own probes do, from the others.
+// splitByAuthentication separates the listeners that the broker's own probes can use from the others. They have no
+// certificate, and a login only with stored users, see admitMonitor.
 func splitByAuthentication(c config.Config, addresses []string) (open, closed []string) {
 	for i, a := range addresses {
 		var l config.Listener
 		if i < len(c.Listeners) {
 			l = c.Listeners[i]
 		}
-		if !allowsAnonymous(l, c) || l.TLS != nil && l.TLS.ClientCerts == "required" {
+		if !c.Identity.Enabled && !allowsAnonymous(l, c) || l.TLS != nil && l.TLS.ClientCerts == "required" {
 			closed = append(closed, a)
 		} else {
 			open = append(open, a)
@@ -244,9 +250,10 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 	return open, closed
 }
 
-// selfProbes returns the file with which a broker monitors itself: a round trip through each of its listeners.
-func selfProbes(listeners, names []string) []byte {
-	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: 10s, insecure: true}\nprobes:\n")
+// selfProbes returns the file with which a broker monitors itself: a round trip through each of its listeners. login
+// has further defaults.
+func selfProbes(listeners, names []string, login string) []byte {
+	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: 10s, insecure: true" + login + "}\nprobes:\n")
 	for i, u := range listeners {
 		target := strings.NewReplacer("//0.0.0.0:", "//127.0.0.1:", "//[::]:", "//127.0.0.1:").Replace(u)
 		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+names[i], target)

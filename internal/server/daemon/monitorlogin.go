@@ -14,14 +14,15 @@ const (
 	selfPassword = "MYELIN_SELF_PASSWORD" // a variable that only the monitor sees
 )
 
-// admitMonitor lets the probes of monitor.self log in and use their own topics, and returns the monitor's environment.
+// admitMonitor lets the probes of monitor.self log in and use their own topics, and returns their settings for it.
 // The password exists only in the memory of this process.
-func (d *daemon) admitMonitor() (env []string, err error) {
+func (d *daemon) admitMonitor() (login string, err error) {
 	grant, err := acl.ParseGrant("monitor.self", []byte(`[{"allow": "both", "topics": ["myelin-probe/#"]}]`))
 	if err != nil {
-		return nil, err
+		return "", err
 	}
 	own := auth.Own{User: selfUser, Password: rand.Text(), Grant: grant}
 	d.authenticator.Admit(own)
-	return slices.Concat(d.env, []string{selfPassword + "=" + own.Password}), nil
+	d.monitoring.Env = slices.Concat(d.env, []string{selfPassword + "=" + own.Password})
+	return ", username: " + selfUser + ", password_env: " + selfPassword, nil
 }
