@@ -74,7 +74,8 @@ func TestOwnAuthority(t *testing.T) {
 func compile(t *testing.T, name string, libraries ...string) string {
 	t.Helper()
 	program := filepath.Join(t.TempDir(), name)
-	if out, err := exec.Command("cc", append([]string{"-o", program, "testdata/" + name + ".c"}, libraries...)...).CombinedOutput(); err != nil {
+	args := append([]string{"-o", program, "testdata/" + name + ".c"}, libraries...)
+	if out, err := exec.Command("cc", args...).CombinedOutput(); err != nil {
 		t.Fatalf("cc: %v; deps.sh installs the libraries\n%s", err, out)
 	}
 	return program

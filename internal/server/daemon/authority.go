@@ -2,11 +2,13 @@ package daemon
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
@@ -14,7 +16,8 @@ import (
 func newAuthority(c config.Config, log *slog.Logger) *certs.Authority {
 	node, _ := nodeName(c.Cluster) // openAuthentication reports the error
 	return certs.NewAuthority(certs.AuthorityOptions{
-		ECDSA: c.TLS.AuthorityKey == "ecdsa", Node: node, Names: func() []string { return certifiedNames(c, machineAddresses()) }, Logger: log,
+		ECDSA: c.TLS.AuthorityKey == "ecdsa", Node: node, Logger: log,
+		Names: func() []string { return certifiedNames(c, machineAddresses()) },
 	})
 }
 
@@ -25,6 +28,21 @@ func (d *daemon) runAuthority(ctx context.Context) (stop func(), err error) {
 		return func() {}, nil
 	}
 	return background.Start(ctx, a.Start(ctx, authorityRecords{d.catalog})), nil
+}
+
+// addAuthority adds what devices need to know about the broker's own authority, if it has one.
+func (d *daemon) addAuthority(r *api.Reach) {
+	if c, root := d.ownCertificate(); c != nil {
+		r.Hosts, r.CA, r.Key = deviceHosts(d.started, machineAddresses()), root, c.PublicKey
+	}
+}
+
+// ownCertificate returns the certificate from the broker's own authority, or nil, and that of the authority as PEM.
+func (d *daemon) ownCertificate() (server *x509.Certificate, root string) {
+	if a, ok := d.issuer.(*certs.Authority); ok {
+		return a.Issued()
+	}
+	return nil, ""
 }
 
 // authorityRecords are the records of the authority in the catalog.

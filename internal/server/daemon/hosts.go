@@ -32,16 +32,19 @@ func machineAddresses() []string {
 	return append(v4, v6...)
 }
 
-// listenerHosts returns the hosts of the listeners that use the authority. machine stands in for a listener on all
-// addresses.
+// hostsOf returns the hosts of a listener: the one in its URL, or the machine's if it listens on all addresses.
+func hostsOf(host string, machine []string) []string {
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		return machine
+	}
+	return []string{host}
+}
+
+// listenerHosts returns the hosts of the listeners that use the authority.
 func listenerHosts(c config.Config, machine []string) (hosts []string) {
 	for _, l := range c.Listeners {
-		switch u, err := url.Parse(l.URL); {
-		case err != nil || !issued(l):
-		case u.Hostname() == "" || net.ParseIP(u.Hostname()).IsUnspecified():
-			hosts = append(hosts, machine...)
-		default:
-			hosts = append(hosts, u.Hostname())
+		if u, err := url.Parse(l.URL); err == nil && issued(l) {
+			hosts = append(hosts, hostsOf(u.Hostname(), machine)...)
 		}
 	}
 	return hosts
@@ -51,7 +54,8 @@ func listenerHosts(c config.Config, machine []string) (hosts []string) {
 func certifiedNames(c config.Config, machine []string) []string {
 	host, _ := os.Hostname() // usable drops an empty one
 	short, _, _ := strings.Cut(host, ".")
-	return usable(slices.Concat(c.TLS.Names, listenerHosts(c, nil), machine, []string{host, short + ".local", "localhost", "127.0.0.1", "::1"}))
+	own := []string{host, short + ".local", "localhost", "127.0.0.1", "::1"}
+	return usable(slices.Concat(c.TLS.Names, listenerHosts(c, nil), machine, own))
 }
 
 // deviceHosts returns those of them that devices are told, at least one. Addresses come first, because small devices

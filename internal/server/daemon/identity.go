@@ -2,7 +2,6 @@ package daemon
 
 import (
 	"context"
-	"net"
 	"net/url"
 	"slices"
 	"strconv"
@@ -78,7 +77,7 @@ func (d *daemon) followAccounts() (stop func(), err error) {
 // reach returns how devices reach the first listeners with and without TLS. Those of a network come before local ones.
 func (d *daemon) reach() (r api.Reach) {
 	for _, local := range []bool{false, true} {
-		for _, l := range d.broker.Listeners() {
+		for i, l := range d.broker.Listeners() {
 			u, err := url.Parse(l.URL)
 			if err != nil || (config.Listener{URL: l.URL}).Local() != local {
 				continue
@@ -88,7 +87,10 @@ func (d *daemon) reach() (r api.Reach) {
 				continue
 			}
 			if *port, _ = strconv.Atoi(u.Port()); r.Hosts == nil {
-				r.Hosts = hostsOf(u.Hostname())
+				r.Hosts = hostsOf(u.Hostname(), machineAddresses())
+			}
+			if c := d.current.Load(); i < len(c.Listeners) && issued(c.Listeners[i]) {
+				d.addAuthority(&r)
 			}
 		}
 		if r.TLSPort+r.PlainPort != 0 {
@@ -96,18 +98,4 @@ func (d *daemon) reach() (r api.Reach) {
 		}
 	}
 	return r
-}
-
-// hostsOf returns the addresses at which a listener for this host can be reached.
-func hostsOf(host string) (all []string) {
-	if ip := net.ParseIP(host); host != "" && !ip.IsUnspecified() {
-		return []string{host}
-	}
-	addresses, _ := net.InterfaceAddrs() // without them a device is told localhost
-	for _, a := range addresses {
-		if n, ok := a.(*net.IPNet); ok && n.IP.To4() != nil && n.IP.IsGlobalUnicast() {
-			all = append(all, n.IP.String())
-		}
-	}
-	return all
 }

@@ -6,8 +6,6 @@ import (
 	"net"
 	"net/url"
 	"strings"
-
-	"github.com/myelin-mqtt/myelin/internal/access/certs"
 )
 
 // welcome returns what a user needs after the first start: where devices connect, and how to recognize the certificate.
@@ -25,11 +23,9 @@ func (d *daemon) welcome() string {
 			fmt.Fprintf(&b, "  %s://%s%s\n", u.Scheme, net.JoinHostPort(h, u.Port()), u.Path)
 		}
 	}
-	if a, ok := d.issuer.(*certs.Authority); ok {
-		if c, _ := a.Issued(); c != nil {
-			sum := strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(c.Raw)), " ", ":")
-			fmt.Fprintf(&b, "\nBrowsers do not know its certificate, and warn. Accept it if it has this SHA-256 fingerprint:\n\n  %s\n", sum)
-		}
+	if c, _ := d.ownCertificate(); c != nil {
+		sum := strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(c.Raw)), " ", ":")
+		fmt.Fprintf(&b, "\nBrowsers do not know its certificate, and warn. Accept it if it has this SHA-256 fingerprint:\n\n  %s\n", sum)
 	}
 	return b.String()
 }
