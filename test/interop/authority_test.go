@@ -39,7 +39,9 @@ func TestOwnAuthority(t *testing.T) {
 			defer b.stop() //nolint:errcheck // other tests check how it ends
 
 			var login struct{ User, Password, CA string }
-			answer, err := exec.Command(program(), "ctl", "user", "add", "lamp", "--json", "--config", file).Output()
+			add := exec.Command(program(), "ctl", "user", "add", "lamp", "--json", "--config", file)
+			add.Env = environment()
+			answer, err := add.CombinedOutput()
 			err = errors.Join(err, json.Unmarshal(answer, &login))
 			root, _ := pem.Decode([]byte(login.CA))
 			if err != nil || root == nil {
