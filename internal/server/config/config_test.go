@@ -116,6 +116,7 @@ func TestKeysCoverConfig(t *testing.T) {
 	for _, derived := range []string{
 		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
 		"Authentication.Node", "Source.File", "Source.EmptyFile", "Source.Listeners",
+		"Authentication.Stored.Table", "Authentication.Stored.OnlyMarkedPlain", "Authentication.Stored.Replaced",
 	} {
 		delete(fields, derived)
 	}
@@ -272,7 +273,7 @@ func other(k Key) string {
 		if strings.HasPrefix(k.Name, "access.") {
 			return "192.0.2.0/24"
 		}
-		if k.Name == "acme.domains" {
+		if k.Name == "acme.domains" || k.Name == "tls.names" {
 			return "mqtt.example"
 		}
 	case setting.Words:
