@@ -21,8 +21,8 @@ func findRunning(c *cobra.Command, p Process) error {
 	if c.Flags().Lookup("data") == nil || slices.ContainsFunc([]string{"data", "config", "url"}, given) || getenv("MYELIN_DATA") != "" {
 		return nil
 	}
-	// A stopped broker here is not replaced by another one, which the command might damage.
-	if exists(config.Default().Data) || control.Answers(c.Context(), monitorData) {
+	here, editsFile := exists(config.Default().Data), c.Parent().Name() == "token" // which the configuration may name
+	if here && editsFile || control.Answers(c.Context(), monitorData) {
 		return nil
 	}
 	if dir, err := (&dataDir{service: serviceFile}).find(nil); err == nil && control.Answers(c.Context(), dir) {
@@ -34,11 +34,11 @@ func findRunning(c *cobra.Command, p Process) error {
 	if preferred := slices.DeleteFunc(slices.Clone(all), other); len(preferred) > 0 {
 		all = preferred
 	}
-	switch len(all) {
-	case 0:
+	switch {
+	case len(all) == 0:
 		return nil
-	case 1:
-		if !isCtl(c) && all[0].Config != "" { // the command edits a file that the configuration may name
+	case len(all) == 1 && !here:
+		if editsFile && all[0].Config != "" {
 			return errors.Join(c.Flags().Set("data", all[0].Data), c.Flags().Set("config", all[0].Config))
 		}
 		return c.Flags().Set("data", all[0].Data)
@@ -48,5 +48,10 @@ func findRunning(c *cobra.Command, p Process) error {
 		flags = append(flags, "--data "+phrase.Printable(x.Data))
 	}
 	slices.Sort(flags)
-	return usage(fmt.Sprintf("you run %d brokers or monitors", len(all)), "choose one with "+strings.Join(flags, " or "))
+	choices := strings.Join(flags, " or ")
+	if here { // it is not replaced by another one, which the command might damage
+		err := fmt.Errorf("%w in %s", control.ErrNotRunning, config.Default().Data)
+		return withCode(exitNoConnection, err, "start it, or choose one that runs with "+choices)
+	}
+	return usage(fmt.Sprintf("you run %d brokers or monitors", len(all)), "choose one with "+choices)
 }

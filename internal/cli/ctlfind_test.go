@@ -77,7 +77,7 @@ func TestCtlFindsWhatRuns(t *testing.T) {
 	if err := os.Mkdir(config.Default().Data, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	expect("purge --away-for 1h", "no broker answers")
+	expect("purge --away-for 1h", `no broker answers .* in myelin-data\n.*--data \S+first\n`)
 }
 
 // TestCtlGroups checks that the help of ctl has each command under a task.
