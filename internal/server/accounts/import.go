@@ -36,7 +36,8 @@ func checkSize(text []byte) error {
 	n := 0
 	for range bytes.FieldsFuncSeq(text, func(r rune) bool { return r == '\n' || r == '\r' }) {
 		if n++; n > lines || len(text) > size {
-			return refuse(ErrInvalid, "import it in parts, without --prune", "this broker imports at most %d lines and %d KiB", lines, size>>10)
+			return refuse(ErrInvalid, "import it in parts, without --prune",
+				"this broker imports at most %d lines and %d KiB", lines, size>>10)
 		}
 	}
 	return nil
