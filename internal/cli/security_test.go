@@ -12,7 +12,7 @@ import (
 	"github.com/myelin-mqtt/myelin/test/pki"
 )
 
-// TestSecurityDocument checks that the configuration in docs/security.md is valid, and that the tests it names exist.
+// TestSecurityDocument checks that the configuration in docs/security.md is valid.
 func TestSecurityDocument(t *testing.T) {
 	text, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
@@ -42,7 +42,37 @@ func TestSecurityDocument(t *testing.T) {
 	}); code != 0 {
 		t.Errorf("%d: %s", code, &out)
 	}
+}
 
+// TestRulesToPaste checks that the rules in docs/authorization.md let their operator use
+// everything, also without TLS.
+func TestRulesToPaste(t *testing.T) {
+	text, err := os.ReadFile("../../docs/authorization.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, rules, _ := strings.Cut(string(text), "ready to paste:\n\n```yaml\n")
+	rules, _, _ = strings.Cut(rules, "```")
+	file := filepath.Join(t.TempDir(), "rules.yaml")
+	if err := os.WriteFile(file, []byte(rules), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, request := range []string{"subscribe #", "subscribe $SYS/#", "publish sensors/thermometer/config"} {
+		var out bytes.Buffer
+		args := append([]string{"acl", "explain", "--policy", file, "-u", "ada", "-i", "c1"}, strings.Fields(request)...)
+		code := Run(t.Context(), Process{Args: args, Stdout: &out, Stderr: &out})
+		if code != 0 || !strings.Contains(out.String(), ": allowed") {
+			t.Errorf("%s: got exit code %d and %q, want it allowed", request, code, &out)
+		}
+	}
+}
+
+// TestListedTestsExist checks the names of tests in test/README.md.
+func TestListedTestsExist(t *testing.T) {
+	text, err := os.ReadFile("../../test/README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
 	there := map[string]bool{}
 	name := regexp.MustCompile(`(?m)^func ((?:Test|Fuzz)\w+)\(`)
 	err = filepath.WalkDir("../..", func(path string, _ fs.DirEntry, err error) error {

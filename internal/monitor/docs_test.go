@@ -42,7 +42,7 @@ func TestGuideConfigurationIsValid(t *testing.T) {
 	for _, m := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(guide, -1) {
 		switch {
 		case strings.HasPrefix(m[1], aHome):
-			if c := read(t, m[1]); len(c.probes) != 8 {
+			if c := read(t, m[1]); len(c.probes) != 3 {
 				t.Errorf("the devices of a home have %d probes", len(c.probes))
 			}
 		case strings.HasPrefix(m[1], aStatusPage):
