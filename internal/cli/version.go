@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 
@@ -13,22 +14,35 @@ import (
 // build information.
 type Build struct {
 	Version string // "v1.2.3"
-	Commit  string // of the source, shortened
+	Commit  string // of the source: its shortened hash, or else its tag
 }
 
+// pseudoVersion matches the end of the version that Go gives to a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`[-.]\d{14}-([0-9a-f]{12})$`)
+
 func (b Build) withDefaults() Build {
-	info, ok := debug.ReadBuildInfo()
-	if ok && b.Version == "" && info.Main.Version != "" && info.Main.Version != "(devel)" {
-		b.Version = info.Main.Version
-	}
-	if ok && b.Commit == "" {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				b.Commit = s.Value[:min(12, len(s.Value))]
-			}
-		}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		known := buildOf(info)
+		b = Build{Version: cmp.Or(b.Version, known.Version), Commit: cmp.Or(b.Commit, known.Commit)}
 	}
 	return Build{Version: cmp.Or(b.Version, "devel"), Commit: cmp.Or(b.Commit, "unknown")}
+}
+
+// buildOf returns what Go has recorded of the source. After `go install ...@version` that is only the version, which
+// either ends in the commit's hash or is its tag.
+func buildOf(info *debug.BuildInfo) (b Build) {
+	if v := info.Main.Version; v != "(devel)" {
+		b = Build{Version: v, Commit: v}
+	}
+	if m := pseudoVersion.FindStringSubmatch(b.Version); m != nil {
+		b.Commit = m[1]
+	}
+	for _, s := range info.Settings {
+		if s.Key == "vcs.revision" {
+			b.Commit = s.Value[:min(12, len(s.Value))]
+		}
+	}
+	return b
 }
 
 func versionCommand(p Process) *cobra.Command {
