@@ -104,7 +104,7 @@ load-web: build ## measure how long the page keeps a browser busy with 100,000 s
 
 screenshots: build ## write the pictures in docs/images
 	$(GO) build -o bin/home ./examples/home
-	cd web && node test/screenshots.js && node test/screenshot-home.js
+	cd web && node test/screenshots.js && node test/screenshot-home.js && node test/screenshot-device.js
 
 torture: build ## kill the program a hundred times under load and other trouble, and account for every message (TORTURE="-kills 5", or -mosquitto)
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin

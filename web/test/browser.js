@@ -139,9 +139,20 @@ export async function visit(t, program) {
   page.on('pageerror', (error) => faults.push(String(error)))
   t.after(() => assert.deepEqual(faults, []))
   await page.setViewport({ width: 1280, height: 900 })
-  await page.goto(String((await program.ctl('open')).match(/http\S+/)?.[0]))
-  await page.waitForSelector('main.now .view h1')
+  await logIn(page, program)
   return page
+}
+
+/** Opens a login link. It accepts the warning about a certificate of the broker's own, as a user does. @param {Page} page @param {Program} program */
+export async function logIn(page, program) {
+  try {
+    await page.goto(String((await program.ctl('open')).match(/http\S+/)?.[0]))
+  } catch (error) {
+    if (!String(error).includes('ERR_CERT_AUTHORITY_INVALID')) throw error
+    await page.locator('#details-button').click()
+    await page.locator('#proceed-link').click()
+  }
+  await page.waitForSelector('main.now .view h1')
 }
 
 /**

@@ -1,5 +1,6 @@
 // A small MQTT 5 client, for names and numbers of clients that `myelin pub` cannot have.
 import { createConnection } from 'node:net'
+import { connect as connectWithTLS } from 'node:tls'
 import { once } from 'node:events'
 
 /** @param {string | Buffer} text */
@@ -25,10 +26,11 @@ function packet(type, ...parts) {
  *
  * @param {number} port
  * @param {string} id
- * @param {{ keep?: number, user?: string, password?: string }} [more]
+ * @param {{ keep?: number, user?: string, password?: string, ca?: string }} [more] ca: use TLS, and trust this certificate
  */
-export async function connect(port, id, { keep = 0, user, password = '' } = {}) {
-  const socket = createConnection({ port, host: '127.0.0.1', noDelay: true })
+export async function connect(port, id, { keep = 0, user, password = '', ca } = {}) {
+  const to = { port, host: '127.0.0.1', noDelay: true }
+  const socket = ca ? connectWithTLS({ ...to, ca }) : createConnection(to)
   const expiry = Buffer.from([17, 0, 0, 0, 0])
   expiry.writeUInt32BE(keep, 1)
   const login = user === undefined ? [] : [string(user), string(password)]

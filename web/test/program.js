@@ -51,10 +51,8 @@ export class Program {
    * @param {string} [rules] content of the file of access rules
    */
   static async start(monitor, flags = [], rules) {
-    const it = new Program()
-    it.folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
+    const it = await Program.#prepare()
     it.flags = flags
-    ;[it.mqtt, it.http] = [await freePort(), await freePort()]
     if (monitor) {
       await writeFile(join(it.folder, 'monitor.yaml'), monitor(it.mqtt))
       it.flags = [...it.flags, '--monitor-config', join(it.folder, 'monitor.yaml')]
@@ -64,6 +62,27 @@ export class Program {
       it.flags = [...it.flags, '--authorization-policy', join(it.folder, 'rules.yaml')]
     }
     await it.run()
+    return it
+  }
+
+  /** Starts a broker in an empty folder, as `myelin serve --init` does. Its MQTT port and its page have TLS. */
+  static async init() {
+    const it = await Program.#prepare()
+    it.flags = [
+      '--init',
+      '--config',
+      join(it.folder, 'myelin.yaml'),
+      '--listen',
+      `tls://127.0.0.1:${it.mqtt}`,
+    ]
+    await it.run()
+    return it
+  }
+
+  static async #prepare() {
+    const it = new Program()
+    it.folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
+    ;[it.mqtt, it.http] = [await freePort(), await freePort()]
     return it
   }
 
@@ -87,6 +106,7 @@ export class Program {
     child.stderr.on('data', (text) => (this.#log += text))
     await until('the program is ready', async () => {
       if (child.exitCode !== null) throw new Error(`the program ended:\n${this.#log}`)
+      if (this.flags.includes('--init')) return this.#log.includes('#code=')
       return (await fetch(`http://127.0.0.1:${this.http}/readyz`)).ok
     })
   }

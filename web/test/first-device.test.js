@@ -1,0 +1,40 @@
+// From an empty folder, through the page, to a device that is connected with TLS.
+import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { click, looksRight, openView, showsAll, textOf, visit } from './browser.js'
+import { connect } from './mqtt.js'
+import { myelin, Program, until } from './program.js'
+
+test('the first device', async (t) => {
+  const program = await Program.init()
+  const page = await visit(t, program)
+  await (
+    await page.createCDPSession()
+  ).send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath: program.folder })
+  await showsAll(page, 'Everything works.')
+  await looksRight(page, 'first')
+
+  await openView(page, 'access')
+  await click(page, 'button', 'Add a device')
+  await click(page, 'label', 'ESPHome')
+  await page.locator('[name=user]').fill('porch')
+  await click(page, 'button', 'Add')
+  await click(page, 'button', 'Download the certificate')
+  const ca = await until('the certificate is saved', () =>
+    readFile(join(program.folder, 'myelin-ca.pem'), 'utf8'),
+  )
+  const password = (await textOf(page)).match(/password: "(\w+)"/)?.[1]
+
+  await assert.rejects(
+    myelin('pub', '-L', `mqtts://127.0.0.1:${program.mqtt}/a`, '-m', 'without the certificate'),
+  )
+  await showsAll(page, 'Is this the device?', 'bad certificate')
+  await looksRight(page, 'untrusting')
+
+  const device = await connect(program.mqtt, 'porch', { user: 'porch', password, ca })
+  await device.subscribe('$share/lights/garden/#')
+  await showsAll(page, 'Connected for', 'subscribe garden/#')
+  await device.end()
+})
