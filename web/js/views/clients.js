@@ -37,7 +37,7 @@ export default view({
   needs: (at) => ({
     stats: get('/stats'),
     troubles: maybe(get('/trouble')),
-    listeners: get('/listeners'),
+    listeners: maybe(get('/listeners')),
     clients: get('/clients', {
       match: at.get('match'),
       state: at.get('state'),
@@ -63,11 +63,11 @@ export default view({
   },
 })
 
-/** @param {Answer<'/listeners'>} listeners @param {Page} page */
+/** @param {Answer<'/listeners'> | undefined} listeners @param {Page} page */
 const first = (listeners, page) =>
   h(
     'div.empty',
-    h('p', openListeners(listeners)),
+    listeners && h('p', openListeners(listeners)),
     page.may('admin') &&
       h('p', h('a', { href: page.link('add') }, 'Add a device'), ' to get its settings and its password.'),
     h('p', 'If the broker asks for no password, this connects a client on its machine:'),
