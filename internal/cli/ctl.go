@@ -17,6 +17,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -232,7 +233,13 @@ func paramFlag(c *cobra.Command, a api.Param, params map[string]any) {
 	case a.Name == "cursor": // call sets it
 	case a.Secret: // other users of the machine see arguments
 		name, doc = name+"-file", "`file` that holds the "+a.Name
-		add("file", "", "", func(s string) (any, error) { return readSecret(s) })
+		add("file", "", "", func(s string) (any, error) {
+			text, err := readSecret(s)
+			if err == nil && (!utf8.ValidString(text) || text == "" && c.Parent().Name() == "user") { // JSON would change it
+				err = errors.New("the file is empty, or is not saved as UTF-8")
+			}
+			return text, err
+		})
 	case a.File:
 		name, doc = "file", "`file` with "+strings.ToLower(doc[:1])+doc[1:]
 		add("file", "", "", func(s string) (any, error) { return readText(s) })

@@ -45,6 +45,11 @@ func (s *state) storedUser(name string) *identity.User {
 // firstMatch decides by the file and by the stored roles of the user.
 func (s *state) firstMatch(q *Query) Decision {
 	q.stored = s.storedUser(q.User)
+	for i := 0; q.stored != nil && i < len(q.stored.Roles); i++ { // the file may have had denials for a role that it has lost
+		if name := q.stored.Roles[i]; (s.policy == nil || !s.policy.Knows(name)) && s.stored.Role(name) == nil {
+			return Decision{Matched: true, Rule: "the unknown role " + name}
+		}
+	}
 	d := Decision{Rule: "no rule"}
 	if s.policy != nil {
 		d = s.policy.Decide(q)
@@ -85,17 +90,26 @@ func compiled(r *identity.Role) *Policy {
 // RulesOf describes the rules of a stored role.
 func RulesOf(r *identity.Role) []Rule { return compiled(r).Rules() }
 
-// rolesFor returns the roles of the file that the user of a query has. The file decides about the users that it names.
+// rolesFor returns the roles that the user of a query has by the file and by the store.
 func (p *Policy) rolesFor(q *Query) roleSet {
-	if q.stored == nil || len(p.known) == 0 || p.users[q.User] != nil {
+	if q.stored == nil || len(p.known) == 0 {
 		return p.rolesOf(q.User)
 	}
-	if s, ok := p.profiles.Load(q.stored.Profile); ok {
+	key := [2]any{q.stored.Profile, p.users[q.User]}
+	if s, ok := p.profiles.Load(key); ok {
 		return *s.(*roleSet)
 	}
-	s := &roleSet{q.stored.Roles, p.index.forRoles(p.rules, q.stored.Roles)}
-	p.profiles.Store(q.stored.Profile, s)
+	roles := slices.Concat(p.rolesOf(q.User).roles, q.stored.Roles)
+	s := &roleSet{roles, p.index.forRoles(p.rules, roles)}
+	p.profiles.Store(key, s)
 	return *s
+}
+
+// RunMatched is Run without the tests that no rule of the file decides, because a stored role may decide them.
+func (p *Policy) RunMatched() fault.Faults {
+	return slices.DeleteFunc(p.Run(), func(f fault.Fault) bool {
+		return slices.ContainsFunc(p.tests, func(t test) bool { return t.line == f.Line && !p.Decide(&t.q).Matched })
+	})
 }
 
 // Names reports whether the file gives roles to a user.

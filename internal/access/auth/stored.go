@@ -140,8 +140,10 @@ func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
 	u := s.user(name)
 	digits, stored := strings.CutPrefix(id, storedID)
 	number, _ := strconv.ParseUint(digits, 10, 64)
-	switch {
-	case !stored && !wasImported(u, id):
+	switch fileID := id[:min(len(id), 2*idBytes)]; {
+	case !stored && s.Table != nil && s.Table.Gone(identity.GoneKey(name, fileID)) != 0:
+		return broker.UserDeleted, true
+	case !stored && (u == nil || u.FileID != fileID):
 		return 0, false
 	case stored && s.Table != nil && s.Table.Removed(name, number):
 		return broker.UserDeleted, true
@@ -151,12 +153,14 @@ func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
 	return broker.UserExists, true
 }
 
-// wasImported reports whether a stored user has the hash of a user of the password file, whose sessions it keeps.
-func wasImported(u *identity.User, id string) bool {
-	return u != nil && slices.ContainsFunc(slowHashes(u.Password, u.OldPassword), func(h *hash) bool {
-		own := h.userID()
-		return strings.HasPrefix(id, hex.EncodeToString(own[:]))
-	})
+// FileID returns the identity.User.FileID for a hash from a password file, or "" for another one.
+func FileID(hash string) string {
+	h, err := parseHash(hash)
+	if err != nil {
+		return ""
+	}
+	id := h.userID()
+	return hex.EncodeToString(id[:])
 }
 
 // HashChosen returns the hash of a password that a person has chosen for a stored user.

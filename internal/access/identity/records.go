@@ -21,6 +21,7 @@ const (
 	userKind  = "user"
 	roleKind  = "role"
 	tokenKind = "token"
+	goneKind  = "gone" // see GoneKey
 )
 
 // User is a person, a program or a device.
@@ -33,6 +34,7 @@ type User struct {
 	// Password is a hash, or empty. OldPassword is the one that it replaces, until the new one is first used.
 	Password, OldPassword string
 	ClientID              string      // the only one that it may use; "": any
+	FileID                string      // what identified it in the password file that it came from, and in its sessions since
 	Attributes            []Attribute // sorted by name
 	*Profile
 }
@@ -70,9 +72,13 @@ func (u *User) Clone() *User {
 // UserKey returns the key of a user's record.
 func UserKey(name string) string { return Prefix + userKind + "/" + name }
 
-// Value returns the record of a user that has passed Check. Its lines are: the format 1; the ID; the two hashes; the
-// client identifier; the profile; and NAME=VALUE for each attribute. The profile has four fields with spaces between
-// them: the letters d for disabled and p for plain; the kind; the roles and the methods, each with commas between them.
+// GoneKey returns the key of the record which says that a user from a password file was removed. Its value is anything.
+func GoneKey(name, fileID string) string { return Prefix + goneKind + "/" + name + "/" + fileID }
+
+// Value returns the record of a user that has passed Check. Its lines are: the format 1; the ID, a space and the
+// FileID; the two hashes; the client identifier; the profile; and NAME=VALUE for each attribute. The profile has four
+// fields with spaces between them: the letters d for disabled and p for plain; the kind; the roles and the methods,
+// each with commas between them.
 func (u *User) Value() []byte {
 	flags := ""
 	if u.Disabled {
@@ -81,7 +87,7 @@ func (u *User) Value() []byte {
 	if u.Plain {
 		flags += "p"
 	}
-	b := fmt.Appendf(nil, "1\n%d\n%s\n%s\n%s\n%s %s %s %s", u.ID, u.Password, u.OldPassword, u.ClientID,
+	b := fmt.Appendf(nil, "1\n%d %s\n%s\n%s\n%s\n%s %s %s %s", u.ID, u.FileID, u.Password, u.OldPassword, u.ClientID,
 		flags, u.Kind, strings.Join(u.Roles, ","), strings.Join(u.Methods, ","))
 	for _, a := range u.Attributes {
 		b = fmt.Appendf(b, "\n%s=%s", a.Name, a.Value)
@@ -97,10 +103,11 @@ func (t *Table) parseUser(name string, r store.Record) (*User, error) {
 	for i := range f {
 		f[i], rest, _ = strings.Cut(rest, "\n")
 	}
-	id, err := strconv.ParseUint(f[1], 10, 64)
+	digits, fileID, _ := strings.Cut(f[1], " ")
+	id, err := strconv.ParseUint(digits, 10, 64)
 	u := &User{
 		Name: name, ID: cmp.Or(id, r.Version), Version: r.Version, Password: f[2], OldPassword: f[3], ClientID: f[4],
-		Profile: t.profile(f[5]),
+		FileID: fileID, Profile: t.profile(f[5]),
 	}
 	if f[0] != "1" || err != nil || u.Profile == nil {
 		return nil, errFormat

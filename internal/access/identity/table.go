@@ -29,6 +29,7 @@ type Table struct {
 	shards  [64]shard
 	roles   sync.Map // *Role by name
 	tokens  sync.Map // *Token by name
+	gone    sync.Map // the version of each record with a GoneKey
 	version atomic.Uint64
 	chosen  atomic.Pointer[string] // see ChosenPassword
 
@@ -119,6 +120,13 @@ func (t *Table) Removed(name string, id uint64) bool {
 	return known && (u == nil || u.ID != id)
 }
 
+// Gone returns the version of the record with this GoneKey, or 0.
+func (t *Table) Gone(key string) uint64 {
+	x, _ := t.gone.Load(key)
+	version, _ := x.(uint64)
+	return version
+}
+
 // Reached tells the table that it has all changes up to a version. It must not overlap with a later call of Apply.
 func (t *Table) Reached(version uint64) {
 	for old := t.version.Load(); old < version && !t.version.CompareAndSwap(old, version); {
@@ -156,9 +164,12 @@ func (t *Table) Apply(records []store.Record) (effect Effect, err error) {
 		case kind == roleKind && len(r.Value) == 0:
 			t.roles.Delete(name) // no user has it
 		case kind == roleKind:
-			if _, existed := t.roles.Swap(name, &Role{Name: name, Rules: string(r.Value), Version: r.Version}); existed {
-				effect |= Rights
-			}
+			t.roles.Store(name, &Role{Name: name, Rules: string(r.Value), Version: r.Version})
+			effect |= Rights
+		case kind == goneKind && len(r.Value) == 0:
+			t.gone.Delete(r.Key)
+		case kind == goneKind:
+			t.gone.Store(r.Key, r.Version)
 		case kind == tokenKind:
 			var x *Token
 			if len(r.Value) > 0 {

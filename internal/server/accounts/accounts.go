@@ -9,12 +9,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -157,7 +159,9 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 		if err = edit(d); err != nil {
 			return err
 		}
-		if failed := s.o.Rules.With(d).RunTests(); len(failed) > 0 && !d.revokes {
+		before := s.o.Rules.RunTests()
+		failed := slices.DeleteFunc(s.o.Rules.With(d).RunTests(), func(f fault.Fault) bool { return slices.Contains(before, f) })
+		if len(failed) > 0 && !d.revokes {
 			return refuse(ErrConflict, "change the test first, if this is meant", "the file of access rules objects: %w", failed)
 		}
 		if dry {

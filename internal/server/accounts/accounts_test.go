@@ -132,6 +132,13 @@ tests:
 	k.must(k.RemoveUser(t.Context(), Actor{}, "ada"))
 	k.must(k.user("ada", "other", Fields{}))
 	k.may("ada publish window no", "ada publish devices/ada/a yes")
+
+	k.must(allow("ada", "window"))
+	k.must(k.SetUser(t.Context(), Actor{}, "ada", 0, Fields{Roles: []string{"other", "guest"}}))
+	k.must(allow("ada", "roof"))
+	k.may("ada publish window no", "ada publish roof yes")
+	k.o.Rules.Set(nil, false) // the role guest is gone, with its denials
+	k.may("ada publish roof no")
 }
 
 func TestImportFormats(t *testing.T) {
@@ -204,6 +211,46 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestImportAgain(t *testing.T) {
+	k := open(t, "")
+	load := func(text string) Imported {
+		r, err := k.Import(t.Context(), Actor{}, []byte("user,kind,password,disabled\n"+text), false, false)
+		k.must(err)
+		return r
+	}
+	load("lamp,home-assistant,,")
+	k.must(k.Disable(t.Context(), Actor{}, "lamp"))
+	if r := load("lamp,tasmota,,"); !k.Table().User("lamp").Disabled || r.Reopened != nil {
+		t.Errorf("an empty cell enables the user: %+v", r)
+	}
+	k.may("lamp publish door no", "lamp publish tele/lamp/a yes")
+	if r := load("lamp,,old,"); len(r.Reopened) != 1 {
+		t.Errorf("another password is not reported: %+v", r)
+	}
+}
+
+// TestSessionsOfAnImportedUser checks what becomes of sessions that still have the identifier from the password file.
+func TestSessionsOfAnImportedUser(t *testing.T) {
+	k := open(t, "")
+	hash, err := auth.HashChosen([]byte("secret"))
+	k.must(err)
+	a, err := auth.Open(auth.Options{Methods: []string{auth.Identity}, Stored: auth.Stored{Table: k.Table()}})
+	k.must(err)
+	defer a.Close()
+	expect := func(when string, want broker.UserState, err error) {
+		t.Helper()
+		if k.must(err); a.UserState("ada", auth.FileID(hash)) != want {
+			t.Errorf("%s: the state is not %v", when, want)
+		}
+	}
+	_, err = k.Import(t.Context(), Actor{}, []byte("ada:"+hash), false, false)
+	expect("imported", broker.UserExists, err)
+	_, err = k.NewPassword(t.Context(), Actor{}, "ada", "", true)
+	expect("disabled, with another password", broker.UserDisabled, cmp.Or(err, k.Disable(t.Context(), Actor{}, "ada")))
+	expect("removed", broker.UserDeleted, k.RemoveUser(t.Context(), Actor{}, "ada"))
+	expect("replaced", broker.UserDeleted, k.user("ada", "other", Fields{}))
 }
 
 func TestImportFitsTheMemory(t *testing.T) {

@@ -32,11 +32,16 @@ const maxDescribed = 16 << 10
 
 func newEntry(now time.Time, by Actor, steps []step) Entry {
 	e, size := Entry{Time: now.UTC().Truncate(time.Second), Who: by.Name, Address: by.Address}, 0
-	for i := 0; i < len(steps) && size < maxDescribed; i++ {
-		c := steps[i].describe()
-		e.Changes, size = append(e.Changes, c), size+len(c.Name)+len(c.Before)+len(c.After)
+	for _, x := range steps {
+		switch {
+		case x.describe == nil:
+		case size >= maxDescribed:
+			e.More++
+		default:
+			c := x.describe()
+			e.Changes, size = append(e.Changes, c), size+len(c.Name)+len(c.Before)+len(c.After)
+		}
 	}
-	e.More = len(steps) - len(e.Changes)
 	return e
 }
 

@@ -23,7 +23,7 @@ type draft struct {
 // step is an edit with its description for the audit trail.
 type step struct {
 	store.Edit
-	describe func() Change
+	describe func() Change // nil: it only goes with the step before
 }
 
 func newDraft(s *Service) *draft {
@@ -66,6 +66,15 @@ func (d *draft) putUser(old, u *identity.User) {
 		}
 		return c
 	}})
+	if fileID := cmp.Or(old, u).FileID; fileID != "" && (old == nil || u == nil) { // its sessions may still have that ID
+		key := identity.GoneKey(name, fileID)
+		if e := (store.Edit{Key: key, Expect: d.s.o.Table.Gone(key)}); u == nil {
+			e.Value = []byte{1}
+			d.steps = append(d.steps, step{Edit: e})
+		} else if e.Expect != 0 {
+			d.steps = append(d.steps, step{Edit: e})
+		}
+	}
 }
 
 // putRole replaces a role, once in a draft. Without rules it is removed.

@@ -65,6 +65,7 @@ type item struct {
 type Imported struct {
 	Added, Changed, Unchanged, Removed int         // users and roles
 	Passwords                          [][2]string // name and password of each new user for whom the file had none
+	Reopened                           []string    // users that get another password, or are enabled again
 }
 
 // importer is one attempt of an import.
@@ -161,7 +162,10 @@ func (m *importer) takeUser(x *item) error {
 		return err
 	}
 	if x.kindGivesRole {
-		if err := m.giveKind(u, x.kind); err != nil {
+		if old == nil && x.kind == "" && len(u.Roles) == 0 {
+			x.kind = "other"
+		}
+		if err := giveKind(u, x.kind); err != nil {
 			return err
 		}
 	} else if x.kind != "" {
@@ -172,6 +176,11 @@ func (m *importer) takeUser(x *item) error {
 	}
 	if err := m.setPassword(u, x); err != nil {
 		return err
+	}
+	if old == nil {
+		u.FileID = auth.FileID(x.hash)
+	} else if u.Password != old.Password || old.Disabled && !u.Disabled {
+		m.Reopened = append(m.Reopened, u.Name)
 	}
 	return m.saveUser(old, u)
 }
@@ -203,10 +212,10 @@ func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 
 // prune removes the users that the file does not have, and with roles also the roles that no user has then.
 func (m *importer) prune(roles bool) {
-	before := len(m.steps)
 	for u := range m.s.o.Table.Users {
 		if m.seen[identity.UserKey(u.Name)] == 0 {
 			m.putUser(u, nil)
+			m.Removed++
 		}
 	}
 	if roles {
@@ -219,8 +228,8 @@ func (m *importer) prune(roles bool) {
 		for r := range m.s.o.Table.Roles() {
 			if m.seen[identity.RoleKey(r.Name)] == 0 && !held[r.Name] {
 				m.putRole(r, r.Name, "")
+				m.Removed++
 			}
 		}
 	}
-	m.Removed = len(m.steps) - before
 }

@@ -218,7 +218,9 @@ func parseSwitch(c column, cell string) (*bool, error) {
 	switch strings.ToLower(cell) {
 	case "yes", "true", "1", "x":
 		return new(true), nil
-	case "no", "false", "0", "":
+	case "":
+		return nil, nil //nolint:nilnil // it stays as it is
+	case "no", "false", "0":
 		return new(false), nil
 	}
 	return nil, fmt.Errorf("%s is %s, and not yes or no", c, fault.Quote(cell))

@@ -43,8 +43,8 @@ func FindKind(name string) (Kind, error) {
 	return Kind{}, refuse(ErrInvalid, "use one of "+strings.Join(all, ", "), "there is no kind %s", fault.Quote(name))
 }
 
-// giveKind gives a clone a kind and its role, which it adds if necessary. kind may be empty.
-func (d *draft) giveKind(u *identity.User, kind string) error {
+// giveKind gives a clone a kind and its role, in place of that of its former kind. kind may be empty.
+func giveKind(u *identity.User, kind string) error {
 	if kind == "" {
 		return nil
 	}
@@ -52,8 +52,17 @@ func (d *draft) giveKind(u *identity.User, kind string) error {
 	if err != nil {
 		return err
 	}
+	if u.Kind != k.Name {
+		u.Roles = slices.DeleteFunc(u.Roles, func(role string) bool { return role == u.Kind })
+	}
 	u.Kind, u.Roles = k.Name, names(append(u.Roles, k.Name))
-	if d.Role(k.Name) != nil || d.s.fileOfRole(k.Name) != "" {
+	return nil
+}
+
+// addKindRole adds a role if it is that of a kind, and does not exist yet.
+func (d *draft) addKindRole(name string) error {
+	k, err := FindKind(name)
+	if err != nil || k.Name != name || d.Role(k.Name) != nil || d.s.fileOfRole(k.Name) != "" {
 		return nil
 	}
 	rules, err := acl.ParseRole(k.Name, []byte(strings.ReplaceAll(k.rules, "\t", " ")))

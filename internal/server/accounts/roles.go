@@ -30,10 +30,18 @@ func (d *draft) saveRole(name string, rules []acl.Rule) error {
 		return refuse(ErrConflict, "change it there, or choose another name", "the role %q belongs to %s", name, file)
 	}
 	text, err := acl.FormatRole(rules)
-	if err == nil {
-		d.putRole(old, name, text)
+	if err != nil {
+		return invalid(err)
 	}
-	return invalid(err)
+	if r := (&identity.Role{Name: name, Rules: text}); old != nil && old.Rules != text && strings.Contains(text, "%u/") {
+		for u := range d.allUsers {
+			if slices.Contains(u.Roles, name) && reachesOthers(u.Name, r) {
+				return refuse(ErrConflict, "take the role from it first", "the user %q would reach topics of other devices", u.Name)
+			}
+		}
+	}
+	d.putRole(old, name, text)
+	return nil
 }
 
 // SetRole adds a role, or replaces its rules, which are a list in YAML or JSON. version is the one that the caller has
@@ -127,7 +135,7 @@ func (s *Service) Allow(ctx context.Context, by Actor, name string, publish bool
 			return refuse(ErrConflict, "change that rule, if this is meant", "%s denies it", now.Rule)
 		}
 		var rules []acl.Rule
-		if r := d.Role(role); r != nil {
+		if r := d.Role(role); r != nil && slices.Contains(old.Roles, role) { // else they were taken from it, or were another's
 			rules = acl.RulesOf(r)
 		}
 		u := old.Clone()

@@ -70,6 +70,11 @@ func (d *draft) saveUser(old, u *identity.User) error {
 		}
 	}
 	for _, name := range u.Roles {
+		if d.Role(name) == nil {
+			if err := d.addKindRole(name); err != nil {
+				return err
+			}
+		}
 		switch r := d.Role(name); {
 		case old != nil && slices.Contains(old.Roles, name):
 		case r == nil && d.s.fileOfRole(name) == "":
@@ -124,7 +129,7 @@ func (s *Service) AddUser(ctx context.Context, by Actor, name, kind, chosen stri
 			return refuse(ErrConflict, "`myelin ctl user password` gives it a new password", "the user %q already exists", name)
 		}
 		u := &identity.User{Name: name, Password: hash, Profile: new(identity.Profile)}
-		if err := cmp.Or(f.applyTo(u), d.giveKind(u, kind)); err != nil {
+		if err := cmp.Or(f.applyTo(u), giveKind(u, kind)); err != nil {
 			return err
 		}
 		return d.saveUser(nil, u)

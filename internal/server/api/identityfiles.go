@@ -30,6 +30,7 @@ type Import struct {
 	Unchanged int            `json:"unchanged"`
 	Removed   int            `json:"removed"`
 	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
+	Reopened  []string       `json:"reopened,omitempty" doc:"Users that get another password, or are enabled again. An old file undoes a revocation."`
 }
 
 // UserPassword is the generated password of a user.
@@ -40,7 +41,7 @@ type UserPassword struct {
 
 func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
 	r, err := e.Import(ctx, e.by, []byte(in.File), in.Prune, in.DryRun)
-	answer := Import{!in.DryRun, r.Added, r.Changed, r.Unchanged, r.Removed, make([]UserPassword, len(r.Passwords))}
+	answer := Import{!in.DryRun, r.Added, r.Changed, r.Unchanged, r.Removed, make([]UserPassword, len(r.Passwords)), r.Reopened}
 	for i, p := range r.Passwords {
 		answer.Passwords[i] = UserPassword{p[0], p[1]}
 	}

@@ -16,7 +16,9 @@ func loadRules(c config.Config) (*acl.Policy, error) {
 		return nil, nil
 	}
 	p, faults := acl.Load(c.Authorization.Policy, c.Authorization.Format)
-	if len(faults) == 0 {
+	if len(faults) == 0 && c.Identity.Enabled {
+		faults = p.RunMatched() // readRules runs the others
+	} else if len(faults) == 0 {
 		faults = p.Run()
 	}
 	if len(faults) == 0 {
@@ -90,6 +92,11 @@ func (d *daemon) readRules(c config.Config) (take func(), err error) {
 	p, err := loadRules(c)
 	if err != nil {
 		return nil, err
+	}
+	if d.accounts != nil {
+		if failed := acl.NewAuthorizer(p).With(d.identities).RunTests(); len(failed) > 0 {
+			return nil, failed
+		}
 	}
 	doubts := doubtfulRules(c, p)
 	return func() {

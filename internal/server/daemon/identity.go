@@ -60,6 +60,9 @@ func (d *daemon) useCatalog(catalog store.Catalog) (err error) {
 			return usesMethod(c, auth.PasswordFile, auth.SCRAM, auth.JWT, auth.Service) || slices.ContainsFunc(c.Listeners, namesUsers)
 		},
 	})
+	for _, f := range d.rules.RunTests() { // the start goes on, because only a running broker can change stored roles
+		d.log.Error("a test of the access rules fails with the stored roles", "err", f.String(), "hint", f.Hint)
+	}
 	return err
 }
 
