@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -33,6 +33,19 @@ ARCH ?= $(shell $(GO) env GOARCH)
 
 deb: build build-for-$(ARCH) ## packages for Debian and Ubuntu in bin (ARCH=arm64, arm or 386 for another machine)
 	VERSION='$(VERSION)' ARCH=$(ARCH) packaging/deb.sh
+
+GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
+RELEASE_CONFIG ?= packaging/goreleaser.yaml
+RELEASE_DEBS ?= amd64 arm64 arm 386
+
+# A snapshot is GoReleaser's name for a release that it does not publish.
+release: ## archives for Linux, macOS and Windows, Debian packages and their checksums in bin/release; publishes nothing
+	rm -rf bin/release bin/*.deb
+	for arch in $(RELEASE_DEBS); do $(MAKE) --no-print-directory deb ARCH=$$arch || exit; done
+	VERSION='$(VERSION)' LDFLAGS='$(LDFLAGS)' COMMIT_DATE=$$(git log -1 --format=%cI) TZ=UTC \
+		$(GORELEASER) release --snapshot --clean --config $(RELEASE_CONFIG)
+	mkdir bin/release
+	mv bin/*.deb bin/goreleaser/*.tar.gz bin/goreleaser/SHA256SUMS $$(find bin/goreleaser -name '*.zip') bin/release
 
 run: build ## build, then serve MQTT on localhost:1883 and WebSocket on localhost:8083/mqtt, monitor both, and print a link to the web page
 	./bin/myelin serve --data bin/myelin-data --monitor-self --login-link
