@@ -1,0 +1,154 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	freeport "github.com/myelin-mqtt/myelin/test/port"
+)
+
+// TestAddOn runs the script of the Home Assistant add-on with the real program and a mock of the Supervisor.
+func TestAddOn(t *testing.T) {
+	for _, tool := range []string{"curl", "jq"} {
+		if _, err := exec.LookPath(tool); err != nil {
+			t.Skip(err)
+		}
+	}
+	t.Parallel()
+	root := t.TempDir()
+	for _, dir := range []string{"data", "config"} {
+		if err := os.Mkdir(filepath.Join(root, dir), 0o700); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := os.WriteFile(filepath.Join(root, "data/options.json"), []byte(`{"address": "127.0.0.1"}`), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var mock supervisor
+	server := httptest.NewServer(&mock)
+	defer server.Close()
+	address, err := freeport.Free()
+	if err != nil {
+		t.Fatal(err)
+	}
+	env := []string{
+		"ADDON_ROOT=" + root, "HOME=" + root, "XDG_CACHE_HOME=" + root, "SUPERVISOR_URL=" + server.URL, "no_proxy=127.0.0.1",
+		"MYELIN_LISTEN=tcp://" + address, "MYELIN_HTTP_LISTEN=127.0.0.1:0", "MYELIN_TLS_AUTHORITY_KEY=ecdsa",
+	}
+	// start runs the add-on once, and checks that the logins that the Supervisor has then work.
+	start := func(token, want string) (core, addOns mqttLogin) {
+		t.Helper()
+		defer startAddOn(t, append(env, "SUPERVISOR_TOKEN="+token), want)()
+		mock.Lock()
+		defer mock.Unlock()
+		for _, l := range []mqttLogin{mock.discovered, mock.service} {
+			if l.Host != "local-myelin" || l.Port != 1883 || l.SSL || l.Protocol != "3.1.1" || l.Password == "" {
+				t.Fatalf("the Supervisor got %+v, want a login for MQTT 3.1.1 at local-myelin:1883", l)
+			}
+			url := fmt.Sprintf("mqtt://%s:%s@%s/homeassistant/status", l.Username, l.Password, address)
+			if out, err := exec.Command("myelin", "pub", "--url", url, "-q", "1", "-m", "online").CombinedOutput(); err != nil {
+				t.Errorf("%s cannot publish: %v: %s", l.Username, err, out)
+			}
+		}
+		return mock.discovered, mock.service
+	}
+
+	core, addOns := start("token", "have their logins")
+	start("wrong", "did not get their logins") // the broker serves nevertheless
+	if err := os.Remove(filepath.Join(root, "data/add-ons.json")); err != nil {
+		t.Fatal(err)
+	}
+	if c, a := start("token", "have their logins"); c != core || a == addOns {
+		t.Errorf("got %+v and %+v, want %+v again, and a new password for the one that was lost", c, a, core)
+	}
+}
+
+// startAddOn runs the script until it reports on the logins, and returns a function that stops it.
+func startAddOn(t *testing.T, env []string, want string) (stop func()) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	t.Cleanup(cancel)
+	c := exec.CommandContext(ctx, "../../packaging/home-assistant/run.sh")
+	c.Env = append(os.Environ(), env...)
+	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
+	out, err := c.StdoutPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Stderr = c.Stdout
+	if err := c.Start(); err != nil {
+		t.Fatal(err)
+	}
+	var log string
+	for lines := bufio.NewScanner(out); !strings.Contains(log, "their logins") && lines.Scan(); {
+		log += lines.Text() + "\n"
+	}
+	if !strings.Contains(log, want) {
+		t.Errorf("the add-on does not say %q:\n%s", want, log)
+	}
+	return func() {
+		_ = c.Process.Signal(syscall.SIGTERM) // Wait reports an earlier end
+		if err := c.Wait(); err != nil {
+			t.Errorf("the add-on ends with %v:\n%s", err, log)
+		}
+	}
+}
+
+// mqttLogin is what the Supervisor passes on to those who use the broker.
+type mqttLogin struct {
+	Host, Username, Password, Protocol string
+	Port                               int
+	SSL                                bool
+}
+
+// supervisor is a mock of the operations that the add-on uses, see
+// https://developers.home-assistant.io/docs/api/supervisor/endpoints. It has room for one MQTT service.
+type supervisor struct {
+	sync.Mutex
+	discovered, service mqttLogin
+}
+
+func (s *supervisor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	s.Lock()
+	defer s.Unlock()
+	if r.Header.Get("Authorization") != "Bearer token" {
+		w.WriteHeader(http.StatusUnauthorized)
+		return
+	}
+	body := json.NewDecoder(r.Body)
+	body.DisallowUnknownFields()
+	data, ok := "{}", false
+	switch r.Method + " " + r.URL.Path {
+	case "GET /addons/self/info":
+		data, ok = `{"hostname": "local-myelin"}`, true
+	case "POST /discovery":
+		var in struct {
+			Service string
+			Config  mqttLogin
+		}
+		ok = body.Decode(&in) == nil && in.Service == "mqtt"
+		s.discovered = in.Config
+	case "POST /services/mqtt":
+		ok = s.service == mqttLogin{} && body.Decode(&s.service) == nil
+	case "DELETE /services/mqtt":
+		ok, s.service = s.service != mqttLogin{}, mqttLogin{}
+	}
+	if !ok {
+		http.Error(w, `{"result": "error"}`, http.StatusBadRequest)
+		return
+	}
+	fmt.Fprintf(w, `{"result": "ok", "data": %s}`, data)
+}

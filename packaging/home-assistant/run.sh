@@ -1,0 +1,54 @@
+#!/bin/sh
+# Runs the broker, and gives Home Assistant and the other add-ons a login each. Tests set ADDON_ROOT and SUPERVISOR_URL.
+set -eu
+data=${ADDON_ROOT:-}/data
+export MYELIN_CONFIG="${ADDON_ROOT:-}/config/myelin.yaml" MYELIN_DATA="$data/myelin"
+MYELIN_TLS_NAMES=$(jq -er .address "$data/options.json")
+export MYELIN_TLS_NAMES
+export MYELIN_LIMITS_MAX_SUBSCRIPTIONS=100000 # Home Assistant subscribes to the topics of each entity
+
+# supervisor METHOD PATH [CURL_OPTION...] calls the Supervisor's API.
+supervisor() {
+	method=$1 path=$2
+	shift 2
+	curl --silent --show-error --fail --max-time 30 --request "$method" --header "Authorization: Bearer $SUPERVISOR_TOKEN" \
+		--header 'Content-Type: application/json' "$@" "${SUPERVISOR_URL:-http://supervisor}$path"
+}
+
+# login USER creates the user if there is none, and prints how it connects. The broker shows a password only once,
+# so a file keeps it.
+login() (
+	umask 077
+	file=$data/$1.json
+	if myelin ctl user add "$1" --kind home-assistant --plain --json >"$file.new" 2>/dev/null; then
+		mv "$file.new" "$file"
+	elif [ ! -s "$file" ]; then
+		myelin ctl user password "$1" --json >"$file.new" && mv "$file.new" "$file" || exit
+	fi
+	rm -f "$file.new"
+	jq -e --arg host "$host" '{host: $host, port: 1883, ssl: false, protocol: "3.1.1", username: .user, password}' "$file"
+)
+
+announce() {
+	host=$(supervisor GET /addons/self/info | jq -er .data.hostname) && [ -n "$host" ] || return
+	core=$(login home-assistant) && addons=$(login add-ons) || return
+	printf '{"service": "mqtt", "config": %s}' "$core" | supervisor POST /discovery --data @- >/dev/null || return
+	supervisor DELETE /services/mqtt >/dev/null 2>&1 || true # the entry of the last start, if there is one
+	printf %s "$addons" | supervisor POST /services/mqtt --data @- >/dev/null
+}
+
+myelin serve --init &
+broker=$!
+trap 'kill "$broker" 2>/dev/null || true; status=0; wait "$broker" || status=$?; exit "$status"' TERM INT
+
+until myelin ctl stats >/dev/null 2>&1; do
+	kill -0 "$broker" 2>/dev/null || { wait "$broker"; exit; }
+	sleep 0.2
+done
+# Devices need the broker even if the Supervisor fails.
+if announce; then
+	echo "Home Assistant and the other add-ons have their logins."
+else
+	echo "Home Assistant and the other add-ons did not get their logins. Restart this add-on to try again." >&2
+fi
+wait "$broker"
