@@ -139,7 +139,7 @@ type ClientLimit struct {
 type End struct {
 	At       time.Time `json:"at"`
 	ClientID string    `json:"client_id" doc:"Only the first 1000 bytes of a longer one."`
-	User     string    `json:"user,omitempty" doc:"The user name that the client sent."`
+	User     string    `json:"user,omitempty" wide:"1" doc:"The user name that the client sent."`
 	Address  string    `json:"address"`
 	Refused  bool      `json:"refused" doc:"The connection was refused."`
 	Code     int       `json:"code" doc:"The MQTT 5 reason code."`

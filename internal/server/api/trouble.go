@@ -20,7 +20,7 @@ type Trouble struct {
 	Count     uint64    `json:"count" doc:"Messages, or connections."`
 	Since     time.Time `json:"since" doc:"The first one that is remembered."`
 	Last      time.Time `json:"last"`
-	User      string    `json:"user,omitempty" doc:"The user name of its last connection."`
+	User      string    `json:"user,omitempty" wide:"1" doc:"The user name of its last connection."`
 	Address   string    `json:"address,omitempty" doc:"Where its last connection came from."`
 	Connected bool      `json:"connected"`
 }
