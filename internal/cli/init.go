@@ -28,7 +28,7 @@ func initCommand(p Process) *cobra.Command {
 			"The web page is on port 8090. There is no default password.\n\n" +
 			"`myelin serve --init` does the same if there is no such file, and then runs the broker.",
 		Example: "  myelin init\n" +
-			"  myelin init --name broker.lan --tls-only --key ecdsa",
+			"  myelin init --config fleet.yaml --name broker.lan --tls-only --key ecdsa",
 		Args: noArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			file := cmp.Or(s.file, firstFile)
