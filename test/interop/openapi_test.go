@@ -27,7 +27,9 @@ func TestOpenAPI(t *testing.T) {
 	}
 	data := t.TempDir()
 	b := &broker{name: "described", tcp: addrs[0]}
-	if err := b.serve(addrs[:], "--data", data, "--listen", "tcp://"+addrs[0], "--http-listen", addrs[1], "--monitor-self"); err != nil {
+	err := b.serve(addrs[:], "--data", data, "--listen", "tcp://"+addrs[0], "--http-listen", addrs[1], "--monitor-self",
+		"--identity-enabled", "--authentication-methods", "anonymous")
+	if err != nil {
 		t.Fatalf("%v\n%s", err, b.log)
 	}
 	t.Cleanup(func() {
@@ -95,10 +97,11 @@ func TestOpenAPI(t *testing.T) {
 	}
 	ask("POST", "/publish", `{"topic":"a/b","payload":"21.5","qos":1,"retain":true,"expiry":60}`, 200)
 	ask("POST", "/publish", `{"topic":"a/#"}`, 400)
+	ask("POST", "/access/roles/reader", `{"rules":"[{allow: subscribe, topics: [a]}]"}`, 200)
 	looked := 0
 	query := map[string]string{
 		"/access/explain": "?action=publish&topic=a/b", "/topics/history": "?filter=a/b", "/why": "?client=c&topic=a/b",
-		"/tap": "?period=1s", "/trace": "?topic=a/b&period=1s",
+		"/tap": "?period=1s", "/trace": "?topic=a/b&period=1s", "/access/denied": "?user=lamp", "/topics/messages": "?topic=a/b",
 	}
 	ask("GET", "/cluster", "", 404) // this broker runs alone
 	ask("GET", "/leaf", "", 404)
@@ -111,6 +114,11 @@ func TestOpenAPI(t *testing.T) {
 	}
 	if looked < 10 {
 		t.Errorf("%d lists were looked at", looked)
+	}
+	// Only now, because the validator reads only an export of one line.
+	ask("POST", "/access/users", `{"user":"lamp","kind":"tasmota","attribute":["site=oslo"]}`, 200)
+	for _, list := range []string{"users", "roles", "audit"} {
+		ask("GET", "/access/"+list, "", 200)
 	}
 	ask("GET", "/clients?sort=bytes&limit=1&state=connected&away_for=0s", "", 200)
 	ask("GET", "/clients/nobody", "", 404)

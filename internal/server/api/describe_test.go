@@ -71,6 +71,8 @@ func description() object {
 			good["content"] = object{"text/plain": text, "application/jsonl": text, "application/x-pcapng": object{}}
 		case o.Name == "trace":
 			good["content"] = object{"text/plain": text, "application/jsonl": text}
+		case o.Name == "access-export":
+			good["content"] = object{"application/jsonl": object{"schema": object{"type": "object"}}} // of each line
 		case o.Name == "stream":
 			good["content"] = object{"text/event-stream": text}
 		}
