@@ -76,6 +76,7 @@ func TestScripts(t *testing.T) {
 		RequireExplicitExec: true,
 		RequireUniqueNames:  true,
 		Setup: func(e *testscript.Env) error {
+			e.Setenv("XDG_CACHE_HOME", filepath.Join(e.Getenv("TMPDIR"), "cache")) // or ctl would find the brokers of other scripts
 			e.Values[daemonKey{}] = &daemon{}
 			e.Values[authorityKey{}] = &authority{}
 			saved, err := filepath.Abs("../../internal/mosquitto/mosquittodb/testdata/2.0.11.db")
