@@ -93,7 +93,7 @@ func (s *Stored) accept(u *identity.User, isNew bool) answer {
 }
 
 // objects returns why a stored user may not connect although a method has accepted it, or "". Another method needs the
-// user's consent. Otherwise whoever issues tokens or certificates could become any device.
+// user's consent. Otherwise an issuer of tokens or certificates could act as any device.
 func (s *Stored) objects(name, method string, c *broker.Client) string {
 	switch u := s.user(name); {
 	case u == nil:

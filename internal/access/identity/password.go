@@ -9,7 +9,7 @@ import (
 	"strings"
 )
 
-// A generated password has 128 random bits. Nobody can guess it, so a slow hash would add nothing.
+// A generated password has 128 random bits. It cannot be guessed, so a slow hash would add nothing.
 const (
 	generatedPrefix = "myl"
 	generatedLength = len(generatedPrefix) + 26 // Tasmota takes 32 characters

@@ -59,7 +59,7 @@ func certifiedNames(c config.Config, machine []string) []string {
 }
 
 // deviceHosts returns those of them that devices are told, at least one. Addresses come first, because small devices
-// cannot resolve all names. tls.names replaces the machine's own, which nobody can reach if it is a container.
+// cannot resolve all names. tls.names replaces the machine's own, which are unreachable in a container.
 func deviceHosts(c config.Config, machine []string) []string {
 	hosts := c.TLS.Names
 	if len(hosts) == 0 {
