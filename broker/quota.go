@@ -13,7 +13,8 @@ import (
 // Quota limits some clients, or all.
 type Quota struct {
 	// Users, Roles and Listeners (their URLs) select the clients. An empty list selects all. Roles need an Authorizer
-	// that is a RoleProvider. For each client the first Quota in Options.Quotas that selects it applies.
+	// that is a RoleProvider, or a Client.Grant with a method `Roles() []string`. For each client the first Quota in
+	// Options.Quotas that selects it applies.
 	Users, Roles, Listeners []string
 	// Client is for each client, User for all clients with the same user name together, and Listener for all clients of
 	// a listener together.
@@ -131,6 +132,7 @@ func (o *Options) quotaFor(c *Client) *compiledQuota {
 	if o.roles != nil {
 		roles = o.roles.Roles(c.Username)
 	}
+	roles = slices.Concat(roles, rolesOf(c.Grant))
 	among := func(some []string, x string) bool { return len(some) == 0 || slices.Contains(some, x) }
 	for i := range o.Quotas {
 		q := &o.Quotas[i]
@@ -140,6 +142,14 @@ func (o *Options) quotaFor(c *Client) *compiledQuota {
 		}
 	}
 	return &o.defaultQuota
+}
+
+// rolesOf returns the roles that a Client.Grant names.
+func rolesOf(grant any) []string {
+	if g, ok := grant.(interface{ Roles() []string }); ok {
+		return g.Roles()
+	}
+	return nil
 }
 
 // meter measures one connection. Its owner creates it, and replaces it when options, user name or roles change. Other

@@ -133,6 +133,9 @@ func (c *conn) reauthenticated(t *worker) error {
 	}
 	c.allowedTopic = nil // the user may have changed
 	who := *c.describe()
+	if !slices.Equal(rolesOf(who.Grant), rolesOf(a.Grant)) {
+		who.meter = nil // another quota may apply
+	}
 	if who.Grant, who.Proof = a.Grant, a.Proof; a.Username != "" {
 		who.Username, who.FromCertificate = a.Username, who.FromCertificate && a.Username == who.Username
 	}

@@ -50,6 +50,18 @@ func (b *Broker) RevalidateClients() {
 	b.usersChanged()
 }
 
+// RecheckUsers does what RevalidateClients and Reauthorize do, but only for the clients whose user name changed
+// reports. Other connections are not woken. changed must return immediately, and must not call the broker.
+func (b *Broker) RecheckUsers(changed func(username string) bool) {
+	b.revalidations.Add(1)
+	b.registry.eachConnected(func(c *conn) {
+		if who := c.client.Load(); who == nil || changed(who.Username) {
+			c.signal(sigRevalidate | sigReauthorize)
+		}
+	})
+	b.usersChanged()
+}
+
 var errRevoked = errors.New("the client would no longer be accepted")
 
 // revalidate ends the connection if its client would no longer be accepted.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"slices"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/spf13/cobra"
@@ -23,17 +24,22 @@ func tokenCommand(p Process) *cobra.Command {
 		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps them in its store, for all nodes. " +
 			"Otherwise these commands edit a file, which a running broker reads when it changes. Both have only hashes.\n\n" +
 			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
-			"publish; admin may do everything.",
+			"publish; admin may do everything; provision manages the stored users that --users and --grants select.",
 	}
-	role := "read"
+	role, users, grants := "read", []string(nil), []string(nil)
 	add := tokenEdit(p, "add NAME", "Create a token and print it", 1, func(t tokenPlace, args []string) error {
 		r, err := api.ParseRole(role)
-		if err != nil {
-			return usage("--role: "+err.Error(), "write read, operate or admin")
+		switch provisions := role == api.Provision.String(); {
+		case provisions && t.store == nil:
+			return withHint(errors.New("only the store keeps tokens with the role provision"), "start the broker with identity.enabled")
+		case !provisions && err != nil:
+			return usage("--role: "+err.Error(), "write read, operate, admin or provision")
+		case !provisions && len(users)+len(grants) > 0:
+			return usage("--users and --grants do not limit the role "+role, "add --role provision")
 		}
 		var x api.NewToken
 		if t.store != nil {
-			err = t.call("token-add", map[string]any{"name": args[0], "role": role}, &x)
+			err = t.call("token-add", map[string]any{"name": args[0], "role": role, "users": users, "grants": grants}, &x)
 		} else if x.Token, err = api.AddToken(t.file, args[0], r); errors.Is(err, fs.ErrNotExist) {
 			err = withHint(err, "start the broker once to create its data directory, or set the file with `http.tokens`")
 		}
@@ -43,8 +49,10 @@ func tokenCommand(p Process) *cobra.Command {
 		return err
 	})
 	add.Example = "  myelin ctl token add grafana --role read >grafana.token"
-	add.Flags().StringVar(&role, "role", role, "`role`: read, operate or admin")
-	complete(add, "role", "read", "operate", "admin")
+	add.Flags().StringVar(&role, "role", role, "`role`: read, operate, admin or provision")
+	add.Flags().StringSliceVar(&users, "users", nil, "`names` of the users that the role provision manages; * stands for any text")
+	add.Flags().StringSliceVar(&grants, "grants", nil, "`roles` that the role provision may grant")
+	complete(add, "role", "read", "operate", "admin", "provision")
 	return parent(c, add, tokenEdit(p, "remove NAME", "Remove a token", 1, removeToken),
 		tokenEdit(p, "list", "List tokens by name", 0, listTokens))
 }
@@ -86,6 +94,9 @@ func listTokens(t tokenPlace, _ []string) error {
 	w := tabwriter.NewWriter(t.c.OutOrStdout(), 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tROLE")
 	for _, x := range t.listed {
+		if len(x.Users) > 0 {
+			x.Role += " (users " + strings.Join(x.Users, ", ") + "; grants " + strings.Join(x.Grants, ", ") + ")"
+		}
 		fmt.Fprintf(w, "%s\t%s\n", show.Clean(x.Name), show.Clean(x.Role))
 	}
 	return w.Flush()

@@ -76,18 +76,17 @@ func (a *Authorizer) Filters() bool { return a.now.Load().filter }
 // FormatGrant implements broker.GrantKeeper.
 func (a *Authorizer) FormatGrant(grant any) string {
 	if p, ok := grant.(*Policy); ok && p != nil && p.text != "" {
-		return p.Name + " " + p.text
+		return strings.Join(append([]string{p.Name + " " + p.text}, p.named...), "\x00")
 	}
 	return ""
 }
 
 // ParseGrant implements broker.GrantKeeper.
 func (a *Authorizer) ParseGrant(text string) any {
-	from, rules, _ := strings.Cut(text, " ")
-	if p, err := ParseGrant(from, []byte(rules)); err == nil {
-		return p
-	}
-	return nil
+	parts := strings.Split(text, "\x00")
+	from, rules, _ := strings.Cut(parts[0], " ")
+	grant, _ := ParseGrantWithRoles(from, []byte(rules), parts[1:])
+	return grant
 }
 
 // Roles implements broker.RoleProvider.

@@ -27,7 +27,7 @@ func (a *Authorizer) Explain(q *Query, grant any) (Decision, []Step) {
 	own, _ := grant.(*Policy)
 	d := now.decide(own, q)
 	var steps []Step
-	for _, p := range slices.Concat([]*Policy{now.policy}, now.rolesOf(q.stored), []*Policy{own}) {
+	for _, p := range slices.Concat([]*Policy{now.policy}, slices.Collect(now.rolesOf(q)), []*Policy{own}) {
 		if p == nil {
 			continue
 		}

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -27,10 +29,37 @@ const (
 	maxGranted       = 64 << 10 // bytes
 	maxGrantedRules  = 100
 	maxGrantedTopics = 1000
+	maxNamedRoles    = 200
 )
 
 // ParseGrant parses a JSON list of rules for one client. from says where they come from.
 func ParseGrant(from string, text []byte) (*Policy, error) { return parseGranted(from, text, false) }
+
+// ParseGrantWithRoles is ParseGrant for a client whose credentials also name roles. text may be nil. Without rules and
+// roles the result is nil. It is a *Policy otherwise.
+func ParseGrantWithRoles(from string, text []byte, roles []string) (any, error) {
+	switch {
+	case len(roles) > maxNamedRoles:
+		return nil, fmt.Errorf("more than %d roles", maxNamedRoles)
+	case slices.ContainsFunc(roles, func(r string) bool { return strings.ContainsRune(r, 0) }):
+		return nil, errors.New("a role contains a null character")
+	case text == nil && len(roles) == 0:
+		return nil, nil
+	case text == nil:
+		text = []byte("[]")
+	}
+	p, err := ParseGrant(from, text)
+	if err != nil {
+		return nil, err
+	}
+	if len(roles) > 0 {
+		p.named = roles
+	}
+	return p, nil
+}
+
+// Roles returns the roles that a grant names. The broker selects quotas by them.
+func (p *Policy) Roles() []string { return p.named }
 
 // parseGranted parses the rules of a client, or of a stored role.
 func parseGranted(from string, text []byte, ofRole bool) (*Policy, error) {
@@ -103,6 +132,7 @@ func (s *state) decide(grant *Policy, q *Query) Decision {
 	case !ruled:
 		return grant.Decide(q)
 	}
+	q.named = grant.named
 	a, b := s.firstMatch(q), grant.Decide(q)
 	a.Once = a.Once || b.Once
 	a.Work += b.Work

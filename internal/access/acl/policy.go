@@ -19,13 +19,15 @@ type Policy struct {
 	text  string // what ParseGrant has read
 	rules []*rule
 	tests []test
+	named []string // in a grant: the roles that the client's credentials name
 
 	known []string            // roles that the file declares
 	users map[string]*roleSet // by user name; other users have no roles
+	lines struct{ users, roles map[string]int }
 	index *index
 	facts sync.Pool // of *facts
 
-	profiles sync.Map // the *roleSet of each *identity.Profile
+	profiles sync.Map // the *roleSet of each combination of roles, see rolesFor
 }
 
 // roleSet are the roles of a user.
@@ -105,6 +107,7 @@ type Query struct {
 	Receive bool
 
 	stored *identity.User // the user, if it is stored; an Authorizer sets it
+	named  []string       // the roles that the credentials name; likewise
 }
 
 // Decision is the answer to a Query.

@@ -1,8 +1,12 @@
 package acl
 
 import (
+	"cmp"
 	"encoding/json"
+	"iter"
 	"slices"
+	"strconv"
+	"strings"
 
 	"go.yaml.in/yaml/v3"
 
@@ -12,7 +16,8 @@ import (
 )
 
 // The rules of the file come first, then those of a stored user's roles in their order. So the file can hold denials
-// that no stored role lifts. A stored user can also have roles of the file.
+// that no stored role lifts. A stored user can also have roles of the file. The roles that a client's credentials name
+// come last; unknown ones among them mean nothing, because an identity provider serves other programs, too.
 
 // UseStored adds stored users and roles to the rules. From then on, whatever no rule allows is denied. Call it again
 // whenever the rights of a user have changed, and then Broker.Reauthorize.
@@ -54,24 +59,34 @@ func (s *state) firstMatch(q *Query) Decision {
 	if s.policy != nil {
 		d = s.policy.Decide(q)
 	}
-	for i := 0; q.stored != nil && i < len(q.stored.Roles) && !d.Matched; i++ {
-		if r := s.stored.Role(q.stored.Roles[i]); r != nil {
-			before := d
-			d = compiled(r).Decide(q)
-			d.Once, d.Work = before.Once, d.Work+before.Work
+	if d.Matched {
+		return d
+	}
+	for role := range s.rolesOf(q) {
+		before := d
+		d = role.Decide(q)
+		if d.Once, d.Work = before.Once, d.Work+before.Work; d.Matched {
+			break
 		}
 	}
 	return d
 }
 
-// rolesOf returns the rules of the stored roles of a user, which may be nil.
-func (s *state) rolesOf(u *identity.User) (all []*Policy) {
-	for i := 0; u != nil && i < len(u.Roles); i++ {
-		if r := s.stored.Role(u.Roles[i]); r != nil {
-			all = append(all, compiled(r))
+// rolesOf yields the rules of the stored roles that apply to a query, in their order.
+func (s *state) rolesOf(q *Query) iter.Seq[*Policy] {
+	return func(yield func(*Policy) bool) {
+		lists := [2][]string{1: q.named}
+		if q.stored != nil {
+			lists[0] = q.stored.Roles
+		}
+		for _, names := range lists {
+			for i := 0; s.stored != nil && i < len(names); i++ {
+				if r := s.stored.Role(names[i]); r != nil && !yield(compiled(r)) {
+					return
+				}
+			}
 		}
 	}
-	return all
 }
 
 // compiled returns the rules of a role. A role that cannot be read denies everything, because it may have denials.
@@ -90,16 +105,29 @@ func compiled(r *identity.Role) *Policy {
 // RulesOf describes the rules of a stored role.
 func RulesOf(r *identity.Role) []Rule { return compiled(r).Rules() }
 
-// rolesFor returns the roles that the user of a query has by the file and by the store.
+// rolesFor returns the roles that the user of a query has by the file, by the store and by its credentials.
 func (p *Policy) rolesFor(q *Query) roleSet {
-	if q.stored == nil || len(p.known) == 0 {
+	if q.stored == nil && q.named == nil || len(p.known) == 0 {
 		return p.rolesOf(q.User)
 	}
-	key := [2]any{q.stored.Profile, p.users[q.User]}
+	key := struct {
+		stored *identity.Profile
+		filed  *roleSet
+		named  string
+	}{filed: p.users[q.User]}
+	if q.stored != nil {
+		key.stored = q.stored.Profile
+	}
+	for _, name := range q.named {
+		if p.Knows(name) {
+			key.named += name + "\x00"
+		}
+	}
 	if s, ok := p.profiles.Load(key); ok {
 		return *s.(*roleSet)
 	}
-	roles := slices.Concat(p.rolesOf(q.User).roles, q.stored.Roles)
+	roles := slices.Concat(p.rolesOf(q.User).roles, cmp.Or(key.stored, new(identity.Profile)).Roles, strings.Split(key.named, "\x00"))
+	roles = slices.DeleteFunc(roles, func(name string) bool { return name == "" })
 	s := &roleSet{roles, p.index.forRoles(p.rules, roles)}
 	p.profiles.Store(key, s)
 	return *s
@@ -112,8 +140,21 @@ func (p *Policy) RunMatched() fault.Faults {
 	})
 }
 
-// Names reports whether the file gives roles to a user.
-func (p *Policy) Names(user string) bool { return p.users[user] != nil }
+// PlaceOfUser returns where the file gives roles to a user, as FILE:LINE, or "". p may be nil.
+func (p *Policy) PlaceOfUser(name string) string {
+	if p == nil || p.users[name] == nil {
+		return ""
+	}
+	return p.Name + ":" + strconv.Itoa(p.lines.users[name])
+}
+
+// PlaceOfRole returns where the file declares a role, as FILE:LINE, or "". p may be nil.
+func (p *Policy) PlaceOfRole(name string) string {
+	if p == nil || !p.Knows(name) {
+		return ""
+	}
+	return p.Name + ":" + strconv.Itoa(p.lines.roles[name])
+}
 
 // ParseRole reads the rules of a role: a list in YAML or JSON, written like `rules` in a file. name is for the errors.
 func ParseRole(name string, text []byte) ([]Rule, error) {

@@ -166,7 +166,14 @@ func (r *reader) policy(n *yaml.Node) {
 	}
 	var t policyText
 	r.faults = append(r.faults, r.filler.Fill(r.name, n, &t)...)
-	r.p.known = t.Roles
+	r.p.known, r.p.lines.users, r.p.lines.roles = t.Roles, map[string]int{}, map[string]int{}
+	for i := 0; i+1 < len(n.Content); i += 2 {
+		if list := n.Content[i+1]; n.Content[i].Value == "roles" {
+			for _, role := range slices.Concat(list.Content, []*yaml.Node{list}) {
+				r.p.lines.roles[role.Value] = role.Line
+			}
+		}
+	}
 	if !isNull(&t.Users) {
 		r.faults = append(r.faults, yamlfile.Pairs(r.name, &t.Users, "users", r.user)...)
 	}
@@ -197,7 +204,7 @@ func (r *reader) user(key, val *yaml.Node) {
 	}, &user) {
 		return
 	}
-	r.users[key.Value] = user.Roles
+	r.users[key.Value], r.p.lines.users[key.Value] = user.Roles, key.Line
 	for _, x := range user.Roles {
 		if !slices.Contains(r.p.known, x) {
 			r.fault(key, fmt.Sprintf("user %q has the role %q, which is not listed in roles", key.Value, x), fault.Meant(x, r.p.known))

@@ -116,6 +116,9 @@ func (a *attempt) end(by string, x answer) {
 	switch x.verdict {
 	case yes:
 		log(slog.LevelDebug, "authenticated")
+		if c := a.r.Client; c.FromCertificate && x.grant == nil && (x.user == "" || a.r.Reauthenticate) {
+			x.grant = a.auth.now.Load().grants[c.Listener]
+		}
 		a.done(broker.AuthAnswer{Data: x.data, Username: x.user, Grant: x.grant, Proof: x.proof, Expires: x.expires})
 	case failed:
 		log(slog.LevelWarn, "authentication failed", "code", x.code.String(), "err", x.why)

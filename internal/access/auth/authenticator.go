@@ -54,6 +54,8 @@ type Options struct {
 	// the others accept only clients with a certificate and clients without credentials, so that no client can use a
 	// name that another listener checks.
 	Listeners map[string][]string
+	// CertificateRoles has, by URL, the roles that listeners give to users whom a certificate names.
+	CertificateRoles map[string][]string
 	// Stored has the stored users, if there can be any. It stays as it was at Open.
 	Stored Stored
 	// Node is the name of the broker in its cluster, or "" if it runs alone. It stays as it was at Open.
@@ -94,9 +96,13 @@ type methodSet struct {
 	withFiles      []fileMethod
 	users          *passwords          // nil: no method uses the file
 	byListener     map[string][]method // by listener
+	grants         map[string]any      // of Options.CertificateRoles
 	others         []method            // of the other listeners
 	allowsEveryone bool                // everybody may connect everywhere
 }
+
+// fromListener is the name of a grant of Options.CertificateRoles.
+const fromListener = "listener"
 
 // noMethod is the method in the counts if no method decided.
 const noMethod = "none"
@@ -165,10 +171,14 @@ func (auth *Authenticator) Users() []string {
 	return slices.Sorted(maps.Keys(p.now.Load().byName))
 }
 
-// Lists reports whether the password file is in use and has a user.
-func (auth *Authenticator) Lists(user string) bool {
-	p := auth.now.Load().users
-	return p != nil && p.now.Load().hasLine(user)
+// PlaceOf returns where the password file has a user, as FILE:LINE. It returns "" unless the file is in use and has
+// one.
+func (auth *Authenticator) PlaceOf(user string) string {
+	set := auth.now.Load()
+	if set.users == nil || !set.users.now.Load().hasLine(user) {
+		return ""
+	}
+	return fault.Fault{Where: set.o.PasswordFile, Line: set.users.now.Load().lines[user]}.Place()
 }
 
 // Wait implements broker.DelayReporter. It returns how long passwords and tokens wait to be checked.

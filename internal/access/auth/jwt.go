@@ -47,6 +47,9 @@ type JWTOptions struct {
 	ClientID string `key:"client_id"`
 	// Claim with access rules for the client, see docs/authorization.md. Empty: none.
 	Rules string `key:"rules"`
+	// Claim with roles of the client, from the file of access rules or from the store. A dot leads into an object, as
+	// in `realm_access.roles`. Empty: none.
+	Roles string `key:"roles"`
 }
 
 // jwt is the method for tokens, which are the password of a CONNECT or the data of an enhanced authentication.
@@ -255,6 +258,27 @@ func (c claims) texts(name string) (all []string) {
 	return all
 }
 
+// roles returns the roles in a claim, which is a list or a text with spaces between them. A claim that cannot be read
+// is an error, because its roles may have denials.
+func (c claims) roles(path string) (all []string, err error) {
+	raw, there := c[path]
+	if outer, rest, nested := strings.Cut(path, "."); !there && nested && c[outer] != nil {
+		var inner claims
+		if json.Unmarshal(c[outer], &inner) != nil {
+			return nil, errors.New(outer + " is not an object")
+		}
+		return inner.roles(rest)
+	}
+	var text string
+	switch {
+	case !there || json.Unmarshal(raw, &text) == nil:
+		return strings.Fields(text), nil
+	case json.Unmarshal(raw, &all) != nil:
+		return nil, errors.New("expected a list of roles")
+	}
+	return all, nil
+}
+
 // name returns a claim that is a valid name.
 func (c claims) name(claim string) (s string, err error) {
 	if json.Unmarshal(c[claim], &s) != nil || checkName(s) != nil {
@@ -309,10 +333,13 @@ func (m *jwt) claims(r *request, payload []byte, now time.Time) (x answer, err e
 			return answer{verdict: no, code: packet.ClientIdentifierNotValid, why: "the token is for client identifier " + quote(id)}, nil
 		}
 	}
-	if raw, there := c[m.o.Rules]; there && m.o.Rules != "" {
-		if x.grant, err = acl.ParseGrant("token", raw); err != nil {
-			return x, fmt.Errorf("claim %s: %w", m.o.Rules, err)
-		}
+	delete(c, "") // an empty setting names no claim
+	roles, err := c.roles(m.o.Roles)
+	if err != nil {
+		return x, fmt.Errorf("claim %s: %w", m.o.Roles, err)
+	}
+	if x.grant, err = acl.ParseGrantWithRoles("token", c[m.o.Rules], roles); err != nil {
+		return x, fmt.Errorf("claim %s: %w", strings.TrimSpace(m.o.Rules+" "+m.o.Roles), err)
 	}
 	x.verdict = yes
 	return x, nil

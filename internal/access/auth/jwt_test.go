@@ -424,3 +424,18 @@ func TestPublicKeyIsNeverASecret(t *testing.T) {
 	der[len(der)-1] = ' '
 	check(string(der), false)
 }
+
+func TestRolesInAClaim(t *testing.T) {
+	for claim, want := range map[string]string{
+		`{"a.b": ["x", "y"]}`: "[x y] false", `{"a": {"b": "x y"}}`: "[x y] false", `{"a": {}}`: "[] false", `{}`: "[] false",
+		`{"a": {"b": [1]}}`: "[] true", `{"a": 7}`: "[] true",
+	} {
+		var c claims
+		if err := json.Unmarshal([]byte(claim), &c); err != nil {
+			t.Fatal(err)
+		}
+		if roles, err := c.roles("a.b"); fmt.Sprint(roles, err != nil) != want {
+			t.Errorf("%s: %v, %v", claim, roles, err)
+		}
+	}
+}

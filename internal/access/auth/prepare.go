@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/base/follow"
 )
 
@@ -50,6 +51,13 @@ func (auth *Authenticator) Prepare(o Options) (*Prepared, error) {
 	for url, names := range o.Listeners {
 		if len(names) > 0 {
 			d.byListener[url] = chain(names)
+		}
+	}
+	d.grants = map[string]any{}
+	for url, roles := range o.CertificateRoles {
+		grant, err := acl.ParseGrantWithRoles(fromListener, nil, roles)
+		if d.grants[url] = grant; err != nil {
+			faults = append(faults, fmt.Errorf("listener %s: %w", url, err))
 		}
 	}
 	switch {

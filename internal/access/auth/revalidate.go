@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
@@ -32,6 +33,9 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	if has(noMethod) {
 		return true
 	}
+	if c.FromCertificate && !d.givesSameRoles(c) {
+		return false
+	}
 	switch by := c.Proof.(type) {
 	case byPassword:
 		return has(PasswordFile) && d.users.isCurrent(c.Username, by.hash)
@@ -49,6 +53,17 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 		return true
 	}
 	return c.FromCertificate && has(Certificate) || c.Username == "" && has(Anonymous)
+}
+
+// givesSameRoles reports whether the listener of a client with a certificate gives the roles that it gave.
+func (d *methodSet) givesSameRoles(c *broker.Client) bool {
+	var gave []string
+	if p, ok := c.Grant.(*acl.Policy); ok {
+		if gave = p.Roles(); p.Name != fromListener {
+			return true
+		}
+	}
+	return slices.Equal(gave, d.o.CertificateRoles[c.Listener])
 }
 
 // isCurrent reports whether the file still has the user's hash.

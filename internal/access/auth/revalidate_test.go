@@ -1,11 +1,14 @@
 package auth
 
 import (
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -108,5 +111,28 @@ func TestRevalidationOfAnonymousClients(t *testing.T) {
 	}
 	if g.StillValid(c) || !g.StillValid(&broker.Client{}) {
 		t.Error("a client with an unchecked user name stays connected")
+	}
+}
+
+func TestMethodsNameRoles(t *testing.T) {
+	const url, secret = "tls://:8883", "a secret of at least thirty-two bytes"
+	o := Options{
+		Methods: []string{Certificate, JWT}, CertificateRoles: map[string][]string{url: {"sensor"}},
+		JWT: JWTOptions{Keys: []string{write(t, "key", secret)}, Username: "sub", Roles: "roles"},
+	}
+	g, _ := open(t, o)
+	c := &broker.Client{Username: "lamp", FromCertificate: true, Listener: url}
+	c.Grant = ask(g, &broker.AuthRequest{Client: c}).Grant
+	service, _, _ := parseDecision([]byte(`{"allow": true, "roles": ["sensor"]}`), time.Now())
+	token := loginWithToken(g, sign(t, jose.HS256, []byte(secret), "", ada("roles", []string{"sensor"})))
+	for method, grant := range map[string]any{Certificate: c.Grant, Service: service.grant, JWT: token.Grant} {
+		if p, _ := grant.(*acl.Policy); p == nil || !slices.Equal(p.Roles(), []string{"sensor"}) {
+			t.Errorf("%s grants %v", method, grant)
+		}
+	}
+	valid := g.StillValid(c)
+	o.CertificateRoles = nil
+	if err := g.Use(o); err != nil || !valid || g.StillValid(c) {
+		t.Errorf("the client keeps the roles that its listener no longer gives: %v", err)
 	}
 }

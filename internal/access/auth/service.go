@@ -64,6 +64,7 @@ type serviceAnswer struct {
 	Allow    *bool           `json:"allow"`
 	Username string          `json:"username"`
 	Rules    json.RawMessage `json:"rules"`
+	Roles    []string        `json:"roles"`
 	Cache    float64         `json:"cache"`   // seconds
 	Expires  float64         `json:"expires"` // seconds
 	Reason   string          `json:"reason"`  // for the log
@@ -198,12 +199,11 @@ func parseDecision(text []byte, now time.Time) (a answer, keep time.Duration, er
 		}
 	}
 	a = answer{verdict: yes, user: d.Username, proof: byService{}}
-	if len(d.Rules) > 0 && string(d.Rules) != "null" {
-		p, err := acl.ParseGrant("service", d.Rules)
-		if err != nil {
-			return a, 0, err
-		}
-		a.grant = p
+	if string(d.Rules) == "null" {
+		d.Rules = nil
+	}
+	if a.grant, err = acl.ParseGrantWithRoles("service", d.Rules, d.Roles); err != nil {
+		return a, 0, err
 	}
 	keep = toDuration(d.Cache)
 	if d.Expires != 0 {

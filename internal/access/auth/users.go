@@ -34,6 +34,7 @@ type users struct {
 	bad    fault.Faults // invalid lines, and those that a later line replaces
 	key    []byte       // selects the stand-in for a user who does not exist
 
+	lines   map[string]int             // by user
 	invalid map[string]bool            // the users of invalid lines
 	deleted map[string][][idBytes]byte // the identifiers of deleted users, by name
 }
@@ -55,6 +56,7 @@ func parseUsers(name string, file, key []byte) (*users, fault.Faults) {
 	}
 	text, _ := readable.Text(file) // a name that is not UTF-8 makes its line invalid
 	lines := map[string]int{}
+	u.lines = lines
 	n := 0
 	for line := range strings.Lines(string(text)) {
 		n++

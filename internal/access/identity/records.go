@@ -154,20 +154,37 @@ type Token struct {
 	Name    string
 	Role    string // of the API
 	Hash    [sha256.Size]byte
+	Scope   *Scope // nil unless it only provisions devices
 	Version uint64
+}
+
+// Scope is what a token that provisions devices may change.
+type Scope struct {
+	Users  []string // names, in which * stands for any text
+	Grants []string // roles
 }
 
 // TokenKey returns the key of a token's record.
 func TokenKey(name string) string { return Prefix + tokenKind + "/" + name }
 
-// Value returns the record of a token: ROLE:SHA256.
-func (x *Token) Value() []byte { return fmt.Appendf(nil, "%s:%x", x.Role, x.Hash) }
+// Value returns the record of a token: ROLE:SHA256, and with a scope :USERS:GRANTS, each with commas between them.
+func (x *Token) Value() []byte {
+	b := fmt.Appendf(nil, "%s:%x", x.Role, x.Hash)
+	if s := x.Scope; s != nil {
+		b = fmt.Appendf(b, ":%s:%s", strings.Join(s.Users, ","), strings.Join(s.Grants, ","))
+	}
+	return b
+}
 
 func parseToken(name string, r store.Record) (*Token, error) {
-	role, digits, _ := strings.Cut(string(r.Value), ":")
-	hash, err := hex.DecodeString(digits)
-	if err != nil || len(hash) != sha256.Size {
+	f := append(strings.Split(string(r.Value), ":"), "")
+	hash, err := hex.DecodeString(f[1])
+	if err != nil || len(hash) != sha256.Size || len(f) != 3 && len(f) != 5 {
 		return nil, errFormat
 	}
-	return &Token{name, role, [sha256.Size]byte(hash), r.Version}, nil
+	x := &Token{Name: name, Role: f[0], Hash: [sha256.Size]byte(hash), Version: r.Version}
+	if len(f) == 5 {
+		x.Scope = &Scope{strings.Split(f[2], ","), strings.Split(f[3], ",")}
+	}
+	return x, nil
 }

@@ -162,7 +162,8 @@ func (t *Table) Apply(records []store.Record) (effect Effect, err error) {
 			}
 			effect |= t.setUser(name, u)
 		case kind == roleKind && len(r.Value) == 0:
-			t.roles.Delete(name) // no user has it
+			t.roles.Delete(name) // no user has it, but credentials may name it
+			effect |= Rights
 		case kind == roleKind:
 			t.roles.Store(name, &Role{Name: name, Rules: string(r.Value), Version: r.Version})
 			effect |= Rights

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -24,7 +25,7 @@ import (
 type Options struct {
 	Table *identity.Table
 	Rules *acl.Authorizer
-	// InPasswordFile returns the name of the password file if it has a user, or "".
+	// InPasswordFile returns where the password file has a user, as FILE:LINE, or "".
 	InPasswordFile func(user string) string
 	// OtherMethods reports whether clients can get a user name in another way than with a stored password.
 	OtherMethods func() bool
@@ -36,9 +37,33 @@ type Service struct {
 	o       Options
 	catalog store.Catalog
 	loaded  atomic.Bool
-	effects atomic.Uint32 // of changes that Run has yet to pass on
 	wake    chan struct{}
 	renewed sync.Map // names of users whose old password has to end
+
+	mu      sync.Mutex
+	changed changed // what Run has yet to pass on
+}
+
+// changed is the sum of some changes.
+type changed struct {
+	effect identity.Effect
+	users  map[string]bool // whom they concern
+	all    bool            // they may concern every user
+}
+
+// manyUsers is the number of changed users from which all clients are checked.
+const manyUsers = 10_000
+
+func (c *changed) add(effect identity.Effect, records []store.Record) {
+	if c.effect |= effect; c.users == nil {
+		c.users = map[string]bool{}
+	}
+	for i := 0; i < len(records) && !c.all; i++ {
+		if name, ok := strings.CutPrefix(records[i].Key, identity.UserKey("")); ok {
+			c.users[name] = true
+		}
+		c.all = len(c.users) >= manyUsers || strings.HasPrefix(records[i].Key, identity.RoleKey(""))
+	}
 }
 
 // Open fills the table from the catalog, keeps it up to date, and makes the rules use it.
@@ -72,7 +97,9 @@ func (s *Service) apply(records []store.Record) {
 	if effect&identity.Rights != 0 {
 		s.o.Rules.UseStored(s.o.Table)
 	}
-	s.effects.Or(uint32(effect))
+	s.mu.Lock()
+	s.changed.add(effect, records)
+	s.mu.Unlock()
 	s.notify()
 }
 
@@ -100,12 +127,12 @@ func (s *Service) Run(ctx context.Context, b *broker.Broker) {
 			return
 		case <-s.wake:
 		}
-		effect := identity.Effect(s.effects.Swap(0))
-		if effect&identity.Revoked != 0 || effect&identity.Added != 0 && s.o.OtherMethods() {
-			b.RevalidateClients()
-		}
-		if effect&identity.Rights != 0 {
-			b.Reauthorize()
+		s.mu.Lock()
+		c := s.changed
+		s.changed = changed{}
+		s.mu.Unlock()
+		if c.effect&^identity.Added != 0 || c.effect != 0 && s.o.OtherMethods() {
+			b.RecheckUsers(func(name string) bool { return c.all || c.users[name] })
 		}
 		if !busy.Swap(true) { // it waits for the store, and a revocation must not
 			ending.Go(func() {
@@ -119,13 +146,17 @@ func (s *Service) Run(ctx context.Context, b *broker.Broker) {
 }
 
 // Actor is who makes a change.
-type Actor struct{ Name, Address string }
+type Actor struct {
+	Name, Address string
+	Scope         *identity.Scope // nil: an administrator
+}
 
 // The kinds of errors that are the caller's. Others are those of the store.
 var (
-	ErrInvalid  = errors.New("invalid")
-	ErrNotFound = errors.New("not found")
-	ErrConflict = errors.New("conflict")
+	ErrInvalid   = errors.New("invalid")
+	ErrNotFound  = errors.New("not found")
+	ErrForbidden = errors.New("forbidden")
+	ErrConflict  = errors.New("conflict")
 )
 
 // refusal is an error of one of these kinds.
@@ -155,7 +186,7 @@ const attempts = 4
 // change makes a draft with edit, checks it, and stores it unless dry is set.
 func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*draft) error) (err error) {
 	for range attempts {
-		d := newDraft(s)
+		d := newDraft(s, by)
 		if err = edit(d); err != nil {
 			return err
 		}
@@ -167,7 +198,7 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 		if dry {
 			return nil
 		}
-		if err = d.store(ctx, by); !errors.Is(err, store.ErrStale) {
+		if err = d.store(ctx); !errors.Is(err, store.ErrStale) {
 			return err
 		}
 	}

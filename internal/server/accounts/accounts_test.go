@@ -290,3 +290,61 @@ func TestTasmotaPinsTheKey(t *testing.T) {
 		t.Error(text)
 	}
 }
+
+func TestAScopeLimitsAnActor(t *testing.T) {
+	k, ctx := open(t, ""), t.Context()
+	k.must(cmp.Or(k.role("boss", `[{allow: both, topics: ["#"]}]`), k.user("dev-boss", "", Fields{Roles: []string{"boss"}}),
+		k.user("other", "tasmota", Fields{})))
+	shop := Actor{Name: "shop", Scope: &identity.Scope{Users: []string{"dev-*"}, Grants: []string{"tasmota", "esphome"}}}
+	add := func(name, kind string) error { _, err := k.AddUser(ctx, shop, name, kind, "", Fields{}); return err }
+	renew := func(name string) error { _, err := k.NewPassword(ctx, shop, name, "", true); return err }
+	k.must(cmp.Or(add("dev-1", "esphome"), renew("dev-1"), k.Disable(ctx, shop, "dev-1")))
+	before := k.export()
+	for what, err := range map[string]error{
+		"another name": add("lamp", "tasmota"), "a name that exists": add("other", "tasmota"),
+		"another kind":      add("dev-2", "home-assistant"),
+		"another role":      k.SetUser(ctx, shop, "dev-1", 0, Fields{Roles: []string{"tasmota", "boss"}}),
+		"take a role":       k.SetUser(ctx, shop, "dev-boss", 0, Fields{Roles: []string{"tasmota"}}),
+		"no change":         k.SetUser(ctx, shop, "other", 0, Fields{}),
+		"steal a user":      renew("dev-boss"),
+		"remove another":    k.RemoveUser(ctx, shop, "other"),
+		"a missing another": k.Disable(ctx, shop, "missing"),
+	} {
+		if !errors.Is(err, ErrForbidden) {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	if after := k.export(); after != before {
+		t.Errorf("refused changes have made\n%s", after)
+	}
+	k.must(k.RemoveUser(ctx, shop, "dev-1"))
+}
+
+func TestARefusalNamesTheLineOfTheFile(t *testing.T) {
+	k := open(t, "roles:\n  - first\n  - guest\nusers:\n  named: [guest]\n")
+	for place, err := range map[string]error{"rules.yaml:3": k.role("guest", "[]"), "rules.yaml:5": k.user("named", "other", Fields{})} {
+		if !errors.Is(err, ErrConflict) || !strings.HasSuffix(err.Error(), place) {
+			t.Errorf("got %v, want %s", err, place)
+		}
+	}
+}
+
+func TestCredentialsNameRoles(t *testing.T) {
+	k := open(t, `{roles: [guest],
+  rules: [{deny: both, roles: [guest], topics: [own/safe]}, {allow: both, roles: [guest], topics: [hall]}]}`)
+	k.must(k.role("sensor", `[{allow: both, topics: ["own/#"]}]`))
+	may := func(topic string, roles ...string) bool {
+		grant, err := acl.ParseGrantWithRoles("token", nil, roles)
+		k.must(err)
+		grant = k.o.Rules.ParseGrant(k.o.Rules.FormatGrant(grant)) // as after a restart
+		c := &broker.Client{Username: "u", Grant: grant}
+		return k.o.Rules.Access(&broker.AccessRequest{Client: c, Topic: topic}, nil) == broker.Allow
+	}
+	if !may("own/safe", "unknown", "sensor") || !may("hall", "guest") || may("own/safe", "sensor", "guest") ||
+		may("hall", "sensor") || may("own/a", "unknown") || may("own/a") {
+		t.Error("named roles decide wrongly")
+	}
+	if k.must(k.RemoveRole(t.Context(), Actor{}, "sensor")); may("own/a", "sensor") || k.changed.effect&identity.Rights == 0 {
+		t.Error("a removed role still allows")
+	}
+}

@@ -68,6 +68,13 @@ func describeUser(u *identity.User) string {
 	return strings.Join(parts, ", ")
 }
 
+func describeToken(x *identity.Token) string {
+	if x.Scope == nil {
+		return "role " + x.Role
+	}
+	return fmt.Sprintf("role %s, users %v, grants %v", x.Role, x.Scope.Users, x.Scope.Grants)
+}
+
 // Audit calls f for the entries before a version, newest first, until f returns false. 0 begins with the newest.
 func (s *Service) Audit(before uint64, f func(Entry) bool) error {
 	return s.catalog.Audit(before, func(version uint64, text []byte) bool {

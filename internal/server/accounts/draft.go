@@ -14,6 +14,7 @@ import (
 // draft is a change that is not stored yet. It is an identity.Directory with the change applied.
 type draft struct {
 	s       *Service
+	by      Actor
 	users   map[string]*identity.User // nil: removed
 	roles   map[string]*identity.Role // likewise
 	steps   []step
@@ -26,8 +27,8 @@ type step struct {
 	describe func() Change // nil: it only goes with the step before
 }
 
-func newDraft(s *Service) *draft {
-	return &draft{s: s, users: map[string]*identity.User{}, roles: map[string]*identity.Role{}}
+func newDraft(s *Service, by Actor) *draft {
+	return &draft{s: s, by: by, users: map[string]*identity.User{}, roles: map[string]*identity.Role{}}
 }
 
 // User implements identity.Directory.
@@ -96,7 +97,7 @@ func (d *draft) putRole(old *identity.Role, name, rules string) {
 const partBytes = store.MaxChange - 1<<20
 
 // store writes the draft to the catalog.
-func (d *draft) store(ctx context.Context, by Actor) error {
+func (d *draft) store(ctx context.Context) error {
 	for rest := d.steps; len(rest) > 0; {
 		c, size := store.Change{Revokes: d.revokes}, 0
 		for _, x := range rest {
@@ -106,7 +107,7 @@ func (d *draft) store(ctx context.Context, by Actor) error {
 			c.Edits = append(c.Edits, x.Edit)
 		}
 		var err error
-		if c.Audit, err = json.Marshal(newEntry(time.Now(), by, rest[:len(c.Edits)])); err != nil {
+		if c.Audit, err = json.Marshal(newEntry(time.Now(), d.by, rest[:len(c.Edits)])); err != nil {
 			return err
 		}
 		if _, err := d.s.catalog.Change(ctx, c); err != nil {

@@ -12,13 +12,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// fileOfRole returns the file that defines a role, or "".
-func (s *Service) fileOfRole(name string) string {
-	if p := s.o.Rules.Policy(); p != nil && p.Knows(name) {
-		return p.Name
-	}
-	return ""
-}
+// fileOfRole returns where a file defines a role, as FILE:LINE, or "".
+func (s *Service) fileOfRole(name string) string { return s.o.Rules.Policy().PlaceOfRole(name) }
 
 // saveRole checks a role, and puts it into the draft.
 func (d *draft) saveRole(name string, rules []acl.Rule) error {

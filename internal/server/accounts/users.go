@@ -58,8 +58,8 @@ func names(list []string) (all []string) {
 
 // saveUser checks a user, and puts it into the draft. old is nil for a new one.
 func (d *draft) saveUser(old, u *identity.User) error {
-	if err := u.Check(); err != nil {
-		return invalid(err)
+	if err := cmp.Or(invalid(u.Check()), d.inScope(u.Name, u)); err != nil {
+		return err
 	}
 	if file := d.s.fileOfUser(u.Name); file != "" && old == nil {
 		return refuse(ErrConflict, "change it there, or remove it there first", "the user %q belongs to %s", u.Name, file)
@@ -78,7 +78,7 @@ func (d *draft) saveUser(old, u *identity.User) error {
 		switch r := d.Role(name); {
 		case old != nil && slices.Contains(old.Roles, name):
 		case r == nil && d.s.fileOfRole(name) == "":
-			return refuse(ErrInvalid, "`myelin ctl role list` lists them, and `role set` adds one", "there is no role %q", name)
+			return noRole(name)
 		case r != nil && reachesOthers(u.Name, r):
 			return refuse(ErrInvalid, "choose another name", "with the role %s, the name %q reaches topics of other devices", name, u.Name)
 		}
@@ -87,17 +87,21 @@ func (d *draft) saveUser(old, u *identity.User) error {
 	return nil
 }
 
-// fileOfUser returns the file that defines a user, or "".
+func noRole(name string) error {
+	return refuse(ErrInvalid, "`myelin ctl role list` lists them, and `role set` adds one", "there is no role %s", fault.Quote(name))
+}
+
+// fileOfUser returns where a file defines a user, as FILE:LINE, or "".
 func (s *Service) fileOfUser(name string) string {
-	if p := s.o.Rules.Policy(); p != nil && p.Names(name) {
-		return p.Name
-	}
-	return s.o.InPasswordFile(name)
+	return cmp.Or(s.o.Rules.Policy().PlaceOfUser(name), s.o.InPasswordFile(name))
 }
 
 // existing returns a stored user. version is as for expect.
 func (d *draft) existing(name string, version uint64) (*identity.User, error) {
 	u := d.User(name)
+	if err := d.inScope(name, u); err != nil {
+		return nil, err
+	}
 	if file := d.s.fileOfUser(name); u == nil && file != "" {
 		return nil, refuse(ErrConflict, "change it there", "the user %s belongs to %s", fault.Quote(name), file)
 	}
@@ -125,6 +129,9 @@ func (s *Service) AddUser(ctx context.Context, by Actor, name, kind, chosen stri
 		return "", err
 	}
 	return generated, s.change(ctx, by, false, func(d *draft) error {
+		if err := d.inScope(name, nil); err != nil {
+			return err
+		}
 		if d.User(name) != nil {
 			return refuse(ErrConflict, "`myelin ctl user password` gives it a new password", "the user %q already exists", name)
 		}

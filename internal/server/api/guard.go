@@ -11,28 +11,35 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 )
 
-// Role is a set of permissions. Each role includes the ones before it.
+// Role is a set of permissions. Up to Admin, each role includes the ones before it.
 type Role uint8
 
 // Roles.
 const (
-	Open    Role = iota // anybody: no token is needed on loopback listeners and for Options.Public
-	Read                // read everything
-	Operate             // change clients, sessions and messages
-	Admin               // change the broker
+	Open      Role = iota // anybody: no token is needed on loopback listeners and for Options.Public
+	Read                  // read everything
+	Operate               // change clients, sessions and messages
+	Admin                 // change the broker
+	Provision             // manage some of the stored users, and nothing else; Admin includes it
 )
 
-var roleNames = [...]string{"open", "read", "operate", "admin"}
+var roleNames = [...]string{"open", "read", "operate", "admin", "provision"}
 
 // String returns the name in files and flags.
-func (r Role) String() string { return roleNames[min(r, Admin)] }
+func (r Role) String() string { return roleNames[min(r, Provision)] }
 
-// ParseRole parses the role of a token.
+// includes reports whether a role may do what another may.
+func (r Role) includes(other Role) bool {
+	return r == other || r == Admin || r != Provision && r > other
+}
+
+// ParseRole parses the role of a token that has no scope.
 func ParseRole(s string) (Role, error) {
-	if i := slices.Index(roleNames[1:], s); i >= 0 {
+	if i := slices.Index(roleNames[1:Provision], s); i >= 0 {
 		return Role(i + 1), nil
 	}
 	return 0, fmt.Errorf("%q is not a role: use read, operate or admin", s)
@@ -55,7 +62,8 @@ func arrivalOf(ln net.Listener) arrival {
 type caller struct {
 	name    string
 	role    Role
-	address string // empty at the control socket
+	address string          // empty at the control socket
+	scope   *identity.Scope // with the role Provision
 }
 
 type callerKey struct{}
@@ -170,11 +178,10 @@ func (s *Server) callerWith(token string) (caller, bool) {
 	if strings.HasPrefix(token, sessionPrefix) {
 		return s.logins.open(token, time.Now())
 	}
-	t, ok := s.tokens.find(token)
-	if !ok {
-		t, ok = s.storedToken(token)
+	if t, ok := s.tokens.find(token); ok {
+		return caller{name: t.Name, role: t.Role}, true
 	}
-	return caller{name: t.Name, role: t.Role}, ok
+	return s.storedToken(token)
 }
 
 // public reports whether a path needs no token on any listener.
@@ -185,10 +192,10 @@ func (s *Server) public(path string) bool {
 // permit lets a caller through who has the role.
 func permit(need Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if who := callerOf(r.Context()); who.role < need {
+		if who := callerOf(r.Context()); !who.role.includes(need) {
 			refuse(w, Problem{
 				Status: http.StatusForbidden,
-				Detail: fmt.Sprintf("the token %s has the role %s, but %s is required", who.name, who.role, need),
+				Detail: fmt.Sprintf("the token %s has the role %s, but %s is required", who.name, who.role, max(need, Read)),
 			})
 			return
 		}

@@ -44,7 +44,7 @@ func identityOperations() []Operation {
 	}
 }
 
-// editor is an administrator at the stored users.
+// editor is a caller who may change stored users.
 type editor struct {
 	*accounts.Service
 	server *Server
@@ -53,7 +53,11 @@ type editor struct {
 
 // identityOp is op for a function that needs stored users.
 func identityOp[In, Out any](name, method, path, doc string, f func(context.Context, editor, *In) (Out, error)) Operation {
-	return op(name, method, path, Admin, doc, func(ctx context.Context, s *Server, in *In) (out Out, err error) {
+	need := Admin
+	if strings.HasPrefix(name, "user-") && name != "user-allow" { // package accounts checks the scope
+		need = Provision
+	}
+	return op(name, method, path, need, doc, func(ctx context.Context, s *Server, in *In) (out Out, err error) {
 		if s.o.Accounts == nil {
 			return out, Problem{
 				Status: http.StatusConflict, Detail: "this broker stores no users, roles and tokens",
@@ -61,7 +65,7 @@ func identityOp[In, Out any](name, method, path, doc string, f func(context.Cont
 			}
 		}
 		who := callerOf(ctx)
-		out, err = f(ctx, editor{s.o.Accounts, s, accounts.Actor{Name: who.name, Address: who.address}}, in)
+		out, err = f(ctx, editor{s.o.Accounts, s, accounts.Actor{Name: who.name, Address: who.address, Scope: who.scope}}, in)
 		return out, accountsProblem(err)
 	})
 }
@@ -70,6 +74,7 @@ func identityOp[In, Out any](name, method, path, doc string, f func(context.Cont
 func accountsProblem(err error) error {
 	for kind, status := range map[error]int{
 		accounts.ErrInvalid: http.StatusBadRequest, accounts.ErrNotFound: http.StatusNotFound, accounts.ErrConflict: http.StatusConflict,
+		accounts.ErrForbidden: http.StatusForbidden,
 	} {
 		if !errors.Is(err, kind) {
 			continue

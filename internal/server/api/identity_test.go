@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
@@ -93,6 +95,9 @@ func TestIdentityOperations(t *testing.T) {
 		t.Error("a removed token works")
 	}
 
+	aTokenProvisions(w)
+	must[EndedLogins](w, "end-logins", nil)
+
 	var export strings.Builder
 	o, _ := Find("access-export")
 	if w.done[o.Name] = true; w.local.Copy(t.Context(), o, params{"secrets": true}, &export) != nil {
@@ -114,4 +119,72 @@ func TestIdentityOperations(t *testing.T) {
 		}
 	}
 	w.tried(ofIdentity)
+}
+
+func aTokenProvisions(w *world) {
+	w.refused(http.StatusBadRequest, "token-add", params{"name": "shop", "role": "provision"})
+	w.refused(http.StatusBadRequest, "token-add", params{"name": "shop", "role": "admin", "users": []string{"dev-*"}})
+	scope := params{"name": "shop", "role": "provision", "users": []string{"dev-*"}, "grants": []string{"tasmota"}}
+	token := must[NewToken](w, "token-add", scope).Token
+	status := func(method, path, body string) int {
+		r, a := httptest.NewRequest(method, path, strings.NewReader(body)), httptest.NewRecorder()
+		r.Header.Set("Authorization", "Bearer "+token)
+		w.server.serve(a, r)
+		return a.Code
+	}
+	for _, o := range Operations() { // the path has a name that the token does not manage
+		if got := status(o.Method, Prefix+o.Path, `{"user": "x"}`); o.Need != Provision && got != http.StatusForbidden {
+			w.t.Errorf("%s answers %d", o.Name, got)
+		}
+	}
+	got := []int{
+		status("POST", Prefix+"/access/users", `{"user": "dev-1", "kind": "tasmota"}`), status("DELETE", Prefix+"/access/users/dev-1", ""),
+		status("DELETE", Prefix+"/access/users/my-tasmota", ""),
+	}
+	if !slices.Equal(got, []int{http.StatusOK, http.StatusOK, http.StatusForbidden}) {
+		w.t.Errorf("the token gets %v", got)
+	}
+}
+
+func TestLoginsInTheCatalog(t *testing.T) {
+	w, ctx := newWorld(t), t.Context()
+	var nodes [3]logins
+	valid := func(token string) (n int) {
+		for i := range nodes[:2] {
+			if _, ok := nodes[i].open(token, time.Now()); ok {
+				n++
+			}
+		}
+		return n
+	}
+	logIn := func(l *logins, id string) string {
+		shared := l.share(ctx, nil)
+		token, err := l.sign(session{ID: id, Role: "admin", Expires: time.Now().Add(time.Hour)})
+		if err != nil || shared != nil {
+			t.Fatal(err, shared)
+		}
+		return token
+	}
+	early := logIn(&nodes[0], "before the catalog")
+	if err := errors.Join(nodes[0].follow(w.catalog), nodes[1].follow(w.catalog)); err != nil || valid(early) != 1 {
+		t.Fatal(err)
+	}
+	a, b := logIn(&nodes[0], "a"), logIn(&nodes[1], "b")
+	if valid(early)+valid(a)+valid(b) != 6 {
+		t.Error("a login does not work on both nodes")
+	}
+	request, done := nodes[0].during(ctx, a)
+	defer done()
+	s, id, _ := nodes[1].verify(a)
+	err := errors.Join(nodes[1].end(ctx, s, id, time.Now()), nodes[2].follow(w.catalog))
+	if err != nil || valid(a) != 0 || request.Err() == nil {
+		t.Errorf("a logout does not reach the other node: %v", err)
+	}
+	_, hasA := nodes[2].open(a, time.Now())
+	if _, hasB := nodes[2].open(b, time.Now()); hasA || !hasB {
+		t.Error("a node that starts later judges otherwise")
+	}
+	if err := nodes[2].endAll(ctx); err != nil || valid(b) != 0 || valid(logIn(&nodes[0], "c")) != 2 {
+		t.Errorf("after the end of all logins: %v", err)
+	}
 }

@@ -1,35 +1,43 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 )
 
 // ListedToken is a token of the API, without its secret.
 type ListedToken struct {
-	Name   string `json:"name"`
-	Role   string `json:"role"`
-	Stored bool   `json:"stored" doc:"It is in the store. Otherwise it is in the file of tokens, and can only be removed there."`
+	Name   string   `json:"name"`
+	Role   string   `json:"role"`
+	Stored bool     `json:"stored" doc:"It is in the store. Otherwise it is in the file of tokens, and can only be removed there."`
+	Users  []string `json:"users,omitempty" doc:"With the role provision: the users that it manages."`
+	Grants []string `json:"grants,omitempty" doc:"With the role provision: the roles that it may grant."`
 }
 
 func listTokens(_ context.Context, e editor, _ *none) (page Page[ListedToken], _ error) {
 	for _, t := range e.server.tokens.list() {
-		page.Items = append(page.Items, ListedToken{t.Name, t.Role.String(), false})
+		page.Items = append(page.Items, ListedToken{Name: t.Name, Role: t.Role.String()})
 	}
 	for t := range e.Table().Tokens() {
-		page.Items = append(page.Items, ListedToken{t.Name, t.Role, true})
+		scope := cmp.Or(t.Scope, new(identity.Scope))
+		page.Items = append(page.Items, ListedToken{t.Name, t.Role, true, scope.Users, scope.Grants})
 	}
 	slices.SortFunc(page.Items, func(a, b ListedToken) int { return strings.Compare(a.Name, b.Name) })
 	return page, nil
 }
 
 type addTokenIn struct {
-	Name string `json:"name" use:"argreq" doc:"Name of the token."`
-	Role string `json:"role,omitempty" def:"read" enum:"read,operate,admin" doc:"What it may do."`
+	Name   string   `json:"name" use:"argreq" doc:"Name of the token."`
+	Role   string   `json:"role,omitempty" def:"read" enum:"read,operate,admin,provision" doc:"What it may do."`
+	Users  []string `json:"users,omitempty" doc:"With the role provision: the users that it manages. * stands for any text."`
+	Grants []string `json:"grants,omitempty" doc:"With the role provision: the roles that it may grant. It manages no user with another role."`
 }
 
 // NewToken is a token that was just created.
@@ -41,8 +49,14 @@ func addToken(ctx context.Context, e editor, in *addTokenIn) (NewToken, error) {
 	if err := e.notInTokenFile(in.Name); err != nil {
 		return NewToken{}, err
 	}
+	var scope *identity.Scope
+	if in.Role == Provision.String() {
+		scope = &identity.Scope{Users: in.Users, Grants: in.Grants}
+	} else if len(in.Users)+len(in.Grants) > 0 {
+		return NewToken{}, badRequest("users and grants do not limit the role "+in.Role, "use the role provision")
+	}
 	secret := newSecret()
-	return NewToken{secret}, e.AddToken(ctx, e.by, in.Name, in.Role, secret)
+	return NewToken{secret}, e.AddToken(ctx, e.by, in.Name, in.Role, secret, scope)
 }
 
 type tokenIn struct {
@@ -66,16 +80,21 @@ func (e editor) notInTokenFile(name string) error {
 	}
 }
 
-// storedToken returns the stored token with this secret. The time of the comparison reveals only hashes.
-func (s *Server) storedToken(secret string) (Token, bool) {
+// storedToken returns the caller who has this stored token. The time of the comparison reveals only hashes.
+func (s *Server) storedToken(secret string) (caller, bool) {
 	if s.o.Accounts == nil {
-		return Token{}, false
+		return caller{}, false
 	}
 	hash := sha256.Sum256([]byte(secret))
 	for t := range s.o.Accounts.Table().Tokens() {
-		if role, err := ParseRole(t.Role); t.Hash == hash && err == nil {
-			return Token{Name: t.Name, Role: role}, true
+		if t.Hash != hash {
+			continue
 		}
+		if t.Scope != nil {
+			return caller{name: t.Name, role: Provision, scope: t.Scope}, true
+		}
+		role, err := ParseRole(t.Role)
+		return caller{name: t.Name, role: role}, err == nil
 	}
-	return Token{}, false
+	return caller{}, false
 }

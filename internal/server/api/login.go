@@ -6,25 +6,20 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"io/fs"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
-	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // A login lets a browser in without a token of its own. `myelin ctl open` creates a code through the control socket
 // and prints a link with it. The page exchanges the code for a signed session, which survives a restart of the
-// program. So does its end, see logout.go. To end all sessions, remove the file with the key and restart.
+// program. So does its end, see logout.go. loginkey.go keeps the key.
 const (
 	codeTime    = 10 * time.Minute
 	sessionTime = 30 * 24 * time.Hour
@@ -43,7 +38,8 @@ const sessionPrefix = "session_"
 
 // logins creates codes and sessions.
 type logins struct {
-	file string // with the key; "": only in memory
+	file    string        // with the key; "": only in memory
+	catalog store.Catalog // has the key for all nodes; nil: there is only the file
 
 	mu    sync.Mutex
 	key   []byte // nil: not read yet
@@ -135,62 +131,12 @@ func encode(b []byte) string { return base64.RawURLEncoding.EncodeToString(b) }
 func (l *logins) sum(text []byte) ([]byte, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.key == nil {
-		if err := l.load(); err != nil {
-			return nil, fmt.Errorf("read the key that signs logins: %w", err)
-		}
+	if err := l.load(); err != nil {
+		return nil, err
 	}
 	h := hmac.New(sha256.New, l.key)
 	h.Write(text)
 	return h.Sum(nil), nil
-}
-
-// The file holds the key, followed by a record for each session that was logged out: its signature, and its expiry in
-// Unix seconds.
-const (
-	keyBytes    = 32
-	recordBytes = sha256.Size + 8
-	maxLogins   = 64 << 20 // 1.6 million logouts within sessionTime; a larger file counts as damaged
-)
-
-// load reads the file. If it is missing or damaged, a new key ends all sessions. The caller holds mu.
-func (l *logins) load() error {
-	l.ended = map[signature]time.Time{}
-	if l.file != "" {
-		b, err := readable.File(l.file, maxLogins)
-		if err == nil && len(b)%recordBytes == keyBytes {
-			l.key = b[:keyBytes]
-			for r := range slices.Chunk(b[keyBytes:], recordBytes) {
-				l.ended[signature(r)] = time.Unix(int64(binary.BigEndian.Uint64(r[sha256.Size:])), 0)
-			}
-			return nil
-		}
-		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, readable.TooLarge(maxLogins)) {
-			return err
-		}
-	}
-	key := make([]byte, keyBytes)
-	rand.Read(key) // it never fails
-	err := l.save(key)
-	if err == nil {
-		l.key = key
-	}
-	return err
-}
-
-// save writes the file. The caller holds mu.
-func (l *logins) save(key []byte) error {
-	if l.file == "" {
-		return nil
-	}
-	b := slices.Clone(key)
-	for id, expires := range l.ended {
-		b = binary.BigEndian.AppendUint64(append(b, id[:]...), uint64(expires.Unix()))
-	}
-	return atomicfile.Replace(l.file, func(f *os.File) error {
-		_, err := f.Write(b)
-		return err
-	})
 }
 
 // LoginLink is a link that logs in once.
@@ -236,7 +182,7 @@ type Login struct {
 	Expires time.Time `json:"expires"`
 }
 
-func logIn(_ context.Context, s *Server, in *logInIn) (Login, error) {
+func logIn(ctx context.Context, s *Server, in *logInIn) (Login, error) {
 	x, ok := s.logins.use(string(in.Code), time.Now())
 	if !ok {
 		return Login{}, Problem{
@@ -244,6 +190,9 @@ func logIn(_ context.Context, s *Server, in *logInIn) (Login, error) {
 			Detail: "this link was used before, or is older than 10 minutes",
 			Hint:   "run `myelin ctl open` for a new one",
 		}
+	}
+	if err := s.logins.share(ctx, nil); err != nil { // the page is needed most when the store is in trouble
+		s.o.Logger.Warn("a login to the page may work on this node only", "err", err)
 	}
 	text, err := s.logins.sign(x)
 	return Login{text, x.Expires}, err

@@ -129,7 +129,7 @@ func TestLogOutIsStored(t *testing.T) {
 	}
 	logOut := func(token string, now time.Time) error {
 		s, id, _ := l.verify(token)
-		return l.end(s, id, now)
+		return l.end(t.Context(), s, id, now)
 	}
 	ended, other := logIn(now), logIn(now)
 	if err := logOut(ended, now); err != nil {

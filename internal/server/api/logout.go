@@ -2,7 +2,6 @@ package api
 
 import (
 	"context"
-	"maps"
 	"net/http"
 	"time"
 )
@@ -36,17 +35,32 @@ func (l *logins) during(ctx context.Context, token string) (_ context.Context, d
 }
 
 // end ends a session and its requests. An error means that the end is not stored.
-func (l *logins) end(s session, id signature, now time.Time) error {
+func (l *logins) end(ctx context.Context, s session, id signature, now time.Time) error {
+	l.mu.Lock()
+	l.forgetExpired(now)
+	l.ended[id] = s.Expires
+	l.adopt(l.key)
+	err := l.save()
+	if l.mu.Unlock(); l.catalog != nil {
+		return l.share(ctx, nil)
+	}
+	return err
+}
+
+// endAll ends all sessions by a new key. An error means that they may be valid elsewhere, or after a restart.
+func (l *logins) endAll(ctx context.Context) error {
+	key := newLoginKey()
+	err := l.share(ctx, key)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	maps.DeleteFunc(l.ended, func(_ signature, expires time.Time) bool { return expires.Before(now) })
-	l.ended[id] = s.Expires
-	for cancel, of := range l.inUse {
-		if of == id {
-			(*cancel)()
+	l.codes = nil
+	if err == nil {
+		l.adopt(key)
+		if saved := l.save(); l.catalog == nil {
+			return saved
 		}
 	}
-	return l.save(l.key)
+	return err
 }
 
 // Logout is a session that has ended.
@@ -60,12 +74,21 @@ func logOut(ctx context.Context, s *Server, _ *none) (Logout, error) {
 	if !ok {
 		return Logout{}, badRequest("the request has no session from log-in", "an API token ends with `myelin ctl token remove`")
 	}
-	if err := s.logins.end(x, id, time.Now()); err != nil {
+	if err := s.logins.end(ctx, x, id, time.Now()); err != nil {
 		return Logout{}, Problem{
 			Status: http.StatusInternalServerError,
-			Detail: "the session has ended, but would be valid again after a restart: " + err.Error(),
-			Hint:   "remove login.key from the data directory before the next start",
+			Detail: "the session has ended, but would be valid on other nodes or after a restart: " + err.Error(),
+			Hint:   "run `myelin ctl end-logins` when the disk and the cluster work again",
 		}
 	}
 	return Logout{x.Name}, nil
+}
+
+// EndedLogins confirms that all logins have ended.
+type EndedLogins struct {
+	Ended bool `json:"ended"`
+}
+
+func endLogins(ctx context.Context, s *Server, _ *none) (EndedLogins, error) {
+	return EndedLogins{true}, s.logins.endAll(ctx)
 }

@@ -18,6 +18,7 @@ func brokerOperations() []Operation {
 		op("log-out", del, "/session", Open, "End the session that sends this request, with its streams.", logOut),
 		op("open", post, "/session/link", Admin,
 			"Create a link to the web page that logs you in. It works once, for 10 minutes.", openPage),
+		op("end-logins", del, "/session/all", Admin, "End all logins that links from open have given. Tokens stay valid.", endLogins),
 		op("stream", get, "/stream", Read,
 			"Send the answers of other operations as server-sent events, again whenever they change.", stream),
 		op("clients", get, "/clients", Read, "List connected clients, and the sessions of absent ones.", clients),

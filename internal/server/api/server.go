@@ -15,6 +15,7 @@ import (
 	"github.com/klauspost/compress/gzhttp"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
@@ -157,6 +158,10 @@ func New(o Options) *Server {
 func (s *Server) Handle(pattern string, need Role, h http.Handler) {
 	s.mux.Handle(pattern, s.requireRole(need, h))
 }
+
+// ShareLogins keeps the key of the browsers' sessions in a catalog, so that they work on every node. Call it before
+// Serve.
+func (s *Server) ShareLogins(c store.Catalog) error { return s.logins.follow(c) }
 
 // SetAddress sets the URL of the web page, for login links.
 func (s *Server) SetAddress(url string) { s.page.Store(&url) }

@@ -43,7 +43,8 @@ func TestTokens(t *testing.T) {
 		}
 		for role, secret := range secrets {
 			a, body := ask(t, o.Method, url, "Authorization: Bearer "+secret)
-			if forbidden := a.StatusCode == http.StatusForbidden; forbidden != (role < o.Need) || a.StatusCode == http.StatusUnauthorized {
+			forbidden := a.StatusCode == http.StatusForbidden
+			if forbidden != (role < min(o.Need, Admin)) || a.StatusCode == http.StatusUnauthorized {
 				t.Errorf("%s as %s: %s %s", o.Name, role, a.Status, body)
 			}
 		}

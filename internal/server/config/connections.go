@@ -62,6 +62,9 @@ type TLS struct {
 	// The same for the client identifier. Clients that send another identifier are refused; those that send none get
 	// this one. Needs `client_certs: required`.
 	ClientIDFrom string `key:"client_id_from" check:"template"`
+	// Roles of the clients whose user name comes from their certificate, from the file of access rules or from the
+	// store. Needs `username_from`.
+	Roles []string `key:"roles"`
 	// How often the files are checked for changes, in whole seconds. If one has changed, all are read again together.
 	// If there is an error, the previous ones stay in use. 0: only at SIGHUP.
 	Reload time.Duration `key:"reload,seconds" default:"5s" range:"0..1h"`

@@ -152,6 +152,8 @@ func (l *loader) checkTLS(o Fault, n *Listener) {
 		bad("asks clients for certificates, but trusts no authority", "name its file as `client_ca`")
 	case t.ClientCerts == "none" && (t.ClientCA != "" || len(t.CRL) > 0 || t.UsernameFrom != "" || t.ClientIDFrom != ""):
 		bad("has settings for client certificates, but does not ask for one", "write required or optional for `client_certs`")
+	case len(t.Roles) > 0 && t.UsernameFrom == "":
+		bad("gives roles to the users that certificates name, but takes no names from them", "write `username_from: cn`")
 	case t.ClientCerts == "optional" && t.ClientIDFrom != "":
 		bad("takes client identifiers from optional certificates: a client without one could use a device's identifier",
 			"write `client_certs: required`, and another listener for clients without a certificate")

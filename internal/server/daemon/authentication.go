@@ -35,6 +35,7 @@ func (d *daemon) openAuthentication() (stop func(), err error) {
 func authOptions(c config.Config) (auth.Options, error) {
 	o := c.Authentication
 	o.Listeners, o.Patience = map[string][]string{}, c.Broker.ConnectTimeout/2
+	o.CertificateRoles = map[string][]string{}
 	if c.Identity.Enabled && !slices.Contains(o.Methods, auth.Identity) {
 		o.Methods = slices.Concat([]string{auth.Identity}, o.Methods)
 	}
@@ -56,7 +57,9 @@ func authOptions(c config.Config) (auth.Options, error) {
 		if before, twice := o.Listeners[l.URL]; twice && !slices.Equal(before, own) {
 			faults = append(faults, fault.New("two listeners "+l.URL+" differ in authentication", "give them ports"))
 		}
-		o.Listeners[l.URL] = own
+		if o.Listeners[l.URL] = own; named {
+			o.CertificateRoles[l.URL] = l.TLS.Roles
+		}
 	}
 	if slices.Contains(o.Methods, auth.Certificate) && !certified {
 		faults = append(faults,

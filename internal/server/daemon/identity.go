@@ -49,12 +49,7 @@ func (d *daemon) useCatalog(catalog store.Catalog) (err error) {
 	defer setGCPercent(d.env, 2*gcPercent)() // the table leaves little garbage, and collecting often would double the time
 	d.accounts, err = accounts.Open(catalog, accounts.Options{
 		Table: d.identities, Rules: d.rules, Logger: d.log,
-		InPasswordFile: func(user string) string {
-			if !d.authenticator.Lists(user) {
-				return ""
-			}
-			return d.current.Load().Authentication.PasswordFile
-		},
+		InPasswordFile: d.authenticator.PlaceOf,
 		OtherMethods: func() bool {
 			c := *d.current.Load()
 			return usesMethod(c, auth.PasswordFile, auth.SCRAM, auth.JWT, auth.Service) || slices.ContainsFunc(c.Listeners, namesUsers)

@@ -39,6 +39,7 @@ func TestStoredUsers(t *testing.T) {
 			s.addUser("watcher")
 			aPasswordIsReplaced(t, s)
 			aRoleLosesATopic(t, s)
+			aUserLosesARole(t, s)
 			anotherMethodNeedsConsent(t, s)
 			aUserIsDisabledAndRemoved(t, s)
 		})
@@ -129,6 +130,24 @@ func aRoleLosesATopic(t *testing.T, s *site) {
 		t.Errorf("after the change a message gets %v", r.Code)
 	}
 	for s.collects("reading") {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func aUserLosesARole(t *testing.T, s *site) {
+	for _, name := range []string{"present", "absent"} {
+		s.addUser(name)
+	}
+	s.device("present", "present", 0)
+	s.absent("absent", "absent")
+	if !s.collects("present") || !s.collects("absent") {
+		t.Error("the role allows nothing")
+	}
+	for _, name := range []string{"present", "absent"} {
+		s.ctl("user-set", values{"user": name, "role": []string{"reader"}})
+	}
+	s.resumes("absent", "absent")
+	for s.collects("present") || s.collects("absent") { // CVE-2021-34434
 		time.Sleep(10 * time.Millisecond)
 	}
 }

@@ -52,6 +52,12 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Accounts:   d.accounts,
 		Reach:      d.reach,
 	})
+	if d.accounts != nil {
+		if err := s.ShareLogins(d.catalog); err != nil {
+			s.Close()
+			return nil, fmt.Errorf("read the key that signs logins: %w", err)
+		}
+	}
 	d.loginLink = s.LoginLink
 	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{
 		Broker:  d.broker,

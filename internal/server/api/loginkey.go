@@ -1,0 +1,149 @@
+package api
+
+import (
+	"bytes"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// The file holds the key, followed by a record for each session that was logged out: its signature, and its expiry in
+// Unix seconds. With stored users, the catalog has the same bytes from the first login on, and they count.
+const (
+	keyBytes    = 32
+	recordBytes = sha256.Size + 8
+	maxLogins   = 64 << 20 // 1.6 million logouts within sessionTime; a larger file counts as damaged
+
+	loginsKey = "page/logins"
+	shareTime = 3 * time.Second // for which a login or a logout waits for the catalog
+)
+
+func newLoginKey() []byte {
+	key := make([]byte, keyBytes)
+	rand.Read(key) // it never fails
+	return key
+}
+
+// load reads the file, unless the key is known. If it is missing or damaged, a new key ends all sessions. The caller
+// holds mu.
+func (l *logins) load() error {
+	if l.key != nil {
+		return nil
+	}
+	if l.file != "" {
+		b, err := readable.File(l.file, maxLogins)
+		if err == nil && l.adopt(b) {
+			return nil
+		}
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, readable.TooLarge(maxLogins)) {
+			return fmt.Errorf("read the key that signs logins: %w", err)
+		}
+	}
+	l.adopt(newLoginKey())
+	if err := l.save(); err != nil && l.catalog == nil {
+		l.key = nil
+		return fmt.Errorf("write the key that signs logins: %w", err)
+	}
+	return nil
+}
+
+// adopt takes over a key with its logouts, and ends the requests of sessions that are no longer valid. It returns false
+// if the bytes are damaged. The caller holds mu.
+func (l *logins) adopt(b []byte) bool {
+	if len(b)%recordBytes != keyBytes {
+		return false
+	}
+	replaced := !bytes.Equal(l.key, b[:keyBytes])
+	if replaced {
+		l.key, l.ended = slices.Clone(b[:keyBytes]), map[signature]time.Time{}
+	}
+	for r := range slices.Chunk(b[keyBytes:], recordBytes) {
+		l.ended[signature(r)] = time.Unix(int64(binary.BigEndian.Uint64(r[sha256.Size:])), 0)
+	}
+	for cancel, id := range l.inUse {
+		if _, ended := l.ended[id]; ended || replaced {
+			(*cancel)()
+		}
+	}
+	return true
+}
+
+// forgetExpired forgets the logouts of sessions that have expired. The caller holds mu.
+func (l *logins) forgetExpired(now time.Time) {
+	maps.DeleteFunc(l.ended, func(_ signature, expires time.Time) bool { return expires.Before(now) })
+}
+
+// format returns the key with the logouts. The caller holds mu.
+func (l *logins) format() []byte {
+	b := slices.Clone(l.key)
+	for _, id := range slices.SortedFunc(maps.Keys(l.ended), func(x, y signature) int { return bytes.Compare(x[:], y[:]) }) {
+		b = binary.BigEndian.AppendUint64(append(b, id[:]...), uint64(l.ended[id].Unix()))
+	}
+	return b
+}
+
+// save writes the file. The caller holds mu.
+func (l *logins) save() error {
+	if l.file == "" {
+		return nil
+	}
+	return atomicfile.Replace(l.file, func(f *os.File) error {
+		_, err := f.Write(l.format())
+		return err
+	})
+}
+
+// follow makes the catalog decide about the key and the logouts.
+func (l *logins) follow(c store.Catalog) error {
+	l.catalog = c
+	return c.Follow(loginsKey, func(records []store.Record) {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.adopt(records[len(records)-1].Value)
+	})
+}
+
+// share writes what this node knows to the catalog, or else a new key. That also works on a full disk.
+func (l *logins) share(ctx context.Context, newKey []byte) error {
+	if l.catalog == nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shareTime) // a logout cancels its own request
+	defer cancel()
+	for {
+		old, err := l.catalog.Get(loginsKey)
+		if err != nil {
+			return err
+		}
+		value := newKey
+		if l.mu.Lock(); value == nil {
+			if l.key == nil || bytes.HasPrefix(old.Value, l.key) { // otherwise the follower has a later key, or gets this one
+				l.adopt(old.Value)
+			}
+			if err = l.load(); old.Version == 0 || bytes.HasPrefix(old.Value, l.key) {
+				l.forgetExpired(time.Now())
+				value = l.format()
+			}
+		}
+		if l.mu.Unlock(); err != nil || value == nil || bytes.Equal(value, old.Value) {
+			return err
+		}
+		edit := store.Edit{Key: loginsKey, Value: value, Expect: old.Version}
+		_, err = l.catalog.Change(ctx, store.Change{Revokes: true, Edits: []store.Edit{edit}})
+		if !errors.Is(err, store.ErrStale) {
+			return err
+		}
+	}
+}
