@@ -14,7 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 )
 
 // Records keeps the keys and certificates of an Authority. The nodes of a cluster share them.
@@ -23,7 +23,11 @@ type Records interface {
 	Get(name string) (value []byte, version uint64, err error)
 	// Put replaces the record that has this version, and fails if it has another.
 	Put(ctx context.Context, name string, value []byte, version uint64) error
+	// HasUsers reports whether users are stored beside the records. Their devices were told to trust these keys.
+	HasUsers() (bool, error)
 }
+
+const keysRecord = "keys"
 
 // AuthorityOptions configure an Authority.
 type AuthorityOptions struct {
@@ -34,7 +38,7 @@ type AuthorityOptions struct {
 }
 
 // Authority is an Issuer that signs the server's certificate itself. Devices trust its certificate, or pin the server's
-// public key, so neither ever changes.
+// public key, so neither ever changes, except in JoinAuthority.
 type Authority struct {
 	o       AuthorityOptions
 	now     atomic.Pointer[issued]
@@ -48,23 +52,29 @@ type issued struct {
 }
 
 const (
-	renewBefore = 120 * 24 * time.Hour // before the end of the server's certificate
-	renewCheck  = 30 * time.Second     // time between two looks at the names and the clock
-	renewAgain  = 2 * time.Second      // after a failure
+	renewAfter = 245 * 24 * time.Hour // since the beginning of the server's certificate, which lasts a year
+	renewCheck = 30 * time.Second     // time between two looks at the names and the clock
+	renewAgain = 2 * time.Second      // after a failure
 )
 
 // NewAuthority returns an Authority that has no certificate before Start.
 func NewAuthority(o AuthorityOptions) *Authority { return &Authority{o: o} }
 
 // Start reads or creates the keys and the certificate. The task that it returns renews the certificate until its
-// context is done. Failures are logged, and the task tries again.
-func (a *Authority) Start(ctx context.Context, r Records) (task func(context.Context)) {
+// context is done. Failures are logged, and the task tries again. changed tells it that the records have changed.
+func (a *Authority) Start(ctx context.Context, r Records, changed <-chan struct{}) (task func(context.Context)) {
 	wait := a.check(ctx, r)
 	if s := a.now.Load(); s != nil && hasRSA(s.server) == a.o.ECDSA {
 		a.o.Logger.Warn("the authority keeps its keys, although tls.authority_key names another kind", "hint", "devices rely on them")
 	}
 	return func(ctx context.Context) {
-		for clock.Sleep(ctx, wait) == nil {
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-changed:
+			case <-time.After(wait):
+			}
 			wait = a.check(ctx, r)
 		}
 	}
@@ -97,18 +107,22 @@ func (a *Authority) renew(ctx context.Context, r Records, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	names, last := a.o.Names(), k.root
+	names, until := a.o.Names(), now.AddDate(1, 0, 0)
 	if old, err := x509.ParseCertificate(der); err == nil && old.CheckSignatureFrom(k.root) == nil {
 		a.use(k, old)
 		lacks := func(name string) bool { return !slices.Contains(old.DNSNames, name) }
-		if last = old; now.Before(old.NotAfter.Add(-renewBefore)) && !slices.ContainsFunc(names, lacks) {
+		switch {
+		case now.After(earliest()) && now.Before(old.NotBefore):
+			// The clock is wrong now, or it was wrong then. The new certificate is valid in both cases.
+			until = old.NotAfter
+		case now.Before(old.NotBefore.Add(renewAfter)) && !slices.ContainsFunc(names, lacks):
 			return nil
 		}
 	}
-	if err := checkClock(now, last.NotBefore.Add(backdated)); err != nil {
+	if err := checkClock(now); err != nil {
 		return err
 	}
-	c, err := k.sign(names, now)
+	c, err := k.sign(names, now, until)
 	if err == nil {
 		err = r.Put(ctx, record, c.Raw, version)
 	}
@@ -120,40 +134,86 @@ func (a *Authority) renew(ctx context.Context, r Records, now time.Time) error {
 	return nil
 }
 
-// checkClock refuses a clock that is before a time that has certainly passed.
-func checkClock(now, passed time.Time) error {
-	if now.Before(passed) {
-		return fmt.Errorf("the clock of this machine is wrong: it must be after %s", passed.UTC().Format(time.RFC3339))
+// checkClock refuses a clock that is certainly wrong. A certificate from 1970 would have ended.
+func checkClock(now time.Time) error {
+	if now.Before(earliest()) {
+		return fmt.Errorf("the clock of this machine is wrong: it must be after %s", earliest().Format(time.RFC3339))
 	}
 	return nil
 }
 
+// CreateKeys creates the keys if there are none. Start does that, too.
+func (a *Authority) CreateKeys(ctx context.Context, r Records) error {
+	_, err := a.keys(ctx, r, time.Now())
+	return err
+}
+
 // keys reads the keys, and creates them if there are none.
 func (a *Authority) keys(ctx context.Context, r Records, now time.Time) (*authorityKeys, error) {
-	const record = "keys"
-	text, version, err := r.Get(record)
+	text, version, err := r.Get(keysRecord)
 	if err != nil {
 		return nil, err
 	}
-	var stored storedKeys
 	if version == 0 {
-		// A machine without a battery starts in 1970, and an authority from then would have ended.
-		if err := checkClock(now, time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC)); err != nil {
+		if err := checkClock(now); err != nil {
 			return nil, err
 		}
-		if stored, err = newKeys(a.o.ECDSA, now); err != nil {
+		stored, err := newKeys(a.o.ECDSA, now)
+		if err != nil {
 			return nil, err
 		}
 		text, _ = json.Marshal(stored) // bytes always encode
-		refused := r.Put(ctx, record, text, 0)
-		if text, version, err = r.Get(record); version == 0 { // another node may have been faster
+		refused := r.Put(ctx, keysRecord, text, 0)
+		if text, version, err = r.Get(keysRecord); version == 0 { // another node may have been faster
 			return nil, errors.Join(refused, err)
 		}
 	}
-	if err := json.Unmarshal(text, &stored); err != nil {
-		return nil, fmt.Errorf("read the keys of the authority: %w", err)
+	return parseKeys(text)
+}
+
+// JoinAuthority gives a cluster the keys of a single broker that joins it, unless devices rely on the cluster's. An
+// empty node may have created those a moment ago. It fails if devices rely on both.
+func JoinAuthority(ctx context.Context, broker, cluster Records) error {
+	ours, version, err := broker.Get(keysRecord)
+	if version == 0 {
+		return err
 	}
-	return stored.parse()
+	var refused error
+	for tried := uint64(0); ; tried = version {
+		var theirs []byte
+		switch theirs, version, err = cluster.Get(keysRecord); {
+		case err != nil || slices.Equal(ours, theirs):
+			return err
+		case refused != nil && version == tried: // no other node was the reason
+			return refused
+		case version != 0:
+			if wins, err := displaces(broker, cluster, ours, theirs); !wins {
+				return err
+			}
+		}
+		if refused = cluster.Put(ctx, keysRecord, ours, version); refused == nil {
+			return nil
+		}
+	}
+}
+
+// displaces reports whether the broker's keys replace the cluster's. Without users on either side the older ones win,
+// because a device may have pinned them.
+func displaces(broker, cluster Records, ours, theirs []byte) (bool, error) {
+	oursUsed, errOurs := broker.HasUsers()
+	theirsUsed, errTheirs := cluster.HasUsers()
+	a, errA := parseKeys(ours)
+	b, errB := parseKeys(theirs)
+	switch err := errors.Join(errOurs, errTheirs, errA, errB); {
+	case err != nil:
+		return false, err
+	case oursUsed && theirsUsed:
+		return false, fault.New("the devices of this broker trust another authority than those of the cluster",
+			"export and remove the stored users of one of them, join again, import the users, and give their devices the new certificate")
+	case oursUsed || theirsUsed:
+		return oursUsed, nil
+	}
+	return a.root.NotAfter.Before(b.root.NotAfter), nil
 }
 
 func (a *Authority) use(k *authorityKeys, c *x509.Certificate) {

@@ -15,7 +15,10 @@ type records struct {
 	values   map[string][]byte
 	versions map[string]uint64
 	before   func() error // runs once, before the next Put, which fails with its error
+	used     bool
 }
+
+func (r *records) HasUsers() (bool, error) { return r.used, nil }
 
 func newRecords() *records {
 	return &records{values: map[string][]byte{}, versions: map[string]uint64{}}
@@ -63,7 +66,7 @@ func TestAuthorityRenews(t *testing.T) {
 		{what: "half a year later", day: 180, address: "192.0.2.1"},
 		{what: "another address", day: 181, address: "2001:db8::2", renewed: true},
 		{what: "an early clock", day: -9000, address: "2001:db8::2"},
-		{what: "an early clock and another address", day: 180, address: "192.0.2.3", fails: true},
+		{what: "an early clock and another address", day: -9000, address: "192.0.2.3", fails: true},
 		{what: "a full disk", day: 481, address: "2001:db8::2", full: true, fails: true},
 		{what: "two months before the end", day: 481, address: "2001:db8::2", renewed: true},
 		{what: "after 38 years", day: 38 * 365, address: "2001:db8::2", renewed: true},
@@ -94,6 +97,72 @@ func TestAuthorityRenews(t *testing.T) {
 		}
 		if !slices.Equal(c.DNSNames, []string{x.address, "broker.lan"}) {
 			t.Errorf("%s: the host names are %v", x.what, c.DNSNames)
+		}
+	}
+}
+
+// TestAuthorityWithWrongClock checks that devices accept the certificate whichever of two starts had the wrong clock.
+func TestAuthorityWithWrongClock(t *testing.T) {
+	early := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	late, r := early.AddDate(10, 0, 0), newRecords()
+	start := func(now time.Time, validAt ...time.Time) *x509.Certificate {
+		t.Helper()
+		a := authorityFor("", "broker.lan")
+		if err := a.renew(t.Context(), r, now); err != nil {
+			t.Fatal(err)
+		}
+		c, root := a.Issued()
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM([]byte(root))
+		for _, at := range validAt {
+			if _, err := c.Verify(x509.VerifyOptions{Roots: roots, CurrentTime: at}); err != nil {
+				t.Errorf("after a start at %v: %v", now, err)
+			}
+		}
+		return c
+	}
+	start(late)
+	if both := start(early, early, late); !start(early.Add(time.Hour)).Equal(both) {
+		t.Error("it renews at each check")
+	}
+	// Some clients refuse certificates that last for years.
+	for _, now := range []time.Time{early.AddDate(0, 9, 0), late} {
+		if c := start(now, now); !c.NotAfter.Equal(now.AddDate(1, 0, 0)) {
+			t.Errorf("at %v the certificate lasts until %v", now, c.NotAfter)
+		}
+	}
+}
+
+// TestJoinAuthority checks whose keys remain when a broker joins a cluster.
+func TestJoinAuthority(t *testing.T) {
+	now := time.Date(2027, time.March, 1, 0, 0, 0, 0, time.UTC)
+	for _, x := range []struct {
+		what                                   string
+		brokerAge                              time.Duration // how much older its keys are
+		brokerUsed, clusterUsed, raced, theirs bool
+	}{
+		{what: "only the broker has users", brokerAge: -time.Hour, brokerUsed: true},
+		{what: "a node creates keys meanwhile", brokerUsed: true, raced: true},
+		{what: "only the cluster has users", brokerAge: time.Hour, clusterUsed: true, theirs: true},
+		{what: "no users, and older keys", brokerAge: time.Hour},
+		{what: "no users, and newer keys", brokerAge: -time.Hour, theirs: true},
+		{what: "both have users", brokerAge: time.Hour, brokerUsed: true, clusterUsed: true, theirs: true},
+	} {
+		broker, cluster, node := newRecords(), newRecords(), authorityFor("n", "n.lan")
+		broker.used, cluster.used = x.brokerUsed, x.clusterUsed
+		err := authorityFor("", "a.lan").renew(t.Context(), broker, now.Add(-x.brokerAge))
+		if create := func() error { return node.renew(t.Context(), cluster, now) }; x.raced {
+			cluster.before = create
+		} else if err = errors.Join(err, create()); err != nil {
+			t.Fatal(err)
+		}
+		err = JoinAuthority(t.Context(), broker, cluster)
+		if (err != nil) != (x.brokerUsed && x.clusterUsed) || slices.Equal(broker.values["keys"], cluster.values["keys"]) == x.theirs {
+			t.Errorf("%s: error %v, and the cluster should have kept its keys: %t", x.what, err, x.theirs)
+		}
+		// After an interruption the cluster may have the broker's users already.
+		if cluster.used = true; !x.theirs && JoinAuthority(t.Context(), broker, cluster) != nil {
+			t.Errorf("%s: it cannot be repeated", x.what)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"crypto/rsa"
 	"crypto/x509"
 	"crypto/x509/pkix"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -17,6 +18,9 @@ import (
 
 // backdated is how long before its creation a certificate is valid, for clients whose clocks are behind.
 const backdated = 24 * time.Hour
+
+// earliest returns a time that has certainly passed. A machine without a battery starts long before it.
+func earliest() time.Time { return time.Date(2026, time.January, 1, 0, 0, 0, 0, time.UTC) }
 
 // authorityKeys are what an Authority creates once.
 type authorityKeys struct {
@@ -32,7 +36,7 @@ type storedKeys struct {
 }
 
 // newKeys creates an authority, and the key of its servers. The authority has no name constraints, because mbedTLS 2.28
-// cannot parse critical ones.
+// cannot parse critical ones. Its beginning does not depend on the clock, which may be far ahead.
 func newKeys(useECDSA bool, now time.Time) (s storedKeys, err error) {
 	var keys [2]crypto.Signer
 	for i, der := range []*[]byte{&s.Signer, &s.Server} {
@@ -50,7 +54,7 @@ func newKeys(useECDSA bool, now time.Time) (s storedKeys, err error) {
 	}
 	t := &x509.Certificate{
 		Subject:   pkix.Name{CommonName: "Myelin authority " + rand.Text()[:8]}, // clients look up authorities by name
-		NotBefore: now.Add(-backdated), NotAfter: now.AddDate(40, 0, 0),
+		NotBefore: earliest().Add(-backdated), NotAfter: now.AddDate(40, 0, 0),
 		KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		IsCA:     true, BasicConstraintsValid: true, MaxPathLenZero: true,
 	}
@@ -58,7 +62,12 @@ func newKeys(useECDSA bool, now time.Time) (s storedKeys, err error) {
 	return s, err
 }
 
-func (s storedKeys) parse() (*authorityKeys, error) {
+// parseKeys reads storedKeys from JSON.
+func parseKeys(text []byte) (*authorityKeys, error) {
+	var s storedKeys
+	if err := json.Unmarshal(text, &s); err != nil {
+		return nil, fmt.Errorf("read the keys of the authority: %w", err)
+	}
 	root, err := x509.ParseCertificate(s.Root)
 	signer, errSigner := x509.ParsePKCS8PrivateKey(s.Signer)
 	server, errServer := x509.ParsePKCS8PrivateKey(s.Server)
@@ -73,10 +82,10 @@ func (s storedKeys) parse() (*authorityKeys, error) {
 
 // sign returns a certificate for the server. Addresses are also written as host names, because mbedTLS 2.28 and BearSSL
 // compare only those.
-func (k *authorityKeys) sign(names []string, now time.Time) (*x509.Certificate, error) {
+func (k *authorityKeys) sign(names []string, now, until time.Time) (*x509.Certificate, error) {
 	t := &x509.Certificate{
 		Subject: pkix.Name{CommonName: "Myelin broker"}, DNSNames: names,
-		NotBefore: now.Add(-backdated), NotAfter: now.AddDate(1, 0, 0),
+		NotBefore: now.Add(-backdated), NotAfter: until,
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		BasicConstraintsValid: true,
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 
@@ -64,9 +63,9 @@ func (d *Data) checkRoom() error {
 }
 
 // handOver gives the cluster what a single broker has left in the directory, and marks that as outdated.
-func (d *Data) handOver(ctx context.Context, to *replicated.Engine, log *slog.Logger) error {
+func (d *Data) handOver(ctx context.Context, to *replicated.Engine, o Options) error {
 	if d.hasImport {
-		if err := d.importTo(ctx, to, log); err != nil {
+		if err := d.importTo(ctx, to, o); err != nil {
 			return fmt.Errorf("bring the contents of %s into the cluster: %w", d.dir, err)
 		}
 	}
@@ -77,11 +76,16 @@ func (d *Data) handOver(ctx context.Context, to *replicated.Engine, log *slog.Lo
 	return errors.Join(err, os.RemoveAll(d.importDir()))
 }
 
-func (d *Data) importTo(ctx context.Context, to *replicated.Engine, log *slog.Logger) error {
-	time := clock.New()
+func (d *Data) importTo(ctx context.Context, to *replicated.Engine, o Options) error {
+	time, log := clock.New(), o.Logger
 	from, err := disk.Open(disk.Options{Dir: d.importDir(), Durability: disk.Async, Clock: time, Logger: log})
 	if err != nil {
 		return err
+	}
+	if o.BeforeImport != nil {
+		if err := o.BeforeImport(ctx, from.Catalog(), to.Catalog()); err != nil {
+			return errors.Join(err, from.Close(ctx))
+		}
 	}
 	had := from.Stats()
 	records, err := to.ImportCatalog(ctx, from.Catalog())

@@ -42,7 +42,9 @@ type Options struct {
 	Monitors      bool // the node has a monitor, see standby.New
 	// Settings returns a fingerprint of each setting that should be the same on all nodes.
 	Settings func() map[string]string
-	Logger   *slog.Logger
+	// BeforeImport, if not nil, is called before the cluster gets those records of a single broker that it lacks.
+	BeforeImport func(ctx context.Context, broker, cluster store.Catalog) error
+	Logger       *slog.Logger
 }
 
 // Node is a broker in a cluster.
@@ -71,7 +73,7 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 		if err != nil {
 			return nil, err
 		}
-		if err := o.Data.handOver(ctx, n.engine, o.Logger); err != nil { // before the program finds the catalog empty
+		if err := o.Data.handOver(ctx, n.engine, o); err != nil { // before the program finds the catalog empty
 			return nil, errors.Join(err, n.engine.Close(context.WithoutCancel(ctx)))
 		}
 		return n.engine, nil

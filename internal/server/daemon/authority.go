@@ -3,11 +3,17 @@ package daemon
 import (
 	"context"
 	"crypto/x509"
+	"errors"
+	"fmt"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
@@ -27,7 +33,39 @@ func (d *daemon) runAuthority(ctx context.Context) (stop func(), err error) {
 	if !ok {
 		return func() {}, nil
 	}
-	return background.Start(ctx, a.Start(ctx, authorityRecords{d.catalog})), nil
+	changed := make(chan struct{}, 1)
+	err = d.catalog.Follow(authorityPrefix, func([]store.Record) { // a broker that joins the cluster may bring other keys
+		select {
+		case changed <- struct{}{}:
+		default:
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	return background.Start(ctx, a.Start(ctx, authorityRecords{d.catalog}, changed)), nil
+}
+
+// CreateKeys creates the data directory with the keys of the broker's authority. If the directory exists, it changes
+// nothing and reports false.
+func CreateKeys(ctx context.Context, c config.Config) (created bool, err error) {
+	if made, err := makeData(c.Data); err != nil {
+		return false, fmt.Errorf("data directory %s: %w", c.Data, err)
+	} else if !made {
+		return false, nil
+	}
+	quiet := slog.New(slog.DiscardHandler)
+	s, err := disk.Open(disk.Options{Dir: c.Data, Durability: disk.Fsync, Clock: clock.New(), Logger: quiet})
+	if err != nil {
+		return false, err
+	}
+	err = errors.Join(newAuthority(c, quiet).CreateKeys(ctx, authorityRecords{s.Catalog()}), s.Close(context.WithoutCancel(ctx)))
+	return err == nil, err
+}
+
+// joinAuthority is cluster.Options.BeforeImport.
+func joinAuthority(ctx context.Context, broker, cluster store.Catalog) error {
+	return certs.JoinAuthority(ctx, authorityRecords{broker}, authorityRecords{cluster})
 }
 
 // addAuthority adds what devices need to know about the broker's own authority, if it has one.
@@ -58,4 +96,10 @@ func (r authorityRecords) Get(name string) ([]byte, uint64, error) {
 func (r authorityRecords) Put(ctx context.Context, name string, value []byte, version uint64) error {
 	_, err := r.catalog.Change(ctx, store.Change{Edits: []store.Edit{{Key: authorityPrefix + name, Value: value, Expect: version}}})
 	return err
+}
+
+func (r authorityRecords) HasUsers() (bool, error) {
+	var found atomic.Bool // later changes reach the function, too
+	err := r.catalog.Follow(identity.UserKey(""), func([]store.Record) { found.Store(true) })
+	return found.Load(), err
 }
