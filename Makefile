@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -105,6 +105,10 @@ interop-deps: ## install third-party clients, for make interop
 
 interop: build ## test the program with third-party clients
 	cd test/interop && $(GO) test -count=1 -timeout 30m ./...
+
+interop-zigbee2mqtt: build ## run zigbee2mqtt, without a radio, with the settings that ctl prints; needs interop-deps and Node.js 22 or 24
+	npm --prefix test/interop/zigbee2mqtt ci --ignore-scripts --no-audit --no-fund --loglevel=error
+	cd test/interop && $(GO) test -count=1 -run Zigbee2MQTT . -zigbee2mqtt
 
 web-deps: ## install Node.js, Chromium and the packages that check and test the page
 	web/deps.sh

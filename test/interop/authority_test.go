@@ -15,8 +15,8 @@ import (
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
-// TestOwnAuthority checks that strict and small TLS libraries accept the broker of `serve --init` under its address, and
-// log in with the answer of `ctl user add`. Under another address they must refuse it.
+// TestOwnAuthority checks that strict and small TLS libraries accept the broker of `serve --init` under its address,
+// and log in with the answer of `ctl user add`. Under another address they must refuse it.
 func TestOwnAuthority(t *testing.T) {
 	if os.Getenv("MYELIN_TCP") != "" {
 		t.Skip("a broker that runs already has certificates of its own")
@@ -26,26 +26,12 @@ func TestOwnAuthority(t *testing.T) {
 	for _, key := range []string{"rsa", "ecdsa"} {
 		t.Run(key, func(t *testing.T) {
 			dir := t.TempDir()
-			file, ca, der := filepath.Join(dir, "myelin.yaml"), filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.der")
-			addr, err := port.Free()
-			if err != nil {
-				t.Fatal(err)
-			}
-			b := &broker{}
-			err = b.serve([]string{addr}, "--init", "--config", file, "--key", key, "--listen", "tls://"+addr, "--http-listen", "off")
-			if err != nil {
-				t.Fatal(err, b.log)
-			}
-			defer b.stop() //nolint:errcheck // other tests check how it ends
-
-			var login struct{ User, Password, CA string }
-			add := exec.Command(program(), "ctl", "user", "add", "lamp", "--json", "--config", file)
-			add.Env = environment()
-			answer, err := add.CombinedOutput()
-			err = errors.Join(err, json.Unmarshal(answer, &login))
+			ca, der := filepath.Join(dir, "ca.pem"), filepath.Join(dir, "ca.der")
+			b, add := firstStart(t, key)
+			addr, login := b.tcp, add("lamp", "other")
 			root, _ := pem.Decode([]byte(login.CA))
-			if err != nil || root == nil {
-				t.Fatalf("%v: %s", err, answer)
+			if root == nil {
+				t.Fatalf("the authority is %q", login.CA)
 			}
 			if err := errors.Join(os.WriteFile(ca, []byte(login.CA), 0o600), os.WriteFile(der, root.Bytes, 0o600)); err != nil {
 				t.Fatal(err)
@@ -69,6 +55,34 @@ func TestOwnAuthority(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// device is the answer of `ctl user add`.
+type device struct{ User, Password, CA, Settings string }
+
+// firstStart runs `serve --init` with a listener for TLS until the end of the test. add adds a user to it.
+func firstStart(t *testing.T, key string) (b *broker, add func(name, kind string) device) {
+	t.Helper()
+	addr, err := port.Free()
+	if err != nil {
+		t.Fatal(err)
+	}
+	b, file := &broker{tcp: addr}, filepath.Join(t.TempDir(), "myelin.yaml")
+	err = b.serve([]string{addr}, "--init", "--config", file, "--key", key, "--listen", "tls://"+addr, "--http-listen", "off")
+	if err != nil {
+		t.Fatal(err, b.log)
+	}
+	t.Cleanup(func() { _ = b.stop() }) // other tests check how it ends
+	return b, func(name, kind string) (d device) {
+		t.Helper()
+		c := exec.Command(program(), "ctl", "user", "add", name, "--kind", kind, "--json", "--config", file)
+		c.Env = environment()
+		answer, err := c.CombinedOutput()
+		if err = errors.Join(err, json.Unmarshal(answer, &d)); err != nil {
+			t.Fatalf("%v: %s", err, answer)
+		}
+		return d
 	}
 }
 
