@@ -63,17 +63,19 @@ func examplesOf(t *testing.T, command string) []string {
 	return all
 }
 
-// TestFirstDeviceGuide checks that a script runs each command of docs/first-device.md.
-func TestFirstDeviceGuide(t *testing.T) {
-	guide, err := os.ReadFile("../../docs/first-device.md")
+// TestGuides checks that a script runs each command that leads a new user to a device and to the page.
+func TestGuides(t *testing.T) {
 	script, errScript := os.ReadFile("testdata/script/first-device.txtar")
-	commands := regexp.MustCompile(`(?m)^myelin (.*)$`).FindAllSubmatch(guide, -1)
-	if len(commands) == 0 {
-		t.Fatal("the guide has no commands: ", err, errScript)
-	}
-	for _, c := range commands {
-		if !regexp.MustCompile(`(?m)^(start|exec myelin) ` + regexp.QuoteMeta(string(c[1])) + `( |$)`).Match(script) {
-			t.Errorf("the script does not run `%s`", c[0])
+	for _, name := range []string{"README.md", "docs/first-device.md", "docs/page.md"} {
+		guide, err := os.ReadFile("../../" + name)
+		commands := regexp.MustCompile(`(?m)^(?:bin/)?myelin (.*?)(?: +# .*)?$`).FindAllSubmatch(guide, -1)
+		if len(commands) == 0 {
+			t.Fatal(name, " has no commands: ", err, errScript)
+		}
+		for _, c := range commands {
+			if !regexp.MustCompile(`(?m)^(start|exec myelin) ` + regexp.QuoteMeta(string(c[1])) + `( |$)`).Match(script) {
+				t.Errorf("%s: the script does not run `%s`", name, c[0])
+			}
 		}
 	}
 }

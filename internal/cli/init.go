@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 // firstFile is the configuration file of init, unless --config names another.
@@ -21,9 +22,9 @@ func initCommand(p Process) *cobra.Command {
 	var first firstStart
 	c := &cobra.Command{
 		Use:   "init",
-		Short: "Write the configuration of a broker for a local network",
+		Short: "Write the configuration and the keys of a broker for a local network",
 		Long: "Write " + firstFile + ", or the file of --config, for a broker in a local network. An existing file is never changed.\n\n" +
-			"The broker then has TLS on port 8883, with a certificate of its own authority, whose keys it creates at its first start. " +
+			"The broker then has TLS on port 8883, with a certificate of its own authority. The keys go into a new data directory. " +
 			"Clients need a password, and only those that are marked plain may use port 1883. " +
 			"The web page is on port 8090. There is no default password.\n\n" +
 			"`myelin serve --init` does the same if there is no such file, and then runs the broker.",
@@ -37,13 +38,57 @@ func initCommand(p Process) *cobra.Command {
 			} else if err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), "Wrote %s. Start the broker with:\n\n  myelin serve --config %[1]s --init\n", file)
+			s.file = file
+			wrote, start := file, "myelin serve --init"
+			if data := createKeys(c, &s); data != "" {
+				wrote += ", and the keys in " + data
+			}
+			if file != firstFile {
+				start += " --config " + file
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "Wrote %s. Start the broker with:\n\n  %s\n", wrote, start)
 			return err
 		},
 	}
 	s.withFile(c, p)
 	first.with(c)
 	return c
+}
+
+// createKeys returns the data directory in which it has created the keys, or "". A failure is only a warning, because
+// each start creates missing keys.
+func createKeys(c *cobra.Command, s *settings) (data string) {
+	created := false
+	cfg, err := s.load()
+	if err == nil {
+		created, err = daemon.CreateKeys(c.Context(), cfg)
+	}
+	switch {
+	case created:
+		return cfg.Data
+	case err != nil:
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: warning: the next start must create the keys: %v\n", err)
+	default:
+		fmt.Fprintf(c.ErrOrStderr(), "myelin: note: %s exists: the next start uses the keys in it, or creates them\n", cfg.Data)
+	}
+	return ""
+}
+
+// unreadFile returns firstFile if it is in the working directory, and serve was not told to read a file. It fails if
+// the broker would then offer the data of that file's stored users to clients without a password.
+func unreadFile(s *settings, cfg config.Config) (string, error) {
+	if fi, err := os.Stat(firstFile); s.file != "" || err != nil || !fi.Mode().IsRegular() {
+		return "", nil
+	}
+	meant, _ := (&settings{file: firstFile, env: s.env}).load() // a fault elsewhere in the file does not matter here
+	theirs, errTheirs := os.Stat(meant.Data)
+	ours, errOurs := os.Stat(cfg.Data)
+	if meant.Identity.Enabled && !cfg.Identity.Enabled && cfg.Durability != "memory" &&
+		errTheirs == nil && errOurs == nil && os.SameFile(theirs, ours) {
+		return "", usage("without "+firstFile+" the broker would open "+cfg.Data+" and ignore its users and rules",
+			"start it with `myelin serve --init`, or name another directory with --data")
+	}
+	return firstFile, nil
 }
 
 // firstStart contains the flags that init and serve --init share.

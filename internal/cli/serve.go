@@ -1,9 +1,11 @@
 package cli
 
 import (
-	"github.com/myelin-mqtt/myelin/internal/server/daemon"
-	"github.com/spf13/cobra"
 	"math"
+
+	"github.com/spf13/cobra"
+
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func serveCommand(p Process) *cobra.Command {
@@ -32,6 +34,10 @@ func serveCommand(p Process) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			unread, err := unreadFile(&s, cfg)
+			if err != nil {
+				return err
+			}
 			build := p.Build.withDefaults()
 			process := daemon.Process{
 				Env:     p.Env,
@@ -40,6 +46,7 @@ func serveCommand(p Process) *cobra.Command {
 				Version: build.Version,
 				Commit:  build.Commit,
 				Welcome: initial,
+				Unread:  unread,
 			}
 			if link || initial {
 				process.LoginLink = p.Stderr

@@ -61,7 +61,8 @@ func identityOp[In, Out any](name, method, path, doc string, f func(context.Cont
 		if s.o.Accounts == nil {
 			return out, Problem{
 				Status: http.StatusConflict, Detail: "this broker stores no users, roles and tokens",
-				Hint: "set `identity.enabled: true` and restart it; see docs/users.md first, because it then denies what no rule allows",
+				Hint: "start a new one with `myelin serve --init`, or set `identity.enabled: true` and restart it; " +
+					"see docs/users.md first, because it then denies what no rule allows",
 			}
 		}
 		who := callerOf(ctx)

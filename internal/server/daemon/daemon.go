@@ -46,6 +46,8 @@ type Process struct {
 	LoginLink io.Writer
 	// Welcome puts the addresses and the fingerprint of the certificate before that link.
 	Welcome bool
+	// Unread is a configuration file that the user may have meant, but has not named.
+	Unread string
 }
 
 // service is a part of the daemon that is started once.
@@ -83,6 +85,10 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 	log := out.Logger
 	stops.log.Store(log)
 	log.Info("starting", "version", p.Version, "commit", p.Commit)
+	if p.Unread != "" {
+		log.Warn("the configuration file in this folder is not used", "file", p.Unread,
+			"hint", "to use it, start the broker with `myelin serve --config "+p.Unread+"`")
+	}
 	if err := Check(c, p.Env, io.Discard); err != nil {
 		return err
 	}
