@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release release-check run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -46,6 +46,11 @@ release: ## archives for Linux, macOS and Windows, Debian packages and their che
 		$(GORELEASER) release --snapshot --clean --config $(RELEASE_CONFIG)
 	mkdir bin/release
 	mv bin/*.deb bin/goreleaser/*.tar.gz bin/goreleaser/SHA256SUMS $$(find bin/goreleaser -name '*.zip') bin/release
+
+release-check: release ## make the release again with another umask, time zone and file system, and compare the checksums
+	cp bin/release/SHA256SUMS bin/SHA256SUMS.first
+	umask 077 && TZ=Asia/Tokyo TMPDIR=/dev/shm $(MAKE) --no-print-directory release
+	diff bin/SHA256SUMS.first bin/release/SHA256SUMS
 
 run: build ## build, then serve MQTT on localhost:1883 and WebSocket on localhost:8083/mqtt, monitor both, and print a link to the web page
 	./bin/myelin serve --data bin/myelin-data --monitor-self --login-link

@@ -39,6 +39,12 @@ END
 		"$2" "$version" "$(date -u -R -d "@$SOURCE_DATE_EPOCH")" | gzip -9n >"$doc/changelog.gz"
 }
 
+# size ROOT prints the KiB that a package takes. The figure of du depends on the file system.
+size() {
+	find "$1" -mindepth 1 -path "$1/DEBIAN" -prune -o -type d -printf '1\n' -o -printf '%s\n' |
+		awk '{ kib += int(($1 + 1023) / 1024) } END { print kib }'
+}
+
 # pack ROOT FILE makes a package.
 pack() {
 	(cd "$1" && find usr -type f -print0 | LC_ALL=C sort -z | xargs -0 md5sum >DEBIAN/md5sums)
@@ -70,7 +76,7 @@ Package: myelin
 Version: $version
 Architecture: $arch
 Maintainer: The authors of Myelin <myelin@localhost>
-Installed-Size: $(du -sk "$root" | cut -f1)
+Installed-Size: $(size "$root")
 Depends: adduser, init-system-helpers (>= 1.54~)
 Section: net
 Priority: optional
@@ -101,7 +107,7 @@ Package: myelin-mosquitto-clients
 Version: $version
 Architecture: all
 Maintainer: The authors of Myelin <myelin@localhost>
-Installed-Size: $(du -sk "$links" | cut -f1)
+Installed-Size: $(size "$links")
 Depends: myelin (>= $version)
 Provides: mosquitto-clients (= 2.0.11)
 Conflicts: mosquitto-clients

@@ -12,6 +12,7 @@ builds:
     env: [CGO_ENABLED=0]
     flags: [-trimpath]
     ldflags: ["{{ .Env.LDFLAGS }}"]
+    mod_timestamp: "{{ .CommitTimestamp }}" # an mtime in builds_info has no effect
     targets: [linux_amd64, linux_arm64, linux_arm_7, linux_386, darwin_amd64, darwin_arm64, windows_amd64, windows_arm64]
 
 archives:
@@ -19,7 +20,7 @@ archives:
     formats: [tar.gz]
     format_overrides:
       - {goos: windows, formats: [zip]}
-    builds_info: {owner: root, group: root, mode: 0755, mtime: "{{ .Env.COMMIT_DATE }}"}
+    builds_info: {owner: root, group: root, mode: 0755}
     files:
       - src: LICENSE
         info: &text {owner: root, group: root, mode: 0644, mtime: "{{ .Env.COMMIT_DATE }}"}
