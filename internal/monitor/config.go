@@ -54,6 +54,9 @@ type Config struct {
 	around      probe.Options      // options for compiling probes
 	maintenance []window
 	plan        alert.Plan
+	grouping    alert.Grouping  // of notifiers that have none of their own
+	toAll       map[string]bool // the rules that name no notifiers
+	store       Store           // nil: there is none
 }
 
 // Keep sets how long results, failed results, events, and statistics by minute and by hour are stored. The defaults
@@ -149,6 +152,8 @@ type Options struct {
 	// ReadHTTP parses the section http, which belongs to the server that shows the monitor. If it is nil, the section
 	// is skipped.
 	ReadHTTP func(*yaml.Node) (any, fault.Faults)
+	// Store has further probes and notifiers, which a Service adds to those of the file. It may be nil.
+	Store Store
 }
 
 // Read parses a configuration. The error is a fault.Faults that lists all errors with their lines. What follows the
@@ -244,7 +249,8 @@ func (r *reader) top(n *yaml.Node) {
 	*r.c = s.Config
 	r.c.Location = cmp.Or(r.o.Location, r.c.Location)
 	r.c.Most = cmp.Or(r.c.Most, defaultRunning)
-	r.c.modules = map[string]*Module{}
+	r.c.modules, r.c.toAll = map[string]*Module{}, map[string]bool{}
+	r.c.grouping, r.c.store = s.Grouping, r.o.Store
 	r.c.around = probe.Options{Getenv: r.o.Getenv, Folder: filepath.Dir(r.name), Location: r.c.Location}
 	r.c.Data = dataFolder(r.name, r.c.Data)
 	if r.c.Most < 0 {
@@ -310,19 +316,24 @@ func (r *reader) probe(defaults, n *yaml.Node) *entry {
 	if len(r.faults) > before {
 		return nil
 	}
+	return r.compile(n, e, r.c.around, written(defaults)+written(n))
+}
+
+// compile prepares a probe to run. source is the text that it comes from. It returns nil if there are errors.
+func (r *reader) compile(n *yaml.Node, e *entry, o probe.Options, source string) *entry {
+	before := len(r.faults)
 	e.schedule = r.schedule(n, e).turned(turnOf(r.c.Spread, r.c.Location))
 	if every := e.schedule.every; e.Timeout == 0 && every > 0 {
 		e.Timeout = min(every, defaultTimeout) // so that a run ends before the next one is due
 	}
 	var err error
-	o := r.c.around
 	o.Elsewhere = !e.runsAt(r.c.Location)
 	e.ready, err = probe.Compile(e.Check, o)
 	r.faultsAt(n, err)
 	if len(r.faults) > before {
 		return nil
 	}
-	e.run, e.text = e.ready.Run, written(defaults)+written(n)+e.ready.Stamp()+e.schedule.shift.String()
+	e.run, e.text = e.ready.Run, source+e.ready.Stamp()+e.schedule.shift.String()
 	return e
 }
 

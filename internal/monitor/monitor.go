@@ -80,7 +80,9 @@ func (m *Monitor) SetConfig(c *Config) {
 	for _, e := range c.probes {
 		if j := old[e.Name]; j != nil && j.text == e.text && j.due.IsZero() != e.runsAt(c.Location) {
 			m.jobs[e.Name] = j
-			e.ready.Close()
+			if j.entry != e { // it is the same if only stored probes have changed
+				e.ready.Close()
+			}
 			continue
 		}
 		j := &job{entry: e}

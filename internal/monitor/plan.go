@@ -60,18 +60,17 @@ type objective struct {
 	To            []string `key:"to"`
 }
 
-// alerts parses alerts, objectives and silences. If there are only notifiers, it adds a default rule that fires
-// when two of three runs fail.
-func (r *reader) alerts(s *sections) {
+// planOfProbes returns a plan without rules and notifiers.
+func (c *Config) planOfProbes() alert.Plan {
 	p := alert.Plan{
 		Notifiers: map[string]alert.Route{},
 		Probes:    map[string]map[string]string{},
 		About:     map[string]string{},
 		Stale:     map[string]time.Duration{},
-		RunsAt:    r.c.runsAt,
+		RunsAt:    c.runsAt,
 	}
 	gaps := map[string]time.Duration{} // by cron expression: many probes may share one
-	for _, e := range r.c.probes {
+	for _, e := range c.probes {
 		p.Probes[e.Name], p.About[e.Name] = e.Labels, e.Description
 		gap, known := gaps[e.Cron]
 		if e.Cron == "" || !known {
@@ -82,6 +81,18 @@ func (r *reader) alerts(s *sections) {
 			p.Stale[e.Name] = gap + max(e.Timeout, 30*time.Second)
 		}
 	}
+	return p
+}
+
+// defaultRule returns the rule for probes that have no other.
+func defaultRule() *alert.Rule {
+	return &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}
+}
+
+// alerts parses alerts, objectives and silences. If there are only notifiers, it adds a default rule that fires
+// when two of three runs fail.
+func (r *reader) alerts(s *sections) {
+	p := r.c.planOfProbes()
 	for i := 0; i < len(s.Notify) && !r.faults.Enough(); i++ {
 		var x struct {
 			Name string `key:"name"`
@@ -118,7 +129,7 @@ func (r *reader) alerts(s *sections) {
 		return // the rules are incomplete
 	}
 	if len(p.Notifiers) > 0 && len(s.Alerts)+len(s.Objectives) == 0 {
-		r.rule(&yaml.Node{}, &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}, &p)
+		r.rule(&yaml.Node{}, defaultRule(), &p)
 	}
 	r.causes(s.Alerts, &p)
 	for i := 0; i < len(s.Silences) && !r.faults.Enough(); i++ {
@@ -159,7 +170,7 @@ func (r *reader) rule(n *yaml.Node, x *alert.Rule, p *alert.Plan) {
 		}
 	}
 	if len(x.To) == 0 {
-		x.To = slices.Sorted(maps.Keys(p.Notifiers))
+		x.To, r.c.toAll[x.Name] = slices.Sorted(maps.Keys(p.Notifiers)), true
 	}
 	for _, pattern := range x.Probes {
 		if !slices.ContainsFunc(slices.Collect(maps.Keys(r.lines)), func(n string) bool { return alert.Like(pattern, n) }) {

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -29,11 +30,17 @@ type Service struct {
 	started *Config
 	log     *slog.Logger
 	stop    func()
+
+	mu     sync.Mutex // guards the fields below, and orders changes of the configuration
+	file   *Config    // without what is stored; nil after Close
+	stored Stored     // what was last added to it
+	unused Unused
 }
 
 // Open starts all parts of a Service except its Monitor. An agent tells its hub the version.
 func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
-	s := &Service{started: c, log: log}
+	s := &Service{started: c, file: c, log: log}
+	c = s.complete()
 	if s.History, err = openHistory(c, log); err != nil {
 		return nil, err
 	}
@@ -63,6 +70,9 @@ func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
 	s.Monitor = New(c, s.History, log, listeners...)
 
 	tasks := []func(context.Context){s.Alerts.Run}
+	if c.store != nil {
+		tasks = append(tasks, s.followStore)
+	}
 	switch { // hub and agents may have the same file
 	case agent != nil:
 		agent.Serve(s.Monitor)
@@ -81,16 +91,19 @@ func Open(c *Config, version string, log *slog.Logger) (_ *Service, err error) {
 
 // Close stops what Open has started.
 func (s *Service) Close() error {
+	s.mu.Lock()
+	s.file = nil
+	s.mu.Unlock()
 	s.stop()
 	return s.History.Close()
 }
 
 // SetConfig puts a new configuration into effect, and logs the sections that need a restart.
 func (s *Service) SetConfig(c *Config) {
-	s.Monitor.SetConfig(c)
-	if c.Hub == nil {
-		s.Alerts.SetPlan(c.Plan())
-	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.file = c
+	s.apply()
 	if s.Hub != nil && c.Agents != nil {
 		s.Hub.Allow(c.Locations)
 	}
@@ -103,6 +116,15 @@ func (s *Service) SetConfig(c *Config) {
 	mustStay("keep", c.Keep == s.started.Keep)
 	mustStay("hub", sameLink(c.Hub, s.started.Hub))
 	mustStay("agents", sameLink(c.Agents, s.started.Agents))
+}
+
+// apply puts the file and what is stored into effect. mu is held.
+func (s *Service) apply() {
+	c := s.complete()
+	s.Monitor.SetConfig(c)
+	if c.Hub == nil {
+		s.Alerts.SetPlan(c.Plan())
+	}
 }
 
 func openHistory(c *Config, log *slog.Logger) (*series.Store, error) {

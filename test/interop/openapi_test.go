@@ -102,6 +102,7 @@ func TestOpenAPI(t *testing.T) {
 	query := map[string]string{
 		"/access/explain": "?action=publish&topic=a/b", "/topics/history": "?filter=a/b", "/why": "?client=c&topic=a/b",
 		"/tap": "?period=1s", "/trace": "?topic=a/b&period=1s", "/access/denied": "?user=lamp", "/topics/messages": "?topic=a/b",
+		"/access/seen": "?user=lamp",
 	}
 	ask("GET", "/cluster", "", 404) // this broker runs alone
 	ask("GET", "/leaf", "", 404)

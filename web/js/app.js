@@ -31,6 +31,8 @@ const views = {
   probe: { under: 'now' },
   run: { under: 'now' },
   test: { under: 'now' },
+  'add-probe': { under: 'now' },
+  receivers: { under: 'alerts' },
   compare: { under: 'now' },
   client: { under: 'clients' },
   add: { under: 'access' },

@@ -28,10 +28,14 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 	for k, v := range header {
 		r.Header.Set(k, v)
 	}
+	discreet, _ := ctx.Value(discreetKey{}).(bool)
 	a, err := (&http.Client{CheckRedirect: checkRedirect}).Do(r)
 	if err != nil {
 		if e, ok := errors.AsType[*url.Error](err); ok {
 			err = e.Err
+		}
+		if discreet && strings.Contains(err.Error(), "malformed") { // net/http quotes the answer
+			err = errors.New("the answer is not HTTP")
 		}
 		return fmt.Errorf("post to %s: %w", r.URL.Host, err)
 	}
@@ -39,6 +43,9 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 	text, _ := io.ReadAll(io.LimitReader(a.Body, 300))
 	if a.StatusCode/100 == 2 {
 		return nil
+	}
+	if discreet {
+		a.Status, text = fmt.Sprint(a.StatusCode, " ", http.StatusText(a.StatusCode)), nil
 	}
 	answer := append([]string{a.Status + ":"}, strings.Fields(string(text))...)
 	err = fmt.Errorf("%s answered %s", r.URL.Host, strings.TrimSuffix(strings.Join(answer, " "), ":"))

@@ -2,6 +2,7 @@ package alert
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -11,7 +12,20 @@ import (
 type Route struct {
 	Way Notifier
 	Grouping
+	// Discreet keeps the text of HTTP answers out of errors, because a server may repeat the secrets of a request.
+	Discreet bool
 }
+
+// discreetKey is the context key for Route.Discreet.
+type discreetKey struct{}
+
+// sending returns the context for a call of the notifier.
+func (r Route) sending(ctx context.Context) context.Context {
+	return context.WithValue(ctx, discreetKey{}, r.Discreet)
+}
+
+// Test sends a test message, see SendTest.
+func (r Route) Test(ctx context.Context) error { return SendTest(r.sending(ctx), r.Way) }
 
 // Grouping controls how alerts are combined into notifications, like in Alertmanager.
 type Grouping struct {

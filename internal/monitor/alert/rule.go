@@ -44,6 +44,7 @@ type Rule struct {
 	objective *ProbeObjective // replaces the condition
 	slow      bool            // uses the history
 	timed     bool            // depends on the time
+	failures  bool            // counts failed runs
 }
 
 // MostRuns is the maximum number of previous runs that a condition can use.
@@ -89,6 +90,7 @@ func (r *Rule) checkCall(c probe.Call) error {
 	}
 	switch c.Function {
 	case "failed", "failed_as", "failing_locations":
+		r.failures = r.failures || c.Function != "failed_as"
 		for _, a := range c.Arguments {
 			if n, ok := a.(int); ok && (n < 1 || n > MostRuns) {
 				return fmt.Errorf("%s: the number of runs must be 1 to %d, not %d", c.Function, MostRuns, n)
@@ -110,6 +112,9 @@ func (r *Rule) checkCall(c probe.Call) error {
 	}
 	return nil
 }
+
+// CountsFailures reports whether the condition of a compiled rule counts failed runs, whatever their class.
+func (r *Rule) CountsFailures() bool { return r.failures }
 
 // Matches reports whether the rule applies to a probe.
 func (r *Rule) Matches(name string, labels map[string]string) bool {

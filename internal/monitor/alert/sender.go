@@ -305,7 +305,8 @@ func (s *senders) next(x *sender) (do func(context.Context), due time.Time, gone
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if way, ok := x.route.Way.(Repeater); ok {
-		do, due = func(ctx context.Context) { s.repeat(ctx, x, way) }, x.repeat
+		route := x.route
+		do, due = func(ctx context.Context) { s.repeat(route.sending(ctx), x, way) }, x.repeat
 	}
 	for k, g := range x.groups {
 		if len(g.news) > 0 && (do == nil || g.due.Before(due)) {
@@ -357,7 +358,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	}
 	s.engine.trySave() // so that the end of a reported alert is reported even if the program is killed
 	one, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
-	err := route.Way.Send(one, all)
+	err := route.Way.Send(route.sending(one), all)
 	cancel()
 	defer s.engine.trySave() // so that neither the next start nor another node sends it again
 

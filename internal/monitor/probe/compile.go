@@ -47,6 +47,8 @@ type Options struct {
 	// Discreet keeps what a server sends out of the result, except for MQTT packets without their payload. Use it if
 	// others choose the server.
 	Discreet bool
+	// OneDevice, if set, names the device to which all topics belong, for the kinds silence and online.
+	OneDevice string
 }
 
 // Probe is a compiled Check. It can be run any number of times, also concurrently.
@@ -68,6 +70,7 @@ type Probe struct {
 	assertions []*assertion
 	offline    *Condition // for the kind online; nil for the default
 	discreet   bool       // see Options
+	oneDevice  string     // see Options
 	ownTopic   bool       // the topic is unique to the run
 	asks       bool       // the kind online publishes its message to ask the devices for their state
 	stamp      string
@@ -80,7 +83,7 @@ type Probe struct {
 // Compile validates a Check and returns a Probe. The error is a fault.Faults with all errors, in which Where is the
 // field in YAML, such as qos or assert[2], counted from 0.
 func Compile(c Check, o Options) (*Probe, error) {
-	b := &builder{p: &Probe{Check: c, discreet: o.Discreet}, o: o}
+	b := &builder{p: &Probe{Check: c, discreet: o.Discreet, oneDevice: o.OneDevice}, o: o}
 	b.stamp() // before the files are read
 	b.p.Target = cmp.Or(o.Target, c.Target)
 	b.protocol()

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -115,7 +116,7 @@ func (r *Run) listen(ctx context.Context, e *deviceListener, hear hearing) error
 				return true
 			}
 			p, err := probe.decrypt(p)
-			name := deviceName(filter, string(p.Topic()))
+			name := cmp.Or(probe.oneDevice, deviceName(filter, string(p.Topic())))
 			if err == nil {
 				e.table.mu.Lock()
 				hear(&e.table, name, c.At, p)

@@ -39,6 +39,7 @@ type Service struct {
 	loaded  atomic.Bool
 	wake    chan struct{}
 	renewed sync.Map // names of users whose old password has to end
+	visits  visits
 
 	mu      sync.Mutex
 	changed changed // what Run has yet to pass on

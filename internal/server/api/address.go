@@ -55,11 +55,8 @@ type testIn struct {
 const running = "running"
 
 func testAddress(ctx context.Context, s *Server, in *testIn) (RunInfo, error) {
-	if wait := s.tests.take(time.Now()); wait > 0 {
-		return RunInfo{}, Problem{
-			Status: http.StatusTooManyRequests, Detail: fmt.Sprintf("there were %d tests in the last %v", maxTests, testTime),
-			Hint: fmt.Sprintf("try again in %.0f s", math.Ceil(wait.Seconds())),
-		}
+	if err := s.mayTest(); err != nil {
+		return RunInfo{}, err
 	}
 	a := monitor.Address{Target: string(in.Target), Kind: in.Kind, Username: in.Username, Topic: in.Topic, Insecure: in.Insecure}
 	if in.Password != "" {
@@ -89,6 +86,17 @@ const (
 	maxTests = 10
 	testTime = 20 * time.Second
 )
+
+// mayTest counts a test, or returns a Problem if there were too many.
+func (s *Server) mayTest() error {
+	if wait := s.tests.take(time.Now()); wait > 0 {
+		return Problem{
+			Status: http.StatusTooManyRequests, Detail: fmt.Sprintf("there were %d tests in the last %v", maxTests, testTime),
+			Hint: fmt.Sprintf("try again in %.0f s", math.Ceil(wait.Seconds())),
+		}
+	}
+	return nil
+}
 
 // pace allows maxTests in testTime. The zero value is ready.
 type pace struct {

@@ -34,7 +34,7 @@ func (w *world) watchDevices(probes string) *monitor.Monitor {
 	w.t.Cleanup(func() { _ = h.Close() })
 	m := monitor.New(config(probes), h, quiet)
 	w.t.Cleanup(func() { m.SetConfig(config("{name: other}")) }) // it closes the connections of the others
-	w.monitor = &Monitoring{m, h, w.monitor.Alerts, nil}
+	w.monitor = &Monitoring{Monitor: m, History: h, Alerts: w.monitor.Alerts}
 	return m
 }
 

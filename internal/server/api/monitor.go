@@ -14,7 +14,8 @@ type Monitoring struct {
 	Monitor *monitor.Monitor // nil: it is stopped, and only History can be exported
 	History *series.Store
 	Alerts  *alert.Engine
-	Hub     *remote.Hub // nil: no agents
+	Hub     *remote.Hub      // nil: no agents
+	Service *monitor.Service // of these parts; needed only with Options.Watchlist
 }
 
 var errNoRunner = Problem{

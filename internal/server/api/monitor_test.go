@@ -59,7 +59,7 @@ func (w *world) watch() {
 		w.t.Fatal(err)
 	}
 	m := monitor.New(c, h, quiet, a.Evaluate)
-	w.monitor = &Monitoring{m, h, a, remote.NewHub(mqtt.Options{}, nil, m.Take, quiet)}
+	w.monitor = &Monitoring{Monitor: m, History: h, Alerts: a, Hub: remote.NewHub(mqtt.Options{}, nil, m.Take, quiet)}
 	now := time.Now().UTC().Truncate(time.Second)
 	for i := range 10 { // from an agent
 		at := now.Add(time.Duration(i-10) * time.Second)

@@ -48,6 +48,8 @@ type Options struct {
 	Access *Access
 	// Accounts has the stored users, roles and tokens. nil: there are none.
 	Accounts *accounts.Service
+	// Watchlist has the stored probes and receivers. nil: there is no store for them.
+	Watchlist *accounts.Watchlist
 	// Reach says how devices reach the broker. It may be nil.
 	Reach func() Reach
 }

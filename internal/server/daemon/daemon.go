@@ -156,6 +156,9 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 	if err := takeSockets(o.Listeners, c, d.env); err != nil {
 		return nil, err
 	}
+	if d.identities != nil {
+		o.Events.Connected = func(c *broker.Client, _ bool) { d.accounts.Connected(c, time.Now()) }
+	}
 	d.following = func() {}
 	o.Events.Started = func() {
 		d.notify("READY=1", d.status())
@@ -218,6 +221,7 @@ type daemon struct {
 	catalog       store.Catalog   // nil: the store has none
 	identities    *identity.Table // nil unless section identity is enabled, like accounts
 	accounts      *accounts.Service
+	watchlist     *accounts.Watchlist // nil: there is no catalog
 	log           *slog.Logger
 	logFile       *logFile // nil: it goes to standard error
 	lostLines     func() uint64

@@ -40,8 +40,11 @@ func (d *daemon) storedUsers() auth.Stored {
 
 // useCatalog is called when the store is open, before the broker asks about any user.
 func (d *daemon) useCatalog(catalog store.Catalog) (err error) {
-	if d.catalog = catalog; d.identities == nil {
-		return nil
+	if d.catalog = catalog; catalog != nil {
+		d.watchlist, err = accounts.OpenWatchlist(catalog, d.log)
+	}
+	if err != nil || d.identities == nil {
+		return err
 	}
 	if catalog == nil {
 		return fault.New("identity.enabled: this store cannot keep users", "use a password file")

@@ -8,10 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -31,6 +33,7 @@ type Monitor struct {
 	web       any           // the section http with which that server was started
 	// A monitor beside a broker gets new configurations through updates. One without reads its file at each signal.
 	updates chan *monitor.Config
+	store   monitor.Store // nil: it has only its file
 
 	service *monitor.Service
 	seen    atomic.Pointer[api.Monitoring] // what the API shows; nil: it does not run
@@ -50,7 +53,9 @@ func (x *Monitor) Read() (*monitor.Config, error) {
 }
 
 func (x *Monitor) parse(text []byte) (*monitor.Config, error) {
-	return monitor.Read(x.File, text, monitor.Options{Hub: x.Hub, Location: x.Location, Getenv: config.Getenv(x.Env), ReadHTTP: x.readHTTP})
+	return monitor.Read(x.File, text, monitor.Options{
+		Hub: x.Hub, Location: x.Location, Getenv: config.Getenv(x.Env), ReadHTTP: x.readHTTP, Store: x.store,
+	})
 }
 
 // serve runs the probes until ctx ends.
@@ -83,7 +88,7 @@ func (x *Monitor) open(c *monitor.Config) (*monitor.Service, error) {
 	s, err := monitor.Open(c, x.Version, x.log)
 	if err == nil {
 		x.service = s
-		x.seen.Store(&api.Monitoring{Monitor: s.Monitor, History: s.History, Alerts: s.Alerts, Hub: s.Hub})
+		x.seen.Store(&api.Monitoring{Monitor: s.Monitor, History: s.History, Alerts: s.Alerts, Hub: s.Hub, Service: s})
 	}
 	return s, err
 }
@@ -168,7 +173,19 @@ func (d *daemon) startMonitor(ctx context.Context, c config.Config, env []string
 	m := &d.monitoring
 	m.File, m.Env, m.Version, m.updates = c.Monitor.Config, env, d.version, make(chan *monitor.Config, 1)
 	if m.File == "" && !c.Monitor.Self {
+		if d.watchlist != nil && d.node == nil && len(d.watchlist.Probes.All()) > 0 {
+			d.log.Warn("the stored probes do not run, because there is no monitor", "hint", "set `monitor.self: true`")
+		}
 		return func() {}, nil
+	}
+	var own auth.Own
+	if c.Identity.Enabled {
+		if own, err = d.admitMonitor(); err != nil {
+			return nil, err
+		}
+	}
+	if d.watchlist != nil {
+		m.store = monitorStore{d.watchlist, d, own}
 	}
 	var what *monitor.Config
 	if m.File != "" {
@@ -180,14 +197,14 @@ func (d *daemon) startMonitor(ctx context.Context, c config.Config, env []string
 		}
 	}
 	return background.Start(ctx, func(ctx context.Context) {
-		if err := d.runMonitor(ctx, what); err != nil {
+		if err := d.runMonitor(ctx, what, own.Password); err != nil {
 			d.log.Error("the monitor has ended, the broker still runs", "err", err)
 		}
 	}), nil
 }
 
 // runMonitor waits for the broker's listeners, and runs the probes. If there are none, it probes those listeners.
-func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config) (err error) {
+func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config, password string) (err error) {
 	m, c := &d.monitoring, d.started
 	if d.node != nil {
 		defer d.node.Monitor.Withdraw()
@@ -219,9 +236,8 @@ func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config) (err erro
 		m.File = filepath.Join(dir, "self.yaml")
 		login := ""
 		if c.Identity.Enabled {
-			if login, err = d.admitMonitor(); err != nil {
-				return err
-			}
+			m.Env = slices.Concat(d.env, []string{selfPassword + "=" + password})
+			login = ", username: " + selfUser + ", password_env: " + selfPassword
 		}
 		if what, err = m.parse(selfProbes(open, names, login)); err != nil {
 			return err
@@ -255,8 +271,12 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 func selfProbes(listeners, names []string, login string) []byte {
 	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: 10s, insecure: true" + login + "}\nprobes:\n")
 	for i, u := range listeners {
-		target := strings.NewReplacer("//0.0.0.0:", "//127.0.0.1:", "//[::]:", "//127.0.0.1:").Replace(u)
-		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+names[i], target)
+		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+names[i], fromHere(u))
 	}
 	return b
+}
+
+// fromHere returns the URL with which this machine reaches a listener.
+func fromHere(listener string) string {
+	return strings.NewReplacer("//0.0.0.0:", "//127.0.0.1:", "//[::]:", "//127.0.0.1:").Replace(listener)
 }

@@ -50,6 +50,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		MaxConns:   webConns(broker.DescriptorLimit()),
 		Access:     d.access(),
 		Accounts:   d.accounts,
+		Watchlist:  d.watchlist,
 		Reach:      d.reach,
 	})
 	if d.accounts != nil {

@@ -10,6 +10,7 @@ import { clientLink } from './links.js'
 import { visible } from './payload.js'
 import { rulesText } from './rules.js'
 import { mark } from './state.js'
+import { watching, watchingNeeds } from './stored.js'
 import { plainTable, tableRow } from './table.js'
 import { ago } from './time.js'
 import { cause } from './trouble.js'
@@ -28,6 +29,8 @@ export const arrivalNeeds = (user) => ({
   ends: later(get('/ends', { limit: 200 })),
   denied: later(get('/access/denied', { user })),
   listeners: later(get('/listeners')),
+  seen: later(get('/access/seen', { user })),
+  ...watchingNeeds(),
 })
 
 /**
@@ -36,11 +39,13 @@ export const arrivalNeeds = (user) => ({
  * @param {Page} page
  * @param {boolean} stored whether the page can give the user further rules
  */
-export function arrival(user, { clients, ends, denied, listeners }, page, stored) {
+export function arrival(user, answers, page, stored) {
+  const { clients, ends, denied, listeners, seen } = answers
   if (!clients || !ends) return h('p.soft', '…')
-  const own = ends.items.find((it) => it.user === user)
+  const since = seen?.at ? Date.parse(seen.at) : 0 // what went wrong before a success is over
+  const own = ends.items.find((it) => it.user === user && Date.parse(it.at) >= since)
   const other = ends.items.find(
-    (it) => it.refused && it.user !== user && page.now.getTime() - Date.parse(it.at) < recent,
+    (it) => !since && it.refused && it.user !== user && page.now.getTime() - Date.parse(it.at) < recent,
   )
   return [
     h(
@@ -51,9 +56,9 @@ export function arrival(user, { clients, ends, denied, listeners }, page, stored
         : [
             own
               ? ended(own, page)
-              : h('p', mark('silent'), h('b', 'Not connected yet.'), ' This changes as soon as it connects.'),
+              : seen?.at ? visited(seen.at, seen, page) : h('p', mark('silent'), h('b', 'Not connected yet.'), ' This changes as soon as it connects.'),
             other && (!own || Date.parse(other.at) > Date.parse(own.at)) && stranger(other, page),
-            !own &&
+            !own && !since &&
               listeners &&
               h(
                 'p.soft',
@@ -62,6 +67,7 @@ export function arrival(user, { clients, ends, denied, listeners }, page, stored
               ),
           ],
     ),
+    stored && watching(user, answers, page),
     denied &&
       denied.items.length > 0 && [
         h('h3', 'Denied topics'),
@@ -97,6 +103,21 @@ const connected = (it, page) =>
     clientLink(page, it.client_id),
     ' from ',
     h('code.name', name(it.address ?? '')),
+  )
+
+/** @param {string} at @param {Answer<'/access/seen'>} it @param {Page} page */
+const visited = (at, it, page) =>
+  h(
+    'p',
+    mark('ok'),
+    h('b', 'It connected'),
+    ' ',
+    ago(at, page.now),
+    ' as ',
+    h('b.name', name(it.client_id ?? '')),
+    ' from ',
+    h('code.name', name(it.address ?? '')),
+    ', and has disconnected.',
   )
 
 /** @param {End} it @param {Page} page */

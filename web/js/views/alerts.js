@@ -38,7 +38,9 @@ export default view({
     return [
       head(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
         lead: others(alerts.items),
-        actions: page.may('operate') && button('Silence…', () => silence(page)),
+        actions: page.may('operate') && [
+ page.may('admin') && button('Receivers', () => (location.hash = page.link('receivers'))),
+ button('Silence…', () => silence(page))],
       }),
       alerts.items.length > 0 && alertTable(alerts.items, page),
       objectives.items.length > 0 &&

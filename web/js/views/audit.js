@@ -40,7 +40,7 @@ export default view({
             'p.empty',
             user
               ? 'No change of this user is recorded.'
-              : 'Nothing was changed yet. Each change of a user, a role or a token is listed here.',
+              : 'Nothing was changed yet. Each change of a user, a role, a token, a probe or a receiver is listed here.',
           ),
       h(
         'p.after',

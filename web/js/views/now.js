@@ -226,7 +226,12 @@ function probeTable(all, page) {
     h(
       'h2',
       'Probes',
-      page.may('operate') && h('small', h('a', { href: page.link('test') }, 'Test an address')),
+      page.may('operate') &&
+        h(
+          'small',
+          page.may('admin') && [h('a', { href: page.link('add-probe') }, 'Add a probe'), ' · '],
+          h('a', { href: page.link('test') }, 'Test an address'),
+        ),
     ),
     h(
       'table.rows',
@@ -346,7 +351,8 @@ const empty = (page) =>
     h('h2', 'Nothing checks this service yet'),
     h('p', 'A probe connects like your clients do, sends a message, and tells you when it does not arrive.'),
     page.may('operate') &&
-      h('p', h('a', { href: page.link('test') }, 'Test an address now'), ', or write it into a file:'),
+      h('p', h('a', { href: page.link('test') }, 'Test an address now'),
+      page.may('admin') && [', ', h('a', { href: page.link('add-probe') }, 'add a probe')], ', or write it into a file:'),
     h('pre', 'probes:\n  - name: house\n    target: mqtt://localhost:1883\n    interval: 1m'),
     h('p', h('code', 'myelin serve --monitor-config monitor.yaml'), ' runs it.'),
   )

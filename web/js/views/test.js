@@ -8,7 +8,7 @@ import { outcome, runDetails } from './run.js'
 /** @import { Page } from '../view.js' */
 
 /** What can be tested, as the API names it. */
-const kinds = {
+export const addressKinds = {
   roundtrip: 'Send a message and receive it',
   connect: 'Connect only',
   publish: 'Publish a message',
@@ -65,7 +65,7 @@ const form = (page) =>
       }),
       'wide',
     ),
-    field('What to test', select(kinds, { name: 'kind' })),
+    field('What to test', select(addressKinds, { name: 'kind' })),
     field('User name', h('input', { name: 'username', autocomplete: 'off' })),
     field('Password', h('input', { name: 'password', type: 'password', autocomplete: 'new-password' })),
     field('Topic', h('input', { name: 'topic', placeholder: 'its own', autocomplete: 'off' })),

@@ -1,0 +1,178 @@
+package monitor
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+)
+
+// Store has the probes and receivers that a monitor has beside those of its file.
+type Store interface {
+	Stored() Stored
+	// Changed gets a value after each change. One Service at a time reads it.
+	Changed() <-chan struct{}
+	Broker() Broker
+}
+
+// Stored is the content of a Store, sorted by name.
+type Stored struct {
+	Probes    []StoredProbe
+	Receivers []Receiver
+}
+
+// Unused says, by name, why stored probes and receivers are not in effect.
+type Unused struct{ Probes, Receivers map[string]error }
+
+// ErrInFile refuses a stored probe or receiver that has the name of one in the file.
+var ErrInFile = errors.New("the name belongs to the monitor's file")
+
+// addableProbe is storedProbe for a probe that is to join those of the file.
+func (c *Config) addableProbe(p StoredProbe, own Broker) (*entry, error) {
+	if _, there := c.plan.Probes[p.Name]; there {
+		return nil, fmt.Errorf("probe %q: %w", p.Name, ErrInFile)
+	}
+	return c.storedProbe(p, own)
+}
+
+// addableReceiver is the same for a receiver.
+func (c *Config) addableReceiver(x Receiver) (alert.Route, error) {
+	if _, there := c.plan.Notifiers[x.Name]; there {
+		return alert.Route{}, fmt.Errorf("receiver %q: %w", x.Name, ErrInFile)
+	}
+	return c.receiver(x)
+}
+
+// with returns the configuration of a file together with what is stored. It reads no file again.
+func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
+	all, unused := *c, Unused{map[string]error{}, map[string]error{}}
+	all.probes = slices.Clone(c.probes)
+	var unruled []string // no rule of the file would report their failures
+	for _, p := range s.Probes {
+		e, err := c.addableProbe(p, own)
+		if err != nil {
+			unused.Probes[p.Name] = err
+			continue
+		}
+		all.probes = append(all.probes, e)
+		if !slices.ContainsFunc(c.plan.Rules, func(r *alert.Rule) bool { return r.CountsFailures() && r.Matches(p.Name, nil) }) {
+			unruled = append(unruled, p.Name)
+		}
+	}
+	all.plan = all.planOfProbes()
+	p := &all.plan
+	p.Silences = c.plan.Silences
+	maps.Copy(p.Notifiers, c.plan.Notifiers)
+	for _, x := range s.Receivers {
+		if route, err := c.addableReceiver(x); err != nil {
+			unused.Receivers[x.Name] = err
+		} else {
+			p.Notifiers[x.Name] = route
+		}
+	}
+	everyone := slices.Sorted(maps.Keys(p.Notifiers))
+	for _, r := range c.plan.Rules {
+		if c.toAll[r.Name] {
+			r = new(*r)
+			r.To = everyone
+		}
+		p.Rules = append(p.Rules, r)
+	}
+	if forAll := len(p.Rules) == 0 && len(everyone) > 0; forAll || len(unruled) > 0 {
+		r := defaultRule()
+		if r.To = everyone; !forAll {
+			r.Probes = unruled
+		}
+		for slices.Contains(p.RuleNames(), r.Name) {
+			r.Name = "stored " + r.Name
+		}
+		_ = r.Compile() // its condition is constant
+		p.Rules = append(p.Rules, r)
+	}
+	return &all, unused
+}
+
+// complete returns the file's configuration with what is stored now. mu is held, or the Service is being opened.
+func (s *Service) complete() (c *Config) {
+	store := s.file.store
+	if store == nil {
+		return s.file
+	}
+	s.stored = store.Stored()
+	c, s.unused = s.file.with(s.stored, store.Broker())
+	for _, of := range []map[string]error{s.unused.Probes, s.unused.Receivers} {
+		for name, err := range of {
+			s.log.Warn("a stored probe or receiver is not in effect", "name", name, "err", err)
+		}
+	}
+	return c
+}
+
+// Refresh puts the changes of the Store into effect, if that has not happened yet.
+func (s *Service) Refresh() Unused {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.file != nil && !reflect.DeepEqual(s.stored, s.file.store.Stored()) {
+		s.apply()
+	}
+	return s.unused
+}
+
+func (s *Service) followStore(ctx context.Context) {
+	for {
+		select {
+		case <-s.started.store.Changed():
+			s.Refresh()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// fileConfig returns the configuration without what is stored.
+func (s *Service) fileConfig() *Config {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.file == nil {
+		return s.started
+	}
+	return s.file
+}
+
+// CheckProbe returns why a probe cannot be stored, or a function that runs it once.
+func (s *Service) CheckProbe(p StoredProbe) (test func(context.Context) probe.Result, err error) {
+	c := s.fileConfig()
+	e, err := c.addableProbe(p, c.store.Broker())
+	if err != nil {
+		return nil, err
+	}
+	return func(ctx context.Context) probe.Result {
+		defer e.ready.Close()
+		return e.run(ctx, probe.Occasion{Run: 1, Location: c.Location, Packets: true})
+	}, nil
+}
+
+// CheckReceiver returns why a receiver cannot be stored, or a function that sends it a test message.
+func (s *Service) CheckReceiver(x Receiver) (test func(context.Context) error, err error) {
+	route, err := s.fileConfig().addableReceiver(x)
+	return route.Test, err
+}
+
+// Notifiers returns, for each notifier in effect, the names of the rules that send to it.
+func (m *Monitor) Notifiers() map[string][]string {
+	p, all := m.config().plan, map[string][]string{}
+	for name := range p.Notifiers {
+		all[name] = []string{}
+	}
+	for _, r := range p.Rules {
+		for _, name := range r.To {
+			all[name] = append(all[name], r.Name)
+		}
+	}
+	return all
+}

@@ -1,0 +1,56 @@
+package accounts
+
+import (
+	"cmp"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+)
+
+// Visit is a connection of a stored user that was accepted.
+type Visit struct {
+	At                time.Time
+	ClientID, Address string
+}
+
+// recentUsers is the least number of users whose last visit is known.
+const recentUsers = 1024
+
+// visits has the last visits by the ID and name of their users, so that a new user inherits none.
+type visits struct {
+	mu           sync.Mutex
+	newer, older map[visitor]Visit
+}
+
+type visitor struct {
+	id   uint64
+	name string
+}
+
+// Connected records that a client has connected.
+func (s *Service) Connected(c *broker.Client, now time.Time) {
+	u, v := s.o.Table.User(c.Username), &s.visits
+	if u == nil {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.newer == nil || len(v.newer) == recentUsers {
+		v.newer, v.older = map[visitor]Visit{}, v.newer
+	}
+	v.newer[visitor{u.ID, u.Name}] = Visit{now, strings.Clone(phrase.Shorten(c.ID, 256)), c.Address}
+}
+
+// LastVisit returns the last connection of a user to this node. It is zero if none is known.
+func (s *Service) LastVisit(user string) Visit {
+	u, v := s.o.Table.User(user), &s.visits
+	if u == nil {
+		return Visit{}
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return cmp.Or(v.newer[visitor{u.ID, u.Name}], v.older[visitor{u.ID, u.Name}])
+}

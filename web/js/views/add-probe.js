@@ -1,0 +1,116 @@
+import { get } from '../api.js'
+import { h } from '../dom.js'
+import { name, span } from '../format.js'
+import { checkbox, field, select } from '../parts/controls.js'
+import { head, section } from '../parts/head.js'
+import { probeLink } from '../parts/links.js'
+import { ifStored, input, notStored, removeProbe, secretInput, testedForm } from '../parts/stored.js'
+import { table, tableRow } from '../parts/table.js'
+import { view } from '../view.js'
+import { outcome, runDetails } from './run.js'
+import { addressKinds } from './test.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+
+const kinds = {
+  ...addressKinds,
+  request: 'A device answers a command',
+  silence: 'Devices send something in time',
+  online: 'Devices say that they are online',
+  tls: 'TLS and the certificate',
+}
+
+export default view({
+  title: 'Add a probe',
+  style: ['run', 'test'],
+  needs: () => ({ probes: ifStored(get('/monitor/stored-probes')) }),
+  draw({ probes }, page) {
+    const top = head('Add a probe', {
+      path: [['Now', page.link('now')]],
+      lead: 'A probe uses an MQTT server as a client does, again and again, and alerts when that fails.',
+    })
+    if (!probes) return [top, notStored(page)]
+    return [
+      top,
+      testedForm(page, {
+        what: 'probe',
+        path: '/monitor/stored-probes',
+        taken: probes.items.map((it) => it.probe),
+        fields: fields(page.memory.kind ?? 'roundtrip', page),
+        body: (values) => ({
+          ...Object.fromEntries(values),
+          name: String(values.get('name')).trim(),
+          target: String(values.get('target')).trim(),
+          insecure: values.has('insecure'),
+        }),
+        passed: (run) => run.class === 'ok',
+        result: (run) => [
+          h('p.outcome', { role: 'status' }, outcome(run), h('code.name', name(run.target))),
+          runDetails(run),
+        ],
+      }),
+      section(
+        'Stored probes',
+        probes.items.length
+          ? table('stacked stored', ['Probe', 'What it does', h('td')], probes.items, (it) => row(it, page))
+          : h('p.soft', 'There is none yet. The probes of the monitor’s file are not listed here.'),
+      ),
+    ]
+  },
+})
+
+/** @param {string} kind @param {Page} page */
+function fields(kind, page) {
+  const devices = kind === 'silence' || kind === 'online'
+  const example = { online: 'tele/+/LWT', silence: 'sensors/+/temperature' }[kind] ?? 'heater/state'
+  return [
+    input('name', 'Name', { required: true, maxLength: 100, placeholder: 'cloud' }),
+    field(
+      'What to test',
+      select(kinds, { name: 'kind' }, (value) => page.remember({ kind: value })),
+    ),
+    input('target', 'Address', { placeholder: 'this broker, or mqtts://broker.example' }),
+    input('interval', 'Time between runs', { placeholder: '1m' }),
+    input('username', 'User name'),
+    secretInput('password', 'Password'),
+    h(
+      'div.more',
+      { key: kind },
+      kind === 'request'
+        ? [
+            input('publish', 'Topic of the command', { required: true, placeholder: 'heater/get' }),
+            input('payload', 'Command'),
+          ]
+        : !devices &&
+            !['connect', 'tls'].includes(kind) &&
+            input('publish', 'Topic', { placeholder: 'its own' }),
+      (devices || kind === 'request') &&
+        input('subscribe', devices ? 'Topic filter of the devices' : 'Topic of the answer', {
+          required: true,
+          placeholder: example,
+        }),
+      devices &&
+        input('silent', `Longest time ${kind === 'online' ? 'offline' : 'without a message'}`, {
+          required: kind === 'silence',
+          placeholder: '10m',
+        }),
+    ),
+    checkbox('Accept any certificate', { name: 'insecure' }, 'check'),
+  ]
+}
+
+/** @param {Answer<'/monitor/stored-probes'>['items'][number]} it @param {Page} page */
+const row = (it, page) =>
+  tableRow(
+    { key: it.probe },
+    it.unused ? h('b.name', name(it.probe)) : probeLink(page, it.probe),
+    h(
+      'td',
+      `${it.kind} every ${span(it.interval_ms / 1000)} at `,
+      it.target ? h('code.name', name(it.target)) : 'this broker',
+      it.subscribe && [', ', h('code.name', name(it.subscribe))],
+      it.unused && h('p.name', h('b', 'It does not run: '), name(it.unused, 300)),
+    ),
+    h('td.number', removeProbe(page, it.probe)),
+  )
