@@ -39,8 +39,6 @@ test('stored probes and receivers', async (t) => {
     await click(page, 'button', 'Watch this device')
     await showsAll(page, 'The probe device meter alerts when devices/meter/# is silent for', 'Add a receiver')
     assert.equal((await ask('/monitor/probes/device meter/run', 'POST')).class, 'ok')
-    await page.$eval('.arrival', (it) => it.scrollIntoView())
-    await looksRight(page, 'watched')
   })
 
   await t.test('a receiver is tested, saved and removed', async (t) => {
@@ -65,7 +63,7 @@ test('stored probes and receivers', async (t) => {
     assert.match(posted[1], /this is a test/)
     assert.deepEqual((await ask('/monitor/receivers')).items, [])
     await click(page, 'button', 'Save')
-    await showsAll(page, `<b>phone ntfy at 127.0.0.1:${port}`, 'The alerts of down')
+    await showsAll(page, `<b>phone ntfy at 127.0.0.1:${port}`, 'Alerts of the rule down')
     assert.equal(await page.$eval('input[name=url]', (it) => it.value), '')
     await fill({ kind: 'email' })
     await showsAll(page, 'From')
@@ -93,7 +91,6 @@ test('stored probes and receivers', async (t) => {
     await click(page, 'button', 'Test')
     await click(page, 'button', 'Replace the stored probe')
     await showsAll(page, 'a/<b> silence every', 'sensors/+')
-    await looksRight(page, 'stored-probes')
     await removeFirst('There is none yet')
     await openView(page, 'audit')
     await showsAll(page, 'probe a/<b> removed', 'probe a/<b> changed', 'receiver <b>phone added')

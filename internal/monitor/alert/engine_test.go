@@ -116,7 +116,7 @@ func TestOneMessagePerGroup(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &summaryNotifier{}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{
-			"ops": {l, Grouping{By: []string{"house"}, Wait: 30 * time.Second, Interval: 5 * time.Minute}},
+			"ops": {Way: l, Grouping: Grouping{By: []string{"house"}, Wait: 30 * time.Second, Interval: 5 * time.Minute}},
 		}})
 		defer w.stop()
 		begin := time.Now()

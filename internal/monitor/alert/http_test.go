@@ -172,7 +172,7 @@ func TestRetryAfterIsObeyed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b := &busy{rest: 3 * time.Minute}
 		w := newWorld(t, dir, Plan{Rules: []*Rule{down("ops")}, Probes: houses(), Notifiers: map[string]Route{
-			"ops": {b, Grouping{By: []string{"house"}, Wait: time.Second}},
+			"ops": {Way: b, Grouping: Grouping{By: []string{"house"}, Wait: time.Second}},
 		}})
 		defer w.stop()
 		w.fails("a1")

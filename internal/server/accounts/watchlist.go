@@ -148,7 +148,7 @@ func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, repla
 func (s *Shelf[T]) Remove(ctx context.Context, by Actor, name string) error {
 	old, _ := s.find(name)
 	if old.version == 0 {
-		return refuse(ErrNotFound, "one of the monitor's file can only be removed there", "there is no stored %s %s", s.of, fault.Quote(name))
+		return refuse(ErrNotFound, "if it is in the monitor's file, remove it there", "there is no stored %s %s", s.of, fault.Quote(name))
 	}
 	return s.write(ctx, by, name, old, nil, "")
 }

@@ -97,6 +97,9 @@ func TestIdentityOperations(t *testing.T) {
 
 	aTokenProvisions(w)
 	must[EndedLogins](w, "end-logins", nil)
+	if got := must[Seen](w, "user-seen", params{"user": "my-tasmota"}); !got.At.IsZero() {
+		t.Errorf("a user that has never connected: %+v", got)
+	}
 
 	var export strings.Builder
 	o, _ := Find("access-export")

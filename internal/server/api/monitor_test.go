@@ -226,7 +226,7 @@ func TestMonitorOperations(t *testing.T) {
 	if s := must[Status](w, "status", nil); s.Services[0].Availability != 100 || len(s.Incidents) != 0 {
 		t.Errorf("after that the status is %+v", s)
 	}
-	w.tried(func(o Operation) bool { return strings.HasPrefix(o.Path, "/monitor/") })
+	w.tried(func(o Operation) bool { return strings.HasPrefix(o.Path, "/monitor/") && !ofWatchlist(o) })
 }
 
 // Without a broker there are the monitor's operations, and no others.

@@ -18,14 +18,14 @@ import (
 func watchlistOperations() []Operation {
 	const get, post, del = http.MethodGet, http.MethodPost, http.MethodDelete
 	return []Operation{
-		watchlistOp("stored-probes", get, "/monitor/stored-probes", "List the probes that are stored beside those of the file.", storedProbes),
+		watchlistOp("stored-probes", get, "/monitor/stored-probes", "List the probes that are stored beside the file's.", storedProbes),
 		watchlistOp("test-probe", post, "/monitor/stored-probes/test", "Run a probe once, without storing it.", testProbe),
 		watchlistOp("add-probe", post, "/monitor/stored-probes", "Store a probe. It runs from now on, and alerts when it fails.", addProbe),
 		watchlistOp("watch-device", post, "/monitor/stored-probes/device",
 			"Store a probe that alerts when the device of a stored user goes offline or silent.", watchDevice),
 		watchlistOp("remove-probe", del, "/monitor/stored-probes/{probe}", "Remove a stored probe. Its history stays.", removeProbe),
 		watchlistOp("receivers", get, "/monitor/receivers", "List the receivers of alerts, stored ones and those of the file.", receivers),
-		watchlistOp("test-receiver", post, "/monitor/receivers/test", "Send a test message to a receiver, without storing it.", testReceiver),
+		watchlistOp("test-receiver", post, "/monitor/receivers/test", "Send a receiver a test message, and store nothing.", testReceiver),
 		watchlistOp("add-receiver", post, "/monitor/receivers",
 			"Store a receiver. It gets the alerts of all rules that name no receivers.", addReceiver),
 		watchlistOp("remove-receiver", del, "/monitor/receivers/{receiver}", "Remove a stored receiver.", removeReceiver),

@@ -83,7 +83,8 @@ func (s *watchedSite) at(node int) *testNode {
 func (s *watchedSite) refuses(name string, v values, status int, detail string) {
 	s.t.Helper()
 	_, err := s.at(0).ctl(name, v)
-	if p, _ := errors.AsType[api.Problem](err); p.Status != status || !strings.Contains(p.Detail, detail) || strings.Contains(p.Detail, hidden) {
+	p, _ := errors.AsType[api.Problem](err)
+	if p.Status != status || !strings.Contains(p.Detail, detail) || strings.Contains(p.Detail, hidden) {
 		s.t.Errorf("%s %v: %d %v, want %d %s", name, v, p.Status, err, status, detail)
 	}
 }

@@ -45,7 +45,11 @@ export function arrival(user, answers, page, stored) {
   const since = seen?.at ? Date.parse(seen.at) : 0 // what went wrong before a success is over
   const own = ends.items.find((it) => it.user === user && Date.parse(it.at) >= since)
   const other = ends.items.find(
-    (it) => !since && it.refused && it.user !== user && page.now.getTime() - Date.parse(it.at) < recent,
+    (it) =>
+      it.refused &&
+      Date.parse(it.at) >= since &&
+      it.user !== user &&
+      page.now.getTime() - Date.parse(it.at) < recent,
   )
   return [
     h(
@@ -56,9 +60,17 @@ export function arrival(user, answers, page, stored) {
         : [
             own
               ? ended(own, page)
-              : seen?.at ? visited(seen.at, seen, page) : h('p', mark('silent'), h('b', 'Not connected yet.'), ' This changes as soon as it connects.'),
+              : seen?.at
+                ? visited(seen.at, seen, page)
+                : h(
+                    'p',
+                    mark('silent'),
+                    h('b', 'Not connected yet.'),
+                    ' This changes as soon as it connects.',
+                  ),
             other && (!own || Date.parse(other.at) > Date.parse(own.at)) && stranger(other, page),
-            !own && !since &&
+            !own &&
+              !since &&
               listeners &&
               h(
                 'p.soft',

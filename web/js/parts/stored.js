@@ -24,7 +24,10 @@ export const notStored = (page) =>
   page.may('admin')
     ? h(
         'div.empty',
-        h('p', 'This needs a broker with a data directory and a monitor. Add this to its configuration, and restart it:'),
+        h(
+          'p',
+          'This needs a broker with a data directory and a monitor. Add this to its configuration, and restart it:',
+        ),
         h('pre', 'monitor:\n  self: true'),
         h('p', 'A monitor without a broker takes its probes and receivers from its file.'),
       )

@@ -39,8 +39,9 @@ export default view({
       head(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
         lead: others(alerts.items),
         actions: page.may('operate') && [
- page.may('admin') && button('Receivers', () => (location.hash = page.link('receivers'))),
- button('Silence…', () => silence(page))],
+          page.may('admin') && button('Receivers', () => (location.hash = page.link('receivers'))),
+          button('Silence…', () => silence(page)),
+        ],
       }),
       alerts.items.length > 0 && alertTable(alerts.items, page),
       objectives.items.length > 0 &&

@@ -351,8 +351,12 @@ const empty = (page) =>
     h('h2', 'Nothing checks this service yet'),
     h('p', 'A probe connects like your clients do, sends a message, and tells you when it does not arrive.'),
     page.may('operate') &&
-      h('p', h('a', { href: page.link('test') }, 'Test an address now'),
-      page.may('admin') && [', ', h('a', { href: page.link('add-probe') }, 'add a probe')], ', or write it into a file:'),
+      h(
+        'p',
+        h('a', { href: page.link('test') }, 'Test an address now'),
+        page.may('admin') && [', ', h('a', { href: page.link('add-probe') }, 'add a probe')],
+        ', or write it into a file:',
+      ),
     h('pre', 'probes:\n  - name: house\n    target: mqtt://localhost:1883\n    interval: 1m'),
     h('p', h('code', 'myelin serve --monitor-config monitor.yaml'), ' runs it.'),
   )

@@ -73,7 +73,10 @@ function fields(kind, page) {
     h(
       'div.more',
       { key: kind },
-      input('url', kind === 'email' ? 'Server' : 'URL', { required: kind !== 'pagerduty', placeholder: example }),
+      input('url', kind === 'email' ? 'Server' : 'URL', {
+        required: kind !== 'pagerduty',
+        placeholder: example,
+      }),
       kind === 'email' && [
         input('from', 'From', { required: true, type: 'email' }),
         input('to', 'To', { required: true, type: 'email', multiple: true }),
@@ -97,7 +100,7 @@ const row = (it, page) =>
       it.unused
         ? [h('b', 'Nothing: '), name(it.unused, 300)]
         : it.rules
-          ? `The alerts of ${name(it.rules.join(', '), 300)}`
+          ? `Alerts of the ${it.rules.length > 1 ? 'rules' : 'rule'} ${name(it.rules.join(', '), 300)}`
           : [h('b', 'Nothing: '), 'each rule names other receivers'],
     ),
     h(
