@@ -27,7 +27,7 @@ func identityOperations() []Operation {
 		identityOp("user-enable", post, "/access/users/{user}/enable", "Let a disabled user connect again.", enableUser),
 		identityOp("user-remove", del, "/access/users/{user}",
 			"Remove a user with its connections, sessions, queues and wills.", removeUser),
-		identityOp("user-seen", get, "/access/seen",
+		identityOp("seen", get, "/access/seen",
 			"Show when a stored user last connected to this node, even if it has left. Only recent users are known.", seen),
 		identityOp("user-kinds", get, "/access/kinds", "List the kinds of devices that have ready settings and rules.", kinds),
 		identityOp("role-list", get, "/access/roles", "List the stored roles with their rules.", roles),

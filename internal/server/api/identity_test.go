@@ -97,7 +97,7 @@ func TestIdentityOperations(t *testing.T) {
 
 	aTokenProvisions(w)
 	must[EndedLogins](w, "end-logins", nil)
-	if got := must[Seen](w, "user-seen", params{"user": "my-tasmota"}); !got.At.IsZero() {
+	if got := must[Seen](w, "seen", params{"user": "my-tasmota"}); !got.At.IsZero() {
 		t.Errorf("a user that has never connected: %+v", got)
 	}
 

@@ -123,7 +123,7 @@ func aDeviceGoesOffline(t *testing.T, s *watchedSite) {
 		&client.Message{Topic: "tele/lamp/LWT", Payload: []byte("Offline"), QoS: 1, Retain: true}); err != nil {
 		t.Fatal(err)
 	}
-	s.at(0).shows("user-seen", values{"user": "lamp"}, `"address":"127.0.0.1:`)
+	s.at(0).shows("seen", values{"user": "lamp"}, `"address":"127.0.0.1:`)
 	s.ctl("add-receiver", values{"name": "phone", "kind": "ntfy", "url": s.hook.URL + "/" + hidden, "secret": hidden})
 	s.ctl("watch-device", values{"user": "lamp", "interval": "1s"})
 	s.ctl("probe", values{"probe": "device lamp"}) // at once
