@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
@@ -97,21 +98,27 @@ func (u *User) Value() []byte {
 
 var errFormat = errors.New("it is damaged, or a later version has written it")
 
+// parseUser copies the texts of a user into one string, without what its Profile has. For a usual device that makes
+// about 80 bytes.
 func (t *Table) parseUser(name string, r store.Record) (*User, error) {
-	var f [6]string
-	rest := string(r.Value)
+	var f [6][]byte
+	attributes := r.Value
 	for i := range f {
-		f[i], rest, _ = strings.Cut(rest, "\n")
+		f[i], attributes, _ = bytes.Cut(attributes, []byte("\n"))
 	}
-	digits, fileID, _ := strings.Cut(f[1], " ")
-	id, err := strconv.ParseUint(digits, 10, 64)
-	u := &User{
-		Name: name, ID: cmp.Or(id, r.Version), Version: r.Version, Password: f[2], OldPassword: f[3], ClientID: f[4],
-		FileID: fileID, Profile: t.profile(f[5]),
-	}
-	if f[0] != "1" || err != nil || u.Profile == nil {
+	digits, fileID, _ := bytes.Cut(f[1], []byte(" "))
+	id, err := strconv.ParseUint(string(digits), 10, 64)
+	u := &User{ID: cmp.Or(id, r.Version), Version: r.Version, Profile: t.profile(f[5])}
+	if string(f[0]) != "1" || err != nil || u.Profile == nil {
 		return nil, errFormat
 	}
+	rest := name + string(fileID) + string(f[2]) + string(f[3]) + string(f[4]) + string(attributes)
+	next := func(n int) (text string) {
+		text, rest = rest[:n], rest[n:]
+		return text
+	}
+	u.Name, u.FileID = next(len(name)), next(len(fileID))
+	u.Password, u.OldPassword, u.ClientID = next(len(f[2])), next(len(f[3])), next(len(f[4]))
 	for line := range strings.Lines(rest) {
 		name, value, _ := strings.Cut(strings.TrimSuffix(line, "\n"), "=")
 		u.Attributes = append(u.Attributes, Attribute{name, value})
@@ -120,11 +127,11 @@ func (t *Table) parseUser(name string, r store.Record) (*User, error) {
 }
 
 // profile returns the profile with this text, or nil if the text is invalid.
-func (t *Table) profile(text string) *Profile {
-	if p := t.profiles[text]; p != nil {
+func (t *Table) profile(line []byte) *Profile {
+	if p := t.profiles[string(line)]; p != nil {
 		return p
 	}
-	text = strings.Clone(text)
+	text := string(line)
 	f := strings.Split(text, " ")
 	if len(f) != 4 || strings.Trim(f[0], "dp") != "" {
 		return nil

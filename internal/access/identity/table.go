@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"hash/maphash"
 	"iter"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -36,31 +35,26 @@ type Table struct {
 	profiles map[string]*Profile // by their text; only Apply uses it
 }
 
-// shard fills a cache line, because all event loops lock it.
-type shard struct {
-	mu    sync.RWMutex
-	users map[string]*User
-	_     [32]byte
-}
-
 // NewTable returns an empty table.
 func NewTable() *Table {
 	t := &Table{seed: maphash.MakeSeed(), profiles: map[string]*Profile{}}
 	for i := range t.shards {
-		t.shards[i].users = map[string]*User{}
+		t.shards[i].resize(4)
 	}
 	return t
 }
 
-func (t *Table) shard(name string) *shard {
-	return &t.shards[maphash.String(t.seed, name)%uint64(len(t.shards))]
+// shard returns the shard of a name, and its hash there.
+func (t *Table) shard(name string) (*shard, uint32) {
+	h := maphash.String(t.seed, name)
+	return &t.shards[h%uint64(len(t.shards))], uint32(h >> 32)
 }
 
 // User implements Directory.
 func (t *Table) User(name string) *User {
-	s := t.shard(name)
+	s, hash := t.shard(name)
 	s.mu.RLock()
-	u := s.users[name]
+	u := s.users[s.place(hash, name)]
 	s.mu.RUnlock()
 	return u
 }
@@ -83,10 +77,10 @@ func (t *Table) Users(yield func(*User) bool) {
 	for i := range t.shards {
 		s := &t.shards[i]
 		s.mu.RLock()
-		some = slices.AppendSeq(some[:0], maps.Values(s.users))
+		some = append(some[:0], s.users...)
 		s.mu.RUnlock()
 		for _, u := range some {
-			if !yield(u) {
+			if u != nil && !yield(u) {
 				return
 			}
 		}
@@ -158,7 +152,7 @@ func (t *Table) Apply(records []store.Record) (effect Effect, err error) {
 		case kind == userKind:
 			var u *User
 			if len(r.Value) > 0 {
-				u, wrong = t.parseUser(strings.Clone(name), r)
+				u, wrong = t.parseUser(name, r)
 			}
 			effect |= t.setUser(name, u)
 		case kind == roleKind && len(r.Value) == 0:
@@ -192,14 +186,9 @@ func (t *Table) Apply(records []store.Record) (effect Effect, err error) {
 
 // setUser replaces a user, or removes it if u is nil.
 func (t *Table) setUser(name string, u *User) (effect Effect) {
-	s := t.shard(name)
+	s, hash := t.shard(name)
 	s.mu.Lock()
-	old := s.users[name]
-	if u == nil {
-		delete(s.users, name)
-	} else {
-		s.users[u.Name] = u
-	}
+	old := s.set(hash, name, u)
 	s.mu.Unlock()
 	if u != nil && u.Password != "" && !IsFastHash(u.Password) {
 		t.chosen.Store(new(u.Password))

@@ -89,6 +89,7 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 	}
 	err = s.change(ctx, by, dry, func(d *draft) error {
 		m := &importer{draft: d, seen: make(map[string]int, len(items))}
+		d.steps = make([]step, 0, len(items)+len(Kinds()))
 		all := m.takeAll(ctx, items, slices.Clone(faults))
 		if len(all) > 0 || ctx.Err() != nil {
 			all.Sort()

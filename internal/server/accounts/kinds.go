@@ -33,6 +33,9 @@ func Kinds() []Kind {
 
 // FindKind returns a kind by its name or its title, however people write it.
 func FindKind(name string) (Kind, error) {
+	if i := slices.IndexFunc(Kinds(), func(k Kind) bool { return k.Name == name }); i >= 0 { // an import asks for each line
+		return Kinds()[i], nil
+	}
 	plain := strings.NewReplacer("-", "", "_", "", " ", "").Replace
 	var all []string
 	for _, k := range Kinds() {

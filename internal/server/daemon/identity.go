@@ -49,7 +49,7 @@ func (d *daemon) useCatalog(catalog store.Catalog) (err error) {
 	if catalog == nil {
 		return fault.New("identity.enabled: this store cannot keep users", "use a password file")
 	}
-	defer setGCPercent(d.env, 2*gcPercent)() // the table leaves little garbage, and collecting often would double the time
+	defer setGCPercent(d.env, 8*gcPercent)() // the table leaves little garbage, and collecting often would double the time
 	d.accounts, err = accounts.Open(catalog, accounts.Options{
 		Table: d.identities, Rules: d.rules, Logger: d.log,
 		InPasswordFile: d.authenticator.PlaceOf,

@@ -1,0 +1,62 @@
+package identity
+
+import "sync"
+
+// shard is a hash table of users, with linear probing. It takes half the memory of a map, and grows without reading the
+// names again, which would be a third of the start with a million users.
+type shard struct {
+	mu     sync.RWMutex
+	users  []*User  // nil: a free place; the length is a power of two
+	hashes []uint32 // of their names
+	count  int
+	_      [48]byte // all event loops lock shards, so no two share a cache line
+}
+
+// place returns the index of a user, or the free one at which it belongs.
+func (s *shard) place(hash uint32, name string) int {
+	mask := len(s.users) - 1
+	i := int(hash) & mask
+	for s.users[i] != nil && (s.hashes[i] != hash || s.users[i].Name != name) {
+		i = (i + 1) & mask
+	}
+	return i
+}
+
+// set replaces a user, or removes it if u is nil.
+func (s *shard) set(hash uint32, name string, u *User) (old *User) {
+	i := s.place(hash, name)
+	old, s.users[i], s.hashes[i] = s.users[i], u, hash
+	switch mask := len(s.users) - 1; {
+	case old == nil && u != nil:
+		if s.count++; s.count > len(s.users)/4*3 {
+			s.resize(2 * len(s.users))
+		}
+	case old != nil && u == nil:
+		s.count--
+		for i = (i + 1) & mask; s.users[i] != nil; i = (i + 1) & mask { // the gap would hide those behind it
+			u, s.users[i] = s.users[i], nil
+			s.insert(s.hashes[i], u)
+		}
+	}
+	return old
+}
+
+// insert puts a user that is not in the shard at the first free place.
+func (s *shard) insert(hash uint32, u *User) {
+	mask := len(s.users) - 1
+	i := int(hash) & mask
+	for s.users[i] != nil {
+		i = (i + 1) & mask
+	}
+	s.users[i], s.hashes[i] = u, hash
+}
+
+func (s *shard) resize(places int) {
+	users, hashes := s.users, s.hashes
+	s.users, s.hashes = make([]*User, places), make([]uint32, places)
+	for i, u := range users {
+		if u != nil {
+			s.insert(hashes[i], u)
+		}
+	}
+}
