@@ -186,7 +186,7 @@ const attempts = 4
 
 // change makes a draft with edit, checks it, and stores it unless dry is set.
 func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*draft) error) (err error) {
-	for range attempts {
+	for attempt := range attempts {
 		d := newDraft(s, by)
 		if err = edit(d); err != nil {
 			return err
@@ -198,6 +198,12 @@ func (s *Service) change(ctx context.Context, by Actor, dry bool, edit func(*dra
 		}
 		if dry {
 			return nil
+		}
+		if len(d.steps) == 0 && attempt == 0 { // this node may lag; an empty change makes it catch up
+			if _, err = s.catalog.Change(ctx, store.Change{Revokes: true}); err != nil {
+				return err
+			}
+			continue
 		}
 		if err = d.store(ctx); !errors.Is(err, store.ErrStale) {
 			return err
