@@ -18,7 +18,7 @@ const (
 	beyondLog   = 45 * time.Second // the log is kept for a silent node for 30 s, and truncated every 5 s
 )
 
-const shortFaults = "upgrade,kill-leader,kill-follower,kill-all,pause,second-leader,one-way"
+const shortFaults = "upgrade,kill-leader,kill-follower,kill-all,pause,second-leader,one-way,users"
 
 // fault is something that happens to a healthy cluster. inject returns when it has removed the cause.
 type fault struct {
@@ -34,6 +34,7 @@ func allFaults() []fault {
 		{"kill-14s", func(s *suite) { s.kill(s.anyMinority(), beyondLease) }},
 		{"kill-45s", func(s *suite) { s.kill(s.anyMinority(), beyondLog) }},
 		{"kill-all", (*suite).killAll},
+		{"users", (*suite).changeUsers},
 		{"pause", func(s *suite) { s.pause(s.minority(true), brief) }},
 		{"pause-14s", func(s *suite) { s.pause(s.anyMinority(), beyondLease) }},
 		{"pause-45s", func(s *suite) { s.pause(s.anyMinority(), beyondLog) }},

@@ -15,6 +15,8 @@
 //   - No session was lost, had two owners at a time, or was taken over by a CONNECT that its client had given up.
 //   - The hashes of the replicas agree.
 //
+// The fault "users" kills nodes again and again while stored users and roles change; package roster has its checks.
+//
 // The report shows the longest time in which no publisher got an acknowledgement. That time never fails a run: the
 // only limit is -patience. SIGKILL does not discard what was written without a sync, so this is no test of power loss.
 //
@@ -52,6 +54,7 @@ type options struct {
 	program, clockjump, dir   string
 	previous, previousProgram string
 	nodes, rounds, rate       int
+	kills                     int
 	seed                      uint64
 	faults                    []fault
 	duration, patience        time.Duration
@@ -68,6 +71,7 @@ func parse(args []string) (o options, err error) {
 	f.BoolVar(&o.keep, "keep", false, "keep data and logs after a run that passes")
 	f.IntVar(&o.nodes, "nodes", 3, "3 or 5")
 	f.IntVar(&o.rounds, "rounds", 1, "how often each fault happens")
+	f.IntVar(&o.kills, "kills", 100, "how often the fault users kills nodes; 1 with -short")
 	f.DurationVar(&o.duration, "duration", 0, "begin further rounds until this time has passed")
 	f.IntVar(&o.rate, "rate", 25, "messages per second of each publisher")
 	f.Uint64Var(&o.seed, "seed", 0, "decides the order of the faults and their victims, but not the timing; 0: the time")
@@ -81,10 +85,10 @@ func parse(args []string) (o options, err error) {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	case o.nodes != 3 && o.nodes != 5:
 		return o, errors.New("-nodes must be 3 or 5")
-	case o.rounds < 1 || o.rate < 1 || o.patience <= 0:
-		return o, errors.New("-rounds, -rate and -patience must be positive")
+	case o.rounds < 1 || o.rate < 1 || o.kills < 1 || o.patience <= 0:
+		return o, errors.New("-rounds, -rate, -kills and -patience must be positive")
 	case *short:
-		*names = shortFaults
+		*names, o.kills = shortFaults, 1
 	}
 	if o.seed == 0 {
 		o.seed = uint64(time.Now().UnixNano())

@@ -76,11 +76,15 @@ func (s *suite) launch(n *node, program ...string) {
 	for _, other := range s.nodes {
 		join = append(join, other.host+":7883")
 	}
+	var users []string
+	if n.program == s.o.program { // the previous version stores none
+		users = s.userFlags
+	}
 	cmd := exec.CommandContext(s.ctx, "ip", slices.Concat([]string{"netns", "exec", n.name}, program, []string{
 		"serve", "--data", n.data(), "--listen", "tcp://" + n.address(), "--authentication-methods", "anonymous", "--http-listen", "off",
 		"--cluster-name", n.memberName(), "--cluster-listen", n.host + ":7883", "--join", strings.Join(join, ","),
 		"--cluster-secret-file", s.secretFile(), "--queue-max-messages", "0", "--disk-min-free", "16MiB",
-	})...)
+	}, users)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if !s.check(cmd.Start()) {
 		return

@@ -25,6 +25,8 @@ type suite struct {
 	size   int   // how many members the cluster has now
 	leader *node // before the current fault
 
+	userFlags []string // of the nodes, if the run has stored users
+
 	ledger    ledger
 	owners    owners
 	wills     *wills
@@ -102,6 +104,7 @@ func (s *suite) setUp() {
 		s.execute("mount", "-t", "tmpfs", "-o", "size=512m", "tmpfs", n.disk)
 		n.mounted = s.ctx.Err() == nil
 	}
+	s.enableUsers()
 	s.start(s.nodes...)
 	s.awaitReady()
 	s.startClients()

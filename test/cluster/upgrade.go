@@ -77,14 +77,15 @@ func (s *suite) schedule() (faults []fault) {
 	return faults
 }
 
-// upgrade replaces the program of one node after the other. With each mix of versions it kills the leader, and compares
-// the hashes.
+// upgrade replaces the program of one node after the other. With each mix of versions it kills the leader, compares
+// the hashes, and tries to store a user.
 func (s *suite) upgrade() {
 	for i, n := range s.nodes {
 		if i > 0 {
 			s.kill([]*node{s.leader}, 0)
 			s.awaitReady()
 			s.verify()
+			s.refuseUser(s.nodes[0], s.nodes[i:])
 		}
 		s.drain(n)
 		n.program = s.o.program

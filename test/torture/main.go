@@ -13,6 +13,8 @@
 // Between the kills the machine has other trouble: its clock is set, file descriptors are few, or the configuration is
 // read again with a fault (trouble.go).
 //
+// With -users it also changes stored users and roles all the time, and accounts for each change (package roster).
+//
 // With -mosquitto it does the same to Mosquitto, which writes its data every half an hour, and must see loss: a harness
 // that finds none anywhere proves nothing.
 //
@@ -34,6 +36,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/roster"
 )
 
 func main() {
@@ -61,6 +64,7 @@ type options struct {
 	quiet       time.Duration
 	dir         string
 	keep        bool
+	users       bool
 	mosquitto   bool
 	expectLoss  bool
 	program     string
@@ -82,6 +86,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.DurationVar(&o.quiet, "quiet", 10*time.Second, "how long nothing may come, at the end, until what is missing counts as lost")
 	f.StringVar(&o.dir, "dir", "bin", "`directory` on the disk to use; a new one is made in it, and removed if all went well")
 	f.BoolVar(&o.keep, "keep", false, "do not remove it")
+	f.BoolVar(&o.users, "users", false, "also change stored users and roles, and account for each change")
 	f.BoolVar(&o.mosquitto, "mosquitto", false, "torture Mosquitto with persistence on, and expect loss")
 	f.BoolVar(&o.expectLoss, "expect-loss", false, "fail if nothing is lost")
 	f.StringVar(&o.program, "program", "", "`path` of the broker (bin/myelin or mosquitto)")
@@ -94,6 +99,8 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	case o.kills < 2 || o.publishers < 1 || o.subscribers < 1 || o.size < bodyHead || o.rate < 0:
 		return o, errors.New("a number is too small")
+	case o.users && o.mosquitto:
+		return o, errors.New("-users is only for Myelin")
 	case o.window < 1 || o.window > 1000:
 		return o, errors.New("the window must be from 1 to 1000")
 	case o.shortest < 0 || o.longest <= o.shortest:
@@ -153,7 +160,13 @@ func choose(o options, dir string) (*program, error) {
 		if path == "" {
 			path = filepath.Join("bin", "myelin")
 		}
-		return myelinProgram(path, dir, addr, o.flags)
+		p, err := myelinProgram(path, dir, addr, o.flags)
+		if err != nil || !o.users {
+			return p, err
+		}
+		flags, err := roster.Flags(dir)
+		p.argv = append(p.argv, flags...)
+		return p, err
 	}
 	path := o.program
 	if path == "" {

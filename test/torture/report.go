@@ -57,6 +57,9 @@ func (t *torture) report(out io.Writer) {
 	fmt.Fprintf(out, "retained messages checked: %d, wrong: %d\n", t.keeper.checked, g.counts[retention])
 	fmt.Fprintf(out, "subscriptions checked: %d, wrong: %d; sessions ended: %d; wills of killed connections: %d\n",
 		t.prober.probes, g.counts[subscribed], t.prober.ends, wills)
+	if t.roster != nil {
+		fmt.Fprintln(out, t.roster)
+	}
 	fmt.Fprintln(out, "(owed and delivered count each subscriber; duplicates are allowed where QoS 1 is delivered, nowhere else)")
 	for f := range faults {
 		if g.counts[f] == 0 {

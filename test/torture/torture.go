@@ -6,11 +6,13 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/roster"
 )
 
 // torture is one run: the broker, its clients and the account.
@@ -27,7 +29,8 @@ type torture struct {
 	prober      *prober
 	mourner     *willClient // nil: wills are not expected to survive
 	keeper      *keeper
-	witness     *client // resumes its session to detect that the broker is back
+	roster      *roster.Roster // nil without -users
+	witness     *client        // resumes its session to detect that the broker is back
 
 	stop     chan struct{} // publishers end
 	restarts []time.Duration
@@ -146,6 +149,10 @@ func (t *torture) run(ctx context.Context, out io.Writer) (err error) {
 	}
 	clients.Go(func() { t.prober.run(ctx) })
 	clients.Go(func() { t.keeper.run(ctx) })
+	if t.o.users {
+		t.roster = roster.Start(ctx, 2*patience, roster.NewNode(filepath.Join(t.program.dir, "data"), t.program.addr))
+		defer func() { cancel(); t.roster.Stop() }()
+	}
 
 	// The last kill is for finish: by then everything has been delivered.
 	for n := range t.o.kills - 1 {
@@ -159,6 +166,9 @@ func (t *torture) run(ctx context.Context, out io.Writer) (err error) {
 		}
 		if running, err = t.again(ctx, running, n+1); err != nil {
 			return err
+		}
+		if t.roster != nil && t.roster.Err() != nil {
+			return t.roster.Err()
 		}
 		if n%10 == 9 {
 			fmt.Fprintf(out, "%d kills, %d receipts, %d faults\n", n+1, t.receipts(), t.faults())
@@ -231,6 +241,9 @@ func (t *torture) finish(ctx context.Context, running **process) (err error) {
 	if err := t.drain(ctx); err != nil {
 		return err
 	}
+	if t.roster != nil {
+		t.roster.Stop()
+	}
 	if *running, err = t.again(ctx, *running, t.o.kills); err != nil {
 		return err
 	}
@@ -242,6 +255,11 @@ func (t *torture) finish(ctx context.Context, running **process) (err error) {
 	}
 	if err := t.keeper.check(ctx); err != nil {
 		return fmt.Errorf("read the retained messages: %w", err)
+	}
+	if t.roster != nil {
+		if err := t.roster.Check(); err != nil {
+			return err
+		}
 	}
 	t.w.set(t.o.kills, false)
 	r := *running

@@ -1,0 +1,28 @@
+package roster
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/control"
+)
+
+// TestForgetfulBroker runs the clerks against a server that confirms all changes and stores none.
+func TestForgetfulBroker(t *testing.T) {
+	dir := t.TempDir()
+	l, err := control.Listen(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "{}") })}
+	go s.Serve(l)
+	defer s.Close()
+	r := Start(t.Context(), time.Second, NewNode(dir, "127.0.0.1:0"))
+	r.Stop()
+	if err := r.Check(); err == nil || !strings.Contains(err.Error(), "main:mark") && !strings.Contains(err.Error(), "deadline") { // a slow machine
+		t.Errorf("got %v", err)
+	}
+}
