@@ -25,6 +25,7 @@ type program struct {
 	t     *testing.T
 	cmd   *exec.Cmd
 	addr  string
+	data  string
 	lines chan string // of its log
 }
 
@@ -42,9 +43,10 @@ func build(t *testing.T) string {
 }
 
 // serve starts the program, and waits until it listens.
-func serve(t *testing.T, bin, data string) *program {
+func serve(t *testing.T, bin, data string, flags ...string) *program {
 	t.Helper()
 	cmd := exec.Command(bin, "serve", "--listen", "tcp://127.0.0.1:0", "--data", data, "--sys-interval", "1s")
+	cmd.Args = append(cmd.Args, flags...)
 	cmd.Env = append(os.Environ(), "MYELIN_QUEUE_MAX_MESSAGES=0", "MYELIN_QUEUE_MAX_BYTES=0")
 	out, err := cmd.StderrPipe()
 	if err != nil {
@@ -53,7 +55,7 @@ func serve(t *testing.T, bin, data string) *program {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := &program{t: t, cmd: cmd, lines: make(chan string, 100_000)}
+	p := &program{t: t, cmd: cmd, data: data, lines: make(chan string, 100_000)}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
 	go func() {
 		defer close(p.lines)
@@ -94,17 +96,28 @@ type client struct {
 
 func (p *program) connect(v packet.Version, id string, clean bool) *client {
 	p.t.Helper()
+	x, code := p.open(&packet.Connect{Version: v, ClientID: id, CleanStart: clean, SessionExpiry: 1000})
+	if code != packet.Success {
+		p.t.Fatalf("%s: got %v", id, code)
+	}
+	return x
+}
+
+// open sends a CONNECT, and returns the code of its CONNACK.
+func (p *program) open(connect *packet.Connect) (*client, packet.Reason) {
+	p.t.Helper()
 	c, err := net.Dial("tcp", p.addr)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	p.t.Cleanup(func() { c.Close() })
-	x := &client{t: p.t, c: c, v: v}
-	x.send(&packet.Connect{Version: v, ClientID: id, CleanStart: clean, SessionExpiry: 1000})
-	if a, ok := x.next().(*packet.Connack); !ok || a.Code != packet.Success {
-		p.t.Fatalf("%s: got %v", id, a)
+	x := &client{t: p.t, c: c, v: connect.Version}
+	x.send(connect)
+	a, ok := x.next().(*packet.Connack)
+	if !ok {
+		p.t.Fatalf("%s gets no CONNACK", connect.ClientID)
 	}
-	return x
+	return x, a.Code
 }
 
 func (x *client) send(all ...packet.Packet) {
@@ -182,14 +195,11 @@ func (x *client) drain(first, n int) {
 	}
 }
 
-// TestSmallDisk fills a disk of 256 MiB with messages, and then completely with another file. Receiving the messages
-// frees space again. At the end the program is killed, and every acknowledged message must survive.
-func TestSmallDisk(t *testing.T) {
-	if testing.Short() {
-		t.Skip("it takes a while")
-	}
+// smallDisk mounts a file system of this size, or skips the test.
+func smallDisk(t *testing.T, size string) string {
+	t.Helper()
 	disk := t.TempDir()
-	if err := syscall.Mount("none", disk, "tmpfs", 0, "size=256m"); err != nil {
+	if err := syscall.Mount("none", disk, "tmpfs", 0, "size="+size); err != nil {
 		t.Skipf("no file system can be mounted: %v", err)
 	}
 	t.Cleanup(func() {
@@ -199,6 +209,16 @@ func TestSmallDisk(t *testing.T) {
 		}
 		syscall.Unmount(disk, syscall.MNT_DETACH)
 	})
+	return disk
+}
+
+// TestSmallDisk fills a disk of 256 MiB with messages, and then completely with another file. Receiving the messages
+// frees space again. At the end the program is killed, and every acknowledged message must survive.
+func TestSmallDisk(t *testing.T) {
+	if testing.Short() {
+		t.Skip("it takes a while")
+	}
+	disk := smallDisk(t, "256m")
 	bin, data := build(t), filepath.Join(disk, "data")
 	p := serve(t, bin, data)
 	s := p.connect(packet.V5, "s", false)
