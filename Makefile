@@ -128,7 +128,7 @@ screenshots: build ## write the pictures in docs/images
 	$(GO) build -o bin/home ./examples/home
 	cd web && node test/screenshots.js && node test/screenshot-home.js && node test/screenshot-device.js
 
-torture: build ## kill the program a hundred times under load and other trouble, and account for every message (TORTURE="-kills 5", or -mosquitto)
+torture: build ## kill the program a hundred times under load and other trouble, and account for every message (TORTURE="-kills 5", -users or -mosquitto)
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin
 	$(GO) run ./test/torture $(TORTURE)
 
@@ -148,6 +148,7 @@ stories: ## tell new random stories to the broker for an hour on each of memory,
 
 bench: build ## compare with other brokers, and write the figures of the documents (BENCH="-run q0" for a part, on the screen only)
 	$(GO) run ./test/bench/cmd $(or $(BENCH),-write)
+	$(if $(BENCH),,$(GO) run ./test/bench/cmd -users -write)
 
 bench-long: build ## the same for the long measurements: millions of sessions, subscriptions and messages, TLS, the monitor
 	$(GO) run ./test/bench/cmd -long -seconds 1.5 -rounds 4 -write

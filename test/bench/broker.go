@@ -43,8 +43,14 @@ const (
 // flashMQ is the name of the rival for which the loads have goals.
 const flashMQ = "FlashMQ"
 
+// The brokers that can be set up with users.
+const myelin, mosquitto = "Myelin", "Mosquitto"
+
 // runs reports whether the broker takes part in a load.
 func (b Broker) runs(l Load) bool {
+	if l.Users > 0 && b.Name != myelin && b.Name != mosquitto {
+		return false
+	}
 	return (b.Role == Product || !l.Alone) && (b.Lacks == nil || !b.Lacks(l))
 }
 
@@ -55,6 +61,8 @@ type Setup struct {
 	// Keep: sessions and their messages have to outlive the process, as far as the broker can do that. Queues have no
 	// limits.
 	Keep bool
+	// Users is the number of users. With any, clients need a password.
+	Users int
 	// TLS is the broker's certificate, or nil for plain TCP. CA has signed it.
 	TLS *pki.Leaf
 	CA  *pki.Authority
@@ -77,7 +85,7 @@ func (s *Setup) configured(path string, lines ...string) (argv []string, err err
 // Myelin returns the broker at path. It always has a data directory, and syncs it.
 func Myelin(path string) Broker {
 	return Broker{
-		Name:    "Myelin",
+		Name:    myelin,
 		Version: versionOf(path, "version"),
 		Role:    Product,
 		Path:    path,
@@ -85,6 +93,9 @@ func Myelin(path string) Broker {
 			argv := []string{path, "serve", "--listen", s.url(), "--http-listen", "off", "--data", filepath.Join(s.Dir, "data")}
 			if s.Keep {
 				argv = append(argv, "--queue-max-messages", "0", "--queue-max-bytes", "0")
+			}
+			if s.Users > 0 {
+				argv = append(argv, "--identity-enabled")
 			}
 			if s.TLS != nil {
 				argv = append(argv, "--tls-cert", s.TLS.Cert, "--tls-key", s.TLS.Key)
@@ -169,7 +180,7 @@ func Forwarder(path string) Broker {
 // algorithm, as in the other brokers. It saves its state as by default: every half hour, and when it stops.
 func Mosquitto(path string) Broker {
 	return Broker{
-		Name:    "Mosquitto",
+		Name:    mosquitto,
 		Version: versionOf(path, "-h"),
 		Path:    path,
 		Command: func(s Setup) ([]string, error) {
@@ -187,6 +198,13 @@ func Mosquitto(path string) Broker {
 			}
 			if s.TLS != nil {
 				lines = append(lines, "cafile "+s.CA.File, "certfile "+s.TLS.Cert, "keyfile "+s.TLS.Key)
+			}
+			if s.Users > 0 {
+				file, err := s.passwordFile()
+				if err != nil {
+					return nil, err
+				}
+				lines = append(lines, "password_file "+file)
 			}
 			if os.Getuid() == 0 {
 				lines = append(lines, "user root")

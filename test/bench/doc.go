@@ -6,7 +6,7 @@
 //
 // Start reading at loads.go (what is measured), then run.go (in which order) and trial.go (what outlives connections
 // and the process: kill -9, restarts; away.go has sessions that are away and TLS connections, retained.go the retained
-// messages). broker.go configures the brokers, process.go starts them, and proc.go reads /proc. report.go combines the
-// rounds, tables.go and chart.go show them, and publish.go puts them into the documents. The program is cmd. All of it
-// is for Linux only.
+// messages, users.go the stored users). broker.go configures the brokers, process.go starts them, and proc.go reads
+// /proc. report.go combines the rounds, tables.go and chart.go show them, and publish.go puts them into the documents.
+// The program is cmd. All of it is for Linux only.
 package bench

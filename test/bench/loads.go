@@ -19,6 +19,7 @@ type Load struct {
 	Plan    load.Plan // without durations
 	Trial   func(*trial) error
 	TLS     bool
+	Users   int  // how many have a password; such loads have a part of their own
 	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
 
 	Goal    float64  // the most CPU time that Myelin may take for a delivery, as a share of FlashMQ's; only in the first table
@@ -58,7 +59,7 @@ func Loads() []Load {
 			Keep:  true, Once: true, Trial: tryStore,
 			Figures: []Figure{{"rate", "acknowledged per second"}, {"lost", "acknowledged, and lost by `kill -9`"}},
 		},
-	}, long)
+	}, long, userLoads())
 }
 
 // pairs returns the plan of 100 publishers with a subscriber each.

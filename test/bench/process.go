@@ -26,6 +26,7 @@ type process struct {
 	name  string
 	path  string
 	argv  []string
+	core  int // negative: any
 	setup Setup
 	run   atomic.Pointer[running]
 }
@@ -47,14 +48,14 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 	if err != nil {
 		return nil, err
 	}
-	p := &process{name: b.Name, path: b.Path}
+	p := &process{name: b.Name, path: b.Path, core: core}
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("start %s: %w%s", b.Name, err, p.said())
 			p.stop()
 		}
 	}()
-	p.setup = Setup{Dir: dir, Keep: l.Keep}
+	p.setup = Setup{Dir: dir, Keep: l.Keep, Users: l.Users}
 	addr, err := port.Free()
 	if err != nil {
 		return nil, err

@@ -10,10 +10,13 @@ import (
 	"strings"
 )
 
-// Publish puts the results into the documents of the repository at root. The main run and the long one each have
-// their own sections.
+// Publish puts the results into the documents of the repository at root. The main run, the long one and that with
+// users each have their own sections.
 func (r *Report) Publish(root string) error {
 	document := filepath.Join(root, "docs/reference/benchmarks.md")
+	if r.Loads[0].Users > 0 {
+		return replace(document, "users", r.others()+r.logins()+r.method())
+	}
 	if r.Loads[0].Long {
 		return replace(document, "long", r.others()+r.method())
 	}

@@ -167,6 +167,9 @@ func (p *process) options(v packet.Version) client.Options {
 		Servers: []string{p.setup.url()}, Version: max(v, packet.V311), KeepAlive: -1,
 		SendAliases: -1, TopicAliasMaximum: -1, ReceiveMaximum: math.MaxUint16,
 	}
+	if p.setup.Users > 0 {
+		o.Username, o.Password = user(0), []byte(password)
+	}
 	if p.setup.TLS != nil {
 		o.TLS = &tls.Config{RootCAs: pki.Pool(p.setup.CA)}
 	}

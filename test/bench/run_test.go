@@ -28,8 +28,12 @@ func TestMyelin(t *testing.T) {
 		p := &l.Plan
 		p.Publishers, p.Subscribers, p.Clients = min(p.Publishers, 10), min(p.Subscribers, 200), min(p.Clients, 100)
 		p.Topics, p.Count = min(p.Topics, 10), min(p.Count, 20_000)
+		l.Users = min(l.Users, 100)
 		if l.Name == "monitor-1000" {
 			p.Rate = float64(p.Clients)
+		}
+		if l.Name == "users-roles" {
+			p.Count = 200
 		}
 		if p.Load == load.P2P {
 			p.Subscribers = p.Publishers
@@ -43,7 +47,7 @@ func TestMyelin(t *testing.T) {
 	for _, l := range Loads() {
 		switch l.Name {
 		case "p2p-q0-tls", "durable", "paced", "subs", "monitor-1000",
-			"store-q1", "store-alone", "heavy-sessions", "heavy-retained":
+			"store-q1", "store-alone", "heavy-sessions", "heavy-retained", "users-login", "users-roles", "users-million":
 			loads = append(loads, small(l))
 		}
 	}
@@ -54,7 +58,7 @@ func TestMyelin(t *testing.T) {
 	for i, r := range rs {
 		t.Log(Line(r))
 		l := loads[i]
-		if r.Error != "" || l.Goal != 0 && r.Figures["rate"] == 0 {
+		if r.Error != "" || r.Figures["refused"] > 0 || l.Goal != 0 && r.Figures["rate"] == 0 {
 			t.Errorf("%+v", r)
 		}
 		for _, f := range l.Figures {

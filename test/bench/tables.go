@@ -10,7 +10,9 @@ import (
 )
 
 // Markdown returns all tables.
-func (r *Report) Markdown() string { return r.summary() + r.others() + r.goals() + r.method() }
+func (r *Report) Markdown() string {
+	return r.summary() + r.others() + r.logins() + r.goals() + r.method()
+}
 
 // table formats a Markdown table, unless it has no rows. Figures follow the first labels columns.
 func table(labels int, head []string, rows [][]string) string {

@@ -14,6 +14,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
 )
 
@@ -24,6 +25,7 @@ type trial struct {
 	p    *process
 	t    Timing
 	got  figures
+	api  *api.Caller // see awaitAPI
 }
 
 // trying runs a load that is a trial.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -59,8 +58,12 @@ func (s *suite) refuseUser(upgraded *node, old []*node) {
 		_, err := command(s.ctx, upgraded.program, "ctl", "user", "add", "early", "--data", upgraded.data())
 		if err == nil {
 			s.fail(fmt.Errorf("%s stores a user, which %s cannot read", upgraded.name, old[0].name))
-		} else if slices.ContainsFunc(old, func(n *node) bool { return strings.Contains(err.Error(), "node "+n.name+" has an older version") }) {
 			return nil
+		}
+		for _, n := range old {
+			if strings.Contains(err.Error(), "node "+n.name+" has an older version") {
+				return nil
+			}
 		}
 		return err
 	})

@@ -45,7 +45,8 @@ func (p *program) user(args ...string) string {
 func (p *program) login(user, password string, accepted bool) *client {
 	p.t.Helper()
 	x, code := p.open(&packet.Connect{
-		Version: packet.V5, ClientID: user, CleanStart: true, Username: user, Password: []byte(password), HasUsername: true, HasPassword: true,
+		Version: packet.V5, ClientID: user, CleanStart: true,
+		Username: user, Password: []byte(password), HasUsername: true, HasPassword: true,
 	})
 	if (code == packet.Success) != accepted {
 		p.t.Fatalf("%s gets %v", user, code)

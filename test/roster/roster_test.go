@@ -22,7 +22,8 @@ func TestForgetfulBroker(t *testing.T) {
 	defer s.Close()
 	r := Start(t.Context(), time.Second, NewNode(dir, "127.0.0.1:0"))
 	r.Stop()
-	if err := r.Check(); err == nil || !strings.Contains(err.Error(), "main:mark") && !strings.Contains(err.Error(), "deadline") { // a slow machine
-		t.Errorf("got %v", err)
+	got := fmt.Sprint(r.Check())
+	if !strings.Contains(got, "main:mark") && !strings.Contains(got, "deadline") { // the latter on a very slow machine
+		t.Errorf("got %v", got)
 	}
 }

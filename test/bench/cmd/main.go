@@ -38,6 +38,7 @@ func main() {
 type options struct {
 	run      *regexp.Regexp // nil: a whole part
 	long     bool
+	users    bool
 	write    bool
 	brokers  []string
 	seconds  float64
@@ -56,6 +57,7 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	f.SetOutput(errs)
 	run := f.String("run", "", "run the loads whose names match this regular `expression`, long ones too")
 	f.BoolVar(&o.long, "long", false, "run the long measurements instead of the main ones")
+	f.BoolVar(&o.users, "users", false, "run the measurements with stored users instead, beside Mosquitto")
 	f.BoolVar(&o.write, "write", false, "put the results into the documents")
 	brokers := f.String("brokers", "flashmq,earlier,mosquitto,nats,mochi,forwarder", "the peers of Myelin; the first runs in every round")
 	f.Float64Var(&o.seconds, "seconds", 0.5, "how long each run is measured")
@@ -71,12 +73,16 @@ func parse(args []string, errs io.Writer) (o options, err error) {
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
-	o.brokers = strings.Split(*brokers, ",")
+	if o.brokers = strings.Split(*brokers, ","); o.users {
+		o.brokers = []string{"mosquitto"}
+	}
 	switch {
 	case f.NArg() > 0:
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case o.seconds <= 0 || o.seconds > 600 || o.rounds < 1 || o.rounds > 100:
 		return o, errors.New("-seconds has to be between 0 and 600, -rounds between 1 and 100")
+	case o.users && o.long:
+		return o, errors.New("choose either -users or -long")
 	case *run == "":
 		return o, nil
 	case o.write:
@@ -94,7 +100,7 @@ func (o options) loads() []bench.Load {
 		if o.run != nil {
 			return !o.run.MatchString(l.Name)
 		}
-		return l.Long != o.long
+		return l.Long != o.long || (l.Users > 0) != o.users
 	})
 }
 
