@@ -3,10 +3,19 @@ package api
 import (
 	"context"
 	"io"
+	"net/http"
+	"time"
 )
 
 // importPath is the only path that takes a body above bodyBytes.
 const importPath = "/access/import"
+
+// allowImportTime gives an import an hour. On a small machine it outlasts answerTime, and only its answer has the
+// generated passwords.
+func allowImportTime(w http.ResponseWriter) {
+	c, end := http.NewResponseController(w), time.Now().Add(time.Hour)
+	_, _ = c.SetReadDeadline(end), c.SetWriteDeadline(end) // they fail only without a connection
+}
 
 type exportUsersIn struct {
 	Secrets bool `query:"secrets" doc:"With the hashes of the passwords."`

@@ -29,6 +29,9 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			s.forwardOperation(node, o, w, r)
 			return
 		}
+		if o.Path == importPath {
+			allowImportTime(w)
+		}
 		in := reflect.New(o.in)
 		out, err := any(nil), o.read(r, in)
 		ctx, lines := withLines(w, r)
