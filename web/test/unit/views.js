@@ -1,4 +1,5 @@
 import { draw } from '../../js/dom.js'
+import { brokerFault, brokerFaults } from '../../js/parts/broker-faults.js'
 import { join, verdict } from '../../js/views/now.js'
 import { placesRow } from '../../js/views/probe.js'
 import { message } from '../../js/views/topics-message.js'
@@ -6,6 +7,12 @@ import wire from '../../js/views/wire.js'
 import { equal } from './equal.js'
 
 export default {
+  'a broker without an open listener says so'() {
+    const place = document.createElement('div')
+    draw(place, brokerFaults(undefined, { items: [] }, new Date()).map(brokerFault))
+    equal(place.querySelector('.critical h2')?.textContent, 'No listener is open')
+  },
+
   'the verdict counts a silent location once, and not each of its probes'() {
     /** @param {string[]} places probe, location and state */
     const of = (...places) => {
