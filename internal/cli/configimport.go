@@ -5,16 +5,17 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/mosquitto"
+	"github.com/myelin-mqtt/myelin/internal/mosquitto/dynsec"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func importCommand() *cobra.Command {
-	var output string
 	var o mosquitto.Options
 	c := &cobra.Command{
 		Use:   "import FILE",
@@ -26,20 +27,27 @@ func importCommand() *cobra.Command {
 			"standard error and at the end of the new file, with alternatives.\n\n" +
 			"The new file refers to the old files of passwords, access rules, certificates and keys. Paths in the official container\n" +
 			"image are searched beside FILE; for other containers, --root names a folder with their files. The new file has the\n" +
-			"permissions of FILE.",
+			"permissions of FILE.\n\n" +
+			"The users and roles of the plugin for dynamic security go into a file beside the new one, for `myelin ctl access\n" +
+			"import`, and its rules for anonymous clients into another. If FILE is the plugin's own file, the result is only these.",
 		Example: "  myelin config import mosquitto.conf\n" +
-			"  myelin config import mosquitto.conf --output myelin.yaml",
+			"  myelin config import mosquitto.conf --output myelin.yaml\n" +
+			"  myelin config import dynamic-security.json --output users.jsonl",
 		Args: oneArgument("the file to translate", "such as /etc/mosquitto/mosquitto.conf"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return importFile(c, args[0], output, o)
+			if !slices.Contains([]string{"", dynsec.V20, dynsec.V21}, o.Version) {
+				return usage(fmt.Sprintf("--mosquitto-version is 2.0 or 2.1, and not %q", o.Version), "`mosquitto -h` shows it")
+			}
+			return importFile(c, args[0], o)
 		},
 	}
-	c.Flags().StringVarP(&output, "output", "o", "", "write to this new `file` (default: standard output)")
+	c.Flags().StringVarP(&o.Output, "output", "o", "", "write to this new `file` (default: standard output)")
 	c.Flags().StringVar(&o.Root, "root", "", "`folder` in which absolute paths in FILE begin")
+	c.Flags().StringVar(&o.Version, "mosquitto-version", "", "the `version` that reads the file of dynamic security: 2.0 or 2.1")
 	return c
 }
 
-func importFile(c *cobra.Command, file, output string, o mosquitto.Options) error {
+func importFile(c *cobra.Command, file string, o mosquitto.Options) error {
 	r, err := mosquitto.Import(file, o)
 	var refused *mosquitto.RefusedError
 	switch {
@@ -50,8 +58,9 @@ func importFile(c *cobra.Command, file, output string, o mosquitto.Options) erro
 	case err != nil:
 		return err
 	}
-	if output == "" {
-		if _, err := c.OutOrStdout().Write(r.YAML); err != nil {
+	result := mosquitto.File{Name: o.Output, Text: slices.Concat(r.YAML, r.Users), Secret: r.YAML == nil}
+	if o.Output == "" {
+		if _, err := c.OutOrStdout().Write(result.Text); err != nil {
 			return err
 		}
 		return writeNotes(c.ErrOrStderr(), r)
@@ -60,13 +69,30 @@ func importFile(c *cobra.Command, file, output string, o mosquitto.Options) erro
 	if err != nil {
 		return err
 	}
-	if err := createNew(output, r.YAML, like.Mode().Perm()&0o666, "give another name, or remove it"); err != nil {
+	if err := createAll(append([]mosquitto.File{result}, r.Files...), like.Mode().Perm()&0o666); err != nil {
 		return err
 	}
-	if err := writeNotes(c.ErrOrStderr(), r); err != nil {
+	if err := writeNotes(c.ErrOrStderr(), r); err != nil || r.YAML == nil {
 		return err
 	}
-	return checkImported(c.ErrOrStderr(), output)
+	return checkImported(c.ErrOrStderr(), o.Output)
+}
+
+// createAll writes all files or none. Only their owner can read those with secrets.
+func createAll(files []mosquitto.File, usual os.FileMode) error {
+	for i, f := range files {
+		mode := usual
+		if f.Secret {
+			mode = 0o600
+		}
+		if err := createNew(f.Name, f.Text, mode, "give another name, or remove it"); err != nil {
+			for _, written := range files[:i] {
+				_ = os.Remove(written.Name) // the first error says what to do
+			}
+			return err
+		}
+	}
+	return nil
 }
 
 // checkImported reports whether a new configuration is valid. Files that are missing here are no error: the

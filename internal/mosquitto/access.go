@@ -50,6 +50,8 @@ func (c *conversion) access(l *listener) *obstacle {
 	l.applied = s
 	users, anonymous := s["password_file"], c.anonymous(l)
 	switch subject := l.own["use_subject_as_username"]; {
+	case s[dynamicPlugin].key != "":
+		return c.dynamicAccess(l, anonymous)
 	case l.named() && subject.yes() && !l.own.is("use_identity_as_username") && s["acl_file"].key != "":
 		return &obstacle{subject, "its access rules use whole certificate subjects as user names, and Myelin uses a part of them. See " +
 			"`username_from` in docs/tls.md, and adapt the rules"}

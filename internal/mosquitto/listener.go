@@ -94,19 +94,24 @@ func (l *listener) addresses() []string {
 // finishListeners translates the listeners, when all lines have been read.
 func (c *conversion) finishListeners(all []*listener) {
 	for _, l := range all {
-		switch o := c.listener(l); {
-		case o == nil:
+		if o := c.listener(l); o != nil {
+			c.leaveOut(l, o)
+		} else {
 			c.open = append(c.open, l)
-		case l.port == "0":
-			c.note(o.at, "the listener on the socket %s is left out: %s", phrase.Printable(l.host), o.why)
-		default:
-			c.note(o.at, "the listener on port %s is left out: %s", l.port, o.why)
 		}
 	}
-	if len(c.open) > 0 {
+	if c.keepDynamic(); len(c.open) > 0 {
 		c.joinFamilies()
 		c.finishMethods()
 		c.finishShared()
+	}
+}
+
+func (c *conversion) leaveOut(l *listener, o *obstacle) {
+	if l.port == "0" {
+		c.note(o.at, "the listener on the socket %s is left out: %s", phrase.Printable(l.host), o.why)
+	} else {
+		c.note(o.at, "the listener on port %s is left out: %s", l.port, o.why)
 	}
 }
 

@@ -1,12 +1,13 @@
 // Package mosquitto translates the configuration of Eclipse Mosquitto into a configuration file of this program. The
 // result never accepts a client, and never permits an action, that Mosquitto refuses with the same file.
 //
-// The package reads the configuration with its included files, and the authorities in `cafile`. It writes nothing. It
-// knows Myelin's settings by name, and does not check the result. It reads files like Mosquitto 2.0.11 and 2.1.2, and
-// takes the stricter reading where they differ. test/interop compares the result with version 2.0.
+// The package reads the configuration with its included files, the authorities in `cafile` and the file of dynamic
+// security. It writes nothing. It knows Myelin's settings by name, and does not check the result. It reads files like
+// Mosquitto 2.0.11 and 2.1.2, and takes the stricter reading where they differ. test/interop compares the result with
+// version 2.0.
 //
 // Start with Import here. Then see read.go (lines), options.go (what Mosquitto accepts), sections.go (what a line
-// belongs to), listener.go, access.go, plugin.go, settings.go and write.go.
+// belongs to), listener.go, access.go, plugin.go, dynamic.go, settings.go and write.go.
 package mosquitto
 
 import (
@@ -18,6 +19,8 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/mosquitto/dynsec"
 )
 
 // Options configures an import.
@@ -25,6 +28,10 @@ type Options struct {
 	// Root is the folder to which absolute paths in the configuration are relative, such as a copy of a container's
 	// files. Default: /.
 	Root string
+	// Output is the file that gets the result, or empty. Result.Files are named after it.
+	Output string
+	// Version is that of Mosquitto, for its dynamic security: dynsec.V20, dynsec.V21, or empty if it is not known.
+	Version string
 }
 
 // Note is a remark about a line that is not translated, or has another meaning.
@@ -48,6 +55,8 @@ func (n Note) Place() string {
 // Result is a translated configuration.
 type Result struct {
 	YAML  []byte // with the notes at its end; nil if no listener is left
+	Users []byte // in place of YAML, for a file of dynamic security: lines for `myelin ctl access import`
+	Files []File
 	Lines int    // number of lines with an option, in all files
 	Notes []Note // in the order of the lines
 }
@@ -64,9 +73,19 @@ func (e *RefusedError) Error() string {
 }
 
 // Import translates a configuration file of Mosquitto, with what it includes. A listener that would be more open than
-// it is with Mosquitto is left out, with a note.
+// it is with Mosquitto is left out, with a note. The file may also be that of its plugin for dynamic security.
 func Import(file string, o Options) (Result, error) {
-	lines, err := readFile(file)
+	text, err := readable.File(file, dynsec.MaxFile)
+	if err != nil {
+		return Result{}, err
+	}
+	if plain, _ := readable.Text(text); dynsec.Is(plain) {
+		return importDynamic(file, text, o)
+	}
+	if len(text) > maxFile {
+		return Result{}, fmt.Errorf("%s: %w", file, readable.TooLarge(maxFile))
+	}
+	lines, err := parse(file, text)
 	if err != nil {
 		return Result{}, err
 	}
@@ -94,9 +113,13 @@ func translate(file string, lines []line, o Options) (Result, error) {
 		return Result{Lines: c.lines}, &RefusedError{c.faults}
 	}
 	c.finishListeners(all)
+	files, err := c.finishDynamic(o)
+	if err != nil {
+		return Result{}, err
+	}
 	c.finishSettings()
 	slices.SortStableFunc(c.notes, func(a, b Note) int { return a.order - b.order })
-	r := Result{Lines: c.lines, Notes: c.notes}
+	r := Result{Files: files, Lines: c.lines, Notes: c.notes}
 	if len(c.open) == 0 {
 		return r, ErrClosed
 	}
@@ -120,6 +143,7 @@ type conversion struct {
 	plugins     []*plugin
 	loaded      map[string]*plugin // by the name that plugin_load gave them
 	global      []*plugin          // those for all listeners
+	dynamic     line               // names the file of dynamic security, if a listener that is translated has it
 
 	settings map[string]setting
 	open     []*listener // those that are translated

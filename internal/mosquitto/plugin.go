@@ -72,7 +72,8 @@ func (c *conversion) pluginOption(l line, p *plugin) {
 }
 
 // securityFor returns the security options that apply to a listener. Plugins for files of passwords and access rules
-// become the options that they replace, and any other one that may control access is an obstacle.
+// become the options that they replace, and dynamic security becomes the option dynamicPlugin. Any other one that may
+// control access is an obstacle.
 func (c *conversion) securityFor(l *listener) (options, *obstacle) {
 	s := maps.Clone(c.all)
 	if c.perListener {
@@ -85,6 +86,10 @@ func (c *conversion) securityFor(l *listener) (options, *obstacle) {
 		key := p.replaces()
 		switch file, before := p.options[key], s[key]; {
 		case p.name == sqlitePlugin:
+		case p.name == dynamicPlugin && p.options["config_file"].key == "":
+			return nil, &obstacle{p.at, "the plugin has no file: add `plugin_opt_config_file`"}
+		case p.name == dynamicPlugin && s[dynamicPlugin].key == "":
+			s[dynamicPlugin] = p.options["config_file"]
 		case key == "":
 			return nil, &obstacle{p.at, "a plugin controls its authentication and access. Create a password file for `authentication` " +
 				"with `myelin passwd`, and write access rules (docs/authorization.md)"}

@@ -162,6 +162,10 @@ func (c *conversion) finishSettings() {
 	stored := c.finishPlugins()
 	kept, said := c.general["persistence"]
 	where, placed := c.general["persistence_location"]
+	if said && !kept.yes() && c.dynamic.key != "" {
+		stored = true
+		c.note(kept, "Myelin keeps its users on disk, and so also sessions and messages")
+	}
 	switch {
 	case said && !kept.yes() && !stored:
 		c.set("durability", "memory", kept)

@@ -70,11 +70,11 @@ queue:
 # listeners.conf:28: bind_interface eth0
 #     the listener on port 1889 is left out: use an address of the interface instead, such as tcp://192.0.2.7:1889
 #
-# listeners.conf:30: plugin /usr/lib/mosquitto_dynamic_security.so
-#     the listener on port 1890 is left out: a plugin controls its authentication and access. Create a password file for `authentication` with `myelin passwd`, and write access rules (docs/authorization.md)
+# listeners.conf:31: plugin_opt_config_file ...
+#     the listener on port 1890 is left out: DIR/missing.json does not exist. Is it a path in a container? Then import again with --root and the folder that has the container's files, or change the path
 #
 # listeners.conf:34: plugin /usr/lib/mosquitto_dynamic_security.so
-#     the listener on port 1891 is left out: a plugin controls its authentication and access. Create a password file for `authentication` with `myelin passwd`, and write access rules (docs/authorization.md)
+#     the listener on port 1891 is left out: the plugin has no file: add `plugin_opt_config_file`
 #
 # listeners.conf:35: listener 0 /run/mosquitto.sock
 #     other listeners check passwords, so a client that sends a user name needs the right password here, too

@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -209,6 +210,16 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 			if !strings.Contains(err.Error(), fmt.Sprintf("file:%d:", n)) {
 				t.Errorf("%q: line %d is not named in %v", text, n, err)
 			}
+		}
+	}
+}
+
+func TestImportOfDynamicSecurityNamesTheCommand(t *testing.T) {
+	k := open(t, "")
+	for _, text := range []string{"{\n\t\"clients\":\t[{\n", `{"defaultACLAccess": {}, "roles": []}`} {
+		_, err := k.Import(t.Context(), Actor{}, []byte(text), false, false)
+		if f := fault.Of(err); len(f) != 1 || !strings.Contains(f[0].Hint, "myelin config import dynamic-security.json") {
+			t.Errorf("%q: %+v", text, f)
 		}
 	}
 }

@@ -24,6 +24,10 @@ func parseImport(text []byte) (items []item, export bool, faults fault.Faults) {
 			continue
 		case l[0] == '{':
 			items, faults = eachLine(text, parseExported)
+			if len(items) == 0 && regexp.MustCompile(`"(defaultACLAccess|clients|rolename)"\s*:`).Match(text) {
+				faults = fault.Faults{atLine(1, "this is the file of Mosquitto's dynamic security, which has to be converted first",
+					"run `myelin config import dynamic-security.json --output users.jsonl`, read its notes, and import users.jsonl")}
+			}
 			return items, true, faults
 		case regexp.MustCompile(`^[^,;\t]*:\$`).Match(l):
 			items, faults = eachLine(text, parsePassword)

@@ -1,0 +1,144 @@
+package mosquitto
+
+import (
+	"errors"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/mosquitto/dynsec"
+)
+
+// dynamicPlugin is the plugin for dynamic security. Among the security options of a listener, it is the key of the
+// line that names its file.
+const dynamicPlugin = "mosquitto_dynamic_security"
+
+// File is a file that belongs beside the result.
+type File struct {
+	Name   string
+	Text   []byte
+	Secret bool // it has the hashes of passwords
+}
+
+// beside returns the path of a file that belongs to the output.
+func (o Options) beside(ending string) string {
+	name := strings.TrimSuffix(o.Output, filepath.Ext(o.Output)) + ending
+	if abs, err := filepath.Abs(name); err == nil {
+		return abs
+	}
+	return name
+}
+
+const anonymousEnding = "-anonymous.yaml"
+
+// importDynamic converts a file of the plugin that is given without a configuration.
+func importDynamic(file string, text []byte, o Options) (Result, error) {
+	d, err := dynsec.Convert(file, text, o.Version)
+	if err != nil {
+		return Result{}, err
+	}
+	r := Result{Users: d.Users, Lines: d.Lines, Notes: dynamicNotes(file, d, 0)}
+	add := func(do string) { r.Notes = append(r.Notes, Note{Do: do}) }
+	const unnamed = "if Mosquitto has `allow_anonymous true`, "
+	if name := o.beside(anonymousEnding); d.Anonymous != nil && o.Output != "" {
+		r.Files = []File{{Name: name, Text: d.Anonymous}}
+		add(unnamed + "set `authentication.methods: [identity, anonymous]` and `authorization.policy: " + scalar(name) + "`")
+	} else if d.Anonymous != nil {
+		add(unnamed + "give --output, which also writes the rules for anonymous clients")
+	}
+	add("set `identity.enabled: true` and `authorization.subscribe: filter`. " + importThem(o.Output))
+	return r, nil
+}
+
+func importThem(file string) string {
+	if file == "" {
+		file = "FILE"
+	}
+	return "When the broker runs, `myelin ctl access import " + phrase.Printable(file) + "` adds the users and roles"
+}
+
+func dynamicNotes(file string, d dynsec.Result, order int) (all []Note) {
+	for _, n := range d.Notes {
+		x := Note{Line: n.About, Do: n.Do, order: order}
+		if n.Line > 0 {
+			x.Where = phrase.Printable(fmt.Sprintf("%s:%d", filepath.Base(file), n.Line))
+		} else if n.About != "" {
+			x.Where = phrase.Printable(filepath.Base(file))
+		}
+		all = append(all, x)
+	}
+	return all
+}
+
+// dynamicAccess translates the authentication and access rules of a listener with the plugin.
+func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
+	at := l.applied[dynamicPlugin]
+	for _, key := range []string{"password_file", "acl_file"} {
+		if other := l.applied[key]; other.key != "" {
+			return &obstacle{other, "it also has dynamic security, and Myelin would combine the two in another way. Remove one of them"}
+		}
+	}
+	switch file := c.path(at.text()); {
+	case l.named():
+		return &obstacle{at, "it takes user names from certificates. Add it by hand (docs/tls.md), and give each of its users " +
+			"`myelin ctl user set NAME --method certificate`"}
+	case c.dynamic.key != "" && c.path(c.dynamic.text()) != file:
+		return &obstacle{at, "Myelin has only one list of users, which comes from " + c.dynamic.where()}
+	case !exists(file):
+		return &obstacle{at, phrase.Printable(file) + " does not exist. " + rootHint}
+	}
+	if c.dynamic, l.methods = at, []string{"identity"}; anonymous {
+		l.methods = append(l.methods, "anonymous")
+	}
+	return nil
+}
+
+// keepDynamic leaves out the listeners without the plugin, if another one has it.
+func (c *conversion) keepDynamic() {
+	if c.dynamic.key == "" {
+		return
+	}
+	c.open = slices.DeleteFunc(c.open, func(l *listener) bool {
+		if l.applied[dynamicPlugin].key != "" {
+			return false
+		}
+		c.leaveOut(l, &obstacle{l.at, "it does not use the dynamic security of " + c.dynamic.where() + ", and Myelin has the same " +
+			"users and rules on all listeners. A policy can have rules for one, with `when: listener == ...` (docs/authorization.md)"})
+		return true
+	})
+	delete(c.settings, "authorization.policy")
+	delete(c.settings, "authorization.format")
+}
+
+// finishDynamic converts the file of the plugin, and returns the files that belong beside the configuration.
+func (c *conversion) finishDynamic(o Options) ([]File, error) {
+	if c.dynamic.key == "" {
+		return nil, nil
+	}
+	file := c.path(c.dynamic.text())
+	text, err := readable.File(file, dynsec.MaxFile)
+	if err != nil {
+		return nil, errors.Join(errors.New(c.dynamic.where()+": cannot read the file of dynamic security"), err)
+	}
+	d, err := dynsec.Convert(file, text, o.Version)
+	if err != nil {
+		return nil, err
+	}
+	c.notes = append(c.notes, dynamicNotes(file, d, c.dynamic.order)...)
+	c.set("identity.enabled", "true", c.dynamic)
+	c.set("authorization.subscribe", "filter", c.dynamic)
+	if o.Output == "" {
+		c.note(c.dynamic, "give --output, which also writes the users and roles, and any rules for anonymous clients")
+		return nil, nil
+	}
+	files := []File{{o.beside("-users.jsonl"), d.Users, true}}
+	c.note(c.dynamic, "%s", importThem(files[0].Name))
+	if d.Anonymous != nil && slices.ContainsFunc(c.open, func(l *listener) bool { return slices.Contains(l.methods, "anonymous") }) {
+		files = append(files, File{Name: o.beside(anonymousEnding), Text: d.Anonymous})
+		c.set("authorization.policy", scalar(files[1].Name), c.dynamic)
+	}
+	return files, nil
+}
