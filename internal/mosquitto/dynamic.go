@@ -91,7 +91,7 @@ func (c *conversion) dynamicAccess(l *listener, anonymous bool) *obstacle {
 		return &obstacle{at, phrase.Printable(file) + " does not exist. " + rootHint}
 	}
 	if c.dynamic, l.methods = at, []string{"identity"}; anonymous {
-		l.methods = append(l.methods, "anonymous")
+		l.methods, c.guests = append(l.methods, "anonymous"), true
 	}
 	return nil
 }
@@ -136,7 +136,7 @@ func (c *conversion) finishDynamic(o Options) ([]File, error) {
 	}
 	files := []File{{o.beside("-users.jsonl"), d.Users, true}}
 	c.note(c.dynamic, "%s", importThem(files[0].Name))
-	if d.Anonymous != nil && slices.ContainsFunc(c.open, func(l *listener) bool { return slices.Contains(l.methods, "anonymous") }) {
+	if d.Anonymous != nil && c.guests {
 		files = append(files, File{Name: o.beside(anonymousEnding), Text: d.Anonymous})
 		c.set("authorization.policy", scalar(files[1].Name), c.dynamic)
 	}

@@ -79,7 +79,7 @@ func Import(file string, o Options) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
-	if plain, _ := readable.Text(text); dynsec.Is(plain) {
+	if plain, _ := readable.Text(text); dynsec.Is(plain) || strings.EqualFold(filepath.Ext(file), ".json") {
 		return importDynamic(file, text, o)
 	}
 	if len(text) > maxFile {
@@ -144,6 +144,7 @@ type conversion struct {
 	loaded      map[string]*plugin // by the name that plugin_load gave them
 	global      []*plugin          // those for all listeners
 	dynamic     line               // names the file of dynamic security, if a listener that is translated has it
+	guests      bool               // such a listener accepts anonymous clients
 
 	settings map[string]setting
 	open     []*listener // those that are translated

@@ -56,6 +56,7 @@ type security struct {
 	dir, addr string
 	random    *rand.Rand
 	control   *raw.Conn           // gets the commands; nil: mosquitto_ctrl sends them
+	log       *logBuffer          // of the broker that runs
 	holds     map[string][]string // the roles and groups of each client, and the roles of each group
 }
 
@@ -169,6 +170,7 @@ func (s *security) start(cmd *exec.Cmd) *broker {
 	if err := cmd.Start(); err != nil {
 		s.t.Fatal(err)
 	}
+	s.log = b.log
 	go func() { b.done <- cmd.Wait() }()
 	s.t.Cleanup(func() { _ = b.stop() })
 	if err := b.accepts(s.addr); err != nil || !answers(s.addr) {
@@ -365,7 +367,7 @@ func (s *security) pass(from, to *raw.Conn) (arrived []string) {
 	for !slices.Contains(arrived, "end") {
 		m, err := to.NextMessage(ctx)
 		if err != nil {
-			s.t.Fatalf("after %q: %v", arrived, err)
+			s.t.Fatalf("after %q: %v\n%s", arrived, err, s.log)
 		}
 		if string(m.Payload()) == mark {
 			arrived = append(arrived, string(m.Topic()))

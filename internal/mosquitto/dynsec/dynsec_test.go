@@ -50,7 +50,8 @@ func load(t *testing.T, r Result) directory {
 	for text := range bytes.Lines(r.Users) {
 		var l line
 		err := json.Unmarshal(text, &l)
-		if u := (&identity.User{Name: l.User, Profile: &identity.Profile{Roles: l.Roles, Disabled: l.Disabled}}); err == nil && l.Role == "" {
+		if err == nil && l.Role == "" {
+			u := &identity.User{Name: l.User, Profile: &identity.Profile{Roles: l.Roles, Disabled: l.Disabled}}
 			d.users[l.User], err = u, u.Check()
 		} else if err == nil {
 			_, err = acl.ParseRole("", l.Rules)
@@ -85,7 +86,8 @@ func TestAccess(t *testing.T) {
 		{"", file(receives, "deny pattern #", "allow pattern $SYS/#"), "", "$SYS/a", ""},
 		{V21, file("", "allow receive %u/#, deny pattern +/secret, allow pattern #"), "ada/a", "ada/secret bob/a", "another filter"},
 		{V21, file("", "allow receive %u/#, allow pattern bob/#"), "", "bob/a ada/a", "depends on the client's name"},
-		{V21, file(receives, "allow pattern a/#", "exact: allow pattern b, allow pattern c/#", "allow literal d/#"), "a/a b", "c/c d/d", "allowwildcardsubs"},
+		{V21, file(receives, "allow pattern a/#", "exact: allow pattern b, allow pattern c/#", "allow literal d/#"),
+			"a/a b", "c/c d/d", "allowwildcardsubs"},
 		{V21, file(receives, "deny pattern $share/g/a/#, allow pattern $share/g/b, allow pattern a/#"), "", "a/a b", "$share/GROUP/"},
 		{V20, file(receives, "deny pattern /#", "allow literal #, allow pattern a"), "a", "b", "denial of /#"},
 		{V21, file(receives+`, "subscribe": true`, "allow pattern $CONTROL/#"), "a $SYS/a", "$CONTROL/a", "begin with $"},

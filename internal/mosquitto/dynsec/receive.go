@@ -82,7 +82,8 @@ func (c *conversion) receivable(at *node, roles []*role) (all []rule) {
 		for _, s := range slices.Backward(subscribe) {
 			filter, sure := common(r.filter, s.filter)
 			if filter != "" && !sure {
-				c.narrower(r.at, r.about, "what it has in common with "+fault.Quote(s.filter)+" depends on the client's name, and may be denied")
+				c.narrower(r.at, r.about, "what it has in common with "+fault.Quote(s.filter)+
+					" depends on the client's name, and may be denied")
 			}
 			if filter != "" && (sure || !s.allow) {
 				all = append(all, s.with(filter))

@@ -104,7 +104,11 @@ func (c *conversion) anonymous(at *node, roles []*role) []byte {
 	}
 	b := []byte("# Mosquitto's anonymousGroup and defaultACLAccess, for clients without a user name.\nrules:\n")
 	for _, r := range joined(rules) {
-		b = fmt.Appendf(b, "  - %s: %s\n    anonymous: true\n    topics:\n", map[bool]string{true: "allow", false: "deny"}[r.Allow], r.Action())
+		verb := "deny"
+		if r.Allow {
+			verb = "allow"
+		}
+		b = fmt.Appendf(b, "  - %s: %s\n    anonymous: true\n    topics:\n", verb, r.Action())
 		for _, filter := range r.Topics {
 			b = fmt.Appendf(b, "      - %q\n", filter) // YAML has Go's escapes
 		}

@@ -148,6 +148,7 @@ func TestImportFormats(t *testing.T) {
 	for _, text := range []string{
 		"user,kind,hash,disabled,attribute.site\nlamp,tasmota,HASH,no,oslo\nplug,other,HASH,yes,\n",
 		"\ufeffUser Name;Kind;Hash;Disabled;Attribute.site;\r\n\"lamp\"; Tasmota ;HASH;FALSE;oslo;\r\n;;;;;\r\nplug;other;HASH;TRUE\r\n",
+		"# Exported, \"today\"\n\n#\nuser;kind;hash;disabled;attribute.site;Remarks\nlamp;tasmota;HASH;;oslo;new\nplug;other;HASH;1;",
 		"sep=;\nname;kind;hash;disabled;attribute.site\nlamp;tasmota;HASH;;oslo\nplug;other;HASH;1;",
 		"USER\tKIND\tHASH\tDISABLED\tATTRIBUTE.site\rlamp\ttasmota\tHASH\t0\toslo\rplug\tother\tHASH\tx\t\r",
 	} {
@@ -193,6 +194,8 @@ func TestFaultyImportChangesNothing(t *testing.T) {
 		"user,roles\ngood,other\nbad name,\ngood,\nx,unknown\nfiled,": {3, 4, 5, 6},
 		"user,disabled\na,perhaps\nb,no,extra":                        {2, 3},
 		"user,pasword\na,b":                                           {1},
+		"USER,ATTRIBUTE.SITE\na,b":                                    {1},
+		"# a\n# b\nuser,kind\n,other\n\"":                             {4, 5},
 		"lamp,secret":                                                 {1},
 		"user\na\n\"b":                                                {3},
 		"a:$6$cut\nb":                                                 {1, 2},

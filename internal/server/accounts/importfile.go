@@ -22,7 +22,7 @@ func parseImport(text []byte) (items []item, export bool, faults fault.Faults) {
 		switch l = bytes.TrimSpace(l); {
 		case len(l) == 0 || l[0] == '#':
 			continue
-		case l[0] == '{':
+		case l[0] == '{' || l[0] == '[' || bytes.HasPrefix(l, []byte("//")):
 			items, faults = eachLine(text, parseExported)
 			if len(items) == 0 && regexp.MustCompile(`"(defaultACLAccess|clients|rolename)"\s*:`).Match(text) {
 				faults = fault.Faults{atLine(1, "this is the file of Mosquitto's dynamic security, which has to be converted first",
@@ -107,6 +107,9 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 	if !bytes.Contains(text, []byte("\n")) {
 		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
 	}
+	comments := regexp.MustCompile(`^(\s*#.*\n)*`).Find(text) // later ones may be rows that begin with a password
+	above := bytes.Count(comments, []byte("\n"))
+	text = text[len(comments):]
 	r := csv.NewReader(bytes.NewReader(text))
 	var skip bool
 	r.Comma, skip = separator(text)
@@ -115,14 +118,14 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 	for !faults.Enough() {
 		row, err := r.Read()
 		if wrong, ok := errors.AsType[*csv.ParseError](err); ok {
-			return items, append(faults, atLine(wrong.Line, wrong.Err.Error(), ""))
+			return items, append(faults, atLine(above+wrong.Line, wrong.Err.Error(), ""))
 		} else if err == io.EOF {
 			break
 		} else if err != nil {
 			return items, append(faults, atLine(1, err.Error(), ""))
 		}
 		n, _ := r.FieldPos(0)
-		switch {
+		switch n += above; {
 		case skip || strings.TrimSpace(strings.Join(row, "")) == "":
 			skip = false
 		case columns == nil:
@@ -142,7 +145,7 @@ func parseTable(text []byte) (items []item, faults fault.Faults) {
 }
 
 const titlesHint = "the first row names the columns: user, and any of password, hash, kind, roles, client_id, plain, disabled, " +
-	"and attribute.NAME"
+	"attribute.NAME, and notes, which is ignored"
 
 // column is the title of a column in its plain spelling, or an attribute's name and =. It is empty without a title.
 type column string
@@ -156,6 +159,12 @@ func parseTitles(row []string) (columns []column, err error) {
 			if c = name + "="; identity.CheckName("an attribute", name) != nil {
 				return nil, identity.CheckName("an attribute", name)
 			}
+			if before != "attribute" && name != strings.ToLower(name) { // a spreadsheet may have changed the case
+				return nil, fmt.Errorf("the case of an attribute's name matters: write attribute.%s or attribute.%s",
+					strings.ToLower(name), name)
+			}
+		case slices.Contains(strings.Fields("note notes remark remarks comment comments description"), c):
+			c = "notes"
 		case c == "name" || c == "username":
 			c = "user"
 		case c == "role":
@@ -163,7 +172,7 @@ func parseTitles(row []string) (columns []column, err error) {
 		case c != "" && !slices.Contains(strings.Fields("user password hash kind roles clientid plain disabled"), c):
 			return nil, fmt.Errorf("column %d has an unknown title", len(columns)+1) // it may be a password
 		}
-		if c != "" && slices.Contains(columns, column(c)) {
+		if c != "" && c != "notes" && slices.Contains(columns, column(c)) {
 			return nil, fmt.Errorf("there are two columns %s", fault.Quote(title))
 		}
 		columns = append(columns, column(c))
@@ -190,8 +199,11 @@ func (x *item) fill(columns []column, row []string) (err error) {
 			if cell != "" {
 				err = fmt.Errorf("column %d has a value, but no title", i+1)
 			}
+		case "notes":
 		case "user":
-			x.name = cell
+			if x.name = cell; cell == "" {
+				err = errors.New("the column user is empty")
+			}
 		case "password":
 			if x.chosen = raw; raw != cell {
 				err = errors.New("the password begins or ends with a space")
