@@ -146,6 +146,9 @@ func (c *conversion) add(to *role, r rule) {
 	case r.kind == send:
 		to.send = append(to.send, r)
 	default:
+		if r.kind == pattern && r.allow && r.filter == "/#" && c.version != V21 {
+			c.narrower(r.at, r.about, "it allows only topics that begin with /. Mosquitto 2.0 also grants a subscription to # with it")
+		}
 		to.subscribe = append(append(to.subscribe, r), c.belowDollar(r)...)
 	}
 }
