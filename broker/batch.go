@@ -138,7 +138,7 @@ func (t *worker) storeRun(m *publication) (done, bypass bool, err error) {
 	all := t.keptRun[:len(m.run)]
 	for i := range all {
 		x := &m.run[i]
-		all[i] = t.keep(&x.Publish, &x.copies)
+		all[i] = t.keepForStore(m, &x.Publish, &x.copies)
 	}
 	n, done, err := e.PublishRun(all, t.targets, m.completer, m.token)
 	clear(all)

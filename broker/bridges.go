@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+	"strconv"
 	"strings"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -59,5 +61,17 @@ func asBridge(filters []packet.Subscription) {
 		if !strings.HasPrefix(f.Filter, "$share/") {
 			f.Options |= packet.NoLocal
 		}
+	}
+}
+
+// limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf. Without
+// them a leaf could not tell a payload that is too large from a full disk, and would send it again forever.
+func (c *conn) limitsForLeaf(t *worker) []packet.UserProperty {
+	if !slices.Contains(c.connect.User, packet.UserProperty{Key: "myelin", Value: "leaf"}) {
+		return nil
+	}
+	return []packet.UserProperty{
+		{Key: "max_payload_size", Value: strconv.Itoa(t.opts.MaxPayloadSize)},
+		{Key: "max_topic_levels", Value: strconv.Itoa(t.opts.quotaFor(c.sharedClient()).MaxTopicLevels)},
 	}
 }

@@ -36,8 +36,9 @@ type Broker struct {
 	shape                shape
 	directory            directory
 	handovers            handovers
-	isLeaf               atomic.Bool    // see LeafSession.Reserve
-	leafMark             store.LeafMark // it is a leaf, or still has the session from when it was one
+	forwards             store.Forwards // those that are reserved, or have a session here
+	forwardByID          sync.Map       // of *Forward
+	forwardListener      func() *transport.Listener
 	absent               absentSessions
 	redirection          atomic.Pointer[Redirection]
 	redirected           atomic.Uint64
@@ -109,6 +110,7 @@ func New(o Options) (*Broker, error) {
 		b.clock = clock.NewWith(o.wallClock)
 	}
 	b.opts.Store(&o)
+	b.forwardListener = sync.OnceValue(b.newForwardListener)
 	b.registry.init()
 	b.expirer.init()
 	b.handovers.init()

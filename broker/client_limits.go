@@ -68,7 +68,7 @@ func (c *conn) grantLimits(t *worker, u *pendingConnect) (packet.Reason, string)
 			u.agreedExpiry = neverExpires
 		}
 	}
-	if m := own.MaxSessionExpiry; m > 0 && !c.isLeaf() {
+	if m := own.MaxSessionExpiry; m > 0 {
 		u.agreedExpiry = min(u.agreedExpiry, m)
 	}
 	if m := own.MaxKeepAlive; m > 0 && (u.agreedKeepAlive == 0 || u.agreedKeepAlive > m) {
@@ -79,5 +79,12 @@ func (c *conn) grantLimits(t *worker, u *pendingConnect) (packet.Reason, string)
 		c.receiveMax, c.aliasMax = own.ReceiveMaximum, uint16(own.TopicAliasMaximum)
 	}
 	u.window, u.windowBytes = min(own.MaxInflight, u.ReceiveMax), int32(min(own.MaxInflightBytes, 1<<30)) // [MQTT-3.3.4-9]
+	if c.isForward() {                                                                                    // its worker decides
+		u.agreedExpiry, u.agreedKeepAlive = neverExpires, u.KeepAlive
+		u.window, u.windowBytes = u.ReceiveMax, max(u.windowBytes, forwardWindow)
+	}
 	return packet.Success, ""
 }
+
+// forwardWindow is how many bytes a forward can have in flight at least.
+const forwardWindow = 8 << 20

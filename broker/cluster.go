@@ -29,8 +29,9 @@ func (b *Broker) storeNode(o *Options) store.Node {
 			Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		},
-		Memory: o.budget(), Now: b.now, Deliver: b.deliverArrivals, Dropped: b.storeDropped, Disconnect: localSessions{b}.disconnect,
-		Expired: func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
+		Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.storeDropped,
+		Disconnect: localSessions{b}.disconnect,
+		Expired:    func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
 }
 

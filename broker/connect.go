@@ -4,11 +4,9 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -123,7 +121,7 @@ func (c *conn) onConnect(t *worker, b []byte, hdr int) error {
 		return err
 	}
 	c.state = stAuthenticating
-	if auth := t.opts.Authenticator; auth == nil || c.isLeaf() {
+	if auth := t.opts.Authenticator; auth == nil || c.isForward() {
 		u.answer.Store(&accepted)
 	} else {
 		c.authenticate(auth, &AuthRequest{
@@ -199,19 +197,19 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		u.id = "auto-" + rand.Text()[:16] // random, so that nobody can guess it and take the session
 	}
 	switch {
-	case c.b.leafMark.Covers(u.id) != c.isLeaf():
-		return packet.ClientIdentifierNotValid, "the client identifier " + store.LeafID + " belongs to the broker"
+	case !c.mayUseID(u.id):
+		return packet.ClientIdentifierNotValid, "the client identifier belongs to the broker"
 	case c.b.draining.Load():
 		return packet.ServerUnavailable, "server shuts down"
-	case c.b.redirection.Load() != nil:
+	case c.b.redirection.Load() != nil && (!c.isForward() || c.b.cluster != nil):
 		return c.b.redirection.Load().code(), errRedirecting.Error()
-	case c.b.load.now() >= Busy && !c.isLeaf() && !c.b.hasQueue(u.id): // their backlog may be what fills the memory
+	case c.b.load.now() >= Busy && !c.isForward() && !c.b.hasQueue(u.id): // their backlog may be what fills the memory
 		return packet.ServerBusy, "server is busy: " + c.b.load.reason()
 	case u.HasAuthMethod && t.opts.Authenticator == nil: // [MQTT-4.12.0-1]
 		return packet.BadAuthenticationMethod, "authentication method " + strconv.Quote(u.AuthMethod) + " is not supported"
 	case u.Will != nil && u.Will.Retain && t.opts.Retain.Disabled: // [MQTT-3.2.2-13]
 		return packet.RetainNotSupported, "will is retained"
-	case u.Will != nil && strings.HasPrefix(u.Will.Topic, string(sysPrefix)) &&
+	case u.Will != nil && isClosedTopic([]byte(u.Will.Topic)) &&
 		!isBridgeState(u.id, []byte(u.Will.Topic), u.Will.Payload):
 		return packet.NotAuthorized, "will to a topic that belongs to the broker"
 	}

@@ -111,6 +111,9 @@ func (c *conn) claimSession(t *worker, s *session, userStored bool) error {
 		r.Will = c.newWill(m)
 		w = &sessionWill{Will: r.Will, allowedEpoch: u.willEpoch}
 	}
+	if s.store == nil {
+		s.forward = c.isForward()
+	}
 	c.b.expirer.cancel(s)
 	s.setWill(w) // [MQTT-3.1.3-9]
 	c.b.shape.completeClaim(t, c, &r)
@@ -251,6 +254,7 @@ func (c *conn) attach(t *worker, s *session) {
 
 	s.mu.Lock()
 	s.ver, s.maxPacket, s.bridge = c.ver, u.MaxPacket, u.Bridge
+	s.stamps = s.forward && slices.ContainsFunc(u.User, func(p packet.UserProperty) bool { return p.Key == StampsProperty })
 	s.loggedDrops.Store(0)
 	if n := min(int(u.AliasMax), t.opts.TopicAliasOutbound); n > 0 {
 		s.aliases = &aliases{max: uint16(n)}
@@ -264,7 +268,7 @@ func (c *conn) attach(t *worker, s *session) {
 	t.recordUnanswered(s)
 	t.flush(c)
 	s.storeHasMore = s.store != nil
-	s.recheckFilters = t.opts.Authorizer != nil && !c.isLeaf()
+	s.recheckFilters = t.opts.Authorizer != nil && !c.isForward()
 	s.member = s.member || slices.ContainsFunc(s.subs(), func(x subscription) bool { return isShared(x.filter()) })
 	s.out.Burst, s.sentStoredQoS0 = 0, false
 	s.updateLoad()

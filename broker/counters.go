@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -63,7 +64,7 @@ func (t *worker) newCountsFor(ln *transport.Listener) *listenerCounts {
 	}
 	f := &t.counts.byListener[ln.Number()]
 	f.to = &stateOf(ln).traffic
-	if ln.URL() == leafListener { // Stats does not list it
+	if ln.URL() == store.ForwardListener { // Stats does not list it
 		f.to = t.counts.byListener[0].to
 	}
 	return f

@@ -72,7 +72,7 @@ func (c *conn) reserveSlot(t *worker, u *pendingConnect) error {
 	}
 	for {
 		n := p.taken.Load()
-		if n >= most && c.b.registry.connected(u.id) == nil && !c.isLeaf() {
+		if n >= most && c.b.registry.connected(u.id) == nil && !c.isForward() {
 			break
 		}
 		if p.taken.CompareAndSwap(n, n+1) {

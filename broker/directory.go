@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"slices"
+
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -19,6 +21,8 @@ type directory interface {
 	members(filter string, parsed topic.Filter) []string
 	disconnect(clientID string, code packet.Reason) bool
 	end(clientID string) error
+	forwards() []string
+	isForward(clientID string) bool
 	// eachUser calls f for the stored sessions whose users can be deleted, and perhaps for others. uncheckedWill means
 	// that the store will publish a will without asking. f must not call the registry.
 	eachUser(f func(o orphan, uncheckedWill bool))
@@ -85,6 +89,12 @@ func (d localSessions) disconnect(clientID string, code packet.Reason) bool {
 func (d localSessions) end(clientID string) error {
 	return d.endIf(d.b.registry.lookup(clientID), func() bool { return true })
 }
+
+func (d localSessions) forwards() []string {
+	return slices.DeleteFunc(d.b.forwards.IDs(), func(id string) bool { return d.b.registry.lookup(id) == nil })
+}
+
+func (d localSessions) isForward(clientID string) bool { return d.b.forwards.MaxQueued(clientID) > 0 }
 
 func (d localSessions) eachUser(f func(orphan, bool)) {
 	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}, false) })

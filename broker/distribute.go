@@ -117,7 +117,7 @@ func (t *worker) findTargets(m *publication) {
 	for _, g := range m.entry.Groups {
 		t.pickMember(g, m)
 	}
-	if !t.opts.Queue.QoS0 && (m.msg.QoS() == 0 && !m.msg.Retain() || m.entry.Durable == 0) {
+	if !t.opts.Queue.QoS0 && !m.entry.Forward && (m.msg.QoS() == 0 || m.entry.Durable == 0) {
 		return
 	}
 	for i := range m.entry.Subs {
@@ -129,7 +129,7 @@ func (t *worker) findTargets(m *publication) {
 // its publisher will not send again. It is delivered directly to those who are connected.
 func (t *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 	for {
-		done, err = t.b.store.Publish(t.keep(m.msg, &m.copies), t.targets, m.inbound, m.completer, m.token)
+		done, err = t.b.store.Publish(t.keepForStore(m, m.msg, &m.copies), t.targets, m.inbound, m.completer, m.token)
 		clear(t.targets) // but not its length, from which distribute sees that there were targets
 		if err != store.ErrMemberEnded {
 			break
@@ -163,11 +163,17 @@ func (t *worker) deliverToNewcomers(m *publication) {
 	}
 }
 
-// viaStore reports whether a subscriber gets a message from the store. A LeafSession also gets all retained messages
-// from it.
+// viaStore reports whether a subscriber gets a message from the store.
 func (t *worker) viaStore(sub *route.Sub[*session], p *packet.Publish) bool {
-	return sub.Opts&route.Durable != 0 &&
-		sub.Queues(uint8(p.QoS()), t.opts.Queue.QoS0 || p.Retain() && t.b.leafMark.Covers(sub.To.ClientID()))
+	return sub.Queues(uint8(p.QoS()), p.Retain(), t.opts.Queue.QoS0)
+}
+
+// keepForStore is keep for a message of m that the store gets.
+func (t *worker) keepForStore(m *publication, p *packet.Publish, c *copies) *packet.Publish {
+	if m.entry.Forward && len(t.targets) > 0 {
+		return t.keepStamped(p, c, m.from)
+	}
+	return t.keep(p, c)
 }
 
 // addTarget adds a subscriber to t.targets if it gets the message from the store.

@@ -83,6 +83,7 @@ func (d DropReason) String() string {
 // recordDrop counts a lost message and calls Events.Dropped. For each reason it logs the first loss on a connection. If
 // s is nil, no particular session is affected, and it logs one loss per hour. The caller may hold any lock.
 func (b *Broker) recordDrop(s *session, m *packet.Publish, why DropReason) {
+	b.countForwardDrop(s, why)
 	b.countDrop(Lost, s, m, why, "")
 }
 

@@ -21,7 +21,14 @@ type Message = packet.Message
 // as one that was acknowledged to a client, or with an error if the message was refused. If ctx ends earlier, the
 // message may have been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
-	p, err := packet.NewPublish(&m, uint32(b.now()/1e9))
+	if strings.HasPrefix(m.Topic, ForwardPrefix) {
+		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
+	}
+	return b.publish(ctx, &m, store.Inbound{})
+}
+
+func (b *Broker) publish(ctx context.Context, m *Message, in store.Inbound) error {
+	p, err := packet.NewPublish(m, uint32(b.now()/1e9))
 	if err != nil {
 		return fmt.Errorf("publish to %q: %w", m.Topic, err)
 	}
@@ -33,7 +40,7 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 	t := b.borrow()
 	w := make(publishResult, 1)
 	t.countsFor(nil).countReceived(p)
-	out, err := t.publishKept(p, w)
+	out, err := t.publishKept(p, in, w)
 	b.giveBack(t)
 	b.apiCalls.RUnlock()
 	if out == pending {
@@ -50,8 +57,8 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 }
 
 // publishKept publishes a message that has no publisher and will not be changed.
-func (t *worker) publishKept(p *packet.Publish, c store.Completer) (outcome, error) {
-	return t.distribute(&publication{msg: p, copies: copies{kept: p}, entry: t.find(p.Topic()), completer: c})
+func (t *worker) publishKept(p *packet.Publish, in store.Inbound, c store.Completer) (outcome, error) {
+	return t.distribute(&publication{msg: p, copies: copies{kept: p}, entry: t.find(p.Topic()), inbound: in, completer: c})
 }
 
 // publishResult receives the store's result.

@@ -63,6 +63,21 @@ func (d clusterSessions) end(clientID string) error {
 	return d.local.end(clientID)
 }
 
+func (d clusterSessions) forwards() (ids []string) {
+	d.walkStore(0, func(s store.SessionInfo) bool {
+		if s.Forward {
+			ids = append(ids, s.ClientID)
+		}
+		return true
+	})
+	return ids
+}
+
+func (d clusterSessions) isForward(clientID string) bool {
+	s, _ := d.b.cluster.Session(clientID)
+	return s.Forward
+}
+
 func (d clusterSessions) eachUser(f func(orphan, bool)) {
 	d.walkStore(0, func(s store.SessionInfo) bool {
 		f(orphan{clientID: s.ClientID, user: d.b.storedUser(s.ClientID, s.Owner, s.OwnerID), storedID: s.OwnerID}, s.HasWill)

@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"bytes"
 	"errors"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -28,6 +27,9 @@ import (
 
 var sysPrefix = []byte("$SYS/")
 
+// closedTopics takes the place of an access rule in the log.
+const closedTopics = "topics that belong to the broker"
+
 // onPublish handles a PUBLISH from a client.
 func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 	if c.awaitsSubscription() {
@@ -43,8 +45,8 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 	// Nothing before the check for Later may have a lasting effect: after Later, the whole packet is
 	// handled again. A denial is applied further below, because the packet is acknowledged all the same.
 	access := Allow
-	if !bridgeState && bytes.HasPrefix(p.Topic(), sysPrefix) {
-		access, t.access.Rule = Deny, "topics that belong to the broker"
+	if !bridgeState && isClosedTopic(p.Topic()) {
+		access, t.access.Rule = Deny, closedTopics
 	} else if t.opts.Authorizer != nil {
 		access = c.mayPublish(t, p, e)
 	}

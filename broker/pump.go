@@ -98,6 +98,9 @@ func (t *worker) sendSlot(s *session, x *qos.Slot, id uint16) {
 		t.countDelayed(s, x.Msg)
 	}
 	f := sendOptions{qos: x.QoS, flags: x.Flags, id: id, subID: x.SubID, subIDs: x.SubIDs, copies: copies{kept: x.Msg}, burst: true}
+	if s.stamps && x.QoS > 0 && x.Flags&qos.Durable != 0 {
+		t.sendStamp(s, x)
+	}
 	if x.QoS == 0 {
 		t.sendOrQueue(s, x.Msg, &f)
 	} else if !t.send(s, x.Msg, &f) {
@@ -147,7 +150,7 @@ func (s *session) awaitSocket() bool {
 
 // sendStored sends a message from the store. The caller holds s.mu.
 func (t *worker) sendStored(s *session, d *store.Delivery) {
-	if d.QoS == 0 && t.b.leafMark.Covers(s.ClientID()) { // without acknowledgements a backlog would overrun the line
+	if d.QoS == 0 && s.forward { // it keeps the message until its worker has passed it on
 		d.QoS = 1
 	}
 	x := qos.Slot{Msg: d.Msg, SubIDs: d.SubIDs, LSN: d.LSN, SubID: d.SubID, Group: d.Group, QoS: d.QoS, Flags: d.Flags | qos.Durable}

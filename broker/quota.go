@@ -125,7 +125,7 @@ func (o *Options) compileQuotas() {
 
 // quotaFor returns the quota that applies to a client.
 func (o *Options) quotaFor(c *Client) *compiledQuota {
-	if c.isLeaf() {
+	if c.isForward() {
 		return &o.defaultQuota
 	}
 	var roles []string

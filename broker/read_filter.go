@@ -167,6 +167,9 @@ func (b *Broker) filters() bool {
 // storedConnection returns what the store keeps about the client.
 func (c *conn) storedConnection(t *worker) store.Connection {
 	who := c.describe()
+	if who.isForward() {
+		return store.ForwardConnection(c.b.forwards.MaxQueued(who.ID))
+	}
 	x := store.Connection{
 		Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver,
 		FromCertificate: who.FromCertificate, Granted: who.Grant != nil, UserID: c.b.userOf(who).id,

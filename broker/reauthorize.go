@@ -39,7 +39,7 @@ const maxReauthorizeWork = 50 * maxWorkPerFeed
 
 // authorize asks the Authorizer and counts its work.
 func (t *worker) authorize(q *AccessRequest, done func()) Decision {
-	if q.Client.isLeaf() {
+	if q.Client.isForward() {
 		return Allow
 	}
 	d := t.opts.Authorizer.Access(q, done)

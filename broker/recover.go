@@ -29,7 +29,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	now := func() uint32 { return uint32(b.now() / 1e9) }
 	if o.Durability == "memory" {
 		e = mem.Open(mem.Options{
-			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now,
+			Limits: o.limits(), Forwards: &b.forwards, OnDrop: b.storeDropped, Now: now,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		})
 	} else {
@@ -40,7 +40,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 		do := disk.Options{
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
 			SaveInterval: o.SaveInterval, Memory: o.budget(), AckWait: ackWait,
-			Limits: o.limits(), Leaf: &b.leafMark, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
+			Limits: o.limits(), Forwards: &b.forwards, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
 			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
 		}
 		if o.tuneDisk != nil {
@@ -81,18 +81,13 @@ func (b *Broker) recover() error {
 	n, started := 0, time.Now()
 	b.registry.reserve(b.store.Stats().Sessions)
 	var faults []error
-	var leaf store.StoredSession
 	err := b.store.Recover(func(st *store.StoredSession) bool {
 		n++
-		if st.ClientID == store.LeafID {
-			leaf = *st
-		}
 		if err := b.adopt(st); err != nil {
 			faults = append(faults, err)
 		}
 		return true
 	})
-	b.leafMark.Store(leaf.OfLeaf())
 	if n > 0 {
 		b.log.Info("sessions recovered", "sessions", n, "took", time.Since(started))
 	}
@@ -103,6 +98,9 @@ func (b *Broker) recover() error {
 func (b *Broker) adopt(st *store.StoredSession) error {
 	s := newSession(st.ClientID)
 	s.store, s.userTag = st.Session, b.userTag(st.User)
+	if s.forward = st.Connection.MaxQueued > 0; s.forward {
+		b.forwards.Set(st.ClientID, st.Connection.MaxQueued)
+	}
 	s.expiry.Store(st.Expiry)
 	if err := b.restore(s, &store.State{Inbound: st.Inbound, Out: st.Out, Subs: st.Subs}); err != nil {
 		return err

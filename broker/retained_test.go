@@ -64,7 +64,7 @@ func TestPacedRetained(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			turn.publishKept(m, ignoreResult{})
+			turn.publishKept(m, store.Inbound{}, ignoreResult{})
 		}
 		r.giveBack(turn)
 		for _, q := range []packet.SubOptions{0, 1} {

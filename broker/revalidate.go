@@ -17,7 +17,7 @@ type Revalidator interface {
 
 // stillValid reports whether the Authenticator would still accept a client, as far as it can tell.
 func stillValid(a Authenticator, c *Client) bool {
-	if c.isLeaf() {
+	if c.isForward() {
 		return true
 	}
 	switch a := a.(type) {

@@ -37,6 +37,7 @@ type session struct {
 	idLen  uint16
 
 	spooled bool // store is only for shared subscriptions, see conn.spool; changed like store
+	forward bool // see Forward; set before it has a store
 
 	// Guarded by the lock of the registry's shard.
 	userTag uint32 // the user that the session belongs to, see Broker.userTag; 0: anybody may take it
@@ -67,6 +68,7 @@ type liveState struct {
 	bridge         bool   // the client is an MQTT 3.x bridge
 	sentStoredQoS0 bool   // see awaitSocket
 	member         bool   // it has a shared subscription, or may still have messages of one
+	stamps         bool   // the client has asked for StampFrames
 	revoking       uint8  // calls of the store that remove forbidden subscriptions
 	since          uint32 // when the connection began, in Unix seconds
 
@@ -371,9 +373,7 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 	s.mu.Unlock()
 	s.dropIdleState()
 	b.expirer.cancel(s)
-	if s.ClientID() == store.LeafID {
-		b.leafMark.Store(b.isLeaf.Load())
-	}
+	b.forwardEnded(s)
 	if f := b.options().Events.SessionEnded; f != nil {
 		f(s.ClientID())
 	}

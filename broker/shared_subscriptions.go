@@ -42,7 +42,7 @@ func (t *worker) rank(c *choice, sub *route.Sub[*session], checkRoom bool) int {
 		return route.Never
 	}
 	m := route.Member{
-		Load: load, Connected: load >= 0, Keeps: sub.Queues(uint8(c.msg.QoS()), false), MayRead: t.mayRead(sub.To, c.msg.Topic()),
+		Load: load, Connected: load >= 0, Keeps: sub.Queues(uint8(c.msg.QoS()), false, false), MayRead: t.mayRead(sub.To, c.msg.Topic()),
 	}
 	if c.planned != nil {
 		m.Load += c.planned[sub.To].messages

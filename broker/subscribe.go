@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -177,6 +178,10 @@ func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[st
 	switch {
 	case err != nil, limits.MaxTopicLevels > 0 && levels(filter.Filter) > limits.MaxTopicLevels:
 		return packet.TopicFilterInvalid, false
+	case strings.HasPrefix(filter.Filter, ForwardPrefix):
+		t.access = AccessRequest{Rule: closedTopics}
+		c.reportDeniedFilter(t, f.Filter)
+		return packet.NotAuthorized, false
 	case limits.MaxSubscriptions > 0 && len(c.s.subs())+len(newFilters) >= limits.MaxSubscriptions &&
 		c.s.findSubscription(f.Filter) < 0 && !newFilters[f.Filter]:
 		return packet.QuotaExceeded, false
@@ -293,6 +298,9 @@ func (s *session) routeFlags(o packet.SubOptions) (bits uint8) {
 		bits |= route.Durable
 	} else if s.spooled {
 		bits |= route.Spooled
+	}
+	if s.forward {
+		bits |= store.ForwardFlags(o)
 	}
 	return bits
 }

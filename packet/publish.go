@@ -33,6 +33,7 @@ type Publish struct {
 	hdr   uint8   // size of the fixed header, and so the offset of the topic's length
 	ver   Version // the version that b is encoded in
 	subID bool    // the packet has at least one Subscription Identifier
+	noted bool    // the capacity of b beyond its length holds the Note
 }
 
 // Parse makes p a view of b, which must be exactly one PUBLISH packet as found by Frame, with a fixed header of hdr
@@ -237,13 +238,13 @@ func (p *Publish) Topic() []byte {
 }
 
 // Payload returns the application message.
-func (p *Publish) Payload() []byte { return p.b[p.payloadAt:] }
+func (p *Publish) Payload() []byte { return p.b[p.payloadAt:len(p.b):len(p.b)] }
 
 // Props returns the encoded properties without their total length. It is empty in 3.x.
 func (p *Publish) Props() []byte { return p.b[p.propsAt:p.payloadAt] }
 
 // Bytes returns the whole encoded packet. Parse can read it again, given Version.
-func (p *Publish) Bytes() []byte { return p.b }
+func (p *Publish) Bytes() []byte { return p.b[:len(p.b):len(p.b)] }
 
 // Version returns the version that Bytes is encoded in.
 func (p *Publish) Version() Version { return p.ver }
@@ -302,25 +303,37 @@ func (p *Publish) Form() (f Form, asIs bool) {
 // Keep returns a copy of the packet that does not depend on the buffer. It is the only way to use a view after its
 // buffer has changed. now is the current second on the clock that will be passed to Left. If SetTopic has resolved an
 // alias, the copy contains the topic instead of the alias.
-func (p *Publish) Keep(now uint32) *Publish {
+func (p *Publish) Keep(now uint32) *Publish { return p.KeepWithNote(now, nil) }
+
+// KeepWithNote is Keep for a copy that also has a note: bytes for its keeper, which are never sent.
+func (p *Publish) KeepWithNote(now uint32, note []byte) *Publish {
 	k := new(Publish)
-	if p.Alias == 0 && p.name == "" || !p.keepResolved(k) {
+	if p.Alias == 0 && p.name == "" || !p.keepResolved(k, len(note)) {
 		*k = *p
-		k.b = append(make([]byte, 0, len(p.b)), p.b...)
+		k.b = append(make([]byte, 0, len(p.b)+len(note)), p.b...)
 	}
-	k.At = now
+	copy(k.b[len(k.b):cap(k.b)], note)
+	k.At, k.noted = now, len(note) > 0
 	return k
 }
 
+// Note returns what was passed to KeepWithNote. It must not be modified.
+func (p *Publish) Note() []byte {
+	if !p.noted {
+		return nil
+	}
+	return p.b[len(p.b):cap(p.b)]
+}
+
 // keepResolved stores a copy of p with the topic instead of the alias in k. It returns false if the alias is not
-// resolved, or if the packet would become too long.
-func (p *Publish) keepResolved(k *Publish) bool {
+// resolved, or if the packet would become too long. room is the capacity that the copy has to spare.
+func (p *Publish) keepResolved(k *Publish, room int) bool {
 	o := p.opts()
 	size := sizePublish(p, p.ver, &o, true)
 	if len(p.Topic()) == 0 || size > MaxSize {
 		return false
 	}
-	k.locate(appendPublish(make([]byte, 0, size), p, p.ver, &o, true), p.ver)
+	k.locate(appendPublish(make([]byte, 0, size+room), p, p.ver, &o, true), p.ver)
 	return true
 }
 

@@ -48,11 +48,12 @@ var folders = []folder{
 		"internal/monitor", "probes, their history and alerts", "dial client encryption",
 		"github.com/expr-lang/expr github.com/klauspost/compress github.com/robfig/cron/v3 go.etcd.io/bbolt go.yaml.in/yaml/v3",
 	},
+	{"internal/forward", "bridges, sinks and history", "broker", ""},
 	{"internal/wire", "packets in captured traffic", "core tools monitor", "golang.org/x/crypto golang.org/x/sys"},
 	{"internal/observe", "views into a running broker", "broker tools wire", "go.etcd.io/bbolt"},
 	{"web", "the web page", "", ""},
 	{
-		"internal/server", "`myelin serve`: the broker with its services", "core broker access dial monitor wire observe web",
+		"internal/server", "`myelin serve`: the broker with its services", "core broker access dial monitor forward wire observe web",
 		pebble + `/vfs github.com/klauspost/compress github.com/nats-io/nats-server/v2 github.com/nats-io/nats.go
 		github.com/prometheus/client_golang github.com/prometheus/client_model go.yaml.in/yaml/v3 golang.org/x/sys`,
 	},

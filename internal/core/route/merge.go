@@ -12,6 +12,7 @@ type Result[T comparable] struct {
 	More    map[T][]uint32 // the subscription identifiers of sessions that have several [MQTT-3.3.4-4]; others have Sub.ID
 	Own     map[T]Own[T]   // for sessions that have some subscriptions with NoLocal and some without: how they get their own messages
 	Durable int            // the number of Subs that are Durable and have a QoS above 0
+	Forward bool           // one of them is a Forward
 }
 
 // Own replaces a session's Sub and identifiers for messages that it has published itself. It is the result of its
@@ -56,6 +57,7 @@ func (m *merger[T]) merge(lists []*list[T]) (r Result[T], lasting bool) {
 		if s.QoS > 0 && s.Opts&Durable != 0 {
 			r.Durable++
 		}
+		r.Forward = r.Forward || s.Opts&Forward != 0
 	}
 	return r, lasting
 }

@@ -16,6 +16,8 @@ const (
 	RetainAsPublished                   // the publisher's RETAIN flag is kept
 	Durable                             // the session outlives its connection, so the store has to record its messages
 	Spooled                             // it does not, but the store can keep its messages for a Group that is Durable
+	Forward                             // the session is a forward: all retained messages wait for it in the store
+	Patient                             // so do all other messages
 )
 
 // Sub is a session's subscription to one filter.

@@ -1,5 +1,7 @@
 package session
 
+import "math"
+
 // This file decides what a full queue does, for the queues in memory and for those of all stores.
 
 // Policy decides what happens to a message for a session whose queue is full.
@@ -57,10 +59,12 @@ const (
 
 // Offer is a message for one queue.
 type Offer struct {
-	Size      int
-	Kind      Kind
-	Absent    bool // the client is not connected
-	Unlimited bool // only the limits for all queues together apply
+	Size   int
+	Kind   Kind
+	Absent bool // the client is not connected
+	// MaxQueued is above 0 for a forward. It takes the place of the limits for one queue, and the forward counts as
+	// Absent.
+	MaxQueued int64
 	AllFull   bool // the result of Limits.AllFull
 }
 
@@ -93,6 +97,15 @@ func (l *Limits) of(kind Kind) Limits {
 	return Limits{twice(l.Messages), twice(l.Bytes), l.Policy, 2 * l.TotalMessages, 2 * l.TotalBytes}
 }
 
+// own returns the limits for the queue of an offer, and completes the offer.
+func (l *Limits) own(o *Offer) *Limits {
+	if o.MaxQueued == 0 {
+		return l
+	}
+	o.Absent = true
+	return &Limits{0, int(min(o.MaxQueued, math.MaxInt)), l.Policy, l.TotalMessages, l.TotalBytes}
+}
+
 // AllFull reports whether all queues together have no room for a message, even without their expired messages.
 func (l *Limits) AllFull(all Queues, size int, kind Kind) bool {
 	if n, bytes := all.Fill(); !l.Over(n, bytes, size) {
@@ -106,7 +119,7 @@ func (l *Limits) AllFull(all Queues, size int, kind Kind) bool {
 
 // noRoom reports whether a queue has no room for a message, even without its expired messages.
 func (l *Limits) noRoom(q Queue, o *Offer) bool {
-	if n, bytes := q.Fill(); o.Unlimited || !l.Full(n, bytes, o.Size) {
+	if n, bytes := q.Fill(); !l.Full(n, bytes, o.Size) {
 		return false
 	}
 	q.DropExpired()
@@ -121,7 +134,7 @@ func (l *Limits) MayRefuse(kind Kind) bool { return l.Policy == Refuse && kind =
 // Refuses reports whether the publisher of a message is refused because of a queue, so that no session gets it. total
 // means that the cause is the limit for all queues together. A connected client is merely slow, and refuses nothing.
 func (l *Limits) Refuses(q Queue, o Offer) (refused, total bool) {
-	switch {
+	switch l = l.own(&o); {
 	case !l.MayRefuse(o.Kind) || !o.Absent:
 		return false, false
 	case l.noRoom(q, &o):
@@ -133,7 +146,7 @@ func (l *Limits) Refuses(q Queue, o Offer) (refused, total bool) {
 // Admit makes room for a message, and reports whether the queue takes it. A message displaces no more than it needs,
 // even if the queue is above its limits. The caller calls Trim when it has queued the message.
 func (l *Limits) Admit(q Queue, o Offer) bool {
-	switch {
+	switch l = l.own(&o); {
 	case o.Absent && l.MayRefuse(o.Kind): // it was not refused, but other messages may have been faster
 		return true
 	case l.Policy != DropOldest:

@@ -42,7 +42,7 @@ func TestFullQueue(t *testing.T) {
 		{"and displaces nothing", DropOldest, Offer{Kind: Irreplaceable}, "abcde", "abcdez"},
 		{"up to twice the limit", Refuse, Offer{Kind: Irreplaceable, Absent: true}, "abcdef", "abcdef"},
 		{"an overdrawn queue loses one for one", DropOldest, Offer{}, "abcde", "bcdez"},
-		{"a leaf has no limit of its own", DropNew, Offer{Unlimited: true}, "abc", "abcz"},
+		{"a forward has a limit of its own", DropNew, Offer{MaxQueued: 1 << 20}, "abc", "abcz"},
 	} {
 		for _, l := range []Limits{{Messages: 3, Policy: c.policy}, {Bytes: 3, Policy: c.policy}} {
 			q := c.before

@@ -1,8 +1,10 @@
 package store
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -23,6 +25,8 @@ type Cluster interface {
 	Engine
 	// Available returns an error while this node cannot reach a majority.
 	Available() error
+	// AllowForwards returns an error unless all nodes can read the format that forwards need. It blocks.
+	AllowForwards(ctx context.Context) error
 	// NewForwarder returns a Forwarder for one goroutine.
 	NewForwarder() Forwarder
 	// Sessions describes up to limit sessions, in the order of their numbers, beginning with the number from.
@@ -129,7 +133,9 @@ type Node struct {
 	Rules  Rules
 	Memory budget.Memory
 	// Now returns the broker's time in Unix nanoseconds.
-	Now        func() int64
+	Now func() int64
+	// Wall converts such a time to that of the wall clock. It may be nil.
+	Wall       func(int64) time.Time
 	Deliver    func([]Arrival)
 	Dropped    func(clientID string, m *packet.Publish, why Reason)
 	Expired    func() // a session has expired; one node is told
@@ -156,6 +162,7 @@ type SessionInfo struct {
 	// Owner is the last ClaimRequest.User, and OwnerID the last Connection.UserID.
 	Owner, OwnerID string
 	HasWill        bool
+	Forward        bool
 	Number         uint64 // from 1
 	ClientID       string
 	Node           string // "": the client is absent

@@ -15,13 +15,15 @@ type Connection struct {
 	Granted                     bool   // its credentials contained permissions
 	Grant                       string // those permissions, if they can be stored
 	UserID                      string // tells its user from others of the same name, see broker.UserKeeper
+	MaxQueued                   int64  // above 0 for a forward: the limit of its queue in bytes
 }
 
 // Bits of the second byte of a stored Connection.
 const (
 	connectionCertificate = 1 << iota
 	connectionGranted
-	connectionUserID // it follows the other texts
+	connectionUserID  // it follows the other texts
+	connectionForward // MaxQueued follows them
 )
 
 // Append appends the stored form.
@@ -36,9 +38,15 @@ func (c *Connection) Append(b []byte) []byte {
 	if c.UserID != "" {
 		bits |= connectionUserID
 	}
+	if c.MaxQueued > 0 {
+		bits |= connectionForward
+	}
 	b = append(b, byte(c.Version), bits)
 	for _, s := range c.texts(bits) {
 		b = append(binary.AppendUvarint(b, uint64(len(*s))), *s...)
+	}
+	if c.MaxQueued > 0 {
+		b = binary.AppendVarint(b, c.MaxQueued)
 	}
 	return b
 }
@@ -64,6 +72,11 @@ func ParseConnection(b []byte) (c Connection, err error) {
 			return Connection{}, ErrDamaged
 		}
 		*s, at = all[at:at+int(size)], at+int(size)
+	}
+	if b[1]&connectionForward != 0 {
+		if c.MaxQueued, _ = binary.Varint(b[at:]); c.MaxQueued <= 0 {
+			return Connection{}, ErrDamaged
+		}
 	}
 	return c, nil
 }

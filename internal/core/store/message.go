@@ -13,14 +13,14 @@ import (
 // ErrDamaged means that a record is truncated or contains an impossible value.
 var ErrDamaged = errors.New("damaged record")
 
-// ParseMessage decodes what Publish.Bytes has returned. It copies stored.
+// ParseMessage decodes what Publish.Bytes has returned, followed by the Publish.Note. It copies stored.
 func ParseMessage(stored []byte, v packet.Version) (*packet.Publish, error) {
-	b := bytes.Clone(stored)
-	n, hdr, err := packet.Frame(b, math.MaxInt32)
+	n, hdr, err := packet.Frame(stored, math.MaxInt32)
+	b, note := bytes.Clone(stored[:n]), stored[n:]
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("damaged message: %w", err)
-	case n == 0 || n != len(b) || packet.FrameType(b) != packet.PUBLISH:
+	case n == 0 || len(note) > 0 && !isStamp(note) || packet.FrameType(b) != packet.PUBLISH:
 		return nil, ErrDamaged
 	}
 	if i := hdr + 2; b[0]&6 != 0 && len(b) >= i {
@@ -33,5 +33,13 @@ func ParseMessage(stored []byte, v packet.Version) (*packet.Publish, error) {
 	if err := m.Parse(b, hdr, v); err != nil {
 		return nil, fmt.Errorf("damaged message: %w", err)
 	}
+	if len(note) > 0 {
+		return m.KeepWithNote(0, note), nil
+	}
 	return m, nil
+}
+
+func isStamp(note []byte) bool {
+	_, ok := ParseStamp(note)
+	return ok
 }

@@ -112,3 +112,6 @@ func (n *Node) Remove(ctx context.Context, name string) error {
 	}
 	return n.engine.RemoveNode(ctx, name)
 }
+
+// Name returns the name of the node.
+func (n *Node) Name() string { return n.net.Name() }

@@ -43,6 +43,8 @@ func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	add(checkOptions(cfg))
 	add(checkCluster(cfg))
 	add(checkLeaf(cfg))
+	_, wrongForwards := forwardSpecs(nil, cfg)
+	add(wrongForwards)
 	return errors.Join(faults...)
 }
 

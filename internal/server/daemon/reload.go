@@ -71,6 +71,7 @@ func (d *daemon) reload() {
 		d.reject(err, d.authenticator.AllowsEveryone() && usesMethod(next, auth.Names()...))
 		return
 	}
+	d.reloadForwards(next)
 	d.report(u)
 }
 

@@ -71,9 +71,6 @@ func (k *catalog) apply(c store.Change) (uint64, error) {
 	if err := <-committed; err != nil {
 		return 0, err
 	}
-	if version == 1 {
-		k.e.logNewFormat(plainFormat, format)
-	}
 	return version, k.Show(c, version)
 }
 
@@ -97,7 +94,7 @@ func (e *Engine) writeCatalog(rows *pebble.Batch, revokes bool, c store.Complete
 	if err := g.batch.Apply(rows, nil); err != nil {
 		return err
 	}
-	g.batch.Set([]byte(keyFormat), []byte{format}, nil)
+	e.raiseFormat(catalogFormat)
 	g.flush = true
 	e.requestCommit(c, tok)
 	return nil

@@ -48,11 +48,11 @@ func retainedKey(name []byte) []byte { return append([]byte{'r'}, name...) }
 // messageHead is the size of the header before the packet: version and time.
 const messageHead = 5
 
-func messageSize(m *packet.Publish) int { return messageHead + len(m.Bytes()) }
+func messageSize(m *packet.Publish) int { return messageHead + len(m.Bytes()) + len(m.Note()) }
 
 func appendMessage(dst []byte, m *packet.Publish) []byte {
 	dst = binary.BigEndian.AppendUint32(append(dst, byte(m.Version())), m.At)
-	return append(dst, m.Bytes()...)
+	return append(append(dst, m.Bytes()...), m.Note()...)
 }
 
 // parseMessage decodes a message. It copies v.

@@ -58,8 +58,8 @@ type Options struct {
 	AckWait time.Duration
 	// Limits apply to the queues of the sessions.
 	Limits session.Limits
-	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
-	Leaf *store.LeafMark
+	// Forwards has the sessions with limits of their own. It may be nil.
+	Forwards *store.Forwards
 	// MaxRetained and MaxRetainedBytes limit the retained messages; 0 means no limit. A message above a limit is
 	// delivered, but not retained; OnDrop is called, and the message that it should have replaced is removed.
 	MaxRetained      int
@@ -132,6 +132,7 @@ type Engine struct {
 	sessions    *ids.Set[*queue]
 	loaded      []*queue // sessions stored when the engine was opened, by number, for Recover
 	sid, lsn    uint64
+	format      int      // of the records
 	written     uint64   // the highest number in a committed group
 	open        *group   // collects new changes
 	recent      []*group // sealed groups whose messages are in memory, in order

@@ -49,6 +49,7 @@ type ConnectionLine struct {
 	Granted         bool           `json:"granted,omitempty"`
 	Grant           string         `json:"grant,omitempty"`
 	UserID          string         `json:"user_id,omitempty"`
+	MaxQueued       int64          `json:"max_queued,omitempty"`
 }
 
 // WillLine is the will of a session.
@@ -82,16 +83,17 @@ type OutboundLine struct {
 // QueuedLine is a message in the queue of a session. The lines of each session are in the order of its queue, but mixed
 // with those of other sessions.
 type QueuedLine struct {
-	Type            string     `json:"type"` // "queued"
-	ClientID        string     `json:"client_id"`
-	Session         uint64     `json:"session"`
-	Message         uint64     `json:"message"` // its number in the store, which is the same in all queues
-	ID              uint16     `json:"id,omitempty"`
-	DeliveryQoS     packet.QoS `json:"delivery_qos"`
-	DeliveryRetain  bool       `json:"delivery_retain,omitempty"`
-	Shared          bool       `json:"shared,omitempty"` // it matched a shared subscription
-	Group           uint32     `json:"group,omitempty"`  // a checksum of that subscription
-	SubscriptionIDs []uint32   `json:"subscription_ids,omitempty"`
+	Type            string       `json:"type"` // "queued"
+	ClientID        string       `json:"client_id"`
+	Session         uint64       `json:"session"`
+	Message         uint64       `json:"message"` // its number in the store, which is the same in all queues
+	ID              uint16       `json:"id,omitempty"`
+	DeliveryQoS     packet.QoS   `json:"delivery_qos"`
+	DeliveryRetain  bool         `json:"delivery_retain,omitempty"`
+	Shared          bool         `json:"shared,omitempty"` // it matched a shared subscription
+	Group           uint32       `json:"group,omitempty"`  // a checksum of that subscription
+	SubscriptionIDs []uint32     `json:"subscription_ids,omitempty"`
+	Stamp           *store.Stamp `json:"stamp,omitempty"` // if a forward gets the message
 	MessageLine
 }
 
@@ -390,6 +392,9 @@ func (q *queueDumper) record(key, val []byte) error {
 		l := &QueuedLine{
 			Type: "queued", ClientID: s.id, Session: a.sid, Message: lsn, ID: s.out[lsn].id, DeliveryQoS: a.qos,
 			DeliveryRetain: a.flags&store.Retain != 0, Shared: a.flags&store.Shared != 0, Group: a.group, MessageLine: text,
+		}
+		if stamp, ok := store.ParseStamp(m.Note()); ok {
+			l.Stamp = &stamp
 		}
 		if a.subIDs != nil {
 			l.SubscriptionIDs = *a.subIDs

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
@@ -37,11 +38,34 @@ func (e *Engine) tick() {
 		e.mu.Lock()
 		g := e.open
 		g.delay -= time.Second
-		g.flush = e.unsynced || g.delay < time.Second
+		g.flush = e.unsynced || g.delay < time.Second || g.awaitedByForward()
 		g.due = g.due || g.flush || len(e.dead) > 0
 		e.mu.Unlock()
 		e.commitDue.Signal()
 	}
+}
+
+// awaitedByForward reports whether the group has a message that a forward has not passed on yet. It must not stay in
+// memory for longer than a second.
+func (g *group) awaitedByForward() bool {
+	return slices.ContainsFunc(g.entries, func(x entry) bool { return x.live > 0 && x.m.Note() != nil })
+}
+
+// AwaitCommit implements store.Committer.
+func (e *Engine) AwaitCommit(lsn uint64, c store.Completer) (done bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	g := e.open
+	switch {
+	case e.err == nil && e.written >= lsn:
+		return true
+	case e.err != nil || lsn < g.first || !g.awaitedByForward():
+		e.requestCommit(c, 0)
+	default:
+		g.waiters, g.sync = append(g.waiters, note{c: c}), true
+		g.saveWithin(time.Second)
+	}
+	return false
 }
 
 // saveRetained makes the group write the retained message of a topic, or delete it if m is nil. Only the last change

@@ -15,9 +15,10 @@ import (
 
 // The versions of the stored keys and records. Each only adds to the one before, so an upgrade just raises the number.
 const (
-	format       = 4 // from the first change of the catalog on
-	plainFormat  = 3 // Open raises older ones to it
-	oldestFormat = 2
+	format        = 5 // from the first forward on
+	catalogFormat = 4 // from the first change of the catalog on
+	plainFormat   = 3 // Open raises older ones to it
+	oldestFormat  = 2
 )
 
 const (
@@ -51,6 +52,7 @@ func (e *Engine) load() error {
 	if err != nil {
 		return err
 	}
+	e.format = max(found, plainFormat)
 	if e.sid, err = highestSession(e.db); err != nil && !errors.Is(err, errShort) { // loading.session also raises it
 		return fmt.Errorf("read session numbers: %w", err)
 	}
@@ -89,6 +91,15 @@ func (e *Engine) load() error {
 		e.lsn = max(e.lsn, q.last)
 	}
 	return nil
+}
+
+// raiseFormat makes the open group raise the format. The caller holds mu.
+func (e *Engine) raiseFormat(to int) {
+	if e.format < to && e.err == nil {
+		e.logNewFormat(e.format, to)
+		e.format = to
+		e.open.batch.Set([]byte(keyFormat), []byte{byte(to)}, nil)
+	}
 }
 
 func (e *Engine) logNewFormat(from, to int) {
@@ -303,7 +314,7 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 		if err != nil {
 			return fmt.Errorf("recover session %q: %w", q.ClientID(), err)
 		}
-		if !yield(st) {
+		if st.UpgradeLeaf(); !yield(st) {
 			return nil
 		}
 	}

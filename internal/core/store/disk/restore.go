@@ -196,6 +196,9 @@ func (r *restorer) queued(l *QueuedLine) error {
 			return err
 		}
 		m, err := l.publish()
+		if err == nil && l.Stamp != nil {
+			m = store.Pinned(l.Stamp.On(m), l.Message)
+		}
 		if err != nil {
 			return err
 		}

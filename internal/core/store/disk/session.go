@@ -58,6 +58,9 @@ func (q *queue) saveClient(user string, c *store.Connection) {
 		q.hasSubs = true
 		q.e.open.batch.Set(userKey(q.sid), []byte(user), nil)
 	}
+	if c.MaxQueued > 0 {
+		q.e.raiseFormat(format)
+	}
 	if *c != (store.Connection{}) {
 		q.hasSubs = true
 		q.e.open.batch.Set(connectionKey(q.sid), c.Append(nil), nil)

@@ -20,8 +20,8 @@ type Options struct {
 	Limits session.Limits
 	// Now returns the time in Unix seconds. If it is nil, messages expire only in Next.
 	Now func() uint32
-	// Leaf exempts the session of a leaf from the limits of one queue. It may be nil.
-	Leaf *store.LeafMark
+	// Forwards has the sessions with limits of their own. It may be nil.
+	Forwards *store.Forwards
 	// MaxRetained and MaxRetainedBytes limit the retained messages; 0 means no limit. A message above a limit is
 	// delivered, but not retained; OnDrop is called, and the message that it should have replaced is removed.
 	MaxRetained      int

@@ -107,7 +107,7 @@ func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 
 // describe completes an offer. The caller holds the lock.
 func (q *queue) describe(o session.Offer) session.Offer {
-	o.Absent, o.Unlimited = q.sink == nil, q.e.o.Leaf.Covers(q.id)
+	o.Absent, o.MaxQueued = q.sink == nil, q.e.o.Forwards.MaxQueued(q.id)
 	return o
 }
 

@@ -50,7 +50,7 @@ func (st *state) candidates(m *packet.Publish) (all []*session) {
 	for _, sub := range st.matches.Find(m.Topic()).Subs {
 		if g := sub.To.group; g != nil {
 			all = append(all, g.members...)
-		} else if sub.Queues(uint8(m.QoS()), st.rules.QueueQoS0) {
+		} else if sub.Queues(uint8(m.QoS()), m.Retain(), st.rules.QueueQoS0) {
 			all = append(all, sub.To.session)
 		}
 	}

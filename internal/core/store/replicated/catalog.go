@@ -3,7 +3,6 @@ package replicated
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -75,9 +74,8 @@ func (k *catalog) Change(ctx context.Context, c store.Change) (uint64, error) {
 	if err := k.e.Available(); err != nil {
 		return 0, err
 	}
-	if node := k.e.nodeWithout(ctx, format); node != "" {
-		return 0, fmt.Errorf("the first stored record gives the cluster a new format, and node %s has an older version or "+
-			"does not answer: upgrade, start or remove it", node)
+	if err := k.e.require(ctx, catalogFormat, "stored record"); err != nil {
+		return 0, err
 	}
 	call := &changeCall{result: make(chan error, 1)}
 	k.e.propose(record{kind: kindChange, change: &c}, call, 0)

@@ -142,7 +142,7 @@ func TestCatalogNeedsAllNodesOnlyForItsFormat(t *testing.T) {
 		expect := func(when string, want uint8) {
 			t.Helper()
 			_, err := a.Catalog().Change(t.Context(), store.Change{})
-			if (err == nil) != (want == format) || err != nil && !strings.Contains(err.Error(), "node c ") {
+			if (err == nil) != (want == catalogFormat) || err != nil && !strings.Contains(err.Error(), "node c ") {
 				t.Errorf("%s: %v", when, err)
 			}
 			if synctest.Wait(); a.state.Load().format != want {
@@ -157,9 +157,9 @@ func TestCatalogNeedsAllNodesOnlyForItsFormat(t *testing.T) {
 		c.crash()
 		c.wrap = nil
 		c.must(c.start())
-		expect("after its upgrade", format)
+		expect("after its upgrade", catalogFormat)
 		c.crash()
-		expect("while it is away again", format)
+		expect("while it is away again", catalogFormat)
 		c.must(c.start())
 	})
 }

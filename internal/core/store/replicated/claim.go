@@ -45,7 +45,12 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	c := &claim{e: e, request: r, sink: s.(store.ClusterSink), began: began, seen: st.serial}
 	existing := st.sessions[r.ClientID]
 	elsewhere := existing != nil && existing.node != nil && existing.node.name != st.self
+	taken := elsewhere && st.runsElsewhere(existing, st.self)
 	e.mu.Unlock()
+	if taken { // this saves a record
+		s.Claimed(nil, nil, store.ErrElsewhere)
+		return
+	}
 	if elsewhere && c.sink.HungUp() {
 		s.Claimed(nil, nil, errOvertaken)
 		return

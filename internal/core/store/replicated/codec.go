@@ -153,7 +153,8 @@ func (c *codec) publish(m **packet.Publish) {
 // writePublish replaces a topic alias with the topic.
 func (c *codec) writePublish(m *packet.Publish) {
 	if m.Alias == 0 {
-		c.bytes(m.Bytes())
+		c.length(len(m.Bytes()) + len(m.Note()))
+		c.b = append(append(c.b, m.Bytes()...), m.Note()...)
 		return
 	}
 	o := packet.PublishOpts{QoS: m.QoS(), Retain: m.Retain(), ID: m.ID}

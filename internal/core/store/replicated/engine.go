@@ -58,6 +58,7 @@ type Engine struct {
 
 	joined       atomic.Bool // the node has applied its hello, and so everything that happened before its start
 	upgraded     atomic.Bool // the node may write format 2
+	stamps       atomic.Bool // the cluster has format 4, so blocks need the wall clock
 	firstJoin    chan struct{}
 	confirmedAt  atomic.Int64 // when the node last applied a block of its own
 	saved        atomic.Uint64

@@ -166,6 +166,7 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 	if st.format >= plainFormat {
 		e.upgraded.Store(true)
 	}
+	e.stamps.Store(st.format >= format)
 	e.forwarding.off.Store(st.rules.QueueQoS0)
 	return accepted, released
 }

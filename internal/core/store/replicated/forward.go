@@ -91,7 +91,11 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 		f.state, f.matches = st, route.NewCache(st.listeners, int(e.o.Memory.Share(route.CacheSlots)))
 	}
 	f.to = f.to[:0]
-	for _, sub := range f.matches.Find(m.Topic()).Subs {
+	subs := f.matches.Find(m.Topic()).Subs
+	if slices.ContainsFunc(subs, func(s route.Sub[*listener]) bool { return s.To == &f.state.theLog.listener }) {
+		return nil, false
+	}
+	for _, sub := range subs {
 		if sub.To.group == nil {
 			f.destination(sub.To.node)
 		} else if !f.pickMember(sub.To.group, m, publisher) {

@@ -32,13 +32,18 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	if err != nil {
 		return 0, err
 	}
-	// In a cluster, any client could take the session of a leaf.
-	if i := slices.IndexFunc(sessions, func(s store.StoredSession) bool { return s.OfLeaf() }); i >= 0 {
+	// A node cannot be a leaf.
+	if i := slices.IndexFunc(sessions, func(s store.StoredSession) bool { return s.ClientID == store.LeafID && isForward(s) }); i >= 0 {
 		if sessions[i].Messages() > 0 {
 			return 0, errors.New("it has messages from its time as a leaf: " +
 				"start it as a leaf to forward them, or end the session " + store.LeafID)
 		}
 		sessions = slices.Delete(sessions, i, i+1)
+	}
+	if slices.ContainsFunc(sessions, isForward) {
+		if err := e.AllowForwards(ctx); err != nil {
+			return 0, err
+		}
 	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -62,6 +67,8 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	all.Wait()
 	return int(existing.Load()), context.Cause(ctx)
 }
+
+func isForward(s store.StoredSession) bool { return s.Connection.MaxQueued > 0 }
 
 // ImportCatalog adds the records of a single broker's catalog whose keys the cluster does not have. skipped counts
 // those that it has with another value.
@@ -100,19 +107,22 @@ func (e *Engine) importRecords(ctx context.Context, records []store.Record) (ski
 
 // importer writes records, and waits for them now and then. It does nothing after an error.
 type importer struct {
-	e     *Engine
-	ctx   context.Context
-	from  store.Engine
-	now   int64
-	epoch uint64
-	bytes int // since it last waited
-	err   error
+	e      *Engine
+	ctx    context.Context
+	from   store.Engine
+	now    int64
+	epoch  uint64
+	stamps bool // the messages keep their stamps
+	bytes  int  // since it last waited
+	err    error
 }
 
 func (x *importer) add(r record, wait bool) {
 	if r.epoch = x.epoch; r.msg != nil {
 		r.age = x.age(int64(r.msg.At))
-		x.bytes += len(r.msg.Bytes())
+		if x.bytes += len(r.msg.Bytes()); r.msg.Note() != nil && !x.stamps {
+			r.msg = r.msg.Keep(r.msg.At)
+		}
 	}
 	switch {
 	case x.err != nil:
@@ -129,6 +139,7 @@ func (x *importer) message(d store.Delivery) {
 	if !x.e.upgraded.Load() {
 		d.Group = 0
 	}
+	d.Msg = store.Pinned(d.Msg, d.LSN)
 	x.add(record{kind: kindImportMessage, msg: d.Msg, options: deliveryOptions{d.SubIDs, d.SubID, d.QoS, d.Flags, d.Group}}, false)
 }
 
@@ -160,7 +171,7 @@ func (x *importer) session(s *store.StoredSession) error {
 	if err := x.e.await(x.ctx, sink.claimed); err != nil {
 		return err
 	}
-	x.epoch = c.handle.epoch
+	x.epoch, x.stamps = c.handle.epoch, isForward(*s)
 	for _, id := range s.Inbound {
 		x.add(record{kind: kindImportInbound, id: id}, false)
 	}

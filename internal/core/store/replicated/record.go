@@ -12,10 +12,11 @@ import (
 // The versions of blocks and of the database. All nodes must get the same result from a block, so a change of what a
 // record does needs a new version, too. See upgrade.go.
 const (
-	oldestFormat = 1
-	plainFormat  = 2 // of a cluster without a catalog
-	format       = 3
-	frameFormat  = 1 // of forwarded messages
+	oldestFormat  = 1
+	plainFormat   = 2 // of a cluster without a catalog or forwards
+	catalogFormat = 3
+	format        = 4 // of a cluster with forwards
+	frameFormat   = 1 // of forwarded messages
 )
 
 // header begins a block. The records follow, each with its length, and then a CRC-32C of it all.
@@ -26,6 +27,7 @@ type header struct {
 	number      uint64 // counts the blocks of an incarnation from 1
 	time        int64  // the node's estimate of the cluster's time
 	saved       uint64 // the position up to which the node has the state on its disk
+	wall        int64  // its wall clock in milliseconds, from format 4 on
 }
 
 func (c *codec) header(h *header) {
@@ -33,7 +35,9 @@ func (c *codec) header(h *header) {
 	number(c, &h.incarnation)
 	number(c, &h.number)
 	number(c, &h.time)
-	number(c, &h.saved)
+	if number(c, &h.saved); h.format >= format {
+		number(c, &h.wall)
+	}
 }
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
@@ -132,6 +136,17 @@ type record struct {
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
 
 	forwarded progress
+}
+
+// format returns the oldest format that has the record, or 0 if the node's usual one has.
+func (r *record) format() uint8 {
+	switch {
+	case r.kind == kindChange:
+		return catalogFormat
+	case r.kind == kindClaim && r.claim.Connection.MaxQueued > 0:
+		return format
+	}
+	return 0
 }
 
 func (c *codec) record(r *record) {

@@ -18,6 +18,8 @@ const (
 	firstTime = 1 << 42
 	// lease is how long a node may be silent before its clients count as disconnected.
 	lease = 10_000
+	// forwardLease is how long a node may be silent before another one can take its forwards.
+	forwardLease = 3000
 	// maxUptimeStep is how much of a gap between two blocks counts against leases. A longer gap is the fault of the
 	// log.
 	maxUptimeStep = 1500
@@ -50,6 +52,7 @@ type state struct {
 	largest       ranking
 	subscribers   *route.Table[*subscriber]
 	listeners     *route.Table[*listener]
+	theLog        node // listens to the filters of patient forwards, whose QoS 0 messages take the log
 	matches       *route.Cache[*subscriber]
 	retainedIndex store.RetainedMessages
 	queued        int64
@@ -60,6 +63,7 @@ type state struct {
 	self    string
 	offset  int64             // the cluster's time minus the broker's
 	writer  *node             // of the block that is being applied
+	wall    int64             // of that block
 	sparse  map[*session]bool // see compact
 	dying   *session          // whose will is being published, before the record of its disconnection
 	targets []target
@@ -112,6 +116,7 @@ func newState(logID, self string, memory budget.Memory) *state {
 		largest:     ranking{rankOf: func(s *session) *rank { return &s.size }},
 		subscribers: route.NewTable[*subscriber](), listeners: route.NewTable[*listener](), unsaved: newUnsaved(),
 	}
+	st.theLog = node{name: "\x00", filters: map[string]int{}}
 	st.matches = route.NewCache(st.subscribers, int(memory.Share(route.CacheSlots)))
 	return st
 }
@@ -149,7 +154,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		st.now = h.time
 	}
 	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
-	st.writer = n
+	st.writer, st.wall = n, h.wall
 	if st.expire(); newMinute {
 		(*allQueues)(st).DropExpired()
 	}
@@ -192,7 +197,7 @@ func (st *state) apply(r *record) error {
 	case kindAudit:
 		st.effects.audit = true
 	case kindChange: // the engine applies it, see catalog
-		if st.format < format {
+		if st.format < catalogFormat {
 			return store.ErrDamaged
 		}
 	case kindForwarded:

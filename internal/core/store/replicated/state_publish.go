@@ -88,6 +88,9 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		st.unsaved.session(from)
 	}
 	m := st.newMessage(p, st.now)
+	if slices.ContainsFunc(st.targets, func(t target) bool { return t.session.isForward() }) {
+		m.publish = store.Stamp{Millis: st.wall, Position: m.serial, Publisher: a.Publisher}.On(p)
+	}
 	if shared {
 		m.forbidden = r.forbidden
 	}
@@ -122,7 +125,7 @@ func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (mat
 		if len(ids) > 1 {
 			o.subID, o.subIDs = 0, new(slices.Sorted(slices.Values(ids)))
 		}
-		if sub.Queues(uint8(a.Msg.QoS()), st.rules.QueueQoS0) {
+		if sub.Queues(uint8(a.Msg.QoS()), a.Msg.Retain(), st.rules.QueueQoS0) {
 			st.targets = append(st.targets, target{s, o})
 		} else if h := s.handle; h != nil {
 			x := store.Direct{To: h.sink, SubIDs: o.subIDs, Tail: h.Tail(), SubID: o.subID, Flags: o.flags}

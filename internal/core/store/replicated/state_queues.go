@@ -52,7 +52,7 @@ func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
 	}
 	o := st.offer(p, kind)
 	for _, t := range st.targets {
-		o.Absent = t.session.node == nil
+		o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued
 		if refused, total := limits.Refuses(st.queueOf(t.session), o); refused && err == nil {
 			err = &store.QuotaError{ClientID: t.session.clientID, Total: total}
 		}
@@ -69,7 +69,7 @@ func (st *state) offer(p *packet.Publish, kind sess.Kind) sess.Offer {
 func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 	limits, o := &st.rules.Queue, st.offer(m.publish, kind)
 	for _, t := range to {
-		if o.Absent = t.session.node == nil; st.format == 1 {
+		if o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued; st.format == 1 {
 			st.shrinkInFormat1(t.session, o.Size)
 		}
 		if limits.Admit(st.queueOf(t.session), o) {

@@ -48,6 +48,13 @@ type session struct {
 	changes *sessionChanges
 }
 
+func (s *session) isForward() bool { return s.connection.MaxQueued > 0 }
+
+// runsElsewhere reports whether a node other than this one has a forward, and is alive.
+func (st *state) runsElsewhere(s *session, than string) bool {
+	return s.isForward() && s.node != nil && s.node.name != than && st.uptime-s.node.heard <= forwardLease
+}
+
 func byNumber(s *session, number uint64) int { return cmp.Compare(s.number, number) }
 
 // isIn reports whether the session is in an ordered list of numbers.
@@ -75,13 +82,15 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 		return errSessionExists
 	case r.CheckUser && s.user != "" && s.user != r.User:
 		return store.ErrOtherUser
+	case st.runsElsewhere(s, st.writer.name):
+		return store.ErrElsewhere
 	case s.claimed > seen:
 		return errOvertaken
 	case s.node != nil:
 		if s.handle != nil {
 			st.effects.evicted = append(st.effects.evicted, s.handle)
 		}
-		if mode == claimPolitely {
+		if mode == claimPolitely && !s.isForward() {
 			return store.ErrConnected
 		}
 		st.release(s, st.now)

@@ -40,7 +40,9 @@ func (st *state) subscribe(s *session, sub store.Sub) {
 	if err != nil {
 		return // the broker refuses these
 	}
-	_, replaces := s.subs[sub.Filter]
+	old, replaces := s.subs[sub.Filter]
+	st.listenInLog(s, old, -1)
+	st.listenInLog(s, sub, +1)
 	put(&s.subs, sub.Filter, sub)
 	st.unsaved.subscription(s, sub.Filter)
 	if f.Share != "" {
@@ -66,7 +68,17 @@ func (s *session) routeSub(sub store.Sub) route.Sub[*subscriber] {
 	if sub.Options.RetainAsPublished() {
 		x.Opts |= route.RetainAsPublished
 	}
+	if s.isForward() {
+		x.Opts |= store.ForwardFlags(sub.Options)
+	}
 	return x
+}
+
+// listenInLog counts the subscriptions whose QoS 0 messages have to go through the log.
+func (st *state) listenInLog(s *session, sub store.Sub, change int) {
+	if s.routeSub(sub).Opts&route.Patient != 0 {
+		st.listen(&st.theLog, sub.Filter, change)
+	}
 }
 
 // group returns a shared subscription, and creates it if necessary.
@@ -87,6 +99,7 @@ func (st *state) unsubscribe(s *session, filter string) {
 	if _, has := s.subs[filter]; !has {
 		return
 	}
+	st.listenInLog(s, s.subs[filter], -1)
 	delete(s.subs, filter)
 	st.unsaved.subscription(s, filter)
 	st.listen(s.node, filter, -1)

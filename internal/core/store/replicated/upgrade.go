@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"context"
+	"fmt"
 	"hash/crc32"
 	"slices"
 	"time"
@@ -16,6 +17,7 @@ import (
 // of the older release does; the functions named InFormat1 have what differs.
 //
 // Format 3 only adds the catalog. A cluster gets it with the first block that has a change of the catalog.
+// Format 4 adds forwards, and comes with the first claim of one.
 
 // askPeriod is how often a node asks the others for their format, and how long it waits for an answer.
 const askPeriod = time.Second
@@ -68,11 +70,32 @@ func (e *Engine) nodeWithout(ctx context.Context, wanted uint8) string {
 	return ""
 }
 
+// require returns an error unless the cluster can get the format that the first of something needs.
+func (e *Engine) require(ctx context.Context, wanted uint8, what string) error {
+	if node := e.nodeWithout(ctx, wanted); node != "" {
+		return fmt.Errorf("the first %s gives the cluster a new format, and node %s has an older version or "+
+			"does not answer: upgrade, start or remove it", what, node)
+	}
+	return nil
+}
+
+// AllowForwards implements store.Cluster.
+func (e *Engine) AllowForwards(ctx context.Context) error {
+	err := e.require(ctx, format, "forward")
+	if err == nil {
+		e.upgraded.Store(true)
+	}
+	return err
+}
+
 func serveFormat([]byte) ([]byte, error) { return []byte{format}, nil }
 
 // writtenFormat returns the format of this node's next blocks, unless they change the catalog.
 func (e *Engine) writtenFormat() uint8 {
-	if e.upgraded.Load() {
+	switch {
+	case e.stamps.Load():
+		return format
+	case e.upgraded.Load():
 		return plainFormat
 	}
 	return oldestFormat

@@ -117,9 +117,7 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	if c != nil {
 		b.waiters = append(b.waiters, waiter{index: b.count, completer: c, token: token})
 	}
-	if r.kind == kindChange {
-		b.format = format
-	}
+	b.format = max(b.format, r.format())
 	if b.count++; !b.urgent && r.kind != kindAck {
 		b.urgent = true
 		signal(w.wake)
@@ -215,6 +213,9 @@ func (e *Engine) write() {
 		}
 		o.now = e.now()
 		h := header{node: e.net.Name(), time: o.now + e.offset.Load(), saved: e.saved.Load()}
+		if e.stamps.Load() && e.o.Wall != nil {
+			h.wall = e.o.Wall(e.o.Now()).UnixMilli()
+		}
 		o.due = o.tick && h.time >= e.nextDeadline.Load()
 		for _, b := range e.writer.due(h, o) {
 			e.net.Append(b)

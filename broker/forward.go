@@ -1,0 +1,213 @@
+package broker
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"net"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ForwardPrefix begins client identifiers and topics that are closed to clients.
+const ForwardPrefix = "$forward/"
+
+// ErrElsewhere means that another node of the cluster has a forward.
+var ErrElsewhere = store.ErrElsewhere
+
+// Forward is a durable session of the broker itself, whose messages a worker passes on. Programs use it through package
+// forward. It differs from other sessions:
+//
+//   - Only Dial connects to it. Authentication, access rules and quotas do not apply, and a busy broker accepts it.
+//   - It never expires, and its queue has a limit of its own.
+//   - It can queue messages with QoS 0. It sends all that it has queued with at least QoS 1.
+//   - In a cluster it stays with the node that has edited it or connected to it last, until that node calls Leave, ends
+//     the connection, or is silent for three seconds. Other nodes get ErrElsewhere meanwhile.
+type Forward struct {
+	b           *Broker
+	id          string
+	reserved    atomic.Bool
+	drops       [dropReasons]atomic.Uint64
+	storedLimit int64                        // as the last edit has written it
+	held        atomic.Pointer[forwardClaim] // only in a cluster
+}
+
+// Forward returns the forward with a client identifier, which must begin with $. It is the same one each time. Reserve
+// and Subscribe create its session.
+func (b *Broker) Forward(id string) *Forward {
+	f, _ := b.forwardByID.LoadOrStore(id, &Forward{b: b, id: id})
+	return f.(*Forward)
+}
+
+// Forwards returns the client identifiers of the forwards that have a session, in order. In a cluster it looks at all
+// sessions.
+func (b *Broker) Forwards() []string {
+	ids := b.directory.forwards()
+	slices.Sort(ids)
+	return ids
+}
+
+// Reserve takes the client identifier away from clients for as long as the broker runs, and sets the limit of the queue
+// in bytes. It fails if a client has subscriptions or messages under that identifier.
+func (f *Forward) Reserve(maxQueued int64) error {
+	if s, ok := f.b.Session(f.id); ok && !f.b.directory.isForward(f.id) {
+		if s.Subscriptions+s.Queued+s.Inflight > 0 {
+			return fault.WithHint(errors.New("a client has the session "+f.id+", which the broker needs for itself"),
+				"give the client another identifier, and delete the session with its queued messages if you do not need them: "+
+					"myelin ctl end-session '"+f.id+"'")
+		}
+		if err := f.b.EndSession(f.id); err != nil {
+			return err
+		}
+	}
+	f.reserved.Store(true)
+	f.b.forwards.Set(f.id, maxQueued)
+	return nil
+}
+
+// Welcome returns an error while this broker should run no forward: it is a node that is cut off or drained.
+func (f *Forward) Welcome() error {
+	if f.b.cluster != nil && f.b.redirection.Load() != nil {
+		return errRedirecting
+	}
+	return f.b.shape.available()
+}
+
+// StampsProperty is the user property of a CONNECT that asks for stamps. Each stored message then follows a frame with
+// the first byte StampFrame. ParseStampFrame reads its body.
+const (
+	StampsProperty = "myelin-stamps"
+	StampFrame     = byte(packet.AUTH) << 4
+)
+
+// Stamp says when and from whom the broker has accepted a message.
+type Stamp struct {
+	store.Stamp
+	LSN uint64     // for AwaitCommit
+	QoS packet.QoS // of the publisher
+}
+
+// ParseStampFrame reads the body of a StampFrame.
+func ParseStampFrame(body []byte) (s Stamp, ok bool) {
+	const head = 17
+	if len(body) < head {
+		return s, false
+	}
+	s.Stamp, _ = store.ParseStamp(body[head:]) // a copy of a retained message may have none
+	s.QoS, s.LSN = packet.QoS(body[0]), binary.BigEndian.Uint64(body[1:])
+	if s.Millis == 0 {
+		s.Millis = int64(binary.BigEndian.Uint64(body[9:]))
+	}
+	if s.Position == 0 {
+		s.Position = s.LSN
+	}
+	return s, true
+}
+
+// sendStamp sends the StampFrame of a stored message. The caller holds s.mu.
+func (t *worker) sendStamp(s *session, x *qos.Slot) {
+	note, second := x.Msg.Note(), t.b.wallSecond(x.Msg.At)
+	t.head = binary.AppendUvarint(append(t.head[:0], StampFrame), uint64(17+len(note))) // as MQTT writes a length
+	t.head = binary.BigEndian.AppendUint64(append(t.head, byte(x.Msg.QoS())), x.LSN)
+	t.head = append(binary.BigEndian.AppendUint64(t.head, uint64(second.UnixMilli())), note...)
+	s.io.AppendInput(t.turn, t.head, nil)
+}
+
+// keepStamped is keep for a message that a forward gets.
+func (t *worker) keepStamped(p *packet.Publish, c *copies, from *session) *packet.Publish {
+	stamp := store.Stamp{Millis: t.b.wall(t.b.now()).UnixMilli()}
+	if from != nil {
+		stamp.Publisher = from.ClientID()
+	}
+	at, nano := t.now, t.nowFraction()
+	if c.kept != nil {
+		at, nano = c.kept.At, c.kept.Nano
+	}
+	t.head = stamp.Append(t.head[:0])
+	c.kept = p.KeepWithNote(at, t.head)
+	c.kept.Nano = nano
+	return c.kept
+}
+
+// Dial returns a connection within the process. The caller speaks MQTT 5 on it, with the client identifier of the
+// forward.
+func (f *Forward) Dial() (net.Conn, error) {
+	f.b.apiCalls.RLock()
+	defer f.b.apiCalls.RUnlock()
+	if f.b.isClosed() {
+		return nil, ErrClosed
+	}
+	return f.b.forwardListener().Connect()
+}
+
+func (b *Broker) newForwardListener() *transport.Listener {
+	return b.net.PrivateListener(store.ForwardListener, &listenerState{})
+}
+
+// AwaitCommit waits until a crash cannot take back the messages up to that with this Stamp.LSN.
+func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
+	k, ok := f.b.store.(store.Committer)
+	if !ok {
+		return nil
+	}
+	return awaitStore(ctx, func(c store.Completer) bool { return k.AwaitCommit(lsn, c) })
+}
+
+// Publish is Broker.Publish for a topic below ForwardPrefix, with QoS 2. It also works while the disk is full.
+func (f *Forward) Publish(ctx context.Context, topic string, payload []byte) error {
+	return f.b.publish(ctx, &Message{Topic: topic, Payload: payload, QoS: packet.ExactlyOnce}, store.Inbound{Redelivery: true})
+}
+
+// Drops returns how many messages this broker has dropped from the queue since its start, by reason.
+func (f *Forward) Drops() map[string]uint64 {
+	drops := map[string]uint64{}
+	for why := range f.drops {
+		if n := f.drops[why].Load(); n > 0 {
+			drops[strings.ReplaceAll(DropReason(why).String(), " ", "_")] = n
+		}
+	}
+	return drops
+}
+
+// countForwardDrop counts a lost message if its session is a forward.
+func (b *Broker) countForwardDrop(s *session, why DropReason) {
+	if s != nil && strings.HasPrefix(s.ClientID(), "$") {
+		if f, ok := b.forwardByID.Load(s.ClientID()); ok {
+			f.(*Forward).drops[why].Add(1)
+		}
+	}
+}
+
+// forwardEnded gives the identifier of an ended session back to clients, unless it is reserved.
+func (b *Broker) forwardEnded(s *session) {
+	if s.forward && !b.Forward(s.ClientID()).reserved.Load() {
+		b.forwards.Set(s.ClientID(), 0)
+	}
+}
+
+// isForward reports whether Forward.Dial has made the connection.
+func (c *conn) isForward() bool { return c.io.Listener().URL() == store.ForwardListener }
+
+// isForward reports whether Forward.Dial has made the client's connection.
+func (c *Client) isForward() bool { return c.Listener == store.ForwardListener }
+
+// mayUseID reports whether a connection may have a client identifier, as far as forwards are concerned.
+func (c *conn) mayUseID(id string) bool {
+	if c.b.forwards.MaxQueued(id) > 0 {
+		return c.isForward()
+	}
+	return !c.isForward() && !strings.HasPrefix(id, ForwardPrefix)
+}
+
+// isClosedTopic reports whether a topic belongs to the broker.
+func isClosedTopic(name []byte) bool {
+	return len(name) > 0 && name[0] == '$' && (bytes.HasPrefix(name, sysPrefix) || bytes.HasPrefix(name, []byte(ForwardPrefix)))
+}

@@ -1,0 +1,254 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// The methods of Forward that change its session. They create it if necessary, and wait until it has no connection.
+// They must not be called concurrently.
+
+// ForwardFilter is a subscription of a Forward.
+type ForwardFilter struct {
+	Filter string
+	QoS    packet.QoS
+	// Patient makes messages with QoS 0 wait, too. Retained ones always do.
+	Patient bool
+	// Retained queues the retained messages that match when the filter is new.
+	Retained bool
+}
+
+// editing is the session of a forward while it is changed.
+type editing struct {
+	store.Session
+	store.State
+	local *session // nil in a cluster
+}
+
+// Subscribe replaces the subscriptions. A retained message is queued once, however many new filters match it.
+func (f *Forward) Subscribe(ctx context.Context, filters []ForwardFilter) error {
+	return f.edit(ctx, func(e *editing) error {
+		var covered []string
+		unwanted := map[string]packet.SubOptions{}
+		for _, x := range e.Subs {
+			covered, unwanted[x.Filter] = append(covered, x.Filter), x.Options
+		}
+		for _, x := range filters {
+			sub := store.Sub{Filter: x.Filter, Options: packet.SubOptions(x.QoS) | store.ForwardOptions}
+			if x.Patient {
+				sub.Options |= store.PatientOptions
+			}
+			parsed, err := topic.ParseFilter(x.Filter)
+			if err != nil {
+				return err
+			}
+			old, had := unwanted[x.Filter]
+			if delete(unwanted, x.Filter); had && old == sub.Options || !had && slices.Contains(covered, x.Filter) {
+				continue
+			}
+			if !had && x.Retained {
+				f.queueRetained(e, x.Filter, covered) // first, so that a crash cannot leave them out
+			}
+			covered = append(covered, x.Filter)
+			if err := awaitStore(ctx, func(c store.Completer) bool { return e.Subscribe([]store.Sub{sub}, c, 0) }); err != nil {
+				return err
+			}
+			if s := e.local; s != nil {
+				if s.mu.Lock(); had {
+					s.removeSubscription(s.findSubscription(x.Filter))
+				}
+				s.addSubscription(newSubscription(x.Filter, 0, sub.Options))
+				s.mu.Unlock()
+				f.b.table.Subscribe(parsed, s.routeSub(0, sub.Options), !had)
+			}
+		}
+		for filter := range unwanted {
+			if err := awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe([]string{filter}, c, 0) }); err != nil {
+				return err
+			}
+			if s := e.local; s != nil {
+				parsed, _ := topic.ParseFilter(filter) // it has been parsed before
+				f.b.table.Unsubscribe(parsed, s)
+				s.mu.Lock()
+				s.removeSubscription(s.findSubscription(filter))
+				s.mu.Unlock()
+			}
+		}
+		return nil
+	})
+}
+
+// QueueRetained queues each retained message that one of the filters matches.
+func (f *Forward) QueueRetained(ctx context.Context, filters []string) error {
+	return f.edit(ctx, func(e *editing) error {
+		for i, filter := range filters {
+			f.queueRetained(e, filter, filters[:i])
+		}
+		return awaitStore(ctx, func(c store.Completer) bool { return e.Unsubscribe(nil, c, 0) }) // it waits for the calls before
+	})
+}
+
+func (f *Forward) queueRetained(e *editing, filter string, except []string) {
+	for cursor, more := f.b.store.Retained(filter), true; more; {
+		var names []string
+		more = cursor.Next(retainedNodes, func(name string, _ *packet.Publish) bool {
+			names = append(names, name)
+			return true
+		})
+		for _, name := range names {
+			if !slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, name) }) {
+				e.QueueRetained(name, store.Target{QoS: 2, Flags: qos.Retain})
+			}
+		}
+	}
+}
+
+// ReleaseIDs frees the packet identifiers of all QoS 2 messages that wait for a PUBREL.
+func (f *Forward) ReleaseIDs(ctx context.Context) error {
+	return f.edit(ctx, func(e *editing) error {
+		for _, id := range e.Inbound {
+			if err := awaitStore(ctx, func(c store.Completer) bool { return e.RecordPubrel(id, c, 0) }); err != nil {
+				return err
+			}
+			if e.local != nil {
+				e.local.in.Release(id)
+			}
+		}
+		return nil
+	})
+}
+
+// Held reports whether this node has the forward by its last edit. A single broker has all that have a session.
+func (f *Forward) Held() bool {
+	if f.b.cluster == nil {
+		return f.b.registry.lookup(f.id) != nil
+	}
+	k := f.held.Load()
+	return k != nil && !k.evicted.Load()
+}
+
+// Leave lets other nodes take the forward.
+func (f *Forward) Leave() {
+	if k := f.held.Swap(nil); k != nil && !k.evicted.Load() {
+		k.session.Detach(neverExpires, false, nil, 0)
+	}
+}
+
+// edit calls change as the owner of the session.
+func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
+	b := f.b
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	limit := b.forwards.MaxQueued(f.id)
+	switch {
+	case b.isClosed():
+		return ErrClosed
+	case limit == 0:
+		return errors.New("the client identifier " + f.id + " is not reserved")
+	}
+	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
+		switch s := b.registry.lookup(f.id); {
+		case s == nil:
+			k, st, err := f.claim(ctx, limit)
+			if err != nil {
+				return err
+			}
+			if b.cluster != nil {
+				f.held.Store(k)
+				return change(&editing{Session: k.session, State: st})
+			}
+			k.session.Detach(neverExpires, false, nil, 0)
+			err = b.adopt(&store.StoredSession{
+				ClientID: f.id, Session: k.session, Connection: store.ForwardConnection(limit),
+				Expiry: neverExpires, Detached: b.now() / 1e9,
+			})
+			if err != nil {
+				return err
+			}
+		case b.cluster == nil && b.registry.tryAcquire(s, &b.expirer.owner):
+			defer b.registry.release(s, false)
+			if f.storedLimit != limit {
+				f.storedLimit = limit
+				s.store.Identify(store.ForwardConnection(limit))
+			}
+			e := &editing{Session: s.store, local: s}
+			for _, x := range s.subs() {
+				e.Subs = append(e.Subs, store.Sub{Filter: x.filter(), Options: x.options})
+			}
+			if s.liveState != nil && s.in != nil {
+				e.Inbound = slices.Collect(s.in.Recv.IDs)
+			}
+			return change(e)
+		}
+	}
+	return ctx.Err()
+}
+
+func (f *Forward) claim(ctx context.Context, limit int64) (_ *forwardClaim, st store.State, _ error) {
+	if f.b.cluster != nil {
+		if err := f.b.cluster.AllowForwards(ctx); err != nil {
+			return nil, st, err
+		}
+	}
+	k := &forwardClaim{answer: make(chan openedSession, 1)}
+	f.b.store.Claim(store.ClaimRequest{ClientID: f.id, Expiry: neverExpires, Connection: store.ForwardConnection(limit)}, k)
+	select {
+	case <-ctx.Done():
+		if k.givenUp.CompareAndSwap(false, true) {
+			return nil, st, ctx.Err()
+		}
+		a := <-k.answer
+		return k.take(a)
+	case a := <-k.answer:
+		return k.take(a)
+	}
+}
+
+// forwardClaim is the store.ClusterSink of a forward without a connection.
+type forwardClaim struct {
+	answer  chan openedSession
+	session store.Session
+	givenUp atomic.Bool // the first of claim and Claimed sets it
+	evicted atomic.Bool
+}
+
+func (k *forwardClaim) take(a openedSession) (_ *forwardClaim, st store.State, _ error) {
+	if k.session = a.s; a.st != nil {
+		st = *a.st
+	}
+	return k, st, a.err
+}
+
+func (k *forwardClaim) Claimed(s store.Session, st *store.State, err error) {
+	if k.givenUp.CompareAndSwap(false, true) {
+		k.answer <- openedSession{s, st, err}
+	} else if s != nil {
+		s.Detach(neverExpires, false, nil, 0)
+	}
+}
+
+func (k *forwardClaim) Evict()     { k.evicted.Store(true) }
+func (*forwardClaim) Ready()       {}
+func (*forwardClaim) HungUp() bool { return false }
+
+// awaitStore makes a call of the store, and waits for its result.
+func awaitStore(ctx context.Context, call func(store.Completer) (done bool)) error {
+	result := make(publishResult, 1)
+	if call(result) {
+		return nil
+	}
+	select {
+	case err := <-result:
+		return err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}

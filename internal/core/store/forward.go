@@ -1,0 +1,151 @@
+package store
+
+import (
+	"encoding/binary"
+	"errors"
+	"maps"
+	"math"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A forward is a session of the broker itself, whose messages a worker passes on. Its Connection has MaxQueued. It has
+// that limit in place of the usual ones, and its messages have a Stamp.
+
+// ErrElsewhere refuses the Claim of a forward that another node has.
+var ErrElsewhere = errors.New("another node runs it")
+
+// The options of a forward's subscription, apart from the QoS. Retained messages always wait in its queue.
+const (
+	// ForwardOptions leave other messages with QoS 0 to the usual rules.
+	ForwardOptions = packet.NoLocal | packet.RetainAsPublished
+	// PatientOptions make them wait, too.
+	PatientOptions = ForwardOptions | 2<<packet.RetainHandlingShift
+)
+
+// ForwardFlags returns the flags of package route for a subscription of a forward.
+func ForwardFlags(o packet.SubOptions) uint8 {
+	if o&PatientOptions == PatientOptions {
+		return route.Forward | route.Patient
+	}
+	return route.Forward
+}
+
+// Forwards has the limits of the forwards of a single broker. Their identifiers begin with $. It is safe for concurrent
+// use.
+type Forwards struct {
+	mu     sync.Mutex
+	limits atomic.Pointer[map[string]int64]
+}
+
+// MaxQueued returns the limit of a forward, or 0 for another session. f may be nil.
+func (f *Forwards) MaxQueued(clientID string) int64 {
+	if f == nil || clientID == "" || clientID[0] != '$' || f.limits.Load() == nil {
+		return 0
+	}
+	return (*f.limits.Load())[clientID]
+}
+
+// IDs returns the client identifiers of the forwards.
+func (f *Forwards) IDs() []string {
+	if all := f.limits.Load(); all != nil {
+		return slices.Collect(maps.Keys(*all))
+	}
+	return nil
+}
+
+// Set sets the limit of a forward. With 0 the session is no forward.
+func (f *Forwards) Set(clientID string, maxQueued int64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	next := map[string]int64{}
+	if old := f.limits.Load(); old != nil {
+		maps.Copy(next, *old)
+	}
+	if next[clientID] = maxQueued; maxQueued == 0 {
+		delete(next, clientID)
+	}
+	f.limits.Store(&next)
+}
+
+// Stamp says when and from whom the broker has accepted a message. It is the packet.Publish.Note of the message.
+type Stamp struct {
+	Millis int64 `json:"ms"` // of the wall clock, since 1970; 0: unknown
+	// Position grows with each message. 0 stands for its Delivery.LSN.
+	Position  uint64 `json:"position,omitempty"`
+	Publisher string `json:"publisher,omitempty"` // a client identifier
+}
+
+// stampVersion begins a stamp.
+const stampVersion = 1
+
+// Append appends the stored form.
+func (s Stamp) Append(b []byte) []byte {
+	b = binary.AppendUvarint(append(b, stampVersion), uint64(s.Millis))
+	return append(binary.AppendUvarint(b, s.Position), s.Publisher...)
+}
+
+// On returns a copy of a kept message with the stamp.
+func (s Stamp) On(m *packet.Publish) *packet.Publish {
+	var room [64]byte
+	return m.KeepWithNote(m.At, s.Append(room[:0]))
+}
+
+// ParseStamp decodes what Append has written.
+func ParseStamp(b []byte) (Stamp, bool) {
+	if len(b) == 0 || b[0] != stampVersion {
+		return Stamp{}, false
+	}
+	millis, n := binary.Uvarint(b[1:])
+	position, m := binary.Uvarint(b[1+max(n, 0):])
+	if n <= 0 || m <= 0 {
+		return Stamp{}, false
+	}
+	return Stamp{int64(millis), position, string(b[1+n+m:])}, true
+}
+
+// Pinned returns a message whose stamp, if it has one, keeps the position lsn in another store.
+func Pinned(m *packet.Publish, lsn uint64) *packet.Publish {
+	s, ok := ParseStamp(m.Note())
+	if !ok || s.Position != 0 {
+		return m
+	}
+	s.Position = lsn
+	return s.On(m)
+}
+
+// Committer is implemented by an Engine whose Session.Next returns messages that a crash can still take back.
+type Committer interface {
+	// AwaitCommit completes when that is no longer so for the messages up to lsn, which takes up to a second.
+	AwaitCommit(lsn uint64, c Completer) (done bool)
+}
+
+// LeafID is the client identifier of the forward of a leaf. On other brokers a client may use it.
+const LeafID = "$leaf"
+
+// UpgradeLeaf marks the session of a leaf as a forward. Formats before 5 had no mark, so its contents decide.
+func (s *StoredSession) UpgradeLeaf() {
+	if l := s.Connection.Listener; s.ClientID == LeafID && (l == "" || l == "leaf") && s.Expiry == math.MaxUint32 && s.User == "" &&
+		s.Will == nil && !slices.ContainsFunc(s.Subs, func(x Sub) bool { return x.Options != 2|ForwardOptions || x.ID != 0 }) &&
+		len(s.Subs)+s.Messages() > 0 {
+		s.Connection = ForwardConnection(math.MaxInt64)
+	}
+}
+
+// ForwardListener takes the place of a listener's URL for a forward.
+const ForwardListener = "forward"
+
+// ForwardConnection returns the Connection of a forward.
+func ForwardConnection(maxQueued int64) Connection {
+	return Connection{Listener: ForwardListener, Version: packet.V5, MaxQueued: maxQueued}
+}
+
+// Messages counts the messages that are queued or in flight. It calls the engine.
+func (s *StoredSession) Messages() int {
+	queued, _ := s.Session.Queued()
+	return queued + len(s.Out)
+}

@@ -1,0 +1,237 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// BatchOptions configure Queue.Batches. The session must have Patient filters.
+type BatchOptions struct {
+	// Messages and Bytes limit a batch, apart from its first message. Defaults: 1,000 and 1 MiB. Bytes must not exceed
+	// 4 MiB.
+	Messages, Bytes int
+	// Wait is how long a batch that is not full waits for more messages. With 0 it has those that have arrived while
+	// the last one was written.
+	Wait time.Duration
+	// Committed passes on only messages that a crash of this broker cannot take back, so that their publishers do not
+	// repeat them. Messages with QoS 0 then take up to a second.
+	Committed bool
+	// Wants is called once for each message when it arrives. Those that it does not want are only acknowledged. It may
+	// be nil.
+	Wants func(*Message) bool
+}
+
+// Batches calls write for the messages of the queue, in order and one batch at a time, until ctx ends or the session is
+// lost. After a crash or a lost session, messages can come again; see Mark. write must not change them.
+//
+// If write returns nil, the batch is acknowledged. After a Rejection it is halved until the message at fault is found
+// and set aside. After any other error it is tried again, for ever.
+func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
+	o.Messages, o.Bytes = cmp.Or(o.Messages, 1000), cmp.Or(o.Bytes, 1<<20)
+	c, err := q.Connect(ctx, uint16(min(max(2*o.Messages, 256), 60_000)))
+	if err != nil {
+		return err
+	}
+	// The reader never waits for the writer, so that a lost session stops a write. The window limits what it holds.
+	ctx, stop := context.WithCancelCause(ctx)
+	b := &batcher{Queue: q, BatchOptions: o, conn: c, write: write, arrived: make(chan struct{}, 1)}
+	var reading sync.WaitGroup
+	reading.Go(func() { stop(b.read()) })
+	defer reading.Wait()
+	defer c.Close()
+	defer stop(nil)
+	for q.Up(); ; {
+		err := b.collect(ctx)
+		if err == nil && o.Committed {
+			err = q.session.AwaitCommit(ctx, b.batch[len(b.batch)-1].lsn)
+		}
+		if err == nil {
+			err = b.deliver(ctx, b.batch)
+		}
+		if clear(b.batch); err != nil {
+			return cmp.Or(context.Cause(ctx), err)
+		}
+	}
+}
+
+type batcher struct {
+	*Queue
+	BatchOptions
+	conn  *Conn
+	write func(context.Context, []Message) error
+
+	arrived chan struct{} // buffered, for one wake-up
+	inboxMu sync.Mutex
+	inbox   []Packet
+
+	batch    []held
+	messages []Message
+}
+
+// held is a message that is not acknowledged yet.
+type held struct {
+	Message
+	id      uint16
+	qos2    bool
+	lsn     uint64
+	arrived time.Time
+}
+
+func (b *batcher) read() error {
+	for {
+		all, err := b.conn.Read()
+		if err != nil {
+			return err
+		}
+		b.inboxMu.Lock()
+		b.inbox = append(b.inbox, all...)
+		b.inboxMu.Unlock()
+		select {
+		case b.arrived <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// collect fills b.batch with at least one message.
+func (b *batcher) collect(ctx context.Context) error {
+	b.batch = b.batch[:0]
+	b.SetOldest(time.Time{})
+	var due <-chan time.Time
+	for size := 0; ; {
+		full, err := b.take(&size)
+		if err != nil || full || len(b.batch) > 0 && b.Wait == 0 {
+			return err
+		}
+		if len(b.batch) > 0 && due == nil {
+			due = time.After(b.Wait)
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-due:
+			return nil
+		case <-b.arrived:
+		}
+	}
+}
+
+// take moves messages from the inbox to the batch, whose bytes size counts. It reports whether the batch is full.
+func (b *batcher) take(size *int) (full bool, err error) {
+	b.inboxMu.Lock()
+	some := b.inbox
+	b.inboxMu.Unlock()
+	var answers []byte
+	now, taken, first := time.Now(), 0, len(b.batch) == 0
+	for _, x := range some {
+		switch p := x.Packet.(type) {
+		case *packet.Ack: // the session of a former bridge may have QoS 2 messages in flight
+			answers = packet.AppendAck(answers, packet.PUBCOMP, packet.V5, p.ID, packet.Success)
+		case *packet.Publish:
+			if full = len(b.batch) > 0 && *size+len(p.Bytes()) > b.Bytes; full {
+				break
+			}
+			h := held{Message: x.Message(), id: p.ID, lsn: x.Stamp.LSN, arrived: now}
+			if h.qos2 = p.QoS() == 2; b.Wants == nil || b.Wants(&h.Message) {
+				b.batch, *size = append(b.batch, h), *size+len(p.Bytes())
+			} else {
+				answers = h.acknowledge(answers)
+			}
+		}
+		if full {
+			break
+		}
+		if taken++; len(b.batch) == b.Messages || *size >= b.Bytes {
+			full = true
+			break
+		}
+	}
+	b.inboxMu.Lock()
+	clear(b.inbox[:taken])
+	b.inbox = b.inbox[taken:]
+	b.inboxMu.Unlock()
+	if first && len(b.batch) > 0 {
+		b.SetOldest(time.UnixMilli(b.batch[0].Mark.Millis))
+	}
+	return full, b.answer(answers)
+}
+
+func (h *held) acknowledge(answers []byte) []byte {
+	switch {
+	case h.id == 0:
+		return answers
+	case h.qos2:
+		return packet.AppendAck(answers, packet.PUBREC, packet.V5, h.id, packet.Success)
+	}
+	return packet.AppendAck(answers, packet.PUBACK, packet.V5, h.id, packet.Success)
+}
+
+func (b *batcher) answer(answers []byte) (err error) {
+	if len(answers) > 0 {
+		_, err = b.conn.Write(answers)
+	}
+	return err
+}
+
+// deliver passes messages on, and acknowledges them.
+func (b *batcher) deliver(ctx context.Context, some []held) error {
+	for pause := new(Backoff); ; {
+		var answers []byte
+		some = slices.DeleteFunc(some, func(h held) bool {
+			why := b.Outdated(&h.Message, h.arrived)
+			if why != "" {
+				b.Dropped(why, h.Topic)
+				answers = h.acknowledge(answers)
+			}
+			return why != ""
+		})
+		if err := b.answer(answers); err != nil || len(some) == 0 {
+			return err
+		}
+		for i := range some {
+			b.messages = append(b.messages, some[i].Message)
+		}
+		err := b.write(ctx, b.messages)
+		clear(b.messages)
+		switch b.messages = b.messages[:0]; {
+		case err == nil:
+			b.Forwarded(len(some))
+		case ctx.Err() != nil:
+			return err
+		case IsRejection(err) && len(some) > 1:
+			if err := b.deliver(ctx, some[:len(some)/2]); err != nil {
+				return err
+			}
+			return b.deliver(ctx, some[len(some)/2:])
+		case IsRejection(err):
+			err = b.Reject(ctx, &some[0].Message, err)
+		}
+		if answers = nil; err == nil {
+			for i := range some {
+				answers = some[i].acknowledge(answers)
+			}
+			b.Up()
+			return b.answer(answers)
+		}
+		b.Down(err)
+		if b.Retried(); pause.Wait(ctx, err) != nil {
+			return ctx.Err()
+		}
+	}
+}
+
+// Outdated returns the reason to drop a message that the worker got at this time, or "".
+func (q *Queue) Outdated(m *Message, arrived time.Time) string {
+	switch {
+	case m.HasExpiry && time.Since(arrived) >= time.Duration(m.Expiry)*time.Second:
+		return "expired"
+	case q.spec.MaxAge > 0 && time.Since(m.Time) > q.spec.MaxAge:
+		return "too_old"
+	}
+	return ""
+}

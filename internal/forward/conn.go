@@ -1,0 +1,153 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Conn is an MQTT 5 connection to the session of a forward. It has no keep alive. One goroutine may read while another
+// one writes.
+type Conn struct {
+	// Connack is the broker's answer to the CONNECT.
+	Connack *packet.Connack
+
+	conn   net.Conn
+	buf    []byte
+	early  []Packet
+	stamp  broker.Stamp // for the next PUBLISH
+	retry  string       // see Queue.retryTopic
+	closed func()
+	stop   func() bool
+	once   sync.Once
+}
+
+// Packet is a packet from the broker. It stays valid.
+type Packet struct {
+	packet.Packet
+	// Stamp belongs to a PUBLISH that has waited in the queue, which has QoS 1 or 2. It is zero otherwise.
+	Stamp broker.Stamp
+}
+
+// readSize is the least room for a read.
+const readSize = 64 << 10
+
+// connect connects to a session. window is the number of messages in flight to the worker. The connection closes with
+// ctx.
+func connect(ctx context.Context, f *broker.Forward, id string, window uint16) (*Conn, error) {
+	nc, err := f.Dial()
+	if err != nil {
+		return nil, err
+	}
+	c := &Conn{conn: nc, stop: context.AfterFunc(ctx, func() { _ = nc.Close() })}
+	k := packet.Connect{
+		ClientID: id, SessionExpiry: math.MaxUint32, ReceiveMax: window, RequestProblemInfo: true,
+		User: []packet.UserProperty{{Key: broker.StampsProperty}, {Key: "myelin", Value: "leaf"}}, // the second asks for all limits
+	}
+	_, err = c.Write(k.Append(nil, packet.V5))
+	for err == nil && len(c.early) == 0 {
+		c.early, err = c.Read()
+	}
+	if len(c.early) > 0 {
+		c.Connack, _ = c.early[0].Packet.(*packet.Connack)
+		c.early = c.early[1:]
+	}
+	switch {
+	case c.Connack == nil:
+		err = cmp.Or(err, errors.New("no CONNACK"))
+	case c.Connack.Code.Failed():
+		err = fmt.Errorf("%v: %s", c.Connack.Code, c.Connack.ReasonString)
+	case !c.Connack.SessionPresent:
+		err = errors.New("it has been ended")
+	default:
+		return c, nil
+	}
+	c.Close()
+	return nil, fmt.Errorf("connect to the session %s: %w", id, err)
+}
+
+// Read returns the packets of one read, which may be none. A DISCONNECT is an error.
+func (c *Conn) Read() (all []Packet, err error) {
+	if all, c.early = c.early, nil; len(all) == 0 {
+		all, err = c.read()
+	}
+	for i := range all {
+		if p, ok := all[i].Packet.(*packet.Publish); ok && string(p.Topic()) == c.retry {
+			all[i] = unwrap(p, all[i].Stamp)
+		}
+	}
+	return all, err
+}
+
+func (c *Conn) read() (all []Packet, _ error) {
+	if len(c.buf) == cap(c.buf) { // never reused, because messages refer to it
+		c.buf = slices.Grow(c.buf, max(readSize, len(c.buf)))
+	}
+	n, failed := c.conn.Read(c.buf[len(c.buf):cap(c.buf)])
+	for c.buf = c.buf[:len(c.buf)+n]; ; {
+		size, header, err := packet.Frame(c.buf, packet.MaxSize)
+		if size == 0 || err != nil {
+			return all, cmp.Or(err, failed)
+		}
+		frame := c.buf[:size:size]
+		if c.buf = c.buf[size:]; frame[0] == broker.StampFrame {
+			c.stamp, _ = broker.ParseStampFrame(frame[header:])
+			continue
+		}
+		p, _, err := packet.Parse(frame, 0, packet.V5)
+		if err != nil {
+			return all, err
+		}
+		if d, ok := p.(*packet.Disconnect); ok {
+			return all, fmt.Errorf("the broker has ended the connection: %v", d.Code)
+		}
+		all, c.stamp = append(all, Packet{p, c.stamp}), broker.Stamp{}
+	}
+}
+
+// Write sends packets.
+func (c *Conn) Write(b []byte) (int, error) { return c.conn.Write(b) }
+
+// Close ends the connection after the broker has handled what was written. It may be called again, and during a Read.
+func (c *Conn) Close() {
+	c.once.Do(func() {
+		c.stop()
+		_ = c.conn.SetDeadline(time.Now().Add(10 * time.Second))
+		if _, err := c.conn.Write((&packet.Disconnect{}).Append(nil, packet.V5)); err == nil {
+			for discard := make([]byte, 4096); err == nil; { // until the broker closes
+				_, err = c.conn.Read(discard)
+			}
+		}
+		if _ = c.conn.Close(); c.closed != nil {
+			c.closed()
+		}
+	})
+}
+
+// Message returns the message of a PUBLISH. Its payload shares the memory of the packet.
+func (p Packet) Message() (m Message) {
+	p.Packet.(*packet.Publish).View(&m.Message)
+	m.Time = time.Now()
+	if s := p.Stamp; s.Millis != 0 {
+		m.QoS, m.Client, m.Mark, m.Time = s.QoS, s.Publisher, Mark{s.Position, s.Millis}, time.UnixMilli(s.Millis)
+	}
+	for _, u := range m.User {
+		if u.Key != TimeProperty {
+			continue
+		}
+		if ms, err := strconv.ParseInt(u.Value, 10, 64); err == nil && ms > 0 && ms < m.Time.UnixMilli() {
+			m.Time = time.UnixMilli(ms)
+		}
+	}
+	return m
+}

@@ -1,0 +1,119 @@
+// Package forward passes messages on to other systems. A forward is a durable session of the broker (broker.Forward),
+// and a worker that reads it. The worker acknowledges a message when its destination has it.
+//
+// A Set runs the forwards of a broker, each by its Spec. A worker gets a Queue. A bridge speaks MQTT on Queue.Connect;
+// all other workers call Queue.Batches. The packages below this one are the workers.
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Spec describes a forward.
+type Spec struct {
+	Name string // see CheckName
+	Kind string // for people: bridge, postgres, history
+	// Destination says where the messages go. It has no secret.
+	Destination string
+	// Filters are the subscriptions of the session. See Patient.
+	Filters []broker.ForwardFilter
+	// MaxQueued limits the bytes of the queue. 0: Options.MaxQueued.
+	MaxQueued int64
+	// MaxAge is the age from which a message is dropped. 0: none.
+	MaxAge time.Duration
+	// EachNode gives each node of a cluster a session and a worker of its own. Otherwise one node runs the forward.
+	EachNode bool
+	// Holds says that the worker keeps messages unacknowledged for long on purpose, so their age is no sign of trouble.
+	Holds bool
+	// Settings is compared with reflect.DeepEqual. Set.Apply leaves a forward running if they are the same.
+	Settings any
+
+	// Work passes messages on until ctx ends, or until it fails. Then it is called again after a pause.
+	Work func(ctx context.Context, q *Queue) error
+	// Preview describes what the forward would send for a message that its filters match. "": nothing. It may be nil.
+	Preview func(*Message) (string, error)
+
+	// SessionID and NotePrefix keep the names of an earlier release. Both are normally empty.
+	SessionID, NotePrefix string
+}
+
+// Patient returns subscriptions through which all messages wait in the queue, and are sent with QoS 1.
+func Patient(filters []string) []broker.ForwardFilter {
+	all := make([]broker.ForwardFilter, len(filters))
+	for i, f := range filters {
+		all[i] = broker.ForwardFilter{Filter: f, QoS: packet.AtLeastOnce, Patient: true}
+	}
+	return all
+}
+
+// CheckName returns an error unless a forward can have a name.
+func CheckName(name string) error {
+	valid := name != "" && len(name) <= 64 && name != "." && name != ".."
+	for _, r := range name {
+		valid = valid && ('a' <= r && r <= 'z' || 'A' <= r && r <= 'Z' || '0' <= r && r <= '9' || r == '.' || r == '_' || r == '-')
+	}
+	if !valid {
+		return fault.WithHint(fmt.Errorf("%s is no name for a forward", fault.Quote(name)), "use up to 64 letters, digits and ._-")
+	}
+	return nil
+}
+
+// Message is a message of a queue. Its QoS and Retain are those of its publisher.
+type Message struct {
+	packet.Message
+	// Time is when the first broker has accepted the message; see TimeProperty.
+	Time time.Time
+	// Client is the client identifier of its publisher, or "".
+	Client string
+	// Mark is its place in the queue.
+	Mark Mark
+}
+
+// TimeProperty is the user property with which a bridge passes on the Time of a message, in Unix milliseconds.
+const TimeProperty = "myelin-time"
+
+// Mark is a place in a queue. A destination that stores it with the messages can skip those that it has already.
+type Mark struct {
+	Position uint64
+	Millis   int64 // when this broker has accepted the message, by its wall clock
+}
+
+// Covers reports whether a destination with the mark m has the message with the mark of. The position alone would
+// swallow new messages after a restore from a backup.
+func (m Mark) Covers(of Mark) bool { return of.Position <= m.Position && of.Millis <= m.Millis }
+
+// Advance returns the mark of a destination after it has written a message. Stamps are not quite in order, so it keeps
+// the latest, unless the clock was set back.
+func (m Mark) Advance(written Mark) Mark {
+	if written.Millis > m.Millis-time.Hour.Milliseconds() {
+		written.Millis = max(written.Millis, m.Millis)
+	}
+	return written
+}
+
+// Rejection marks an error as the fault of a message, and not of the destination.
+func Rejection(err error) error { return rejection{err} }
+
+type rejection struct{ error }
+
+func (r rejection) Unwrap() error { return r.error }
+
+// IsRejection reports whether Rejection has marked an error.
+func IsRejection(err error) bool { return errors.As(err, new(rejection)) }
+
+// RetryAfter adds to an error of the destination how long it wants to be left alone.
+func RetryAfter(err error, d time.Duration) error { return retryAfter{err, d} }
+
+type retryAfter struct {
+	error
+	pause time.Duration
+}
+
+func (r retryAfter) Unwrap() error { return r.error }

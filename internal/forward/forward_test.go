@@ -1,0 +1,285 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
+)
+
+// destination takes messages, except while it is away, and those whose payload it rejects.
+type destination struct {
+	away    atomic.Bool
+	rejects atomic.Value // a string
+
+	mu  sync.Mutex
+	got []Message
+}
+
+func (d *destination) spec(filters ...string) Spec {
+	return Spec{Name: "sink", Filters: Patient(filters), Settings: filters, Work: func(ctx context.Context, q *Queue) error {
+		return q.Batches(ctx, BatchOptions{Committed: true}, func(_ context.Context, all []Message) error {
+			if d.away.Load() {
+				return errors.New("away")
+			}
+			if slices.ContainsFunc(all, func(m Message) bool { return string(m.Payload) == d.rejects.Load() }) {
+				return Rejection(errors.New("not this one"))
+			}
+			d.mu.Lock()
+			defer d.mu.Unlock()
+			d.got = append(d.got, all...)
+			return nil
+		})
+	}}
+}
+
+// expect waits for messages, and returns them.
+func (d *destination) expect(t *testing.T, payloads string) (all []Message) {
+	t.Helper()
+	until(t, "messages "+payloads, func() bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		all, d.got = append(all, d.got...), nil
+		return len(all) >= len(strings.Fields(payloads))
+	})
+	var got []string
+	for _, m := range all {
+		got = append(got, string(m.Payload))
+	}
+	if strings.Join(got, " ") != payloads {
+		t.Fatalf("got %v, want %s", got, payloads)
+	}
+	return all
+}
+
+func until(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	for began := time.Now(); !done(); time.Sleep(5 * time.Millisecond) {
+		if time.Since(began) > time.Minute {
+			t.Fatal("still waiting for ", what)
+		}
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// site is a broker with its forwards, and a client.
+type site struct {
+	*Set
+	t    *testing.T
+	c    *client.Client
+	stop func()
+}
+
+func attach(t *testing.T, b *broker.Broker, node string, specs ...Spec) *site {
+	t.Helper()
+	s := &site{Set: NewSet(t.Context(), Options{Broker: b, Logger: slog.New(slog.DiscardHandler), Node: node}), t: t}
+	t.Cleanup(s.Close)
+	must(t, s.Apply(specs))
+	var err error
+	s.c, err = client.Dial(t.Context(), b.Listeners()[0].URL, client.Options{ClientID: "sensor" + node, NoReconnect: true})
+	must(t, err)
+	t.Cleanup(func() { s.c.Close() })
+	return s
+}
+
+func start(t *testing.T, o broker.Options, specs ...Spec) *site {
+	t.Helper()
+	o.Logger, o.Listeners = slog.New(slog.DiscardHandler), []broker.Listener{{URL: "tcp://127.0.0.1:0"}}
+	b, err := broker.New(o)
+	must(t, err)
+	stop := sync.OnceFunc(background.Start(context.Background(), func(ctx context.Context) { _ = b.Serve(ctx) }))
+	t.Cleanup(stop)
+	until(t, "the broker", func() bool { return b.Ready() == nil })
+	s := attach(t, b, "", specs...)
+	s.stop = func() { s.Close(); stop() }
+	return s
+}
+
+// publish publishes a message for each word, and waits until the broker has handled them.
+func (s *site) publish(q packet.QoS, payloads string) {
+	s.t.Helper()
+	for payload := range strings.FieldsSeq(payloads) {
+		r, err := s.c.Publish(s.t.Context(), &client.Message{Topic: "a/" + payload, Payload: []byte(payload), QoS: q})
+		if must(s.t, err); r.Code.Failed() {
+			s.t.Fatal(r.Code)
+		}
+	}
+	_, err := s.c.Publish(s.t.Context(), &client.Message{Topic: "other", QoS: 1})
+	must(s.t, err)
+}
+
+func (s *site) status() Status { return s.Statuses()[0] }
+
+func TestMessagesWaitThroughARestart(t *testing.T) {
+	t.Parallel()
+	o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
+	o.Queue.MaxMessages = 2
+	d.away.Store(true)
+	s, began := start(t, o, d.spec("a/#")), time.Now().Truncate(time.Millisecond)
+	s.publish(0, "1 2")
+	s.publish(2, "3")
+	s.publish(1, "4")
+	until(t, "the outage", func() bool { return s.status().State == Waiting })
+	identity, ended := s.runners()[0].Identity(), time.Now()
+	if x := s.status(); x.Backlog != 4 || x.Error != "away" || x.Oldest.Before(began) {
+		t.Errorf("%+v", x)
+	}
+	s.stop()
+
+	s = start(t, o) // without the forward
+	if s.publish(1, "lost"); s.status().State != Removed || s.status().Backlog != 4 {
+		t.Errorf("%+v", s.status())
+	}
+	d.away.Store(false)
+	must(t, s.Apply([]Spec{d.spec("a/#")}))
+	var mark Mark
+	all := d.expect(t, "1 2 3 4")
+	for i, m := range all {
+		if m.Client != "sensor" || m.Time.Before(began) || m.Time.After(ended) ||
+			m.QoS != []packet.QoS{0, 0, 2, 1}[i] || mark.Covers(m.Mark) {
+			t.Errorf("%+v", m)
+		}
+		mark = mark.Advance(m.Mark)
+	}
+	if s.publish(0, "5"); !mark.Covers(all[0].Mark) || mark.Covers(d.expect(t, "5")[0].Mark) || s.runners()[0].Identity() != identity {
+		t.Error("the mark or the identity is wrong")
+	}
+	if err := s.Delete("sink"); !errors.Is(err, ErrRefused) {
+		t.Errorf("a configured forward is deleted: %v", err)
+	}
+	if must(t, errors.Join(s.Apply(nil), s.Delete("sink"))); len(s.o.Broker.Forwards())+len(s.Statuses()) > 0 {
+		t.Error("something is left")
+	}
+}
+
+// eachShape runs a story with a broker in memory, one on disk, and a cluster.
+func eachShape(t *testing.T, story func(*testing.T, *site, *destination)) {
+	t.Parallel()
+	for _, shape := range []string{"memory", "disk", "cluster"} {
+		t.Run(shape, func(t *testing.T) {
+			t.Parallel()
+			switch d := new(destination); shape {
+			case "memory":
+				story(t, start(t, broker.Options{}, d.spec("a/#")), d)
+			case "disk":
+				story(t, start(t, broker.Options{DataDir: t.TempDir()}, d.spec("a/#")), d)
+			default:
+				story(t, attach(t, inprocess.Cluster(t, broker.Options{})[0].Broker, "node1", d.spec("a/#")), d)
+			}
+		})
+	}
+}
+
+func TestRejectSkipAndRetry(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		ctx := t.Context()
+		must(t, s.Pause(ctx, "sink", true))
+		d.rejects.Store("3")
+		s.publish(1, "0 1 2 3 4 5")
+		if must(t, s.Skip(ctx, "sink")); s.status().State != Paused || len(d.got) > 0 {
+			t.Errorf("%+v", s.status())
+		}
+		must(t, s.Pause(ctx, "sink", false))
+		later := d.expect(t, "1 2 4 5")[3]
+		q, _ := s.Queue("sink")
+		aside, err := q.Rejected(ctx)
+		if must(t, err); len(aside) != 2 || aside[0].Message.Topic != "a/0" || aside[1].Reason != "not this one" {
+			t.Errorf("%+v", aside)
+		}
+		d.rejects.Store("")
+		n, err := q.Retry(ctx)
+		must(t, err)
+		m := d.expect(t, "0 3")[1]
+		if n != 2 || m.Topic != "a/3" || !m.Time.Equal(aside[1].Time) || m.Client == "" || later.Mark.Covers(m.Mark) {
+			t.Errorf("%d, %+v", n, m)
+		}
+		until(t, "empty queues", func() bool { return s.status().Backlog+s.status().Rejected == 0 })
+	})
+}
+
+func TestAForwardHasItsOwnLimit(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		small := d.spec("a/+")
+		small.MaxQueued = 2 * int64(len("a/1"+"1"))
+		must(t, errors.Join(s.Apply([]Spec{small}), s.Pause(t.Context(), "sink", true)))
+		s.publish(0, "1 2 3 4 5")
+		must(t, s.Pause(t.Context(), "sink", false))
+		if d.expect(t, "4 5"); s.status().Drops["queue_full"] != 3 {
+			t.Errorf("%+v", s.status())
+		}
+	})
+}
+
+func TestClientsCannotReachAForward(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, _ *destination) {
+		ctx, url := t.Context(), s.o.Broker.Listeners()[0].URL
+		for _, o := range []client.Options{{ClientID: "$forward/sink"}, {ClientID: "$forward/new"}} {
+			if o.NoReconnect = true; func() error { _, err := client.Dial(ctx, url, o); return err }() == nil {
+				t.Errorf("%s connects", o.ClientID)
+			}
+		}
+		r, _ := s.c.Publish(ctx, &client.Message{Topic: "$forward/sink/retry", QoS: 1})
+		_, err := s.c.Subscribe(ctx, nil, client.Subscription{Filter: "$forward/#"})
+		if r.Code != packet.NotAuthorized || err == nil || s.o.Broker.Publish(ctx, broker.Message{Topic: "$forward/sink/retry"}) == nil {
+			t.Errorf("publish: %v; subscribe: %v", r.Code, err)
+		}
+	})
+}
+
+func TestAWrongSettingLosesNothing(t *testing.T) {
+	t.Parallel()
+	d := new(destination)
+	d.rejects.Store("x")
+	s := start(t, broker.Options{}, d.spec("a/#"))
+	s.publish(0, strings.Repeat("x ", MaxRejected+5))
+	until(t, "the forward to wait", func() bool { return s.status().State == Waiting && s.status().Backlog == 5 })
+	if x := s.status(); x.Rejected != MaxRejected || len(x.Drops) > 0 {
+		t.Errorf("%+v", x)
+	}
+}
+
+func TestAnotherNodeTakesOver(t *testing.T) {
+	t.Parallel()
+	d, nodes := new(destination), inprocess.Cluster(t, broker.Options{})
+	var sites []*site
+	for _, n := range nodes {
+		sites = append(sites, attach(t, n.Broker, n.Network.Name(), d.spec("a/#")))
+	}
+	sites[2].publish(0, "1")
+	first := d.expect(t, "1")[0]
+	until(t, "the acknowledgement", func() bool { return sites[1].status().Backlog == 0 })
+	if x := sites[1].status(); x.Node != "node1" || first.Client != "sensornode3" || time.Since(first.Time).Abs() > time.Minute {
+		t.Errorf("%+v, %+v", x, first)
+	}
+	if err := sites[1].Pause(t.Context(), "sink", true); !errors.Is(err, broker.ErrElsewhere) {
+		t.Errorf("another node pauses it: %v", err)
+	}
+	nodes[0].Network.Cut(true)
+	sites[1].publish(1, "2")
+	if m := d.expect(t, "2")[0]; first.Mark.Covers(m.Mark) || !m.Mark.Covers(first.Mark) {
+		t.Errorf("marks %v and %v", first.Mark, m.Mark)
+	}
+	nodes[0].Network.Cut(false)
+	until(t, "one worker", func() bool {
+		states := fmt.Sprint(sites[0].status().State, sites[1].status().State, sites[2].status().State)
+		return strings.Count(states, "elsewhere") == 2 && sites[0].status().State == Elsewhere
+	})
+}

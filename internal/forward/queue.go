@@ -1,0 +1,168 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/myelin-mqtt/myelin/broker"
+)
+
+// Queue is the session of a forward, as its worker sees it. Its methods are safe for concurrent use.
+type Queue struct {
+	// Broker has the session, and Log has the name of the forward.
+	Broker *broker.Broker
+	Log    *slog.Logger
+
+	spec    Spec
+	id      string
+	session *broker.Forward
+	aside   *broker.Forward // has the rejected messages
+	report
+
+	mu        sync.Mutex // held while the session is changed
+	connected bool
+	asideMu   sync.Mutex // likewise
+}
+
+// Name returns the name of the forward.
+func (q *Queue) Name() string { return q.spec.Name }
+
+// Connect connects to the session. window is the number of messages in flight to the worker. A worker has one
+// connection at a time, which closes with ctx; it calls Close all the same. While it has none, messages wait and expire
+// like those of an absent client.
+//
+// In a cluster a new connection proves that this node still runs the forward.
+func (q *Queue) Connect(ctx context.Context, window uint16) (*Conn, error) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if err := q.hold(ctx); err != nil {
+		return nil, err
+	}
+	c, err := connect(ctx, q.session, q.id, window)
+	if err != nil {
+		return nil, err
+	}
+	c.retry, q.connected = q.retryTopic(), true
+	c.closed = func() {
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.connected = false
+	}
+	return c, nil
+}
+
+// keep holds the session, unless the worker has a connection.
+func (q *Queue) keep(ctx context.Context) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.hold(ctx)
+}
+
+// hold creates the session again if an operator has ended it. In a cluster it takes the session for this node. The
+// caller holds mu.
+func (q *Queue) hold(ctx context.Context) error {
+	if q.connected || q.session.Held() && q.Identity() != "" {
+		return nil
+	}
+	return q.subscribe(ctx, q.spec.Filters, q.Notes())
+}
+
+// A note is a fact that a worker has to remember. It is a subscription that no message matches, so it is stored,
+// replicated, backed up and lost together with the session.
+const (
+	notePrefix = "$SYS/forward/"
+	// ownPrefix begins the notes of this package.
+	ownPrefix    = "$SYS/queue/"
+	identityNote = ownPrefix + "id/"
+	pausedNote   = ownPrefix + "paused"
+)
+
+// Notes returns the notes of the worker, in order. A new session has none.
+func (q *Queue) Notes() []string { return q.notes(cmp.Or(q.spec.NotePrefix, notePrefix)) }
+
+func (q *Queue) notes(prefix string) (notes []string) {
+	_ = q.Broker.SubscriptionsOf(q.id, func(s broker.SubscriptionInfo) bool { // without a session there are none
+		if note, ok := strings.CutPrefix(s.Filter, prefix); ok {
+			notes = append(notes, note)
+		}
+		return true
+	})
+	return notes
+}
+
+// Identity returns a random text that lasts as long as the session. Marks count only together with it.
+func (q *Queue) Identity() string { return append(q.notes(identityNote), "")[0] }
+
+var errConnected = errors.New("the worker is connected to its session")
+
+// SetNotes replaces the notes of the worker. Each must be able to end a topic filter. The worker must not have a
+// connection, as for the next two methods.
+func (q *Queue) SetNotes(ctx context.Context, notes []string) error {
+	return q.edit(func() error { return q.subscribe(ctx, q.spec.Filters, notes) })
+}
+
+// QueueRetained queues each retained message that one of the filters matches.
+func (q *Queue) QueueRetained(ctx context.Context, filters []string) error {
+	return q.edit(func() error { return q.session.QueueRetained(ctx, filters) })
+}
+
+// ReleaseIDs frees the packet identifiers of the QoS 2 messages that the worker has published without their PUBREL.
+func (q *Queue) ReleaseIDs(ctx context.Context) error {
+	return q.edit(func() error { return q.session.ReleaseIDs(ctx) })
+}
+
+func (q *Queue) edit(change func() error) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.connected {
+		return errConnected
+	}
+	return change()
+}
+
+// subscribe gives the session these filters and notes, and those of this package. The caller holds mu.
+func (q *Queue) subscribe(ctx context.Context, filters []broker.ForwardFilter, notes []string) error {
+	return q.store(ctx, filters, notes, q.paused())
+}
+
+func (q *Queue) store(ctx context.Context, filters []broker.ForwardFilter, notes []string, paused bool) error {
+	all := slices.Concat(filters, Patient([]string{q.retryTopic()}))
+	note := func(text string) { all = append(all, broker.ForwardFilter{Filter: text, QoS: 2}) }
+	for _, text := range notes {
+		note(cmp.Or(q.spec.NotePrefix, notePrefix) + text)
+	}
+	if paused {
+		note(pausedNote)
+	}
+	note(identityNote + cmp.Or(q.Identity(), rand.Text())) // last, because it marks the session as complete
+	return q.session.Subscribe(ctx, all)
+}
+
+func (q *Queue) paused() bool { return len(q.notes(pausedNote)) > 0 }
+
+// collects reports whether the session has a subscription for the messages of clients.
+func (q *Queue) collects() (yes bool) {
+	_ = q.Broker.SubscriptionsOf(q.id, func(s broker.SubscriptionInfo) bool {
+		yes = !strings.HasPrefix(s.Filter, "$SYS/") && s.Filter != q.retryTopic()
+		return !yes
+	})
+	return yes
+}
+
+// retire makes the session collect no more messages. Those that it has stay, and so do its notes.
+func (q *Queue) retire(ctx context.Context) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	defer q.session.Leave()
+	var notes []broker.ForwardFilter
+	for _, note := range q.notes("$SYS/") {
+		notes = append(notes, broker.ForwardFilter{Filter: "$SYS/" + note, QoS: 2})
+	}
+	return q.session.Subscribe(ctx, notes)
+}

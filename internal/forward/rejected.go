@@ -1,0 +1,222 @@
+package forward
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A rejected message is published, with its reason, to the topic of a second session. To retry it, the same record is
+// published to a topic of the first one, and Conn.Read unwraps it.
+
+const (
+	// MaxRejected is how many rejected messages a forward keeps, and how many it rejects in a row before it waits.
+	MaxRejected      = 1000
+	maxRejectedBytes = 64 << 20
+	asideSuffix      = "/rejected"
+	// dropRejected counts the rejected messages that newer ones have displaced.
+	dropRejected = "rejected"
+)
+
+// Rejected is a message that is set aside, and in JSON its stored form.
+type Rejected struct {
+	Message packet.Message `json:"message"`
+	Time    time.Time      `json:"time"`
+	Client  string         `json:"client,omitempty"`
+	Reason  string         `json:"reason"`
+	At      time.Time      `json:"at"` // of the rejection
+}
+
+func (q *Queue) base() string {
+	if q.spec.SessionID != "" {
+		return broker.ForwardPrefix + q.spec.SessionID
+	}
+	return q.id
+}
+
+// asideID is the client identifier of the second session, and its topic.
+func (q *Queue) asideID() string    { return q.base() + asideSuffix }
+func (q *Queue) retryTopic() string { return q.base() + "/retry" }
+
+// Reject sets a message aside. After that the worker acknowledges it. If Reject fails, the worker treats that as a
+// fault of the destination, and sends the message again later. So a wrong setting loses nothing.
+func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
+	var streak int
+	if q.update(func(*Status) { streak = q.streak }); streak >= MaxRejected {
+		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", MaxRejected, why),
+			"correct the setting and run `myelin ctl forward retry "+q.Name()+"`, or `myelin ctl forward skip "+q.Name()+"`")
+	}
+	if err := q.setAside(ctx, m, q.Trouble(why).What); err != nil {
+		return fmt.Errorf("set a rejected message aside: %w", err)
+	}
+	if q.update(func(*Status) { q.streak++ }); q.due("rejection", time.Minute) {
+		q.Log.Warn("forward sets a message aside that its destination rejects", "topic", phrase.Shorten(m.Topic, 200),
+			"client", m.Client, "err", phrase.Shorten(why.Error(), maxReason),
+			"hint", "`myelin ctl forward rejected "+q.Name()+"` lists them")
+	}
+	return nil
+}
+
+func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
+	record, err := json.Marshal(Rejected{m.Message, m.Time, m.Client, reason, time.Now()})
+	if err != nil {
+		return err
+	}
+	q.asideMu.Lock()
+	defer q.asideMu.Unlock()
+	s, exists := q.Broker.Session(q.asideID())
+	if !exists || s.Subscriptions == 0 {
+		err = q.aside.Subscribe(ctx, Patient([]string{q.asideID()}))
+		q.aside.Leave()
+	}
+	if extra := s.Queued + s.Inflight + 1 - MaxRejected; extra > 0 && err == nil {
+		err = q.readAside(ctx, extra, func(r *Rejected, _ []byte) (bool, error) {
+			q.Dropped(dropRejected, r.Message.Topic)
+			return true, nil
+		})
+	}
+	if err != nil {
+		return err
+	}
+	return q.aside.Publish(ctx, q.asideID(), record)
+}
+
+// readAside calls f for the oldest rejected messages, and removes those for which it returns true. It stops early if
+// more bytes stay than a connection can have in flight. The caller holds asideMu.
+func (q *Queue) readAside(ctx context.Context, most int, f func(r *Rejected, record []byte) (remove bool, _ error)) error {
+	s, _ := q.Broker.Session(q.asideID())
+	left, kept := min(most, s.Queued+s.Inflight), 0
+	if left == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	c, err := connect(ctx, q.aside, q.asideID(), uint16(min(left, 2*MaxRejected)))
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for left > 0 && kept < maxListed {
+		all, err := c.Read()
+		for _, x := range all {
+			p, ok := x.Packet.(*packet.Publish)
+			if !ok || left == 0 {
+				continue
+			}
+			var r Rejected
+			if left--; json.Unmarshal(p.Payload(), &r) != nil {
+				r.Reason = "the record is damaged"
+			}
+			switch remove, err := f(&r, p.Payload()); {
+			case err != nil:
+				return err
+			case !remove:
+				kept += len(p.Payload())
+			default:
+				if _, err := c.Write(packet.AppendAck(nil, packet.PUBACK, packet.V5, p.ID, packet.Success)); err != nil {
+					return err
+				}
+			}
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// maxListed limits the bytes of the messages that Rejected returns.
+const maxListed = 2 << 20
+
+// Rejected returns the oldest messages that are set aside, up to a few megabytes. Any node can answer.
+func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
+	q.asideMu.Lock()
+	defer q.asideMu.Unlock()
+	err = q.readAside(ctx, 2*MaxRejected, func(r *Rejected, _ []byte) (bool, error) {
+		all = append(all, *r)
+		return false, nil
+	})
+	return all, err
+}
+
+// Retry puts the rejected messages at the end of the queue, and returns their number. Any node can do that.
+func (q *Queue) Retry(ctx context.Context) (n int, err error) {
+	if q.spec.Work == nil {
+		return 0, errRemoved
+	}
+	q.asideMu.Lock()
+	defer q.asideMu.Unlock()
+	q.update(func(*Status) { q.streak = 0 })
+	err = q.readAside(ctx, 2*MaxRejected, func(_ *Rejected, record []byte) (bool, error) {
+		err := q.session.Publish(ctx, q.retryTopic(), record)
+		if err == nil {
+			n++
+		}
+		return true, err
+	})
+	return n, err
+}
+
+// unwrap returns the message in a record that Retry has published. It keeps its time and its publisher, and does not
+// expire.
+func unwrap(p *packet.Publish, stamp broker.Stamp) Packet {
+	var r Rejected
+	if json.Unmarshal(p.Payload(), &r) != nil {
+		return Packet{p, stamp}
+	}
+	m := r.Message
+	m.User = slices.DeleteFunc(m.User, func(u packet.UserProperty) bool { return u.Key == TimeProperty })
+	m.User = append(m.User, packet.UserProperty{Key: TimeProperty, Value: strconv.FormatInt(r.Time.UnixMilli(), 10)})
+	stamp.QoS, stamp.Publisher, m.HasExpiry = m.QoS, r.Client, false
+	b := packet.AppendMessage(nil, &m, packet.V5, packet.PublishOpts{QoS: p.QoS(), Retain: m.Retain, Dup: p.Dup(), ID: p.ID})
+	inner, _, err := packet.Parse(b, 0, packet.V5)
+	if err != nil {
+		return Packet{p, stamp}
+	}
+	return Packet{inner, stamp}
+}
+
+// skip sets the first message of the queue aside. The worker must not run.
+func (q *Queue) skip(ctx context.Context) error {
+	if q.Status().Backlog == 0 {
+		return errEmpty
+	}
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	c, err := q.Connect(ctx, 1024) // messages that wait for a PUBCOMP take room
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	for {
+		all, err := c.Read()
+		for _, x := range all {
+			p, ok := x.Packet.(*packet.Publish)
+			if !ok || p.QoS() == 0 {
+				continue
+			}
+			m := x.Message()
+			if err := q.setAside(ctx, &m, "an operator has skipped it"); err != nil {
+				return err
+			}
+			answer := packet.PUBACK
+			if p.QoS() == 2 { // the worker passes the PUBREL on, because the destination may know the identifier
+				answer = packet.PUBREC
+			}
+			_, err := c.Write(packet.AppendAck(nil, answer, packet.V5, p.ID, packet.Success))
+			return err
+		}
+		if err != nil {
+			return errors.Join(errEmpty, err)
+		}
+	}
+}

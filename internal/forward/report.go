@@ -1,0 +1,182 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+)
+
+// State is the condition of a forward.
+type State string
+
+// The states.
+const (
+	Starting  State = "starting"
+	Up        State = "up"
+	Waiting   State = "waiting" // its destination is away, or refuses it
+	Paused    State = "paused"
+	Elsewhere State = "elsewhere" // another node runs it
+	Removed   State = "removed"   // the configuration no longer has it
+)
+
+// Status describes a forward. Its counters begin with the process, and are those of this node.
+type Status struct {
+	Name, Kind, Destination string
+	SessionID               string
+	State                   State
+	Since                   time.Time
+	Node                    string // that has the session; "" without a cluster
+	Error, Hint             string // the last trouble; it stays when the forward is up again
+	ErrorAt                 time.Time
+	Backlog                 int // messages that the destination has not acknowledged
+	BacklogBytes, MaxQueued int64
+	Oldest                  time.Time // when the oldest of them arrived, as far as that is known; zero: none waits
+	Holds                   bool      // see Spec.Holds
+	Rejected                int       // messages that are set aside
+	Forwarded, Received     uint64    // to the destination, and from it
+	Retries                 uint64
+	Drops                   map[string]uint64 // by reason
+	Detail                  any               // see Queue.SetDetail
+}
+
+// report is what a worker tells about itself.
+type report struct {
+	log *slog.Logger
+
+	mu     sync.Mutex
+	status Status
+	streak int                  // rejections since the destination has last taken a message
+	logged map[string]time.Time // by what a line of the log is about
+}
+
+func (r *report) update(change func(*Status)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.status)
+}
+
+// enter returns the state before.
+func (r *report) enter(state State) (was State) {
+	r.update(func(s *Status) {
+		if was = s.State; was != state {
+			s.State, s.Since = state, time.Now()
+		}
+	})
+	return was
+}
+
+// due reports whether a line about something belongs into the log, which it does once in a period.
+func (r *report) due(about string, period time.Duration) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if last, ok := r.logged[about]; ok && time.Since(last) < period {
+		return false
+	}
+	r.logged[about] = time.Now()
+	return true
+}
+
+// Up reports that the destination works.
+func (r *report) Up() {
+	if r.enter(Up) == Waiting {
+		r.log.Info("forward works again")
+	}
+}
+
+// Down reports that the destination is away or refuses the forward. err may have a hint, and must not have a secret.
+func (r *report) Down(err error) {
+	f := r.Trouble(err)
+	if r.enter(Waiting) != Waiting && r.due("down", 10*time.Second) || r.due("still down", 10*time.Minute) {
+		r.due("still down", 0)
+		r.log.Warn("forward waits, and keeps its messages", "err", f.What, "hint", f.Hint)
+	}
+}
+
+// Trouble records an error that leaves the state as it is.
+func (r *report) Trouble(err error) fault.Fault {
+	f := fault.Fault{What: phrase.Shorten(err.Error(), maxReason), Hint: fault.Of(err)[0].Hint}
+	r.update(func(s *Status) { s.Error, s.Hint, s.ErrorAt = f.What, f.Hint, time.Now() })
+	return f
+}
+
+// maxReason limits the text of an error, which may quote a destination.
+const maxReason = 1000
+
+// Forwarded counts messages that the destination has taken.
+func (r *report) Forwarded(n int) {
+	r.update(func(s *Status) { s.Forwarded, r.streak = s.Forwarded+uint64(n), 0 })
+}
+
+// Received counts messages from the destination.
+func (r *report) Received(n int) { r.update(func(s *Status) { s.Received += uint64(n) }) }
+
+// Retried counts a refusal after which messages are sent again.
+func (r *report) Retried() { r.update(func(s *Status) { s.Retries++ }) }
+
+// Dropped counts a message that is lost. reason is one of a few words, such as too_old.
+func (r *report) Dropped(reason, topic string) {
+	r.update(func(s *Status) { s.Drops[reason]++ })
+	if r.due(reason, time.Minute) {
+		r.log.Warn("forward drops a message, and counts further ones", "why", reason, "topic", phrase.Shorten(topic, 200))
+	}
+}
+
+// SetOldest reports when the oldest unacknowledged message of the worker arrived. Zero: it has none.
+func (r *report) SetOldest(at time.Time) { r.update(func(s *Status) { s.Oldest = at }) }
+
+// SetDetail sets Status.Detail, which must not change afterwards.
+func (r *report) SetDetail(x any) { r.update(func(s *Status) { s.Detail = x }) }
+
+// Status returns the present state of the forward.
+func (q *Queue) Status() (s Status) {
+	main, _ := q.Broker.Session(q.id)
+	aside, _ := q.Broker.Session(q.asideID())
+	q.update(func(now *Status) {
+		if now.Backlog = main.Queued + main.Inflight; now.Backlog == 0 {
+			now.Oldest = time.Time{}
+		} else if now.Oldest.IsZero() {
+			now.Oldest = time.Now()
+		}
+		s = *now
+		s.Drops = maps.Clone(now.Drops)
+	})
+	s.Node, s.BacklogBytes, s.Rejected = main.Node, main.Bytes, aside.Queued+aside.Inflight
+	for why, n := range q.session.Drops() {
+		s.Drops[why] += n
+	}
+	for _, n := range q.aside.Drops() {
+		s.Drops[dropRejected] += n
+	}
+	return s
+}
+
+// Pauses between attempts.
+const (
+	FirstPause   = 250 * time.Millisecond
+	longestPause = 30 * time.Second
+	longestWish  = time.Hour // of RetryAfter
+	// stableAfter is how long a worker has to work before the pause is short again.
+	stableAfter = time.Minute
+)
+
+// Backoff makes the pauses between failures longer and longer. The zero value begins with FirstPause.
+type Backoff struct{ failures int }
+
+// Wait pauses after a failure. It returns an error if ctx ends.
+func (b *Backoff) Wait(ctx context.Context, failure error) error {
+	pause := min(FirstPause<<min(b.failures, 10), longestPause)
+	b.failures++
+	pause -= rand.N(pause / 2)
+	if wish, ok := errors.AsType[retryAfter](failure); ok {
+		pause = max(pause, min(wish.pause, longestWish))
+	}
+	return clock.Sleep(ctx, pause)
+}

@@ -1,0 +1,121 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+const (
+	// checkPeriod is how often a node asks for a forward that it does not have, or checks that it still has it.
+	checkPeriod = time.Second
+	// courtesy is how long a node leaves a free session to the node that had it, which may be between two connections.
+	courtesy = 2
+	// editTime limits a change of the session.
+	editTime = 20 * time.Second
+	// retireAfter is how many checks a forward of a cluster must be without a node before one that does not know it
+	// makes it stop collecting. The nodes that know it may be restarting.
+	retireAfter = 600
+)
+
+// Run runs one forward without a Set, until ctx ends.
+func Run(ctx context.Context, o Options, spec Spec) error {
+	q, err := o.open(spec)
+	if err == nil {
+		err = q.edit(func() error { return q.subscribe(ctx, spec.Filters, q.Notes()) })
+	}
+	if err != nil && !errors.Is(err, broker.ErrElsewhere) {
+		return err
+	}
+	q.run(ctx)
+	return ctx.Err()
+}
+
+// run runs the worker whenever this node has the session, until ctx ends.
+func (q *Queue) run(ctx context.Context) {
+	var stop func() // nil: the worker does not run
+	halt := func() {
+		if stop != nil {
+			stop()
+			stop = nil
+		}
+	}
+	defer q.session.Leave()
+	defer halt()
+	mine, free := q.session.Held(), courtesy
+	for {
+		err := q.session.Welcome()
+		if s, _ := q.Broker.Session(q.id); mine || s.Connected {
+			free = 0
+		} else if free++; free <= courtesy && err == nil {
+			err = broker.ErrElsewhere
+		}
+		if err == nil {
+			limited, cancel := context.WithTimeout(ctx, editTime)
+			if mine {
+				err = q.keep(limited)
+			} else { // another node may have other filters
+				err = q.edit(func() error { return q.subscribe(limited, q.spec.Filters, q.Notes()) })
+			}
+			cancel()
+		}
+		switch mine = err == nil; {
+		case ctx.Err() != nil:
+			return
+		case !mine:
+			halt()
+			if q.session.Leave(); errors.Is(err, broker.ErrElsewhere) || q.Status().Node != "" && q.session.Welcome() != nil {
+				q.enter(Elsewhere)
+			} else {
+				q.Down(err)
+			}
+		case q.paused():
+			halt()
+			q.enter(Paused)
+		case stop == nil:
+			q.enter(Starting)
+			stop = background.Start(ctx, q.work)
+		}
+		if q.Status(); clock.Sleep(ctx, checkPeriod) != nil { // Status notes since when messages wait
+			return
+		}
+	}
+}
+
+// work calls the worker again and again, until ctx ends.
+func (q *Queue) work(ctx context.Context) {
+	for pause := new(Backoff); ; {
+		began := time.Now()
+		err := q.spec.Work(ctx, q)
+		if ctx.Err() != nil {
+			return
+		}
+		if err != nil {
+			q.Down(err)
+		}
+		if time.Since(began) > stableAfter {
+			*pause = Backoff{}
+		}
+		if pause.Wait(ctx, err) != nil {
+			return
+		}
+	}
+}
+
+// retireWhenLeft makes a forward stop collecting when no node has run it for long.
+func (q *Queue) retireWhenLeft(ctx context.Context) {
+	free := 0
+	for range clock.Ticks(ctx.Done(), checkPeriod) {
+		s, _ := q.Broker.Session(q.id)
+		if free++; s.Connected {
+			free = 0
+		}
+		if free >= retireAfter && q.collects() {
+			_ = q.retire(ctx) // it is tried again
+		}
+	}
+}

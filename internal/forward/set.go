@@ -1,0 +1,313 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Options configure a Set.
+type Options struct {
+	Broker *broker.Broker
+	Logger *slog.Logger
+	// Node is the name of the broker in its cluster, or "".
+	Node string
+	// MaxQueued is the default of Spec.MaxQueued. 0: DefaultMaxQueued.
+	MaxQueued int64
+}
+
+// DefaultMaxQueued is the usual limit of a queue, in bytes.
+const DefaultMaxQueued = 1 << 30
+
+// Set runs the forwards of a broker. Its methods are safe for concurrent use.
+type Set struct {
+	o    Options
+	life context.Context
+	end  func()
+
+	changing sync.Mutex // held while workers start or stop
+	mu       sync.Mutex
+	all      map[string]*runner // by name
+}
+
+// runner is a forward with the goroutine that runs it.
+type runner struct {
+	*Queue
+	stop func() // it waits; nil while nothing runs
+}
+
+// NewSet returns a Set without forwards. They stop when ctx ends. Call Close before the broker closes.
+func NewSet(ctx context.Context, o Options) *Set {
+	s := &Set{o: o, all: map[string]*runner{}}
+	s.life, s.end = context.WithCancel(ctx)
+	return s
+}
+
+// Close stops all workers, and waits for them.
+func (s *Set) Close() {
+	s.end()
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	for _, r := range s.runners() {
+		r.halt()
+	}
+}
+
+func (r *runner) halt() {
+	if r.stop != nil {
+		r.stop()
+		r.stop = nil
+	}
+}
+
+func (s *Set) runners() []*runner {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.all), func(a, b *runner) int { return strings.Compare(a.Name(), b.Name()) })
+}
+
+// open returns the queue of a forward, and reserves its sessions.
+func (o *Options) open(spec Spec) (*Queue, error) {
+	id := cmp.Or(spec.SessionID, broker.ForwardPrefix+spec.Name)
+	if spec.EachNode && o.Node != "" {
+		id += "@" + o.Node
+	}
+	log := o.Logger.With("forward", spec.Name)
+	q := &Queue{Broker: o.Broker, Log: log, spec: spec, id: id, session: o.Broker.Forward(id)}
+	q.aside, q.log, q.logged = o.Broker.Forward(q.asideID()), log, map[string]time.Time{}
+	q.status = Status{
+		Name: spec.Name, Kind: spec.Kind, Destination: spec.Destination, SessionID: id, State: Starting, Since: time.Now(),
+		MaxQueued: cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued), Holds: spec.Holds, Drops: map[string]uint64{},
+	}
+	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
+		return q, q.aside.Reserve(maxRejectedBytes)
+	}
+	err := errors.Join(q.session.Reserve(q.status.MaxQueued), q.aside.Reserve(maxRejectedBytes))
+	q.streak = q.Status().Rejected // a restart must not let a wrong setting displace them
+	return q, err
+}
+
+// Apply makes these forwards run, and no others. Their names must differ. A forward keeps its queue by name. One that
+// is no longer there stops collecting, and keeps its messages until Delete.
+//
+// When Apply returns, the forwards of a single broker collect messages. Those of a cluster do as soon as it works.
+func (s *Set) Apply(specs []Spec) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	specs = slices.Clone(specs)
+	for _, old := range s.removed(specs) {
+		specs = append(specs, Spec{Name: old.Name, Kind: old.Kind, SessionID: old.SessionID, EachNode: old.EachNode})
+	}
+	var faults []error
+	for _, spec := range specs {
+		s.mu.Lock()
+		old := s.all[spec.Name]
+		s.mu.Unlock()
+		if old != nil && old.stop != nil && (old.spec.Work == nil) == (spec.Work == nil) &&
+			reflect.DeepEqual(old.spec.Settings, spec.Settings) {
+			continue
+		}
+		ran := false
+		if old != nil {
+			ran = old.spec.Work != nil && old.Status().State != Elsewhere
+			old.halt()
+		}
+		if err := s.start(spec, old, ran); err != nil {
+			faults = append(faults, fmt.Errorf("forward %s: %w", spec.Name, err))
+		}
+	}
+	return errors.Join(faults...)
+}
+
+// removed returns the forwards that are known or stored, and are not among these.
+func (s *Set) removed(specs []Spec) (gone []Spec) {
+	for _, r := range s.runners() {
+		gone = append(gone, r.spec)
+	}
+	for _, id := range s.o.Broker.Forwards() {
+		x := Spec{Name: strings.TrimPrefix(id, broker.ForwardPrefix)}
+		if x.Name == id {
+			x = Spec{Name: strings.TrimPrefix(id, "$"), SessionID: id}
+		}
+		name, node, ofNode := strings.Cut(x.Name, "@")
+		eachNode := s.o.Node != "" && slices.ContainsFunc(specs, func(y Spec) bool { return y.Name == name && y.EachNode })
+		switch {
+		case ofNode && node == s.o.Node:
+			x.Name, x.EachNode = name, true
+		case ofNode && eachNode: // it is that of another node
+			continue
+		case eachNode: // from the time before the cluster
+			x.Name, x.SessionID = name+"@", id
+		}
+		if !strings.HasSuffix(id, asideSuffix) && !slices.ContainsFunc(gone, func(y Spec) bool { return y.Name == x.Name }) {
+			gone = append(gone, x)
+		}
+	}
+	return slices.DeleteFunc(gone, func(x Spec) bool {
+		return slices.ContainsFunc(specs, func(y Spec) bool { return y.Name == x.Name })
+	})
+}
+
+// start replaces old, which may be nil. ran means that this node has run it until now. The caller holds changing.
+func (s *Set) start(spec Spec, old *runner, ran bool) error {
+	q, err := s.o.open(spec)
+	if err != nil {
+		return err
+	}
+	if old != nil { // counters never go back
+		old.update(func(was *Status) {
+			q.status.Forwarded, q.status.Received, q.status.Retries = was.Forwarded, was.Received, was.Retries
+			maps.Copy(q.status.Drops, was.Drops)
+		})
+	}
+	ctx, cancel := context.WithTimeout(s.life, editTime)
+	defer cancel()
+	r, task := &runner{Queue: q}, q.run
+	if spec.Work == nil {
+		q.enter(Removed)
+		q.Log.Warn("forward is not in the configuration; its messages stay", "queued", q.Status().Backlog,
+			"hint", "configure it again, or run `myelin ctl forward delete "+spec.Name+"`")
+		if task = q.retireWhenLeft; (ran || s.o.Node == "") && q.collects() {
+			err = q.retire(ctx)
+		}
+	} else if err = q.edit(func() error { return q.subscribe(ctx, spec.Filters, q.Notes()) }); s.o.Node != "" {
+		err = nil // run tries again
+	}
+	r.stop = background.Start(s.life, task)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all[spec.Name] = r
+	return err
+}
+
+// The errors of commands.
+var (
+	ErrNotFound = errors.New("no such forward")
+	// ErrRefused is the kind of all errors that come from the state of a forward. broker.ErrElsewhere is not one.
+	ErrRefused = errors.New("not possible")
+
+	errRemoved = fmt.Errorf("%w: the configuration does not have this forward", ErrRefused)
+	errEmpty   = fmt.Errorf("%w: no message waits", ErrRefused)
+)
+
+// Statuses describes all forwards, in the order of their names.
+func (s *Set) Statuses() (all []Status) {
+	for _, r := range s.runners() {
+		all = append(all, r.Status())
+	}
+	return all
+}
+
+// Queue returns the queue of a forward, for its status and its rejected messages.
+func (s *Set) Queue(name string) (*Queue, error) {
+	r, err := s.find(name)
+	if err != nil {
+		return nil, err
+	}
+	return r.Queue, nil
+}
+
+func (s *Set) find(name string) (*runner, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if r := s.all[name]; r != nil {
+		return r, nil
+	}
+	return nil, fmt.Errorf("%s: %w", fault.Quote(name), ErrNotFound)
+}
+
+// interrupt stops a worker for a change. In a cluster it returns broker.ErrElsewhere unless this node has the forward.
+func (s *Set) interrupt(name string, change func(*Queue) error) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	r, err := s.find(name)
+	if err != nil {
+		return err
+	}
+	if r.spec.Work == nil {
+		return errRemoved
+	}
+	r.halt()
+	err = change(r.Queue)
+	r.stop = background.Start(s.life, r.run)
+	return err
+}
+
+// Pause stops the worker of a forward, or lets it go on. The forward still collects messages. It lasts through
+// restarts.
+func (s *Set) Pause(ctx context.Context, name string, paused bool) error {
+	return s.interrupt(name, func(q *Queue) error {
+		err := q.edit(func() error { return q.store(ctx, q.spec.Filters, q.Notes(), paused) })
+		if state := map[bool]State{true: Paused, false: Starting}[paused]; err == nil {
+			q.enter(state)
+		}
+		return err
+	})
+}
+
+// Skip sets the first message of a forward aside, as if it were rejected.
+func (s *Set) Skip(ctx context.Context, name string) error {
+	return s.interrupt(name, func(q *Queue) error { return q.skip(ctx) })
+}
+
+// Delete deletes the messages of a forward that the configuration no longer has.
+func (s *Set) Delete(name string) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	r, err := s.find(name)
+	if err != nil {
+		return err
+	}
+	if r.spec.Work != nil {
+		return fault.WithHint(fmt.Errorf("%w: the configuration has this forward", ErrRefused), "remove it there, and reload")
+	}
+	for _, id := range []string{r.id, r.asideID()} {
+		switch err := s.o.Broker.EndSession(id); {
+		case errors.Is(err, broker.ErrConnected):
+			return fault.WithHint(fmt.Errorf("%w: another node runs this forward", ErrRefused),
+				"remove it from the configuration of each node")
+		case err != nil && !errors.Is(err, broker.ErrNoSession):
+			return err
+		}
+	}
+	r.halt()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.all, name)
+	return nil
+}
+
+// Preview is what a forward would do with a message.
+type Preview struct {
+	Name, Kind string
+	Sends      string // "": nothing
+	Err        error
+}
+
+// Preview says what each forward whose filters match would send for a message. Nothing is sent.
+func (s *Set) Preview(m *Message) (all []Preview) {
+	for _, r := range s.runners() {
+		if !slices.ContainsFunc(r.spec.Filters, func(f broker.ForwardFilter) bool { return topic.Match(f.Filter, m.Topic) }) {
+			continue
+		}
+		p := Preview{Name: r.Name(), Kind: r.spec.Kind, Sends: "the message as it is"}
+		if r.spec.Preview != nil {
+			p.Sends, p.Err = r.spec.Preview(m)
+		}
+		all = append(all, p)
+	}
+	return all
+}

@@ -1,0 +1,77 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/server/config"
+)
+
+// forwardKinds has a function for each section with forwards. It checks the section and opens nothing. d is nil during
+// a check.
+func forwardKinds() []func(d *daemon, c config.Config) ([]forward.Spec, error) {
+	return []func(*daemon, config.Config) ([]forward.Spec, error){}
+}
+
+// forwardSpecs returns the forwards of a configuration. d is nil during a check.
+func forwardSpecs(d *daemon, c config.Config) (all []forward.Spec, _ error) {
+	var faults []error
+	for _, kind := range forwardKinds() {
+		specs, err := kind(d, c)
+		all, faults = append(all, specs...), append(faults, err)
+	}
+	kinds := map[string]string{}
+	for _, s := range all {
+		if first, twice := kinds[s.Name]; twice {
+			faults = append(faults, fault.New(fmt.Sprintf("two forwards (%s and %s) have the name %q", first, s.Kind, s.Name),
+				"each has a queue by its name, so rename one"))
+		}
+		kinds[s.Name] = s.Kind
+	}
+	return all, errors.Join(faults...)
+}
+
+// maxQueuedInMemory is the usual limit of a forward's queue in a cluster and with `durability: memory`.
+const maxQueuedInMemory = 256 << 20
+
+// openForwards runs before the listeners open, so that the forwards keep the very first message. They end as soon as
+// the shutdown begins.
+func (d *daemon) openForwards(ctx context.Context) (stop func(), err error) {
+	c := d.started
+	specs, err := forwardSpecs(d, c)
+	if err != nil {
+		return nil, err
+	}
+	o := forward.Options{Broker: d.broker, Logger: d.log, MaxQueued: forward.DefaultMaxQueued}
+	if d.node != nil || c.Durability == "memory" {
+		o.MaxQueued = budget.OfProgram().Share(maxQueuedInMemory)
+	}
+	if d.node != nil {
+		o.Node = d.node.Name()
+	} else if disk, err := vfs.Default.GetDiskUsage(c.Data); err == nil && disk.TotalBytes > 0 {
+		o.MaxQueued = min(o.MaxQueued, int64(disk.TotalBytes/4))
+	}
+	d.forwards = forward.NewSet(ctx, o)
+	if err := d.forwards.Apply(specs); err != nil {
+		d.forwards.Close()
+		return nil, err
+	}
+	return d.forwards.Close, nil
+}
+
+// reloadForwards puts the forwards of a checked configuration into effect.
+func (d *daemon) reloadForwards(c config.Config) {
+	specs, err := forwardSpecs(d, c)
+	if err == nil {
+		err = d.forwards.Apply(specs)
+	}
+	for _, f := range fault.Of(err) {
+		d.log.Error("a forward was not reloaded", "err", f.String(), "hint", f.Hint)
+	}
+}
