@@ -218,6 +218,9 @@ func (c *conn) successConnack(t *worker) *packet.Connack {
 	if t.opts.Retain.Disabled {
 		a.RetainAvailable = new(false)
 	}
+	if t.opts.NoShared {
+		a.SharedAvailable = new(false)
+	}
 	if u.agreedKeepAlive != u.KeepAlive {
 		a.ServerKeepAlive = &u.agreedKeepAlive
 	}

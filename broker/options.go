@@ -151,6 +151,9 @@ type Options struct {
 	//
 	// A Go program uses the constants of Strategy, such as RoundRobin.
 	Shared Strategy `key:"shared.strategy" default:"round_robin" words:"round_robin random sticky least_inflight"`
+	// NoShared refuses new shared subscriptions (reason code 0x9E). Otherwise a client that may read a topic can join
+	// any group for it, and so take messages from the other members.
+	NoShared bool `key:"shared.disabled"`
 	// Retain limits the retained messages.
 	Retain RetainOptions `section:"retain" reload:"restart"`
 

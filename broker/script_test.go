@@ -348,7 +348,7 @@ func (s *script) options(w *words) {
 	o.MaxPacketSize = w.num("size", 0)
 	o.ResponseInformation = w.named["response"]
 	o.Queue.QoS0 = w.has("qos0")
-	o.Retain.Disabled = w.has("noretain")
+	o.Retain.Disabled, o.NoShared = w.has("noretain"), w.has("noshared")
 	switch w.named["policy"] {
 	case "refuse":
 		o.Queue.Policy = Refuse

@@ -178,6 +178,8 @@ func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[st
 	switch {
 	case err != nil, limits.MaxTopicLevels > 0 && levels(filter.Filter) > limits.MaxTopicLevels:
 		return packet.TopicFilterInvalid, false
+	case filter.Shared() && t.opts.NoShared:
+		return packet.SharedSubscriptionsNotSupported, false
 	case strings.HasPrefix(filter.Filter, ForwardPrefix):
 		t.access = AccessRequest{Rule: closedTopics}
 		c.reportDeniedFilter(t, f.Filter)

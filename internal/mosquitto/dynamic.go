@@ -49,6 +49,9 @@ func importDynamic(file string, text []byte, o Options) (Result, error) {
 	} else if d.Anonymous != nil {
 		add(unnamed + "give --output, which also writes the rules for anonymous clients")
 	}
+	if d.NoShared {
+		add("set `shared.disabled: true`")
+	}
 	add("set `identity.enabled: true` and `authorization.subscribe: filter`. " + importThem(o.Output))
 	return r, nil
 }
@@ -130,6 +133,9 @@ func (c *conversion) finishDynamic(o Options) ([]File, error) {
 	c.notes = append(c.notes, dynamicNotes(file, d, c.dynamic.order)...)
 	c.set("identity.enabled", "true", c.dynamic)
 	c.set("authorization.subscribe", "filter", c.dynamic)
+	if d.NoShared {
+		c.set("shared.disabled", "true", c.dynamic)
+	}
 	if o.Output == "" {
 		c.note(c.dynamic, "give --output, which also writes the users and roles, and any rules for anonymous clients")
 		return nil, nil

@@ -44,6 +44,7 @@ type Note struct {
 type Result struct {
 	Users     []byte // and roles, for `myelin ctl access import`
 	Anonymous []byte // a file of access rules for clients without a user name; nil: they may do nothing
+	NoShared  bool   // not every client may have shared subscriptions, so the broker must refuse them
 	Lines     int
 	Notes     []Note
 }
@@ -90,7 +91,7 @@ func Convert(file string, text []byte, version string) (Result, error) {
 	for _, name := range slices.Sorted(maps.Keys(clients)) {
 		c.client(name, clients[name], slices.Concat(c.rolesOf(clients[name]), flatten(groups[name])))
 	}
-	r := Result{Users: c.out, Anonymous: c.anonymous(root, anonymous), Lines: lines}
+	r := Result{Users: c.out, Anonymous: c.anonymous(root, anonymous), Lines: lines, NoShared: len(c.defaults.subscribe) == 0}
 	if c.faults.Sort(); len(c.faults) > 0 {
 		return Result{}, c.faults
 	}

@@ -240,8 +240,8 @@ func (c *conversion) readDefaults(n *node) {
 		}
 	}
 	if len(c.defaults.subscribe) == 0 {
-		c.notes[Note{n.line, about, "Myelin has no separate rules for $share: a client can also get the messages that it may " +
-			"receive as a member of any group"}] = true
+		c.notes[Note{n.line, about, "shared subscriptions are off (`shared.disabled: true`), because Myelin has no rules for " +
+			"groups. If you switch them on, a client can join any group for the topics that it may receive"}] = true
 	}
 	if allow, _ := field[bool](c, n, "unsubscribe"); !allow {
 		c.notes[Note{n.line, about, unsubscribes}] = true
