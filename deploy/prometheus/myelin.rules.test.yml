@@ -32,9 +32,15 @@ tests:
       - {series: 'myelin_config_last_reload_successful{job="myelin",instance="well"}', values: '1x60'}
       - {series: 'myelin_cluster_available{job="myelin",instance="well"}', values: '1x39 0 1x20'}
       - {series: 'myelin_leaf_up{job="myelin",instance="well"}', values: '1x37 0x3 1x20'}
+      - {series: 'myelin_forward_oldest_age_seconds{job="myelin",instance="well",forward="db"}', values: '60x60'}
+      - {series: 'myelin_forward_messages_dropped_total{job="myelin",instance="well",forward="db",reason="expired"}', values: '0+1x60'}
+      - {series: 'myelin_forward_rejected_messages{job="myelin",instance="well",forward="db"}', values: '0x60'}
 
       - {series: 'myelin_cluster_available{job="myelin",instance="ill"}', values: '1x30 0x30'}
       - {series: 'myelin_leaf_up{job="myelin",instance="ill"}', values: '1x30 0x30'}
+      - {series: 'myelin_forward_oldest_age_seconds{job="myelin",instance="ill",forward="db"}', values: '0+60x60'}
+      - {series: 'myelin_forward_messages_dropped_total{job="myelin",instance="ill",forward="db",reason="queue_full"}', values: '0+1x60'}
+      - {series: 'myelin_forward_rejected_messages{job="myelin",instance="ill",forward="db"}', values: '3x60'}
       - {series: 'up{job="myelin",instance="ill"}', values: '1x37 0x20'}
       - {series: 'myelin_connections{job="myelin",instance="ill",listener="tcp"}', values: '50x60'}
       - {series: 'myelin_connections{job="myelin",instance="ill",listener="tls"}', values: '100x34 0x20'}
@@ -66,6 +72,9 @@ tests:
           - {labels: '{alertname="MyelinClientsGone",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinNoMajority",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinLeafDown",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinForwardBehind",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinForwardDrops",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinForwardRejections",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinStoreFailed",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinDiskFull",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinDiskFillsUp",instance="ill"}', value: 1}

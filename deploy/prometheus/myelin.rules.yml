@@ -41,6 +41,31 @@ groups:
           description: "Its line has been down for five minutes. Messages for the cluster wait in its queue."
           action: "The leaf's log has the reason. Check the line, the cluster, and the leaf's credentials. myelin_leaf_messages_queued shows how much waits."
 
+      - alert: MyelinForwardBehind
+        expr: myelin_forward_oldest_age_seconds > 900
+        labels: {severity: warning}
+        annotations:
+          summary: "Messages wait for {{ $labels.forward }} on {{ $labels.instance }}"
+          description: "The oldest has waited for {{ $value | humanizeDuration }}. They are safe until the queue is full."
+          action: "`myelin ctl forwards` shows the last error, and what to do."
+
+      - alert: MyelinForwardDrops
+        expr: increase(myelin_forward_messages_dropped_total{reason=~"queue_full|too_old|rejected|disk_full"}[10m]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.forward }} on {{ $labels.instance }} loses messages"
+          description: "It has dropped {{ $value | humanize }} in ten minutes: {{ $labels.reason }}."
+          action: "`myelin ctl forwards` shows why they wait. Repair the destination, or raise max_queued or max_age."
+
+      - alert: MyelinForwardRejections
+        expr: myelin_forward_rejected_messages > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The destination of {{ $labels.forward }} on {{ $labels.instance }} has rejected messages"
+          description: "{{ $value }} are set aside. Only the last 1,000 stay."
+          action: "`myelin ctl forward rejected` lists the reasons. Correct them, and run `myelin ctl forward retry`."
+
       - alert: MyelinStoreFailed
         expr: myelin_store_state{state="failed"} == 1
         labels: {severity: critical}

@@ -51,9 +51,10 @@ func ctlCommand(p Process) *cobra.Command {
 		PersistentPreRunE: func(c *cobra.Command, _ []string) error { return findRunning(c, p) },
 	}
 	parents := map[string]*cobra.Command{
-		"user":   {Use: "user", Short: "Add, change and remove stored users and devices"},
-		"role":   {Use: "role", Short: "List, set and remove stored roles"},
-		"access": {Use: "access", Short: "Export and import stored users and roles"},
+		"user":    {Use: "user", Short: "Add, change and remove stored users and devices"},
+		"role":    {Use: "role", Short: "List, set and remove stored roles"},
+		"forward": {Use: "forward", Short: "Pause, test and repair bridges and sinks"},
+		"access":  {Use: "access", Short: "Export and import stored users and roles"},
 	}
 	for _, p := range parents {
 		c.AddCommand(parent(p))

@@ -28,6 +28,7 @@ func tasks() []task {
 		{accessTask, "/session /access /users /roles /tokens /audit /identity"},
 		{"Look after clients and sessions:", "/clients /sessions /subscriptions"},
 		{"See and send messages:", "/topics /retained /publish /publishers /flows"},
+		{"Watch bridges and sinks:", "/forwards /leaf"},
 		{"Find out what goes wrong:", "/trouble /ends /why /tap /trace /access/explain"},
 		{brokerTask, ""},
 		{monitorTask, "/monitor"},

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"weak"
 
 	"github.com/myelin-mqtt/myelin/broker"
 )
@@ -28,6 +29,7 @@ type Queue struct {
 	mu        sync.Mutex // held while the session is changed
 	connected bool
 	asideMu   sync.Mutex // likewise
+	listed    weak.Pointer[listing]
 }
 
 // Name returns the name of the forward.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"weak"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -73,6 +74,7 @@ func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
 	}
 	q.asideMu.Lock()
 	defer q.asideMu.Unlock()
+	q.listed = weak.Pointer[listing]{}
 	s, exists := q.Broker.Session(q.asideID())
 	if !exists || s.Subscriptions == 0 {
 		err = q.aside.Subscribe(ctx, Patient([]string{q.asideID()}))
@@ -134,6 +136,13 @@ func (q *Queue) readAside(ctx context.Context, most int, f func(r *Rejected, rec
 	return nil
 }
 
+// listing is the last answer of Rejected. The page asks every second, and each connection writes to the disk.
+type listing struct {
+	all      []Rejected
+	messages int
+	bytes    int64
+}
+
 // maxListed limits the bytes of the messages that Rejected returns.
 const maxListed = 2 << 20
 
@@ -141,10 +150,17 @@ const maxListed = 2 << 20
 func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 	q.asideMu.Lock()
 	defer q.asideMu.Unlock()
+	s, _ := q.Broker.Session(q.asideID())
+	if k := q.listed.Value(); k != nil && k.messages == s.Queued+s.Inflight && k.bytes == s.Bytes {
+		return slices.Clone(k.all), nil
+	}
 	err = q.readAside(ctx, 2*MaxRejected, func(r *Rejected, _ []byte) (bool, error) {
 		all = append(all, *r)
 		return false, nil
 	})
+	if err == nil {
+		q.listed = weak.Make(&listing{slices.Clone(all), s.Queued + s.Inflight, s.Bytes})
+	}
 	return all, err
 }
 

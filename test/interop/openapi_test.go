@@ -106,6 +106,7 @@ func TestOpenAPI(t *testing.T) {
 	}
 	ask("GET", "/cluster", "", 404) // this broker runs alone
 	ask("GET", "/leaf", "", 404)
+	ask("POST", "/forwards/test", `{"topic":"a/b","payload":"1"}`, 200)
 	for path, operations := range about.Paths {
 		// that one does not end
 		if operations["get"] != nil && !strings.Contains(path, "{") && path != "/cluster" && path != "/leaf" && path != "/stream" {

@@ -26,6 +26,7 @@ const views = {
   topics: { label: 'Topics', of: 'broker' },
   topology: { label: 'Topology', of: 'broker' },
   wire: { label: 'Packets', of: 'broker' },
+  forwards: { label: 'Forwards', of: 'broker' },
   access: { label: 'Access', of: 'broker' },
   cluster: { label: 'Cluster', of: 'cluster' },
   probe: { under: 'now' },

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
@@ -56,8 +57,8 @@ type editor struct {
 // identityOp is op for a function that needs stored users.
 func identityOp[In, Out any](name, method, path, doc string, f func(context.Context, editor, *In) (Out, error)) Operation {
 	need := Admin
-	if strings.HasPrefix(name, "user-") && name != "user-allow" { // package accounts checks the scope
-		need = Provision
+	if slices.Contains(strings.Fields("user-add user-set user-password user-disable user-enable user-remove user-kinds"), name) {
+		need = Provision // package accounts checks the scope
 	}
 	return op(name, method, path, need, doc, func(ctx context.Context, s *Server, in *In) (out Out, err error) {
 		if s.o.Accounts == nil {

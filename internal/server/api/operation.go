@@ -155,9 +155,12 @@ func (o Operation) Items() reflect.Type {
 // seconds returns a duration in whole seconds.
 func seconds(d time.Duration) int64 { return int64(d / time.Second) }
 
+// commandGroups are the commands of `myelin ctl` that have others below them.
+const commandGroups = "cluster user role token access forward"
+
 // Command returns the words of the operation's command after `myelin ctl`.
 func (o Operation) Command() string {
-	if group, rest, ok := strings.Cut(o.Name, "-"); ok && slices.Contains([]string{"cluster", "user", "role", "token", "access"}, group) {
+	if group, rest, ok := strings.Cut(o.Name, "-"); ok && slices.Contains(strings.Fields(commandGroups), group) {
 		return group + " " + rest
 	}
 	return o.Name

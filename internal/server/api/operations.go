@@ -7,7 +7,7 @@ import (
 
 // Operations returns the table of everything that the API can do.
 func Operations() []Operation {
-	return slices.Concat(brokerOperations(), identityOperations(), monitorOperations(), watchlistOperations())
+	return slices.Concat(brokerOperations(), identityOperations(), forwardOperations(), monitorOperations(), watchlistOperations())
 }
 
 func brokerOperations() []Operation {

@@ -330,7 +330,9 @@ func TestOperations(t *testing.T) {
 	if _, err := call[Backup](w, "backup", map[string]any{"dir": to}); status(err) != http.StatusConflict {
 		t.Errorf("backup again: %v", err)
 	}
-	w.tried(func(o Operation) bool { return !o.Monitors() && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) })
+	w.tried(func(o Operation) bool {
+		return !o.Monitors() && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o)
+	})
 }
 
 // tried: each of some operations has answered.

@@ -25,7 +25,11 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			refuse(w, notFound("this program runs a monitor, not a broker", "use the HTTP server of the broker"))
 			return
 		}
-		if node := s.runner(r.Context()); node != "" && o.needsMonitor() {
+		node := s.nodeOfForward(r)
+		if o.needsMonitor() {
+			node = s.runner(r.Context())
+		}
+		if node != "" {
 			s.forwardOperation(node, o, w, r)
 			return
 		}

@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
@@ -46,6 +48,8 @@ type Options struct {
 	Monitor func() *Monitoring
 	// Access knows the users and the access rules. nil: there are none.
 	Access *Access
+	// Forwards has the bridges, sinks and the history. It may be nil.
+	Forwards *forward.Set
 	// Accounts has the stored users, roles and tokens. nil: there are none.
 	Accounts *accounts.Service
 	// Watchlist has the stored probes and receivers. nil: there is no store for them.
@@ -135,7 +139,7 @@ func New(o Options) *Server {
 	}
 	for _, x := range Operations() {
 		pattern, h := x.Method+" "+Prefix+x.Path, s.serveOperation(x)
-		if x.needsMonitor() {
+		if x.needsMonitor() || strings.HasPrefix(x.Path, forwardsPath) {
 			s.forNodes.Handle(pattern, permit(x.Need, h))
 		}
 		if x.Taps() { // a compressor would hold the packets back

@@ -13,7 +13,7 @@ import (
 )
 
 type whyIn struct {
-	Client    string `query:"client" use:"req" doc:"Client identifier of the subscriber."`
+	Client    string `query:"client" use:"req" doc:"Client identifier of the subscriber, or the name of a bridge or sink."`
 	Topic     string `query:"topic" use:"req" doc:"Topic name of the messages."`
 	Publisher string `query:"publisher" doc:"Client identifier of their publisher."`
 }
@@ -26,7 +26,7 @@ type Delivery struct {
 
 // DeliveryReason is a reason why a client gets messages, or not.
 type DeliveryReason struct {
-	Reason string    `json:"reason" doc:"no session, absent, no subscription, subscription refused, not permitted, no local, shared, unacknowledged, waiting, slow, publisher refused, subscribed, or why messages were dropped, such as expired or queue full."`
+	Reason string    `json:"reason" doc:"no session, absent, no subscription, subscription refused, not permitted, no local, shared, unacknowledged, waiting, slow, publisher refused, subscribed, forward and its state, rejected, or why messages were dropped, such as expired or queue full."`
 	Text   string    `json:"text"`
 	Hint   string    `json:"hint,omitempty"`
 	Count  int       `json:"count,omitempty" doc:"Messages, of those that the broker remembers."`
@@ -40,9 +40,12 @@ func (d *Delivery) add(gets string, r DeliveryReason) {
 	d.Reasons = append(d.Reasons, r)
 }
 
-func why(_ context.Context, s *Server, in *whyIn) (Delivery, error) {
+func why(ctx context.Context, s *Server, in *whyIn) (Delivery, error) {
 	if err := topic.CheckName(in.Topic); err != nil {
 		return Delivery{}, badRequest("topic: "+err.Error(), "write a topic name, such as home/kitchen")
+	}
+	if d, ok := whyForward(ctx, s, in); ok {
+		return d, nil
 	}
 	d := Delivery{Gets: "yes", Reasons: []DeliveryReason{}}
 	b := s.o.Broker

@@ -50,6 +50,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		MaxConns:   webConns(broker.DescriptorLimit()),
 		Access:     d.access(),
 		Accounts:   d.accounts,
+		Forwards:   d.forwards,
 		Watchlist:  d.watchlist,
 		Reach:      d.reach,
 	})
@@ -61,14 +62,15 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 	}
 	d.loginLink = s.LoginLink
 	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{
-		Broker:  d.broker,
-		Cluster: d.node,
-		Leaf:    d.leaf,
-		Auth:    d.authenticator.Counts,
-		Rules:   d.rules.Counts,
-		Monitor: d.monitoring.figures,
-		Version: d.version,
-		Logger:  d.log,
+		Broker:   d.broker,
+		Cluster:  d.node,
+		Leaf:     d.leaf,
+		Forwards: d.forwards,
+		Auth:     d.authenticator.Counts,
+		Rules:    d.rules.Counts,
+		Monitor:  d.monitoring.figures,
+		Version:  d.version,
+		Logger:   d.log,
 
 		LostLines: d.lostLines,
 		LostSpans: d.lostSpans.Load,

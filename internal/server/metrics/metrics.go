@@ -16,15 +16,17 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 )
 
 // Options configure the exported metrics.
 type Options struct {
-	Broker  *broker.Broker // nil: only a monitor
-	Cluster *cluster.Node  // nil: the broker runs alone
-	Leaf    *leaf.Link     // nil: the broker is not a leaf
+	Broker   *broker.Broker // nil: only a monitor
+	Cluster  *cluster.Node  // nil: the broker runs alone
+	Forwards *forward.Set   // nil: no broker
+	Leaf     *leaf.Link     // nil: the broker is not a leaf
 	// Auth counts authentications. nil: there is no authentication.
 	Auth func() []auth.Count
 	// Rules counts decisions of the access rules. nil: there are none.
@@ -83,6 +85,9 @@ func (o Options) collect(s *scrape) {
 	}
 	if o.Leaf != nil {
 		s.leaf(o.Leaf.Status())
+	}
+	if o.Forwards != nil {
+		s.forwards(o.Forwards.Statuses())
 	}
 	if o.Monitor != nil {
 		if m := o.Monitor(); m != nil {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 )
@@ -55,6 +56,7 @@ func TestRules(t *testing.T) {
 	all := gather(t, collector(func(s *scrape) {
 		s.prefix = prefix
 		s.cluster(cluster.Figures{})
+		s.forwards([]forward.Status{{}})
 		s.leaf(leaf.Status{})
 	}))
 	for _, name := range shipped() {
@@ -186,6 +188,7 @@ func TestDocs(t *testing.T) {
 	var ofBroker, ofMonitor scrape
 	ofBroker.broker(new(broker.Stats), 0, Options{})
 	ofBroker.cluster(cluster.Figures{})
+	ofBroker.forwards([]forward.Status{{}})
 	ofBroker.leaf(leaf.Status{})
 	Options{}.collect(&ofBroker)
 	ofMonitor.probes(nil, nil, histogram.Snapshot{})

@@ -1,6 +1,6 @@
 // What is wrong with the broker itself. No probe is needed to know it.
 import { h } from '../dom.js'
-import { name } from '../format.js'
+import { count, name } from '../format.js'
 import { shape } from './state.js'
 import { time } from './time.js'
 
@@ -54,6 +54,30 @@ export function brokerFaults(state, listeners, now) {
     })
   return all
 }
+
+/**
+ * The bridges and sinks whose destinations do not take their messages.
+ *
+ * @param {Answer<'/forwards'>['items']} all
+ * @param {string} link to their view
+ * @returns {Fault[]}
+ */
+export const forwardFaults = (all, link) =>
+  all
+    .filter((it) => it.state === 'waiting' || it.rejected > 0)
+    .map((it) => ({
+      title: it.problem
+        ? `${name(it.name)} cannot pass messages on`
+        : `The destination of ${name(it.name)} has rejected messages`,
+      critical: Boolean(it.problem && it.drops?.queue_full),
+      causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
+      advice: [
+        it.problem
+          ? `Messages that wait: ${count(it.backlog)}. `
+          : `Messages that are set aside: ${count(it.rejected)}. `,
+        h('a', { href: link }, 'Show the forwards'),
+      ],
+    }))
 
 /** Where clients can connect, in a sentence. @param {Answer<'/listeners'>} listeners */
 export const openListeners = ({ items }) =>

@@ -4,7 +4,7 @@ import { get, maybe } from '../api.js'
 import { slotsOf, worst } from '../charts/timeline.js'
 import { h } from '../dom.js'
 import { brief, clock, count, ms, name, percent, plural, rate } from '../format.js'
-import { brokerFault, brokerFaults } from '../parts/broker-faults.js'
+import { brokerFault, brokerFaults, forwardFaults } from '../parts/broker-faults.js'
 import { button } from '../parts/controls.js'
 import { options } from '../parts/head.js'
 import { probeLink } from '../parts/links.js'
@@ -28,6 +28,7 @@ export default view({
   title: 'Now',
   style: true,
   needs: (at, memory) => ({
+    forwards: maybe(get('/forwards')),
     problems: maybe(get('/monitor/problems')),
     probes: maybe(get('/monitor/probes')),
     day: maybe(get('/monitor/timeline', { back: '24h', step: '15m', by: 'probe' })),
@@ -45,7 +46,10 @@ export default view({
     if (String(shown) !== String(page.memory.problems ?? [])) page.remember({ problems: shown })
     const hours = /** @type {Record<string, Timeline | undefined>} */ (answers)
     const all = join(probes?.items ?? [], day, figures)
-    const faults = brokerFaults(answers.state, answers.listeners, page.now)
+    const faults = [
+      ...brokerFaults(answers.state, answers.listeners, page.now),
+      ...forwardFaults(answers.forwards?.items ?? [], page.link('forwards')),
+    ]
     const troubles = answers.troubles?.items ?? []
     const other = faults.length
       ? 'The broker needs attention'

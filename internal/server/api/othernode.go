@@ -17,8 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/web"
 )
 
-// forwarded is a request that a node has authorized, for the node that runs the monitor. The answer is a line with a
-// forwardedHead, and then the body. Both travel as JSON, so the names of their fields must stay.
+// forwarded is a request that a node has authorized, for the node that runs the monitor or a forward. The answer is a
+// line with a forwardedHead, and then the body. Both travel as JSON, so the names of their fields must stay.
 type forwarded struct {
 	Method, URL  string
 	Header       http.Header
@@ -37,10 +37,10 @@ type viaKey struct{}
 
 // runner returns the node to which a request for the monitor goes, or "" if this one answers.
 func (s *Server) runner(ctx context.Context) string {
-	if s.o.Cluster == nil || ctx.Value(viaKey{}) != nil {
+	if s.o.Cluster == nil {
 		return ""
 	}
-	return s.o.Cluster.Monitor.Elsewhere()
+	return s.otherNode(ctx, s.o.Cluster.Monitor.Elsewhere())
 }
 
 // HandleAtMonitor is Handle for GET requests that, in a cluster, the node with the monitor answers.
@@ -73,7 +73,7 @@ func (s *Server) forwardOperation(node string, o Operation, w http.ResponseWrite
 	}
 }
 
-var errIncomplete = errors.New("the answer of the node that runs the monitor is incomplete")
+var errIncomplete = errors.New("the answer of the other node is incomplete")
 
 func refuseForwarded(w http.ResponseWriter, err error) {
 	if errors.Is(err, errIncomplete) {
@@ -108,7 +108,7 @@ func (s *Server) forward(node string, w http.ResponseWriter, r *http.Request, bo
 	switch {
 	case err != nil:
 		return Problem{
-			Status: http.StatusServiceUnavailable, Detail: "cannot ask the node that runs the monitor: " + err.Error(),
+			Status: http.StatusServiceUnavailable, Detail: "cannot ask the node " + node + ", which runs it: " + err.Error(),
 			Hint: "try again in some seconds; a change may have been made",
 		}
 	case head.Status >= http.StatusBadRequest && json.Unmarshal(whole, &p) == nil:
