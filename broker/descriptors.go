@@ -63,8 +63,11 @@ func (b *Broker) maxClients() (int64, error) {
 }
 
 // reserveSlot counts the client, or refuses it if there are too many. A client that replaces its own connection is
-// always accepted.
+// always accepted, and a forward does not count.
 func (c *conn) reserveSlot(t *worker, u *pendingConnect) error {
+	if c.isForward() {
+		return nil
+	}
 	p := &c.b.slots
 	most, full := c.b.maxClients()
 	if c.b.net.Scarce() {
@@ -72,7 +75,7 @@ func (c *conn) reserveSlot(t *worker, u *pendingConnect) error {
 	}
 	for {
 		n := p.taken.Load()
-		if n >= most && c.b.registry.connected(u.id) == nil && !c.isForward() {
+		if n >= most && c.b.registry.connected(u.id) == nil {
 			break
 		}
 		if p.taken.CompareAndSwap(n, n+1) {

@@ -14,11 +14,12 @@ import (
 // reportConnected reports a successful CONNACK.
 func (c *conn) reportConnected(t *worker, resumed bool) {
 	stateOf(c.io.Listener()).connected.Add(1)
-	st := &c.b.stats
-	st.connects.Add(1)
-	n := st.connected.Add(1)
-	for peak := st.connectedMax.Load(); n > peak && !st.connectedMax.CompareAndSwap(peak, n); {
-		peak = st.connectedMax.Load()
+	if st := &c.b.stats; !c.isForward() { // it is no client
+		st.connects.Add(1)
+		n := st.connected.Add(1)
+		for peak := st.connectedMax.Load(); n > peak && !st.connectedMax.CompareAndSwap(peak, n); {
+			peak = st.connectedMax.Load()
+		}
 	}
 	if f := t.opts.Events.Connected; f != nil {
 		f(c.describe(), resumed)
@@ -36,7 +37,9 @@ func (c *conn) reportDisconnected(t *worker, err error) {
 // countDisconnected counts a connection that has released its session.
 func (c *conn) countDisconnected() {
 	stateOf(c.io.Listener()).connected.Add(-1)
-	c.b.stats.connected.Add(-1)
+	if !c.isForward() {
+		c.b.stats.connected.Add(-1)
+	}
 }
 
 // reportRefused reports a connection that ends without a successful CONNACK.

@@ -138,6 +138,9 @@ func TestMessagesWaitThroughARestart(t *testing.T) {
 	s.publish(2, "3")
 	s.publish(1, "4")
 	until(t, "the outage", func() bool { return s.status().State == Waiting })
+	if n := s.o.Broker.Stats().Connected; n != 1 {
+		t.Errorf("%d clients", n)
+	}
 	identity, ended := s.runners()[0].Identity(), time.Now()
 	if x := s.status(); x.Backlog != 4 || x.Error != "away" || x.Oldest.Before(began) {
 		t.Errorf("%+v", x)

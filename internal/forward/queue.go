@@ -72,6 +72,16 @@ func (q *Queue) hold(ctx context.Context) error {
 	if q.connected || q.session.Held() && q.Identity() != "" {
 		return nil
 	}
+	return q.take(ctx)
+}
+
+// take takes the session, and gives it the filters. The caller holds mu.
+func (q *Queue) take(ctx context.Context) error {
+	if !q.session.Held() { // until it has the session, a node may not know the latest notes
+		if err := q.session.QueueRetained(ctx, nil); err != nil {
+			return err
+		}
+	}
 	return q.subscribe(ctx, q.spec.Filters, q.Notes())
 }
 

@@ -26,7 +26,7 @@ const (
 func Run(ctx context.Context, o Options, spec Spec) error {
 	q, err := o.open(spec)
 	if err == nil {
-		err = q.edit(func() error { return q.subscribe(ctx, spec.Filters, q.Notes()) })
+		err = q.edit(func() error { return q.take(ctx) })
 	}
 	if err != nil && !errors.Is(err, broker.ErrElsewhere) {
 		return err
@@ -59,7 +59,7 @@ func (q *Queue) run(ctx context.Context) {
 			if mine {
 				err = q.keep(limited)
 			} else { // another node may have other filters
-				err = q.edit(func() error { return q.subscribe(limited, q.spec.Filters, q.Notes()) })
+				err = q.edit(func() error { return q.take(limited) })
 			}
 			cancel()
 		}

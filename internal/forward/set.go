@@ -183,7 +183,7 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 		if task = q.retireWhenLeft; (ran || s.o.Node == "") && q.collects() {
 			err = q.retire(ctx)
 		}
-	} else if err = q.edit(func() error { return q.subscribe(ctx, spec.Filters, q.Notes()) }); s.o.Node != "" {
+	} else if err = q.edit(func() error { return q.take(ctx) }); s.o.Node != "" {
 		err = nil // run tries again
 	}
 	r.stop = background.Start(s.life, task)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/metrics"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -21,15 +22,15 @@ type purgeIn struct {
 	DryRun bool `query:"dry_run" doc:"Only show what would be removed."`
 }
 
-// purge ends sessions of absent clients.
+// purge ends sessions of absent clients. A forward whose destination is away is not one of them.
 func purge(ctx context.Context, s *Server, in *purgeIn) (Removed, error) {
 	gone := Removed{DryRun: in.DryRun, Some: []string{}}
 	if in.sessionFilter == (sessionFilter{}) {
 		return gone, badRequest("no sessions are selected", "use match, user, away_for or holds")
 	}
-	now := time.Now()
+	now, forwards := time.Now(), s.o.Broker.Forwards()
 	s.o.Broker.Sessions(0, func(i broker.SessionInfo) bool {
-		if i.Connected || !in.selects(&i, now) {
+		if i.Connected || slices.Contains(forwards, i.ClientID) || !in.selects(&i, now) {
 			return ctx.Err() == nil
 		}
 		// The state is checked again without a lock, so a client that has reconnected keeps its session.

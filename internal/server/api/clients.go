@@ -65,6 +65,9 @@ type sessionFilter struct {
 }
 
 func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
+	if strings.HasPrefix(i.ClientID, broker.ForwardPrefix) && !strings.HasPrefix(c.Match, "$") { // they have a list of their own
+		return false
+	}
 	return i.Bytes >= c.Holds && (c.User == "" || i.Username == c.User) &&
 		(c.AwayFor == 0 || !i.Connected && now.Sub(i.Since) >= c.AwayFor) &&
 		(c.Match == "" ||

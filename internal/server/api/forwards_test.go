@@ -56,6 +56,10 @@ func TestForwardOperations(t *testing.T) {
 	why("home/a", "forward waiting")
 	why("Home/a", "no subscription")
 	must[Done](w, "forward-pause", sink)
+	purged := must[Removed](w, "purge", params{"match": "$forward/"})
+	if listed := must[Page[Client]](w, "clients", nil).Items; len(purged.Some)+len(listed) > 0 {
+		t.Errorf("it counts as a client: %+v, %+v", purged, listed)
+	}
 	must[Done](w, "forward-skip", sink)
 	answer.Store(new(forward.Rejection(errors.New("not a number"))))
 	must[Done](w, "forward-resume", sink)
