@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"crypto/rand"
 	"slices"
 	"strconv"
 	"strings"
@@ -52,6 +53,33 @@ func (t *worker) setBridgeState(p *packet.Publish) bool {
 	return true
 }
 
+// SetBridgeState publishes whether a bridge of this broker with a client identifier is connected.
+func (b *Broker) SetBridgeState(clientID string, up bool) {
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	if b.isClosed() {
+		return
+	}
+	t := b.borrow()
+	defer b.giveBack(t)
+	t.setSys(bridgePrefix+clientID+bridgeSuffix, map[bool]string{false: "0", true: "1"}[up])
+}
+
+// Identity returns a random text by which bridges know this broker, so that they can end loops. All nodes of a cluster
+// have the same one. That of a single broker lasts until Close, unless SetIdentity has set it.
+func (b *Broker) Identity() string {
+	if b.cluster != nil {
+		return b.cluster.Identity()
+	}
+	if b.identity.Load() == nil {
+		b.identity.CompareAndSwap(nil, new(rand.Text()))
+	}
+	return *b.identity.Load()
+}
+
+// SetIdentity gives a single broker the Identity of an earlier run. Call it before Serve.
+func (b *Broker) SetIdentity(identity string) { b.identity.Store(&identity) }
+
 // asBridge adds the options to an MQTT 3.x bridge's subscriptions that MQTT 5 bridges ask for: No Local and Retain As
 // Published.
 func asBridge(filters []packet.Subscription) {
@@ -64,8 +92,8 @@ func asBridge(filters []packet.Subscription) {
 	}
 }
 
-// limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf. Without
-// them a leaf could not tell a payload that is too large from a full disk, and would send it again forever.
+// limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf or a
+// bridge, and the Identity. Without them a leaf could not tell a payload that is too large from a full disk, and would send it again forever.
 func (c *conn) limitsForLeaf(t *worker) []packet.UserProperty {
 	if !slices.Contains(c.connect.User, packet.UserProperty{Key: "myelin", Value: "leaf"}) {
 		return nil
@@ -73,5 +101,6 @@ func (c *conn) limitsForLeaf(t *worker) []packet.UserProperty {
 	return []packet.UserProperty{
 		{Key: "max_payload_size", Value: strconv.Itoa(t.opts.MaxPayloadSize)},
 		{Key: "max_topic_levels", Value: strconv.Itoa(t.opts.quotaFor(c.sharedClient()).MaxTopicLevels)},
+		{Key: "myelin_identity", Value: c.b.Identity()},
 	}
 }

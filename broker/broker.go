@@ -56,11 +56,12 @@ type Broker struct {
 	slots                clientSlots
 	sys                  *route.Retained[*packet.Publish]
 	clock                *clock.Clock
-	started              int64         // a reading of clock
-	tokens               atomic.Uint64 // see newInbound
-	revalidations        atomic.Uint32 // the number of calls of RevalidateClients
-	serial               atomic.Uint64 // numbers the in-process subscriptions
-	bridges              atomic.Int32  // the number of bridge states in sys
+	started              int64                  // a reading of clock
+	tokens               atomic.Uint64          // see newInbound
+	revalidations        atomic.Uint32          // the number of calls of RevalidateClients
+	serial               atomic.Uint64          // numbers the in-process subscriptions
+	bridges              atomic.Int32           // the number of bridge states in sys
+	identity             atomic.Pointer[string] // see Identity
 	refusedSubscriptions refusedSubscriptions
 	denials              recent[Denial]
 	observers            watchers[observer]

@@ -19,6 +19,8 @@ type Queue struct {
 	// Broker has the session, and Log has the name of the forward.
 	Broker *broker.Broker
 	Log    *slog.Logger
+	// Node is the name of the broker in its cluster, or "".
+	Node string
 
 	spec    Spec
 	id      string

@@ -123,11 +123,14 @@ func (r *report) Retried() { r.update(func(s *Status) { s.Retries++ }) }
 
 // Dropped counts a message that is lost. reason is one of a few words, such as too_old.
 func (r *report) Dropped(reason, topic string) {
-	r.update(func(s *Status) { s.Drops[reason]++ })
+	r.Discarded(reason)
 	if r.due(reason, time.Minute) {
 		r.log.Warn("forward drops a message, and counts further ones", "why", reason, "topic", phrase.Shorten(topic, 200))
 	}
 }
+
+// Discarded counts a message that is dropped on purpose. It writes no log line.
+func (r *report) Discarded(reason string) { r.update(func(s *Status) { s.Drops[reason]++ }) }
 
 // SetOldest reports when the oldest unacknowledged message of the worker arrived. Zero: it has none.
 func (r *report) SetOldest(at time.Time) { r.update(func(s *Status) { s.Oldest = at }) }

@@ -86,7 +86,7 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		id += "@" + o.Node
 	}
 	log := o.Logger.With("forward", spec.Name)
-	q := &Queue{Broker: o.Broker, Log: log, spec: spec, id: id, session: o.Broker.Forward(id)}
+	q := &Queue{Broker: o.Broker, Log: log, Node: o.Node, spec: spec, id: id, session: o.Broker.Forward(id)}
 	q.aside, q.log, q.logged = o.Broker.Forward(q.asideID()), log, map[string]time.Time{}
 	q.status = Status{
 		Name: spec.Name, Kind: spec.Kind, Destination: spec.Destination, SessionID: id, State: Starting, Since: time.Now(),

@@ -25,6 +25,8 @@ type Cluster interface {
 	Engine
 	// Available returns an error while this node cannot reach a majority.
 	Available() error
+	// Identity is the same on all nodes, differs between clusters, and never changes.
+	Identity() string
 	// AllowForwards returns an error unless all nodes can read the format that forwards need. It blocks.
 	AllowForwards(ctx context.Context) error
 	// NewForwarder returns a Forwarder for one goroutine.

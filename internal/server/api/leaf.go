@@ -5,7 +5,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 )
 
 // Leaf describes the line from a leaf to its cluster.
@@ -34,11 +34,11 @@ func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
 		return Leaf{}, notFound("this broker is not a leaf", "see docs/leaf.md")
 	}
 	now := s.o.Leaf.Status()
-	out, in := now.Flows[leaf.Out], now.Flows[leaf.In]
+	out, in := now.Flows[bridge.Out], now.Flows[bridge.In]
 	l := Leaf{
 		Name: now.Name, State: "down", Since: now.Since.UTC().Truncate(time.Second), Server: now.Server,
 		Problem: cmp.Or(now.Problem, out.Problem, in.Problem), DeniedFilters: now.DeniedFilters,
-		Queued: now.Queued, Directions: []LeafFlow{leafFlow(leaf.Out, out), leafFlow(leaf.In, in)},
+		Queued: now.Queued, Directions: []LeafFlow{leafFlow(bridge.Out, out), leafFlow(bridge.In, in)},
 	}
 	if now.Up {
 		l.State = "up"
@@ -46,12 +46,12 @@ func leafStatus(_ context.Context, s *Server, _ *none) (Leaf, error) {
 	return l, nil
 }
 
-func leafFlow(d leaf.Direction, s leaf.FlowStatus) LeafFlow {
+func leafFlow(d bridge.Direction, s bridge.FlowStatus) LeafFlow {
 	f := LeafFlow{Direction: d.String(), Forwarded: s.Forwarded, Retries: s.Retries}
 	for why, n := range s.Dropped {
 		if n > 0 {
 			f.Dropped += n
-			f.Reasons = append(f.Reasons, leaf.Reason(why).String())
+			f.Reasons = append(f.Reasons, bridge.Reason(why).String())
 		}
 	}
 	return f

@@ -1,11 +1,12 @@
 package api
 
 import (
+	"errors"
 	"net/http"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 )
 
 func TestLeaf(t *testing.T) {
@@ -13,8 +14,11 @@ func TestLeaf(t *testing.T) {
 		t.Errorf("without a leaf: %v", err)
 	}
 	w := newWorld(t, func(o *Options) {
-		var err error
-		if o.Leaf, err = leaf.Open(t.Context(), o.Broker, leaf.Options{Name: "oslo", Out: []string{"kept"}}); err == nil {
+		o.Leaf = bridge.Leaf{Name: "oslo", Out: []string{"kept"}}.Link(bridge.Environment{Broker: o.Broker})
+		spec := o.Leaf.Spec()
+		session := o.Broker.Forward(spec.SessionID)
+		err := errors.Join(session.Reserve(spec.MaxQueued), session.Subscribe(t.Context(), spec.Filters))
+		if err == nil {
 			err = o.Broker.Publish(t.Context(), broker.Message{Topic: "kept", QoS: 1})
 		}
 		if err != nil {

@@ -18,10 +18,10 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 	"github.com/myelin-mqtt/myelin/web"
 )
 
@@ -29,7 +29,7 @@ import (
 type Options struct {
 	Broker  *broker.Broker // nil: only a monitor
 	Cluster *cluster.Node  // nil: the broker runs alone
-	Leaf    *leaf.Link     // nil: the broker is not a leaf
+	Leaf    *bridge.Link   // nil: the broker is not a leaf
 	Logger  *slog.Logger
 	Tokens  string // file with API tokens; "": only the control socket can be used
 	Logins  string // file with the key that signs the sessions of browsers; "": they end with this program

@@ -55,6 +55,8 @@ type Config struct {
 	Tracing        Tracing        `section:"tracing" reload:"restart"`
 	Monitor        Monitor        `section:"monitor" reload:"restart"`
 
+	Bridges []Bridge // only in the file
+
 	Source Source
 }
 

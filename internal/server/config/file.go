@@ -29,11 +29,13 @@ func (l *loader) readFile() {
 		l.cfg.Source.EmptyFile = l.file
 		return
 	}
-	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}})
+	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}, {Name: "bridges"}})
 	l.add(yamlfile.Walk(l.file, root, keys, "", func(k setting.Key, key, val *yaml.Node) {
 		switch k.Name {
 		case "listeners":
 			l.readListeners(val)
+		case "bridges":
+			l.readBridges(val)
 		case "quotas.users", "quotas.roles":
 			l.readUserQuotas(key.Value, val)
 		default:

@@ -26,6 +26,9 @@ func Load(file string, env []string, flags []Flag) (Config, Faults) {
 		l.readFile()
 	}
 	l.readEnv(env)
+	for i := range l.cfg.Bridges {
+		l.cfg.Bridges[i].Secrets.Getenv = Getenv(env)
+	}
 	l.readFlags(flags)
 	l.checkListeners()
 	l.checkCluster()

@@ -42,7 +42,6 @@ func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	add(checkLog(cfg.Log.File))
 	add(checkOptions(cfg))
 	add(checkCluster(cfg))
-	add(checkLeaf(cfg))
 	_, wrongForwards := forwardSpecs(nil, cfg)
 	add(wrongForwards)
 	return errors.Join(faults...)

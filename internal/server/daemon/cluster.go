@@ -153,6 +153,7 @@ func (d *daemon) sharedSettings() map[string]string {
 	}
 	c := d.current.Load()
 	all["authentication.password_file"] = hashFile(c.Authentication.PasswordFile)
+	all["bridges"] = sharedBridges(*c)
 	all["authorization.policy"] = hashFile(c.Authorization.Policy)
 	if m := d.started.Monitor; m.Config != "" || m.Self { // not every node needs a monitor
 		all["monitor.config"] = hashFile(m.Config)

@@ -29,11 +29,11 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 	"github.com/myelin-mqtt/myelin/internal/server/systemd"
 )
 
@@ -114,7 +114,6 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
 		{"the stored users", d.followAccounts},
 		{"the authority", func() (func(), error) { return d.runAuthority(ctx) }},
-		{"the line to the cluster", func() (func(), error) { return d.openLeaf(ctx) }},
 		{"the forwards", func() (func(), error) { return d.openForwards(ctx) }},
 		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(p.Env), nil }},
 		{"the profiling server", d.servePprof},
@@ -219,7 +218,7 @@ type daemon struct {
 	broker        *broker.Broker
 	node          *cluster.Node // nil: the broker runs alone
 	forwards      *forward.Set
-	leaf          *leaf.Link // nil: the broker is not a leaf
+	leaf          *bridge.Link // nil: the broker is not a leaf
 	authenticator *auth.Authenticator
 	catalog       store.Catalog   // nil: the store has none
 	identities    *identity.Table // nil unless section identity is enabled, like accounts

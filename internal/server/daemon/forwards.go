@@ -16,7 +16,10 @@ import (
 // forwardKinds has a function for each section with forwards. It checks the section and opens nothing. d is nil during
 // a check.
 func forwardKinds() []func(d *daemon, c config.Config) ([]forward.Spec, error) {
-	return []func(*daemon, config.Config) ([]forward.Spec, error){}
+	return []func(*daemon, config.Config) ([]forward.Spec, error){
+		leafSpecs,
+		bridgeSpecs,
+	}
 }
 
 // forwardSpecs returns the forwards of a configuration. d is nil during a check.
@@ -44,6 +47,7 @@ const maxQueuedInMemory = 256 << 20
 // the shutdown begins.
 func (d *daemon) openForwards(ctx context.Context) (stop func(), err error) {
 	c := d.started
+	d.keepIdentity()
 	specs, err := forwardSpecs(d, c)
 	if err != nil {
 		return nil, err

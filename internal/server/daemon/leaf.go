@@ -2,19 +2,18 @@ package daemon
 
 import (
 	"bytes"
-	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
 	"os"
 	"strings"
 
-	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 )
 
 // checkLeaf finds what a leaf would refuse.
@@ -31,21 +30,18 @@ func checkLeaf(c config.Config) error {
 	if err != nil {
 		return err
 	}
-	for _, url := range o.Join {
-		if t, err := dial.Parse(url); err == nil && c.Leaf.CA+c.Leaf.Cert != "" && t.Scheme != "tls" && t.Scheme != "wss" {
-			return fault.WithHint(fmt.Errorf("leaf.join: %s does not use TLS, but leaf.ca or leaf.cert is set", t), "write mqtts://")
-		}
+	if t, found := withoutTLS(o.Join); found && c.Leaf.CA+c.Leaf.Cert != "" {
+		return fault.WithHint(fmt.Errorf("leaf.join: %s does not use TLS, but leaf.ca or leaf.cert is set", t), "write mqtts://")
 	}
-	_, _, err = o.Credentials()
+	_, _, err = leafCredentials(c.Leaf)
 	return errors.Join(o.Check(), err)
 }
 
-func leafOptions(c config.Config) (o leaf.Options, err error) {
+func leafOptions(c config.Config) (o bridge.Leaf, err error) {
 	l := c.Leaf
-	o = leaf.Options{
+	o = bridge.Leaf{
 		Join: l.Addresses(), Name: l.Name, Username: l.User, Out: l.Out, In: l.In, Prefix: l.Prefix, StateTopic: l.StateTopic,
-		KeepAlive: l.KeepAlive, MaxPacket: c.Broker.MaxPacketSize,
-		Credentials: func() ([]byte, *tls.Config, error) { return leafCredentials(l) },
+		KeepAlive: l.KeepAlive,
 	}
 	if o.Name == "" {
 		if o.Name, err = os.Hostname(); err != nil {
@@ -72,11 +68,8 @@ func leafCredentials(l config.Leaf) (password []byte, t *tls.Config, err error) 
 		if err != nil {
 			return nil, nil, fmt.Errorf("leaf.password_file: read %s: %w", l.PasswordFile, readable.Cause(err))
 		}
-		if password = bytes.TrimRight(password, "\r\n"); len(password) == 0 || len(password) > 65535 {
-			return nil, nil, fmt.Errorf("leaf.password_file: %s must contain a password of 1 to 65,535 bytes", l.PasswordFile)
-		}
-		if bytes.ContainsAny(password, "\r\n") {
-			return nil, nil, fmt.Errorf("leaf.password_file: %s has more than one line; it must contain only the password", l.PasswordFile)
+		if password, err = onePassword(password); err != nil {
+			return nil, nil, fmt.Errorf("leaf.password_file: %s %w", l.PasswordFile, err)
 		}
 	}
 	files := dial.TLSFiles{Cert: l.Cert, Key: l.Key}
@@ -89,21 +82,31 @@ func leafCredentials(l config.Leaf) (password []byte, t *tls.Config, err error) 
 	return password, t, nil
 }
 
-// openLeaf runs before the listeners open, so that the leaf keeps the very first message.
-func (d *daemon) openLeaf(ctx context.Context) (stop func(), err error) {
-	switch {
-	case d.node != nil:
-		return func() {}, nil
-	case len(d.started.Leaf.Addresses()) == 0:
-		return func() {}, leaf.Retire(ctx, d.broker, d.log)
+// onePassword returns the password in a text.
+func onePassword(text []byte) ([]byte, error) {
+	switch text = bytes.TrimRight(text, "\r\n"); {
+	case len(text) == 0 || len(text) > 65535:
+		return nil, errors.New("must contain a password of 1 to 65,535 bytes")
+	case bytes.ContainsAny(text, "\r\n"):
+		return nil, errors.New("has more than one line; it must contain only the password")
 	}
-	o, err := leafOptions(d.started)
-	if err != nil {
-		return nil, err
+	return text, nil
+}
+
+// leafSpecs returns the forward of the section leaf. That section changes only with a restart.
+func leafSpecs(d *daemon, c config.Config) ([]forward.Spec, error) {
+	if d == nil {
+		return nil, checkLeaf(c)
 	}
-	o.Logger = d.log
-	if d.leaf, err = leaf.Open(ctx, d.broker, o); err != nil {
-		return nil, err
+	if c = d.started; len(c.Leaf.Addresses()) == 0 {
+		return nil, nil
 	}
-	return background.Start(ctx, d.leaf.Run), nil // the line ends as soon as the shutdown begins
+	if d.leaf == nil {
+		o, err := leafOptions(c)
+		if err != nil {
+			return nil, err
+		}
+		d.leaf = o.Link(bridgeEnvironment(d, c, func() ([]byte, *tls.Config, error) { return leafCredentials(c.Leaf) }))
+	}
+	return []forward.Spec{d.leaf.Spec()}, nil
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 )
 
 // Options configure the exported metrics.
@@ -26,7 +26,7 @@ type Options struct {
 	Broker   *broker.Broker // nil: only a monitor
 	Cluster  *cluster.Node  // nil: the broker runs alone
 	Forwards *forward.Set   // nil: no broker
-	Leaf     *leaf.Link     // nil: the broker is not a leaf
+	Leaf     *bridge.Link   // nil: the broker is not a leaf
 	// Auth counts authentications. nil: there is no authentication.
 	Auth func() []auth.Count
 	// Rules counts decisions of the access rules. nil: there are none.

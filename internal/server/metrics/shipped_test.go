@@ -17,8 +17,8 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/histogram"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
-	"github.com/myelin-mqtt/myelin/internal/server/leaf"
 )
 
 const docsFile = "../../../docs/reference/metrics.md"
@@ -57,7 +57,7 @@ func TestRules(t *testing.T) {
 		s.prefix = prefix
 		s.cluster(cluster.Figures{})
 		s.forwards([]forward.Status{{}})
-		s.leaf(leaf.Status{})
+		s.leaf(bridge.Status{})
 	}))
 	for _, name := range shipped() {
 		tests, err := os.ReadFile("../../../deploy/prometheus/" + name + ".rules.test.yml")
@@ -189,7 +189,7 @@ func TestDocs(t *testing.T) {
 	ofBroker.broker(new(broker.Stats), 0, Options{})
 	ofBroker.cluster(cluster.Figures{})
 	ofBroker.forwards([]forward.Status{{}})
-	ofBroker.leaf(leaf.Status{})
+	ofBroker.leaf(bridge.Status{})
 	Options{}.collect(&ofBroker)
 	ofMonitor.probes(nil, nil, histogram.Snapshot{})
 	ofMonitor.alerts(nil, nil)

@@ -151,3 +151,6 @@ func (g *group) pickInFormat1(strategy route.Strategy, turn *uint64, publisher s
 	}
 	return best
 }
+
+// Identity implements store.Cluster.
+func (e *Engine) Identity() string { return e.net.LogID() }

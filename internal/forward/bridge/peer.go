@@ -1,12 +1,13 @@
-package leaf
+package bridge
 
 import (
 	"cmp"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
+	"io"
 	"math"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -29,9 +31,12 @@ const (
 // peer is the connection to one of the brokers. One goroutine reads it, one writes it, and a third calls the methods.
 type peer struct {
 	name    string // for errors
-	conn    net.Conn
+	version packet.Version
+	hangUp  func()
 	connack *packet.Connack
 	limits
+	usualQoS packet.QoS // of a rule without one
+	identity string     // see mark
 
 	received chan batch
 	early    batch // received, but not handled yet
@@ -44,6 +49,7 @@ type peer struct {
 	interval      time.Duration // keep alive
 	active        atomic.Bool   // there was a sign of life since the last call of keepAlive
 	heard, pinged time.Time
+	pings, pongs  int // PINGREQs sent, and PINGRESPs received
 }
 
 // limits are what a broker accepts.
@@ -55,57 +61,69 @@ type limits struct {
 
 // batch has the packets of one read. After an error no more follow.
 type batch struct {
-	packets []packet.Packet
+	packets []forward.Packet
 	err     error
 }
 
-// connect opens a session that never expires. It closes conn if that fails.
-func connect(ctx context.Context, conn net.Conn, name string, k *packet.Connect) (*peer, error) {
+// newPeer starts to read and write. hangUp must end both.
+func newPeer(name string, v packet.Version, read func() ([]forward.Packet, error), w io.Writer, hangUp func()) *peer {
 	p := &peer{
-		name: name, conn: conn, received: make(chan batch), writes: make(chan []byte), closed: make(chan struct{}),
-		interval: time.Duration(k.KeepAlive) * time.Second, heard: time.Now(), pinged: time.Now(),
+		name: name, version: v, hangUp: hangUp, heard: time.Now(), pinged: time.Now(),
+		received: make(chan batch), writes: make(chan []byte), closed: make(chan struct{}),
 	}
-	k.SessionExpiry, k.ReceiveMax, k.RequestProblemInfo = math.MaxUint32, maxInflight, true
-	k.User = []packet.UserProperty{{Key: "myelin", Value: "leaf"}} // asks for the limits that have no property
-	p.running.Go(func() { p.read(int(k.MaxPacket)) })
-	p.running.Go(p.write)
-	p.send(k)
-	answer, err := p.await(ctx, packet.CONNACK)
-	if err == nil {
-		err = p.accept(answer.(*packet.Connack))
-	}
-	if err != nil {
-		p.close()
-		return nil, err
-	}
-	return p, nil
+	p.running.Go(func() { p.read(read) })
+	p.running.Go(func() { p.write(w) })
+	return p
 }
 
+// lost is the end of a connection that the broker or the network has caused.
+type lost struct {
+	error
+	by *peer
+}
+
+func (e lost) Unwrap() error { return e.error }
+
+// goodbye is a DISCONNECT, or a CONNACK that refuses.
+type goodbye struct {
+	code packet.Reason
+	text string
+}
+
+func (g goodbye) Error() string { return explain(g.code, g.text) }
+
 func (p *peer) accept(a *packet.Connack) error {
+	text := func(key string) string {
+		if i := slices.IndexFunc(a.User, func(u packet.UserProperty) bool { return u.Key == key }); i >= 0 {
+			return a.User[i].Value
+		}
+		return ""
+	}
 	limit := func(key string) int {
-		for _, u := range a.User {
-			if n, _ := strconv.Atoi(u.Value); u.Key == key && n > 0 {
-				return n
-			}
+		if n, _ := strconv.Atoi(text(key)); n > 0 {
+			return n
 		}
 		return math.MaxInt
 	}
+	p.identity, p.usualQoS = text("myelin_identity"), 2
 	p.connack, p.limits = a, limits{
 		window: int(valueOr(a.ReceiveMax, maxInflight)), maxPacket: int(min(valueOr(a.MaxPacket, packet.MaxSize), packet.MaxSize)),
 		maxPayload: limit("max_payload_size"), maxLevels: limit("max_topic_levels"),
 		maxQoS: valueOr(a.MaxQoS, 2), retains: valueOr(a.RetainAvailable, true),
 	}
 	p.interval = cmp.Or(time.Duration(valueOr(a.ServerKeepAlive, 0))*time.Second, p.interval)
-	switch {
-	case a.Code.Failed():
-		return fmt.Errorf("%s refuses the connection: %s", p.name, explain(a.Code, a.ReasonString))
-	case p.maxQoS == 0:
-		return fmt.Errorf("%s does not support QoS 1", p.name)
+	if a.Code.Failed() {
+		return fmt.Errorf("%s refuses the connection: %w", p.name, goodbye{a.Code, a.ReasonString})
 	}
 	return nil
 }
 
-func valueOr[T any](p *T, absent T) T { return *cmp.Or(p, &absent) }
+func valueOr[T any](p *T, absent T) T {
+	if p != nil {
+		return *p
+	}
+	return absent
+}
 
 func explain(code packet.Reason, text string) string {
 	return strings.TrimSuffix(code.String()+": "+text, ": ")
@@ -113,7 +131,7 @@ func explain(code packet.Reason, text string) string {
 
 // disconnect sends what is left and a DISCONNECT, and waits until the broker closes the connection.
 func (p *peer) disconnect(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	p.send(&packet.Disconnect{})
 	for open := true; open; {
@@ -130,23 +148,18 @@ func (p *peer) disconnect(ctx context.Context) {
 // close ends the connection without a DISCONNECT, so that the will is published.
 func (p *peer) close() {
 	close(p.closed)
-	_ = p.conn.Close()
+	p.hangUp()
 	p.running.Wait()
 }
 
-func (p *peer) read(maxPacket int) {
+func (p *peer) read(next func() ([]forward.Packet, error)) {
 	defer close(p.received)
-	var buf []byte
 	for {
-		if len(buf) == cap(buf) { // never reused, because messages refer to it
-			buf = slices.Grow(buf, max(4*chunk, len(buf)))
-		}
-		n, err := p.conn.Read(buf[len(buf):cap(buf)])
+		packets, err := next()
 		p.active.Store(true)
-		var b batch
-		b.packets, buf, b.err = parse(buf[:len(buf)+n], maxPacket)
-		if err = cmp.Or(b.err, err); err != nil {
-			b.err = fmt.Errorf("read from %s: %w", p.name, err)
+		b := batch{packets: packets}
+		if err != nil {
+			b.err = lost{fmt.Errorf("read from %s: %w", p.name, err), p}
 		}
 		select {
 		case p.received <- b:
@@ -159,37 +172,55 @@ func (p *peer) read(maxPacket int) {
 	}
 }
 
+// reader returns a function that makes one read, and returns the packets that it completes.
+func reader(r io.Reader, v packet.Version, maxPacket int) func() ([]forward.Packet, error) {
+	var buf []byte
+	return func() (packets []forward.Packet, err error) {
+		if len(buf) == cap(buf) { // never reused, because messages refer to it
+			buf = slices.Grow(buf, max(4*chunk, len(buf)))
+		}
+		n, failed := r.Read(buf[len(buf):cap(buf)])
+		packets, buf, err = parse(buf[:len(buf)+n], v, maxPacket)
+		return packets, cmp.Or(err, failed)
+	}
+}
+
 // parse returns the complete packets in b. A DISCONNECT is an error.
-func parse(b []byte, maxPacket int) (packets []packet.Packet, rest []byte, err error) {
+func parse(b []byte, v packet.Version, maxPacket int) (packets []forward.Packet, rest []byte, err error) {
+	packets = make([]forward.Packet, 0, min(len(b)/4, 32))
 	for {
 		n, header, err := packet.Frame(b, maxPacket)
 		if n == 0 || err != nil {
 			return packets, b, err
 		}
-		p, _, err := packet.Parse(b, maxPacket, packet.V5)
+		p, _, err := packet.Parse(b, maxPacket, v)
 		if t := packet.FrameType(b); (t == packet.PUBACK || t == packet.PUBREC) && n > header+2 &&
 			packet.Reason(b[header+2]) == packet.PacketTooLarge { // Mosquitto sends it, although the standard does not allow that
 			p, err = &packet.Ack{Kind: t, ID: binary.BigEndian.Uint16(b[header:]), Code: packet.PacketTooLarge}, nil
+		} else if t == packet.CONNACK && v == packet.V5 && n == header+2 { // from a broker that does not know 5.0
+			if p, _, err = packet.Parse(b, maxPacket, packet.V311); err != nil || !p.(*packet.Connack).Code.Failed() {
+				p, err = &packet.Connack{Code: max(packet.Reason(b[header+1]), packet.UnsupportedProtocolVersion)}, nil
+			}
 		}
 		if err != nil {
 			return packets, b, err
 		}
 		if d, ok := p.(*packet.Disconnect); ok {
-			return packets, b, fmt.Errorf("disconnected: %s", explain(d.Code, d.ReasonString))
+			return packets, b, fmt.Errorf("disconnected: %w", goodbye{d.Code, d.ReasonString})
 		}
-		packets, b = append(packets, p), b[n:]
+		packets, b = append(packets, forward.Packet{Packet: p}), b[n:]
 	}
 }
 
 // write leaves it to read to report an error, because the broker may have sent the reason.
-func (p *peer) write() {
+func (p *peer) write(w io.Writer) {
 	for {
 		select {
 		case <-p.closed:
 			return
 		case b := <-p.writes:
 			for part := range slices.Chunk(b, chunk) {
-				if _, err := p.conn.Write(part); err != nil {
+				if _, err := w.Write(part); err != nil {
 					return
 				}
 				if len(part) == chunk { // a PINGREQ may have to wait behind a large message
@@ -208,10 +239,10 @@ func (p *peer) writer() chan<- []byte {
 	return p.writes
 }
 
-func (p *peer) send(x packet.Packet) { p.unsent = x.Append(p.unsent, packet.V5) }
+func (p *peer) send(x packet.Packet) { p.unsent = x.Append(p.unsent, p.version) }
 
 func (p *peer) ack(t packet.Type, id uint16) {
-	p.unsent = packet.AppendAck(p.unsent, t, packet.V5, id, packet.Success)
+	p.unsent = packet.AppendAck(p.unsent, t, p.version, id, packet.Success)
 }
 
 // keepAlive sends a PINGREQ when it is due. It returns an error if the broker is silent or does not read.
@@ -220,28 +251,56 @@ func (p *peer) keepAlive() error {
 		p.heard = time.Now()
 	}
 	switch {
-	case time.Since(p.heard) > p.interval*3/2:
+	case p.interval > 0 && time.Since(p.heard) > p.interval*3/2:
 		return fmt.Errorf("%s has not answered for %v", p.name, p.interval*3/2)
 	case len(p.unsent) > maxHeld:
 		return fmt.Errorf("%s does not read", p.name)
-	case p.connack != nil && time.Since(p.pinged) > p.interval/2:
-		p.pinged = time.Now()
-		p.send(&packet.Pingreq{})
+	case p.interval > 0 && p.connack != nil && time.Since(p.pinged) > p.interval/2:
+		p.ping()
 	}
 	return nil
 }
 
+func (p *peer) ping() {
+	p.pinged, p.pings = time.Now(), p.pings+1
+	p.send(&packet.Pingreq{})
+}
+
+// awaited is an answer that a broker owes.
+type awaited struct {
+	pings   int       // peer.pings when the question was sent
+	reached time.Time // when a later PINGREQ was found answered
+}
+
+// withholds reports whether the broker has had a question for two keep alive intervals. A slow line does not count.
+func (p *peer) withholds(a *awaited) bool {
+	if a.reached.IsZero() && p.pongs > a.pings {
+		a.reached = time.Now()
+	}
+	return !a.reached.IsZero() && time.Since(a.reached) > p.interval*3/2
+}
+
+var errWithheld = errors.New("answers pings, but withholds an acknowledgement")
+
 // await returns the next packet of a type. It keeps the others for takeEarly.
 func (p *peer) await(ctx context.Context, t packet.Type) (packet.Packet, error) {
 	const maxPackets = 1 << 20
+	answer := awaited{pings: p.pings}
 	for held := 0; ; {
 		for ; p.searched < len(p.early.packets); p.searched++ {
-			x := p.early.packets[p.searched]
-			if x.Type() == t {
+			switch x := p.early.packets[p.searched].Packet; x.Type() {
+			case t:
 				p.early.packets = slices.Delete(p.early.packets, p.searched, p.searched+1)
 				return x, nil
+			case packet.PINGRESP:
+				p.early.packets = slices.Delete(p.early.packets, p.searched, p.searched+1)
+				p.searched, p.pongs = p.searched-1, p.pongs+1
+			default:
+				held += x.Length(p.version)
 			}
-			held += x.Length(packet.V5)
+		}
+		if p.withholds(&answer) {
+			return nil, fmt.Errorf("wait for %v: %s %w", t, p.name, errWithheld)
 		}
 		if held > maxHeld || p.searched > maxPackets {
 			return nil, fmt.Errorf("%s sends too much before its %v", p.name, t)
@@ -256,7 +315,7 @@ func (p *peer) await(ctx context.Context, t packet.Type) (packet.Packet, error) 
 			p.early = batch{append(p.early.packets, b.packets...), b.err}
 		case p.writer() <- p.unsent:
 			p.unsent = nil
-		case <-time.After(firstPause):
+		case <-time.After(forward.FirstPause):
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package leaf
+package bridge
 
 import (
 	"cmp"
@@ -6,12 +6,12 @@ import (
 	"crypto/tls"
 	"log/slog"
 	"strconv"
-	"sync"
 	"testing"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/fault"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
@@ -39,14 +39,15 @@ func eventually(t *testing.T, what string, is func() bool) {
 // site is a broker at one end of the line.
 type site struct {
 	*broker.Broker
-	t   *testing.T
-	url string
+	t    *testing.T
+	url  string
+	node string
 }
 
 func newSite(t *testing.T, o broker.Options) site {
 	o.MaxReconnects = -1
 	b, url := inprocess.Start(t, o, broker.Listener{URL: "tcp://127.0.0.1:0"})
-	return site{b, t, url}
+	return site{b, t, url, ""}
 }
 
 func (s site) behind(plan fault.Plan) string {
@@ -56,33 +57,79 @@ func (s site) behind(plan fault.Plan) string {
 	return proxy.URL()
 }
 
+func (s site) environment() Environment {
+	return Environment{
+		Broker: s.Broker, MaxPacket: 16 << 20, Host: "here", Credentials: func() ([]byte, *tls.Config, error) { return nil, nil, nil },
+	}
+}
+
+// apply starts forwards until the test ends.
+func (s site) apply(specs ...forward.Spec) (*forward.Set, error) {
+	set := forward.NewSet(s.t.Context(), forward.Options{Broker: s.Broker, Logger: quiet, Node: s.node})
+	s.t.Cleanup(func() {
+		if s.t.Failed() {
+			s.t.Logf("%+v", set.Statuses())
+		}
+		set.Close()
+	})
+	return set, set.Apply(specs)
+}
+
+// retire starts the site without forwards.
+func (s site) retire() {
+	set, err := s.apply()
+	check(s.t, err)
+	set.Close()
+}
+
+// opened is a bridge that collects messages, and does not connect yet.
+type opened struct {
+	*Link
+	site site
+	set  *forward.Set // while it runs
+}
+
+func (s site) prepare(l *Link) *opened {
+	l.pause = 200 * time.Microsecond
+	spec := l.Spec()
+	spec.Work = func(ctx context.Context, _ *forward.Queue) error { <-ctx.Done(); return nil }
+	set, err := s.apply(spec)
+	check(s.t, err)
+	set.Close()
+	return &opened{Link: l, site: s}
+}
+
 // open makes the site a leaf. Without filters in o, up/# goes out and down/# comes in.
-func (s site) open(o Options, join ...string) *Link {
+func (s site) open(o Leaf, join ...string) *opened {
 	if len(o.Out)+len(o.In) == 0 {
 		o.Out, o.In = []string{"up/#"}, []string{"down/#"}
 	}
-	o.Join, o.Name, o.KeepAlive, o.MaxPacket = join, "oslo", cmp.Or(o.KeepAlive, patience), 16<<20
-	o.Logger, o.pause = quiet, 200*time.Microsecond
-	o.Credentials = func() ([]byte, *tls.Config, error) { return nil, nil, nil }
-	l, err := Open(s.t.Context(), s.Broker, o)
-	check(s.t, err)
-	return l
+	o.Join, o.Name, o.KeepAlive = join, "oslo", cmp.Or(o.KeepAlive, patience)
+	return s.prepare(o.Link(s.environment()))
+}
+
+// start lets a bridge connect, with short pauses.
+func (l *opened) start() (stop func()) {
+	spec := l.Spec()
+	spec.Work = func(ctx context.Context, q *forward.Queue) error {
+		for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+			q.Down(l.work(ctx, q))
+		}
+		return nil
+	}
+	set, err := l.site.apply(spec)
+	check(l.site.t, err)
+	l.set = set
+	return set.Close
 }
 
 // run returns when the line has come up.
-func run(t *testing.T, l *Link) (stop func()) {
+func run(t *testing.T, l *opened) (stop func()) {
 	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
 	before := l.Status().Connects
-	var wg sync.WaitGroup
-	wg.Go(func() { l.Run(ctx) })
-	t.Cleanup(func() {
-		if wg.Wait(); t.Failed() {
-			t.Logf("%+v", l.Status())
-		}
-	})
+	stop = l.start()
 	eventually(t, "the line is up", func() bool { return l.Status().Connects > before })
-	return func() { cancel(); wg.Wait() }
+	return stop
 }
 
 func (s site) publish(name string, q packet.QoS, payload string) {

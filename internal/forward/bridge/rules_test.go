@@ -1,4 +1,4 @@
-package leaf
+package bridge
 
 import (
 	"strings"
@@ -8,7 +8,7 @@ import (
 )
 
 func TestCheck(t *testing.T) {
-	for want, o := range map[string]Options{
+	for want, o := range map[string]Leaf{
 		"leaf.join":        {Join: []string{"gopher://a"}},
 		"credentials":      {Join: []string{"mqtt://anna:secret@a"}},
 		"leaf.name":        {Name: "a#"},

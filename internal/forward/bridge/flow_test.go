@@ -1,24 +1,38 @@
-package leaf
+package bridge
 
 import (
+	"context"
 	"io"
 	"testing"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // newFlows returns flows without connections.
 func newFlows(t *testing.T, cluster packet.Connack) (out, in *flow) {
-	l, local, remote := &Link{o: Options{In: []string{"#"}, Logger: quiet}}, &peer{}, &peer{}
+	l := newSite(t, broker.Options{}).idleLeaf(Leaf{In: []string{"#"}})
+	local, remote := &peer{version: packet.V5}, &peer{version: packet.V5}
 	check(t, local.accept(&packet.Connack{}))
 	check(t, remote.accept(&cluster))
-	return l.newFlow(Out, local, remote, l.o.remoteTopic), l.newFlow(In, remote, local, l.o.localTopic)
+	return l.newFlow(t.Context(), Out, local, remote), l.newFlow(t.Context(), In, remote, local)
+}
+
+// idleLeaf returns a leaf with its queue, whose worker does nothing.
+func (s site) idleLeaf(o Leaf) *Link {
+	l := o.Link(s.environment())
+	spec := l.Spec()
+	spec.Work = func(ctx context.Context, _ *forward.Queue) error { <-ctx.Done(); return nil }
+	set, err := s.apply(spec)
+	check(s.t, err)
+	l.q, err = set.Queue(leafName)
+	check(s.t, err)
+	return l
 }
 
 func feed(b string, sends, receives *flow) error {
-	packets, _, err := parse([]byte(b), 0)
+	packets, _, err := parse([]byte(b), packet.V5, 0)
 	defer receives.advance()
 	return dispatch(batch{packets, err}, sends, receives)
 }
@@ -55,7 +69,7 @@ func FuzzCluster(f *testing.F) {
 		out, in := newFlows(t, packet.Connack{})
 		check(t, feed("\x34\x06\x00\x01t\x00\x07\x00", out, in))
 		_ = feed(b, in, out)
-		if _, rest, err := parse(in.to.unsent, 0); err != nil || len(rest) > 0 {
+		if _, rest, err := parse(in.to.unsent, packet.V5, 0); err != nil || len(rest) > 0 {
 			t.Errorf("% x: %v", rest, err)
 		}
 	})
@@ -65,18 +79,20 @@ func FuzzCluster(f *testing.F) {
 func TestTheLastAnswerBeforeTheEndCounts(t *testing.T) {
 	t.Parallel()
 	edge := newSite(t, broker.Options{})
-	l := edge.open(Options{})
+	l := edge.idleLeaf(Leaf{Out: []string{"up"}})
+	check(t, l.save(t.Context(), []string{joinedNote + "oslo"}))
 	edge.publish("up", 1, "too large")
-	local, err := l.connectLocal(t.Context())
+	local, err := l.connectLocal(t.Context(), "oslo")
 	check(t, err)
 	defer local.close()
-	remote := &peer{received: make(chan batch), writes: make(chan []byte), interval: patience, heard: time.Now(), pinged: time.Now()}
+	remote := &peer{version: packet.V5, received: make(chan batch), writes: make(chan []byte)}
 	check(t, remote.accept(&packet.Connack{}))
 	go func() {
 		<-remote.writes
-		remote.received <- batch{[]packet.Packet{&packet.Ack{Kind: packet.PUBACK, ID: 1, Code: packet.PacketTooLarge}}, io.EOF}
+		remote.received <- batch{[]forward.Packet{{Packet: &packet.Ack{Kind: packet.PUBACK, ID: 1, Code: packet.PacketTooLarge}}}, io.EOF}
 	}()
-	if err := l.relay(t.Context(), local, remote); err != io.EOF || l.Status().Queued != 0 {
+	out, in := l.newFlow(t.Context(), Out, local, remote), l.newFlow(t.Context(), In, remote, local)
+	if err := relay(t.Context(), out, in); err != io.EOF || l.Status().Queued != 0 {
 		t.Errorf("got %v, and %d messages wait", err, l.Status().Queued)
 	}
 }

@@ -1,4 +1,4 @@
-package leaf
+package bridge
 
 import (
 	"errors"
@@ -37,7 +37,8 @@ func (s site) expectReserved() {
 
 func (s site) expectQueued(want int) {
 	s.t.Helper()
-	if got := queued(s.Broker); got != want {
+	x, _ := s.Session(leafID)
+	if got := x.Queued + x.Inflight; got != want {
 		s.t.Fatalf("%d messages are queued, want %d", got, want)
 	}
 }
@@ -52,11 +53,11 @@ func TestTheIdentifierIsOrdinaryOnOtherBrokers(t *testing.T) {
 			s.Close()
 			s = newSite(t, o)
 		}
-		check(t, Retire(t.Context(), s.Broker, quiet))
+		s.retire()
 		s.retain("up", 0, "not kept")
 		s.expectQueued(0)
 		s.publishNumbers("up", 1, 0, 5)
-		_, err := Open(t.Context(), s.Broker, Options{Join: []string{s.url}, Name: "oslo", Out: []string{"#"}, KeepAlive: patience})
+		_, err := s.apply(Leaf{Join: []string{s.url}, Name: "oslo", Out: []string{"#"}}.Link(s.environment()).Spec())
 		if err == nil || !strings.Contains(err.Error(), "a client has the session") {
 			t.Fatalf("a leaf that finds a client's session gets %v", err)
 		}
@@ -69,16 +70,16 @@ func TestAFormerLeafKeepsItsBacklogFromClients(t *testing.T) {
 	t.Parallel()
 	o := broker.Options{DataDir: t.TempDir(), Queue: broker.QueueOptions{MaxMessages: 2}}
 	edge := newSite(t, o)
-	edge.open(Options{}, edge.url)
+	edge.open(Leaf{}, edge.url)
 	edge.endSession(store.LeafID)
 	edge.expectReserved()
-	edge.open(Options{}, edge.url)
+	edge.open(Leaf{}, edge.url)
 	edge.publishNumbers("up", 1, 0, 5)
 	for range 2 { // the second time, the session has no subscription
 		edge.Close()
 		edge = newSite(t, o)
 		edge.publish("up", 1, "a will that is due at the start")
-		check(t, Retire(t.Context(), edge.Broker, quiet))
+		edge.retire()
 		edge.expectReserved()
 		edge.expectQueued(6)
 	}
@@ -90,16 +91,16 @@ func TestALeafWithAnEmptySessionStartsAgain(t *testing.T) {
 	t.Parallel()
 	o, hub := broker.Options{DataDir: t.TempDir()}, newSite(t, broker.Options{})
 	edge := newSite(t, o)
-	edge.open(Options{In: []string{"down"}}, hub.url)
+	edge.open(Leaf{In: []string{"down"}}, hub.url)
 	edge.Close()
-	run(t, newSite(t, o).open(Options{}, hub.url))
+	run(t, newSite(t, o).open(Leaf{}, hub.url))
 }
 
 func TestABacklogDoesNotMoveIntoACluster(t *testing.T) {
 	t.Parallel()
 	o := broker.Options{DataDir: t.TempDir()}
 	edge := newSite(t, o)
-	edge.open(Options{}, edge.url)
+	edge.open(Leaf{}, edge.url)
 	edge.publish("up", 1, "kept")
 	edge.Close()
 	data, err := cluster.OpenData(t.Context(), o.DataDir, 1)

@@ -1,4 +1,4 @@
-package leaf
+package bridge
 
 import (
 	"reflect"
@@ -19,7 +19,7 @@ func TestMessagesCrossUnchangedAndWithoutEcho(t *testing.T) {
 	t.Parallel()
 	edge, hub := newSite(t, broker.Options{IO: "goroutine"}), newSite(t, broker.Options{})
 	here, there, both := edge.watch("#"), hub.watch("#"), []string{"a/+", "#", "+/b"}
-	stop := run(t, edge.open(Options{Out: both, In: both, Prefix: "oslo/", StateTopic: "oslo/state"}, hub.url))
+	stop := run(t, edge.open(Leaf{Out: both, In: both, Prefix: "oslo/", StateTopic: "oslo/state"}, hub.url))
 	there.expect("online")
 	for q := range packet.QoS(3) {
 		for from, name := range map[site]string{edge: "a/b", hub: "oslo/a/b"} {
@@ -48,7 +48,7 @@ func TestALineThatIsCutAgainAndAgain(t *testing.T) {
 		edge := newSite(t, broker.Options{MaxInflight: 50})
 		hub := newSite(t, broker.Options{MaxInflight: 50, ReceiveMaximum: 20})
 		here, there := edge.watch("down"), hub.watch("up")
-		l := edge.open(Options{},
+		l := edge.open(Leaf{},
 			hub.behind(fault.Seeded(1, fault.Mix{Kinds: []fault.Kind{fault.Cut, fault.Reset}, Every: 2000, Spare: 200})))
 		edge.publishNumbers("up", q, 0, n)
 		run(t, l)
@@ -66,7 +66,7 @@ func TestASilentLineIsGivenUp(t *testing.T) {
 	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
 	there := hub.watch("up")
 	silent := hub.behind(fault.Script(fault.Step{Dir: fault.Down, Fault: fault.Fault{Kind: fault.Stall, At: 200}}))
-	run(t, edge.open(Options{KeepAlive: time.Second}, silent, hub.url))
+	run(t, edge.open(Leaf{KeepAlive: time.Second}, silent, hub.url))
 	edge.publishNumbers("up", 2, 0, 2000)
 	there.expectNumbers(2000)
 }
@@ -75,7 +75,7 @@ func TestLargeMessagesInBothDirections(t *testing.T) {
 	t.Parallel()
 	edge, hub := newSite(t, broker.Options{MaxOutboundBytes: 1024}), newSite(t, broker.Options{MaxOutboundBytes: 1024})
 	here, there, large := edge.watch("down"), hub.watch("up"), strings.Repeat("x", maxUnsent+1)
-	run(t, edge.open(Options{}, hub.url))
+	run(t, edge.open(Leaf{}, hub.url))
 	for range 2 {
 		edge.publish("up", 1, large)
 		hub.publish("down", 1, large)
@@ -90,7 +90,7 @@ func TestWhatWaitsWhileTheLineIsDown(t *testing.T) {
 		edge, hub := newSite(t, broker.Options{DataDir: dir, Queue: broker.QueueOptions{MaxMessages: 2}}), newSite(t, broker.Options{})
 		there := hub.watch("#")
 		edge.retain("a/b", 0, "before")
-		l := edge.open(Options{Out: []string{"a/+", "+/b"}}, hub.url)
+		l := edge.open(Leaf{Out: []string{"a/+", "+/b"}}, hub.url)
 		edge.publish("a/b", 0, "not kept")
 		edge.retain("a/b", 0, "state")
 		edge.publishNumbers("a/b", 2, 0, 5)
@@ -122,7 +122,7 @@ func TestAMessageThatIsRefusedForGoodBlocksNothing(t *testing.T) {
 	t.Parallel()
 	edge := newSite(t, broker.Options{})
 	hub := newSite(t, broker.Options{Authorizer: denies("secret"), MaxPacketSize: 500, MaxPayloadSize: 100, MaxTopicLevels: 2})
-	there, l := hub.watch("#"), edge.open(Options{Out: []string{"#"}, In: []string{"secret", "open"}}, hub.url)
+	there, l := hub.watch("#"), edge.open(Leaf{Out: []string{"#"}, In: []string{"secret", "open"}}, hub.url)
 	run(t, l)
 	for _, q := range []packet.QoS{1, 2} {
 		edge.publish("secret", q, "")
@@ -159,7 +159,7 @@ func TestAPassingRefusalIsRetried(t *testing.T) {
 		if d == In {
 			edge, hub = to, from
 		}
-		l := edge.open(Options{}, hub.url)
+		l := edge.open(Leaf{}, hub.url)
 		run(t, l)
 		from.publishNumbers(name, 2, 0, 50)
 		eventually(t, "the leaf retries", func() bool { s := l.Status().Flows[d]; return s.Retries > 50 && s.Problem != "" })
@@ -176,7 +176,7 @@ func TestTheLocalSessionBelongsToTheLink(t *testing.T) {
 	})
 	hub := newSite(t, broker.Options{})
 	here, there := edge.watch("down/a"), hub.watch("up")
-	run(t, edge.open(Options{}, hub.url))
+	run(t, edge.open(Leaf{}, hub.url))
 	edge.expectReserved()
 	edge.publish("up", 1, "out")
 	hub.publish("down/a", 1, "in")
@@ -191,7 +191,7 @@ func TestTheLocalSessionBelongsToTheLink(t *testing.T) {
 func TestABusyLeafStillForwards(t *testing.T) {
 	t.Parallel()
 	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
-	there, l := hub.watch("up"), edge.open(Options{}, hub.url)
+	there, l := hub.watch("up"), edge.open(Leaf{}, hub.url)
 	edge.publish("up", 1, "kept")
 	_, _, err := edge.Reload(broker.Options{NoListeners: true, MaxMemory: 1})
 	check(t, err)
@@ -204,21 +204,21 @@ func TestOtherSettingsAfterARestart(t *testing.T) {
 	t.Parallel()
 	o := broker.Options{DataDir: t.TempDir()}
 	edge, hub := newSite(t, o), newSite(t, broker.Options{})
-	run(t, edge.open(Options{}, hub.url))()
+	run(t, edge.open(Leaf{}, hub.url))()
 	edge.publish("up", 2, "kept")
 	hub.publish("down", 2, "no longer wanted")
 	hub.retain("new/down", 1, "retained")
 	edge.Close()
 
 	edge = newSite(t, o)
-	check(t, Retire(t.Context(), edge.Broker, quiet))
+	edge.retire()
 	edge.publish("up", 2, "while it was no leaf")
 	edge.Close()
 
 	o.Authorizer = denies("secret")
 	edge = newSite(t, o)
 	here, there := edge.watch("#"), hub.watch("#")
-	l := edge.open(Options{Out: []string{"new/up"}, In: []string{"new/down"}}, hub.url)
+	l := edge.open(Leaf{Out: []string{"new/up"}, In: []string{"new/down"}}, hub.url)
 	run(t, l)
 	here.expect("retained")
 	edge.publish("up", 2, "old filter")
@@ -234,11 +234,15 @@ func TestANewSessionIsNotTakenForTheOldOne(t *testing.T) {
 	t.Parallel()
 	for d, name := range map[Direction]string{Out: "up", In: "down"} {
 		edge, hub := newSite(t, broker.Options{DataDir: t.TempDir()}), newSite(t, broker.Options{})
-		l := edge.open(Options{}, hub.url)
+		l := edge.open(Leaf{}, hub.url)
 		run(t, l)()
-		from, id, to, dial := edge, store.LeafID, hub, func() (*peer, error) { return l.connectRemote(t.Context(), l.servers[0]) }
+		from, id, to, dial := edge, store.LeafID, hub, func() (*peer, error) {
+			remote, err := l.try(t.Context(), l.servers[0], "oslo", withProperty)
+			check(t, err)
+			return remote.peer, nil
+		}
 		if d == In {
-			from, id, to, dial = hub, "oslo", edge, func() (*peer, error) { return l.connectLocal(t.Context()) }
+			from, id, to, dial = hub, "oslo", edge, func() (*peer, error) { return l.connectLocal(t.Context(), "oslo") }
 		}
 		p, err := dial()
 		check(t, err)
@@ -268,7 +272,7 @@ func newNode(t *testing.T, net cluster.Network) site {
 	go func() { served <- n.Broker.Serve(t.Context()) }()
 	t.Cleanup(func() { check(t, <-served) })
 	eventually(t, "the node is ready", func() bool { return n.Broker.Ready() == nil })
-	return site{n.Broker, t, n.Broker.Addresses()[0]}
+	return site{n.Broker, t, n.Broker.Addresses()[0], ""}
 }
 
 func TestALeafMovesBetweenTheNodesOfACluster(t *testing.T) {
@@ -278,7 +282,7 @@ func TestALeafMovesBetweenTheNodesOfACluster(t *testing.T) {
 	edge := newSite(t, broker.Options{})
 	here := edge.watch("down")
 	there, _ := c.subscribe("up")
-	l := edge.open(Options{Out: []string{"#"}, In: []string{"#"}}, a.url, b.url, c.url)
+	l := edge.open(Leaf{Out: []string{"#"}, In: []string{"#"}}, a.url, b.url, c.url)
 	run(t, l)
 	const n = 200
 	for i, disturb := range []func(){
@@ -297,8 +301,15 @@ func TestALeafMovesBetweenTheNodesOfACluster(t *testing.T) {
 func TestNotesOfVersion1(t *testing.T) {
 	t.Parallel()
 	edge := newSite(t, broker.Options{})
-	run(t, edge.open(Options{Prefix: "p/"}, newSite(t, broker.Options{}).url))
-	if got := readNotes(edge.Broker); !slices.Equal(got, []string{"$SYS/leaf/v1/in/p/down/#", "$SYS/leaf/v1/joined/oslo"}) {
+	run(t, edge.open(Leaf{Prefix: "p/"}, newSite(t, broker.Options{}).url))
+	var got []string
+	check(t, edge.SubscriptionsOf(store.LeafID, func(s broker.SubscriptionInfo) bool {
+		if strings.HasPrefix(s.Filter, "$SYS/leaf/") {
+			got = append(got, s.Filter)
+		}
+		return true
+	}))
+	if !slices.Equal(got, []string{"$SYS/leaf/v1/in/p/down/#", "$SYS/leaf/v1/joined/oslo"}) {
 		t.Errorf("got %q", got)
 	}
 }

@@ -1,20 +1,14 @@
-package leaf
+package bridge
 
-import (
-	"time"
-
-	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/core/store"
-	"github.com/myelin-mqtt/myelin/internal/dial"
-)
+import "time"
 
 // Direction is the way that a message takes.
 type Direction int
 
 // The directions.
 const (
-	Out Direction = iota // to the cluster
-	In                   // from the cluster
+	Out Direction = iota // to the far end
+	In                   // from the far end
 )
 
 func (d Direction) String() string { return [...]string{"out", "in"}[d] }
@@ -30,22 +24,30 @@ const (
 	Expired                // while it was in flight
 	Slow                   // it has QoS 0, and the line is congested
 	NoFilter               // no filter asks for it
+	TooOld                 // for max_age, or for a rule with QoS 0
+	Loop                   // it has been on one of the two sides before
 	reasons
 )
 
 func (r Reason) String() string {
-	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter"}[r]
+	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter", "too_old", "loop"}[r]
 }
 
-// Status describes a Link. Its counters begin with the process.
+// Detail is the forward.Status.Detail of a bridge that has connected.
+type Detail struct {
+	Server, ClientID, Protocol string
+	DeniedFilters              []string
+}
+
+// Status describes a Link in the terms of `myelin ctl leaf`. Its counters begin with the Link.
 type Status struct {
 	Name          string
 	Up            bool
 	Since         time.Time // when Up last changed
 	Server        string    // of this connection, or of the last attempt
 	Problem       string    // why the line is down
-	DeniedFilters []string  // subscriptions that the cluster has refused
-	Queued        int       // messages that the cluster has not acknowledged
+	DeniedFilters []string  // subscriptions that the far end has refused
+	Queued        int       // messages that the far end has not acknowledged
 	Connects      uint64
 	Flows         [2]FlowStatus // by Direction
 }
@@ -62,7 +64,8 @@ func (l *Link) Status() Status {
 	l.mu.Lock()
 	s := l.status
 	l.mu.Unlock()
-	s.Queued = queued(l.broker)
+	session, _ := l.Broker.Session(l.sessionID())
+	s.Queued = session.Queued + session.Inflight
 	return s
 }
 
@@ -72,19 +75,13 @@ func (l *Link) update(f func(*Status)) {
 	f(&l.status)
 }
 
-// setDown records why the line is down, and returns the previous state.
-func (l *Link) setDown(server dial.Target, err error) (was Status) {
+// setDown records why the line is down.
+func (l *Link) setDown(server string, err error) {
 	l.update(func(s *Status) {
-		if was = *s; s.Up {
+		if s.Up {
 			s.Since = time.Now()
 		}
-		s.Up, s.Server, s.Problem = false, server.String(), err.Error()
+		s.Up, s.Server, s.Problem = false, server, err.Error()
 		s.Flows[Out].Problem, s.Flows[In].Problem = "", ""
 	})
-	return was
-}
-
-func queued(b *broker.Broker) int {
-	s, _ := b.Session(store.LeafID)
-	return s.Queued + s.Inflight
 }

@@ -1,0 +1,66 @@
+package bridge
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// maxStrikes is the number of connections in a row that a message may end.
+const maxStrikes = 3
+
+// doubt finds a message that makes the far end hang up. It outlasts the connections.
+type doubt struct {
+	messages int  // how many of the first ones in the queue were in flight when a connection ended
+	again    bool // another connection has ended before they were all answered, so they go one at a time
+	suspect  [2]uint64
+	strikes  int
+	why      error // how the last connection ended
+}
+
+func (t *transfer) key() [2]uint64 { return [2]uint64{t.stamp.Position, uint64(t.ID)} }
+
+// begin makes a new connection prove with a ping that it works, before it sends the first message in doubt.
+func (d *doubt) begin(out *flow) {
+	if d.messages == 0 {
+		return
+	}
+	out.to.ping()
+	if out.pongs = out.to.pings; d.again {
+		out.cautious = d.messages
+	}
+}
+
+// convicts reports whether a message has ended too many connections.
+func (d *doubt) convicts(t *transfer) bool { return d.strikes >= maxStrikes && d.suspect == t.key() }
+
+// end learns from the end of a connection. It reports whether that has added to the suspicion against a message.
+func (d *doubt) end(out *flow, err error) bool {
+	if !blamesMessage(err, out.to) || len(out.unanswered) == 0 {
+		return false
+	}
+	if d.again = d.messages > 0; !d.again {
+		d.messages = out.next
+	}
+	for _, t := range out.unanswered {
+		if !t.alone || out.pongs == 0 {
+			return false
+		}
+		if d.suspect != t.key() {
+			d.suspect, d.strikes = t.key(), 0
+		}
+		d.strikes, d.why = d.strikes+1, err
+	}
+	return true
+}
+
+// blamesMessage reports whether a message can be the cause of the end of a connection.
+func blamesMessage(err error, remote *peer) bool {
+	g, _ := errors.AsType[goodbye](err)
+	end, _ := errors.AsType[lost](err)
+	return end.by == remote && !slices.Contains([]packet.Reason{
+		packet.ServerBusy, packet.ServerShuttingDown, packet.KeepAliveTimeout, packet.SessionTakenOver, packet.MessageRateTooHigh,
+		packet.QuotaExceeded, packet.AdministrativeAction, packet.UseAnotherServer, packet.ServerMoved, packet.MaximumConnectTime,
+	}, g.code)
+}

@@ -1,0 +1,288 @@
+package bridge
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+const (
+	// maxUnsent is the number of bytes for a receiver above which messages wait, or are dropped at QoS 0.
+	maxUnsent = 8 << 20
+	// cautiousFor is the number of messages that go one at a time after a refusal, so that none overtakes another.
+	cautiousFor = 32
+	// staleAfter is the number of pauses in a row after which the receiver's limits are read again.
+	staleAfter = 240
+)
+
+// flow forwards the messages of one direction, as long as both connections last.
+type flow struct {
+	link      *Link
+	direction Direction
+	from, to  *peer
+	reject    func(*forward.Message, error) error
+	began     time.Time // of the connection
+	now       time.Time
+	contest   *contest // nil: it is over
+	echoing   bool     // the far end returns what it gets
+	repeats   repeats
+
+	queue      []*transfer          // messages that the sender has no acknowledgement for, in its order
+	bytes      int                  // their size
+	next       int                  // no message before this index has to be sent
+	unanswered map[uint16]*transfer // sent, and waiting for a PUBACK or PUBREC
+	incomplete map[uint16]bool      // accepted, and waiting for a PUBCOMP
+	released   map[uint16]*awaited  // whose PUBREL is sent
+	pubacks    int                  // bytes of PUBACKs among the sender's unsent ones
+	accepted   int                  // messages that are not counted yet
+
+	turn     time.Time // when the rate allows the next message
+	pongs    int       // messages wait until the receiver has answered so many pings
+	cautious int       // messages that still go one at a time
+	paused   bool      // until the next call of retry
+	pauses   int       // since the receiver last accepted a message
+	flowed   bool      // it has accepted one
+
+	refusing bool // and has refused one since
+
+	loggedLoop time.Time
+}
+
+// transfer is a message on its way.
+type transfer struct {
+	*packet.Publish
+	stamp      broker.Stamp
+	arrived    time.Time
+	answer     awaited
+	sent, done bool
+	alone      bool // no other message has been in flight with it
+}
+
+func (l *Link) newFlow(ctx context.Context, d Direction, from, to *peer) *flow {
+	return &flow{
+		link: l, direction: d, from: from, to: to, cautious: 1,
+		reject:     func(m *forward.Message, why error) error { return l.q.Reject(ctx, m, why) },
+		unanswered: map[uint16]*transfer{}, incomplete: map[uint16]bool{}, released: map[uint16]*awaited{},
+	}
+}
+
+// dispatch handles packets from the broker that is the sender of one flow and the receiver of the other.
+func dispatch(b batch, sends, receives *flow) error {
+	sends.now = time.Now()
+	for _, x := range b.packets {
+		switch p := x.Packet; p.Type() {
+		case packet.PUBLISH:
+			if err := sends.onPublish(p.(*packet.Publish), x.Stamp); err != nil {
+				return err
+			}
+		case packet.PUBREL:
+			sends.onRelease(p.(*packet.Ack).ID)
+		case packet.PUBACK, packet.PUBREC:
+			receives.onAnswer(p.(*packet.Ack))
+		case packet.PUBCOMP:
+			receives.onComplete(p.(*packet.Ack).ID)
+		case packet.PINGRESP:
+			sends.from.pongs++
+		default:
+			return fmt.Errorf("%s has sent an unexpected %v", sends.from.name, p.Type())
+		}
+	}
+	return b.err
+}
+
+func (f *flow) onPublish(p *packet.Publish, stamp broker.Stamp) error {
+	t := &transfer{Publish: p, stamp: stamp, arrived: f.now}
+	switch {
+	case p.QoS() > 0:
+		// Some brokers exceed the Receive Maximum when they resume a session, so only the packet identifiers are a
+		// limit.
+		if f.bytes += len(p.Bytes()); f.bytes > maxHeld || len(f.queue) >= 1<<16 {
+			return fmt.Errorf("%s has too many messages in flight", f.from.name)
+		}
+		f.queue = append(f.queue, t)
+		f.fill()
+	case len(f.to.unsent) > maxUnsent || f.turn.Sub(f.now) > time.Second:
+		f.drop(t, Slow)
+	default:
+		f.send(t)
+	}
+	return nil
+}
+
+// advance sends the messages that the receiver has room for, and acknowledges those that are done, in order.
+//
+// A dropped message is acknowledged with success, too. The receiver may know its packet identifier from an earlier
+// connection, and then needs the PUBREL.
+func (f *flow) advance() {
+	f.now = time.Now()
+	f.fill()
+	f.report()
+	for len(f.queue) > 0 && f.queue[0].done {
+		t, answer := f.queue[0], packet.PUBACK
+		if t.QoS() == 2 {
+			answer = packet.PUBREC
+		}
+		before := len(f.from.unsent)
+		if f.from.ack(answer, t.ID); answer == packet.PUBACK {
+			f.pubacks += len(f.from.unsent) - before
+		}
+		if d := &f.link.doubt; f.direction == Out && d.messages > 0 {
+			d.messages--
+		}
+		f.queue[0] = nil
+		f.queue, f.next, f.bytes = f.queue[1:], max(f.next-1, 0), f.bytes-len(t.Bytes())
+	}
+}
+
+func (f *flow) fill() {
+	for f.next < len(f.queue) && f.hasRoom() {
+		t := f.queue[f.next]
+		if f.next++; !t.sent && !t.done {
+			f.send(t)
+		}
+	}
+}
+
+func (f *flow) hasRoom() bool {
+	return len(f.unanswered)+len(f.incomplete) < f.to.window && !f.paused && (f.cautious == 0 || len(f.unanswered) == 0) &&
+		len(f.to.unsent) <= maxUnsent && f.to.pongs >= f.pongs && !f.turn.After(f.now) && (f.direction == In || f.contest == nil)
+}
+
+// onSent notes that a message is on its way with a QoS.
+func (f *flow) onSent(t *transfer, qos packet.QoS) {
+	if rate := f.link.Rate; rate > 0 && f.direction == Out {
+		if earliest := f.now.Add(-collectFor); f.turn.Before(earliest) { // a late timer costs no turn
+			f.turn = earliest
+		}
+		f.turn = f.turn.Add(time.Duration(float64(time.Second) / rate))
+	}
+	if qos == 0 {
+		t.done, f.accepted = true, f.accepted+1
+		return
+	}
+	t.sent, t.alone, t.answer, f.unanswered[t.ID] = true, f.cautious > 0, awaited{pings: f.to.pings}, t
+}
+
+// report counts the messages that the receiver has accepted.
+func (f *flow) report() {
+	if f.accepted == 0 {
+		return
+	}
+	f.count(func(s *FlowStatus) { s.Forwarded += uint64(f.accepted) })
+	if f.direction == Out {
+		f.link.q.Forwarded(f.accepted)
+	} else {
+		f.link.q.Received(f.accepted)
+	}
+	f.accepted = 0
+}
+
+// onAnswer handles the receiver's PUBACK or PUBREC.
+func (f *flow) onAnswer(a *packet.Ack) {
+	t := f.unanswered[a.ID]
+	delete(f.unanswered, a.ID)
+	switch {
+	case t == nil:
+	case !a.Code.Failed():
+		if a.Kind == packet.PUBREC {
+			f.incomplete[a.ID] = true
+		}
+		t.done, f.flowed, f.pauses, f.cautious, f.accepted = true, true, 0, max(f.cautious-1, 0), f.accepted+1
+		if f.refusing {
+			f.refusing = false
+			f.count(func(s *FlowStatus) { s.Problem = "" })
+			f.link.q.Up()
+		}
+	default:
+		f.report() // it ends a series of rejections
+		err := fmt.Errorf("%s refuses a message to %.200q: %s", f.to.name, t.Topic(), explain(a.Code, a.ReasonString))
+		switch a.Code {
+		case packet.NotAuthorized:
+			f.refuse(t, Denied, err)
+		case packet.PacketTooLarge:
+			f.refuse(t, TooLarge, err)
+		case packet.TopicNameInvalid, packet.PayloadFormatInvalid:
+			f.refuse(t, Invalid, err)
+		default:
+			f.postpone(t, err)
+		}
+	}
+}
+
+// postpone makes a message and all that follow it wait for a while.
+func (f *flow) postpone(t *transfer, why error) {
+	t.sent, f.next, f.paused, f.refusing, f.cautious = false, 0, true, true, max(f.cautious, cautiousFor)
+	f.count(func(s *FlowStatus) { s.Retries, s.Problem = s.Retries+1, why.Error() })
+	f.link.q.Retried()
+	f.link.q.Down(why)
+}
+
+func (f *flow) onRelease(id uint16) {
+	if f.to.maxQoS < 2 {
+		f.onComplete(id)
+		return
+	}
+	f.to.ack(packet.PUBREL, id)
+	f.released[id] = &awaited{pings: f.to.pings}
+}
+
+func (f *flow) onComplete(id uint16) {
+	delete(f.incomplete, id)
+	delete(f.released, id)
+	f.from.ack(packet.PUBCOMP, id)
+}
+
+// check is called at regular intervals. It returns an error if only a new connection can help.
+func (f *flow) check() error {
+	if f.direction == In {
+		return f.retry()
+	}
+	var oldest time.Time
+	if len(f.queue) > 0 {
+		oldest = time.UnixMilli(f.queue[0].stamp.Millis)
+	}
+	f.link.q.SetOldest(oldest)
+	for _, t := range f.unanswered {
+		if f.to.withholds(&t.answer) {
+			return lost{fmt.Errorf("%s %w for a message to %.200q", f.to.name, errWithheld, t.Topic()), f.to}
+		}
+	}
+	for _, a := range f.released {
+		if f.to.withholds(a) {
+			return fmt.Errorf("%s %w", f.to.name, errWithheld)
+		}
+	}
+	return f.retry()
+}
+
+// retry ends the pause after a refusal: at once at first, and then less often. It returns an error if the receiver may
+// have lowered a limit, which only a new CONNACK would show.
+func (f *flow) retry() error {
+	const slowly = 16
+	if !f.paused {
+		return nil
+	}
+	f.pauses++
+	f.paused = f.pauses > slowly && f.pauses%slowly != 0
+	if f.pauses > staleAfter && f.flowed {
+		return fmt.Errorf("%s keeps refusing a message", f.to.name)
+	}
+	return nil
+}
+
+func (f *flow) count(change func(*FlowStatus)) {
+	f.link.update(func(s *Status) { change(&s.Flows[f.direction]) })
+}
+
+// dueForLog returns true at most once a minute.
+func dueForLog(last *time.Time) bool {
+	if time.Since(*last) < time.Minute {
+		return false
+	}
+	*last = time.Now()
+	return true
+}

@@ -1,0 +1,280 @@
+// Package bridge connects a broker to another one, the far end, with MQTT 5.0 or 3.1.1. A leaf is one preset of it.
+//
+// A Link is a client of both, with a durable session on each side. It stores no message itself. It passes each PUBLISH
+// on with its packet identifier, and passes the acknowledgements back. The handshakes of QoS 1 and 2 thus run between
+// the two brokers' stores, and survive whatever those survive. Package client cannot do this, because it chooses
+// packet identifiers itself.
+//
+// Start with Link.work. connect.go finds the protocol, session.go prepares the two sessions, flow.go forwards the
+// messages of one direction, and message.go decides about each.
+package bridge
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Acknowledgements to the local broker wait for further ones, because a small window of the far end makes them come in
+// small groups, and each write wakes that broker.
+const (
+	collectFor   = 5 * time.Millisecond
+	collectBytes = maxInflight // a quarter of the window
+)
+
+// Environment is what a Link needs besides its settings.
+type Environment struct {
+	Broker *broker.Broker
+	// Credentials is called for each connection. Both results may be nil.
+	Credentials func() (password []byte, t *tls.Config, err error)
+	MaxPacket   int    // size of the largest packet that the local broker accepts
+	Host        string // the name of the machine
+}
+
+// Link is the worker of a bridge.
+type Link struct {
+	Settings
+	Environment
+	rules   [2][]Rule // by Direction
+	servers []dial.Target
+	steps   []step
+	leaf    *Leaf     // nil for other bridges
+	farEnd  string    // for people
+	states  [2]string // payloads for down and up
+	pause   time.Duration
+
+	// These belong to the goroutine of work.
+	q       *forward.Queue
+	attempt int
+	state   string // as the local broker has it
+	doubt   doubt
+	echoes  echoes
+
+	mu     sync.Mutex
+	status Status
+}
+
+// New returns the Link for settings that have passed their Check.
+func New(s Settings, env Environment) *Link {
+	l := &Link{
+		Settings: s, Environment: env, rules: [2][]Rule{slices.Concat(s.Out, s.Both), slices.Concat(s.In, s.Both)},
+		steps: s.steps(), farEnd: "the far end", states: [2]string{"0", "1"}, pause: forward.FirstPause, echoes: echoes{},
+		status: Status{Name: s.ClientID, Since: time.Now()},
+	}
+	for _, url := range s.URLs {
+		server, _ := dial.Parse(url) // Check has parsed it
+		l.servers = append(l.servers, server)
+	}
+	return l
+}
+
+// Spec returns the forward.
+func (l *Link) Spec() forward.Spec {
+	s := forward.Spec{
+		Name: l.Name, Kind: "bridge", MaxQueued: l.MaxQueued, MaxAge: l.MaxAge, Settings: l.Settings, Work: l.work, Preview: l.preview,
+	}
+	if l.leaf != nil {
+		s.Kind, s.SessionID, s.NotePrefix = leafName, leafID, leafNotes
+	}
+	for _, server := range l.servers {
+		s.Destination = strings.TrimPrefix(s.Destination+", "+server.String(), ", ")
+	}
+	for _, r := range l.rules[Out] {
+		if qos := valueOr(r.QoS, 2); !slices.ContainsFunc(s.Filters, func(f broker.ForwardFilter) bool { return f.Filter == r.Local }) {
+			s.Filters = append(s.Filters, broker.ForwardFilter{Filter: r.Local, QoS: qos, Patient: qos > 0 && l.leaf == nil, Retained: l.Retain})
+		}
+	}
+	return s
+}
+
+func (l *Link) sessionID() string {
+	if l.leaf != nil {
+		return leafID
+	}
+	return broker.ForwardPrefix + l.Name
+}
+
+// work tries the addresses in turn. It returns after a round in which no connection has achieved anything.
+func (l *Link) work(ctx context.Context, q *forward.Queue) error {
+	l.q, l.state = q, ""
+	for failures := 0; ; {
+		server := l.servers[l.attempt%len(l.servers)]
+		l.attempt++
+		useful, err := l.serve(ctx, server)
+		l.setDown(server.String(), err)
+		if hint := dial.Hint(err); hint != "" {
+			err = fault.WithHint(err, hint)
+		}
+		if failures++; useful {
+			failures = 0
+		}
+		if err = fmt.Errorf("%s: %w", server, err); failures == len(l.servers) || ctx.Err() != nil {
+			return err
+		}
+		if q.Down(err); clock.Sleep(ctx, l.pause) != nil {
+			return err
+		}
+	}
+}
+
+// serve connects to both brokers, and forwards messages until that fails. The local session has a connection only
+// while the line is up, so that its messages otherwise wait and expire like those of any absent client.
+func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err error) {
+	notes := l.q.Notes()
+	id := cmp.Or(l.ClientID, noted(notes, clientNote), l.Host+"."+l.Name)
+	l.setState(ctx, id, false)
+	remote, err := l.connectRemote(ctx, server, id, notes)
+	if err != nil {
+		return false, err
+	}
+	defer remote.close()
+	began := time.Now()
+	paired, err := l.pair(ctx, remote, notes)
+	if err != nil {
+		return false, err
+	}
+	contest := l.newContest(paired.fresh, time.Since(began))
+	local, err := l.connectLocal(ctx, id)
+	if err != nil {
+		return false, err
+	}
+	defer l.setState(ctx, id, false)
+	defer local.close()
+	if l.StateTopic != "" && l.Will { // with QoS 0, because all packet identifiers belong to the local session
+		m := &packet.Message{Topic: l.StateTopic, Payload: []byte(l.states[1])}
+		remote.unsent = packet.AppendMessage(remote.unsent, m, remote.version, packet.PublishOpts{Retain: remote.retains})
+	}
+	l.setState(ctx, id, true)
+	l.update(func(s *Status) {
+		s.Up, s.Since, s.Server, s.Problem, s.DeniedFilters = true, time.Now(), server.String(), "", paired.denied
+		s.Connects++
+	})
+	l.q.SetDetail(Detail{server.String(), id, remote.step.String(), paired.denied})
+	l.q.Up()
+	l.q.Log.Info("the line is up", "server", server.String(), "client", id, "protocol", remote.step.String(), "queued", l.Status().Queued)
+
+	out, in := l.newFlow(ctx, Out, local, remote.peer), l.newFlow(ctx, In, remote.peer, local)
+	out.contest, in.contest, out.echoing, in.echoing, out.began = contest, contest, remote.step == plain311, remote.step == plain311, began
+	l.doubt.begin(out)
+	err = relay(ctx, out, in)
+	return l.doubt.end(out, err) || out.flowed || in.flowed, err
+}
+
+// connectLocal also proves that this node of a cluster still runs the bridge.
+func (l *Link) connectLocal(ctx context.Context, clientID string) (*peer, error) {
+	life, end := context.WithCancel(context.WithoutCancel(ctx)) // the last acknowledgements are written after ctx has ended
+	defer context.AfterFunc(ctx, end)()
+	c, err := l.q.Connect(life, maxInflight)
+	if err != nil {
+		end()
+		return nil, err
+	}
+	p := newPeer("this broker", packet.V5, c.Read, c, func() { c.Close(); end() })
+	if err = p.accept(c.Connack); err == nil && !slices.Contains(l.q.Notes(), joinedNote+clientID) {
+		err = errors.New("the local session has been ended")
+	}
+	if err != nil {
+		p.close()
+		return nil, err
+	}
+	return p, nil
+}
+
+// setState publishes the state in the local broker.
+func (l *Link) setState(ctx context.Context, clientID string, up bool) {
+	state := l.states[0]
+	if up {
+		state = l.states[1]
+	}
+	if l.leaf != nil || l.state == state {
+		return
+	}
+	l.state = state
+	l.Broker.SetBridgeState(clientID, up)
+	if s, _ := l.Broker.Session(l.sessionID()); l.StateTopic == "" || strings.HasPrefix(l.StateTopic, "$SYS/") ||
+		!up && s.Connected && s.Node != l.q.Node { // another node has taken over
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	if err := l.Broker.Publish(ctx, broker.Message{Topic: l.StateTopic, Payload: []byte(state), QoS: 1, Retain: true}); err != nil {
+		l.q.Log.Warn("cannot publish the state of the bridge", "err", err)
+	}
+}
+
+// relay forwards packets in both directions. It never waits for one broker, which might itself wait to be read.
+func relay(ctx context.Context, out, in *flow) error {
+	local, remote := out.from, out.to
+	tick, collected, paced := time.NewTicker(out.link.pause), newAlarm(), newAlarm()
+	defer tick.Stop()
+	err := cmp.Or(dispatch(local.takeEarly(), out, in), dispatch(remote.takeEarly(), in, out))
+	for overdue := false; err == nil; {
+		out.advance()
+		in.advance()
+		toLocal := local.writer()
+		if toLocal != nil && !overdue && len(out.queue) > 0 && len(local.unsent) == out.pubacks && out.pubacks < collectBytes {
+			toLocal = nil
+			collected.set(collectFor)
+		}
+		if out.link.Rate > 0 && out.next < len(out.queue) && out.turn.After(out.now) {
+			paced.set(time.Until(out.turn))
+		}
+		select {
+		case <-ctx.Done():
+			err = ctx.Err()
+		case b := <-local.received:
+			err = dispatch(b, out, in)
+		case b := <-remote.received:
+			err = dispatch(b, in, out)
+		case toLocal <- local.unsent:
+			local.unsent, out.pubacks, overdue = nil, 0, false
+		case remote.writer() <- remote.unsent:
+			remote.unsent = make([]byte, 0, min(len(remote.unsent), chunk))
+		case <-collected.C:
+			collected.armed, overdue = false, len(local.unsent) > 0
+		case <-paced.C:
+			paced.armed = false
+		case <-tick.C:
+			if c := out.contest; c != nil && time.Now().After(c.end) {
+				out.contest, in.contest = nil, nil
+			}
+			out.link.echoes.expire(time.Now())
+			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check())
+		}
+	}
+	out.advance() // the last answers count, or a message that ends the connection would be sent forever
+	local.disconnect(ctx)
+	return err
+}
+
+// alarm is a timer that keeps its time once it is set.
+type alarm struct {
+	*time.Timer
+	armed bool
+}
+
+func newAlarm() *alarm {
+	a := &alarm{Timer: time.NewTimer(time.Hour)}
+	a.Stop()
+	return a
+}
+
+func (a *alarm) set(d time.Duration) {
+	if !a.armed {
+		a.armed = true
+		a.Reset(d)
+	}
+}

@@ -1,0 +1,164 @@
+package bridge
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// route returns the rule for a message, or nil, and its topic on the other side. excepted means that it never crosses.
+func (l *Link) route(d Direction, name string) (r *Rule, other string, excepted bool) {
+	if l.leaf != nil && d == Out { // also what has waited for a former filter
+		return new(Rule), l.leaf.Prefix + name, false
+	}
+	r, other = route(l.rules[d], d, name)
+	local := name
+	if d == In {
+		local = other
+	}
+	return r, other, name == l.StateTopic || local != "" && matchesAny(l.Except, local)
+}
+
+func (l *Link) preview(m *forward.Message) (string, error) {
+	r, name, excepted := l.route(Out, m.Topic)
+	if r == nil || excepted {
+		return "", nil
+	}
+	qos := m.QoS
+	if l.leaf == nil {
+		qos = max(qos, 1)
+	}
+	return fmt.Sprintf("PUBLISH to %s with QoS %d: %s", name, min(qos, valueOr(r.QoS, 2)), m.Payload), nil
+}
+
+func (t *transfer) message() forward.Message {
+	return forward.Packet{Packet: t.Publish, Stamp: t.stamp}.Message()
+}
+
+// send passes a message on, unless the receiver must not get it. Then the message is done, or has to be tried again.
+func (f *flow) send(t *transfer) {
+	l, m := f.link, t.message()
+	r, name, excepted := l.route(f.direction, m.Topic)
+	switch {
+	case excepted, m.Retain && f.direction == In && f.contest.contested(m.Topic) && r != nil && l.retains(name):
+		t.done = true
+	case r == nil:
+		f.refuse(t, NoFilter, errors.New("no rule of the bridge matches it; a filter in `except` discards such messages"))
+	case f.direction == Out && l.doubt.convicts(t):
+		f.setAside(t, fmt.Errorf("it has ended %d connections in a row: %w", maxStrikes, l.doubt.why))
+	case l.q.Outdated(&m, t.arrived) == Expired.String():
+		f.drop(t, Expired)
+	case l.q.Outdated(&m, t.arrived) != "", r.MaxAge > 0 && f.now.Sub(m.Time) > r.MaxAge,
+		valueOr(r.QoS, 1) == 0 && !(m.Retain && f.to.retains) && m.Mark.Millis != 0 && m.Mark.Millis < f.began.UnixMilli():
+		f.drop(t, TooOld)
+	default:
+		f.cross(t, &m, name, min(t.QoS(), valueOr(r.QoS, min(f.from.usualQoS, f.to.usualQoS)), f.to.maxQoS))
+	}
+}
+
+// cross sends a message under another name, if it fits and is not in a loop.
+func (f *flow) cross(t *transfer, m *forward.Message, name string, qos packet.QoS) {
+	l, to := f.link, f.to
+	var sum uint64
+	if l.leaf == nil {
+		sum = digest(m.Payload)
+	}
+	if f.direction == In && f.echoing && l.echoes.take(mark(sum, m.Topic, "")) {
+		t.done = true
+		return
+	}
+	added, looping := f.properties(m, name, sum)
+	o := packet.PublishOpts{
+		QoS: qos, Retain: m.Retain && to.retains, Dup: t.Dup() && qos > 0, ID: t.ID,
+		Expiry: m.Expiry - min(m.Expiry, uint32(f.now.Sub(t.arrived)/time.Second)),
+	}
+	m.Topic = name
+	size := packet.SizeMessage(&m.Message, to.version, o)
+	if size > to.maxPacket { // it may fit as it came
+		m.User = m.User[:len(m.User)-added]
+		size = packet.SizeMessage(&m.Message, to.version, o)
+	}
+	switch {
+	case looping:
+		f.drop(t, Loop)
+	case len(m.Payload) > to.maxPayload || size > to.maxPacket:
+		f.refuse(t, TooLarge, fmt.Errorf("its %d bytes are too many for %s", len(m.Payload), to.name))
+	case topic.CheckName(name) != nil || topic.Depth(name) > to.maxLevels:
+		f.refuse(t, Invalid, fmt.Errorf("%s does not accept the topic %.200q", to.name, name))
+	default:
+		to.unsent = packet.AppendMessage(to.unsent, &m.Message, to.version, o)
+		f.onSent(t, qos)
+		if f.direction == Out && f.echoing {
+			if back, _ := route(l.rules[In], In, name); back != nil {
+				h := mark(sum, name, "")
+				l.echoes[h] = append(l.echoes[h], f.now)
+			}
+		}
+	}
+}
+
+// properties adds the mark and the time to a message that will be called name, and returns how many it has added. A
+// leaf passes messages on as they are.
+func (f *flow) properties(m *forward.Message, name string, sum uint64) (added int, looping bool) {
+	l := f.link
+	if l.leaf != nil {
+		return 0, false
+	}
+	add := func(key, value string) {
+		m.User, added = append(m.User, packet.UserProperty{Key: key, Value: value}), added+1
+	}
+	here, waited := mark(sum, m.Topic, f.from.identity), f.now.Sub(m.Time) > time.Second
+	if l.LoopMarks {
+		if f.direction == Out && m.Retain && (m.Client == "" || m.Client == l.sessionID()) { // a copy starts a new journey
+			m.User = slices.DeleteFunc(m.User, isMark)
+		}
+		looping = circles(m.User, here, mark(sum, name, f.to.identity))
+		add(viaProperty, strconv.FormatUint(here, 16))
+	}
+	if waited && !slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == forward.TimeProperty }) {
+		add(forward.TimeProperty, strconv.FormatInt(m.Time.UnixMilli(), 10))
+	}
+	if unmarked := !l.LoopMarks || min(f.from.version, f.to.version) < packet.V5; unmarked && !waited && f.repeats.suspicious(here, f.now) {
+		trouble := l.q.Trouble(fault.New(
+			fmt.Sprintf("probably a loop: the same message to %.200q has crossed %d times in %v", m.Topic, maxRepeats, memory),
+			"if the bridges form a ring, open it, or use MQTT 5.0 with loop marks on all of them"))
+		if dueForLog(&f.loggedLoop) {
+			l.q.Log.Warn(trouble.What, "hint", trouble.Hint)
+		}
+	}
+	return added, looping
+}
+
+// refuse handles a message that the receiver will never take. Only the queue of a bridge can set it aside.
+func (f *flow) refuse(t *transfer, why Reason, err error) {
+	if f.direction == In || f.link.leaf != nil || t.QoS() == 0 {
+		f.drop(t, why)
+	} else {
+		f.setAside(t, err)
+	}
+}
+
+func (f *flow) setAside(t *transfer, why error) {
+	if err := f.reject(new(t.message()), why); err != nil {
+		f.postpone(t, err)
+	} else {
+		t.done = true
+	}
+}
+
+func (f *flow) drop(t *transfer, why Reason) {
+	t.done = true
+	f.count(func(s *FlowStatus) { s.Dropped[why]++ })
+	if why == Loop { // it is how a ring works
+		f.link.q.Discarded(why.String())
+	} else {
+		f.link.q.Dropped(why.String(), string(t.Topic()))
+	}
+}

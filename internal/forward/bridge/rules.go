@@ -1,0 +1,127 @@
+package bridge
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// filters returns the filter of the side that a message leaves, and that of the other side.
+func (r *Rule) filters(d Direction) (from, to string) {
+	if d == Out {
+		return r.Local, r.Remote
+	}
+	return r.Remote, r.Local
+}
+
+// route returns the first rule for a message, or nil, and its topic on the other side.
+func route(rules []Rule, d Direction, name string) (*Rule, string) {
+	for i := range rules {
+		from, to := rules[i].filters(d)
+		if !topic.Match(from, name) {
+			continue
+		}
+		if from == to {
+			return &rules[i], name
+		}
+		if other := rename(from, to, name); other != "" && topic.Match(to, other) { // a wildcard never becomes a leading $
+			return &rules[i], other
+		}
+	}
+	return nil, ""
+}
+
+// rename fills the wildcards of to with what those of from match in a topic.
+func rename(from, to, name string) string {
+	var room [8]string
+	parts, more := room[:0], true
+	for level := range topic.Levels(from) {
+		if level == "#" {
+			break
+		}
+		var part string
+		if part, name, more = topic.Cut(name); level == "+" {
+			parts = append(parts, part)
+		}
+	}
+	b := make([]byte, 0, 128)
+	for level := range topic.Levels(to) {
+		switch {
+		case level == "+":
+			level, parts = parts[0], parts[1:]
+		case level == "#" && !more: // it matches its parent
+			continue
+		case level == "#":
+			level = name
+		}
+		b = append(append(b, '/'), level...)
+	}
+	return string(b[min(len(b), 1):])
+}
+
+func wildcards(filter string) string {
+	return strings.Map(func(r rune) rune {
+		if r == '+' || r == '#' {
+			return r
+		}
+		return -1
+	}, filter)
+}
+
+func matchesAny(filters []string, name string) bool {
+	return slices.ContainsFunc(filters, func(f string) bool { return topic.Match(f, name) })
+}
+
+// subscriptions returns what incoming rules need at the far end, without the filters that another one covers. usual is
+// the QoS of a rule without one.
+func subscriptions(rules []Rule, usual packet.QoS) (all []packet.Subscription) {
+	for _, r := range rules {
+		s := packet.Subscription{Filter: r.Remote, Options: packet.SubOptions(valueOr(r.QoS, usual))}
+		if slices.ContainsFunc(all, func(old packet.Subscription) bool { _, covers := compare(old.Filter, s.Filter); return covers }) {
+			continue // the earlier rule wins
+		}
+		all = slices.DeleteFunc(all, func(old packet.Subscription) bool {
+			_, covers := compare(s.Filter, old.Filter)
+			if covers {
+				s.Options = max(s.Options, old.Options)
+			}
+			return covers
+		})
+		all = append(all, s)
+	}
+	return all
+}
+
+// partlyOverlapping returns two filters of the result of subscriptions that match the same topic, if there are any.
+func partlyOverlapping(all []packet.Subscription) (a, b string) {
+	for i, x := range all {
+		for _, y := range all[:i] {
+			if overlap, _ := compare(x.Filter, y.Filter); overlap {
+				return y.Filter, x.Filter
+			}
+		}
+	}
+	return "", ""
+}
+
+// compare reports whether some topic matches both filters, and whether a matches all topics that b matches.
+func compare(a, b string) (overlap, covers bool) {
+	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
+		return false, false
+	}
+	x, y := strings.Split(a, "/"), strings.Split(b, "/")
+	for covers = true; ; x, y = x[1:], y[1:] {
+		switch {
+		case len(x) > 0 && x[0] == "#", len(x)+len(y) == 0:
+			return true, covers
+		case len(y) > 0 && y[0] == "#":
+			return true, false
+		case len(x) == 0 || len(y) == 0, x[0] != y[0] && x[0] != "+" && y[0] != "+":
+			return false, false
+		case x[0] != "+" && y[0] == "+":
+			covers = false
+		}
+	}
+}

@@ -1,0 +1,223 @@
+package bridge
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The notes of a bridge; see forward.Queue.Notes. They are stored, so later releases must understand them.
+const (
+	joinedNote = "joined/" // and a client identifier: both sessions agree on their packet identifiers
+	filterNote = "in/"     // and a filter: the far end may have this subscription
+	hasNote    = "has/"    // and a QoS, a slash and a filter: a far end with MQTT 3.1.1 certainly has it
+	clientNote = "client/" // and the default client identifier
+	stepNote   = "step/"   // and a hash of the URLs, a slash and the step that has worked
+)
+
+// maxFilters is the number of filters in a SUBSCRIBE that AWS accepts.
+const maxFilters = 8
+
+// noted returns the rest of the first note with a prefix, or "".
+func noted(notes []string, prefix string) string {
+	for _, note := range notes {
+		if rest, ok := strings.CutPrefix(note, prefix); ok {
+			return rest
+		}
+	}
+	return ""
+}
+
+func without(notes []string, prefix string) []string {
+	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return strings.HasPrefix(note, prefix) })
+}
+
+// save replaces the notes.
+func (l *Link) save(ctx context.Context, notes []string) error {
+	notes = slices.Compact(slices.Sorted(slices.Values(notes)))
+	if slices.Equal(notes, slices.Sorted(slices.Values(l.q.Notes()))) {
+		return nil
+	}
+	if err := l.q.SetNotes(ctx, notes); err != nil {
+		return fmt.Errorf("store the session: %w", err)
+	}
+	return nil
+}
+
+// pairing is the result of pair.
+type pairing struct {
+	denied []string // filters that the far end refuses
+	fresh  []string // filters whose retained messages it now sends
+}
+
+// pair brings the two sessions into agreement. old are the notes from before the connection.
+func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing, err error) {
+	joined, present := slices.Contains(old, joinedNote+remote.clientID), remote.connack.SessionPresent
+	if err := l.resume(ctx, remote, joined, present); err != nil {
+		return p, err
+	}
+	notes := []string{joinedNote + remote.clientID}
+	if l.ClientID == "" {
+		notes = append(notes, clientNote+remote.clientID)
+	}
+	if len(l.steps) > 1 {
+		notes = append(notes, l.stepNote()+string(remote.step))
+	}
+	has := func(s packet.Subscription) string { return fmt.Sprintf("%s%d/%s", hasNote, s.Options.QoS(), s.Filter) }
+	var wanted []packet.Subscription
+	for _, s := range subscriptions(l.rules[In], remote.usualQoS) {
+		notes = append(notes, filterNote+s.Filter)
+		if !joined || !present || !slices.Contains(old, filterNote+s.Filter) {
+			p.fresh = append(p.fresh, s.Filter)
+		}
+		if joined && present && remote.version < packet.V5 && slices.Contains(old, has(s)) {
+			notes = append(notes, has(s)) // to subscribe again would repeat its retained messages
+		} else {
+			wanted = append(wanted, s)
+		}
+	}
+	if err := l.save(ctx, slices.Concat(without(without(old, hasNote), stepNote), notes)); err != nil {
+		return p, err
+	}
+	for some := range slices.Chunk(wanted, maxFilters) {
+		denied, err := l.subscribe(ctx, remote.peer, some)
+		if err != nil {
+			return p, err
+		}
+		p.denied = append(p.denied, denied...)
+	}
+	for _, s := range wanted {
+		if remote.version < packet.V5 && !slices.Contains(p.denied, s.Filter) {
+			notes = append(notes, has(s))
+		}
+	}
+	for _, note := range old {
+		if f, ok := strings.CutPrefix(note, filterNote); ok && present && !slices.Contains(notes, note) {
+			remote.send(&packet.Unsubscribe{ID: 1, Filters: []string{f}})
+			if _, err := remote.await(ctx, packet.UNSUBACK); err != nil {
+				return p, err
+			}
+		}
+	}
+	return p, l.save(ctx, notes)
+}
+
+// resume makes up for a session that one side has lost.
+func (l *Link) resume(ctx context.Context, remote *line, joined, present bool) (err error) {
+	if joined && !present && !l.CleanSession {
+		l.q.Log.Warn(l.farEnd+" no longer has the session; messages that waited there are lost", "client", remote.clientID)
+	}
+	if e := remote.connack.SessionExpiry; e != nil && *e != math.MaxUint32 && !l.CleanSession {
+		l.q.Log.Warn(l.farEnd+" keeps the session for a limited time", "expiry", time.Duration(*e)*time.Second)
+	}
+	// A new session reuses packet identifiers. If the other one still held them, it would take new messages for
+	// duplicates.
+	if !joined || !present {
+		err = l.q.ReleaseIDs(ctx)
+	}
+	switch {
+	case err != nil:
+	case !joined && present && remote.maxQoS == 2:
+		err = releaseAll(ctx, remote.peer)
+	case joined && !present && l.Retain && l.leaf == nil:
+		var filters []string
+		for _, r := range l.rules[Out] {
+			filters = append(filters, r.Local)
+		}
+		err = l.q.QueueRetained(ctx, filters)
+	}
+	return err
+}
+
+// releaseAll frees every packet identifier. Clean Start would do that too, but would discard the queued messages.
+func releaseAll(ctx context.Context, p *peer) error {
+	const atOnce = 771 // divides the number of identifiers
+	for first := 1; first < math.MaxUint16; first += atOnce {
+		for i := range atOnce {
+			p.ack(packet.PUBREL, uint16(first+i))
+		}
+		for range atOnce {
+			if _, err := p.await(ctx, packet.PUBCOMP); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription) (denied []string, err error) {
+	const retainedIfNew = 1 << packet.RetainHandlingShift
+	request := &packet.Subscribe{ID: 1}
+	for _, s := range some {
+		if s.Options = min(s.Options, packet.SubOptions(remote.maxQoS)); remote.version == packet.V5 {
+			s.Options |= packet.NoLocal | packet.RetainAsPublished | retainedIfNew
+		}
+		request.Filters = append(request.Filters, s)
+	}
+	remote.send(request)
+	answer, err := remote.await(ctx, packet.SUBACK)
+	if err != nil {
+		return nil, err
+	}
+	codes := answer.(*packet.Suback).Codes
+	if len(codes) != len(some) {
+		return nil, fmt.Errorf("the SUBACK has %d reason codes for %d filters", len(codes), len(some))
+	}
+	for i, code := range codes {
+		switch filter := some[i].Filter; {
+		case remote.version == packet.V5 && (code == packet.QuotaExceeded || code == packet.UnspecifiedError): // may pass
+			return nil, fmt.Errorf("subscribe to %q: %v", filter, code)
+		case code.Failed():
+			l.q.Log.Warn(l.farEnd+" refuses a subscription", "filter", filter, "code", code.String())
+			l.q.Trouble(fault.New(fmt.Sprintf("%s refuses the subscription %q: %v", l.farEnd, filter, code), "check its access rules"))
+			denied = append(denied, filter)
+		}
+	}
+	return denied, nil
+}
+
+// contest lets the local message win if both sides retain a topic of a rule for both directions. No packet marks the
+// end of the retained messages that follow a SUBSCRIBE, so it lasts until they pause. The local ones leave after that,
+// and replace all that it has held back.
+type contest struct {
+	filters []string // of the far end
+	seen    map[string]bool
+	pause   time.Duration
+	end     time.Time
+}
+
+// newContest returns nil if no topic can be contested. handshake is how long the far end has taken to pair.
+func (l *Link) newContest(fresh []string, handshake time.Duration) *contest {
+	c := &contest{seen: map[string]bool{}, pause: min(time.Second+handshake, 10*time.Second)}
+	for _, r := range l.Both {
+		if l.Retain && l.retains(r.Local) && slices.ContainsFunc(fresh, func(f string) bool { _, all := compare(f, r.Remote); return all }) {
+			c.filters, c.end = append(c.filters, r.Remote), time.Now().Add(c.pause)
+		}
+	}
+	if c.filters == nil {
+		return nil
+	}
+	return c
+}
+
+// contested notes a retained message of the far end, and reports whether it is the first of a contested topic.
+func (c *contest) contested(name string) bool {
+	if c == nil || c.seen[name] || !matchesAny(c.filters, name) {
+		return false
+	}
+	c.seen[name], c.end = true, time.Now().Add(c.pause)
+	return true
+}
+
+// retains reports whether the local broker has a retained message for a filter.
+func (l *Link) retains(filter string) (yes bool) {
+	_ = l.Broker.Retained(filter, "", func(broker.RetainedInfo) bool { yes = true; return false }) // the filter is valid
+	return yes
+}

@@ -1,0 +1,149 @@
+package bridge
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Settings are an entry of the section bridges, without its credentials. docs/bridges.md explains them.
+type Settings struct {
+	Name         string        `key:"name,digits"`
+	URLs         []string      `key:"url"`
+	ClientID     string        `key:"client_id,digits"`
+	Username     string        `key:"username,digits"`
+	Version      string        `key:"version,digits"`
+	BridgeFlag   *bool         `key:"bridge_flag"`
+	CleanSession bool          `key:"clean_session"`
+	KeepAlive    time.Duration `key:"keep_alive,seconds" default:"30s" range:"1s..18h"`
+
+	Out, In, Both []Rule
+	Except        []string `key:"except"`
+	Retain        bool     `key:"retain" default:"true"`
+	LoopMarks     bool     `key:"loop_marks" default:"true"`
+	StateTopic    string   `key:"state_topic"`
+	Will          bool     `key:"will" default:"true"`
+
+	MaxInflight int           `key:"max_inflight" range:"1..1024"`
+	MaxSize     int           `key:"max_size,bytes" range:"1..256MiB"`
+	Rate        float64       `key:"rate"`
+	MaxAge      time.Duration `key:"max_age" range:"1s.."`
+	MaxQueued   int64         `key:"max_queued,bytes" range:"1KiB.."`
+}
+
+// Rule says which messages cross. Its filters have the same wildcards in the same order.
+type Rule struct {
+	Local  string        `key:"local,digits"`
+	Remote string        `key:"remote,digits"`
+	QoS    *packet.QoS   `key:"qos"` // the maximum; nil: 2, and in MQTT 3.1.1 1
+	MaxAge time.Duration `key:"max_age" range:"1s.."`
+}
+
+// EmptyRule explains what an unquoted # leaves of a filter.
+const EmptyRule = `an unquoted # begins a comment in YAML; write "#"`
+
+// Check returns what is wrong. The Where of each fault is its key, such as out[2].
+func (s *Settings) Check() (faults fault.Faults) {
+	bad := func(key, hint, format string, args ...any) {
+		faults = append(faults, fault.Fault{Where: key, What: fmt.Sprintf(format, args...), Hint: hint})
+	}
+	if err := forward.CheckName(s.Name); err != nil {
+		bad("name", fault.Of(err)[0].Hint, "%v", err)
+	} else if s.Name == leafName {
+		bad("name", "choose another name", "%q belongs to the section leaf", s.Name)
+	}
+	if len(s.URLs) == 0 {
+		bad("url", "for example url: mqtts://broker.example", "the bridge has no address")
+	}
+	for i, url := range s.URLs {
+		if t, err := dial.Parse(url); err != nil {
+			bad(fmt.Sprintf("url[%d]", i), "for example mqtts://broker.example", "%v", err)
+		} else if t.User != "" || t.HasPassword {
+			bad(fmt.Sprintf("url[%d]", i), "use username and password", "the URL of %s contains credentials", t)
+		}
+	}
+	if len(s.ClientID) > 1000 || topic.CheckName(joinedNote+s.ClientID) != nil {
+		bad("client_id", "use up to 1000 bytes, without + and #", "%s cannot be part of a topic", fault.Quote(s.ClientID))
+	}
+	if !slices.Contains([]string{"", "auto", "5", "5.0", "3.1.1"}, s.Version) {
+		bad("version", "write 5.0 or 3.1.1, or leave it out", "%s is no version of MQTT for a bridge", fault.Quote(s.Version))
+	}
+	if err := topic.CheckName(s.StateTopic); s.StateTopic != "" && err != nil {
+		bad("state_topic", "", "%s: %v", fault.Quote(s.StateTopic), err)
+	}
+	if s.Rate != 0 && !(s.Rate >= 0.01 && s.Rate <= 1e9) {
+		bad("rate", "write the messages per second, at least 0.01", "%v is no rate", s.Rate)
+	}
+	for i, f := range s.Except {
+		if what, hint := checkFilter(f); what != "" {
+			bad(fmt.Sprintf("except[%d]", i), hint, "%s", what)
+		}
+	}
+	if len(s.Out)+len(s.In)+len(s.Both) == 0 {
+		bad("out", `add out, in or both, for example both: ["#"]`, "the bridge has no rule")
+	}
+	before := len(faults)
+	for key, rules := range map[string][]Rule{"out": s.Out, "in": s.In, "both": s.Both} {
+		for i, r := range rules {
+			if what, hint := r.check(key != "out"); what != "" {
+				bad(fmt.Sprintf("%s[%d]", key, i), hint, "%s", what)
+			}
+		}
+	}
+	if a, b := partlyOverlapping(subscriptions(slices.Concat(s.In, s.Both), 2)); a != "" && len(faults) == before {
+		bad(map[bool]string{true: "in", false: "both"}[len(s.In) > 0], "use one filter that covers both, and except",
+			"%q and %q overlap in part, so a broker may send a message twice", a, b)
+	}
+	return faults
+}
+
+func checkFilter(filter string) (what, hint string) {
+	switch f, err := topic.ParseFilter(filter); {
+	case filter == "":
+		return "the rule is empty", EmptyRule
+	case err != nil:
+		return fault.Quote(filter) + ": " + err.Error(), ""
+	case f.Shared():
+		return fault.Quote(filter) + " is a shared subscription", "a bridge needs the plain filter"
+	}
+	return "", ""
+}
+
+func (r Rule) check(incoming bool) (what, hint string) {
+	for _, f := range []string{r.Local, r.Remote} {
+		if what, hint := checkFilter(f); what != "" {
+			return what, hint
+		}
+	}
+	readable := r.Local == "$SYS/#" || strings.HasPrefix(r.Local, "$SYS/broker/")
+	switch {
+	case wildcards(r.Local) != wildcards(r.Remote):
+		return fault.Quote(r.Local) + " and " + fault.Quote(r.Remote) + " have different wildcards",
+			`give both the same ones in the same order, as in {local: "a/+/#", remote: "site/a/+/#"}`
+	case valueOr(r.QoS, 0) > 2:
+		return fmt.Sprintf("%d is no QoS", *r.QoS), "write 0, 1 or 2"
+	case strings.HasPrefix(r.Local, broker.ForwardPrefix), strings.HasPrefix(r.Local, "$SYS/") && (incoming || !readable):
+		return fault.Quote(r.Local) + " belongs to this broker", `use another local filter, as in {remote: "$SYS/#", local: "far/sys/#"}`
+	}
+	return "", ""
+}
+
+// steps returns the ways to connect that the settings allow, the best one first.
+func (s *Settings) steps() []step {
+	version := strings.TrimSuffix(cmp.Or(s.Version, "auto"), ".0")
+	return slices.DeleteFunc([]step{withProperty, plain5, withFlag, plain311}, func(x step) bool {
+		if x.version() == packet.V5 {
+			return version == "3.1.1"
+		}
+		return version == "5" || s.BridgeFlag != nil && *s.BridgeFlag != (x == withFlag)
+	})
+}

@@ -1,0 +1,112 @@
+package config
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+)
+
+// Bridge is an entry of the section bridges. The keys for TLS are those of probes.
+type Bridge struct {
+	bridge.Settings
+	Password        alert.Secret `key:"password"`
+	CA              []string     `key:"ca,file"`
+	Cert            string       `key:"cert,file"`
+	Key             string       `key:"key,file"`
+	PKCS12          string       `key:"p12,file"`
+	KeyPasswordFile string       `key:"key_password_file,file"`
+	KeyPasswordEnv  string       `key:"key_password_env"`
+	ServerName      string       `key:"server_name"`
+	ALPN            []string     `key:"alpn"`
+	Insecure        bool         `key:"insecure"`
+
+	At      Fault       // only the place is set
+	Secrets alert.Place // finds the passwords
+}
+
+func (l *loader) readBridges(list *yaml.Node) {
+	if yamlfile.IsNull(list) {
+		return
+	}
+	if list.Kind != yaml.SequenceNode {
+		l.fault(l.at(list), "bridges: expected a list, got "+yamlfile.Describe(list), "begin each bridge with `- name:`")
+		return
+	}
+	var filler yamlfile.Filler
+	for _, n := range list.Content {
+		var x struct {
+			Bridge
+			OutRules  yaml.Node `key:"out"`
+			InRules   yaml.Node `key:"in"`
+			BothRules yaml.Node `key:"both"`
+		}
+		setting.SetDefaults(setting.Keys(reflect.TypeOf(x)), &x)
+		before := len(l.faults)
+		l.add(filler.Fill(l.file, n, &x))
+		x.Out, x.In = l.readRules(&filler, "out", &x.OutRules), l.readRules(&filler, "in", &x.InRules)
+		x.Both = l.readRules(&filler, "both", &x.BothRules)
+		x.At, x.Secrets.Folder = l.at(n), filepath.Dir(l.file)
+		for i := 1; i < len(n.Content); i += 2 {
+			if n.Content[i-1].Value == "except" {
+				l.findEmptyRules("except", n.Content[i])
+			}
+		}
+		if len(l.faults) == before {
+			faults := x.Check()
+			_ = yamlfile.Place(l.file, n, faults) // it changes them in place
+			l.add(faults)
+		}
+		if l.cfg.Bridges = append(l.cfg.Bridges, x.Bridge); l.faults.Enough() {
+			return
+		}
+	}
+}
+
+// items returns the items of a list, or a single value as one.
+func items(n *yaml.Node) []*yaml.Node {
+	if n = cmp.Or(n.Alias, n); n.Kind == yaml.SequenceNode || n.IsZero() {
+		return n.Content
+	}
+	return []*yaml.Node{n}
+}
+
+func (l *loader) findEmptyRules(key string, list *yaml.Node) {
+	for _, n := range items(list) {
+		if yamlfile.IsNull(n) {
+			l.fault(l.at(n), key+": the rule is empty", bridge.EmptyRule)
+		}
+	}
+}
+
+// readRules reads filters, and mappings with local, remote or both.
+func (l *loader) readRules(filler *yamlfile.Filler, key string, list *yaml.Node) (rules []bridge.Rule) {
+	l.findEmptyRules(key, list)
+	for _, n := range items(list) {
+		var r bridge.Rule
+		switch n = cmp.Or(n.Alias, n); n.Kind {
+		case yaml.ScalarNode:
+			r.Local = n.Value
+		case yaml.MappingNode:
+			l.add(filler.Fill(l.file, n, &r))
+			for i := 1; i < len(n.Content); i += 2 {
+				if name := n.Content[i-1].Value; (name == "local" || name == "remote") && strings.TrimSpace(n.Content[i].Value) == "" {
+					l.fault(l.at(n.Content[i-1]), fmt.Sprintf("%s: the filter %s is empty", key, name), bridge.EmptyRule)
+				}
+			}
+		default:
+			l.fault(l.at(n), key+": expected a filter, got "+yamlfile.Describe(n), `write "a/#", or {local: "a/#", remote: "site/a/#"}`)
+		}
+		r.Local, r.Remote = cmp.Or(r.Local, r.Remote), cmp.Or(r.Remote, r.Local)
+		rules = append(rules, r)
+	}
+	return rules
+}
