@@ -93,7 +93,8 @@ func asBridge(filters []packet.Subscription) {
 }
 
 // limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf or a
-// bridge, and the Identity. Without them a leaf could not tell a payload that is too large from a full disk, and would send it again forever.
+// bridge, and the Identity. Without them a leaf could not tell a payload that is too large from a full disk, and would
+// send it again forever.
 func (c *conn) limitsForLeaf(t *worker) []packet.UserProperty {
 	if !slices.Contains(c.connect.User, packet.UserProperty{Key: "myelin", Value: "leaf"}) {
 		return nil

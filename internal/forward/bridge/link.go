@@ -94,7 +94,8 @@ func (l *Link) Spec() forward.Spec {
 	}
 	for _, r := range l.rules[Out] {
 		if qos := valueOr(r.QoS, 2); !slices.ContainsFunc(s.Filters, func(f broker.ForwardFilter) bool { return f.Filter == r.Local }) {
-			s.Filters = append(s.Filters, broker.ForwardFilter{Filter: r.Local, QoS: qos, Patient: qos > 0 && l.leaf == nil, Retained: l.Retain})
+			patient := qos > 0 && l.leaf == nil
+			s.Filters = append(s.Filters, broker.ForwardFilter{Filter: r.Local, QoS: qos, Patient: patient, Retained: l.Retain})
 		}
 	}
 	return s

@@ -197,7 +197,8 @@ type contest struct {
 func (l *Link) newContest(fresh []string, handshake time.Duration) *contest {
 	c := &contest{seen: map[string]bool{}, pause: min(time.Second+handshake, 10*time.Second)}
 	for _, r := range l.Both {
-		if l.Retain && l.retains(r.Local) && slices.ContainsFunc(fresh, func(f string) bool { _, all := compare(f, r.Remote); return all }) {
+		covers := func(f string) bool { _, yes := compare(f, r.Remote); return yes }
+		if l.Retain && slices.ContainsFunc(fresh, covers) && l.retains(r.Local) {
 			c.filters, c.end = append(c.filters, r.Remote), time.Now().Add(c.pause)
 		}
 	}

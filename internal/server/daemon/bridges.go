@@ -98,7 +98,9 @@ func bridgeCredentials(b config.Bridge) (password []byte, t *tls.Config, err err
 			return nil, nil, fmt.Errorf("password: its text or file %w", err)
 		}
 	}
-	files := dial.TLSFiles{CAs: b.CA, Cert: b.Cert, Key: b.Key, PKCS12: b.PKCS12, ServerName: b.ServerName, ALPN: b.ALPN, Insecure: b.Insecure}
+	files := dial.TLSFiles{
+		CAs: b.CA, Cert: b.Cert, Key: b.Key, PKCS12: b.PKCS12, ServerName: b.ServerName, ALPN: b.ALPN, Insecure: b.Insecure,
+	}
 	keys := b.Secrets
 	keys.Folder = "" // the name has it already
 	if files.Password, err = keys.Find(alert.Secret{File: b.KeyPasswordFile, Env: b.KeyPasswordEnv}); err != nil {
@@ -111,7 +113,8 @@ func bridgeCredentials(b config.Bridge) (password []byte, t *tls.Config, err err
 }
 
 // keepIdentity gives a single broker the identity of its last run, so that it knows the messages that a ring returns
-// after a restart. The host name counts too: copies of one disk image must not take each other's messages for their own.
+// after a restart. The host name counts too: copies of one disk image must not take each other's messages for their
+// own.
 func (d *daemon) keepIdentity() {
 	if d.node != nil || d.started.Durability == "memory" {
 		return
