@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release release-check run home home-faults test test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release release-check run home home-faults test test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -65,6 +65,9 @@ home-faults: build ## pull plugs, cut lines and kill the broker of such a home, 
 
 test: ## all tests of the module, both connection drivers, with the race detector for concurrent code
 	@GO=$(GO) tools/test.sh $(PACKAGES)
+
+test-kafka: ## the example that writes to Kafka, a module of its own, against a simulated Kafka
+	cd examples/kafka && $(GO) vet ./... && $(GO) test -count=1 ./...
 
 test-386: ## the tests of numbers that overflow on 32 bits, as 32-bit programs; needs Linux on x86
 	GOARCH=386 CGO_ENABLED=0 $(GO) test -trimpath -vet=off -run 'Overflow|TestValue|TestScenarioFaults|TestTimeOfKernel' \

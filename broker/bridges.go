@@ -2,7 +2,6 @@ package broker
 
 import (
 	"crypto/rand"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -96,7 +95,7 @@ func asBridge(filters []packet.Subscription) {
 // bridge, and the Identity. Without them a leaf could not tell a payload that is too large from a full disk, and would
 // send it again forever.
 func (c *conn) limitsForLeaf(t *worker) []packet.UserProperty {
-	if !slices.Contains(c.connect.User, packet.UserProperty{Key: "myelin", Value: "leaf"}) {
+	if !isLeaf(&c.connect.Connect) {
 		return nil
 	}
 	return []packet.UserProperty{

@@ -46,6 +46,7 @@ type Broker struct {
 	checkUsers           chan struct{} // wakes runOrphans; buffered, for one wake-up
 	stats                stats
 	memoryQueues         memoryQueues
+	pacing               pacing
 	failures             failures
 	losses               losses
 	load                 load

@@ -42,6 +42,7 @@ type conn struct {
 	state state
 	ver   packet.Version
 	code  packet.Reason // why the connection ends
+	paced bool          // the client is a bridge, see pace.go
 }
 
 // state is the phase that a connection is in. advanceConnect takes it from a CONNECT to stOnline.
@@ -76,6 +77,7 @@ const (
 	flagTapped                                 // the packet that waits was reported to the taps
 	flagAwaitsAcks                             // paused until the store has the client's messages
 	flagPublishStored                          // a message has gone to the store since the last PINGREQ
+	flagHoldsAcks                              // a bridge's acknowledgements wait for a subscriber
 )
 
 // closeError ends a connection on the broker's decision. Everything that the client has to be told has been sent.
@@ -418,6 +420,9 @@ func (c *conn) onGone(t *worker, err error) {
 	}
 	if c.flags&flagDiscarding != 0 {
 		t.b.discarded.Delete(c)
+	}
+	if c.paced {
+		c.endPacing()
 	}
 	c.endsAt(t, time.Time{})
 	was := c.state

@@ -209,7 +209,7 @@ func (c *conn) checkConnect(t *worker, u *pendingConnect) (packet.Reason, string
 		return packet.BadAuthenticationMethod, "authentication method " + strconv.Quote(u.AuthMethod) + " is not supported"
 	case u.Will != nil && u.Will.Retain && t.opts.Retain.Disabled: // [MQTT-3.2.2-13]
 		return packet.RetainNotSupported, "will is retained"
-	case u.Will != nil && isClosedTopic([]byte(u.Will.Topic)) &&
+	case u.Will != nil && t.opts.isClosedTopic([]byte(u.Will.Topic)) &&
 		!isBridgeState(u.id, []byte(u.Will.Topic), u.Will.Payload):
 		return packet.NotAuthorized, "will to a topic that belongs to the broker"
 	}

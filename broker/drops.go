@@ -42,11 +42,13 @@ const (
 	DropQuota
 	// DropOverload: it has QoS 0, and the broker is overloaded.
 	DropOverload
+	// DropHook: Options.OnPublish has refused it, or has changed it into a message that cannot be published.
+	DropHook
 	dropReasons
 )
 
 var dropNames = [dropReasons]string{"queue full", "slow consumer", "expired", "too large", "denied", "retained full",
-	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload"}
+	"no member", "session ended", "refused", "unreadable", "slow subscriber", "disk full", "over quota", "overload", "hook"}
 
 // DropReasons returns all reasons.
 func DropReasons() []DropReason {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"log/slog"
 	"net"
 	"slices"
 	"strings"
@@ -80,6 +81,12 @@ func (f *Forward) Welcome() error {
 	}
 	return f.b.shape.available()
 }
+
+// Closed returns a channel that is closed when the broker begins to shut down.
+func (f *Forward) Closed() <-chan struct{} { return f.b.closed }
+
+// Logger returns the broker's logger.
+func (f *Forward) Logger() *slog.Logger { return f.b.log }
 
 // StampsProperty is the user property of a CONNECT that asks for stamps. Each stored message then follows a frame with
 // the first byte StampFrame. ParseStampFrame reads its body.
@@ -208,6 +215,11 @@ func (c *conn) mayUseID(id string) bool {
 }
 
 // isClosedTopic reports whether a topic belongs to the broker.
-func isClosedTopic(name []byte) bool {
-	return len(name) > 0 && name[0] == '$' && (bytes.HasPrefix(name, sysPrefix) || bytes.HasPrefix(name, []byte(ForwardPrefix)))
+func (o *Options) isClosedTopic(name []byte) bool {
+	return len(name) > 0 && name[0] == '$' && o.ownsTopic(name) // the first tests save a call
+}
+
+func (o *Options) ownsTopic(name []byte) bool {
+	return bytes.HasPrefix(name, sysPrefix) || bytes.HasPrefix(name, []byte(ForwardPrefix)) ||
+		o.Sparkplug && bytes.HasPrefix(name, []byte(sparkplugPrefix))
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Strategy chooses which member of a shared subscription gets a message.
@@ -156,6 +157,10 @@ type Options struct {
 	NoShared bool `key:"shared.disabled"`
 	// Retain limits the retained messages.
 	Retain RetainOptions `section:"retain" reload:"restart"`
+	// Sparkplug says whether the broker is a Sparkplug 3.0 aware server: it retains each NBIRTH and DBIRTH below
+	// `$sparkplug/certificates/`, closes `$sparkplug/` to publishers, and gives an NDEATH will the time at which it is
+	// published.
+	Sparkplug bool `key:"sparkplug" reload:"restart"`
 
 	// DataDir is the directory for sessions, their queues and retained messages. It is created with mode 0700. Default:
 	// they are kept in memory.
@@ -199,6 +204,14 @@ type Options struct {
 	// store, or with nil if there is none, before it recovers sessions or asks the Authenticator or the Authorizer. An
 	// error makes New fail.
 	UseCatalog func(store.Catalog) error `reload:"-"`
+	// OnPublish may change or refuse each message of a client or bridge, after the access rules and the check for QoS 2
+	// duplicates, and each will when it is due. It does not see the messages of Broker.Publish. m is a copy. The access
+	// rules do not judge a changed topic, but the broker's own topics stay closed. A change of the QoS is ignored.
+	//
+	// A code from 0x80 on refuses the message, which is counted as DropHook. An MQTT 5 client gets that code, or 0x80
+	// if a PUBACK cannot have it. OnPublish is called from several goroutines, mostly event loops. It must return
+	// immediately, and must not call the broker.
+	OnPublish func(c *Client, m *Message) packet.Reason `reload:"-"`
 	// Events are called when something happens.
 	Events Events `reload:"-"`
 	// Logger gets a line for each refused connection and packet, and for each reason to drop a client's messages.
@@ -213,10 +226,11 @@ type Options struct {
 	wallClock func() time.Time
 	// tuneDisk lets tests change how the disk store is opened.
 	tuneDisk func(*disk.Options)
-	// The rest is derived from the fields above by compileQuotas.
+	// The rest is derived from the fields above by setDefaults.
 	compiledQuotas []*compiledQuota
 	defaultQuota   compiledQuota
 	metered        bool
+	hooked         bool         // see hook.go
 	roles          RoleProvider // nil if no quota has roles
 	readFilter     ReadFilter   // the Authorizer, if it is a ReadFilter
 	// ruleChanges counts each start and end of apply in SetListeners, so it is odd while old and new rules are mixed.
@@ -360,6 +374,7 @@ func (o *Options) setDefaults() {
 	}
 	o.MaxConnectSize = min(o.MaxConnectSize, o.MaxPacketSize)
 	o.compileQuotas()
+	o.hooked = o.OnPublish != nil || o.Sparkplug
 	def(&o.Logger, slog.Default())
 	def(&o.Version, "myelin")
 }

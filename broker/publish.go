@@ -45,13 +45,16 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 	// Nothing before the check for Later may have a lasting effect: after Later, the whole packet is
 	// handled again. A denial is applied further below, because the packet is acknowledged all the same.
 	access := Allow
-	if !bridgeState && isClosedTopic(p.Topic()) {
+	if !bridgeState && t.opts.isClosedTopic(p.Topic()) {
 		access, t.access.Rule = Deny, closedTopics
 	} else if t.opts.Authorizer != nil {
 		access = c.mayPublish(t, p, e)
 	}
 	if access == Later {
 		c.flags |= flagInputPaused | flagAwaitsAuthorizer
+		return errRetryPacket
+	}
+	if c.paced && access == Allow && !c.pace(t, p, e) {
 		return errRetryPacket
 	}
 	var v sess.Verdict
@@ -64,6 +67,9 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 	tooLarge := t.opts.MaxPayloadSize > 0 && len(p.Payload()) > t.opts.MaxPayloadSize
 	shed := t.dropQoS0 && p.QoS() == 0 // set by worker.begin
 	if !v.Duplicate && access == Allow && t.oversize == 0 && !bridgeState && !tooLarge && !shed && t.overQuotaName == "" {
+		if t.opts.hooked {
+			return c.collectHooked(t, p, v)
+		}
 		return c.collect(t, p, e, v)
 	}
 	if err := c.endRunBefore(t, p, v); err != nil {
@@ -139,7 +145,7 @@ func (c *conn) mayPublish(t *worker, p *packet.Publish, e *route.Entry[*session]
 
 // publishAndAck publishes a client's message or run, and acknowledges it as soon as the store allows.
 func (c *conn) publishAndAck(t *worker, m *publication, v sess.Verdict) error {
-	m.from, m.completer, m.inbound.Unawaited = c.s, ignoreResult{}, v.Ack == 0
+	m.from, m.paced, m.completer, m.inbound.Unawaited = c.s, c.paced, ignoreResult{}, v.Ack == 0
 	if v.Ack != 0 {
 		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before answerPublish
 		if v.Ack == packet.PUBREC && c.s.durable() {
@@ -185,7 +191,7 @@ func (c *conn) answerPublish(t *worker, p *packet.Publish, v sess.Verdict, out o
 // ack acknowledges a PUBLISH. If earlier acknowledgements still wait for the store, it leaves after them.
 func (c *conn) ack(t *worker, typ packet.Type, id uint16, code packet.Reason) {
 	in := c.s.in
-	if in.Waiting() > 0 {
+	if in.Waiting() > 0 || c.flags&flagHoldsAcks != 0 {
 		tok := in.NextToken()
 		in.Wait(typ, id)
 		in.Commit(tok, code)
@@ -273,7 +279,7 @@ func (c *conn) refuseDelayed(t *worker, tok uint64) bool {
 
 // sendReadyAcks sends the acknowledgements up to the first one that still waits for the store.
 func (c *conn) sendReadyAcks(t *worker) error {
-	if c.s.in == nil {
+	if c.s.in == nil || c.flags&flagHoldsAcks != 0 {
 		return nil
 	}
 	for {

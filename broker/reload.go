@@ -9,8 +9,8 @@ import (
 )
 
 // Reload applies new options to the running broker. It returns the names of the settings that have changed, and of
-// those that differ but need a restart. Events and Logger never change. Authenticator and Authorizer stay if o has
-// none. A connection keeps the limits that its CONNACK promised. To open and close listeners, use SetListeners.
+// those that differ but need a restart. Events, OnPublish and Logger never change. Authenticator and Authorizer stay if
+// o has none. A connection keeps the limits that its CONNACK promised. To open and close listeners, use SetListeners.
 func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 	if err := o.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("check options: %w", err)
@@ -32,6 +32,7 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 			applied = append(applied, optionName(f.Name))
 		}
 	}
+	o.hooked = old.hooked
 	if b.applyAccess(&o, next) {
 		applied = append(applied, "access")
 	}
@@ -57,7 +58,7 @@ func keepProgramOptions(from, to *Options) {
 	if to.Authorizer == nil {
 		to.Authorizer = from.Authorizer
 	}
-	to.ReservedFiles, to.ruleChanges = from.ReservedFiles, from.ruleChanges
+	to.ReservedFiles, to.ruleChanges, to.OnPublish = from.ReservedFiles, from.ruleChanges, from.OnPublish
 	to.wrapStore, to.openCluster = from.wrapStore, from.openCluster
 	to.dataFS, to.tuneDisk = from.dataFS, from.tuneDisk
 }

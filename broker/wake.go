@@ -131,6 +131,11 @@ func (c *conn) takeStoreResults(t *worker, sig uint32) error {
 		if err := c.onCommitted(t); err != nil {
 			return err
 		}
+		if c.flags&flagHoldsAcks != 0 {
+			if err := c.releaseAcks(t); err != nil {
+				return err
+			}
+		}
 	}
 	if sig&sigStoreDone != 0 {
 		return c.finishStoreCalls(t)

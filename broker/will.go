@@ -83,14 +83,23 @@ func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 	kept := w.stored
 	w.stored = nil // drop it only after the will was published
 	s.setWill(nil)
+	if kept != nil {
+		defer kept.Drop()
+	}
 	m := *w.Msg
+	bridgeState := isBridgeState(s.ClientID(), m.Topic(), m.Payload())
+	if t.opts.hooked && !bridgeState {
+		changed := t.hookWill(s, w)
+		if changed == nil {
+			b.shape.willRevoked(s)
+			return Deny
+		}
+		m = *changed
+	}
 	m.At, m.Nano = t.now, t.nowFraction() // its expiry interval begins now
 	t.countsFor(nil).countReceived(&m)
-	if isBridgeState(s.ClientID(), m.Topic(), m.Payload()) {
+	if bridgeState {
 		t.setBridgeState(&m)
-		if kept != nil {
-			kept.Drop()
-		}
 		return Allow
 	}
 	will := publication{
@@ -99,9 +108,6 @@ func (b *Broker) publishWill(t *worker, s *session, last bool) Decision {
 	}
 	if _, err := t.distribute(&will); err != nil {
 		b.recordDrop(nil, &m, DropRefused)
-	}
-	if kept != nil {
-		kept.Drop()
 	}
 	return Allow
 }

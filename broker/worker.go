@@ -63,6 +63,7 @@ type worker struct {
 	waitingGroups    map[uint32]bool       // see isMember
 	observers        []*observer           // nil: there are none
 	taps             []*tap                // likewise
+	fills            []store.Fill          // see brakeFor
 	recipients       []Recipient           // for a tap
 }
 

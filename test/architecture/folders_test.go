@@ -49,6 +49,7 @@ var folders = []folder{
 		"github.com/expr-lang/expr github.com/klauspost/compress github.com/robfig/cron/v3 go.etcd.io/bbolt go.yaml.in/yaml/v3",
 	},
 	{"internal/forward", "bridges, sinks and history", "broker dial", ""},
+	{"forward", "the loop of the sinks, for Go programs", "broker forward", ""},
 	{"internal/wire", "packets in captured traffic", "core tools monitor", "golang.org/x/crypto golang.org/x/sys"},
 	{"internal/observe", "views into a running broker", "broker tools wire", "go.etcd.io/bbolt"},
 	{"web", "the web page", "", ""},
@@ -66,7 +67,7 @@ var folders = []folder{
 		"github.com/HdrHistogram/hdrhistogram-go github.com/spf13/cobra github.com/spf13/pflag golang.org/x/sys golang.org/x/term",
 	},
 	{"cmd", "main: signals and the exit code", "cli", ""},
-	{"examples", "programs that use only public packages", "client encryption", ""},
+	{"examples", "programs that use only public packages", "broker client encryption", ""},
 	{
 		"test", "tests of the whole, and their tools", "core broker access client tools server",
 		pebble + `/vfs github.com/HdrHistogram/hdrhistogram-go github.com/prometheus/client_model github.com/prometheus/common
@@ -80,7 +81,7 @@ const pebble = "github.com/cockroachdb/pebble/v2"
 var common = []string{"base", "packet", "topic"}
 
 // public are the packages that other modules can import.
-var public = []string{"packet", "topic", "broker", "client", "encryption"}
+var public = []string{"packet", "topic", "broker", "forward", "client", "encryption"}
 
 func (f folder) name() string { return path.Base(f.path) }
 
@@ -177,7 +178,7 @@ func TestClientsAreLight(t *testing.T) {
 		}
 	}
 	for _, name := range public {
-		if name != "broker" {
+		if name != "broker" && name != "forward" {
 			visit(name, name)
 		}
 	}

@@ -31,6 +31,18 @@ func (l *Limits) Full(n, have, size int) bool {
 	return l.Messages > 0 && n >= l.Messages || l.Bytes > 0 && n > 0 && have > l.Bytes-size
 }
 
+// Percent returns how full such a queue is with the message, up to 100. An empty queue takes any message.
+func (l *Limits) Percent(n, have, size int) int {
+	var percent int64
+	if l.Messages > 0 {
+		percent = 100 * int64(n) / int64(l.Messages)
+	}
+	if l.Bytes > 0 && n > 0 {
+		percent = max(percent, 100*(int64(have)+int64(size))/int64(l.Bytes))
+	}
+	return int(min(percent, 100))
+}
+
 // Over is Full for all sessions together.
 func (l *Limits) Over(n, have int64, size int) bool {
 	return l.TotalMessages > 0 && n >= l.TotalMessages || l.TotalBytes > 0 && n > 0 && have+int64(size) > l.TotalBytes

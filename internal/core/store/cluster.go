@@ -39,6 +39,9 @@ type Cluster interface {
 	Subscriptions(clientID string) []Sub
 	// SharedMembers returns the client identifiers of the members of a shared subscription.
 	SharedMembers(filter string) []string
+	// Fills appends how full the queues are that would get a message with QoS 1 or 2. It leaves out absent clients,
+	// forwards and the publisher.
+	Fills(o Offer, to []Fill) []Fill
 	// Absent returns the number of sessions that are connected to no node.
 	Absent() int
 	// EndSession ends the session of an absent client. It blocks.
@@ -48,6 +51,28 @@ type Cluster interface {
 	Disown(clientID, userID string, end bool) error
 	// Disconnect asks the node of a client to end its connection, and reports whether it did. It blocks.
 	Disconnect(clientID string, code packet.Reason) bool
+}
+
+// Offer describes a message that is about to be published.
+type Offer struct {
+	Topic     []byte
+	QoS       packet.QoS
+	Size      int
+	Publisher string
+	// Ahead and AheadBytes are the messages before it that the queues do not show yet.
+	Ahead, AheadBytes int
+}
+
+// Fill says how full a queue would be with an Offer.
+type Fill struct {
+	QueueName
+	Percent int
+}
+
+// QueueName tells apart the places where messages wait for a subscriber.
+type QueueName struct {
+	Of     string // a client identifier, or the filter of a shared subscription, whose emptiest member counts
+	Direct bool   // the messages wait for a socket or a function, and not for acknowledgements
 }
 
 // The results of calls to a Cluster.

@@ -147,7 +147,7 @@ func (d *daemon) sharedSettings() map[string]string {
 	all := map[string]string{}
 	for _, s := range d.settings() {
 		section, _, _ := strings.Cut(s.Key, ".")
-		if slices.Contains([]string{"authentication", "authorization", "queue", "retain", "shared", "quotas"}, section) {
+		if slices.Contains([]string{"authentication", "authorization", "queue", "retain", "shared", "quotas", "sparkplug"}, section) {
 			all[s.Key] = s.Value
 		}
 	}

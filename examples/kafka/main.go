@@ -1,0 +1,67 @@
+// Command kafka is a broker that writes the messages below sensors/ to the Kafka topic mqtt, at least once. They wait
+// on disk while Kafka is away. Its arguments are the addresses of Kafka, such as localhost:9092.
+package main
+
+import (
+	"context"
+	"errors"
+	"log"
+	"os"
+	"os/signal"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/forward"
+)
+
+func main() {
+	if len(os.Args) < 2 {
+		log.Fatal("usage: kafka HOST:PORT...")
+	}
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	defer stop()
+	b, err := broker.New(broker.Options{DataDir: "mqtt-data"})
+	if err != nil {
+		log.Fatal(err)
+	}
+	forwarded := make(chan error, 1)
+	go func() {
+		forwarded <- toKafka(ctx, b, os.Args[1:])
+		stop()
+	}()
+	served := b.Serve(ctx)
+	stop()
+	if err := <-forwarded; !errors.Is(err, context.Canceled) && !errors.Is(err, broker.ErrClosed) {
+		log.Fatal(err)
+	}
+	if served != nil {
+		log.Fatal(served)
+	}
+}
+
+// toKafka forwards messages until ctx ends. The key of a record is the MQTT topic, so each topic keeps its order.
+func toKafka(ctx context.Context, b *broker.Broker, seeds []string) error {
+	// With the timeout, an outage appears in the broker's log.
+	kafka, err := kgo.NewClient(kgo.SeedBrokers(seeds...), kgo.DefaultProduceTopic("mqtt"), kgo.RecordDeliveryTimeout(30*time.Second))
+	if err != nil {
+		return err
+	}
+	defer kafka.Close()
+	defer context.AfterFunc(ctx, kafka.Close)() // it ends a write that waits for an answer
+	return forward.Run(ctx, b, "kafka", []string{"sensors/#"}, func(all []forward.Message) error {
+		records := make([]*kgo.Record, len(all))
+		for i, m := range all {
+			// The time is a header, because the timeout would count from an old Timestamp.
+			when := kgo.RecordHeader{Key: "time", Value: m.Time.UTC().AppendFormat(nil, time.RFC3339Nano)}
+			records[i] = &kgo.Record{Key: []byte(m.Topic), Value: m.Payload, Headers: []kgo.RecordHeader{when}}
+		}
+		err := kafka.ProduceSync(ctx, records...).FirstErr()
+		if errors.Is(err, kerr.MessageTooLarge) || errors.Is(err, kerr.InvalidRecord) {
+			return forward.Reject(err)
+		}
+		return err
+	})
+}

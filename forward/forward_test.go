@@ -1,0 +1,93 @@
+package forward_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/forward"
+)
+
+func newBroker(t *testing.T, dir string) (b *broker.Broker, stop func()) {
+	t.Helper()
+	b, err := broker.New(broker.Options{NoListeners: true, DataDir: dir, Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	done := make(chan struct{})
+	go func() { _ = b.Serve(ctx); close(done) }()
+	stop = func() { cancel(); <-done }
+	t.Cleanup(stop)
+	return b, stop
+}
+
+func next[T any](t *testing.T, from <-chan T) (x T) {
+	t.Helper()
+	select {
+	case x = <-from:
+	case <-time.After(time.Minute):
+		t.Fatal("nothing happens")
+	}
+	return x
+}
+
+func TestRunKeepsMessagesThroughOutageAndRestart(t *testing.T) {
+	dir, filters := t.TempDir(), []string{"a/#"}
+	b, stop := newBroker(t, dir)
+	ended, tried := make(chan error, 1), make(chan bool, 100)
+	go func() {
+		ended <- forward.Run(t.Context(), b, "out", filters, func([]forward.Message) error { tried <- true; return errors.New("away") })
+	}()
+	for s, _ := b.Session("$forward/out"); !s.Connected && len(ended) == 0; s, _ = b.Session("$forward/out") {
+		time.Sleep(time.Millisecond)
+	}
+	for _, name := range []string{"a/1", "b", "a/bad", "a/2"} {
+		if err := b.Publish(t.Context(), broker.Message{Topic: name}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	next(t, tried)
+	stop()
+	if err := next(t, ended); err != broker.ErrClosed {
+		t.Fatalf("Run returns %v", err)
+	}
+
+	b, _ = newBroker(t, dir)
+	ctx, cancel := context.WithCancel(t.Context())
+	got := make(chan string, 100)
+	go func() {
+		ended <- forward.Run(ctx, b, "out", filters, func(all []forward.Message) (err error) {
+			if slices.ContainsFunc(all, func(m forward.Message) bool { return m.Topic == "a/bad" }) {
+				return forward.Reject(errors.New("bad"))
+			}
+			for _, m := range all {
+				got <- m.Topic
+			}
+			return forward.Reject(nil)
+		})
+	}()
+	if first, second := next(t, got), next(t, got); first != "a/1" || second != "a/2" {
+		t.Errorf("got %s and %s", first, second)
+	}
+	if cancel(); next(t, ended) != context.Canceled {
+		t.Error("Run does not return the error of its context")
+	}
+}
+
+func TestRunRefusesBadArguments(t *testing.T) {
+	b, _ := newBroker(t, "")
+	for want, x := range map[string][]string{
+		"no name": {"a/b", "#"}, "needs a filter": {"out"}, `"a/#/b"`: {"out", "a/#/b"}, "cannot share": {"out", "$share/g/a"},
+	} {
+		err := forward.Run(t.Context(), b, x[0], x[1:], func([]forward.Message) error { return nil })
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", x, err, want)
+		}
+	}
+}
