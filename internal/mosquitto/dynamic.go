@@ -20,7 +20,7 @@ const dynamicPlugin = "mosquitto_dynamic_security"
 type File struct {
 	Name   string
 	Text   []byte
-	Secret bool // it has the hashes of passwords
+	Secret bool // it has passwords or their hashes
 }
 
 // beside returns the path of a file that belongs to the output.

@@ -7,7 +7,7 @@
 // version 2.0.
 //
 // Start with Import here. Then see read.go (lines), options.go (what Mosquitto accepts), sections.go (what a line
-// belongs to), listener.go, access.go, plugin.go, dynamic.go, settings.go and write.go.
+// belongs to), listener.go, access.go, plugin.go, dynamic.go, bridge.go, settings.go and write.go.
 package mosquitto
 
 import (
@@ -32,6 +32,8 @@ type Options struct {
 	Output string
 	// Version is that of Mosquitto, for its dynamic security: dynsec.V20, dynsec.V21, or empty if it is not known.
 	Version string
+	// Host is the name of Mosquitto's machine, which begins the client identifiers of its bridges. Default: this one.
+	Host string
 }
 
 // Note is a remark about a line that is not translated, or has another meaning.
@@ -105,7 +107,7 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	}
 	c.first = &listener{own: options{}, security: options{}}
 	c.read(lines, true)
-	c.checkBridges()
+	passwords := c.finishBridges(o)
 	all := c.opened()
 	c.checkPorts(all)
 	c.noteUnopened(all)
@@ -119,7 +121,7 @@ func translate(file string, lines []line, o Options) (Result, error) {
 	}
 	c.finishSettings()
 	slices.SortStableFunc(c.notes, func(a, b Note) int { return a.order - b.order })
-	r := Result{Files: files, Lines: c.lines, Notes: c.notes}
+	r := Result{Files: append(files, passwords...), Lines: c.lines, Notes: c.notes}
 	if len(c.open) == 0 {
 		return r, ErrClosed
 	}

@@ -25,7 +25,7 @@ func TestImport(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(file, func(t *testing.T) {
-			r, err := Import(file, Options{})
+			r, err := Import(file, Options{Host: "pi"})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -124,7 +124,7 @@ func TestImportOpensNothing(t *testing.T) {
 // TestImportSecrets: options of plugins and connections stay out of notes and of the new file.
 func TestImportSecrets(t *testing.T) {
 	lines, err := parse("a.conf", []byte("per_listener_settings true\nlistener 1883\nallow_anonymous true\nlistener 1884 # hunter2\n"+
-		"auth_plugin /x.so\nauth_opt_pg_password hunter2\nconnection a\naddress hunter2\ntopic # both\nremote_password hunter2\n"))
+		"auth_plugin /x.so\nauth_opt_pg_password hunter2\nconnection a\naddress far.example\ntopic # both\nremote_password hunter2\n"))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,12 +27,6 @@ type listener struct {
 	every   string   // 0.0.0.0 or :: if it is for all addresses of only IPv4 or IPv6
 }
 
-// connection is a bridge to another broker.
-type connection struct {
-	at              line
-	addressed, used bool // it has an address and a topic
-}
-
 // section is what the next lines of a file belong to.
 type section struct {
 	to     *listener
@@ -97,7 +91,7 @@ func (c *conversion) line(l line, o option, s *section) {
 		s.to, s.ported = c.addListener(l), false
 		return
 	case l.key == "connection":
-		s.bridge = &connection{at: l}
+		s.bridge = &connection{at: l, own: options{}, rules: map[string][]setting{}}
 		c.bridges = append(c.bridges, s.bridge)
 		return
 	case l.key == "port", l.key == "bind_address":
@@ -118,8 +112,7 @@ func (c *conversion) line(l line, o option, s *section) {
 			c.fault(l, "it must follow a `connection` line")
 			return
 		}
-		s.bridge.addressed = s.bridge.addressed || strings.HasPrefix(l.key, "address")
-		s.bridge.used = s.bridge.used || l.key == "topic"
+		s.bridge.add(l)
 		return
 	case o.scope == plugins:
 		c.pluginLine(l, s)

@@ -147,15 +147,6 @@ func (c *conversion) logDestination(l line) {
 	}
 }
 
-func (c *conversion) checkBridges() {
-	for _, b := range c.bridges {
-		if !b.addressed || !b.used {
-			c.fault(b.at, "a connection needs an address and a topic")
-		}
-		c.note(b.at, "bridges are not converted: the section leaf connects Myelin to one other broker, see docs/leaf.md")
-	}
-}
-
 // finishSettings translates settings that depend on several lines.
 func (c *conversion) finishSettings() {
 	c.finishDefaults()

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -48,6 +49,7 @@ func (c *conversion) write(file string) []byte {
 		}
 		entry(b, key+": ", s.value, s.from)
 	}
+	c.writeBridges(b)
 	if len(c.notes) > 0 {
 		b.WriteString("\n# Options without a counterpart, or with another meaning:\n")
 	}
@@ -55,6 +57,24 @@ func (c *conversion) write(file string) []byte {
 		fmt.Fprintf(b, "#\n# %s\n#     %s\n", n.Place(), phrase.Printable(n.Do))
 	}
 	return b.Bytes()
+}
+
+func (c *conversion) writeBridges(b *bytes.Buffer) {
+	if len(c.bridges) > 0 {
+		b.WriteString("bridges:\n")
+	}
+	for _, x := range c.bridges {
+		entry(b, "  - name: ", strconv.Quote(x.name), x.at)
+		for _, s := range x.settings {
+			entry(b, "    "+s.key+": ", s.value, s.from)
+		}
+		for _, direction := range slices.Sorted(maps.Keys(x.rules)) {
+			fmt.Fprintf(b, "    %s:\n", direction)
+			for _, r := range x.rules[direction] {
+				entry(b, "      - ", r.value, r.from)
+			}
+		}
+	}
 }
 
 // entry writes a value with a comment that names its line.

@@ -38,7 +38,7 @@ func importedLines() []importCase {
 		{name: "an option of a bridge without one", in: "nobody", conf: open1883 + "username ada\n"},
 		{
 			name: "a bridge", in: "everybody", conf: open1883 + "connection cloud\naddress 127.0.0.1:9\n" +
-				"topic # both\nremote_password secret\nstart_type lazy\n", noted: "bridges are not converted",
+				"topic # both\nremote_password secret\nstart_type lazy\n", noted: "the bridge stays connected",
 		},
 		{name: "no retained messages", in: "everybody", conf: open1883 + "retain_available false\n"},
 		{name: "a limit of payloads", in: "everybody", conf: open1883 + "message_size_limit 1000\n"},

@@ -16,6 +16,18 @@ log:
 queue:
   max_messages: 1000
   policy: drop_new
+bridges:
+  - name: "cloud" # bridge.conf:1
+    url: ["mqtts://mqtt.example.org:8883"] # bridge.conf:2
+    ca: ["/etc/ssl/certs/ca-certificates.crt"] # bridge.conf:4
+    client_id: "pi.cloud" # bridge.conf:1
+    state_topic: "$SYS/broker/connection/pi.cloud/state"
+    username: "site-7" # bridge.conf:5
+    password: {file: "cloud-password"} # bridge.conf:6
+    bridge_flag: false # bridge.conf:7
+    keep_alive: 60s
+    out:
+      - {local: "home/sensors/#", remote: "site-7/sensors/#", qos: 1} # bridge.conf:3
 
 # Options without a counterpart, or with another meaning:
 #
@@ -29,4 +41,7 @@ queue:
 #     `myelin store import /var/lib/mosquitto/mosquitto.db` imports the retained messages, sessions and queues
 #
 # bridge.conf:1: connection cloud
-#     bridges are not converted: the section leaf connects Myelin to one other broker, see docs/leaf.md
+#     `client_id` is pi.cloud, as in Mosquitto on this machine. Change it if Mosquitto runs on another one or in a container
+#
+# bridge.conf:6: remote_password ...
+#     write it into the file cloud-password beside the configuration, or give --output, which does that
