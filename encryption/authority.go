@@ -89,7 +89,7 @@ func (a *Authority) NewKey(filter string, algorithm Algorithm) error {
 			switch {
 			case k.Topics == filter:
 				return fmt.Errorf("%s already has a key", filter)
-			case meets(k.Topics, filter) && !covers(k.Topics, filter) && !covers(filter, k.Topics):
+			case topic.Overlap(k.Topics, filter) && !topic.Covers(k.Topics, filter) && !topic.Covers(filter, k.Topics):
 				return fmt.Errorf("%s and %s have topics in common, and neither is more specific", filter, k.Topics)
 			}
 		}

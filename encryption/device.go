@@ -191,12 +191,12 @@ func (d *Device) keyFor(name string) (filter string, err error) {
 		}
 	}
 	each(func(f string) {
-		if filter == "" || covers(filter, f) {
+		if filter == "" || topic.Covers(filter, f) {
 			filter = f
 		}
 	})
 	each(func(f string) {
-		if !covers(f, filter) {
+		if !topic.Covers(f, filter) {
 			err = fmt.Errorf("the keys for %s and %s both apply to %s, and none is more specific", filter, f, name)
 		}
 	})

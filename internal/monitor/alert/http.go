@@ -29,7 +29,7 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 		r.Header.Set(k, v)
 	}
 	discreet, _ := ctx.Value(discreetKey{}).(bool)
-	a, err := (&http.Client{CheckRedirect: checkRedirect}).Do(r)
+	a, err := (&http.Client{CheckRedirect: CheckRedirect}).Do(r)
 	if err != nil {
 		if e, ok := errors.AsType[*url.Error](err); ok {
 			err = e.Err
@@ -53,15 +53,15 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 	if a.StatusCode/100 == 4 && !slices.Contains(passing, a.StatusCode) {
 		return Permanent(err)
 	}
-	if rest := parseRetryAfter(a.Header.Get("Retry-After"), time.Now()); rest > 0 {
+	if rest := ParseRetryAfter(a.Header.Get("Retry-After"), time.Now()); rest > 0 {
 		return RetryAfter(err, rest)
 	}
 	return err
 }
 
-// parseRetryAfter returns the delay requested by a Retry-After header, which is a number of seconds or a date, or 0
+// ParseRetryAfter returns the delay requested by a Retry-After header, which is a number of seconds or a date, or 0
 // if it is invalid.
-func parseRetryAfter(s string, now time.Time) time.Duration {
+func ParseRetryAfter(s string, now time.Time) time.Duration {
 	if n, err := strconv.Atoi(s); err == nil {
 		return time.Duration(min(max(n, 0), int(giveUp/time.Second))) * time.Second
 	}
@@ -74,9 +74,9 @@ func parseRetryAfter(s string, now time.Time) time.Duration {
 // maxRedirects is the maximum number of redirects for a request.
 const maxRedirects = 5
 
-// checkRedirect allows a redirect only if the message and its secrets are safe: the status must preserve method and
+// CheckRedirect allows a redirect only if the message and its secrets are safe: the status must preserve method and
 // body, the host must be the same, and HTTPS must not change to HTTP.
-func checkRedirect(next *http.Request, via []*http.Request) error {
+func CheckRedirect(next *http.Request, via []*http.Request) error {
 	from, to := via[len(via)-1].URL, next.URL
 	var why string
 	switch status := next.Response.StatusCode; {

@@ -103,7 +103,7 @@ func TestRedirectRules(t *testing.T) {
 		from, _ := http.NewRequest(http.MethodPost, x.from, nil)
 		to, _ := http.NewRequest(http.MethodPost, x.to, nil)
 		to.Response = &http.Response{StatusCode: http.StatusPermanentRedirect, Status: "308 Permanent Redirect"}
-		if err := checkRedirect(to, []*http.Request{from}); (err == nil) != x.followed {
+		if err := CheckRedirect(to, []*http.Request{from}); (err == nil) != x.followed {
 			t.Errorf("from %s to %s: %v", x.from, x.to, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package probe
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -35,22 +36,37 @@ type Call struct {
 // NewCondition compiles a boolean expression. facts is a struct whose expr tags define the variables. check, if
 // set, validates each function call.
 func NewCondition(source string, facts any, check func(Call) error) (*Condition, error) {
+	v := &visitor{check: check}
+	program, err := CompileExpression(source, facts, expr.AsBool(), expr.Patch(v))
+	if err = cmp.Or(err, v.err); err != nil {
+		return nil, err
+	}
+	return &Condition{source, program, v.names}, nil
+}
+
+// CompileExpression compiles an expression of any type, with the syntax and the limits of conditions.
+func CompileExpression(source string, facts any, o ...expr.Option) (*vm.Program, error) {
 	if len(source) > maxCondition {
 		return nil, fmt.Errorf("longer than %d bytes", maxCondition)
 	}
 	text, back := durations(source)
-	v := &visitor{check: check}
-	program, err := compileExpr(text, facts, expr.AsBool(), expr.Patch(v))
+	program, err := compileExpr(text, facts, o...)
 	if e, ok := errors.AsType[*file.Error](err); ok {
 		return nil, fmt.Errorf("%s, at character %d", e.Message, back(e.Column)+1)
 	}
 	if err != nil {
 		return nil, firstLine(err)
 	}
-	if v.err != nil {
-		return nil, v.err
+	return program, nil
+}
+
+// Evaluate runs the result of CompileExpression. Its errors have one line.
+func Evaluate(program *vm.Program, facts any) (any, error) {
+	v, err := expr.Run(program, facts)
+	if err != nil {
+		return nil, firstLine(err)
 	}
-	return &Condition{source, program, v.names}, nil
+	return v, nil
 }
 
 func compileExpr(text string, facts any, o ...expr.Option) (*vm.Program, error) {
@@ -69,12 +85,9 @@ func (c *Condition) String() string { return c.source }
 
 // Holds evaluates the condition. facts must have the type given to NewCondition.
 func (c *Condition) Holds(facts any) (bool, error) {
-	v, err := expr.Run(c.program, facts)
-	if err != nil {
-		return false, firstLine(err)
-	}
+	v, err := Evaluate(c.program, facts)
 	yes, _ := v.(bool)
-	return yes, nil
+	return yes, err
 }
 
 // visitor collects the names in a condition and checks its function calls.

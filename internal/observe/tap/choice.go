@@ -116,22 +116,7 @@ func (c *Choice) overlaps(filter string) bool {
 
 // overlap reports whether a topic can match both filters.
 func overlap(a, b string) bool {
-	if (a[0] == '$') != (b[0] == '$') { // [MQTT-4.7.2-1]
-		return false
-	}
-	for {
-		x, restA, moreA := topic.Cut(a)
-		y, restB, moreB := topic.Cut(b)
-		switch {
-		case x == "#" || y == "#":
-			return true
-		case x != "+" && y != "+" && x != y:
-			return false
-		case !moreA || !moreB: // "a/#" matches "a", too
-			return moreA == moreB || moreA && restA == "#" || moreB && restB == "#"
-		}
-		a, b = restA, restB
-	}
+	return (a[0] == '$') == (b[0] == '$') && topic.Overlap(a, b) // [MQTT-4.7.2-1]
 }
 
 // headerSize returns the size of the fixed header, or 0 if the packet is shorter than that.

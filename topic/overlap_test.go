@@ -1,16 +1,14 @@
-package encryption
+package topic
 
 import (
 	"strings"
 	"testing"
 
 	"pgregory.net/rapid"
-
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// TestFilters compares covers and meets with all short topics.
-func TestFilters(t *testing.T) {
+// TestCoversAndOverlap compares them with all short topics.
+func TestCoversAndOverlap(t *testing.T) {
 	var names []string
 	for _, a := range []string{"", "a", "b", "c"} {
 		names = append(names, a)
@@ -32,13 +30,13 @@ func TestFilters(t *testing.T) {
 		a, b := filters.Draw(t, "a"), filters.Draw(t, "b")
 		all, some := true, false
 		for _, name := range names {
-			inA, inB := topic.Match(a, name), topic.Match(b, name)
+			inA, inB := Match(a, name), Match(b, name)
 			all, some = all && (inA || !inB), some || inA && inB
 		}
-		if covers(a, b) != all {
+		if Covers(a, b) != all {
 			t.Errorf("%s covers %s: %t", a, b, !all)
 		}
-		if meets(a, b) != some {
+		if Overlap(a, b) != some {
 			t.Errorf("%s meets %s: %t", a, b, !some)
 		}
 	})

@@ -1,14 +1,10 @@
-package encryption
+package topic
 
-import (
-	"github.com/myelin-mqtt/myelin/topic"
-)
-
-// covers reports whether each topic that matches the filter b also matches a.
-func covers(a, b string) bool {
+// Covers reports whether each topic that matches the filter b also matches a. It treats $ like any other character.
+func Covers(a, b string) bool {
 	for {
-		la, restA, moreA := topic.Cut(a)
-		lb, restB, moreB := topic.Cut(b)
+		la, restA, moreA := Cut(a)
+		lb, restB, moreB := Cut(b)
 		switch {
 		case la == "#":
 			return true
@@ -25,11 +21,11 @@ func covers(a, b string) bool {
 	}
 }
 
-// meets reports whether some topic matches both filters.
-func meets(a, b string) bool {
+// Overlap reports whether some topic matches both filters. It treats $ like any other character.
+func Overlap(a, b string) bool {
 	for {
-		la, restA, moreA := topic.Cut(a)
-		lb, restB, moreB := topic.Cut(b)
+		la, restA, moreA := Cut(a)
+		lb, restB, moreB := Cut(b)
 		switch {
 		case la == "#" || lb == "#":
 			return true
