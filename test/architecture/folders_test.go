@@ -48,7 +48,10 @@ var folders = []folder{
 		"internal/monitor", "probes, their history and alerts", "dial client encryption",
 		"github.com/expr-lang/expr github.com/klauspost/compress github.com/robfig/cron/v3 go.etcd.io/bbolt go.yaml.in/yaml/v3",
 	},
-	{"internal/forward", "bridges, sinks and history", "broker dial", ""},
+	{
+		"internal/forward", "bridges, sinks and history", "broker dial monitor",
+		"github.com/expr-lang/expr github.com/jackc/pgx/v5/pgconn go.yaml.in/yaml/v3 golang.org/x/net",
+	},
 	{"forward", "the loop of the sinks, for Go programs", "broker forward", ""},
 	{"internal/wire", "packets in captured traffic", "core tools monitor", "golang.org/x/crypto golang.org/x/sys"},
 	{"internal/observe", "views into a running broker", "broker tools wire", "go.etcd.io/bbolt"},

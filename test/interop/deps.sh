@@ -1,7 +1,7 @@
 #!/bin/sh
-# Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, tshark, BearSSL, mbedTLS and Python
-# (Debian or Ubuntu), the npm client, the Go modules. It may be run again at any time, asks nothing, and leaves no
-# service running.
+# Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, PostgreSQL, InfluxDB,
+# VictoriaMetrics, tshark, BearSSL, mbedTLS and Python (Debian or Ubuntu), the npm client, the Go modules. It may be run
+# again at any time, asks nothing, and leaves no service running.
 set -eu
 cd "$(dirname "$0")"
 
@@ -14,6 +14,9 @@ command -v mosquitto_rr >/dev/null || missing="$missing mosquitto-clients"
 command -v node >/dev/null || missing="$missing nodejs"
 command -v npm >/dev/null || missing="$missing npm"
 command -v promtool >/dev/null || missing="$missing prometheus"
+ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || missing="$missing postgresql"
+command -v influxd >/dev/null || missing="$missing influxdb"
+command -v victoria-metrics >/dev/null || missing="$missing victoria-metrics"
 command -v tshark >/dev/null || missing="$missing tshark"
 command -v cc >/dev/null || missing="$missing gcc"
 echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6-dev libbearssl-dev"
@@ -33,7 +36,7 @@ if [ -n "$missing" ]; then
 	$root env DEBIAN_FRONTEND=noninteractive apt-get update -q
 	# shellcheck disable=SC2086 # a list of words
 	$root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -q -y --no-install-recommends $missing
-	for service in mosquitto prometheus; do
+	for service in mosquitto prometheus postgresql influxdb victoria-metrics; do
 		case "$missing " in *" $service "*) ;; *) continue ;; esac
 		if [ -d /run/systemd/system ]; then
 			$root systemctl disable --now "$service.service"

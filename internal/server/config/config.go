@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 )
 
 // Config holds every setting of `myelin serve`, with defaults filled in. Each comment is the documentation of its
@@ -55,7 +56,8 @@ type Config struct {
 	Tracing        Tracing        `section:"tracing" reload:"restart"`
 	Monitor        Monitor        `section:"monitor" reload:"restart"`
 
-	Bridges []Bridge // only in the file
+	Bridges []Bridge      // only in the file
+	Sinks   []sink.Config // likewise
 
 	Source Source
 }

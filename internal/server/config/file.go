@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 )
 
 // maxFile is the largest size of a configuration file, in MiB.
@@ -29,7 +30,7 @@ func (l *loader) readFile() {
 		l.cfg.Source.EmptyFile = l.file
 		return
 	}
-	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}, {Name: "bridges"}})
+	keys := slices.Concat(l.keys, []setting.Key{{Name: "quotas.users"}, {Name: "quotas.roles"}, {Name: "bridges"}, {Name: "sinks"}})
 	l.add(yamlfile.Walk(l.file, root, keys, "", func(k setting.Key, key, val *yaml.Node) {
 		switch k.Name {
 		case "listeners":
@@ -38,6 +39,10 @@ func (l *loader) readFile() {
 			l.readBridges(val)
 		case "quotas.users", "quotas.roles":
 			l.readUserQuotas(key.Value, val)
+		case "sinks":
+			sinks, faults := sink.Read(l.file, val)
+			l.cfg.Sinks = sinks
+			l.add(faults)
 		default:
 			l.add(yamlfile.Set(l.file, k, val, &l.cfg))
 			l.places[k.Name] = l.at(val)

@@ -10,6 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
@@ -44,6 +45,7 @@ func Check(cfg config.Config, env []string, warnings io.Writer) error {
 	add(checkCluster(cfg))
 	_, wrongForwards := forwardSpecs(nil, cfg)
 	add(wrongForwards)
+	add(sink.Check(cfg.Sinks, config.Getenv(env)))
 	return errors.Join(faults...)
 }
 

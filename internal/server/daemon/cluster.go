@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster/mesh"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
@@ -155,6 +156,7 @@ func (d *daemon) sharedSettings() map[string]string {
 	all["authentication.password_file"] = hashFile(c.Authentication.PasswordFile)
 	all["bridges"] = sharedBridges(*c)
 	all["authorization.policy"] = hashFile(c.Authorization.Policy)
+	all["sinks"] = sink.Digest(c.Sinks)
 	if m := d.started.Monitor; m.Config != "" || m.Self { // not every node needs a monitor
 		all["monitor.config"] = hashFile(m.Config)
 	}

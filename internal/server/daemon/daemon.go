@@ -30,6 +30,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
@@ -217,6 +218,7 @@ func Levels() map[string]slog.Level {
 type daemon struct {
 	broker        *broker.Broker
 	node          *cluster.Node // nil: the broker runs alone
+	values        sink.Values
 	forwards      *forward.Set
 	leaf          *bridge.Link // nil: the broker is not a leaf
 	authenticator *auth.Authenticator

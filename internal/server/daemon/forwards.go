@@ -19,6 +19,7 @@ func forwardKinds() []func(d *daemon, c config.Config) ([]forward.Spec, error) {
 	return []func(*daemon, config.Config) ([]forward.Spec, error){
 		leafSpecs,
 		bridgeSpecs,
+		sinkSpecs,
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/base/control"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/metrics"
@@ -79,6 +80,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 			return metrics.Reloads{Successful: now.tried.IsZero(), Since: now.since, Failed: failed}
 		},
 	}))
+	s.Handle("GET "+sink.ValuesPath, api.Open, &d.values)
 	s.HandleAtMonitor("GET /probe", api.Open, metrics.Prober(d.monitoring.figures, d.log))
 	return s.Close, httpEndpoints{c, webDefault, d.web, d.log, d.env}.open(ctx, s)
 }

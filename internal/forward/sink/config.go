@@ -1,0 +1,163 @@
+package sink
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+)
+
+// Config is an entry of the section sinks.
+type Config struct {
+	settings
+	file  string
+	lines map[string]int // by paths such as postgres.columns.watts and topics.0; "" is the entry itself
+}
+
+// settings are described in docs/sinks.md.
+type settings struct {
+	Name      string        `key:"name,digits"`
+	Topics    []string      `key:"topics"`
+	Except    []string      `key:"except"`
+	Where     string        `key:"where"`
+	Time      string        `key:"time"`
+	MaxAge    time.Duration `key:"max_age" range:"0s.."`
+	MaxQueued int64         `key:"max_queued,bytes" range:"0.."`
+
+	Kind       string           // the key of the destination
+	InfluxDB   influxSettings   `section:"influxdb"`
+	Prometheus noSettings       `key:"prometheus"`
+	Postgres   postgresSettings `section:"postgres"`
+	HTTP       httpSettings     `section:"http"`
+	Publish    publishSettings  `section:"publish"`
+}
+
+// noSettings is a destination without settings.
+type noSettings struct{}
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (*noSettings) UnmarshalYAML(n *yaml.Node) error {
+	if n.Kind == yaml.MappingNode && len(n.Content) == 0 || n.Value == "true" {
+		return nil
+	}
+	return errors.New("it has no settings: write `prometheus: {}`")
+}
+
+// Read reads the section sinks of a file, and finds all faults that do not depend on other files or the environment.
+func Read(file string, list *yaml.Node) (all []Config, faults fault.Faults) {
+	if yamlfile.IsNull(list) {
+		return nil, nil
+	}
+	if list.Kind != yaml.SequenceNode {
+		return nil, fault.Faults{{Where: file, Line: list.Line, What: "sinks: expected a list", Hint: "begin each sink with `- name:`"}}
+	}
+	var filler yamlfile.Filler
+	var sinks []*sink
+	for _, n := range list.Content {
+		if faults.Enough() {
+			break
+		}
+		c := Config{file: file, lines: map[string]int{"": n.Line}}
+		c.Publish.QoS = 1
+		wrong := c.survey(n)
+		if wrong == nil {
+			wrong = filler.Fill(file, n, &c.settings)
+		}
+		if wrong == nil {
+			s := compile(c, nil)
+			if wrong = s.faults; wrong == nil {
+				all, sinks = append(all, c), append(sinks, s)
+			}
+		}
+		faults = append(faults, wrong...)
+	}
+	return all, append(faults, loops(sinks)...)
+}
+
+const hashHint = `an unquoted # starts a comment in YAML: write "#" with its quotes`
+
+// survey notes the lines and the destination of an entry. It finds the faults that Fill would miss, or would report
+// with a text that may be a secret.
+func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
+	add := func(path, what, hint string) { faults = append(faults, c.fault(path, what, hint)) }
+	if entry.Kind != yaml.MappingNode {
+		add("", "expected keys with values", "begin each sink with `- name:`")
+		return faults
+	}
+	known := kinds()
+	for level, depth := map[string]*yaml.Node{"": entry}, 0; depth < 3; depth++ {
+		below := map[string]*yaml.Node{}
+		for parent, n := range level {
+			for i, child := range n.Content {
+				path, line := fmt.Sprint(parent, i), child.Line
+				if n.Kind == yaml.MappingNode {
+					if i%2 == 0 {
+						continue
+					}
+					path, line = parent+n.Content[i-1].Value, n.Content[i-1].Line
+				}
+				c.lines[path], below[path+"."] = line, child
+				switch null := yamlfile.IsNull(child); {
+				case null && (parent == "topics." || parent == "except." || path == "topics" || path == "except"):
+					add(path, "the filter is empty", hashHint)
+				case !null && child.Kind == yaml.ScalarNode && (known[path] != nil && path != "prometheus" || path == "http.header"):
+					add(path, "expected keys with values", "write lines such as `key: value`; see docs/sinks.md")
+				}
+			}
+		}
+		level = below
+	}
+	for _, kind := range slices.Sorted(maps.Keys(known)) {
+		if _, has := c.lines[kind]; has && c.Kind != "" {
+			add(kind, "the sink already has the destination "+c.Kind, "write a sink for each destination")
+		} else if has {
+			c.Kind = kind
+		}
+	}
+	return faults
+}
+
+// fault returns a fault at the line of a setting, or at that of the section which lacks it.
+func (c *Config) fault(path, what, hint string) fault.Fault {
+	who, key := "sinks", path
+	if c.Name != "" {
+		who = "sink " + fault.Quote(c.Name)
+	}
+	if list, _, _ := strings.Cut(path, "."); list == "topics" || list == "except" {
+		key = list
+	}
+	if key != "" {
+		who += ": " + key
+	}
+	f := fault.Fault{Where: c.file, What: who + ": " + what, Hint: hint}
+	for ; f.Line == 0 && path != ""; path = path[:max(strings.LastIndexByte(path, '.'), 0)] {
+		f.Line = c.lines[path]
+	}
+	f.Line = cmp.Or(f.Line, c.lines[""])
+	return f
+}
+
+func (c *Config) place(getenv func(string) string) alert.Place {
+	return alert.Place{Getenv: getenv, Folder: filepath.Dir(c.file)}
+}
+
+// Digest returns a text that differs if the settings of the sinks do.
+func Digest(all []Config) string {
+	h := sha256.New()
+	for _, c := range all {
+		_ = json.NewEncoder(h).Encode(c.settings) // it has only texts and numbers
+	}
+	return fmt.Sprintf("%x", h.Sum(nil))
+}

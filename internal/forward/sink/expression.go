@@ -1,0 +1,239 @@
+package sink
+
+import (
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/expr-lang/expr"
+	"github.com/expr-lang/expr/ast"
+	"github.com/expr-lang/expr/types"
+	"github.com/expr-lang/expr/vm"
+	"github.com/expr-lang/expr/vm/runtime"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+)
+
+// expression is an expression of probes in which what a payload lacks is null, as in SQL.
+type expression struct {
+	path    string // of its setting
+	program *vm.Program
+}
+
+// expression compiles a setting. It returns nil after a fault.
+func (s *sink) expression(path, source string) *expression {
+	env := types.Map{}
+	for name, v := range variables() {
+		env[name] = types.TypeOf(v)
+	}
+	for _, name := range append([]string{"payload"}, s.names...) {
+		env[name] = types.Any
+	}
+	program, err := probe.CompileExpression(source, env, expr.Patch(tolerance{}), expr.Function(memberFunction, member),
+		expr.Function(operatorFunction, operate))
+	if err != nil {
+		s.wrong(path, err.Error(), "an expression can use "+strings.Join(slices.Sorted(maps.Keys(env)), ", ")+
+			`; a fixed text needs quotes of its own: '"text"'`)
+		return nil
+	}
+	return &expression{path, program}
+}
+
+// optional is like expression, and returns nil for an empty setting.
+func (s *sink) optional(path, source string) *expression {
+	if source == "" {
+		return nil
+	}
+	return s.expression(path, source)
+}
+
+// of evaluates the expression. Its error is a rejection.
+func (e *expression) of(r *record) (any, error) {
+	v, err := probe.Evaluate(e.program, r.facts())
+	if err != nil {
+		return nil, reject("%s: %w", e.path, err)
+	}
+	return v, nil
+}
+
+func (e *expression) mayBeCondition() bool {
+	return open(e.program.Node()) || e.program.Node().Type().Kind() == reflect.Bool
+}
+
+// open reports whether the type of a node depends on the message.
+func open(n ast.Node) bool { return n.Type() == nil || n.Type().Kind() == reflect.Interface }
+
+// The names of the functions that tolerance inserts. A source cannot spell them.
+const (
+	memberFunction   = "(member)"
+	operatorFunction = "(operator)"
+)
+
+// tolerance rewrites the operations that would fail for null.
+type tolerance struct{}
+
+// Visit implements ast.Visitor.
+func (tolerance) Visit(node *ast.Node) {
+	call := func(name string, arguments ...ast.Node) {
+		ast.Patch(node, &ast.CallNode{Callee: &ast.IdentifierNode{Value: name}, Arguments: arguments})
+	}
+	truth := func(n *ast.Node) {
+		if open(*n) {
+			ast.Patch(n, &ast.BinaryNode{Operator: "==", Left: *n, Right: &ast.BoolNode{Value: true}})
+		}
+	}
+	switch n := (*node).(type) {
+	case *ast.MemberNode:
+		if !n.Method {
+			call(memberFunction, n.Node, n.Property)
+		}
+	case *ast.ConditionalNode:
+		truth(&n.Cond)
+	case *ast.UnaryNode:
+		if n.Operator == "!" || n.Operator == "not" {
+			truth(&n.Node)
+		}
+	case *ast.BinaryNode:
+		switch n.Operator {
+		case "&&", "and", "||", "or":
+			truth(&n.Left)
+			truth(&n.Right)
+		case "<", "<=", ">", ">=", "+", "-", "*", "/":
+			if open(n.Left) || open(n.Right) {
+				call(operatorFunction, &ast.StringNode{Value: n.Operator}, n.Left, n.Right)
+			}
+		}
+	}
+}
+
+// member returns a[0][a[1]], or nil if there is none.
+func member(a ...any) (any, error) {
+	switch from := a[0].(type) {
+	case map[string]any:
+		if key, ok := a[1].(string); ok {
+			return from[key], nil
+		}
+	default:
+		list := reflect.ValueOf(from)
+		if i, ok := a[1].(int); ok && list.Kind() == reflect.Slice && -list.Len() <= i && i < list.Len() {
+			return list.Index((i + list.Len()) % list.Len()).Interface(), nil
+		}
+	}
+	return nil, nil
+}
+
+// operate applies the operator a[0]. A calculation with null gives null. A comparison is false for null, and between a
+// number and anything else, such as "unavailable".
+func operate(a ...any) (any, error) {
+	operator, x, y := a[0].(string), a[1], a[2]
+	_, left := number(x)
+	_, right := number(y)
+	switch null := x == nil || y == nil; {
+	case strings.ContainsAny(operator, "<>") && (null || left != right):
+		return false, nil
+	case null:
+		return nil, nil
+	}
+	switch operator {
+	case "<":
+		return runtime.Less(x, y), nil
+	case "<=":
+		return runtime.LessOrEqual(x, y), nil
+	case ">":
+		return runtime.More(x, y), nil
+	case ">=":
+		return runtime.MoreOrEqual(x, y), nil
+	case "+":
+		return runtime.Add(x, y), nil
+	case "-":
+		return runtime.Subtract(x, y), nil
+	case "*":
+		return runtime.Multiply(x, y), nil
+	}
+	return runtime.Divide(x, y), nil
+}
+
+// mapping is a setting with an expression for each of its names.
+type mapping struct {
+	names  []string // sorted
+	values []*expression
+}
+
+func (s *sink) mapping(path string, sources map[string]string) (m mapping) {
+	m.names = slices.Sorted(maps.Keys(sources))
+	for _, name := range m.names {
+		m.values = append(m.values, s.expression(path+"."+name, sources[name]))
+	}
+	return m
+}
+
+// of returns the values in the order of the names.
+func (m mapping) of(r *record) (all []any, err error) {
+	all = make([]any, len(m.values))
+	for i := 0; i < len(all) && err == nil; i++ {
+		all[i], err = m.values[i].of(r)
+	}
+	return all, err
+}
+
+// template is a text with placeholders, which are expressions in braces.
+type template struct {
+	texts   []string // before each placeholder, and after the last
+	sources []string
+	values  []*expression
+}
+
+func (s *sink) template(path, text string) (t template) {
+	for {
+		before, rest, found := strings.Cut(text, "{")
+		if t.texts = append(t.texts, before); !found {
+			return t
+		}
+		source, after, closed := strings.Cut(rest, "}")
+		if !closed {
+			s.wrong(path, "a { has no }", "write a placeholder such as {room}")
+			return t
+		}
+		t.sources, t.values, text = append(t.sources, source), append(t.values, s.expression(path, source)), after
+	}
+}
+
+// fill returns the text for a message. encode gets the number of a placeholder and its value, which may be empty.
+func (t template) fill(r *record, encode func(i int, value string) string) (string, error) {
+	var b strings.Builder
+	for i, e := range t.values {
+		v, err := e.of(r)
+		if err != nil {
+			return "", err
+		}
+		if v == nil {
+			return "", reject("%s: the message has no value for %s", e.path, fault.Quote("{"+t.sources[i]+"}"))
+		}
+		text, err := asText(v)
+		if err != nil {
+			return "", err
+		}
+		b.WriteString(t.texts[i] + encode(i, text))
+	}
+	return b.String() + t.texts[len(t.values)], nil
+}
+
+// percent encodes control characters, and those in special, as in a URL.
+func percent(text, special string) string {
+	needs := func(r rune) bool { return r < ' ' || r == 0x7f || strings.ContainsRune(special, r) }
+	if !strings.ContainsFunc(text, needs) {
+		return text
+	}
+	const digits = "0123456789ABCDEF"
+	var b strings.Builder
+	for _, r := range text {
+		if needs(r) {
+			b.Write([]byte{'%', digits[r>>4], digits[r&15]})
+		} else {
+			b.WriteRune(r)
+		}
+	}
+	return b.String()
+}

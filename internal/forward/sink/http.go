@@ -1,0 +1,194 @@
+package sink
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+)
+
+type httpSettings struct {
+	URL    alert.Secret            `key:"url"`
+	Header map[string]alert.Secret `key:"header"`
+	JSON   map[string]string       `key:"json"`
+	Batch  bool                    `key:"batch"`
+	webTLS
+}
+
+func newHTTP(s *sink) destination {
+	c := s.HTTP
+	hook := webhook{object: s.mapping("http.json", c.JSON), batch: c.Batch}
+	d := destination{name: "the URL in " + cmp.Or(c.URL.Env, c.URL.File)}
+	if c.URL.Env == "" && c.URL.File == "" {
+		var err error
+		if hook.to, err = s.address(c.URL.Text); err != nil {
+			s.wrong("http.url", err.Error(), fault.Of(err)[0].Hint)
+		}
+		d.name = hook.to.server // the path may be a secret
+	}
+	if !c.Batch {
+		d.batch.Messages = 1
+	}
+	d.preview = func(r *record) (string, error) {
+		text := "POST " + d.name
+		if hook.to.server != "" {
+			if _, err := hook.to.of(r); err != nil {
+				return "", err
+			}
+			for i, e := range hook.to.values {
+				v, _ := e.of(r)
+				value, _ := asText(v)
+				text += fmt.Sprintf(", {%s} is %s", hook.to.sources[i], hook.to.encode(i, value))
+			}
+		}
+		_, body, err := hook.body([]*record{r})
+		return text + ": " + string(body), err
+	}
+	d.open = func(p alert.Place) (writer, error) {
+		w, header := hook, map[string]string{}
+		text, err := p.Find(c.URL)
+		if err != nil {
+			return nil, err
+		}
+		if w.to, err = s.address(text); err != nil {
+			return nil, fmt.Errorf("url: %w", err)
+		}
+		for _, name := range slices.Sorted(maps.Keys(c.Header)) {
+			if header[name], err = p.Find(c.Header[name]); err != nil {
+				return nil, err
+			}
+		}
+		const access = "check the credentials in header or url"
+		w.poster, err = newPoster(p, c.webTLS, header, map[int]string{
+			http.StatusUnauthorized: access, http.StatusForbidden: access, http.StatusNotFound: "check the path in url",
+			http.StatusMethodNotAllowed: "the address in url must accept POST",
+		}, w.to.texts...)
+		return &w, err
+	}
+	return d
+}
+
+// address is a URL with placeholders.
+type address struct {
+	server   string // scheme and host
+	template        // path and query
+}
+
+// address parses a URL, which may be a secret. Its errors do not quote it.
+func (s *sink) address(text string) (a address, _ error) {
+	const hint = "placeholders such as {room} can fill the path and the query; credentials belong in header"
+	scheme, rest, _ := strings.Cut(text, "://")
+	end := strings.IndexAny(rest+"/", "/?")
+	server := scheme + "://" + rest[:end]
+	if _, err := webURL(server); err != nil {
+		return a, fault.WithHint(err, hint)
+	}
+	quiet := sink{names: s.names}
+	a.template = quiet.template("http.url", rest[end:])
+	_, err := url.Parse(server + strings.Join(a.texts, "x"))
+	switch {
+	case quiet.faults != nil:
+		return a, fault.New("a placeholder is no valid expression", quiet.faults[0].Hint)
+	case err != nil || strings.ContainsAny(server+strings.Join(a.texts, ""), "# "):
+		return a, fault.New("it has a character that needs to be encoded", "write a space as %20, # as %23 and % as %25")
+	case s.HTTP.Batch && len(a.values) > 0:
+		return a, fault.New("it has a placeholder, but the messages of a batch share one URL", "put the value into json")
+	}
+	a.server = server
+	return a, nil
+}
+
+// encode escapes the value of a placeholder for its place.
+func (a address) encode(i int, value string) string {
+	if strings.Contains(strings.Join(a.texts[:i+1], ""), "?") {
+		return url.QueryEscape(value)
+	}
+	return strings.ReplaceAll(url.QueryEscape(value), "+", "%20") // PathEscape leaves signs that some servers interpret
+}
+
+// maxURL is the length that web servers usually accept.
+const maxURL = 8000
+
+// of returns the URL for a message. No value can lead to another part of the server.
+func (a address) of(r *record) (string, error) {
+	astray := false
+	rest, err := a.fill(r, func(i int, value string) string {
+		if !strings.Contains(strings.Join(a.texts[:i+1], ""), "?") { // some servers decode %2F before they resolve the dots
+			parts := strings.FieldsFunc(value, func(r rune) bool { return r == '/' || r == '\\' })
+			astray = astray || len(parts) == 0 || slices.Contains(parts, ".") || slices.Contains(parts, "..")
+		}
+		return a.encode(i, value)
+	})
+	if err == nil && (astray || len(rest) > maxURL) {
+		err = reject("http.url: a value in the path is empty, . or .., or the URL has over %d bytes", maxURL)
+	}
+	return a.server + rest, err
+}
+
+type webhook struct {
+	*poster
+	to     address
+	object mapping
+	batch  bool
+}
+
+func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) error {
+	to, err := w.to.of(all[0])
+	if err != nil {
+		return err
+	}
+	contentType, body, err := w.body(all)
+	if err != nil {
+		return err
+	}
+	first := all[0].Mark
+	key := fmt.Sprintf("%s-%d-%d", q.Identity(), first.Millis, first.Position)
+	if len(all) > 1 {
+		key += fmt.Sprintf("-%d-%d", all[len(all)-1].Mark.Position, len(all))
+	}
+	return w.post(ctx, to, contentType, key, body)
+}
+
+func (w *webhook) body(all []*record) (contentType string, _ []byte, _ error) {
+	items := make([][]byte, len(all))
+	for i, r := range all {
+		values, err := w.object.of(r)
+		switch text := utf8.Valid(r.Payload); {
+		case err != nil:
+		case len(values) > 0:
+			object := map[string]any{}
+			for k, name := range w.object.names {
+				object[name] = values[k]
+			}
+			items[i], err = asJSON(object)
+		case text && json.Valid(r.Payload):
+			items[i] = r.Payload
+		case text && w.batch:
+			items[i], err = asJSON(string(r.Payload))
+		case text:
+			return "text/plain; charset=utf-8", r.Payload, nil
+		case w.batch:
+			err = forward.Rejection(fault.New("the payload is no text, so a JSON array cannot hold it", "use json with toBase64(text)"))
+		default:
+			return "application/octet-stream", r.Payload, nil
+		}
+		if err != nil {
+			return "", nil, err
+		}
+	}
+	if w.batch {
+		items[0] = slices.Concat([]byte("["), bytes.Join(items, []byte(",")), []byte("]"))
+	}
+	return "application/json", items[0], nil
+}

@@ -1,0 +1,163 @@
+package sink
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"errors"
+	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+)
+
+type influxSettings struct {
+	URL         string       `key:"url"`
+	Measurement string       `key:"measurement"`
+	Database    string       `key:"database"`
+	Username    string       `key:"username"`
+	Password    alert.Secret `key:"password"`
+	Org         string       `key:"org"`
+	Bucket      string       `key:"bucket"`
+	Token       alert.Secret `key:"token"`
+	webTLS
+}
+
+var measurementName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
+
+func newInflux(s *sink) destination {
+	c, none := s.InfluxDB, alert.Secret{}
+	const versions = "version 1 and VictoriaMetrics need database, and perhaps username and password; version 2 needs org, bucket and token"
+	lines := lineWriter{cmp.Or(c.Measurement, "mqtt"), slices.Sorted(slices.Values(append([]string{"topic"}, s.names...)))}
+	if !measurementName.MatchString(lines.measurement) {
+		s.wrong("influxdb.measurement", "it has other characters than letters, digits and ._-", "the topic and its named levels are tags")
+	}
+	switch second := c.Org != "" || c.Bucket != "" || c.Token != none; {
+	case second && (c.Database != "" || c.Username != "" || c.Password != none):
+		s.wrong("influxdb", "it mixes the settings of two versions", versions)
+	case second && (c.Org == "" || c.Bucket == "" || c.Token == none), !second && c.Database == "":
+		s.wrong("influxdb", "a setting is missing", versions)
+	case c.Password != none && c.Username == "":
+		s.wrong("influxdb.password", "username is missing", versions)
+	}
+	u, err := webURL(c.URL)
+	if err == nil && (u.RawQuery != "" || u.Fragment != "") {
+		err = errors.New("it has a query")
+	}
+	if err != nil {
+		s.wrong("influxdb.url", err.Error(), "write the server's address, such as http://localhost:8086; "+versions)
+		return destination{}
+	}
+	to, query := u.JoinPath("write"), url.Values{"db": {c.Database}}
+	hints := map[int]string{
+		http.StatusUnauthorized: "check username and password",
+		http.StatusForbidden:    "this user must be allowed to write to the database",
+		http.StatusNotFound:     "create the database (CREATE DATABASE), and check that url has no /write at its end",
+	}
+	if c.Database == "" {
+		to, query = u.JoinPath("api/v2/write"), url.Values{"org": {c.Org}, "bucket": {c.Bucket}}
+		hints = map[int]string{
+			http.StatusUnauthorized: "check the token",
+			http.StatusForbidden:    "the token must be allowed to write to the bucket",
+			http.StatusNotFound:     "check org and bucket, and that url has no /api/v2 at its end; version 1 needs database instead",
+		}
+	}
+	to.RawQuery = query.Encode()
+	return destination{
+		name: u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
+		open: func(p alert.Place) (writer, error) {
+			secret, err := p.Find(cmp.Or(c.Password, c.Token))
+			if err != nil {
+				return nil, err
+			}
+			header := map[string]string{}
+			if c.Database == "" {
+				header["Authorization"] = "Token " + secret
+			} else if c.Username != "" {
+				header["Authorization"] = "Basic " + base64.StdEncoding.EncodeToString([]byte(c.Username+":"+secret))
+			}
+			web, err := newPoster(p, c.webTLS, header, hints, secret)
+			return &influx{web, to.String(), lines}, err
+		},
+		preview: func(r *record) (string, error) {
+			line, err := lines.append(nil, r)
+			return strings.TrimSuffix(string(line), "\n"), err
+		},
+	}
+}
+
+type influx struct {
+	*poster
+	url   string
+	lines lineWriter
+}
+
+// maxBody is the size from which a request gets no further lines. Lines can be far longer than their payloads.
+const maxBody = 4 << 20
+
+func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (err error) {
+	var body []byte
+	for i := 0; i < len(all) && err == nil; i++ {
+		if body, err = x.lines.append(body, all[i]); err == nil && (len(body) >= maxBody || len(body) > 0 && i == len(all)-1) {
+			err, body = x.post(ctx, x.url, "text/plain; charset=utf-8", "", body), nil
+		}
+	}
+	return err
+}
+
+// lineWriter writes the line protocol.
+type lineWriter struct {
+	measurement string
+	tags        []string // sorted
+}
+
+// append appends the line for a message, unless it has no number.
+func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
+	all, err := fields(r.Payload)
+	if len(all) == 0 {
+		return b, err
+	}
+	b = append(b, w.measurement...)
+	for _, name := range w.tags {
+		value, _ := r.levels[name].(string)
+		if name == "topic" {
+			value = r.Topic
+		}
+		if value != "" { // the protocol has no empty tags
+			b = appendName(append(append(append(b, ','), name...), '='), percent(value, unwritable))
+		}
+	}
+	for i, f := range all {
+		if all[i].name = percent(f.name, unwritable); f.name == "time" || slices.Contains(w.tags, f.name) {
+			all[i].name += "_"
+		}
+	}
+	separator := byte(' ')
+	for _, f := range unique(all) {
+		b = strconv.AppendFloat(append(appendName(append(b, separator), f.name), '='), f.value, 'g', -1, 64)
+		separator = ','
+	}
+	ns := r.at.UnixNano()
+	if ns%1e6 == 0 { // so that the points of one millisecond do not overwrite each other
+		ns += int64(r.Mark.Position % 1e6)
+	}
+	return append(strconv.AppendInt(append(b, ' '), ns, 10), '\n'), nil
+}
+
+// unwritable are the characters, besides line breaks, on whose escapes InfluxDB and VictoriaMetrics do not agree.
+const unwritable = `\"`
+
+func appendName(b []byte, name string) []byte {
+	for _, c := range []byte(name) {
+		if c == ',' || c == '=' || c == ' ' {
+			b = append(b, '\\')
+		}
+		b = append(b, c)
+	}
+	return b
+}

@@ -1,0 +1,236 @@
+package sink
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+)
+
+type postgresSettings struct {
+	URL      string            `key:"url"`
+	Password alert.Secret      `key:"password"`
+	Table    string            `key:"table"`
+	Columns  map[string]string `key:"columns"`
+	certificates
+}
+
+func newPostgres(s *sink) destination {
+	c := s.Postgres
+	t := newTable(s)
+	u, err := url.Parse(c.URL)
+	if err != nil || u.Scheme != "postgres" && u.Scheme != "postgresql" || u.Opaque != "" || u.Fragment != "" ||
+		strings.Contains(u.Path, "@") {
+		s.wrong("postgres.url", "expected a URL with postgres://", "for example postgres://myelin@db.example/home")
+		return destination{}
+	}
+	query, err := url.ParseQuery(u.RawQuery)
+	if _, has := u.User.Password(); has || err != nil || query.Has("password") || query.Has("sslpassword") {
+		s.wrong("postgres.url", "it has a password, or an invalid query", "write `password: {file: NAME}` or `password: {env: NAME}`")
+	}
+	if !query.Has("sslmode") {
+		query.Set("sslmode", "verify-full")
+		if host := cmp.Or(query.Get("host"), u.Hostname()); isLocal(host) && !strings.Contains(u.Host+host, ",") && c.CA == "" {
+			query.Set("sslmode", "prefer")
+		}
+	}
+	return destination{
+		name: "postgres://" + u.Host + u.Path + " " + t.name, batch: forward.BatchOptions{Committed: true}, preview: t.preview,
+		open: func(p alert.Place) (writer, error) {
+			config, err := c.config(p, *u, query.Encode())
+			return &postgres{table: t, config: config}, err
+		},
+	}
+}
+
+func isLocal(host string) bool {
+	a, _ := netip.ParseAddr(host)
+	return host == "localhost" || a.IsLoopback()
+}
+
+// config reads the password and the certificates.
+func (c postgresSettings) config(p alert.Place, u url.URL, query string) (*pgconn.Config, error) {
+	for name, file := range map[string]string{"sslrootcert": c.CA, "sslcert": c.Cert, "sslkey": c.Key} {
+		if file != "" {
+			query += "&" + name + "=" + url.QueryEscape(p.Path(file))
+		}
+	}
+	u.RawQuery = strings.ReplaceAll(query, "+", "%20")
+	config, err := pgconn.ParseConfig(u.String())
+	if err != nil {
+		return nil, err
+	}
+	password, err := p.Find(c.Password)
+	config.Password, config.ConnectTimeout = cmp.Or(password, config.Password), cmp.Or(config.ConnectTimeout, 15*time.Second)
+	config.RuntimeParams["client_encoding"] = "UTF8"
+	config.RuntimeParams["application_name"] = cmp.Or(config.RuntimeParams["application_name"], "myelin")
+	return config, err
+}
+
+// postgres writes each message once. One transaction moves the mark from its expected value, and copies the batch. If
+// its outcome is unknown, the next connection reads the mark.
+type postgres struct {
+	table
+	config *pgconn.Config
+
+	conn  *pgconn.PgConn
+	types []uint32 // of the columns
+	key   []string // of the mark: the queue's identity and its name
+	mark  forward.Mark
+}
+
+func (p *postgres) close() {
+	if p.conn != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+		defer cancel()
+		_ = p.conn.Close(ctx) // the server undoes an open transaction
+	}
+}
+
+func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) (err error) {
+	if p.conn == nil {
+		err = p.connect(ctx, q)
+	}
+	if err == nil {
+		err = p.insert(ctx, all, false)
+	}
+	if forward.IsRejection(err) && len(all) == 1 && p.own() { // jsonb refuses more than JSON does, such as 1e999999
+		err = p.insert(ctx, all, true)
+	}
+	return p.explain(err)
+}
+
+func (p *postgres) exec(ctx context.Context, sql string, arguments ...string) *pgconn.Result {
+	values := make([][]byte, len(arguments))
+	for i, a := range arguments {
+		values[i] = []byte(a)
+	}
+	return p.conn.ExecParams(ctx, sql, values, nil, nil, nil).Read()
+}
+
+const markColumns = "broker text, sink text, position bigint NOT NULL, millis bigint NOT NULL, PRIMARY KEY (broker, sink)"
+
+// connect creates the tables that are missing, and reads the mark.
+func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
+	if p.key = []string{q.Identity(), q.Name()}; p.key[0] == "" {
+		return errors.New("the queue has been deleted")
+	}
+	if p.conn, err = pgconn.ConnectConfig(ctx, p.config); err != nil {
+		return err
+	}
+	err = p.create(ctx, "myelin_marks", markColumns)
+	if err == nil && p.own() {
+		err = p.create(ctx, p.quoted, ownColumns)
+	}
+	if err != nil {
+		return err
+	}
+	shape, err := p.conn.Prepare(ctx, "", "SELECT "+p.columns+" FROM "+p.quoted, nil) // it is not run, so it needs no right to read
+	if err != nil {
+		return err
+	}
+	for _, f := range shape.Fields {
+		p.types = append(p.types, f.DataTypeOID)
+	}
+	// The update waits for the transaction of an earlier writer, whose COMMIT may still be on its way.
+	r := p.exec(ctx, `INSERT INTO myelin_marks AS m (broker, sink, position, millis) VALUES ($1, $2, 0, 0)
+		ON CONFLICT (broker, sink) DO UPDATE SET millis = m.millis RETURNING m.position, m.millis`, p.key...)
+	if r.Err != nil || len(r.Rows) != 1 {
+		return cmp.Or(r.Err, errors.New("myelin_marks has not stored the mark"))
+	}
+	_, err = fmt.Sscan(string(bytes.Join(r.Rows[0], []byte(" "))), &p.mark.Position, &p.mark.Millis)
+	return err
+}
+
+// create creates a table. It looks first, because IF NOT EXISTS needs the right to create one.
+func (p *postgres) create(ctx context.Context, name, columns string) error {
+	if r := p.exec(ctx, "SELECT 1 WHERE to_regclass($1) IS NULL", name); r.Err != nil || len(r.Rows) == 0 {
+		return r.Err
+	}
+	return p.exec(ctx, "CREATE TABLE IF NOT EXISTS "+name+" ("+columns+")").Err
+}
+
+// begin starts a transaction that survives a crash of the server. A writer that hangs loses its lock on the mark.
+const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_transaction_session_timeout = '20s';
+	SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`
+
+// insert writes the messages that the mark does not cover. raw: see table.appendRow.
+func (p *postgres) insert(ctx context.Context, all []*record, raw bool) (err error) {
+	var rows []byte
+	mark := p.mark
+	for _, r := range all {
+		if r.Mark.Millis == 0 { // it has no stamp, so any mark would cover it
+			rows, err = p.appendRow(rows, r, p.types, raw)
+		} else if !mark.Covers(r.Mark) {
+			mark = mark.Advance(r.Mark)
+			rows, err = p.appendRow(rows, r, p.types, raw)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	if err := p.conn.Exec(ctx, begin).Close(); err != nil {
+		return err
+	}
+	numbers := func(m forward.Mark) []string {
+		return []string{strconv.FormatUint(m.Position, 10), strconv.FormatInt(m.Millis, 10)}
+	}
+	moved := p.exec(ctx, `UPDATE myelin_marks SET position = $3, millis = $4
+		WHERE broker = $1 AND sink = $2 AND position = $5 AND millis = $6`, slices.Concat(p.key, numbers(mark), numbers(p.mark))...)
+	if moved.Err != nil || moved.CommandTag.RowsAffected() != 1 {
+		return cmp.Or(moved.Err, fault.New("another writer has moved the mark of this sink",
+			"this can happen once when another node takes over; otherwise a copy of this broker's data directory is running"))
+	}
+	if _, err = p.conn.CopyFrom(ctx, bytes.NewReader(rows), "COPY "+p.quoted+" ("+p.columns+") FROM STDIN"); err == nil {
+		err = p.conn.Exec(ctx, "COMMIT").Close() // it checks deferred constraints
+	}
+	if err == nil {
+		p.mark = mark
+	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok && slices.Contains([]string{"22", "23", "54"}, phrase.Cut(e.Code, 2)) {
+		return cmp.Or(p.conn.Exec(ctx, "ROLLBACK").Close(), reject("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200)))
+	}
+	return err
+}
+
+// explain adds a hint to an error, and removes the password.
+func (p *postgres) explain(err error) error {
+	if err == nil || forward.IsRejection(err) {
+		return err
+	}
+	hint := cmp.Or(fault.Of(err)[0].Hint, networkHint(err))
+	if strings.Contains(err.Error(), "server refused TLS") { // it has no type
+		hint = "switch TLS on in PostgreSQL; or add ?sslmode=disable to url, which sends everything unencrypted"
+	}
+	if e, ok := errors.AsType[*pgconn.PgError](err); ok {
+		hint = map[string]string{
+			"28P01": "check the user in url, and password",
+			"28000": "the user must exist, and pg_hba.conf must admit it from this machine",
+			"3D000": "create the database, or correct its name in url",
+			"3F000": "create the schema, or correct table",
+			"42P01": "create the table, or correct its name, in which case matters; without columns the sink creates one",
+			"42703": "columns must name columns of the table; case matters",
+			"42501": "the user needs INSERT on the table, and the right to create myelin_marks or to use it; see docs/sinks.md",
+			"25006": "the server is a read-only replica: connect to the primary",
+			"53100": "the disk of PostgreSQL is full",
+		}[e.Code]
+	}
+	return fault.New(strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " "), hint)
+}

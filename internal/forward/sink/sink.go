@@ -1,0 +1,224 @@
+// Package sink writes messages to InfluxDB, PostgreSQL and web services, serves their numbers to Prometheus, and
+// publishes changed copies. Each sink is a forward on Queue.Batches.
+//
+// Read in config.go reads the section sinks, and Specs turns it into forwards. Each destination has a file and a row in
+// kinds. expression.go has what they can ask about a message.
+package sink
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// kinds has a function for each destination. It checks the settings, reports with sink.wrong, and opens nothing.
+func kinds() map[string]func(*sink) destination {
+	return map[string]func(*sink) destination{
+		"influxdb": newInflux, "prometheus": newPrometheus, "postgres": newPostgres, "http": newHTTP, "publish": newPublish,
+	}
+}
+
+// destination is where a sink writes.
+type destination struct {
+	name  string // for people; it has no secret
+	batch forward.BatchOptions
+	// open reads the secrets and certificates. It does not connect.
+	open func(alert.Place) (writer, error)
+	// preview describes what a writer would send.
+	preview func(*record) (string, error)
+}
+
+// writer writes to a destination. After an error that is no forward.Rejection it is closed, and another is opened.
+type writer interface {
+	write(ctx context.Context, q *forward.Queue, all []*record) error
+	close()
+}
+
+// writeTime limits a write, with the connection that it may need.
+const writeTime = time.Minute
+
+// sink is a compiled Config.
+type sink struct {
+	Config
+	destination
+	values      *Values
+	filters     []filter
+	names       []string // of all named levels, sorted
+	where, when *expression
+	faults      fault.Faults
+}
+
+// filter is an entry of topics.
+type filter struct {
+	plain string         // with + for the names
+	names map[int]string // by level
+}
+
+func (s *sink) wrong(path, what, hint string) { s.faults = append(s.faults, s.fault(path, what, hint)) }
+
+func compile(c Config, values *Values) *sink {
+	s := &sink{Config: c, values: values}
+	if err := forward.CheckName(c.Name); c.Name == "" {
+		s.wrong("", "name is missing", "the sink keeps its queue by that name")
+	} else if err != nil {
+		s.wrong("name", err.Error(), fault.Of(err)[0].Hint)
+	}
+	if len(c.Topics) == 0 {
+		s.wrong("topics", "there is none", `list filters, such as ["sensors/{room}"]; `+hashHint)
+	}
+	for i, text := range c.Topics {
+		s.addFilter(fmt.Sprint("topics.", i), text)
+	}
+	for i, text := range c.Except {
+		s.checkFilter(fmt.Sprint("except.", i), text)
+	}
+	slices.Sort(s.names)
+	s.names = slices.Compact(s.names)
+	s.where, s.when = s.optional("where", c.Where), s.optional("time", c.Time)
+	if s.where != nil && !s.where.mayBeCondition() {
+		s.wrong("where", "it is neither true nor false", "write a condition, such as payload.leak == true")
+	}
+	if c.Kind == "" {
+		s.wrong("", "the destination is missing", "add one of "+strings.Join(slices.Sorted(maps.Keys(kinds())), ", "))
+	} else {
+		s.destination = kinds()[c.Kind](s)
+	}
+	return s
+}
+
+var namedLevel = regexp.MustCompile(`^\{([A-Za-z][A-Za-z0-9_]*)\}$`)
+
+func (s *sink) addFilter(path, text string) {
+	f, levels := filter{names: map[int]string{}}, strings.Split(text, "/")
+	for i, level := range levels {
+		switch m := namedLevel.FindStringSubmatch(level); {
+		case m == nil && strings.ContainsAny(level, "{}"):
+			s.wrong(path, fault.Quote(level)+" is no named level", "a name fills a whole level, and has letters, digits and _: {room}")
+		case m == nil:
+		case variables()[m[1]] != nil, slices.Contains(slices.Collect(maps.Values(f.names)), m[1]):
+			s.wrong(path, "the name "+m[1]+" is taken", "choose another name for the level")
+		default:
+			levels[i], f.names[i], s.names = "+", m[1], append(s.names, m[1])
+		}
+	}
+	f.plain = strings.Join(levels, "/")
+	s.checkFilter(path, f.plain)
+	s.filters = append(s.filters, f)
+}
+
+func (s *sink) checkFilter(path, text string) {
+	switch f, err := topic.ParseFilter(text); {
+	case err != nil:
+		s.wrong(path, fault.Quote(text)+": "+err.Error(), "+ stands for one level, and # for the rest")
+	case f.Shared(), strings.HasPrefix(text, broker.ForwardPrefix):
+		s.wrong(path, "a sink cannot subscribe to "+fault.Quote(text), "use an ordinary filter; in a cluster one node runs the sink")
+	case strings.HasPrefix(path, "except") && strings.ContainsAny(text, "{}"):
+		s.wrong(path, fault.Quote(text)+" has a named level", "write + instead")
+	}
+}
+
+// Check reads the secrets and certificates of the sinks, and returns what is wrong with them.
+func Check(all []Config, getenv func(string) string) error {
+	var faults fault.Faults
+	for _, c := range all {
+		w, err := compile(c, new(Values)).open(c.place(getenv))
+		if err == nil {
+			w.close()
+		}
+		for _, f := range fault.Of(err) {
+			faults = append(faults, c.fault(c.Kind, f.What, f.Hint))
+		}
+	}
+	return faults.Err()
+}
+
+// Specs returns the forwards for the result of Read. Those for Prometheus write to values.
+func Specs(all []Config, getenv func(string) string, values *Values) (specs []forward.Spec) {
+	for _, c := range all {
+		s := compile(c, values)
+		var filters []string
+		for _, f := range s.filters {
+			filters = append(filters, f.plain)
+		}
+		slices.Sort(filters)
+		specs = append(specs, forward.Spec{
+			Name: c.Name, Kind: c.Kind, Destination: s.name, Filters: forward.Patient(slices.Compact(filters)),
+			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe,
+			Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c.place(getenv)) },
+		})
+	}
+	return specs
+}
+
+func (s *sink) work(ctx context.Context, q *forward.Queue, place alert.Place) error {
+	var w writer
+	release := func() {
+		if w != nil {
+			w.close()
+			w = nil
+		}
+	}
+	defer release()
+	o := s.batch
+	o.Wants = s.wants
+	return q.Batches(ctx, o, func(ctx context.Context, messages []forward.Message) error {
+		all := make([]*record, len(messages))
+		for i := range messages {
+			var err error
+			if all[i], err = s.record(&messages[i]); err != nil {
+				return err
+			}
+		}
+		if w == nil {
+			opened, err := s.open(place)
+			if err != nil {
+				return err
+			}
+			w = opened
+		}
+		ctx, cancel := context.WithTimeout(ctx, writeTime)
+		defer cancel()
+		err := w.write(ctx, q, all)
+		if err != nil && !forward.IsRejection(err) {
+			release()
+		}
+		return err
+	})
+}
+
+// wants applies except and where. It wants a message for which where fails, so that record rejects it with the reason.
+func (s *sink) wants(m *forward.Message) bool {
+	if slices.ContainsFunc(s.Except, func(f string) bool { return topic.Match(f, m.Topic) }) {
+		return false
+	}
+	if s.where == nil {
+		return true
+	}
+	_, err := s.record(m)
+	return !errors.Is(err, errUnwanted)
+}
+
+func (s *sink) describe(m *forward.Message) (string, error) {
+	if !s.wants(m) {
+		return "", nil
+	}
+	r, err := s.record(m)
+	if err != nil {
+		return "", err
+	}
+	return s.preview(r)
+}
+
+// reject returns an error that is the fault of a message.
+func reject(format string, a ...any) error { return forward.Rejection(fmt.Errorf(format, a...)) }
