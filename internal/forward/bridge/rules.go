@@ -111,17 +111,5 @@ func compare(a, b string) (overlap, covers bool) {
 	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
 		return false, false
 	}
-	x, y := strings.Split(a, "/"), strings.Split(b, "/")
-	for covers = true; ; x, y = x[1:], y[1:] {
-		switch {
-		case len(x) > 0 && x[0] == "#", len(x)+len(y) == 0:
-			return true, covers
-		case len(y) > 0 && y[0] == "#":
-			return true, false
-		case len(x) == 0 || len(y) == 0, x[0] != y[0] && x[0] != "+" && y[0] != "+":
-			return false, false
-		case x[0] != "+" && y[0] == "+":
-			covers = false
-		}
-	}
+	return topic.Overlap(a, b), topic.Covers(a, b)
 }
