@@ -114,7 +114,7 @@ func TestKeysCoverConfig(t *testing.T) {
 	}
 	fields := leaves(reflect.ValueOf(&c).Elem())
 	for _, derived := range []string{
-		"Bridges",
+		"Bridges", "Sinks",
 		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
 		"Authentication.Node", "Authentication.CertificateRoles", "Source.File", "Source.EmptyFile", "Source.Listeners",
 		"Authentication.Stored.Table", "Authentication.Stored.OnlyMarkedPlain", "Authentication.Stored.Replaced",
