@@ -16,6 +16,7 @@ type doubt struct {
 	again    bool // another connection has ended before they were all answered, so they go one at a time
 	suspect  [2]uint64
 	strikes  int
+	stuck    bool  // the suspect could not be set aside
 	why      error // how the last connection ended
 }
 
@@ -33,9 +34,23 @@ func (d *doubt) begin(out *flow) {
 }
 
 // convicts reports whether a message has ended too many connections.
-func (d *doubt) convicts(t *transfer) bool { return d.strikes >= maxStrikes && d.suspect == t.key() }
+// If it cannot be set aside, it is sent again.
+func (d *doubt) convicts(t *transfer) bool {
+	if d.strikes < maxStrikes || d.suspect != t.key() {
+		return false
+	}
+	d.strikes, d.stuck = 0, true
+	return true
+}
 
-// end learns from the end of a connection. It reports whether that has added to the suspicion against a message.
+// passed notes that the first message of the queue is done.
+func (d *doubt) passed(t *transfer) {
+	if d.messages = max(d.messages-1, 0); d.suspect == t.key() {
+		d.strikes, d.stuck = 0, false
+	}
+}
+
+// end learns from the end of a connection. It reports whether a next one is worth having at once.
 func (d *doubt) end(out *flow, err error) bool {
 	if !blamesMessage(err, out.to) || len(out.unanswered) == 0 {
 		return false
@@ -48,11 +63,11 @@ func (d *doubt) end(out *flow, err error) bool {
 			return false
 		}
 		if d.suspect != t.key() {
-			d.suspect, d.strikes = t.key(), 0
+			d.suspect, d.strikes, d.stuck = t.key(), 0, false
 		}
 		d.strikes, d.why = d.strikes+1, err
 	}
-	return true
+	return !d.stuck
 }
 
 // blamesMessage reports whether a message can be the cause of the end of a connection.

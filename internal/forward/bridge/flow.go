@@ -27,8 +27,7 @@ type flow struct {
 	reject    func(*forward.Message, error) error
 	began     time.Time // of the connection
 	now       time.Time
-	contest   *contest // nil: it is over
-	echoing   bool     // the far end returns what it gets
+	echoing   bool // the far end returns what it gets
 	repeats   repeats
 
 	queue      []*transfer          // messages that the sender has no acknowledgement for, in its order
@@ -36,6 +35,7 @@ type flow struct {
 	next       int                  // no message before this index has to be sent
 	unanswered map[uint16]*transfer // sent, and waiting for a PUBACK or PUBREC
 	incomplete map[uint16]bool      // accepted, and waiting for a PUBCOMP
+	held       map[uint16]bool      // the packet identifiers in the queue, if the sender has MQTT 3.1.1
 	released   map[uint16]*awaited  // whose PUBREL is sent
 	pubacks    int                  // bytes of PUBACKs among the sender's unsent ones
 	accepted   int                  // messages that are not counted yet
@@ -67,6 +67,7 @@ func (l *Link) newFlow(ctx context.Context, d Direction, from, to *peer) *flow {
 		link: l, direction: d, from: from, to: to, cautious: 1,
 		reject:     func(m *forward.Message, why error) error { return l.q.Reject(ctx, m, why) },
 		unanswered: map[uint16]*transfer{}, incomplete: map[uint16]bool{}, released: map[uint16]*awaited{},
+		held: map[uint16]bool{},
 	}
 }
 
@@ -97,7 +98,11 @@ func dispatch(b batch, sends, receives *flow) error {
 func (f *flow) onPublish(p *packet.Publish, stamp broker.Stamp) error {
 	t := &transfer{Publish: p, stamp: stamp, arrived: f.now}
 	switch {
+	case f.held[p.ID]: // a broker with MQTT 3.1.1 may repeat a message on the same connection
 	case p.QoS() > 0:
+		if f.from.version < packet.V5 {
+			f.held[p.ID] = true
+		}
 		// Some brokers exceed the Receive Maximum when they resume a session, so only the packet identifiers are a
 		// limit.
 		if f.bytes += len(p.Bytes()); f.bytes > maxHeld || len(f.queue) >= 1<<16 {
@@ -130,8 +135,8 @@ func (f *flow) advance() {
 		if f.from.ack(answer, t.ID); answer == packet.PUBACK {
 			f.pubacks += len(f.from.unsent) - before
 		}
-		if d := &f.link.doubt; f.direction == Out && d.messages > 0 {
-			d.messages--
+		if delete(f.held, t.ID); f.direction == Out {
+			f.link.doubt.passed(t)
 		}
 		f.queue[0] = nil
 		f.queue, f.next, f.bytes = f.queue[1:], max(f.next-1, 0), f.bytes-len(t.Bytes())
@@ -149,7 +154,7 @@ func (f *flow) fill() {
 
 func (f *flow) hasRoom() bool {
 	return len(f.unanswered)+len(f.incomplete) < f.to.window && !f.paused && (f.cautious == 0 || len(f.unanswered) == 0) &&
-		len(f.to.unsent) <= maxUnsent && f.to.pongs >= f.pongs && !f.turn.After(f.now) && (f.direction == In || f.contest == nil)
+		len(f.to.unsent) <= maxUnsent && f.to.pongs >= f.pongs && !f.turn.After(f.now) && (f.direction == In || f.link.contest == nil)
 }
 
 // onSent notes that a message is on its way with a QoS.

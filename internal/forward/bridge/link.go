@@ -61,6 +61,7 @@ type Link struct {
 	attempt int
 	state   string // as the local broker has it
 	doubt   doubt
+	contest *contest // nil: none
 	echoes  echoes
 
 	mu     sync.Mutex
@@ -147,7 +148,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	if err != nil {
 		return false, err
 	}
-	contest := l.newContest(paired.fresh, time.Since(began))
+	l.contest = l.newContest(paired.fresh, time.Since(began))
 	local, err := l.connectLocal(ctx, id)
 	if err != nil {
 		return false, err
@@ -168,7 +169,7 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	l.q.Log.Info("the line is up", "server", server.String(), "client", id, "protocol", remote.step.String(), "queued", l.Status().Queued)
 
 	out, in := l.newFlow(ctx, Out, local, remote.peer), l.newFlow(ctx, In, remote.peer, local)
-	out.contest, in.contest, out.echoing, in.echoing, out.began = contest, contest, remote.step == plain311, remote.step == plain311, began
+	out.echoing, in.echoing, out.began = remote.step == plain311, remote.step == plain311, began
 	l.doubt.begin(out)
 	err = relay(ctx, out, in)
 	return l.doubt.end(out, err) || out.flowed || in.flowed, err
@@ -211,7 +212,8 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	if err := l.Broker.Publish(ctx, broker.Message{Topic: l.StateTopic, Payload: []byte(state), QoS: 1, Retain: true}); err != nil {
+	err := l.Broker.Publish(ctx, broker.Message{Topic: l.StateTopic, Payload: []byte(state), QoS: 1, Retain: true})
+	if err != nil && !errors.Is(err, broker.ErrClosed) {
 		l.q.Log.Warn("cannot publish the state of the bridge", "err", err)
 	}
 }
@@ -249,8 +251,8 @@ func relay(ctx context.Context, out, in *flow) error {
 		case <-paced.C:
 			paced.armed = false
 		case <-tick.C:
-			if c := out.contest; c != nil && time.Now().After(c.end) {
-				out.contest, in.contest = nil, nil
+			if c := out.link.contest; c != nil && time.Now().After(c.end) {
+				out.link.contest = nil
 			}
 			out.link.echoes.expire(time.Now())
 			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check())

@@ -47,7 +47,7 @@ func (f *flow) send(t *transfer) {
 	l, m := f.link, t.message()
 	r, name, excepted := l.route(f.direction, m.Topic)
 	switch {
-	case excepted, m.Retain && f.direction == In && f.contest.contested(m.Topic) && r != nil && l.retains(name):
+	case excepted, m.Retain && f.direction == In && l.contest.contested(m.Topic) && r != nil && l.retains(name):
 		t.done = true
 	case r == nil:
 		f.refuse(t, NoFilter, errors.New("no rule of the bridge matches it; a filter in `except` discards such messages"))

@@ -193,9 +193,13 @@ type contest struct {
 	end     time.Time
 }
 
-// newContest returns nil if no topic can be contested. handshake is how long the far end has taken to pair.
+// newContest returns nil if no topic can be contested. handshake is how long the far end has taken to pair. One that
+// the end of a connection has interrupted begins again.
 func (l *Link) newContest(fresh []string, handshake time.Duration) *contest {
 	c := &contest{seen: map[string]bool{}, pause: min(time.Second+handshake, 10*time.Second)}
+	if l.contest != nil {
+		fresh = slices.Concat(fresh, l.contest.filters)
+	}
 	for _, r := range l.Both {
 		covers := func(f string) bool { _, yes := compare(f, r.Remote); return yes }
 		if l.Retain && slices.ContainsFunc(fresh, covers) && l.retains(r.Local) {
