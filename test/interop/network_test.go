@@ -1,0 +1,296 @@
+package interop
+
+import (
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	mqtt "github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/fault"
+	"github.com/myelin-mqtt/myelin/test/pki"
+	"github.com/myelin-mqtt/myelin/test/port"
+)
+
+var kills = flag.Int("kills", 2, "kills, each with a cut, for each network of bridges")
+
+// station is one broker of a network of bridges: the program, three nodes of it, or Mosquitto.
+type station struct {
+	name    string
+	nodes   []*broker // that can be killed
+	args    [][]string
+	urls    []string
+	proxies []*fault.Proxy // through which bridges reach it
+	dir     string
+	bridges []string // in YAML
+}
+
+func must(t *testing.T, err error) {
+	if t.Helper(); err != nil {
+		t.Fatal(err)
+	}
+}
+
+func waitUntil(t *testing.T, what string, is func() bool) {
+	t.Helper()
+	for end := time.Now().Add(2 * time.Minute); !is(); time.Sleep(5 * time.Millisecond) {
+		if t.Failed() || time.Now().After(end) {
+			t.Fatal("gave up waiting for " + what)
+		}
+	}
+}
+
+func freeAddress(t *testing.T) string {
+	addr, err := port.Free()
+	must(t, err)
+	return addr
+}
+
+// newStation prepares a broker. M is Mosquitto, and K a cluster.
+func newStation(t *testing.T, name string) *station {
+	s, size := &station{name: name, dir: t.TempDir()}, 1
+	var peers []string
+	if name == "K" {
+		size, peers = 3, []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+		must(t, exec.Command(program(), "cluster", "secret", s.dir+"/secret").Run())
+	}
+	for i := range size {
+		addr := freeAddress(t)
+		proxy, err := fault.Listen("tcp://"+addr, fault.Script())
+		must(t, err)
+		t.Cleanup(func() { proxy.Close() })
+		s.urls, s.proxies = append(s.urls, "tcp://"+addr), append(s.proxies, proxy)
+		if name == "M" { // Version 2.0.11 loses messages when it is killed, and their order when its window is full.
+			host, number, _ := net.SplitHostPort(addr)
+			const settings = "\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 1000\nset_tcp_nodelay true\n"
+			mosquittoWith(t, s.dir, "listener "+number+" "+host+settings, addr)
+			return s
+		}
+		args := []string{
+			"--config", s.dir + "/myelin.yaml", "--data", fmt.Sprint(s.dir, "/", i), "--listen", s.urls[i], "--http-listen", "off",
+			"--queue-max-messages", "0",
+		}
+		if size > 1 {
+			args = append(args, "--cluster-name", fmt.Sprint("node", i), "--cluster-listen", peers[i], "--join", strings.Join(peers, ","),
+				"--cluster-secret-file", s.dir+"/secret")
+		}
+		s.nodes, s.args = append(s.nodes, &broker{tcp: addr}), append(s.args, args)
+	}
+	return s
+}
+
+func (s *station) start(t *testing.T, config string) {
+	must(t, os.WriteFile(s.dir+"/myelin.yaml", []byte(config), 0o600))
+	for i, n := range s.nodes {
+		must(t, n.serve(nil, s.args[i]...))
+		t.Cleanup(func() {
+			if _, _ = n.cmd.Process.Kill(), <-n.done; t.Failed() {
+				t.Logf("log of %s: %s", s.name, n.log)
+			}
+		})
+	}
+}
+
+// client returns a client with a durable session that reconnects. With a handler it subscribes to the filter.
+func (s *station) client(t *testing.T, id, filter string, h mqtt.Handler) (c *mqtt.Client) {
+	var err error
+	waitUntil(t, "station "+s.name, func() bool {
+		c, err = mqtt.Dial(t.Context(), s.urls[0], mqtt.Options{
+			Servers: s.urls, ClientID: id, SessionExpiry: time.Hour, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond,
+		})
+		return err == nil
+	})
+	t.Cleanup(func() { _ = c.Close() })
+	if h != nil {
+		_, err = c.Subscribe(t.Context(), h, mqtt.Filter(filter, 2))
+		must(t, err)
+	}
+	return c
+}
+
+// TestNetworksOfBridges kills brokers and cuts lines while each broker publishes numbered messages. All must reach each
+// broker in order, and those with QoS 2 once. A bridge is written as its broker, its rules, its far end and a version.
+func TestNetworksOfBridges(t *testing.T) {
+	for name, bridges := range map[string]string{
+		"line":                "A both B 5.0, B both C 3.1.1",
+		"star":                "A both D 5.0, D both B 5.0, C both D 3.1.1",
+		"ring":                "A out B 5.0, C in B 5.0, C out A 5.0",
+		"star with Mosquitto": "A both M 5.0, B both M 3.1.1",
+		"ring with Mosquitto": "A out M 5.0, B in M 5.0, B out A 5.0",
+		"ring with a cluster": "A out K 5.0, K out B 5.0, B out A 5.0",
+	} {
+		t.Run(name, func(t *testing.T) {
+			if t.Parallel(); strings.Contains(bridges, "K") && *kills < 10 {
+				t.Skip("make bridge-torture runs it")
+			}
+			disturb(t, connectStations(t, bridges))
+		})
+	}
+}
+
+func connectStations(t *testing.T, bridges string) (all []*station) {
+	known := map[string]*station{}
+	for b := range strings.SplitSeq(bridges, ", ") {
+		words := strings.Fields(b)
+		for _, name := range []string{words[0], words[2]} {
+			if known[name] == nil {
+				known[name] = newStation(t, name)
+				all = append(all, known[name])
+			}
+		}
+		var urls []string
+		for _, p := range known[words[2]].proxies {
+			urls = append(urls, strconv.Quote(p.URL()))
+		}
+		from := known[words[0]]
+		from.bridges = append(from.bridges, fmt.Sprintf(
+			`{name: %s, url: [%s], client_id: %s, version: "%s", state_topic: state/%[1]s, will: false, %[5]s: [{local: "n/#", qos: 2}]}`,
+			words[2], strings.Join(urls, ", "), words[0], words[3], words[1]))
+	}
+	for _, s := range all {
+		s.start(t, "bridges: ["+strings.Join(s.bridges, ", ")+"]\n")
+	}
+	for _, s := range all { // a far end keeps messages from the first connection on
+		var up sync.Map
+		s.client(t, "state", "state/#", func(m *mqtt.Received) { up.Store(m.Topic+string(m.Payload), true) })
+		for _, b := range s.bridges {
+			waitUntil(t, "the bridge "+b, func() bool { _, ok := up.Load("state/" + b[len("{name: "):][:1] + "1"); return ok })
+		}
+	}
+	return all
+}
+
+// series is the numbered messages of one publisher.
+type series struct {
+	sent    atomic.Int64
+	arrived []atomic.Int64 // by station
+}
+
+func (x *series) everywhere() int64 {
+	least := x.sent.Load()
+	for i := range x.arrived {
+		least = min(least, x.arrived[i].Load())
+	}
+	return least
+}
+
+func disturb(t *testing.T, all []*station) {
+	byTopic := map[string]*series{}
+	for _, s := range all {
+		for qos := 1; qos <= 2; qos++ {
+			byTopic[fmt.Sprint("n/", s.name, "/", qos)] = &series{arrived: make([]atomic.Int64, len(all))}
+		}
+	}
+	for i, s := range all {
+		s.client(t, "reader", "n/#", func(m *mqtt.Received) {
+			want := &byTopic[m.Topic].arrived[i]
+			if n, _ := strconv.ParseInt(string(m.Payload), 10, 64); n == want.Load() {
+				want.Add(1)
+			} else if (n > want.Load() || strings.HasSuffix(m.Topic, "2")) && !t.Failed() {
+				t.Errorf("%s at %s: got %d, want %d", m.Topic, s.name, n, want.Load())
+			}
+		})
+	}
+	var enough atomic.Bool
+	var publishers sync.WaitGroup
+	stop := func() { enough.Store(true); publishers.Wait() }
+	defer stop()
+	for _, s := range all {
+		for qos := packet.QoS(1); qos <= 2; qos++ {
+			name := fmt.Sprint("n/", s.name, "/", int(qos))
+			c, x := s.client(t, name, "", nil), byTopic[name]
+			publishers.Go(func() {
+				for !enough.Load() {
+					if x.sent.Load() > x.everywhere()+40 {
+						time.Sleep(10 * time.Millisecond)
+						continue
+					}
+					m := &mqtt.Message{Topic: name, QoS: qos, Payload: strconv.AppendInt(nil, x.sent.Add(1)-1, 10)}
+					if err := c.PublishAsync(t.Context(), m, nil); err != nil {
+						t.Error(err)
+					}
+				}
+			})
+		}
+	}
+	progress := func(more int64) (sent int64) {
+		goals := map[string]int64{}
+		for name, x := range byTopic {
+			goals[name] = x.sent.Load() + more
+			sent += goals[name]
+		}
+		for name, x := range byTopic {
+			waitUntil(t, "messages to "+name, func() bool { return x.everywhere() >= goals[name] })
+		}
+		return sent
+	}
+	for killed := 0; killed < *kills; {
+		s := all[rand.N(len(all))]
+		if len(s.nodes) == 0 {
+			continue
+		}
+		progress(10)
+		for _, p := range all[rand.N(len(all))].proxies {
+			p.Reset()
+		}
+		time.Sleep(rand.N(400 * time.Millisecond)) // some kills meet a bridge that connects
+		i := rand.N(len(s.nodes))
+		_, _ = s.nodes[i].cmd.Process.Kill(), <-s.nodes[i].done
+		must(t, s.nodes[i].serve(nil, s.args[i]...))
+		must(t, s.nodes[i].accepts(s.nodes[i].tcp))
+		killed++
+	}
+	progress(10)
+	stop()
+	t.Logf("%d messages have reached %d brokers through %d kills", progress(0), len(all), *kills)
+}
+
+// TestExamplesOfBridges runs the examples of the guide, with a far end on this machine.
+func TestExamplesOfBridges(t *testing.T) {
+	t.Parallel()
+	guide, err := os.ReadFile("../../docs/bridges.md")
+	must(t, err)
+	examples := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	crossings := [][4]string{ // here and there for a message that leaves, and there and here for one that comes
+		{"door", "door", "light", "light"},
+		{"solar/W/limit", "W/limit", "N/power", "solar/N/power"},
+		{"sensors/1", "plants/7/1", "commands/7/stop", "commands/7/stop"},
+	}
+	if len(examples) != len(crossings) {
+		t.Fatalf("the guide has %d examples", len(examples))
+	}
+	for i, c := range crossings {
+		near, far, secure := newStation(t, "A"), newStation(t, "B"), freeAddress(t)
+		ca := pki.New(far.dir, "ca")
+		server, device := ca.Server("127.0.0.1"), ca.Client("plant-7")
+		must(t, os.Rename(device.Cert, filepath.Join(near.dir, "plant-7.pem")))
+		must(t, os.Rename(device.Key, filepath.Join(near.dir, "plant-7.key")))
+		far.args[0] = append(far.args[0], "--listen", "tls://"+secure, "--tls-cert", server.Cert, "--tls-key", server.Key)
+		far.start(t, "bridges:\n")
+		config := regexp.MustCompile(`mqtt://\S+`).ReplaceAllString(examples[i][1], far.urls[0])
+		near.start(t, strings.Replace(config, "mqtts://iot.example", "mqtts://"+secure+"\n    ca: "+ca.File, 1))
+		var got sync.Map
+		has := func(key string) func() bool { return func() bool { _, ok := got.Load(key); return ok } }
+		note := func(at string) mqtt.Handler {
+			return func(m *mqtt.Received) { got.Store(at+string(m.Payload), true); got.Store(at+m.Topic, true) }
+		}
+		near.client(t, "state", "$SYS/broker/connection/+/state", note("state "))
+		here, there := near.client(t, "c", c[3], note("here ")), far.client(t, "c", c[1], note("there "))
+		waitUntil(t, "the bridge", has("state 1"))
+		must(t, here.PublishAsync(t.Context(), &mqtt.Message{Topic: c[0], QoS: 1}, nil))
+		must(t, there.PublishAsync(t.Context(), &mqtt.Message{Topic: c[2], QoS: 1}, nil))
+		waitUntil(t, c[1], has("there "+c[1]))
+		waitUntil(t, c[3], has("here "+c[3]))
+	}
+}
