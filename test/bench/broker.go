@@ -43,12 +43,12 @@ const (
 // flashMQ is the name of the rival for which the loads have goals.
 const flashMQ = "FlashMQ"
 
-// The brokers that can be set up with users.
+// The brokers that can be set up with users or a bridge.
 const myelin, mosquitto = "Myelin", "Mosquitto"
 
 // runs reports whether the broker takes part in a load.
 func (b Broker) runs(l Load) bool {
-	if l.Users > 0 && b.Name != myelin && b.Name != mosquitto {
+	if (l.Users > 0 || l.FarEnd != "") && b.Name != myelin && b.Name != mosquitto {
 		return false
 	}
 	return (b.Role == Product || !l.Alone) && (b.Lacks == nil || !b.Lacks(l))
@@ -63,6 +63,10 @@ type Setup struct {
 	Keep bool
 	// Users is the number of users. With any, clients need a password.
 	Users int
+	// BridgeTo is the address of a broker to which it bridges all messages with MQTT 5.
+	BridgeTo string
+	// FarEnd says that it is that broker. It keeps its default window then, as one in other hands would.
+	FarEnd bool
 	// TLS is the broker's certificate, or nil for plain TCP. CA has signed it.
 	TLS *pki.Leaf
 	CA  *pki.Authority
@@ -99,6 +103,10 @@ func Myelin(path string) Broker {
 			}
 			if s.TLS != nil {
 				argv = append(argv, "--tls-cert", s.TLS.Cert, "--tls-key", s.TLS.Key)
+			}
+			if s.BridgeTo != "" {
+				file, err := s.configured(path, `bridges: [{name: bench, url: "tcp://`+s.BridgeTo+`", out: ["bench/#"]}]`)
+				return append(argv, "--config", file[len(file)-1]), err
 			}
 			return argv, nil
 		},
@@ -189,7 +197,6 @@ func Mosquitto(path string) Broker {
 				"allow_anonymous true",
 				fmt.Sprintf("persistence %t", s.Keep),
 				"persistence_location " + s.Dir + "/",
-				"max_inflight_messages 0",
 				"max_queued_messages 0",
 				"set_tcp_nodelay true",
 				"log_dest stderr",
@@ -208,6 +215,12 @@ func Mosquitto(path string) Broker {
 			}
 			if os.Getuid() == 0 {
 				lines = append(lines, "user root")
+			}
+			if !s.FarEnd && s.BridgeTo == "" { // its bridge would announce a window of 0
+				lines = append(lines, "max_inflight_messages 0")
+			}
+			if s.BridgeTo != "" {
+				lines = append(lines, "connection bench", "address "+s.BridgeTo, "bridge_protocol_version mqttv50", "topic bench/# out 1")
 			}
 			return s.configured(path, lines...)
 		},

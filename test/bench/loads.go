@@ -22,6 +22,10 @@ type Load struct {
 	Users   int  // how many have a password; such loads have a part of their own
 	Keep    bool // sessions have to outlive the broker's process, as far as it can do that
 
+	FarEnd   string // the name of the broker that this one has a bridge to
+	bridgeTo string // its address
+	receives bool   // this is that broker
+
 	Goal    float64  // the most CPU time that Myelin may take for a delivery, as a share of FlashMQ's; only in the first table
 	Figures []Figure // its rows in the other tables
 
@@ -59,6 +63,8 @@ func Loads() []Load {
 			Keep:  true, Once: true, Trial: tryStore,
 			Figures: []Figure{{"rate", "acknowledged per second"}, {"lost", "acknowledged, and lost by `kill -9`"}},
 		},
+		bridged(myelin),
+		bridged(mosquitto),
 	}, long, userLoads())
 }
 

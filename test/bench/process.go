@@ -23,12 +23,13 @@ import (
 
 // process is a broker that runs.
 type process struct {
-	name  string
-	path  string
-	argv  []string
-	core  int // negative: any
-	setup Setup
-	run   atomic.Pointer[running]
+	name   string
+	path   string
+	argv   []string
+	core   int // negative: any
+	setup  Setup
+	farEnd *process // of its bridge
+	run    atomic.Pointer[running]
 }
 
 // running is a process from its start to its exit.
@@ -55,7 +56,7 @@ func launch(ctx context.Context, b Broker, l Load, core int, root string) (_ *pr
 			p.stop()
 		}
 	}()
-	p.setup = Setup{Dir: dir, Keep: l.Keep, Users: l.Users}
+	p.setup = Setup{Dir: dir, Keep: l.Keep, Users: l.Users, BridgeTo: l.bridgeTo, FarEnd: l.receives}
 	addr, err := port.Free()
 	if err != nil {
 		return nil, err

@@ -82,10 +82,19 @@ func Run(ctx context.Context, p Plan) []Result {
 func once(ctx context.Context, l Load, b Broker, plan Plan) (_ figures, err error) {
 	ctx, cancel := context.WithTimeout(ctx, plan.Timing.Limit)
 	defer cancel()
+	var farEnd *process
+	if l.FarEnd != "" {
+		if farEnd, err = launchFarEnd(ctx, l, plan); err != nil {
+			return nil, err
+		}
+		defer farEnd.stop()
+		l.bridgeTo = farEnd.setup.Addr.String()
+	}
 	p, err := launch(ctx, b, l, plan.Core, plan.Dir)
 	if err != nil {
 		return nil, err
 	}
+	p.farEnd = farEnd
 	// The generator sees its connections end then, wherever it is.
 	stopped := context.AfterFunc(ctx, func() { _ = p.run.Load().cmd.Process.Kill() })
 	defer func() {

@@ -46,7 +46,7 @@ func TestMyelin(t *testing.T) {
 	var loads []Load
 	for _, l := range Loads() {
 		switch l.Name {
-		case "p2p-q0-tls", "durable", "paced", "subs", "monitor-1000",
+		case "p2p-q0-tls", "durable", "paced", "subs", "bridge-myelin", "monitor-1000",
 			"store-q1", "store-alone", "heavy-sessions", "heavy-retained", "users-login", "users-roles", "users-million":
 			loads = append(loads, small(l))
 		}
