@@ -51,7 +51,7 @@ func waitUntil(t *testing.T, what string, is func() bool) {
 	}
 }
 
-func freeAddress(t *testing.T) string {
+func unusedAddress(t *testing.T) string {
 	addr, err := port.Free()
 	must(t, err)
 	return addr
@@ -62,11 +62,11 @@ func newStation(t *testing.T, name string) *station {
 	s, size := &station{name: name, dir: t.TempDir()}, 1
 	var peers []string
 	if name == "K" {
-		size, peers = 3, []string{freeAddress(t), freeAddress(t), freeAddress(t)}
+		size, peers = 3, []string{unusedAddress(t), unusedAddress(t), unusedAddress(t)}
 		must(t, exec.Command(program(), "cluster", "secret", s.dir+"/secret").Run())
 	}
 	for i := range size {
-		addr := freeAddress(t)
+		addr := unusedAddress(t)
 		proxy, err := fault.Listen("tcp://"+addr, fault.Script())
 		must(t, err)
 		t.Cleanup(func() { proxy.Close() })
@@ -271,7 +271,7 @@ func TestExamplesOfBridges(t *testing.T) {
 		t.Fatalf("the guide has %d examples", len(examples))
 	}
 	for i, c := range crossings {
-		near, far, secure := newStation(t, "A"), newStation(t, "B"), freeAddress(t)
+		near, far, secure := newStation(t, "A"), newStation(t, "B"), unusedAddress(t)
 		ca := pki.New(far.dir, "ca")
 		server, device := ca.Server("127.0.0.1"), ca.Client("plant-7")
 		must(t, os.Rename(device.Cert, filepath.Join(near.dir, "plant-7.pem")))
