@@ -78,7 +78,8 @@ func TestWhatMustNotArriveLate(t *testing.T) {
 	edge, hub := twoSites(t)
 	there := hub.watch("#")
 	l := edge.bridge(Settings{Out: []Rule{
-		{Local: "now", Remote: "now", QoS: new(packet.QoS(0))}, {Local: "soon", Remote: "soon", MaxAge: time.Second}, {Local: "#", Remote: "#"},
+		{Local: "now", Remote: "now", QoS: new(packet.QoS(0))}, {Local: "soon", Remote: "soon", MaxAge: time.Second},
+		{Local: "#", Remote: "#"},
 	}}, hub.url)
 	edge.publish("now", 2, "late")
 	edge.publish("soon", 1, "late")
