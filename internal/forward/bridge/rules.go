@@ -79,11 +79,11 @@ func matchesAny(filters []string, name string) bool {
 func subscriptions(rules []Rule, usual packet.QoS) (all []packet.Subscription) {
 	for _, r := range rules {
 		s := packet.Subscription{Filter: r.Remote, Options: packet.SubOptions(valueOr(r.QoS, usual))}
-		if slices.ContainsFunc(all, func(old packet.Subscription) bool { _, covers := compare(old.Filter, s.Filter); return covers }) {
+		if slices.ContainsFunc(all, func(old packet.Subscription) bool { return topic.Covers(old.Filter, s.Filter) }) {
 			continue // the earlier rule wins
 		}
 		all = slices.DeleteFunc(all, func(old packet.Subscription) bool {
-			_, covers := compare(s.Filter, old.Filter)
+			covers := topic.Covers(s.Filter, old.Filter)
 			if covers {
 				s.Options = max(s.Options, old.Options)
 			}
@@ -98,18 +98,10 @@ func subscriptions(rules []Rule, usual packet.QoS) (all []packet.Subscription) {
 func partlyOverlapping(all []packet.Subscription) (a, b string) {
 	for i, x := range all {
 		for _, y := range all[:i] {
-			if overlap, _ := compare(x.Filter, y.Filter); overlap {
+			if topic.Overlap(x.Filter, y.Filter) {
 				return y.Filter, x.Filter
 			}
 		}
 	}
 	return "", ""
-}
-
-// compare reports whether some topic matches both filters, and whether a matches all topics that b matches.
-func compare(a, b string) (overlap, covers bool) {
-	if strings.HasPrefix(a, "$") != strings.HasPrefix(b, "$") {
-		return false, false
-	}
-	return topic.Overlap(a, b), topic.Covers(a, b)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // The notes of a bridge; see forward.Queue.Notes. They are stored, so later releases must understand them.
@@ -201,7 +202,7 @@ func (l *Link) newContest(fresh []string, handshake time.Duration) *contest {
 		fresh = slices.Concat(fresh, l.contest.filters)
 	}
 	for _, r := range l.Both {
-		covers := func(f string) bool { _, yes := compare(f, r.Remote); return yes }
+		covers := func(f string) bool { return topic.Covers(f, r.Remote) }
 		if l.Retain && slices.ContainsFunc(fresh, covers) && l.retains(r.Local) {
 			c.filters, c.end = append(c.filters, r.Remote), time.Now().Add(c.pause)
 		}
