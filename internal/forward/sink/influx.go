@@ -70,6 +70,8 @@ func newInflux(s *sink) destination {
 	to.RawQuery = query.Encode()
 	return destination{
 		name: u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
+		// A message that a crash takes back comes again with another time, and would be a second point.
+		batch: forward.BatchOptions{Committed: true},
 		open: func(p alert.Place) (writer, error) {
 			secret, err := p.Find(cmp.Or(c.Password, c.Token))
 			if err != nil {
