@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
@@ -172,6 +173,9 @@ func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
 func (f *Forward) Publish(ctx context.Context, topic string, payload []byte) error {
 	return f.b.publish(ctx, &Message{Topic: topic, Payload: payload, QoS: packet.ExactlyOnce}, store.Inbound{Redelivery: true})
 }
+
+// Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
+func (f *Forward) Now() time.Time { return time.Unix(0, f.b.now()) }
 
 // Drops returns how many messages this broker has dropped from the queue since its start, by reason.
 func (f *Forward) Drops() map[string]uint64 {

@@ -76,7 +76,8 @@ func (b *brokerProcess) start(ctx context.Context) error {
 	}
 	defer log.Close()
 	b.cmd = exec.Command(b.program, "serve", "--data", b.path("broker"), "--monitor-config", b.path("monitor.yaml"),
-		"--listen", "tcp://"+b.mqtt, "--http-listen", b.http)
+		"--listen", "tcp://"+b.mqtt, "--http-listen", b.http,
+		"--history-topics", "#", "--history-except", "myelin-probe/#", "--history-max-size", "256MiB")
 	b.cmd.Stdout, b.cmd.Stderr = log, log
 	if err := b.cmd.Start(); err != nil {
 		return fmt.Errorf("start the broker: %w; build it with: go build -o bin/myelin ./cmd/myelin", err)

@@ -170,7 +170,15 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 		}
 	}
 	c.Args = wantArgs(least, len(args))
-	c.RunE = func(c *cobra.Command, given []string) error {
+	if o.Name == "messages" {
+		addMessageFlags(c, params)
+	}
+	c.RunE = func(c *cobra.Command, given []string) (err error) {
+		if o.Name == "messages" {
+			if o, err = messageOperation(c, o, params); err != nil {
+				return err
+			}
+		}
 		caller, err := x.caller(c.Context(), o)
 		if err != nil {
 			return err

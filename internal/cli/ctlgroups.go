@@ -27,7 +27,7 @@ func tasks() []task {
 	return []task{
 		{accessTask, "/session /access /users /roles /tokens /audit /identity"},
 		{"Look after clients and sessions:", "/clients /sessions /subscriptions"},
-		{"See and send messages:", "/topics /retained /publish /publishers /flows"},
+		{"See and send messages:", "/topics /messages /retained /publish /publishers /flows"},
 		{"Watch bridges and sinks:", "/forwards /leaf"},
 		{"Find out what goes wrong:", "/trouble /ends /why /tap /trace /access/explain"},
 		{brokerTask, ""},

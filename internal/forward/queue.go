@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 	"weak"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -36,6 +37,9 @@ type Queue struct {
 
 // Name returns the name of the forward.
 func (q *Queue) Name() string { return q.spec.Name }
+
+// Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
+func (q *Queue) Now() time.Time { return q.session.Now() }
 
 // Connect connects to the session. window is the number of messages in flight to the worker. A worker has one
 // connection at a time, which closes with ctx; it calls Close all the same. While it has none, messages wait and expire

@@ -50,7 +50,7 @@ var folders = []folder{
 	},
 	{
 		"internal/forward", "bridges, sinks and history", "broker dial monitor",
-		"github.com/expr-lang/expr github.com/jackc/pgx/v5/pgconn go.yaml.in/yaml/v3 golang.org/x/net",
+		"github.com/expr-lang/expr github.com/jackc/pgx/v5/pgconn github.com/klauspost/compress go.yaml.in/yaml/v3 golang.org/x/net",
 	},
 	{"forward", "the loop of the sinks, for Go programs", "broker forward", ""},
 	{"internal/wire", "packets in captured traffic", "core tools monitor", "golang.org/x/crypto golang.org/x/sys"},

@@ -28,7 +28,7 @@ func TestOpenAPI(t *testing.T) {
 	data := t.TempDir()
 	b := &broker{name: "described", tcp: addrs[0]}
 	err := b.serve(addrs[:], "--data", data, "--listen", "tcp://"+addrs[0], "--http-listen", addrs[1], "--monitor-self",
-		"--identity-enabled", "--authentication-methods", "anonymous")
+		"--identity-enabled", "--history-topics", "a/#", "--authentication-methods", "anonymous")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, b.log)
 	}
@@ -103,6 +103,9 @@ func TestOpenAPI(t *testing.T) {
 		"/access/explain": "?action=publish&topic=a/b", "/topics/history": "?filter=a/b", "/why": "?client=c&topic=a/b",
 		"/tap": "?period=1s", "/trace": "?topic=a/b&period=1s", "/access/denied": "?user=lamp", "/topics/messages": "?topic=a/b",
 		"/access/seen": "?user=lamp",
+
+		"/messages": "?filter=a/b", "/messages/export": "?filter=a/b", "/messages/topics": "?filter=a/b",
+		"/messages/numbers": "?filter=a/b",
 	}
 	ask("GET", "/cluster", "", 404) // this broker runs alone
 	ask("GET", "/leaf", "", 404)

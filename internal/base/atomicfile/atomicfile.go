@@ -31,11 +31,16 @@ func Replace(name string, write func(*os.File) error) error {
 	if err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
-	if d, err := os.Open(dir); err == nil { // some file systems do not support this; the file itself is complete anyway
+	SyncDir(dir)
+	return nil
+}
+
+// SyncDir writes the names in a folder to the disk, if its file system supports that.
+func SyncDir(dir string) {
+	if d, err := os.Open(dir); err == nil {
 		_ = d.Sync()
 		_ = d.Close()
 	}
-	return nil
 }
 
 // ReplaceLines is like Replace for a text in which empty lines mean nothing. prepare sets the owner and the mode of the

@@ -3,6 +3,7 @@ package phrase
 import (
 	"fmt"
 	"io"
+	"strings"
 	"unicode"
 	"unicode/utf8"
 )
@@ -48,4 +49,12 @@ func (e *escaping) Write(b []byte) (int, error) {
 		return 0, err
 	}
 	return len(b), nil
+}
+
+// Cell prevents spreadsheets from interpreting a text in a CSV file as a formula.
+func Cell(s string) string {
+	if s != "" && strings.Contains("=+-@\t\r", s[:1]) {
+		return "'" + s
+	}
+	return s
 }

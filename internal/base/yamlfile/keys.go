@@ -111,6 +111,8 @@ func Texts(name string, k setting.Key, n *yaml.Node) (texts []string, faults fau
 	}
 	for _, item := range items {
 		switch {
+		case IsNull(item) && k.Tag.Get("check") == "filter":
+			return nil, at(name, item, k.Name+" has no value", `# begins a comment in YAML, so put a filter in quotes: "#"`)
 		case IsNull(item):
 			return nil, at(name, item, k.Name+" has no value", "write one, such as "+k.Example()+", or remove the line")
 		case item.Kind != yaml.ScalarNode, hasOwnTag(item) && (item.Value == "" || !k.Has("digits")),

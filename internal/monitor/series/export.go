@@ -9,9 +9,9 @@ import (
 	"fmt"
 	"io"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
@@ -82,9 +82,9 @@ func record(r *probe.Result) []string {
 		code = strconv.Itoa(int(*r.Code))
 	}
 	line := []string{
-		r.Scheduled.Format(time.RFC3339Nano), r.Start.Format(time.RFC3339Nano), cell(r.Probe), cell(r.Location), r.Kind,
-		strconv.FormatUint(r.Run, 10),
-		r.Class.String(), phase, code, cell(r.Message), strconv.FormatBool(r.Missed), r.Excluded, cell(r.Target), r.Address,
+		r.Scheduled.Format(time.RFC3339Nano), r.Start.Format(time.RFC3339Nano), phrase.Cell(r.Probe), phrase.Cell(r.Location), r.Kind,
+		strconv.FormatUint(r.Run, 10), r.Class.String(), phase, code,
+		phrase.Cell(r.Message), strconv.FormatBool(r.Missed), r.Excluded, phrase.Cell(r.Target), r.Address,
 	}
 	for p := range probe.Phases {
 		took := ""
@@ -100,12 +100,4 @@ func record(r *probe.Result) []string {
 		return append(line, "")
 	}
 	return append(line, r.CertificateEnd.Format(time.RFC3339))
-}
-
-// cell prevents spreadsheets from interpreting a text, which may come from a broker, as a formula.
-func cell(s string) string {
-	if s != "" && strings.Contains("=+-@\t\r", s[:1]) {
-		return "'" + s
-	}
-	return s
 }

@@ -10,6 +10,8 @@ import (
 	"io"
 	"strings"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // exported is the number of events written at once.
@@ -35,8 +37,9 @@ func (s *Store) ExportEvents(ctx context.Context, w io.Writer, q EventQuery, asJ
 				continue
 			}
 			err = errors.Join(err, table.Write([]string{
-				e.Time.Format(time.RFC3339Nano), e.Kind, e.State, cell(e.Probe), cell(e.Location), cell(e.Alert), e.Severity,
-				cell(strings.Join(e.Notifiers, ", ")), cell(e.Who), cell(e.Text),
+				e.Time.Format(time.RFC3339Nano), e.Kind, e.State,
+				phrase.Cell(e.Probe), phrase.Cell(e.Location), phrase.Cell(e.Alert), e.Severity,
+				phrase.Cell(strings.Join(e.Notifiers, ", ")), phrase.Cell(e.Who), phrase.Cell(e.Text),
 			}))
 		}
 		table.Flush()

@@ -119,6 +119,23 @@ func (l *lines) add(now time.Time, e *Event) {
 	}
 }
 
+// Chart has the numbers in the payloads of one topic, in the order in which they first appear.
+type Chart []Line
+
+// Add adds the numbers of a payload.
+func (c *Chart) Add(at time.Time, topic string, payload []byte) {
+	for _, n := range numbersIn(payload) {
+		i := slices.IndexFunc(*c, func(l Line) bool { return l.Field == n.field })
+		if i < 0 {
+			if i = len(*c); i == maxNumbers {
+				continue
+			}
+			*c = append(*c, Line{Topic: topic, Field: n.field})
+		}
+		(*c)[i].add(at, n.value)
+	}
+}
+
 func (l *Line) add(now time.Time, v float64) {
 	if n := len(l.Points); n > 0 && now.Sub(l.Points[n-1].At) < l.step {
 		p := &l.Points[n-1]

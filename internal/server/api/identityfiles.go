@@ -10,9 +10,9 @@ import (
 // importPath is the only path that takes a body above bodyBytes.
 const importPath = "/access/import"
 
-// allowImportTime gives an import an hour. On a small machine it outlasts answerTime, and only its answer has the
+// allowAnHour is for a replay and an import, which may outlast answerTime. Only the answer of the latter has the
 // generated passwords.
-func allowImportTime(w http.ResponseWriter) {
+func allowAnHour(w http.ResponseWriter) {
 	c, end := http.NewResponseController(w), time.Now().Add(time.Hour)
 	_, _ = c.SetReadDeadline(end), c.SetWriteDeadline(end) // they fail only without a connection
 }

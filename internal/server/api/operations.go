@@ -7,7 +7,9 @@ import (
 
 // Operations returns the table of everything that the API can do.
 func Operations() []Operation {
-	return slices.Concat(brokerOperations(), identityOperations(), forwardOperations(), monitorOperations(), watchlistOperations())
+	return slices.Concat(
+		brokerOperations(), recordedOperations(), identityOperations(), forwardOperations(), monitorOperations(), watchlistOperations(),
+	)
 }
 
 func brokerOperations() []Operation {

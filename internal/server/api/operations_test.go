@@ -331,7 +331,7 @@ func TestOperations(t *testing.T) {
 		t.Errorf("backup again: %v", err)
 	}
 	w.tried(func(o Operation) bool {
-		return !o.Monitors() && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o)
+		return !o.Monitors() && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o) && !ofMessages(o)
 	})
 }
 

@@ -33,8 +33,8 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			s.forwardOperation(node, o, w, r)
 			return
 		}
-		if o.Path == importPath {
-			allowImportTime(w)
+		if o.Path == importPath || o.Path == replayPath {
+			allowAnHour(w)
 		}
 		in := reflect.New(o.in)
 		out, err := any(nil), o.read(r, in)

@@ -44,6 +44,8 @@ type Options struct {
 	Version, Data, Durability string
 	// Trends has the figures of the broker over time; nil: there are none.
 	Trends *trends.Keeper
+	// Messages returns the history of messages. It can be nil, or return nil.
+	Messages func() *MessageHistory
 	// Monitor returns the monitor in this program. It can be nil, or return nil.
 	Monitor func() *Monitoring
 	// Access knows the users and the access rules. nil: there are none.

@@ -48,13 +48,18 @@ func topicHistory(_ context.Context, s *Server, in *topicHistoryIn) (page Page[T
 		return page, errTooManyTopics
 	}
 	for _, l := range lines {
-		x := TopicField{Topic: l.Topic, Field: l.Field, Value: l.Points[len(l.Points)-1].Last, Points: []TopicPoint{}}
-		for _, p := range l.Points {
-			if !p.At.Before(from) {
-				x.Points = append(x.Points, TopicPoint{p.At.UTC().Truncate(time.Millisecond), p.Last, p.Low, p.High})
-			}
-		}
-		page.Items = append(page.Items, x)
+		page.Items = append(page.Items, fieldOf(l, from))
 	}
 	return page, nil
+}
+
+// fieldOf returns a line with its points from a time on.
+func fieldOf(l traffic.Line, from time.Time) TopicField {
+	x := TopicField{Topic: l.Topic, Field: l.Field, Value: l.Points[len(l.Points)-1].Last, Points: []TopicPoint{}}
+	for _, p := range l.Points {
+		if !p.At.Before(from) {
+			x.Points = append(x.Points, TopicPoint{p.At.UTC().Truncate(time.Millisecond), p.Last, p.Low, p.High})
+		}
+	}
+	return x
 }

@@ -16,7 +16,7 @@ import (
 func checks() map[string]func(v string) (what, hint string) {
 	return map[string]func(v string) (what, hint string){
 		"data": checkData, "claim": checkClaim, "pprof": checkPprof, "http": checkHTTP, "web": checkWeb, "domain": checkDomain,
-		"origin": checkOrigin, "path": checkPath, "template": checkTemplate,
+		"origin": checkOrigin, "path": checkPath, "template": checkTemplate, "filter": checkFilter,
 		"address": checkAddress, "addresses": checkAddresses, "name": checkName,
 	}
 }

@@ -53,6 +53,7 @@ type Config struct {
 	HTTP           HTTP           `section:"http" reload:"restart"`
 	Cluster        Cluster        `section:"cluster" reload:"restart"`
 	Leaf           Leaf           `section:"leaf" reload:"restart"`
+	History        History        `section:"history"`
 	Tracing        Tracing        `section:"tracing" reload:"restart"`
 	Monitor        Monitor        `section:"monitor" reload:"restart"`
 

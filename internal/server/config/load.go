@@ -32,6 +32,7 @@ func Load(file string, env []string, flags []Flag) (Config, Faults) {
 	l.readFlags(flags)
 	l.checkListeners()
 	l.checkCluster()
+	l.checkHistory()
 	l.mergeListeners()
 	l.mergeQuotas()
 	return l.cfg, l.sorted()

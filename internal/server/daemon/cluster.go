@@ -146,9 +146,10 @@ func (n network) Roles() map[string]string {
 // files.
 func (d *daemon) sharedSettings() map[string]string {
 	all := map[string]string{}
+	sections := []string{"authentication", "authorization", "queue", "retain", "shared", "quotas", "sparkplug", "history"}
 	for _, s := range d.settings() {
 		section, _, _ := strings.Cut(s.Key, ".")
-		if slices.Contains([]string{"authentication", "authorization", "queue", "retain", "shared", "quotas", "sparkplug"}, section) {
+		if slices.Contains(sections, section) {
 			all[s.Key] = s.Value
 		}
 	}

@@ -30,6 +30,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
+	"github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
@@ -115,6 +116,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
 		{"the stored users", d.followAccounts},
 		{"the authority", func() (func(), error) { return d.runAuthority(ctx) }},
+		{"the history", d.openHistory},
 		{"the forwards", func() (func(), error) { return d.openForwards(ctx) }},
 		{"the garbage collector", func() (func(), error) { ready(); return keepTidy(p.Env), nil }},
 		{"the profiling server", d.servePprof},
@@ -240,6 +242,7 @@ type daemon struct {
 	following func()
 	serving   bool
 	trends    *trends.Keeper
+	history   *history.Store // nil: there is no data directory
 	// loginLink creates a link to the web page, and linkTo gets it; nil: the user has not requested one.
 	loginLink        func() string
 	linkTo           io.Writer

@@ -20,6 +20,7 @@ func forwardKinds() []func(d *daemon, c config.Config) ([]forward.Spec, error) {
 		leafSpecs,
 		bridgeSpecs,
 		sinkSpecs,
+		historySpecs,
 	}
 }
 

@@ -21,6 +21,7 @@ var own = []string{
 
 func isOwn(k config.Key) bool {
 	return slices.Contains(own, k.Name) || strings.HasPrefix(k.Name, "tls.") || strings.HasPrefix(k.Name, "identity.") ||
+		strings.HasPrefix(k.Name, "history.") ||
 		strings.HasPrefix(k.Name, "authentication.") || strings.HasPrefix(k.Name, "jwt.") ||
 		strings.HasPrefix(k.Name, "auth_http.") || strings.HasPrefix(k.Name, "http.") || strings.HasPrefix(k.Name, "acme.") ||
 		strings.HasPrefix(k.Name, "monitor.") || strings.HasPrefix(k.Name, "cluster.") || strings.HasPrefix(k.Name, "leaf.")

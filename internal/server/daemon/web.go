@@ -48,6 +48,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Reload:     d.lastReload,
 		Monitor:    d.monitoring.seen.Load,
 		Trends:     d.trends,
+		Messages:   d.activeHistory,
 		MaxConns:   webConns(broker.DescriptorLimit()),
 		Access:     d.access(),
 		Accounts:   d.accounts,

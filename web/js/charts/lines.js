@@ -2,7 +2,7 @@ import { Pointed } from './pointed.js'
 
 /** @import { Surface } from './canvas.js' */
 /** @typedef {{ at: number, low: number, high: number, value: number }} LinePoint */
-/** @typedef {{ points: LinePoint[], color: string }} Line color: a token of tokens.css */
+/** @typedef {{ points: LinePoint[], color: string, until?: number }} Line color: a token of tokens.css; until: it ends early */
 
 /**
  * A few values over time on one scale, which need not begin at zero. Pointing at the chart, or the arrow keys, read
@@ -37,7 +37,7 @@ class Lines extends Pointed {
     pen.beginPath()
     pen.rect(gutter, 0, width - gutter, height)
     pen.clip()
-    for (const { points, color: token } of lines) {
+    for (const { points, color: token, until = to } of lines) {
       if (!points.length) continue
       pen.strokeStyle = pen.fillStyle = color(token)
       pen.lineWidth = 1.75
@@ -46,7 +46,7 @@ class Lines extends Pointed {
       const band = new Path2D()
       points.forEach((point, i) => {
         const left = x(point.at)
-        const right = i + 1 < points.length ? x(points[i + 1].at) : x(to)
+        const right = i + 1 < points.length ? x(points[i + 1].at) : Math.max(x(until), left + 2)
         line.lineTo(left, y(point.value))
         if (i === points.length - 1) line.lineTo(right, y(point.value))
         if (point.high > point.low)
@@ -84,5 +84,8 @@ export function scale(points) {
 
 /** The value that a line had at a moment. @param {LinePoint[]} points @param {number} at */
 export const valueAt = (points, at) => points.findLast((point) => point.at <= at)?.value
+
+/** A value of a line as text. @param {number | undefined} value */
+export const number = (value) => (value === undefined ? '' : String(+value.toPrecision(6)))
 
 customElements.define('m-lines', Lines)

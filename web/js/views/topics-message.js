@@ -1,5 +1,5 @@
 // The chosen topic: its last message, its numbers over time, and who gets it.
-import { valueAt } from '../charts/lines.js'
+import { number, valueAt } from '../charts/lines.js'
 import { h } from '../dom.js'
 import { age, bytes, clock, count, name, plural, rate, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
@@ -9,6 +9,7 @@ import { clear } from '../parts/keys.js'
 import { clientLink } from '../parts/links.js'
 import { bytesOf, formats, payload } from '../parts/payload.js'
 import { lastMessages, properties } from './topics-history.js'
+import { recorded } from './topics-recorded.js'
 import { charts } from './topics.js'
 
 /** @import { Answer } from '../api.js' */
@@ -42,7 +43,7 @@ export function message(topic, answers, page) {
       last
         ? about(last, page)
         : answers[`chosen ${topic}`]
-          ? 'Topics begin with this, but it has no message of its own.'
+          ? 'No message is retained here, and none has come since this page was opened.'
           : '…',
     ),
     h(
@@ -64,6 +65,7 @@ export function message(topic, answers, page) {
     format && payload(format.chosen, format.value, { chosen: fieldOf(topic, answers, page), choose }),
     last && whole === last && last.size > 1024 && h('p.soft', `The first kilobyte of ${bytes(last.size)}.`),
     last && properties(messages[0]),
+    answers.recorded && recorded(topic, fieldOf(topic, answers, page), page),
     chart(topic, answers, page),
     lastMessages(topic, messages, page),
     last && h('div.beside', readers(answers[`readers ${topic}`], page)),
@@ -151,6 +153,7 @@ function chart(topic, answers, page) {
   return h(
     'section.chart',
     { key: 'chart' },
+    answers.recorded && h('h2', 'Live'),
     h(
       'ul.legend',
       lines.map((line) =>
@@ -179,9 +182,6 @@ function chart(topic, answers, page) {
 
 /** @param {Of[]} all @param {Page} page */
 const keep = (all, page) => page.choose({ with: all.length ? JSON.stringify(all.slice(0, 3)) : '' })
-
-/** @param {number | undefined} value */
-const number = (value) => (value === undefined ? '' : String(+value.toPrecision(6)))
 
 /** @param {Answer<'/subscriptions'> | undefined} list @param {Page} page */
 const readers = (list, page) =>

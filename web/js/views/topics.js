@@ -9,6 +9,7 @@ import { publish } from '../parts/publish.js'
 import { searchField } from '../parts/search.js'
 import { view } from '../view.js'
 import { message } from './topics-message.js'
+import { recordedTopics } from './topics-recorded.js'
 
 /** @import { Answer, Query } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -48,6 +49,8 @@ export default view({
     const all = { top: get('/topics', { limit: limit('') }) }
     for (const { name } of devices())
       all[`keys ${name}`] = later(get('/retained', { filter: `myelin/keys/${name}`, payload: 65536 }))
+    const among = isFilter(filter) ? { filter } : { filter: '#', search: filter }
+    all.recorded = later(get('/messages/topics', { ...among, since: filter ? '30d' : '24h' }))
     if (filter)
       all.found = later(
         get('/topics', { [isFilter(filter) ? 'filter' : 'search']: filter, limit: limit('found') }),
@@ -71,7 +74,8 @@ export default view({
     takeKeys(answers, page)
     /** @type {List} */
     const top = answers.top
-    if (!top.items.length && !page.at.get('filter')) return [heading(top, page), first()]
+    if (!top.items.length && !page.at.get('filter') && !answers.recorded?.items.length)
+      return [heading(top, page), first()]
     const topic = page.at.get('topic') ?? ''
     return [
       heading(top, page),
@@ -87,6 +91,7 @@ export default view({
             mono: true,
           }),
           page.at.get('filter') ? results(answers.found, page) : level('', top, 0, answers, page),
+          recordedTopics(answers.recorded, short, reveal, page),
         ),
         topic ? message(topic, answers, page) : h('p.empty', 'Choose a topic to see its last message.'),
       ),

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -39,6 +40,9 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		if err := e.db.Checkpoint(to, options...); err != nil {
 			return err
 		}
+		if err := copyHistory(ctx, e.o.Dir, to); err != nil { // afterwards, so that it has all that has left the queue
+			return err
+		}
 		return writeAnchor(vfs.Default, to, e.o.Clock.Anchor())
 	})
 }
@@ -70,9 +74,38 @@ func (v *View) Backup(ctx context.Context, dir string) error {
 				return fmt.Errorf("copy %s: %w", name, err)
 			}
 		}
+		if err := copyHistory(ctx, v.dir, to); err != nil {
+			return err
+		}
 		control.MatchOwner(to, v.dir)
 		return giveAll(to, v.dir)
 	})
+}
+
+// HistoryDir is the folder of a data directory that has the history of messages. Its files never change.
+const HistoryDir = "history"
+
+// copyHistory copies the HistoryDir of one data directory to another, if there is one.
+func copyHistory(ctx context.Context, dir, copied string) error {
+	from, to := filepath.Join(dir, HistoryDir), filepath.Join(copied, HistoryDir)
+	files, err := os.ReadDir(from)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err := errors.Join(err, os.Mkdir(to, 0o700)); err != nil {
+		return err
+	}
+	control.MatchOwner(to, dir)
+	for _, f := range files {
+		if !f.Type().IsRegular() || strings.HasPrefix(f.Name(), ".") { // the latter is being written
+			continue
+		}
+		err := linkOrCopy(vfs.Default, filepath.Join(from, f.Name()), filepath.Join(to, f.Name()))
+		if err := cmp.Or(ctx.Err(), err); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have become too old
+			return fmt.Errorf("copy the history: %w", err)
+		}
+	}
+	return errors.Join(giveAll(to, dir), syncDir(vfs.Default, to))
 }
 
 // linkOrCopy links a file, or copies it if this user may not link it.

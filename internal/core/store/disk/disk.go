@@ -183,6 +183,7 @@ type Engine struct {
 	quiet               quiet
 	presence            presence
 	marks               marks
+	pager               pager
 	took, wrote         histogram.Histogram // see Commits
 }
 

@@ -29,6 +29,7 @@ type group struct {
 	due       bool  // the group must be committed soon
 	sync      bool  // a caller waits for it, or it must reach the disk soon
 	flush     bool  // sync even if the durability is Async
+	lazy      bool  // only tick has asked for the commit
 	committed bool
 
 	settled int           // no caller waits for the entries before this index
@@ -371,6 +372,7 @@ func (e *Engine) commit(g *group, live []uint32) (synced bool, err error) {
 	if g.batch.Count() == 0 && !g.flush {
 		return synced, g.batch.Close()
 	}
+	e.pager.fill(g, e.space.logEnd.Load())
 	if synced {
 		if err := e.db.ApplyNoSyncWait(g.batch, pebble.Sync); err != nil {
 			return false, fmt.Errorf("write: %w", err)

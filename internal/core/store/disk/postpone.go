@@ -39,6 +39,7 @@ func (e *Engine) tick() {
 		g := e.open
 		g.delay -= time.Second
 		g.flush = e.unsynced || g.delay < time.Second || g.awaitedByForward()
+		g.lazy = g.lazy || !g.due && g.awaitedByForward()
 		g.due = g.due || g.flush || len(e.dead) > 0
 		e.mu.Unlock()
 		e.commitDue.Signal()
@@ -49,6 +50,41 @@ func (e *Engine) tick() {
 // memory for longer than a second.
 func (g *group) awaitedByForward() bool {
 	return slices.ContainsFunc(g.entries, func(x entry) bool { return x.live > 0 && x.m.Note() != nil })
+}
+
+// A sync writes pages of pageSize. Pebble puts a header before each record of its log, which is shorter in the first
+// log of a database.
+const (
+	pageSize                = 4 << 10
+	shortHeader, longHeader = 11, 19
+)
+
+// pager keeps lazy groups from crossing the end of a page, which would make their sync write two. Only the committer
+// uses it.
+type pager struct {
+	begin, size int64 // where the last record began in the log, and its size without the header
+	header      int64 // as last seen; 0: unknown
+}
+
+// fill pads a lazy group to the end of its page if another one of its size would not fit. So the log at most doubles.
+// logEnd is where the group will begin. A wrong guess only costs a page.
+func (p *pager) fill(g *group, logEnd int64) {
+	if header := logEnd - p.begin - p.size; header == shortHeader || header == longHeader {
+		p.header = header
+	}
+	size := p.header + int64(g.batch.Len())
+	if room := -(logEnd + size) & (pageSize - 1); g.lazy && p.header > 0 && room < size {
+		const most = 127 // bytes whose length takes one byte
+		var zeros [most]byte
+		for ; room >= 2; room = -(logEnd + p.header + int64(g.batch.Len())) & (pageSize - 1) {
+			n := min(room-2, most)
+			if room-2-n == 1 { // no padding is that short
+				n--
+			}
+			_ = g.batch.LogData(zeros[:n], nil) // it cannot fail
+		}
+	}
+	p.begin, p.size = logEnd, int64(g.batch.Len())
 }
 
 // AwaitCommit implements store.Committer.

@@ -185,6 +185,28 @@ func TestPostponedQueue(t *testing.T) {
 	})
 }
 
+// TestForwardWritesOnePage sends ten messages a second to a forward that keeps them. They fill two thirds of a page.
+func TestForwardWritesOnePage(t *testing.T) {
+	onCard(t, "steady", Options{}, func(c *card) {
+		s := claim(c.t, c.Engine, store.ClaimRequest{ClientID: "s", Expiry: 1000}).s
+		time.Sleep(time.Second / 2)
+		const seconds = 40
+		pages := int64(0)
+		for i := range seconds {
+			begin := c.space.logEnd.Load()
+			for range 10 {
+				m := message(c.t, "t", strings.Repeat("x", 200+i), 0, false)
+				c.send(c.t, store.Stamp{Millis: 1}.On(m), store.Target{To: s})
+			}
+			time.Sleep(time.Second)
+			pages += (c.space.logEnd.Load()-1)/pageSize - begin/pageSize + 1
+		}
+		if queued := c.cut().Stats().Queued; queued != 10*seconds || pages > seconds+2 {
+			c.t.Errorf("%d pages have stored %d messages in %d seconds", pages, queued, seconds)
+		}
+	})
+}
+
 func deliveries(s store.Session) []store.Delivery {
 	buf := make([]store.Delivery, 64)
 	n, _ := next(s, buf, 1000)

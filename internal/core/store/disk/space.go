@@ -47,6 +47,8 @@ type space struct {
 	failures backoff               // of operations that change files
 	unread   backoff               // of opening files for reading
 
+	logEnd atomic.Int64 // the offset behind the last write to a log
+
 	wrote atomic.Int64 // bytes since the last check
 	mu    sync.Mutex   // held while the reserve is created or removed
 }
@@ -431,6 +433,7 @@ type roomFile struct {
 	vfs.File
 	s    *space
 	kind kind
+	end  int64 // of what Write has written
 }
 
 // Write implements vfs.File.
@@ -445,6 +448,9 @@ func (f *roomFile) Write(p []byte) (n int, err error) {
 		n += k
 		return err
 	})
+	if f.end += int64(n); f.kind == logFile {
+		f.s.logEnd.Store(f.end)
+	}
 	return n, err
 }
 

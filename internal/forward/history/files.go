@@ -1,0 +1,212 @@
+package history
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+)
+
+// file is what the name of a file says, and its size: FROM-TO-END-WRITTEN.history.
+type file struct {
+	name     string
+	from, to time.Time // the seconds of its earliest and its latest message
+	end      uint64    // the number of its last message
+	written  time.Time // by the broker's clock; the name has Unix seconds
+	size     int64
+}
+
+const (
+	suffix     = ".history"
+	timeLayout = "20060102T150405Z"
+	pageSize   = 4 << 10 // a file takes whole pages of a disk
+	// spare is the room that a new file must leave on the disk. The broker's store needs it to finish its writes.
+	spare = 32 << 20
+)
+
+func parseName(name string) (f file, ok bool) {
+	rest, ok := strings.CutSuffix(name, suffix)
+	parts := strings.Split(rest, "-")
+	if !ok || len(parts) != 4 {
+		return f, false
+	}
+	from, err1 := time.Parse(timeLayout, parts[0])
+	to, err2 := time.Parse(timeLayout, parts[1])
+	end, err3 := strconv.ParseUint(parts[2], 10, 63)
+	written, err4 := strconv.ParseInt(parts[3], 10, 64)
+	return file{name: name, from: from, to: to, end: end, written: time.Unix(written, 0)}, errors.Join(err1, err2, err3, err4) == nil
+}
+
+func (f *file) space() int64 { return (f.size + pageSize - 1) / pageSize * pageSize }
+
+func (s *Store) path(f *file) string { return filepath.Join(s.o.Dir, f.name) }
+
+// load lists the folder, unless that has been done.
+func (s *Store) load() error {
+	s.mu.Lock()
+	loaded := s.loaded
+	s.mu.Unlock()
+	if loaded {
+		return nil
+	}
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	entries, err := os.ReadDir(s.o.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fault.WithHint(fmt.Errorf("list the history: %w", err), "let the broker's user read and write this folder")
+	}
+	var files []file
+	for _, e := range entries {
+		if strings.HasPrefix(e.Name(), ".") && strings.Contains(e.Name(), suffix+".") {
+			_ = os.Remove(filepath.Join(s.o.Dir, e.Name())) // a crash has left it, and the queue still has its messages
+		} else if f, ok := parseName(e.Name()); ok {
+			if info, err := e.Info(); err == nil {
+				f.size = info.Size()
+			}
+			files = append(files, f)
+		}
+	}
+	slices.SortFunc(files, func(a, b file) int { return cmp.Compare(a.end, b.end) })
+	var last progress
+	for i, d := len(files)-1, newDecoder(); i >= 0 && last.identity == ""; i-- {
+		if err := s.open(&files[i], d, func(_ *os.File, x *index) { last = x.progress }); err != nil {
+			return err
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.loaded && len(files) > 0 {
+		s.files, s.progress, s.end = files, last, files[len(files)-1].end
+	}
+	s.loaded = true
+	return nil
+}
+
+// open calls use with a file and its index. It skips a file that is gone or damaged.
+func (s *Store) open(f *file, d *decoder, use func(*os.File, *index)) error {
+	content, err := os.Open(s.path(f))
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil: // the file may be intact, so an answer without it would be wrong
+		return fault.WithHint(errors.New("read the history: "+err.Error()), "let the broker's user read this file, or remove it")
+	}
+	defer content.Close() //nolint:errcheck // it was only read
+	if x, err := d.index(content, f.size); err != nil {
+		s.report(f, err)
+	} else {
+		use(content, &x)
+	}
+	return nil
+}
+
+// report logs a damaged file once.
+func (s *Store) report(f *file, err error) {
+	s.mu.Lock()
+	known := s.damaged[f.name]
+	s.damaged[f.name] = true
+	s.mu.Unlock()
+	if !known {
+		s.o.Logger.Error("a file of the history is damaged; what cannot be read is skipped", "file", s.path(f), "err", err,
+			"hint", "restore it from a backup and restart the broker, or remove it")
+	}
+}
+
+// write moves the messages in memory to a new file. batch has them all, and perhaps excluded ones.
+func (s *Store) write(identity string, batch []forward.Message, now time.Time) error {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	s.mu.Lock()
+	all, p := slices.Clone(s.recent), s.progress
+	s.mu.Unlock()
+	if p.identity != identity {
+		p = progress{identity: identity}
+	}
+	from, to, end := all[0].Millis, all[0].Millis, all[len(all)-1].Number
+	for i := range batch {
+		m := batch[i].Mark
+		p.mark, from, to = p.mark.Advance(m), min(from, m.Millis), max(to, m.Millis)
+	}
+	content, err := encode(all, p)
+	if err != nil {
+		return err
+	}
+	second := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(timeLayout) }
+	f, _ := parseName(fmt.Sprintf("%s-%s-%d-%d%s", second(from), second(to), end, now.Unix(), suffix))
+	f.size = int64(len(content))
+	if err := s.create(&f, content); err != nil {
+		return fault.WithHint(fmt.Errorf("write the history: %w", err),
+			"make room on the disk of the data directory, or lower history.max_size; the messages wait meanwhile")
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.files, s.recent, s.end, s.progress = append(s.files, f), nil, end, p
+	return nil
+}
+
+func (s *Store) disk() (free, total int64) {
+	if s.o.Disk == nil {
+		return 0, 0
+	}
+	return s.o.Disk()
+}
+
+func (s *Store) create(f *file, content []byte) error {
+	if free, total := s.disk(); total > 0 && free-f.space() < spare {
+		return fmt.Errorf("the disk is full: %d MiB are left", free>>20)
+	}
+	if err := os.Mkdir(s.o.Dir, 0o700); err == nil {
+		atomicfile.SyncDir(filepath.Dir(s.o.Dir))
+	} else if !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return atomicfile.Replace(s.path(f), func(to *os.File) error {
+		_, err := to.Write(content)
+		return err
+	})
+}
+
+// prune deletes the oldest files while they are too old, or all are too large. The newest one has the mark, so it stays
+// whatever its size.
+func (s *Store) prune(c Settings, now time.Time) {
+	s.changing.Lock()
+	defer s.changing.Unlock()
+	s.mu.Lock()
+	files := s.files
+	s.mu.Unlock()
+	over := -c.MaxSize
+	if _, total := s.disk(); total > 0 {
+		over = max(over, -total/4)
+	}
+	for i := range files {
+		over += files[i].space()
+	}
+	for ; len(files) > 0; files = files[1:] {
+		f := &files[0]
+		old := now.Sub(f.written) > c.Keep
+		if !old && (over <= 0 || len(files) == 1) {
+			break
+		}
+		if err := os.Remove(s.path(f)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.o.Logger.Error("a file of the history cannot be deleted", "err", err)
+			break
+		}
+		if over -= f.space(); !old {
+			s.o.Logger.Info("the history is full, and loses its oldest file", "until", f.to,
+				"hint", "raise history.max_size, or choose fewer topics")
+		}
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.files = files
+}

@@ -1,0 +1,305 @@
+package history
+
+import (
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A file has blocks, an index and a trailer. Its messages are sorted by topic, so that they compress well and a topic
+// is in few blocks. Numbers are varints, and a text follows its length. Each zstd frame has a checksum.
+//
+//	block    a frame for each column; a column is a text with one value for each message
+//	index    a frame: identity, mark, number of blocks; for each block its packed and plain size, and its runs
+//	run      topic, number of messages
+//	trailer  packed and plain size of the index in 4 bytes each, big-endian; magic; version
+const (
+	magic       = "myelinH"
+	version     = 1
+	trailerSize = 8 + len(magic) + 1
+
+	blockSize = 64 << 10
+	maxBlock  = packet.MaxSize + 2*blockSize
+	maxIndex  = 4 * fileBytes
+)
+
+// The columns of a block.
+const (
+	numbers  = iota // difference from the message before
+	times           // likewise
+	details         // see appendDetails
+	payloads        // texts
+	columns
+)
+
+// Record is a message of the history. It has no expiry.
+type Record struct {
+	packet.Message
+	Client string // of its publisher, or ""
+	Millis int64  // when the broker accepted it
+	Number uint64 // grows in the order of arrival, from 1 on
+}
+
+// progress says how far the files have got in a queue.
+type progress struct {
+	identity string
+	mark     forward.Mark
+}
+
+type index struct {
+	progress
+	blocks []block
+}
+
+type block struct {
+	offset, packed, plain int64
+	runs                  []run
+}
+
+// run stands for consecutive messages of a block.
+type run struct {
+	topic string
+	count uint64
+}
+
+var errDamaged = errors.New("its content is invalid")
+
+func appendText[T string | []byte](b []byte, text T) []byte {
+	return append(binary.AppendUvarint(b, uint64(len(text))), text...)
+}
+
+// The flags of a message, beside its QoS.
+const (
+	isRetained = 4 << iota
+	isText
+	hasCorrelation
+)
+
+func appendDetails(b []byte, r *Record) []byte {
+	flags := byte(r.QoS)
+	if r.Retain {
+		flags |= isRetained
+	}
+	if r.PayloadFormat == 1 {
+		flags |= isText
+	}
+	if r.Correlation != nil {
+		flags |= hasCorrelation
+	}
+	b = appendText(appendText(append(b, flags), r.Client), r.ContentType)
+	b = binary.AppendUvarint(appendText(appendText(b, r.ResponseTopic), r.Correlation), uint64(len(r.User)))
+	for _, u := range r.User {
+		b = appendText(appendText(b, u.Key), u.Value)
+	}
+	return b
+}
+
+// encode returns the content of a file. It sorts all.
+func encode(all []*Record, p progress) ([]byte, error) {
+	z, err := zstd.NewWriter(nil, zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(2*blockSize), zstd.WithLowerEncoderMem(true),
+		zstd.WithEncoderLevel(zstd.SpeedBetterCompression), zstd.WithAllLitEntropyCompression(true))
+	if err != nil {
+		return nil, err
+	}
+	slices.SortFunc(all, func(a, b *Record) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number)) })
+	var file, list, text []byte
+	var column [columns][]byte
+	blocks := uint64(0)
+	for ; len(all) > 0; blocks++ {
+		var runs []run
+		for last := new(Record); len(all) > 0 && len(column[payloads])+len(column[details]) < blockSize; last, all = all[0], all[1:] {
+			r := all[0]
+			if r.Topic != last.Topic {
+				if len(column[payloads]) >= blockSize/4 { // a query for one topic then unpacks little of others
+					break
+				}
+				runs = append(runs, run{topic: r.Topic})
+			}
+			runs[len(runs)-1].count++
+			column[numbers] = binary.AppendVarint(column[numbers], int64(r.Number-last.Number))
+			column[times] = binary.AppendVarint(column[times], r.Millis-last.Millis)
+			column[details], column[payloads] = appendDetails(column[details], r), appendText(column[payloads], r.Payload)
+		}
+		offset, plain := len(file), 0
+		for i := range column {
+			text, column[i] = appendText(text[:0], column[i]), column[i][:0]
+			file, plain = z.EncodeAll(text, file), plain+len(text)
+		}
+		for _, n := range []int{len(file) - offset, plain, len(runs)} {
+			list = binary.AppendUvarint(list, uint64(n))
+		}
+		for _, r := range runs {
+			list = binary.AppendUvarint(appendText(list, r.topic), r.count)
+		}
+	}
+	text = binary.AppendVarint(binary.AppendUvarint(appendText(text[:0], p.identity), p.mark.Position), p.mark.Millis)
+	text = append(binary.AppendUvarint(text, blocks), list...)
+	offset := len(file)
+	file = z.EncodeAll(text, file)
+	file = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(file, uint32(len(file)-offset)), uint32(len(text)))
+	return append(append(file, magic...), version), z.Close()
+}
+
+// scanner reads values. After the first fault it returns zeros.
+type scanner struct {
+	rest []byte
+	bad  bool
+}
+
+func (s *scanner) fail() { s.rest, s.bad = nil, true }
+
+func (s *scanner) unsigned() uint64 {
+	v, n := binary.Uvarint(s.rest)
+	if n <= 0 {
+		s.fail()
+		return 0
+	}
+	s.rest = s.rest[n:]
+	return v
+}
+
+func (s *scanner) signed() int64 {
+	v := s.unsigned()
+	return int64(v>>1) ^ -int64(v&1)
+}
+
+// upTo reads a number that has a limit.
+func (s *scanner) upTo(most int64) int64 {
+	v := s.unsigned()
+	if v > uint64(most) {
+		s.fail()
+		return 0
+	}
+	return int64(v)
+}
+
+func (s *scanner) text() []byte {
+	n := s.unsigned()
+	if n > uint64(len(s.rest)) {
+		s.fail()
+		return nil
+	}
+	text := s.rest[:n:n]
+	s.rest = s.rest[n:]
+	return text
+}
+
+// details reads what appendDetails has written. It shares the client identifier of r if that stays the same.
+func (s *scanner) details(r *Record) {
+	flags := s.upTo(2*hasCorrelation - 1)
+	if client := s.text(); string(client) != r.Client {
+		r.Client = string(client)
+	}
+	r.Message = packet.Message{Topic: r.Topic, QoS: packet.QoS(flags & 3), Retain: flags&isRetained != 0}
+	if flags&isText != 0 {
+		r.PayloadFormat = 1
+	}
+	r.ContentType, r.ResponseTopic = string(s.text()), string(s.text())
+	if correlation := s.text(); flags&hasCorrelation != 0 {
+		r.Correlation = correlation
+	}
+	for n := s.unsigned(); n > 0 && !s.bad; n-- {
+		r.User = append(r.User, packet.UserProperty{Key: string(s.text()), Value: string(s.text())})
+	}
+}
+
+// decoder reads files. It is not safe for concurrent use, and needs no Close.
+type decoder struct {
+	z      *zstd.Decoder
+	packed []byte
+}
+
+func newDecoder() *decoder {
+	z, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecodeAllCapLimit(true)) // the options are valid
+	return &decoder{z: z}
+}
+
+func (d *decoder) unpack(f io.ReaderAt, b block) ([]byte, error) {
+	d.packed = slices.Grow(d.packed[:0], int(b.packed))[:b.packed]
+	if _, err := f.ReadAt(d.packed, b.offset); err != nil {
+		return nil, err
+	}
+	const slack = 16 // with it, zstd copies faster
+	plain, err := d.z.DecodeAll(d.packed, make([]byte, 0, b.plain+slack))
+	if err == nil && int64(len(plain)) != b.plain {
+		err = errDamaged
+	}
+	return plain, err
+}
+
+func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
+	var t [trailerSize]byte
+	if size -= int64(trailerSize); size < 0 {
+		return index{}, errDamaged
+	}
+	if _, err := f.ReadAt(t[:], size); err != nil {
+		return index{}, err
+	}
+	b := block{packed: int64(binary.BigEndian.Uint32(t[:])), plain: int64(binary.BigEndian.Uint32(t[4:]))}
+	switch b.offset = size - b.packed; {
+	case string(t[8:8+len(magic)]) != magic:
+		return index{}, errDamaged
+	case t[trailerSize-1] != version:
+		return index{}, fmt.Errorf("it has format %d, and this version of Myelin reads format %d", t[trailerSize-1], version)
+	case b.offset < 0 || max(b.packed, b.plain) > maxIndex:
+		return index{}, errDamaged
+	}
+	plain, err := d.unpack(f, b)
+	if err != nil {
+		return index{}, err
+	}
+	return parseIndex(plain, b.offset)
+}
+
+// parseIndex reads the index of blocks that have so many bytes together.
+func parseIndex(plain []byte, size int64) (x index, _ error) {
+	s := scanner{rest: plain}
+	x.progress = progress{string(s.text()), forward.Mark{Position: s.unsigned(), Millis: s.signed()}}
+	offset, messages := int64(0), int64(0)
+	for n := s.upTo(fileMessages); n > 0 && !s.bad; n-- {
+		b := block{offset: offset, packed: s.upTo(min(size-offset, 2*maxBlock)), plain: s.upTo(maxBlock)}
+		for n := s.upTo(fileMessages); n > 0 && !s.bad; n-- {
+			r := run{string(s.text()), uint64(s.upTo(fileMessages - messages))}
+			b.runs, messages = append(b.runs, r), messages+int64(r.count)
+		}
+		x.blocks, offset = append(x.blocks, b), offset+b.packed
+	}
+	if s.bad || len(s.rest) > 0 || offset != size {
+		return index{}, errDamaged
+	}
+	return x, nil
+}
+
+// parseBlock appends the messages of a block that a query selects. They refer to plain.
+func parseBlock(all []Record, plain []byte, runs []run, q *Query) ([]Record, error) {
+	s := scanner{rest: plain}
+	var column [columns]scanner
+	for i := range column {
+		column[i].rest = s.text()
+	}
+	before := len(all)
+	var r Record
+	for _, run := range runs {
+		wanted := q.matches(run.topic)
+		for r.Topic = run.topic; run.count > 0; run.count-- {
+			r.Number += uint64(column[numbers].signed())
+			r.Millis += column[times].signed()
+			column[details].details(&r)
+			if r.Payload = column[payloads].text(); wanted && q.covers(&r) {
+				all = append(all, r)
+			}
+		}
+	}
+	if s.bad || slices.ContainsFunc(column[:], func(c scanner) bool { return c.bad || len(c.rest) > 0 }) {
+		return all[:before], errDamaged
+	}
+	return all, nil
+}

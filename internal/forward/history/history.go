@@ -1,0 +1,149 @@
+// Package history keeps messages in compressed files, and finds them again.
+//
+// It is a forward whose queue is its log: messages stay unacknowledged, and in memory, until they fill a file. A file
+// never changes, and has the mark of its last message, so a crash needs no repair. Start with Store.Spec and
+// Store.Read.
+package history
+
+import (
+	"bytes"
+	"context"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Name is the name of the forward.
+const Name = "history"
+
+// A file is written when one of these limits is reached.
+const (
+	fileTime     = time.Hour
+	fileBytes    = 4 << 20
+	fileMessages = 30_000
+)
+
+// Settings say what is kept, and for how long.
+type Settings struct {
+	Topics, Except     []string // topic filters
+	Keep               time.Duration
+	MaxSize, MaxQueued int64
+}
+
+// Options configure a Store.
+type Options struct {
+	Dir    string // it is created with the first file
+	Logger *slog.Logger
+	Memory budget.Memory
+	// Disk returns the free and the total bytes of the disk, or zeros if they are unknown. It may be nil.
+	Disk func() (free, total int64)
+}
+
+// Store is the history of one broker. Its methods are safe for concurrent use.
+type Store struct {
+	o       Options
+	readers chan struct{} // has a value for each running query
+
+	changing sync.Mutex // held while the folder changes
+
+	mu       sync.Mutex
+	loaded   bool
+	files    []file          // oldest first; queries share it, so it is never changed in place
+	recent   []*Record       // not in a file yet; likewise
+	end      uint64          // the number of the last message in a file
+	progress progress        // of that file
+	damaged  map[string]bool // names of the files that the log has reported
+}
+
+// New returns a Store. It opens nothing yet.
+func New(o Options) *Store {
+	return &Store{o: o, readers: make(chan struct{}, max(o.Memory.Share(8), 2)), damaged: map[string]bool{}}
+}
+
+// Spec returns the forward that fills the store. Only its Work uses s.
+func (s *Store) Spec(c Settings) forward.Spec {
+	return forward.Spec{
+		Name: Name, Kind: Name, Destination: "the data directory", Filters: forward.Patient(c.Topics), MaxQueued: c.MaxQueued,
+		EachNode: true, Holds: true, Settings: c,
+		Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c) },
+		Preview: func(m *forward.Message) (string, error) {
+			if c.excludes(m) {
+				return "", nil
+			}
+			return "the message as it is", nil
+		},
+	}
+}
+
+// excludes reports whether a message is left out although Topics match it.
+func (c *Settings) excludes(m *forward.Message) bool {
+	return slices.ContainsFunc(c.Except, func(filter string) bool { return topic.Match(filter, m.Topic) }) ||
+		m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty })
+}
+
+func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings) error {
+	if err := s.load(); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	s.recent = nil // the queue sends them again
+	s.mu.Unlock()
+	s.prune(c, q.Now())
+	defer background.Start(ctx, func(ctx context.Context) {
+		for range clock.Ticks(ctx.Done(), time.Minute) {
+			s.prune(c, q.Now())
+		}
+	})()
+	in := &intake{Store: s, Settings: c, identity: sync.OnceValue(q.Identity)} // Batches may have to create the session first
+	return q.Batches(ctx, forward.BatchOptions{
+		Messages: int(s.o.Memory.Share(fileMessages)), Bytes: int(min(s.o.Memory.Share(fileBytes), c.MaxSize/4, q.Status().MaxQueued/8)),
+		Wait: fileTime, Committed: true, Wants: in.wants,
+	}, func(_ context.Context, batch []forward.Message) error {
+		defer s.prune(c, q.Now())
+		in.gaps = 0
+		return s.write(in.identity(), batch, q.Now())
+	})
+}
+
+// maxGaps limits the runs of acknowledged messages within a batch. The broker stores the list of them with each further
+// one.
+const maxGaps = 64
+
+// intake takes the messages of one connection to the queue.
+type intake struct {
+	*Store
+	Settings
+	identity func() string
+	gaps     int
+	inGap    bool
+}
+
+// wants keeps a message in memory, unless a file has it or it is excluded. It reports whether the message must stay in
+// the queue until the next file is written.
+func (in *intake) wants(m *forward.Message) bool {
+	m.HasExpiry, m.Expiry = false, 0 // it has arrived in time
+	if in.excludes(m) {
+		if m.Payload = nil; !in.inGap && in.gaps < maxGaps {
+			in.gaps, in.inGap = in.gaps+1, true
+		}
+		return !in.inGap
+	}
+	identity := in.identity()
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	if in.progress.identity == identity && in.progress.mark.Covers(m.Mark) {
+		return false
+	}
+	m.Payload, in.inGap = bytes.Clone(m.Payload), false // its buffer may also have large messages that are excluded
+	number := in.end + uint64(len(in.recent)) + 1
+	in.recent = append(in.recent, &Record{Message: m.Message, Client: m.Client, Millis: m.Mark.Millis, Number: number})
+	return true
+}

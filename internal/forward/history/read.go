@@ -1,0 +1,106 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Query selects messages.
+type Query struct {
+	Filter   string
+	From, To int64  // in Unix milliseconds; both belong to the period
+	After    uint64 // only messages with a higher Number
+}
+
+func (q *Query) matches(name string) bool { return topic.Match(q.Filter, name) }
+
+func (q *Query) covers(r *Record) bool {
+	return r.Number > q.After && q.From <= r.Millis && r.Millis <= q.To
+}
+
+// visit calls inFile for each file that may have selected messages, and then inMemory for each selected message that is
+// in no file, until one of them returns false. It does not see messages that arrive meanwhile.
+func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder) (bool, error), inMemory func(*Record) bool) error {
+	select {
+	case s.readers <- struct{}{}: // each holds up to a file in memory
+		defer func() { <-s.readers }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if err := s.load(); err != nil {
+		return err
+	}
+	s.mu.Lock()
+	files, recent := s.files, s.recent
+	s.mu.Unlock()
+	d := newDecoder()
+	for i := range files {
+		f := &files[i]
+		if f.end <= q.After || f.from.UnixMilli() > q.To || f.to.Add(time.Second).UnixMilli() <= q.From {
+			continue
+		}
+		if more, err := inFile(f, d); !more || err != nil || ctx.Err() != nil {
+			return cmp.Or(err, ctx.Err())
+		}
+	}
+	for _, r := range recent {
+		if q.covers(r) && q.matches(r.Topic) && !inMemory(r) {
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// Read calls yield for the selected messages in the order of their arrival, until it returns false. yield must not
+// change the Record, and may keep only a copy of it.
+func (s *Store) Read(ctx context.Context, q Query, yield func(*Record) bool) error {
+	var found []Record
+	var order []*Record
+	return s.visit(ctx, &q, func(f *file, d *decoder) (bool, error) {
+		clear(found)
+		found, order = found[:0], order[:0]
+		err := s.open(f, d, func(content *os.File, x *index) {
+			for _, b := range x.blocks {
+				if !slices.ContainsFunc(b.runs, func(r run) bool { return q.matches(r.topic) }) {
+					continue
+				}
+				plain, err := d.unpack(content, b)
+				if err == nil {
+					found, err = parseBlock(found, plain, b.runs, &q)
+				}
+				if err != nil {
+					s.report(f, err)
+				}
+			}
+		})
+		for i := range found {
+			order = append(order, &found[i])
+		}
+		slices.SortFunc(order, func(a, b *Record) int { return cmp.Compare(a.Number, b.Number) })
+		return !slices.ContainsFunc(order, func(r *Record) bool { return !yield(r) }), err
+	}, yield)
+}
+
+// Topics calls yield at least once for each selected topic. It reads only the indexes, so it also finds topics of the
+// hour before and after the period.
+func (s *Store) Topics(ctx context.Context, q Query, yield func(topic string)) error {
+	return s.visit(ctx, &q, func(f *file, d *decoder) (bool, error) {
+		return true, s.open(f, d, func(_ *os.File, x *index) {
+			for _, b := range x.blocks {
+				for _, r := range b.runs {
+					if q.matches(r.topic) {
+						yield(r.topic)
+					}
+				}
+			}
+		})
+	}, func(r *Record) bool {
+		yield(r.Topic)
+		return true
+	})
+}

@@ -1,0 +1,42 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// ReplayProperty is the user property of a replayed message. It has the time of the original. The history leaves such
+// messages out, unless a client has published them.
+const ReplayProperty = "myelin-replay"
+
+// TimeLayout writes the time of a Record.
+const TimeLayout = "2006-01-02T15:04:05.000Z07:00"
+
+// Time returns when the broker accepted the message.
+func (r *Record) Time() time.Time { return time.UnixMilli(r.Millis).UTC() }
+
+// replayStep is the average time between two replayed messages, so that subscribers can keep up.
+const replayStep = time.Millisecond
+
+// Replay publishes the selected messages again with a prefix before their topics, and returns their number. They are
+// not retained and have no Response Topic, so that they change no state and get no answers.
+func (s *Store) Replay(ctx context.Context, b *broker.Broker, q Query, prefix string) (n int, failed error) {
+	began := time.Now()
+	err := s.Read(ctx, q, func(r *Record) bool {
+		m := broker.Message{
+			Topic: prefix + r.Topic, Payload: r.Payload, QoS: r.QoS, PayloadFormat: r.PayloadFormat, ContentType: r.ContentType,
+		}
+		m.User = append(append(m.User, r.User...), packet.UserProperty{Key: ReplayProperty, Value: r.Time().Format(TimeLayout)})
+		if failed = b.Publish(ctx, m); failed == nil {
+			n++
+			failed = clock.Sleep(ctx, time.Until(began.Add(time.Duration(n)*replayStep)))
+		}
+		return failed == nil
+	})
+	return n, cmp.Or(failed, err)
+}

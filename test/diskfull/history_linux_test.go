@@ -1,0 +1,58 @@
+package diskfull
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// TestHistoryOnFullDisk makes a file of the history due while there is no room for it, and then kills the program.
+func TestHistoryOnFullDisk(t *testing.T) {
+	disk := smallDisk(t, "96m")
+	bin, data := build(t), filepath.Join(disk, "data")
+	flags := []string{"--history-topics", "#", "--history-max-size", "1MiB", "--http-listen", "off"}
+	rest, err := os.Create(filepath.Join(disk, "rest"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	io.CopyN(rest, zeros{}, 44<<20) // the broker still has room, and the history has none
+	p := serve(t, bin, data, flags...)
+	x, padding, acknowledged := p.connect(packet.V5, "sensor", true), strings.Repeat("x", 1000), 0
+	publish := func() bool { return !x.publish(strconv.Itoa(acknowledged) + padding).Failed() }
+	for ; acknowledged < 600; acknowledged++ {
+		if !publish() {
+			t.Fatalf("message %d is refused", acknowledged)
+		}
+	}
+	p.awaitLog("write the history: the disk is full")
+	io.Copy(rest, zeros{})
+	rest.Close()
+	for publish() {
+		acknowledged++
+	}
+	if out, err := p.ctl("messages", "#", "--limit", "1"); err != nil || !strings.Contains(out, `"0x`) {
+		t.Errorf("on the full disk: %v: %s", err, out)
+	}
+	p.cmd.Process.Kill()
+	p.cmd.Wait()
+	if err := os.Remove(rest.Name()); err != nil {
+		t.Fatal(err)
+	}
+	p = serve(t, bin, data, flags...)
+	out := ""
+	for end := time.Now().Add(patience); strings.Count(out, "\n") < acknowledged && time.Now().Before(end); {
+		out, _ = p.ctl("messages", "#", "--limit", "0")
+	}
+	lines := strings.Split(out, "\n")
+	for i := range acknowledged {
+		if i >= len(lines) || !strings.Contains(lines[i], `"`+strconv.Itoa(i)+"x") {
+			t.Fatalf("message %d of %d is missing", i, acknowledged)
+		}
+	}
+}

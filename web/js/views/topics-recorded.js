@@ -1,0 +1,197 @@
+// What the broker's history has: its topics, and the chosen topic as a chart, with export and replay.
+import { address, explain, send } from '../api.js'
+import { number, valueAt } from '../charts/lines.js'
+import { h } from '../dom.js'
+import { moment, name, plural, span } from '../format.js'
+import { button, choice, field } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
+import { download } from '../parts/download.js'
+import { options, section } from '../parts/head.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Line, LinePoint } from '../charts/lines.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/messages/numbers'>} Numbers */
+/** @typedef {{ filter: string, since: string }} Selection */
+/** @typedef {{ path: string, asked: number, answer?: Numbers, problem?: string }} Loaded */
+
+/** @type {Record<string, string>} */
+const periods = { hour: '1h', day: '24h', week: '7d', month: '30d', year: '365d' }
+const freshFor = 60_000 // milliseconds
+
+/**
+ * The topics of the history. The tree lacks those that are silent and not retained.
+ *
+ * @param {Answer<'/messages/topics'> | undefined} list
+ * @param {(topic: string) => boolean} canOpen
+ * @param {() => void} reveal brings the chosen topic into view
+ * @param {Page} page
+ */
+export function recordedTopics(list, canOpen, reveal, page) {
+  if (!list?.items.length) return false
+  /** @param {string} topic */
+  const open = (topic) => {
+    page.choose({ topic })
+    setTimeout(reveal, 100)
+  }
+  return section(
+    'In the history',
+    h(
+      'ul',
+      list.items.map(({ topic }) =>
+        h(
+          'li',
+          { key: topic },
+          button(h('span.label.name', name(topic, 120)), () => open(topic), {
+            class: 'row whole',
+            '--depth': 0,
+            'aria-current': page.at.get('topic') === topic ? 'true' : undefined,
+            disabled: !canOpen(topic),
+          }),
+        ),
+      ),
+    ),
+    !page.at.get('filter')
+      ? h('p.soft.none', `${list.next ? 'Some topics' : 'Topics'} of the last day. A search covers a month.`)
+      : list.next && h('p.soft.none', 'There are more. Add a word to the search.'),
+  )
+}
+
+/** @param {string} topic @param {string | undefined} usual the number to show unless one is chosen @param {Page} page */
+export function recorded(topic, usual, page) {
+  const period = Object.keys(periods).find((it) => it === page.at.get('period')) ?? 'month'
+  const selection = { filter: topic, since: periods[period] }
+  const { answer, problem, asked } = load(selection, page)
+  const count = answer?.count ?? 0
+  /** @param {string} format */
+  const save = (format) =>
+    download(page, address('/messages/export', { ...selection, format }), `messages.${format}`)
+  return h(
+    'section.chart.recorded',
+    { key: 'recorded' },
+    h('h2', 'History'),
+    h(
+      'div.tabs',
+      options('Period', period, Object.keys(periods), (period) => page.choose({ period })),
+    ),
+    answer && chart(answer, usual, asked, page),
+    h(
+      'div.tabs',
+      h('span.soft', problem ?? (answer ? `${plural(count, 'message')} in the last ${period}` : '…')),
+      count > 0 && [
+        button('Export CSV', () => save('csv'), { class: 'small' }),
+        button('Export JSON lines', () => save('jsonl'), { class: 'small' }),
+        page.may('operate') && button('Replay…', () => replay(selection, count, page), { class: 'small' }),
+      ],
+    ),
+  )
+}
+
+/**
+ * Asks for the numbers once a minute. A query of the view would make the broker read the whole period again and again.
+ *
+ * @param {Selection} selection
+ * @param {Page} page
+ * @returns {Loaded}
+ */
+function load(selection, page) {
+  const path = address('/messages/numbers', selection)
+  const now = page.now.getTime()
+  /** @type {Loaded | undefined} */
+  const last = page.memory.recorded?.path === path ? page.memory.recorded : undefined
+  if (last && (now - last.asked < freshFor || !(last.answer || last.problem))) return last
+  /** @type {Loaded} */
+  const next = (page.memory.recorded = { path, asked: now, answer: last?.answer })
+  void send('GET', path)
+    .then(
+      (answer) => (next.answer = answer),
+      (problem) => (next.problem = explain(problem)),
+    )
+    .then(() => page.draw())
+  return next
+}
+
+/** @param {Numbers} answer @param {string | undefined} usual @param {number} asked @param {Page} page */
+function chart({ fields }, usual, asked, page) {
+  /** @param {string | null | undefined} wanted */
+  const find = (wanted) => fields.find((it) => it.field === wanted)
+  const shown = find(page.at.get('field')) ?? find('temperature') ?? find(usual) ?? fields[0]
+  if (!shown) return false
+  const points = shown.points.map((it) => ({ ...it, at: Date.parse(it.at) }))
+  const to = Math.max(asked, points[points.length - 1].at)
+  const from = Math.min(points[0].at, to - 60_000)
+  const lines = withGaps(points)
+  /** @type {number | undefined} */
+  const at = page.memory.recordedAt
+  const value = at === undefined ? shown.value : valueAt(lines.find((it) => at <= it.until)?.points ?? [], at)
+  const low = Math.min(...points.map((it) => it.low))
+  const high = Math.max(...points.map((it) => it.high))
+  const label = name(shown.field || 'value', 60)
+  const names = Object.fromEntries(fields.map((it) => [it.field, name(it.field || 'value', 60)]))
+  /** @param {number | undefined} recordedAt */
+  const read = (recordedAt) => page.remember({ recordedAt })
+  return [
+    fields.length > 1 && choice('Number', shown.field, names, (field) => page.choose({ field })),
+    h(
+      'ul.legend',
+      h(
+        'li',
+        { '--color': 'var(--data)' },
+        h('b.name', label),
+        h('span', number(value)),
+        h('span.soft', `lowest ${number(low)}, highest ${number(high)}`),
+      ),
+    ),
+    h('m-lines', {
+      data: { from, to, lines, format: number, read },
+      ariaLabel: `${label} over ${span((to - from) / 1000)}`,
+    }),
+    h(
+      'div.times',
+      h('span', moment(new Date(from), page.now)),
+      at !== undefined && h('b', moment(new Date(at), page.now)),
+      h('span', 'now'),
+    ),
+  ]
+}
+
+/**
+ * Cuts a line where the topic was silent for ten times as long as usual, and for at least an hour.
+ *
+ * @param {LinePoint[]} points
+ * @returns {Required<Line>[]}
+ */
+export function withGaps(points) {
+  const steps = points.slice(1).map((it, i) => it.at - points[i].at)
+  const usual = steps.toSorted((a, b) => a - b)[steps.length >> 1] ?? 0
+  /** @type {Required<Line>[]} */
+  const lines = []
+  points.forEach((point, i) => {
+    if (i === 0 || steps[i - 1] > Math.max(10 * usual, 3_600_000))
+      lines.push({ points: [], color: 'data', until: 0 })
+    const line = lines[lines.length - 1]
+    line.points.push(point)
+    line.until = point.at + Math.max(2 * usual, 60_000)
+  })
+  return lines
+}
+
+/** @param {Selection} selection @param {number} count @param {Page} page */
+const replay = (selection, count, page) =>
+  dialog({
+    title: `Replay ${plural(count, 'message')}?`,
+    action: 'Replay',
+    content: () => [
+      field('Prefix', h('input.mono', { name: 'prefix', defaultValue: 'replay', required: true })),
+      h(
+        'p',
+        'They are published again with the prefix before their topic, 1,000 a second. None is retained.',
+      ),
+    ],
+    async run(values) {
+      const prefix = String(values.get('prefix'))
+      const done = await page.act('POST', address('/messages/replay', { ...selection, prefix }))
+      if (done) page.say(`Replayed ${plural(done.count, 'message')} to ${name(done.filter)}.`)
+      return done !== undefined
+    },
+  })
