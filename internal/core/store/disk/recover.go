@@ -52,7 +52,7 @@ func (e *Engine) load() error {
 	if err != nil {
 		return err
 	}
-	e.format = max(found, plainFormat)
+	e.format = found
 	if e.sid, err = highestSession(e.db); err != nil && !errors.Is(err, errShort) { // loading.session also raises it
 		return fmt.Errorf("read session numbers: %w", err)
 	}
@@ -96,7 +96,9 @@ func (e *Engine) load() error {
 // raiseFormat makes the open group raise the format. The caller holds mu.
 func (e *Engine) raiseFormat(to int) {
 	if e.format < to && e.err == nil {
-		e.logNewFormat(e.format, to)
+		if e.format != 0 {
+			e.logNewFormat(max(e.format, plainFormat), to)
+		}
 		e.format = to
 		e.open.batch.Set([]byte(keyFormat), []byte{byte(to)}, nil)
 	}
