@@ -29,6 +29,7 @@ type site struct {
 
 type siteNode struct {
 	users   string // the password file
+	file    string // the configuration, or ""
 	flags   []config.Flag
 	log     *logged
 	signals chan os.Signal
@@ -89,7 +90,7 @@ func (s *site) start() {
 	for _, n := range s.nodes {
 		n.log, n.signals = new(logged), make(chan os.Signal)
 		load := func() (config.Config, error) {
-			c, faults := config.Load("", nil, n.flags)
+			c, faults := config.Load(n.file, nil, n.flags)
 			if len(faults) > 0 {
 				return c, faults
 			}

@@ -1,0 +1,43 @@
+// Follows a sink through an outage and a rejection, in Chromium.
+import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { createServer } from 'node:http'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { click, looksRight, openView, showsAll, visit } from './browser.js'
+import { freePort, Program } from './program.js'
+
+test('the view Forwards', async (t) => {
+  let status = 401
+  const port = await freePort()
+  const service = createServer((_, answer) => answer.writeHead(status).end()).listen(port, '127.0.0.1')
+  const folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
+  t.after(() => rm(folder, { recursive: true }))
+  t.after(() => service.close().closeAllConnections())
+  const config = join(folder, 'myelin.yaml')
+  const sinks = [{ name: 'hook', topics: ['home/#'], http: { url: `http://127.0.0.1:${port}/` } }]
+  await writeFile(config, JSON.stringify({ listeners: [`tcp://127.0.0.1:${await freePort()}`], sinks }))
+  const program = await Program.start(undefined, ['--config', config])
+  const page = await visit(t, program)
+
+  await t.test('shows a destination that refuses the forward', async () => {
+    await program.ctl('publish', 'home/<b>door', 'open')
+    await showsAll(page, 'hook cannot pass messages on', '401', 'Messages that wait: 1.')
+    await openView(page, 'forwards')
+    await showsAll(page, '1 of 1 forwards passes nothing on', '401')
+    await click(page, 'button', 'Pause')
+    await showsAll(page, 'paused')
+  })
+
+  await t.test('shows a rejected message, and sends it again', async () => {
+    status = 400
+    await click(page, 'button', 'Resume')
+    await showsAll(page, '1 rejected')
+    await click(page, 'a', '1 rejected')
+    await showsAll(page, 'home/<b>door', '400')
+    await looksRight(page, 'forwards')
+    status = 200
+    await click(page, 'button', 'Send them again')
+    await showsAll(page, 'The forward works', 'No message is set aside.')
+  })
+})
