@@ -45,7 +45,10 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	defer reading.Wait()
 	defer c.Close()
 	defer stop(nil)
-	for q.Up(); ; {
+	if q.enter(Idle); q.spec.Holds {
+		q.Up()
+	}
+	for {
 		err := b.collect(ctx)
 		if err == nil && o.Committed {
 			err = q.session.AwaitCommit(ctx, b.batch[len(b.batch)-1].lsn)

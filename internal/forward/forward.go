@@ -24,6 +24,8 @@ type Spec struct {
 	Destination string
 	// Filters are the subscriptions of the session. See Patient.
 	Filters []broker.ForwardFilter
+	// Except are filters for messages that the worker leaves out. They only explain it.
+	Except []string
 	// MaxQueued limits the bytes of the queue. 0: Options.MaxQueued.
 	MaxQueued int64
 	// MaxAge is the age from which a message is dropped. 0: none.

@@ -41,6 +41,9 @@ func (q *Queue) Name() string { return q.spec.Name }
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (q *Queue) Now() time.Time { return q.session.Now() }
 
+// Except returns Spec.Except.
+func (q *Queue) Except() []string { return q.spec.Except }
+
 // Connect connects to the session. window is the number of messages in flight to the worker. A worker has one
 // connection at a time, which closes with ctx; it calls Close all the same. While it has none, messages wait and expire
 // like those of an absent client.

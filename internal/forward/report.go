@@ -20,6 +20,7 @@ type State string
 // The states.
 const (
 	Starting  State = "starting"
+	Idle      State = "idle" // no message has tried its destination yet
 	Up        State = "up"
 	Waiting   State = "waiting" // its destination is away, or refuses it
 	Paused    State = "paused"
@@ -44,7 +45,7 @@ type Status struct {
 	Forwarded, Received     uint64    // to the destination, and from it
 	Retries                 uint64
 	Drops                   map[string]uint64 // by reason
-	Detail                  any               // see Queue.SetDetail
+	Warning                 fault.Fault       // what does not work although it is up
 }
 
 // report is what a worker tells about itself.
@@ -135,8 +136,8 @@ func (r *report) Discarded(reason string) { r.update(func(s *Status) { s.Drops[r
 // SetOldest reports when the oldest unacknowledged message of the worker arrived. Zero: it has none.
 func (r *report) SetOldest(at time.Time) { r.update(func(s *Status) { s.Oldest = at }) }
 
-// SetDetail sets Status.Detail, which must not change afterwards.
-func (r *report) SetDetail(x any) { r.update(func(s *Status) { s.Detail = x }) }
+// SetWarning sets Status.Warning.
+func (r *report) SetWarning(f fault.Fault) { r.update(func(s *Status) { s.Warning = f }) }
 
 // Status returns the present state of the forward.
 func (q *Queue) Status() (s Status) {

@@ -183,8 +183,11 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 		if task = q.retireWhenLeft; (ran || s.o.Node == "") && q.collects() {
 			err = q.retire(ctx)
 		}
-	} else if err = q.edit(func() error { return q.take(ctx) }); s.o.Node != "" {
-		err = nil // run tries again
+	} else {
+		q.Log.Info("forward starts", "kind", spec.Kind, "destination", spec.Destination)
+		if err = q.edit(func() error { return q.take(ctx) }); s.o.Node != "" {
+			err = nil // run tries again
+		}
 	}
 	r.stop = background.Start(s.life, task)
 	s.mu.Lock()

@@ -32,9 +32,6 @@ func TestMyelin(t *testing.T) {
 		if l.Name == "monitor-1000" {
 			p.Rate = float64(p.Clients)
 		}
-		if l.Name == "users-roles" {
-			p.Count = 200
-		}
 		if p.Load == load.P2P {
 			p.Subscribers = p.Publishers
 		}

@@ -218,7 +218,7 @@ func TestSinkInACluster(t *testing.T) {
 		})
 		return int(status.Node[1] - '0')
 	}
-	runner()
+	awaitText(t, `"idle"`, func() string { return nodes[0].ctl("forwards", "--json") })
 	m := connectMeter(t, nodes...)
 	m.countDuring(func(progress func()) {
 		kills := max(*sinkKills/10, 1)

@@ -475,3 +475,14 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 		t.Errorf("the nodes are %q and %q", a, b)
 	}
 }
+
+func TestTheStatusNamesADeniedFilterAndTheOwnBroker(t *testing.T) {
+	t.Parallel()
+	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{Authorizer: denies("secret")})
+	l := edge.bridge(Settings{In: rules("a/secret")}, hub.url)
+	run(t, l)
+	eventually(t, "the warning", func() bool { return strings.Contains(l.report().Warning.What, "a/secret") })
+	own := hub.bridge(Settings{Out: rules("#")}, hub.url)
+	defer own.start()()
+	eventually(t, "the refusal", func() bool { return strings.Contains(own.report().Error, "this broker itself") })
+}

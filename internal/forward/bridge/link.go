@@ -86,6 +86,7 @@ func New(s Settings, env Environment) *Link {
 func (l *Link) Spec() forward.Spec {
 	s := forward.Spec{
 		Name: l.Name, Kind: "bridge", MaxQueued: l.MaxQueued, MaxAge: l.MaxAge, Settings: l.Settings, Work: l.work, Preview: l.preview,
+		Except: l.Except,
 	}
 	if l.leaf != nil {
 		s.Kind, s.SessionID, s.NotePrefix = leafName, leafID, leafNotes
@@ -143,6 +144,10 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	defer remote.close()
+	if remote.identity == l.q.Broker.Identity() && l.leaf == nil {
+		return false, fault.New("the far end is this broker itself",
+			"a sink with `publish` copies messages within a broker. If its data directory is a copy, delete the file broker-id there")
+	}
 	began := time.Now()
 	paired, err := l.pair(ctx, remote, notes)
 	if err != nil {
@@ -164,7 +169,12 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		s.Up, s.Since, s.Server, s.Problem, s.DeniedFilters = true, time.Now(), server.String(), "", paired.denied
 		s.Connects++
 	})
-	l.q.SetDetail(Detail{server.String(), id, remote.step.String(), paired.denied})
+	var warning fault.Fault
+	if len(paired.denied) > 0 {
+		warning.What = fmt.Sprintf("%s refuses the subscriptions %q, so nothing comes in for them", l.farEnd, paired.denied)
+		warning.Hint = "check its access rules; the bridge asks again at its next connection"
+	}
+	l.q.SetWarning(warning)
 	l.q.Up()
 	l.q.Log.Info("the line is up", "server", server.String(), "client", id, "protocol", remote.step.String(), "queued", l.Status().Queued)
 

@@ -33,12 +33,6 @@ func (r Reason) String() string {
 	return [...]string{"denied", "too_large", "invalid", "expired", "slow", "no_filter", "too_old", "loop"}[r]
 }
 
-// Detail is the forward.Status.Detail of a bridge that has connected.
-type Detail struct {
-	Server, ClientID, Protocol string
-	DeniedFilters              []string
-}
-
 // Status describes a Link in the terms of `myelin ctl leaf`. Its counters begin with the Link.
 type Status struct {
 	Name          string

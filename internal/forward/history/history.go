@@ -72,7 +72,7 @@ func New(o Options) *Store {
 func (s *Store) Spec(c Settings) forward.Spec {
 	return forward.Spec{
 		Name: Name, Kind: Name, Destination: "the data directory", Filters: forward.Patient(c.Topics), MaxQueued: c.MaxQueued,
-		EachNode: true, Holds: true, Settings: c,
+		EachNode: true, Holds: true, Settings: c, Except: c.Except,
 		Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c) },
 		Preview: func(m *forward.Message) (string, error) {
 			if c.excludes(m) {

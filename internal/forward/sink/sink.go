@@ -154,7 +154,7 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 		slices.Sort(filters)
 		specs = append(specs, forward.Spec{
 			Name: c.Name, Kind: c.Kind, Destination: s.name, Filters: forward.Patient(slices.Compact(filters)),
-			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe,
+			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe, Except: c.Except,
 			Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c.place(getenv)) },
 		})
 	}

@@ -45,13 +45,13 @@ func forwardOperations() []Operation {
 type Forward struct {
 	Name         string            `json:"name"`
 	Kind         string            `json:"kind,omitempty" doc:"bridge, leaf, history, or the kind of a sink."`
-	State        string            `json:"state" doc:"up, waiting (its destination is away or refuses it), paused, starting, removed (the configuration no longer has it) or elsewhere (its node does not answer)."`
+	State        string            `json:"state" doc:"up, idle (no message has tried its destination yet), waiting (its destination is away or refuses it), paused, starting, removed (the configuration no longer has it) or elsewhere (its node does not answer)."`
 	Node         string            `json:"node,omitempty" doc:"The node of the cluster that runs it."`
 	Backlog      int               `json:"backlog" doc:"Messages that the destination does not have yet."`
 	Oldest       time.Time         `json:"oldest,omitzero" doc:"When the oldest of them arrived. A bridge that has not connected since the start counts from then."`
 	Rejected     int               `json:"rejected" doc:"Messages that are set aside."`
 	Dropped      uint64            `json:"dropped" doc:"Messages that are lost."`
-	Problem      string            `json:"problem,omitempty" doc:"Why it waits."`
+	Problem      string            `json:"problem,omitempty" doc:"Why it waits, or what does not work although it is up."`
 	Hint         string            `json:"hint,omitempty" doc:"What to do."`
 	Destination  string            `json:"destination,omitempty" wide:"1"`
 	Since        time.Time         `json:"since" wide:"1" doc:"When the state last changed."`
@@ -88,6 +88,8 @@ func describeForward(s *forward.Status) Forward {
 		f.Hint = "configure it again, or run `myelin ctl forward delete " + shellWord(s.Name) + "`"
 	case s.State == forward.Paused:
 		f.Hint = "`myelin ctl forward resume " + s.Name + "` lets it go on"
+	case s.Warning.What != "":
+		f.Problem, f.Hint = s.Warning.What, s.Warning.Hint
 	case s.Rejected > 0:
 		f.Hint = "`myelin ctl forward rejected " + s.Name + "` says why messages were rejected"
 	}

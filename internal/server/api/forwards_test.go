@@ -25,7 +25,7 @@ func TestForwardOperations(t *testing.T) {
 	defer set.Close()
 	w.server.o.Forwards = set
 	err := set.Apply([]forward.Spec{{
-		Name: "sink", Kind: "http", Filters: forward.Patient([]string{"home/+"}),
+		Name: "sink", Kind: "http", Filters: forward.Patient([]string{"home/+"}), Except: []string{"home/camera"},
 		Preview: func(m *forward.Message) (string, error) { return "POST \x1b" + string(m.Payload), nil },
 		Work: func(ctx context.Context, q *forward.Queue) error {
 			return q.Batches(ctx, forward.BatchOptions{}, func(context.Context, []forward.Message) error { return *answer.Load() })
@@ -47,6 +47,7 @@ func TestForwardOperations(t *testing.T) {
 			t.Errorf("%s: got %+v, want %s", topic, d, want)
 		}
 	}
+	await(func(f Forward) bool { return f.State == "idle" })
 	for _, payload := range []string{"first", "second"} {
 		must[Done](w, "publish", params{"topic": "home/a", "payload": payload})
 	}
@@ -54,6 +55,7 @@ func TestForwardOperations(t *testing.T) {
 		t.Errorf("%+v", f)
 	}
 	why("home/a", "forward waiting")
+	why("home/camera", "excepted")
 	why("Home/a", "no subscription")
 	must[Done](w, "forward-pause", sink)
 	purged := must[Removed](w, "purge", params{"match": "$forward/"})

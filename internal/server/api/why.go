@@ -26,7 +26,7 @@ type Delivery struct {
 
 // DeliveryReason is a reason why a client gets messages, or not.
 type DeliveryReason struct {
-	Reason string    `json:"reason" doc:"no session, absent, no subscription, subscription refused, not permitted, no local, shared, unacknowledged, waiting, slow, publisher refused, subscribed, forward and its state, rejected, or why messages were dropped, such as expired or queue full."`
+	Reason string    `json:"reason" doc:"no session, absent, no subscription, subscription refused, not permitted, no local, shared, unacknowledged, waiting, slow, publisher refused, subscribed, forward and its state, excepted, rejected, or why messages were dropped, such as expired or queue full."`
 	Text   string    `json:"text"`
 	Hint   string    `json:"hint,omitempty"`
 	Count  int       `json:"count,omitempty" doc:"Messages, of those that the broker remembers."`

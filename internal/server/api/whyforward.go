@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // whyForward is why for the forward with the name or the session in.Client. It returns false if there is none.
@@ -23,6 +24,11 @@ func whyForward(ctx context.Context, s *Server, in *whyIn) (d Delivery, ok bool)
 	d, in = Delivery{Gets: "yes", Reasons: []DeliveryReason{}}, &whyIn{Client: f.Session, Topic: in.Topic, Publisher: in.Publisher}
 	test := "`myelin ctl forward test " + shellWord(in.Topic) + " PAYLOAD` shows what it sends"
 	subs, _ := subscriptionsTo(b, in)
+	q, err := s.o.Forwards.Queue(f.Name)
+	if err != nil {
+		return d, false
+	}
+	except := slices.IndexFunc(q.Except(), func(filter string) bool { return topic.Match(filter, in.Topic) })
 	switch waiting := plural(f.Backlog, "message waits", "messages wait"); {
 	case f.State == string(forward.Removed):
 		d.add("no", DeliveryReason{Reason: "forward removed", Text: "the configuration no longer has it; " + waiting, Hint: f.Hint})
@@ -32,11 +38,13 @@ func whyForward(ctx context.Context, s *Server, in *whyIn) (d Delivery, ok bool)
 			text += "; the nearest is " + subs.nearest + ", but " + subs.wrong
 		}
 		d.add("no", DeliveryReason{Reason: "no subscription", Text: text, Hint: "add the topic to it in the configuration, and reload"})
-	case f.State != string(forward.Up):
+	case except >= 0:
+		d.add("no", DeliveryReason{Reason: "excepted", Text: "its `except` has the filter " + q.Except()[except]})
+	case f.State != string(forward.Up) && f.State != string(forward.Idle):
 		text := strings.TrimSuffix(waiting+" while it is "+f.State+": "+f.Problem, ": ")
 		d.add("no", DeliveryReason{Reason: "forward " + f.State, Text: text, Hint: f.Hint, Count: f.Backlog, Last: f.LastErrorAt})
 	}
-	if q, err := s.o.Forwards.Queue(f.Name); err == nil && f.Rejected > 0 {
+	if f.Rejected > 0 {
 		aside, _ := q.Rejected(ctx)
 		aside = slices.DeleteFunc(aside, func(r forward.Rejected) bool { return r.Message.Topic != in.Topic })
 		if n := len(aside); n > 0 {
@@ -53,7 +61,7 @@ func whyForward(ctx context.Context, s *Server, in *whyIn) (d Delivery, ok bool)
 		})
 	}
 	if d.refusals(b, in); d.Gets == "yes" {
-		text := "its filter " + subs.matching[0].Filter + " matches, and its destination works; `except` and `where` can leave messages out"
+		text := "its filter " + subs.matching[0].Filter + " matches, and no trouble is known; a sink's `where` can leave messages out"
 		d.Reasons = append([]DeliveryReason{{Reason: "subscribed", Text: text, Hint: test}}, d.Reasons...)
 	}
 	return d, true

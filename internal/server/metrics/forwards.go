@@ -18,8 +18,8 @@ func (s *scrape) forwards(all []forward.Status) {
 			}
 		}
 	}
-	each("up", "1 if the destination of a bridge or sink works, and the forward is not paused or removed.",
-		func(f *forward.Status) float64 { return truth(f.State == forward.Up) })
+	each("up", "0 while a bridge or sink waits for its destination, or is paused or removed.",
+		func(f *forward.Status) float64 { return truth(f.State == forward.Up || f.State == forward.Idle) })
 	each("backlog_messages", "Messages that the destination does not have yet.",
 		func(f *forward.Status) float64 { return float64(f.Backlog) })
 	each("backlog_bytes", "Their topics and payloads.", func(f *forward.Status) float64 { return float64(f.BacklogBytes) })

@@ -64,11 +64,11 @@ export function brokerFaults(state, listeners, now) {
  */
 export const forwardFaults = (all, link) =>
   all
-    .filter((it) => it.state === 'waiting' || it.rejected > 0)
+    .filter((it) => it.problem || it.rejected > 0)
     .map((it) => ({
       title: it.problem
         ? `${name(it.name)} cannot pass messages on`
-        : `The destination of ${name(it.name)} has rejected messages`,
+        : `${name(it.name)} has set messages aside`,
       critical: Boolean(it.problem && it.drops?.queue_full),
       causes: [it.problem ?? it.last_error ?? ''].filter(Boolean),
       advice: [

@@ -3,7 +3,7 @@ import { h } from '../dom.js'
 import { count, name } from '../format.js'
 import { head, section } from '../parts/head.js'
 import { state } from '../parts/state.js'
-import { scrolling, table, tableRow } from '../parts/table.js'
+import { table, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
 import { view } from '../view.js'
 
@@ -16,6 +16,7 @@ const mostShown = 100
 
 export default view({
   title: 'Forwards',
+  style: ['access'],
   needs(at) {
     const forward = at.get('rejected')
     return {
@@ -30,19 +31,19 @@ export default view({
         : 'Bridges and sinks pass messages on to other brokers and to databases. Add the section bridges or sinks to the configuration, and reload.',
     }),
     items.length > 0 &&
-      scrolling(
-        'Forwards',
-        table('', ['Forward', 'State', 'Waiting', 'Passed on', 'Notes', h('td')], items, (it) =>
-          row(it, page),
-        ),
+      table('stacked', ['Forward', 'State', 'Queue', 'Messages', 'Notes', h('td')], items, (it) =>
+        row(it, page),
       ),
     rejected && rejections(page.at.get('rejected') ?? '', rejected, page),
   ],
 })
 
+/** @param {Forward} it */
+const works = (it) => it.state === 'up' || it.state === 'idle'
+
 /** @param {Forward[]} all */
 function title(all) {
-  const troubled = all.filter((it) => it.state !== 'up').length
+  const troubled = all.filter((it) => !works(it)).length
   if (!all.length) return 'No bridges or sinks'
   if (!troubled) return all.length === 1 ? 'The forward works' : `All ${count(all.length)} forwards work`
   return `${count(troubled)} of ${count(all.length)} forwards ${troubled === 1 ? 'passes' : 'pass'} nothing on`
@@ -59,7 +60,7 @@ const button = (page, forward, verb, label) =>
 
 /** @param {Forward} it @param {Page} page */
 function row(it, page) {
-  const shape = it.state === 'up' ? 'ok' : it.state === 'waiting' ? 'failing' : 'maintenance'
+  const shape = works(it) ? 'ok' : it.state === 'waiting' ? 'failing' : 'maintenance'
   return tableRow(
     { key: it.name, class: shape === 'failing' ? 'failing' : '' },
     [
@@ -72,8 +73,16 @@ function row(it, page) {
       ),
     ],
     h('td', state(shape, it.state)),
-    h('td', count(it.backlog), it.oldest && h('p.small.soft', 'since ', time(it.oldest, page.now))),
-    h('td', count(it.forwarded), it.received > 0 && h('p.small.soft', `${count(it.received)} received`)),
+    h(
+      'td',
+      `${count(it.backlog)} waiting`,
+      it.oldest && h('p.small.soft', 'since ', time(it.oldest, page.now)),
+    ),
+    h(
+      'td',
+      `${count(it.forwarded)} passed on`,
+      it.received > 0 && h('p.small.soft', `${count(it.received)} received`),
+    ),
     h(
       'td',
       it.problem && [h('p.name', name(it.problem, 400)), it.hint && h('p.soft.name', name(it.hint, 400))],
@@ -90,7 +99,7 @@ function row(it, page) {
     h(
       'td.number',
       it.state === 'paused' && button(page, it.name, 'resume', 'Resume'),
-      ['up', 'waiting'].includes(it.state) && button(page, it.name, 'pause', 'Pause'),
+      ['up', 'idle', 'waiting'].includes(it.state) && button(page, it.name, 'pause', 'Pause'),
     ),
   )
 }
@@ -102,16 +111,13 @@ const rejections = (forward, { items }, page) =>
     items.length
       ? [
           h('p', button(page, forward, 'retry', 'Send them again')),
-          scrolling(
-            'Rejected messages',
-            table('', ['Topic', 'Rejected', 'Why', 'Payload'], items.slice(-mostShown).reverse(), (it) =>
-              tableRow(
-                {},
-                h('span.name', name(it.topic)),
-                h('td', time(it.at, page.now)),
-                h('td.name', name(it.reason, 400)),
-                h('td', h('code.name', name(it.payload ?? `${count(it.size)} bytes`, 200))),
-              ),
+          table('stacked', ['Topic', 'Rejected', 'Why', 'Payload'], items.slice(-mostShown).reverse(), (it) =>
+            tableRow(
+              {},
+              h('span.name', name(it.topic)),
+              h('td', time(it.at, page.now)),
+              h('td.name', name(it.reason, 400)),
+              h('td', h('code.name', name(it.payload ?? `${count(it.size)} bytes`, 200))),
             ),
           ),
         ]
