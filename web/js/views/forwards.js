@@ -1,6 +1,7 @@
 import { address, get, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
+import { button } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
 import { state } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
@@ -50,13 +51,9 @@ function title(all) {
 }
 
 /** @param {Page} page @param {string} forward @param {'pause' | 'resume' | 'skip' | 'retry'} verb @param {string} label */
-const button = (page, forward, verb, label) =>
+const command = (page, forward, verb, label) =>
   page.may('operate') &&
-  h(
-    'button',
-    { key: verb, onclick: () => page.act('POST', address(`/forwards/{forward}/${verb}`, { forward })) },
-    label,
-  )
+  button(label, () => page.act('POST', address(`/forwards/{forward}/${verb}`, { forward })), { key: verb })
 
 /** @param {Forward} it @param {Page} page */
 function row(it, page) {
@@ -98,8 +95,8 @@ function row(it, page) {
     ),
     h(
       'td.number',
-      it.state === 'paused' && button(page, it.name, 'resume', 'Resume'),
-      ['up', 'idle', 'waiting'].includes(it.state) && button(page, it.name, 'pause', 'Pause'),
+      it.state === 'paused' && command(page, it.name, 'resume', 'Resume'),
+      ['up', 'idle', 'waiting'].includes(it.state) && command(page, it.name, 'pause', 'Pause'),
     ),
   )
 }
@@ -110,7 +107,7 @@ const rejections = (forward, { items }, page) =>
     `Rejected by the destination of ${name(forward)}`,
     items.length
       ? [
-          h('p', button(page, forward, 'retry', 'Send them again')),
+          h('p', command(page, forward, 'retry', 'Send them again')),
           table('stacked', ['Topic', 'Rejected', 'Why', 'Payload'], items.slice(-mostShown).reverse(), (it) =>
             tableRow(
               {},
