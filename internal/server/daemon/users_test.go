@@ -314,7 +314,10 @@ func aUserIsDeletedWithAnEditor(t *testing.T, s *site) {
 	s.reload()
 	<-connected.Done()
 	s.passwd(password("ada"))
-	if s.reload(); s.resumes("ada", "replaced") {
+	if s.reload(); len(s.nodes) > 1 { // only the node whose file had the old user knows that it was replaced
+		s.awaitEnd("replaced")
+	}
+	if s.resumes("ada", "replaced") {
 		t.Error("a new user has inherited a session")
 	}
 	for _, n := range s.nodes {
