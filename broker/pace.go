@@ -18,7 +18,7 @@ import (
 //     two bridges that subscribe to each other's messages do not block each other.
 //  2. It stops reading, for windows that are larger than the room in the queue, and for QoS 0.
 //
-// A queue that stays above the mark of a step for paceLimit no longer causes that step, until it is below the mark.
+// Each step waits for a queue for paceLimit at most. It then ignores that queue until it falls below the step's mark.
 
 // brake is how much a bridge is slowed down.
 type brake uint8
