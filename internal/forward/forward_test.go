@@ -286,3 +286,33 @@ func TestAnotherNodeTakesOver(t *testing.T) {
 		return strings.Count(states, "elsewhere") == 2 && sites[0].status().State == Elsewhere
 	})
 }
+
+// publishOnly lets clients publish, and read nothing.
+type publishOnly struct{}
+
+func (publishOnly) Epoch() uint32 { return 1 }
+func (publishOnly) Filters() bool { return true }
+func (publishOnly) Access(q *broker.AccessRequest, _ func()) broker.Decision {
+	if q.Action == broker.Publish {
+		return broker.Allow
+	}
+	return broker.Deny
+}
+
+func TestAccessRulesHideNothingFromAForward(t *testing.T) {
+	t.Parallel()
+	o, single, clustered := broker.Options{Authorizer: publishOnly{}}, new(destination), new(destination)
+	nodes := inprocess.Cluster(t, o)
+	attach(t, nodes[0].Broker, "node1", clustered.spec("a/#"))
+	attach(t, nodes[1].Broker, "node2", clustered.spec("a/#")).publish(0, "1")
+	clustered.expect(t, "1")
+
+	o.DataDir = t.TempDir()
+	s := start(t, o, single.spec("a/#"))
+	must(t, s.Pause(t.Context(), "sink", true))
+	s.stop()
+	s = start(t, o, single.spec("a/#")) // it has not connected since the restart
+	s.publish(1, "2")
+	must(t, s.Pause(t.Context(), "sink", false))
+	single.expect(t, "2")
+}
