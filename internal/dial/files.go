@@ -140,7 +140,7 @@ func (e *fileError) Hint() string {
 	case e.hint != "":
 		return e.hint
 	case errors.Is(e.err, fs.ErrNotExist):
-		return "check the path: relative paths start at the working directory of the program"
+		return "check the path: in a configuration file it starts at the folder of that file, elsewhere at the working directory"
 	case errors.Is(e.err, fs.ErrPermission):
 		return "this user is not allowed to read the file"
 	}

@@ -132,7 +132,7 @@ func TestLoadTLSErrors(t *testing.T) {
 		}
 	}
 	none := filepath.Join(s.folder, "none.pem")
-	f("no CA file", TLSFiles{CAs: []string{none}}, "read CA certificate "+none+": ", "path")
+	f("no CA file", TLSFiles{CAs: []string{none}}, "read CA certificate "+none+": ", "the folder of that file")
 	f("no certificate", TLSFiles{CAs: []string{s.key}}, s.key+": the file contains no certificate", "BEGIN CERTIFICATE")
 	f("no certificate at all", TLSFiles{CAs: []string{write(t, s.folder, "text", "hello")}},
 		"the file contains no certificate", "BEGIN CERTIFICATE")

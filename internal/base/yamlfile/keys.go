@@ -74,6 +74,8 @@ func likely(word string, keys []setting.Key, section string) string {
 		return "in section " + strings.Join(places[n], " or ")
 	}
 	switch near, far := fault.Nearest(strings.ToLower(word), here), fault.Nearest(word, all); {
+	case places[word] != nil && near == word+"s":
+		return fmt.Sprintf("did you mean %s? The key %s belongs %s", near, word, place(word))
 	case places[word] != nil:
 		return "it belongs " + place(word)
 	case near != "":

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"sort"
 	"strconv"
 	"strings"
 
@@ -99,5 +100,30 @@ func syntax(name string, file []byte, err error) fault.Fault {
 	if line, r := oddSpace(file, f.Line); line > 0 && causes(file, r, err) {
 		return spaceFault(name, line, r)
 	}
+	if line := unquotedBraces(file, err); line > 0 {
+		f.Line, f.What, f.Hint = line, "not valid YAML: a text with { has no quotes", BracesHint
+	}
 	return f
+}
+
+// BracesHint is the hint for a placeholder that YAML takes for keys with values.
+const BracesHint = `an unquoted { begins keys with values in YAML: put the whole text in quotes, such as "home/{room}"`
+
+var placeholder = regexp.MustCompile(`\{[A-Za-z][\w.]*\}`)
+
+// unquotedBraces returns the line of a placeholder such as {room} that causes the error, or 0.
+func unquotedBraces(file []byte, err error) (line int) {
+	all := placeholder.FindAllIndex(file, 1000)
+	cures := func(last int) bool { // without the braces up to this one, the error is gone or another
+		text := bytes.Clone(file)
+		for _, m := range all[:last+1] {
+			text[m[0]], text[m[1]-1] = '_', '_'
+		}
+		then := yaml.Unmarshal(text, new(yaml.Node))
+		return then == nil || then.Error() != err.Error()
+	}
+	if len(all) == 0 || cures(-1) || !cures(len(all)-1) { // the second: the error is in a later document
+		return 0
+	}
+	return 1 + bytes.Count(file[:all[sort.Search(len(all), cures)][0]], []byte("\n"))
 }

@@ -173,3 +173,16 @@ func TestValuesAreCounted(t *testing.T) {
 		}
 	}
 }
+
+func TestUnquotedPlaceholder(t *testing.T) {
+	const head = "a: '{x}'\nb: c/{x}\n"
+	for text, line := range map[string]int{
+		"topics: [a/{room}]\n": 3, "topics: [{room}/a]\nc: [d/{e}]\n": 3, "topics:\n  - a\n  - {room}/a\n": 5, "to: {topic: b/{x}}\n": 3,
+		"topics: ['{room}'\n": 0, "---\n[a": 0,
+	} {
+		_, faults := Parse("f", []byte(head+text), 1)
+		if len(faults) != 1 || (faults[0].Hint == BracesHint) != (line > 0) || line > 0 && faults[0].Line != line {
+			t.Errorf("%q: %+v", text, faults)
+		}
+	}
+}

@@ -112,6 +112,8 @@ func (c *Config) survey(entry *yaml.Node) (faults fault.Faults) {
 				switch null := yamlfile.IsNull(child); {
 				case null && (parent == "topics." || parent == "except." || path == "topics" || path == "except"):
 					add(path, "the filter is empty", hashHint)
+				case child.Kind == yaml.MappingNode && (parent == "topics." || path == "topics"):
+					add(path, "expected a filter, got keys with values", yamlfile.BracesHint)
 				case !null && child.Kind == yaml.ScalarNode && (known[path] != nil && path != "prometheus" || path == "http.header"):
 					add(path, "expected keys with values", "write lines such as `key: value`; see docs/sinks.md")
 				}
@@ -148,6 +150,9 @@ func (c *Config) fault(path, what, hint string) fault.Fault {
 	f.Line = cmp.Or(f.Line, c.lines[""])
 	return f
 }
+
+// At returns the file and the line of the sink's name.
+func (c *Config) At() fault.Fault { return c.fault("name", "", "").With("", "") }
 
 func (c *Config) place(getenv func(string) string) alert.Place {
 	return alert.Place{Getenv: getenv, Folder: filepath.Dir(c.file)}

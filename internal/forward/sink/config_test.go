@@ -50,6 +50,12 @@ func TestFaults(t *testing.T) {
 		{head + "  publish: {topic: 'b/+'}", "wildcard"},
 		{head + "  publish: {topic: 'b/{x'}", "a { has no }"},
 		{head + "  publish: {topic: $SYS/x}", "belong to the broker"},
+		{"- {name: s, prometheus: {}, topic: a}", "did you mean topics?"},
+		{"- {name: s, prometheus: {}, topics: [{x}]}", "put the whole text in quotes"},
+		{head + "  prometheus:\n  where: payload.a = 1", ":4: sink \"s\": where: the = at character 11 does not compare: write =="},
+		{head + "  publish: {topic: 'b/{x}/{room}'}", `placeholder "{room}": unknown name`},
+		{head + "  http: {url: 'https://h/hunter2/{x}/{room}'}", "the placeholder {room} is not defined"},
+		{head + "  http: {url: 'https://h/{hunter2'}", "a { has no }"},
 		{head + "  publish:", "topic is empty"},
 	} {
 		list, want := x[0], x[1]

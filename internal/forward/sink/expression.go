@@ -22,8 +22,8 @@ type expression struct {
 	program *vm.Program
 }
 
-// expression compiles a setting. It returns nil after a fault.
-func (s *sink) expression(path, source string) *expression {
+// environment returns the names that expressions can use.
+func (s *sink) environment() types.Map {
 	env := types.Map{}
 	for name, v := range variables() {
 		env[name] = types.TypeOf(v)
@@ -31,14 +31,28 @@ func (s *sink) expression(path, source string) *expression {
 	for _, name := range append([]string{"payload"}, s.names...) {
 		env[name] = types.Any
 	}
-	program, err := probe.CompileExpression(source, env, expr.Patch(tolerance{}), expr.Function(memberFunction, member),
+	return env
+}
+
+// known lists these names for a hint.
+func (s *sink) known() string { return strings.Join(slices.Sorted(maps.Keys(s.environment())), ", ") }
+
+// expression compiles a setting. It returns nil after a fault.
+func (s *sink) expression(path, source string) *expression {
+	e, err := s.compileExpression(path, source)
+	if err != nil {
+		s.wrong(path, err.Error(), "an expression can use "+s.known()+`; a fixed text needs quotes of its own: '"text"'`)
+	}
+	return e
+}
+
+func (s *sink) compileExpression(path, source string) (*expression, error) {
+	program, err := probe.CompileExpression(source, s.environment(), expr.Patch(tolerance{}), expr.Function(memberFunction, member),
 		expr.Function(operatorFunction, operate))
 	if err != nil {
-		s.wrong(path, err.Error(), "an expression can use "+strings.Join(slices.Sorted(maps.Keys(env)), ", ")+
-			`; a fixed text needs quotes of its own: '"text"'`)
-		return nil
+		return nil, err
 	}
-	return &expression{path, program}
+	return &expression{path, program}, nil
 }
 
 // optional is like expression, and returns nil for an empty setting.
@@ -196,7 +210,12 @@ func (s *sink) template(path, text string) (t template) {
 			s.wrong(path, "a { has no }", "write a placeholder such as {room}")
 			return t
 		}
-		t.sources, t.values, text = append(t.sources, source), append(t.values, s.expression(path, source)), after
+		e, err := s.compileExpression(path, source)
+		if err != nil {
+			s.wrong(path, "placeholder "+fault.Quote("{"+source+"}")+": "+err.Error(), "a placeholder can use "+s.known()+
+				`; a filter such as "home/{room}" in topics names a level`)
+		}
+		t.sources, t.values, text = append(t.sources, source), append(t.values, e), after
 	}
 }
 

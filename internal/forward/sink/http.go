@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -99,7 +100,7 @@ func (s *sink) address(text string) (a address, _ error) {
 	_, err := url.Parse(server + strings.Join(a.texts, "x"))
 	switch {
 	case quiet.faults != nil:
-		return a, fault.New("a placeholder is no valid expression", quiet.faults[0].Hint)
+		return a, fault.New(s.wrongPlaceholder(a.template), quiet.faults[0].Hint)
 	case err != nil || strings.ContainsAny(server+strings.Join(a.texts, ""), "# "):
 		return a, fault.New("it has a character that needs to be encoded", "write a space as %20, # as %23 and % as %25")
 	case s.HTTP.Batch && len(a.values) > 0:
@@ -107,6 +108,21 @@ func (s *sink) address(text string) (a address, _ error) {
 	}
 	a.server = server
 	return a, nil
+}
+
+var plainName = regexp.MustCompile(`^[A-Za-z_.]{1,24}$`)
+
+// wrongPlaceholder describes the first fault of a URL's template. It quotes only a plain name from the configuration
+// file, because anything else may be a part of a secret.
+func (s *sink) wrongPlaceholder(t template) string {
+	switch i := slices.Index(t.values, nil); {
+	case i < 0:
+		return "a { has no }"
+	case s.HTTP.URL.Text != "" && plainName.MatchString(t.sources[i]):
+		return "the placeholder {" + t.sources[i] + "} is not defined"
+	default:
+		return fmt.Sprintf("placeholder number %d is no valid expression", i+1)
+	}
 }
 
 // encode escapes the value of a placeholder for its place.

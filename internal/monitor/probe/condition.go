@@ -52,6 +52,9 @@ func CompileExpression(source string, facts any, o ...expr.Option) (*vm.Program,
 	text, back := durations(source)
 	program, err := compileExpr(text, facts, o...)
 	if e, ok := errors.AsType[*file.Error](err); ok {
+		if e.Message == `unexpected token Operator("=")` {
+			return nil, fmt.Errorf("the = at character %d does not compare: write ==", back(e.Column)+1)
+		}
 		return nil, fmt.Errorf("%s, at character %d", e.Message, back(e.Column)+1)
 	}
 	if err != nil {

@@ -33,6 +33,12 @@ type Bridge struct {
 	Secrets alert.Place // finds the passwords
 }
 
+// sameBridge reports whether two bridges differ at most in their places in the file.
+func sameBridge(a, b Bridge) bool {
+	a.At, a.Secrets, b.Secrets = b.At, alert.Place{}, alert.Place{}
+	return reflect.DeepEqual(a, b)
+}
+
 func (l *loader) readBridges(list *yaml.Node) {
 	if yamlfile.IsNull(list) {
 		return

@@ -60,6 +60,9 @@ Two more things are read from the environment: ` + "`MYELIN_CONFIG`" + `, the fi
 
 ## Keys
 
+Two sections are lists that only the file can have. Their guides describe the keys: [bridges](../bridges.md) and [sinks](../sinks.md).
+The keys of the history are [below](#section-history). A reload applies all three; see [forwards](../forwards.md).
+
 `
 
 // linked turns the names of documents in a text into links.

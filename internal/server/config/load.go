@@ -8,6 +8,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/setting"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 )
 
 const envPrefix = "MYELIN_"
@@ -161,6 +162,12 @@ func Changed(a, b Config) (names []string) {
 		if slices.ContainsFunc(pairs, func(p [2]*Config) bool { return k.Format(p[0]) != k.Format(p[1]) }) {
 			names = append(names, k.Name)
 		}
+	}
+	if !slices.EqualFunc(a.Bridges, b.Bridges, sameBridge) {
+		names = append(names, "bridges")
+	}
+	if sink.Digest(a.Sinks) != sink.Digest(b.Sinks) {
+		names = append(names, "sinks")
 	}
 	return names
 }

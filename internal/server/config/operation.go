@@ -45,6 +45,7 @@ type Monitor struct {
 	Config string `key:"config,file"`
 	// Whether the broker monitors itself: every 10 s it sends a message through each of its listeners that accept
 	// clients without credentials. With `identity.enabled` it logs in by itself, and also probes the others, unless
-	// they require a certificate. `monitor.config` replaces these probes.
+	// they require a certificate. `monitor.config` replaces these probes. Either way, each forward has a probe, see
+	// docs/forwards.md.
 	Self bool `key:"self"`
 }

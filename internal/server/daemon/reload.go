@@ -162,7 +162,7 @@ func (d *daemon) commit(u *update) {
 // report records and logs a configuration that has taken effect.
 func (d *daemon) report(u *update) {
 	d.warnOfOpenListeners(u.next)
-	var live, later []string
+	live, later := []string{"bridges", "sinks"}, []string{}
 	for _, k := range config.Keys() {
 		if k.NeedsRestart || k.Name == "shared.strategy" && slices.Contains(u.fixed, "shared") { // fixed only in a cluster
 			later = append(later, k.Name)
