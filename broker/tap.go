@@ -1,6 +1,8 @@
 package broker
 
 import (
+	"errors"
+
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -49,6 +51,10 @@ const (
 	MessageStored
 	// ConnectionEnded is the last event of a connection.
 	ConnectionEnded
+	// MessageSetAside and MessageDropped: a forward is about to acknowledge a message that it has not passed on. The
+	// event has only Client.ID, Topic, Payload, and the reason in Err.
+	MessageSetAside
+	MessageDropped
 )
 
 // TapConnection identifies a connection in a TapEvent.
@@ -69,6 +75,13 @@ const maxRecipients = 100
 // immediately, and must not call the broker. Without a tap there is no overhead.
 func (b *Broker) Tap(f func(*TapEvent)) (stop func()) {
 	return b.taps.add(&tap{f})
+}
+
+// Tap reports MessageSetAside or MessageDropped to the taps of the broker.
+func (f *Forward) Tap(kind TapKind, topic string, payload []byte, reason string) {
+	for _, x := range f.b.taps.load() {
+		x.call(&TapEvent{Kind: kind, Client: Client{ID: f.id}, Topic: []byte(topic), Payload: payload, Err: errors.New(reason)})
+	}
 }
 
 // tap is a function that Tap was called with. Its address identifies it.

@@ -189,6 +189,7 @@ func (b *batcher) deliver(ctx context.Context, some []held) error {
 			why := b.Outdated(&h.Message, h.arrived)
 			if why != "" {
 				b.Dropped(why, h.Topic)
+				b.TraceDrop(h.Topic, h.Payload, why)
 				answers = h.acknowledge(answers)
 			}
 			return why != ""

@@ -197,7 +197,8 @@ func TestRejectSkipAndRetry(t *testing.T) {
 		must(t, s.Pause(ctx, "sink", true))
 		d.rejects.Store("3")
 		s.publish(1, "0 1 2 3 4 5")
-		if must(t, s.Skip(ctx, "sink")); s.status().State != Paused || len(d.got) > 0 {
+		_, err := s.Skip(ctx, "sink")
+		if must(t, err); s.status().State != Paused || len(d.got) > 0 {
 			t.Errorf("%+v", s.status())
 		}
 		must(t, s.Pause(ctx, "sink", false))

@@ -56,7 +56,7 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", MaxRejected, why),
 			"correct the setting and run `myelin ctl forward retry "+q.Name()+"`, or `myelin ctl forward skip "+q.Name()+"`")
 	}
-	if err := q.setAside(ctx, m, q.Trouble(why).What); err != nil {
+	if err := q.setAside(ctx, rejected(m, q.Trouble(why).What)); err != nil {
 		return fmt.Errorf("set a rejected message aside: %w", err)
 	}
 	if q.update(func(*Status) { q.streak++ }); q.due("rejection", time.Minute) {
@@ -67,8 +67,12 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 	return nil
 }
 
-func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
-	record, err := json.Marshal(Rejected{m.Message, m.Time, m.Client, reason, time.Now()})
+func rejected(m *Message, reason string) Rejected {
+	return Rejected{m.Message, m.Time, m.Client, reason, time.Now()}
+}
+
+func (q *Queue) setAside(ctx context.Context, m Rejected) error {
+	record, err := json.Marshal(m)
 	if err != nil {
 		return err
 	}
@@ -86,10 +90,13 @@ func (q *Queue) setAside(ctx context.Context, m *Message, reason string) error {
 			return true, nil
 		})
 	}
-	if err != nil {
-		return err
+	if err == nil {
+		err = q.aside.Publish(ctx, q.asideID(), record)
 	}
-	return q.aside.Publish(ctx, q.asideID(), record)
+	if err == nil {
+		q.session.Tap(broker.MessageSetAside, m.Message.Topic, m.Message.Payload, m.Reason)
+	}
+	return err
 }
 
 // readAside calls f for the oldest rejected messages, and removes those for which it returns true. It stops early if
@@ -201,8 +208,8 @@ func unwrap(p *packet.Publish, stamp broker.Stamp) Packet {
 	return Packet{inner, stamp}
 }
 
-// skip sets the first message of the queue aside. The worker must not run.
-func (q *Queue) skip(ctx context.Context) error {
+// skip sets the first message of the queue aside, and stores it in skipped. The worker must not run.
+func (q *Queue) skip(ctx context.Context, skipped *Rejected) error {
 	if q.Status().Backlog == 0 {
 		return errEmpty
 	}
@@ -220,8 +227,8 @@ func (q *Queue) skip(ctx context.Context) error {
 			if !ok || p.QoS() == 0 {
 				continue
 			}
-			m := x.Message()
-			if err := q.setAside(ctx, &m, "an operator has skipped it"); err != nil {
+			*skipped = rejected(new(x.Message()), "an operator has skipped it")
+			if err := q.setAside(ctx, *skipped); err != nil {
 				return err
 			}
 			answer := packet.PUBACK

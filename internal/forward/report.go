@@ -5,10 +5,13 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"math"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
@@ -45,8 +48,12 @@ type Status struct {
 	Forwarded, Received     uint64    // to the destination, and from it
 	Retries                 uint64
 	Drops                   map[string]uint64 // by reason
+	DroppedAt               time.Time         // of the last drop that was not on purpose
 	Warning                 fault.Fault       // what does not work although it is up
 }
+
+// Limited reports whether MaxQueued applies. A leaf has no limit of its own.
+func (s *Status) Limited() bool { return s.MaxQueued < math.MaxInt64 && s.State != Removed }
 
 // report is what a worker tells about itself.
 type report struct {
@@ -55,6 +62,7 @@ type report struct {
 	mu     sync.Mutex
 	status Status
 	streak int                  // rejections since the destination has last taken a message
+	lost   uint64               // messages that the broker had dropped at the last Status
 	logged map[string]time.Time // by what a line of the log is about
 }
 
@@ -124,7 +132,7 @@ func (r *report) Retried() { r.update(func(s *Status) { s.Retries++ }) }
 
 // Dropped counts a message that is lost. reason is one of a few words, such as too_old.
 func (r *report) Dropped(reason, topic string) {
-	r.Discarded(reason)
+	r.update(func(s *Status) { s.Drops[reason], s.DroppedAt = s.Drops[reason]+1, time.Now() })
 	if r.due(reason, time.Minute) {
 		r.log.Warn("forward drops a message, and counts further ones", "why", reason, "topic", phrase.Shorten(topic, 200))
 	}
@@ -143,7 +151,11 @@ func (r *report) SetWarning(f fault.Fault) { r.update(func(s *Status) { s.Warnin
 func (q *Queue) Status() (s Status) {
 	main, _ := q.Broker.Session(q.id)
 	aside, _ := q.Broker.Session(q.asideID())
+	drops, lost := q.brokerDrops()
 	q.update(func(now *Status) {
+		if lost > q.lost {
+			q.lost, now.DroppedAt = lost, time.Now()
+		}
 		if now.Backlog = main.Queued + main.Inflight; now.Backlog == 0 {
 			now.Oldest = time.Time{}
 		} else if now.Oldest.IsZero() {
@@ -153,13 +165,27 @@ func (q *Queue) Status() (s Status) {
 		s.Drops = maps.Clone(now.Drops)
 	})
 	s.Node, s.BacklogBytes, s.Rejected = main.Node, main.Bytes, aside.Queued+aside.Inflight
-	for why, n := range q.session.Drops() {
+	for why, n := range drops {
 		s.Drops[why] += n
 	}
-	for _, n := range q.aside.Drops() {
-		s.Drops[dropRejected] += n
-	}
 	return s
+}
+
+// brokerDrops returns how many messages the broker has dropped from the two sessions, by reason and in all.
+func (q *Queue) brokerDrops() (drops map[string]uint64, all uint64) {
+	drops = q.session.Drops()
+	for _, n := range q.aside.Drops() {
+		drops[dropRejected] += n
+	}
+	for _, n := range drops {
+		all += n
+	}
+	return drops, all
+}
+
+// TraceDrop tells a trace that the worker drops a message of the queue. It acknowledges the message afterwards.
+func (q *Queue) TraceDrop(topic string, payload []byte, reason string) {
+	q.session.Tap(broker.MessageDropped, topic, payload, strings.ReplaceAll(reason, "_", " "))
 }
 
 // Pauses between attempts.

@@ -92,6 +92,7 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		Name: spec.Name, Kind: spec.Kind, Destination: spec.Destination, SessionID: id, State: Starting, Since: time.Now(),
 		MaxQueued: cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued), Holds: spec.Holds, Drops: map[string]uint64{},
 	}
+	_, q.lost = q.brokerDrops()
 	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
 		return q, q.aside.Reserve(maxRejectedBytes)
 	}
@@ -171,6 +172,7 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 		old.update(func(was *Status) {
 			q.status.Forwarded, q.status.Received, q.status.Retries = was.Forwarded, was.Received, was.Retries
 			maps.Copy(q.status.Drops, was.Drops)
+			q.status.DroppedAt = was.DroppedAt
 		})
 	}
 	ctx, cancel := context.WithTimeout(s.life, editTime)
@@ -261,9 +263,10 @@ func (s *Set) Pause(ctx context.Context, name string, paused bool) error {
 	})
 }
 
-// Skip sets the first message of a forward aside, as if it were rejected.
-func (s *Set) Skip(ctx context.Context, name string) error {
-	return s.interrupt(name, func(q *Queue) error { return q.skip(ctx) })
+// Skip sets the first message of a forward aside, as if it were rejected, and returns it.
+func (s *Set) Skip(ctx context.Context, name string) (skipped Rejected, err error) {
+	err = s.interrupt(name, func(q *Queue) error { return q.skip(ctx, &skipped) })
+	return skipped, err
 }
 
 // Delete deletes the messages of a forward that the configuration no longer has.

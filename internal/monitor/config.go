@@ -256,7 +256,7 @@ func (r *reader) top(n *yaml.Node) {
 	if r.c.Most < 0 {
 		r.fault(n, "", "most_running: %d is not a valid number of runs", r.c.Most)
 	}
-	if len(s.Probes)+len(s.Modules) == 0 && len(r.faults) == 0 {
+	if len(s.Probes)+len(s.Modules) == 0 && len(r.faults) == 0 && r.o.Store == nil {
 		r.fault(n, "write `probes:` and below it `- name: home` and `  target: mqtt://localhost:1883`", "there are no probes")
 	}
 	if faults := yamlfile.Repeated(r.name, &s.Defaults, len(s.Probes)); faults != nil {

@@ -18,12 +18,36 @@ type Store interface {
 	// Changed gets a value after each change. One Service at a time reads it.
 	Changed() <-chan struct{}
 	Broker() Broker
+	// Check runs one of Stored.Own. Its error may have a hint.
+	Check(context.Context, OwnProbe) error
 }
 
 // Stored is the content of a Store, sorted by name.
 type Stored struct {
 	Probes    []StoredProbe
 	Receivers []Receiver
+	Own       []OwnProbe
+}
+
+// OwnProbe watches a part of the broker in this program, such as a forward. It is called by its kind and that part.
+type OwnProbe struct{ Kind, Part, Target string }
+
+// ownProbe returns nil if the monitor cannot have the probe.
+func (c *Config) ownProbe(p OwnProbe) *entry {
+	name := p.Kind + " " + p.Part
+	if c.Hub != nil || slices.ContainsFunc(c.probes, func(e *entry) bool { return e.Name == name }) {
+		return nil
+	}
+	e := &entry{
+		Check:  probe.Check{Name: name, Kind: p.Kind, Target: p.Target, Timeout: defaultTimeout},
+		timing: timing{Interval: defaultInterval}, schedule: newSchedule(name, defaultInterval, nil, 0), text: fmt.Sprintf("%#v", p),
+	}
+	if c.Agents != nil { // they have only the file
+		e.Locations = []string{c.Location}
+	}
+	e.ready = probe.Own(e.Check, func(ctx context.Context) error { return c.store.Check(ctx, p) })
+	e.run = e.ready.Run
+	return e
 }
 
 // Unused says, by name, why stored probes and receivers are not in effect.
@@ -52,7 +76,6 @@ func (c *Config) addableReceiver(x Receiver) (alert.Route, error) {
 func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
 	all, unused := *c, Unused{map[string]error{}, map[string]error{}}
 	all.probes = slices.Clone(c.probes)
-	var unruled []string // no rule of the file would report their failures
 	for _, p := range s.Probes {
 		e, err := c.addableProbe(p, own)
 		if err != nil {
@@ -60,8 +83,16 @@ func (c *Config) with(s Stored, own Broker) (*Config, Unused) {
 			continue
 		}
 		all.probes = append(all.probes, e)
-		if !slices.ContainsFunc(c.plan.Rules, func(r *alert.Rule) bool { return r.CountsFailures() && r.Matches(p.Name, nil) }) {
-			unruled = append(unruled, p.Name)
+	}
+	for _, p := range s.Own {
+		if e := all.ownProbe(p); e != nil {
+			all.probes = append(all.probes, e)
+		}
+	}
+	var unruled []string // no rule of the file would report their failures
+	for _, e := range all.probes[len(c.probes):] {
+		if !slices.ContainsFunc(c.plan.Rules, func(r *alert.Rule) bool { return r.CountsFailures() && r.Matches(e.Name, nil) }) {
+			unruled = append(unruled, e.Name)
 		}
 	}
 	all.plan = all.planOfProbes()

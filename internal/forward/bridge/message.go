@@ -156,6 +156,9 @@ func (f *flow) setAside(t *transfer, why error) {
 func (f *flow) drop(t *transfer, why Reason) {
 	t.done = true
 	f.count(func(s *FlowStatus) { s.Dropped[why]++ })
+	if f.direction == Out {
+		f.link.q.TraceDrop(string(t.Topic()), t.Payload(), why.String())
+	}
 	if why == Loop { // it is how a ring works
 		f.link.q.Discarded(why.String())
 	} else {

@@ -66,6 +66,8 @@ func (s *Step) text() string {
 		return text
 	case Sent:
 		return fmt.Sprintf("to %s, QoS %d", s.Client, s.QoS)
+	case SetAside:
+		return fmt.Sprintf("by %s: %s", s.Client, s.Why)
 	case Lost:
 		return fmt.Sprintf("to %s: %s", nameOf(s.Client), s.Why)
 	}

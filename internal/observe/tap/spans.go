@@ -78,7 +78,7 @@ func (x *Spans) Step(s Step) {
 		}
 	case Completed:
 		x.deliver(o, &s, "")
-	case Lost:
+	case Lost, SetAside:
 		x.deliver(o, &s, s.Why)
 	}
 	if o.done && o.waiting <= 0 {

@@ -24,7 +24,7 @@ type Step struct {
 	QoS    packet.QoS
 	ID     uint16 // packet identifier
 	Code   packet.Reason
-	Why    string // of Lost and Refused, and the error of Stored
+	Why    string // of Lost, Refused and SetAside, and the error of Stored
 	// To has the first recipients of Routed, and Recipients is their number.
 	To         []broker.Recipient
 	Recipients int
@@ -44,9 +44,12 @@ const (
 	Completed                    // the subscriber has sent PUBCOMP
 	Lost                         // the subscriber does not get it
 	Refused                      // the broker did not accept it
+	SetAside                     // a forward keeps it among its rejected messages
 )
 
-var stepNames = [...]string{"published", "routed", "stored", "acknowledged", "sent", "received", "completed", "lost", "refused"}
+var stepNames = [...]string{
+	"published", "routed", "stored", "acknowledged", "sent", "received", "completed", "lost", "refused", "set aside",
+}
 
 // String returns the name of the step.
 func (k StepKind) String() string { return stepNames[k] }
@@ -77,6 +80,7 @@ const (
 	inFlight                 // it was sent, and the recipient has to acknowledge it
 	done                     // the recipient has it, or it is lost
 	resent                   // the connection has ended before the acknowledgement
+	givenUp                  // a forward has not passed it on, so its acknowledgement means nothing
 )
 
 // Limits of a Tracer.
@@ -137,6 +141,10 @@ func (t *Tracer) Observe(e *broker.TapEvent) {
 		t.stored(e, now)
 	case broker.ConnectionEnded:
 		t.ended(e)
+	case broker.MessageSetAside:
+		t.giveUp(e, SetAside, now)
+	case broker.MessageDropped:
+		t.giveUp(e, Lost, now)
 	case broker.PacketReceived, broker.PacketSent:
 		switch typ := packet.FrameType(e.Head); typ {
 		case packet.PUBLISH:
@@ -286,6 +294,17 @@ func (t *Tracer) stored(e *broker.TapEvent, now time.Time) {
 	}
 }
 
+// giveUp handles a message that a forward has not passed on.
+func (t *Tracer) giveUp(e *broker.TapEvent, kind StepKind, now time.Time) {
+	h := t.hash(e.Topic, e.Payload)
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if m := t.find(h, e.Client.ID, inFlight); m != nil {
+		m.to[e.Client.ID] = givenUp
+		t.step(Step{Message: m, Kind: kind, At: now, Client: e.Client.ID, Why: e.Err.Error()})
+	}
+}
+
 // find returns the oldest message with this hash that has made the given progress towards a client. mu is held.
 func (t *Tracer) find(hash uint64, client string, at progress) *Message {
 	for _, m := range t.equal[hash] {
@@ -359,6 +378,8 @@ func (t *Tracer) answered(e *broker.TapEvent, typ packet.Type, now time.Time) {
 		return // the message was accepted with PUBREC
 	case e.Kind == broker.PacketSent:
 		s.Kind = Acknowledged
+	case s.Message.to[e.Client.ID] == givenUp:
+		return
 	case typ == packet.PUBCOMP:
 		s.Kind = Completed
 	default:

@@ -30,7 +30,7 @@ func forwardOperations() []Operation {
 			"Stop passing messages on, also after a restart. They wait in the queue.", pauseForward(true)),
 		forwardOp("forward-resume", post, one+"/resume", Operate, "Pass messages on again.", pauseForward(false)),
 		forwardOp("forward-skip", post, one+"/skip", Operate,
-			"Set the first message of the queue aside, as if it were rejected.", skipMessage),
+			"Set the first message of the queue aside, as if it were rejected, and show it.", skipMessage),
 		forwardOp("forward-rejected", get, one+"/rejected", Read,
 			"List the messages that the destination has rejected, oldest first, with the reasons.", rejectedMessages),
 		forwardOp("forward-retry", post, one+"/retry", Operate, "Put the rejected messages at the end of the queue.", retryMessages),
@@ -64,6 +64,7 @@ type Forward struct {
 	Received     uint64            `json:"received" wide:"1" doc:"Messages that a bridge has brought in."`
 	Retries      uint64            `json:"retries" wide:"1"`
 	Drops        map[string]uint64 `json:"drops,omitempty" wide:"1" doc:"Lost messages by reason."`
+	LastDropAt   time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When it last lost a message. The end of a loop is no loss."`
 	Session      string            `json:"session" wide:"1" doc:"The client identifier of its queue, for why and trace."`
 }
 
@@ -73,9 +74,9 @@ func describeForward(s *forward.Status) Forward {
 		Name: s.Name, Kind: s.Kind, State: string(s.State), Node: s.Node, Backlog: s.Backlog, Oldest: second(s.Oldest),
 		Rejected: s.Rejected, Destination: s.Destination, Since: second(s.Since), LastError: s.Error, LastErrorAt: second(s.ErrorAt),
 		BacklogBytes: s.BacklogBytes, Holds: s.Holds, Forwarded: s.Forwarded, Received: s.Received, Retries: s.Retries,
-		Drops: s.Drops, Session: s.SessionID,
+		Drops: s.Drops, LastDropAt: second(s.DroppedAt), Session: s.SessionID,
 	}
-	if s.MaxQueued < 1<<53 && s.State != forward.Removed {
+	if s.Limited() {
 		f.MaxQueued = s.MaxQueued
 	}
 	for _, n := range s.Drops {
@@ -103,18 +104,22 @@ func forwards(ctx context.Context, s *Server, _ *none) (page Page[Forward], _ er
 	}
 	answers := map[string][]Forward{}
 	for _, status := range s.o.Forwards.Statuses() {
-		f := describeForward(&status)
-		if node := s.otherNode(ctx, f.Node); node != "" {
-			if _, asked := answers[node]; !asked {
-				answers[node] = s.forwardsAt(ctx, node)
-			}
-			if i := slices.IndexFunc(answers[node], func(x Forward) bool { return x.Session == f.Session }); i >= 0 {
-				f = answers[node][i]
-			}
-		}
-		page.Items = append(page.Items, f)
+		page.Items = append(page.Items, s.atItsNode(ctx, &status, answers))
 	}
 	return page, nil
+}
+
+// atItsNode describes a forward as the node that runs it does. answers has those of the nodes that were asked before.
+func (s *Server) atItsNode(ctx context.Context, status *forward.Status, answers map[string][]Forward) Forward {
+	if node := s.otherNode(ctx, status.Node); node != "" {
+		if _, asked := answers[node]; !asked {
+			answers[node] = s.forwardsAt(ctx, node)
+		}
+		if i := slices.IndexFunc(answers[node], func(x Forward) bool { return x.Session == status.SessionID }); i >= 0 {
+			return answers[node][i]
+		}
+	}
+	return describeForward(status)
 }
 
 // otherNode returns node if a request may go there, or "".
@@ -180,8 +185,27 @@ func pauseForward(paused bool) func(context.Context, *forward.Set, *forward.Queu
 	}
 }
 
-func skipMessage(ctx context.Context, all *forward.Set, q *forward.Queue) (Done, error) {
-	return Done{true}, all.Skip(ctx, q.Name())
+// Skipped is the message that an operator has set aside.
+type Skipped struct {
+	Message RejectedMessage `json:"message"`
+}
+
+// Text returns the answer for a terminal.
+func (s Skipped) Text() string {
+	m := s.Message
+	text := fmt.Sprintf("set aside: %s, published at %s", m.Topic, m.Time.Format(time.RFC3339))
+	if m.Client != "" {
+		text += " by " + m.Client
+	}
+	if text += fmt.Sprintf(", %d bytes", m.Size); m.Payload != "" {
+		text += ": " + m.Payload
+	}
+	return phrase.Printable(text) + "\n"
+}
+
+func skipMessage(ctx context.Context, all *forward.Set, q *forward.Queue) (Skipped, error) {
+	r, err := all.Skip(ctx, q.Name())
+	return Skipped{describeRejected(&r)}, err
 }
 
 func deleteForward(_ context.Context, all *forward.Set, q *forward.Queue) (RemovedName, error) {
@@ -200,21 +224,41 @@ type RejectedMessage struct {
 	Time    time.Time `json:"time" wide:"1" doc:"When it was published."`
 }
 
-func rejectedMessages(ctx context.Context, _ *forward.Set, q *forward.Queue) (page Page[RejectedMessage], _ error) {
-	all, err := q.Rejected(ctx)
-	for _, r := range all {
-		body := r.Message.Payload
-		m := RejectedMessage{
-			At: r.At.UTC().Truncate(time.Second), Topic: shorten(r.Message.Topic), Reason: r.Reason, Size: len(body),
-			Client: shorten(r.Client), Time: r.Time.UTC(),
-		}
-		if utf8.Valid(body) {
-			m.Payload = shorten(string(body))
-		} else {
-			m.Base64 = body[:min(len(body), maxListed)]
-		}
-		page.Items = append(page.Items, m)
+func describeRejected(r *forward.Rejected) RejectedMessage {
+	body := r.Message.Payload
+	m := RejectedMessage{
+		At: r.At.UTC().Truncate(time.Second), Topic: shorten(r.Message.Topic), Reason: r.Reason, Size: len(body),
+		Client: shorten(r.Client), Time: r.Time.UTC(),
 	}
+	if utf8.Valid(body) {
+		m.Payload = shorten(string(body))
+	} else {
+		m.Base64 = body[:min(len(body), maxListed)]
+	}
+	return m
+}
+
+// RejectedMessages has the oldest messages that are set aside.
+type RejectedMessages struct {
+	Page[RejectedMessage]
+	Total int `json:"total" doc:"All that are set aside. The list ends after about 2 MiB of messages."`
+}
+
+// Note says if the list is incomplete.
+func (p RejectedMessages) Note() string {
+	if len(p.Items) >= p.Total {
+		return ""
+	}
+	return fmt.Sprintf("these are the oldest %d of %d, because the messages are large; a retry takes all", len(p.Items), p.Total)
+}
+
+func rejectedMessages(ctx context.Context, _ *forward.Set, q *forward.Queue) (page RejectedMessages, _ error) {
+	total := q.Status().Rejected // first, so that a new rejection does not make the list seem incomplete
+	all, err := q.Rejected(ctx)
+	for i := range all {
+		page.Items = append(page.Items, describeRejected(&all[i]))
+	}
+	page.Total = max(total, len(all))
 	return page, err
 }
 

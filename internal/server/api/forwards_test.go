@@ -48,6 +48,7 @@ func TestForwardOperations(t *testing.T) {
 		}
 	}
 	await(func(f Forward) bool { return f.State == "idle" })
+	trace := w.follow("trace", params{"topic": "home/a"})
 	for _, payload := range []string{"first", "second"} {
 		must[Done](w, "publish", params{"topic": "home/a", "payload": payload})
 	}
@@ -62,20 +63,28 @@ func TestForwardOperations(t *testing.T) {
 	if listed := must[Page[Client]](w, "clients", nil).Items; len(purged.Some)+len(listed) > 0 {
 		t.Errorf("it counts as a client: %+v, %+v", purged, listed)
 	}
-	must[Done](w, "forward-skip", sink)
+	if text := must[Skipped](w, "forward-skip", sink).Text(); !strings.Contains(text, "home/a") || !strings.Contains(text, ": first") {
+		t.Errorf("skip says %q", text)
+	}
 	answer.Store(new(forward.Rejection(errors.New("not a number"))))
 	must[Done](w, "forward-resume", sink)
 	await(func(f Forward) bool { return f.Rejected == 2 && f.State == "up" && f.Backlog == 0 })
+	must[Done](w, "publish", params{"topic": "home/a", "payload": "third"})
+	await(func(f Forward) bool { return f.Rejected == 3 && f.Backlog == 0 })
+	trace.has(t, "by $forward/sink: an operator has skipped it", "set aside     by $forward/sink: not a number", "3  set aside")
+	if strings.Contains(trace.String(), "received") {
+		t.Errorf("a rejected message counts as received:\n%s", trace)
+	}
 	why("home/a", "rejected")
 	why("home/b", "subscribed")
-	if all := must[Page[RejectedMessage]](w, "forward-rejected", sink).Items; all[0].Payload != "first" || all[1].Reason != "not a number" {
+	if all := must[RejectedMessages](w, "forward-rejected", sink).Items; all[0].Payload != "first" || all[1].Reason != "not a number" {
 		t.Errorf("%+v", all)
 	}
 	answer.Store(new(error))
-	if must[Retried](w, "forward-retry", sink).Retried != 2 {
-		t.Error("not both are retried")
+	if must[Retried](w, "forward-retry", sink).Retried != 3 {
+		t.Error("not all are retried")
 	}
-	await(func(f Forward) bool { return f.Forwarded == 2 && f.Rejected+f.Backlog == 0 })
+	await(func(f Forward) bool { return f.Forwarded == 3 && f.Rejected+f.Backlog == 0 })
 	w.refused(http.StatusConflict, "forward-skip", sink)
 	text := must[ForwardPreviews](w, "forward-test", params{"topic": "home/a", "payload": "21"}).Text()
 	if !strings.Contains(text, "21") || strings.Contains(text, "\x1b") {
@@ -90,4 +99,65 @@ func TestForwardOperations(t *testing.T) {
 		t.Error("it is still listed")
 	}
 	w.tried(ofForwards)
+}
+
+// TestLargeRejectionsAndDrops has a sink that rejects everything, and one for which every message is too old.
+func TestLargeRejectionsAndDrops(t *testing.T) {
+	w := newWorld(t)
+	set := forward.NewSet(t.Context(), forward.Options{Broker: w.server.o.Broker, Logger: slog.New(slog.DiscardHandler)})
+	defer set.Close()
+	w.server.o.Forwards = set
+	spec := func(name string, maxAge time.Duration) forward.Spec {
+		return forward.Spec{Name: name, MaxAge: maxAge, Filters: forward.Patient([]string{name}),
+			Work: func(ctx context.Context, q *forward.Queue) error {
+				return q.Batches(ctx, forward.BatchOptions{}, func(context.Context, []forward.Message) error {
+					return forward.Rejection(errors.New("no"))
+				})
+			},
+		}
+	}
+	if err := set.Apply([]forward.Spec{spec("large", 0), spec("late", time.Nanosecond)}); err != nil {
+		t.Fatal(err)
+	}
+	trace := w.follow("trace", params{"topic": "late"})
+	must[Done](w, "publish", params{"topic": "late"})
+	trace.has(t, "lost          to $forward/late: too old")
+	if err := w.server.CheckForward(t.Context(), "late"); err == nil || !strings.Contains(err.Error(), "too_old: 1") {
+		t.Errorf("after a drop: %v", err)
+	}
+	for range 8 {
+		must[Done](w, "publish", params{"topic": "large", "payload": strings.Repeat("x", 400_000)})
+	}
+	for set.Statuses()[0].Rejected < 8 {
+		time.Sleep(5 * time.Millisecond)
+	}
+	if list := must[RejectedMessages](w, "forward-rejected", params{"forward": "large"}); !strings.Contains(list.Note(), " of 8") {
+		t.Errorf("%d of %d: %q", len(list.Items), list.Total, list.Note())
+	}
+}
+
+func TestTroubleOfAForward(t *testing.T) {
+	now := time.Now()
+	recent, old := now.Add(-time.Minute), now.Add(-time.Hour)
+	for _, x := range []struct {
+		Forward
+		want string
+	}{
+		{Forward{State: "up", Since: old, LastDropAt: old, Drops: map[string]uint64{"queue_full": 1}}, ""},
+		{Forward{State: "waiting", Since: recent, Oldest: recent}, ""},
+		{Forward{State: "up", Since: old, Oldest: old, Holds: true}, ""},
+		{Forward{State: "waiting", Since: old, Oldest: old, Holds: true}, "it has not worked for 1h"},
+		{Forward{State: "paused", Since: recent, Oldest: old}, "its oldest message has waited for 1h0m0s; it is paused"},
+		{Forward{State: "waiting", Oldest: old, Backlog: 7, Problem: "no route", Hint: "plug it in"}, "backlog of 7: no route; plug it in"},
+		{Forward{State: "up", LastDropAt: recent, Drops: map[string]uint64{"queue_full": 2}}, "it drops messages (queue_full: 2)"},
+		{Forward{State: "elsewhere"}, "does not answer"},
+	} {
+		got := ""
+		for _, f := range fault.Of(x.trouble(now)) {
+			got = f.What + "; " + f.Hint
+		}
+		if !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
+			t.Errorf("%+v: got %q", x, got)
+		}
+	}
 }

@@ -29,6 +29,8 @@ type storeAt struct {
 	target string
 }
 
+func (storeAt) Check(context.Context, monitor.OwnProbe) error { return nil }
+
 func (s storeAt) Broker() monitor.Broker { return monitor.Broker{Target: s.target} }
 
 // storeProbes starts a monitor that has a store, and this file.

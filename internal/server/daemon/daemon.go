@@ -222,7 +222,8 @@ type daemon struct {
 	node          *cluster.Node // nil: the broker runs alone
 	values        sink.Values
 	forwards      *forward.Set
-	leaf          *bridge.Link // nil: the broker is not a leaf
+	checkForward  func(ctx context.Context, name string) error // for the monitor
+	leaf          *bridge.Link                                 // nil: the broker is not a leaf
 	authenticator *auth.Authenticator
 	catalog       store.Catalog   // nil: the store has none
 	identities    *identity.Table // nil unless section identity is enabled, like accounts

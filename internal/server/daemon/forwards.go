@@ -34,12 +34,33 @@ func forwardSpecs(d *daemon, c config.Config) (all []forward.Spec, _ error) {
 	kinds := map[string]string{}
 	for _, s := range all {
 		if first, twice := kinds[s.Name]; twice {
-			faults = append(faults, fault.New(fmt.Sprintf("two forwards (%s and %s) have the name %q", first, s.Kind, s.Name),
-				"each has a queue by its name, so rename one"))
+			faults = append(faults, nameTwice(c, s.Name, first, s.Kind))
 		}
 		kinds[s.Name] = s.Kind
 	}
 	return all, errors.Join(faults...)
+}
+
+// nameTwice returns the fault of two forwards with one name, at the last place in the file that has it. The leaf and
+// the history have their names without one.
+func nameTwice(c config.Config, name, kind, otherKind string) error {
+	var at fault.Faults
+	for _, b := range c.Bridges {
+		if b.Name == name {
+			at = append(at, b.At)
+		}
+	}
+	for _, s := range c.Sinks {
+		if s.Name == name {
+			at = append(at, s.At())
+		}
+	}
+	at.Sort()
+	hint := "each has a queue by its name, so rename one"
+	if len(at) > 1 {
+		hint += fmt.Sprintf("; the first is in line %d", at[0].Line)
+	}
+	return fault.Faults{at[len(at)-1].With(fmt.Sprintf("two forwards (%s and %s) have the name %q", kind, otherKind, name), hint)}
 }
 
 // maxQueuedInMemory is the usual limit of a forward's queue in a cluster and with `durability: memory`.
@@ -80,4 +101,5 @@ func (d *daemon) reloadForwards(c config.Config) {
 	for _, f := range fault.Of(err) {
 		d.log.Error("a forward was not reloaded", "err", f.String(), "hint", f.Hint)
 	}
+	d.monitoring.refresh()
 }

@@ -6,9 +6,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/test/port"
@@ -27,7 +29,7 @@ func TestAnyNodeAnswersForAForward(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range s.nodes {
-		n.file = file
+		n.file, n.flags = file, append(n.flags, config.Flag{Name: "monitor-self", Value: "true"})
 	}
 	s.passwd(password("ada"))
 	s.start()
@@ -52,6 +54,9 @@ func TestAnyNodeAnswersForAForward(t *testing.T) {
 		return f
 	}
 	first := await(func(f api.Forward) bool { return f.State == "waiting" && f.Problem != "" && f.Node != "" }).Node
+	for node := range s.nodes { // wherever the monitor runs
+		(&watchedSite{site: s}).at(node).shows("run-probe", values{"probe": "forward far"}, `"class":"ok"`)
+	}
 	other := (int(first[1]-'0') + 1) % len(s.nodes)
 	var answer values
 	err = errors.Join(ask(other, "publish", values{"topic": "a"}, &answer), ask(other, "forward-pause", values{"forward": "far"}, &answer),
@@ -62,4 +67,55 @@ func TestAnyNodeAnswersForAForward(t *testing.T) {
 	await(func(f api.Forward) bool {
 		return f.State == "paused" && f.Backlog == 1 && f.Node != first && f.Node != ""
 	})
+}
+
+// TestReloadOfForwards checks what a reload says about them, and that their probes follow. No listener lets the
+// broker's other probes in.
+func TestReloadOfForwards(t *testing.T) {
+	s := &watchedSite{site: newSite(t, 1)}
+	defer s.stop()
+	n := s.nodes[0]
+	n.file, n.flags = filepath.Join(t.TempDir(), "myelin.yaml"), append(n.flags, config.Flag{Name: "monitor-self", Value: "true"})
+	away, err := port.Free()
+	write := func(text string) {
+		if err := errors.Join(err, os.WriteFile(n.file, []byte("monitor: {self: true}\n"+text), 0o600)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("")
+	s.passwd(password("ada"))
+	s.start()
+	n.log.await(t, `(msg=monitoring probes=0)`)
+	bridge := fmt.Sprintf("bridges: [{name: far, url: 'mqtt://%s', out: [a], max_queued: 1KiB}]\n", away)
+	write(bridge + "sinks: [{name: values, topics: [b], prometheus: {}}]\nhistory: {topics: [c]}\n")
+	s.reload()
+	n.log.await(t, `(changed="\[history.topics bridges sinks\]")`)
+	s.at(0).shows("run-probe", values{"probe": "forward history"}, `"class":"ok"`)
+	for range 3 {
+		s.ctl("publish", values{"topic": "a", "payload": strings.Repeat("x", 600), "qos": 1})
+	}
+	s.at(0).shows("run-probe", values{"probe": "forward far"}, "it drops messages (queue_full: ")
+	write("\n" + bridge + "history: {topics: [c]}\n")
+	s.reload()
+	n.log.await(t, `(changed=\[sinks\])`)
+	s.refuses("probe", values{"probe": "forward values"}, 404, "")
+}
+
+func TestTwoForwardsWithOneName(t *testing.T) {
+	const sink = "- {name: %s, topics: [a], prometheus: {}}\n"
+	file := filepath.Join(t.TempDir(), "myelin.yaml")
+	for text, want := range map[string]string{
+		fmt.Sprintf("sinks:\n"+sink+sink, "a", "a"):                                         ":3: two forwards",
+		fmt.Sprintf("sinks:\n"+sink+"bridges: [{name: a, url: 'mqtt://h', out: [a]}]", "a"): "the first is in line 2",
+		fmt.Sprintf("history: {topics: [a]}\nsinks:\n"+sink, "history"):                     ":3: two forwards",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, _ := config.Load(file, nil, nil)
+		_, err := forwardSpecs(nil, c)
+		if all := fault.Of(err); len(all) != 1 || all[0].Where != file || !strings.Contains(all[0].String()+all[0].Hint, want) {
+			t.Errorf("%s: %+v", text, all)
+		}
+	}
 }

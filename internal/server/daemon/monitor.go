@@ -89,8 +89,16 @@ func (x *Monitor) open(c *monitor.Config) (*monitor.Service, error) {
 	if err == nil {
 		x.service = s
 		x.seen.Store(&api.Monitoring{Monitor: s.Monitor, History: s.History, Alerts: s.Alerts, Hub: s.Hub, Service: s})
+		x.refresh() // a reload may have missed it
 	}
 	return s, err
+}
+
+// refresh lets a running monitor look at its store again.
+func (x *Monitor) refresh() {
+	if m := x.seen.Load(); m != nil && x.store != nil {
+		m.Service.Refresh()
+	}
 }
 
 // onUpdate calls apply with each configuration that replace gets.
@@ -184,9 +192,7 @@ func (d *daemon) startMonitor(ctx context.Context, c config.Config, env []string
 			return nil, err
 		}
 	}
-	if d.watchlist != nil {
-		m.store = monitorStore{d.watchlist, d, own}
-	}
+	m.store = monitorStore{d, own}
 	var what *monitor.Config
 	if m.File != "" {
 		if what, err = m.Read(); err != nil {
@@ -219,9 +225,6 @@ func (d *daemon) runMonitor(ctx context.Context, what *monitor.Config, password 
 		if len(closed) > 0 {
 			d.log.Warn("listeners with authentication are not monitored", "listeners", strings.Join(closed, ","),
 				"hint", "write probes for them, with a user name or a certificate, into a file, and name that with monitor.config")
-		}
-		if len(open) == 0 {
-			return nil
 		}
 		dir, names := c.Data, open
 		if c.Durability == "memory" { // then there is no such folder

@@ -1,12 +1,13 @@
 package daemon
 
 import (
+	"context"
 	"crypto/rand"
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
-	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 )
 
 // The login of the probes that the broker directs at itself. No stored user can have this name.
@@ -30,9 +31,34 @@ func (d *daemon) admitMonitor() (auth.Own, error) {
 
 // monitorStore implements monitor.Store.
 type monitorStore struct {
-	*accounts.Watchlist
 	d     *daemon
 	login auth.Own // zero without stored users
+}
+
+// Stored returns the watchlist, and a probe for each forward of the configuration.
+func (s monitorStore) Stored() (all monitor.Stored) {
+	if s.d.watchlist != nil {
+		all = s.d.watchlist.Stored()
+	}
+	for _, f := range s.d.forwards.Statuses() {
+		if f.State != forward.Removed {
+			all.Own = append(all.Own, monitor.OwnProbe{Kind: "forward", Part: f.Name, Target: f.Destination})
+		}
+	}
+	return all
+}
+
+// Changed reports changes of the watchlist. reloadForwards reports those of the forwards.
+func (s monitorStore) Changed() <-chan struct{} {
+	if s.d.watchlist == nil {
+		return nil
+	}
+	return s.d.watchlist.Changed()
+}
+
+// Check runs the probe of a forward.
+func (s monitorStore) Check(ctx context.Context, p monitor.OwnProbe) error {
+	return s.d.checkForward(ctx, p.Part)
 }
 
 // Broker returns the first listener that the broker's own probes can use.

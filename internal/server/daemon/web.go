@@ -62,7 +62,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 			return nil, fmt.Errorf("read the key that signs logins: %w", err)
 		}
 	}
-	d.loginLink = s.LoginLink
+	d.loginLink, d.checkForward = s.LoginLink, s.CheckForward
 	s.Handle("GET /metrics", api.Open, metrics.Handler(metrics.Options{
 		Broker:   d.broker,
 		Cluster:  d.node,

@@ -23,7 +23,12 @@ func (s *scrape) forwards(all []forward.Status) {
 	each("backlog_messages", "Messages that the destination does not have yet.",
 		func(f *forward.Status) float64 { return float64(f.Backlog) })
 	each("backlog_bytes", "Their topics and payloads.", func(f *forward.Status) float64 { return float64(f.BacklogBytes) })
-	each("max_queued_bytes", "The limit for these bytes.", func(f *forward.Status) float64 { return float64(f.MaxQueued) })
+	limit := s.metric("forward_max_queued_bytes", "The limit for these bytes. Absent for a forward without one, such as a leaf.", "forward")
+	for _, f := range all {
+		if f.Limited() && f.State != forward.Elsewhere {
+			limit.add(float64(f.MaxQueued), f.Name)
+		}
+	}
 	each("oldest_age_seconds", "How long the oldest of them has waited. The history counts only while it cannot write.",
 		func(f *forward.Status) float64 {
 			if f.Oldest.IsZero() || f.Holds && f.State == forward.Up {

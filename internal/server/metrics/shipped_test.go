@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"flag"
 	"fmt"
+	"math"
 	"os"
 	"regexp"
 	"slices"
@@ -81,6 +82,16 @@ func TestRules(t *testing.T) {
 }
 
 // TestDashboard checks that each panel queries existing metrics, and has a description.
+func TestForwardWithoutLimit(t *testing.T) {
+	all := gather(t, collector(func(s *scrape) {
+		s.prefix = prefix
+		s.forwards([]forward.Status{{Name: "leaf", MaxQueued: math.MaxInt64}, {Name: "db", MaxQueued: 1 << 20}})
+	}))
+	if got := values(all["myelin_forward_max_queued_bytes"], "forward"); len(got) != 1 || got[0] != "db" {
+		t.Errorf("these have a limit: %q", got)
+	}
+}
+
 func TestDashboard(t *testing.T) {
 	all := gather(t)
 	for _, name := range shipped() {

@@ -102,12 +102,14 @@ function row(it, page) {
 }
 
 /** @param {string} forward @param {Rejected} rejected @param {Page} page */
-const rejections = (forward, { items }, page) =>
+const rejections = (forward, { items, total }, page) =>
   section(
     `Rejected by the destination of ${name(forward)}`,
     items.length
       ? [
           h('p', command(page, forward, 'retry', 'Send them again')),
+          Math.min(items.length, mostShown) < total &&
+            h('p.soft', `These are ${count(Math.min(items.length, mostShown))} of ${count(total)}.`),
           table('stacked', ['Topic', 'Rejected', 'Why', 'Payload'], items.slice(-mostShown).reverse(), (it) =>
             tableRow(
               {},

@@ -1,0 +1,76 @@
+package monitor
+
+import (
+	"context"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+)
+
+// oneForward is a Store with one probe of its own, and a notifier that keeps the texts.
+type oneForward struct {
+	broken atomic.Bool
+	told   chan string
+}
+
+func (*oneForward) Stored() Stored           { return Stored{Own: []OwnProbe{{"forward", "db", "postgres://h"}}} }
+func (*oneForward) Changed() <-chan struct{} { return nil }
+func (*oneForward) Broker() Broker           { return Broker{} }
+
+func (x *oneForward) Check(context.Context, OwnProbe) error {
+	if x.broken.Load() {
+		return fault.New("it drops messages", "plug it in")
+	}
+	return nil
+}
+
+func (x *oneForward) Send(_ context.Context, ms []alert.Message) error {
+	x.told <- alert.Body(ms)
+	return nil
+}
+
+// TestOwnProbeAlerts also has a file whose only rule would not report the probe.
+func TestOwnProbeAlerts(t *testing.T) {
+	for _, rules := range []string{"", "alerts: [{name: certificate, when: certificate_days < 14}]"} {
+		synctest.Test(t, func(t *testing.T) {
+			x := &oneForward{told: make(chan string, 10)}
+			c, err := Read(filepath.Join(t.TempDir(), "monitor.yaml"), []byte("data: past\n"+rules), Options{Store: x})
+			if err != nil {
+				t.Fatal(err)
+			}
+			c.plan.Notifiers["phone"] = alert.Route{Way: x}
+			s, err := Open(c, "test", quiet())
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer s.Close()
+			defer background.Start(t.Context(), func(ctx context.Context) { _ = s.Monitor.Run(ctx) })()
+			expect := func(broken bool, parts ...string) {
+				t.Helper()
+				x.broken.Store(broken)
+				time.Sleep(5 * time.Minute)
+				if len(x.told) != min(len(parts), 1) {
+					t.Fatalf("%d messages, want %q", len(x.told), parts)
+				}
+				for text := ""; len(parts) > 0; parts = parts[1:] {
+					if text == "" {
+						text = <-x.told
+					}
+					if !strings.Contains(text, parts[0]) {
+						t.Errorf("%q lacks %q", text, parts[0])
+					}
+				}
+			}
+			expect(false)
+			expect(true, "CRITICAL: forward db", "it drops messages", "postgres://h", "try: plug it in")
+			expect(false, "RESOLVED: forward db")
+		})
+	}
+}
