@@ -309,6 +309,9 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 		if o.Taps() && ctx.Err() != nil {
 			return nil // the user has seen enough
 		}
+		if o.Name == "export-messages" && err == nil {
+			return noteGaps(ctx, caller, params, notes)
+		}
 		return err
 	}
 	if o.Items() == nil {
@@ -323,7 +326,7 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 	if n, ok := params["limit"].(int64); ok {
 		left = cmp.Or(n, math.MaxInt64)
 	}
-	for {
+	for noted := ""; ; {
 		if paged {
 			params["limit"] = min(left, pageMost)
 		}
@@ -336,8 +339,9 @@ func call(ctx context.Context, caller *api.Caller, o api.Operation, params map[s
 			return err
 		}
 		left -= int64(items.Len())
-		if n, ok := answer.Elem().Interface().(interface{ Note() string }); ok && n.Note() != "" {
-			fmt.Fprintln(notes, "myelin: note: "+show.Clean(n.Note()))
+		if n, ok := answer.Elem().Interface().(interface{ Note() string }); ok && n.Note() != "" && n.Note() != noted {
+			noted = n.Note()
+			fmt.Fprintln(notes, "myelin: note: "+show.Clean(noted))
 		}
 		if next == "" || left <= 0 {
 			if next != "" {

@@ -1,15 +1,21 @@
 package cli
 
 import (
+	"context"
+	"fmt"
+	"io"
+
 	"github.com/spf13/cobra"
 
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
 
 // addMessageFlags gives `ctl messages` the flags with which it exports or replays what it would list.
 func addMessageFlags(c *cobra.Command, params map[string]any) {
 	paramFlag(c, api.Param{Name: "format", Doc: "export all messages of the period", Values: []string{"csv", "jsonl"}}, params)
 	paramFlag(c, api.Param{Name: "replay", Doc: "publish all messages of the period again below this prefix"}, params)
+	c.Flags().Bool("dry-run", false, "with --replay: only count the messages")
 }
 
 // messageOperation returns the operation that the flags of `ctl messages` choose.
@@ -17,6 +23,11 @@ func messageOperation(c *cobra.Command, list api.Operation, params map[string]an
 	flag, name, others := "format", "export-messages", []string{"limit", "watch", "json"}
 	if params["prefix"] = params["replay"]; c.Flags().Changed("replay") {
 		flag, name, others = "replay", "replay-messages", []string{"limit", "watch", "format"}
+	}
+	if dry, _ := c.Flags().GetBool("dry-run"); dry && flag != "replay" {
+		return list, usage("--dry-run needs --replay", "leave it out")
+	} else if dry {
+		params["dry_run"] = true
 	}
 	if !c.Flags().Changed(flag) {
 		return list, nil
@@ -28,4 +39,16 @@ func messageOperation(c *cobra.Command, list api.Operation, params map[string]an
 	}
 	o, _ := api.Find(name)
 	return o, nil
+}
+
+// noteGaps says if an export lacks messages. Only the list has room for that.
+func noteGaps(ctx context.Context, caller *api.Caller, params map[string]any, notes io.Writer) error {
+	list, _ := api.Find("messages")
+	var answer api.RecordedList
+	params["limit"] = int64(1)
+	err := caller.Call(ctx, list, params, &answer)
+	if answer.Incomplete != "" {
+		fmt.Fprintln(notes, "myelin: note: "+show.Clean(answer.Incomplete))
+	}
+	return err
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func storeCheckCommand(p Process) *cobra.Command {
@@ -47,13 +48,25 @@ type summaryLine struct {
 // check verifies the store in the directory at, which is dir or a copy of it.
 func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) error {
 	w := bufio.NewWriter(phrase.Escaping(out))
-	sum, err := disk.Check(ctx, at, nil, func(f disk.Fault) {
+	report := func(f disk.Fault) {
 		if asJSON {
 			_ = writeJSON(w, disk.FaultLine{Type: "fault", Fault: f}) // Flush returns the error
 			return
 		}
 		fmt.Fprint(w, faultText(f))
-	})
+	}
+	sum, err := disk.Check(ctx, at, nil, report)
+	hint := "restore these files of the history from a backup, or remove them; the rest is intact"
+	if sum.Faults > 0 {
+		hint = "copy it before you start a broker on it; then use a backup, " +
+			"or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read"
+	}
+	if err == nil {
+		err = daemon.CheckHistory(ctx, dir, func(f disk.Fault) {
+			sum.Faults++
+			report(f)
+		})
+	}
 	if err != nil {
 		return errors.Join(err, w.Flush())
 	}
@@ -66,9 +79,7 @@ func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) erro
 		return err
 	}
 	if sum.Faults > 0 {
-		return withHint(fmt.Errorf("%s is damaged: %s", dir, phrase.Count(sum.Faults, "fault")),
-			"copy it before you start a broker on it; then use a backup, "+
-				"or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read")
+		return withHint(fmt.Errorf("%s is damaged: %s", dir, phrase.Count(sum.Faults, "fault")), hint)
 	}
 	return nil
 }

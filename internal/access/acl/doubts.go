@@ -107,13 +107,24 @@ func (o openTopics) shadow(denial *rule) (before *rule, what string) {
 
 func (r *rule) doubtTopics(doubt func(what, hint string)) {
 	for _, t := range r.Topics {
-		switch {
-		case strings.Contains(t, ","):
-			doubt("takes "+fault.Quote(t)+" for one topic, with the comma", "write a list, such as [a/b, c/d], or a rule for each topic")
-		case strings.Contains(t, "*"):
-			doubt("takes the * in "+fault.Quote(t)+" for an ordinary character", "write + for one level, or # for all further levels")
+		if what, hint := DoubtFilter(t); what != "" {
+			doubt(what, hint)
 		}
 	}
+}
+
+// DoubtFilter returns why a valid topic filter is probably mistyped, or "". The text continues a sentence about the
+// setting that has the filter.
+func DoubtFilter(t string) (what, hint string) {
+	switch {
+	case strings.Contains(t, ","):
+		return "takes " + fault.Quote(t) + " for one topic, with the comma", "write a list, such as [a/b, c/d], or a rule for each topic"
+	case strings.Contains(t, "*"):
+		return "takes the * in " + fault.Quote(t) + " for an ordinary character", "write + for one level, or # for all further levels"
+	case strings.IndexAny(t, "“”„‘’‚«»") == 0:
+		return "takes the typographic quotes of " + fault.Quote(t) + " for a part of the topic", `write straight quotes: "a/b"`
+	}
+	return "", ""
 }
 
 func (r *rule) doubtUsers(exists func(string) bool, doubt func(what, hint string)) {

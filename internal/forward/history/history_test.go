@@ -186,6 +186,11 @@ func TestDamage(t *testing.T) {
 		if (got != "1 2" || lines != 1) && (got != "1 2 3 4" || lines != 0) { // zstd ignores a few bits
 			t.Fatalf("byte %d: got %s, and the log %s", i/2, got, &log)
 		}
+		faults := 0
+		must(t, Check(t.Context(), s.o.Dir, func(string, error) { faults++ }))
+		if known := s.Damaged(everything("#")); faults != lines || known != lines {
+			t.Fatalf("byte %d: the check finds %d faults and the store knows %d, want %d", i/2, faults, known, lines)
+		}
 	}
 	save(t, s, time.Now(), numbered(5, 5)...)
 	if all := read(t, s, Query{Filter: "#", To: 9, After: 4}); payloadsOf(all) != "5" {

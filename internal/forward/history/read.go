@@ -23,6 +23,11 @@ func (q *Query) covers(r *Record) bool {
 	return r.Number > q.After && q.From <= r.Millis && r.Millis <= q.To
 }
 
+// touches reports whether a file may have selected messages.
+func (q *Query) touches(f *file) bool {
+	return f.end > q.After && f.from.UnixMilli() <= q.To && f.to.Add(time.Second).UnixMilli() > q.From
+}
+
 // visit calls inFile for each file that may have selected messages, and then inMemory for each selected message that is
 // in no file, until one of them returns false. It does not see messages that arrive meanwhile.
 func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder) (bool, error), inMemory func(*Record) bool) error {
@@ -41,7 +46,7 @@ func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder
 	d := newDecoder()
 	for i := range files {
 		f := &files[i]
-		if f.end <= q.After || f.from.UnixMilli() > q.To || f.to.Add(time.Second).UnixMilli() <= q.From {
+		if !q.touches(f) {
 			continue
 		}
 		if more, err := inFile(f, d); !more || err != nil || ctx.Err() != nil {

@@ -18,6 +18,7 @@ import (
 	"unicode"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -112,7 +113,33 @@ type recordedCursor struct {
 	From, To int64
 }
 
-func listMessages(ctx context.Context, s *Server, in *messagesIn) (page Page[Recorded], _ error) {
+// RecordedList is a list of messages of the history.
+type RecordedList struct {
+	Page[Recorded]
+	Incomplete string `json:"incomplete,omitempty" doc:"Why messages of the period may be missing, here and in an export."`
+}
+
+// Note returns a remark about the list, or "".
+func (l RecordedList) Note() string { return l.Incomplete }
+
+// gaps says why the history may lack messages that a query selects, or returns "".
+func (s *Server) gaps(h *MessageHistory, q recorder.Query) string {
+	var why []string
+	if n := h.Damaged(q); n > 0 {
+		why = append(why, "messages may be missing, because of damage in "+phrase.Count(n, "file")+"; see `myelin store check`")
+	}
+	if s.o.Forwards != nil {
+		if f, err := s.o.Forwards.Queue(recorder.Name); err == nil {
+			if now := f.Status(); now.State != forward.Up && now.Backlog > 0 {
+				why = append(why, fmt.Sprintf("the history is %s, so up to %s in its queue may be missing; see `myelin ctl forwards`",
+					now.State, phrase.Count(now.Backlog, "message")))
+			}
+		}
+	}
+	return strings.Join(why, "; ")
+}
+
+func listMessages(ctx context.Context, s *Server, in *messagesIn) (page RecordedList, _ error) {
 	h, q, err := in.open(s)
 	at, wrong := parseCursor[recordedCursor](in.Cursor)
 	if in.Cursor != "" && at.After == 0 {
@@ -134,6 +161,8 @@ func listMessages(ctx context.Context, s *Server, in *messagesIn) (page Page[Rec
 		page.Items, size, last = append(page.Items, recordedOf(r)), size+len(r.Topic)+len(r.Payload), r.Number
 		return true
 	})
+	q.After = 0
+	page.Incomplete = s.gaps(h, q)
 	return page, err
 }
 

@@ -19,7 +19,7 @@ func withHistory(o *Options) {
 func TestOperationsOfHistory(t *testing.T) {
 	w := newWorld(t, withHistory)
 	in := map[string]any{"filter": "b", "from": "2026-12-23", "to": "2026-12-24", "prefix": "again"}
-	if all := must[Page[Recorded]](w, "messages", in).Items; len(all) != 3 || all[1].Base64 == "" || len(all[1].Properties) != 6 {
+	if all := must[RecordedList](w, "messages", in).Items; len(all) != 3 || all[1].Base64 == "" || len(all[1].Properties) != 6 {
 		t.Errorf("messages: %.500v", all)
 	}
 	if all := must[Page[RecordedTopic]](w, "message-topics", in).Items; len(all) != 1 {

@@ -71,6 +71,7 @@ const maxQueuedInMemory = 256 << 20
 func (d *daemon) openForwards(ctx context.Context) (stop func(), err error) {
 	c := d.started
 	d.keepIdentity()
+	d.warnOfForwards(c)
 	specs, err := forwardSpecs(d, c)
 	if err != nil {
 		return nil, err
@@ -94,6 +95,7 @@ func (d *daemon) openForwards(ctx context.Context) (stop func(), err error) {
 
 // reloadForwards puts the forwards of a checked configuration into effect.
 func (d *daemon) reloadForwards(c config.Config) {
+	d.warnOfForwards(c)
 	specs, err := forwardSpecs(d, c)
 	if err == nil {
 		err = d.forwards.Apply(specs)

@@ -119,3 +119,29 @@ func TestTwoForwardsWithOneName(t *testing.T) {
 		}
 	}
 }
+
+func TestDoubtfulForwards(t *testing.T) {
+	const bridge = "bridges:\n- name: b\n  url: mqtt://h\n  both: ['#']\n  "
+	file := filepath.Join(t.TempDir(), "myelin.yaml")
+	for text, want := range map[string]string{
+		bridge + "except: ['cameras/+']":                        "",
+		bridge + "except: ['cameras/*']":                        ":2: bridge b takes the *",
+		bridge + "except: a/b, c/d":                             "with the comma",
+		bridge + "out: a/b, c/d":                                "with the comma",
+		bridge + "except: [“a/b”]":                              "typographic",
+		bridge + "except: ['a/{b}']":                            "braces",
+		"sinks: [{name: s, topics: ['a/{b}'], prometheus: {}}]": "",
+		"sinks: [{name: s, topics: ['{b}/*'], prometheus: {}}]": "sink s takes the *",
+		"history: {topics: ['z/{device}']}":                     "the history takes the braces",
+		"history: {keep: 365d}":                                 "no topics",
+		"history: {topics: [a], keep: 12m}":                     "only 12m",
+	} {
+		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		c, faults := config.Load(file, nil, nil)
+		if got := Warnings(c); len(faults) > 0 || len(got) != min(len(want), 1) || want != "" && !strings.Contains(got[0].String(), want) {
+			t.Errorf("%s: %v %v, want %s", text, faults, got, want)
+		}
+	}
+}

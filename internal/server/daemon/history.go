@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"context"
 	"path/filepath"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -47,4 +48,11 @@ func (d *daemon) activeHistory() *history.Store {
 		return nil
 	}
 	return d.history
+}
+
+// CheckHistory reports the damaged files of the history in a data directory.
+func CheckHistory(ctx context.Context, data string, report func(disk.Fault)) error {
+	return history.Check(ctx, filepath.Join(data, disk.HistoryDir), func(name string, err error) {
+		report(disk.Fault{File: filepath.Join(disk.HistoryDir, name), What: err.Error()})
+	})
 }

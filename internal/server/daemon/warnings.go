@@ -2,6 +2,8 @@ package daemon
 
 import (
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
 	"github.com/myelin-mqtt/myelin/internal/access/auth"
@@ -13,7 +15,7 @@ import (
 // reload log the same.
 func Warnings(c config.Config) fault.Faults {
 	p, _ := loadRules(c) // Check has reported the errors
-	return slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, p))
+	return slices.Concat(emptyFile(c), openListeners(c), doubtfulRules(c, p), doubtfulForwards(c))
 }
 
 // emptyFile returns a fault if the configuration file has no settings, because it was probably truncated.
@@ -50,6 +52,42 @@ func doubtfulRules(c config.Config, p *acl.Policy) fault.Faults {
 	return p.Doubts(auth.InFile(c.Authentication.PasswordFile))
 }
 
+// doubtfulForwards returns a warning for each filter of a forward that seems to be mistyped, and for a history that
+// keeps less than it seems to.
+func doubtfulForwards(c config.Config) (all fault.Faults) {
+	filters := func(at fault.Fault, who string, named bool, lists ...[]string) {
+		for _, f := range slices.Compact(slices.Concat(lists...)) {
+			what, hint := acl.DoubtFilter(f)
+			if what == "" && !named && strings.Contains(f, "{") {
+				what, hint = "takes the braces in "+fault.Quote(f)+" for ordinary characters", "write +; only sinks name levels"
+			}
+			if what != "" {
+				all = append(all, at.With(who+" "+what, hint))
+			}
+		}
+	}
+	for _, b := range c.Bridges {
+		var rules []string
+		for _, r := range slices.Concat(b.Out, b.In, b.Both) {
+			rules = append(rules, r.Local, r.Remote)
+		}
+		filters(b.At, "bridge "+b.Name, false, rules, b.Except)
+	}
+	for _, s := range c.Sinks {
+		filters(s.At(), "sink "+s.Name, true, s.Topics, s.Except)
+	}
+	file, h := fault.Fault{Where: c.Source.File}, c.History
+	filters(file, "the leaf", false, c.Leaf.Out, c.Leaf.In)
+	filters(file, "the history", false, h.Topics, h.Except)
+	switch usual := config.Default().History; {
+	case len(h.Topics) == 0 && (h.Keep != usual.Keep || h.MaxSize != usual.MaxSize || len(h.Except) > 0):
+		all = append(all, file.With("the history has settings but no topics, so it keeps nothing", `write history.topics, such as ["#"]`))
+	case h.Keep < time.Hour:
+		all = append(all, file.With("history.keep is only "+h.Keep.String(), "m means minutes; for a year write 365d"))
+	}
+	return all
+}
+
 // warnOfOpenListeners logs the listeners that lack authentication, and a file that may have lost it.
 func (d *daemon) warnOfOpenListeners(c config.Config) {
 	for _, f := range emptyFile(c) {
@@ -57,5 +95,11 @@ func (d *daemon) warnOfOpenListeners(c config.Config) {
 	}
 	for _, f := range openListeners(c) {
 		d.log.Warn("other machines may connect without authentication", "err", f.String(), "hint", f.Hint)
+	}
+}
+
+func (d *daemon) warnOfForwards(c config.Config) {
+	for _, f := range doubtfulForwards(c) {
+		d.log.Warn("a setting of a forward may be mistyped", "err", f.String(), "hint", f.Hint)
 	}
 }
