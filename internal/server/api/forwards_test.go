@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
 func ofForwards(o Operation) bool { return strings.HasPrefix(o.Path, forwardsPath) }
@@ -159,5 +160,22 @@ func TestTroubleOfAForward(t *testing.T) {
 		if !strings.Contains(got, x.want) || (got == "") != (x.want == "") {
 			t.Errorf("%+v: got %q", x, got)
 		}
+	}
+}
+
+func TestHistoryThatWaitsSaysSo(t *testing.T) {
+	w := newWorld(t)
+	set := forward.NewSet(t.Context(), forward.Options{Broker: w.server.o.Broker, Logger: slog.New(slog.DiscardHandler)})
+	defer set.Close()
+	h := recorder.New(recorder.Options{Dir: t.TempDir()})
+	w.server.o.Forwards, w.server.o.Messages = set, func() *MessageHistory { return h }
+	spec := h.Spec(recorder.Settings{Topics: []string{"a"}})
+	spec.Work = func(context.Context, *forward.Queue) error { return errors.New("the folder cannot be read") }
+	if err := set.Apply([]forward.Spec{spec}); err != nil {
+		t.Fatal(err)
+	}
+	must[Done](w, "publish", params{"topic": "a", "qos": 1})
+	if note := must[RecordedList](w, "messages", params{"filter": "a"}).Note(); !strings.Contains(note, "1 message in its queue") {
+		t.Errorf("the note is %q", note)
 	}
 }
