@@ -11,7 +11,7 @@ import (
 // the log asks its rules, and the record names the sessions that may not read it. The subscriber's node asks again
 // before it sends a message.
 
-func (e *Engine) filters() bool { return e.o.Filters != nil && e.upgraded.Load() && e.o.Filters() }
+func (e *Engine) filters() bool { return e.o.Filters != nil && e.writes(plainFormat) && e.o.Filters() }
 
 // forbidden returns the numbers of those sessions whose clients may not read a message, in order. sessions is called
 // with the lock.

@@ -138,28 +138,34 @@ func (n plainNode) Handle(kind string, handler func([]byte) ([]byte, error)) err
 }
 
 func TestCatalogNeedsAllNodesOnlyForItsFormat(t *testing.T) {
-	withNodes(t, func(t *testing.T, a, _, c *testNode) {
+	withOldNodes(t, true, func(t *testing.T, a, b, c *testNode) {
 		expect := func(when string, want uint8) {
 			t.Helper()
 			_, err := a.Catalog().Change(t.Context(), store.Change{})
-			if (err == nil) != (want == catalogFormat) || err != nil && !strings.Contains(err.Error(), "node c ") {
+			if (err == nil) != (want == format) || err != nil && !strings.Contains(err.Error(), "node c ") {
 				t.Errorf("%s: %v", when, err)
 			}
 			if synctest.Wait(); a.state.Load().format != want {
 				t.Errorf("%s: the format is %d, want %d", when, a.state.Load().format, want)
 			}
 		}
+		for _, n := range []*testNode{a, b} {
+			n.crash()
+			n.old = false
+			n.must(n.start())
+		}
 		c.crash()
-		expect("while a node is away", plainFormat)
+		expect("while a node is away", oldestFormat)
+		c.old = false
 		c.wrap = func(n Network) Network { return plainNode{n} }
 		c.must(c.start())
-		expect("with an old node", plainFormat)
+		expect("with an old node", oldestFormat)
 		c.crash()
 		c.wrap = nil
 		c.must(c.start())
-		expect("after its upgrade", catalogFormat)
+		expect("after its upgrade", format)
 		c.crash()
-		expect("while it is away again", catalogFormat)
+		expect("while it is away again", format)
 		c.must(c.start())
 	})
 }

@@ -56,9 +56,8 @@ type Engine struct {
 	recovered bool        // the broker has called Recover, so its access rules are complete
 	unchecked []unchecked // until then
 
-	joined       atomic.Bool // the node has applied its hello, and so everything that happened before its start
-	upgraded     atomic.Bool // the node may write format 2
-	stamps       atomic.Bool // the cluster has format 4, so blocks need the wall clock
+	joined       atomic.Bool   // the node has applied its hello, and so everything that happened before its start
+	format       atomic.Uint32 // that the node may write; it changes under mu
 	firstJoin    chan struct{}
 	confirmedAt  atomic.Int64 // when the node last applied a block of its own
 	saved        atomic.Uint64
@@ -113,7 +112,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.running.Go(e.tidy)
 	select {
 	case <-e.firstJoin:
-		e.tryUpgrade()
+		e.tryUpgrade(ctx)
 		e.running.Go(e.negotiate)
 		return e, nil
 	case <-ctx.Done():
@@ -203,7 +202,7 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 func (e *Engine) HandOn(from store.Session, moves []store.Move) {
 	h := from.(*handle)
 	for i := range moves {
-		if x := &moves[i]; e.upgraded.Load() && (x.Taken || h.reserve(x.LSN)) {
+		if x := &moves[i]; e.writes(plainFormat) && (x.Taken || h.reserve(x.LSN)) {
 			x.Done = true
 			h.propose(record{kind: kindHandOn, serial: x.LSN}, nil, 0)
 		}

@@ -163,10 +163,7 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 	}
 	e.nextDeadline.Store(next)
 	e.offset.Store(st.offset)
-	if st.format >= plainFormat {
-		e.upgraded.Store(true)
-	}
-	e.stamps.Store(st.format >= format)
+	e.format.Store(uint32(max(e.writtenFormat(), st.format)))
 	e.forwarding.off.Store(st.rules.QueueQoS0)
 	return accepted, released
 }

@@ -139,7 +139,7 @@ func (h *handle) Detach(expiry uint32, armed bool, c store.Completer, tok uint64
 }
 
 func (h *handle) Identify(c store.Connection) {
-	if h.e.upgraded.Load() {
+	if h.e.writes(plainFormat) {
 		h.propose(record{kind: kindIdentify, connection: c}, nil, 0)
 	}
 }
@@ -176,7 +176,7 @@ func (h *handle) reserve(serial uint64) bool {
 }
 
 func (h *handle) Decline(d store.Delivery) {
-	if !h.e.upgraded.Load() {
+	if !h.e.writes(plainFormat) {
 		h.Ack(d.LSN)
 		h.e.o.Dropped(h.session.clientID, d.Msg, store.NoMember)
 		return

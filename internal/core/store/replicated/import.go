@@ -136,7 +136,7 @@ func (x *importer) add(r record, wait bool) {
 func (x *importer) age(second int64) int64 { return 1000 * max(0, x.now-second) }
 
 func (x *importer) message(d store.Delivery) {
-	if !x.e.upgraded.Load() {
+	if !x.e.writes(plainFormat) {
 		d.Group = 0
 	}
 	d.Msg = store.Pinned(d.Msg, d.LSN)

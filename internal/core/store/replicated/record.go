@@ -13,9 +13,11 @@ import (
 // record does needs a new version, too. See upgrade.go.
 const (
 	oldestFormat  = 1
-	plainFormat   = 2 // of a cluster without a catalog or forwards
-	catalogFormat = 3
-	format        = 4 // of a cluster with forwards
+	plainFormat   = 2 // see the functions named InFormat1
+	catalogFormat = 3 // adds the catalog
+	forwardFormat = 4 // adds forwards, and the wall clock of each block
+	rulesFormat   = 5 // the rules belong to the cluster
+	format        = rulesFormat
 	frameFormat   = 1 // of forwarded messages
 )
 
@@ -35,7 +37,7 @@ func (c *codec) header(h *header) {
 	number(c, &h.incarnation)
 	number(c, &h.number)
 	number(c, &h.time)
-	if number(c, &h.saved); h.format >= format {
+	if number(c, &h.saved); h.format >= forwardFormat {
 		number(c, &h.wall)
 	}
 }
@@ -136,17 +138,6 @@ type record struct {
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
 
 	forwarded progress
-}
-
-// format returns the oldest format that has the record, or 0 if the node's usual one has.
-func (r *record) format() uint8 {
-	switch {
-	case r.kind == kindChange:
-		return catalogFormat
-	case r.kind == kindClaim && r.claim.Connection.MaxQueued > 0:
-		return format
-	}
-	return 0
 }
 
 func (c *codec) record(r *record) {

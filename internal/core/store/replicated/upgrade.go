@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/crc32"
@@ -12,12 +13,9 @@ import (
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 )
 
-// A cluster works in format 1 until all its nodes can read format 2. The first node that finds this writes its next
-// block in format 2, and from that block on the state follows the new rules. Until then it must do exactly what a node
-// of the older release does; the functions named InFormat1 have what differs.
-//
-// Format 3 only adds the catalog. A cluster gets it with the first block that has a change of the catalog.
-// Format 4 adds forwards, and comes with the first claim of one.
+// A cluster keeps its format until all its nodes can read the newest one. The first node that finds this writes its next
+// block in that format, and from that block on the state follows it. Until then the state must do exactly what a node of
+// the older release does; the functions named InFormat1 have what differs.
 
 // askPeriod is how often a node asks the others for their format, and how long it waits for an answer.
 const askPeriod = time.Second
@@ -26,8 +24,8 @@ const askPeriod = time.Second
 func (e *Engine) negotiate() {
 	logged := ""
 	for range clock.Ticks(e.life.Done(), askPeriod) {
-		switch node := e.tryUpgrade(); {
-		case e.upgraded.Load():
+		switch node := e.tryUpgrade(e.life); {
+		case e.writes(format):
 			return
 		case node != logged && node != "":
 			e.o.Logger.Info("the cluster keeps its old format until this node runs the new version or is removed", "node", node)
@@ -37,69 +35,53 @@ func (e *Engine) negotiate() {
 }
 
 // tryUpgrade upgrades the cluster if all nodes can. Otherwise it returns one that cannot, if it knows one.
-func (e *Engine) tryUpgrade() (behind string) {
-	if e.upgraded.Load() || e.Available() != nil {
+func (e *Engine) tryUpgrade(ctx context.Context) (behind string) {
+	if e.writes(format) || e.Available() != nil {
 		return ""
 	}
-	if node := e.nodeWithout(e.life, plainFormat); node != "" {
-		return node
-	}
-	e.upgraded.Store(true)
-	ctx, cancel := context.WithTimeout(e.life, askPeriod)
+	e.mu.Lock()
+	nodes := slices.Clone(e.state.Load().nodes)
+	e.mu.Unlock()
+	ctx, cancel := context.WithTimeout(ctx, askPeriod)
 	defer cancel()
+	for _, n := range nodes {
+		if answer, err := e.net.Request(ctx, n.name, "format", nil); err != nil || len(answer) != 1 || answer[0] < format {
+			return n.name
+		}
+	}
+	e.mu.Lock()
+	e.format.Store(format)
+	e.mu.Unlock()
 	_ = e.call(ctx, record{kind: kindForwarded}) // it changes nothing; after an error a later block does the same
 	return ""
 }
 
-// nodeWithout returns a node that does not say that it can read a format, unless the cluster has that already.
-func (e *Engine) nodeWithout(ctx context.Context, wanted uint8) string {
-	e.mu.Lock()
-	st := e.state.Load()
-	has, nodes := st.format, slices.Clone(st.nodes)
-	e.mu.Unlock()
-	if has >= wanted {
-		return ""
-	}
-	ctx, cancel := context.WithTimeout(ctx, askPeriod)
-	defer cancel()
-	for _, n := range nodes {
-		if answer, err := e.net.Request(ctx, n.name, "format", nil); err != nil || len(answer) != 1 || answer[0] < wanted {
-			return n.name
-		}
-	}
-	return ""
-}
-
-// require returns an error unless the cluster can get the format that the first of something needs.
+// require returns an error unless the cluster has, or can get, the format that the first of something needs.
 func (e *Engine) require(ctx context.Context, wanted uint8, what string) error {
-	if node := e.nodeWithout(ctx, wanted); node != "" {
-		return fmt.Errorf("the first %s gives the cluster a new format, and node %s has an older version or "+
+	if e.writes(wanted) {
+		return nil
+	}
+	if node := e.tryUpgrade(ctx); node != "" {
+		return fmt.Errorf("the first %s needs the cluster's new format, and node %s has an older version or "+
 			"does not answer: upgrade, start or remove it", what, node)
+	} else if !e.writes(wanted) {
+		return cmp.Or(e.Available(), errNoMajority)
 	}
 	return nil
 }
 
 // AllowForwards implements store.Cluster.
 func (e *Engine) AllowForwards(ctx context.Context) error {
-	err := e.require(ctx, format, "forward")
-	if err == nil {
-		e.upgraded.Store(true)
-	}
-	return err
+	return e.require(ctx, forwardFormat, "forward")
 }
 
 func serveFormat([]byte) ([]byte, error) { return []byte{format}, nil }
 
-// writtenFormat returns the format of this node's next blocks, unless they change the catalog.
-func (e *Engine) writtenFormat() uint8 {
-	switch {
-	case e.stamps.Load():
-		return format
-	case e.upgraded.Load():
-		return plainFormat
-	}
-	return oldestFormat
-}
+// writtenFormat returns the format of this node's next blocks.
+func (e *Engine) writtenFormat() uint8 { return max(uint8(e.format.Load()), oldestFormat) }
+
+// writes reports whether this node's next blocks have at least a format. The state has it when it applies them.
+func (e *Engine) writes(wanted uint8) bool { return e.writtenFormat() >= wanted }
 
 func (st *state) upgrade(to uint8) {
 	st.format = to

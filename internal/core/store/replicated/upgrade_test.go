@@ -38,7 +38,7 @@ func TestTheFormatChangesWhenAllNodesCanReadIt(t *testing.T) {
 		expect("while the last old node is away", oldestFormat)
 		c.old = false
 		c.must(c.start())
-		expect("after the last upgrade", plainFormat)
+		expect("after the last upgrade", format)
 		b.publish(text("new"))
 		c.subscriber("s").expect("old", "new")
 	})

@@ -63,7 +63,6 @@ type block struct {
 	count   int
 	waiters []waiter
 	urgent  bool
-	format  uint8 // the oldest one that has all its records, if that is newer than the node's
 	encoded []byte
 }
 
@@ -117,7 +116,6 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	if c != nil {
 		b.waiters = append(b.waiters, waiter{index: b.count, completer: c, token: token})
 	}
-	b.format = max(b.format, r.format())
 	if b.count++; !b.urgent && r.kind != kindAck {
 		b.urgent = true
 		signal(w.wake)
@@ -176,7 +174,7 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
 		w.blocks = append(w.blocks, &block{urgent: true})
 	}
-	for usual := w.format(); w.inFlight < min(maxInFlight, len(w.blocks)); {
+	for w.inFlight < min(maxInFlight, len(w.blocks)) {
 		b := w.blocks[w.inFlight]
 		if joining := w.numbered == 1 && w.inFlight == 1; joining || !b.urgent && !o.tick && w.inFlight == len(w.blocks)-1 {
 			break
@@ -185,7 +183,7 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 			w.progress, w.patience = o.now, firstResend
 		}
 		w.inFlight, w.numbered = w.inFlight+1, w.numbered+1
-		h.format, h.incarnation, h.number = max(usual, b.format), w.incarnation, w.numbered
+		h.format, h.incarnation, h.number = w.format(), w.incarnation, w.numbered
 		b.encoded = encodeBlock(h, b.records.b)
 		if room := cap(b.records.b); room > cap(w.spare) && room <= 2*fullBlock {
 			w.spare = b.records.b[:0]
@@ -213,7 +211,7 @@ func (e *Engine) write() {
 		}
 		o.now = e.now()
 		h := header{node: e.net.Name(), time: o.now + e.offset.Load(), saved: e.saved.Load()}
-		if e.stamps.Load() && e.o.Wall != nil {
+		if e.o.Wall != nil {
 			h.wall = e.o.Wall(e.o.Now()).UnixMilli()
 		}
 		o.due = o.tick && h.time >= e.nextDeadline.Load()
