@@ -142,7 +142,7 @@ func (f *Forward) Leave() {
 	}
 }
 
-// edit calls change as the owner of the session.
+// edit calls change as the owner of the session, and again if it loses the session meanwhile.
 func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 	b := f.b
 	b.apiCalls.RLock()
@@ -163,7 +163,10 @@ func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 			}
 			if b.cluster != nil {
 				f.held.Store(k)
-				return change(&editing{Session: k.session, State: st})
+				if err = change(&editing{Session: k.session, State: st}); err == store.ErrSessionLost {
+					continue // a CONNECT that the worker had given up was still on its way
+				}
+				return err
 			}
 			k.session.Detach(neverExpires, false, nil, 0)
 			err = b.adopt(&store.StoredSession{
