@@ -313,10 +313,12 @@ func (e *Engine) seal(g *group) (live []uint32) {
 	return live
 }
 
-// trimCache frees the memory that committed groups no longer need. The caller holds mu.
+// trimCache frees the memory that committed groups no longer need. A message at the end of a queue that is longer than
+// the cache would be evicted before its turn, so it leaves at once. The caller holds mu.
 func (e *Engine) trimCache(g *group) {
+	soon := func(t target) bool { return int64(t.q.n())*entryCost+int64(t.q.bytes()) <= e.o.CacheBytes }
 	for i := range g.entries {
-		if x := &g.entries[i]; x.live == 0 && x.m != nil {
+		if x := &g.entries[i]; x.m != nil && (x.live == 0 || !slices.ContainsFunc(g.targets[x.t0:x.t1], soon)) {
 			e.release(g, x)
 		}
 	}
