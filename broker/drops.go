@@ -121,7 +121,10 @@ func (b *Broker) countDrop(kind ObservationKind, s *session, m *packet.Publish, 
 		name = string(m.Topic())
 	}
 	describe := func(about ...any) []any {
-		if about = append(about, "why", why.String(), "code", why.code().String()); m == nil {
+		if about = append(about, "why", why.String()); why != DropHook { // the hook chooses the code, see its cause
+			about = append(about, "code", why.code().String())
+		}
+		if m == nil {
 			return about
 		}
 		return append(about, "topic", name, "qos", m.QoS())
