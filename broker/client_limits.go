@@ -81,10 +81,10 @@ func (c *conn) grantLimits(t *worker, u *pendingConnect) (packet.Reason, string)
 	u.window, u.windowBytes = min(own.MaxInflight, u.ReceiveMax), int32(min(own.MaxInflightBytes, 1<<30)) // [MQTT-3.3.4-9]
 	if c.isForward() {                                                                                    // its worker decides
 		u.agreedExpiry, u.agreedKeepAlive = neverExpires, u.KeepAlive
-		u.window, u.windowBytes = u.ReceiveMax, max(u.windowBytes, forwardWindow)
+		u.window, u.windowBytes = u.ReceiveMax, max(u.windowBytes, int32(c.b.options().budget().Share(forwardWindow)))
 	}
 	return packet.Success, ""
 }
 
-// forwardWindow is how many bytes a forward can have in flight at least.
+// forwardWindow is how many bytes a forward can have in flight at least; less on a small machine.
 const forwardWindow = 8 << 20

@@ -177,6 +177,20 @@ func (f *Forward) Publish(ctx context.Context, topic string, payload []byte) err
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (f *Forward) Now() time.Time { return time.Unix(0, f.b.now()) }
 
+// Oldest returns the second in which the oldest message of the queue arrived, or the zero time.
+func (f *Forward) Oldest() (at time.Time) {
+	_ = f.b.UnacknowledgedMessages(f.id, func(m UnacknowledgedMessage) bool { // a store in memory has handed them over
+		at = m.Published
+		return false
+	})
+	if p, ok := f.b.store.(store.Peeker); ok && at.IsZero() {
+		if m := p.Oldest(f.id); m != nil {
+			at = f.b.wallSecond(m.At)
+		}
+	}
+	return at
+}
+
 // Drops returns how many messages this broker has dropped from the queue since its start, by reason.
 func (f *Forward) Drops() map[string]uint64 {
 	drops := map[string]uint64{}

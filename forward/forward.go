@@ -3,9 +3,11 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
@@ -21,11 +23,19 @@ import (
 type Message = forward.Message
 
 // Mark is a place in the queue, with the fields Position and Millis. To write each message once, a destination stores
-// mark.Advance(m.Mark) together with a message m, and skips m if mark.Covers(m.Mark).
+// its mark in the same transaction as the messages:
+//
+//	for _, m := range batch {
+//		if !mark.Covers(m.Mark) {
+//			insert(m)
+//			mark = mark.Advance(m.Mark)
+//		}
+//	}
 type Mark = forward.Mark
 
 // Reject marks an error as the fault of a message in the batch. Run then halves the batch until it finds that message,
-// sets it aside with a log line, and goes on with the others. After 1,000 rejections in a row it waits instead.
+// sets it aside with a log line, and goes on with the others. After 1,000 rejections in a row it waits instead. See
+// Queue.Rejected.
 func Reject(err error) error {
 	if err == nil {
 		return nil
@@ -43,37 +53,87 @@ func Reject(err error) error {
 //
 // Run returns ctx.Err() when ctx ends, and broker.ErrClosed when the broker does. It waits for write to return.
 func Run(ctx context.Context, b *broker.Broker, name string, filters []string, write func([]Message) error) error {
-	if err := check(name, filters, write); err != nil {
-		return fmt.Errorf("forward %q: %w", name, err)
+	if write == nil {
+		return fmt.Errorf("forward %q: it needs a function", name)
+	}
+	q, err := Open(ctx, b, name, filters)
+	if err != nil {
+		return err
+	}
+	return q.Run(ctx, write)
+}
+
+// Queue is the queue of a forward, for a program that needs more than Run. Its methods are safe for concurrent use.
+type Queue struct {
+	inner  *forward.Queue
+	closed <-chan struct{}
+	write  atomic.Pointer[func([]Message) error] // nil unless Run runs
+}
+
+// Open returns the queue with a name, and creates it if necessary. It collects messages from then on. See Run.
+func Open(ctx context.Context, b *broker.Broker, name string, filters []string) (_ *Queue, err error) {
+	if err := check(name, filters); err != nil {
+		return nil, fmt.Errorf("forward %q: %w", name, err)
 	}
 	session := b.Forward(broker.ForwardPrefix + name)
-	running, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	defer background.Start(running, func(ctx context.Context) {
-		select {
-		case <-session.Closed():
-			stop(broker.ErrClosed)
-		case <-ctx.Done():
-		}
-	})()
-	err := forward.Run(running, forward.Options{Broker: b, Logger: session.Logger()}, forward.Spec{
-		Name: name, Kind: "go", Filters: forward.Patient(filters),
-		Work: func(ctx context.Context, q *forward.Queue) error {
-			return q.Batches(ctx, forward.BatchOptions{}, func(_ context.Context, all []Message) error { return write(all) })
+	q := &Queue{closed: session.Closed()}
+	q.inner, err = forward.Open(ctx, forward.Options{Broker: b, Logger: session.Logger()}, forward.Spec{
+		Name: name, Kind: "go", Filters: forward.Patient(filters), Embedded: true,
+		Work: func(ctx context.Context, inner *forward.Queue) error {
+			write := *q.write.Load()
+			return inner.Batches(ctx, forward.BatchOptions{}, func(_ context.Context, all []Message) error { return write(all) })
 		},
 	})
 	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case running.Err() != nil:
-		return broker.ErrClosed
+	case err == nil:
+		return q, nil
+	case err == broker.ErrClosed || err == ctx.Err():
+		return nil, err
 	}
-	return fmt.Errorf("forward %q: %w", name, err)
+	return nil, fmt.Errorf("forward %q: %w", name, err)
 }
 
-func check(name string, filters []string, write func([]Message) error) error {
-	if len(filters) == 0 || write == nil {
-		return errors.New("it needs a filter and a function")
+// Run is the function Run for an open queue. A second call fails while the first one runs.
+func (q *Queue) Run(ctx context.Context, write func([]Message) error) error {
+	if !q.write.CompareAndSwap(nil, &write) {
+		return fmt.Errorf("forward %q: it is running already", q.inner.Name())
+	}
+	defer q.write.Store(nil)
+	defer background.Start(ctx, q.inner.Run)()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-q.closed:
+		return cmp.Or(ctx.Err(), broker.ErrClosed)
+	}
+}
+
+// Rejected is a message that is set aside. It has these fields:
+//
+//	Message packet.Message
+//	Time    time.Time // as in Message
+//	Client  string    // likewise
+//	Reason  string    // the text of the error that Reject has marked
+//	At      time.Time // of the rejection
+type Rejected = forward.Rejected
+
+// Rejected returns the oldest messages that are set aside, up to 2 MiB. The queue keeps the last 1,000.
+func (q *Queue) Rejected(ctx context.Context) ([]Rejected, error) { return q.inner.Rejected(ctx) }
+
+// Retry puts all messages that are set aside at the end of the queue, and returns their number.
+func (q *Queue) Retry(ctx context.Context) (int, error) { return q.inner.Retry(ctx) }
+
+// Delete deletes the queue and the messages that are set aside. It fails while Run runs.
+func (q *Queue) Delete() error {
+	if q.write.Load() != nil {
+		return fmt.Errorf("forward %q: it is running", q.inner.Name())
+	}
+	return q.inner.Delete()
+}
+
+func check(name string, filters []string) error {
+	if len(filters) == 0 {
+		return errors.New("it needs a filter")
 	}
 	for _, text := range filters {
 		if f, err := topic.ParseFilter(text); err != nil {

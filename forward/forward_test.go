@@ -91,3 +91,45 @@ func TestRunRefusesBadArguments(t *testing.T) {
 		}
 	}
 }
+
+func TestRejectedMessagesCanBeRetriedAndDeleted(t *testing.T) {
+	b, _ := newBroker(t, t.TempDir())
+	q, err := forward.Open(t.Context(), b, "out", []string{"a/#"})
+	for _, name := range []string{"a/bad", "a/worse", "a/good"} {
+		err = errors.Join(err, b.Publish(t.Context(), broker.Message{Topic: name}))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	ctx, cancel := context.WithCancel(t.Context())
+	ended, got, seen := make(chan error, 1), make(chan string, 10), map[string]bool{}
+	go func() {
+		ended <- q.Run(ctx, func(all []forward.Message) error {
+			name := all[0].Topic
+			if len(all) > 1 || name == "a/worse" || name == "a/bad" && !seen["a/good"] {
+				return forward.Reject(errors.New("not " + name))
+			}
+			seen[name] = true
+			got <- name
+			return nil
+		})
+	}()
+	next(t, got)
+	if all, err := q.Rejected(ctx); err != nil || len(all) != 2 || all[0].Reason != "not a/bad" || q.Delete() == nil {
+		t.Errorf("rejected: %+v, %v; or a running queue was deleted", all, err)
+	}
+	if n, err := q.Retry(ctx); n != 2 || err != nil || next(t, got) != "a/bad" {
+		t.Errorf("retried: %d, %v", n, err)
+	}
+	cancel()
+	next(t, ended)
+	if err := q.Delete(); err != nil || len(b.Forwards()) > 0 {
+		t.Errorf("left: %v, %v", b.Forwards(), err)
+	}
+}
+
+func TestAMarkNeverGoesBack(t *testing.T) {
+	if mark := (forward.Mark{Position: 11, Millis: 20}); mark.Advance(forward.Mark{Position: 8, Millis: 19}) != mark {
+		t.Error("a covered message has moved the mark")
+	}
+}

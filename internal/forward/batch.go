@@ -104,7 +104,6 @@ func (b *batcher) read() error {
 // collect fills b.batch with at least one message.
 func (b *batcher) collect(ctx context.Context) error {
 	b.batch = b.batch[:0]
-	b.SetOldest(time.Time{})
 	var due <-chan time.Time
 	for size := 0; ; {
 		full, err := b.take(&size)
@@ -130,7 +129,7 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	some := b.inbox
 	b.inboxMu.Unlock()
 	var answers []byte
-	now, taken, first := time.Now(), 0, len(b.batch) == 0
+	now, taken := time.Now(), 0
 	for _, x := range some {
 		switch p := x.Packet.(type) {
 		case *packet.Ack: // the session of a former bridge may have QoS 2 messages in flight
@@ -158,9 +157,6 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	clear(b.inbox[:taken])
 	b.inbox = b.inbox[taken:]
 	b.inboxMu.Unlock()
-	if first && len(b.batch) > 0 {
-		b.SetOldest(time.UnixMilli(b.batch[0].Mark.Millis))
-	}
 	return full, b.answer(answers)
 }
 

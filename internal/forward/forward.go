@@ -42,6 +42,9 @@ type Spec struct {
 	// Preview describes what the forward would send for a message that its filters match. "": nothing. It may be nil.
 	Preview func(*Message) (string, error)
 
+	// Embedded says that a Go program runs it, so `myelin ctl` does not know it.
+	Embedded bool
+
 	// SessionID and NotePrefix keep the names of an earlier release. Both are normally empty.
 	SessionID, NotePrefix string
 }
@@ -92,8 +95,11 @@ type Mark struct {
 func (m Mark) Covers(of Mark) bool { return of.Position <= m.Position && of.Millis <= m.Millis }
 
 // Advance returns the mark of a destination after it has written a message. Stamps are not quite in order, so it keeps
-// the latest, unless the clock was set back.
+// the latest, unless the clock was set back. A message that m covers changes nothing.
 func (m Mark) Advance(written Mark) Mark {
+	if m.Covers(written) {
+		return m
+	}
 	if written.Millis > m.Millis-time.Hour.Milliseconds() {
 		written.Millis = max(written.Millis, m.Millis)
 	}

@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -142,7 +144,7 @@ func TestMessagesWaitThroughARestart(t *testing.T) {
 		t.Errorf("%d clients", n)
 	}
 	identity, ended := s.runners()[0].Identity(), time.Now()
-	if x := s.status(); x.Backlog != 4 || x.Error != "away" || x.Oldest.Before(began) {
+	if x := s.status(); x.Backlog != 4 || x.Error != "away" || x.Oldest.Before(began.Add(-2*time.Second)) {
 		t.Errorf("%+v", x)
 	}
 	s.stop()
@@ -219,6 +221,18 @@ func TestRejectSkipAndRetry(t *testing.T) {
 	})
 }
 
+func TestOldestNeedsNoWorker(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		must(t, s.Pause(t.Context(), "sink", true))
+		s.publish(1, "1 2")
+		first, other := s.status().Oldest, d.spec("a/+")
+		must(t, s.Apply([]Spec{other}))
+		if later := s.status().Oldest; first.IsZero() || first.Nanosecond() != 0 || later.Sub(first).Abs() > time.Second {
+			t.Errorf("%v, and after a reload %v", first, later)
+		}
+	})
+}
+
 func TestAForwardHasItsOwnLimit(t *testing.T) {
 	eachShape(t, func(t *testing.T, s *site, d *destination) {
 		small := d.spec("a/+")
@@ -230,6 +244,27 @@ func TestAForwardHasItsOwnLimit(t *testing.T) {
 			t.Errorf("%+v", s.status())
 		}
 	})
+}
+
+// A worker that is stopped while it connects leaves a CONNECT behind, which takes the session in the middle of an edit.
+func TestAnAbandonedConnectDoesNotFailAnEdit(t *testing.T) {
+	t.Parallel()
+	const id = broker.ForwardPrefix + "sink"
+	f := inprocess.Cluster(t, broker.Options{})[0].Broker.Forward(id)
+	must(t, f.Reserve(1<<20))
+	for i := range 20 {
+		c, err := f.Dial()
+		must(t, err)
+		var connecting sync.WaitGroup
+		connecting.Go(func() {
+			time.Sleep(time.Duration(i) * 50 * time.Microsecond)
+			_, _ = c.Write((&packet.Connect{ClientID: id, SessionExpiry: math.MaxUint32}).Append(nil, packet.V5))
+			_, _ = c.Read(make([]byte, 1))
+			c.Close()
+		})
+		must(t, f.Subscribe(t.Context(), Patient(strings.Fields(strings.ReplaceAll("a/N b/N c/N d/N e/N", "N", strconv.Itoa(i))))))
+		connecting.Wait()
+	}
 }
 
 func TestClientsCannotReachAForward(t *testing.T) {

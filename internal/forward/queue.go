@@ -187,3 +187,19 @@ func (q *Queue) retire(ctx context.Context) error {
 	}
 	return q.session.Subscribe(ctx, notes)
 }
+
+// Delete deletes the session and the rejected messages. It returns broker.ErrConnected while a worker runs.
+func (q *Queue) Delete() error {
+	q.session.Leave()
+	for _, id := range []string{q.id, q.asideID()} {
+		err := q.Broker.EndSession(id)
+		for i := 0; i < 100 && errors.Is(err, broker.ErrConnected); i++ { // the last connection may be about to end
+			time.Sleep(10 * time.Millisecond)
+			err = q.Broker.EndSession(id)
+		}
+		if err != nil && !errors.Is(err, broker.ErrNoSession) {
+			return err
+		}
+	}
+	return nil
+}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 	"weak"
 
@@ -54,7 +55,7 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 	var streak int
 	if q.update(func(*Status) { streak = q.streak }); streak >= MaxRejected {
 		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", MaxRejected, why),
-			"correct the setting and run `myelin ctl forward retry "+q.Name()+"`, or `myelin ctl forward skip "+q.Name()+"`")
+			"correct the cause, and use "+q.command("retry"))
 	}
 	if err := q.setAside(ctx, rejected(m, q.Trouble(why).What)); err != nil {
 		return fmt.Errorf("set a rejected message aside: %w", err)
@@ -62,9 +63,17 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 	if q.update(func(*Status) { q.streak++ }); q.due("rejection", time.Minute) {
 		q.Log.Warn("forward sets a message aside that its destination rejects", "topic", phrase.Shorten(m.Topic, 200),
 			"client", m.Client, "err", phrase.Shorten(why.Error(), maxReason),
-			"hint", "`myelin ctl forward rejected "+q.Name()+"` lists them")
+			"hint", q.command("rejected")+" lists them")
 	}
 	return nil
+}
+
+// command names the way to do something with the forward, for a hint.
+func (q *Queue) command(verb string) string {
+	if q.spec.Embedded {
+		return "Queue." + strings.ToUpper(verb[:1]) + verb[1:]
+	}
+	return "`myelin ctl forward " + verb + " " + q.Name() + "`"
 }
 
 func rejected(m *Message, reason string) Rejected {
@@ -210,6 +219,9 @@ func unwrap(p *packet.Publish, stamp broker.Stamp) Packet {
 
 // skip sets the first message of the queue aside, and stores it in skipped. The worker must not run.
 func (q *Queue) skip(ctx context.Context, skipped *Rejected) error {
+	if q.spec.Holds {
+		return errHolds
+	}
 	if q.Status().Backlog == 0 {
 		return errEmpty
 	}

@@ -42,7 +42,7 @@ type Status struct {
 	ErrorAt                 time.Time
 	Backlog                 int // messages that the destination has not acknowledged
 	BacklogBytes, MaxQueued int64
-	Oldest                  time.Time // when the oldest of them arrived, as far as that is known; zero: none waits
+	Oldest                  time.Time // when the oldest of them arrived; zero: none waits
 	Holds                   bool      // see Spec.Holds
 	Rejected                int       // messages that are set aside
 	Forwarded, Received     uint64    // to the destination, and from it
@@ -141,9 +141,6 @@ func (r *report) Dropped(reason, topic string) {
 // Discarded counts a message that is dropped on purpose. It writes no log line.
 func (r *report) Discarded(reason string) { r.update(func(s *Status) { s.Drops[reason]++ }) }
 
-// SetOldest reports when the oldest unacknowledged message of the worker arrived. Zero: it has none.
-func (r *report) SetOldest(at time.Time) { r.update(func(s *Status) { s.Oldest = at }) }
-
 // SetWarning sets Status.Warning.
 func (r *report) SetWarning(f fault.Fault) { r.update(func(s *Status) { s.Warning = f }) }
 
@@ -156,14 +153,12 @@ func (q *Queue) Status() (s Status) {
 		if lost > q.lost {
 			q.lost, now.DroppedAt = lost, time.Now()
 		}
-		if now.Backlog = main.Queued + main.Inflight; now.Backlog == 0 {
-			now.Oldest = time.Time{}
-		} else if now.Oldest.IsZero() {
-			now.Oldest = time.Now()
-		}
 		s = *now
 		s.Drops = maps.Clone(now.Drops)
 	})
+	if s.Backlog = main.Queued + main.Inflight; s.Backlog > 0 {
+		s.Oldest = q.session.Oldest()
+	}
 	s.Node, s.BacklogBytes, s.Rejected = main.Node, main.Bytes, aside.Queued+aside.Inflight
 	for why, n := range drops {
 		s.Drops[why] += n

@@ -22,21 +22,20 @@ const (
 	retireAfter = 600
 )
 
-// Run runs one forward without a Set, until ctx ends.
-func Run(ctx context.Context, o Options, spec Spec) error {
+// Open returns the queue of a forward without a Set. It collects messages from then on.
+func Open(ctx context.Context, o Options, spec Spec) (*Queue, error) {
 	q, err := o.open(spec)
 	if err == nil {
 		err = q.edit(func() error { return q.take(ctx) })
 	}
-	if err != nil && !errors.Is(err, broker.ErrElsewhere) {
-		return err
+	if errors.Is(err, broker.ErrElsewhere) {
+		err = nil
 	}
-	q.run(ctx)
-	return ctx.Err()
+	return q, err
 }
 
-// run runs the worker whenever this node has the session, until ctx ends.
-func (q *Queue) run(ctx context.Context) {
+// Run runs the worker whenever this node has the session, until ctx ends.
+func (q *Queue) Run(ctx context.Context) {
 	var stop func() // nil: the worker does not run
 	halt := func() {
 		if stop != nil {
@@ -80,7 +79,7 @@ func (q *Queue) run(ctx context.Context) {
 			q.enter(Starting)
 			stop = background.Start(ctx, q.work)
 		}
-		if q.Status(); clock.Sleep(ctx, checkPeriod) != nil { // Status notes since when messages wait
+		if clock.Sleep(ctx, checkPeriod) != nil {
 			return
 		}
 	}

@@ -177,7 +177,7 @@ func (s *Set) start(spec Spec, old *runner, ran bool) error {
 	}
 	ctx, cancel := context.WithTimeout(s.life, editTime)
 	defer cancel()
-	r, task := &runner{Queue: q}, q.run
+	r, task := &runner{Queue: q}, q.Run
 	if spec.Work == nil {
 		q.enter(Removed)
 		q.Log.Warn("forward is not in the configuration; its messages stay", "queued", q.Status().Backlog,
@@ -205,6 +205,7 @@ var (
 	ErrRefused = errors.New("not possible")
 
 	errRemoved = fmt.Errorf("%w: the configuration does not have this forward", ErrRefused)
+	errHolds   = fmt.Errorf("%w: the history rejects no message, so none blocks its queue", ErrRefused)
 	errEmpty   = fmt.Errorf("%w: no message waits", ErrRefused)
 )
 
@@ -247,7 +248,7 @@ func (s *Set) interrupt(name string, change func(*Queue) error) error {
 	}
 	r.halt()
 	err = change(r.Queue)
-	r.stop = background.Start(s.life, r.run)
+	r.stop = background.Start(s.life, r.Run)
 	return err
 }
 
@@ -280,14 +281,10 @@ func (s *Set) Delete(name string) error {
 	if r.spec.Work != nil {
 		return fault.WithHint(fmt.Errorf("%w: the configuration has this forward", ErrRefused), "remove it there, and reload")
 	}
-	for _, id := range []string{r.id, r.asideID()} {
-		switch err := s.o.Broker.EndSession(id); {
-		case errors.Is(err, broker.ErrConnected):
-			return fault.WithHint(fmt.Errorf("%w: another node runs this forward", ErrRefused),
-				"remove it from the configuration of each node")
-		case err != nil && !errors.Is(err, broker.ErrNoSession):
-			return err
-		}
+	if err := r.Delete(); errors.Is(err, broker.ErrConnected) {
+		return fault.WithHint(fmt.Errorf("%w: another node runs this forward", ErrRefused), "remove it from the configuration of each node")
+	} else if err != nil {
+		return err
 	}
 	r.halt()
 	s.mu.Lock()

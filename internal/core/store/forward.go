@@ -124,6 +124,12 @@ type Committer interface {
 	AwaitCommit(lsn uint64, c Completer) (done bool)
 }
 
+// Peeker is implemented by an Engine that can show the head of a queue.
+type Peeker interface {
+	// Oldest returns the first message that the engine has for a session, or nil. It may read from the disk.
+	Oldest(clientID string) *packet.Publish
+}
+
 // LeafID is the client identifier of the forward of a leaf. On other brokers a client may use it.
 const LeafID = "$leaf"
 

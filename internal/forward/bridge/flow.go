@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -21,6 +22,8 @@ const (
 
 // flow forwards the messages of one direction, as long as both connections last.
 type flow struct {
+	maxUnsent int // less than the constant on a small machine
+
 	link      *Link
 	direction Direction
 	from, to  *peer
@@ -64,7 +67,7 @@ type transfer struct {
 
 func (l *Link) newFlow(ctx context.Context, d Direction, from, to *peer) *flow {
 	return &flow{
-		link: l, direction: d, from: from, to: to, cautious: 1,
+		link: l, direction: d, from: from, to: to, cautious: 1, maxUnsent: int(budget.OfProgram().Share(maxUnsent)),
 		reject:     func(m *forward.Message, why error) error { return l.q.Reject(ctx, m, why) },
 		unanswered: map[uint16]*transfer{}, incomplete: map[uint16]bool{}, released: map[uint16]*awaited{},
 		held: map[uint16]bool{},
@@ -110,7 +113,7 @@ func (f *flow) onPublish(p *packet.Publish, stamp broker.Stamp) error {
 		}
 		f.queue = append(f.queue, t)
 		f.fill()
-	case len(f.to.unsent) > maxUnsent || f.turn.Sub(f.now) > time.Second:
+	case len(f.to.unsent) > f.maxUnsent || f.turn.Sub(f.now) > time.Second:
 		f.drop(t, Slow)
 	default:
 		f.send(t)
@@ -154,7 +157,7 @@ func (f *flow) fill() {
 
 func (f *flow) hasRoom() bool {
 	return len(f.unanswered)+len(f.incomplete) < f.to.window && !f.paused && (f.cautious == 0 || len(f.unanswered) == 0) &&
-		len(f.to.unsent) <= maxUnsent && f.to.pongs >= f.pongs && !f.turn.After(f.now) && (f.direction == In || f.link.contest == nil)
+		len(f.to.unsent) <= f.maxUnsent && f.to.pongs >= f.pongs && !f.turn.After(f.now) && (f.direction == In || f.link.contest == nil)
 }
 
 // onSent notes that a message is on its way with a QoS.
@@ -246,11 +249,6 @@ func (f *flow) check() error {
 	if f.direction == In {
 		return f.retry()
 	}
-	var oldest time.Time
-	if len(f.queue) > 0 {
-		oldest = time.UnixMilli(f.queue[0].stamp.Millis)
-	}
-	f.link.q.SetOldest(oldest)
 	for _, t := range f.unanswered {
 		if f.to.withholds(&t.answer) {
 			return lost{fmt.Errorf("%s %w for a message to %.200q", f.to.name, errWithheld, t.Topic()), f.to}

@@ -7,9 +7,13 @@ package history
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -70,12 +74,13 @@ func New(o Options) *Store {
 
 // Spec returns the forward that fills the store. Only its Work uses s.
 func (s *Store) Spec(c Settings) forward.Spec {
+	configured := time.Now()
 	return forward.Spec{
 		Name: Name, Kind: Name, Destination: "the data directory", Filters: forward.Patient(c.Topics), MaxQueued: c.MaxQueued,
 		EachNode: true, Holds: true, Settings: c, Except: c.Except,
-		Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c) },
+		Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c, configured) },
 		Preview: func(m *forward.Message) (string, error) {
-			if c.excludes(m) {
+			if excludes(m, c.Except, nil) {
 				return "", nil
 			}
 			return "the message as it is", nil
@@ -83,14 +88,39 @@ func (s *Store) Spec(c Settings) forward.Spec {
 	}
 }
 
-// excludes reports whether a message is left out although Topics match it.
-func (c *Settings) excludes(m *forward.Message) bool {
-	return slices.ContainsFunc(c.Except, func(filter string) bool { return topic.Match(filter, m.Topic) }) ||
+// excludes reports whether a message is left out although Topics match it. since has the Unix milliseconds from which
+// filters apply.
+func excludes(m *forward.Message, except []string, since map[string]int64) bool {
+	return slices.ContainsFunc(except, func(f string) bool { return topic.Match(f, m.Topic) && m.Mark.Millis >= since[f] }) ||
 		m.Client == "" && slices.ContainsFunc(m.User, func(u packet.UserProperty) bool { return u.Key == ReplayProperty })
 }
 
-func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings) error {
-	if err := s.load(); err != nil {
+// dateFilters returns since when each filter of except applies. Messages that the queue has from before are part of the
+// history already. The queue has a note MILLIS/FILTER for each filter, and one without a filter.
+func dateFilters(ctx context.Context, q *forward.Queue, except []string, configured time.Time) (map[string]int64, error) {
+	old, known := q.Notes(), map[string]int64{}
+	for _, note := range old {
+		text, filter, _ := strings.Cut(note, "/")
+		known[filter], _ = strconv.ParseInt(text, 10, 64)
+	}
+	since, notes := map[string]int64{}, []string{"0"}
+	for _, filter := range slices.Compact(slices.Sorted(slices.Values(except))) {
+		at, ok := known[filter]
+		if !ok && len(old) > 0 {
+			at = configured.UnixMilli()
+		}
+		since[filter] = min(at, time.Now().UnixMilli()) // the clock may have been set back
+		notes = append(notes, strconv.FormatInt(since[filter], 10)+"/"+filter)
+	}
+	if slices.Sort(notes); slices.Equal(notes, old) {
+		return since, nil
+	}
+	return since, q.SetNotes(ctx, notes)
+}
+
+func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configured time.Time) error {
+	since, err := dateFilters(ctx, q, c.Except, configured)
+	if err := cmp.Or(err, s.load()); err != nil {
 		return err
 	}
 	s.mu.Lock()
@@ -102,7 +132,7 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings) error {
 			s.prune(c, q.Now())
 		}
 	})()
-	in := &intake{Store: s, Settings: c, identity: sync.OnceValue(q.Identity)} // Batches may have to create the session first
+	in := &intake{Store: s, Settings: c, since: since, identity: sync.OnceValue(q.Identity)}
 	return q.Batches(ctx, forward.BatchOptions{
 		Messages: int(s.o.Memory.Share(fileMessages)), Bytes: int(min(s.o.Memory.Share(fileBytes), c.MaxSize/4, q.Status().MaxQueued/8)),
 		Wait: fileTime, Committed: true, Wants: in.wants,
@@ -121,6 +151,7 @@ const maxGaps = 64
 type intake struct {
 	*Store
 	Settings
+	since    map[string]int64 // see dateFilters
 	identity func() string
 	gaps     int
 	inGap    bool
@@ -129,8 +160,9 @@ type intake struct {
 // wants keeps a message in memory, unless a file has it or it is excluded. It reports whether the message must stay in
 // the queue until the next file is written.
 func (in *intake) wants(m *forward.Message) bool {
-	m.HasExpiry, m.Expiry = false, 0 // it has arrived in time
-	if in.excludes(m) {
+	m.HasExpiry, m.Expiry = false, 0                                                        // it has arrived in time
+	maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis }) // whatever the clock does later
+	if excludes(m, in.Except, in.since) {
 		if m.Payload = nil; !in.inGap && in.gaps < maxGaps {
 			in.gaps, in.inGap = in.gaps+1, true
 		}

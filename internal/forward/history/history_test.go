@@ -3,6 +3,7 @@ package history
 import (
 	"bytes"
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -315,6 +316,26 @@ func TestRestart(t *testing.T) {
 	s = start(t, early)
 	s.publish(written+1, written+5)
 	s.has(written + 5)
+}
+
+func TestANewExceptLeavesWhatIsThere(t *testing.T) {
+	t.Parallel()
+	s := start(t, t.TempDir())
+	s.publish(1, 20)
+	s.has(20)
+	for _, keep := range []time.Duration{time.Hour, 2 * time.Hour} { // the second worker has only the notes
+		time.Sleep(2 * time.Millisecond)
+		c := Settings{Topics: []string{"#"}, Except: []string{"t/#", "t/private"}, Keep: keep, MaxSize: 1 << 30}
+		must(t, s.set.Apply([]forward.Spec{s.Spec(c)}))
+		time.Sleep(2 * time.Millisecond)
+		s.publish(30, 31)
+		last := 20 + uint64(keep.Hours())
+		must(t, s.b.Publish(t.Context(), broker.Message{Topic: "other", Payload: fmt.Append(nil, last), QoS: 1}))
+		s.has(last)
+	}
+	if _, err := s.set.Skip(t.Context(), Name); !errors.Is(err, forward.ErrRefused) {
+		t.Errorf("a skip would change the time of a message: %v", err)
+	}
 }
 
 func TestFullDisk(t *testing.T) {

@@ -48,7 +48,7 @@ type Forward struct {
 	State        string            `json:"state" doc:"up, idle (no message has tried its destination yet), waiting (its destination is away or refuses it), paused, starting, removed (the configuration no longer has it) or elsewhere (its node does not answer)."`
 	Node         string            `json:"node,omitempty" doc:"The node of the cluster that runs it."`
 	Backlog      int               `json:"backlog" doc:"Messages that the destination does not have yet."`
-	Oldest       time.Time         `json:"oldest,omitzero" doc:"When the oldest of them arrived. A bridge that has not connected since the start counts from then."`
+	Oldest       time.Time         `json:"oldest,omitzero" doc:"When the oldest of them arrived."`
 	Rejected     int               `json:"rejected" doc:"Messages that are set aside."`
 	Dropped      uint64            `json:"dropped" doc:"Messages that are lost."`
 	Problem      string            `json:"problem,omitempty" doc:"Why it waits, or what does not work although it is up."`

@@ -107,7 +107,15 @@ func TestCachesFollowTheBudget(t *testing.T) {
 	if n := cached() + e.cache.MaxSize(); cached() == 0 || n > 3<<20 {
 		t.Errorf("the caches take %d bytes, want at most 3 MiB", n)
 	}
-	if e.ReleaseCaches(); cached() != 0 {
+	e.mu.Lock()
+	if e.inMemory(e.lsn) != nil {
+		t.Error("the end of a queue that is longer than the cache is in memory")
+	}
+	e.mu.Unlock()
+	if m := e.Oldest("s"); m == nil || e.Oldest("other") != nil {
+		t.Errorf("the oldest message is %v", m)
+	}
+	if e.ReleaseCaches(); cached() != 0 || e.Oldest("s") == nil {
 		t.Errorf("%d bytes are cached after the release", cached())
 	}
 	if n := len(bodies(s)); n != 40 {

@@ -175,6 +175,24 @@ func readMessage(from pebble.Reader, lsn uint64) (*packet.Publish, error) {
 	return m, cmp.Or(err, closer.Close())
 }
 
+// Oldest implements store.Peeker.
+func (e *Engine) Oldest(clientID string) (m *packet.Publish) {
+	e.mu.Lock()
+	q := e.sessions.Get(clientID)
+	if q == nil || e.closing || q.floor() > q.last {
+		e.mu.Unlock()
+		return nil
+	}
+	lsn := q.floor()
+	m = q.memory(lsn)
+	e.users.Add(1)
+	defer e.users.Done()
+	if e.mu.Unlock(); m == nil {
+		m, _ = readMessage(e.db, lsn) // Next reports the error
+	}
+	return m
+}
+
 // unreadable reports that a queued message cannot be read from the disk.
 func (q *queue) unreadable(lsn uint64, err error) {
 	q.e.log.Error("a queued message cannot be read", "client", q.ClientID(),

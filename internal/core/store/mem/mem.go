@@ -232,3 +232,18 @@ func (e *Engine) Recover(func(*store.StoredSession) bool) error { return nil }
 
 // Close implements store.Engine.
 func (e *Engine) Close(context.Context) error { return nil }
+
+// Oldest implements store.Peeker.
+func (e *Engine) Oldest(clientID string) *packet.Publish {
+	e.mu.Lock()
+	q := e.sessions[clientID]
+	if e.mu.Unlock(); q == nil {
+		return nil
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.n() == 0 {
+		return nil
+	}
+	return q.items[q.head].Msg
+}

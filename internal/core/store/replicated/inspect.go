@@ -87,6 +87,25 @@ func (st *state) describe(s *session) store.SessionInfo {
 	return i
 }
 
+// Oldest implements store.Peeker.
+func (e *Engine) Oldest(clientID string) *packet.Publish {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	s := e.state.Load().sessions[clientID]
+	if s == nil {
+		return nil
+	}
+	for _, serial := range sortedKeys(s.inflight) {
+		if m := s.inflight[serial].message; m != nil {
+			return m.publish
+		}
+	}
+	if s.queue.messages == 0 {
+		return nil
+	}
+	return s.queue.entries[0].message.publish
+}
+
 // Subscriptions implements store.Cluster.
 func (e *Engine) Subscriptions(clientID string) []store.Sub {
 	e.mu.Lock()
