@@ -66,19 +66,25 @@ func (s *Server) inCluster(ctx context.Context, f func(context.Context, *cluster
 }
 
 func nodes(ctx context.Context, s *Server, _ *none) (page Page[Node], err error) {
-	err = s.inCluster(ctx, func(ctx context.Context, here *cluster.Node) error {
-		for _, m := range here.Members(ctx) {
-			n := Node{
-				Name: m.Name, Here: m.Here, Role: m.Role, State: m.State, Version: m.Version, PublicAddress: m.PublicAddress,
-				Differs: m.Differs, Problem: m.Problem, Monitor: m.Monitor,
-			}
-			if m.Answered() {
-				n.Clients, n.Lag = &m.Clients, &m.Lag
-			}
-			page.Items = append(page.Items, n)
+	var members []cluster.Member
+	if s.o.Waiting != nil {
+		members = s.o.Waiting.Members(ctx)
+	} else {
+		err = s.inCluster(ctx, func(ctx context.Context, here *cluster.Node) error {
+			members = here.Members(ctx)
+			return nil
+		})
+	}
+	for _, m := range members {
+		n := Node{
+			Name: m.Name, Here: m.Here, Role: m.Role, State: m.State, Version: m.Version, PublicAddress: m.PublicAddress,
+			Differs: m.Differs, Problem: m.Problem, Monitor: m.Monitor,
 		}
-		return nil
-	})
+		if m.Answered() {
+			n.Clients, n.Lag = &m.Clients, &m.Lag
+		}
+		page.Items = append(page.Items, n)
+	}
 	return page, err
 }
 

@@ -75,6 +75,10 @@ func callerOf(ctx context.Context) caller {
 
 // serve handles each request. It refuses requests that a browser sends for a page of another site.
 func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
+	if next := s.successor.Load(); next != nil {
+		next.serve(w, r)
+		return
+	}
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
@@ -152,6 +156,11 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 			who = caller{name: "control socket", role: Admin}
 		case bearer && ok:
 			who, who.address = known, r.RemoteAddr
+		case bearer && s.o.Waiting != nil: // it may be in the store, which is not open yet
+			if need > Open || !d.loopback && !s.public(r.URL.Path) {
+				refuse(w, Problem{Status: http.StatusServiceUnavailable, Detail: "this node cannot check the token before it has joined"})
+				return
+			}
 		case bearer:
 			wrong = "unknown token"
 			s.o.Logger.Warn("http request refused", "address", r.RemoteAddr, "err", wrong)

@@ -21,8 +21,8 @@ import (
 // serveOperation parses the parameters, runs the operation and sends the answer.
 func (s *Server) serveOperation(o Operation) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if s.o.Broker == nil && !o.Monitors() {
-			refuse(w, notFound("this program runs a monitor, not a broker", "use the HTTP server of the broker"))
+		if err := s.offers(o); err != nil {
+			refuse(w, problemOf(err))
 			return
 		}
 		node := s.nodeOfForward(r)
@@ -63,6 +63,20 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 		}
 		sendJSON(w, r, out)
 	})
+}
+
+// offers returns an error if this program cannot run an operation.
+func (s *Server) offers(o Operation) error {
+	switch {
+	case s.o.Waiting != nil && o.Name != "cluster":
+		return Problem{
+			Status: http.StatusServiceUnavailable, Detail: "this node has not joined its cluster: " + s.o.Waiting.Reason().Error(),
+			Hint: "`myelin ctl cluster` lists the nodes",
+		}
+	case s.o.Waiting == nil && s.o.Broker == nil && !o.Monitors():
+		return notFound("this program runs a monitor, not a broker", "use the HTTP server of the broker")
+	}
+	return nil
 }
 
 // jsonLine encodes an answer without escapes for HTML.

@@ -35,6 +35,9 @@ type Options struct {
 	Logins  string // file with the key that signs the sessions of browsers; "": they end with this program
 	// Public lists paths with the role Open that need no token on other listeners either.
 	Public []string
+	// Waiting stands in for Broker and Cluster until the node has joined. The server then answers only for its health,
+	// and lists the nodes.
+	Waiting *cluster.Waiting
 	// MaxConns limits the connections, except those of the control socket. Default: 256.
 	MaxConns int
 
@@ -83,6 +86,9 @@ type Server struct {
 	stop       context.CancelFunc
 	status     publicPage
 	once       sync.Once
+	// successor answers in place of this server, and predecessor has its listeners. See TakeOver.
+	successor   atomic.Pointer[Server]
+	predecessor *Server
 	// healthy and ready return why the broker, or the monitor without a broker, does not work.
 	healthy, ready func() error
 }
@@ -124,6 +130,8 @@ func New(o Options) *Server {
 	s.healthy, s.ready = func() error { return nil }, func() error { _, err := s.monitoring(); return err }
 	if o.Broker != nil {
 		s.healthy, s.ready = o.Broker.Healthy, o.Broker.Ready
+	} else if o.Waiting != nil {
+		s.ready = o.Waiting.Reason
 	}
 	page := web.Handler()
 	for _, path := range []string{"/{$}", "/logo.svg", "/css/", "/js/"} {
@@ -134,7 +142,7 @@ func New(o Options) *Server {
 	}
 	s.Handle("GET /healthz", Open, health(s.healthy))
 	s.Handle("GET /readyz", Open, health(s.ready))
-	s.Handle("GET "+Prefix+"/openapi.json", Open, serveDescription(o.Broker != nil))
+	s.Handle("GET "+Prefix+"/openapi.json", Open, serveDescription(o.Broker != nil || o.Waiting != nil))
 	compress, err := gzhttp.NewWrapper(gzhttp.EnableZstd(false), gzhttp.CompressionLevel(gzip.BestSpeed))
 	if err != nil {
 		panic(err) // impossible: the options are valid
@@ -184,12 +192,23 @@ func (s *Server) Serve(ln net.Listener) {
 	})
 }
 
+// TakeOver makes this server answer on the listeners and connections of another one, which it then owns. Call it
+// instead of Serve.
+func (s *Server) TakeOver(from *Server) {
+	s.page.Store(from.page.Load())
+	s.predecessor = from
+	from.successor.Store(s)
+}
+
 // closeTimeout is how long Close waits for running requests.
 const closeTimeout = time.Second
 
 // Close closes the listeners, cancels the contexts of running requests, and waits for them. Further calls only wait.
 func (s *Server) Close() {
 	s.once.Do(func() {
+		if s.predecessor != nil {
+			s.predecessor.Close()
+		}
 		s.stop()
 		ctx, cancel := context.WithTimeout(context.Background(), closeTimeout)
 		defer cancel()

@@ -62,13 +62,17 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 	return json.Marshal(r)
 }
 
-func (n *Node) report(ctx context.Context, name string) (r Report) {
+func (n *Node) report(ctx context.Context, name string) Report {
 	if name != n.net.Name() && !slices.Contains(n.net.Peers(), name) {
 		return Report{State: Unreachable}
 	}
+	return askReport(ctx, n.net, name)
+}
+
+func askReport(ctx context.Context, net Network, name string) (r Report) {
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	answer, err := n.net.Request(ctx, name, "report", nil)
+	answer, err := net.Request(ctx, name, "report", nil)
 	if err != nil || json.Unmarshal(answer, &r) != nil {
 		return Report{State: NotReady, Problem: "it is connected but does not answer, as while it catches up"}
 	}

@@ -68,8 +68,17 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	if err != nil {
 		return nil, err
 	}
-	m, err := d.openMesh(ctx, data.LogDir())
+	m, err := d.newMesh(data.LogDir())
 	if err != nil {
+		return nil, errors.Join(err, data.Close())
+	}
+	waiting := &cluster.Waiting{Net: network{m}, Version: d.version, Obstacle: m.Obstacle}
+	if err := d.openWaitingWeb(ctx, waiting); err != nil { // after OpenData, whose lock protects the control socket
+		return nil, errors.Join(err, data.Close())
+	}
+	defer d.notifyWaiting(ctx, waiting)()
+	if err := m.Join(ctx); err != nil {
+		d.waitingWeb.Close()
 		return nil, errors.Join(ListenHint(err, "--cluster-listen"), data.Close())
 	}
 	stopWatching := background.Start(context.Background(), func(ctx context.Context) {
@@ -80,6 +89,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 		}
 	})
 	closeMesh := func() {
+		d.waitingWeb.Close()
 		stopWatching()
 		m.Close()
 		_ = data.Close() // the lock ends with the process
@@ -119,7 +129,7 @@ func nodeName(c config.Cluster) (name string, err error) {
 	return name, nil
 }
 
-func (d *daemon) openMesh(ctx context.Context, dir string) (_ *mesh.Mesh, err error) {
+func (d *daemon) newMesh(dir string) (_ *mesh.Mesh, err error) {
 	c := d.started.Cluster
 	o := mesh.Options{Dir: dir, Listen: c.Listen, Advertise: c.Advertise, Join: c.Addresses(), Logger: d.log}
 	if o.Name, err = nodeName(c); err != nil {
@@ -128,7 +138,7 @@ func (d *daemon) openMesh(ctx context.Context, dir string) (_ *mesh.Mesh, err er
 	if o.TLS, err = clusterTLS(c); err != nil {
 		return nil, err
 	}
-	return mesh.Open(ctx, o)
+	return mesh.New(o)
 }
 
 // network implements cluster.Network.

@@ -34,6 +34,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/systemd"
@@ -220,6 +221,7 @@ func Levels() map[string]slog.Level {
 type daemon struct {
 	broker        *broker.Broker
 	node          *cluster.Node // nil: the broker runs alone
+	waitingWeb    *api.Server   // has the HTTP listeners of a node; likewise
 	values        sink.Values
 	forwards      *forward.Set
 	checkForward  func(ctx context.Context, name string) error // for the monitor

@@ -17,27 +17,31 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// TestServeNotifiesSystemd checks the notifications of a run with a reload and a watchdog.
-func TestServeNotifiesSystemd(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("systemd is Linux's")
-	}
+// listenAsSystemd returns the environment for a daemon. hear waits for a notification with the first text, and checks
+// that it has the others.
+func listenAsSystemd(t *testing.T) (env []string, hear func(want ...string)) {
 	path := filepath.Join(t.TempDir(), "notify")
 	at, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: path, Net: "unixgram"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer at.Close()
-	hear := func(want ...string) {
-		t.Helper()
+	t.Cleanup(func() { at.Close() })
+	heard := make(chan string, 4096) // a sender blocks if the socket is not read
+	go func() {
 		b := make([]byte, 4096)
-		for {
-			_ = at.SetReadDeadline(time.Now().Add(30 * time.Second))
-			n, err := at.Read(b)
-			if err != nil {
-				t.Fatalf("%v; want %q", err, want)
+		for n, err := at.Read(b); err == nil; n, err = at.Read(b) {
+			heard <- "\n" + string(b[:n])
+		}
+	}()
+	return []string{"NOTIFY_SOCKET=" + path}, func(want ...string) {
+		t.Helper()
+		for late := time.After(time.Minute); ; {
+			var text string
+			select {
+			case text = <-heard:
+			case <-late:
+				t.Fatalf("systemd was not told %q", want)
 			}
-			text := "\n" + string(b[:n])
 			if !strings.Contains(text, "\n"+want[0]) {
 				continue // the watchdog is fed in between
 			}
@@ -49,12 +53,20 @@ func TestServeNotifiesSystemd(t *testing.T) {
 			return
 		}
 	}
+}
+
+// TestServeNotifiesSystemd checks the notifications of a run with a reload and a watchdog.
+func TestServeNotifiesSystemd(t *testing.T) {
+	if runtime.GOOS != "linux" {
+		t.Skip("systemd is Linux's")
+	}
+	env, hear := listenAsSystemd(t)
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	var log logged
 	code := make(chan error, 1)
 	go func() {
-		code <- run(ctx, &log, []string{"NOTIFY_SOCKET=" + path, "WATCHDOG_USEC=3000000", fmt.Sprint("WATCHDOG_PID=", os.Getpid())},
+		code <- run(ctx, &log, append(env, "WATCHDOG_USEC=3000000", fmt.Sprint("WATCHDOG_PID=", os.Getpid())),
 			"--listen", "tcp://127.0.0.1:0", "--durability", "memory")
 	}()
 	hear("READY=1", "STATUS=0 clients connected, 1 listeners")

@@ -83,6 +83,10 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 	}))
 	s.Handle("GET "+sink.ValuesPath, api.Open, &d.values)
 	s.HandleAtMonitor("GET /probe", api.Open, metrics.Prober(d.monitoring.figures, d.log))
+	if d.waitingWeb != nil {
+		s.TakeOver(d.waitingWeb)
+		return s.Close, nil
+	}
 	return s.Close, httpEndpoints{c, webDefault, d.web, d.log, d.env}.open(ctx, s)
 }
 

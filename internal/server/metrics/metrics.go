@@ -27,6 +27,8 @@ type Options struct {
 	Cluster  *cluster.Node  // nil: the broker runs alone
 	Forwards *forward.Set   // nil: no broker
 	Leaf     *bridge.Link   // nil: the broker is not a leaf
+	// Waiting stands in for Broker and Cluster until the node has joined.
+	Waiting *cluster.Waiting
 	// Auth counts authentications. nil: there is no authentication.
 	Auth func() []auth.Count
 	// Rules counts decisions of the access rules. nil: there are none.
@@ -82,6 +84,9 @@ func (o Options) collect(s *scrape) {
 	}
 	if o.Cluster != nil {
 		s.cluster(o.Cluster.Figures())
+	}
+	if o.Waiting != nil {
+		s.cluster(o.Waiting.Figures())
 	}
 	if o.Leaf != nil {
 		s.leaf(o.Leaf.Status())

@@ -103,6 +103,17 @@ func newCluster(t *testing.T, size int) *cluster {
 	return c
 }
 
+func open(ctx context.Context, o Options) (*Mesh, error) {
+	m, err := New(o)
+	if err == nil {
+		err = m.Join(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return m, nil
+}
+
 func (c *cluster) running() (indexes []int) {
 	for i, m := range c.nodes {
 		if m != nil {
@@ -117,7 +128,7 @@ func (c *cluster) start(indexes ...int) {
 	errs := make([]error, len(c.nodes))
 	var opening sync.WaitGroup
 	for _, i := range indexes {
-		opening.Go(func() { c.nodes[i], errs[i] = Open(c.ctx, c.options[i]) })
+		opening.Go(func() { c.nodes[i], errs[i] = open(c.ctx, c.options[i]) })
 	}
 	opening.Wait()
 	check(c.t, errors.Join(errs...))

@@ -3,6 +3,7 @@ package mesh
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -24,6 +25,38 @@ const (
 	probeTimeout   = time.Second
 )
 
+// Obstacle returns why Join still waits, or "". connected names the nodes that can be reached. absent says what is
+// wrong with each of the others, by name, or by address if the name is unknown.
+func (m *Mesh) Obstacle() (reason string, connected []string, absent map[string]string) {
+	v, names := m.view.Load(), map[string]string{}
+	absent = map[string]string{}
+	for id, n := range m.roster.get().Nodes {
+		if names[n.Address] = cmp.Or(n.Name, id); n.Name != m.Name() {
+			absent[names[n.Address]] = ""
+		}
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, p := range m.probes {
+		if p.err != nil {
+			absent[cmp.Or(names[p.address], p.address)] = p.err.Error()
+		}
+	}
+	for _, b := range v.peers {
+		connected = append(connected, b.Name)
+		delete(absent, b.Name)
+		delete(absent, b.Address)
+	}
+	slices.Sort(connected)
+	return *m.obstacle.Load(), connected, absent
+}
+
+func (m *Mesh) setProbes(probes []probeResult) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.probes = probes
+}
+
 // checkName looks for a running node with this node's name. Raft would take the two for one voter.
 func (m *Mesh) checkName(ctx context.Context) error {
 	for _, p := range m.probeAll(ctx) {
@@ -37,6 +70,7 @@ func (m *Mesh) checkName(ctx context.Context) error {
 // join waits until the log is usable.
 func (m *Mesh) join(ctx context.Context) error {
 	reported := time.Now()
+	defer m.setProbes(nil)
 	for {
 		id, obstacle := m.findLog(ctx)
 		if err := m.interrupted(ctx); err != nil {
@@ -50,8 +84,10 @@ func (m *Mesh) join(ctx context.Context) error {
 				return fmt.Errorf("%s belongs to another cluster: it has log %s, the cluster has %s", m.options.Dir, known, id)
 			}
 			m.roster.setLogID(id)
+			m.obstacle.Store(new(""))
 			return m.roster.save()
 		}
+		m.obstacle.Store(new(obstacle.Error()))
 		if time.Since(reported) >= reportInterval {
 			m.reportWaiting(ctx, obstacle)
 			reported = time.Now()
@@ -105,13 +141,12 @@ func (m *Mesh) findLog(ctx context.Context) (string, error) {
 }
 
 func (m *Mesh) reportWaiting(ctx context.Context, obstacle error) {
-	var connected, problems []string
-	for _, b := range m.view.Load().peers {
-		connected = append(connected, b.Name)
-	}
-	slices.Sort(connected)
+	var problems []string
+	probes := m.probeAll(ctx)
+	m.setProbes(probes)
+	_, connected, _ := m.Obstacle()
 	attributes := []any{"reason", obstacle.Error(), "connected", strings.Join(connected, ",")}
-	for _, p := range m.probeAll(ctx) {
+	for _, p := range probes {
 		if p.err != nil {
 			problems = append(problems, fmt.Sprintf("%s: %v", p.address, p.err))
 		}

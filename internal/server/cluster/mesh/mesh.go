@@ -1,7 +1,7 @@
 // Package mesh connects the nodes of a cluster. It provides one replicated log and messages from node to node. It
 // embeds a NATS server for both, and is the only package that knows NATS.
 //
-// Start with [Open]. server.go configures NATS, and join.go waits for the cluster. log.go and follow.go use a JetStream
+// Start with [New]. server.go configures NATS, and join.go waits for the cluster. log.go and follow.go use a JetStream
 // stream as the log. In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster.
 // detector.go and timers.go shorten the time without a leader. pace.go and rewind.go help a follower to catch up.
 //
@@ -65,15 +65,16 @@ type Mesh struct {
 	refused   atomic.Bool // such a report has arrived
 	duplicate atomic.Bool // a node with the same name has connected
 	view      atomic.Pointer[view]
+	obstacle  atomic.Pointer[string]
 
 	mu     sync.Mutex
 	beats  map[string]beat   // the last heartbeat of each other node, by ID
 	queues map[string]*queue // by kind
+	probes []probeResult     // the last ones, until the node has joined
 }
 
-// Open starts a node. It blocks until the log exists and the node can use it, or ctx ends. Meanwhile it logs what it
-// waits for. A new cluster forms when the nodes in Join are running, and at least three.
-func Open(ctx context.Context, o Options) (*Mesh, error) {
+// New returns a node that does not run yet. Call Join.
+func New(o Options) (*Mesh, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
@@ -96,14 +97,22 @@ func Open(ctx context.Context, o Options) (*Mesh, error) {
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.view.Store(&view{})
+	m.obstacle.Store(new("this node reads its copy of the log"))
+	return m, nil
+}
+
+// Join starts the node. It blocks until the log exists and the node can use it, or ctx ends. Meanwhile it logs what it
+// waits for, and Obstacle tells it. A new cluster forms when the nodes in Options.Join are running, and at least three.
+// After an error the node has stopped.
+func (m *Mesh) Join(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{m.checkRemoved, m.checkName, m.start, m.join} {
 		if err := step(ctx); err != nil {
 			m.stop()
-			return nil, err
+			return err
 		}
 	}
 	m.workers.Go(m.maintain)
-	return m, nil
+	return nil
 }
 
 // Close hands over leadership and stops the node. It needs no quorum, and does not wait for a running handler.

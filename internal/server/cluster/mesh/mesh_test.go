@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"runtime/debug"
@@ -59,6 +60,10 @@ func TestLogOutlastsFaults(t *testing.T) {
 	c.kill(2)
 	want := []Member{{"node.0", "follower", true}, {"node.1", "follower", false}, {"node.2", "follower", false}}
 	c.await("the loss of the quorum", func() bool { return slices.Equal(c.nodes[0].Members(), want) && !c.nodes[0].Leads() })
+	if _, connected, absent := c.nodes[0].Obstacle(); len(connected) > 0 ||
+		!slices.Equal(slices.Sorted(maps.Keys(absent)), []string{"node.1", "node.2"}) {
+		t.Errorf("connected: %v, absent: %v; want node.1 and node.2 absent", connected, absent)
+	}
 	c.close(0)
 }
 
@@ -91,7 +96,7 @@ func TestGrowAndShrink(t *testing.T) {
 		c.commit(c.leader(), fmt.Append(nil, "removed ", gone))
 		c.verify(0)
 		for range 2 { // first the others tell it, then it remembers
-			_, err := Open(c.ctx, c.options[gone])
+			_, err := open(c.ctx, c.options[gone])
 			wantError(t, err, "was removed from the cluster")
 		}
 	}
@@ -262,7 +267,7 @@ func TestOpenSaysWhatItWaitsFor(t *testing.T) {
 	results := make(chan error, 2)
 	for i := range 2 {
 		go func() {
-			_, err := Open(ctx, c.options[i])
+			_, err := open(ctx, c.options[i])
 			results <- err
 		}()
 	}
@@ -299,7 +304,7 @@ func TestOpenRefuses(t *testing.T) {
 		`belongs to node "b"`: {Name: "a", Dir: used, Listen: address},
 		"bind:":               {Name: "b", Dir: used, Listen: address},
 	} {
-		_, err := Open(t.Context(), o)
+		_, err := open(t.Context(), o)
 		wantError(t, err, want)
 	}
 }

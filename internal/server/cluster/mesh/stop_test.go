@@ -51,7 +51,7 @@ func TestStopWhileTheLogOpens(t *testing.T) {
 		}
 	}))
 	var err error
-	if c.nodes[2], err = Open(ctx, o); !errors.Is(err, context.Canceled) {
+	if c.nodes[2], err = open(ctx, o); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
 }

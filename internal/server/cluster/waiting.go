@@ -1,0 +1,61 @@
+package cluster
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Waiting answers the operator for a node that has not joined its cluster yet.
+type Waiting struct {
+	Net     Network
+	Version string
+	// Obstacle returns why the log cannot be used, or "". connected names the nodes that can be reached. absent says
+	// what is wrong with each of the others, by name, or by address if the name is unknown.
+	Obstacle func() (reason string, connected []string, absent map[string]string)
+}
+
+// Reason returns what the node waits for.
+func (w *Waiting) Reason() error {
+	reason, _, absent := w.Obstacle()
+	reason = cmp.Or(reason, "this node loads its state, and catches up with the cluster")
+	if len(absent) > 0 {
+		reason = "waiting for " + strings.Join(slices.Sorted(maps.Keys(absent)), ", ") + ": " + reason
+	}
+	return errors.New(reason)
+}
+
+// Members is like Node.Members. It also lists the nodes that a new cluster waits for.
+func (w *Waiting) Members(ctx context.Context) []Member {
+	_, connected, absent := w.Obstacle()
+	members := make([]Member, len(connected))
+	var asking sync.WaitGroup
+	for i, name := range connected {
+		asking.Go(func() { members[i] = Member{Name: name, Report: askReport(ctx, w.Net, name)} })
+	}
+	asking.Wait()
+	own := Report{State: NotReady, Problem: w.Reason().Error(), Version: w.Version}
+	members = append(members, Member{Name: w.Net.Name(), Here: true, Report: own})
+	for name, problem := range absent {
+		members = append(members, Member{Name: name, Report: Report{State: Unreachable, Problem: problem}})
+	}
+	roles := w.Net.Roles()
+	led := slices.Contains(slices.Collect(maps.Values(roles)), "leader") // only a leader tells the roles
+	for i := range members {
+		if led {
+			members[i].Role = roles[members[i].Name]
+		}
+	}
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.Name, b.Name) })
+	return members
+}
+
+// Figures returns the figures for metrics.
+func (w *Waiting) Figures() Figures {
+	_, connected, absent := w.Obstacle()
+	return Figures{Members: 1 + len(connected) + len(absent), Reachable: 1 + len(connected), Leads: w.Net.Leads()}
+}
