@@ -42,7 +42,7 @@ func measureFleet(b *testing.B, devices int) {
 			}
 		})
 		if r.effects = (effects{arrivals: r.effects.arrivals[:0]}); r.position%100 == 0 {
-			r.checkpoint(func(_, _ []byte) {})
+			r.checkpoint(func(_, _ []byte) {}, func(*message) {})
 		}
 		took, logged = took+time.Since(began), logged+len(encoded)
 	}

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -11,7 +12,7 @@ import (
 
 // The first bytes of the database's keys. Each row refers only to rows that are sorted before it.
 const (
-	keyHead         = 'a'
+	keyHead         = 'a' // the index follows
 	keyApplied      = 'b' // the place of the catalog's last change; the rows of catalogdb follow
 	keyGroup        = 'g' // + filter
 	keyMessage      = 'm' // + serial
@@ -74,7 +75,10 @@ func (u *unsaved) entry(s *session, serial uint64) {
 
 // checkpoint calls write for each row that has changed. An empty value deletes the row. Nodes at the same position have
 // the same rows, whenever they made their checkpoints.
-func (st *state) checkpoint(write func(key, value []byte)) {
+//
+// It calls stored for each message that is new in the database, has changed, may leave the memory, or is not needed any
+// more. stored deletes the row of such a message, and rewrites that of a changed one that is not in memory.
+func (st *state) checkpoint(write func(key, value []byte), stored func(*message)) {
 	c := new(codec)
 	row := func(key []byte) {
 		write(key, c.b)
@@ -89,15 +93,15 @@ func (st *state) checkpoint(write func(key, value []byte)) {
 		row(key(keyGroup, name))
 	}
 	for _, m := range st.unsaved.messages {
-		if m == nil {
+		if m == nil || !m.saved && m.references == 0 {
 			continue
 		}
-		if needed := m.references > 0; needed != m.saved || m.changed {
-			if m.saved, m.changed = needed, false; needed {
-				c.message(m)
-			}
+		if m.references > 0 && m.publish != nil && (!m.saved || m.changed) {
+			c.message(m)
 			row(key(keyMessage, "", m.serial))
 		}
+		stored(m)
+		m.saved, m.changed = m.references > 0, false
 	}
 	for name := range st.unsaved.retained {
 		if m := st.retained[name]; m != nil {
@@ -162,8 +166,16 @@ func (c *codec) head(st *state) {
 
 func (c *codec) message(m *message) {
 	number(c, &m.at)
-	c.publish(&m.publish)
-	c.forbidden(&m.forbidden)
+	if c.publish(&m.publish); c.reading && c.err == nil {
+		m.set(m.publish)
+	}
+	c.forbiddenOf(m)
+}
+
+func (c *codec) forbiddenOf(m *message) {
+	if c.more(m.forbidden != nil) {
+		list(c, pointee(c, &m.forbidden), number)
+	}
 }
 
 func (c *codec) group(st *state, g *group) {
@@ -235,7 +247,18 @@ func (c *codec) writePage(q *queue, page uint64) {
 // loader builds a state from the rows of the database, which it gets in their order.
 type loader struct {
 	*state
-	messages map[uint64]*message
+	messages []loaded
+	sorted   bool // by serial
+	next     int  // the index after that of the last reference
+}
+
+type loaded struct {
+	serial uint64
+	*message
+}
+
+func (l *loader) add(m *message) {
+	l.messages, l.sorted = append(l.messages, loaded{m.serial, m}), false
 }
 
 func (l *loader) row(key, value []byte) error {
@@ -256,12 +279,14 @@ func (l *loader) row(key, value []byte) error {
 	case keyMessage:
 		m := &message{serial: id, saved: true}
 		c.message(m)
-		put(&l.messages, id, m)
+		l.add(m)
 	case keyRetained:
-		if m := l.readReference(c); m != nil {
-			l.retained[string(key[1:])] = m
-			l.retainedIndex.SetRetained(m.publish)
+		m := l.readReference(c)
+		if m == nil || m.publish == nil {
+			return store.ErrDamaged
 		}
+		l.retained[string(key[1:])], m.retained = m, true
+		l.retainedIndex.SetRetained(m.publish)
 	case keySession:
 		s := &session{number: id}
 		c.session(s, l)
@@ -289,11 +314,20 @@ func (l *loader) row(key, value []byte) error {
 func (l *loader) readReference(c *codec) *message {
 	var serial uint64
 	number(c, &serial)
-	m := l.messages[serial]
-	if m == nil {
+	if !l.sorted {
+		slices.SortFunc(l.messages, func(a, b loaded) int { return cmp.Compare(a.serial, b.serial) })
+		l.sorted = true
+	}
+	i, found := l.next, l.next < len(l.messages) && l.messages[l.next].serial == serial
+	if !found {
+		i, found = slices.BinarySearchFunc(l.messages, serial, func(x loaded, serial uint64) int { return cmp.Compare(x.serial, serial) })
+	}
+	if !found {
 		c.fail(store.ErrDamaged)
 		return nil
 	}
+	m := l.messages[i].message
+	l.next = i + 1
 	m.references++
 	return m
 }

@@ -31,6 +31,7 @@ type claim struct {
 
 	handle *handle
 	state  *store.State
+	unread []fetched // messages in flight that state lacks
 }
 
 // Claim implements store.Engine. s must be a store.ClusterSink. A node has one Claim for each client at a time.
@@ -75,12 +76,12 @@ func (c *claim) applied(st *state, err error) {
 		c.deadline, c.owner = cmp.Or(c.deadline, c.e.now()+handoverTime), s.node.name
 		put(&c.e.handovers, s.clientID, c)
 	case nil:
-		c.handle = &handle{e: c.e, session: s, epoch: s.epoch, sink: c.sink, expiry: s.expiry}
+		c.handle = &handle{e: c.e, state: st, session: s, epoch: s.epoch, sink: c.sink, expiry: s.expiry}
 		if s.queue.messages > 0 {
 			c.handle.tail.Store(s.queue.end())
 		}
 		if s.handle = c.handle; s.epoch != s.number {
-			c.state = c.handle.resume()
+			c.state, c.unread = c.handle.resume()
 		}
 	}
 }
@@ -91,11 +92,30 @@ func (c *claim) Done(_ uint64, err error) {
 	case err == store.ErrConnected: // it is proposed again after the handover
 	case err == errOvertaken && !c.outdated && !c.sink.HungUp():
 		c.propose(claimPolitely)
+	case err == nil && len(c.unread) > 0:
+		c.e.reads.add(c.readInflight)
 	case err == nil:
 		c.sink.Claimed(c.handle, c.state, nil)
 	default:
 		c.sink.Claimed(nil, nil, err)
 	}
+}
+
+// readInflight completes a claim that has to wait for the disk.
+func (c *claim) readInflight() {
+	wanted := len(c.unread)
+	got := c.e.fetch(c.handle.state, c.unread)
+	if len(got) < wanted { // only another connection can have removed one
+		c.sink.Claimed(nil, nil, errOvertaken)
+		return
+	}
+	for i := range c.state.Out {
+		o := &c.state.Out[i]
+		if at, found := slices.BinarySearchFunc(got, fetched{entry: o.LSN}, byEntry); found {
+			o.Delivery.Msg = got[at].publish
+		}
+	}
+	c.sink.Claimed(c.handle, c.state, nil)
 }
 
 // Disown implements store.Cluster. It claims the session like a client without a will, and leaves again.
@@ -167,20 +187,23 @@ func (e *Engine) overdueHandovers() (overdue []*claim) {
 	return overdue
 }
 
-// resume returns what the broker needs to continue the session. The caller holds the lock.
-func (h *handle) resume() *store.State {
+// resume returns what the broker needs to continue the session, apart from the unread messages. The caller holds the
+// lock.
+func (h *handle) resume() (_ *store.State, unread []fetched) {
 	s := h.session
 	x := &store.State{Inbound: sortedKeys(s.inbound), Queued: s.queue.messages, Subs: s.subscriptions()}
 	for serial, f := range s.inflight {
 		o := store.Outbound{LSN: serial, ID: f.id, PubrecSeen: f.message == nil}
 		if f.message != nil {
-			o.Delivery = f.delivery(serial)
+			if o.Delivery = f.delivery(serial, f.message.publish); f.message.publish == nil {
+				unread = append(unread, fetched{entry: serial, of: f.message})
+			}
 			put(&h.awaitPubrec, f.id, serial)
 		}
 		x.Out = append(x.Out, o)
 	}
 	x.Out = inOrderOfSending(x.Out)
-	return x
+	return x, unread
 }
 
 func (s *session) subscriptions() (subs []store.Sub) {

@@ -70,8 +70,10 @@ func (e *Engine) serveCopy(request []byte) ([]byte, error) {
 		if len(rows.b) >= copyPortion {
 			return errPortionFull
 		}
-		rows.bytes(key)
-		rows.bytes(value)
+		if !isIndex(key) {
+			rows.bytes(key)
+			rows.bytes(value)
+		}
 		return nil
 	})
 	if err != nil && err != errPortionFull {

@@ -37,7 +37,7 @@ func (l pebbleLog) Fatalf(format string, args ...any) {
 
 func (e *Engine) openDatabase() (err error) {
 	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
-		FS: e.o.FS, MemTableSize: uint64(e.o.Memory.Share(16 << 20)), CacheSize: e.o.Memory.Share(8 << 20),
+		FS: e.o.FS, MemTableSize: uint64(e.o.Memory.Share(8 << 20)), CacheSize: e.o.Memory.Share(8 << 20),
 		MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
 		FormatMajorVersion: pebble.FormatValueSeparation, Logger: pebbleLog{e.o.Logger, e.stop},
 	})
@@ -49,7 +49,23 @@ func eachRow(db pebble.Reader, from []byte, f func(key, value []byte) error) err
 	if len(from) == 0 {
 		from = nil // Pebble does not expect an empty bound
 	}
-	rows, err := db.NewIter(&pebble.IterOptions{LowerBound: from})
+	return eachRowBetween(db, from, nil, f)
+}
+
+// eachRowWith is eachRow for the keys with a prefix.
+func eachRowWith(db pebble.Reader, prefix string, f func(key, value []byte) error) error {
+	return eachRowBetween(db, []byte(prefix), after(prefix), f)
+}
+
+// after returns the first key that follows those with a prefix.
+func after(prefix string) []byte {
+	k := []byte(prefix)
+	k[len(k)-1]++
+	return k
+}
+
+func eachRowBetween(db pebble.Reader, from, to []byte, f func(key, value []byte) error) error {
+	rows, err := db.NewIter(&pebble.IterOptions{LowerBound: from, UpperBound: to})
 	if err != nil {
 		return err
 	}
@@ -71,7 +87,10 @@ func (e *Engine) load() error {
 		err = e.clearDatabase()
 	case err == nil:
 		if err = errors.Join(l.row(key(keyHead, ""), head), closer.Close()); err == nil {
-			err = eachRow(e.db, key(keyGroup, ""), l.row)
+			err = errors.Join(eachRowWith(e.db, string(keyGroup), l.row), e.loadMessages(&l))
+		}
+		if err == nil {
+			err = eachRow(e.db, after(string(keyMessage)), l.row)
 		}
 	}
 	if err == nil {
@@ -94,27 +113,24 @@ func (e *Engine) clearDatabase() error { return e.db.DeleteRange([]byte{0}, []by
 // Only the goroutine that applies blocks may call it.
 func (e *Engine) save(audit bool) {
 	e.saving.Wait()
-	st, batch := e.state.Load(), e.db.NewBatch()
-	var err error
-	st.checkpoint(func(key, value []byte) {
-		switch {
-		case err != nil:
-		case len(value) == 0:
-			err = batch.Delete(key, nil)
-		default:
-			err = batch.Set(key, value, nil)
-		}
-	})
+	st := e.state.Load()
+	w := checkpointWriter{indexWriter: indexWriter{batch: e.db.NewBatch()}}
+	st.checkpoint(w.write, w.stored)
 	position := st.position
 	e.savedAt, e.unsavedBytes = e.now(), 0
 	e.saving.Go(func() {
-		if err == nil && e.saveErr == nil { // a later checkpoint is wrong without an earlier one
-			err = batch.Commit(pebble.Sync)
+		if e.saveErr == nil { // a later checkpoint is wrong without an earlier one
+			e.saveErr = w.commit(e.db, position)
 		}
-		if e.saveErr = errors.Join(e.saveErr, err, batch.Close()); e.saveErr != nil {
+		if e.saveErr = errors.Join(e.saveErr, w.batch.Close()); e.saveErr != nil {
 			e.stop(fmt.Errorf("write the state to %s: %w", e.o.Dir, e.saveErr))
 			return
 		}
+		e.mu.Lock()
+		for _, m := range w.evict {
+			st.evict(m)
+		}
+		e.mu.Unlock()
 		if e.saved.Store(position); audit {
 			snapshot := e.db.NewSnapshot()
 			e.running.Go(func() { e.computeDigest(snapshot, position) })
@@ -125,9 +141,62 @@ func (e *Engine) save(audit bool) {
 	}
 }
 
+// checkpointWriter collects the rows of a checkpoint.
+type checkpointWriter struct {
+	indexWriter
+	evict   []*message // after the commit
+	rewrite []message  // their rows get another message.forbidden
+}
+
+func (w *checkpointWriter) write(key, value []byte) {
+	if len(value) == 0 {
+		w.err = errors.Join(w.err, w.batch.Delete(key, nil))
+	} else {
+		w.err = errors.Join(w.err, w.batch.Set(key, value, nil))
+	}
+}
+
+func (w *checkpointWriter) stored(m *message) {
+	switch {
+	case m.references == 0: // with the size, the database knows how much room a compaction would free
+		w.remove(m)
+		w.err = errors.Join(w.err, w.batch.DeleteSized(key(keyMessage, "", m.serial), m.bytes, nil))
+	case m.retained:
+	case m.publish != nil:
+		w.add(m)
+		w.evict = append(w.evict, m)
+	case m.changed:
+		w.add(m)
+		w.rewrite = append(w.rewrite, *m)
+	}
+}
+
+func (w *checkpointWriter) commit(db *pebble.DB, position uint64) error {
+	for _, m := range w.rewrite {
+		err := readMessages(db, 1, func(int) uint64 { return m.serial }, func(_ int, row []byte) error {
+			old, from, to := new(message), reader(row), new(codec)
+			if from.message(old); from.finish() != nil {
+				return from.err
+			}
+			old.forbidden = m.forbidden
+			to.message(old)
+			w.write(key(keyMessage, "", m.serial), to.b)
+			return nil
+		})
+		w.err = errors.Join(w.err, err)
+	}
+	if err := w.finish(position); err != nil {
+		return err
+	}
+	return w.batch.Commit(pebble.Sync)
+}
+
 func (e *Engine) computeDigest(snapshot *pebble.Snapshot, position uint64) {
 	hash, c := sha256.New(), new(codec)
 	err := eachRow(snapshot, nil, func(key, value []byte) error {
+		if isIndex(key) {
+			return nil
+		}
 		c.b = c.b[:0]
 		c.bytes(key)
 		c.bytes(value)

@@ -45,6 +45,7 @@ type Engine struct {
 	delivered  delivered
 	barrier    barrier
 	copies     copies
+	reads      reads
 	catalog    catalog
 
 	// mu guards the contents of state and of the handles, and the fields of this group. Only the goroutine that applies
@@ -90,6 +91,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
 	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
+	e.reads.wake = make(chan struct{}, 1)
 	e.writer.format, e.writer.memory = e.writtenFormat, e.o.Memory
 	if err := e.openDatabase(); err != nil {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
@@ -110,6 +112,9 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.running.Go(e.watchClients)
 	e.running.Go(e.runBarrier)
 	e.running.Go(e.tidy)
+	for range readers {
+		e.running.Go(e.read)
+	}
 	select {
 	case <-e.firstJoin:
 		e.tryUpgrade(ctx)

@@ -162,10 +162,14 @@ func (n *testNode) subscriber(id string) *testClient {
 func (c *testClient) read() (payloads []string) {
 	synctest.Wait()
 	buf := make([]store.Delivery, 1000)
-	n, _ := c.Next(buf, uint32(c.e.now()/1000))
-	for _, d := range buf[:n] {
-		payloads = append(payloads, string(d.Msg.Payload()))
-		c.Ack(d.LSN)
+	for left, idle := 1, 0; left > 0 && idle < 2; left, _ = c.Queued() {
+		n, _ := c.Next(buf, uint32(c.e.now()/1000))
+		for _, d := range buf[:n] {
+			payloads, idle = append(payloads, string(d.Msg.Payload())), 0
+			c.Ack(d.LSN)
+		}
+		idle++
+		synctest.Wait() // for the readers
 	}
 	return payloads
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A checkpoint is written after this many milliseconds, or bytes of the log.
+// A checkpoint is written after this many milliseconds, or bytes of the log. Then its messages leave the memory.
 const (
 	checkpointPeriod = 1000
-	checkpointBytes  = 32 << 20
+	checkpointBytes  = 16 << 20
 )
 
 // follow applies the log until the engine ends.
@@ -27,6 +27,7 @@ func (e *Engine) follow() error {
 			e.abandon()
 		}
 		e.saving.Wait()
+		e.forgetState()
 		e.catalog.beginCopy()
 		if err := e.copyState(); err != nil {
 			return err
@@ -40,6 +41,16 @@ func (e *Engine) follow() error {
 			e.greeted = true
 		}
 	}
+}
+
+// forgetState frees the memory of a state that a copy will replace.
+func (e *Engine) forgetState() {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	old := e.state.Load()
+	st := newState(old.logID, old.self, e.o.Memory)
+	st.format, st.position, st.now, st.offset, st.rules, st.nodes = old.format, old.position, old.now, old.offset, old.rules, old.nodes
+	e.state.Store(st)
 }
 
 // abandon gives up all clients and calls, because their results are in a part of the log that is gone.
@@ -94,7 +105,8 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		c.propose(claimPolitely)
 	}
 	e.unsavedBytes += len(encoded)
-	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod || e.unsavedBytes >= checkpointBytes {
+	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod ||
+		int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) {
 		e.save(st.effects.audit)
 	}
 	clear(st.effects.arrivals)
@@ -196,6 +208,9 @@ func (e *Engine) report(x *effects) {
 
 func (e *Engine) reportLosses(x *effects) {
 	for _, d := range x.drops {
+		if d.msg == nil { // it never returns to the memory
+			d.msg = e.state.Load().outline(d.stored)
+		}
 		e.o.Dropped(d.clientID, d.msg, d.why)
 	}
 	for range x.expired {

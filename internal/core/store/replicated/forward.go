@@ -69,7 +69,7 @@ func (c *codec) frameHeader(h *frameHeader) {
 // forwarder implements store.Forwarder.
 type forwarder struct {
 	e       *Engine
-	state   *state
+	table   *route.Table[*listener] // of matches; the state itself must be free when a copy replaces it
 	matches *route.Cache[*listener]
 	to      []destination
 }
@@ -87,26 +87,27 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 	if m.QoS() > 0 || m.Retain() || len(m.Bytes()) > MaxPacket || e.forwarding.off.Load() || e.forwarding.holds(m.Topic()) {
 		return nil, false
 	}
-	if st := e.state.Load(); st != f.state {
-		f.state, f.matches = st, route.NewCache(st.listeners, int(e.o.Memory.Share(route.CacheSlots)))
+	st := e.state.Load()
+	if st.listeners != f.table {
+		f.table, f.matches = st.listeners, route.NewCache(st.listeners, int(e.o.Memory.Share(route.CacheSlots)))
 	}
 	f.to = f.to[:0]
 	subs := f.matches.Find(m.Topic()).Subs
-	if slices.ContainsFunc(subs, func(s route.Sub[*listener]) bool { return s.To == &f.state.theLog.listener }) {
+	if slices.ContainsFunc(subs, func(s route.Sub[*listener]) bool { return s.To == &st.theLog.listener }) {
 		return nil, false
 	}
 	for _, sub := range subs {
 		if sub.To.group == nil {
 			f.destination(sub.To.node)
-		} else if !f.pickMember(sub.To.group, m, publisher) {
+		} else if !f.pickMember(st, sub.To.group, m, publisher) {
 			e.o.Dropped("", m, store.NoMember)
 		}
 	}
 	for i := range f.to {
-		if d := &f.to[i]; d.node == f.state.self {
+		if d := &f.to[i]; d.node == st.self {
 			members = d.members
 		} else {
-			e.forwarding.post(f.state.self, d, m, int(e.o.Memory.Share(maxOutbox)))
+			e.forwarding.post(st.self, d, m, int(e.o.Memory.Share(maxOutbox)))
 		}
 	}
 	return members, true
@@ -120,12 +121,11 @@ func (f *forwarder) destination(node string) *destination {
 	return &f.to[i]
 }
 
-func (f *forwarder) pickMember(g *group, m *packet.Publish, publisher string) bool {
-	c := choice{publish: m, publisher: publisher}
-	c.forbidden = f.e.forbidden(m, func(*state) []*session { return g.members })
+func (f *forwarder) pickMember(st *state, g *group, m *packet.Publish, publisher string) bool {
+	c := choiceFor(m, publisher, f.e.forbidden(m, func(*state) []*session { return g.members }))
 	f.e.mu.Lock()
 	defer f.e.mu.Unlock()
-	s := f.state.pick(g, &g.localTurn, &c)
+	s := st.pick(g, &g.localTurn, c)
 	if s == nil || s.node == nil {
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 // handle is a session as one connection has it. It implements store.ClusterSession.
 type handle struct {
 	e       *Engine
+	state   *state
 	session *session
 	epoch   uint64
 	expiry  uint32 // of the claim
@@ -25,6 +26,8 @@ type handle struct {
 	taken, takenBytes int    // what the queue has before that
 	notified          bool   // Ready was called, and Next has not emptied the queue since
 	awaitPubrec       map[uint16]uint64
+	fetched           []fetched // in the order of the queue
+	reading           bool
 	leaving           map[uint64]bool // by serial: they are being handed on, and Next skips them
 }
 
@@ -62,6 +65,7 @@ func (h *handle) QueueRetained(name string, t store.Target) bool {
 
 func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	var expired []store.Delivery
+	missing := false
 	h.e.mu.Lock()
 	if q := &h.session.queue; h.session.handle == h {
 		for h.next = max(h.next, q.first); n < len(buf) && h.next < q.end(); h.next++ {
@@ -69,28 +73,34 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 			if e.message == nil {
 				continue
 			}
+			p := h.payload(e.message)
+			if missing = p == nil && !h.leaving[h.next]; missing {
+				h.ask(len(buf) - n)
+				break
+			}
 			h.taken, h.takenBytes = h.taken+1, h.takenBytes+e.message.size()
 			if h.leaving[h.next] {
 				continue
 			}
-			if _, over := e.message.publish.Left(now); over { // [MQTT-3.3.2-5]
-				expired = append(expired, e.delivery(h.next))
+			if _, over := p.Left(now); over { // [MQTT-3.3.2-5]
+				expired = append(expired, e.delivery(h.next, p))
 				continue
 			}
-			buf[n] = e.delivery(h.next)
+			buf[n] = e.delivery(h.next, p)
 			n++
 		}
 		more = h.taken < q.messages
 	}
 	if h.notified = more; !more {
 		h.tail.Store(0)
+		h.keep(nil)
 	}
 	h.e.mu.Unlock()
 	for _, d := range expired {
 		h.Ack(d.LSN)
 		h.e.o.Dropped(h.session.clientID, d.Msg, store.Expired)
 	}
-	return n, more
+	return n, more && !missing
 }
 
 func (h *handle) Queued() (messages, bytes int) {
@@ -144,7 +154,8 @@ func (h *handle) Identify(c store.Connection) {
 	}
 }
 
-// SharedDeliveries returns only messages whose tag is certain.
+// SharedDeliveries returns only messages whose tag is certain. They may lack their payloads, because the state
+// moves them itself.
 func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) (some []store.Delivery, next uint64) {
 	h.e.mu.Lock()
 	defer h.e.mu.Unlock()
@@ -158,7 +169,7 @@ func (h *handle) SharedDeliveries(want func(uint32) bool, from uint64) (some []s
 		case len(some) == store.SharedAtOnce(q.messages):
 			return some, serial
 		default:
-			some = append(some, e.delivery(serial))
+			some = append(some, e.delivery(serial, h.state.outline(e.message)))
 		}
 	}
 	return some, 0

@@ -87,23 +87,24 @@ func (st *state) describe(s *session) store.SessionInfo {
 	return i
 }
 
-// Oldest implements store.Peeker.
+// Oldest implements store.Peeker. The message may lack its payload.
 func (e *Engine) Oldest(clientID string) *packet.Publish {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	s := e.state.Load().sessions[clientID]
+	st := e.state.Load()
+	s := st.sessions[clientID]
 	if s == nil {
 		return nil
 	}
 	for _, serial := range sortedKeys(s.inflight) {
 		if m := s.inflight[serial].message; m != nil {
-			return m.publish
+			return st.outline(m)
 		}
 	}
 	if s.queue.messages == 0 {
 		return nil
 	}
-	return s.queue.entries[0].message.publish
+	return st.outline(s.queue.entries[0].message)
 }
 
 // Subscriptions implements store.Cluster.

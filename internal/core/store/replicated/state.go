@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"cmp"
+	"hash/maphash"
 	"maps"
 	"slices"
 
@@ -68,8 +69,11 @@ type state struct {
 	dying   *session          // whose will is being published, before the record of its disconnection
 	targets []target
 	scratch oneQueue
+	topics  *topics
 	unsaved unsaved
 	effects effects
+
+	fetchedBytes int64 // of all handles
 }
 
 // node is a member of the cluster.
@@ -105,6 +109,7 @@ type effects struct {
 type drop struct {
 	clientID string
 	msg      *packet.Publish
+	stored   *message // if msg is nil
 	why      store.Reason
 }
 
@@ -116,6 +121,7 @@ func newState(logID, self string, memory budget.Memory) *state {
 		largest:     ranking{rankOf: func(s *session) *rank { return &s.size }},
 		subscribers: route.NewTable[*subscriber](), listeners: route.NewTable[*listener](), unsaved: newUnsaved(),
 	}
+	st.topics = &topics{seed: maphash.MakeSeed()}
 	st.theLog = node{name: "\x00", filters: map[string]int{}}
 	st.matches = route.NewCache(st.subscribers, int(memory.Share(route.CacheSlots)))
 	return st
@@ -257,7 +263,7 @@ func (st *state) applyToSession(s *session, r *record) {
 		}
 	case kindQueueRetained:
 		if m := st.retained[r.name]; m != nil {
-			r.options.qos = min(r.options.qos, m.publish.QoS())
+			r.options.qos = min(r.options.qos, m.qos)
 			st.enqueueAll(m, []target{{s, r.options}}, sess.Unanswered)
 		}
 	case kindImportMessage:
@@ -326,7 +332,16 @@ func (st *state) expire() {
 
 // reportDrop reports a lost message on one node: that of its subscriber, or else the one that caused the loss.
 func (st *state) reportDrop(s *session, m *packet.Publish, why store.Reason) {
-	d, n := drop{msg: m, why: why}, st.writer
+	st.report(s, drop{msg: m, why: why})
+}
+
+// reportLoss is reportDrop for a message that may not be in memory.
+func (st *state) reportLoss(s *session, m *message, why store.Reason) {
+	st.report(s, drop{msg: m.publish, stored: m, why: why})
+}
+
+func (st *state) report(s *session, d drop) {
+	n := st.writer
 	if s != nil {
 		d.clientID, n = s.clientID, cmp.Or(s.node, n)
 	}

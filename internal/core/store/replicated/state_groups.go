@@ -14,11 +14,22 @@ import (
 
 // choice is a message for which a member of a group is chosen.
 type choice struct {
-	publish   *packet.Publish
+	size      int
+	qos       packet.QoS
+	retain    bool
 	publisher string
 	forbidden []uint64
 	takers    []*session // if not nil, the message is only offered to these, and one takes it if it has room to spare
 	sawFull   bool       // a result: a connected member had no room
+}
+
+func choiceFor(p *packet.Publish, publisher string, forbidden []uint64) *choice {
+	return &choice{size: int(store.MessageSize(p)), qos: p.QoS(), retain: p.Retain(), publisher: publisher, forbidden: forbidden}
+}
+
+// choice returns the choice for a message that is handed on.
+func (m *message) choice(takers []*session) *choice {
+	return &choice{size: m.size(), qos: m.qos, retain: m.retain, forbidden: m.forbiddenTo(), takers: takers}
 }
 
 // pick chooses the member that gets a message, and advances turn. It returns nil if there is none.
@@ -26,7 +37,7 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 	if st.format == 1 {
 		return g.pickInFormat1(st.rules.Shared, turn, c.publisher)
 	}
-	key, size, limits := *turn*0x9E3779B97F4A7C15>>32, int(store.MessageSize(c.publish)), &st.rules.Queue
+	key, size, limits := *turn*0x9E3779B97F4A7C15>>32, c.size, &st.rules.Queue
 	if st.rules.Shared == route.Sticky && c.publisher != "" {
 		key = uint64(crc32.ChecksumIEEE([]byte(c.publisher)))
 	}
@@ -37,7 +48,7 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 	i, skipped := route.Pick(st.rules.Shared, len(members), *turn, key, func(i int) int {
 		s := members[i]
 		x := route.Member{Load: s.load(), Connected: s.node != nil && s != st.dying, MayRead: !s.isIn(c.forbidden)}
-		x.Keeps = min(c.publish.QoS(), s.subs[g.name].Options.QoS()) > 0
+		x.Keeps = min(c.qos, s.subs[g.name].Options.QoS()) > 0
 		if x.Full = x.Keeps && limits.Full(s.queue.messages, s.queue.bytes, size); offered {
 			x.Full = !limits.Spare(s.queue.messages, s.queue.bytes, size)
 		}
@@ -71,7 +82,7 @@ func (st *state) pickMember(g *group, c *choice) target {
 	if st.unsaved.groups[g.name] = struct{}{}; c.sawFull && s.node == nil {
 		st.unsettle(g)
 	}
-	o := newOptions(c.publish, new(s.routeSub(s.subs[g.name])))
+	o := newOptions(c.qos, c.retain, new(s.routeSub(s.subs[g.name])))
 	if o.flags, o.group = o.flags|store.Shared, g.tag; st.format == 1 {
 		o.group = g.tagInFormat1()
 	}
@@ -81,7 +92,7 @@ func (st *state) pickMember(g *group, c *choice) target {
 // owns reports whether an entry came through the group. Entries of older releases have a shorter tag, or none.
 func (g *group) owns(e entry) bool {
 	return e.flags&store.Shared != 0 && (e.group == g.tag ||
-		(e.group == 0 || e.group == g.tagInFormat1()) && topic.Match(g.filter.Filter, string(e.message.publish.Topic())))
+		(e.group == 0 || e.group == g.tagInFormat1()) && topic.Match(g.filter.Filter, e.message.topic()))
 }
 
 // groupsOf returns the groups of which a session is a member, in the order of their names.
@@ -104,7 +115,7 @@ func (st *state) groupOf(e entry, own []*group) *group {
 	}
 	var found *group
 	if st.format > 1 && e.group != 0 { // the session has unsubscribed
-		for _, sub := range st.matches.Find(e.message.publish.Topic()).Subs {
+		for _, sub := range st.matches.Find([]byte(e.message.topic())).Subs {
 			if g := sub.To.group; g != nil && g.owns(e) && (found == nil || byName(g, found) < 0) {
 				found = g
 			}
@@ -118,10 +129,10 @@ func (st *state) groupOf(e entry, own []*group) *group {
 func (st *state) handOn(from *session, e entry, own []*group) {
 	m, t := e.message, target{}
 	if g := st.groupOf(e, own); g != nil {
-		t = st.pickMember(g, &choice{publish: m.publish, forbidden: m.forbidden})
+		t = st.pickMember(g, m.choice(nil))
 	}
 	if t.session == nil {
-		st.reportDrop(from, m.publish, store.NoMember)
+		st.reportLoss(from, m, store.NoMember)
 	} else {
 		st.enqueueAll(m, []target{t}, st.irreplaceable())
 	}
@@ -147,8 +158,8 @@ func (st *state) withdraw(s *session, serial uint64, forbidden bool) {
 		st.unreference(m)
 		return
 	}
-	if i, known := slices.BinarySearch(m.forbidden, s.number); forbidden && !known {
-		if m.forbidden = slices.Insert(slices.Clip(m.forbidden), i, s.number); m.saved && !m.changed {
+	if i, known := slices.BinarySearch(m.forbiddenTo(), s.number); forbidden && !known {
+		if m.forbid(slices.Insert(slices.Clip(m.forbiddenTo()), i, s.number)); m.saved && !m.changed {
 			m.changed = true
 			st.unsaved.messages = append(st.unsaved.messages, m)
 		}
@@ -231,8 +242,8 @@ func (st *state) settleGroup(g *group) (settled bool) {
 			if !g.owns(e) || (sess.Holder{Member: true}).Fate(e.qos, sent) == sess.Stays {
 				return true
 			}
-			c := choice{publish: e.message.publish, forbidden: e.message.forbidden, takers: connected}
-			t := st.pickMember(g, &c)
+			c := e.message.choice(connected)
+			t := st.pickMember(g, c)
 			if t.session == nil {
 				settled = settled && !c.sawFull
 				return !c.sawFull

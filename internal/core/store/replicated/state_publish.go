@@ -1,7 +1,6 @@
 package replicated
 
 import (
-	"math"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
@@ -10,64 +9,10 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// message is kept once, for all queues that have it and as a retained message.
-type message struct {
-	serial     uint64
-	at         int64
-	publish    *packet.Publish // with At by this node's clock
-	references int32
-	unsavedAt  int32 // its index in unsaved.messages, unless it is saved
-	saved      bool
-	changed    bool     // since it was saved
-	forbidden  []uint64 // see record; only for the messages of shared subscriptions
-}
-
 // target is a session that a message is queued for.
 type target struct {
 	session *session
 	options deliveryOptions
-}
-
-func (st *state) newMessage(p *packet.Publish, at int64) *message {
-	p.At = st.localSecond(at)
-	return &message{serial: st.nextSerial(), at: at, publish: p}
-}
-
-func (st *state) localSecond(at int64) uint32 { return uint32((at - st.offset) / 1000) }
-
-// deadline is session.Deadline by the cluster's clock, see state.second.
-func (m *message) deadline() uint32 {
-	expiry, expires := m.publish.Expiry()
-	if !expires {
-		return 0
-	}
-	return uint32(min(max(1, (m.at-firstTime+999)/1000+int64(expiry)), math.MaxUint32))
-}
-
-// second returns the cluster's time in seconds.
-func (st *state) second() uint32 { return uint32((st.now - firstTime) / 1000) }
-
-func (m *message) size() int { return int(store.MessageSize(m.publish)) }
-
-func (st *state) reference(m *message) {
-	if m.references++; m.references == 1 {
-		m.unsavedAt = int32(len(st.unsaved.messages))
-		st.unsaved.messages = append(st.unsaved.messages, m)
-	}
-}
-
-// unreference accepts nil.
-func (st *state) unreference(m *message) {
-	if m == nil {
-		return
-	}
-	switch m.references--; {
-	case m.references > 0:
-	case m.saved:
-		st.unsaved.messages = append(st.unsaved.messages, m)
-	default:
-		st.unsaved.messages[m.unsavedAt] = nil // its memory is free before the next checkpoint
-	}
 }
 
 // publish gives the message of a record to the subscriptions that exist at its place in the log. from is nil unless a
@@ -92,7 +37,7 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		m.publish = store.Stamp{Millis: st.wall, Position: m.serial, Publisher: a.Publisher}.On(p)
 	}
 	if shared {
-		m.forbidden = r.forbidden
+		m.forbid(r.forbidden)
 	}
 	if p.Retain() && !st.rules.NoRetain {
 		st.retain(m)
@@ -121,7 +66,7 @@ func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (mat
 			continue
 		}
 		matched = true
-		o := newOptions(a.Msg, sub)
+		o := newOptions(a.Msg.QoS(), a.Msg.Retain(), sub)
 		if len(ids) > 1 {
 			o.subID, o.subIDs = 0, new(slices.Sorted(slices.Values(ids)))
 		}
@@ -135,7 +80,7 @@ func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (mat
 	a.Direct = st.effects.direct[direct:]
 	slices.SortFunc(groups, byName)
 	for _, g := range groups {
-		switch t := st.pickMember(g, &choice{publish: a.Msg, publisher: a.Publisher, forbidden: forbidden}); {
+		switch t := st.pickMember(g, choiceFor(a.Msg, a.Publisher, forbidden)); {
 		case t.options.qos > 0:
 			st.targets = append(st.targets, t)
 		case t.session == nil || t.session.node == nil:
@@ -147,8 +92,8 @@ func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (mat
 	return matched || len(groups) > 0, len(groups) > 0
 }
 
-func newOptions(p *packet.Publish, sub *route.Sub[*subscriber]) deliveryOptions {
-	q, retain := sub.Sends(uint8(p.QoS()), p.Retain())
+func newOptions(published packet.QoS, retain bool, sub *route.Sub[*subscriber]) deliveryOptions {
+	q, retain := sub.Sends(uint8(published), retain)
 	o := deliveryOptions{qos: packet.QoS(q), subID: sub.ID}
 	if retain {
 		o.flags = store.Retain
@@ -169,15 +114,15 @@ func (st *state) retain(m *message) {
 		return
 	}
 	st.reference(m)
-	st.unreference(st.retained[name])
-	st.retained[name] = m
+	st.unretain(st.retained[name])
+	st.retained[name], m.retained = m, true
 	st.unsaved.retained[name] = struct{}{}
 }
 
 func (st *state) removeRetained(name string) {
 	if m := st.retained[name]; m != nil {
 		st.retainedIndex.RemoveRetained(name)
-		st.unreference(m)
+		st.unretain(m)
 		delete(st.retained, name)
 		st.unsaved.retained[name] = struct{}{}
 	}
@@ -186,7 +131,7 @@ func (st *state) removeRetained(name string) {
 // correctTimes sets the times of all messages again. A node learns the cluster's time only at the end of the log.
 func (st *state) correctTimes() {
 	correct := func(m *message) {
-		if m != nil && m.publish.At != st.localSecond(m.at) {
+		if m != nil && m.publish != nil && m.publish.At != st.localSecond(m.at) {
 			p := *m.publish // others may be reading it
 			p.At = st.localSecond(m.at)
 			m.publish = &p

@@ -39,8 +39,8 @@ type flight struct {
 
 func (q *queue) end() uint64 { return q.first + uint64(len(q.entries)) }
 
-func (e *entry) delivery(serial uint64) store.Delivery {
-	return store.Delivery{Msg: e.message.publish, LSN: serial, SubIDs: e.subIDs, SubID: e.subID, Group: e.group, QoS: e.qos, Flags: e.flags}
+func (e *entry) delivery(serial uint64, p *packet.Publish) store.Delivery {
+	return store.Delivery{Msg: p, LSN: serial, SubIDs: e.subIDs, SubID: e.subID, Group: e.group, QoS: e.qos, Flags: e.flags}
 }
 
 // refusal returns the error for the publisher of a message for st.targets, if there is one. Its effects do not depend
@@ -50,7 +50,7 @@ func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
 	if !limits.MayRefuse(kind) {
 		return nil
 	}
-	o := st.offer(p, kind)
+	o := st.offer(int(store.MessageSize(p)), kind)
 	for _, t := range st.targets {
 		o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued
 		if refused, total := limits.Refuses(st.queueOf(t.session), o); refused && err == nil {
@@ -60,14 +60,13 @@ func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
 	return err
 }
 
-func (st *state) offer(p *packet.Publish, kind sess.Kind) sess.Offer {
-	size := int(store.MessageSize(p))
+func (st *state) offer(size int, kind sess.Kind) sess.Offer {
 	return sess.Offer{Size: size, Kind: kind, AllFull: st.rules.Queue.AllFull((*allQueues)(st), size, kind)}
 }
 
 // enqueueAll queues a message within the limits. The result does not depend on the order of the sessions.
 func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
-	limits, o := &st.rules.Queue, st.offer(m.publish, kind)
+	limits, o := &st.rules.Queue, st.offer(m.size(), kind)
 	for _, t := range to {
 		if o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued; st.format == 1 {
 			st.shrinkInFormat1(t.session, o.Size)
@@ -75,7 +74,7 @@ func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 		if limits.Admit(st.queueOf(t.session), o) {
 			st.push(t.session, m, t.options)
 		} else {
-			st.reportDrop(t.session, m.publish, store.QueueFull)
+			st.reportLoss(t.session, m, store.QueueFull)
 		}
 	}
 	limits.Trim((*allQueues)(st))
@@ -145,7 +144,7 @@ func (q *queue) all() iter.Seq2[uint64, entry] {
 // if the count waited for that, a crash would hide the loss.
 func (st *state) drop(s *session, serial uint64, why store.Reason) {
 	m := st.remove(s, serial).message
-	st.reportDrop(s, m.publish, why)
+	st.reportLoss(s, m, why)
 	st.unreference(m)
 }
 

@@ -129,7 +129,9 @@ func (st *state) disconnect(s *session, at int64) {
 	for filter := range s.subs {
 		st.listen(s.node, filter, -1)
 	}
-	delete(st.byEpoch, s.epoch)
+	if delete(st.byEpoch, s.epoch); s.handle != nil {
+		s.handle.keep(nil)
+	}
 	if s.epoch, s.node, s.handle, s.since = 0, nil, nil, at; st.format == 1 {
 		s.connection, s.reader = store.Connection{}, nil
 	}
@@ -231,7 +233,7 @@ func (st *state) end(s *session) {
 	s.inflight, s.inbound, s.subs = nil, nil, nil
 	for _, e := range left {
 		if e.flags&store.Shared == 0 {
-			st.reportDrop(s, e.message.publish, store.SessionEnded)
+			st.reportLoss(s, e.message, store.SessionEnded)
 			st.unreference(e.message)
 		} else {
 			st.handOn(s, e, groups)

@@ -62,6 +62,10 @@ func (r *replica) save() {
 		if r.rows[string(key)] = string(value); len(value) == 0 {
 			delete(r.rows, string(key))
 		}
+	}, func(m *message) {
+		if m.references == 0 {
+			delete(r.rows, string(key(keyMessage, "", m.serial)))
+		}
 	})
 }
 
@@ -74,9 +78,9 @@ func (r *replica) restart(t *testing.T) {
 			t.Fatalf("row %q: %v", key, err)
 		}
 	}
-	for serial, m := range l.messages {
+	for _, m := range l.messages {
 		if m.references == 0 {
-			t.Fatalf("message %d is stored, but nothing refers to it", serial)
+			t.Fatalf("message %d is stored, but nothing refers to it", m.serial)
 		}
 	}
 	if l.queued != r.queued || l.queuedBytes != r.queuedBytes {
@@ -209,7 +213,7 @@ func TestSharedSubscriptionsPreferConnectedMembers(t *testing.T) {
 		got, turn := "", uint64(0)
 		for range 6 {
 			st := state{format: format, rules: store.Rules{Shared: strategy}}
-			got += st.pick(&g, &turn, &choice{publish: publishOf(packet.Message{Topic: "t"}), publisher: "publisher"}).clientID
+			got += st.pick(&g, &turn, &choice{publisher: "publisher"}).clientID
 		}
 		if !slices.Contains(want, got) {
 			t.Errorf("strategy %d picks %s, want one of %q", strategy, got, want)

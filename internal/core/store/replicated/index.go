@@ -1,0 +1,131 @@
+package replicated
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"slices"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// The index lets a node start without reading payloads. It has a row for each stored message that is not retained.
+// Each node makes its own, so digests and copies leave it out. The row of the bare prefix has the position of the last
+// checkpoint that has kept the index up to date; an older release does not.
+const indexPrefix = string(keyHead) + "\x01"
+
+func indexKey(serial uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte(indexPrefix), serial)
+}
+
+func isIndex(key []byte) bool { return bytes.HasPrefix(key, []byte(indexPrefix)) }
+
+// indexRow needs names only for reading.
+func (c *codec) indexRow(m *message, names *topics) {
+	number(c, &m.at)
+	number(c, &m.bytes)
+	number(c, &m.qos)
+	c.flag(&m.retain)
+	number(c, &m.expiry)
+	switch c.flag(&m.expires); {
+	case c.reading:
+		m.name = names.of(c.bytes(nil))
+	case m.publish != nil:
+		c.bytes(m.publish.Topic())
+	default:
+		c.text(m.name)
+	}
+	c.forbiddenOf(m)
+}
+
+// indexWriter adds rows of the index to a batch.
+type indexWriter struct {
+	batch *pebble.Batch
+	row   codec
+	err   error
+}
+
+func (w *indexWriter) add(m *message) {
+	w.row.b, m.indexed = w.row.b[:0], true
+	w.row.indexRow(m, nil)
+	w.err = errors.Join(w.err, w.batch.Set(indexKey(m.serial), w.row.b, nil))
+}
+
+func (w *indexWriter) remove(m *message) {
+	if m.indexed {
+		m.indexed, w.err = false, errors.Join(w.err, w.batch.Delete(indexKey(m.serial), nil))
+	}
+}
+
+// finish marks the index as that of a position.
+func (w *indexWriter) finish(position uint64) error {
+	return errors.Join(w.err, w.batch.Set([]byte(indexPrefix), binary.BigEndian.AppendUint64(nil, position), nil))
+}
+
+// loadMessages gives a loader that has read the head all stored messages, and the payloads of the retained ones.
+func (e *Engine) loadMessages(l *loader) error {
+	var retained []uint64
+	err := eachRowWith(e.db, string(keyRetained), func(_, value []byte) error {
+		serial, _ := binary.Uvarint(value) // the loader checks the row later
+		retained = append(retained, serial)
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	slices.Sort(retained)
+	mark, closer, err := e.db.Get([]byte(indexPrefix))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return e.makeIndex(l, retained)
+	} else if err != nil {
+		return err
+	}
+	current := bytes.Equal(mark, binary.BigEndian.AppendUint64(nil, l.position))
+	if err := closer.Close(); err != nil || !current {
+		return errors.Join(err, e.makeIndex(l, retained))
+	}
+	err = eachRowWith(e.db, indexPrefix, func(key, value []byte) error {
+		if len(key) != len(indexPrefix)+8 {
+			return nil
+		}
+		c := codec{b: value, reading: true}
+		m := &message{serial: binary.BigEndian.Uint64(key[len(indexPrefix):]), saved: true, indexed: true}
+		c.indexRow(m, l.topics)
+		l.add(m)
+		return c.finish()
+	})
+	return errors.Join(err, readMessages(e.db, len(retained), func(i int) uint64 { return retained[i] }, func(i int, row []byte) error {
+		if row == nil {
+			return store.ErrDamaged
+		}
+		return l.row(key(keyMessage, "", retained[i]), row)
+	}))
+}
+
+// makeIndex is loadMessages for a database without a current index. It reads all messages.
+func (e *Engine) makeIndex(l *loader, retained []uint64) error {
+	w := indexWriter{batch: e.db.NewBatch()}
+	defer w.batch.Close() //nolint:errcheck // it only frees memory
+	w.err = w.batch.DeleteRange([]byte(indexPrefix), after(indexPrefix), nil)
+	err := eachRowWith(e.db, string(keyMessage), func(key, value []byte) error {
+		if err := l.row(key, value); err != nil {
+			return err
+		}
+		m := l.messages[len(l.messages)-1].message
+		if _, stays := slices.BinarySearch(retained, m.serial); !stays {
+			w.add(m)
+			l.evict(m)
+		}
+		if w.batch.Len() < copyPortion {
+			return nil
+		}
+		defer w.batch.Reset()
+		return w.batch.Commit(pebble.NoSync)
+	})
+	if err = errors.Join(err, w.finish(l.position)); err != nil {
+		return err
+	}
+	return w.batch.Commit(pebble.NoSync)
+}

@@ -1,0 +1,141 @@
+package replicated
+
+import (
+	"hash/maphash"
+	"math"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// message is kept once, for all queues that have it and as a retained message. After a checkpoint only a retained one
+// stays in memory. The others keep what the state needs to apply a block; see payloads.go.
+type message struct {
+	serial    uint64
+	at        int64
+	publish   *packet.Publish // with At by this node's clock; nil: only the database has it
+	name      *string         // its topic, if publish is nil
+	forbidden *[]uint64       // see record; only for the messages of shared subscriptions
+
+	references int32
+	unsavedAt  int32  // its index in unsaved.messages, unless it is saved
+	bytes      uint32 // see store.MessageSize
+	expiry     uint32
+	expires    bool
+	qos        packet.QoS
+	retain     bool // its publisher has set the flag
+	retained   bool
+	saved      bool
+	changed    bool // since it was saved
+	indexed    bool // the index has it
+}
+
+func (st *state) newMessage(p *packet.Publish, at int64) *message {
+	p.At = st.localSecond(at)
+	m := &message{serial: st.nextSerial(), at: at}
+	m.set(p)
+	return m
+}
+
+func (m *message) set(p *packet.Publish) {
+	m.publish, m.bytes, m.qos, m.retain = p, uint32(store.MessageSize(p)), p.QoS(), p.Retain()
+	m.expiry, m.expires = p.Expiry()
+}
+
+func (st *state) localSecond(at int64) uint32 { return uint32((at - st.offset) / 1000) }
+
+// second returns the cluster's time in seconds.
+func (st *state) second() uint32 { return uint32((st.now - firstTime) / 1000) }
+
+// deadline is session.Deadline by the cluster's clock, see state.second.
+func (m *message) deadline() uint32 {
+	if !m.expires {
+		return 0
+	}
+	return uint32(min(max(1, (m.at-firstTime+999)/1000+int64(m.expiry)), math.MaxUint32))
+}
+
+func (m *message) size() int { return int(m.bytes) }
+
+func (m *message) topic() string {
+	if m.publish != nil {
+		return string(m.publish.Topic())
+	}
+	return *m.name
+}
+
+// forbiddenTo returns the numbers of the sessions whose clients may not read the message, in order.
+func (m *message) forbiddenTo() []uint64 {
+	if m.forbidden == nil {
+		return nil
+	}
+	return *m.forbidden
+}
+
+func (m *message) forbid(sessions []uint64) {
+	if len(sessions) > 0 {
+		m.forbidden = new(sessions)
+	}
+}
+
+// outline returns the message, or if that is not in memory, one with its topic, QoS and times and without a payload.
+func (st *state) outline(m *message) *packet.Publish {
+	if m.publish != nil {
+		return m.publish
+	}
+	p, _ := packet.NewPublish(&packet.Message{Topic: *m.name, QoS: m.qos, HasExpiry: m.expires, Expiry: m.expiry}, st.localSecond(m.at))
+	return p // the topic has been checked
+}
+
+// topics lets the messages of a backlog share the names of their topics.
+type topics struct {
+	seed  maphash.Seed
+	names [4096]*string
+}
+
+func (t *topics) of(name []byte) *string {
+	slot := &t.names[maphash.Bytes(t.seed, name)%uint64(len(t.names))]
+	if *slot == nil || **slot != string(name) {
+		*slot = new(string(name))
+	}
+	return *slot
+}
+
+// evict frees the memory of a message that the database has.
+func (st *state) evict(m *message) {
+	if m.publish != nil {
+		m.name, m.publish = st.topics.of(m.publish.Topic()), nil
+	}
+}
+
+func (st *state) reference(m *message) {
+	if m.references++; m.references == 1 {
+		m.unsavedAt = int32(len(st.unsaved.messages))
+		st.unsaved.messages = append(st.unsaved.messages, m)
+	}
+}
+
+// unreference accepts nil.
+func (st *state) unreference(m *message) {
+	if m == nil {
+		return
+	}
+	switch m.references--; {
+	case m.references > 0:
+	case m.saved:
+		st.unsaved.messages = append(st.unsaved.messages, m)
+	default:
+		st.unsaved.messages[m.unsavedAt] = nil // its memory is free before the next checkpoint
+	}
+}
+
+// unretain releases the reference of a retained message, which may be nil. If queues still have the message, the next
+// checkpoint evicts it.
+func (st *state) unretain(m *message) {
+	if m != nil {
+		if m.retained = false; m.saved && m.references > 1 {
+			st.unsaved.messages = append(st.unsaved.messages, m)
+		}
+		st.unreference(m)
+	}
+}

@@ -1,0 +1,185 @@
+package replicated
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Neither a block nor Next waits for the disk. Readers fetch the messages that a connected client needs next.
+const (
+	readers   = 2
+	aheadMost = 512       // messages for one session at a time
+	readBytes = 256 << 10 // and their size
+	readAhead = 16 << 20  // while all sessions together have more, each gets only what its window has room for
+)
+
+// reads has the work of the readers.
+type reads struct {
+	wake chan struct{} // buffered, for one wake-up
+
+	mu      sync.Mutex
+	waiting []func()
+}
+
+func (r *reads) add(read func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.waiting = append(r.waiting, read)
+	signal(r.wake)
+}
+
+func (r *reads) take() (read func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if len(r.waiting) > 0 {
+		read, r.waiting[0], r.waiting = r.waiting[0], nil, r.waiting[1:]
+		signal(r.wake)
+	}
+	return read
+}
+
+// read is a reader. It runs until the engine ends.
+func (e *Engine) read() {
+	for {
+		select {
+		case <-e.life.Done():
+			return
+		case <-e.reads.wake:
+		}
+		if read := e.reads.take(); read != nil {
+			read()
+		}
+	}
+}
+
+// fetched is a message from the database.
+type fetched struct {
+	entry   uint64 // its serial in the session
+	of      *message
+	publish *packet.Publish
+}
+
+func byEntry(a, b fetched) int { return cmp.Compare(a.entry, b.entry) }
+
+// readMessages calls f with the rows of n messages, whose serials ascend. A row is nil if it does not exist.
+func readMessages(db pebble.Reader, n int, serial func(i int) uint64, f func(i int, row []byte) error) error {
+	if n == 0 {
+		return nil
+	}
+	rows, err := db.NewIter(&pebble.IterOptions{LowerBound: key(keyMessage, "", serial(0)), UpperBound: key(keyMessage, "", serial(n-1)+1)})
+	if err != nil {
+		return err
+	}
+	for i := 0; i < n && err == nil; i++ {
+		var row []byte
+		if k := key(keyMessage, "", serial(i)); rows.SeekGE(k) && bytes.Equal(rows.Key(), k) {
+			row, err = rows.ValueAndErr()
+		}
+		if err = cmp.Or(err, rows.Error()); err == nil {
+			err = f(i, row)
+		}
+	}
+	return errors.Join(err, rows.Close())
+}
+
+// fetch reads messages of a state. It leaves out those that have been deleted meanwhile. If the database fails, the
+// node stops, because the others have the messages.
+func (e *Engine) fetch(st *state, want []fetched) []fetched {
+	slices.SortFunc(want, func(a, b fetched) int { return cmp.Compare(a.of.serial, b.of.serial) })
+	err := readMessages(e.db, len(want), func(i int) uint64 { return want[i].of.serial }, func(i int, row []byte) error {
+		if row == nil {
+			return nil
+		}
+		c, m := reader(row), new(message)
+		c.message(m)
+		want[i].publish = m.publish
+		return c.finish()
+	})
+	e.mu.Lock()
+	want = slices.DeleteFunc(want, func(x fetched) bool {
+		if x.publish != nil {
+			x.publish.At = st.localSecond(x.of.at)
+		} else if err == nil && x.of.references > 0 && st == e.state.Load() {
+			err = fmt.Errorf("message %d: %w", x.of.serial, store.ErrDamaged)
+		}
+		return x.publish == nil
+	})
+	if e.mu.Unlock(); err != nil {
+		e.stop(fmt.Errorf("read the state in %s: %w", e.o.Dir, err))
+		return nil
+	}
+	slices.SortFunc(want, byEntry)
+	return want
+}
+
+// payload returns the message of the entry from which Next continues, or nil if that has to be read first. The caller
+// holds the lock, as for the next two.
+func (h *handle) payload(m *message) *packet.Publish {
+	for len(h.fetched) > 0 && h.fetched[0].entry <= h.next {
+		x := h.fetched[0]
+		h.fetched[0], h.fetched = fetched{}, h.fetched[1:]
+		if h.state.fetchedBytes -= int64(x.of.bytes); x.of == m {
+			return x.publish
+		}
+	}
+	return m.publish
+}
+
+// keep replaces what has been fetched.
+func (h *handle) keep(all []fetched) {
+	for _, x := range h.fetched {
+		h.state.fetchedBytes -= int64(x.of.bytes)
+	}
+	for _, x := range all {
+		h.state.fetchedBytes += int64(x.of.bytes)
+	}
+	h.fetched = all
+}
+
+// ask has the next messages read, and then calls Ready. The window has room for this many.
+func (h *handle) ask(room int) {
+	if h.reading {
+		return
+	}
+	h.reading = true
+	h.e.reads.add(func() {
+		got := h.e.fetch(h.state, h.wanted(room))
+		h.e.mu.Lock()
+		if h.reading = false; h.session.handle == h {
+			h.keep(got)
+		}
+		if h.e.mu.Unlock(); h.e.life.Err() == nil && h.state == h.e.state.Load() {
+			h.sink.Ready()
+		}
+	})
+}
+
+// wanted returns the next queued messages that are not in memory.
+func (h *handle) wanted(room int) (want []fetched) {
+	h.e.mu.Lock()
+	defer h.e.mu.Unlock()
+	q, size := &h.session.queue, 0
+	if h.state.fetchedBytes < h.e.o.Memory.Share(readAhead) {
+		room = aheadMost
+	}
+	for serial := max(h.next, q.first); h.session.handle == h && serial < q.end() && len(want) < min(room, aheadMost); serial++ {
+		if m := q.entries[serial-q.first].message; m != nil {
+			if size += m.size(); size > readBytes && len(want) > 0 {
+				break
+			}
+			if m.publish == nil {
+				want = append(want, fetched{entry: serial, of: m})
+			}
+		}
+	}
+	return want
+}
