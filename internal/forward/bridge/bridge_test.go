@@ -1,6 +1,7 @@
 package bridge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -279,6 +280,21 @@ func TestState(t *testing.T) {
 	there.expect("0")
 	here.expect("0", "1", "0")
 	sys.expect("0", "1", "0")
+}
+
+func TestAnOutageIsPublishedOnce(t *testing.T) {
+	edge, hub := twoSites(t)
+	here, away := edge.watch("state"), hub.front(func(packet.Packet) verdict { return hangUp })
+	l := edge.bridge(Settings{Out: rules("a"), StateTopic: "state", Version: "5.0"}, away.url)
+	l.start()
+	var first time.Time
+	eventually(t, "a second attempt", func() bool {
+		at := l.report().ErrorAt
+		first = cmp.Or(first, at)
+		return at.After(first)
+	})
+	edge.publish("state", 1, "end")
+	here.expect("0", "end")
 }
 
 func TestARefusedMessageIsSetAsideAndCanBeRetried(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -215,6 +216,8 @@ func (f *flow) onAnswer(a *packet.Ack) {
 			f.refuse(t, TooLarge, err)
 		case packet.TopicNameInvalid, packet.PayloadFormatInvalid:
 			f.refuse(t, Invalid, err)
+		case packet.QuotaExceeded:
+			f.postpone(t, fault.WithHint(err, "look for a full disk, a full queue or a quota in the log of "+f.to.name))
 		default:
 			f.postpone(t, err)
 		}

@@ -220,12 +220,27 @@ func (l *Link) setState(ctx context.Context, clientID string, up bool) {
 		!up && s.Connected && s.Node != l.q.Node { // another node has taken over
 		return
 	}
+	if !up && l.retainsState(state) { // each attempt to connect comes here
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	err := l.Broker.Publish(ctx, broker.Message{Topic: l.StateTopic, Payload: []byte(state), QoS: 1, Retain: true})
+	m := broker.Message{Topic: l.StateTopic, Payload: []byte(state), QoS: 1, Retain: true}
+	err := l.Broker.Publish(ctx, m)
+	if m.QoS = 0; err != nil && ctx.Err() == nil { // a full disk or a full queue does not refuse that
+		err = l.Broker.Publish(ctx, m)
+	}
 	if err != nil && !errors.Is(err, broker.ErrClosed) {
 		l.q.Log.Warn("cannot publish the state of the bridge", "err", err)
 	}
+}
+
+func (l *Link) retainsState(state string) (yes bool) {
+	_ = l.Broker.Retained(l.StateTopic, "", func(r broker.RetainedInfo) bool { // Check has seen that the topic is valid
+		yes = string(r.Message().Payload) == state
+		return false
+	})
+	return yes
 }
 
 // relay forwards packets in both directions. It never waits for one broker, which might itself wait to be read.
