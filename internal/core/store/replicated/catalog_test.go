@@ -170,6 +170,20 @@ func TestCatalogNeedsAllNodesOnlyForItsFormat(t *testing.T) {
 	})
 }
 
+func TestForwardsWaitForAnOldNode(t *testing.T) {
+	withOldNodes(t, true, func(t *testing.T, a, b, c *testNode) {
+		for _, n := range []*testNode{a, b, c} {
+			if err := a.AllowForwards(t.Context()); err == nil || !strings.Contains(err.Error(), "node "+n.name+" has an older version") {
+				t.Errorf("before the upgrade of %s: %v", n.name, err)
+			}
+			n.crash()
+			n.old = false
+			n.must(n.start())
+		}
+		a.must(a.AllowForwards(t.Context()))
+	})
+}
+
 func TestAccessRulesAreNotAskedBeforeRecover(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, c *testNode) {
 		for _, n := range []*testNode{a, b, c} {

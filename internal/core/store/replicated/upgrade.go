@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 )
@@ -72,7 +73,10 @@ func (e *Engine) require(ctx context.Context, wanted uint8, what string) error {
 
 // AllowForwards implements store.Cluster.
 func (e *Engine) AllowForwards(ctx context.Context) error {
-	return e.require(ctx, forwardFormat, "forward")
+	if err := e.require(ctx, forwardFormat, "forward"); err != nil {
+		return fault.WithHint(err, "no forward collects messages until then")
+	}
+	return nil
 }
 
 func serveFormat([]byte) ([]byte, error) { return []byte{format}, nil }
