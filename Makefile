@@ -136,7 +136,7 @@ torture: build ## kill the program a hundred times under load and other trouble,
 	$(GO) run ./test/torture $(TORTURE)
 
 bridge-torture: build ## kill brokers and cut lines in six networks of bridges, a hundred times each (KILLS=20 for less); needs interop-deps
-	cd test/interop && $(GO) test -count=1 -timeout 60m -v -parallel 6 -run NetworksOfBridges . -kills $(or $(KILLS),100)
+	cd test/interop && $(GO) test -count=1 -timeout 60m -v -parallel 6 -run "NetworksOfBridges|BridgeAfterKill" . -kills $(or $(KILLS),100)
 
 cluster-torture: build ## run a cluster through faults, and account for every message (CLUSTER=-short, "-nodes 5 -duration 2h", or "-previous TAG")
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin

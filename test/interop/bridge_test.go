@@ -61,7 +61,6 @@ topic both/# both 2
 func (x *bridged) startOther(t *testing.T, addr string) {
 	t.Helper()
 	x.other = mosquittoWith(t, x.dir, x.conf, addr)
-	x.other.tcp = addr
 	s := subscribe(t, x.own, "-t", "$SYS/broker/connection/edge/state", "-i", "state")
 	for s.messages(t, 1)[0].payload != "1" {
 	}

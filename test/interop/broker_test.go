@@ -127,17 +127,46 @@ func environment() []string {
 	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "MYELIN_") })
 }
 
+func programWith(args ...string) *exec.Cmd {
+	cmd := exec.Command(program(), args...)
+	cmd.Env = environment()
+	return cmd
+}
+
 // serve starts the program and waits until it listens on the addresses.
 func (b *broker) serve(addrs []string, args ...string) error {
-	b.log, b.done = new(logBuffer), make(chan error, 1)
-	b.cmd = exec.Command(program(), append([]string{"serve"}, args...)...)
+	return b.run(programWith(append([]string{"serve"}, args...)...), addrs)
+}
+
+// serveMosquitto starts Mosquitto with a configuration, and waits until it listens on b.tcp.
+func (b *broker) serveMosquitto(dir, conf string) error {
+	path, err := exec.LookPath("mosquitto")
+	if err != nil {
+		path = "/usr/sbin/mosquitto" // which may not be in PATH
+	}
+	if os.Getuid() == 0 {
+		conf += "user root\n"
+	}
+	name := filepath.Join(dir, "mosquitto.conf")
+	if err := os.WriteFile(name, []byte(conf), 0o600); err != nil {
+		return err
+	}
+	cmd := exec.Command(path, "-c", name)
+	cmd.Dir = dir
+	if err := b.run(cmd, []string{b.tcp}); err != nil {
+		return fmt.Errorf("start mosquitto, which deps.sh installs: %w\n%s", err, b.log)
+	}
+	return nil
+}
+
+func (b *broker) run(cmd *exec.Cmd, addrs []string) error {
+	b.cmd, b.log, b.done = cmd, new(logBuffer), make(chan error, 1)
 	b.cmd.Stdout, b.cmd.Stderr = b.log, b.log
-	b.cmd.Env = environment()
 	b.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := b.cmd.Start(); err != nil {
 		return err
 	}
-	go func() { b.done <- b.cmd.Wait() }()
+	go func(done chan<- error) { done <- cmd.Wait() }(b.done)
 	for _, addr := range addrs {
 		if err := b.accepts(addr); err != nil {
 			return err
@@ -208,6 +237,13 @@ func (b *broker) stop() error {
 		_ = b.cmd.Process.Kill()
 		b.done <- <-b.done
 		return fmt.Errorf("it did not end within %v of SIGTERM", patience)
+	}
+}
+
+// kill ends it with SIGKILL, if it still runs.
+func (b *broker) kill() {
+	if b.cmd.Process != nil && b.cmd.Process.Kill() == nil {
+		b.done <- <-b.done
 	}
 }
 

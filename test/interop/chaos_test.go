@@ -3,10 +3,6 @@ package interop
 import (
 	"fmt"
 	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"syscall"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -50,24 +46,10 @@ func mosquitto(t *testing.T) (url string) {
 // mosquittoWith starts the broker with a configuration, which it finds in the folder, and waits until it listens.
 func mosquittoWith(t *testing.T, dir, conf, addr string) *broker {
 	t.Helper()
-	path, err := exec.LookPath("mosquitto")
-	if err != nil {
-		path = "/usr/sbin/mosquitto" // which may not be in PATH
-	}
-	if os.Getuid() == 0 {
-		conf += "user root\n"
-	}
-	name := filepath.Join(dir, "mosquitto.conf")
-	if err := os.WriteFile(name, []byte(conf), 0o600); err != nil {
+	b := &broker{tcp: addr}
+	if err := b.serveMosquitto(dir, conf); err != nil {
 		t.Fatal(err)
 	}
-	b := &broker{log: new(logBuffer), done: make(chan error, 1), cmd: exec.Command(path, "-c", name)}
-	b.cmd.Dir, b.cmd.Stdout, b.cmd.Stderr = dir, b.log, b.log
-	b.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := b.cmd.Start(); err != nil {
-		t.Fatalf("start mosquitto: %v (deps.sh installs it)", err)
-	}
-	go func() { b.done <- b.cmd.Wait() }()
 	t.Cleanup(func() {
 		if err := b.stop(); err != nil {
 			t.Errorf("stop mosquitto: %v", err)
@@ -76,8 +58,5 @@ func mosquittoWith(t *testing.T, dir, conf, addr string) *broker {
 			t.Logf("its log: %s", b.log)
 		}
 	})
-	if err := b.accepts(addr); err != nil {
-		t.Fatalf("%v\n%s", err, b.log)
-	}
 	return b
 }

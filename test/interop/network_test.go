@@ -6,9 +6,9 @@ import (
 	"math/rand/v2"
 	"net"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -28,12 +28,14 @@ var kills = flag.Int("kills", 2, "kills, each with a cut, for each network of br
 // station is one broker of a network of bridges: the program, three nodes of it, or Mosquitto.
 type station struct {
 	name    string
-	nodes   []*broker // that can be killed
-	args    [][]string
+	nodes   []*broker
+	args    [][]string // by node
+	conf    string     // of Mosquitto
 	urls    []string
 	proxies []*fault.Proxy // through which bridges reach it
 	dir     string
 	bridges []string // in YAML
+	far     *station // of the last bridge
 }
 
 func must(t *testing.T, err error) {
@@ -63,7 +65,7 @@ func newStation(t *testing.T, name string) *station {
 	var peers []string
 	if name == "K" {
 		size, peers = 3, []string{unusedAddress(t), unusedAddress(t), unusedAddress(t)}
-		must(t, exec.Command(program(), "cluster", "secret", s.dir+"/secret").Run())
+		must(t, programWith("cluster", "secret", s.dir+"/secret").Run())
 	}
 	for i := range size {
 		addr := unusedAddress(t)
@@ -71,10 +73,11 @@ func newStation(t *testing.T, name string) *station {
 		must(t, err)
 		t.Cleanup(func() { proxy.Close() })
 		s.urls, s.proxies = append(s.urls, "tcp://"+addr), append(s.proxies, proxy)
-		if name == "M" { // Version 2.0.11 loses messages when it is killed, and their order when its window is full.
+		if name == "M" { // version 2.0.11 loses the order of messages when its window is full
 			host, number, _ := net.SplitHostPort(addr)
 			const settings = "\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 1000\nset_tcp_nodelay true\n"
-			mosquittoWith(t, s.dir, "listener "+number+" "+host+settings, addr)
+			s.conf = "listener " + number + " " + host + settings + "persistence true\npersistence_location " + s.dir + "/\n"
+			s.nodes = []*broker{{tcp: addr}}
 			return s
 		}
 		args := []string{
@@ -93,13 +96,51 @@ func newStation(t *testing.T, name string) *station {
 func (s *station) start(t *testing.T, config string) {
 	must(t, os.WriteFile(s.dir+"/myelin.yaml", []byte(config), 0o600))
 	for i, n := range s.nodes {
-		must(t, n.serve(nil, s.args[i]...))
+		s.launch(t, i)
 		t.Cleanup(func() {
-			if _, _ = n.cmd.Process.Kill(), <-n.done; t.Failed() {
+			if n.kill(); t.Failed() {
 				t.Logf("log of %s: %s", s.name, n.log)
 			}
 		})
 	}
+}
+
+func (s *station) launch(t *testing.T, node int) {
+	if n := s.nodes[node]; s.conf != "" {
+		must(t, n.serveMosquitto(s.dir, s.conf))
+	} else {
+		must(t, n.serve(nil, s.args[node]...))
+	}
+}
+
+// restart kills a node and starts it again. Mosquitto gets SIGTERM, because it saves its sessions only then.
+func (s *station) restart(t *testing.T, node int) {
+	n := s.nodes[node]
+	if s.conf != "" {
+		must(t, n.stop())
+	}
+	n.kill()
+	s.launch(t, node)
+	must(t, n.accepts(n.tcp))
+}
+
+// takeOver kills the node of a cluster that runs its bridge. It returns how long another one takes to connect to the far
+// end, and to raise the number of messages that have arrived there.
+func (s *station) takeOver(t *testing.T, arrived *atomic.Int64) (node int, took time.Duration) {
+	waitUntil(t, "the node of the bridge", func() bool {
+		out, _ := programWith("ctl", "forwards", "--json", "--data", s.dir+"/0").Output()
+		found := regexp.MustCompile(`"state":"up","node":"node(\d)"`).FindSubmatch(out)
+		if found != nil {
+			node = int(found[1][0] - '0')
+		}
+		return found != nil
+	})
+	s.nodes[node].kill()
+	began, connections := time.Now(), s.far.proxies[0].Stats().Connections
+	waitUntil(t, "another node", func() bool { return s.far.proxies[0].Stats().Connections > connections })
+	before := arrived.Load()
+	waitUntil(t, "a message of another node", func() bool { return arrived.Load() > before })
+	return node, time.Since(began)
 }
 
 // client returns a client with a durable session that reconnects. With a handler it subscribes to the filter.
@@ -154,6 +195,7 @@ func connectStations(t *testing.T, bridges string) (all []*station) {
 			urls = append(urls, strconv.Quote(p.URL()))
 		}
 		from := known[words[0]]
+		from.far = known[words[2]]
 		from.bridges = append(from.bridges, fmt.Sprintf(
 			`{name: %s, url: [%s], client_id: %s, version: "%s", state_topic: state/%[1]s, will: false, %[5]s: [{local: "n/#", qos: 2}]}`,
 			words[2], strings.Join(urls, ", "), words[0], words[3], words[1]))
@@ -235,25 +277,69 @@ func disturb(t *testing.T, all []*station) {
 		}
 		return sent
 	}
+	restarts, takeovers := map[string]int{}, []time.Duration{}
 	for killed := 0; killed < *kills; {
 		s := all[rand.N(len(all))]
-		if len(s.nodes) == 0 {
-			continue
-		}
+		i := rand.N(len(s.nodes))
 		progress(10)
+		if len(s.nodes) > 1 && rand.N(2) == 0 {
+			var took time.Duration
+			i, took = s.takeOver(t, &byTopic["n/"+s.name+"/2"].arrived[slices.Index(all, s.far)])
+			takeovers = append(takeovers, took.Round(10*time.Millisecond))
+			progress(10)
+		}
 		for _, p := range all[rand.N(len(all))].proxies {
 			p.Reset()
 		}
 		time.Sleep(rand.N(400 * time.Millisecond)) // some kills meet a bridge that connects
-		i := rand.N(len(s.nodes))
-		_, _ = s.nodes[i].cmd.Process.Kill(), <-s.nodes[i].done
-		must(t, s.nodes[i].serve(nil, s.args[i]...))
-		must(t, s.nodes[i].accepts(s.nodes[i].tcp))
-		killed++
+		if s.restart(t, i); s.conf == "" {
+			killed++
+		}
+		restarts[s.name]++
 	}
 	progress(10)
 	stop()
-	t.Logf("%d messages have reached %d brokers through %d kills", progress(0), len(all), *kills)
+	t.Logf("%d messages have reached %d brokers through %d kills; restarts: %v", progress(0), len(all), *kills, restarts)
+	if slices.Sort(takeovers); len(takeovers) > 0 {
+		t.Logf("another node has taken over after %v", takeovers)
+	}
+}
+
+// TestBridgeAfterKillOfMosquitto kills a far end that has saved nothing. The bridge must send what has waited, copy its
+// retained messages again, and subscribe again.
+func TestBridgeAfterKillOfMosquitto(t *testing.T) {
+	t.Parallel()
+	for _, version := range []string{"5.0", "3.1.1"} {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			all := connectStations(t, "A both M "+version)
+			near, far := all[0], all[1]
+			for round := range max(*kills/5, 1) {
+				var got sync.Map
+				expect := func(s *station, topics ...string) *mqtt.Client {
+					c := s.client(t, fmt.Sprint(topics, round), "n/#", func(m *mqtt.Received) { got.Store(s.name+m.Topic+string(m.Payload), true) })
+					for _, topic := range topics {
+						waitUntil(t, topic+" at "+s.name, func() bool { _, ok := got.Load(fmt.Sprint(s.name, topic, round)); return ok })
+					}
+					return c
+				}
+				publish := func(c *mqtt.Client, topic string) {
+					_, err := c.Publish(t.Context(), &mqtt.Message{Topic: topic, Payload: fmt.Append(nil, round), QoS: 2, Retain: true})
+					must(t, err)
+				}
+				here := expect(near)
+				publish(here, "n/before")
+				must(t, expect(far, "n/before").Close())
+				far.nodes[0].kill()
+				publish(here, "n/meanwhile")
+				far.launch(t, 0)
+				there := expect(far, "n/before", "n/meanwhile")
+				publish(there, "n/after")
+				waitUntil(t, "a message of Mosquitto", func() bool { _, ok := got.Load(fmt.Sprint("An/after", round)); return ok })
+				must(t, there.Close())
+			}
+		})
+	}
 }
 
 // TestExamplesOfBridges runs the examples of the guide, with a far end on this machine.
