@@ -14,9 +14,9 @@ import (
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 )
 
-// A cluster keeps its format until all its nodes can read the newest one. The first node that finds this writes its next
-// block in that format, and from that block on the state follows it. Until then the state must do exactly what a node of
-// the older release does; the functions named InFormat1 have what differs.
+// A cluster keeps its format until all its nodes can read the newest one. The first node that finds this writes its
+// next block in that format, and from that block on the state follows it. Until then the state must do exactly what a
+// node of the older release does; the functions named InFormat1 have what differs.
 
 // askPeriod is how often a node asks the others for their format, and how long it waits for an answer.
 const askPeriod = time.Second
