@@ -191,6 +191,7 @@ func (s *Store) prune(c Settings, now time.Time) {
 	for i := range files {
 		over += files[i].space()
 	}
+	expired := 0
 	for ; len(files) > 0; files = files[1:] {
 		f := &files[0]
 		old := now.Sub(f.written) > c.Keep
@@ -201,10 +202,15 @@ func (s *Store) prune(c Settings, now time.Time) {
 			s.o.Logger.Error("a file of the history cannot be deleted", "err", err)
 			break
 		}
-		if over -= f.space(); !old {
+		if over -= f.space(); old {
+			expired++
+		} else {
 			s.o.Logger.Info("the history is full, and loses its oldest file", "until", f.to,
 				"hint", "raise history.max_size, or choose fewer topics")
 		}
+	}
+	if expired > 1 { // one at a time is the routine
+		s.o.Logger.Info("the history has deleted files that are older than history.keep", "files", expired, "keep", c.Keep)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

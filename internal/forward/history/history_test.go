@@ -443,3 +443,13 @@ func BenchmarkMillion(b *testing.B) {
 	b.ReportMetric(each, "MB/million")
 	b.ReportMetric(float64(n/b.N), "messages/op")
 }
+
+func TestLowerKeepIsLogged(t *testing.T) {
+	var log strings.Builder
+	s, began := New(Options{Dir: t.TempDir(), Logger: slog.New(slog.NewTextHandler(&log, nil))}), time.Now()
+	save(t, s, began, numbered(1, 1)...)
+	save(t, s, began, numbered(2, 2)...)
+	if s.prune(Settings{Keep: time.Minute, MaxSize: 1 << 20}, began.Add(time.Hour)); !strings.Contains(log.String(), "files=2 keep=1m") {
+		t.Errorf("the log has %q", &log)
+	}
+}

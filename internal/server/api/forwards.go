@@ -208,8 +208,15 @@ func skipMessage(ctx context.Context, all *forward.Set, q *forward.Queue) (Skipp
 	return Skipped{describeRejected(&r)}, err
 }
 
-func deleteForward(_ context.Context, all *forward.Set, q *forward.Queue) (RemovedName, error) {
-	return RemovedName{q.Name()}, all.Delete(q.Name())
+// RemovedForward is a forward that was deleted.
+type RemovedForward struct {
+	RemovedName
+	Messages int `json:"messages" doc:"Messages that were deleted with it, from its queue or set aside."`
+}
+
+func deleteForward(_ context.Context, all *forward.Set, q *forward.Queue) (RemovedForward, error) {
+	s := q.Status()
+	return RemovedForward{RemovedName{s.Name}, s.Backlog + s.Rejected}, all.Delete(s.Name)
 }
 
 // RejectedMessage is a message that is set aside.

@@ -92,12 +92,14 @@ func TestForwardOperations(t *testing.T) {
 		t.Errorf("%q", text)
 	}
 	w.refused(http.StatusConflict, "forward-delete", sink)
+	must[Done](w, "forward-pause", sink)
+	must[Done](w, "publish", params{"topic": "home/a", "qos": 1})
 	if err := set.Apply(nil); err != nil {
 		t.Fatal(err)
 	}
 	why("home/a", "forward removed")
-	if must[RemovedName](w, "forward-delete", sink); len(must[Page[Forward]](w, "forwards", nil).Items) > 0 {
-		t.Error("it is still listed")
+	if n := must[RemovedForward](w, "forward-delete", sink).Messages; n != 1 || len(must[Page[Forward]](w, "forwards", nil).Items) > 0 {
+		t.Errorf("it is still listed, or %d messages were deleted", n)
 	}
 	w.tried(ofForwards)
 }

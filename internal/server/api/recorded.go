@@ -86,6 +86,9 @@ func (in *selection) open(s *Server) (h *MessageHistory, q recorder.Query, _ err
 	if in.Since <= 0 {
 		return nil, q, badRequest("since: it must be longer than 0", "for example: 24h")
 	}
+	if slices.Contains(strings.Split(in.Filter, "/"), " ") {
+		return nil, q, badRequest("filter: a level is only a space", "in a URL, + stands for a space: write %2B for the wildcard")
+	}
 	from, to, err := period{Back: in.Since, From: in.From, To: in.To}.times(time.Now())
 	if err := cmp.Or(checkFilter(in.Filter), err); err != nil {
 		return nil, q, err
@@ -120,7 +123,12 @@ type RecordedList struct {
 }
 
 // Note returns a remark about the list, or "".
-func (l RecordedList) Note() string { return l.Incomplete }
+func (l RecordedList) Note() string {
+	if l.Incomplete == "" && slices.ContainsFunc(l.Items, func(r Recorded) bool { return r.Base64 != "" }) {
+		return "some payloads are not text; only --json and --format show them, in base64"
+	}
+	return l.Incomplete
+}
 
 // gaps says why the history may lack messages that a query selects, or returns "".
 func (s *Server) gaps(h *MessageHistory, q recorder.Query) string {
@@ -199,7 +207,9 @@ func recordedRow(r *recorder.Record) []string {
 	}) {
 		text, encoded = "", base64.StdEncoding.EncodeToString(r.Payload)
 	}
-	if isNumber := strings.HasPrefix(text, "-") && json.Valid(r.Payload); !isNumber {
+	if isNumber := strings.HasPrefix(text, "-") && json.Valid(r.Payload); strings.HasPrefix(text, "'") {
+		text = "'" + text // so that a reader can remove the first one from each payload
+	} else if !isNumber {
 		text = phrase.Cell(text)
 	}
 	return []string{
