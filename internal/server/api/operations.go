@@ -86,7 +86,7 @@ func brokerOperations() []Operation {
 			"Move the clients of a node to the others. It takes no clients until it is resumed or restarted.", drainNode),
 		op("cluster-resume", del, "/cluster/nodes/{node}/drain", Admin, "Let a drained node take clients again.", resumeNode),
 		op("cluster-remove", del, "/cluster/nodes/{node}", Admin,
-			"Remove a stopped node for good. All others must run, and at least three must remain.", removeNode),
+			"Remove a stopped node for good. A majority must run, and at least three nodes.", removeNode),
 		op("cluster-verify", post, "/cluster/verify", Admin,
 			"Check that all nodes have the same sessions, queues and retained messages.", verifyNodes),
 	}

@@ -53,8 +53,8 @@ func (m *Mesh) StepDown(ctx context.Context) error {
 	})
 }
 
-// Remove takes a stopped node out of the cluster, and waits until the log no longer depends on it. All other nodes must
-// be running, and at least three. The name cannot be used again.
+// Remove takes a stopped node out of the cluster, and waits until the log no longer depends on it. A majority must be
+// running, and at least three nodes. The name cannot be used again.
 func (m *Mesh) Remove(ctx context.Context, name string) error {
 	id, err := m.view.Load().removable(name)
 	if err != nil {
@@ -69,35 +69,41 @@ func (m *Mesh) Remove(ctx context.Context, name string) error {
 			return cmp.Or(m.removePeer(ctx, id), errors.New("it is still a member"))
 		}
 		m.roster.addRemoved(map[string]string{id: name})
-		if slices.Contains(v.replicas, id) || len(v.replicas) != v.wantedReplicas() {
+		if slices.Contains(v.replicas, id) || v.complete() && len(v.replicas) != v.wantedReplicas() {
 			return errors.New("it is removed, but the log is still moving")
 		}
 		return m.roster.save()
 	})
 }
 
-// removable returns the ID of a member, or the reason why it must stay. Changes of membership during faults can lose
-// data.
+// removable returns the ID of a member, or the reason why it must stay. The running nodes must be able to commit the
+// change, and to go on if none of the others returns.
 func (v *view) removable(name string) (string, error) {
-	var found, down string
+	var found string
+	var down []string
 	for id, n := range v.own.Nodes {
 		if other := cmp.Or(n.Name, id); other == name {
 			found = id
 		} else if !v.reaches(id) {
-			down = max(down, other)
+			down = append(down, other)
 		}
 	}
-	switch {
+	switch running := len(v.own.Nodes) - 1 - len(down); {
 	case found == "":
 		return "", errors.New("the cluster has no such node")
 	case v.reaches(found):
 		return "", errors.New("it is still running: stop it first")
 	case len(v.own.Nodes) <= minNodes:
 		return "", errors.New("fewer than three nodes would remain: add a node first")
-	case down != "":
-		return "", fmt.Errorf("node %s is down too: start it first", down)
+	case running < max(minNodes, len(v.own.Nodes)/2+1):
+		return "", fmt.Errorf("too few nodes are running, and node %s is down too: start it first", slices.Max(down))
 	}
 	return found, nil
+}
+
+// complete reports whether all members can be reached.
+func (v *view) complete() bool {
+	return !slices.ContainsFunc(v.members, func(member Member) bool { return !member.Reachable })
 }
 
 func (v *view) wantedReplicas() int {
@@ -109,12 +115,13 @@ func (v *view) wantedReplicas() int {
 
 // maintain saves the roster, and does the periodic work of the leaders of both Raft groups.
 func (m *Mesh) maintain() {
+	checked := 0
 	for clock.Sleep(m.ctx, maintainInterval) == nil {
 		if err := m.roster.save(); err != nil {
 			m.fail(err)
 		}
 		v := m.view.Load()
-		if err := errors.Join(m.expel(v), m.resize(v), m.limitReplay(v)); err != nil {
+		if err := errors.Join(m.expel(v), m.resize(v, &checked), m.limitReplay(v)); err != nil {
 			m.logger.Debug("the upkeep of the cluster is postponed", "error", err)
 		}
 	}
@@ -124,14 +131,19 @@ func (m *Mesh) maintain() {
 }
 
 // resize acts only on the leader of the meta group, which knows the current members, and only while all are running.
-func (m *Mesh) resize(v *view) error {
-	down := slices.ContainsFunc(v.members, func(member Member) bool { return !member.Reachable })
-	if down || len(v.replicas) == v.wantedReplicas() || !m.server.JetStreamIsLeader() {
+// After a removal the log may be configured for more replicas than it has, so resize also looks when the number of
+// members differs from checked.
+func (m *Mesh) resize(v *view, checked *int) error {
+	if !v.complete() || len(v.replicas) == v.wantedReplicas() && len(v.members) == *checked || !m.server.JetStreamIsLeader() {
 		return nil
 	}
 	info, err := m.logInfo(m.ctx)
-	if err != nil || info.Config.Replicas == v.wantedReplicas() {
+	if err != nil {
 		return err
+	}
+	if info.Config.Replicas == v.wantedReplicas() {
+		*checked = len(v.members)
+		return nil
 	}
 	info.Config.Replicas = v.wantedReplicas()
 	return call(m.ctx, m.logConn, updateSubject, info.Config, &server.ApiResponse{})

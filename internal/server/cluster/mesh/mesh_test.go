@@ -84,14 +84,7 @@ func TestGrowAndShrink(t *testing.T) {
 	for size := 5; size > 3; size-- {
 		gone := c.leader()
 		c.kill(gone)
-		m := c.nodes[c.leader()]
-		c.await("the removal", func() bool {
-			err := m.Remove(c.ctx, c.options[gone].Name)
-			if err != nil && !strings.HasSuffix(err.Error(), "it first") { // the view of who is running may lag
-				t.Fatal(err)
-			}
-			return err == nil
-		})
+		c.remove(gone)
 		c.awaitMembers(size-1, 3, size-1)
 		c.commit(c.leader(), fmt.Append(nil, "removed ", gone))
 		c.verify(0)
@@ -100,6 +93,40 @@ func TestGrowAndShrink(t *testing.T) {
 			wantError(t, err, "was removed from the cluster")
 		}
 	}
+}
+
+func TestTwoDeadNodesAreRemoved(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 5)
+	c.start(0, 1, 2, 3, 4)
+	c.awaitMembers(5, 5, 5)
+	c.commit(0, []byte("five"))
+	first := c.leader()
+	second := (first + 1) % 5
+	c.kill(first, second)
+	c.remove(first)
+	c.commit(c.leader(), []byte("four"))
+	c.remove(second)
+	c.awaitMembers(3, 3, 3)
+	c.await("a log that asks for three replicas", func() bool {
+		info, err := c.nodes[c.leader()].logInfo(c.ctx)
+		return err == nil && info.Config.Replicas == minNodes
+	})
+	c.kill(c.leader())
+	c.commit(c.leader(), []byte("two of three"))
+	c.verify(0)
+}
+
+func (c *cluster) remove(index int) {
+	c.t.Helper()
+	m := c.nodes[c.leader()]
+	c.await("the removal", func() bool {
+		err := m.Remove(c.ctx, c.options[index].Name)
+		if err != nil && !strings.HasSuffix(err.Error(), "it first") { // the view of who is running may lag
+			c.t.Fatal(err)
+		}
+		return err == nil
+	})
 }
 
 // checkExpulsion checks that a node which is known as removed does not stay, although NATS has admitted it.
@@ -318,6 +345,13 @@ func TestRemovable(t *testing.T) {
 		_, err := v.removable(name)
 		wantError(t, err, want)
 	}
+	v.peers["E"], v.own.Nodes["E"] = beat{}, node{Name: "e"}
+	if id, err := v.removable("c"); id != "C" || err != nil {
+		t.Errorf("with three of five nodes running: got %q, %v; want C", id, err)
+	}
+	v.own.Nodes["F"] = node{Name: "f"}
+	_, err := v.removable("c")
+	wantError(t, err, "too few nodes are running")
 }
 
 func TestDetector(t *testing.T) {
