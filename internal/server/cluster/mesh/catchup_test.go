@@ -1,11 +1,8 @@
 package mesh
 
 import (
-	"slices"
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats-server/v2/server"
 )
 
 const ms = time.Millisecond
@@ -45,31 +42,6 @@ func TestPacer(t *testing.T) {
 			if longest > 0 != c.paced || p.pace > 0 != c.stillPaced || p.backlog() >= maxBacklog != c.behind {
 				t.Errorf("%s, after %v: longest pause %v, last pause %v, backlog %v", name, length, longest, p.pace, p.backlog())
 			}
-		}
-	}
-}
-
-func TestRewinder(t *testing.T) {
-	for name, c := range map[string]struct {
-		indexes    []uint64 // the last one stays
-		catchingUp bool
-		want       []time.Duration
-	}{
-		"slow answer":     {[]uint64{9}, true, nil},
-		"removed":         {[]uint64{9, 8}, true, []time.Duration{30 * ms, 110 * ms, 430 * ms}},
-		"has not asked":   {[]uint64{9, 8}, false, nil},
-		"advancing again": {[]uint64{9, 8, 9}, true, nil},
-	} {
-		var r rewinder
-		var got []time.Duration
-		for i := range 500 {
-			at := time.Duration(i) * 10 * ms
-			if r.due(time.Unix(0, 0).Add(at), server.RaftzGroup{PIndex: c.indexes[min(i, len(c.indexes)-1)], CatchingUp: c.catchingUp}) {
-				got = append(got, at)
-			}
-		}
-		if !slices.Equal(got, c.want) {
-			t.Errorf("%s: gave up at %v, want %v", name, got, c.want)
 		}
 	}
 }

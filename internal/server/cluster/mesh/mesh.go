@@ -3,7 +3,7 @@
 //
 // Start with [New]. server.go configures NATS, and join.go waits for the cluster. log.go and follow.go use a JetStream
 // stream as the log. In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster.
-// detector.go and timers.go shorten the time without a leader. pace.go and rewind.go help a follower to catch up.
+// detector.go and timers.go shorten the time without a leader. pace.go helps a follower to catch up.
 //
 // There are two Raft groups. All nodes are in JetStream's meta group, which defines the members. Three or five of them
 // are in the group of the log.

@@ -26,9 +26,6 @@ func TestLogOutlastsFaults(t *testing.T) {
 	c.start(0, 1, 2)
 	id := c.nodes[0].LogID()
 	c.commit(0, []byte("first"))
-	if !c.nodes[0].restartCatchup(metaGroup) {
-		t.Error("the type of NATS' Raft node has changed")
-	}
 
 	for name, stop := range map[string]func(...int){"killed": c.kill, "closed": c.close} {
 		leader := c.leader()

@@ -198,6 +198,21 @@ func (m *Mesh) connect(password string) error {
 	return errors.Join(messages, beats, refusals, m.messageConn.FlushTimeout(time.Minute))
 }
 
+// Phrases in the log of NATS, in lower case. TestNATSWasChecked finds them in its source.
+const (
+	removedPhrase   = "was removed from the cluster"
+	duplicatePhrase = "has a duplicate name"
+	orphanPhrase    = "detected orphaned stream"
+)
+
+// fatalPhrases tell why JetStream has stopped, which watch would also notice. No call tells a failed write of the
+// stream apart from a replica that lags, except by its text.
+func fatalPhrases() []string {
+	return []string{"critical write error", "will be disabled", "disabling jetstream"}
+}
+
+func damagePhrases() []string { return []string{"corrupt", "checksum", "no space left"} }
+
 // serverLog passes the output of NATS to slog. It also picks out the faults that NATS reports in no other way.
 type serverLog struct{ m *Mesh }
 
@@ -216,16 +231,19 @@ func (l serverLog) Errorf(format string, v ...any) {
 	}
 	level := slog.LevelDebug
 	switch {
-	case mentions("was removed from the cluster"):
+	case mentions(removedPhrase):
 		l.m.fail(l.m.removedError())
-	case mentions("critical write error", "will be disabled", "disabling jetstream"):
+	case mentions(fatalPhrases()...):
 		l.Fatalf("%s", text)
-	case mentions("has a duplicate name"):
+	case mentions(duplicatePhrase):
 		if !l.m.duplicate.Swap(true) {
 			level = slog.LevelWarn
 		}
-	case mentions("corrupt", "checksum", "no space left"):
+	case mentions(damagePhrases()...):
 		level = slog.LevelWarn
+	case mentions(orphanPhrase):
+		l.m.logger.Warn("this node deletes its copy of the log, because the cluster does not list it",
+			"hint", "that is right only if the log has moved to other nodes; check with `myelin ctl cluster verify`")
 	}
 	l.m.logger.Log(context.Background(), level, "nats", "detail", text)
 }

@@ -93,7 +93,6 @@ func (m *Mesh) receiveBeat(msg *nats.Msg) {
 func (m *Mesh) watch() {
 	var metaDetector, logDetector detector
 	var pacer pacer
-	var rewinder rewinder
 	var elected time.Time
 	for interval := time.Duration(0); clock.Sleep(m.ctx, interval) == nil; {
 		if !m.server.JetStreamEnabled() {
@@ -102,9 +101,6 @@ func (m *Mesh) watch() {
 		old := m.view.Load()
 		v := m.observe(old)
 		now := time.Now()
-		if rewinder.due(now, v.raft) && m.restartCatchup(v.logGroup) {
-			m.logger.Debug("asking again to catch up", "index", v.own.Index)
-		}
 		v.own.Pace = pacer.update(now, v.own.Index, v.peers[v.leader].Index, 1+len(v.peers))
 		v.current = v.current && pacer.backlog() < maxBacklog
 		v.pace = min(v.slowest().Pace, maxPace)
