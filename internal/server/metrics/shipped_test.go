@@ -52,14 +52,19 @@ func rules(t *testing.T, name string) []rule {
 	return file.Groups[0].Rules
 }
 
-// TestRules: each alert says what to do, and has a test in which it fires.
-func TestRules(t *testing.T) {
-	all := gather(t, collector(func(s *scrape) {
+// gatherAll adds the metrics of a cluster, a forward and a leaf.
+func gatherAll(t *testing.T) map[string]*dto.MetricFamily {
+	return gather(t, collector(func(s *scrape) {
 		s.prefix = prefix
 		s.cluster(cluster.Figures{})
 		s.forwards([]forward.Status{{}})
 		s.leaf(bridge.Status{})
 	}))
+}
+
+// TestRules: each alert says what to do, and has a test in which it fires.
+func TestRules(t *testing.T) {
+	all := gatherAll(t)
 	for _, name := range shipped() {
 		tests, err := os.ReadFile("../../../deploy/prometheus/" + name + ".rules.test.yml")
 		if err != nil {
@@ -93,7 +98,7 @@ func TestForwardWithoutLimit(t *testing.T) {
 }
 
 func TestDashboard(t *testing.T) {
-	all := gather(t)
+	all := gatherAll(t)
 	for _, name := range shipped() {
 		testDashboard(t, name, all)
 	}
