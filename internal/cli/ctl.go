@@ -173,6 +173,10 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 	if o.Name == "messages" {
 		addMessageFlags(c, params)
 	}
+	var drain drainer
+	if o.Name == "cluster-drain" {
+		drain.addFlags(c)
+	}
 	c.RunE = func(c *cobra.Command, given []string) (err error) {
 		if o.Name == "messages" {
 			if o, err = messageOperation(c, o, params); err != nil {
@@ -193,8 +197,14 @@ func operationCommand(p Process, o api.Operation) *cobra.Command {
 		if user := x.variable("USER"); user != "" && c.Flags().Lookup("who") != nil && params["who"] == nil {
 			params["who"] = user // the control socket does not identify users
 		}
+		once := func(ctx context.Context) error {
+			return call(ctx, caller, o, params, asJSON, c.OutOrStdout(), c.ErrOrStderr())
+		}
+		if o.Name == "cluster-drain" {
+			return ctlFailed(drain.run(c.Context(), caller, params, once))
+		}
 		if !again {
-			return ctlFailed(call(c.Context(), caller, o, params, asJSON, c.OutOrStdout(), c.ErrOrStderr()))
+			return ctlFailed(once(c.Context()))
 		}
 		if asJSON || every < 100*time.Millisecond {
 			return usage("--watch updates a table, at most every 0.1 s, and prints no JSON",
