@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release release-check run home home-faults test test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release release-check run home home-faults test test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -137,6 +137,10 @@ torture: build ## kill the program a hundred times under load and other trouble,
 
 bridge-torture: build ## kill brokers and cut lines in six networks of bridges, a hundred times each (KILLS=20 for less); needs interop-deps
 	cd test/interop && $(GO) test -count=1 -timeout 60m -v -parallel 6 -run "NetworksOfBridges|BridgeAfterKill" . -kills $(or $(KILLS),100)
+
+cells: build ## run deploy/cells through twenty kills and a minute without a cell, then measure its CPU and memory; needs interop-deps
+	cd test/interop && $(GO) test -count=1 -timeout 60m -v -parallel 1 -run TestCells . \
+		-cell-kills 20 -cell-outage 1m -cell-load 30s -cell-sessions 300000
 
 cluster-torture: build ## run a cluster through faults, and account for every message (CLUSTER=-short, "-nodes 5 -duration 2h", or "-previous TAG")
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin

@@ -53,6 +53,9 @@ func run(m *testing.M) int {
 	if os.Getenv(echoEnv) != "" {
 		return echoMain()
 	}
+	if isolated() {
+		return m.Run()
+	}
 	stop, err := startEcho()
 	if err == nil {
 		defer stop()

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Installs what the interop tests need: Mosquitto's broker and tools, Prometheus, PostgreSQL, InfluxDB,
-# VictoriaMetrics, tshark, BearSSL, mbedTLS and Python (Debian or Ubuntu), the npm client, the Go modules. It may be run
-# again at any time, asks nothing, and leaves no service running.
+# VictoriaMetrics, HAProxy, OpenSSL, tshark, BearSSL, mbedTLS and Python (Debian or Ubuntu), Helm, the npm client, the
+# Go modules. It may be run again at any time, asks nothing, and leaves no service running.
 set -eu
 cd "$(dirname "$0")"
 
@@ -17,6 +17,8 @@ command -v promtool >/dev/null || missing="$missing prometheus"
 ls /usr/lib/postgresql/*/bin/initdb >/dev/null 2>&1 || missing="$missing postgresql"
 command -v influxd >/dev/null || missing="$missing influxdb"
 command -v victoria-metrics >/dev/null || missing="$missing victoria-metrics"
+command -v haproxy >/dev/null || [ -x /usr/sbin/haproxy ] || missing="$missing haproxy"
+command -v openssl >/dev/null || missing="$missing openssl"
 command -v tshark >/dev/null || missing="$missing tshark"
 command -v cc >/dev/null || missing="$missing gcc"
 echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6-dev libbearssl-dev"
@@ -36,7 +38,7 @@ if [ -n "$missing" ]; then
 	$root env DEBIAN_FRONTEND=noninteractive apt-get update -q
 	# shellcheck disable=SC2086 # a list of words
 	$root env DEBIAN_FRONTEND=noninteractive RUNLEVEL=1 apt-get install -q -y --no-install-recommends $missing
-	for service in mosquitto prometheus postgresql influxdb victoria-metrics; do
+	for service in mosquitto prometheus postgresql influxdb victoria-metrics haproxy; do
 		case "$missing " in *" $service "*) ;; *) continue ;; esac
 		if [ -d /run/systemd/system ]; then
 			$root systemctl disable --now "$service.service"
@@ -44,6 +46,13 @@ if [ -n "$missing" ]; then
 			$root "/etc/init.d/$service" stop >/dev/null 2>&1 || true
 		fi
 	done
+fi
+
+# Debian has no Helm. Compiling it takes minutes, so a ready-made one comes first.
+helm=$(cd ../.. && pwd)/bin/helm
+if ! command -v helm >/dev/null && [ ! -x "$helm/bin/helm" ]; then
+	{ command -v micromamba >/dev/null && micromamba create -q -y -p "$helm" -c conda-forge kubernetes-helm; } ||
+		GOBIN="$helm/bin" go install helm.sh/helm/v4/cmd/helm@v4.2.0
 fi
 
 # npm ci starts from nothing each time; it is not needed if what is there fits the lock file.
