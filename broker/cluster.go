@@ -25,14 +25,26 @@ func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, 
 // storeNode returns what the store of a cluster needs from the broker.
 func (b *Broker) storeNode(o *Options) store.Node {
 	return store.Node{
-		Rules: store.Rules{
-			Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
-			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
-		},
-		Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.storeDropped,
+		Rules: o.rules(), Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.storeDropped,
 		Disconnect: localSessions{b}.disconnect,
 		Expired:    func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
+}
+
+func (o *Options) rules() store.Rules {
+	return store.Rules{
+		Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
+		MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
+	}
+}
+
+// storeRules returns the rules that the store follows. Those of a cluster may differ from the options.
+func (b *Broker) storeRules() store.Rules {
+	if b.cluster == nil {
+		return b.options().rules()
+	}
+	inForce, _ := b.cluster.Rules()
+	return inForce
 }
 
 // node is the shape of a broker in a cluster.

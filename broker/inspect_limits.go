@@ -16,13 +16,13 @@ type LimitInfo struct {
 
 // Limits returns the limits for all clients together.
 func (b *Broker) Limits() []LimitInfo {
-	o, st := b.options(), b.store.Stats()
+	o, r, st := b.options(), b.storeRules(), b.store.Stats()
 	all := []LimitInfo{
 		{"limits.max_connections", int64(o.MaxConnections), b.slots.taken.Load()},
-		{"queue.total_messages", int64(max(o.Queue.TotalMessages, 0)), int64(st.Queued)},
-		{"queue.total_bytes", int64(max(o.Queue.TotalBytes, 0)), st.QueuedBytes},
-		{"retain.max_messages", int64(o.Retain.MaxMessages), int64(st.Retained)},
-		{"retain.max_bytes", o.Retain.MaxBytes, st.RetainedBytes},
+		{"queue.total_messages", r.Queue.TotalMessages, int64(st.Queued)},
+		{"queue.total_bytes", r.Queue.TotalBytes, st.QueuedBytes},
+		{"retain.max_messages", int64(r.MaxRetained), int64(st.Retained)},
+		{"retain.max_bytes", r.MaxRetainedBytes, st.RetainedBytes},
 	}
 	if used := transport.UsedFiles(); used > 0 {
 		all = append(all, LimitInfo{"descriptors", int64(b.files.limit), int64(used)},
@@ -45,10 +45,10 @@ func (b *Broker) SlowClientBacklog() (messages, bytes int64) {
 
 // QueueLimits returns the limits of the queue of each session, as LimitsOf does.
 func (b *Broker) QueueLimits() (all []LimitInfo) {
-	q := b.options().Queue
+	q := b.storeRules().Queue
 	for _, l := range []LimitInfo{
-		{Name: "queue.max_messages", Limit: int64(q.MaxMessages)},
-		{Name: "queue.max_bytes", Limit: int64(q.MaxBytes)},
+		{Name: "queue.max_messages", Limit: int64(q.Messages)},
+		{Name: "queue.max_bytes", Limit: int64(q.Bytes)},
 	} {
 		if l.Limit > 0 {
 			all = append(all, l)

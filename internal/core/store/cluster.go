@@ -29,6 +29,8 @@ type Cluster interface {
 	Identity() string
 	// AllowForwards returns an error unless all nodes can read the format that forwards need. It blocks.
 	AllowForwards(ctx context.Context) error
+	// Rules returns the rules of the cluster, and those that this node wants.
+	Rules() (inForce, own Rules)
 	// NewForwarder returns a Forwarder for one goroutine.
 	NewForwarder() Forwarder
 	// Sessions describes up to limit sessions, in the order of their numbers, beginning with the number from.
@@ -173,7 +175,7 @@ type Node struct {
 	Forbidden func(topic []byte, readers []*Reader) []*Reader
 }
 
-// Rules are the settings that decide what a Cluster stores. Those of the node that started last apply to all.
+// Rules are the settings that decide what a Cluster stores. Each changes when all nodes have the same value for it.
 type Rules struct {
 	Queue            session.Limits
 	QueueQoS0        bool

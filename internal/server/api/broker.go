@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"runtime/metrics"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -201,6 +202,15 @@ type Setting struct {
 	Value string `json:"value" doc:"Secrets are hidden."`
 }
 
+// JoinSettings returns settings as one line of text.
+func JoinSettings(all []Setting) string {
+	var words []string
+	for _, s := range all {
+		words = append(words, s.Key+"="+s.Value)
+	}
+	return strings.Join(words, " ")
+}
+
 // Reload is the state of the configuration file.
 type Reload struct {
 	Since  time.Time `json:"configuration_since" doc:"When the current configuration took effect."`
@@ -212,11 +222,14 @@ type Reload struct {
 type Settings struct {
 	Page[Setting]
 	Reload
+	Overruled []Setting `json:"overruled,omitempty" doc:"Values of this node that are not in effect, because its cluster has others."`
 }
 
 // Note returns a remark about the list, or "".
 func (s Settings) Note() string {
-	if len(s.Faults) == 0 {
+	if len(s.Faults) == 0 && len(s.Overruled) > 0 {
+		return "the list has the cluster's values; these of this node take effect when all nodes have them: " + JoinSettings(s.Overruled)
+	} else if len(s.Faults) == 0 {
 		return ""
 	}
 	more := ""
@@ -229,7 +242,7 @@ func (s Settings) Note() string {
 func settings(_ context.Context, s *Server, _ *none) (Settings, error) {
 	all := Settings{Reload: s.reload()}
 	if s.o.Settings != nil {
-		all.Items = s.o.Settings()
+		all.Items, all.Overruled = s.o.Settings()
 	}
 	return all, nil
 }

@@ -76,7 +76,7 @@ func newWorld(t *testing.T, changes ...func(*Options)) *world {
 	o := Options{
 		Trends: figures,
 		Broker: w.b, Logger: slog.New(slog.NewTextHandler(w.log, nil)), Tokens: filepath.Join(dir, "tokens"), Data: dir,
-		Settings: func() []Setting { return []Setting{{"k", "v"}} }, Monitor: func() *Monitoring { return w.monitor },
+		Settings: func() (_, _ []Setting) { return []Setting{{"k", "v"}}, nil }, Monitor: func() *Monitoring { return w.monitor },
 		Access: someAccess(),
 	}
 	for _, change := range changes {

@@ -42,8 +42,8 @@ type Options struct {
 	MaxConns int
 
 	// Information that the broker does not have.
-	Settings                  func() []Setting // nil: no settings
-	Reload                    func() Reload    // nil: no reloads
+	Settings                  func() (inEffect, overruled []Setting) // nil: no settings
+	Reload                    func() Reload                          // nil: no reloads
 	Version, Data, Durability string
 	// Trends has the figures of the broker over time; nil: there are none.
 	Trends *trends.Keeper

@@ -8,6 +8,8 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -69,14 +71,12 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 		return nil, err
 	}
 	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
-		n.engine, err = replicated.Open(ctx, net, replicated.Options{Node: node, Dir: o.Data.stateDir(), Logger: o.Logger})
-		if err != nil {
-			return nil, err
-		}
-		if err := o.Data.handOver(ctx, n.engine, o); err != nil { // before the program finds the catalog empty
-			return nil, errors.Join(err, n.engine.Close(context.WithoutCancel(ctx)))
-		}
-		return n.engine, nil
+		n.engine, err = replicated.Open(ctx, net, replicated.Options{
+			Node: node, Dir: o.Data.stateDir(), Logger: o.Logger,
+			Members: func() []string { return slices.Sorted(maps.Keys(net.Roles())) },
+			Import:  func(ctx context.Context, to *replicated.Engine) error { return o.Data.handOver(ctx, to, o) },
+		})
+		return n.engine, err
 	})
 	if err != nil {
 		return nil, err
@@ -112,6 +112,9 @@ func (n *Node) Remove(ctx context.Context, name string) error {
 	}
 	return n.engine.RemoveNode(ctx, name)
 }
+
+// Rules returns the rules of the cluster, and those that this node wants.
+func (n *Node) Rules() (inForce, own store.Rules) { return n.engine.Rules() }
 
 // Name returns the name of the node.
 func (n *Node) Name() string { return n.net.Name() }

@@ -104,7 +104,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	}
 	d.broker = d.node.Broker
 	d.log.Info("joined the cluster", "node", m.Name(), "nodes", len(m.Members()))
-	stopNode := background.Start(context.Background(), d.node.Monitor.Watch, func(ctx context.Context) {
+	stopNode := background.Start(context.Background(), d.node.Monitor.Watch, d.logRules, func(ctx context.Context) {
 		if err := d.node.Watch(ctx); err != nil {
 			d.fail(err)
 		}

@@ -44,7 +44,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Version:    d.version,
 		Data:       dir,
 		Durability: c.Durability,
-		Settings:   d.settings,
+		Settings:   d.settingsInForce,
 		Reload:     d.lastReload,
 		Monitor:    d.monitoring.seen.Load,
 		Trends:     d.trends,
@@ -172,7 +172,7 @@ func TokenFile(c config.Config) string {
 	return c.HTTP.Tokens
 }
 
-// settings returns the settings in effect. Those that need a restart have their values from the start.
+// settings returns the settings of this broker. Those that need a restart have their values from the start.
 func (d *daemon) settings() []api.Setting {
 	all := []api.Setting{}
 	for _, k := range config.Keys() {

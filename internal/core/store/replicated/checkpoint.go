@@ -146,7 +146,9 @@ func (c *codec) head(st *state) {
 	number(c, &st.now)
 	number(c, &st.uptime)
 	number(c, &st.serial)
-	c.rules(&st.rules)
+	if c.rules(&st.rules); st.format >= rulesFormat {
+		number(c, &st.stage)
+	}
 	for i := range c.length(len(st.nodes)) {
 		var n *node
 		if c.reading {
@@ -160,7 +162,9 @@ func (c *codec) head(st *state) {
 		number(c, &n.lastBlock)
 		number(c, &n.heard)
 		number(c, &n.saved)
-		c.flag(&n.up)
+		if c.flag(&n.up); st.format >= rulesFormat && c.present(n.wants != nil) {
+			c.rules(pointee(c, &n.wants))
+		}
 	}
 }
 

@@ -57,7 +57,7 @@ func openTrio(t testing.TB, limits sess.Limits) *trio {
 		},
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		e, err := Open(t.Context(), network.Join(name), Options{node, "/state", vfs.NewMem(), slog.New(slog.DiscardHandler)})
+		e, err := Open(t.Context(), network.Join(name), Options{Node: node, Dir: "/state", FS: vfs.NewMem(), Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -29,6 +29,10 @@ type Options struct {
 	Dir    string
 	FS     vfs.FS // nil: the disk
 	Logger *slog.Logger
+	// Members returns the names of the nodes that a new cluster waits for. It may be nil.
+	Members func() []string
+	// Import gives the cluster the data of this node, before a new cluster takes clients. It may be nil.
+	Import func(context.Context, *Engine) error
 }
 
 // Engine is one node of a store.Cluster.
@@ -86,7 +90,7 @@ const (
 	callTime = 10 * time.Second
 )
 
-// Open loads the state of this node, and returns when it has caught up with the log.
+// Open loads the state of this node, and returns when it has caught up with the log, and the cluster takes clients.
 func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e := &Engine{o: o, net: net, firstJoin: make(chan struct{}, 1)}
 	e.life, e.stop = context.WithCancelCause(context.Background())
@@ -105,7 +109,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
 	}
-	e.writer.restart(&e.o.Rules)
+	e.writer.restart()
 	e.running.Go(func() { e.stop(e.follow()) })
 	e.running.Go(e.write)
 	e.running.Go(e.sendForwarded)
@@ -117,9 +121,10 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	}
 	select {
 	case <-e.firstJoin:
-		e.tryUpgrade(ctx)
-		e.running.Go(e.negotiate)
-		return e, nil
+		if err = e.enter(ctx); err == nil {
+			e.running.Go(e.negotiate)
+			return e, nil
+		}
 	case <-ctx.Done():
 		err = ctx.Err()
 	case <-e.life.Done():

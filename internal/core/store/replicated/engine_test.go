@@ -31,6 +31,7 @@ type testNode struct {
 	arrived chan string           // payloads with QoS 0
 	old     bool                  // it does not say which format it reads, like the release with format 1
 	wrap    func(Network) Network // may be nil
+	tune    func(*Options)        // likewise
 }
 
 // withNodes runs a test with three nodes, whose clocks differ by hours. Afterwards their states must be equal.
@@ -41,6 +42,10 @@ func withNodes(t *testing.T, test func(t *testing.T, a, b, c *testNode)) {
 func withOldNodes(t *testing.T, old bool, test func(t *testing.T, a, b, c *testNode)) {
 	synctest.Test(t, func(t *testing.T) {
 		cluster := simulated.New("log")
+		if old {
+			hello := encodeRecords(record{kind: kindImposeRules, rules: &oldRules})
+			cluster.Join("a").Append(encodeBlock(header{node: "a", incarnation: 1, number: 1}, hello))
+		}
 		var nodes []*testNode
 		for i, name := range []string{"a", "b", "c"} {
 			n := &testNode{t: t, name: name, cluster: cluster, disk: vfs.NewCrashableMem(), skew: time.Duration(i) * time.Hour}
@@ -77,7 +82,7 @@ func (n *testNode) start() (err error) {
 	if n.wrap != nil {
 		link = n.wrap(link)
 	}
-	n.Engine, err = Open(ctx, link, Options{Dir: "/state", FS: n.disk, Logger: slog.New(slog.DiscardHandler), Node: store.Node{
+	o := Options{Dir: "/state", FS: n.disk, Logger: slog.New(slog.DiscardHandler), Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() },
 		Deliver: func(all []store.Arrival) {
 			for _, a := range all {
@@ -87,7 +92,11 @@ func (n *testNode) start() (err error) {
 			}
 		},
 		Dropped: func(string, *packet.Publish, store.Reason) {}, Expired: func() {},
-	}})
+	}}
+	if n.tune != nil {
+		n.tune(&o)
+	}
+	n.Engine, err = Open(ctx, link, o)
 	return err
 }
 

@@ -57,7 +57,7 @@ func (e *Engine) forgetState() {
 func (e *Engine) abandon() {
 	e.greeted = false
 	e.cutOffClients()
-	for _, b := range e.writer.restart(&e.o.Rules) {
+	for _, b := range e.writer.restart() {
 		for _, w := range b.waiters {
 			w.completer.Done(w.token, store.ErrSessionLost)
 		}

@@ -20,7 +20,13 @@ const importers = 64
 // time of that store in Unix seconds. What the cluster has already stays, so an import that was interrupted can be
 // repeated with a fresh copy of the store. skipped counts the sessions whose client identifier is in use.
 func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skipped int, err error) {
-	if s := from.Stats(); s.Queued > 0 && e.o.Rules.Queue.Over(int64(s.Queued-1), s.QueuedBytes, 0) {
+	if !e.isOpen() { // the data fits the rules of its broker
+		if err := e.call(ctx, record{kind: kindImposeRules, rules: &e.o.Rules}); err != nil {
+			return 0, err
+		}
+	}
+	rules, _ := e.Rules()
+	if s := from.Stats(); s.Queued > 0 && rules.Queue.Over(int64(s.Queued-1), s.QueuedBytes, 0) {
 		return 0, fmt.Errorf("its queues have %d messages of %d bytes: raise queue.total_messages or queue.total_bytes on all nodes",
 			s.Queued, s.QueuedBytes)
 	}

@@ -72,8 +72,8 @@ func formatError(found uint8) error {
 type kind uint8
 
 const (
-	kindHello kind = iota + 1 // a node has started
-	kindGoodbye
+	kindImposeRules kind = iota + 1 // older releases begin each incarnation with it
+	kindGoodbye                     // the node has no clients; this also is its hello
 	kindRemoveNode
 	kindAudit     // each node computes a digest of its state after this block
 	kindForwarded // the node has forwarded messages that another one must deliver before this block
@@ -104,6 +104,10 @@ const (
 
 	// Format 2 does not have this.
 	kindChange // of the catalog
+
+	// Format 4 does not have these.
+	kindAskRules
+	kindOpen // a new cluster takes clients
 )
 
 // claimMode says what a claim does if the session exists.
@@ -144,8 +148,8 @@ func (c *codec) record(r *record) {
 	number(c, &r.kind)
 	number(c, &r.epoch)
 	switch r.kind {
-	case kindGoodbye, kindAudit, kindDropWill:
-	case kindHello:
+	case kindGoodbye, kindAudit, kindDropWill, kindOpen:
+	case kindImposeRules, kindAskRules:
 		c.rules(pointee(c, &r.rules))
 	case kindRemoveNode, kindEndSession:
 		c.text(&r.name)

@@ -38,6 +38,7 @@ type state struct {
 	uptime   int64  // like now, without the time in which the log stood still
 	serial   uint64 // the last number given to a session, a connection or a message
 	rules    store.Rules
+	stage    stage   // from format 5 on
 	nodes    []*node // ordered by name
 
 	sessions map[string]*session
@@ -85,6 +86,7 @@ type node struct {
 	heard       int64 // uptime
 	saved       uint64
 	up          bool
+	wants       *store.Rules // nil until it has asked
 
 	listener listener
 	filters  map[string]int // counts the subscriptions of its clients
@@ -188,10 +190,17 @@ func (st *state) apply(r *record) error {
 		return store.ErrSessionLost
 	}
 	switch r.kind {
-	case kindHello:
+	case kindImposeRules:
 		st.releaseAll(st.writer)
-		st.rules = *r.rules
-		st.retainedIndex.LimitRetained(st.rules.MaxRetained, st.rules.MaxRetainedBytes)
+		st.imposeRules(r.rules)
+	case kindAskRules, kindOpen:
+		if st.format < rulesFormat {
+			return store.ErrDamaged
+		} else if r.kind == kindOpen {
+			st.stage = open
+		} else {
+			st.askRules(r.rules)
+		}
 	case kindGoodbye:
 		st.releaseAll(st.writer)
 		st.writer.up = false
@@ -199,6 +208,7 @@ func (st *state) apply(r *record) error {
 		if n := st.node(r.name); n != nil && n != st.writer {
 			st.releaseAll(n)
 			st.nodes = slices.DeleteFunc(st.nodes, func(x *node) bool { return x == n })
+			st.agreeOnRules()
 		}
 	case kindAudit:
 		st.effects.audit = true

@@ -99,7 +99,7 @@ func randomRecord(r *rand.Rand, st *state) record {
 	m.HasExpiry, m.Expiry = r.IntN(3) == 0, uint32(r.IntN(10))
 	x := record{
 		kind: oneOf(r, kindPublish, kindPublish, kindSubscribe, kindClaim, kindAck, kind(1+r.IntN(int(kindForbid))), kindSent,
-			kindDetach, kindHandOn),
+			kindDetach, kindHandOn, oneOf(r, kindAskRules, kindPublish, kindPublish)),
 		msg: publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), expiry: oneOf[uint32](r, 0, 3, neverExpires),
 		armed: r.IntN(2) == 0, mode: claimMode(r.IntN(3)), options: deliveryOptions{qos: m.QoS}, filters: []string{filter},
 		subs: []store.Sub{{Filter: filter, ID: uint32(r.IntN(4)), Options: packet.SubOptions(r.IntN(3) | r.IntN(4)<<2)}},
@@ -132,6 +132,8 @@ func TestReplicasAgree(t *testing.T) {
 			h := steady.next(oneOf(r, "n1", "n1", "n1", "n2", "n2", "n3"), r.Int64N(1200))
 			if i < 100 {
 				h.format = oldestFormat
+			} else if i >= 200 {
+				h.format = format
 			}
 			records := encodeRecords(randomRecord(r, steady.state), randomRecord(r, steady.state), randomRecord(r, steady.state))
 			if a, b := steady.apply(h, records), restarting.apply(h, records); !slices.Equal(a, b) {
@@ -166,7 +168,7 @@ func TestFullQueues(t *testing.T) {
 	} {
 		r := newReplica("n")
 		r.apply(r.next("n", 0), encodeRecords(
-			record{kind: kindHello, rules: &store.Rules{Queue: c.limits}},
+			record{kind: kindImposeRules, rules: &store.Rules{Queue: c.limits}},
 			record{kind: kindClaim, claim: &store.ClaimRequest{ClientID: "c"}},
 			record{kind: kindSubscribe, epoch: 1, subs: []store.Sub{{Filter: "t", Options: 1}}},
 			record{kind: kindDetach, epoch: 1, expiry: 9}))

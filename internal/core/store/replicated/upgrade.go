@@ -21,12 +21,12 @@ import (
 // askPeriod is how often a node asks the others for their format, and how long it waits for an answer.
 const askPeriod = time.Second
 
-// negotiate upgrades the cluster as soon as all nodes can.
+// negotiate upgrades the cluster as soon as all nodes can, and then asks for the rules of this node.
 func (e *Engine) negotiate() {
 	logged := ""
 	for range clock.Ticks(e.life.Done(), askPeriod) {
 		switch node := e.tryUpgrade(e.life); {
-		case e.writes(format):
+		case e.writes(format) && e.askForRules(e.life) == nil:
 			return
 		case node != logged && node != "":
 			e.o.Logger.Info("the cluster keeps its old format until this node runs the new version or is removed", "node", node)
@@ -88,6 +88,9 @@ func (e *Engine) writtenFormat() uint8 { return max(uint8(e.format.Load()), olde
 func (e *Engine) writes(wanted uint8) bool { return e.writtenFormat() >= wanted }
 
 func (st *state) upgrade(to uint8) {
+	if to >= rulesFormat && st.isOpen() {
+		st.stage = open
+	}
 	st.format = to
 	for _, g := range st.groups {
 		st.unsettle(g)

@@ -76,13 +76,13 @@ type waiter struct {
 }
 
 // restart begins a new incarnation, and returns the blocks of the old one.
-func (w *writer) restart(rules *store.Rules) (abandoned []*block) {
+func (w *writer) restart() (abandoned []*block) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	abandoned = w.blocks
 	w.incarnation, w.numbered, w.blocks, w.inFlight, w.bytes = rand.Uint64(), 0, nil, 0, 0
-	_ = w.addLocked(record{kind: kindHello, rules: rules}, nil, 0) // it is small
-	w.blocks = append(w.blocks, new(block))                        // the hello stays alone
+	_ = w.addLocked(record{kind: kindGoodbye}, nil, 0) // it is small
+	w.blocks = append(w.blocks, new(block))            // the hello stays alone
 	return abandoned
 }
 

@@ -1,0 +1,108 @@
+package replicated
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// A node first imports its data, and then asks for its rules. A new cluster opens when all its members have asked. So
+// no client comes before its session does, even if the node that has it fails during the import.
+
+// reportPeriod is how often a node logs whom it waits for.
+const reportPeriod = 5 * time.Second
+
+// enter does what is left between catching up and taking clients.
+func (e *Engine) enter(ctx context.Context) error {
+	err := e.awaitNodes(ctx, func() []string {
+		if behind := e.tryUpgrade(ctx); e.writes(format) || e.isOpen() {
+			return nil
+		} else if behind != "" {
+			return []string{behind}
+		}
+		return []string{"a majority"}
+	})
+	if err == nil && e.o.Import != nil {
+		err = e.o.Import(ctx, e)
+	}
+	if err != nil {
+		return err
+	}
+	return e.awaitNodes(ctx, func() []string {
+		if e.askForRules(ctx) != nil {
+			return []string{"a majority"}
+		}
+		if e.isOpen() {
+			return nil
+		}
+		missing := e.yetToAsk()
+		if len(missing) == 0 && e.call(ctx, record{kind: kindOpen}) != nil {
+			return []string{"a majority"}
+		}
+		return missing
+	})
+}
+
+// awaitNodes repeats a step until it waits for no node.
+func (e *Engine) awaitNodes(ctx context.Context, step func() (awaited []string)) error {
+	for reported := time.Now(); ; {
+		awaited := step()
+		if len(awaited) == 0 {
+			return nil
+		}
+		if time.Since(reported) >= reportPeriod {
+			e.o.Logger.Warn("waiting for the cluster", "reason", "a new one takes clients when all nodes have brought their data",
+				"nodes", strings.Join(awaited, ","))
+			reported = time.Now()
+		}
+		if err := clock.Sleep(ctx, tick); err != nil {
+			return err
+		}
+		if err := context.Cause(e.life); err != nil {
+			return err
+		}
+	}
+}
+
+func (e *Engine) isOpen() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.state.Load().isOpen()
+}
+
+// yetToAsk returns the members that have not asked for rules.
+func (e *Engine) yetToAsk() []string {
+	if e.o.Members == nil {
+		return nil
+	}
+	members := e.o.Members()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.DeleteFunc(members, func(name string) bool {
+		n := e.state.Load().node(name)
+		return n != nil && n.wants != nil
+	})
+}
+
+// askForRules tells the cluster which rules this node wants, unless it knows them or has an old format.
+func (e *Engine) askForRules(ctx context.Context) error {
+	e.mu.Lock()
+	n := e.state.Load().node(e.net.Name())
+	known := n != nil && n.wants != nil && *n.wants == e.o.Rules
+	e.mu.Unlock()
+	if known || !e.writes(rulesFormat) {
+		return nil
+	}
+	return e.call(ctx, record{kind: kindAskRules, rules: &e.o.Rules})
+}
+
+// Rules implements store.Cluster.
+func (e *Engine) Rules() (inForce, own store.Rules) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.state.Load().rules, e.o.Rules
+}

@@ -1,0 +1,114 @@
+package replicated
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/mem"
+	"github.com/myelin-mqtt/myelin/test/simulated"
+)
+
+// oldRules are those of a cluster that an older release has made.
+var oldRules = store.Rules{Queue: sess.Limits{TotalBytes: 1 << 30}}
+
+func limits(messages, retained int) store.Rules {
+	return store.Rules{Queue: sess.Limits{Messages: messages}, MaxRetained: retained}
+}
+
+func (n *testNode) restartWith(r store.Rules) {
+	n.t.Helper()
+	n.crash()
+	n.tune = func(o *Options) { o.Rules = r }
+	n.must(n.start())
+}
+
+func (n *testNode) expectRules(when string, want store.Rules) {
+	n.t.Helper()
+	time.Sleep(3 * askPeriod)
+	if got, _ := n.Rules(); got != want {
+		n.t.Errorf("%s: the rules are %+v, want %+v", when, got, want)
+	}
+}
+
+func newTestNode(t *testing.T, cluster *simulated.Cluster, name string) *testNode {
+	return &testNode{t: t, name: name, cluster: cluster, link: cluster.Join(name), disk: vfs.NewCrashableMem()}
+}
+
+func TestARuleChangesWhenAllNodesWantIt(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, c *testNode) {
+		a.restartWith(limits(5, 1))
+		b.restartWith(limits(5, 2))
+		a.expectRules("after two of three", store.Rules{})
+		c.restartWith(limits(5, 1))
+		a.expectRules("after the last", limits(5, 0))
+
+		d := newTestNode(t, a.cluster, "d")
+		d.restartWith(limits(1, 7))
+		d.expectRules("after a node has joined", limits(5, 0))
+		d.crash()
+		b.restartWith(limits(5, 1))
+		a.expectRules("while that node is down", limits(5, 0))
+		a.must(a.RemoveNode(t.Context(), "d"))
+		a.expectRules("after its removal", limits(5, 1))
+	})
+}
+
+func TestAnUpgradeChangesTheRulesOnlyWithTheLastNode(t *testing.T) {
+	withOldNodes(t, true, func(t *testing.T, a, b, c *testNode) {
+		for _, n := range []*testNode{a, b, c} {
+			a.expectRules("before the upgrade of "+n.name, oldRules)
+			n.old = false
+			n.restartWith(limits(5, 0))
+		}
+		a.expectRules("after the upgrade", limits(5, 0))
+		hello := encodeRecords(record{kind: kindImposeRules, rules: &oldRules})
+		a.link.Append(encodeBlock(header{node: "old", incarnation: 1, number: 1}, hello))
+		a.expectRules("after an old node has tried to join", limits(5, 0))
+	})
+}
+
+func TestANewClusterWaitsForTheDataOfItsFirstNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cluster := simulated.New("log")
+		first, early := newTestNode(t, cluster, "first"), newTestNode(t, cluster, "early")
+		members := func() []string { return []string{"early", "first"} }
+		early.tune = func(o *Options) { o.Members, o.Rules = members, limits(1, 0) }
+		opened := make(chan error, 1)
+		go func() { opened <- early.start() }()
+		expectClosed := func(when string) {
+			if time.Sleep(12 * time.Second); len(opened) > 0 {
+				t.Errorf("%s: the other node takes clients", when)
+			}
+		}
+		expectClosed("before the first node starts")
+
+		fault := errors.New("the power is cut")
+		first.tune = func(o *Options) {
+			o.Members, o.Rules = members, limits(5, 0)
+			o.Import = func(ctx context.Context, e *Engine) error {
+				_, err := e.Import(ctx, mem.Open(mem.Options{}), 0)
+				if expectClosed("during the import"); fault != nil {
+					first.link.Cut(true)
+				}
+				return errors.Join(err, fault)
+			}
+		}
+		if err := first.start(); !errors.Is(err, fault) {
+			t.Errorf("got %v, want %v", err, fault)
+		}
+		expectClosed("after the crash")
+		fault = nil
+		first.must(first.start())
+		defer first.crash()
+		early.must(<-opened)
+		defer early.crash()
+		early.expectRules("after the import", limits(5, 0))
+	})
+}

@@ -1,0 +1,78 @@
+package replicated
+
+import (
+	"reflect"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// stage says how far a new cluster has got. The numbers are stored.
+type stage uint8
+
+const (
+	blank   stage = iota
+	founded       // it has rules, and waits for the data that its members may bring
+	open          // it takes clients
+)
+
+// isOpen reports whether the cluster takes clients. In an old format it does if nodes of an older release have made it.
+func (st *state) isOpen() bool {
+	return st.stage == open || st.format < rulesFormat && (st.serial > 0 || st.rules != store.Rules{})
+}
+
+// imposeRules is for the node that brings data to a new cluster, and for all nodes of older releases.
+func (st *state) imposeRules(r *store.Rules) {
+	switch {
+	case st.format < rulesFormat:
+	case st.stage == open:
+		return
+	default:
+		st.stage = founded
+	}
+	st.setRules(*r)
+}
+
+// askRules records the rules that the block's node wants. A cluster without rules takes them.
+func (st *state) askRules(r *store.Rules) {
+	if st.writer.wants = r; st.stage == blank {
+		st.imposeRules(r)
+	}
+	st.agreeOnRules()
+}
+
+// agreeOnRules changes each rule for which all nodes want the same value. So a rule on which they never agree does not
+// hold up the others.
+func (st *state) agreeOnRules() {
+	var wanted []reflect.Value
+	for _, n := range st.nodes {
+		if n.wants == nil {
+			return
+		}
+		wanted = append(wanted, reflect.ValueOf(*n.wants))
+	}
+	rules := st.rules
+	adoptUnanimous(reflect.ValueOf(&rules).Elem(), wanted)
+	st.setRules(rules)
+}
+
+func adoptUnanimous(to reflect.Value, wanted []reflect.Value) {
+	if to.Kind() != reflect.Struct {
+		if !slices.ContainsFunc(wanted, func(v reflect.Value) bool { return !v.Equal(wanted[0]) }) {
+			to.Set(wanted[0])
+		}
+		return
+	}
+	for i := range to.NumField() {
+		var fields []reflect.Value
+		for _, v := range wanted {
+			fields = append(fields, v.Field(i))
+		}
+		adoptUnanimous(to.Field(i), fields)
+	}
+}
+
+func (st *state) setRules(r store.Rules) {
+	st.rules = r
+	st.retainedIndex.LimitRetained(r.MaxRetained, r.MaxRetainedBytes)
+}
