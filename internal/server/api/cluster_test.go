@@ -42,7 +42,8 @@ func TestClusterOperations(t *testing.T) {
 	net := simulated.New("log")
 	w := newWorld(t, func(o *Options) { o.Cluster = startNode(t, net.Join("a")) })
 	startNode(t, net.Join("b"))
-	net.Join("c").Cut(true)
+	c := net.Join("c")
+	startNode(t, c)
 	expect := func(want string) {
 		t.Helper()
 		var got []string
@@ -56,7 +57,11 @@ func TestClusterOperations(t *testing.T) {
 		}
 	}
 	must[Done](w, "cluster-drain", map[string]any{"node": "b"})
+	c.Cut(true)
 	expect("a ready, b drained, c unreachable")
+	if _, err := call[Done](w, "cluster-drain", map[string]any{"node": "a"}); status(err) != http.StatusConflict {
+		t.Errorf("the last node: %v", err)
+	}
 	if _, err := call[Done](w, "cluster-drain", map[string]any{"node": "x"}); status(err) != http.StatusNotFound {
 		t.Errorf("an unknown node: %v", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -230,22 +231,33 @@ func TestEachNodeControlsAllSessions(t *testing.T) {
 }
 
 func TestDrain(t *testing.T) {
-	a, b := twoNodes(t)
+	net := simulated.New("log")
+	a, b := startNode(t, net.Join("a"), t.TempDir(), "auto"), startNode(t, net.Join("b"), t.TempDir(), "goroutine")
+	link := net.Join("c")
+	startNode(t, link, t.TempDir(), "auto")
+	refused := func(err error, why string) {
+		if t.Helper(); err == nil || !strings.HasSuffix(err.Error(), why) {
+			t.Errorf("got %v, want a refusal because %s", err, why)
+		}
+	}
+	link.Cut(true)
+	refused(a.Drain(t.Context(), "b", 100, false), "c is unreachable")
+	link.Cut(false)
+	isOther := func(server string) bool { return server == "a.example" || server == "c.example" }
 	for permanent, code := range map[bool]packet.Reason{false: packet.UseAnotherServer, true: packet.ServerMoved} {
 		c := connect(t, b.Broker, "c")
 		check(t, c.Accepted())
 		check(t, a.Drain(t.Context(), "b", 100, permanent))
-		if got := c.expectEnd(code).ServerReference; got != "a.example" {
+		if got := c.expectEnd(code).ServerReference; !isOther(got) {
 			t.Errorf("the client is sent to %q", got)
 		}
 		c.Abort()
-		if got := connect(t, b.Broker, "new").Connack; got.Code != code || got.ServerReference != "a.example" {
+		if got := connect(t, b.Broker, "new").Connack; got.Code != code || !isOther(got.ServerReference) {
 			t.Errorf("a new client gets %+v", got)
 		}
 		eventually(t, "the node is drained", func() bool { return a.Members(t.Context())[1].State == Drained })
-		if err := b.Drain(t.Context(), "a", 100, false); err == nil {
-			t.Error("the last node is drained")
-		}
+		refused(b.Drain(t.Context(), "a", 100, false), "b is drained")
+		refused(b.askToDrain(t.Context(), "c", &broker.Redirection{Rate: 1}), "b is drained") // as if b had just been ready
 		check(t, a.Resume(t.Context(), "b"))
 	}
 }

@@ -1,10 +1,13 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/myelin-mqtt/myelin/broker"
 )
@@ -12,22 +15,50 @@ import (
 // ErrNoNode means that no member has a name.
 var ErrNoNode = errors.New("the cluster has no such node")
 
+// reader is the role of a node that has no copy of the log, and so does not count towards a majority.
+const reader = "reader"
+
 // Drain makes a node send its clients to the others, rate of them per second. It returns when that has begun. The node
 // takes clients again after Resume or a restart.
 func (n *Node) Drain(ctx context.Context, name string, rate int, permanent bool) error {
-	r, others := broker.Redirection{Rate: rate, Permanent: permanent}, 0
-	for _, m := range n.Members(ctx) {
-		if m.Name == name || m.State != Ready {
-			continue
-		}
-		if others++; m.PublicAddress != "" {
+	others, err := n.remaining(ctx, name)
+	if err != nil {
+		return err
+	}
+	r := broker.Redirection{Rate: rate, Permanent: permanent}
+	for _, m := range others {
+		if m.PublicAddress != "" {
 			r.Servers = append(r.Servers, m.PublicAddress)
 		}
 	}
-	if others == 0 {
-		return errors.New("no other node is ready to take the clients")
-	}
 	return n.askToDrain(ctx, name, &r)
+}
+
+// remaining returns the other nodes that are ready, or an error unless they are a majority. A drained node does not
+// count, because it is about to stop.
+func (n *Node) remaining(ctx context.Context, without string) (ready []Member, err error) {
+	members := n.Members(ctx)
+	if !slices.ContainsFunc(members, func(m Member) bool { return m.Name == without }) {
+		return nil, fmt.Errorf("%q: %w", without, ErrNoNode)
+	}
+	needed, voters := n.net.Majority(), 0
+	var missing []string
+	for _, m := range members {
+		switch {
+		case m.Name == without:
+		case m.State == Ready:
+			if ready = append(ready, m); m.Role != reader {
+				voters++
+			}
+		case m.Role != reader:
+			missing = append(missing, m.Name+" is "+m.State)
+		}
+	}
+	if voters < needed {
+		return nil, fmt.Errorf("without %s, the cluster would lack a majority of %d ready nodes: %s",
+			without, needed, cmp.Or(strings.Join(missing, ", "), "it has no further node"))
+	}
+	return ready, nil
 }
 
 // Resume makes a drained node take clients again.
@@ -49,9 +80,18 @@ func (n *Node) serveDrain(request []byte) ([]byte, error) {
 	if err := json.Unmarshal(request, &r); err != nil {
 		return nil, err
 	}
-	if n.setDrain(r); r == nil {
+	if r == nil {
+		n.setDrain(nil)
 		n.o.Logger.Info("this node takes clients again")
 		return nil, nil
+	}
+	n.aboutToDrain.Store(true) // of two nodes that are asked at once, at least one sees that the other is not ready
+	_, err := n.remaining(context.Background(), n.Name())
+	if err == nil {
+		n.setDrain(r)
+	}
+	if n.aboutToDrain.Store(false); err != nil {
+		return nil, err
 	}
 	n.o.Logger.Info("this node sends its clients to the others", "per_second", r.Rate)
 	ctx, cancel := context.WithTimeout(context.Background(), answerTime)

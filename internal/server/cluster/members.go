@@ -49,8 +49,8 @@ func (n *Node) serveReport([]byte) ([]byte, error) {
 		Status: n.engine.Status(), State: Ready, Version: n.o.Version, PublicAddress: n.o.PublicAddress,
 		Clients: n.Broker.Stats().Connected, Settings: n.o.Settings(), Monitor: n.Monitor.Role(),
 	}
-	switch err, draining := n.Broker.Ready(), n.draining.Load(); {
-	case draining && r.Clients > 0:
+	switch err, soon, draining := n.Broker.Ready(), n.aboutToDrain.Load(), n.draining.Load(); {
+	case soon || draining && r.Clients > 0:
 		r.State = Draining
 	case draining:
 		r.State = Drained

@@ -54,10 +54,11 @@ type Node struct {
 	Broker  *broker.Broker
 	Monitor *standby.Group // the caller runs its Watch, which must outlast the broker
 
-	o        Options
-	net      Network
-	engine   *replicated.Engine
-	draining atomic.Bool
+	o            Options
+	net          Network
+	engine       *replicated.Engine
+	draining     atomic.Bool
+	aboutToDrain atomic.Bool // it checks whether it may
 
 	mu       sync.Mutex // guards endDrain
 	endDrain func()
