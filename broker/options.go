@@ -172,7 +172,7 @@ type Options struct {
 
 	// MinFreeDisk is the free space on the disk of the data directory below which it counts as full. QoS 1 and 2
 	// messages that must be stored are then refused (MQTT 5: reason code 0x97), until there is a quarter more. 0: 64
-	// MiB, but at most an eighth of the disk. A node of a cluster stops instead, and there 0 is 256 MiB.
+	// MiB, but at most an eighth of the disk. In a cluster 0 is 256 MiB, and a node stops below an eighth of the value.
 	//
 	// If it is negative, the disk counts as full only when a write fails.
 	MinFreeDisk int64 `key:"disk.min_free,bytes" range:"0..1048576GiB" go:".." reload:"restart"`
@@ -369,7 +369,7 @@ func (o *Options) setDefaults() {
 			o.Durability = "memory"
 		}
 	}
-	if o.Durability == "memory" || o.openCluster != nil { // the queues are in memory
+	if o.Durability == "memory" && o.openCluster == nil {
 		def(&o.Queue.TotalBytes, DefaultTotalBytes)
 	}
 	o.MaxConnectSize = min(o.MaxConnectSize, o.MaxPacketSize)

@@ -29,7 +29,8 @@ type Data struct {
 	hasImport bool
 }
 
-// OpenData locks a data directory. The node stops if its disk has fewer than minFree bytes left; 0 is the default.
+// OpenData locks a data directory. The node refuses messages if its disk has fewer than minFree bytes left; 0 is the
+// default.
 func OpenData(ctx context.Context, dir string, minFree int64) (*Data, error) {
 	d := &Data{dir: dir, minFree: cmp.Or(minFree, defaultMinFree)}
 	if err := d.checkRoom(); err != nil {
@@ -56,8 +57,10 @@ func (d *Data) stateDir() string { return filepath.Join(d.dir, "cluster", "state
 func (d *Data) importDir() string { return filepath.Join(d.dir, "cluster", "import") }
 
 func (d *Data) checkRoom() error {
-	if u, err := vfs.Default.GetDiskUsage(d.dir); err == nil && int64(u.AvailBytes) < d.minFree {
-		return fmt.Errorf("the disk of %s has %d MiB left, and a node needs %d MiB (disk.min_free)", d.dir, u.AvailBytes>>20, d.minFree>>20)
+	least := replicated.LeastFree(d.minFree)
+	if u, err := vfs.Default.GetDiskUsage(d.dir); err == nil && int64(u.AvailBytes) < least {
+		return fmt.Errorf("the disk of %s has %d MiB left, and a node needs %d MiB, an eighth of disk.min_free",
+			d.dir, u.AvailBytes>>20, least>>20)
 	}
 	return nil
 }

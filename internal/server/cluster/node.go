@@ -73,7 +73,7 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 	}
 	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
 		n.engine, err = replicated.Open(ctx, net, replicated.Options{
-			Node: node, Dir: o.Data.stateDir(), Logger: o.Logger,
+			Node: node, Dir: o.Data.stateDir(), MinFree: o.Data.minFree, Logger: o.Logger,
 			Members: func() []string { return slices.Sorted(maps.Keys(net.Roles())) },
 			Import:  func(ctx context.Context, to *replicated.Engine) error { return o.Data.handOver(ctx, to, o) },
 		})

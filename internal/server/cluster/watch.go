@@ -11,8 +11,7 @@ const comparePeriod = time.Minute
 // Watch runs until ctx ends, or returns why the node has to stop. It logs when the settings of another node differ.
 func (n *Node) Watch(ctx context.Context) error {
 	defer n.setDrain(nil)
-	disk, compare := time.NewTicker(time.Second), time.NewTimer(0)
-	defer disk.Stop()
+	compare := time.NewTimer(0)
 	defer compare.Stop()
 	logged := map[string]string{}
 	for {
@@ -21,10 +20,6 @@ func (n *Node) Watch(ctx context.Context) error {
 			return nil
 		case <-n.engine.Stopped():
 			return n.engine.Err()
-		case <-disk.C:
-			if err := n.o.Data.checkRoom(); err != nil {
-				return err
-			}
 		case <-compare.C:
 			for _, m := range n.Members(ctx) {
 				differs := strings.Join(m.Differs, " ")

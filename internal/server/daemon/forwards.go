@@ -63,7 +63,7 @@ func nameTwice(c config.Config, name, kind, otherKind string) error {
 	return fault.Faults{at[len(at)-1].With(fmt.Sprintf("two forwards (%s and %s) have the name %q", kind, otherKind, name), hint)}
 }
 
-// maxQueuedInMemory is the usual limit of a forward's queue in a cluster and with `durability: memory`.
+// maxQueuedInMemory is the usual limit of a forward's queue with `durability: memory`.
 const maxQueuedInMemory = 256 << 20
 
 // openForwards runs before the listeners open, so that the forwards keep the very first message. They end as soon as
@@ -77,12 +77,12 @@ func (d *daemon) openForwards(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	o := forward.Options{Broker: d.broker, Logger: d.log, MaxQueued: forward.DefaultMaxQueued}
-	if d.node != nil || c.Durability == "memory" {
-		o.MaxQueued = budget.OfProgram().Share(maxQueuedInMemory)
-	}
 	if d.node != nil {
 		o.Node = d.node.Name()
-	} else if disk, err := vfs.Default.GetDiskUsage(c.Data); err == nil && disk.TotalBytes > 0 {
+	} else if c.Durability == "memory" {
+		o.MaxQueued = budget.OfProgram().Share(maxQueuedInMemory)
+	}
+	if disk, err := vfs.Default.GetDiskUsage(c.Data); err == nil && disk.TotalBytes > 0 {
 		o.MaxQueued = min(o.MaxQueued, int64(disk.TotalBytes/4))
 	}
 	d.forwards = forward.NewSet(ctx, o)

@@ -160,7 +160,9 @@ func (c *codec) head(st *state) {
 		number(c, &n.incarnation)
 		number(c, &n.former)
 		number(c, &n.lastBlock)
-		number(c, &n.heard)
+		if number(c, &n.heard); st.format >= rulesFormat {
+			number(c, &n.releaseUpTo)
+		}
 		number(c, &n.saved)
 		if c.flag(&n.up); st.format >= rulesFormat && c.present(n.wants != nil) {
 			c.rules(pointee(c, &n.wants))
@@ -332,7 +334,9 @@ func (l *loader) readReference(c *codec) *message {
 	}
 	m := l.messages[i].message
 	l.next = i + 1
-	m.references++
+	if m.references++; m.references == 1 {
+		l.stored++
+	}
 	return m
 }
 

@@ -26,6 +26,7 @@ type claim struct {
 	began    int64  // the cluster's time of the CONNECT
 	outdated bool   // a younger connection has the session
 	seen     uint64 // see state.claim
+	replaces uint64 // see record
 	deadline int64  // of the handover
 	owner    string // the node that has the session
 
@@ -46,6 +47,9 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	c := &claim{e: e, request: r, sink: s.(store.ClusterSink), began: began, seen: st.serial}
 	existing := st.sessions[r.ClientID]
 	elsewhere := existing != nil && existing.node != nil && existing.node.name != st.self
+	if existing != nil {
+		c.replaces = existing.epoch
+	}
 	taken := elsewhere && st.runsElsewhere(existing, st.self)
 	e.mu.Unlock()
 	if taken { // this saves a record
@@ -63,7 +67,7 @@ func (c *claim) propose(mode claimMode) {
 	if !c.e.writes(plainFormat) {
 		c.request.Connection = withoutDetails(&c.request.Connection)
 	}
-	c.e.propose(record{kind: kindClaim, claim: &c.request, mode: mode, serial: c.seen}, c, 0)
+	c.e.propose(record{kind: kindClaim, claim: &c.request, mode: mode, serial: c.seen, replaces: c.replaces}, c, 0)
 }
 
 // applied is called with the lock, before the next record changes the state.

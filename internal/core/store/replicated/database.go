@@ -36,11 +36,15 @@ func (l pebbleLog) Fatalf(format string, args ...any) {
 }
 
 func (e *Engine) openDatabase() (err error) {
-	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
+	o := &pebble.Options{
 		FS: e.o.FS, MemTableSize: uint64(e.o.Memory.Share(8 << 20)), CacheSize: e.o.Memory.Share(8 << 20),
 		MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
 		FormatMajorVersion: pebble.FormatValueSeparation, Logger: pebbleLog{e.o.Logger, e.stop},
-	})
+	}
+	for i := range o.TargetFileSizes {
+		o.TargetFileSizes[i] = 4 << 20 // a compaction needs room for about ten tables, also on a full disk
+	}
+	e.db, err = pebble.Open(e.o.Dir, o)
 	return err
 }
 
@@ -104,6 +108,7 @@ func (e *Engine) load() error {
 	e.offset.Store(st.offset)
 	e.saved.Store(st.position)
 	e.state.Store(st)
+	e.writer.estimateWith(st)
 	return nil
 }
 
@@ -127,6 +132,7 @@ func (e *Engine) save(audit bool) {
 			return
 		}
 		e.mu.Lock()
+		e.freed.add(w.freed)
 		for _, m := range w.evict {
 			st.evict(m)
 		}
@@ -144,6 +150,7 @@ func (e *Engine) save(audit bool) {
 // checkpointWriter collects the rows of a checkpoint.
 type checkpointWriter struct {
 	indexWriter
+	freed   freed
 	evict   []*message // after the commit
 	rewrite []message  // their rows get another message.forbidden
 }
@@ -160,6 +167,7 @@ func (w *checkpointWriter) stored(m *message) {
 	switch {
 	case m.references == 0: // with the size, the database knows how much room a compaction would free
 		w.remove(m)
+		w.freed.add(freed{m.serial, m.serial, int64(m.bytes)})
 		w.err = errors.Join(w.err, w.batch.DeleteSized(key(keyMessage, "", m.serial), m.bytes, nil))
 	case m.retained:
 	case m.publish != nil:

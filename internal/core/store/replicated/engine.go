@@ -33,6 +33,8 @@ type Options struct {
 	Members func() []string
 	// Import gives the cluster the data of this node, before a new cluster takes clients. It may be nil.
 	Import func(context.Context, *Engine) error
+	// MinFree is the free space of the disk below which messages are refused. See LeastFree.
+	MinFree int64
 }
 
 // Engine is one node of a store.Cluster.
@@ -50,6 +52,7 @@ type Engine struct {
 	barrier    barrier
 	copies     copies
 	reads      reads
+	room       room
 	catalog    catalog
 
 	// mu guards the contents of state and of the handles, and the fields of this group. Only the goroutine that applies
@@ -58,6 +61,7 @@ type Engine struct {
 	state     atomic.Pointer[state]
 	handovers map[string]*claim // by client identifier
 	digest    Digest
+	freed     freed
 	recovered bool        // the broker has called Recover, so its access rules are complete
 	unchecked []unchecked // until then
 
@@ -96,6 +100,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.life, e.stop = context.WithCancelCause(context.Background())
 	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	e.reads.wake = make(chan struct{}, 1)
+	e.room.free.Store(-1)
 	e.writer.format, e.writer.memory = e.writtenFormat, e.o.Memory
 	if err := e.openDatabase(); err != nil {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
@@ -103,7 +108,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.catalog = catalog{Table: catalogdb.New(e.db), e: e}
 	err := e.load()
 	if err == nil {
-		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive),
+		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("full", e.serveFull),
 			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat))
 	}
 	if err != nil {
@@ -116,6 +121,8 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.running.Go(e.watchClients)
 	e.running.Go(e.runBarrier)
 	e.running.Go(e.tidy)
+	e.running.Go(e.watchRoom)
+	e.running.Go(e.reclaim)
 	for range readers {
 		e.running.Go(e.read)
 	}
@@ -193,6 +200,11 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 		r.epoch = h.epoch
 	} else if h, ok := from.WillOf.(*handle); ok {
 		r.kind, r.epoch = kindPublishWill, h.epoch
+	}
+	if why := e.room.refusal.Load(); why != nil && r.kind == kindPublish && !from.Redelivery {
+		if err := e.withoutRoom(&r, *why); err != nil {
+			return true, err
+		}
 	}
 	if m.QoS() == 0 || r.kind == kindPublishWill {
 		e.announceForwarded()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/simulated"
@@ -27,9 +28,11 @@ type testNode struct {
 	cluster *simulated.Cluster
 	link    *simulated.Node
 	disk    *vfs.MemFS
-	skew    time.Duration         // of its clock
-	arrived chan string           // payloads with QoS 0
-	old     bool                  // it does not say which format it reads, like the release with format 1
+	skew    time.Duration // of its clock
+	arrived chan string   // payloads with QoS 0
+	old     bool          // it does not say which format it reads, like the release with format 1
+	used    atomic.Int64  // of a disk of 1 GiB
+	memory  budget.Memory
 	wrap    func(Network) Network // may be nil
 	tune    func(*Options)        // likewise
 }
@@ -82,8 +85,9 @@ func (n *testNode) start() (err error) {
 	if n.wrap != nil {
 		link = n.wrap(link)
 	}
-	o := Options{Dir: "/state", FS: n.disk, Logger: slog.New(slog.DiscardHandler), Node: store.Node{
-		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() },
+	fs, quiet := gauge{n.disk, &n.used}, slog.New(slog.DiscardHandler)
+	o := Options{Dir: "/state", FS: fs, MinFree: 256 << 20, Logger: quiet, Node: store.Node{
+		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() }, Memory: n.memory,
 		Deliver: func(all []store.Arrival) {
 			for _, a := range all {
 				if a.Msg.QoS() == 0 {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -51,6 +52,7 @@ func (e *Engine) forgetState() {
 	st := newState(old.logID, old.self, e.o.Memory)
 	st.format, st.position, st.now, st.offset, st.rules, st.nodes = old.format, old.position, old.now, old.offset, old.rules, old.nodes
 	e.state.Store(st)
+	e.writer.estimateWith(st)
 }
 
 // abandon gives up all clients and calls, because their results are in a part of the log that is gone.
@@ -172,6 +174,9 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 	next := int64(math.MaxInt64)
 	if s := st.deadlines.first(); s != nil {
 		next = s.deadline.key
+	}
+	if slices.ContainsFunc(st.nodes, func(n *node) bool { return n.releaseUpTo > 0 }) {
+		next = 0
 	}
 	e.nextDeadline.Store(next)
 	e.offset.Store(st.offset)

@@ -31,14 +31,17 @@ func (e *Engine) RemoveNode(ctx context.Context, name string) error {
 	return e.call(ctx, record{kind: kindRemoveNode, name: name})
 }
 
-// Stats implements store.Engine. The figures are those of the whole cluster.
+// Stats implements store.Engine. The figures are those of the whole cluster, apart from the free space.
 func (e *Engine) Stats() store.Stats {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	st := e.state.Load()
-	s := store.Stats{Sessions: len(st.sessions), Queued: int(st.queued), QueuedBytes: st.queuedBytes, Free: -1, Err: e.Err()}
+	s := store.Stats{Sessions: len(st.sessions), Queued: int(st.queued), QueuedBytes: st.queuedBytes, Err: e.Err()}
+	s.Free = e.room.free.Load()
 	if s.Retained, s.RetainedBytes = st.retainedIndex.RetainedSize(); s.Err != nil {
 		s.State = store.Failed
+	} else if why := e.room.refusal.Load(); why != nil && *why == store.ErrFull {
+		s.State = store.Full
 	}
 	return s
 }

@@ -110,6 +110,7 @@ func (st *state) evict(m *message) {
 
 func (st *state) reference(m *message) {
 	if m.references++; m.references == 1 {
+		st.stored++
 		m.unsavedAt = int32(len(st.unsaved.messages))
 		st.unsaved.messages = append(st.unsaved.messages, m)
 	}
@@ -120,11 +121,12 @@ func (st *state) unreference(m *message) {
 	if m == nil {
 		return
 	}
-	switch m.references--; {
-	case m.references > 0:
-	case m.saved:
+	if m.references--; m.references > 0 {
+		return
+	}
+	if st.stored--; m.saved {
 		st.unsaved.messages = append(st.unsaved.messages, m)
-	default:
+	} else {
 		st.unsaved.messages[m.unsavedAt] = nil // its memory is free before the next checkpoint
 	}
 }

@@ -142,6 +142,8 @@ type record struct {
 	forbidden  []uint64 // the numbers of sessions whose clients may not read the message, in order
 
 	forwarded progress
+
+	replaces uint64 // the epoch of the connection that a claim will evict; only its writer knows this
 }
 
 func (c *codec) record(r *record) {

@@ -57,6 +57,7 @@ type state struct {
 	theLog        node // listens to the filters of patient forwards, whose QoS 0 messages take the log
 	matches       *route.Cache[*subscriber]
 	retainedIndex store.RetainedMessages
+	stored        int64 // messages
 	queued        int64
 	queuedBytes   int64
 	earliest      sess.Earliest // of all queues
@@ -66,6 +67,7 @@ type state struct {
 	offset  int64             // the cluster's time minus the broker's
 	writer  *node             // of the block that is being applied
 	wall    int64             // of that block
+	work    int               // of that block so far; see blockWork
 	sparse  map[*session]bool // see compact
 	dying   *session          // whose will is being published, before the record of its disconnection
 	targets []target
@@ -87,7 +89,9 @@ type node struct {
 	saved       uint64
 	up          bool
 	wants       *store.Rules // nil until it has asked
+	releaseUpTo uint64       // its connections up to this epoch have ended, and later blocks release them; 0: none is left
 
+	released uint64 // the sessions with lower numbers are done; it only saves time
 	listener listener
 	filters  map[string]int // counts the subscriptions of its clients
 }
@@ -162,7 +166,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 		st.now = h.time
 	}
 	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
-	st.writer, st.wall = n, h.wall
+	st.writer, st.wall, st.work = n, h.wall, 0
 	if st.expire(); newMinute {
 		(*allQueues)(st).DropExpired()
 	}
@@ -206,7 +210,9 @@ func (st *state) apply(r *record) error {
 		st.writer.up = false
 	case kindRemoveNode:
 		if n := st.node(r.name); n != nil && n != st.writer {
-			st.releaseAll(n)
+			for st.releaseAll(n); n.releaseUpTo > 0; st.releaseSome(n) {
+				st.work = 0
+			}
 			st.nodes = slices.DeleteFunc(st.nodes, func(x *node) bool { return x == n })
 			st.agreeOnRules()
 		}
@@ -333,12 +339,18 @@ func (st *state) expire() {
 			n.up = false
 			st.effects.failed = append(st.effects.failed, n.name)
 			st.releaseAll(n)
+		} else {
+			st.releaseSome(n)
 		}
 	}
-	for s := st.deadlines.first(); s != nil && s.deadline.key <= st.now; s = st.deadlines.first() {
+	for s := st.deadlines.first(); s != nil && s.deadline.key <= st.now && st.hasTime(); s = st.deadlines.first() {
+		st.work += sessionWork
 		st.settle(s)
 	}
 }
+
+// hasTime reports whether the block may go on with work that a later one can do as well.
+func (st *state) hasTime() bool { return st.work < blockWork || st.format < rulesFormat }
 
 // reportDrop reports a lost message on one node: that of its subscriber, or else the one that caused the loss.
 func (st *state) reportDrop(s *session, m *packet.Publish, why store.Reason) {

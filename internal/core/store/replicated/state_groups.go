@@ -47,7 +47,7 @@ func (st *state) pick(g *group, turn *uint64, c *choice) *session {
 	}
 	i, skipped := route.Pick(st.rules.Shared, len(members), *turn, key, func(i int) int {
 		s := members[i]
-		x := route.Member{Load: s.load(), Connected: s.node != nil && s != st.dying, MayRead: !s.isIn(c.forbidden)}
+		x := route.Member{Load: s.load(), Connected: s.node != nil && s != st.dying && !s.overdue(), MayRead: !s.isIn(c.forbidden)}
 		x.Keeps = min(c.qos, s.subs[g.name].Options.QoS()) > 0
 		if x.Full = x.Keeps && limits.Full(s.queue.messages, s.queue.bytes, size); offered {
 			x.Full = !limits.Spare(s.queue.messages, s.queue.bytes, size)

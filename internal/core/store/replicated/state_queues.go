@@ -67,6 +67,7 @@ func (st *state) offer(size int, kind sess.Kind) sess.Offer {
 // enqueueAll queues a message within the limits. The result does not depend on the order of the sessions.
 func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 	limits, o := &st.rules.Queue, st.offer(m.size(), kind)
+	st.work += len(to)
 	for _, t := range to {
 		if o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued; st.format == 1 {
 			st.shrinkInFormat1(t.session, o.Size)

@@ -75,6 +75,13 @@ func (st *state) addSession(s *session) {
 // claim gives a session to a new connection of the block's node. seen is state.serial as that node knew it.
 // [MQTT-3.1.4-3]
 func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error {
+	if s := st.sessions[r.ClientID]; s != nil && st.format >= rulesFormat { // a block may have had no time for it
+		if s.overdue() {
+			st.releaseLost(s)
+		} else if s.node == nil {
+			st.settle(s)
+		}
+	}
 	s := st.sessions[r.ClientID]
 	switch {
 	case s == nil:
@@ -138,19 +145,46 @@ func (st *state) disconnect(s *session, at int64) {
 	st.effects.released = append(st.effects.released, s.clientID)
 }
 
-// releaseAll releases the sessions of a node that has failed or stopped.
+// releaseAll begins to release the sessions of a node that has failed or stopped.
 func (st *state) releaseAll(n *node) {
-	var all []*session
-	for _, s := range st.byNumber {
-		if s.node != n {
-			continue
+	n.releaseUpTo, n.released = st.serial, 0
+	st.releaseSome(n)
+}
+
+// overdue reports whether the session waits for releaseSome.
+func (s *session) overdue() bool { return s.node != nil && s.epoch <= s.node.releaseUpTo }
+
+// releaseSome continues releaseAll, in the order of the sessions, while the block has time.
+func (st *state) releaseSome(n *node) {
+	if n.releaseUpTo == 0 {
+		return
+	}
+	var all []*session // older formats release them together
+	first, _ := slices.BinarySearchFunc(st.byNumber, n.released, byNumber)
+	for _, s := range st.byNumber[first:] {
+		switch n.released = s.number; {
+		case s.node != n || !s.overdue():
+		case st.format < rulesFormat:
+			all = append(all, s)
+		case !st.hasTime():
+			return
+		default:
+			st.work += sessionWork
+			st.releaseLost(s)
 		}
+	}
+	n.releaseUpTo = 0
+	st.releaseLost(all...)
+}
+
+// releaseLost releases sessions without a word from their node.
+func (st *state) releaseLost(all ...*session) {
+	for _, s := range all {
 		if h := s.handle; h != nil {
 			h.cutOff.Store(true)
 			st.effects.evicted = append(st.effects.evicted, h)
 		}
 		st.disconnect(s, st.now)
-		all = append(all, s)
 	}
 	for _, s := range all { // afterwards, so that shared subscriptions do not choose one of the others
 		st.settle(s)

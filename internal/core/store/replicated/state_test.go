@@ -3,6 +3,8 @@ package replicated
 import (
 	"crypto/sha256"
 	"fmt"
+	"maps"
+	"math"
 	"math/rand/v2"
 	"os"
 	"slices"
@@ -208,7 +210,9 @@ func TestExpiredMessagesLeaveNoGaps(t *testing.T) {
 
 func TestSharedSubscriptionsPreferConnectedMembers(t *testing.T) {
 	up := new(node)
-	g := group{members: []*session{{clientID: "a", node: up, queue: queue{messages: 1}}, {clientID: "-"}, {clientID: "b", node: up}}}
+	g := group{members: []*session{
+		{clientID: "a", epoch: 1, node: up, queue: queue{messages: 1}}, {clientID: "-"}, {clientID: "b", epoch: 2, node: up},
+	}}
 	for strategy, want := range map[route.Strategy][]string{
 		route.RoundRobin: {"ababab"}, route.LeastInflight: {"bbbbbb"}, route.Sticky: {"aaaaaa", "bbbbbb"},
 	} {
@@ -322,5 +326,47 @@ func TestFormats(t *testing.T) {
 		if got := fmt.Sprintf("%.16x", hash.Sum(nil)); got != want {
 			t.Errorf("%s: the rows have the hash %s, want %s", name, got, want)
 		}
+	}
+}
+
+// Each block releases only some of the sessions of a node, whose wills are due. A replica that restarts between the
+// blocks has to agree.
+func TestManySessionsAreReleasedInSteps(t *testing.T) {
+	const sessions = 3 * blockWork / sessionWork
+	steady, restarting := newReplica("a"), newReplica("b")
+	apply := func(node string, records ...record) {
+		h := steady.next(node, 1)
+		h.format = format
+		for _, r := range []*replica{steady, restarting} {
+			if slices.Contains(r.apply(h, encodeRecords(records...)), true) {
+				t.Fatal("a record has failed")
+			}
+		}
+	}
+	claim := func(i int) record {
+		will := &store.Will{Msg: publishOf(packet.Message{Topic: "will", QoS: 1})}
+		return record{kind: kindClaim, serial: math.MaxInt64, claim: &store.ClaimRequest{ClientID: fmt.Sprint(i), Expiry: 100, Will: will}}
+	}
+	apply("a", claim(-1), record{kind: kindSubscribe, epoch: 1, subs: []store.Sub{{Filter: "will", Options: 1}}})
+	var claims []record
+	for i := range sessions {
+		claims = append(claims, claim(i))
+	}
+	apply("c", claims...)
+	apply("c", record{kind: kindGoodbye})
+	if left := len(steady.byEpoch); left < sessions/2 || left == sessions+1 {
+		t.Fatalf("one block leaves %d of %d connections", left, sessions)
+	}
+	apply("c", claim(sessions-1)) // it need not wait for its turn, and keeps its new connection
+	for i := 0; i < 10 && steady.node("c").releaseUpTo > 0; i++ {
+		restarting.restart(t)
+		apply("a")
+	}
+	if wills := steady.sessions["-1"].queue.messages; len(steady.byEpoch) != 2 || wills != sessions {
+		t.Errorf("%d connections are left, and %d of %d wills were published", len(steady.byEpoch), wills, sessions)
+	}
+	steady.save()
+	if restarting.save(); !maps.Equal(steady.rows, restarting.rows) {
+		t.Error("the databases differ")
 	}
 }

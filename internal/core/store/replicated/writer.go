@@ -2,11 +2,13 @@ package replicated
 
 import (
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -51,6 +53,7 @@ type writer struct {
 	bytes       int
 	progress    int64 // when a block was last applied, or sent without one before it
 	patience    int64 // how long after that the blocks are sent again
+	lane        lane
 	record      record
 	scratch     codec
 	spare       []byte // room for the records of the next block
@@ -61,6 +64,8 @@ type block struct {
 	records codec // until it is encoded
 	size    int   // of the records
 	count   int
+	work    int // see blockWork
+	heavy   int // the part of it from heavy messages
 	waiters []waiter
 	urgent  bool
 	encoded []byte
@@ -79,6 +84,7 @@ type waiter struct {
 func (w *writer) restart() (abandoned []*block) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.lane.release(math.MaxInt, w.enter)
 	abandoned = w.blocks
 	w.incarnation, w.numbered, w.blocks, w.inFlight, w.bytes = rand.Uint64(), 0, nil, 0, 0
 	_ = w.addLocked(record{kind: kindGoodbye}, nil, 0) // it is small
@@ -94,7 +100,7 @@ func (w *writer) add(r record, c store.Completer, token uint64) error {
 }
 
 func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
-	if r.kind == kindPublish && int64(w.bytes) > w.memory.Share(maxWaiting) {
+	if r.kind == kindPublish && int64(w.bytes+w.lane.bytes) > w.memory.Share(maxWaiting) {
 		return errLogTooSlow
 	}
 	w.record = r // r itself would move to the heap
@@ -106,21 +112,41 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 	if len(encoded) > maxRecord {
 		return errTooLarge
 	}
-	if n := len(w.blocks); n == w.inFlight || w.blocks[n-1].size >= fullBlock {
+	x := entered{encoded: encoded, completer: c, token: token, source: r.source(), work: w.lane.work(&r), urgent: r.kind != kindAck}
+	if w.lane.takes(x, r.kind == kindGoodbye) {
+		signal(w.wake)
+	} else {
+		w.enter(x)
+	}
+	return nil
+}
+
+// enter adds a record to the last block.
+func (w *writer) enter(x entered) {
+	if n := len(w.blocks); n == w.inFlight || w.blocks[n-1].size >= fullBlock || w.blocks[n-1].work >= blockWork {
 		w.blocks = append(w.blocks, &block{records: codec{b: w.spare}, waiters: make([]waiter, 0, w.lastWaiters)})
 		w.spare = nil
 	}
 	b := w.blocks[len(w.blocks)-1]
-	b.records.bytes(encoded)
-	w.bytes, b.size = w.bytes+len(b.records.b)-b.size, len(b.records.b)
-	if c != nil {
-		b.waiters = append(b.waiters, waiter{index: b.count, completer: c, token: token})
+	b.records.bytes(x.encoded)
+	w.bytes, b.size, b.work = w.bytes+len(b.records.b)-b.size, len(b.records.b), b.work+x.work
+	if x.work >= heavyWork {
+		b.heavy += x.work
 	}
-	if b.count++; !b.urgent && r.kind != kindAck {
+	if x.completer != nil {
+		b.waiters = append(b.waiters, waiter{index: b.count, completer: x.completer, token: x.token})
+	}
+	if b.count++; !b.urgent && x.urgent {
 		b.urgent = true
 		signal(w.wake)
 	}
-	return nil
+}
+
+// estimateWith sets the subscriptions from which the writer estimates the work of a message.
+func (w *writer) estimateWith(st *state) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lane.matches = route.NewCache(st.subscribers, int(w.memory.Share(route.CacheSlots)))
 }
 
 func signal(c chan<- struct{}) {
@@ -174,9 +200,12 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 	if len(w.blocks) == 0 && (o.due || o.now-w.progress >= heartbeatPeriod) {
 		w.blocks = append(w.blocks, &block{urgent: true})
 	}
-	for w.inFlight < min(maxInFlight, len(w.blocks)) {
+	for w.inFlight < maxInFlight && (w.numbered != 1 || w.inFlight != 1) { // the hello stays alone
+		if w.lane.release(blockWork-w.unsentHeavyWork(), w.enter); w.inFlight == len(w.blocks) {
+			break
+		}
 		b := w.blocks[w.inFlight]
-		if joining := w.numbered == 1 && w.inFlight == 1; joining || !b.urgent && !o.tick && w.inFlight == len(w.blocks)-1 {
+		if !b.urgent && !o.tick && w.inFlight == len(w.blocks)-1 {
 			break
 		}
 		if w.inFlight == 0 {
@@ -192,6 +221,14 @@ func (w *writer) due(h header, o occasion) (send [][]byte) {
 		send = append(send, b.encoded)
 	}
 	return send
+}
+
+// unsentHeavyWork returns how much of the work in the blocks that are not sent yet has come through the lane.
+func (w *writer) unsentHeavyWork() (work int) {
+	for _, b := range w.blocks[w.inFlight:] {
+		work += b.heavy
+	}
+	return work
 }
 
 // write proposes blocks until the engine ends.

@@ -1,0 +1,81 @@
+package replicated
+
+import (
+	"math"
+
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// All nodes wait while they apply a block, so its work is bounded. The unit is one message for one session.
+const (
+	blockWork = 32 << 10
+	// heavyWork is the work from which a message takes the lane.
+	heavyWork = 64
+	// sessionWork is what it takes to release or to end a session.
+	sessionWork = 8
+)
+
+// entered is an encoded record on its way into a block.
+type entered struct {
+	encoded   []byte
+	completer store.Completer // may be nil
+	token     uint64
+	source    uint64 // see record.source
+	work      int
+	urgent    bool
+}
+
+// lane holds back messages for very many sessions, so that other clients can pass them. The later records of their
+// connections wait behind them. Each block that the writer sends lets blockWork of them in.
+type lane struct {
+	waiting []entered
+	sources map[uint64]int // counts them
+	bytes   int
+	matches *route.Cache[*subscriber] // nil: all messages count as light
+}
+
+// ownSource is the source of the messages that the node itself publishes.
+const ownSource = math.MaxUint64
+
+// source returns the epoch of the connection whose records this one must not overtake, or ownSource, or 0.
+func (r *record) source() uint64 {
+	if r.epoch == 0 && r.kind == kindPublish {
+		return ownSource
+	}
+	return max(r.epoch, r.replaces)
+}
+
+// work estimates the work of a record.
+func (l *lane) work(r *record) int {
+	if l.matches == nil || r.kind != kindPublish && r.kind != kindPublishWill {
+		return 1
+	}
+	return 1 + len(l.matches.Find(r.msg.Topic()).Subs)
+}
+
+// takes adds a record if it has to wait, and reports whether it has. The last record of a node waits for all.
+func (l *lane) takes(x entered, last bool) bool {
+	if x.work < heavyWork && (len(l.waiting) == 0 || !last && l.sources[x.source] == 0) {
+		return false
+	}
+	x.encoded = append([]byte(nil), x.encoded...)
+	if l.waiting, l.bytes = append(l.waiting, x), l.bytes+len(x.encoded); x.source != 0 {
+		put(&l.sources, x.source, l.sources[x.source]+1)
+	}
+	return true
+}
+
+// release passes on the first records, until they have this much work.
+func (l *lane) release(work int, to func(entered)) {
+	for len(l.waiting) > 0 && work > 0 {
+		x := l.waiting[0]
+		l.waiting[0], l.waiting, l.bytes, work = entered{}, l.waiting[1:], l.bytes-len(x.encoded), work-x.work
+		if l.sources[x.source] > 1 {
+			l.sources[x.source]--
+		} else {
+			delete(l.sources, x.source)
+		}
+		to(x)
+	}
+}

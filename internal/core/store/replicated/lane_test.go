@@ -1,0 +1,65 @@
+package replicated
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+func TestOtherClientsPassABroadcast(t *testing.T) {
+	const devices, messages = 1000, 8 * blockWork / 1000
+	withNodes(t, func(t *testing.T, a, _, _ *testNode) {
+		for i := range devices {
+			a.Claim(store.ClaimRequest{ClientID: fmt.Sprint(i), Expiry: 100}, subscribing{newBlockingSink()})
+		}
+		synctest.Wait()
+		app, err := a.claim(store.ClaimRequest{ClientID: "app"})
+		a.must(err)
+		other, err := a.claim(store.ClaimRequest{ClientID: "other"})
+		a.must(err)
+		var mu sync.Mutex
+		var order []string
+		var all sync.WaitGroup
+		publish := func(from *testClient, topic, name string) {
+			all.Add(1)
+			m := publishOf(packet.Message{Topic: topic, QoS: 1})
+			_, err := a.Publish(m, nil, store.Inbound{From: from.handle}, completion(func(error) {
+				mu.Lock()
+				defer mu.Unlock()
+				order = append(order, name)
+				all.Done()
+			}), 0)
+			a.must(err)
+		}
+		a.link.Cut(true) // so that nothing is applied before all are there
+		var want []string
+		for i := range messages {
+			want = append(want, fmt.Sprint(i))
+			publish(app, "all", want[i])
+		}
+		publish(app, "elsewhere", "last")
+		publish(other, "elsewhere", "other")
+		a.link.Cut(false)
+		all.Wait()
+		at := slices.Index(order, "other")
+		if at > messages/2 || !slices.Equal(slices.Delete(order, at, at+1), append(want, "last")) {
+			t.Errorf("the other client is number %d, among %q", at, order)
+		}
+		if got := a.Stats().Queued; got != devices*messages {
+			t.Errorf("%d messages are queued, want %d", got, devices*messages)
+		}
+	})
+}
+
+// subscribing is a client that subscribes to the topic all, and leaves.
+type subscribing struct{ store.ClusterSink }
+
+func (subscribing) Claimed(s store.Session, _ *store.State, _ error) {
+	s.Subscribe([]store.Sub{{Filter: "all", Options: 1}}, nil, 0)
+	s.Detach(100, false, nil, 0)
+}

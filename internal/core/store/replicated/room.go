@@ -1,0 +1,208 @@
+package replicated
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Every node has to store what any node accepts. A node that is short of room refuses the messages that would need
+// more, and tells the others. They refuse them as well if they are no majority without it. All go on delivering.
+
+const (
+	roomPeriod = 200 * time.Millisecond
+	// noticeTime is how many milliseconds a node counts as full after it has said so.
+	noticeTime = 3000
+	// The memory that a queued message takes, once and for each of its sessions.
+	messageCost, entryCost = 64, 40
+	// retainedGrowth is how many more bytes retained QoS 0 messages may take meanwhile.
+	retainedGrowth = 8 << 20
+)
+
+// LeastFree returns the free space below which a node stops, because the log could fail in the middle of a write.
+func LeastFree(minFree int64) int64 { return minFree / 8 }
+
+var errNoMemory = fmt.Errorf("the queues fill half of a node's limits.memory: %w", store.ErrQuota)
+
+// room says whether the cluster can store more.
+type room struct {
+	refusal atomic.Pointer[error] // nil: it can
+	free    atomic.Int64          // on the disk of this node; -1: unknown
+	growth  atomic.Int64          // see retainedGrowth
+
+	mu    sync.Mutex
+	heard map[string]notice // by node
+}
+
+type notice struct {
+	at  int64
+	why error
+}
+
+// shortages are the reasons that a notice can have, by their numbers.
+var shortages = []error{store.ErrFull, errNoMemory}
+
+func (e *Engine) serveFull(data []byte) ([]byte, error) {
+	if len(data) == 0 || int(data[0]) >= len(shortages) {
+		return nil, store.ErrDamaged
+	}
+	e.room.mu.Lock()
+	defer e.room.mu.Unlock()
+	put(&e.room.heard, string(data[1:]), notice{e.now(), shortages[data[0]]})
+	return nil, nil
+}
+
+// watchRoom measures the room until the engine ends.
+func (e *Engine) watchRoom() {
+	var own error
+	for range clock.Ticks(e.life.Done(), roomPeriod) {
+		if own = e.shortage(own); own != nil {
+			for _, node := range e.net.Peers() {
+				_ = e.net.Send(node, "full", append([]byte{byte(slices.Index(shortages, own))}, e.net.Name()...)) // it is repeated
+			}
+		}
+		why, full := e.shortageOfOthers()
+		if own != nil {
+			why, full = own, []string{e.net.Name()}
+		}
+		switch was := e.room.refusal.Load(); {
+		case why == nil && was != nil:
+			e.room.refusal.Store(nil)
+			e.room.growth.Store(0)
+			e.o.Logger.Info("the cluster has room again; durable messages are accepted")
+		case why != nil && (was == nil || *was != why):
+			e.room.refusal.Store(&why)
+			e.o.Logger.Error("the cluster has no room; durable messages are rejected", "nodes", full, "why", why)
+		}
+	}
+}
+
+// shortage returns what this node lacks, or nil. It takes a quarter more room to end a shortage.
+func (e *Engine) shortage(was error) error {
+	margin := func(of error, n int64) int64 {
+		if was == of {
+			return n + n/4
+		}
+		return n
+	}
+	fs := e.o.FS
+	if fs == nil {
+		fs = vfs.Default
+	}
+	if u, err := fs.GetDiskUsage(e.o.Dir); err == nil {
+		free := int64(u.AvailBytes)
+		if e.room.free.Store(free); free < LeastFree(e.o.MinFree) {
+			e.stop(fmt.Errorf("the disk of %s has only %d MiB left", e.o.Dir, free>>20))
+		}
+		if free < margin(store.ErrFull, e.o.MinFree) {
+			return store.ErrFull
+		}
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	st := e.state.Load()
+	used := (st.stored-int64(len(st.retained)))*messageCost + st.queued*entryCost
+	if e.o.Memory > 0 && margin(errNoMemory, used) > int64(e.o.Memory)/2 {
+		return errNoMemory
+	}
+	return nil
+}
+
+// shortageOfOthers returns what the other nodes lack and their names, if the rest is no majority.
+func (e *Engine) shortageOfOthers() (why error, full []string) {
+	e.room.mu.Lock()
+	defer e.room.mu.Unlock()
+	for _, node := range sortedKeys(e.room.heard) {
+		if n := e.room.heard[node]; e.now()-n.at < noticeTime {
+			why, full = n.why, append(full, node)
+		} else {
+			delete(e.room.heard, node)
+		}
+	}
+	if why == nil {
+		return nil, nil
+	}
+	others := slices.DeleteFunc(slices.Clone(e.net.Peers()), func(node string) bool { return slices.Contains(full, node) })
+	if 1+len(others) >= e.net.Majority() {
+		return nil, nil
+	}
+	return why, full
+}
+
+// withoutRoom returns why if a message is refused. One with QoS 0 only skips the queues.
+func (e *Engine) withoutRoom(r *record, why error) error {
+	m, st := r.msg, e.state.Load()
+	if m.Retain() && len(m.Payload()) > 0 {
+		growth := store.MessageSize(m)
+		if old := e.RetainedMessage(string(m.Topic())); old != nil {
+			growth -= store.MessageSize(old)
+		}
+		if m.QoS() > 0 || growth > 0 && e.room.growth.Add(growth) > retainedGrowth {
+			return why
+		}
+	}
+	e.mu.Lock()
+	lasting := slices.DeleteFunc(st.candidates(m), func(s *session) bool {
+		return s.expiry == 0 || s.isIn(r.forbidden) || m.QoS() == 0 && !s.isForward() && !st.rules.QueueQoS0
+	})
+	e.mu.Unlock()
+	if len(lasting) > 0 && (m.QoS() > 0 || !e.writes(plainFormat)) {
+		return why
+	}
+	for _, s := range lasting {
+		r.forbidden = append(r.forbidden, s.number)
+		e.o.Dropped(s.clientID, m, store.DiskFull)
+	}
+	slices.Sort(r.forbidden)
+	r.forbidden = slices.Compact(r.forbidden)
+	return nil
+}
+
+// freed are messages that were deleted, but still take room in the tables of the database.
+type freed struct {
+	first, last uint64 // serials
+	bytes       int64
+}
+
+func (f *freed) add(more freed) {
+	switch {
+	case more.bytes == 0:
+	case f.bytes == 0:
+		*f = more
+	default:
+		*f = freed{min(f.first, more.first), max(f.last, more.last), f.bytes + more.bytes}
+	}
+}
+
+// reclaim frees that room until the engine ends. The database does it only when new messages arrive.
+func (e *Engine) reclaim() {
+	const (
+		least, leastIfFull = 64 << 20, 1 << 20
+		portion            = 32 << 20 // bytes of the tables at a time
+	)
+	for range clock.Ticks(e.life.Done(), time.Second) {
+		e.mu.Lock()
+		f, short := e.freed, e.room.free.Load() >= 0 && e.room.free.Load() < 2*e.o.MinFree
+		e.mu.Unlock()
+		if f.bytes < leastIfFull || !short && f.bytes < least {
+			continue
+		}
+		size, err := e.db.EstimateDiskUsage(key(keyMessage, "", f.first), key(keyMessage, "", f.last))
+		if worth := int64(size) / 2; err != nil || f.bytes < worth && (!short || f.bytes < worth/8) {
+			continue
+		}
+		e.mu.Lock()
+		f, e.freed = e.freed, freed{}
+		e.mu.Unlock()
+		for at, step := f.first, (f.last-f.first)/(size/portion+1)+1; at <= f.last && err == nil; at += step {
+			err = e.db.Compact(e.life, key(keyMessage, "", at), key(keyMessage, "", at+step), false) // the database logs an error
+		}
+	}
+}

@@ -1,0 +1,109 @@
+package replicated
+
+import (
+	"crypto/rand"
+	"errors"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// gauge is a disk of 1 GiB.
+type gauge struct {
+	vfs.FS
+	used *atomic.Int64
+}
+
+func (g gauge) GetDiskUsage(string) (vfs.DiskUsage, error) {
+	return vfs.DiskUsage{AvailBytes: uint64(1<<30 - g.used.Load()), TotalBytes: 1 << 30}, nil
+}
+
+// leave sets the free MiB of the disk, and waits until all nodes know that.
+func (n *testNode) leave(free int64) {
+	n.used.Store(1<<30 - free<<20)
+	time.Sleep(2 * noticeTime * time.Millisecond)
+}
+
+func (n *testNode) try(m packet.Message) error {
+	m.Topic = "t"
+	result := make(chan error, 1)
+	if _, err := n.Publish(publishOf(m), nil, store.Inbound{}, completion(func(err error) { result <- err }), 0); err != nil {
+		return err
+	}
+	return n.wait(result)
+}
+
+func TestFullDisksRefuseAndDeliver(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, c *testNode) {
+		expect := func(want error, nodes ...*testNode) {
+			t.Helper()
+			for _, n := range nodes {
+				if err := n.try(text(n.name)); !errors.Is(err, want) || (n.Stats().State == store.Full) != (want != nil) {
+					t.Errorf("%s answers %v, want %v", n.name, err, want)
+				}
+			}
+		}
+		a.subscriber("s").Detach(3600, false, nil, 0)
+		a.leave(200)
+		expect(store.ErrFull, a)
+		expect(nil, b) // two nodes are a majority
+		b.leave(200)
+		expect(store.ErrFull, a, b, c)
+		a.must(a.try(packet.Message{Retain: true, Payload: []byte("state")}))
+		a.subscriber("s").expect("b")
+		b.leave(300)
+		expect(store.ErrFull, c)
+		b.leave(400)
+		expect(nil, b, c)
+
+		if a.leave(31); a.Err() == nil {
+			t.Error("the node goes on until a write fails")
+		}
+		a.crash()
+		a.leave(200)
+		a.must(a.start())
+		a.subscriber("s").expect("b", "c")
+	})
+}
+
+func TestAFullDiskGetsItsRoomBack(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		a.subscriber("s").Detach(3600, false, nil, 0)
+		payload := make([]byte, 256<<10)
+		for range 12 {
+			rand.Read(payload)
+			b.publish(text(string(payload)))
+		}
+		a.leave(200)
+		a.must(a.db.Compact(t.Context(), []byte{0}, []byte{0xff}, false))
+		tables := func() int64 { return a.db.Metrics().Total().TablesSize }
+		before, s := tables(), a.subscriber("s")
+		s.read()
+		if time.Sleep(5 * time.Second); before < 3<<20 || tables() > 1<<20 {
+			t.Errorf("the tables had %d bytes, and have %d after the delivery", before, tables())
+		}
+	})
+}
+
+func TestQueuesDoNotFillTheMemory(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, _, _ *testNode) {
+		a.crash()
+		a.memory = 2 * 3 * (messageCost + entryCost)
+		a.must(a.start())
+		s := a.subscriber("s")
+		for i := range 5 {
+			if err := a.try(text("m")); errors.Is(err, store.ErrQuota) != (i == 4) {
+				t.Errorf("message %d: %v", i, err)
+			}
+			time.Sleep(time.Second)
+		}
+		s.expect("m", "m", "m", "m")
+		time.Sleep(time.Second)
+		a.must(a.try(text("m")))
+	})
+}
