@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,7 +32,7 @@ type testNode struct {
 	skew    time.Duration // of its clock
 	arrived chan string   // payloads with QoS 0
 	old     bool          // it does not say which format it reads, like the release with format 1
-	used    atomic.Int64  // of a disk of 1 GiB
+	used    *atomic.Int64 // of a disk of 1 GiB
 	memory  budget.Memory
 	wrap    func(Network) Network // may be nil
 	tune    func(*Options)        // likewise
@@ -52,7 +53,7 @@ func withOldNodes(t *testing.T, old bool, test func(t *testing.T, a, b, c *testN
 		var nodes []*testNode
 		for i, name := range []string{"a", "b", "c"} {
 			n := &testNode{t: t, name: name, cluster: cluster, disk: vfs.NewCrashableMem(), skew: time.Duration(i) * time.Hour}
-			n.arrived, n.old = make(chan string, 100), old
+			n.arrived, n.old, n.used = make(chan string, 100), old, new(atomic.Int64)
 			n.must(n.start())
 			defer n.crash()
 			nodes = append(nodes, n)
@@ -85,7 +86,7 @@ func (n *testNode) start() (err error) {
 	if n.wrap != nil {
 		link = n.wrap(link)
 	}
-	fs, quiet := gauge{n.disk, &n.used}, slog.New(slog.DiscardHandler)
+	fs, quiet := gauge{n.disk, cmp.Or(n.used, new(atomic.Int64))}, slog.New(slog.DiscardHandler)
 	o := Options{Dir: "/state", FS: fs, MinFree: 256 << 20, Logger: quiet, Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() }, Memory: n.memory,
 		Deliver: func(all []store.Arrival) {

@@ -106,7 +106,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	for _, c := range released {
 		c.propose(claimPolitely)
 	}
-	e.unsavedBytes += len(encoded)
+	e.unsavedBytes += len(encoded) + st.work*16 // an entry of a queue takes as long to save as these bytes
 	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod ||
 		int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) {
 		e.save(st.effects.audit)

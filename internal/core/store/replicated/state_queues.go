@@ -151,6 +151,9 @@ func (st *state) drop(s *session, serial uint64, why store.Reason) {
 
 func (st *state) push(s *session, m *message, o deliveryOptions) {
 	st.unsaved.entry(s, s.queue.end())
+	if n := len(s.queue.entries); n >= 16 && n == cap(s.queue.entries) { // the queues of a broadcast must not all grow in one block
+		s.queue.entries = append(make([]entry, 0, n+n/4+int(s.number%64)*n/128), s.queue.entries...)
+	}
 	s.queue.entries = append(s.queue.entries, entry{m, o})
 	st.reference(m)
 	st.count(s, +1, &entry{m, o})
