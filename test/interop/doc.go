@@ -7,7 +7,7 @@
 // broker. speed_test.go measures our client beside Paho's. check_test.go runs `myelin check` against Mosquitto's broker
 // and ours. import_test.go compares Mosquitto with what `myelin config import` makes of its configuration, each in a
 // network of its own, which needs root or `unshare -r`. prometheus_test.go scrapes the broker with Prometheus, and
-// tests the alerts with its tool.
+// tests the alerts with its tool. cells_test.go runs deploy/cells with HAProxy, and helm_test.go the pods of the chart.
 //
 // Environment:
 //

@@ -1,0 +1,24 @@
+{{/* The name of all objects. It leaves room for the suffixes of pods and their labels. */}}
+{{- define "myelin.name" -}}
+{{ contains "myelin" .Release.Name | ternary .Release.Name (print .Release.Name "-myelin") | trunc 52 | trimSuffix "-" }}
+{{- end }}
+
+{{- define "myelin.labels" -}}
+app.kubernetes.io/name: myelin
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* What follows the name of a pod in its host name. */}}
+{{- define "myelin.domain" -}}
+{{ include "myelin.name" . }}-nodes.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{/* The ports of config.listeners, by name, as YAML. */}}
+{{- define "myelin.ports" -}}
+{{- range .Values.config.listeners }}
+{{- $url := . }}
+{{- if kindIs "map" . }}{{ $url = .url }}{{ end }}
+{{- $port := regexFind "^(tcp|tls|wss?)://:[0-9]+" $url | required (printf "config.listeners: write %s without a host and with a port, as in tcp://:1883" $url) }}
+{{ replace "://:" "-" $port }}: {{ splitList ":" $port | last }}
+{{- end }}
+{{- end }}

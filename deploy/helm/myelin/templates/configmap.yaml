@@ -1,0 +1,9 @@
+{{- if not (has "health" (dig "http" "open" list .Values.config)) }}
+{{- fail "config.http.open: the probes need health" }}
+{{- end -}}
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "myelin.name" . }}
+  labels: {{- include "myelin.labels" . | nindent 4 }}
+data: {{- merge (dict "myelin.yaml" (toYaml .Values.config)) .Values.files | toYaml | nindent 2 }}

@@ -1,0 +1,46 @@
+# 1 is a single broker, and 3 or more are a cluster.
+replicas: 1
+
+# Required. Build it with packaging/Dockerfile, and push it to your registry.
+image: ""
+imagePullSecrets: []
+
+# The name of a Secret whose keys become files beside the configuration. A cluster needs one with the key cluster.secret.
+secret: ""
+
+# Further files beside the configuration, such as rules.yaml, by name.
+files: {}
+
+# The content of myelin.yaml. The chart sets data, http.listen and the section cluster.
+config:
+  # Each becomes a port of the Service.
+  listeners: ["tcp://:1883", "ws://:8083/mqtt"]
+  # Clients need a user, which `myelin ctl user add` creates.
+  identity: {enabled: true}
+  # The probes need health. With metrics, Prometheus needs no token.
+  http: {open: [health]}
+
+service:
+  type: ClusterIP
+  annotations: {}
+
+# The volume of each pod.
+storage:
+  size: 10Gi
+  className: ""
+
+# Before a node of a cluster stops, it sends its clients to the others: rate per second, for up to this many seconds.
+drain:
+  rate: 1000
+  seconds: 120
+
+# The broker keeps below the memory limit.
+resources:
+  requests: {cpu: 250m, memory: 1Gi}
+  limits: {memory: 1Gi}
+
+podAnnotations: {}
+nodeSelector: {}
+tolerations: []
+# Replaces the default, which gives each node of a cluster a machine of its own.
+affinity: {}

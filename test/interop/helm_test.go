@@ -1,0 +1,129 @@
+package interop
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"net"
+	"os"
+	"os/exec"
+	"strings"
+	"testing"
+	"time"
+
+	yaml "github.com/pb33f/go-yaml"
+
+	mqtt "github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+const (
+	chart     = deploy + "/helm/myelin"
+	namespace = "iot"
+)
+
+// helmCommand returns a command of the machine's Helm, or of the one that deps.sh has installed.
+func helmCommand(args ...string) *exec.Cmd {
+	if _, err := exec.LookPath("helm"); err != nil {
+		return exec.Command("../../bin/helm/bin/helm", args...)
+	}
+	return exec.Command("helm", args...)
+}
+
+// TestChartValues checks the chart with Helm, and that it explains wrong values.
+func TestChartValues(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{
+		"replicas=1":                          "",
+		"replicas=5,secret=s":                 "",
+		"image=":                              "packaging/Dockerfile",
+		"replicas=2,secret=s":                 "at least three",
+		"replicas=3":                          "cluster.secret",
+		"replica=3":                           "replica",
+		"config.http.open={metrics}":          "the probes need health",
+		"config.listeners={tcp://localhost}":  "without a host and with a port",
+		"config.listeners[0].url=tls://:8883": "",
+	} {
+		if want == "" {
+			outputOf(t, helmCommand("lint", "--strict", chart, "--set", "image=myelin,"+values))
+			continue
+		}
+		out, err := helmCommand("template", chart, "--set", "image=myelin,"+values).CombinedOutput()
+		if err == nil || !strings.Contains(string(out), want) {
+			t.Errorf("%s: got %v and %.300q, want an error with %q", values, err, out, want)
+		}
+	}
+}
+
+// render returns the objects of the chart by their kind and name, such as "Service/myelin".
+func render(t *testing.T, values string) map[string]object {
+	text := outputOf(t, helmCommand("template", "myelin", chart, "--namespace", namespace, "--set", "image=myelin,"+values))
+	objects := map[string]object{}
+	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
+		var tree any
+		err := decoder.Decode(&tree)
+		if errors.Is(err, io.EOF) {
+			return objects
+		}
+		must(t, err)
+		asJSON, err := json.Marshal(tree) // whose decoder ignores the case of names
+		must(t, err)
+		var o object
+		must(t, json.Unmarshal(asJSON, &o))
+		objects[o.Kind+"/"+o.Metadata.Name] = o
+	}
+}
+
+// TestChartRuns follows docs/kubernetes.md: it installs one node, grows it to three, and restarts each pod in turn,
+// while two clients exchange messages through the Service.
+func TestChartRuns(t *testing.T) {
+	isolate(t, func() {
+		k := newKubelet(t)
+		k.apply(render(t, "replicas=1"))
+		k.awaitReady(0)
+		var user struct{ Password string }
+		must(t, json.Unmarshal([]byte(outputOf(t, k.command(0, "/myelin", "ctl", "user", "add", "lamp", "--json"))), &user))
+		connect := func(id string) *mqtt.Client {
+			return dialDurable(t, "mqtt://myelin:1883", mqtt.Options{
+				ClientID: id, Username: "lamp", Password: []byte(user.Password), Version: packet.V5, ConnectTimeout: 3 * time.Second,
+				Dial: func(ctx context.Context, _, address string) (net.Conn, error) { return k.dialService(ctx, address) },
+			})
+		}
+		s := &sequence{topic: "devices/lamp/count", qos: 2}
+		s.subscribe(t, connect("reader"))
+		stop := s.publish(t, connect("writer"))
+		s.hurried.Store(true)
+		flows := func() { awaitArrival(t, []*sequence{s}, 10) }
+		flows()
+
+		file := t.TempDir() + "/cluster.secret"
+		execute(t, "myelin", "cluster", "secret", file)
+		secret, err := os.ReadFile(file)
+		must(t, err)
+		k.secrets["keys"] = map[string]string{"cluster.secret": string(secret)}
+		objects := render(t, "replicas=3,secret=keys")
+		if got := objects["PodDisruptionBudget/myelin"].Spec.MaxUnavailable; got != 1 {
+			t.Errorf("the disruption budget is %d pods, want 1", got)
+		}
+		k.stop(0)
+		k.apply(objects)
+		k.awaitReady(0, 1, 2)
+		flows()
+
+		for pod := 2; pod >= 0; pod-- {
+			k.preStop(pod)
+			nodes := outputOf(t, k.command(pod, "/myelin", "ctl", "cluster", "--json"))
+			if !strings.Contains(nodes, `"state":"drained","clients":0`) || k.probe(pod, k.container().ReadinessProbe) {
+				t.Errorf("pod %d is not drained, or is ready: %s", pod, nodes)
+			}
+			k.stop(pod)
+			k.start(pod)
+			k.awaitReady(pod)
+		}
+		flows()
+		stop()
+		t.Logf("%d messages have arrived", awaitArrival(t, []*sequence{s}, 0))
+		outputOf(t, k.command(0, "/myelin", "ctl", "cluster", "verify"))
+	})
+}
