@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"regexp"
 	"strconv"
 	"strings"
 	"sync"
@@ -179,7 +178,6 @@ func TestCellsMemory(t *testing.T) {
 
 func (c *cells) leaveSessions(cell, count int) {
 	t, login := c.t, c.login(groupOf(cell)+"-1", "")
-	_ = dialDurable(t, proxyURL, c.login(applications[cell], "first")).Close() // the proxy has seen the cell
 	var next atomic.Int64
 	var devices sync.WaitGroup
 	for range 200 {
@@ -199,10 +197,11 @@ func (c *cells) leaveSessions(cell, count int) {
 		})
 	}
 	devices.Wait()
-	want := fmt.Sprintf("\nmyelin_sessions %d\n", count+1)
-	if metrics := fetch(t, fmt.Sprintf("http://127.0.%d.1:8090/metrics", cell)); !strings.Contains(metrics, want) {
-		t.Errorf("cell %d has %q, want %q", cell, regexp.MustCompile(`\nmyelin_sessions .*`).FindString(metrics), want)
-	}
+	want := fmt.Sprintf("\nmyelin_sessions %g\n", float64(count))
+	waitUntil(t, "the metric"+want, func() bool {
+		time.Sleep(200 * time.Millisecond)
+		return strings.Contains(fetch(t, fmt.Sprintf("http://127.0.%d.1:8090/metrics", cell)), want)
+	})
 }
 
 // largestMiB returns the maximum of a field of the nodes' status files.
