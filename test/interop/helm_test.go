@@ -106,8 +106,13 @@ func TestChartRuns(t *testing.T) {
 		if got := objects["PodDisruptionBudget/myelin"].Spec.MaxUnavailable; got != 1 {
 			t.Errorf("the disruption budget is %d pods, want 1", got)
 		}
-		k.stop(0)
 		k.apply(objects)
+		waitUntil(t, "a new pod that waits", func() bool { return k.probe(2, k.container().LivenessProbe) })
+		if k.probe(2, k.container().ReadinessProbe) {
+			t.Error("a new pod is ready without the first one")
+		}
+		k.stop(0)
+		k.start(0)
 		k.awaitReady(0, 1, 2)
 		flows()
 
