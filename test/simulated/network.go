@@ -58,7 +58,7 @@ func (c *Cluster) Truncated() uint64 {
 
 // Join adds a node, or replaces the one with this name.
 func (c *Cluster) Join(name string) *Node {
-	n := &Node{c: c, name: name}
+	n := &Node{c: c, name: name, severed: map[string]bool{}}
 	c.change(func() { c.nodes[name] = n })
 	return n
 }
@@ -68,12 +68,20 @@ type Node struct {
 	c        *Cluster
 	name     string
 	cut      bool
+	severed  map[string]bool
 	lag      time.Duration
 	handlers sync.Map
 }
 
 // Cut separates the node from the log and the others, or connects it again.
 func (n *Node) Cut(cut bool) { n.c.change(func() { n.cut = cut }) }
+
+// Sever breaks the link to one other node, or repairs it. Both go on using the log.
+func (n *Node) Sever(other string, broken bool) { n.c.change(func() { n.severed[other] = broken }) }
+
+func (n *Node) reaches(other *Node) bool {
+	return !n.cut && !other.cut && !n.severed[other.name] && !other.severed[n.name]
+}
 
 // Lag makes the node wait before it applies each block.
 func (n *Node) Lag(d time.Duration) { n.c.change(func() { n.lag = d }) }
@@ -95,7 +103,7 @@ func (n *Node) Peers() (names []string) {
 	n.c.mu.Lock()
 	defer n.c.mu.Unlock()
 	for name, other := range n.c.nodes {
-		if name != n.name && !n.cut && !other.cut {
+		if name != n.name && n.reaches(other) {
 			names = append(names, name)
 		}
 	}
@@ -181,7 +189,7 @@ func (n *Node) Send(node, kind string, data []byte) error {
 func (n *Node) Request(_ context.Context, node, kind string, data []byte) ([]byte, error) {
 	n.c.mu.Lock()
 	to := n.c.nodes[node]
-	reached := to == n || to != nil && !to.cut && !n.cut
+	reached := to == n || to != nil && n.reaches(to)
 	n.c.mu.Unlock()
 	if !reached {
 		return nil, errUnreachable

@@ -52,8 +52,10 @@ func (c *Clock) Continue(a Anchor, last int64) {
 }
 
 // Follows reports whether a still leads to the current time, so that no new Anchor has to be stored.
-func (c *Clock) Follows(a Anchor) bool {
-	b := c.Anchor()
+func (c *Clock) Follows(a Anchor) bool { return a.LeadsTo(c.Anchor()) }
+
+// LeadsTo reports whether a Clock that continues from a has the time of b at the moment of b.
+func (a Anchor) LeadsTo(b Anchor) bool {
 	near := func(x, y int64) bool { return time.Duration(x-y).Abs() < minJump }
 	return a.Boot == b.Boot && (a.Wall == 0) == (b.Wall == 0) && near(b.Time-a.Time, b.Up-a.Up) &&
 		(a.Wall == 0 || near(b.Time-a.Time, b.Wall-a.Wall))

@@ -43,7 +43,7 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		if err := copyHistory(ctx, e.o.Dir, to); err != nil { // afterwards, so that it has all that has left the queue
 			return err
 		}
-		return writeAnchor(vfs.Default, to, e.o.Clock.Anchor())
+		return WriteAnchor(vfs.Default, to, e.o.Clock.Anchor())
 	})
 }
 

@@ -22,7 +22,7 @@ func (e *Engine) continueClock(last uint32) error {
 	if err != nil {
 		return err
 	}
-	a := readAnchor(e.o.FS, e.o.Dir)
+	a := ReadAnchor(e.o.FS, e.o.Dir)
 	e.o.Clock.Continue(a, int64(max(last, newest))*1e9)
 	if !e.o.Clock.Follows(a) {
 		e.KeepTime()
@@ -33,7 +33,7 @@ func (e *Engine) continueClock(last uint32) error {
 // KeepTime stores the relation of the clock to those of the machine. It must be called when the wall clock was set,
 // because a restarted machine needs it.
 func (e *Engine) KeepTime() {
-	if err := writeAnchor(e.o.FS, e.o.Dir, e.o.Clock.Anchor()); err != nil {
+	if err := WriteAnchor(e.o.FS, e.o.Dir, e.o.Clock.Anchor()); err != nil {
 		e.log.Warn("the time cannot be stored, so sessions may expire too early or too late after a restart", "dir", e.o.Dir, "err", err)
 	}
 }
@@ -52,8 +52,8 @@ func (e *Engine) newestMessage() (at uint32, err error) {
 	return at, errors.Join(it.Error(), it.Close())
 }
 
-// readAnchor returns the stored anchor, or the zero Anchor if it cannot be read.
-func readAnchor(in FS, dir string) (a clock.Anchor) {
+// ReadAnchor returns the stored anchor, or the zero Anchor if it cannot be read.
+func ReadAnchor(in FS, dir string) (a clock.Anchor) {
 	f, err := in.Open(in.PathJoin(dir, clockName))
 	if err != nil {
 		return a
@@ -66,8 +66,8 @@ func readAnchor(in FS, dir string) (a clock.Anchor) {
 	return a
 }
 
-// writeAnchor atomically replaces the file.
-func writeAnchor(in FS, dir string, a clock.Anchor) error {
+// WriteAnchor atomically replaces the stored anchor.
+func WriteAnchor(in FS, dir string, a clock.Anchor) error {
 	b, err := json.Marshal(a)
 	if err != nil {
 		return err

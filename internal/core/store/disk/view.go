@@ -81,7 +81,7 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 		return nil, err
 	}
 	v = &View{dir: dir, fs: in}
-	if a := readAnchor(in, dir); a.Wall != 0 {
+	if a := ReadAnchor(in, dir); a.Wall != 0 {
 		v.ahead = time.Duration(a.Wall - a.Time).Round(time.Second)
 	}
 	if v.lock, err = lockView(dir, in); err != nil {

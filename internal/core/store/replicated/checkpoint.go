@@ -164,7 +164,10 @@ func (c *codec) head(st *state) {
 			number(c, &n.releaseUpTo)
 		}
 		number(c, &n.saved)
-		if c.flag(&n.up); st.format >= rulesFormat && c.present(n.wants != nil) {
+		if c.flag(&n.up); st.format < rulesFormat {
+			continue
+		}
+		if number(c, &n.missed); c.present(n.wants != nil) {
 			c.rules(pointee(c, &n.wants))
 		}
 	}

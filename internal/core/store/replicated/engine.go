@@ -54,6 +54,7 @@ type Engine struct {
 	reads      reads
 	room       room
 	catalog    catalog
+	timekeeper timekeeper
 
 	// mu guards the contents of state and of the handles, and the fields of this group. Only the goroutine that applies
 	// blocks changes the state, so it may read without the lock.
@@ -106,7 +107,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
 	}
 	e.catalog = catalog{Table: catalogdb.New(e.db), e: e}
-	err := e.load()
+	err := errors.Join(e.openClock(), e.load())
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("full", e.serveFull),
 			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat))
@@ -114,13 +115,14 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
 	}
+	e.resumeTime(ctx)
 	e.writer.restart()
 	e.running.Go(func() { e.stop(e.follow()) })
 	e.running.Go(e.write)
 	e.running.Go(e.sendForwarded)
 	e.running.Go(e.watchClients)
+	e.running.Go(e.watchLinks)
 	e.running.Go(e.runBarrier)
-	e.running.Go(e.tidy)
 	e.running.Go(e.watchRoom)
 	e.running.Go(e.reclaim)
 	for range readers {
@@ -128,6 +130,8 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	}
 	select {
 	case <-e.firstJoin:
+		e.keepTime()
+		e.running.Go(e.tidy)
 		if err = e.enter(ctx); err == nil {
 			e.running.Go(e.negotiate)
 			return e, nil

@@ -30,6 +30,7 @@ type testNode struct {
 	link    *simulated.Node
 	disk    *vfs.MemFS
 	skew    time.Duration // of its clock
+	wrongBy time.Duration // the error of its wall clock
 	arrived chan string   // payloads with QoS 0
 	old     bool          // it does not say which format it reads, like the release with format 1
 	used    *atomic.Int64 // of a disk of 1 GiB
@@ -89,6 +90,7 @@ func (n *testNode) start() (err error) {
 	fs, quiet := gauge{n.disk, cmp.Or(n.used, new(atomic.Int64))}, slog.New(slog.DiscardHandler)
 	o := Options{Dir: "/state", FS: fs, MinFree: 256 << 20, Logger: quiet, Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() }, Memory: n.memory,
+		Wall: func(at int64) time.Time { return time.Unix(0, at).AddDate(30, 0, 0).Add(n.wrongBy) },
 		Deliver: func(all []store.Arrival) {
 			for _, a := range all {
 				if a.Msg.QoS() == 0 {

@@ -82,10 +82,13 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	case e.greeted && (st.node(st.self) == nil || accepted && own == nil && h.node == st.self):
 		return errors.New("this node was removed from the cluster, or another one has started with its name")
 	case e.joined.Load():
-		e.awaitForwarded(h.node, st.effects.forwarded)
+		e.awaitForwarded(h.node, st.effects.begun, st.effects.forwarded)
 		e.report(&st.effects)
 	case own != nil: // its hello has disconnected its former clients
 		e.reportLosses(&st.effects)
+	}
+	if accepted && h.number == 1 {
+		e.forwarding.restart(h.node)
 	}
 	if own != nil && accepted {
 		e.greeted = true
@@ -137,7 +140,10 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	st := e.state.Load()
-	st.offset = max(st.offset, h.time-e.now())
+	leap := h.time - e.now() - st.offset
+	if st.offset += max(leap, 0); leap > maxUptimeStep && e.joined.Load() { // another node has counted more downtime
+		st.correctTimes()
+	}
 	var waiters []waiter
 	if own != nil {
 		waiters = own.waiters

@@ -25,8 +25,9 @@ var (
 
 // forwarding carries QoS 0 messages from node to node without the log, in frames of many messages.
 type forwarding struct {
-	wake chan struct{} // buffered, for one wake-up
-	off  atomic.Bool   // QoS 0 messages are queued, so all go through the log
+	wake   chan struct{} // buffered, for one wake-up
+	off    atomic.Bool   // QoS 0 messages are queued, so all go through the log
+	detour atomic.Bool   // likewise, because a link has failed
 	// after is the position that receivers must reach before they deliver a frame of this node. Thus a message does not
 	// overtake a retained one, and a request does not overtake the subscription for its response.
 	after      atomic.Uint64
@@ -44,6 +45,7 @@ type outbox struct {
 	spare             []byte // room for the next frame
 	dropped           uint64
 	posted, announced progress
+	watched           progress // see announcePauses
 }
 
 type frame struct {
@@ -84,7 +86,7 @@ func (e *Engine) NewForwarder() store.Forwarder { return &forwarder{e: e} }
 
 func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []store.Member, ok bool) {
 	e := f.e
-	if m.QoS() > 0 || m.Retain() || len(m.Bytes()) > MaxPacket || e.forwarding.off.Load() || e.forwarding.holds(m.Topic()) {
+	if m.QoS() > 0 || m.Retain() || len(m.Bytes()) > MaxPacket || e.forwarding.takesLog(m.Topic()) {
 		return nil, false
 	}
 	st := e.state.Load()
@@ -107,7 +109,7 @@ func (f *forwarder) Forward(m *packet.Publish, publisher string) (members []stor
 		if d := &f.to[i]; d.node == st.self {
 			members = d.members
 		} else {
-			e.forwarding.post(st.self, d, m, int(e.o.Memory.Share(maxOutbox)))
+			e.post(st.self, d, m, int(e.o.Memory.Share(maxOutbox)))
 		}
 	}
 	return members, true
@@ -134,13 +136,18 @@ func (f *forwarder) pickMember(st *state, g *group, m *packet.Publish, publisher
 	return true
 }
 
-func (f *forwarding) post(self string, d *destination, m *packet.Publish, maxBytes int) {
+func (e *Engine) post(self string, d *destination, m *packet.Publish, maxBytes int) {
+	f := &e.forwarding
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	box := f.outboxes[d.node]
 	if box == nil {
-		box = &outbox{posted: progress{stream: rand.Uint64()}}
+		box = new(outbox)
 		put(&f.outboxes, d.node, box)
+	}
+	if box.posted.stream == 0 {
+		box.posted.stream = rand.Uint64()
+		e.announce(d.node, box)
 	}
 	if box.bytes >= maxBytes {
 		box.dropped++

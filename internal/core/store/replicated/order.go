@@ -18,7 +18,7 @@ const maxOrderWait = time.Second
 
 // progress counts the messages that one node has forwarded to another.
 type progress struct {
-	stream   uint64 // random, and new at each start of the sender
+	stream   uint64 // random, and new at each start of either node
 	messages uint64
 }
 
@@ -36,7 +36,11 @@ func (f *forwarding) holdTopic(name string) (release func()) {
 	return func() { change(-1) }
 }
 
-func (f *forwarding) holds(name []byte) bool {
+// takesLog reports whether the QoS 0 messages of a topic have to go through the log.
+func (f *forwarding) takesLog(name []byte) bool {
+	if f.off.Load() || f.detour.Load() {
+		return true
+	}
 	if !f.holding.Load() {
 		return false
 	}
@@ -51,10 +55,15 @@ func (e *Engine) announceForwarded() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for node, box := range f.outboxes {
-		if box.announced != box.posted {
-			box.announced = box.posted
-			e.propose(record{kind: kindForwarded, name: node, forwarded: box.posted}, nil, 0)
-		}
+		e.announce(node, box)
+	}
+}
+
+// announce needs the lock of the outboxes.
+func (e *Engine) announce(node string, box *outbox) {
+	if box.announced != box.posted {
+		box.announced = box.posted
+		e.propose(record{kind: kindForwarded, name: node, forwarded: box.posted}, nil, 0)
 	}
 }
 
@@ -65,6 +74,7 @@ type delivered struct {
 	position uint64
 	missed   uint64 // the position that a frame has waited for in vain
 	frames   map[string]progress
+	overdue  map[string]overdue
 	silent   map[string]bool // the nodes whose frames a block has waited for in vain
 }
 
@@ -122,17 +132,25 @@ func (d *delivered) awaitPosition(position uint64) {
 func (d *delivered) addFrame(h frameHeader, messages int) (missing uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if last := d.frames[h.node]; last.stream == h.before.stream && last.messages < h.before.messages {
-		missing = h.before.messages - last.messages
+	reached := progress{h.before.stream, h.before.messages + uint64(messages)}
+	if last := d.frames[h.node]; last.stream == reached.stream { // it is ahead if the frame was written off
+		missing, reached.messages = h.before.messages-min(last.messages, h.before.messages), max(last.messages, reached.messages)
 	}
-	put(&d.frames, h.node, progress{h.before.stream, h.before.messages + uint64(messages)})
+	put(&d.frames, h.node, reached)
+	if x, is := d.overdue[h.node]; is {
+		d.overdue[h.node] = overdue{progress: x.progress}
+	}
 	delete(d.silent, h.node)
 	d.notify()
 	return missing
 }
 
-func (e *Engine) awaitForwarded(node string, want progress) {
-	if want.messages == 0 || !slices.Contains(e.net.Peers(), node) {
+// awaitForwarded waits for the frames that a block of a node has announced.
+func (e *Engine) awaitForwarded(node string, begun uint64, want progress) {
+	if want.stream == 0 {
+		return
+	}
+	if e.delivered.announced(node, begun, want); want.messages == 0 || !slices.Contains(e.net.Peers(), node) {
 		return
 	}
 	d := &e.delivered

@@ -86,6 +86,7 @@ type node struct {
 	former      uint64 // the incarnation before, whose hello may arrive again
 	lastBlock   uint64
 	heard       int64 // uptime
+	missed      int64 // the time since then in which the log stood still, from format 5 on
 	saved       uint64
 	up          bool
 	wants       *store.Rules // nil until it has asked
@@ -110,6 +111,7 @@ type effects struct {
 	changes   []loggedChange
 	audit     bool
 	forwarded progress // what has to be delivered first
+	begun     uint64   // a new stream of forwarded messages
 }
 
 type drop struct {
@@ -162,8 +164,10 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	}
 	newMinute := h.time/sweepPeriod > st.now/sweepPeriod
 	if h.time > st.now {
-		st.uptime += min(h.time-st.now, maxUptimeStep)
-		st.now = h.time
+		st.advance(h.time)
+	}
+	if h.number > 1 && n.releaseUpTo == 0 { // until then its former clients need it
+		n.missed = 0
 	}
 	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
 	st.writer, st.wall, st.work = n, h.wall, 0
@@ -224,7 +228,9 @@ func (st *state) apply(r *record) error {
 		}
 	case kindForwarded:
 		if r.name == st.self {
-			st.effects.forwarded = r.forwarded
+			if st.effects.forwarded = r.forwarded; r.forwarded.messages == 0 {
+				st.effects.begun = r.forwarded.stream
+			}
 		}
 	case kindClaim:
 		return st.claim(r.claim, r.mode, r.serial)

@@ -100,7 +100,7 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 		if mode == claimPolitely && !s.isForward() {
 			return store.ErrConnected
 		}
-		st.release(s, st.now)
+		st.release(s, st.lostAt(s))
 	}
 	if s != nil && !s.ended && r.Clean { // [MQTT-3.1.2-4]
 		st.end(s)
@@ -184,7 +184,7 @@ func (st *state) releaseLost(all ...*session) {
 			h.cutOff.Store(true)
 			st.effects.evicted = append(st.effects.evicted, h)
 		}
-		st.disconnect(s, st.now)
+		st.disconnect(s, st.lostAt(s))
 	}
 	for _, s := range all { // afterwards, so that shared subscriptions do not choose one of the others
 		st.settle(s)

@@ -131,7 +131,7 @@ func TestReplicasAgree(t *testing.T) {
 	for seed := range uint64(30) {
 		r, steady, restarting := rand.New(rand.NewPCG(seed, 0)), newReplica("n1"), newReplica("n2")
 		for i := range 400 {
-			h := steady.next(oneOf(r, "n1", "n1", "n1", "n2", "n2", "n3"), r.Int64N(1200))
+			h := steady.next(oneOf(r, "n1", "n1", "n1", "n2", "n2", "n3"), r.Int64N(1600))
 			if i < 100 {
 				h.format = oldestFormat
 			} else if i >= 200 {

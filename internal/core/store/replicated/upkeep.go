@@ -46,10 +46,11 @@ func (e *Engine) cutOffClients() {
 	}
 }
 
-// tidy frees the disk: the leader truncates the log, and each node closes forgotten copies.
+// tidy looks after the disk: the leader truncates the log, and each node keeps the time and closes forgotten copies.
 func (e *Engine) tidy() {
 	var truncated uint64
 	for range clock.Ticks(e.life.Done(), 5*time.Second) {
+		e.keepTime()
 		if err := e.copies.closeIdle(copyTimeout); err != nil {
 			e.stop(err)
 		}

@@ -248,9 +248,7 @@ func (e *Engine) write() {
 		}
 		o.now = e.now()
 		h := header{node: e.net.Name(), time: o.now + e.offset.Load(), saved: e.saved.Load()}
-		if e.o.Wall != nil {
-			h.wall = e.o.Wall(e.o.Now()).UnixMilli()
-		}
+		h.wall = e.wall().UnixMilli()
 		o.due = o.tick && h.time >= e.nextDeadline.Load()
 		for _, b := range e.writer.due(h, o) {
 			e.net.Append(b)

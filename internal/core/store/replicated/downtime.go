@@ -1,0 +1,158 @@
+package replicated
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+)
+
+// The log does not show how long the whole cluster was down. Each node measures that as a single broker does, and the
+// cluster continues with the latest time that a majority has reached. So one wrong clock ends no session.
+
+const (
+	// A starting node waits patientFor for the times of a majority, and politeFor for those of the other nodes.
+	patientFor = 10 * time.Second
+	politeFor  = 2 * time.Second
+	// clocksDiffer is the number of milliseconds from which a node reports that its measurement is not used.
+	clocksDiffer = 60_000
+)
+
+// timekeeper continues the cluster's time with the clocks of this machine.
+type timekeeper struct {
+	clock    *clock.Clock
+	anchored bool         // it has begun with a stored anchor
+	stored   clock.Anchor // its Time is the cluster's
+}
+
+// timeAnswer is what a node takes for the cluster's time.
+type timeAnswer struct {
+	time    int64 // 0: it does not know
+	running bool  // instead: it keeps the time in the log
+}
+
+func (c *codec) timeAnswer(a *timeAnswer) {
+	number(c, &a.time)
+	c.flag(&a.running)
+}
+
+func (e *Engine) wall() time.Time {
+	if e.o.Wall == nil {
+		return time.Unix(0, e.o.Now())
+	}
+	return e.o.Wall(e.o.Now())
+}
+
+// openClock reads the anchor, and begins to tell other nodes the time.
+func (e *Engine) openClock() error {
+	k := &e.timekeeper
+	k.clock, k.stored = clock.NewWith(e.wall), disk.ReadAnchor(cmp.Or(e.o.FS, vfs.Default), e.o.Dir)
+	k.anchored = k.stored.Time != 0
+	k.clock.Continue(k.stored, 0)
+	return e.net.Handle("time", func([]byte) ([]byte, error) {
+		var c codec
+		c.timeAnswer(new(e.ownTime()))
+		return c.b, nil
+	})
+}
+
+func (e *Engine) ownTime() timeAnswer {
+	switch {
+	case e.confirmedAt.Load() != 0:
+		return timeAnswer{running: true}
+	case e.timekeeper.anchored:
+		return timeAnswer{time: e.timekeeper.clock.Now() / 1e6}
+	}
+	return timeAnswer{}
+}
+
+// keepTime stores a new anchor if the old one does not lead to the cluster's time, as after the wall clock was set.
+func (e *Engine) keepTime() {
+	k := &e.timekeeper
+	k.clock.Check()
+	a := k.clock.Anchor()
+	if a.Time = (e.now() + e.offset.Load()) * 1e6; !e.joined.Load() || k.stored.LeadsTo(a) {
+		return
+	}
+	if err := disk.WriteAnchor(cmp.Or(e.o.FS, vfs.Default), e.o.Dir, a); err != nil {
+		e.o.Logger.Warn("the time cannot be stored, so sessions may expire too late after a restart", "dir", e.o.Dir, "err", err)
+		return
+	}
+	k.stored = a
+}
+
+// resumeTime sets the time of this node's first block.
+func (e *Engine) resumeTime(ctx context.Context) {
+	st := e.state.Load()
+	if st.format < rulesFormat { // older nodes do not answer, and an empty node gets the time from the log
+		return
+	}
+	offsets, running := e.askForOffsets(ctx)
+	needed := e.net.Majority()
+	if running || len(offsets) < needed {
+		return
+	}
+	agreed := slices.Sorted(maps.Values(offsets))[len(offsets)-needed]
+	if own := offsets[st.self]; e.timekeeper.anchored && max(own-agreed, agreed-own) >= clocksDiffer {
+		e.o.Logger.Warn("the clocks of the nodes disagree about how long the cluster was down, and the majority counts",
+			"this_node_ahead", time.Duration(own-agreed)*time.Millisecond)
+	}
+	st.offset = max(st.offset, agreed)
+	e.offset.Store(st.offset)
+}
+
+// askForOffsets returns what state.offset would be with the time of each node, unless one of them is running.
+func (e *Engine) askForOffsets(ctx context.Context) (offsets map[string]int64, running bool) {
+	offsets = map[string]int64{e.net.Name(): e.ownTime().time - e.now()}
+	for began := time.Now(); ; {
+		complete := true
+		for _, node := range e.net.Peers() {
+			if _, known := offsets[node]; known {
+				continue
+			}
+			a, err := e.askForTime(ctx, node)
+			if a.running {
+				return nil, true
+			}
+			if complete = complete && err == nil; err == nil {
+				offsets[node] = a.time - e.now()
+			}
+		}
+		waited := time.Since(began)
+		if complete || waited >= patientFor || waited >= politeFor && len(offsets) >= e.net.Majority() || clock.Sleep(ctx, tick) != nil {
+			return offsets, false
+		}
+	}
+}
+
+func (e *Engine) askForTime(ctx context.Context, node string) (a timeAnswer, err error) {
+	ctx, cancel := context.WithTimeout(ctx, askPeriod)
+	defer cancel()
+	answer, err := e.net.Request(ctx, node, "time", nil)
+	if err != nil {
+		return a, err
+	}
+	c := reader(answer)
+	c.timeAnswer(&a)
+	return a, c.finish()
+}
+
+// advance moves the time forward. What it skips while the log stands still, all nodes have missed.
+func (st *state) advance(to int64) {
+	step := min(to-st.now, maxUptimeStep)
+	if skipped := to - st.now - step; skipped > 0 && st.format >= rulesFormat {
+		for _, n := range st.nodes {
+			n.missed += skipped
+		}
+	}
+	st.now, st.uptime = to, st.uptime+step
+}
+
+// lostAt returns the time from which a client counts as absent if its node has failed.
+func (st *state) lostAt(s *session) int64 { return max(s.since, st.now-s.node.missed) }
