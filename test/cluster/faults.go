@@ -54,6 +54,7 @@ func allFaults() []fault {
 		{"add-remove", (*suite).replaceNode},
 		{"wipe", (*suite).wipe},
 		{"rolling-restart", (*suite).restartInTurn},
+		{"other-rules", (*suite).askForOtherRules},
 		{"full-disk", (*suite).fillDisk},
 		{"slow-disk", (*suite).slowOneDisk},
 		{"slow-majority", (*suite).slowMajority},
@@ -188,6 +189,18 @@ func (s *suite) restartInTurn() {
 	for _, n := range s.nodes {
 		s.drain(n)
 		s.restartAs([]*node{n}, s.o.program)
+	}
+}
+
+// askForOtherRules gives all nodes but one a limit that would empty the absent subscriber's queue.
+func (s *suite) askForOtherRules() {
+	nodes := s.others(s.nodes[s.rng.IntN(len(s.nodes))])
+	for _, limit := range []int{1, 0} {
+		for _, n := range nodes {
+			n.queueLimit = limit
+		}
+		s.restartAs(nodes, s.o.program)
+		s.endure(brief)
 	}
 }
 

@@ -21,6 +21,7 @@ type node struct {
 	mounted            bool   // disk is a file system of its own
 	program            string
 	generation         int // how often it was added to the running cluster
+	queueLimit         int // 0: none
 
 	process          *os.Process
 	running, mayExit atomic.Bool
@@ -83,7 +84,7 @@ func (s *suite) launch(n *node, program ...string) {
 	cmd := exec.CommandContext(s.ctx, "ip", slices.Concat([]string{"netns", "exec", n.name}, program, []string{
 		"serve", "--data", n.data(), "--listen", "tcp://" + n.address(), "--authentication-methods", "anonymous", "--http-listen", "off",
 		"--cluster-name", n.memberName(), "--cluster-listen", n.host + ":7883", "--join", strings.Join(join, ","),
-		"--cluster-secret-file", s.secretFile(), "--queue-max-messages", "0", "--disk-min-free", "16MiB",
+		"--cluster-secret-file", s.secretFile(), "--queue-max-messages", fmt.Sprint(n.queueLimit), "--disk-min-free", "16MiB",
 	}, users)...)
 	cmd.Stdout, cmd.Stderr = log, log
 	if !s.check(cmd.Start()) {

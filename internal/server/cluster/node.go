@@ -44,6 +44,8 @@ type Options struct {
 	Monitors      bool // the node has a monitor, see standby.New
 	// Settings returns a fingerprint of each setting that should be the same on all nodes.
 	Settings func() map[string]string
+	// Awaits, if not nil, is told why a node that has caught up takes no clients yet.
+	Awaits func(reason string)
 	// BeforeImport, if not nil, is called before the cluster gets those records of a single broker that it lacks.
 	BeforeImport func(ctx context.Context, broker, cluster store.Catalog) error
 	Logger       *slog.Logger
@@ -73,7 +75,7 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 	}
 	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
 		n.engine, err = replicated.Open(ctx, net, replicated.Options{
-			Node: node, Dir: o.Data.stateDir(), MinFree: o.Data.minFree, Logger: o.Logger,
+			Node: node, Dir: o.Data.stateDir(), MinFree: o.Data.minFree, Logger: o.Logger, Awaits: o.Awaits,
 			Members: func() []string { return slices.Sorted(maps.Keys(net.Roles())) },
 			Import:  func(ctx context.Context, to *replicated.Engine) error { return o.Data.handOver(ctx, to, o) },
 		})

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 )
 
 // Waiting answers the operator for a node that has not joined its cluster yet.
@@ -17,12 +18,18 @@ type Waiting struct {
 	// Obstacle returns why the log cannot be used, or "". connected names the nodes that can be reached. absent says
 	// what is wrong with each of the others, by name, or by address if the name is unknown.
 	Obstacle func() (reason string, connected []string, absent map[string]string)
+
+	last atomic.Value // from Awaits
 }
+
+// Awaits is for Options.Awaits.
+func (w *Waiting) Awaits(reason string) { w.last.Store(reason) }
 
 // Reason returns what the node waits for.
 func (w *Waiting) Reason() error {
 	reason, _, absent := w.Obstacle()
-	reason = cmp.Or(reason, "this node loads its state, and catches up with the cluster")
+	last, _ := w.last.Load().(string)
+	reason = cmp.Or(reason, last, "this node loads its state, and catches up with the cluster")
 	if len(absent) > 0 {
 		reason = "waiting for " + strings.Join(slices.Sorted(maps.Keys(absent)), ", ") + ": " + reason
 	}

@@ -96,7 +96,7 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	}
 	d.node, err = cluster.Open(ctx, network{m}, cluster.Options{
 		Broker: o, Data: data, Version: d.version, PublicAddress: c.Cluster.PublicAddress, Settings: d.sharedSettings, Logger: d.log,
-		Monitors: c.Monitor.Config != "" || c.Monitor.Self, BeforeImport: joinAuthority,
+		Monitors: c.Monitor.Config != "" || c.Monitor.Self, BeforeImport: joinAuthority, Awaits: waiting.Awaits,
 	})
 	if err != nil {
 		closeMesh()

@@ -31,6 +31,8 @@ type Options struct {
 	Logger *slog.Logger
 	// Members returns the names of the nodes that a new cluster waits for. It may be nil.
 	Members func() []string
+	// Awaits is told why a node that has caught up takes no clients yet. It may be nil.
+	Awaits func(reason string)
 	// Import gives the cluster the data of this node, before a new cluster takes clients. It may be nil.
 	Import func(context.Context, *Engine) error
 	// MinFree is the free space of the disk below which messages are refused. See LeastFree.

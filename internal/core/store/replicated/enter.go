@@ -27,6 +27,7 @@ func (e *Engine) enter(ctx context.Context) error {
 		return []string{"a majority"}
 	})
 	if err == nil && e.o.Import != nil {
+		e.awaits("this node brings its data into the cluster")
 		err = e.o.Import(ctx, e)
 	}
 	if err != nil {
@@ -54,9 +55,9 @@ func (e *Engine) awaitNodes(ctx context.Context, step func() (awaited []string))
 		if len(awaited) == 0 {
 			return nil
 		}
-		if time.Since(reported) >= reportPeriod {
-			e.o.Logger.Warn("waiting for the cluster", "reason", "a new one takes clients when all nodes have brought their data",
-				"nodes", strings.Join(awaited, ","))
+		reason := "a new cluster takes no clients before it has the data of " + strings.Join(awaited, ", ")
+		if e.awaits(reason); time.Since(reported) >= reportPeriod {
+			e.o.Logger.Warn("waiting for the cluster", "reason", reason)
 			reported = time.Now()
 		}
 		if err := clock.Sleep(ctx, tick); err != nil {
@@ -65,6 +66,12 @@ func (e *Engine) awaitNodes(ctx context.Context, step func() (awaited []string))
 		if err := context.Cause(e.life); err != nil {
 			return err
 		}
+	}
+}
+
+func (e *Engine) awaits(reason string) {
+	if e.o.Awaits != nil {
+		e.o.Awaits(reason)
 	}
 }
 

@@ -3,6 +3,9 @@ package replicated
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -79,12 +82,15 @@ func TestANewClusterWaitsForTheDataOfItsFirstNode(t *testing.T) {
 		cluster := simulated.New("log")
 		first, early := newTestNode(t, cluster, "first"), newTestNode(t, cluster, "early")
 		members := func() []string { return []string{"early", "first"} }
-		early.tune = func(o *Options) { o.Members, o.Rules = members, limits(1, 0) }
+		var reason atomic.Value
+		early.tune = func(o *Options) {
+			o.Members, o.Rules, o.Awaits = members, limits(1, 0), func(s string) { reason.Store(s) }
+		}
 		opened := make(chan error, 1)
 		go func() { opened <- early.start() }()
 		expectClosed := func(when string) {
-			if time.Sleep(12 * time.Second); len(opened) > 0 {
-				t.Errorf("%s: the other node takes clients", when)
+			if time.Sleep(12 * time.Second); len(opened) > 0 || !strings.HasSuffix(fmt.Sprint(reason.Load()), "data of first") {
+				t.Errorf("%s: the other node is open: %v, and says: %v", when, len(opened) > 0, reason.Load())
 			}
 		}
 		expectClosed("before the first node starts")
