@@ -352,3 +352,17 @@ func TestAccessRulesHideNothingFromAForward(t *testing.T) {
 	must(t, s.Pause(t.Context(), "sink", false))
 	single.expect(t, "2")
 }
+
+func TestRejectedMessagesFitASmallDisk(t *testing.T) {
+	t.Parallel()
+	d := new(destination)
+	d.rejects.Store(strings.Repeat("x", 500))
+	s := start(t, broker.Options{})
+	s.o.MaxQueued = asideShare * 4000
+	must(t, s.Apply([]Spec{d.spec("a/#")}))
+	s.publish(1, strings.Repeat(strings.Repeat("x", 500)+" ", 10))
+	until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
+	if x := s.status(); x.Rejected == 0 || x.Rejected > 4000/500 || x.Rejected+int(x.Drops[dropRejected]) != 10 {
+		t.Errorf("%+v", x)
+	}
+}

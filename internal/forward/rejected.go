@@ -22,9 +22,10 @@ import (
 
 const (
 	// MaxRejected is how many rejected messages a forward keeps, and how many it rejects in a row before it waits.
-	MaxRejected      = 1000
-	maxRejectedBytes = 64 << 20
-	asideSuffix      = "/rejected"
+	MaxRejected = 1000
+	// asideShare is the part of Options.MaxQueued that they may take, so that they fit a small disk or memory.
+	asideShare  = 16
+	asideSuffix = "/rejected"
 	// dropRejected counts the rejected messages that newer ones have displaced.
 	dropRejected = "rejected"
 )

@@ -93,10 +93,11 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		MaxQueued: cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued), Holds: spec.Holds, Drops: map[string]uint64{},
 	}
 	_, q.lost = q.brokerDrops()
+	asideBytes := cmp.Or(o.MaxQueued, DefaultMaxQueued) / asideShare
 	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
-		return q, q.aside.Reserve(maxRejectedBytes)
+		return q, q.aside.Reserve(asideBytes)
 	}
-	err := errors.Join(q.session.Reserve(q.status.MaxQueued), q.aside.Reserve(maxRejectedBytes))
+	err := errors.Join(q.session.Reserve(q.status.MaxQueued), q.aside.Reserve(asideBytes))
 	q.streak = q.Status().Rejected // a restart must not let a wrong setting displace them
 	return q, err
 }
