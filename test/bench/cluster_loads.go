@@ -58,7 +58,7 @@ func (p ClusterPlan) measure(ctx context.Context, c Cluster) (cells []string, er
 		{Publishers: 1, Window: 1, QoS: 1, Durable: true},
 	} {
 		plan.Load, plan.Subscribers, plan.Size, plan.Topics, plan.Topic = load.P2P, plan.Publishers, 256, 1, "bench"
-		plan.Duration, plan.WarmUp, plan.Grace = p.Measure, p.Measure/3, time.Minute
+		plan.Duration, plan.WarmUp, plan.Grace, plan.Random = p.Measure, p.Measure/3, time.Minute, true
 		var first, second []float64
 		for range p.Rounds {
 			r, cpu := all.run(ctx, plan)

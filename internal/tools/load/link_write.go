@@ -64,6 +64,7 @@ func (k *link) appendLike(b, model []byte, n uint64) []byte {
 	b = slices.Grow(b, len(model))[:from+len(model)]
 	copy(b[from:], model[:payload+HeaderSize])
 	put48(b[from+payload+seqAt:], n)
+	plan.fill(b[from+payload:])
 	if plan.QoS > 0 {
 		binary.BigEndian.PutUint16(b[from+k.idAt:], uint16(n%ids+1))
 	}
@@ -99,5 +100,6 @@ func (k *link) appendMessage(b []byte, n uint64, t timing) []byte {
 	payload := len(b)
 	b = b[:payload+plan.Size]
 	s.put(b[payload:])
+	plan.fill(b[payload:])
 	return b
 }

@@ -58,6 +58,8 @@ type Plan struct {
 	Durable bool `key:"durable" flag:"true|false"`
 	// payload, at least 28 (default 256)
 	Size int `key:"size" default:"256" range:"0..134217727" flag:"BYTES,s"`
+	// whether payloads are random, so that a broker cannot compress them (default false)
+	Random bool `key:"random" flag:"true|false"`
 	// quality of service of publishers and subscribers (default 0; offline 1)
 	QoS packet.QoS `key:"qos" range:"0..2" flag:"0|1|2,q"`
 	// open loop: messages (connects, subscribes) a second of all clients together (default 0: a closed loop)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"math/rand/v2"
 	"sync/atomic"
 
 	"github.com/myelin-mqtt/myelin/client"
@@ -112,6 +113,15 @@ func (p *publisher) stamp(n uint64, t timing) (s stamp, turn int) {
 	return stamp{run: p.f.nonce, stream: uint32(p.index*len(p.topics) + turn), seq: n, due: t.due, waited: t.sent - t.due}, turn
 }
 
+// fill writes what follows the stamp of a payload, if that matters.
+func (p *Plan) fill(payload []byte) {
+	for rest := payload[HeaderSize:]; p.Random && len(rest) > 0; {
+		var word [8]byte
+		binary.LittleEndian.PutUint64(word[:], rand.Uint64())
+		rest = rest[copy(rest, word[:]):]
+	}
+}
+
 // publish passes one message to the client.
 func (p *publisher) publish(ctx context.Context, t timing) {
 	f := p.f
@@ -120,6 +130,7 @@ func (p *publisher) publish(ctx context.Context, t timing) {
 	}
 	s, turn := p.stamp(p.k, t)
 	s.put(p.payload)
+	f.plan.fill(p.payload)
 	p.m.Topic, p.m.Payload, p.m.QoS = p.topics[turn], p.payload, f.plan.QoS
 	if f.plan.Load == Request {
 		p.m.ResponseTopic = client.ResponseTopicV3(p.m.Topic)

@@ -112,6 +112,17 @@ func TestPaceParts(t *testing.T) {
 	})
 }
 
+func TestRandomPayloadsKeepTheirStamps(t *testing.T) {
+	a, b, plain := make([]byte, HeaderSize+21), make([]byte, HeaderSize+21), make([]byte, HeaderSize+21)
+	(&Plan{Random: true}).fill(a)
+	(&Plan{Random: true}).fill(b)
+	new(Plan).fill(plain)
+	tail := len(a) - 8
+	if string(a[tail:]) == string(b[tail:]) || string(a[:HeaderSize]) != string(plain[:HeaderSize]) || plain[tail] != 0 {
+		t.Errorf("%x and %x, and without the option %x", a, b, plain)
+	}
+}
+
 func TestStamp(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := stamp{
