@@ -130,6 +130,12 @@ type Peeker interface {
 	Oldest(clientID string) *packet.Publish
 }
 
+// HistoryID is the client identifier of the forward that fills the history of a single broker.
+const HistoryID = "$forward/history"
+
+// HistoryOf returns that of a node in a cluster, where each has a history of its own.
+func HistoryOf(node string) string { return HistoryID + "@" + node }
+
 // LeafID is the client identifier of the forward of a leaf. On other brokers a client may use it.
 const LeafID = "$leaf"
 

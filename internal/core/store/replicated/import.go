@@ -55,6 +55,7 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	defer fail(nil)
 	var all sync.WaitGroup
 	var existing atomic.Int64
+	epochs := make([]uint64, len(sessions)) // of those that detach last
 	for first := range importers {
 		all.Go(func() {
 			for i := first; i < len(sessions) && ctx.Err() == nil; i += importers {
@@ -63,6 +64,8 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 					existing.Add(1)
 				} else if err != nil {
 					fail(fmt.Errorf("session of %q: %w", sessions[i].ClientID, err))
+				} else if x.sendsAtDetach(&sessions[i]) {
+					epochs[i] = x.epoch
 				}
 			}
 		})
@@ -70,8 +73,19 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 	if err := (&importer{e: e, ctx: ctx, from: from, now: now}).retained(); err != nil {
 		fail(err)
 	}
-	all.Wait()
-	return int(existing.Load()), context.Cause(ctx)
+	if all.Wait(); ctx.Err() != nil {
+		return 0, context.Cause(ctx)
+	}
+	x := &importer{e: e, ctx: ctx, from: from, now: now}
+	for i, detached := 0, 0; i < len(sessions); i++ {
+		if x.epoch = epochs[i]; x.epoch != 0 {
+			detached++
+			x.detach(&sessions[i], detached%importers == 0)
+		}
+	}
+	x.epoch = 0
+	x.add(record{kind: kindForwarded}, true) // it changes nothing, and follows the others
+	return int(existing.Load()), x.err
 }
 
 func isForward(s store.StoredSession) bool { return s.Connection.MaxQueued > 0 }
@@ -170,6 +184,9 @@ func (x *importer) retained() error {
 func (x *importer) session(s *store.StoredSession) error {
 	sink := newBlockingSink()
 	c := &claim{e: x.e, sink: sink, request: store.ClaimRequest{ClientID: s.ClientID, User: s.User, Connection: s.Connection}}
+	if s.ClientID == store.HistoryID && isForward(*s) { // the files of the history stay on this node, and so does its queue
+		c.request.ClientID = store.HistoryOf(x.e.net.Name())
+	}
 	if s.WillArmed {
 		c.request.Will = s.Will
 	}
@@ -193,9 +210,21 @@ func (x *importer) session(s *store.StoredSession) error {
 	if err := x.queue(s); err != nil {
 		return errors.Join(x.err, err)
 	}
-	x.add(record{kind: kindSubscribe, subs: s.Subs}, false)
-	x.add(record{kind: kindDetach, expiry: s.Expiry, armed: true, age: x.age(s.Detached)}, true)
+	later := x.sendsAtDetach(s)
+	if x.add(record{kind: kindSubscribe, subs: s.Subs}, later); !later {
+		x.detach(s, true)
+	}
 	return x.err
+}
+
+// sendsAtDetach reports whether a session may publish its will, or end and hand on shared messages. That must wait
+// until the cluster has all sessions.
+func (x *importer) sendsAtDetach(s *store.StoredSession) bool {
+	return s.WillArmed || s.HasShared && s.Detached+int64(s.Expiry) <= x.now
+}
+
+func (x *importer) detach(s *store.StoredSession, wait bool) {
+	x.add(record{kind: kindDetach, expiry: s.Expiry, armed: true, age: x.age(s.Detached)}, wait)
 }
 
 func (x *importer) queue(s *store.StoredSession) error {
