@@ -18,6 +18,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/internal/server/daemon"
 )
 
 func storeCommand(p Process) *cobra.Command {
@@ -122,6 +123,8 @@ func storeHint(err error, dir string) error {
 		hint = damage.Hint()
 	case errors.Is(err, disk.ErrRestoring):
 		hint = "delete what is in " + dir + ", and restore or import again"
+	case errors.Is(err, disk.ErrInCluster):
+		hint = "make a copy with `myelin store backup`, and use that"
 	case errors.Is(err, disk.ErrNoStore):
 		hint = "name the data directory of a broker"
 	case errors.Is(err, disk.ErrNotEmpty):
@@ -203,17 +206,19 @@ func storeBackupCommand(p Process) *cobra.Command {
 		Long: "Copy the data directory to TO, which must not exist, or be empty. A broker can use the copy with --data.\n\n" +
 			"A running broker writes the copy itself and continues to work. The copy contains everything that was " +
 			"acknowledged before the command.\n" +
-			"On the disk of the data directory, files are linked instead of copied. TO appears when the copy is complete.",
+			"On the disk of the data directory, files are linked instead of copied. TO appears when the copy is complete.\n\n" +
+			"A node of a cluster, running or stopped, gives a directory from which a single broker or a new cluster starts. " +
+			"Its files are not linked.",
 		Example: "  myelin store backup /backup/monday --data /var/lib/myelin",
 		Args:    oneArgument("the directory of the copy", ""),
 	}
 	onData(c, p, func(dir string, args []string) error {
-		return backUp(c.Context(), dir, args[0], c.OutOrStdout())
+		return backUp(c.Context(), dir, args[0], c.OutOrStdout(), c.ErrOrStderr())
 	})
 	return c
 }
 
-func backUp(ctx context.Context, dir, to string, out io.Writer) error {
+func backUp(ctx context.Context, dir, to string, out, notes io.Writer) error {
 	client, is, err := running(ctx, dir)
 	if err != nil {
 		return err
@@ -229,13 +234,30 @@ func backUp(ctx context.Context, dir, to string, out io.Writer) error {
 			// The broker may not write there, but perhaps this user may.
 			err = still(ctx, dir, io.Discard, func(copied string) error { return copyStopped(ctx, copied, to) })
 		}
-	} else {
-		err = copyStopped(ctx, dir, to)
+	} else if err = copyStopped(ctx, dir, to); errors.Is(err, disk.ErrInCluster) {
+		return backUpNode(ctx, dir, to, out, notes)
 	}
 	if err != nil {
 		return storeHint(err, dir)
 	}
 	_, err = fmt.Fprintf(out, "%s: backup %s on %s\n", to, how, dir)
+	return err
+}
+
+// backUpNode backs up a stopped node of a cluster, and says how far the backup reaches.
+func backUpNode(ctx context.Context, dir, to string, out, notes io.Writer) error {
+	x, err := daemon.BackUpNode(ctx, dir, to)
+	if err != nil {
+		return storeHint(err, dir)
+	}
+	if x.LogFault != nil {
+		fmt.Fprintf(notes, "myelin: note: the backup may lack the node's last changes, usually those of one second: %v\n", x.LogFault)
+	}
+	when := ""
+	if !x.Time.IsZero() {
+		when = ", written at " + x.Time.UTC().Format(time.RFC3339)
+	}
+	_, err = fmt.Fprintf(out, "%s: backup of a stopped node on %s, up to block %d of the cluster's log%s\n", to, dir, x.Position, when)
 	return err
 }
 

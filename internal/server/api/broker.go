@@ -342,5 +342,8 @@ func backup(ctx context.Context, s *Server, in *backupIn) (Backup, error) {
 	if !filepath.IsAbs(in.Dir) {
 		return Backup{}, badRequest("dir: must be an absolute path", "")
 	}
+	if s.o.Cluster != nil {
+		return Backup(*in), s.o.Cluster.Backup(ctx, in.Dir)
+	}
 	return Backup(*in), s.o.Broker.Backup(ctx, in.Dir)
 }

@@ -33,7 +33,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			s.forwardOperation(node, o, w, r)
 			return
 		}
-		if o.Path == importPath || o.Path == replayPath {
+		if o.Path == importPath || o.Path == replayPath || o.Name == "backup" {
 			allowAnHour(w)
 		}
 		in := reflect.New(o.in)

@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster/mesh"
@@ -139,6 +140,11 @@ func (d *daemon) newMesh(dir string) (_ *mesh.Mesh, err error) {
 		return nil, err
 	}
 	return mesh.New(o)
+}
+
+// BackUpNode writes a backup of the data directory of a stopped node.
+func BackUpNode(ctx context.Context, dataDir, to string) (replicated.Extent, error) {
+	return cluster.BackUpStopped(ctx, dataDir, to, cluster.LogReader{Node: mesh.NodeIn, Blocks: mesh.ReadStopped})
 }
 
 // network implements cluster.Network.

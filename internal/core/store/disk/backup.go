@@ -82,6 +82,25 @@ func (v *View) Backup(ctx context.Context, dir string) error {
 	})
 }
 
+// WriteBackup is Engine.Backup for a data directory that has another kind of store. The copy gets the history of
+// dataDir, and the lines that a function yields as for Import. That function may fill the directory scratch, which is
+// removed afterwards. minFree is Options.MinFreeBytes.
+func WriteBackup(ctx context.Context, dir, dataDir string, minFree int64, lines func(scratch string, yield func(any) error) error) error {
+	return createAtomically(dir, dataDir, func(to string) error {
+		_, err := restoreLines(ctx, Options{Dir: to, MinFreeBytes: minFree}, func(yield func(any) error) error {
+			return lines(filepath.Join(filepath.Dir(to), "scratch"), yield)
+		})
+		if err != nil {
+			return err
+		}
+		if err := copyHistory(ctx, dataDir, to); err != nil { // afterwards, so that it has all that has left the queue
+			return err
+		}
+		control.MatchOwner(to, dataDir)
+		return giveAll(to, dataDir)
+	})
+}
+
 // HistoryDir is the folder of a data directory that has the history of messages. Its files never change.
 const HistoryDir = "history"
 

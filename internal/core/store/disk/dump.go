@@ -73,6 +73,15 @@ type SubLine struct {
 	RetainedOwed      bool       `json:"retained_owed,omitempty"` // retained messages for it are not queued yet
 }
 
+// NewSubLine returns the line for a subscription.
+func NewSubLine(x store.Sub) SubLine {
+	o := x.Options
+	return SubLine{
+		Filter: x.Filter, ID: x.ID, QoS: o.QoS(), NoLocal: o.NoLocal(), RetainAsPublished: o.RetainAsPublished(),
+		RetainHandling: o.RetainHandling(), RetainedOwed: x.RetainedPending,
+	}
+}
+
 // OutboundLine is a QoS 2 message in flight to the client.
 type OutboundLine struct {
 	ID       uint16 `json:"id"`
@@ -327,11 +336,7 @@ func (d *dumper) session(key, val []byte) error {
 			d.bad(key, err)
 			return nil
 		}
-		o := x.Options
-		l.Subscriptions = append(l.Subscriptions, SubLine{
-			Filter: x.Filter, ID: x.ID, QoS: o.QoS(), NoLocal: o.NoLocal(), RetainAsPublished: o.RetainAsPublished(),
-			RetainHandling: o.RetainHandling(), RetainedOwed: x.RetainedPending,
-		})
+		l.Subscriptions = append(l.Subscriptions, NewSubLine(x))
 		return nil
 	})
 	if err != nil {

@@ -29,14 +29,23 @@ var catalogKinds = map[catalogdb.Kind]string{
 
 // catalog yields a row of the catalog.
 func (d *dumper) catalog(key, val []byte) error {
-	r, err := catalogdb.ParseRow(key, val)
+	l, err := NewCatalogLine(key, val)
 	if err != nil {
 		return err
+	}
+	return d.emit(l)
+}
+
+// NewCatalogLine returns the line for a row of package catalogdb.
+func NewCatalogLine(key, val []byte) (*CatalogLine, error) {
+	r, err := catalogdb.ParseRow(key, val)
+	if err != nil {
+		return nil, err
 	}
 	l := &CatalogLine{Type: "catalog", Kind: catalogKinds[r.Kind], Version: r.Version}
 	l.Key, l.KeyBase64 = textOrBytes(r.Key)
 	l.Value, l.ValueBase64 = textOrBytes(string(r.Value))
-	return d.emit(l)
+	return l, nil
 }
 
 func textOrBytes(s string) (string, []byte) {

@@ -28,6 +28,9 @@ func (e *InUseError) Error() string {
 // Lock keeps other processes from opening the store in a directory, until the result is closed.
 func Lock(dir string) (io.Closer, error) { return lock(dir, vfs.Default) }
 
+// LockForReading is Lock for a directory that may not be writable.
+func LockForReading(dir string) (io.Closer, error) { return lockView(dir, vfs.Default) }
+
 // lock locks the directory for this process.
 func lock(dir string, in FS) (*pebble.Lock, error) {
 	l, err := pebble.LockDirectory(dir, in)

@@ -259,6 +259,8 @@ type loader struct {
 	messages []loaded
 	sorted   bool // by serial
 	next     int  // the index after that of the last reference
+
+	onlySerials bool // references get messages that have nothing else, see dump
 }
 
 type loaded struct {
@@ -322,7 +324,9 @@ func (l *loader) row(key, value []byte) error {
 
 func (l *loader) readReference(c *codec) *message {
 	var serial uint64
-	number(c, &serial)
+	if number(c, &serial); l.onlySerials {
+		return &message{serial: serial}
+	}
 	if !l.sorted {
 		slices.SortFunc(l.messages, func(a, b loaded) int { return cmp.Compare(a.serial, b.serial) })
 		l.sorted = true

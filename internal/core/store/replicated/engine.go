@@ -47,6 +47,7 @@ type Engine struct {
 	life    context.Context
 	stop    context.CancelCauseFunc
 	running sync.WaitGroup
+	dumping sync.RWMutex // each Dump reads, and Close writes
 
 	writer     writer
 	forwarding forwarding
@@ -161,6 +162,8 @@ func (e *Engine) Close(ctx context.Context) error {
 	closed := make(chan error, 1)
 	go func() { // a database that has failed never answers
 		e.running.Wait()
+		e.dumping.Lock()
+		defer e.dumping.Unlock()
 		closed <- errors.Join(e.copies.closeIdle(0), e.catalog.Close(), e.db.Close())
 	}()
 	select {

@@ -4,6 +4,7 @@
 // Start with [New]. server.go configures NATS, and join.go waits for the cluster. log.go and follow.go use a JetStream
 // stream as the log. In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster.
 // detector.go and timers.go shorten the time without a leader. pace.go helps a follower to catch up.
+// stopped.go reads the log of a stopped node.
 //
 // There are two Raft groups. All nodes are in JetStream's meta group, which defines the members. Three or five of them
 // are in the group of the log.
@@ -78,11 +79,15 @@ func New(o Options) (*Mesh, error) {
 	if err := o.check(); err != nil {
 		return nil, err
 	}
-	if err := shortenTimers(); err != nil {
-		return nil, err
-	}
 	roster, err := loadRoster(o.Dir, o.Name)
 	if err != nil {
+		return nil, err
+	}
+	return newMesh(o, roster)
+}
+
+func newMesh(o Options, roster *roster) (*Mesh, error) {
+	if err := shortenTimers(); err != nil {
 		return nil, err
 	}
 	m := &Mesh{

@@ -376,3 +376,26 @@ func TestDetector(t *testing.T) {
 		}
 	}
 }
+
+// TestReadStopped reads the logs of a leader and of its followers, which may not know of the last commit.
+func TestReadStopped(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	c.start(0, 1, 2)
+	c.commit(0, []byte("first"))
+	c.truncate(1)
+	c.commit(1, []byte("second"))
+	c.commit(1, []byte("last"))
+	for _, m := range c.nodes {
+		c.await("equal logs", func() bool { return m.view.Load().own.Index == c.nodes[c.leader()].view.Load().own.Index })
+	}
+	c.kill(0, 1, 2)
+	for i, o := range c.options {
+		var got [][]byte
+		check(t, ReadStopped(c.ctx, o.Dir, 1, func(_ uint64, block []byte) error { got = append(got, block); return nil }))
+		if len(got) < len(c.blocks)-1 || !slices.EqualFunc(got[:len(c.blocks)-1], c.blocks[1:], bytes.Equal) {
+			t.Errorf("node %d has %q, want %q", i, got, c.blocks[1:])
+		}
+	}
+	wantError(t, ReadStopped(c.ctx, t.TempDir(), 0, nil), "no copy of the log")
+}

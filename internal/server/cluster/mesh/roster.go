@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -43,17 +44,24 @@ func loadRoster(dir, name string) (*roster, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, fmt.Errorf("create the directory of the log: %w", err)
 	}
-	r := &roster{path: filepath.Join(dir, "members.json")}
-	r.state.Name = name
-	var err error
+	r, err := readRoster(dir)
+	if err != nil {
+		return nil, err
+	}
+	if r.state.Name = cmp.Or(r.state.Name, name); r.state.Name != name {
+		return nil, fmt.Errorf("%s belongs to node %q, but this node is named %q", dir, r.state.Name, name)
+	}
+	return r, nil
+}
+
+// readRoster returns an empty roster if the directory has none.
+func readRoster(dir string) (r *roster, err error) {
+	r = &roster{path: filepath.Join(dir, "members.json")}
 	if r.saved, err = readable.File(r.path, readable.MaxList); err == nil {
 		err = json.Unmarshal(r.saved, &r.state)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read %s: %w", r.path, readable.Cause(err))
-	}
-	if r.state.Name != name {
-		return nil, fmt.Errorf("%s belongs to node %q, but this node is named %q", dir, r.state.Name, name)
 	}
 	return r, nil
 }

@@ -1,6 +1,7 @@
 package mesh
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -132,7 +133,7 @@ func (m *Mesh) serverOptions(password string) (*server.Options, error) {
 		Cluster: server.ClusterOpts{
 			Name:           "myelin",
 			Host:           host,
-			Port:           port,
+			Port:           cmp.Or(port, server.RANDOM_PORT), // see anyLocalPort
 			Advertise:      m.options.Advertise,
 			TLSConfig:      m.options.TLS.Clone(),
 			PoolSize:       1,
@@ -168,7 +169,7 @@ func (m *Mesh) addresses() []string {
 // routes, so two of them cannot found a cluster. NATS counts a route to the node itself, but does not use it.
 func (m *Mesh) routeURLs() []*url.URL {
 	addresses := m.addresses()
-	for len(addresses) < minNodes {
+	for len(addresses) < minNodes && m.options.Listen != anyLocalPort {
 		addresses = append(addresses, withHost(m.options.Listen, "127.0.0.1"))
 	}
 	var urls []*url.URL

@@ -1,0 +1,373 @@
+package replicated
+
+import (
+	"bytes"
+	"container/heap"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A backup is the store of a single broker. This file turns the rows of the database into the lines of a dump, from
+// which package disk makes that store. It holds one message at a time, and one page of each queue.
+
+var errNoState = errors.New("the node has no state: it is new, or was copying that of another node")
+
+// Dump yields the lines for disk.Import. They have everything that any node has acknowledged before the call.
+func (e *Engine) Dump(ctx context.Context, yield func(line any) error) (err error) {
+	e.dumping.RLock() // after Close, the call below fails
+	defer e.dumping.RUnlock()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	defer context.AfterFunc(e.life, func() { cancel(context.Cause(e.life)) })()
+
+	short, end := context.WithTimeout(ctx, callTime)
+	defer end()
+	if err := e.call(short, record{kind: kindForwarded}); err != nil { // it changes nothing, but follows all that is committed
+		return err
+	}
+	for position := e.Status().Position; e.saved.Load() < position; {
+		if clock.Sleep(ctx, tick) != nil {
+			return context.Cause(ctx)
+		}
+		if err := e.Available(); err != nil {
+			return err
+		}
+	}
+	snapshot := e.db.NewSnapshot()
+	defer func() { err = errors.Join(err, snapshot.Close()) }()
+	if err := e.Available(); err != nil { // the snapshot may be part of a copy
+		return err
+	}
+	return dump(ctx, snapshot, e.net.Name(), time.Now(), yield)
+}
+
+// Extent says how far the dump of a stopped node reaches.
+type Extent struct {
+	Position uint64    // of its last block
+	Time     time.Time // when that was written; zero: unknown
+	LogFault error     // why blocks that the node may have stored are missing, or nil
+}
+
+// ReadLog calls apply for the blocks after a position that a stopped node has stored.
+type ReadLog func(after uint64, apply func(position uint64, block []byte) error) error
+
+// DumpStopped is Dump for a copy of the database of a stopped node. It first applies the rest of the log to that copy.
+func DumpStopped(ctx context.Context, o Options, node string, readLog ReadLog, yield func(line any) error) (x Extent, err error) {
+	o.Logger, o.Now = slog.New(slog.DiscardHandler), clock.New().Now
+	e := &Engine{o: o}
+	e.life, e.stop = context.WithCancelCause(ctx)
+	defer e.stop(errClosed)
+	if err := e.openDatabase(); err != nil {
+		return x, fmt.Errorf("open the state: %w", err)
+	}
+	e.catalog = catalog{Table: catalogdb.New(e.db), e: e}
+	defer func() {
+		e.saving.Wait()
+		e.running.Wait()
+		err = errors.Join(err, e.catalog.Close(), e.db.Close())
+	}()
+	head, err := readHead(e.db)
+	if err != nil {
+		return x, err
+	}
+	e.net = noNetwork{logID: head.logID}
+	if err := e.load(); err != nil {
+		return x, err
+	}
+	x.LogFault = readLog(head.position, e.apply)
+	e.save(false)
+	if e.saving.Wait(); e.life.Err() != nil {
+		return x, context.Cause(e.life)
+	}
+	st, wall := e.state.Load(), time.Now() // if the time is unknown, nothing expires early
+	if x.Position = st.position; st.wall != 0 {
+		x.Time = time.UnixMilli(st.wall)
+		wall = x.Time
+	}
+	return x, dump(e.life, e.db, node, wall, yield)
+}
+
+// noNetwork has what an Engine needs to load its state. It has no name, so no block is its own.
+type noNetwork struct {
+	Network
+	logID string
+}
+
+func (n noNetwork) LogID() string { return n.logID }
+func (noNetwork) Name() string    { return "" }
+
+// readHead returns a state that has only the head of a database, whichever cluster that belongs to.
+func readHead(db pebble.Reader) (*state, error) {
+	row, closer, err := db.Get(key(keyHead, ""))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil, errNoState
+	} else if err != nil {
+		return nil, err
+	}
+	st, c := new(state), reader(row)
+	c.version(&st.format, format)
+	c.text(&st.logID)
+	c = reader(row)
+	c.head(st)
+	return st, errors.Join(c.finish(), closer.Close())
+}
+
+// dumper makes one dump.
+type dumper struct {
+	ctx    context.Context
+	yield  func(line any) error
+	node   string
+	loader loader
+	offset int64 // the wall clock minus the cluster's time
+	number uint64
+	queues queueHeap
+
+	subscriptions, pages, messages *pebble.Iterator
+}
+
+// dump yields the contents of a node's database. wall is the time of its last block.
+func dump(ctx context.Context, db pebble.Reader, node string, wall time.Time, yield func(line any) error) (err error) {
+	head, err := readHead(db)
+	if err != nil {
+		return err
+	}
+	d := &dumper{ctx: ctx, yield: yield, node: node, loader: loader{state: head, onlySerials: true}, offset: wall.UnixMilli() - head.now}
+	for _, rows := range []**pebble.Iterator{&d.subscriptions, &d.pages, &d.messages} {
+		if *rows, err = db.NewIter(nil); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, (*rows).Close()) }()
+	}
+	if err := eachRowWith(db, string(keySession), d.session); err != nil {
+		return err
+	}
+	if err := d.mergeQueues(); err != nil {
+		return err
+	}
+	if err := eachRowWith(db, string(keyRetained), d.retained); err != nil {
+		return err
+	}
+	return eachRowWith(db, string(catalogdb.Prefix), func(key, value []byte) error {
+		line, err := disk.NewCatalogLine(key, value)
+		if err != nil {
+			return err
+		}
+		return d.emit(line)
+	})
+}
+
+func (d *dumper) emit(line any) error {
+	if err := context.Cause(d.ctx); err != nil {
+		return err
+	}
+	return d.yield(line)
+}
+
+func (d *dumper) second(at int64) int64 { return max(1, (at+d.offset)/1000) }
+
+// message reads a message. Its time is that of the wall clock.
+func (d *dumper) message(serial uint64) (*packet.Publish, error) {
+	k := key(keyMessage, "", serial)
+	if !d.messages.SeekGE(k) || !bytes.Equal(d.messages.Key(), k) {
+		return nil, fmt.Errorf("message %d: %w", serial, store.ErrDamaged)
+	}
+	c, m := reader(d.messages.Value()), new(message)
+	if c.message(m); c.finish() != nil {
+		return nil, fmt.Errorf("message %d: %w", serial, c.err)
+	}
+	m.publish.At = uint32(d.second(m.at))
+	return m.publish, nil
+}
+
+// session yields a session with its messages in flight. Its queue follows in mergeQueues.
+func (d *dumper) session(k, value []byte) error {
+	c, s := reader(value), new(session)
+	if c.session(s, &d.loader); c.finish() != nil || len(k) != 9 {
+		return fmt.Errorf("session %x: %w", k, store.ErrDamaged)
+	}
+	switch s.number = binary.BigEndian.Uint64(k[1:]); {
+	case !s.isForward():
+	case s.clientID == store.HistoryOf(d.node): // it has what the files of that history lack
+		s.clientID = store.HistoryID
+	case s.clientID == store.HistoryID: // an older release has left it from the time before the cluster
+		s.clientID = store.HistoryOf("")
+	case strings.HasPrefix(s.clientID, store.HistoryOf("")) && s.clientID != store.HistoryOf(""): // of another node
+		return nil
+	}
+	q := &queueCursor{clientID: s.clientID, nextPage: key(keyPage, "", s.number, 0)}
+	if err := d.advance(q); err != nil {
+		return err
+	}
+	if q.first.message != nil {
+		d.queues = append(d.queues, q)
+	} else if s.expiry == 0 && s.will == nil && len(s.inflight) == 0 { // it would end at the start, without a trace
+		return nil
+	}
+	line, err := d.sessionLine(s)
+	if err != nil {
+		return err
+	}
+	var out []store.Outbound
+	for serial, f := range s.inflight {
+		out = append(out, store.Outbound{LSN: serial, ID: f.id})
+	}
+	out = inOrderOfSending(out)
+	for i, o := range out { // with QoS 1 the message is only sent again
+		if f := s.inflight[o.LSN]; f.message == nil || f.qos == packet.ExactlyOnce {
+			number := d.number + 1 + uint64(i)
+			line.Outbound = append(line.Outbound, disk.OutboundLine{ID: f.id, Message: number, Recorded: f.message == nil})
+		}
+	}
+	err = d.emit(line)
+	for i := 0; i < len(out) && err == nil; i++ {
+		err = d.inFlight(s.clientID, s.inflight[out[i].LSN].entry)
+	}
+	return err
+}
+
+func (d *dumper) sessionLine(s *session) (*disk.SessionLine, error) {
+	line := &disk.SessionLine{ClientID: s.clientID, User: s.user, Expiry: s.expiry, Inbound: sortedKeys(s.inbound)}
+	if s.node == nil {
+		line.Detached = time.Unix(d.second(s.since), 0).UTC().Format(time.RFC3339)
+	}
+	if s.connection != (store.Connection{}) {
+		line.Connection = (*disk.ConnectionLine)(&s.connection)
+	}
+	if w, c := s.will, &s.connection; w != nil {
+		w.Msg.At = uint32(d.second(s.since))
+		line.Will = &disk.WillLine{
+			MessageLine: disk.MessageLine{Made: w.Msg}, Delay: w.Delay, Armed: s.node == nil,
+			Address: c.Address, Listener: c.Listener, Granted: c.Granted,
+		}
+	}
+	prefix := key(keySubscription, "", s.number)
+	for rows, ok := d.subscriptions, d.subscriptions.SeekGE(prefix); ok && bytes.HasPrefix(rows.Key(), prefix); ok = rows.Next() {
+		c, sub := reader(rows.Value()), store.Sub{}
+		if c.sub(&sub); c.finish() != nil {
+			return nil, fmt.Errorf("a subscription of %q: %w", s.clientID, c.err)
+		}
+		line.Subscriptions = append(line.Subscriptions, disk.NewSubLine(sub))
+	}
+	return line, d.subscriptions.Error()
+}
+
+// inFlight yields a message in flight. After its PUBREC a node has only the packet identifier, but a single broker
+// keeps that with a message, which it never sends.
+func (d *dumper) inFlight(clientID string, e entry) (err error) {
+	var p *packet.Publish
+	if e.message != nil {
+		p, err = d.message(e.message.serial)
+	} else {
+		e.qos = packet.ExactlyOnce
+		p, err = packet.NewPublish(&packet.Message{Topic: "$received", QoS: e.qos}, uint32(d.second(d.loader.now)))
+	}
+	if err != nil {
+		return err
+	}
+	d.number++
+	return d.queued(clientID, p, e.deliveryOptions)
+}
+
+func (d *dumper) queued(clientID string, p *packet.Publish, o deliveryOptions) error {
+	line := &disk.QueuedLine{
+		ClientID: clientID, Message: d.number, MessageLine: disk.MessageLine{Made: p},
+		DeliveryQoS: o.qos, DeliveryRetain: o.flags&store.Retain != 0, Shared: o.flags&store.Shared != 0,
+	}
+	if o.group > 0xFFFF { // without a tag, the topic decides; format 1 had shorter tags
+		line.Group = o.group
+	}
+	if o.subIDs != nil {
+		line.SubscriptionIDs = *o.subIDs
+	} else if o.subID != 0 {
+		line.SubscriptionIDs = []uint32{o.subID}
+	}
+	return d.emit(line)
+}
+
+// mergeQueues yields all queues together, oldest message first, so that a message for many sessions is stored once.
+// Each queue keeps its order. A message that a queue has out of turn, such as a retained one, is stored again.
+func (d *dumper) mergeQueues() (err error) {
+	heap.Init(&d.queues)
+	var p *packet.Publish
+	for serial := uint64(0); len(d.queues) > 0; {
+		q := d.queues[0]
+		if q.first.message.serial != serial || q.number == d.number {
+			serial, d.number = q.first.message.serial, d.number+1
+			if p, err = d.message(serial); err != nil {
+				return err
+			}
+		}
+		q.number = d.number
+		if err := errors.Join(d.queued(q.clientID, p, q.first.deliveryOptions), d.advance(q)); err != nil {
+			return err
+		}
+		if q.first.message == nil {
+			heap.Pop(&d.queues)
+		} else {
+			heap.Fix(&d.queues, 0)
+		}
+	}
+	return nil
+}
+
+// queueCursor is a place in the queue of a session.
+type queueCursor struct {
+	clientID string
+	first    entry  // it has no message at the end of the queue
+	rest     []byte // of its page
+	nextPage []byte // the first key that the next one can have
+	number   uint64 // that the entry before has in the dump
+}
+
+func (d *dumper) advance(q *queueCursor) error {
+	if q.first = (entry{}); len(q.rest) == 0 {
+		if !d.pages.SeekGE(q.nextPage) || !bytes.HasPrefix(d.pages.Key(), q.nextPage[:9]) {
+			return d.pages.Error()
+		}
+		q.rest, q.nextPage = slices.Clone(d.pages.Value()), append(slices.Clone(d.pages.Key()), 0)
+	}
+	c := reader(q.rest)
+	number(c, new(uint64))
+	if c.entry(&q.first, &d.loader); c.err != nil {
+		return fmt.Errorf("the queue of %q: %w", q.clientID, c.err)
+	}
+	q.rest = c.b
+	return nil
+}
+
+// queueHeap implements heap.Interface. The queue with the oldest first message comes first.
+type queueHeap []*queueCursor
+
+func (h queueHeap) Len() int           { return len(h) }
+func (h queueHeap) Less(i, j int) bool { return h[i].first.message.serial < h[j].first.message.serial }
+func (h queueHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *queueHeap) Push(q any)        { *h = append(*h, q.(*queueCursor)) }
+
+func (h *queueHeap) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+func (d *dumper) retained(k, value []byte) error {
+	serial, _ := binary.Uvarint(value) // after an error it is 0, which no message has
+	p, err := d.message(serial)
+	if err != nil {
+		return err
+	}
+	return d.emit(&disk.RetainedLine{MessageLine: disk.MessageLine{Topic: string(k[1:]), Made: p.Keep(p.At)}})
+}

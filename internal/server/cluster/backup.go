@@ -1,0 +1,90 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+)
+
+// Backup writes the data directory of a single broker to dir, which must be empty or not exist. It has everything that
+// the cluster has acknowledged before the call, and the history of this node.
+func (n *Node) Backup(ctx context.Context, dir string) error {
+	d := n.o.Data // a backup on the node's disk must fail before the node does
+	err := disk.WriteBackup(ctx, dir, d.dir, d.minFree+d.minFree/2, func(_ string, yield func(any) error) error {
+		return n.engine.Dump(ctx, yield)
+	})
+	if err != nil {
+		if n.engine.Available() != nil {
+			return fmt.Errorf("back up: %w; without a majority, stop this node and back up its directory", err)
+		}
+		return fmt.Errorf("back up: %w", err)
+	}
+	n.o.Logger.Info("backup written", "dir", dir)
+	return nil
+}
+
+// LogReader reads the Data.LogDir of a stopped node.
+type LogReader struct {
+	// Node returns the name of that node.
+	Node func(dir string) (string, error)
+	// Blocks calls apply for the blocks after a position. It gets a copy of the folder, and may change it.
+	Blocks func(ctx context.Context, dir string, after uint64, apply func(position uint64, block []byte) error) error
+}
+
+// BackUpStopped is Node.Backup for the data directory of a stopped node, which it only reads. The backup has what that
+// node has stored.
+func BackUpStopped(ctx context.Context, dataDir, dir string, log LogReader) (x replicated.Extent, err error) {
+	lock, err := disk.LockForReading(dataDir)
+	if err != nil {
+		return x, fmt.Errorf("open data directory %s: %w", dataDir, err)
+	}
+	defer func() { err = errors.Join(err, lock.Close()) }()
+	err = disk.WriteBackup(ctx, dir, dataDir, 0, func(scratch string, yield func(any) error) error {
+		from, copied := &Data{dir: dataDir}, &Data{dir: scratch}
+		if err := copyFolder(ctx, from.stateDir(), copied.stateDir()); err != nil {
+			return err
+		}
+		node, err := log.Node(from.LogDir())
+		if err != nil {
+			return err
+		}
+		x, err = replicated.DumpStopped(ctx, replicated.Options{Dir: copied.stateDir()}, node,
+			func(after uint64, apply func(uint64, []byte) error) error {
+				if err := copyFolder(ctx, from.LogDir(), copied.LogDir()); err != nil {
+					return err
+				}
+				return log.Blocks(ctx, copied.LogDir(), after, apply)
+			}, yield)
+		return err
+	})
+	if err != nil {
+		return x, fmt.Errorf("back up the node in %s: %w", dataDir, err)
+	}
+	return x, nil
+}
+
+// copyFolder links the tables of a database if it can, because they never change.
+func copyFolder(ctx context.Context, from, to string) error {
+	return fs.WalkDir(os.DirFS(from), ".", func(name string, f fs.DirEntry, err error) error {
+		source, target := filepath.Join(from, name), filepath.Join(to, name)
+		switch {
+		case err != nil:
+			return fmt.Errorf("copy %s: %w", from, err)
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case f.IsDir():
+			return os.MkdirAll(target, 0o700)
+		case filepath.Ext(name) == ".sst" && os.Link(source, target) == nil:
+			return nil
+		}
+		return vfs.Copy(vfs.Default, source, target)
+	})
+}

@@ -1,0 +1,124 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// aloneTime is how long a node may take to lead its log alone. It never does if it was copying the log when it stopped.
+const aloneTime = time.Minute
+
+// anyLocalPort is Options.Listen for a server that is not part of a cluster.
+const anyLocalPort = "127.0.0.1:0"
+
+var errEndOfLog = errors.New("the end of the log")
+
+// NodeIn returns the name of the node that has this Options.Dir.
+func NodeIn(dir string) (string, error) {
+	r, err := readRoster(dir)
+	if err != nil {
+		return "", err
+	}
+	return r.get().Name, nil
+}
+
+// ReadStopped calls apply for the blocks after a position that a stopped node has stored, whether or not it knew them
+// to be committed. A node that had no copy of the log has none.
+//
+// dir must be a copy of the node's Options.Dir that is thrown away afterwards. ReadStopped starts the node there, where
+// no other can reach it, and lets it commit all its entries alone.
+func ReadStopped(ctx context.Context, dir string, after uint64, apply func(position uint64, block []byte) error) error {
+	if _, err := os.Stat(filepath.Join(dir, server.JetStreamStoreDir, logAccount, "streams", streamName)); err != nil {
+		return errors.New("this node has no copy of the log")
+	}
+	r, err := readRoster(dir)
+	if err != nil {
+		return err
+	}
+	r.setNodes(nil) // their addresses
+	o := Options{Name: r.get().Name, Dir: dir, Listen: anyLocalPort}
+	if o.TLS, err = TLSFromSecret([]byte(NewSecret())); err != nil {
+		return err
+	}
+	witness, err := startWitness(ctx, o.TLS)
+	if err != nil {
+		return err
+	}
+	defer witness.Shutdown()
+	o.Join = []string{witness.ClusterAddr().String()}
+	m, err := newMesh(o, r)
+	if err != nil {
+		return err
+	}
+	defer m.stop()
+	if err := m.start(ctx); err != nil {
+		return err
+	}
+	last, err := m.leadAlone(ctx)
+	if err != nil || last <= after {
+		return err
+	}
+	truncated, err := m.Follow(ctx, after, func(position uint64, block []byte) error {
+		if err := apply(position, block); err != nil || position < last {
+			return err
+		}
+		return errEndOfLog
+	})
+	switch {
+	case truncated:
+		return fmt.Errorf("the node's copy of the log lacks block %d", after+1)
+	case err == errEndOfLog:
+		return nil
+	}
+	return err
+}
+
+// startWitness starts a server without JetStream. Raft does not begin before its server has a route to another one.
+func startWitness(ctx context.Context, config *tls.Config) (*server.Server, error) {
+	m := &Mesh{options: Options{Name: rand.Text(), Listen: anyLocalPort, TLS: config}, roster: new(roster)}
+	o, err := m.serverOptions(rand.Text())
+	if err != nil {
+		return nil, err
+	}
+	o.JetStream = false
+	s, err := server.NewServer(o)
+	if err != nil {
+		return nil, err
+	}
+	if s.Start(); !s.ReadyForConnections(aloneTime) || ctx.Err() != nil {
+		s.Shutdown()
+		return nil, cmp.Or(ctx.Err(), errors.New("no port can be opened on loopback"))
+	}
+	return s, nil
+}
+
+// leadAlone makes this node the leader without a majority, and returns the last position of the log.
+func (m *Mesh) leadAlone(ctx context.Context) (last uint64, err error) {
+	ctx, cancel := context.WithTimeout(ctx, aloneTime)
+	defer cancel()
+	err = m.retry(ctx, "open the log", func() error {
+		for _, group := range []string{metaGroup, m.view.Load().logGroup} {
+			if n := lookupRaftNode(m.server, group); n != nil && !n.InRescue() {
+				if _, _, err := n.RescueQuorum(1); err != nil {
+					return err
+				}
+			}
+		}
+		if g := m.view.Load().raft; !m.Leads() || g.Applied < g.PIndex {
+			return errors.New("the node does not lead it")
+		}
+		info, err := m.logInfo(ctx)
+		last = info.State.LastSeq
+		return err
+	})
+	return last, err
+}
