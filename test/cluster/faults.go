@@ -15,7 +15,7 @@ import (
 const (
 	brief       = 2 * time.Second
 	beyondLease = 14 * time.Second // a node that is cut off disconnects its clients after 10 s
-	beyondLog   = 45 * time.Second // the log is kept for a silent node for 30 s, and truncated every 5 s
+	beyondLog   = 45 * time.Second // a large log is kept for a silent node for 30 s, and truncated every 5 s
 )
 
 const shortFaults = "upgrade,kill-leader,kill-follower,kill-all,pause,second-leader,one-way,users"

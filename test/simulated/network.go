@@ -22,6 +22,7 @@ type Cluster struct {
 	changed   chan struct{} // closed at each change
 	blocks    [][]byte
 	truncated uint64
+	size      int64 // see SetLogSize
 	nodes     map[string]*Node
 	faults    *rand.Rand
 	delayed   []byte
@@ -29,7 +30,7 @@ type Cluster struct {
 
 // New returns a cluster without nodes, whose log has this identifier.
 func New(id string) *Cluster {
-	return &Cluster{id: id, changed: make(chan struct{}), nodes: map[string]*Node{}}
+	return &Cluster{id: id, size: 1 << 50, changed: make(chan struct{}), nodes: map[string]*Node{}}
 }
 
 func (c *Cluster) change(f func()) {
@@ -48,6 +49,10 @@ func (c *Cluster) Disturb(seed uint64) {
 		}
 	})
 }
+
+// SetLogSize sets the bytes that LogSize reports. At first they are so many that no node keeps the log for a silent
+// one.
+func (c *Cluster) SetLogSize(bytes int64) { c.change(func() { c.size = bytes }) }
 
 // Truncated returns the position of the last block that was removed.
 func (c *Cluster) Truncated() uint64 {
@@ -164,6 +169,12 @@ func (n *Node) Follow(ctx context.Context, after uint64, apply func(uint64, []by
 		}
 	}
 	return false, err
+}
+
+func (n *Node) LogSize(context.Context) (first uint64, bytes int64, err error) {
+	n.c.mu.Lock()
+	defer n.c.mu.Unlock()
+	return n.c.truncated + 1, n.c.size, nil
 }
 
 func (n *Node) Truncate(_ context.Context, position uint64) error {

@@ -2,6 +2,7 @@ package replicated
 
 import (
 	"bytes"
+	"cmp"
 	"container/heap"
 	"context"
 	"encoding/binary"
@@ -13,6 +14,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -93,12 +95,13 @@ func DumpStopped(ctx context.Context, o Options, node string, readLog ReadLog, y
 	if e.saving.Wait(); e.life.Err() != nil {
 		return x, context.Cause(e.life)
 	}
-	st, wall := e.state.Load(), time.Now() // if the time is unknown, nothing expires early
+	st := e.state.Load()
 	if x.Position = st.position; st.wall != 0 {
 		x.Time = time.UnixMilli(st.wall)
-		wall = x.Time
+	} else if a := disk.ReadAnchor(cmp.Or(o.FS, vfs.Default), o.Dir); a.Time != 0 { // the log had no further block
+		x.Time = time.UnixMilli(st.now + (a.Wall-a.Time)/1e6)
 	}
-	return x, dump(e.life, e.db, node, wall, yield)
+	return x, dump(e.life, e.db, node, cmp.Or(x.Time, time.Now()), yield) // if the time is unknown, nothing expires early
 }
 
 // noNetwork has what an Engine needs to load its state. It has no name, so no block is its own.

@@ -80,6 +80,7 @@ func TestDumpOfAStoppedNode(t *testing.T) {
 		a.subscriber("s")
 		_, err := a.claim(store.ClaimRequest{ClientID: store.HistoryOf("a"), Expiry: 60, Connection: store.ForwardConnection(1 << 20)})
 		a.must(err)
+		time.Sleep(time.Minute) // until the nodes have stored the time
 		a.publish(text("saved"))
 		for position := a.Status().Position; c.saved.Load() < position; {
 			time.Sleep(tick)
@@ -87,6 +88,8 @@ func TestDumpOfAStoppedNode(t *testing.T) {
 		a.publish(text("only in the log"))
 		last := a.Status().Position
 		c.crash()
+		crashed := a.o.Wall(a.o.Now())
+		time.Sleep(20 * time.Second) // the others keep the log
 		lost, end := errors.New("no log"), errors.New("end")
 		for fault, want := range map[error][]string{nil: {"s 1 saved", "s 2 only in the log"}, lost: {"s 1 saved"}} {
 			var got queuedLines
@@ -111,6 +114,9 @@ func TestDumpOfAStoppedNode(t *testing.T) {
 					}
 					return got.add(line)
 				})
+			if off := x.Time.Sub(crashed); off.Abs() > 3*time.Hour || (off-off.Round(time.Hour)).Abs() > 2*time.Second { // see skew
+				t.Errorf("the last block is from %v, want %v", x.Time, crashed)
+			}
 			if err != nil || x.LogFault != fault || !slices.Equal(got, want) {
 				t.Errorf("got %q, %+v, %v; want %q and the fault %v", got, x, err, want, fault)
 			}

@@ -37,6 +37,8 @@ type Options struct {
 	Import func(context.Context, *Engine) error
 	// MinFree is the free space of the disk below which messages are refused. See LeastFree.
 	MinFree int64
+
+	leastLog int64 // replaces the constant in tests
 }
 
 // Engine is one node of a store.Cluster.

@@ -25,6 +25,8 @@ type Network interface {
 	Follow(ctx context.Context, after uint64, apply func(position uint64, block []byte) error) (truncated bool, err error)
 	// Leads reports whether this node is the leader of the log.
 	Leads() bool
+	// LogSize returns the position of the first block that the log has, and the bytes of all.
+	LogSize(ctx context.Context) (first uint64, bytes int64, err error)
 	// Truncate removes the blocks up to and including a position.
 	Truncate(ctx context.Context, position uint64) error
 

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,8 +9,12 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
-// keepLogFor is how many milliseconds the log is kept for a silent node. After that, it needs a copy of the state.
-const keepLogFor = 30_000
+// The log is kept for a silent node while reading it is cheaper than a copy of the state.
+const (
+	keepLogFor = 30_000   // milliseconds for which it is kept in any case
+	leastLog   = 64 << 20 // bytes that count as cheaper, however small the state is
+	blockCost  = 1 << 10  // what each block counts in addition to its size
+)
 
 // watchClients ends handovers that take too long. It also disconnects the clients of a node that is cut off, so that
 // they find another one.
@@ -46,7 +51,7 @@ func (e *Engine) cutOffClients() {
 	}
 }
 
-// tidy looks after the disk: the leader truncates the log, and each node keeps the time and closes forgotten copies.
+// tidy looks after the disk: it truncates the log, keeps the time and closes forgotten copies.
 func (e *Engine) tidy() {
 	var truncated uint64
 	for range clock.Ticks(e.life.Done(), 5*time.Second) {
@@ -54,36 +59,69 @@ func (e *Engine) tidy() {
 		if err := e.copies.closeIdle(copyTimeout); err != nil {
 			e.stop(err)
 		}
-		if e.Available() != nil || !e.net.Leads() {
-			continue
-		}
-		majority := e.net.Majority()
-		e.mu.Lock()
-		position := e.state.Load().dispensable(majority)
-		e.mu.Unlock()
-		if position <= truncated {
+		if e.Available() != nil {
 			continue
 		}
 		ctx, cancel := context.WithTimeout(e.life, callTime)
-		if err := e.net.Truncate(ctx, position); err == nil {
-			truncated = position
-		} else if e.life.Err() == nil {
+		position, err := e.dispensable(ctx)
+		if err == nil && position > truncated {
+			if err = e.net.Truncate(ctx, position); err == nil {
+				truncated = position
+			}
+		}
+		if cancel(); err != nil && e.life.Err() == nil {
 			e.o.Logger.Warn("the log cannot be truncated, trying again later", "err", err)
 		}
-		cancel()
 	}
 }
 
-// dispensable returns the position up to which all living nodes have saved the state, if they are a majority.
-func (st *state) dispensable(majority int) uint64 {
-	var saved []uint64
-	for _, n := range st.nodes {
-		if st.uptime-n.heard <= keepLogFor {
-			saved = append(saved, n.saved)
+// dispensable returns the position up to which this node should truncate the log, or 0. That is the leader's job. But
+// it does not know the disks of the others, so each node ends the wait for silent ones when its own disk needs that.
+func (e *Engine) dispensable(ctx context.Context) (uint64, error) {
+	majority, leads := e.net.Majority(), e.net.Leads()
+	e.mu.Lock()
+	st := e.state.Load()
+	position, silent := st.savedByLiving(majority)
+	last := st.position
+	e.mu.Unlock()
+	if len(silent) > 0 {
+		first, bytes, err := e.net.LogSize(ctx)
+		if err != nil {
+			return 0, err
+		}
+		if free := e.room.free.Load(); free >= 0 && free-2*e.o.MinFree < bytes {
+			return position, nil
+		}
+		state, err := e.db.EstimateDiskUsage([]byte{0}, []byte{0xff})
+		if err != nil {
+			return 0, err
+		}
+		cheaper := bytes+blockCost*int64(max(last, first)-first) <= max(int64(state), cmp.Or(e.o.leastLog, leastLog))
+		for _, saved := range silent {
+			if cheaper && saved+1 >= first { // else it needs a copy anyway
+				position = min(position, saved)
+			}
 		}
 	}
-	if len(saved) < max(majority, 1) {
-		return 0
+	if !leads {
+		return 0, nil
 	}
-	return slices.Min(saved)
+	return position, nil
+}
+
+// savedByLiving returns the position up to which all living nodes have saved the state, if they are a majority. silent
+// has the positions of the other nodes.
+func (st *state) savedByLiving(majority int) (position uint64, silent []uint64) {
+	var living []uint64
+	for _, n := range st.nodes {
+		if st.uptime-n.heard <= keepLogFor {
+			living = append(living, n.saved)
+		} else {
+			silent = append(silent, n.saved)
+		}
+	}
+	if len(living) < max(majority, 1) {
+		return 0, nil
+	}
+	return slices.Min(living), silent
 }

@@ -62,6 +62,16 @@ func (m *Mesh) Append(block []byte) {
 // Resend receives a value when proposed blocks were probably lost. Not every loss is detected.
 func (m *Mesh) Resend() <-chan struct{} { return m.resend }
 
+// LogSize returns the position of the first block that the log has, and the bytes of all. It tries until ctx ends.
+func (m *Mesh) LogSize(ctx context.Context) (first uint64, bytes int64, err error) {
+	err = m.retry(ctx, "ask for the size of the log", func() error {
+		info, err := m.logInfo(ctx)
+		first, bytes = info.State.FirstSeq, int64(info.State.Bytes)
+		return err
+	})
+	return first, bytes, err
+}
+
 // Truncate removes the committed blocks up to and including a position. It tries until ctx ends.
 func (m *Mesh) Truncate(ctx context.Context, position uint64) error {
 	return m.retry(ctx, "truncate the log", func() error {

@@ -175,6 +175,10 @@ func TestTruncate(t *testing.T) {
 	c.truncate(2)
 	c.start(2)
 	c.verify(2)
+	c.await("the size of the log", func() bool {
+		first, size, err := c.nodes[2].LogSize(c.ctx)
+		return err == nil && first == 3 && size >= int64(len(slices.Concat(c.blocks[2:]...)))
+	})
 	end := len(c.blocks)
 	c.truncate(end)
 	c.commit(2, []byte("after the end"))
