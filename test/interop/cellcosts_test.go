@@ -163,13 +163,15 @@ func TestCellsMemory(t *testing.T) {
 	isolate(t, func() {
 		c := newCells(t)
 		c.start(1, 2, 3)
-		empty, began := c.largestMiB("VmRSS"), time.Now()
+		// In this namespace all clients have one address, and closed connections would use up its ports.
+		must(t, os.WriteFile("/proc/sys/net/ipv4/tcp_max_tw_buckets", []byte("1000"), 0o644))
+		empty := c.largestMiB("VmRSS")
 		for cell := 1; cell <= 3; cell++ {
 			c.leaveSessions(cell, *cellSessions/3)
 		}
 		full := c.largestMiB("VmRSS")
-		t.Logf("%d sessions in %v: the largest node has %d MiB, at its peak %d, and had %d without them; load average %s",
-			*cellSessions, time.Since(began).Round(time.Second), full, c.largestMiB("VmHWM"), empty, c.loadAverage())
+		t.Logf("%d sessions: the largest node has %d MiB, at its peak %d, and had %d without them; load average %s",
+			*cellSessions, full, c.largestMiB("VmHWM"), empty, c.loadAverage())
 		if full > maxNodeMiB {
 			t.Errorf("want at most %d MiB", maxNodeMiB)
 		}
@@ -177,7 +179,7 @@ func TestCellsMemory(t *testing.T) {
 }
 
 func (c *cells) leaveSessions(cell, count int) {
-	t, login := c.t, c.login(groupOf(cell)+"-1", "")
+	t, login, began := c.t, c.login(groupOf(cell)+"-1", ""), time.Now()
 	var next atomic.Int64
 	var devices sync.WaitGroup
 	for range 200 {
@@ -197,11 +199,14 @@ func (c *cells) leaveSessions(cell, count int) {
 		})
 	}
 	devices.Wait()
-	want := fmt.Sprintf("\nmyelin_sessions %g\n", float64(count))
-	waitUntil(t, "the metric"+want, func() bool {
+	waitUntil(t, "the sessions in the metrics", func() bool {
 		time.Sleep(200 * time.Millisecond)
-		return strings.Contains(fetch(t, fmt.Sprintf("http://127.0.%d.1:8090/metrics", cell)), want)
+		_, value, _ := strings.Cut(fetch(t, fmt.Sprintf("http://127.0.%d.1:8090/metrics", cell)), "\nmyelin_sessions ")
+		var sessions float64
+		_, err := fmt.Sscan(value, &sessions)
+		return err == nil && sessions >= float64(count) // bridges have some, too
 	})
+	t.Logf("cell %d has %d sessions after %v", cell, count, time.Since(began).Round(time.Second))
 }
 
 // largestMiB returns the maximum of a field of the nodes' status files.
