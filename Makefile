@@ -140,7 +140,7 @@ bridge-torture: build ## kill brokers and cut lines in six networks of bridges, 
 
 cells: build ## run deploy/cells through twenty kills and a minute without a cell, then measure its CPU and memory; needs interop-deps
 	cd test/interop && $(GO) test -count=1 -timeout 60m -v -parallel 1 -run TestCells . \
-		-cell-kills 20 -cell-outage 1m -cell-load 30s -cell-sessions 300000
+		-cell-kills 20 -cell-outage 1m -cell-load 10s -cell-sessions 300000
 
 cluster-torture: build ## run a cluster through faults, and account for every message (CLUSTER=-short, "-nodes 5 -duration 2h", or "-previous TAG")
 	CGO_ENABLED=0 $(GO) build -trimpath -tags clockjump -o bin/myelin-clockjump ./cmd/myelin

@@ -168,11 +168,10 @@ func TestCellsMemory(t *testing.T) {
 		empty := c.largestMiB("VmRSS")
 		for cell := 1; cell <= 3; cell++ {
 			c.leaveSessions(cell, *cellSessions/3)
+			t.Logf("the largest node has %d MiB, at its peak %d, and had %d without sessions; load average %s",
+				c.largestMiB("VmRSS"), c.largestMiB("VmHWM"), empty, c.loadAverage())
 		}
-		full := c.largestMiB("VmRSS")
-		t.Logf("%d sessions: the largest node has %d MiB, at its peak %d, and had %d without them; load average %s",
-			*cellSessions, full, c.largestMiB("VmHWM"), empty, c.loadAverage())
-		if full > maxNodeMiB {
+		if c.largestMiB("VmRSS") > maxNodeMiB {
 			t.Errorf("want at most %d MiB", maxNodeMiB)
 		}
 	}, "cell-sessions")

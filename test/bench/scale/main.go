@@ -29,11 +29,11 @@ func table() string {
 	}
 	row("million devices in the largest cell", 1, func(o outcome) float64 { return o.devices / 1e6 })
 	row("thousand messages per second in its log", 0, func(o outcome) float64 { return o.logRate / 1e3 })
+	row("cores of its busiest node for them", 1, func(o outcome) float64 { return o.cores })
 	row("applying the log, % of one core", 0, func(o outcome) float64 { return 100 * o.logBusy })
 	row("its leader sends, Gbit/s", 1, func(o outcome) float64 { return 8 * o.leaderSends / 1e9 })
 	row("memory of a node with empty queues, GB", 0, func(o outcome) float64 { return o.memory / 1e9 })
 	row("a failed node's devices are back after, s", 0, func(o outcome) float64 { return o.reconnect })
-	row("the log pauses if they stay away, s", 1, func(o outcome) float64 { return o.pause })
 	row("traffic between all nodes, Gbit/s", 0, func(o outcome) float64 { return 8 * o.traffic / 1e9 })
 	row("messages that cross cells, %", 1, func(o outcome) float64 { return 100 * o.crossingShare })
 	row("devices that move to an added cell, %", 1, func(o outcome) float64 { return 100 * o.movingShare })

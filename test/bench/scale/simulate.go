@@ -14,18 +14,18 @@ const (
 
 // Measured costs, in bytes and seconds. docs/scale.md says where they come from.
 const (
-	sessionBytes    = 1250 * 1.5 // with the garbage collector's reserve
+	sessionBytes    = 1560 // resident, at the peak
 	connectionBytes = 5500
 	messageBytes    = 303
+	serveMessage    = 79e-6 // all that the busiest node does for it
 	applyMessage    = 5.7e-6
 	applyConnect    = 17.5e-6
-	applyRelease    = 6.8e-6
 	handshakeTime   = 450e-6
 )
 
 // A cell. Node 0 leads.
 const (
-	nodes        = 5
+	nodes        = 3
 	coresPerNode = 8
 )
 
@@ -39,7 +39,7 @@ type outcome struct {
 	logRate       float64 // messages per second
 	logBusy       float64 // the part of its time that the goroutine needs which applies the log
 	leaderSends   float64 // bytes per second
-	pause         float64 // seconds for which the log stands still when the clients of a node are released
+	cores         float64 // that the messages need on the busiest node
 	reconnect     float64 // seconds until the clients of a failed node are back
 	crossingShare float64 // of all messages, those that go to another cell
 	movingShare   float64 // of all devices, those that move when a cell is added
@@ -82,7 +82,7 @@ func simulate(f *fleet, cells int) (o outcome) {
 	o.memory = o.devices*sessionBytes + o.devices/(nodes-1)*connectionBytes
 	o.logBusy = o.logRate*applyMessage + o.devices*connectsPerSecond*applyConnect
 	o.leaderSends = o.logRate * messageBytes * copiesFromLeader
-	o.pause = o.devices / nodes * applyRelease
+	o.cores = o.logRate * serveMessage
 	o.reconnect = o.devices / nodes * max(handshakeTime/((nodes-1)*coresPerNode/2), applyConnect/max(0, 1-o.logBusy))
 	return o
 }
