@@ -73,6 +73,9 @@ func openCerts(cfg config.Config, issuer certs.Issuer, log *slog.Logger) (all []
 		})
 	case cfg.HTTP.Authority && cfg.TLS.Authority:
 		o.Certificates, o.Issuer = nil, issuer
+		if a, ok := issuer.(*certs.Authority); ok && cfg.Cluster.Listen != "" {
+			o.Issuer = a.WithStandIn()
+		}
 		web = open("http", o)
 	case cfg.HTTP.Authority:
 		faults = append(faults, fault.Fault{

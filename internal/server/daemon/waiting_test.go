@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"net/http"
@@ -29,6 +30,7 @@ func TestAWaitingNodeAnswers(t *testing.T) {
 	}
 	defer background.Start(t.Context(), func(ctx context.Context) {
 		err := run(ctx, &n.log, env, "--data", n.dir, "--listen", "tcp://127.0.0.1:0", "--http-listen", "127.0.0.1:0",
+			"--tls-authority", "true", "--http-authority", "true", // its keys are in the cluster
 			"--cluster-name", "alone", "--cluster-listen", join[0], "--join", join[0]+","+join[1])
 		if err != nil {
 			t.Error(err)
@@ -43,7 +45,8 @@ func TestAWaitingNodeAnswers(t *testing.T) {
 		t.Errorf("ctl clients: got %v, want 503 and the missing node", err)
 	}
 
-	page, web := n.log.await(t, `url=(http://\S+)`), http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+	page := n.log.await(t, `url=(https://\S+)`)
+	web := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 	for _, x := range []struct {
 		path, token string
 		status      int
