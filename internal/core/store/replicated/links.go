@@ -54,7 +54,9 @@ func (e *Engine) behindFailedLink(unreachable map[string]uint64) (node string) {
 		switch last, known := unreachable[n.name]; {
 		case n.name == st.self || slices.Contains(peers, n.name):
 			delete(unreachable, n.name)
-		case !known:
+		case !known: // the last blocks of a node that has died may still be on their way
+			unreachable[n.name] = 0
+		case last == 0:
 			unreachable[n.name] = n.lastBlock
 		case n.lastBlock != last && n.up && st.uptime-n.heard <= forwardLease:
 			node = n.name
