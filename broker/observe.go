@@ -16,8 +16,9 @@ type Observation struct {
 	// ClientID is the publisher of a message that was Published or Refused, and otherwise the subscriber. It is empty
 	// if the broker or the program published the message, and if the loss affects no particular session.
 	ClientID string
-	// Message is valid until the function returns. It is nil if a lost message was only on the disk. It has
-	// no payload if it was sent before Observe was called, and its session ends without having acknowledged it.
+	// Message is valid until the function returns. If a lost message was only on the disk, it is nil, or in a cluster
+	// has no payload. It also has none if it was sent before Observe was called, and its session ends without having
+	// acknowledged it.
 	Message *packet.Publish
 }
 

@@ -120,6 +120,9 @@ func (s *site) start(i int, files *vfs.MemFS) {
 				if x.Message != nil {
 					e.topic, e.name = string(x.Message.Topic()), nameOf(x.Message)
 				}
+				if s.shape == inCluster && e.name == "empty" { // its payload may be only on the disk
+					e.name = ""
+				}
 				report(e)
 			}
 		})
@@ -136,6 +139,9 @@ func (s *site) newBroker(n *node, name string, o broker.Options) *broker.Broker 
 		n.network = s.log.Join(name)
 		return must(broker.NewNode(o, func(b store.Node) (store.Cluster, error) {
 			state := replicated.Options{Node: b, Dir: "data", FS: n.files, Logger: o.Logger}
+			if name != "node1" { // they read each saved message from the disk
+				state.CacheBytes = 1
+			}
 			n.engine = must(replicated.Open(context.Background(), follower{n.network, &n.applying}, state))
 			return n.engine, nil
 		}))

@@ -57,7 +57,7 @@ func openTrio(t testing.TB, limits sess.Limits) *trio {
 		},
 	}
 	for _, name := range []string{"a", "b", "c"} {
-		o := Options{Node: node, Dir: "/state", FS: vfs.NewMem(), Logger: slog.New(slog.DiscardHandler)}
+		o := Options{Node: node, Dir: "/state", FS: vfs.NewMem(), CacheBytes: 1, Logger: slog.New(slog.DiscardHandler)}
 		e, err := Open(t.Context(), network.Join(name), o)
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
@@ -133,9 +134,7 @@ func (e *Engine) save(audit bool) {
 		}
 		e.mu.Lock()
 		e.freed.add(w.freed)
-		for _, m := range w.evict {
-			st.evict(m)
-		}
+		st.cache(w.evict, cmp.Or(e.o.CacheBytes, e.o.Memory.Share(4<<20)))
 		e.mu.Unlock()
 		if e.saved.Store(position); audit {
 			snapshot := e.db.NewSnapshot()
@@ -151,7 +150,7 @@ func (e *Engine) save(audit bool) {
 type checkpointWriter struct {
 	indexWriter
 	freed   freed
-	evict   []*message // after the commit
+	evict   []*message // they may leave the memory after the commit
 	rewrite []message  // their rows get another message.forbidden
 }
 
@@ -170,12 +169,13 @@ func (w *checkpointWriter) stored(m *message) {
 		w.freed.add(freed{m.serial, m.serial, int64(m.bytes)})
 		w.err = errors.Join(w.err, w.batch.DeleteSized(key(keyMessage, "", m.serial), m.bytes, nil))
 	case m.retained:
-	case m.publish != nil:
+	case !m.indexed:
 		w.add(m)
 		w.evict = append(w.evict, m)
 	case m.changed:
-		w.add(m)
-		w.rewrite = append(w.rewrite, *m)
+		if w.add(m); m.publish == nil {
+			w.rewrite = append(w.rewrite, *m)
+		}
 	}
 }
 

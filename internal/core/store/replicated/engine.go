@@ -37,6 +37,8 @@ type Options struct {
 	Import func(context.Context, *Engine) error
 	// MinFree is the free space of the disk below which messages are refused. See LeastFree.
 	MinFree int64
+	// CacheBytes limits the latest saved messages of queues that stay in memory. 0 means 4 MiB.
+	CacheBytes int64
 
 	leastLog int64 // replaces the constant in tests
 }

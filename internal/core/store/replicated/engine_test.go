@@ -88,7 +88,7 @@ func (n *testNode) start() (err error) {
 		link = n.wrap(link)
 	}
 	fs, quiet := gauge{n.disk, cmp.Or(n.used, new(atomic.Int64))}, slog.New(slog.DiscardHandler)
-	o := Options{Dir: "/state", FS: fs, MinFree: 256 << 20, Logger: quiet, Node: store.Node{
+	o := Options{Dir: "/state", FS: fs, MinFree: 256 << 20, CacheBytes: 1, Logger: quiet, Node: store.Node{
 		Now: func() int64 { return time.Now().Add(n.skew).UnixNano() }, Memory: n.memory,
 		Wall: func(at int64) time.Time { return time.Unix(0, at).AddDate(30, 0, 0).Add(n.wrongBy) },
 		Deliver: func(all []store.Arrival) {

@@ -3,13 +3,14 @@ package replicated
 import (
 	"hash/maphash"
 	"math"
+	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// message is kept once, for all queues that have it and as a retained message. After a checkpoint only a retained one
-// stays in memory. The others keep what the state needs to apply a block; see payloads.go.
+// message is kept once, for all queues that have it and as a retained message. After a checkpoint only retained ones
+// and the latest others stay in memory. The rest keep what the state needs to apply a block; see payloads.go.
 type message struct {
 	serial    uint64
 	at        int64
@@ -99,6 +100,20 @@ func (t *topics) of(name []byte) *string {
 		*slot = new(string(name))
 	}
 	return *slot
+}
+
+// cache adds messages that the database has, and evicts the oldest ones until the others take at most these bytes.
+func (st *state) cache(saved []*message, most int64) {
+	cost := func(m *message) int64 { return int64(m.bytes) + 320 }
+	for _, m := range saved {
+		st.cached, st.cachedBytes = append(st.cached, m), st.cachedBytes+cost(m)
+	}
+	n := 0
+	for ; n < len(st.cached) && (st.cachedBytes > most || st.cached[n].references == 0); n++ {
+		st.cachedBytes -= cost(st.cached[n])
+		st.evict(st.cached[n])
+	}
+	st.cached = slices.Delete(st.cached, 0, n)
 }
 
 // evict frees the memory of a message that the database has.

@@ -82,6 +82,28 @@ func TestABacklogIsOnlyOnDisk(t *testing.T) {
 	}
 }
 
+func TestTheLatestMessagesStayInMemory(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+		a.crash()
+		a.tune = func(o *Options) { o.CacheBytes = 25_000 }
+		a.must(a.start())
+		s, large := a.subscriber("s"), strings.Repeat("x", 10_000)
+		for range 3 {
+			b.publish(text(large))
+		}
+		if n := a.inMemory("s"); n != 2 {
+			t.Errorf("%d messages are in memory, want 2", n)
+		}
+		s.expect(large, large, large)
+		a.inMemory("s")
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		if n := a.state.Load().cachedBytes; n != 0 {
+			t.Errorf("delivered messages still take %d bytes", n)
+		}
+	})
+}
+
 func TestAStartReadsNoPayloads(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, c *testNode) {
 		a.subscriber("s").Detach(3600, false, nil, 0)

@@ -76,6 +76,8 @@ type state struct {
 	unsaved unsaved
 	effects effects
 
+	cached       []*message // saved and still in memory, oldest first
+	cachedBytes  int64
 	fetchedBytes int64 // of all handles
 }
 
