@@ -28,7 +28,7 @@ func TestOneSurvivorRecoversTheCluster(t *testing.T) {
 	}
 	await := func(want string, args ...string) {
 		t.Helper()
-		for end := time.Now().Add(3 * time.Minute); ; time.Sleep(50 * time.Millisecond) {
+		for end := time.Now().Add(3 * time.Minute); ; time.Sleep(400 * time.Millisecond) {
 			if got, ok := run(t.Context(), args...); ok && strings.Contains(got, want) {
 				return
 			} else if time.Now().After(end) {
