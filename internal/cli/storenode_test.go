@@ -26,11 +26,11 @@ func TestOneSurvivorRecoversTheCluster(t *testing.T) {
 		code := Run(ctx, Process{Args: args, Stdout: &out, Stderr: &errs})
 		return out.String() + errs.String(), code == 0
 	}
-	await := func(want string, args ...string) {
+	await := func(want string, args ...string) string {
 		t.Helper()
 		for end := time.Now().Add(3 * time.Minute); ; time.Sleep(400 * time.Millisecond) {
 			if got, ok := run(t.Context(), args...); ok && strings.Contains(got, want) {
-				return
+				return got
 			} else if time.Now().After(end) {
 				t.Fatalf("%v: got %s, want %s", args, got, want)
 			}
@@ -67,9 +67,11 @@ func TestOneSurvivorRecoversTheCluster(t *testing.T) {
 	await("backup of a running broker", "store", "backup", data("monday"), "--data", data("c"))
 	await(`"payload":"early"`, "store", "dump", "--retained", data("monday"))
 	await("", "ctl", "publish", "t", "last", "--qos", "1", "--retain", "--data", data("c"))
+	before, _, _ := strings.Cut(await(" leader ", "ctl", "cluster", "--data", data("c")), " leader ")
+	survivor := strings.TrimSpace(before[strings.LastIndexByte(before, '\n'):]) // a follower may lack the last block
 	stop()
 
-	if got, ok := run(t.Context(), "store", "backup", data("x"), "--data", data("c")); !ok || !strings.Contains(got, "up to block") {
+	if got, ok := run(t.Context(), "store", "backup", data("x"), "--data", data(survivor)); !ok || !strings.Contains(got, "up to block") {
 		t.Fatal(got)
 	}
 	startCluster("x", "y", "z")
