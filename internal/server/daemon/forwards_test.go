@@ -59,11 +59,11 @@ func TestAnyNodeAnswersForAForward(t *testing.T) {
 	}
 	other := (int(first[1]-'0') + 1) % len(s.nodes)
 	var answer values
-	err = errors.Join(ask(other, "publish", values{"topic": "a"}, &answer), ask(other, "forward-pause", values{"forward": "far"}, &answer),
-		ask(other, "cluster-drain", values{"node": first}, &answer))
+	err = errors.Join(ask(other, "publish", values{"topic": "a"}, &answer), ask(other, "forward-pause", values{"forward": "far"}, &answer))
 	if err != nil {
 		t.Fatal(err)
 	}
+	(&watchedSite{site: s}).at(other).shows("cluster-drain", values{"node": first}, "true") // once the others are ready
 	await(func(f api.Forward) bool {
 		return f.State == "paused" && f.Backlog == 1 && f.Node != first && f.Node != ""
 	})

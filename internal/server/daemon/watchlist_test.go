@@ -140,11 +140,11 @@ func aDeviceGoesOffline(t *testing.T, s *watchedSite) {
 		s.at(i).shows("audit", nil, `"of":"probe","name":"device lamp"`)
 	}
 	if len(s.nodes) > 1 { // the monitor moves, and one of the others has all that is stored
-		for _, node := range []string{"n0", "n1"} {
-			s.ctl("cluster-drain", values{"node": node})
-		}
-		s.await("the monitor runs on this node", s.nodes[2])
-		s.at(2).shows("run-probe", values{"probe": "device lamp"}, "offline: lamp")
+		const runs = "the monitor runs on this node"
+		first := slices.IndexFunc(s.nodes, func(n *siteNode) bool { return strings.Contains(n.log.String(), runs) })
+		s.at(0).shows("cluster-drain", values{"node": fmt.Sprint("n", first)}, "true")
+		s.await(runs, slices.Delete(slices.Clone(s.nodes), first, first+1)...)
+		s.at((first+1)%len(s.nodes)).shows("run-probe", values{"probe": "device lamp"}, "offline: lamp")
 	}
 	s.ctl("remove-probe", values{"probe": "device lamp"})
 	s.refuses("probe", values{"probe": "device lamp"}, http.StatusNotFound, "")

@@ -150,8 +150,12 @@ func TestMessagesInFlightComeFromDisk(t *testing.T) {
 // The row of such a message has the sessions that have declined it, and a restart must not forget them.
 func TestASharedMessageMovesWithoutItsPayload(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, c *testNode) {
-		var lost []string
-		a.o.Dropped = func(_ string, m *packet.Publish, _ store.Reason) { lost = append(lost, string(m.Topic())) }
+		lost := make(chan string, 10)
+		a.crash()
+		a.tune = func(o *Options) {
+			o.Dropped = func(_ string, m *packet.Publish, _ store.Reason) { lost <- string(m.Topic()) }
+		}
+		a.must(a.start())
 		join := func(n *testNode, id string) *testClient {
 			x, err := n.claim(store.ClaimRequest{ClientID: id, Expiry: 3600})
 			n.must(err)
@@ -170,8 +174,8 @@ func TestASharedMessageMovesWithoutItsPayload(t *testing.T) {
 		c.must(c.start())
 		second := join(a, "second")
 		second.Decline(store.Delivery{LSN: second.session.queue.first})
-		if time.Sleep(time.Second); !slices.Equal(lost, []string{"t"}) || c.Stats().Queued != 0 {
-			t.Errorf("both members may not read it, but %d wait, and %q are reported", c.Stats().Queued, lost)
+		if time.Sleep(time.Second); len(lost) != 1 || <-lost != "t" || c.Stats().Queued != 0 {
+			t.Errorf("both members may not read it, but %d wait, or its topic is not reported once", c.Stats().Queued)
 		}
 	})
 }
