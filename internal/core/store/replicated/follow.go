@@ -83,7 +83,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 		return errors.New("this node was removed from the cluster, or another one has started with its name")
 	case e.joined.Load():
 		e.awaitForwarded(h.node, st.effects.begun, st.effects.forwarded)
-		e.report(&st.effects)
+		e.report(h.node, &st.effects)
 	case own != nil: // its hello has disconnected its former clients
 		e.reportLosses(&st.effects)
 	}
@@ -203,9 +203,9 @@ func (e *Engine) join(st *state) {
 	signal(e.firstJoin)
 }
 
-func (e *Engine) report(x *effects) {
+func (e *Engine) report(node string, x *effects) {
 	if len(x.arrivals) > 0 {
-		e.o.Deliver(x.arrivals)
+		e.countLost(e.deliverBlock(node, e.state.Load().position, x.arrivals), node, errFramesLost)
 	}
 	for _, h := range x.ready {
 		h.sink.Ready()

@@ -235,8 +235,6 @@ func (e *Engine) receive(data []byte) ([]byte, error) {
 	if err != nil || !e.joined.Load() || e.life.Err() != nil {
 		return nil, err // the next frame shows how many were lost
 	}
-	e.delivered.awaitPosition(h.after)
-	e.o.Deliver(arrivals)
-	e.countLost(e.delivered.addFrame(h, len(arrivals)), h.node, errFramesLost)
+	e.countLost(e.deliverFrame(h, arrivals), h.node, errFramesLost)
 	return nil, nil
 }

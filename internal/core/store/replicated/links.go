@@ -102,6 +102,8 @@ func (d *delivered) announced(node string, begun uint64, sent progress) {
 
 // writeOff returns how many announced messages of each node have not come in time.
 func (d *delivered) writeOff() (lost map[string]uint64) {
+	d.turn.Lock()
+	defer d.turn.Unlock()
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for node, x := range d.overdue {

@@ -1,7 +1,9 @@
 package replicated
 
 import (
+	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -41,4 +43,66 @@ func TestAFailedLinkLosesNoMessageUnnoticed(t *testing.T) {
 			b.must(b.start())
 		}
 	})
+}
+
+// slowWay holds back the frames that a node receives, or the blocks.
+type slowWay struct {
+	Network
+	frames bool
+	gate   *atomic.Bool // true: closed
+}
+
+func (w slowWay) wait(now bool) {
+	for now && w.gate.Load() {
+		time.Sleep(10 * time.Millisecond)
+	}
+}
+
+func (w slowWay) Handle(kind string, handler func([]byte) ([]byte, error)) error {
+	return w.Network.Handle(kind, func(data []byte) ([]byte, error) {
+		w.wait(w.frames && kind == "forward")
+		return handler(data)
+	})
+}
+
+func (w slowWay) Follow(ctx context.Context, after uint64, apply func(uint64, []byte) error) (bool, error) {
+	return w.Network.Follow(ctx, after, func(position uint64, block []byte) error {
+		w.wait(!w.frames)
+		return apply(position, block)
+	})
+}
+
+func TestAnOvertakenMessageIsLostAndNotLate(t *testing.T) {
+	for _, frames := range []bool{true, false} {
+		withNodes(t, func(t *testing.T, a, b, _ *testNode) {
+			var gate atomic.Bool
+			b.crash()
+			b.wrap = func(n Network) Network { return slowWay{n, frames, &gate} }
+			b.must(b.start())
+			b.subscriber("s")
+			f := a.NewForwarder()
+			send := func(payload string, direct bool) {
+				m := packet.Message{Topic: "t", Payload: []byte(payload), Retain: !direct}
+				if _, ok := f.Forward(publishOf(m), ""); !ok {
+					a.must(a.wait(a.begin(m, store.Inbound{})))
+				}
+				time.Sleep(100 * time.Millisecond)
+			}
+			gate.Store(true)
+			send("overtaken", frames)
+			send("second", !frames)
+			time.Sleep(2 * maxOrderWait)
+			gate.Store(false)
+			time.Sleep(time.Second)
+			send("third", true)
+			send("fourth", false)
+			var got []string
+			for len(b.arrived) > 0 {
+				got = append(got, <-b.arrived)
+			}
+			if fmt.Sprint(got) != "[second third fourth]" || b.Status().Lost != 1 {
+				t.Errorf("slow frames %v: %v arrive, and %d count as lost", frames, got, b.Status().Lost)
+			}
+		})
+	}
 }

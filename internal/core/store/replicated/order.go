@@ -4,6 +4,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // QoS 0 messages take two ways: retained ones go through the log, and others are forwarded. Three rules keep them in
@@ -12,6 +14,8 @@ import (
 //   - While a message is on its way through the log, later ones of its topic follow it there.
 //   - A frame waits at its receiver for the blocks that its sender had applied.
 //   - A block waits at each node for the frames that its writer had sent there.
+//
+// If one way has waited in vain, the messages that it has overtaken count as lost, and are not delivered late.
 
 // maxOrderWait is how long one way waits for the other. After that, it does not wait again until the other has moved.
 const maxOrderWait = time.Second
@@ -69,6 +73,10 @@ func (e *Engine) announce(node string, box *outbox) {
 
 // delivered says how far this node has delivered the messages of both ways.
 type delivered struct {
+	// turn is held from the check of the order until the messages are delivered. It comes before mu.
+	turn  sync.Mutex
+	early map[string]early // by node; guarded by turn
+
 	mu       sync.Mutex
 	changed  chan struct{} // closed at the next change; nil if nothing waits for that
 	position uint64
@@ -120,12 +128,14 @@ func (d *delivered) reaches(position uint64, limit time.Duration) bool {
 	return d.await(limit, func() bool { return d.position >= position })
 }
 
-func (d *delivered) awaitPosition(position uint64) {
+// awaitPosition reports whether the position has come.
+func (d *delivered) awaitPosition(position uint64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.position >= d.missed && !d.await(maxOrderWait, func() bool { return d.position >= position }) {
 		d.missed = position
 	}
+	return d.position >= position
 }
 
 // addFrame returns how many messages are missing before the frame.
@@ -160,4 +170,72 @@ func (e *Engine) awaitForwarded(node string, begun uint64, want progress) {
 	if !d.silent[node] && !d.await(maxOrderWait, arrived) {
 		put(&d.silent, node, true)
 	}
+}
+
+// early are the topics of frames that did not wait for the blocks up to a position.
+type early struct {
+	position uint64
+	topics   map[string]bool
+}
+
+// maxEarlyTopics bounds their memory. Messages of further topics can arrive out of order.
+const maxEarlyTopics = 1 << 16
+
+// deliverFrame delivers the messages of a frame, and returns how many were lost before it.
+func (e *Engine) deliverFrame(h frameHeader, arrivals []store.Arrival) (missing uint64) {
+	d, all := &e.delivered, len(arrivals)
+	inTime := d.awaitPosition(h.after)
+	d.turn.Lock()
+	defer d.turn.Unlock()
+	d.mu.Lock()
+	if got := d.frames[h.node]; got.stream == h.before.stream && got.messages > h.before.messages { // they were written off
+		arrivals = arrivals[min(uint64(all), got.messages-h.before.messages):]
+	}
+	if d.mu.Unlock(); !inTime {
+		x := d.early[h.node]
+		for i := 0; i < len(arrivals) && len(x.topics) < maxEarlyTopics; i++ {
+			put(&x.topics, string(arrivals[i].Msg.Topic()), true)
+		}
+		put(&d.early, h.node, early{h.after, x.topics})
+	}
+	e.o.Deliver(arrivals)
+	return d.addFrame(h, all)
+}
+
+// deliverBlock delivers the messages of a node's block, and returns how many of either way were overtaken.
+func (e *Engine) deliverBlock(node string, position uint64, arrivals []store.Arrival) (lost uint64) {
+	d := &e.delivered
+	atMostOnce := func(a store.Arrival) bool { return a.Msg.QoS() == 0 }
+	if !slices.ContainsFunc(arrivals, atMostOnce) {
+		e.o.Deliver(arrivals)
+		return 0
+	}
+	behind := func() uint64 { // the announced messages that have not come; it needs mu
+		if got, want := d.frames[node], d.overdue[node]; got.stream == want.stream && got.messages < want.messages {
+			return want.messages - got.messages
+		}
+		return 0
+	}
+	d.mu.Lock()
+	if !d.silent[node] && !d.await(maxOrderWait, func() bool { return behind() == 0 }) {
+		put(&d.silent, node, true)
+	}
+	d.mu.Unlock()
+
+	d.turn.Lock()
+	defer d.turn.Unlock()
+	d.mu.Lock()
+	if lost = behind(); lost > 0 {
+		d.frames[node] = d.overdue[node].progress
+	}
+	d.mu.Unlock()
+	if x := d.early[node]; position > x.position {
+		delete(d.early, node)
+	} else {
+		all := len(arrivals)
+		arrivals = slices.DeleteFunc(arrivals, func(a store.Arrival) bool { return atMostOnce(a) && x.topics[string(a.Msg.Topic())] })
+		lost += uint64(all - len(arrivals))
+	}
+	e.o.Deliver(arrivals)
+	return lost
 }
