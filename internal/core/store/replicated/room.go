@@ -68,7 +68,7 @@ func (e *Engine) watchRoom() {
 				_ = e.net.Send(node, "full", append([]byte{byte(slices.Index(shortages, own))}, e.net.Name()...)) // it is repeated
 			}
 		}
-		why, full := e.shortageOfOthers()
+		full, why := e.shortageOfOthers()
 		if own != nil {
 			why, full = own, []string{e.net.Name()}
 		}
@@ -115,8 +115,8 @@ func (e *Engine) shortage(was error) error {
 	return nil
 }
 
-// shortageOfOthers returns what the other nodes lack and their names, if the rest is no majority.
-func (e *Engine) shortageOfOthers() (why error, full []string) {
+// shortageOfOthers returns the other nodes that lack something and what that is, if the rest is no majority.
+func (e *Engine) shortageOfOthers() (full []string, why error) {
 	e.room.mu.Lock()
 	defer e.room.mu.Unlock()
 	for _, node := range sortedKeys(e.room.heard) {
@@ -133,7 +133,7 @@ func (e *Engine) shortageOfOthers() (why error, full []string) {
 	if 1+len(others) >= e.net.Majority() {
 		return nil, nil
 	}
-	return why, full
+	return full, why
 }
 
 // withoutRoom returns why if a message is refused. One with QoS 0 only skips the queues.
