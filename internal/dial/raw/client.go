@@ -147,6 +147,9 @@ const cleanupTimeout = 10 * time.Second
 func (v *Client) Cleanup(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
 	defer cancel()
+	if len(v.retained) > 0 {
+		v.leaveAll(ctx)
+	}
 	for _, c := range v.conns {
 		c.Close(ctx)
 	}
@@ -182,4 +185,20 @@ func (v *Client) clear(ctx context.Context) error {
 	}
 	// At QoS 0, only the answer to a PINGREQ shows that the server has processed the messages.
 	return c.Ping(ctx)
+}
+
+// leaveAll disconnects, and gives the server a second to close the connections. Otherwise the removal of a retained
+// message could overtake its PUBLISH.
+func (v *Client) leaveAll(ctx context.Context) {
+	brief, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+	defer cancel()
+	for _, c := range v.conns {
+		if !c.closed && c.Send(brief, &packet.Disconnect{}) == nil {
+			select {
+			case <-c.ended:
+			case <-brief.Done():
+			}
+			c.Abort()
+		}
+	}
 }
