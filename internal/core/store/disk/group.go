@@ -313,7 +313,7 @@ func (e *Engine) seal(g *group) (live []uint32) {
 	return live
 }
 
-// trimCache frees the memory that committed groups no longer need. A message at the end of a queue that is longer than
+// trimCache frees the memory that committed groups do not need. A message at the end of a queue that is longer than
 // the cache would be evicted before its turn, so it leaves at once. The caller holds mu.
 func (e *Engine) trimCache(g *group) {
 	soon := func(t target) bool { return int64(t.q.n())*entryCost+int64(t.q.bytes()) <= e.o.CacheBytes }

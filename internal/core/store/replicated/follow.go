@@ -109,7 +109,7 @@ func (e *Engine) apply(position uint64, encoded []byte) error {
 	for _, c := range released {
 		c.propose(claimPolitely)
 	}
-	e.unsavedBytes += len(encoded) + st.work*16 // an entry of a queue takes as long to save as these bytes
+	e.unsavedBytes += len(encoded) + st.work*16 // a queue entry counts as 16 bytes
 	if st.effects.audit || st.format != formatBefore || now-e.savedAt >= checkpointPeriod ||
 		int64(e.unsavedBytes) >= e.o.Memory.Share(checkpointBytes) {
 		e.save(st.effects.audit)
@@ -219,7 +219,7 @@ func (e *Engine) report(node string, x *effects) {
 
 func (e *Engine) reportLosses(x *effects) {
 	for _, d := range x.drops {
-		if d.msg == nil { // it never returns to the memory
+		if d.msg == nil { // only the database has its payload
 			d.msg = e.state.Load().outline(d.stored)
 		}
 		e.o.Dropped(d.clientID, d.msg, d.why)

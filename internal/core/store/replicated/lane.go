@@ -54,7 +54,7 @@ func (l *lane) work(r *record) int {
 	return 1 + len(l.matches.Find(r.msg.Topic()).Subs)
 }
 
-// takes adds a record if it has to wait, and reports whether it has. The last record of a node waits for all.
+// takes adds a record to the lane if it has to wait, and reports whether it did. With last it waits for all others.
 func (l *lane) takes(x entered, last bool) bool {
 	if x.work < heavyWork && (len(l.waiting) == 0 || !last && l.sources[x.source] == 0) {
 		return false

@@ -94,7 +94,7 @@ type node struct {
 	wants       *store.Rules // nil until it has asked
 	releaseUpTo uint64       // its connections up to this epoch have ended, and later blocks release them; 0: none is left
 
-	released uint64 // the sessions with lower numbers are done; it only saves time
+	released uint64 // releaseSome continues at this session number; it is not stored
 	listener listener
 	filters  map[string]int // counts the subscriptions of its clients
 }
