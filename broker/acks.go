@@ -168,12 +168,7 @@ func (o *qos2Recorder) Done(tok uint64, err error) {
 	case s.liveState == nil: // the session has ended
 	case tok&pubrecToken != 0:
 		if s.out.Send.Settle(id, qos.Recorded) && s.io != nil {
-			release := packet.AppendAck(nil, packet.PUBREL, s.ver, id, packet.Success)
-			if t.taps != nil {
-				t.tapSent(s, nil, release, nil)
-			}
-			s.io.Append(t.turn, release)
-			t.counts.out[packet.PUBREL]++
+			t.sendPubrel(s, id)
 		}
 	default:
 		if s.out.Send.Settle(id, qos.Held); s.io != nil && s.held != nil {

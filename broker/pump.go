@@ -44,6 +44,8 @@ func (t *worker) pumpWindow(s *session) {
 		switch again := x.Flags&qos.Resend != 0; {
 		case !again && !t.stillEntitled(s, x.Msg, x.Group):
 			t.deny(s, id, &x)
+		case again && !t.mayResend(s, x.Msg, x.Group):
+			t.withhold(s, id, &x)
 		case expired && !again: // [MQTT-3.3.2-5]; a message that was sent before must be sent again, [MQTT-4.3.3-7]
 			t.drop(s, id, &x, DropExpired)
 		case x.State == qos.Held: // the store has to record the packet identifier first

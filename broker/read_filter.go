@@ -8,7 +8,8 @@ import (
 )
 
 // ReadFilter is an Authorizer that can deny single messages to a subscriber. While Filters returns true, the broker
-// asks Access with the action Receive before it delivers a message, and drops what is denied.
+// asks Access with the action Receive before it delivers a message, and drops what is denied. Otherwise it only
+// asks before it repeats an unacknowledged message that no subscription matches any more.
 type ReadFilter interface {
 	Authorizer
 	// Filters may only change together with Epoch.
@@ -134,9 +135,10 @@ func (r *readPermission) remember(topic uint64, allowed bool) {
 	*x, r.last = topic, topic
 }
 
-// newReadPermission returns nil if the Authorizer does not filter messages.
+// newReadPermission returns nil unless the Authorizer filters messages, or mayResend may have to ask it. The caller
+// holds c.s.mu.
 func (c *conn) newReadPermission(t *worker) *readPermission {
-	if f := t.opts.readFilter; f == nil || !f.Filters() {
+	if f := t.opts.readFilter; f == nil || !f.Filters() && !c.s.out.Send.Pending() {
 		return nil
 	}
 	return &readPermission{who: c.sharedClient().withoutConnection()}
@@ -144,9 +146,8 @@ func (c *conn) newReadPermission(t *worker) *readPermission {
 
 // updateReadPermission is called when the client's user name or the access rules may have changed.
 func (c *conn) updateReadPermission(t *worker) {
-	r := c.newReadPermission(t)
 	c.s.mu.Lock()
-	c.s.permission = r
+	c.s.permission = c.newReadPermission(t)
 	c.s.mu.Unlock()
 }
 

@@ -1,0 +1,50 @@
+package broker
+
+import (
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// mayResend reports whether the client may still read a message that an earlier connection has not acknowledged. The
+// caller holds s.mu.
+//
+// If no subscription matches the message, the access rules may have removed it. But the client may also have
+// unsubscribed, and then the delivery must be completed [MQTT-3.10.4-3]. Only a ReadFilter can tell these apart.
+func (t *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
+	if t.stillEntitled(s, m, group) {
+		return true
+	}
+	if s.permission == nil || s.permission.who == nil {
+		return false
+	}
+	q := t.accessRequest(s.permission.who, Receive, string(m.Topic()), 0)
+	return t.authorize(q, func() {}) == Allow
+}
+
+// withhold ends the handshake of a message that is not sent again. The client may have a QoS 2 message already, and
+// would take the next one with that identifier for a duplicate. So it gets the PUBREL, and no other member of a group
+// gets the message [MQTT-4.8.2-4]. The caller holds s.mu.
+func (t *worker) withhold(s *session, id uint16, x *qos.Slot) {
+	if x.QoS < 2 {
+		t.deny(s, id, x)
+		return
+	}
+	t.lose(x.Msg, DropDenied)
+	s.out.Send.Record(id, false)
+	stored := s.store != nil && x.Flags&qos.Durable != 0
+	if stored && !s.store.RecordPubrec(id, &qos2Recorder{t.b, s, s.io}, uint64(id)|pubrecToken) {
+		s.out.Send.Hold(id, qos.Recorded)
+		return
+	}
+	t.sendPubrel(s, id)
+}
+
+// sendPubrel sends a PUBREL to a connected client, from any goroutine. The caller holds s.mu.
+func (t *worker) sendPubrel(s *session, id uint16) {
+	release := packet.AppendAck(nil, packet.PUBREL, s.ver, id, packet.Success)
+	if t.taps != nil {
+		t.tapSent(s, nil, release, nil)
+	}
+	s.io.Append(t.turn, release)
+	t.counts.out[packet.PUBREL]++
+}
