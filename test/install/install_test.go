@@ -46,8 +46,9 @@ func TestGoCommand(t *testing.T) {
 	run(t, source, git, "git", "-c", "user.name=test", "-c", "user.email=test@localhost", "commit", "--quiet", "--message", "all files")
 	run(t, source, git, "git", "tag", "v1.2.3")
 
-	// Myelin comes directly from the repository, and its dependencies from the module cache that this test was built
-	// with.
+	// Myelin comes directly from the repository, and its dependencies from the module cache. A build leaves only a part
+	// of them there: `go get` also reads the go.mod files of older versions.
+	run(t, source, nil, "go", "mod", "download")
 	bin, home := filepath.Join(dir, "bin"), filepath.Join(dir, "home")
 	cache := filepath.ToSlash(run(t, source, nil, "go", "env", "GOMODCACHE"))
 	env := []string{

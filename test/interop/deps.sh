@@ -24,6 +24,9 @@ command -v cc >/dev/null || missing="$missing gcc"
 echo '#include <bearssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libc6-dev libbearssl-dev"
 echo '#include <mbedtls/ssl.h>' | cc -E - >/dev/null 2>&1 || missing="$missing libmbedtls-dev"
 command -v python3 >/dev/null || missing="$missing python3"
+# For the test of the Home Assistant add-on.
+command -v curl >/dev/null || missing="$missing curl"
+command -v jq >/dev/null || missing="$missing jq"
 # For test/cluster.
 if [ "$(uname)" = Linux ]; then
 	command -v ip >/dev/null || missing="$missing iproute2"
