@@ -75,10 +75,10 @@ func (s *suite) listenBehindBridge() {
 	})
 }
 
-// awaitBridge waits until the bridge has begun its work, unless a node's version lacks bridges.
+// awaitBridge waits until the bridge has begun its work.
 func (s *suite) awaitBridge() {
 	s.await(func() error {
-		if !s.bridged.Load() && !s.previousRuns.Load() {
+		if !s.bridged.Load() {
 			return errors.New("no message has crossed the bridge")
 		}
 		return nil

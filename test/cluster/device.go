@@ -78,9 +78,7 @@ func (s *suite) dial(ctx context.Context, d device) (net.Conn, error) {
 	}
 	return &disconnectFilter{Conn: conn, in: bufio.NewReader(conn), takenOver: func() {
 		// A device closes each connection before it opens the next, and no fault keeps that from a node.
-		if !s.previousRuns.Load() {
-			s.fail(fmt.Errorf("%s was taken over at %s by a CONNECT that it had given up", d.id, n.name))
-		}
+		s.fail(fmt.Errorf("%s was taken over at %s by a CONNECT that it had given up", d.id, n.name))
 	}}, nil
 }
 

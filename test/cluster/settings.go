@@ -53,7 +53,7 @@ func (s *suite) arguments(n *node) []string {
 		"serve", "--data", n.data(), "--listen", "tcp://" + n.address(), "--http-listen", "off",
 		"--queue-max-messages", fmt.Sprint(n.queueLimit), "--disk-min-free", fmt.Sprint(minFree>>20, "MiB"),
 	}
-	if n.program == s.o.program && (n == s.spare || slices.Contains(s.nodes, n)) { // the previous version lacks both
+	if n == s.spare || slices.Contains(s.nodes, n) {
 		args = slices.Concat(args, s.userFlags, []string{"--config", s.file("bridge.yaml")})
 	}
 	// These come later, so they override those in userFlags.

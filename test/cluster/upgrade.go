@@ -12,7 +12,7 @@ import (
 
 // previousRevision is the version with whose nodes and directories this one must work. It is a commit because a clone
 // may lack tags.
-const previousRevision = "2f447d3"
+const previousRevision = "d4ae2cf1"
 
 var errNoRevision = errors.New("git cannot find the revision, as in a shallow clone")
 
@@ -77,15 +77,14 @@ func (s *suite) schedule() (faults []fault) {
 	return faults
 }
 
-// upgrade replaces the program of one node after the other. With each mix of versions it kills the leader, compares
-// the hashes, and tries to store a user.
+// upgrade replaces the program of one node after the other. With each mix of versions it kills the leader, and
+// compares the hashes.
 func (s *suite) upgrade() {
 	for i, n := range s.nodes {
 		if i > 0 {
 			s.kill([]*node{s.leader}, 0)
 			s.awaitReady()
 			s.verify()
-			s.refuseUser(s.nodes[0], s.nodes[i:])
 		}
 		s.drain(n)
 		n.program = s.o.program

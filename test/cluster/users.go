@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/test/roster"
@@ -47,24 +46,4 @@ func (s *suite) changeUsers() {
 	if r.Stop(); s.check(r.Check()) {
 		fmt.Printf("%d kills; %v\n", s.o.kills, r)
 	}
-}
-
-// refuseUser checks that an upgraded node stores no user while others cannot read it, and that it names one of them.
-func (s *suite) refuseUser(upgraded *node, old []*node) {
-	if s.userFlags == nil || s.o.previous != previousRevision {
-		return
-	}
-	s.await(func() error {
-		_, err := command(s.ctx, upgraded.program, "ctl", "user", "add", "early", "--data", upgraded.data())
-		if err == nil {
-			s.fail(fmt.Errorf("%s stores a user, which %s cannot read", upgraded.name, old[0].name))
-			return nil
-		}
-		for _, n := range old {
-			if strings.Contains(err.Error(), "node "+n.name+" has an older version") {
-				return nil
-			}
-		}
-		return err
-	})
 }

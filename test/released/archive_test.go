@@ -12,12 +12,13 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 )
 
 // releases lists the folders of testdata that have archives. -record writes to the last one.
-var releases = []string{"2f447d3"}
+var releases = []string{"2f447d3", "d4ae2cf1"}
 
 const (
 	notesFile   = "notes.json"
@@ -27,15 +28,20 @@ const (
 // forReleases unpacks the archive of each release, and calls check with today's program. With -record, it first calls
 // write with that program, unless the archive exists.
 func forReleases(t *testing.T, archive string, write, check func(*site)) {
+	forReleasesFrom(t, releases[0], archive, write, check)
+}
+
+// forReleasesFrom is forReleases for an archive that the releases before first lack.
+func forReleasesFrom(t *testing.T, first, archive string, write, check func(*site)) {
 	t.Parallel()
 	today, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, release := range releases {
+	for _, release := range releases[slices.Index(releases, first):] {
 		t.Run(release, func(t *testing.T) {
 			name := filepath.Join("testdata", release, archive+".tar.gz")
-			if _, err := os.Stat(name); err != nil && *record != "" && i == len(releases)-1 {
+			if _, err := os.Stat(name); err != nil && *record != "" && release == releases[len(releases)-1] {
 				old := &site{T: t, program: *record, dir: t.TempDir(), notes: notes{Time: time.Now().UTC()}}
 				write(old)
 				old.pack(name)

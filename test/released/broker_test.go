@@ -23,12 +23,14 @@ func TestBrokerAPI(*testing.T) {
 	var _ func() []broker.DropReason = broker.DropReasons
 	var _ error = broker.ErrClosed
 	var _ error = broker.ErrConnected
+	var _ error = broker.ErrElsewhere
 	var _ error = broker.ErrInMemory
 	var _ error = broker.ErrNoSession
 	var _ error = broker.ErrQuota
 	var _ func(o broker.Options) (*broker.Broker, error) = broker.New
 	var _ func(b *broker.Broker) *broker.LeafSession = broker.NewLeafSession
 	_ = broker.NewNode
+	var _ func(body []byte) (s broker.Stamp, ok bool) = broker.ParseStampFrame
 	_ = func(x *broker.Access) {
 		var _ []netip.Prefix = x.Allow
 		var _ []netip.Prefix = x.Deny
@@ -38,6 +40,7 @@ func TestBrokerAPI(*testing.T) {
 		var _ float64 = x.Rate
 		var _ float64 = x.RatePerAddr
 		var _ []netip.Prefix = x.Proxies
+		var _ []netip.Prefix = x.HTTPProxies
 		var _ []string = x.Origins
 		var _ []string = x.Paths
 	}
@@ -53,10 +56,41 @@ func TestBrokerAPI(*testing.T) {
 	}
 	var _ = broker.Action(*new(uint8))
 	var _ broker.Action
+	_ = func(x *broker.Activity) {
+		var _ broker.ActivityKind = x.Kind
+		var _ time.Time = x.At
+		var _ string = x.ClientID
+		var _ string = x.Username
+		var _ string = x.Topic
+		var _ string = x.Address
+		var _ packet.Reason = x.Code
+		var _ string = x.Text
+		var _ uint32 = x.Expiry
+		var _ uint32 = x.WillDelay
+		var _ int = x.Messages
+		var _ uint16 = x.KeepAlive
+		var _ packet.QoS = x.QoS
+		var _ bool = x.CleanStart
+		var _ bool = x.Resumed
+		var _ bool = x.Replaced
+		var _ bool = x.Retain
+		var _ bool = x.Empty
+		var _ bool = x.Filtered
+	}
+	var _ = broker.ActivityKind(*new(uint8))
+	var _ broker.ActivityKind
+	_ = func(x *broker.ActivityReport) {
+		var _ []broker.Activity = x.Activities
+		var _ time.Time = x.ClientsSince
+		var _ time.Time = x.TopicsSince
+		var _ time.Time = x.RulesChanged
+		var _ bool = x.QueuesQoS0
+	}
 	_ = func(x *broker.AuthAnswer) {
 		var _ packet.Reason = x.Code
 		var _ []byte = x.Data
 		var _ string = x.Reason
+		var _ string = x.Detail
 		var _ string = x.Username
 		var _ any = x.State
 		var _ any = x.Grant
@@ -104,12 +138,16 @@ func TestBrokerAPI(*testing.T) {
 		var _ func(f func(clientID string, in uint64, out uint64)) = x.ClientMessages
 		var _ func() = x.Close
 		var _ func(clientID string) (broker.Client, bool) = x.ConnectedClient
+		var _ func(username string) []broker.Denial = x.Denials
 		var _ func() (limit int, clients int) = x.Descriptors
 		var _ func(clientID string, code packet.Reason) bool = x.Disconnect
 		var _ func(clientID string) error = x.EndSession
 		var _ func(clientID string) []broker.End = x.Ends
+		var _ func(id string) *broker.Forward = x.Forward
+		var _ func() []string = x.Forwards
 		var _ func() error = x.Healthy
 		var _ func() (messages int64, bytes int64) = x.HeldForSlow
+		var _ func() string = x.Identity
 		var _ func() (n int) = x.Inflight
 		var _ func() []broker.LimitInfo = x.Limits
 		var _ func(clientID string) (all []broker.LimitInfo) = x.LimitsOf
@@ -122,8 +160,10 @@ func TestBrokerAPI(*testing.T) {
 		var _ func(order broker.HolderOrder, limit int) broker.Queues = x.Queues
 		var _ func() error = x.Ready
 		var _ func() = x.Reauthorize
+		var _ func() broker.ActivityReport = x.RecentActivity
 		var _ func(clientID string) []broker.Failure = x.RecentFailures
 		var _ func(clientID string) []broker.Loss = x.RecentLosses
+		var _ func(changed func(username string) bool) = x.RecheckUsers
 		var _ func(r broker.Redirection) (stop func()) = x.Redirect
 		var _ func(clientID string) (all []broker.RefusedSubscription) = x.RefusedSubscriptions
 		var _ func() = x.Rejudge
@@ -136,6 +176,9 @@ func TestBrokerAPI(*testing.T) {
 		var _ func(ctx context.Context) error = x.Serve
 		var _ func(clientID string) (broker.SessionInfo, bool) = x.Session
 		var _ func(from broker.Place, f func(broker.SessionInfo) bool) (next broker.Place) = x.Sessions
+		var _ func(clientID string, up bool) = x.SetBridgeState
+		var _ func(identity string) = x.SetIdentity
+		var _ func(next []broker.Listener, apply func()) error = x.SetListeners
 		var _ func(filter string) (members []string) = x.SharedMembers
 		var _ func() (messages int64, bytes int64) = x.SlowClientBacklog
 		var _ func() broker.Stats = x.Stats
@@ -171,6 +214,13 @@ func TestBrokerAPI(*testing.T) {
 		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
 		Wait() time.Duration
 	} = broker.DelayReporter(nil)
+	_ = func(x *broker.Denial) {
+		var _ string = x.ClientID
+		var _ string = x.Username
+		var _ broker.Action = x.Action
+		var _ string = x.Topic
+		var _ time.Time = x.At
+	}
 	var _ = broker.DropReason(*new(uint8))
 	_ = func(x *broker.DropReason) {
 		var _ func() string = x.String
@@ -196,11 +246,51 @@ func TestBrokerAPI(*testing.T) {
 	_ = func(x *broker.Failure) {
 		var _ time.Time = x.At
 		var _ string = x.ClientID
+		var _ string = x.Username
 		var _ string = x.Address
 		var _ bool = x.Refused
 		var _ packet.Reason = x.Code
 		var _ string = x.Text
+		var _ string = x.Detail
 	}
+	_ = func(x *broker.Forward) {
+		var _ func(ctx context.Context, lsn uint64) error = x.AwaitCommit
+		var _ func() <-chan struct{} = x.Closed
+		var _ func() (net.Conn, error) = x.Dial
+		var _ func() map[string]uint64 = x.Drops
+		var _ func() bool = x.Held
+		var _ func() = x.Leave
+		var _ func() *slog.Logger = x.Logger
+		var _ func() time.Time = x.Now
+		var _ func() (at time.Time) = x.Oldest
+		var _ func(ctx context.Context, topic string, payload []byte) error = x.Publish
+		var _ func(ctx context.Context, filters []string) error = x.QueueRetained
+		var _ func(ctx context.Context) error = x.ReleaseIDs
+		var _ func(maxQueued int64) error = x.Reserve
+		var _ func(ctx context.Context, filters []broker.ForwardFilter) error = x.Subscribe
+		var _ func(kind broker.TapKind, topic string, payload []byte, reason string) = x.Tap
+		var _ func() error = x.Welcome
+	}
+	_ = func(x *broker.ForwardFilter) {
+		var _ string = x.Filter
+		var _ packet.QoS = x.QoS
+		var _ bool = x.Patient
+		var _ bool = x.Retained
+	}
+	var _ broker.GrantKeeper = interface {
+		Access(q *broker.AccessRequest, done func()) broker.Decision
+		Epoch() uint32
+		Filters() bool
+		FormatGrant(grant any) string
+		ParseGrant(text string) any
+	}(nil)
+	var _ interface {
+		Access(q *broker.AccessRequest, done func()) broker.Decision
+		Epoch() uint32
+		Filters() bool
+		FormatGrant(grant any) string
+		ParseGrant(text string) any
+	} = broker.GrantKeeper(nil)
 	_ = func(x *broker.Histogram) {
 		var _ uint64 = x.Count
 		var _ float64 = x.Sum
@@ -327,16 +417,21 @@ func TestBrokerAPI(*testing.T) {
 		var _ broker.QueueOptions = x.Queue
 		var _ []broker.Quota = x.Quotas
 		var _ broker.Strategy = x.Shared
+		var _ bool = x.NoShared
 		var _ broker.RetainOptions = x.Retain
+		var _ bool = x.Sparkplug
 		var _ string = x.DataDir
 		var _ string = x.Durability
 		var _ int64 = x.MinFreeDisk
+		var _ time.Duration = x.SaveInterval
 		var _ time.Duration = x.SysInterval
 		var _ time.Duration = x.ShutdownGrace
 		var _ bool = x.ShutdownDisconnect
 		var _ string = x.ResponseInformation
 		var _ broker.Authenticator = x.Authenticator
 		var _ broker.Authorizer = x.Authorizer
+		_ = x.UseCatalog
+		var _ func(c *broker.Client, m *broker.Message) packet.Reason = x.OnPublish
 		var _ broker.Events = x.Events
 		var _ *slog.Logger = x.Logger
 		var _ bool = x.LimitLog
@@ -413,6 +508,10 @@ func TestBrokerAPI(*testing.T) {
 		var _ packet.Reason = x.Code
 		var _ string = x.Rule
 		var _ time.Time = x.At
+	}
+	_ = func(x *broker.RemoteSubscriber) {
+		var _ string = x.Name
+		var _ string = x.Node
 	}
 	_ = func(x *broker.RetainOptions) {
 		var _ bool = x.Disabled
@@ -502,6 +601,13 @@ func TestBrokerAPI(*testing.T) {
 		var _ fs.FileMode = x.Mode
 		var _ string = x.Owner
 	}
+	_ = func(x *broker.Stamp) {
+		_ = x.Stamp
+		var _ uint64 = x.LSN
+		var _ packet.QoS = x.QoS
+		var _ func(b []byte) []byte = x.Append
+		var _ func(m *packet.Publish) *packet.Publish = x.On
+	}
 	_ = func(x *broker.Stats) {
 		var _ int64 = x.Connected
 		var _ int64 = x.ConnectedMax
@@ -581,6 +687,8 @@ func TestBrokerAPI(*testing.T) {
 		var _ uint64 = x.Token
 		var _ []broker.Recipient = x.To
 		var _ int = x.Recipients
+		var _ []string = x.Absent
+		var _ []broker.RemoteSubscriber = x.Elsewhere
 		var _ packet.QoS = x.QoS
 		var _ bool = x.Retain
 		var _ bool = x.Will
@@ -599,6 +707,18 @@ func TestBrokerAPI(*testing.T) {
 		var _ time.Time = x.Published
 	}
 	var _ broker.UnknownGrant
+	var _ broker.UserKeeper = interface {
+		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
+		UserID(c *broker.Client) string
+		UserState(username string, id string) broker.UserState
+	}(nil)
+	var _ interface {
+		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
+		UserID(c *broker.Client) string
+		UserState(username string, id string) broker.UserState
+	} = broker.UserKeeper(nil)
+	var _ = broker.UserState(*new(uint8))
+	var _ broker.UserState
 	var _ broker.Waiter = interface {
 		Auth(r *broker.AuthRequest, done func(broker.AuthAnswer))
 		Wait() time.Duration
@@ -618,6 +738,11 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.Busy", broker.Busy, broker.Load(2)},
 		{"broker.ByBytes", broker.ByBytes, broker.HolderOrder(0)},
 		{"broker.ByMessages", broker.ByMessages, broker.HolderOrder(1)},
+		{"broker.ClientConnected", broker.ClientConnected, broker.ActivityKind(0)},
+		{"broker.ClientDisconnected", broker.ClientDisconnected, broker.ActivityKind(1)},
+		{"broker.ClientResubscribed", broker.ClientResubscribed, broker.ActivityKind(3)},
+		{"broker.ClientSubscribed", broker.ClientSubscribed, broker.ActivityKind(2)},
+		{"broker.ClientUnsubscribed", broker.ClientUnsubscribed, broker.ActivityKind(4)},
 		{"broker.ConnectionEnded", broker.ConnectionEnded, broker.TapKind(4)},
 		{"broker.Crowded", broker.Crowded, broker.Load(1)},
 		{"broker.DefaultConnectTimeout", broker.DefaultConnectTimeout, time.Duration(10000000000)},
@@ -634,6 +759,7 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.DefaultQueueMessages", broker.DefaultQueueMessages, 10000},
 		{"broker.DefaultReceiveMaximum", broker.DefaultReceiveMaximum, 1024},
 		{"broker.DefaultReservedFiles", broker.DefaultReservedFiles, 32},
+		{"broker.DefaultSaveInterval", broker.DefaultSaveInterval, time.Duration(60000000000)},
 		{"broker.DefaultShutdownGrace", broker.DefaultShutdownGrace, time.Duration(10000000000)},
 		{"broker.DefaultSysInterval", broker.DefaultSysInterval, time.Duration(10000000000)},
 		{"broker.DefaultTopicAliasMaximum", broker.DefaultTopicAliasMaximum, 64},
@@ -645,6 +771,7 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.DropDenied", broker.DropDenied, broker.DropReason(4)},
 		{"broker.DropDiskFull", broker.DropDiskFull, broker.DropReason(11)},
 		{"broker.DropExpired", broker.DropExpired, broker.DropReason(2)},
+		{"broker.DropHook", broker.DropHook, broker.DropReason(14)},
 		{"broker.DropNew", broker.DropNew, broker.QueuePolicy(1)},
 		{"broker.DropNoMember", broker.DropNoMember, broker.DropReason(6)},
 		{"broker.DropOldest", broker.DropOldest, broker.QueuePolicy(0)},
@@ -658,11 +785,16 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.DropSubscriber", broker.DropSubscriber, broker.DropReason(10)},
 		{"broker.DropTooLarge", broker.DropTooLarge, broker.DropReason(3)},
 		{"broker.DropUnreadable", broker.DropUnreadable, broker.DropReason(9)},
+		{"broker.ForwardPrefix", broker.ForwardPrefix, "$forward/"},
 		{"broker.Later", broker.Later, broker.Decision(2)},
 		{"broker.LeastInflight", broker.LeastInflight, broker.Strategy(3)},
 		{"broker.Lost", broker.Lost, broker.ObservationKind(2)},
 		{"broker.MaxPacketSize", broker.MaxPacketSize, 268435460},
+		{"broker.MessageDropped", broker.MessageDropped, broker.TapKind(6)},
+		{"broker.MessageInvalid", broker.MessageInvalid, broker.ActivityKind(5)},
+		{"broker.MessagePublished", broker.MessagePublished, broker.ActivityKind(6)},
 		{"broker.MessageRouted", broker.MessageRouted, broker.TapKind(2)},
+		{"broker.MessageSetAside", broker.MessageSetAside, broker.TapKind(5)},
 		{"broker.MessageStored", broker.MessageStored, broker.TapKind(3)},
 		{"broker.Normal", broker.Normal, broker.Load(0)},
 		{"broker.PacketReceived", broker.PacketReceived, broker.TapKind(0)},
@@ -674,12 +806,21 @@ func TestConstantsOfBroker(t *testing.T) {
 		{"broker.Refuse", broker.Refuse, broker.QueuePolicy(2)},
 		{"broker.RefuseMessages", broker.RefuseMessages, broker.OverQuota(1)},
 		{"broker.Refused", broker.Refused, broker.ObservationKind(3)},
+		{"broker.RememberedBytes", broker.RememberedBytes, 256},
+		{"broker.RememberedLosses", broker.RememberedLosses, 1024},
+		{"broker.RememberedMessages", broker.RememberedMessages, 8},
 		{"broker.RoundRobin", broker.RoundRobin, broker.Strategy(0)},
 		{"broker.Sent", broker.Sent, broker.ObservationKind(1)},
 		{"broker.Shedding", broker.Shedding, broker.Load(3)},
 		{"broker.Slow", broker.Slow, broker.OverQuota(0)},
+		{"broker.StampFrame", broker.StampFrame, byte(240)},
+		{"broker.StampsProperty", broker.StampsProperty, "myelin-stamps"},
 		{"broker.Sticky", broker.Sticky, broker.Strategy(2)},
 		{"broker.Subscribe", broker.Subscribe, broker.Action(1)},
+		{"broker.UserDeleted", broker.UserDeleted, broker.UserState(2)},
+		{"broker.UserDisabled", broker.UserDisabled, broker.UserState(3)},
+		{"broker.UserExists", broker.UserExists, broker.UserState(0)},
+		{"broker.UserMissing", broker.UserMissing, broker.UserState(1)},
 	} {
 		if x.got != x.want {
 			t.Errorf("%s is %v, and was %v", x.name, x.got, x.want)

@@ -66,6 +66,7 @@ func TestClientAPI(*testing.T) {
 		var _ func() client.ConnState = x.State
 		var _ func() client.Stats = x.Stats
 		var _ func(ctx context.Context, h client.Handler, subs ...client.Subscription) ([]packet.Reason, error) = x.Subscribe
+		var _ func(ctx context.Context, h client.Handler, subs ...client.Subscription) ([]*client.Message, error) = x.SubscribeRetained
 		var _ func(ctx context.Context, filters ...string) error = x.Unsubscribe
 	}
 	var _ = client.ConnState(*new(uint8))
@@ -339,6 +340,18 @@ func TestClientAPI(*testing.T) {
 		var _ func(client.PacketEvent) = x.Packet
 		var _ func(client.PhaseEvent) = x.Phase
 	}
+	var _ client.WillChecker = interface {
+		Open(topic string, payload []byte, retained bool) ([]byte, error)
+		Seal(topic string, payload []byte) ([]byte, error)
+		SealWill(topic string, payload []byte) ([]byte, error)
+		WillOutdated(topic string, sealed []byte) bool
+	}(nil)
+	var _ interface {
+		Open(topic string, payload []byte, retained bool) ([]byte, error)
+		Seal(topic string, payload []byte) ([]byte, error)
+		SealWill(topic string, payload []byte) ([]byte, error)
+		WillOutdated(topic string, sealed []byte) bool
+	} = client.WillChecker(nil)
 }
 
 func TestConstantsOfClient(t *testing.T) {

@@ -64,17 +64,24 @@ func (s *site) nodeAddresses() map[string]string {
 }
 
 // serveCluster starts the nodes, and waits until they are ready. All but the node without have a monitor.
-func (s *site) serveCluster(addresses map[string]string, without string) (nodes []*server) {
+func (s *site) serveCluster(addresses map[string]string, without string) []*server {
 	// The nodes need the same probes. Their target is a broker that leaves no files.
 	target := s.serve("target", "--durability", "memory").listening()
+	return s.serveNodes(addresses, func(name string) []string {
+		if name == without {
+			return nil
+		}
+		s.write(name+"/monitor.yaml", fmt.Appendf(nil, monitorFile, target.address))
+		return []string{"--monitor-config", name + "/monitor.yaml"}
+	})
+}
+
+// serveNodes starts the nodes with further flags, and waits until they are ready.
+func (s *site) serveNodes(addresses map[string]string, flagsOf func(name string) []string) (nodes []*server) {
 	join := strings.Join(slices.Sorted(maps.Values(addresses)), ",")
 	for _, name := range nodeNames {
 		flags := []string{"--cluster-name", name, "--cluster-listen", addresses[name], "--join", join, "--cluster-secret-file", "secret"}
-		if name != without {
-			s.write(name+"/monitor.yaml", fmt.Appendf(nil, monitorFile, target.address))
-			flags = append(flags, "--monitor-config", name+"/monitor.yaml")
-		}
-		nodes = append(nodes, s.serve(name+"/data", flags...))
+		nodes = append(nodes, s.serve(name+"/data", append(flags, flagsOf(name)...)...))
 	}
 	for _, name := range nodeNames {
 		s.awaitOutput(name, `"state":"ready"`, len(nodeNames), "cluster")
@@ -159,8 +166,9 @@ func (s *site) readAll(dir string) (all []byte) {
 	return all
 }
 
-func checkCluster(s *site) {
-	// A node also calls the addresses that it remembers, and other programs may have these ports by now.
+// moveNodes gives the recorded nodes new addresses, and returns them. A node also calls the addresses that it
+// remembers, and other programs may have these ports by now.
+func (s *site) moveNodes() map[string]string {
 	addresses := s.nodeAddresses()
 	var pairs []string
 	for name, old := range s.notes.Nodes {
@@ -170,18 +178,26 @@ func checkCluster(s *site) {
 		file := name + "/data/cluster/log/members.json"
 		s.write(file, []byte(strings.NewReplacer(pairs...).Replace(string(s.read(file)))))
 	}
+	return addresses
+}
+
+func checkCluster(s *site) {
 	// The node that ran the monitor gets none, so the history must come from the copy of a standby.
-	nodes := s.serveCluster(addresses, s.notes.Monitor)
+	nodes := s.serveCluster(s.moveNodes(), s.notes.Monitor)
 	s.run("ctl", "cluster", "verify", "--data", "n1/data")
 	checkSituations(s.T, nodes...)
 	s.run("ctl", "cluster", "verify", "--data", "n1/data")
 
 	standby := nodeNames[(slices.Index(nodeNames, s.notes.Monitor)+1)%len(nodeNames)]
 	s.awaitOutput(standby, `"a long repair"`, 1, "silences")
-	got, want := slices.Collect(strings.Lines(s.firstRuns(standby))), slices.Collect(strings.Lines(s.notes.Runs))
-	if !slices.EqualFunc(got, want, hasFields) {
-		s.Errorf("the monitor has the runs\n%s\nwant\n%s", got, want)
+	if got := s.firstRuns(standby); !hasLines(got, s.notes.Runs) {
+		s.Errorf("the monitor has the runs\n%s\nwant\n%s", got, s.notes.Runs)
 	}
+}
+
+// hasLines reports whether each line of got has the fields of the same line of want.
+func hasLines(got, want string) bool {
+	return slices.EqualFunc(slices.Collect(strings.Lines(got)), slices.Collect(strings.Lines(want)), hasFields)
 }
 
 // hasFields reports whether the JSON object got has the fields of want, with the same values. It may have more.

@@ -1,4 +1,4 @@
-// Package released holds what the releases, commits 1b3d19d and 2f447d3, promise to users and their programs.
+// Package released holds what the releases, commits 1b3d19d, 2f447d3 and d4ae2cf1, promise to users and their programs.
 //
 // # Names
 //
@@ -8,11 +8,12 @@
 //
 // # Data
 //
-// The archives in testdata/2f447d3 have files that the program of that commit wrote: as a broker, as three nodes of a
-// cluster with a monitor, as a leaf with its hub, and with `myelin key`. Each server was ended with SIGKILL. The tests
-// start today's program on them, and check through MQTT that each message arrives once and in order. sessions_test.go
-// says what the clients left, data_test.go how the servers ran, and keys_test.go what was sealed. The keys and the
-// cluster's secret were made for these tests.
+// The archives in testdata/COMMIT have files that the program of that commit wrote: as a broker, as three nodes of a
+// cluster with a monitor, as a leaf with its hub, and with `myelin key`. From d4ae2cf1 on, a further broker and a
+// further cluster have stored users, forwards and a history. Each server was ended with SIGKILL. The tests start
+// today's program on them, and check that each message arrives once and in order. sessions_test.go says what the
+// clients left, data_test.go and services_test.go how the servers ran, and keys_test.go what was sealed. All keys,
+// passwords and secrets were made for these tests.
 //
 // The functions named write in these files made the archives, and they are never made again. For a new release, add
 // it to releases in archive_test.go, build its program, and run

@@ -58,6 +58,7 @@ func TestEncryptionAPI(*testing.T) {
 		var _ func(prefix string, original string) = x.SetBridge
 		var _ func() (all []string) = x.Topics
 		var _ func(message []byte) error = x.Update
+		var _ func(topic string, sealed []byte) bool = x.WillOutdated
 	}
 	_ = func(x *encryption.Grantee) {
 		var _ string = x.Name

@@ -32,14 +32,22 @@ func durable(id string) packet.Connect {
 
 func (b *server) connect(k packet.Connect) conn {
 	b.Helper()
+	c, err := b.tryConnect(k)
+	b.must(err)
+	return c
+}
+
+func (b *server) tryConnect(k packet.Connect) (conn, error) {
+	b.Helper()
 	target, err := dial.Parse("mqtt://" + b.address)
 	b.must(err)
 	client := raw.Client{Server: target, Version: packet.V5, ConnectTimeout: patience, Timeout: patience, MaxPacket: 1 << 20}
 	k.KeepAlive = 600
 	c, err := client.Connect(b.Context(), k)
-	b.must(err)
-	b.Cleanup(c.Abort)
-	return conn{c, b.site}
+	if err == nil {
+		b.Cleanup(c.Abort)
+	}
+	return conn{c, b.site}, err
 }
 
 // visit connects without a durable session.

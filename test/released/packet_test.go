@@ -188,9 +188,11 @@ func TestPacketAPI(*testing.T) {
 		var _ func() (f packet.Form, asIs bool) = x.Form
 		var _ func() bool = x.HasSubID
 		var _ func(now uint32) *packet.Publish = x.Keep
+		var _ func(now uint32, note []byte) *packet.Publish = x.KeepWithNote
 		var _ func(now uint32) (sec uint32, expired bool) = x.Left
 		var _ func(v packet.Version) int = x.Length
 		var _ func() *packet.Message = x.Message
+		var _ func() []byte = x.Note
 		var _ func(b []byte, hdr int, v packet.Version) error = x.Parse
 		var _ func() []byte = x.Payload
 		var _ func() iter.Seq2[packet.PropID, []byte] = x.Properties

@@ -41,6 +41,7 @@ type site struct {
 	*testing.T
 	program, dir string
 	notes        notes
+	api          string // HTTP address of the server that was started last, if it has one
 }
 
 // notes is what the tests must know about a recording, besides its files.
@@ -51,6 +52,8 @@ type notes struct {
 	Monitor   string            `json:",omitempty"` // the node that ran the monitor
 	Runs      string            `json:",omitempty"` // the first results of that monitor
 	Payloads  map[string][]byte `json:",omitempty"` // as the broker delivered them, by topic
+	Secrets   map[string]string `json:",omitempty"` // passwords and tokens that the program generated, by name
+	Answers   map[string]string `json:",omitempty"` // of `myelin ctl`, by its arguments
 }
 
 func (s *site) must(err error) {
@@ -115,6 +118,7 @@ func (s *site) run(args ...string) string {
 // server is a running broker.
 type server struct {
 	*site
+	data    string
 	address string
 	cmd     *exec.Cmd
 }
@@ -122,7 +126,7 @@ type server struct {
 // serve starts a broker. If the test fails, it shows the broker's log.
 func (s *site) serve(data string, flags ...string) *server {
 	s.Helper()
-	b := &server{site: s, address: s.freeAddress()}
+	b := &server{site: s, data: data, address: s.freeAddress()}
 	b.cmd = s.command(append([]string{"serve", "--data", data, "--listen", "tcp://" + b.address, "--http-listen", "off"}, flags...)...)
 	log, err := os.Create(filepath.Join(s.TempDir(), "log"))
 	s.must(err)

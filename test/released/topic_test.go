@@ -12,6 +12,7 @@ import (
 // TestTopicAPI compiles a use of each exported name.
 func TestTopicAPI(*testing.T) {
 	var _ func(name string) error = topic.CheckName
+	var _ func(a string, b string) bool = topic.Covers
 	var _ func(s string) (level string, rest string, more bool) = topic.Cut
 	var _ func(s string) int = topic.Depth
 	var _ error = topic.ErrEmpty
@@ -26,6 +27,7 @@ func TestTopicAPI(*testing.T) {
 	var _ func(filter string) bool = topic.HasWildcard
 	var _ func(s string) iter.Seq[string] = topic.Levels
 	var _ func(filter string, name string) bool = topic.Match
+	var _ func(a string, b string) bool = topic.Overlap
 	var _ func(s string) (topic.Filter, error) = topic.ParseFilter
 	var _ func(name []byte) bool = topic.ValidName
 	_ = func(x *topic.Filter) {
