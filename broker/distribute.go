@@ -225,7 +225,7 @@ func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, b
 		}
 	}
 	stored := sub.Opts&route.Durable != 0 && t.viaStore(sub, m.msg) // the first test saves a call
-	if stored && !bypass {
+	if stored && (!bypass || t.b.isHistory(sub.To)) { // the store has counted what the history loses
 		return true
 	}
 	ok := t.deliver(sub, ids, m, 0)

@@ -36,7 +36,7 @@ const (
 	DropUnreadable
 	// DropSubscriber: an in-process subscriber is too slow.
 	DropSubscriber
-	// DropDiskFull: it has QoS 0, and could not be retained or queued because the disk is full.
+	// DropDiskFull: the disk is full, so a message with QoS 0 was not retained or queued, or the history lacks one.
 	DropDiskFull
 	// DropQuota: its publisher or its subscriber is over a quota.
 	DropQuota

@@ -75,6 +75,19 @@ func (f *Forward) Reserve(maxQueued int64) error {
 	return nil
 }
 
+// SetHistory says whether this forward is the history of messages. If so, it loses the messages that the store would
+// otherwise refuse because of it.
+func (f *Forward) SetHistory(is bool) {
+	if f.id == store.HistoryID {
+		f.b.forwards.History.Store(is)
+	}
+}
+
+// isHistory reports whether a session of a single broker is the history.
+func (b *Broker) isHistory(s *session) bool {
+	return s.forward && s.ClientID() == store.HistoryID && b.forwards.History.Load()
+}
+
 // Welcome returns an error while this broker should run no forward: it is a node that is cut off or drained.
 func (f *Forward) Welcome() error {
 	if f.b.cluster != nil && f.b.redirection.Load() != nil {

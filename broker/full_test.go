@@ -57,8 +57,8 @@ func (p *peer) publishAccepted(m *packet.Publish, o packet.PublishOpts) {
 	}
 }
 
-// TestDiskIsFull checks that QoS 1 and 2 messages are refused, while QoS 0 messages and deliveries continue, and that
-// everything works again when there is space.
+// TestDiskIsFull checks that QoS 1 and 2 messages for an absent client are refused, while others and deliveries
+// continue, and that everything works again when there is space.
 func TestDiskIsFull(t *testing.T) {
 	t.Parallel()
 	each(t, func(t *testing.T, io string) {
@@ -79,7 +79,7 @@ func TestDiskIsFull(t *testing.T) {
 		}
 		for i, m := range []*packet.Publish{
 			message("a", "no", 1, 3), message("a", "no", 2, 4),
-			pub(packet.Message{Topic: "r", Payload: []byte("no"), QoS: 1, Retain: true}, 5),
+			pub(packet.Message{Topic: "a", Payload: []byte("no"), QoS: 1, Retain: true}, 5),
 			message("a", "no", 2, 4), // refused, so the identifier is free
 		} {
 			p.send(m)
@@ -93,6 +93,7 @@ func TestDiskIsFull(t *testing.T) {
 			old.closed()
 		}
 		p.publishAcked(message("nobody", "x", 1, 6))
+		p.publishAcked(pub(packet.Message{Topic: "state", Payload: []byte("on"), QoS: 2, Retain: true}, 7))
 		p.send(pub(packet.Message{Topic: "r", Payload: []byte("zero"), Retain: true}, 0), message("a", "zero", 0, 0))
 		for range 2 {
 			if m := expect[*packet.Publish](live); string(m.Payload()) != "zero" {

@@ -32,7 +32,8 @@ type Spec struct {
 	MaxAge time.Duration
 	// EachNode gives each node of a cluster a session and a worker of its own. Otherwise one node runs the forward.
 	EachNode bool
-	// Holds says that the worker keeps messages unacknowledged for long on purpose, so their age is no sign of trouble.
+	// Holds marks the history. Its worker keeps messages unacknowledged for long on purpose, so their age is no sign of
+	// trouble, and the broker refuses no message because of its queue.
 	Holds bool
 	// Settings is compared with reflect.DeepEqual. Set.Apply leaves a forward running if they are the same.
 	Settings any

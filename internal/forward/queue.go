@@ -107,8 +107,10 @@ const (
 // Notes returns the notes of the worker, in order. A new session has none.
 func (q *Queue) Notes() []string { return q.notes(cmp.Or(q.spec.NotePrefix, notePrefix)) }
 
-func (q *Queue) notes(prefix string) (notes []string) {
-	_ = q.Broker.SubscriptionsOf(q.id, func(s broker.SubscriptionInfo) bool { // without a session there are none
+func (q *Queue) notes(prefix string) []string { return notesOf(q.Broker, q.id, prefix) }
+
+func notesOf(b *broker.Broker, session, prefix string) (notes []string) {
+	_ = b.SubscriptionsOf(session, func(s broker.SubscriptionInfo) bool { // without a session there are none
 		if note, ok := strings.CutPrefix(s.Filter, prefix); ok {
 			notes = append(notes, note)
 		}
@@ -118,7 +120,20 @@ func (q *Queue) notes(prefix string) (notes []string) {
 }
 
 // Identity returns a random text that lasts as long as the session. Marks count only together with it.
-func (q *Queue) Identity() string { return append(q.notes(identityNote), "")[0] }
+func (q *Queue) Identity() string { return IdentityOf(q.Broker, q.id) }
+
+// IdentityOf is Queue.Identity for any session, also of another node. It returns "" if there is none.
+func IdentityOf(b *broker.Broker, session string) string {
+	return append(notesOf(b, session, identityNote), "")[0]
+}
+
+// SessionOf returns the client identifier of a forward. node is "" unless each node has a session of its own.
+func SessionOf(name, node string) string {
+	if node == "" {
+		return broker.ForwardPrefix + name
+	}
+	return broker.ForwardPrefix + name + "@" + node
+}
 
 var errConnected = errors.New("the worker is connected to its session")
 

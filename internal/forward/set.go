@@ -81,10 +81,11 @@ func (s *Set) runners() []*runner {
 
 // open returns the queue of a forward, and reserves its sessions.
 func (o *Options) open(spec Spec) (*Queue, error) {
-	id := cmp.Or(spec.SessionID, broker.ForwardPrefix+spec.Name)
-	if spec.EachNode && o.Node != "" {
-		id += "@" + o.Node
+	node := ""
+	if spec.EachNode {
+		node = o.Node
 	}
+	id := cmp.Or(spec.SessionID, SessionOf(spec.Name, node))
 	log := o.Logger.With("forward", spec.Name)
 	q := &Queue{Broker: o.Broker, Log: log, Node: o.Node, spec: spec, id: id, session: o.Broker.Forward(id)}
 	q.aside, q.log, q.logged = o.Broker.Forward(q.asideID()), log, map[string]time.Time{}
@@ -93,6 +94,7 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		MaxQueued: cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued), Holds: spec.Holds, Drops: map[string]uint64{},
 	}
 	_, q.lost = q.brokerDrops()
+	q.session.SetHistory(spec.Holds)
 	asideBytes := cmp.Or(o.MaxQueued, DefaultMaxQueued) / asideShare
 	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
 		return q, q.aside.Reserve(asideBytes)

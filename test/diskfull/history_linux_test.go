@@ -33,9 +33,13 @@ func TestHistoryOnFullDisk(t *testing.T) {
 	p.awaitLog("write the history: the disk is full")
 	io.Copy(rest, zeros{})
 	rest.Close()
-	for publish() {
-		acknowledged++
+	p.awaitLog("disk is full; durable messages are rejected")
+	for range 50 {
+		if !publish() {
+			t.Fatal("the history makes the broker refuse a message")
+		}
 	}
+	p.awaitAnswer("has 1 gap .* lacks 50 messages .disk full", "messages", "#", "--limit", "1")
 	if out, err := p.ctl("messages", "#", "--limit", "1"); err != nil || !strings.Contains(out, `"0x`) {
 		t.Errorf("on the full disk: %v: %s", err, out)
 	}
@@ -49,6 +53,7 @@ func TestHistoryOnFullDisk(t *testing.T) {
 	for end := time.Now().Add(patience); strings.Count(out, "\n") < acknowledged && time.Now().Before(end); {
 		out, _ = p.ctl("messages", "#", "--limit", "0")
 	}
+	p.awaitAnswer("has 1 gap .* lacks at least", "messages", "#", "--limit", "1")
 	lines := strings.Split(out, "\n")
 	for i := range acknowledged {
 		if i >= len(lines) || !strings.Contains(lines[i], `"`+strconv.Itoa(i)+"x") {

@@ -33,6 +33,15 @@ test('the history in the view Topics', async (t) => {
     assert.deepEqual(lengths, [4, 2])
   })
 
+  await t.test('ends a line where a gap begins', async () => {
+    const ends = await page.evaluate(async () => {
+      const { withGaps } = await import(new URL('js/views/topics-recorded.js', document.baseURI).href)
+      const points = [0, 10, 20, 50, 60].map((at) => ({ at }))
+      return withGaps(points, [{ from: 25, to: 45 }]).map((/** @type {any} */ it) => it.until)
+    })
+    assert.deepEqual(ends, [25, 60_060])
+  })
+
   await t.test('exports it', async () => {
     const downloadPath = join(program.folder, 'downloads')
     await mkdir(downloadPath)
@@ -52,4 +61,26 @@ test('the history in the view Topics', async (t) => {
       return items[0].payload.includes('21.25')
     })
   })
+})
+
+test('a gap of the history', async (t) => {
+  const flags = ['--history-topics', '#']
+  const program = await Program.start(undefined, flags)
+  for (const [minFree, temperatures] of /** @type {const} */ ([
+    ['1MiB', [19.5, 20, 20.5]],
+    ['1048576GiB', [21, 21.5, 22, 22.5]], // the disk counts as full
+    ['1MiB', [23, 22.75]],
+  ])) {
+    await program.stop()
+    program.flags = [...flags, '--disk-min-free', minFree]
+    await program.run()
+    for (const temperature of temperatures)
+      await program.ctl('publish', 'home/attic', JSON.stringify({ temperature }), '--qos', '1')
+  }
+  const page = await visit(t, program)
+  await openView(page, 'topics')
+  await click(page, '.row .label', 'home/attic')
+  await showsAll(page, '5 messages in the last month', 'disk full. The history lacks at least 4 messages')
+  assert.match(await page.$eval('.recorded m-lines', (it) => it.ariaLabel ?? ''), /with 1 gap$/)
+  await looksRight(page, 'history-gap')
 })

@@ -78,6 +78,9 @@ type Offer struct {
 	// Absent.
 	MaxQueued int64
 	AllFull   bool // the result of Limits.AllFull
+	// History is set for the forward of the history. It refuses no message, but drops the new ones when it is full, and
+	// it is no part of all queues together.
+	History bool
 }
 
 // Queue is the queue of one session.
@@ -114,8 +117,12 @@ func (l *Limits) own(o *Offer) *Limits {
 	if o.MaxQueued == 0 {
 		return l
 	}
+	policy := l.Policy
+	if o.History {
+		policy, o.AllFull = DropNew, false
+	}
 	o.Absent = true
-	return &Limits{0, int(min(o.MaxQueued, math.MaxInt)), l.Policy, l.TotalMessages, l.TotalBytes}
+	return &Limits{0, int(min(o.MaxQueued, math.MaxInt)), policy, l.TotalMessages, l.TotalBytes}
 }
 
 // AllFull reports whether all queues together have no room for a message, even without their expired messages.

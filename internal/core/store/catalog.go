@@ -37,7 +37,7 @@ type Change struct {
 	Edits []Edit // each key at most once
 	// Audit describes the change, unless it is nil. The entries of the last MaxAudit changes are kept.
 	Audit []byte
-	// Revokes marks a change that takes access away. It is also accepted while the disk is full.
+	// Revokes marks a change that takes access away, or records a loss. It is also accepted while the disk is full.
 	Revokes bool
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 
@@ -38,6 +39,9 @@ func ForwardFlags(o packet.SubOptions) uint8 {
 // Forwards has the limits of the forwards of a single broker. Their identifiers begin with $. It is safe for concurrent
 // use.
 type Forwards struct {
+	// History says that HistoryID is the history. Without one, a sink or a bridge may have that name.
+	History atomic.Bool
+
 	mu     sync.Mutex
 	limits atomic.Pointer[map[string]int64]
 }
@@ -135,6 +139,9 @@ const HistoryID = "$forward/history"
 
 // HistoryOf returns that of a node in a cluster, where each has a history of its own.
 func HistoryOf(node string) string { return HistoryID + "@" + node }
+
+// IsHistoryOfNode reports whether HistoryOf has returned a client identifier.
+func IsHistoryOfNode(clientID string) bool { return strings.HasPrefix(clientID, HistoryID+"@") }
 
 // LeafID is the client identifier of the forward of a leaf. On other brokers a client may use it.
 const LeafID = "$leaf"

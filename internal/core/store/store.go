@@ -64,8 +64,8 @@ func (fullError) Is(target error) bool { return target == ErrQuota || target == 
 type Engine interface {
 	// Publish stores m for every session in to, and as a retained message if its RETAIN flag is set. m must not be
 	// modified afterwards; to is copied. If done is true, c is not called, and an error means that no session gets m.
-	// Otherwise, c.Done(tok, err) is called later. While the disk is full, Publish returns ErrFull, except for wills
-	// and redeliveries. A QoS 0 message is retained even then, but not queued.
+	// Otherwise, c.Done(tok, err) is called later. While the disk is full, Publish returns ErrFull, except for wills,
+	// redeliveries and what needs no lasting room. A QoS 0 message is retained even then, but not queued.
 	Publish(m *packet.Publish, to []Target, from Inbound, c Completer, tok uint64) (done bool, err error)
 	// HandOn moves messages of shared subscriptions from one session to others, so that a crash leaves each in exactly
 	// one queue. from is nil if the messages are not in the store. It sets Move.Done.
@@ -310,7 +310,7 @@ const (
 	Expired
 	RetainedFull
 	SessionEnded
-	// DiskFull: a QoS 0 message was not retained because the disk is full.
+	// DiskFull: the disk is full, so a QoS 0 message was not retained or queued, or the history lacks a message.
 	DiskFull
 	// Unreadable: reading the message from the disk failed.
 	Unreadable

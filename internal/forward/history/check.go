@@ -46,15 +46,3 @@ func (d *decoder) check(name string) error {
 	}
 	return err
 }
-
-// Damaged returns how many files of a query's period have turned out to be damaged so far.
-func (s *Store) Damaged(q Query) (n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := range s.files {
-		if f := &s.files[i]; s.damaged[f.name] && q.touches(f) {
-			n++
-		}
-	}
-	return n
-}

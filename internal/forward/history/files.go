@@ -24,7 +24,11 @@ type file struct {
 	end      uint64    // the number of its last message
 	written  time.Time // by the broker's clock; the name has Unix seconds
 	size     int64
+	count    uint64 // of its messages; 0: unknown
+	missing  bool   // only the ledger has it
 }
+
+func byEnd(a, b file) int { return cmp.Compare(a.end, b.end) }
 
 const (
 	suffix     = ".history"
@@ -51,16 +55,27 @@ func (f *file) space() int64 { return (f.size + pageSize - 1) / pageSize * pageS
 
 func (s *Store) path(f *file) string { return filepath.Join(s.o.Dir, f.name) }
 
-// load lists the folder, unless that has been done.
+// load lists the folder and compares it with the ledger, unless that has been done.
 func (s *Store) load() error {
 	s.mu.Lock()
-	loaded := s.loaded
+	done := s.loaded && (s.audited != "" || s.ledger.Load() == nil)
 	s.mu.Unlock()
-	if loaded {
+	if done {
 		return nil
 	}
 	s.changing.Lock()
 	defer s.changing.Unlock()
+	if !s.loaded {
+		if err := s.list(); err != nil {
+			return err
+		}
+	}
+	s.audit()
+	return nil
+}
+
+// list finds the files. The caller holds changing.
+func (s *Store) list() error {
 	entries, err := os.ReadDir(s.o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fault.WithHint(fmt.Errorf("list the history: %w", err), "let the broker's user read and write this folder")
@@ -76,7 +91,7 @@ func (s *Store) load() error {
 			files = append(files, f)
 		}
 	}
-	slices.SortFunc(files, func(a, b file) int { return cmp.Compare(a.end, b.end) })
+	slices.SortFunc(files, byEnd)
 	var last progress
 	for i, d := len(files)-1, newDecoder(); i >= 0 && last.identity == ""; i-- {
 		if err := s.open(&files[i], d, func(_ *os.File, x *index) { last = x.progress }); err != nil {
@@ -85,7 +100,7 @@ func (s *Store) load() error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.loaded && len(files) > 0 {
+	if len(files) > 0 {
 		s.files, s.progress, s.end = files, last, files[len(files)-1].end
 	}
 	s.loaded = true
@@ -97,6 +112,7 @@ func (s *Store) open(f *file, d *decoder, use func(*os.File, *index)) error {
 	content, err := os.Open(s.path(f))
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
+		s.miss(f.name)
 		return nil
 	case err != nil: // the file may be intact, so an answer without it would be wrong
 		return fault.WithHint(errors.New("read the history: "+err.Error()), "let the broker's user read this file, or remove it")
@@ -108,6 +124,34 @@ func (s *Store) open(f *file, d *decoder, use func(*os.File, *index)) error {
 		use(content, &x)
 	}
 	return nil
+}
+
+// miss marks a file that is gone, unless it was pruned.
+func (s *Store) miss(name string) {
+	s.mu.Lock()
+	if i := slices.IndexFunc(s.files, func(f file) bool { return f.name == name && !f.missing }); i >= 0 {
+		s.files = slices.Clone(s.files)
+		s.files[i].missing = true
+	}
+	s.mu.Unlock()
+	s.reportMissing()
+}
+
+// reportMissing logs the missing files that the log does not have yet.
+func (s *Store) reportMissing() {
+	var found []file
+	s.mu.Lock()
+	for _, f := range s.files {
+		if f.missing && !s.damaged[f.name] {
+			found, s.damaged[f.name] = append(found, f), true
+		}
+	}
+	s.mu.Unlock()
+	if len(found) > 0 {
+		s.o.Logger.Error("a file of the history is missing; answers show a gap", "file", s.path(&found[0]), "files", len(found),
+			"from", found[0].from, "to", found[len(found)-1].to,
+			"hint", "copy the missing files from a backup and restart the broker, or go on without them")
+	}
 }
 
 // report logs a damaged file once.
@@ -143,7 +187,7 @@ func (s *Store) write(identity string, batch []forward.Message, now time.Time) e
 	}
 	second := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(timeLayout) }
 	f, _ := parseName(fmt.Sprintf("%s-%s-%d-%d%s", second(from), second(to), end, now.Unix(), suffix))
-	f.size = int64(len(content))
+	f.size, f.count = int64(len(content)), uint64(len(all))
 	if err := s.create(&f, content); err != nil {
 		return fault.WithHint(fmt.Errorf("write the history: %w", err),
 			"make room on the disk of the data directory, or lower history.max_size; the messages wait meanwhile")
@@ -183,7 +227,10 @@ func (s *Store) prune(c Settings, now time.Time) {
 	defer s.changing.Unlock()
 	s.mu.Lock()
 	files := s.files
+	s.expiry = now.Add(-c.Keep)
+	s.losses = slices.DeleteFunc(s.losses, func(l loss) bool { return l.To < s.expiry.UnixMilli() })
 	s.mu.Unlock()
+	defer s.changed()
 	over := -c.MaxSize
 	if _, total := s.disk(); total > 0 {
 		over = max(over, -total/4)
@@ -198,7 +245,7 @@ func (s *Store) prune(c Settings, now time.Time) {
 		if !old && (over <= 0 || len(files) == 1) {
 			break
 		}
-		if err := os.Remove(s.path(f)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := s.removeOldest(); err != nil {
 			s.o.Logger.Error("a file of the history cannot be deleted", "err", err)
 			break
 		}
@@ -212,7 +259,20 @@ func (s *Store) prune(c Settings, now time.Time) {
 	if expired > 1 { // one at a time is the routine
 		s.o.Logger.Info("the history has deleted files that are older than history.keep", "files", expired, "keep", c.Keep)
 	}
+}
+
+// removeOldest deletes the first file. It leaves the list first, so that no query takes it for a missing one.
+func (s *Store) removeOldest() error {
+	s.mu.Lock()
+	oldest := s.files[0]
+	s.files = s.files[1:]
+	s.mu.Unlock()
+	err := os.Remove(s.path(&oldest))
+	if err == nil || errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.files = files
+	s.files = slices.Concat([]file{oldest}, s.files)
+	return err
 }

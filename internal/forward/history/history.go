@@ -1,8 +1,8 @@
 // Package history keeps messages in compressed files, and finds them again.
 //
 // It is a forward whose queue is its log: messages stay unacknowledged, and in memory, until they fill a file. A file
-// never changes, and has the mark of its last message, so a crash needs no repair. Start with Store.Spec and
-// Store.Read.
+// never changes, and has the mark of its last message, so a crash needs no repair. What the history lacks is a Gap.
+// Start with Store.Spec and Store.Read.
 package history
 
 import (
@@ -15,6 +15,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
@@ -56,6 +57,9 @@ type Store struct {
 	o       Options
 	readers chan struct{} // has a value for each running query
 
+	ledger  atomic.Pointer[ledger]
+	unsaved chan struct{} // has a value if the ledger may be behind
+
 	changing sync.Mutex // held while the folder changes
 
 	mu       sync.Mutex
@@ -65,11 +69,15 @@ type Store struct {
 	end      uint64          // the number of the last message in a file
 	progress progress        // of that file
 	damaged  map[string]bool // names of the files that the log has reported
+	audited  string          // the identity whose ledger was compared with the folder
+	expiry   time.Time       // what is older was pruned
+	losses   []loss          // that this process has counted
+	losing   bool            // one of them may be open
 }
 
 // New returns a Store. It opens nothing yet.
 func New(o Options) *Store {
-	return &Store{o: o, readers: make(chan struct{}, max(o.Memory.Share(8), 2)), damaged: map[string]bool{}}
+	return &Store{o: o, readers: make(chan struct{}, max(o.Memory.Share(8), 2)), unsaved: make(chan struct{}, 1), damaged: map[string]bool{}}
 }
 
 // Spec returns the forward that fills the store. Only its Work uses s.
@@ -127,6 +135,7 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	s.recent = nil // the queue sends them again
 	s.mu.Unlock()
 	s.prune(c, q.Now())
+	s.reportMissing()
 	defer background.Start(ctx, func(ctx context.Context) {
 		for range clock.Ticks(ctx.Done(), time.Minute) {
 			s.prune(c, q.Now())
@@ -138,14 +147,14 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 		Wait: fileTime, Committed: true, Wants: in.wants,
 	}, func(_ context.Context, batch []forward.Message) error {
 		defer s.prune(c, q.Now())
-		in.gaps = 0
+		in.skips = 0
 		return s.write(in.identity(), batch, q.Now())
 	})
 }
 
-// maxGaps limits the runs of acknowledged messages within a batch. The broker stores the list of them with each further
+// maxSkips limits the runs of acknowledged messages within a batch. The broker stores the list of them with each further
 // one.
-const maxGaps = 64
+const maxSkips = 64
 
 // intake takes the messages of one connection to the queue.
 type intake struct {
@@ -153,8 +162,8 @@ type intake struct {
 	Settings
 	since    map[string]int64 // see dateFilters
 	identity func() string
-	gaps     int
-	inGap    bool
+	skips    int
+	skipping bool
 }
 
 // wants keeps a message in memory, unless a file has it or it is excluded. It reports whether the message must stay in
@@ -163,10 +172,10 @@ func (in *intake) wants(m *forward.Message) bool {
 	m.HasExpiry, m.Expiry = false, 0                                                        // it has arrived in time
 	maps.DeleteFunc(in.since, func(_ string, at int64) bool { return at <= m.Mark.Millis }) // whatever the clock does later
 	if excludes(m, in.Except, in.since) {
-		if m.Payload = nil; !in.inGap && in.gaps < maxGaps {
-			in.gaps, in.inGap = in.gaps+1, true
+		if m.Payload = nil; !in.skipping && in.skips < maxSkips {
+			in.skips, in.skipping = in.skips+1, true
 		}
-		return !in.inGap
+		return !in.skipping
 	}
 	identity := in.identity()
 	in.mu.Lock()
@@ -174,7 +183,10 @@ func (in *intake) wants(m *forward.Message) bool {
 	if in.progress.identity == identity && in.progress.mark.Covers(m.Mark) {
 		return false
 	}
-	m.Payload, in.inGap = bytes.Clone(m.Payload), false // its buffer may also have large messages that are excluded
+	if in.losing {
+		in.endGaps(m.Mark.Millis)
+	}
+	m.Payload, in.skipping = bytes.Clone(m.Payload), false // its buffer may also have large messages that are excluded
 	number := in.end + uint64(len(in.recent)) + 1
 	in.recent = append(in.recent, &Record{Message: m.Message, Client: m.Client, Millis: m.Mark.Millis, Number: number})
 	return true

@@ -190,7 +190,7 @@ func TestDamage(t *testing.T) {
 		}
 		faults := 0
 		must(t, Check(t.Context(), s.o.Dir, func(string, error) { faults++ }))
-		if known := s.Damaged(everything("#")); faults != lines || known != lines {
+		if known := len(s.Gaps(everything("#"))); faults != lines || known != lines {
 			t.Fatalf("byte %d: the check finds %d faults and the store knows %d, want %d", i/2, faults, known, lines)
 		}
 	}

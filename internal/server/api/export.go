@@ -14,12 +14,17 @@ type Stream struct {
 	Type  string // content type
 	write func(io.Writer) error
 	live  bool // each piece is sent at once
+
+	incomplete string // see incompleteHeader
 }
 
 // serve sends the text. An error in the middle breaks the connection, so that the client notices that the text is
 // incomplete.
 func (x Stream) serve(w http.ResponseWriter) {
 	w.Header().Set("Content-Type", x.Type)
+	if x.incomplete != "" {
+		w.Header().Set(incompleteHeader, x.incomplete)
+	}
 	if x.write(deadlineWriter{w, x.live}) != nil {
 		panic(http.ErrAbortHandler)
 	}

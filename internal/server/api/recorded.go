@@ -18,7 +18,6 @@ import (
 	"unicode"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
-	"github.com/myelin-mqtt/myelin/internal/forward"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -35,7 +34,8 @@ func recordedOperations() []Operation {
 		op("messages", get, "/messages", Read,
 			"List messages of the history, oldest first. Section history chooses their topics.", listMessages),
 		op("export-messages", get, "/messages/export", Read,
-			"Export messages of the history, oldest first, for a spreadsheet or a program.", exportMessages),
+			"Export messages of the history, oldest first, for a spreadsheet or a program. "+
+				"The header "+incompleteHeader+" says if some are missing.", exportMessages),
 		op("replay-messages", http.MethodPost, replayPath, Operate,
 			"Publish messages of the history again below a prefix. "+
 				"At most 100,000 are sent, 1,000 a second, and none is retained.", replay),
@@ -119,7 +119,8 @@ type recordedCursor struct {
 // RecordedList is a list of messages of the history.
 type RecordedList struct {
 	Page[Recorded]
-	Incomplete string `json:"incomplete,omitempty" doc:"Why messages of the period may be missing, here and in an export."`
+	Incomplete string        `json:"incomplete,omitempty" doc:"Why messages of the period may be missing, here and in an export."`
+	Gaps       []RecordedGap `json:"gaps,omitempty" doc:"The gaps that touch the period."`
 }
 
 // Note returns a remark about the list, or "".
@@ -128,23 +129,6 @@ func (l RecordedList) Note() string {
 		return "some payloads are not text; only --json and --format show them, in base64"
 	}
 	return l.Incomplete
-}
-
-// gaps says why the history may lack messages that a query selects, or returns "".
-func (s *Server) gaps(h *MessageHistory, q recorder.Query) string {
-	var why []string
-	if n := h.Damaged(q); n > 0 {
-		why = append(why, "messages may be missing, because of damage in "+phrase.Count(n, "file")+"; see `myelin store check`")
-	}
-	if s.o.Forwards != nil {
-		if f, err := s.o.Forwards.Queue(recorder.Name); err == nil {
-			if now := f.Status(); now.State != forward.Up && now.Backlog > 0 {
-				why = append(why, fmt.Sprintf("the history is %s, so up to %s in its queue may be missing; see `myelin ctl forwards`",
-					now.State, phrase.Count(now.Backlog, "message")))
-			}
-		}
-	}
-	return strings.Join(why, "; ")
 }
 
 func listMessages(ctx context.Context, s *Server, in *messagesIn) (page RecordedList, _ error) {
@@ -170,7 +154,7 @@ func listMessages(ctx context.Context, s *Server, in *messagesIn) (page Recorded
 		return true
 	})
 	q.After = 0
-	page.Incomplete = s.gaps(h, q)
+	page.Gaps, page.Incomplete = s.gaps(h, q)
 	return page, err
 }
 
@@ -181,7 +165,10 @@ type exportMessagesIn struct {
 
 func exportMessages(ctx context.Context, s *Server, in *exportMessagesIn) (Stream, error) {
 	h, q, err := in.open(s)
-	return exportStream(in.Format, func(to io.Writer, asJSON bool) (failed error) {
+	if err != nil {
+		return Stream{}, err
+	}
+	export := exportStream(in.Format, func(to io.Writer, asJSON bool) (failed error) {
 		w := bufio.NewWriterSize(to, 32<<10)
 		lines, table := json.NewEncoder(phrase.Escaping(w)), csv.NewWriter(w)
 		if lines.SetEscapeHTML(false); !asJSON {
@@ -196,7 +183,9 @@ func exportMessages(ctx context.Context, s *Server, in *exportMessagesIn) (Strea
 			return failed == nil
 		})
 		return cmp.Or(failed, err, w.Flush()) // the table writes straight to w, because it is a bufio.Writer
-	}), err
+	})
+	_, export.incomplete = s.gaps(h, q)
+	return export, nil
 }
 
 // recordedRow returns the cells of a message. A payload that could control a terminal is in base64.
@@ -226,9 +215,10 @@ type replayIn struct {
 
 // Replayed is what was replayed, or, in a dry run, what would be replayed.
 type Replayed struct {
-	Count  int    `json:"count"`
-	Filter string `json:"filter" doc:"The topic filter that matches the new messages."`
-	DryRun bool   `json:"dry_run" doc:"Nothing was published."`
+	Count      int    `json:"count"`
+	Filter     string `json:"filter" doc:"The topic filter that matches the new messages."`
+	DryRun     bool   `json:"dry_run" doc:"Nothing was published."`
+	Incomplete string `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
 }
 
 const maxReplay = 100_000
@@ -246,6 +236,7 @@ func replay(ctx context.Context, s *Server, in *replayIn) (Replayed, error) {
 			done.Count++
 			return done.Count <= maxReplay
 		})
+		_, done.Incomplete = s.gaps(h, q)
 	}
 	switch {
 	case done.Count > maxReplay:
@@ -300,8 +291,10 @@ func recordedTopics(ctx context.Context, s *Server, in *recordedTopicsIn) (page 
 
 // RecordedNumbers has the numbers in the payloads of a topic.
 type RecordedNumbers struct {
-	Count  int          `json:"count" doc:"The number of messages in the period."`
-	Fields []TopicField `json:"fields"`
+	Count      int           `json:"count" doc:"The number of messages in the period."`
+	Fields     []TopicField  `json:"fields"`
+	Incomplete string        `json:"incomplete,omitempty" doc:"Why messages of the period may be missing."`
+	Gaps       []RecordedGap `json:"gaps,omitempty" doc:"The gaps that touch the period."`
 }
 
 // After exactNumbers messages, a chart takes at most sampledNumbers more, at equal distances.
@@ -333,5 +326,6 @@ func recordedNumbers(ctx context.Context, s *Server, in *selection) (RecordedNum
 	for _, l := range chart {
 		all.Fields = append(all.Fields, fieldOf(l, time.Time{}))
 	}
+	all.Gaps, all.Incomplete = s.gaps(h, q)
 	return all, err
 }

@@ -138,7 +138,9 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		running = append(running, stops.part(s.name, stop))
 	}
 	d.serving = true
-	if err := d.broker.Serve(ctx); err != nil {
+	serving, release := d.afterLedger(ctx)
+	defer release()
+	if err := d.broker.Serve(serving); err != nil {
 		return ListenHint(err, "--listen")
 	}
 	loglimit.Close(log) // log the counts of omitted lines before the last line
@@ -155,8 +157,9 @@ func (d *daemon) openBroker(ctx context.Context) (stop func(), err error) {
 	if err := d.openRules(c); err != nil {
 		return nil, err
 	}
+	d.newHistory()
 	o := d.options(c)
-	o.UseCatalog = d.useCatalog
+	o.UseCatalog, o.Events.Dropped = d.useCatalog, d.countGap
 	o.ReservedFiles = reservedFiles(c, broker.DescriptorLimit())
 	if err := takeSockets(o.Listeners, c, d.env); err != nil {
 		return nil, err
@@ -247,6 +250,8 @@ type daemon struct {
 	serving   bool
 	trends    *trends.Keeper
 	history   *history.Store // nil: there is no data directory
+	// closeLedger makes the history save its ledger for the last time.
+	closeLedger func()
 	// loginLink creates a link to the web page, and linkTo gets it; nil: the user has not requested one.
 	loginLink        func() string
 	linkTo           io.Writer

@@ -75,7 +75,7 @@ alerts: [{name: down, probes: [filed], when: failed(1) > 0}]`,
 	}
 }
 
-func (s *watchedSite) at(node int) *testNode {
+func (s *site) at(node int) *testNode {
 	flags := s.nodes[node].flags
 	return &testNode{t: s.t, dir: flags[slices.IndexFunc(flags, func(f config.Flag) bool { return f.Name == "data" })].Value}
 }

@@ -12,6 +12,7 @@ import { Pointed } from './pointed.js'
  * @property {number} from
  * @property {number} to
  * @property {Line[]} lines
+ * @property {{ from: number, to: number }[]} [gaps] periods of which values are missing
  * @property {(value: number) => string} format
  * @property {(at: number | undefined) => void} read called with the moment under the pointer
  *
@@ -19,13 +20,21 @@ import { Pointed } from './pointed.js'
  */
 class Lines extends Pointed {
   /** @param {LinesData} data @param {Surface} surface */
-  draw({ from, to, lines, format }, { pen, width, height, color }) {
+  draw({ from, to, lines, format, gaps = [] }, { pen, width, height, color }) {
     const { low, high, ticks } = scale(lines.flatMap(({ points }) => points))
     const gutter = Math.max(0, ...ticks.map((tick) => pen.measureText(format(tick)).width + 8))
     this.gutter = gutter
     const x = (/** @type {number} */ at) => gutter + ((at - from) / (to - from)) * (width - gutter)
     const y = (/** @type {number} */ value) => height - 2 - ((value - low) / (high - low)) * (height - 8)
 
+    for (const gap of gaps) {
+      const left = Math.min(Math.max(gutter, x(gap.from)), width - 4)
+      const wide = Math.max(4, Math.min(width, x(gap.to)) - left)
+      pen.fillStyle = color('warn-soft')
+      pen.fillRect(left, 0, wide, height)
+      pen.fillStyle = color('warn')
+      pen.fillRect(left, 0, wide, 3)
+    }
     pen.textBaseline = 'middle'
     for (const tick of ticks) {
       pen.fillStyle = color('line')

@@ -12,12 +12,14 @@ import { options, section } from '../parts/head.js'
 /** @import { Line, LinePoint } from '../charts/lines.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/messages/numbers'>} Numbers */
+/** @typedef {{ from: number, to: number }} Gap a period of which the history lacks messages */
 /** @typedef {{ filter: string, since: string }} Selection */
 /** @typedef {{ path: string, asked: number, answer?: Numbers, problem?: string }} Loaded */
 
 /** @type {Record<string, string>} */
 const periods = { hour: '1h', day: '24h', week: '7d', month: '30d', year: '365d' }
 const freshFor = 60_000 // milliseconds
+const listedGaps = 3
 
 /**
  * The topics of the history. The tree lacks those that are silent and not retained.
@@ -75,6 +77,7 @@ export function recorded(topic, usual, page) {
       options('Period', period, Object.keys(periods), (period) => page.choose({ period })),
     ),
     answer && chart(answer, usual, asked, page),
+    answer && missing(answer, page),
     h(
       'div.tabs',
       h('span.soft', problem ?? (answer ? `${plural(count, 'message')} in the last ${period}` : '…')),
@@ -111,8 +114,24 @@ function load(selection, page) {
   return next
 }
 
+/** What the history lacks in the period, also if there is nothing to draw. @param {Numbers} answer @param {Page} page */
+function missing({ gaps = [], incomplete }, page) {
+  if (!gaps.length) return incomplete && h('p.soft', `Incomplete: ${incomplete}.`)
+  const latest = gaps.slice(-listedGaps).map(({ from, to, count, at_least, reason }) => {
+    const amount = count ? `${at_least ? 'at least ' : ''}${plural(count, 'message')}` : 'some messages'
+    const seconds = Math.max(1, (Date.parse(to) - Date.parse(from)) / 1000)
+    return h(
+      'li',
+      h('b', `Gap of ${span(seconds)}`),
+      ` from ${moment(new Date(from), page.now)}: ${reason}. The history lacks ${amount}, of this or other topics.`,
+    )
+  })
+  const earlier = gaps.length - latest.length
+  return h('ul.gaps', earlier > 0 && h('li', `${plural(earlier, 'earlier gap')}, and:`), latest)
+}
+
 /** @param {Numbers} answer @param {string | undefined} usual @param {number} asked @param {Page} page */
-function chart({ fields }, usual, asked, page) {
+function chart({ fields, gaps: known = [] }, usual, asked, page) {
   /** @param {string | null | undefined} wanted */
   const find = (wanted) => fields.find((it) => it.field === wanted)
   const shown = find(page.at.get('field')) ?? find('temperature') ?? find(usual) ?? fields[0]
@@ -120,7 +139,10 @@ function chart({ fields }, usual, asked, page) {
   const points = shown.points.map((it) => ({ ...it, at: Date.parse(it.at) }))
   const to = Math.max(asked, points[points.length - 1].at)
   const from = Math.min(points[0].at, to - 60_000)
-  const lines = withGaps(points)
+  const gaps = known
+    .map((it) => ({ from: Date.parse(it.from), to: Date.parse(it.to) }))
+    .filter((it) => it.to >= from)
+  const lines = withGaps(points, gaps)
   /** @type {number | undefined} */
   const at = page.memory.recordedAt
   const value = at === undefined ? shown.value : valueAt(lines.find((it) => at <= it.until)?.points ?? [], at)
@@ -143,8 +165,8 @@ function chart({ fields }, usual, asked, page) {
       ),
     ),
     h('m-lines', {
-      data: { from, to, lines, format: number, read },
-      ariaLabel: `${label} over ${span((to - from) / 1000)}`,
+      data: { from, to, lines, gaps, format: number, read },
+      ariaLabel: `${label} over ${span((to - from) / 1000)}${gaps.length ? `, with ${plural(gaps.length, 'gap')}` : ''}`,
     }),
     h(
       'div.times',
@@ -156,22 +178,27 @@ function chart({ fields }, usual, asked, page) {
 }
 
 /**
- * Cuts a line where the topic was silent for ten times as long as usual, and for at least an hour.
+ * Cuts a line where the history has a gap, and where the topic was silent for ten times as long as usual and for at
+ * least an hour.
  *
  * @param {LinePoint[]} points
+ * @param {Gap[]} [gaps] in order
  * @returns {Required<Line>[]}
  */
-export function withGaps(points) {
+export function withGaps(points, gaps = []) {
   const steps = points.slice(1).map((it, i) => it.at - points[i].at)
   const usual = steps.toSorted((a, b) => a - b)[steps.length >> 1] ?? 0
   /** @type {Required<Line>[]} */
   const lines = []
+  /** @type {Gap | undefined} */
+  let next // the first gap that ends after the last point
   points.forEach((point, i) => {
-    if (i === 0 || steps[i - 1] > Math.max(10 * usual, 3_600_000))
+    if (i === 0 || (next && next.from < point.at) || steps[i - 1] > Math.max(10 * usual, 3_600_000))
       lines.push({ points: [], color: 'data', until: 0 })
     const line = lines[lines.length - 1]
     line.points.push(point)
-    line.until = point.at + Math.max(2 * usual, 60_000)
+    next = gaps.find((it) => it.to > point.at)
+    line.until = Math.min(point.at + Math.max(2 * usual, 60_000), Math.max(point.at, next?.from ?? Infinity))
   })
   return lines
 }

@@ -163,6 +163,7 @@ type Engine struct {
 
 	later          deferredCalls    // see unlock
 	earliest       session.Earliest // of all queues
+	historyQueue   *queue           // see history
 	retainedGrowth int64            // bytes that retained messages have taken since the disk is full
 
 	ackTimer    *time.Timer   // see checkAcks; nil unless it runs
@@ -385,6 +386,7 @@ func (e *Engine) fail(err error) {
 	if e.err != nil {
 		return
 	}
+	e.stopWaitingForHistory()
 	e.err, e.fault = fmt.Errorf("%w: %w", ErrFailed, err), err
 	if e.committing != nil {
 		e.rememberEnded(e.committing.ended...)

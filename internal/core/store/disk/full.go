@@ -1,8 +1,10 @@
 package disk
 
 import (
+	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -66,6 +68,9 @@ func (e *Engine) logFull(full bool, blocked *bool) {
 func (e *Engine) reportDelays() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+	if e.err == nil && e.space.log.Load() > 0 {
+		e.stopWaitingForHistory()
+	}
 	if e.stalled = e.err == nil && e.committing != nil && e.space.full.Load() && time.Since(e.sealed) >= reportAfter; !e.stalled {
 		return
 	}
@@ -122,22 +127,60 @@ func (e *Engine) rejectIfStuck(c store.Completer, tok uint64) bool {
 }
 
 // noRoom reports whether a message must be rejected because the disk is full. Removing a retained message frees space.
-// The caller holds mu.
-func (e *Engine) noRoom(m *packet.Publish, targets int, in store.Inbound) bool {
-	if !e.space.full.Load() {
+// Until a write fails, the space below MinFreeBytes also serves messages that need no lasting room. The caller holds
+// mu.
+func (e *Engine) noRoom(m *packet.Publish, to []store.Target, in store.Inbound) bool {
+	switch {
+	case !e.space.full.Load():
 		e.retainedGrowth = 0
 		return false
+	case len(to) == 0 && in.From == nil && len(m.Payload()) == 0:
+		return e.stuck() && m.QoS() > 0
+	case m.QoS() == 0 || e.space.exhausted.Load() || e.stuck():
+		return true
 	}
-	clears := targets == 0 && in.From == nil && len(m.Payload()) == 0
-	return !clears || e.stuck() && m.QoS() > 0
+	size := int(store.MessageSize(m))
+	return m.Retain() && !e.mayRetain(m) || slices.ContainsFunc(to, func(t store.Target) bool { return !t.To.(*queue).keepsUp(size) })
 }
 
-// While the disk is full, retained QoS 0 messages may take maxRetainedGrowth more bytes. After that a topic can still
+// keepsUp reports whether the client is connected, and is likely to acknowledge a message of this size soon.
+func (q *queue) keepsUp(size int) bool {
+	if q.sink() == nil {
+		return q.ended
+	}
+	messages, bytes := q.n(), q.bytes()
+	for _, x := range q.w.handedOut[q.w.begin:] {
+		if !x.done {
+			messages, bytes = messages+1, bytes+int(x.size)
+		}
+		if messages >= session.KeepsUpMessages {
+			break
+		}
+	}
+	return session.KeepsUp(messages, bytes, size)
+}
+
+// While the disk is full, retained messages may take maxRetainedGrowth more bytes. After that a topic can still
 // be updated with a message that is not larger than the last, or than smallRetained.
 const (
 	maxRetainedGrowth = 8 << 20
 	smallRetained     = 4 << 10
 )
+
+// growth returns how many more bytes the retained messages take with m. The caller holds mu.
+func (e *Engine) growth(m *packet.Publish) int64 {
+	if old := e.RetainedMessage(string(m.Topic())); old != nil {
+		return cost(m) - cost(old)
+	}
+	return cost(m)
+}
+
+// mayRetain reports whether a full disk has room for a retained message. The caller holds mu.
+func (e *Engine) mayRetain(m *packet.Publish) bool {
+	growth := e.growth(m)
+	replaces := growth < cost(m)
+	return e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 || replaces && (growth <= 0 || cost(m) <= smallRetained)
+}
 
 // refuse rejects a message. A publisher with QoS 0 cannot be told and does not send again, so its message is still
 // retained. If that is not possible, the one that it should have replaced is removed as outdated. The caller holds mu.
@@ -145,12 +188,8 @@ func (e *Engine) refuse(m *packet.Publish, targets int, retain bool) error {
 	if m.QoS() > 0 || !retain {
 		return e.space.refusal()
 	}
-	growth, old := cost(m), e.RetainedMessage(string(m.Topic()))
-	if old != nil {
-		growth -= cost(old)
-	}
-	if e.retainedGrowth+growth <= maxRetainedGrowth || len(m.Payload()) == 0 || old != nil && (growth <= 0 || cost(m) <= smallRetained) {
-		e.retainedGrowth += growth
+	if e.mayRetain(m) {
+		e.retainedGrowth += e.growth(m)
 		e.retain(m)
 	} else {
 		e.unretain(m.Topic())

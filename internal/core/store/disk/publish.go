@@ -59,6 +59,14 @@ func (e *Engine) PublishRun(all []*packet.Publish, to []store.Target, c store.Co
 
 // publish is Publish for a caller that holds mu.
 func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
+	if e.err != nil || e.space.tight() && in.Kind(m) != session.Irreplaceable {
+		return e.publishWithoutHistory(m, to, in, c, tok)
+	}
+	return e.store(m, to, in, c, tok)
+}
+
+// store stores a message for all its targets, or for none. The caller holds mu.
+func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (done bool, err error) {
 	for i := range to {
 		if to[i].Flags&store.Shared != 0 && to[i].To.(*queue).left {
 			return true, store.ErrMemberEnded
@@ -90,7 +98,7 @@ func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound,
 		return true, e.err
 	case e.closing: // otherwise Close would never finish
 		return true, ErrClosed
-	case kind != session.Irreplaceable && e.noRoom(m, len(to), in):
+	case kind != session.Irreplaceable && e.noRoom(m, to, in):
 		return true, e.refuse(m, len(to), retain)
 	}
 	o, err := e.offer(m, to, kind)
@@ -98,6 +106,9 @@ func (e *Engine) publish(m *packet.Publish, to []store.Target, in store.Inbound,
 		return true, err
 	}
 	if retain {
+		if e.space.full.Load() {
+			e.retainedGrowth += e.growth(m)
+		}
 		e.retain(m)
 	}
 	if from != nil {

@@ -22,6 +22,7 @@ func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 // describe completes an offer.
 func (q *queue) describe(o session.Offer) session.Offer {
 	o.Absent, o.MaxQueued = q.sink() == nil, q.e.o.Forwards.MaxQueued(q.ClientID())
+	o.History = o.MaxQueued > 0 && q == q.e.history()
 	return o
 }
 
@@ -137,10 +138,15 @@ func joinRanges(all []handedOut, queued *backlog) []handedOut {
 	return slices.Clone(joined)
 }
 
-// allQueues implements session.Queues. If all queues are small, DropOldest takes from this one.
+// allQueues implements session.Queues, without the history. If all queues are small, DropOldest takes from this one.
 type allQueues queue
 
-func (a *allQueues) Fill() (messages, bytes int64) { return a.e.queued, a.e.queuedBytes }
+func (a *allQueues) Fill() (messages, bytes int64) {
+	if h := a.e.history(); h != nil {
+		return a.e.queued - int64(h.n()), a.e.queuedBytes - int64(h.bytes())
+	}
+	return a.e.queued, a.e.queuedBytes
+}
 
 func (a *allQueues) DropExpired() {
 	e := a.e
@@ -153,11 +159,17 @@ func (a *allQueues) DropExpired() {
 }
 
 func (a *allQueues) DropOldest() bool {
+	h := a.e.history()
 	q, large := a.e.largest.Largest()
+	if large && q == h {
+		a.e.largest.Update(h, h.weight(), 0)
+		q, large = a.e.largest.Largest()
+		a.e.largest.Update(h, 0, h.weight())
+	}
 	if !large {
 		q = (*queue)(a)
 	}
-	if q.n() == 0 {
+	if q.n() == 0 || q == h {
 		return false
 	}
 	q.DropOldest()

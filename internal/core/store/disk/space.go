@@ -18,6 +18,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/session"
 )
 
 // space monitors the free disk space, and holds a reserve that is released when the disk is full. Fields that change
@@ -33,6 +34,7 @@ type space struct {
 	clock    *clock.Clock
 
 	full      atomic.Bool     // messages are rejected
+	exhausted atomic.Bool     // a write has failed since the disk counts as full
 	blocked   atomic.Int32    // number of operations that wait for space
 	log       atomic.Int32    // number of them that write the log, so that commits wait
 	free      atomic.Int64    // last known free bytes, or -1
@@ -173,7 +175,14 @@ func (s *space) refuse(err error) {
 	} else {
 		s.cause.Store(&err)
 	}
+	s.exhausted.Store(true)
 	s.full.Store(true)
+}
+
+// tight reports whether the disk is full, or so nearly full that the history has to leave the rest to others.
+func (s *space) tight() bool {
+	free := s.free.Load()
+	return s.full.Load() || free >= 0 && free < session.HistoryFloor(s.minFree)
 }
 
 // abortOpening aborts opening the database.
@@ -295,6 +304,7 @@ func (s *space) update() {
 	}
 	if s.blocked.Load() == 0 {
 		s.full.Store(false)
+		s.exhausted.Store(false)
 	}
 }
 

@@ -117,14 +117,14 @@ func TestDiskFull(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	away := claim(t, e, store.ClaimRequest{ClientID: "away", Expiry: 100})
+	away.s.Detach(100, false, nil, 0)
 	fs.SetFree(1<<20 - 1)
 	e.awaitState(t, store.Full)
 	for what, err := range map[string]error{
-		"a target": e.push(t, message(t, "t", "2", 1, false), a.s),
-		"retained": e.push(t, message(t, "r/1", "2", 1, true)),
-		"an identifier": do(t, func(c store.Completer) (bool, error) {
-			return e.Publish(message(t, "t", "2", 2, false), nil, store.Inbound{From: a.s, ID: 7}, c, 0)
-		}),
+		"an absent target":    e.push(t, message(t, "t", "2", 1, false), a.s, away.s),
+		"a large message":     e.push(t, message(t, "t", strings.Repeat("x", 1<<20), 1, false), a.s),
+		"retained":            e.push(t, message(t, "r/1", strings.Repeat("x", 2*maxRetainedGrowth), 1, true)),
 		"QoS 0 with a target": e.push(t, message(t, "t", "2", 0, false), a.s),
 	} {
 		if err != store.ErrFull || !errors.Is(err, store.ErrQuota) {

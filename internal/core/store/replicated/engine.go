@@ -214,8 +214,8 @@ func (e *Engine) Publish(m *packet.Publish, _ []store.Target, from store.Inbound
 	} else if h, ok := from.WillOf.(*handle); ok {
 		r.kind, r.epoch = kindPublishWill, h.epoch
 	}
-	if why := e.room.refusal.Load(); why != nil && r.kind == kindPublish && !from.Redelivery {
-		if err := e.withoutRoom(&r, *why); err != nil {
+	if r.kind == kindPublish && !from.Redelivery {
+		if err := e.withoutRoom(&r); err != nil {
 			return true, err
 		}
 	}

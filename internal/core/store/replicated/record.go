@@ -17,7 +17,8 @@ const (
 	catalogFormat = 3 // adds the catalog
 	forwardFormat = 4 // adds forwards, and the wall clock of each block
 	rulesFormat   = 5 // the rules belong to the cluster
-	format        = rulesFormat
+	historyFormat = 6 // the queue of a history refuses no message, and is no part of all queues together
+	format        = historyFormat
 	frameFormat   = 1 // of forwarded messages
 )
 

@@ -10,6 +10,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
@@ -22,7 +23,7 @@ const (
 	noticeTime = 3000
 	// The memory that a queued message takes, once and for each of its sessions.
 	messageCost, entryCost = 64, 20
-	// retainedGrowth is how many more bytes retained QoS 0 messages may take meanwhile.
+	// retainedGrowth is how many more bytes retained messages may take meanwhile.
 	retainedGrowth = 8 << 20
 )
 
@@ -36,6 +37,7 @@ type room struct {
 	refusal atomic.Pointer[error] // nil: it can
 	free    atomic.Int64          // on the disk of this node; -1: unknown
 	growth  atomic.Int64          // see retainedGrowth
+	tight   atomic.Bool           // this node is nearly short of room, so the histories get no messages from it
 
 	mu    sync.Mutex
 	heard map[string]notice // by node
@@ -96,8 +98,11 @@ func (e *Engine) shortage(was error) error {
 	if fs == nil {
 		fs = vfs.Default
 	}
+	tight := false
+	defer func() { e.room.tight.Store(tight) }()
 	if u, err := fs.GetDiskUsage(e.o.Dir); err == nil {
 		free := int64(u.AvailBytes)
+		tight = free < sess.HistoryFloor(e.o.MinFree)
 		if e.room.free.Store(free); free < LeastFree(e.o.MinFree) {
 			e.stop(fmt.Errorf("the disk of %s has only %d MiB left", e.o.Dir, free>>20))
 		}
@@ -109,6 +114,7 @@ func (e *Engine) shortage(was error) error {
 	defer e.mu.Unlock()
 	st := e.state.Load()
 	used := (st.stored-int64(len(st.retained)))*messageCost + st.queued*entryCost
+	tight = tight || e.o.Memory > 0 && used > int64(e.o.Memory)/8*3
 	if e.o.Memory > 0 && margin(errNoMemory, used) > int64(e.o.Memory)/2 {
 		return errNoMemory
 	}
@@ -136,25 +142,40 @@ func (e *Engine) shortageOfOthers() (full []string, why error) {
 	return full, why
 }
 
-// withoutRoom returns why if a message is refused. One with QoS 0 only skips the queues.
-func (e *Engine) withoutRoom(r *record, why error) error {
+// withoutRoom returns an error if a message is refused for lack of room. One with QoS 0 only skips the queues, and each
+// skips those of the histories.
+func (e *Engine) withoutRoom(r *record) error {
+	why := e.room.refusal.Load()
+	if why == nil && !e.room.tight.Load() {
+		return nil
+	}
 	m, st := r.msg, e.state.Load()
-	if m.Retain() && len(m.Payload()) > 0 {
+	if why != nil && m.Retain() && len(m.Payload()) > 0 {
 		growth := store.MessageSize(m)
 		if old := e.RetainedMessage(string(m.Topic())); old != nil {
 			growth -= store.MessageSize(old)
 		}
-		if m.QoS() > 0 || growth > 0 && e.room.growth.Add(growth) > retainedGrowth {
-			return why
+		if growth > 0 && e.room.growth.Add(growth) > retainedGrowth {
+			return *why
 		}
 	}
+	size := int(store.MessageSize(m))
 	e.mu.Lock()
 	lasting := slices.DeleteFunc(st.candidates(m), func(s *session) bool {
-		return s.expiry == 0 || s.isIn(r.forbidden) || m.QoS() == 0 && !s.isForward() && !st.rules.QueueQoS0
+		switch {
+		case s.isHistory():
+			return false
+		case why == nil || s.expiry == 0 || s.isIn(r.forbidden):
+			return true
+		case m.QoS() == 0:
+			return !s.isForward() && !st.rules.QueueQoS0
+		}
+		return *why == store.ErrFull && s.node != nil && sess.KeepsUp(s.queue.messages+len(s.inflight), s.queue.bytes, size)
 	})
 	e.mu.Unlock()
-	if len(lasting) > 0 && (m.QoS() > 0 || !e.writes(plainFormat)) {
-		return why
+	refuses := slices.ContainsFunc(lasting, func(s *session) bool { return !s.isHistory() })
+	if refuses && (m.QoS() > 0 || !e.writes(plainFormat)) {
+		return *why
 	}
 	for _, s := range lasting {
 		r.forbidden = append(r.forbidden, s.number)
@@ -164,6 +185,9 @@ func (e *Engine) withoutRoom(r *record, why error) error {
 	r.forbidden = slices.Compact(r.forbidden)
 	return nil
 }
+
+// isHistory reports whether the session is the history of a node.
+func (s *session) isHistory() bool { return store.IsHistoryOfNode(s.clientID) }
 
 // freed are messages that were deleted, but still take room in the tables of the database.
 type freed struct {

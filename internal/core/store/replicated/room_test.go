@@ -3,12 +3,15 @@ package replicated
 import (
 	"crypto/rand"
 	"errors"
+	"math"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -55,7 +58,9 @@ func TestFullDisksRefuseAndDeliver(t *testing.T) {
 		b.leave(200)
 		expect(store.ErrFull, a, b, c)
 		a.must(a.try(packet.Message{Retain: true, Payload: []byte("state")}))
-		a.subscriber("s").expect("b")
+		s := a.subscriber("s")
+		s.expect("b")
+		s.Detach(3600, false, nil, 0)
 		b.leave(300)
 		expect(store.ErrFull, c)
 		b.leave(400)
@@ -69,6 +74,54 @@ func TestFullDisksRefuseAndDeliver(t *testing.T) {
 		a.must(a.start())
 		a.subscriber("s").expect("b", "c")
 	})
+}
+
+// history gives a node a history whose queue takes 2,000 bytes.
+func (n *testNode) history() *testClient {
+	h, err := n.claim(store.ClaimRequest{ClientID: store.HistoryOf(n.name), Expiry: 3600, Connection: store.ForwardConnection(2000)})
+	n.must(err)
+	subscribed := make(chan error, 1)
+	h.Subscribe([]store.Sub{{Filter: "#", Options: 1 | store.PatientOptions}}, completion(func(err error) { subscribed <- err }), 0)
+	n.must(n.wait(subscribed))
+	return h
+}
+
+func TestFullDisksServeSubscribersThatKeepUp(t *testing.T) {
+	withNodes(t, func(t *testing.T, a, b, c *testNode) {
+		history, lamp := c.history(), b.subscriber("lamp")
+		a.leave(200)
+		a.must(a.try(packet.Message{QoS: 2, Retain: true, Payload: []byte("on")}))
+		lamp.expect("on")
+		history.expect()
+	})
+}
+
+func TestTheQueueOfAHistoryCostsOthersNothing(t *testing.T) {
+	for _, policy := range []sess.Policy{sess.DropOldest, sess.DropNew, sess.Refuse} {
+		r := newReplica("a")
+		apply := func(records ...record) (failed bool) {
+			h := r.next("a", 1)
+			h.format = format
+			return slices.Contains(r.apply(h, encodeRecords(records...)), true)
+		}
+		apply(record{kind: kindImposeRules, rules: &store.Rules{Queue: sess.Limits{Policy: policy, TotalMessages: 5}}})
+		for _, claim := range []store.ClaimRequest{
+			{ClientID: store.HistoryOf("a"), Expiry: 100, Connection: store.ForwardConnection(2000)}, {ClientID: "away", Expiry: 100},
+		} {
+			apply(record{kind: kindClaim, serial: math.MaxInt64, claim: &claim})
+			apply(record{kind: kindSubscribe, epoch: r.sessions[claim.ClientID].epoch, subs: []store.Sub{{Filter: "#", Options: 1}}})
+		}
+		apply(record{kind: kindGoodbye})
+		for i := range 6 { // the history has room for three, and the last is beyond the limit
+			m := publishOf(packet.Message{Topic: "t", QoS: 1, Payload: make([]byte, 600)})
+			if failed := apply(record{kind: kindPublish, msg: m}); failed != (i == 5 && policy == sess.Refuse) {
+				t.Errorf("policy %d: message %d is refused: %v", policy, i, failed)
+			}
+		}
+		if kept, waiting := r.sessions[store.HistoryOf("a")].queue.messages, r.sessions["away"].queue.messages; kept != 3 || waiting != 5 {
+			t.Errorf("policy %d: the history has %d messages and the client %d, want 3 and 5", policy, kept, waiting)
+		}
+	}
 }
 
 func TestAFullDiskGetsItsRoomBack(t *testing.T) {

@@ -60,6 +60,8 @@ type state struct {
 	stored        int64 // messages
 	queued        int64
 	queuedBytes   int64
+	historyQueued int64 // the part of queued that the histories have
+	historyBytes  int64
 	earliest      sess.Earliest // of all queues
 
 	// The rest differs from node to node.

@@ -63,7 +63,7 @@ func (st *state) refusal(p *packet.Publish, kind sess.Kind) (err error) {
 	}
 	o := st.offer(int(store.MessageSize(p)), kind)
 	for _, t := range st.targets {
-		o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued
+		st.addTo(&o, t.session)
 		if refused, total := limits.Refuses(st.queueOf(t.session), o); refused && err == nil {
 			err = &store.QuotaError{ClientID: t.session.clientID, Total: total}
 		}
@@ -75,12 +75,19 @@ func (st *state) offer(size int, kind sess.Kind) sess.Offer {
 	return sess.Offer{Size: size, Kind: kind, AllFull: st.rules.Queue.AllFull((*allQueues)(st), size, kind)}
 }
 
+// addTo adds to an offer what depends on its session.
+func (st *state) addTo(o *sess.Offer, s *session) {
+	o.Absent, o.MaxQueued = s.node == nil, s.connection.MaxQueued
+	o.History = o.MaxQueued > 0 && st.format >= historyFormat && s.isHistory()
+}
+
 // enqueueAll queues a message within the limits. The result does not depend on the order of the sessions.
 func (st *state) enqueueAll(m *message, to []target, kind sess.Kind) {
 	limits, o := &st.rules.Queue, st.offer(m.size(), kind)
 	st.work += len(to)
 	for _, t := range to {
-		if o.Absent, o.MaxQueued = t.session.node == nil, t.session.connection.MaxQueued; st.format == 1 {
+		st.addTo(&o, t.session)
+		if st.format == 1 {
 			st.shrinkInFormat1(t.session, o.Size)
 		}
 		if limits.Admit(st.queueOf(t.session), o) {
@@ -120,13 +127,24 @@ func (q *oneQueue) DropExpired() {
 	}
 }
 
-// allQueues implements session.Queues.
+// allQueues implements session.Queues, without the histories.
 type allQueues state
 
-func (a *allQueues) Fill() (messages, bytes int64) { return a.queued, a.queuedBytes }
+func (a *allQueues) Fill() (messages, bytes int64) {
+	if a.format < historyFormat {
+		return a.queued, a.queuedBytes
+	}
+	return a.queued - a.historyQueued, a.queuedBytes - a.historyBytes
+}
 
 func (a *allQueues) DropOldest() bool {
 	s := a.largest.first()
+	if a.format >= historyFormat && s.isHistory() { // Fill has found messages of others
+		key := a.largest.rankOf(s).key
+		a.largest.set(s, 0)
+		defer a.largest.set(s, key)
+		return a.DropOldest()
+	}
 	(*state)(a).drop(s, s.queue.first, store.QueueFull)
 	return true
 }
@@ -230,6 +248,9 @@ func (st *state) count(s *session, messages int, e *entry) {
 	}
 	q.messages, q.bytes = q.messages+messages, q.bytes+bytes
 	st.queued, st.queuedBytes = st.queued+int64(messages), st.queuedBytes+int64(bytes)
+	if s.isHistory() {
+		st.historyQueued, st.historyBytes = st.historyQueued+int64(messages), st.historyBytes+int64(bytes)
+	}
 	st.largest.set(s, -int64(bits.Len64(store.QueueWeight(q.messages, q.bytes)))) // by powers of two, which change rarely
 }
 

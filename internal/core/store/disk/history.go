@@ -1,0 +1,58 @@
+package disk
+
+import (
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The history of messages is a session like others while the disk works. When it does not, the history loses the
+// message, and the others are served as if there were no history. Callers hold the engine's lock.
+
+// history returns the queue of the history, or nil.
+func (e *Engine) history() *queue {
+	if f := e.o.Forwards; f == nil || !f.History.Load() {
+		return nil
+	}
+	if e.historyQueue == nil || e.historyQueue.ended {
+		e.historyQueue = e.sessions.Get(store.HistoryID)
+	}
+	return e.historyQueue
+}
+
+// publishWithoutHistory is publish for a disk that has no room for the history, or has failed.
+func (e *Engine) publishWithoutHistory(m *packet.Publish, to []store.Target, in store.Inbound, c store.Completer, tok uint64) (
+	done bool, err error,
+) {
+	h := e.history()
+	i := slices.IndexFunc(to, func(t store.Target) bool { return t.To.(*queue) == h })
+	if i < 0 {
+		return e.store(m, to, in, c, tok)
+	}
+	done, err = e.store(m, slices.Concat(to[:i], to[i+1:]), in, c, tok)
+	if comesAgain := err == store.ErrMemberEnded || err != nil && in.Kind(m) == session.Refusable; !comesAgain {
+		e.later.lost = append(e.later.lost, loss{store.HistoryID, m, store.DiskFull})
+	}
+	return done, err
+}
+
+// stopWaitingForHistory completes the messages that wait for a commit only because of the history. They stay in their
+// groups, so the history still gets them if the commit succeeds later.
+func (e *Engine) stopWaitingForHistory() {
+	h := e.history()
+	for _, g := range []*group{e.committing, e.open} {
+		if g == nil || h == nil {
+			continue
+		}
+		for i := range g.entries {
+			x := &g.entries[i]
+			if x.c != nil && !x.untilCommitted && x.t1 == x.t0+1 && g.targets[x.t0].q == h {
+				e.notes = append(e.notes, note{c: x.c, tok: x.tok})
+				x.c = nil
+			}
+		}
+	}
+	e.notesReady.Signal()
+}

@@ -1,0 +1,121 @@
+package history
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Gap is a period of which the history lacks messages. The catalog has it as JSON.
+type Gap struct {
+	From    int64  `json:"from"` // in Unix milliseconds; both belong to the period
+	To      int64  `json:"to"`
+	Count   uint64 `json:"count"`              // of all topics
+	AtLeast bool   `json:"at_least,omitempty"` // more than Count may be missing
+	Reason  string `json:"reason"`
+}
+
+// The reasons for a gap, beside those of broker.DropReason.
+const (
+	MissingFile = "missing file"
+	DamagedFile = "damaged file"
+)
+
+// loss is a gap that one broker has counted. In a cluster, a node also counts what it withholds from other histories.
+type loss struct {
+	Gap
+	// Open says that no message was kept since. If the broker ends now, it may not have saved the last losses.
+	Open    bool   `json:"open,omitempty"`
+	session string // of the history that lacks the messages
+}
+
+const (
+	// joinWithin is the time in milliseconds within which two losses belong to one gap, even if messages between them
+	// were kept.
+	joinWithin = 10_000
+	// maxLosses is the number of gaps from which a process only extends those that it has.
+	maxLosses = 1000
+)
+
+// Dropped is for broker.Events.Dropped. It counts a message that a history has lost, unless a filter of except leaves
+// it out.
+func (s *Store) Dropped(session, name string, why broker.DropReason, except []string) {
+	if why == broker.DropRefused || why == broker.DropSessionEnded || // its publisher was told, or an operator has asked for it
+		slices.ContainsFunc(except, func(f string) bool { return name != "" && topic.Match(f, name) }) {
+		return
+	}
+	now := time.Now().UnixMilli()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	defer s.changed()
+	for i := len(s.losses) - 1; i >= 0; i-- {
+		l := &s.losses[i]
+		if l.session == session && l.Reason == why.String() && (l.Open || now-l.To < joinWithin || len(s.losses) >= maxLosses) {
+			l.To, l.Count, l.Open = max(l.To, now), l.Count+1, true
+			s.losing = true
+			return
+		}
+	}
+	from := now
+	if why != broker.DropDiskFull && why != broker.DropQueueFull { // the message has waited in the queue
+		from -= fileTime.Milliseconds()
+		if n := len(s.files); n > 0 {
+			from = min(now, s.files[n-1].to.UnixMilli())
+		}
+	}
+	s.losses, s.losing = append(s.losses, loss{Gap{From: from, To: now, Count: 1, Reason: why.String()}, true, session}), true
+}
+
+// endGaps ends the open gaps before a message that was kept. The caller holds mu.
+func (s *Store) endGaps(millis int64) {
+	s.losing = false
+	for i := range s.losses {
+		if l := &s.losses[i]; l.Open && l.To < millis {
+			l.Open = false
+			s.changed()
+		} else if l.Open {
+			s.losing = true
+		}
+	}
+}
+
+// Gaps returns the gaps that touch the period of a query, in order. It knows of damage in the files that were read.
+func (s *Store) Gaps(q Query) (all []Gap) {
+	for _, l := range s.knownLosses() {
+		all = append(all, l.Gap)
+	}
+	s.mu.Lock()
+	for i := range s.files {
+		f := &s.files[i]
+		g := Gap{From: f.from.UnixMilli(), To: f.to.Add(time.Second).UnixMilli() - 1, AtLeast: true, Reason: DamagedFile}
+		if f.missing {
+			g.Count, g.AtLeast, g.Reason = f.count, f.count == 0, MissingFile
+		}
+		if f.missing || s.damaged[f.name] {
+			all = append(all, g)
+		}
+	}
+	s.mu.Unlock()
+	all = slices.DeleteFunc(all, func(g Gap) bool { return g.To < q.From || g.From > q.To })
+	slices.SortFunc(all, func(a, b Gap) int { return cmp.Or(cmp.Compare(a.From, b.From), strings.Compare(a.Reason, b.Reason)) })
+	return join(all)
+}
+
+// join makes one gap of neighbours that have the same reason. Several nodes may have counted them. Each damaged
+// file stays a gap of its own.
+func join(sorted []Gap) []Gap {
+	all := sorted[:0]
+	for _, g := range sorted {
+		if n := len(all); n > 0 && all[n-1].Reason == g.Reason && g.Reason != DamagedFile && g.From-all[n-1].To < joinWithin {
+			last := &all[n-1]
+			last.To, last.Count, last.AtLeast = max(last.To, g.To), last.Count+g.Count, last.AtLeast || g.AtLeast
+		} else {
+			all = append(all, g)
+		}
+	}
+	return all
+}

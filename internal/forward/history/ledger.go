@@ -1,0 +1,241 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+)
+
+// The folder cannot tell what it lacks, and a full disk takes no new file. So the broker's catalog has a ledger of the
+// files and the gaps. The identity of the queue begins each key, because it moves with the files into a backup or a
+// cluster.
+//
+//	IDENTITY/file/NAME              the size of the file, and the number of its messages or 0
+//	IDENTITY/gap/NODE/FROM/REASON   a loss that this node has counted
+
+// Catalog keeps the ledger. In a cluster all nodes share it.
+type Catalog interface {
+	// All returns the records by their keys. The caller may change the map.
+	All() map[string]string
+	// Change writes records, also on a nearly full disk. It removes those that are empty.
+	Change(ctx context.Context, records map[string]string) error
+}
+
+// ledger is what a Store needs to find its records.
+type ledger struct {
+	Catalog
+	broker  *broker.Broker
+	node    string
+	session string // of this broker's history
+	started int64  // in Unix milliseconds
+}
+
+// The catalog keeps the audit entries of a limited number of changes, so the ledger saves rarely: after a burst, once
+// in a savePeriod.
+const (
+	saveBurst  = 100
+	savePeriod = 5 * time.Minute
+	saveTime   = 2 * time.Second // limits an attempt
+)
+
+// KeepLedger records the files and the gaps in a catalog until stop is called, which must be before the broker closes.
+// node is the name of the broker in its cluster, or "". Without a ledger, a Store knows only the gaps of its process.
+func (s *Store) KeepLedger(c Catalog, b *broker.Broker, node string) (stop func()) {
+	s.ledger.Store(&ledger{c, b, node, forward.SessionOf(Name, node), time.Now().UnixMilli()})
+	return background.Start(context.Background(), func(ctx context.Context) {
+		s.saveChanges(ctx)
+		if _, err := s.save(ctx); err != nil {
+			s.o.Logger.Warn("the history cannot record its latest files and gaps", "err", err)
+		}
+	})
+}
+
+// changed makes the ledger follow.
+func (s *Store) changed() {
+	select {
+	case s.unsaved <- struct{}{}:
+	default:
+	}
+}
+
+func (s *Store) saveChanges(ctx context.Context) {
+	var spent time.Time // the allowance is whole again at this time
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-s.unsaved:
+		}
+		wrote, err := s.save(ctx)
+		if err != nil {
+			s.changed()
+		} else if wrote {
+			spent = time.Now().Add(max(time.Until(spent), 0) + savePeriod)
+		}
+		if wrote && clock.Sleep(ctx, max(s.pause(), time.Until(spent)-saveBurst*savePeriod)) != nil {
+			return
+		}
+	}
+}
+
+// pause returns the time between two saves. It grows with the age of an open gap.
+func (s *Store) pause() time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n := len(s.losses); n > 0 && s.losses[n-1].Open {
+		return min(max(time.Second/4, time.Since(time.UnixMilli(s.losses[n-1].From))/10), savePeriod)
+	}
+	return time.Second / 4
+}
+
+// save makes the ledger agree with the Store. It reports whether that needed a change.
+func (s *Store) save(ctx context.Context) (wrote bool, _ error) {
+	l := s.ledger.Load()
+	stored := l.All()
+	changes := s.records(l, stored)
+	maps.DeleteFunc(changes, func(key, value string) bool { return stored[key] == value })
+	if len(changes) == 0 {
+		return false, nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTime) // the next save needs the result
+	defer cancel()
+	return true, l.Change(ctx, changes)
+}
+
+// records returns the records that this broker is responsible for. Those that it wants to remove are empty.
+func (s *Store) records(l *ledger, stored map[string]string) map[string]string {
+	s.mu.Lock()
+	files, identity, expiry := s.files, s.audited, s.expiry
+	s.mu.Unlock()
+	all := map[string]string{}
+	for key, x := range s.lossesByKey(l, stored) {
+		if text, _ := json.Marshal(x); strings.Contains(key, "/gap/"+l.node+"/") { // it has only numbers and texts
+			all[key] = string(text)
+		}
+		if x.To < expiry.UnixMilli() {
+			all[key] = ""
+		}
+	}
+	if identity == "" {
+		return all
+	}
+	var living []string
+	for key := range stored {
+		owner, name, _ := strings.Cut(key, "/file/")
+		f, ok := parseName(name)
+		if ok && owner != identity && f.written.Before(expiry) && living == nil {
+			living = l.identities()
+		}
+		if ok && (owner == identity || f.written.Before(expiry) && !slices.Contains(living, owner)) {
+			all[key] = ""
+		}
+	}
+	for i := range files {
+		key := identity + "/file/" + files[i].name
+		all[key] = cmp.Or(stored[key], fmt.Sprint(files[i].size, files[i].count))
+	}
+	return all
+}
+
+// identities returns those of all histories that have a queue.
+func (l *ledger) identities() []string {
+	all := []string{}
+	for _, id := range l.broker.Forwards() {
+		if strings.HasPrefix(id, forward.SessionOf(Name, "")) {
+			all = append(all, forward.IdentityOf(l.broker, id))
+		}
+	}
+	return all
+}
+
+// lossesByKey returns the stored losses of all histories, and the later state of those that this process has counted.
+func (s *Store) lossesByKey(l *ledger, stored map[string]string) map[string]loss {
+	all := map[string]loss{}
+	for key, value := range stored {
+		var x loss
+		if _, rest, ok := strings.Cut(key, "/gap/"); ok && json.Unmarshal([]byte(value), &x) == nil {
+			if x.Open && strings.HasPrefix(rest, l.node+"/") { // unless it is among s.losses, an earlier process has left it
+				x.To, x.AtLeast, x.Open = max(x.To, l.started), true, false
+			}
+			all[key] = x
+		}
+	}
+	s.mu.Lock()
+	counted := slices.Clone(s.losses)
+	s.mu.Unlock()
+	identities := map[string]string{}
+	for _, x := range counted {
+		if identities[x.session] == "" {
+			identities[x.session] = forward.IdentityOf(l.broker, x.session)
+		}
+		if identity := identities[x.session]; identity != "" {
+			all[fmt.Sprintf("%s/gap/%s/%d/%s", identity, l.node, x.From, x.Reason)] = x
+		}
+	}
+	return all
+}
+
+// knownLosses returns the losses of this history.
+func (s *Store) knownLosses() (own []loss) {
+	l := s.ledger.Load()
+	if l == nil {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return slices.Clone(s.losses)
+	}
+	prefix := forward.IdentityOf(l.broker, l.session) + "/gap/"
+	for key, x := range s.lossesByKey(l, l.All()) {
+		if strings.HasPrefix(key, prefix) {
+			own = append(own, x)
+		}
+	}
+	return own
+}
+
+// audit compares the folder with the ledger, once. A missing file stays in s.files until it is pruned, so that answers
+// show its gap. The caller holds changing.
+func (s *Store) audit() {
+	l := s.ledger.Load()
+	if l == nil {
+		return
+	}
+	identity := forward.IdentityOf(l.broker, l.session)
+	s.mu.Lock()
+	files, done := slices.Clone(s.files), s.audited == identity
+	s.mu.Unlock()
+	if done || identity == "" {
+		return
+	}
+	sizes := map[string]int64{}
+	for _, f := range files {
+		sizes[f.name] = f.size
+	}
+	for key, value := range l.All() {
+		f, ok := parseName(strings.TrimPrefix(key, identity+"/file/"))
+		if _, err := fmt.Sscan(value, &f.size, &f.count); !ok || err != nil {
+			continue
+		}
+		if size, there := sizes[f.name]; !there {
+			f.missing = true
+			files = append(files, f)
+		} else if size != f.size {
+			s.report(&f, fmt.Errorf("it has %d bytes, and had %d", size, f.size))
+		}
+	}
+	slices.SortFunc(files, byEnd)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.files, s.audited = files, identity; len(files) > 0 {
+		s.end = max(s.end, files[len(files)-1].end)
+	}
+}
