@@ -137,6 +137,36 @@ func (t *worker) recordUnanswered(s *session) {
 	})
 }
 
+// recordUnacknowledged tells the store what is in flight when a connection ends, so that it stays in flight over a
+// restart or a move to another node [MQTT-4.4.0-1]. The caller holds s.mu.
+func (s *session) recordUnacknowledged() {
+	if !s.keepsIDs() {
+		return
+	}
+	overtaken, last := false, uint64(0) // retained messages and those of shared subscriptions may go first
+	for x := range s.storedInFlight {
+		overtaken, last = overtaken || x.LSN < last, x.LSN
+	}
+	var rank uint16
+	for x := range s.storedInFlight {
+		if overtaken {
+			rank++
+		}
+		if overtaken || x.QoS == 1 {
+			s.store.RecordUnacknowledged(x.LSN, x.ID, rank)
+		}
+	}
+}
+
+// storedInFlight yields the messages from the store that are in the window. The caller holds s.mu.
+func (s *session) storedInFlight(yield func(*qos.Slot) bool) {
+	for id, x := range s.out.Send.Unacked {
+		if id == 0 || x.Flags&qos.Durable != 0 && !yield(x) {
+			return
+		}
+	}
+}
+
 // qos2Recorder gets the store's results for the outgoing QoS 2 messages of a session. The token is the packet
 // identifier, plus pubrecToken for a PUBREC.
 type qos2Recorder struct {

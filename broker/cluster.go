@@ -113,12 +113,9 @@ func (x node) leave(t *worker, s *session, w store.Completer) (done, gone bool) 
 	}
 	var unsent []store.Move
 	s.mu.Lock()
-	for id, x := range s.out.Send.Unacked {
-		switch {
-		case id == 0 || x.Flags&qos.Durable == 0 || x.Msg == nil:
-		case x.QoS == 1: // [MQTT-4.4.0-1]
-			s.inCluster().RecordUnacknowledged(x.LSN, id)
-		case x.Flags&qos.Shared != 0 && !x.WasSent(): // the cluster only knows that it has a packet identifier
+	s.recordUnacknowledged()
+	for x := range s.storedInFlight {
+		if x.Msg != nil && x.QoS == 2 && x.Flags&qos.Shared != 0 && !x.WasSent() { // the cluster only knows its identifier
 			unsent = append(unsent, store.Move{Delivery: deliveryOf(x), Taken: true})
 		}
 	}

@@ -150,12 +150,21 @@ func (s *session) awaitSocket() bool {
 	return s.sentStoredQoS0
 }
 
+// keepsIDs reports whether stored messages are sent with the store's packet identifiers, which outlast a restart. Other
+// sessions also send messages that have none, and their clients do not come back with an old one.
+func (s *session) keepsIDs() bool { return s.durable() && !s.forward }
+
 // sendStored sends a message from the store. The caller holds s.mu.
 func (t *worker) sendStored(s *session, d *store.Delivery) {
 	if d.QoS == 0 && s.forward { // it keeps the message until its worker has passed it on
 		d.QoS = 1
 	}
 	x := qos.Slot{Msg: d.Msg, SubIDs: d.SubIDs, LSN: d.LSN, SubID: d.SubID, Group: d.Group, QoS: d.QoS, Flags: d.Flags | qos.Durable}
+	if s.keepsIDs() && d.QoS > 0 {
+		x.ID = d.ID
+	} else {
+		x.Flags &^= qos.Resend
+	}
 	switch {
 	case !t.stillEntitled(s, d.Msg, d.Group):
 		t.deny(s, 0, &x)
@@ -170,7 +179,7 @@ func (t *worker) sendStored(s *session, d *store.Delivery) {
 	}
 	behind := s.out.Send.AwaitsStore()
 	switch id := s.out.Send.Send(x); {
-	case id == 0: // the window has no room for it; it will be the next to be sent
+	case id == 0: // the window has no room for it, or still has its identifier; it will be the next to be sent
 	case d.QoS == 2:
 		t.recordPublish(s, id, d.LSN)
 		t.pumpWindow(s)

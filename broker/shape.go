@@ -75,6 +75,9 @@ func (x single) leave(t *worker, s *session, w store.Completer) (done, gone bool
 	if s.will != nil && (s.will.Delay > 0 || b.publishWill(t, s, false) == Later) {
 		s.will.at = sess.WillAt(t.nowNano, 1e9, s.will.Delay, expiry)
 	}
+	s.mu.Lock()
+	s.recordUnacknowledged()
+	s.mu.Unlock()
 	if done = s.store.Detach(expiry, s.will != nil, w, 0); s.member {
 		b.handovers.left(s)
 	}

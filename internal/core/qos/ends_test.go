@@ -164,7 +164,7 @@ func (e *ends) answer(p pkt) {
 func (e *ends) commit(i int, online bool) {
 	id := e.waiting[i]
 	e.waiting = slices.Delete(e.waiting, i, i+1)
-	if p := e.s.slot(id); p.State == Held {
+	if p, _ := e.s.find(id); p.State == Held {
 		e.s.Hold(id, Sent)
 		if online {
 			e.pump()

@@ -4,16 +4,18 @@ import "github.com/myelin-mqtt/myelin/packet"
 
 // Sender is the sending half. The zero value is ready for use when Max is set.
 //
-// Packet identifiers are assigned in sequence, so that the slot of an identifier can be computed. The window is in the
-// order of sending, in which messages are also sent again [MQTT-4.6.0-1].
+// It assigns packet identifiers in sequence, unless a message brings its own. The window is in the order of sending, in
+// which messages are also sent again [MQTT-4.6.0-1].
 type Sender struct {
 	win   ring // from the oldest unacknowledged message to the newest
 	queue ring // messages that wait for room in the window
+	// displaced maps identifiers to places, see identifier.go. It is nil unless the window has needed it.
+	displaced map[uint16]uint16
 	// Pool may be nil.
 	Pool *Pool
 	// Bytes are the topics and payloads in the window, and QueueBytes those in the queue.
 	Bytes, QueueBytes int
-	first             uint16 // the packet identifier of the first slot in the window; 0: no identifier was assigned yet
+	first             uint16 // the place of the first slot in the window; 0: no identifier was assigned yet
 	live              uint16 // slots in the window that are not Free
 	inFlight          uint16 // slots in the window that are counted
 	next              uint16 // index of the first slot in the window that Next has to return; its length if there is none
@@ -23,9 +25,6 @@ type Sender struct {
 	// MaxBytes limits Bytes, except that one message may always be sent. 0: no limit.
 	MaxBytes int32
 }
-
-// maxID is the highest packet identifier.
-const maxID = 65535
 
 // Room returns how many more messages may be sent now.
 func (s *Sender) Room() int {
@@ -44,10 +43,11 @@ func (s *Sender) Queued() int { return int(s.queue.n) }
 // Pending reports whether the window has slots that still have to be sent on this connection.
 func (s *Sender) Pending() bool { return s.next < uint16(s.win.n) }
 
-// Send assigns a packet identifier to x. If the window is full or other messages are queued, it queues x and returns 0.
-// A message that got an identifier must be sent immediately, unless it is Held. [MQTT-2.2.1-4], [MQTT-4.9.0-2]
+// Send returns the packet identifier of x, and assigns one if x has none. If the window is full, other messages are
+// queued or the identifier is in use, it queues x and returns 0. A message that has entered the window must be sent
+// immediately, unless it is Held. [MQTT-2.2.1-4], [MQTT-4.9.0-2]
 func (s *Sender) Send(x Slot) (id uint16) {
-	if s.queue.n > 0 || s.Room() == 0 {
+	if s.queue.n > 0 || s.Room() == 0 || s.inUse(x.ID) {
 		s.QueueBytes += x.size()
 		s.queue.push(x, s.Pool)
 		return 0
@@ -55,36 +55,12 @@ func (s *Sender) Send(x Slot) (id uint16) {
 	return s.enter(x)
 }
 
-// Upcoming returns the packet identifier that the next message will get, or 0 if all are in use.
-func (s *Sender) Upcoming() uint16 {
-	if int(s.win.n) >= maxID {
-		return 0
-	}
-	if s.first == 0 {
-		return 1
-	}
-	return s.id(int(s.win.n))
-}
-
-// Skip reserves the upcoming packet identifier for another kind of packet. It returns 0 if all are in use. The Sender
-// will assign the same identifier again after all others. Callers have to skip it then if it is still in use
-// [MQTT-2.2.1-3].
-func (s *Sender) Skip() (id uint16) {
-	if id = s.Upcoming(); id == 0 {
-		return 0
-	}
-	s.first = max(s.first, 1)
-	s.win.push(Slot{}, s.Pool)
-	s.trim()
-	return id
-}
-
 // Next returns the next message to send: first those in the window that were not sent on this connection yet, in their
 // order, then the oldest from the queue.
 //
-// ok is false if there is none, if the window is full, or if the next one is Held, because messages must not overtake
-// each other. Only a message from the queue may be returned as Held: it has just got its identifier, which the caller
-// has to store.
+// ok is false if there is none or the window is full. Messages must not overtake each other, so it is also false if the
+// next one is Held or its identifier is in use. Only a message from the queue may be returned as Held: it has just
+// entered the window, and the caller has to store its identifier.
 func (s *Sender) Next() (id uint16, x Slot, ok bool) {
 	if s.Pending() {
 		p := s.win.at(int(s.next))
@@ -95,11 +71,11 @@ func (s *Sender) Next() (id uint16, x Slot, ok bool) {
 			s.inFlight++
 		}
 		p.Flags |= counted | handedOut
-		id, x = s.id(int(s.next)), *p
+		id, x = p.ID, *p
 		s.skipSent()
 		return id, x, true
 	}
-	if s.queue.n == 0 || s.Room() == 0 {
+	if s.queue.n == 0 || s.Room() == 0 || s.inUse(s.queue.at(0).ID) {
 		return 0, Slot{}, false
 	}
 	x = *s.queue.at(0)
@@ -169,8 +145,8 @@ func (s *Sender) unqueue() {
 
 // enter adds x to the window, which must have room.
 func (s *Sender) enter(x Slot) (id uint16) {
-	if s.first == 0 {
-		s.first = 1
+	if x.ID == 0 {
+		x.ID = s.Upcoming()
 	}
 	x.Flags |= counted
 	if x.State != Held {
@@ -181,46 +157,16 @@ func (s *Sender) enter(x Slot) (id uint16) {
 		}
 	}
 	s.Bytes += x.size()
-	s.win.push(x, s.Pool)
+	s.push(x)
 	s.live++
 	s.inFlight++
-	return s.id(int(s.win.n) - 1)
-}
-
-// id returns the packet identifier of slot i.
-func (s *Sender) id(i int) uint16 {
-	id := int(s.first) + i
-	if id > maxID {
-		id -= maxID
-	}
-	return uint16(id)
-}
-
-// index returns the index of an identifier's slot. It is beyond the window if there is none.
-func (s *Sender) index(id uint16) uint16 {
-	if id < s.first {
-		return id + (maxID - s.first)
-	}
-	return id - s.first
-}
-
-// slot returns the slot of an identifier, or nil if it is not in flight.
-func (s *Sender) slot(id uint16) *Slot {
-	i := s.index(id)
-	if id == 0 || int(i) >= int(s.win.n) {
-		return nil
-	}
-	p := s.win.at(int(i))
-	if p.State == Free {
-		return nil
-	}
-	return p
+	return x.ID
 }
 
 // Ack finishes a handshake: with a PUBACK for a QoS 1 message, or a PUBCOMP for a QoS 2 message that is Released. It
 // returns the slot. ok is false if the identifier does not wait for this acknowledgement.
 func (s *Sender) Ack(t packet.Type, id uint16) (x Slot, ok bool) {
-	p := s.slot(id)
+	p, _ := s.find(id)
 	if p == nil {
 		return Slot{}, false
 	}
@@ -241,7 +187,7 @@ func (s *Sender) Ack(t packet.Type, id uint16) (x Slot, ok bool) {
 
 // Drop ends the handshake of a message that will not be sent.
 func (s *Sender) Drop(id uint16) (x Slot, ok bool) {
-	p := s.slot(id)
+	p, _ := s.find(id)
 	if p == nil {
 		return Slot{}, false
 	}
@@ -268,7 +214,7 @@ const (
 // Record handles a PUBREC. failed means that its reason code is 0x80 or higher. The message itself is dropped, because
 // only the PUBREL may be sent again [MQTT-4.3.3-6]. Record returns the slot as it was before.
 func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
-	p := s.slot(id)
+	p, _ := s.find(id)
 	switch {
 	case p == nil || p.QoS != 2:
 		return Slot{}, Unknown
@@ -296,13 +242,13 @@ func (s *Sender) Record(id uint16, failed bool) (x Slot, r RecordResult) {
 // than that of the messages [MQTT-4.6.0-5]. The PUBREL has to be sent by the caller. ok is false if the identifier is
 // not in flight.
 func (s *Sender) Hold(id uint16, st State) (x Slot, ok bool) {
-	p := s.slot(id)
+	p, i := s.find(id)
 	if p == nil {
 		return Slot{}, false
 	}
 	if p.State = st; st == Held {
 		p.Flags &^= handedOut
-		s.next = min(s.next, s.index(id))
+		s.next = min(s.next, i)
 	}
 	return *p, true
 }
@@ -310,7 +256,7 @@ func (s *Sender) Hold(id uint16, st State) (x Slot, ok bool) {
 // Settle ends the wait for the store: Held becomes Sent, and Recorded becomes Released. ok is false if the message is
 // not waiting, for example because the store has answered twice.
 func (s *Sender) Settle(id uint16, from State) (ok bool) {
-	p := s.slot(id)
+	p, _ := s.find(id)
 	if p == nil || p.State != from {
 		return false
 	}
@@ -326,7 +272,7 @@ func (s *Sender) free(p *Slot) (x Slot) {
 	if x.Flags&counted != 0 {
 		s.inFlight--
 	}
-	*p = Slot{}
+	*p = Slot{ID: x.ID}
 	s.trim()
 	return x
 }
@@ -334,8 +280,7 @@ func (s *Sender) free(p *Slot) (x Slot) {
 // trim removes finished slots from the front of the window.
 func (s *Sender) trim() {
 	for s.win.n > 0 && s.win.at(0).State == Free {
-		s.win.drop()
-		s.first = s.id(1)
+		s.pop()
 		s.next = max(s.next, 1) - 1
 		s.resumed = max(s.resumed, 1) - 1
 	}
@@ -355,31 +300,22 @@ func (s *Sender) Resume(receiveMax uint16, release func(id uint16)) {
 		}
 		p.Flags &^= counted | handedOut
 		if p.State == Released {
-			release(s.id(i))
+			release(p.ID)
 		}
 	}
 	s.skipSent()
 }
 
-// Restore adds a stored QoS 2 message with its identifier to the window, as Sent, or as Released without its message.
-// Call it in the order of sending, before the Sender is used. It returns false if the identifier is 0 or in use.
+// Restore adds a stored message with its identifier to the window, as Sent, or as Released without its message. Call
+// it in the order of sending, before the Sender is used. It returns false if the identifier is 0 or in use.
 func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
-	switch {
-	case id == 0:
-		return false
-	case s.win.n == 0:
-		s.first = id
-	}
-	i := int(s.index(id))
-	if i < int(s.win.n) {
+	if id == 0 || s.inUse(id) {
 		return false
 	}
-	for int(s.win.n) < i {
-		s.win.push(Slot{}, s.Pool)
-	}
+	x.ID = id
 	x.Flags |= handedOut // on an earlier connection, so that it is sent again with DUP
 	s.Bytes += x.size()
-	s.win.push(x, s.Pool)
+	s.push(x)
 	s.live++
 	return true
 }
@@ -387,7 +323,7 @@ func (s *Sender) Restore(id uint16, x Slot) (ok bool) {
 // Unacked yields everything in the window in the order of sending, and then what is queued, with the identifier 0.
 func (s *Sender) Unacked(yield func(id uint16, x *Slot) bool) {
 	for i := range int(s.win.n) {
-		if p := s.win.at(i); p.State != Free && !yield(s.id(i), p) {
+		if p := s.win.at(i); p.State != Free && !yield(p.ID, p) {
 			return
 		}
 	}

@@ -121,7 +121,7 @@ func TestSenderGivesMemoryBack(t *testing.T) {
 			t.Errorf("%s: an empty queue has memory for %d", what, s.queue.size)
 		}
 		for s.Live() > 0 {
-			s.Drop(s.id(0))
+			s.Drop(s.place(0))
 		}
 		if s.win.size > ringKeep || s.Bytes != 0 || s.QueueBytes != 0 {
 			t.Errorf("%s: an empty window has memory for %d, and %d and %d bytes", what, s.win.size, s.Bytes, s.QueueBytes)
@@ -134,7 +134,7 @@ func TestSenderGivesMemoryBack(t *testing.T) {
 	})
 	f("sent", func(s *Sender) {
 		for range 500 {
-			s.Ack(packet.PUBACK, s.id(0))
+			s.Ack(packet.PUBACK, s.place(0))
 			s.Next()
 		}
 	})
@@ -210,7 +210,7 @@ func TestSenderDoesNotAllocate(t *testing.T) {
 		n := testing.AllocsPerRun(1000, func() {
 			s.Send(x)
 			if id == 0 {
-				id = s.id(0)
+				id = s.place(0)
 			} else if id++; id == 0 {
 				id = 1
 			}
@@ -250,7 +250,7 @@ func BenchmarkSender(b *testing.B) {
 					continue
 				}
 				s.Send(x)
-				s.Ack(packet.PUBACK, s.id(0))
+				s.Ack(packet.PUBACK, s.place(0))
 				s.Next()
 			}
 		})

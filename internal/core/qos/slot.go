@@ -50,6 +50,7 @@ type Slot struct {
 	LSN    uint64          // the store's number of a Durable message; after Summarize, its size and time
 	SubID  uint32          // the only subscription identifier; 0: none
 	Group  uint32          // the route.Tag of a Shared message; 0: unknown
+	ID     uint16          // the packet identifier; 0: the Sender chooses one
 	QoS    packet.QoS      // as granted: 1 or 2
 	Flags  uint8
 	State  State

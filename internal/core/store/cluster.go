@@ -104,8 +104,6 @@ var (
 // ClusterSession is a Session of a Cluster.
 type ClusterSession interface {
 	Session
-	// RecordUnacknowledged stores the packet identifier of a QoS 1 message for the next connection.
-	RecordUnacknowledged(lsn uint64, id uint16)
 	// Flush completes when the calls before it have taken effect.
 	Flush(c Completer, tok uint64) (done bool)
 	// Decline hands on a message of a shared subscription that Next has returned, and that the client may not read.

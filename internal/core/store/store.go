@@ -7,6 +7,8 @@
 //     once, from any goroutine and in any order.
 //   - A stored session gets QoS 1 and 2 messages only through Session.Next, even while it is connected, so that
 //     messages are sent in the order in which they were stored.
+//   - The engine gives each of these messages its packet identifier, in the order of the queue. An identifier means the
+//     same message after a restart, or none: it returns only after all others, even if a crash has lost its message.
 package store
 
 import (
@@ -163,6 +165,8 @@ const (
 	Shared = qos.Shared
 	// Replay marks a retained message for a new subscription.
 	Replay = qos.Replay
+	// Resend marks a Delivery with QoS 1 that the client may have got before a crash.
+	Resend = qos.Resend
 )
 
 // Inbound describes changes that must be stored atomically with a message.
@@ -273,23 +277,13 @@ type Sub struct {
 	RetainedPending bool
 }
 
-// Outbound is a QoS 2 message that was sent and is not completed. Next does not return it again. A Cluster also
-// knows those with QoS 1.
-type Outbound struct {
-	LSN        uint64
-	ID         uint16
-	PubrecSeen bool // the client has answered with PUBREC
-	// Delivery is the message. It is empty if PubrecSeen is set.
-	Delivery Delivery
-}
-
 // StoredSession is a session as it was stored when the engine was opened.
 type StoredSession struct {
 	ClientID   string
 	User       string // the last ClaimRequest.User, or "" if there was none
 	Session    Session
 	Connection Connection // the last one; zero if it is not known
-	HasShared  bool       // messages of shared subscriptions are queued
+	HasShared  bool       // messages of shared subscriptions are queued or in flight
 	Expiry     uint32     // seconds after Detached; 0xFFFFFFFF means never
 	Detached   int64      // when its last connection ended, in Unix seconds; the time of Recover if it was connected during a crash
 	Will       *Will      // nil if there is none, or if it was published
@@ -299,6 +293,7 @@ type StoredSession struct {
 	Subs      []Sub
 	Inbound   []uint16   // QoS 2 packet identifiers received in a PUBLISH, but not yet in a PUBREL
 	Out       []Outbound // in the order of sending
+	LastID    uint16     // the packet identifier after which new messages continue
 }
 
 // Reason says why a message was dropped.
@@ -342,6 +337,9 @@ type Session interface {
 	RecordPublish(lsn uint64, id uint16, c Completer, tok uint64) (done bool)
 	RecordPubrec(id uint16, c Completer, tok uint64) (done bool)
 	RecordPubrel(id uint16, c Completer, tok uint64) (done bool)
+	// RecordUnacknowledged makes a QoS 1 message that was sent an Outbound, or sets the rank of any Outbound. It is
+	// stored with the Detach that follows.
+	RecordUnacknowledged(lsn uint64, id, rank uint16)
 	// Detach ends the connection. The session expires after expiry seconds. The will is published after its delay if
 	// armed is set, and discarded otherwise. The session may be claimed again before Detach has completed. c may be
 	// nil.
@@ -375,6 +373,7 @@ type Delivery struct {
 	LSN    uint64
 	SubID  uint32
 	Group  uint32 // see Target; 0 in data of older releases
+	ID     uint16 // the packet identifier; 0 at QoS 0
 	QoS    packet.QoS
 	Flags  uint8
 }

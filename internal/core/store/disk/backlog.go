@@ -1,8 +1,10 @@
 package disk
 
 import (
+	"cmp"
 	"encoding/binary"
 
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -19,6 +21,8 @@ type backlog struct {
 	end         uint64 // the last number
 	earliest    session.Earliest
 	shared      uint32 // number of messages from shared subscriptions
+	// A packet identifier is only stored if it does not follow the one before.
+	idBefore, lastID uint16
 }
 
 // chunk is a block of packed references.
@@ -39,13 +43,14 @@ type deliveryOpts struct {
 	subID    uint32
 	group    uint32 // see store.Target
 	deadline uint32 // see session.Deadline
+	id       uint16 // the packet identifier; 0 at QoS 0, and in records before format 6
 	qos      packet.QoS
 	flags    uint8
 }
 
 // optsOf returns the delivery options of a target of m.
 func optsOf(t *store.Target, m *packet.Publish) deliveryOpts {
-	return deliveryOpts{t.SubIDs, t.SubID, t.Group, session.Deadline(m), t.QoS, t.Flags}
+	return deliveryOpts{t.SubIDs, t.SubID, t.Group, session.Deadline(m), 0, t.QoS, t.Flags}
 }
 
 // ref is a reference to a message in a queue.
@@ -57,12 +62,12 @@ type ref struct {
 
 // delivery returns the delivery of the message m, to which r refers.
 func (r *ref) delivery(m *packet.Publish) store.Delivery {
-	return store.Delivery{Msg: m, SubIDs: r.subIDs, LSN: r.lsn, SubID: r.subID, Group: r.group, QoS: r.qos, Flags: r.flags}
+	return store.Delivery{Msg: m, SubIDs: r.subIDs, LSN: r.lsn, SubID: r.subID, Group: r.group, ID: r.id, QoS: r.qos, Flags: r.flags}
 }
 
 // The bits of the first byte of a packed reference, and of a target on the disk.
 const (
-	targetQoS   = 3
+	targetQoS   = 3 // from format 6 on, 3 means that the packet identifier follows, and the QoS with it
 	targetFlags = 2 // shift
 	targetSub   = 1 << 4
 	targetMore  = 1 << 5
@@ -74,6 +79,9 @@ const (
 // head returns that first byte.
 func (h *deliveryOpts) head() byte {
 	b := byte(h.qos) | h.flags&(store.Retain|store.Shared)<<targetFlags
+	if h.id != 0 {
+		b |= targetQoS
+	}
 	switch {
 	case h.subIDs != nil:
 		b |= targetMore
@@ -93,6 +101,9 @@ func (h *deliveryOpts) hasGroup() bool { return h.group != 0 && h.flags&store.Sh
 
 // appendRest appends the fields that head announces.
 func (h *deliveryOpts) appendRest(b []byte) []byte {
+	if h.id != 0 {
+		b = binary.AppendUvarint(b, uint64(h.id)<<1|uint64(h.qos-1))
+	}
 	if h.deadline != 0 {
 		b = binary.AppendUvarint(b, uint64(h.deadline))
 	}
@@ -113,6 +124,10 @@ func (h *deliveryOpts) appendRest(b []byte) []byte {
 // read decodes the first byte, and reads what appendRest has written.
 func (h *deliveryOpts) read(head byte, in *reader) {
 	h.qos, h.flags = packet.QoS(head&targetQoS), head>>targetFlags&(store.Retain|store.Shared)
+	if h.qos == targetQoS {
+		x := in.uint()
+		h.id, h.qos = uint16(x>>1), packet.QoS(1+x&1)
+	}
 	if head&targetDeadline != 0 {
 		h.deadline = uint32(in.uint())
 	}
@@ -141,7 +156,15 @@ func (l *backlog) push(r *ref) {
 		l.before = r.lsn
 		l.end = r.lsn
 	}
-	need := 1 + binary.MaxVarintLen64 + 2*binary.MaxVarintLen32
+	packed := r.deliveryOpts
+	if r.qos > 0 {
+		next := qos.Advance(l.lastID, 1)
+		if r.id == next {
+			packed.id = 0
+		}
+		l.lastID = cmp.Or(r.id, next)
+	}
+	need := 1 + binary.MaxVarintLen64 + 2*binary.MaxVarintLen32 + binary.MaxVarintLen16
 	if r.deadline|r.group != 0 {
 		need += 2 * binary.MaxVarintLen32
 	}
@@ -162,8 +185,8 @@ func (l *backlog) push(r *ref) {
 		}
 		l.last = c
 	}
-	c.b = binary.AppendUvarint(append(c.b, r.head()), r.lsn-l.end)
-	c.b = r.appendRest(binary.AppendUvarint(c.b, uint64(r.size)))
+	c.b = binary.AppendUvarint(append(c.b, packed.head()), r.lsn-l.end)
+	c.b = packed.appendRest(binary.AppendUvarint(c.b, uint64(r.size)))
 	l.end = r.lsn
 	l.n++
 	l.bytes += int64(r.size)
@@ -183,7 +206,7 @@ func (l *backlog) pop() ref {
 		}
 		return r
 	}
-	l.first, l.at, l.before = p.c, p.at, p.lsn
+	l.first, l.at, l.before, l.idBefore = p.c, p.at, p.lsn, p.id
 	l.bytes -= int64(r.size)
 	if r.flags&store.Shared != 0 {
 		l.shared--
@@ -197,10 +220,11 @@ type place struct {
 	at   int
 	lsn  uint64
 	left int
+	id   uint16
 }
 
 // walk returns the position of the first message.
-func (l *backlog) walk() place { return place{l.first, l.at, l.before, l.n} }
+func (l *backlog) walk() place { return place{l.first, l.at, l.before, l.n, l.idBefore} }
 
 // next returns the message at the position and moves on. The caller checks left first.
 func (p *place) next() ref {
@@ -212,6 +236,10 @@ func (p *place) next() ref {
 	p.lsn += in.uint()
 	r := ref{lsn: p.lsn, size: uint32(in.uint())}
 	r.read(head, &in)
+	if r.qos > 0 {
+		r.id = cmp.Or(r.id, qos.Advance(p.id, 1))
+		p.id = r.id
+	}
 	p.at = len(p.c.b) - len(in.b)
 	p.left--
 	return r

@@ -35,7 +35,7 @@ type Summary struct {
 	Sessions      int   `json:"sessions"`
 	Subscriptions int   `json:"subscriptions"`
 	Inbound       int   `json:"inbound"`  // QoS 2 packet identifiers of publishers
-	Outbound      int   `json:"outbound"` // QoS 2 messages in flight to clients
+	Outbound      int   `json:"outbound"` // messages in flight to clients
 	Messages      int   `json:"messages"` // each counted once
 	MessageBytes  int64 `json:"message_bytes"`
 	Queued        int   `json:"queued"` // counted once for each session that they are queued for
@@ -414,7 +414,7 @@ func (c *checker) messages(ctx context.Context) error {
 // targets checks a record of targets and returns the messages that must follow it.
 func (c *checker) targets(key, val []byte) (want []expected, end uint64) {
 	first := sidOf(key)
-	n, err := eachTarget(val, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+	n, err := eachTarget(val, func(place uint64, size uint32, sid uint64, _ deliveryOpts) {
 		lsn := first + place
 		if k := len(want); k == 0 || want[k-1].lsn != lsn {
 			want = append(want, expected{lsn, size})
@@ -423,8 +423,6 @@ func (c *checker) targets(key, val []byte) (want []expected, end uint64) {
 		switch {
 		case sid == 0 || sid > c.sid:
 			c.bad(key, fmt.Errorf("message %d is for session %d, which never existed", lsn, sid))
-		case h.qos > 2:
-			c.bad(key, fmt.Errorf("message %d is for session %d with QoS 3", lsn, sid))
 		case s == nil || s.done(lsn):
 		default:
 			c.sum.Queued++

@@ -213,13 +213,14 @@ func parseCursor(v []byte) (last uint64, beyond []span, err error) {
 const (
 	sessionWill  = 1
 	sessionArmed = 2
-	sessionLeft  = 4 // the will has an origin: address and listener
-	sessionGrant = 8 // the client that left the will had a grant
+	sessionLeft  = 4  // the will has an origin: address and listener
+	sessionGrant = 8  // the client that left the will had a grant
+	sessionIDs   = 16 // a numbering follows the client identifier; from format 6 on
 )
 
 // appendRecord appends the record of the session.
 func (q *queue) appendRecord(b []byte) []byte {
-	var bits byte
+	bits := byte(sessionIDs)
 	w := q.will()
 	if w != nil {
 		bits |= sessionWill
@@ -230,7 +231,7 @@ func (q *queue) appendRecord(b []byte) []byte {
 			bits |= sessionGrant
 		}
 	}
-	if q.armed {
+	if q.armed() {
 		bits |= sessionArmed
 	}
 	b = append(b, bits)
@@ -238,6 +239,10 @@ func (q *queue) appendRecord(b []byte) []byte {
 	b = binary.AppendUvarint(b, uint64(q.detached))
 	b = binary.AppendUvarint(b, uint64(q.size))
 	b = append(b, q.ClientID()...)
+	n := q.numbering()
+	for _, x := range []uint64{uint64(n.lastID), n.savedAt, n.resendUpTo} {
+		b = binary.AppendUvarint(b, x)
+	}
 	if w == nil {
 		return b
 	}
@@ -252,29 +257,31 @@ func (q *queue) appendRecord(b []byte) []byte {
 }
 
 // parseRecord decodes the record of a session.
-func (q *queue) parseRecord(v []byte) error {
+func (q *queue) parseRecord(v []byte) (n numbering, err error) {
 	r := reader{b: v}
 	bits := r.byte()
 	q.expiry, q.detached = uint32(r.uint()), uint32(r.uint())
 	q.setID(string(r.bytes(r.count())))
-	q.armed = bits&sessionArmed != 0
+	n.lastID = legacyID
+	if bits&sessionIDs != 0 {
+		n = numbering{lastID: uint16(r.uint()), savedAt: r.uint(), resendUpTo: r.uint(), reserves: q.detached == 0}
+	}
 	if bits&sessionWill != 0 && !r.bad {
 		w := &store.Will{Delay: uint32(r.uint()), Granted: bits&sessionGrant != 0}
 		if bits&sessionLeft != 0 {
 			w.Address, w.Listener = string(r.bytes(r.count())), string(r.bytes(r.count()))
 		}
 		if r.bad {
-			return errShort
+			return n, errShort
 		}
-		m, err := parseMessage(r.b)
-		if err != nil {
-			return err
+		if w.Msg, err = parseMessage(r.b); err != nil {
+			return n, err
 		}
-		w.Msg = m
 		q.setWill(w)
+		q.arm(bits&sessionArmed != 0)
 	}
 	if r.bad {
-		return errShort
+		return n, errShort
 	}
-	return nil
+	return n, nil
 }

@@ -34,7 +34,8 @@ type SessionLine struct {
 	Will          *WillLine       `json:"will,omitempty"`
 	Subscriptions []SubLine       `json:"subscriptions"`
 	Inbound       []uint16        `json:"inbound,omitempty"`  // QoS 2 identifiers of messages whose PUBREL was not received
-	Outbound      []OutboundLine  `json:"outbound,omitempty"` // QoS 2 messages in flight to the client
+	Outbound      []OutboundLine  `json:"outbound,omitempty"` // messages in flight to the client
+	LastID        uint16          `json:"last_id,omitempty"`  // the packet identifier after which new messages continue
 	Queued        int             `json:"queued"`             // unfinished messages, including those in flight
 	QueuedBytes   int64           `json:"queued_bytes"`       // of topics and payloads
 }
@@ -82,11 +83,12 @@ func NewSubLine(x store.Sub) SubLine {
 	}
 }
 
-// OutboundLine is a QoS 2 message in flight to the client.
+// OutboundLine is a message in flight to the client.
 type OutboundLine struct {
 	ID       uint16 `json:"id"`
 	Message  uint64 `json:"message"`
-	Recorded bool   `json:"recorded"` // the client has answered with PUBREC
+	Rank     uint16 `json:"rank,omitempty"` // see store.Outbound
+	Recorded bool   `json:"recorded"`       // the client has answered with PUBREC
 }
 
 // QueuedLine is a message in the queue of a session. The lines of each session are in the order of its queue, but mixed
@@ -95,8 +97,9 @@ type QueuedLine struct {
 	Type            string       `json:"type"` // "queued"
 	ClientID        string       `json:"client_id"`
 	Session         uint64       `json:"session"`
-	Message         uint64       `json:"message"` // its number in the store, which is the same in all queues
-	ID              uint16       `json:"id,omitempty"`
+	Message         uint64       `json:"message"`       // its number in the store, which is the same in all queues
+	ID              uint16       `json:"id,omitempty"`  // its packet identifier
+	Dup             bool         `json:"dup,omitempty"` // it may have been sent before a crash
 	DeliveryQoS     packet.QoS   `json:"delivery_qos"`
 	DeliveryRetain  bool         `json:"delivery_retain,omitempty"`
 	Shared          bool         `json:"shared,omitempty"` // it matched a shared subscription
@@ -300,21 +303,22 @@ func (d *dumper) session(key, val []byte) error {
 		return nil
 	}
 	var q queue
-	if err := q.parseRecord(val); err != nil {
+	if _, err := q.parseRecord(val); err != nil {
 		return err
 	}
 	l := &SessionLine{
 		Type: "session", ClientID: s.id, Session: sid, Expiry: q.expiry, Subscriptions: []SubLine{}, Queued: s.n, QueuedBytes: s.bytes,
+		LastID: s.ids.lastID,
 	}
 	if q.detached != 0 {
 		l.Detached = d.when(int64(q.detached))
 	}
 	if w := q.will(); w != nil {
-		l.Will = &WillLine{d.messageLine(w.Msg), w.Delay, q.armed, w.Address, w.Listener, w.Granted}
+		l.Will = &WillLine{d.messageLine(w.Msg), w.Delay, q.armed(), w.Address, w.Listener, w.Granted}
 	}
 	for lsn, x := range s.out {
 		if !s.done(lsn) {
-			l.Outbound = append(l.Outbound, OutboundLine{ID: x.id, Message: lsn, Recorded: x.recorded})
+			l.Outbound = append(l.Outbound, OutboundLine{ID: x.id, Message: lsn, Rank: x.rank, Recorded: x.recorded})
 		}
 	}
 	slices.SortFunc(l.Outbound, func(a, b OutboundLine) int { return cmp.Compare(a.Message, b.Message) })
@@ -395,7 +399,8 @@ func (q *queueDumper) record(key, val []byte) error {
 	for _, a := range to {
 		s := q.sessions[a.sid]
 		l := &QueuedLine{
-			Type: "queued", ClientID: s.id, Session: a.sid, Message: lsn, ID: s.out[lsn].id, DeliveryQoS: a.qos,
+			Type: "queued", ClientID: s.id, Session: a.sid, Message: lsn, DeliveryQoS: a.qos,
+			ID: cmp.Or(s.out[lsn].id, a.idAt(lsn)), Dup: a.qos == 1 && lsn <= s.ids.resendUpTo,
 			DeliveryRetain: a.flags&store.Retain != 0, Shared: a.flags&store.Shared != 0, Group: a.group, MessageLine: text,
 		}
 		if stamp, ok := store.ParseStamp(m.Note()); ok {

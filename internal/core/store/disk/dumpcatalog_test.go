@@ -52,7 +52,11 @@ func TestCatalogSurvivesBackupRestoreAndImport(t *testing.T) {
 		t.Error("a catalog is imported into another one")
 	}
 	for name, dir := range map[string]string{"backup": backup, "restore": restored, "import": dir} {
-		if s := expectNoFaults(t, dir, nil); s.Format != 4 || s.Records != 3 || s.AuditEntries != 2 {
+		wantFormat := catalogFormat
+		if name == "import" { // it has added a session
+			wantFormat = idFormat
+		}
+		if s := expectNoFaults(t, dir, nil); s.Format != wantFormat || s.Records != 3 || s.AuditEntries != 2 {
 			t.Errorf("%s: %+v", name, s)
 		}
 		e := open(t, Options{Dir: dir}, storetest.Limits{})

@@ -89,6 +89,12 @@ func add(ctx context.Context, dir string, lines func(was Contents, yield func(li
 	if err := giveAll(tmp, dir); err != nil {
 		return n, err
 	}
+	if n.Sessions > 0 { // the tables lack the format
+		e.mu.Lock()
+		e.raiseFormat(idFormat)
+		e.mu.Unlock()
+		e.savePostponed()
+	}
 	if err := e.db.Flush(); err != nil {
 		return n, fmt.Errorf("flush the store: %w", err)
 	}

@@ -79,7 +79,6 @@ func (e *Engine) store(m *packet.Publish, to []store.Target, in store.Inbound, c
 	}
 	if q, ok := in.WillOf.(*queue); ok && q.will() != nil {
 		q.setWill(nil)
-		q.armed = false
 		q.dropEmptyWindow()
 		if !q.ended && e.requestCommit(nil, 0) {
 			q.save()
@@ -166,7 +165,7 @@ func (e *Engine) put(m *packet.Publish, to []store.Target, o session.Offer, hard
 	e.lsn = lsn
 	g.bytes += cost(m)
 	if m.Note() != nil {
-		e.raiseFormat(format)
+		e.raiseFormat(forwardFormat)
 	}
 	var second []store.Target // sessions that match several times get the message again, under another number
 	for i := range to {

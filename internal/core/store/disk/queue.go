@@ -23,10 +23,9 @@ type queue struct {
 	detached uint32                  // when the connection ended, in Unix seconds; 0 while it is connected
 	expiry   uint32
 	size     uint16 // length of the client identifier
-	armed    bool   // the will must be published after its delay
+	lastID   uint16 // the packet identifier of its last message
 	left     bool   // see Leave; also set when it has ended
 	ended    bool
-	ready    bool // Ready was or will be called, and Next has not emptied the queue since
 	dirty    bool // the cursor must be written
 	hasSubs  bool // it may have subscriptions
 }
@@ -63,6 +62,16 @@ func (q *queue) setWill(w *store.Will) {
 	}
 }
 
+// armed reports whether the will must be published after its delay.
+func (q *queue) armed() bool { return q.will() != nil && q.w.armed }
+
+// arm sets the result of armed, if there is a will.
+func (q *queue) arm(armed bool) {
+	if q.w != nil {
+		q.w.armed = armed
+	}
+}
+
 // window is the state of a session that is connected, or has messages in flight.
 type window struct {
 	sink      store.Sink // the connection, or nil
@@ -71,21 +80,27 @@ type window struct {
 	begin     int         // index of the first entry of handedOut that is still needed
 	read      []fetched
 	patience
-	reading int                 // number of messages requested from a reader; 0 if there is no request
-	inbound map[uint16]struct{} // QoS 2 identifiers of the client
-	out     map[uint16]outbound // QoS 2 messages sent to the client, by packet identifier
+	armed bool
+	ready bool // Ready was or will be called, and Next has not emptied the queue since
+	ids   reservation
+	// resendUpTo is the last message that was queued when a crash ended the connection, or 0.
+	resendUpTo uint64
+	reading    int                 // number of messages requested from a reader; 0 if there is no request
+	inbound    map[uint16]struct{} // QoS 2 identifiers of the client
+	out        map[uint16]outbound // recorded messages in flight to the client, by packet identifier
 }
 
 // handedOut is a message that Next has returned, or a range of finished ones.
 type handedOut struct {
 	ref
 	end  uint64 // last number of a finished range
-	pid  uint16 // the packet identifier of a QoS 2 message that was sent
+	pid  uint16 // the packet identifier, if it is in window.out
 	done bool
 }
 
 type outbound struct {
 	lsn      uint64
+	rank     uint16 // see store.Outbound
 	recorded bool
 }
 
@@ -103,7 +118,7 @@ func (q *queue) dropEmptyWindow() {
 	if w == nil || w.sink != nil || w.will != nil || w.reading != 0 {
 		return
 	}
-	if len(w.handedOut) == 0 && len(w.inbound) == 0 && len(w.out) == 0 {
+	if len(w.handedOut) == 0 && len(w.inbound) == 0 && len(w.out) == 0 && !q.hasUncertain() {
 		q.w = nil
 	}
 }
@@ -137,6 +152,7 @@ func (q *queue) waiting() uint64 {
 
 // save writes the record of the session with the open group.
 func (q *queue) save() {
+	q.e.raiseFormat(idFormat)
 	q.e.open.batch.Set(sidKey('s', q.sid), q.appendRecord(nil), nil)
 }
 

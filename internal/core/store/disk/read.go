@@ -123,7 +123,7 @@ func (e *Engine) readLoop() {
 		if w := q.w; w != nil {
 			if w.reading = 0; sink != nil {
 				q.keep(want)
-				q.ready = true
+				w.ready = true
 			}
 			q.dropEmptyWindow()
 		}

@@ -15,7 +15,9 @@ import (
 
 // The versions of the stored keys and records. Each only adds to the one before, so an upgrade just raises the number.
 const (
-	format        = 5 // from the first forward on
+	format        = idFormat
+	idFormat      = 6 // from the first session that is written on: packet identifiers
+	forwardFormat = 5 // from the first forward on
 	catalogFormat = 4 // from the first change of the catalog on
 	plainFormat   = 3 // Open raises older ones to it
 	oldestFormat  = 2
@@ -30,11 +32,12 @@ const (
 type loading struct {
 	e    *Engine
 	all  []*queue                       // all sessions, by number
+	ids  []numbering                    // of all
 	last uint32                         // the latest time in any record, in Unix seconds
-	sent map[uint64]map[uint64]recorded // QoS 2 messages in flight, by session and message number
+	sent map[uint64]map[uint64]recorded // messages in flight, by session and message number
 }
 
-// recorded is a stored QoS 2 message in flight.
+// recorded is a stored message in flight.
 type recorded struct {
 	id uint16
 	outbound
@@ -82,7 +85,8 @@ func (e *Engine) load() error {
 	if err := l.targets(); err != nil {
 		return err
 	}
-	for _, q := range l.all {
+	for i, q := range l.all {
+		q.continueIDs(l.ids[i])
 		if q.w != nil { // the next cursor must include everything that this one has finished
 			for _, x := range q.w.handedOut {
 				q.last = max(q.last, x.end)
@@ -110,18 +114,22 @@ func (e *Engine) logNewFormat(from, to int) {
 
 // find returns the session with a number, or nil if it has ended.
 func (l *loading) find(sid uint64) *queue {
-	n := len(l.all)
-	if n == 0 {
-		return nil
-	}
-	if i := sid - l.all[0].sid; i < uint64(n) && l.all[i].sid == sid { // no session before it has ended
+	if i, exists := l.index(sid); exists {
 		return l.all[i]
 	}
-	i, ok := slices.BinarySearchFunc(l.all, sid, func(q *queue, sid uint64) int { return cmp.Compare(q.sid, sid) })
-	if !ok {
-		return nil
+	return nil
+}
+
+// index returns the place of a session in l.all.
+func (l *loading) index(sid uint64) (i int, exists bool) {
+	n := len(l.all)
+	if n == 0 {
+		return 0, false
 	}
-	return l.all[i]
+	if i := sid - l.all[0].sid; i < uint64(n) && l.all[i].sid == sid { // no session before it has ended
+		return int(i), true
+	}
+	return slices.BinarySearchFunc(l.all, sid, func(q *queue, sid uint64) int { return cmp.Compare(q.sid, sid) })
 }
 
 // scan calls each for every key with this prefix.
@@ -150,10 +158,12 @@ func idOf(key []byte) uint16 { return binary.BigEndian.Uint16(key[9:]) }
 
 func (l *loading) session(key, v []byte) error {
 	q := &queue{e: l.e, sid: sidOf(key)}
-	if err := q.parseRecord(v); err != nil {
+	n, err := q.parseRecord(v)
+	if err != nil {
 		return err
 	}
-	l.all = append(l.all, q)
+	l.all, l.ids = append(l.all, q), append(l.ids, n)
+	l.e.lsn = max(l.e.lsn, n.savedAt)
 	l.last = max(l.last, q.detached)
 	l.e.sid = max(l.e.sid, q.sid)
 	return nil
@@ -199,10 +209,13 @@ func (l *loading) outbound(key, v []byte) error {
 	return nil
 }
 
-// parseOutbound decodes the record of a QoS 2 message in flight.
+// parseOutbound decodes the record of a message in flight.
 func parseOutbound(key, v []byte) (x recorded, err error) {
 	r := reader{b: v}
 	o := outbound{recorded: r.byte() == 1, lsn: r.uint()}
+	if len(r.b) > 0 {
+		o.rank = uint16(r.uint())
+	}
 	if r.bad || len(key) != 11 {
 		return x, errShort
 	}
@@ -267,12 +280,18 @@ func (l *loading) group(s *segment, first uint64, v []byte) (n uint64, err error
 			counted = lsn
 			s.bytes += int64(size)
 		}
-		q := l.find(sid)
-		if q == nil || lsn <= q.last || q.finished(lsn) {
+		at, exists := l.index(sid)
+		if !exists {
+			return
+		}
+		q := l.all[at]
+		if lsn <= q.last || q.finished(lsn) {
 			return
 		}
 		s.live++
 		r := ref{lsn: lsn, deliveryOpts: h, size: size}
+		r.id = h.idAt(lsn)
+		l.ids[at].follow(lsn, r.id)
 		x, sent := l.sent[sid][lsn]
 		if !sent {
 			q.push(&r)
@@ -307,9 +326,9 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 	defer it.Close()
 	it.First()
 	subs := subscriptions{e: e, it: it}
-	now := e.o.Clock.Now() / 1e9
+	now, inFlight := e.o.Clock.Now()/1e9, map[uint64]*packet.Publish{}
 	for _, q := range all {
-		st, err := q.stored(now)
+		st, err := q.stored(now, inFlight)
 		if err == nil {
 			err = subs.of(q, st)
 		}
@@ -403,20 +422,25 @@ func parseSub(key, v []byte) (s store.Sub, err error) {
 }
 
 // stored returns the session for Recover. A session that was connected during a crash becomes disconnected.
-func (q *queue) stored(now int64) (*store.StoredSession, error) {
+// Sessions share the messages in inFlight.
+func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (*store.StoredSession, error) {
 	e := q.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if q.detached == 0 { // it was connected during the crash
-		q.detached, q.armed = uint32(now), q.will() != nil
+		q.detached = uint32(now)
+		q.arm(true)
+		if q.n() > 0 {
+			q.ensureWindow().resendUpTo = q.last
+		}
 		if !e.requestCommit(nil, 0) {
 			return nil, e.err
 		}
 		q.save()
 	}
 	st := &store.StoredSession{
-		ClientID: q.ClientID(), Session: q, Expiry: q.expiry, Detached: int64(q.detached), Will: q.will(), WillArmed: q.armed,
-		Inbound: q.inboundIDs(), Out: q.outbounds(),
+		ClientID: q.ClientID(), Session: q, Expiry: q.expiry, Detached: int64(q.detached), Will: q.will(), WillArmed: q.armed(),
+		Inbound: q.inboundIDs(), Out: q.outbounds(), LastID: q.lastID,
 	}
 	if b := q.wait.Load(); b != nil {
 		st.HasShared = b.shared > 0
@@ -427,11 +451,15 @@ func (q *queue) stored(now int64) (*store.StoredSession, error) {
 		if o.PubrecSeen || k < 0 {
 			continue
 		}
-		m, err := readMessage(e.db, o.LSN)
-		if err != nil {
-			return nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
+		if inFlight[o.LSN] == nil {
+			m, err := readMessage(e.db, o.LSN)
+			if err != nil {
+				return nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
+			}
+			inFlight[o.LSN] = m
 		}
-		o.Delivery = q.w.handedOut[k].delivery(m)
+		o.Delivery = q.w.handedOut[k].delivery(inFlight[o.LSN])
+		st.HasShared = st.HasShared || o.Delivery.Flags&store.Shared != 0
 	}
 	return st, nil
 }

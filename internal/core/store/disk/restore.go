@@ -10,6 +10,7 @@ import (
 	"reflect"
 	"sync"
 
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -69,17 +70,32 @@ type restorer struct {
 	msg    *packet.Publish // their message
 	to     []store.Target
 	sent   []inFlight
+	dup    []*queue // those of to that may have sent it before a crash
 }
 
 // restored is a session of the dump.
 type restored struct {
-	q        *queue
-	last     uint64                  // number of its last message so far
-	outbound map[uint64]OutboundLine // QoS 2 messages in flight that have not been read yet, by number
-	queued   int                     // number of messages that have not been read yet
+	q           *queue
+	last        uint64                  // number of its last message so far
+	outbound    map[uint64]OutboundLine // messages in flight that have not been read yet, by number
+	queued      int                     // number of messages that have not been read yet
+	lastID      uint16                  // the packet identifier after which new messages continue
+	hasMessages bool
+	numbered    bool // its line has told lastID; older dumps do not
 }
 
-// inFlight is a QoS 2 message in flight to the client.
+// idFor returns the packet identifier for a message whose line has this one, or 0.
+func (s *restored) idFor(id uint16) uint16 {
+	if id == 0 {
+		id = qos.Advance(s.lastID, 1)
+	} else if s.numbered {
+		return id
+	}
+	s.lastID = id
+	return id
+}
+
+// inFlight is a message in flight to the client.
 type inFlight struct {
 	q *queue
 	OutboundLine
@@ -94,6 +110,7 @@ func (r *restorer) run(ctx context.Context, lines func(yield func(line any) erro
 	})
 	if err == nil {
 		err = cmp.Or(r.publish(), r.storeCatalog())
+		r.saveIDs()
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -146,7 +163,7 @@ func (r *restorer) session(l *SessionLine) error {
 		claim.Connection = store.Connection(*l.Connection)
 	}
 	r.e.Claim(claim, &r.pending)
-	s := &restored{outbound: map[uint64]OutboundLine{}, queued: l.Queued}
+	s := &restored{outbound: map[uint64]OutboundLine{}, queued: l.Queued, lastID: l.LastID, numbered: l.LastID != 0}
 	for _, o := range l.Outbound {
 		s.outbound[o.Message] = o
 	}
@@ -173,7 +190,8 @@ func (e *Engine) restoreSession(l *SessionLine, detached uint32, armed bool) *qu
 	if q == nil || !e.requestCommit(nil, 0) {
 		return nil
 	}
-	q.expiry, q.detached, q.armed = l.Expiry, detached, armed
+	q.expiry, q.detached, q.lastID = l.Expiry, detached, l.LastID
+	q.w.armed, q.w.ids = armed, reservation{}
 	q.save()
 	for _, id := range l.Inbound {
 		q.hold(id)
@@ -221,17 +239,43 @@ func (r *restorer) queued(l *QueuedLine) error {
 		t.SubIDs = &ids
 	}
 	r.to = append(r.to, t)
-	if o, ok := s.outbound[l.Message]; ok {
-		r.sent = append(r.sent, inFlight{s.q, o})
-		delete(s.outbound, l.Message)
-	}
-	s.last = l.Message
+	r.identify(s, l)
+	s.last, s.hasMessages = l.Message, true
 	s.queued--
 	r.n.Queued++
 	if l.Message == 0 { // written by hand
 		return r.publish()
 	}
 	return nil
+}
+
+// identify makes the message of a line get its packet identifier, and remembers whether it was sent.
+func (r *restorer) identify(s *restored, l *QueuedLine) {
+	o, sent := s.outbound[l.Message]
+	if sent {
+		r.sent = append(r.sent, inFlight{s.q, o})
+		delete(s.outbound, l.Message)
+	}
+	if l.Dup {
+		r.dup = append(r.dup, s.q)
+	}
+	if l.DeliveryQoS > 0 {
+		r.e.mu.Lock()
+		defer r.e.mu.Unlock()
+		s.q.lastID = s.idFor(cmp.Or(o.ID, l.ID)) - 1
+	}
+}
+
+// saveIDs writes the records of the sessions again whose numbering their messages have changed. Close commits them.
+func (r *restorer) saveIDs() {
+	r.e.mu.Lock()
+	defer r.e.mu.Unlock()
+	for _, s := range r.sessions {
+		if s.hasMessages && r.e.err == nil {
+			s.q.lastID = s.lastID
+			s.q.save()
+		}
+	}
 }
 
 // publish stores the message of the preceding lines.
@@ -247,16 +291,21 @@ func (r *restorer) publish() error {
 	for _, x := range r.sent {
 		lsn := r.e.handOutLast(x.q)
 		r.pending.begin(callCost)
-		if x.q.record(x.ID, outbound{lsn, x.Recorded}, &r.pending, callCost) {
+		if x.q.record(x.ID, outbound{lsn, x.Rank, x.Recorded}, &r.pending, callCost) {
 			r.pending.Done(callCost, nil)
 		}
 	}
-	r.to, r.sent = r.to[:0], r.sent[:0]
+	r.e.mu.Lock()
+	for _, q := range r.dup {
+		q.w.resendUpTo = q.last
+	}
+	r.e.mu.Unlock()
+	r.to, r.sent, r.dup = r.to[:0], r.sent[:0], r.dup[:0]
 	return nil
 }
 
 // handOutLast marks all queued messages of a session as handed out, and returns the number of the last one.
-// Unacknowledged messages are queued again when the store is opened, except for recorded QoS 2 messages.
+// Unacknowledged messages are queued again when the store is opened, except for recorded ones.
 func (e *Engine) handOutLast(q *queue) uint64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()

@@ -29,6 +29,11 @@ func renumbered(dump []byte) string {
 	})
 }
 
+// withoutIDs is renumbered without the packet identifiers of queued messages, which older dumps lack.
+func withoutIDs(dump []byte) string {
+	return regexp.MustCompile(`"last_id":\d+,|"id":\d+,("delivery_qos")`).ReplaceAllString(renumbered(dump), "$1")
+}
+
 // restore restores a dump to a new directory.
 func restore(t testing.TB, dump io.Reader) (string, Restored) {
 	t.Helper()
@@ -69,7 +74,7 @@ func TestRestoreOldDump(t *testing.T) {
 	if want := (Restored{Sessions: 4, Subscriptions: 6, Messages: 12, Queued: 25, Retained: 3}); n != want {
 		t.Errorf("%+v, want %+v", n, want)
 	}
-	if got := dumped(t, dir); renumbered(got) != renumbered([]byte(text)) {
+	if got := dumped(t, dir); withoutIDs(got) != withoutIDs([]byte(text)) {
 		t.Errorf("%s\nwant:\n%s", got, text)
 	}
 	for name, changed := range map[string]string{
@@ -80,7 +85,7 @@ func TestRestoreOldDump(t *testing.T) {
 		"UTF-16":          toUTF16(text),
 	} {
 		dir, _ := restore(t, iotest.OneByteReader(strings.NewReader(changed)))
-		if got := dumped(t, dir); renumbered(got) != renumbered([]byte(text)) {
+		if got := dumped(t, dir); withoutIDs(got) != withoutIDs([]byte(text)) {
 			t.Errorf("%s: %s", name, got)
 		}
 	}

@@ -44,9 +44,10 @@ func (q *queue) enqueue(m *packet.Publish, r *ref, o session.Offer) bool {
 		e.later.lost = append(e.later.lost, loss{q.ClientID(), m, store.QueueFull})
 		return false
 	}
+	q.assignID(r)
 	q.push(r)
-	if q.sink() != nil && !q.ready {
-		q.ready = true
+	if q.sink() != nil && !q.w.ready {
+		q.w.ready = true
 		e.later.wake = append(e.later.wake, q.sink())
 	}
 	return true

@@ -40,8 +40,11 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 	}
 	if q != nil {
 		w := q.ensureWindow()
-		w.sink, w.will, q.ready = s, r.Will, false
-		q.expiry, q.armed, q.detached = r.Expiry, false, 0
+		w.sink, w.will, w.ready, w.armed = s, r.Will, false, false
+		q.expiry, q.detached = r.Expiry, 0
+		if r.Connection.MaxQueued == 0 { // the worker of a forward does not outlive the process
+			w.reserveIDs()
+		}
 		q.save()
 		q.saveClient(r.User, &r.Connection)
 		answer.s = q
@@ -57,9 +60,6 @@ func (q *queue) saveClient(user string, c *store.Connection) {
 	if user != "" {
 		q.hasSubs = true
 		q.e.open.batch.Set(userKey(q.sid), []byte(user), nil)
-	}
-	if c.MaxQueued > 0 {
-		q.e.raiseFormat(format)
 	}
 	if *c != (store.Connection{}) {
 		q.hasSubs = true
@@ -93,16 +93,16 @@ func (q *queue) inboundIDs() []uint16 {
 	return slices.Sorted(maps.Keys(q.w.inbound))
 }
 
-// outbounds returns the QoS 2 messages in flight, in order, without their contents.
+// outbounds returns the recorded messages in flight, in order, without their contents.
 func (q *queue) outbounds() []store.Outbound {
 	if q.w == nil {
 		return nil
 	}
 	var out []store.Outbound
 	for id, o := range q.w.out {
-		out = append(out, store.Outbound{LSN: o.lsn, ID: id, PubrecSeen: o.recorded})
+		out = append(out, store.Outbound{LSN: o.lsn, ID: id, Rank: o.rank, PubrecSeen: o.recorded})
 	}
-	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.LSN, b.LSN) })
+	slices.SortFunc(out, store.BySending)
 	return out
 }
 
@@ -111,9 +111,12 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	e := q.e
 	var bad []fetched
 	e.mu.Lock()
-	missing := false
+	missing, unreserved := false, false
 	for n < len(buf) && q.n() > 0 {
 		lsn := q.waiting()
+		if unreserved = q.awaitsReservation(lsn); unreserved {
+			break
+		}
 		m := e.inMemory(lsn)
 		if m == nil && q.w != nil {
 			if r := q.w.fetched(lsn); r != nil {
@@ -134,11 +137,15 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 			q.finish(i)
 			continue
 		}
-		buf[n] = q.w.handedOut[i].delivery(m)
+		r := &q.w.handedOut[i].ref
+		buf[n] = r.delivery(m)
+		buf[n].Flags |= q.w.resendFlag(r)
 		n++
 	}
-	q.ready = q.n() > 0
-	more = q.ready && !missing
+	if q.w != nil {
+		q.w.ready = q.n() > 0
+	}
+	more = q.n() > 0 && !missing && !unreserved
 	if missing { // Ready is called when they have been read
 		q.ask(len(buf) - n)
 	}
@@ -307,7 +314,7 @@ func (q *queue) RecordPubrec(id uint16, c store.Completer, tok uint64) (done boo
 		o = q.w.out[id]
 	}
 	q.e.mu.Unlock()
-	return q.record(id, outbound{o.lsn, true}, c, tok)
+	return q.record(id, outbound{lsn: o.lsn, recorded: true}, c, tok)
 }
 
 // record stores the state of a QoS 2 message in flight.
@@ -322,16 +329,27 @@ func (q *queue) record(id uint16, o outbound, c store.Completer, tok uint64) (do
 	if !e.requestCommit(c, tok) {
 		return false
 	}
+	q.saveOutbound(i, id, o)
+	return false
+}
+
+// saveOutbound writes the state of the message in flight at index i with the open group. The caller holds mu.
+func (q *queue) saveOutbound(i int, id uint16, o outbound) {
+	if old := q.w.out[id]; old.lsn == o.lsn {
+		o.rank = cmp.Or(o.rank, old.rank)
+	}
 	q.w.send(i, id, o)
 	v := binary.AppendUvarint([]byte{0}, o.lsn)
 	if o.recorded {
 		v[0] = 1
 	}
-	e.open.batch.Set(idKey('o', q.sid, id), v, nil)
-	return false
+	if o.rank != 0 {
+		v = binary.AppendUvarint(v, uint64(o.rank))
+	}
+	q.e.open.batch.Set(idKey('o', q.sid, id), v, nil)
 }
 
-// send sets the QoS 2 identifier of the message at index i.
+// send sets the recorded identifier of the message at index i.
 func (w *window) send(i int, id uint16, o outbound) {
 	if w.out == nil {
 		w.out = map[uint16]outbound{}
@@ -349,13 +367,13 @@ func (q *queue) Detach(expiry uint32, armed bool, c store.Completer, tok uint64)
 		return true
 	}
 	if w := q.w; w != nil {
-		w.sink = nil
+		w.sink, w.armed, w.ids = nil, armed, reservation{}
 		q.keep(nil)
 		if !armed {
 			w.will = nil
 		}
 	}
-	q.expiry, q.detached, q.armed = expiry, uint32(e.o.Clock.Now()/1e9), q.will() != nil
+	q.expiry, q.detached = expiry, uint32(e.o.Clock.Now()/1e9)
 	q.dropEmptyWindow()
 	if e.requestCommit(c, tok) {
 		q.save()

@@ -35,7 +35,8 @@ type viewedSession struct {
 	id       string
 	cursor   uint64              // all messages up to this one are finished
 	finished []span              // and those in these ranges
-	out      map[uint64]recorded // QoS 2 messages in flight, by number
+	out      map[uint64]recorded // messages in flight, by number
+	ids      numbering
 	n        int
 	bytes    int64
 }
@@ -176,10 +177,11 @@ func (v *View) loadSession(key, val []byte) error {
 	if len(key) != 9 {
 		return errShort
 	}
-	if err := q.parseRecord(val); err != nil {
+	ids, err := q.parseRecord(val)
+	if err != nil {
 		return err
 	}
-	v.sessions[sidOf(key)] = &viewedSession{id: q.ClientID()}
+	v.sessions[sidOf(key)] = &viewedSession{id: q.ClientID(), ids: ids}
 	return nil
 }
 
@@ -224,8 +226,9 @@ func (v *View) count(ctx context.Context, bad func(key []byte, err error)) error
 			bad(key, errNoTargets)
 			return 0, ctx.Err()
 		}
-		n, err := eachTarget(val, func(place uint64, size uint32, sid uint64, _ deliveryOpts) {
-			if s := v.sessions[sid]; s != nil && !s.done(sidOf(key)+place) {
+		n, err := eachTarget(val, func(place uint64, size uint32, sid uint64, h deliveryOpts) {
+			if s, lsn := v.sessions[sid], sidOf(key)+place; s != nil && !s.done(lsn) {
+				s.ids.follow(lsn, h.idAt(lsn))
 				s.n++
 				s.bytes += int64(size)
 			}
@@ -297,7 +300,7 @@ func (v *View) describe(key []byte) string {
 	case k == 'd' && len(key) == 11:
 		return fmt.Sprintf("inbound QoS 2 identifier %d of %s", idOf(key), of())
 	case k == 'o' && len(key) == 11:
-		return fmt.Sprintf("outbound QoS 2 identifier %d of %s", idOf(key), of())
+		return fmt.Sprintf("outbound identifier %d of %s", idOf(key), of())
 	case k == 'm' && len(key) == 10 && key[9] == kindTargets:
 		return fmt.Sprintf("targets of messages from %d on", sidOf(key))
 	case k == 'm' && len(key) == 10:

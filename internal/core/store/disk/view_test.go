@@ -243,7 +243,7 @@ func TestCheckFindsBrokenReferences(t *testing.T) {
 		"bad filter": {func(b *pebble.Batch) { b.Set(filterKey(1, "a/#/b"), []byte{0, 0}, nil) },
 			`subscription to "a/#/b" of session 1 (client "a"): `},
 		"outbound, nothing": {func(b *pebble.Batch) { b.Set(idKey('o', 1, 5), []byte{0, 200, 100}, nil) },
-			`outbound QoS 2 identifier 5 of session 1 (client "a"): message 12872, which it sends, is not in the queue`},
+			`outbound identifier 5 of session 1 (client "a"): message 12872, which it sends, is not in the queue`},
 		"retained": {func(b *pebble.Batch) { b.Set(retainedKey([]byte("kept")), []byte("junk"), nil) },
 			`retained message of "kept": damaged record`},
 		"stranger":        {func(b *pebble.Batch) { b.Set([]byte("q"), nil, nil) }, "unknown kind of record"},

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -24,6 +25,7 @@ type queue struct {
 	bytes    int
 	lost     []loss // unlock reports them
 	earliest session.Earliest
+	lastID   uint16
 	ended    bool
 	ready    bool // Ready was called, and Next has not emptied the queue since
 }
@@ -154,7 +156,7 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 	default:
 		lsn, deadline := q.e.lsn.Add(1), session.Deadline(m)
 		q.items = append(q.items, store.Delivery{
-			Msg: m, SubIDs: t.SubIDs, LSN: lsn, SubID: t.SubID, Group: t.Group, QoS: t.QoS, Flags: t.Flags,
+			Msg: m, SubIDs: t.SubIDs, LSN: lsn, SubID: t.SubID, Group: t.Group, ID: q.nextID(t.QoS), QoS: t.QoS, Flags: t.Flags,
 		})
 		q.tail.Store(lsn + 1)
 		q.count(+1, o.Size)
@@ -171,6 +173,15 @@ func (q *queue) putAndUnlock(m *packet.Publish, t *store.Target, o session.Offer
 	if l := &q.e.o.Limits; l.Over(q.e.queued.Load(), q.e.queuedBytes.Load(), 0) {
 		l.Trim((*allQueues)(q))
 	}
+}
+
+// nextID returns the packet identifier for a new message. The caller holds the lock.
+func (q *queue) nextID(level packet.QoS) uint16 {
+	if level == 0 {
+		return 0
+	}
+	q.lastID = qos.Advance(q.lastID, 1)
+	return q.lastID
 }
 
 // count follows a change of items by one message.
@@ -320,6 +331,9 @@ func (q *queue) Ack(...uint64) {}
 
 // RecordPublish implements store.Session.
 func (q *queue) RecordPublish(uint64, uint16, store.Completer, uint64) bool { return true }
+
+// RecordUnacknowledged implements store.Session.
+func (q *queue) RecordUnacknowledged(uint64, uint16, uint16) {}
 
 // RecordPubrec implements store.Session.
 func (q *queue) RecordPubrec(uint16, store.Completer, uint64) bool { return true }

@@ -211,7 +211,7 @@ func (d *dumper) session(k, value []byte) error {
 	case strings.HasPrefix(s.clientID, store.HistoryOf("")) && s.clientID != store.HistoryOf(""): // of another node
 		return nil
 	}
-	q := &queueCursor{clientID: s.clientID, nextPage: key(keyPage, "", s.number, 0)}
+	q := &queueCursor{clientID: s.clientID, resendBelow: s.resendBelow, nextPage: key(keyPage, "", s.number, 0)}
 	if err := d.advance(q); err != nil {
 		return err
 	}
@@ -224,15 +224,11 @@ func (d *dumper) session(k, value []byte) error {
 	if err != nil {
 		return err
 	}
-	var out []store.Outbound
-	for serial, f := range s.inflight {
-		out = append(out, store.Outbound{LSN: serial, ID: f.id})
-	}
-	out = inOrderOfSending(out)
-	for i, o := range out { // with QoS 1 the message is only sent again
-		if f := s.inflight[o.LSN]; f.message == nil || f.qos == packet.ExactlyOnce {
+	out := s.outbounds()
+	for i, o := range out {
+		if f := s.inflight[o.LSN]; o.PubrecSeen || f.qos > 0 { // an older release has recorded those of forwards, too
 			number := d.number + 1 + uint64(i)
-			line.Outbound = append(line.Outbound, disk.OutboundLine{ID: f.id, Message: number, Recorded: f.message == nil})
+			line.Outbound = append(line.Outbound, disk.OutboundLine{ID: o.ID, Message: number, Recorded: o.PubrecSeen})
 		}
 	}
 	err = d.emit(line)
@@ -244,6 +240,7 @@ func (d *dumper) session(k, value []byte) error {
 
 func (d *dumper) sessionLine(s *session) (*disk.SessionLine, error) {
 	line := &disk.SessionLine{ClientID: s.clientID, User: s.user, Expiry: s.expiry, Inbound: sortedKeys(s.inbound)}
+	line.LastID = idBefore(s.queue.end())
 	if s.node == nil {
 		line.Detached = time.Unix(d.second(s.since), 0).UTC().Format(time.RFC3339)
 	}
@@ -282,12 +279,12 @@ func (d *dumper) inFlight(clientID string, e entry) (err error) {
 		return err
 	}
 	d.number++
-	return d.queued(clientID, p, e.deliveryOptions)
+	return d.queued(clientID, p, *e.deliveryOptions, 0)
 }
 
-func (d *dumper) queued(clientID string, p *packet.Publish, o *deliveryOptions) error {
+func (d *dumper) queued(clientID string, p *packet.Publish, o deliveryOptions, id uint16) error {
 	line := &disk.QueuedLine{
-		ClientID: clientID, Message: d.number, MessageLine: disk.MessageLine{Made: p},
+		ClientID: clientID, Message: d.number, ID: id, Dup: o.flags&store.Resend != 0, MessageLine: disk.MessageLine{Made: p},
 		DeliveryQoS: o.qos, DeliveryRetain: o.flags&store.Retain != 0, Shared: o.flags&store.Shared != 0,
 	}
 	if o.group > 0xFFFF { // without a tag, the topic decides; format 1 had shorter tags
@@ -315,7 +312,8 @@ func (d *dumper) mergeQueues() (err error) {
 			}
 		}
 		q.number = d.number
-		if err := errors.Join(d.queued(q.clientID, p, q.first.deliveryOptions), d.advance(q)); err != nil {
+		o := q.first.at(q.serial, q.resendBelow)
+		if err := errors.Join(d.queued(q.clientID, p, o, o.packetID(q.serial)), d.advance(q)); err != nil {
 			return err
 		}
 		if q.first.message == nil {
@@ -329,11 +327,13 @@ func (d *dumper) mergeQueues() (err error) {
 
 // queueCursor is a place in the queue of a session.
 type queueCursor struct {
-	clientID string
-	first    entry  // it has no message at the end of the queue
-	rest     []byte // of its page
-	nextPage []byte // the first key that the next one can have
-	number   uint64 // that the entry before has in the dump
+	clientID    string
+	first       entry  // it has no message at the end of the queue
+	serial      uint64 // of first
+	resendBelow uint64 // see session
+	rest        []byte // of its page
+	nextPage    []byte // the first key that the next one can have
+	number      uint64 // that the entry before has in the dump
 }
 
 func (d *dumper) advance(q *queueCursor) error {
@@ -344,7 +344,7 @@ func (d *dumper) advance(q *queueCursor) error {
 		q.rest, q.nextPage = slices.Clone(d.pages.Value()), append(slices.Clone(d.pages.Key()), 0)
 	}
 	c := reader(q.rest)
-	number(c, new(uint64))
+	number(c, &q.serial)
 	if c.entry(&q.first, &d.loader); c.err != nil {
 		return fmt.Errorf("the queue of %q: %w", q.clientID, c.err)
 	}

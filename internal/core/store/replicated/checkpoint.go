@@ -224,15 +224,21 @@ func (c *codec) session(s *session, l *loader) {
 	list(c, new(sortedKeys(s.inflight)), func(c *codec, serial *uint64) {
 		number(c, serial)
 		f := s.inflight[*serial]
-		if number(c, &f.id); c.present(f.message != nil) {
+		both := uint32(f.rank)<<16 | uint32(f.id) // the rank is 0 before format 6
+		if number(c, &both); c.present(f.message != nil) {
 			c.entry(&f.entry, l)
 		}
 		if c.reading {
+			f.rank, f.id = uint16(both>>16), uint16(both)
 			put(&s.inflight, *serial, f)
 		}
 	})
-	if c.more(hasDetails(&s.connection) || s.epoch == 0 && s.connection != store.Connection{}) {
+	uncertain := s.resendBelow > s.queue.first
+	if c.more(uncertain || hasDetails(&s.connection) || s.epoch == 0 && s.connection != store.Connection{}) {
 		c.wholeConnection(&s.connection)
+	}
+	if c.more(uncertain) {
+		number(c, &s.resendBelow)
 	}
 }
 

@@ -195,18 +195,16 @@ func (e *Engine) overdueHandovers() (overdue []*claim) {
 // lock.
 func (h *handle) resume() (_ *store.State, unread []fetched) {
 	s := h.session
-	x := &store.State{Inbound: sortedKeys(s.inbound), Queued: s.queue.messages, Subs: s.subscriptions()}
-	for serial, f := range s.inflight {
-		o := store.Outbound{LSN: serial, ID: f.id, PubrecSeen: f.message == nil}
-		if f.message != nil {
-			if o.Delivery = f.delivery(serial, f.message.publish); f.message.publish == nil {
-				unread = append(unread, fetched{entry: serial, of: f.message})
+	x := &store.State{Inbound: sortedKeys(s.inbound), Queued: s.queue.messages, Subs: s.subscriptions(), Out: s.outbounds()}
+	for i := range x.Out {
+		o := &x.Out[i]
+		if f := s.inflight[o.LSN]; f.message != nil {
+			if o.Delivery = f.delivery(o.LSN, f.message.publish); f.message.publish == nil {
+				unread = append(unread, fetched{entry: o.LSN, of: f.message})
 			}
-			put(&h.awaitPubrec, f.id, serial)
+			put(&h.awaitPubrec, f.id, o.LSN)
 		}
-		x.Out = append(x.Out, o)
 	}
-	x.Out = inOrderOfSending(x.Out)
 	return x, unread
 }
 
@@ -215,16 +213,4 @@ func (s *session) subscriptions() (subs []store.Sub) {
 		subs = append(subs, s.subs.get(filter))
 	}
 	return subs
-}
-
-// inOrderOfSending sorts by packet identifier. They wrap around, so the first is the one after the largest gap.
-func inOrderOfSending(out []store.Outbound) []store.Outbound {
-	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.ID, b.ID) })
-	first, largest := 0, uint16(0)
-	for i, o := range out {
-		if gap := o.ID - out[(i+len(out)-1)%len(out)].ID; gap > largest {
-			first, largest = i, gap
-		}
-	}
-	return slices.Concat(out[first:], out[:first])
 }

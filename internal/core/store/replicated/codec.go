@@ -225,6 +225,9 @@ func (c *codec) rules(r *store.Rules) {
 func (c *codec) options(o *deliveryOptions) {
 	number(c, &o.qos)
 	number(c, &o.flags)
+	if o.flags&store.Resend != 0 { // from format 6 on
+		number(c, &o.id)
+	}
 	number(c, &o.subID)
 	number(c, &o.group)
 	if c.present(o.subIDs != nil) {

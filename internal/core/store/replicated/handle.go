@@ -54,7 +54,7 @@ func (h *handle) QueueRetained(name string, t store.Target) bool {
 	size := store.MessageSize(m)
 	h.retainedWaiting.Add(1)
 	h.retainedBytes.Add(size)
-	r := record{kind: kindQueueRetained, name: name, options: deliveryOptions{t.SubIDs, t.SubID, t.QoS, t.Flags, 0}}
+	r := record{kind: kindQueueRetained, name: name, options: deliveryOptions{subIDs: t.SubIDs, subID: t.SubID, qos: t.QoS, flags: t.Flags}}
 	h.propose(r, completion(func(error) {
 		if h.retainedBytes.Add(-size); h.retainedWaiting.Add(-1) == 0 { // the broker may wait for room, although nothing was queued
 			h.sink.Ready()
@@ -86,7 +86,7 @@ func (h *handle) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 				expired = append(expired, e.delivery(h.next, p))
 				continue
 			}
-			buf[n] = e.delivery(h.next, p)
+			buf[n] = e.at(h.next, h.session.resendBelow).delivery(h.next, p)
 			n++
 		}
 		more = h.taken < q.messages
@@ -128,8 +128,11 @@ func (h *handle) RecordPublish(lsn uint64, id uint16, c store.Completer, tok uin
 	return h.propose(record{kind: kindSent, serial: lsn, id: id, options: deliveryOptions{qos: 2}}, c, tok)
 }
 
-func (h *handle) RecordUnacknowledged(lsn uint64, id uint16) {
-	h.propose(record{kind: kindSent, serial: lsn, id: id, options: deliveryOptions{qos: 1}}, nil, 0)
+func (h *handle) RecordUnacknowledged(lsn uint64, id, rank uint16) {
+	if !h.e.writes(idFormat) {
+		rank = 0
+	}
+	h.propose(record{kind: kindSent, serial: lsn, id: id, rank: rank, options: deliveryOptions{qos: 1}}, nil, 0)
 }
 
 func (h *handle) RecordPubrec(id uint16, c store.Completer, tok uint64) (done bool) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"sync"
 
@@ -158,8 +157,11 @@ func (x *importer) message(d store.Delivery) {
 	if !x.e.writes(plainFormat) {
 		d.Group = 0
 	}
-	d.Msg = store.Pinned(d.Msg, d.LSN)
-	x.add(record{kind: kindImportMessage, msg: d.Msg, options: deliveryOptions{d.SubIDs, d.SubID, d.QoS, d.Flags, d.Group}}, false)
+	o := deliveryOptions{subIDs: d.SubIDs, subID: d.SubID, qos: d.QoS, flags: d.Flags &^ store.Resend, group: d.Group}
+	if d.Flags&store.Resend != 0 && x.e.writes(idFormat) {
+		o.id, o.flags = d.ID, d.Flags
+	}
+	x.add(record{kind: kindImportMessage, msg: store.Pinned(d.Msg, d.LSN), options: o}, false)
 }
 
 func (x *importer) retained() error {
@@ -198,8 +200,12 @@ func (x *importer) session(s *store.StoredSession) error {
 		x.add(record{kind: kindImportInbound, id: id}, false)
 	}
 	next := uint64(0)
+	if x.e.writes(idFormat) {
+		x.add(record{kind: kindImportLastID, id: s.LastID}, false)
+		next = uint64(s.LastID)
+	}
 	for _, o := range s.Out {
-		serial := math.MaxUint64 - uint64(o.ID) // one that the queue never has
+		serial := importedSerial(o.ID)
 		if o.Delivery.Msg != nil {
 			x.message(o.Delivery)
 			serial, next = next, next+1

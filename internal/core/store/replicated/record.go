@@ -18,7 +18,8 @@ const (
 	forwardFormat = 4 // adds forwards, and the wall clock of each block
 	rulesFormat   = 5 // the rules belong to the cluster
 	historyFormat = 6 // the queue of a history refuses no message, and is no part of all queues together
-	format        = historyFormat
+	idFormat      = 6 // a session knows which messages a failed node may have sent
+	format        = idFormat
 	frameFormat   = 1 // of forwarded messages
 )
 
@@ -109,6 +110,9 @@ const (
 	// Format 4 does not have these.
 	kindAskRules
 	kindOpen // a new cluster takes clients
+
+	// Format 5 does not have this.
+	kindImportLastID // acts on the session that has the record's epoch, before it has messages
 )
 
 // claimMode says what a claim does if the session exists.
@@ -126,6 +130,7 @@ type record struct {
 	epoch   uint64 // of the connection; 0: the record comes from the node itself
 	serial  uint64 // of an entry in the session's queue, of a retained message, or of the state
 	id      uint16 // packet identifier
+	rank    uint16 // see store.Outbound
 	armed   bool   // the will stays
 	mode    claimMode
 	expiry  uint32
@@ -201,9 +206,12 @@ func (c *codec) record(r *record) {
 		number(c, &r.serial)
 		number(c, &r.id)
 		number(c, &r.options.qos)
+		if c.more(r.rank != 0) {
+			number(c, &r.rank)
+		}
 	case kindPubrec, kindAck:
 		number(c, &r.serial)
-	case kindPubrel, kindImportInbound:
+	case kindPubrel, kindImportInbound, kindImportLastID:
 		number(c, &r.id)
 	default:
 		c.fail(store.ErrDamaged)

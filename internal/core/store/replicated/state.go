@@ -196,7 +196,7 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 
 func (st *state) apply(r *record) error {
 	s := st.byEpoch[r.epoch]
-	if s == nil && (r.epoch != 0 || r.kind >= kindDetach && r.kind < kindForbid) {
+	if s == nil && (r.epoch != 0 || r.kind >= kindDetach && r.kind < kindForbid || r.kind == kindImportLastID) {
 		if r.kind == kindPublish && r.msg.QoS() == 0 { // the client repeats others
 			st.reportDrop(nil, r.msg, store.SessionEnded)
 		}
@@ -296,16 +296,20 @@ func (st *state) applyToSession(s *session, r *record) {
 	case kindImportMessage:
 		st.push(s, st.newMessage(r.msg, st.now-r.age), r.options)
 	case kindSent:
-		st.sent(s, r.serial, r.id, r.options.qos)
+		st.sent(s, r.serial, r.id, r.rank, r.options.qos)
 	case kindPubrec:
 		if f, ok := s.inflight[r.serial]; ok {
 			st.unreference(f.message)
-			s.inflight[r.serial] = flight{id: f.id}
+			s.inflight[r.serial] = flight{id: f.id, rank: f.rank}
 		}
 	case kindAck:
 		st.unreference(st.take(s, r.serial).message)
 	case kindPubrel:
 		delete(s.inbound, r.id)
+	case kindImportLastID:
+		if s.queue.end() == 0 {
+			s.queue.first = uint64(r.id)
+		}
 	case kindImportInbound:
 		put(&s.inbound, r.id, struct{}{})
 	}

@@ -26,6 +26,7 @@ type entry struct {
 type deliveryOptions struct {
 	subIDs *[]uint32 // if there are several
 	subID  uint32
+	id     uint16 // the packet identifier, if flags has store.Resend
 	qos    packet.QoS
 	flags  uint8
 	group  uint32 // see group.owns
@@ -35,7 +36,7 @@ type deliveryOptions struct {
 type optionSets [251]*deliveryOptions
 
 func (sets *optionSets) of(o deliveryOptions) *deliveryOptions {
-	slot := &sets[(o.subID<<10^o.group^uint32(o.flags)<<2^uint32(o.qos))%uint32(len(sets))]
+	slot := &sets[(o.subID<<10^o.group^uint32(o.id)^uint32(o.flags)<<2^uint32(o.qos))%uint32(len(sets))]
 	if *slot == nil || **slot != o {
 		*slot = new(o)
 	}
@@ -45,13 +46,15 @@ func (sets *optionSets) of(o deliveryOptions) *deliveryOptions {
 // flight is a message whose packet identifier the next connection has to use. It has no message after its PUBREC.
 type flight struct {
 	entry
-	id uint16
+	id, rank uint16
 }
 
 func (q *queue) end() uint64 { return q.first + uint64(len(q.entries)) }
 
-func (e *entry) delivery(serial uint64, p *packet.Publish) store.Delivery {
-	return store.Delivery{Msg: p, LSN: serial, SubIDs: e.subIDs, SubID: e.subID, Group: e.group, QoS: e.qos, Flags: e.flags}
+func (o deliveryOptions) delivery(serial uint64, p *packet.Publish) store.Delivery {
+	return store.Delivery{
+		Msg: p, LSN: serial, SubIDs: o.subIDs, SubID: o.subID, Group: o.group, ID: o.packetID(serial), QoS: o.qos, Flags: o.flags,
+	}
 }
 
 // refusal returns the error for the publisher of a message for st.targets, if there is one. Its effects do not depend
@@ -228,7 +231,7 @@ func (st *state) compact() {
 				break
 			}
 			e := st.remove(s, serial)
-			st.push(s, e.message, *e.deliveryOptions)
+			st.push(s, e.message, e.at(serial, s.resendBelow))
 			st.unreference(e.message)
 		}
 	}
@@ -252,15 +255,4 @@ func (st *state) count(s *session, messages int, e *entry) {
 		st.historyQueued, st.historyBytes = st.historyQueued+int64(messages), st.historyBytes+int64(bytes)
 	}
 	st.largest.set(s, -int64(bits.Len64(store.QueueWeight(q.messages, q.bytes)))) // by powers of two, which change rarely
-}
-
-// sent records the packet identifier of a message. If a full queue has dropped the message since the broker took it,
-// the identifier is in use all the same.
-func (st *state) sent(s *session, serial uint64, id uint16, q packet.QoS) {
-	if _, known := s.inflight[serial]; known {
-		return
-	}
-	if e := st.remove(s, serial); e.message != nil || q == 2 {
-		put(&s.inflight, serial, flight{e, id})
-	}
 }

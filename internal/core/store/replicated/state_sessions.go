@@ -29,6 +29,8 @@ type session struct {
 	inbound  map[uint16]struct{} // QoS 2 packet identifiers received in a PUBLISH, but not yet in a PUBREL
 	queue    queue
 	inflight map[uint64]flight // by the serial that they had in the queue
+	// resendBelow is the end of the queue at the last time that a connection ended without a word from its node.
+	resendBelow uint64
 
 	// These are zero while the client is absent. Each connection has a new epoch, and records with an older one have no
 	// effect. So a node that was paused or cut off cannot change a session that it has lost. The first epoch of a
@@ -100,6 +102,7 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 		if mode == claimPolitely && !s.isForward() {
 			return store.ErrConnected
 		}
+		st.loseTrack(s)
 		st.release(s, st.lostAt(s))
 	}
 	if s != nil && !s.ended && r.Clean { // [MQTT-3.1.2-4]
@@ -184,6 +187,7 @@ func (st *state) releaseLost(all ...*session) {
 			h.cutOff.Store(true)
 			st.effects.evicted = append(st.effects.evicted, h)
 		}
+		st.loseTrack(s)
 		st.disconnect(s, st.lostAt(s))
 	}
 	for _, s := range all { // afterwards, so that shared subscriptions do not choose one of the others

@@ -102,7 +102,8 @@ func randomRecord(r *rand.Rand, st *state) record {
 	x := record{
 		kind: oneOf(r, kindPublish, kindPublish, kindSubscribe, kindClaim, kindAck, kind(1+r.IntN(int(kindForbid))), kindSent,
 			kindDetach, kindHandOn, oneOf(r, kindAskRules, kindPublish, kindPublish)),
-		msg: publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), expiry: oneOf[uint32](r, 0, 3, neverExpires),
+		msg: publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), rank: uint16(r.IntN(2)),
+		expiry: oneOf[uint32](r, 0, 3, neverExpires),
 		armed: r.IntN(2) == 0, mode: claimMode(r.IntN(3)), options: deliveryOptions{qos: m.QoS}, filters: []string{filter},
 		subs: []store.Sub{{Filter: filter, ID: uint32(r.IntN(4)), Options: packet.SubOptions(r.IntN(3) | r.IntN(4)<<2)}},
 		rules: &store.Rules{
@@ -253,7 +254,7 @@ func TestARepeatedHelloOfAFormerProcessIsIgnored(t *testing.T) {
 }
 
 func TestPacketIdentifiersWrapAround(t *testing.T) {
-	got := inOrderOfSending([]store.Outbound{{ID: 2}, {ID: 65535}, {ID: 1}, {ID: 65530}})
+	got := inOrderOfIDs([]store.Outbound{{ID: 2}, {ID: 65535}, {ID: 1}, {ID: 65530}})
 	if want := []store.Outbound{{ID: 65530}, {ID: 65535}, {ID: 1}, {ID: 2}}; !slices.Equal(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -258,6 +258,11 @@ func (h *handle) RecordPublish(lsn uint64, id uint16, c store.Completer, tok uin
 	return h.call(c, tok, func(c store.Completer) bool { return h.inner.RecordPublish(lsn, id, c, tok) })
 }
 
+// RecordUnacknowledged implements store.Session.
+func (h *handle) RecordUnacknowledged(lsn uint64, id, rank uint16) {
+	h.inner.RecordUnacknowledged(lsn, id, rank)
+}
+
 // RecordPubrec implements store.Session.
 func (h *handle) RecordPubrec(id uint16, c store.Completer, tok uint64) (done bool) {
 	return h.call(c, tok, func(c store.Completer) bool { return h.inner.RecordPubrec(id, c, tok) })

@@ -57,6 +57,7 @@ func Run(t *testing.T, open func(t testing.TB, l Limits) store.Engine) {
 		{"SharedDeliveries", Limits{}, testSharedDeliveries},
 		{"End", Limits{}, testEnd},
 		{"Handshakes", Limits{}, testHandshakes},
+		{"Identifiers", Limits{}, testIdentifiers},
 		{"Churn", Limits{Messages: 50}, testChurn},
 		{"Retained", Limits{}, testRetained},
 		{"RetainedAgain", Limits{}, testRetainedAgain},

@@ -1,0 +1,84 @@
+package replicated
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The packet identifier of a message follows from its serial in the queue. So all nodes know it without a record, also
+// when the node that has sent it has failed.
+
+// idBefore returns the packet identifier that precedes that of a serial, or 0 for the first one.
+func idBefore(serial uint64) uint16 { return qos.Advance(0, serial) }
+
+// packetID returns the packet identifier of the entry with this serial.
+func (o deliveryOptions) packetID(serial uint64) uint16 {
+	if o.qos == 0 {
+		return 0
+	}
+	return cmp.Or(o.id, idBefore(serial+1))
+}
+
+// loseTrack records that a connection ends without a word from its node, which may have sent any queued message.
+func (st *state) loseTrack(s *session) {
+	if st.format >= idFormat && !s.isForward() {
+		s.resendBelow = s.queue.end()
+	}
+}
+
+// at returns the options for the entry with this serial. If the client may have it, they include store.Resend and the
+// packet identifier, which then does not depend on the serial any more.
+func (o deliveryOptions) at(serial, resendBelow uint64) deliveryOptions {
+	if serial < resendBelow && o.qos == 1 { // a message with QoS 2 is recorded before it is sent
+		o.id, o.flags = o.packetID(serial), o.flags|store.Resend
+	}
+	return o
+}
+
+// sent records the packet identifier of a message, and its store.Outbound.Rank. If a full queue has dropped a QoS 2
+// message since the broker took it, the identifier is in use all the same.
+func (st *state) sent(s *session, serial uint64, id, rank uint16, q packet.QoS) {
+	f, known := s.inflight[serial]
+	if !known {
+		f = flight{entry: st.remove(s, serial), id: id}
+	}
+	if known || f.message != nil || q == 2 {
+		f.rank = cmp.Or(rank, f.rank)
+		put(&s.inflight, serial, f)
+	}
+}
+
+// importedSerial returns a serial that no queue has, for an imported packet identifier without a message.
+func importedSerial(id uint16) uint64 { return math.MaxUint64 - uint64(id) }
+
+// outbounds returns the messages in flight in the order of sending, without their contents.
+func (s *session) outbounds() []store.Outbound {
+	var imported, out []store.Outbound
+	for serial, f := range s.inflight {
+		o := store.Outbound{LSN: serial, ID: f.id, Rank: f.rank, PubrecSeen: f.message == nil}
+		if serial == importedSerial(f.id) {
+			imported = append(imported, o)
+		} else {
+			out = append(out, o)
+		}
+	}
+	slices.SortFunc(out, store.BySending)
+	return append(inOrderOfIDs(imported), out...)
+}
+
+// inOrderOfIDs sorts by packet identifier. They wrap around, so the first is the one after the largest gap.
+func inOrderOfIDs(out []store.Outbound) []store.Outbound {
+	slices.SortFunc(out, func(a, b store.Outbound) int { return cmp.Compare(a.ID, b.ID) })
+	first, largest := 0, uint16(0)
+	for i, o := range out {
+		if gap := o.ID - out[(i+len(out)-1)%len(out)].ID; gap > largest {
+			first, largest = i, gap
+		}
+	}
+	return slices.Concat(out[first:], out[:first])
+}
