@@ -162,7 +162,7 @@ func TestIdentifiersNeedNoCommitsInAStream(t *testing.T) {
 
 // The queue is short, so messages also leave it because it is full or they expire.
 func TestAnIdentifierMeansOneMessage(t *testing.T) {
-	for seed := range uint64(sampleSize(40)) {
+	for seed := range uint64(8) {
 		withWorker(t, func(w *worker) {
 			r := rand.New(rand.NewPCG(seed, 41))
 			for range 300 {

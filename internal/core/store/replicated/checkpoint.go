@@ -340,7 +340,7 @@ func (l *loader) row(key, value []byte) error {
 		}
 		var sub store.Sub
 		c.sub(&sub)
-		l.subscribe(l.byNumber[i], sub)
+		l.addSubscription(l.byNumber[i], sub)
 	}
 	return c.finish()
 }

@@ -30,7 +30,8 @@ func (c *testClient) conversation() string {
 	return strings.Join(all, ", ")
 }
 
-// failWithMessages leaves a session with two messages in flight, one that the failed node c may have sent, and a new one.
+// failWithMessages leaves a session with two messages in flight, one that node c may have sent before it failed, and
+// a new one.
 func failWithMessages(a, c *testNode) {
 	s := c.subscriber("s")
 	for _, payload := range []string{"a", "b", "c"} {

@@ -36,6 +36,14 @@ type group struct {
 
 // subscribe adds or replaces a subscription. [MQTT-3.8.4-3]
 func (st *state) subscribe(s *session, sub store.Sub) {
+	st.addSubscription(s, sub)
+	if g := st.groups[sub.Filter]; g != nil {
+		st.unsettle(g)
+	}
+}
+
+// addSubscription is subscribe without consequences for messages, for a node that loads its database.
+func (st *state) addSubscription(s *session, sub store.Sub) {
 	f, err := topic.ParseFilter(sub.Filter)
 	if err != nil {
 		return // the broker refuses these
@@ -51,7 +59,6 @@ func (st *state) subscribe(s *session, sub store.Sub) {
 		if i, is := slices.BinarySearchFunc(g.members, s.number, byNumber); !is {
 			g.members = slices.Insert(g.members, i, s)
 		}
-		st.unsettle(g)
 		return
 	}
 	st.subscribers.Subscribe(f, s.routeSub(sub), !replaces)
