@@ -22,7 +22,8 @@ func tokenCommand(p Process) *cobra.Command {
 		Use:   "token",
 		Short: "Manage tokens for the HTTP API",
 		Long: "Manage tokens for the HTTP API. A running broker with identity.enabled keeps them in its store, for all nodes. " +
-			"Otherwise these commands edit a file, which a running broker reads when it changes. Both have only hashes.\n\n" +
+			"Otherwise add writes to a file, which a running broker reads when it changes. Both have only hashes. " +
+			"list and remove also find the stored tokens of a stopped broker.\n\n" +
 			"Roles: read may look; operate may also disconnect clients, end sessions, remove retained messages and " +
 			"publish; admin may do everything; provision manages the stored users that --users and --grants select.",
 	}
@@ -63,6 +64,7 @@ type tokenPlace struct {
 	file   string            // "": the broker is elsewhere
 	store  *api.Caller       // nil: no broker answers that stores tokens
 	listed []api.ListedToken // by that broker
+	data   string            // the data directory, if no broker runs on it
 }
 
 func (t tokenPlace) call(name string, params map[string]any, answer any) error {
@@ -74,22 +76,50 @@ func removeToken(t tokenPlace, args []string) error {
 	if t.file == "" || slices.ContainsFunc(t.listed, func(x api.ListedToken) bool { return x.Name == args[0] && x.Stored }) {
 		return t.call("token-remove", map[string]any{"name": args[0]}, new(api.RemovedName))
 	}
-	err := api.RemoveToken(t.file, args[0])
-	if errors.Is(err, api.ErrNoToken) {
-		return withHint(fmt.Errorf("%s has no token %q", t.file, args[0]), "`myelin ctl token list` lists their names")
+	inFile := api.RemoveToken(t.file, args[0])
+	if inFile != nil && !errors.Is(inFile, api.ErrNoToken) {
+		return inFile
 	}
-	return err
+	stored, err := t.storedTokens() // it may be in both
+	switch {
+	case err != nil:
+		return err
+	case slices.ContainsFunc(stored, func(x api.ListedToken) bool { return x.Name == args[0] }):
+		return storeHint(daemon.RemoveStoredToken(t.c.Context(), t.data, args[0]), t.data)
+	case inFile != nil:
+		return withHint(fmt.Errorf("there is no token %q", args[0]), "`myelin ctl token list` lists their names")
+	}
+	return nil
+}
+
+// storedTokens returns the tokens in the store of a stopped broker.
+func (t tokenPlace) storedTokens() (all []api.ListedToken, _ error) {
+	if t.data == "" {
+		return nil, nil
+	}
+	stored, err := daemon.StoredTokens(t.c.Context(), t.data)
+	if err != nil {
+		return nil, storeHint(fmt.Errorf("read the stored tokens: %w", err), t.data)
+	}
+	for _, x := range stored {
+		all = append(all, api.DescribeToken(x))
+	}
+	return all, nil
 }
 
 func listTokens(t tokenPlace, _ []string) error {
 	if t.store == nil {
-		all, err := api.ReadTokens(t.file)
+		inFile, err := api.ReadTokens(t.file)
 		if err != nil {
 			return err
 		}
-		for _, x := range all {
+		if t.listed, err = t.storedTokens(); err != nil {
+			return err
+		}
+		for _, x := range inFile {
 			t.listed = append(t.listed, api.ListedToken{Name: x.Name, Role: x.Role.String()})
 		}
+		slices.SortFunc(t.listed, func(a, b api.ListedToken) int { return strings.Compare(a.Name, b.Name) })
 	}
 	w := tabwriter.NewWriter(t.c.OutOrStdout(), 0, 8, 2, ' ', 0)
 	fmt.Fprintln(w, "NAME\tROLE")
@@ -120,7 +150,7 @@ func tokenEdit(p Process, use, short string, args int, do func(t tokenPlace, arg
 // be meant for other commands, which need the token that is about to be made.
 func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
 	t.c = c
-	stores := c.Flags().Changed("url")
+	stores, data := c.Flags().Changed("url"), ""
 	if !stores {
 		cfg, err := x.config()
 		if err != nil {
@@ -128,6 +158,9 @@ func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
 		}
 		if t.file, x.url, stores = daemon.TokenFile(cfg), "", cfg.Identity.Enabled; t.file == "" {
 			return t, withHint(errors.New("the broker stores nothing on disk, so it has no token file"), "set one with `http.tokens`")
+		}
+		if cfg.Durability != "memory" {
+			data = cfg.Data
 		}
 	}
 	o, _ := api.Find("token-list")
@@ -141,8 +174,8 @@ func (x *reach) tokens(c *cobra.Command) (t tokenPlace, err error) {
 		t.store, t.listed = caller, page.Items
 	case x.url != "" || stores && !errors.Is(err, control.ErrNotRunning):
 		return t, ctlFailed(err)
-	case stores:
-		fmt.Fprintln(c.ErrOrStderr(), "myelin: note: the broker is not running, so this concerns only the file of tokens")
+	case errors.Is(err, control.ErrNotRunning):
+		t.data = data
 	}
 	return t, nil
 }

@@ -2,6 +2,7 @@ package acl
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -41,13 +42,21 @@ func (p *Policy) Doubts(exists func(user string) bool) (all fault.Faults) {
 		}
 		const order = "the first rule that matches decides: move the denial before it"
 		if before, what := publish.shadow(r); r.Publish && before != nil {
-			doubt(fmt.Sprintf("never applies to publishing, because line %d allows %s", before.Line, what), order)
+			doubt(fmt.Sprintf("never applies to publishing, because %s allows %s", before.place(), what), order)
 		} else if before, what := subscribe.shadow(r); r.Subscribe && before != nil {
-			doubt(fmt.Sprintf("never applies to subscribing, because line %d allows %s", before.Line, what), order)
+			doubt(fmt.Sprintf("never applies to subscribing, because %s allows %s", before.place(), what), order)
 		}
 	}
 	all.Sort()
 	return all
+}
+
+// place names a rule for the doubt about another one.
+func (r *rule) place() string {
+	if r.ofRole {
+		return fmt.Sprint("rule ", r.Line)
+	}
+	return fmt.Sprint("line ", r.Line)
 }
 
 // openTopics has, by user name, the filters that the rules so far always allow, with the first such rule. The name ""
@@ -109,8 +118,22 @@ func (r *rule) doubtTopics(doubt func(what, hint string)) {
 	for _, t := range r.Topics {
 		if what, hint := DoubtFilter(t); what != "" {
 			doubt(what, hint)
+		} else if name := r.foreignPlaceholder(t); name != "" {
+			doubt("takes "+name+" in "+fault.Quote(t)+" for ordinary text",
+				"write %u for the user name, %c for the client identifier, and in a stored role %{NAME} for an attribute")
 		}
 	}
+}
+
+// foreignPlaceholders matches what other programs replace, such as ${username}, {clientid} or %U.
+var foreignPlaceholders = regexp.MustCompile(`[$%]?\{[A-Za-z_][\w.]*\}|\$(?i:user|client)\w*|%[CU]\b`)
+
+// foreignPlaceholder returns a part of a topic filter that looks like a placeholder and is none, or "".
+func (r *rule) foreignPlaceholder(filter string) string {
+	if r.ofRole {
+		filter = rolePlaceholders.ReplaceAllString(filter, "x")
+	}
+	return foreignPlaceholders.FindString(filter)
 }
 
 // DoubtFilter returns why a valid topic filter is probably mistyped, or "". The text continues a sentence about the

@@ -102,6 +102,15 @@ func compiled(r *identity.Role) *Policy {
 	return p
 }
 
+// DoubtRole is Policy.Doubts for a stored role. The lines of the faults are the numbers of its rules.
+func (a *Authorizer) DoubtRole(name string) fault.Faults {
+	r := a.now.Load().stored.Role(name)
+	if r == nil {
+		return nil
+	}
+	return compiled(r).Doubts(nil)
+}
+
 // RulesOf describes the rules of a stored role.
 func RulesOf(r *identity.Role) []Rule { return compiled(r).Rules() }
 

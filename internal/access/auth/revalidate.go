@@ -11,7 +11,7 @@ import (
 )
 
 // The types of Client.Proof, which records how a client was authenticated. It is nil if broker.Client has all that is
-// needed. They need no memory per client.
+// needed. They need no memory per client, except for the type vouched, which may wrap them.
 type (
 	byPassword  struct{ *hash }     // the hash that its password matched
 	bySCRAM     struct{ *hash }     // the verifier that its proof matched
@@ -36,7 +36,14 @@ func (auth *Authenticator) StillValid(c *broker.Client) bool {
 	if c.FromCertificate && !d.givesSameRoles(c) {
 		return false
 	}
-	switch by := c.Proof.(type) {
+	proof := c.Proof
+	if v, ok := proof.(vouched); ok {
+		if auth.UserState(c.Username, v.id) == broker.UserDeleted { // a new user may have its name by now
+			return false
+		}
+		proof = v.proof
+	}
+	switch by := proof.(type) {
 	case byPassword:
 		return has(PasswordFile) && d.users.isCurrent(c.Username, by.hash)
 	case bySCRAM:

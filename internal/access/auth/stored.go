@@ -96,6 +96,8 @@ func (s *Stored) accept(u *identity.User, isNew bool) answer {
 // user's consent. Otherwise an issuer of tokens or certificates could act as any device.
 func (s *Stored) objects(name, method string, c *broker.Client) string {
 	switch u := s.user(name); {
+	case u == nil && s.bars(name, method):
+		return "a stored user of this name was removed; add it again with the method " + method
 	case u == nil:
 		return ""
 	case u.Disabled:
@@ -110,19 +112,57 @@ func (s *Stored) objects(name, method string, c *broker.Client) string {
 	return ""
 }
 
+// bars reports whether the removal of a user keeps a method from vouching for its name.
+func (s *Stored) bars(name, method string) bool {
+	if s.Table == nil {
+		return false
+	}
+	r := s.Table.Removal(name)
+	return r != nil && slices.Contains(r.Barred, method)
+}
+
+// vouched is the Client.Proof of a client whose name another method has confirmed, while there can be stored users. It
+// ties the connection and its session to the user of that time, although the credentials may outlive that user.
+type vouched struct {
+	proof any    // of that method
+	id    string // for broker.UserKeeper
+}
+
+// vouch returns the Client.Proof for a client that a method has accepted with this proof.
+func (s *Stored) vouch(name, method string, proof any) any {
+	if s.Table == nil || name == "" || method == Identity {
+		return proof
+	}
+	version := s.Table.Version() // first, so that a removal in between counts
+	if u := s.user(name); u != nil {
+		return vouched{proof, storedIDOf(u)}
+	}
+	if method == PasswordFile || method == SCRAM { // the file tells its users apart
+		return proof
+	}
+	return vouched{proof, unstoredID + strconv.FormatUint(version, 10)}
+}
+
 // isCurrent reports whether a user still has a password that it had.
 func (s *Stored) isCurrent(was *identity.User, hash string) bool {
 	u := s.user(was.Name)
 	return u != nil && u.ID == was.ID && (u.Password == hash || u.OldPassword == hash)
 }
 
-// storedID begins the broker.UserKeeper identifier of a stored user. Those of the password file begin with hex digits.
-const storedID = "s"
+// The beginnings of identifiers for broker.UserKeeper. Those of the password file begin with hex digits.
+const (
+	storedID   = "s" // the ID of a stored user follows
+	unstoredID = "n" // no stored user had the name at the version that follows
+)
+
+func storedIDOf(u *identity.User) string { return storedID + strconv.FormatUint(u.ID, 10) }
 
 // userID returns the identifier of a client's user, or "" if that is not stored.
 func (s *Stored) userID(c *broker.Client) string {
 	var u *identity.User
 	switch by := c.Proof.(type) {
+	case vouched:
+		return by.id
 	case byStored:
 		u = by.User
 	case byOldStored:
@@ -132,20 +172,23 @@ func (s *Stored) userID(c *broker.Client) string {
 			return ""
 		}
 	}
-	return storedID + strconv.FormatUint(u.ID, 10)
+	return storedIDOf(u)
 }
 
 // state returns what has become of a user. ok is false if the stored users say nothing about it.
 func (s *Stored) state(name, id string) (_ broker.UserState, ok bool) {
 	u := s.user(name)
-	digits, stored := strings.CutPrefix(id, storedID)
-	number, _ := strconv.ParseUint(digits, 10, 64)
+	stored, unstored := strings.HasPrefix(id, storedID), strings.HasPrefix(id, unstoredID)
+	filed := !stored && !unstored
+	number, _ := strconv.ParseUint(strings.TrimLeft(id, storedID+unstoredID), 10, 64)
 	switch fileID := id[:min(len(id), 2*idBytes)]; {
-	case !stored && s.Table != nil && s.Table.Gone(identity.GoneKey(name, fileID)) != 0:
+	case s.Table == nil:
+		return broker.UserExists, !filed
+	case filed && s.Table.Gone(identity.GoneKey(name, fileID)) != 0:
 		return broker.UserDeleted, true
-	case !stored && (u == nil || u.FileID != fileID):
+	case filed && (u == nil || u.FileID != fileID):
 		return 0, false
-	case stored && s.Table != nil && s.Table.Removed(name, number):
+	case stored && s.Table.Removed(name, number), unstored && s.Table.RemovedSince(name, number):
 		return broker.UserDeleted, true
 	case u != nil && u.Disabled:
 		return broker.UserDisabled, true

@@ -20,9 +20,26 @@ const (
 )
 
 // NewPassword generates a password, and returns it with its hash.
-func NewPassword() (password, hash string) {
+func NewPassword() (password, hash string) { return NewPasswordOf("") }
+
+// batchLength is how much of a salt names the batch of its password.
+const batchLength = 8
+
+// NewBatch returns a name for passwords that are generated together.
+func NewBatch() string { return rand.Text()[:batchLength] }
+
+// NewPasswordOf is NewPassword for a batch, with whose name the salt begins.
+func NewPasswordOf(batch string) (password, hash string) {
 	password = (generatedPrefix + rand.Text())[:generatedLength]
-	return password, string(appendFastHash(nil, rand.Text()[:saltLength], []byte(password)))
+	return password, string(appendFastHash(nil, (batch + rand.Text())[:saltLength], []byte(password)))
+}
+
+// BatchOf returns the batch of a generated password's hash, and "" for other hashes.
+func BatchOf(hash string) string {
+	if !IsFastHash(hash) {
+		return ""
+	}
+	return hash[len(fastPrefix):][:batchLength]
 }
 
 func appendFastHash(b []byte, salt string, password []byte) []byte {

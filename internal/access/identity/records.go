@@ -19,10 +19,12 @@ import (
 const Prefix = "identity/"
 
 const (
-	userKind  = "user"
-	roleKind  = "role"
-	tokenKind = "token"
-	goneKind  = "gone" // see GoneKey
+	userKind    = "user"
+	roleKind    = "role"
+	tokenKind   = "token"
+	goneKind    = "gone"    // see GoneKey
+	removedKind = "removed" // see Removal
+	unshownKind = "unshown" // see UnshownKey
 )
 
 // User is a person, a program or a device.
@@ -75,6 +77,10 @@ func UserKey(name string) string { return Prefix + userKind + "/" + name }
 
 // GoneKey returns the key of the record which says that a user from a password file was removed. Its value is anything.
 func GoneKey(name, fileID string) string { return Prefix + goneKind + "/" + name + "/" + fileID }
+
+// UnshownKey returns the key of the record which says that the passwords of a batch may never have been shown. Its
+// value is anything.
+func UnshownKey(batch string) string { return Prefix + unshownKind + "/" + batch }
 
 // Value returns the record of a user that has passed Check. Its lines are: the format 1; the ID, a space and the
 // FileID; the two hashes; the client identifier; the profile; and NAME=VALUE for each attribute. The profile has four

@@ -24,13 +24,15 @@ type Directory interface {
 
 // Table is the Directory in effect. It is safe for concurrent use, and what it returns never changes.
 type Table struct {
-	seed    maphash.Seed
-	shards  [64]shard
-	roles   sync.Map // *Role by name
-	tokens  sync.Map // *Token by name
-	gone    sync.Map // the version of each record with a GoneKey
-	version atomic.Uint64
-	chosen  atomic.Pointer[string] // see ChosenPassword
+	seed     maphash.Seed
+	shards   [64]shard
+	roles    sync.Map // *Role by name
+	tokens   sync.Map // *Token by name
+	gone     sync.Map // the version of each record with a GoneKey
+	removals sync.Map // *Removal by name
+	unshown  sync.Map // the version of each record with an UnshownKey, by batch
+	version  atomic.Uint64
+	chosen   atomic.Pointer[string] // see ChosenPassword
 
 	profiles map[string]*Profile // by their text; only Apply uses it
 }
@@ -121,6 +123,21 @@ func (t *Table) Gone(key string) uint64 {
 	return version
 }
 
+// Unshown returns the version of the record with the UnshownKey of a batch, or 0.
+func (t *Table) Unshown(batch string) uint64 {
+	x, _ := t.unshown.Load(batch)
+	version, _ := x.(uint64)
+	return version
+}
+
+// UnshownBatches yields the batches that are Unshown, with their versions.
+func (t *Table) UnshownBatches(yield func(batch string, version uint64) bool) {
+	t.unshown.Range(func(batch, version any) bool { return yield(batch.(string), version.(uint64)) })
+}
+
+// Version returns the number of the last change that the table has.
+func (t *Table) Version() uint64 { return t.version.Load() }
+
 // Reached tells the table that it has all changes up to a version. It must not overlap with a later call of Apply.
 func (t *Table) Reached(version uint64) {
 	for old := t.version.Load(); old < version && !t.version.CompareAndSwap(old, version); {
@@ -165,6 +182,13 @@ func (t *Table) Apply(records []store.Record) (effect Effect, err error) {
 			t.gone.Delete(r.Key)
 		case kind == goneKind:
 			t.gone.Store(r.Key, r.Version)
+		case kind == removedKind:
+			t.setRemoval(name, r)
+			effect |= Revoked
+		case kind == unshownKind && len(r.Value) == 0:
+			t.unshown.Delete(name)
+		case kind == unshownKind:
+			t.unshown.Store(name, r.Version)
 		case kind == tokenKind:
 			var x *Token
 			if len(r.Value) > 0 {

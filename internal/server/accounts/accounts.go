@@ -62,6 +62,8 @@ func (c *changed) add(effect identity.Effect, records []store.Record) {
 	for i := 0; i < len(records) && !c.all; i++ {
 		if name, ok := strings.CutPrefix(records[i].Key, identity.UserKey("")); ok {
 			c.users[name] = true
+		} else if name, ok := strings.CutPrefix(records[i].Key, identity.RemovalKey("")); ok {
+			c.users[name] = true
 		}
 		c.all = len(c.users) >= manyUsers || strings.HasPrefix(records[i].Key, identity.RoleKey(""))
 	}
@@ -81,6 +83,9 @@ func Open(catalog store.Catalog, o Options) (*Service, error) {
 	o.Table.Reached(newest)
 	s.loaded.Store(true)
 	o.Rules.UseStored(o.Table)
+	for _, r := range s.Roles() {
+		s.logDoubts(r.Name)
+	}
 	return s, nil
 }
 
@@ -97,6 +102,11 @@ func (s *Service) apply(records []store.Record) {
 	}
 	if effect&identity.Rights != 0 {
 		s.o.Rules.UseStored(s.o.Table)
+	}
+	for _, r := range records {
+		if name, ok := strings.CutPrefix(r.Key, identity.RoleKey("")); ok {
+			s.logDoubts(name)
+		}
 	}
 	s.mu.Lock()
 	s.changed.add(effect, records)

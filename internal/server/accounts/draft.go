@@ -5,8 +5,10 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"slices"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/access/auth"
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
@@ -24,7 +26,7 @@ type draft struct {
 // step is an edit with its description for the audit trail.
 type step struct {
 	store.Edit
-	describe func() Change // nil: it only goes with the step before
+	describe func() Change // nil: the audit trail leaves it out
 }
 
 func newDraft(s *Service, by Actor) *draft {
@@ -60,6 +62,9 @@ func (d *draft) putUser(old, u *identity.User) {
 		}
 	}
 	d.users[name] = u
+	if u == nil {
+		d.putRemoval(old)
+	}
 	d.steps = append(d.steps, step{e, func() Change {
 		c := Change{Of: "user", Name: name, Before: describeUser(old), After: describeUser(u)}
 		if old != nil && u != nil && u.Password != old.Password {
@@ -76,6 +81,17 @@ func (d *draft) putUser(old, u *identity.User) {
 			d.steps = append(d.steps, step{Edit: e})
 		}
 	}
+}
+
+// putRemoval records that a user is removed. Its certificate or token outlives it, and would otherwise connect as a
+// name that the store does not know, with the roles of its listener or issuer.
+func (d *draft) putRemoval(u *identity.User) {
+	r := identity.Removal{Barred: names(slices.Concat([]string{auth.Certificate, auth.JWT, auth.Service}, u.Methods))}
+	e := store.Edit{Key: identity.RemovalKey(u.Name), Value: r.Value()}
+	if earlier := d.s.o.Table.Removal(u.Name); earlier != nil {
+		e.Expect = earlier.Version
+	}
+	d.steps = append(d.steps, step{Edit: e})
 }
 
 // putRole replaces a role, once in a draft. Without rules it is removed.

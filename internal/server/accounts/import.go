@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -46,6 +45,21 @@ func checkSize(text []byte) error {
 // maxChosen limits the passwords in one import that have to be hashed. Each takes about 30 ms.
 const maxChosen = 500
 
+// checkChosen refuses too many passwords, before any of them is hashed.
+func checkChosen(items []item) fault.Faults {
+	n := 0
+	for i := range items {
+		if items[i].chosen == "" {
+			continue
+		}
+		if n++; n > maxChosen {
+			return fault.Faults{atLine(items[i].line, "there are too many passwords to hash",
+				fmt.Sprintf("import at most %d at a time, or leave them out to have them generated", maxChosen))}
+		}
+	}
+	return nil
+}
+
 // item is a role or a user of a file that is imported.
 type item struct {
 	line int
@@ -65,15 +79,16 @@ type item struct {
 type Imported struct {
 	Added, Changed, Unchanged, Removed int         // users and roles
 	Passwords                          [][2]string // name and password of each new user for whom the file had none
-	Reopened                           []string    // users that get another password, or are enabled again
+	Batch                              string      // of these passwords, for PasswordsShown; "" if there are none
+	Reopened                           []string    // users that can connect in a way in which they could not
+	Warnings                           []string    // about the roles
 }
 
 // importer is one attempt of an import.
 type importer struct {
 	*draft
 	Imported
-	seen   map[string]int // the line of each key
-	chosen int
+	seen map[string]int // the line of each key
 }
 
 // Import adds and changes the users and roles of a file: an export, a password file or a table. prune removes the users
@@ -87,6 +102,11 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 	if len(items)+len(faults) == 0 {
 		return result, refuse(ErrInvalid, "is it the right file?", "the file has no users and no roles")
 	}
+	if tooMany := checkChosen(items); tooMany != nil {
+		faults = append(faults, tooMany...)
+		faults.Sort()
+		return result, invalid(faults.Err())
+	}
 	err = s.change(ctx, by, dry, func(d *draft) error {
 		m := &importer{draft: d, seen: make(map[string]int, len(items))}
 		d.steps = make([]step, 0, len(items)+len(Kinds()))
@@ -99,7 +119,7 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 			m.prune(export)
 		}
 		if result = m.Imported; dry {
-			result.Passwords = nil
+			result.Passwords, result.Batch = nil, ""
 		}
 		return nil
 	})
@@ -139,6 +159,7 @@ func (m *importer) take(x *item) (err error) {
 		err = wrong
 	} else {
 		err = m.saveRole(x.name, rules)
+		m.Warnings = append(m.Warnings, Warnings(m.s.o.Rules.With(m.draft).DoubtRole(x.name))...)
 	}
 	switch {
 	case !existed:
@@ -180,10 +201,23 @@ func (m *importer) takeUser(x *item) error {
 	}
 	if old == nil {
 		u.FileID = auth.FileID(x.hash)
-	} else if u.Password != old.Password || old.Disabled && !u.Disabled {
+	}
+	if m.reopens(old, u, x) {
 		m.Reopened = append(m.Reopened, u.Name)
 	}
 	return m.saveUser(old, u)
+}
+
+// reopens reports whether an item lets a user in that was removed or disabled, or gives it another way to connect. old
+// is nil for a new user.
+func (m *importer) reopens(old, u *identity.User, x *item) bool {
+	if old == nil {
+		return m.s.o.Table.Removal(u.Name) != nil
+	}
+	isNew := func(hash string) bool { return hash != "" && hash != old.Password && hash != old.OldPassword }
+	newPassword := (x.hash != "" || x.chosen != "") && (u.Password != old.Password || isNew(u.OldPassword))
+	newMethod := slices.ContainsFunc(u.Methods, func(name string) bool { return !slices.Contains(old.Methods, name) })
+	return newPassword || newMethod || old.Disabled && !u.Disabled
 }
 
 // setPassword gives a clone the password of an item. One that it already has stays, so an import can be repeated.
@@ -195,18 +229,12 @@ func (m *importer) setPassword(u *identity.User, x *item) (err error) {
 			err = auth.CheckHash(x.oldHash)
 		}
 	case x.chosen != "":
-		if m.chosen++; m.chosen > maxChosen {
-			return fault.WithHint(errors.New("there are too many passwords to hash"),
-				fmt.Sprintf("import at most %d at a time, or leave them out to have them generated", maxChosen))
-		}
 		if !auth.Matches(u.Password, []byte(x.chosen)) {
 			_, u.Password, err = password(x.chosen)
 			u.OldPassword = ""
 		}
-	case u.Password == "":
-		var generated string
-		generated, u.Password = identity.NewPassword()
-		m.Passwords = append(m.Passwords, [2]string{u.Name, generated})
+	case u.Password == "" || m.s.o.Table.Unshown(identity.BatchOf(u.Password)) != 0:
+		m.generatePassword(u)
 	}
 	return err
 }

@@ -3,6 +3,7 @@ package accounts
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -52,6 +53,21 @@ func (s *Service) SetRole(ctx context.Context, by Actor, name string, text []byt
 		return cmp.Or(expect("role", name, cmp.Or(d.Role(name), new(identity.Role)).Version, version), d.saveRole(name, rules))
 	})
 	return after, err
+}
+
+// Warnings returns the doubts about a role as sentences, with their hints.
+func Warnings(doubts fault.Faults) (all []string) {
+	for _, f := range doubts {
+		all = append(all, fmt.Sprintf("%s, rule %d: %s; %s", f.Where, f.Line, f.What, f.Hint))
+	}
+	return all
+}
+
+// logDoubts logs the denials of a stored role that probably match nothing.
+func (s *Service) logDoubts(role string) {
+	for _, f := range s.o.Rules.DoubtRole(role) {
+		s.o.Logger.Warn("an access rule may match nothing", "role", role, "rule", f.Line, "err", f.What, "hint", f.Hint)
+	}
 }
 
 // RemoveRole removes a role that no user has. Otherwise its denials would end unnoticed.

@@ -50,6 +50,7 @@ func (c *Caller) Call(ctx context.Context, o Operation, values map[string]any, i
 	if err := json.NewDecoder(io.LimitReader(body, maxAnswer)).Decode(into); err != nil {
 		return fmt.Errorf("read the broker's answer: %w", err)
 	}
+	_, _ = io.Copy(io.Discard, io.LimitReader(body, maxAnswer)) // the operation ends with the body, see confirmImport
 	return nil
 }
 

@@ -20,23 +20,28 @@ type Stream struct {
 
 // serve sends the text. An error in the middle breaks the connection, so that the client notices that the text is
 // incomplete.
-func (x Stream) serve(w http.ResponseWriter) {
+func (x Stream) serve(ctx context.Context, w http.ResponseWriter) {
 	w.Header().Set("Content-Type", x.Type)
 	if x.incomplete != "" {
 		w.Header().Set(incompleteHeader, x.incomplete)
 	}
-	if x.write(deadlineWriter{w, x.live}) != nil {
+	if x.write(streamWriter{ctx, w, x.live}) != nil {
 		panic(http.ErrAbortHandler)
 	}
 }
 
-// deadlineWriter gives each piece of an answer the time that other answers have as a whole.
-type deadlineWriter struct {
-	to   http.ResponseWriter
-	live bool // each piece is sent at once
+// streamWriter gives each piece of an answer the time that other answers have as a whole. It sends nothing after the
+// caller's token has ended.
+type streamWriter struct {
+	request context.Context
+	to      http.ResponseWriter
+	live    bool // each piece is sent at once
 }
 
-func (p deadlineWriter) Write(b []byte) (int, error) {
+func (p streamWriter) Write(b []byte) (int, error) {
+	if err := checkCredential(p.request); err != nil {
+		return 0, err
+	}
 	c := http.NewResponseController(p.to)
 	if err := c.SetWriteDeadline(time.Now().Add(answerTime)); err != nil {
 		return 0, err

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
@@ -63,7 +62,10 @@ type caller struct {
 	name    string
 	role    Role
 	address string          // empty at the control socket
+	origin  string          // the scheme and host by which it reaches this server; empty at the control socket
 	scope   *identity.Scope // with the role Provision
+	// tokenHash identifies its API token, or the one that has created the link of its login. It may be empty.
+	tokenHash string
 }
 
 type callerKey struct{}
@@ -155,7 +157,7 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 		case d.socket:
 			who = caller{name: "control socket", role: Admin}
 		case bearer && ok:
-			who, who.address = known, r.RemoteAddr
+			who, who.address, who.origin = known, r.RemoteAddr, originOf(r)
 		case bearer && s.o.Waiting != nil: // it may be in the store, which is not open yet
 			if need > Open || !d.loopback && !s.public(r.URL.Path) {
 				refuse(w, Problem{Status: http.StatusServiceUnavailable, Detail: "this node cannot check the token before it has joined"})
@@ -176,21 +178,25 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 			})
 			return
 		}
-		ctx, done := s.logins.during(context.WithValue(r.Context(), callerKey{}, who), given)
-		defer done()
+		ctx := context.WithValue(r.Context(), callerKey{}, who)
+		if who.role != Open && !d.socket {
+			var done func()
+			ctx, done = s.withCredential(ctx, who, given)
+			defer done()
+		}
+		if need == Open && (d.loopback || s.public(r.URL.Path)) { // a token never allows less than none
+			h.ServeHTTP(w, r.WithContext(ctx))
+			return
+		}
 		permit(need, h).ServeHTTP(w, r.WithContext(ctx))
 	})
 }
 
-// callerWith returns the caller who has this API token, or this session of a browser.
-func (s *Server) callerWith(token string) (caller, bool) {
-	if strings.HasPrefix(token, sessionPrefix) {
-		return s.logins.open(token, time.Now())
+func originOf(r *http.Request) string {
+	if r.TLS != nil {
+		return "https://" + r.Host
 	}
-	if t, ok := s.tokens.find(token); ok {
-		return caller{name: t.Name, role: t.Role}, true
-	}
-	return s.storedToken(token)
+	return "http://" + r.Host
 }
 
 // public reports whether a path needs no token on any listener.

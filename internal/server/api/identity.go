@@ -27,7 +27,8 @@ func identityOperations() []Operation {
 			"End the connections of a user, and refuse new ones. Its sessions stay, and its wills are not published.", disableUser),
 		identityOp("user-enable", post, "/access/users/{user}/enable", "Let a disabled user connect again.", enableUser),
 		identityOp("user-remove", del, "/access/users/{user}",
-			"Remove a user with its connections, sessions, queues and wills.", removeUser),
+			"Remove a user with its connections, sessions, queues and wills. "+
+				"No certificate, token or service can use its name until it is added again.", removeUser),
 		identityOp("seen", get, "/access/seen",
 			"Show when a stored user last connected to this node, even if it has left. Only recent users are known.", seen),
 		identityOp("user-kinds", get, "/access/kinds", "List the kinds of devices that have ready settings and rules.", kinds),

@@ -33,14 +33,7 @@ func (w *world) refused(status int, name string, values params) {
 func TestIdentityOperations(t *testing.T) {
 	w := newWorld(t)
 	w.refused(http.StatusConflict, "user-add", params{"user": "lamp"})
-	s, err := accounts.Open(w.catalog, accounts.Options{
-		Table: identity.NewTable(), Rules: acl.NewAuthorizer(nil), Logger: slog.Default(),
-		InPasswordFile: func(string) string { return "" },
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	w.server.o.Accounts = s
+	w.storeUsers()
 	w.server.o.Reach = func() Reach { return Reach{Hosts: []string{"192.0.2.1"}, TLSPort: 8883, CA: "PEM\n"} }
 
 	var secrets []string
@@ -136,7 +129,8 @@ func aTokenProvisions(w *world) {
 		return a.Code
 	}
 	for _, o := range Operations() { // the path has a name that the token does not manage
-		if got := status(o.Method, Prefix+o.Path, `{"user": "x"}`); o.Need != Provision && got != http.StatusForbidden {
+		if got := status(o.Method, Prefix+o.Path, `{"user": "x"}`); (got == http.StatusForbidden) == (o.Need == Open) &&
+			o.Need != Provision {
 			w.t.Errorf("%s answers %d", o.Name, got)
 		}
 	}
@@ -176,11 +170,9 @@ func TestLoginsInTheCatalog(t *testing.T) {
 	if valid(early)+valid(a)+valid(b) != 6 {
 		t.Error("a login does not work on both nodes")
 	}
-	request, done := nodes[0].during(ctx, a)
-	defer done()
 	s, id, _ := nodes[1].verify(a)
 	err := errors.Join(nodes[1].end(ctx, s, id, time.Now()), nodes[2].follow(w.catalog))
-	if err != nil || valid(a) != 0 || request.Err() == nil {
+	if err != nil || valid(a) != 0 {
 		t.Errorf("a logout does not reach the other node: %v", err)
 	}
 	_, hasA := nodes[2].open(a, time.Now())
@@ -190,4 +182,16 @@ func TestLoginsInTheCatalog(t *testing.T) {
 	if err := nodes[2].endAll(ctx); err != nil || valid(b) != 0 || valid(logIn(&nodes[0], "c")) != 2 {
 		t.Errorf("after the end of all logins: %v", err)
 	}
+}
+
+// storeUsers enables stored users.
+func (w *world) storeUsers() {
+	s, err := accounts.Open(w.catalog, accounts.Options{
+		Table: identity.NewTable(), Rules: acl.NewAuthorizer(nil), Logger: slog.Default(),
+		InPasswordFile: func(string) string { return "" },
+	})
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.server.o.Accounts = s
 }

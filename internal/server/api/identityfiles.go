@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -39,7 +40,10 @@ type Import struct {
 	Unchanged int            `json:"unchanged"`
 	Removed   int            `json:"removed"`
 	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
-	Reopened  []string       `json:"reopened,omitempty" doc:"Users that get another password, or are enabled again. An old file undoes a revocation."`
+	Reopened  []string       `json:"reopened,omitempty" doc:"Users that were removed or disabled and can connect again, or get another password or method. An old file undoes a revocation."`
+	Warnings  []string       `json:"warnings,omitempty" doc:"Denials in roles that probably match nothing."`
+
+	batch string // of the passwords
 }
 
 // UserPassword is the generated password of a user.
@@ -50,9 +54,30 @@ type UserPassword struct {
 
 func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
 	r, err := e.Import(ctx, e.by, []byte(in.File), in.Prune, in.DryRun)
-	answer := Import{!in.DryRun, r.Added, r.Changed, r.Unchanged, r.Removed, make([]UserPassword, len(r.Passwords)), r.Reopened}
+	answer := Import{
+		Stored: !in.DryRun, Added: r.Added, Changed: r.Changed, Unchanged: r.Unchanged, Removed: r.Removed,
+		Passwords: make([]UserPassword, len(r.Passwords)), Reopened: r.Reopened, Warnings: r.Warnings, batch: r.Batch,
+	}
 	for i, p := range r.Passwords {
 		answer.Passwords[i] = UserPassword{p[0], p[1]}
 	}
 	return answer, err
+}
+
+// confirmImport records that the passwords of an import were shown, if the whole answer has left for a caller who is
+// still there. Otherwise the next import replaces them.
+func (s *Server) confirmImport(ctx context.Context, w http.ResponseWriter, x Import) {
+	if x.batch == "" {
+		return
+	}
+	err := cmp.Or(ctx.Err(), http.NewResponseController(w).Flush())
+	if err == nil {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerTime) // the caller may leave now
+		defer cancel()
+		err = s.o.Accounts.PasswordsShown(ctx, x.batch)
+	}
+	if err != nil {
+		s.o.Logger.Warn("the passwords of an import may not have been shown, so repeating it generates new ones",
+			"users", len(x.Passwords), "err", err)
+	}
 }

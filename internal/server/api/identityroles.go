@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 )
 
 // fileText is a parameter that a command reads from a file. It is not logged.
@@ -51,10 +52,11 @@ type setRoleIn struct {
 
 // RoleChange is the effect of new rules.
 type RoleChange struct {
-	Role   string              `json:"role"`
-	Stored bool                `json:"stored" doc:"False after a dry run."`
-	Ending int                 `json:"ending" doc:"The number of subscriptions of this node's connected clients that end."`
-	Some   []EndedSubscription `json:"subscriptions" doc:"The first 100 of them."`
+	Role     string              `json:"role"`
+	Stored   bool                `json:"stored" doc:"False after a dry run."`
+	Ending   int                 `json:"ending" doc:"The number of subscriptions of this node's connected clients that end."`
+	Some     []EndedSubscription `json:"subscriptions" doc:"The first 100 of them."`
+	Warnings []string            `json:"warnings,omitempty" doc:"Denials that probably match nothing."`
 }
 
 // EndedSubscription is a subscription that new rules do not allow.
@@ -70,6 +72,7 @@ func setRole(ctx context.Context, e editor, in *setRoleIn) (RoleChange, error) {
 	if err != nil {
 		return c, err
 	}
+	c.Warnings = accounts.Warnings(after.DoubtRole(in.Role))
 	b := e.server.o.Broker
 	b.Subscriptions(0, "", func(x broker.SubscriptionInfo) bool {
 		who, connected := b.ConnectedClient(x.ClientID)

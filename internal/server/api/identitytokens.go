@@ -21,13 +21,18 @@ type ListedToken struct {
 	Grants []string `json:"grants,omitempty" doc:"With the role provision: the roles that it may grant."`
 }
 
+// DescribeToken returns a stored token without its secret.
+func DescribeToken(t *identity.Token) ListedToken {
+	scope := cmp.Or(t.Scope, new(identity.Scope))
+	return ListedToken{t.Name, t.Role, true, scope.Users, scope.Grants}
+}
+
 func listTokens(_ context.Context, e editor, _ *none) (page Page[ListedToken], _ error) {
 	for _, t := range e.server.tokens.list() {
 		page.Items = append(page.Items, ListedToken{Name: t.Name, Role: t.Role.String()})
 	}
 	for t := range e.Table().Tokens() {
-		scope := cmp.Or(t.Scope, new(identity.Scope))
-		page.Items = append(page.Items, ListedToken{t.Name, t.Role, true, scope.Users, scope.Grants})
+		page.Items = append(page.Items, DescribeToken(t))
 	}
 	slices.SortFunc(page.Items, func(a, b ListedToken) int { return strings.Compare(a.Name, b.Name) })
 	return page, nil
@@ -81,11 +86,10 @@ func (e editor) notInTokenFile(name string) error {
 }
 
 // storedToken returns the caller who has this stored token. The time of the comparison reveals only hashes.
-func (s *Server) storedToken(secret string) (caller, bool) {
+func (s *Server) storedToken(hash [sha256.Size]byte) (caller, bool) {
 	if s.o.Accounts == nil {
 		return caller{}, false
 	}
-	hash := sha256.Sum256([]byte(secret))
 	for t := range s.o.Accounts.Table().Tokens() {
 		if t.Hash != hash {
 			continue

@@ -17,9 +17,9 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// A login lets a browser in without a token of its own. `myelin ctl open` creates a code through the control socket
-// and prints a link with it. The page exchanges the code for a signed session, which survives a restart of the
-// program. So does its end, see logout.go. loginkey.go keeps the key.
+// A login lets a browser in without a token of its own. `myelin ctl open` creates a code and prints a link with
+// it. The page exchanges the code for a signed session, which survives a restart of the program. So does its end, see
+// logout.go. loginkey.go keeps the key. A login never outlasts the token or the login that has created its link.
 const (
 	codeTime    = 10 * time.Minute
 	sessionTime = 30 * 24 * time.Hour
@@ -32,9 +32,13 @@ type session struct {
 	Name    string    `json:"name"`
 	Role    string    `json:"role"`
 	Expires time.Time `json:"expires"`
+	Token   string    `json:"token,omitempty"` // see caller.tokenHash
 }
 
-const sessionPrefix = "session_"
+const (
+	sessionPrefix = "session_"
+	codePath      = "/#code="
+)
 
 // logins creates codes and sessions.
 type logins struct {
@@ -44,8 +48,7 @@ type logins struct {
 	mu    sync.Mutex
 	key   []byte // nil: not read yet
 	codes []loginCode
-	ended map[signature]time.Time           // sessions that were logged out, with their expiry; read with the key
-	inUse map[*context.CancelFunc]signature // the running requests of sessions
+	ended map[signature]time.Time // sessions that were logged out, with their expiry; read with the key
 }
 
 // signature identifies a session.
@@ -59,13 +62,18 @@ type loginCode struct {
 
 // newCode returns a code that logs in once as this caller.
 func (l *logins) newCode(who caller, now time.Time) string {
+	return l.codeFor(session{Name: who.name, Role: who.role.String(), Token: who.tokenHash}, now)
+}
+
+// codeFor returns a code for a new session, or for one that exists.
+func (l *logins) codeFor(s session, now time.Time) string {
 	text := rand.Text()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.codes) >= maxCodes {
 		l.codes = l.codes[1:]
 	}
-	l.codes = append(l.codes, loginCode{sha256.Sum256([]byte(text)), session{Name: who.name, Role: who.role.String()}, now.Add(codeTime)})
+	l.codes = append(l.codes, loginCode{sha256.Sum256([]byte(text)), s, now.Add(codeTime)})
 	return text
 }
 
@@ -77,7 +85,9 @@ func (l *logins) use(code string, now time.Time) (session, bool) {
 	for i, c := range l.codes {
 		if c.hash == hash {
 			l.codes = slices.Delete(l.codes, i, i+1)
-			c.session.ID, c.session.Expires = rand.Text(), now.Add(sessionTime).Truncate(time.Second)
+			if c.session.Expires.IsZero() {
+				c.session.ID, c.session.Expires = rand.Text(), now.Add(sessionTime).Truncate(time.Second)
+			}
 			return c.session, now.Before(c.expires)
 		}
 	}
@@ -108,7 +118,7 @@ func (l *logins) open(token string, now time.Time) (caller, bool) {
 		return caller{}, false
 	}
 	role, err := ParseRole(s.Role)
-	return caller{name: s.Name, role: role}, err == nil
+	return caller{name: s.Name, role: role, tokenHash: s.Token}, err == nil
 }
 
 // verify returns the session in a token, if it was signed here.
@@ -146,11 +156,16 @@ type LoginLink struct {
 }
 
 func openPage(ctx context.Context, s *Server, _ *none) (LoginLink, error) {
-	if d, _ := ctx.Value(arrivalKey{}).(arrival); !d.socket {
-		return LoginLink{}, Problem{
-			Status: http.StatusForbidden, Detail: "only the control socket creates login links",
-			Hint: "run `myelin ctl open` on the machine of the broker, or log in with a token",
+	now := time.Now()
+	link := LoginLink{Expires: now.Add(codeTime).UTC().Truncate(time.Second)}
+	if c, hasToken := ctx.Value(credentialKey{}).(credential); hasToken {
+		who := callerOf(ctx)
+		if x, _, isSession := s.logins.verify(c.token); isSession { // both browsers share it, so one logout ends both
+			link.URL = who.origin + codePath + s.logins.codeFor(x, now)
+		} else {
+			link.URL = who.origin + codePath + s.logins.newCode(who, now)
 		}
+		return link, nil
 	}
 	if s.page.Load() == nil {
 		return LoginLink{}, Problem{
@@ -159,7 +174,8 @@ func openPage(ctx context.Context, s *Server, _ *none) (LoginLink, error) {
 			Hint:   "set `listen` in section http",
 		}
 	}
-	return LoginLink{s.LoginLink(), time.Now().Add(codeTime).UTC().Truncate(time.Second)}, nil
+	link.URL = s.LoginLink()
+	return link, nil
 }
 
 // LoginLink returns a link to the page that logs the owner in, once and within 10 minutes. It returns "" if no address
@@ -169,7 +185,7 @@ func (s *Server) LoginLink() string {
 	if base == nil {
 		return ""
 	}
-	return *base + "/#code=" + s.logins.newCode(caller{name: "owner", role: Admin}, time.Now())
+	return *base + codePath + s.logins.newCode(caller{name: "owner", role: Admin}, time.Now())
 }
 
 type logInIn struct {
@@ -201,7 +217,7 @@ func logIn(ctx context.Context, s *Server, in *logInIn) (Login, error) {
 // Visitor says who is asking, and what this program is.
 type Visitor struct {
 	Name    string `json:"name,omitempty" doc:"Name of the token. Absent: not logged in."`
-	Role    string `json:"role" doc:"open (not logged in), read, operate or admin."`
+	Role    string `json:"role" doc:"open (not logged in), read, operate, admin or provision."`
 	Cluster bool   `json:"cluster,omitempty" doc:"The broker is a node of a cluster."`
 	Healthy bool   `json:"healthy" doc:"The broker accepts clients, or the monitor runs its probes."`
 	Broker  bool   `json:"broker" doc:"This program has a broker."`

@@ -66,8 +66,11 @@ func TestLoginLink(t *testing.T) {
 	if got := request(t, "POST", base+"/session", "", `{"code":"`+code+`"}`, nil); got != http.StatusUnauthorized {
 		t.Errorf("the code worked twice: %d", got)
 	}
-	if got := request(t, "POST", base+"/session/link", login.Token, "", nil); got != http.StatusForbidden {
-		t.Errorf("a session made a further link: %d", got)
+	var second Login
+	request(t, "POST", base+"/session/link", login.Token, "", &link)
+	_, code, _ = strings.Cut(link.URL, "/#code=")
+	if request(t, "POST", base+"/session", "", `{"code":"`+code+`"}`, &second); second.Token != login.Token {
+		t.Errorf("the link of a session gives %+v, want the same session, which one logout ends", second)
 	}
 	changed := []byte(login.Token)
 	changed[len(changed)-3] ^= 1

@@ -59,23 +59,16 @@ func (l *logins) load() error {
 	return nil
 }
 
-// adopt takes over a key with its logouts, and ends the requests of sessions that are no longer valid. It returns false
-// if the bytes are damaged. The caller holds mu.
+// adopt takes over a key with its logouts. It returns false if the bytes are damaged. The caller holds mu.
 func (l *logins) adopt(b []byte) bool {
 	if len(b)%recordBytes != keyBytes {
 		return false
 	}
-	replaced := !bytes.Equal(l.key, b[:keyBytes])
-	if replaced {
+	if !bytes.Equal(l.key, b[:keyBytes]) {
 		l.key, l.ended = slices.Clone(b[:keyBytes]), map[signature]time.Time{}
 	}
 	for r := range slices.Chunk(b[keyBytes:], recordBytes) {
 		l.ended[signature(r)] = time.Unix(int64(binary.BigEndian.Uint64(r[sha256.Size:])), 0)
-	}
-	for cancel, id := range l.inUse {
-		if _, ended := l.ended[id]; ended || replaced {
-			(*cancel)()
-		}
 	}
 	return true
 }

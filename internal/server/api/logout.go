@@ -6,40 +6,11 @@ import (
 	"time"
 )
 
-// sessionKey is the key of the session's token in the context of a request.
-type sessionKey struct{}
-
-// during returns the context for a request. If the token is a session, a logout cancels the context, so that streams
-// and taps end, too. Call done after the request.
-func (l *logins) during(ctx context.Context, token string) (_ context.Context, done func()) {
-	_, id, ok := l.verify(token)
-	if !ok {
-		return ctx, func() {}
-	}
-	ctx, cancel := context.WithCancel(context.WithValue(ctx, sessionKey{}, token))
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if _, ended := l.ended[id]; ended { // since the token was checked
-		cancel()
-	}
-	if l.inUse == nil {
-		l.inUse = map[*context.CancelFunc]signature{}
-	}
-	l.inUse[&cancel] = id
-	return ctx, func() {
-		cancel()
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		delete(l.inUse, &cancel)
-	}
-}
-
-// end ends a session and its requests. An error means that the end is not stored.
+// end ends a session. An error means that the end is not stored.
 func (l *logins) end(ctx context.Context, s session, id signature, now time.Time) error {
 	l.mu.Lock()
 	l.forgetExpired(now)
 	l.ended[id] = s.Expires
-	l.adopt(l.key)
 	err := l.save()
 	if l.mu.Unlock(); l.catalog != nil {
 		return l.share(ctx, nil)
@@ -63,16 +34,20 @@ func (l *logins) endAll(ctx context.Context) error {
 	return err
 }
 
-// Logout is a session that has ended.
+// Logout is the answer to a logout.
 type Logout struct {
-	Name string `json:"name" doc:"Who was logged in."`
+	Name  string `json:"name" doc:"Who was logged in."`
+	Ended bool   `json:"ended" doc:"False for an API token, which stays valid until it is removed."`
 }
 
 func logOut(ctx context.Context, s *Server, _ *none) (Logout, error) {
-	token, _ := ctx.Value(sessionKey{}).(string)
-	x, id, ok := s.logins.verify(token)
-	if !ok {
-		return Logout{}, badRequest("the request has no session from log-in", "an API token ends with `myelin ctl token remove`")
+	c, hasToken := ctx.Value(credentialKey{}).(credential)
+	if !hasToken {
+		return Logout{}, badRequest("the request has no session from log-in", "send it as `Authorization: Bearer TOKEN`")
+	}
+	x, id, isSession := s.logins.verify(c.token)
+	if !isSession {
+		return Logout{Name: callerOf(ctx).name}, nil
 	}
 	if err := s.logins.end(ctx, x, id, time.Now()); err != nil {
 		return Logout{}, Problem{
@@ -81,7 +56,7 @@ func logOut(ctx context.Context, s *Server, _ *none) (Logout, error) {
 			Hint:   "run `myelin ctl end-logins` when the disk and the cluster work again",
 		}
 	}
-	return Logout{x.Name}, nil
+	return Logout{x.Name, true}, nil
 }
 
 // EndedLogins confirms that all logins have ended.

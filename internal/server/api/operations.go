@@ -17,9 +17,11 @@ func brokerOperations() []Operation {
 	return []Operation{
 		op("whoami", get, "/session", Open, "Show who is asking, and whether this program is healthy.", whoami),
 		op("log-in", post, "/session", Open, "Exchange the code of a link from open for a session.", logIn),
-		op("log-out", del, "/session", Open, "End the session that sends this request, with its streams.", logOut),
+		op("log-out", del, "/session", Open,
+			"End the session that sends this request, with its streams. An API token stays valid.", logOut),
 		op("open", post, "/session/link", Admin,
-			"Create a link to the web page that logs you in. It works once, for 10 minutes.", openPage),
+			"Create a link to the web page that logs you in. It works once, for 10 minutes. "+
+				"If a token or a login asks for the link, the new login ends with it.", openPage),
 		op("end-logins", del, "/session/all", Admin, "End all logins that links from open have given. Tokens stay valid.", endLogins),
 		op("stream", get, "/stream", Read,
 			"Send the answers of other operations as server-sent events, again whenever they change.", stream),

@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -61,7 +62,7 @@ func (s *Server) forwardOperation(node string, o Operation, w http.ResponseWrite
 	r = r.Clone(r.Context())
 	r.Body = io.NopCloser(io.TeeReader(r.Body, &body))
 	in := reflect.New(o.in)
-	err := o.read(r, in)
+	err := cmp.Or(o.read(r, in), checkCredential(r.Context()))
 	if err == nil {
 		err = s.forward(node, w, r, body.Bytes())
 	}
@@ -118,7 +119,7 @@ func (s *Server) forward(node string, w http.ResponseWriter, r *http.Request, bo
 	w.WriteHeader(head.Status)
 	if _, inMemory := w.(*captured); inMemory || whole != nil {
 		_, _ = w.Write(whole) // fails only if the client is gone
-	} else if _, err := io.Copy(deadlineWriter{w, kind == jsonLines}, answer); err != nil {
+	} else if _, err := io.Copy(streamWriter{r.Context(), w, kind == jsonLines}, answer); err != nil {
 		return errIncomplete
 	}
 	return nil

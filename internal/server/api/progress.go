@@ -20,7 +20,7 @@ const (
 
 // answerLines writes an answer in lines.
 type answerLines struct {
-	to   http.ResponseWriter
+	out  streamWriter
 	sent []byte // the last line; nil: none was sent
 }
 
@@ -28,7 +28,7 @@ type linesKey struct{}
 
 // withLines returns the context for an operation, which showProgress uses.
 func withLines(w http.ResponseWriter, r *http.Request) (context.Context, *answerLines) {
-	l := &answerLines{to: w}
+	l := &answerLines{out: streamWriter{r.Context(), w, true}}
 	if !strings.Contains(r.Header.Get("Accept"), jsonLines) {
 		return r.Context(), l
 	}
@@ -42,10 +42,10 @@ func (l *answerLines) send(x any) {
 		return
 	}
 	if l.sent == nil {
-		l.to.Header().Set("Content-Type", jsonLines)
+		l.out.to.Header().Set("Content-Type", jsonLines)
 	}
 	l.sent = line
-	_, _ = deadlineWriter{l.to, true}.Write(l.sent) // fails only if the client is gone
+	_, _ = l.out.Write(l.sent) // fails only if the client or its token is gone
 }
 
 // showProgress sends what look returns to a client that wants to see it, until the returned function is called. look

@@ -2,6 +2,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
@@ -37,7 +38,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			allowAnHour(w)
 		}
 		in := reflect.New(o.in)
-		out, err := any(nil), o.read(r, in)
+		out, err := any(nil), cmp.Or(o.read(r, in), checkCredential(r.Context())) // the body may have taken long
 		ctx, lines := withLines(w, r)
 		if err == nil {
 			out, err = o.run(ctx, s, in.Interface())
@@ -58,10 +59,13 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			return
 		}
 		if x, ok := out.(Stream); ok {
-			x.serve(w)
+			x.serve(ctx, w)
 			return
 		}
 		sendJSON(w, r, out)
+		if x, ok := out.(Import); ok {
+			s.confirmImport(ctx, w, x)
+		}
 	})
 }
 

@@ -140,9 +140,9 @@ type tokens struct {
 	told string // the last error that was logged
 }
 
-// find returns the token with this secret.
-func (t *tokens) find(secret string) (Token, bool) {
-	hash, all := sha256.Sum256([]byte(secret)), t.list()
+// find returns the token whose secret has this hash.
+func (t *tokens) find(hash [sha256.Size]byte) (Token, bool) {
+	all := t.list()
 	// The time of this comparison reveals only hashes.
 	i := slices.IndexFunc(all, func(x Token) bool { return x.hash == hash })
 	if i < 0 {

@@ -27,7 +27,7 @@ func TestTokens(t *testing.T) {
 		t.Errorf("%s %v %v", text, err, errStat)
 	}
 	for _, o := range Operations() {
-		if strings.HasPrefix(o.Path, "/session") { // see TestLoginLink
+		if o.Need == Open { // see TestLoginLink
 			continue
 		}
 		path := strings.ReplaceAll(o.Path, "{client_id}", "nobody")

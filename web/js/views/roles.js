@@ -108,7 +108,10 @@ const edit = (it, page, others = []) =>
         return false
       }
       const done = await page.act('POST', pathOf(role), { rules: form.get('rules'), version: it?.version })
-      if (done) page.say(done.ending ? `Saved. ${plural(done.ending, 'subscription')} ended.` : 'Saved.')
+      if (done) {
+        const ended = done.ending ? [`${plural(done.ending, 'subscription')} ended.`] : []
+        page.say(['Saved.', ...ended, ...(done.warnings ?? []).map(visible)].join(' '))
+      }
       return done !== undefined
     },
   })

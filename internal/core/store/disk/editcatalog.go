@@ -1,0 +1,20 @@
+package disk
+
+import (
+	"context"
+	"errors"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// EditCatalog lets edit change the catalog of the store in dir, which must exist. No broker may be using dir.
+func EditCatalog(ctx context.Context, dir string, edit func(store.Catalog) error) (err error) {
+	e, err := Open(Options{Dir: dir, ReserveBytes: -1})
+	if err != nil {
+		return err
+	}
+	defer func() { // the files may have been created by root
+		err = errors.Join(err, e.Close(context.WithoutCancel(ctx)), giveAll(dir, dir))
+	}()
+	return edit(e.Catalog())
+}

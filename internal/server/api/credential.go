@@ -1,0 +1,93 @@
+package api
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+// A request may outlast its token or login. So the server checks the credential again before it runs an operation,
+// before each piece of a stream, and periodically, which ends a request that has nothing to send.
+const recheckPeriod = time.Second
+
+var errCredentialEnded = errors.New("the token or the login has ended")
+
+// credential is the token or the login of a running request.
+type credential struct {
+	token string
+	// check returns errCredentialEnded, and cancels the request, if the token is no longer what it was.
+	check func() error
+}
+
+type credentialKey struct{}
+
+// callerWith returns the caller who has this API token, or this session of a browser.
+func (s *Server) callerWith(token string) (caller, bool) {
+	if !strings.HasPrefix(token, sessionPrefix) {
+		return s.callerWithHash(sha256.Sum256([]byte(token)))
+	}
+	who, ok := s.logins.open(token, time.Now())
+	if !ok || who.tokenHash == "" {
+		return who, ok
+	}
+	hash, err := hex.DecodeString(who.tokenHash)
+	if err != nil || len(hash) != sha256.Size {
+		return caller{}, false
+	}
+	return s.callerWithHash([sha256.Size]byte(hash))
+}
+
+// callerWithHash returns the caller whose API token has this hash.
+func (s *Server) callerWithHash(hash [sha256.Size]byte) (who caller, ok bool) {
+	if t, inFile := s.tokens.find(hash); inFile {
+		who, ok = caller{name: t.Name, role: t.Role}, true
+	} else {
+		who, ok = s.storedToken(hash)
+	}
+	who.tokenHash = hex.EncodeToString(hash[:])
+	return who, ok
+}
+
+// withCredential returns a context that ends with the caller's token. Call done after the request.
+func (s *Server) withCredential(ctx context.Context, who caller, token string) (_ context.Context, done func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	check := func() error {
+		if now, ok := s.callerWith(token); ok && now.role == who.role {
+			return nil
+		}
+		cancel()
+		return errCredentialEnded
+	}
+	stop := background.Start(ctx, func(ctx context.Context) {
+		for range clock.Ticks(ctx.Done(), recheckPeriod) {
+			if err := check(); err != nil {
+				s.o.Logger.Info("http request ended", "who", who.name, "address", who.address, "err", err)
+				return
+			}
+		}
+	})
+	done = func() {
+		cancel()
+		stop()
+	}
+	return context.WithValue(ctx, credentialKey{}, credential{token, check}), done
+}
+
+// checkCredential returns a Problem if the token or login of a request has ended since the request began.
+func checkCredential(ctx context.Context) error {
+	c, ok := ctx.Value(credentialKey{}).(credential)
+	if !ok {
+		return nil
+	}
+	if err := c.check(); err != nil {
+		return Problem{Status: http.StatusUnauthorized, Detail: err.Error()}
+	}
+	return nil
+}

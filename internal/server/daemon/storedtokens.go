@@ -1,0 +1,75 @@
+package daemon
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/access/acl"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+)
+
+// StoredTokens returns the API tokens in the data directory of a stopped broker or node. It changes nothing there.
+func StoredTokens(ctx context.Context, dir string) (_ []*identity.Token, err error) {
+	v, err := disk.OpenView(dir, nil)
+	switch {
+	case errors.Is(err, disk.ErrInCluster):
+		return tokensOfNode(ctx, dir)
+	case errors.Is(err, disk.ErrNoStore):
+		return nil, nil
+	case err != nil:
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, v.Close()) }()
+	table := identity.NewTable()
+	err = v.Dump(ctx, disk.Parts{Catalog: true}, func(line any) error {
+		l, ok := line.(*disk.CatalogLine)
+		if !ok || !strings.HasPrefix(l.Key, identity.TokenKey("")) {
+			return nil
+		}
+		_, err := table.Apply([]store.Record{{Key: l.Key, Value: []byte(l.Value), Version: l.Version}})
+		return err
+	})
+	return slices.Collect(table.Tokens()), errors.Join(err, v.Damage())
+}
+
+// tokensOfNode reads the tokens from a temporary backup, because the last changes are only in the cluster's log.
+func tokensOfNode(ctx context.Context, dir string) (_ []*identity.Token, err error) {
+	tmp, err := os.MkdirTemp("", "myelin-tokens-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(tmp)) }()
+	backup := filepath.Join(tmp, "backup")
+	if _, err := BackUpNode(ctx, dir, backup); err != nil {
+		return nil, err
+	}
+	return StoredTokens(ctx, backup)
+}
+
+// RemoveStoredToken removes one of the StoredTokens of a stopped broker, with an entry in the audit trail.
+func RemoveStoredToken(ctx context.Context, dir, name string) error {
+	err := disk.EditCatalog(ctx, dir, func(c store.Catalog) error {
+		s, err := accounts.Open(c, accounts.Options{
+			Table: identity.NewTable(), Rules: acl.NewAuthorizer(nil), Logger: slog.New(slog.DiscardHandler),
+		})
+		if err != nil {
+			return err
+		}
+		return s.RemoveToken(ctx, accounts.Actor{Name: "command line"}, name)
+	})
+	if errors.Is(err, disk.ErrInCluster) {
+		return fault.New(fmt.Sprintf("the token %q stays valid: it belongs to a cluster, and this node is stopped", name),
+			"remove it at a running node; a majority of the nodes must run")
+	}
+	return err
+}
