@@ -27,22 +27,26 @@ type heldMessages struct {
 	reliable, reliableBytes int
 	reached                 uint64 // the store has returned all LSNs below
 
-	forRetained bool // new messages wait for retained ones
-	asking      bool // not all of these have been sent or stored
-	replays     int  // how many the store has yet to return
-	since       mark // the SUBSCRIBE whose retained messages are being sent
-	// updates has, by topic, the first held message that has replaced a retained one.
-	updates map[string]update
+	forRetained bool              // new messages wait for retained ones
+	asking      bool              // not all of these have been sent or stored
+	replays     int               // how many the store has yet to return
+	since       mark              // the SUBSCRIBE whose retained messages are being sent
+	updates     map[string]update // by topic, what waits for retained messages
 }
 
+// update describes the held messages of a topic.
 type update struct {
-	msg  *packet.Publish
-	tail uint64 // stored messages with lower LSNs are older
+	first    *packet.Publish
+	tail     uint64 // stored messages with lower LSNs are older than first
+	replaced bool   // one of them has changed the retained message
 }
 
 type heldDirect struct {
 	sendOptions
 	tail uint64 // stored messages with lower LSNs are older
+	// isState marks a retained value with QoS 0 that has waited for a SUBSCRIBE. It follows the older messages even if
+	// they wait for the window.
+	isState bool
 }
 
 // mark is a moment in the messages of a session. Those from this place of direct on, counting from the first that was
@@ -70,15 +74,9 @@ func (s *session) ensureHeld() *heldMessages {
 	return s.held
 }
 
-// add counts a message. Stored messages with an LSN below tail are older.
-func (h *heldMessages) add(m *packet.Publish, tail uint64, forRetained bool) {
+// add counts a message.
+func (h *heldMessages) add(m *packet.Publish) {
 	h.bytes, h.largest = h.bytes+heldSize(m), max(h.largest, heldSize(m))
-	if forRetained && m.Retain() && len(m.Payload()) > 0 && h.updates[string(m.Topic())].msg == nil {
-		if h.updates == nil {
-			h.updates = map[string]update{}
-		}
-		h.updates[string(m.Topic())] = update{m, tail}
-	}
 }
 
 // blocked reports whether a stored message waits for something else than retained messages.
@@ -110,12 +108,15 @@ func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 	}
 	h := s.ensureHeld()
 	t.keep(p, &f.copies)
-	x := heldDirect{*f, max(tail, h.reached)}
+	x := heldDirect{*f, max(tail, h.reached), h.forRetained && f.qos == 0 && p.Retain()}
 	if x.burst = true; f.qos > 0 {
 		h.reliable, h.reliableBytes = h.reliable+1, h.reliableBytes+size
 	}
 	h.direct = append(h.direct, x)
-	h.add(x.kept, x.tail, h.forRetained)
+	h.add(x.kept)
+	if h.forRetained {
+		h.noteUpdate(x.kept, x.tail, false)
+	}
 	return true
 }
 
@@ -152,16 +153,19 @@ func (t *worker) holdStored(s *session, d *store.Delivery) bool {
 	forRetained := h.storedWaits(d.LSN)
 	if d.Flags&qos.Replay != 0 && forRetained {
 		h.replays--
-		if first := h.firstUpdate(d.Msg, d.QoS, d.LSN, t.now); first != nil {
+		if first := h.sendsFirst(d.Msg, d.QoS, d.LSN, t.now); first != nil {
 			d.Msg, d.QoS = first, min(d.QoS, first.QoS())
+			return false
 		}
-		return false
 	}
 	if d.QoS > 0 && d.Flags&qos.Shared != 0 || !forRetained && len(h.stored) == 0 && (d.QoS > 0 || !s.hasUnsent()) {
 		return false
 	}
 	h.stored = append(h.stored, *d)
-	h.add(d.Msg, d.LSN, forRetained)
+	h.add(d.Msg)
+	if forRetained {
+		h.noteUpdate(d.Msg, d.LSN, true)
+	}
 	return true
 }
 
@@ -173,15 +177,16 @@ func (t *worker) releaseHeld(s *session, idle bool) {
 		h.forRetained, h.updates = false, nil
 	}
 	for {
-		older := h.reached
+		older, isState := h.reached, len(h.direct) > 0 && h.direct[0].isState
+		windowFull := s.out.Send.Room() == 0 || s.out.Send.Queued() > 0
 		if len(h.stored) > 0 {
 			older = h.stored[0].LSN
-		} else if idle && (s.store == nil || s.store.Tail() == 0 || s.out.Send.Room() == 0 || s.out.Send.Queued() > 0) {
+		} else if idle && (s.store == nil || s.store.Tail() == 0 || windowFull && !isState) {
 			older = math.MaxUint64
 		}
 		switch {
 		case len(h.direct) > 0 && h.direct[0].tail <= older && !h.directWaits():
-			if s.out.Send.AwaitsStore() {
+			if s.out.Send.AwaitsStore() || isState && s.hasUnsent() {
 				return
 			}
 			t.sendFirstDirect(s)

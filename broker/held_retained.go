@@ -60,22 +60,42 @@ func (c *conn) retainedSent(t *worker) {
 	}
 }
 
-// firstUpdate returns the message to send in place of a retained one with this QoS and LSN, or nil. If its topic has
-// changed while others waited, the client gets the first new value as the retained one, so that the held ones are not
-// older. h may be nil.
-func (h *heldMessages) firstUpdate(m *packet.Publish, q packet.QoS, lsn uint64, now uint32) *packet.Publish {
+// noteUpdate records a message that waits for retained ones. Stored messages with an LSN below tail are older. One
+// that comes from the store may be older than a direct one that is held already.
+func (h *heldMessages) noteUpdate(m *packet.Publish, tail uint64, stored bool) {
+	u := h.updates[string(m.Topic())]
+	if u.first == nil || stored && tail < u.tail {
+		u.first, u.tail = m, tail
+	}
+	u.replaced = u.replaced || m.Retain()
+	if h.updates == nil {
+		h.updates = map[string]update{}
+	}
+	h.updates[string(m.Topic())] = u
+}
+
+// sendsFirst returns the message to send now for a retained one with this QoS and LSN. A state must not go backwards,
+// so if its topic has changed while others waited, that is the first new value. If that one cannot stand in for it,
+// sendsFirst returns nil, and the retained message has to follow those that are held. h may be nil.
+func (h *heldMessages) sendsFirst(m *packet.Publish, q packet.QoS, lsn uint64, now uint32) *packet.Publish {
 	if h == nil {
-		return nil
+		return m
 	}
 	u := h.updates[string(m.Topic())]
-	if u.msg == nil || u.tail > lsn || q == m.QoS() && u.msg.QoS() > q { // it might need a higher QoS
+	if u.first == nil || u.tail > lsn || !u.replaced && !arrivedBefore(u.first, m) {
+		return m
+	}
+	_, expired := u.first.Left(now)
+	needsHigherQoS := q == m.QoS() && u.first.QoS() > q
+	if expired || needsHigherQoS || !u.first.Retain() || len(u.first.Payload()) == 0 {
 		return nil
 	}
-	if _, expired := u.msg.Left(now); expired {
-		return nil
-	}
-	return u.msg
+	return u.first
 }
+
+// arrivedBefore reports whether a is known to be older than b. A message is retained before it is delivered, so b may
+// not be held yet.
+func arrivedBefore(a, b *packet.Publish) bool { return a.At < b.At || a.At == b.At && a.Nano < b.Nano }
 
 // replaysSent reports whether the retained messages that were queued have been sent. The caller holds s.mu.
 func (s *session) replaysSent() bool {

@@ -193,7 +193,7 @@ func (t *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 	case t.opts.metered && t.overQuota(s), !t.olderSent(s, j.since):
 		return false
 	case q == 0:
-		return true
+		return j.qos == 0 || !s.hasOlderValues()
 	case !s.durable():
 		return send.Queued() == 0 && (send.Room() > 0 || send.Live() == 0)
 	}
@@ -245,11 +245,29 @@ func (c *conn) sendRetained(t *worker, j *retainedJob, name string) bool {
 		return true
 	}
 	q := min(j.qos, m.QoS())
-	m = cmp.Or(s.held.firstUpdate(m, q, noLSN, t.now), m)
+	first := s.held.sendsFirst(m, q, noLSN, t.now)
+	m = cmp.Or(first, m)
 	t.beginMessage(m, t.remainingExpiry(m))
-	t.sendOrQueue(s, m, &sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true})
+	f := sendOptions{qos: min(q, m.QoS()), flags: qos.Retain, subID: j.id, copies: copies{kept: m}, burst: true}
+	if first != nil || !t.hold(s, m, &f, noLSN) {
+		t.sendOrQueue(s, m, &f)
+	}
 	t.unlock(s)
 	return true
+}
+
+// hasOlderValues reports whether new messages wait in a queue, where a retained one with QoS 0 would overtake them. The
+// caller holds s.mu.
+func (s *session) hasOlderValues() bool {
+	waiting := s.out.Send.Queued()
+	if s.store != nil && s.store.Tail() != 0 {
+		stored, _ := s.store.Queued()
+		waiting += stored
+	}
+	if s.held != nil {
+		waiting -= s.held.replays
+	}
+	return waiting > 0
 }
 
 func (b *Broker) currentRetained(j *retainedJob, name string) *packet.Publish {
