@@ -190,7 +190,7 @@ func TestSizes(t *testing.T) {
 	}{
 		{"conn", unsafe.Sizeof(conn{}), 112},
 		{"session", unsafe.Sizeof(session{}), 96},
-		{"active", unsafe.Sizeof(liveState{}), 240},
+		{"active", unsafe.Sizeof(liveState{}), 256},
 		{"subscription", unsafe.Sizeof(subscription{}), 16},
 		{"qos.Slot", unsafe.Sizeof(qos.Slot{}), 48},
 		{"packet.Publish", unsafe.Sizeof(packet.Publish{}), 80},

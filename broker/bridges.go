@@ -2,6 +2,7 @@ package broker
 
 import (
 	"crypto/rand"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -89,6 +90,10 @@ func asBridge(filters []packet.Subscription) {
 			f.Options |= packet.NoLocal
 		}
 	}
+}
+
+func isLeaf(k *packet.Connect) bool {
+	return slices.Contains(k.User, packet.UserProperty{Key: "myelin", Value: "leaf"})
 }
 
 // limitsForLeaf returns the limits for which a CONNACK has no property, if the client says that it is a leaf or a

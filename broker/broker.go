@@ -115,6 +115,9 @@ func New(o Options) (*Broker, error) {
 	b.opts.Store(&o)
 	b.forwardListener = sync.OnceValue(b.newForwardListener)
 	b.registry.init()
+	b.memoryQueues.init(&o)
+	b.pacing.noteQueueLimit(o.Queue.MaxMessages)
+	b.pacing.noteQueueLimit((o.Queue.TotalMessages + 15) / 16) // see session.Share
 	b.expirer.init()
 	b.handovers.init()
 	b.files = processFiles(&o)

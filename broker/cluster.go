@@ -179,15 +179,7 @@ func (t *worker) distributeInCluster(m *publication) (outcome, error) {
 	if t.b.filters() { // the store asks the access rules for each subscriber
 		t.work += t.b.cluster.Subscribers(m.msg.Topic())
 	}
-	var tracked *loggedMessage
-	if m.paced {
-		tracked = t.b.pacing.track(m.msg, m.completer)
-		m.completer = tracked
-	}
 	if _, err := t.b.store.Publish(m.msg, nil, m.inbound, m.completer, m.token); err != nil {
-		if tracked != nil {
-			tracked.count(-1)
-		}
 		return 0, err
 	}
 	return pending, nil

@@ -48,7 +48,7 @@ func receive(t *testing.T, c *client.Client, filter string) (next func() (topic,
 	}
 }
 
-func TestBacklogWaitsForSubscriberOnOtherNode(t *testing.T) {
+func TestBurstWaitsForSubscriberOnOtherNode(t *testing.T) {
 	for _, filter := range []string{"a", "$share/g/a"} {
 		t.Run(filter, func(t *testing.T) {
 			t.Parallel()
@@ -56,10 +56,10 @@ func TestBacklogWaitsForSubscriberOnOtherNode(t *testing.T) {
 			nodes := inprocess.Cluster(t, broker.Options{Queue: broker.QueueOptions{MaxMessages: 100}})
 			next := receive(t, dialNode(t, nodes[2], client.Options{ClientID: "sub", ReceiveMaximum: 2}), filter)
 			for i, n := range nodes[:2] {
-				leaf := dialNode(t, n, client.Options{User: []packet.UserProperty{{Key: "myelin", Value: "leaf"}}})
+				publisher := dialNode(t, n, client.Options{})
 				for j := range each {
 					m := &client.Message{Topic: "a", Payload: []byte(strconv.Itoa(i*each + j)), QoS: 1}
-					if err := leaf.PublishAsync(t.Context(), m, nil); err != nil {
+					if err := publisher.PublishAsync(t.Context(), m, nil); err != nil {
 						t.Fatal(err)
 					}
 				}

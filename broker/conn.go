@@ -42,7 +42,7 @@ type conn struct {
 	state state
 	ver   packet.Version
 	code  packet.Reason // why the connection ends
-	paced bool          // the client is a bridge, see pace.go
+	paced bool          // it has a pacedConn
 }
 
 // state is the phase that a connection is in. advanceConnect takes it from a CONNECT to stOnline.
@@ -77,7 +77,8 @@ const (
 	flagTapped                                 // the packet that waits was reported to the taps
 	flagAwaitsAcks                             // paused until the store has the client's messages
 	flagPublishStored                          // a message has gone to the store since the last PINGREQ
-	flagHoldsAcks                              // a bridge's acknowledgements wait for a subscriber
+	flagHoldsAcks                              // its acknowledgements wait for a subscriber
+	flagParked                                 // its messages wait for a subscriber, see pace_parked.go
 )
 
 // closeError ends a connection on the broker's decision. Everything that the client has to be told has been sent.
@@ -241,10 +242,17 @@ const (
 // pauseIfCongested stops reading from a client that does not read the broker's answers, and from one that sends faster
 // than the store can work. This bounds what waits for one client.
 func (c *conn) pauseIfCongested(t *worker) error {
-	switch {
-	case c.state != stOnline:
+	if c.state != stOnline {
 		return nil
-	case c.io.Queued()/4 >= t.opts.MaxOutboundBytes:
+	}
+	queued := c.io.Queued()
+	if queued >= smallHolding && t.opts.MaxMemory > 0 { // answers that it does not read take memory, too
+		c.s.mu.Lock()
+		t.b.memoryQueues.update(c.s)
+		c.s.mu.Unlock()
+	}
+	switch {
+	case queued/4 >= t.opts.MaxOutboundBytes:
 	case c.calls != nil && len(c.calls.pending) >= maxStoreCalls:
 	case c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks: // 3.x has no Receive Maximum
 	default:
@@ -275,6 +283,9 @@ func (c *conn) wakeWhenDrained() {
 func (c *conn) handlePacket(t *worker, b []byte, hdr int) error {
 	typ := packet.FrameType(b)
 	if c.state == stOnline {
+		if c.flags&flagParked != 0 && !passesParked(typ) {
+			return c.postpone(t, b)
+		}
 		switch typ {
 		case packet.PUBLISH:
 			return c.onPublish(t, b, hdr)
@@ -422,7 +433,7 @@ func (c *conn) onGone(t *worker, err error) {
 		t.b.discarded.Delete(c)
 	}
 	if c.paced {
-		c.endPacing()
+		c.endPacing(t)
 	}
 	c.endsAt(t, time.Time{})
 	was := c.state

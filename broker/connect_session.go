@@ -251,7 +251,7 @@ func (c *conn) attach(t *worker, s *session) {
 	s.expiry.Store(u.agreedExpiry)
 	c.io.KeepAlive(t.turn, keepAliveTimeout(u.agreedKeepAlive))
 	t.flush(c) // the CONNACK goes first
-	c.s, c.paced = s, c.isForward() || isBridge(&u.Connect)
+	c.s = s
 	s.ensureLive()
 	if s.in != nil {
 		s.in.Resume(c.receiveMax, c.aliasMax)

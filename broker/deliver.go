@@ -62,11 +62,9 @@ func (t *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, ta
 	before := t.counts.out[packet.PUBLISH]
 	switch {
 	case s.io == nil:
-		if !s.permission.local.deliver(p) {
-			t.lose(p, DropSubscriber)
-		}
+		s.inProcess().deliver(t, p, f)
 	case (s.held != nil || f.qos == 0 && s.store != nil) && t.hold(s, p, f, tail):
-	case f.qos == 0 && !f.burst && !t.opts.metered && s.io.Queued()+len(p.Payload()) <= t.opts.MaxOutboundBytes:
+	case f.qos == 0 && !f.burst && !t.opts.metered && s.io.Queued()+len(p.Payload()) <= t.outboundLimit(s):
 		if s.out.Burst = 0; !t.send(s, p, f) { // the short way through sendOrQueue
 			t.lose(p, DropTooLarge)
 		}
@@ -112,7 +110,7 @@ func (t *worker) queue(s *session, p *packet.Publish, f *sendOptions) uint16 {
 	id, lost := s.out.Deliver(t.slot(p, f), &l, f.kind, t.now)
 	t.b.memoryQueues.update(s)
 	for i := range lost {
-		why := DropQueueFull
+		why := s.fullReason()
 		if lost[i].Expired {
 			why = DropExpired
 		}
@@ -128,7 +126,7 @@ const burstRoom = 256 << 10
 // isSlow reports whether a client with this many bytes in its out-queue loses a QoS 0 message. What the broker has put
 // there at once does not count: messages in flight, a burst, or one large message. The caller holds s.mu.
 func (t *worker) isSlow(s *session, queued int) bool {
-	return queued-int(s.out.Burst)-s.out.Send.Bytes > t.opts.MaxOutboundBytes
+	return queued-int(s.out.Burst)-s.out.Send.Bytes > t.outboundLimit(s)
 }
 
 // noteBurst updates s.out.Burst for a QoS 0 message that was added to queued bytes. The caller holds s.mu.
@@ -220,10 +218,22 @@ func (t *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 	n.BytesOut[f.qos] += uint64(len(payload))
 	s.messages++
 	s.payload += uint64(len(payload))
+	t.countSent(s, f, len(t.head)+len(payload))
 	if t.observers != nil {
 		observe(t.observers, s, Observation{Kind: Sent, Message: p})
 	}
 	return true
+}
+
+// countSent follows a PUBLISH of this size for pacing and memoryQueues. The caller holds s.mu.
+func (t *worker) countSent(s *session, f *sendOptions, size int) {
+	if f.qos > 0 && !f.dup() {
+		s.taken += sess.Progress(size)
+	}
+	s.sent += uint32(size)
+	if s.sent%smallHolding < uint32(size) && t.opts.MaxMemory > 0 {
+		t.b.memoryQueues.update(s)
+	}
 }
 
 // encodeHead encodes the packet without its payload for one session only, because it has subscription identifiers

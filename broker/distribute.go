@@ -21,8 +21,6 @@ type publication struct {
 	run       []received // nil, or msg and the messages that go with it; distribute may shorten it
 	storedRun bool       // see storeRun
 
-	paced bool // its publisher is a bridge
-
 	willOf *session // the session whose will it is
 
 	// For the store. completer gets token if the outcome is pending.

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -18,8 +19,9 @@ import (
 type Message = packet.Message
 
 // Publish publishes a message like a client. The access rules do not apply. It returns when the message is as durable
-// as one that was acknowledged to a client, or with an error if the message was refused. If ctx ends earlier, the
-// message may have been published.
+// as one that was acknowledged to a client, or with an error if the message was refused. Like a client it is slowed
+// down while it fills the queue of a subscriber; see QueueOptions.MinRate. If ctx ends earlier, the message may have
+// been published.
 func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if strings.HasPrefix(m.Topic, ForwardPrefix) {
 		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
@@ -32,6 +34,21 @@ func (b *Broker) publish(ctx context.Context, m *Message, in store.Inbound) erro
 	if err != nil {
 		return fmt.Errorf("publish to %q: %w", m.Topic, err)
 	}
+	how, err := b.awaitSubscribers(ctx, p, holdInput)
+	if err != nil {
+		return err
+	}
+	if err := b.publishAndWait(ctx, p, in); err != nil {
+		return err
+	}
+	if how == holdAcks {
+		_, _ = b.awaitSubscribers(ctx, p, holdAcks) // the message is published, whatever ends the wait
+	}
+	return nil
+}
+
+// publishAndWait publishes a message of the program, and waits for the store.
+func (b *Broker) publishAndWait(ctx context.Context, p *packet.Publish, in store.Inbound) error {
 	b.apiCalls.RLock()
 	if b.isClosed() {
 		b.apiCalls.RUnlock()
@@ -51,7 +68,7 @@ func (b *Broker) publish(ctx context.Context, m *Message, in store.Inbound) erro
 		}
 	}
 	if err != nil && err != store.ErrUnmatched {
-		return fmt.Errorf("publish to %q: %w", m.Topic, err)
+		return fmt.Errorf("publish to %q: %w", p.Topic(), err)
 	}
 	return nil
 }
@@ -83,7 +100,8 @@ type Subscription struct {
 	b      *Broker
 	s      *session
 	filter topic.Filter
-	queue  chan *Message
+	limit  int           // SubscribeOptions.Queue
+	queued chan struct{} // buffered, for one wake-up
 	done   chan struct{}
 	once   sync.Once
 	wg     sync.WaitGroup
@@ -91,14 +109,15 @@ type Subscription struct {
 
 // SubscribeOptions configure an in-process subscription.
 type SubscribeOptions struct {
-	// Queue is how many messages may wait for the function. Further messages are dropped. Default: 1024.
+	// Queue is how many messages may wait for the function. Default: QueueOptions.MaxMessages.
 	Queue int
 	// NoRetained leaves out the retained messages, which otherwise come first.
 	NoRetained bool
 }
 
 // Subscribe calls f for every message that matches the filter, one at a time, from its own goroutine. f may keep and
-// change the message. The subscription ends with Close, or when the broker is closed, which does not wait for f to
+// change the message. The subscription is like a client with a clean session: it has a queue, and publishers wait for
+// it if f keeps up QueueOptions.MinRate. It ends with Close, or when the broker is closed, which does not wait for f to
 // return.
 func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) (*Subscription, error) {
 	if b.isClosed() {
@@ -114,8 +133,8 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 	if o.Queue < 0 {
 		return nil, fmt.Errorf("subscribe: queue of %d messages", o.Queue)
 	}
-	def(&o.Queue, 1024)
-	l := &Subscription{b: b, filter: parsed, queue: make(chan *Message, o.Queue), done: make(chan struct{})}
+	b.pacing.noteQueueLimit(o.Queue)
+	l := &Subscription{b: b, filter: parsed, limit: o.Queue, queued: make(chan struct{}, 1), done: make(chan struct{})}
 	l.s = newSession("local-" + strconv.FormatUint(b.serial.Add(1), 36))
 	l.s.liveState = &liveState{permission: &readPermission{local: l}}
 	l.s.updateLoad()
@@ -124,23 +143,63 @@ func (b *Broker) Subscribe(filter string, o SubscribeOptions, f func(*Message)) 
 		b.handovers.joined(b.table.Group(parsed))
 	}
 	l.wg.Go(func() {
+		defer l.end()
 		if parsed.Share == "" && !o.NoRetained && !l.deliverRetained(f) {
 			return
 		}
-		for {
+		for l.lasts() {
+			if m := l.next(); m != nil {
+				f(m)
+				continue
+			}
+			b.handovers.roomFreed()
 			select {
-			case m := <-l.queue:
-				if f(m); len(l.queue) == 0 {
-					b.handovers.roomFreed()
-				}
+			case <-l.queued:
 			case <-l.done:
-				return
 			case <-b.drained:
-				return
 			}
 		}
 	})
 	return l, nil
+}
+
+// lasts reports whether neither the subscription nor the broker was closed.
+func (l *Subscription) lasts() bool {
+	select {
+	case <-l.done:
+		return false
+	case <-l.b.drained:
+		return false
+	default:
+		return true
+	}
+}
+
+// next takes the first message from the queue that has not expired. It returns nil if there is none.
+func (l *Subscription) next() *Message {
+	b, s := l.b, l.s
+	for {
+		s.mu.Lock()
+		x, ok := s.out.Send.DropOldest()
+		if ok {
+			s.taken += sess.Progress(int(store.MessageSize(x.Msg)))
+			b.memoryQueues.update(s)
+			s.updateLoad()
+		}
+		s.mu.Unlock()
+		if !ok {
+			return nil
+		}
+		now := uint32(b.now() / 1e9)
+		left, expired := x.Msg.Left(now)
+		if expired && x.Msg.At != now { // an interval of 0 lets a message go to those who are connected
+			b.recordDrop(s, x.Msg, DropExpired)
+			continue
+		}
+		m := x.Msg.Message()
+		m.Expiry = left
+		return m
+	}
 }
 
 // deliverRetained calls f for the retained messages. It returns false if the subscription has ended.
@@ -152,17 +211,11 @@ func (l *Subscription) deliverRetained(f func(*Message)) bool {
 	}
 	for more, alive := true, true; more; {
 		more = c.Next(1024, func(_ string, p *packet.Publish) bool {
-			select {
-			case <-l.done:
-				alive = false
-			case <-b.drained:
-				alive = false
-			default:
-				if left, expired := p.Left(uint32(b.now() / 1e9)); !expired {
-					m := p.Message()
-					m.Expiry = left
-					f(m)
-				}
+			alive = l.lasts()
+			if left, expired := p.Left(uint32(b.now() / 1e9)); alive && !expired {
+				m := p.Message()
+				m.Expiry = left
+				f(m)
 			}
 			return alive
 		})
@@ -173,27 +226,59 @@ func (l *Subscription) deliverRetained(f func(*Message)) bool {
 	return true
 }
 
-// Close ends the subscription and waits for f to return. f must not call it.
+// Close ends the subscription and waits for f to return. f must not call it. Messages that still wait go to the other
+// members of a shared subscription, or count as DropSessionEnded.
 func (l *Subscription) Close() {
 	l.once.Do(func() {
-		l.s.mu.Lock()
-		l.s.load.Store(route.Never)
-		l.s.mu.Unlock()
-		l.b.table.Unsubscribe(l.filter, l.s)
+		l.leave()
 		close(l.done)
 	})
 	l.wg.Wait()
 }
 
-// deliver queues a message for f. It returns false if the queue is full.
-func (l *Subscription) deliver(p *packet.Publish) bool {
+// leave ends the deliveries to the queue.
+func (l *Subscription) leave() {
+	l.s.mu.Lock()
+	l.s.load.Store(route.Never)
+	l.s.mu.Unlock()
+	l.b.table.Unsubscribe(l.filter, l.s)
+}
+
+// end deals with the messages that f will not get.
+func (l *Subscription) end() {
+	b, s := l.b, l.s
+	l.leave()
+	l.handOn()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, x := range s.out.Send.Unacked {
+		b.recordDrop(s, x.Msg, DropSessionEnded)
+	}
+	s.out = sess.Out{}
+	b.memoryQueues.update(s)
+}
+
+// handOn gives the messages of a shared subscription to its other members.
+func (l *Subscription) handOn() {
+	b := l.b
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	if !l.filter.Shared() || b.isClosed() {
+		return
+	}
+	t := b.borrow()
+	defer b.giveBack(t)
+	for x := (&handover{from: l.s}); !x.finished; {
+		x.step(t)
+	}
+}
+
+// deliver queues a message for f. The session has no window, so all its messages wait. The caller holds its lock.
+func (l *Subscription) deliver(t *worker, p *packet.Publish, f *sendOptions) {
 	if l.s.ended() {
-		return true
+		return
 	}
-	select {
-	case l.queue <- p.Message():
-		return true
-	default:
-		return false
-	}
+	t.queue(l.s, p, f)
+	l.s.updateLoad()
+	wake(l.queued)
 }

@@ -71,7 +71,7 @@ func TestInProcess(t *testing.T) {
 func TestSlowInProcessSubscriber(t *testing.T) {
 	t.Parallel()
 	var dropped atomic.Int32
-	r := start(t, Options{SysInterval: -1, Events: Events{Dropped: func(_, _ string, why DropReason) {
+	r := start(t, Options{SysInterval: -1, Queue: QueueOptions{MinRate: -1}, Events: Events{Dropped: func(_, _ string, why DropReason) {
 		if why == DropSubscriber {
 			dropped.Add(1)
 		}
@@ -96,4 +96,36 @@ func TestSlowInProcessSubscriber(t *testing.T) {
 	}
 	close(block)
 	s.Close()
+}
+
+// The queue of a subscription that ends goes to the other members, or is counted.
+func TestInProcessSubscriptionEnds(t *testing.T) {
+	t.Parallel()
+	for filter, lost := range map[string]uint64{"t": 2, "$share/g/t": 0} {
+		r := start(t, Options{SysInterval: -1})
+		block, taken := make(chan struct{}), make(chan struct{}, 3)
+		s, err := r.Subscribe(filter, SubscribeOptions{}, func(*Message) { taken <- struct{}{}; <-block })
+		if err != nil {
+			t.Fatal(err)
+		}
+		for i := range 3 {
+			if err := r.Publish(t.Context(), Message{Topic: "t", Payload: fmt.Append(nil, i), QoS: 1}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		<-taken
+		other := r.client("other")
+		other.subscribe(filter, 1)
+		go func() {
+			<-s.done
+			close(block)
+		}()
+		s.Close()
+		if lost == 0 {
+			other.expectPayloads("1", "2")
+		}
+		if got := r.stats.drops[DropSessionEnded].Load(); got != lost {
+			t.Errorf("%s: %d messages count as lost, want %d", filter, got, lost)
+		}
+	}
 }

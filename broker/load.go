@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
@@ -160,12 +159,27 @@ func memoryInUse(samples []metrics.Sample) int64 {
 	return int64(n)
 }
 
-// watchLoad measures the load until ctx is done.
+// watchLoad measures the load and reviews the slow clients until ctx is done.
 func (b *Broker) watchLoad(ctx context.Context) {
 	used := memorySamples()
-	for range clock.Ticks(ctx.Done(), loadPeriod) {
-		b.updateLoad(b.net.Lag(), b.memoryNeeded(func() int64 { return memoryInUse(used) }), b.net.ConnectLoad())
-		b.logFull(time.Now())
+	inUse := func() int64 { return memoryInUse(used) }
+	if f := b.options().memoryInUse; f != nil {
+		inUse = f
+	}
+	ticker := time.NewTicker(loadPeriod)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-b.memoryQueues.alarm:
+			b.reviewHolders(inUse())
+		case <-ticker.C:
+			b.reviewQueues()
+			b.reviewHolders(inUse())
+			b.updateLoad(b.net.Lag(), b.memoryNeeded(inUse), b.net.ConnectLoad())
+			b.logFull(time.Now())
+		}
 	}
 }
 

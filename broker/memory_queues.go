@@ -1,34 +1,143 @@
 package broker
 
 import (
+	"cmp"
+	"maps"
+	"math"
+	"slices"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
 )
 
-// memoryQueues limits what is queued in memory for connected clients that are slower than their publishers, for all of
-// them together. The queues of durable sessions are in the store, which limits them itself.
+// memoryQueues limits what waits in memory for clients that are slower than their publishers, for all of them together.
+// Each has a share of the room. Publishers wait for a client that keeps up, so it loses nothing. One that hoards loses
+// what exceeds its share, and its connection if that is the only way to free memory.
+//
+// The queues of durable sessions are in the store, which limits them itself.
 type memoryQueues struct {
-	messages, bytes atomic.Int64
+	messages, bytes atomic.Int64 // of the queues
+	held            atomic.Int64 // the memory of the holders: queues, windows and output
+	room            atomic.Int64 // the limit of held; 0: there is none
+	alarmAt         atomic.Int64 // the value of held that wakes watchLoad
+	alarm           chan struct{}
+
+	mu      sync.Mutex // no other lock is taken while it is held
+	holders map[*holder]bool
+	byName  map[string]*holder
+	crowd   atomic.Int32 // the length of holders
 }
 
-// limits returns the current limits of a session's queue. If all queues together are full, none may grow: a slow client
-// loses its own messages. The caller holds s.mu.
-func (h *memoryQueues) limits(o *Options, s *session) sess.Limits {
-	l := o.limits()
-	bytes := l.TotalBytes
-	if o.Queue.TotalBytes == 0 {
-		bytes = DefaultTotalBytes
+// holder is a session for which much waits in memory. The lock of the session guards its fields.
+type holder struct {
+	s      *session
+	bytes  int64 // what held has counted
+	hoards bool  // no publisher waits for it
+
+	io       *transport.Conn // the connection that window belongs to
+	window   int32           // the limit of its window, without that of memory
+	outbound int             // see outboundLimit
+
+	progress uint32       // what its client had taken at the last review
+	moved    atomic.Int64 // when that changed, in Unix nanoseconds; 0: not reviewed yet
+}
+
+const (
+	// smallHolding is the memory that a connection may hold without being counted.
+	smallHolding = 16 << 10
+	// queuedCost is the memory of a queued message apart from its topic and payload.
+	queuedCost = 160
+	// A client whose buffers have not moved for evictAfter is disconnected if it has more than its share of the room,
+	// and evictFrom percent of MaxMemory are in use.
+	evictAfter = time.Second / 2
+	evictFrom  = 60
+)
+
+func (h *memoryQueues) init(o *Options) {
+	h.alarm, h.holders, h.byName = make(chan struct{}, 1), map[*holder]bool{}, map[string]*holder{}
+	h.setRoom(o)
+}
+
+// setRoom gives the clients a quarter of the memory.
+func (h *memoryQueues) setRoom(o *Options) { h.room.Store(max(o.MaxMemory/4, 0)) }
+
+// share returns the memory that a session may hold, or 0 if there is no limit. The caller holds s.mu.
+func (h *memoryQueues) share(s *session) int {
+	room, own := h.room.Load(), int64(0)
+	if room == 0 {
+		return 0
 	}
-	if l.TotalMessages > 0 && h.messages.Load() >= l.TotalMessages || bytes > 0 && h.bytes.Load() >= bytes {
-		l.Messages = max(1, s.out.Send.Queued())
+	if s.holder != nil {
+		own = s.holder.bytes
+	}
+	return max(sess.Share(room, h.held.Load(), own, int(h.crowd.Load())), 4*smallHolding)
+}
+
+// fit returns the limits within which a session's queue in memory leaves room for the others. The payloads may have
+// half of its share. The caller holds s.mu.
+func (h *memoryQueues) fit(o *Options, s *session) sess.Limits {
+	l, share := s.queueLimits(o), h.share(s)
+	if o.Queue.TotalBytes == 0 {
+		l.TotalBytes = DefaultTotalBytes
+	}
+	all := sess.Totals{Messages: h.messages.Load(), Bytes: h.bytes.Load(), Crowd: int(h.crowd.Load())}
+	return l.Within(all, s.out.Send.Queued(), s.out.Send.QueueBytes).Lower(share/4/queuedCost, share/2)
+}
+
+// fitSocket is fit for the bytes that wait for the socket.
+func (h *memoryQueues) fitSocket(o *Options, s *session) int {
+	return sess.Limits{Bytes: o.MaxOutboundBytes}.Lower(0, h.share(s)/2).Bytes
+}
+
+// limits returns the limits at which a session's queue drops messages. The caller holds s.mu.
+func (h *memoryQueues) limits(o *Options, s *session) sess.Limits {
+	if s.hoards(o) {
+		return h.fit(o, s)
+	}
+	return s.queueLimits(o)
+}
+
+// queueLimits returns the limits of a session's queue as they are configured. The caller holds s.mu.
+func (s *session) queueLimits(o *Options) sess.Limits {
+	l := o.limits()
+	if sub := s.inProcess(); sub != nil && sub.limit > 0 {
+		l.Messages = sub.limit
 	}
 	return l
 }
 
-// update counts what is queued for s now. The caller holds s.mu.
+// hoards reports whether a session has to lose what exceeds its share. The caller holds s.mu.
+func (s *session) hoards(o *Options) bool {
+	return o.Queue.MinRate < 0 || s.holder != nil && s.holder.hoards
+}
+
+// outboundLimit returns the bytes in the out-queue above which a client loses QoS 0 messages. The caller holds s.mu.
+func (t *worker) outboundLimit(s *session) int {
+	if x := s.holder; x != nil && x.outbound > 0 && s.hoards(t.opts) {
+		return min(x.outbound, t.opts.MaxOutboundBytes)
+	}
+	return t.opts.MaxOutboundBytes
+}
+
+// memory estimates what waits for a session. The window and the out-queue share their messages. The caller holds s.mu.
+func (s *session) memory() int64 {
+	send := &s.out.Send
+	n := int64(send.Bytes)
+	if s.io != nil {
+		n = max(n, int64(s.io.Queued()))
+	}
+	if s.held != nil {
+		n += int64(s.held.bytes)
+	}
+	return n + int64(send.QueueBytes) + int64(send.Queued())*queuedCost
+}
+
+// update counts what waits for s now, and fits its window to its share. The caller holds s.mu.
 func (h *memoryQueues) update(s *session) {
-	n, bytes := int32(s.out.Send.Queued()), int32(min(s.out.Send.QueueBytes, 1<<31-1))
+	n, bytes := int32(s.out.Send.Queued()), int32(min(s.out.Send.QueueBytes, math.MaxInt32))
 	if n != s.countedMessages {
 		h.messages.Add(int64(n - s.countedMessages))
 	}
@@ -36,4 +145,173 @@ func (h *memoryQueues) update(s *session) {
 		h.bytes.Add(int64(bytes) - int64(s.countedBytes))
 	}
 	s.countedMessages, s.countedBytes = n, bytes
+	if n > 0 && s.holder == nil {
+		h.add(s)
+	}
+	if h.room.Load() > 0 {
+		h.recount(s)
+	}
+}
+
+// recount is the part of update that a limit of memory needs.
+func (h *memoryQueues) recount(s *session) {
+	memory := s.memory()
+	if s.holder == nil {
+		if memory < smallHolding {
+			return
+		}
+		h.add(s)
+	}
+	x := s.holder
+	if memory/smallHolding != x.bytes/smallHolding {
+		grown := memory - x.bytes
+		x.bytes = memory
+		if h.held.Add(grown) > h.alarmAt.Load() && grown > 0 {
+			wake(h.alarm)
+		}
+	}
+	if x.io != s.io {
+		x.io, x.window = s.io, s.out.Send.MaxBytes
+	}
+	if share := h.share(s); s.io != nil && share > 0 {
+		s.out.Send.MaxBytes, x.outbound = int32(min(share/4, int(cmp.Or(x.window, math.MaxInt32)))), share/2
+	}
+}
+
+// wake notifies the reader of a channel with room for one value.
+func wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// add makes a session a holder. The caller holds s.mu.
+func (h *memoryQueues) add(s *session) {
+	s.holder = &holder{s: s}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.holders[s.holder], h.byName[s.ClientID()] = true, s.holder
+	h.crowd.Store(int32(len(h.holders)))
+}
+
+// remove ends a holder. The caller holds the lock of its session.
+func (h *memoryQueues) remove(x *holder) {
+	if s := x.s; s.liveState != nil && s.holder == x {
+		s.holder = nil
+		if x.io != nil && x.io == s.io {
+			s.out.Send.MaxBytes = x.window
+		}
+	}
+	h.held.Add(-x.bytes)
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	delete(h.holders, x)
+	if h.byName[x.s.ClientID()] == x {
+		delete(h.byName, x.s.ClientID())
+	}
+	h.crowd.Store(int32(len(h.holders)))
+}
+
+// idleFor returns for how many nanoseconds much has waited for a client that has taken none of it.
+func (h *memoryQueues) idleFor(clientID string, now int64) int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if x := h.byName[clientID]; x != nil {
+		return x.idleFor(now)
+	}
+	return 0
+}
+
+func (x *holder) idleFor(now int64) int64 { return now - cmp.Or(x.moved.Load(), now) }
+
+// hoard is a holder that could be disconnected.
+type hoard struct {
+	s     *session
+	bytes int64
+}
+
+// reviewHolders takes from the hoarders what exceeds their shares. If memory is short all the same, it disconnects the
+// largest of those that take nothing. inUse is the memory of the whole program.
+func (b *Broker) reviewHolders(inUse int64) {
+	h := &b.memoryQueues
+	h.setRoom(b.options())
+	room := h.room.Load()
+	defer func() { h.alarmAt.Store(max(room, h.held.Load()+room/8)) }()
+	if h.crowd.Load() == 0 {
+		return
+	}
+	h.mu.Lock()
+	all := slices.Collect(maps.Keys(h.holders))
+	h.mu.Unlock()
+	t := b.borrow()
+	defer b.giveBack(t)
+	var stuck []hoard
+	for _, x := range all {
+		if bytes := t.review(x); bytes > room/int64(len(all)) {
+			stuck = append(stuck, hoard{x.s, bytes})
+		}
+	}
+	if room == 0 || inUse < t.opts.MaxMemory/100*evictFrom {
+		return
+	}
+	slices.SortFunc(stuck, func(x, y hoard) int { return cmp.Compare(y.bytes, x.bytes) })
+	for excess := h.held.Load() - room; excess > 0 && len(stuck) > 0; stuck = stuck[1:] {
+		if c := b.registry.connected(stuck[0].s.ClientID()); c != nil {
+			c.signal(sigHoards)
+			excess -= stuck[0].bytes
+		}
+	}
+}
+
+// review shortens the queue of a hoarder to its share. It returns the memory of a connection that takes nothing, or 0.
+func (t *worker) review(x *holder) (stuck int64) {
+	h, s := &t.b.memoryQueues, x.s
+	s.mu.Lock()
+	defer t.unlock(s)
+	if s.liveState == nil || s.holder != x || s.out.Send.Queued() == 0 && s.memory() < smallHolding {
+		h.remove(x)
+		return 0
+	}
+	progress := s.taken
+	if s.io != nil && s.out.Send.Live() == 0 {
+		progress = s.sent - uint32(s.io.Queued())
+	}
+	if progress != x.progress || x.moved.Load() == 0 {
+		x.progress = progress
+		x.moved.Store(t.nowNano)
+	}
+	idle := time.Duration(x.idleFor(t.nowNano))
+	x.hoards = idle >= 2*paceLimit || t.b.pacing.lags(s.ClientID()) || s.member && t.groupLags(s)
+	h.update(s)
+	for s.hoards(t.opts) && t.exceedsShare(s) {
+		lost, _ := s.out.Send.DropOldest()
+		t.drop(s, 0, &lost, s.fullReason())
+		h.update(s)
+	}
+	if s.io == nil || idle < evictAfter {
+		return 0
+	}
+	return x.bytes
+}
+
+// groupLags reports whether publishers have given up on a shared subscription of the session. The caller holds s.mu.
+func (t *worker) groupLags(s *session) bool {
+	return slices.ContainsFunc(s.subs(), func(x subscription) bool { return isShared(x.filter()) && t.b.pacing.lags(x.filter()) })
+}
+
+// exceedsShare reports whether the queue of a session takes room from others. A queue that only exceeds its own limits
+// keeps its messages, see sess.Irreplaceable. The caller holds s.mu.
+func (t *worker) exceedsShare(s *session) bool {
+	n, bytes := s.out.Send.Queued(), s.out.Send.QueueBytes
+	own, fit := s.queueLimits(t.opts), t.b.memoryQueues.fit(t.opts, s)
+	return n > 1 && (fit.Messages != own.Messages && n > fit.Messages || fit.Bytes != own.Bytes && bytes > fit.Bytes)
+}
+
+// fullReason returns why a message is dropped that does not fit into the queue. The caller holds s.mu.
+func (s *session) fullReason() DropReason {
+	if s.inProcess() != nil {
+		return DropSubscriber
+	}
+	return DropQueueFull
 }

@@ -73,7 +73,7 @@ type Options struct {
 	// reason code 0x89); from nine tenths on, QoS 0 messages are dropped, too. The same happens when the event loops
 	// are far behind. `myelin serve` also makes the garbage collector work harder to stay below it. 0: `GOMEMLIMIT`;
 	// else, in `myelin serve`, nine tenths of what the control group of the container or unit allows; else no limit.
-	// Below 512 MiB, caches and buffers shrink in proportion.
+	// What waits for slow clients may take a quarter of it. Below 512 MiB, caches and buffers shrink in proportion.
 	//
 	// -1 means no limit.
 	MaxMemory int64 `key:"limits.memory,bytes" range:"0..1048576GiB" go:"-1.."`
@@ -224,12 +224,15 @@ type Options struct {
 	dataFS disk.FS
 	// wallClock replaces the machine's clock in tests.
 	wallClock func() time.Time
+	// memoryInUse replaces the memory of the process in tests.
+	memoryInUse func() int64
 	// tuneDisk lets tests change how the disk store is opened.
 	tuneDisk func(*disk.Options)
 	// The rest is derived from the fields above by setDefaults.
 	compiledQuotas []*compiledQuota
 	defaultQuota   compiledQuota
 	metered        bool
+	perByte        int64        // the part of wholeQueue that a byte takes in the smallest queue or buffer
 	hooked         bool         // see hook.go
 	roles          RoleProvider // nil if no quota has roles
 	readFilter     ReadFilter   // the Authorizer, if it is a ReadFilter
@@ -251,16 +254,20 @@ type QueueOptions struct {
 	MaxBytes int `key:"max_bytes,bytes" default:"32MiB" range:"0..1024GiB" go:"-1.."`
 	// TotalMessages limits the messages that wait for all durable sessions. At the limit `drop_oldest` takes from the
 	// longest queue; the other policies spare connected clients. Messages in memory for slow clients without a durable
-	// session have a limit of their own, equally high; there each slow client loses its own messages. -1: no limit.
+	// session have a limit of their own, equally high; there the longest queues lose first. -1: no limit.
 	TotalMessages int `key:"total_messages" default:"10000000" range:"0..1099511627776" go:"-1.."`
 	// TotalBytes limits the bytes of those messages, topics and payloads together. On disk the free space also limits
-	// them. 0: no limit on disk, 1GiB in memory.
+	// them. 0: no limit on disk; in memory 1GiB, but at most a quarter of `limits.memory`.
 	//
 	// -1 means no limit in memory either.
 	TotalBytes int `key:"total_bytes,bytes" range:"0..1048576GiB" go:"-1.."`
 	// Policy says what a full queue does: drop its oldest message, drop the new one, or refuse the publisher (MQTT 5:
 	// reason code 0x97).
 	Policy QueuePolicy `key:"policy" default:"drop_oldest" words:"drop_oldest drop_new refuse"`
+	// MinRate is the rate, in messages per second, that a connected subscriber has to keep up so that it loses nothing
+	// to a burst: publishers are slowed down while its queue fills. A message over 1 KiB counts once for each KiB. A
+	// slower subscriber delays them for ten seconds at most. -1: publishers never wait for subscribers.
+	MinRate int `key:"min_rate" default:"50" range:"0..1000000" go:"-1..1000000"`
 	// QoS0 says whether QoS 0 messages also wait for absent clients. Those from shared subscriptions never do.
 	QoS0 bool `key:"qos0"`
 }
@@ -370,8 +377,10 @@ func (o *Options) setDefaults() {
 		}
 	}
 	if o.Durability == "memory" && o.openCluster == nil {
-		def(&o.Queue.TotalBytes, DefaultTotalBytes)
+		def(&o.Queue.TotalBytes, sess.Limits{Bytes: DefaultTotalBytes}.Lower(0, int(min(o.MaxMemory/4, math.MaxInt))).Bytes)
 	}
+	smallest := sess.Limits{Bytes: o.MaxOutboundBytes}.Lower(0, o.Queue.MaxBytes).Lower(0, o.Queue.TotalBytes/16)
+	o.perByte = wholeQueue / int64(smallest.Bytes)
 	o.MaxConnectSize = min(o.MaxConnectSize, o.MaxPacketSize)
 	o.compileQuotas()
 	o.hooked = o.OnPublish != nil || o.Sparkplug

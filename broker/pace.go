@@ -1,7 +1,7 @@
 package broker
 
 import (
-	"slices"
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,248 +11,294 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A bridge sends its backlog faster than most subscribers read, and it has a queue in which the rest can wait. So the
+// A publisher in a burst is faster than most subscribers, and the rest of its messages can wait where they are. So the
 // broker slows it down while the queue of a connected subscriber fills, in two steps:
 //
-//  1. It holds back the bridge's acknowledgements, which closes the bridge's window. It still reads from the bridge, so
-//     two bridges that subscribe to each other's messages do not block each other.
-//  2. It stops reading, for windows that are larger than the room in the queue, and for QoS 0.
+//  1. It holds back the publisher's acknowledgements, which closes its window.
+//  2. It takes no more of its messages. That is for windows that are larger than the room in the queue, and for QoS 0.
 //
-// Each step waits for a queue for paceLimit at most. It then ignores that queue until it falls below the step's mark.
+// This file decides who waits. pace_fill.go measures the queues, pace_watch.go finds the subscribers that are too slow
+// to wait for, and pace_parked.go keeps reading the acknowledgements of a client whose messages wait.
 
-// brake is how much a bridge is slowed down.
+// brake is how much a publisher is slowed down.
 type brake uint8
 
 const (
 	noBrake brake = iota
 	holdAcks
 	holdInput
-
-	holdAcksFrom  = 40 // percent of a queue
-	holdInputFrom = 80
-	paceLimit     = 10 * time.Second
-	// pollPeriod is how often a bridge that waits looks at the queues. So subscribers need not know of bridges.
-	pollPeriod = 20 * time.Millisecond
 )
 
-// pacing is what the broker knows about the queues that bridges fill.
-type pacing struct {
-	waits sync.Map // *conn to *paceWait, for bridges that have been slowed down
-	// What bridges have given to the log of a cluster, and the queues do not show yet.
-	loggedMessages, loggedBytes atomic.Int64
+// The marks of a queue, in percent.
+const (
+	watchFrom     = 10 // the broker measures the subscriber's rate
+	holdAcksFrom  = 40
+	holdInputFrom = 80
+	holdAllFrom   = 95 // publishers that are not in a burst wait, too
+)
 
-	mu      sync.Mutex
-	filling map[store.QueueName]*fillingQueue
-	count   atomic.Int32 // the length of filling
-	swept   int64
+// deadlockAfter is how long a client whose own queue is full waits for a queue that does not move.
+const deadlockAfter = 2 * time.Second
+
+// publisher is what decides whether the sender of a message waits.
+type publisher struct {
+	bursts bool
+	own    int // how full its own queue is, in percent
 }
 
-// fillingQueue is a queue above the first mark. Its times are Unix nanoseconds.
-type fillingQueue struct {
-	aboveFirst, aboveSecond int64 // since when; 0: it is below
-	seen                    int64
-	logged                  bool
-}
-
-// paceWait belongs to the loop of a bridge's connection.
-type paceWait struct {
-	timer *time.Timer
-	offer store.Offer // the last message that has met a filling queue
-}
-
-// isBridge reports whether a CONNECT comes from another broker.
-func isBridge(k *packet.Connect) bool { return k.Bridge || isLeaf(k) }
-
-func isLeaf(k *packet.Connect) bool {
-	return slices.Contains(k.User, packet.UserProperty{Key: "myelin", Value: "leaf"})
-}
-
-// pace slows a bridge down as far as the subscribers of its message need. It returns false if the message has to wait.
-func (c *conn) pace(t *worker, p *packet.Publish, e *route.Entry[*session]) bool {
-	o := store.Offer{Topic: p.Topic(), QoS: p.QoS(), Size: int(store.MessageSize(p))}
-	how := c.brakeFor(t, o, e)
-	if how == noBrake {
-		return true
-	}
-	w := c.paceWait()
-	o.Topic = append(w.offer.Topic[:0], o.Topic...)
-	if w.offer = o; how == holdInput {
-		c.flags |= flagInputPaused // until the next wake
-	} else if c.flags&flagHoldsAcks != 0 {
-		return true
-	}
-	c.flags |= flagHoldsAcks
-	w.timer.Reset(pollPeriod)
-	return how != holdInput
-}
-
-func (c *conn) paceWait() *paceWait {
-	w, ok := c.b.pacing.waits.Load(c)
-	if !ok {
-		w = &paceWait{timer: time.AfterFunc(pollPeriod, c.io.Wake)}
-		c.b.pacing.waits.Store(c, w)
-	}
-	return w.(*paceWait)
-}
-
-// releaseAcks sends the acknowledgements that were held back, if the subscribers have caught up.
-func (c *conn) releaseAcks(t *worker) error {
-	w := c.paceWait()
-	how := c.brakeFor(t, w.offer, t.find(w.offer.Topic))
-	if how != noBrake {
-		w.timer.Reset(pollPeriod)
-	}
-	if how == holdAcks && !c.b.draining.Load() {
-		return nil
-	}
-	c.flags &^= flagHoldsAcks // a bridge that is not read gets them, so that it sees progress
-	return c.sendReadyAcks(t)
-}
-
-// endPacing forgets a connection that has ended.
-func (c *conn) endPacing() {
-	if w, ok := c.b.pacing.waits.LoadAndDelete(c); ok {
-		w.(*paceWait).timer.Stop()
-	}
-}
-
-// brakeFor looks at the queues that a message of the bridge goes to. A shared subscription is as full as its emptiest
-// member.
-func (c *conn) brakeFor(t *worker, o store.Offer, e *route.Entry[*session]) (how brake) {
-	x := &c.b.pacing
-	o.Publisher, o.Ahead = c.s.ClientID(), len(t.run)+int(x.loggedMessages.Load())
-	o.AheadBytes = int(min(x.loggedBytes.Load(), 1<<27)) + len(t.run)*o.Size
-	t.fills = t.fills[:0]
-	for i := range e.Subs {
-		if f, ok := t.fillOf(&e.Subs[i], &o); ok {
-			t.fills = append(t.fills, f)
-		}
-	}
-	for _, g := range e.Groups {
-		least, members := store.Fill{Percent: -1}, g.Members()
-		for i := range members {
-			if f, ok := t.fillOf(&members[i], &o); ok && (least.Percent < 0 || f.Percent < least.Percent) {
-				least = f
-			}
-		}
-		if least.Percent >= 0 {
-			least.Of = "$share/" + g.Name() + "/" + g.Filter().Filter
-			t.fills = append(t.fills, least)
-		}
-	}
-	if c.b.cluster != nil {
-		t.fills = c.b.cluster.Fills(o, t.fills)
-	}
-	for _, f := range t.fills {
-		if f.Percent >= holdAcksFrom || x.count.Load() > 0 {
-			how = max(how, c.judgeFill(f, t.nowNano))
-		}
-	}
-	return how
-}
-
-// fillOf returns how full the queue of a connected subscriber is with a message. ok is false if the bridge does not
-// wait for this subscriber, or if the cluster has the queue.
-func (t *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill, ok bool) {
-	s := sub.To
-	if s.load.Load() < 0 || s.forward || s.ClientID() == o.Publisher {
-		return f, false
-	}
-	limits := t.opts.limits()
-	var n, bytes int
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// brakeAt returns the brake for a queue that has not moved for the time idle. A client whose own queue fills may be
+// answering its messages, and others may wait for it. So it keeps its acknowledgements, and gives way in a deadlock.
+func (p publisher) brakeAt(f *store.Fill, idle time.Duration) brake {
 	switch {
-	case !s.reachable():
-		return f, false
-	case s.io == nil:
-		queue := s.inProcess().queue
-		n, limits.Messages, limits.Bytes, f.Direct = len(queue), cap(queue), 0, true
-	case o.QoS == 0 || sub.QoS == 0:
-		bytes, limits.Messages, limits.Bytes = max(0, s.io.Queued()-s.out.Send.Bytes), 0, t.opts.MaxOutboundBytes
-		n, f.Direct = min(bytes, 1), true
-	case t.b.cluster != nil:
-		return f, false
-	default:
-		if s.store != nil {
-			n, bytes = s.store.Queued()
-		}
-		n, bytes = n+s.out.Send.Queued(), bytes+s.out.Send.QueueBytes
-	}
-	f.Of, f.Percent = s.ClientID(), limits.Percent(n+o.Ahead, bytes+o.AheadBytes, o.Size)
-	return f, true
-}
-
-// judgeFill returns the brake for one queue, and remembers since when it is above the marks.
-func (c *conn) judgeFill(f store.Fill, now int64) brake {
-	x := &c.b.pacing
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	defer func() { x.count.Store(int32(len(x.filling))) }()
-	x.sweep(now)
-	if f.Percent < holdAcksFrom {
-		delete(x.filling, f.QueueName)
+	case p.own >= holdInputFrom && idle >= deadlockAfter:
 		return noBrake
-	}
-	q := x.filling[f.QueueName]
-	if q == nil {
-		q = &fillingQueue{aboveFirst: now}
-		x.filling[f.QueueName] = q
-	}
-	if q.seen = now; f.Percent < holdInputFrom {
-		q.aboveSecond = 0
-	} else if q.aboveSecond == 0 {
-		q.aboveSecond = now
-	}
-	switch {
-	case q.aboveSecond != 0 && now-q.aboveSecond < int64(paceLimit):
+	case f.Expected >= holdAllFrom, p.bursts && f.Expected >= holdInputFrom:
 		return holdInput
-	case now-q.aboveFirst < int64(paceLimit):
+	case p.bursts && p.own < holdAcksFrom && f.Percent >= holdAcksFrom:
 		return holdAcks
-	case q.aboveSecond != 0 && !q.logged:
-		q.logged = true
-		c.b.log.Warn("subscriber does not catch up, bridges no longer wait for it", "client", f.Of, "bridge", c.s.ClientID())
 	}
 	return noBrake
 }
 
-// sweep forgets the queues that no bridge has met for an hour. The caller holds mu.
-func (x *pacing) sweep(now int64) {
-	if x.filling == nil {
-		x.filling = map[store.QueueName]*fillingQueue{}
+// burstMeter tells a burst from occasional messages. It counts the messages that meet a filling queue, and its value
+// is the time at which they are forgotten.
+type burstMeter struct{ until atomic.Int64 }
+
+const (
+	burstSpacing = int64(100 * time.Millisecond) // a publisher may keep this up
+	burstLength  = 10 * burstSpacing             // after ten messages at once
+)
+
+func (m *burstMeter) bursts(now int64) bool { return m.until.Load()-now >= burstLength }
+
+// count counts a message.
+func (m *burstMeter) count(now int64) {
+	m.until.Store(min(max(m.until.Load(), now)+burstSpacing, now+2*burstLength))
+}
+
+// waited notes a wait, which does not end a burst.
+func (m *burstMeter) waited(now int64) {
+	if m.bursts(now) {
+		m.until.Store(now + 2*burstLength)
 	}
-	if now-x.swept < int64(time.Hour) {
-		return
+}
+
+// pacing is what the broker knows about filling queues and their publishers.
+type pacing struct {
+	queueWatch
+	perMessage atomic.Int64 // the part of wholeQueue that a message takes in the shortest queue
+	publishers sync.Map     // *conn to *pacedConn, for those that have met a filling queue
+	program    burstMeter   // of all calls of Broker.Publish
+	waiting    atomic.Int64 // publishers
+	parked     atomic.Int64 // bytes
+}
+
+// Looking at a queue takes its lock. So while no queue is above the first mark, a loop looks only at the queues of one
+// message each time that its messages could have filled a small part of a queue.
+const (
+	wholeQueue = 1 << 32
+	lookEvery  = wholeQueue / 64
+	// longRun is the part of a queue from which a run must take effect before the loop looks.
+	longRun = wholeQueue / 16
+)
+
+// noteQueueLimit makes the loops look often enough for a queue of this many messages. 0: no limit.
+func (x *pacing) noteQueueLimit(messages int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if messages > 0 {
+		x.perMessage.Store(max(x.perMessage.Load(), wholeQueue/int64(messages)))
 	}
-	for name, q := range x.filling {
-		if q.seen <= x.swept {
-			delete(x.filling, name)
+}
+
+// weight returns the largest part of a queue that a message can take.
+func (t *worker) weight(p *packet.Publish) int64 {
+	return max(t.b.pacing.perMessage.Load(), store.MessageSize(p)*t.opts.perByte)
+}
+
+// mustLook reports whether to look at the queues of a message before it is published.
+func (t *worker) mustLook(p *packet.Publish, e *route.Entry[*session]) bool {
+	if t.opts.Queue.MinRate < 0 {
+		return false
+	}
+	t.unseen += t.weight(p)
+	alert := t.b.pacing.alert.Load()
+	return t.unseen >= lookEvery || alert != 0 && e.CalmAt != alert ||
+		t.b.cluster != nil && t.b.cluster.Underway() >= holdAllFrom-holdAcksFrom
+}
+
+// look measures the queues of a message, and reports whether one is above the first mark.
+func (t *worker) look(o *store.Offer, e *route.Entry[*session]) (filling bool) {
+	x := &t.b.pacing
+	t.unseen = int64(t.random() % (lookEvery / 2)) // or it might always see the same topic of a cycle
+	e.CalmAt = x.alert.Load()
+	t.measureQueues(o, e)
+	if filling = t.watchQueues(o); filling {
+		e.CalmAt = 0
+	}
+	return filling
+}
+
+// pollPeriod returns how long a publisher waits before it looks at the queues again. So subscribers need not know of
+// publishers, and a crowd that waits does not keep the loops busy.
+func (x *pacing) pollPeriod() time.Duration {
+	return min(max(5*time.Millisecond, time.Duration(x.waiting.Load())*100*time.Microsecond), time.Second/2)
+}
+
+// pacedConn belongs to the loop of its connection.
+type pacedConn struct {
+	meter  burstMeter
+	timer  *time.Timer // nil until it has to wait
+	polls  bool        // it counts in pacing.waiting
+	offer  store.Offer // the last message whose acknowledgement was held back
+	parked parkedInput
+}
+
+func (c *conn) pacedConn() *pacedConn {
+	w, ok := c.b.pacing.publishers.Load(c)
+	if !ok {
+		w, c.paced = new(pacedConn), true
+		c.b.pacing.publishers.Store(c, w)
+	}
+	return w.(*pacedConn)
+}
+
+func offerOf(p *packet.Publish, from string) store.Offer {
+	return store.Offer{Topic: p.Topic(), QoS: p.QoS(), Size: int(store.MessageSize(p)), Publisher: from}
+}
+
+// pace slows a client down as far as the subscribers of its message need. waits means that the packet b will be
+// handled again later.
+func (c *conn) pace(t *worker, p *packet.Publish, e *route.Entry[*session], b []byte) (waits bool, err error) {
+	if t.b.pacing.alert.Load() != 0 || int64(len(t.run))*t.weight(p) >= longRun {
+		if err := c.endBatch(t); err != nil {
+			return false, err
 		}
 	}
-	x.swept = now
+	o := offerOf(p, c.s.ClientID())
+	if !t.look(&o, e) {
+		return false, nil
+	}
+	w := c.pacedConn()
+	switch how := c.brake(t, w); {
+	case how == holdInput:
+		c.poll(t, w)
+		return true, c.postpone(t, b)
+	case how == holdAcks && p.QoS() > 0:
+		w.offer, w.offer.Topic = o, append(w.offer.Topic[:0], o.Topic...)
+		c.flags |= flagHoldsAcks
+		c.poll(t, w)
+	}
+	w.meter.count(t.nowNano)
+	return false, nil
 }
 
-// loggedMessage is a message of a bridge on its way through the log of a cluster.
-type loggedMessage struct {
-	store.Completer
-	pacing *pacing
-	size   int64
+// brake returns the brake for the queues that look has found.
+func (c *conn) brake(t *worker, w *pacedConn) brake {
+	return t.brakeFor(w.meter.bursts(t.nowNano), t.ownFill(c.s), c.s.ClientID())
 }
 
-// track counts a message until the completer that it returns is called.
-func (x *pacing) track(p *packet.Publish, c store.Completer) *loggedMessage {
-	m := &loggedMessage{c, x, store.MessageSize(p)}
-	m.count(+1)
-	return m
+// poll wakes the connection when it is time to look again.
+func (c *conn) poll(t *worker, w *pacedConn) {
+	x := &c.b.pacing
+	w.meter.waited(t.nowNano)
+	if w.polls {
+		return
+	}
+	w.polls = true
+	x.waiting.Add(1)
+	if w.timer == nil {
+		w.timer = time.AfterFunc(x.pollPeriod(), func() { c.signal(sigPoll) })
+	} else {
+		w.timer.Reset(x.pollPeriod())
+	}
 }
 
-func (m *loggedMessage) count(n int64) {
-	m.pacing.loggedMessages.Add(n)
-	m.pacing.loggedBytes.Add(n * m.size)
+// releaseAcks sends the acknowledgements that were held back, if it is time to look and they need not wait any longer.
+// A client whose messages wait gets them, so that it sees progress.
+func (c *conn) releaseAcks(t *worker, sig uint32) error {
+	draining := c.b.draining.Load()
+	if !c.paced || sig&sigPoll == 0 && !draining {
+		return nil
+	}
+	w := c.pacedConn()
+	c.endPoll(w)
+	if c.flags&flagHoldsAcks == 0 {
+		return nil
+	}
+	if !draining && t.look(&w.offer, t.find(w.offer.Topic)) && c.brake(t, w) == holdAcks {
+		c.poll(t, w)
+		return nil
+	}
+	c.flags &^= flagHoldsAcks
+	return c.sendReadyAcks(t)
 }
 
-// Done implements store.Completer.
-func (m *loggedMessage) Done(tok uint64, err error) {
-	m.count(-1)
-	m.Completer.Done(tok, err)
+func (c *conn) endPoll(w *pacedConn) {
+	if w.polls {
+		w.polls = false
+		w.timer.Stop()
+		c.b.pacing.waiting.Add(-1)
+	}
+}
+
+// endPacing forgets a connection that has ended.
+func (c *conn) endPacing(t *worker) {
+	w := c.pacedConn()
+	c.b.pacing.publishers.Delete(c)
+	c.endPoll(w)
+	c.dropParked(t, w)
+}
+
+// programBrake is the brake for a message of Broker.Publish. The call may come from the function of any in-process
+// subscription, so the fullest of them counts as its own queue.
+func (t *worker) programBrake(p *packet.Publish) brake {
+	o := offerOf(p, "")
+	if !t.look(&o, t.find(p.Topic())) {
+		return noBrake
+	}
+	x := &t.b.pacing
+	how := t.brakeFor(x.program.bursts(t.nowNano), x.fullestInProcess(), "")
+	if how != noBrake {
+		x.program.waited(t.nowNano)
+	}
+	if how != holdInput {
+		x.program.count(t.nowNano)
+	}
+	return how
+}
+
+// awaitSubscribers blocks a call of Broker.Publish while its message meets a brake of at least this strength. It
+// returns the brake that is left.
+func (b *Broker) awaitSubscribers(ctx context.Context, p *packet.Publish, from brake) (brake, error) {
+	for polled := false; ; polled = true {
+		how, err := b.brakeOnProgram(p, polled || from == holdAcks)
+		if how < from || err != nil {
+			return how, err
+		}
+		b.pacing.waiting.Add(1)
+		select {
+		case <-ctx.Done():
+		case <-time.After(b.pacing.pollPeriod()):
+		}
+		b.pacing.waiting.Add(-1)
+		if ctx.Err() != nil {
+			return how, ctx.Err()
+		}
+	}
+}
+
+// brakeOnProgram calls programBrake if the message needs it, or has needed it before.
+func (b *Broker) brakeOnProgram(p *packet.Publish, again bool) (brake, error) {
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	if b.isClosed() {
+		return noBrake, ErrClosed
+	}
+	t := b.borrow()
+	defer b.giveBack(t)
+	if again || t.mustLook(p, t.find(p.Topic())) {
+		return t.programBrake(p), nil
+	}
+	return noBrake, nil
 }

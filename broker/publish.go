@@ -55,8 +55,10 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 		c.flags |= flagInputPaused | flagAwaitsAuthorizer
 		return errRetryPacket
 	}
-	if c.paced && access == Allow && !c.pace(t, p, e) {
-		return errRetryPacket
+	if access == Allow && t.mustLook(p, e) {
+		if waits, err := c.pace(t, p, e, b); waits || err != nil {
+			return err
+		}
 	}
 	var v sess.Verdict
 	if p.QoS() > 0 {
@@ -146,7 +148,7 @@ func (c *conn) mayPublish(t *worker, p *packet.Publish, e *route.Entry[*session]
 
 // publishAndAck publishes a client's message or run, and acknowledges it as soon as the store allows.
 func (c *conn) publishAndAck(t *worker, m *publication, v sess.Verdict) error {
-	m.from, m.paced, m.completer, m.inbound.Unawaited = c.s, c.paced, ignoreResult{}, v.Ack == 0
+	m.from, m.completer, m.inbound.Unawaited = c.s, ignoreResult{}, v.Ack == 0
 	if v.Ack != 0 {
 		m.completer, m.token = c.s, c.s.in.NextToken() // nothing calls Wait before answerPublish
 		if v.Ack == packet.PUBREC && c.s.durable() {

@@ -72,7 +72,12 @@ type liveState struct {
 	revoking       uint8  // calls of the store that remove forbidden subscriptions
 	since          uint32 // when the connection began, in Unix seconds
 
-	countedMessages, countedBytes int32 // what memoryQueues has counted for this session
+	countedMessages, countedBytes int32   // what memoryQueues has counted for this session
+	holder                        *holder // nil while little waits for it
+
+	// These wrap around. They show how quick the client is.
+	sent  uint32 // bytes of PUBLISH packets
+	taken uint32 // the sess.Progress of messages that have left the queue
 
 	messages, payload uint64 // sent on this connection
 }

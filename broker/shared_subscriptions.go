@@ -70,7 +70,7 @@ func (t *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
 	if storesFor(c.group, sub) {
 		n, bytes := s.store.Queued()
 		b.messages, b.bytes = b.messages+n, b.bytes+bytes
-	} else if !s.addBacklog(&b, &limits, sub.QoS == 0) {
+	} else if !t.addBacklog(s, &b, &limits, sub.QoS == 0) {
 		return true
 	}
 	if c.offered {
@@ -79,21 +79,19 @@ func (t *worker) lacksRoom(c *choice, sub *route.Sub[*session], size int) bool {
 	return limits.Full(b.messages, b.bytes, size)
 }
 
-// addBacklog adds what waits for a member in memory, and corrects the limits for an in-process subscription. It returns
+// addBacklog adds what waits for a member in memory, and sets the limits of that queue. It returns
 // false if a member that gets QoS 0 has to wait for its socket.
-func (s *session) addBacklog(b *backlog, limits *sess.Limits, qos0 bool) bool {
+func (t *worker) addBacklog(s *session, b *backlog, limits *sess.Limits, qos0 bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
 	case !s.reachable():
-	case s.io == nil:
-		queue := s.inProcess().queue
-		b.messages, limits.Messages = b.messages+len(queue), cap(queue)
-	case qos0 && s.io.Queued() > burstRoom:
+	case qos0 && s.io != nil && s.io.Queued() > burstRoom:
 		s.io.NotifyDrained()
 		return false
 	default:
 		b.messages, b.bytes = b.messages+s.out.Send.Queued(), b.bytes+s.out.Send.QueueBytes
+		*limits = t.b.memoryQueues.fit(t.opts, s)
 	}
 	return true
 }

@@ -24,6 +24,8 @@ const (
 	sigLargePacketTooSlow                    // others wait for the memory of this client's packet
 	sigWillStored                            // the store has the will of a session that ends with its connection
 	sigRedirect                              // see Broker.Redirect
+	sigPoll                                  // it is time to look at the queues that it waits for
+	sigHoards                                // memory is short, and much waits for this client
 )
 
 // disconnectCodeShift is the position of the reason code of sigDisconnect in conn.signals.
@@ -65,7 +67,7 @@ func (h *handler) Woken(tt *transport.Turn, tc *transport.Conn) error {
 //  3. The handshake, which may bring the connection online.
 //  4. An eviction waits until the connection is online: only then can the session be detached, and the client told why.
 //  5. Deliveries. Changed access rules are applied to the subscriptions first.
-//  6. Reading goes on last, when it is known whether a reason to pause is left.
+//  6. Parked messages and reading go on last, when it is known whether a reason to pause is left.
 func (c *conn) onWake(t *worker) error {
 	sig := c.signals.Swap(0)
 	switch c.state {
@@ -104,6 +106,11 @@ func (c *conn) onWake(t *worker) error {
 		}
 		c.continueDeliveries(t)
 	}
+	if c.state == stOnline && c.flags&flagParked != 0 {
+		if err := c.unpark(t); err != nil {
+			return err
+		}
+	}
 	c.resumeInput(t, sig)
 	return nil
 }
@@ -131,10 +138,8 @@ func (c *conn) takeStoreResults(t *worker, sig uint32) error {
 		if err := c.onCommitted(t); err != nil {
 			return err
 		}
-		if c.flags&flagHoldsAcks != 0 {
-			if err := c.releaseAcks(t); err != nil {
-				return err
-			}
+		if err := c.releaseAcks(t, sig); err != nil {
+			return err
 		}
 	}
 	if sig&sigStoreDone != 0 {
@@ -156,6 +161,9 @@ func (c *conn) endIfAsked(t *worker, sig uint32) error {
 	}
 	if sig&sigLargePacketTooSlow != 0 && c.flags&flagLargePacket != 0 {
 		return c.largePacketTooSlow(t)
+	}
+	if sig&sigHoards != 0 {
+		return c.endConnection(t, packet.QuotaExceeded, "memory is short (limits.memory), and the client does not take what waits for it")
 	}
 	if sig&sigCredentialsExpired != 0 && c.expired(t) {
 		c.logCredentialsExpired()

@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 
 	"github.com/myelin-mqtt/myelin/internal/core/route"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -64,8 +65,11 @@ type worker struct {
 	waitingGroups    map[uint32]bool       // see isMember
 	observers        []*observer           // nil: there are none
 	taps             []*tap                // likewise
-	fills            []store.Fill          // see brakeFor
-	recipients       []Recipient           // for a tap
+	fills            []store.Fill          // see measureQueues
+	totals           sess.Totals           // see storedTotals
+	hasTotals        bool
+	unseen           int64       // see mustLook
+	recipients       []Recipient // for a tap
 }
 
 func (b *Broker) newWorker() *worker {

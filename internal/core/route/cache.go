@@ -14,8 +14,8 @@ type Entry[T comparable] struct {
 	from   []*list[T] // the lists that it was merged from
 	weight int
 	cached bool
-	// Mark belongs to the owner of the cache. It is 0 in a new entry.
-	Mark uint32
+	// Mark and CalmAt belong to the owner of the cache. They are 0 in a new entry.
+	Mark, CalmAt uint32
 }
 
 // Cached reports whether the entry belongs to one topic name permanently, so that its address identifies the name.

@@ -46,9 +46,10 @@ type Cluster interface {
 	SubscribersElsewhere(m *packet.Publish, f func(Subscriber) bool)
 	// SharedMembers returns the client identifiers of the members of a shared subscription.
 	SharedMembers(filter string) []string
-	// Fills appends how full the queues are that would get a message with QoS 1 or 2. It leaves out absent clients,
-	// forwards and the publisher.
+	// Fills appends how full the queues are that would get a message. It leaves out absent clients and forwards.
 	Fills(o Offer, to []Fill) []Fill
+	// Underway returns how many percent of a queue the messages would fill that are on their way to the queues.
+	Underway() int
 	// Absent returns the number of sessions that are connected to no node.
 	Absent() int
 	// EndSession ends the session of an absent client. It blocks.
@@ -73,14 +74,7 @@ type Offer struct {
 	QoS       packet.QoS
 	Size      int
 	Publisher string
-	// Ahead and AheadBytes are the messages before it that the queues do not show yet.
-	Ahead, AheadBytes int
-}
-
-// Fill says how full a queue would be with an Offer.
-type Fill struct {
-	QueueName
-	Percent int
+	Crowd     int // see session.Totals
 }
 
 // QueueName tells apart the places where messages wait for a subscriber.

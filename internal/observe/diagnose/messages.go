@@ -195,7 +195,7 @@ func (x *inquiry) tooEarly(m broker.Activity, n int, subscribed time.Time) Deliv
 func lossHint(why broker.DropReason) string {
 	switch why {
 	case broker.DropQueueFull:
-		return "the client must come back sooner and acknowledge faster; or raise queue.max_messages or queue.max_bytes"
+		return "the client must come back sooner and keep up queue.min_rate; or raise queue.max_messages or queue.max_bytes"
 	case broker.DropRefused:
 		return "the publisher was told that a queue or the disk is full; raise queue.max_messages or queue.max_bytes, or make room"
 	case broker.DropSlow:

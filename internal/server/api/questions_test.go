@@ -426,7 +426,7 @@ var publicQuestions = []question{
 		// A publisher outruns the subscriber. Beyond 20 messages in flight and 100 in the queue, some are dropped.
 		name:    "burst",
 		thread:  "https://github.com/eclipse-mosquitto/mosquitto/issues/1821",
-		options: broker.Options{MaxInflight: 20, Queue: broker.QueueOptions{MaxMessages: 100}},
+		options: broker.Options{MaxInflight: 20, Queue: broker.QueueOptions{MaxMessages: 100, MinRate: -1}},
 		play: func(s *stage) {
 			sub := s.connect(cleanHello("recorder")).subscribe("samples", 1)
 			sub.blocked = true

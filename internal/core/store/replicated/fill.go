@@ -1,37 +1,86 @@
 package replicated
 
-import "github.com/myelin-mqtt/myelin/internal/core/store"
+import (
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
 
-// Fills implements store.Cluster. It assumes that every node has as much on its way as this one.
+// No queue shows a message before the log has it. So a queue is expected to get all that is on its way, and every node
+// is assumed to have as much on its way as this one.
+
+// Underway implements store.Cluster.
+func (e *Engine) Underway() int {
+	messages, bytes := e.underway()
+	limits := e.o.Rules.Queue
+	return limits.Percent(messages, bytes, 0)
+}
+
+func (e *Engine) underway() (messages, bytes int) {
+	w := &e.writer
+	nodes := max(1, w.nodes.Load())
+	return int(nodes * w.messages.Load()), int(min(nodes*w.messageBytes.Load(), 1<<30))
+}
+
+// Fills implements store.Cluster.
 func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
-	if o.QoS == 0 {
-		return all
-	}
+	forbidden := e.forbiddenOffer(o)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	st := e.state.Load()
-	nodes := max(1, len(st.nodes))
-	percent := func(s *session) (int, bool) {
-		waits := s.node != nil && !s.ended && !s.isForward() && s.clientID != o.Publisher
-		return st.rules.Queue.Percent(s.queue.messages+nodes*o.Ahead, s.queue.bytes+nodes*o.AheadBytes, o.Size), waits
+	e.writer.nodes.Store(int64(len(st.nodes)))
+	totals := sess.Totals{Messages: st.queued, Bytes: st.queuedBytes, Crowd: o.Crowd}
+	ahead, aheadBytes := e.underway()
+	waitsFor := func(s *session) bool { return s.node != nil && !s.ended && !s.isForward() && !s.isIn(forbidden) }
+	fillOf := func(s *session) store.Fill {
+		q := &s.queue
+		limits := st.rules.Queue.Within(totals, q.messages, q.bytes)
+		return store.Fill{
+			QueueName: store.QueueName{Of: s.clientID}, Taken: s.taken,
+			Percent: limits.Percent(q.messages, q.bytes, o.Size), Expected: limits.Percent(q.messages+ahead, q.bytes+aheadBytes, o.Size),
+		}
 	}
-	for _, sub := range st.matches.Find(o.Topic).Subs {
-		g := sub.To.group
+	found := st.matches.Find(o.Topic)
+	for i := range found.Subs {
+		s, g := found.Subs[i].To.session, found.Subs[i].To.group
 		if g == nil {
-			if n, ok := percent(sub.To.session); ok && sub.QoS > 0 {
-				all = append(all, store.Fill{QueueName: store.QueueName{Of: sub.To.session.clientID}, Percent: n})
+			sub, _ := found.For(&found.Subs[i], s.clientID == o.Publisher)
+			if sub != nil && waitsFor(s) && sub.Queues(uint8(o.QoS), false, st.rules.QueueQoS0) {
+				all = append(all, fillOf(s))
 			}
 			continue
 		}
-		least := -1
+		var group store.GroupFill
 		for _, s := range g.members {
-			if n, ok := percent(s); ok && s.subs.get(g.name).Options.QoS() > 0 && (least < 0 || n < least) {
-				least = n
+			if o.QoS > 0 && waitsFor(s) && s.subs.get(g.name).Options.QoS() > 0 {
+				group.Add(fillOf(s))
 			}
 		}
-		if least >= 0 {
-			all = append(all, store.Fill{QueueName: store.QueueName{Of: g.name}, Percent: least})
+		if group.Members > 0 {
+			group.Of = g.name
+			all = append(all, group.Fill)
 		}
 	}
 	return all
+}
+
+// forbiddenOffer returns the numbers of the sessions whose clients may not read a message.
+func (e *Engine) forbiddenOffer(o store.Offer) []uint64 {
+	if !e.filters() {
+		return nil
+	}
+	m, err := packet.NewPublish(&packet.Message{Topic: string(o.Topic), QoS: o.QoS}, 0)
+	if err != nil {
+		return nil
+	}
+	return e.forbidden(m, func(st *state) []*session { return st.candidates(m) })
+}
+
+// acknowledged counts the progress of a client. m is nil if a full queue has dropped the message since it was sent.
+func (s *session) acknowledged(m *message) {
+	size := 0
+	if m != nil {
+		size = m.size()
+	}
+	s.taken += sess.Progress(size)
 }

@@ -24,6 +24,7 @@ type entered struct {
 	source    uint64 // see record.source
 	work      int
 	urgent    bool
+	message   bool // the record publishes one
 }
 
 // lane holds back messages for very many sessions, so that other clients can pass them. The later records of their

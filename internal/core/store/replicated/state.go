@@ -303,7 +303,9 @@ func (st *state) applyToSession(s *session, r *record) {
 			s.inflight[r.serial] = flight{id: f.id, rank: f.rank}
 		}
 	case kindAck:
-		st.unreference(st.take(s, r.serial).message)
+		m := st.take(s, r.serial).message
+		s.acknowledged(m)
+		st.unreference(m)
 	case kindPubrel:
 		delete(s.inbound, r.id)
 	case kindImportLastID:

@@ -48,6 +48,7 @@ type session struct {
 	handle  *handle       // nil unless the client is connected to this process
 	reader  *store.Reader // nil until it is needed
 	changes *sessionChanges
+	taken   uint32 // see store.Fill
 }
 
 func (s *session) isForward() bool { return s.connection.MaxQueued > 0 }

@@ -5,6 +5,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
@@ -44,6 +45,8 @@ type writer struct {
 	wake   chan struct{} // buffered, for one wake-up
 	format func() uint8  // is called with the lock, so that it covers all records that were added
 	memory budget.Memory
+	// The messages that are not applied yet, and the size of the cluster; see fill.go.
+	messages, messageBytes, nodes atomic.Int64
 
 	mu          sync.Mutex
 	incarnation uint64
@@ -61,14 +64,15 @@ type writer struct {
 }
 
 type block struct {
-	records codec // until it is encoded
-	size    int   // of the records
-	count   int
-	work    int // see blockWork
-	heavy   int // the part of it from heavy messages
-	waiters []waiter
-	urgent  bool
-	encoded []byte
+	records                codec // until it is encoded
+	size                   int   // of the records
+	count                  int
+	work                   int // see blockWork
+	heavy                  int // the part of it from heavy messages
+	messages, messageBytes int64
+	waiters                []waiter
+	urgent                 bool
+	encoded                []byte
 }
 
 // waiter waits for the result of a record.
@@ -86,6 +90,8 @@ func (w *writer) restart() (abandoned []*block) {
 	defer w.mu.Unlock()
 	w.lane.release(math.MaxInt, w.enter)
 	abandoned = w.blocks
+	w.messages.Store(0)
+	w.messageBytes.Store(0)
 	w.incarnation, w.numbered, w.blocks, w.inFlight, w.bytes = rand.Uint64(), 0, nil, 0, 0
 	_ = w.addLocked(record{kind: kindGoodbye}, nil, 0) // it is small
 	w.blocks = append(w.blocks, new(block))            // the hello stays alone
@@ -113,6 +119,11 @@ func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
 		return errTooLarge
 	}
 	x := entered{encoded: encoded, completer: c, token: token, source: r.source(), work: w.lane.work(&r), urgent: r.kind != kindAck}
+	if r.kind == kindPublish {
+		x.message = true
+		w.messages.Add(1)
+		w.messageBytes.Add(int64(len(encoded)))
+	}
 	if w.lane.takes(x, r.kind == kindGoodbye) {
 		signal(w.wake)
 	} else {
@@ -130,6 +141,9 @@ func (w *writer) enter(x entered) {
 	b := w.blocks[len(w.blocks)-1]
 	b.records.bytes(x.encoded)
 	w.bytes, b.size, b.work = w.bytes+len(b.records.b)-b.size, len(b.records.b), b.work+x.work
+	if x.message {
+		b.messages, b.messageBytes = b.messages+1, b.messageBytes+int64(len(x.encoded))
+	}
 	if x.work >= heavyWork {
 		b.heavy += x.work
 	}
@@ -171,6 +185,8 @@ func (w *writer) confirm(now int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.bytes -= w.blocks[0].size
+	w.messages.Add(-w.blocks[0].messages)
+	w.messageBytes.Add(-w.blocks[0].messageBytes)
 	w.blocks[0] = nil
 	w.blocks, w.inFlight = w.blocks[1:], w.inFlight-1
 	w.progress, w.patience = now, firstResend

@@ -1,0 +1,124 @@
+package broker
+
+import (
+	"cmp"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A client that also subscribes sends its acknowledgements behind its messages. If the broker stopped reading at a
+// message that has to wait, the client's own queue would overflow, and two such clients would wait for each other. So
+// the broker parks its messages, unacknowledged, and reads on.
+
+// maxParked is the memory for the parked messages of all clients. One may have half of it.
+const maxParked = 64 << 20
+
+// parkedInput has the PUBLISH packets of a client that wait, in their order.
+type parkedInput struct {
+	blocks    [][]byte // each has whole packets
+	bytes     int64
+	replaying bool // unpark is handling the first one
+}
+
+const parkedBlock = 64 << 10
+
+// passesParked reports whether a packet may be handled before messages that are parked.
+func passesParked(typ packet.Type) bool {
+	return typ >= packet.PUBACK && typ <= packet.PUBCOMP || typ == packet.PINGREQ
+}
+
+// postpone parks a packet that has to wait, or else stops reading until the connection is woken.
+func (c *conn) postpone(t *worker, b []byte) error {
+	x := &c.pacedConn().parked
+	if x.replaying {
+		return errRetryPacket
+	}
+	if !c.mayPark(t, x, b) {
+		c.flags |= flagInputPaused
+		return errRetryPacket
+	}
+	last := len(x.blocks) - 1
+	if last < 0 || cap(x.blocks[last])-len(x.blocks[last]) < len(b) {
+		x.blocks, last = append(x.blocks, make([]byte, 0, max(len(b), int(min(x.bytes, parkedBlock))))), last+1
+	}
+	x.blocks[last] = append(x.blocks[last], b...)
+	c.countParked(x, len(b))
+	return nil
+}
+
+// mayPark reports whether a packet can wait in memory, and whether the broker expects acknowledgements behind it.
+func (c *conn) mayPark(t *worker, x *parkedInput, b []byte) bool {
+	room, size := t.opts.budget().Share(maxParked), int64(len(b))
+	switch {
+	case packet.FrameType(b) != packet.PUBLISH, t.oversize > 0, t.overQuotaName != "":
+		return false
+	case x.bytes+size > room/2, c.b.pacing.parked.Load()+size > room:
+		return false
+	}
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	return c.s.out.Send.Live() > 0
+}
+
+func (c *conn) countParked(x *parkedInput, bytes int) {
+	x.bytes += int64(bytes)
+	c.b.pacing.parked.Add(int64(bytes))
+	c.flags |= flagParked
+	if x.bytes == 0 {
+		c.flags &^= flagParked
+		x.blocks = nil
+	}
+}
+
+// first returns the first packet, and the size of its fixed header.
+func (x *parkedInput) first() (b []byte, hdr int) {
+	n, hdr, _ := packet.Frame(x.blocks[0], 0) // it was framed when it arrived
+	return x.blocks[0][:n:n], hdr
+}
+
+// removeParked removes the first packet, which has this size.
+func (c *conn) removeParked(x *parkedInput, size int) {
+	x.blocks[0] = x.blocks[0][size:]
+	if len(x.blocks[0]) == 0 {
+		x.blocks[0], x.blocks = nil, x.blocks[1:]
+	}
+	c.countParked(x, -size)
+}
+
+// unpark handles parked messages until one has to wait again. What it waits for wakes the connection.
+func (c *conn) unpark(t *worker) error {
+	x := &c.pacedConn().parked
+	x.replaying, t.publishFollows = true, false
+	defer func() { x.replaying = false }()
+	for handled := 0; x.bytes > 0 && c.flags&flagAwaitsAuthorizer == 0; {
+		if handled >= parkedBlock || t.work > maxWorkPerFeed { // let others have their turn
+			c.io.Wake()
+			break
+		}
+		if c.s.in != nil && c.s.in.Waiting() >= maxPendingAcks {
+			break
+		}
+		b, hdr := x.first()
+		err := c.onPublish(t, b, hdr)
+		if err == errRetryPacket {
+			break
+		}
+		c.removeParked(x, len(b))
+		if err != nil {
+			return cmp.Or(c.endBatch(t), err)
+		}
+		handled += len(b)
+	}
+	return c.endBatch(t)
+}
+
+// dropParked forgets the parked messages of a connection that has ended. Its client sends those with QoS 1 or 2 again.
+func (c *conn) dropParked(t *worker, w *pacedConn) {
+	for x := &w.parked; x.bytes > 0; {
+		b, hdr := x.first()
+		if t.pub.Parse(b, hdr, c.ver) == nil && t.pub.QoS() == 0 {
+			t.b.recordRefusal(c.s, &t.pub, DropOverload, "")
+		}
+		c.removeParked(x, len(b))
+	}
+}

@@ -1,0 +1,266 @@
+package broker
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// A subscriber with a backlog has to keep up Queue.MinRate over paceLimit. Otherwise it lags, and no publisher waits
+// for it until it reaches that rate or has caught up.
+const paceLimit = 10 * time.Second
+
+// queueWatch measures the rates of the subscribers that have a backlog.
+type queueWatch struct {
+	// alert is 0 unless publishers wait for a queue. It gets a new value whenever another queue passes the first mark.
+	alert atomic.Uint32
+	count atomic.Int32 // the length of filling
+
+	mu        sync.Mutex
+	filling   map[store.QueueName]*fillingQueue
+	inProcess []*fillingQueue // those of filling
+	alerts    uint32          // the last value of alert
+	round     uint32          // counts the calls of reviewQueues
+}
+
+// fillingQueue is a queue with a backlog. Its times are Unix nanoseconds.
+type fillingQueue struct {
+	store.Fill             // the last measurement
+	offer      store.Offer // a message that goes there
+	round      uint32      // when it was measured
+
+	since    int64 // the beginning of the period in which it has to make progress
+	progress int64 // in this period, see sess.Progress
+	excused  bool  // its client has waited for another one in this period, and gets twice the time
+	lags     bool
+
+	seen, moved, waited int64 // when it was last measured, made progress, and made a publisher wait
+	slowsSince          int64 // when it first made a publisher wait; 0: never
+	loggedSlow          bool
+	loggedLag           bool
+}
+
+// brakes reports whether a publisher may have to wait for the queue.
+func (q *fillingQueue) brakes() bool { return !q.lags && q.Percent >= holdAcksFrom }
+
+// update takes a measurement.
+func (q *fillingQueue) update(f *store.Fill, minRate int, now int64) {
+	if step := int32(f.Taken - q.Taken); step > 0 { // a new connection may count from elsewhere
+		q.progress, q.moved = q.progress+int64(step), now
+	}
+	q.Fill, q.seen = *f, now
+	if q.progress >= int64(minRate)*sess.ProgressUnit*int64(paceLimit/time.Second-1) { // a second is for jitter
+		q.since, q.progress, q.excused, q.lags, q.loggedLag = now, 0, false, false, false
+	}
+}
+
+// checkRate ends a period in which the subscriber has made too little progress.
+func (q *fillingQueue) checkRate(now int64) {
+	period := int64(paceLimit)
+	if q.excused {
+		period *= 2
+	}
+	if now-q.since >= period {
+		q.since, q.progress, q.excused, q.lags = now, 0, false, true
+	}
+}
+
+// watchQueues records the measurements in t.fills, and keeps those that may slow a publisher. It reports whether there
+// are any.
+func (t *worker) watchQueues(o *store.Offer) bool {
+	t.fills = slices.DeleteFunc(t.fills, func(f store.Fill) bool { return f.Percent < watchFrom && f.Expected < holdInputFrom })
+	if len(t.fills) == 0 {
+		return false
+	}
+	x := &t.b.pacing
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	t.fills = slices.DeleteFunc(t.fills, func(f store.Fill) bool {
+		q := x.filling[f.QueueName]
+		if q == nil && f.Percent < watchFrom { // only the messages on their way would fill it
+			return false
+		}
+		if q == nil {
+			q = x.add(&f, o, t.nowNano-t.b.memoryQueues.idleFor(f.Of, t.nowNano))
+		}
+		t.record(q, &f)
+		return q.lags || f.Expected < holdAcksFrom
+	})
+	return len(t.fills) > 0
+}
+
+// record takes a measurement of a watched queue. The caller holds the lock of the queueWatch.
+func (t *worker) record(q *fillingQueue, f *store.Fill) {
+	x, braked := &t.b.pacing, q.brakes()
+	q.update(f, t.opts.Queue.MinRate, t.nowNano)
+	q.round = x.round
+	if q.brakes() && !braked {
+		x.raiseAlert()
+	}
+}
+
+// add begins to watch a queue that has had a backlog since a time. The caller holds mu.
+func (x *queueWatch) add(f *store.Fill, o *store.Offer, since int64) *fillingQueue {
+	q := &fillingQueue{offer: store.Offer{Topic: bytes.Clone(o.Topic), QoS: o.QoS}, since: since, moved: since}
+	q.Taken = f.Taken
+	if x.filling == nil {
+		x.filling = map[store.QueueName]*fillingQueue{}
+	}
+	x.filling[f.QueueName] = q
+	x.count.Store(int32(len(x.filling)))
+	if f.InProcess {
+		x.inProcess = append(x.inProcess, q)
+	}
+	return q
+}
+
+// raiseAlert makes the loops look at the queues of every topic again. The caller holds mu.
+func (x *queueWatch) raiseAlert() {
+	x.alerts = max(x.alerts+1, 1)
+	x.alert.Store(x.alerts)
+}
+
+// brakeFor returns the strongest brake that the queues in t.fills put on a publisher. own is how full its own queue is.
+func (t *worker) brakeFor(bursts bool, own int, clientID string) (how brake) {
+	x, now := &t.b.pacing, t.nowNano
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	ownQueue := x.filling[store.QueueName{Of: clientID}]
+	if ownQueue != nil && ownQueue.lags { // no one waits for it
+		own = 0
+	}
+	for i := range t.fills {
+		q, idle := x.filling[t.fills[i].QueueName], int64(0)
+		if q != nil {
+			idle = now - q.moved
+		}
+		one := publisher{bursts, own}.brakeAt(&t.fills[i], time.Duration(idle))
+		how = max(how, one)
+		if one == noBrake || q == nil {
+			continue
+		}
+		q.waited, q.slowsSince = now, cmp.Or(q.slowsSince, now)
+		if ownQueue != nil && ownQueue != q {
+			ownQueue.excused = true
+		}
+	}
+	return how
+}
+
+// fullestInProcess returns how full the fullest queue of an in-process subscription is, unless it lags.
+func (x *queueWatch) fullestInProcess() (percent int) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for _, q := range x.inProcess {
+		if !q.lags {
+			percent = max(percent, q.Percent)
+		}
+	}
+	return percent
+}
+
+// lags reports whether publishers have given up on a client or a shared subscription.
+func (x *queueWatch) lags(name string) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	queue, socket := x.filling[store.QueueName{Of: name}], x.filling[store.QueueName{Of: name, Direct: true}]
+	return queue != nil && queue.lags || socket != nil && socket.lags
+}
+
+// reviewQueues measures the watched queues, finds those that lag, and forgets those that have caught up.
+func (b *Broker) reviewQueues() {
+	x := &b.pacing
+	if x.count.Load() == 0 {
+		return
+	}
+	t := b.borrow()
+	defer b.giveBack(t)
+	x.mu.Lock()
+	x.round++
+	all := slices.Collect(maps.Values(x.filling))
+	x.mu.Unlock()
+	for _, q := range all {
+		if !x.isCurrent(q) {
+			t.measureAgain(q.offer)
+		}
+	}
+	for _, line := range x.classify(t.nowNano) {
+		b.log.Warn(line.text, "client", line.client, "min_rate", t.opts.Queue.MinRate)
+	}
+}
+
+// isCurrent reports whether a queue was measured since reviewQueues has begun.
+func (x *queueWatch) isCurrent(q *fillingQueue) bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return q.round == x.round
+}
+
+// measureAgain updates the watched queues that a message goes to.
+func (t *worker) measureAgain(o store.Offer) {
+	t.measureQueues(&o, t.find(o.Topic))
+	x := &t.b.pacing
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	for i := range t.fills {
+		if q := x.filling[t.fills[i].QueueName]; q != nil {
+			t.record(q, &t.fills[i])
+		}
+	}
+}
+
+// queueNews is a line for the log.
+type queueNews struct{ text, client string }
+
+// classify is the second half of reviewQueues.
+func (x *queueWatch) classify(now int64) (news []queueNews) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	braking := false
+	x.inProcess = nil
+	for name, q := range x.filling {
+		absent := q.round != x.round
+		caughtUp := !absent && q.Percent < watchFrom && now-q.waited > int64(time.Second)
+		if caughtUp || now-q.seen > int64(paceLimit) {
+			delete(x.filling, name)
+			continue
+		}
+		if absent { // it is remembered for a while, so that reconnecting does not make a client seem quick
+			q.Percent, q.since = 0, min(q.since+int64(loadPeriod), now)
+			continue
+		}
+		q.checkRate(now)
+		braking = braking || q.brakes()
+		if q.InProcess {
+			x.inProcess = append(x.inProcess, q)
+		}
+		if text := q.news(); text != "" {
+			news = append(news, queueNews{text, name.Of})
+		}
+	}
+	x.count.Store(int32(len(x.filling)))
+	if !braking {
+		x.alert.Store(0)
+	}
+	return news
+}
+
+// news returns what the log has not been told about the queue yet, or "".
+func (q *fillingQueue) news() string {
+	switch {
+	case q.lags && q.Percent >= holdAcksFrom && !q.loggedLag:
+		q.loggedLag = true
+		return "subscriber is slower than queue.min_rate, publishers do not wait for it"
+	case q.waited-q.slowsSince >= int64(time.Second) && !q.loggedSlow:
+		q.loggedSlow = true
+		return "publishers wait for a subscriber"
+	}
+	return ""
+}

@@ -1,0 +1,28 @@
+package store
+
+// Fill says how full a queue would be with an Offer.
+type Fill struct {
+	QueueName
+	Percent int
+	// Expected is Percent with the messages that are on their way to the queues.
+	Expected int
+	// Taken is the sum of session.Progress over what the subscriber has taken. It wraps around.
+	Taken uint32
+	// InProcess means that the subscriber is a function.
+	InProcess bool
+}
+
+// GroupFill is the Fill of a shared subscription. It is as full as its emptiest member, and takes what all take.
+type GroupFill struct {
+	Fill
+	Members int
+}
+
+// Add counts a member.
+func (g *GroupFill) Add(f Fill) {
+	taken := g.Taken + f.Taken
+	if g.Members == 0 || f.Expected < g.Expected {
+		g.Fill = f
+	}
+	g.Taken, g.Members = taken, g.Members+1
+}
