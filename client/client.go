@@ -27,6 +27,7 @@ type Client struct {
 	o        Options
 	servers  []dial.Target
 	log      *slog.Logger
+	alarm    *slog.Logger  // for trouble that no call reports; see Options.Log
 	start    time.Time     // lastRead and the writer's times are measured from here
 	wake     chan struct{} // wakes the writer
 	done     chan struct{} // closed when the client is Closed
@@ -45,7 +46,7 @@ type Client struct {
 	// Lifecycle.
 	state   ConnState
 	running bool // Connect was called
-	leaving bool // DISCONNECT was queued
+	leaving bool // DisconnectWith was called on the current connection
 	ended   bool // no further connections
 	lingers bool // ended by its connection: messages already received still reach their handlers
 	err     error
@@ -85,7 +86,8 @@ type Client struct {
 	inbox      []arrival
 	unhandled  int  // messages waiting for handlers
 	handling   bool // a goroutine is calling handlers
-	blocked    int  // callers waiting for an acknowledgement
+	backlog    backlog
+	unclaimed  unclaimed
 
 	collections []*collection // of the running calls of SubscribeRetained
 
@@ -108,14 +110,16 @@ type Client struct {
 
 // New validates the options, loads the session from Options.Store if there is one, and returns an Idle client.
 func New(o Options) (*Client, error) {
+	alarm := cmp.Or(o.Log, slog.Default())
 	servers, err := o.complete()
 	if err != nil {
 		return nil, err
 	}
 	c := &Client{
-		o: o, servers: servers, log: o.Log, start: time.Now(), clock: clock.New(), version: cmp.Or(o.Version, packet.V5),
+		o: o, servers: servers, log: o.Log, alarm: alarm, start: time.Now(), clock: clock.New(), version: cmp.Or(o.Version, packet.V5),
 		wake: make(chan struct{}, 1), done: make(chan struct{}), seq: 1, firstPending: 1,
 	}
+	c.backlog.jam = make(chan struct{})
 	c.snd.MaxBytes = windowBytes
 	if o.Store != nil {
 		if err := c.restore(); err != nil {
@@ -174,44 +178,6 @@ func (c *Client) Connect(ctx context.Context) error {
 		}
 		return fmt.Errorf("connect: %w", context.Cause(ctx))
 	}
-}
-
-// Disconnect waits until all messages are acknowledged or ctx ends, then sends DISCONNECT and closes the client.
-func (c *Client) Disconnect(ctx context.Context) error {
-	return errors.Join(c.Flush(ctx), c.DisconnectWith(ctx, &packet.Disconnect{}))
-}
-
-// Flush waits until all messages are acknowledged. It returns early when ctx or the client ends.
-func (c *Client) Flush(ctx context.Context) error {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for !c.ended && c.snd.Live()+c.snd.Queued()+c.queuedQoS0.n > 0 {
-		if !c.awaitChange(ctx.Done()) {
-			return fmt.Errorf("wait for acknowledgements: %w", context.Cause(ctx))
-		}
-	}
-	return nil
-}
-
-// DisconnectWith immediately sends d and closes the client. Use it for example to request the will message with
-// packet.DisconnectWithWillMessage, or to change the Session Expiry Interval.
-func (c *Client) DisconnectWith(ctx context.Context, d *packet.Disconnect) error {
-	c.mu.Lock()
-	begun := c.leaving && !c.ended // another call is disconnecting: wait for it
-	if c.conn != nil && !c.leaving && !c.ended {
-		c.leaving, begun = true, true
-		c.sendPacket(d)
-		c.broadcast()
-	}
-	c.mu.Unlock()
-	if begun {
-		select {
-		case <-c.done:
-		case <-time.After(c.o.AckTimeout):
-		case <-ctx.Done():
-		}
-	}
-	return c.Close()
 }
 
 // Close closes the connection without DISCONNECT, so the server publishes the will. Pending calls end with
@@ -309,14 +275,17 @@ type Stats struct {
 	Acknowledged          uint64 // QoS 1 and 2 messages whose handshake is complete
 	Resent                uint64 // PUBLISH packets with DUP
 	Duplicates            uint64 // repeated QoS 2 messages that were suppressed
-	Unwanted              uint64 // messages without a handler
+	Unwanted              uint64 // messages without a handler that were discarded; see Options.OnMessage
 	Undecryptable         uint64 // messages that Options.Encryption refused
 	// Dropped counts messages that ended with ErrDropped, ErrExpired or ErrTooLong, QoS 0 messages lost with their
-	// connection, and received messages whose handlers had not run when the client ended.
+	// connection or beyond the limit of Options.Inbox, and received messages whose handlers had not run when the client
+	// or their session ended.
 	Dropped uint64
 	// Queued, Inflight and Unhandled are current values: messages waiting to be sent, for an acknowledgement, and
 	// for a handler.
 	Queued, Inflight, Unhandled int
+	// Unclaimed is the current number of messages that wait for a call of Subscribe; see Options.OnMessage.
+	Unclaimed int
 }
 
 // Stats returns the current counts.
@@ -325,6 +294,7 @@ func (c *Client) Stats() Stats {
 	defer c.mu.Unlock()
 	s := c.stats
 	s.Queued, s.Inflight, s.Unhandled = c.snd.Queued()+c.queuedQoS0.n, c.snd.Live(), c.unhandled
+	s.Unclaimed = len(c.unclaimed.messages)
 	return s
 }
 

@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"context"
 	"fmt"
 	"testing"
 	"testing/synctest"
@@ -102,4 +103,43 @@ func TestHandlerStays(t *testing.T) {
 			close(hold)
 		})
 	}
+}
+
+// TestDisconnectAfterContext checks that a context that has ended does not keep the DISCONNECT from a server that
+// reads, and that Disconnect reports one that does not.
+func TestDisconnectAfterContext(t *testing.T) {
+	for _, reads := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			_, c, p := connectToFake(t, client.Options{}, packet.Connack{})
+			ended, cancel := context.WithCancel(t.Context())
+			cancel()
+			begin, result := time.Now(), make(chan error)
+			go func() { result <- c.Disconnect(ended) }()
+			synctest.Wait()
+			if reads {
+				expect[*packet.Disconnect](p)
+			}
+			if err := <-result; (err == nil) != reads || time.Since(begin) > time.Second {
+				t.Errorf("the server reads: %t; Disconnect returns %v after %s", reads, err, time.Since(begin))
+			}
+		})
+	}
+}
+
+// TestNothingFollowsDisconnect lets a handler finish while the DISCONNECT waits for the writer. [MQTT-3.14.4-1]
+func TestNothingFollowsDisconnect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, got := inbox()
+		_, c, p := connectToFake(t, client.Options{ManualAck: true, OnMessage: h}, packet.Connack{})
+		p.burst(2, 1, 0)
+		next(t, got).Ack() // the writer blocks with this one
+		synctest.Wait()
+		go c.Disconnect(t.Context())
+		synctest.Wait()
+		next(t, got).Ack()
+		expect[*packet.Ack](p)
+		expect[*packet.Ack](p)
+		expect[*packet.Disconnect](p)
+		<-c.Done()
+	})
 }

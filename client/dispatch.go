@@ -6,6 +6,70 @@ import "context"
 type arrival struct {
 	m  *Received
 	to *route
+
+	// These describe the message as it arrived, because a handler may change it.
+	size     int32 // of its packet
+	promised bool  // it has QoS 1 or 2
+	aside    bool  // see toAck.aside
+}
+
+// dispatch passes a message on to its handlers; mu is held. Only the reader calls it.
+func (c *Client) dispatch(conn *connection, a arrival) {
+	switch {
+	case a.to.respond != nil && len(a.to.handlers) == 0:
+		conn.responses = append(conn.responses, a)
+		return
+	case a.to.respond != nil:
+		response := *a.m
+		response.conn, response.serial = 0, 0 // only the original is acknowledged
+		conn.responses = append(conn.responses, arrival{m: &response, to: a.to})
+	}
+	switch {
+	case len(a.to.handlers) == 0:
+		c.discard(a.m)
+	case c.o.Inline:
+		c.unhandled++
+		c.backlog.add(a, 1)
+		conn.inline = append(conn.inline, a)
+	case a.promised || !c.sheds(a.m):
+		c.queue(a)
+	}
+}
+
+// discard acknowledges a message that the program does not want; mu is held.
+func (c *Client) discard(m *Received) {
+	c.stats.Unwanted++
+	c.acknowledge(m)
+}
+
+// queue adds a message to the inbox; mu is held.
+func (c *Client) queue(a arrival) {
+	c.unhandled++
+	c.backlog.add(a, 1)
+	c.inbox = append(c.inbox, a)
+	if !c.handling {
+		c.handling = true
+		go c.handle()
+	}
+}
+
+// handleResponses passes responses to Request, ahead of the inbox: its caller may be a handler.
+func (c *Client) handleResponses(conn *connection) {
+	for _, a := range conn.responses {
+		if c.o.Encryption != nil && a.m.open() != nil { // its key may be in the inbox
+			a.to = &route{handlers: []Handler{a.to.respond}}
+			c.mu.Lock()
+			c.queue(a)
+			c.mu.Unlock()
+			continue
+		}
+		c.mu.Lock()
+		c.acknowledge(a.m)
+		c.unlock()
+		a.to.respond(a.m)
+	}
+	clear(conn.responses)
+	conn.responses = conn.responses[:0]
 }
 
 func (a *arrival) call() {
@@ -33,12 +97,13 @@ func (c *Client) handle() {
 		ended := c.ended
 		c.mu.Unlock()
 		for i := range batch {
-			if ended && !c.stillWants(batch[i].m) {
+			if ended && !c.stillWants(batch[i]) {
 				continue
 			}
 			batch[i].call()
 			c.mu.Lock()
-			c.handled(batch[i].m)
+			c.handled(batch[i])
+			batch[i] = arrival{} // the backlog no longer counts its memory
 			ended = c.ended
 			if c.unhandled == c.o.Inbox/2 || ended {
 				c.broadcast()
@@ -53,14 +118,15 @@ func (c *Client) handle() {
 
 // stillWants reports whether to pass on a message after the client has ended: only if the connection ended it and
 // the server will not send the message again. Otherwise the message is dropped.
-func (c *Client) stillWants(m *Received) bool {
+func (c *Client) stillWants(a arrival) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.lingers && (m.QoS == 0 || c.o.SessionExpiry == 0) {
+	if c.lingers && (!a.promised || c.o.SessionExpiry == 0) {
 		return true
 	}
 	c.stats.Dropped++
 	c.unhandled--
+	c.backlog.add(a, -1)
 	return false
 }
 
@@ -83,13 +149,14 @@ func (c *Client) awaitHandlers() {
 }
 
 // handled updates the state after a message's handlers have returned; mu is held.
-func (c *Client) handled(m *Received) {
+func (c *Client) handled(a arrival) {
 	c.unhandled--
+	c.backlog.add(a, -1)
 	switch {
-	case m.QoS == 0:
-		c.processed(m)
+	case a.m.QoS == 0:
+		c.processed(a.m)
 	case !c.o.ManualAck:
-		c.acknowledge(m)
+		c.acknowledge(a.m)
 	}
 }
 
@@ -100,37 +167,9 @@ func (c *Client) handleInline(conn *connection) {
 	}
 	c.mu.Lock()
 	for i := range conn.inline {
-		c.handled(conn.inline[i].m)
+		c.handled(conn.inline[i])
 	}
 	c.unlock()
 	clear(conn.inline)
 	conn.inline = conn.inline[:0]
-}
-
-// maxAnswers is the number of unsent acknowledgements at which the client stops reading. A server that reads its
-// connection never causes so many.
-const maxAnswers = 1 << 17
-
-// awaitRoom blocks the reader while too many messages wait for handlers or too many acknowledgements for the
-// connection. While callers wait for acknowledgements, sixteen times as many messages may wait, because a blocked
-// caller may be a handler.
-func (c *Client) awaitRoom(conn *connection) {
-	full := func() bool {
-		most := c.o.Inbox
-		if c.blocked > 0 {
-			most *= 16
-		}
-		return c.answers >= maxAnswers || !c.o.Inline && c.unhandled >= most
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for full() && !c.ended && conn.cause.Load() == nil {
-		c.paused.Store(true)
-		c.awaitChange(nil)
-	}
-	if c.paused.Load() {
-		c.lastRead.Store(c.since())
-		c.paused.Store(false)
-		c.wakeWriter()
-	}
 }

@@ -12,5 +12,6 @@
 // handlers.
 //
 // To read the source, start with Options in options.go and Client in client.go. run.go manages connections,
-// write.go sends and read.go receives. File, in file.go, is a Store that keeps a session on disk.
+// write.go sends and read.go receives. dispatch.go calls the handlers, and backlog.go limits what waits for them.
+// File, in file.go, is a Store that keeps a session on disk.
 package client

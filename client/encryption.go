@@ -57,7 +57,7 @@ func (c *Client) checkWill() {
 	}
 	_ = conn.SetReadDeadline(time.Now().Add(c.o.AckTimeout)) // in case the server does not close the connection
 	c.mu.Lock()
-	conn.retiring = true
+	conn.sayGoodbye(&packet.Disconnect{})
 	c.mu.Unlock()
 	c.wakeWriter()
 }
@@ -121,26 +121,38 @@ func (c *Client) will() (*packet.Will, error) {
 	return &w, nil
 }
 
-// decrypt replaces the payload of a received message. If that fails, the message is not passed to handlers.
-func (m *Received) decrypt() bool {
-	sealed := m.Payload
-	payload, err := m.c.o.Encryption.Open(m.Topic, sealed, m.Retain)
-	c := m.c
-	if err == nil {
-		c.checkWill()
-		m.Payload = payload
-		if waits := c.o.ManualAck && m.QoS == 1; waits || c.replays != nil {
-			c.mu.Lock()
-			if m.sealed = sealed; waits {
-				if c.decrypted == nil {
-					c.decrypted = map[[sha256.Size]byte]*Received{}
-				}
-				c.decrypted[sha256.Sum256(sealed)] = m
-			}
-			c.mu.Unlock()
+// open replaces the payload of a received message by the decrypted one.
+func (m *Received) open() error {
+	c, sealed := m.c, m.Payload
+	payload, err := c.o.Encryption.Open(m.Topic, sealed, m.Retain)
+	if err != nil {
+		return err
+	}
+	c.checkWill()
+	m.Payload = payload
+	waits := c.o.ManualAck && m.QoS == 1
+	if !waits && c.replays == nil {
+		return nil
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	m.sealed = sealed
+	if waits {
+		if c.decrypted == nil {
+			c.decrypted = map[[sha256.Size]byte]*Received{}
 		}
+		c.decrypted[sha256.Sum256(sealed)] = m
+	}
+	return nil
+}
+
+// decrypt opens a received message. If that fails, the message is not passed to handlers.
+func (m *Received) decrypt() bool {
+	err := m.open()
+	if err == nil {
 		return true
 	}
+	c, sealed := m.c, m.Payload
 	c.mu.Lock()
 	if first := c.decrypted[sha256.Sum256(sealed)]; first != nil && first.conn != m.conn && first.Topic == m.Topic {
 		// The server repeats a message whose handler has not acknowledged it yet. Its Ack is for the new copy.

@@ -3,7 +3,10 @@ package client_test
 import (
 	"bytes"
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
@@ -71,4 +74,40 @@ func TestEncryption(t *testing.T) {
 	if n := reader.Stats().Undecryptable; n != 1 {
 		t.Errorf("%d messages were counted", n)
 	}
+}
+
+// keyed is an encryption that opens nothing before a message on the topic "key".
+type keyed struct {
+	reversed
+	has atomic.Bool
+}
+
+func (k *keyed) Open(topic string, b []byte, _ bool) ([]byte, error) {
+	if topic == "key" {
+		k.has.Store(true)
+	}
+	if topic != "busy" && !k.has.Load() {
+		return nil, errBad
+	}
+	return reverse(b), nil
+}
+
+// TestResponseBehindItsKey checks that a response is not refused because it has overtaken its key.
+func TestResponseBehindItsKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c, p := connectToFake(t, client.Options{
+			Encryption: &keyed{}, OnMessage: func(*client.Received) { time.Sleep(time.Second) },
+		}, packet.Connack{})
+		defer c.Close()
+		go func() {
+			grantSubscribe(p)
+			request := expect[*packet.Publish](p).Message()
+			for _, topic := range []string{"busy", "key", request.ResponseTopic} {
+				p.sendMessage(client.Message{Topic: topic, Correlation: request.Correlation, Payload: []byte("sey")}, packet.PublishOpts{})
+			}
+		}()
+		if a, err := c.Request(ctx(t), &client.Message{Topic: "ask"}); err != nil || string(a.Payload) != "yes" {
+			t.Errorf("got %v and %v, want the response", a, err)
+		}
+	})
 }

@@ -372,7 +372,7 @@ func TestIdentifiers(t *testing.T) {
 
 func TestReceiveMaximum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, c, p := connectToFake(t, client.Options{ReceiveMaximum: 2, ManualAck: true}, packet.Connack{ReceiveMax: ptr(uint16(3))})
+		_, c, p := connectToFake(t, client.Options{}, packet.Connack{ReceiveMax: ptr(uint16(3))})
 		for i := range 10 {
 			if err := c.PublishAsync(t.Context(), &client.Message{Topic: "x", QoS: packet.QoS(1 + i%2)}, nil); err != nil {
 				t.Fatal(err)
@@ -402,24 +402,6 @@ func TestReceiveMaximum(t *testing.T) {
 		}
 		p.send(&packet.Ack{Kind: packet.PUBCOMP, ID: 2})
 		expect[*packet.Publish](p)
-		// The server sends one too many.
-		for id := range uint16(3) {
-			p.sendMessage(client.Message{Topic: "y", QoS: 1}, packet.PublishOpts{ID: id + 1})
-			if id < 2 {
-				// Messages without a handler are acknowledged immediately, so use QoS 2 from here.
-				expect[*packet.Ack](p)
-			}
-		}
-		expect[*packet.Ack](p)
-		for id := range uint16(3) {
-			p.sendMessage(client.Message{Topic: "y", QoS: 2}, packet.PublishOpts{ID: id + 1})
-			if id < 2 {
-				expect[*packet.Ack](p)
-			}
-		}
-		if d := expect[*packet.Disconnect](p); d.Code != packet.ReceiveMaximumExceeded {
-			t.Errorf("%s", d)
-		}
 		c.Close()
 	})
 }

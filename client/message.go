@@ -65,6 +65,6 @@ func Filter(filter string, qos packet.QoS) Subscription {
 }
 
 // Handler processes received messages, one at a time and in the order of arrival. The message is acknowledged when
-// the handler returns, unless Options.ManualAck is set. A handler may publish and may block. Up to Options.Inbox
-// further messages wait in the client; after that the client stops reading.
+// the handler returns, unless Options.ManualAck is set. A handler may block, and may call the client and wait for the
+// server, as Publish and Request do. Options.Inbox limits the messages that wait meanwhile.
 type Handler func(*Received)

@@ -55,7 +55,8 @@ type Options struct {
 	MaxFilters int
 
 	// ReceiveMaximum limits the unacknowledged QoS 1 and 2 messages that the server may send. 0 means 256 or Inbox,
-	// whichever is lower. MQTT 5.0 only.
+	// whichever is lower. MQTT 5.0 only. The client tolerates a server that sends more, as Mosquitto 2.0.11 does, up to
+	// 65,535 messages and the limits of Inbox.
 	ReceiveMaximum uint16
 	// MaxInflight limits the unacknowledged QoS 1 and 2 messages that this client sends, in addition to the
 	// server's limit. 0 means 1024.
@@ -106,6 +107,11 @@ type Options struct {
 	Store Store
 
 	// Inbox is the number of messages that may wait for handlers before the client stops reading. 0 means 256.
+	//
+	// While a call waits for the server, the client reads on, because a handler may have made that call. QoS 0 messages
+	// may then take Inbox × 256 KiB, which is 64 MiB by default, and so may QoS 1 and 2 messages beyond ReceiveMaximum.
+	// If the handlers stand still for a second at such a limit, the client drops further QoS 0 messages. It drops none
+	// with QoS 1 or 2, and ends the waiting calls with ErrInboxFull instead.
 	Inbox int
 	// ManualAck leaves acknowledgements to the handlers, which call Received.Ack.
 	ManualAck bool
@@ -116,7 +122,11 @@ type Options struct {
 	// message. Handlers must copy what they keep.
 	Lend bool
 	// OnMessage receives messages that match no subscription of this client, such as messages queued in a resumed
-	// session before Subscribe is called. If it is nil, they are acknowledged and counted in Stats.Unwanted.
+	// session before Subscribe is called.
+	//
+	// If it is nil, the QoS 1 and 2 messages of a session that an earlier client has left wait for Subscribe, and are
+	// not acknowledged. They take room in the server's window, so call Unsubscribe for filters that the program no
+	// longer needs, which discards their messages. Other messages without a handler are discarded at once.
 	OnMessage Handler
 
 	// Encryption, if set, encrypts the payloads of published messages and of the will, and decrypts received ones.
@@ -129,7 +139,8 @@ type Options struct {
 
 	// Trace observes packets and connection phases.
 	Trace Trace
-	// Log receives the client's log messages. If it is nil, nothing is logged.
+	// Log receives the client's log messages. If it is nil, only two warnings are logged, with slog.Default: that
+	// messages still wait for Subscribe, and that the inbox drops messages.
 	Log *slog.Logger
 }
 

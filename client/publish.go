@@ -31,25 +31,16 @@ func (c *Client) Publish(ctx context.Context, m *Message) (Receipt, error) {
 	if err := c.PublishAsync(ctx, m, done); err != nil {
 		return Receipt{}, err
 	}
-	c.addBlocked(1)
-	defer c.addBlocked(-1)
+	jam := c.beginWait()
+	defer c.endWait()
 	select {
 	case x := <-got:
 		return x.r, x.err
+	case <-jam:
+		return Receipt{}, fmt.Errorf("wait for the acknowledgement: %w", ErrInboxFull)
 	case <-ctx.Done():
 		return Receipt{}, fmt.Errorf("wait for the acknowledgement: %w", context.Cause(ctx))
 	}
-}
-
-// addBlocked adds n to the number of callers that wait for an acknowledgement. While there are any, the reader does
-// not wait for handlers, because one of them may be such a caller.
-func (c *Client) addBlocked(n int) {
-	c.mu.Lock()
-	c.blocked += n
-	if n > 0 {
-		c.broadcast()
-	}
-	c.mu.Unlock()
 }
 
 // PublishAsync queues a message. It blocks only while the queue is full and, with a Store, until the message is
@@ -97,8 +88,8 @@ func (c *Client) enqueue(ctx context.Context, m *Message, done func(Receipt, err
 		if !wait {
 			return err
 		}
-		if !c.awaitChange(ctx.Done()) {
-			return fmt.Errorf("wait for room: %w", context.Cause(ctx))
+		if err := c.awaitServer(ctx); err != nil {
+			return fmt.Errorf("wait for room: %w", err)
 		}
 	}
 	return c.closedError()

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
@@ -69,6 +70,9 @@ func (c *Client) rejectPacket(conn *connection, err error) error {
 func (c *Client) feed(conn *connection, b []byte) (used int, err error) {
 	at := c.start.Add(time.Duration(c.lastRead.Load()))
 	c.mu.Lock()
+	if c.unclaimed.review {
+		c.claim(conn)
+	}
 	for err == nil {
 		n, hdr, bad := packet.Frame(b[used:], int(c.o.MaxPacket))
 		if bad != nil {
@@ -96,6 +100,9 @@ func (c *Client) feed(conn *connection, b []byte) (used int, err error) {
 	c.unlock()
 	if len(conn.inline) > 0 {
 		c.handleInline(conn)
+	}
+	if len(conn.responses) > 0 {
+		c.handleResponses(conn)
 	}
 	if err == nil {
 		c.awaitRoom(conn)
@@ -143,7 +150,7 @@ func disconnectError(b []byte, hdr int, v packet.Version) error {
 func (c *Client) resumeReceiver(conn *connection) {
 	c.rcv.Max = 0
 	if conn.version >= packet.V5 {
-		c.rcv.Max = c.o.ReceiveMaximum
+		c.rcv.Max = math.MaxUint16 // see Options.ReceiveMaximum
 	}
 	c.rcv.Resume()
 	c.firstToAck += uint32(c.toAck.n)
@@ -155,6 +162,7 @@ type toAck struct {
 	id    uint16
 	qos   packet.QoS
 	ready bool
+	aside bool // it is unclaimed, and later acknowledgements do not wait for it
 }
 
 // openQoS2 is a QoS 2 message that was passed to a handler but not acknowledged.
@@ -208,36 +216,30 @@ func (c *Client) onPublish(conn *connection, b []byte, hdr int, at time.Time) er
 		serial = c.stats.Arrived
 		c.opened[p.ID] = &openQoS2{serial: serial, place: place, gen: conn.gen}
 	}
+	if q > 0 && c.toAck.n > int(c.o.ReceiveMaximum) && conn.version >= packet.V5 && !conn.exceeded {
+		conn.exceeded = true
+		c.log.Warn("the server exceeds the Receive Maximum", "server", conn.server, "maximum", c.o.ReceiveMaximum)
+	}
 	m := c.received(conn)
 	*m = Received{Dup: p.Dup(), PacketID: p.ID, At: at, c: c, conn: conn.gen, place: place, serial: serial}
 	if p.HasSubID() {
 		m.SubscriptionIDs = p.SubIDs(m.oneID[:0])
 	}
-	a := arrival{m, c.routeFor(p.Topic(), m.SubscriptionIDs)}
+	a := arrival{m: m, to: c.routeFor(p.Topic(), m.SubscriptionIDs), size: int32(len(b)), promised: q > 0}
 	m.Topic = a.to.topic
-	if c.o.Lend {
-		p.View(&m.Message)
-	} else {
-		p.Decode(&m.Message)
-	}
 	for _, x := range c.collections {
 		x.add(&p, m.Topic)
 	}
-	if len(a.to.handlers) == 0 {
-		c.stats.Unwanted++
-		c.acknowledge(m)
+	switch {
+	case c.awaitsClaim(a):
+		c.keepUnclaimed(a, &p)
 		return nil
+	case c.o.Lend:
+		p.View(&m.Message)
+	default:
+		p.Decode(&m.Message)
 	}
-	c.unhandled++
-	if c.o.Inline {
-		conn.inline = append(conn.inline, a)
-		return nil
-	}
-	c.inbox = append(c.inbox, a)
-	if !c.handling {
-		c.handling = true
-		go c.handle()
-	}
+	c.dispatch(conn, a)
 	return nil
 }
 
@@ -246,7 +248,7 @@ func (c *Client) received(conn *connection) *Received {
 	if !c.o.Lend {
 		return new(Received)
 	}
-	if len(conn.inline) == len(conn.lent) {
+	for len(conn.lent) <= len(conn.inline) {
 		conn.lent = append(conn.lent, new(Received))
 	}
 	return conn.lent[len(conn.inline)]
@@ -319,10 +321,12 @@ func (c *Client) ready(conn *connection, place uint32) {
 	for c.toAck.n > 0 && c.toAck.at(0).ready {
 		x := c.toAck.pop()
 		c.firstToAck++
-		if x.qos == 1 {
+		switch {
+		case x.aside:
+		case x.qos == 1:
 			c.rcv.End()
 			c.answer(conn, packet.PUBACK, x.id, packet.Success)
-		} else {
+		default:
 			c.answer(conn, packet.PUBREC, x.id, packet.Success)
 		}
 	}

@@ -15,8 +15,8 @@ import (
 
 // requests holds the pending requests.
 type requests struct {
-	topic       string // response topic for MQTT 5.0, empty until subscribed
-	subscribing bool   // a caller is subscribing to it
+	topics      [2]string // response topics for MQTT 5.0 by QoS, empty until subscribed
+	subscribing bool      // a caller is subscribing to one
 	last        uint64
 	wait        map[uint64]chan *Received
 	v3          map[string]*conversation
@@ -31,6 +31,10 @@ type conversation struct {
 // Request publishes m and waits for the response. It sets the Response Topic and Correlation Data. Before MQTT 5.0,
 // which introduced them, the response is expected on ResponseTopicV3(m.Topic), and requests to the same topic are
 // sent one at a time.
+//
+// The response does not wait for handlers, so a handler may call Request. It has at most QoS 1, or QoS 0 if a handler
+// runs when Request begins. A server may still hold it back while unhandled messages fill its window: before MQTT 5.0,
+// or if another subscription matches the response topic. So give ctx a deadline.
 func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	v, err := c.awaitVersion(ctx)
 	if err != nil {
@@ -76,11 +80,13 @@ func (c *Client) exchange(ctx context.Context, m *Message, answer <-chan *Receiv
 	if err != nil {
 		return nil, fmt.Errorf("send the request: %w", err)
 	}
-	c.addBlocked(1)
-	defer c.addBlocked(-1)
+	jam := c.beginWait()
+	defer c.endWait()
 	select {
 	case a := <-answer:
 		return a, nil
+	case <-jam:
+		return nil, fmt.Errorf("wait for the response: %w", ErrInboxFull)
 	case err := <-failed:
 		return nil, fmt.Errorf("send the request: %w", err)
 	case <-ctx.Done():
@@ -114,24 +120,41 @@ func (c *Client) responseTopic(ctx context.Context) (string, error) {
 			return "", fmt.Errorf("subscribe to the response topic: %w", context.Cause(ctx))
 		}
 	}
-	if c.requests.topic != "" {
-		return c.requests.topic, nil
+	q := c.responseQoS()
+	if name := c.requests.topics[q]; name != "" {
+		return name, nil
 	}
-	name := cmp.Or(c.session.Connack.ResponseInfo, "response/"+c.session.ClientID) + "/" + randomName()
-	if topic.CheckName(name) != nil {
-		name = "response/" + randomName()
-	}
+	name := c.responsePrefix() + randomName()
 	c.requests.subscribing = true
 	c.mu.Unlock()
-	_, err := c.Subscribe(ctx, c.onAnswer, Filter(name, 1))
+	// A server may hold new messages back until it has room to send retained ones, so the client asks for none.
+	_, err := c.subscribeGroup(ctx, &group{h: c.onAnswer, responses: true}, Subscription{Filter: name, QoS: q, RetainHandling: 2})
 	c.mu.Lock()
 	c.requests.subscribing = false
 	c.broadcast()
 	if err != nil {
 		return "", fmt.Errorf("subscribe to the response topic: %w", err)
 	}
-	c.requests.topic = name
+	c.requests.topics[q] = name
 	return name, nil
+}
+
+// responsePrefix returns the beginning of the session's response topics; mu is held.
+func (c *Client) responsePrefix() string {
+	prefix := cmp.Or(c.session.Connack.ResponseInfo, "response/"+c.session.ClientID) + "/"
+	if topic.CheckName(prefix) != nil {
+		return "response/"
+	}
+	return prefix
+}
+
+// responseQoS returns the QoS for the response to a new request; mu is held. A running handler may be the caller. The
+// messages behind it could fill the server's window, which only a response with QoS 0 passes.
+func (c *Client) responseQoS() packet.QoS {
+	if c.handling {
+		return 0
+	}
+	return 1
 }
 
 // onAnswer handles responses.
@@ -190,8 +213,9 @@ func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
 	answer := make(chan *Received, 1)
 	c.mu.Lock()
 	x.wait = answer
+	q := c.responseQoS()
 	c.mu.Unlock()
-	_, err := c.Subscribe(ctx, func(m *Received) {
+	respond := func(m *Received) {
 		if c.o.ManualAck {
 			defer m.Ack()
 		}
@@ -204,8 +228,8 @@ func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
 			x.wait <- c.keep(m)
 			x.wait = nil
 		}
-	}, Filter(to, 1))
-	if err != nil {
+	}
+	if _, err := c.subscribeGroup(ctx, &group{h: respond, responses: true}, Filter(to, q)); err != nil {
 		return nil, fmt.Errorf("subscribe to the response topic: %w", err)
 	}
 	return c.exchange(ctx, m, answer)
@@ -269,8 +293,12 @@ func (c *Client) Reauthenticate(ctx context.Context) error {
 		}
 		c.mu.Unlock()
 	}()
+	jam := c.beginWait()
+	defer c.endWait()
 	for {
 		select {
+		case <-jam:
+			return fmt.Errorf("reauthenticate: %w", ErrInboxFull)
 		case p, connected := <-answers:
 			if !connected {
 				return fmt.Errorf("reauthenticate: %w", ErrNotConnected)

@@ -11,7 +11,10 @@ type route struct {
 	topic    string
 	ids      []uint32   // Subscription Identifiers in the messages
 	handlers []Handler  // none if the messages are unwanted
+	respond  Handler    // passes the messages to Request before the handlers get them; may be nil
 	one      [1]Handler // storage for handlers
+	// responses is set if only Request subscribes to the messages.
+	responses bool
 }
 
 // Limits of the route cache.
@@ -61,7 +64,7 @@ func (c *Client) resolveHandlers(r *route) {
 	r.handlers = r.one[:0]
 	add := func(g *group) {
 		if !slices.Contains(found, g) {
-			found, r.handlers = append(found, g), append(r.handlers, g.h)
+			found = append(found, g)
 		}
 	}
 	for _, id := range r.ids {
@@ -77,6 +80,16 @@ func (c *Client) resolveHandlers(r *route) {
 			}
 		}
 	}
+	// An encrypted message can be opened only once, so it cannot go two ways.
+	direct := !c.o.Inline && (len(found) == 1 || c.o.Encryption == nil)
+	for _, g := range found {
+		if g.responses && direct {
+			r.respond = g.h
+		} else {
+			r.handlers = append(r.handlers, g.h)
+		}
+	}
+	r.responses = len(found) == 1 && found[0].responses
 	if len(found) == 0 && c.o.OnMessage != nil {
 		r.handlers = append(r.handlers, c.o.OnMessage)
 	}

@@ -32,16 +32,20 @@ type connection struct {
 	serverAliases [][]byte    // the server's topic aliases, indexed by alias - 1; used by the reader
 	rest          []byte      // bytes after the last packet of the handshake; used by the reader
 	inline        []arrival   // messages of one read, with Options.Inline; used by the reader
+	responses     []arrival   // responses of one read, without Options.Inline; used by the reader
 	lent          []*Received // reused messages, with Options.Lend; used by the reader
 
-	will     *packet.Will // as it was sent
-	retiring bool         // the writer must send DISCONNECT, so that the next connection has a new will; guarded by mu
-	retired  bool         // it has done that; used by the writer
+	will     *packet.Will       // as it was sent
+	goodbye  *packet.Disconnect // the writer must send it as the last packet; guarded by mu
+	retired  bool               // it has taken that packet; used by the writer
+	parted   atomic.Bool        // it has written that packet
+	exceeded bool               // the server has exceeded the Receive Maximum; used by the reader
 
 	cause   atomic.Pointer[error] // why the client closed the connection, nil if it did not
 	sentAt  int64                 // time of the last write, in nanoseconds since Client.start; used by the writer
 	writeBy int64                 // current write deadline
 	pingAt  int64                 // time of the unanswered PINGREQ, 0 if there is none
+	slowAt  int64                 // end of the last write that took slowWrite or longer
 }
 
 // fail closes the connection because of err. Only the first error is kept.
@@ -318,9 +322,11 @@ func (c *Client) clientID() string {
 	return c.session.ClientID
 }
 
-// randomName returns 16 random hexadecimal digits.
+const randomNameLength = 16
+
+// randomName returns random hexadecimal digits.
 func randomName() string {
-	var b [8]byte
+	var b [randomNameLength / 2]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
 }
@@ -337,6 +343,7 @@ func (c *Client) establish(conn *connection, attempt int) {
 		Server: conn.server, Version: conn.version, ClientID: id, Connack: conn.ack, Local: conn.LocalAddr(), Remote: conn.RemoteAddr(),
 		TLS: dial.State(conn.Conn),
 	}
+	c.resetUnclaimed(conn)
 	if !conn.ack.SessionPresent {
 		c.startSession()
 	}
@@ -429,6 +436,7 @@ func (c *Client) finish() {
 		x.end(err)
 	}
 	c.calls = nil
+	c.unclaimed.stopTimer()
 	c.requests.wait, c.requests.v3 = nil, nil // their callers notice that done is closed
 	c.unlock()                                // also unblocks handlers that were waiting for one of these results
 	c.awaitHandlers()

@@ -22,6 +22,8 @@ type group struct {
 	id    uint32
 	h     Handler
 	names []string // the filters without $share/NAME/
+	// responses is set if h passes responses to Request. It does not block, so the reader can call it.
+	responses bool
 }
 
 // maxSubID is the maximum Subscription Identifier. [MQTT-3.8.2.1.2]
@@ -53,11 +55,17 @@ func (x *call) end(err error) {
 // refused, the error is a *SubscribeError; the others remain active. An existing subscription with the same filter
 // is replaced. Without a connection, Subscribe waits for the next one. The client subscribes again if the server
 // has lost the session.
+//
+// In a resumed session h also gets the matching messages that have arrived before the call; see Options.OnMessage.
 func (c *Client) Subscribe(ctx context.Context, h Handler, subs ...Subscription) ([]packet.Reason, error) {
-	if h == nil || len(subs) == 0 {
+	return c.subscribeGroup(ctx, &group{h: h}, subs...)
+}
+
+func (c *Client) subscribeGroup(ctx context.Context, g *group, subs ...Subscription) ([]packet.Reason, error) {
+	if g.h == nil || len(subs) == 0 {
 		return nil, errors.New("subscribe: a handler and at least one topic filter are required")
 	}
-	x := &call{kind: packet.SUBSCRIBE, subs: slices.Clone(subs), group: &group{h: h}, done: make(chan struct{})}
+	x := &call{kind: packet.SUBSCRIBE, subs: slices.Clone(subs), group: g, done: make(chan struct{})}
 	for _, s := range subs {
 		f, err := topic.ParseFilter(s.Filter)
 		if err != nil {
@@ -73,7 +81,7 @@ func (c *Client) Subscribe(ctx context.Context, h Handler, subs ...Subscription)
 }
 
 // Unsubscribe ends subscriptions and waits for the UNSUBACK. Handlers may still receive messages that arrived
-// earlier.
+// earlier. Matching messages that have no handler are discarded.
 func (c *Client) Unsubscribe(ctx context.Context, filters ...string) error {
 	if len(filters) == 0 {
 		return errors.New("unsubscribe: at least one topic filter is required")
@@ -105,19 +113,22 @@ func (c *Client) ask(ctx context.Context, x *call) ([]packet.Reason, error) {
 		c.sendCall(c.conn, x)
 	}
 	c.mu.Unlock()
-	c.addBlocked(1)
-	defer c.addBlocked(-1)
+	jam := c.beginWait()
+	defer c.endWait()
+	cause := ErrInboxFull
 	select {
 	case <-x.done:
 		return x.codes, x.err
+	case <-jam:
 	case <-ctx.Done():
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if x.id == 0 { // not sent yet: forget it
-			c.calls = slices.DeleteFunc(c.calls, func(y *call) bool { return y == x })
-		}
-		return nil, fmt.Errorf("wait for the answer to %s: %w", x.kind, context.Cause(ctx))
+		cause = context.Cause(ctx)
 	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if x.id == 0 { // not sent yet: forget it
+		c.calls = slices.DeleteFunc(c.calls, func(y *call) bool { return y == x })
+	}
+	return nil, fmt.Errorf("wait for the answer to %s: %w", x.kind, cause)
 }
 
 // identify assigns the Subscription Identifier of a SUBSCRIBE; mu is held.
@@ -162,7 +173,10 @@ func (c *Client) sendCall(conn *connection, x *call) {
 	c.sent[x.id] = x
 	if x.kind == packet.SUBSCRIBE {
 		c.subscribe(x) // messages may arrive before the SUBACK [MQTT-3.8.4-2]
+	} else {
+		c.decline(x.filters)
 	}
+	c.reviewUnclaimed()
 	c.sendPacket(p)
 }
 

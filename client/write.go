@@ -116,24 +116,24 @@ func (c *Client) releaseBuffers() {
 // flush commits and sends what is queued. It reports whether more messages may be waiting for room.
 func (c *Client) flush(b *batch) bool {
 	c.mu.Lock()
-	if c.blocked > 1 { // several callers publish synchronously: let them add their messages to this write
+	if c.backlog.callers > 1 { // several callers publish synchronously: let them add their messages to this write
 		c.mu.Unlock()
 		runtime.Gosched()
 		c.mu.Lock()
 	}
 	conn := c.conn
 	b.link = conn
-	retired, retiring := conn != nil && conn.retired, false
+	retired := conn != nil && conn.retired
 	if conn != nil && !retired {
 		c.pump()
-		if retiring = conn.retiring && !c.leaving; retiring {
-			c.sendPacket(&packet.Disconnect{})
+		if conn.goodbye != nil {
+			c.sendPacket(conn.goodbye)
 			conn.retired = true
 		}
 	}
 	b.out, c.out, c.answers = c.out, b.out[:0], 0
 	b.onWritten, c.onWritten = c.onWritten, b.onWritten[:0]
-	n, rest, leaving := c.recordBatch, len(c.records), c.leaving
+	n, rest := c.recordBatch, len(c.records)
 	c.unlock()
 	if len(b.out)+rest == 0 {
 		return false
@@ -146,7 +146,9 @@ func (c *Client) flush(b *batch) bool {
 	if retired { // nothing may follow a DISCONNECT [MQTT-3.14.4-1]
 		err = errNewWill
 	} else if conn != nil && len(b.out) > 0 {
-		if err = c.writeOut(conn, b.out); (leaving || retiring) && err == nil {
+		err = c.writeOut(conn, b.out)
+		if err == nil && conn.retired {
+			conn.parted.Store(true)
 			conn.closeWrite()
 		}
 	}
@@ -162,11 +164,16 @@ func (c *Client) flush(b *batch) bool {
 // timeout.
 const writeStep = 1 << 20
 
+// slowWrite is the duration from which a write has waited for the server to read. Such a server is alive and slows the
+// client down. It may not have reached the last PINGREQ yet, so the time for its answer begins again.
+const slowWrite = time.Second
+
 // writeOut writes b, and closes the connection after an error. The deadline causes one if the server stops reading,
 // because then a PINGREQ could not be sent either.
 func (c *Client) writeOut(conn *connection, b []byte) error {
 	c.traceOut(b, conn.version)
 	patience := int64(conn.keepAlive + c.o.AckTimeout)
+	begin := c.since()
 	for len(b) > 0 {
 		if now := c.since(); conn.keepAlive > 0 && conn.writeBy < now+patience {
 			conn.writeBy = now + patience + patience/4 // extra time, so that not every write sets a deadline
@@ -183,6 +190,9 @@ func (c *Client) writeOut(conn *connection, b []byte) error {
 		b = b[n:]
 	}
 	conn.sentAt = c.since()
+	if conn.sentAt-begin >= int64(slowWrite) {
+		conn.slowAt = conn.sentAt
+	}
 	return nil
 }
 
@@ -266,7 +276,7 @@ func (c *Client) checkKeepAlive() time.Duration {
 	if conn.pingAt != 0 && heard >= conn.pingAt || c.paused.Load() {
 		conn.pingAt = 0
 	}
-	if conn.pingAt != 0 && now-conn.pingAt >= int64(c.o.AckTimeout) {
+	if conn.pingAt != 0 && now-max(conn.pingAt, conn.slowAt) >= int64(c.o.AckTimeout) {
 		conn.fail(ErrKeepAlive)
 		return math.MaxInt64
 	}
@@ -287,7 +297,7 @@ func (c *Client) checkKeepAlive() time.Duration {
 	}
 	next := conn.sentAt + every
 	if conn.pingAt != 0 {
-		next = min(next, conn.pingAt+int64(c.o.AckTimeout))
+		next = min(next, max(conn.pingAt, conn.slowAt)+int64(c.o.AckTimeout))
 	} else if !c.paused.Load() {
 		next = min(next, heard+every)
 	}

@@ -67,7 +67,8 @@ func (t *tool) clientOptions() (client.Options, error) {
 	if s.debug {
 		log := &debugLog{out: t.out, id: cmp.Or(o.ClientID, "(null)"), subscriber: t.name == "mosquitto_sub"}
 		o.Trace.Packet = log.packet
-		o.Inline = true // so that -d prints a message right after its packet
+		// -d prints a message right after its packet, unless the handler may have to wait for room to publish.
+		o.Inline = !s.remove
 	}
 	if err := t.setTLS(&o); err != nil {
 		return o, err

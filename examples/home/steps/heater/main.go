@@ -20,15 +20,12 @@ func main() {
 	}
 	target, commands := "20", "home/"+room+"/heater/set"
 	command := func(m *client.Received) {
-		if m.Topic == commands {
-			target = string(m.Payload)
-			fmt.Println("set to", target, "°C")
-		}
+		target = string(m.Payload)
+		fmt.Println("set to", target, "°C")
 	}
 	c, err := client.Dial(ctx, server, client.Options{
 		ClientID:      room + "-heater",
 		SessionExpiry: time.Hour, // how long commands wait while the heater is away
-		OnMessage:     command,   // gets those that have waited
 	})
 	if err != nil {
 		log.Fatal(err)

@@ -1,0 +1,269 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// logged is a log that a test reads while the client writes.
+type logged struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *logged) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *logged) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
+
+func (l *logged) count(text string) int {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Count(l.text.String(), text)
+}
+
+// burst sends n messages. It reads nothing meanwhile, so the answers of the server come behind them.
+func (p *peer) burst(n int, q packet.QoS, size int) {
+	m := client.Message{Topic: "in", QoS: q, Payload: make([]byte, size)}
+	for i := 0; i < n; {
+		var block []byte
+		for ; i < n && len(block) < 4096; i++ {
+			block = packet.AppendMessage(block, &m, p.v, packet.PublishOpts{QoS: q, ID: uint16(i%65535 + 1)})
+		}
+		if _, err := p.c.Write(block); err != nil {
+			return
+		}
+	}
+}
+
+// answer confirms whatever the client sends, until the connection ends.
+func (p *peer) answer() {
+	for {
+		var a packet.Packet
+		switch x := p.next().(type) {
+		case nil, *packet.Disconnect:
+			p.c.Close()
+			return
+		case *packet.Publish:
+			if x.QoS() > 0 {
+				a = &packet.Ack{Kind: packet.PUBACK, ID: x.ID}
+			}
+		case *packet.Subscribe:
+			a = &packet.Suback{ID: x.ID, Codes: make([]packet.Reason, len(x.Filters))}
+		case *packet.Unsubscribe:
+			a = &packet.Unsuback{ID: x.ID, Codes: make([]packet.Reason, len(x.Filters))}
+		case *packet.Auth:
+			a = &packet.Auth{Code: packet.Success, Method: x.Method}
+		}
+		if a != nil {
+			_, _ = p.c.Write(a.Append(nil, p.v)) // the next read reports the end
+		}
+	}
+}
+
+// waitingCalls are the ways in which a handler can wait for the server.
+var waitingCalls = map[string]func(ctx context.Context, c *client.Client) error{
+	"Publish": func(ctx context.Context, c *client.Client) error {
+		_, err := c.Publish(ctx, &client.Message{Topic: "out", QoS: 1})
+		return err
+	},
+	"PublishAsync": func(ctx context.Context, c *client.Client) (err error) {
+		for i := 0; i < 5 && err == nil; i++ { // more than the window and the queue hold
+			err = c.PublishAsync(ctx, &client.Message{Topic: "out", QoS: 1}, nil)
+		}
+		return err
+	},
+	"PublishAsync with QoS 0": func(ctx context.Context, c *client.Client) (err error) {
+		for i := 0; i < 5 && err == nil; i++ {
+			err = c.PublishAsync(ctx, &client.Message{Topic: "out", Payload: make([]byte, 300<<10)}, nil)
+		}
+		return err
+	},
+	"Flush": func(ctx context.Context, c *client.Client) error {
+		return errors.Join(c.PublishAsync(ctx, &client.Message{Topic: "out", QoS: 1}, nil), c.Flush(ctx))
+	},
+	"Subscribe": func(ctx context.Context, c *client.Client) error {
+		_, err := c.Subscribe(ctx, func(*client.Received) {}, client.Filter("other", 0))
+		return err
+	},
+	"Unsubscribe":    func(ctx context.Context, c *client.Client) error { return c.Unsubscribe(ctx, "other") },
+	"Reauthenticate": func(ctx context.Context, c *client.Client) error { return c.Reauthenticate(ctx) },
+}
+
+// TestHandlerWaitsBehindBurst lets the first handler of a burst wait for an answer that comes behind the burst.
+func TestHandlerWaitsBehindBurst(t *testing.T) {
+	for _, x := range []struct {
+		name           string
+		qos            packet.QoS
+		inbox, n, size int
+		drops          bool
+		want           error
+	}{
+		{name: "default inbox", n: 8000},
+		{name: "QoS 0 beyond the limit", inbox: 2, n: 200, size: 16 << 10, drops: true},
+		{name: "QoS 1 beyond the Receive Maximum", qos: 1, n: 5000},
+		{name: "large messages within the Receive Maximum", qos: 1, inbox: 2, n: 2, size: 1 << 20},
+		{name: "QoS 1 beyond the limit", qos: 1, inbox: 2, n: 200, size: 16 << 10, want: client.ErrInboxFull},
+	} {
+		for name, call := range waitingCalls {
+			t.Run(x.name+"/"+name, func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					var c *client.Client
+					var log logged
+					var handled, longest int
+					var got error
+					handle := func(*client.Received) {
+						if handled == 0 {
+							got = call(ctx(t), c)
+						}
+						handled++
+						longest = max(longest, c.Stats().Unhandled)
+					}
+					_, c, p := connectToFake(t, client.Options{
+						Inbox: x.inbox, MaxInflight: 1, QueueMessages: 1, Auth: &scriptedAuth{}, OnMessage: handle, Log: log.logger(),
+					}, packet.Connack{})
+					go func() {
+						p.burst(x.n, x.qos, x.size)
+						p.answer()
+					}()
+					time.Sleep(2 * patience)
+					s := c.Stats()
+					c.Close()
+					if !errors.Is(got, x.want) {
+						t.Errorf("the call returns %v, want %v", got, x.want)
+					}
+					if handled+int(s.Dropped) != x.n || s.Dropped > 0 != x.drops || s.Connects != 1 {
+						t.Errorf("of %d messages %d are handled and %d dropped, with %d connections", x.n, handled, s.Dropped, s.Connects)
+					}
+					if warnings := log.count("drops QoS 0"); warnings != min(int(s.Dropped), 1) {
+						t.Errorf("got %d warnings for %d dropped messages", warnings, s.Dropped)
+					}
+					if x.n == 200 && longest > 40 {
+						t.Errorf("%d messages waited, want about 512 KiB", longest)
+					}
+				})
+			})
+		}
+	}
+}
+
+// TestSlowHandlerLosesNothing checks that the client drops nothing for a waiting caller while its handlers go on.
+func TestSlowHandlerLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const n = 200
+		var handled atomic.Int32
+		_, c, p := connectToFake(t, client.Options{Inbox: 2, KeepAlive: -1, OnMessage: func(*client.Received) {
+			time.Sleep(700 * time.Millisecond)
+			handled.Add(1)
+		}}, packet.Connack{})
+		go func() {
+			p.burst(n, 0, 16<<10)
+			p.answer()
+		}()
+		if _, err := c.Publish(t.Context(), &client.Message{Topic: "out", QoS: 1}); err != nil {
+			t.Error(err)
+		}
+		time.Sleep(time.Hour)
+		if got := handled.Load(); got != n {
+			t.Errorf("%d messages are handled, want %d", got, n)
+		}
+		c.Close()
+	})
+}
+
+// TestReceiveMaximumExceeded checks the bound for a server that sends more than it may to handlers that keep it all.
+func TestReceiveMaximumExceeded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c, p := connectToFake(t, client.Options{ManualAck: true, OnMessage: func(*client.Received) {}}, packet.Connack{})
+		p.burst(65535, 1, 0)
+		synctest.Wait()
+		if c.State() != client.Connected {
+			t.Fatalf("the state is %v with all packet identifiers in use, want Connected", c.State())
+		}
+		p.burst(1, 1, 0)
+		if d := expect[*packet.Disconnect](p); d.Code != packet.ReceiveMaximumExceeded {
+			t.Errorf("got %s, want Receive Maximum exceeded", d)
+		}
+		c.Close()
+	})
+}
+
+// TestRequestInHandler lets each handler of a burst wait for a response, which comes behind the burst. In MQTT 5.0
+// the burst of the first filter also fills the broker's window.
+func TestRequestInHandler(t *testing.T) {
+	for _, v := range []packet.Version{packet.V311, packet.V5} {
+		for filter, inbox := range map[string]int{"jobs": 4, "#": 0} { // the second one matches the responses, too
+			t.Run(fmt.Sprint(v, " ", filter), func(t *testing.T) {
+				const n = 20
+				_, url := serve(t, broker.Options{})
+				other, c := connect(t, url, client.Options{Version: v}), connect(t, url, client.Options{Version: v, Inbox: inbox})
+				err := other.Respond(ctx(t), client.Filter("ask", 1), func(m *client.Received) *client.Message {
+					return &client.Message{Payload: m.Payload, QoS: 1}
+				})
+				if err != nil {
+					t.Fatal(err)
+				}
+				published, results := make(chan struct{}), make(chan error, n)
+				subscribe(t, c, func(m *client.Received) {
+					if m.Topic != "jobs" {
+						return
+					}
+					<-published
+					a, err := c.Request(ctx(t), &client.Message{Topic: "ask", Payload: m.Payload, QoS: 1})
+					if err == nil && string(a.Payload) != string(m.Payload) {
+						err = fmt.Errorf("got the response %s, want %s", a.Payload, m.Payload)
+					}
+					results <- err
+				}, client.Filter(filter, 1))
+				for i := range n {
+					publish(t, other, "jobs", fmt.Sprint(i), 1)
+				}
+				close(published)
+				for range n {
+					if err := <-results; err != nil {
+						t.Fatal(err)
+					}
+				}
+			})
+		}
+	}
+}
+
+// TestPacedPublisher checks that a client stays connected to a server that reads slowly, and so is late for a PINGREQ.
+func TestPacedPublisher(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, c, p := connectToFake(t, client.Options{KeepAlive: 10 * time.Second, NoReconnect: true}, packet.Connack{})
+		expect[*packet.Pingreq](p)
+		go func() {
+			for b := make([]byte, 1000); ; time.Sleep(time.Second) {
+				if _, err := p.c.Read(b); err != nil {
+					return
+				}
+			}
+		}()
+		for i := range 20 {
+			if _, err := c.Publish(t.Context(), &client.Message{Topic: "x", Payload: make([]byte, 2500)}); err != nil {
+				t.Errorf("message %d: %v", i, err)
+				break
+			}
+			time.Sleep(time.Millisecond)
+		}
+		c.Close()
+		time.Sleep(time.Second) // for the server to end
+	})
+}

@@ -1,0 +1,169 @@
+package client
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+const (
+	// claimTime is the time after the last Subscribe for which later acknowledgements wait behind unclaimed messages.
+	claimTime = 2 * time.Second
+	// maxDeclined is the number of filters that the client remembers after Unsubscribe.
+	maxDeclined = 1024
+)
+
+// unclaimed holds QoS 1 and 2 messages for which the program has not called Subscribe yet. A server sends the queue of
+// a session right after the CONNACK, and the client does not know the subscriptions that an earlier one has made.
+// Such a message is not acknowledged, so the server keeps it for the next connection.
+type unclaimed struct {
+	inherited bool      // an earlier client has begun the session
+	messages  []arrival // of the current connection, in their order
+	declined  []string  // the last filters of Unsubscribe; the server's queue may still have their messages
+	review    bool      // the subscriptions have changed, so the reader must call claim
+	timer     *time.Timer
+	warned    bool // on this connection
+}
+
+// awaitsClaim reports whether a message has no handler and must wait for one; mu is held.
+func (c *Client) awaitsClaim(a arrival) bool {
+	u, name := &c.unclaimed, a.m.Topic
+	if !u.inherited || !a.promised || len(a.to.handlers) > 0 || a.to.respond != nil {
+		return false
+	}
+	// The request for a response has ended with the client that sent it.
+	random, isResponse := strings.CutPrefix(name, c.responsePrefix())
+	if isResponse && len(random) == randomNameLength && strings.Trim(random, "0123456789abcdef") == "" {
+		return false
+	}
+	return !slices.ContainsFunc(u.declined, func(filter string) bool { return topic.Match(filter, name) })
+}
+
+// keepUnclaimed keeps a copy of a message until Subscribe or Unsubscribe is called for it; mu is held.
+func (c *Client) keepUnclaimed(a arrival, p *packet.Publish) {
+	m := *a.m // it may be lent
+	m.SubscriptionIDs = slices.Clone(m.SubscriptionIDs)
+	p.Decode(&m.Message)
+	a.m = &m
+	c.backlog.add(a, 1)
+	c.unclaimed.messages = append(c.unclaimed.messages, a)
+	if c.unclaimed.timer == nil {
+		c.unclaimed.timer = time.AfterFunc(claimTime, c.setAside)
+	}
+}
+
+// decline records that the program does not want the messages of these filters; mu is held.
+func (c *Client) decline(filters []string) {
+	u := &c.unclaimed
+	if !u.inherited {
+		return
+	}
+	for _, filter := range filters {
+		f, _ := topic.ParseFilter(filter) // already validated
+		u.declined = append(u.declined, f.Filter)
+	}
+	u.declined = slices.Delete(u.declined, 0, max(0, len(u.declined)-maxDeclined))
+}
+
+// reviewUnclaimed makes the reader call claim before it processes the next packet; mu is held. The caller sends a
+// SUBSCRIBE or UNSUBSCRIBE, so a packet will come.
+func (c *Client) reviewUnclaimed() {
+	u := &c.unclaimed
+	if len(u.messages) == 0 {
+		return
+	}
+	u.review = true
+	u.stopTimer()
+	u.timer = time.AfterFunc(claimTime, c.setAside)
+	c.broadcast()
+}
+
+// claim passes on the messages that have a handler now, and discards those that were declined; mu is held.
+func (c *Client) claim(conn *connection) {
+	u := &c.unclaimed
+	all := u.messages
+	u.messages, u.review = nil, false
+	for _, a := range all {
+		a.to = c.routeFor([]byte(a.m.Topic), a.m.SubscriptionIDs)
+		if c.awaitsClaim(a) {
+			u.messages = append(u.messages, a)
+			continue
+		}
+		c.backlog.add(a, -1)
+		if a.aside {
+			c.lineUp(a.m)
+		}
+		if a.to.responses { // it arrived before the request, and answers an earlier one
+			c.discard(a.m)
+		} else {
+			c.dispatch(conn, a)
+		}
+	}
+	if len(u.messages) == 0 {
+		u.stopTimer()
+	}
+}
+
+// setAside lets the acknowledgements of later messages pass the unclaimed ones, and warns about those. Otherwise one
+// message of a forgotten subscription would stop all others. This gives up the order of [MQTT-4.6.0-2] for a message
+// that is claimed later.
+func (c *Client) setAside() {
+	c.mu.Lock()
+	defer c.unlock()
+	u := &c.unclaimed
+	u.stopTimer()
+	if c.conn == nil || c.ended || len(u.messages) == 0 {
+		return
+	}
+	for i := range u.messages {
+		if a := &u.messages[i]; !a.aside {
+			a.aside = true
+			c.toAck.at(int(a.m.place - c.firstToAck)).aside = true
+			c.ready(c.conn, a.m.place)
+		}
+	}
+	if len(c.filters) > 0 && !u.warned { // a client without subscriptions misses nothing
+		u.warned = true
+		c.alarm.Warn("messages of the MQTT session have no handler; if they fill the server's window, no others arrive",
+			"client", c.session.ClientID, "messages", len(u.messages), "topic", u.messages[0].m.Topic,
+			"hint", "call Subscribe or Unsubscribe for them, or set Options.OnMessage")
+	}
+}
+
+// lineUp gives a message that was set aside a new place in the order of acknowledgements; mu is held.
+func (c *Client) lineUp(m *Received) {
+	m.place = c.firstToAck + uint32(c.toAck.n)
+	c.toAck.push(toAck{id: m.PacketID, qos: m.QoS})
+	if m.QoS == 2 {
+		c.opened[m.PacketID].place = m.place
+	}
+}
+
+// resetUnclaimed forgets the messages of the previous connection, which the server sends again; mu is held.
+func (c *Client) resetUnclaimed(conn *connection) {
+	u := &c.unclaimed
+	for _, a := range u.messages {
+		c.backlog.add(a, -1)
+		if a.m.QoS == 2 { // otherwise its copy would count as a duplicate
+			delete(c.opened, a.m.PacketID)
+			c.rcv.Release(a.m.PacketID)
+		}
+	}
+	u.stopTimer()
+	if !conn.ack.SessionPresent {
+		c.stats.Dropped += uint64(len(u.messages))
+		*u = unclaimed{}
+		return
+	}
+	*u = unclaimed{inherited: u.inherited || conn.gen == 1, declined: u.declined}
+}
+
+func (u *unclaimed) stopTimer() {
+	if u.timer != nil {
+		u.timer.Stop()
+		u.timer = nil
+	}
+}
