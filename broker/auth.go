@@ -84,7 +84,8 @@ const (
 //
 // The broker remembers that a client may publish to a topic until the client uses another topic or Epoch changes. It
 // asks again for all subscriptions when a session is resumed, when a client authenticates again, and at
-// Broker.Reauthorize. For a will it also asks when the will is published, if Epoch has changed.
+// Broker.Reauthorize. It asks for a will at the CONNECT, and again if Epoch has changed. The answer that applies when
+// the will is due decides.
 type Authorizer interface {
 	// Access must return immediately. If it does not know the answer, it returns Later, and calls done when it does. It
 	// must not keep q.
@@ -93,7 +94,7 @@ type Authorizer interface {
 	Epoch() uint32
 }
 
-// UnknownGrant is the Grant of a client that has not connected since the broker was started, if it had a Grant before.
+// UnknownGrant is the Grant of a client that has not connected since the broker was started, if its Grant is lost.
 // An Authorizer gets it when the will of such a client is due. The will was allowed when the client connected.
 type UnknownGrant struct{}
 

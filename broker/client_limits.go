@@ -3,6 +3,7 @@ package broker
 import (
 	"reflect"
 
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -68,9 +69,7 @@ func (c *conn) grantLimits(t *worker, u *pendingConnect) (packet.Reason, string)
 			u.agreedExpiry = neverExpires
 		}
 	}
-	if m := own.MaxSessionExpiry; m > 0 {
-		u.agreedExpiry = min(u.agreedExpiry, m)
-	}
+	u.agreedExpiry = sess.LimitExpiry(u.agreedExpiry, own.MaxSessionExpiry)
 	if m := own.MaxKeepAlive; m > 0 && (u.agreedKeepAlive == 0 || u.agreedKeepAlive > m) {
 		u.agreedKeepAlive = m
 	}

@@ -25,7 +25,7 @@ func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, 
 // storeNode returns what the store of a cluster needs from the broker.
 func (b *Broker) storeNode(o *Options) store.Node {
 	return store.Node{
-		Rules: o.rules(), Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.storeDropped,
+		Rules: o.rules(), Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.clusterDropped,
 		Disconnect: localSessions{b}.disconnect,
 		Expired:    func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
@@ -110,6 +110,8 @@ func (x node) leave(t *worker, s *session, w store.Completer) (done, gone bool) 
 	b, expiry := x.b, s.expiry.Load()
 	if s.will != nil && sess.WillAt(0, 1, s.will.Delay, expiry) == 0 {
 		b.publishWill(t, s, true)
+	} else if s.will != nil {
+		b.withholdIfDenied(t, s)
 	}
 	var unsent []store.Move
 	s.mu.Lock()

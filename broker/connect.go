@@ -335,6 +335,7 @@ func (c *conn) authorizeWill(t *worker) error {
 			return transport.ErrPaused
 		case Deny:
 			c.b.stats.deniedPubs.Add(1)
+			c.rememberDenial(t, Publish, u.Will.Topic)
 			text := "will to " + strconv.Quote(u.Will.Topic)
 			return c.refuseConnectFor(t, packet.NotAuthorized, text, text+", by "+t.decidingRule())
 		}

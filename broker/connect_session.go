@@ -67,7 +67,7 @@ func (c *conn) openSession(t *worker) error {
 // userStored means that the store knows whose session it is.
 func (c *conn) settleOldSession(t *worker, s *session) (_ *session, userStored bool, err error) {
 	u := c.connect
-	willDue, expired := s.timers().Due(t.nowNano)
+	willDue, expired := c.b.timers(s).Due(t.nowNano)
 	user := c.userTag(t)
 	userStored = s.userTag == user
 	deleted := s.store != nil && c.b.stateOfUser(c.b.registry.user(s)) == UserDeleted

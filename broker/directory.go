@@ -1,7 +1,9 @@
 package broker
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -23,11 +25,14 @@ type directory interface {
 	end(clientID string) error
 	forwards() []string
 	isForward(clientID string) bool
-	// eachUser calls f for the stored sessions whose users can be deleted, and perhaps for others. uncheckedWill means
-	// that the store will publish a will without asking. f must not call the registry.
-	eachUser(f func(o orphan, uncheckedWill bool))
-	// disown ends the will or the session of an absent client, unless the session has another user by now.
+	// eachUser calls f for the stored sessions whose users can be deleted, and perhaps for others. f must not call the
+	// registry.
+	eachUser(f func(orphan))
+	// disown ends the session of an absent client, unless the session has another user by now.
 	disown(o orphan) error
+	// review applies the access rules and the limit of the session expiry to what the store does on its own. It returns
+	// when it has to be called again, or 0.
+	review(ctx context.Context) (next time.Duration)
 }
 
 // subscriptionsVisitor gets the subscriptions of one session, ordered by filter. It returns false to stop the walk.
@@ -96,9 +101,12 @@ func (d localSessions) forwards() []string {
 
 func (d localSessions) isForward(clientID string) bool { return d.b.forwards.MaxQueued(clientID) > 0 }
 
-func (d localSessions) eachUser(f func(orphan, bool)) {
-	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}, false) })
+func (d localSessions) eachUser(f func(orphan)) {
+	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}) })
 }
+
+// review does nothing, because the expirer decides when something is due.
+func (localSessions) review(context.Context) time.Duration { return 0 }
 
 func (d localSessions) disown(o orphan) error {
 	s := d.b.registry.lookup(o.clientID)

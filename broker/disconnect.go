@@ -3,6 +3,7 @@ package broker
 import (
 	"errors"
 
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -18,11 +19,7 @@ func (c *conn) onDisconnect(t *worker, b []byte, hdr int) error {
 		if s.expiry.Load() == 0 { // 3.14.2.2.2
 			return c.fail(t, packet.ProtocolError, "session expiry changed from 0 at DISCONNECT")
 		}
-		expiry := d.SessionExpiry
-		if m := c.bounds(t).MaxSessionExpiry; m > 0 {
-			expiry = min(expiry, m)
-		}
-		s.expiry.Store(expiry)
+		s.expiry.Store(sess.LimitExpiry(d.SessionExpiry, c.bounds(t).MaxSessionExpiry))
 	}
 	waitsForWill := false
 	if d.Code == packet.Success { // [MQTT-3.14.4-3]
@@ -68,8 +65,8 @@ func (c *conn) detach(t *worker, err error, w store.Completer) bool {
 		c.code = packet.UnspecifiedError
 	}
 	c.reportDisconnected(t, err)
-	if c.checkUser(t) {
-		defer c.b.usersChanged()
+	if c.userIsGone(t) {
+		defer c.b.requestReview()
 	}
 	if w := s.lastWill(); w != nil {
 		w.client = c.describe().withoutConnection()

@@ -29,6 +29,9 @@ type publication struct {
 	token     uint64
 }
 
+// isFrom reports whether a session has published the message, or has left it as its will [MQTT-3.8.3-3].
+func (m *publication) isFrom(s *session) bool { return s == m.from || s == m.willOf }
+
 // outcome is what has become of a publication that was not refused.
 type outcome uint8
 
@@ -181,7 +184,7 @@ func (t *worker) addTarget(sub *route.Sub[*session], m *publication) {
 	if sub.Opts&route.Durable == 0 {
 		return
 	}
-	sub, ids := m.entry.For(sub, sub.To == m.from)
+	sub, ids := m.entry.For(sub, m.isFrom(sub.To))
 	if sub != nil && t.viaStore(sub, m.msg) && !sub.To.ended() && t.mayRead(sub.To, m.msg.Topic()) {
 		t.targets = append(t.targets, targetOf(sub, ids, m.msg, 0))
 	}
@@ -217,13 +220,13 @@ func several(ids []uint32) *[]uint32 {
 // sessions without a connection lose the message.
 func (t *worker) deliverToSubscriber(sub *route.Sub[*session], m *publication, bypass bool) bool {
 	var ids []uint32
-	if sub.To == m.from || m.entry.More != nil {
-		if sub, ids = m.entry.For(sub, sub.To == m.from); sub == nil {
+	if m.isFrom(sub.To) || m.entry.More != nil {
+		if sub, ids = m.entry.For(sub, m.isFrom(sub.To)); sub == nil {
 			return false
 		}
 	}
 	stored := sub.Opts&route.Durable != 0 && t.viaStore(sub, m.msg) // the first test saves a call
-	if stored && (!bypass || t.b.isHistory(sub.To)) { // the store has counted what the history loses
+	if stored && (!bypass || t.b.isHistory(sub.To)) {               // the store has counted what the history loses
 		return true
 	}
 	ok := t.deliver(sub, ids, m, 0)

@@ -73,9 +73,18 @@ func (e *expirer) init() {
 	e.bySession = map[*session]*deadline{}
 }
 
+// limitedExpiry returns how long a session outlives its connection. It may have begun under another limit, or in
+// another broker.
+func (b *Broker) limitedExpiry(expiry uint32, forward bool) uint32 {
+	if forward {
+		return expiry
+	}
+	return sess.LimitExpiry(expiry, b.options().MaxSessionExpiry)
+}
+
 // timers returns those of a session without an owner, in Unix nanoseconds.
-func (s *session) timers() sess.Timers {
-	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, s.expiry.Load())}
+func (b *Broker) timers(s *session) sess.Timers {
+	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, b.limitedExpiry(s.expiry.Load(), s.forward))}
 	if s.liveState != nil && s.will != nil {
 		t.Will = s.will.at
 	}
@@ -84,7 +93,7 @@ func (s *session) timers() sess.Timers {
 
 // schedule adds the session's next deadline, if it is within the horizon. The caller owns the session.
 func (b *Broker) schedule(s *session) {
-	at := s.timers().Next()
+	at := b.timers(s).Next()
 	if at == 0 {
 		return
 	}
@@ -116,6 +125,14 @@ func (e *expirer) wakeUp() {
 	case e.wake <- struct{}{}:
 	default:
 	}
+}
+
+// rescan makes runExpirer compute all deadlines again.
+func (e *expirer) rescan() {
+	e.mu.Lock()
+	e.scannedUntil = 0
+	e.mu.Unlock()
+	e.wakeUp()
 }
 
 // cancel removes the session's deadline. The caller owns the session.
@@ -196,7 +213,7 @@ func (b *Broker) expire(s *session) {
 	}
 	t := b.borrow()
 	now := t.nowNano
-	timers := s.timers()
+	timers := b.timers(s)
 	will, ended := timers.Due(now)
 	if will {
 		switch b.publishWill(t, s, ended) {
@@ -205,8 +222,8 @@ func (b *Broker) expire(s *session) {
 		case Deny:
 			if s.store != nil && !ended { // otherwise the will would be back after a restart
 				left := s.expiry.Load()
-				if timers.End != 0 {
-					left = uint32((timers.End-now)/1e9) + 1
+				if end := sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, left); end != 0 {
+					left = uint32((end-now)/1e9) + 1
 				}
 				s.store.Detach(left, false, nil, 0)
 			}

@@ -78,15 +78,15 @@ func (d clusterSessions) isForward(clientID string) bool {
 	return s.Forward
 }
 
-func (d clusterSessions) eachUser(f func(orphan, bool)) {
+func (d clusterSessions) eachUser(f func(orphan)) {
 	d.walkStore(0, func(s store.SessionInfo) bool {
-		f(orphan{clientID: s.ClientID, user: d.b.storedUser(s.ClientID, s.Owner, s.OwnerID), storedID: s.OwnerID}, s.HasWill)
+		f(orphan{clientID: s.ClientID, user: d.b.storedUser(s.ClientID, s.Owner, s.OwnerID), storedID: s.OwnerID})
 		return true
 	})
 }
 
 func (d clusterSessions) disown(o orphan) error {
-	return d.b.cluster.Disown(o.clientID, o.storedID, o.deleted)
+	return d.b.cluster.Disown(o.clientID, o.storedID, true)
 }
 
 // walkStore is registry.walk for the store of a cluster.
@@ -112,9 +112,9 @@ func (d clusterSessions) info(s store.SessionInfo) SessionInfo {
 		return i
 	}
 	return SessionInfo{
-		ClientID: s.ClientID, Connected: s.Node != "", Node: s.Node, Since: d.b.wallSecond(uint32(s.Since / 1e9)), Expiry: s.Expiry,
-		Subscriptions: s.Subscriptions, Queued: s.Queued, Inflight: s.Inflight, Bytes: s.Bytes,
-		Username: s.Username, Address: s.Address, Listener: s.Listener, Version: s.Version,
+		ClientID: s.ClientID, Connected: s.Node != "", Node: s.Node, Since: d.b.wallSecond(uint32(s.Since / 1e9)),
+		Expiry: d.b.limitedExpiry(s.Expiry, s.Forward), Subscriptions: s.Subscriptions, Queued: s.Queued, Inflight: s.Inflight,
+		Bytes: s.Bytes, Username: s.Username, Address: s.Address, Listener: s.Listener, Version: s.Version,
 	}
 }
 

@@ -2,7 +2,7 @@ package broker
 
 import "time"
 
-// Denial is a message or a subscription that the Authorizer has denied.
+// Denial is a message, a will or a subscription that the Authorizer has denied.
 type Denial struct {
 	ClientID string
 	Username string
@@ -22,5 +22,6 @@ func (b *Broker) Denials(username string) []Denial {
 
 // rememberDenial records a denial for Denials.
 func (c *conn) rememberDenial(t *worker, action Action, topic string) {
-	c.b.denials.put(Denial{c.s.ClientID(), c.sharedClient().Username, action, truncateText(topic), c.b.wall(t.nowNano)}, maxDenials)
+	who := c.sharedClient()
+	c.b.denials.put(Denial{who.ID, who.Username, action, truncateText(topic), c.b.wall(t.nowNano)}, maxDenials)
 }

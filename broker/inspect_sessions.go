@@ -63,10 +63,11 @@ func (b *Broker) Session(clientID string) (SessionInfo, bool) { return b.directo
 
 // info describes a session that c owns. c may be nil.
 func (b *Broker) info(s *session, c *conn) SessionInfo {
-	i := SessionInfo{ClientID: s.ClientID(), Expiry: s.expiry.Load()}
+	i := SessionInfo{ClientID: s.ClientID()}
 	since := s.awaySince.Load()
 	s.mu.Lock()
 	stored, io := s.store, s.connection()
+	i.Expiry = b.limitedExpiry(s.expiry.Load(), stored != nil && s.forward)
 	if io != nil {
 		since, i.PublishOut, i.PayloadOut = s.liveState.since, s.liveState.messages, s.liveState.payload
 	}

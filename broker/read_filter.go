@@ -175,10 +175,33 @@ func (c *conn) storedConnection(t *worker) store.Connection {
 		Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver,
 		FromCertificate: who.FromCertificate, Granted: who.Grant != nil, UserID: c.b.userOf(who).id,
 	}
-	if k, ok := t.opts.readFilter.(GrantKeeper); ok && x.Granted && k.Filters() {
+	if k, ok := t.opts.readFilter.(GrantKeeper); ok && x.Granted && (k.Filters() || c.hasWill()) {
 		x.Grant = k.FormatGrant(who.Grant)
 	}
 	return x
+}
+
+// hasWill reports whether a client that is connecting or connected has a will.
+func (c *conn) hasWill() bool {
+	if c.s != nil {
+		return c.s.lastWill() != nil
+	}
+	return c.connect.Will != nil
+}
+
+// storedClient is the reverse of storedConnection.
+func (b *Broker) storedClient(clientID string, x *store.Connection) *Client {
+	who := &Client{
+		ID: clientID, Username: x.Username, FromCertificate: x.FromCertificate,
+		Address: x.Address, Listener: x.Listener, Version: x.Version,
+	}
+	if k, ok := b.options().readFilter.(GrantKeeper); ok && x.Grant != "" {
+		who.Grant = k.ParseGrant(x.Grant)
+	}
+	if who.Grant == nil && x.Granted {
+		who.Grant = UnknownGrant{}
+	}
+	return who
 }
 
 // restorePermission lets the Authorizer filter the messages for a client that is not connected here, if enough is known
@@ -187,14 +210,8 @@ func (b *Broker) restorePermission(s *session, x *store.Connection) {
 	if *x == (store.Connection{}) || !b.filters() {
 		return
 	}
-	who := &Client{
-		ID: s.ClientID(), Username: x.Username, FromCertificate: x.FromCertificate,
-		Address: x.Address, Listener: x.Listener, Version: x.Version,
-	}
-	if k, ok := b.options().readFilter.(GrantKeeper); ok && x.Grant != "" {
-		who.Grant = k.ParseGrant(x.Grant)
-	}
-	if who.Grant != nil || !x.Granted {
+	who := b.storedClient(s.ClientID(), x)
+	if _, unknown := who.Grant.(UnknownGrant); !unknown {
 		s.ensureLive()
 		s.mu.Lock()
 		s.permission = &readPermission{who: who}

@@ -9,16 +9,17 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// Reauthorize asks the Authorizer again for all subscriptions and wills of connected clients. Call it after the access
-// rules have changed. Subscriptions that are now denied are removed, and what is queued for them is not delivered. For
-// other clients the Authorizer is asked when they reconnect or when their will is due. Reauthorize returns before the
-// work is done.
+// Reauthorize asks the Authorizer again for all subscriptions of connected clients. Call it after the access rules have
+// changed. Subscriptions that are now denied are removed, and what is queued for them is not delivered. For other
+// clients the Authorizer is asked when they reconnect. A will is decided by the rules that apply when it is due.
+// Reauthorize returns before the work is done.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {
 		return
 	}
 	b.activities.rulesChanged.Store(b.now())
 	b.registry.eachConnected(func(c *conn) { c.signal(sigReauthorize) })
+	b.requestReview()
 }
 
 // accessRequest returns a question for the Authorizer. The next call overwrites it.
@@ -195,11 +196,12 @@ func (c *conn) reauthorize(t *worker) {
 	defer func() { t.revalidationWork += t.work }()
 	if w := c.s.lastWill(); w != nil {
 		w.allowedEpoch = neverAllowed // the client may have authenticated as another user
-		switch t.reauthorizeWill(w, c.sharedClient(), again) {
-		case Later:
+		// A denial changes nothing until the will is due. But the Authorizer may have no time for its answer then.
+		switch decision := t.reauthorizeWill(w, c.sharedClient(), again); {
+		case decision == Later:
 			return
-		case Deny:
-			c.b.revokeWill(t, c.s, c.sharedClient())
+		case decision == Deny && c.b.shape.routesInStore(): // the last review may have come before its session
+			c.b.requestReview()
 		}
 	}
 	if c.reauthorizeSubscriptions(t, c.s, again) && c.s.member {

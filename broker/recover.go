@@ -108,7 +108,7 @@ func (b *Broker) adopt(st *store.StoredSession) error {
 	u := b.storedUser(st.ClientID, st.User, st.Connection.UserID)
 	b.registry.setUser(s, user{u.name, strings.Clone(u.id)}) // without the rest of the connection
 	if st.WillArmed && st.Will != nil {
-		s.setWill(willOf(st, u))
+		s.setWill(b.willOf(st, u))
 		s.will.at = sess.WillAt(st.Detached*1e9, 1e9, st.Will.Delay, st.Expiry)
 	}
 	b.restorePermission(s, &st.Connection)

@@ -37,6 +37,10 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 		applied = append(applied, "access")
 	}
 	b.opts.Store(&o)
+	if o.MaxSessionExpiry != old.MaxSessionExpiry {
+		b.expirer.rescan()
+		b.requestReview()
+	}
 	return applied, needRestart, nil
 }
 

@@ -47,7 +47,7 @@ func (b *Broker) RevalidateClients() {
 			c.signal(sigRevalidate) // the connection's owner decides
 		}
 	})
-	b.usersChanged()
+	b.requestReview()
 }
 
 // RecheckUsers does what RevalidateClients and Reauthorize do, but only for the clients whose user name changed
@@ -59,7 +59,7 @@ func (b *Broker) RecheckUsers(changed func(username string) bool) {
 			c.signal(sigRevalidate | sigReauthorize)
 		}
 	})
-	b.usersChanged()
+	b.requestReview()
 }
 
 var errRevoked = errors.New("the client would no longer be accepted")

@@ -221,7 +221,7 @@ func (t *worker) tapRecipients(m *publication) {
 		m.from.mu.Unlock()
 	}
 	for i := range m.entry.Subs {
-		switch sub, _ := m.entry.For(&m.entry.Subs[i], m.entry.Subs[i].To == m.from); {
+		switch sub, _ := m.entry.For(&m.entry.Subs[i], m.isFrom(m.entry.Subs[i].To)); {
 		case sub == nil || sub.To.ended():
 		case t.viaStore(sub, m.msg):
 			if t.mayRead(sub.To, e.Topic) {

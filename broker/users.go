@@ -28,8 +28,8 @@ type UserState uint8
 const (
 	// UserExists means that nothing changes.
 	UserExists UserState = iota
-	// UserMissing means that the user may come back. Its sessions stay, but its wills are not published. The broker
-	// asks again every few seconds.
+	// UserMissing means that the user may come back. Its sessions stay, but wills that are due meanwhile are not
+	// published. The broker asks again every few seconds.
 	UserMissing
 	// UserDeleted ends the user's sessions.
 	UserDeleted
@@ -66,28 +66,21 @@ func (b *Broker) stateOfUser(u user) UserState {
 	return UserExists
 }
 
-// checkUser drops the will of an ending connection if its user is gone. In that case the caller releases the session,
-// and then calls usersChanged.
-func (c *conn) checkUser(t *worker) (gone bool) {
+// userIsGone reports whether the user of an ending connection no longer exists. In that case the caller releases the
+// session, and then calls requestReview.
+func (c *conn) userIsGone(t *worker) bool {
 	s, b := c.s, c.b
-	if _, ok := t.opts.Authenticator.(UserKeeper); !ok || s.lastWill() == nil && s.expiry.Load() == 0 {
+	if _, ok := t.opts.Authenticator.(UserKeeper); !ok || s.expiry.Load() == 0 {
 		return false
 	}
-	if b.stateOfUser(b.userOf(c.sharedClient())) == UserExists {
-		return false
-	}
-	if s.lastWill() != nil {
-		t.denyForUser()
-		b.revokeWill(t, s, c.sharedClient())
-	}
-	return true
+	return b.stateOfUser(b.userOf(c.sharedClient())) != UserExists
 }
 
 // denyForUser records why a will is denied, for the log.
 func (t *worker) denyForUser() { t.access = AccessRequest{Rule: "its user no longer exists"} }
 
-// usersChanged makes runOrphans look at the sessions again.
-func (b *Broker) usersChanged() {
+// requestReview makes runOrphans look at the sessions again.
+func (b *Broker) requestReview() {
 	select {
 	case b.checkUsers <- struct{}{}:
 	default:
@@ -95,26 +88,31 @@ func (b *Broker) usersChanged() {
 }
 
 const (
-	orphanPeriod  = 2 * time.Second // between two searches, while users are missing
+	reviewPeriod  = 2 * time.Second // between two searches, while users are missing or something has failed
 	orphanPause   = 20              // the pause after a search, as a multiple of its duration
 	orphansAtOnce = 64              // sessions that end in parallel; in a cluster, each waits for the log
 )
 
-// runOrphans ends the sessions of deleted users.
+// runOrphans ends the sessions of deleted users, and lets the directory review the others.
 func (b *Broker) runOrphans(ctx context.Context) {
 	for {
 		began := time.Now()
 		orphans, missing := b.findOrphans()
+		next := b.directory.review(ctx)
 		pause := time.After(orphanPause * time.Since(began))
-		var again <-chan time.Time
+		var again, due <-chan time.Time
+		if next > 0 {
+			due = time.After(next)
+		}
 		if !b.disownAll(ctx, orphans) || missing {
-			again = time.After(orphanPeriod)
+			again = time.After(reviewPeriod)
 		}
 		select {
 		case <-ctx.Done():
 			return
 		case <-b.checkUsers:
 		case <-again:
+		case <-due:
 		}
 		select {
 		case <-ctx.Done():
@@ -124,12 +122,11 @@ func (b *Broker) runOrphans(ctx context.Context) {
 	}
 }
 
-// orphan is a session whose user is gone.
+// orphan is a session whose user was deleted.
 type orphan struct {
 	clientID string
 	user     user
 	storedID string // in a cluster, the Connection.UserID of the session
-	deleted  bool   // else the user is missing, and only the will ends
 }
 
 // findOrphans returns the sessions that need directory.disown, and whether some have missing users.
@@ -137,10 +134,10 @@ func (b *Broker) findOrphans() (orphans []orphan, missing bool) {
 	if _, ok := b.options().Authenticator.(UserKeeper); !ok {
 		return nil, false
 	}
-	b.directory.eachUser(func(o orphan, uncheckedWill bool) {
+	b.directory.eachUser(func(o orphan) {
 		state := b.stateOfUser(o.user)
 		missing = missing || state == UserMissing
-		if o.deleted = state == UserDeleted; o.deleted || state != UserExists && uncheckedWill {
+		if state == UserDeleted {
 			orphans = append(orphans, o)
 		}
 	})
@@ -177,9 +174,9 @@ func (b *Broker) logDeleted(clientID string, u user) {
 // disconnected.
 func (b *Broker) logDisowned(o orphan, err error) {
 	switch {
-	case err == nil && o.deleted:
+	case err == nil:
 		b.logDeleted(o.clientID, o.user)
-	case err == nil, b.isClosed(), errors.Is(err, ErrConnected), errors.Is(err, ErrNoSession):
+	case b.isClosed(), errors.Is(err, ErrConnected), errors.Is(err, ErrNoSession):
 	default:
 		b.log.Warn("cannot end the session of a user who is gone; trying again", "client", o.clientID, "user", o.user.name, "error", err)
 	}

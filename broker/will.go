@@ -48,13 +48,12 @@ func (x *willWaiter) Done(uint64, error) { (*conn)(x).signal(sigWillStored) }
 func (x *willWaiter) Delayed(tok uint64) { x.Done(tok, nil) }
 
 // willOf returns the will of a stored session.
-func willOf(st *store.StoredSession, u user) *sessionWill {
-	by := &Client{ID: st.ClientID, Username: st.User, Address: st.Will.Address, Listener: st.Will.Listener}
+func (b *Broker) willOf(st *store.StoredSession, u user) *sessionWill {
+	x := st.Connection // it is empty for a session that ends with its connection
+	x.Username, x.Address, x.Listener, x.Granted = st.User, st.Will.Address, st.Will.Listener, st.Will.Granted
+	by := b.storedClient(st.ClientID, &x)
 	if u.id != "" {
 		by.Proof = u
-	}
-	if st.Will.Granted {
-		by.Grant = UnknownGrant{}
 	}
 	return &sessionWill{Will: st.Will, client: by, allowedEpoch: neverAllowed}
 }

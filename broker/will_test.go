@@ -139,6 +139,9 @@ func TestWillsObeyTheAccessRules(t *testing.T) {
 			}
 			p.closed()
 		}
+		if d := r.Denials(""); len(d) != 1 || d[0].Topic != "secret/door" || d[0].ClientID != "p" {
+			t.Errorf("got the denials %+v, want the will to secret/door", d)
+		}
 		p, _ := r.connect(packet.Connect{Version: v, ClientID: "p", CleanStart: true,
 			Will: &packet.Will{Message: packet.Message{Topic: "open/door", Payload: []byte("x")}}})
 		p.c.Close()

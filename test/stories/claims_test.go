@@ -113,8 +113,8 @@ func (m *model) publish(x *message, doubtful bool) {
 func (m *model) entitle(s *session, x *message, doubtful bool) {
 	c := &claim{message: x, session: s, levels: []packet.QoS{0}, optional: true}
 	for filter, sub := range s.subs {
-		if own := sub.NoLocal() && x.from == s.id; matches(filter, x) && (!own || x.will) { // [MQTT-3.8.3-3]
-			c.filters, c.optional = append(c.filters, filter), c.optional && own
+		if own := sub.NoLocal() && x.from == s.id; matches(filter, x) && !own { // [MQTT-3.8.3-3]
+			c.filters, c.optional = append(c.filters, filter), false
 			c.levels[0], c.flagged = max(c.levels[0], min(x.qos, sub.QoS())), c.flagged || x.retain && sub.RetainAsPublished()
 		}
 	}

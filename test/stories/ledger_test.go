@@ -258,7 +258,7 @@ func (m *model) receive(e event) {
 		if c.name != e.name || c.topic != e.topic || !c.concerns(s) || !m.isFor(c, p) {
 			continue
 		}
-		if c.state == sent && c.to == s && c.id == p.ID && p.Dup() && p.QoS() == c.sentWith {
+		if c.state == sent && c.to == s && c.id == p.ID && p.Dup() && p.QoS() == c.sentWith && m.mayRead(s, c.topic) {
 			return // [MQTT-4.4.0-1]
 		}
 		if why := m.objection(c, e); why != "" {
@@ -308,7 +308,7 @@ func (m *model) objection(c *claim, e event) string {
 		return "delivered to a former member"
 	case !slices.Contains(c.levelsFor(s), p.QoS()): // [MQTT-3.8.4-8]
 		return "with the wrong QoS"
-	case !begun && !m.mayRead(s, c.topic):
+	case !m.mayRead(s, c.topic):
 		return "delivered against the rules"
 	case !begun && c.expires.certainly(e.link.unreadAt): // [MQTT-3.3.2-5]
 		return "delivered after its expiry"

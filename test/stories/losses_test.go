@@ -67,6 +67,9 @@ func (m *model) isLost(c *claim) bool {
 
 // justifies reports whether the situation is a reason to drop the message of a claim.
 func (m *model) justifies(c *claim, e event) bool {
+	if c.state == sent && e.why == broker.DropDenied && !m.mayRead(c.to, c.topic) { // it is not sent again
+		return true
+	}
 	if c.state == sent && c.group == nil && e.why != broker.DropSessionEnded && m.shape != inCluster {
 		return false // [MQTT-4.4.0-1]; in a cluster the queue also holds the messages in flight
 	}

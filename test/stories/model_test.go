@@ -40,7 +40,6 @@ type message struct {
 	name, from, topic string
 	qos               packet.QoS
 	retain, will      bool
-	revoked           bool // the rules have denied this will at some time
 	expiry, size      int
 	step              int // in which it was published
 	at                time.Time
@@ -183,9 +182,8 @@ func (m *model) end(s *session) {
 func (m *model) publishWill(s *session) {
 	will := s.will
 	if s.will, s.willAt = nil, (period{}); will != nil {
-		denied := m.rules.denies(s.id, "write", will.topic)
-		if !denied || m.shape == inCluster && !will.revoked { // see the limits in cluster.md
-			m.publish(will, denied || will.revoked)
+		if !m.rules.denies(s.id, "write", will.topic) {
+			m.publish(will, false)
 		}
 	}
 }
@@ -261,9 +259,6 @@ func (m *model) changeRules() {
 }
 
 func (m *model) revoke(s *session) {
-	if s.will != nil && m.rules.denies(s.id, "write", s.will.topic) {
-		s.will.revoked = true
-	}
 	for filter := range s.subs {
 		if !m.rules.filter && !m.mayRead(s, plain(filter)) {
 			m.unsubscribe(s, filter, 0)

@@ -27,6 +27,14 @@ func EndAt(since, second int64, expiry uint32) int64 {
 	return since + second*int64(expiry)
 }
 
+// LimitExpiry returns the Session Expiry Interval that applies under a limit. The limit 0 means none.
+func LimitExpiry(expiry, limit uint32) uint32 {
+	if limit == 0 {
+		return expiry
+	}
+	return min(expiry, limit)
+}
+
 // Due reports what has to happen at a time.
 func (t Timers) Due(now int64) (will, end bool) {
 	return t.Will != 0 && now >= t.Will, t.End != 0 && now >= t.End

@@ -57,6 +57,11 @@ type Cluster interface {
 	// Disown removes the will of an absent client, and with end its whole session. It does nothing unless the session
 	// still has this Connection.UserID. It blocks.
 	Disown(clientID, userID string, end bool) error
+	// WithholdWill says whether the will of a session is dropped when the engine would publish it. ExpireSession ends the
+	// session of an absent client as if it had expired. Both do nothing unless the session still has this
+	// SessionInfo.Claim. They may block, and may return before they have taken effect.
+	WithholdWill(clientID string, claim uint64, withheld bool) error
+	ExpireSession(clientID string, claim uint64) error
 	// Disconnect asks the node of a client to end its connection, and reports whether it did. It blocks.
 	Disconnect(clientID string, code packet.Reason) bool
 }
@@ -104,6 +109,8 @@ type ClusterSession interface {
 	Decline(d Delivery)
 	// DropWill removes the will.
 	DropWill()
+	// WithholdWill is Cluster.WithholdWill with true. It does not block.
+	WithholdWill()
 	// Abandon is Detach for a connection that has ended before its CONNACK.
 	Abandon()
 	// CutOff reports whether the session was lost because this node cannot reach the others.
@@ -194,7 +201,10 @@ type SessionInfo struct {
 	Connection // zero if the client is absent
 	// Owner is the last ClaimRequest.User, and OwnerID the last Connection.UserID.
 	Owner, OwnerID string
-	HasWill        bool
+	LastConnection Connection // also if the client is absent; zero if it is not known
+	Claim          uint64     // changes with each connection
+	Will           *Will      // nil if there is none
+	WillWithheld   bool
 	Forward        bool
 	Number         uint64 // from 1
 	ClientID       string

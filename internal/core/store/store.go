@@ -311,6 +311,8 @@ const (
 	Unreadable
 	// NoMember: no member of the shared subscription can get the message.
 	NoMember
+	// WillWithheld: the will of this client was due, see Cluster.WithholdWill.
+	WillWithheld
 )
 
 // Session is a stored session. If a method with a Completer returns done = true, the call is complete and the Completer

@@ -340,3 +340,27 @@ func aUserIsDeletedWithAnEditor(t *testing.T, s *site) {
 		t.Error("the new user has lost its own session")
 	}
 }
+
+// TestLimitOfExpiryAtRestart sets limits.max_session_expiry for sessions whose clients have left before.
+func TestLimitOfExpiryAtRestart(t *testing.T) {
+	for _, size := range []int{1, 3} {
+		t.Run(fmt.Sprint(size, " nodes"), func(t *testing.T) {
+			s := newSite(t, size)
+			defer s.stop()
+			s.passwd(password("ada"), password("watcher"))
+			s.start()
+			s.absent("ada", "away")
+			s.stop()
+			for _, n := range s.nodes {
+				n.flags = append(n.flags, config.Flag{Name: "limits-max-session-expiry", Value: "1s"})
+			}
+			s.start()
+			for s.collects("away") {
+				time.Sleep(50 * time.Millisecond)
+			}
+			if wills := s.wills(); len(wills) != 1 {
+				t.Errorf("published %v, want the will of the session that has ended", wills)
+			}
+		})
+	}
+}

@@ -233,12 +233,21 @@ func (c *codec) session(s *session, l *loader) {
 			put(&s.inflight, *serial, f)
 		}
 	})
-	uncertain := s.resendBelow > s.queue.first
-	if c.more(uncertain || hasDetails(&s.connection) || s.epoch == 0 && s.connection != store.Connection{}) {
+	uncertain, withheld := s.resendBelow > s.queue.first, s.willWithheld && s.will != nil
+	if c.more(uncertain || withheld || hasDetails(&s.connection) || s.epoch == 0 && s.connection != store.Connection{}) {
 		c.wholeConnection(&s.connection)
 	}
-	if c.more(uncertain) {
-		number(c, &s.resendBelow)
+	if c.more(uncertain || withheld) {
+		resendBelow := s.resendBelow
+		if !uncertain { // a node that has loaded the session no longer knows it
+			resendBelow = 0
+		}
+		if number(c, &resendBelow); c.reading {
+			s.resendBelow = resendBelow
+		}
+	}
+	if c.more(withheld) {
+		c.flag(&s.willWithheld)
 	}
 }
 

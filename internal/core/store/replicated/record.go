@@ -19,6 +19,7 @@ const (
 	rulesFormat   = 5 // the rules belong to the cluster
 	historyFormat = 6 // the queue of a history refuses no message, and is no part of all queues together
 	idFormat      = 6 // a session knows which messages a failed node may have sent
+	reviewFormat  = 6 // see review.go
 	format        = idFormat
 	frameFormat   = 1 // of forwarded messages
 )
@@ -111,8 +112,10 @@ const (
 	kindAskRules
 	kindOpen // a new cluster takes clients
 
-	// Format 5 does not have this.
+	// Format 5 does not have these.
 	kindImportLastID // acts on the session that has the record's epoch, before it has messages
+	kindWithholdWill
+	kindExpireSession
 )
 
 // claimMode says what a claim does if the session exists.
@@ -149,7 +152,8 @@ type record struct {
 
 	forwarded progress
 
-	replaces uint64 // the epoch of the connection that a claim will evict; only its writer knows this
+	willOf   *session // whose will the state publishes; it is not stored
+	replaces uint64   // the epoch of the connection that a claim will evict; only its writer knows this
 }
 
 func (c *codec) record(r *record) {
@@ -184,6 +188,10 @@ func (c *codec) record(r *record) {
 		c.text(&r.name)
 		number(c, &r.forwarded.stream)
 		number(c, &r.forwarded.messages)
+	case kindWithholdWill, kindExpireSession:
+		c.text(&r.name)
+		number(c, &r.serial)
+		c.flag(&r.armed)
 	case kindExpireRetained:
 		c.text(&r.name)
 		number(c, &r.serial)

@@ -247,6 +247,8 @@ func (st *state) apply(r *record) error {
 		if s := st.sessions[r.name]; s != nil && s.node == nil && slices.Contains(r.forbidden, s.number) {
 			st.withdraw(s, r.serial, true)
 		}
+	case kindWithholdWill, kindExpireSession:
+		return st.applyReview(r)
 	case kindExpireRetained:
 		if m := st.retained[r.name]; m != nil && m.serial == r.serial {
 			st.reportDrop(nil, m.publish, store.Expired)
@@ -272,7 +274,7 @@ func (st *state) applyToSession(s *session, r *record) {
 		st.release(s, st.now-r.age)
 	case kindPublishWill:
 		s.will, st.dying = nil, s
-		_ = st.publish(&record{msg: r.msg, forbidden: r.forbidden}, nil, st.irreplaceable()) // it cannot be refused
+		_ = st.publish(&record{msg: r.msg, forbidden: r.forbidden, willOf: s}, nil, st.irreplaceable()) // it cannot be refused
 		st.dying = nil
 	case kindIdentify:
 		s.connection, s.reader = r.connection, nil

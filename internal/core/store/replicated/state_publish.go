@@ -24,7 +24,11 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 		a.Publisher = from.clientID
 	}
 	st.targets = st.targets[:0]
-	matched, shared := st.match(&a, from, r.forbidden)
+	own := from
+	if r.willOf != nil && st.format >= reviewFormat {
+		own = r.willOf
+	}
+	matched, shared := st.match(&a, own, r.forbidden)
 	if err := st.refusal(p, kind); err != nil {
 		return err
 	}
@@ -51,8 +55,8 @@ func (st *state) publish(r *record, from *session, kind sess.Kind) error {
 }
 
 // match fills st.targets, a.Direct and a.Members. It reports whether any subscription matches, and whether a shared one
-// does.
-func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (matched, shared bool) {
+// does. The session own does not get the message through subscriptions with No Local [MQTT-3.8.3-3].
+func (st *state) match(a *store.Arrival, own *session, forbidden []uint64) (matched, shared bool) {
 	found, direct := st.matches.Find(a.Msg.Topic()), len(st.effects.direct)
 	var groups []*group
 	for i := range found.Subs {
@@ -61,7 +65,7 @@ func (st *state) match(a *store.Arrival, from *session, forbidden []uint64) (mat
 			groups = append(groups, found.Subs[i].To.group)
 			continue
 		}
-		sub, ids := found.For(&found.Subs[i], s == from)
+		sub, ids := found.For(&found.Subs[i], s == own)
 		if sub == nil || s.ended || s.isIn(forbidden) {
 			continue
 		}

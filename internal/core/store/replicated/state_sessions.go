@@ -40,6 +40,7 @@ type session struct {
 
 	connection store.Connection // the last one; zero if it is not known
 
+	willWithheld   bool // the access rules deny the will at present
 	ended          bool
 	deadline, size rank
 	subscriber     subscriber
@@ -115,7 +116,7 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 		st.addSession(s)
 	}
 	s.user = cmp.Or(r.User, s.user)
-	s.expiry, s.since, s.will = r.Expiry, st.now, r.Will // [MQTT-3.1.3-9]
+	s.expiry, s.since, s.will, s.willWithheld = r.Expiry, st.now, r.Will, false // [MQTT-3.1.3-9]
 	s.epoch, s.claimed, s.node, s.connection, s.reader = epoch, epoch, st.writer, r.Connection, nil
 	st.byEpoch[epoch] = s
 	st.deadlines.set(s, 0)
@@ -202,16 +203,20 @@ func (st *state) settle(s *session) {
 	st.unsaved.session(s)
 	willDue, endDue := s.timers().Due(st.now)
 	if endDue {
-		if s.expiry > 0 && st.writer.name == st.self {
-			st.effects.expired++
-		}
-		st.end(s)
+		st.expireSession(s)
 		return
 	}
 	if willDue {
 		st.publishWill(s)
 	}
 	st.schedule(s)
+}
+
+func (st *state) expireSession(s *session) {
+	if s.expiry > 0 && st.writer.name == st.self {
+		st.effects.expired++
+	}
+	st.end(s)
 }
 
 func (s *session) timers() sess.Timers {
@@ -226,9 +231,14 @@ func (st *state) schedule(s *session) { st.deadlines.set(s, s.timers().Next()) }
 
 // publishWill publishes and removes the will. [MQTT-3.1.2-8], [MQTT-3.1.2-10]
 func (st *state) publishWill(s *session) {
-	if w := s.will; w != nil {
-		s.will = nil
-		_ = st.publish(&record{msg: w.Msg}, nil, st.irreplaceable()) // it cannot be refused
+	w := s.will
+	s.will = nil
+	switch {
+	case w == nil:
+	case s.willWithheld:
+		st.reportDrop(s, w.Msg, store.WillWithheld)
+	default:
+		_ = st.publish(&record{msg: w.Msg, willOf: s}, nil, st.irreplaceable()) // it cannot be refused
 		st.noteUnchecked(w.Msg)
 	}
 }

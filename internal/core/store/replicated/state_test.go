@@ -104,7 +104,7 @@ func randomRecord(r *rand.Rand, st *state) record {
 			kindDetach, kindHandOn, oneOf(r, kindAskRules, kindPublish, kindPublish)),
 		msg: publishOf(m), name: oneOf(r, name, id), id: uint16(r.IntN(4)), rank: uint16(r.IntN(2)),
 		expiry: oneOf[uint32](r, 0, 3, neverExpires),
-		armed: r.IntN(2) == 0, mode: claimMode(r.IntN(3)), options: deliveryOptions{qos: m.QoS}, filters: []string{filter},
+		armed:  r.IntN(2) == 0, mode: claimMode(r.IntN(3)), options: deliveryOptions{qos: m.QoS}, filters: []string{filter},
 		subs: []store.Sub{{Filter: filter, ID: uint32(r.IntN(4)), Options: packet.SubOptions(r.IntN(3) | r.IntN(4)<<2)}},
 		rules: &store.Rules{
 			Queue:     sess.Limits{Messages: oneOf(r, 0, 5), Policy: sess.Policy(r.IntN(3)), TotalMessages: oneOf[int64](r, 0, 20)},
