@@ -57,8 +57,8 @@ type Cluster interface {
 	// Disown removes the will of an absent client, and with end its whole session. It does nothing unless the session
 	// still has this Connection.UserID. It blocks.
 	Disown(clientID, userID string, end bool) error
-	// WithholdWill says whether the will of a session is dropped when the engine would publish it. ExpireSession ends the
-	// session of an absent client as if it had expired. Both do nothing unless the session still has this
+	// WithholdWill says whether the will of a session is dropped when the engine would publish it. ExpireSession ends
+	// the session of an absent client as if it had expired. Both do nothing unless the session still has this
 	// SessionInfo.Claim. They may block, and may return before they have taken effect.
 	WithholdWill(clientID string, claim uint64, withheld bool) error
 	ExpireSession(clientID string, claim uint64) error

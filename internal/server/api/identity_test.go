@@ -179,8 +179,12 @@ func TestLoginsInTheCatalog(t *testing.T) {
 	if _, hasB := nodes[2].open(b, time.Now()); hasA || !hasB {
 		t.Error("a node that starts later judges otherwise")
 	}
+	code := nodes[0].newCode(caller{name: "owner", role: Admin}, time.Now())
 	if err := nodes[2].endAll(ctx); err != nil || valid(b) != 0 || valid(logIn(&nodes[0], "c")) != 2 {
 		t.Errorf("after the end of all logins: %v", err)
+	}
+	if _, ok := nodes[0].use(code, time.Now()); ok {
+		t.Error("an unused link of another node outlasts the end of all logins")
 	}
 }
 

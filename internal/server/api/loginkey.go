@@ -65,6 +65,9 @@ func (l *logins) adopt(b []byte) bool {
 		return false
 	}
 	if !bytes.Equal(l.key, b[:keyBytes]) {
+		if l.key != nil { // another node has ended all logins
+			l.codes = nil
+		}
 		l.key, l.ended = slices.Clone(b[:keyBytes]), map[signature]time.Time{}
 	}
 	for r := range slices.Chunk(b[keyBytes:], recordBytes) {

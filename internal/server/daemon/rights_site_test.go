@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -141,8 +142,9 @@ func (s *rightsSite) open() {
 	for _, name := range append([]string{"certified"}, s.names()...) {
 		file += fmt.Sprintf(`{"role": %q, "rules": [{"allow": "both", "topics": ["to/%%u/#", "wills/%%u/#", "end/%%u"]}]}`+"\n", name)
 	}
-	hash, err := auth.HashChosen([]byte("secret"))
+	filed, err := os.ReadFile(s.nodes[0].users)
 	must(err)
+	hash := regexp.MustCompile(`watcher:(.*)`).FindSubmatch(filed)[1] // a fast one of the same password
 	for _, d := range s.devices {
 		switch {
 		case d.method == auth.Identity:
@@ -211,7 +213,8 @@ func (s *rightsSite) openConn(node int, leaf *pki.Leaf) (*raw.Conn, error) {
 
 // connect returns nil if the device is refused.
 func (d *device) connect(s *rightsSite, node int, session string, will *packet.Will) *raw.Conn {
-	k := packet.Connect{ClientID: d.name + "." + session, SessionExpiry: 86400, KeepAlive: 600, Will: will, Username: d.name, HasUsername: true}
+	k := packet.Connect{ClientID: d.name + "." + session, SessionExpiry: 86400, KeepAlive: 600, Will: will}
+	k.Username, k.HasUsername = d.name, true
 	switch d.method {
 	case auth.Identity, auth.PasswordFile:
 		k.Password = []byte("secret")
@@ -269,7 +272,8 @@ func (d *device) mustConnect(s *rightsSite, session string, will *packet.Will) *
 
 func (s *rightsSite) subscribe(c *raw.Conn, filter string) {
 	codes, err := c.Subscribe(s.ctx, 2, filter)
-	if must(err); codes[0].Failed() {
+	must(err)
+	if codes[0].Failed() {
 		panic("the subscription to " + filter + " is refused")
 	}
 }
@@ -281,9 +285,11 @@ func (s *rightsSite) publish(topic string, q packet.QoS) {
 // received returns how many messages a connection gets before one that is published now.
 func (s *rightsSite) received(d *device, c *raw.Conn) (n int) {
 	s.subscribe(c, "end/"+d.name)
-	for s.publish("end/"+d.name, 1); ; n++ {
+	s.publish("end/"+d.name, 1)
+	for ; ; n++ {
 		m, err := c.NextMessage(s.ctx)
-		if must(err); string(m.Topic()) == "end/"+d.name {
+		must(err)
+		if string(m.Topic()) == "end/"+d.name {
 			must(c.Acknowledge(s.ctx, m))
 			return n
 		}

@@ -92,7 +92,8 @@ func TestEndedRights(t *testing.T) {
 			for _, c := range credentials {
 				for _, e := range endings() {
 					if e.applies(c) {
-						s.devices = append(s.devices, &device{name: fmt.Sprint(c.method, "-", c.stored, "-", e.name), credential: c, ending: e})
+						name := fmt.Sprint(c.method, "-", c.stored, "-", e.name)
+						s.devices = append(s.devices, &device{name: name, credential: c, ending: e})
 					}
 				}
 			}
@@ -124,7 +125,8 @@ func TestEndedRights(t *testing.T) {
 // and two absent sessions with messages in flight and in their queues.
 func (s *rightsSite) holdEverything(d *device) {
 	will := func(name string, delay uint32) *packet.Will {
-		return &packet.Will{Message: packet.Message{Topic: "wills/" + d.name + "/" + name, Payload: []byte("x"), QoS: 1, Retain: true}, Delay: delay}
+		m := packet.Message{Topic: "wills/" + d.name + "/" + name, Payload: []byte("x"), QoS: 1, Retain: true}
+		return &packet.Will{Message: m, Delay: delay}
 	}
 	must(d.mustConnect(s, "away", will("away", 3600)).DisconnectWith(s.ctx, &packet.Disconnect{Code: packet.DisconnectWithWillMessage}))
 	for _, name := range []string{"early", "late"} {
@@ -151,11 +153,15 @@ func (s *rightsSite) checkConnection(d *device) {
 		}
 		return
 	}
-	for s.publish("to/"+d.name+"/here", 1); s.received(d, d.conn) > 0 == (d.loss == losesTopics); s.publish("to/"+d.name+"/here", 1) {
-		if d.loss == losesNothing || s.ctx.Err() != nil {
-			s.t.Errorf("%s: the connection gets messages: %t", d.name, d.loss == losesTopics)
-			return
+	for {
+		s.publish("to/"+d.name+"/here", 1)
+		switch got := s.received(d, d.conn); {
+		case got > 0 && d.loss == losesTopics && s.ctx.Err() == nil: // the change may still be on its way
+			continue
+		case got != map[loss]int{losesNothing: 1}[d.loss]:
+			s.t.Errorf("%s: the connection gets %d messages", d.name, got)
 		}
+		return
 	}
 }
 

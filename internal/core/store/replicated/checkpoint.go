@@ -242,7 +242,8 @@ func (c *codec) session(s *session, l *loader) {
 		if !uncertain { // a node that has loaded the session no longer knows it
 			resendBelow = 0
 		}
-		if number(c, &resendBelow); c.reading {
+		number(c, &resendBelow)
+		if c.reading {
 			s.resendBelow = resendBelow
 		}
 	}
