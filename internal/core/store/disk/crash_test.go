@@ -102,7 +102,6 @@ type life struct {
 	open    []store.Delivery    // delivered and not acknowledged, in order
 	sent    map[uint16]delivery // QoS 2 by packet identifier
 	over    map[string]bool     // acknowledged by the client; may be delivered once more, except QoS 2
-	pid     uint16
 }
 
 type delivery struct {
@@ -251,9 +250,8 @@ func (w *world) next(l *life) (n int) {
 		l.waiting = l.waiting[1:]
 		l.open = append(l.open, d)
 		if d.QoS == 2 {
-			l.pid++
-			l.sent[l.pid] = delivery{d: d}
-			if err := do(w.t, func(c store.Completer) (bool, error) { return l.s.RecordPublish(d.LSN, l.pid, c, 0), nil }); err != nil {
+			l.sent[d.ID] = delivery{d: d}
+			if err := do(w.t, func(c store.Completer) (bool, error) { return l.s.RecordPublish(d.LSN, d.ID, c, 0), nil }); err != nil {
 				w.t.Fatal(err)
 			}
 		}
@@ -349,7 +347,17 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 	sent := map[uint16]delivery{}
 	for _, o := range s.Out {
 		x, known := l.sent[o.ID]
-		switch {
+		switch i := slices.IndexFunc(l.open, func(d store.Delivery) bool { return d.ID == o.ID }); {
+		case o.Delivery.QoS == 1 && i >= 0 && body(l.open[i]) == body(o.Delivery): // it was sent before one with QoS 2
+			l.open = slices.Delete(l.open, i, i+1)
+			open = append(open, o.Delivery)
+			continue
+		case o.Delivery.QoS == 1 && len(l.waiting) > 0 && l.waiting[0] == body(o.Delivery): // an earlier crash has queued it again
+			l.waiting, open = l.waiting[1:], append(open, o.Delivery)
+			continue
+		case o.Delivery.QoS == 1 && l.over[body(o.Delivery)]: // its PUBACK was received, but that was not written
+			s.Session.Ack(o.LSN)
+			continue
 		case !known && !o.PubrecSeen:
 			t.Fatalf("%s: %d is in flight, and was not sent", id, o.ID)
 		case !known: // its PUBCOMP was received, but that was not written
@@ -365,7 +373,7 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 	if len(sent) != len(l.sent) {
 		t.Fatalf("%s: %d of QoS 2 in flight, want %d", id, len(sent), len(l.sent))
 	}
-	// QoS 1 messages that were delivered are queued again in order, before the rest.
+	// The other QoS 1 messages that were delivered are queued again in order, before the rest.
 	var again []string
 	for _, d := range l.open {
 		if d.QoS == 1 {

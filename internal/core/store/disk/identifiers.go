@@ -132,6 +132,27 @@ func (q *queue) continueIDs(n numbering) {
 	}
 }
 
+// loseTrack records that a crash has ended the connection, which may have sent any queued message. Those before a
+// recorded one join it in flight, so that they are sent again in their order [MQTT-4.6.0-1].
+func (q *queue) loseTrack() {
+	if q.n() == 0 {
+		return
+	}
+	w, newest := q.ensureWindow(), uint64(0)
+	w.resendUpTo = q.last
+	for _, o := range w.out {
+		newest = max(newest, o.lsn)
+	}
+	for q.waiting() < newest {
+		p := q.wait.Load().walk()
+		r := p.next()
+		if _, inUse := w.out[r.id]; inUse || r.qos != 1 {
+			return
+		}
+		q.saveOutbound(q.handOut(), r.id, outbound{lsn: r.lsn})
+	}
+}
+
 // hasUncertain reports whether an unfinished message may have been sent before a crash.
 func (q *queue) hasUncertain() bool {
 	return q.w != nil && q.w.resendUpTo != 0 && q.floor() <= q.w.resendUpTo

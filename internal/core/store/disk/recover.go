@@ -430,12 +430,10 @@ func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (*store.S
 	if q.detached == 0 { // it was connected during the crash
 		q.detached = uint32(now)
 		q.arm(true)
-		if q.n() > 0 {
-			q.ensureWindow().resendUpTo = q.last
-		}
 		if !e.requestCommit(nil, 0) {
 			return nil, e.err
 		}
+		q.loseTrack()
 		q.save()
 	}
 	st := &store.StoredSession{

@@ -25,9 +25,27 @@ func (o deliveryOptions) packetID(serial uint64) uint16 {
 }
 
 // loseTrack records that a connection ends without a word from its node, which may have sent any queued message.
+// Those before a recorded one join it in flight, so that they are sent again in their order [MQTT-4.6.0-1].
 func (st *state) loseTrack(s *session) {
-	if st.format >= idFormat && !s.isForward() {
-		s.resendBelow = s.queue.end()
+	if st.format < idFormat || s.isForward() {
+		return
+	}
+	s.resendBelow = s.queue.end()
+	var newest uint64
+	var inUse map[uint16]bool
+	for serial, f := range s.inflight {
+		put(&inUse, f.id, true)
+		if serial != importedSerial(f.id) {
+			newest = max(newest, serial)
+		}
+	}
+	for serial, e := range s.queue.all() {
+		id := e.packetID(serial)
+		if serial >= newest || inUse[id] || e.qos != 1 {
+			return
+		}
+		inUse[id] = true
+		st.sent(s, serial, id, 0, e.qos)
 	}
 }
 
