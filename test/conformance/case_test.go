@@ -36,6 +36,8 @@ type env struct {
 	prefix string
 	began  time.Time
 	n      atomic.Int32
+
+	restarter *restarter // nil unless it is one of restartCases
 }
 
 // unique is a short name that no other case uses.
@@ -52,7 +54,11 @@ func (e *env) dial() *client {
 
 func (e *env) dialVersion(v byte) *client {
 	e.Helper()
-	nc, err := dial()
+	connect := dial
+	if e.restarter != nil {
+		connect = func() (net.Conn, error) { return dialTCP(e.restarter.tcp) }
+	}
+	nc, err := connect()
 	if err != nil {
 		e.Fatalf("dial: %v", err)
 	}
@@ -69,6 +75,9 @@ func dial() (net.Conn, error) {
 // begin opens a connection, sends a CONNECT, and does not wait for the answer.
 func (e *env) begin(k connect) *client {
 	e.Helper()
+	if e.restarter != nil {
+		e.restarter.beforeConnect(e, k.id)
+	}
 	c := e.dial()
 	c.hail(k)
 	return c
@@ -101,9 +110,14 @@ func (c *client) welcome() *client {
 	return c
 }
 
-// client is a clean client with nothing special.
+// client is a clean client with nothing special. In a case with restarts its session outlasts them.
 func (e *env) client() *client {
 	e.Helper()
+	if r := e.restarter; r != nil {
+		c := e.connect(lasting(e.unique()))
+		r.helpers = append(r.helpers, c)
+		return c
+	}
 	return e.connect(connect{})
 }
 
@@ -151,10 +165,11 @@ var versionNames = map[byte]string{v31: "3.1", v311: "3.1.1", v5: "5.0"}
 
 // allCases is every case there is.
 func allCases() []testCase {
-	return slices.Concat(connectCases(), authCases(), sessionCases(), willCases(), publishCases(), retainCases(), propertyCases(),
+	cases := slices.Concat(connectCases(), authCases(), sessionCases(), willCases(), publishCases(), retainCases(), propertyCases(),
 		aliasCases(), flowCases(), quotaCases(), subscribeCases(), unsubscribeCases(), sharedCases(), topicCases(), errorCases(), wsCases(),
 		badCases(), serverCases(), furtherCases(), loadCases(),
 		configCases(), edgeCases(), tableCases())
+	return append(cases, restartCases(cases)...)
 }
 
 // TestCases runs every case in every version that it is for, all in parallel, beside a pair of clients that must not

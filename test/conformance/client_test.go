@@ -45,6 +45,9 @@ func (c *client) send(parts ...[]byte) {
 }
 
 func (c *client) write(parts ...[]byte) error {
+	if r := c.e.restarter; r != nil {
+		r.unused = false
+	}
 	c.nc.SetWriteDeadline(time.Now().Add(patience))
 	_, err := c.nc.Write(cat(parts...))
 	return err
@@ -354,9 +357,15 @@ func (c *client) leave(last []byte) {
 	c.nc.Close()
 }
 
-// drop ends the connection without a word, and waits until the server has taken note.
+// drop ends the connection without a word, and waits until the server has taken note. In a case with restarts the
+// program ends instead.
 func (c *client) drop() {
 	c.e.Helper()
+	if r := c.e.restarter; r != nil {
+		c.alive()
+		r.restart(c.e)
+		return
+	}
 	if h, ok := c.nc.(interface{ CloseWrite() error }); ok {
 		h.CloseWrite()
 		for {

@@ -13,8 +13,9 @@
 //
 // Start reading at main_test.go (the program under test) and case_test.go (what a case is). wire_test.go builds
 // packets, valid or not; decode_test.go reads, strictly, what the server sends; client_test.go is the connection with
-// its expectations; ws_test.go carries it in WebSocket frames. The cases are in the files *_cases_test.go, and
-// time_test.go says how they judge times on a busy machine;
+// its expectations; ws_test.go carries it in WebSocket frames. The cases are in the files *_cases_test.go;
+// restart_cases_test.go repeats those about sessions with a stop or a kill in the middle, and time_test.go says how
+// they judge times on a busy machine.
 // malformed_*_test.go generates and runs the table of bad packets. testdata/statements.tsv maps every normative
 // statement of 5.0 and 3.1.1, and every known edge case, to its cases or to the reason why a server cannot be held to
 // it; statements_test.go checks that nothing is missing there.

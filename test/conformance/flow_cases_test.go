@@ -20,6 +20,7 @@ func flowCases() []testCase {
 		{"redelivery-pubrel", all, redeliveryPubrel},
 		{"redelivery-order", all, redeliveryOrder},
 		{"redelivery-only-at-reconnect", all, redeliveryOnlyAtReconnect},
+		{"late-puback", all, latePuback},
 		{"error-ack-ends-flow", five, errorAckEndsFlow},
 		{"identifiers-unused", all, identifiersUnused},
 		{"reason-codes", five, reasonCodes},
@@ -222,6 +223,27 @@ func redeliveryOrder(e *env) {
 	if p := sub.message(); p.payload != "waits" || p.dup() {
 		e.Errorf("got %s, want what waited", p)
 	}
+}
+
+// latePuback: a PUBACK for a message of an earlier connection confirms that message and no other, even if it comes twice.
+func latePuback(e *env) {
+	pub, sub := e.client(), e.connect(lasting(e.unique()))
+	sub.want(e.topic("t"), 1)
+	pub.publish(message{topic: e.topic("t"), payload: "done", qos: 1})
+	pub.publish(message{topic: e.topic("t"), payload: "slow", qos: 1})
+	done, slow := sub.receive("done"), sub.message()
+	sub.drop()
+	pub.publish(message{topic: e.topic("t"), payload: "new", qos: 1})
+	sub = e.connect(lasting(sub.id))
+	sub.message()
+	fresh := sub.message()
+	sub.send(ack(tPUBACK, done.id), ack(tPUBACK, slow.id), ack(tPUBACK, slow.id))
+	sub.alive()
+	sub = sub.again()
+	if p := sub.message(); p.payload != "new" || p.id != fresh.id || !p.dup() {
+		e.Errorf("got %s, want %s again", p, fresh)
+	}
+	sub.quiet()
 }
 
 // redeliveryOnlyAtReconnect: nothing is sent again while the connection lasts.
