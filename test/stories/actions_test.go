@@ -27,10 +27,7 @@ func (p *player) act(c *client, parts []words) {
 	case "hold":
 		c.holds = true
 	case "ack":
-		if c.holds = c.holds && w.has("one"); l != nil {
-			l.acknowledge(1, p.record)
-			p.step(func() {})
-		}
+		p.acknowledge(c, w)
 	case "drop", "disconnect":
 		if l != nil {
 			p.leave(l, w)
@@ -47,6 +44,23 @@ func (p *player) act(c *client, parts []words) {
 			p.write(c.link, parts)
 		}
 	}
+}
+
+func (p *player) acknowledge(c *client, w words) {
+	if w.has("late") && c.link == nil {
+		p.connect(c, c.last)
+	}
+	c.holds = c.holds && (w.has("one") || w.has("late"))
+	switch {
+	case c.link == nil || p.model.failure != nil:
+		return
+	case w.has("late"):
+		p.catchUp(c)
+		c.link.acknowledgeLate(p.record)
+	default:
+		c.link.acknowledge(1, p.record)
+	}
+	p.step(func() {})
 }
 
 // catchUp ends the stall of a connection. The model must know what was sent before a connection or subscription ends,

@@ -49,8 +49,9 @@ type client struct {
 	holds      bool
 	stalls     bool
 	packetID   uint16
-	unreleased []*request // its QoS 2 messages without a PUBCOMP
-	only       string     // see mayUse
+	unreleased []*request   // its QoS 2 messages without a PUBCOMP
+	late       []packet.Ack // the PUBACKs that it still owed when a connection ended
+	only       string       // see mayUse
 }
 
 // link is a connection.
@@ -105,7 +106,7 @@ func (l *link) sendMessage(r *request, dup bool) {
 // a PUBREL behaves as if the PUBREC was lost.
 func (l *link) resume(present bool) {
 	if !present {
-		l.unreleased = nil
+		l.unreleased, l.late = nil, nil
 	}
 	for _, r := range l.unreleased {
 		if r.released {
@@ -144,6 +145,12 @@ func (l *link) exchange(buffer []byte, record func(event)) (moved bool) {
 
 func (l *link) close() {
 	l.closed, l.requests = true, nil
+	for _, a := range l.owed {
+		if a.Kind == packet.PUBACK {
+			l.late = append(l.late, a)
+		}
+	}
+	l.owed = nil
 	check(l.socket.Close())
 	if l.client.link == l {
 		l.client.link = nil
@@ -203,6 +210,13 @@ func (l *link) answer(id uint16, code packet.Reason) *request {
 	r := l.requests[i]
 	r.answered, r.code, l.requests = true, code, slices.Delete(l.requests, i, i+1)
 	return r
+}
+
+// acknowledgeLate sends the PUBACKs of earlier connections, like a worker that has finished its old jobs.
+func (l *link) acknowledgeLate(record func(event)) {
+	n := len(l.late)
+	l.owed, l.late = append(l.late, l.owed...), nil
+	l.acknowledge(n, record)
 }
 
 // acknowledge sends the n oldest acknowledgements that the client owes.

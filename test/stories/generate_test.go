@@ -26,6 +26,7 @@ var features = strings.Fields("v3 shared retain will expiry hold queue qos0 larg
 // themes are features that often fail together. A story has one of them besides its random features.
 var themes = []string{
 	"", "", "shared hold", "shared rules restart", "queue expiry", "queue rules restart", "retain hold", "will disk", "qos0 large",
+	"hold restart kill",
 }
 
 func generate(seed uint64) story {
@@ -55,6 +56,7 @@ func generate(seed uint64) story {
 	for n := len(s) + 8 + g.IntN(25); len(s) < n; {
 		if line := g.event(pick(g, g.clients...)); line != "" {
 			s = append(s, line)
+			s = append(s, g.lateAcks(line)...)
 		}
 	}
 	s[0] += g.maybe("", 50, "unobserved")
@@ -62,6 +64,15 @@ func generate(seed uint64) story {
 		s[i] = format(parse(s[i]))
 	}
 	return s
+}
+
+// lateAcks often follows a restart with a new message, and with acknowledgements for old ones.
+func (g *generator) lateAcks(line string) []string {
+	restarts := strings.HasPrefix(line, "restart") || strings.HasPrefix(line, "kill")
+	if !restarts || !g.uses["hold"] || g.IntN(3) == 0 {
+		return nil
+	}
+	return []string{"p " + g.publish(), pick(g, g.clients...) + " ack late"}
 }
 
 func pick[T any](g *generator, among ...T) T { return among[g.IntN(len(among))] }
@@ -100,7 +111,7 @@ func (g *generator) event(c string) string {
 	case n < 65 && g.uses["large"]:
 		return c + pick(g, " stall", " stall", " read")
 	case n < 72 && g.uses["hold"]:
-		return c + pick(g, " hold", " hold", " hold", " ack", " ack one")
+		return c + pick(g, " hold", " hold", " hold", " ack", " ack one", " ack late")
 	case n >= 72 && n < 76 && g.uses["batch"]:
 		return g.batch(c)
 	case n >= 76 && n < 78 && g.uses["batch"]:

@@ -251,6 +251,7 @@ func (m *model) receive(e event) {
 			m.fail("window exceeded", "%s gets %v with %v in flight [MQTT-3.3.4-9]", s.id, p, l.flying)
 		}
 		l.flying[p.ID] = true
+		m.checkIdentifier(e)
 	}
 	var best *claim
 	problem := "message without a claim"
@@ -280,6 +281,21 @@ func (m *model) receive(e event) {
 	}
 }
 
+// checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No story
+// has enough messages or crashes to use up the identifiers.
+func (m *model) checkIdentifier(e event) {
+	s, p := e.link.session, e.publish
+	switch before, used := s.meanings[p.ID]; {
+	case s.meanings == nil:
+	case !used:
+		s.meanings[p.ID] = e.name
+	case before != e.name:
+		m.fail("identifier with two meanings", "%s gets %s with the identifier of %s: %v", s.id, e.name, before, p)
+	case !p.Dup():
+		m.fail("repeated without DUP", "%s gets %s again: %v [MQTT-3.3.1-1]", s.id, e.name, p)
+	}
+}
+
 // isFor reports whether a PUBLISH may be for the subscription of a claim.
 func (m *model) isFor(c *claim, p *packet.Publish) bool {
 	ids := p.SubIDs(nil)
@@ -302,6 +318,8 @@ func (m *model) objection(c *claim, e event) string {
 		return "delivered although counted as lost"
 	case c.state != waiting:
 		return "delivered twice"
+	case c.group == nil && c.to == s && c.sentWith > 0 && c.id != p.ID: // [MQTT-4.4.0-1]
+		return "repeated with another identifier"
 	case c.retained && !p.Retain() || p.Retain() && !c.flagged: // [MQTT-3.3.1-12]
 		return "with the wrong retain flag"
 	case c.group != nil && !begun && !m.wasMember(s, c.group) && c.made != m.step && s.left != m.step:
@@ -321,12 +339,14 @@ func (m *model) acknowledge(e event) {
 		delete(e.link.flying, e.ack.ID)
 	}
 	for _, c := range m.claims {
-		if c.to == e.link.session && c.id == e.ack.ID && (c.state == sent || c.state == released) {
-			if e.ack.Kind == packet.PUBREC {
-				c.state = released
-			} else {
-				m.settle(c, done)
-			}
+		switch {
+		case c.to != e.link.session || c.id != e.ack.ID || c.state > released:
+		case c.state == waiting: // the PUBACK is late, and the broker may have put the message back into a queue
+			c.optional = true
+		case e.ack.Kind == packet.PUBREC:
+			c.state = released
+		default:
+			m.settle(c, done)
 		}
 	}
 }
@@ -370,7 +390,7 @@ func (m *model) forget(killed bool) {
 		case c.state == waiting:
 			volatile := c.session != nil && c.session.ended || c.group != nil && len(c.group.members) == 0 || c.volatile
 			c.optional = c.optional || killed && (volatile || c.qos == 0 && !c.will || slices.Contains(c.levels, 0) && c.made != m.step)
-		case c.state == sent && c.sentWith == 1 && c.to.link == nil: // its packet identifier is not stored
+		case killed && c.state == sent && c.sentWith == 1 && c.to.link == nil: // it is back in the queue
 			c.state, c.repeat, c.optional = waiting, true, c.to.ended
 		case killed && c.state == lost && m.mayBeUnsaved(c.settled),
 			killed && c.state == done && c.sentWith < 2 && m.began.Sub(c.settled) < unsynced:

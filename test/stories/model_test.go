@@ -64,6 +64,8 @@ type session struct {
 	removed      map[string]packet.SubOptions // the subscriptions that it has unsubscribed from in this step
 	left         int                          // the step in which its last connection ended
 	ended        bool
+	// meanings has the message of each packet identifier. It is nil unless the session has begun as a durable one.
+	meanings map[uint16]string
 }
 
 type subscription struct {
@@ -134,6 +136,9 @@ func (m *model) connect(l *link, k *packet.Connect, r *request) {
 		m.fail("wrong Session Present", "got %v, want %v", r.present, present)
 	} else if !present {
 		s = &session{id: l.id, subs: map[string]*subscription{}, removed: map[string]packet.SubOptions{}}
+		if k.SessionExpiry > 0 {
+			s.meanings = map[uint16]string{}
+		}
 		m.sessions = append(m.sessions, s)
 	}
 	if m.failure != nil {

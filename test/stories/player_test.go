@@ -110,6 +110,12 @@ func (p *player) record(e event) {
 	p.events = append(p.events, e)
 }
 
+func (p *player) recorded() int {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.events)
+}
+
 // step waits for the effects of what was just done, and calls explain to tell the model about it. It does not end near
 // a deadline, where the model could not know whether that has passed.
 func (p *player) step(explain func()) {
@@ -137,8 +143,10 @@ func (p *player) settle() {
 	const pause = 25 * time.Millisecond // a node collects acknowledgements for 20 ms
 	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); {
 		p.exchange()
+		before := p.recorded()
 		time.Sleep(pause)
-		if !p.exchange() && p.level() && !slices.ContainsFunc(p.links, func(l *link) bool { return len(l.requests) > 0 }) {
+		quiet := !p.exchange() && p.recorded() == before // a node also acknowledges what it drops
+		if quiet && p.level() && !slices.ContainsFunc(p.links, func(l *link) bool { return len(l.requests) > 0 }) {
 			return
 		}
 	}

@@ -22,6 +22,7 @@ import (
 //	a pub t; sub t; pub t                                                several packets in one write
 //	a hold                                                               withholds its acknowledgements from now on
 //	a ack one                                                            sends the oldest one; without one, all from now on
+//	a ack late                                                           sends the PUBACKs that its earlier connections have withheld
 //	a stall                                                              reads only while it waits for an answer
 //	a read                                                               reads everything again
 //	a disconnect will
@@ -41,7 +42,7 @@ func (s story) String() string { return strings.Join(s, "\n") }
 type words []string
 
 var vocabulary = strings.Fields(`queue policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain delay
-	nolocal rap rh amid expiry size times empty one down`)
+	nolocal rap rh amid expiry size times empty one late down`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{
