@@ -37,6 +37,7 @@ tests:
       - {series: 'myelin_forward_rejected_messages{job="myelin",instance="well",forward="db"}', values: '0x60'}
 
       - {series: 'myelin_cluster_available{job="myelin",instance="ill"}', values: '1x30 0x30'}
+      - {series: 'myelin_cluster_damaged{job="myelin",instance="ill"}', values: '0x30 1x30'}
       - {series: 'myelin_leaf_up{job="myelin",instance="ill"}', values: '1x30 0x30'}
       - {series: 'myelin_forward_oldest_age_seconds{job="myelin",instance="ill",forward="db"}', values: '0+60x60'}
       - {series: 'myelin_forward_messages_dropped_total{job="myelin",instance="ill",forward="db",reason="queue_full"}', values: '0+1x60'}
@@ -71,6 +72,7 @@ tests:
           - {labels: '{alertname="MyelinDown",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinClientsGone",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinNoMajority",instance="ill"}', value: 1}
+          - {labels: '{alertname="MyelinNodeDamaged",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinLeafDown",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinForwardBehind",instance="ill"}', value: 1}
           - {labels: '{alertname="MyelinForwardDrops",instance="ill"}', value: 1}

@@ -32,6 +32,14 @@ groups:
           description: "For a minute this node has not written to the cluster's log. It acknowledges nothing that must be stored."
           action: "Compare myelin_cluster_nodes_reachable with myelin_cluster_nodes. Start the missing nodes, or repair the network between them."
 
+      - alert: MyelinNodeDamaged
+        expr: myelin_cluster_damaged == 1 or myelin_cluster_recoveries_total > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its files"
+          description: "Its files were damaged, or its state differed from that of the other nodes. It recovers from them by itself."
+          action: "Its log names the file. Keep the other nodes running until it is ready, and check its disk. The alert ends with its next restart."
+
       - alert: MyelinLeafDown
         expr: myelin_leaf_up == 0
         for: 5m

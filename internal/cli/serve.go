@@ -52,7 +52,7 @@ func serveCommand(p Process) *cobra.Command {
 				process.LoginLink = p.Stderr
 			}
 			needsToStop(c.Context(), math.MaxInt64) // shutdown_grace limits it
-			return daemon.Serve(c.Context(), process, cfg, s.load)
+			return daemon.ServeAndRecover(c.Context(), process, cfg, s.load)
 		},
 	}
 	s.withFile(c, p)

@@ -61,7 +61,8 @@ var folders = []folder{
 	{"web", "the web page", "", ""},
 	{
 		"internal/server", "`myelin serve`: the broker with its services", "core broker access dial monitor forward wire observe web",
-		pebble + `/vfs github.com/klauspost/compress github.com/nats-io/nats-server/v2 github.com/nats-io/nats.go
+		pebble + `/vfs github.com/klauspost/compress github.com/minio/highwayhash
+		github.com/nats-io/nats-server/v2 github.com/nats-io/nats.go
 		github.com/prometheus/client_golang github.com/prometheus/client_model go.yaml.in/yaml/v3 golang.org/x/sys`,
 	},
 	{

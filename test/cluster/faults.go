@@ -17,7 +17,7 @@ const (
 	beyondLog   = 45 * time.Second // a large log is kept for a silent node for 30 s, and truncated every 5 s
 )
 
-const shortFaults = "upgrade,kill-leader,kill-follower,kill-all,pause,second-leader,one-way,users"
+const shortFaults = "upgrade,kill-leader,kill-follower,kill-all,pause,second-leader,one-way,users,flipped-bit"
 
 // fault is something that happens to a healthy cluster. inject returns when it has removed the cause.
 type fault struct {
@@ -26,7 +26,7 @@ type fault struct {
 }
 
 func allFaults() []fault {
-	return []fault{
+	return append([]fault{
 		{"upgrade", (*suite).upgrade},
 		{"kill-leader", func(s *suite) { s.kill(s.minority(true), brief) }},
 		{"kill-follower", func(s *suite) { s.kill(s.minority(false), brief) }},
@@ -69,7 +69,7 @@ func allFaults() []fault {
 		{"slow-disk", (*suite).slowOneDisk},
 		{"slow-majority", (*suite).slowMajority},
 		{"clock", (*suite).setClocks},
-	}
+	}, damageFaults()...)
 }
 
 func faultNames() string {

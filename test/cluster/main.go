@@ -21,7 +21,10 @@
 // The fault "users" kills nodes again and again while stored users and roles change; package roster has its checks.
 //
 // The report shows the longest time in which no publisher got an acknowledgement. That time never fails a run: the
-// only limit is -patience. SIGKILL does not discard what was written without a sync, so this is no test of power loss.
+// only limit is -patience.
+//
+// The faults in damage.go spoil each kind of file on a node that a majority needs. "power-cut" discards what all nodes
+// have written without a sync, which SIGKILL does not. It needs root, mkfs.ext4 and loop devices.
 //
 // Start with suite.go and faults.go. ledger.go and owners.go judge what the clients have seen.
 package main
@@ -58,7 +61,7 @@ type options struct {
 	program, clockjump, dir   string
 	previous, previousProgram string
 	nodes, rounds, rate       int
-	kills                     int
+	kills, cuts               int
 	seed                      uint64
 	faults                    []fault
 	duration, patience        time.Duration
@@ -76,6 +79,7 @@ func parse(args []string) (o options, err error) {
 	f.IntVar(&o.nodes, "nodes", 3, "3 or 5")
 	f.IntVar(&o.rounds, "rounds", 1, "how often each fault happens")
 	f.IntVar(&o.kills, "kills", 100, "how often the fault users kills nodes; 1 with -short")
+	f.IntVar(&o.cuts, "cuts", 6, "how often the fault power-cut cuts the power")
 	f.DurationVar(&o.duration, "duration", 0, "begin further rounds until this time has passed")
 	f.IntVar(&o.rate, "rate", 25, "messages per second of each publisher")
 	f.Uint64Var(&o.seed, "seed", 0, "decides the order of the faults and their victims, but not the timing; 0: the time")
@@ -89,8 +93,8 @@ func parse(args []string) (o options, err error) {
 		return o, fmt.Errorf("unknown argument %q", f.Arg(0))
 	case o.nodes != 3 && o.nodes != 5:
 		return o, errors.New("-nodes must be 3 or 5")
-	case o.rounds < 1 || o.rate < 1 || o.kills < 1 || o.patience <= 0:
-		return o, errors.New("-rounds, -rate, -kills and -patience must be positive")
+	case o.rounds < 1 || o.rate < 1 || o.kills < 1 || o.cuts < 1 || o.patience <= 0:
+		return o, errors.New("-rounds, -rate, -kills, -cuts and -patience must be positive")
 	case *short:
 		*names, o.kills = shortFaults, 1
 	}

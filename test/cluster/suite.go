@@ -145,6 +145,14 @@ func (s *suite) checkRecovery() {
 	})
 	s.check(s.owners.check())
 	s.verify()
+	s.checkAgreement()
+}
+
+// checkBetween is checkRecovery between two parts of a fault.
+func (s *suite) checkBetween() {
+	s.inFault.Store(false)
+	s.checkRecovery()
+	s.inFault.Store(true)
 }
 
 // finish stops the publishers, and accounts for their last messages.

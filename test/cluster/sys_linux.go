@@ -40,3 +40,21 @@ func openTUN(name string) (*os.File, error) {
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }
+
+// dropCache stops the ext4 file system that is mounted on a directory, without writing its data or its journal.
+func dropCache(dir string) error {
+	const shutdown, withoutLog = 0x8004587d, 2 // EXT4_IOC_SHUTDOWN, EXT4_GOING_FLAGS_NOLOGFLUSH
+	const loopMajor = 7
+	var own, parent unix.Stat_t
+	if err := errors.Join(unix.Stat(dir, &own), unix.Stat(dir+"/..", &parent)); err != nil {
+		return err
+	}
+	if own.Dev == parent.Dev || unix.Major(uint64(own.Dev)) != loopMajor {
+		return fmt.Errorf("no image is mounted on %s", dir)
+	}
+	f, err := os.Open(dir)
+	if err != nil {
+		return err
+	}
+	return errors.Join(unix.IoctlSetPointerInt(int(f.Fd()), shutdown, withoutLog), f.Close())
+}

@@ -19,3 +19,5 @@ func dieWithParent() *syscall.SysProcAttr { return nil }
 func freeSpace(string) (int64, error) { return 0, errors.ErrUnsupported }
 
 func openTUN(string) (*os.File, error) { return nil, errors.ErrUnsupported }
+
+func dropCache(string) error { return errors.ErrUnsupported }

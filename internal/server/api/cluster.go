@@ -60,7 +60,7 @@ func (s *Server) inCluster(ctx context.Context, f func(context.Context, *cluster
 	case errors.Is(err, cluster.ErrNoNode):
 		p.Status = http.StatusNotFound
 	case errors.Is(err, cluster.ErrDiverged):
-		p.Hint = "stop the node that differs from the majority, and start it with an empty data directory"
+		p.Hint = "a node that differs from the majority recovers by itself; if no majority agrees, see docs/cluster.md"
 	}
 	return p
 }

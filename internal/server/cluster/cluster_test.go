@@ -286,7 +286,7 @@ func TestDifferencesAreReported(t *testing.T) {
 		t.Errorf("got %+v, want io to differ at b", members)
 	}
 	members[1].Digest.Hash = "other"
-	if err := compareDigests(members); !errors.Is(err, ErrDiverged) {
+	if err := compareDigests(members, members[0].Digest.Position); !errors.Is(err, ErrDiverged) {
 		t.Errorf("got %v, want %v", err, ErrDiverged)
 	}
 }

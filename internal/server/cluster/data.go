@@ -28,6 +28,9 @@ type Data struct {
 	dir       string
 	minFree   int64
 	hasImport bool
+
+	note       *note // nil unless the state must be replaced
+	recovering bool  // an earlier run has set files aside
 }
 
 // OpenData locks a data directory. The node refuses messages if its disk has fewer than minFree bytes left; 0 is the
@@ -46,6 +49,9 @@ func OpenData(ctx context.Context, dir string, minFree int64) (*Data, error) {
 	}
 	if d.Closer, err = disk.Lock(dir); err != nil {
 		return nil, fmt.Errorf("open data directory %s: %w", dir, err)
+	}
+	if err := d.findDamage(); err != nil {
+		return nil, errors.Join(err, d.Close())
 	}
 	return d, nil
 }

@@ -3,14 +3,11 @@ package cluster
 import (
 	"context"
 	"encoding/json"
-	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
 )
 
@@ -118,42 +115,3 @@ func (n *Node) Others() []string {
 
 // Answered reports whether the node has told its figures.
 func (r *Report) Answered() bool { return r.Position > 0 }
-
-// ErrDiverged means that two nodes have different states at the same position of the log.
-var ErrDiverged = errors.New("the states of the nodes differ")
-
-// Verify makes all nodes hash their states at the same position of the log, and compares the results.
-func (n *Node) Verify(ctx context.Context) ([]Member, error) {
-	before := n.engine.Status().Position
-	if err := n.engine.Audit(ctx); err != nil {
-		return nil, err
-	}
-	for {
-		members := n.Members(ctx)
-		position := before + 1
-		for _, m := range members {
-			if m.State == Unreachable {
-				return nil, fmt.Errorf("node %s cannot be reached", m.Name)
-			}
-			position = max(position, m.Digest.Position)
-		}
-		late := slices.IndexFunc(members, func(m Member) bool { return m.Digest.Position != position })
-		if late < 0 {
-			return members, compareDigests(members)
-		}
-		if clock.Sleep(ctx, 100*time.Millisecond) != nil {
-			return nil, fmt.Errorf("node %s has not hashed its state in time", members[late].Name)
-		}
-	}
-}
-
-func compareDigests(members []Member) error {
-	if !slices.ContainsFunc(members, func(m Member) bool { return m.Digest != members[0].Digest }) {
-		return nil
-	}
-	list := ""
-	for _, m := range members {
-		list += ", " + m.Name + " has " + m.Digest.Hash
-	}
-	return fmt.Errorf("%w:%s", ErrDiverged, list[1:])
-}

@@ -64,6 +64,8 @@ type Node struct {
 	engine       *replicated.Engine
 	draining     atomic.Bool
 	aboutToDrain atomic.Bool // it checks whether it may
+	recovering   atomic.Bool // it has set damaged files aside
+	recoveries   atomic.Uint64
 
 	mu       sync.Mutex // guards endDrain
 	endDrain func()
@@ -76,6 +78,10 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 	if n.Monitor, err = standby.New(net, o.Monitors, o.Logger); err != nil {
 		return nil, err
 	}
+	if err := o.Data.setStateAside(ctx, net, o); err != nil {
+		return nil, err
+	}
+	n.recovering.Store(exists(o.Data.AsideDir()))
 	n.Broker, err = broker.NewNode(o.Broker, func(node store.Node) (_ store.Cluster, err error) {
 		n.engine, err = replicated.Open(ctx, net, replicated.Options{
 			Node: node, Dir: o.Data.stateDir(), MinFree: o.Data.minFree, Logger: o.Logger, Awaits: o.Awaits,
@@ -85,7 +91,7 @@ func Open(ctx context.Context, net Network, o Options) (_ *Node, err error) {
 		return n.engine, err
 	})
 	if err != nil {
-		return nil, err
+		return nil, o.Data.noteDamage(err)
 	}
 	if err := errors.Join(net.Handle("report", n.serveReport), net.Handle("drain", n.serveDrain)); err != nil {
 		n.Broker.Close()
@@ -110,13 +116,15 @@ type Figures struct {
 	Leads, Available   bool
 	Monitors           bool
 	MonitorFailures    uint64
+	Damaged            bool // it has yet to recover
+	Recoveries         uint64
 }
 
 // Figures returns the figures for metrics.
 func (n *Node) Figures() Figures {
 	return Figures{
 		n.engine.Status(), len(n.net.Roles()), len(n.net.Peers()) + 1, n.net.Leads(), n.engine.Available() == nil,
-		n.Monitor.Role() == standby.Runs, n.Monitor.Failures(),
+		n.Monitor.Role() == standby.Runs, n.Monitor.Failures(), n.recovering.Load(), n.recoveries.Load(),
 	}
 }
 

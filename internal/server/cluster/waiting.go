@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -19,6 +20,8 @@ type Waiting struct {
 	// Obstacle returns why the log cannot be used, or "". connected names the nodes that can be reached. absent says
 	// what is wrong with each of the others, by name, or by address if the name is unknown.
 	Obstacle func() (reason string, connected []string, absent map[string]string)
+	// Damage, if not nil, returns what is wrong with the node's files.
+	Damage func() error
 
 	last atomic.Value // from Awaits
 }
@@ -34,7 +37,17 @@ func (w *Waiting) Reason() error {
 	if len(absent) > 0 {
 		reason = "waiting for " + strings.Join(slices.Sorted(maps.Keys(absent)), ", ") + ": " + reason
 	}
+	if err := w.damage(); err != nil && !strings.Contains(reason, err.Error()) {
+		reason = fmt.Sprintf("this node recovers from damage (%v): %s", err, reason)
+	}
 	return errors.New(reason)
+}
+
+func (w *Waiting) damage() error {
+	if w.Damage == nil {
+		return nil
+	}
+	return w.Damage()
 }
 
 // Serve tells the other nodes what this one waits for. They ask only while it has no Node that answers.
@@ -73,5 +86,7 @@ func (w *Waiting) Members(ctx context.Context) []Member {
 // Figures returns the figures for metrics.
 func (w *Waiting) Figures() Figures {
 	_, connected, absent := w.Obstacle()
-	return Figures{Members: 1 + len(connected) + len(absent), Reachable: 1 + len(connected), Leads: w.Net.Leads()}
+	return Figures{
+		Members: 1 + len(connected) + len(absent), Reachable: 1 + len(connected), Leads: w.Net.Leads(), Damaged: w.damage() != nil,
+	}
 }

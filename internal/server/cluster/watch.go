@@ -51,6 +51,7 @@ func (c *Comparison) set(began time.Time, members []Member) {
 func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 	defer n.setDrain(nil)
 	for logged := map[string]string{}; ; {
+		n.checkRecovery()
 		if now := time.Now(); c.due(now) {
 			members := n.Members(ctx)
 			c.set(now, members)
@@ -66,7 +67,7 @@ func (n *Node) Watch(ctx context.Context, c *Comparison) error {
 		case <-ctx.Done():
 			return nil
 		case <-n.engine.Stopped():
-			return n.engine.Err()
+			return n.o.Data.noteDamage(n.engine.Err())
 		case <-time.After(watchPeriod):
 		}
 	}

@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -72,11 +73,12 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 	if err != nil {
 		return nil, err
 	}
-	m, err := d.newMesh(data.LogDir())
+	m, err := d.newMesh(data)
 	if err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
 	waiting := &cluster.Waiting{Net: network{m}, Version: d.version, Obstacle: m.Obstacle}
+	waiting.Damage = func() error { return cmp.Or(m.Damage(), data.Damage()) }
 	if err := waiting.Serve(); err != nil {
 		return nil, errors.Join(err, data.Close())
 	}
@@ -106,6 +108,9 @@ func (d *daemon) openNode(ctx context.Context, o broker.Options) (leave func(), 
 		Monitors: c.Monitor.Config != "" || c.Monitor.Self, BeforeImport: joinAuthority, Awaits: waiting.Awaits, Stranded: m.Stranded,
 	})
 	if err != nil {
+		if errors.Is(err, cluster.ErrMustRecover) {
+			d.fail(err)
+		}
 		closeMesh()
 		return nil, err
 	}
@@ -147,12 +152,12 @@ func meshOptions(c config.Cluster) (o mesh.Options, err error) {
 	return o, o.Check()
 }
 
-func (d *daemon) newMesh(dir string) (*mesh.Mesh, error) {
+func (d *daemon) newMesh(data *cluster.Data) (*mesh.Mesh, error) {
 	o, err := meshOptions(d.started.Cluster)
 	if err != nil {
 		return nil, err
 	}
-	o.Dir, o.Logger = dir, d.log
+	o.Dir, o.Aside, o.Damage, o.Logger = data.LogDir(), data.AsideDir(), data.LogDamage(), d.log
 	return mesh.New(o)
 }
 

@@ -115,6 +115,7 @@ func TestCatalogWaitsForTheOtherNodes(t *testing.T) {
 func TestCatalogIsInTheDigest(t *testing.T) {
 	withNodes(t, func(t *testing.T, a, b, _ *testNode) {
 		a.edit("x", "1", 0)
+		b.link.Sever("c", true) // else b would stop, because it is in the minority
 		agree := func(value string) bool {
 			b.must(b.db.Set([]byte("crx"), []byte("\x01"+value), pebble.Sync))
 			a.must(a.Audit(t.Context()))

@@ -38,10 +38,18 @@ func (l pebbleLog) Fatalf(format string, args ...any) {
 }
 
 func (e *Engine) openDatabase() (err error) {
+	e.db, err = pebble.Open(e.o.Dir, databaseOptions(e.o, pebbleLog{e.o.Logger, e.stop}))
+	return err
+}
+
+func databaseOptions(from Options, log pebbleLog) *pebble.Options {
 	o := &pebble.Options{
-		FS: e.o.FS, MemTableSize: uint64(e.o.Memory.Share(8 << 20)), CacheSize: e.o.Memory.Share(8 << 20),
+		FS: from.FS, MemTableSize: uint64(from.Memory.Share(8 << 20)), CacheSize: from.Memory.Share(8 << 20),
 		MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
-		FormatMajorVersion: pebble.FormatValueSeparation, Logger: pebbleLog{e.o.Logger, e.stop},
+		FormatMajorVersion: pebble.FormatValueSeparation, Logger: log,
+		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) {
+			log.fail(&DamageError{Err: fmt.Errorf("read %s: %w", info.Path, info.Details)})
+		}},
 	}
 	for i := range o.TargetFileSizes {
 		o.TargetFileSizes[i] = 4 << 20 // a compaction needs room for about ten tables, also on a full disk
@@ -50,8 +58,7 @@ func (e *Engine) openDatabase() (err error) {
 	// each compaction would write those again.
 	messages := pebble.KeyRange{Start: []byte{keyMessage}, End: after(string(keyMessage))}
 	o.Experimental.SpanPolicyFunc = pebble.MakeStaticSpanPolicyFunc(bytes.Compare, messages, pebble.SpanPolicy{})
-	e.db, err = pebble.Open(e.o.Dir, o)
-	return err
+	return o
 }
 
 // eachRow calls f for the rows from a key on, until it fails.
@@ -106,6 +113,10 @@ func (e *Engine) load() error {
 	if err == nil {
 		err = e.catalog.load()
 	}
+	var saved *runningHash
+	if err == nil {
+		saved, err = readSavedHash(e.db)
+	}
 	if err != nil {
 		return fmt.Errorf("read the state in %s: %w", e.o.Dir, err)
 	}
@@ -113,6 +124,9 @@ func (e *Engine) load() error {
 	st.offset = st.now - e.now()
 	e.offset.Store(st.offset)
 	e.saved.Store(st.position)
+	e.mu.Lock()
+	e.hashes.begin(st.position, saved)
+	e.mu.Unlock()
 	e.state.Store(st)
 	e.writer.estimateWith(st)
 	return nil
@@ -127,6 +141,9 @@ func (e *Engine) save(audit bool) {
 	st := e.state.Load()
 	w := checkpointWriter{indexWriter: indexWriter{batch: e.db.NewBatch()}}
 	st.checkpoint(w.write, w.stored)
+	e.mu.Lock()
+	e.hashes.checkpoint(w.write)
+	e.mu.Unlock()
 	position := st.position
 	e.savedAt, e.unsavedBytes = e.now(), 0
 	e.saving.Go(func() {

@@ -69,6 +69,7 @@ type Engine struct {
 	state     atomic.Pointer[state]
 	handovers map[string]*claim // by client identifier
 	digest    Digest
+	hashes    hashes
 	freed     freed
 	recovered bool        // the broker has called Recover, so its access rules are complete
 	unchecked []unchecked // until then
@@ -82,7 +83,8 @@ type Engine struct {
 	nextDeadline atomic.Int64
 
 	// Only the goroutine that applies blocks uses these, and the checkpoint that it has begun.
-	greeted      bool // the state has the hello of this incarnation
+	greeted      bool   // the state has the hello of this incarnation
+	loaded       uint64 // the position of the state at the start, until the node has applied its hello
 	saving       sync.WaitGroup
 	saveErr      error
 	savedAt      int64
@@ -111,17 +113,19 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.room.free.Store(-1)
 	e.writer.format, e.writer.memory = e.writtenFormat, e.o.Memory
 	if err := e.openDatabase(); err != nil {
-		return nil, fmt.Errorf("open the state in %s: %w", o.Dir, err)
+		return nil, classify(fmt.Errorf("open the state in %s: %w", o.Dir, err))
 	}
 	e.catalog = catalog{Table: catalogdb.New(e.db), e: e}
-	err := errors.Join(e.openClock(), e.load())
+	err := errors.Join(e.openClock(), classify(e.load()))
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("full", e.serveFull),
-			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat))
+			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat),
+			net.Handle(hashKind, e.serveHash))
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))
 	}
+	e.loaded = e.saved.Load()
 	e.resumeTime(ctx)
 	e.writer.restart()
 	e.running.Go(func() { e.stop(e.follow()) })
@@ -132,6 +136,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.running.Go(e.runBarrier)
 	e.running.Go(e.watchRoom)
 	e.running.Go(e.reclaim)
+	e.running.Go(e.compareHashes)
 	for range readers {
 		e.running.Go(e.read)
 	}
@@ -181,10 +186,10 @@ func (e *Engine) Close(ctx context.Context) error {
 // Stopped is closed when the engine has failed or was closed.
 func (e *Engine) Stopped() <-chan struct{} { return e.life.Done() }
 
-// Err returns why the engine has failed, or nil.
+// Err returns why the engine has failed, or nil. That is a *DamageError if the fault is in this node's state.
 func (e *Engine) Err() error {
-	if err := context.Cause(e.life); err != errClosed {
-		return err
+	if err := context.Cause(e.life); err != nil && err != errClosed {
+		return classify(err)
 	}
 	return nil
 }

@@ -61,7 +61,7 @@ func withOldNodes(t *testing.T, old bool, test func(t *testing.T, a, b, c *testN
 		}
 		test(t, nodes[0], nodes[1], nodes[2])
 		nodes[0].must(nodes[0].Audit(t.Context()))
-		time.Sleep(time.Second)
+		checkHashes(t, nodes...)
 		for _, n := range nodes {
 			if got, want := n.Status().Digest, nodes[0].Status().Digest; got != want || got.Hash == "" {
 				t.Errorf("%s has the digest %v, want %v", n.name, got, want)

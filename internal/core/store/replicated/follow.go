@@ -1,8 +1,10 @@
 package replicated
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"math"
 	"slices"
 
@@ -72,11 +74,14 @@ func (e *Engine) abandon() {
 func (e *Engine) apply(position uint64, encoded []byte) error {
 	h, records, err := decodeBlock(encoded)
 	if err != nil {
-		return fmt.Errorf("block %d of the log: %w", position, err)
+		return fmt.Errorf("%w: block %d: %w", errBlock, position, err)
 	}
 	st, now := e.state.Load(), e.now()
 	own, formatBefore := e.writer.oldest(h), st.format
-	accepted, released := e.applyLocking(position, h, records, own)
+	if own != nil && !e.greeted {
+		e.reportSetback(st)
+	}
+	accepted, released := e.applyLocking(position, binary.BigEndian.Uint32(encoded[len(encoded)-crc32.Size:]), h, records, own)
 	if err := e.updateCatalog(st.effects.changes, own != nil && accepted); err != nil {
 		return fmt.Errorf("update the catalog in %s: %w", e.o.Dir, err)
 	}
@@ -138,7 +143,7 @@ func (e *Engine) updateCatalog(changes []loggedChange, current bool) error {
 
 // applyLocking changes the state. It leaves the results in own, which is nil for the blocks of other nodes. released
 // are the claims whose sessions have become free.
-func (e *Engine) applyLocking(position uint64, h header, records []byte, own *block) (accepted bool, released []*claim) {
+func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []byte, own *block) (accepted bool, released []*claim) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	st := e.state.Load()
@@ -173,6 +178,7 @@ func (e *Engine) applyLocking(position uint64, h header, records []byte, own *bl
 		waiters[0].err = err
 		waiters = waiters[1:]
 	})
+	e.hashes.add(st, sum)
 	for _, id := range st.effects.released {
 		if c := e.handovers[id]; c != nil {
 			delete(e.handovers, id)

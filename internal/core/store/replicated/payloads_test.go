@@ -72,7 +72,7 @@ func TestABacklogIsOnlyOnDisk(t *testing.T) {
 					t.Errorf("%d bytes count as fetched", st.fetchedBytes)
 				}
 				c.must(eachRow(c.db, nil, func(key, _ []byte) error {
-					if isIndex(key) && len(key) > len(indexPrefix) {
+					if isIndex(key) && len(key) == len(indexKey(0)) {
 						return fmt.Errorf("the index still has %q", key)
 					}
 					return nil

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -90,7 +91,8 @@ func newCluster(t *testing.T, size int) *cluster {
 	for i, address := range addresses {
 		name := fmt.Sprintf("node.%d", i)
 		c.options = append(c.options, Options{
-			Name: name, Dir: t.TempDir(), Listen: address, Join: addresses[:3], TLS: config, Logger: logger.With("node", name),
+			Name: name, Dir: t.TempDir(), Aside: filepath.Join(t.TempDir(), "damaged"),
+			Listen: address, Join: addresses[:3], TLS: config, Logger: logger.With("node", name),
 		})
 	}
 	t.Cleanup(func() {

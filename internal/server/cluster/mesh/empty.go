@@ -3,11 +3,8 @@ package mesh
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,30 +14,13 @@ import (
 )
 
 // NATS elects a leader if all members vote for it, however many of them have lost their disks. That leader may lack
-// committed blocks. So a node with an empty directory starts without JetStream, and only exchanges heartbeats until
-// they show that its vote can do no harm.
+// committed blocks. So a node without data waits for a majority that has data, or for all founders. See vote.go.
 
 // isEmpty reports whether JetStream has never run in a directory.
-func isEmpty(dir string) bool {
-	_, err := os.Stat(filepath.Join(dir, server.JetStreamStoreDir))
-	return errors.Is(err, fs.ErrNotExist)
-}
+func isEmpty(dir string) bool { return !exists(filepath.Join(dir, server.JetStreamStoreDir)) }
 
-// startJetStream lets an empty node take part in elections, as soon as it may.
-func (m *Mesh) startJetStream(ctx context.Context) error {
-	if !m.empty.Load() {
-		return nil
-	}
-	if err := m.await(ctx, func() error { return m.view.Load().mayVote(len(m.options.Join), len(m.routeURLs())) }); err != nil {
-		return err
-	}
-	if err := m.restartWithJetStream(ctx); err != nil {
-		return err
-	}
-	return m.await(ctx, func() error {
-		return errors.Join(m.logConn.Flush(), m.messageConn.Flush(), m.beatConn.Flush(), m.systemConn.Flush()) // they reconnect
-	})
-}
+// lacksData reports whether a node waits with an empty or damaged directory.
+func (b beat) lacksData() bool { return b.Empty && b.Stored == nil }
 
 // restartWithJetStream replaces the server. One that enables JetStream while it has routes answers their requests as
 // if it were alone, until it has joined the cluster.
@@ -62,8 +42,8 @@ func (p *inProcess) InProcessConn() (net.Conn, error) { return p.Load().InProces
 // majority has data. It may found one when it has heard from all founders, because any of them could have data.
 func (v *view) mayVote(listed, founders int) error {
 	found := 1 + len(v.peers)
-	switch exists, err := v.checkData(); {
-	case exists:
+	switch founded, err := v.checkData(); {
+	case founded:
 		return err
 	case found >= founders:
 		return nil
@@ -76,16 +56,19 @@ func (v *view) mayVote(listed, founders int) error {
 
 // checkData reports whether a node in view has joined a cluster. If so, it returns an error unless a majority of the
 // members, and of the copies of the log, is in view with its data.
-func (v *view) checkData() (exists bool, err error) {
+func (v *view) checkData() (founded bool, err error) {
 	var members, nodes, copies int
 	var empty []string
 	count := func(b beat) {
+		if b.LogID != "" { // it has caught up once
+			members = max(members, len(b.Nodes), minNodes)
+		}
 		switch {
-		case b.Empty:
+		case b.lacksData():
 			empty = append(empty, b.Name)
-		case b.LogID != "": // it has caught up once
-			members, nodes = max(members, len(b.Nodes), minNodes), nodes+1
-			if b.Term > 0 {
+		case b.LogID != "":
+			nodes++
+			if b.end().Term > 0 {
 				copies++
 			}
 		}
@@ -94,8 +77,8 @@ func (v *view) checkData() (exists bool, err error) {
 	for _, b := range v.peers {
 		count(b)
 	}
-	if nodes == 0 || nodes > members/2 && copies > cmp.Or(len(v.replicas), replicasFor(members))/2 {
-		return nodes > 0, nil
+	if members == 0 || nodes > members/2 && copies > cmp.Or(len(v.replicas), replicasFor(members))/2 {
+		return members > 0, nil
 	}
 	slices.Sort(empty)
 	return true, fmt.Errorf("no majority of the %d nodes runs with its data, and those without data (%s) cannot make one: "+
@@ -107,7 +90,7 @@ func (m *Mesh) Stranded() error { return m.view.Load().stranded() }
 
 func (v *view) stranded() error {
 	for _, b := range v.peers {
-		if b.Empty {
+		if b.lacksData() {
 			_, err := v.checkData()
 			return err
 		}

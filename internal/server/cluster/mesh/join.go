@@ -140,8 +140,7 @@ func (m *Mesh) findLog(ctx context.Context) (string, error) {
 	v := m.view.Load()
 	switch {
 	case v.leader == "" && v.logExists:
-		return "", cmp.Or(v.stranded(),
-			errors.New("no leader of the log can be reached: a majority of the nodes must run, with their data"))
+		return "", cmp.Or(v.stranded(), errNoLeader)
 	case v.leader == "":
 		if m.server.JetStreamIsLeader() && len(v.members) >= minNodes {
 			if err := m.createLog(ctx); err != nil {

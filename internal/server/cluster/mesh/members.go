@@ -123,13 +123,25 @@ func (m *Mesh) maintain() {
 			m.fail(err)
 		}
 		v := m.view.Load()
-		if err := errors.Join(m.expel(v), m.resize(v, &checked), m.limitReplay(v)); err != nil {
+		if err := errors.Join(m.expel(v), m.restoreQuorum(), m.resize(v, &checked), m.limitReplay(v)); err != nil {
 			m.logger.Debug("the upkeep of the cluster is postponed", "error", err)
 		}
 	}
 	if err := m.roster.save(); err != nil {
 		m.logger.Warn("stopping with an outdated list of members", "error", err)
 	}
+}
+
+// restoreQuorum undoes what a node of an older release may have done to the meta group, see votingDomain.
+func (m *Mesh) restoreQuorum() error {
+	n := lookupRaftNode(m.server, metaGroup)
+	if n == nil || !n.Leader() || n.MembershipChangeInProgress() {
+		return nil
+	}
+	if members := len(n.VotingPeerNames()); n.ClusterSize() < members {
+		return n.AdjustClusterSize(members)
+	}
+	return nil
 }
 
 // resize acts only on the leader of the meta group, which knows the current members, and only while all are running.

@@ -1,8 +1,9 @@
 // Package mesh connects the nodes of a cluster. It provides one replicated log and messages from node to node. It
 // embeds a NATS server for both, and is the only package that knows NATS.
 //
-// Start with [New]. server.go configures NATS, and join.go waits for the cluster. empty.go keeps nodes without data
-// from forming a majority. log.go and follow.go use a JetStream stream as the log.
+// Start with [New]. server.go configures NATS, and join.go waits for the cluster. damage.go checks the node's
+// files against its mark (mark.go), and vote.go and empty.go keep it from voting with what it lacks.
+// log.go and follow.go use a JetStream stream as the log.
 // In watch.go the nodes exchange heartbeats, from which each derives its view of the cluster.
 // detector.go and timers.go shorten the time without a leader. pace.go helps a follower to catch up.
 // stopped.go reads the log of a stopped node.
@@ -40,6 +41,8 @@ var errClosed = errors.New("the connection to the cluster is closed")
 type Options struct {
 	Name      string       // unique in the cluster
 	Dir       string       // holds this node's copy of the log
+	Aside     string       // receives that copy if it is damaged; on the same file system
+	Damage    error        // if not nil, the reason why that copy counts as damaged, whatever its files show
 	Listen    string       // host:port for the other nodes
 	Advertise string       // host:port at which the others reach this node, if it differs from Listen
 	Join      []string     // host:port of nodes, with or without this one
@@ -71,7 +74,11 @@ type Mesh struct {
 	refusals  string      // the subject that reports blocks which no leader received
 	refused   atomic.Bool // such a report has arrived
 	duplicate atomic.Bool // a node with the same name has connected
-	empty     atomic.Bool // JetStream does not run yet, see empty.go
+	empty     atomic.Bool // JetStream does not run yet, see vote.go
+	found     atomic.Pointer[finding]
+	stored    atomic.Pointer[stored]
+	mark      mark          // from the last run
+	observed  chan struct{} // there is a new view
 	view      atomic.Pointer[view]
 	obstacle  atomic.Pointer[string]
 
@@ -90,7 +97,11 @@ func New(o Options) (*Mesh, error) {
 	if err != nil {
 		return nil, err
 	}
-	return newMesh(o, roster)
+	m, err := newMesh(o, roster)
+	if err == nil {
+		m.empty.Store(true)
+	}
+	return m, err
 }
 
 func newMesh(o Options, roster *roster) (*Mesh, error) {
@@ -103,12 +114,13 @@ func newMesh(o Options, roster *roster) (*Mesh, error) {
 		roster:   roster,
 		failed:   make(chan error, 1),
 		resend:   make(chan struct{}, 1),
+		observed: make(chan struct{}, 1),
 		refusals: nats.NewInbox(),
 		beats:    map[string]beat{},
 		queues:   map[string]*queue{},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
-	m.empty.Store(isEmpty(o.Dir))
+	m.found.Store(&finding{})
 	m.view.Store(&view{})
 	m.obstacle.Store(new("this node reads its copy of the log"))
 	return m, nil
@@ -118,13 +130,14 @@ func newMesh(o Options, roster *roster) (*Mesh, error) {
 // waits for, and Obstacle tells it. A new cluster forms when the nodes in Options.Join are running, and at least three.
 // After an error the node has stopped.
 func (m *Mesh) Join(ctx context.Context) error {
-	for _, step := range []func(context.Context) error{m.checkRemoved, m.checkName, m.start, m.startJetStream, m.join} {
+	for _, step := range []func(context.Context) error{m.checkRemoved, m.checkName, m.examineFiles, m.start, m.startJetStream, m.join} {
 		if err := step(ctx); err != nil {
 			m.stop()
 			return err
 		}
 	}
 	m.workers.Go(m.maintain)
+	m.workers.Go(m.scrub)
 	return nil
 }
 

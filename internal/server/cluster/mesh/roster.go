@@ -3,7 +3,6 @@ package mesh
 import (
 	"bytes"
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -14,12 +13,14 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/atomicfile"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // roster is what a node remembers besides the log. Raft stores only the IDs of members. With their addresses, any
 // majority finds together after a restart, whatever Join says.
 type roster struct {
-	path string
+	path   string
+	damage error // why the file was not used
 
 	saving sync.Mutex
 	saved  []byte // the content of the file
@@ -54,14 +55,17 @@ func loadRoster(dir, name string) (*roster, error) {
 	return r, nil
 }
 
-// readRoster returns an empty roster if the directory has none.
+// readRoster returns an empty roster if the directory has none, or a damaged one.
 func readRoster(dir string) (r *roster, err error) {
 	r = &roster{path: filepath.Join(dir, "members.json")}
 	if r.saved, err = readable.File(r.path, readable.MaxList); err == nil {
-		err = json.Unmarshal(r.saved, &r.state)
+		err = unseal(r.saved, &r.state)
+	}
+	if _, huge := errors.AsType[readable.TooLarge](err); huge || store.IsObstacle(err) {
+		return nil, fmt.Errorf("read %s: %w", r.path, readable.Cause(err))
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, fmt.Errorf("read %s: %w", r.path, readable.Cause(err))
+		r.state, r.damage = rosterState{}, &fileError{path: r.path, err: readable.Cause(err)}
 	}
 	return r, nil
 }
@@ -98,7 +102,7 @@ func (r *roster) setLogID(id string) {
 func (r *roster) save() error {
 	r.saving.Lock()
 	defer r.saving.Unlock()
-	content, err := json.Marshal(r.get())
+	content, err := seal(r.get())
 	if err != nil || bytes.Equal(content, r.saved) {
 		return err
 	}

@@ -30,6 +30,13 @@ const (
 	routesPerNode  = 4
 )
 
+// A server without a leader lowers the quorum of the meta group if it sees servers without JetStream. It disregards
+// those of another domain. Older releases have no domain, and see all.
+const (
+	votingDomain  = "voting"
+	waitingDomain = "waiting"
+)
+
 // accounts is text because server.Options cannot enable JetStream for an account.
 const accounts = `
 accounts {
@@ -108,7 +115,10 @@ func (m *Mesh) runServer(ctx context.Context) error {
 	var s *server.Server
 	options, err := m.serverOptions(m.password)
 	if err == nil {
-		options.JetStream = !m.empty.Load()
+		options.JetStream, options.JetStreamDomain = true, votingDomain
+		if m.empty.Load() {
+			options.JetStream, options.JetStreamDomain = false, waitingDomain
+		}
 		s, err = server.NewServer(options)
 	}
 	if err != nil {

@@ -7,8 +7,6 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -28,22 +26,36 @@ func NodeIn(dir string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return r.get().Name, nil
+	return r.get().Name, r.damage
 }
 
 // ReadStopped calls apply for the blocks after a position that a stopped node has stored, whether or not it knew them
-// to be committed. A node that had no copy of the log has none.
+// to be committed. A node that had no copy of the log has none. If that copy is damaged, ReadStopped reads what it
+// can, and returns an error.
 //
 // dir must be a copy of the node's Options.Dir that is thrown away afterwards. ReadStopped starts the node there, where
 // no other can reach it, and lets it commit all its entries alone.
 func ReadStopped(ctx context.Context, dir string, after uint64, apply func(position uint64, block []byte) error) error {
-	if _, err := os.Stat(filepath.Join(dir, server.JetStreamStoreDir, logAccount, "streams", streamName)); err != nil {
+	if !exists(streamDir(dir)) {
 		return errors.New("this node has no copy of the log")
 	}
 	r, err := readRoster(dir)
 	if err != nil {
 		return err
 	}
+	k, _, _ := readMark(dir) // without it, fewer faults show
+	f, err := examine(dir, k, r.get().Nodes)
+	if err = cmp.Or(err, trimStream(dir, f.cut)); err != nil {
+		return err
+	}
+	err = readAlone(ctx, dir, r, after, apply)
+	if f.trust == damaged {
+		return fmt.Errorf("the node's copy of the log is damaged: %w", f.why)
+	}
+	return err
+}
+
+func readAlone(ctx context.Context, dir string, r *roster, after uint64, apply func(uint64, []byte) error) (err error) {
 	r.setNodes(nil) // their addresses
 	o := Options{Name: r.get().Name, Dir: dir, Listen: anyLocalPort}
 	if o.TLS, err = TLSFromSecret([]byte(NewSecret())); err != nil {

@@ -42,7 +42,13 @@ type beat struct {
 	Removed map[string]string `json:"removed,omitempty"` // names by ID
 	Index   uint64            `json:"index,omitempty"`   // of the last Raft entry
 	Pace    time.Duration     `json:"pace,omitempty"`    // see pacer
-	Empty   bool              `json:"empty,omitempty"`   // see empty.go
+	Empty   bool              `json:"empty,omitempty"`   // JetStream does not run yet, see vote.go
+
+	// Nor these.
+	Stored    *stored           `json:"stored,omitempty"`
+	LastTerm  uint64            `json:"last_term,omitempty"` // of the last Raft entry
+	Committed uint64            `json:"committed,omitempty"` // see progress
+	Seen      map[string]uint64 `json:"seen,omitempty"`      // the last Committed of each other node, by ID
 
 	received time.Time
 }
@@ -54,6 +60,8 @@ type view struct {
 	connecting bool            // a node has some routes, but cannot be reached
 	members    []Member
 	admitted   bool // this node is a member
+
+	groups map[string]progress // by the name of each Raft group that runs here
 
 	logExists bool
 	logGroup  string            // "" if this node has no copy of the log
@@ -107,6 +115,7 @@ func (m *Mesh) watch() {
 		v.current = v.current && pacer.backlog() < maxBacklog
 		v.pace = min(v.slowest().Pace, maxPace)
 		m.view.Store(v)
+		signal(m.observed)
 		m.reportPace(old, v)
 		m.prompt(old, v)
 		if err := v.stranded(); err != nil && old.stranded() == nil && *m.obstacle.Load() == "" { // until then Join logs it
@@ -126,10 +135,7 @@ func (m *Mesh) watch() {
 		}
 		// A node that was cut off may find the same leader again, so the loss of a leader counts as a change too.
 		if v.leader != "" && (m.refused.Swap(false) || now.Sub(elected) < resendPeriod) {
-			select {
-			case m.resend <- struct{}{}:
-			default:
-			}
+			signal(m.resend)
 		}
 		m.restarting.Unlock()
 		interval = watchInterval
@@ -139,16 +145,25 @@ func (m *Mesh) watch() {
 	}
 }
 
+func signal(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
 func (m *Mesh) observe(old *view) *view {
-	v := &view{replicas: old.replicas}
+	v := &view{replicas: old.replicas, groups: map[string]progress{}}
 	v.own = beat{ID: m.server.Node(), node: node{m.Name(), cmp.Or(m.options.Advertise, m.options.Listen)}}
 	v.own.LogID, v.own.Removed, v.own.Empty = m.LogID(), m.roster.get().Removed, m.empty.Load()
+	v.own.Stored = m.stored.Load()
 	v.peers, v.connecting = m.reachable()
 	if name, group := m.raftGroup(systemAccount); name != "" {
-		v.own.Meta = v.candidacy(group)
+		v.own.Meta, v.groups[name] = v.candidacy(group), progressOf(group)
 	}
 	m.observeLog(v)
 	m.observeMembers(v)
+	v.observeSeen(old.own.Seen)
 	return v
 }
 
@@ -187,6 +202,10 @@ func (m *Mesh) observeLog(v *view) {
 	v.logGroup, group = m.raftGroup(logAccount)
 	v.own.KnowsLog = v.logGroup != "" || m.LogID() != ""
 	v.raft, v.own.Term, v.own.Index = group, group.Term, group.PIndex
+	if v.logGroup != "" {
+		p := progressOf(group)
+		v.groups[v.logGroup], v.own.LastTerm, v.own.Committed = p, p.End.Term, p.Committed
+	}
 	if group.PIndex > 0 { // JetStream chooses the first leader
 		v.own.Log = v.candidacy(group)
 	}

@@ -1,0 +1,91 @@
+package replicated
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"path/filepath"
+	"slices"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// DamageError means that a node cannot rely on its state. It can start again with an empty Options.Dir, and copies the
+// state of another node then.
+type DamageError struct {
+	Err error
+	// Differs is set if the files are readable, but the other nodes have applied something else.
+	Differs bool
+}
+
+// Error implements error.
+func (e *DamageError) Error() string { return e.Err.Error() }
+
+// Unwrap returns the cause.
+func (e *DamageError) Unwrap() error { return e.Err }
+
+// errBlock marks a fault of a block. All nodes get the same block, so it says nothing about the state of this one.
+var errBlock = errors.New("this node cannot apply the log")
+
+// classify returns a *DamageError if an error of the database comes from what is in its files.
+func classify(err error) error {
+	if _, known := errors.AsType[*DamageError](err); known || errors.Is(err, errBlock) {
+		return err
+	}
+	if errors.Is(err, store.ErrDamaged) || pebble.IsCorruptionError(err) || errors.Is(err, fs.ErrNotExist) || errors.Is(err, syscall.EIO) {
+		return &DamageError{Err: err}
+	}
+	return err
+}
+
+// Check returns a *DamageError if the database in Options.Dir cannot be opened, or has lost a checkpoint before its
+// last one. It changes nothing, whereas Open deletes the files that a damaged database does not list. It reads no
+// messages: their damage stops the engine when it reads them.
+func Check(o Options) error {
+	names, err := cmp.Or(o.FS, vfs.Default).List(o.Dir)
+	isData := func(name string) bool { return slices.Contains([]string{".sst", ".log"}, filepath.Ext(name)) }
+	if err != nil || !slices.ContainsFunc(names, isData) {
+		return nil // Open creates the database, or says why it cannot
+	}
+	done := make(chan error, 1)
+	fail := func(err error) {
+		select {
+		case done <- err:
+		default:
+		}
+	}
+	go func() { // a database that has failed never answers
+		options := databaseOptions(o, pebbleLog{slog.New(slog.DiscardHandler), fail})
+		options.ReadOnly = true
+		db, err := pebble.Open(o.Dir, options)
+		if err == nil {
+			_, err = readSavedHash(db)
+			err = errors.Join(err, db.Close())
+		}
+		fail(err)
+	}()
+	if err = <-done; err == nil {
+		return nil
+	}
+	err = fmt.Errorf("open the state in %s: %w", o.Dir, err)
+	if store.IsObstacle(err) {
+		return err
+	}
+	return &DamageError{Err: err}
+}
+
+// reportSetback is called before the node applies its hello. It logs if the database has lost its last checkpoints,
+// which it cannot tell from a crash. The node has applied those blocks again by now.
+func (e *Engine) reportSetback(st *state) {
+	if n := st.node(st.self); n != nil && e.loaded > 0 && n.saved > e.loaded {
+		e.o.Logger.Warn("the state on the disk was damaged or an old copy, and this node has caught up with the others",
+			"dir", e.o.Dir, "block", e.loaded, "had_saved", n.saved)
+	}
+	e.loaded = 0
+}

@@ -1,0 +1,243 @@
+package replicated
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Each node adds up a hash of each block that it applies, and of the figures of its state after that block. The nodes
+// compare these sums at the same position, outside the log. A sum begins at an origin: the start of the log, or where a
+// node copied the state or got this release. A node takes over the sum of the oldest origin, so all soon have the same.
+//
+// What goes into the sum is the same in all releases that answer hashKind.
+const (
+	hashKind   = "hash"
+	hashPeriod = time.Second
+	keptHashes = 1 << 14 // the blocks of a few seconds at full speed
+)
+
+// Each checkpoint replaces the row with the sum, whose key has its position. The first one also writes hashBegun. So a
+// database that has lost any checkpoint but its last ones has two such rows, or lacks hashBegun. Like the index, these
+// rows belong to one node.
+const (
+	hashPrefix = indexPrefix + "h"
+	hashBegun  = indexPrefix + "o"
+)
+
+func hashKey(position uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte(hashPrefix), position)
+}
+
+// runningHash is a sum at a position of the log.
+type runningHash struct {
+	position, origin, sum uint64
+}
+
+func (c *codec) runningHash(h *runningHash) {
+	number(c, &h.position)
+	number(c, &h.origin)
+	number(c, &h.sum)
+}
+
+// hashes has the sums at the latest positions.
+type hashes struct {
+	origin      uint64
+	offset      uint64 // is added to all sums
+	first, last uint64 // positions
+	sums        [keptHashes]uint64
+	saved       *runningHash // the row in the database, or nil
+}
+
+// begin continues the saved sum if it is that of the position. An older release may have gone on without it.
+func (h *hashes) begin(position uint64, saved *runningHash) {
+	h.origin, h.offset, h.first, h.last, h.saved = position, 0, position, position, saved
+	h.sums[position%keptHashes] = 0
+	if saved != nil && saved.position == position {
+		h.origin, h.offset = saved.origin, saved.sum
+	}
+}
+
+// add adds the block that the state has just applied.
+func (h *hashes) add(st *state, blockSum uint32) {
+	var x uint64
+	for _, figure := range [...]uint64{
+		st.position, uint64(blockSum), st.serial, uint64(st.now), uint64(st.queued), uint64(st.queuedBytes),
+		uint64(len(st.sessions)), uint64(len(st.byEpoch)), uint64(len(st.retained)),
+	} {
+		x = (x ^ figure) * 0x9E3779B97F4A7C15
+		x ^= x >> 32
+	}
+	h.sums[st.position%keptHashes], h.last = h.sums[h.last%keptHashes]+x, st.position
+}
+
+func (h *hashes) at(position uint64) (_ runningHash, known bool) {
+	known = h.first <= position && position <= h.last && h.last-position < keptHashes
+	return runningHash{position, h.origin, h.sums[position%keptHashes] + h.offset}, known
+}
+
+// checkpoint is state.checkpoint for the sum.
+func (h *hashes) checkpoint(write func(key, value []byte)) {
+	if h.saved == nil {
+		write([]byte(hashBegun), []byte{1})
+	} else {
+		write(hashKey(h.saved.position), nil)
+	}
+	latest, _ := h.at(h.last)
+	var c codec
+	c.runningHash(&latest)
+	write(hashKey(h.last), c.b)
+	h.saved = &latest
+}
+
+// readSavedHash returns nil if the database has no sum.
+func readSavedHash(db pebble.Reader) (saved *runningHash, err error) {
+	lost := fmt.Errorf("a checkpoint is missing: %w", store.ErrDamaged)
+	err = eachRowWith(db, hashPrefix, func(_, value []byte) error {
+		if saved != nil {
+			return lost
+		}
+		c := reader(value)
+		c.runningHash(pointee(c, &saved))
+		return c.finish()
+	})
+	if err != nil || saved == nil {
+		return nil, err
+	}
+	_, closer, err := db.Get([]byte(hashBegun))
+	if errors.Is(err, pebble.ErrNotFound) {
+		return nil, lost
+	} else if err != nil {
+		return nil, err
+	}
+	return saved, closer.Close()
+}
+
+// hashAnswer is what a node has at a position, and its last digest.
+type hashAnswer struct {
+	runningHash
+	known  bool // it has that position
+	digest Digest
+}
+
+func (c *codec) hashAnswer(a *hashAnswer) {
+	c.runningHash(&a.runningHash)
+	c.flag(&a.known)
+	number(c, &a.digest.Position)
+	c.text(&a.digest.Hash)
+}
+
+func (e *Engine) hashAt(position uint64) (a hashAnswer) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	a.runningHash, a.known = e.hashes.at(position)
+	a.digest = e.digest
+	return a
+}
+
+func (e *Engine) serveHash(request []byte) ([]byte, error) {
+	var position uint64
+	r, c := reader(request), codec{}
+	number(r, &position)
+	c.hashAnswer(new(e.hashAt(position)))
+	return c.b, r.finish()
+}
+
+// compareHashes stops the engine when more nodes agree with each other than with this one. It asks for a position that
+// is a period old, which the others have applied too.
+func (e *Engine) compareHashes() {
+	warned := false
+	position := e.Status().Position
+	for range clock.Ticks(e.life.Done(), hashPeriod) {
+		asked := position
+		position = e.Status().Position
+		own, others := e.hashAt(asked), e.askForHashes(asked)
+		if !own.known || e.adoptOrigin(own, others) {
+			continue
+		}
+		sums, digests := map[string]uint64{}, map[string]Digest{}
+		for node, a := range others {
+			if a.known && a.origin == own.origin {
+				sums[node] = a.sum
+			}
+			if a.digest.Position == own.digest.Position {
+				digests[node] = a.digest
+			}
+		}
+		differing, outvoted := vote(own.sum, sums)
+		if !outvoted && len(differing) == 0 {
+			asked = own.digest.Position
+			differing, outvoted = vote(own.digest, digests)
+		}
+		switch nodes := strings.Join(differing, ", "); {
+		case outvoted:
+			e.stop(&DamageError{Differs: true, Err: fmt.Errorf("the state of this node differs from that of %s at block %d", nodes, asked)})
+		case len(differing) > 0 && !warned:
+			e.o.Logger.Error("the states of some nodes differ, and this one is not in the minority", "others", nodes, "block", asked)
+		}
+		warned = len(differing) > 0
+	}
+}
+
+// askForHashes leaves out the nodes that do not answer, as those of an older release.
+func (e *Engine) askForHashes(position uint64) map[string]hashAnswer {
+	var request codec
+	number(&request, &position)
+	answers := map[string]hashAnswer{}
+	for _, node := range e.net.Peers() {
+		ctx, cancel := context.WithTimeout(e.life, hashPeriod)
+		answer, err := e.net.Request(ctx, node, hashKind, request.b)
+		cancel()
+		var a hashAnswer
+		c := reader(answer)
+		c.hashAnswer(&a)
+		if err == nil && c.err == nil {
+			answers[node] = a
+		}
+	}
+	return answers
+}
+
+// adoptOrigin takes over the sum with the oldest origin, unless the nodes that have it disagree.
+func (e *Engine) adoptOrigin(own hashAnswer, others map[string]hashAnswer) (adopted bool) {
+	oldest := own.runningHash
+	for _, a := range others {
+		if a.known && a.origin < oldest.origin {
+			oldest = a.runningHash
+		}
+	}
+	for _, a := range others {
+		if a.known && a.origin == oldest.origin && a.sum != oldest.sum {
+			return false
+		}
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if now, known := e.hashes.at(own.position); !known || now != own.runningHash || oldest.origin == own.origin {
+		return false
+	}
+	e.hashes.origin, e.hashes.offset = oldest.origin, e.hashes.offset+oldest.sum-own.sum
+	return true
+}
+
+// vote returns the nodes that have another value than this one, and whether more of them agree than agree with it.
+func vote[T comparable](own T, others map[string]T) (differing []string, outvoted bool) {
+	votes := map[T]int{own: 1}
+	for _, node := range sortedKeys(others) {
+		votes[others[node]]++
+		if others[node] != own {
+			differing = append(differing, node)
+		}
+	}
+	return differing, slices.Max(slices.Collect(maps.Values(votes))) > votes[own]
+}

@@ -1,0 +1,89 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/base/background"
+	"github.com/myelin-mqtt/myelin/internal/core/store/replicated"
+	"github.com/myelin-mqtt/myelin/test/simulated"
+)
+
+// stale is a network whose log repeats a block in the place of the next one, when it is told to.
+type stale struct {
+	Network
+	repeat atomic.Bool
+}
+
+func (s *stale) Follow(ctx context.Context, after uint64, apply func(uint64, []byte) error) (bool, error) {
+	var last []byte
+	return s.Network.Follow(ctx, after, func(position uint64, block []byte) error {
+		if !s.repeat.Swap(false) {
+			last = block
+		}
+		return apply(position, last)
+	})
+}
+
+// recoverNode starts a node that has to recover, and expects the retained message there.
+func recoverNode(t *testing.T, net Network, dir, reason string) {
+	n := startNode(t, net, dir, "auto")
+	if err := n.o.Data.Damage(); err == nil || !strings.Contains(err.Error(), reason) {
+		t.Errorf("the node says %v, want %q", err, reason)
+	}
+	if !n.Figures().Damaged || !exists(n.o.Data.AsideDir()) {
+		t.Error("the node has not kept its files")
+	}
+	t.Cleanup(background.Start(t.Context(), func(ctx context.Context) { check(t, n.Watch(ctx, new(Comparison))) }))
+	eventually(t, "the recovery", func() bool { return n.Figures().Recoveries == 1 && !n.Figures().Damaged })
+	connect(t, n.Broker, "late").subscribe(1, "t").expect("kept")
+	if _, err := n.Verify(t.Context()); err != nil || exists(n.o.Data.AsideDir()) {
+		t.Errorf("verify says %v; the damaged files are still there: %v", err, exists(n.o.Data.AsideDir()))
+	}
+}
+
+func TestANodeRecoversItsState(t *testing.T) {
+	net, dir := simulated.New("log"), t.TempDir()
+	a := startNode(t, net.Join("a"), t.TempDir(), "auto")
+	startNode(t, net.Join("b"), t.TempDir(), "auto")
+	t.Run("it differs", func(t *testing.T) {
+		link := &stale{Network: net.Join("c")}
+		c := startNode(t, link, dir, "auto")
+		link.repeat.Store(true)
+		connect(t, a.Broker, "p").publish(1, true, "kept")
+		if err := c.Watch(t.Context(), new(Comparison)); !errors.Is(err, ErrMustRecover) {
+			t.Fatalf("got %v, want %v", err, ErrMustRecover)
+		}
+		if m := a.Members(t.Context())[2]; m.State != NotReady || !strings.Contains(m.Problem, "differs from that of a, b") {
+			t.Errorf("the others see %+v", m)
+		}
+	})
+	t.Run("it has differed", func(t *testing.T) {
+		recoverNode(t, net.Join("c"), dir, "differs")
+		if kept, _ := filepath.Glob(filepath.Join(dir, "cluster", "differed", "*", "state")); len(kept) != 1 {
+			t.Errorf("the node has kept %q, want its state", kept)
+		}
+	})
+	t.Run("a file is missing", func(t *testing.T) {
+		manifests, _ := filepath.Glob(filepath.Join(dir, "cluster", "state", "MANIFEST-*"))
+		for _, name := range manifests {
+			check(t, os.Remove(name))
+		}
+		recoverNode(t, net.Join("c"), dir, "MANIFEST")
+	})
+}
+
+func TestVerifyNamesAStuckNode(t *testing.T) {
+	hashed := Report{Status: replicated.Status{Digest: replicated.Digest{Position: 7, Hash: "h"}}}
+	stuck := Report{Status: replicated.Status{Position: 3}}
+	err := compareDigests([]Member{{Name: "a", Report: hashed}, {Name: "b", Report: stuck}, {Name: "c", Report: hashed}}, 7)
+	if want := "node b has not hashed its state in time (it is at block 3), a has h, c has h, so the others agree"; err == nil ||
+		err.Error() != want {
+		t.Errorf("got %v, want %s", err, want)
+	}
+}

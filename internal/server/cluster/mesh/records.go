@@ -1,0 +1,271 @@
+package mesh
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/minio/highwayhash"
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/myelin-mqtt/myelin/internal/base/readable"
+)
+
+// NATS drops what it cannot read, and does not report that. So this file reads its formats, which are not part of its
+// API; see checkedNATS.
+const (
+	idSize       = 8
+	sumSize      = 8
+	recordHeader = 22 // the length, the sequence number, the time and the length of the subject
+	entryHeader  = idSize + 4*8 + 2
+	hasHeaders   = 1 << 31 // in the length of a record
+	erased       = 1 << 63 // in its sequence number
+	tombstone    = 1 << 62 // likewise: the record with this number was deleted
+	purgeOp      = 5       // the first byte of a Raft entry that truncates the stream
+
+	maxFile = 256 << 20
+	sector  = 512
+)
+
+var (
+	errChecksum = errors.New("a checksum is wrong")
+	// errTorn is also what a crash leaves of a write.
+	errTorn = errors.New("a record is incomplete")
+)
+
+// fileError says what is wrong with a file.
+type fileError struct {
+	path   string
+	offset int // of a record
+	err    error
+}
+
+func (e *fileError) Error() string { return e.path + ": " + e.err.Error() }
+func (e *fileError) Unwrap() error { return e.err }
+
+func readFile(path string) ([]byte, error) {
+	content, err := readable.File(path, maxFile)
+	if err != nil {
+		return nil, &fileError{path: path, err: readable.Cause(err)}
+	}
+	return content, nil
+}
+
+// sumOf returns the sum that NATS computes with the name of a store or file.
+func sumOf(name string, parts ...[]byte) []byte {
+	key := sha256.Sum256([]byte(name))
+	h, _ := highwayhash.New64(key[:]) // the key has the right size
+	for _, part := range parts {
+		h.Write(part)
+	}
+	return h.Sum(nil)
+}
+
+// record is a message of a stream, or an entry of a Raft log.
+type record struct {
+	sequence uint64
+	deletes  bool // it is a tombstone
+	data     []byte
+}
+
+func blockPath(dir string, number int) string {
+	return filepath.Join(dir, "msgs", strconv.Itoa(number)+".blk")
+}
+
+// blockNumbers returns the numbers of the files that have the records of a store, in order.
+func blockNumbers(dir string) (numbers []int, err error) {
+	files, err := os.ReadDir(filepath.Join(dir, "msgs"))
+	if errors.Is(err, fs.ErrNotExist) { // NATS replaces the folder when it deletes all records
+		return nil, nil
+	}
+	for _, f := range files {
+		digits, isBlock := strings.CutSuffix(f.Name(), ".blk")
+		if n, err := strconv.Atoi(digits); isBlock && err == nil {
+			numbers = append(numbers, n)
+		}
+	}
+	slices.Sort(numbers)
+	return numbers, err
+}
+
+// eachRecord calls visit for the records of the store in dir, until one is unreadable or visit fails. It then returns
+// a *fileError with the place of that record. last reports that nothing follows the record.
+func eachRecord(dir string, visit func(record) error) (last bool, err error) {
+	numbers, err := blockNumbers(dir)
+	if err != nil {
+		return false, err
+	}
+	for i, number := range numbers {
+		path, name := blockPath(dir, number), fmt.Sprint(filepath.Base(dir), "-", number)
+		content, err := readFile(path)
+		if err != nil {
+			return false, err
+		}
+		for offset := 0; offset < len(content); {
+			r, size, err := parseRecord(name, content[offset:])
+			if err == nil {
+				err = visit(r)
+			}
+			if err != nil {
+				return i == len(numbers)-1 && offset+size == len(content), &fileError{path, offset, err}
+			}
+			offset += size
+		}
+	}
+	return false, nil
+}
+
+// parseRecord returns the first record of b. A torn one takes all of b.
+func parseRecord(name string, b []byte) (r record, size int, err error) {
+	if len(b) < recordHeader {
+		return r, len(b), errTorn
+	}
+	length := binary.LittleEndian.Uint32(b)
+	size = int(length &^ hasHeaders)
+	subjectEnd := recordHeader + int(binary.LittleEndian.Uint16(b[20:]))
+	dataStart := subjectEnd
+	if length&hasHeaders != 0 {
+		dataStart += 4
+	}
+	if size > len(b) || size < dataStart+sumSize {
+		return r, len(b), errTorn
+	}
+	r.data = b[dataStart : size-sumSize]
+	if sum := b[size-sumSize : size]; !bytes.Equal(sum, sumOf(name, b[4:20], b[recordHeader:subjectEnd], r.data)) {
+		if zeros := make([]byte, sector); bytes.Equal(sum, zeros[:sumSize]) || bytes.Contains(b[:size], zeros) {
+			return r, len(b), errTorn // the file has grown, but a sector was never written
+		}
+		return r, size, errChecksum
+	}
+	sequence := binary.LittleEndian.Uint64(b[4:])
+	r.sequence, r.deletes = sequence&^(erased|tombstone), sequence&tombstone != 0
+	return r, size, nil
+}
+
+// parseEntry returns the term of a Raft entry, and the position before which it truncates the stream, or 0.
+func parseEntry(b []byte) (term, first uint64) {
+	if len(b) < entryHeader {
+		return 0, 0
+	}
+	term, count := binary.LittleEndian.Uint64(b[idSize:]), binary.LittleEndian.Uint16(b[entryHeader-2:])
+	for b = b[entryHeader:]; count > 0 && len(b) >= 4; count-- {
+		size := min(int(binary.LittleEndian.Uint32(b)), len(b)-4)
+		var purge struct {
+			Request server.JSApiStreamPurgeRequest
+		}
+		part := b[4 : 4+size]
+		if bytes.HasPrefix(part, []byte{byte(server.EntryNormal), purgeOp}) && json.Unmarshal(part[2:], &purge) == nil {
+			first = max(first, purge.Request.Sequence)
+		}
+		b = b[4+size:]
+	}
+	return term, first
+}
+
+// readSnapshot returns the latest snapshot of the Raft group in dir, and the entry up to which it reaches.
+func readSnapshot(dir string) (end logEnd, data []byte, err error) {
+	files, err := os.ReadDir(filepath.Join(dir, "snapshots"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return end, nil, err
+	}
+	const pattern = "snap.%d.%d"
+	path := ""
+	for _, f := range files {
+		var e logEnd
+		_, err := fmt.Sscanf(f.Name(), pattern, &e.Term, &e.Index)
+		if err == nil && f.Name() == fmt.Sprintf(pattern, e.Term, e.Index) && e.compare(end) > 0 {
+			end, path = e, filepath.Join(dir, "snapshots", f.Name())
+		}
+	}
+	if path == "" {
+		return end, nil, nil
+	}
+	b, err := readFile(path)
+	if err != nil {
+		return end, nil, err
+	}
+	const header = 20 // the term, the index and the length of the peers
+	sum := len(b) - sumSize
+	if sum < header || !bytes.Equal(b[sum:], sumOf(filepath.Base(dir), b[:sum])) {
+		return end, nil, &fileError{path: path, err: errChecksum}
+	}
+	return end, b[min(header+int(binary.LittleEndian.Uint32(b[16:])), sum):sum], nil
+}
+
+// checkDescription checks the file that describes the store in dir.
+func checkDescription(dir string) error {
+	path := filepath.Join(dir, server.JetStreamMetaFile)
+	content, err := readFile(path)
+	if err != nil {
+		return err
+	}
+	sum, err := readFile(filepath.Join(dir, server.JetStreamMetaFileSum))
+	if err == nil && string(sum) != hex.EncodeToString(sumOf(filepath.Base(dir), content)) {
+		return &fileError{path: path, err: errChecksum}
+	}
+	return err
+}
+
+// checkVote checks the file with the term and the vote of a Raft group. It has no checksum, but the node has been in
+// a term before.
+func checkVote(dir string, before uint64) error {
+	const maxLeap = 1 << 16 // more elections than a day has
+	path := filepath.Join(dir, "tav.idx")
+	b, err := readFile(path)
+	switch {
+	case err != nil:
+		return err
+	case len(b) != 8 && len(b) != 8+idSize:
+		return &fileError{path: path, err: errors.New("it is cut short")}
+	}
+	if term := binary.LittleEndian.Uint64(b); term < before || term > before+maxLeap {
+		return &fileError{path: path, err: fmt.Errorf("it has term %d, but this node was in term %d", term, before)}
+	}
+	return nil
+}
+
+// checkPeers checks the file with the members of a Raft group, which has no checksum either. It may name a node that
+// is not known yet, but none whose ID almost equals a known one.
+func checkPeers(dir string, known map[string]node) error {
+	path := filepath.Join(dir, "peers.idx")
+	b, err := readFile(path)
+	if err != nil {
+		return err
+	}
+	const header, trailer, minSize, maxSize = 8, 2, 2, 255 // see votingDomain
+	wrong := &fileError{path: path, err: errors.New("its list of members is wrong")}
+	if len(b) < header+trailer {
+		return wrong
+	}
+	size, count := int(binary.LittleEndian.Uint32(b)), int(binary.LittleEndian.Uint32(b[4:]))
+	if len(b) != header+count*idSize+trailer || size < min(count, minSize) || size > maxSize {
+		return wrong
+	}
+	for id := range slices.Chunk(b[header:len(b)-trailer], idSize) {
+		for other := range known {
+			if differences(id, other) == 1 {
+				return wrong
+			}
+		}
+	}
+	return nil
+}
+
+func differences(a []byte, b string) (n int) {
+	for i := range min(len(a), len(b)) {
+		if a[i] != b[i] {
+			n++
+		}
+	}
+	return n
+}

@@ -1,0 +1,48 @@
+package mesh
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
+)
+
+const (
+	scrubPeriod = 30 * time.Second
+	// scrubShare makes the pause so many times as long as the reading, if that is longer.
+	scrubShare = 200
+	// confirmations is how often a fault must show, because NATS changes the files while they are read.
+	confirmations = 3
+)
+
+// ErrDamaged means that the files of a running node are damaged. It mends them when it starts again.
+var ErrDamaged = errors.New("this node's copy of the log is damaged")
+
+// scrub examines the files while the node runs. A leader with a damaged file could not help another node to catch up.
+func (m *Mesh) scrub() {
+	for pause := scrubPeriod; clock.Sleep(m.ctx, pause) == nil; {
+		began := time.Now()
+		if err := m.findDamage(time.Second); err != nil {
+			m.fail(fmt.Errorf("%w: %w", ErrDamaged, err))
+			return
+		}
+		pause = min(max(scrubPeriod, scrubShare*time.Since(began)), time.Hour)
+	}
+}
+
+// findDamage returns a fault that stays the same, with a pause between the attempts.
+func (m *Mesh) findDamage(pause time.Duration) (fault error) {
+	for range confirmations {
+		k, _, _ := readMark(m.options.Dir) // without it, fewer faults show
+		f, _ := examine(m.options.Dir, k, m.roster.get().Nodes)
+		if f.cut != nil && errors.Is(f.cut, errChecksum) {
+			f.add(damaged, f.cut)
+		}
+		if f.trust != damaged || fault != nil && fault.Error() != f.why.Error() || clock.Sleep(m.ctx, pause) != nil {
+			return nil
+		}
+		fault = f.why
+	}
+	return fault
+}

@@ -1,0 +1,255 @@
+package mesh
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Raft is safe only while each node remembers what it has confirmed. So a node starts without JetStream, and exchanges
+// heartbeats until they show that its vote can do no harm:
+//
+//   - An intact node needs a majority in view. They would have seen it further ahead if its disk had gone back.
+//   - Any other node votes when a majority has the whole log without it. A flawed or damaged one then sets its files
+//     aside.
+//   - If too many nodes are in doubt for that, they wait for all members, and start in the order of their logs.
+
+// tornPatience is how long a node with a torn entry waits for the missing nodes, before it counts as intact.
+const tornPatience = 20 * time.Second
+
+var errNoLeader = errors.New("no leader of the log can be reached: a majority of the nodes must run, with their data")
+
+// stored is what a node has found in its directory, unless that is empty or damaged.
+type stored struct {
+	End      logEnd `json:"end"`
+	Doubtful bool   `json:"doubtful,omitempty"`
+}
+
+// Damage returns what was wrong with the files of this node when it started, if it has to replace them.
+func (m *Mesh) Damage() error {
+	if f := m.found.Load(); f.trust >= flawed {
+		return f.why
+	}
+	return nil
+}
+
+// examineFiles finds out how far the node can trust its directory.
+func (m *Mesh) examineFiles(context.Context) error {
+	dir := m.options.Dir
+	k, copied, err := readMark(dir)
+	if store.IsObstacle(err) {
+		return err
+	} else if err != nil {
+		m.logger.Warn("a file of this node is damaged, and is written again", "err", err)
+	}
+	f, err := examine(dir, k, m.roster.get().Nodes)
+	if err != nil {
+		return err
+	}
+	if m.LogID() == "" && k.LogID != "" {
+		m.roster.setLogID(k.LogID)
+		f.add(doubtful, cmp.Or(m.roster.damage, fmt.Errorf("%s is missing", m.roster.path)))
+	}
+	f.add(doubtful, m.roster.damage)
+	if copied {
+		f.add(doubtful, fmt.Errorf("%s is a copy, which may be old", dir))
+	}
+	if isEmpty(dir) && m.LogID() != "" {
+		f.add(damaged, fmt.Errorf("%s has lost its copy of the log", dir))
+	}
+	f.add(damaged, m.options.Damage)
+	m.mark = k
+	m.view.Store(&view{own: beat{Seen: k.Seen}})
+	m.setFinding(f)
+	return nil
+}
+
+func (m *Mesh) setFinding(f finding) {
+	switch f.trust {
+	case torn:
+		m.logger.Info("the last write before this node stopped was incomplete", "detail", f.why)
+	case doubtful:
+		m.logger.Warn("this node may lack a part of the log, and does not vote until that is safe", "reason", f.why)
+	case flawed, damaged:
+		m.logger.Error("this node's copy of the log is damaged: it does not vote until it has another from the other nodes", "err", f.why)
+	}
+	if f.trust != damaged && !isEmpty(m.options.Dir) {
+		m.stored.Store(&stored{End: f.end, Doubtful: f.trust != intact})
+	}
+	m.found.Store(&f)
+}
+
+// startJetStream lets the node take part in elections, as soon as it may.
+func (m *Mesh) startJetStream(ctx context.Context) error {
+	a := admission{listed: len(m.options.Join), founders: len(m.routeURLs())}
+	err := m.await(ctx, func() error {
+		v, f := m.view.Load(), *m.found.Load()
+		if err := v.checkSeen(); err != nil && f.trust < doubtful {
+			f.add(doubtful, err)
+			m.setFinding(f)
+		}
+		obstacle := a.obstacle(v, f.trust, time.Now())
+		if obstacle != nil && f.why != nil {
+			return fmt.Errorf("this node does not vote, because its files are %s (%w): %w", f.trust, f.why, obstacle)
+		}
+		return obstacle
+	})
+	if err != nil {
+		return err
+	}
+	if err := m.prepareFiles(a.needed); err != nil {
+		return fmt.Errorf("prepare this node's copy of the log: %w", err)
+	}
+	if err := m.restartWithJetStream(ctx); err != nil {
+		return err
+	}
+	m.workers.Go(func() { m.keepMark(m.mark) })
+	return m.await(ctx, func() error {
+		return errors.Join(m.logConn.Flush(), m.messageConn.Flush(), m.beatConn.Flush(), m.systemConn.Flush()) // they reconnect
+	})
+}
+
+// String describes files with this trust.
+func (t trust) String() string {
+	return [...]string{"intact", "incomplete", "in doubt", "damaged", "damaged"}[t]
+}
+
+// prepareFiles makes the first change to the directory. A flawed log stays if the others need it.
+func (m *Mesh) prepareFiles(needed bool) error {
+	f, dir := m.found.Load(), m.options.Dir
+	if f.trust < flawed || needed {
+		if f.cut != nil && !errors.Is(f.cut, errTorn) {
+			m.logger.Warn("a file of this node is damaged, and is written again from its Raft log", "err", f.cut)
+		}
+		return trimStream(dir, f.cut)
+	}
+	if err := setAside(dir, m.options.Aside); err != nil {
+		return err
+	}
+	m.stored.Store(nil)
+	m.mark.Groups = nil
+	return os.RemoveAll(filepath.Join(dir, markFile))
+}
+
+// checkSeen returns an error if another node remembers that this one had more.
+func (v *view) checkSeen() error {
+	for _, b := range v.peers {
+		if had := b.Seen[v.own.ID]; v.own.Stored != nil && b.LogID == v.own.LogID && had > v.own.Stored.End.Index {
+			return fmt.Errorf("its log ends with entry %d, but node %s has seen it with %d", v.own.Stored.End.Index, b.Name, had)
+		}
+	}
+	return nil
+}
+
+// admission decides when a node that has started may vote.
+type admission struct {
+	listed, founders int // see mayVote
+
+	goal   logEnd    // the leader's term and index when it came into view
+	since  time.Time // when a majority came into view
+	needed bool      // the others are no majority without this node
+}
+
+// obstacle returns why the node must not vote yet.
+func (a *admission) obstacle(v *view, t trust, now time.Time) error {
+	if v.own.ID == "" {
+		return errors.New("this node looks for the others")
+	}
+	if v.own.Stored == nil {
+		if err := v.mayVote(a.listed, a.founders); err != nil {
+			return err
+		}
+		if founded, _ := v.checkData(); !founded || a.othersHaveAll(v) {
+			return nil
+		}
+		return errors.New("the other nodes have yet to elect a leader, and to catch up with it")
+	}
+	members := max(len(v.own.Nodes), minNodes)
+	majority := replicasFor(members)/2 + 1
+	if 1+len(v.peers) < majority {
+		a.since = time.Time{}
+		if v.own.LogID == "" {
+			return errNoCluster
+		}
+		return errNoLeader
+	}
+	if a.since.IsZero() {
+		a.since = now
+	}
+	switch {
+	case t == intact, a.othersHaveAll(v), t == torn && now.Sub(a.since) >= tornPatience:
+		return nil
+	case v.own.Stored.Doubtful && 1+len(v.peers) >= members && v.isNext(majority):
+		a.needed = v.own.end().Index > 0
+		return nil
+	}
+	return errors.New("it waits until the other nodes have a leader without it, or all nodes run")
+}
+
+// othersHaveAll reports whether a majority of the copies has all that was committed before this node started. Then no
+// election depends on what this node has forgotten.
+func (a *admission) othersHaveAll(v *view) bool {
+	if v.leader == "" {
+		return false
+	}
+	if a.goal.Term != v.term {
+		a.goal = logEnd{v.term, v.peers[v.leader].Index}
+	}
+	have := 0
+	for _, id := range v.replicas {
+		if b := v.peers[id]; !b.Empty && b.end().Term == a.goal.Term && b.Index >= a.goal.Index {
+			have++
+		}
+	}
+	return have > len(v.replicas)/2
+}
+
+// isNext reports whether this node has the best log of those in doubt, and the others are no majority without it. If
+// all nodes are in view, the first majority that forms in this way needs the vote of the best log.
+func (v *view) isNext(majority int) bool {
+	voters := 0
+	for _, b := range v.peers {
+		switch waits := b.Empty && b.Stored != nil && b.Stored.Doubtful; {
+		case waits && cmp.Or(b.end().compare(v.own.end()), strings.Compare(b.ID, v.own.ID)) > 0:
+			return false
+		case !waits && b.end().Index > 0:
+			voters++
+		}
+	}
+	return voters < majority || v.own.end().Index == 0 // a reader votes only on the members
+}
+
+// end returns the end of a node's copy of the log.
+func (b beat) end() logEnd {
+	switch {
+	case b.Index == 0 && b.Stored != nil:
+		return b.Stored.End
+	case b.Log != nil:
+		return logEnd{b.Log.LastTerm, b.Index}
+	}
+	return logEnd{cmp.Or(b.LastTerm, b.Term), b.Index}
+}
+
+// observeSeen notes how far the other members have got.
+func (v *view) observeSeen(before map[string]uint64) {
+	v.own.Seen = map[string]uint64{}
+	for id, had := range before {
+		if _, member := v.own.Nodes[id]; member {
+			v.own.Seen[id] = had
+		}
+	}
+	for id, b := range v.peers {
+		hasLeft := v.leader != "" && !slices.Contains(v.replicas, id)
+		if b.LogID == v.own.LogID && (b.Committed > 0 || hasLeft || !b.Empty && b.Stored == nil) {
+			v.own.Seen[id] = b.Committed
+		}
+	}
+}
