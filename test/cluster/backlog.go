@@ -149,7 +149,8 @@ func (s *suite) standBy(ctx context.Context, n *node, c *client.Client) {
 func (s *suite) fillAllDisks() {
 	b := s.newBacklog(s.leader)
 	b.fill(s.leader, 2000, 1000)
-	s.hold.Lock() // the ledger allows no refusal
+	s.leaveSession(s.leader, "room", "room", sessionExpiry) // a full disk refuses what would wait for it
+	s.hold.Lock()                                           // the ledger allows no refusal
 	defer s.hold.Unlock()
 	s.awaitAcknowledged()
 	for _, n := range s.nodes {

@@ -43,7 +43,7 @@ func (e *Engine) Backup(ctx context.Context, dir string) error {
 		if err := copyHistory(ctx, e.o.Dir, to); err != nil { // afterwards, so that it has all that has left the queue
 			return err
 		}
-		return WriteAnchor(vfs.Default, to, e.o.Clock.Anchor())
+		return errors.Join(recordExtents(vfs.Default, to), WriteAnchor(vfs.Default, to, e.o.Clock.Anchor()))
 	})
 }
 

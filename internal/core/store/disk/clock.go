@@ -5,7 +5,9 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"io"
+	"io/fs"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -22,7 +24,11 @@ func (e *Engine) continueClock(last uint32) error {
 	if err != nil {
 		return err
 	}
-	a := ReadAnchor(e.o.FS, e.o.Dir)
+	a, err := readAnchor(e.o.FS, e.o.Dir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		e.log.Warn("a file of the store is damaged, so sessions and messages may expire later than they should",
+			"file", e.o.FS.PathJoin(e.o.Dir, clockName), "err", err, "hint", "check the disk; the file is written again")
+	}
 	e.o.Clock.Continue(a, int64(max(last, newest))*1e9)
 	if !e.o.Clock.Follows(a) {
 		e.KeepTime()
@@ -53,22 +59,42 @@ func (e *Engine) newestMessage() (at uint32, err error) {
 }
 
 // ReadAnchor returns the stored anchor, or the zero Anchor if it cannot be read.
-func ReadAnchor(in FS, dir string) (a clock.Anchor) {
+func ReadAnchor(in FS, dir string) clock.Anchor {
+	a, _ := readAnchor(in, dir)
+	return a
+}
+
+// storedAnchor has a checksum, because a wrong digit could let all sessions expire. Older releases wrote none.
+type storedAnchor struct {
+	clock.Anchor
+	Checksum uint32 `json:"checksum"`
+}
+
+func checksumOf(a clock.Anchor) uint32 {
+	b, _ := json.Marshal(a) // it has only numbers and texts
+	return crc32.Checksum(b, castagnoli)
+}
+
+func readAnchor(in FS, dir string) (clock.Anchor, error) {
 	f, err := in.Open(in.PathJoin(dir, clockName))
 	if err != nil {
-		return a
+		return clock.Anchor{}, err
 	}
 	defer f.Close() //nolint:errcheck // it was only read
 	b, err := io.ReadAll(io.LimitReader(f, 4096))
-	if err != nil || json.Unmarshal(b, &a) != nil {
-		return clock.Anchor{}
+	if err != nil {
+		return clock.Anchor{}, err
 	}
-	return a
+	var a storedAnchor
+	if json.Unmarshal(b, &a) != nil || a.Checksum != 0 && a.Checksum != checksumOf(a.Anchor) {
+		return clock.Anchor{}, errBadChecksum
+	}
+	return a.Anchor, nil
 }
 
 // WriteAnchor atomically replaces the stored anchor.
 func WriteAnchor(in FS, dir string, a clock.Anchor) error {
-	b, err := json.Marshal(a)
+	b, err := json.Marshal(storedAnchor{a, checksumOf(a)})
 	if err != nil {
 		return err
 	}

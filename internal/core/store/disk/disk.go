@@ -183,6 +183,7 @@ type Engine struct {
 	corrupted           sync.Map   // the files that Pebble reported as damaged
 	quiet               quiet
 	presence            presence
+	witness             witness
 	marks               marks
 	pager               pager
 	took, wrote         histogram.Histogram // see Commits
@@ -373,6 +374,7 @@ func (e *Engine) use() error {
 // closeDB closes the database, which may panic after a failure.
 func (e *Engine) closeDB() (err error) {
 	defer catchPanic(&err, "close database: ")
+	defer e.witness.close() //nolint:errcheck // the store is whole without it
 	return e.db.Close()
 }
 
@@ -440,7 +442,8 @@ func (l logger) Fatalf(f string, args ...any) {
 func (e *Engine) openDB() (err error) {
 	defer catchPanic(&err, "")
 	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
-		FS: &haltFS{e.space.wrap(), e}, Cache: e.cache, MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
+		FS: &witnessFS{&haltFS{e.space.wrap(), e}, &e.witness, e.space}, Cache: e.cache,
+		MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
 		FormatMajorVersion: databaseFormat, Logger: logger{e}, Lock: e.lock, MaxOpenFiles: e.o.MaxOpenFiles,
 		EventListener: &pebble.EventListener{DataCorruption: e.corrupt},
 	})
@@ -450,6 +453,7 @@ func (e *Engine) openDB() (err error) {
 		}
 		err = errors.Join(err, e.closeDB())
 	}
+	_ = e.witness.close() // the first error counts
 	e.cache.Unref()
 	return err
 }

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -23,10 +21,15 @@ type DamageError struct {
 	File   string
 	Offset int64 // of the unreadable record; -1 if it is unknown
 	What   string
+	// Incomplete says that the store could be opened without the part that is lost. Only syncedName knows of it.
+	Incomplete bool
 }
 
 // Error implements error.
 func (e *DamageError) Error() string {
+	if e.What == whatMissing {
+		return fmt.Sprintf("%s is missing, and the store needs it", e.File)
+	}
 	if e.Offset < 0 {
 		return fmt.Sprintf("%s is damaged: %s", e.File, e.What)
 	}
@@ -35,8 +38,15 @@ func (e *DamageError) Error() string {
 
 // Hint suggests what to do.
 func (e *DamageError) Hint() string {
-	return "copy the directory, run `myelin store check`, check the disk, " +
-		"and restore a backup or the output of `myelin store dump --secrets`"
+	const advice = "copy the directory, run `myelin store check`, check the disk, and "
+	switch {
+	case e.Incomplete:
+		return advice + "put the file back or restore a backup; to start with what is left, delete the file `" + syncedName +
+			"`, and then revoke again the users and tokens that you have revoked lately"
+	case e.What == whatMissing:
+		return advice + "put the file back or restore a backup; to start with nothing, name another directory with --data"
+	}
+	return advice + "restore a backup or the output of `myelin store dump --secrets`"
 }
 
 // Values of DamageError.What.
@@ -44,6 +54,7 @@ const (
 	whatFollowed = "a record cannot be read, although later records show that it was written completely"
 	whatFlipped  = "a bit of a record has changed, or its length"
 	whatUnended  = "a closed log has no end"
+	whatMissing  = "it is missing"
 )
 
 // tornTail is the end of a file that was torn by a crash and is ignored.
@@ -58,6 +69,9 @@ type tornTail struct {
 type findings struct {
 	torn        []tornTail
 	damagedLogs []*logScan
+	extents     []extent // what can be read of the manifest, and of each log; nil: there is no database
+	synced      extents
+	unwitnessed error // why synced is not known
 }
 
 // inspect checks the manifest and the logs that will be read, and reports torn records. It changes nothing.
@@ -74,6 +88,15 @@ func (e *Engine) inspect() error {
 	for _, t := range found.torn {
 		e.log.Warn(t.what, "file", t.file, "offset", t.offset, "bytes", t.size)
 	}
+	if found.unwitnessed != nil {
+		e.log.Warn("a file of the store is damaged, so this start cannot tell whether the logs are complete",
+			"file", e.o.FS.PathJoin(e.o.Dir, syncedName), "err", found.unwitnessed, "hint", "check the disk; the file is written again")
+	}
+	if history := e.o.FS.PathJoin(e.o.Dir, HistoryDir); err == nil && found.extents == nil && exists(e.o.FS, history) {
+		e.log.Warn("the data directory has a history, but its database is missing; the broker starts without users, sessions and messages",
+			"dir", e.o.Dir, "hint", "if it had any, stop the broker and restore a backup")
+	}
+	e.witness = witness{in: e.o.FS, dir: e.o.Dir, extents: found.synced}
 	return err
 }
 
@@ -83,8 +106,9 @@ func inspect(dir string, in FS) (found findings, err error) {
 	if err != nil {
 		return found, fmt.Errorf("look at the directory: %w", err)
 	}
-	if !desc.Exists {
-		return found, nil
+	found.synced, found.unwitnessed = readExtents(in, dir)
+	if err := checkPresent(dir, in, desc); err != nil || !desc.Exists {
+		return found, err
 	}
 	if err := checkOptions(dir, in, desc.OptionsFilename); err != nil {
 		return found, err
@@ -98,6 +122,7 @@ func inspect(dir string, in FS) (found findings, err error) {
 		return found, &DamageError{File: m.name, What: "it has no record"}
 	}
 	found.addTorn(m, "a record of the manifest was torn and is cut")
+	found.extents = []extent{{fileNumber(in.PathBase(m.name), manifestPrefix, ""), m.readable()}}
 	logs, err := listLogs(dir, in, least)
 	if err != nil {
 		return found, err
@@ -108,6 +133,7 @@ func inspect(dir string, in FS) (found findings, err error) {
 		if err := s.run(); err != nil {
 			return found, cmp.Or(damage, err)
 		}
+		found.extents = append(found.extents, extent{n, s.readable()})
 		last := i == len(logs)-1
 		if !last {
 			s.requireEnd()
@@ -119,7 +145,36 @@ func inspect(dir string, in FS) (found findings, err error) {
 			found.addTorn(s, "a record of the log was torn and is cut")
 		}
 	}
+	if damage == nil {
+		if damage = found.synced.lacks(in, dir, found.extents, least); damage != nil {
+			found.torn = nil // no crash has done that
+		}
+	}
 	return found, damage
+}
+
+// checkPresent returns an error if a file is missing without which Pebble would make a new database, or fail without
+// saying why.
+func checkPresent(dir string, in FS, desc *pebble.DBDesc) error {
+	names, err := in.List(dir)
+	if err != nil {
+		return fmt.Errorf("list %s: %w", dir, err)
+	}
+	used := slices.ContainsFunc(names, func(name string) bool { // a crash during the first start leaves none of these
+		return name == syncedName || name == clockName || fileNumber(name, "", ".log") > 0 || fileNumber(name, "", ".sst") > 0
+	})
+	missing := ""
+	switch {
+	case used && !desc.Exists:
+		missing = in.PathJoin(dir, manifestMarker+"*")
+	case desc.Exists && !exists(in, desc.ManifestFilename):
+		missing = desc.ManifestFilename
+	case exists(in, in.PathJoin(dir, clockName)) && desc.FormatMajorVersion == pebble.FormatDefault:
+		missing = in.PathJoin(dir, "marker.format-version.*")
+	default:
+		return nil
+	}
+	return &DamageError{File: missing, Offset: -1, What: whatMissing}
 }
 
 // checkOptions checks the file with the settings that Pebble used for the other files. It has no checksum, and Pebble's
@@ -164,8 +219,7 @@ func listLogs(dir string, in FS, least uint64) (all []uint64, err error) {
 		return nil, fmt.Errorf("list %s: %w", dir, err)
 	}
 	for _, name := range names {
-		digits, ok := strings.CutSuffix(name, ".log")
-		if n, err := strconv.ParseUint(digits, 10, 64); ok && err == nil && n >= least {
+		if n := fileNumber(name, "", ".log"); n > 0 && n >= least {
 			all = append(all, n)
 		}
 	}

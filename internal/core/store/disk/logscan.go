@@ -390,6 +390,14 @@ func (s *logScan) torn() (from, n int64) {
 	return from, end - from
 }
 
+// readable returns the size of the valid part.
+func (s *logScan) readable() uint64 {
+	if s.bad >= 0 {
+		return uint64(s.bad)
+	}
+	return uint64(s.block)
+}
+
 // requireEnd counts a missing end as damage. Only the last log may be open, or end with a torn record.
 func (s *logScan) requireEnd() {
 	if s.damage != "" || s.closed || s.records == 0 {

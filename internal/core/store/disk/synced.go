@@ -1,0 +1,286 @@
+package disk
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"io/fs"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// A log or a manifest that was removed, cut short or replaced by an older copy looks like one that a crash has ended.
+// So a file of its own says how much of them was synced. It is written after each sync and before anything is
+// acknowledged, but synced only by Close: a power cut can make it say too little, and never too much.
+
+// syncedName is that file. The database ignores it.
+const syncedName = "synced"
+
+// extent says that so many bytes of the file with a number were synced.
+type extent struct{ Number, Size uint64 }
+
+// extents are the content of the file, followed by a checksum. All numbers are big-endian.
+type extents struct {
+	Manifest extent
+	Logs     [8]extent // the latest first; the database needs no more than five
+}
+
+var errBadChecksum = errors.New("its size or its checksum is wrong")
+
+// readExtents returns zeros if the file does not exist, as in the directories of older releases.
+func readExtents(in FS, dir string) (x extents, _ error) {
+	f, err := in.Open(in.PathJoin(dir, syncedName))
+	if errors.Is(err, fs.ErrNotExist) {
+		return x, nil
+	} else if err != nil {
+		return x, err
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	b, err := io.ReadAll(io.LimitReader(f, 4096))
+	if err != nil || zero(b) { // a power cut may leave a new file without its content
+		return x, err
+	}
+	n, err := binary.Decode(b, binary.BigEndian, &x)
+	if err != nil || len(b) < n+4 || binary.BigEndian.Uint32(b[n:]) != crc32.Checksum(b[:n], castagnoli) {
+		return extents{}, errBadChecksum
+	}
+	return x, nil
+}
+
+func (x *extents) encode(b []byte) []byte {
+	add := func(e extent) { b = binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(b, e.Number), e.Size) }
+	add(x.Manifest)
+	for _, e := range x.Logs {
+		add(e)
+	}
+	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+func (x *extents) addLog(e extent) {
+	i := slices.IndexFunc(x.Logs[:], func(old extent) bool { return old.Number == e.Number })
+	if i < 0 {
+		copy(x.Logs[1:], x.Logs[:])
+	}
+	x.Logs[max(i, 0)] = e
+}
+
+// lacks returns an error for the first file that has less than was synced. found has the manifest, and the logs from
+// the number least on, which the database still needs.
+func (x *extents) lacks(in FS, dir string, found []extent, least uint64) error {
+	short := func(name string, has, had uint64) error {
+		what := fmt.Sprintf("it was cut short, overwritten or replaced by an older copy; %d bytes were written to it", had)
+		return &DamageError{File: in.PathJoin(dir, name), Offset: int64(has), What: what, Incomplete: true}
+	}
+	switch m := found[0]; {
+	case m.Number < x.Manifest.Number:
+		what := fmt.Sprintf("it names %s, but the store has gone on to %s", manifestName(m.Number), manifestName(x.Manifest.Number))
+		return &DamageError{File: in.PathJoin(dir, manifestMarker+"*"), Offset: -1, What: what, Incomplete: true}
+	case m.Number == x.Manifest.Number && m.Size < x.Manifest.Size:
+		return short(manifestName(m.Number), m.Size, x.Manifest.Size)
+	}
+	for _, want := range slices.Backward(x.Logs[:]) {
+		switch i := slices.IndexFunc(found[1:], func(e extent) bool { return e.Number == want.Number }); {
+		case want.Number < least || want.Size == 0:
+		case i < 0:
+			return &DamageError{File: in.PathJoin(dir, logName(want.Number)), Offset: -1, What: whatMissing, Incomplete: true}
+		case found[1+i].Size < want.Size:
+			return short(logName(want.Number), found[1+i].Size, want.Size)
+		}
+	}
+	return nil
+}
+
+// The names of a manifest, and of the empty file whose name says which one counts.
+const (
+	manifestPrefix = "MANIFEST-"
+	manifestMarker = "marker.manifest."
+)
+
+func manifestName(n uint64) string { return fmt.Sprintf("%s%06d", manifestPrefix, n) }
+
+// fileNumber returns the number between a prefix and a suffix, or 0 for another name.
+func fileNumber(name, prefix, suffix string) uint64 {
+	digits, hasPrefix := strings.CutPrefix(name, prefix)
+	digits, hasSuffix := strings.CutSuffix(digits, suffix)
+	if n, err := strconv.ParseUint(digits, 10, 64); hasPrefix && hasSuffix && err == nil {
+		return n
+	}
+	return 0
+}
+
+// recordExtents gives a new copy of a store the file syncedName. All its files must be synced.
+func recordExtents(in FS, dir string) error {
+	found, err := inspect(dir, in)
+	if err != nil {
+		return err
+	}
+	w := &witness{in: in, dir: dir, extents: extents{Manifest: found.extents[0]}}
+	for _, e := range found.extents[1:] {
+		w.addLog(e)
+	}
+	w.write()
+	return w.close()
+}
+
+// witness keeps the file syncedName up to date.
+type witness struct {
+	in  FS
+	dir string
+
+	mu sync.Mutex
+	extents
+	next   extent // a manifest that does not count yet
+	marked bool   // a marker names it
+	file   vfs.File
+	buf    []byte
+	err    error // of the last write
+}
+
+// write writes the file. After a failure it says less than it could, which is safe. The caller holds mu.
+func (w *witness) write() {
+	if w.file == nil {
+		f, err := w.in.OpenReadWrite(w.in.PathJoin(w.dir, syncedName), vfs.WriteCategoryUnspecified)
+		if w.err = err; err != nil {
+			return
+		}
+		w.file = f
+	}
+	w.buf = w.encode(w.buf[:0])
+	_, w.err = w.file.WriteAt(w.buf, 0)
+}
+
+func (w *witness) close() error {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	f := w.file
+	if w.file = nil; f == nil {
+		return w.err
+	}
+	return errors.Join(w.err, f.Sync(), f.Close())
+}
+
+func (w *witness) logSynced(e extent) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.addLog(e)
+	w.write()
+}
+
+func (w *witness) manifestSynced(e extent) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if e.Number != w.Manifest.Number {
+		w.next = e
+		return
+	}
+	w.Manifest = e
+	w.write()
+}
+
+// syncDir syncs the directory. A new manifest counts when that has made its marker durable.
+func (w *witness) syncDir(dir vfs.File) error {
+	w.mu.Lock()
+	marked := w.marked
+	w.mu.Unlock()
+	if err := dir.Sync(); err != nil || !marked {
+		return err
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.marked {
+		w.Manifest, w.marked = w.next, false
+		w.write()
+	}
+	return nil
+}
+
+// witnessFS tells a witness what the database syncs.
+type witnessFS struct {
+	vfs.FS
+	w *witness
+	s *space
+}
+
+// Unwrap implements vfs.FS.
+func (x *witnessFS) Unwrap() vfs.FS { return x.FS }
+
+// Create implements vfs.FS.
+func (x *witnessFS) Create(name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := x.FS.Create(name, c)
+	return x.watch(name, f, err)
+}
+
+// ReuseForWrite implements vfs.FS.
+func (x *witnessFS) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	f, err := x.FS.ReuseForWrite(old, name, c)
+	return x.watch(name, f, err)
+}
+
+func (x *witnessFS) watch(name string, f vfs.File, err error) (vfs.File, error) {
+	if err != nil || !x.s.in(name) {
+		return f, err
+	}
+	base := x.PathBase(name)
+	if n := fileNumber(base, "", ".log"); n > 0 {
+		return &witnessFile{f, extent{Number: n}, x.w.logSynced}, nil
+	}
+	if n := fileNumber(base, manifestPrefix, ""); n > 0 {
+		return &witnessFile{f, extent{Number: n}, x.w.manifestSynced}, nil
+	}
+	if strings.HasPrefix(base, manifestMarker) {
+		x.w.mu.Lock()
+		defer x.w.mu.Unlock()
+		x.w.marked = true
+	}
+	return f, nil
+}
+
+// OpenDir implements vfs.FS.
+func (x *witnessFS) OpenDir(name string) (vfs.File, error) {
+	f, err := x.FS.OpenDir(name)
+	if err != nil || !x.s.in(x.PathJoin(name, "x")) {
+		return f, err
+	}
+	return witnessDir{f, x.w}, nil
+}
+
+type witnessDir struct {
+	vfs.File
+	w *witness
+}
+
+// Sync implements vfs.File.
+func (d witnessDir) Sync() error { return d.w.syncDir(d.File) }
+
+// witnessFile is a log or a manifest. One goroutine at a time writes and syncs it.
+type witnessFile struct {
+	vfs.File
+	written extent
+	synced  func(extent)
+}
+
+// Write implements vfs.File.
+func (f *witnessFile) Write(p []byte) (int, error) {
+	n, err := f.File.Write(p)
+	f.written.Size += uint64(n)
+	return n, err
+}
+
+// Sync implements vfs.File.
+func (f *witnessFile) Sync() error { return f.report(f.File.Sync()) }
+
+// SyncData implements vfs.File.
+func (f *witnessFile) SyncData() error { return f.report(f.File.SyncData()) }
+
+func (f *witnessFile) report(err error) error {
+	if err == nil {
+		f.synced(f.written)
+	}
+	return err
+}
