@@ -56,13 +56,13 @@ func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) erro
 		fmt.Fprint(w, faultText(f))
 	}
 	sum, err := disk.Check(ctx, at, nil, report)
-	hint := "restore these files of the history from a backup, or remove them; the rest is intact"
+	hint := "restore these files of the history from a backup, or go on without them; the rest is intact"
 	if sum.Faults > 0 {
 		hint = "copy it before you start a broker on it; then use a backup, " +
 			"or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read"
 	}
 	if err == nil {
-		err = daemon.CheckHistory(ctx, dir, func(f disk.Fault) {
+		err = daemon.CheckHistory(ctx, dir, at, func(f disk.Fault) {
 			sum.Faults++
 			report(f)
 		})

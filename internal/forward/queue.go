@@ -99,9 +99,10 @@ func (q *Queue) take(ctx context.Context) error {
 const (
 	notePrefix = "$SYS/forward/"
 	// ownPrefix begins the notes of this package.
-	ownPrefix    = "$SYS/queue/"
-	identityNote = ownPrefix + "id/"
-	pausedNote   = ownPrefix + "paused"
+	ownPrefix  = "$SYS/queue/"
+	pausedNote = ownPrefix + "paused"
+	// IdentityNote begins the note that has the Queue.Identity.
+	IdentityNote = ownPrefix + "id/"
 )
 
 // Notes returns the notes of the worker, in order. A new session has none.
@@ -124,7 +125,7 @@ func (q *Queue) Identity() string { return IdentityOf(q.Broker, q.id) }
 
 // IdentityOf is Queue.Identity for any session, also of another node. It returns "" if there is none.
 func IdentityOf(b *broker.Broker, session string) string {
-	return append(notesOf(b, session, identityNote), "")[0]
+	return append(notesOf(b, session, IdentityNote), "")[0]
 }
 
 // SessionOf returns the client identifier of a forward. node is "" unless each node has a session of its own.
@@ -176,7 +177,7 @@ func (q *Queue) store(ctx context.Context, filters []broker.ForwardFilter, notes
 	if paused {
 		note(pausedNote)
 	}
-	note(identityNote + cmp.Or(q.Identity(), rand.Text())) // last, because it marks the session as complete
+	note(IdentityNote + cmp.Or(q.Identity(), rand.Text())) // last, because it marks the session as complete
 	return q.session.Subscribe(ctx, all)
 }
 

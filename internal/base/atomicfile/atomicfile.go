@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"syscall"
+
+	"github.com/myelin-mqtt/myelin/internal/base/intact"
 )
 
 // Replace replaces the file name by what write puts into a new one, whose mode is 0600 unless write changes it. After
@@ -32,6 +34,7 @@ func Replace(name string, write func(*os.File) error) error {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
 	SyncDir(dir)
+	intact.Renew(name)
 	return nil
 }
 
@@ -61,6 +64,7 @@ func ReplaceLines(name string, text []byte, prepare func(*os.File) error) error 
 	} else if errOpen != nil {
 		return errOpen
 	}
+	defer intact.Renew(name)
 	return errors.Join(overwrite(f, text), f.Close())
 }
 

@@ -6,23 +6,33 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"path"
 	"path/filepath"
 )
 
-// Check reads each block of each file in a folder, and calls damaged with the name of each file that has a fault. It
-// changes nothing, so a broker may use the folder meanwhile.
-func Check(ctx context.Context, dir string, damaged func(name string, err error)) error {
+// Check reads each block of each file in a folder, and calls damaged with the name of each file that has a fault, or that
+// only the keys of its ledger have. It changes nothing, so a broker may use the folder meanwhile.
+func Check(ctx context.Context, dir string, ledger []string, damaged func(name string, err error)) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	d := newDecoder()
+	d, found := newDecoder(), map[string]bool{}
+	var oldest uint64
 	for _, e := range entries {
-		if _, ok := parseName(e.Name()); !ok || ctx.Err() != nil {
+		f, ok := parseName(e.Name())
+		if !ok || ctx.Err() != nil {
 			continue
 		}
+		found[f.name], oldest = true, min(cmp.Or(oldest, f.end), f.end)
 		if err := d.check(filepath.Join(dir, e.Name())); err != nil && !errors.Is(err, fs.ErrNotExist) { // it may have been pruned
 			damaged(e.Name(), err)
+		}
+	}
+	for _, key := range ledger {
+		// The ledger may still have files that were pruned.
+		if f, ok := parseName(path.Base(key)); ok && !found[f.name] && f.end > oldest && ctx.Err() == nil {
+			damaged(f.name, errors.New("it is missing"))
 		}
 	}
 	return ctx.Err()

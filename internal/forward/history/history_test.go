@@ -189,7 +189,7 @@ func TestDamage(t *testing.T) {
 			t.Fatalf("byte %d: got %s, and the log %s", i/2, got, &log)
 		}
 		faults := 0
-		must(t, Check(t.Context(), s.o.Dir, func(string, error) { faults++ }))
+		must(t, Check(t.Context(), s.o.Dir, nil, func(string, error) { faults++ }))
 		if known := len(s.Gaps(everything("#"))); faults != lines || known != lines {
 			t.Fatalf("byte %d: the check finds %d faults and the store knows %d, want %d", i/2, faults, known, lines)
 		}

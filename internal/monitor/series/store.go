@@ -16,6 +16,7 @@ import (
 	"go.etcd.io/bbolt"
 	berrors "go.etcd.io/bbolt/errors"
 
+	"github.com/myelin-mqtt/myelin/internal/base/intact"
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
@@ -122,6 +123,9 @@ func Open(o Options) (*Store, error) {
 	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
 		return nil, fmt.Errorf("open the history: %w", err)
 	}
+	if err := checkDB(filepath.Join(o.Dir, File)); err != nil {
+		return nil, fmt.Errorf("open the history in %s: %w", o.Dir, err)
+	}
 	s.db, err = openDB(filepath.Join(o.Dir, File), bbolt.Options{
 		NoFreelistSync: true, NoSync: o.unsynced, FreelistType: bbolt.FreelistMapType,
 	})
@@ -132,6 +136,21 @@ func Open(o Options) (*Store, error) {
 		return nil, errors.Join(fmt.Errorf("read the history in %s: %w", o.Dir, err), s.db.Close())
 	}
 	return s, nil
+}
+
+// checkDB returns an error if the database is damaged, or ErrInUse.
+func checkDB(name string) error {
+	damage := intact.Bolt(name)
+	if damage == nil {
+		return nil
+	}
+	db, err := openDB(name, bbolt.Options{ReadOnly: true}) // it reads no page of the tree
+	if err == nil {
+		_ = db.Close() // it was only read
+	} else if errors.Is(err, ErrInUse) { // the writer has changed the pages meanwhile
+		return err
+	}
+	return fmt.Errorf("%w; restore it from a backup, or remove it", damage)
 }
 
 // openDB opens the database, or returns ErrInUse.

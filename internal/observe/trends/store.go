@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"go.etcd.io/bbolt"
+
+	"github.com/myelin-mqtt/myelin/internal/base/intact"
 )
 
 // file keeps rows in a bbolt database. The keys of its only bucket are minutes since 1970, as 4 bytes. The file is
@@ -19,6 +21,9 @@ type file struct {
 var bucketMinutes = []byte("minutes")
 
 func (f *file) open() (err error) {
+	if err := intact.Bolt(f.name); err != nil {
+		return fmt.Errorf("open the broker's figures: %w", err)
+	}
 	f.db, err = bbolt.Open(f.name, 0o600, &bbolt.Options{Timeout: time.Second, NoFreelistSync: true, FreelistType: bbolt.FreelistMapType})
 	if err != nil {
 		return fmt.Errorf("open the broker's figures in %s: %w", f.name, err)

@@ -119,7 +119,7 @@ func (d *daemon) keepIdentity() {
 	if d.node != nil || d.started.Durability == "memory" {
 		return
 	}
-	name := filepath.Join(d.started.Data, "broker-id")
+	name := filepath.Join(d.started.Data, identityName)
 	text, err := readable.File(name, 1<<10)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && len(text) == 0 {
 		text = []byte(rand.Text())

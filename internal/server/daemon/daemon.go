@@ -115,6 +115,7 @@ func serve(ctx context.Context, p Process, c config.Config, load func() (config.
 		{"the certificates", d.openCerts},
 		{"the authentication", d.openAuthentication},
 		{"the broker", func() (func(), error) { return d.openBroker(ctx) }},
+		{"the files beside the store", d.verifySideFiles},
 		{"the stored users", d.followAccounts},
 		{"the authority", func() (func(), error) { return d.runAuthority(ctx) }},
 		{"the history", d.openHistory},

@@ -38,12 +38,23 @@ func openData(cfg config.Config, log *slog.Logger) error {
 	if err != nil {
 		return DataHint(fmt.Errorf("open data directory %s: %w", cfg.Data, err), cfg.Data)
 	}
-	log.Info("acknowledgements", "durability", cfg.Durability, "promise", promises()[cfg.Durability], "data", cfg.Data, "new", made)
+	empty := made || isEmpty(cfg.Data)
+	log.Info("acknowledgements", "durability", cfg.Durability, "promise", promises()[cfg.Durability], "data", cfg.Data, "new", empty)
+	if empty && cfg.Identity.Enabled && cfg.Cluster.Listen == "" {
+		log.Warn("the data directory is empty, so the broker starts without stored users", "data", cfg.Data,
+			"hint", "unless this is its first start, stop it, and mount its disk or restore a backup")
+	}
 	if fi, err := os.Stat(cfg.Data); err == nil && fi.Mode().Perm()&0o077 != 0 && runtime.GOOS != "windows" {
 		log.Warn("the data directory is open to other users, and holds messages", "data", cfg.Data,
 			"mode", fi.Mode().Perm().String(), "hint", "chmod 700 "+cfg.Data)
 	}
 	return nil
+}
+
+// isEmpty reports whether a directory has no files, apart from what a new disk has.
+func isEmpty(dir string) bool {
+	files, err := os.ReadDir(dir)
+	return err == nil && (len(files) == 0 || len(files) == 1 && files[0].Name() == "lost+found")
 }
 
 // errNoDirectory says that the path of the data directory is a file.

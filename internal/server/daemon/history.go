@@ -139,9 +139,40 @@ func (d *daemon) activeHistory() *history.Store {
 	return d.history
 }
 
-// CheckHistory reports the damaged files of the history in a data directory.
-func CheckHistory(ctx context.Context, data string, report func(disk.Fault)) error {
-	return history.Check(ctx, filepath.Join(data, disk.HistoryDir), func(name string, err error) {
+// CheckHistory reports the damaged and the missing files of the history in a data directory. at is that directory, or
+// the copy of its store that a running broker has made.
+func CheckHistory(ctx context.Context, data, at string, report func(disk.Fault)) error {
+	return history.Check(ctx, filepath.Join(data, disk.HistoryDir), storedLedger(ctx, at), func(name string, err error) {
 		report(disk.Fault{File: filepath.Join(disk.HistoryDir, name), What: err.Error()})
 	})
+}
+
+// storedLedger returns the keys of the history's ledger in a store, as far as they can be read.
+func storedLedger(ctx context.Context, dir string) (keys []string) {
+	v, err := disk.OpenView(dir, nil)
+	if err != nil {
+		return nil // the check of the store has reported it
+	}
+	defer v.Close() //nolint:errcheck // it was only read
+	prefix := ""
+	_ = v.Dump(ctx, disk.Parts{Sessions: true, ClientID: store.HistoryID}, func(line any) error {
+		if s, ok := line.(*disk.SessionLine); ok {
+			for _, sub := range s.Subscriptions {
+				if identity, ok := strings.CutPrefix(sub.Filter, forward.IdentityNote); ok {
+					prefix = historyPrefix + identity
+				}
+			}
+		}
+		return nil
+	})
+	if prefix == "" {
+		return nil
+	}
+	_ = v.Dump(ctx, disk.Parts{Catalog: true}, func(line any) error {
+		if r, ok := line.(*disk.CatalogLine); ok && strings.HasPrefix(r.Key, prefix) {
+			keys = append(keys, r.Key)
+		}
+		return nil
+	})
+	return keys
 }

@@ -18,11 +18,11 @@ const trendStep = 10 * time.Second
 func (d *daemon) keepTrends() (stop func(), err error) {
 	file := ""
 	if d.started.Durability != "memory" {
-		file = filepath.Join(d.started.Data, "figures.db")
+		file = filepath.Join(d.started.Data, figuresName)
 	}
 	k, err := trends.Open(file)
 	if err != nil {
-		d.log.Warn("the broker's figures are not stored", "err", err, "hint", "if the file is damaged, remove it")
+		d.log.Warn("the broker's figures are not stored", "err", err, "hint", "if the file is damaged, remove it and restart the broker")
 		if k, err = trends.Open(""); err != nil {
 			return nil, err
 		}

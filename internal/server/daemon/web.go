@@ -151,7 +151,7 @@ func loginFile(c config.Config) string {
 	if c.Durability == "memory" {
 		return ""
 	}
-	return filepath.Join(c.Data, "login.key")
+	return filepath.Join(c.Data, loginsName)
 }
 
 // publicPaths returns the paths that http.open makes public.
@@ -167,7 +167,7 @@ func publicPaths(open []string) (all []string) {
 // TokenFile returns the path of the API's token file, or "" if there is none.
 func TokenFile(c config.Config) string {
 	if c.HTTP.Tokens == "" && c.Durability != "memory" {
-		return filepath.Join(c.Data, "tokens")
+		return filepath.Join(c.Data, tokensName)
 	}
 	return c.HTTP.Tokens
 }
