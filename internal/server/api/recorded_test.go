@@ -1,10 +1,13 @@
 package api
 
 import (
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
 )
 
@@ -30,6 +33,21 @@ func TestOperationsOfHistory(t *testing.T) {
 	}
 	if done := must[Replayed](w, "replay-messages", in); done != (Replayed{Count: 3, Filter: "again/b"}) {
 		t.Errorf("replay: %v", done)
+	}
+}
+
+func TestAnExportSaysWhatItLacks(t *testing.T) {
+	s := new(Server)
+	withHistory(&s.o)
+	s.o.Messages().Dropped("$forward/history", "a", broker.DropDiskFull, nil)
+	export, err := exportMessages(t.Context(), s, &exportMessagesIn{selection{Filter: "#", Since: time.Hour}, "csv"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	w := httptest.NewRecorder()
+	export.serve(w)
+	if got := w.Header().Get(incompleteHeader); !strings.Contains(got, "lacks 1 message (disk full)") {
+		t.Errorf("the header is %q, want the gap", got)
 	}
 }
 

@@ -36,7 +36,7 @@ func (n *testNode) ctl(name string, values map[string]any) (string, error) {
 // shows waits until the answer of an operation contains a text.
 func (n *testNode) shows(name string, values map[string]any, want string) {
 	n.t.Helper()
-	for begun := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+	for begun := time.Now(); ; time.Sleep(20 * time.Millisecond) {
 		got, err := n.ctl(name, values)
 		if strings.Contains(got, want) {
 			return

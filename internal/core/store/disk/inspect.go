@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
+	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
 
@@ -43,7 +46,7 @@ func (e *DamageError) Hint() string {
 	case e.Incomplete:
 		return advice + "put the file back or restore a backup; to start with what is left, delete the file `" + syncedName +
 			"`, and then revoke again the users and tokens that you have revoked lately"
-	case e.What == whatMissing:
+	case e.What == whatMissing && !strings.HasSuffix(e.File, ".sst"): // a dump can do without a table
 		return advice + "put the file back or restore a backup; to start with nothing, name another directory with --data"
 	}
 	return advice + "restore a backup or the output of `myelin store dump --secrets`"
@@ -247,6 +250,14 @@ func firstLog(head []byte) uint64 {
 func damaged(err error, dir string) error {
 	if i := pebble.ExtractDataCorruptionInfo(err); i != nil {
 		return &DamageError{File: i.Path, Offset: -1, What: i.Details.Error()}
+	}
+	// Pebble has no type for a table that is missing or has another size.
+	if m := regexp.MustCompile(`L\d: (\d+): (object size mismatch|.*unknown to the objstorage)`).FindStringSubmatch(err.Error()); m != nil {
+		what := whatMissing
+		if strings.HasPrefix(m[2], "object size") {
+			what = "it was cut short, or has another size than it had"
+		}
+		return &DamageError{File: filepath.Join(dir, m[1]+".sst"), Offset: -1, What: what}
 	}
 	if pebble.IsCorruptionError(err) {
 		return &DamageError{File: "a file of " + dir, Offset: -1, What: err.Error()}
