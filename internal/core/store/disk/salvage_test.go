@@ -212,10 +212,9 @@ func TestDumpDamagedClosedLog(t *testing.T) {
 	}))
 	e := open(t, o, storetest.Limits{})
 	for i, left := 0, 10; left > 0; i++ {
-		select {
-		case <-begun: // there is a second log
+		if names, _ := crash.List("data"); len(slices.DeleteFunc(names, func(n string) bool { return !strings.HasSuffix(n, ".log") })) > 1 {
+			<-begun
 			left--
-		default:
 		}
 		do(t, func(c store.Completer) (bool, error) {
 			return e.Publish(message(t, fmt.Sprintf("t/%06d", i), strings.Repeat("x", 1000), 1, true), nil, store.Inbound{}, c, 0)
