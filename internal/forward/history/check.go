@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 )
 
-// Check reads each block of each file in a folder, and calls damaged with the name of each file that has a fault, or that
-// only the keys of its ledger have. It changes nothing, so a broker may use the folder meanwhile.
+// Check reads each block of each file in a folder, and calls damaged with the name of each file that has a fault, or
+// that only the keys of its ledger have. It changes nothing, so a broker may use the folder meanwhile.
 func Check(ctx context.Context, dir string, ledger []string, damaged func(name string, err error)) error {
 	entries, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -77,7 +77,9 @@ type Store struct {
 
 // New returns a Store. It opens nothing yet.
 func New(o Options) *Store {
-	return &Store{o: o, readers: make(chan struct{}, max(o.Memory.Share(8), 2)), unsaved: make(chan struct{}, 1), damaged: map[string]bool{}}
+	return &Store{
+		o: o, readers: make(chan struct{}, max(o.Memory.Share(8), 2)), unsaved: make(chan struct{}, 1), damaged: map[string]bool{},
+	}
 }
 
 // Spec returns the forward that fills the store. Only its Work uses s.
@@ -152,8 +154,8 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	})
 }
 
-// maxSkips limits the runs of acknowledged messages within a batch. The broker stores the list of them with each further
-// one.
+// maxSkips limits the runs of acknowledged messages within a batch. The broker stores the list of them with each
+// further one.
 const maxSkips = 64
 
 // intake takes the messages of one connection to the queue.

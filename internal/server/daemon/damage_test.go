@@ -133,7 +133,8 @@ func (h *house) grow(round int) {
 		h.t.Fatal(err)
 	}
 	for i := range 5 { // three fill a file of the history
-		h.must("publish", values{"topic": fmt.Sprint("t/", name, "/", i), "payload": strings.Repeat(name, 400), "qos": int64(1), "retain": true})
+		topic := fmt.Sprint("t/", name, "/", i)
+		h.must("publish", values{"topic": topic, "payload": strings.Repeat(name, 400), "qos": int64(1), "retain": true})
 	}
 	h.shows("messages", values{"filter": "t/" + name + "/4"}, name+name)
 }
@@ -254,7 +255,8 @@ func harms(whole image, older []image) (all []harm) {
 		}
 		for age, old := range older {
 			for was, content := range old {
-				if was == name && !bytes.Equal(content, whole[name]) || whole[was] == nil && was != name && strings.HasPrefix(was, named+".") {
+				renamed := whole[was] == nil && was != name && strings.HasPrefix(was, named+".")
+				if renamed || was == name && !bytes.Equal(content, whole[name]) {
 					add(fmt.Sprint(name, " is old copy ", age), named, func(m image) {
 						delete(m, name)
 						m[was] = content
@@ -300,7 +302,7 @@ func (x harm) check(t *testing.T, want string) {
 	got := h.holdings()
 	said := regexp.MustCompile(regexp.QuoteMeta(x.named) + `.* hint=`).MatchString(complaints(h))
 	if mustSay := x.named == loginsName || x.what == figuresName+" is removed"; !said && (got != want || mustSay) {
-		t.Errorf("the broker has %d of %d bytes, and its log does not name %s with a hint:\n%s", len(got), len(want), x.named, complaints(h))
+		t.Errorf("the broker has %d of %d bytes, and logs no %s with a hint:\n%s", len(got), len(want), x.named, complaints(h))
 	}
 	for _, payload := range regexp.MustCompile(`"payload":"[^"]*"`).FindAllString(got, -1) {
 		if !strings.Contains(want, payload) {

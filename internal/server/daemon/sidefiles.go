@@ -31,7 +31,8 @@ func (d *daemon) verifySideFiles() (stop func(), err error) {
 	d.verifyFile(intact.Verify, tokensName, "API tokens may be lost, or valid again",
 		"check `myelin token list`; remove the tokens that you have revoked, and add those that are missing")
 	d.verifyFile(intact.Verify, identityName, "bridges see a new identity of this broker", fromBackup)
-	if err := d.verifyFile(intact.Verify, loginsName, "browsers may have to log in again", "run `myelin ctl open`"); err == intact.ErrChanged {
+	err = d.verifyFile(intact.Verify, loginsName, "browsers may have to log in again", "run `myelin ctl open`")
+	if err == intact.ErrChanged {
 		if err := os.Remove(loginFile(d.started)); err != nil { // it may lack logouts, so its key must not count
 			return nil, errors.Join(errors.New("the key that signs logins has changed"), err)
 		}
