@@ -1,6 +1,7 @@
 package api
 
 import (
+	"net/http"
 	"net/http/httptest"
 	"slices"
 	"strings"
@@ -44,9 +45,14 @@ func TestAnExportSaysWhatItLacks(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w := httptest.NewRecorder()
-	export.serve(w)
-	if got := w.Header().Get(incompleteHeader); !strings.Contains(got, "lacks 1 message (disk full)") {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { export.serve(r.Context(), w) }))
+	defer server.Close()
+	answer, err := server.Client().Get(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer answer.Body.Close()
+	if got := answer.Header.Get(incompleteHeader); !strings.Contains(got, "lacks 1 message (disk full)") {
 		t.Errorf("the header is %q, want the gap", got)
 	}
 }
