@@ -126,7 +126,8 @@ func (h *house) grow(round int) {
 	h.must("end-logins", nil)
 	c, err := h.dial(name, client.Options{ClientID: name, SessionExpiry: time.Hour})
 	if err == nil {
-		_, err = c.Subscribe(h.t.Context(), func(*client.Received) {}, client.Filter("t/#", 1))
+		noRetained := client.Subscription{Filter: "t/#", QoS: 1, RetainHandling: 2} // some might stay in its queue
+		_, err = c.Subscribe(h.t.Context(), func(*client.Received) {}, noRetained)
 		c.Close()
 	}
 	if err != nil {
