@@ -196,7 +196,9 @@ func (b *Broker) deliverArrivals(all []store.Arrival) {
 	defer b.giveBack(t)
 	for i := range all {
 		a := &all[i]
-		t.deliverArrival(a, &publication{msg: a.Msg, copies: copies{kept: a.Msg}, entry: t.find(a.Msg.Topic())})
+		e := t.find(a.Msg.Topic())
+		t.watchArrival(a.Msg, e)
+		t.deliverArrival(a, &publication{msg: a.Msg, copies: copies{kept: a.Msg}, entry: e})
 	}
 }
 

@@ -1,7 +1,10 @@
 package broker_test
 
 import (
+	"io"
+	"net"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -75,6 +78,48 @@ func TestBurstWaitsForSubscriberOnOtherNode(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The subscriber gets QoS 0, so the messages wait for its socket, which only its own node sees.
+func TestBurstWaitsForSocketOnOtherNode(t *testing.T) {
+	t.Parallel()
+	const n, size = 1000, 32 << 10
+	nodes := inprocess.Cluster(t, broker.Options{})
+	socket, err := net.Dial("tcp", strings.TrimPrefix(nodes[2].URL, "tcp://"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
+	hello := (&packet.Connect{Version: packet.V311, ClientID: "sub", CleanStart: true}).Append(nil, packet.V311)
+	hello = (&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a"}}}).Append(hello, packet.V311)
+	if _, err := socket.Write(hello); err != nil {
+		t.Fatal(err)
+	}
+	const connackAndSuback = 4 + 5
+	if _, err := io.CopyN(io.Discard, socket, connackAndSuback); err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		for i := 0; i < n && err == nil; i++ {
+			err = nodes[0].Publish(t.Context(), broker.Message{Topic: "a", Payload: make([]byte, size), QoS: 1})
+		}
+		done <- err
+	}()
+	for nodes[0].WaitingPublishers() == 0 {
+		if lost := nodes[2].Stats().Dropped["slow consumer"]; lost > 0 {
+			t.Fatalf("%d messages are lost, and the publisher does not wait", lost)
+		}
+		time.Sleep(time.Millisecond)
+	}
+	socket.SetReadDeadline(time.Now().Add(time.Minute))
+	if _, err := io.CopyN(io.Discard, socket, n*size); err != nil {
+		t.Fatalf("%v; dropped: %v", err, nodes[2].Stats().Dropped)
+	}
+	if err := <-done; err != nil {
+		t.Fatal(err)
 	}
 }
 

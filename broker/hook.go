@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"fmt"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
@@ -23,7 +24,11 @@ func (c *conn) collectHooked(t *worker, p *packet.Publish, v sess.Verdict) error
 		}
 		t.retainBirth(m)
 	}
-	return c.collect(t, m, t.find(m.Topic()), v)
+	e := t.find(m.Topic())
+	if !bytes.Equal(m.Topic(), p.Topic()) {
+		c.noteRewritten(t, m, e)
+	}
+	return c.collect(t, m, e, v)
 }
 
 // hookWill returns the will as it is published, or nil if it is refused.

@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -130,7 +131,7 @@ func (t *worker) mustLook(p *packet.Publish, e *route.Entry[*session]) bool {
 // look measures the queues of a message, and reports whether one is above the first mark.
 func (t *worker) look(o *store.Offer, e *route.Entry[*session]) (filling bool) {
 	x := &t.b.pacing
-	t.unseen = int64(t.random() % (lookEvery / 2)) // or it might always see the same topic of a cycle
+	t.unseen = t.firstUnseen()
 	e.CalmAt = x.alert.Load()
 	t.measureQueues(o, e)
 	if filling = t.watchQueues(o); filling {
@@ -138,6 +139,9 @@ func (t *worker) look(o *store.Offer, e *route.Entry[*session]) (filling bool) {
 	}
 	return filling
 }
+
+// firstUnseen returns a random start for t.unseen. Otherwise a loop might always see the same topic of a cycle.
+func (t *worker) firstUnseen() int64 { return int64(t.random() % (lookEvery / 2)) }
 
 // pollPeriod returns how long a publisher waits before it looks at the queues again. So subscribers need not know of
 // publishers, and a crowd that waits does not keep the loops busy.
@@ -152,6 +156,9 @@ type pacedConn struct {
 	polls  bool        // it counts in pacing.waiting
 	offer  store.Offer // the last message whose acknowledgement was held back
 	parked parkedInput
+	// rewritten is the last message that has met a filling queue under the topic that the hook gave it. It may have no
+	// topic.
+	rewritten store.Offer
 }
 
 func (c *conn) pacedConn() *pacedConn {
@@ -176,7 +183,7 @@ func (c *conn) pace(t *worker, p *packet.Publish, e *route.Entry[*session], b []
 		}
 	}
 	o := offerOf(p, c.s.ClientID())
-	if !t.look(&o, e) {
+	if !t.look(&o, e) && !c.lookAtRewritten(t, &o) {
 		return false, nil
 	}
 	w := c.pacedConn()
@@ -191,6 +198,31 @@ func (c *conn) pace(t *worker, p *packet.Publish, e *route.Entry[*session], b []
 	}
 	w.meter.count(t.nowNano)
 	return false, nil
+}
+
+// noteRewritten is for a message to which the hook may have given another topic. It is too late for that message to
+// wait, so the next one does.
+func (c *conn) noteRewritten(t *worker, p *packet.Publish, e *route.Entry[*session]) {
+	if o := offerOf(p, c.s.ClientID()); t.mustLook(p, e) && t.look(&o, e) {
+		o.Topic = bytes.Clone(o.Topic)
+		c.pacedConn().rewritten = o
+	}
+}
+
+// followsRewritten reports whether noteRewritten has found a filling queue.
+func (c *conn) followsRewritten() bool { return c.paced && c.pacedConn().rewritten.Topic != nil }
+
+// lookAtRewritten is look for the message of noteRewritten, which then takes the place of o.
+func (c *conn) lookAtRewritten(t *worker, o *store.Offer) (filling bool) {
+	if !t.opts.hooked || !c.followsRewritten() {
+		return false
+	}
+	w := c.pacedConn()
+	*o = w.rewritten
+	if filling = t.look(o, t.find(o.Topic)); !filling {
+		w.rewritten.Topic = nil
+	}
+	return filling
 }
 
 // brake returns the brake for the queues that look has found.

@@ -6,9 +6,17 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// measureQueues puts into t.fills how full the queues of a message's connected subscribers are. A shared subscription
-// is as full as its emptiest member.
+// measureQueues puts into t.fills how full the queues of a message's connected subscribers are.
 func (t *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
+	t.measureOwnQueues(o, e)
+	if t.b.cluster != nil {
+		o.Crowd = int(t.b.pacing.count.Load())
+		t.fills = t.b.cluster.Fills(*o, t.fills)
+	}
+}
+
+// measureOwnQueues is measureQueues without what a cluster has.
+func (t *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 	t.fills, t.hasTotals = t.fills[:0], false
 	t.beginReadCheck(o.Topic)
 	for i := range e.Subs {
@@ -29,10 +37,6 @@ func (t *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 			group.Of = "$share/" + g.Name() + "/" + g.Filter().Filter
 			t.fills = append(t.fills, group.Fill)
 		}
-	}
-	if t.b.cluster != nil {
-		o.Crowd = int(t.b.pacing.count.Load())
-		t.fills = t.b.cluster.Fills(*o, t.fills)
 	}
 }
 

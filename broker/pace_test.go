@@ -119,15 +119,18 @@ func TestBurstWaitsForSubscriber(t *testing.T) {
 		padding     int
 		options     func(*Options)
 	}{
-		"clean":         {packet.V5, "a", 0, 1, 1, 0, nil},
-		"durable":       {packet.V5, "a", 100, 1, 1, 0, nil},
-		"shared":        {packet.V5, "$share/g/a", 100, 1, 1, 0, nil},
-		"3.1.1":         {packet.V311, "a", 0, 1, 1, 0, nil},
-		"bytes":         {packet.V5, "a", 0, 1, 1, 20_000, nil},
-		"socket":        {packet.V5, "a", 0, 1, 0, 60_000, nil},
-		"QoS 0":         {packet.V5, "a", 0, 0, 0, 60_000, nil},
-		"all queues":    {packet.V5, "a", 0, 1, 1, 0, func(o *Options) { o.Queue = QueueOptions{TotalMessages: 100} }},
-		"all in store":  {packet.V5, "a", 100, 1, 1, 1000, func(o *Options) { o.Queue = QueueOptions{TotalBytes: 100_000} }},
+		"clean":        {packet.V5, "a", 0, 1, 1, 0, nil},
+		"durable":      {packet.V5, "a", 100, 1, 1, 0, nil},
+		"shared":       {packet.V5, "$share/g/a", 100, 1, 1, 0, nil},
+		"3.1.1":        {packet.V311, "a", 0, 1, 1, 0, nil},
+		"bytes":        {packet.V5, "a", 0, 1, 1, 20_000, nil},
+		"socket":       {packet.V5, "a", 0, 1, 0, 60_000, nil},
+		"QoS 0":        {packet.V5, "a", 0, 0, 0, 60_000, nil},
+		"all queues":   {packet.V5, "a", 0, 1, 1, 0, func(o *Options) { o.Queue = QueueOptions{TotalMessages: 100} }},
+		"all in store": {packet.V5, "a", 100, 1, 1, 1000, func(o *Options) { o.Queue = QueueOptions{TotalBytes: 100_000} }},
+		"hook": {packet.V311, "b", 0, 1, 1, 0, func(o *Options) {
+			o.OnPublish = func(_ *Client, m *Message) packet.Reason { m.Topic = "b"; return packet.Success }
+		}},
 		"with drop_new": {packet.V5, "a", 100, 1, 1, 0, func(o *Options) { o.Queue.Policy = DropNew }},
 	} {
 		for shape, options := range shapes {

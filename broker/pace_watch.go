@@ -23,11 +23,13 @@ type queueWatch struct {
 	alert atomic.Uint32
 	count atomic.Int32 // the length of filling
 
-	mu        sync.Mutex
-	filling   map[store.QueueName]*fillingQueue
-	inProcess []*fillingQueue // those of filling
-	alerts    uint32          // the last value of alert
-	round     uint32          // counts the calls of reviewQueues
+	mu         sync.Mutex
+	filling    map[store.QueueName]*fillingQueue
+	inProcess  []*fillingQueue // those of filling
+	alerts     uint32          // the last value of alert
+	round      uint32          // counts the calls of reviewQueues
+	announced  bool            // the last notice to other nodes has named a socket
+	nextNotice int64
 }
 
 // fillingQueue is a queue with a backlog. Its times are Unix nanoseconds.
@@ -193,6 +195,9 @@ func (b *Broker) reviewQueues() {
 	}
 	for _, line := range x.classify(t.nowNano) {
 		b.log.Warn(line.text, "client", line.client, "min_rate", t.opts.Queue.MinRate)
+	}
+	if b.cluster != nil {
+		b.announceSockets(t.nowNano, true)
 	}
 }
 

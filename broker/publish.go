@@ -55,7 +55,7 @@ func (c *conn) onPublish(t *worker, b []byte, hdr int) error {
 		c.flags |= flagInputPaused | flagAwaitsAuthorizer
 		return errRetryPacket
 	}
-	if access == Allow && t.mustLook(p, e) {
+	if access == Allow && (t.mustLook(p, e) || t.opts.hooked && c.followsRewritten()) {
 		if waits, err := c.pace(t, p, e, b); waits || err != nil {
 			return err
 		}

@@ -48,8 +48,12 @@ type Cluster interface {
 	SharedMembers(filter string) []string
 	// Fills appends how full the queues are that would get a message. It leaves out absent clients and forwards.
 	Fills(o Offer, to []Fill) []Fill
-	// Underway returns how many percent of a queue the messages would fill that are on their way to the queues.
+	// Underway returns how many percent of a queue the messages would fill that are on their way to the queues. It
+	// returns 100 while another node announces a socket.
 	Underway() int
+	// AnnounceSockets tells the other nodes how full the sockets of these clients are, in percent. It replaces the
+	// last call, and holds for a second.
+	AnnounceSockets(percent map[string]int)
 	// Absent returns the number of sessions that are connected to no node.
 	Absent() int
 	// EndSession ends the session of an absent client. It blocks.

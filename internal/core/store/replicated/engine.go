@@ -60,6 +60,7 @@ type Engine struct {
 	copies     copies
 	reads      reads
 	room       room
+	sockets    fillingSockets
 	catalog    catalog
 	timekeeper timekeeper
 
@@ -120,7 +121,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	if err == nil {
 		err = errors.Join(net.Handle("copy", e.serveCopy), net.Handle("forward", e.receive), net.Handle("full", e.serveFull),
 			net.Handle("barrier", e.serveBarrier), net.Handle("disconnect", e.serveDisconnect), net.Handle("format", serveFormat),
-			net.Handle(hashKind, e.serveHash))
+			net.Handle(hashKind, e.serveHash), net.Handle("sockets", e.serveSockets))
 	}
 	if err != nil {
 		return nil, errors.Join(err, e.Close(ctx))

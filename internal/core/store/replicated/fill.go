@@ -11,6 +11,9 @@ import (
 
 // Underway implements store.Cluster.
 func (e *Engine) Underway() int {
+	if e.socketsFill() {
+		return 100
+	}
 	messages, bytes := e.underway()
 	limits := e.o.Rules.Queue
 	return limits.Percent(messages, bytes, 0)
@@ -32,7 +35,11 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 	totals := sess.Totals{Messages: st.queued, Bytes: st.queuedBytes, Crowd: o.Crowd}
 	ahead, aheadBytes := e.underway()
 	waitsFor := func(s *session) bool { return s.node != nil && !s.ended && !s.isForward() && !s.isIn(forbidden) }
-	fillOf := func(s *session) store.Fill {
+	sockets := e.socketsFill()
+	fillOf := func(s *session, queued bool) store.Fill {
+		if !queued {
+			return e.socketFill(s)
+		}
 		q := &s.queue
 		limits := st.rules.Queue.Within(totals, q.messages, q.bytes)
 		return store.Fill{
@@ -45,15 +52,16 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		s, g := found.Subs[i].To.session, found.Subs[i].To.group
 		if g == nil {
 			sub, _ := found.For(&found.Subs[i], s.clientID == o.Publisher)
-			if sub != nil && waitsFor(s) && sub.Queues(uint8(o.QoS), false, st.rules.QueueQoS0) {
-				all = append(all, fillOf(s))
+			queued := sub != nil && sub.Queues(uint8(o.QoS), false, st.rules.QueueQoS0)
+			if sub != nil && waitsFor(s) && (queued || sockets && s.handle == nil) {
+				all = append(all, fillOf(s, queued))
 			}
 			continue
 		}
 		var group store.GroupFill
 		for _, s := range g.members {
 			if o.QoS > 0 && waitsFor(s) && s.subs.get(g.name).Options.QoS() > 0 {
-				group.Add(fillOf(s))
+				group.Add(fillOf(s, true))
 			}
 		}
 		if group.Members > 0 {
