@@ -236,6 +236,8 @@ type Options struct {
 	hooked         bool         // see hook.go
 	roles          RoleProvider // nil if no quota has roles
 	readFilter     ReadFilter   // the Authorizer, if it is a ReadFilter
+	// memoryStoreBytes is the default of Queue.TotalBytes in memory. It follows the MaxMemory of the start.
+	memoryStoreBytes int
 	// ruleChanges counts each start and end of apply in SetListeners, so it is odd while old and new rules are mixed.
 	ruleChanges uint32
 	// openCluster is set by NewNode.
@@ -376,8 +378,9 @@ func (o *Options) setDefaults() {
 			o.Durability = "memory"
 		}
 	}
+	def(&o.memoryStoreBytes, sess.Limits{Bytes: DefaultTotalBytes}.Lower(0, int(min(o.MaxMemory/4, math.MaxInt))).Bytes)
 	if o.Durability == "memory" && o.openCluster == nil {
-		def(&o.Queue.TotalBytes, sess.Limits{Bytes: DefaultTotalBytes}.Lower(0, int(min(o.MaxMemory/4, math.MaxInt))).Bytes)
+		def(&o.Queue.TotalBytes, o.memoryStoreBytes)
 	}
 	smallest := sess.Limits{Bytes: o.MaxOutboundBytes}.Lower(0, o.Queue.MaxBytes).Lower(0, o.Queue.TotalBytes/16)
 	o.perByte = wholeQueue / int64(smallest.Bytes)

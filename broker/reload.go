@@ -64,7 +64,7 @@ func keepProgramOptions(from, to *Options) {
 	}
 	to.ReservedFiles, to.ruleChanges, to.OnPublish = from.ReservedFiles, from.ruleChanges, from.OnPublish
 	to.wrapStore, to.openCluster = from.wrapStore, from.openCluster
-	to.dataFS, to.tuneDisk = from.dataFS, from.tuneDisk
+	to.dataFS, to.tuneDisk, to.memoryStoreBytes = from.dataFS, from.tuneDisk, from.memoryStoreBytes
 }
 
 // accessFinder returns a function that finds the new Access for a listener's URL, or returns the current one. If
