@@ -26,6 +26,8 @@ func (p *player) act(c *client, parts []words) {
 		p.connect(c, w)
 	case "hold":
 		c.holds = true
+	case "slow":
+		c.slow = true
 	case "ack":
 		p.acknowledge(c, w)
 	case "drop", "disconnect":

@@ -48,6 +48,7 @@ type client struct {
 	link       *link // nil without a connection
 	holds      bool
 	stalls     bool
+	slow       bool
 	packetID   uint16
 	unreleased []*request   // its QoS 2 messages without a PUBCOMP
 	late       []packet.Ack // the PUBACKs that it still owed when a connection ended
@@ -57,14 +58,15 @@ type client struct {
 // link is a connection.
 type link struct {
 	*client
-	socket   *socket
-	node     int
-	version  packet.Version
-	in, out  []byte
-	requests []*request   // those without an answer
-	owed     []packet.Ack // acknowledgements that it has not sent yet
-	deaf     bool         // it is ending, so it sends nothing more
-	closed   bool
+	socket     *socket
+	node       int
+	version    packet.Version
+	in, out    []byte
+	requests   []*request   // those without an answer
+	owed       []packet.Ack // acknowledgements that it has not sent yet
+	deaf       bool         // it is ending, so it sends nothing more
+	closed     bool
+	restsUntil time.Time // if it is slow
 
 	// The rest belongs to the model.
 	session  *session
@@ -210,6 +212,28 @@ func (l *link) answer(id uint16, code packet.Reason) *request {
 	r := l.requests[i]
 	r.answered, r.code, l.requests = true, code, slices.Delete(l.requests, i, i+1)
 	return r
+}
+
+// A slow client sends slowAcks acknowledgements, and then rests.
+const (
+	slowAcks = 4
+	slowRest = 25 * time.Millisecond
+)
+
+// owes reports whether the client has acknowledgements that it is going to send by itself.
+func (l *link) owes() bool { return !l.holds && !l.deaf && len(l.owed) > 0 }
+
+// work sends the acknowledgements that are due, and reports whether there were any.
+func (l *link) work(record func(event)) bool {
+	n := len(l.owed)
+	if !l.owes() || time.Now().Before(l.restsUntil) {
+		return false
+	}
+	if l.slow {
+		n, l.restsUntil = slowAcks, time.Now().Add(slowRest)
+	}
+	l.acknowledge(n, record)
+	return true
 }
 
 // acknowledgeLate sends the PUBACKs of earlier connections, like a worker that has finished its old jobs.

@@ -3,6 +3,7 @@
 package stories
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -21,12 +22,12 @@ type generator struct {
 	full    bool
 }
 
-var features = strings.Fields("v3 shared retain will expiry hold queue qos0 large rules disk restart kill batch options")
+var features = strings.Fields("v3 shared retain will expiry hold queue qos0 large rules disk restart kill batch options bytes slow")
 
 // themes are features that often fail together. A story has one of them besides its random features.
 var themes = []string{
 	"", "", "shared hold", "shared rules restart", "queue expiry", "queue rules restart", "retain hold", "will disk", "qos0 large",
-	"hold restart kill",
+	"hold restart kill", "bytes large", "burst slow",
 }
 
 func generate(seed uint64) story {
@@ -36,6 +37,9 @@ func generate(seed uint64) story {
 	}
 	for f := range strings.FieldsSeq(pick(g, themes...)) {
 		g.uses[f] = true
+	}
+	if g.uses["burst"] { // a step may then take many seconds, in which the model could not place a deadline
+		g.uses["queue"], g.uses["expiry"], g.uses["will"] = false, false, false
 	}
 	g.clients = []string{"a", "b", "c", "d"}[:2+g.IntN(3)]
 	g.topics = []string{"t/1", "t/2", "u"}[:1+g.IntN(3)]
@@ -51,6 +55,9 @@ func generate(seed uint64) story {
 		}
 		if g.uses["hold"] && g.IntN(3) == 0 {
 			s = append(s, c+" hold")
+		}
+		if g.uses["slow"] && g.IntN(2) == 0 {
+			s = append(s, c+" slow")
 		}
 	}
 	for n := len(s) + 8 + g.IntN(25); len(s) < n; {
@@ -88,7 +95,8 @@ func (g *generator) maybe(feature string, percent int, texts ...string) string {
 func (g *generator) qos() string { return pick(g, "", " qos=1", " qos=1", " qos=2") }
 
 func (g *generator) settings() string {
-	return "set" + g.maybe("queue", 100, "queue=1", "queue=2", "queue=4") + g.maybe("queue", 66, "policy=drop_new", "policy=refuse") +
+	limits := g.maybe("burst", 100, "rate=10 queue=20") + g.maybe("bytes", 100, "bytes=12000", "bytes=30000")
+	return "set" + limits + g.maybe("queue", 100, "queue=1", "queue=2", "queue=4") + g.maybe("queue", 66, "policy=drop_new", "policy=refuse") +
 		g.maybe("qos0", 100, "qos0") + g.maybe("shared", 75, "shared=random", "shared=sticky", "shared=least_inflight") +
 		g.maybe("large", 100, "outbound=8000") + g.maybe("rules", 60, "filter")
 }
@@ -96,6 +104,8 @@ func (g *generator) settings() string {
 // event returns a line, or "" if it has chosen a feature that the story does not use.
 func (g *generator) event(c string) string {
 	switch n := g.IntN(100); {
+	case n < 8 && g.uses["burst"]:
+		return "p pub " + pick(g, g.topics...) + pick(g, " qos=1", " qos=2") + g.maybe("bytes", 70, "size=1000") + " times=50"
 	case n < 28:
 		return pick(g, c, "p", "p") + " " + g.publish()
 	case n < 36:
@@ -136,7 +146,8 @@ func (g *generator) connect(c string) string {
 	if !strings.Contains(line, "keep") {
 		line += g.maybe("", 75, "keep=3600")
 	}
-	line += g.maybe("", 12, "clean") + g.maybe("hold", 70, "window=1", "window=2") + g.maybe("", 66, "node=2", "node=3")
+	window := cmp.Or(g.maybe("hold", 70, "window=1", "window=2"), g.maybe("slow", 80, "window=4"))
+	line += g.maybe("", 12, "clean") + window + g.maybe("", 66, "node=2", "node=3")
 	if will := g.maybe("will", 60, "will="+pick(g, g.topics...)); will != "" {
 		line += will + g.qos() + g.maybe("retain", 40, "retain") + g.maybe("", 40, "delay=3", "delay=8")
 	}
@@ -144,12 +155,20 @@ func (g *generator) connect(c string) string {
 }
 
 func (g *generator) publish() string {
-	line := "pub " + pick(g, g.topics...) + g.qos()
+	qos := g.qos()
+	if g.uses["burst"] { // only an answer shows that a publisher has stopped waiting
+		qos = cmp.Or(qos, " qos=1")
+	}
+	line := "pub " + pick(g, g.topics...) + qos
 	if retain := g.maybe("retain", 45, "retain"); retain != "" {
 		line += retain + g.maybe("", 12, "empty")
 	}
-	return line + g.maybe("expiry", 40, "expiry=3", "expiry=8") + g.maybe("large", 35, "size=20000", "size=5000") +
+	return line + g.maybe("expiry", 40, "expiry=3", "expiry=8") + g.size() +
 		g.maybe("", 25, "times=2", "times=3", "times=5")
+}
+
+func (g *generator) size() string {
+	return cmp.Or(g.maybe("large", 35, "size=20000", "size=5000"), g.maybe("bytes", 60, "size=3000", "size=5000"))
 }
 
 func (g *generator) subscribe(c string) string {

@@ -194,6 +194,11 @@ func (m *model) checkOverdue(c *claim) {
 	if len(present) > 0 && c.repeat && c.to.link != nil { // after a takeover it may stay with the member
 		present = append(present, c.to)
 	}
+	if len(present) > 0 && c.group != nil { // a member that may no longer read it gives it up when its turn comes
+		present = append(present, slices.DeleteFunc(slices.Clone(c.group.members), func(s *session) bool {
+			return s.link == nil || slices.Contains(c.barred, s)
+		})...)
+	}
 	busy := func(s *session) bool { return !m.hasRoom(s, 0) || c.group != nil && m.isHalfFull(s) }
 	if len(present) > 0 && !slices.ContainsFunc(present, busy) {
 		if c.retained && c.expires.possibly(time.Now()) { // it is not a loss that a retained message expires

@@ -122,9 +122,13 @@ func (s *session) wants(name string) bool {
 // overflows reports whether the queue of a session may exceed its limit with a claim. Expired messages do not count.
 // Retained ones take half of the queue at most, and a will may fill it to twice its limit.
 func (m *model) overflows(s *session, c *claim, at time.Time) bool {
+	if m.waitsFor(s, c) {
+		return false
+	}
 	n, retained, limit := 1, 0, m.queueLimit()
+	size, retainedSize, byteLimit := c.bytes(), 0, m.byteLimit()
 	if c.will && c.made == m.step {
-		limit *= 2
+		limit, byteLimit = 2*limit, 2*byteLimit
 	}
 	if s.link != nil { // what it has not read may be in flight
 		at = s.link.unreadAt
@@ -132,13 +136,29 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	for _, x := range m.claims {
 		if x != c && (x.to == s && (x.state == sent || x.state == released) ||
 			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !m.isLost(x) && !x.expires.certainly(at)) {
-			n++
+			n, size = n+1, size+x.bytes()
 		} else if x.retained && x.session == s && x.state == waiting {
-			retained++
+			retained, retainedSize = retained+1, retainedSize+x.bytes()
 		}
 	}
-	return c.concerns(s) && n+min(retained, max(m.queueLimit()/2, 1)) > limit
+	return c.concerns(s) && (n+min(retained, max(m.queueLimit()/2, 1)) > limit || n+retained > 1 && size+retainedSize > byteLimit)
 }
+
+// waitsFor reports whether the publisher of a claim has to wait for a session, which then loses nothing to a burst.
+// Client p has no queue of its own that could release it. A member of a group may get several copies of a message, for
+// which the broker does not leave room.
+func (m *model) waitsFor(s *session, c *claim) bool {
+	l := s.link
+	for _, g := range m.groups {
+		if slices.Contains(g.members, s) {
+			return false
+		}
+	}
+	return m.settings.number("rate") > 0 && c.from == "p" && c.step == m.step && c.group == nil && l != nil && !l.holds && !l.stalls
+}
+
+// bytes returns what a message counts in a queue.
+func (x *message) bytes() int { return len(x.topic) + max(x.size, len(x.name)) }
 
 // isSlow reports whether a client has more live QoS 0 messages to read than the outbound limit allows. The largest one,
 // messages in flight, a backlog and retained messages do not make it slow.
@@ -159,6 +179,10 @@ func (m *model) isSlow(c *claim) bool {
 
 func (m *model) queueLimit() int {
 	return cmp.Or(m.settings.number("queue"), broker.DefaultQueueMessages)
+}
+
+func (m *model) byteLimit() int {
+	return cmp.Or(m.settings.number("bytes"), broker.DefaultQueueBytes)
 }
 
 func (m *model) outboundLimit() int {

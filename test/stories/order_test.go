@@ -46,7 +46,7 @@ func (m *model) checkOrder(c *claim, e event) {
 // half of the queue's limit or the outbound limit, or when the connection ends.
 func (m *model) stopsWaiting(s *session) bool {
 	n, size := m.liveMessages(s)
-	return s.left == m.step || n >= m.queueLimit()/2 || size >= m.outboundLimit()
+	return s.left == m.step || n >= m.queueLimit()/2 || size >= min(m.byteLimit()/2, m.outboundLimit())
 }
 
 func (m *model) liveMessages(s *session) (n, size int) {
@@ -69,8 +69,13 @@ func (m *model) hasRoom(s *session, others int) bool {
 
 // isHalfFull reports whether retained messages, and those of absent members, wait for the client's acknowledgements.
 func (m *model) isHalfFull(s *session) bool {
-	flying := m.inFlight(s)
-	return flying > 0 && flying+m.count(func(c *claim) bool { return c.state == waiting && c.concerns(s) }) > m.queueLimit()/2
+	n, size := 0, 0
+	for _, c := range m.claims {
+		if c.state == waiting && c.concerns(s) || c.to == s && (c.state == sent || c.state == released) {
+			n, size = n+1, size+c.bytes()
+		}
+	}
+	return m.inFlight(s) > 0 && (n > m.queueLimit()/2 || size > m.byteLimit()/2)
 }
 
 func (m *model) inFlight(s *session) int {

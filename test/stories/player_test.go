@@ -141,12 +141,12 @@ func (p *player) pass(d time.Duration) {
 // settle returns when neither the broker nor a client has anything to do.
 func (p *player) settle() {
 	const pause = 25 * time.Millisecond // a node collects acknowledgements for 20 ms
-	for end := time.Now().Add(15 * time.Second); time.Now().Before(end); {
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); {
 		p.exchange()
 		before := p.recorded()
 		time.Sleep(pause)
 		quiet := !p.exchange() && p.recorded() == before // a node also acknowledges what it drops
-		if quiet && p.level() && !slices.ContainsFunc(p.links, func(l *link) bool { return len(l.requests) > 0 }) {
+		if quiet && p.level() && !slices.ContainsFunc(p.links, func(l *link) bool { return len(l.requests) > 0 || l.owes() }) {
 			return
 		}
 	}
@@ -165,10 +165,7 @@ func (p *player) exchange() (moved bool) {
 		p.links = slices.DeleteFunc(p.links, func(l *link) bool { return l.closed })
 		if !again {
 			for _, l := range p.links {
-				if !l.holds && !l.deaf && len(l.owed) > 0 {
-					l.acknowledge(len(l.owed), p.record)
-					again = true
-				}
+				again = l.work(p.record) || again
 			}
 		}
 		if !again {

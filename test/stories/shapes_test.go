@@ -3,6 +3,7 @@
 package stories
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -82,8 +83,9 @@ func (s *site) options() broker.Options {
 		IO: "goroutine", Loops: 1, SysInterval: -1, MaxMemory: -1, MaxReconnects: -1, Authorizer: s.rules,
 		Logger: slog.New(slog.DiscardHandler), MaxOutboundBytes: set.number("outbound"),
 		Queue: broker.QueueOptions{
-			MaxMessages: set.number("queue"), QoS0: set.has("qos0"), MinRate: -1,
-			Policy: map[string]broker.QueuePolicy{"drop_new": broker.DropNew, "refuse": broker.Refuse}[set.text("policy")],
+			MaxMessages: set.number("queue"), MaxBytes: set.number("bytes"), QoS0: set.has("qos0"),
+			MinRate: cmp.Or(set.number("rate"), -1),
+			Policy:  map[string]broker.QueuePolicy{"drop_new": broker.DropNew, "refuse": broker.Refuse}[set.text("policy")],
 		},
 		Shared: map[string]broker.Strategy{
 			"random": broker.Random, "sticky": broker.Sticky, "least_inflight": broker.LeastInflight,

@@ -12,6 +12,7 @@ import (
 // A story has one event in each line. Times are in seconds, and a line that begins with # is a comment.
 //
 //	set queue=2 policy=refuse qos0 shared=sticky outbound=8000 filter    settings; filter is `subscribe: filter`
+//	set bytes=12000 rate=10                                              queue.max_bytes; queue.min_rate, which is otherwise off
 //	set unobserved                                                       without an observer, for which the broker keeps more
 //	a connect v3 keep=3 clean window=1 node=2                            keep is the session expiry, window the Receive Maximum
 //	a connect will=t qos=1 retain delay=3
@@ -23,6 +24,7 @@ import (
 //	a hold                                                               withholds its acknowledgements from now on
 //	a ack one                                                            sends the oldest one; without one, all from now on
 //	a ack late                                                           sends the PUBACKs that its earlier connections have withheld
+//	a slow                                                               sends at most 160 acknowledgements a second from now on
 //	a stall                                                              reads only while it waits for an answer
 //	a read                                                               reads everything again
 //	a disconnect will
@@ -41,13 +43,13 @@ func (s story) String() string { return strings.Join(s, "\n") }
 // words are a line, or one packet of a line.
 type words []string
 
-var vocabulary = strings.Fields(`queue policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain delay
-	nolocal rap rh amid expiry size times empty one late down`)
+var vocabulary = strings.Fields(`queue bytes rate policy qos0 shared outbound filter unobserved v3 keep clean window node will qos retain
+	delay nolocal rap rh amid expiry size times empty one late down`)
 
 // operands is the number of words between each verb and its options.
 var operands = map[string]int{
 	"set": 0, "deny": 3, "allow": 3, "disk": 1, "wait": 1, "restart": 0, "kill": 0,
-	"connect": 0, "sub": 1, "unsub": 1, "pub": 1, "hold": 0, "stall": 0, "read": 0, "ack": 0, "disconnect": 0, "drop": 0,
+	"connect": 0, "sub": 1, "unsub": 1, "pub": 1, "hold": 0, "slow": 0, "stall": 0, "read": 0, "ack": 0, "disconnect": 0, "drop": 0,
 }
 
 // parse returns the client of a line, if it has one, and the parts between its semicolons.
