@@ -225,7 +225,7 @@ func redeliveryOrder(e *env) {
 	}
 }
 
-// latePuback: a PUBACK for a message of an earlier connection confirms that message and no other, even if it comes twice.
+// latePuback: a PUBACK for a message of an earlier connection confirms only that one, even if it comes twice.
 func latePuback(e *env) {
 	pub, sub := e.client(), e.connect(lasting(e.unique()))
 	sub.want(e.topic("t"), 1)

@@ -95,8 +95,9 @@ func (g *generator) maybe(feature string, percent int, texts ...string) string {
 func (g *generator) qos() string { return pick(g, "", " qos=1", " qos=1", " qos=2") }
 
 func (g *generator) settings() string {
-	limits := g.maybe("burst", 100, "rate=10 queue=20") + g.maybe("bytes", 100, "bytes=12000", "bytes=30000")
-	return "set" + limits + g.maybe("queue", 100, "queue=1", "queue=2", "queue=4") + g.maybe("queue", 66, "policy=drop_new", "policy=refuse") +
+	limits := g.maybe("burst", 100, "rate=10 queue=20") + g.maybe("bytes", 100, "bytes=12000", "bytes=30000") +
+		g.maybe("queue", 100, "queue=1", "queue=2", "queue=4")
+	return "set" + limits + g.maybe("queue", 66, "policy=drop_new", "policy=refuse") +
 		g.maybe("qos0", 100, "qos0") + g.maybe("shared", 75, "shared=random", "shared=sticky", "shared=least_inflight") +
 		g.maybe("large", 100, "outbound=8000") + g.maybe("rules", 60, "filter")
 }

@@ -286,8 +286,8 @@ func (m *model) receive(e event) {
 	}
 }
 
-// checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No story
-// has enough messages or crashes to use up the identifiers.
+// checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No
+// story has enough messages or crashes to use up the identifiers.
 func (m *model) checkIdentifier(e event) {
 	s, p := e.link.session, e.publish
 	switch before, used := s.meanings[p.ID]; {

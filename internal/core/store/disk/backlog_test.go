@@ -8,6 +8,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -16,12 +17,16 @@ func TestBacklog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var l backlog
 		var want []ref
-		lsn, bytes := uint64(0), int64(0)
+		lsn, bytes, id := uint64(0), int64(0), uint16(0)
 		for range rapid.IntRange(1, 400).Draw(t, "steps") {
 			if rapid.IntRange(0, 2).Draw(t, "do") > 0 {
 				lsn += rapid.Uint64Range(1, 1<<rapid.IntRange(0, 40).Draw(t, "gap")).Draw(t, "far")
 				r := ref{lsn: lsn, size: rapid.Uint32().Draw(t, "size")}
 				r.qos, r.flags = packet.QoS(rapid.IntRange(0, 2).Draw(t, "qos")), uint8(rapid.IntRange(0, 3).Draw(t, "flags"))
+				if r.qos > 0 {
+					id = qos.Advance(id, rapid.SampledFrom([]uint64{1, 1, 1, 2, 30000, 65534}).Draw(t, "identifiers"))
+					r.id = id
+				}
 				switch rapid.IntRange(0, 3).Draw(t, "subs") {
 				case 0:
 					r.subID = rapid.Uint32Range(1, 268_435_455).Draw(t, "sub")
