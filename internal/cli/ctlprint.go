@@ -153,7 +153,8 @@ type column struct {
 func columnsOf(t reflect.Type, table bool, but string) (all []column) {
 	for _, f := range reflect.VisibleFields(t) {
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
-		if f.Anonymous || f.Tag.Get("show") == "json" || table && (f.Tag.Get("below") != "" || f.Tag.Get("wide") != "" && name != but) {
+		hidden := f.Anonymous || !f.IsExported() || f.Tag.Get("show") == "json"
+		if hidden || table && (f.Tag.Get("below") != "" || f.Tag.Get("wide") != "" && name != but) {
 			continue
 		}
 		all = append(all, column{name, f.Tag.Get("unit"), options != "", f.Index})
