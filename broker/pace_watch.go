@@ -58,7 +58,9 @@ func (q *fillingQueue) update(f *store.Fill, minRate int, now int64) {
 		q.progress, q.moved = q.progress+int64(step), now
 	}
 	q.Fill, q.seen = *f, now
-	if q.progress >= int64(minRate)*sess.ProgressUnit*int64(paceLimit/time.Second-1) { // a second is for jitter
+	quick := q.progress >= int64(minRate)*sess.ProgressUnit*int64(paceLimit/time.Second-1) // a second is for jitter
+	caughtUp := f.Percent < watchFrom && now-q.waited > int64(time.Second)
+	if quick || caughtUp {
 		q.since, q.progress, q.excused, q.lags, q.loggedLag = now, 0, false, false, false
 	}
 }
@@ -77,17 +79,19 @@ func (q *fillingQueue) checkRate(now int64) {
 // watchQueues records the measurements in t.fills, and keeps those that may slow a publisher. It reports whether there
 // are any.
 func (t *worker) watchQueues(o *store.Offer) bool {
-	t.fills = slices.DeleteFunc(t.fills, func(f store.Fill) bool { return f.Percent < watchFrom && f.Expected < holdInputFrom })
+	x := &t.b.pacing
+	if x.count.Load() == 0 {
+		t.fills = slices.DeleteFunc(t.fills, func(f store.Fill) bool { return f.Percent < watchFrom && f.Expected < holdInputFrom })
+	}
 	if len(t.fills) == 0 {
 		return false
 	}
-	x := &t.b.pacing
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	t.fills = slices.DeleteFunc(t.fills, func(f store.Fill) bool {
 		q := x.filling[f.QueueName]
-		if q == nil && f.Percent < watchFrom { // only the messages on their way would fill it
-			return false
+		if q == nil && f.Percent < watchFrom { // only the messages on their way could fill it
+			return f.Expected < holdInputFrom
 		}
 		if q == nil {
 			q = x.add(&f, o, t.nowNano-t.b.memoryQueues.idleFor(f.Of, t.nowNano))
