@@ -76,7 +76,7 @@ func populate(t testing.TB, e *Engine) {
 		}
 		do(t, func(c store.Completer) (bool, error) { return a.s.RecordPublish(d.LSN, uint16(40+i), c, 0), nil })
 	}
-	a.s.Detach(100, true, nil, 0)
+	do(t, func(c store.Completer) (bool, error) { return a.s.Detach(100, true, c, 0), nil }) // so that no write is left
 }
 
 const neverEnds = 0xFFFFFFFF
