@@ -106,7 +106,7 @@ func TestForwardsOnFullDisk(t *testing.T) {
 	far, near := serveFar(), serve(t, bin, filepath.Join(disk, "data"), "--config", config, "--http-listen", "off")
 	near.awaitAnswer(`"up"`, "forwards")
 	far.subscribe("arrived")
-	here := near.subscribe("arrived")
+	near.subscribe("arrived").send(&packet.Disconnect{}) // a full disk would take messages for a connected client
 	far.cmd.Process.Kill()
 	far.cmd.Wait()
 	state := near.subscribe("state")
@@ -142,7 +142,7 @@ func TestForwardsOnFullDisk(t *testing.T) {
 	if err := os.Remove(rest.Name()); err != nil {
 		t.Fatal(err)
 	}
-	here.drain(0, n)
+	near.connect(packet.V5, "arrived", false).drain(0, n)
 	near.publishNumbers(n, 1)
 	there.drain(n, 1)
 	awaitPosts(n, 1)
