@@ -173,7 +173,7 @@ func (s *rightsSite) restart() {
 
 // each runs a step for several devices at a time, so that they share the waits for the disk.
 func (s *rightsSite) each(step func(*device)) {
-	for some := range slices.Chunk(s.devices, 16) {
+	for some := range slices.Chunk(s.devices, 8) {
 		var wg sync.WaitGroup
 		for _, d := range some {
 			wg.Go(func() {
@@ -211,8 +211,23 @@ func (s *rightsSite) openConn(node int, leaf *pki.Leaf) (*raw.Conn, error) {
 	return c, err
 }
 
-// connect returns nil if the device is refused.
+// connect returns nil if the device is refused. Like a real one, it tries again while the machine is too busy.
 func (d *device) connect(s *rightsSite, node int, session string, will *packet.Will) *raw.Conn {
+	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
+		c := d.handshake(s, node, session, will)
+		if c == nil {
+			return nil
+		}
+		code := c.Connack.Code
+		if code != packet.ServerBusy && code != packet.ServerUnavailable || time.Since(begin) > 2*time.Minute {
+			return admitted(c, code)
+		}
+		c.Abort()
+	}
+}
+
+// handshake returns a connection with its CONNACK, or nil if TLS refuses the device.
+func (d *device) handshake(s *rightsSite, node int, session string, will *packet.Will) *raw.Conn {
 	k := packet.Connect{ClientID: d.name + "." + session, SessionExpiry: 86400, KeepAlive: 600, Will: will}
 	k.Username, k.HasUsername = d.name, true
 	switch d.method {
@@ -236,7 +251,7 @@ func (d *device) connect(s *rightsSite, node int, session string, will *packet.W
 		return nil
 	}
 	must(err)
-	return admitted(c, c.Connack.Code)
+	return c
 }
 
 func admitted(c *raw.Conn, code packet.Reason) *raw.Conn {
@@ -255,11 +270,15 @@ func (s *rightsSite) proveWithSCRAM(c *raw.Conn, k packet.Connect) *raw.Conn {
 	must(c.Send(s.ctx, &k))
 	p, err := c.NextPacket(s.ctx)
 	must(err)
+	if refusal, ok := p.(*packet.Connack); ok {
+		c.Connack = *refusal
+		return c
+	}
 	final, err := proof.Final(p.(*packet.Auth).Data)
 	must(err)
 	must(c.Send(s.ctx, &packet.Auth{Code: packet.ContinueAuthentication, Method: scram.Method, Data: final}))
 	must(c.ReadConnack(s.ctx))
-	return admitted(c, c.Connack.Code)
+	return c
 }
 
 func (d *device) mustConnect(s *rightsSite, session string, will *packet.Will) *raw.Conn {
