@@ -158,7 +158,7 @@ func (m *model) waitsFor(s *session, c *claim) bool {
 }
 
 // bytes returns what a message counts in a queue.
-func (x *message) bytes() int { return len(x.topic) + max(x.size, len(x.name)) }
+func (m *message) bytes() int { return len(m.topic) + max(m.size, len(m.name)) }
 
 // isSlow reports whether a client has more live QoS 0 messages to read than the outbound limit allows. The largest one,
 // messages in flight, a backlog and retained messages do not make it slow.
