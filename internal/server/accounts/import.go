@@ -81,7 +81,8 @@ type Imported struct {
 	Passwords                          [][2]string // name and password of each new user for whom the file had none
 	Batch                              string      // of these passwords, for PasswordsShown; "" if there are none
 	Reopened                           []string    // users that can connect in a way in which they could not
-	Warnings                           []string    // about the roles
+	LeftOut                            []string    // users of the file that were removed, and stay so
+	Warnings                           []string    // about the roles, and about LeftOut
 }
 
 // importer is one attempt of an import.
@@ -114,6 +115,9 @@ func (s *Service) Import(ctx context.Context, by Actor, text []byte, prune, dry 
 		if len(all) > 0 || ctx.Err() != nil {
 			all.Sort()
 			return cmp.Or(ctx.Err(), invalid(all.Err()))
+		}
+		if m.LeftOut != nil {
+			m.Warnings = append(m.Warnings, leftOutHint)
 		}
 		if prune {
 			m.prune(export)
@@ -153,7 +157,12 @@ func (m *importer) take(x *item) (err error) {
 	if first, twice := m.seen[key]; twice {
 		return fmt.Errorf("%s is also in line %d", fault.Quote(x.name), first)
 	}
-	if m.seen[key] = x.line; x.rules == nil {
+	m.seen[key] = x.line
+	if m.revives(x) {
+		m.LeftOut = append(m.LeftOut, x.name)
+		return nil
+	}
+	if x.rules == nil {
 		err = m.takeUser(x)
 	} else if rules, wrong := acl.ParseRole("", x.rules); wrong != nil {
 		err = wrong
@@ -171,6 +180,16 @@ func (m *importer) take(x *item) (err error) {
 	}
 	return err
 }
+
+// revives reports whether an item would give a removed user its former credentials. A row of a table without a password
+// does not: like `user add`, it makes a user with a new one.
+func (m *importer) revives(x *item) bool {
+	removed := x.rules == nil && m.User(x.name) == nil && m.s.o.Table.Removal(x.name) != nil
+	return removed && (x.whole || x.hash != "" || x.chosen != "")
+}
+
+const leftOutHint = "removed users were left out; to get one back, run `myelin ctl user add NAME` and repeat the import; " +
+	"for many, first import a CSV file with only the column user"
 
 func (m *importer) takeUser(x *item) error {
 	old := m.User(x.name)

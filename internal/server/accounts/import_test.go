@@ -26,8 +26,43 @@ func TestOldExportNamesWhomItLetsIn(t *testing.T) {
 	for _, dry := range []bool{true, false} {
 		r, err := k.Import(ctx, Actor{}, []byte(export.String()), false, dry)
 		k.must(err)
-		if want := []string{"certified", "removed", "renewed"}; !slices.Equal(r.Reopened, want) {
+		if want := []string{"certified", "renewed"}; !slices.Equal(r.Reopened, want) {
 			t.Errorf("dry run %t: got %v, want %v", dry, r.Reopened, want)
+		}
+	}
+}
+
+// TestImportLeavesRemovedUsersOut imports files from before a removal, and then follows the hint.
+func TestImportLeavesRemovedUsersOut(t *testing.T) {
+	k, ctx := open(t, ""), t.Context()
+	load := func(into kept, text string) Imported {
+		r, err := into.Import(ctx, Actor{}, []byte(text), false, false)
+		k.must(err)
+		return r
+	}
+	k.must(k.user("lamp", "other", Fields{}))
+	hash := k.Table().User("lamp").Password
+	var export, withoutSecrets strings.Builder
+	k.must(k.Export(&export, true))
+	k.must(k.Export(&withoutSecrets, false))
+	k.must(k.RemoveUser(ctx, Actor{}, "lamp"))
+	for _, file := range []string{export.String(), withoutSecrets.String(), "lamp:" + hash, "user,password\nlamp,old"} {
+		r := load(k, file)
+		if k.Table().User("lamp") != nil {
+			t.Fatalf("%q has brought the user back", file)
+		}
+		if !slices.Equal(r.LeftOut, []string{"lamp"}) || r.Added != 0 || !strings.Contains(fmt.Sprint(r.Warnings), "user add") {
+			t.Errorf("%q: got %+v, want lamp left out with a hint, and nothing added", file, r)
+		}
+	}
+
+	if r := load(k, "user\nlamp"); len(r.Passwords) != 1 || len(r.Reopened) != 1 {
+		t.Errorf("a table without passwords: got %+v, want lamp reopened with a new password", r)
+	}
+	for name, into := range map[string]kept{"added again": k, "an empty broker": open(t, "")} {
+		r := load(into, export.String())
+		if u := into.Table().User("lamp"); u == nil || u.Password != hash || r.LeftOut != nil {
+			t.Errorf("%s: got %+v, want lamp with its exported password", name, r)
 		}
 	}
 }

@@ -41,7 +41,8 @@ type Import struct {
 	Removed   int            `json:"removed"`
 	Passwords []UserPassword `json:"passwords" doc:"Generated for the new users that had none in the file. They cannot be shown again."`
 	Reopened  []string       `json:"reopened,omitempty" doc:"Users that were removed or disabled and can connect again, or get another password or method. An old file undoes a revocation."`
-	Warnings  []string       `json:"warnings,omitempty" doc:"Denials in roles that probably match nothing."`
+	LeftOut   []string       `json:"left_out,omitempty" doc:"Users of the file that were removed, and stay so. Add one again to import it."`
+	Warnings  []string       `json:"warnings,omitempty" doc:"Denials in roles that probably match nothing, and a hint about left_out."`
 
 	batch string // of the passwords
 }
@@ -56,7 +57,7 @@ func importUsers(ctx context.Context, e editor, in *importIn) (Import, error) {
 	r, err := e.Import(ctx, e.by, []byte(in.File), in.Prune, in.DryRun)
 	answer := Import{
 		Stored: !in.DryRun, Added: r.Added, Changed: r.Changed, Unchanged: r.Unchanged, Removed: r.Removed,
-		Passwords: make([]UserPassword, len(r.Passwords)), Reopened: r.Reopened, Warnings: r.Warnings, batch: r.Batch,
+		Passwords: make([]UserPassword, len(r.Passwords)), Reopened: r.Reopened, LeftOut: r.LeftOut, Warnings: r.Warnings, batch: r.Batch,
 	}
 	for i, p := range r.Passwords {
 		answer.Passwords[i] = UserPassword{p[0], p[1]}
