@@ -2,8 +2,10 @@ package inprocess
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"sync"
 	"testing"
 	"time"
 
@@ -30,22 +32,34 @@ func Cluster(t testing.TB, o broker.Options) (nodes []Node) {
 	for i := range 3 {
 		nodes = append(nodes, Node{Network: log.Join(fmt.Sprint("node", i+1))})
 	}
-	if o.Listeners = []broker.Listener{{URL: "tcp://127.0.0.1:0"}}; o.Logger == nil {
+	o.Listeners = []broker.Listener{{URL: "tcp://127.0.0.1:0"}}
+	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
+	var opening sync.WaitGroup // a node that starts alone waits for the others
+	failures := make([]error, len(nodes))
 	for i := range nodes {
-		b, err := broker.NewNode(o, func(n store.Node) (store.Cluster, error) {
-			state := replicated.Options{Node: n, Dir: "data", FS: vfs.NewMem(), Logger: o.Logger}
-			return replicated.Open(t.Context(), nodes[i].Network, state)
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup(background.Start(context.Background(), func(ctx context.Context) { _ = b.Serve(ctx) }))
-		for b.Ready() != nil {
-			time.Sleep(time.Millisecond)
-		}
-		nodes[i].Broker, nodes[i].URL = b, b.Listeners()[0].URL
+		opening.Go(func() { failures[i] = nodes[i].open(t, o) })
+	}
+	opening.Wait()
+	if err := errors.Join(failures...); err != nil {
+		t.Fatal(err)
 	}
 	return nodes
+}
+
+// open starts the broker of a node, and waits until it is ready.
+func (n *Node) open(t testing.TB, o broker.Options) (err error) {
+	n.Broker, err = broker.NewNode(o, func(self store.Node) (store.Cluster, error) {
+		return replicated.Open(t.Context(), n.Network, replicated.Options{Node: self, Dir: "data", FS: vfs.NewMem(), Logger: o.Logger})
+	})
+	if err != nil {
+		return err
+	}
+	t.Cleanup(background.Start(context.Background(), func(ctx context.Context) { _ = n.Serve(ctx) }))
+	for n.Ready() != nil {
+		time.Sleep(time.Millisecond)
+	}
+	n.URL = n.Listeners()[0].URL
+	return nil
 }
