@@ -41,11 +41,11 @@ func (d clusterSessions) session(clientID string) (SessionInfo, bool) {
 }
 
 func (d clusterSessions) subscriptions(clientID string) ([]subscription, bool) {
-	if subs, ok := d.local.subscriptions(clientID); ok {
+	s, stored := d.b.cluster.Session(clientID)
+	if subs, ok := d.local.subscriptions(clientID); ok && !s.Forward { // a forward edits them without its connection
 		return subs, true
 	}
-	_, ok := d.b.cluster.Session(clientID)
-	return d.storedSubscriptions(clientID), ok
+	return d.storedSubscriptions(clientID), stored
 }
 
 func (d clusterSessions) members(filter string, _ topic.Filter) []string {
@@ -109,6 +109,9 @@ func (d clusterSessions) walkStore(from SessionCursor, f func(store.SessionInfo)
 func (d clusterSessions) info(s store.SessionInfo) SessionInfo {
 	if i, _ := d.local.session(s.ClientID); i.Connected {
 		i.Node = s.Node
+		if s.Forward && i.Queued+i.Inflight == 0 { // its connection may have lost the session to an edit
+			i.Queued, i.Inflight, i.Bytes = s.Queued, s.Inflight, s.Bytes
+		}
 		return i
 	}
 	return SessionInfo{

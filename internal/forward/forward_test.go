@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
@@ -247,23 +248,32 @@ func TestAForwardHasItsOwnLimit(t *testing.T) {
 }
 
 // A worker that is stopped while it connects leaves a CONNECT behind, which takes the session in the middle of an edit.
+// Its connection knows the old notes, and must not hide the new ones.
 func TestAnAbandonedConnectDoesNotFailAnEdit(t *testing.T) {
 	t.Parallel()
 	const id = broker.ForwardPrefix + "sink"
-	f := inprocess.Cluster(t, broker.Options{})[0].Broker.Forward(id)
+	b := inprocess.Cluster(t, broker.Options{})[0].Broker
+	f := b.Forward(id)
 	must(t, f.Reserve(1<<20))
-	for i := range 20 {
+	for i := range 200 {
 		c, err := f.Dial()
 		must(t, err)
-		var connecting sync.WaitGroup
-		connecting.Go(func() {
-			time.Sleep(time.Duration(i) * 50 * time.Microsecond)
+		var ended atomic.Bool
+		go func() {
+			defer ended.Store(true)
+			time.Sleep(time.Duration(i%20) * 50 * time.Microsecond)
 			_, _ = c.Write((&packet.Connect{ClientID: id, SessionExpiry: math.MaxUint32}).Append(nil, packet.V5))
 			_, _ = c.Read(make([]byte, 1))
 			c.Close()
-		})
-		must(t, f.Subscribe(t.Context(), Patient(strings.Fields(strings.ReplaceAll("a/N b/N c/N d/N e/N", "N", strconv.Itoa(i))))))
-		connecting.Wait()
+		}()
+		note := strconv.Itoa(i)
+		must(t, f.Subscribe(t.Context(), Patient([]string{"a/" + note, "b/" + note, "c/" + note, notePrefix + note})))
+		for last := false; !last; runtime.Gosched() {
+			last = ended.Load()
+			if notes := notesOf(b, id, notePrefix); !slices.Equal(notes, []string{note}) {
+				t.Fatalf("the notes are %q, want %s", notes, note)
+			}
+		}
 	}
 }
 
