@@ -83,6 +83,12 @@ func TestBurstWaitsForSubscriberOnOtherNode(t *testing.T) {
 
 // The subscriber gets QoS 0, so the messages wait for its socket, which only its own node sees.
 func TestBurstWaitsForSocketOnOtherNode(t *testing.T) {
+	for _, filter := range []string{"a", "$share/g/a"} {
+		t.Run(filter, func(t *testing.T) { testBurstWaitsForSocket(t, filter) })
+	}
+}
+
+func testBurstWaitsForSocket(t *testing.T, filter string) {
 	t.Parallel()
 	const n, size = 1000, 32 << 10
 	nodes := inprocess.Cluster(t, broker.Options{})
@@ -92,7 +98,7 @@ func TestBurstWaitsForSocketOnOtherNode(t *testing.T) {
 	}
 	defer socket.Close()
 	hello := (&packet.Connect{Version: packet.V311, ClientID: "sub", CleanStart: true}).Append(nil, packet.V311)
-	hello = (&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a"}}}).Append(hello, packet.V311)
+	hello = (&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: filter}}}).Append(hello, packet.V311)
 	if _, err := socket.Write(hello); err != nil {
 		t.Fatal(err)
 	}

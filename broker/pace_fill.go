@@ -19,6 +19,7 @@ func (t *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
 func (t *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 	t.fills, t.hasTotals = t.fills[:0], false
 	t.beginReadCheck(o.Topic)
+	o.Groups = len(e.Groups)
 	for i := range e.Subs {
 		sub, _ := e.For(&e.Subs[i], e.Subs[i].To.ClientID() == o.Publisher)
 		if f, ok := t.fillOf(sub, o); ok {
@@ -29,7 +30,10 @@ func (t *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 		var group store.GroupFill
 		members := g.Members()
 		for i := range members {
-			if f, ok := t.fillOf(&members[i], o); ok {
+			switch f, ok := t.fillOf(&members[i], o); {
+			case ok && t.b.cluster != nil: // it chooses a member without knowing its socket
+				t.fills = append(t.fills, f)
+			case ok:
 				group.Add(f)
 			}
 		}
@@ -59,7 +63,7 @@ func (t *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 	case t.b.cluster != nil:
 		return f, false
 	}
-	return t.queueFill(s, o.Size), true
+	return t.queueFill(s, o.SizeFor(len(s.subs()))), true
 }
 
 // socketFill returns how close a connected client is to losing messages with QoS 0. The caller holds s.mu.

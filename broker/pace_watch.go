@@ -59,10 +59,15 @@ func (q *fillingQueue) update(f *store.Fill, minRate int, now int64) {
 	}
 	q.Fill, q.seen = *f, now
 	quick := q.progress >= int64(minRate)*sess.ProgressUnit*int64(paceLimit/time.Second-1) // a second is for jitter
-	caughtUp := f.Percent < watchFrom && now-q.waited > int64(time.Second)
-	if quick || caughtUp {
+	if quick || q.caughtUp(now) {
 		q.since, q.progress, q.excused, q.lags, q.loggedLag = now, 0, false, false, false
 	}
+}
+
+// caughtUp reports whether the subscriber has emptied its queue, and not only because its publishers have waited.
+func (q *fillingQueue) caughtUp(now int64) bool {
+	unaided := now-q.waited > int64(time.Second) || q.lags && q.progress > 0
+	return q.Percent < watchFrom && unaided
 }
 
 // checkRate ends a period in which the subscriber has made too little progress.
@@ -236,8 +241,7 @@ func (x *queueWatch) classify(now int64) (news []queueNews) {
 	x.inProcess = nil
 	for name, q := range x.filling {
 		absent := q.round != x.round
-		caughtUp := !absent && q.Percent < watchFrom && now-q.waited > int64(time.Second)
-		if caughtUp || now-q.seen > int64(paceLimit) {
+		if !absent && q.caughtUp(now) || now-q.seen > int64(paceLimit) {
 			delete(x.filling, name)
 			continue
 		}

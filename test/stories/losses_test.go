@@ -145,15 +145,9 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 }
 
 // waitsFor reports whether the publisher of a claim has to wait for a session, which then loses nothing to a burst.
-// Client p has no queue of its own that could release it. A member of a group may get several copies of a message, for
-// which the broker does not leave room.
+// Client p has no queue of its own that could release it.
 func (m *model) waitsFor(s *session, c *claim) bool {
 	l := s.link
-	for _, g := range m.groups {
-		if slices.Contains(g.members, s) {
-			return false
-		}
-	}
 	return m.settings.number("rate") > 0 && c.from == "p" && c.step == m.step && c.group == nil && l != nil && !l.holds && !l.stalls
 }
 

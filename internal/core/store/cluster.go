@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"math"
 	"sync/atomic"
 	"time"
 
@@ -84,6 +85,14 @@ type Offer struct {
 	Size      int
 	Publisher string
 	Crowd     int // see session.Totals
+	Groups    int // the shared subscriptions that match
+}
+
+// SizeFor returns the most that the message adds to the queue of a session with this many subscriptions. It gets one
+// copy through those that are not shared, and may get one through each group.
+func (o *Offer) SizeFor(subscriptions int) int {
+	copies := int64(min(1+o.Groups, max(subscriptions, 1)))
+	return int(min(copies*int64(o.Size), math.MaxInt32))
 }
 
 // QueueName tells apart the places where messages wait for a subscriber.

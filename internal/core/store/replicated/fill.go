@@ -1,6 +1,7 @@
 package replicated
 
 import (
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -41,13 +42,14 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 			return e.socketFill(s)
 		}
 		q := &s.queue
-		limits := st.rules.Queue.Within(totals, q.messages, q.bytes)
+		limits, size := st.rules.Queue.Within(totals, q.messages, q.bytes), o.SizeFor(s.subs.len())
 		return store.Fill{
 			QueueName: store.QueueName{Of: s.clientID}, Taken: s.taken,
-			Percent: limits.Percent(q.messages, q.bytes, o.Size), Expected: limits.Percent(q.messages+ahead, q.bytes+aheadBytes, o.Size),
+			Percent: limits.Percent(q.messages, q.bytes, size), Expected: limits.Percent(q.messages+ahead, q.bytes+aheadBytes, size),
 		}
 	}
 	found := st.matches.Find(o.Topic)
+	o.Groups = countGroups(found.Subs)
 	for i := range found.Subs {
 		s, g := found.Subs[i].To.session, found.Subs[i].To.group
 		if g == nil {
@@ -60,8 +62,12 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		}
 		var group store.GroupFill
 		for _, s := range g.members {
-			if o.QoS > 0 && waitsFor(s) && s.subs.get(g.name).Options.QoS() > 0 {
+			switch {
+			case !waitsFor(s):
+			case min(o.QoS, s.subs.get(g.name).Options.QoS()) > 0:
 				group.Add(fillOf(s, true))
+			case sockets && s.handle == nil: // state.pick does not know its socket, so each member counts
+				all = append(all, fillOf(s, false))
 			}
 		}
 		if group.Members > 0 {
@@ -70,6 +76,15 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		}
 	}
 	return all
+}
+
+func countGroups(subs []route.Sub[*subscriber]) (n int) {
+	for i := range subs {
+		if subs[i].To.group != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // forbiddenOffer returns the numbers of the sessions whose clients may not read a message.
