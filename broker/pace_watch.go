@@ -37,6 +37,7 @@ type fillingQueue struct {
 	store.Fill             // the last measurement
 	offer      store.Offer // a message that goes there
 	round      uint32      // when it was measured
+	missed     bool        // offer did not lead to it, so the next message replaces that
 
 	since    int64 // the beginning of the period in which it has to make progress
 	progress int64 // in this period, see sess.Progress
@@ -99,7 +100,10 @@ func (t *worker) watchQueues(o *store.Offer) bool {
 			return f.Expected < holdInputFrom
 		}
 		if q == nil {
-			q = x.add(&f, o, t.nowNano-t.b.memoryQueues.idleFor(f.Of, t.nowNano))
+			q = x.add(&f, t.nowNano-t.b.memoryQueues.idleFor(f.Of, t.nowNano))
+		}
+		if q.offer.Topic == nil || q.missed {
+			q.offer, q.missed = store.Offer{Topic: bytes.Clone(o.Topic), QoS: o.QoS}, false
 		}
 		t.record(q, &f)
 		return q.lags || f.Expected < holdAcksFrom
@@ -118,8 +122,8 @@ func (t *worker) record(q *fillingQueue, f *store.Fill) {
 }
 
 // add begins to watch a queue that has had a backlog since a time. The caller holds mu.
-func (x *queueWatch) add(f *store.Fill, o *store.Offer, since int64) *fillingQueue {
-	q := &fillingQueue{offer: store.Offer{Topic: bytes.Clone(o.Topic), QoS: o.QoS}, since: since, moved: since}
+func (x *queueWatch) add(f *store.Fill, since int64) *fillingQueue {
+	q := &fillingQueue{since: since, moved: since}
 	q.Taken = f.Taken
 	if x.filling == nil {
 		x.filling = map[store.QueueName]*fillingQueue{}
@@ -198,8 +202,8 @@ func (b *Broker) reviewQueues() {
 	all := slices.Collect(maps.Values(x.filling))
 	x.mu.Unlock()
 	for _, q := range all {
-		if !x.isCurrent(q) {
-			t.measureAgain(q.offer)
+		if o, due := x.offerFor(q); due {
+			t.measureAgain(o)
 		}
 	}
 	for _, line := range x.classify(t.nowNano) {
@@ -210,11 +214,11 @@ func (b *Broker) reviewQueues() {
 	}
 }
 
-// isCurrent reports whether a queue was measured since reviewQueues has begun.
-func (x *queueWatch) isCurrent(q *fillingQueue) bool {
+// offerFor returns a message that goes to a queue. due is false if it was measured since reviewQueues has begun.
+func (x *queueWatch) offerFor(q *fillingQueue) (o store.Offer, due bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	return q.round == x.round
+	return q.offer, q.round != x.round
 }
 
 // measureAgain updates the watched queues that a message goes to.
@@ -246,7 +250,7 @@ func (x *queueWatch) classify(now int64) (news []queueNews) {
 			continue
 		}
 		if absent { // it is remembered for a while, so that reconnecting does not make a client seem quick
-			q.Percent, q.since = 0, min(q.since+int64(loadPeriod), now)
+			q.Percent, q.since, q.missed = 0, min(q.since+int64(loadPeriod), now), true
 			continue
 		}
 		q.checkRate(now)

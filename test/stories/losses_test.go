@@ -24,6 +24,9 @@ func (m *model) drop(e event) {
 		return
 	}
 	l := new(loss)
+	if e.why == broker.DropDenied && e.name == "" && m.rules.denies(e.client, "write", e.topic) {
+		l.among = append(l.among, new(claim)) // it may be an empty message of this client, which was not accepted
+	}
 	for _, c := range m.claims {
 		if c.state > sent || c.refused || m.isLost(c) || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
 			continue
@@ -145,9 +148,13 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 }
 
 // waitsFor reports whether the publisher of a claim has to wait for a session, which then loses nothing to a burst.
-// Client p has no queue of its own that could release it.
+// Client p has no queue of its own that could release it. The copies of one message must fit into the queue together.
 func (m *model) waitsFor(s *session, c *claim) bool {
 	l := s.link
+	copies := m.count(func(x *claim) bool { return x.message == c.message && x.concerns(s) })
+	if copies > 1 && copies*c.bytes() > m.byteLimit() {
+		return false
+	}
 	return m.settings.number("rate") > 0 && c.from == "p" && c.step == m.step && c.group == nil && l != nil && !l.holds && !l.stalls
 }
 
