@@ -223,6 +223,12 @@ const (
 // owes reports whether the client has acknowledgements that it is going to send by itself.
 func (l *link) owes() bool { return !l.holds && !l.deaf && len(l.owed) > 0 }
 
+// isIdle reports whether the client reads, and its window is empty. A message takes room there until its PUBCOMP.
+func (l *link) isIdle() bool {
+	owesPubcomp := slices.ContainsFunc(l.owed, func(a packet.Ack) bool { return a.Kind == packet.PUBCOMP })
+	return !l.stalls && len(l.flying) == 0 && !owesPubcomp
+}
+
 // work sends the acknowledgements that are due, and reports whether there were any.
 func (l *link) work(record func(event)) bool {
 	n := len(l.owed)

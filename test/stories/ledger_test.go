@@ -183,7 +183,7 @@ func (m *model) fetches(s *session) bool {
 
 // checkOverdue fails if the broker rests although it could send the message of a claim.
 func (m *model) checkOverdue(c *claim) {
-	if c.state == sent && c.to.link != nil && len(c.to.link.flying) == 0 && !c.to.link.stalls {
+	if c.state == sent && c.to.link != nil && c.to.link.isIdle() {
 		m.miss(c, "not sent again") // [MQTT-4.4.0-1]
 	}
 	if c.state != waiting || c.optional || c.group != nil && c.expires.possibly(time.Now()) { // it may be counted later
