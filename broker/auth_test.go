@@ -156,6 +156,17 @@ type rules struct {
 	asked atomic.Int32
 }
 
+// denyOnly replaces what is denied, and begins a new epoch.
+func (r *rules) denyOnly(topics ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.deny = map[string]bool{}
+	for _, name := range topics {
+		r.deny[name] = true
+	}
+	r.epoch.Add(1)
+}
+
 func (r *rules) Epoch() uint32 { return r.epoch.Load() }
 
 func (r *rules) Access(q *AccessRequest, done func()) Decision {

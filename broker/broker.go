@@ -43,6 +43,7 @@ type Broker struct {
 	redirection          atomic.Pointer[Redirection]
 	redirected           atomic.Uint64
 	expirer              expirer
+	quotaExpiries        quotaExpiries
 	deniedWills          deniedWills   // in a cluster
 	checkUsers           chan struct{} // wakes runOrphans; buffered, for one wake-up
 	stats                stats

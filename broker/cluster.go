@@ -26,8 +26,8 @@ func NewNode(o Options, open func(store.Node) (store.Cluster, error)) (*Broker, 
 func (b *Broker) storeNode(o *Options) store.Node {
 	return store.Node{
 		Rules: o.rules(), Memory: o.budget(), Now: b.now, Wall: b.wall, Deliver: b.deliverArrivals, Dropped: b.clusterDropped,
-		Disconnect: localSessions{b}.disconnect,
-		Expired:    func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
+		Disconnect: localSessions{b}.disconnect, Reviews: o.judgesWills(),
+		Expired: func() { b.stats.sessionsExpired.Add(1) }, Filters: b.filters, Forbidden: b.forbidden,
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 )
 
 // The store of a cluster publishes delayed wills and those of failed nodes, and it ends sessions. It knows neither the
-// access rules nor Options.MaxSessionExpiry, which each node has for itself. So a node reviews all sessions whenever
-// these change: it withholds the wills that it denies, releases them when it allows them again, and ends the sessions
-// that have been absent for too long.
+// access rules nor the limits of the session expiry, which each node has for itself. So a node reviews all sessions
+// whenever these change: it withholds the wills that it denies, releases them when it allows them again, and ends the
+// sessions that have been absent for too long.
 
 // deniedWills has the client identifiers whose wills this node has denied. A node releases only these, because another
 // one may know more, such as that a user has left its password file.
@@ -42,10 +42,15 @@ func (d *deniedWills) take() (ids map[string]bool, first bool) {
 	return ids, first
 }
 
+// judgesWills reports whether a will can be denied.
+func (o *Options) judgesWills() bool {
+	_, usersEnd := o.Authenticator.(UserKeeper)
+	return usersEnd || o.Authorizer != nil
+}
+
 func (d clusterSessions) review(ctx context.Context) (next time.Duration) {
 	b := d.b
-	limit := b.options().MaxSessionExpiry
-	next = time.Duration(limit) * time.Second // for the clients that leave now
+	next = time.Duration(b.options().lowestExpiryLimit()) * time.Second // for the clients that leave now
 	retry := false
 	denied, first := b.deniedWills.take()
 	d.walkStore(0, func(s store.SessionInfo) bool {
@@ -53,7 +58,8 @@ func (d clusterSessions) review(ctx context.Context) (next time.Duration) {
 		if judged && !b.reviewWill(&s, denied[s.ClientID], first) {
 			retry = true
 		}
-		if s.Node != "" || s.Forward || sess.LimitExpiry(s.Expiry, limit) == s.Expiry {
+		limit := d.limitedExpiry(&s)
+		if s.Node != "" || limit == s.Expiry {
 			return ctx.Err() == nil
 		}
 		if left := time.Duration(sess.EndAt(s.Since, 1e9, limit) - b.now()); left > 0 {
@@ -67,6 +73,14 @@ func (d clusterSessions) review(ctx context.Context) (next time.Duration) {
 		return reviewPeriod
 	}
 	return next
+}
+
+// limitedExpiry is Broker.limitedExpiry for a session in the store.
+func (d clusterSessions) limitedExpiry(s *store.SessionInfo) uint32 {
+	if s.Forward {
+		return s.Expiry
+	}
+	return sess.LimitExpiry(s.Expiry, d.b.storedExpiryLimit(s.ClientID, s.Owner, &s.LastConnection))
 }
 
 // reviewWill withholds or releases the will of a session. It returns false if that has to be repeated.

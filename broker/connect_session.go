@@ -249,6 +249,7 @@ func (c *conn) sendConnack(t *worker, sessionPresent bool) {
 func (c *conn) attach(t *worker, s *session) {
 	u := c.connect
 	s.expiry.Store(u.agreedExpiry)
+	c.b.quotaExpiries.limits.Delete(s)
 	c.io.KeepAlive(t.turn, keepAliveTimeout(u.agreedKeepAlive))
 	t.flush(c) // the CONNACK goes first
 	c.s = s

@@ -105,8 +105,11 @@ func (d localSessions) eachUser(f func(orphan)) {
 	d.b.registry.eachUser(func(clientID string, u user) { f(orphan{clientID: clientID, user: u}) })
 }
 
-// review does nothing, because the expirer decides when something is due.
-func (localSessions) review(context.Context) time.Duration { return 0 }
+// review leaves it to the expirer to decide when something is due.
+func (d localSessions) review(ctx context.Context) time.Duration {
+	d.b.reviewQuotaExpiries(ctx)
+	return 0
+}
 
 func (d localSessions) disown(o orphan) error {
 	s := d.b.registry.lookup(o.clientID)

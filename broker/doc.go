@@ -24,7 +24,7 @@
 //
 //   - auth.go defines Authenticator and Authorizer. reauthorize.go and revalidate.go apply changed rules to connected
 //     clients, and read_filter.go applies the access rules to each message.
-//   - client_limits.go, quota.go and reconnects.go limit one client.
+//   - client_limits.go, quota.go, quota_expiry.go and reconnects.go limit one client.
 //   - descriptors.go, large_packets.go, memory_queues.go and load.go limit all clients together.
 //
 // Diagnostics, which the protocol calls and which decide nothing:

@@ -75,16 +75,17 @@ func (e *expirer) init() {
 
 // limitedExpiry returns how long a session outlives its connection. It may have begun under another limit, or in
 // another broker.
-func (b *Broker) limitedExpiry(expiry uint32, forward bool) uint32 {
+func (b *Broker) limitedExpiry(s *session, forward bool) uint32 {
+	expiry := s.expiry.Load()
 	if forward {
 		return expiry
 	}
-	return sess.LimitExpiry(expiry, b.options().MaxSessionExpiry)
+	return sess.LimitExpiry(sess.LimitExpiry(expiry, b.options().MaxSessionExpiry), b.quotaExpiries.of(s))
 }
 
 // timers returns those of a session without an owner, in Unix nanoseconds.
 func (b *Broker) timers(s *session) sess.Timers {
-	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, b.limitedExpiry(s.expiry.Load(), s.forward))}
+	t := sess.Timers{End: sess.EndAt(int64(s.awaySince.Load())*1e9, 1e9, b.limitedExpiry(s, s.forward))}
 	if s.liveState != nil && s.will != nil {
 		t.Will = s.will.at
 	}

@@ -116,7 +116,7 @@ func (d clusterSessions) info(s store.SessionInfo) SessionInfo {
 	}
 	return SessionInfo{
 		ClientID: s.ClientID, Connected: s.Node != "", Node: s.Node, Since: d.b.wallSecond(uint32(s.Since / 1e9)),
-		Expiry: d.b.limitedExpiry(s.Expiry, s.Forward), Subscriptions: s.Subscriptions, Queued: s.Queued, Inflight: s.Inflight,
+		Expiry: d.limitedExpiry(&s), Subscriptions: s.Subscriptions, Queued: s.Queued, Inflight: s.Inflight,
 		Bytes: s.Bytes, Username: s.Username, Address: s.Address, Listener: s.Listener, Version: s.Version,
 	}
 }

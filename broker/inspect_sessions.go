@@ -67,7 +67,7 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 	since := s.awaySince.Load()
 	s.mu.Lock()
 	stored, io := s.store, s.connection()
-	i.Expiry = b.limitedExpiry(s.expiry.Load(), stored != nil && s.forward)
+	i.Expiry = b.limitedExpiry(s, stored != nil && s.forward)
 	if io != nil {
 		since, i.PublishOut, i.PayloadOut = s.liveState.since, s.liveState.messages, s.liveState.payload
 	}

@@ -128,20 +128,27 @@ func (o *Options) quotaFor(c *Client) *compiledQuota {
 	if c.isForward() {
 		return &o.defaultQuota
 	}
-	var roles []string
-	if o.roles != nil {
-		roles = o.roles.Roles(c.Username)
-	}
-	roles = slices.Concat(roles, rolesOf(c.Grant))
-	among := func(some []string, x string) bool { return len(some) == 0 || slices.Contains(some, x) }
+	roles := o.clientRoles(c)
 	for i := range o.Quotas {
 		q := &o.Quotas[i]
-		if among(q.Users, c.Username) && among(q.Listeners, c.Listener) &&
-			(len(q.Roles) == 0 || slices.ContainsFunc(roles, func(r string) bool { return slices.Contains(q.Roles, r) })) {
+		if selects(q.Users, c.Username) && selects(q.Listeners, c.Listener) && selects(q.Roles, roles...) {
 			return o.compiledQuotas[i]
 		}
 	}
 	return &o.defaultQuota
+}
+
+// selects reports whether a list of a Quota is empty, or has one of the names.
+func selects(list []string, names ...string) bool {
+	return len(list) == 0 || slices.ContainsFunc(names, func(name string) bool { return slices.Contains(list, name) })
+}
+
+// clientRoles returns the roles of a client's user and of its Grant.
+func (o *Options) clientRoles(c *Client) (roles []string) {
+	if o.roles != nil {
+		roles = o.roles.Roles(c.Username)
+	}
+	return slices.Concat(roles, rolesOf(c.Grant))
 }
 
 // rolesOf returns the roles that a Client.Grant names.
@@ -150,6 +157,14 @@ func rolesOf(grant any) []string {
 		return g.Roles()
 	}
 	return nil
+}
+
+// rolesEpoch changes with the roles of users, if a quota depends on them.
+func (o *Options) rolesEpoch() uint32 {
+	if o.roles == nil {
+		return 0
+	}
+	return o.roles.Epoch()
 }
 
 // meter measures one connection. Its owner creates it, and replaces it when options, user name or roles change. Other
@@ -234,10 +249,7 @@ func (x *accounts) get(scope int, name string) *account {
 
 // meter returns the connection's meter.
 func (c *conn) meter(t *worker) *meter {
-	who, rules := c.sharedClient(), uint32(0)
-	if t.opts.roles != nil {
-		rules = t.opts.roles.Epoch()
-	}
+	who, rules := c.sharedClient(), t.opts.rolesEpoch()
 	if m := who.meter; m != nil && m.opts == t.opts && m.user == who.Username && m.rolesEpoch == rules {
 		return m
 	}

@@ -37,7 +37,7 @@ func (b *Broker) Reload(o Options) (applied, needRestart []string, err error) {
 		applied = append(applied, "access")
 	}
 	b.opts.Store(&o)
-	if o.MaxSessionExpiry != old.MaxSessionExpiry {
+	if o.lowestExpiryLimit() != 0 || old.lowestExpiryLimit() != 0 {
 		b.expirer.rescan()
 		b.requestReview()
 	}

@@ -378,6 +378,7 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 	s.mu.Unlock()
 	s.dropIdleState()
 	b.expirer.cancel(s)
+	b.quotaExpiries.limits.Delete(s)
 	b.forwardEnded(s)
 	if f := b.options().Events.SessionEnded; f != nil {
 		f(s.ClientID())

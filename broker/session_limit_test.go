@@ -2,9 +2,12 @@ package broker
 
 import (
 	"context"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // TestLimitReachesAbsentSessions lowers MaxSessionExpiry while clients are away.
@@ -48,4 +51,78 @@ func TestLimitReachesAbsentSessions(t *testing.T) {
 		expectAfter(900, 4*time.Minute, 2)
 		expectAfter(900, 2*time.Minute, 1)
 	})
+}
+
+// TestQuotaReachesAbsentSessions adds a quota with MaxSessionExpiry after the clients have connected.
+func TestQuotaReachesAbsentSessions(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		login := func(user string) *peer {
+			return x.connect(0, packet.Connect{ClientID: user, Username: user, HasUsername: true, SessionExpiry: neverExpires})
+		}
+		limit := func(seconds uint32, users ...string) {
+			x.o.Quotas = []Quota{{Users: users, Bounds: Bounds{MaxSessionExpiry: seconds}}}
+		}
+		expectAfter := func(wait time.Duration, want ...string) {
+			t.Helper()
+			time.Sleep(wait)
+			x.settle()
+			var got []string
+			x.nodes[0].Sessions(0, func(s SessionInfo) bool {
+				got = append(got, s.ClientID)
+				return true
+			})
+			if slices.Sort(got); !slices.Equal(got, want) {
+				t.Fatalf("with a limit for %v: got the sessions %v, want %v", x.o.Quotas[0].Users, got, want)
+			}
+		}
+		x.start()
+		for _, user := range []string{"absent", "other", "restarted", "spared"} {
+			x.drop(login(user))
+		}
+		connected := login("connected")
+		limit(10, "absent", "connected", "spared")
+		x.reload()
+		if s, _ := x.nodes[0].Session("absent"); s.Expiry != 10 {
+			t.Errorf("the expiry is shown as %d, want 10", s.Expiry)
+		}
+		limit(10, "absent", "connected")
+		x.reload()
+		expectAfter(5*time.Second, "absent", "connected", "other", "restarted", "spared")
+		x.drop(connected)
+		expectAfter(7*time.Second, "connected", "other", "restarted", "spared")
+		expectAfter(5*time.Second, "other", "restarted", "spared")
+		if limit(10, "restarted"); len(x.disks) > 0 {
+			x.restart()
+			expectAfter(time.Second, "other", "spared")
+		}
+	})
+}
+
+// TestQuotaOfAnUnknownClient checks that a session, such as an imported one, is not ended by a quota that may be
+// another client's.
+func TestQuotaOfAnUnknownClient(t *testing.T) {
+	t.Parallel()
+	hour, day := Bounds{MaxSessionExpiry: 3600}, Bounds{MaxSessionExpiry: 86400}
+	ada, lan := []string{"ada"}, []string{"tcp://lan:1883"}
+	for _, tt := range []struct {
+		name   string
+		who    Client
+		quotas []Quota
+		want   uint32
+	}{
+		{"for all", Client{}, []Quota{{Bounds: hour}}, 3600},
+		{"for its user", Client{Username: "ada"}, []Quota{{Users: ada, Bounds: hour}, {Bounds: day}}, 3600},
+		{"for another user", Client{Username: "bob"}, []Quota{{Users: ada}, {Bounds: hour}}, 3600},
+		{"unknown user", Client{}, []Quota{{Users: ada, Bounds: day}, {Bounds: hour}}, 86400},
+		{"anonymous", Client{Listener: lan[0]}, []Quota{{Users: ada, Bounds: day}, {Bounds: hour}}, 3600},
+		{"unknown listener", Client{Username: "ada"}, []Quota{{Listeners: lan, Bounds: hour}}, 0},
+		{"unknown roles", Client{Listener: lan[0], Grant: UnknownGrant{}}, []Quota{{Roles: ada}, {Bounds: hour}}, 0},
+	} {
+		o := Options{Quotas: tt.quotas}
+		o.compileQuotas()
+		if got := o.expiryLimitFor(&tt.who); got != tt.want {
+			t.Errorf("%s: the limit is %d, want %d", tt.name, got, tt.want)
+		}
+	}
 }

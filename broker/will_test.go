@@ -3,6 +3,7 @@ package broker
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -152,4 +153,28 @@ func TestWillsObeyTheAccessRules(t *testing.T) {
 			t.Errorf("%d retained", n)
 		}
 	}
+}
+
+// TestRulesThatChangeWhileAllIsDown checks that the rules at the start decide about the wills that are due then.
+func TestRulesThatChangeWhileAllIsDown(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1, 3}, func(t *testing.T, x *site) {
+		a := &rules{deny: map[string]bool{}}
+		x.o.Authorizer = a
+		x.start()
+		s := x.connect(0, packet.Connect{ClientID: "s", SessionExpiry: 3600})
+		s.subscribe("w/#", 1)
+		x.drop(s)
+		for i, name := range []string{"w/denied", "w/allowed again"} {
+			will := &packet.Will{Message: packet.Message{Topic: name, Payload: []byte(name), QoS: 1}, Delay: 20}
+			x.drop(x.connect(i, packet.Connect{ClientID: name, SessionExpiry: 3600, Will: will}))
+		}
+		a.denyOnly("w/allowed again")
+		x.reload()
+		x.stop()
+		a.denyOnly("w/denied")
+		time.Sleep(time.Minute)
+		x.start()
+		x.connect(2, packet.Connect{ClientID: "s", SessionExpiry: 3600}).expectPayloads("w/allowed again")
+	})
 }

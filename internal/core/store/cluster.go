@@ -197,6 +197,9 @@ type Node struct {
 	// may not read a topic, in the same slice. Both may be nil.
 	Filters   func() bool
 	Forbidden func(topic []byte, readers []*Reader) []*Reader
+	// Reviews says that the broker calls WithholdWill before Recover. Until then, this node publishes no will that is
+	// due.
+	Reviews bool
 }
 
 // Rules are the settings that decide what a Cluster stores. Each changes when all nodes have the same value for it.

@@ -18,6 +18,14 @@ type Connection struct {
 	MaxQueued                   int64  // above 0 for a forward: the limit of its queue in bytes
 }
 
+// ClientKeeper is implemented by the Engine of a single broker.
+type ClientKeeper interface {
+	// LastClient returns the last ClaimRequest.User and the last Connection of a session, which is zero if it is not
+	// known. Only its user name, listener and grant are certain to be kept. LastClient may read from the disk, and
+	// returns false if that fails or there is no such session.
+	LastClient(clientID string) (owner string, last Connection, ok bool)
+}
+
 // Bits of the second byte of a stored Connection.
 const (
 	connectionCertificate = 1 << iota

@@ -3,9 +3,12 @@ package disk
 import (
 	"cmp"
 	"encoding/binary"
+	"errors"
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/cockroachdb/pebble/v2"
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -74,6 +77,28 @@ func (q *queue) Identify(c store.Connection) {
 	if !q.ended && q.e.requestCommit(nil, 0) {
 		q.saveClient("", &c)
 	}
+}
+
+// LastClient implements store.ClientKeeper.
+func (e *Engine) LastClient(clientID string) (owner string, last store.Connection, ok bool) {
+	e.mu.Lock()
+	q := e.sessions.Get(clientID)
+	if q == nil || e.closing {
+		e.mu.Unlock()
+		return "", last, false
+	}
+	e.users.Add(1)
+	defer e.users.Done()
+	e.mu.Unlock()
+	user, err := getRecord(e.db, string(userKey(q.sid)))
+	if err != nil && !errors.Is(err, pebble.ErrNotFound) {
+		return "", last, false
+	}
+	record, err := getRecord(e.db, string(connectionKey(q.sid)))
+	if err == nil {
+		last, err = store.ParseConnection(record)
+	}
+	return string(user), last, err == nil || errors.Is(err, pebble.ErrNotFound)
 }
 
 // newQueue returns a session with the next number, and records that the number is used. The caller holds mu.

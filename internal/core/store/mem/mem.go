@@ -8,6 +8,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"unique"
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -198,6 +199,9 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 		e.sessions[r.ClientID] = q
 	}
 	e.mu.Unlock()
+	if q != nil {
+		q.Identify(r.Connection)
+	}
 	if discarded != nil {
 		discarded.End(nil, 0)
 	}
@@ -212,6 +216,22 @@ func (e *Engine) Claim(r store.ClaimRequest, s store.Sink) {
 		q.attach(s)
 		s.Claimed(q, nil, nil)
 	}
+}
+
+// LastClient implements store.ClientKeeper. Each session has begun with a connection, so its owner is not needed.
+func (e *Engine) LastClient(clientID string) (owner string, last store.Connection, ok bool) {
+	e.mu.Lock()
+	q := e.sessions[clientID]
+	e.mu.Unlock()
+	if q == nil {
+		return "", last, false
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.client == (unique.Handle[store.Connection]{}) { // Claim has yet to set it
+		return "", last, false
+	}
+	return "", q.client.Value(), true
 }
 
 // Stats implements store.Engine.

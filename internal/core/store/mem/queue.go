@@ -3,6 +3,7 @@ package mem
 import (
 	"sync"
 	"sync/atomic"
+	"unique"
 
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/session"
@@ -23,6 +24,7 @@ type queue struct {
 	items    []store.Delivery
 	head     int // index of the first message in items
 	bytes    int
+	client   unique.Handle[store.Connection]
 	lost     []loss // unlock reports them
 	earliest session.Earliest
 	lastID   uint16
@@ -318,7 +320,12 @@ func (q *queue) Tail() uint64 { return q.tail.Load() }
 func (q *queue) Subscribe([]store.Sub, store.Completer, uint64) bool { return true }
 
 // Identify implements store.Session.
-func (q *queue) Identify(store.Connection) {}
+func (q *queue) Identify(c store.Connection) {
+	c.Address, c.UserID = "", "" // so that the sessions of a user share the rest
+	q.mu.Lock()
+	q.client = unique.Make(c)
+	q.mu.Unlock()
+}
 
 // RetainedQueued implements store.Session.
 func (q *queue) RetainedQueued(store.Sub) {}

@@ -112,7 +112,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 	e.writer.wake, e.forwarding.wake, e.barrier.wake = make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
 	e.reads.wake = make(chan struct{}, 1)
 	e.room.free.Store(-1)
-	e.writer.format, e.writer.memory = e.writtenFormat, e.o.Memory
+	e.writer.format, e.writer.memory, e.writer.early = e.writtenFormat, e.o.Memory, o.Reviews
 	if err := e.openDatabase(); err != nil {
 		return nil, classify(fmt.Errorf("open the state in %s: %w", o.Dir, err))
 	}
@@ -127,6 +127,7 @@ func Open(ctx context.Context, net Network, o Options) (*Engine, error) {
 		return nil, errors.Join(err, e.Close(ctx))
 	}
 	e.loaded = e.saved.Load()
+	e.format.Store(uint32(e.state.Load().format)) // so that the hello can say that it is early
 	e.resumeTime(ctx)
 	e.writer.restart()
 	e.running.Go(func() { e.stop(e.follow()) })
@@ -293,6 +294,7 @@ func (e *Engine) Recover(func(*store.StoredSession) bool) error {
 	e.recovered, e.unchecked = true, nil
 	e.mu.Unlock()
 	e.check(wills)
+	e.writer.endEarlyBlocks()
 	return nil
 }
 

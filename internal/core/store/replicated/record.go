@@ -33,6 +33,7 @@ type header struct {
 	time        int64  // the node's estimate of the cluster's time
 	saved       uint64 // the position up to which the node has the state on its disk
 	wall        int64  // its wall clock in milliseconds, from format 4 on
+	early       bool   // the node has yet to review the wills after its start, from format 6 on; see review.go
 }
 
 func (c *codec) header(h *header) {
@@ -42,6 +43,9 @@ func (c *codec) header(h *header) {
 	number(c, &h.time)
 	if number(c, &h.saved); h.format >= forwardFormat {
 		number(c, &h.wall)
+	}
+	if h.format >= reviewFormat {
+		c.flag(&h.early)
 	}
 }
 

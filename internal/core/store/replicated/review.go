@@ -8,6 +8,9 @@ import (
 
 // The state knows neither the access rules nor a node's limit of the session expiry. The records of this file tell it
 // what a node has decided. Each names the session's latest claim, so it has no effect after the client has returned.
+//
+// The rules may have changed while all nodes were down. So the blocks of a node that starts are early: they publish no
+// will and end no session. The blocks of other nodes do that, or its own after its first review.
 
 var errOldFormat = errors.New("some node of the cluster has an older version")
 
@@ -46,6 +49,20 @@ func (e *Engine) ExpireSession(clientID string, claim uint64) error {
 		return err
 	}
 	return e.writer.add(record{kind: kindExpireSession, name: clientID, serial: claim}, nil, 0)
+}
+
+// endEarlyBlocks adds a block behind the records of the first review, which does what is due.
+func (w *writer) endEarlyBlocks() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.early {
+		return
+	}
+	for _, b := range w.blocks[w.inFlight:] {
+		b.early = true
+	}
+	w.early, w.blocks = false, append(w.blocks, &block{urgent: true})
+	signal(w.wake)
 }
 
 // applyReview applies one of these records.

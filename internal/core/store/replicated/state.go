@@ -176,6 +176,9 @@ func (st *state) applyBlock(position uint64, h header, records []byte, result fu
 	}
 	n.lastBlock, n.heard, n.saved, n.up = h.number, st.uptime, h.saved, true
 	st.writer, st.wall, st.work = n, h.wall, 0
+	if h.early {
+		st.work = blockWork // so that a later block does what is due
+	}
 	if st.expire(); newMinute {
 		(*allQueues)(st).DropExpired()
 	}
