@@ -29,6 +29,7 @@ type heldMessages struct {
 
 	forRetained bool              // new messages wait for retained ones
 	asking      bool              // not all of these have been sent or stored
+	brought     bool              // the SUBSCRIBE has brought one
 	replays     int               // how many the store has yet to return
 	since       mark              // the SUBSCRIBE whose retained messages are being sent
 	updates     map[string]update // by topic, what waits for retained messages
@@ -173,7 +174,7 @@ func (t *worker) holdStored(s *session, d *store.Delivery) bool {
 // in its hands. The caller holds s.mu.
 func (t *worker) releaseHeld(s *session, idle bool) {
 	h := s.held
-	if idle && h.forRetained && !h.asking && s.replaysSent() {
+	if idle && h.forRetained && !h.asking && (!h.brought || s.replaysSent()) {
 		h.forRetained, h.updates = false, nil
 	}
 	for {

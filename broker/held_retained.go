@@ -15,7 +15,7 @@ func (s *session) holdForRetained() mark {
 		now.lsn = max(now.lsn, s.store.Tail())
 	}
 	if h.asking = true; !h.forRetained {
-		h.forRetained, h.replays, h.since = true, 0, now
+		h.forRetained, h.brought, h.replays, h.since = true, false, 0, now
 	}
 	return now
 }

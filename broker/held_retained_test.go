@@ -61,3 +61,29 @@ func TestStateDoesNotGoBackwards(t *testing.T) {
 		}
 	}
 }
+
+// TestSubscribeWithoutRetainedHoldsNothing checks that a QoS 0 message passes a full window after a SUBSCRIBE that
+// matches no retained message.
+func TestSubscribeWithoutRetainedHoldsNothing(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		x.o.MaxInflight = 1
+		x.start()
+		p := x.connect(0, packet.Connect{ClientID: "p", CleanStart: true})
+		for _, expiry := range []uint32{0, 100} {
+			s := x.connect(1, packet.Connect{ClientID: "s", CleanStart: true, SessionExpiry: expiry})
+			s.subscribe("jobs", 1)
+			for id := range uint16(3) {
+				p.publishAcked(message("jobs", "job", 1, id+1))
+			}
+			expect[*packet.Publish](s)
+			for q, name := range []string{"a", "b"} {
+				s.subscribe(name, packet.SubOptions(q))
+				p.send(message(name, "response", 0, 0))
+				x.settle()
+				s.expectPayloads("response")
+			}
+			x.drop(s)
+		}
+	})
+}

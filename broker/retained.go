@@ -236,6 +236,9 @@ func (c *conn) sendRetained(t *worker, j *retainedJob, name string) bool {
 		return false
 	}
 	t.pace.sent(j.qos, len(m.Payload()))
+	if s.held != nil {
+		s.held.brought = true
+	}
 	if s.durable() && min(j.qos, m.QoS()) > 0 && !j.sys {
 		if s.held != nil {
 			s.held.replays++
