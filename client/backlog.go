@@ -2,7 +2,10 @@ package client
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 const (
@@ -170,4 +173,39 @@ func (c *Client) endStall() {
 	b.jammed = true
 	close(b.jam)
 	c.broadcast()
+}
+
+// windowWatch follows the server's window for a response that needs a place in it.
+type windowWatch struct {
+	ticks      <-chan time.Time // nil if the response passes a full window, or no handler can be the caller
+	firstToAck uint32
+	since      time.Time // of the last acknowledgement
+}
+
+// watchWindow begins to watch if a handler runs, and another subscription raises the QoS of a response [MQTT-3.3.4-2].
+func (c *Client) watchWindow(responseTopic string) windowWatch {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.handling {
+		return windowWatch{}
+	}
+	for _, all := range c.tree.Matching(responseTopic) {
+		if slices.ContainsFunc(all, func(f *subscribed) bool { return f.s.QoS > 0 && !f.group.responses }) {
+			return windowWatch{time.Tick(stallTime), c.firstToAck, time.Now()}
+		}
+	}
+	return windowWatch{}
+}
+
+// windowIsStuck reports whether the window counts as full of messages that wait for a handler. The client knows only
+// an upper limit of its size, and none before MQTT 5.0.
+func (c *Client) windowIsStuck(w *windowWatch) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.conn == nil || !c.handling || c.firstToAck != w.firstToAck {
+		w.firstToAck, w.since = c.firstToAck, time.Now()
+		return false
+	}
+	full := c.conn.version >= packet.V5 && c.toAck.n >= int(c.o.ReceiveMaximum)
+	return full || c.toAck.n > 1 && time.Since(w.since) >= c.o.AckTimeout
 }

@@ -1,10 +1,10 @@
 package client_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,26 +16,6 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
 )
-
-// logged is a log that a test reads while the client writes.
-type logged struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (l *logged) Write(b []byte) (int, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.text.Write(b)
-}
-
-func (l *logged) logger() *slog.Logger { return slog.New(slog.NewTextHandler(l, nil)) }
-
-func (l *logged) count(text string) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return strings.Count(l.text.String(), text)
-}
 
 // burst sends n messages. It reads nothing meanwhile, so the answers of the server come behind them.
 func (p *peer) burst(n int, q packet.QoS, size int) {
@@ -124,7 +104,7 @@ func TestHandlerWaitsBehindBurst(t *testing.T) {
 			t.Run(x.name+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					var c *client.Client
-					var log logged
+					var log bytes.Buffer
 					var handled, longest int
 					var got error
 					handle := func(*client.Received) {
@@ -135,7 +115,8 @@ func TestHandlerWaitsBehindBurst(t *testing.T) {
 						longest = max(longest, c.Stats().Unhandled)
 					}
 					_, c, p := connectToFake(t, client.Options{
-						Inbox: x.inbox, MaxInflight: 1, QueueMessages: 1, Auth: &scriptedAuth{}, OnMessage: handle, Log: log.logger(),
+						Inbox: x.inbox, MaxInflight: 1, QueueMessages: 1, Auth: &scriptedAuth{}, OnMessage: handle,
+						Log: logTo(&log),
 					}, packet.Connack{})
 					go func() {
 						p.burst(x.n, x.qos, x.size)
@@ -150,7 +131,7 @@ func TestHandlerWaitsBehindBurst(t *testing.T) {
 					if handled+int(s.Dropped) != x.n || s.Dropped > 0 != x.drops || s.Connects != 1 {
 						t.Errorf("of %d messages %d are handled and %d dropped, with %d connections", x.n, handled, s.Dropped, s.Connects)
 					}
-					if warnings := log.count("drops QoS 0"); warnings != min(int(s.Dropped), 1) {
+					if warnings := strings.Count(log.String(), "drops QoS 0"); warnings != min(int(s.Dropped), 1) {
 						t.Errorf("got %d warnings for %d dropped messages", warnings, s.Dropped)
 					}
 					if x.n == 200 && longest > 40 {
@@ -241,6 +222,76 @@ func TestRequestInHandler(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// TestRequestBehindFullWindow lets a handler send a request while the next jobs fill the broker's window.
+func TestRequestBehindFullWindow(t *testing.T) {
+	for _, v := range []packet.Version{packet.V311, packet.V5} {
+		t.Run(v.String(), func(t *testing.T) {
+			_, url := serve(t, broker.Options{MaxInflight: 2})
+			other, c := connect(t, url, client.Options{Version: v}), connect(t, url, client.Options{Version: v})
+			err := other.Respond(ctx(t), client.Filter("ask", 1), func(*client.Received) *client.Message { return &client.Message{QoS: 1} })
+			if err != nil {
+				t.Fatal(err)
+			}
+			const n = 5
+			published, results := make(chan struct{}), make(chan error, n)
+			subscribe(t, c, func(*client.Received) {
+				<-published
+				_, err := c.Request(ctx(t), &client.Message{Topic: "ask", QoS: 1})
+				results <- err
+			}, client.Filter("jobs", 1))
+			for range n {
+				publish(t, other, "jobs", "", 1)
+			}
+			close(published)
+			for range n {
+				if err := <-results; err != nil {
+					t.Fatal(err)
+				}
+			}
+		})
+	}
+}
+
+// TestResponseThatCannotPass checks that a request ends if its response needs a place in a window that only its own
+// handler can free, and that other requests wait for a slow responder.
+func TestResponseThatCannotPass(t *testing.T) {
+	for _, x := range []struct {
+		version packet.Version
+		filter  client.Subscription
+		n       int
+		want    error
+		after   time.Duration
+	}{
+		{packet.V5, client.Filter("#", 1), 4, client.ErrInboxFull, time.Second},
+		{packet.V5, client.Filter("#", 1), 3, client.ErrInboxFull, 10 * time.Second}, // the server may have a smaller window
+		{packet.V311, client.Filter("#", 1), 4, client.ErrInboxFull, 10 * time.Second},
+		{packet.V5, client.Filter("#", 1), 1, context.DeadlineExceeded, time.Minute},
+		{packet.V5, client.Filter("in", 1), 4, context.DeadlineExceeded, time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			_, c, p := connectToFake(t, client.Options{Version: x.version, ReceiveMaximum: 4, KeepAlive: -1}, packet.Connack{})
+			go p.answer()
+			arrived, result := make(chan struct{}), make(chan error, 1)
+			request := sync.OnceFunc(func() {
+				<-arrived
+				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+				defer cancel()
+				_, err := c.Request(ctx, &client.Message{Topic: "ask", QoS: 1})
+				result <- err
+			})
+			subscribe(t, c, func(*client.Received) { request() }, x.filter)
+			p.burst(x.n, 1, 0)
+			close(arrived)
+			began := time.Now()
+			if err := <-result; !errors.Is(err, x.want) || time.Since(began) != x.after {
+				t.Errorf("%v, %d messages for %s: got %v after %s, want %v after %s",
+					x.version, x.n, x.filter.Filter, err, time.Since(began), x.want, x.after)
+			}
+			c.Close()
+		})
 	}
 }
 

@@ -16,8 +16,9 @@ var (
 	ErrNotConnected = errors.New("not connected")
 	// ErrQueueFull is returned when Options.QueueMessages or QueueBytes is reached and Options.QueueFull is Refuse.
 	ErrQueueFull = errors.New("queue is full")
-	// ErrInboxFull ends a wait for the server whose answer is behind more messages than Options.Inbox admits. As with a
-	// context that ends, a message or request that was accepted is still sent.
+	// ErrInboxFull ends a wait for the server whose answer is behind more messages than Options.Inbox admits, or
+	// behind a full window; see Client.Request. As with a context that ends, a message or request that was accepted is
+	// still sent.
 	ErrInboxFull = errors.New("too many messages wait for handlers")
 	// ErrDropped is the result of a queued message that was replaced by a newer one; see Options.QueueFull.
 	ErrDropped = errors.New("dropped from a full queue")

@@ -2,6 +2,7 @@ package client_test
 
 import (
 	"context"
+	"io"
 	"log/slog"
 	"testing"
 	"time"
@@ -31,6 +32,8 @@ func serve(t testing.TB, o broker.Options) (b *broker.Broker, url string) {
 	if o.Logger == nil {
 		o.Logger = quiet()
 	}
+	started := make(chan struct{})
+	o.Events.Started = func() { close(started) }
 	b, err := broker.New(o)
 	if err != nil {
 		t.Fatal(err)
@@ -43,6 +46,10 @@ func serve(t testing.TB, o broker.Options) (b *broker.Broker, url string) {
 		}
 	}()
 	t.Cleanup(func() { b.Close(); <-done })
+	select { // or a quick test could close the broker before it is served
+	case <-started:
+	case <-done:
+	}
 	url, err = b.Listen(broker.Listener{URL: "tcp://127.0.0.1:0"})
 	if err != nil {
 		t.Fatal(err)
@@ -107,5 +114,8 @@ func none(t testing.TB, ch <-chan *client.Received) {
 	default:
 	}
 }
+
+// logTo returns a logger for a test that reads w after synctest.Wait, or after the client has ended.
+func logTo(w io.Writer) *slog.Logger { return slog.New(slog.NewTextHandler(w, nil)) }
 
 func quiet() *slog.Logger { return slog.New(slog.DiscardHandler) }

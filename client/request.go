@@ -33,8 +33,9 @@ type conversation struct {
 // sent one at a time.
 //
 // The response does not wait for handlers, so a handler may call Request. It has at most QoS 1, or QoS 0 if a handler
-// runs when Request begins. A server may still hold it back while unhandled messages fill its window: before MQTT 5.0,
-// or if another subscription matches the response topic. So give ctx a deadline.
+// runs when Request begins. If another subscription with QoS 1 or 2 matches the response topic, the response needs a
+// place in the server's window. Request then returns ErrInboxFull if a handler stands still while messages wait behind
+// it: after a second if they reach Options.ReceiveMaximum, and otherwise after Options.AckTimeout.
 func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	v, err := c.awaitVersion(ctx)
 	if err != nil {
@@ -63,11 +64,11 @@ func (c *Client) Request(ctx context.Context, m *Message) (*Received, error) {
 	}()
 	ask := *m
 	ask.ResponseTopic, ask.Correlation = to, binary.BigEndian.AppendUint64(nil, id)
-	return c.exchange(ctx, &ask, answer)
+	return c.exchange(ctx, &ask, to, answer)
 }
 
-// exchange publishes a request and waits for the response.
-func (c *Client) exchange(ctx context.Context, m *Message, answer <-chan *Received) (*Received, error) {
+// exchange publishes a request and waits for the response, whose topic is to.
+func (c *Client) exchange(ctx context.Context, m *Message, to string, answer <-chan *Received) (*Received, error) {
 	failed := make(chan error, 1)
 	err := c.PublishAsync(ctx, m, func(r Receipt, err error) {
 		if err == nil && r.Code == packet.NoMatchingSubscribers {
@@ -82,17 +83,24 @@ func (c *Client) exchange(ctx context.Context, m *Message, answer <-chan *Receiv
 	}
 	jam := c.beginWait()
 	defer c.endWait()
-	select {
-	case a := <-answer:
-		return a, nil
-	case <-jam:
-		return nil, fmt.Errorf("wait for the response: %w", ErrInboxFull)
-	case err := <-failed:
-		return nil, fmt.Errorf("send the request: %w", err)
-	case <-ctx.Done():
-		return nil, fmt.Errorf("wait for the response: %w", context.Cause(ctx))
-	case <-c.done:
-		return nil, fmt.Errorf("wait for the response: %w", ErrClosed)
+	window := c.watchWindow(to)
+	for {
+		select {
+		case a := <-answer:
+			return a, nil
+		case <-jam:
+			return nil, fmt.Errorf("wait for the response: %w", ErrInboxFull)
+		case <-window.ticks:
+			if c.windowIsStuck(&window) {
+				return nil, fmt.Errorf("wait for the response, whose topic %s matches another subscription: %w", to, ErrInboxFull)
+			}
+		case err := <-failed:
+			return nil, fmt.Errorf("send the request: %w", err)
+		case <-ctx.Done():
+			return nil, fmt.Errorf("wait for the response: %w", context.Cause(ctx))
+		case <-c.done:
+			return nil, fmt.Errorf("wait for the response: %w", ErrClosed)
+		}
 	}
 }
 
@@ -232,7 +240,7 @@ func (c *Client) requestV3(ctx context.Context, m *Message) (*Received, error) {
 	if _, err := c.subscribeGroup(ctx, &group{h: respond, responses: true}, Filter(to, q)); err != nil {
 		return nil, fmt.Errorf("subscribe to the response topic: %w", err)
 	}
-	return c.exchange(ctx, m, answer)
+	return c.exchange(ctx, m, to, answer)
 }
 
 // Respond subscribes to requests and publishes the result of f as response, unless it is nil. It sets the topic and

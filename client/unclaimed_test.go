@@ -1,8 +1,10 @@
 package client_test
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -65,7 +67,7 @@ type inherited struct {
 	*peer
 	fake   *fake
 	client *client.Client
-	log    logged
+	log    bytes.Buffer
 	acks   chan uint16
 	handle client.Handler
 	got    <-chan *client.Received
@@ -74,7 +76,7 @@ type inherited struct {
 func inherit(t *testing.T, v packet.Version) *inherited {
 	x := &inherited{acks: make(chan uint16, 100)}
 	x.handle, x.got = inbox()
-	o := client.Options{ClientID: "c", Version: v, SessionExpiry: time.Hour, KeepAlive: -1, Log: x.log.logger()}
+	o := client.Options{ClientID: "c", Version: v, SessionExpiry: time.Hour, KeepAlive: -1, Log: logTo(&x.log)}
 	var p *peer
 	x.fake, x.client, p = connectToFake(t, o, packet.Connack{SessionPresent: true})
 	t.Cleanup(func() { x.client.Close() })
@@ -135,7 +137,7 @@ func TestUnclaimedKeepOrder(t *testing.T) {
 		subscribe(t, x.client, x.handle, client.Filter("a", 1))
 		x.want("after the second", []uint16{1, 3}, []uint16{1, 2, 3, 4})
 		time.Sleep(time.Minute)
-		if n := x.log.count("no handler"); n != 0 {
+		if n := strings.Count(x.log.String(), "no handler"); n != 0 {
 			t.Errorf("got %d warnings, want none", n)
 		}
 	})
@@ -151,7 +153,7 @@ func TestForgottenSubscription(t *testing.T) {
 		x.deliver(3, "new", 1)
 		time.Sleep(time.Minute)
 		x.want("after a while", []uint16{3}, []uint16{3})
-		if n, s := x.log.count("topic=old/a"), x.client.Stats(); n != 1 || s.Unclaimed != 2 {
+		if n, s := strings.Count(x.log.String(), "topic=old/a"), x.client.Stats(); n != 1 || s.Unclaimed != 2 {
 			t.Errorf("got %d warnings and %d unclaimed messages, want 1 and 2", n, s.Unclaimed)
 		}
 		subscribe(t, x.client, x.handle, client.Filter("late", 2))
