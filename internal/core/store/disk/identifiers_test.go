@@ -125,7 +125,8 @@ func (w *worker) acknowledge(i int) {
 // stream passes on messages so quickly that none has to be written.
 func (w *worker) stream(n int) {
 	for range n {
-		if w.publish(1, 0); !w.take() {
+		w.publish(1, 0)
+		if !w.take() {
 			w.t.Fatalf("message %d does not come", w.published)
 		}
 		w.acknowledge(len(w.flying) - 1)

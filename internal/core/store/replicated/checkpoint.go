@@ -225,7 +225,8 @@ func (c *codec) session(s *session, l *loader) {
 		number(c, serial)
 		f := s.inflight[*serial]
 		both := uint32(f.rank)<<16 | uint32(f.id) // the rank is 0 before format 6
-		if number(c, &both); c.present(f.message != nil) {
+		number(c, &both)
+		if c.present(f.message != nil) {
 			c.entry(&f.entry, l)
 		}
 		if c.reading {
