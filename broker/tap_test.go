@@ -40,6 +40,7 @@ func TestTap(t *testing.T) {
 		away.leave(r)
 		p, _ := r.connect(packet.Connect{ClientID: "pub", CleanStart: true})
 		p.send(pub(packet.Message{Topic: "a/b"}, 0))
+		p.quiet() // or the message could meet the subscriptions below
 		one := r.client("one")
 		one.subscribe("a/+", 1)
 		member := r.client("member")
