@@ -117,13 +117,14 @@ func TestDumpShowsTheCatalogOnlyWithSecrets(t *testing.T) {
 	const lines = `{"type":"catalog","kind":"record","key":"u/ada","version":2,"value":"hash"}
 {"type":"catalog","kind":"version","version":3}
 `
+	const begin, end = `{"type":"begin"}` + "\n", `{"type":"end"}` + "\n"
 	dir := filepath.Join(t.TempDir(), "data")
 	for _, c := range []struct{ args, out, notes string }{
 		{"restore -", "restored 1 record of the catalog", ""},
 		{"check", "catalog: 1 record,", ""},
-		{"dump", "", "leaves out 2 lines"},
+		{"dump", begin + end, "leaves out 2 lines"},
 		{"dump --sessions", "", ""},
-		{"dump --secrets", lines, ""},
+		{"dump --secrets", begin + lines + end, ""},
 		{"dump --sessions --secrets", lines, ""},
 	} {
 		var out, notes bytes.Buffer

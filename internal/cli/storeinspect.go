@@ -56,11 +56,7 @@ func check(ctx context.Context, dir, at string, asJSON bool, out io.Writer) erro
 		fmt.Fprint(w, faultText(f))
 	}
 	sum, err := disk.Check(ctx, at, nil, report)
-	hint := "restore these files of the history from a backup, or go on without them; the rest is intact"
-	if sum.Faults > 0 {
-		hint = "copy it before you start a broker on it; then use a backup, " +
-			"or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read"
-	}
+	hint := cmp.Or(sum.Hint, "restore these files of the history from a backup, or go on without them; the rest is intact")
 	if err == nil {
 		err = daemon.CheckHistory(ctx, dir, at, func(f disk.Fault) {
 			sum.Faults++
@@ -118,7 +114,9 @@ func storeDumpCommand(p Process) *cobra.Command {
 			"  queued    a message that waits for a session, or is in flight to its client\n" +
 			"  retained  a retained message\n" +
 			"  catalog   a stored user, role, token or key, or an audit entry; only with --secrets\n" +
-			"  fault     unreadable data, also reported on standard error; the exit code is then 1\n\n" +
+			"  fault     unreadable data, also reported on standard error; the exit code is then 1\n" +
+			"  begin     the first line of a dump of everything\n" +
+			"  end       its last line, without which `myelin store restore` refuses it\n\n" +
 			"The queued messages of a session are in order; those of several sessions are mixed.\n" +
 			"The payload is in payload if it is UTF-8, else in payload_base64. Times are in UTC, sizes in bytes, " +
 			"expiry and delay in seconds.",
@@ -153,6 +151,12 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 	}
 	w := bufio.NewWriter(phrase.Escaping(out))
 	faults, leftOut := 0, 0
+	frame := func(kind string) {
+		if parts.Sessions && parts.Queues && parts.Retained && parts.ClientID == "" {
+			_ = writeJSON(w, disk.FrameLine{Type: kind}) // Flush returns the error
+		}
+	}
+	frame("begin")
 	err = v.Dump(ctx, parts, func(line any) error {
 		if _, ok := line.(*disk.CatalogLine); ok && !secrets {
 			leftOut++
@@ -164,6 +168,9 @@ func dump(ctx context.Context, dir string, parts disk.Parts, secrets bool, out, 
 		}
 		return writeJSON(w, line)
 	})
+	if err == nil {
+		frame("end")
+	}
 	err = errors.Join(err, w.Flush(), v.Close())
 	if leftOut > 0 {
 		fmt.Fprintf(notes, "myelin: note: the dump leaves out %s with stored users, roles, tokens and keys; --secrets includes them\n",

@@ -21,7 +21,8 @@ func storeRestoreCommand(p Process) *cobra.Command {
 			"The directory must not exist, or be empty. It gets the sessions with their users, subscriptions, wills, " +
 			"queues and QoS 2 state, and the retained messages. A dump with --secrets also has the stored users, " +
 			"roles, tokens and keys.\n" +
-			"An invalid line stops the command with its number and the cause, and leaves the directory empty.",
+			"An invalid line stops the command with its number and the cause, and leaves the directory empty. " +
+			"So does a dump that is empty or was cut.",
 		Example: "  myelin store dump /var/lib/damaged --secrets > dump.jsonl\n" +
 			"  myelin store restore dump.jsonl --data /var/lib/restored",
 		Args: oneArgument("the file of the dump", ""),

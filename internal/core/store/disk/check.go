@@ -51,6 +51,8 @@ type Summary struct {
 	// deleted.
 	Leftovers int `json:"leftovers"`
 	Faults    int `json:"faults"`
+	// Hint suggests what to do about the faults, if there are any.
+	Hint string `json:"-"`
 }
 
 // Check reads everything in a data directory and verifies the checksum of each block, the order of the tables, each
@@ -60,7 +62,8 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 	c := checker{tell: fault}
 	v, err := openView(dir, in, false)
 	if err != nil {
-		return c.sum, c.closed(ctx, dir, in, err)
+		err = c.closed(ctx, dir, in, err)
+		return c.sum, err
 	}
 	c.View = v
 	for _, x := range v.torn {
@@ -84,7 +87,25 @@ func Check(ctx context.Context, dir string, in FS, fault func(Fault)) (Summary, 
 	if err := v.Close(); err != nil {
 		c.fault(Fault{What: "close: " + text(err)})
 	}
+	if c.sum.Faults > 0 {
+		c.advise(v.damage, true)
+	}
+	for _, d := range v.harmless {
+		c.damaged(d)
+		c.sum.Hint = cmp.Or(c.sum.Hint, "check the disk, and start the broker: it needs none of these files, and writes them again")
+	}
 	return c.sum, ctx.Err()
+}
+
+// advise sets the hint for a damaged store. cause may be nil.
+func (c *checker) advise(cause error, dumps bool) {
+	remedy := remedyDump
+	if d, ok := errors.AsType[*DamageError](cause); ok && d.Incomplete {
+		remedy = d.remedy()
+	} else if !dumps {
+		remedy = remedyBackup
+	}
+	c.sum.Hint = "copy it before you start a broker on it; then " + remedy
 }
 
 // closed checks the tables of a store that cannot be opened.
@@ -100,6 +121,8 @@ func (c *checker) closed(ctx context.Context, dir string, in FS, err error) erro
 	}
 	c.View = &View{dir: dir, fs: in}
 	c.damaged(err)
+	v, failure := OpenDamaged(dir, in)
+	c.advise(err, failure == nil && v.Close() == nil)
 	names, err := in.List(dir)
 	c.unreadable(ctx, err)
 	for _, name := range names {

@@ -27,7 +27,7 @@ func (e *Engine) continueClock(last uint32) error {
 	a, err := readAnchor(e.o.FS, e.o.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		e.log.Warn("a file of the store is damaged, so sessions and messages may expire later than they should",
-			"file", e.o.FS.PathJoin(e.o.Dir, clockName), "err", err, "hint", "check the disk; the file is written again")
+			"file", e.o.FS.PathJoin(e.o.Dir, clockName), "err", err, "hint", hintWrittenAgain)
 	}
 	e.o.Clock.Continue(a, int64(max(last, newest))*1e9)
 	if !e.o.Clock.Follows(a) {
@@ -98,12 +98,17 @@ func WriteAnchor(in FS, dir string, a clock.Anchor) error {
 	if err != nil {
 		return err
 	}
-	name := in.PathJoin(dir, clockName)
+	return replaceFile(in, dir, clockName, b)
+}
+
+// replaceFile gives a file new content, atomically and durably.
+func replaceFile(in FS, dir, name string, b []byte) error {
+	name = in.PathJoin(dir, name)
 	f, err := in.Create(name+".new", vfs.WriteCategoryUnspecified)
 	if err != nil {
 		return fmt.Errorf("create %s: %w", name, err)
 	}
-	_, err = f.Write(b)
+	_, err = f.WriteAt(b, 0)
 	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
 		err = in.Rename(name+".new", name)
 	}

@@ -441,8 +441,9 @@ func (l logger) Fatalf(f string, args ...any) {
 // openDB opens the database and reads everything except the messages.
 func (e *Engine) openDB() (err error) {
 	defer catchPanic(&err, "")
+	in := SkipDamagedOptions(e.space.wrap(), e.o.Dir, e.log)
 	e.db, err = pebble.Open(e.o.Dir, &pebble.Options{
-		FS: &witnessFS{&haltFS{e.space.wrap(), e}, &e.witness, e.space}, Cache: e.cache,
+		FS: &witnessFS{&haltFS{in, e}, &e.witness, e.space}, Cache: e.cache,
 		MemTableSize: uint64(e.o.MemTableBytes), MemTableStopWritesThreshold: 4,
 		FormatMajorVersion: databaseFormat, Logger: logger{e}, Lock: e.lock, MaxOpenFiles: e.o.MaxOpenFiles,
 		EventListener: &pebble.EventListener{DataCorruption: e.corrupt},

@@ -121,6 +121,11 @@ type FaultLine struct {
 	Fault
 }
 
+// FrameLine is the first or the last line of a dump of everything. Restore notices by them that a dump was cut.
+type FrameLine struct {
+	Type string `json:"type"` // "begin" or "end"
+}
+
 // MessageLine is a message as it was published.
 type MessageLine struct {
 	Topic          string      `json:"topic"`

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/readable"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -59,6 +60,40 @@ func eachLine(dump io.Reader, f func(line any) error) error {
 	}
 }
 
+// Errors for a dump that lacks lines.
+var (
+	errEmptyDump = fault.New("the dump is empty", "look at the error of `myelin store dump`, or use a backup")
+	errCutDump   = fault.New("the dump was cut: its last line is missing",
+		`make it again; to restore the part that it has, remove its line {"type":"begin"}`)
+)
+
+// eachLineOfWhole is eachLine, and returns an error for a dump that is empty or was cut between two lines. The latter
+// needs FrameLines, which older dumps and dumps of parts lack.
+func eachLineOfWhole(dump io.Reader, f func(line any) error) error {
+	empty, unended := true, 0
+	err := eachLine(dump, func(line any) error {
+		empty = false
+		switch frame, ok := line.(*FrameLine); {
+		case !ok:
+			return f(line)
+		case frame.Type == "begin":
+			unended++
+		default:
+			unended--
+		}
+		return nil
+	})
+	switch {
+	case err != nil:
+		return err
+	case empty:
+		return errEmptyDump
+	case unended > 0:
+		return errCutDump
+	}
+	return nil
+}
+
 func parseLine(text []byte) (line any, err error) {
 	switch {
 	case bytes.IndexByte(text, 0) >= 0:
@@ -85,6 +120,8 @@ func parseLine(text []byte) (line any, err error) {
 		line = new(CatalogLine)
 	case "fault":
 		line = new(FaultLine)
+	case "begin", "end":
+		line = new(FrameLine)
 	default:
 		return nil, fmt.Errorf("type %q is not known: a newer version of myelin may know it", kind.Type)
 	}

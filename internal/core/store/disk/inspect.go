@@ -10,8 +10,6 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2"
-
-	"github.com/myelin-mqtt/myelin/internal/base/readable"
 )
 
 // Pebble reads its logs up to the first incomplete record and treats that as the end, unless it finds a sign that more
@@ -41,16 +39,28 @@ func (e *DamageError) Error() string {
 
 // Hint suggests what to do.
 func (e *DamageError) Hint() string {
-	const advice = "copy the directory, run `myelin store check`, check the disk, and "
+	return "copy the directory, run `myelin store check`, check the disk, and " + e.remedy()
+}
+
+// remedy says how to get a store that opens. It names a dump only if one is possible.
+func (e *DamageError) remedy() string {
+	name := filepath.Base(e.File)
 	switch {
 	case e.Incomplete:
-		return advice + "put the file back or restore a backup; to start with what is left, delete the file `" + syncedName +
+		return "put the file back or restore a backup; to start with what is left, delete the file `" + syncedName +
 			"`, and then revoke again the users and tokens that you have revoked lately"
-	case e.What == whatMissing && !strings.HasSuffix(e.File, ".sst"): // a dump can do without a table
-		return advice + "put the file back or restore a backup; to start with nothing, name another directory with --data"
+	case strings.HasPrefix(name, manifestPrefix), strings.HasPrefix(name, "marker."):
+		return remedyBackup
 	}
-	return advice + "restore a backup or the output of `myelin store dump --secrets`"
+	return remedyDump
 }
+
+// What to do about a damaged file.
+const (
+	remedyDump       = "use a backup, or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read"
+	remedyBackup     = "put the file back or restore a backup; to start with nothing, name another directory with --data"
+	hintWrittenAgain = "check the disk; the file is written again"
+)
 
 // Values of DamageError.What.
 const (
@@ -58,6 +68,7 @@ const (
 	whatFlipped  = "a bit of a record has changed, or its length"
 	whatUnended  = "a closed log has no end"
 	whatMissing  = "it is missing"
+	whatZeroed   = "it holds only null bytes"
 )
 
 // tornTail is the end of a file that was torn by a crash and is ignored.
@@ -74,7 +85,9 @@ type findings struct {
 	damagedLogs []*logScan
 	extents     []extent // what can be read of the manifest, and of each log; nil: there is no database
 	synced      extents
-	unwitnessed error // why synced is not known
+	unwitnessed error        // why synced is not known
+	options     *DamageError // of Pebble's file of settings
+	zeroedLog   string       // a log that holds only null bytes, or ""
 }
 
 // inspect checks the manifest and the logs that will be read, and reports torn records. It changes nothing.
@@ -93,13 +106,17 @@ func (e *Engine) inspect() error {
 	}
 	if found.unwitnessed != nil {
 		e.log.Warn("a file of the store is damaged, so this start cannot tell whether the logs are complete",
-			"file", e.o.FS.PathJoin(e.o.Dir, syncedName), "err", found.unwitnessed, "hint", "check the disk; the file is written again")
+			"file", e.o.FS.PathJoin(e.o.Dir, syncedName), "err", found.unwitnessed, "hint", hintWrittenAgain)
+	}
+	if err == nil && found.zeroedLog != "" && found.synced == (extents{}) {
+		e.log.Warn("a log of the store holds only null bytes, so the latest changes may be lost", "file", found.zeroedLog,
+			"hint", "revoke again the users and tokens that you have revoked lately")
 	}
 	if history := e.o.FS.PathJoin(e.o.Dir, HistoryDir); err == nil && found.extents == nil && exists(e.o.FS, history) {
 		e.log.Warn("the data directory has a history, but its database is missing; the broker starts without users, sessions and messages",
 			"dir", e.o.Dir, "hint", "if it had any, stop the broker and restore a backup")
 	}
-	e.witness = witness{in: e.o.FS, dir: e.o.Dir, extents: found.synced}
+	e.witness = witness{in: e.o.FS, dir: e.o.Dir, extents: found.synced, intact: found.synced != extents{}}
 	return err
 }
 
@@ -113,7 +130,7 @@ func inspect(dir string, in FS) (found findings, err error) {
 	if err := checkPresent(dir, in, desc); err != nil || !desc.Exists {
 		return found, err
 	}
-	if err := checkOptions(dir, in, desc.OptionsFilename); err != nil {
+	if err := checkOptions(dir, in, desc.OptionsFilename); err != nil && !errors.As(err, &found.options) {
 		return found, err
 	}
 	least := uint64(0)
@@ -137,6 +154,9 @@ func inspect(dir string, in FS) (found findings, err error) {
 			return found, cmp.Or(damage, err)
 		}
 		found.extents = append(found.extents, extent{n, s.readable()})
+		if s.zeroed() {
+			found.zeroedLog = s.name
+		}
 		last := i == len(logs)-1
 		if !last {
 			s.requireEnd()
@@ -149,11 +169,32 @@ func inspect(dir string, in FS) (found findings, err error) {
 		}
 	}
 	if damage == nil {
-		if damage = found.synced.lacks(in, dir, found.extents, least); damage != nil {
+		if damage = found.lacks(in, dir, least); damage != nil {
 			found.torn = nil // no crash has done that
 		}
 	}
 	return found, damage
+}
+
+// lacks returns an error if a file has lost what was synced. A power cut can leave a log of null bytes, but no damaged
+// file syncedName. If both are there, the disk has lost the files that were written last.
+func (f *findings) lacks(in FS, dir string, least uint64) error {
+	if f.unwitnessed != nil && f.zeroedLog != "" {
+		what := whatZeroed + ", and the file `" + syncedName + "` is damaged, too"
+		return &DamageError{File: f.zeroedLog, Offset: -1, What: what, Incomplete: true}
+	}
+	return f.synced.lacks(in, dir, f.extents, least)
+}
+
+// harmless returns the damage of the files that hold no data.
+func (f *findings) harmless() (all []*DamageError) {
+	if f.unwitnessed != nil {
+		all = append(all, &DamageError{File: syncedName, Offset: -1, What: f.unwitnessed.Error()})
+	}
+	if f.options != nil {
+		all = append(all, f.options)
+	}
+	return all
 }
 
 // checkPresent returns an error if a file is missing without which Pebble would make a new database, or fail without
@@ -178,32 +219,6 @@ func checkPresent(dir string, in FS, desc *pebble.DBDesc) error {
 		return nil
 	}
 	return &DamageError{File: missing, Offset: -1, What: whatMissing}
-}
-
-// checkOptions checks the file with the settings that Pebble used for the other files. It has no checksum, and Pebble's
-// errors do not name it.
-func checkOptions(dir string, in FS, name string) error {
-	if name == "" {
-		return nil
-	}
-	f, err := in.Open(name)
-	if err != nil {
-		return fmt.Errorf("open %s: %w", name, err)
-	}
-	defer f.Close()
-	text, err := readable.All(f, readable.MaxSmall)
-	if errors.Is(err, readable.TooLarge(readable.MaxSmall)) {
-		return &DamageError{File: name, Offset: -1, What: err.Error()}
-	}
-	if err != nil {
-		return fmt.Errorf("read %s: %w", name, err)
-	}
-	o := new(pebble.Options)
-	o.EnsureDefaults()
-	if err := o.CheckCompatibility(dir, string(text)); err != nil {
-		return &DamageError{File: name, Offset: -1, What: err.Error()}
-	}
-	return nil
 }
 
 // addTorn adds the torn record of a file, if there is one.

@@ -398,6 +398,9 @@ func (s *logScan) readable() uint64 {
 	return uint64(s.block)
 }
 
+// zeroed reports whether the file has bytes, and all of them are null.
+func (s *logScan) zeroed() bool { return s.bad == 0 && s.rest == 0 && s.damage == "" }
+
 // requireEnd counts a missing end as damage. Only the last log may be open, or end with a torn record.
 func (s *logScan) requireEnd() {
 	if s.damage != "" || s.closed || s.records == 0 {

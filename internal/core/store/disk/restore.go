@@ -34,7 +34,7 @@ type Restored struct {
 // error is ErrRestoring.
 func Restore(ctx context.Context, dir string, dump io.Reader) (n Restored, err error) {
 	err = inNewDir(dir, func() (err error) {
-		n, err = restoreLines(ctx, Options{Dir: dir}, func(yield func(any) error) error { return eachLine(dump, yield) })
+		n, err = restoreLines(ctx, Options{Dir: dir}, func(yield func(any) error) error { return eachLineOfWhole(dump, yield) })
 		return err
 	})
 	return n, err

@@ -17,7 +17,8 @@ import (
 
 // A log or a manifest that was removed, cut short or replaced by an older copy looks like one that a crash has ended.
 // So a file of its own says how much of them was synced. It is written after each sync and before anything is
-// acknowledged, but synced only by Close: a power cut can make it say too little, and never too much.
+// acknowledged, but synced only by Close: a power cut can make it say too little, and never too much. It gets its
+// name only when its first content is synced, so a power cut cannot leave it empty or full of null bytes.
 
 // syncedName is that file. The database ignores it.
 const syncedName = "synced"
@@ -43,7 +44,7 @@ func readExtents(in FS, dir string) (x extents, _ error) {
 	}
 	defer f.Close() //nolint:errcheck // it was only read
 	b, err := io.ReadAll(io.LimitReader(f, 4096))
-	if err != nil || zero(b) { // a power cut may leave a new file without its content
+	if err != nil {
 		return x, err
 	}
 	n, err := binary.Decode(b, binary.BigEndian, &x)
@@ -137,6 +138,7 @@ type witness struct {
 	extents
 	next   extent // a manifest that does not count yet
 	marked bool   // a marker names it
+	intact bool   // the file exists and is not damaged
 	file   vfs.File
 	buf    []byte
 	err    error // of the last write
@@ -144,6 +146,12 @@ type witness struct {
 
 // write writes the file. After a failure it says less than it could, which is safe. The caller holds mu.
 func (w *witness) write() {
+	w.buf = w.encode(w.buf[:0])
+	if !w.intact {
+		w.err = replaceFile(w.in, w.dir, syncedName, w.buf)
+		w.intact = w.err == nil
+		return
+	}
 	if w.file == nil {
 		f, err := w.in.OpenReadWrite(w.in.PathJoin(w.dir, syncedName), vfs.WriteCategoryUnspecified)
 		if w.err = err; err != nil {
@@ -151,7 +159,6 @@ func (w *witness) write() {
 		}
 		w.file = f
 	}
-	w.buf = w.encode(w.buf[:0])
 	_, w.err = w.file.WriteAt(w.buf, 0)
 }
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -25,6 +26,7 @@ type View struct {
 	cache    *pebble.Cache
 	ahead    time.Duration             // difference between the wall clock and the time in the records
 	damage   error                     // of the manifest or a log, so that some records are not read
+	harmless []*DamageError            // of files that hold no data
 	lost     []Fault                   // unreadable parts of logs whose rest is read
 	torn     []tornTail                // torn by a crash
 	sessions map[uint64]*viewedSession // by number; nil if not read yet
@@ -90,7 +92,7 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 	}
 	// Pebble ignores what is reported here, and reads the rest.
 	found, damage := inspect(dir, in)
-	v.torn, v.damage = found.torn, damage
+	v.torn, v.damage, v.harmless = found.torn, damage, found.harmless()
 	v.cache = pebble.NewCache(16 << 20)
 	defer func() {
 		if err != nil {
@@ -113,7 +115,7 @@ func openView(dir string, in FS, damaged bool) (v *View, err error) {
 // openDB opens the database for reading. If damaged is set, tables may be missing.
 func (v *View) openDB(in FS, damaged bool) (*pebble.DB, error) {
 	db, err := pebble.Open(v.dir, &pebble.Options{
-		FS:                      in,
+		FS:                      SkipDamagedOptions(in, v.dir, slog.New(slog.DiscardHandler)),
 		Cache:                   v.cache,
 		Lock:                    v.lock,
 		ReadOnly:                true,

@@ -11,6 +11,9 @@ import (
 	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2"
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
 
 // Digest is a hash of the whole state at a position of the log.
@@ -44,7 +47,8 @@ func (e *Engine) openDatabase() (err error) {
 
 func databaseOptions(from Options, log pebbleLog) *pebble.Options {
 	o := &pebble.Options{
-		FS: from.FS, MemTableSize: uint64(from.Memory.Share(8 << 20)), CacheSize: from.Memory.Share(8 << 20),
+		FS:           disk.SkipDamagedOptions(cmp.Or(from.FS, vfs.Default), from.Dir, log.log),
+		MemTableSize: uint64(from.Memory.Share(8 << 20)), CacheSize: from.Memory.Share(8 << 20),
 		MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
 		FormatMajorVersion: pebble.FormatValueSeparation, Logger: log,
 		EventListener: &pebble.EventListener{DataCorruption: func(info pebble.DataCorruptionInfo) {
