@@ -21,6 +21,7 @@ type Monitor struct {
 	clock     *clock.Clock
 	history   *series.Store
 	log       *slog.Logger
+	failures  failures
 	listeners []func([]probe.Result)
 	results   chan probe.Result
 	wake      chan struct{} // the schedule has changed
@@ -367,13 +368,6 @@ func (m *Monitor) report(all []probe.Result, here bool) {
 	defer m.reporting.Unlock()
 	for _, f := range m.listeners {
 		f(all)
-	}
-}
-
-// logFailure logs an error of the history. Probes continue regardless.
-func (m *Monitor) logFailure(what string, err error) {
-	if err != nil {
-		m.log.Error("cannot "+what+" the history of the monitor", "err", err)
 	}
 }
 
