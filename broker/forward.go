@@ -83,6 +83,11 @@ func (f *Forward) SetHistory(is bool) {
 	}
 }
 
+// InTheWay reports whether this forward is the history, and its queue is what keeps the disk full.
+func (f *Forward) InTheWay() bool {
+	return f.id == store.HistoryID && f.b.forwards.HistoryInTheWay.Load()
+}
+
 // isHistory reports whether a session of a single broker is the history.
 func (b *Broker) isHistory(s *session) bool {
 	return s.forward && s.ClientID() == store.HistoryID && b.forwards.History.Load()

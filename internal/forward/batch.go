@@ -3,10 +3,12 @@ package forward
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -24,13 +26,19 @@ type BatchOptions struct {
 	// Wants is called once for each message when it arrives. Those that it does not want are only acknowledged. It may
 	// be nil.
 	Wants func(*Message) bool
+	// Hurry is called once a second. If it returns true, a batch stops waiting for more messages or for its next
+	// attempt. It may be nil.
+	Hurry func() bool
 }
+
+// ErrNoRoom is returned by a writer that gives up a batch because the disk is full.
+var ErrNoRoom = errors.New("the disk has no room for the messages")
 
 // Batches calls write for the messages of the queue, in order and one batch at a time, until ctx ends or the session is
 // lost. After a crash or a lost session, messages can come again; see Mark. write must not change them.
 //
 // If write returns nil, the batch is acknowledged. After a Rejection it is halved until the message at fault is found
-// and set aside. After any other error it is tried again, for ever.
+// and set aside. After ErrNoRoom it is dropped. After any other error it is tried again, for ever.
 func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
 	o.Messages, o.Bytes = cmp.Or(o.Messages, 1000), cmp.Or(o.Bytes, 1<<20)
 	c, err := q.Connect(ctx, uint16(min(max(2*o.Messages, 256), 60_000)))
@@ -42,6 +50,10 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	b := &batcher{Queue: q, BatchOptions: o, conn: c, write: write, arrived: make(chan struct{}, 1)}
 	var reading sync.WaitGroup
 	reading.Go(func() { stop(b.read()) })
+	if o.Hurry != nil {
+		b.hurried = make(chan struct{})
+		reading.Go(func() { b.watchHurry(ctx) })
+	}
 	defer reading.Wait()
 	defer c.Close()
 	defer stop(nil)
@@ -69,6 +81,7 @@ type batcher struct {
 	write func(context.Context, []Message) error
 
 	arrived chan struct{} // buffered, for one wake-up
+	hurried chan struct{} // nil without Hurry
 	inboxMu sync.Mutex
 	inbox   []Packet
 
@@ -101,6 +114,35 @@ func (b *batcher) read() error {
 	}
 }
 
+// watchHurry ends the waits of the writer while Hurry returns true.
+func (b *batcher) watchHurry(ctx context.Context) {
+	for range clock.Ticks(ctx.Done(), time.Second) {
+		if !b.Hurry() {
+			continue
+		}
+		select {
+		case b.hurried <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// rest pauses after a failure, until the next attempt is due or ctx ends.
+func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error) {
+	ctx, wake := context.WithCancel(ctx)
+	var waking sync.WaitGroup
+	defer waking.Wait()
+	defer wake()
+	waking.Go(func() {
+		select {
+		case <-b.hurried:
+			wake()
+		case <-ctx.Done():
+		}
+	})
+	_ = pause.Wait(ctx, failure) // the caller looks at its own context
+}
+
 // collect fills b.batch with at least one message.
 func (b *batcher) collect(ctx context.Context) error {
 	b.batch = b.batch[:0]
@@ -118,6 +160,10 @@ func (b *batcher) collect(ctx context.Context) error {
 			return ctx.Err()
 		case <-due:
 			return nil
+		case <-b.hurried:
+			if len(b.batch) > 0 {
+				return nil
+			}
 		case <-b.arrived:
 		}
 	}
@@ -184,8 +230,7 @@ func (b *batcher) deliver(ctx context.Context, some []held) error {
 		some = slices.DeleteFunc(some, func(h held) bool {
 			why := b.Outdated(&h.Message, h.arrived)
 			if why != "" {
-				b.Dropped(why, h.Topic)
-				b.TraceDrop(h.Topic, h.Payload, why)
+				b.drop(&h, why)
 				answers = h.acknowledge(answers)
 			}
 			return why != ""
@@ -201,6 +246,11 @@ func (b *batcher) deliver(ctx context.Context, some []held) error {
 		switch b.messages = b.messages[:0]; {
 		case err == nil:
 			b.Forwarded(len(some))
+		case errors.Is(err, ErrNoRoom):
+			for i := range some {
+				b.drop(&some[i], "disk_full")
+			}
+			err = nil
 		case ctx.Err() != nil:
 			return err
 		case IsRejection(err) && len(some) > 1:
@@ -219,10 +269,18 @@ func (b *batcher) deliver(ctx context.Context, some []held) error {
 			return b.answer(answers)
 		}
 		b.Down(err)
-		if b.Retried(); pause.Wait(ctx, err) != nil {
+		b.Retried()
+		b.rest(ctx, pause, err)
+		if ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}
+}
+
+// drop counts a message that is acknowledged without being written.
+func (b *batcher) drop(h *held, why string) {
+	b.Dropped(why, h.Topic)
+	b.TraceDrop(h.Topic, h.Payload, why)
 }
 
 // Outdated returns the reason to drop a message that the worker got at this time, or "".

@@ -41,6 +41,9 @@ func (q *Queue) Name() string { return q.spec.Name }
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (q *Queue) Now() time.Time { return q.session.Now() }
 
+// InTheWay reports whether this is the queue of the history, and keeps the disk full.
+func (q *Queue) InTheWay() bool { return q.session.InTheWay() }
+
 // Except returns Spec.Except.
 func (q *Queue) Except() []string { return q.spec.Except }
 

@@ -41,6 +41,9 @@ func ForwardFlags(o packet.SubOptions) uint8 {
 type Forwards struct {
 	// History says that HistoryID is the history. Without one, a sink or a bridge may have that name.
 	History atomic.Bool
+	// HistoryInTheWay says that the disk is full, and would have room without the queue of the history. The engine sets
+	// it.
+	HistoryInTheWay atomic.Bool
 
 	mu     sync.Mutex
 	limits atomic.Pointer[map[string]int64]

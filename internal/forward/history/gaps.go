@@ -2,6 +2,7 @@ package history
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 	"time"
@@ -68,6 +69,32 @@ func (s *Store) Dropped(session, name string, why broker.DropReason, except []st
 		}
 	}
 	s.losses, s.losing = append(s.losses, loss{Gap{From: from, To: now, Count: 1, Reason: why.String()}, true, session}), true
+}
+
+// giveUp turns the messages that are not in a file yet into a gap. It saves the gap before they leave the queue.
+func (s *Store) giveUp(ctx context.Context, session string) {
+	s.mu.Lock()
+	g := Gap{From: s.recent[0].Millis, Count: uint64(len(s.recent)), Reason: broker.DropDiskFull.String()}
+	for _, r := range s.recent {
+		g.From, g.To = min(g.From, r.Millis), max(g.To, r.Millis)
+	}
+	s.recent, s.end = nil, s.end+g.Count
+	i := slices.IndexFunc(s.losses, func(l loss) bool {
+		return l.session == session && l.Reason == g.Reason && l.From <= g.From && g.From-l.To < joinWithin
+	})
+	if i < 0 {
+		s.losses = append(s.losses, loss{Gap: g, session: session})
+	} else {
+		l := &s.losses[i]
+		l.To, l.Count = max(l.To, g.To), l.Count+g.Count
+	}
+	s.mu.Unlock()
+	if s.ledger.Load() == nil {
+		return
+	}
+	if _, err := s.save(ctx); err != nil {
+		s.changed() // the ledger tries again
+	}
 }
 
 // endGaps ends the open gaps before a message that was kept. The caller holds mu.

@@ -54,11 +54,13 @@ type Options struct {
 
 // Store is the history of one broker. Its methods are safe for concurrent use.
 type Store struct {
-	o       Options
-	readers chan struct{} // has a value for each running query
+	o        Options
+	readers  chan struct{}             // has a value for each running query
+	inTheWay func(*forward.Queue) bool // tests replace it
 
 	ledger  atomic.Pointer[ledger]
 	unsaved chan struct{} // has a value if the ledger may be behind
+	saving  sync.Mutex    // held while the ledger is saved
 
 	changing sync.Mutex // held while the folder changes
 
@@ -79,6 +81,7 @@ type Store struct {
 func New(o Options) *Store {
 	return &Store{
 		o: o, readers: make(chan struct{}, max(o.Memory.Share(8), 2)), unsaved: make(chan struct{}, 1), damaged: map[string]bool{},
+		inTheWay: (*forward.Queue).InTheWay,
 	}
 }
 
@@ -146,11 +149,16 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 	in := &intake{Store: s, Settings: c, since: since, identity: sync.OnceValue(q.Identity)}
 	return q.Batches(ctx, forward.BatchOptions{
 		Messages: int(s.o.Memory.Share(fileMessages)), Bytes: int(min(s.o.Memory.Share(fileBytes), c.MaxSize/4, q.Status().MaxQueued/8)),
-		Wait: fileTime, Committed: true, Wants: in.wants,
-	}, func(_ context.Context, batch []forward.Message) error {
+		Wait: fileTime, Committed: true, Wants: in.wants, Hurry: func() bool { return s.inTheWay(q) },
+	}, func(ctx context.Context, batch []forward.Message) error {
 		defer s.prune(c, q.Now())
 		in.skips = 0
-		return s.write(in.identity(), batch, q.Now())
+		err := s.write(in.identity(), batch, q.Now())
+		if err != nil && s.inTheWay(q) { // it would wait for the room that its own queue takes
+			s.giveUp(ctx, forward.SessionOf(Name, q.Node))
+			return forward.ErrNoRoom
+		}
+		return err
 	})
 }
 

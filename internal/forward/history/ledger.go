@@ -100,6 +100,8 @@ func (s *Store) pause() time.Duration {
 
 // save makes the ledger agree with the Store. It reports whether that needed a change.
 func (s *Store) save(ctx context.Context) (wrote bool, _ error) {
+	s.saving.Lock()
+	defer s.saving.Unlock()
 	l := s.ledger.Load()
 	stored := l.All()
 	changes := s.records(l, stored)

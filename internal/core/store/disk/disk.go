@@ -149,6 +149,7 @@ type Engine struct {
 	unsynced    bool       // something was written without a sync
 	dirty       []*queue   // sessions whose cursor must be written
 	dead        []*segment // segments to be deleted with the next group
+	thinned     []*segment // the ranges and the bytes that the open group thins out
 	notes       []note
 	readsReady  sync.Cond // wakes the readers: there are entries in toRead
 	toRead      []*queue
@@ -255,6 +256,7 @@ func Open(o Options) (*Engine, error) {
 	e.open = e.newGroup()
 	e.opened.Store(true)
 	e.space.running.Store(true)
+	e.space.forgetHits() // the start has succeeded, so only the free space counts
 	e.space.update()
 	e.goroutines.Go(e.commitLoop)
 	e.goroutines.Go(e.notifyLoop)

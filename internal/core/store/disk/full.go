@@ -55,12 +55,21 @@ func (e *Engine) logFull(full bool, blocked *bool) {
 		e.log.Error("data directory cannot be written; durable messages are rejected", "dir", e.o.Dir, "err", (*cause).Error())
 	case full:
 		*blocked = false
-		e.log.Error("disk is full; durable messages are rejected", "dir", e.o.Dir, "free", s.free.Load(), "min_free", s.minFree)
+		e.log.Error("disk is full; durable messages are rejected", append([]any{"dir", e.o.Dir}, s.whyFull()...)...)
 	case *blocked:
 		e.log.Info("data directory can be written again; durable messages are accepted", "dir", e.o.Dir)
 	default:
 		e.log.Info("disk has free space again; durable messages are accepted", "dir", e.o.Dir, "free", s.free.Load())
 	}
+}
+
+// whyFull returns the attributes for the log line about a full disk. After a failed write the free space would mislead:
+// it includes the reserve, and whatever was deleted since.
+func (s *space) whyFull() []any {
+	if free := s.free.Load(); free >= 0 && free < s.minFree {
+		return []any{"free", free, "min_free", s.minFree}
+	}
+	return []any{"why", "a write has failed for lack of space", "bytes_to_free", max(s.short.Load(), 0)}
 }
 
 // reportDelays notifies the callers that wait for a group which has not found free space for a while. It is called

@@ -245,7 +245,8 @@ func (e *Engine) commitNext() bool {
 	}
 	last := e.closing
 	g := e.open
-	dead := slices.Clone(e.dead)
+	dead := slices.Concat(e.dead, e.thinned)
+	e.thinned = nil
 	live := e.seal(g)
 	e.committing, e.sealed = g, time.Now()
 	e.mu.Unlock()

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"math"
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
@@ -36,6 +37,27 @@ func (e *Engine) publishWithoutHistory(m *packet.Publish, to []store.Target, in 
 		e.later.lost = append(e.later.lost, loss{store.HistoryID, m, store.DiskFull})
 	}
 	return done, err
+}
+
+// historyInTheWay reports whether the disk is full, and would have room if the history gave up its queue. That frees
+// the segments of which others need so little that they are thinned out.
+func (e *Engine) historyInTheWay() bool {
+	h, short := e.history(), e.space.short.Load()
+	if h == nil || short <= 0 || !e.space.full.Load() || e.space.cause.Load() != nil || e.stuck() {
+		return false
+	}
+	own := make([]int64, len(e.segments))
+	h.eachUnfinished(math.MaxUint64, func(lsn uint64) {
+		if i := e.segmentIndex(lsn); i >= 0 {
+			own[i]++
+		}
+	})
+	for i, s := range e.segments {
+		if few := s.sparseBelow(e.open.first); own[i] > 0 && s.live >= few && s.live-own[i] < max(few, 1) {
+			short -= s.bytes
+		}
+	}
+	return short <= 0
 }
 
 // stopWaitingForHistory completes the messages that wait for a commit only because of the history. They stay in their

@@ -38,6 +38,7 @@ type space struct {
 	blocked   atomic.Int32    // number of operations that wait for space
 	log       atomic.Int32    // number of them that write the log, so that commits wait
 	free      atomic.Int64    // last known free bytes, or -1
+	short     atomic.Int64    // bytes that a full disk lacks to take messages again; not positive if that is unknown
 	hit       atomic.Int64    // when an operation last found the disk full, by clock.Elapsed
 	wakeWatch chan struct{}   // wakes Engine.watch
 	starved   chan error      // receives the reason why the database cannot be opened
@@ -81,7 +82,7 @@ func newSpace(life context.Context, o *Options, failed func(error)) *space {
 		failed:    failed,
 		clock:     o.Clock,
 	}
-	s.hit.Store(math.MinInt32 * int64(time.Second))
+	s.forgetHits()
 	s.logBytes = 2 * int64(o.MemTableBytes)
 	u, err := s.disk.GetDiskUsage(s.dir)
 	switch total := int64(u.TotalBytes); {
@@ -95,6 +96,9 @@ func newSpace(life context.Context, o *Options, failed func(error)) *space {
 	}
 	return s
 }
+
+// forgetHits ends the pause that follows an operation which has found the disk full.
+func (s *space) forgetHits() { s.hit.Store(math.MinInt32 * int64(time.Second)) }
 
 // orPart returns a configured size: def for 0, but at most part; 0 for a negative value.
 func orPart(n, def, part int64) int64 {
@@ -282,21 +286,25 @@ func (s *space) update() {
 	if known {
 		s.free.Store(int64(u.AvailBytes))
 	}
-	free := s.free.Load()
+	free, missing := s.free.Load(), s.missingReserve()
+	short := int64(0)
+	if known {
+		short = s.minFree + s.minFree/4 + missing - free
+	}
+	s.short.Store(short)
 	if !s.full.Load() {
 		if known && free < s.minFree {
 			s.cause.Store(nil)
 			s.full.Store(true)
 		}
-		if s.missingReserve() == 0 {
+		if missing == 0 {
 			return
 		}
 	}
 	if s.blocked.Load() > 0 || s.clock.Elapsed()-time.Duration(s.hit.Load()) < 5*s.pause {
 		return
 	}
-	missing := s.missingReserve()
-	if known && free-missing < s.minFree+s.minFree/4 {
+	if short > 0 || missing != s.missingReserve() { // an operation may have released the reserve meanwhile
 		return
 	}
 	if missing > 0 && s.createReserve() != nil { // a quota that the reported free space does not include

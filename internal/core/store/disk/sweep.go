@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"time"
@@ -17,6 +18,12 @@ const sweepEvery = 5 * time.Second
 
 // A segment is thinned out when less than one in thinBelow messages is still needed.
 const thinBelow = 5
+
+// sparseBelow returns the number of unfinished targets below which the segment is thinned out. next is the number of
+// the first message of the open group.
+func (s *segment) sparseBelow(next uint64) int64 {
+	return cmp.Or(s.kept, int64(cmp.Or(s.end, next)-s.first)) / thinBelow
+}
 
 func (e *Engine) sweepLoop() {
 	for range clock.Ticks(e.life.Done(), sweepEvery) {
@@ -91,7 +98,7 @@ func (e *Engine) sparse() (segments []*segment) {
 		if s.kept == 0 {
 			s.kept = int64(s.end - s.first)
 		}
-		if s.live < s.kept/thinBelow {
+		if s.live < s.sparseBelow(e.open.first) {
 			segments = append(segments, s)
 		}
 	}
@@ -135,7 +142,9 @@ func (e *Engine) thin(segments []*segment) error {
 			e.mu.Unlock()
 		}
 		e.mu.Lock()
-		s.kept = max(kept, 1)
+		left := s.bytes * min(kept, s.kept) / s.kept // an estimate
+		e.thinned = append(e.thinned, &segment{first: s.first, end: s.end, bytes: s.bytes - left})
+		s.kept, s.bytes = max(kept, 1), left
 		e.mu.Unlock()
 	}
 	return nil
@@ -168,24 +177,29 @@ func (q *queue) needs(lsn uint64, s *segment, live map[*queue]map[uint64]bool) b
 	if !ok {
 		l = map[uint64]bool{}
 		live[q] = l
-		if b := q.wait.Load(); b != nil {
-			for p := b.walk(); p.left > 0; {
-				r := p.next()
-				if r.lsn >= s.end {
-					break
-				}
-				l[r.lsn] = true
+		q.eachUnfinished(s.end, func(lsn uint64) { l[lsn] = true })
+	}
+	return l[lsn]
+}
+
+// eachUnfinished calls f for the messages that are in flight, and for those below end that wait. The caller holds mu.
+func (q *queue) eachUnfinished(end uint64, f func(lsn uint64)) {
+	if b := q.wait.Load(); b != nil {
+		for p := b.walk(); p.left > 0; {
+			r := p.next()
+			if r.lsn >= end {
+				break
 			}
+			f(r.lsn)
 		}
-		if q.w != nil {
-			for _, x := range q.w.handedOut[q.w.begin:] {
-				if !x.done {
-					l[x.lsn] = true
-				}
+	}
+	if q.w != nil {
+		for _, x := range q.w.handedOut[q.w.begin:] {
+			if !x.done {
+				f(x.lsn)
 			}
 		}
 	}
-	return l[lsn]
 }
 
 // groupRecord is the stored record of a group's targets.

@@ -45,12 +45,18 @@ func (e *Engine) tidy(now time.Time) {
 		e.busy = now
 	}
 	e.stored = 0
+	if f := e.o.Forwards; f != nil {
+		f.HistoryInTheWay.Store(e.historyInTheWay())
+	}
 	full := e.space.full.Load()
 	if e.err != nil || e.stuck() || !full && now.Sub(e.busy) < idleAfter {
 		return
 	}
 	if n, next := len(e.segments), e.open.first; n > 0 {
-		if s := e.segments[n-1]; s.end == 0 && s.live == 0 && s.first < next && (full || s.bytes >= tidyLeast) {
+		s := e.segments[n-1]
+		unused := s.live == 0 && (full || s.bytes >= tidyLeast)
+		sparse := full && s.bytes >= tidyLeast && s.live < s.sparseBelow(next) // only a closed segment is thinned out
+		if s.end == 0 && s.first < next && (unused || sparse) {
 			e.closeSegment(s, next)
 			e.open.segment, e.open.due = e.openSegment(next), true
 			e.commitDue.Signal()

@@ -1,0 +1,73 @@
+package disk
+
+import (
+	"crypto/rand"
+	"log/slog"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
+)
+
+// TestTheHistoryIsInTheWayOnlyIfItsQueueWouldMakeRoom also has a slow session, which keeps one of the messages.
+func TestTheHistoryIsInTheWayOnlyIfItsQueueWouldMakeRoom(t *testing.T) {
+	fs, forwards := limitfs.New(vfs.NewMem(), 200<<20), new(store.Forwards)
+	forwards.History.Store(true)
+	e := openWithLimitedSpace(t, fs, Options{Forwards: forwards, MinFreeBytes: 20 << 20})
+	session := func(id string) store.Session { return claim(t, e, store.ClaimRequest{ClientID: id, Expiry: 1000}).s }
+	history, consumer, slow := session(store.HistoryID), session("consumer"), session("slow")
+	payload := make([]byte, 256<<10)
+	for i := range 20 {
+		to := []store.Session{history, consumer}
+		if i == 0 {
+			to = append(to, slow)
+		}
+		rand.Read(payload)
+		if err := e.push(t, message(t, "t", string(payload), 1, false), to...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := e.db.Flush(); err != nil {
+		t.Fatal(err)
+	}
+	fs.SetFree(19 << 20)
+	e.awaitState(t, store.Full)
+	expect := func(when string, free int64, want bool) {
+		t.Helper()
+		fs.SetFree(free)
+		eventually(t, when, func() bool {
+			e.space.wake()
+			e.tidy(time.Now())
+			return e.space.short.Load()>>10 <= (25<<20-free)>>10+100 && forwards.HistoryInTheWay.Load() == want
+		})
+	}
+	expect("it is not in the way while a consumer needs the messages", 22<<20, false)
+	takeAll(consumer)
+	expect("it is in the way when it alone needs them", 22<<20, true)
+	expect("it is not in the way if the disk would stay full", 10<<20, false)
+
+	expect("it is in the way again", 22<<20, true)
+	takeAll(history)
+	eventually(t, "the disk has room again", func() bool {
+		e.tidy(time.Now())
+		e.space.wake()
+		return e.sweep() == nil && e.Stats().State == store.Healthy && !forwards.HistoryInTheWay.Load()
+	})
+	if got := takeAll(slow); got != 1 {
+		t.Errorf("the slow session gets %d messages, want 1", got)
+	}
+}
+
+func TestTheLogOfAFullDiskShowsNoAmpleFreeSpace(t *testing.T) {
+	log := new(logged)
+	e := &Engine{log: slog.New(slog.NewTextHandler(log, nil)), space: &space{minFree: 12 << 20}}
+	e.space.free.Store(48 << 20)
+	e.logFull(true, new(bool))
+	if got := log.b.String(); strings.Contains(got, "min_free") || !strings.Contains(got, "a write has failed") {
+		t.Errorf("got %s, want the failed write as the reason", got)
+	}
+}
