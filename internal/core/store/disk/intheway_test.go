@@ -4,10 +4,13 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"strings"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
@@ -34,15 +37,15 @@ func TestTheHistoryIsInTheWayOnlyIfItsQueueWouldMakeRoom(t *testing.T) {
 	if err := e.db.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	fs.SetFree(19 << 20)
-	e.awaitState(t, store.Full)
 	expect := func(when string, free int64, want bool) {
 		t.Helper()
-		fs.SetFree(free)
-		eventually(t, when, func() bool {
-			e.space.wake()
+		eventually(t, when, func() bool { // the database may delete a log at any time
+			for _, n := range []int64{19 << 20, free} {
+				fs.SetFree(n)
+				e.space.update()
+			}
 			e.tidy(time.Now())
-			return e.space.short.Load()>>10 <= (25<<20-free)>>10+100 && forwards.HistoryInTheWay.Load() == want
+			return e.space.full.Load() && e.space.short.Load() == 25<<20-free && forwards.HistoryInTheWay.Load() == want
 		})
 	}
 	expect("it is not in the way while a consumer needs the messages", 22<<20, false)
@@ -59,6 +62,26 @@ func TestTheHistoryIsInTheWayOnlyIfItsQueueWouldMakeRoom(t *testing.T) {
 	})
 	if got := takeAll(slow); got != 1 {
 		t.Errorf("the slow session gets %d messages, want 1", got)
+	}
+}
+
+func TestAStartThatHasFreedSpaceLeavesNoFullDisk(t *testing.T) {
+	fs := limitfs.New(vfs.NewMem(), 100<<20)
+	shut(openWithLimitedSpace(t, fs, Options{}))
+	var failed atomic.Bool
+	e, err := Open(Options{Dir: "data", ReserveBytes: 100_000, pause: time.Hour, FS: errorfs.Wrap(fs, errorfs.InjectorFunc(
+		func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpCreate && strings.HasSuffix(op.Path, ".log") && !failed.Swap(true) {
+				return syscall.ENOSPC
+			}
+			return nil
+		}))})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer shut(e)
+	if got := e.Stats().State; got != store.Healthy || !failed.Load() {
+		t.Errorf("the store is %v, and a write has failed: %v", got, failed.Load())
 	}
 }
 
