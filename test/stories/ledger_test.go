@@ -311,7 +311,9 @@ func (m *model) isFor(c *claim, p *packet.Publish) bool {
 	if c.group != nil {
 		return filter == c.group.filter
 	}
-	return !strings.HasPrefix(filter, "$share/") && (!c.retained || len(c.filters) == 0 || c.filters[0] == filter)
+	// With Retain As Published, a live copy with all identifiers can come after the retained one has settled its claim.
+	names := func(id uint32) bool { return m.filters[id-1] == c.filters[0] }
+	return !strings.HasPrefix(filter, "$share/") && (!c.retained || len(c.filters) == 0 || slices.ContainsFunc(ids, names))
 }
 
 // objection returns why a PUBLISH cannot settle a claim, or "".
