@@ -12,7 +12,7 @@ LDFLAGS  = -s -w -X main.version=$(VERSION) -X main.commit=$(COMMIT)
 TOOL = $(GO) tool -modfile=tools/go.mod
 
 .DEFAULT_GOAL := all
-.PHONY: all check build build-32 deb release release-check run home home-faults test test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
+.PHONY: all check build build-32 deb release release-check run home home-faults test test-long test-race test-kafka test-386 fuzz fmt fmt-check lint conformance interop interop-deps interop-zigbee2mqtt web-deps test-web load-web screenshots torture cluster-torture bridge-torture cells siege chaos stories bench bench-long bench-cluster bench-client docs reference clean help
 
 all: fmt-check lint test ## check the format, lint and test; run it before a commit
 
@@ -63,8 +63,22 @@ home-faults: build ## pull plugs, cut lines and kill the broker of such a home, 
 	$(GO) build -o bin/home ./examples/home
 	./bin/home faults
 
-test: ## all tests of the module, both connection drivers, with the race detector for concurrent code
-	@GO=$(GO) tools/test.sh $(PACKAGES)
+# The tests share the cache of `make build`, and `make lint` vets them. Many of them mostly wait, so more packages run
+# at once than there are processors. The compiler and the linker are faster with fewer garbage collections.
+TEST = $(GO) test -trimpath -ldflags '-s -w' -toolexec 'env GOGC=400' -vet=off -p $$(($$(getconf _NPROCESSORS_ONLN) + 3))
+
+test: ## all tests of the module; of many similar cases they try a sample
+	@began=$$(date +%s); result=passed; \
+	CGO_ENABLED=0 $(TEST) $(PACKAGES) || result=FAILED; \
+	echo "The tests have $$result, in $$(($$(date +%s) - began)) seconds."; \
+	[ $$result = passed ]
+
+test-long: ## the same tests with all cases; a missing program is an error
+	@CI=1 $(MAKE) --no-print-directory test
+
+# By default, the race detector sleeps for a second at each exit, and maps new pages for each large allocation.
+test-race: ## the same tests with the race detector; needs a C compiler
+	GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=67108864" $(TEST) -race -timeout 30m $(PACKAGES)
 
 test-kafka: ## the example that writes to Kafka, a module of its own, against a simulated Kafka
 	cd examples/kafka && $(GO) vet ./... && $(GO) test -count=1 ./...

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // feeder passes packets to the handler from the test's goroutine, like the loop of a connection whose socket is silent.
@@ -140,9 +141,7 @@ func (f *flow) acknowledge(tb testing.TB, typ packet.Type) {
 // sessions the message is copied once.
 func TestAllocations(t *testing.T) {
 	skipOnDisk(t)
-	if raceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	for _, x := range []pattern{
 		{name: "q0 v4", pub: 4, sub: 4, targets: 1},
 		{name: "q0 v5", pub: 5, sub: 5, targets: 1},
@@ -166,7 +165,7 @@ func TestAllocations(t *testing.T) {
 		t.Run(x.name, func(t *testing.T) {
 			f := newFlow(t, x)
 			rounds := 2000
-			if x.targets > 1 && (x.run+x.size > 0 || !thorough()) {
+			if x.targets > 1 && (x.run+x.size > 0 || !need.AllCases()) {
 				rounds = 100 // each target costs a system call
 			}
 			for range rounds { // until pools and windows have reached their size
@@ -236,9 +235,7 @@ func BenchmarkFeed(b *testing.B) {
 
 // TestDropsDoNotAllocate checks that messages for a full queue are dropped without an allocation.
 func TestDropsDoNotAllocate(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	r := start(t, Options{SysInterval: -1})
 	r.leaveSession("sub", "a")
 	m := message("a", "x", 1, 1)

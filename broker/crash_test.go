@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // crashSeeds returns the seeds of the workloads: few, or as many as MYELIN_CRASH says, beginning with
@@ -30,7 +31,7 @@ func crashSeeds(few int) (seeds []uint64) {
 // crashStep is the distance between the tested operations of the file system. It is 1 in CI, without the race detector,
 // and with MYELIN_CRASH, so that none is left out.
 func crashStep() int64 {
-	if thorough() || os.Getenv("MYELIN_CRASH") != "" {
+	if need.AllCases() || os.Getenv("MYELIN_CRASH") != "" {
 		return 1
 	}
 	return 11

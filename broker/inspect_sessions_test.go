@@ -8,13 +8,14 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestSessionsAreListedOnce lists the sessions page by page while others begin and end.
 func TestSessionsAreListedOnce(t *testing.T) {
 	t.Parallel()
 	for _, n := range []int{0, 1, 500, 4000, 270_000} {
-		if raceEnabled && n > 4000 {
+		if need.Race && n > 4000 {
 			continue // its pages are parts of a shard
 		}
 		var r registry

@@ -35,9 +35,6 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// thorough reports whether to run the long tests completely: in CI, where they run again without the race detector.
-func thorough() bool { return os.Getenv("CI") != "" && !raceEnabled }
-
 // childEnv is set in a process that inOwnProcess has started.
 const childEnv = "MYELIN_TEST_APART"
 

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestQueueRefusesThePublisher checks the policy Refuse: an MQTT 5 publisher gets 0x97, and the connection of an older
@@ -94,7 +95,7 @@ func TestGiantTopics(t *testing.T) {
 			}
 		}
 		n := 50 // with quadratic time, the ping after them would time out
-		if raceEnabled {
+		if need.Race {
 			n = 2 // the race detector is slow by itself
 		}
 		for range n {

@@ -11,6 +11,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestPace(t *testing.T) {
@@ -98,7 +99,7 @@ func TestManyRetained(t *testing.T) {
 	each(t, func(t *testing.T, io string) {
 		r := start(t, Options{IO: io, SysInterval: -1})
 		n := 100_000
-		if !thorough() {
+		if !need.AllCases() {
 			n = 10_000
 		}
 		turn := r.borrow()

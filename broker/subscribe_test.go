@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestLimitOfSubscriptions checks that a filter counts once if a packet has it several times, and that the limit does
@@ -48,7 +49,7 @@ func TestManyFiltersInAPacket(t *testing.T) {
 	p := r.client("p")
 	sub, un := &packet.Subscribe{ID: 1}, &packet.Unsubscribe{ID: 2}
 	n := 100_000 // quadratic time would be a minute
-	if raceEnabled {
+	if need.Race {
 		n = 10_000 // the race detector is slow by itself
 	}
 	for i := range n {

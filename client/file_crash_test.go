@@ -9,6 +9,8 @@ import (
 	"maps"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // memFolder is a disk in memory. It fails from a given operation on, and simulates power cuts.
@@ -236,7 +238,7 @@ func TestFileCrash(t *testing.T) {
 	}
 	r := rand.New(rand.NewPCG(1, 2))
 	step := 1
-	if RaceEnabled {
+	if need.Race {
 		step = 7 // no other goroutine runs, and the test runs again without the race detector
 	}
 	for at := 1; at <= whole.ops; at += step {

@@ -14,13 +14,12 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestIdleMemory checks that an idle client has at most 15 KB of heap and two goroutines, with any transport.
 func TestIdleMemory(t *testing.T) {
-	if client.RaceEnabled {
-		t.Skip("the race detector takes memory of its own")
-	}
+	need.NoRace(t)
 	if url := os.Getenv("MYELIN_TEST_IDLE"); url != "" {
 		idle(t, url)
 		return
@@ -94,9 +93,7 @@ func idle(t *testing.T, url string) {
 
 // TestIdleMemoryAfterBurst checks that a client frees the memory of a burst after an idle period.
 func TestIdleMemoryAfterBurst(t *testing.T) {
-	if client.RaceEnabled {
-		t.Skip("the race detector takes memory of its own")
-	}
+	need.NoRace(t)
 	synctest.Test(t, func(t *testing.T) {
 		const clients, messages = 20, 2000
 		heap, _ := heapNow()
@@ -151,9 +148,7 @@ func heapNow() (bytes int64, goroutines int) {
 
 // TestAllocations limits the allocations of a message up to its acknowledgement.
 func TestAllocations(t *testing.T) {
-	if client.RaceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	const n = 20_000
 	for _, v := range versions {
 		for q, most := range []float64{0: 0.5, 1: 2.5, 2: 2.5} {
@@ -190,9 +185,7 @@ func TestAllocations(t *testing.T) {
 // TestAllocationsReceived checks that an incoming message allocates itself and its payload, and that a lent message
 // allocates nothing.
 func TestAllocationsReceived(t *testing.T) {
-	if client.RaceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	const n = 20_000
 	for i := range 2 * len(versions) {
 		v, lend := versions[i/2], i%2 == 1

@@ -8,6 +8,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestHostile has malformed input that has broken other brokers. Each packet must be rejected with the code that the
@@ -89,9 +91,7 @@ func densePackets(n int) map[string][]byte {
 // TestMemory checks that the memory for parsing a packet is proportional to its size. The factor is that of empty
 // strings in a growing slice.
 func TestMemory(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	const factor = 48
 	for name, b := range densePackets(100_000) {
 		var before, after runtime.MemStats
@@ -116,7 +116,7 @@ func TestMemory(t *testing.T) {
 // TestLinearTime checks that parsing takes linear time. These packets parse in milliseconds; with quadratic time they
 // would take more than a minute.
 func TestLinearTime(t *testing.T) {
-	if raceEnabled {
+	if need.Race {
 		t.Skip("the race detector is slow")
 	}
 	for name, b := range densePackets(2_000_000) {

@@ -3,14 +3,14 @@ package packet
 import (
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestMessageAllocations checks that AppendMessage does not allocate, and that NewPublish allocates only the bytes and
 // the Publish.
 func TestMessageAllocations(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	long := strings.Repeat("level/", 20)
 	m := Message{Topic: long, Payload: []byte(long), QoS: 1, ContentType: long, ResponseTopic: long, User: []UserProperty{{long, long}}}
 	buf := make([]byte, 0, 2048)

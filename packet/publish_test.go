@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // publish parses a PUBLISH written in the notation of testdata/packets.txt.
@@ -303,9 +305,7 @@ func TestSizes(t *testing.T) {
 
 // TestAllocations checks that only Keep allocates, and only twice.
 func TestAllocations(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	f := func(name string, want float64, op func()) {
 		t.Helper()
 		op()

@@ -16,16 +16,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/test/need"
 	freeport "github.com/myelin-mqtt/myelin/test/port"
 )
 
 // TestAddOn runs the script of the Home Assistant add-on with the real program and a mock of the Supervisor.
 func TestAddOn(t *testing.T) {
-	for _, tool := range []string{"curl", "jq"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
-	}
+	need.Program(t, "curl")
+	need.Program(t, "jq")
 	t.Parallel()
 	root := t.TempDir()
 	for _, dir := range []string{"data", "config"} {

@@ -22,6 +22,7 @@ import (
 
 	mqtt "github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestFewDescriptors connects more clients than the broker has file descriptors for. The store, the HTTP server and the
@@ -32,7 +33,7 @@ func TestFewDescriptors(t *testing.T) {
 		limit, clients int
 	}{{"auto", 256, 500}, {"goroutine", 256, 500}, {"auto", 1024, 1200}} {
 		t.Run(fmt.Sprint(x.io, " ", x.limit), func(t *testing.T) {
-			if x.clients > 1000 && os.Getenv("CI") == "" {
+			if x.clients > 1000 && !need.All() {
 				t.Skip("the largest case runs with CI=1")
 			}
 			dir := t.TempDir()
@@ -94,7 +95,7 @@ func startWithFileLimit(t *testing.T, dir, io string, limit int) *broker {
 	}
 	defer out.Close()
 	b.cmd = exec.Command("sh", "-c", fmt.Sprintf(`ulimit -n %d && exec "$@"`, limit), "sh",
-		daemonProgram(), "serve", "--io", io, "--listen", "tcp://127.0.0.1:0", "--http-listen",
+		"myelin", "serve", "--io", io, "--listen", "tcp://127.0.0.1:0", "--http-listen",
 		"127.0.0.1:0", "--data", filepath.Join(dir, "data"))
 	b.cmd.Env = append(os.Environ(), "MYELIN_QUEUE_MAX_MESSAGES=0", "MYELIN_QUEUE_MAX_BYTES=0")
 	b.cmd.Stderr = out

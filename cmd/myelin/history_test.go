@@ -67,7 +67,7 @@ func TestHistoryKilled(t *testing.T) {
 	data := dataOf(url)
 	var table []byte
 	eventually(t, "the last message", func() bool {
-		table, _ = exec.Command(daemonProgram(), "ctl", "messages", "#", "--format", "csv", "--data", data).Output()
+		table, _ = exec.Command("myelin", "ctl", "messages", "#", "--format", "csv", "--data", data).Output()
 		return strings.Contains(string(table), ","+strconv.FormatInt(sent.Load(), 10)+"x")
 	})
 	rows := strings.Split(strings.TrimSpace(string(table)), "\n")[1:]

@@ -22,7 +22,7 @@ func killable(t *testing.T, args ...string) (url string, restart func()) {
 	url = "unix://" + filepath.Join(dir, "s")
 	var cmd *exec.Cmd
 	start := func() {
-		cmd = exec.Command(daemonProgram(),
+		cmd = exec.Command("myelin",
 			append([]string{"serve", "--listen", url, "--http-listen", "off", "--data", dir + "/d"}, args...)...)
 		cmd.Env, cmd.Stderr = append(os.Environ(), "MYELIN_QUEUE_MAX_MESSAGES=0"), t.Output()
 		if err := cmd.Start(); err != nil {

@@ -15,7 +15,7 @@ import (
 func TestLogReaderEnds(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, daemonProgram(),
+	cmd := exec.CommandContext(ctx, "myelin",
 		"serve", "--listen", "tcp://127.0.0.1:0", "--http-listen", "off", "--data", t.TempDir())
 	log, err := cmd.StderrPipe()
 	if err != nil {

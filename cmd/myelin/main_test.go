@@ -2,7 +2,6 @@ package main
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -142,7 +141,7 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 		ts.Fatalf("usage: start ARG..., one at a time")
 	}
 	path := ts.Getenv("PATH")
-	name, err := lookPath(daemonProgram(), path)
+	name, err := lookPath("myelin", path)
 	ts.Check(err)
 	d.log = ts.MkAbs("log")
 	log, err := os.Create(d.log)
@@ -169,9 +168,6 @@ func start(ts *testscript.TestScript, neg bool, args []string) {
 		<-done
 	})
 }
-
-// daemonProgram returns the program that runs in the background. tools/test.sh names one with the race detector.
-func daemonProgram() string { return cmp.Or(os.Getenv("DAEMON_PROGRAM"), "myelin") }
 
 func lookPath(name, path string) (string, error) {
 	if filepath.IsAbs(name) {

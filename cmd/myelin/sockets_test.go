@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	mqtt "github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/test/need"
 	ports "github.com/myelin-mqtt/myelin/test/port"
 )
 
@@ -98,10 +99,7 @@ func byHand(t *testing.T, at [3]string, args ...string) *exec.Cmd {
 }
 
 func bySystemd(t *testing.T, at [3]string, args ...string) *exec.Cmd {
-	tool, err := exec.LookPath("systemd-socket-activate")
-	if err != nil {
-		t.Skip(err)
-	}
+	tool := need.Program(t, "systemd-socket-activate")
 	c := exec.Command(tool, "--fdname="+socketNames)
 	for _, a := range at {
 		c.Args = append(c.Args, "-l", a)

@@ -8,7 +8,6 @@ import (
 	"log/slog"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // TestFaults is `make home-faults`.
@@ -26,7 +26,7 @@ func TestFaults(t *testing.T) {
 	}
 	t.Parallel()
 	var told bytes.Buffer
-	err := faults(t.Context(), myelin(t), &told)
+	err := faults(t.Context(), program.Path(t), &told)
 	t.Logf("%s", told.Bytes())
 	if err != nil {
 		t.Error(err)
@@ -38,7 +38,7 @@ func TestLive(t *testing.T) {
 	if testing.Short() {
 		t.Skip("builds the program")
 	}
-	s := settings{program: myelin(t), folder: t.TempDir(), mqttPort: 23883, httpPort: 29090}
+	s := settings{program: program.Path(t), folder: t.TempDir(), mqttPort: 23883, httpPort: 29090}
 	out, err := os.Create(filepath.Join(t.TempDir(), "out"))
 	if err != nil {
 		t.Fatal(err)
@@ -77,40 +77,6 @@ func TestLive(t *testing.T) {
 	if x.failed > 0 {
 		t.Errorf("%d checks failed", x.failed)
 	}
-}
-
-// folder holds the files that all tests share.
-var folder string
-
-func TestMain(m *testing.M) {
-	var err error
-	if folder, err = os.MkdirTemp("", "home"); err != nil {
-		panic(err)
-	}
-	code := m.Run()
-	_ = os.RemoveAll(folder)
-	os.Exit(code)
-}
-
-// build builds the program once, and returns its path.
-var build = sync.OnceValues(func() (string, error) {
-	if program := os.Getenv("TESTED_PROGRAM"); program != "" { // tools/test.sh has built it
-		return program, nil
-	}
-	program := filepath.Join(folder, "myelin")
-	if out, err := exec.Command("go", "build", "-o", program, "../../cmd/myelin").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("%w\n%s", err, out)
-	}
-	return program, nil
-})
-
-func myelin(t *testing.T) string {
-	t.Helper()
-	program, err := build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return program
 }
 
 // TestRemove: a home leaves nothing on someone else's broker.

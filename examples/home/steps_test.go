@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 var rewrite = flag.Bool("rewrite", false, "write the programs into docs/home.md anew")
@@ -46,11 +47,9 @@ func TestSteps(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := &tutorial{t: t, folder: t.TempDir(), address: address}
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w -X main.server=mqtt://"+address, "-o",
-		filepath.Join(x.folder, "bin")+"/", "./steps/...")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as `make build` does, which shares its cache
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
+	flags := "-s -w -X main.server=mqtt://" + address
+	if _, err := program.Go("build", "-trimpath", "-ldflags", flags, "-o", filepath.Join(x.folder, "bin")+"/", "./steps/..."); err != nil {
+		t.Fatal(err)
 	}
 	x.serve()
 	defer func() { x.server.Close() }()
@@ -106,8 +105,8 @@ func (x *tutorial) monitor() {
 	if err := os.WriteFile(filepath.Join(x.folder, "monitor.yaml"), []byte(config), 0o600); err != nil {
 		x.t.Fatal(err)
 	}
-	x.start(myelin(x.t), "monitor", "--config", "monitor.yaml")
-	x.start(myelin(x.t), "sub", "-p", x.port(), "-t", "alerts/#", "--jq", ".payload.summary").
+	x.start(program.Path(x.t), "monitor", "--config", "monitor.yaml")
+	x.start(program.Path(x.t), "sub", "-p", x.port(), "-t", "alerts/#", "--jq", ".payload.summary").
 		awaitLine(`thermometers \(down\): . of 2 devices silent for more than 5s: .*kitchen`)
 }
 
@@ -172,7 +171,7 @@ func (x *tutorial) bedroom(display *program) {
 
 // meter checks that no reading is missing after the broker and the meter have been away.
 func (x *tutorial) meter() {
-	accountant := x.start(myelin(x.t), "sub", "-p", x.port(), "-t", "home/cellar/meter", "-q", "2", "-c", "-i", "accountant")
+	accountant := x.start(program.Path(x.t), "sub", "-p", x.port(), "-t", "home/cellar/meter", "-q", "2", "-c", "-i", "accountant")
 	x.subscribed("accountant")
 	meter := x.start("meter")
 	next := func() int {

@@ -4,26 +4,19 @@ package bench
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/tools/load"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // TestMyelin runs small loads of each kind on the built program, which is killed and started again where the load
 // has it so.
 func TestMyelin(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "myelin")
-	if built := os.Getenv("TESTED_PROGRAM"); built != "" {
-		if err := os.Symlink(built, path); err != nil {
-			t.Fatal(err)
-		}
-	} else if out, err := exec.Command("go", "build", "-o", path, "../../cmd/myelin").CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	path := program.Path(t)
 	small := func(l Load) Load {
 		p := &l.Plan
 		p.Publishers, p.Subscribers, p.Clients = min(p.Publishers, 10), min(p.Subscribers, 200), min(p.Clients, 100)
@@ -73,10 +66,8 @@ func TestMyelin(t *testing.T) {
 // TestForwarder: the floor delivers every message of the loads that it runs, once and in order.
 func TestForwarder(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "forwarder")
-	build := exec.Command("go", "build", "-trimpath", "-ldflags", "-s -w", "-o", path, "./forwarder")
-	build.Env = append(os.Environ(), "CGO_ENABLED=0") // as `make build` does, which shares its cache
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
+	if _, err := program.Go("build", "-trimpath", "-ldflags", "-s -w", "-o", path, "./forwarder"); err != nil {
+		t.Fatal(err)
 	}
 	loads := deliveries()
 	for i := range loads {

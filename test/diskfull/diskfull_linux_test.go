@@ -15,13 +15,15 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // patience is how long the test waits for something that must happen.
 const patience = 60 * time.Second
 
-// program is a running broker.
-type program struct {
+// server is a running broker.
+type server struct {
 	t     *testing.T
 	cmd   *exec.Cmd
 	addr  string
@@ -29,21 +31,8 @@ type program struct {
 	lines chan string // of its log
 }
 
-// build returns the path of the program, which TESTED_PROGRAM may name.
-func build(t *testing.T) string {
-	t.Helper()
-	if bin := os.Getenv("TESTED_PROGRAM"); bin != "" {
-		return bin
-	}
-	bin := filepath.Join(t.TempDir(), "myelin")
-	if out, err := exec.Command("go", "build", "-o", bin, "github.com/myelin-mqtt/myelin/cmd/myelin").CombinedOutput(); err != nil {
-		t.Fatalf("build: %v\n%s", err, out)
-	}
-	return bin
-}
-
 // serve starts the program, and waits until it listens.
-func serve(t *testing.T, bin, data string, flags ...string) *program {
+func serve(t *testing.T, bin, data string, flags ...string) *server {
 	t.Helper()
 	cmd := exec.Command(bin, "serve", "--listen", "tcp://127.0.0.1:0", "--data", data, "--sys-interval", "1s")
 	cmd.Args = append(cmd.Args, flags...)
@@ -55,7 +44,7 @@ func serve(t *testing.T, bin, data string, flags ...string) *program {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	p := &program{t: t, cmd: cmd, data: data, lines: make(chan string, 100_000)}
+	p := &server{t: t, cmd: cmd, data: data, lines: make(chan string, 100_000)}
 	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
 	go func() {
 		defer close(p.lines)
@@ -69,7 +58,7 @@ func serve(t *testing.T, bin, data string, flags ...string) *program {
 }
 
 // awaitLog waits for a line of the log.
-func (p *program) awaitLog(what string) string {
+func (p *server) awaitLog(what string) string {
 	p.t.Helper()
 	end := time.After(patience)
 	for {
@@ -94,7 +83,7 @@ type client struct {
 	buf []byte
 }
 
-func (p *program) connect(v packet.Version, id string, clean bool) *client {
+func (p *server) connect(v packet.Version, id string, clean bool) *client {
 	p.t.Helper()
 	x, code := p.open(&packet.Connect{Version: v, ClientID: id, CleanStart: clean, SessionExpiry: 1000})
 	if code != packet.Success {
@@ -104,7 +93,7 @@ func (p *program) connect(v packet.Version, id string, clean bool) *client {
 }
 
 // open sends a CONNECT, and returns the code of its CONNACK.
-func (p *program) open(connect *packet.Connect) (*client, packet.Reason) {
+func (p *server) open(connect *packet.Connect) (*client, packet.Reason) {
 	p.t.Helper()
 	c, err := net.Dial("tcp", p.addr)
 	if err != nil {
@@ -200,7 +189,7 @@ func smallDisk(t *testing.T, size string) string {
 	t.Helper()
 	disk := t.TempDir()
 	if err := syscall.Mount("none", disk, "tmpfs", 0, "size="+size); err != nil {
-		t.Skipf("no file system can be mounted: %v", err)
+		need.Lack(t, "no file system can be mounted:", err)
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -219,7 +208,7 @@ func TestSmallDisk(t *testing.T) {
 		t.Skip("it takes a while")
 	}
 	disk := smallDisk(t, "256m")
-	bin, data := build(t), filepath.Join(disk, "data")
+	bin, data := program.Path(t), filepath.Join(disk, "data")
 	p := serve(t, bin, data)
 	s := p.connect(packet.V5, "s", false)
 	s.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: "a", Options: 1}}})

@@ -15,6 +15,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 const forwards = `
@@ -30,7 +31,7 @@ sinks:
 `
 
 // subscribe connects with a durable session.
-func (p *program) subscribe(filter string) *client {
+func (p *server) subscribe(filter string) *client {
 	p.t.Helper()
 	x := p.connect(packet.V5, filter, false)
 	x.send(&packet.Subscribe{ID: 1, Filters: []packet.Subscription{{Filter: filter, Options: 1}}})
@@ -39,7 +40,7 @@ func (p *program) subscribe(filter string) *client {
 }
 
 // publishNumbers publishes messages for drain.
-func (p *program) publishNumbers(first, n int) {
+func (p *server) publishNumbers(first, n int) {
 	p.t.Helper()
 	x := p.connect(packet.V5, "numbers", true)
 	for i := first; i < first+n; i++ {
@@ -50,7 +51,7 @@ func (p *program) publishNumbers(first, n int) {
 }
 
 // awaitAnswer repeats a command until its answer matches a regular expression.
-func (p *program) awaitAnswer(pattern string, command ...string) {
+func (p *server) awaitAnswer(pattern string, command ...string) {
 	p.t.Helper()
 	for end := time.Now().Add(patience); ; time.Sleep(50 * time.Millisecond) {
 		out, err := p.ctl(command...)
@@ -66,7 +67,7 @@ func (p *program) awaitAnswer(pattern string, command ...string) {
 // the messages of the far end must wait there.
 func TestForwardsOnFullDisk(t *testing.T) {
 	const n = 50
-	disk, dir, bin := smallDisk(t, "96m"), t.TempDir(), build(t)
+	disk, dir, bin := smallDisk(t, "96m"), t.TempDir(), program.Path(t)
 	var open atomic.Bool
 	posted := make(chan string, 10*n)
 	hook := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -100,7 +101,7 @@ func TestForwardsOnFullDisk(t *testing.T) {
 	if err := os.WriteFile(config, fmt.Appendf(nil, forwards, addr, hook.URL), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	serveFar := func() *program {
+	serveFar := func() *server {
 		return serve(t, bin, filepath.Join(dir, "far"), "--listen", "tcp://"+addr, "--http-listen", "off")
 	}
 	far, near := serveFar(), serve(t, bin, filepath.Join(disk, "data"), "--config", config, "--http-listen", "off")

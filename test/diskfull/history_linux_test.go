@@ -10,12 +10,13 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // TestHistoryOnFullDisk makes a file of the history due while there is no room for it, and then kills the program.
 func TestHistoryOnFullDisk(t *testing.T) {
 	disk := smallDisk(t, "96m")
-	bin, data := build(t), filepath.Join(disk, "data")
+	bin, data := program.Path(t), filepath.Join(disk, "data")
 	flags := []string{"--history-topics", "#", "--history-max-size", "1MiB", "--http-listen", "off"}
 	rest, err := os.Create(filepath.Join(disk, "rest"))
 	if err != nil {

@@ -12,10 +12,11 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // serveUsers starts the program with stored users and little memory.
-func serveUsers(t *testing.T, bin, data string) *program {
+func serveUsers(t *testing.T, bin, data string) *server {
 	t.Helper()
 	p := serve(t, bin, data, "--identity-enabled", "--limits-memory", "64MiB", "--authentication-slow-down", "0", "--http-listen", "off")
 	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(10 * time.Millisecond) { // for the control socket
@@ -26,13 +27,13 @@ func serveUsers(t *testing.T, bin, data string) *program {
 	return p
 }
 
-func (p *program) ctl(args ...string) (string, error) {
+func (p *server) ctl(args ...string) (string, error) {
 	out, err := exec.Command(p.cmd.Path, append(append([]string{"ctl"}, args...), "--json", "--data", p.data)...).CombinedOutput()
 	return string(out), err
 }
 
 // user runs `ctl user`, and returns the password if there is a new one.
-func (p *program) user(args ...string) string {
+func (p *server) user(args ...string) string {
 	p.t.Helper()
 	var answer struct{ Password any }
 	out, err := p.ctl(append([]string{"user"}, args...)...)
@@ -42,7 +43,7 @@ func (p *program) user(args ...string) string {
 	return fmt.Sprint(answer.Password)
 }
 
-func (p *program) login(user, password string, accepted bool) *client {
+func (p *server) login(user, password string, accepted bool) *client {
 	p.t.Helper()
 	x, code := p.open(&packet.Connect{
 		Version: packet.V5, ClientID: user, CleanStart: true,
@@ -57,7 +58,7 @@ func (p *program) login(user, password string, accepted bool) *client {
 // TestRevokeOnFullDisk takes access away while another file has the last byte of the disk.
 func TestRevokeOnFullDisk(t *testing.T) {
 	disk := smallDisk(t, "64m")
-	bin, data := build(t), filepath.Join(disk, "data")
+	bin, data := program.Path(t), filepath.Join(disk, "data")
 	p := serveUsers(t, bin, data)
 	commands := [][]string{{"disable", "a"}, {"remove", "b"}, {"password", "c", "--revoke"}}
 	passwords, clients := map[string]string{}, map[string]*client{}
@@ -97,7 +98,7 @@ func TestRevokeOnFullDisk(t *testing.T) {
 
 // TestUsersInLittleMemory imports as many users as 64 MiB allow, and logs in after a kill.
 func TestUsersInLittleMemory(t *testing.T) {
-	bin, data, file := build(t), t.TempDir(), filepath.Join(t.TempDir(), "users.csv")
+	bin, data, file := program.Path(t), t.TempDir(), filepath.Join(t.TempDir(), "users.csv")
 	p := serveUsers(t, bin, data)
 	importUsers := func(n int) (string, error) {
 		text := []byte("user\n")

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/test/port"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // patience is how long an incident waits for an expected event.
@@ -157,7 +158,7 @@ func (s *stage) start(name string, args ...string) *process {
 
 func (p *process) start() {
 	p.s.t.Helper()
-	cmd := exec.Command(myelin, p.args...)
+	cmd := exec.Command(program.Path(p.s.t), p.args...)
 	cmd.Dir = p.s.dir
 	cmd.Env = append(environment(), "TZ=UTC")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}

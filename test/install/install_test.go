@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // module is where the go command looks for Myelin.
@@ -29,11 +31,7 @@ func run(t *testing.T, dir string, env []string, name string, args ...string) st
 
 // TestGoCommand installs the program and adds the public packages to an empty module, from a repository on this disk.
 func TestGoCommand(t *testing.T) {
-	for _, tool := range []string{"git", "go"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skip(err)
-		}
-	}
+	need.Program(t, "git")
 	source, err := filepath.Abs("../..")
 	if err != nil {
 		t.Fatal(err)
@@ -74,7 +72,7 @@ func TestGoCommand(t *testing.T) {
 	if got := run(t, home, env, "go", "list", "-m", module); got != module+" v1.2.3" {
 		t.Errorf("the module needs %q", got)
 	}
-	if os.Getenv("CI") == "" { // what follows compiles everything
+	if !need.AllCases() { // what follows compiles everything
 		return
 	}
 	run(t, home, env, "go", "build", "-o", filepath.Join(bin, "home"), ".")
@@ -86,9 +84,7 @@ func TestGoCommand(t *testing.T) {
 
 // TestDebianVersion: a later commit or release has a higher version, so that apt upgrades to it.
 func TestDebianVersion(t *testing.T) {
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		t.Skip(err)
-	}
+	need.Program(t, "dpkg")
 	script, err := filepath.Abs("../../packaging/debversion.sh")
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
@@ -39,7 +40,7 @@ func TestCheckMosquitto(t *testing.T) {
 	bin, err := exec.LookPath("mosquitto")
 	if err != nil {
 		if bin = "/usr/sbin/mosquitto"; !exists(bin) {
-			t.Skip("mosquitto is not installed: deps.sh does it")
+			need.Lack(t, "mosquitto is not installed: deps.sh does it")
 		}
 	}
 	addr, err := port.Free()
@@ -81,7 +82,7 @@ func exists(name string) bool {
 func runCheck(t *testing.T, url, version string) (broken []string) {
 	t.Helper()
 	if _, err := os.Stat(program()); err != nil {
-		t.Skipf("there is no program to check with: %v", err)
+		need.Lack(t, "there is no program to check with:", err)
 	}
 	c := exec.CommandContext(t.Context(), program(), "check", "--json", url, "-V", version)
 	c.WaitDelay = time.Second

@@ -13,6 +13,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // step is a run of a command line tool: with the same arguments Mosquitto's and ours do the same.
@@ -94,7 +96,7 @@ func binary(t *testing.T) string {
 		bin = filepath.Join("..", "..", "bin", "myelin")
 	}
 	if _, err := os.Stat(bin); err != nil {
-		t.Skip("there is no program to run: ", err)
+		need.Lack(t, "there is no program to run:", err)
 	}
 	return bin
 }

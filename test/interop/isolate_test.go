@@ -9,6 +9,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 const isolatedEnv = "INTEROP_ISOLATED"
@@ -31,7 +33,7 @@ func isolate(t *testing.T, f func(), flags ...string) {
 		args = append(args, "--map-root-user")
 	}
 	if out, err := exec.Command("unshare", append(args, "ip", "link", "add", "type", "veth")...).CombinedOutput(); err != nil {
-		t.Skipf("cannot make network namespaces, which needs util-linux, iproute2, and root or user namespaces: %v: %s", err, out)
+		need.Lack(t, "cannot make network namespaces, which needs util-linux, iproute2, and root or user namespaces:", err, string(out))
 	}
 	args = append(args, os.Args[0], "-test.run=^"+t.Name()+"$")
 	for _, name := range append(flags, "test.v", "test.timeout") {

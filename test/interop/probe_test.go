@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"os/exec"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestProbe checks that every kind of `myelin probe` succeeds with our broker and with Mosquitto, and reports its
@@ -11,7 +13,7 @@ import (
 func TestProbe(t *testing.T) {
 	t.Parallel()
 	if !exists(program()) {
-		t.Skip("there is no program to probe with")
+		need.Lack(t, "there is no program to probe with")
 	}
 	for name, url := range map[string]string{"mosquitto": mosquitto(t), "own": "tcp://" + brokersUnderTest[0].tcp} {
 		for _, version := range []string{"5", "311"} {

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // inSandbox runs f in a network namespace of its own, which has a loopback interface and nothing else. So each broker
@@ -29,7 +31,7 @@ func inSandbox(t *testing.T, f func() error) {
 	}()
 	err := <-done
 	if errors.Is(err, errSandbox) {
-		t.Skip("a network namespace wants root: run the test as root, or with `unshare -r`")
+		need.Lack(t, "a network namespace wants root: run the test as root, or with `unshare -r`")
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/pki"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
@@ -178,9 +179,7 @@ mosquitto_passwd -c -b f a:b secret
 
 // TestTools runs each line with Mosquitto's tools, and with the program in their place.
 func TestTools(t *testing.T) {
-	if _, err := exec.LookPath("mosquitto_rr"); err != nil {
-		t.Skip("Mosquitto's tools are not installed: ", err)
-	}
+	need.Program(t, "mosquitto_rr")
 	links := t.TempDir()
 	bin, err := filepath.Abs(binary(t))
 	if err != nil {

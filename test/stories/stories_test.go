@@ -15,6 +15,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 var (
@@ -30,7 +32,7 @@ var (
 var fixedSet = map[shape]int{inMemory: 700, onDisk: 300, inCluster: 100}
 
 func TestMain(m *testing.M) {
-	if build, ok := debug.ReadBuildInfo(); ok && slices.Contains(build.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
+	if need.Race {
 		fixedSet = map[shape]int{inMemory: 200, onDisk: 60, inCluster: 20}
 	}
 	debug.SetGCPercent(800) // the heap is small, and each story starts new brokers

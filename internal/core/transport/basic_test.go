@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 	"unsafe"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestEcho(t *testing.T) {
@@ -53,9 +55,7 @@ func TestSize(t *testing.T) {
 }
 
 func TestEchoAllocatesNothing(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector allocates")
-	}
+	need.NoRace(t)
 	eachDriver(t, func(t *testing.T, driver string) {
 		_, ln := serve(t, &echo{}, "tcp", Options{Driver: driver})
 		nc := dial(t, ln)

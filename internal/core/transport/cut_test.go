@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
 	"runtime"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // cutter is a proxy that forwards data in pieces of different sizes.
@@ -92,7 +93,7 @@ func TestCut(t *testing.T) {
 		{"random", func(r *rand.Rand) int { return 1 + r.IntN(9000) }, 700_000, 1 << 20},
 		{"whole", func(*rand.Rand) int { return 1 << 20 }, 700_000, 1 << 20},
 	}
-	if os.Getenv("CI") == "" { // every few bytes cost a system call
+	if !need.All() { // every few bytes cost a system call
 		cuts[0].total, cuts[0].big = 500, 5_000
 		cuts[1].total, cuts[1].big = 5_000, 20_000
 	}
@@ -167,7 +168,7 @@ func TestTailBuffers(t *testing.T) {
 func TestQueueModel(t *testing.T) {
 	s := &Server{}
 	seeds := uint64(300)
-	if raceEnabled { // there is no goroutine to check, and the test runs again without it
+	if need.Race { // there is no goroutine to check, and the test runs again without it
 		seeds = 10
 	}
 	for seed := range seeds {

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // hub returns a Handler that sends each message to all connections that have sent a message of four bytes.
@@ -83,9 +85,7 @@ func TestManyReceivers(t *testing.T) {
 }
 
 func TestLargePayloadsAllocateNothing(t *testing.T) {
-	if raceEnabled {
-		t.Skip("the race detector empties pools at random")
-	}
+	need.NoRace(t)
 	for _, size := range []int{refMin + 4, 64 << 10, 1 << 20} {
 		_, ln := serve(t, hub(), "tcp", Options{Loops: 1})
 		receivers, sender := []net.Conn{join(t, ln), join(t, ln)}, dial(t, ln)

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestTrim checks that the input buffers of a tls.Conn are found.
@@ -227,7 +229,7 @@ func TestTLSPaused(t *testing.T) {
 
 // TestTLSMemory limits the memory of an idle TLS connection, also after a record of 16 KB in each direction.
 func TestTLSMemory(t *testing.T) {
-	if testing.Short() || raceEnabled {
+	if testing.Short() || need.Race {
 		t.Skip("counts bytes")
 	}
 	const conns = 200

@@ -22,6 +22,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // image has the files of a data directory, by their paths in it.
@@ -193,7 +194,7 @@ func TestDamagedFiles(t *testing.T) {
 			t.Fatalf("%s without damage: %d payloads, and the log has %s", end, strings.Count(want, `"payload"`), complaints(h))
 		}
 		for _, x := range harms(whole, older) {
-			if end == "stopped" && os.Getenv("CI") == "" && !strings.Contains(x.what, ".log") && !strings.Contains(x.what, "MANIFEST") {
+			if end == "stopped" && !need.All() && !strings.Contains(x.what, ".log") && !strings.Contains(x.what, "MANIFEST") {
 				continue // only these files depend on how the broker has ended
 			}
 			t.Run(end+"/"+x.what, func(t *testing.T) {

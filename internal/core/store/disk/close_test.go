@@ -10,6 +10,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // answers counts completions.
@@ -19,7 +20,7 @@ func (a *answers) Done(uint64, error) { a.n.Add(1) }
 
 // TestCloseAnswers checks that every call of Publish during Close is completed.
 func TestCloseAnswers(t *testing.T) {
-	for range max(10, sampleSize(100)) {
+	for range max(10, need.Sample(100)) {
 		e := open(t, Options{Dir: "data", FS: vfs.NewMem()}, storetest.Limits{})
 		c := claim(t, e, store.ClaimRequest{ClientID: "a", Expiry: 100})
 		m := message(t, "t", "x", 1, false)

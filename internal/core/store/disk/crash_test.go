@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // answer waits for a completion.
@@ -386,7 +387,7 @@ func (w *world) compare(id string, l *life, s *store.StoredSession) {
 
 // TestCrash simulates power failures at random times. Unsynced data is lost completely or in part.
 func TestCrash(t *testing.T) {
-	for seed := range uint64(max(10, sampleSize(60))) {
+	for seed := range uint64(max(10, need.Sample(60))) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			r := rand.New(rand.NewPCG(seed, 7))
@@ -521,7 +522,7 @@ func TestCrashUnderLoad(t *testing.T) {
 func TestWriteFails(t *testing.T) {
 	fault := errors.New("injected")
 	step := int64(1)
-	if raceEnabled {
+	if need.Race {
 		step = 7
 	}
 	for n, hit := int64(1), true; hit; n += step {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // withCatalog returns an open store whose last change, the third, has left neither a record nor an audit entry.
@@ -29,7 +30,7 @@ func withCatalog(t *testing.T, long int) (dir string, e *Engine) {
 
 func TestCatalogSurvivesBackupRestoreAndImport(t *testing.T) {
 	long := shortFields * 5 / 4
-	if raceEnabled { // the test runs again without it
+	if need.Race { // the test runs again without it
 		long = 1
 	}
 	dir, e := withCatalog(t, long)

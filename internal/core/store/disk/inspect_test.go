@@ -20,6 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // files are the files of a directory, by name.
@@ -218,7 +219,7 @@ func flipAll(t *testing.T, all, other files) {
 		if strings.HasSuffix(name, ".sst") { // Pebble needs some time to find the changed bit
 			places = 40
 		}
-		step := max(1, len(b)/sampleSize(places))
+		step := max(1, len(b)/need.Sample(places))
 		if step > 1 {
 			step |= 1
 		}
@@ -262,8 +263,8 @@ func TestTorn(t *testing.T) {
 	name := all.last(".log")
 	b := all[name]
 	starts := records(name, b)
-	starts = starts[len(starts)-max(4, sampleSize(12)):]
-	places := max(2, sampleSize(10))
+	starts = starts[len(starts)-max(4, need.Sample(12)):]
+	places := max(2, need.Sample(10))
 	old := bytes.Repeat([]byte("what an older log left "), len(b)/20) // the file was used before
 	for i, from := range starts {
 		want, said, err := content(t, all.write(t, name, b[:from]))

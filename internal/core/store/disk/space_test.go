@@ -16,6 +16,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk/limitfs"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // eventually waits until another goroutine makes a condition true.
@@ -467,7 +468,7 @@ func TestNoRoomAnywhere(t *testing.T) {
 		last = 40
 	}
 	passed := 0
-	for n := 1; n <= last; n += 1 + n/max(2, sampleSize(20)) {
+	for n := 1; n <= last; n += 1 + n/max(2, need.Sample(20)) {
 		if !noRoomFrom(t, n) {
 			break
 		}

@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // expectNoFaults checks that a store has no faults.
@@ -294,7 +295,7 @@ func TestCheckFindsFlippedBytes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for at := 0; at < len(text); at += 1 + len(text)/sampleSize(97) {
+	for at := 0; at < len(text); at += 1 + len(text)/need.Sample(97) {
 		bad := append([]byte(nil), text...)
 		bad[at] ^= 0x10
 		if err := os.WriteFile(tables[0], bad, 0o600); err != nil {
