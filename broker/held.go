@@ -15,8 +15,8 @@ import (
 //     store.
 //   - After a SUBSCRIBE, new messages wait for the retained ones.
 //
-// They take up to MaxOutboundBytes, and as much as the queue. Then the order is given up, and nothing is lost. Messages
-// of shared subscriptions with QoS 1 or 2 never wait here, because another member may have to take them.
+// They take as much as may wait for the socket, and as much as the queue. Then the order is given up, and nothing is
+// lost. Messages of shared subscriptions with QoS 1 or 2 never wait here, because another member may have to take them.
 type heldMessages struct {
 	direct  []heldDirect
 	stored  []store.Delivery
@@ -92,7 +92,7 @@ func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 		return false
 	}
 	size := int(store.MessageSize(p))
-	if h, l := s.held, t.opts.limits(); h != nil && (t.holdsTooMuch(h) || f.qos > 0 && l.Full(h.reliable, h.reliableBytes, size)) {
+	if h, l := s.held, t.opts.limits(); h != nil && (t.holdsTooMuch(s) || f.qos > 0 && l.Full(h.reliable, h.reliableBytes, size)) {
 		expiry := t.expiry
 		t.stopWaiting(s)
 		t.beginMessage(p, expiry)
@@ -121,8 +121,9 @@ func (t *worker) hold(s *session, p *packet.Publish, f *sendOptions, tail uint64
 	return true
 }
 
-func (t *worker) holdsTooMuch(h *heldMessages) bool {
-	return h.bytes-h.largest > t.opts.MaxOutboundBytes
+// holdsTooMuch reports whether the held messages exceed what may wait for the socket. The caller holds s.mu.
+func (t *worker) holdsTooMuch(s *session) bool {
+	return s.held.bytes-s.held.largest > t.b.memoryQueues.fitSocket(t.opts, s)
 }
 
 // stopWaiting sends the held messages, because there are too many. They stay behind what the store can return at once.
@@ -135,7 +136,7 @@ func (t *worker) stopWaiting(s *session) {
 	if s.held != nil {
 		t.releaseHeld(s, true)
 	}
-	if h := s.held; h != nil && (t.holdsTooMuch(h) || h.reliable > 0) {
+	if h := s.held; h != nil && (t.holdsTooMuch(s) || h.reliable > 0) {
 		t.flushHeld(s)
 	}
 }
@@ -144,7 +145,7 @@ func (t *worker) stopWaiting(s *session) {
 // The caller holds s.mu.
 func (t *worker) holdStored(s *session, d *store.Delivery) bool {
 	if h := s.held; h != nil {
-		if h.reached = d.LSN; t.holdsTooMuch(h) {
+		if h.reached = d.LSN; t.holdsTooMuch(s) {
 			h.forRetained, h.updates = false, nil // for other reasons they only wait until pumpStore stops
 		}
 		t.releaseHeld(s, false)

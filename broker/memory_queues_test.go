@@ -110,6 +110,21 @@ func TestStalledClientsShareTheMemory(t *testing.T) {
 	}
 }
 
+// New messages wait for the retained ones of a client that does not read.
+func TestHeldMessagesFollowTheMemory(t *testing.T) {
+	t.Parallel()
+	r := startWithRoom(t, Options{MaxOutboundBytes: 16 * testRoom, Queue: QueueOptions{MinRate: -1}})
+	script, payload := r.client("script"), string(make([]byte, 20_000))
+	for i := range 100 {
+		script.publish(packet.Message{Topic: "old/" + strconv.Itoa(i), Payload: []byte(payload), QoS: 1, Retain: true})
+	}
+	r.subscriber("stalled", "#", 1, 0)
+	for range 400 {
+		script.publishAcked(message("new", payload, 1, 1))
+	}
+	eventually(t, "the client holds only its share", func() bool { return r.memoryOf("stalled") <= testRoom })
+}
+
 // passTimeUntilAck expects a PUBACK, and lets the clock run while the publisher waits for subscribers.
 func (r *running) passTimeUntilAck(p *peer) {
 	r.t.Helper()
