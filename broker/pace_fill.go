@@ -63,7 +63,7 @@ func (t *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 	case t.b.cluster != nil:
 		return f, false
 	}
-	return t.queueFill(s, o.SizeFor(len(s.subs()))), true
+	return t.queueFill(s, o.AllCopies(o.Size, len(s.subs()))), true
 }
 
 // socketFill returns how close a connected client is to losing messages with QoS 0. The caller holds s.mu.

@@ -161,20 +161,24 @@ func (m *model) waitsFor(s *session, c *claim) bool {
 // bytes returns what a message counts in a queue.
 func (m *message) bytes() int { return len(m.topic) + max(m.size, len(m.name)) }
 
-// isSlow reports whether a client has more live QoS 0 messages to read than the outbound limit allows. The largest one,
-// messages in flight, a backlog and retained messages do not make it slow.
+// isSlow reports whether a client has more live QoS 0 messages to read than the outbound limit allows. Messages in
+// flight and a backlog do not make it slow. Neither do the retained messages, or else the largest one.
 func (m *model) isSlow(c *claim) bool {
 	return !c.retained && c.step == m.step && slices.ContainsFunc(m.sessions, func(s *session) bool {
-		sum, largest, since := 0, 0, m.step
+		sum, retained, largest, since := 0, 0, 0, m.step
 		if s.link != nil {
 			since = s.link.unread
 		}
 		for _, x := range m.claims {
-			if x != c && x.concerns(s) && x.step >= since && !x.retained && (x.group != nil || slices.Contains(x.levels, 0)) {
+			switch {
+			case x == c || !x.concerns(s) || x.step < since:
+			case x.retained:
+				retained += x.size
+			case x.group != nil || slices.Contains(x.levels, 0):
 				sum, largest = sum+x.size+overhead, max(largest, x.size)
 			}
 		}
-		return c.concerns(s) && sum-largest > m.outboundLimit()
+		return c.concerns(s) && sum-max(largest-retained, 0) > m.outboundLimit()
 	})
 }
 

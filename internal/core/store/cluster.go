@@ -3,7 +3,6 @@ package store
 import (
 	"context"
 	"errors"
-	"math"
 	"sync/atomic"
 	"time"
 
@@ -88,11 +87,11 @@ type Offer struct {
 	Groups    int // the shared subscriptions that match
 }
 
-// SizeFor returns the most that the message adds to the queue of a session with this many subscriptions. It gets one
-// copy through those that are not shared, and may get one through each group.
-func (o *Offer) SizeFor(subscriptions int) int {
+// AllCopies returns the most that an amount of such messages, or of their bytes, adds to the queue of a session with
+// this many subscriptions. It gets one copy through those that are not shared, and may get one through each group.
+func (o *Offer) AllCopies(amount, subscriptions int) int {
 	copies := int64(min(1+o.Groups, max(subscriptions, 1)))
-	return int(min(copies*int64(o.Size), math.MaxInt32))
+	return int(min(copies*int64(amount), 1<<30))
 }
 
 // QueueName tells apart the places where messages wait for a subscriber.

@@ -42,10 +42,12 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 			return e.socketFill(s)
 		}
 		q := &s.queue
-		limits, size := st.rules.Queue.Within(totals, q.messages, q.bytes), o.SizeFor(s.subs.len())
+		limits, subs := st.rules.Queue.Within(totals, q.messages, q.bytes), s.subs.len()
+		size := o.AllCopies(o.Size, subs)
 		return store.Fill{
 			QueueName: store.QueueName{Of: s.clientID}, Taken: s.taken,
-			Percent: limits.Percent(q.messages, q.bytes, size), Expected: limits.Percent(q.messages+ahead, q.bytes+aheadBytes, size),
+			Percent:  limits.Percent(q.messages, q.bytes, size),
+			Expected: limits.Percent(q.messages+o.AllCopies(ahead, subs), q.bytes+o.AllCopies(aheadBytes, subs), size),
 		}
 	}
 	found := st.matches.Find(o.Topic)
