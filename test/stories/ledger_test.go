@@ -320,6 +320,7 @@ func (m *model) isFor(c *claim, p *packet.Publish) bool {
 func (m *model) objection(c *claim, e event) string {
 	s, p := e.link.session, e.publish
 	begun := p.Dup() || c.repeat && c.to == s // a delivery that has begun is completed in any case
+	mayFinish := begun || p.QoS() == 0        // a message with QoS 0 is not handed on
 	switch {
 	case c.state == lost:
 		return "delivered although counted as lost"
@@ -329,7 +330,7 @@ func (m *model) objection(c *claim, e event) string {
 		return "repeated with another identifier"
 	case c.retained && !p.Retain() || p.Retain() && !c.flagged: // [MQTT-3.3.1-12]
 		return "with the wrong retain flag"
-	case c.group != nil && !begun && !m.wasMember(s, c.group) && c.made != m.step && s.left != m.step:
+	case c.group != nil && !mayFinish && !m.wasMember(s, c.group) && c.made != m.step && s.left != m.step:
 		return "delivered to a former member"
 	case !slices.Contains(c.levelsFor(s), p.QoS()): // [MQTT-3.8.4-8]
 		return "with the wrong QoS"
