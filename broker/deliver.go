@@ -227,7 +227,8 @@ func (t *worker) send(s *session, p *packet.Publish, f *sendOptions) bool {
 
 // countSent follows a PUBLISH of this size for pacing and memoryQueues. The caller holds s.mu.
 func (t *worker) countSent(s *session, f *sendOptions, size int) {
-	if f.qos > 0 && !f.dup() {
+	queued := f.qos > 0 || f.flags&qos.Durable != 0
+	if queued && !f.dup() {
 		s.taken += sess.Progress(size)
 	}
 	s.sent += uint32(size)

@@ -63,9 +63,19 @@ func (c *claim) concernsClient(id string) bool {
 	return slices.ContainsFunc(slices.Concat(c.group.members, c.former), func(s *session) bool { return s.id == id })
 }
 
-// isLost reports whether the broker has counted a loss that can only be this claim.
+// isLost reports whether the broker has counted losses that can only be this claim, and as many others as they need.
 func (m *model) isLost(c *claim) bool {
-	return slices.ContainsFunc(m.losses, func(l *loss) bool { return len(l.among) == 1 && l.among[0] == c })
+	return slices.ContainsFunc(m.losses, func(l *loss) bool { return slices.Contains(l.among, c) && m.lossesAmong(l.among) >= len(l.among) })
+}
+
+// lossesAmong returns the number of losses that have exactly these candidates.
+func (m *model) lossesAmong(claims []*claim) (n int) {
+	for _, l := range m.losses {
+		if slices.Equal(l.among, claims) {
+			n++
+		}
+	}
+	return n
 }
 
 // justifies reports whether the situation is a reason to drop the message of a claim.
