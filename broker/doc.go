@@ -23,7 +23,8 @@
 // Admission and limits:
 //
 //   - auth.go defines Authenticator and Authorizer. reauthorize.go and revalidate.go apply changed rules to connected
-//     clients, and read_filter.go applies the access rules to each message.
+//     clients, and suspend.go keeps the subscriptions that they deny. read_filter.go applies the access rules to each
+//     message.
 //   - client_limits.go, quota.go, quota_expiry.go and reconnects.go limit one client.
 //   - descriptors.go, large_packets.go, memory_queues.go and load.go limit all clients together.
 //

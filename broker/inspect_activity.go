@@ -49,7 +49,7 @@ const (
 	ClientSubscribed
 	// ClientResubscribed is the same for a filter that the session had already.
 	ClientResubscribed
-	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the access rules have removed it.
+	// ClientUnsubscribed has the filter in Topic. Code is NotAuthorized if the access rules have suspended it.
 	ClientUnsubscribed
 	// MessageInvalid is a PUBLISH for which the broker ends the connection. It has Topic, which may be invalid.
 	MessageInvalid

@@ -10,9 +10,9 @@ import (
 )
 
 // Reauthorize asks the Authorizer again for all subscriptions of connected clients. Call it after the access rules have
-// changed. Subscriptions that are now denied are removed, and what is queued for them is not delivered. For other
-// clients the Authorizer is asked when they reconnect. A will is decided by the rules that apply when it is due.
-// Reauthorize returns before the work is done.
+// changed. Subscriptions that are now denied are suspended until they are allowed again, and what is queued for them is
+// not delivered. For other clients the Authorizer is asked when they reconnect. A will is decided by the rules that
+// apply when it is due. Reauthorize returns before the work is done.
 func (b *Broker) Reauthorize() {
 	if b.options().Authorizer == nil {
 		return
@@ -70,7 +70,7 @@ func withGrantedQoS(o packet.SubOptions, q packet.QoS) packet.SubOptions {
 	return o
 }
 
-// revocation is a subscription that the access rules have removed or restricted.
+// revocation is a subscription that the access rules have suspended or restricted.
 type revocation struct {
 	filter string
 	rule   string
@@ -79,7 +79,7 @@ type revocation struct {
 }
 
 // reauthorizeSubscriptions asks the Authorizer for the subscriptions of a session that this connection owns, and
-// removes those that it denies. It returns false if the Authorizer needs time; then done will be called.
+// suspends those that it denies. It returns false if the Authorizer needs time; then done will be called.
 func (c *conn) reauthorizeSubscriptions(t *worker, s *session, done func()) bool {
 	if t.opts.Authorizer == nil {
 		return true
@@ -107,70 +107,47 @@ func (c *conn) reauthorizeSubscriptions(t *worker, s *session, done func()) bool
 	if len(taken) > 0 {
 		c.revoke(t, s, taken)
 	}
-	return true
+	return c.resumeSubscriptions(t, s, done)
 }
 
-// revoke removes subscriptions or lowers their QoS. If the store cannot record that, it is repeated when the session is
-// resumed.
+// revoke suspends subscriptions or lowers their QoS. If the store cannot record that, it is repeated when the session
+// is resumed.
 func (c *conn) revoke(t *worker, s *session, taken []revocation) {
 	jobs := c.retainedJobs
 	if c.s == nil && s.liveState != nil {
 		jobs = s.retainedJobs
 	}
-	var gone []string
-	var low []store.Sub
+	s.ensureLive()
+	var gone, low []store.Sub
 	for _, x := range taken {
 		f, _ := topic.ParseFilter(x.filter) // it has been parsed before
 		if x.low {
 			c.lowerQoS(s, f, x)
-			low = append(low, store.Sub{Filter: x.filter, ID: x.sub.id, Options: x.sub.options})
+			low = append(low, x.sub.stored(false))
 		} else {
-			gone = append(gone, x.filter)
+			gone = append(gone, x.sub.stored(true))
 			c.b.table.Unsubscribe(f, s)
 			if f.Share == "" {
 				jobs.stop(f.Filter)
 			}
 			s.mu.Lock()
 			s.removeSubscription(s.findSubscription(x.filter))
-			if s.liveState != nil {
-				s.recheckFilters = true
-			}
-			if s.mu.Unlock(); f.Shared() {
+			s.keepSuspended(x.sub)
+			s.recheckFilters = true
+			s.mu.Unlock()
+			if f.Shared() {
 				c.b.handovers.left(s)
 			}
 			c.reportRevokedFilter(t, s, x.filter)
 		}
 	}
 	if s.durable() && len(gone) > 0 {
-		s.unsubscribeInStore(gone)
+		c.suspendInStore(s, gone)
 	}
 	if s.durable() && len(low) > 0 {
 		s.store.Subscribe(low, ignoreResult{}, 0)
 	}
 	c.logRevocations(s, taken[0], len(gone), len(low))
-}
-
-// unsubscribeInStore removes forbidden subscriptions from the store. Until that is done a cluster still finds them, so
-// each message is checked.
-func (s *session) unsubscribeInStore(filters []string) {
-	s.ensureLive()
-	s.mu.Lock()
-	s.revoking++
-	s.mu.Unlock()
-	if s.store.Unsubscribe(filters, (*revokeWaiter)(s), 0) {
-		(*revokeWaiter)(s).Done(0, nil)
-	}
-}
-
-type revokeWaiter session
-
-// Done implements store.Completer.
-func (x *revokeWaiter) Done(uint64, error) {
-	s := (*session)(x)
-	s.mu.Lock()
-	s.revoking--
-	s.recheckFilters = true
-	s.mu.Unlock()
 }
 
 // lowerQoS lowers the QoS of a subscription.

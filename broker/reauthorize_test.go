@@ -98,3 +98,59 @@ func TestAuthorizerLowersQoS(t *testing.T) {
 		t.Errorf("got %v", m)
 	}
 }
+
+// TestSubscriptionResumes lets a rule be wrong for a while. Its subscriptions get nothing meanwhile, and everything
+// afterwards.
+func TestSubscriptionResumes(t *testing.T) {
+	t.Parallel()
+	for _, meanwhile := range []string{"stays", "stays with a clean session", "reconnects", "restarts"} {
+		t.Run(meanwhile, func(t *testing.T) {
+			eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+				a := new(rules)
+				x.o.Authorizer = a
+				x.start()
+				hello := durable("s")
+				if meanwhile == "stays with a clean session" {
+					hello.SessionExpiry = 0
+				}
+				s := x.connect(1, hello)
+				publish := func(name string, q packet.QoS, want ...string) {
+					t.Helper()
+					p := x.connect(0, packet.Connect{ClientID: "p", CleanStart: true})
+					p.send(message(name, name, q, uint16(q)))
+					x.settle()
+					x.drop(p)
+					s.expectPayloads(want...)
+				}
+				for _, filter := range []string{"a", "$share/g/b", "left"} {
+					s.subscribe(filter, 1)
+				}
+				a.denyOnly("a", "b", "left")
+				x.reload()
+				s.send(&packet.Unsubscribe{ID: 1, Filters: []string{"left"}})
+				if got := expect[*packet.Unsuback](s).Codes[0]; got != packet.Success {
+					t.Errorf("the UNSUBACK has %v, want success", got)
+				}
+				if meanwhile == "reconnects" || meanwhile == "restarts" {
+					x.drop(s)
+					if meanwhile == "restarts" {
+						x.restart()
+					}
+					s = x.connect(2, hello)
+				}
+				for q := range packet.QoS(2) {
+					publish("a", q)
+					publish("b", q)
+				}
+
+				a.denyOnly()
+				x.reload()
+				for q := range packet.QoS(2) {
+					publish("a", q, "a")
+					publish("b", q, "b")
+					publish("left", q)
+				}
+			})
+		})
+	}
+}

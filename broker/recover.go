@@ -124,7 +124,7 @@ func (b *Broker) adopt(st *store.StoredSession) error {
 
 // restore gives a new session the subscriptions and the messages in flight that the store has kept.
 func (b *Broker) restore(s *session, st *store.State) error {
-	if len(st.Inbound)+len(st.Out) > 0 || slices.ContainsFunc(st.Subs, func(x store.Sub) bool { return x.RetainedPending }) {
+	if len(st.Inbound)+len(st.Out) > 0 || slices.ContainsFunc(st.Subs, func(x store.Sub) bool { return x.RetainedPending || x.Suspended }) {
 		s.ensureLive()
 	}
 	s.mu.Lock()
@@ -151,7 +151,12 @@ func (b *Broker) restore(s *session, st *store.State) error {
 		if err != nil {
 			return err
 		}
-		s.addSubscription(newSubscription(x.Filter, x.ID, x.Options))
+		sub := newSubscription(x.Filter, x.ID, x.Options)
+		if x.Suspended {
+			s.keepSuspended(sub)
+			continue
+		}
+		s.addSubscription(sub)
 		if x.RetainedPending {
 			s.retainedJobs = b.addRetained(s.retainedJobs, &retainedJob{filter: f.Filter, qos: x.Options.QoS(), id: x.ID})
 		}

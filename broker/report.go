@@ -7,6 +7,7 @@ import (
 	"math"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -145,12 +146,12 @@ func (c *conn) logCredentialsExpired() {
 	c.b.log.Info("credentials expired", "client", c.s.ClientID(), "user", c.describe().Username, "address", c.io.RemoteAddr())
 }
 
-func (c *conn) reportSubscribed(t *worker, filter string, granted packet.QoS, fresh bool) {
+func (c *conn) reportSubscribed(t *worker, s *session, filter string, granted packet.QoS, fresh bool) {
 	x := activity{kind: ClientResubscribed, text: filter, qos: granted}
 	if fresh {
 		x.kind = ClientSubscribed
 	}
-	c.remember(c.s, x)
+	c.remember(s, x)
 	if f := t.opts.Events.Subscribed; f != nil {
 		f(c.describe(), filter, granted)
 	}
@@ -193,16 +194,22 @@ func (c *conn) reportDeniedFilter(t *worker, filter string) {
 	}
 }
 
-// reportRevokedFilter reports a subscription that the access rules have removed.
+// reportRevokedFilter reports a subscription that the access rules have suspended.
 func (c *conn) reportRevokedFilter(t *worker, s *session, filter string) {
 	c.b.stats.revoked.Add(1)
 	c.reportUnsubscribed(t, s, filter, packet.NotAuthorized)
 }
 
-// logRevocations logs how many subscriptions the access rules have removed, and how many they have given a lower QoS.
+// logRevocations logs how many subscriptions the access rules have suspended, and how many have got a lower QoS.
 func (c *conn) logRevocations(s *session, first revocation, removed, lowered int) {
 	c.b.log.Warn("subscriptions revoked", "client", s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(),
 		"filters", removed, "lower_qos", lowered, "first", first.filter, "rule", first.rule)
+}
+
+// logResumed logs that the access rules allow suspended subscriptions again.
+func (c *conn) logResumed(s *session, subs []store.Sub) {
+	c.b.log.Info("subscriptions resumed", "client", s.ClientID(), "user", c.sharedClient().Username, "address", c.io.RemoteAddr(),
+		"filters", len(subs), "first", subs[0].Filter)
 }
 
 // reportWillRevoked reports a will that the access rules have removed.

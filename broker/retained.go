@@ -123,13 +123,12 @@ func (c *conn) finishRetainedJob() {
 // again after a restart. That waits while the store changes a subscription, which could be one of them.
 func (c *conn) recordRetainedQueued() {
 	a := c.calls
-	if a == nil || a.subscribes+a.unsubscribes > 0 {
+	if a == nil || c.changesSubscriptions() {
 		return
 	}
 	for _, filter := range a.retainedQueued {
 		if i := c.s.findSubscription(filter); i >= 0 && c.retainedJobs.find(filter) == nil {
-			x := &c.s.subs()[i]
-			c.s.store.RetainedQueued(store.Sub{Filter: filter, ID: x.id, Options: x.options})
+			c.s.store.RetainedQueued(c.s.subs()[i].stored(false))
 		}
 	}
 	a.retainedQueued = nil

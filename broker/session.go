@@ -58,8 +58,9 @@ type liveState struct {
 	storeReady   atomic.Bool     // the store has called Ready since storeHasMore was set
 
 	// Only the owner uses these.
-	in   *sess.In // nil until it is needed
-	will *sessionWill
+	in        *sess.In // nil until it is needed
+	will      *sessionWill
+	suspended map[string]subscription // by filter; see suspend.go
 
 	maxPacket      uint32 // the client's Maximum Packet Size; 0: no limit
 	ver            packet.Version
@@ -114,7 +115,7 @@ func (s *session) dropIdleState() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if a.io == nil && a.permission == nil && a.retainedJobs == nil && a.held == nil && a.will == nil && a.revoking == 0 &&
-		a.out.Idle() && (a.in == nil || a.in.Idle()) {
+		len(a.suspended) == 0 && a.out.Idle() && (a.in == nil || a.in.Idle()) {
 		s.liveState = nil
 	}
 }
@@ -363,7 +364,7 @@ func (b *Broker) discardSession(t *worker, s *session, c store.Completer) (done 
 		for _, m := range s.held.messages() {
 			t.lose(m, DropSessionEnded)
 		}
-		s.out, s.held = sess.Out{}, nil
+		s.out, s.held, s.suspended = sess.Out{}, nil, nil
 		b.memoryQueues.update(s)
 	}
 	t.unlock(s)

@@ -14,12 +14,13 @@ type storeCalls struct {
 	results []storeResult // left by other goroutines, guarded by mu
 
 	// Only the connection's owner uses the rest.
-	pending        []pendingCall
-	lastToken      uint64
-	partial        begunSubscribe
-	subscribes     int      // how many of the pending calls are for a SUBSCRIBE
-	unsubscribes   int      // and for an UNSUBSCRIBE
-	retainedQueued []string // see recordRetainedQueued
+	pending         []pendingCall
+	lastToken       uint64
+	partial         begunSubscribe
+	subscribes      int      // how many of the pending calls are for a SUBSCRIBE
+	unsubscribes    int      // and for an UNSUBSCRIBE
+	retainedQueued  []string // see recordRetainedQueued
+	suspensionsWait bool     // see continueSuspensions
 }
 
 type storeResult struct {

@@ -68,7 +68,7 @@ func (c *conn) onSubscribe(t *worker, b []byte, hdr int) error {
 			}
 			continue
 		}
-		if c.bounds(t).MaxSubscriptions > 0 && c.s.findSubscription(f.Filter) < 0 {
+		if c.bounds(t).MaxSubscriptions > 0 && c.s.findSubscription(f.Filter) < 0 && !c.s.isSuspended(f.Filter) {
 			if newFilters == nil {
 				newFilters = map[string]bool{}
 			}
@@ -184,8 +184,8 @@ func (c *conn) maySubscribe(t *worker, f *packet.Subscription, newFilters map[st
 		t.access = AccessRequest{Rule: closedTopics}
 		c.reportDeniedFilter(t, f.Filter)
 		return packet.NotAuthorized, false
-	case limits.MaxSubscriptions > 0 && len(c.s.subs())+len(newFilters) >= limits.MaxSubscriptions &&
-		c.s.findSubscription(f.Filter) < 0 && !newFilters[f.Filter]:
+	case limits.MaxSubscriptions > 0 && len(c.s.subs())+len(c.s.suspended)+len(newFilters) >= limits.MaxSubscriptions &&
+		c.s.findSubscription(f.Filter) < 0 && !c.s.isSuspended(f.Filter) && !newFilters[f.Filter]:
 		return packet.QuotaExceeded, false
 	}
 	if t.opts.Authorizer != nil {
@@ -217,7 +217,7 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason,
 		}
 		filter, _ := topic.ParseFilter(f.Filter) // it has been parsed before
 		sub := newSubscription(f.Filter, p.SubID, f.Options)
-		fresh := c.keepSubscription(sub, filter)
+		fresh := s.keepSubscription(sub, filter)
 		if filter.Shared() && f.Options.QoS() > 0 {
 			c.spool()
 		}
@@ -227,7 +227,7 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason,
 		if c.bringsRetained(&f, fresh) {
 			retained = append(retained, retainedJob{filter: filter.Filter, qos: f.Options.QoS(), id: p.SubID, since: since})
 		}
-		c.reportSubscribed(t, f.Filter, f.Options.QoS(), fresh)
+		c.reportSubscribed(t, s, f.Filter, f.Options.QoS(), fresh)
 	}
 	for i, code := range codes {
 		if code.Failed() && c.ver < packet.V5 {
@@ -245,6 +245,7 @@ func (c *conn) subscribed(t *worker, p *packet.Subscribe, codes []packet.Reason,
 	c.continueRetained(t)
 	c.retainedSent(t)
 	c.recordRetainedQueued()
+	c.continueSuspensions()
 }
 
 // expectRetained makes new messages wait if a SUBSCRIBE brings retained ones. The caller has yet to make it take
@@ -266,8 +267,8 @@ func (c *conn) bringsRetained(f *packet.Subscription, fresh bool) bool {
 
 // keepSubscription adds a subscription to the session, or replaces the one with the same filter. fresh means that there
 // was none. [MQTT-3.8.4-3]
-func (c *conn) keepSubscription(sub subscription, f topic.Filter) (fresh bool) {
-	s := c.s
+func (s *session) keepSubscription(sub subscription, f topic.Filter) (fresh bool) {
+	delete(s.suspended, sub.filter())
 	i := s.findSubscription(sub.filter())
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -331,6 +332,7 @@ func (c *conn) onUnsubscribe(t *worker, b []byte, hdr int) error {
 		}
 		c.unsubscribed(t, &p)
 		c.recordRetainedQueued()
+		c.continueSuspensions()
 		return nil
 	})
 }
@@ -344,6 +346,9 @@ func (c *conn) unsubscribed(t *worker, p *packet.Unsubscribe) {
 		switch {
 		case err != nil:
 			codes[i] = packet.TopicFilterInvalid
+			continue
+		case s.isSuspended(name):
+			delete(s.suspended, name)
 			continue
 		case j < 0:
 			codes[i] = packet.NoSubscriptionExisted

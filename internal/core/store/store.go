@@ -275,6 +275,8 @@ type Sub struct {
 	// RetainedPending is set as long as the retained messages for a new subscription are not queued yet.
 	// Session.RetainedQueued clears it.
 	RetainedPending bool
+	// Suspended is set while the access rules deny the subscription. It is kept, but matches no message.
+	Suspended bool
 }
 
 // StoredSession is a session as it was stored when the engine was opened.
@@ -319,6 +321,7 @@ const (
 // is not called.
 type Session interface {
 	// Subscribe stores new and changed subscriptions. Unsubscribe removes subscriptions.
+	// Either all of subs are Suspended, or none.
 	Subscribe(subs []Sub, c Completer, tok uint64) (done bool)
 	Unsubscribe(filters []string, c Completer, tok uint64) (done bool)
 	// RetainedQueued clears RetainedPending of a subscription. The caller is not notified. No other call for the same

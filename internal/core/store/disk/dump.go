@@ -72,6 +72,7 @@ type SubLine struct {
 	RetainAsPublished bool       `json:"retain_as_published,omitempty"`
 	RetainHandling    byte       `json:"retain_handling,omitempty"`
 	RetainedOwed      bool       `json:"retained_owed,omitempty"` // retained messages for it are not queued yet
+	Suspended         bool       `json:"suspended,omitempty"`     // the access rules deny it
 }
 
 // NewSubLine returns the line for a subscription.
@@ -79,7 +80,7 @@ func NewSubLine(x store.Sub) SubLine {
 	o := x.Options
 	return SubLine{
 		Filter: x.Filter, ID: x.ID, QoS: o.QoS(), NoLocal: o.NoLocal(), RetainAsPublished: o.RetainAsPublished(),
-		RetainHandling: o.RetainHandling(), RetainedOwed: x.RetainedPending,
+		RetainHandling: o.RetainHandling(), RetainedOwed: x.RetainedPending, Suspended: x.Suspended,
 	}
 }
 

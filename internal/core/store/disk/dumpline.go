@@ -227,7 +227,7 @@ func (l *SessionLine) subs() (subs []store.Sub, err error) {
 		if x.RetainAsPublished {
 			o |= packet.RetainAsPublished
 		}
-		subs = append(subs, store.Sub{Filter: x.Filter, ID: x.ID, Options: o, RetainedPending: x.RetainedOwed})
+		subs = append(subs, store.Sub{Filter: x.Filter, ID: x.ID, Options: o, RetainedPending: x.RetainedOwed, Suspended: x.Suspended})
 	}
 	return subs, nil
 }

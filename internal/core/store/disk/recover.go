@@ -397,14 +397,20 @@ func (s *subscriptions) orphan(sid uint64) {
 	}
 }
 
-// subOwed is a flag next to the subscription options, which use six bits.
-const subOwed = 0x80
+// Flags next to the subscription options, which use six bits.
+const (
+	subSuspended = 0x40
+	subOwed      = 0x80
+)
 
 // appendSub encodes a subscription.
 func appendSub(b []byte, s *store.Sub) []byte {
 	bits := byte(s.Options)
 	if s.RetainedPending {
 		bits |= subOwed
+	}
+	if s.Suspended {
+		bits |= subSuspended
 	}
 	return binary.AppendUvarint(append(b, bits), uint64(s.ID))
 }
@@ -413,7 +419,10 @@ func appendSub(b []byte, s *store.Sub) []byte {
 func parseSub(key, v []byte) (s store.Sub, err error) {
 	r := reader{b: v}
 	bits := r.byte()
-	s = store.Sub{Options: packet.SubOptions(bits &^ subOwed), RetainedPending: bits&subOwed != 0, ID: uint32(r.uint())}
+	s = store.Sub{
+		Options: packet.SubOptions(bits &^ (subOwed | subSuspended)), ID: uint32(r.uint()),
+		RetainedPending: bits&subOwed != 0, Suspended: bits&subSuspended != 0,
+	}
 	if r.bad || len(key) < 9 {
 		return s, errShort
 	}

@@ -116,7 +116,7 @@ func (st *state) checkpoint(write func(key, value []byte), stored func(*message)
 		}
 		row(key(keySession, "", s.number))
 		for _, filter := range s.changes.filters {
-			if sub := s.subs.get(filter); sub.Filter != "" {
+			if sub := cmp.Or(s.subs.get(filter), s.suspended[filter]); sub.Filter != "" {
 				c.sub(&sub)
 			}
 			row(key(keySubscription, filter, s.number))

@@ -196,6 +196,9 @@ func (e *Engine) overdueHandovers() (overdue []*claim) {
 func (h *handle) resume() (_ *store.State, unread []fetched) {
 	s := h.session
 	x := &store.State{Inbound: sortedKeys(s.inbound), Queued: s.queue.messages, Subs: s.subscriptions(), Out: s.outbounds()}
+	for _, filter := range sortedKeys(s.suspended) {
+		x.Subs = append(x.Subs, s.suspended[filter])
+	}
 	for i := range x.Out {
 		o := &x.Out[i]
 		if f := s.inflight[o.LSN]; f.message != nil {

@@ -174,7 +174,15 @@ func (c *codec) will(w **store.Will) {
 func (c *codec) sub(s *store.Sub) {
 	c.text(&s.Filter)
 	number(c, &s.ID)
-	number(c, &s.Options)
+	const suspended = 0x40 // beside the six bits of the options, from format 6 on
+	bits := s.Options
+	if s.Suspended {
+		bits |= suspended
+	}
+	number(c, &bits)
+	if c.reading {
+		s.Options, s.Suspended = bits&^suspended, bits&suspended != 0
+	}
 	c.flag(&s.RetainedPending)
 }
 

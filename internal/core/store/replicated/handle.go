@@ -37,6 +37,13 @@ func (h *handle) propose(r record, c store.Completer, tok uint64) (done bool) {
 }
 
 func (h *handle) Subscribe(subs []store.Sub, c store.Completer, tok uint64) (done bool) {
+	if len(subs) > 0 && subs[0].Suspended && !h.e.writes(reviewFormat) { // an older format can only remove them
+		filters := make([]string, len(subs))
+		for i := range subs {
+			filters[i] = subs[i].Filter
+		}
+		return h.Unsubscribe(filters, c, tok)
+	}
 	return h.propose(record{kind: kindSubscribe, subs: subs}, c, tok)
 }
 

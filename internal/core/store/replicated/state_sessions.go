@@ -40,6 +40,8 @@ type session struct {
 
 	connection store.Connection // the last one; zero if it is not known
 
+	suspended map[string]store.Sub // by filter; subs does not have these
+
 	willWithheld   bool // the access rules deny the will at present
 	ended          bool
 	deadline, size rank
@@ -266,6 +268,9 @@ func (st *state) end(s *session) {
 		if g := st.groups[filter]; g != nil {
 			groups = append(groups, g)
 		}
+	}
+	for filter := range s.suspended {
+		st.unsubscribe(s, filter)
 	}
 	var left []entry
 	for _, serial := range sortedKeys(s.inflight) {

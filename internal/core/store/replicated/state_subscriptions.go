@@ -48,6 +48,13 @@ func (st *state) addSubscription(s *session, sub store.Sub) {
 	if err != nil {
 		return // the broker refuses these
 	}
+	if sub.Suspended {
+		st.unsubscribe(s, sub.Filter)
+		put(&s.suspended, sub.Filter, sub)
+		st.unsaved.subscription(s, sub.Filter)
+		return
+	}
+	delete(s.suspended, sub.Filter)
 	old := s.subs.get(sub.Filter)
 	replaces := old.Filter != ""
 	st.listenInLog(s, old, -1)
@@ -104,6 +111,10 @@ func (st *state) group(name string, f topic.Filter) *group {
 }
 
 func (st *state) unsubscribe(s *session, filter string) {
+	if s.suspended[filter].Suspended {
+		delete(s.suspended, filter)
+		st.unsaved.subscription(s, filter)
+	}
 	old := s.subs.get(filter)
 	if old.Filter == "" {
 		return

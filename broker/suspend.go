@@ -1,0 +1,121 @@
+package broker
+
+import (
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// A subscription that the access rules no longer allow is suspended. It leaves the table and session.subs, so the path
+// of a message never meets it. The session and the store keep it, and it takes effect again when the rules allow it.
+
+// stored returns the subscription as the store has it.
+func (x *subscription) stored(suspended bool) store.Sub {
+	return store.Sub{Filter: x.filter(), ID: x.id, Options: x.options, Suspended: suspended}
+}
+
+// keepSuspended adds a suspended subscription. Only the owner may call it.
+func (a *liveState) keepSuspended(x subscription) {
+	if a.suspended == nil {
+		a.suspended = map[string]subscription{}
+	}
+	a.suspended[x.filter()] = x
+}
+
+// isSuspended reports whether the subscription with this filter is suspended. Only the owner may call it.
+func (a *liveState) isSuspended(filter string) bool {
+	_, is := a.suspended[filter]
+	return is
+}
+
+// changesSubscriptions reports whether a SUBSCRIBE or UNSUBSCRIBE of the client waits for the store. What the session
+// has in memory may then be outdated, and must not be stored.
+func (c *conn) changesSubscriptions() bool {
+	return c.calls != nil && c.calls.subscribes+c.calls.unsubscribes > 0
+}
+
+// suspendInStore suspends subscriptions in the store. Until that is done a cluster still finds them, so each message is
+// checked.
+func (c *conn) suspendInStore(s *session, subs []store.Sub) {
+	s.mu.Lock()
+	s.revoking++
+	s.mu.Unlock()
+	var done bool
+	if c.changesSubscriptions() {
+		c.calls.suspensionsWait = true
+		filters := make([]string, len(subs))
+		for i := range subs {
+			filters[i] = subs[i].Filter
+		}
+		done = s.store.Unsubscribe(filters, (*revokeWaiter)(s), 0)
+	} else {
+		done = s.store.Subscribe(subs, (*revokeWaiter)(s), 0)
+	}
+	if done {
+		(*revokeWaiter)(s).Done(0, nil)
+	}
+}
+
+type revokeWaiter session
+
+// Done implements store.Completer.
+func (x *revokeWaiter) Done(uint64, error) {
+	s := (*session)(x)
+	s.mu.Lock()
+	s.revoking--
+	s.recheckFilters = true
+	s.mu.Unlock()
+}
+
+// continueSuspensions does what has waited for the client's own changes of its subscriptions.
+func (c *conn) continueSuspensions() {
+	if c.calls == nil || !c.calls.suspensionsWait || c.changesSubscriptions() {
+		return
+	}
+	c.calls.suspensionsWait = false
+	var subs []store.Sub
+	for _, x := range c.s.suspended {
+		subs = append(subs, x.stored(true))
+	}
+	if len(subs) > 0 {
+		c.s.store.Subscribe(subs, ignoreResult{}, 0)
+		c.signal(sigReauthorize)
+	}
+}
+
+// resumeSubscriptions lets the suspended subscriptions take effect that the Authorizer allows again. It returns false
+// if the Authorizer needs time; then done will be called.
+func (c *conn) resumeSubscriptions(t *worker, s *session, done func()) bool {
+	if s.liveState == nil || len(s.suspended) == 0 {
+		return true
+	}
+	if c.changesSubscriptions() {
+		c.calls.suspensionsWait = true
+		return true
+	}
+	var allowed []store.Sub
+	for filter, x := range s.suspended {
+		f, _ := topic.ParseFilter(filter) // it has been parsed before
+		q := t.accessRequest(c.sharedClient(), Subscribe, f.Filter, x.options.QoS())
+		switch t.authorize(q, done) {
+		case Later:
+			return false
+		case Allow:
+			x.options = withGrantedQoS(x.options, q.QoS)
+			allowed = append(allowed, x.stored(false))
+		}
+	}
+	if len(allowed) == 0 {
+		return true
+	}
+	for _, x := range allowed {
+		f, _ := topic.ParseFilter(x.Filter)
+		s.keepSubscription(newSubscription(x.Filter, x.ID, x.Options), f)
+		c.b.table.Subscribe(f, s.routeSub(x.ID, x.Options), true)
+		c.reportSubscribed(t, s, x.Filter, x.Options.QoS(), true)
+	}
+	if s.durable() {
+		s.store.Subscribe(allowed, ignoreResult{}, 0)
+	}
+	c.logResumed(s, allowed)
+	return true
+}
