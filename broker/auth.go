@@ -85,7 +85,8 @@ const (
 // The broker remembers that a client may publish to a topic until the client uses another topic or Epoch changes. It
 // asks again for all subscriptions when a session is resumed, when a client authenticates again, and at
 // Broker.Reauthorize. It asks for a will at the CONNECT, and again if Epoch has changed. The answer that applies when
-// the will is due decides.
+// the will is due decides. Before the broker repeats a message whose subscription the client has ended, it asks whether
+// the client may subscribe to the topic of the message. A ReadFilter gets the action Receive instead.
 type Authorizer interface {
 	// Access must return immediately. If it does not know the answer, it returns Later, and calls done when it does. It
 	// must not keep q.

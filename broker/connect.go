@@ -60,6 +60,8 @@ type pendingConnect struct {
 	willStored    bool
 	replaced      bool // a clean start has discarded a stored session with subscriptions
 	shared        bool // others have a reference to this struct, so it is not reused
+
+	resends map[string]bool // see authorizeResends
 }
 
 // accepted is the answer where there is no Authenticator. It is never written to.

@@ -174,7 +174,8 @@ func (c *conn) goOnline(t *worker) error {
 			}
 		}
 	}
-	if !c.reauthorizeSubscriptions(t, s, c.sharedClient().authorizerDone) || !c.keepWill(s) {
+	answered := c.sharedClient().authorizerDone
+	if !c.reauthorizeSubscriptions(t, s, answered) || !c.authorizeResends(t, s, answered) || !c.keepWill(s) {
 		return transport.ErrPaused
 	}
 	c.rememberConnect(s, resumed)
@@ -270,6 +271,9 @@ func (c *conn) attach(t *worker, s *session) {
 		t.answerAck(packet.PUBREL, c.ver, id, packet.Success)
 	})
 	s.permission = c.newReadPermission(t)
+	if len(u.resends) > 0 {
+		s.permission = &readPermission{resends: u.resends}
+	}
 	s.io, s.since, s.messages, s.payload = c.io, t.now, 0, 0
 	t.recordUnanswered(s)
 	t.flush(c)

@@ -31,6 +31,8 @@ type readPermission struct {
 	local *Subscription // set for an in-process subscription, which may read everything
 	who   *Client       // nil: everything may be read
 
+	resends map[string]bool // by topic; see authorizeResends
+
 	rules     uint32   // the epoch of the access rules that made the decisions
 	decisions []uint64 // hashes of topics, with the lowest bit set for "allowed"; 0 is free
 	last      uint64   // the last decision, kept apart because a message for many clients needs one of each

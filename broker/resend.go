@@ -8,17 +8,50 @@ import (
 // mayResend reports whether the client may still read a message that an earlier connection has not acknowledged. The
 // caller holds s.mu.
 //
-// If no subscription matches the message, the access rules may have removed it. But the client may also have
-// unsubscribed, and then the delivery must be completed [MQTT-3.10.4-3]. Only a ReadFilter can tell these apart.
+// If no subscription matches the message, the access rules may have suspended it. But the client may also have
+// unsubscribed, and then the delivery must be completed [MQTT-3.10.4-3]. A ReadFilter is asked here, and any other
+// Authorizer in authorizeResends.
 func (t *worker) mayResend(s *session, m *packet.Publish, group uint32) bool {
 	if t.stillEntitled(s, m, group) {
 		return true
 	}
-	if s.permission == nil || s.permission.who == nil {
+	if s.permission == nil {
 		return false
+	}
+	if s.permission.who == nil {
+		return s.permission.resends[string(m.Topic())]
 	}
 	q := t.accessRequest(s.permission.who, Receive, string(m.Topic()), 0)
 	return t.authorize(q, func() {}) == Allow
+}
+
+// authorizeResends prepares mayResend for an Authorizer that is no ReadFilter, and must not be called with a lock. The
+// client gets a message again if it may subscribe to its topic, and no suspended subscription matches. authorizeResends
+// returns false if the Authorizer needs time; then done will be called.
+func (c *conn) authorizeResends(t *worker, s *session, done func()) bool {
+	if t.opts.Authorizer == nil || t.opts.readFilter != nil || s.liveState == nil {
+		return true
+	}
+	resends := map[string]bool{}
+	s.mu.Lock()
+	for _, x := range s.out.Send.Unacked {
+		if x.Msg != nil && (x.Group != 0 || !t.matchesSubscription(s, x.Msg)) {
+			resends[string(x.Msg.Topic())] = false
+		}
+	}
+	t.unlock(s)
+	for name := range resends {
+		if s.matchesSuspended(name) {
+			continue
+		}
+		decision := t.authorize(t.accessRequest(c.sharedClient(), Subscribe, name, 0), done)
+		if decision == Later {
+			return false
+		}
+		resends[name] = decision == Allow
+	}
+	c.connect.resends = resends
+	return true
 }
 
 // withhold ends the handshake of a message that is not sent again. The client may have a QoS 2 message already, and

@@ -82,3 +82,27 @@ func TestResendObeysTheAccessRules(t *testing.T) {
 		})
 	}
 }
+
+// TestResendWithPlainAuthorizer checks that a delivery is completed after an UNSUBSCRIBE [MQTT-3.10.4-3], unless the
+// client has lost the right.
+func TestResendWithPlainAuthorizer(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+		a := new(rules)
+		x.o.Authorizer = a
+		x.start()
+		s, p := x.connect(0, durable("s")), x.connect(1, durable("p"))
+		for i, filter := range []string{"revoked/#", "left and denied", "left/#"} {
+			s.subscribe(filter, 1)
+			name := strings.TrimSuffix(filter, "/#")
+			p.publishAcked(message(name, name, 1, uint16(i+1)))
+			expect[*packet.Publish](s)
+		}
+		s.send(&packet.Unsubscribe{ID: 1, Filters: []string{"left and denied", "left/#"}})
+		expect[*packet.Unsuback](s)
+		x.drop(s)
+		a.denyOnly("revoked/#", "left and denied")
+		x.restart()
+		x.connect(2, durable("s")).expectPayloads("left")
+	})
+}

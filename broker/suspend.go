@@ -27,6 +27,17 @@ func (a *liveState) isSuspended(filter string) bool {
 	return is
 }
 
+// matchesSuspended reports whether a suspended subscription matches a topic. Only the owner may call it.
+func (a *liveState) matchesSuspended(name string) bool {
+	for filter := range a.suspended {
+		f, _ := topic.ParseFilter(filter) // it has been parsed before
+		if topic.Match(f.Filter, name) {
+			return true
+		}
+	}
+	return false
+}
+
 // changesSubscriptions reports whether a SUBSCRIBE or UNSUBSCRIBE of the client waits for the store. What the session
 // has in memory may then be outdated, and must not be stored.
 func (c *conn) changesSubscriptions() bool {
