@@ -120,8 +120,8 @@ func (x *inquiry) notSubscribed() {
 func (x *inquiry) unsubscribed(a *broker.Activity) DeliveryReason {
 	if a.Code == packet.NotAuthorized {
 		return DeliveryReason{
-			Reason: "not permitted", Text: "new access rules have removed its subscription to " + quote(a.Topic), Last: a.At,
-			Hint: x.rulesHint(a.Topic) + subscribeAgain,
+			Reason: "not permitted", Text: "new access rules have suspended its subscription to " + quote(a.Topic), Last: a.At,
+			Hint: x.rulesHint(a.Topic),
 		}
 	}
 	return DeliveryReason{

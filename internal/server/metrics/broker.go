@@ -142,7 +142,7 @@ func (s *scrape) access(f *broker.Stats, o Options) {
 	denied := s.metric("authorization_denied_total", "Denied messages and topic filters.", "action")
 	denied.add(float64(f.DeniedPublishes), "publish")
 	denied.add(float64(f.DeniedSubscriptions), "subscribe")
-	s.value("subscriptions_revoked_total", float64(f.Revoked), "Subscriptions that ended because the access rules changed.")
+	s.value("subscriptions_revoked_total", float64(f.Revoked), "Subscriptions that were suspended because the access rules changed.")
 }
 
 func (s *scrape) certificates(f *broker.Stats) {
