@@ -26,6 +26,7 @@ func (m *model) request(l *link, all []*request) {
 				s.removed[w[1]] = sub.SubOptions
 			}
 			m.unsubscribe(s, w[1], m.step)
+			delete(s.suspended, w[1])
 		case !m.rules.filter && !m.mayRead(s, plain(w[1])):
 			if !r.code.Failed() {
 				m.fail("wrong SUBACK", "%s may subscribe to %s", l.id, w[1])
@@ -190,6 +191,7 @@ func (m *model) subscribe(s *session, filter string, o packet.SubOptions) {
 		sub = new(subscription)
 	}
 	s.subs[filter] = sub
+	delete(s.suspended, filter)
 	before := sub.SubOptions
 	if sub.SubOptions = o; strings.HasPrefix(filter, "$share/") {
 		m.joinGroup(s, filter, before.QoS(), replaced)

@@ -57,6 +57,7 @@ type session struct {
 	id           string
 	link         *link // nil while the client is away
 	subs         map[string]*subscription
+	suspended    map[string]packet.SubOptions // the subscriptions that the rules deny
 	expiry       int
 	will         *message
 	delay        int
@@ -136,6 +137,7 @@ func (m *model) connect(l *link, k *packet.Connect, r *request) {
 		m.fail("wrong Session Present", "got %v, want %v", r.present, present)
 	} else if !present {
 		s = &session{id: l.id, subs: map[string]*subscription{}, removed: map[string]packet.SubOptions{}}
+		s.suspended = map[string]packet.SubOptions{}
 		if k.SessionExpiry > 0 {
 			s.meanings = map[uint16]string{}
 		}
@@ -263,10 +265,17 @@ func (m *model) changeRules() {
 	}
 }
 
+// revoke suspends the subscriptions that the rules deny, and resumes the others without their retained messages.
 func (m *model) revoke(s *session) {
-	for filter := range s.subs {
+	for filter, sub := range s.subs {
 		if !m.rules.filter && !m.mayRead(s, plain(filter)) {
 			m.unsubscribe(s, filter, 0)
+			s.suspended[filter] = sub.SubOptions
+		}
+	}
+	for filter, o := range s.suspended {
+		if m.mayRead(s, plain(filter)) {
+			m.subscribe(s, filter, o&^(3<<packet.RetainHandlingShift)|2<<packet.RetainHandlingShift)
 		}
 	}
 }
