@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/qos"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
@@ -34,6 +35,7 @@ var ErrElsewhere = store.ErrElsewhere
 //   - In a cluster it stays with the node that has edited it or connected to it last, until that node calls Leave, ends
 //     the connection, or is silent for three seconds. Other nodes get ErrElsewhere meanwhile.
 type Forward struct {
+	sharedState
 	b           *Broker
 	id          string
 	reserved    atomic.Bool
@@ -42,10 +44,13 @@ type Forward struct {
 	held        atomic.Pointer[forwardClaim] // only in a cluster
 }
 
+// sharedState is what the program, the broker and its store know about all forwards.
+type sharedState = hidden.Field[*store.Forwards]
+
 // Forward returns the forward with a client identifier, which must begin with $. It is the same one each time. Reserve
 // and Subscribe create its session.
 func (b *Broker) Forward(id string) *Forward {
-	f, _ := b.forwardByID.LoadOrStore(id, &Forward{b: b, id: id})
+	f, _ := b.forwardByID.LoadOrStore(id, &Forward{sharedState: hidden.New(&b.forwards), b: b, id: id})
 	return f.(*Forward)
 }
 
@@ -73,19 +78,6 @@ func (f *Forward) Reserve(maxQueued int64) error {
 	f.reserved.Store(true)
 	f.b.forwards.Set(f.id, maxQueued)
 	return nil
-}
-
-// SetHistory says whether this forward is the history of messages. If so, it loses the messages that the store would
-// otherwise refuse because of it.
-func (f *Forward) SetHistory(is bool) {
-	if f.id == store.HistoryID {
-		f.b.forwards.History.Store(is)
-	}
-}
-
-// InTheWay reports whether this forward is the history, and its queue is what keeps the disk full.
-func (f *Forward) InTheWay() bool {
-	return f.id == store.HistoryID && f.b.forwards.HistoryInTheWay.Load()
 }
 
 // isHistory reports whether a session of a single broker is the history.

@@ -13,6 +13,8 @@ import (
 	"weak"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // Queue is the session of a forward, as its worker sees it. Its methods are safe for concurrent use.
@@ -42,7 +44,9 @@ func (q *Queue) Name() string { return q.spec.Name }
 func (q *Queue) Now() time.Time { return q.session.Now() }
 
 // InTheWay reports whether this is the queue of the history, and keeps the disk full.
-func (q *Queue) InTheWay() bool { return q.session.InTheWay() }
+func (q *Queue) InTheWay() bool {
+	return q.id == store.HistoryID && hidden.Get(q.session).HistoryInTheWay.Load()
+}
 
 // Except returns Spec.Except.
 func (q *Queue) Except() []string { return q.spec.Except }

@@ -16,6 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -94,7 +96,9 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		MaxQueued: cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued), Holds: spec.Holds, Drops: map[string]uint64{},
 	}
 	_, q.lost = q.brokerDrops()
-	q.session.SetHistory(spec.Holds)
+	if id == store.HistoryID { // the history loses the messages that the store would otherwise refuse because of it
+		hidden.Get(q.session).History.Store(spec.Holds)
+	}
 	asideBytes := cmp.Or(o.MaxQueued, DefaultMaxQueued) / asideShare
 	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
 		return q, q.aside.Reserve(asideBytes)
