@@ -45,7 +45,7 @@ const views = {
 }
 const roles = ['open', 'read', 'operate', 'admin']
 const problemsPath = '/monitor/problems'
-/** Characters of a path. A device may choose a name of 64 KB, and the server would refuse the stream of all tabs. */
+/** Characters of a path. A device may choose a name of 64 KB, and the server would refuse the whole stream. */
 const longestPath = 2000
 
 /** @type {Answer<'/session'> | undefined} */

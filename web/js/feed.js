@@ -1,5 +1,5 @@
 // Keeps the answers of some GET requests current. It reads one stream of server-sent events, and asks again and again
-// where a proxy holds the stream back. It runs in a worker that all tabs share, or in the tab if there is none.
+// where a proxy holds the stream back.
 import { readPieces } from './stream.js'
 
 /** @typedef {{ path: string, status: number, body: any }} Event */
@@ -21,6 +21,7 @@ export class Feed {
   /** The last answers to polls. The browser may not store them. @type {Map<string, { tag: string, body: any }>} */
   #polled = new Map()
   #polls = 0 // that are left
+  #mayStream = true
   #heard = Date.now()
 
   /**
@@ -46,6 +47,13 @@ export class Feed {
     this.retry()
   }
 
+  /** Sets whether it may read a stream. Otherwise it polls. @param {boolean} allowed */
+  allowStream(allowed) {
+    if (allowed === this.#mayStream) return
+    this.#mayStream = allowed
+    this.retry()
+  }
+
   /** Connects again now. */
   retry() {
     this.#stop.abort()
@@ -57,7 +65,7 @@ export class Feed {
   async #run(stopped) {
     while (!stopped.aborted) {
       try {
-        if (this.#polls || this.#paths.size > mostStreamed) await this.#poll(stopped)
+        if (this.#polls || !this.#mayStream || this.#paths.size > mostStreamed) await this.#poll(stopped)
         else await this.#read(stopped)
       } catch {
         if (stopped.aborted) return

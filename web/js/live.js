@@ -1,10 +1,12 @@
 // Current answers for this tab.
+//
+// A browser opens only six connections to a host. So only the tab that was looked at last reads a stream. Other visible
+// tabs poll, and hidden ones ask nothing. A worker cannot serve them all: Chromium refuses it a new connection to a
+// server whose certificate the user has only accepted.
 import { base, token } from './api.js'
 import { Feed } from './feed.js'
 
 /** @import { Message } from './feed.js' */
-
-const alive = 20_000 // the worker forgets a tab that is silent for a minute
 
 /**
  * Starts to watch nothing. The result changes what is watched.
@@ -13,26 +15,24 @@ const alive = 20_000 // the worker forgets a tab that is silent for a minute
  * @returns {(paths: string[], retry?: boolean) => void}
  */
 export function connect(tell) {
+  const feed = new Feed(base, tell)
+  const otherTabs = new BroadcastChannel(base)
   /** @type {string[]} */
   let wanted = []
-  if (typeof SharedWorker === 'undefined') {
-    const feed = new Feed(base, tell)
-    return (paths, retry) => {
-      feed.watch((wanted = paths), token.get())
-      if (retry) feed.retry()
-    }
+  const update = () => feed.watch(document.hidden ? [] : wanted, token.get())
+  const takeStream = () => {
+    if (!document.hidden) otherTabs.postMessage('this tab reads the stream')
+    feed.allowStream(!document.hidden)
+    update()
   }
-  const { port } = new SharedWorker(new URL('feed-worker.js', import.meta.url), {
-    type: 'module',
-    name: base,
-  })
-  port.onmessage = ({ data }) => tell(data)
-  const send = (retry = false) => port.postMessage({ paths: wanted, token: token.get(), base, retry })
-  setInterval(send, alive)
-  addEventListener('pagehide', () => port.postMessage({ paths: [], token: token.get(), base }))
-  addEventListener('pageshow', () => send())
+  otherTabs.onmessage = () => feed.allowStream(false)
+  document.addEventListener('visibilitychange', takeStream)
+  addEventListener('focus', takeStream)
+  addEventListener('storage', update) // another tab has logged in or out
+  takeStream()
   return (paths, retry) => {
     wanted = paths
-    send(retry)
+    update()
+    if (retry) feed.retry()
   }
 }

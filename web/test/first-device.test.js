@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { click, looksRight, openView, showsAll, textOf, visit } from './browser.js'
+import { click, looksRight, newPage, openView, showsAll, textOf, visit } from './browser.js'
 import { connect } from './mqtt.js'
 import { myelin, Program, until } from './program.js'
 
@@ -37,4 +37,29 @@ test('the first device', async (t) => {
   await device.subscribe('$share/lights/garden/#')
   await showsAll(page, 'Connected for', 'subscribe garden/#')
   await device.end()
+})
+
+// A browser has six connections to a host, and each change of view closes one.
+test('the page stays live with a certificate that the user has only accepted', async (t) => {
+  const program = await Program.init()
+  const page = await visit(t, program)
+  for (let round = 0; round < 8; round++) {
+    await openView(page, 'clients')
+    await program.ctl('user', 'add', `lamp-${round}`)
+    await openView(page, 'users')
+    await showsAll(page, `lamp-${round}`)
+  }
+
+  await t.test('also in eight windows that are visible at once', async () => {
+    const windows = []
+    while (windows.length < 8) {
+      const other = await newPage(page.browser())
+      await (await other.createCDPSession()).send('Emulation.setFocusEmulationEnabled', { enabled: true })
+      await other.goto(page.url())
+      await showsAll(other, 'lamp-7')
+      windows.push(other)
+    }
+    await program.ctl('user', 'add', 'heater')
+    for (const other of windows) await showsAll(other, 'heater')
+  })
 })

@@ -17,7 +17,7 @@ type streamIn struct {
 
 // Limits of a stream.
 const (
-	maxWatched   = 100              // all tabs of a browser share a stream
+	maxWatched   = 100              // paths of one stream
 	streamStep   = time.Second      // between two looks at an answer
 	streamPerSec = 64 << 10         // bytes of one answer a second; a longer answer is sent less often
 	streamRest   = 30               // an answer that takes long is computed less often: after so many times its time
