@@ -67,7 +67,7 @@ func (q *fillingQueue) update(f *store.Fill, minRate int, now int64) {
 
 // caughtUp reports whether the subscriber has emptied its queue, and not only because its publishers have waited.
 func (q *fillingQueue) caughtUp(now int64) bool {
-	unaided := now-q.waited > int64(time.Second) || q.lags && q.progress > 0
+	unaided := now-q.waited > int64(time.Second) || q.lags
 	return q.Percent < watchFrom && unaided
 }
 
