@@ -39,6 +39,8 @@ type claim struct {
 	overtaken string // what has come too early
 	unordered bool   // it is retained, and live messages need not wait for it any longer
 	counted   string // a drop that was counted for it without a justification
+
+	surelyLost bool // the counted losses leave no doubt about it
 }
 
 type state int
@@ -151,7 +153,7 @@ func (m *model) account(events []event) {
 	}
 	for _, c := range m.claims {
 		unread := slices.ContainsFunc(m.receivers(c), func(s *session) bool { return s.link != nil && s.link.stalls })
-		if c.state == waiting && m.isLost(c) && !unread {
+		if c.state == waiting && c.surelyLost && !unread {
 			m.miss(c, "")
 		}
 	}
@@ -224,7 +226,10 @@ func (m *model) miss(c *claim, what string) {
 func (m *model) settle(c *claim, how state) {
 	if c.state, c.settled = how, time.Now(); how == done && m.shape != inCluster { // a cluster may count what it has sent
 		for _, l := range m.losses {
-			l.among = slices.DeleteFunc(l.among, func(x *claim) bool { return x == c })
+			if i := slices.Index(l.among, c); i >= 0 {
+				l.among = slices.Delete(l.among, i, i+1)
+				m.markCertain(l)
+			}
 		}
 	}
 }
@@ -235,9 +240,7 @@ func (m *model) unaccounted(c *claim) bool {
 }
 
 func (m *model) awaitsCounts() bool {
-	return slices.ContainsFunc(m.claims, func(c *claim) bool {
-		return m.unaccounted(c) && !slices.ContainsFunc(m.losses, func(l *loss) bool { return slices.Contains(l.among, c) })
-	})
+	return slices.ContainsFunc(m.claims, func(c *claim) bool { return m.unaccounted(c) && !m.mayBeLost(c) })
 }
 
 func (m *model) finish() {
@@ -270,6 +273,8 @@ func (m *model) receive(e event) {
 		if why := m.objection(c, e); why != "" {
 			problem = c.sort() + " " + why
 		} else if best == nil || best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS()) || best.reflagged && c.retained {
+			best = c
+		} else if e.name == "" && m.mayBeLost(best) && !m.mayBeLost(c) { // empty messages look alike
 			best = c
 		}
 	}
@@ -343,6 +348,12 @@ func (m *model) objection(c *claim, e event) string {
 }
 
 func (m *model) acknowledge(e event) {
+	hasQoS2 := func(c *claim) bool {
+		return c.to == e.link.session && c.id == e.ack.ID && c.state <= released && c.sentWith == 2
+	}
+	if e.ack.Kind == packet.PUBACK && slices.ContainsFunc(m.claims, hasQoS2) { // it is late, and from an earlier session
+		return
+	}
 	if e.link.slack = e.behind; e.ack.Kind != packet.PUBREC {
 		delete(e.link.flying, e.ack.ID)
 	}
@@ -385,7 +396,7 @@ func (m *model) interruptClaim(c *claim) {
 
 func (m *model) mayRepeat(c *claim) {
 	again := *c
-	again.state, again.optional, again.repeat, again.overtaken = waiting, true, true, ""
+	again.state, again.optional, again.repeat, again.overtaken, again.surelyLost = waiting, true, true, "", false
 	m.add(&again)
 }
 

@@ -28,7 +28,7 @@ func (m *model) drop(e event) {
 		l.among = append(l.among, new(claim)) // it may be an empty message of this client, which was not accepted
 	}
 	for _, c := range m.claims {
-		if c.state > sent || c.refused || m.isLost(c) || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
+		if c.state > sent || c.refused || c.surelyLost || e.name != "" && c.name != e.name || e.topic != "" && c.topic != e.topic {
 			continue
 		}
 		if e.client != "" && !c.concernsClient(e.client) {
@@ -41,6 +41,7 @@ func (m *model) drop(e event) {
 		}
 	}
 	m.losses = append(m.losses, l)
+	m.markCertain(l)
 }
 
 // assign finds a loss for a claim. It takes one from another claim if there is a second one for that.
@@ -63,19 +64,22 @@ func (c *claim) concernsClient(id string) bool {
 	return slices.ContainsFunc(slices.Concat(c.group.members, c.former), func(s *session) bool { return s.id == id })
 }
 
-// isLost reports whether the broker has counted losses that can only be this claim, and as many others as they need.
-func (m *model) isLost(c *claim) bool {
-	return slices.ContainsFunc(m.losses, func(l *loss) bool { return slices.Contains(l.among, c) && m.lossesAmong(l.among) >= len(l.among) })
+// mayBeLost reports whether a claim is a candidate of a counted loss.
+func (m *model) mayBeLost(c *claim) bool {
+	return slices.ContainsFunc(m.losses, func(l *loss) bool { return slices.Contains(l.among, c) })
 }
 
-// lossesAmong returns the number of losses that have exactly these candidates.
-func (m *model) lossesAmong(claims []*claim) (n int) {
-	for _, l := range m.losses {
-		if slices.Equal(l.among, claims) {
-			n++
+// markCertain marks the candidates of a loss if the broker has counted as many losses among them as they are.
+func (m *model) markCertain(l *loss) {
+	alike := 0
+	for _, other := range m.losses {
+		if slices.Equal(other.among, l.among) {
+			alike++
 		}
 	}
-	return n
+	for _, c := range l.among {
+		c.surelyLost = c.surelyLost || alike >= len(l.among)
+	}
 }
 
 // justifies reports whether the situation is a reason to drop the message of a claim.
@@ -148,7 +152,7 @@ func (m *model) overflows(s *session, c *claim, at time.Time) bool {
 	}
 	for _, x := range m.claims {
 		if x != c && (x.to == s && (x.state == sent || x.state == released) ||
-			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !m.isLost(x) && !x.expires.certainly(at)) {
+			x.state == waiting && x.concerns(s) && !x.retained && !x.refused && !x.surelyLost && !x.expires.certainly(at)) {
 			n, size = n+1, size+x.bytes()
 		} else if x.retained && x.session == s && x.state == waiting {
 			retained, retainedSize = retained+1, retainedSize+x.bytes()
@@ -181,9 +185,10 @@ func (m *model) isSlow(c *claim) bool {
 		}
 		for _, x := range m.claims {
 			switch {
-			case x == c || !x.concerns(s) || x.step < since:
-			case x.retained:
+			case x == c || !x.concerns(s):
+			case x.retained && x.made >= since:
 				retained += x.size
+			case x.retained || x.step < since:
 			case x.group != nil || slices.Contains(x.levels, 0):
 				sum, largest = sum+x.size+overhead, max(largest, x.size)
 			}
