@@ -122,7 +122,7 @@ func (x *tutorial) ask(room, want string) {
 }
 
 // bedroom checks that only those with a key can read the temperature of the bedroom.
-func (x *tutorial) bedroom(display *program) {
+func (x *tutorial) bedroom(display *process) {
 	authority, err := encryption.NewAuthority(filepath.Join(x.folder, "authority.keys"))
 	if err == nil {
 		err = authority.NewKey("home/bedroom/#", encryption.AES128GCM)
@@ -250,19 +250,19 @@ func (x *tutorial) subscribe(c *client.Client, topic string) <-chan string {
 	return got
 }
 
-// program is a running step of the tutorial.
-type program struct {
+// process is a running step of the tutorial.
+type process struct {
 	t     *testing.T
 	cmd   *exec.Cmd
 	lines chan string
 }
 
-func (x *tutorial) start(name string, args ...string) *program {
+func (x *tutorial) start(name string, args ...string) *process {
 	x.t.Helper()
 	if !filepath.IsAbs(name) {
 		name = filepath.Join(x.folder, "bin", name)
 	}
-	p := &program{t: x.t, cmd: exec.Command(name, args...), lines: make(chan string, 1000)}
+	p := &process{t: x.t, cmd: exec.Command(name, args...), lines: make(chan string, 1000)}
 	p.cmd.Dir, p.cmd.Env = x.folder, append(os.Environ(), "TMPDIR="+x.folder)
 	out, err := p.cmd.StdoutPipe()
 	if err != nil {
@@ -286,14 +286,14 @@ func (x *tutorial) start(name string, args ...string) *program {
 }
 
 // kill ends the program without a DISCONNECT.
-func (p *program) kill() {
+func (p *process) kill() {
 	_ = p.cmd.Process.Kill()
 	for range p.lines {
 	}
 }
 
 // awaitLine waits for a line and returns it.
-func (p *program) awaitLine(pattern string) string {
+func (p *process) awaitLine(pattern string) string {
 	p.t.Helper()
 	limit, seen := time.After(patience), []string{}
 	for {

@@ -113,6 +113,7 @@ var globalState = map[string]string{
 	"internal/core/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
 		"who owns each; built for tests only",
 	"internal/core/store/storetest/run.go": "tokens that no two calls of one process share; imported by tests only",
+	"test/program/program.go":              "the tests of a package share one build",
 }
 
 // TestNoGlobalState checks that no function changes a package variable, that no such variable has a mutable type, and
@@ -355,7 +356,8 @@ func TestExamplesUsePublicPackages(t *testing.T) {
 			}
 			for _, imported := range f.imports(t) {
 				own, ours := strings.CutPrefix(imported, module+"/")
-				if ours && !slices.Contains(public, own) {
+				startsProgram := own == "test/program" && strings.HasSuffix(f.name, "_test.go")
+				if ours && !slices.Contains(public, own) && !startsProgram {
 					t.Errorf("%s imports %s, which other modules cannot", f.name, imported)
 				}
 			}

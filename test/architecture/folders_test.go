@@ -49,7 +49,7 @@ var folders = []folder{
 		"github.com/expr-lang/expr github.com/klauspost/compress github.com/robfig/cron/v3 go.etcd.io/bbolt go.yaml.in/yaml/v3",
 	},
 	{
-		"internal/forward", "bridges, sinks and history", "broker dial monitor",
+		"internal/forward", "bridges, sinks and history", "core broker dial monitor",
 		"github.com/expr-lang/expr github.com/jackc/pgx/v5/pgconn github.com/klauspost/compress go.yaml.in/yaml/v3 golang.org/x/net",
 	},
 	{"forward", "the loop of the sinks, for Go programs", "broker forward", ""},

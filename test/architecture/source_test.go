@@ -1,5 +1,5 @@
 // Package architecture checks the repository as a whole: the imports between its folders, the rules for code in
-// CONTRIBUTING.md, the links and figures in documents, and the lists of tools/test.sh. It has only tests.
+// CONTRIBUTING.md, and the links and figures in documents. It has only tests.
 //
 // Start with the table in folders_test.go.
 package architecture

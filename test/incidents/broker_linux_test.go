@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/test/fault"
 	"github.com/myelin-mqtt/myelin/test/pki"
+	"github.com/myelin-mqtt/myelin/test/program"
 )
 
 // serve starts a broker with a configuration, and returns its address.
@@ -191,7 +192,7 @@ alerts:
 // password sets the password of the monitor's user.
 func (s *stage) password(users, password string) {
 	s.t.Helper()
-	cmd := exec.Command(myelin, "passwd", users, "monitor")
+	cmd := exec.Command(program.Path(s.t), "passwd", users, "monitor")
 	cmd.Dir, cmd.Env, cmd.Stdin = s.dir, environment(), strings.NewReader(password+"\n")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		s.t.Fatalf("%v\n%s", err, out)

@@ -1,6 +1,5 @@
 // Package need decides what a test leaves out. By default, tests skip what the machine lacks, and try a sample of many
-// similar cases. With the variable CI they leave out nothing. `make test-long` runs the packages whose tests import this
-// one in that way.
+// similar cases. With the variable CI they leave out nothing. `make test-long` sets it.
 package need
 
 import (

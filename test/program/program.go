@@ -51,7 +51,7 @@ var build = sync.OnceValues(func() (string, error) {
 	return path, err
 })
 
-// Go runs the go command without C code, like `make build`, and returns its output. With -trimpath it shares that cache.
+// Go runs the go command without C code, and returns its output. With -trimpath it shares the cache of `make build`.
 func Go(args ...string) (string, error) {
 	cmd := exec.Command("go", args...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
