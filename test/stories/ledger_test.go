@@ -274,7 +274,7 @@ func (m *model) receive(e event) {
 			problem = c.sort() + " " + why
 		} else if best == nil || best.optional && (!c.optional || best.levelsFor(s)[0] != p.QoS()) || best.reflagged && c.retained {
 			best = c
-		} else if e.name == "" && m.mayBeLost(best) && !m.mayBeLost(c) { // empty messages look alike
+		} else if len(p.Payload()) == 0 && m.isLikelier(c, best, p.QoS()) {
 			best = c
 		}
 	}
@@ -289,6 +289,11 @@ func (m *model) receive(e event) {
 	} else if best.state = sent; s.link != l {
 		m.interruptClaim(best)
 	}
+}
+
+// isLikelier reports whether an empty message with this QoS is rather that of c than that of an older claim.
+func (m *model) isLikelier(c, older *claim, q packet.QoS) bool {
+	return m.mayBeLost(older) && !m.mayBeLost(c) || c.group != nil && c.qos == q && older.qos > q
 }
 
 // checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No
