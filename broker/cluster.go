@@ -32,9 +32,10 @@ func (b *Broker) storeNode(o *Options) store.Node {
 }
 
 func (o *Options) rules() store.Rules {
+	retain := o.retainLimits()
 	return store.Rules{
 		Queue: o.limits(), QueueQoS0: o.Queue.QoS0, Shared: route.Strategy(o.Shared),
-		MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
+		MaxRetained: retain.MaxMessages, MaxRetainedBytes: retain.MaxBytes, NoRetain: retain.Disabled,
 	}
 }
 

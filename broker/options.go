@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -278,9 +279,11 @@ type QueueOptions struct {
 type RetainOptions struct {
 	// Disabled refuses retained messages. MQTT 5 clients are told in the CONNACK.
 	Disabled bool
-	// MaxMessages is the number of retained messages. Further ones are delivered and not retained. 0: no limit.
+	// MaxMessages is the number of retained messages. Further ones are delivered and not retained. 0: as many as the
+	// memory limit allows.
 	MaxMessages int `key:"max_messages" range:"0..1073741824"`
-	// MaxBytes limits the bytes of the retained messages, topics and payloads together. 0: no limit.
+	// MaxBytes limits the bytes of the retained messages, topics and payloads together. They never take more than a
+	// third of the memory limit. 0: no other limit.
 	MaxBytes int64 `key:"max_bytes,bytes" range:"0..1024GiB"`
 }
 
@@ -400,6 +403,22 @@ func (o *Options) fit(limit, byDefault int64) int64 {
 		return o.budget().Share(limit)
 	}
 	return limit
+}
+
+// retainedCost is the memory of a retained message apart from its topic and payload.
+const retainedCost = 256
+
+// retainLimits returns o.Retain, lowered to what fits into a third of the memory beside the program itself.
+func (o *Options) retainLimits() RetainOptions {
+	r := o.Retain
+	if o.MaxMemory <= 0 {
+		return r
+	}
+	room := max(o.MaxMemory/3-8<<20, o.MaxMemory/8)
+	r.MaxBytes = min(cmp.Or(r.MaxBytes, room), room)
+	messages := int(min(max(room/retainedCost, 1), 1<<30))
+	r.MaxMessages = min(cmp.Or(r.MaxMessages, messages), messages)
+	return r
 }
 
 // limits returns the queue limits as the session package has them: 0 is no limit.

@@ -13,7 +13,7 @@ import (
 )
 
 // A publisher in a burst is faster than most subscribers, and the rest of its messages can wait where they are. So the
-// broker slows it down while the queue of a connected subscriber fills, in two steps:
+// broker slows it down while the queue of a subscriber fills, in two steps:
 //
 //  1. It holds back the publisher's acknowledgements, which closes its window.
 //  2. It takes no more of its messages. That is for windows that are larger than the room in the queue, and for QoS 0.
@@ -32,7 +32,7 @@ const (
 
 // The marks of a queue, in percent.
 const (
-	watchFrom     = 10 // the broker measures the subscriber's rate
+	watchFrom     = store.BacklogFrom // the broker measures the subscriber's rate
 	holdAcksFrom  = 40
 	holdInputFrom = 80
 	holdAllFrom   = 95 // publishers that are not in a burst wait, too
@@ -92,6 +92,7 @@ type pacing struct {
 	program    burstMeter   // of all calls of Broker.Publish
 	waiting    atomic.Int64 // publishers
 	parked     atomic.Int64 // bytes
+	resumed    atomic.Int64 // when the broker has started, if there may be sessions from before
 }
 
 // Looking at a queue takes its lock. So while no queue is above the first mark, a loop looks only at the queues of one

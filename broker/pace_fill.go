@@ -1,18 +1,27 @@
 package broker
 
 import (
+	"slices"
+	"time"
+
 	"github.com/myelin-mqtt/myelin/internal/core/route"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// measureQueues puts into t.fills how full the queues of a message's connected subscribers are.
+// measureQueues puts into t.fills how full the queues of a message's subscribers are, if they are connected or expected
+// back. An absent one whose queue is full loses messages already, and waiting would not save them.
 func (t *worker) measureQueues(o *store.Offer, e *route.Entry[*session]) {
+	o.Started = 0
+	if at := t.b.pacing.resumed.Load(); t.nowNano-at < int64(store.AwayLimit) {
+		o.Started = at
+	}
 	t.measureOwnQueues(o, e)
 	if t.b.cluster != nil {
 		o.Crowd = int(t.b.pacing.count.Load())
 		t.fills = t.b.cluster.Fills(*o, t.fills)
 	}
+	t.fills = slices.DeleteFunc(t.fills, func(f store.Fill) bool { return f.Away && f.Percent >= holdAllFrom })
 }
 
 // measureOwnQueues is measureQueues without what a cluster has.
@@ -47,10 +56,13 @@ func (t *worker) measureOwnQueues(o *store.Offer, e *route.Entry[*session]) {
 // fillOf returns how full the queue of a subscriber is with a message. ok is false if the message does not go there, if
 // no publisher waits for this subscriber, or if the cluster has the queue. sub may be nil.
 func (t *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill, ok bool) {
-	if sub == nil || sub.To.load.Load() < 0 || sub.To.forward {
+	if sub == nil || sub.To.forward {
 		return f, false
 	}
 	s := sub.To
+	if s.load.Load() < 0 {
+		return t.awayFill(sub, o)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch {
@@ -64,6 +76,32 @@ func (t *worker) fillOf(sub *route.Sub[*session], o *store.Offer) (f store.Fill,
 		return f, false
 	}
 	return t.queueFill(s, o.AllCopies(o.Size, len(s.subs()))), true
+}
+
+// awayFill is fillOf for an absent client.
+func (t *worker) awayFill(sub *route.Sub[*session], o *store.Offer) (f store.Fill, ok bool) {
+	s := sub.To
+	if t.b.cluster != nil || !t.expectsBack(s, o) || !sub.Queues(uint8(o.QoS), false, t.opts.Queue.QoS0) {
+		return f, false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.store == nil || s.ended() || t.readCheck.on && !t.mayReadLocked(s, o.Topic) {
+		return f, false
+	}
+	n, bytes := s.store.Queued()
+	limits := t.opts.limits().Within(t.storedTotals(), n, bytes)
+	percent := limits.Percent(n, bytes, o.AllCopies(o.Size, len(s.subs())))
+	return store.Fill{QueueName: store.QueueName{Of: s.ClientID()}, Percent: percent, Expected: percent, Away: true}, true
+}
+
+// expectsBack reports whether a client was absent when the broker has just started, or has just left with a backlog.
+func (t *worker) expectsBack(s *session, o *store.Offer) bool {
+	left := int64(s.awaySince.Load()) * 1e9
+	if o.Started != 0 && left <= o.Started {
+		return true
+	}
+	return t.nowNano-left < int64(store.AwayLimit-time.Second) && t.b.pacing.watches(s) // left is rounded up
 }
 
 // socketFill returns how close a connected client is to losing messages with QoS 0. The caller holds s.mu.

@@ -41,7 +41,7 @@ type fillingQueue struct {
 
 	since    int64 // the beginning of the period in which it has to make progress
 	progress int64 // in this period, see sess.Progress
-	excused  bool  // its client has waited for another one in this period, and gets twice the time
+	excused  bool  // its client was away in this period, or has waited for another one, and gets twice the time
 	lags     bool
 
 	seen, moved, waited int64 // when it was last measured, made progress, and made a publisher wait
@@ -58,7 +58,7 @@ func (q *fillingQueue) update(f *store.Fill, minRate int, now int64) {
 	if step := int32(f.Taken - q.Taken); step > 0 { // a new connection may count from elsewhere
 		q.progress, q.moved = q.progress+int64(step), now
 	}
-	q.Fill, q.seen = *f, now
+	q.Fill, q.seen, q.excused = *f, now, q.excused || f.Away
 	quick := q.progress >= int64(minRate)*sess.ProgressUnit*int64(paceLimit/time.Second-1) // a second is for jitter
 	if quick || q.caughtUp(now) {
 		q.since, q.progress, q.excused, q.lags, q.loggedLag = now, 0, false, false, false
@@ -179,6 +179,20 @@ func (x *queueWatch) fullestInProcess() (percent int) {
 		}
 	}
 	return percent
+}
+
+// watches reports whether a session, or one of its shared subscriptions, has had a backlog lately.
+func (x *queueWatch) watches(s *session) bool {
+	if x.count.Load() == 0 {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	has := func(name string) bool { return x.filling[store.QueueName{Of: name}] != nil }
+	hasGroup := func(sub subscription) bool { return isShared(sub.filter()) && has(sub.filter()) }
+	return has(s.ClientID()) || slices.ContainsFunc(s.subs(), hasGroup)
 }
 
 // lags reports whether publishers have given up on a client or a shared subscription.

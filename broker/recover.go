@@ -27,10 +27,11 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 	}
 	b.shape, b.directory = single{b}, localSessions{b}
 	now := func() uint32 { return uint32(b.now() / 1e9) }
+	retain := o.retainLimits()
 	if o.Durability == "memory" {
 		e = mem.Open(mem.Options{
 			Limits: o.limits(), Forwards: &b.forwards, OnDrop: b.storeDropped, Now: now,
-			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
+			MaxRetained: retain.MaxMessages, MaxRetainedBytes: retain.MaxBytes, NoRetain: retain.Disabled,
 		})
 	} else {
 		d := disk.Fsync
@@ -41,7 +42,7 @@ func (b *Broker) openStore(o *Options) (e store.Engine, err error) {
 			Dir: o.DataDir, FS: o.dataFS, Durability: d, MinFreeBytes: o.MinFreeDisk, MaxOpenFiles: b.files.store,
 			SaveInterval: o.SaveInterval, Memory: o.budget(), AckWait: ackWait,
 			Limits: o.limits(), Forwards: &b.forwards, OnDrop: b.storeDropped, Now: now, Logger: o.Logger, Clock: b.clock,
-			MaxRetained: o.Retain.MaxMessages, MaxRetainedBytes: o.Retain.MaxBytes, NoRetain: o.Retain.Disabled,
+			MaxRetained: retain.MaxMessages, MaxRetainedBytes: retain.MaxBytes, NoRetain: retain.Disabled,
 		}
 		if o.tuneDisk != nil {
 			o.tuneDisk(&do)
@@ -91,6 +92,9 @@ func (b *Broker) recover() error {
 		}
 		return true
 	})
+	if n > 0 || b.cluster != nil {
+		b.pacing.resumed.Store(b.now())
+	}
 	if n > 0 {
 		b.log.Info("sessions recovered", "sessions", n, "took", time.Since(started))
 	}

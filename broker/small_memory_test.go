@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"fmt"
 	"log/slog"
 	"testing"
 
@@ -88,5 +89,27 @@ func TestDefaultBuffersFollowTheLimit(t *testing.T) {
 	}
 	if got := start(t, Options{MaxMemory: 64 << 20, MaxHandshakes: 500}).net.ConnectLoad().MaxHandshakes; got != 500 {
 		t.Errorf("%d handshakes, want the 500 that are set", got)
+	}
+}
+
+func TestRetainedMessagesFollowTheLimit(t *testing.T) {
+	const memory = 3 << 20
+	for name, size := range map[string]int{"large": 4000, "small": 1} {
+		eachSite(t, []int{0, 1, 3}, func(t *testing.T, x *site) {
+			x.o.MaxMemory, x.o.Retain.MaxBytes, x.o.memoryInUse = memory, 1<<30, func() int64 { return 0 }
+			x.start()
+			r, all := x.nodes[0], memory/2/(size+retainedCost)
+			for i := range all {
+				m := Message{Topic: fmt.Sprint("r/", i), Payload: make([]byte, size), QoS: 1, Retain: true}
+				if err := r.Publish(t.Context(), m); err != nil {
+					t.Fatal(err)
+				}
+			}
+			x.settle()
+			s, counted := r.store.Stats(), r.stats.drops[DropRetainFull].Load()
+			if used := s.RetainedBytes + int64(s.Retained)*retainedCost; used > memory/3 || s.Retained+int(counted) != all {
+				t.Errorf("of %d %s messages %d are retained in %d bytes, and %d are counted", all, name, s.Retained, used, counted)
+			}
+		})
 	}
 }

@@ -85,6 +85,9 @@ type Offer struct {
 	Publisher string
 	Crowd     int // see session.Totals
 	Groups    int // the shared subscriptions that match
+	// Started is when the broker has started, as Node.Now, if that is less than AwayLimit ago. Otherwise it is 0. The
+	// clients that have left before are expected back.
+	Started int64
 }
 
 // AllCopies returns the most that an amount of such messages, or of their bytes, adds to the queue of a session with

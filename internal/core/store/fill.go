@@ -1,5 +1,7 @@
 package store
 
+import "time"
+
 // Fill says how full a queue would be with an Offer.
 type Fill struct {
 	QueueName
@@ -10,7 +12,15 @@ type Fill struct {
 	Taken uint32
 	// InProcess means that the subscriber is a function.
 	InProcess bool
+	// Away means that the client is absent, and is expected back: it has left with a backlog, or see Offer.Started.
+	Away bool
 }
+
+// AwayLimit is how long an absent client is expected back.
+const AwayLimit = 10 * time.Second
+
+// BacklogFrom is the Percent from which a queue has a backlog.
+const BacklogFrom = 10
 
 // GroupFill is the Fill of a shared subscription. It is as full as its emptiest member, and takes what all take.
 type GroupFill struct {
@@ -18,8 +28,14 @@ type GroupFill struct {
 	Members int
 }
 
-// Add counts a member.
+// Add counts a member. Absent ones count only while none is connected.
 func (g *GroupFill) Add(f Fill) {
+	if g.Members > 0 && f.Away != g.Away {
+		if f.Away {
+			return
+		}
+		*g = GroupFill{}
+	}
 	taken := g.Taken + f.Taken
 	if g.Members == 0 || f.Expected < g.Expected {
 		g.Fill = f

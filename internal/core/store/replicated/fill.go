@@ -35,7 +35,11 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 	e.writer.nodes.Store(int64(len(st.nodes)))
 	totals := sess.Totals{Messages: st.queued, Bytes: st.queuedBytes, Crowd: o.Crowd}
 	ahead, aheadBytes := e.underway()
-	waitsFor := func(s *session) bool { return s.node != nil && !s.ended && !s.isForward() && !s.isIn(forbidden) }
+	now := e.now() + st.offset
+	expected := func(s *session) bool { return now < s.expectedUntil || (s.since-st.offset)*1e6 < o.Started }
+	waitsFor := func(s *session) bool {
+		return (s.node != nil || expected(s)) && !s.ended && !s.isForward() && !s.isIn(forbidden)
+	}
 	sockets := e.socketsFill()
 	fillOf := func(s *session, queued bool) store.Fill {
 		if !queued {
@@ -45,7 +49,7 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		limits, subs := st.rules.Queue.Within(totals, q.messages, q.bytes), s.subs.len()
 		size := o.AllCopies(o.Size, subs)
 		return store.Fill{
-			QueueName: store.QueueName{Of: s.clientID}, Taken: s.taken,
+			QueueName: store.QueueName{Of: s.clientID}, Taken: s.taken, Away: s.node == nil,
 			Percent:  limits.Percent(q.messages, q.bytes, size),
 			Expected: limits.Percent(q.messages+o.AllCopies(ahead, subs), q.bytes+o.AllCopies(aheadBytes, subs), size),
 		}
@@ -57,7 +61,7 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 		if g == nil {
 			sub, _ := found.For(&found.Subs[i], s.clientID == o.Publisher)
 			queued := sub != nil && sub.Queues(uint8(o.QoS), false, st.rules.QueueQoS0)
-			if sub != nil && waitsFor(s) && (queued || sockets && s.handle == nil) {
+			if sub != nil && waitsFor(s) && (queued || sockets && s.isElsewhere()) {
 				all = append(all, fillOf(s, queued))
 			}
 			continue
@@ -68,7 +72,7 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 			case !waitsFor(s):
 			case min(o.QoS, s.subs.get(g.name).Options.QoS()) > 0:
 				group.Add(fillOf(s, true))
-			case sockets && s.handle == nil: // state.pick does not know its socket, so each member counts
+			case sockets && s.isElsewhere(): // state.pick does not know its socket, so each member counts
 				all = append(all, fillOf(s, false))
 			}
 		}
@@ -79,6 +83,9 @@ func (e *Engine) Fills(o store.Offer, all []store.Fill) []store.Fill {
 	}
 	return all
 }
+
+// isElsewhere reports whether the client is connected to another node.
+func (s *session) isElsewhere() bool { return s.node != nil && s.handle == nil }
 
 func countGroups(subs []route.Sub[*subscriber]) (n int) {
 	for i := range subs {

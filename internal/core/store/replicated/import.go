@@ -28,6 +28,10 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 		return nil, fmt.Errorf("its queues have %d messages of %d bytes: raise queue.total_messages or queue.total_bytes on all nodes",
 			s.Queued, s.QueuedBytes)
 	}
+	if s := from.Stats(); exceeds(int64(s.Retained), int64(rules.MaxRetained)) || exceeds(s.RetainedBytes, rules.MaxRetainedBytes) {
+		return nil, fmt.Errorf("it has %d retained messages of %d bytes: raise limits.memory, or the limits in section retain, on all nodes",
+			s.Retained, s.RetainedBytes)
+	}
 	var sessions []store.StoredSession
 	err = from.Recover(func(s *store.StoredSession) bool {
 		sessions = append(sessions, *s)
@@ -272,3 +276,6 @@ func (s *blockingSink) Ready() {
 func (s *blockingSink) Evict() {}
 
 func (s *blockingSink) HungUp() bool { return false }
+
+// exceeds reports whether n is above a limit. 0 is no limit.
+func exceeds(n, limit int64) bool { return limit > 0 && n > limit }

@@ -52,6 +52,8 @@ type session struct {
 	reader  *store.Reader // nil until it is needed
 	changes *sessionChanges
 	taken   uint32 // see store.Fill
+	// expectedUntil is when publishers stop waiting for a client that has left with a backlog.
+	expectedUntil int64
 }
 
 func (s *session) isForward() bool { return s.connection.MaxQueued > 0 }
@@ -142,6 +144,9 @@ func (st *state) release(s *session, at int64) {
 func (st *state) disconnect(s *session, at int64) {
 	for filter := range s.subs.filters() {
 		st.listen(s.node, filter, -1)
+	}
+	if st.rules.Queue.Percent(s.queue.messages, s.queue.bytes, 0) >= store.BacklogFrom {
+		s.expectedUntil = st.now + store.AwayLimit.Milliseconds()
 	}
 	if delete(st.byEpoch, s.epoch); s.handle != nil {
 		s.handle.keep(nil)
