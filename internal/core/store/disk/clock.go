@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -9,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 
+	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
@@ -44,7 +46,7 @@ func (e *Engine) KeepTime() {
 	}
 }
 
-// newestMessage returns when the last message arrived, in Unix seconds, or 0 if there is none.
+// newestMessage returns when the last message arrived, in Unix seconds, or 0 if there is none or it is damaged.
 func (e *Engine) newestMessage() (at uint32, err error) {
 	it, err := e.db.NewIter(withPrefix('m'))
 	if err != nil {
@@ -55,7 +57,10 @@ func (e *Engine) newestMessage() (at uint32, err error) {
 			at = binary.BigEndian.Uint32(v[1:])
 		}
 	}
-	return at, errors.Join(it.Error(), it.Close())
+	if err := cmp.Or(it.Error(), it.Close()); !pebble.IsCorruptionError(err) {
+		return at, err
+	}
+	return 0, nil
 }
 
 // ReadAnchor returns the stored anchor, or the zero Anchor if it cannot be read.

@@ -431,6 +431,11 @@ type logger struct{ e *Engine }
 func (l logger) Infof(f string, args ...any) { l.e.log.Debug(fmt.Sprintf(f, args...)) }
 
 func (l logger) Errorf(f string, args ...any) {
+	for _, x := range args {
+		if err, ok := x.(error); ok && pebble.ExtractDataCorruptionInfo(err) != nil {
+			return // Engine.corrupt has logged the file
+		}
+	}
 	l.e.quiet.log(l.e.log, time.Now(), fmt.Sprintf(f, args...))
 }
 

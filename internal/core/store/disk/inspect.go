@@ -60,6 +60,7 @@ const (
 	remedyDump       = "use a backup, or `myelin store dump --secrets` and `myelin store restore`, which keep what can be read"
 	remedyBackup     = "put the file back or restore a backup; to start with nothing, name another directory with --data"
 	hintWrittenAgain = "check the disk; the file is written again"
+	hintDamagedTable = "check the disk; the file stays, and so may deleted messages; to get rid of it, stop the broker and " + remedyDump
 )
 
 // Values of DamageError.What.
@@ -284,6 +285,7 @@ func damaged(err error, dir string) error {
 // everything else continues. Each file is logged only once.
 func (e *Engine) corrupt(i pebble.DataCorruptionInfo) {
 	if _, known := e.corrupted.LoadOrStore(i.Path, true); !known {
-		e.log.Error("a file of the store is damaged", "file", i.Path, "keys", i.Bounds.String(), "err", i.Details.Error())
+		e.log.Error("a file of the store is damaged", "file", i.Path, "keys", i.Bounds.String(), "err", i.Details.Error(),
+			"hint", hintDamagedTable)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/cockroachdb/pebble/v2"
@@ -236,7 +237,7 @@ func (l *loading) retained(_, v []byte) error {
 func (l *loading) targets() error {
 	e := l.e
 	var last *segment
-	err := eachGroup(e.db, withPrefix('m'), func(key, v []byte) (uint64, error) {
+	groups := groupReader{db: e.db, each: func(key, v []byte) (uint64, error) {
 		if len(key) != 10 || key[9] != kindTargets {
 			return 0, fmt.Errorf("record %x: %w: message without a group", key, errShort)
 		}
@@ -252,8 +253,8 @@ func (l *loading) targets() error {
 		n, err := l.group(last, first, v)
 		e.lsn = max(e.lsn, first+n-1)
 		return n, inRecord(key, err)
-	})
-	if err != nil {
+	}}
+	if err := groups.readUpTo(math.MaxUint64); err != nil {
 		return err
 	}
 	kept := e.segments[:0]
@@ -328,18 +329,24 @@ func (e *Engine) Recover(yield func(*store.StoredSession) bool) error {
 	subs := subscriptions{e: e, it: it}
 	now, inFlight := e.o.Clock.Now()/1e9, map[uint64]*packet.Publish{}
 	for _, q := range all {
-		st, err := q.stored(now, inFlight)
+		st, unreadable, err := q.stored(now, inFlight)
+		for _, x := range unreadable {
+			q.unreadable(x.lsn, x.err)
+		}
 		if err == nil {
 			err = subs.of(q, st)
 		}
 		if err != nil {
-			return fmt.Errorf("recover session %q: %w", q.ClientID(), err)
+			return fmt.Errorf("recover session %q: %w", q.ClientID(), damaged(err, e.o.Dir))
 		}
 		if st.UpgradeLeaf(); !yield(st) {
 			return nil
 		}
 	}
-	return subs.skipRest()
+	if err := subs.skipRest(); err != nil {
+		return damaged(err, e.o.Dir)
+	}
+	return nil
 }
 
 // subscriptions reads the subscriptions of all sessions, ordered by session number.
@@ -431,8 +438,8 @@ func parseSub(key, v []byte) (s store.Sub, err error) {
 }
 
 // stored returns the session for Recover. A session that was connected during a crash becomes disconnected.
-// Sessions share the messages in inFlight.
-func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (*store.StoredSession, error) {
+// Sessions share the messages in inFlight. The caller must report those that are unreadable.
+func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (_ *store.StoredSession, unreadable []fetched, _ error) {
 	e := q.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -440,33 +447,42 @@ func (q *queue) stored(now int64, inFlight map[uint64]*packet.Publish) (*store.S
 		q.detached = uint32(now)
 		q.arm(true)
 		if !e.requestCommit(nil, 0) {
-			return nil, e.err
+			return nil, nil, e.err
 		}
 		q.loseTrack()
 		q.save()
 	}
 	st := &store.StoredSession{
 		ClientID: q.ClientID(), Session: q, Expiry: q.expiry, Detached: int64(q.detached), Will: q.will(), WillArmed: q.armed(),
-		Inbound: q.inboundIDs(), Out: q.outbounds(), LastID: q.lastID,
+		Inbound: q.inboundIDs(), LastID: q.lastID,
 	}
 	if b := q.wait.Load(); b != nil {
 		st.HasShared = b.shared > 0
 	}
-	for i := range st.Out {
-		o := &st.Out[i]
+	for _, o := range q.outbounds() {
 		k := q.place(o.LSN)
 		if o.PubrecSeen || k < 0 {
+			st.Out = append(st.Out, o)
 			continue
 		}
+		var err error
 		if inFlight[o.LSN] == nil {
-			m, err := readMessage(e.db, o.LSN)
-			if err != nil {
-				return nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
-			}
-			inFlight[o.LSN] = m
+			inFlight[o.LSN], err = readMessage(e.db, o.LSN)
 		}
-		o.Delivery = q.w.handedOut[k].delivery(inFlight[o.LSN])
-		st.HasShared = st.HasShared || o.Delivery.Flags&store.Shared != 0
+		switch {
+		case err == nil:
+			o.Delivery = q.w.handedOut[k].delivery(inFlight[o.LSN])
+			st.HasShared = st.HasShared || o.Delivery.Flags&store.Shared != 0
+			st.Out = append(st.Out, o)
+		case !pebble.IsCorruptionError(err):
+			return nil, nil, fmt.Errorf("read message %x: %w", messageKey(o.LSN, kindMessage), err)
+		default:
+			unreadable = append(unreadable, fetched{lsn: o.LSN, err: err})
+			if q.w.handedOut[k].qos == 2 { // the client may hold the identifier, so it gets a PUBREL
+				o.PubrecSeen = true
+				st.Out = append(st.Out, o)
+			}
+		}
 	}
-	return st, nil
+	return st, unreadable, nil
 }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/cockroachdb/pebble/v2"
+
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 )
 
@@ -28,7 +30,7 @@ func (s *segment) sparseBelow(next uint64) int64 {
 func (e *Engine) sweepLoop() {
 	for range clock.Ticks(e.life.Done(), sweepEvery) {
 		if err := e.sweep(); err != nil {
-			e.log.Error("tidy the store", "err", err)
+			e.log.Error("tidy the store", "err", damaged(err, e.o.Dir))
 		}
 	}
 }
@@ -110,13 +112,12 @@ func (e *Engine) thin(segments []*segment) error {
 	all := make([][]groupRecord, len(segments))
 	by := map[uint64]*queue{}
 	for i, s := range segments {
-		keys := between(messageKey(s.first, kindTargets), messageKey(s.end, kindTargets))
-		err := eachGroup(e.db, keys, func(key, v []byte) (uint64, error) {
-			all[i] = append(all[i], groupRecord{sidOf(key), bytes.Clone(v)})
+		groups := groupReader{db: e.db, next: s.first, each: func(key, v []byte) (uint64, error) {
 			n, err := eachTarget(v, func(_ uint64, _ uint32, sid uint64, _ deliveryOpts) { by[sid] = nil })
+			all[i] = append(all[i], groupRecord{sidOf(key), n, bytes.Clone(v)})
 			return n, inRecord(key, err)
-		})
-		if err != nil {
+		}}
+		if err := groups.readUpTo(s.end); err != nil && !pebble.IsCorruptionError(err) { // damage must not stop the others
 			return err
 		}
 	}
@@ -128,7 +129,8 @@ func (e *Engine) thin(segments []*segment) error {
 	var buf []byte
 	for i, s := range segments {
 		live, kept := map[*queue]map[uint64]bool{}, int64(0)
-		for _, g := range all[i] {
+		var emptied []span // runs of groups that have no messages left
+		for k, g := range all[i] {
 			e.mu.Lock()
 			if e.err != nil {
 				e.mu.Unlock()
@@ -138,16 +140,36 @@ func (e *Engine) thin(segments []*segment) error {
 				var n int64
 				buf, n = e.thinGroup(g, s, by, live, buf[:0])
 				kept += n
+				switch last := len(emptied) - 1; {
+				case n > 0:
+				case last >= 0 && emptied[last].last >= all[i][k-1].first:
+					emptied[last].last = g.first + g.entries - 1
+				default:
+					emptied = append(emptied, span{g.first, g.first + g.entries - 1})
+				}
 			}
 			e.mu.Unlock()
 		}
 		e.mu.Lock()
+		if e.err == nil && s.live > 0 {
+			e.bridge(emptied)
+		}
 		left := s.bytes * min(kept, s.kept) / s.kept // an estimate
 		e.thinned = append(e.thinned, &segment{first: s.first, end: s.end, bytes: s.bytes - left})
 		s.kept, s.bytes = max(kept, 1), left
 		e.mu.Unlock()
 	}
 	return nil
+}
+
+// bridge writes an empty group for each run of deleted groups. So the next start skips their blocks, which may be
+// damaged. The caller holds mu.
+func (e *Engine) bridge(emptied []span) {
+	for _, r := range emptied {
+		const messages = 0
+		e.open.batch.Set(messageKey(r.first, kindTargets), append(binary.AppendUvarint(nil, r.last-r.first+1), messages), nil)
+		e.open.due = true
+	}
 }
 
 // eachQueue calls f for every session while holding mu, which it releases from time to time. Sessions that start or end
@@ -204,8 +226,8 @@ func (q *queue) eachUnfinished(end uint64, f func(lsn uint64)) {
 
 // groupRecord is the stored record of a group's targets.
 type groupRecord struct {
-	first uint64
-	v     []byte
+	first, entries uint64
+	v              []byte
 }
 
 // listed is a message in the record of a group.
@@ -242,7 +264,7 @@ func (e *Engine) thinGroup(
 		}
 		b.Delete(messageKey(g.first+m.place, kindMessage), nil)
 	}
-	if kept == int64(len(out)) {
+	if kept > 0 && kept == int64(len(out)) {
 		return buf, kept
 	}
 	e.open.due = true
