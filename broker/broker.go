@@ -72,6 +72,7 @@ type Broker struct {
 	taps                 watchers[tap]
 	windows              qos.Pool
 	largePackets         largePackets
+	largeMessages        largeMessages
 	discarded            sync.Map  // PUBLISHes that are being skipped: *conn to *discardedPublish
 	readCheckers         sync.Pool // of *worker, see forbidden
 	draining             atomic.Bool

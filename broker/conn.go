@@ -189,7 +189,9 @@ func (c *conn) handleInput(t *worker, in []byte) (used int, err error) {
 			return used, err
 		}
 		if n > smallPacket && c.flags&flagLargePacket != 0 {
-			c.releaseLargePacket(t)
+			if err := c.finishLargePacket(t); err != nil {
+				return used, err
+			}
 		}
 		b := in[used : used+n : used+n]
 		t.publishFollows = used+n < len(in) && packet.FrameType(in[used+n:]) == packet.PUBLISH
@@ -429,6 +431,7 @@ func (c *conn) onGone(t *worker, err error) {
 	if c.flags&(flagLargePacket|flagAwaitsMemory) != 0 {
 		c.releaseLargePacket(t)
 	}
+	t.b.largeMessages.release(c, nil)
 	if c.flags&flagDiscarding != 0 {
 		t.b.discarded.Delete(c)
 	}

@@ -38,7 +38,7 @@ func (c *conn) reserveLargePacket(t *worker, b []byte) error {
 	if size <= smallPacket || c.state != stOnline {
 		return nil
 	}
-	if !t.b.largePackets.reserve(c, size, len(b), t.opts.fit(t.opts.MaxPartialBytes, DefaultMaxPartialBytes), t.nowNano) {
+	if !t.b.largePackets.reserve(c, size, len(b), t.opts.partialBytes(), t.nowNano) {
 		c.flags |= flagAwaitsMemory
 		return c.pause()
 	}
@@ -50,8 +50,11 @@ func (c *conn) reserveLargePacket(t *worker, b []byte) error {
 // releaseLargePacket gives back the memory of a packet, or ends the wait for it.
 func (c *conn) releaseLargePacket(t *worker) {
 	c.flags &^= flagLargePacket | flagAwaitsMemory
-	t.b.largePackets.release(c, t.opts.fit(t.opts.MaxPartialBytes, DefaultMaxPartialBytes), t.nowNano)
+	t.b.largePackets.release(c, t.opts.partialBytes(), t.nowNano)
 }
+
+// partialBytes returns the memory for large packets.
+func (o *Options) partialBytes() int64 { return o.fit(o.MaxPartialBytes, DefaultMaxPartialBytes) }
 
 func (r *largePackets) reserve(c *conn, size, have int, budget, now int64) bool {
 	r.mu.Lock()
@@ -67,6 +70,16 @@ func (r *largePackets) reserve(c *conn, size, have int, budget, now int64) bool 
 	}
 	r.waiting = append(r.waiting, a)
 	return false
+}
+
+// arrived notes that the packet of c is complete, so that it does not count as slow.
+func (r *largePackets) arrived(c *conn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if a, ok := r.arriving[c]; ok {
+		a.have = a.size
+		r.arriving[c] = a
+	}
 }
 
 // tryReserve reserves memory for a packet if there is enough. The caller holds mu.
@@ -114,6 +127,9 @@ func (r *largePackets) slowest(now int64) (c *conn) {
 	}
 	least := 0.0
 	for _, a := range r.arriving {
+		if a.have == a.size {
+			continue
+		}
 		past := now - a.since
 		if rate := float64(a.have) / float64(past); past >= int64(slowPacketTimeout) && (c == nil || rate < least) {
 			c, least = a.c, rate

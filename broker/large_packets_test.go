@@ -170,8 +170,9 @@ func TestSlowPacketMakesRoom(t *testing.T) {
 		t.Error("there was no time at all")
 	}
 	r.largePackets.mu.Lock()
-	for _, a := range r.largePackets.arriving {
+	for c, a := range r.largePackets.arriving {
 		a.since -= int64(time.Minute)
+		r.largePackets.arriving[c] = a
 	}
 	r.largePackets.waiting[0].since -= int64(time.Minute)
 	r.largePackets.mu.Unlock()
@@ -179,4 +180,55 @@ func TestSlowPacketMakesRoom(t *testing.T) {
 		t.Errorf("got %v", d)
 	}
 	expect[*packet.Ack](next)
+}
+
+// TestLargeMessagesWaitForTheStore checks that the store gets no large message while it has too many, and that small
+// packets do not wait.
+func TestLargeMessagesWaitForTheStore(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, io string) {
+		const size = 300_000
+		r, x := startScripted(t, Options{IO: io, MaxPartialBytes: 4 * size})
+		r.leaveSession("away", "t")
+		b := bytesOf(large("t", 1, size), 1, packet.V5)
+		first, second, third, small := r.client("first"), r.client("second"), r.client("third"), r.client("small")
+		inStore := func() (end func(error)) {
+			end = x.await(t, "publish")[0]
+			eventually(t, "the message to be counted", func() bool { return r.largeMessages.bytes.Load() == size })
+			return end
+		}
+		sendAndWait := func(p *peer) {
+			p.raw(b[:100])
+			eventually(t, "the packet to have room", func() bool { holders, _ := r.partial(); return holders == 1 })
+			p.raw(b[100:])
+			eventually(t, "the packet to wait", func() bool {
+				r.largeMessages.mu.Lock()
+				defer r.largeMessages.mu.Unlock()
+				return len(r.largeMessages.waiting) == 1
+			})
+		}
+		x.holdBack("publish")
+		first.raw(b)
+		end := inStore()
+		sendAndWait(second)
+		small.quiet()
+		end(nil)
+		expect[*packet.Ack](first)
+		end = inStore()
+		sendAndWait(third)
+		x.holdBack()
+		second.c.Close() // its message no longer counts
+		expect[*packet.Ack](third)
+		end(nil)
+	})
+}
+
+func TestLargestPacketFollowsTheMemory(t *testing.T) {
+	t.Parallel()
+	for set, want := range map[int]int{0: 1 << 20, DefaultMaxPacketSize: DefaultMaxPacketSize} {
+		o := Options{MaxMemory: 64 << 20, MaxPacketSize: set}
+		if o.setDefaults(); o.MaxPacketSize != want {
+			t.Errorf("MaxPacketSize %d became %d, want %d", set, o.MaxPacketSize, want)
+		}
+	}
 }

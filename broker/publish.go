@@ -182,6 +182,9 @@ func (c *conn) answerPublish(t *worker, p *packet.Publish, v sess.Verdict, out o
 		return c.refuseMessage(t, p, v, err)
 	case v.Ack == 0:
 	case out == pending:
+		if size := len(p.Payload()); size > smallPacket {
+			t.b.largeMessages.add(c, c.s.in.NextToken(), size)
+		}
 		c.s.in.Wait(v.Ack, p.ID) // until onCommitted
 	case out == unmatched && c.ver >= packet.V5:
 		c.ack(t, v.Ack, p.ID, packet.NoMatchingSubscribers)
@@ -215,6 +218,7 @@ func (c *conn) onCommitted(t *worker) error {
 	if results == nil || c.s.in == nil { // without in, they belong to an earlier connection
 		return nil
 	}
+	t.b.largeMessages.release(c, results)
 	var fatal error
 	for _, r := range results {
 		code := packet.Success

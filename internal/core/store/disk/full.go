@@ -55,7 +55,8 @@ func (e *Engine) logFull(full bool, blocked *bool) {
 		e.log.Error("data directory cannot be written; durable messages are rejected", "dir", e.o.Dir, "err", (*cause).Error())
 	case full:
 		*blocked = false
-		e.log.Error("disk is full; durable messages are rejected", append([]any{"dir", e.o.Dir}, s.whyFull()...)...)
+		e.log.Error("disk is full; durable messages are rejected unless their subscribers are connected and keep up",
+			append([]any{"dir", e.o.Dir}, s.whyFull()...)...)
 	case *blocked:
 		e.log.Info("data directory can be written again; durable messages are accepted", "dir", e.o.Dir)
 	default:
