@@ -76,9 +76,13 @@ test: ## all tests of the module; of many similar cases they try a sample
 test-long: ## the same tests with all cases; a missing program is an error
 	@CI=1 $(MAKE) --no-print-directory test
 
-# By default, the race detector sleeps for a second at each exit, and maps new pages for each large allocation.
-test-race: ## the same tests with the race detector; needs a C compiler
-	GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=67108864" $(TEST) -race -timeout 30m $(PACKAGES)
+# The race detector makes code five to ten times slower, so it gets only the packages whose code or tests start goroutines
+# or a broker. By default it sleeps for a second at each exit, and maps new pages for each large allocation.
+CONCURRENT = $(GO) list -f '{{.Dir}}' $(PACKAGES) | while read -r dir; do \
+	grep -qsE '^[[:space:]]*go [a-z(]|\.Go\(|background\.|broker\.New|inprocess\.' "$$dir"/*.go && echo "$$dir"; done
+
+test-race: ## the tests of concurrent code with the race detector; needs a C compiler
+	GORACE="atexit_sleep_ms=20 clear_shadow_mmap_threshold=67108864" $(TEST) -race -timeout 30m $$($(CONCURRENT))
 
 test-kafka: ## the example that writes to Kafka, a module of its own, against a simulated Kafka
 	cd examples/kafka && $(GO) vet ./... && $(GO) test -count=1 ./...
