@@ -116,6 +116,7 @@ func TestMemory(t *testing.T) {
 // TestLinearTime checks that parsing takes linear time. These packets parse in milliseconds; with quadratic time they
 // would take more than a minute.
 func TestLinearTime(t *testing.T) {
+	need.NoRace(t)
 	if need.Race {
 		t.Skip("the race detector is slow")
 	}

@@ -44,10 +44,10 @@ func Program(t testing.TB, name string) string {
 	return path
 }
 
-// NoRace skips a test that counts allocations or bytes, which the race detector changes.
+// NoRace skips a test under the race detector: one that counts allocations, or processes much data in one goroutine.
 func NoRace(t testing.TB) {
 	t.Helper()
 	if Race {
-		t.Skip("the race detector changes what this test measures")
+		t.Skip("the race detector distorts this test, and has nothing to find in it")
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -52,6 +53,7 @@ func subscribed(filter func(i int) string) func(n int) any {
 }
 
 func TestMemory(t *testing.T) {
+	need.NoRace(t)
 	const n = 100_000
 	for _, f := range fillings {
 		before := heap()

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -54,6 +55,7 @@ func TestCache(t *testing.T) {
 
 // TestCacheIsBounded checks that neither long names nor many overlapping subscribers make a cache large.
 func TestCacheIsBounded(t *testing.T) {
+	need.NoRace(t)
 	table := NewTable[*sess]()
 	for i := range 3000 {
 		to := &sess{n: i}

@@ -5,10 +5,13 @@ import (
 	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestSlots lets a table grow and shrink, with colliding hashes, and compares it with a map.
 func TestSlots(t *testing.T) {
+	need.NoRace(t)
 	var s *slots[*sess]
 	tombstone := &node[*sess]{from: isTombstone}
 	hash := func(i int) uint32 { return uint32(i/2) * 0x9e3779b1 }                // two nodes for each hash

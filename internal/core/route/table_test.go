@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unsafe"
 
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -207,6 +208,7 @@ func TestManyGroups(t *testing.T) {
 
 // TestForgetLongList ends the sessions of a long list in three ways, and checks the counts and the memory.
 func TestForgetLongList(t *testing.T) {
+	need.NoRace(t)
 	for _, what := range []string{"#", "a/b", "$share/g/a/#"} {
 		table, f := NewTable[*sess](), filter(t, what)
 		gone := func(s *sess) bool { return s.gone }
@@ -317,6 +319,7 @@ func TestWalkIsBounded(t *testing.T) {
 
 // TestChurn checks that nothing is left of filters that come and go.
 func TestChurn(t *testing.T) {
+	need.NoRace(t)
 	table, a := NewTable[*sess](), &sess{}
 	stay := filter(t, "dev/stay/+/x/#")
 	table.Subscribe(stay, Sub[*sess]{To: a}, true)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 func TestLongJunkIsRefusedEarly(t *testing.T) {
@@ -22,6 +23,7 @@ func TestLongJunkIsRefusedEarly(t *testing.T) {
 }
 
 func TestLongLineIsRead(t *testing.T) {
+	need.NoRace(t)
 	const begin, end = `{"type":"retained","payload":"`, `","qos":1}`
 	for _, size := range []int{shortFields, shortFields + 1, shortFields + 4, shortFields + 7, shortFields + 100_000} {
 		want, got := size-len(begin)-len(end), 0
@@ -37,6 +39,7 @@ func TestLongLineIsRead(t *testing.T) {
 
 // TestLargestMessageFitsInALine checks each way in which JSON writes a byte.
 func TestLargestMessageFitsInALine(t *testing.T) {
+	need.NoRace(t)
 	const each = 1 << 20
 	for _, written := range []string{"x", `\n`, `\u0000`} {
 		part := bytes.Repeat([]byte(written), each)
