@@ -29,7 +29,7 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 			s.Queued, s.QueuedBytes)
 	}
 	if s := from.Stats(); exceeds(int64(s.Retained), int64(rules.MaxRetained)) || exceeds(s.RetainedBytes, rules.MaxRetainedBytes) {
-		return nil, fmt.Errorf("it has %d retained messages of %d bytes: raise limits.memory, or the limits in section retain, on all nodes",
+		return nil, fmt.Errorf("it has %d retained messages of %d bytes: raise limits.memory or the limits in section retain on all nodes",
 			s.Retained, s.RetainedBytes)
 	}
 	var sessions []store.StoredSession
