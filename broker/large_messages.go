@@ -3,8 +3,6 @@ package broker
 import (
 	"sync"
 	"sync/atomic"
-
-	"github.com/myelin-mqtt/myelin/internal/base/budget"
 )
 
 // largeMessages limits the large messages that wait for the store, which needs many copies of each. While it has enough
@@ -19,16 +17,6 @@ type largeMessages struct {
 
 // storeShare is the part of Options.MaxPartialBytes from which the store gets no further large messages.
 const storeShare = 16
-
-// largestPacket returns the default of MaxPacketSize. The database needs about twenty copies of a message to write,
-// compact and read it, and the rest of the broker needs memory, too.
-func (o *Options) largestPacket() int {
-	const rest = 32 << 20
-	if o.MaxMemory <= 0 {
-		return DefaultMaxPacketSize
-	}
-	return int(budget.Memory(max(o.MaxMemory-rest, 1)).Share(DefaultMaxPacketSize))
-}
 
 // finishLargePacket is called before a large packet is handled. It gives back its memory, or pauses the client if the
 // store has to catch up first.

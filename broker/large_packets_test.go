@@ -222,13 +222,3 @@ func TestLargeMessagesWaitForTheStore(t *testing.T) {
 		end(nil)
 	})
 }
-
-func TestLargestPacketFollowsTheMemory(t *testing.T) {
-	t.Parallel()
-	for set, want := range map[int]int{0: 1 << 20, DefaultMaxPacketSize: DefaultMaxPacketSize} {
-		o := Options{MaxMemory: 64 << 20, MaxPacketSize: set}
-		if o.setDefaults(); o.MaxPacketSize != want {
-			t.Errorf("MaxPacketSize %d became %d, want %d", set, o.MaxPacketSize, want)
-		}
-	}
-}

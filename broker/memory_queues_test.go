@@ -57,7 +57,7 @@ const testRoom = 2 << 20
 
 // startWithRoom starts a broker whose clients may hold testRoom. The memory of the test process does not count.
 func startWithRoom(t *testing.T, o Options) *running {
-	o.MaxMemory, o.MaxPacketSize, o.SysInterval = 4*testRoom, DefaultMaxPacketSize, -1
+	o.MaxMemory, o.SysInterval = 4*testRoom, -1
 	o.memoryInUse = func() int64 { return 0 }
 	return startStill(t, o)
 }

@@ -97,7 +97,7 @@ type Options struct {
 	MaxHandshakes int `key:"limits.max_handshakes" default:"1024" range:"1..1048576" reload:"restart"`
 	// MaxPacketSize is the largest packet from a client, with its fixed header. MQTT 5 clients learn it, and are
 	// disconnected if they exceed it. A larger message from an older client is acknowledged and dropped, because the
-	// client would send it again forever. The default shrinks if MaxMemory is below 544 MiB.
+	// client would send it again forever.
 	MaxPacketSize int `key:"limits.max_packet_size,bytes" default:"16MiB" range:"16..268435455" go:"0..268435460"`
 	// MaxPayloadSize is the largest payload of a message from a client. A message with a larger one is acknowledged
 	// (MQTT 5: reason code 0x97) and dropped. 0: no limit except that of the packet.
@@ -374,7 +374,6 @@ func (o *Options) setDefaults() {
 	if limit := debug.SetMemoryLimit(-1); o.MaxMemory == 0 && limit < math.MaxInt64 { // -1 only reads the limit
 		o.MaxMemory = limit
 	}
-	def(&o.MaxPacketSize, o.largestPacket())
 	setting.SetDefaults(setting.Keys(reflect.TypeOf(*o)), o)
 	def(&o.ReservedFiles, min(DefaultReservedFiles, transport.MaxFiles()/8))
 	if o.Durability == "" {

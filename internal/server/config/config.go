@@ -68,8 +68,6 @@ type Source struct {
 	File      string  // "": there is none
 	EmptyFile string  // the name of the file, if it has nothing but comments
 	Listeners []Fault // the place of each listener; none for the default ones
-	// DefaultPacketSize says that nothing has set limits.max_packet_size.
-	DefaultPacketSize bool
 }
 
 // Retain holds the opposite of broker.RetainOptions.Disabled.

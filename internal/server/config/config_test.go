@@ -117,7 +117,7 @@ func TestKeysCoverConfig(t *testing.T) {
 		"Bridges", "Sinks",
 		"Quotas.Users", "Quotas.Roles", "Quotas.Listeners", "Authentication.Listeners", "Authentication.Patience", "Authentication.Logger",
 		"Authentication.Node", "Authentication.SameFiles", "Authentication.CertificateRoles",
-		"Source.File", "Source.EmptyFile", "Source.Listeners", "Source.DefaultPacketSize",
+		"Source.File", "Source.EmptyFile", "Source.Listeners",
 		"Authentication.Stored.Table", "Authentication.Stored.OnlyMarkedPlain", "Authentication.Stored.Replaced",
 	} {
 		delete(fields, derived)

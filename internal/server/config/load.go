@@ -36,8 +36,6 @@ func Load(file string, env []string, flags []Flag) (Config, Faults) {
 	l.checkHistory()
 	l.mergeListeners()
 	l.mergeQuotas()
-	_, set := l.places["limits.max_packet_size"]
-	l.cfg.Source.DefaultPacketSize = !set
 	return l.cfg, l.sorted()
 }
 

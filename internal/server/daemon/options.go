@@ -13,9 +13,6 @@ func options(c config.Config) broker.Options {
 	o := c.Broker
 	o.DataDir, o.Durability = c.Data, c.Durability
 	o.RefuseEmptyClientID, o.Retain.Disabled = !c.AllowEmptyClientID, !c.Retain.Enabled
-	if c.Source.DefaultPacketSize {
-		o.MaxPacketSize = 0 // the broker fits it to the memory
-	}
 	for _, l := range c.Listeners {
 		own := l.Settings(c)
 		own.Access.Origins = origins(l, c, own.Access.Origins)

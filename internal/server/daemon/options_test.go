@@ -3,8 +3,6 @@ package daemon
 import (
 	"io"
 	"log/slog"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -32,8 +30,7 @@ func isOwn(k config.Key) bool {
 // TestEveryKeyHasAnEffect: each setting, changed alone, changes the broker's options, or is one that this package acts
 // on.
 func TestEveryKeyHasAnEffect(t *testing.T) {
-	defaults, _ := config.Load("", nil, nil)
-	before := options(defaults)
+	before := options(config.Default())
 	for _, k := range config.Keys() {
 		if k.Name == "authentication.methods" {
 			continue // it also changes the default origins
@@ -231,20 +228,6 @@ func TestOrigins(t *testing.T) {
 		}
 		if got := origins(x.l, c, []string{"*"}); len(got) != 1 || got[0] != "*" {
 			t.Errorf("%q where somebody has said *", got)
-		}
-	}
-}
-
-// TestPacketSizeIsLeftToTheBroker checks that the broker can tell the default from the same value that was set.
-func TestPacketSizeIsLeftToTheBroker(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "myelin.yaml")
-	for text, want := range map[string]int{"{}": 0, "limits: {max_packet_size: 16MiB}": 16 << 20} {
-		if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		c, faults := config.Load(file, nil, nil)
-		if got := options(c).MaxPacketSize; got != want || len(faults) > 0 {
-			t.Errorf("%s: got %d, want %d; %v", text, got, want, faults)
 		}
 	}
 }
