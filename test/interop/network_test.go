@@ -149,6 +149,7 @@ func (s *station) client(t *testing.T, id, filter string, h mqtt.Handler) (c *mq
 	waitUntil(t, "station "+s.name, func() bool {
 		c, err = mqtt.Dial(t.Context(), s.urls[0], mqtt.Options{
 			Servers: s.urls, ClientID: id, SessionExpiry: time.Hour, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond,
+			Inbox: 4096, ReceiveMaximum: 4096, // Mosquitto's window must not fill, see newStation
 		})
 		return err == nil
 	})
