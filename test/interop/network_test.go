@@ -3,6 +3,7 @@ package interop
 import (
 	"flag"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"net"
 	"os"
@@ -73,9 +74,11 @@ func newStation(t *testing.T, name string) *station {
 		must(t, err)
 		t.Cleanup(func() { proxy.Close() })
 		s.urls, s.proxies = append(s.urls, "tcp://"+addr), append(s.proxies, proxy)
-		if name == "M" { // version 2.0.11 loses the order of messages when its window is full
+		// Version 2.0.11 loses the order of messages when its window is full. It reads acknowledgements more slowly than
+		// it sends the messages of several publishers, so a reader needs a large window.
+		if name == "M" {
 			host, number, _ := net.SplitHostPort(addr)
-			const settings = "\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 1000\nset_tcp_nodelay true\n"
+			const settings = "\nallow_anonymous true\nmax_queued_messages 0\nmax_inflight_messages 30000\nset_tcp_nodelay true\n"
 			s.conf = "listener " + number + " " + host + settings + "persistence true\npersistence_location " + s.dir + "/\n"
 			s.nodes = []*broker{{tcp: addr}}
 			return s
@@ -149,7 +152,7 @@ func (s *station) client(t *testing.T, id, filter string, h mqtt.Handler) (c *mq
 	waitUntil(t, "station "+s.name, func() bool {
 		c, err = mqtt.Dial(t.Context(), s.urls[0], mqtt.Options{
 			Servers: s.urls, ClientID: id, SessionExpiry: time.Hour, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond,
-			Inbox: 4096, ReceiveMaximum: 4096, // Mosquitto's window must not fill, see newStation
+			Inbox: 30000, ReceiveMaximum: 30000, // Mosquitto's window must not fill, see newStation
 		})
 		return err == nil
 	})
@@ -228,6 +231,16 @@ func (x *series) everywhere() int64 {
 	return least
 }
 
+// slowest returns how many messages of each series have reached all stations. Publishers wait for it, or the
+// acknowledgements of a bridge would pile up in front of its own messages.
+func slowest(all map[string]*series) int64 {
+	least := int64(math.MaxInt64)
+	for _, x := range all {
+		least = min(least, x.everywhere())
+	}
+	return least
+}
+
 func disturb(t *testing.T, all []*station) {
 	byTopic := map[string]*series{}
 	for _, s := range all {
@@ -255,7 +268,7 @@ func disturb(t *testing.T, all []*station) {
 			c, x := s.client(t, name, "", nil), byTopic[name]
 			publishers.Go(func() {
 				for !enough.Load() {
-					if x.sent.Load() > x.everywhere()+40 {
+					if x.sent.Load() > slowest(byTopic)+40 {
 						time.Sleep(10 * time.Millisecond)
 						continue
 					}
