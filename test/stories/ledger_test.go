@@ -293,7 +293,7 @@ func (m *model) receive(e event) {
 
 // isLikelier reports whether an empty message with this QoS is rather that of c than that of an older claim.
 func (m *model) isLikelier(c, older *claim, q packet.QoS) bool {
-	return m.mayBeLost(older) && !m.mayBeLost(c) || c.group != nil && c.qos == q && older.qos > q
+	return !c.optional && (m.mayBeLost(older) && !m.mayBeLost(c) || c.group != nil && c.qos == q && older.qos > q)
 }
 
 // checkIdentifier fails unless a packet identifier of a durable session is new, or repeats its message with DUP. No
