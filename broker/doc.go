@@ -26,7 +26,7 @@
 //     clients, and suspend.go keeps the subscriptions that they deny. read_filter.go applies the access rules to each
 //     message.
 //   - client_limits.go, quota.go, quota_expiry.go and reconnects.go limit one client.
-//   - descriptors.go, large_packets.go, memory_queues.go and load.go limit all clients together.
+//   - descriptors.go, large_packets.go, large_messages.go, memory_queues.go and load.go limit all clients together.
 //
 // Diagnostics, which the protocol calls and which decide nothing:
 //
