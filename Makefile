@@ -77,7 +77,7 @@ test-long: ## the same tests with all cases; a missing program is an error
 	@CI=1 $(MAKE) --no-print-directory test
 
 # The race detector makes code five to ten times slower, so it gets only the packages whose code or tests start goroutines
-# or a broker. By default it sleeps for a second at each exit, and maps new pages for each large allocation.
+# or a broker. GORACE keeps it from sleeping for a second at each exit, and from mapping pages for each large allocation.
 CONCURRENT = $(GO) list -f '{{.Dir}}' $(PACKAGES) | while read -r dir; do \
 	grep -qsE '^[[:space:]]*go [a-z(]|\.Go\(|background\.|broker\.New|inprocess\.' "$$dir"/*.go && echo "$$dir"; done
 

@@ -15,7 +15,7 @@ type largeMessages struct {
 	waiting []*conn
 }
 
-// storeShare is the part of Options.MaxPartialBytes from which the store gets no further large messages.
+// Further large messages wait while the store has more than Options.MaxPartialBytes / storeShare bytes of them.
 const storeShare = 16
 
 // finishLargePacket is called before a large packet is handled. It gives back its memory, or pauses the client if the
@@ -30,7 +30,7 @@ func (c *conn) finishLargePacket(t *worker) error {
 	return nil
 }
 
-// mustWait reports whether the store has more than most bytes. If so, c is woken when it has less than now.
+// mustWait reports whether the store has more than most bytes. If so, release wakes c when it frees any.
 func (r *largeMessages) mustWait(c *conn, most int64) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()

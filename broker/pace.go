@@ -92,7 +92,7 @@ type pacing struct {
 	program    burstMeter   // of all calls of Broker.Publish
 	waiting    atomic.Int64 // publishers
 	parked     atomic.Int64 // bytes
-	resumed    atomic.Int64 // when the broker has started, if there may be sessions from before
+	resumed    atomic.Int64 // when the broker started; 0 if it is a single broker that recovered no session
 }
 
 // Looking at a queue takes its lock. So while no queue is above the first mark, a loop looks only at the queues of one

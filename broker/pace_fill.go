@@ -95,7 +95,8 @@ func (t *worker) awayFill(sub *route.Sub[*session], o *store.Offer) (f store.Fil
 	return store.Fill{QueueName: store.QueueName{Of: s.ClientID()}, Percent: percent, Expected: percent, Away: true}, true
 }
 
-// expectsBack reports whether a client was absent when the broker has just started, or has just left with a backlog.
+// expectsBack reports whether publishers wait for an absent client. They do for store.AwayLimit after the start of the
+// broker, and after the client has left with a backlog.
 func (t *worker) expectsBack(s *session, o *store.Offer) bool {
 	left := int64(s.awaySince.Load()) * 1e9
 	if o.Started != 0 && left <= o.Started {

@@ -85,8 +85,8 @@ type Offer struct {
 	Publisher string
 	Crowd     int // see session.Totals
 	Groups    int // the shared subscriptions that match
-	// Started is when the broker has started, as Node.Now, if that is less than AwayLimit ago. Otherwise it is 0. The
-	// clients that have left before are expected back.
+	// Started is when the broker started, as Node.Now. Publishers wait for the clients that left before that time. It
+	// is 0 once AwayLimit has passed.
 	Started int64
 }
 
