@@ -39,7 +39,8 @@ type flow struct {
 	next       int                  // no message before this index has to be sent
 	unanswered map[uint16]*transfer // sent, and waiting for a PUBACK or PUBREC
 	incomplete map[uint16]bool      // accepted, and waiting for a PUBCOMP
-	held       map[uint16]bool      // the packet identifiers in the queue, if the sender has MQTT 3.1.1
+	held       map[uint16]*transfer // the last incoming message in the queue with each packet identifier
+	unreleased map[uint16]bool      // incoming, and between their PUBREC and their PUBREL
 	released   map[uint16]*awaited  // whose PUBREL is sent
 	pubacks    int                  // bytes of PUBACKs among the sender's unsent ones
 	accepted   int                  // messages that are not counted yet
@@ -71,7 +72,7 @@ func (l *Link) newFlow(ctx context.Context, d Direction, from, to *peer) *flow {
 		link: l, direction: d, from: from, to: to, cautious: 1, maxUnsent: int(budget.OfProgram().Share(maxUnsent)),
 		reject:     func(m *forward.Message, why error) error { return l.q.Reject(ctx, m, why) },
 		unanswered: map[uint16]*transfer{}, incomplete: map[uint16]bool{}, released: map[uint16]*awaited{},
-		held: map[uint16]bool{},
+		held: map[uint16]*transfer{}, unreleased: map[uint16]bool{},
 	}
 }
 
@@ -102,10 +103,10 @@ func dispatch(b batch, sends, receives *flow) error {
 func (f *flow) onPublish(p *packet.Publish, stamp stampframe.Stamp) error {
 	t := &transfer{Publish: p, stamp: stamp, arrived: f.now}
 	switch {
-	case f.held[p.ID]: // a broker with MQTT 3.1.1 may repeat a message on the same connection
 	case p.QoS() > 0:
-		if f.from.version < packet.V5 {
-			f.held[p.ID] = true
+		isRepeat := f.absorbRepeat(t)
+		if isRepeat {
+			return nil
 		}
 		// Some brokers exceed the Receive Maximum when they resume a session, so only the packet identifiers are a
 		// limit.
@@ -137,11 +138,13 @@ func (f *flow) advance() {
 			answer = packet.PUBREC
 		}
 		before := len(f.from.unsent)
-		f.from.ack(answer, t.ID)
+		awaited := f.settle(t)
+		if awaited {
+			f.from.ack(answer, t.ID)
+		}
 		if answer == packet.PUBACK {
 			f.pubacks += len(f.from.unsent) - before
 		}
-		delete(f.held, t.ID)
 		if f.direction == Out {
 			f.link.doubt.passed(t)
 		}
@@ -153,11 +156,20 @@ func (f *flow) advance() {
 func (f *flow) fill() {
 	for f.next < len(f.queue) && f.hasRoom() {
 		t := f.queue[f.next]
+		due := !t.sent && !t.done
+		if due && f.mustWait(t) {
+			return
+		}
 		f.next++
-		if !t.sent && !t.done {
+		if due {
 			f.send(t)
 		}
 	}
+}
+
+// mustWait reports whether the next message cannot go yet, although the receiver has room.
+func (f *flow) mustWait(t *transfer) bool {
+	return f.unanswered[t.ID] != nil
 }
 
 func (f *flow) hasRoom() bool {
@@ -237,6 +249,7 @@ func (f *flow) postpone(t *transfer, why error) {
 }
 
 func (f *flow) onRelease(id uint16) {
+	delete(f.unreleased, id)
 	if f.to.maxQoS < 2 {
 		f.onComplete(id)
 		return

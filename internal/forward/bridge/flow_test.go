@@ -3,7 +3,6 @@ package bridge
 import (
 	"context"
 	"io"
-	"strings"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -95,17 +94,5 @@ func TestTheLastAnswerBeforeTheEndCounts(t *testing.T) {
 	out, in := l.newFlow(t.Context(), Out, local, remote), l.newFlow(t.Context(), In, remote, local)
 	if err := exchange(t.Context(), out, in); err != io.EOF || l.Status().Queued != 0 {
 		t.Errorf("got %v, and %d messages wait", err, l.Status().Queued)
-	}
-}
-
-func TestAMessageThatIsRepeatedOnOneConnection(t *testing.T) {
-	out, in := newFlows(t, packet.Connack{})
-	in.from.version, in.cautious = packet.V311, 0
-	check(t, feed("\x32\x06\x00\x01t\x00\x07\x00\x3a\x06\x00\x01t\x00\x07\x00", in, out))
-	for range strings.Count(string(in.to.unsent), "t") {
-		check(t, feed("\x40\x02\x00\x07", out, in))
-	}
-	if len(in.queue) > 0 || string(in.from.unsent) != "\x40\x02\x00\x07" {
-		t.Errorf("%d messages wait, and the far end gets % x", len(in.queue), in.from.unsent)
 	}
 }

@@ -1,0 +1,52 @@
+package bridge
+
+import (
+	"bytes"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A far end may repeat a PUBLISH on one connection when the acknowledgement is late. MQTT 5 forbids that, but some do.
+//
+// A repeat with QoS 1 that crosses the PUBACK counts as a new message. The far end may then use the packet identifier
+// again while that copy is still in the queue, so an identifier alone does not make a repeat.
+
+// absorbRepeat reports whether a message with QoS 1 or 2 repeats one that this connection has brought already.
+func (f *flow) absorbRepeat(t *transfer) bool {
+	if f.direction == Out {
+		return false
+	}
+	if t.QoS() == 2 && f.unreleased[t.ID] { // in the queue its PUBREL could overtake it, and it would arrive twice
+		f.from.ack(packet.PUBREC, t.ID)
+		return true
+	}
+	old := f.held[t.ID]
+	if old != nil && t.repeats(old) {
+		return true
+	}
+	f.held[t.ID] = t
+	return false
+}
+
+func (t *transfer) repeats(old *transfer) bool {
+	if t.QoS() != old.QoS() {
+		return false
+	}
+	return t.QoS() == 2 || t.Dup() && bytes.Equal(t.Topic(), old.Topic()) && bytes.Equal(t.Payload(), old.Payload())
+}
+
+// settle notes that a message leaves the queue, and reports whether the sender waits for its acknowledgement. It does
+// not if it has given the identifier to a later message.
+func (f *flow) settle(t *transfer) bool {
+	if f.direction == Out {
+		return true
+	}
+	if f.held[t.ID] != t {
+		return false
+	}
+	delete(f.held, t.ID)
+	if t.QoS() == 2 {
+		f.unreleased[t.ID] = true
+	}
+	return true
+}
