@@ -18,8 +18,9 @@ import (
 
 // formula is the expression of a setting, in which what a payload lacks is null, as in SQL.
 type formula struct {
-	path    string // of its setting
-	program *vm.Program
+	path         string // of its setting
+	needsPayload bool
+	program      *vm.Program
 }
 
 // environment returns the names that expressions can use.
@@ -47,12 +48,23 @@ func (s *sink) expression(path, source string) *formula {
 }
 
 func (s *sink) compileExpression(path, source string) (*formula, error) {
-	program, err := expression.Compile(source, s.environment(), expr.Patch(tolerance{}), expr.Function(memberFunction, member),
-		expr.Function(operatorFunction, operate))
+	var uses usesPayload
+	program, err := expression.Compile(source, s.environment(), expr.Patch(&uses), expr.Patch(tolerance{}),
+		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate))
 	if err != nil {
 		return nil, err
 	}
-	return &formula{path, program}, nil
+	return &formula{path: path, needsPayload: bool(uses), program: program}, nil
+}
+
+// usesPayload finds out whether an expression needs the decoded payload.
+type usesPayload bool
+
+// Visit implements ast.Visitor.
+func (u *usesPayload) Visit(node *ast.Node) {
+	if name, ok := (*node).(*ast.IdentifierNode); ok && (name.Value == "payload" || name.Value == "$env") {
+		*u = true
+	}
 }
 
 // optional is like expression, and returns nil for an empty setting.
@@ -65,7 +77,11 @@ func (s *sink) optional(path, source string) *formula {
 
 // of evaluates the expression. Its error is a rejection.
 func (e *formula) of(r *record) (any, error) {
-	v, err := expression.Evaluate(e.program, r.facts())
+	facts, err := r.facts(e.needsPayload)
+	if err != nil {
+		return nil, reject("%s: %w", e.path, err)
+	}
+	v, err := expression.Evaluate(e.program, facts)
 	if err != nil {
 		return nil, reject("%s: %w", e.path, err)
 	}

@@ -120,7 +120,7 @@ type lineWriter struct {
 
 // append appends the line for a message, unless it has no number.
 func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
-	all, err := fields(r.Payload)
+	all, _, err := fields(r.Payload)
 	if len(all) == 0 {
 		return b, err
 	}
@@ -135,14 +135,14 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 		}
 	}
 	for i, f := range all {
-		all[i].name = percent(f.name, unwritable)
-		if f.name == "time" || slices.Contains(w.tags, f.name) {
-			all[i].name += "_"
+		all[i].Name = percent(f.Name, unwritable)
+		if f.Name == "time" || slices.Contains(w.tags, f.Name) {
+			all[i].Name += "_"
 		}
 	}
 	separator := byte(' ')
 	for _, f := range unique(all) {
-		b = strconv.AppendFloat(append(appendName(append(b, separator), f.name), '='), f.value, 'g', -1, 64)
+		b = strconv.AppendFloat(append(appendName(append(b, separator), f.Name), '='), f.Number, 'g', -1, 64)
 		separator = ','
 	}
 	ns := r.at.UnixNano()

@@ -22,7 +22,7 @@ func TestLines(t *testing.T) {
 		{"a/1", `{"time":1,"x":2,"":3}`, `mqtt,topic=a/1,x=1 time_=1,value=3,x_=2`},
 		{"a/1", `{"a b,c=d":4,"e\\":5,"\n\"":6}`, `mqtt,topic=a/1,x=1 %0A%22=6,a\ b\,c\=d=4,e%5C=5`},
 		{`a/b c,d=\`, "1", `mqtt,topic=a/b\ c\,d\=%5C,x=b\ c\,d\=%5C value=1`},
-		{"a/1", `{"s":"21","huge":1e999}`, ""},
+		{"a/1", `{"s":"021","huge":1e999}`, ""},
 		{"a/1", "", ""},
 		{"a/1", "[" + strings.Repeat("1,", maxFields) + "1]", rejected},
 		{"a/1", strings.Repeat("[", 5000) + "1" + strings.Repeat("]", 5000), rejected},

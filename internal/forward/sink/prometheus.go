@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
@@ -70,9 +71,9 @@ func newPrometheus(s *sink) destination {
 		name: ValuesPath,
 		open: func(secret.Place) (writer, error) { return &gauges{Values: s.values}, nil },
 		preview: func(r *record) (text string, _ error) {
-			all, err := fields(r.Payload)
+			all, _, err := fields(r.Payload)
 			for _, f := range all {
-				text += series{r.Topic, f.name}.line(f.value)
+				text += series{r.Topic, f.Name}.line(f.Number)
 			}
 			return strings.TrimSuffix(text, "\n"), err
 		},
@@ -94,7 +95,7 @@ func (g *gauges) close() {
 
 func (g *gauges) write(_ context.Context, q *forward.Queue, all []*record) error {
 	for _, r := range all {
-		numbers, err := fields(r.Payload)
+		numbers, _, err := fields(r.Payload)
 		if err != nil {
 			return err
 		}
@@ -109,7 +110,7 @@ func (g *gauges) write(_ context.Context, q *forward.Queue, all []*record) error
 }
 
 // set stores the numbers of a message, and reports whether there was room for all.
-func (g *gauges) set(r *record, numbers []field) (fit bool) {
+func (g *gauges) set(r *record, numbers []reading.Field) (fit bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.series == nil {
@@ -121,9 +122,9 @@ func (g *gauges) set(r *record, numbers []field) (fit bool) {
 	}
 	fit = true
 	for _, f := range numbers {
-		s := series{r.Topic, f.name}
+		s := series{r.Topic, f.Name}
 		if _, known := g.series[s]; known || len(g.series) < maxSeries {
-			g.series[s] = sample{f.value, r.Time, g}
+			g.series[s] = sample{f.Number, r.Time, g}
 		} else {
 			fit = false
 		}

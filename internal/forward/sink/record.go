@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -70,61 +71,26 @@ func variables() map[string]any {
 	}
 }
 
-// facts returns the variables for expressions.
-func (r *record) facts() map[string]any {
+// facts returns the variables for expressions. It decodes the payload only if that is needed, because it can fail.
+func (r *record) facts(needsPayload bool) (map[string]any, error) {
 	if r.vars == nil {
 		user := map[string]any{}
 		for _, u := range r.User {
 			user[u.Key] = u.Value
 		}
 		r.vars = map[string]any{
-			"payload": decode(r.Payload), "text": string(r.Payload), "topic": r.Topic, "size": len(r.Payload), "user": user,
-			"time": r.at.UTC(), "client": r.Client,
+			"text": string(r.Payload), "topic": r.Topic, "size": len(r.Payload), "user": user, "time": r.at.UTC(), "client": r.Client,
 		}
 		maps.Copy(r.vars, r.levels)
 	}
-	return r.vars
-}
-
-// decode returns the value of a payload if it is JSON, and otherwise its text. Whole numbers keep all their digits.
-func decode(payload []byte) any {
-	d := json.NewDecoder(bytes.NewReader(payload))
-	d.UseNumber()
-	root := make([]any, 1)
-	if d.Decode(&root[0]) != nil || len(bytes.Trim(payload[d.InputOffset():], " \t\r\n")) > 0 {
-		return string(payload)
-	}
-	todo := []any{root}
-	convert := func(v any) any {
-		switch v := v.(type) {
-		case json.Number:
-			if n, err := strconv.Atoi(string(v)); err == nil {
-				return n
-			} else if n, err := v.Int64(); err == nil { // on a machine with 32 bits
-				return n
-			} else if x, err := v.Float64(); err == nil {
-				return x
-			}
-		case []any, map[string]any:
-			todo = append(todo, v)
+	if _, decoded := r.vars["payload"]; needsPayload && !decoded {
+		payload, err := reading.Decode(r.Payload)
+		if err != nil {
+			return nil, err
 		}
-		return v
+		r.vars["payload"] = payload
 	}
-	for len(todo) > 0 {
-		last := todo[len(todo)-1]
-		todo = todo[:len(todo)-1]
-		switch v := last.(type) {
-		case []any:
-			for i := range v {
-				v[i] = convert(v[i])
-			}
-		case map[string]any:
-			for key := range v {
-				v[key] = convert(v[key])
-			}
-		}
-	}
-	return root[0]
+	return r.vars, nil
 }
 
 // number returns a value as a float if it is a number.

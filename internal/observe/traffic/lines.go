@@ -1,16 +1,12 @@
 package traffic
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/json"
 	"maps"
-	"math"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -171,60 +167,22 @@ type number struct {
 // maxNumbers is how many numbers of a payload are followed.
 const maxNumbers = 32
 
-// numbersIn finds the numbers in a payload: a plain number, or those inside JSON or CBOR. A string counts if it
-// contains only a number.
+// numbersIn returns the first numbers in a payload.
 func numbersIn(payload []byte) (all []number) {
 	if len(payload) > MaxJSON {
 		return nil
 	}
-	if v, ok := parseNumber(string(bytes.TrimSpace(payload))); ok {
-		return []number{{"", v}}
+	fields, err := reading.Fields(payload)
+	if err != nil {
+		return nil
 	}
-	value, ok := decodeCBOR(payload)
-	if !ok {
-		d := json.NewDecoder(bytes.NewReader(payload))
-		d.UseNumber()
-		if d.Decode(&value) != nil || d.More() {
-			return nil
+	for f := range fields {
+		if f.Skipped == "" {
+			all = append(all, number{f.Path, f.Number})
 		}
-	}
-	var walk func(value any, field string, depth int)
-	walk = func(value any, field string, depth int) {
-		if len(all) == maxNumbers || depth > maxDepth {
-			return
-		}
-		below := func(name string) string {
-			if field == "" {
-				return name
-			}
-			return field + "." + name
-		}
-		switch x := value.(type) {
-		case json.Number:
-			walk(x.String(), field, depth)
-		case string:
-			if v, ok := parseNumber(x); ok {
-				all = append(all, number{field, v})
-			}
-		case map[string]any:
-			for _, name := range slices.Sorted(maps.Keys(x)) {
-				walk(x[name], below(name), depth+1)
-			}
-		case []any:
-			for i, y := range x {
-				walk(y, below(strconv.Itoa(i)), depth+1)
-			}
+		if len(all) == maxNumbers {
+			break
 		}
 	}
-	walk(value, "", 0)
 	return all
-}
-
-// parseNumber parses a decimal number. It rejects hexadecimal digits and names such as Inf.
-func parseNumber(text string) (float64, bool) {
-	if text == "" || len(text) > 64 || strings.Trim(text, "+-.0123456789eE") != "" || !strings.ContainsAny(text, "0123456789") {
-		return 0, false
-	}
-	v, err := strconv.ParseFloat(text, 64)
-	return v, err == nil && !math.IsInf(v, 0)
 }

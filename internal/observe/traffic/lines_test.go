@@ -12,9 +12,9 @@ func TestNumbers(t *testing.T) {
 	for payload, want := range map[string]string{
 		"21.5":  "[{ 21.5}]",
 		" -3\n": "[{ -3}]",
-		`{"b":[1,{"c":"2"}],"a":{"x":true,"y":3e2}}`: "[{a.y 300} {b.0 1} {b.1.c 2}]",
+		`{"b":[1,{"c":"2"}],"a":{"x":true,"y":3e2}}`: "[{a.x 1} {a.y 300} {b.0 1} {b.1.c 2}]",
 		`{"t":"21 °C"}`:   "[]",
-		"on":              "[]",
+		"on":              "[{ 1}]",
 		"Inf":             "[]",
 		"0x10":            "[]",
 		"1e999":           "[]",
@@ -30,7 +30,7 @@ func TestNumbers(t *testing.T) {
 }
 
 var cborNumbers = map[string]string{
-	"\xa2aa\x01ab\x82\x39\x03\xe7\xf5":                 "[{a 1} {b.0 -1000}]",
+	"\xa2aa\x01ab\x82\x39\x03\xe7\xf5":                 "[{a 1} {b.0 -1000} {b.1 1}]",
 	"\xbf\x21\x9f\xf9\xc4\x00\xff\xff":                 "[{-2.0 -4}]",
 	"\x83\xf9\x7c\x00\xf9\x00\x01\xfa\x47\xc3\x50\x00": "[{1 5.960464477539063e-08} {2 100000}]",
 	"\x81\xc1\xfb\x3f\xf1\x99\x99\x99\x99\x99\x9a":     "[{0 1.1}]",

@@ -71,6 +71,16 @@ export const visible = (text) =>
     .map((line) => name(line.replaceAll('\t', '    '), longest))
     .join('\n')
 
+/** Whether the server reads a number in a value: see internal/base/reading. @param {unknown} value */
+function drawable(value) {
+  if (value instanceof Literal) return Number.isFinite(value.value)
+  if (typeof value !== 'string') return typeof value === 'boolean'
+  const text = value.trim()
+  if (/^(true|false|on|off|online|offline|open|closed)$/i.test(text)) return true
+  if (text.length > 64 || /^[-+]?(0\d|\d{16,}$|\d+e\d)/i.test(text)) return false
+  return /^[-+]?(\d+\.?\d*|\.\d+)(e[-+]?\d+)?$/i.test(text)
+}
+
 /**
  * @param {unknown} value
  * @param {string} indent
@@ -81,11 +91,7 @@ export const visible = (text) =>
  */
 function tree(value, indent, path, left, fields) {
   if (left.parts-- <= 0) return '…'
-  const number =
-    value instanceof Literal
-      ? Number.isFinite(value.value)
-      : typeof value === 'string' && /^[+-]?[\d.]+$/.test(value)
-  if (number && fields && path) {
+  if (drawable(value) && fields && path) {
     const text = value instanceof Literal ? value.text : JSON.stringify(value)
     return button(name(text), () => fields.choose(path), {
       title: `Show ${name(path)} over time`,

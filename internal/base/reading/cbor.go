@@ -1,4 +1,4 @@
-package traffic
+package reading
 
 import (
 	"encoding/json"
@@ -20,17 +20,24 @@ const (
 )
 
 const (
+	cborFalse      = 20
+	cborTrue       = 21
 	cborIndefinite = 31   // in place of a length
 	cborBreak      = 0xff // ends an item of indefinite length
 )
 
-// decodeCBOR returns a CBOR array or map with the types of decoded JSON. Values that cannot contain a number are nil.
-// It returns false if the payload is something else.
+// decodeCBOR returns a CBOR array or map with the types of decoded JSON. Values that cannot stand for a number are nil.
+// It returns false if the payload is something else, or is beyond the limits.
 func decodeCBOR(payload []byte) (any, bool) {
 	if len(payload) == 0 || payload[0]>>5 < cborArray {
 		return nil, false // much short text is also a CBOR number or string
 	}
 	r := cborReader{rest: payload}
+	if len(payload) > MaxValues { // it may have too many, so count them before they take memory
+		dry := cborReader{rest: payload, dry: true}
+		dry.item(0)
+		r.failed = dry.failed
+	}
 	switch value := r.item(0); value.(type) {
 	case []any, map[string]any:
 		return value, !r.failed && len(r.rest) == 0
@@ -40,12 +47,20 @@ func decodeCBOR(payload []byte) (any, bool) {
 
 type cborReader struct {
 	rest   []byte
+	dry    bool // it only checks, and returns no values
+	values int
 	failed bool
 }
 
 func (r *cborReader) item(depth int) any {
 	major, info, n := r.head()
-	if r.failed = r.failed || depth > maxDepth; r.failed {
+	r.values++
+	r.failed = r.failed || depth > MaxDepth || r.values > MaxValues
+	if r.failed {
+		return nil
+	}
+	if r.dry {
+		r.skip(major, info, n, depth)
 		return nil
 	}
 	switch major {
@@ -79,9 +94,29 @@ func (r *cborReader) item(depth int) any {
 	case cborTag:
 		return r.item(depth + 1)
 	case cborSimple:
+		if info == cborFalse || info == cborTrue {
+			return info == cborTrue
+		}
 		return cborFloat(info, n)
 	}
 	return nil
+}
+
+// skip reads the rest of an item after its head.
+func (r *cborReader) skip(major, info byte, n uint64, depth int) {
+	switch {
+	case major == cborTag:
+		r.item(depth + 1)
+	case major == cborArray, major == cborMap, info == cborIndefinite:
+		for r.more(info, &n) {
+			r.item(depth + 1)
+			if major == cborMap {
+				r.item(depth + 1)
+			}
+		}
+	case major == cborBytes, major == cborText:
+		r.read(n)
+	}
 }
 
 // head reads the beginning of an item: its major type, additional information and argument.

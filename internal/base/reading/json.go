@@ -1,0 +1,225 @@
+package reading
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strconv"
+	"unicode/utf8"
+)
+
+// Decode returns the value of a payload if it is JSON, and otherwise its text. Whole numbers are an int or an int64 and
+// keep all their digits; numbers beyond a float64 are a json.Number. In arrays and objects, nan and inf are nil,
+// however C, Python or JavaScript spell them. Decode fails only for a payload beyond MaxValues or MaxDepth.
+func Decode(payload []byte) (any, error) {
+	var value any
+	var err error
+	if len(payload) > MaxValues { // it may have too many, so count them before they take memory
+		_, err = (&jsonReader{rest: payload, dry: true}).document()
+	}
+	if err == nil {
+		value, err = (&jsonReader{rest: payload}).document()
+	}
+	if errors.Is(err, errSyntax) {
+		return string(payload), nil
+	}
+	return value, err
+}
+
+var errSyntax = errors.New("the payload is no JSON")
+
+type jsonReader struct {
+	rest   []byte
+	dry    bool // it only checks, and returns no values
+	values int
+	err    error
+}
+
+func (r *jsonReader) document() (any, error) {
+	value := r.value(0)
+	r.skipSpace()
+	if len(r.rest) > 0 {
+		r.fail(errSyntax)
+	}
+	if r.err != nil {
+		return nil, r.err
+	}
+	return value, nil
+}
+
+// fail keeps the first error, and ends the input.
+func (r *jsonReader) fail(err error) {
+	if r.err == nil {
+		r.err = err
+	}
+	r.rest = nil
+}
+
+func (r *jsonReader) skipSpace() {
+	for len(r.rest) > 0 && isSpace(r.rest[0]) {
+		r.rest = r.rest[1:]
+	}
+}
+
+func isSpace(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' }
+
+// take reads a sign if it comes next.
+func (r *jsonReader) take(sign byte) bool {
+	r.skipSpace()
+	if len(r.rest) == 0 || r.rest[0] != sign {
+		return false
+	}
+	r.rest = r.rest[1:]
+	return true
+}
+
+func (r *jsonReader) expect(sign byte) {
+	found := r.take(sign)
+	if !found {
+		r.fail(errSyntax)
+	}
+}
+
+// more reports whether an array or object has another element. It reads the comma before that, or the closing sign.
+func (r *jsonReader) more(first bool, closing byte) bool {
+	closed := r.take(closing)
+	if !closed && !first {
+		r.expect(',')
+	}
+	return !closed && r.err == nil
+}
+
+func (r *jsonReader) value(depth int) any {
+	r.values++
+	r.skipSpace()
+	switch {
+	case len(r.rest) == 0:
+		r.fail(errSyntax)
+	case r.values > MaxValues:
+		r.fail(errTooWide)
+	case depth > MaxDepth:
+		r.fail(errTooDeep)
+	case r.rest[0] == '{':
+		return r.object(depth)
+	case r.rest[0] == '[':
+		return r.array(depth)
+	case r.rest[0] == '"':
+		return r.text()
+	default:
+		return r.literal(depth)
+	}
+	return nil
+}
+
+func (r *jsonReader) object(depth int) any {
+	var all map[string]any
+	if !r.dry {
+		all = map[string]any{}
+	}
+	r.expect('{')
+	for first := true; r.more(first, '}'); first = false {
+		key := r.text()
+		r.expect(':')
+		value := r.value(depth + 1)
+		if !r.dry {
+			all[key] = value
+		}
+	}
+	return all
+}
+
+func (r *jsonReader) array(depth int) any {
+	all := []any{}
+	r.expect('[')
+	for first := true; r.more(first, ']'); first = false {
+		value := r.value(depth + 1)
+		if !r.dry {
+			all = append(all, value)
+		}
+	}
+	if r.dry {
+		return nil
+	}
+	return all
+}
+
+func (r *jsonReader) text() string {
+	r.skipSpace()
+	start := r.rest
+	r.expect('"')
+	escaped := false
+	for i := 0; i < len(r.rest) && r.rest[i] >= ' '; i++ {
+		switch r.rest[i] {
+		case '\\':
+			escaped = true
+			i++
+		case '"':
+			r.rest = r.rest[i+1:]
+			return r.unquote(start[:i+2], escaped)
+		}
+	}
+	r.fail(errSyntax)
+	return ""
+}
+
+func (r *jsonReader) unquote(quoted []byte, escaped bool) string {
+	switch {
+	case r.dry:
+		return ""
+	case !escaped && utf8.Valid(quoted):
+		return string(quoted[1 : len(quoted)-1])
+	}
+	var text string
+	err := json.Unmarshal(quoted, &text)
+	if err != nil {
+		r.fail(errSyntax)
+	}
+	return text
+}
+
+// literal reads a number or a word.
+func (r *jsonReader) literal(depth int) any {
+	n := 0
+	for n < len(r.rest) && !isSpace(r.rest[n]) && r.rest[n] != ',' && r.rest[n] != ']' && r.rest[n] != '}' {
+		n++
+	}
+	word := r.rest[:n]
+	r.rest = r.rest[n:]
+	switch {
+	case string(word) == "true":
+		return true
+	case string(word) == "false":
+		return false
+	case string(word) == "null", depth > 0 && isNotFinite(word):
+	case n == 0 || word[0] != '-' && (word[0] < '0' || word[0] > '9') || !json.Valid(word):
+		r.fail(errSyntax)
+	case !r.dry:
+		return jsonNumber(word)
+	}
+	return nil
+}
+
+func isNotFinite(word []byte) bool {
+	if len(word) > 0 && (word[0] == '-' || word[0] == '+') {
+		word = word[1:]
+	}
+	return bytes.EqualFold(word, []byte("nan")) || bytes.EqualFold(word, []byte("inf")) || bytes.EqualFold(word, []byte("infinity"))
+}
+
+func jsonNumber(word []byte) any {
+	if !bytes.ContainsAny(word, ".eE") {
+		n, err := strconv.ParseInt(string(word), 10, 64)
+		switch {
+		case err != nil:
+		case int64(int(n)) == n:
+			return int(n)
+		default: // on a machine with 32 bits
+			return n
+		}
+	}
+	x, err := strconv.ParseFloat(string(word), 64)
+	if err != nil {
+		return json.Number(word)
+	}
+	return x
+}
