@@ -33,6 +33,7 @@ type flow struct {
 	now       time.Time
 	echoing   bool // the far end returns what it gets
 	repeats   repeats
+	refused   refusals // of the incoming flow
 
 	queue      []*transfer          // messages that the sender has no acknowledgement for, in its order
 	bytes      int                  // their size
@@ -42,6 +43,7 @@ type flow struct {
 	held       map[uint16]*transfer // the last incoming message in the queue with each packet identifier
 	unreleased map[uint16]bool      // incoming, and between their PUBREC and their PUBREL
 	released   map[uint16]*awaited  // whose PUBREL is sent
+	lent       uint16               // a packet identifier that a SUBSCRIBE to the receiver has, or 0
 	pubacks    int                  // bytes of PUBACKs among the sender's unsent ones
 	accepted   int                  // messages that are not counted yet
 
@@ -93,8 +95,13 @@ func dispatch(b batch, sends, receives *flow) error {
 			receives.onComplete(p.(*packet.Ack).ID)
 		case packet.PINGRESP:
 			sends.from.pongs++
+		case packet.SUBACK:
+			err := sends.onSuback(p.(*packet.Suback), receives)
+			if err != nil {
+				return err
+			}
 		default:
-			return fmt.Errorf("%s has sent an unexpected %v", sends.from.name, p.Type())
+			return sends.from.unexpected(p.Type())
 		}
 	}
 	return b.err
@@ -169,7 +176,7 @@ func (f *flow) fill() {
 
 // mustWait reports whether the next message cannot go yet, although the receiver has room.
 func (f *flow) mustWait(t *transfer) bool {
-	return f.unanswered[t.ID] != nil
+	return f.unanswered[t.ID] != nil || t.ID == f.lent
 }
 
 func (f *flow) hasRoom() bool {

@@ -170,21 +170,20 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		remote.unsent = packet.AppendMessage(remote.unsent, m, remote.version, packet.PublishOpts{Retain: remote.retains})
 	}
 	l.setState(ctx, id, true)
+	warning := l.reportRefusals(paired.refused)
+	if warning.What != "" {
+		l.q.Log.Warn(warning.What, "hint", warning.Hint)
+	}
 	l.update(func(s *Status) {
-		s.Up, s.Since, s.Server, s.Problem, s.DeniedFilters = true, time.Now(), server.String(), "", paired.denied
+		s.Up, s.Since, s.Server, s.Problem = true, time.Now(), server.String(), ""
 		s.Connects++
 	})
-	var warning fault.Fault
-	if len(paired.denied) > 0 {
-		warning.What = fmt.Sprintf("%s refuses the subscriptions %q, so nothing comes in for them", l.farEnd, paired.denied)
-		warning.Hint = "check its access rules; the bridge asks again at its next connection"
-	}
-	l.q.SetWarning(warning)
 	l.q.Up()
 	l.q.Log.Info("the line is up", "server", server.String(), "client", id, "protocol", remote.step.String(), "queued", l.Status().Queued)
 
 	out, in := l.newFlow(ctx, Out, local, remote.peer), l.newFlow(ctx, In, remote.peer, local)
 	out.echoing, in.echoing, out.began = remote.step == plain311, remote.step == plain311, began
+	in.refused.all = paired.refused
 	l.doubt.begin(out)
 	err = exchange(ctx, out, in)
 	return l.doubt.end(out, err) || out.flowed || in.flowed, err
@@ -286,7 +285,7 @@ func exchange(ctx context.Context, out, in *flow) error {
 				out.link.contest = nil
 			}
 			out.link.echoes.expire(time.Now())
-			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check())
+			err = cmp.Or(remote.keepAlive(), local.keepAlive(), out.check(), in.check(), in.askAgain(out))
 		}
 	}
 	out.advance() // the last answers count, or a message that ends the connection would be sent forever

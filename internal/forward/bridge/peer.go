@@ -320,6 +320,10 @@ func (p *peer) await(ctx context.Context, t packet.Type) (packet.Packet, error) 
 	}
 }
 
+func (p *peer) unexpected(t packet.Type) error {
+	return fmt.Errorf("%s has sent an unexpected %v", p.name, t)
+}
+
 func (p *peer) takeEarly() (b batch) {
 	b, p.early, p.searched = p.early, batch{}, 0
 	return b

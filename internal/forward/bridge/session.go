@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -22,9 +21,6 @@ const (
 	clientNote = "client/" // and the default client identifier
 	stepNote   = "step/"   // and a hash of the URLs, a slash and the step that has worked
 )
-
-// maxFilters is the number of filters in a SUBSCRIBE that AWS accepts.
-const maxFilters = 8
 
 // noted returns the rest of the first note with a prefix, or "".
 func noted(notes []string, prefix string) string {
@@ -54,8 +50,8 @@ func (l *Link) save(ctx context.Context, notes []string) error {
 
 // pairing is the result of pair.
 type pairing struct {
-	denied []string // filters that the far end refuses
-	fresh  []string // filters whose retained messages it now sends
+	refused []refusal
+	fresh   []string // filters whose retained messages it now sends
 }
 
 // pair brings the two sessions into agreement. old are the notes from before the connection.
@@ -88,14 +84,15 @@ func (l *Link) pair(ctx context.Context, remote *line, old []string) (p pairing,
 		return p, err
 	}
 	for some := range slices.Chunk(wanted, maxFilters) {
-		denied, err := l.subscribe(ctx, remote.peer, some)
+		refused, err := l.subscribe(ctx, remote.peer, some)
 		if err != nil {
 			return p, err
 		}
-		p.denied = append(p.denied, denied...)
+		p.refused = append(p.refused, refused...)
 	}
+	denied := filtersOf(p.refused)
 	for _, s := range wanted {
-		if remote.version < packet.V5 && !slices.Contains(p.denied, s.Filter) {
+		if remote.version < packet.V5 && !slices.Contains(denied, s.Filter) {
 			notes = append(notes, has(s))
 		}
 	}
@@ -153,36 +150,14 @@ func releaseAll(ctx context.Context, p *peer) error {
 	return nil
 }
 
-func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription) (denied []string, err error) {
-	const retainedIfNew = 1 << packet.RetainHandlingShift
-	request := &packet.Subscribe{ID: 1}
-	for _, s := range some {
-		s.Options = min(s.Options, packet.SubOptions(remote.maxQoS))
-		if remote.version == packet.V5 {
-			s.Options |= packet.NoLocal | packet.RetainAsPublished | retainedIfNew
-		}
-		request.Filters = append(request.Filters, s)
-	}
-	remote.send(request)
+func (l *Link) subscribe(ctx context.Context, remote *peer, some []packet.Subscription) ([]refusal, error) {
+	remote.subscribe(1, some)
 	answer, err := remote.await(ctx, packet.SUBACK)
 	if err != nil {
 		return nil, err
 	}
-	codes := answer.(*packet.Suback).Codes
-	if len(codes) != len(some) {
-		return nil, fmt.Errorf("the SUBACK has %d reason codes for %d filters", len(codes), len(some))
-	}
-	for i, code := range codes {
-		switch filter := some[i].Filter; {
-		case remote.version == packet.V5 && (code == packet.QuotaExceeded || code == packet.UnspecifiedError): // may pass
-			return nil, fmt.Errorf("subscribe to %q: %v", filter, code)
-		case code.Failed():
-			l.q.Log.Warn(l.farEnd+" refuses a subscription", "filter", filter, "code", code.String())
-			l.q.Trouble(fault.New(fmt.Sprintf("%s refuses the subscription %q: %v", l.farEnd, filter, code), "check its access rules"))
-			denied = append(denied, filter)
-		}
-	}
-	return denied, nil
+	_, refused, err := readSuback(answer.(*packet.Suback), some)
+	return refused, err
 }
 
 // contest lets the local message win if both sides retain a topic of a rule for both directions. No packet marks the

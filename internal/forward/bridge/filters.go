@@ -1,0 +1,149 @@
+package bridge
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// A filter that the far end refuses costs only its own messages. The bridge warns, and asks again on the same
+// connection.
+
+const (
+	// maxFilters is the number of filters in a SUBSCRIBE that AWS accepts.
+	maxFilters = 8
+	// firstAsk and rarestAsk are the numbers of pauses before the bridge asks again: 4 seconds, and 10 minutes.
+	firstAsk, rarestAsk = 16, 2400
+)
+
+// refusal is a subscription that the far end has refused.
+type refusal struct {
+	packet.Subscription
+	code packet.Reason
+}
+
+// refusals are those of one connection.
+type refusals struct {
+	all    []refusal
+	next   int // the first one that this round has not asked for
+	pauses int // since the last round
+	gap    int // the pauses before the last round
+
+	asked  []packet.Subscription // nil unless a SUBACK is due
+	answer awaited
+}
+
+func filtersOf(all []refusal) (filters []string) {
+	for _, r := range all {
+		filters = append(filters, r.Filter)
+	}
+	return filters
+}
+
+// subscribe sends a SUBSCRIBE.
+func (p *peer) subscribe(id uint16, some []packet.Subscription) {
+	const retainedIfNew = 1 << packet.RetainHandlingShift
+	request := &packet.Subscribe{ID: id}
+	for _, s := range some {
+		s.Options = min(s.Options, packet.SubOptions(p.maxQoS))
+		if p.version == packet.V5 {
+			s.Options |= packet.NoLocal | packet.RetainAsPublished | retainedIfNew
+		}
+		request.Filters = append(request.Filters, s)
+	}
+	p.send(request)
+}
+
+// readSuback sorts the subscriptions of a SUBSCRIBE by its answer.
+func readSuback(a *packet.Suback, asked []packet.Subscription) (granted []string, refused []refusal, _ error) {
+	if len(a.Codes) != len(asked) {
+		return nil, nil, fmt.Errorf("the SUBACK has %d reason codes for %d filters", len(a.Codes), len(asked))
+	}
+	for i, code := range a.Codes {
+		if code.Failed() {
+			refused = append(refused, refusal{asked[i], code})
+		} else {
+			granted = append(granted, asked[i].Filter)
+		}
+	}
+	return granted, refused, nil
+}
+
+// reportRefusals puts the refused filters into the status and the warning, and returns that.
+func (l *Link) reportRefusals(all []refusal) (warning fault.Fault) {
+	var codes []string
+	for _, r := range all {
+		if !slices.Contains(codes, r.code.String()) {
+			codes = append(codes, r.code.String())
+		}
+	}
+	if len(all) > 0 {
+		warning.What = fmt.Sprintf("%s refuses the subscriptions %q (%s), so nothing comes in for them",
+			l.farEnd, filtersOf(all), strings.Join(codes, ", "))
+		warning.Hint = "check its access rules, and its limit for the number of subscriptions; the bridge asks again now and then"
+	}
+	l.update(func(s *Status) { s.DeniedFilters = filtersOf(all) })
+	l.q.SetWarning(warning)
+	return warning
+}
+
+// askAgain is called after each pause for the incoming flow. It asks for some of the refused filters when that is due.
+func (f *flow) askAgain(out *flow) error {
+	r := &f.refused
+	if r.asked != nil && f.from.withholds(&r.answer) {
+		return fmt.Errorf("%s %w for a SUBSCRIBE", f.from.name, errWithheld)
+	}
+	if r.asked != nil || len(r.all) == 0 {
+		return nil
+	}
+	r.pauses++
+	gap := min(max(2*r.gap, firstAsk), rarestAsk)
+	if r.next == 0 && r.pauses < gap {
+		return nil
+	}
+	if r.next == 0 {
+		r.gap = gap
+	}
+	for _, x := range r.all[r.next:min(r.next+maxFilters, len(r.all))] {
+		r.asked = append(r.asked, x.Subscription)
+	}
+	r.answer, out.lent = awaited{pings: f.from.pings}, out.unusedID()
+	f.from.subscribe(out.lent, r.asked)
+	return nil
+}
+
+// unusedID returns a packet identifier that no message has at the receiver.
+func (f *flow) unusedID() uint16 {
+	id := uint16(1)
+	for id < math.MaxUint16 && (f.unanswered[id] != nil || f.incomplete[id] || f.released[id] != nil) {
+		id++
+	}
+	return id
+}
+
+// onSuback handles the answer to askAgain.
+func (f *flow) onSuback(a *packet.Suback, out *flow) error {
+	l, r := f.link, &f.refused
+	if r.asked == nil || a.ID != out.lent {
+		return f.from.unexpected(packet.SUBACK)
+	}
+	granted, refused, err := readSuback(a, r.asked)
+	if err != nil {
+		return err
+	}
+	r.all = slices.Replace(r.all, r.next, r.next+len(r.asked), refused...)
+	r.next, r.pauses, r.asked, out.lent = r.next+len(refused), 0, nil, 0
+	if r.next == len(r.all) {
+		r.next = 0
+	}
+	if len(granted) > 0 {
+		l.q.Log.Info(l.farEnd+" grants subscriptions that it had refused", "filters", granted)
+		l.contest = l.newContest(granted, 0)
+	}
+	l.reportRefusals(r.all)
+	return nil
+}
