@@ -113,7 +113,7 @@ func TestGuide(t *testing.T) {
 	}
 	find := func(pattern string) string { return regexp.MustCompile(pattern).FindString(string(guide)) }
 	for _, x := range [][4]string{
-		{"graphs", "zigbee2mqtt/hall", find(`\{"temperature".*"heat"\}`), find(`mqtt,device=.*`)},
+		{"graphs", "zigbee2mqtt/hall", find(`\{"temperature".*"heat"\}`), find(`mqtt,device=.*\n# skips.*`)},
 		{"values", "zigbee2mqtt/hall", `{"temperature":21}`, find(`mqtt_value\{.*?\}`) + " 21"},
 		{"meters", "tele/oven/SENSOR", `{"ENERGY":{"Power":900}}`, `energy: at="2026-01-01T00:00:00Z" meter="oven" watts=900`},
 		{"meters", "tele/oven/SENSOR", `Online`, `energy: at="2026-01-01T00:00:00Z" meter="oven" watts=null`},

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
@@ -32,6 +33,30 @@ func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 	}
 	slices.SortStableFunc(numbers, func(a, b reading.Field) int { return a.Depth - b.Depth })
 	return unique(numbers), skipped, nil
+}
+
+// lacksNumbers reports whether a payload has no number. It is false for one that fields rejects.
+func lacksNumbers(payload []byte) bool {
+	all, err := reading.Fields(payload)
+	if err != nil {
+		return false
+	}
+	for f := range all {
+		if f.Skipped == "" || f.Skipped == reading.LongName {
+			return false
+		}
+	}
+	return true
+}
+
+// skips returns a line for each field that has no number. They are comments for both InfluxDB and Prometheus.
+func skips(payload []byte) string {
+	_, skipped, _ := fields(payload) // the caller has seen the error
+	var b strings.Builder
+	for _, f := range skipped {
+		b.WriteString("\n# skips " + fault.Quote(f.Name) + ": " + string(f.Skipped))
+	}
+	return b.String()
 }
 
 // unique sorts fields by name, and keeps the first of each.

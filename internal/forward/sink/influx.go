@@ -69,7 +69,8 @@ func newInflux(s *sink) destination {
 	}
 	to.RawQuery = query.Encode()
 	return destination{
-		name: u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
+		name:    u.JoinPath(cmp.Or(c.Database, c.Bucket)).String(),
+		numeric: true,
 		// A message that a crash takes back comes again with another time, and would be a second point.
 		batch: forward.BatchOptions{Committed: true},
 		open: func(p secret.Place) (writer, error) {

@@ -41,6 +41,7 @@ var line = regexp.MustCompile(strings.ReplaceAll(`^mqtt,topic=(NAME)(?:,x=NAME)?
 // checkLine returns the numbers in the line for a message.
 func checkLine(t interface{ Fatalf(string, ...any) }, s *sink, name, payload string) (numbers []float64) {
 	got, err := s.describe(message(name, payload))
+	got = withoutComments(got)
 	if got == "" {
 		return nil
 	}

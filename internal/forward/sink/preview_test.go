@@ -17,12 +17,21 @@ const rejected = "rejected"
 func expect(t *testing.T, keys, topic, payload, want string) {
 	t.Helper()
 	got, err := one(t, "topics: ['a/{x}', 'b/{type}/#'], "+keys).describe(message(topic, payload))
+	if !strings.Contains(want, "# s") {
+		got = withoutComments(got)
+	}
 	if forward.IsRejection(err) {
 		got = rejected
 	}
 	if got != want {
 		t.Errorf("%s with %s %.80s:\ngot  %.200s, %v\nwant %s", keys, topic, payload, got, err, want)
 	}
+}
+
+// withoutComments removes from a preview what the sink skips.
+func withoutComments(text string) string {
+	text, _, _ = strings.Cut("\n"+text, "\n# s")
+	return strings.TrimPrefix(text, "\n")
 }
 
 func TestExpressions(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/forward"
@@ -28,13 +29,15 @@ const (
 // Values has the latest numbers of all sinks for Prometheus. The zero value is ready to use.
 type Values struct {
 	mu     sync.Mutex
-	series map[series]sample
+	topics map[string]map[string]sample // by topic and field
+	count  int                          // of the samples
 }
 
 type series struct{ topic, field string }
 
 type sample struct {
 	value float64
+	path  string // see reading.Field
 	at    time.Time
 	from  *gauges
 }
@@ -43,11 +46,16 @@ type sample struct {
 func (v *Values) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 	v.mu.Lock()
 	v.expire()
-	all := maps.Clone(v.series)
+	all := make(map[series]float64, v.count)
+	for name, samples := range v.topics {
+		for field, x := range samples {
+			all[series{name, field}] = x.value
+		}
+	}
 	v.mu.Unlock()
 	lines := make([]string, 0, len(all))
-	for s, x := range all {
-		lines = append(lines, s.line(x.value))
+	for s, value := range all {
+		lines = append(lines, s.line(value))
 	}
 	slices.Sort(lines)
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
@@ -63,12 +71,32 @@ func (s series) line(value float64) string {
 
 // expire removes old series. The caller holds mu.
 func (v *Values) expire() {
-	maps.DeleteFunc(v.series, func(_ series, x sample) bool { return time.Since(x.at) > seriesLife })
+	for name := range v.topics {
+		v.remove(name, func(x sample) bool { return time.Since(x.at) > seriesLife })
+	}
+}
+
+// remove removes some series of a topic. The caller holds mu.
+func (v *Values) remove(topic string, gone func(sample) bool) {
+	samples := v.topics[topic]
+	before := len(samples)
+	maps.DeleteFunc(samples, func(_ string, x sample) bool { return gone(x) })
+	v.count -= before - len(samples)
+	if len(samples) == 0 {
+		delete(v.topics, topic)
+	} else if len(samples) < before { // a map keeps its memory
+		v.topics[topic] = maps.Collect(maps.All(samples))
+	}
 }
 
 func newPrometheus(s *sink) destination {
 	return destination{
-		name: ValuesPath,
+		name: ValuesPath, numeric: true, withdraws: true,
+		begin: func(q *forward.Queue) func() {
+			g := &gauges{Values: s.values}
+			g.restore(s, q)
+			return g.close
+		},
 		open: func(secret.Place) (writer, error) { return &gauges{Values: s.values}, nil },
 		preview: func(r *record) (text string, _ error) {
 			all, _, err := fields(r.Payload)
@@ -90,44 +118,103 @@ type gauges struct {
 func (g *gauges) close() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.series, func(_ series, x sample) bool { return x.from == g })
+	for name := range g.topics {
+		g.remove(name, func(x sample) bool { return x.from == g })
+	}
+}
+
+// restore sets the series of the retained messages, as if these came now. The queue has all that is newer.
+func (g *gauges) restore(s *sink, q *forward.Queue) {
+	var retained []broker.RetainedInfo
+	for _, f := range s.filters {
+		_ = q.Broker.Retained(f.plain, "", func(info broker.RetainedInfo) bool { // the filter is valid
+			retained = append(retained, info)
+			return true
+		})
+	}
+	for _, info := range retained {
+		m := &forward.Message{Message: *info.Message(), Time: info.Since}
+		if q.Outdated(m, time.Now()) != "" || !s.chooses(m) {
+			continue
+		}
+		r, err := s.record(m)
+		if err == nil {
+			r.Time = time.Now()
+			_ = g.take(q, r) // a message is rejected when it arrives, and not again at each start
+		}
+	}
 }
 
 func (g *gauges) write(_ context.Context, q *forward.Queue, all []*record) error {
 	for _, r := range all {
-		numbers, _, err := fields(r.Payload)
+		err := g.take(q, r)
 		if err != nil {
 			return err
-		}
-		if len(numbers) > 0 && len(r.Topic) > maxSeriesTopic {
-			return reject("the topic has over %d bytes, which is too long for a label", maxSeriesTopic)
-		}
-		if !g.set(r, numbers) {
-			q.Dropped("too_many_series", r.Topic)
 		}
 	}
 	return nil
 }
 
-// set stores the numbers of a message, and reports whether there was room for all.
-func (g *gauges) set(r *record, numbers []reading.Field) (fit bool) {
+// take applies a message to the series. Its errors are rejections.
+func (g *gauges) take(q *forward.Queue, r *record) error {
+	numbers, skipped, err := fields(r.Payload)
+	if err != nil {
+		return err
+	}
+	if len(numbers) > 0 && len(r.Topic) > maxSeriesTopic {
+		return reject("the topic has over %d bytes, which is too long for a label", maxSeriesTopic)
+	}
+	fit := g.set(r, numbers, skipped)
+	if !fit {
+		q.Dropped("too_many_series", r.Topic)
+	}
+	return nil
+}
+
+// set stores the numbers of a message, and withdraws what it has skipped. It reports whether there was room for all.
+func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.series == nil {
-		g.series = map[series]sample{}
+	if g.topics == nil {
+		g.topics = map[string]map[string]sample{}
 	}
 	if time.Since(g.swept) > time.Minute {
 		g.swept = time.Now()
 		g.expire()
 	}
+	if len(skipped) > 0 {
+		g.remove(r.Topic, withdrawnBy(skipped))
+	}
 	fit = true
+	samples := g.topics[r.Topic]
 	for _, f := range numbers {
-		s := series{r.Topic, f.Name}
-		if _, known := g.series[s]; known || len(g.series) < maxSeries {
-			g.series[s] = sample{f.Number, r.Time, g}
-		} else {
-			fit = false
+		if _, known := samples[f.Name]; !known {
+			if g.count == maxSeries {
+				fit = false
+				continue
+			}
+			g.count++
 		}
+		if samples == nil {
+			samples = map[string]sample{}
+			g.topics[r.Topic] = samples
+		}
+		samples[f.Name] = sample{f.Number, f.Path, r.Time, g}
 	}
 	return fit
+}
+
+// withdrawnBy returns a test for the samples that are at or below one of the fields.
+func withdrawnBy(skipped []reading.Field) func(sample) bool {
+	paths := make(map[string]bool, len(skipped))
+	for _, f := range skipped {
+		paths[f.Path] = true
+	}
+	return func(x sample) bool {
+		path := x.path
+		for path != "" && !paths[path] {
+			path = path[:max(0, strings.LastIndexByte(path, '.'))]
+		}
+		return paths[path]
+	}
 }

@@ -6,6 +6,7 @@
 package sink
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,7 +37,11 @@ type destination struct {
 	// open reads the secrets and certificates. It does not connect.
 	open func(secret.Place) (writer, error)
 	// preview describes what a writer would send.
-	preview func(*record) (string, error)
+	preview   func(*record) (string, error)
+	numeric   bool // it takes only the numbers of a payload
+	withdraws bool // a message without numbers still changes it
+	// begin runs before the worker takes its first message, and end after the worker. It may be nil.
+	begin func(*forward.Queue) (end func())
 }
 
 // writer writes to a destination. After an error that is no forward.Rejection it is closed, and another is opened.
@@ -57,6 +62,7 @@ type sink struct {
 	names       []string // of all named levels, sorted
 	where, when *formula
 	faults      fault.Faults
+	discard     func(reason string) // counts a message for the worker that runs
 }
 
 // filter is an entry of topics.
@@ -155,10 +161,20 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 		specs = append(specs, forward.Spec{
 			Name: c.Name, Kind: c.Kind, Destination: s.name, Filters: forward.Patient(slices.Compact(filters)),
 			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe, Except: c.Except,
-			Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c.place(getenv)) },
+			Work: func(ctx context.Context, q *forward.Queue) error { return s.run(ctx, q, c.place(getenv)) },
 		})
 	}
 	return specs
+}
+
+// run is forward.Spec.Work.
+func (s *sink) run(ctx context.Context, q *forward.Queue, place secret.Place) error {
+	s.discard = q.Discarded
+	if s.begin != nil {
+		end := s.begin(q)
+		defer end()
+	}
+	return s.work(ctx, q, place)
 }
 
 func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
@@ -197,8 +213,23 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	})
 }
 
-// wants applies except and where. It wants a message for which where fails, so that record rejects it with the reason.
+// noValue is the reason to discard a message in which a numeric destination finds no number.
+const noValue = "no_value"
+
+// wants reports whether the writer gets a message. It counts those without a value, because each passes here once.
 func (s *sink) wants(m *forward.Message) bool {
+	if !s.chooses(m) {
+		return false
+	}
+	if s.numeric && lacksNumbers(m.Payload) {
+		s.discard(noValue)
+		return s.withdraws
+	}
+	return true
+}
+
+// chooses applies except and where. If where fails it chooses the message, so that record rejects it with the reason.
+func (s *sink) chooses(m *forward.Message) bool {
 	if slices.ContainsFunc(s.Except, func(f string) bool { return topic.Match(f, m.Topic) }) {
 		return false
 	}
@@ -210,14 +241,18 @@ func (s *sink) wants(m *forward.Message) bool {
 }
 
 func (s *sink) describe(m *forward.Message) (string, error) {
-	if !s.wants(m) {
+	if !s.chooses(m) {
 		return "", nil
 	}
 	r, err := s.record(m)
 	if err != nil {
 		return "", err
 	}
-	return s.preview(r)
+	text, err := s.preview(r)
+	if err != nil || !s.numeric {
+		return text, err
+	}
+	return cmp.Or(text, "# sends nothing, and counts the message as "+noValue) + skips(m.Payload), nil
 }
 
 // reject returns an error that is the fault of a message.

@@ -157,9 +157,9 @@ func TestInfluxDB2(t *testing.T) {
 	token := filepath.Join(t.TempDir(), "token")
 	must(t, os.WriteFile(token, []byte("hunter2\n"), 0o600))
 	s := start(t, "- {name: s, topics: [a], influxdb: {url: '"+db.URL+"/base/', org: my home, bucket: a&b, token: {file: '"+token+"'}}}")
-	s.publish("a", slices.Concat(slices.Repeat([]string{"1"}, 50), []string{`{"conflict":1}`, "text", "2"})...)
+	s.publish("a", slices.Concat(slices.Repeat([]string{"1"}, 50), []string{`{"conflict":1}`, "2"})...)
 	got := s.until(func(x forward.Status) bool { return x.State == forward.Waiting })
-	if got.Backlog != 53 || got.Hint != "check the token" || strings.Contains(fmt.Sprint(got), "hunter2") {
+	if got.Backlog != 52 || got.Hint != "check the token" || strings.Contains(fmt.Sprint(got), "hunter2") {
 		t.Errorf("%+v", got)
 	}
 	must(t, os.WriteFile(token, []byte("\ufeffright\r\n"), 0o600))
@@ -207,10 +207,12 @@ func TestSeriesAreLimited(t *testing.T) {
 		t.Errorf("%d series; %+v", len(all), got)
 	}
 	s.values.mu.Lock()
-	for key, x := range s.values.series {
-		if x.value == 1 {
-			x.at = x.at.Add(-seriesLife - time.Second)
-			s.values.series[key] = x
+	for _, samples := range s.values.topics {
+		for field, x := range samples {
+			if x.value == 1 {
+				x.at = x.at.Add(-seriesLife - time.Second)
+				samples[field] = x
+			}
 		}
 	}
 	s.values.mu.Unlock()

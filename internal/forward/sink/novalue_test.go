@@ -1,0 +1,83 @@
+package sink
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+func TestMessagesWithoutValueAreCountedOnce(t *testing.T) {
+	t.Parallel()
+	refused := false
+	db := serve(t, func(w http.ResponseWriter, _ *http.Request, _ string) bool {
+		if refused {
+			return false
+		}
+		refused = true
+		w.WriteHeader(http.StatusServiceUnavailable)
+		return true
+	})
+	s := start(t, "- {name: s, topics: ['+'], except: [b], influxdb: {url: '"+db.URL+"', database: d}}")
+	s.set.Preview(message("a", "text"))
+	s.publish("b", "text")
+	s.publish("a", "text", "1", `{"t":nan}`, "\x08\x80")
+	got := s.drained()
+	if got.Forwarded != 1 || got.Drops[noValue] != 3 || !got.DroppedAt.IsZero() {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestPreviewNamesSkippedFields(t *testing.T) {
+	expect(t, "prometheus: {}", "a/1", `{"t":1,"id":"007","a":{"b\n":nan}}`, `mqtt_value{topic="a/1",field="t"} 1
+# skips "a_b\n": it is null, nan or inf
+# skips "id": it looks like an identifier`)
+	expect(t, influxKeys, "a/1", "heat", `# sends nothing, and counts the message as no_value
+# skips "value": it is a text`)
+}
+
+func TestWithdrawnValuesDisappear(t *testing.T) {
+	t.Parallel()
+	s := start(t, "- {name: s, topics: ['+'], prometheus: {}}")
+	s.publish("b", "5")
+	for _, step := range [][2]string{
+		{`{"t":1,"color":{"x":2},"color_temp":3}`, "map[a color_temp:3 a color_x:2 a t:1 b value:5]"},
+		{`{"color":null}`, "map[a color_temp:3 a t:1 b value:5]"},
+		{`{"t":"unavailable","u":4}`, "map[a color_temp:3 a u:4 b value:5]"},
+		{"", "map[b value:5]"},
+		{"6", "map[a value:6 b value:5]"},
+		{"unavailable", "map[b value:5]"},
+	} {
+		s.publish("a", step[0])
+		s.drained()
+		got := fmt.Sprint(s.scrape())
+		if got != step[1] {
+			t.Errorf("after %s: got %s, want %s", step[0], got, step[1])
+		}
+	}
+	got := s.drained()
+	if got.Drops[noValue] != 3 {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestRetainedStatesAreThereAtTheStart(t *testing.T) {
+	t.Parallel()
+	s := start(t, "[]")
+	for name, payload := range map[string]string{"a/door": "open", "a/hall": "21", "a/no": "1", "a/unwanted": "1", "b": "1"} {
+		must(t, s.broker.Publish(t.Context(), packet.Message{Topic: name, Payload: []byte(payload), QoS: 1, Retain: true}))
+	}
+	s.apply(`- {name: s, topics: ['a/{x}'], except: [a/no], where: 'x != "unwanted"', prometheus: {}}`)
+	s.publish("a/hall", "22")
+	s.until(func(x forward.Status) bool { return x.Forwarded == 1 })
+	got := fmt.Sprint(s.scrape())
+	if got != "map[a/door value:1 a/hall value:22]" {
+		t.Error(got)
+	}
+	s.apply("[]")
+	if len(s.scrape()) != 0 {
+		t.Error("a sink that has stopped still has series")
+	}
+}
