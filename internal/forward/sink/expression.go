@@ -1,9 +1,11 @@
 package sink
 
 import (
+	"errors"
 	"maps"
 	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/expr-lang/expr"
@@ -14,11 +16,13 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/expression"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // formula is the expression of a setting, in which what a payload lacks is null, as in SQL.
 type formula struct {
 	path         string // of its setting
+	source       string
 	needsPayload bool
 	program      *vm.Program
 }
@@ -49,12 +53,12 @@ func (s *sink) expression(path, source string) *formula {
 
 func (s *sink) compileExpression(path, source string) (*formula, error) {
 	var uses usesPayload
-	program, err := expression.Compile(source, s.environment(), expr.Patch(&uses), expr.Patch(tolerance{}),
-		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate))
+	program, err := expression.Compile(source, s.environment(), expr.Patch(&uses), expr.Patch(new(tolerance)),
+		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open))
 	if err != nil {
-		return nil, err
+		return nil, errors.New(plainly(err))
 	}
-	return &formula{path: path, needsPayload: bool(uses), program: program}, nil
+	return &formula{path: path, source: source, needsPayload: bool(uses), program: program}, nil
 }
 
 // usesPayload finds out whether an expression needs the decoded payload.
@@ -83,7 +87,7 @@ func (e *formula) of(r *record) (any, error) {
 	}
 	v, err := expression.Evaluate(e.program, facts)
 	if err != nil {
-		return nil, reject("%s: %w", e.path, err)
+		return nil, reject("%s: `%s` fails: %s", e.path, phrase.Shorten(e.source, 200), plainly(err))
 	}
 	return v, nil
 }
@@ -96,13 +100,14 @@ func (e *formula) mayBeCondition() bool {
 const (
 	memberFunction   = "(member)"
 	operatorFunction = "(operator)"
+	openFunction     = "(open)"
 )
 
 // tolerance rewrites the operations that would fail for null.
-type tolerance struct{}
+type tolerance struct{ variables int }
 
 // Visit implements ast.Visitor.
-func (tolerance) Visit(node *ast.Node) {
+func (t *tolerance) Visit(node *ast.Node) {
 	call := func(name string, arguments ...ast.Node) {
 		ast.Patch(node, &ast.CallNode{Callee: &ast.IdentifierNode{Value: name}, Arguments: arguments})
 	}
@@ -116,11 +121,25 @@ func (tolerance) Visit(node *ast.Node) {
 		if !n.Method {
 			call(memberFunction, n.Node, n.Property)
 		}
+	case *ast.BuiltinNode:
+		if n.Name != "type" && n.Name != "toJSON" { // these two have an answer for null
+			var arguments []*ast.Node
+			for i := range n.Arguments {
+				if _, predicate := n.Arguments[i].(*ast.PredicateNode); !predicate {
+					arguments = append(arguments, &n.Arguments[i])
+				}
+			}
+			t.passNull(node, arguments...)
+		}
+	case *ast.SliceNode:
+		t.passNull(node, &n.Node)
 	case *ast.ConditionalNode:
 		truth(&n.Cond)
 	case *ast.UnaryNode:
 		if n.Operator == "!" || n.Operator == "not" {
 			truth(&n.Node)
+		} else {
+			t.passNull(node, &n.Node)
 		}
 	case *ast.BinaryNode:
 		switch n.Operator {
@@ -131,9 +150,39 @@ func (tolerance) Visit(node *ast.Node) {
 			if expression.Open(n.Left) || expression.Open(n.Right) {
 				call(operatorFunction, &ast.StringNode{Value: n.Operator}, n.Left, n.Right)
 			}
+		case "%", "**", "^":
+			t.passNull(node, &n.Left, &n.Right)
 		}
 	}
 }
+
+// passNull makes a node null if one of its operands is. It rewrites `f(a)` to `open(let x = a; x == nil ? nil : f(x))`.
+func (t *tolerance) passNull(node *ast.Node, operands ...*ast.Node) {
+	guarded := *node
+	for _, operand := range operands {
+		if !mayBeNull(*operand) {
+			continue
+		}
+		t.variables++
+		name := "(operand" + strconv.Itoa(t.variables) + ")"
+		null := &ast.BinaryNode{Operator: "==", Left: &ast.IdentifierNode{Value: name}, Right: &ast.NilNode{}}
+		choice := &ast.ConditionalNode{Cond: null, Exp1: &ast.NilNode{}, Exp2: guarded}
+		guarded = &ast.VariableDeclaratorNode{Name: name, Value: *operand, Expr: choice}
+		ast.Patch(operand, &ast.IdentifierNode{Value: name})
+	}
+	if guarded != *node {
+		ast.Patch(node, &ast.CallNode{Callee: &ast.IdentifierNode{Value: openFunction}, Arguments: []ast.Node{guarded}})
+	}
+}
+
+// mayBeNull reports whether a node depends on the message, or looks for an element that a list may lack.
+func mayBeNull(n ast.Node) bool {
+	f, ok := n.(*ast.BuiltinNode)
+	return expression.Open(n) || ok && slices.Contains([]string{"first", "last", "find", "findLast", "get"}, f.Name)
+}
+
+// open returns its argument. It hides the type from the compiler, whose code for that type would fail for null.
+func open(a ...any) (any, error) { return a[0], nil }
 
 // member returns a[0][a[1]], or nil if there is none.
 func member(a ...any) (any, error) {
@@ -141,6 +190,12 @@ func member(a ...any) (any, error) {
 	case map[string]any:
 		if key, ok := a[1].(string); ok {
 			return from[key], nil
+		}
+	case map[any]any: // of fromPairs
+		return from[a[1]], nil
+	case map[any][]any: // of groupBy
+		if group, ok := from[a[1]]; ok {
+			return group, nil
 		}
 	default:
 		list := reflect.ValueOf(from)

@@ -1,0 +1,63 @@
+package sink
+
+import (
+	"regexp"
+	"strings"
+)
+
+// wordings put the errors of the expression language, which speak of Go, in the terms of a payload.
+var wordings = []struct {
+	pattern *regexp.Regexp
+	instead string
+}{
+	{regexp.MustCompile(` \(\d+:\d+\)(;|$)`), "$1"},
+	{regexp.MustCompile(`interface conversion: interface \{\} is (.+), not (.+)`), "it got $1 instead of $2"},
+	{regexp.MustCompile(`reflect: Call using (.+) as type (.+)`), "it got $1 instead of $2"},
+	{regexp.MustCompile(`reflect: call of \S+ on (\S+) Value`), "it got $1 instead of list"},
+	{regexp.MustCompile(`invalid argument for (\w+) \(type (.+?)\)`), "$1() cannot take $2"},
+	{regexp.MustCompile(`invalid operation: (int|float)\((.*)\)`), `$1() finds no number in "$2"`},
+	{regexp.MustCompile(`\(mismatched types `), "(it mixes "},
+	{regexp.MustCompile(`\(type `), "("},
+	{regexp.MustCompile(`runtime error: `), ""},
+}
+
+// goType matches the name of a type. It also matches quotations and functions, which have to stay.
+var goType = regexp.MustCompile(`"[^"]*"|\w+\(\)|(?:map\[[^\]]*\]|\[\])+(?:interface \{\}|[\w.]+)|<nil>|interface \{\}|` +
+	`\b(?:string|int|int64|float64|bool|nil|time\.Time|time\.Duration|json\.Number)\b`)
+
+// plainly rewrites an error of an expression for its author.
+func plainly(err error) string {
+	text := err.Error()
+	for _, w := range wordings {
+		text = w.pattern.ReplaceAllString(text, w.instead)
+	}
+	return goType.ReplaceAllStringFunc(text, kindOf)
+}
+
+func kindOf(goType string) string {
+	switch goType {
+	case "string":
+		return "text"
+	case "int", "int64":
+		return "whole number"
+	case "float64", "json.Number":
+		return "number"
+	case "bool":
+		return "boolean"
+	case "nil", "<nil>":
+		return "null"
+	case "time.Time":
+		return "time"
+	case "time.Duration":
+		return "duration"
+	case "interface {}":
+		return "value"
+	}
+	switch {
+	case strings.HasPrefix(goType, "map["):
+		return "object"
+	case strings.HasPrefix(goType, "[]"):
+		return "list"
+	}
+	return goType
+}

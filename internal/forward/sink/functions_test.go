@@ -1,0 +1,92 @@
+package sink
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/expr-lang/expr/builtin"
+)
+
+// evaluate returns the result of an expression as JSON, or its error.
+func evaluate(t *testing.T, source, payload string) string {
+	t.Helper()
+	s := one(t, "topics: ['a/{x}'], prometheus: {}")
+	e, err := s.compileExpression("key", source)
+	if err != nil {
+		return err.Error()
+	}
+	r, err := s.record(message("a/hall", payload))
+	must(t, err)
+	v, err := e.of(r)
+	if err != nil {
+		return err.Error()
+	}
+	b, err := asJSON(v)
+	must(t, err)
+	return string(b)
+}
+
+func TestFunctionsPassNullOn(t *testing.T) {
+	for want, sources := range map[string][]string{
+		"null": {
+			`round(payload.no)`, `float(payload.no) * 2`, `upper(trim(payload.no))`, `string(payload.no)`, `max(1, payload.no)`,
+			`split(payload.no, ",")[0]`, `map(payload.no, # * 2)`, `sum(payload.no)`, `payload.no | len()`, `-payload.no`,
+			`payload.no % 2`, `payload.no ** 2`, `payload.no[0:2]`, `round(first([]))`, `abs(find([1], # > 1))`,
+		},
+		"false":    {`len(payload.no) > 0`, `len(payload.no) == 0`, `upper(payload.no) == "A"`, `any(payload.no, # > 1) && true`},
+		"true":     {`!hasPrefix(payload.no, "a")`, `lower(payload.no) == nil`, `len(payload.l) == 2`, `-payload.l[0] < 0`},
+		"7":        {`round(payload.no) ?? 7`, `int(payload.l[0]) + 6`, `reduce(payload.l[:1], #acc + #, 6)`},
+		"[1,null]": {`map(payload.l, abs(#))`},
+		`"null"`:   {`toJSON(payload.no)`},
+	} {
+		for _, source := range sources {
+			got := evaluate(t, source, `{"l":[1,null]}`)
+			if got != want {
+				t.Errorf("%s: got %s, want %s", source, got, want)
+			}
+		}
+	}
+}
+
+func TestErrorsNameTheExpression(t *testing.T) {
+	for source, want := range map[string]string{
+		`payload.o * 2`:       "invalid operation: object * whole number",
+		`round(payload.s)`:    "round() cannot take text; float() makes a number of a text",
+		`upper(payload.f)`:    "it got number instead of text",
+		`float(payload.s)`:    `float() finds no number in "no string"`,
+		`abs(payload.l)`:      "abs() cannot take list",
+		`map(payload.f, # )`:  "it got number instead of list",
+		`join(payload.l, "")`: "it got whole number instead of text",
+	} {
+		got := evaluate(t, source, `{"o":{},"s":"no string","f":1.5,"l":[1]}`)
+		if want = "key: `" + source + "` fails: " + want; got != want {
+			t.Errorf("got  %s\nwant %s", got, want)
+		}
+	}
+	got := evaluate(t, "topic - user", "")
+	if !strings.Contains(got, "it mixes text and object") {
+		t.Error(got)
+	}
+}
+
+// TestFunctionsOfTheGuide runs the examples, and checks that each function has one.
+func TestFunctionsOfTheGuide(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/sinks.md")
+	must(t, err)
+	_, section, _ := strings.Cut(string(guide), "## Functions")
+	for _, m := range regexp.MustCompile("`([^`]+)` is `([^`]+)`").FindAllStringSubmatch(section, -1) {
+		got := evaluate(t, m[1], "{}")
+		if got != m[2] {
+			t.Errorf("%s: got %s, want %s", m[1], got, m[2])
+		}
+	}
+	for _, name := range builtin.Names {
+		disabled := slices.Contains([]string{"now", "date", "timezone"}, name)
+		if strings.Contains(section, "`"+name+"(") == disabled {
+			t.Errorf("the guide is wrong about %s", name)
+		}
+	}
+}
