@@ -1,0 +1,159 @@
+package sparkplug
+
+import (
+	"iter"
+	"strconv"
+	"time"
+)
+
+// decoder reads one payload.
+type decoder struct {
+	birth    *birth // never nil
+	learning bool   // the payload is that birth
+	metrics  []Metric
+	values   int
+	err      error
+}
+
+// fields yields the fields of a message until the decoder fails.
+func (d *decoder) fields(b []byte) iter.Seq[field] {
+	return func(yield func(field) bool) {
+		for len(b) > 0 && d.err == nil {
+			f, size := firstField(b)
+			if size == 0 {
+				d.err = errSyntax
+				return
+			}
+			if !yield(f) {
+				return
+			}
+			b = b[size:]
+		}
+	}
+}
+
+// number returns the value of a field of a message, or 0.
+func (d *decoder) number(b []byte, key uint64) (n uint64) {
+	for f := range d.fields(b) {
+		if f.key == key {
+			n = f.number
+		}
+	}
+	return n
+}
+
+// count reports whether the payload may have n more values.
+func (d *decoder) count(n int) bool {
+	if n > MaxValues-d.values {
+		d.err = errTooWide
+		return false
+	}
+	d.values += n
+	return true
+}
+
+func (d *decoder) message(payload []byte) (Message, error) {
+	at := timeOr(d.number(payload, keyTimestamp), time.Time{})
+	d.members(payload, Metric{Time: at}, 0)
+	if d.err != nil {
+		return Message{}, d.err
+	}
+	return Message{Time: at, Metrics: d.metrics}, nil
+}
+
+// timeOr returns the time of a timestamp, or the fallback if that is 0 or after the year 9999.
+func timeOr(millis uint64, fallback time.Time) time.Time {
+	const year10000 = 253402300800000
+	if millis == 0 || millis >= year10000 {
+		return fallback
+	}
+	return time.UnixMilli(int64(millis)).UTC()
+}
+
+// members reads the metrics of a payload or a template.
+func (d *decoder) members(b []byte, parent Metric, depth int) {
+	if depth > MaxDepth {
+		d.err = errTooDeep
+	}
+	for f := range d.fields(b) {
+		if f.key == keyMetric {
+			d.metric(f.bytes, parent, depth)
+		}
+	}
+}
+
+func (d *decoder) metric(b []byte, parent Metric, depth int) {
+	d.count(1)
+	m := Metric{Time: parent.Time, Skipped: parent.Skipped}
+	var name []byte
+	var typ dataType
+	var value field
+	var null bool
+	for f := range d.fields(b) {
+		switch f.key {
+		case keyName:
+			name = f.bytes
+		case keyAlias:
+			m.Alias, m.HasAlias = f.number, true
+		case keyTime:
+			m.Time = timeOr(f.number, parent.Time)
+		case keyType:
+			typ = dataType(f.number)
+		case keyNull:
+			null = f.number != 0
+		case keyInt, keyLong, keyFloat, keyDouble, keyBoolean, keyString, keyBytes, keyDataSet, keyTemplate:
+			value = f
+		}
+	}
+	if value.key == keyTemplate && d.number(value.bytes, keyDefinition) != 0 {
+		return
+	}
+	d.name(&m, parent.Name, name)
+	if d.learning && m.Skipped == "" {
+		d.birth.learn(m, typ, depth == 0)
+	}
+	if typ == typeUnknown {
+		typ = d.birth.types[m.Name]
+	}
+	switch {
+	case null:
+	case value.key == keyTemplate:
+		d.members(value.bytes, m, depth+1)
+		return
+	default:
+		var why Reason
+		m.Value, why = d.value(value, typ)
+		m.skip(why)
+	}
+	d.metrics = append(d.metrics, m)
+}
+
+// name gives a metric its full name. Members of templates are found by name, since their aliases need not be unique.
+func (d *decoder) name(m *Metric, parent string, own []byte) {
+	known, ok := d.birth.names[m.Alias]
+	switch {
+	case len(own) > 0:
+		m.Name = string(own[:min(len(own), MaxName+1)])
+	case !m.HasAlias:
+		m.skip(NoName)
+	case ok && parent == "":
+		m.Name = known
+	default:
+		m.Name = "alias " + strconv.FormatUint(m.Alias, 10)
+		m.skip(NoBirth)
+	}
+	if parent != "" {
+		m.Name = parent + "/" + m.Name
+	}
+	if len(m.Name) > MaxName {
+		m.Name = m.Name[:MaxName]
+		m.skip(LongName)
+	}
+}
+
+// skip keeps the first reason.
+func (m *Metric) skip(why Reason) {
+	if m.Skipped == "" {
+		m.Skipped = why
+	}
+}

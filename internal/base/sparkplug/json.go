@@ -1,0 +1,41 @@
+package sparkplug
+
+import (
+	"bytes"
+	"encoding/json"
+)
+
+// JSON returns the metrics that are not skipped as {"NAME": value}, in the order of the payload. Of several with one
+// name it has the newest.
+func (m Message) JSON() []byte {
+	var kept []Metric
+	places := map[string]int{}
+	for _, metric := range m.Metrics {
+		i, seen := places[metric.Name]
+		switch {
+		case metric.Skipped != "":
+		case !seen:
+			places[metric.Name] = len(kept)
+			kept = append(kept, metric)
+		case !metric.Time.Before(kept[i].Time):
+			kept[i] = metric
+		}
+	}
+	out := bytes.NewBufferString("{")
+	encoder := json.NewEncoder(out)
+	encoder.SetEscapeHTML(false)
+	write := func(value any) {
+		_ = encoder.Encode(value)   // every value of a metric has a form in JSON
+		out.Truncate(out.Len() - 1) // the end of the line
+	}
+	for i, metric := range kept {
+		if i > 0 {
+			out.WriteByte(',')
+		}
+		write(metric.Name)
+		out.WriteByte(':')
+		write(metric.Value)
+	}
+	out.WriteByte('}')
+	return out.Bytes()
+}

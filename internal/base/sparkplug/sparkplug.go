@@ -1,0 +1,58 @@
+// Package sparkplug decodes the payloads of Sparkplug B. Messages with data may leave out the names and the types of
+// their metrics, so a [Table] learns them from the births.
+//
+// Scalars and arrays have values. An instance of a template gives a metric for each member, named INSTANCE/MEMBER, and
+// the definition of a template gives none. Data sets, bytes and files are skipped. Properties and metadata are ignored.
+package sparkplug
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// Limits of a payload.
+const (
+	MaxValues = 50_000 // metrics and elements of arrays
+	MaxDepth  = 16     // templates within templates
+	MaxName   = 256    // bytes, including the names of the templates around a member
+)
+
+var (
+	errTopic   = errors.New("the topic is not one of Sparkplug B")
+	errSyntax  = errors.New("the payload is not Sparkplug B")
+	errTooWide = fmt.Errorf("the payload has over %d values, which is too many to decode", MaxValues)
+	errTooDeep = fmt.Errorf("the payload has over %d levels of templates, which is too deep to decode", MaxDepth)
+)
+
+// Message is a decoded payload. It shares no memory with the payload.
+type Message struct {
+	Time    time.Time // zero if it has none
+	Metrics []Metric  // in the order of the payload; a name can occur several times
+}
+
+// Metric is one value of a message.
+type Metric struct {
+	Name     string // "alias N" if it is skipped for NoBirth
+	Alias    uint64
+	HasAlias bool
+	Time     time.Time // its own, or else that of its template or message
+	// Value is nil, an int64, a uint64, a float64, a bool, a string, or a []any of these. NaN and the infinities are
+	// nil. A DateTime is an int64 of milliseconds since 1970.
+	Value   any
+	Skipped Reason // why it is no reading; "" if it is one
+}
+
+// Reason says why a metric is no reading.
+type Reason string
+
+// The reasons. With the first two, the metric has the value as it was sent, which may lack its sign.
+const (
+	NoBirth  Reason = "no birth has named its alias"
+	NoType   Reason = "no birth has said whether it has a sign"
+	NoName   Reason = "it has neither a name nor an alias"
+	LongName Reason = "its name is too long"
+	DataSet  Reason = "it is a data set"
+	Binary   Reason = "it is binary"
+	BadArray Reason = "its bytes do not fit its type of array"
+)
