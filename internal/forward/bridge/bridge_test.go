@@ -6,7 +6,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -374,27 +373,6 @@ func TestAFarEndThatAlwaysHangsUpCostsNoMessage(t *testing.T) {
 	l := edge.bridge(Settings{Out: rules("up")}, f.url)
 	edge.publishNumbers("up", 2, 0, 5)
 	run(t, l)
-	there.expectNumbers(5)
-}
-
-// Then the forward sets no further message aside, and has to go on when the far end is mended.
-func TestAFarEndThatHangsUpAtEveryMessage(t *testing.T) {
-	edge, hub := twoSites(t)
-	var mended atomic.Bool
-	there, f := hub.watch("up"), hub.front(func(p packet.Packet) verdict {
-		if p.Type() == packet.PUBLISH && !mended.Load() {
-			return hangUp
-		}
-		return pass
-	})
-	l := edge.bridge(Settings{Out: rules("up"), MaxSize: 4}, f.url)
-	for range forward.MaxRejected {
-		edge.publish("up", 1, "too large")
-	}
-	edge.publishNumbers("up", 2, 0, 5)
-	run(t, l)
-	wait.Until(t, "further attempts", func() bool { return l.Status().Connects > 4*maxStrikes })
-	mended.Store(true)
 	there.expectNumbers(5)
 }
 

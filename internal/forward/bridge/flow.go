@@ -56,6 +56,8 @@ type flow struct {
 
 	refusing bool // and has refused one since
 
+	hearing hearing // of the outgoing flow
+
 	loggedLoop time.Time
 }
 
@@ -121,6 +123,7 @@ func (f *flow) onPublish(p *packet.Publish, stamp stampframe.Stamp) error {
 		if f.bytes > maxHeld || len(f.queue) >= 1<<16 {
 			return fmt.Errorf("%s has too many messages in flight", f.from.name)
 		}
+		t.done = f.direction == Out && f.link.doubt.finished[t.key()]
 		f.queue = append(f.queue, t)
 		f.fill()
 	case len(f.to.unsent) > f.maxUnsent || f.turn.Sub(f.now) > time.Second:
@@ -176,7 +179,7 @@ func (f *flow) fill() {
 
 // mustWait reports whether the next message cannot go yet, although the receiver has room.
 func (f *flow) mustWait(t *transfer) bool {
-	return f.unanswered[t.ID] != nil || t.ID == f.lent
+	return f.unanswered[t.ID] != nil || t.ID == f.lent || f.direction == Out && f.link.doubt.holdsBack(f, t)
 }
 
 func (f *flow) hasRoom() bool {
@@ -193,8 +196,11 @@ func (f *flow) onSent(t *transfer, qos packet.QoS) {
 		f.turn = f.turn.Add(time.Duration(float64(time.Second) / rate))
 	}
 	if qos == 0 {
-		t.done, f.accepted = true, f.accepted+1
+		t.done, f.accepted, f.hearing.mixed = true, f.accepted+1, true
 		return
+	}
+	if f.direction == Out && f.link.doubt.isolates(t) {
+		f.cautious = max(f.cautious, 1)
 	}
 	t.sent, t.alone, t.answer, f.unanswered[t.ID] = true, f.cautious > 0, awaited{pings: f.to.pings}, t
 }
@@ -223,7 +229,16 @@ func (f *flow) onAnswer(a *packet.Ack) {
 		if a.Kind == packet.PUBREC {
 			f.incomplete[a.ID] = true
 		}
-		t.done, f.flowed, f.pauses, f.cautious, f.accepted = true, true, 0, max(f.cautious-1, 0), f.accepted+1
+		f.flowed, f.pauses, f.cautious = true, 0, max(f.cautious-1, 0)
+		if f.direction == Out {
+			f.link.doubt.accepted(f, t)
+		}
+		if t == f.hearing.witness && a.Kind == packet.PUBACK { // it comes again in its turn, so that the last value stays the last
+			t.sent, f.hearing.witness = false, nil
+			f.link.q.Forwarded(0) // it ends a series of rejections
+		} else {
+			t.done, f.accepted = true, f.accepted+1
+		}
 		if f.refusing {
 			f.refusing = false
 			f.count(func(s *FlowStatus) { s.Problem = "" })
@@ -286,6 +301,7 @@ func (f *flow) check() error {
 			return fmt.Errorf("%s %w", f.to.name, errWithheld)
 		}
 	}
+	f.link.doubt.callWitness(f)
 	return f.retry()
 }
 

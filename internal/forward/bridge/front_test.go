@@ -24,6 +24,8 @@ const (
 	hangUp
 	refuse311 // answers that it does not know the protocol
 	passUnanswered
+	nameTheFault // in a DISCONNECT
+	nameTheTopic // likewise
 )
 
 // front stands before a broker, and gives it the habits of a picky one.
@@ -78,6 +80,14 @@ func (f *front) serve(near, far net.Conn, judge func(packet.Packet) verdict) {
 				_, _ = far.Write(x.Append(nil, v))
 			case refuse311:
 				_, _ = near.Write([]byte{0x20, 2, 0, 1})
+				return
+			case nameTheFault, nameTheTopic:
+				d := &packet.Disconnect{Code: packet.TopicNameInvalid}
+				if what == nameTheTopic {
+					d.Code, d.ReasonString = packet.UnspecifiedError, "cannot publish to "+string(x.Packet.(*packet.Publish).Topic())
+				}
+				_, _ = near.Write(d.Append(nil, v))
+				_, _ = io.Copy(io.Discard, near) // a reset could discard the DISCONNECT
 				return
 			case hangUp:
 				return

@@ -51,8 +51,12 @@ func (f *flow) send(t *transfer) {
 		t.done = true
 	case r == nil:
 		f.refuse(t, NoFilter, errors.New("no rule of the bridge matches it; a filter in `except` discards such messages"))
-	case f.direction == Out && l.doubt.convicts(t):
-		f.setAside(t, fmt.Errorf("it has ended %d connections in a row: %w", maxStrikes, l.doubt.why))
+	case f.direction == Out && l.doubt.verdict(t, f.now) != nil:
+		f.report() // it ends a series of rejections
+		f.setAside(t, l.doubt.verdict(t, f.now))
+		if !t.done {
+			l.doubt.reprieve(t)
+		}
 	case l.q.Outdated(&m, t.arrived) == Expired.String():
 		f.drop(t, Expired)
 	case l.q.Outdated(&m, t.arrived) != "", r.MaxAge > 0 && f.now.Sub(m.Time) > r.MaxAge,

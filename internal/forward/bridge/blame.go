@@ -1,0 +1,61 @@
+package bridge
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// blamesMessage reports whether a message can be the cause of the end of a connection.
+func blamesMessage(err error, remote *peer) bool {
+	g, _ := errors.AsType[goodbye](err)
+	end, _ := errors.AsType[lost](err)
+	return end.by == remote && !slices.Contains([]packet.Reason{
+		packet.ServerBusy, packet.ServerShuttingDown, packet.KeepAliveTimeout, packet.SessionTakenOver, packet.MessageRateTooHigh,
+		packet.QuotaExceeded, packet.AdministrativeAction, packet.UseAnotherServer, packet.ServerMoved, packet.MaximumConnectTime,
+	}, g.code)
+}
+
+// namesFault reports whether the code of a DISCONNECT says that a message is the cause.
+func namesFault(code packet.Reason) bool {
+	return code == packet.TopicNameInvalid || code == packet.PacketTooLarge || code == packet.PayloadFormatInvalid
+}
+
+// namesTopic reports whether a text has a whole topic. One with a single level could be any word, and does not count.
+func namesTopic(text, name string) bool {
+	const around = " \t\n\"'`()[]<>=:;,"
+	for at := 0; strings.Contains(name, "/"); at++ {
+		i := strings.Index(text[at:], name)
+		if i < 0 {
+			break
+		}
+		at += i
+		before, after := " "+text[:at], strings.TrimPrefix(text[at+len(name):], ".")+" "
+		if strings.IndexByte(around, before[len(before)-1]) >= 0 && strings.IndexByte(around, after[0]) >= 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// culprit returns the one message that can have ended the connection, or nil. named means that the DISCONNECT says so.
+func (f *flow) culprit(g goodbye) (_ *transfer, named bool) {
+	var mentioned []*transfer
+	for _, t := range f.unanswered {
+		_, name, _ := f.link.route(Out, string(t.Topic()))
+		if namesTopic(g.text, name) {
+			mentioned = append(mentioned, t)
+		}
+	}
+	if len(mentioned) == 1 { // among several with that topic, the cause may be the payload of any
+		return mentioned[0], true
+	}
+	for _, t := range f.unanswered {
+		if t.alone && (f.pongs > 0 || f.flowed) { // the connection has worked before it
+			return t, namesFault(g.code) && !f.hearing.mixed
+		}
+	}
+	return nil, false
+}
