@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/expression"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 )
 
 // formula is the expression of a setting, in which what a payload lacks is null, as in SQL.
@@ -54,7 +55,8 @@ func (s *sink) expression(path, source string) *formula {
 func (s *sink) compileExpression(path, source string) (*formula, error) {
 	var uses usesPayload
 	program, err := expression.Compile(source, s.environment(), expr.Patch(&uses), expr.Patch(new(tolerance)),
-		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open))
+		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open),
+		expr.Function(decodableFunction, decodable))
 	if err != nil {
 		return nil, errors.New(plainly(err))
 	}
@@ -98,9 +100,10 @@ func (e *formula) mayBeCondition() bool {
 
 // The names of the functions that tolerance inserts. A source cannot spell them.
 const (
-	memberFunction   = "(member)"
-	operatorFunction = "(operator)"
-	openFunction     = "(open)"
+	memberFunction    = "(member)"
+	operatorFunction  = "(operator)"
+	openFunction      = "(open)"
+	decodableFunction = "(decodable)"
 )
 
 // tolerance rewrites the operations that would fail for null.
@@ -122,6 +125,9 @@ func (t *tolerance) Visit(node *ast.Node) {
 			call(memberFunction, n.Node, n.Property)
 		}
 	case *ast.BuiltinNode:
+		if n.Name == "fromJSON" && len(n.Arguments) == 1 {
+			n.Arguments = []ast.Node{&ast.CallNode{Callee: &ast.IdentifierNode{Value: decodableFunction}, Arguments: n.Arguments}}
+		}
 		if n.Name != "type" && n.Name != "toJSON" { // these two have an answer for null
 			var arguments []*ast.Node
 			for i := range n.Arguments {
@@ -183,6 +189,13 @@ func mayBeNull(n ast.Node) bool {
 
 // open returns its argument. It hides the type from the compiler, whose code for that type would fail for null.
 func open(a ...any) (any, error) { return a[0], nil }
+
+// decodable returns its argument, and fails for JSON that is beyond the limits of a payload.
+func decodable(a ...any) (any, error) {
+	text, _ := a[0].(string)
+	_, err := reading.Decode([]byte(text))
+	return a[0], err
+}
 
 // member returns a[0][a[1]], or nil if there is none.
 func member(a ...any) (any, error) {

@@ -20,5 +20,6 @@ func TestOnlyDecodingIsLimited(t *testing.T) {
 	wide := "[" + strings.Repeat("1,", reading.MaxValues) + "1]"
 	expect(t, influxKeys, "a/1", wide, rejected)
 	expect(t, "where: 'payload[0] == 1', publish: {topic: c}", "a/1", wide, rejected)
+	expect(t, "where: 'fromJSON(text)[0] == 1', publish: {topic: c}", "a/1", wide, rejected)
 	expect(t, "where: 'size > 1', publish: {topic: 'c/{x}'}", "a/1", wide, "c/1 "+wide)
 }

@@ -35,6 +35,7 @@ func TestFunctionsPassNullOn(t *testing.T) {
 			`round(payload.no)`, `float(payload.no) * 2`, `upper(trim(payload.no))`, `string(payload.no)`, `max(1, payload.no)`,
 			`split(payload.no, ",")[0]`, `map(payload.no, # * 2)`, `sum(payload.no)`, `payload.no | len()`, `-payload.no`,
 			`payload.no % 2`, `payload.no ** 2`, `payload.no[0:2]`, `round(first([]))`, `abs(find([1], # > 1))`,
+			`fromJSON(payload.no)`,
 		},
 		"false":    {`len(payload.no) > 0`, `len(payload.no) == 0`, `upper(payload.no) == "A"`, `any(payload.no, # > 1) && true`},
 		"true":     {`!hasPrefix(payload.no, "a")`, `lower(payload.no) == nil`, `len(payload.l) == 2`, `-payload.l[0] < 0`},
