@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
 	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -63,8 +64,12 @@ func (w *worker) setSys(name, value string) {
 	}
 	b.sys.Set(name, p)
 	e := w.routes.Find(p.Topic())
+	queued := w.queueSys(p, e)
 	w.beginMessage(p, 0)
 	for i := range e.Subs { // without the store, because the next value will come soon
+		if queued && e.Subs[i].Opts&route.Patient != 0 {
+			continue
+		}
 		w.deliver(&e.Subs[i], e.More[e.Subs[i].To], &publication{msg: p, copies: copies{kept: p}}, 0)
 	}
 }

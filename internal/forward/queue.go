@@ -133,7 +133,7 @@ const (
 
 // isNote reports whether a filter of a forward collects no messages.
 func isNote(filter string) bool {
-	return strings.HasPrefix(filter, "$SYS/") && !store.MatchesPresence(filter)
+	return strings.HasPrefix(filter, notePrefix) || strings.HasPrefix(filter, ownPrefix) || strings.HasPrefix(filter, "$SYS/leaf/v1/")
 }
 
 // Notes returns the notes of the worker, in order. A new session has none.

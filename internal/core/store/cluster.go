@@ -63,6 +63,9 @@ type Cluster interface {
 	// Amend changes a subscription of an absent client. It returns ErrSessionLost if the session has changed, and
 	// ErrUnmatched if it lacks the subscription to remove. It blocks.
 	Amend(a Amendment) error
+	// QueueSys queues a $SYS value of this node for those of the forwards with these client identifiers that have a
+	// patient filter for it. It retains nothing. It returns false if the cluster's format is too old.
+	QueueSys(m *packet.Publish, forwards []string) bool
 	// WithholdWill says whether the will of a session is dropped when the engine would publish it. ExpireSession ends
 	// the session of an absent client as if it had expired. Both do nothing unless the session still has this
 	// SessionInfo.Claim. They may block, and may return before they have taken effect.

@@ -175,7 +175,7 @@ func (e *Engine) applyLocking(position uint64, sum uint32, h header, records []b
 			c.applied(st, err)
 			waiters[0].listens = c.state != nil && len(c.state.Subs) > 0
 		}
-		if r.kind == kindClaim || subscribes || r.msg != nil && r.msg.QoS() == 0 {
+		if r.kind == kindClaim || subscribes || r.msg != nil && r.msg.QoS() == 0 && r.kind != kindQueueSys {
 			e.relaying.after.Store(position)
 		}
 		waiters[0].err = err

@@ -22,6 +22,7 @@ const (
 	reviewFormat   = 6 // see review.go
 	presenceFormat = 7 // see presence.go
 	amendFormat    = 7 // see amend.go
+	sysFormat      = 7 // see sys.go
 	format         = presenceFormat
 	frameFormat    = 1 // of relayed messages
 )
@@ -127,6 +128,7 @@ const (
 	// Format 6 does not have these.
 	kindOnline // acts on the session that has the record's epoch
 	kindAmend
+	kindQueueSys
 )
 
 // claimMode says what a claim does if the session exists.
@@ -193,6 +195,9 @@ func (c *codec) record(r *record) {
 		c.change(pointee(c, &r.change))
 	case kindAmend:
 		c.amendment(pointee(c, &r.amendment))
+	case kindQueueSys:
+		c.text(&r.name)
+		c.publish(&r.msg)
 	case kindIdentify:
 		c.wholeConnection(&r.connection)
 	case kindHandOn, kindForbid:

@@ -256,6 +256,8 @@ func (st *state) apply(r *record) error {
 		return st.applyReview(r)
 	case kindAmend:
 		return st.amend(r.amendment)
+	case kindQueueSys:
+		return st.queueSys(r)
 	case kindExpireRetained:
 		if m := st.retained[r.name]; m != nil && m.serial == r.serial {
 			st.reportDrop(nil, m.publish, store.Expired)

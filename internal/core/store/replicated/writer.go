@@ -108,7 +108,7 @@ func (w *writer) add(r record, c store.Completer, token uint64) error {
 }
 
 func (w *writer) addLocked(r record, c store.Completer, token uint64) error {
-	if r.kind == kindPublish && int64(w.bytes+w.lane.bytes) > w.memory.Share(maxWaiting) {
+	if (r.kind == kindPublish || r.kind == kindQueueSys) && int64(w.bytes+w.lane.bytes) > w.memory.Share(maxWaiting) {
 		return errLogTooSlow
 	}
 	w.record = r // r itself would move to the heap

@@ -1,0 +1,47 @@
+package broker
+
+import (
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/route"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The values of setSys wait in the queues of forwards with a patient filter, like other messages with QoS 0. No other
+// session gets them from the store, and the store does not retain them.
+
+// queueSys reports whether the store deals with these forwards. If not, they get the value like clients.
+func (w *worker) queueSys(p *packet.Publish, e *route.Entry[*session]) bool {
+	if w.b.cluster != nil {
+		return w.b.cluster.QueueSys(p, w.b.runningForwards())
+	}
+	var targets []store.Target
+	var to []*session
+	for i := range e.Subs {
+		if sub := &e.Subs[i]; sub.Opts&route.Patient != 0 && !sub.To.ended() {
+			targets, to = append(targets, store.Target{To: sub.To.store, Flags: qos.Retain}), append(to, sub.To)
+		}
+	}
+	if len(targets) == 0 {
+		return true
+	}
+	plain := new(packet.Publish)
+	plain.Renew(&packet.Message{Topic: string(p.Topic()), Payload: p.Payload()}, w.now)
+	_, err := w.b.store.Publish(w.keepStamped(plain, &copies{}, nil), targets, store.Inbound{}, ignoreResult{}, 0)
+	if err != nil {
+		for _, s := range to {
+			w.b.recordDrop(s, p, DropDiskFull)
+		}
+	}
+	return true
+}
+
+// runningForwards returns the client identifiers of the forwards that this node of a cluster has taken and not left.
+func (b *Broker) runningForwards() (ids []string) {
+	for _, x := range b.forwardByID.Range {
+		if f := x.(*Forward); f.held.Load() != nil {
+			ids = append(ids, f.id)
+		}
+	}
+	return ids
+}
