@@ -123,6 +123,29 @@ func TestAllowTakesWildcardsForPublishing(t *testing.T) {
 	}
 }
 
+// A Shelly of the first generation with a prefix of 36 characters publishes to onl in place of online.
+func TestShellyWarnsOfALongPrefix(t *testing.T) {
+	kind, _ := FindKind("shelly")
+	for _, x := range []struct {
+		length      int
+		plain, want bool
+	}{{31, true, false}, {32, true, true}, {36, true, true}, {36, false, false}} {
+		s := kind.Settings(Login{Reach: Reach{TLSPort: 8883, PlainPort: 1883}, User: strings.Repeat("a", x.length), Plain: x.plain})
+		if strings.Contains(fmt.Sprint(s.Notes), "cuts its topics") != x.want {
+			t.Errorf("%+v: got the notes %q", x, s.Notes)
+		}
+	}
+}
+
+func TestZigbee2MQTTSaysWhatASecondOneNeeds(t *testing.T) {
+	k := open(t, "")
+	k.must(k.user("garage", "zigbee2mqtt", Fields{}))
+	notes := fmt.Sprint(k.settings("garage").Notes)
+	if !strings.Contains(notes, "base_topic") || !strings.Contains(notes, "user allow garage publish") {
+		t.Errorf("got %s, want a note about another base_topic", notes)
+	}
+}
+
 func TestReleasedNamesGetANote(t *testing.T) {
 	k := open(t, "")
 	k.must(cmp.Or(k.user("Porch", "esphome", Fields{}), k.user("1", "tasmota", Fields{}), k.user("porch", "esphome", Fields{})))

@@ -156,6 +156,9 @@ func esphome(l *Login) (text string, notes []string) {
 	return text, notes
 }
 
+// maxShellyPrefix is the longest prefix with which users of Gen1 report whole topics.
+const maxShellyPrefix = 31
+
 func shelly(l *Login) (text string, notes []string) {
 	text = fmt.Sprintf("Server: %s\nUsername: %s\nPassword: %s\nMQTT prefix (Gen2 and later): shellies/%[2]s\n",
 		l.address(), l.User, l.Password)
@@ -164,6 +167,10 @@ func shelly(l *Login) (text string, notes []string) {
 	case l.Plain:
 		text += "Custom MQTT prefix (Gen1): " + l.User + "\n"
 		notes = append(notes, "Gen1 has them under Internet & Security, Advanced - Developer Settings.")
+		if len(l.User) > maxShellyPrefix {
+			notes = append(notes, fmt.Sprintf("Gen1 cuts its topics if the prefix is this long. For such a device, "+
+				"add a user whose name has at most %d characters.", maxShellyPrefix))
+		}
 	case l.ownCA():
 		text += "TLS: with the user's certificate authority (user_ca.pem)\n"
 		notes = append(notes, saveCA+" Upload it in the device's TLS configuration.")
@@ -186,7 +193,8 @@ func zigbee2mqtt(l *Login) (text string, notes []string) {
 		text += "  ca: /app/data/myelin-ca.pem\n"
 		notes = append(notes, saveCA+" The path above is that of the data folder in zigbee2mqtt's container.")
 	}
-	return text, notes
+	return text, append(notes, "A second zigbee2mqtt needs a base_topic of its own. To allow one: myelin ctl user allow "+
+		shellWord(l.User)+" publish 'BASE_TOPIC/#', and the same with subscribe.")
 }
 
 func homeAssistant(l *Login) (text string, notes []string) {
