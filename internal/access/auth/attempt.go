@@ -82,8 +82,11 @@ func (a *attempt) ask(i int) {
 // refuseUndecided refuses the client, because no method accepted its credentials.
 func (a *attempt) refuseUndecided() {
 	x := answer{verdict: no, why: cmp.Or(a.why, "no method accepts such credentials")}
-	if a.r.noCredentials() {
-		x = answer{verdict: no, code: packet.NotAuthorized, why: "no credentials, and anonymous clients are not allowed"}
+	switch {
+	case a.r.noCredentials():
+		x.code, x.why = packet.NotAuthorized, "no credentials, and anonymous clients are not allowed"
+	case a.why == "" && len(a.r.Password) == 0 && a.r.Method == "":
+		x.why = "it has sent a user name, but no password"
 	}
 	a.end(noMethod, x)
 }
@@ -129,7 +132,7 @@ func (a *attempt) end(by string, x answer) {
 		log(slog.LevelWarn, "authentication refused", "code", code.String(), "err", x.why)
 		code = a.clientCode(code)
 		if a.r.noCredentials() { // it did not try a password
-			a.done(broker.AuthAnswer{Code: code, Reason: textNone})
+			a.done(broker.AuthAnswer{Code: code, Reason: textNone, Detail: x.why})
 			return
 		}
 		a.auth.slow.refuse(a.r.from, user, func() { a.done(broker.AuthAnswer{Code: code, Reason: textWrong, Detail: x.why}) })

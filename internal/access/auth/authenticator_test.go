@@ -84,6 +84,21 @@ func TestAnonymous(t *testing.T) {
 	}
 }
 
+// Some firmware does not send the credentials that were entered. Only the operator learns what was missing.
+func TestRefusalSaysWhatWasMissing(t *testing.T) {
+	g, _ := open(t, Options{Methods: []string{PasswordFile}, PasswordFile: users1})
+	for _, x := range []struct{ user, password, reason, detail string }{
+		{"", "", textNone, "no credentials"},
+		{"ada", "", textWrong, "a user name, but no password"},
+		{"ada", "wrong", textWrong, "wrong password"},
+	} {
+		a := ask(g, &broker.AuthRequest{Client: &broker.Client{Username: x.user}, Password: []byte(x.password)})
+		if a.Reason != x.reason || !strings.Contains(a.Detail, x.detail) {
+			t.Errorf("%+v: got %q with the detail %q", x, a.Reason, a.Detail)
+		}
+	}
+}
+
 func TestOpenRefuses(t *testing.T) {
 	for _, o := range []Options{
 		{Methods: []string{"nonsense"}},
