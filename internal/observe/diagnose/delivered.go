@@ -37,6 +37,7 @@ func (x *inquiry) delivered() (DeliveryReason, bool) {
 		r.Text = fmt.Sprintf("the broker has sent it the last message of %s, from %s with QoS %d",
 			quote(m.Topic), nameOf(m.ClientID), m.QoS)
 		x.howOften(&r, &m)
+		x.explainWill(&r, &m)
 	case x.retained != nil && x.subs.bringRetained() && (m.Topic == "" || m.Retain):
 		if x.retained.Since.After(asked.At) { // such as those of $SYS
 			asked.At = x.retained.Since

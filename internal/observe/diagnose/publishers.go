@@ -170,6 +170,23 @@ func (x *inquiry) endedWill(c connection, next *broker.Activity) {
 	}
 }
 
+// explainWill adds to the delivery of a message that it was a will, and whether it may contradict a later connection.
+func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
+	old := pastOf(m.ClientID, x.Facts).last()
+	if old.begin == nil || old.begin.Topic != m.Topic || old.end == nil || old.end.Code == packet.Success || m.At.Before(old.end.At) {
+		return
+	}
+	r.Text += "; it was the will of " + m.ClientID
+	for _, a := range slices.Backward(x.Activities) {
+		between := a.At.After(old.begin.At) && a.At.Before(m.At)
+		if a.Kind == broker.ClientConnected && a.Topic == m.Topic && between && pastOf(a.ClientID, x.Facts).last().end == nil {
+			r.Text += ", and came after " + a.ClientID + " had connected with a will for the same topic; that one is still connected"
+			r.Hint = "if both are one device, give it a fixed client identifier: its new connection then ends the old one at once"
+			return
+		}
+	}
+}
+
 // otherTopics returns the last message of each other topic that the publisher may have meant, the latest first.
 func (x *inquiry) otherTopics() (all []broker.Activity) {
 	for _, a := range slices.Backward(x.Activities) {

@@ -194,6 +194,19 @@ var ownQuestions = []question{
 		ask: whyIn{Client: "sub", Topic: "state"}, gets: "yes", reason: "delivered",
 	},
 	{
+		name: "will of a former identifier", thread: "https://github.com/knolleary/pubsubclient/issues/650",
+		play: func(s *stage) {
+			sub := s.connect(cleanHello("sub")).subscribe("state", 0)
+			old := s.connect(withWill(cleanHello("ESP-1a2b"), 0))
+			s.wait(time.Minute)
+			s.connect(withWill(cleanHello("ESP-9f3c"), 0)).publish(packet.Message{Topic: "state", Payload: []byte("online")})
+			s.wait(time.Minute)
+			old.drop()
+			sub.wants(2)
+		},
+		ask: whyIn{Client: "sub", Topic: "state"}, gets: "yes", reason: "delivered", fact: `will of ESP-1a2b.*ESP-9f3c.*still connected`,
+	},
+	{
 		name: "loss that is forgotten among many", options: broker.Options{Queue: broker.QueueOptions{MaxMessages: 5}},
 		play: func(s *stage) {
 			s.connect(durableHello("sub")).subscribe("#", 1).disconnect()
