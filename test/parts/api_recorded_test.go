@@ -32,6 +32,9 @@ func TestAnExportSaysWhatItLacks(t *testing.T) {
 	if got := answer.Header.Get("Myelin-Incomplete"); !strings.Contains(got, "lacks 1 message (disk full)") {
 		t.Errorf("the header is %q, want the gap", got)
 	}
+	if got := answer.Header.Get("Content-Disposition"); got != "attachment; filename=messages.csv" {
+		t.Errorf("the file is %q", got)
+	}
 }
 
 func TestOperationsOfHistory(t *testing.T) {

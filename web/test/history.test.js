@@ -48,7 +48,8 @@ test('the history in the view Topics', async (t) => {
     const session = await page.createCDPSession()
     await session.send('Browser.setDownloadBehavior', { behavior: 'allow', downloadPath })
     await click(page, 'button', 'Export CSV')
-    const text = await until('the file is saved', () => readFile(join(downloadPath, 'messages.csv'), 'utf8'))
+    const file = join(downloadPath, 'home_b_attic.csv')
+    const text = await until('the file is saved', () => readFile(file, 'utf8'))
     assert.equal(text.match(/,home\/<b>attic,/g)?.length, 3)
   })
 

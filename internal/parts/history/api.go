@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/csv"
 	"encoding/json"
 	"fmt"
@@ -12,10 +11,8 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/forward"
@@ -180,46 +177,35 @@ func (a *API) exportMessages(ctx context.Context, _ *api.Server, in *exportMessa
 	if err != nil {
 		return api.Stream{}, err
 	}
+	var columns *table
+	if in.Format == "csv" {
+		columns, err = survey(ctx, h, q)
+		if err != nil {
+			return api.Stream{}, err
+		}
+	}
 	export := api.ExportStream(in.Format, func(to io.Writer, asJSON bool) (failed error) {
 		w := bufio.NewWriterSize(to, 32<<10)
-		lines, table := json.NewEncoder(phrase.Escaping(w)), csv.NewWriter(w)
+		lines, rows := json.NewEncoder(phrase.Escaping(w)), csv.NewWriter(w)
 		lines.SetEscapeHTML(false)
 		if !asJSON {
-			failed = table.Write([]string{"at", "topic", "client_id", "qos", "retain", "payload", "payload_base64"})
+			failed = rows.Write(columns.header())
 		}
 		err := h.Read(ctx, q, func(r *recorder.Record) bool {
 			if asJSON {
 				failed = lines.Encode(recordedOf(r))
 			} else {
-				failed = table.Write(recordedRow(r))
+				failed = rows.Write(columns.row(r))
 			}
 			return failed == nil
 		})
-		return cmp.Or(failed, err, w.Flush()) // the table writes straight to w, because it is a bufio.Writer
+		return cmp.Or(failed, err, w.Flush()) // rows writes straight to w, because it is a bufio.Writer
 	})
+	export.Header = map[string]string{"Content-Disposition": attachment(in.Filter, in.Format)}
 	if _, incomplete := a.gaps(h, q); incomplete != "" {
-		export.Header = map[string]string{incompleteHeader: incomplete}
+		export.Header[incompleteHeader] = incomplete
 	}
 	return export, nil
-}
-
-// recordedRow returns the cells of a message. A payload that could control a terminal is in base64.
-func recordedRow(r *recorder.Record) []string {
-	text, encoded := string(r.Payload), ""
-	if strings.ContainsFunc(text, func(c rune) bool {
-		return c == unicode.ReplacementChar || c != '\n' && c != '\t' && unicode.In(c, unicode.Cc, unicode.Bidi_Control)
-	}) {
-		text, encoded = "", base64.StdEncoding.EncodeToString(r.Payload)
-	}
-	if isNumber := strings.HasPrefix(text, "-") && json.Valid(r.Payload); strings.HasPrefix(text, "'") {
-		text = "'" + text // so that a reader can remove the first one from each payload
-	} else if !isNumber {
-		text = phrase.Cell(text)
-	}
-	return []string{
-		r.Time().Format(recorder.TimeLayout), phrase.Cell(phrase.Printable(r.Topic)), phrase.Cell(phrase.Printable(r.Client)),
-		strconv.Itoa(int(r.QoS)), strconv.FormatBool(r.Retain), text, phrase.Cell(encoded),
-	}
 }
 
 type replayIn struct {

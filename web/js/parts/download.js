@@ -7,11 +7,13 @@ import { request } from '../api.js'
  *
  * @param {Page} page
  * @param {string} path with parameters
- * @param {string} file
+ * @param {string} file its name, unless the answer has one
  */
 export async function download(page, path, file) {
   const answer = await request(path).catch((problem) => page.say(problem.detail))
-  if (answer) save(await answer.blob(), file)
+  if (!answer) return
+  const named = /filename\*?=(?:utf-8'')?([^;]+)/.exec(answer.headers.get('content-disposition') ?? '')
+  save(await answer.blob(), named ? decodeURIComponent(named[1]) : file)
 }
 
 /** @param {Blob} content @param {string} file its name */

@@ -1,0 +1,120 @@
+package history
+
+import (
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"iter"
+	"strconv"
+	"strings"
+	"unicode"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+)
+
+// Limits of the columns for values.
+const (
+	maxColumns  = 200
+	maxSurveyed = 100_000 // messages that are read to find them, while the caller waits for the first line
+)
+
+// table makes the rows of an export in CSV: the columns of a message, and then one for each value in the payloads.
+type table struct {
+	titles []string       // of the values, in the order in which they first appear
+	places map[string]int // in titles
+	births *sparkplug.Table
+}
+
+// survey reads the first messages of an export to find its columns.
+func survey(ctx context.Context, h *recorder.Store, q recorder.Query) (*table, error) {
+	t, read := newTable(), 0
+	err := h.Read(ctx, q, func(r *recorder.Record) bool {
+		t.addColumns(r)
+		read++
+		return read < maxSurveyed && len(t.titles) < maxColumns
+	})
+	t.births = new(sparkplug.Table) // a later birth must not name earlier data
+	return t, err
+}
+
+func newTable() *table { return &table{places: map[string]int{}, births: new(sparkplug.Table)} }
+
+func (t *table) addColumns(r *recorder.Record) {
+	for title := range t.values(r) {
+		if len(t.titles) == maxColumns {
+			return
+		}
+		if _, known := t.places[title]; !known {
+			t.places[title] = len(t.titles)
+			t.titles = append(t.titles, title)
+		}
+	}
+}
+
+// values yields the numbers in a payload with the titles of their columns.
+func (t *table) values(r *recorder.Record) iter.Seq2[string, float64] {
+	return func(yield func(string, float64) bool) {
+		payload := r.Payload
+		m, err := t.births.Decode(r.Topic, payload)
+		if err == nil && len(m.Metrics) > 0 {
+			payload = m.JSON()
+		}
+		fields, err := reading.Fields(payload)
+		if err != nil {
+			return // the row still has the payload
+		}
+		for f := range fields {
+			if f.Skipped == "" && !yield(titleOf(f), f.Number) {
+				return
+			}
+		}
+	}
+}
+
+// titleOf begins with a word of its own, so that a title is neither a formula nor that of a message's column.
+func titleOf(f reading.Field) string {
+	if f.Depth == 0 {
+		return "value"
+	}
+	return "value." + phrase.Printable(f.Path)
+}
+
+func (t *table) header() []string {
+	return append([]string{"at", "topic", "client_id", "qos", "retain", "payload", "payload_base64"}, t.titles...)
+}
+
+func (t *table) row(r *recorder.Record) []string {
+	if len(t.titles) == 0 {
+		return messageCells(r)
+	}
+	cells := make([]string, len(t.titles))
+	for title, number := range t.values(r) {
+		if i, known := t.places[title]; known {
+			text, _ := json.Marshal(number) // it is finite; only very large and small numbers get an exponent
+			cells[i] = string(text)
+		}
+	}
+	return append(messageCells(r), cells...)
+}
+
+// messageCells returns the cells of a message. A payload that could control a terminal is in base64.
+func messageCells(r *recorder.Record) []string {
+	text, encoded := string(r.Payload), ""
+	if strings.ContainsFunc(text, func(c rune) bool {
+		return c == unicode.ReplacementChar || c != '\n' && c != '\t' && unicode.In(c, unicode.Cc, unicode.Bidi_Control)
+	}) {
+		text, encoded = "", base64.StdEncoding.EncodeToString(r.Payload)
+	}
+	if isNumber := strings.HasPrefix(text, "-") && json.Valid(r.Payload); strings.HasPrefix(text, "'") {
+		text = "'" + text // so that a reader can remove the first one from each payload
+	} else if !isNumber {
+		text = phrase.Cell(text)
+	}
+	return []string{
+		r.Time().Format(recorder.TimeLayout), phrase.Cell(phrase.Printable(r.Topic)), phrase.Cell(phrase.Printable(r.Client)),
+		strconv.Itoa(int(r.QoS)), strconv.FormatBool(r.Retain), text, phrase.Cell(encoded),
+	}
+}

@@ -1,0 +1,62 @@
+package history
+
+import (
+	"strings"
+	"testing"
+
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+)
+
+// valuesOf returns the columns of values for pairs of a topic and a payload.
+func valuesOf(pairs ...string) []string {
+	t := newTable()
+	var records []*recorder.Record
+	for i := 0; i < len(pairs); i += 2 {
+		r := new(recorder.Record)
+		r.Topic, r.Payload = pairs[i], []byte(pairs[i+1])
+		t.addColumns(r)
+		records = append(records, r)
+	}
+	lines := []string{strings.Join(t.header()[7:], ",")}
+	for _, r := range records {
+		lines = append(lines, strings.Join(t.row(r)[7:], ","))
+	}
+	return lines
+}
+
+func TestAColumnForEachValue(t *testing.T) {
+	got := valuesOf(
+		"a", `{"topic": -1.5, "state": "ON", "name": "=1+1", "n": [1700000000000]}`,
+		"a", `{"=x\n": "37.8", "state": nan}`,
+		"b", "21.5",
+		"spBv1.0/g/NBIRTH/n", "\x12\x09\x0a\x01t\x10\x01\x20\x01\x50\x02",
+		"spBv1.0/g/NDATA/n", "\x12\x05\x10\x01\x50\xff\x01",
+	)
+	want := "value.n.0,value.state,value.topic,value.=x?,value,value.t 1700000000000,1,-1.5,,, ,,,37.8,, ,,,,21.5, ,,,,,2 ,,,,,-1"
+	if strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestColumnsAreLimited(t *testing.T) {
+	for _, line := range valuesOf("a", "["+strings.Repeat("1,", maxColumns)+"1]", "a", `{"late": 1}`) {
+		if n := strings.Count(line, ",") + 1; n != maxColumns {
+			t.Errorf("a line has %d values", n)
+		}
+	}
+}
+
+func TestFileName(t *testing.T) {
+	for filter, want := range map[string]string{
+		"zigbee2mqtt/living-room": "=zigbee2mqtt_living-room.csv",
+		"home/+/door/#":           "=home_door.csv",
+		"#":                       "=messages.csv",
+		"../-a\"\r\n;b.exe\u202e": "=a_b_exe.csv",
+		"küche":                   "*=utf-8''k%C3%BCche.csv",
+		strings.Repeat("x", 500):  "=" + strings.Repeat("x", 100) + ".csv",
+	} {
+		if got := attachment(filter, "csv"); got != "attachment; filename"+want {
+			t.Errorf("%q: got %s", filter, got)
+		}
+	}
+}
