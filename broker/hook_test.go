@@ -1,12 +1,12 @@
 package broker
 
 import (
-	"bytes"
 	"encoding/binary"
 	"strings"
 	"sync/atomic"
 	"testing"
 
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -115,7 +115,7 @@ func TestSparkplug(t *testing.T) {
 			t.Errorf("got %v", m)
 		}
 	}
-	if code := edge.publish(packet.Message{Topic: sparkplugCertificates + node, QoS: 1, Retain: true}); code != packet.NotAuthorized {
+	if code := edge.publish(packet.Message{Topic: sparkplug.Certificates + node, QoS: 1, Retain: true}); code != packet.NotAuthorized {
 		t.Errorf("a client removes a certificate: %v", code)
 	}
 	edge.c.Close()
@@ -132,7 +132,7 @@ func TestSparkplug(t *testing.T) {
 		got[string(m.Topic())] = m.Retain() && string(m.Payload()) == "born"
 	}
 	late.quiet()
-	if !got[sparkplugCertificates+node] || !got[sparkplugCertificates+device] {
+	if !got[sparkplug.Certificates+node] || !got[sparkplug.Certificates+device] {
 		t.Errorf("certificates: %v", got)
 	}
 	// Without the option these are ordinary topics.
@@ -143,24 +143,4 @@ func TestSparkplug(t *testing.T) {
 		t.Error(code)
 	}
 	late.expectMessage("$sparkplug/x", "")
-}
-
-func TestWithTimestamp(t *testing.T) {
-	for payload, want := range map[string]string{
-		"":                              "\x08\x07",
-		"\x18\x05\x08\xff\x01":          "\x08\x07\x18\x05",
-		"\x12\x02\x08\x01":              "\x08\x07\x12\x02\x08\x01", // the timestamp of a metric stays
-		"\x35abcd\x39abcdefgh":          "\x08\x07\x35abcd\x39abcdefgh",
-		"\x12\x05ab":                    "",
-		"\x08":                          "",
-		"\x12\xff\xff\xff\xff\xff\x01a": "",
-		`{"bdSeq":1}`:                   "",
-	} {
-		if want == "" {
-			want = payload
-		}
-		if got := withTimestamp([]byte(payload), 7); !bytes.Equal(got, []byte(want)) {
-			t.Errorf("%q: got %q, want %q", payload, got, want)
-		}
-	}
 }

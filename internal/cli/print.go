@@ -3,6 +3,7 @@ package cli
 import (
 	"github.com/spf13/cobra"
 
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/tools/jq"
 	"github.com/myelin-mqtt/myelin/internal/tools/show"
 )
@@ -25,7 +26,7 @@ func (p *printFlags) register(c *cobra.Command) {
 			"quotes, unless with --json")
 	g.Toggle(&p.hex, "hex", "", "print the payload as a hex dump")
 	g.Toggle(&p.noNewline, "no-newline", "N", "print no line break after a message")
-	g.Toggle(&p.raw, "raw", "", "print control characters unchanged, also on a terminal")
+	g.Toggle(&p.raw, "raw", "", "print control characters and Sparkplug B unchanged, also on a terminal")
 	g.Exclude("format", "json", "hex")
 	g.Exclude("format", "jq", "hex")
 	g.excludeEach("verbose", "json", "hex")
@@ -51,6 +52,9 @@ func (p *printFlags) printer(f *clientFlags) (show.Printer, *jq.Filter, error) {
 		s.Style = show.Verbose
 	}
 	if p.jq == "" {
+		if s.Clean && (s.Style == show.Payload || s.Style == show.Verbose) {
+			s.Sparkplug = new(sparkplug.Table)
+		}
 		return s, nil, nil
 	}
 	filter, err := jq.Compile(p.jq)

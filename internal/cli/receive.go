@@ -148,11 +148,12 @@ func (r *receiver) take(ctx context.Context, m *client.Received) (done bool, err
 		taken = false
 		return true, nil
 	}
+	shown := r.show.Decoded(m)
 	if !r.sel.wants(m) {
 		return false, nil
 	}
 	before := len(r.buf)
-	longer, fault := r.append(ctx, r.buf, m)
+	longer, fault := r.append(ctx, r.buf, shown)
 	if fault != nil { // a message that does not fit the format does not end the command
 		r.warn("%s: %v", show.Clean(m.Topic), fault)
 		return false, nil

@@ -299,6 +299,7 @@ func (s *sub) listen(
 			size:     screenOf(f.out.to, f.process.Env),
 			interval: s.interval,
 			topics:   s.rows,
+			show:     p,
 			filter:   filter,
 			sel:      s.selection,
 			limit:    s.count,

@@ -23,7 +23,8 @@ type watcher struct {
 	interval time.Duration
 	topics   int // maximum number in the table
 	view     watch.View
-	filter   *jq.Filter // selects what to show of a message; nil: its payload
+	show     show.Printer // only decodes payloads
+	filter   *jq.Filter   // selects what to show of a message; nil: its payload
 	sel      selection
 	limit    int // of messages, 0: none
 	warn     func(format string, args ...any)
@@ -87,10 +88,10 @@ func (w *watcher) loop(ctx context.Context, in intake, ended <-chan struct{}) er
 
 func (w *watcher) take(ctx context.Context, m *client.Received) {
 	defer w.ack(m)
+	value := w.show.Decoded(m).Payload
 	if !w.sel.wants(m) {
 		return
 	}
-	value := m.Payload
 	if w.filter != nil {
 		var results [][]byte
 		err := w.filter.Run(ctx, show.Value(m), func(b []byte) error {

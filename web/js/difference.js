@@ -8,7 +8,7 @@ import { bytesOf, formats } from './parts/payload.js'
 const deepest = 32 // levels of JSON that are compared
 
 /**
- * The fields of JSON or CBOR that differ, or the lines of a text. The field of a single line or of binary data is empty.
+ * The decoded fields that differ, or the lines of a text. The field of a single line or of binary data is empty.
  *
  * @param {Sent} before
  * @param {Sent} after
@@ -25,8 +25,9 @@ export function difference(before, after) {
 function fieldsOf(sent) {
   /** @type {Map<string, string>} */
   const all = new Map()
-  const { JSON: json, CBOR: cbor } = formats(sent)
-  if (json ?? cbor) collect(json ?? cbor, [], all)
+  const known = formats(sent)
+  const value = known.JSON ?? known.CBOR ?? known.Sparkplug
+  if (value) collect(value, [], all)
   else if (sent.payload === undefined) all.set('', hex(bytesOf(sent)))
   else {
     const lines = sent.payload.split('\n')

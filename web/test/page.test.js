@@ -266,6 +266,17 @@ test('the page', async (t) => {
     await shows('b 42 compare')
   })
 
+  await t.test('a metric of Sparkplug B becomes a chart', async (t) => {
+    const timer = setInterval(() => {
+      clients[1].publish('spBv1.0/g/NBIRTH/n', Buffer.from('12090a0174100120015002', 'hex'))
+      clients[1].publish('spBv1.0/g/NDATA/n', Buffer.from('1205100150d601', 'hex'))
+    }, 200)
+    t.after(() => clearInterval(timer))
+    await open('topics', 'topic=spBv1.0/g/NDATA/n')
+    await press('-42', '.payload ')
+    await shows('t -42 compare')
+  })
+
   await t.test('the status page needs no login, and shows only what is public', async (t) => {
     const context = await browser.createBrowserContext()
     t.after(() => context.close())

@@ -39,3 +39,20 @@ func (m Message) JSON() []byte {
 	out.WriteByte('}')
 	return out.Bytes()
 }
+
+// Readable decodes a payload for people, or returns nil if it is not Sparkplug B. The result is like that of
+// Message.JSON, but also has the skipped metrics: with their values as they were sent, or else with the reason.
+func (t *Table) Readable(topic string, payload []byte) []byte {
+	m, err := t.Decode(topic, payload)
+	if err != nil || m.Time.IsZero() && len(m.Metrics) == 0 { // some short texts are valid Protocol Buffers
+		return nil
+	}
+	for i := range m.Metrics {
+		metric := &m.Metrics[i]
+		if metric.Skipped != "" && metric.Value == nil {
+			metric.Value = "(" + string(metric.Skipped) + ")"
+		}
+		metric.Skipped = ""
+	}
+	return m.JSON()
+}

@@ -196,3 +196,23 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func TestWithTimestamp(t *testing.T) {
+	for payload, want := range map[string]string{
+		"":                              "\x08\x07",
+		"\x18\x05\x08\xff\x01":          "\x08\x07\x18\x05",
+		"\x12\x02\x08\x01":              "\x08\x07\x12\x02\x08\x01", // the timestamp of a metric stays
+		"\x35abcd\x39abcdefgh":          "\x08\x07\x35abcd\x39abcdefgh",
+		"\x12\x05ab":                    "",
+		"\x08":                          "",
+		"\x12\xff\xff\xff\xff\xff\x01a": "",
+		`{"bdSeq":1}`:                   "",
+	} {
+		if want == "" {
+			want = payload
+		}
+		if got := WithTimestamp([]byte(payload), 7); !bytes.Equal(got, []byte(want)) {
+			t.Errorf("%q: got %q, want %q", payload, got, want)
+		}
+	}
+}

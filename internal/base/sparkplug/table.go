@@ -1,6 +1,7 @@
 package sparkplug
 
 import (
+	"cmp"
 	"container/list"
 	"iter"
 	"maps"
@@ -20,6 +21,8 @@ const (
 // When it is full, it forgets those that have been silent the longest. The zero value is an empty table. It is not
 // safe for concurrent use.
 type Table struct {
+	MaxBytes int // in place of MaxTable, unless it is 0
+
 	births map[string]*list.Element // by topic
 	recent list.List                // of *birth, the last used at the back
 	size   int
@@ -71,7 +74,7 @@ func (t *Table) learn(topic string, payload []byte) (Message, error) {
 	}
 	t.births[topic] = t.recent.PushBack(b)
 	t.size += b.size
-	for t.size > MaxTable {
+	for t.size > cmp.Or(t.MaxBytes, MaxTable) {
 		t.forget(t.recent.Front().Value.(*birth).topic)
 	}
 	return m, nil

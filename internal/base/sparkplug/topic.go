@@ -1,6 +1,9 @@
 package sparkplug
 
-import "strings"
+import (
+	"bytes"
+	"strings"
+)
 
 // Certificates is the prefix below which a broker retains copies of births.
 const Certificates = "$sparkplug/certificates/"
@@ -44,4 +47,13 @@ func (t Topic) Birth() string {
 		return namespace + t.Group + "/DBIRTH/" + t.Node + "/" + t.Device
 	}
 	return namespace + t.Group + "/NBIRTH/" + t.Node
+}
+
+// IsBirth reports whether a topic is that of a birth, and not of its copy. It is quick for other topics.
+func IsBirth(name []byte) bool {
+	if !bytes.HasPrefix(name, []byte(namespace)) || !bytes.Contains(name, []byte("BIRTH/")) {
+		return false
+	}
+	t, ok := ParseTopic(string(name))
+	return ok && t.IsBirth()
 }

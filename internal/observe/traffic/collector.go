@@ -59,10 +59,12 @@ type Collector struct {
 // MaxBytes is the size of the names and values of topics that a Collector keeps on a large machine.
 const MaxBytes = 16 << 20
 
-// New returns an empty Collector that keeps at most maxBytes of the names and values of topics.
+// New returns an empty Collector that keeps at most maxBytes of the names and values of topics, and half as
+// much of the births of Sparkplug B.
 func New(now time.Time, maxBytes int) *Collector {
 	c := &Collector{since: now, seed: 1, publishers: map[string]*reports{}}
 	c.tree = tree{root: &node{}, maxBytes: maxBytes}
+	c.births.MaxBytes = maxBytes / 2
 	c.published, c.delivered = newFlows(), newFlows()
 	return c
 }

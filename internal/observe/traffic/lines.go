@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
@@ -18,6 +19,7 @@ type lines struct {
 	filters  map[string]time.Time // when each was last asked for
 	lines    map[lineName]*Line
 	messages map[string][]Message // by topic, which is also among the filters
+	births   sparkplug.Table
 }
 
 type lineName struct{ topic, field string }
@@ -97,11 +99,21 @@ func (c *Collector) Filters(now time.Time) []string {
 }
 
 func (l *lines) add(now time.Time, e *Event) {
-	l.keep(e.Topic, Message{Value{Client: e.Client, QoS: e.QoS, Payload: e.Payload, Size: e.Size, At: now}, e.Header})
-	if len(l.filters) == 0 || len(e.Payload) < e.Size || !l.follows(e.Topic) {
+	followed := len(l.filters) > 0 && l.follows(e.Topic)
+	if !followed && !sparkplug.IsBirth([]byte(e.Topic)) {
 		return
 	}
-	for _, n := range numbersIn(e.Payload) {
+	m := Message{Value: Value{Client: e.Client, QoS: e.QoS, Payload: e.Payload, Size: e.Size, At: now}, Header: e.Header}
+	m.Sparkplug = l.decode(e.Topic, &m.Value)
+	l.keep(e.Topic, m)
+	if !followed || len(e.Payload) < e.Size {
+		return
+	}
+	payload := e.Payload
+	if m.Sparkplug != nil {
+		payload = m.Sparkplug
+	}
+	for _, n := range numbersIn(payload) {
 		key := lineName{e.Topic, n.field}
 		x := l.lines[key]
 		if x == nil {

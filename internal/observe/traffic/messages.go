@@ -21,6 +21,8 @@ type Message struct {
 	Value
 	// Header has the flags and properties, but no payload. It is nil if they are not known.
 	Header *packet.Message
+	// Sparkplug has the metrics of a payload in Sparkplug B as JSON, or is nil.
+	Sparkplug []byte
 }
 
 // Messages returns the last messages of a topic, the oldest first, and collects further ones for some minutes. The list
@@ -44,6 +46,7 @@ func (c *Collector) Messages(now time.Time, name string, retained *Message) (all
 	}
 	c.messages[name] = nil
 	if first != nil {
+		first.Sparkplug = c.lines.decode(name, &first.Value)
 		c.lines.keep(name, *first)
 	}
 	return slices.Clone(c.messages[name]), true
@@ -62,6 +65,9 @@ func (l *lines) keep(name string, m Message) {
 	}
 	if len(all) == maxMessages {
 		all = slices.Delete(all, 0, 1)
+	}
+	if len(m.Sparkplug) > maxDecodedBytes {
+		m.Sparkplug = nil
 	}
 	m.Payload = slices.Clone(m.Payload[:min(len(m.Payload), maxMessageBytes)])
 	l.messages[name] = append(all, m)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -159,6 +160,9 @@ func (x *observation) observe(o broker.Observation) {
 		if slices.ContainsFunc(*filters, func(f string) bool { return topic.Match(f, name) }) {
 			most = traffic.MaxJSON
 		}
+	}
+	if kind == traffic.Published && sparkplug.IsBirth(o.Message.Topic()) {
+		most = traffic.MaxJSON // it names the metrics of other topics
 	}
 	if e.Weight == 0 && most == traffic.MaxValue {
 		return

@@ -23,6 +23,7 @@ type TopicMessage struct {
 	Size       int               `json:"size" unit:"bytes" doc:"Bytes of the payload."`
 	Payload    *string           `json:"payload,omitempty" doc:"The payload, if it is UTF-8. At most the first 8 KiB."`
 	Base64     string            `json:"payload_base64,omitempty" wide:"1" doc:"The same in base64, if it is not UTF-8."`
+	Sparkplug  string            `json:"sparkplug,omitempty" wide:"1" doc:"The metrics of a payload in Sparkplug B, as the text of a JSON object of up to 32 KiB."`
 	Properties []MessageProperty `json:"properties,omitempty" show:"json" doc:"Its MQTT 5 properties. Absent also if they are larger than 2 KiB, or if it came before the first request and is not retained."`
 }
 
@@ -44,13 +45,17 @@ func (a *API) topicMessages(_ context.Context, s *api.Server, in *topicMessagesI
 	retained := retainedMessage(s.Broker(), in.Topic)
 	var all []traffic.Message
 	room := false
-	a.traffic.collected(func(now time.Time, c *traffic.Collector) { all, room = c.Messages(now, in.Topic, retained) })
+	a.traffic.collected(func(now time.Time, c *traffic.Collector) {
+		c.RecallBirth(in.Topic, func(name string) *traffic.Message { return retainedMessage(s.Broker(), name) })
+		all, room = c.Messages(now, in.Topic, retained)
+	})
 	if !room {
 		return page, errTooManyTopics
 	}
 	for _, m := range slices.Backward(all) {
 		x := TopicMessage{At: m.At.UTC(), Client: m.Client, QoS: int(m.QoS), Size: m.Size, Properties: PropertiesOf(m.Header)}
 		x.Payload, x.Base64 = api.TextOrBase64(m.Payload, m.Size)
+		x.Sparkplug = string(m.Sparkplug)
 		page.Items = append(page.Items, x)
 	}
 	return page, nil

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 )
 
 // Style selects how a Printer formats messages.
@@ -30,6 +31,8 @@ type Printer struct {
 	Clean bool
 	// Pretty writes JSON on several lines, indented.
 	Pretty bool
+	// Sparkplug has the births for Decoded. It is nil if payloads stay as they are.
+	Sparkplug *sparkplug.Table
 }
 
 // Append appends the message to b. If the format does not fit the payload, it returns an error and appends nothing.

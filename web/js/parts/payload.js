@@ -1,4 +1,4 @@
-// A payload as JSON, text, CBOR or bytes.
+// A payload as JSON, text, CBOR, Sparkplug B or bytes.
 import { Literal, decode, hex } from '../cbor.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
@@ -6,8 +6,8 @@ import { button } from './controls.js'
 
 /** @import { Content } from '../dom.js' */
 
-/** @typedef {{ payload?: string, payload_base64?: string, size: number }} Sent as the API has it */
-/** @typedef {'JSON' | 'text' | 'CBOR' | 'hex'} Format */
+/** @typedef {{ payload?: string, payload_base64?: string, sparkplug?: string, size: number }} Sent as the API has it */
+/** @typedef {'JSON' | 'text' | 'CBOR' | 'Sparkplug' | 'hex'} Format */
 /** @typedef {{ chosen?: string, choose: (field: string) => void }} Fields what happens with numbers that are clicked */
 
 const longest = 64 * 1024 // characters that are shown
@@ -23,7 +23,8 @@ export const bytesOf = ({ payload, payload_base64: base64 }) =>
 export function formats(sent) {
   /** @type {Partial<Record<Format, unknown>>} */
   const all = {}
-  if (sent.payload !== undefined) {
+  if (sent.sparkplug) all.Sparkplug = parse(sent.sparkplug)
+  else if (sent.payload !== undefined) {
     const json = parse(sent.payload)
     if (json !== undefined) all.JSON = json
     all.text = sent.payload
@@ -54,7 +55,7 @@ function parse(text) {
 /**
  * @param {Format} format
  * @param {unknown} value as formats has it
- * @param {Fields} [fields] only for JSON and CBOR: the server follows their numbers
+ * @param {Fields} [fields] not for text and hex: the server follows their numbers
  */
 export function payload(format, value, fields) {
   if (format === 'hex') return h('pre.payload', { tabIndex: 0 }, dump(/** @type {Uint8Array} */ (value)))

@@ -71,8 +71,8 @@ const isCut = (it) => bytesOf(it).length < it.size
 
 /** @param {Message | undefined} before @param {Message} it */
 function changes(before, it) {
-  if (!before || isCut(before) || isCut(it))
-    return h('code.name', it.payload ? name(it.payload, 80) : bytes(it.size))
+  const text = it.sparkplug ?? it.payload
+  if (!before || isCut(before) || isCut(it)) return h('code.name', text ? name(text, 80) : bytes(it.size))
   const all = difference(before, it)
   if (!all.length) return h('span.soft', 'unchanged')
   return [

@@ -31,7 +31,9 @@ export function message(topic, answers, page) {
   const { sent: whole, note } = complete ? clear(topic, complete, page) : { sent: undefined }
   /** @type {Answer<'/topics/messages'>['items']} */
   const messages = answers[`messages ${topic}`]?.items ?? []
-  const format = whole && formatOf(whole, page)
+  // Only the last messages have Sparkplug B decoded.
+  const decoded = messages[0]?.sparkplug ? messages[0] : undefined
+  const format = whole && formatOf(decoded ?? whole, page)
   /** @param {string} field */
   const choose = (field) => page.choose({ field })
   return h(
@@ -63,7 +65,11 @@ export function message(topic, answers, page) {
     ),
     note && h('p.soft', note),
     format && payload(format.chosen, format.value, { chosen: fieldOf(topic, answers, page), choose }),
-    last && whole === last && last.size > 1024 && h('p.soft', `The first kilobyte of ${bytes(last.size)}.`),
+    last &&
+      whole === last &&
+      !decoded &&
+      last.size > 1024 &&
+      h('p.soft', `The first kilobyte of ${bytes(last.size)}.`),
     last && properties(messages[0]),
     answers.recorded && recorded(topic, fieldOf(topic, answers, page), page),
     chart(topic, answers, page),

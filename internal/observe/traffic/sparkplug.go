@@ -1,0 +1,29 @@
+package traffic
+
+import "github.com/myelin-mqtt/myelin/internal/base/sparkplug"
+
+// maxDecodedBytes is the size of the longest JSON that is kept with a message of Sparkplug B.
+const maxDecodedBytes = 32 << 10
+
+// RecallBirth prepares the first call of Messages for a topic of Sparkplug B: it learns aliases from the copy of the
+// last birth. retained returns the retained message of a topic, or nil.
+func (c *Collector) RecallBirth(name string, retained func(name string) *Message) {
+	t, ok := sparkplug.ParseTopic(name)
+	if _, begun := c.messages[name]; begun || !ok {
+		return
+	}
+	if birth := retained(sparkplug.Certificates + t.Birth()); birth != nil {
+		_, _ = c.births.Decode(t.Birth(), birth.Payload) // after an invalid one, metrics are shown by their aliases
+	}
+}
+
+// decode returns a whole payload of Sparkplug B as JSON, and otherwise nil.
+func (l *lines) decode(name string, v *Value) []byte {
+	if len(v.Payload) == v.Size {
+		return l.births.Readable(name, v.Payload)
+	}
+	if t, ok := sparkplug.ParseTopic(name); ok && t.IsBirth() {
+		_, _ = l.births.Decode(name, nil) // the aliases of the birth before it no longer hold
+	}
+	return nil
+}
