@@ -106,11 +106,21 @@ func testBurstWaitsForSocket(t *testing.T, filter string) {
 	if _, err := io.CopyN(io.Discard, socket, connackAndSuback); err != nil {
 		t.Fatal(err)
 	}
+	arrived := make(chan struct{}, n)
+	watch, err := nodes[2].Subscribe("a", broker.SubscribeOptions{}, func(*broker.Message) { arrived <- struct{}{} })
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer watch.Close()
 	done := make(chan error, 1)
 	go func() {
 		var err error
 		for i := 0; i < n && err == nil; i++ {
 			err = nodes[0].Publish(t.Context(), broker.Message{Topic: "a", Payload: make([]byte, size), QoS: 1})
+			select { // a node that gets no processor cannot tell of its sockets
+			case <-arrived:
+			case <-t.Context().Done():
+			}
 		}
 		done <- err
 	}()
