@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -29,6 +30,12 @@ type BatchOptions struct {
 	// Hurry is called once a second. If it returns true, a batch stops waiting for more messages or for its next
 	// attempt. It may be nil.
 	Hurry func() bool
+	// LookAhead lets later messages show whether a message or the destination is at fault; see Refusal. Without
+	// Rehearse they overtake it.
+	LookAhead bool
+	// Rehearse returns nil if the destination would take a message now, which may be one that it has already. The
+	// message is still written in its turn. It may be nil.
+	Rehearse func(context.Context, *Message) error
 }
 
 // ErrNoRoom is returned by a writer that gives up a batch because the disk is full.
@@ -38,10 +45,15 @@ var ErrNoRoom = errors.New("the disk has no room for the messages")
 // lost. After a crash or a lost session, messages can come again; see Mark. write must not change them.
 //
 // If write returns nil, the batch is acknowledged. After a Rejection it is halved until the message at fault is found
-// and set aside. After ErrNoRoom it is dropped. After any other error it is tried again, for ever.
+// and set aside. After a Refusal the evidence decides. After ErrNoRoom it is dropped. After any other error it is tried
+// again, for ever.
 func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
 	o.Messages, o.Bytes = cmp.Or(o.Messages, 1000), cmp.Or(o.Bytes, 1<<20)
-	c, err := q.Connect(ctx, uint16(min(max(2*o.Messages, 256), 60_000)))
+	window := min(max(2*o.Messages, 256), 60_000)
+	if o.LookAhead {
+		window = max(window, int(budget.OfProgram().Share(lookAhead)))
+	}
+	c, err := q.Connect(ctx, uint16(window))
 	if err != nil {
 		return err
 	}
@@ -63,13 +75,9 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	}
 	for {
 		err := b.collect(ctx)
-		if err == nil && o.Committed {
-			err = q.session.AwaitCommit(ctx, b.batch[len(b.batch)-1].lsn)
-		}
 		if err == nil {
-			err = b.deliver(ctx, b.batch)
+			err = b.deliver(ctx)
 		}
-		clear(b.batch)
 		if err != nil {
 			return cmp.Or(context.Cause(ctx), err)
 		}
@@ -87,8 +95,9 @@ type batcher struct {
 	inboxMu sync.Mutex
 	inbox   []Packet
 
-	batch    []held
+	batch    []held // in the order of the queue; during an inquiry it has more than one write takes
 	messages []Message
+	evidence
 }
 
 // held is a message that is not acknowledged yet.
@@ -98,6 +107,9 @@ type held struct {
 	qos2    bool
 	lsn     uint64
 	arrived time.Time
+	size    int
+	done    bool
+	record
 }
 
 func (b *batcher) read() error {
@@ -129,8 +141,8 @@ func (b *batcher) watchHurry(ctx context.Context) {
 	}
 }
 
-// rest pauses after a failure, until the next attempt is due or ctx ends.
-func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error) {
+// rest pauses after a failure, until the next attempt is due, until early has a value, or until ctx ends.
+func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error, early <-chan struct{}) {
 	ctx, wake := context.WithCancel(ctx)
 	var waking sync.WaitGroup
 	defer waking.Wait()
@@ -138,6 +150,8 @@ func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error) {
 	waking.Go(func() {
 		select {
 		case <-b.hurried:
+			wake()
+		case <-early:
 			wake()
 		case <-ctx.Done():
 		}
@@ -186,7 +200,8 @@ func (b *batcher) take(size *int) (full bool, err error) {
 			if full = len(b.batch) > 0 && *size+len(p.Bytes()) > b.Bytes; full {
 				break
 			}
-			h := held{Message: x.Message(), id: p.ID, lsn: x.Stamp.LSN, arrived: now}
+			h := held{Message: x.Message(), id: p.ID, lsn: x.Stamp.LSN, arrived: now, size: len(p.Bytes())}
+			b.recognize(&h)
 			h.qos2 = p.QoS() == 2
 			if b.Wants == nil || b.Wants(&h.Message) {
 				b.batch, *size = append(b.batch, h), *size+len(p.Bytes())
@@ -198,7 +213,7 @@ func (b *batcher) take(size *int) (full bool, err error) {
 			break
 		}
 		taken++
-		if len(b.batch) == b.Messages || *size >= b.Bytes {
+		if len(b.batch) >= b.Messages || *size >= b.Bytes {
 			full = true
 			break
 		}
@@ -227,60 +242,129 @@ func (b *batcher) answer(answers []byte) (err error) {
 	return err
 }
 
-// deliver passes messages on, and acknowledges them.
-func (b *batcher) deliver(ctx context.Context, some []held) error {
-	for pause := new(Backoff); ; {
-		var answers []byte
-		some = slices.DeleteFunc(some, func(h held) bool {
-			why := b.Outdated(&h.Message, h.arrived)
-			if why != "" {
-				b.drop(&h, why)
-				answers = h.acknowledge(answers)
-			}
-			return why != ""
-		})
-		if err := b.answer(answers); err != nil || len(some) == 0 {
+// awaitCommit waits for the last message of the batch, if the options ask for that.
+func (b *batcher) awaitCommit(ctx context.Context) error {
+	if !b.Committed || len(b.batch) == 0 {
+		return nil
+	}
+	return b.session.AwaitCommit(ctx, b.batch[len(b.batch)-1].lsn)
+}
+
+// deliver passes the batch on, and acknowledges it.
+func (b *batcher) deliver(ctx context.Context) error {
+	if err := b.awaitCommit(ctx); err != nil {
+		return err
+	}
+	for x := b.newRound(len(b.batch)); ; {
+		b.dropOutdated()
+		if err := b.acknowledgeDone(); err != nil || len(b.batch) == 0 {
 			return err
 		}
-		for i := range some {
-			b.messages = append(b.messages, some[i].Message)
-		}
-		err := b.write(ctx, b.messages)
-		clear(b.messages)
-		b.messages = b.messages[:0]
-		switch {
-		case err == nil:
-			b.Forwarded(len(some))
-		case errors.Is(err, ErrNoRoom):
-			for i := range some {
-				b.drop(&some[i], "disk_full")
-			}
-			err = nil
-		case ctx.Err() != nil:
+		if err := b.step(ctx, x); err != nil {
 			return err
-		case IsRejection(err) && len(some) > 1:
-			if err := b.deliver(ctx, some[:len(some)/2]); err != nil {
-				return err
-			}
-			return b.deliver(ctx, some[len(some)/2:])
-		case IsRejection(err):
-			err = b.Reject(ctx, &some[0].Message, err)
-		}
-		answers = nil
-		if err == nil {
-			for i := range some {
-				answers = some[i].acknowledge(answers)
-			}
-			b.Up()
-			return b.answer(answers)
-		}
-		b.Down(err)
-		b.Retried()
-		b.rest(ctx, pause, err)
-		if ctx.Err() != nil {
-			return ctx.Err()
 		}
 	}
+}
+
+// step makes one attempt, or pauses. Its error ends the connection.
+func (b *batcher) step(ctx context.Context, x *round) error {
+	if b.batch[0].refusals > 0 {
+		return b.inquire(ctx, x)
+	}
+	return b.attempt(ctx, x, b.run(0, x.size))
+}
+
+// run returns the messages for one write that begins at an index of the batch. It ends before a refused one.
+func (b *batcher) run(from, limit int) []held {
+	end, bytes := from+1, b.batch[from].size
+	for ; end < len(b.batch) && end-from < min(limit, b.Messages) && b.batch[end].refusals == 0; end++ {
+		bytes += b.batch[end].size
+		if bytes > b.Bytes {
+			break
+		}
+	}
+	return b.batch[from:end]
+}
+
+// attempt writes messages of the batch, and draws the conclusions.
+func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
+	for i := range some {
+		b.messages = append(b.messages, some[i].Message)
+	}
+	err := b.write(ctx, b.messages)
+	clear(b.messages)
+	b.messages = b.messages[:0]
+	switch doubt := b.LookAhead && IsRefusal(err); {
+	case err == nil:
+		b.Forwarded(len(some))
+		b.passed(x, some)
+		b.finish(some)
+		return nil
+	case errors.Is(err, ErrNoRoom):
+		for i := range some {
+			b.drop(&some[i], "disk_full")
+		}
+		b.finish(some)
+		return nil
+	case ctx.Err() != nil:
+		return err
+	case len(some) > 1 && (IsRejection(err) || doubt && (x.pauses > 0 || b.wary())):
+		x.size = len(some) / 2 // the first refusal is repeated as it is, because the destination may know the request
+		return nil
+	case IsRejection(err):
+		err = b.Reject(ctx, &some[0].Message, err)
+		if err == nil {
+			b.finish(some)
+			return nil
+		}
+		if b.LookAhead {
+			b.refused(ctx, x, &some[0], err)
+			return nil
+		}
+	case doubt && len(some) == 1:
+		b.refused(ctx, x, &some[0], err)
+		return nil
+	}
+	b.Down(err)
+	return b.pause(ctx, x, err, nil)
+}
+
+// pause ends a round.
+func (b *batcher) pause(ctx context.Context, x *round, failure error, early <-chan struct{}) error {
+	b.Retried()
+	b.rest(ctx, &x.backoff, failure, early)
+	x.next(b.attempts)
+	return ctx.Err()
+}
+
+// finish marks messages that have left the queue.
+func (b *batcher) finish(some []held) {
+	for i := range some {
+		some[i].done = true
+	}
+	b.Up()
+}
+
+func (b *batcher) dropOutdated() {
+	for i := range b.batch {
+		h := &b.batch[i]
+		if why := b.Outdated(&h.Message, h.arrived); why != "" && !h.done {
+			b.drop(h, why)
+			h.done = true
+		}
+	}
+}
+
+// acknowledgeDone acknowledges the messages that are done, and removes them from the batch.
+func (b *batcher) acknowledgeDone() error {
+	var answers []byte
+	for i := range b.batch {
+		if b.batch[i].done {
+			answers = b.batch[i].acknowledge(answers)
+		}
+	}
+	b.batch = slices.DeleteFunc(b.batch, func(h held) bool { return h.done })
+	return b.answer(answers)
 }
 
 // drop counts a message that is acknowledged without being written.

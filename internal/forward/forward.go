@@ -107,7 +107,18 @@ func (m Mark) Advance(written Mark) Mark {
 	return written
 }
 
-// Rejection marks an error as the fault of a message, and not of the destination.
+// Refusal marks an error of a destination that has seen the messages: it has answered, hung up, or kept silent. Either
+// can be at fault, whatever the answer says, so Queue.Batches looks for evidence.
+func Refusal(err error) error { return refusal{err} }
+
+type refusal struct{ error }
+
+func (r refusal) Unwrap() error { return r.error }
+
+// IsRefusal reports whether Refusal has marked an error.
+func IsRefusal(err error) bool { return errors.As(err, new(refusal)) }
+
+// Rejection marks an error that is certainly the fault of a message, such as an expression that fails for it.
 func Rejection(err error) error { return rejection{err} }
 
 type rejection struct{ error }

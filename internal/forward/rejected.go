@@ -54,9 +54,7 @@ func (q *Queue) retryTopic() string { return q.base() + "/retry" }
 // Reject sets a message aside. After that the worker acknowledges it. If Reject fails, the worker treats that as a
 // fault of the destination, and sends the message again later. So a wrong setting loses nothing.
 func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
-	var streak int
-	q.update(func(*Status) { streak = q.streak })
-	if streak >= MaxRejected {
+	if q.endsStreak(ctx, m) {
 		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", MaxRejected, why),
 			"correct the cause, and use "+q.command("retry"))
 	}
@@ -70,6 +68,29 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 			"hint", q.command("rejected")+" lists them")
 	}
 	return nil
+}
+
+// streakNote begins a note of the second session. It has the mark of the message at which a streak became too long, so
+// that a restart does not let a wrong setting displace the rejected messages.
+const streakNote = ownPrefix + "streak/"
+
+// endsStreak reports whether too many messages in a row were rejected before this one.
+func (q *Queue) endsStreak(ctx context.Context, m *Message) bool {
+	q.asideMu.Lock()
+	defer q.asideMu.Unlock()
+	var streak int
+	var broken bool
+	q.update(func(*Status) { streak, broken = q.streak, q.streakBroken })
+	mark := fmt.Sprintf("%d-%d", m.Mark.Position, m.Mark.Millis)
+	if streak < MaxRejected && (broken || !slices.Contains(notesOf(q.Broker, q.asideID(), streakNote), mark)) {
+		return false
+	}
+	if streak == MaxRejected {
+		_ = q.aside.Subscribe(ctx, Patient([]string{q.asideID(), streakNote + mark})) // without it, a restart begins a new streak
+		q.aside.Leave()
+	}
+	q.update(func(*Status) { q.streak = MaxRejected + 1 })
+	return true
 }
 
 // command names the way to do something with the forward, for a hint.
@@ -192,7 +213,7 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	}
 	q.asideMu.Lock()
 	defer q.asideMu.Unlock()
-	q.update(func(*Status) { q.streak = 0 })
+	q.Forwarded(0)
 	err = q.readAside(ctx, 2*MaxRejected, func(_ *Rejected, record []byte) (bool, error) {
 		err := q.session.Publish(ctx, q.retryTopic(), record)
 		if err == nil {

@@ -58,11 +58,12 @@ func (s *Status) Limited() bool { return s.MaxQueued < math.MaxInt64 && s.State 
 type report struct {
 	log *slog.Logger
 
-	mu     sync.Mutex
-	status Status
-	streak int                  // rejections since the destination has last taken a message
-	lost   uint64               // messages that the broker had dropped at the last Status
-	logged map[string]time.Time // by what a line of the log is about
+	mu           sync.Mutex
+	status       Status
+	streak       int                  // rejections since the destination has last taken a message
+	streakBroken bool                 // since the start
+	lost         uint64               // messages that the broker had dropped at the last Status
+	logged       map[string]time.Time // by what a line of the log is about
 }
 
 func (r *report) update(change func(*Status)) {
@@ -118,9 +119,9 @@ func (r *report) Trouble(err error) fault.Fault {
 // maxReason limits the text of an error, which may quote a destination.
 const maxReason = 1000
 
-// Forwarded counts messages that the destination has taken.
+// Forwarded counts messages that the destination has taken. It ends a streak of rejections, even if n is 0.
 func (r *report) Forwarded(n int) {
-	r.update(func(s *Status) { s.Forwarded, r.streak = s.Forwarded+uint64(n), 0 })
+	r.update(func(s *Status) { s.Forwarded, r.streak, r.streakBroken = s.Forwarded+uint64(n), 0, true })
 }
 
 // Received counts messages from the destination.

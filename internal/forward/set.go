@@ -104,9 +104,7 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
 		return q, q.aside.Reserve(asideBytes)
 	}
-	err := errors.Join(q.session.Reserve(q.status.MaxQueued), q.aside.Reserve(asideBytes))
-	q.streak = q.Status().Rejected // a restart must not let a wrong setting displace them
-	return q, err
+	return q, errors.Join(q.session.Reserve(q.status.MaxQueued), q.aside.Reserve(asideBytes))
 }
 
 // Apply makes these forwards run, and no others. Their names must differ. A forward keeps its queue by name. One that

@@ -10,12 +10,13 @@ import { freePort, Program } from './program.js'
 test('the view Forwards', async (t) => {
   let status = 401
   const port = await freePort()
-  const service = createServer((_, answer) => answer.writeHead(status).end()).listen(port, '127.0.0.1')
+  const service = createServer((request, answer) => answer.writeHead(request.url === '/well' ? 200 : status).end())
+  service.listen(port, '127.0.0.1')
   const folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
   t.after(() => rm(folder, { recursive: true }))
   t.after(() => service.close().closeAllConnections())
   const config = join(folder, 'myelin.yaml')
-  const sinks = [{ name: 'hook', topics: ['home/#'], http: { url: `http://127.0.0.1:${port}/` } }]
+  const sinks = [{ name: 'hook', topics: ['home/{thing}'], http: { url: `http://127.0.0.1:${port}/{thing}` } }]
   await writeFile(config, JSON.stringify({ listeners: [`tcp://127.0.0.1:${await freePort()}`], sinks }))
   const program = await Program.start(undefined, ['--config', config])
   const page = await visit(t, program)
@@ -31,6 +32,7 @@ test('the view Forwards', async (t) => {
 
   await t.test('shows a rejected message, and sends it again', async () => {
     status = 400
+    for (const level of ['1', '2', '3']) await program.ctl('publish', 'home/well', level)
     await click(page, 'button', 'Resume')
     await showsAll(page, '1 rejected')
     await click(page, 'a', '1 rejected')

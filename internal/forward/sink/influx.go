@@ -73,6 +73,9 @@ func newInflux(s *sink) destination {
 		numeric: true,
 		// A message that a crash takes back comes again with another time, and would be a second point.
 		batch: forward.BatchOptions{Committed: true},
+		rehearse: func(ctx context.Context, w writer, _ *forward.Queue, r *record) error {
+			return w.(*influx).rehearse(ctx, r)
+		},
 		open: func(p secret.Place) (writer, error) {
 			password, err := p.Find(cmp.Or(c.Password, c.Token))
 			if err != nil {
@@ -111,6 +114,15 @@ func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (er
 		}
 	}
 	return err
+}
+
+// rehearse writes a point, which overwrites itself when it comes again.
+func (x *influx) rehearse(ctx context.Context, r *record) error {
+	line, _ := x.lines.append(nil, r)
+	if len(line) == 0 {
+		return reject("the message has no point")
+	}
+	return x.post(ctx, x.url, "text/plain; charset=utf-8", "", line)
 }
 
 // lineWriter writes the line protocol.

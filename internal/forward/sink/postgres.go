@@ -26,6 +26,7 @@ type postgresSettings struct {
 	Password secret.Value      `key:"password"`
 	Table    string            `key:"table"`
 	Columns  map[string]string `key:"columns"`
+	Unique   []string          `key:"update_by"`
 	certificates
 }
 
@@ -50,6 +51,9 @@ func newPostgres(s *sink) destination {
 	}
 	return destination{
 		name: "postgres://" + u.Host + u.Path + " " + t.name, batch: forward.BatchOptions{Committed: true}, preview: t.preview,
+		rehearse: func(ctx context.Context, w writer, q *forward.Queue, r *record) error {
+			return w.(*postgres).store(ctx, q, []*record{r}, true)
+		},
 		open: func(p secret.Place) (writer, error) {
 			config, err := c.config(p, *u, query.Encode())
 			return &postgres{table: t, config: config}, err
@@ -87,10 +91,11 @@ type postgres struct {
 	table
 	config *pgconn.Config
 
-	conn  *pgconn.PgConn
-	types []uint32 // of the columns
-	key   []string // of the mark: the queue's incarnation and its name
-	mark  forward.Mark
+	conn   *pgconn.PgConn
+	types  []columnType
+	copies bool     // COPY can write to the table
+	key    []string // of the mark: the queue's incarnation and its name
+	mark   forward.Mark
 }
 
 func (p *postgres) close() {
@@ -101,15 +106,21 @@ func (p *postgres) close() {
 	}
 }
 
-func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) (err error) {
+func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) error {
+	return p.store(ctx, q, all, false)
+}
+
+// store writes messages. A rehearsal undoes its transaction.
+func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, rehearsal bool) (err error) {
 	if p.conn == nil {
 		err = p.connect(ctx, q)
 	}
 	if err == nil {
-		err = p.insert(ctx, all, false)
+		err = p.insert(ctx, all, false, rehearsal)
 	}
-	if forward.IsRejection(err) && len(all) == 1 && p.own() { // jsonb refuses more than JSON does, such as 1e999999
-		err = p.insert(ctx, all, true)
+	e, _ := errors.AsType[*pgconn.PgError](err)
+	if e != nil && slices.Contains([]string{"22", "54"}, phrase.Cut(e.Code, 2)) && forward.IsRefusal(err) && len(all) == 1 && p.own() {
+		err = p.insert(ctx, all, true, rehearsal) // jsonb refuses more than JSON does, such as 1e999999
 	}
 	return p.explain(err)
 }
@@ -139,12 +150,8 @@ func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
 	if err != nil {
 		return err
 	}
-	shape, err := p.conn.Prepare(ctx, "", "SELECT "+p.columns+" FROM "+p.quoted, nil) // it is not run, so it needs no right to read
-	if err != nil {
+	if err := p.survey(ctx); err != nil {
 		return err
-	}
-	for _, f := range shape.Fields {
-		p.types = append(p.types, f.DataTypeOID)
 	}
 	// The update waits for the transaction of an earlier writer, whose COMMIT may still be on its way.
 	r := p.exec(ctx, `INSERT INTO myelin_marks AS m (broker, sink, position, millis) VALUES ($1, $2, 0, 0)
@@ -154,6 +161,26 @@ func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
 	}
 	_, err = fmt.Sscan(string(bytes.Join(r.Rows[0], []byte(" "))), &p.mark.Position, &p.mark.Millis)
 	return err
+}
+
+// survey finds the types of the columns, and the way to write rows. COPY is faster than INSERT, but it cannot write to
+// a view or under row-level security, and it ignores rules.
+func (p *postgres) survey(ctx context.Context) error {
+	shape, err := p.conn.Prepare(ctx, "", "SELECT "+p.columns+" FROM "+p.quoted, nil) // it is not run, so it needs no right to read
+	if err != nil {
+		return err
+	}
+	for _, f := range shape.Fields {
+		r := p.exec(ctx, "SELECT 1 FROM pg_type WHERE oid = $1 AND typcategory = 'A'", fmt.Sprint(f.DataTypeOID))
+		if r.Err != nil {
+			return r.Err
+		}
+		p.types = append(p.types, columnType{oid: f.DataTypeOID, array: len(r.Rows) > 0})
+	}
+	r := p.exec(ctx, `SELECT 1 FROM pg_class
+		WHERE oid = to_regclass($1) AND relkind IN ('r', 'p') AND NOT relrowsecurity AND NOT relhasrules`, p.quoted)
+	p.copies = len(r.Rows) > 0 && p.update == ""
+	return r.Err
 }
 
 // create creates a table. It looks first, because IF NOT EXISTS needs the right to create one.
@@ -168,20 +195,22 @@ func (p *postgres) create(ctx context.Context, name, columns string) error {
 const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_transaction_session_timeout = '20s';
 	SELECT set_config('synchronous_commit', 'local', true) WHERE current_setting('synchronous_commit') = 'off'`
 
-// insert writes the messages that the mark does not cover. raw: see table.appendRow.
-func (p *postgres) insert(ctx context.Context, all []*record, raw bool) (err error) {
-	var rows []byte
+// insert writes the messages that the mark does not cover. raw: see table.values.
+func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal bool) error {
+	var rows [][][]byte
 	mark := p.mark
 	for _, r := range all {
-		if r.Mark.Millis == 0 { // it has no stamp, so any mark would cover it
-			rows, err = p.appendRow(rows, r, p.types, raw)
-		} else if !mark.Covers(r.Mark) {
+		if r.Mark.Millis != 0 && !rehearsal { // without a stamp, any mark would cover it
+			if mark.Covers(r.Mark) {
+				continue
+			}
 			mark = mark.Advance(r.Mark)
-			rows, err = p.appendRow(rows, r, p.types, raw)
 		}
+		row, err := p.row(r, p.types, raw)
 		if err != nil {
 			return err
 		}
+		rows = append(rows, row)
 	}
 	if len(rows) == 0 {
 		return nil
@@ -189,25 +218,54 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw bool) (err err
 	if err := p.conn.Exec(ctx, begin).Close(); err != nil {
 		return err
 	}
-	numbers := func(m forward.Mark) []string {
-		return []string{strconv.FormatUint(m.Position, 10), strconv.FormatInt(m.Millis, 10)}
+	if err := p.moveMark(ctx, mark); err != nil {
+		return err
 	}
-	moved := p.exec(ctx, `UPDATE myelin_marks SET position = $3, millis = $4
-		WHERE broker = $1 AND sink = $2 AND position = $5 AND millis = $6`, slices.Concat(p.key, numbers(mark), numbers(p.mark))...)
-	if moved.Err != nil || moved.CommandTag.RowsAffected() != 1 {
-		return cmp.Or(moved.Err, fault.New("another writer has moved the mark of this sink",
-			"this can happen once when another node takes over; otherwise a copy of this broker's data directory is running"))
+	end := "COMMIT" // it checks deferred constraints
+	if rehearsal {
+		end = "SET CONSTRAINTS ALL IMMEDIATE; ROLLBACK"
 	}
-	if _, err = p.conn.CopyFrom(ctx, bytes.NewReader(rows), "COPY "+p.quoted+" ("+p.columns+") FROM STDIN"); err == nil {
-		err = p.conn.Exec(ctx, "COMMIT").Close() // it checks deferred constraints
+	err := p.send(ctx, rows)
+	if err == nil {
+		err = p.conn.Exec(ctx, end).Close()
 	}
 	if err == nil {
 		p.mark = mark
 	}
-	if e, ok := errors.AsType[*pgconn.PgError](err); ok && slices.Contains([]string{"22", "23", "54"}, phrase.Cut(e.Code, 2)) {
-		return cmp.Or(p.conn.Exec(ctx, "ROLLBACK").Close(), reject("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200)))
+	e, answered := errors.AsType[*pgconn.PgError](err)
+	if !answered || p.conn.Exec(ctx, "ROLLBACK").Close() != nil {
+		return err
 	}
-	return err
+	return forward.Refusal(fmt.Errorf("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200)))
+}
+
+func (p *postgres) moveMark(ctx context.Context, to forward.Mark) error {
+	numbers := func(m forward.Mark) []string {
+		return []string{strconv.FormatUint(m.Position, 10), strconv.FormatInt(m.Millis, 10)}
+	}
+	moved := p.exec(ctx, `UPDATE myelin_marks SET position = $3, millis = $4
+		WHERE broker = $1 AND sink = $2 AND position = $5 AND millis = $6`, slices.Concat(p.key, numbers(to), numbers(p.mark))...)
+	if moved.Err != nil || moved.CommandTag.RowsAffected() != 1 {
+		return cmp.Or(moved.Err, fault.New("another writer has moved the mark of this sink",
+			"this can happen once when another node takes over; otherwise a copy of this broker's data directory is running"))
+	}
+	return nil
+}
+
+// send writes rows within a transaction.
+func (p *postgres) send(ctx context.Context, rows [][][]byte) error {
+	if p.copies {
+		_, err := p.conn.CopyFrom(ctx, bytes.NewReader(copyText(rows)), "COPY "+p.quoted+" ("+p.columns+") FROM STDIN")
+		return err
+	}
+	if _, err := p.conn.Prepare(ctx, "", p.insertSQL(), nil); err != nil {
+		return err
+	}
+	var batch pgconn.Batch
+	for _, row := range rows {
+		batch.ExecPrepared("", row, nil, nil)
+	}
+	return p.conn.ExecBatch(ctx, &batch).Close()
 }
 
 // explain adds a hint to an error, and removes the password.
@@ -228,9 +286,14 @@ func (p *postgres) explain(err error) error {
 			"42P01": "create the table, or correct its name, in which case matters; without columns the sink creates one",
 			"42703": "columns must name columns of the table; case matters",
 			"42501": "the user needs INSERT on the table, and the right to create myelin_marks or to use it; see docs/sinks.md",
+			"42P10": "update_by must name the columns of a primary key or a unique index",
 			"25006": "the server is a read-only replica: connect to the primary",
 			"53100": "the disk of PostgreSQL is full",
 		}[e.Code]
 	}
-	return fault.New(strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " "), hint)
+	explained := fault.New(strings.TrimSuffix(strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " "), ";"), hint)
+	if forward.IsRefusal(err) {
+		return forward.Refusal(explained)
+	}
+	return explained
 }

@@ -42,9 +42,11 @@ type destination struct {
 	withdraws bool // a message without numbers still changes it
 	// begin runs before the worker takes its first message, and end after the worker. It may be nil.
 	begin func(*forward.Queue) (end func())
+	// rehearse is forward.BatchOptions.Rehearse for a writer from open. It may be nil.
+	rehearse func(context.Context, writer, *forward.Queue, *record) error
 }
 
-// writer writes to a destination. After an error that is no forward.Rejection it is closed, and another is opened.
+// writer writes to a destination. After a failure it may be closed, and another is opened.
 type writer interface {
 	write(ctx context.Context, q *forward.Queue, all []*record) error
 	close()
@@ -161,56 +163,10 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 		specs = append(specs, forward.Spec{
 			Name: c.Name, Kind: c.Kind, Destination: s.name, Filters: forward.Patient(slices.Compact(filters)),
 			MaxQueued: c.MaxQueued, MaxAge: c.MaxAge, Settings: c.settings, Preview: s.describe, Except: c.Except,
-			Work: func(ctx context.Context, q *forward.Queue) error { return s.run(ctx, q, c.place(getenv)) },
+			Work: func(ctx context.Context, q *forward.Queue) error { return s.work(ctx, q, c.place(getenv)) },
 		})
 	}
 	return specs
-}
-
-// run is forward.Spec.Work.
-func (s *sink) run(ctx context.Context, q *forward.Queue, place secret.Place) error {
-	s.discard = q.Discarded
-	if s.begin != nil {
-		end := s.begin(q)
-		defer end()
-	}
-	return s.work(ctx, q, place)
-}
-
-func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
-	var w writer
-	release := func() {
-		if w != nil {
-			w.close()
-			w = nil
-		}
-	}
-	defer release()
-	o := s.batch
-	o.Wants = s.wants
-	return q.Batches(ctx, o, func(ctx context.Context, messages []forward.Message) error {
-		all := make([]*record, len(messages))
-		for i := range messages {
-			var err error
-			if all[i], err = s.record(&messages[i]); err != nil {
-				return err
-			}
-		}
-		if w == nil {
-			opened, err := s.open(place)
-			if err != nil {
-				return err
-			}
-			w = opened
-		}
-		ctx, cancel := context.WithTimeout(ctx, writeTime)
-		defer cancel()
-		err := w.write(ctx, q, all)
-		if err != nil && !forward.IsRejection(err) {
-			release()
-		}
-		return err
-	})
 }
 
 // noValue is the reason to discard a message in which a numeric destination finds no number.

@@ -17,6 +17,7 @@ import (
 type table struct {
 	name            string
 	quoted, columns string // for SQL
+	update          string // the clause that updates a row by its key, or ""
 	mapping         mapping
 }
 
@@ -41,7 +42,29 @@ func newTable(s *sink) table {
 	}
 	t.quoted = quote("postgres.table", strings.SplitN(t.name, ".", 2), ".")
 	t.columns = quote("postgres.columns", t.names(), ", ")
+	for _, name := range c.Unique {
+		if !slices.Contains(t.mapping.names, name) {
+			s.wrong("postgres.update_by", fault.Quote(name)+" is not in columns", "name the columns of the table's key")
+		}
+	}
+	if len(c.Unique) > 0 && !t.own() {
+		var set []string
+		for _, name := range t.names() {
+			column := quote("postgres.columns", []string{name}, "")
+			set = append(set, column+" = EXCLUDED."+column)
+		}
+		t.update = " ON CONFLICT (" + quote("postgres.update_by", c.Unique, ", ") + ") DO UPDATE SET " + strings.Join(set, ", ")
+	}
 	return t
+}
+
+// insertSQL returns the statement for one row.
+func (t table) insertSQL() string {
+	parameters := make([]string, len(t.names()))
+	for i := range parameters {
+		parameters[i] = fmt.Sprint("$", i+1)
+	}
+	return "INSERT INTO " + t.quoted + " (" + t.columns + ") VALUES (" + strings.Join(parameters, ", ") + ")" + t.update
 }
 
 // own reports whether the table has ownColumns.
@@ -73,37 +96,84 @@ const (
 	jsonbType = 3802
 )
 
-var copyEscapes = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\000`)
+// columnType is the type of a column.
+type columnType struct {
+	oid   uint32
+	array bool
+}
 
-// appendRow appends a row in the text format of COPY. types are those of the columns. raw: see values.
-func (t table) appendRow(b []byte, r *record, types []uint32, raw bool) ([]byte, error) {
+// row returns the values of a row as PostgreSQL's text, with nil for NULL. raw: see values.
+func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
 	values, err := t.values(r, raw)
 	if err != nil {
 		return nil, err
 	}
+	row := make([][]byte, len(values))
 	for i, v := range values {
-		var text string
-		if slices.Contains([]uint32{jsonType, jsonbType}, types[i]) {
-			var encoded []byte
-			encoded, err = asJSON(v)
-			text = string(encoded)
-		} else {
-			text, err = asText(v)
+		if v == nil {
+			continue
 		}
-		switch {
-		case err != nil:
+		row[i], err = types[i].appendText([]byte{}, v)
+		if err != nil {
 			return nil, err
-		case v == nil:
-			b = append(b, `\N`...)
-		case types[i] == byteaType:
-			b = hex.AppendEncode(append(b, `\\x`...), []byte(text))
-		default:
-			b = append(b, copyEscapes.Replace(text)...)
 		}
-		b = append(b, '\t')
 	}
-	b[len(b)-1] = '\n'
-	return b, nil
+	return row, nil
+}
+
+var elementEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+
+// appendText appends a value that is not null.
+func (c columnType) appendText(b []byte, v any) ([]byte, error) {
+	if list, ok := v.([]any); ok && c.array {
+		return appendArray(b, list)
+	}
+	if c.oid == jsonType || c.oid == jsonbType {
+		encoded, err := asJSON(v)
+		return append(b, encoded...), err
+	}
+	text, err := asText(v)
+	if c.oid == byteaType {
+		return hex.AppendEncode(append(b, `\x`...), []byte(text)), err
+	}
+	return append(b, text...), err
+}
+
+// appendArray appends the literal of an array.
+func appendArray(b []byte, list []any) (_ []byte, err error) {
+	b = append(b, '{')
+	for i := 0; i < len(list) && err == nil; i++ {
+		if i > 0 {
+			b = append(b, ',')
+		}
+		switch v := list[i].(type) {
+		case nil:
+			b = append(b, "NULL"...)
+		case []any:
+			b, err = appendArray(b, v)
+		default:
+			var text string
+			text, err = asText(v)
+			b = append(b, `"`+elementEscapes.Replace(text)+`"`...)
+		}
+	}
+	return append(b, '}'), err
+}
+
+var copyEscapes = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\000`)
+
+// copyText returns rows in the text format of COPY.
+func copyText(rows [][][]byte) (b []byte) {
+	for _, row := range rows {
+		for _, value := range row {
+			if value == nil {
+				b = append(b, `\N`...)
+			}
+			b = append(append(b, copyEscapes.Replace(string(value))...), '\t')
+		}
+		b[len(b)-1] = '\n'
+	}
+	return b
 }
 
 func (t table) preview(r *record) (string, error) {

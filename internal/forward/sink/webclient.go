@@ -1,7 +1,6 @@
 package sink
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
@@ -10,9 +9,12 @@ import (
 	"maps"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"golang.org/x/net/http/httpguts"
 
@@ -50,7 +52,7 @@ func webURL(text string) (*url.URL, error) {
 	}
 }
 
-// webClient sends HTTP requests, and decides whose fault a failure is.
+// webClient sends HTTP requests. A failure is a forward.Refusal if the server has seen the request.
 type webClient struct {
 	client  *http.Client
 	header  map[string]string
@@ -83,6 +85,8 @@ func (p *webClient) close() { p.client.CloseIdleConnections() }
 
 // post sends a request. key is its Idempotency-Key, or "". Errors have the host of the URL, and no more of it.
 func (p *webClient) post(ctx context.Context, to, contentType, key string, body []byte) error {
+	var connected atomic.Bool
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GotConn: func(httptrace.GotConnInfo) { connected.Store(true) }})
 	a, err := poster.Send(ctx, p.client, poster.Request{
 		URL: to, ContentType: contentType, Agent: "myelin", Header: p.header, IdempotencyKey: key, Body: body,
 		MaxAnswer: 2 * secret.MaxBytes, // so that no secret is cut before it is hidden
@@ -91,23 +95,25 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	case errors.Is(err, poster.ErrURL):
 		return reject("the URL for this message is invalid")
 	case err != nil:
-		return fault.New("post to "+a.Host+": "+p.secrets.hide(err.Error()), networkHint(err))
+		err = fault.New("post to "+a.Host+": "+p.secrets.hide(err.Error()), networkHint(err))
+		if connected.Load() {
+			err = forward.Refusal(err)
+		}
+		return err
 	case a.OK():
 		return nil
 	}
 	text := phrase.Shorten(strings.Join(strings.Fields(p.secrets.hide(string(a.Body))), " "), 300)
 	text = fmt.Sprintf("%s answered %d %s: %s", a.Host, a.Code, http.StatusText(a.Code), phrase.Printable(text))
-	err = fault.New(strings.TrimSuffix(text, ": "), p.hints[a.Code])
-	switch a.Code {
-	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusRequestURITooLong, http.StatusUnsupportedMediaType,
-		http.StatusUnprocessableEntity:
-		if a.Scheme == "http" && bytes.Contains(a.Body, []byte("HTTPS")) { // the answers of Go and nginx
-			return fault.New(text, "this port uses TLS: write https://")
-		}
-		return forward.Rejection(err)
+	hint := p.hints[a.Code]
+	if a.Scheme == "http" && a.Code == http.StatusBadRequest && plainToTLS.Match(a.Body) {
+		hint = "this port uses TLS: write https://"
 	}
-	return retry.After(err, a.RetryAfter)
+	return forward.Refusal(retry.After(fault.New(strings.TrimSuffix(text, ": "), hint), a.RetryAfter))
 }
+
+// plainToTLS matches the answers of Go and nginx to a request without TLS.
+var plainToTLS = regexp.MustCompile(`HTTP request (to an|was sent to) HTTPS`)
 
 // networkHint suggests what to do about an error of a connection. The hints of package dial speak of MQTT brokers.
 func networkHint(err error) string {

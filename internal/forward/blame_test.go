@@ -1,0 +1,284 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/need"
+	"github.com/myelin-mqtt/myelin/test/wait"
+)
+
+// moody is a destination with one answer for all faults. It refuses each payload that begins with "bad".
+type moody struct {
+	batch     int
+	rehearses bool // it has a mark then, like a database
+
+	mu       sync.Mutex
+	fails    func() bool // for any request; it may be nil
+	requests int
+	mark     Mark
+	got      []string
+}
+
+func (d *moody) set(fails func() bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.fails = fails
+}
+
+func always() bool { return true }
+
+func (d *moody) request(all []Message, keep bool) error {
+	time.Sleep(time.Millisecond)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.requests++
+	if d.fails != nil && d.fails() || slices.ContainsFunc(all, func(m Message) bool { return strings.HasPrefix(string(m.Payload), "bad") }) {
+		return Refusal(errors.New("no"))
+	}
+	for _, m := range all {
+		if keep && !(d.rehearses && d.mark.Covers(m.Mark)) {
+			d.got, d.mark = append(d.got, string(m.Payload)), d.mark.Advance(m.Mark)
+		}
+	}
+	return nil
+}
+
+func (d *moody) spec() Spec {
+	o := BatchOptions{Messages: d.batch, LookAhead: true}
+	if d.rehearses {
+		o.Rehearse = func(_ context.Context, m *Message) error { return d.request([]Message{*m}, false) }
+	}
+	return Spec{Name: "sink", Filters: Patient([]string{"a/#"}), Work: func(ctx context.Context, q *Queue) error {
+		return q.Batches(ctx, o, func(_ context.Context, all []Message) error { return d.request(all, true) })
+	}}
+}
+
+func (d *moody) taken() []string {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.Clone(d.got)
+}
+
+// await waits for payloads in virtual time.
+func (d *moody) await(t *testing.T, limit time.Duration, want ...string) {
+	t.Helper()
+	for end := time.Now().Add(limit); ; time.Sleep(limit / 200) {
+		got := d.taken()
+		missing := slices.DeleteFunc(slices.Clone(want), func(p string) bool { return slices.Contains(got, p) })
+		if len(missing) == 0 {
+			return
+		}
+		if time.Now().After(end) {
+			t.Fatalf("after %v these have not arrived: %q", limit, missing)
+		}
+	}
+}
+
+func (s *site) send(topic string, payloads ...string) {
+	s.t.Helper()
+	for _, p := range payloads {
+		must(s.t, s.o.Broker.Publish(s.t.Context(), broker.Message{Topic: topic, Payload: []byte(p), QoS: 1}))
+	}
+}
+
+func eachMood(t *testing.T, story func(*testing.T, *moody)) {
+	t.Parallel()
+	for name, d := range map[string]*moody{"single": {batch: 1}, "batch": {batch: 50}, "rehearsing": {batch: 50, rehearses: true}} {
+		t.Run(name, func(t *testing.T) { inprocess.Bubble(t, func(t *testing.T) { story(t, d) }) })
+	}
+}
+
+func TestAnOutageSetsNothingAsideAndKeepsTheOrder(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		s := start(t, broker.Options{}, d.spec())
+		s.send("a/1", "first")
+		d.await(t, time.Second, "first")
+		d.set(always)
+		want := []string{"first"}
+		for i := range 100 {
+			want = append(want, fmt.Sprint(i))
+			s.send(fmt.Sprint("a/", i%3), fmt.Sprint(i))
+		}
+		time.Sleep(5 * time.Minute)
+		if x := s.status(); x.State != Waiting || x.Backlog != 100 || x.Rejected != 0 {
+			t.Errorf("%+v", x)
+		}
+		for retries := s.status().Retries; s.status().Retries == retries; { // until a pause begins
+			time.Sleep(100 * time.Millisecond)
+		}
+		d.set(nil)
+		d.await(t, time.Minute, want...)
+		if got := d.taken(); !slices.Equal(got, want) {
+			t.Errorf("the order is %q", got)
+		}
+	})
+}
+
+func TestALoneMessageWaitsForEvidence(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		s := start(t, broker.Options{}, d.spec())
+		s.send("a/1", "bad")
+		time.Sleep(2 * time.Minute)
+		if x := s.status(); x.State != Waiting || x.Rejected != 0 || !strings.Contains(x.Hint, "forward skip sink") {
+			t.Errorf("%+v", x)
+		}
+		s.send("a/1", "good")
+		d.await(t, time.Second, "good")
+		wait.Until(t, "the verdict", func() bool { return s.status().Rejected == 1 && s.status().Backlog == 0 && s.status().State == Up })
+	})
+}
+
+func TestManyRefusedMessagesStopNothing(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		s := start(t, broker.Options{}, d.spec())
+		s.send("a/unknown", slices.Repeat([]string{"bad"}, MaxRejected+50)...)
+		s.send("a/known", "1")
+		d.await(t, time.Minute, "1")
+		for _, payload := range []string{"2", "3"} {
+			time.Sleep(20 * time.Second)
+			s.send("a/known", payload)
+			d.await(t, 10*time.Second, payload)
+		}
+		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
+		d.mu.Lock()
+		d.requests = 0
+		d.mu.Unlock()
+		s.send("a/unknown", "bad")
+		s.send("a/known", "6")
+		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.requests > 6 {
+			t.Errorf("a topic with a precedent costs %d requests", d.requests)
+		}
+	})
+}
+
+func TestLargeRefusedMessagesStepBack(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		s, large := start(t, broker.Options{}, d.spec()), "bad"+strings.Repeat(".", 4<<20)
+		s.send("a/camera", large, large+".")
+		s.send("a/door", "1")
+		d.await(t, 2*time.Minute, "1")
+		s.send("a/door", "2")
+		d.await(t, 2*time.Minute, "2")
+	})
+}
+
+func TestABalancerWithABadServerCostsNoMessage(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		for servers := 2; servers <= 4; servers++ {
+			d.set(func() bool { return d.requests%servers != 0 })
+			s := start(t, broker.Options{}, d.spec())
+			d.mark = Mark{}
+			var want []string
+			for i := range 20 {
+				want = append(want, fmt.Sprint(servers, "-", i))
+			}
+			s.send("a/1", want...)
+			d.await(t, 5*time.Minute, want...)
+			s.stop()
+		}
+	})
+}
+
+// TestEveryGoodMessageArrives mixes bad messages with outages, an unsteady destination and restarts.
+func TestEveryGoodMessageArrives(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(max(6, need.Sample(60))) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { inprocess.Bubble(t, func(t *testing.T) { playFaults(t, seed) }) })
+	}
+}
+
+func playFaults(t *testing.T, seed uint64) {
+	r, luck := rand.New(rand.NewPCG(seed, 1)), rand.New(rand.NewPCG(seed, 2))
+	d, o := &moody{batch: []int{1, 20, 20}[seed%3], rehearses: seed%3 == 2}, broker.Options{DataDir: t.TempDir()}
+	s := start(t, o, d.spec())
+	var good []string
+	bad := map[string]bool{}
+	for step := range 25 {
+		switch r.IntN(8) {
+		case 0:
+			d.set(always)
+		case 1:
+			d.set(func() bool { return luck.IntN(5) == 0 })
+		case 2, 3:
+			d.set(nil)
+		case 4:
+			s.stop()
+			s = start(t, o, d.spec())
+		}
+		for i := range r.IntN(8) {
+			payload, device := fmt.Sprint(step, "-", i), r.IntN(4)
+			if device == 0 || r.IntN(10) == 0 {
+				payload = "bad" + payload
+				bad[payload] = true
+			} else {
+				good = append(good, payload)
+			}
+			s.send(fmt.Sprint("a/", device), payload)
+		}
+		time.Sleep(time.Duration(r.IntN(1<<r.IntN(16))) * time.Millisecond)
+	}
+	d.set(nil)
+	d.await(t, 2*time.Minute, good...)
+	if got := d.taken(); d.rehearses && !slices.Equal(got, good) {
+		t.Errorf("got  %q\nwant %q", got, good)
+	}
+	for i := 0; i < 2*unsteadyStrikes && s.status().Backlog > 0; i++ {
+		s.send("a/9", "witness")
+		time.Sleep(5 * time.Second)
+	}
+	q, _ := s.Queue("sink")
+	aside, err := q.Rejected(t.Context())
+	must(t, err)
+	for _, m := range aside {
+		delete(bad, string(m.Message.Payload))
+	}
+	if len(bad) > 0 || s.status().Backlog > 0 {
+		t.Errorf("%v are not set aside: %+v", bad, s.status())
+	}
+}
+
+func TestARestartKeepsOnlyARealStreak(t *testing.T) {
+	t.Parallel()
+	for name, inARow := range map[string]bool{"over time": false, "in a row": true} {
+		t.Run(name, func(t *testing.T) { inprocess.Bubble(t, func(t *testing.T) { restartWithFullPile(t, inARow) }) })
+	}
+}
+
+func restartWithFullPile(t *testing.T, inARow bool) {
+	o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
+	d.rejects.Store("x")
+	s := start(t, o, d.spec("a/#"))
+	s.publish(0, strings.Repeat("x ", MaxRejected))
+	if inARow {
+		s.publish(1, "x")
+		wait.Until(t, "the forward to wait", func() bool { return s.status().State == Waiting })
+	} else {
+		s.publish(1, "1")
+		d.expect(t, "1")
+		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
+	}
+	s.stop()
+	s = start(t, o, d.spec("a/#"))
+	s.publish(1, "x 2")
+	if !inARow {
+		d.expect(t, "2")
+		return
+	}
+	wait.Until(t, "the forward to wait", func() bool { return s.status().State == Waiting })
+	if x := s.status(); x.Backlog != 3 || len(x.Drops) > 0 {
+		t.Errorf("%+v", x)
+	}
+}

@@ -1,0 +1,77 @@
+package sink
+
+import (
+	"context"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+)
+
+// reopenAfter is the age from which a refusal closes a writer, so that the next one reads the secrets again.
+const reopenAfter = time.Second
+
+// worker passes the messages of a queue to a writer.
+type worker struct {
+	*sink
+	place  secret.Place
+	writer writer // nil while it is closed
+	opened time.Time
+}
+
+// work is forward.Spec.Work.
+func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
+	s.discard = q.Discarded
+	if s.begin != nil {
+		end := s.begin(q)
+		defer end()
+	}
+	w := &worker{sink: s, place: place}
+	defer w.release()
+	o := s.batch
+	o.Wants, o.LookAhead = s.wants, true
+	if s.rehearse != nil {
+		o.Rehearse = func(ctx context.Context, m *forward.Message) error {
+			return w.use(ctx, []forward.Message{*m}, func(ctx context.Context, all []*record) error {
+				return s.rehearse(ctx, w.writer, q, all[0])
+			})
+		}
+	}
+	return q.Batches(ctx, o, func(ctx context.Context, messages []forward.Message) error {
+		return w.use(ctx, messages, func(ctx context.Context, all []*record) error { return w.writer.write(ctx, q, all) })
+	})
+}
+
+// use calls f with the records of messages, while the writer is open.
+func (w *worker) use(ctx context.Context, messages []forward.Message, f func(context.Context, []*record) error) (err error) {
+	all := make([]*record, len(messages))
+	for i := range messages {
+		all[i], err = w.record(&messages[i])
+		if err != nil {
+			return err
+		}
+	}
+	if w.writer == nil {
+		opened, err := w.open(w.place)
+		if err != nil {
+			return err
+		}
+		w.writer, w.opened = opened, time.Now()
+	}
+	ctx, cancel := context.WithTimeout(ctx, writeTime)
+	defer cancel()
+	err = f(ctx, all)
+	switch {
+	case err == nil, forward.IsRejection(err):
+	case !forward.IsRefusal(err), time.Since(w.opened) > reopenAfter:
+		w.release()
+	}
+	return err
+}
+
+func (w *worker) release() {
+	if w.writer != nil {
+		w.writer.close()
+		w.writer = nil
+	}
+}

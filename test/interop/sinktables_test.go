@@ -1,0 +1,61 @@
+package interop
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// TestSinkTables writes to the kinds of tables that COPY cannot fill, and to one whose trigger refuses rows.
+func TestSinkTables(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	db.sql(marksOfTheGuide(t) + `
+		CREATE TABLE guarded (n int);
+		ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
+		CREATE POLICY adding ON guarded FOR INSERT TO myelin WITH CHECK (n <> 2);
+		CREATE TABLE behind (n int, list real[], words text[], bytes bytea, absent text);
+		CREATE VIEW shown AS SELECT * FROM behind;
+		CREATE TABLE latest (id text PRIMARY KEY, n int);
+		CREATE TABLE picky (id serial, n int);
+		CREATE TABLE refused (n int);
+		INSERT INTO refused VALUES (1), (2), (3), (4);
+		CREATE FUNCTION judge() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER AS $$ BEGIN
+			IF NEW.n IN (SELECT n FROM refused) THEN RAISE EXCEPTION 'not %', NEW.n; END IF;
+			RETURN NEW;
+		END $$;
+		CREATE TRIGGER judge BEFORE INSERT ON picky FOR EACH ROW EXECUTE FUNCTION judge();
+		GRANT INSERT ON guarded, shown, picky TO myelin;
+		GRANT USAGE ON picky_id_seq TO myelin;
+		GRANT INSERT, SELECT, UPDATE ON latest TO myelin`)
+	settings := noWeb + "sinks:\n"
+	for table, keys := range map[string]string{
+		"guarded": "columns: {n: payload.n}",
+		"shown":   "columns: {n: payload.n, list: payload.list, words: payload.words, bytes: id, absent: payload.absent}",
+		"latest":  "columns: {id: id, n: payload.n}, update_by: [id]",
+		"picky":   "columns: {n: payload.n}",
+	} {
+		settings += fmt.Sprintf("  - {name: %s, topics: ['t/{id}'], postgres: {url: 'postgres://myelin@%s/postgres', password: hunter2, "+
+			"table: %[1]s, %[3]s}}\n", table, db.tcp, keys)
+	}
+	b := newSinkBroker(t, settings)
+	b.start()
+	m := connectMeter(t, b)
+	m.send("t/a", `{"n":1,"list":[1,2.5,null],"words":["a,\"b\\","}"]}`, `{"n":2}`, `{"n":3}`)
+	m.send("t/b", `{"n":4}`)
+	expect := func(want, query string) {
+		t.Helper()
+		awaitText(t, "<"+want+">", func() string { return "<" + strings.ReplaceAll(db.sql(query), "\n", " ") + ">" })
+	}
+	expect("1 3 4", "SELECT n FROM guarded")
+	expect(`{1,2.5,NULL}|a,"b\|}|\x61|t`, "SELECT list, words[1], words[2], bytes, absent IS NULL FROM behind WHERE n = 1")
+	expect("a|3 b|4", "SELECT * FROM latest ORDER BY id")
+
+	awaitText(t, "P0001", func() string { return b.ctl("forwards", "--json") })
+	if got := b.ctl("forward", "rejected", "picky"); strings.Contains(got, "P0001") {
+		t.Errorf("a trigger that refuses all rows costs messages:\n%s", got)
+	}
+	db.sql("DELETE FROM refused WHERE n <> 1")
+	expect("2 3 4", "SELECT n FROM picky ORDER BY id")
+	awaitText(t, "not 1", func() string { return b.ctl("forward", "rejected", "picky") })
+}
