@@ -109,7 +109,7 @@ type held struct {
 	arrived time.Time
 	size    int
 	done    bool
-	record
+	doubt
 }
 
 func (b *batcher) read() error {
@@ -294,7 +294,7 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 	err := b.write(ctx, b.messages)
 	clear(b.messages)
 	b.messages = b.messages[:0]
-	switch doubt := b.LookAhead && IsRefusal(err); {
+	switch refused := b.LookAhead && IsRefusal(err); {
 	case err == nil:
 		b.Forwarded(len(some))
 		b.passed(x, some)
@@ -308,7 +308,7 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 		return nil
 	case ctx.Err() != nil:
 		return err
-	case len(some) > 1 && (IsRejection(err) || doubt && (x.pauses > 0 || b.wary())):
+	case len(some) > 1 && (IsRejection(err) || refused && (x.pauses > 0 || b.wary())):
 		x.size = len(some) / 2 // the first refusal is repeated as it is, because the destination may know the request
 		return nil
 	case IsRejection(err):
@@ -321,7 +321,7 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 			b.refused(ctx, x, &some[0], err)
 			return nil
 		}
-	case doubt && len(some) == 1:
+	case refused && len(some) == 1:
 		b.refused(ctx, x, &some[0], err)
 		return nil
 	}

@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"encoding/json"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -48,11 +47,11 @@ type evidence struct {
 	control  *Message        // for rehearsals: the last message that has got through
 
 	steppedBack time.Time
-	behind      map[identity]record // the messages that have stepped back
+	behind      map[identity]doubt // the messages that have stepped back
 }
 
-// record is the evidence about one message.
-type record struct {
+// doubt is the evidence about one message.
+type doubt struct {
 	refusals int    // when it was written alone
 	tried    uint64 // evidence.attempts after its last attempt, or 0
 	passes   uint64 // evidence.passes at its first refusal, or at its last strike
@@ -324,25 +323,25 @@ func (b *batcher) endRound(ctx context.Context, x *round) error {
 func (b *batcher) stepBack(ctx context.Context) {
 	b.steppedBack = time.Now()
 	if b.behind == nil || len(b.behind) >= MaxRejected {
-		b.behind = map[identity]record{}
+		b.behind = map[identity]doubt{}
 	}
 	for i := range b.batch {
 		h := &b.batch[i]
-		wrapped, err := json.Marshal(rejected(&h.Message, ""))
+		wrapped, err := encode(rejected(&h.Message, ""))
 		if err != nil || b.session.Publish(ctx, b.retryTopic(), wrapped) != nil {
 			return // the others stay, and wait
 		}
 		h.done = true
 		if h.refusals > 0 && b.Rehearse == nil {
-			b.behind[h.identity()] = h.record
+			b.behind[h.identity()] = h.doubt
 		}
 	}
 }
 
-// recognize gives a message that has stepped back its record.
+// recognize gives a message that has stepped back its evidence.
 func (b *batcher) recognize(h *held) {
 	if len(b.behind) > 0 {
-		h.record = b.behind[h.identity()]
+		h.doubt = b.behind[h.identity()]
 		delete(b.behind, h.identity())
 	}
 }

@@ -282,3 +282,27 @@ func restartWithFullPile(t *testing.T, inARow bool) {
 		t.Errorf("%+v", x)
 	}
 }
+
+func TestAForwardWithoutProgressSaysSo(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		d, answer := &moody{batch: 1}, make(chan struct{})
+		spec := d.spec()
+		spec.Work = func(ctx context.Context, q *Queue) error {
+			return q.Batches(ctx, BatchOptions{}, func(ctx context.Context, _ []Message) error {
+				select {
+				case <-answer:
+				case <-ctx.Done():
+				}
+				return ctx.Err()
+			})
+		}
+		s := start(t, broker.Options{}, spec)
+		s.send("a/1", "1")
+		time.Sleep(2 * stallAfter)
+		if x := s.status(); !strings.Contains(x.Warning.What, "none has got through") {
+			t.Errorf("%+v", x)
+		}
+		close(answer)
+		wait.Until(t, "the end of the warning", func() bool { return s.status().Warning.What == "" })
+	})
+}

@@ -3,6 +3,7 @@ package forward
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -96,7 +97,7 @@ func (c *Conn) Read() (all []Packet, err error) {
 
 func (c *Conn) read() (all []Packet, _ error) {
 	if len(c.buf) == cap(c.buf) { // never reused, because messages refer to it
-		c.buf = slices.Grow(c.buf, max(readSize, len(c.buf)))
+		c.buf = slices.Grow(c.buf, readSize+missing(c.buf))
 	}
 	n, failed := c.conn.Read(c.buf[len(c.buf):cap(c.buf)])
 	for c.buf = c.buf[:len(c.buf)+n]; ; {
@@ -119,6 +120,15 @@ func (c *Conn) read() (all []Packet, _ error) {
 		}
 		all, c.stamp = append(all, Packet{p, c.stamp}), stampframe.Stamp{}
 	}
+}
+
+// missing returns about how many bytes the beginning of a packet lacks, or 0 if that is not known yet.
+func missing(begun []byte) int {
+	if len(begun) < 2 {
+		return 0
+	}
+	remaining, _ := binary.Uvarint(begun[1:min(len(begun), 5)])
+	return max(int(remaining)-len(begun), 0)
 }
 
 // Write sends packets.

@@ -1,7 +1,10 @@
 package forward
 
 import (
+	"bytes"
+	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -105,8 +108,23 @@ func rejected(m *Message, reason string) Rejected {
 	return Rejected{m.Message, m.Time, m.Client, reason, time.Now()}
 }
 
+// encode is json.Marshal, which would copy a large payload several times.
+func encode(r Rejected) ([]byte, error) {
+	const key = `"Payload":"`
+	payload := r.Message.Payload
+	r.Message.Payload = []byte{}
+	frame, err := json.Marshal(r)
+	before, after, found := bytes.Cut(frame, []byte(key))
+	if !found {
+		return nil, cmp.Or(err, errors.New("the record has no payload"))
+	}
+	b := make([]byte, 0, len(frame)+base64.StdEncoding.EncodedLen(len(payload)))
+	b = base64.StdEncoding.AppendEncode(append(append(b, before...), key...), payload)
+	return append(b, after...), nil
+}
+
 func (q *Queue) setAside(ctx context.Context, m Rejected) error {
-	record, err := json.Marshal(m)
+	record, err := encode(m)
 	if err != nil {
 		return err
 	}

@@ -62,6 +62,7 @@ type report struct {
 	status       Status
 	streak       int                  // rejections since the destination has last taken a message
 	streakBroken bool                 // since the start
+	moved        time.Time            // when the destination last took a message
 	lost         uint64               // messages that the broker had dropped at the last Status
 	logged       map[string]time.Time // by what a line of the log is about
 }
@@ -121,7 +122,9 @@ const maxReason = 1000
 
 // Forwarded counts messages that the destination has taken. It ends a streak of rejections, even if n is 0.
 func (r *report) Forwarded(n int) {
-	r.update(func(s *Status) { s.Forwarded, r.streak, r.streakBroken = s.Forwarded+uint64(n), 0, true })
+	r.update(func(s *Status) {
+		s.Forwarded, r.streak, r.streakBroken, r.moved = s.Forwarded+uint64(n), 0, true, time.Now()
+	})
 }
 
 // Received counts messages from the destination.
@@ -149,11 +152,12 @@ func (q *Queue) Status() (s Status) {
 	main, _ := q.Broker.Session(q.id)
 	aside, _ := q.Broker.Session(q.asideID())
 	drops, lost := q.brokerDrops()
+	var moved time.Time
 	q.update(func(now *Status) {
 		if lost > q.lost {
 			q.lost, now.DroppedAt = lost, time.Now()
 		}
-		s = *now
+		s, moved = *now, q.moved
 		s.Drops = maps.Clone(now.Drops)
 	})
 	if s.Backlog = main.Queued + main.Inflight; s.Backlog > 0 {
@@ -163,7 +167,25 @@ func (q *Queue) Status() (s Status) {
 	for why, n := range drops {
 		s.Drops[why] += n
 	}
+	if s.stalls(moved) {
+		s.Warning = fault.Fault{
+			What: "messages wait, and none has got through for over a minute",
+			Hint: "the log of the destination may say why; " + q.command("rejected") + " lists what it has refused",
+		}
+		if s.ErrorAt.After(moved) {
+			s.Warning.What += ": " + s.Error
+		}
+	}
 	return s
+}
+
+// stallAfter is how long a forward may have a backlog without progress before it says so.
+const stallAfter = time.Minute
+
+// stalls reports whether a forward that seems to work has made no progress since moved, although it has to.
+func (s *Status) stalls(moved time.Time) bool {
+	working := s.State == Up || s.State == Idle || s.State == Starting
+	return working && !s.Holds && !s.Oldest.IsZero() && min(time.Since(moved), time.Since(s.Oldest), time.Since(s.Since)) > stallAfter
 }
 
 // brokerDrops returns how many messages the broker has dropped from the two sessions, by reason and in all.

@@ -17,6 +17,7 @@ func TestSinkTables(t *testing.T) {
 		CREATE TABLE behind (n int, list real[], words text[], bytes bytea, absent text);
 		CREATE VIEW shown AS SELECT * FROM behind;
 		CREATE TABLE latest (id text PRIMARY KEY, n int);
+		CREATE TABLE elements (n real);
 		CREATE TABLE picky (id serial, n int);
 		CREATE TABLE refused (n int);
 		INSERT INTO refused VALUES (1), (2), (3), (4);
@@ -25,7 +26,7 @@ func TestSinkTables(t *testing.T) {
 			RETURN NEW;
 		END $$;
 		CREATE TRIGGER judge BEFORE INSERT ON picky FOR EACH ROW EXECUTE FUNCTION judge();
-		GRANT INSERT ON guarded, shown, picky TO myelin;
+		GRANT INSERT ON guarded, shown, elements, picky TO myelin;
 		GRANT USAGE ON picky_id_seq TO myelin;
 		GRANT INSERT, SELECT, UPDATE ON latest TO myelin`)
 	settings := noWeb + "sinks:\n"
@@ -38,6 +39,8 @@ func TestSinkTables(t *testing.T) {
 		settings += fmt.Sprintf("  - {name: %s, topics: ['t/{id}'], postgres: {url: 'postgres://myelin@%s/postgres', password: hunter2, "+
 			"table: %[1]s, %[3]s}}\n", table, db.tcp, keys)
 	}
+	settings += "  - {name: elements, topics: [t/+], each: payload.list, postgres: {url: 'postgres://myelin@" + db.tcp +
+		"/postgres', password: hunter2, table: elements, columns: {n: item}}}\n"
 	b := newSinkBroker(t, settings)
 	b.start()
 	m := connectMeter(t, b)
@@ -49,6 +52,7 @@ func TestSinkTables(t *testing.T) {
 	}
 	expect("1 3 4", "SELECT n FROM guarded")
 	expect(`{1,2.5,NULL}|a,"b\|}|\x61|t`, "SELECT list, words[1], words[2], bytes, absent IS NULL FROM behind WHERE n = 1")
+	expect("1 2.5", "SELECT n FROM elements")
 	expect("a|3 b|4", "SELECT * FROM latest ORDER BY id")
 
 	awaitText(t, "P0001", func() string { return b.ctl("forwards", "--json") })

@@ -28,13 +28,17 @@ type Config struct {
 
 // settings are described in docs/sinks.md.
 type settings struct {
-	Name      string        `key:"name,digits"`
-	Topics    []string      `key:"topics"`
-	Except    []string      `key:"except"`
-	Where     string        `key:"where"`
-	Time      string        `key:"time"`
-	MaxAge    time.Duration `key:"max_age" range:"0s.."`
-	MaxQueued int64         `key:"max_queued,bytes" range:"0.."`
+	Name      string            `key:"name,digits"`
+	Topics    []string          `key:"topics"`
+	Except    []string          `key:"except"`
+	Where     string            `key:"where"`
+	Time      string            `key:"time"`
+	Each      string            `key:"each"`
+	Data      string            `key:"data"`
+	Tags      map[string]string `key:"tags"`
+	Texts     map[string]string `key:"texts"`
+	MaxAge    time.Duration     `key:"max_age" range:"0s.."`
+	MaxQueued int64             `key:"max_queued,bytes" range:"0.."`
 
 	Kind       string           // the key of the destination
 	InfluxDB   influxSettings   `section:"influxdb"`

@@ -121,6 +121,23 @@ func TestGuide(t *testing.T) {
 		{"leak", "zigbee2mqtt/bath", `{"water_leak":false}`, ""},
 		{"temperatures", "zigbee2mqtt/hall", `{"temperature":21.5}`, "home/hall/temperature 21.5"},
 		{"temperatures", "zigbee2mqtt/hall", `online`, ""},
+		{"online", "$SYS/clients/pump", `{"state":"online"}`, `devices: id="pump" since="2026-01-01T00:00:00Z" state="online"`},
+		{"logger", "loggers/cellar", find(`\{"readings".*\]\}`), find(`mqtt,probe=a.*\nmqtt,probe=b.*`)},
+		{"tasmota", "tele/oven/SENSOR", `{"Time":"2026-01-01T01:00:00","ENERGY":{"Power":900}}`,
+			"mqtt,device=oven,topic=tele/oven/SENSOR ENERGY_Power=900 1767225600000000007\n# skips \"Time\": it is a text"},
+		{"zigbee", "zigbee2mqtt/hall/button", `{"action":"single","battery":90}`,
+			`mqtt,topic=zigbee2mqtt/hall/button action="single",battery=90 1767225600000000007`},
+		{"zigbee", "zigbee2mqtt/bridge/info", `{"permit_join":false}`, ""},
+		{"shelly", "shellies/plug/relay/0/power", `12.5`, "mqtt,device=plug,topic=shellies/plug/relay/0/power value=12.5 1767225600000000007"},
+		{"shelly", "plus/status/switch:0", `{"output":true}`, "mqtt,device=plus,topic=plus/status/switch:0 output=1 1767225600000000007"},
+		{"lorawan", "v3/farm@ttn/devices/well/up",
+			`{"received_at":"2026-01-01T00:00:01.000000123Z","uplink_message":{"f_cnt":3,"decoded_payload":{"level":1.5}}}`,
+			"mqtt,device=well,topic=v3/farm@ttn/devices/well/up level=1.5 1767225601000000123"},
+		{"lorawan", "v3/farm@ttn/devices/well/up", `{"uplink_message":{"f_cnt":4}}`, "# sends nothing, and counts the message as no_value"},
+		{"radio", "rtl_433/pi/events", `{"model":"Nexus-TH","id":17,"temperature_C":4.5}`,
+			"mqtt,id=17,model=Nexus-TH,topic=rtl_433/pi/events id_=17,temperature_C=4.5 1767225600000000007"},
+		{"plant", "spBv1.0/hall/NDATA/press", metrics(5000, metric("Temp", 0, 0, 21.5)),
+			"mqtt,group=hall,node=press,topic=spBv1.0/hall/NDATA/press Temp=21.5 5000000007"},
 	} {
 		if got, err := specs[x[0]].Preview(message(x[1], x[2])); got != x[3] || err != nil {
 			t.Errorf("%s with %s:\ngot  %s, %v\nwant %s", x[0], x[2], got, err, x[3])

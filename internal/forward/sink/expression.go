@@ -37,6 +37,9 @@ func (s *sink) environment() types.Map {
 	for _, name := range append([]string{"payload"}, s.names...) {
 		env[name] = types.Any
 	}
+	if s.Each != "" {
+		env[itemName] = types.Any
+	}
 	return env
 }
 
@@ -60,6 +63,7 @@ func (s *sink) compileExpression(path, source string) (*formula, error) {
 	if err != nil {
 		return nil, errors.New(plainly(err))
 	}
+	s.readsPayload = s.readsPayload || bool(uses)
 	return &formula{path: path, source: source, needsPayload: bool(uses), program: program}, nil
 }
 
@@ -269,6 +273,17 @@ func (m mapping) of(r *record) (all []any, err error) {
 	all = make([]any, len(m.values))
 	for i := 0; i < len(all) && err == nil; i++ {
 		all[i], err = m.values[i].of(r)
+	}
+	return all, err
+}
+
+// texts is like of, and returns the values as texts.
+func (m mapping) texts(r *record) (all []string, err error) {
+	values, err := m.of(r)
+	for i := 0; i < len(values) && err == nil; i++ {
+		var text string
+		text, err = asText(values[i])
+		all = append(all, text)
 	}
 	return all, err
 }

@@ -49,12 +49,15 @@ func lacksNumbers(payload []byte) bool {
 	return true
 }
 
-// skips returns a line for each field that has no number. They are comments for both InfluxDB and Prometheus.
-func skips(payload []byte) string {
+// skips returns a line for each field that has no number. They are comments for both InfluxDB and Prometheus. It
+// leaves out those with the name of a tag or a text.
+func (s *sink) skips(payload []byte) string {
 	_, skipped, _ := fields(payload) // the caller has seen the error
 	var b strings.Builder
 	for _, f := range skipped {
-		b.WriteString("\n# skips " + fault.Quote(f.Name) + ": " + string(f.Skipped))
+		if s.Tags[f.Name] == "" && s.Texts[f.Name] == "" {
+			b.WriteString("\n# skips " + fault.Quote(f.Name) + ": " + string(f.Skipped))
+		}
 	}
 	return b.String()
 }

@@ -18,7 +18,7 @@ func evaluate(t *testing.T, source, payload string) string {
 	if err != nil {
 		return err.Error()
 	}
-	r, err := s.record(message("a/hall", payload))
+	r, err := first(s.records(message("a/hall", payload)))
 	must(t, err)
 	v, err := e.of(r)
 	if err != nil {

@@ -29,7 +29,7 @@ type httpSettings struct {
 
 func newHTTP(s *sink) destination {
 	c := s.HTTP
-	hook := webhook{object: s.mapping("http.json", c.JSON), batch: c.Batch}
+	hook := webhook{object: s.mapping("http.json", c.JSON), batch: c.Batch, posted: map[forward.Mark]int{}}
 	d := destination{name: "the URL in " + cmp.Or(c.URL.Env, c.URL.File)}
 	if c.URL.Env == "" && c.URL.File == "" {
 		var err error
@@ -96,6 +96,7 @@ func (s *sink) address(text string) (a address, _ error) {
 		return a, fault.WithHint(err, hint)
 	}
 	quiet := sink{names: s.names}
+	quiet.Each = s.Each
 	a.template = quiet.template("http.url", rest[end:])
 	_, err := url.Parse(server + strings.Join(a.texts, "x"))
 	switch {
@@ -157,9 +158,38 @@ type webhook struct {
 	to     address
 	object mapping
 	batch  bool
+	posted map[forward.Mark]int // the records that have arrived, of messages that have failed later; the writers share it
 }
 
+// maxPosted limits webhook.posted. What it forgets is posted again.
+const maxPosted = 10_000
+
 func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) error {
+	if len(all) == 0 {
+		return nil
+	}
+	if w.batch {
+		return w.request(ctx, q, all)
+	}
+	mark := all[0].Mark
+	for i := w.posted[mark]; i < len(all); i++ {
+		err := w.request(ctx, q, all[i:i+1])
+		if err == nil {
+			continue
+		}
+		if len(w.posted) >= maxPosted {
+			clear(w.posted)
+		}
+		if i > 0 {
+			w.posted[mark] = i
+		}
+		return err
+	}
+	delete(w.posted, mark)
+	return nil
+}
+
+func (w *webhook) request(ctx context.Context, q *forward.Queue, all []*record) error {
 	to, err := w.to.of(all[0])
 	if err != nil {
 		return err
@@ -172,12 +202,14 @@ func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) er
 	key := fmt.Sprintf("%s-%d-%d", q.Incarnation(), first.Millis, first.Position)
 	if len(all) > 1 {
 		key += fmt.Sprintf("-%d-%d", all[len(all)-1].Mark.Position, len(all))
+	} else if all[0].index > 0 {
+		key += fmt.Sprint("-", all[0].index)
 	}
 	return w.post(ctx, to, contentType, key, body)
 }
 
 func (w *webhook) body(all []*record) (contentType string, _ []byte, _ error) {
-	items := make([][]byte, len(all))
+	items, size := make([][]byte, len(all)), 0
 	for i, r := range all {
 		values, err := w.object.of(r)
 		switch text := utf8.Valid(r.Payload); {
@@ -201,6 +233,10 @@ func (w *webhook) body(all []*record) (contentType string, _ []byte, _ error) {
 		}
 		if err != nil {
 			return "", nil, err
+		}
+		size += len(items[i])
+		if size > maxOutput && r.index > 0 {
+			return "", nil, errTooMuch
 		}
 	}
 	if w.batch {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
@@ -33,7 +34,13 @@ var measurementName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]*$`)
 func newInflux(s *sink) destination {
 	c, none := s.InfluxDB, secret.Value{}
 	const versions = "version 1 and VictoriaMetrics need database, and perhaps username and password; version 2 needs org, bucket and token"
-	lines := lineWriter{cmp.Or(c.Measurement, "mqtt"), slices.Sorted(slices.Values(append([]string{"topic"}, s.names...)))}
+	lines := lineWriter{measurement: cmp.Or(c.Measurement, "mqtt"), own: s.tags.names, texts: s.texts.names, several: s.each != nil}
+	lines.tags = slices.Compact(slices.Sorted(slices.Values(slices.Concat([]string{"topic"}, s.names, s.tags.names))))
+	for _, name := range s.texts.names {
+		if name == "" || name == "time" || slices.Contains(lines.tags, name) {
+			s.wrong("texts."+name, "the name is empty, or is that of a tag or of the time", "choose another name")
+		}
+	}
 	if !measurementName.MatchString(lines.measurement) {
 		s.wrong("influxdb.measurement", "it has other characters than letters, digits and ._-", "the topic and its named levels are tags")
 	}
@@ -73,8 +80,8 @@ func newInflux(s *sink) destination {
 		numeric: true,
 		// A message that a crash takes back comes again with another time, and would be a second point.
 		batch: forward.BatchOptions{Committed: true},
-		rehearse: func(ctx context.Context, w writer, _ *forward.Queue, r *record) error {
-			return w.(*influx).rehearse(ctx, r)
+		rehearse: func(ctx context.Context, w writer, _ *forward.Queue, all []*record) error {
+			return w.(*influx).rehearse(ctx, all)
 		},
 		open: func(p secret.Place) (writer, error) {
 			password, err := p.Find(cmp.Or(c.Password, c.Token))
@@ -116,25 +123,28 @@ func (x *influx) write(ctx context.Context, _ *forward.Queue, all []*record) (er
 	return err
 }
 
-// rehearse writes a point, which overwrites itself when it comes again.
-func (x *influx) rehearse(ctx context.Context, r *record) error {
-	line, _ := x.lines.append(nil, r)
-	if len(line) == 0 {
-		return reject("the message has no point")
+// rehearse writes the points of a message, which overwrite themselves when they come again.
+func (x *influx) rehearse(ctx context.Context, all []*record) error {
+	for _, r := range all {
+		if line, _ := x.lines.append(nil, r); len(line) > 0 {
+			return x.write(ctx, nil, all)
+		}
 	}
-	return x.post(ctx, x.url, "text/plain; charset=utf-8", "", line)
+	return reject("the message has no point")
 }
 
 // lineWriter writes the line protocol.
 type lineWriter struct {
 	measurement string
 	tags        []string // sorted
+	own, texts  []string // the names in the settings tags and texts
+	several     bool     // the sink has each
 }
 
-// append appends the line for a message, unless it has no number.
+// append appends the line for a record, unless it has no field.
 func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 	all, _, err := fields(r.Payload)
-	if len(all) == 0 {
+	if err != nil || len(all) == 0 && strings.Join(r.texts, "") == "" {
 		return b, err
 	}
 	b = append(b, w.measurement...)
@@ -142,11 +152,14 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 		value, _ := r.levels[name].(string)
 		if name == "topic" {
 			value = r.Topic
+		} else if i := slices.Index(w.own, name); i >= 0 {
+			value = r.tags[i]
 		}
 		if value != "" { // the protocol has no empty tags
 			b = appendName(append(append(append(b, ','), name...), '='), percent(value, unwritable))
 		}
 	}
+	all = slices.DeleteFunc(all, func(f reading.Field) bool { return slices.Contains(w.texts, f.Name) }) // a field has one type
 	for i, f := range all {
 		all[i].Name = percent(f.Name, unwritable)
 		if f.Name == "time" || slices.Contains(w.tags, f.Name) {
@@ -154,19 +167,35 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 		}
 	}
 	separator := byte(' ')
+	for i, text := range r.texts {
+		if text != "" {
+			b = appendName(append(b, separator), percent(w.texts[i], unwritable))
+			b, separator = append(b, `="`+textEscapes.Replace(percent(text, ""))+`"`...), ','
+		}
+	}
 	for _, f := range unique(all) {
 		b = strconv.AppendFloat(append(appendName(append(b, separator), f.Name), '='), f.Number, 'g', -1, 64)
 		separator = ','
 	}
 	ns := r.at.UnixNano()
 	if ns%1e6 == 0 { // so that the points of one millisecond do not overwrite each other
-		ns += int64(r.Mark.Position % 1e6)
+		place := r.Mark.Position
+		if w.several {
+			place = place*placeStep + uint64(r.index)
+		}
+		ns += int64(place % 1e6)
 	}
 	return append(strconv.AppendInt(append(b, ' '), ns, 10), '\n'), nil
 }
 
+// placeStep spreads the messages of a sink with each over a millisecond. It is above maxRecords, and prime, so that its
+// multiples do not repeat.
+const placeStep = 10_007
+
 // unwritable are the characters, besides line breaks, on whose escapes InfluxDB and VictoriaMetrics do not agree.
 const unwritable = `\"`
+
+var textEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
 func appendName(b []byte, name string) []byte {
 	for _, c := range []byte(name) {

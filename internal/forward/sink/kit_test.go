@@ -38,6 +38,9 @@ func one(t testing.TB, keys string) *sink {
 	return compile(all[0], new(Values))
 }
 
+// first returns the first result of sink.records, or nil.
+func first(all []*record, err error) (*record, error) { return append(all, nil)[0], err }
+
 // message is from the first moment of 2026.
 func message(topic, payload string) *forward.Message {
 	at := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)

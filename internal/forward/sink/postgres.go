@@ -51,8 +51,11 @@ func newPostgres(s *sink) destination {
 	}
 	return destination{
 		name: "postgres://" + u.Host + u.Path + " " + t.name, batch: forward.BatchOptions{Committed: true}, preview: t.preview,
-		rehearse: func(ctx context.Context, w writer, q *forward.Queue, r *record) error {
-			return w.(*postgres).store(ctx, q, []*record{r}, true)
+		rehearse: func(ctx context.Context, w writer, q *forward.Queue, all []*record) error {
+			if len(all) == 0 {
+				return reject("the message has no row")
+			}
+			return w.(*postgres).store(ctx, q, all, true)
 		},
 		open: func(p secret.Place) (writer, error) {
 			config, err := c.config(p, *u, query.Encode())
@@ -119,7 +122,8 @@ func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, r
 		err = p.insert(ctx, all, false, rehearsal)
 	}
 	e, _ := errors.AsType[*pgconn.PgError](err)
-	if e != nil && slices.Contains([]string{"22", "54"}, phrase.Cut(e.Code, 2)) && forward.IsRefusal(err) && len(all) == 1 && p.own() {
+	badValue := e != nil && forward.IsRefusal(err) && slices.Contains([]string{"22", "54"}, phrase.Cut(e.Code, 2))
+	if badValue && p.own() && len(all) > 0 && all[len(all)-1].index == len(all)-1 { // they are of one message
 		err = p.insert(ctx, all, true, rehearsal) // jsonb refuses more than JSON does, such as 1e999999
 	}
 	return p.explain(err)
@@ -198,19 +202,28 @@ const begin = `BEGIN; SET LOCAL statement_timeout = '50s'; SET LOCAL idle_in_tra
 // insert writes the messages that the mark does not cover. raw: see table.values.
 func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal bool) error {
 	var rows [][][]byte
-	mark := p.mark
+	mark, covered, size := p.mark, false, 0
 	for _, r := range all {
-		if r.Mark.Millis != 0 && !rehearsal { // without a stamp, any mark would cover it
-			if mark.Covers(r.Mark) {
-				continue
+		if r.index == 0 && !rehearsal {
+			covered = false
+			if r.Mark.Millis != 0 { // without a stamp, any mark would cover it
+				covered, mark = mark.Covers(r.Mark), mark.Advance(r.Mark)
 			}
-			mark = mark.Advance(r.Mark)
+		}
+		if covered {
+			continue
 		}
 		row, err := p.row(r, p.types, raw)
 		if err != nil {
 			return err
 		}
 		rows = append(rows, row)
+		for _, value := range row {
+			size += len(value)
+		}
+		if size > maxOutput && r.index > 0 {
+			return errTooMuch
+		}
 	}
 	if len(rows) == 0 {
 		return nil

@@ -117,7 +117,7 @@ func TestValuesStayData(t *testing.T) {
 	copies := one(t, "topics: [a], publish: {topic: 'b/{text}/end'}")
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.OneOf(rapid.String(), rapid.StringOf(rapid.RuneFrom([]rune("a/.?#&=%+@ \\\n\x00")))).Draw(t, "text")
-		r, _ := web.record(message("a", text))
+		r, _ := first(web.records(message("a", text)))
 		if got, err := to.of(r); err == nil {
 			u, err := url.Parse(got)
 			if err != nil || u.Host != "h.example" || u.Path != "/p/"+text+"/end" || strings.Count(u.EscapedPath(), "/") != 3 ||

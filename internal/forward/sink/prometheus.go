@@ -29,11 +29,23 @@ const (
 // Values has the latest numbers of all sinks for Prometheus. The zero value is ready to use.
 type Values struct {
 	mu     sync.Mutex
-	topics map[string]map[string]sample // by topic and field
+	topics map[string]map[string]sample // by labels and field
 	count  int                          // of the samples
 }
 
-type series struct{ topic, field string }
+// series has a field, and the labels of its topic and its tags as the text format writes them.
+type series struct{ labels, field string }
+
+// labels returns them for a record. A tag that is null is left out.
+func labels(r *record, tags []string) string {
+	text := `topic="` + labelEscapes.Replace(r.Topic) + `"`
+	for i, value := range r.tags {
+		if value != "" {
+			text += "," + tags[i] + `="` + labelEscapes.Replace(strings.ToValidUTF8(value, "\uFFFD")) + `"`
+		}
+	}
+	return text
+}
 
 type sample struct {
 	value float64
@@ -66,7 +78,7 @@ func (v *Values) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
 var labelEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`)
 
 func (s series) line(value float64) string {
-	return fmt.Sprintf("mqtt_value{topic=\"%s\",field=\"%s\"} %v\n", labelEscapes.Replace(s.topic), labelEscapes.Replace(s.field), value)
+	return fmt.Sprintf("mqtt_value{%s,field=\"%s\"} %v\n", s.labels, labelEscapes.Replace(s.field), value)
 }
 
 // expire removes old series. The caller holds mu.
@@ -93,15 +105,15 @@ func newPrometheus(s *sink) destination {
 	return destination{
 		name: ValuesPath, numeric: true, withdraws: true,
 		begin: func(q *forward.Queue) func() {
-			g := &gauges{Values: s.values}
+			g := &gauges{Values: s.values, tags: s.tags.names}
 			g.restore(s, q)
 			return g.close
 		},
-		open: func(secret.Place) (writer, error) { return &gauges{Values: s.values}, nil },
+		open: func(secret.Place) (writer, error) { return &gauges{Values: s.values, tags: s.tags.names}, nil },
 		preview: func(r *record) (text string, _ error) {
 			all, _, err := fields(r.Payload)
 			for _, f := range all {
-				text += series{r.Topic, f.Name}.line(f.Number)
+				text += series{labels(r, s.tags.names), f.Name}.line(f.Number)
 			}
 			return strings.TrimSuffix(text, "\n"), err
 		},
@@ -111,6 +123,7 @@ func newPrometheus(s *sink) destination {
 // gauges is the part that one sink has in the Values.
 type gauges struct {
 	*Values
+	tags  []string
 	swept time.Time
 }
 
@@ -134,11 +147,11 @@ func (g *gauges) restore(s *sink, q *forward.Queue) {
 	}
 	for _, info := range retained {
 		m := &forward.Message{Message: *info.Message(), Time: info.Since}
-		if q.Outdated(m, time.Now()) != "" || !s.chooses(m) {
+		if q.Outdated(m, time.Now()) != "" || s.excepts(m) {
 			continue
 		}
-		r, err := s.record(m)
-		if err == nil {
+		all, _ := s.records(m)
+		for _, r := range all {
 			r.Time = time.Now()
 			_ = g.take(q, r) // a message is rejected when it arrives, and not again at each start
 		}
@@ -161,8 +174,8 @@ func (g *gauges) take(q *forward.Queue, r *record) error {
 	if err != nil {
 		return err
 	}
-	if len(numbers) > 0 && len(r.Topic) > maxSeriesTopic {
-		return reject("the topic has over %d bytes, which is too long for a label", maxSeriesTopic)
+	if len(numbers) > 0 && len(r.Topic)+len(strings.Join(r.tags, "")) > maxSeriesTopic {
+		return reject("the topic and the tags have over %d bytes, which is too long for labels", maxSeriesTopic)
 	}
 	fit := g.set(r, numbers, skipped)
 	if !fit {
@@ -182,11 +195,12 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 		g.swept = time.Now()
 		g.expire()
 	}
+	key := labels(r, g.tags)
 	if len(skipped) > 0 {
-		g.remove(r.Topic, withdrawnBy(skipped))
+		g.remove(key, withdrawnBy(skipped))
 	}
 	fit = true
-	samples := g.topics[r.Topic]
+	samples := g.topics[key]
 	for _, f := range numbers {
 		if _, known := samples[f.Name]; !known {
 			if g.count == maxSeries {
@@ -197,7 +211,7 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 		}
 		if samples == nil {
 			samples = map[string]sample{}
-			g.topics[r.Topic] = samples
+			g.topics[key] = samples
 		}
 		samples[f.Name] = sample{f.Number, f.Path, r.Time, g}
 	}

@@ -50,11 +50,26 @@ type publisher struct {
 func (*publisher) close() {}
 
 func (p *publisher) write(ctx context.Context, q *forward.Queue, all []*record) error {
-	m, err := p.copyOf(all[0])
-	if m == nil {
-		return err
+	var copies []*packet.Message
+	size := 0
+	for _, r := range all { // first, so that a rejection publishes none
+		m, err := p.copyOf(r)
+		if err != nil {
+			return err
+		}
+		if m != nil {
+			copies, size = append(copies, m), size+len(m.Payload)
+		}
+		if size > maxOutput && r.index > 0 {
+			return errTooMuch
+		}
 	}
-	return q.Broker.Publish(ctx, *m)
+	for _, m := range copies {
+		if err := q.Broker.Publish(ctx, *m); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // copyOf returns the message to publish, or nil if its payload is null. An empty one would delete a retained message.

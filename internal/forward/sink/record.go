@@ -2,10 +2,12 @@ package sink
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -17,38 +19,132 @@ import (
 	"github.com/myelin-mqtt/myelin/topic"
 )
 
-// record is a message with what a sink derives from it.
+// record is a point, a row or a request. A message gives one, or several with each and with Sparkplug.
 type record struct {
-	*forward.Message
-	at     time.Time      // Message.Time, or the result of the setting time
-	levels map[string]any // each name of the sink: a text, or nil if the matching filter lacks it
-	vars   map[string]any // see facts
+	*forward.Message // its payload is the result of data, or the item
+	*source
+	at          time.Time // Message.Time, or the result of the setting time
+	item        any       // the element of each
+	index       int       // among the records of its message
+	tags, texts []string  // in the order of their names; "" for null
 }
 
-var errUnwanted = errors.New("the message does not fulfil where")
+// source is what the expressions know about a message. Its records share it.
+type source struct {
+	original *forward.Message
+	levels   map[string]any // each name of the sink: a text, or nil if the matching filter lacks it
+	vars     map[string]any // see facts
+}
 
-// record prepares a message. Its errors are rejections.
-func (s *sink) record(m *forward.Message) (*record, error) {
-	r := &record{Message: m, at: m.Time, levels: make(map[string]any, len(s.names))}
-	for _, name := range s.names {
-		r.levels[name] = nil
+// Limits of what a message can give. Each record can repeat the whole payload.
+const (
+	maxRecords = 10_000
+	maxOutput  = 32 << 20 // bytes
+)
+
+var errTooMuch = reject("the message gives over %d points or rows, or over %d MiB", maxRecords, maxOutput>>20)
+
+// errUnwanted is for a message that gives no record because of where.
+var errUnwanted = reject("the message does not fulfil where")
+
+// records returns the records of a message. Its errors are rejections.
+func (s *sink) records(m *forward.Message) (all []*record, _ error) {
+	parts, err := s.parts(m)
+	if err != nil {
+		return nil, err
 	}
-	// A message that has waited through a reload may match no filter.
-	if i := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, m.Topic) }); i >= 0 {
+	size, levels, unwanted := 0, s.levels(m.Topic), false
+	for _, part := range parts {
+		whole := record{Message: part.Message, source: &source{original: part.Message, levels: levels}, at: part.at}
+		items, err := s.items(&whole)
+		if err != nil {
+			return nil, err
+		}
+		for _, item := range items {
+			r := whole
+			r.item, r.index = item, len(all)
+			switch err := s.complete(&r); {
+			case errors.Is(err, errUnwanted):
+				unwanted = true
+				continue
+			case errors.Is(err, errNull):
+				continue
+			case err != nil:
+				return nil, err
+			}
+			all, size = append(all, &r), size+r.ownSize()
+			if len(all) > maxRecords || size > maxOutput {
+				return nil, errTooMuch
+			}
+		}
+	}
+	if len(all) == 0 && unwanted {
+		return nil, errUnwanted
+	}
+	return all, nil
+}
+
+// ownSize returns the bytes that a record adds to its message.
+func (r *record) ownSize() (size int) {
+	if r.Message != r.original {
+		size = len(r.Payload)
+	}
+	for _, text := range slices.Concat(r.tags, r.texts) {
+		size += len(text)
+	}
+	return size
+}
+
+// levels returns the named levels of a topic. A message that has waited through a reload may match no filter.
+func (s *sink) levels(name string) map[string]any {
+	levels := make(map[string]any, len(s.names))
+	for _, name := range s.names {
+		levels[name] = nil
+	}
+	if i := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, name) }); i >= 0 {
 		n := 0
-		for level := range topic.Levels(m.Topic) {
+		for level := range topic.Levels(name) {
 			if name, named := s.filters[i].names[n]; named {
-				r.levels[name] = level
+				levels[name] = level
 			}
 			n++
 		}
 	}
+	return levels
+}
+
+// items returns the elements of each. Without that setting a message has one.
+func (s *sink) items(r *record) ([]any, error) {
+	if s.each == nil {
+		return []any{nil}, nil
+	}
+	v, err := s.each.of(r)
+	if v == nil {
+		return nil, err
+	}
+	list := reflect.ValueOf(v)
+	if list.Kind() != reflect.Slice {
+		return []any{v}, nil // devices leave out the brackets around a single element
+	}
+	if list.Len() > maxRecords {
+		return nil, errTooMuch
+	}
+	items := make([]any, list.Len())
+	for i := range items {
+		items[i] = list.Index(i).Interface()
+	}
+	return items, nil
+}
+
+// errNull is for a record whose item or data is null.
+var errNull = errors.New("it is null")
+
+// complete applies the settings to a record.
+func (s *sink) complete(r *record) (err error) {
 	if s.where != nil {
-		switch v, err := s.where.of(r); {
-		case err != nil:
-			return nil, err
-		case v != true:
-			return nil, forward.Rejection(errUnwanted)
+		v, err := s.where.of(r)
+		if v != true {
+			return cmp.Or(err, errUnwanted)
 		}
 	}
 	if s.when != nil {
@@ -57,12 +153,39 @@ func (s *sink) record(m *forward.Message) (*record, error) {
 			r.at, err = moment(v)
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
-		r.vars["time"] = r.at.UTC()
 	}
-	return r, nil
+	r.tags, err = s.tags.texts(r)
+	if err == nil {
+		r.texts, err = s.texts.texts(r)
+	}
+	if err != nil || !s.reshapes() {
+		return err
+	}
+	return s.replacePayload(r)
 }
+
+// reshapes reports whether the destination gets something else than the payload.
+func (s *sink) reshapes() bool { return s.each != nil || s.data != nil }
+
+// replacePayload makes the result of data, or else the item, the payload that the destination gets.
+func (s *sink) replacePayload(r *record) (err error) {
+	v := r.item
+	if s.data != nil {
+		v, err = s.data.of(r)
+	}
+	if v == nil {
+		return cmp.Or(err, errNull)
+	}
+	text, err := asText(v)
+	r.Message = new(*r.Message)
+	r.Payload, r.PayloadFormat, r.ContentType = []byte(text), 0, ""
+	return err
+}
+
+// itemName is the variable that a sink with each has.
+const itemName = "item"
 
 // variables returns the names that all expressions have, with values of their types.
 func variables() map[string]any {
@@ -79,12 +202,16 @@ func (r *record) facts(needsPayload bool) (map[string]any, error) {
 			user[u.Key] = u.Value
 		}
 		r.vars = map[string]any{
-			"text": string(r.Payload), "topic": r.Topic, "size": len(r.Payload), "user": user, "time": r.at.UTC(), "client": r.Client,
+			"text": string(r.original.Payload), "topic": r.Topic, "size": len(r.original.Payload), "user": user, "client": r.Client,
 		}
 		maps.Copy(r.vars, r.levels)
 	}
+	r.vars["time"] = r.at.UTC()
+	if _, isLevel := r.levels[itemName]; !isLevel {
+		r.vars[itemName] = r.item
+	}
 	if _, decoded := r.vars["payload"]; needsPayload && !decoded {
-		payload, err := reading.Decode(r.Payload)
+		payload, err := reading.Decode(r.original.Payload)
 		if err != nil {
 			return nil, err
 		}

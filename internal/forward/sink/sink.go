@@ -6,7 +6,6 @@
 package sink
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,7 +42,7 @@ type destination struct {
 	// begin runs before the worker takes its first message, and end after the worker. It may be nil.
 	begin func(*forward.Queue) (end func())
 	// rehearse is forward.BatchOptions.Rehearse for a writer from open. It may be nil.
-	rehearse func(context.Context, writer, *forward.Queue, *record) error
+	rehearse func(context.Context, writer, *forward.Queue, []*record) error
 }
 
 // writer writes to a destination. After a failure it may be closed, and another is opened.
@@ -59,12 +58,16 @@ const writeTime = time.Minute
 type sink struct {
 	Config
 	destination
-	values      *Values
-	filters     []filter
-	names       []string // of all named levels, sorted
-	where, when *formula
-	faults      fault.Faults
-	discard     func(reason string) // counts a message for the worker that runs
+	values       *Values
+	filters      []filter
+	names        []string // of all named levels, sorted
+	where, when  *formula
+	each, data   *formula
+	tags, texts  mapping
+	readsPayload bool // an expression does
+	births       births
+	faults       fault.Faults
+	discard      func(reason string) // counts a message for the worker that runs
 }
 
 // filter is an entry of topics.
@@ -97,12 +100,36 @@ func compile(c Config, values *Values) *sink {
 	if s.where != nil && !s.where.mayBeCondition() {
 		s.wrong("where", "it is neither true nor false", "write a condition, such as payload.leak == true")
 	}
+	s.compileShape()
 	if c.Kind == "" {
 		s.wrong("", "the destination is missing", "add one of "+strings.Join(slices.Sorted(maps.Keys(kinds())), ", "))
 	} else {
 		s.destination = kinds()[c.Kind](s)
 	}
 	return s
+}
+
+var labelName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_]*$`)
+
+// compileShape compiles the settings that say which records a message gives.
+func (s *sink) compileShape() {
+	s.each, s.data = s.optional("each", s.Each), s.optional("data", s.Data)
+	s.tags, s.texts = s.mapping("tags", s.Tags), s.mapping("texts", s.Texts)
+	if s.Each != "" && slices.Contains(s.names, itemName) {
+		s.wrong("each", "a level is called "+itemName+", like its elements", "choose another name for the level")
+	}
+	for _, name := range s.tags.names {
+		if !labelName.MatchString(name) || slices.Contains([]string{"topic", "field", "time"}, name) {
+			s.wrong("tags."+name, "it is no name for a tag", "use letters, digits and _, and none of topic, field and time")
+		}
+	}
+	const elsewhere = "postgres has columns for that, http has json, and publish has placeholders in its topic"
+	if len(s.Tags) > 0 && s.Kind != "influxdb" && s.Kind != "prometheus" {
+		s.wrong("tags", "only influxdb and prometheus have tags", elsewhere)
+	}
+	if len(s.Texts) > 0 && s.Kind != "influxdb" {
+		s.wrong("texts", "only influxdb has text fields", "prometheus has tags; "+elsewhere)
+	}
 }
 
 var namedLevel = regexp.MustCompile(`^\{([A-Za-z][A-Za-z0-9_]*)\}$`)
@@ -172,43 +199,69 @@ func Specs(all []Config, getenv func(string) string, values *Values) (specs []fo
 // noValue is the reason to discard a message in which a numeric destination finds no number.
 const noValue = "no_value"
 
-// wants reports whether the writer gets a message. It counts those without a value, because each passes here once.
+// wants reports whether the writer gets a message. It counts those without a value, because each passes here once. It
+// wants a message for which a setting fails, so that the write rejects it with the reason.
 func (s *sink) wants(m *forward.Message) bool {
-	if !s.chooses(m) {
+	s.resolveAliases(m)
+	if s.excepts(m) {
 		return false
 	}
-	if s.numeric && lacksNumbers(m.Payload) {
-		s.discard(noValue)
-		return s.withdraws
-	}
-	return true
-}
-
-// chooses applies except and where. If where fails it chooses the message, so that record rejects it with the reason.
-func (s *sink) chooses(m *forward.Message) bool {
-	if slices.ContainsFunc(s.Except, func(f string) bool { return topic.Match(f, m.Topic) }) {
-		return false
-	}
-	if s.where == nil {
+	if s.where == nil && !s.reshapes() && !s.numeric && !s.isSparkplug(m) {
 		return true
 	}
-	_, err := s.record(m)
-	return !errors.Is(err, errUnwanted)
+	all, err := s.records(m)
+	switch {
+	case err != nil:
+		return !errors.Is(err, errUnwanted)
+	case slices.ContainsFunc(all, s.hasValue):
+		return true
+	}
+	s.discard(noValue)
+	return s.withdraws
 }
 
+func (s *sink) excepts(m *forward.Message) bool {
+	return slices.ContainsFunc(s.Except, func(f string) bool { return topic.Match(f, m.Topic) })
+}
+
+func (s *sink) hasValue(r *record) bool {
+	return !s.numeric || slices.ContainsFunc(r.texts, func(text string) bool { return text != "" }) || !lacksNumbers(r.Payload)
+}
+
+// maxPreviews is how many records of a message describe shows.
+const maxPreviews = 100
+
 func (s *sink) describe(m *forward.Message) (string, error) {
-	if !s.chooses(m) {
+	if s.excepts(m) {
 		return "", nil
 	}
-	r, err := s.record(m)
+	all, err := s.records(m)
+	if errors.Is(err, errUnwanted) {
+		return "", nil
+	}
 	if err != nil {
 		return "", err
 	}
-	text, err := s.preview(r)
-	if err != nil || !s.numeric {
-		return text, err
+	var lines, skipped []string
+	for _, r := range all[:min(len(all), maxPreviews)] {
+		text, err := s.preview(r)
+		if err != nil {
+			return "", err
+		}
+		if text != "" {
+			lines = append(lines, text)
+		}
+		if s.numeric {
+			skipped = append(skipped, s.skips(r.Payload))
+		}
 	}
-	return cmp.Or(text, "# sends nothing, and counts the message as "+noValue) + skips(m.Payload), nil
+	if len(all) > maxPreviews {
+		lines = append(lines, fmt.Sprintf("# and %d more", len(all)-maxPreviews))
+	}
+	if len(lines) == 0 && (s.numeric || len(all) == 0) {
+		lines = append(lines, "# sends nothing, and counts the message as "+noValue)
+	}
+	return strings.Join(lines, "\n") + strings.Join(slices.Compact(skipped), ""), nil
 }
 
 // reject returns an error that is the fault of a message.

@@ -11,6 +11,9 @@ import (
 // reopenAfter is the age from which a refusal closes a writer, so that the next one reads the secrets again.
 const reopenAfter = time.Second
 
+// listBytes limits a batch of a sink with each. A few bytes of a payload can give a record.
+const listBytes = 32 << 10
+
 // worker passes the messages of a queue to a writer.
 type worker struct {
 	*sink
@@ -22,6 +25,7 @@ type worker struct {
 // work is forward.Spec.Work.
 func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
 	s.discard = q.Discarded
+	s.births.begin(q.Broker)
 	if s.begin != nil {
 		end := s.begin(q)
 		defer end()
@@ -30,10 +34,13 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	defer w.release()
 	o := s.batch
 	o.Wants, o.LookAhead = s.wants, true
+	if s.each != nil {
+		o.Bytes = listBytes
+	}
 	if s.rehearse != nil {
 		o.Rehearse = func(ctx context.Context, m *forward.Message) error {
 			return w.use(ctx, []forward.Message{*m}, func(ctx context.Context, all []*record) error {
-				return s.rehearse(ctx, w.writer, q, all[0])
+				return s.rehearse(ctx, w.writer, q, all)
 			})
 		}
 	}
@@ -44,12 +51,13 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 
 // use calls f with the records of messages, while the writer is open.
 func (w *worker) use(ctx context.Context, messages []forward.Message, f func(context.Context, []*record) error) (err error) {
-	all := make([]*record, len(messages))
+	all := make([]*record, 0, len(messages))
 	for i := range messages {
-		all[i], err = w.record(&messages[i])
+		some, err := w.records(&messages[i])
 		if err != nil {
 			return err
 		}
+		all = append(all, some...)
 	}
 	if w.writer == nil {
 		opened, err := w.open(w.place)
