@@ -42,7 +42,8 @@ func (d *moody) request(all []Message, keep bool) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.requests++
-	if d.fails != nil && d.fails() || slices.ContainsFunc(all, func(m Message) bool { return strings.HasPrefix(string(m.Payload), "bad") }) {
+	bad := slices.ContainsFunc(all, func(m Message) bool { return strings.HasPrefix(string(m.Payload), "bad") })
+	if d.fails != nil && d.fails() || bad {
 		return Refusal(errors.New("no"))
 	}
 	for _, m := range all {

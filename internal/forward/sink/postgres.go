@@ -304,7 +304,8 @@ func (p *postgres) explain(err error) error {
 			"53100": "the disk of PostgreSQL is full",
 		}[e.Code]
 	}
-	explained := fault.New(strings.TrimSuffix(strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " "), ";"), hint)
+	text := strings.Join(strings.Fields(newSecrets(p.config.Password).hide(err.Error())), " ")
+	explained := fault.New(strings.TrimSuffix(text, ";"), hint)
 	if forward.IsRefusal(err) {
 		return forward.Refusal(explained)
 	}

@@ -145,7 +145,9 @@ func TestSparkplugAliasesOutlastARestart(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	var want []string
-	for _, rest := range []string{`1000,"v":{"Old":1}`, `1500,"v":{"Old":2}`, `1600,"v":{"Old":3}`, `3000,"v":{"New":4}`, `4000,"v":{"New":5}`} {
+	for _, rest := range []string{
+		`1000,"v":{"Old":1}`, `1500,"v":{"Old":2}`, `1600,"v":{"Old":3}`, `3000,"v":{"New":4}`, `4000,"v":{"New":5}`,
+	} {
 		want = append(want, `/ application/json {"at":`+rest+"}")
 	}
 	web.expect(t, want...)
