@@ -33,8 +33,8 @@ type BatchOptions struct {
 	// LookAhead lets later messages show whether a message or the destination is at fault; see Refusal. Without
 	// Rehearse they overtake it.
 	LookAhead bool
-	// Rehearse returns nil if the destination would take a message now, which may be one that it has already. The
-	// message is still written in its turn. It may be nil.
+	// Rehearse returns nil if the destination would take a message now. The message is still written in its turn. It
+	// may be nil.
 	Rehearse func(context.Context, *Message) error
 }
 
@@ -141,8 +141,8 @@ func (b *batcher) watchHurry(ctx context.Context) {
 	}
 }
 
-// rest pauses after a failure, until the next attempt is due, until early has a value, or until ctx ends.
-func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error, early <-chan struct{}) {
+// rest pauses after a failure, until the next attempt is due or ctx ends.
+func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error) {
 	ctx, wake := context.WithCancel(ctx)
 	var waking sync.WaitGroup
 	defer waking.Wait()
@@ -150,8 +150,6 @@ func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error, early
 	waking.Go(func() {
 		select {
 		case <-b.hurried:
-			wake()
-		case <-early:
 			wake()
 		case <-ctx.Done():
 		}
@@ -326,13 +324,8 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 		return nil
 	}
 	b.Down(err)
-	return b.pause(ctx, x, err, nil)
-}
-
-// pause ends a round.
-func (b *batcher) pause(ctx context.Context, x *round, failure error, early <-chan struct{}) error {
 	b.Retried()
-	b.rest(ctx, &x.backoff, failure, early)
+	b.rest(ctx, &x.backoff, err)
 	x.next(b.attempts)
 	return ctx.Err()
 }
@@ -362,6 +355,10 @@ func (b *batcher) acknowledgeDone() error {
 		if b.batch[i].done {
 			answers = b.batch[i].acknowledge(answers)
 		}
+	}
+	if first := slices.IndexFunc(b.batch, func(h held) bool { return !h.done }); first > 0 { // so the others need not move
+		clear(b.batch[:first])
+		b.batch = b.batch[first:]
 	}
 	b.batch = slices.DeleteFunc(b.batch, func(h held) bool { return h.done })
 	return b.answer(answers)

@@ -32,8 +32,6 @@ const (
 	fewHeld = 8
 	// stepBackEvery limits how often they do that, because it writes them again.
 	stepBackEvery = time.Minute
-	// maxControl is the largest payload that is kept for rehearsals.
-	maxControl = 64 << 10
 )
 
 // evidence is what a batcher has learned about its destination.
@@ -44,7 +42,7 @@ type evidence struct {
 	relented time.Time       // when it last took a message that it had refused
 	wavered  time.Time       // when that last showed it to be unsteady
 	guilty   map[string]bool // topics whose last message was set aside
-	control  *Message        // for rehearsals: the last message that has got through
+	control  *Message        // a later message whose rehearsal has succeeded; an old one proves nothing about new ones
 
 	steppedBack time.Time
 	behind      map[identity]doubt // the messages that have stepped back
@@ -232,9 +230,7 @@ func (b *batcher) passed(x *round, some []held) {
 	for i := 0; i < len(some) && len(b.guilty) > 0; i++ {
 		delete(b.guilty, some[i].Topic)
 	}
-	if last := &some[len(some)-1]; b.Rehearse != nil && len(last.Payload) <= maxControl {
-		b.control = new(last.Message)
-	}
+	b.control = nil
 	x.size = min(2*x.size, b.Messages)
 	x.backoff, x.pauses, x.vain, x.began, x.flowing, x.failure = Backoff{}, 0, 0, time.Now(), true, nil
 }
@@ -300,13 +296,12 @@ func (b *batcher) endRound(ctx context.Context, x *round) error {
 	default:
 		b.Down(failure)
 	}
-	var early chan struct{}
-	if (flows || len(b.batch) < fewHeld) && retry.Requested(failure) == 0 {
-		early = b.arrived
-	}
-	if err := b.pause(ctx, x, failure, early); err != nil {
+	b.Retried()
+	early := (flows || len(b.batch) < fewHeld) && retry.Requested(failure) == 0
+	if err := b.awaitWitness(ctx, x.backoff.next(failure), early); err != nil {
 		return err
 	}
+	x.next(b.attempts)
 	waiting := b.Status().Backlog
 	if err := b.takeAll(ctx); err != nil {
 		return err
@@ -315,6 +310,25 @@ func (b *batcher) endRound(ctx context.Context, x *round) error {
 	x.crowded, x.failure = waiting > len(b.batch), nil
 	if stuck && len(b.batch) < fewHeld && x.pauses > 6 && time.Since(b.steppedBack) > stepBackEvery {
 		b.stepBack(ctx)
+	}
+	return nil
+}
+
+// awaitWitness pauses. If early is set, a new message for the destination ends the pause.
+func (b *batcher) awaitWitness(ctx context.Context, pause time.Duration, early bool) error {
+	over := time.NewTimer(pause)
+	defer over.Stop()
+	for before := len(b.batch); !early || len(b.batch) == before; {
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-over.C:
+			return nil
+		case <-b.arrived:
+		}
+		if err := b.takeAll(ctx); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -55,7 +55,7 @@ func (d *moody) request(all []Message, keep bool) error {
 }
 
 func (d *moody) spec() Spec {
-	o := BatchOptions{Messages: d.batch, LookAhead: true}
+	o := BatchOptions{Messages: d.batch, LookAhead: true, Wants: func(m *Message) bool { return m.Topic != "a/unwanted" }}
 	if d.rehearses {
 		o.Rehearse = func(_ context.Context, m *Message) error { return d.request([]Message{*m}, false) }
 	}
@@ -128,8 +128,16 @@ func TestAnOutageSetsNothingAsideAndKeepsTheOrder(t *testing.T) {
 func TestALoneMessageWaitsForEvidence(t *testing.T) {
 	eachMood(t, func(t *testing.T, d *moody) {
 		s := start(t, broker.Options{}, d.spec())
+		s.send("a/1", "earlier")
+		d.await(t, time.Second, "earlier")
 		s.send("a/1", "bad")
-		time.Sleep(2 * time.Minute)
+		for range 120 {
+			s.send("a/unwanted", "it ends no pause")
+			time.Sleep(time.Second)
+		}
+		if n := s.status().Retries; n > 20 {
+			t.Errorf("%d attempts in two minutes", n)
+		}
 		if x := s.status(); x.State != Waiting || x.Rejected != 0 || !strings.Contains(x.Hint, "forward skip sink") {
 			t.Errorf("%+v", x)
 		}

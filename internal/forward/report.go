@@ -219,7 +219,11 @@ type Backoff struct{ failures int }
 
 // Wait pauses after a failure. It returns an error if ctx ends.
 func (b *Backoff) Wait(ctx context.Context, failure error) error {
+	return clock.Sleep(ctx, b.next(failure))
+}
+
+func (b *Backoff) next(failure error) time.Duration {
 	pause := retry.Spread(retry.Pause(FirstPause, longestPause, b.failures))
 	b.failures++
-	return clock.Sleep(ctx, max(pause, min(retry.Requested(failure), longestWish)))
+	return max(pause, min(retry.Requested(failure), longestWish))
 }
