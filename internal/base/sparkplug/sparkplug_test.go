@@ -21,7 +21,8 @@ const (
 func num(number, value uint64) []byte { return appendNumber(nil, number<<3, value) }
 
 func sub(number uint64, parts ...[]byte) []byte {
-	return appendSized(nil, number<<3|2, slices.Concat(parts...))
+	content := slices.Concat(parts...)
+	return append(appendNumber(nil, number<<3|2, uint64(len(content))), content...)
 }
 
 func text(number uint64, s string) []byte { return sub(number, []byte(s)) }
@@ -95,21 +96,16 @@ func TestValues(t *testing.T) {
 }
 
 func TestBirthsNameAliasesAndTypes(t *testing.T) {
-	var table, restored Table
+	var table Table
 	data := slices.Concat(sub(2, num(2, 0), num(10, 0xfffe)), sub(2, text(1, "b"), num(10, 0xff)))
 	if m := decode(t, &table, ndata, data).Metrics[0]; m.Skipped != NoBirth || m.Name != "alias 0" {
 		t.Errorf("before the birth: %+v", m)
 	}
 	decode(t, &table, Certificates+"spBv1.0/plant/DBIRTH/edge/pump", named("speed", 6, num(2, 0)))
 	decode(t, &table, nbirth, named("a", 2, num(2, 0)), named("b", 1))
-	for topic, payload := range table.Births() {
-		decode(t, &restored, topic, payload)
-	}
-	for _, table := range []*Table{&table, &restored} {
-		wantJSON(t, decode(t, table, ndata, data), `{"a":-2,"b":-1}`)
-		wantJSON(t, decode(t, table, "spBv1.0/plant/DDATA/edge/pump", data), `{"speed":65534,"b":255}`)
-		wantJSON(t, decode(t, table, "spBv1.0/other/NDATA/edge", data), `{"b":255}`)
-	}
+	wantJSON(t, decode(t, &table, ndata, data), `{"a":-2,"b":-1}`)
+	wantJSON(t, decode(t, &table, "spBv1.0/plant/DDATA/edge/pump", data), `{"speed":65534,"b":255}`)
+	wantJSON(t, decode(t, &table, "spBv1.0/other/NDATA/edge", data), `{"b":255}`)
 	decode(t, &table, nbirth, named("c", 2, num(2, 0)))
 	wantJSON(t, decode(t, &table, ndata, data), `{"c":-2,"b":255}`)
 	_, _ = table.Decode(nbirth, []byte{0})
@@ -184,15 +180,11 @@ func FuzzDecode(f *testing.F) {
 	f.Add(named("a", 32, num(2, 1)), sub(2, num(2, 1), text(16, "\x03\x00\x00\x00\xa0")))
 	f.Add(named("m", 19, num(2, 7), sub(18, named("x", 9, f32(1)))), sub(2, num(2, 7), sub(18, named("x", 0, f64(2)))))
 	f.Fuzz(func(t *testing.T, birth, data []byte) {
-		var table, restored Table
+		var table Table
 		born, _ := table.Decode(nbirth, birth)
-		for topic, payload := range table.Births() {
-			decode(t, &restored, topic, payload)
-		}
 		m, _ := table.Decode(ndata, data)
-		again, _ := restored.Decode(ndata, data)
-		if !json.Valid(born.JSON()) || !json.Valid(m.JSON()) || !bytes.Equal(m.JSON(), again.JSON()) {
-			t.Errorf("birth %s, data %s, after a restart %s", born.JSON(), m.JSON(), again.JSON())
+		if !json.Valid(born.JSON()) || !json.Valid(m.JSON()) {
+			t.Errorf("birth %s, data %s", born.JSON(), m.JSON())
 		}
 	})
 }

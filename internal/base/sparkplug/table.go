@@ -3,9 +3,6 @@ package sparkplug
 import (
 	"cmp"
 	"container/list"
-	"iter"
-	"maps"
-	"slices"
 )
 
 // MaxTable is about how many bytes a Table takes at most. That is enough for 200,000 metrics with names of 40 bytes.
@@ -85,34 +82,4 @@ func (t *Table) forget(topic string) {
 		t.size -= t.recent.Remove(e).(*birth).size
 		delete(t.births, topic)
 	}
-}
-
-// Births yields a topic and a payload for each birth that the table knows, with only names, aliases and types. To
-// restore a table, store these and give them to Decode.
-func (t *Table) Births() iter.Seq2[string, []byte] {
-	return func(yield func(string, []byte) bool) {
-		for e := t.recent.Front(); e != nil; e = e.Next() {
-			b := e.Value.(*birth)
-			if !yield(b.topic, b.payload()) {
-				return
-			}
-		}
-	}
-}
-
-func (b *birth) payload() (payload []byte) {
-	describe := func(name string) []byte {
-		return appendNumber(appendSized(nil, keyName, []byte(name)), keyType, uint64(b.types[name]))
-	}
-	aliased := map[string]bool{}
-	for _, alias := range slices.Sorted(maps.Keys(b.names)) {
-		aliased[b.names[alias]] = true
-		payload = appendSized(payload, keyMetric, appendNumber(describe(b.names[alias]), keyAlias, alias))
-	}
-	for _, name := range slices.Sorted(maps.Keys(b.types)) {
-		if !aliased[name] {
-			payload = appendSized(payload, keyMetric, describe(name))
-		}
-	}
-	return payload
 }

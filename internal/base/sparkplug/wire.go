@@ -65,10 +65,6 @@ func appendNumber(b []byte, key, number uint64) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(b, key), number)
 }
 
-func appendSized(b []byte, key uint64, content []byte) []byte {
-	return append(appendNumber(b, key, uint64(len(content))), content...)
-}
-
 // WithTimestamp returns a payload with another timestamp. It leaves anything but Protocol Buffers as it is.
 func WithTimestamp(payload []byte, millis uint64) []byte {
 	stamped := appendNumber(nil, keyTimestamp, millis)
