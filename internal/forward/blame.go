@@ -15,8 +15,12 @@ import (
 const (
 	// lookAhead is how many messages an inquiry can hold; fewer on a small machine.
 	lookAhead = 8192
-	// enoughStrikes set a message aside. A topic whose last message was set aside needs only one.
+	// refusalsPerStrike must follow each other, because a balancer may hand requests to good and bad servers in turn.
+	refusalsPerStrike = 4
+	// enoughStrikes set a message aside.
 	enoughStrikes = 3
+	// precedents are the messages of a topic that were set aside in a row, after which one refusal does for the next.
+	precedents = 3
 	// unsteadyStrikes are needed for unsteadyFor after the destination has taken a message that it had refused beside
 	// others that it took, or after its second outage in that time.
 	unsteadyStrikes = 20
@@ -39,10 +43,10 @@ type evidence struct {
 	attempts uint64 // with a single message
 	passes   uint64 // writes and rehearsals that have succeeded
 	struck   time.Time
-	relented time.Time       // when it last took a message that it had refused
-	wavered  time.Time       // when that last showed it to be unsteady
-	guilty   map[string]bool // topics whose last message was set aside
-	control  *Message        // a later message whose rehearsal has succeeded; an old one proves nothing about new ones
+	relented time.Time      // when it last took a message that it had refused
+	wavered  time.Time      // when that last showed it to be unsteady
+	guilty   map[string]int // by topic: how many of its last messages were set aside
+	control  *Message       // a later message whose rehearsal has succeeded; an old one proves nothing about new ones
 
 	steppedBack time.Time
 	behind      map[identity]doubt // the messages that have stepped back
@@ -116,9 +120,7 @@ func (b *batcher) inquire(ctx context.Context, x *round) error {
 	case b.Rehearse != nil:
 		b.attempts++
 		b.batch[i].tried = b.attempts
-		if b.rehearse(ctx, x, &b.batch[i].Message) {
-			b.Forwarded(0) // so the streak is not due to a wrong setting
-		}
+		b.rehearse(ctx, x, &b.batch[i].Message)
 	case x.flowing && b.batch[i].refusals == 0:
 		return b.attempt(ctx, x, b.run(i, x.size))
 	default:
@@ -186,8 +188,9 @@ func (b *batcher) allStruck() bool {
 	return true
 }
 
-// witness returns the index of the message that has waited longest for an attempt in this round, or -1. After a failure
-// it prefers a topic that has not failed, so that the messages of one topic stay in order.
+// witness returns the index of a message that this round has not tried, or -1. So that the messages of one topic stay
+// in order, it prefers a topic that has not failed, and then the order of the queue. The second half of a long round
+// goes to those that have waited longest, so that each gets its turn.
 func (b *batcher) witness(x *round) int {
 	best, failed := -1, map[string]bool{}
 	for i := range b.batch {
@@ -198,22 +201,22 @@ func (b *batcher) witness(x *round) int {
 		case h.tried > 0:
 			failed[h.Topic] = true
 		}
-		if i > 0 && h.tried <= x.first && (best < 0 || h.tried < b.batch[best].tried) {
+		if i > 0 && h.tried <= x.first && (best < 0 || x.vain >= maxWitnesses/2 && h.tried < b.batch[best].tried) {
 			best = i
 		}
 	}
 	return best
 }
 
-// rehearse reports whether the destination would take a message.
-func (b *batcher) rehearse(ctx context.Context, x *round, m *Message) bool {
+// rehearse finds out whether the destination would take a message.
+func (b *batcher) rehearse(ctx context.Context, x *round, m *Message) {
 	if b.Rehearse(ctx, m) != nil {
 		x.vain++
-		return false
+		return
 	}
+	b.Forwarded(0) // so a streak is not due to a wrong setting
 	b.passes++
 	b.control, x.vain, x.began = new(*m), 0, time.Now()
-	return true
 }
 
 // passed notes messages that the destination has taken.
@@ -240,7 +243,7 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 	b.attempts++
 	h.refusals++
 	h.tried, x.failure = b.attempts, err
-	precedent := b.guilty[h.Topic] && !b.unsteady()
+	precedent := b.guilty[h.Topic] >= precedents && !b.unsteady()
 	switch {
 	case h.refusals == 1:
 		h.passes, h.refused = b.passes, time.Now()
@@ -250,8 +253,8 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 			x.vain++
 		}
 		x.flowing = x.flowing && h.strikes > 0
-	case !precedent && h.repeats <= min(h.strikes, 2):
-		h.repeats++ // a balancer may hand the requests to a good and a bad server in turn
+	case !precedent && h.repeats+1 < refusalsPerStrike:
+		h.repeats++
 		return
 	default:
 		h.passes, h.repeats, h.strikes, b.struck = b.passes, 0, h.strikes+1, time.Now()
@@ -277,9 +280,10 @@ func (b *batcher) convict(ctx context.Context, x *round, h *held, why error) {
 		return
 	}
 	if b.guilty == nil || len(b.guilty) >= MaxRejected {
-		b.guilty = map[string]bool{}
+		b.guilty = map[string]int{}
 	}
-	b.guilty[h.Topic], h.done = true, true
+	b.guilty[h.Topic]++
+	h.done = true
 	b.Up()
 }
 

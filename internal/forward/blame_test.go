@@ -105,13 +105,14 @@ func TestAnOutageSetsNothingAsideAndKeepsTheOrder(t *testing.T) {
 		s.send("a/1", "first")
 		d.await(t, time.Second, "first")
 		d.set(always)
+		s.send("a/0", "bad")
 		want := []string{"first"}
 		for i := range 100 {
 			want = append(want, fmt.Sprint(i))
 			s.send(fmt.Sprint("a/", i%3), fmt.Sprint(i))
 		}
 		time.Sleep(5 * time.Minute)
-		if x := s.status(); x.State != Waiting || x.Backlog != 100 || x.Rejected != 0 {
+		if x := s.status(); x.State != Waiting || x.Backlog != 101 || x.Rejected != 0 {
 			t.Errorf("%+v", x)
 		}
 		for retries := s.status().Retries; s.status().Retries == retries; { // until a pause begins

@@ -11,7 +11,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/port"
@@ -82,15 +81,16 @@ func TestForwardsOnFullDisk(t *testing.T) {
 	defer hook.Close()
 	awaitPosts := func(first, n int) {
 		t.Helper()
+		missing := map[string]bool{} // one can overtake the others at the end of the outage
 		for i := first; i < first+n; i++ {
-			select {
-			case got := <-posted:
-				if got != fmt.Sprint(i, " ") {
-					t.Fatalf("the sink posts %q, want %d", got, i)
-				}
-			case <-time.After(patience):
-				t.Fatalf("the sink does not post message %d", i)
+			missing[fmt.Sprint(i, " ")] = true
+		}
+		for len(missing) > 0 {
+			got := wait.Receive(t, "a post of the sink", posted)
+			if !missing[got] {
+				t.Fatalf("the sink posts %q, want one of %v", got, missing)
 			}
+			delete(missing, got)
 		}
 	}
 	addr, err := port.Free()
