@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 )
 
 // TestSinkTables writes to the kinds of tables that COPY cannot fill, and to one whose trigger refuses rows.
@@ -16,7 +17,7 @@ func TestSinkTables(t *testing.T) {
 		CREATE POLICY adding ON guarded FOR INSERT TO myelin WITH CHECK (n <> 2);
 		CREATE TABLE behind (n int, list real[], words text[], bytes bytea, absent text);
 		CREATE VIEW shown AS SELECT * FROM behind;
-		CREATE TABLE latest (id text PRIMARY KEY, n int);
+		CREATE TABLE latest (id text PRIMARY KEY, n int CONSTRAINT odd CHECK (n <> 2), at timestamptz);
 		CREATE TABLE elements (n real);
 		CREATE TABLE picky (id serial, n int);
 		CREATE TABLE refused (n int);
@@ -26,25 +27,29 @@ func TestSinkTables(t *testing.T) {
 			RETURN NEW;
 		END $$;
 		CREATE TRIGGER judge BEFORE INSERT ON picky FOR EACH ROW EXECUTE FUNCTION judge();
-		GRANT INSERT ON guarded, shown, elements, picky TO myelin;
+		CREATE TABLE fatal (n int CHECK (CASE WHEN n = 2 THEN pg_terminate_backend(pg_backend_pid()) ELSE true END));
+		GRANT INSERT ON fatal, guarded, shown, elements, picky TO myelin;
 		GRANT USAGE ON picky_id_seq TO myelin;
 		GRANT INSERT, SELECT, UPDATE ON latest TO myelin`)
 	settings := noWeb + "sinks:\n"
 	for table, keys := range map[string]string{
 		"guarded": "columns: {n: payload.n}",
 		"shown":   "columns: {n: payload.n, list: payload.list, words: payload.words, bytes: id, absent: payload.absent}",
-		"latest":  "columns: {id: id, n: payload.n}, update_by: [id]",
+		"latest":  "columns: {id: id, n: payload.n, at: time}, update_by: [id]",
+		"fatal":   "columns: {n: payload.n}",
 		"picky":   "columns: {n: payload.n}",
 	} {
-		settings += fmt.Sprintf("  - {name: %s, topics: ['t/{id}'], postgres: {url: 'postgres://myelin@%s/postgres', password: hunter2, "+
-			"table: %[1]s, %[3]s}}\n", table, db.tcp, keys)
+		settings += fmt.Sprintf("  - {name: %s, topics: ['t/{id}', '%[1]s/{id}'], postgres: {url: 'postgres://myelin@%[2]s/postgres', "+
+			"password: hunter2, table: %[1]s, %[3]s}}\n", table, db.tcp, keys)
 	}
 	settings += "  - {name: elements, topics: [t/+], each: payload.list, postgres: {url: 'postgres://myelin@" + db.tcp +
 		"/postgres', password: hunter2, table: elements, columns: {n: item}}}\n"
 	b := newSinkBroker(t, settings)
 	b.start()
 	m := connectMeter(t, b)
-	m.send("t/a", `{"n":1,"list":[1,2.5,null],"words":["a,\"b\\","}"]}`, `{"n":2}`, `{"n":3}`)
+	m.send("t/a", `{"n":1,"list":[1,2.5,null],"words":["a,\"b\\","}"]}`, `{"n":2}`)
+	time.Sleep(2 * time.Millisecond) // the next message must have a later time
+	m.send("t/a", `{"n":3}`)
 	m.send("t/b", `{"n":4}`)
 	expect := func(want, query string) {
 		t.Helper()
@@ -53,7 +58,13 @@ func TestSinkTables(t *testing.T) {
 	expect("1 3 4", "SELECT n FROM guarded")
 	expect(`{1,2.5,NULL}|a,"b\|}|\x61|t`, "SELECT list, words[1], words[2], bytes, absent IS NULL FROM behind WHERE n = 1")
 	expect("1 2.5", "SELECT n FROM elements")
-	expect("a|3 b|4", "SELECT * FROM latest ORDER BY id")
+	expect("a|3 b|4", "SELECT id, n FROM latest ORDER BY id")
+	expect("1 3 4", "SELECT n FROM fatal")
+
+	db.sql("ALTER TABLE latest DROP CONSTRAINT odd")
+	b.ctl("forward", "retry", "latest")
+	m.send("latest/c", `{"n":5}`)
+	expect("a|3 b|4 c|5", "SELECT id, n FROM latest ORDER BY id")
 
 	awaitText(t, "P0001", func() string { return b.ctl("forwards", "--json") })
 	if got := b.ctl("forward", "rejected", "picky"); strings.Contains(got, "P0001") {

@@ -9,21 +9,32 @@ import (
 )
 
 // Decode returns the value of a payload if it is JSON, and otherwise its text. Whole numbers are an int or an int64 and
-// keep all their digits; numbers beyond a float64 are a json.Number. In arrays and objects, nan and inf are nil,
+// keep all their digits; those beyond these or a float64 are a json.Number. In arrays and objects, nan and inf are nil,
 // however C, Python or JavaScript spell them. Decode fails only for a payload beyond MaxValues or MaxDepth.
 func Decode(payload []byte) (any, error) {
 	var value any
 	var err error
+	text := trim(payload)
 	if len(payload) > MaxValues { // it may have too many, so count them before they take memory
-		_, err = (&jsonReader{rest: payload, dry: true}).document()
+		_, err = (&jsonReader{rest: text, dry: true}).document()
 	}
 	if err == nil {
-		value, err = (&jsonReader{rest: payload}).document()
+		value, err = (&jsonReader{rest: text}).document()
 	}
 	if errors.Is(err, errSyntax) {
 		return string(payload), nil
 	}
 	return value, err
+}
+
+// trim removes a byte-order mark, and the zeros that end a string in C. One or two bytes before zeros may be a binary
+// number, so they stay as they are.
+func trim(payload []byte) []byte {
+	payload = bytes.TrimPrefix(payload, []byte("\ufeff"))
+	if text := bytes.TrimRight(payload, "\x00"); len(text) > 2 {
+		return text
+	}
+	return payload
 }
 
 var errSyntax = errors.New("the payload is no JSON")
@@ -211,6 +222,7 @@ func jsonNumber(word []byte) any {
 		n, err := strconv.ParseInt(string(word), 10, 64)
 		switch {
 		case err != nil:
+			return json.Number(word) // a float would change the last digits of an identifier
 		case int64(int(n)) == n:
 			return int(n)
 		default: // on a machine with 32 bits

@@ -38,6 +38,9 @@ var examples = map[string]string{
 	`{"nan":"nan, inf","\u0061":1}`:                          "a=1",
 	"offline\n":                                              "=0",
 	"21.5":                                                   "=21.5",
+	"{\"t\":21.5}\x00":                                       "t=21.5",
+	"\ufeff21.5\x00\x00":                                     "=21.5",
+	"1\x00":                                                  "",
 	"0042":                                                   "",
 	"nan":                                                    "",
 	`{"a":1,"b":nano}`:                                       "",
@@ -95,11 +98,11 @@ func FuzzDecode(f *testing.F) {
 		}
 		lower := bytes.ToLower(payload)
 		tolerated := bytes.Contains(lower, []byte("nan")) || bytes.Contains(lower, []byte("inf"))
-		if !json.Valid(payload) && !tolerated && got != string(payload) {
+		if !json.Valid(trim(payload)) && !tolerated && got != string(payload) {
 			t.Errorf("got %v, want the text", got)
 		}
 		var want, again any
-		err = json.Unmarshal(payload, &want)
+		err = json.Unmarshal(trim(payload), &want)
 		if err != nil {
 			return
 		}

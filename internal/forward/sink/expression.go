@@ -1,6 +1,7 @@
 package sink
 
 import (
+	"encoding/json"
 	"errors"
 	"maps"
 	"reflect"
@@ -226,7 +227,7 @@ func member(a ...any) (any, error) {
 // operate applies the operator a[0]. A calculation with null gives null. A comparison is false for null, and between a
 // number and what is none, such as "unavailable".
 func operate(a ...any) (any, error) {
-	operator, x, y := a[0].(string), a[1], a[2]
+	operator, x, y := a[0].(string), rounded(a[1]), rounded(a[2])
 	_, left := number(x)
 	_, right := number(y)
 	switch null := x == nil || y == nil; {
@@ -252,6 +253,16 @@ func operate(a ...any) (any, error) {
 		return runtime.Multiply(x, y), nil
 	}
 	return runtime.Divide(x, y), nil
+}
+
+// rounded returns a whole number beyond 64 bits as a float, and any other value as it is.
+func rounded(v any) any {
+	if digits, ok := v.(json.Number); ok {
+		if x, err := digits.Float64(); err == nil {
+			return x
+		}
+	}
+	return v
 }
 
 // mapping is a setting with an expression for each of its names.

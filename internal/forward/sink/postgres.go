@@ -115,7 +115,7 @@ func (p *postgres) write(ctx context.Context, q *forward.Queue, all []*record) e
 
 // store writes messages. A rehearsal undoes its transaction.
 func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, rehearsal bool) (err error) {
-	if p.conn == nil {
+	if p.conn == nil || p.conn.IsClosed() {
 		err = p.connect(ctx, q)
 	}
 	if err == nil {
@@ -123,7 +123,7 @@ func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, r
 	}
 	e, _ := errors.AsType[*pgconn.PgError](err)
 	badValue := e != nil && forward.IsRefusal(err) && slices.Contains([]string{"22", "54"}, phrase.Cut(e.Code, 2))
-	if badValue && p.own() && len(all) > 0 && all[len(all)-1].index == len(all)-1 { // they are of one message
+	if badValue && p.own() && !p.conn.IsClosed() && len(all) > 0 && all[len(all)-1].index == len(all)-1 { // they are of one message
 		err = p.insert(ctx, all, true, rehearsal) // jsonb refuses more than JSON does, such as 1e999999
 	}
 	return p.explain(err)
@@ -174,6 +174,7 @@ func (p *postgres) survey(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.types = nil
 	for _, f := range shape.Fields {
 		r := p.exec(ctx, "SELECT 1 FROM pg_type WHERE oid = $1 AND typcategory = 'A'", fmt.Sprint(f.DataTypeOID))
 		if r.Err != nil {
@@ -217,6 +218,9 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 		if err != nil {
 			return err
 		}
+		if p.ordered {
+			row = append(row, strconv.AppendBool(nil, r.Time.UnixMilli() < r.Mark.Millis))
+		}
 		rows = append(rows, row)
 		for _, value := range row {
 			size += len(value)
@@ -244,12 +248,16 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 	}
 	if err == nil {
 		p.mark = mark
+		return nil
 	}
 	e, answered := errors.AsType[*pgconn.PgError](err)
 	if !answered || p.conn.Exec(ctx, "ROLLBACK").Close() != nil {
-		return err
+		p.close() // a row can end the connection, too; the next one reads the mark
 	}
-	return forward.Refusal(fmt.Errorf("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200)))
+	if answered {
+		err = fmt.Errorf("%w; %s", err, phrase.Shorten(cmp.Or(e.Detail, e.Where), 200))
+	}
+	return forward.Refusal(err)
 }
 
 func (p *postgres) moveMark(ctx context.Context, to forward.Mark) error {

@@ -26,6 +26,7 @@ func TestShapes(t *testing.T) {
 		{"each: payload, data: item.n, publish: {topic: 'out/{item.n}'}", list, "out/1 1\nout/2 2"},
 		{"each: payload, data: item.n, tags: {k: item.k}, prometheus: {}", list,
 			`mqtt_value{topic="a",k="a",field="value"} 1` + "\n" + `mqtt_value{topic="a",k="b\"\n",field="value"} 2`},
+		{"where: payload.id > 5, data: payload.id, publish: {topic: out}", `{"id":18446744073709551557}`, "out 18446744073709551557"},
 		{"each: payload.one, prometheus: {}", `{"one":{"n":1}}`, `mqtt_value{topic="a",field="n"} 1`},
 		{"each: payload, publish: {topic: out}", `[]`, "# sends nothing, and counts the message as no_value"},
 		{"texts: {k: payload.k, n: payload.n}, " + influx, `{"n":1,"k":"b\"\\\n"}`, `mqtt,topic=a k="b\"\\%0A",n="1" 1767225600000000007`},

@@ -18,6 +18,7 @@ type table struct {
 	name            string
 	quoted, columns string // for SQL
 	update          string // the clause that updates a row by its key, or ""
+	ordered         bool   // update has a last parameter: the message is late, so a row with a later time stays
 	mapping         mapping
 }
 
@@ -54,6 +55,11 @@ func newTable(s *sink) table {
 			set = append(set, column+" = EXCLUDED."+column)
 		}
 		t.update = " ON CONFLICT (" + quote("postgres.update_by", c.Unique, ", ") + ") DO UPDATE SET " + strings.Join(set, ", ")
+		if i := slices.IndexFunc(t.names(), func(name string) bool { return c.Columns[name] == "time" }); i >= 0 {
+			column := quote("postgres.columns", t.names()[i:i+1], "")
+			t.update += fmt.Sprintf(" WHERE ($%d AND stored.%s > EXCLUDED.%[2]s) IS NOT TRUE", len(t.names())+1, column)
+			t.ordered = true
+		}
 	}
 	return t
 }
@@ -64,7 +70,7 @@ func (t table) insertSQL() string {
 	for i := range parameters {
 		parameters[i] = fmt.Sprint("$", i+1)
 	}
-	return "INSERT INTO " + t.quoted + " (" + t.columns + ") VALUES (" + strings.Join(parameters, ", ") + ")" + t.update
+	return "INSERT INTO " + t.quoted + " AS stored (" + t.columns + ") VALUES (" + strings.Join(parameters, ", ") + ")" + t.update
 }
 
 // own reports whether the table has ownColumns.
