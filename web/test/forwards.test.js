@@ -10,13 +10,17 @@ import { freePort, Program } from './program.js'
 test('the view Forwards', async (t) => {
   let status = 401
   const port = await freePort()
-  const service = createServer((request, answer) => answer.writeHead(request.url === '/well' ? 200 : status).end())
+  const service = createServer((request, answer) =>
+    answer.writeHead(request.url === '/well' ? 200 : status).end(),
+  )
   service.listen(port, '127.0.0.1')
   const folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
   t.after(() => rm(folder, { recursive: true }))
   t.after(() => service.close().closeAllConnections())
   const config = join(folder, 'myelin.yaml')
-  const sinks = [{ name: 'hook', topics: ['home/{thing}'], http: { url: `http://127.0.0.1:${port}/{thing}` } }]
+  const sinks = [
+    { name: 'hook', topics: ['home/{thing}'], http: { url: `http://127.0.0.1:${port}/{thing}` } },
+  ]
   await writeFile(config, JSON.stringify({ listeners: [`tcp://127.0.0.1:${await freePort()}`], sinks }))
   const program = await Program.start(undefined, ['--config', config])
   const page = await visit(t, program)
