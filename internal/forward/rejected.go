@@ -89,8 +89,11 @@ func (q *Queue) endsStreak(ctx context.Context, m *Message) bool {
 		return false
 	}
 	if streak == MaxRejected {
-		_ = q.aside.Subscribe(ctx, Patient([]string{q.asideID(), streakNote + mark})) // without it, a restart begins a new streak
+		err := q.aside.Subscribe(ctx, Patient([]string{q.asideID(), streakNote + mark}))
 		q.aside.Leave()
+		if err != nil {
+			q.Log.Warn("forward cannot store its streak of rejections, so after a restart it may drop rejected messages", "err", err)
+		}
 	}
 	q.update(func(*Status) { q.streak = MaxRejected + 1 })
 	return true
