@@ -86,7 +86,7 @@ func (f *finding) examineGroup(root, group string, had progress, known map[strin
 		return err
 	}
 	var truncated uint64
-	last, err := eachRecord(dir, func(r record) error {
+	last, err := eachRecord(dir, raftSubject, func(r record) error {
 		switch {
 		case r.deletes || r.sequence <= end.Index:
 			return nil
@@ -134,7 +134,7 @@ func (f *finding) examineStream(dir string, snapshot []byte, truncated uint64, w
 	} else if snapshot != nil { // its checksum is right, but it does not tell which blocks to expect
 		whole = false
 	}
-	_, err := eachRecord(dir, func(r record) error {
+	_, err := eachRecord(dir, appendSubject, func(r record) error {
 		if whole && !r.deletes && r.sequence > max(have+1, truncated) {
 			return fmt.Errorf("the blocks %d to %d before it are missing", max(have+1, truncated), r.sequence-1)
 		}

@@ -107,6 +107,30 @@ func TestFilesAreExamined(t *testing.T) {
 			undo()
 		}
 	}
+	checkEachBit(t, raft, raftSubject)
+	checkEachBit(t, streamDir(dir), appendSubject)
+}
+
+// checkEachBit flips each bit in the header of each record of a store. The checksum of NATS leaves some of them out.
+func checkEachBit(t *testing.T, dir, subject string) {
+	t.Helper()
+	numbers, err := blockNumbers(dir)
+	check(t, err)
+	number := numbers[len(numbers)-1]
+	content, err := os.ReadFile(blockPath(dir, number))
+	check(t, err)
+	for name := blockName(dir, number); len(content) > 0; {
+		intact, size, err := parseRecord(name, subject, content)
+		check(t, err)
+		for bit := range 8 * recordHeader {
+			content[bit/8] ^= 1 << (bit % 8)
+			if _, _, err := parseRecord(name, subject, content); err == nil {
+				t.Fatalf("record %d in %s passes with bit %d of byte %d flipped", intact.sequence, dir, bit%8, bit/8)
+			}
+			content[bit/8] ^= 1 << (bit % 8)
+		}
+		content = content[size:]
+	}
 }
 
 // TestANodeDoesNotVoteWithWhatItLacks lets one node fall behind, and starts it with a node that has lost blocks.

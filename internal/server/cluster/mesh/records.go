@@ -32,6 +32,7 @@ const (
 	erased       = 1 << 63 // in its sequence number
 	tombstone    = 1 << 62 // likewise: the record with this number was deleted
 	purgeOp      = 5       // the first byte of a Raft entry that truncates the stream
+	raftSubject  = ""      // of the records in a Raft log
 
 	maxFile = 256 << 20
 	sector  = 512
@@ -82,6 +83,11 @@ func blockPath(dir string, number int) string {
 	return filepath.Join(dir, "msgs", strconv.Itoa(number)+".blk")
 }
 
+// blockName returns the name that goes into the checksums of a file's records.
+func blockName(dir string, number int) string {
+	return fmt.Sprint(filepath.Base(dir), "-", number)
+}
+
 // blockNumbers returns the numbers of the files that have the records of a store, in order.
 func blockNumbers(dir string) (numbers []int, err error) {
 	files, err := os.ReadDir(filepath.Join(dir, "msgs"))
@@ -100,19 +106,19 @@ func blockNumbers(dir string) (numbers []int, err error) {
 
 // eachRecord calls visit for the records of the store in dir, until one is unreadable or visit fails. It then returns
 // a *fileError with the place of that record. last reports that nothing follows the record.
-func eachRecord(dir string, visit func(record) error) (last bool, err error) {
+func eachRecord(dir, subject string, visit func(record) error) (last bool, err error) {
 	numbers, err := blockNumbers(dir)
 	if err != nil {
 		return false, err
 	}
 	for i, number := range numbers {
-		path, name := blockPath(dir, number), fmt.Sprint(filepath.Base(dir), "-", number)
+		path, name := blockPath(dir, number), blockName(dir, number)
 		content, err := readFile(path)
 		if err != nil {
 			return false, err
 		}
 		for offset := 0; offset < len(content); {
-			r, size, err := parseRecord(name, content[offset:])
+			r, size, err := parseRecord(name, subject, content[offset:])
 			if err == nil {
 				err = visit(r)
 			}
@@ -125,8 +131,8 @@ func eachRecord(dir string, visit func(record) error) (last bool, err error) {
 	return false, nil
 }
 
-// parseRecord returns the first record of b. A torn one takes all of b.
-func parseRecord(name string, b []byte) (r record, size int, err error) {
+// parseRecord returns the first record of b, in a store whose messages all have one subject. A torn one takes all of b.
+func parseRecord(name, subject string, b []byte) (r record, size int, err error) {
 	if len(b) < recordHeader {
 		return r, len(b), errTorn
 	}
@@ -146,6 +152,10 @@ func parseRecord(name string, b []byte) (r record, size int, err error) {
 			return r, len(b), errTorn // the file has grown, but a sector was never written
 		}
 		return r, size, errChecksum
+	}
+	// The checksum leaves out the length of the subject, so a wrong one would move the data unnoticed.
+	if empty := size == recordHeader+sumSize; !empty && subjectEnd != recordHeader+len(subject) {
+		return record{}, size, errChecksum
 	}
 	sequence := binary.LittleEndian.Uint64(b[4:])
 	r.sequence, r.deletes = sequence&^(erased|tombstone), sequence&tombstone != 0
