@@ -69,7 +69,7 @@ func ctlCommand(p Process) *cobra.Command {
 			c.AddCommand(parents[first])
 		}
 	}
-	return groupByTask(Parent(c, append(ctlClients(p), tokenCommand(p))...), operations)
+	return groupByTask(Parent(c, append(ctlClients(p), tokenCommand(p))...), tasks(p.Parts), operations)
 }
 
 // neededOperations returns the operations of the command of ctl with which the arguments begin, or else all.

@@ -26,6 +26,7 @@ func Part() part.Part {
 			},
 		},
 		Check: check, Warnings: warnings, New: newService, Operations: new(API).Extend, Metrics: declareMetrics,
+		CtlTasks:  []part.Task{{Title: "Watch bridges and sinks:", Paths: "/forwards /leaf"}},
 		CtlGroups: map[string]string{"forward": "Pause, test and repair bridges and sinks"},
 	}
 }

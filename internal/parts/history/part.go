@@ -24,7 +24,8 @@ func Part() part.Part {
 			Checks: map[string]func(string) (what, hint string){"filter": checkFilter},
 		},
 		Check: check, Warnings: warnings, New: newService, Operations: new(API).Extend, CheckData: checkFiles,
-		Ctl: map[string]part.Ctl{"messages": messagesCommand, "export-messages": exportCommand},
+		CtlTasks: []part.Task{{Title: part.MessageTask, Paths: "/messages"}},
+		Ctl:      map[string]part.Ctl{"messages": messagesCommand, "export-messages": exportCommand},
 	}
 }
 
