@@ -27,22 +27,25 @@ const (
 )
 
 // decodeCBOR returns a CBOR array or map with the types of decoded JSON. Values that cannot stand for a number are nil.
-// It returns false if the payload is something else, or is beyond the limits.
-func decodeCBOR(payload []byte) (any, bool) {
+func decodeCBOR(payload []byte) (any, error) {
 	if len(payload) == 0 || payload[0]>>5 < cborArray {
-		return nil, false // much short text is also a CBOR number or string
+		return nil, errSyntax // much short text is also a CBOR number or string
 	}
 	r := cborReader{rest: payload}
 	if len(payload) > MaxValues { // it may have too many, so count them before they take memory
 		dry := cborReader{rest: payload, dry: true}
 		dry.item(0)
-		r.failed = dry.failed
+		if dry.values > MaxValues {
+			return nil, errTooWide
+		}
 	}
 	switch value := r.item(0); value.(type) {
 	case []any, map[string]any:
-		return value, !r.failed && len(r.rest) == 0
+		if !r.failed && len(r.rest) == 0 {
+			return value, nil
+		}
 	}
-	return nil, false
+	return nil, errSyntax
 }
 
 type cborReader struct {
@@ -74,7 +77,7 @@ func (r *cborReader) item(depth int) any {
 				r.item(depth + 1)
 			}
 		} else if text := r.read(n); major == cborText {
-			return string(text)
+			return briefText(text)
 		}
 	case cborArray:
 		var all []any
@@ -170,7 +173,8 @@ func cborFloat(info byte, bits uint64) any {
 		// The same bits in a float32 differ only in the bias of the exponent.
 		v = float64(math.Float32frombits(uint32(bits&0x8000<<16|bits&0x7fff<<13))) * 0x1p112
 	case info == 26:
-		v = float64(math.Float32frombits(uint32(bits)))
+		// With its own digits, so that 21.3 does not become 21.299999237060547.
+		return json.Number(strconv.FormatFloat(float64(math.Float32frombits(uint32(bits))), 'g', -1, 32))
 	case info == 27:
 		v = math.Float64frombits(bits)
 	default:

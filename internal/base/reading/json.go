@@ -12,19 +12,22 @@ import (
 // keep all their digits; those beyond these or a float64 are a json.Number. In arrays and objects, nan and inf are nil,
 // however C, Python or JavaScript spell them. Decode fails only for a payload beyond MaxValues or MaxDepth.
 func Decode(payload []byte) (any, error) {
-	var value any
-	var err error
-	text := trim(payload)
-	if len(payload) > MaxValues { // it may have too many, so count them before they take memory
-		_, err = (&jsonReader{rest: text, dry: true}).document()
-	}
-	if err == nil {
-		value, err = (&jsonReader{rest: text}).document()
-	}
+	value, err := decodeJSON(payload, false)
 	if errors.Is(err, errSyntax) {
 		return string(payload), nil
 	}
 	return value, err
+}
+
+func decodeJSON(payload []byte, brief bool) (any, error) {
+	text := trim(payload)
+	if len(text) > MaxValues { // it may have too many, so count them before they take memory
+		_, err := (&jsonReader{rest: text, dry: true}).document()
+		if err != nil {
+			return nil, err
+		}
+	}
+	return (&jsonReader{rest: text, brief: brief}).document()
 }
 
 // trim removes a byte-order mark, and the zeros that end a string in C. One or two bytes before zeros may be a binary
@@ -37,13 +40,13 @@ func trim(payload []byte) []byte {
 	return payload
 }
 
-var errSyntax = errors.New("the payload is no JSON")
-
 type jsonReader struct {
-	rest   []byte
-	dry    bool // it only checks, and returns no values
-	values int
-	err    error
+	rest    []byte
+	dry     bool // it only checks, and returns no values
+	brief   bool // it returns longText in place of one
+	numeric bool // it has read a boolean, or a number that certainly fits a float
+	values  int
+	err     error
 }
 
 func (r *jsonReader) document() (any, error) {
@@ -177,6 +180,8 @@ func (r *jsonReader) unquote(quoted []byte, escaped bool) string {
 	switch {
 	case r.dry:
 		return ""
+	case r.brief && len(quoted) > maxText:
+		return longText
 	case !escaped && utf8.Valid(quoted):
 		return string(quoted[1 : len(quoted)-1])
 	}
@@ -197,14 +202,17 @@ func (r *jsonReader) literal(depth int) any {
 	word := r.rest[:n]
 	r.rest = r.rest[n:]
 	switch {
-	case string(word) == "true":
-		return true
-	case string(word) == "false":
-		return false
+	case string(word) == "true", string(word) == "false":
+		r.numeric = true
+		return word[0] == 't'
 	case string(word) == "null", depth > 0 && isNotFinite(word):
 	case n == 0 || word[0] != '-' && (word[0] < '0' || word[0] > '9') || !json.Valid(word):
 		r.fail(errSyntax)
-	case !r.dry:
+	case r.dry:
+		r.numeric = r.numeric || n <= maxNumberText && !bytes.ContainsAny(word, "eE")
+	case r.brief && n > maxText:
+		return longText
+	default:
 		return jsonNumber(word)
 	}
 	return nil

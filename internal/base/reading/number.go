@@ -71,7 +71,7 @@ func numberInText(text string) (float64, Reason) {
 		return 0, ""
 	}
 	switch {
-	case !decimal.MatchString(text):
+	case text[0] > '9', !decimal.MatchString(text):
 		return 0, Text
 	case identifier.MatchString(text):
 		return 0, Identifier

@@ -3,11 +3,13 @@
 package reading
 
 import (
+	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
 	"strconv"
+	"strings"
+	"unicode/utf8"
 )
 
 // Limits of a payload. A decoded value takes up to a hundred times the bytes of its text, and a name is repeated for
@@ -19,6 +21,7 @@ const (
 )
 
 var (
+	errSyntax  = errors.New("the payload has another format")
 	errTooWide = fmt.Errorf("the payload has over %d values, which is too many to decode", MaxValues)
 	errTooDeep = fmt.Errorf("the payload has over %d levels, which is too deep to decode", MaxDepth)
 )
@@ -33,18 +36,55 @@ type Field struct {
 	Skipped    Reason // why the value is no number; "" if it is one
 }
 
-// Fields returns the fields of a payload in JSON, CBOR or plain text, ordered by keys and indices. It fails for JSON
-// beyond the limits.
+// A text of over maxText bytes is neither a number nor a name, even if it is full of escapes. So Fields does not copy
+// it, and reads longText in its place.
+const maxText = 8 * MaxName
+
+var longText = strings.Repeat("x", MaxName+1)
+
+func briefText(text []byte) string {
+	switch {
+	case len(text) <= maxText:
+		return string(text)
+	case utf8.Valid(text):
+		return longText
+	}
+	return longText + "\xff"
+}
+
+// Fields returns the fields of a payload in JSON, CBOR or plain text, ordered by keys and indices. It fails for a
+// payload beyond the limits.
 func Fields(payload []byte) (iter.Seq[Field], error) {
-	value, ok := decodeCBOR(payload)
-	if !ok {
-		var err error
-		value, err = Decode(payload)
-		if err != nil {
-			return nil, err
-		}
+	value, err := decodeCBOR(payload)
+	if errors.Is(err, errSyntax) {
+		value, err = decodeJSON(payload, true)
+	}
+	if errors.Is(err, errSyntax) {
+		value, err = briefText(payload), nil
+	}
+	if err != nil {
+		return nil, err
 	}
 	return func(yield func(Field) bool) { walk(Field{}, value, yield) }, nil
+}
+
+// LacksNumbers reports whether a payload is within the limits, and has no number. It decodes only unusual payloads.
+func LacksNumbers(payload []byte) bool {
+	r := jsonReader{rest: trim(payload), dry: true}
+	_, err := r.document()
+	if err == nil && r.numeric {
+		return false
+	}
+	all, err := Fields(payload)
+	if err != nil {
+		return false
+	}
+	for f := range all {
+		if f.Skipped == "" || f.Skipped == LongName {
+			return false
+		}
+	}
+	return true
 }
 
 // walk yields the fields in a value, which is at the place of f. It returns false when yield does.
@@ -55,7 +95,12 @@ func walk(f Field, value any, yield func(Field) bool) bool {
 	}
 	switch value := value.(type) {
 	case map[string]any:
-		for _, key := range slices.Sorted(maps.Keys(value)) {
+		keys := make([]string, 0, 16) // on the stack
+		for key := range value {
+			keys = append(keys, key)
+		}
+		slices.Sort(keys)
+		for _, key := range keys {
 			if !walk(f.below(key), value[key], yield) {
 				return false
 			}

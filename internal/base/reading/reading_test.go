@@ -41,6 +41,8 @@ var examples = map[string]string{
 	"{\"t\":21.5}\x00":                                       "t=21.5",
 	"\ufeff21.5\x00\x00":                                     "=21.5",
 	"1\x00":                                                  "",
+	"[1e999]":                                                "",
+	"\x81\xfa\x41\xaa\x66\x66":                               "0=21.3",
 	"0042":                                                   "",
 	"nan":                                                    "",
 	`{"a":1,"b":nano}`:                                       "",
@@ -54,6 +56,9 @@ func TestNumbers(t *testing.T) {
 		if got != want {
 			t.Errorf("%q: got %s, want %s", payload, got, want)
 		}
+		if LacksNumbers([]byte(payload)) != (want == "") {
+			t.Errorf("%q: LacksNumbers does not agree", payload)
+		}
 	}
 }
 
@@ -65,7 +70,7 @@ func TestLimitsComeBeforeTheMemory(t *testing.T) {
 		strings.Repeat("[", size):                              errTooDeep,
 		`{"image":"` + strings.Repeat("a", size) + `"}`:        nil,
 		strings.Repeat("1,", size):                             nil,
-		"\x9f" + strings.Repeat("\xa1\x01\x01", size) + "\xff": nil,
+		"\x9f" + strings.Repeat("\xa1\x01\x01", size) + "\xff": errTooWide,
 	} {
 		b := []byte(payload)
 		var before, after runtime.MemStats

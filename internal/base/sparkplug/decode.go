@@ -12,6 +12,7 @@ type decoder struct {
 	learning bool   // the payload is that birth
 	metrics  []Metric
 	values   int
+	text     int // bytes
 	err      error
 }
 
@@ -50,6 +51,15 @@ func (d *decoder) count(n int) bool {
 	}
 	d.values += n
 	return true
+}
+
+// countText reports whether the payload may have n more bytes of text.
+func (d *decoder) countText(n int) bool {
+	d.text += n
+	if d.text > MaxText {
+		d.err = errTooLong
+	}
+	return d.err == nil
 }
 
 func (d *decoder) message(payload []byte) (Message, error) {
@@ -109,6 +119,7 @@ func (d *decoder) metric(b []byte, parent Metric, depth int) {
 		return
 	}
 	d.name(&m, parent.Name, name)
+	d.countText(len(m.Name))
 	if d.learning && m.Skipped == "" {
 		d.birth.learn(m, typ, depth == 0)
 	}

@@ -13,15 +13,17 @@ import (
 
 // Limits of a payload.
 const (
-	MaxValues = 50_000 // metrics and elements of arrays
-	MaxDepth  = 16     // templates within templates
-	MaxName   = 256    // bytes, including the names of the templates around a member
+	MaxValues = 50_000  // metrics and elements of arrays
+	MaxDepth  = 16      // templates within templates
+	MaxName   = 256     // bytes, including the names of the templates around a member
+	MaxText   = 4 << 20 // bytes of all names and strings
 )
 
 var (
 	errTopic   = errors.New("the topic is not one of Sparkplug B")
 	errSyntax  = errors.New("the payload is not Sparkplug B")
 	errTooWide = fmt.Errorf("the payload has over %d values, which is too many to decode", MaxValues)
+	errTooLong = fmt.Errorf("the payload has over %d MiB of names and strings, which is too much to decode", MaxText>>20)
 	errTooDeep = fmt.Errorf("the payload has over %d levels of templates, which is too deep to decode", MaxDepth)
 )
 

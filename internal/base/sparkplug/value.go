@@ -59,7 +59,10 @@ func (d *decoder) value(f field, typ dataType) (any, Reason) {
 	case keyBoolean:
 		return f.number != 0, ""
 	case keyString:
-		return string(f.bytes), ""
+		allowed := d.countText(len(f.bytes))
+		if allowed {
+			return string(f.bytes), ""
+		}
 	case keyBytes:
 		return d.array(f.bytes, typ)
 	case keyDataSet:
@@ -150,6 +153,10 @@ func (d *decoder) booleans(b []byte) (any, Reason) {
 func (d *decoder) texts(b []byte) (any, Reason) {
 	if len(b) > 0 && b[len(b)-1] != 0 {
 		return nil, BadArray
+	}
+	allowed := d.countText(len(b))
+	if !allowed {
+		return nil, ""
 	}
 	all := d.elements(bytes.Count(b, []byte{0}))
 	for i := range all {

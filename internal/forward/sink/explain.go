@@ -3,6 +3,8 @@ package sink
 import (
 	"regexp"
 	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // wordings put the errors of the expression language, which speak of Go, in the terms of a payload.
@@ -25,9 +27,15 @@ var wordings = []struct {
 var goType = regexp.MustCompile(`"[^"]*"|\w+\(\)|(?:map\[[^\]]*\]|\[\])+(?:interface \{\}|[\w.]+)|<nil>|interface \{\}|` +
 	`\b(?:string|int|int64|float64|bool|nil|time\.Time|time\.Duration|json\.Number)\b`)
 
+// errorEnds is how many bytes stay at each end of a long error.
+const errorEnds = 200
+
 // plainly rewrites an error of an expression for its author.
 func plainly(err error) string {
 	text := err.Error()
+	if len(text) > 2*errorEnds { // it quotes a payload
+		text = phrase.Shorten(text, errorEnds) + strings.ToValidUTF8(text[len(text)-errorEnds:], "")
+	}
 	for _, w := range wordings {
 		text = w.pattern.ReplaceAllString(text, w.instead)
 	}

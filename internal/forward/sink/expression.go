@@ -23,10 +23,10 @@ import (
 
 // formula is the expression of a setting, in which what a payload lacks is null, as in SQL.
 type formula struct {
-	path         string // of its setting
-	source       string
-	needsPayload bool
-	program      *vm.Program
+	path    string // of its setting
+	source  string
+	needs   uses
+	program *vm.Program
 }
 
 // environment returns the names that expressions can use.
@@ -57,24 +57,25 @@ func (s *sink) expression(path, source string) *formula {
 }
 
 func (s *sink) compileExpression(path, source string) (*formula, error) {
-	var uses usesPayload
-	program, err := expression.Compile(source, s.environment(), expr.Patch(&uses), expr.Patch(new(tolerance)),
+	var needs uses
+	program, err := expression.Compile(source, s.environment(), expr.Patch(&needs), expr.Patch(new(tolerance)),
 		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open),
 		expr.Function(decodableFunction, decodable))
 	if err != nil {
 		return nil, errors.New(plainly(err))
 	}
-	s.readsPayload = s.readsPayload || bool(uses)
-	return &formula{path: path, source: source, needsPayload: bool(uses), program: program}, nil
+	s.readsPayload = s.readsPayload || needs.payload
+	return &formula{path: path, source: source, needs: needs, program: program}, nil
 }
 
-// usesPayload finds out whether an expression needs the decoded payload.
-type usesPayload bool
+// uses finds out in which forms an expression needs the payload.
+type uses struct{ payload, text bool }
 
 // Visit implements ast.Visitor.
-func (u *usesPayload) Visit(node *ast.Node) {
-	if name, ok := (*node).(*ast.IdentifierNode); ok && (name.Value == "payload" || name.Value == "$env") {
-		*u = true
+func (u *uses) Visit(node *ast.Node) {
+	if name, ok := (*node).(*ast.IdentifierNode); ok {
+		u.payload = u.payload || name.Value == "payload" || name.Value == "$env"
+		u.text = u.text || name.Value == "text" || name.Value == "$env"
 	}
 }
 
@@ -88,7 +89,7 @@ func (s *sink) optional(path, source string) *formula {
 
 // of evaluates the expression. Its error is a rejection.
 func (e *formula) of(r *record) (any, error) {
-	facts, err := r.facts(e.needsPayload)
+	facts, err := r.facts(e.needs)
 	if err != nil {
 		return nil, reject("%s: %w", e.path, err)
 	}
@@ -132,6 +133,9 @@ func (t *tolerance) Visit(node *ast.Node) {
 	case *ast.BuiltinNode:
 		if n.Name == "fromJSON" && len(n.Arguments) == 1 {
 			n.Arguments = []ast.Node{&ast.CallNode{Callee: &ast.IdentifierNode{Value: decodableFunction}, Arguments: n.Arguments}}
+		}
+		if (n.Name == "split" || n.Name == "splitAfter") && len(n.Arguments) == 2 {
+			n.Arguments = append(n.Arguments, &ast.IntegerNode{Value: reading.MaxValues}) // so that the list fits the memory
 		}
 		if n.Name != "type" && n.Name != "toJSON" { // these two have an answer for null
 			var arguments []*ast.Node
@@ -198,7 +202,7 @@ func open(a ...any) (any, error) { return a[0], nil }
 // decodable returns its argument, and fails for JSON that is beyond the limits of a payload.
 func decodable(a ...any) (any, error) {
 	text, _ := a[0].(string)
-	_, err := reading.Decode([]byte(text))
+	_, err := reading.Fields([]byte(text))
 	return a[0], err
 }
 

@@ -20,6 +20,7 @@ func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 	if err != nil {
 		return nil, nil, forward.Rejection(err)
 	}
+	numbers = make([]reading.Field, 0, min(len(payload)/8, 8)+1)
 	for f := range all {
 		f.Name = cmp.Or(f.Name, "value")
 		switch {
@@ -33,20 +34,6 @@ func fields(payload []byte) (numbers, skipped []reading.Field, _ error) {
 	}
 	slices.SortStableFunc(numbers, func(a, b reading.Field) int { return a.Depth - b.Depth })
 	return unique(numbers), skipped, nil
-}
-
-// lacksNumbers reports whether a payload has no number. It is false for one that fields rejects.
-func lacksNumbers(payload []byte) bool {
-	all, err := reading.Fields(payload)
-	if err != nil {
-		return false
-	}
-	for f := range all {
-		if f.Skipped == "" || f.Skipped == reading.LongName {
-			return false
-		}
-	}
-	return true
 }
 
 // skips returns a line for each field that has no number. They are comments for both InfluxDB and Prometheus. It

@@ -21,5 +21,6 @@ func TestOnlyDecodingIsLimited(t *testing.T) {
 	expect(t, influxKeys, "a/1", wide, rejected)
 	expect(t, "where: 'payload[0] == 1', publish: {topic: c}", "a/1", wide, rejected)
 	expect(t, "where: 'fromJSON(text)[0] == 1', publish: {topic: c}", "a/1", wide, rejected)
+	expect(t, `publish: {topic: c, payload: 'len(split(text, ","))'}`, "a/1", wide, "c 100000")
 	expect(t, "where: 'size > 1', publish: {topic: 'c/{x}'}", "a/1", wide, "c/1 "+wide)
 }

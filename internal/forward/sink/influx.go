@@ -149,7 +149,7 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 	}
 	b = append(b, w.measurement...)
 	for _, name := range w.tags {
-		value, _ := r.levels[name].(string)
+		value, _ := r.level(name)
 		if name == "topic" {
 			value = r.Topic
 		} else if i := slices.Index(w.own, name); i >= 0 {

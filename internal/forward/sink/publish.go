@@ -88,7 +88,7 @@ func (p *publisher) copyOf(r *record) (_ *packet.Message, err error) {
 		m.Payload, m.PayloadFormat, m.ContentType = []byte(text), 0, ""
 	}
 	m.Topic, err = p.to.fill(r, func(i int, value string) string {
-		if _, level := r.levels[p.to.sources[i]]; level || p.to.sources[i] == "topic" {
+		if slices.Contains(r.names, p.to.sources[i]) || p.to.sources[i] == "topic" {
 			return value
 		}
 		return percent(value, "/+#%")

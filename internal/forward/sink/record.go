@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"maps"
 	"math"
 	"reflect"
 	"slices"
@@ -32,7 +31,8 @@ type record struct {
 // source is what the expressions know about a message. Its records share it.
 type source struct {
 	original *forward.Message
-	levels   map[string]any // each name of the sink: a text, or nil if the matching filter lacks it
+	names    []string       // of all named levels of the sink
+	places   map[string]int // of those in the first filter that matches; after a reload there may be none
 	vars     map[string]any // see facts
 }
 
@@ -53,10 +53,17 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	size, levels, unwanted := 0, s.levels(m.Topic), false
+	var places map[string]int
+	if i := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, m.Topic) }); i >= 0 {
+		places = s.filters[i].places
+	}
+	size, unwanted := 0, false
 	for _, part := range parts {
-		whole := record{Message: part.Message, source: &source{original: part.Message, levels: levels}, at: part.at}
-		items, err := s.items(&whole)
+		whole := record{Message: part.Message, source: &source{original: part.Message, names: s.names, places: places}, at: part.at}
+		items := []any{nil}
+		if s.each != nil {
+			items, err = s.items(&whole)
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -95,29 +102,22 @@ func (r *record) ownSize() (size int) {
 	return size
 }
 
-// levels returns the named levels of a topic. A message that has waited through a reload may match no filter.
-func (s *sink) levels(name string) map[string]any {
-	levels := make(map[string]any, len(s.names))
-	for _, name := range s.names {
-		levels[name] = nil
+// level returns a named level of the topic, or false if its filter lacks the name.
+func (x *source) level(name string) (string, bool) {
+	place, named := x.places[name]
+	if !named {
+		return "", false
 	}
-	if i := slices.IndexFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, name) }); i >= 0 {
-		n := 0
-		for level := range topic.Levels(name) {
-			if name, named := s.filters[i].names[n]; named {
-				levels[name] = level
-			}
-			n++
-		}
+	rest := x.original.Topic
+	for range place {
+		_, rest, _ = strings.Cut(rest, "/")
 	}
-	return levels
+	level, _, _ := strings.Cut(rest, "/")
+	return level, true
 }
 
-// items returns the elements of each. Without that setting a message has one.
+// items returns the elements of each.
 func (s *sink) items(r *record) ([]any, error) {
-	if s.each == nil {
-		return []any{nil}, nil
-	}
 	v, err := s.each.of(r)
 	if v == nil {
 		return nil, err
@@ -194,23 +194,29 @@ func variables() map[string]any {
 	}
 }
 
-// facts returns the variables for expressions. It decodes the payload only if that is needed, because it can fail.
-func (r *record) facts(needsPayload bool) (map[string]any, error) {
+// facts returns the variables for an expression. The payload is copied or decoded only if the expression needs that.
+func (r *record) facts(needs uses) (map[string]any, error) {
 	if r.vars == nil {
 		user := map[string]any{}
 		for _, u := range r.User {
 			user[u.Key] = u.Value
 		}
-		r.vars = map[string]any{
-			"text": string(r.original.Payload), "topic": r.Topic, "size": len(r.original.Payload), "user": user, "client": r.Client,
+		r.vars = map[string]any{"topic": r.Topic, "size": len(r.original.Payload), "user": user, "client": r.Client}
+		for _, name := range r.names {
+			r.vars[name] = nil
+			if level, named := r.level(name); named {
+				r.vars[name] = level
+			}
 		}
-		maps.Copy(r.vars, r.levels)
 	}
 	r.vars["time"] = r.at.UTC()
-	if _, isLevel := r.levels[itemName]; !isLevel {
+	if !slices.Contains(r.names, itemName) {
 		r.vars[itemName] = r.item
 	}
-	if _, decoded := r.vars["payload"]; needsPayload && !decoded {
+	if needs.text && r.vars["text"] == nil {
+		r.vars["text"] = string(r.original.Payload)
+	}
+	if _, decoded := r.vars["payload"]; needs.payload && !decoded {
 		payload, err := reading.Decode(r.original.Payload)
 		if err != nil {
 			return nil, err

@@ -100,11 +100,16 @@ func metric(name string, alias, millis uint64, value float64) (b []byte) {
 	return binary.LittleEndian.AppendUint64(append(b, 0x69), math.Float64bits(value))
 }
 
+// textMetric encodes a metric of Sparkplug with a string.
+func textMetric(value string) []byte {
+	return append(binary.AppendUvarint([]byte{0x0a, 1, 't', 0x7a}, uint64(len(value))), value...)
+}
+
 // metrics encodes a payload of Sparkplug.
 func metrics(millis uint64, all ...[]byte) string {
 	b := binary.AppendUvarint([]byte{0x08}, millis)
 	for _, m := range all {
-		b = append(append(b, 0x12, byte(len(m))), m...)
+		b = append(binary.AppendUvarint(append(b, 0x12), uint64(len(m))), m...)
 	}
 	return string(b)
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -72,8 +73,8 @@ type sink struct {
 
 // filter is an entry of topics.
 type filter struct {
-	plain string         // with + for the names
-	names map[int]string // by level
+	plain  string         // with + for the names
+	places map[string]int // of the named levels
 }
 
 func (s *sink) wrong(path, what, hint string) { s.faults = append(s.faults, s.fault(path, what, hint)) }
@@ -135,16 +136,16 @@ func (s *sink) compileShape() {
 var namedLevel = regexp.MustCompile(`^\{([A-Za-z][A-Za-z0-9_]*)\}$`)
 
 func (s *sink) addFilter(path, text string) {
-	f, levels := filter{names: map[int]string{}}, strings.Split(text, "/")
+	f, levels := filter{places: map[string]int{}}, strings.Split(text, "/")
 	for i, level := range levels {
 		switch m := namedLevel.FindStringSubmatch(level); {
 		case m == nil && strings.ContainsAny(level, "{}"):
 			s.wrong(path, fault.Quote(level)+" is no named level", "a name fills a whole level, and has letters, digits and _: {room}")
 		case m == nil:
-		case variables()[m[1]] != nil, slices.Contains(slices.Collect(maps.Values(f.names)), m[1]):
+		case variables()[m[1]] != nil, slices.Contains(slices.Collect(maps.Keys(f.places)), m[1]):
 			s.wrong(path, "the name "+m[1]+" is taken", "choose another name for the level")
 		default:
-			levels[i], f.names[i], s.names = "+", m[1], append(s.names, m[1])
+			levels[i], f.places[m[1]], s.names = "+", i, append(s.names, m[1])
 		}
 	}
 	f.plain = strings.Join(levels, "/")
@@ -206,7 +207,7 @@ func (s *sink) wants(m *forward.Message) bool {
 	if s.excepts(m) {
 		return false
 	}
-	if s.where == nil && !s.reshapes() && !s.numeric && !s.isSparkplug(m) {
+	if s.where == nil && !s.reshapes() && !s.isSparkplug(m) && !(s.numeric && reading.LacksNumbers(m.Payload)) {
 		return true
 	}
 	all, err := s.records(m)
@@ -225,7 +226,7 @@ func (s *sink) excepts(m *forward.Message) bool {
 }
 
 func (s *sink) hasValue(r *record) bool {
-	return !s.numeric || slices.ContainsFunc(r.texts, func(text string) bool { return text != "" }) || !lacksNumbers(r.Payload)
+	return !s.numeric || slices.ContainsFunc(r.texts, func(text string) bool { return text != "" }) || !reading.LacksNumbers(r.Payload)
 }
 
 // maxPreviews is how many records of a message describe shows.

@@ -88,12 +88,23 @@ func (t table) values(r *record, raw bool) ([]any, error) {
 	switch {
 	case !t.own():
 		return t.mapping.of(r)
-	case raw || !utf8.Valid(r.Payload) || !json.Valid(r.Payload) ||
-		bytes.Contains(bytes.ReplaceAll(r.Payload, []byte(`\\`), nil), []byte(`\u0000`)):
-		return []any{r.at.UTC(), r.Topic, nil, string(r.Payload)}, nil
+	case raw || !utf8.Valid(r.Payload) || !json.Valid(r.Payload) || hasZero(r.Payload):
+		return []any{r.at.UTC(), r.Topic, nil, rawBytes(r.Payload)}, nil
 	}
 	return []any{r.at.UTC(), r.Topic, json.RawMessage(r.Payload), nil}, nil
 }
+
+// hasZero reports whether JSON has the one character that jsonb refuses.
+func hasZero(text []byte) bool {
+	zero := []byte(`\u0000`)
+	return bytes.Contains(text, zero) && bytes.Contains(bytes.ReplaceAll(text, []byte(`\\`), nil), zero)
+}
+
+// rawBytes is like a string, and saves the copy.
+type rawBytes []byte
+
+// MarshalText implements encoding.TextMarshaler.
+func (b rawBytes) MarshalText() ([]byte, error) { return b, nil }
 
 // The types of columns that do not take a value as plain text.
 const (
@@ -119,7 +130,7 @@ func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
 		if v == nil {
 			continue
 		}
-		row[i], err = types[i].appendText([]byte{}, v)
+		row[i], err = types[i].text(v)
 		if err != nil {
 			return nil, err
 		}
@@ -129,20 +140,31 @@ func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
 
 var elementEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 
-// appendText appends a value that is not null.
-func (c columnType) appendText(b []byte, v any) ([]byte, error) {
-	if list, ok := v.([]any); ok && c.array {
-		return appendArray(b, list)
+// text encodes a value that is not null. The result is not nil.
+func (c columnType) text(v any) (b []byte, err error) {
+	list, isList := v.([]any)
+	document, isJSON := v.(json.RawMessage)
+	raw, isRaw := v.(rawBytes)
+	switch {
+	case isList && c.array:
+		return appendArray(nil, list)
+	case isJSON && c.oid == jsonbType:
+		return document, nil
+	case c.oid == jsonType, c.oid == jsonbType:
+		return asJSON(v)
+	case isRaw && c.oid == byteaType:
+		b = raw
+	case isRaw:
+		b = append([]byte{}, raw...)
+	default:
+		var text string
+		text, err = asText(v)
+		b = []byte(text)
 	}
-	if c.oid == jsonType || c.oid == jsonbType {
-		encoded, err := asJSON(v)
-		return append(b, encoded...), err
-	}
-	text, err := asText(v)
 	if c.oid == byteaType {
-		return hex.AppendEncode(append(b, `\x`...), []byte(text)), err
+		b = hex.AppendEncode([]byte(`\x`), b)
 	}
-	return append(b, text...), err
+	return b, err
 }
 
 // appendArray appends the literal of an array.
@@ -166,16 +188,30 @@ func appendArray(b []byte, list []any) (_ []byte, err error) {
 	return append(b, '}'), err
 }
 
-var copyEscapes = strings.NewReplacer(`\`, `\\`, "\t", `\t`, "\n", `\n`, "\r", `\r`, "\x00", `\000`)
+var copyEscapes = [256]string{'\\': `\\`, '\t': `\t`, '\n': `\n`, '\r': `\r`, 0: `\000`}
 
 // copyText returns rows in the text format of COPY.
-func copyText(rows [][][]byte) (b []byte) {
+func copyText(rows [][][]byte) []byte {
+	size := 0
+	for _, row := range rows {
+		for _, value := range row {
+			size += len(value) + len(`\N`) + 1
+		}
+	}
+	b := make([]byte, 0, size)
 	for _, row := range rows {
 		for _, value := range row {
 			if value == nil {
 				b = append(b, `\N`...)
 			}
-			b = append(append(b, copyEscapes.Replace(string(value))...), '\t')
+			start := 0
+			for i, c := range value {
+				if copyEscapes[c] != "" {
+					b = append(append(b, value[start:i]...), copyEscapes[c]...)
+					start = i + 1
+				}
+			}
+			b = append(append(b, value[start:]...), '\t')
 		}
 		b[len(b)-1] = '\n'
 	}
