@@ -60,7 +60,8 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 	each("retries_total", "Failures after which messages were sent again.", func(f *forward.Status) float64 { return float64(f.Retries) })
 	passed := s.Metric("forward_messages_total", "Messages that a destination has taken (out), or a bridge has brought (in).",
 		"forward", "direction")
-	dropped := s.Metric("forward_messages_dropped_total", "Messages that a forward has lost.", "forward", "reason")
+	dropped := s.Metric("forward_messages_dropped_total",
+		"Messages that a forward has lost, or has left out on purpose, such as those with no_value.", "forward", "reason")
 	for _, f := range all {
 		passed.Add(float64(f.Forwarded), f.Name, "out")
 		passed.Add(float64(f.Received), f.Name, "in")
