@@ -1,12 +1,12 @@
 package sink
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math/big"
 	"net/http"
 	"net/url"
 	"regexp"
@@ -15,6 +15,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/retry"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
@@ -29,7 +30,7 @@ type httpSettings struct {
 
 func newHTTP(s *sink) destination {
 	c := s.HTTP
-	hook := webhook{object: s.mapping("http.json", c.JSON), batch: c.Batch, posted: map[forward.Mark]int{}}
+	hook := webhook{object: s.mapping("http.json", c.JSON), batch: c.Batch, unfinished: map[forward.Mark]*progress{}}
 	d := destination{name: "the URL in " + cmp.Or(c.URL.Env, c.URL.File)}
 	if c.URL.Env == "" && c.URL.File == "" {
 		var err error
@@ -155,38 +156,82 @@ func (a address) of(r *record) (string, error) {
 
 type webhook struct {
 	*webClient
-	to     address
-	object mapping
-	batch  bool
-	posted map[forward.Mark]int // the records that have arrived, of messages that have failed later; the writers share it
+	to         address
+	object     mapping
+	batch      bool
+	unfinished map[forward.Mark]*progress // of messages with several records; the writers share it
 }
 
-// maxPosted limits webhook.posted. What it forgets is posted again.
-const maxPosted = 10_000
+// maxUnfinished limits webhook.unfinished. What it forgets is posted again.
+const maxUnfinished = 10_000
+
+// progress is what the attempts for a message have achieved.
+type progress struct {
+	refusals int
+	posted   big.Int // a bit for each record
+	next     int     // the record with which the next attempt begins
+}
 
 func (w *webhook) write(ctx context.Context, q *forward.Queue, all []*record) error {
-	if len(all) == 0 {
+	switch {
+	case len(all) == 0:
 		return nil
-	}
-	if w.batch {
+	case len(all) == 1, !ofOneMessage(all):
 		return w.request(ctx, q, all)
 	}
 	mark := all[0].Mark
-	for i := w.posted[mark]; i < len(all); i++ {
-		err := w.request(ctx, q, all[i:i+1])
-		if err == nil {
-			continue
-		}
-		if len(w.posted) >= maxPosted {
-			clear(w.posted)
-		}
-		if i > 0 {
-			w.posted[mark] = i
-		}
+	p := cmp.Or(w.unfinished[mark], new(progress))
+	delete(w.unfinished, mark)
+	var err error
+	whole := w.batch && p.refusals < 2
+	if whole {
+		err = w.request(ctx, q, all)
+	}
+	if !whole || p.refusals == 1 && mayBeItsFault(ctx, err) {
+		err = w.requestEach(ctx, q, all, p)
+	}
+	if err == nil || forward.IsRejection(err) {
 		return err
 	}
-	delete(w.posted, mark)
-	return nil
+	if forward.IsRefusal(err) {
+		p.refusals++
+	}
+	if len(w.unfinished) >= maxUnfinished {
+		clear(w.unfinished)
+	}
+	w.unfinished[mark] = p
+	return err
+}
+
+// requestEach posts the records of a message that have not arrived yet. The first refusal ends the first attempt, so
+// that a short outage keeps the order. After that, later records overtake, because the message may be set aside next.
+func (w *webhook) requestEach(ctx context.Context, q *forward.Queue, all []*record, p *progress) error {
+	var refusal, rejection error
+	for n := range all {
+		i := (p.next + n) % len(all)
+		if p.posted.Bit(i) == 1 {
+			continue
+		}
+		switch err := w.request(ctx, q, all[i:i+1]); {
+		case err == nil:
+			p.posted.SetBit(&p.posted, i, 1)
+		case forward.IsRejection(err):
+			rejection = cmp.Or(rejection, err)
+		case p.refusals > 0 && mayBeItsFault(ctx, err):
+			refusal = cmp.Or(refusal, err)
+		default:
+			if ctx.Err() != nil { // the server may keep silent about this one each time
+				p.next = i + 1
+			}
+			return err
+		}
+	}
+	return cmp.Or(refusal, rejection)
+}
+
+// mayBeItsFault reports whether the server has refused a request, and another one can follow at once.
+func mayBeItsFault(ctx context.Context, err error) bool {
+	return forward.IsRefusal(err) && retry.Requested(err) == 0 && ctx.Err() == nil
 }
 
 func (w *webhook) request(ctx context.Context, q *forward.Queue, all []*record) error {
@@ -240,7 +285,11 @@ func (w *webhook) body(all []*record) (contentType string, _ []byte, _ error) {
 		}
 	}
 	if w.batch {
-		items[0] = slices.Concat([]byte("["), bytes.Join(items, []byte(",")), []byte("]"))
+		array := append(make([]byte, 0, size+len(items)+1), '[')
+		for _, item := range items {
+			array = append(append(array, item...), ',')
+		}
+		items[0] = append(array[:len(array)-1], ']')
 	}
 	return "application/json", items[0], nil
 }

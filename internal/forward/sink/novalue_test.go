@@ -63,6 +63,20 @@ func TestWithdrawnValuesDisappear(t *testing.T) {
 	}
 }
 
+func TestAnEmptyPayloadWithdrawsAllOfItsTopic(t *testing.T) {
+	t.Parallel()
+	for _, keys := range []string{"tags: {k: payload.k}", "each: payload.n", "data: payload.n", "where: payload.n > 0"} {
+		s := start(t, "- {name: s, topics: ['+'], prometheus: {}, "+keys+"}")
+		s.publish("a", `{"k":"x","n":1}`, "")
+		s.publish("ab", `{"k":"x","n":2}`)
+		s.drained()
+		got := s.scrape()
+		if len(got) != 1 {
+			t.Errorf("%s: %v", keys, got)
+		}
+	}
+}
+
 func TestRetainedStatesAreThereAtTheStart(t *testing.T) {
 	t.Parallel()
 	s := start(t, "[]")

@@ -123,7 +123,7 @@ func (p *postgres) store(ctx context.Context, q *forward.Queue, all []*record, r
 	}
 	e, _ := errors.AsType[*pgconn.PgError](err)
 	badValue := e != nil && forward.IsRefusal(err) && slices.Contains([]string{"22", "54"}, phrase.Cut(e.Code, 2))
-	if badValue && p.own() && !p.conn.IsClosed() && len(all) > 0 && all[len(all)-1].index == len(all)-1 { // they are of one message
+	if badValue && p.own() && !p.conn.IsClosed() && ofOneMessage(all) {
 		err = p.insert(ctx, all, true, rehearsal) // jsonb refuses more than JSON does, such as 1e999999
 	}
 	return p.explain(err)

@@ -199,6 +199,14 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	if len(skipped) > 0 {
 		g.remove(key, withdrawnBy(skipped))
 	}
+	if len(g.tags) > 0 && r.Message == r.original && len(skipped) == 1 && skipped[0].Depth == 0 { // it has no values for tags
+		prefix := labels(&record{Message: r.Message}, nil)
+		for other := range g.topics {
+			if strings.HasPrefix(other, prefix) {
+				g.remove(other, withdrawnBy(skipped))
+			}
+		}
+	}
 	fit = true
 	samples := g.topics[key]
 	for _, f := range numbers {

@@ -49,6 +49,9 @@ var errUnwanted = reject("the message does not fulfil where")
 
 // records returns the records of a message. Its errors are rejections.
 func (s *sink) records(m *forward.Message) (all []*record, _ error) {
+	if s.withdraws && len(m.Payload) == 0 { // no setting can tell which series it ends
+		return []*record{{Message: m, source: &source{original: m}, at: m.Time}}, nil
+	}
 	parts, err := s.parts(m)
 	if err != nil {
 		return nil, err
@@ -90,6 +93,9 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	}
 	return all, nil
 }
+
+// ofOneMessage reports whether the records of a write are those of a single message.
+func ofOneMessage(all []*record) bool { return len(all) > 0 && all[len(all)-1].index == len(all)-1 }
 
 // ownSize returns the bytes that a record adds to its message.
 func (r *record) ownSize() (size int) {

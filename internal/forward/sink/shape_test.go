@@ -86,6 +86,37 @@ func TestAnElementIsPostedOnce(t *testing.T) {
 	}
 }
 
+func TestABadElementHoldsBackNoOther(t *testing.T) {
+	t.Parallel()
+	for settings, want := range map[string][]string{
+		"/{item.id}'":    {`/1 application/json {"id":1}`, `/3 application/json {"id":3}`},
+		"', batch: true": {`/ application/json [{"id":1}]`, `/ application/json [{}]`, `/ application/json [{"id":3}]`},
+	} {
+		web := serve(t, func(w http.ResponseWriter, _ *http.Request, body string) bool {
+			if strings.Contains(body, "2") {
+				w.WriteHeader(http.StatusNotFound)
+			}
+			return strings.Contains(body, "2")
+		})
+		s := start(t, "- {name: s, topics: [a], each: payload, http: {url: '"+web.URL+settings+"}}")
+		s.publish("a", `[{"id":1},{"id":2},{},{"id":2},{"id":3}]`)
+		s.until(func(x forward.Status) bool { return x.Retries >= 2 })
+		s.set.Close()
+		web.expect(t, want...)
+	}
+}
+
+func TestAnElementWithoutAURLHoldsBackNoOther(t *testing.T) {
+	t.Parallel()
+	web := serve(t, nil)
+	s := start(t, "- {name: s, topics: [a], each: payload, http: {url: '"+web.URL+"/{item.id}'}}")
+	s.publish("a", `[{},{"id":1}]`)
+	if got := s.drained(); got.Rejected != 1 {
+		t.Errorf("%+v", got)
+	}
+	web.expect(t, `/1 application/json {"id":1}`)
+}
+
 // metric encodes a metric of Sparkplug with a double. An empty name, and an alias or a time of 0, are left out.
 func metric(name string, alias, millis uint64, value float64) (b []byte) {
 	if name != "" {

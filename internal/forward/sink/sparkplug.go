@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/forward"
@@ -34,7 +35,7 @@ type births struct {
 
 // begin forgets the births, because the queue may repeat messages from before them.
 func (b *births) begin(of *broker.Broker) {
-	b.table = new(sparkplug.Table)
+	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
 	b.broker.Store(of)
 }
 
