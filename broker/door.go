@@ -1,9 +1,13 @@
 package broker
 
 import (
+	"context"
+
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/recent"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // The program needs more of the broker than other modules should rely on. It gets there with hidden.Get:
@@ -30,15 +34,8 @@ type forProgram struct{ b *Broker }
 
 // SetBridgeState publishes whether a bridge of this broker with a client identifier is connected.
 func (p forProgram) SetBridgeState(clientID string, up bool) {
-	b := p.b
-	b.apiCalls.RLock()
-	defer b.apiCalls.RUnlock()
-	if b.isClosed() {
-		return
-	}
-	w := b.borrow()
-	defer b.giveBack(w)
-	w.setSys(bridgePrefix+clientID+bridgeSuffix, map[bool]string{false: "0", true: "1"}[up])
+	state := map[bool]string{false: "0", true: "1"}[up]
+	_ = p.b.withWorker(func(w *worker) { w.setSys(bridgePrefix+clientID+bridgeSuffix, state) }) // a closed broker has no readers
 }
 
 // RecheckUsers does what RevalidateClients and Reauthorize do, but only for the clients whose user name changed
@@ -82,6 +79,21 @@ func (p forProgram) Forward(id string) *Forward {
 
 // Forwards returns what the program, the broker and its store know about all forwards.
 func (p forProgram) Forwards() *store.Forwards { return &p.b.forwards }
+
+// Requeue is Forward.Publish for several payloads, in order. After an error some of them may be published.
+func (p forProgram) Requeue(ctx context.Context, topic string, payloads ...[]byte) (err error) {
+	all := make([]*packet.Publish, len(payloads))
+	for i, payload := range payloads {
+		all[i], err = packet.NewPublish(&Message{Topic: topic, Payload: payload, QoS: packet.ExactlyOnce}, uint32(p.b.now()/1e9))
+		if err != nil {
+			return err
+		}
+	}
+	return p.b.publishAndWait(ctx, store.Inbound{Redelivery: true}, all...)
+}
+
+// QueuePolicy returns what a full queue does. In a cluster it may differ from the options.
+func (p forProgram) QueuePolicy() sess.Policy { return p.b.storeRules().Queue.Policy }
 
 // PipeForwards lets the forwards of a broker with the goroutine driver run in the virtual time of a test.
 func (p forProgram) PipeForwards() { p.b.forwardListener().UsePipes() }

@@ -146,7 +146,7 @@ func (f *Forward) AwaitCommit(ctx context.Context, lsn uint64) error {
 
 // Publish is Broker.Publish for a topic below ForwardPrefix, with QoS 2. It also works while the disk is full.
 func (f *Forward) Publish(ctx context.Context, topic string, payload []byte) error {
-	return f.b.publish(ctx, &Message{Topic: topic, Payload: payload, QoS: packet.ExactlyOnce}, store.Inbound{Redelivery: true})
+	return hidden.Get(f.b).Requeue(ctx, topic, payload)
 }
 
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.

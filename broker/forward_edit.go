@@ -147,7 +147,7 @@ func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
 		switch s := b.registry.lookup(f.id); {
 		case s == nil:
-			k, st, err := f.claim(ctx, limit)
+			k, st, err := f.claim(ctx)
 			if err != nil {
 				return err
 			}
@@ -160,8 +160,7 @@ func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 			}
 			k.session.Detach(neverExpires, false, nil, 0)
 			err = b.adopt(&store.StoredSession{
-				ClientID: f.id, Session: k.session, Connection: store.ForwardConnection(limit),
-				Expiry: neverExpires, Detached: b.now() / 1e9,
+				ClientID: f.id, Session: k.session, Connection: f.connection(), Expiry: neverExpires, Detached: b.now() / 1e9,
 			})
 			if err != nil {
 				return err
@@ -170,7 +169,7 @@ func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 			defer b.registry.release(s, false)
 			if f.storedLimit != limit {
 				f.storedLimit = limit
-				s.store.Identify(store.ForwardConnection(limit))
+				s.store.Identify(f.connection())
 			}
 			e := &editing{Session: s.store, local: s}
 			for _, x := range s.subs.All() {
@@ -185,14 +184,44 @@ func (f *Forward) edit(ctx context.Context, change func(*editing) error) error {
 	return ctx.Err()
 }
 
-func (f *Forward) claim(ctx context.Context, limit int64) (_ *forwardClaim, st store.State, _ error) {
+var errForwardEnded = errors.New("the session has been ended")
+
+// acquire makes the caller the owner of the session in the registry. In a cluster it is new, and has no store.
+func (f *Forward) acquire(ctx context.Context) (*session, error) {
+	b := f.b
+	for ; ctx.Err() == nil; time.Sleep(time.Millisecond) { // the last connection may be about to end
+		s, owned := b.registry.lookup(f.id), false
+		switch {
+		case b.cluster != nil:
+			s = newSession(f.id)
+			s.forward = true
+			s.expiry.Store(neverExpires)
+			owned = b.registry.tryAdd(s, &b.expirer.owner)
+		case s == nil:
+			return nil, errForwardEnded
+		default:
+			owned = b.registry.tryAcquire(s, &b.expirer.owner)
+		}
+		if owned {
+			return s, nil
+		}
+	}
+	return nil, ctx.Err()
+}
+
+// connection returns what the store keeps about the forward.
+func (f *Forward) connection() store.Connection {
+	return store.ForwardConnection(f.b.forwards.MaxQueued(f.id))
+}
+
+func (f *Forward) claim(ctx context.Context) (_ *forwardClaim, st store.State, _ error) {
 	if f.b.cluster != nil {
 		if err := f.b.cluster.AllowForwards(ctx); err != nil {
 			return nil, st, err
 		}
 	}
-	k := &forwardClaim{answer: make(chan openedSession, 1)}
-	f.b.store.Claim(store.ClaimRequest{ClientID: f.id, Expiry: neverExpires, Connection: store.ForwardConnection(limit)}, k)
+	k := &forwardClaim{answer: make(chan openedSession, 1), ready: make(chan struct{}, 1)}
+	f.b.store.Claim(store.ClaimRequest{ClientID: f.id, Expiry: neverExpires, Connection: f.connection()}, k)
 	select {
 	case <-ctx.Done():
 		if k.givenUp.CompareAndSwap(false, true) {
@@ -208,6 +237,7 @@ func (f *Forward) claim(ctx context.Context, limit int64) (_ *forwardClaim, st s
 // forwardClaim is the store.ClusterSink of a forward without a connection.
 type forwardClaim struct {
 	answer  chan openedSession
+	ready   chan struct{} // wakes a forwardReader; buffered, for one wake-up
 	session store.Session
 	givenUp atomic.Bool // the first of claim and Claimed sets it
 	evicted atomic.Bool
@@ -224,13 +254,17 @@ func (k *forwardClaim) take(a openedSession) (_ *forwardClaim, st store.State, _
 func (k *forwardClaim) Claimed(s store.Session, st *store.State, err error) {
 	if k.givenUp.CompareAndSwap(false, true) {
 		k.answer <- openedSession{s, st, err}
-	} else if s != nil {
+	} else if s, ok := s.(store.ClusterSession); ok { // on a single broker that would detach the next claim
 		s.Detach(neverExpires, false, nil, 0)
 	}
 }
 
-func (k *forwardClaim) Evict()     { k.evicted.Store(true) }
-func (*forwardClaim) Ready()       {}
+func (k *forwardClaim) Evict() {
+	k.evicted.Store(true)
+	wake(k.ready)
+}
+
+func (k *forwardClaim) Ready()     { wake(k.ready) }
 func (*forwardClaim) HungUp() bool { return false }
 
 // awaitStore makes a call of the store, and waits for its result.

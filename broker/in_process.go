@@ -26,11 +26,7 @@ func (b *Broker) Publish(ctx context.Context, m Message) error {
 	if strings.HasPrefix(m.Topic, ForwardPrefix) || strings.HasPrefix(m.Topic, store.PresencePrefix) && b.options().SysClients {
 		return fmt.Errorf("publish to %q: the topic belongs to the broker", m.Topic)
 	}
-	return b.publish(ctx, &m, store.Inbound{})
-}
-
-func (b *Broker) publish(ctx context.Context, m *Message, in store.Inbound) error {
-	p, err := packet.NewPublish(m, uint32(b.now()/1e9))
+	p, err := packet.NewPublish(&m, uint32(b.now()/1e9))
 	if err != nil {
 		return fmt.Errorf("publish to %q: %w", m.Topic, err)
 	}
@@ -38,7 +34,7 @@ func (b *Broker) publish(ctx context.Context, m *Message, in store.Inbound) erro
 	if err != nil {
 		return err
 	}
-	if err := b.publishAndWait(ctx, p, in); err != nil {
+	if err := b.publishAndWait(ctx, store.Inbound{}, p); err != nil {
 		return err
 	}
 	if how == holdAcks {
@@ -47,28 +43,35 @@ func (b *Broker) publish(ctx context.Context, m *Message, in store.Inbound) erro
 	return nil
 }
 
-// publishAndWait publishes a message of the program, and waits for the store.
-func (b *Broker) publishAndWait(ctx context.Context, p *packet.Publish, in store.Inbound) error {
-	b.apiCalls.RLock()
-	if b.isClosed() {
-		b.apiCalls.RUnlock()
-		return ErrClosed
-	}
-	w := b.borrow()
-	result := make(publishResult, 1)
-	w.ownCounts().Received(p)
-	out, err := w.publishKept(p, in, result)
-	b.giveBack(w)
-	b.apiCalls.RUnlock()
-	if out == pending {
-		select {
-		case err = <-result:
-		case <-ctx.Done():
-			return ctx.Err()
+// publishAndWait publishes messages of the program to one topic, and waits for the store.
+func (b *Broker) publishAndWait(ctx context.Context, in store.Inbound, all ...*packet.Publish) error {
+	results := make(publishResult, len(all))
+	closed := b.withWorker(func(w *worker) {
+		for _, p := range all {
+			w.ownCounts().Received(p)
+			out, err := w.publishKept(p, in, results)
+			if out != pending {
+				results <- err
+			}
 		}
+	})
+	if closed != nil {
+		return closed
 	}
-	if err != nil && err != store.ErrUnmatched {
-		return fmt.Errorf("publish to %q: %w", p.Topic(), err)
+	for _, p := range all {
+		var err error
+		if len(results) > 0 { // a result counts even if ctx has ended
+			err = <-results
+		} else {
+			select {
+			case err = <-results:
+			case <-ctx.Done():
+				return ctx.Err()
+			}
+		}
+		if err != nil && err != store.ErrUnmatched {
+			return fmt.Errorf("publish to %q: %w", p.Topic(), err)
+		}
 	}
 	return nil
 }
@@ -279,17 +282,14 @@ func (l *Subscription) end() {
 
 // handOn gives the messages of a shared subscription to its other members.
 func (l *Subscription) handOn() {
-	b := l.b
-	b.apiCalls.RLock()
-	defer b.apiCalls.RUnlock()
-	if !l.filter.Shared() || b.isClosed() {
+	if !l.filter.Shared() {
 		return
 	}
-	w := b.borrow()
-	defer b.giveBack(w)
-	for x := (&handover{from: l.s}); !x.finished; {
-		x.step(w)
-	}
+	_ = l.b.withWorker(func(w *worker) { // a closed broker has no other members
+		for x := (&handover{from: l.s}); !x.finished; {
+			x.step(w)
+		}
+	})
 }
 
 // deliver queues a message for f. The session has no window, so all its messages wait. The caller holds its lock.

@@ -71,7 +71,8 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 	s.mu.Lock()
 	io := s.connection()
 	i.Expiry = b.limitedExpiry(s, s.store != nil && s.forward)
-	if io != nil {
+	i.Connected = s.reachable()
+	if i.Connected {
 		since, i.Version, i.PublishOut, i.PayloadOut = s.since, s.ver, s.messages, s.payload
 	}
 	i.Subscriptions = len(s.subs.All())
@@ -81,7 +82,7 @@ func (b *Broker) info(s *session, c *conn) SessionInfo {
 	if io == nil {
 		return i
 	}
-	i.Connected, i.Outbound = true, io.Queued()
+	i.Outbound = io.Queued()
 	i.Address, i.Listener = io.RemoteAddr(), io.Listener().URL()
 	if c != nil && c.io == io {
 		i.PublishIn, i.PayloadIn = c.messages.Load(), c.payload.Load()

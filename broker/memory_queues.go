@@ -103,7 +103,7 @@ func (h *memoryQueues) limits(o *Options, s *session) sess.Limits {
 // queueLimits returns the limits of a session's queue as they are configured. The caller holds s.mu.
 func (s *session) queueLimits(o *Options) sess.Limits {
 	l := o.limits()
-	if sub := s.inProcess(); sub != nil && sub.limit > 0 {
+	if sub, ok := s.inProcess().(*Subscription); ok && sub.limit > 0 {
 		l.Messages = sub.limit
 	}
 	return l

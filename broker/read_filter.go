@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // ReadFilter is an Authorizer that can deny single messages to a subscriber. While Filters returns true, the broker
@@ -26,10 +27,16 @@ type GrantKeeper interface {
 	ParseGrant(text string) any
 }
 
+// localReader takes the messages of a session within the process: a Subscription or a forwardReader.
+type localReader interface {
+	// deliver is called with the lock of the session.
+	deliver(w *worker, p *packet.Publish, f *sendOptions)
+}
+
 // readPermission remembers which topics the client of a session may read.
 type readPermission struct {
-	local *Subscription // set for an in-process subscription, which may read everything
-	who   *Client       // nil: everything may be read
+	local localReader // it may read everything
+	who   *Client     // nil: everything may be read
 
 	resends map[string]bool // by topic; see authorizeResends
 
@@ -154,8 +161,8 @@ func (c *conn) updateReadPermission(w *worker) {
 	c.s.mu.Unlock()
 }
 
-// inProcess returns the in-process subscription, or nil.
-func (a *liveState) inProcess() *Subscription {
+// inProcess returns what reads the session in place of a connection, or nil.
+func (a *liveState) inProcess() localReader {
 	if a.permission == nil {
 		return nil
 	}

@@ -158,6 +158,19 @@ func (r *registry) tryAcquire(s *session, o *conn) bool {
 	return true
 }
 
+// tryAdd adds a new session with its owner, unless its client identifier has one.
+func (r *registry) tryAdd(s *session, o *conn) bool {
+	sh := r.shard(s.ClientID())
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if sh.sessions.Get(s.ClientID()) != nil {
+		return false
+	}
+	s.owner = o
+	sh.sessions.Put(s)
+	return true
+}
+
 // replace puts a new session in the place of one that has ended. The owner and the waiting connections stay.
 func (r *registry) replace(old, s *session) {
 	sh := r.shard(old.ClientID())

@@ -164,3 +164,16 @@ func (b *Broker) giveBack(w *worker) {
 	w.access = AccessRequest{}
 	b.net.Return(w.turn)
 }
+
+// withWorker calls f with a borrowed worker, unless the broker is closed. The broker does not close meanwhile.
+func (b *Broker) withWorker(f func(*worker)) error {
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	if b.isClosed() {
+		return ErrClosed
+	}
+	w := b.borrow()
+	defer b.giveBack(w)
+	f(w)
+	return nil
+}

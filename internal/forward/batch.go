@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
-	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // BatchOptions configure Queue.Batches. The session must have Patient filters.
@@ -38,6 +40,9 @@ type BatchOptions struct {
 	Rehearse func(context.Context, *Message) error
 }
 
+// windowBytes limits the messages that a worker has fetched and not acknowledged; less on a small machine.
+const windowBytes = 8 << 20
+
 // ErrNoRoom is returned by a writer that gives up a batch because the disk is full.
 var ErrNoRoom = errors.New("the disk has no room for the messages")
 
@@ -53,21 +58,25 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 	if o.LookAhead {
 		window = max(window, int(budget.OfProgram().Share(lookAhead)))
 	}
-	c, err := q.Connect(ctx, uint16(window))
+	b := &batcher{Queue: q, BatchOptions: o, write: write, arrived: make(chan struct{}, 1)}
+	err := q.attach(ctx, func() (err error) {
+		b.reader, err = hidden.Get(q.Broker).ReadForward(ctx, q.id, uint16(window), int(budget.OfProgram().Share(windowBytes)))
+		return err
+	})
 	if err != nil {
 		return err
 	}
-	// The reader never waits for the writer, so that a lost session stops a write. The window limits what it holds.
+	defer q.detach()
+	defer b.reader.Close()
+	// Fetching never waits for the writer, so that a lost session stops a write.
 	ctx, stop := context.WithCancelCause(ctx)
-	b := &batcher{Queue: q, BatchOptions: o, conn: c, write: write, arrived: make(chan struct{}, 1)}
 	var reading sync.WaitGroup
-	reading.Go(func() { stop(b.read()) })
+	reading.Go(func() { stop(b.fetch(ctx)) })
 	if o.Hurry != nil {
 		b.hurried = make(chan struct{})
 		reading.Go(func() { b.watchHurry(ctx) })
 	}
 	defer reading.Wait()
-	defer c.Close()
 	defer stop(nil)
 	q.enter(Idle)
 	if q.spec.Holds {
@@ -87,13 +96,13 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 type batcher struct {
 	*Queue
 	BatchOptions
-	conn  *Conn
-	write func(context.Context, []Message) error
+	reader store.ForwardReader
+	write  func(context.Context, []Message) error
 
 	arrived chan struct{} // buffered, for one wake-up
 	hurried chan struct{} // nil without Hurry
 	inboxMu sync.Mutex
-	inbox   []Packet
+	inbox   []store.Fetched
 
 	batch    []held // in the order of the queue; during an inquiry it has more than one write takes
 	messages []Message
@@ -104,7 +113,6 @@ type batcher struct {
 type held struct {
 	Message
 	id      uint16
-	qos2    bool
 	lsn     uint64
 	arrived time.Time
 	size    int
@@ -112,9 +120,9 @@ type held struct {
 	doubt
 }
 
-func (b *batcher) read() error {
+func (b *batcher) fetch(ctx context.Context) error {
 	for {
-		all, err := b.conn.Read()
+		all, err := b.reader.Fetch(ctx)
 		if err != nil {
 			return err
 		}
@@ -188,56 +196,47 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	b.inboxMu.Lock()
 	some := b.inbox
 	b.inboxMu.Unlock()
-	var answers []byte
+	var unwanted []uint16
 	now, taken := time.Now(), 0
-	for _, x := range some {
-		switch p := x.Packet.(type) {
-		case *packet.Ack: // the session of a former bridge may have QoS 2 messages in flight
-			answers = packet.AppendAck(answers, packet.PUBCOMP, packet.V5, p.ID, packet.Success)
-		case *packet.Publish:
-			if full = len(b.batch) > 0 && *size+len(p.Bytes()) > b.Bytes; full {
-				break
-			}
-			h := held{Message: x.Message(), id: p.ID, lsn: x.Stamp.LSN, arrived: now, size: len(p.Bytes())}
-			b.recognize(&h)
-			h.qos2 = p.QoS() == 2
-			if b.Wants == nil || b.Wants(&h.Message) {
-				b.batch, *size = append(b.batch, h), *size+len(p.Bytes())
-			} else {
-				answers = h.acknowledge(answers)
-			}
-		}
-		if full {
+	for ; taken < len(some) && !full; taken++ {
+		x := &some[taken]
+		if full = len(b.batch) > 0 && *size+len(x.Msg.Bytes()) > b.Bytes; full {
 			break
 		}
-		taken++
-		if len(b.batch) >= b.Messages || *size >= b.Bytes {
-			full = true
-			break
+		h := held{Message: b.message(x), id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes())}
+		b.recognize(&h)
+		if b.Wants == nil || b.Wants(&h.Message) {
+			b.batch, *size = append(b.batch, h), *size+h.size
+		} else {
+			unwanted = append(unwanted, h.id)
 		}
+		full = len(b.batch) >= b.Messages || *size >= b.Bytes
 	}
 	b.inboxMu.Lock()
 	clear(b.inbox[:taken])
 	b.inbox = b.inbox[taken:]
 	b.inboxMu.Unlock()
-	return full, b.answer(answers)
+	return full, b.acknowledge(unwanted)
 }
 
-func (h *held) acknowledge(answers []byte) []byte {
-	switch {
-	case h.id == 0:
-		return answers
-	case h.qos2:
-		return packet.AppendAck(answers, packet.PUBREC, packet.V5, h.id, packet.Success)
+// message returns what was fetched, or the message in it if it is a record that Retry has published.
+func (b *batcher) message(x *store.Fetched) Message {
+	m := newMessage(x.Msg, x.Stamp)
+	m.Retain, m.Expiry = x.Retain, x.Expiry
+	if !strings.HasPrefix(m.Topic, store.ForwardPrefix) {
+		return m
 	}
-	return packet.AppendAck(answers, packet.PUBACK, packet.V5, h.id, packet.Success)
+	if r, ok := restore(m.Payload); ok {
+		m.Message, m.Time, m.Client = r.Message, r.Time, r.Client
+	}
+	return m
 }
 
-func (b *batcher) answer(answers []byte) (err error) {
-	if len(answers) > 0 {
-		_, err = b.conn.Write(answers)
+func (b *batcher) acknowledge(ids []uint16) error {
+	if len(ids) == 0 {
+		return nil
 	}
-	return err
+	return b.reader.Ack(ids...)
 }
 
 // awaitCommit waits for the last message of the batch, if the options ask for that.
@@ -264,7 +263,7 @@ func (b *batcher) deliver(ctx context.Context) error {
 	}
 }
 
-// step makes one attempt, or pauses. Its error ends the connection.
+// step makes one attempt, or pauses. Its error ends Batches.
 func (b *batcher) step(ctx context.Context, x *round) error {
 	if b.batch[0].refusals > 0 {
 		return b.inquire(ctx, x)
@@ -350,10 +349,10 @@ func (b *batcher) dropOutdated() {
 
 // acknowledgeDone acknowledges the messages that are done, and removes them from the batch.
 func (b *batcher) acknowledgeDone() error {
-	var answers []byte
+	var ids []uint16
 	for i := range b.batch {
 		if b.batch[i].done {
-			answers = b.batch[i].acknowledge(answers)
+			ids = append(ids, b.batch[i].id)
 		}
 	}
 	if first := slices.IndexFunc(b.batch, func(h held) bool { return !h.done }); first > 0 { // so the others need not move
@@ -361,7 +360,7 @@ func (b *batcher) acknowledgeDone() error {
 		b.batch = b.batch[first:]
 	}
 	b.batch = slices.DeleteFunc(b.batch, func(h held) bool { return h.done })
-	return b.answer(answers)
+	return b.acknowledge(ids)
 }
 
 // drop counts a message that is acknowledged without being written.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
 )
 
@@ -346,7 +347,7 @@ func (b *batcher) stepBack(ctx context.Context) {
 	for i := range b.batch {
 		h := &b.batch[i]
 		wrapped, err := encode(rejected(&h.Message, ""))
-		if err != nil || b.session.Publish(ctx, b.retryTopic(), wrapped) != nil {
+		if err != nil || hidden.Get(b.Broker).Requeue(ctx, b.retryTopic(), wrapped) != nil {
 			return // the others stay, and wait
 		}
 		h.done = true

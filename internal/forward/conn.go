@@ -9,7 +9,6 @@ import (
 	"math"
 	"net"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
@@ -17,8 +16,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// Conn is an MQTT 5 connection to the session of a forward. It has no keep alive. One goroutine may read while another
-// one writes.
+// Conn is an MQTT 5 connection to the session of a forward, for a bridge, which passes on the packet identifiers and
+// the handshakes of both sides. It has no keep alive. One goroutine may read while another one writes.
 type Conn struct {
 	// Connack is the broker's answer to the CONNECT.
 	Connack *packet.Connack
@@ -152,19 +151,26 @@ func (c *Conn) Close() {
 }
 
 // Message returns the message of a PUBLISH. Its payload shares the memory of the packet.
-func (p Packet) Message() (m Message) {
-	p.Packet.(*packet.Publish).View(&m.Message)
-	m.Time = time.Now()
-	if s := p.Stamp; s.Millis != 0 {
-		m.QoS, m.Client, m.Mark, m.Time = s.QoS, s.Publisher, Mark{s.Position, s.Millis}, time.UnixMilli(s.Millis)
-	}
-	for _, u := range m.User {
-		if u.Key != TimeProperty {
-			continue
-		}
-		if ms, err := strconv.ParseInt(u.Value, 10, 64); err == nil && ms > 0 && ms < m.Time.UnixMilli() {
-			m.Time = time.UnixMilli(ms)
-		}
+func (p Packet) Message() Message {
+	m := newMessage(p.Packet.(*packet.Publish), p.Stamp.Stamp)
+	if p.Stamp.Millis != 0 {
+		m.QoS = p.Stamp.QoS
 	}
 	return m
+}
+
+// unwrap returns the message in a record that Retry has published.
+func unwrap(p *packet.Publish, stamp stampframe.Stamp) Packet {
+	r, ok := restore(p.Payload())
+	if !ok {
+		return Packet{p, stamp}
+	}
+	stamp.QoS, stamp.Publisher = r.Message.QoS, r.Client
+	o := packet.PublishOpts{QoS: p.QoS(), Retain: r.Message.Retain, Dup: p.Dup(), ID: p.ID}
+	b := packet.AppendMessage(nil, &r.Message, packet.V5, o)
+	inner, _, err := packet.Parse(b, 0, packet.V5)
+	if err != nil {
+		return Packet{p, stamp}
+	}
+	return Packet{inner, stamp}
 }

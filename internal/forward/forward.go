@@ -2,13 +2,14 @@
 // a worker that reads it. The worker acknowledges a message when its destination has it.
 //
 // A Set runs the forwards of a broker, each by its Spec. A worker gets a Queue. A bridge speaks MQTT on Queue.Connect;
-// all other workers call Queue.Batches. The packages below this one are the workers.
+// all other workers call Queue.Batches, which fetches directly. The packages below this one are the workers.
 package forward
 
 import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -80,6 +81,25 @@ type Message struct {
 	Client string
 	// Mark is its place in the queue.
 	Mark Mark
+}
+
+// newMessage returns a message whose payload shares the memory of p. The stamp may be zero.
+func newMessage(p *packet.Publish, s store.Stamp) (m Message) {
+	p.View(&m.Message)
+	m.Time = time.UnixMilli(s.Millis)
+	if s.Millis == 0 {
+		m.Time = time.Now()
+	}
+	m.Client, m.Mark = s.Publisher, Mark{s.Position, s.Millis}
+	for _, u := range m.User {
+		if u.Key != TimeProperty {
+			continue
+		}
+		if ms, err := strconv.ParseInt(u.Value, 10, 64); err == nil && ms > 0 && ms < m.Time.UnixMilli() {
+			m.Time = time.UnixMilli(ms)
+		}
+	}
+	return m
 }
 
 // TimeProperty is the user property with which a bridge passes on the Time of a message, in Unix milliseconds.

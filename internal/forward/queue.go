@@ -48,7 +48,6 @@ type session interface {
 	Held() bool
 	Leave()
 	Dial() (net.Conn, error)
-	Publish(ctx context.Context, topic string, payload []byte) error
 	AwaitCommit(ctx context.Context, lsn uint64) error
 	Now() time.Time
 	Oldest() time.Time
@@ -75,23 +74,34 @@ func (q *Queue) Except() []string { return q.spec.Except }
 // like those of an absent client.
 //
 // In a cluster a new connection proves that this node still runs the forward.
-func (q *Queue) Connect(ctx context.Context, window uint16) (*Conn, error) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	if err := q.hold(ctx); err != nil {
-		return nil, err
-	}
-	c, err := connect(ctx, q.session, q.id, window)
+func (q *Queue) Connect(ctx context.Context, window uint16) (c *Conn, _ error) {
+	err := q.attach(ctx, func() (err error) {
+		c, err = connect(ctx, q.session, q.id, window)
+		return err
+	})
 	if err != nil {
 		return nil, err
 	}
-	c.retry, q.connected = q.retryTopic(), true
-	c.closed = func() {
-		q.mu.Lock()
-		defer q.mu.Unlock()
-		q.connected = false
-	}
+	c.retry, c.closed = q.retryTopic(), q.detach
 	return c, nil
+}
+
+// attach gives the session to the connection or the reader that open makes, until detach.
+func (q *Queue) attach(ctx context.Context, open func() error) error {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	err := q.hold(ctx)
+	if err == nil {
+		err = open()
+	}
+	q.connected = q.connected || err == nil
+	return err
+}
+
+func (q *Queue) detach() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.connected = false
 }
 
 // keep holds the session, unless the worker has a connection.

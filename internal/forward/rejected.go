@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,13 +17,14 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
-	"github.com/myelin-mqtt/myelin/internal/core/stampframe"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // A rejected message is published, with its reason, to the topic of a second session. To retry it, the same record is
-// published to a topic of the first one, and Conn.Read unwraps it.
+// published to a topic of the first one, whose worker restores it.
 
 const (
 	// MaxRejected is how many rejected messages a forward keeps, and how many it rejects in a row before it waits.
@@ -140,13 +142,15 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 		q.aside.Leave()
 	}
 	if extra := s.Queued + s.Inflight + 1 - MaxRejected; extra > 0 && err == nil {
-		err = q.readAside(ctx, extra, func(r *Rejected, _ []byte) (bool, error) {
-			q.Dropped(dropRejected, r.Message.Topic)
+		err = q.readAside(ctx, extra, func(records [][]byte) (bool, error) {
+			for range records {
+				q.Dropped(dropRejected, "")
+			}
 			return true, nil
 		})
 	}
 	if err == nil {
-		err = q.aside.Publish(ctx, q.asideID(), record)
+		err = hidden.Get(q.Broker).Requeue(ctx, q.asideID(), record)
 	}
 	if err == nil {
 		q.session.Tap(broker.MessageSetAside, m.Message.Topic, m.Message.Payload, m.Reason)
@@ -154,49 +158,47 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 	return err
 }
 
-// readAside calls f for the oldest rejected messages, and removes those for which it returns true. It stops early if
-// more bytes stay than a connection can have in flight. The caller holds asideMu.
-func (q *Queue) readAside(ctx context.Context, limit int, f func(r *Rejected, record []byte) (remove bool, _ error)) error {
-	s, _ := q.Broker.Session(q.asideID())
-	left, kept := min(limit, s.Queued+s.Inflight), 0
+// readAside calls f with the oldest records, some at a time, and removes them if it returns true. It stops early if
+// maxListed of them or maxListedBytes stay. The caller holds asideMu.
+func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byte) (remove bool, _ error)) error {
+	left, kept, keptBytes := min(limit, q.countAside()), 0, 0
 	if left == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Minute)
-	defer cancel()
-	c, err := connect(ctx, q.aside, q.asideID(), uint16(min(left, 2*MaxRejected)))
+	r, err := hidden.Get(q.Broker).ReadForward(ctx, q.asideID(), maxListed, maxListedBytes)
 	if err != nil {
 		return err
 	}
-	defer c.Close()
-	for left > 0 && kept < maxListed {
-		all, err := c.Read()
-		for _, x := range all {
-			p, ok := x.Packet.(*packet.Publish)
-			if !ok || left == 0 {
-				continue
-			}
-			var r Rejected
-			left--
-			if json.Unmarshal(p.Payload(), &r) != nil {
-				r.Reason = "the record is damaged"
-			}
-			switch remove, err := f(&r, p.Payload()); {
-			case err != nil:
-				return err
-			case !remove:
-				kept += len(p.Payload())
-			default:
-				if _, err := c.Write(packet.AppendAck(nil, packet.PUBACK, packet.V5, p.ID, packet.Success)); err != nil {
-					return err
-				}
-			}
+	defer r.Close()
+	for left > 0 && kept < maxListed && keptBytes < maxListedBytes {
+		limited, cancel := context.WithTimeout(ctx, editTime)
+		all, err := r.Fetch(limited)
+		cancel()
+		if err != nil {
+			return err
+		}
+		all = all[:min(len(all), left)]
+		records, ids, size := make([][]byte, len(all)), make([]uint16, len(all)), 0
+		for i, x := range all {
+			records[i], ids[i], size = x.Msg.Payload(), x.ID, size+int(store.MessageSize(x.Msg))
+		}
+		remove, err := f(records)
+		if err == nil && remove {
+			err = r.Ack(ids...)
+		} else {
+			kept, keptBytes = kept+len(all), keptBytes+size
 		}
 		if err != nil {
 			return err
 		}
+		left = min(left-len(all), q.countAside()-kept) // the store may have dropped some meanwhile
 	}
 	return nil
+}
+
+func (q *Queue) countAside() int {
+	s, _ := q.Broker.Session(q.asideID())
+	return s.Queued + s.Inflight
 }
 
 // listing is the last answer of Rejected. The page asks every second, and each connection writes to the disk.
@@ -206,8 +208,11 @@ type listing struct {
 	bytes    int64
 }
 
-// maxListed limits the bytes of the messages that Rejected returns.
-const maxListed = 2 << 20
+// These limit the messages that Rejected returns, and those that Retry moves at a time.
+const (
+	maxListed      = 1000
+	maxListedBytes = 2 << 20
+)
 
 // Rejected returns the oldest messages that are set aside, up to a few megabytes. Any node can answer.
 func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
@@ -217,8 +222,15 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 	if k := q.listed.Value(); k != nil && k.messages == s.Queued+s.Inflight && k.bytes == s.Bytes {
 		return slices.Clone(k.all), nil
 	}
-	err = q.readAside(ctx, 2*MaxRejected, func(r *Rejected, _ []byte) (bool, error) {
-		all = append(all, *r)
+	size := 0
+	err = q.readAside(ctx, maxListed, func(records [][]byte) (bool, error) {
+		for ; len(records) > 0 && size < maxListedBytes; records = records[1:] {
+			var r Rejected
+			if json.Unmarshal(records[0], &r) != nil {
+				r.Reason = "the record is damaged"
+			}
+			all, size = append(all, r), size+len(records[0])
+		}
 		return false, nil
 	})
 	if err == nil {
@@ -235,36 +247,28 @@ func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	q.asideMu.Lock()
 	defer q.asideMu.Unlock()
 	q.Forwarded(0)
-	err = q.readAside(ctx, 2*MaxRejected, func(_ *Rejected, record []byte) (bool, error) {
-		err := q.session.Publish(ctx, q.retryTopic(), record)
+	err = q.readAside(ctx, math.MaxInt, func(records [][]byte) (bool, error) {
+		err := hidden.Get(q.Broker).Requeue(ctx, q.retryTopic(), records...)
 		if err == nil {
-			n++
+			n += len(records)
 		}
 		return true, err
 	})
 	return n, err
 }
 
-// unwrap returns the message in a record that Retry has published. It keeps its time and its publisher, and does not
-// expire.
-func unwrap(p *packet.Publish, stamp stampframe.Stamp) Packet {
-	var r Rejected
-	if json.Unmarshal(p.Payload(), &r) != nil {
-		return Packet{p, stamp}
-	}
-	m := r.Message
+// restore decodes a record that Retry has published. The message keeps its time and its publisher, and does not expire.
+func restore(record []byte) (r Rejected, ok bool) {
+	err := json.Unmarshal(record, &r)
+	m, millis := &r.Message, r.Time.UnixMilli()
 	m.User = slices.DeleteFunc(m.User, func(u packet.UserProperty) bool { return u.Key == TimeProperty })
-	m.User = append(m.User, packet.UserProperty{Key: TimeProperty, Value: strconv.FormatInt(r.Time.UnixMilli(), 10)})
-	stamp.QoS, stamp.Publisher, m.HasExpiry = m.QoS, r.Client, false
-	b := packet.AppendMessage(nil, &m, packet.V5, packet.PublishOpts{QoS: p.QoS(), Retain: m.Retain, Dup: p.Dup(), ID: p.ID})
-	inner, _, err := packet.Parse(b, 0, packet.V5)
-	if err != nil {
-		return Packet{p, stamp}
-	}
-	return Packet{inner, stamp}
+	m.User = append(m.User, packet.UserProperty{Key: TimeProperty, Value: strconv.FormatInt(millis, 10)})
+	m.HasExpiry, m.Expiry, r.Time = false, 0, time.UnixMilli(millis)
+	return r, err == nil
 }
 
-// skip sets the first message of the queue aside, and stores it in skipped. The worker must not run.
+// skip sets the first message of the queue aside, and stores it in skipped. The worker must not run. It speaks MQTT,
+// because the message may be in the middle of a bridge's handshake.
 func (q *Queue) skip(ctx context.Context, skipped *Rejected) error {
 	if q.spec.Holds {
 		return errHolds

@@ -40,13 +40,7 @@ func Parse(body []byte) (s Stamp, ok bool) {
 	if len(body) < head {
 		return s, false
 	}
-	s.Stamp, _ = store.ParseStamp(body[head:]) // a copy of a retained message may have none
 	s.QoS, s.LSN = packet.QoS(body[0]), binary.BigEndian.Uint64(body[1:])
-	if s.Millis == 0 {
-		s.Millis = int64(binary.BigEndian.Uint64(body[9:]))
-	}
-	if s.Position == 0 {
-		s.Position = s.LSN
-	}
+	s.Stamp = store.StampIn(body[head:], s.LSN, int64(binary.BigEndian.Uint64(body[9:])))
 	return s, true
 }

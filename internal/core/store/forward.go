@@ -1,6 +1,8 @@
 package store
 
 import (
+	"cmp"
+	"context"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -141,6 +143,13 @@ func ParseStamp(b []byte) (Stamp, bool) {
 	return Stamp{int64(millis), position, string(b[1+n+m:])}, true
 }
 
+// StampIn returns the stamp in the note of a stored message, with its position. A copy of a retained message may have
+// none, and gets the time millis.
+func StampIn(note []byte, lsn uint64, millis int64) Stamp {
+	s, _ := ParseStamp(note)
+	return Stamp{cmp.Or(s.Millis, millis), cmp.Or(s.Position, lsn), s.Publisher}
+}
+
 // Pinned returns a message whose stamp, if it has one, keeps the position lsn in another store.
 func Pinned(m *packet.Publish, lsn uint64) *packet.Publish {
 	s, ok := ParseStamp(m.Note())
@@ -149,6 +158,27 @@ func Pinned(m *packet.Publish, lsn uint64) *packet.Publish {
 	}
 	s.Position = lsn
 	return s.On(m)
+}
+
+// ForwardReader reads the queue of a forward within the process. One goroutine may fetch while another acknowledges.
+type ForwardReader interface {
+	// Fetch waits for the next messages, and returns them in order. It begins with those that the last reader has not
+	// acknowledged. After an error the reader is of no further use.
+	Fetch(ctx context.Context) ([]Fetched, error)
+	// Ack removes messages from the queue by their Fetched.ID. A crash soon afterwards can bring them back.
+	Ack(ids ...uint16) error
+	// Close gives the session back, and waits until the acknowledgements are stored. No other call may be in progress.
+	Close()
+}
+
+// Fetched is a message from a ForwardReader.
+type Fetched struct {
+	Msg    *packet.Publish // it is shared with the store and with other sessions
+	Stamp  Stamp           // zero if the store does not have the message
+	LSN    uint64          // for Committer
+	Expiry uint32          // the rest of its expiry interval
+	ID     uint16
+	Retain bool
 }
 
 // Committer is implemented by an Engine whose Session.Next returns messages that a crash can still take back.

@@ -6,7 +6,6 @@
 package history
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"log/slog"
@@ -167,7 +166,7 @@ func (s *Store) work(ctx context.Context, q *forward.Queue, c Settings, configur
 // further one.
 const maxSkips = 64
 
-// intake takes the messages of one connection to the queue.
+// intake takes the messages of one reader of the queue.
 type intake struct {
 	*Store
 	Settings
@@ -198,7 +197,7 @@ func (in *intake) wants(m *forward.Message) bool {
 	if in.losing {
 		in.endGaps(m.Mark.Millis)
 	}
-	m.Payload, in.skipping = bytes.Clone(m.Payload), false // its buffer may also have large messages that are excluded
+	in.skipping = false
 	number := in.end + uint64(len(in.recent)) + 1
 	in.recent = append(in.recent, &Record{Message: m.Message, Client: m.Client, Millis: m.Mark.Millis, Number: number})
 	return true

@@ -1,0 +1,229 @@
+package broker
+
+import (
+	"context"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/qos"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/core/transport"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// forwardReader implements store.ForwardReader. It owns the session in place of a connection. What it has fetched is in
+// the window of the session, where the next reader or connection finds it.
+type forwardReader struct {
+	b        *Broker
+	s        *session
+	claim    *forwardClaim
+	maxBytes int
+	traced   *transport.Conn // tells taps the readers apart, and is never used
+	inbox    []store.Fetched // for the next Fetch; guarded by s.mu
+}
+
+// readerTime limits the wait for the store when a reader begins or ends.
+const readerTime = 10 * time.Second
+
+// ReadForward begins to read the queue of a forward. The reader fetches no further messages while this many, or these
+// bytes, are not acknowledged. The Forward must not be edited until the reader is closed.
+func (p forProgram) ReadForward(ctx context.Context, id string, messages uint16, bytes int) (store.ForwardReader, error) {
+	ctx, cancel := context.WithTimeout(ctx, readerTime)
+	defer cancel()
+	f, r := p.Forward(id), &forwardReader{b: p.b, maxBytes: bytes, traced: new(transport.Conn)}
+	err := r.open(ctx, f)
+	if err == nil {
+		err = r.use(func(w *worker) { r.resume(w, messages) })
+	}
+	if err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// open takes the session from the registry and from the store.
+func (r *forwardReader) open(ctx context.Context, f *Forward) (err error) {
+	b := r.b
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	if b.isClosed() {
+		return ErrClosed
+	}
+	r.s, err = f.acquire(ctx)
+	if err != nil {
+		return err
+	}
+	var st store.State
+	r.claim, st, err = f.claim(ctx)
+	if err == nil && b.cluster != nil {
+		f.held.Store(r.claim)
+		r.s.setStore(r.claim.session)
+		err = b.restore(r.s, &st)
+	}
+	if err == nil && len(r.s.subs.All()) == 0 { // the claim has created it
+		return errForwardEnded
+	}
+	return err
+}
+
+// use calls f with the lock of the session, unless the broker is closed.
+func (r *forwardReader) use(f func(*worker)) error {
+	return r.b.withWorker(func(w *worker) {
+		r.s.ensureLive()
+		r.s.mu.Lock()
+		f(w)
+		w.unlock(r.s)
+		w.completePublishes()
+	})
+}
+
+// resume prepares the window to be fetched again. A bridge with the same name may have left QoS 2 handshakes in it.
+func (r *forwardReader) resume(w *worker, messages uint16) {
+	s, send := r.s, &r.s.out.Send
+	var received []uint16
+	for id, x := range send.Unacked {
+		if x.Msg == nil {
+			received = append(received, id)
+		} else {
+			x.State = qos.Sent
+		}
+	}
+	r.finish(w, received)
+	send.MaxBytes, send.Pool = 0, &r.b.windows
+	send.Resume(messages, nil)
+	s.permission, s.since = &readPermission{local: r}, w.now
+	s.loggedDrops.Store(0)
+}
+
+// Fetch implements store.ForwardReader.
+func (r *forwardReader) Fetch(ctx context.Context) (all []store.Fetched, err error) {
+	for !r.claim.evicted.Load() {
+		err = r.use(func(w *worker) {
+			r.fill(w)
+			all, r.inbox = r.inbox, nil
+		})
+		if err != nil || len(all) > 0 {
+			return all, err
+		}
+		select {
+		case <-r.claim.ready:
+		case <-r.b.closed:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	return nil, store.ErrSessionLost
+}
+
+// fill moves messages to the inbox while the window has room. The caller holds s.mu, as for the next five.
+func (r *forwardReader) fill(w *worker) {
+	s, send := r.s, &r.s.out.Send
+	for id, x, ok := send.Next(); ok; id, x, ok = send.Next() {
+		r.hand(w, id, &x)
+	}
+	if s.countedMessages != 0 {
+		r.b.memoryQueues.update(s)
+	}
+	s.storeHasMore = true
+	for n := 1; n > 0 && s.storeHasMore && r.hasRoom(); {
+		n, s.storeHasMore = s.store.Next(w.next[:min(send.Room(), len(w.next))], w.now)
+		for _, d := range w.next[:n] {
+			x := qos.Slot{Msg: d.Msg, LSN: d.LSN, QoS: 1, Flags: d.Flags&^qos.Resend | qos.Durable}
+			r.hand(w, send.Send(x), &x)
+		}
+		clear(w.next[:n])
+	}
+}
+
+func (r *forwardReader) hasRoom() bool {
+	send := &r.s.out.Send
+	return send.Room() > 0 && send.Queued() == 0 && send.Bytes < r.maxBytes
+}
+
+// deliver takes a message that the store does not queue, because the disk is full or the cluster's format is too old.
+// It never overtakes stored ones.
+func (r *forwardReader) deliver(w *worker, p *packet.Publish, f *sendOptions) {
+	r.fill(w)
+	switch {
+	case r.hasRoom() && r.s.store.Tail() == 0:
+		x := qos.Slot{Msg: w.keep(p, &f.copies), QoS: 1, Flags: f.flags}
+		r.hand(w, r.s.out.Send.Send(x), &x)
+	case f.bypass:
+		w.lose(p, DropDiskFull)
+	default:
+		w.lose(p, DropSlow)
+	}
+	wake(r.claim.ready)
+}
+
+// hand adds a message of the window to the inbox. Diagnostics see it as a PUBLISH with QoS 1.
+func (r *forwardReader) hand(w *worker, id uint16, x *qos.Slot) {
+	m := store.Fetched{Msg: x.Msg, Expiry: w.remainingExpiry(x.Msg), ID: id, Retain: x.Flags&qos.Retain != 0}
+	if x.Flags&qos.Durable != 0 {
+		m.LSN, m.Stamp = x.LSN, store.StampIn(x.Msg.Note(), x.LSN, r.b.wallSecond(x.Msg.At).UnixMilli())
+	}
+	r.inbox = append(r.inbox, m)
+	n := w.ownCounts()
+	n.Out[1]++
+	n.BytesOut[1] += uint64(len(x.Msg.Payload()))
+	if w.wants(event.Sent) {
+		o := packet.PublishOpts{QoS: 1, Retain: m.Retain, Dup: x.Flags&qos.Resend != 0, ID: id, Expiry: m.Expiry, NoPayload: true}
+		r.emit(w, event.Sent, packet.AppendPublish(nil, x.Msg, packet.V5, o), x.Msg)
+	}
+}
+
+func (r *forwardReader) emit(w *worker, k event.Kind, head []byte, m *packet.Publish) {
+	w.emit(event.Event{Kind: k, ClientID: r.s.ClientID(), Conn: r.traced, Version: packet.V5, Head: head, Message: m})
+}
+
+// finish removes messages from the window and from the store.
+func (r *forwardReader) finish(w *worker, ids []uint16) {
+	for _, id := range ids {
+		if w.wants(event.PacketIn) {
+			r.emit(w, event.PacketIn, packet.AppendAck(nil, packet.PUBACK, packet.V5, id, packet.Success), nil)
+		}
+		x, _ := r.s.out.Send.Drop(id)
+		if x.Flags&qos.Durable != 0 {
+			w.finished = append(w.finished, x.LSN)
+		}
+	}
+	w.finishStored(r.s.store)
+	w.finished = w.finished[:0]
+}
+
+// Ack implements store.ForwardReader.
+func (r *forwardReader) Ack(ids ...uint16) error {
+	return r.use(func(w *worker) {
+		r.finish(w, ids)
+		if r.s.storeHasMore {
+			wake(r.claim.ready)
+		}
+	})
+}
+
+// Close implements store.ForwardReader.
+func (r *forwardReader) Close() {
+	if r.s == nil {
+		return
+	}
+	_ = r.use(func(w *worker) { // a closed broker has no sessions to give back
+		r.s.permission = nil
+		r.emit(w, event.Closed, nil, nil)
+	})
+	if r.claim != nil {
+		r.claim.Evict()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), readerTime)
+	defer cancel()
+	_ = awaitStore(ctx, func(c store.Completer) bool { // after an error the messages come again
+		done, gone := true, true
+		_ = r.b.withWorker(func(w *worker) {
+			if r.s.store != nil {
+				done, gone = r.b.shape.leave(w, r.s, "", c)
+			}
+			r.b.registry.release(r.s, gone)
+		})
+		return done
+	})
+}

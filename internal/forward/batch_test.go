@@ -1,0 +1,77 @@
+package forward
+
+import (
+	"context"
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/inprocess"
+	"github.com/myelin-mqtt/myelin/test/wait"
+)
+
+func TestWorkersShareThePayload(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		other := new(destination)
+		second := other.spec("a/#")
+		second.Name = "second"
+		must(t, s.Apply([]Spec{d.spec("a/#"), second}))
+		inprocess.Settle()
+		s.publish(1, "1")
+		if &d.expect(t, "1")[0].Payload[0] != &other.expect(t, "1")[0].Payload[0] {
+			t.Error("each worker has a copy")
+		}
+		if x, _ := s.o.Broker.Session(SessionOf("sink", "")); !x.Connected || x.Listener != "" {
+			t.Errorf("got %+v, want a session that is read without a connection", x)
+		}
+	})
+}
+
+// A bridge leaves one message after its PUBREC, and one before it.
+func TestASinkTakesOverTheHandshakesOfABridge(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		released := make(chan struct{})
+		bridge := Spec{Name: "sink", Filters: []store.ForwardFilter{{Filter: "a/#", QoS: 2}}}
+		bridge.Work = func(ctx context.Context, q *Queue) error {
+			c, err := q.Connect(ctx, 10)
+			if err != nil {
+				return err
+			}
+			defer c.Close()
+			for err == nil {
+				var all []Packet
+				all, err = c.Read()
+				for _, x := range all {
+					if p, ok := x.Packet.(*packet.Publish); !ok {
+						close(released)
+					} else if string(p.Payload()) == "1" {
+						_, _ = c.Write(packet.AppendAck(nil, packet.PUBREC, packet.V5, p.ID, packet.Success))
+					}
+				}
+			}
+			return err
+		}
+		must(t, s.Apply([]Spec{bridge}))
+		s.publish(2, "1 2")
+		<-released
+		must(t, s.Apply([]Spec{d.spec("a/#")}))
+		s.publish(1, "3")
+		d.expect(t, "2 3")
+		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
+	})
+}
+
+func TestASinkGoesOnAfterItsSessionWasEnded(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		b, id := s.o.Broker, SessionOf("sink", "")
+		if err := b.EndSession(id); err != broker.ErrConnected {
+			t.Fatalf("a session that is read ends with %v", err)
+		}
+		old := IncarnationOf(b, id)
+		must(t, s.interrupt("sink", func(q *Queue) error { return q.Delete() }))
+		wait.Until(t, "a new session", func() bool { return IncarnationOf(b, id) != "" && IncarnationOf(b, id) != old })
+		s.publish(1, "1")
+		d.expect(t, "1")
+	})
+}
