@@ -23,8 +23,8 @@ const (
 	LongName   Reason = "its name is too long"
 )
 
-// number returns the number for which a decoded value stands, or why there is none.
-func number(value any) (float64, Reason) {
+// Number returns the number for which a decoded value stands, or why there is none.
+func Number(value any) (float64, Reason) {
 	switch value := value.(type) {
 	case int:
 		return float64(value), ""

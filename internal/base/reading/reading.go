@@ -112,7 +112,7 @@ func walk(f Field, value any, yield func(Field) bool) bool {
 			}
 		}
 	default:
-		f.Number, f.Skipped = number(value)
+		f.Number, f.Skipped = Number(value)
 		return yield(f)
 	}
 	return true

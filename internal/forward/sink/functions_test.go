@@ -35,9 +35,11 @@ func TestFunctionsPassNullOn(t *testing.T) {
 			`round(payload.no)`, `float(payload.no) * 2`, `upper(trim(payload.no))`, `string(payload.no)`, `max(1, payload.no)`,
 			`split(payload.no, ",")[0]`, `map(payload.no, # * 2)`, `sum(payload.no)`, `payload.no | len()`, `-payload.no`,
 			`payload.no % 2`, `payload.no ** 2`, `payload.no[0:2]`, `round(first([]))`, `abs(find([1], # > 1))`,
-			`fromJSON(payload.no)`,
+			`fromJSON(payload.no)`, `sum(payload.l)`, `sum(payload.l, # * 2)`, `mean(payload.l)`, `max(payload.l)`, `1..payload.no`,
+			`find(payload.l, #.no)`,
 		},
 		"false":    {`len(payload.no) > 0`, `len(payload.no) == 0`, `upper(payload.no) == "A"`, `any(payload.no, # > 1) && true`},
+		"0":        {`count(payload.l, #.no)`, `len(filter(payload.l, #.no))`},
 		"true":     {`!hasPrefix(payload.no, "a")`, `lower(payload.no) == nil`, `len(payload.l) == 2`, `-payload.l[0] < 0`},
 		"7":        {`round(payload.no) ?? 7`, `int(payload.l[0]) + 6`, `reduce(payload.l[:1], #acc + #, 6)`},
 		"[1,null]": {`map(payload.l, abs(#))`},
@@ -48,6 +50,18 @@ func TestFunctionsPassNullOn(t *testing.T) {
 			if got != want {
 				t.Errorf("%s: got %s, want %s", source, got, want)
 			}
+		}
+	}
+}
+
+func TestCalculationsReadNumbersLikeSinks(t *testing.T) {
+	for source, want := range map[string]string{
+		`payload.s * 2`: "75.5", `payload.s - payload.on`: "36.75", `round(payload.s)`: "38", `int(payload.s)`: "37",
+		`float(payload.on)`: "1", `int(payload.no)`: "0", `int("007")`: "7", `payload.s + "1"`: `"37.751"`,
+	} {
+		got := evaluate(t, source, `{"s":"37.75","on":"ON","no":false}`)
+		if got != want {
+			t.Errorf("%s: got %s, want %s", source, got, want)
 		}
 	}
 }

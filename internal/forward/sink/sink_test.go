@@ -74,12 +74,13 @@ func TestHTTP(t *testing.T) {
 	})
 	s := start(t, "- {name: s, topics: ['a/{x}', 'a/+', '#'], except: [a/no], http: {url: '"+web.URL+"/{x}'}}")
 	s.publish("a/no", "1")
-	s.publish("a/b c", "{}", "bad", "moved", "\xff")
-	if got := s.drained(); got.Rejected != 1 || got.Forwarded != 3 {
+	s.publish("a/b c", "{}", "bad", "moved", "\xff", "1")
+	if got := s.drained(); got.Rejected != 1 || got.Forwarded != 4 {
 		t.Errorf("%+v", got)
 	}
-	web.expect(t, "/b%20c application/json {}", "/new text/plain; charset=utf-8 moved", "/b%20c application/octet-stream \xff")
-	if k := web.keys; k[0] == "" || k[0] != k[1] || len(slices.Compact(slices.Sorted(slices.Values(k)))) != 4 {
+	web.expect(t, "/b%20c application/json {}", "/new text/plain; charset=utf-8 moved", "/b%20c application/octet-stream \xff",
+		"/b%20c application/json 1")
+	if k := web.keys; k[0] == "" || k[0] != k[1] || len(slices.Compact(slices.Sorted(slices.Values(k)))) != 5 {
 		t.Errorf("each message needs one key of its own: %q", k)
 	}
 }

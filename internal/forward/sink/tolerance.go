@@ -1,0 +1,233 @@
+package sink
+
+import (
+	"encoding/json"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/expr-lang/expr/ast"
+	"github.com/expr-lang/expr/vm/runtime"
+
+	"github.com/myelin-mqtt/myelin/internal/base/expression"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+)
+
+// The names of the functions that tolerance inserts. A source cannot spell them.
+const (
+	memberFunction    = "(member)"
+	operatorFunction  = "(operator)"
+	openFunction      = "(open)"
+	decodableFunction = "(decodable)"
+	numberFunction    = "(number)"
+	completeFunction  = "(complete)"
+)
+
+// tolerance rewrites the operations that would fail for null.
+type tolerance struct{ variables int }
+
+// Visit implements ast.Visitor.
+func (t *tolerance) Visit(node *ast.Node) {
+	switch n := (*node).(type) {
+	case *ast.MemberNode:
+		if !n.Method {
+			call(node, memberFunction, n.Node, n.Property)
+		}
+	case *ast.BuiltinNode:
+		t.builtin(node, n)
+	case *ast.SliceNode:
+		t.passNull(node, &n.Node)
+	case *ast.ConditionalNode:
+		truth(&n.Cond)
+	case *ast.UnaryNode:
+		if n.Operator == "!" || n.Operator == "not" {
+			truth(&n.Node)
+		} else {
+			t.passNull(node, &n.Node)
+		}
+	case *ast.BinaryNode:
+		switch n.Operator {
+		case "&&", "and", "||", "or":
+			truth(&n.Left)
+			truth(&n.Right)
+		case "<", "<=", ">", ">=", "+", "-", "*", "/":
+			if expression.Open(n.Left) || expression.Open(n.Right) {
+				call(node, operatorFunction, &ast.StringNode{Value: n.Operator}, n.Left, n.Right)
+			}
+		case "%", "**", "^", "..":
+			t.passNull(node, &n.Left, &n.Right)
+		}
+	}
+}
+
+// builtin adapts the arguments of a function to what devices send.
+func (t *tolerance) builtin(node *ast.Node, n *ast.BuiltinNode) {
+	if len(n.Arguments) == 0 || n.Name == "type" || n.Name == "toJSON" { // these two have an answer for null
+		return
+	}
+	subject := &n.Arguments[0]
+	predicate, hasPredicate := n.Arguments[len(n.Arguments)-1].(*ast.PredicateNode)
+	switch n.Name {
+	case "fromJSON":
+		call(subject, decodableFunction, *subject)
+	case "split", "splitAfter":
+		if len(n.Arguments) == 2 {
+			n.Arguments = append(n.Arguments, &ast.IntegerNode{Value: reading.MaxValues}) // so that the list fits the memory
+		}
+	case "float", "int", "round", "floor", "ceil", "abs":
+		if expression.Open(*subject) || (*subject).Type().Kind() == reflect.String {
+			call(subject, numberFunction, *subject)
+		}
+	case "sum", "mean", "median", "min", "max":
+		if hasPredicate {
+			n.Arguments = []ast.Node{&ast.BuiltinNode{Name: "map", Arguments: n.Arguments}}
+			subject = &n.Arguments[0]
+			t.builtin(subject, (*subject).(*ast.BuiltinNode))
+		}
+		call(subject, completeFunction, *subject)
+	case "filter", "count", "all", "any", "one", "none", "find", "findLast", "findIndex", "findLastIndex":
+		if hasPredicate {
+			truth(&predicate.Node)
+		}
+	}
+	var arguments []*ast.Node
+	for i := range n.Arguments {
+		if _, isPredicate := n.Arguments[i].(*ast.PredicateNode); !isPredicate {
+			arguments = append(arguments, &n.Arguments[i])
+		}
+	}
+	t.passNull(node, arguments...)
+}
+
+// call replaces a node with the call of an inserted function.
+func call(node *ast.Node, name string, arguments ...ast.Node) {
+	ast.Patch(node, &ast.CallNode{Callee: &ast.IdentifierNode{Value: name}, Arguments: arguments})
+}
+
+// truth makes a condition false if it is null.
+func truth(n *ast.Node) {
+	if expression.Open(*n) {
+		ast.Patch(n, &ast.BinaryNode{Operator: "==", Left: *n, Right: &ast.BoolNode{Value: true}})
+	}
+}
+
+// passNull makes a node null if one of its operands is. It rewrites `f(a)` to `open(let x = a; x == nil ? nil : f(x))`.
+func (t *tolerance) passNull(node *ast.Node, operands ...*ast.Node) {
+	guarded := *node
+	for _, operand := range operands {
+		if !mayBeNull(*operand) {
+			continue
+		}
+		t.variables++
+		name := "(operand" + strconv.Itoa(t.variables) + ")"
+		null := &ast.BinaryNode{Operator: "==", Left: &ast.IdentifierNode{Value: name}, Right: &ast.NilNode{}}
+		choice := &ast.ConditionalNode{Cond: null, Exp1: &ast.NilNode{}, Exp2: guarded}
+		guarded = &ast.VariableDeclaratorNode{Name: name, Value: *operand, Expr: choice}
+		ast.Patch(operand, &ast.IdentifierNode{Value: name})
+	}
+	if guarded != *node {
+		call(node, openFunction, guarded)
+	}
+}
+
+// mayBeNull reports whether a node depends on the message, or looks for an element that a list may lack.
+func mayBeNull(n ast.Node) bool {
+	f, ok := n.(*ast.BuiltinNode)
+	return expression.Open(n) || ok && slices.Contains([]string{"first", "last", "find", "findLast", "get"}, f.Name)
+}
+
+// open returns its argument. It hides the type from the compiler, whose code for that type would fail for null.
+func open(a ...any) (any, error) { return a[0], nil }
+
+// decodable returns its argument, and fails for JSON that is beyond the limits of a payload.
+func decodable(a ...any) (any, error) {
+	text, _ := a[0].(string)
+	_, err := reading.Fields([]byte(text))
+	return a[0], err
+}
+
+// toNumber is asNumber for an expression.
+func toNumber(a ...any) (any, error) { return asNumber(a[0]), nil }
+
+// asNumber returns the number for which a text or a boolean stands, and any other value as it is.
+func asNumber(v any) any {
+	switch v.(type) {
+	case string, bool:
+		if x, skipped := reading.Number(v); skipped == "" {
+			return x
+		}
+	}
+	return v
+}
+
+// complete returns its argument, or null for a list that has null.
+func complete(a ...any) (any, error) {
+	if list, _ := a[0].([]any); slices.Contains(list, nil) {
+		return nil, nil
+	}
+	return a[0], nil
+}
+
+// member returns a[0][a[1]], or nil if there is none.
+func member(a ...any) (any, error) {
+	switch from := a[0].(type) {
+	case map[string]any:
+		if key, ok := a[1].(string); ok {
+			return from[key], nil
+		}
+	case map[any]any: // of fromPairs
+		return from[a[1]], nil
+	case map[any][]any: // of groupBy
+		if group, ok := from[a[1]]; ok {
+			return group, nil
+		}
+	default:
+		list := reflect.ValueOf(from)
+		if i, ok := a[1].(int); ok && list.Kind() == reflect.Slice && -list.Len() <= i && i < list.Len() {
+			return list.Index((i + list.Len()) % list.Len()).Interface(), nil
+		}
+	}
+	return nil, nil
+}
+
+// operate applies the operator a[0]. A calculation with null gives null. A comparison is false for null, and between a
+// number and what is none, such as "unavailable".
+func operate(a ...any) (any, error) {
+	operator, x, y := a[0].(string), rounded(a[1]), rounded(a[2])
+	_, left := number(x)
+	_, right := number(y)
+	switch null := x == nil || y == nil; {
+	case strings.ContainsAny(operator, "<>") && (null || left != right):
+		return false, nil
+	case null:
+		return nil, nil
+	}
+	switch operator {
+	case "<":
+		return runtime.Less(x, y), nil
+	case "<=":
+		return runtime.LessOrEqual(x, y), nil
+	case ">":
+		return runtime.More(x, y), nil
+	case ">=":
+		return runtime.MoreOrEqual(x, y), nil
+	case "+":
+		return runtime.Add(x, y), nil
+	case "-":
+		return runtime.Subtract(asNumber(x), asNumber(y)), nil
+	case "*":
+		return runtime.Multiply(asNumber(x), asNumber(y)), nil
+	}
+	return runtime.Divide(asNumber(x), asNumber(y)), nil
+}
+
+// rounded returns a whole number beyond 64 bits as a float, and any other value as it is.
+func rounded(v any) any {
+	if digits, ok := v.(json.Number); ok {
+		if x, err := digits.Float64(); err == nil {
+			return x
+		}
+	}
+	return v
+}
