@@ -116,7 +116,7 @@ func (r *forwardReader) Fetch(ctx context.Context) (all []store.Fetched, err err
 	return nil, store.ErrSessionLost
 }
 
-// fill moves messages to the inbox while the window has room. The caller holds s.mu, as for the next five.
+// fill moves messages to the inbox while the window has room. The caller holds s.mu, as for the next ones.
 func (r *forwardReader) fill(w *worker) {
 	s, send := r.s, &r.s.out.Send
 	for id, x, ok := send.Next(); ok; id, x, ok = send.Next() {
@@ -159,10 +159,8 @@ func (r *forwardReader) deliver(w *worker, p *packet.Publish, f *sendOptions) {
 
 // hand adds a message of the window to the inbox. Diagnostics see it as a PUBLISH with QoS 1.
 func (r *forwardReader) hand(w *worker, id uint16, x *qos.Slot) {
-	m := store.Fetched{Msg: x.Msg, Expiry: w.remainingExpiry(x.Msg), ID: id, Retain: x.Flags&qos.Retain != 0}
-	if x.Flags&qos.Durable != 0 {
-		m.LSN, m.Stamp = x.LSN, store.StampIn(x.Msg.Note(), x.LSN, r.b.wallSecond(x.Msg.At).UnixMilli())
-	}
+	m := r.describe(w, x)
+	m.ID = id
 	r.inbox = append(r.inbox, m)
 	n := w.ownCounts()
 	n.Out[1]++
@@ -171,6 +169,14 @@ func (r *forwardReader) hand(w *worker, id uint16, x *qos.Slot) {
 		o := packet.PublishOpts{QoS: 1, Retain: m.Retain, Dup: x.Flags&qos.Resend != 0, ID: id, Expiry: m.Expiry, NoPayload: true}
 		r.emit(w, event.Sent, packet.AppendPublish(nil, x.Msg, packet.V5, o), x.Msg)
 	}
+}
+
+func (r *forwardReader) describe(w *worker, x *qos.Slot) store.Fetched {
+	m := store.Fetched{Msg: x.Msg, Expiry: w.remainingExpiry(x.Msg), Retain: x.Flags&qos.Retain != 0}
+	if x.Flags&qos.Durable != 0 {
+		m.LSN, m.Stamp = x.LSN, store.StampIn(x.Msg.Note(), x.LSN, r.b.wallSecond(x.Msg.At).UnixMilli())
+	}
+	return m
 }
 
 func (r *forwardReader) emit(w *worker, k event.Kind, head []byte, m *packet.Publish) {
@@ -200,6 +206,21 @@ func (r *forwardReader) Ack(ids ...uint16) error {
 			wake(r.claim.ready)
 		}
 	})
+}
+
+// Peek implements store.ForwardReader.
+func (r *forwardReader) Peek(index int) (m store.Fetched, ok bool) {
+	_ = r.b.withWorker(func(w *worker) { // a closed broker has no messages
+		x := qos.Slot{Flags: qos.Durable}
+		if p, can := r.s.store.(store.Previewer); can {
+			x.Msg, x.LSN = p.Preview(index)
+		}
+		if ok = x.Msg != nil; ok {
+			m = r.describe(w, &x)
+			m.Retain = x.Msg.Retain()
+		}
+	})
+	return m, ok
 }
 
 // Close implements store.ForwardReader.

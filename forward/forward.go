@@ -118,7 +118,8 @@ func (q *Queue) Run(ctx context.Context, write func([]Message) error) error {
 //	At      time.Time // of the rejection
 type Rejected = forward.Rejected
 
-// Rejected returns the oldest messages that are set aside, up to 2 MiB. The queue keeps the last 1,000.
+// Rejected returns the oldest messages that are set aside, up to 1,000 or 2 MiB. They have a limit of their own, which
+// is as large as that of the queue.
 func (q *Queue) Rejected(ctx context.Context) ([]Rejected, error) { return q.inner.Rejected(ctx) }
 
 // Retry puts all messages that are set aside at the end of the queue, and returns their number.

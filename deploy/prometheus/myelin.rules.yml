@@ -71,7 +71,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The destination of {{ $labels.forward }} on {{ $labels.instance }} has rejected messages"
-          description: "{{ $value }} are set aside. Only the last 1,000 stay."
+          description: "{{ $value }} are set aside. They may take as much room as max_queued."
           action: "`myelin ctl forward rejected` lists the reasons. Correct them, and run `myelin ctl forward retry`."
 
       - alert: MyelinStoreFailed

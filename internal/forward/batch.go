@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
@@ -17,8 +18,8 @@ import (
 
 // BatchOptions configure Queue.Batches. The session must have Patient filters.
 type BatchOptions struct {
-	// Messages and Bytes limit a batch, apart from its first message. Defaults: 1,000 and 1 MiB. Bytes must not exceed
-	// 4 MiB.
+	// Messages and Bytes limit a batch, apart from its first message. Defaults: 1,000 and 1 MiB. A batch has at
+	// most half of the window.
 	Messages, Bytes int
 	// Wait is how long a batch that is not full waits for more messages. With 0 it has those that have arrived while
 	// the last one was written.
@@ -38,6 +39,9 @@ type BatchOptions struct {
 	// Rehearse returns nil if the destination would take a message now. The message is still written in its turn. It
 	// may be nil.
 	Rehearse func(context.Context, *Message) error
+	// Yields reports whether a message that Wants has not seen would bring the destination anything. It has no
+	// effect. Only such a message is tried from beyond the window. nil: all do.
+	Yields func(*Message) bool
 }
 
 // windowBytes limits the messages that a worker has fetched and not acknowledged; less on a small machine.
@@ -53,19 +57,23 @@ var ErrNoRoom = errors.New("the disk has no room for the messages")
 // and set aside. After a Refusal the evidence decides. After ErrNoRoom it is dropped. After any other error it is tried
 // again, for ever.
 func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.Context, []Message) error) error {
-	o.Messages, o.Bytes = cmp.Or(o.Messages, 1000), cmp.Or(o.Bytes, 1<<20)
+	// The policy of a full queue cannot reach the window, so most of the queue is outside.
+	bytes := int(max(min(budget.OfProgram().Share(windowBytes), q.spec.MaxQueued/4), 2))
+	o.Messages, o.Bytes = cmp.Or(o.Messages, 1000), min(cmp.Or(o.Bytes, 1<<20), bytes/2)
 	window := min(max(2*o.Messages, 256), 60_000)
 	if o.LookAhead {
 		window = max(window, int(budget.OfProgram().Share(lookAhead)))
 	}
 	b := &batcher{Queue: q, BatchOptions: o, write: write, arrived: make(chan struct{}, 1)}
 	err := q.attach(ctx, func() (err error) {
-		b.reader, err = hidden.Get(q.Broker).ReadForward(ctx, q.id, uint16(window), int(budget.OfProgram().Share(windowBytes)))
+		b.reader, err = hidden.Get(q.Broker).ReadForward(ctx, q.id, uint16(window), bytes)
 		return err
 	})
 	if err != nil {
 		return err
 	}
+	b.fetched = hidden.Get(q.Broker).Forwards().Fetched(q.id)
+	b.fetched.Store(0) // the reader begins with the old window
 	defer q.detach()
 	defer b.reader.Close()
 	// Fetching never waits for the writer, so that a lost session stops a write.
@@ -96,8 +104,9 @@ func (q *Queue) Batches(ctx context.Context, o BatchOptions, write func(context.
 type batcher struct {
 	*Queue
 	BatchOptions
-	reader store.ForwardReader
-	write  func(context.Context, []Message) error
+	reader  store.ForwardReader
+	fetched *atomic.Int64 // the bytes of the inbox and the batch
+	write   func(context.Context, []Message) error
 
 	arrived chan struct{} // buffered, for one wake-up
 	hurried chan struct{} // nil without Hurry
@@ -115,7 +124,8 @@ type held struct {
 	id      uint16
 	lsn     uint64
 	arrived time.Time
-	size    int
+	size    int   // with its properties
+	queued  int64 // what it counts for the limit of the queue
 	done    bool
 	doubt
 }
@@ -125,6 +135,9 @@ func (b *batcher) fetch(ctx context.Context) error {
 		all, err := b.reader.Fetch(ctx)
 		if err != nil {
 			return err
+		}
+		for i := range all {
+			b.fetched.Add(store.MessageSize(all[i].Msg))
 		}
 		b.inboxMu.Lock()
 		b.inbox = append(b.inbox, all...)
@@ -149,20 +162,15 @@ func (b *batcher) watchHurry(ctx context.Context) {
 	}
 }
 
-// rest pauses after a failure, until the next attempt is due or ctx ends.
-func (b *batcher) rest(ctx context.Context, pause *Backoff, failure error) {
-	ctx, wake := context.WithCancel(ctx)
-	var waking sync.WaitGroup
-	defer waking.Wait()
-	defer wake()
-	waking.Go(func() {
-		select {
-		case <-b.hurried:
-			wake()
-		case <-ctx.Done():
-		}
-	})
-	_ = pause.Wait(ctx, failure) // the caller looks at its own context
+// rest pauses until the next attempt is due or ctx ends.
+func (b *batcher) rest(ctx context.Context, pause time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-b.hurried:
+	case <-b.nudged:
+		b.forgetWishes()
+	case <-time.After(pause):
+	}
 }
 
 // collect fills b.batch with at least one message.
@@ -203,12 +211,13 @@ func (b *batcher) take(size *int) (full bool, err error) {
 		if full = len(b.batch) > 0 && *size+len(x.Msg.Bytes()) > b.Bytes; full {
 			break
 		}
-		h := held{Message: b.message(x), id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes())}
-		b.recognize(&h)
-		if b.Wants == nil || b.Wants(&h.Message) {
+		h := hold(x, now)
+		wanted := b.Wants == nil || b.Wants(&h.Message)
+		if wanted && !b.ahead[h.Mark] {
 			b.batch, *size = append(b.batch, h), *size+h.size
 		} else {
-			unwanted = append(unwanted, h.id)
+			delete(b.ahead, h.Mark)
+			unwanted = append(unwanted, b.release(&h))
 		}
 		full = len(b.batch) >= b.Messages || *size >= b.Bytes
 	}
@@ -219,17 +228,22 @@ func (b *batcher) take(size *int) (full bool, err error) {
 	return full, b.acknowledge(unwanted)
 }
 
-// message returns what was fetched, or the message in it if it is a record that Retry has published.
-func (b *batcher) message(x *store.Fetched) Message {
+// hold returns what was fetched, or the message in it if it is a record that Retry has published.
+func hold(x *store.Fetched, now time.Time) held {
 	m := newMessage(x.Msg, x.Stamp)
 	m.Retain, m.Expiry = x.Retain, x.Expiry
-	if !strings.HasPrefix(m.Topic, store.ForwardPrefix) {
-		return m
+	if strings.HasPrefix(m.Topic, store.ForwardPrefix) {
+		if r, ok := restore(m.Payload); ok {
+			m.Message, m.Time, m.Client = r.Message, r.Time, r.Client
+		}
 	}
-	if r, ok := restore(m.Payload); ok {
-		m.Message, m.Time, m.Client = r.Message, r.Time, r.Client
-	}
-	return m
+	return held{Message: m, id: x.ID, lsn: x.LSN, arrived: now, size: len(x.Msg.Bytes()), queued: store.MessageSize(x.Msg)}
+}
+
+// release returns the identifier of a message that is about to be acknowledged.
+func (b *batcher) release(h *held) uint16 {
+	b.fetched.Add(-h.queued)
+	return h.id
 }
 
 func (b *batcher) acknowledge(ids []uint16) error {
@@ -239,17 +253,17 @@ func (b *batcher) acknowledge(ids []uint16) error {
 	return b.reader.Ack(ids...)
 }
 
-// awaitCommit waits for the last message of the batch, if the options ask for that.
-func (b *batcher) awaitCommit(ctx context.Context) error {
-	if !b.Committed || len(b.batch) == 0 {
+// awaitCommit waits for the last of some messages, if the options ask for that.
+func (b *batcher) awaitCommit(ctx context.Context, some []held) error {
+	if !b.Committed || len(some) == 0 {
 		return nil
 	}
-	return b.session.AwaitCommit(ctx, b.batch[len(b.batch)-1].lsn)
+	return b.session.AwaitCommit(ctx, some[len(some)-1].lsn)
 }
 
 // deliver passes the batch on, and acknowledges it.
 func (b *batcher) deliver(ctx context.Context) error {
-	if err := b.awaitCommit(ctx); err != nil {
+	if err := b.awaitCommit(ctx, b.batch); err != nil {
 		return err
 	}
 	for x := b.newRound(len(b.batch)); ; {
@@ -324,7 +338,7 @@ func (b *batcher) attempt(ctx context.Context, x *round, some []held) error {
 	}
 	b.Down(err)
 	b.Retried()
-	b.rest(ctx, &x.backoff, err)
+	b.rest(ctx, x.backoff.next(err))
 	x.next(b.attempts)
 	return ctx.Err()
 }
@@ -352,7 +366,7 @@ func (b *batcher) acknowledgeDone() error {
 	var ids []uint16
 	for i := range b.batch {
 		if b.batch[i].done {
-			ids = append(ids, b.batch[i].id)
+			ids = append(ids, b.release(&b.batch[i]))
 		}
 	}
 	if first := slices.IndexFunc(b.batch, func(h held) bool { return !h.done }); first > 0 { // so the others need not move

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"strings"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
@@ -73,5 +74,25 @@ func TestASinkGoesOnAfterItsSessionWasEnded(t *testing.T) {
 		wait.Until(t, "a new session", func() bool { return IncarnationOf(b, id) != "" && IncarnationOf(b, id) != old })
 		s.publish(1, "1")
 		d.expect(t, "1")
+	})
+}
+
+func TestTheWindowIsPartOfTheQueue(t *testing.T) {
+	eachShape(t, func(t *testing.T, s *site, d *destination) {
+		small := d.spec("a/+")
+		small.MaxQueued = 1000
+		d.away.Store(true)
+		must(t, s.Apply([]Spec{small}))
+		for range 30 {
+			s.send("a/1", strings.Repeat("x", 97))
+			inprocess.Settle()
+		}
+		x := s.status()
+		if x.Node != "" { // the worker of a cluster may still have those that the queue has dropped
+			x.BacklogBytes -= 300
+		}
+		if x.BacklogBytes != small.MaxQueued || x.Drops["queue_full"] != 20 {
+			t.Errorf("got %+v", x)
+		}
 	})
 }

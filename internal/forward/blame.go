@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
-	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
 )
 
@@ -33,10 +32,12 @@ const (
 	// maxWitnesses limits the other messages that a round tries in vain, and witnessTime the time for them.
 	maxWitnesses = 64
 	witnessTime  = 5 * time.Second
-	// fewHeld is the number of messages below which a new one ends a pause. If so few fill the window, they step back.
+	// fewHeld is the number of messages below which a new one ends a pause.
 	fewHeld = 8
-	// stepBackEvery limits how often they do that, because it writes them again.
-	stepBackEvery = time.Minute
+	// maxGuilty limits the topics whose precedents are known.
+	maxGuilty = 1000
+	// longestWish limits how long a message waits because the destination asks for that; see retry.After.
+	longestWish = time.Hour
 )
 
 // evidence is what a batcher has learned about its destination.
@@ -48,9 +49,7 @@ type evidence struct {
 	wavered  time.Time      // when that last showed it to be unsteady
 	guilty   map[string]int // by topic: how many of its last messages were set aside
 	control  *Message       // a later message whose rehearsal has succeeded; an old one proves nothing about new ones
-
-	steppedBack time.Time
-	behind      map[identity]doubt // the messages that have stepped back
+	ahead    map[Mark]bool  // the messages beyond the window that are done; see peek.go
 }
 
 // doubt is the evidence about one message.
@@ -62,25 +61,18 @@ type doubt struct {
 	strikes  int
 	refused  time.Time // for the first time
 	since    time.Time // of the first strike
+	until    time.Time // the destination has asked not to get it before; zero if it has not
 }
-
-// identity finds a message again after it has stepped back.
-type identity struct {
-	topic  string
-	millis int64
-	size   int
-}
-
-func (h *held) identity() identity { return identity{h.Topic, h.Time.UnixMilli(), len(h.Payload)} }
 
 // round is the state of the attempts between two pauses.
 type round struct {
 	size    int // of the next write
-	backoff Backoff
+	backoff backoff
 	pauses  int // since the last success
 	began   time.Time
 	first   uint64 // evidence.attempts at that time
 	vain    int    // witnesses that have failed since then, or since the last success
+	peeks   int    // messages beyond the window that were looked at since then
 	flowing bool   // the last new message has got through
 	crowded bool   // the queue has messages that the window has no room for
 	failure error  // the last refusal
@@ -92,10 +84,42 @@ func (b *batcher) newRound(size int) *round {
 
 func (x *round) next(attempts uint64) {
 	x.pauses++
-	x.began, x.first, x.vain, x.flowing = time.Now(), attempts, 0, false
+	x.began, x.first, x.vain, x.peeks, x.flowing = time.Now(), attempts, 0, 0, false
 }
 
-func (e *evidence) wary() bool { return time.Since(e.struck) < waryFor && e.relented.Before(e.struck) }
+// wary reports whether the destination is known to refuse some messages while it takes others.
+func (b *batcher) wary() bool {
+	return time.Since(b.struck) < waryFor && b.relented.Before(b.struck) || b.selective()
+}
+
+// selective reports whether others have got through since the destination first asked the first message to wait.
+func (b *batcher) selective() bool {
+	h := &b.batch[0]
+	return !h.until.IsZero() && (h.passes < b.passes || h.strikes > 0)
+}
+
+// asksForPause reports whether the destination wishes a pause that may be meant for all messages. One other message
+// shows that in each round.
+func (b *batcher) asksForPause(x *round) bool {
+	allowed := min(x.pauses, 1)
+	if b.selective() {
+		allowed = 2
+	}
+	return retry.Requested(x.failure) > 0 && x.vain >= allowed
+}
+
+// postponed reports whether a message has to wait as the destination has asked. It need not if it keeps others that
+// would get through out of the window.
+func (b *batcher) postponed(x *round, h *held) bool {
+	return !h.until.IsZero() && time.Now().Before(h.until) && !(x.crowded && h.passes < b.passes)
+}
+
+// forgetWishes lets all messages be tried now.
+func (b *batcher) forgetWishes() {
+	for i := range b.batch {
+		b.batch[i].until = time.Time{}
+	}
+}
 
 func (e *evidence) unsteady() bool { return time.Since(e.wavered) < unsteadyFor }
 
@@ -104,7 +128,7 @@ func (b *batcher) inquire(ctx context.Context, x *round) error {
 	if err := b.takeAll(ctx); err != nil {
 		return err
 	}
-	if retry.Requested(x.failure) > 0 && x.vain >= min(x.pauses, 1) {
+	if b.asksForPause(x) {
 		return b.endRound(ctx, x)
 	}
 	if i := b.due(x); i >= 0 {
@@ -116,6 +140,8 @@ func (b *batcher) inquire(ctx context.Context, x *round) error {
 	switch i := b.witness(x); {
 	case b.Rehearse != nil && b.control != nil && x.vain == 0:
 		b.rehearse(ctx, x, b.control)
+	case b.mayPeek(x) && (i < 0 || x.vain > 0):
+		return b.peek(ctx, x)
 	case i < 0:
 		return b.endRound(ctx, x)
 	case b.Rehearse != nil:
@@ -155,19 +181,19 @@ func (b *batcher) takeAll(ctx context.Context) error {
 	if len(b.batch) == before {
 		return nil
 	}
-	return b.awaitCommit(ctx)
+	return b.awaitCommit(ctx, b.batch)
 }
 
 // due returns the index of the refused message whose turn it is, or -1. The first one begins each round, and all are
 // tried after a success, so they overtake each other as seldom as possible.
 func (b *batcher) due(x *round) int {
-	if b.batch[0].tried <= x.first {
+	if b.batch[0].tried <= x.first && !b.postponed(x, &b.batch[0]) {
 		return 0
 	}
 	last := b.mayEnd(x)
 	for i := range b.batch {
 		h := &b.batch[i]
-		if h.refusals > 0 && h.passes < b.passes || last && h.tried <= x.first && h.overdue() {
+		if (h.refusals > 0 && h.passes < b.passes || last && h.tried <= x.first && h.overdue()) && !b.postponed(x, h) {
 			return i
 		}
 	}
@@ -202,7 +228,10 @@ func (b *batcher) witness(x *round) int {
 		case h.tried > 0:
 			failed[h.Topic] = true
 		}
-		if i > 0 && h.tried <= x.first && (best < 0 || x.vain >= maxWitnesses/2 && h.tried < b.batch[best].tried) {
+		if i == 0 || h.tried > x.first || b.postponed(x, h) {
+			continue
+		}
+		if best < 0 || x.vain >= maxWitnesses/2 && h.tried < b.batch[best].tried {
 			best = i
 		}
 	}
@@ -211,11 +240,14 @@ func (b *batcher) witness(x *round) int {
 
 // rehearse finds out whether the destination would take a message.
 func (b *batcher) rehearse(ctx context.Context, x *round, m *Message) {
-	if b.Rehearse(ctx, m) != nil {
+	if err := b.Rehearse(ctx, m); err != nil {
 		x.vain++
+		if retry.Requested(err) > 0 {
+			x.failure = err
+		}
 		return
 	}
-	b.Forwarded(0) // so a streak is not due to a wrong setting
+	b.EndStreak()
 	b.passes++
 	b.control, x.vain, x.began = new(*m), 0, time.Now()
 }
@@ -236,14 +268,18 @@ func (b *batcher) passed(x *round, some []held) {
 	}
 	b.control = nil
 	x.size = min(2*x.size, b.Messages)
-	x.backoff, x.pauses, x.vain, x.began, x.flowing, x.failure = Backoff{}, 0, 0, time.Now(), true, nil
+	x.backoff, x.pauses, x.vain, x.began, x.flowing, x.failure = backoff{}, 0, 0, time.Now(), true, nil
 }
 
 // refused notes that a message has failed alone, and sets it aside if the evidence is enough.
 func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 	b.attempts++
 	h.refusals++
-	h.tried, x.failure = b.attempts, err
+	h.tried, h.until, x.failure = b.attempts, time.Time{}, err
+	wish := min(retry.Requested(err), longestWish)
+	if wish > 0 {
+		h.until = time.Now().Add(wish)
+	}
 	precedent := b.guilty[h.Topic] >= precedents && !b.unsteady()
 	switch {
 	case h.refusals == 1:
@@ -254,7 +290,7 @@ func (b *batcher) refused(ctx context.Context, x *round, h *held, err error) {
 			x.vain++
 		}
 		x.flowing = x.flowing && h.strikes > 0
-	case !precedent && h.repeats+1 < refusalsPerStrike:
+	case !precedent && wish <= longestPause && h.repeats+1 < refusalsPerStrike:
 		h.repeats++
 		return
 	default:
@@ -280,7 +316,7 @@ func (b *batcher) convict(ctx context.Context, x *round, h *held, why error) {
 		b.control, x.failure = nil, err
 		return
 	}
-	if b.guilty == nil || len(b.guilty) >= MaxRejected {
+	if b.guilty == nil || len(b.guilty) >= maxGuilty {
 		b.guilty = map[string]int{}
 	}
 	b.guilty[h.Topic]++
@@ -290,7 +326,7 @@ func (b *batcher) convict(ctx context.Context, x *round, h *held, why error) {
 
 // endRound pauses because nothing more can be learned now.
 func (b *batcher) endRound(ctx context.Context, x *round) error {
-	failure, flows := x.failure, b.allStruck()
+	failure, flows := x.failure, b.allStruck() || b.selective() && x.vain == 0
 	switch {
 	case failure == nil: // the messages have been refused before the last success, and were not since
 	case flows:
@@ -301,22 +337,21 @@ func (b *batcher) endRound(ctx context.Context, x *round) error {
 	default:
 		b.Down(failure)
 	}
-	b.Retried()
-	early := (flows || len(b.batch) < fewHeld) && retry.Requested(failure) == 0
-	if err := b.awaitWitness(ctx, x.backoff.next(failure), early); err != nil {
+	pause := x.backoff.next(failure)
+	if failure != nil {
+		b.Retried()
+	} else if rest := time.Until(b.batch[0].until); rest > 0 {
+		pause = min(pause, rest)
+	}
+	early := (flows || len(b.batch) < fewHeld) && (retry.Requested(failure) == 0 || b.selective() && !b.asksForPause(x))
+	if err := b.awaitWitness(ctx, pause, early); err != nil {
 		return err
 	}
 	x.next(b.attempts)
 	waiting := b.Status().Backlog
-	if err := b.takeAll(ctx); err != nil {
-		return err
-	}
-	stuck := x.crowded && waiting > len(b.batch)
+	err := b.takeAll(ctx)
 	x.crowded, x.failure = waiting > len(b.batch), nil
-	if stuck && len(b.batch) < fewHeld && x.pauses > 6 && time.Since(b.steppedBack) > stepBackEvery {
-		b.stepBack(ctx)
-	}
-	return nil
+	return err
 }
 
 // awaitWitness pauses. If early is set, a new message for the destination ends the pause.
@@ -329,6 +364,9 @@ func (b *batcher) awaitWitness(ctx context.Context, pause time.Duration, early b
 			return ctx.Err()
 		case <-over.C:
 			return nil
+		case <-b.nudged:
+			b.forgetWishes()
+			return nil
 		case <-b.arrived:
 		}
 		if err := b.takeAll(ctx); err != nil {
@@ -336,31 +374,4 @@ func (b *batcher) awaitWitness(ctx context.Context, pause time.Duration, early b
 		}
 	}
 	return nil
-}
-
-// stepBack moves a few large messages to the end of the queue, because no witness fits into the window beside them.
-func (b *batcher) stepBack(ctx context.Context) {
-	b.steppedBack = time.Now()
-	if b.behind == nil || len(b.behind) >= MaxRejected {
-		b.behind = map[identity]doubt{}
-	}
-	for i := range b.batch {
-		h := &b.batch[i]
-		wrapped, err := encode(rejected(&h.Message, ""))
-		if err != nil || hidden.Get(b.Broker).Requeue(ctx, b.retryTopic(), wrapped) != nil {
-			return // the others stay, and wait
-		}
-		h.done = true
-		if h.refusals > 0 && b.Rehearse == nil {
-			b.behind[h.identity()] = h.doubt
-		}
-	}
-}
-
-// recognize gives a message that has stepped back its evidence.
-func (b *batcher) recognize(h *held) {
-	if len(b.behind) > 0 {
-		h.doubt = b.behind[h.identity()]
-		delete(b.behind, h.identity())
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/retry"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
@@ -20,7 +21,8 @@ import (
 // moody is a destination with one answer for all faults. It refuses each payload that begins with "bad".
 type moody struct {
 	batch     int
-	rehearses bool // it has a mark then, like a database
+	rehearses bool          // it has a mark then, like a database
+	wish      time.Duration // as Retry-After
 
 	mu       sync.Mutex
 	fails    func() bool // for any request; it may be nil
@@ -44,7 +46,7 @@ func (d *moody) request(all []Message, keep bool) error {
 	d.requests++
 	bad := slices.ContainsFunc(all, func(m Message) bool { return strings.HasPrefix(string(m.Payload), "bad") })
 	if d.fails != nil && d.fails() || bad {
-		return Refusal(errors.New("no"))
+		return Refusal(retry.After(errors.New("no"), d.wish))
 	}
 	for _, m := range all {
 		if keep && !(d.rehearses && d.mark.Covers(m.Mark)) {
@@ -56,6 +58,7 @@ func (d *moody) request(all []Message, keep bool) error {
 
 func (d *moody) spec() Spec {
 	o := BatchOptions{Messages: d.batch, LookAhead: true, Wants: func(m *Message) bool { return m.Topic != "a/unwanted" }}
+	o.Yields = o.Wants
 	if d.rehearses {
 		o.Rehearse = func(_ context.Context, m *Message) error { return d.request([]Message{*m}, false) }
 	}
@@ -151,7 +154,7 @@ func TestALoneMessageWaitsForEvidence(t *testing.T) {
 func TestManyRefusedMessagesStopNothing(t *testing.T) {
 	eachMood(t, func(t *testing.T, d *moody) {
 		s := start(t, broker.Options{}, d.spec())
-		s.send("a/unknown", slices.Repeat([]string{"bad"}, MaxRejected+50)...)
+		s.send("a/unknown", slices.Repeat([]string{"bad"}, maxStreak+50)...)
 		s.send("a/known", "1")
 		d.await(t, time.Minute, "1")
 		for _, payload := range []string{"2", "3"} {
@@ -174,7 +177,7 @@ func TestManyRefusedMessagesStopNothing(t *testing.T) {
 	})
 }
 
-func TestLargeRefusedMessagesStepBack(t *testing.T) {
+func TestLargeRefusedMessagesStopNothing(t *testing.T) {
 	eachMood(t, func(t *testing.T, d *moody) {
 		s, large := start(t, broker.Options{}, d.spec()), "bad"+strings.Repeat(".", 4<<20)
 		s.send("a/camera", large, large+".")
@@ -260,39 +263,6 @@ func playFaults(t *testing.T, seed uint64) {
 	}
 }
 
-func TestARestartKeepsOnlyARealStreak(t *testing.T) {
-	t.Parallel()
-	for name, inARow := range map[string]bool{"over time": false, "in a row": true} {
-		t.Run(name, func(t *testing.T) { inprocess.Bubble(t, func(t *testing.T) { restartWithFullPile(t, inARow) }) })
-	}
-}
-
-func restartWithFullPile(t *testing.T, inARow bool) {
-	o, d := broker.Options{DataDir: t.TempDir()}, new(destination)
-	d.rejects.Store("x")
-	s := start(t, o, d.spec("a/#"))
-	s.publish(0, strings.Repeat("x ", MaxRejected))
-	if inARow {
-		s.publish(1, "x")
-		wait.Until(t, "the forward to wait", func() bool { return s.status().State == Waiting })
-	} else {
-		s.publish(1, "1")
-		d.expect(t, "1")
-		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
-	}
-	s.stop()
-	s = start(t, o, d.spec("a/#"))
-	s.publish(1, "x 2")
-	if !inARow {
-		d.expect(t, "2")
-		return
-	}
-	wait.Until(t, "the forward to wait", func() bool { return s.status().State == Waiting })
-	if x := s.status(); x.Backlog != 3 || len(x.Drops) > 0 {
-		t.Errorf("%+v", x)
-	}
-}
-
 func TestAForwardWithoutProgressSaysSo(t *testing.T) {
 	inprocess.Bubble(t, func(t *testing.T) {
 		d, answer := &moody{batch: 1}, make(chan struct{})
@@ -315,4 +285,166 @@ func TestAForwardWithoutProgressSaysSo(t *testing.T) {
 		close(answer)
 		wait.Until(t, "the end of the warning", func() bool { return s.status().Warning.What == "" })
 	})
+}
+
+func TestARetryIsNoProgress(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		idle := func(ctx context.Context, _ *Queue) error { <-ctx.Done(); return nil }
+		s := start(t, broker.Options{}, Spec{Name: "sink", Filters: Patient([]string{"a/#"}), Work: idle})
+		s.send("a/1", "1")
+		time.Sleep(2 * stallAfter)
+		s.retry()
+		if x := s.status(); x.Warning.What == "" {
+			t.Errorf("the warning has ended: %+v", x)
+		}
+	})
+}
+
+func (s *site) retry() int {
+	s.t.Helper()
+	n, err := s.runners()[0].Retry(s.t.Context())
+	must(s.t, err)
+	return n
+}
+
+func (d *moody) count() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.requests
+}
+
+func TestRetryAfterHoldsUpOnlyItsMessage(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		d.wish, d.rehearses = 6*time.Minute, false
+		s := start(t, broker.Options{}, d.spec())
+		for i := range 3 {
+			s.send("a/limited", "bad")
+			s.send("a/other", fmt.Sprint(i))
+			d.await(t, 2*longestPause+time.Second, fmt.Sprint(i))
+		}
+		time.Sleep(time.Minute)
+		before := d.count()
+		time.Sleep(time.Minute)
+		if x := s.status(); d.count() != before || x.Rejected > 0 {
+			t.Errorf("%d requests come too early: %+v", d.count()-before, x)
+		}
+		for i := 0; s.status().Backlog > 0; i++ {
+			if i == enoughStrikes+1 {
+				t.Fatalf("got %+v", s.status())
+			}
+			s.send("a/other", fmt.Sprint("late", i))
+			d.await(t, longestPause+time.Second, fmt.Sprint("late", i))
+			time.Sleep(d.wish + time.Minute)
+		}
+	})
+}
+
+func TestRetryAfterOfAnOutage(t *testing.T) {
+	eachMood(t, func(t *testing.T, d *moody) {
+		d.wish = time.Hour
+		d.set(always)
+		s := start(t, broker.Options{}, d.spec())
+		var want []string
+		for i := range 100 {
+			want = append(want, fmt.Sprint(i))
+		}
+		s.send("a/1", want...)
+		time.Sleep(2 * time.Minute)
+		before := d.count()
+		time.Sleep(10*time.Minute + time.Second)
+		if n := d.count() - before; n > 21 {
+			t.Errorf("%d requests in ten minutes, want one in %v", n, longestPause)
+		}
+		d.set(nil)
+		s.retry()
+		d.await(t, time.Second, want...)
+		if got := d.taken(); !slices.Equal(got, want) {
+			t.Errorf("the order is %q", got)
+		}
+	})
+}
+
+// A small queue has a small window.
+func TestARefusedWindowStopsNothing(t *testing.T) {
+	t.Parallel()
+	for _, rehearses := range []bool{false, true} {
+		t.Run(fmt.Sprint(rehearses), func(t *testing.T) {
+			eachShape(t, func(t *testing.T, s *site, _ *destination) {
+				d := &moody{batch: 50, rehearses: rehearses}
+				spec, bad := d.spec(), "bad"+strings.Repeat(".", 3000)
+				spec.MaxQueued = 256 << 10
+				must(t, s.Apply([]Spec{spec}))
+				for range 30 {
+					s.send("a/camera", bad)
+					inprocess.Settle()
+				}
+				s.send("a/door", "1")
+				s.send("a/unwanted", "it is no witness")
+				d.await(t, 2*time.Minute, "1")
+				for i := 2; s.status().Backlog > 0 && i < 10; i++ {
+					s.send("a/door", fmt.Sprint(i))
+					d.await(t, 2*time.Minute, fmt.Sprint(i))
+					time.Sleep(2 * lastWord)
+				}
+				if got, x := d.taken(), s.status(); x.Rejected != 30 || len(slices.Compact(slices.Sorted(slices.Values(got)))) != len(got) {
+					t.Errorf("%q have arrived: %+v", got, x)
+				}
+			})
+		})
+	}
+}
+
+// The node that runs the sink is lost at any moment of an inquiry, and later comes back.
+func TestTheEvidenceOnThreeNodes(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(max(2, need.Sample(12))) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { inprocess.Bubble(t, func(t *testing.T) { loseTheNodeOfASink(t, seed) }) })
+	}
+}
+
+func loseTheNodeOfASink(t *testing.T, seed uint64) {
+	r, d := rand.New(rand.NewPCG(seed, 3)), &moody{batch: []int{20, 20, 1}[seed%3], rehearses: seed%3 == 0}
+	nodes := inprocess.PipedCluster(t, broker.Options{})
+	var sites []*site
+	for _, n := range nodes {
+		sites = append(sites, attach(t, n, d.spec()))
+	}
+	var good []string
+	send := func(round string) {
+		for i := range 6 {
+			good = append(good, fmt.Sprint(round, i))
+			sites[2].send("a/good", fmt.Sprint(round, i))
+			if i%3 == 0 {
+				sites[2].send(fmt.Sprint("a/", round, i), fmt.Sprint("bad", round, i))
+			}
+		}
+	}
+	d.set(always)
+	send("outage")
+	time.Sleep(2 * time.Second)
+	if x := sites[0].status(); x.Node != "node1" || x.State != Waiting || x.Rejected > 0 {
+		t.Fatalf("got %+v", x)
+	}
+	d.set(nil)
+	sites[0].retry()
+	time.Sleep(time.Duration(r.IntN(40_000)) * time.Microsecond) // a request takes a millisecond
+	nodes[0].Network.Cut(true)
+	sites[0].Close()
+	send("later")
+	d.await(t, 30*time.Second, good...)
+	nodes[0].Network.Cut(false)
+	if got := d.taken(); d.rehearses && !slices.Equal(got, good) {
+		t.Errorf("got  %q\nwant %q", got, good)
+	}
+	wait.Until(t, "an empty queue", func() bool { return sites[1].status().Backlog == 0 })
+	aside, err := sites[1].runners()[0].Rejected(t.Context())
+	must(t, err)
+	var got []string
+	for _, m := range aside {
+		got = append(got, string(m.Message.Payload))
+	}
+	want := []string{"badlater0", "badlater3", "badoutage0", "badoutage3"} // the loss of the node can repeat one
+	if got = slices.Compact(slices.Sorted(slices.Values(got))); !slices.Equal(got, want) {
+		t.Errorf("%q are set aside", got)
+	}
 }

@@ -27,7 +27,7 @@ type Spec struct {
 	Filters []store.ForwardFilter
 	// Except are filters for messages that the worker leaves out. They only explain it.
 	Except []string
-	// MaxQueued limits the bytes of the queue. 0: Options.MaxQueued.
+	// MaxQueued limits the bytes of the queue, and those of the rejected messages. 0: Options.MaxQueued.
 	MaxQueued int64
 	// MaxAge is the age from which a message is dropped. 0: none.
 	MaxAge time.Duration

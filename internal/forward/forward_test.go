@@ -317,9 +317,9 @@ func TestAWrongSettingLosesNothing(t *testing.T) {
 		d := new(destination)
 		d.rejects.Store("x")
 		s := start(t, broker.Options{}, d.spec("a/#"))
-		s.publish(0, strings.Repeat("x ", MaxRejected+5))
+		s.publish(0, strings.Repeat("x ", maxStreak+5))
 		wait.Until(t, "the forward to wait", func() bool { return s.status().State == Waiting && s.status().Backlog == 5 })
-		if x := s.status(); x.Rejected != MaxRejected || len(x.Drops) > 0 {
+		if x := s.status(); x.Rejected != maxStreak || len(x.Drops) > 0 {
 			t.Errorf("%+v", x)
 		}
 	})
@@ -383,20 +383,5 @@ func TestAccessRulesHideNothingFromAForward(t *testing.T) {
 		s.publish(1, "2")
 		must(t, s.Pause(t.Context(), "sink", false))
 		single.expect(t, "2")
-	})
-}
-
-func TestRejectedMessagesFitASmallDisk(t *testing.T) {
-	inprocess.Bubble(t, func(t *testing.T) {
-		d := new(destination)
-		d.rejects.Store(strings.Repeat("x", 500))
-		s := start(t, broker.Options{})
-		s.o.MaxQueued = asideShare * 4000
-		must(t, s.Apply([]Spec{d.spec("a/#")}))
-		s.publish(1, strings.Repeat(strings.Repeat("x", 500)+" ", 10))
-		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
-		if x := s.status(); x.Rejected == 0 || x.Rejected > 4000/500 || x.Rejected+int(x.Drops[dropRejected]) != 10 {
-			t.Errorf("%+v", x)
-		}
 	})
 }

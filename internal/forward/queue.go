@@ -29,13 +29,16 @@ type Queue struct {
 	spec    Spec
 	id      string
 	session session
-	aside   session // has the rejected messages
+	aside   session       // has the rejected messages
+	nudged  chan struct{} // ends a pause; buffered, for one wake-up
 	report
 
 	mu        sync.Mutex // held while the session is changed
 	connected bool
-	asideMu   sync.Mutex // likewise
-	listed    weak.Pointer[listing]
+
+	asideMu      sync.Mutex // held while the second session is changed or read
+	asideLimited bool       // the store knows its limit
+	listed       weak.Pointer[listing]
 }
 
 // session is a durable session of the broker itself. The type Forward of package broker documents it.
@@ -57,6 +60,14 @@ type session interface {
 
 // Name returns the name of the forward.
 func (q *Queue) Name() string { return q.spec.Name }
+
+// nudge ends the present pause of the worker, or its next one.
+func (q *Queue) nudge() {
+	select {
+	case q.nudged <- struct{}{}:
+	default:
+	}
+}
 
 // Now returns the time of the broker's own clock, which does not jump when the wall clock is set.
 func (q *Queue) Now() time.Time { return q.session.Now() }

@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -27,12 +28,10 @@ import (
 // published to a topic of the first one, whose worker restores it.
 
 const (
-	// MaxRejected is how many rejected messages a forward keeps, and how many it rejects in a row before it waits.
-	MaxRejected = 1000
-	// asideShare is the part of Options.MaxQueued that they may take, so that they fit a small disk or memory.
-	asideShare  = 16
+	// maxStreak is how many messages a forward rejects in a row before it waits.
+	maxStreak   = 1000
 	asideSuffix = "/rejected"
-	// dropRejected counts the rejected messages that newer ones have displaced.
+	// dropRejected counts the rejected messages for which there was no room.
 	dropRejected = "rejected"
 )
 
@@ -59,8 +58,10 @@ func (q *Queue) retryTopic() string { return q.base() + "/retry" }
 // Reject sets a message aside. After that the worker acknowledges it. If Reject fails, the worker treats that as a
 // fault of the destination, and sends the message again later. So a wrong setting loses nothing.
 func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
-	if q.endsStreak(ctx, m) {
-		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", MaxRejected, why),
+	var streak int
+	q.update(func(*Status) { streak = q.streak })
+	if streak >= maxStreak {
+		return fault.WithHint(fmt.Errorf("%d messages in a row were rejected; the next one: %w", maxStreak, why),
 			"correct the cause, and use "+q.command("retry"))
 	}
 	if err := q.setAside(ctx, rejected(m, q.Trouble(why).What)); err != nil {
@@ -73,32 +74,6 @@ func (q *Queue) Reject(ctx context.Context, m *Message, why error) error {
 			"hint", q.command("rejected")+" lists them")
 	}
 	return nil
-}
-
-// streakNote begins a note of the second session. It has the mark of the message at which a streak became too long, so
-// that a restart does not let a wrong setting displace the rejected messages.
-const streakNote = ownPrefix + "streak/"
-
-// endsStreak reports whether too many messages in a row were rejected before this one.
-func (q *Queue) endsStreak(ctx context.Context, m *Message) bool {
-	q.asideMu.Lock()
-	defer q.asideMu.Unlock()
-	var streak int
-	var broken bool
-	q.update(func(*Status) { streak, broken = q.streak, q.streakBroken })
-	mark := fmt.Sprintf("%d-%d", m.Mark.Position, m.Mark.Millis)
-	if streak < MaxRejected && (broken || !slices.Contains(notesOf(q.Broker, q.asideID(), streakNote), mark)) {
-		return false
-	}
-	if streak == MaxRejected {
-		err := q.aside.Subscribe(ctx, Patient([]string{q.asideID(), streakNote + mark}))
-		q.aside.Leave()
-		if err != nil {
-			q.Log.Warn("forward cannot store its streak of rejections, so after a restart it may drop rejected messages", "err", err)
-		}
-	}
-	q.update(func(*Status) { q.streak = MaxRejected + 1 })
-	return true
 }
 
 // command names the way to do something with the forward, for a hint.
@@ -137,17 +112,14 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 	defer q.asideMu.Unlock()
 	q.listed = weak.Pointer[listing]{}
 	s, exists := q.Broker.Session(q.asideID())
-	if !exists || s.Subscriptions == 0 {
+	size := int64(len(q.asideID()) + len(record))
+	if s.Bytes > 0 && s.Bytes > q.spec.MaxQueued-size && hidden.Get(q.Broker).QueuePolicy() == sess.Refuse {
+		return fault.WithHint(errors.New("the rejected messages have reached max_queued"), "correct the cause, and use "+q.command("retry"))
+	}
+	if !exists || s.Subscriptions == 0 || !q.asideLimited { // a cluster learns the limit with an edit
 		err = q.aside.Subscribe(ctx, Patient([]string{q.asideID()}))
 		q.aside.Leave()
-	}
-	if extra := s.Queued + s.Inflight + 1 - MaxRejected; extra > 0 && err == nil {
-		err = q.readAside(ctx, extra, func(records [][]byte) (bool, error) {
-			for range records {
-				q.Dropped(dropRejected, "")
-			}
-			return true, nil
-		})
+		q.asideLimited = err == nil
 	}
 	if err == nil {
 		err = hidden.Get(q.Broker).Requeue(ctx, q.asideID(), record)
@@ -158,9 +130,9 @@ func (q *Queue) setAside(ctx context.Context, m Rejected) error {
 	return err
 }
 
-// readAside calls f with the oldest records, some at a time, and removes them if it returns true. It stops early if
+// readAside calls f with the oldest records, some at a time, and removes as many as it returns. It stops early if
 // maxListed of them or maxListedBytes stay. The caller holds asideMu.
-func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byte) (remove bool, _ error)) error {
+func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byte) (remove int, _ error)) error {
 	left, kept, keptBytes := min(limit, q.countAside()), 0, 0
 	if left == 0 {
 		return nil
@@ -178,18 +150,17 @@ func (q *Queue) readAside(ctx context.Context, limit int, f func(records [][]byt
 			return err
 		}
 		all = all[:min(len(all), left)]
-		records, ids, size := make([][]byte, len(all)), make([]uint16, len(all)), 0
+		records, ids := make([][]byte, len(all)), make([]uint16, len(all))
 		for i, x := range all {
-			records[i], ids[i], size = x.Msg.Payload(), x.ID, size+int(store.MessageSize(x.Msg))
+			records[i], ids[i] = x.Msg.Payload(), x.ID
 		}
 		remove, err := f(records)
-		if err == nil && remove {
-			err = r.Ack(ids...)
-		} else {
-			kept, keptBytes = kept+len(all), keptBytes+size
+		acked := r.Ack(ids[:remove]...)
+		if err != nil || acked != nil {
+			return cmp.Or(err, acked)
 		}
-		if err != nil {
-			return err
+		for _, x := range all[remove:] {
+			kept, keptBytes = kept+1, keptBytes+int(store.MessageSize(x.Msg))
 		}
 		left = min(left-len(all), q.countAside()-kept) // the store may have dropped some meanwhile
 	}
@@ -223,7 +194,7 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 		return slices.Clone(k.all), nil
 	}
 	size := 0
-	err = q.readAside(ctx, maxListed, func(records [][]byte) (bool, error) {
+	err = q.readAside(ctx, maxListed, func(records [][]byte) (int, error) {
 		for ; len(records) > 0 && size < maxListedBytes; records = records[1:] {
 			var r Rejected
 			if json.Unmarshal(records[0], &r) != nil {
@@ -231,7 +202,7 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 			}
 			all, size = append(all, r), size+len(records[0])
 		}
-		return false, nil
+		return 0, nil
 	})
 	if err == nil {
 		q.listed = weak.Make(&listing{slices.Clone(all), s.Queued + s.Inflight, s.Bytes})
@@ -239,22 +210,42 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 	return all, err
 }
 
-// Retry puts the rejected messages at the end of the queue, and returns their number. Any node can do that.
+// Retry puts the rejected messages at the end of the queue, and returns their number. Any node can do that. It
+// also ends a pause of the worker on this node.
 func (q *Queue) Retry(ctx context.Context) (n int, err error) {
 	if q.spec.Work == nil {
 		return 0, errRemoved
 	}
 	q.asideMu.Lock()
 	defer q.asideMu.Unlock()
-	q.Forwarded(0)
-	err = q.readAside(ctx, math.MaxInt, func(records [][]byte) (bool, error) {
-		err := hidden.Get(q.Broker).Requeue(ctx, q.retryTopic(), records...)
-		if err == nil {
-			n += len(records)
+	defer q.nudge()
+	q.EndStreak()
+	err = q.readAside(ctx, math.MaxInt, func(records [][]byte) (int, error) {
+		fit := q.fitting(records)
+		if err := hidden.Get(q.Broker).Requeue(ctx, q.retryTopic(), records[:fit]...); err != nil {
+			return 0, err
 		}
-		return true, err
+		n += fit
+		if fit < len(records) {
+			full := fmt.Errorf("%w: the queue is full after %s", ErrRefused, phrase.Count(n, "message"))
+			return fit, fault.WithHint(full, "the others stay set aside; try again when the backlog is smaller")
+		}
+		return fit, nil
 	})
 	return n, err
+}
+
+// fitting returns how many records the queue has room for. An empty queue takes any.
+func (q *Queue) fitting(records [][]byte) int {
+	s, _ := q.Broker.Session(q.id)
+	for i, record := range records {
+		size := int64(len(q.retryTopic()) + len(record))
+		if s.Bytes > 0 && s.Bytes > q.spec.MaxQueued-size {
+			return i
+		}
+		s.Bytes += size
+	}
+	return len(records)
 }
 
 // restore decodes a record that Retry has published. The message keeps its time and its publisher, and does not expire.

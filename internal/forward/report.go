@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"context"
 	"log/slog"
 	"maps"
 	"math"
@@ -10,7 +9,6 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/base/clock"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/base/retry"
@@ -58,13 +56,12 @@ func (s *Status) Limited() bool { return s.MaxQueued < math.MaxInt64 && s.State 
 type report struct {
 	log *slog.Logger
 
-	mu           sync.Mutex
-	status       Status
-	streak       int                  // rejections since the destination has last taken a message
-	streakBroken bool                 // since the start
-	moved        time.Time            // when the destination last took a message
-	lost         uint64               // messages that the broker had dropped at the last Status
-	logged       map[string]time.Time // by what a line of the log is about
+	mu     sync.Mutex
+	status Status
+	streak int                  // rejections since the destination has last taken a message
+	moved  time.Time            // when the destination last took a message
+	lost   uint64               // messages that the broker had dropped at the last Status
+	logged map[string]time.Time // by what a line of the log is about
 }
 
 func (r *report) update(change func(*Status)) {
@@ -120,12 +117,13 @@ func (r *report) Trouble(err error) fault.Fault {
 // maxReason limits the text of an error, which may quote a destination.
 const maxReason = 1000
 
-// Forwarded counts messages that the destination has taken. It ends a streak of rejections, even if n is 0.
+// Forwarded counts messages that the destination has taken. That ends a streak of rejections.
 func (r *report) Forwarded(n int) {
-	r.update(func(s *Status) {
-		s.Forwarded, r.streak, r.streakBroken, r.moved = s.Forwarded+uint64(n), 0, true, time.Now()
-	})
+	r.update(func(s *Status) { s.Forwarded, r.streak, r.moved = s.Forwarded+uint64(n), 0, time.Now() })
 }
+
+// EndStreak lets further messages be rejected, because their cause does not seem to be a wrong setting.
+func (r *report) EndStreak() { r.update(func(*Status) { r.streak = 0 }) }
 
 // Received counts messages from the destination.
 func (r *report) Received(n int) { r.update(func(s *Status) { s.Received += uint64(n) }) }
@@ -209,21 +207,16 @@ func (q *Queue) TraceDrop(topic string, payload []byte, reason string) {
 const (
 	FirstPause   = 250 * time.Millisecond
 	longestPause = 30 * time.Second
-	longestWish  = time.Hour // of retry.After
 	// stableAfter is how long a worker has to work before the pause is short again.
 	stableAfter = time.Minute
 )
 
-// Backoff makes the pauses between failures longer and longer. The zero value begins with FirstPause.
-type Backoff struct{ failures int }
+// backoff makes the pauses between failures longer and longer. The zero value begins with FirstPause.
+type backoff struct{ failures int }
 
-// Wait pauses after a failure. It returns an error if ctx ends.
-func (b *Backoff) Wait(ctx context.Context, failure error) error {
-	return clock.Sleep(ctx, b.next(failure))
-}
-
-func (b *Backoff) next(failure error) time.Duration {
+// next returns the pause after a failure. It grants a wish of the destination up to longestPause.
+func (b *backoff) next(failure error) time.Duration {
 	pause := retry.Spread(retry.Pause(FirstPause, longestPause, b.failures))
 	b.failures++
-	return max(pause, min(retry.Requested(failure), longestWish))
+	return max(pause, min(retry.Requested(failure), longestPause))
 }

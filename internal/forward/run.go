@@ -91,7 +91,7 @@ func (q *Queue) Run(ctx context.Context) {
 
 // work calls the worker again and again, until ctx ends.
 func (q *Queue) work(ctx context.Context) {
-	for pause := new(Backoff); ; {
+	for pause := new(backoff); ; {
 		began := time.Now()
 		err := q.spec.Work(ctx, q)
 		if ctx.Err() != nil {
@@ -101,10 +101,13 @@ func (q *Queue) work(ctx context.Context) {
 			q.Down(err)
 		}
 		if time.Since(began) > stableAfter {
-			*pause = Backoff{}
+			*pause = backoff{}
 		}
-		if pause.Wait(ctx, err) != nil {
+		select {
+		case <-ctx.Done():
 			return
+		case <-q.nudged:
+		case <-time.After(pause.next(err)):
 		}
 	}
 }

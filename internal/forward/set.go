@@ -88,19 +88,24 @@ func (o *Options) open(spec Spec) (*Queue, error) {
 		node = o.Node
 	}
 	id := cmp.Or(spec.SessionID, SessionOf(spec.Name, node))
+	spec.MaxQueued = cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued)
 	log := o.Logger.With("forward", spec.Name)
 	q := &Queue{Broker: o.Broker, Log: log, Node: o.Node, spec: spec, id: id, session: hidden.Get(o.Broker).Forward(id)}
 	q.aside, q.log, q.logged = hidden.Get(o.Broker).Forward(q.asideID()), log, map[string]time.Time{}
+	q.nudged = make(chan struct{}, 1)
 	q.status = Status{
 		Name: spec.Name, Kind: spec.Kind, Destination: spec.Destination, SessionID: id, State: Starting, Since: time.Now(),
-		MaxQueued: cmp.Or(spec.MaxQueued, o.MaxQueued, DefaultMaxQueued), Holds: spec.Holds, Drops: map[string]uint64{},
+		MaxQueued: spec.MaxQueued, Holds: spec.Holds, Drops: map[string]uint64{},
 	}
 	_, q.lost = q.brokerDrops()
 	if id == store.HistoryID { // the history loses the messages that the store would otherwise refuse because of it
 		hidden.Get(o.Broker).Forwards().History.Store(spec.Holds)
 		hidden.Get(o.Broker).Forwards().SetHistoryExcept(spec.Except)
 	}
-	asideBytes := cmp.Or(o.MaxQueued, DefaultMaxQueued) / asideShare
+	asideBytes := spec.MaxQueued
+	if o.Node == "" { // to a single broker they are session.Irreplaceable, and may fill a queue to twice its limit
+		asideBytes = max(asideBytes/2, 1)
+	}
 	if spec.Work == nil && o.Node == "" { // it has its limit, and clients may have the identifier once it is deleted
 		return q, q.aside.Reserve(asideBytes)
 	}

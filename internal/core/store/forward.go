@@ -64,7 +64,12 @@ type Forwards struct {
 	historyExcept atomic.Pointer[[]string]
 
 	mu     sync.Mutex
-	limits atomic.Pointer[map[string]int64]
+	limits atomic.Pointer[map[string]*forwardLimit]
+}
+
+type forwardLimit struct {
+	maxQueued int64
+	fetched   atomic.Int64
 }
 
 // SetHistoryExcept sets the topic filters of the messages that the history leaves out.
@@ -76,12 +81,34 @@ func (f *Forwards) HistoryOmits(name string) bool {
 	return filters != nil && slices.ContainsFunc(*filters, func(filter string) bool { return topic.Match(filter, name) })
 }
 
-// MaxQueued returns the limit of a forward, or 0 for another session. f may be nil.
-func (f *Forwards) MaxQueued(clientID string) int64 {
+// find returns nil unless the session is a forward. f may be nil.
+func (f *Forwards) find(clientID string) *forwardLimit {
 	if f == nil || clientID == "" || clientID[0] != '$' || f.limits.Load() == nil {
-		return 0
+		return nil
 	}
 	return (*f.limits.Load())[clientID]
+}
+
+// MaxQueued returns the limit of a forward, or 0 for another session. f may be nil.
+func (f *Forwards) MaxQueued(clientID string) int64 {
+	if l := f.find(clientID); l != nil {
+		return l.maxQueued
+	}
+	return 0
+}
+
+// Room is MaxQueued for the messages that Session.Next has not returned yet. It is above 0 for a forward.
+func (f *Forwards) Room(clientID string) int64 {
+	if l := f.find(clientID); l != nil {
+		return max(l.maxQueued-l.fetched.Load(), 1)
+	}
+	return 0
+}
+
+// Fetched returns the counter for the bytes that the worker of a forward has fetched and not acknowledged. It lasts
+// until Set. The queues of a cluster keep these messages, and need no counter.
+func (f *Forwards) Fetched(clientID string) *atomic.Int64 {
+	return &cmp.Or(f.find(clientID), new(forwardLimit)).fetched
 }
 
 // IDs returns the client identifiers of the forwards.
@@ -96,11 +123,11 @@ func (f *Forwards) IDs() []string {
 func (f *Forwards) Set(clientID string, maxQueued int64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	next := map[string]int64{}
+	next := map[string]*forwardLimit{}
 	if old := f.limits.Load(); old != nil {
 		maps.Copy(next, *old)
 	}
-	next[clientID] = maxQueued
+	next[clientID] = &forwardLimit{maxQueued: maxQueued}
 	if maxQueued == 0 {
 		delete(next, clientID)
 	}
@@ -167,6 +194,8 @@ type ForwardReader interface {
 	Fetch(ctx context.Context) ([]Fetched, error)
 	// Ack removes messages from the queue by their Fetched.ID. A crash soon afterwards can bring them back.
 	Ack(ids ...uint16) error
+	// Peek is Previewer.Preview. The message has no ID, and Fetch still returns it in its turn.
+	Peek(index int) (_ Fetched, ok bool)
 	// Close gives the session back, and waits until the acknowledgements are stored. No other call may be in progress.
 	Close()
 }
@@ -192,6 +221,16 @@ type Peeker interface {
 	// Oldest returns the first message that the engine has for a session, or nil. It may read from the disk.
 	Oldest(clientID string) *packet.Publish
 }
+
+// Previewer is implemented by a Session that can show the messages that Next has not returned yet.
+type Previewer interface {
+	// Preview returns the message at an index among them, the last one for Newest, or nil. It may read from the disk,
+	// and its time may grow with the index.
+	Preview(index int) (_ *packet.Publish, lsn uint64)
+}
+
+// Newest is the index of the last message for a Previewer.
+const Newest = -1
 
 // HistoryID is the client identifier of the forward that fills the history of a single broker.
 const HistoryID = ForwardPrefix + "history"

@@ -15,7 +15,7 @@ import (
 //   - A DISCONNECT says that it is the cause; see blame.go.
 //   - It has ended maxStrikes connections on its own, and the far end has accepted another message on the last of them.
 //     For that a later message, the witness, goes ahead of it.
-//   - Its topic has a precedent; see precedent.go.
+//   - Its topic has a precedent, see precedent.go, and others get through. Otherwise it waits for a witness, too.
 
 const (
 	// maxStrikes is the number of connections in a row that a message may end.
@@ -44,7 +44,8 @@ type doubt struct {
 	// finished are messages behind a suspect that only lack their acknowledgement. They are not sent or counted again.
 	finished map[key]bool
 
-	acceptedAt    time.Time
+	acceptedAt    time.Time // zero after a failure that no precedent explains
+	crowd         int       // how many messages of barred topics have to make room for a witness
 	acceptedTopic []byte
 	precedents    precedents
 }
@@ -84,7 +85,23 @@ func (d *doubt) holdsBack(out *flow, t *transfer) bool {
 }
 
 func (d *doubt) awaitsWitness(out *flow, t *transfer) bool {
-	return d.needsWitness && d.suspect == t.key() && !out.flowed && out.hearing.waited < witnessTime
+	return d.needsWitness && d.suspect == t.key() && !out.flowed && out.hearing.waited < witnessTime && d.crowd == 0 ||
+		!d.heedsPrecedents(out.now) && d.precedents.bar(t, out.now) != nil
+}
+
+// heedsPrecedents reports whether the far end seems to work, or whether only a verdict can make room for a witness.
+func (d *doubt) heedsPrecedents(now time.Time) bool {
+	return now.Sub(d.acceptedAt) < lately || d.crowd > 0
+}
+
+// isCrowded reports whether the window has only messages of barred topics, while others wait behind it.
+func (d *doubt) isCrowded(out *flow) bool {
+	const settled = 4 // pauses, after which the window has what it can take
+	return out.hearing.waited >= settled && out.link.q.Status().Backlog > len(out.queue) &&
+		!slices.ContainsFunc(out.queue, func(t *transfer) bool {
+			p := d.precedents.find(t)
+			return !t.done && (p == nil || p.convictions < maxStrikes)
+		})
 }
 
 // callWitness is called after each pause. If the suspect waits for a witness, it sends the later message that is most
@@ -94,6 +111,10 @@ func (d *doubt) callWitness(out *flow) {
 		return
 	}
 	out.hearing.waited++
+	if d.isCrowded(out) {
+		d.crowd = len(out.queue)/4 + 1
+		return
+	}
 	suspect := out.queue[out.next]
 	later := slices.DeleteFunc(slices.Clone(out.queue[out.next+1:]), func(t *transfer) bool {
 		return t.done || t.ID == out.lent || d.precedents.bar(t, out.now) != nil
@@ -123,13 +144,16 @@ func (d *doubt) verdict(t *transfer, now time.Time) error {
 	if d.guilt != nil && d.suspect == t.key() {
 		return d.guilt
 	}
+	if !d.heedsPrecedents(now) {
+		return nil
+	}
 	return d.precedents.bar(t, now)
 }
 
 // reprieve lets a message be sent again that could not be set aside.
 func (d *doubt) reprieve(t *transfer) {
 	d.closeCase()
-	d.suspect, d.reprieved = t.key(), true
+	d.suspect, d.reprieved, d.crowd = t.key(), true, 0
 	d.precedents.forget(t)
 }
 
@@ -146,7 +170,7 @@ func (d *doubt) accepted(out *flow, t *transfer) {
 
 // passed notes that the first message of the queue is done.
 func (d *doubt) passed(t *transfer) {
-	d.messages = max(d.messages-1, 0)
+	d.messages, d.crowd = max(d.messages-1, 0), max(d.crowd-1, 0)
 	delete(d.finished, t.key())
 	if d.suspect == t.key() {
 		d.closeCase()
@@ -157,12 +181,16 @@ func (d *doubt) passed(t *transfer) {
 func (d *doubt) end(out *flow, err error) bool {
 	d.noteFinished(out)
 	if !blamesMessage(err, out.to) || len(out.unanswered) == 0 {
+		d.acceptedAt = time.Time{}
 		return false
 	}
 	g, _ := errors.AsType[goodbye](err)
 	d.again = d.messages > 0 || namesFault(g.code)
 	d.messages = cmp.Or(d.messages, out.next)
 	t, named := out.culprit(g)
+	if t != nil && !named && d.precedents.find(t) == nil {
+		d.acceptedAt = time.Time{}
+	}
 	switch {
 	case t == nil:
 		return false
@@ -179,7 +207,7 @@ func (d *doubt) end(out *flow, err error) bool {
 	switch {
 	case named:
 		d.convict(t, fmt.Errorf("it has ended the connection: %w", err))
-	case p != nil && (p.convictions >= maxStrikes || time.Since(d.acceptedAt) < lately):
+	case p != nil && d.heedsPrecedents(time.Now()):
 		d.convict(t, fmt.Errorf("it has ended a connection, like the last message to its topic: %w", err))
 	case out.flowed && (p != nil || d.strikes >= maxStrikes):
 		d.convict(t, fmt.Errorf("it has ended %d connections in a row, while others get through: %w", d.strikes, err))
@@ -191,7 +219,7 @@ func (d *doubt) end(out *flow, err error) bool {
 }
 
 func (d *doubt) noteFinished(out *flow) {
-	if d.strikes == 0 {
+	if d.strikes == 0 && out.hearing.witness == nil {
 		return
 	}
 	if d.finished == nil || len(d.finished) > 2*maxInflight { // messages may have expired meanwhile

@@ -163,6 +163,54 @@ func TestABarredTopicIsTriedNowAndThen(t *testing.T) {
 	}
 }
 
+// barTopic gives a topic its convictions.
+func (l *Link) barTopic(t *testing.T, name string) {
+	for range maxStrikes {
+		l.doubt.precedents.convict(publishOf(t, name, "x"), errWithheld, time.Now())
+	}
+}
+
+func TestABarredTopicWaitsWhileNothingGetsThrough(t *testing.T) {
+	for name, outage := range map[string]func(*doubt, *flow, *flow){
+		"silence": func(d *doubt, _, _ *flow) { d.acceptedAt = time.Now().Add(-lately) },
+		"another message ends a connection": func(d *doubt, out, _ *flow) {
+			other := publishOf(t, "other", "x")
+			other.alone = true
+			d.end(&flow{link: out.link, to: out.to, pongs: 1, unanswered: map[uint16]*transfer{1: other}}, lost{errWithheld, out.to})
+		},
+	} {
+		out, in := newFlows(t, packet.Connack{})
+		aside := 0
+		out.reject = func(*forward.Message, error) error { aside++; return nil }
+		out.link.barTopic(t, "t")
+		out.link.doubt.acceptedAt = time.Now()
+		outage(&out.link.doubt, out, in)
+		check(t, feed("\x32\x07\x00\x01t\x00\x07\x00x\x32\x07\x00\x01u\x00\x08\x00y", out, in))
+		check(t, out.check())
+		if far := taken(t, out.to); aside > 0 || far != "y" {
+			t.Fatalf("%s: %d are set aside, and the far end gets %q", name, aside, far)
+		}
+		check(t, feed("\x40\x02\x00\x08", in, out))
+		if aside != 1 {
+			t.Errorf("%s: %d are set aside after a witness", name, aside)
+		}
+	}
+}
+
+func TestABarredTopicThatFillsTheWindowStopsNothing(t *testing.T) {
+	t.Parallel()
+	edge, hub := newSite(t, broker.Options{}), newSite(t, broker.Options{})
+	there := hub.watch("good")
+	l := edge.bridge(Settings{Out: rules("#")}, hub.picky(hangUp, isDeep).url)
+	l.barTopic(t, deep)
+	for range maxInflight + 1 {
+		edge.publish(deep, 0, "x")
+	}
+	edge.publish("good", 2, "behind")
+	run(t, l)
+	there.expect("behind")
+}
+
 func publishOf(t *testing.T, name, payload string) *transfer {
 	p, err := packet.NewPublish(&packet.Message{Topic: name, Payload: []byte(payload)}, 0)
 	check(t, err)

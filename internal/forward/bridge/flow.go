@@ -235,7 +235,7 @@ func (f *flow) onAnswer(a *packet.Ack) {
 		}
 		if t == f.hearing.witness && a.Kind == packet.PUBACK { // it comes again in its turn, so that the last value stays the last
 			t.sent, f.hearing.witness = false, nil
-			f.link.q.Forwarded(0) // it ends a series of rejections
+			f.link.q.EndStreak()
 		} else {
 			t.done, f.accepted = true, f.accepted+1
 		}
@@ -266,6 +266,9 @@ func (f *flow) onAnswer(a *packet.Ack) {
 func (f *flow) postpone(t *transfer, why error) {
 	t.sent, f.next, f.paused, f.refusing, f.cautious = false, 0, true, true, max(f.cautious, cautiousFor)
 	f.count(func(s *FlowStatus) { s.Retries, s.Problem = s.Retries+1, why.Error() })
+	if f.direction == Out {
+		f.link.doubt.acceptedAt = time.Time{}
+	}
 	f.link.q.Retried()
 	f.link.q.Down(why)
 }

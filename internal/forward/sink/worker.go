@@ -2,6 +2,7 @@ package sink
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
@@ -34,6 +35,10 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 	defer w.release()
 	o := s.batch
 	o.Wants, o.LookAhead = s.wants, true
+	o.Yields = func(m *forward.Message) bool {
+		all, err := s.records(m)
+		return !s.excepts(m) && err == nil && slices.ContainsFunc(all, s.hasValue)
+	}
 	if s.each != nil {
 		o.Bytes = listBytes
 	}

@@ -261,7 +261,7 @@ func describeRejected(r *forward.Rejected) RejectedMessage {
 // RejectedMessages has the oldest messages that are set aside.
 type RejectedMessages struct {
 	api.Page[RejectedMessage]
-	Total int `json:"total" doc:"All that are set aside. The list ends after about 2 MiB of messages."`
+	Total int `json:"total" doc:"All that are set aside. The list ends after 1,000 messages or about 2 MiB."`
 }
 
 // Note says if the list is incomplete.
@@ -269,7 +269,7 @@ func (p RejectedMessages) Note() string {
 	if len(p.Items) >= p.Total {
 		return ""
 	}
-	return fmt.Sprintf("these are the oldest %d of %d, because the messages are large; a retry takes all", len(p.Items), p.Total)
+	return fmt.Sprintf("these are the oldest %d of %d; a retry also takes the others", len(p.Items), p.Total)
 }
 
 func rejectedMessages(ctx context.Context, _ *forward.Set, q *forward.Queue) (page RejectedMessages, _ error) {

@@ -178,15 +178,34 @@ func readMessage(from pebble.Reader, lsn uint64) (*packet.Publish, error) {
 }
 
 // Oldest implements store.Peeker.
-func (e *Engine) Oldest(clientID string) (m *packet.Publish) {
+func (e *Engine) Oldest(clientID string) *packet.Publish {
 	e.mu.Lock()
 	q := e.sessions.Get(clientID)
 	if q == nil || e.closing || q.floor() > q.last {
 		e.mu.Unlock()
 		return nil
 	}
-	lsn := q.floor()
-	m = q.memory(lsn)
+	return q.readAndUnlock(q.floor())
+}
+
+// Preview implements store.Previewer.
+func (q *queue) Preview(index int) (_ *packet.Publish, lsn uint64) {
+	q.e.mu.Lock()
+	b := q.wait.Load()
+	if b == nil || q.e.closing || index >= b.n {
+		q.e.mu.Unlock()
+		return nil, 0
+	}
+	lsn = b.end
+	for p := b.walk(); index >= 0; index-- {
+		lsn = p.next().lsn
+	}
+	return q.readAndUnlock(lsn), lsn
+}
+
+// readAndUnlock returns a message of the queue, or nil. The caller holds mu.
+func (q *queue) readAndUnlock(lsn uint64) *packet.Publish {
+	e, m := q.e, q.memory(lsn)
 	e.users.Add(1)
 	defer e.users.Done()
 	e.mu.Unlock()

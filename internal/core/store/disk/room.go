@@ -21,7 +21,7 @@ func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 
 // describe completes an offer.
 func (q *queue) describe(o *session.Offer) {
-	o.Absent, o.MaxQueued = q.sink() == nil, q.e.o.Forwards.MaxQueued(q.ClientID())
+	o.Absent, o.MaxQueued = q.sink() == nil, q.e.o.Forwards.Room(q.ClientID())
 	o.History = o.MaxQueued > 0 && q == q.e.history()
 }
 

@@ -111,7 +111,7 @@ func (q *queue) offer(m *packet.Publish, kind session.Kind) session.Offer {
 
 // describe completes an offer. The caller holds the lock.
 func (q *queue) describe(o session.Offer) session.Offer {
-	o.Absent, o.MaxQueued = q.sink == nil, q.e.o.Forwards.MaxQueued(q.id)
+	o.Absent, o.MaxQueued = q.sink == nil, q.e.o.Forwards.Room(q.id)
 	return o
 }
 
@@ -251,6 +251,19 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	q.ready = more
 	q.unlock()
 	return n, more
+}
+
+// Preview implements store.Previewer.
+func (q *queue) Preview(index int) (_ *packet.Publish, lsn uint64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if index == store.Newest {
+		index = q.n() - 1
+	}
+	if index < 0 || index >= q.n() {
+		return nil, 0
+	}
+	return q.items[q.head+index].Msg, q.items[q.head+index].LSN
 }
 
 // Queued implements store.Session.

@@ -188,3 +188,27 @@ func (h *handle) wanted(room int) (want []fetched) {
 	}
 	return want
 }
+
+// Preview implements store.Previewer.
+func (h *handle) Preview(index int) (_ *packet.Publish, lsn uint64) {
+	h.e.mu.Lock()
+	q := &h.session.queue
+	first := max(h.next, q.first)
+	x := fetched{entry: first + uint64(max(index, 0))}
+	if index == store.Newest {
+		x.entry = max(first+1, q.end()) - 1
+	}
+	if h.session.handle == h && x.entry < q.end() {
+		x.of = q.entries[x.entry-q.first].message
+	}
+	if x.of != nil {
+		x.publish = x.of.publish
+	}
+	h.e.mu.Unlock()
+	if x.of != nil && x.publish == nil {
+		for _, read := range h.e.fetch(h.state, []fetched{x}) {
+			x = read
+		}
+	}
+	return x.publish, x.entry
+}
