@@ -2,6 +2,7 @@ package transport
 
 import (
 	"cmp"
+	"net"
 	"net/netip"
 	"sync"
 	"sync/atomic"
@@ -230,14 +231,21 @@ func (c *Conn) Resume(t *Turn) {
 }
 
 // KeepAlive replaces the connect timeout. Handler.Timeout is called if no data arrives for d, up to half a second late;
-// 0 means never. Only the owner may call it.
+// 0 means never, and turns on the probes of TCP. Only the owner may call it.
 func (c *Conn) KeepAlive(t *Turn, d time.Duration) {
 	if c.connecting && !c.ended {
 		c.admitted()
 	}
 	c.connecting = false
 	c.setLimit(t, d)
+	if d == 0 && !c.ended {
+		c.l.s.drv.probe(c)
+	}
 }
+
+// probes let TCP find a dead peer in five minutes. Only a connection without a keep alive gets them: another peer may
+// sleep for as long as its keep alive, and cannot answer meanwhile.
+var probes = net.KeepAliveConfig{Enable: true, Idle: 2 * time.Minute, Interval: 20 * time.Second, Count: 9}
 
 // WakeAfter makes the owner call Handler.Woken after about d, or earlier. It replaces an earlier call. Only the owner
 // may call it.

@@ -147,6 +147,7 @@ func (d *goroutines) open(ln *Listener, nc net.Conn, from netip.AddrPort, p admi
 	}
 	c.x.g = g
 	if tc, ok := nc.(*net.TCPConn); ok {
+		_ = tc.SetKeepAlive(false) // see probes
 		if d.s.o.SndBuf > 0 {
 			_ = tc.SetWriteBuffer(d.s.o.SndBuf)
 		}
@@ -163,6 +164,12 @@ func (d *goroutines) open(ln *Listener, nc net.Conn, from netip.AddrPort, p admi
 		c.Close(ErrServerClosed)
 	}
 	d.s.connWG.Go(func() { d.serve(c) })
+}
+
+func (d *goroutines) probe(c *Conn) {
+	if tc, ok := c.x.g.nc.(*net.TCPConn); ok {
+		_ = tc.SetKeepAliveConfig(probes) // not every system has all options
+	}
 }
 
 // serve runs in the goroutine of a connection.

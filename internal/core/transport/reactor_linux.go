@@ -456,8 +456,14 @@ func (d *reactor) setOptions(fd int, local bool) {
 	set(unix.SOL_SOCKET, unix.SO_RCVBUF, d.s.o.RcvBuf)
 	if !local {
 		set(unix.IPPROTO_TCP, unix.TCP_NODELAY, 1)
-		set(unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1) // detects dead peers that have no MQTT keep alive
+		set(unix.IPPROTO_TCP, unix.TCP_KEEPIDLE, int(probes.Idle.Seconds()))
+		set(unix.IPPROTO_TCP, unix.TCP_KEEPINTVL, int(probes.Interval.Seconds()))
+		set(unix.IPPROTO_TCP, unix.TCP_KEEPCNT, probes.Count)
 	}
+}
+
+func (d *reactor) probe(c *Conn) {
+	_ = unix.SetsockoptInt(int(c.fd), unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1) // setOptions has set the times
 }
 
 func (d *reactor) accept(ln *Listener, so *socket) {

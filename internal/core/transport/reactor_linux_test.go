@@ -24,7 +24,6 @@ func TestInherited(t *testing.T) {
 		want          int
 	}{
 		{"TCP_NODELAY", unix.IPPROTO_TCP, unix.TCP_NODELAY, 1},
-		{"SO_KEEPALIVE", unix.SOL_SOCKET, unix.SO_KEEPALIVE, 1},
 		{"SO_SNDBUF", unix.SOL_SOCKET, unix.SO_SNDBUF, 200_000}, // Linux doubles the value
 	} {
 		if v, err := unix.GetsockoptInt(fd, x.level, x.option); v != x.want || err != nil {
@@ -57,12 +56,34 @@ func TestEarlyClient(t *testing.T) {
 	}
 	send(t, nc, frame(1, 4))
 	fd := int(wait.Receive(t, "Open", opened).fd)
-	if v, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE); v != 1 || err != nil {
-		t.Errorf("SO_KEEPALIVE is %d, %v", v, err)
-	}
 	if v, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_NODELAY); v != 1 || err != nil {
 		t.Errorf("TCP_NODELAY is %d, %v", v, err)
 	}
+}
+
+// TCP finds a dead peer that has no keep alive. It leaves the others alone, because they may sleep for theirs.
+func TestProbes(t *testing.T) {
+	eachDriver(t, func(t *testing.T, driver string) {
+		for keep, want := range map[time.Duration]time.Duration{0: 5 * time.Minute, time.Hour: 0} {
+			opened := make(chan *Conn, 1)
+			_, ln := serve(t, &echo{keep: keep, open: func(_ *Turn, c *Conn) { opened <- c }}, "tcp", Options{Driver: driver})
+			send(t, dial(t, ln), frame(1, 4))
+			c := wait.Receive(t, "Open", opened)
+			fd := int(c.fd)
+			if c.x != nil && c.x.g != nil {
+				fd = fileOf(c.x.g.nc)
+			}
+			get := func(option int) int {
+				v, _ := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, option)
+				return v
+			}
+			on, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_KEEPALIVE)
+			got := time.Duration(on*(get(unix.TCP_KEEPIDLE)+get(unix.TCP_KEEPINTVL)*get(unix.TCP_KEEPCNT))) * time.Second
+			if got != want || err != nil {
+				t.Errorf("with the keep alive %v, TCP gives up after %v (%v), want %v", keep, got, err, want)
+			}
+		}
+	})
 }
 
 // hooked is a reactor that calls a function before each write.
