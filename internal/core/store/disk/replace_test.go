@@ -27,6 +27,17 @@ func TestLockFollowsNoLink(t *testing.T) {
 			t.Errorf("got %v, want a refusal of the link", err)
 		}
 	}
+	// No check before the lock sees a hard link, or a link that arrives later.
+	if err := errors.Join(os.Remove(filepath.Join(dir, lockName)), os.Link(target, filepath.Join(dir, lockName))); err != nil {
+		t.Fatal(err)
+	}
+	if l, err = lockView(dir, Foreign()); err != nil {
+		t.Fatal(err)
+	}
+	_ = l.Close()
+	if _, err := Replace(t.Context(), dir, t.TempDir()); err != nil {
+		t.Fatal(err)
+	}
 	if text, _ := os.ReadFile(target); string(text) != "kept" {
 		t.Errorf("the target has %q, want kept", text)
 	}

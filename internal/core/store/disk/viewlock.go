@@ -30,6 +30,10 @@ func lockView(dir string, in FS) (*pebble.Lock, error) {
 
 const lockName = "LOCK"
 
+// Foreign is for root in the directory of another user, who can replace the lock file by a link at any moment. Its lock
+// only reads that file, whereas the usual one truncates it.
+func Foreign() FS { return sharedLocks{vfs.Default} }
+
 // sharedLocks is a read-only file system whose locks exclude writers, but not other readers.
 type sharedLocks struct{ vfs.FS }
 
