@@ -47,7 +47,7 @@ func (n *testNode) shows(name string, values map[string]any, want string) {
 	}
 }
 
-// startCluster starts the nodes n0, n1 and n2. Only the first two have a monitor.
+// startCluster starts the nodes n0, n1 and n2. Only the first two have a monitor, and only the last has sys.clients.
 func startCluster(t *testing.T, probes string) (nodes [3]*testNode) {
 	var join []string
 	for range nodes {
@@ -68,6 +68,8 @@ func startCluster(t *testing.T, probes string) (nodes [3]*testNode) {
 				t.Fatal(err)
 			}
 			args = append(args, "--monitor-config", file)
+		} else {
+			args = append(args, "--sys-clients", "true")
 		}
 		n.stop = background.Start(context.Background(), func(ctx context.Context) {
 			if err := run(ctx, &n.log, nil, args...); err != nil {
@@ -96,6 +98,7 @@ alerts: [{name: down, when: failed(1) > 0}]`, hook.Listener.Addr(), hook.URL))
 	plain.shows("cluster", nil, `"standby"`)
 	plain.shows("whoami", nil, `"monitor":true`)
 	nodes[0].shows("cluster", nil, `"differs":["monitor.config"]`)
+	nodes[0].shows("cluster", nil, `"sys.clients"`)
 	plain.shows("silence", map[string]any{"probe": "other"}, `"control socket"`)
 	plain.log.await(t, `(audit who="control socket".* operation=silence .*outcome=ok)`)
 	_, err := plain.ctl("end-silence", map[string]any{"id": 99})

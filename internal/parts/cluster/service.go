@@ -143,6 +143,7 @@ const passwordFileKey = "authentication.password_file"
 func (s *Service) sharedSettings() map[string]string {
 	all := s.Values("authentication", "authorization", "queue", "retain", "shared", "quotas", "sparkplug")
 	c := s.Current.Load()
+	all["sys.clients"] = s.Values("sys")["sys.clients"]
 	all[passwordFileKey] = HashFile(c.Authentication.PasswordFile)
 	all["authorization.policy"] = HashFile(c.Authorization.Policy)
 	for _, other := range s.Services {
