@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -18,11 +19,15 @@ import (
 )
 
 // TestPageBehindNginx runs the guide's recipe in front of the broker of `serve --init`, and of one that listens on
-// loopback only.
+// loopback only, also below a path and with a password of the proxy.
 func TestPageBehindNginx(t *testing.T) {
 	t.Parallel()
-	for name, flags := range map[string][]string{"init": {"--init", "--key", "ecdsa"}, "loopback": nil} {
+	for name, flags := range map[string][]string{"init": {"--init", "--key", "ecdsa"}, "loopback": nil, "path": nil} {
 		t.Run(name, func(t *testing.T) {
+			below, refused := "", 401
+			if name == "path" {
+				below, refused = "/mqtt", 403
+			}
 			dir, mqtt, inner, outer := t.TempDir(), unusedAddress(t), unusedAddress(t), unusedAddress(t)
 			file, host := filepath.Join(dir, "myelin.yaml"), strings.Replace(outer, "127.0.0.1", "mqtt.example.org", 1)
 			if flags == nil {
@@ -30,19 +35,22 @@ func TestPageBehindNginx(t *testing.T) {
 			}
 			b := &broker{tcp: mqtt}
 			must(t, b.serve([]string{mqtt, inner}, append(flags,
-				"--config", file, "--listen", "tcp://"+mqtt, "--http-listen", inner, "--http-public-url", "https://"+host)...))
+				"--config", file, "--listen", "tcp://"+mqtt, "--http-listen", inner, "--http-public-url", "https://"+host+below)...))
 			t.Cleanup(func() { _ = b.stop() }) // other tests check how it ends
-			browser := startNginx(t, inner, outer, host)
+			browser := startNginx(t, inner, outer, host, below)
+			if below != "" {
+				browser.want(200, "GET", "", "") // after a redirect
+			}
 
 			out, err := programWith("ctl", "open", "--json", "--config", file).Output()
 			must(t, err)
 			var link struct{ URL string }
 			must(t, json.Unmarshal(out, &link))
-			code, ok := strings.CutPrefix(link.URL, "https://"+host+"/#code=")
+			code, ok := strings.CutPrefix(link.URL, "https://"+host+below+"/#code=")
 			if !ok {
 				t.Fatalf("the link is %s, want the public URL", link.URL)
 			}
-			for path, want := range map[string]int{"/": 200, "/js/app.js": 200, "/metrics": 401, "/healthz": 401, "/status": 404} {
+			for path, want := range map[string]int{"/": 200, "/js/app.js": 200, "/metrics": refused, "/healthz": refused, "/status": 404} {
 				browser.want(want, "GET", path, "")
 			}
 			var login struct{ Token string }
@@ -61,19 +69,22 @@ func TestPageBehindNginx(t *testing.T) {
 
 // pageVisitor sends requests as the page does.
 type pageVisitor struct {
-	t                    *testing.T
-	client               *http.Client
-	address, host, token string
+	t                           *testing.T
+	client                      *http.Client
+	address, below, host, token string
 }
 
 // want returns the body of an answer, which must have this status.
 func (v *pageVisitor) want(status int, method, path, body string) io.Reader {
 	v.t.Helper()
-	r, err := http.NewRequestWithContext(v.t.Context(), method, "https://"+v.address+path, strings.NewReader(body))
+	r, err := http.NewRequestWithContext(v.t.Context(), method, "https://"+v.address+v.below+path, strings.NewReader(body))
 	must(v.t, err)
 	r.Host, r.Header = v.host, http.Header{"Origin": {"https://" + v.host}, "Sec-Fetch-Site": {"same-origin"}}
 	if v.token != "" {
-		r.Header.Set("Authorization", "Bearer "+v.token)
+		r.Header.Set("Myelin-Authorization", "Bearer "+v.token)
+	}
+	if v.below != "" {
+		r.SetBasicAuth("family", "secret")
 	}
 	a, err := v.client.Do(r)
 	must(v.t, err)
@@ -85,12 +96,16 @@ func (v *pageVisitor) want(status int, method, path, body string) io.Reader {
 }
 
 // startNginx runs the recipe with other addresses and files.
-func startNginx(t *testing.T, inner, outer, host string) *pageVisitor {
+func startNginx(t *testing.T, inner, outer, host, below string) *pageVisitor {
 	guide, err := os.ReadFile("../../docs/page.md")
 	must(t, err)
-	_, recipe, _ := strings.Cut(string(guide), "```nginx\n")
-	recipe, _, _ = strings.Cut(recipe, "```")
-	dir := t.TempDir()
+	blocks := regexp.MustCompile("(?s)```nginx\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	dir, recipe := t.TempDir(), blocks[0][1]
+	if below != "" {
+		must(t, os.WriteFile(filepath.Join(dir, "users"), []byte("family:{PLAIN}secret\n"), 0o600))
+		lines := "auth_basic home; auth_basic_user_file users;\n" + blocks[1][1]
+		recipe = regexp.MustCompile(`.*location.*\n.*proxy_pass.*\n`).ReplaceAllLiteralString(recipe, lines)
+	}
 	ca := pki.New(dir, "ca")
 	leaf := ca.Server("127.0.0.1")
 	recipe = strings.NewReplacer("listen 443", "listen "+outer, "127.0.0.1:8090", inner,
@@ -111,5 +126,5 @@ func startNginx(t *testing.T, inner, outer, host string) *pageVisitor {
 		a, err := client.Get("https://" + outer)
 		return err == nil && a.Body.Close() == nil
 	})
-	return &pageVisitor{t: t, client: client, address: outer, host: host}
+	return &pageVisitor{t: t, client: client, address: outer, below: below, host: host}
 }

@@ -108,7 +108,10 @@ export const now = (at = Date.now()) => new Date(at + ahead)
  * @param {RequestInit} [init]
  */
 export async function request(path, init) {
-  const headers = { ...init?.headers, ...(token.get() && { authorization: `Bearer ${token.get()}` }) }
+  const headers = {
+    ...init?.headers,
+    ...(token.get() && { 'myelin-authorization': `Bearer ${token.get()}` }),
+  }
   const answer = await fetch(base + path, { ...init, headers }).catch(() => {
     throw problem(0, 'Myelin does not answer.', 'Is it running, and does the network work?')
   })

@@ -120,7 +120,7 @@ export class Feed {
       const tag = answer.headers.get('ETag')
       if (tag) this.#polled.set(path, { tag, body })
       this.#well()
-      this.tell({ answer: { path, status: same ? 200 : answer.status, body } })
+      this.tell({ answer: { path, status: same ? 200 : statusOf(answer, body), body } })
     }
     for (const path of this.#polled.keys()) if (!this.#paths.has(path)) this.#polled.delete(path)
     await pause(pollEvery, stopped)
@@ -131,12 +131,12 @@ export class Feed {
     const body = await answer.json().catch(() => ({ detail: answer.statusText }))
     if (answer.status >= 500) throw body // a proxy without its server
     this.#well()
-    for (const path of this.#paths) this.tell({ answer: { path, status: answer.status, body } })
+    for (const path of this.#paths) this.tell({ answer: { path, status: statusOf(answer, body), body } })
     this.#failures = 6
   }
 
   #headers() {
-    return this.#token ? { authorization: `Bearer ${this.#token}` } : undefined
+    return this.#token ? { 'myelin-authorization': `Bearer ${this.#token}` } : undefined
   }
 
   #well() {
@@ -145,6 +145,9 @@ export class Feed {
     this.#failures = 0
   }
 }
+
+/** Behind a proxy with a password, only the problem has the status 401. @param {Response} answer @param {any} body */
+const statusOf = (answer, body) => (answer.status === 403 ? (body.status ?? 403) : answer.status)
 
 /** @param {number} time @param {AbortSignal} stopped */
 const pause = (time, stopped) =>

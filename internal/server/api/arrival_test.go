@@ -2,6 +2,8 @@ package api_test
 
 import (
 	"crypto/tls"
+	"encoding/json"
+	"errors"
 	"log/slog"
 	"net"
 	"net/http"
@@ -48,6 +50,43 @@ func TestPublicURL(t *testing.T) {
 	s.SetAddress(func() string { return "http://" + at })
 	if link := s.LoginLink(); !strings.HasPrefix(link, "https://MQTT.example.test:443/broker/#code=") {
 		t.Errorf("the link is %s, want the public URL", link)
+	}
+}
+
+// A proxy on this machine must not publish what is open to this machine only.
+func TestProxyWithoutPublicURL(t *testing.T) {
+	at := apitest.Listen(t, withMetrics(t, api.Options{}), "127.0.0.1:0")
+	for header, want := range map[string]int{
+		"Accept: */*": 200, "Forwarded: for=192.0.2.7": 401, "X-Forwarded-For: 192.0.2.7": 401, "X-Forwarded-Proto: https": 401,
+	} {
+		for path, want := range map[string]int{"/metrics": want, "/healthz": 200} {
+			if a, _ := apitest.Ask(t, "GET", "http://"+at+path, header); a.StatusCode != want {
+				t.Errorf("%s with %s: got %s, want %d", path, header, a.Status, want)
+			}
+		}
+	}
+}
+
+// The password of a proxy opens nothing, and leaves the page a header for its token.
+func TestProxyWithAPassword(t *testing.T) {
+	const basic = "Authorization: Basic dTpw"
+	s := withMetrics(t, api.Options{PublicURL: "https://mqtt.example.test"})
+	at := "http://" + apitest.Listen(t, s, "127.0.0.1:0")
+	s.SetAddress(func() string { return at })
+	_, code, _ := strings.Cut(s.LoginLink(), "#code=")
+	var login api.Login
+	a, err := http.Post(at+api.Prefix+"/session", "application/json", strings.NewReader(`{"code":"`+code+`"}`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(json.NewDecoder(a.Body).Decode(&login), a.Body.Close()); err != nil {
+		t.Fatal(err)
+	}
+	for token, want := range map[string]int{"": 403, "Bearer wrong": 403, "Bearer " + login.Token: 200} {
+		a, text := apitest.Ask(t, "GET", at+"/metrics", basic, "Myelin-Authorization: "+token)
+		if a.StatusCode != want || want == 403 && !strings.Contains(text, `"status":401`) {
+			t.Errorf("with %q: got %s and %s, want %d", token, a.Status, text, want)
+		}
 	}
 }
 

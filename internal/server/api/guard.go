@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -66,6 +67,9 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 		next.serve(w, r)
 		return
 	}
+	if _, _, basic := r.BasicAuth(); basic {
+		w = behindPassword{w}
+	}
 	h := w.Header()
 	h.Set("Cache-Control", "no-store")
 	h.Set("Content-Security-Policy", "default-src 'none'; frame-ancestors 'none'")
@@ -111,6 +115,19 @@ func (s *Server) serve(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+// behindPassword answers through a proxy that has asked for a password, which a browser forgets at the status 401.
+// The page reads the status of the Problem.
+type behindPassword struct{ http.ResponseWriter }
+
+func (w behindPassword) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+
+func (w behindPassword) WriteHeader(status int) {
+	if status == http.StatusUnauthorized {
+		status = http.StatusForbidden
+	}
+	w.ResponseWriter.WriteHeader(status)
+}
+
 // fromOtherSite reports whether a browser sends the request for a page of another site. Such a page may only link here.
 func (s *Server) fromOtherSite(r *http.Request) bool {
 	switch r.Header.Get("Sec-Fetch-Site") {
@@ -126,12 +143,15 @@ func (s *Server) fromOtherSite(r *http.Request) bool {
 	return err != nil || !strings.EqualFold(u.Host, r.Host)
 }
 
+// pageLogin is the header in which the page sends its token. It leaves Authorization to a proxy that wants a password.
+const pageLogin = "Myelin-Authorization"
+
 // requireRole restricts a handler to callers with the role.
 func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		d, open := arrivalOf(r.Context()), need == Open && s.isOpen(r)
 		who, wrong := Sender{}, ""
-		given, bearer := strings.CutPrefix(r.Header.Get("Authorization"), "Bearer ")
+		given, bearer := strings.CutPrefix(cmp.Or(r.Header.Get(pageLogin), r.Header.Get("Authorization")), "Bearer ")
 		switch known, ok := s.callerWith(given); {
 		case d.socket:
 			who = Sender{Name: "control socket", Role: Admin}
@@ -175,7 +195,9 @@ func (s *Server) requireRole(need Role, h http.Handler) http.Handler {
 // on every listener. The rest is not, because a proxy there may have relied on that.
 func (s *Server) isOpen(r *http.Request) bool {
 	from, path := arrivalOf(r.Context()), r.URL.Path
-	return from.local || path == Prefix+"/session" || slices.Contains(s.o.Public, path) ||
+	// A proxy may pass on the health and the status page. Everything else that is local would tell strangers too much.
+	local := from.local && (!isForwarded(r) || isHealth(path) || strings.HasPrefix(path, "/status"))
+	return local || path == Prefix+"/session" || slices.Contains(s.o.Public, path) ||
 		isHealth(path) && from.sameMachine && s.proxy == nil && (r.Host == "" || isLoopback(r.Host))
 }
 

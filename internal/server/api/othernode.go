@@ -107,6 +107,7 @@ func refuseRelayed(w http.ResponseWriter, err error) {
 func (s *Server) relay(node string, w http.ResponseWriter, r *http.Request, body []byte) error {
 	who, header := SenderOf(r.Context()), r.Header.Clone()
 	header.Del("Authorization")
+	header.Del(pageLogin)
 	header.Del("Cookie")
 	question, err := json.Marshal(relayed{r.Method, r.URL.RequestURI(), header, body, who.Name, r.RemoteAddr, who.Role})
 	if err != nil {

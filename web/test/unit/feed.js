@@ -101,7 +101,7 @@ export default {
     const stream = await next.request()
     equal(
       [stream.url, stream.headers],
-      ['/api/stream?watch=/stats /clients?match=a b', { authorization: 'Bearer secret' }],
+      ['/api/stream?watch=/stats /clients?match=a b', { 'myelin-authorization': 'Bearer secret' }],
     )
     const text = event('/stats', 'Küche\n')
     stream.send(`:\n\n${text.slice(0, 30)}`)
