@@ -53,6 +53,9 @@ func (s *sink) expression(path, source string) *formula {
 }
 
 func (s *sink) compileExpression(path, source string) (*formula, error) {
+	if strings.TrimSpace(source) == "" {
+		return nil, errors.New("the expression is missing")
+	}
 	var needs uses
 	program, err := expression.Compile(source, s.environment(), expr.Patch(&needs), expr.Patch(new(tolerance)),
 		expr.Function(memberFunction, member), expr.Function(operatorFunction, operate), expr.Function(openFunction, open),

@@ -48,6 +48,7 @@ func TestShapesThatMakeNoSense(t *testing.T) {
 	for keys, want := range map[string]string{
 		"topics: ['{item}'], each: payload, prometheus: {}":                                          "a level is called item",
 		"topics: [a], data: item, prometheus: {}":                                                    "item",
+		"topics: [a], tags: {a: }, prometheus: {}":                                                   "the expression is missing",
 		"topics: [a], tags: {field: topic}, prometheus: {}":                                          "no name for a tag",
 		"topics: [a], tags: {a: topic}, http: {url: 'http://h'}":                                     "only influxdb and prometheus",
 		"topics: [a], texts: {a: topic}, prometheus: {}":                                             "only influxdb",
@@ -181,9 +182,15 @@ func TestSparkplugAliasesOutlastARestart(t *testing.T) {
 	if got := s.drained(); got.Rejected != 1 || !strings.Contains(got.Hint, "sparkplug: true") {
 		t.Errorf("%+v", got)
 	}
+	q, err := s.set.Queue("s")
+	must(t, err)
+	_, err = q.Retry(t.Context())
+	must(t, err)
+	s.until(func(x forward.Status) bool { return x.Forwarded == 2 })
 	var want []string
 	for _, rest := range []string{
 		`1000,"v":{"Old":1}`, `1500,"v":{"Old":2}`, `1600,"v":{"Old":3}`, `3000,"v":{"New":4}`, `4000,"v":{"New":5}`,
+		`2500,"v":{"New":0}`,
 	} {
 		want = append(want, `/ application/json {"at":`+rest+"}")
 	}

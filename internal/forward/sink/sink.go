@@ -2,7 +2,7 @@
 // publishes changed copies. Each sink is a forward on Queue.Batches.
 //
 // Read in config.go reads the section sinks, and Specs turns it into forwards. Each destination has a file and a row in
-// kinds. expression.go has what they can ask about a message.
+// kinds. expression.go has what they can ask about a message, and tolerance.go adapts it to what devices send.
 package sink
 
 import (

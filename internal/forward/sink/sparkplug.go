@@ -112,7 +112,8 @@ func (b *births) decode(table *sparkplug.Table, m *forward.Message) (all []sampl
 	for _, x := range decoded.Metrics {
 		if needsBirth(x) {
 			return nil, fault.New("Sparkplug: "+fault.Quote(x.Name)+": "+string(x.Skipped),
-				"let topics match the births, and set `sparkplug: true`, so that the broker keeps them through a restart")
+				"let topics match the births, and set `sparkplug: true`, so that the broker keeps them through a restart; "+
+					"`myelin ctl forward retry` reads the message with the latest birth that the sink has seen")
 		}
 		millis := max(x.Time.UnixMilli(), 0)
 		byTime[millis] = append(byTime[millis], x)
