@@ -68,7 +68,7 @@ func (w *worker) deliverLocked(s *session, p *packet.Publish, f *sendOptions, ta
 	switch {
 	case held:
 	case s.io == nil:
-		s.inProcess().deliver(w, p, f)
+		w.deliverInProcess(s, p, f)
 	case f.qos == 0 && !f.burst && !w.opts.metered && s.io.Queued()+len(p.Payload()) <= w.outboundLimit(s):
 		s.out.Burst = 0
 		if !w.send(s, p, f) { // the short way through sendOrQueue
@@ -275,4 +275,15 @@ func (w *worker) encodeHead(s *session, p *packet.Publish, f *sendOptions) bool 
 	}
 	w.head = packet.AppendPublish(w.head[:0], p, s.ver, o)
 	return true
+}
+
+// deliverInProcess calls the reader of a session by its type. A call through the interface would move the options of
+// every delivery to the heap.
+func (w *worker) deliverInProcess(s *session, p *packet.Publish, f *sendOptions) {
+	switch r := s.inProcess().(type) {
+	case *Subscription:
+		r.deliver(w, p, f)
+	case *forwardReader:
+		r.deliver(w, p, f)
+	}
 }
