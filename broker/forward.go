@@ -41,6 +41,7 @@ type Forward struct {
 	drops       [event.DropReasons]atomic.Uint64
 	storedLimit int64                        // as the last edit has written it
 	held        atomic.Pointer[forwardClaim] // only in a cluster
+	notes       atomic.Value                 // a string; only on a single broker
 }
 
 // Forwards returns the client identifiers of the forwards that have a session, in order. In a cluster it looks at all
@@ -186,10 +187,15 @@ func (b *Broker) countForwardDrop(s *session, why DropReason) {
 	}
 }
 
-// forwardEnded gives the identifier of an ended session back to clients, unless it is reserved.
+// forwardEnded forgets the notes of an ended session, and gives its identifier back to clients unless it is reserved.
 func (b *Broker) forwardEnded(s *session) {
-	if s.forward && !hidden.Get(b).Forward(s.ClientID()).reserved.Load() {
-		b.forwards.Set(s.ClientID(), 0)
+	if !s.forward {
+		return
+	}
+	f := hidden.Get(b).Forward(s.ClientID())
+	f.notes.Store("")
+	if !f.reserved.Load() {
+		b.forwards.Set(f.id, 0)
 	}
 }
 

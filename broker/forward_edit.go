@@ -116,6 +116,33 @@ func (f *Forward) ReleaseIDs(ctx context.Context) error {
 	})
 }
 
+// ForwardNotes returns the store.Connection.Notes of a forward, also of one that another node has.
+func (p forProgram) ForwardNotes(id string) string {
+	if p.b.cluster != nil {
+		s, _ := p.b.cluster.Session(id)
+		return s.LastConnection.Notes
+	}
+	return p.Forward(id).connection().Notes
+}
+
+// SetForwardNotes is an edit that replaces them in one step. It fails until all nodes of a cluster can read them.
+func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error {
+	if p.b.cluster != nil && !p.b.cluster.KeepsNotes() {
+		return errors.ErrUnsupported
+	}
+	f := p.Forward(id)
+	return f.edit(ctx, func(e *editing) error {
+		c := f.connection()
+		c.Notes = notes
+		e.Identify(c)
+		err := awaitStore(ctx, func(c store.Completer) bool { return e.Subscribe(nil, c, 0) }) // it waits for the call before
+		if err == nil && e.local != nil {
+			f.notes.Store(notes)
+		}
+		return err
+	})
+}
+
 // Held reports whether this node has the forward by its last edit. A single broker has all that have a session.
 func (f *Forward) Held() bool {
 	if f.b.cluster == nil {
@@ -211,7 +238,9 @@ func (f *Forward) acquire(ctx context.Context) (*session, error) {
 
 // connection returns what the store keeps about the forward.
 func (f *Forward) connection() store.Connection {
-	return store.ForwardConnection(f.b.forwards.MaxQueued(f.id))
+	c := store.ForwardConnection(f.b.forwards.MaxQueued(f.id))
+	c.Notes, _ = f.notes.Load().(string)
+	return c
 }
 
 func (f *Forward) claim(ctx context.Context) (_ *forwardClaim, st store.State, _ error) {

@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"slices"
 
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -179,7 +180,7 @@ func (b *Broker) filters() bool {
 func (c *conn) storedConnection(w *worker) store.Connection {
 	who := c.describe()
 	if who.isForward() {
-		return store.ForwardConnection(c.b.forwards.MaxQueued(who.ID))
+		return hidden.Get(c.b).Forward(who.ID).connection()
 	}
 	x := store.Connection{
 		Username: who.Username, Address: who.Address, Listener: who.Listener, Version: c.ver,

@@ -125,6 +125,7 @@ func (b *Broker) adopt(st *store.StoredSession) error {
 	s.forward = st.Connection.MaxQueued > 0
 	if s.forward {
 		b.forwards.Set(st.ClientID, st.Connection.MaxQueued)
+		hidden.Get(b).Forward(st.ClientID).notes.Store(st.Connection.Notes)
 	}
 	s.expiry.Store(st.Expiry)
 	if err := b.restore(s, &store.State{Inbound: st.Inbound, Out: st.Out, Subs: st.Subs}); err != nil {

@@ -1,14 +1,10 @@
 package forward
 
 import (
-	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"log/slog"
 	"net"
-	"slices"
-	"strings"
 	"sync"
 	"time"
 	"weak"
@@ -138,46 +134,7 @@ func (q *Queue) take(ctx context.Context) error {
 			return err
 		}
 	}
-	return q.subscribe(ctx, q.spec.Filters, q.Notes())
-}
-
-// A note is a fact that a worker has to remember. It is a subscription that no message matches, so it is stored,
-// replicated, backed up and lost together with the session.
-const (
-	notePrefix = "$SYS/forward/"
-	// ownPrefix begins the notes of this package.
-	ownPrefix  = "$SYS/queue/"
-	pausedNote = ownPrefix + "paused"
-	// IncarnationNote begins the note that has the Queue.Incarnation.
-	IncarnationNote = ownPrefix + "id/"
-)
-
-// isNote reports whether a filter of a forward collects no messages.
-func isNote(filter string) bool {
-	return strings.HasPrefix(filter, notePrefix) || strings.HasPrefix(filter, ownPrefix) || strings.HasPrefix(filter, "$SYS/leaf/v1/")
-}
-
-// Notes returns the notes of the worker, in order. A new session has none.
-func (q *Queue) Notes() []string { return q.notes(cmp.Or(q.spec.NotePrefix, notePrefix)) }
-
-func (q *Queue) notes(prefix string) []string { return notesOf(q.Broker, q.id, prefix) }
-
-func notesOf(b *broker.Broker, id, prefix string) (notes []string) {
-	_ = b.SubscriptionsOf(id, func(s broker.SubscriptionInfo) bool { // without a session there are none
-		if note, ok := strings.CutPrefix(s.Filter, prefix); ok {
-			notes = append(notes, note)
-		}
-		return true
-	})
-	return notes
-}
-
-// Incarnation returns a random text that lasts as long as the session. Marks count only together with it.
-func (q *Queue) Incarnation() string { return IncarnationOf(q.Broker, q.id) }
-
-// IncarnationOf is Queue.Incarnation for any session, also of another node. It returns "" if there is none.
-func IncarnationOf(b *broker.Broker, session string) string {
-	return append(notesOf(b, session, IncarnationNote), "")[0]
+	return q.store(ctx, q.Notes(), q.paused())
 }
 
 // SessionOf returns the client identifier of a forward. node is "" unless each node has a session of its own.
@@ -193,7 +150,7 @@ var errConnected = errors.New("the worker is connected to its session")
 // SetNotes replaces the notes of the worker. Each must be able to end a topic filter. The worker must not have a
 // connection, as for the next two methods.
 func (q *Queue) SetNotes(ctx context.Context, notes []string) error {
-	return q.edit(func() error { return q.subscribe(ctx, q.spec.Filters, notes) })
+	return q.edit(func() error { return q.store(ctx, notes, q.paused()) })
 }
 
 // QueueRetained queues each retained message that one of the filters matches.
@@ -215,26 +172,6 @@ func (q *Queue) edit(change func() error) error {
 	return change()
 }
 
-// subscribe gives the session these filters and notes, and those of this package. The caller holds mu.
-func (q *Queue) subscribe(ctx context.Context, filters []store.ForwardFilter, notes []string) error {
-	return q.store(ctx, filters, notes, q.paused())
-}
-
-func (q *Queue) store(ctx context.Context, filters []store.ForwardFilter, notes []string, paused bool) error {
-	all := slices.Concat(filters, Patient([]string{q.retryTopic()}))
-	note := func(text string) { all = append(all, store.ForwardFilter{Filter: text, QoS: 2}) }
-	for _, text := range notes {
-		note(cmp.Or(q.spec.NotePrefix, notePrefix) + text)
-	}
-	if paused {
-		note(pausedNote)
-	}
-	note(IncarnationNote + cmp.Or(q.Incarnation(), rand.Text())) // last, because it marks the session as complete
-	return q.session.Subscribe(ctx, all)
-}
-
-func (q *Queue) paused() bool { return len(q.notes(pausedNote)) > 0 }
-
 // collects reports whether the session has a subscription for the messages of clients.
 func (q *Queue) collects() (yes bool) {
 	_ = q.Broker.SubscriptionsOf(q.id, func(s broker.SubscriptionInfo) bool {
@@ -249,13 +186,7 @@ func (q *Queue) retire(ctx context.Context) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	defer q.session.Leave()
-	var notes []store.ForwardFilter
-	for _, note := range q.notes("$SYS/") {
-		if isNote("$SYS/" + note) {
-			notes = append(notes, store.ForwardFilter{Filter: "$SYS/" + note, QoS: 2})
-		}
-	}
-	return q.session.Subscribe(ctx, notes)
+	return q.session.Subscribe(ctx, asFilters(subscribedNotes(q.Broker, q.id)))
 }
 
 // Delete deletes the session and the rejected messages. It returns broker.ErrConnected while a worker runs.

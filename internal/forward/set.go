@@ -269,7 +269,7 @@ func (s *Set) interrupt(name string, change func(*Queue) error) error {
 // restarts.
 func (s *Set) Pause(ctx context.Context, name string, paused bool) error {
 	return s.interrupt(name, func(q *Queue) error {
-		err := q.edit(func() error { return q.store(ctx, q.spec.Filters, q.Notes(), paused) })
+		err := q.edit(func() error { return q.store(ctx, q.Notes(), paused) })
 		if state := map[bool]State{true: Paused, false: Starting}[paused]; err == nil {
 			q.enter(state)
 		}

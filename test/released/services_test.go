@@ -36,7 +36,12 @@ func writeBrokerServices(s *site) {
 
 func checkBrokerServices(s *site) {
 	d := s.configureServices(true)
-	checkServices(d, s.serve("data", s.serviceFlags("data")...).listening())
+	b := s.serve("data", s.serviceFlags("data")...).listening()
+	checkServices(d, b)
+	b.end(syscall.SIGKILL)
+	if dump := s.run("store", "dump", "--data", "data"); strings.Contains(dump, `"filter":"$SYS/`) || !strings.Contains(dump, `"notes":`) {
+		s.Error("the notes of the forwards are still subscriptions")
+	}
 }
 
 // TestServicesOfCluster opens the users, forwards and histories of three nodes that were killed.

@@ -16,6 +16,8 @@ type Connection struct {
 	Grant                       string // those permissions, if they can be stored
 	UserID                      string // tells its user from others of the same name, see broker.UserKeeper
 	MaxQueued                   int64  // above 0 for a forward: the limit of its queue in bytes
+	// Notes are what the worker of a forward has to remember. In a cluster a Claim does not replace them.
+	Notes string
 }
 
 // ClientKeeper is implemented by the Engine of a single broker.
@@ -31,7 +33,7 @@ const (
 	connectionCertificate = 1 << iota
 	connectionGranted
 	connectionUserID  // it follows the other texts
-	connectionForward // MaxQueued follows them
+	connectionForward // MaxQueued follows them, and the rest are the Notes
 )
 
 // Append appends the stored form.
@@ -54,7 +56,7 @@ func (c *Connection) Append(b []byte) []byte {
 		b = append(binary.AppendUvarint(b, uint64(len(*s))), *s...)
 	}
 	if c.MaxQueued > 0 {
-		b = binary.AppendVarint(b, c.MaxQueued)
+		b = append(binary.AppendVarint(b, c.MaxQueued), c.Notes...)
 	}
 	return b
 }
@@ -83,9 +85,11 @@ func ParseConnection(b []byte) (c Connection, err error) {
 		*s, at = all[at:at+int(size)], at+int(size)
 	}
 	if b[1]&connectionForward != 0 {
-		if c.MaxQueued, _ = binary.Varint(b[at:]); c.MaxQueued <= 0 {
+		var n int
+		if c.MaxQueued, n = binary.Varint(b[at:]); c.MaxQueued <= 0 {
 			return Connection{}, ErrDamaged
 		}
+		c.Notes = all[at+n:]
 	}
 	return c, nil
 }

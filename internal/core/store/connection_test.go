@@ -4,7 +4,7 @@ import "testing"
 
 // What can be parsed is stored again without a loss.
 func FuzzConnection(f *testing.F) {
-	whole := Connection{"user", "192.0.2.1:5", "tls://:8883", 5, true, true, "token []", "0123456789ab", 1 << 30}
+	whole := Connection{"user", "192.0.2.1:5", "tls://:8883", 5, true, true, "token []", "0123456789ab", 1 << 30, "a\x00b"}
 	if got, err := ParseConnection(whole.Append(nil)); got != whole || err != nil {
 		f.Errorf("got %+v, %v; want %+v", got, err, whole)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/server/cluster"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -305,13 +306,8 @@ func TestNotesOfVersion1(t *testing.T) {
 	t.Parallel()
 	edge := newSite(t, broker.Options{})
 	run(t, edge.open(Leaf{Prefix: "p/"}, newSite(t, broker.Options{}).url))
-	var got []string
-	check(t, edge.SubscriptionsOf(store.LeafID, func(s broker.SubscriptionInfo) bool {
-		if strings.HasPrefix(s.Filter, "$SYS/leaf/") {
-			got = append(got, s.Filter)
-		}
-		return true
-	}))
+	got := strings.Split(hidden.Get(edge.Broker).ForwardNotes(store.LeafID), "\x00")
+	got = got[:len(got)-1] // without the incarnation
 	if !slices.Equal(got, []string{"$SYS/leaf/v1/in/p/down/#", "$SYS/leaf/v1/joined/oslo"}) {
 		t.Errorf("got %q", got)
 	}

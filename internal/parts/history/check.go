@@ -28,12 +28,16 @@ func storedLedger(ctx context.Context, dir string) (keys []string) {
 	defer v.Close() //nolint:errcheck // it was only read
 	prefix := ""
 	_ = v.Dump(ctx, disk.Parts{Sessions: true, ClientID: store.HistoryID}, func(line any) error {
-		if s, ok := line.(*disk.SessionLine); ok {
-			for _, sub := range s.Subscriptions {
-				if incarnation, ok := strings.CutPrefix(sub.Filter, forward.IncarnationNote); ok {
-					prefix = ledgerPrefix + incarnation
-				}
-			}
+		s, ok := line.(*disk.SessionLine)
+		if !ok || s.Connection == nil {
+			return nil
+		}
+		var filters []string
+		for _, sub := range s.Subscriptions {
+			filters = append(filters, sub.Filter)
+		}
+		if incarnation := forward.IncarnationIn(s.Connection.Notes, filters); incarnation != "" {
+			prefix = ledgerPrefix + incarnation
 		}
 		return nil
 	})

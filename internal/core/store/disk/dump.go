@@ -51,6 +51,7 @@ type ConnectionLine struct {
 	Grant           string         `json:"grant,omitempty"`
 	UserID          string         `json:"user_id,omitempty"`
 	MaxQueued       int64          `json:"max_queued,omitempty"`
+	Notes           string         `json:"notes,omitempty"`
 }
 
 // WillLine is the will of a session.

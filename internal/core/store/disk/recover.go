@@ -19,6 +19,7 @@ import (
 const (
 	format        = idFormat
 	idFormat      = 6 // from the first session that is written on: packet identifiers
+	notesFormat   = 6 // or from the first notes of a forward on
 	forwardFormat = 5 // from the first forward on
 	catalogFormat = 4 // from the first change of the catalog on
 	plainFormat   = 3 // Open raises older ones to it

@@ -180,11 +180,17 @@ func TestForwardsWaitForAnOldNode(t *testing.T) {
 			if err := a.AllowForwards(t.Context()); err == nil || !strings.Contains(err.Error(), "node "+n.name+" has an older version") {
 				t.Errorf("before the upgrade of %s: %v", n.name, err)
 			}
+			if a.KeepsNotes() {
+				t.Errorf("notes are kept before the upgrade of %s", n.name)
+			}
 			n.crash()
 			n.old = false
 			n.must(n.start())
 		}
 		a.must(a.AllowForwards(t.Context()))
+		if !a.KeepsNotes() {
+			t.Error("no notes are kept")
+		}
 	})
 }
 

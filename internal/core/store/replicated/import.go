@@ -53,6 +53,11 @@ func (e *Engine) Import(ctx context.Context, from store.Engine, now int64) (skip
 			return nil, err
 		}
 	}
+	if slices.ContainsFunc(sessions, func(s store.StoredSession) bool { return s.Connection.Notes != "" }) {
+		if err := e.require(ctx, notesFormat, "import of a forward"); err != nil {
+			return nil, err
+		}
+	}
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var all sync.WaitGroup

@@ -23,6 +23,7 @@ const (
 	presenceFormat = 7 // see presence.go
 	amendFormat    = 7 // see amend.go
 	sysFormat      = 7 // see sys.go
+	notesFormat    = 7 // the connection of a forward has its notes
 	format         = presenceFormat
 	frameFormat    = 1 // of relayed messages
 )

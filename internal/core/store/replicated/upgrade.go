@@ -80,6 +80,9 @@ func (e *Engine) AllowForwards(ctx context.Context) error {
 	return nil
 }
 
+// KeepsNotes implements store.Cluster.
+func (e *Engine) KeepsNotes() bool { return e.writes(notesFormat) }
+
 func serveFormat([]byte) ([]byte, error) { return []byte{format}, nil }
 
 // writtenFormat returns the format of this node's next blocks.
