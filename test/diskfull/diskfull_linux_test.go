@@ -17,6 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/program"
+	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
 // patience is how long the test waits for something that must happen.
@@ -185,6 +186,24 @@ func (x *client) message(text string, q packet.QoS) {
 	}
 }
 
+// fill publishes large messages with consecutive numbers until the broker refuses one, and returns that number.
+func (x *client) fill(first int) int {
+	x.t.Helper()
+	noise := make([]byte, 16<<10) // incompressible
+	for n := first; ; n++ {
+		rand.NewChaCha8([32]byte{byte(n), byte(n >> 8)}).Read(noise)
+		x.message(fmt.Sprint(n, " ")+string(noise), 1)
+		k, err := x.read()
+		ack, _ := k.(*packet.Ack)
+		switch {
+		case x.v == packet.V311 && err == io.EOF, ack != nil && ack.Code == packet.QuotaExceeded:
+			return n
+		case ack == nil || ack.Code != packet.Success:
+			x.t.Fatalf("message %d gets %v, %v; want a PUBACK or the refusal for a full disk", n, k, err)
+		}
+	}
+}
+
 // drain receives n messages, and expects consecutive numbers.
 func (x *client) drain(first, n int) {
 	x.t.Helper()
@@ -245,24 +264,13 @@ func TestSmallDisk(t *testing.T) {
 	}
 	unsubscribe()
 
-	pub, acked, code := p.connect(packet.V5, "pub", true), 0, packet.Success
-	for ; code == packet.Success; acked++ {
-		noise := make([]byte, 16<<10) // incompressible
-		rand.NewChaCha8([32]byte{byte(acked), byte(acked >> 8)}).Read(noise)
-		code = pub.publish(fmt.Sprint(acked, " ") + string(noise))
-	}
-	acked-- // the last was refused
-	if code != packet.QuotaExceeded {
-		t.Fatalf("PUBACK %v", code)
-	}
+	// A compaction may free some room at any time, so each step fills the disk anew.
+	pub := p.connect(packet.V5, "pub", true)
+	acked := pub.fill(0)
 	t.Logf("%d messages of 16 KiB fit", acked)
 	p.awaitLog("disk is full")
 	p.awaitAnswer(`"(publisher )?refused".*the disk is full`, "why", "--client", "s", "--topic", "a")
-	old := p.connect(packet.V311, "old", true)
-	old.message("x", 1)
-	if k, err := old.read(); err != io.EOF {
-		t.Errorf("3.1.1 gets %v, %v", k, err)
-	}
+	acked = p.connect(packet.V311, "old", true).fill(acked)
 
 	rest, err := os.Create(filepath.Join(disk, "rest")) // to the last byte
 	if err != nil {
@@ -277,9 +285,7 @@ func TestSmallDisk(t *testing.T) {
 		t.Errorf("got %v", m)
 	}
 	unsubscribe()
-	if code := pub.publish("x"); code != packet.QuotaExceeded {
-		t.Errorf("PUBACK %v", code)
-	}
+	acked = pub.fill(acked)
 	s = p.connect(packet.V5, "s", false) // in the reserve
 	s.drain(0, acked/2)
 	if err := os.Remove(rest.Name()); err != nil {
@@ -288,7 +294,9 @@ func TestSmallDisk(t *testing.T) {
 	s.drain(acked/2, acked-acked/2)
 	s.c.Close()
 	p.awaitLog("disk has free space again") // receiving the messages was enough to free space
-	again := 0
+	// That line may be from an earlier compaction.
+	wait.Until(t, "room for a message", func() bool { return pub.publish("0 again") == packet.Success })
+	again := 1
 	for ; again < 1000; again++ {
 		if code := pub.publish(fmt.Sprint(again, " again")); code != packet.Success {
 			t.Fatalf("PUBACK %v", code)
