@@ -23,6 +23,7 @@ import (
 
 // TestAddOn runs the script of the Home Assistant add-on with the real program and a mock of the Supervisor.
 func TestAddOn(t *testing.T) {
+	need.Long(t)
 	need.Program(t, "curl")
 	need.Program(t, "jq")
 	t.Parallel()

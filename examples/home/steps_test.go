@@ -19,6 +19,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/encryption"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/program"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
@@ -39,9 +40,7 @@ type tutorial struct {
 
 // TestSteps runs each program of the tutorial.
 func TestSteps(t *testing.T) {
-	if testing.Short() {
-		t.Skip("takes half a minute")
-	}
+	need.Long(t)
 	t.Parallel()
 	address, err := freeAddress(22883)
 	if err != nil {

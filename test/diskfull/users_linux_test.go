@@ -94,6 +94,7 @@ func TestRevokeOnFullDisk(t *testing.T) {
 
 // TestUsersInLittleMemory imports as many users as 64 MiB allow, and logs in after a kill.
 func TestUsersInLittleMemory(t *testing.T) {
+	need.Long(t)
 	need.NoRace(t) // the broker is a program without the detector
 	bin, data, file := program.Path(t), t.TempDir(), filepath.Join(t.TempDir(), "users.csv")
 	p := serveUsers(t, bin, data)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
 )
 
@@ -46,6 +47,7 @@ func checkBrokerServices(s *site) {
 
 // TestServicesOfCluster opens the users, forwards and histories of three nodes that were killed.
 func TestServicesOfCluster(t *testing.T) {
+	need.Long(t)
 	forReleasesFrom(t, "d4ae2cf1", "cluster-services", writeClusterServices, checkClusterServices)
 }
 

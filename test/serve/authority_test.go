@@ -11,11 +11,13 @@ import (
 	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 // TestDevicesSurviveTheMoveToACluster lets a single broker join a cluster whose nodes have created an authority
 // already. Its device must get into every node with the settings that it has.
 func TestDevicesSurviveTheMoveToACluster(t *testing.T) {
+	need.Long(t)
 	s := newSite(t, 3)
 	defer s.stop()
 	s.passwd(password("filed"))

@@ -16,12 +16,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/daemon"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/parts"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
 // TestAnyNodeAnswersForAForward asks the nodes that do not run a bridge, and then drains the one that does.
 func TestAnyNodeAnswersForAForward(t *testing.T) {
+	need.Long(t)
 	s := newSite(t, 3)
 	defer s.stop()
 	file := filepath.Join(t.TempDir(), "myelin.yaml")

@@ -31,7 +31,7 @@ func (s *site) restart(flags map[string]string) {
 
 // TestHistoryGivesWay lets a switch and its lamp talk while the disk counts as full.
 func TestHistoryGivesWay(t *testing.T) {
-	onBothSitesIfLong(t, func(t *testing.T, size int) {
+	onBothSites(t, func(t *testing.T, size int) {
 		s := newSite(t, size)
 		defer s.stop()
 		s.passwd(password("home"))

@@ -16,6 +16,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/port"
 )
 
@@ -84,6 +85,7 @@ func startCluster(t *testing.T, probes string) (nodes [3]*testNode) {
 }
 
 func TestTheMonitorMoves(t *testing.T) {
+	need.Long(t)
 	var notified atomic.Int32
 	hook := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { notified.Add(1) }))
 	t.Cleanup(hook.Close)

@@ -41,7 +41,7 @@ type siteNode struct {
 
 // TestDeletedUsers plays its stories one after the other, with a broker on disk and with three nodes.
 func TestDeletedUsers(t *testing.T) {
-	onBothSitesIfLong(t, func(t *testing.T, size int) {
+	onBothSites(t, func(t *testing.T, size int) {
 		s := newSite(t, size)
 		defer s.stop()
 		s.passwd(password("ada"), password("eve"), password("watcher"))
@@ -55,19 +55,12 @@ func TestDeletedUsers(t *testing.T) {
 // onBothSites runs a test with three nodes and with one broker. Only the broker runs in parallel with other tests: on a
 // busy machine, nodes that share the threads of this process with them cannot elect a leader.
 func onBothSites(t *testing.T, test func(t *testing.T, size int)) {
-	t.Run("3 nodes", func(t *testing.T) { test(t, 3) })
+	t.Run("3 nodes", func(t *testing.T) {
+		need.Long(t)
+		test(t, 3)
+	})
 	t.Parallel()
 	t.Run("1 node", func(t *testing.T) { test(t, 1) })
-}
-
-// onBothSitesIfLong is onBothSites for a test whose three nodes are a long form.
-func onBothSitesIfLong(t *testing.T, test func(t *testing.T, size int)) {
-	onBothSites(t, func(t *testing.T, size int) {
-		if size > 1 {
-			need.Long(t)
-		}
-		test(t, size)
-	})
 }
 
 func newSite(t *testing.T, size int) *site {
@@ -363,7 +356,7 @@ func aUserIsDeletedWithAnEditor(t *testing.T, s *site) {
 
 // TestLimitOfExpiryAtRestart sets limits.max_session_expiry for sessions whose clients have left before.
 func TestLimitOfExpiryAtRestart(t *testing.T) {
-	onBothSitesIfLong(t, func(t *testing.T, size int) {
+	onBothSites(t, func(t *testing.T, size int) {
 		s := newSite(t, size)
 		defer s.stop()
 		s.passwd(password("ada"), password("watcher"))

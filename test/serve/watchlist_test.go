@@ -30,7 +30,7 @@ type watchedSite struct {
 
 // TestWatchlist plays its stories with a broker on disk and with three nodes.
 func TestWatchlist(t *testing.T) {
-	onBothSitesIfLong(t, func(t *testing.T, size int) {
+	onBothSites(t, func(t *testing.T, size int) {
 		s := &watchedSite{site: newSite(t, size), file: filepath.Join(t.TempDir(), "monitor.yaml")}
 		s.hook = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)

@@ -54,11 +54,11 @@ func subscribed(filter func(i int) string) func(n int) any {
 
 func TestMemory(t *testing.T) {
 	need.NoRace(t)
-	const n = 100_000
+	n := need.Sample(100_000)
 	for _, f := range fillings {
 		before := heap()
 		x := f.fill(n)
-		if each := (heap() - before) / n; each > f.most {
+		if each := (heap() - before) / int64(n); each > f.most {
 			t.Errorf("%s: %d bytes each, want at most %d", f.what, each, f.most)
 		}
 		runtime.KeepAlive(x)

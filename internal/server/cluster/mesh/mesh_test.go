@@ -67,6 +67,7 @@ func TestLogOutlastsFaults(t *testing.T) {
 }
 
 func TestGrowAndShrink(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := newCluster(t, 5)
 	c.start(0, 1, 2)
@@ -156,6 +157,7 @@ func (c *cluster) awaitMembers(members, replicas, reachable int) {
 }
 
 func TestTruncate(t *testing.T) {
+	need.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	for i := range c.options {
