@@ -253,9 +253,10 @@ func (b *batcher) acknowledge(ids []uint16) error {
 	return b.reader.Ack(ids...)
 }
 
-// awaitCommit waits for the last of some messages, if the options ask for that.
+// awaitCommit waits for the last of some messages, if the options ask for that. Presence messages always wait: no
+// "offline" would follow an "online" that a crash has taken back.
 func (b *batcher) awaitCommit(ctx context.Context, some []held) error {
-	if !b.Committed || len(some) == 0 {
+	if !slices.ContainsFunc(some, func(h held) bool { return b.Committed || strings.HasPrefix(h.Topic, store.PresencePrefix) }) {
 		return nil
 	}
 	return b.session.AwaitCommit(ctx, some[len(some)-1].lsn)

@@ -1,12 +1,30 @@
 package forward
 
 import (
+	"context"
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 )
+
+// uncommitted is a session whose messages never reach the disk.
+type uncommitted struct{ session }
+
+func (uncommitted) AwaitCommit(context.Context, uint64) error { return context.Canceled }
+
+// No "offline" follows an "online" that a crash has taken back, so even a webhook must not get that.
+func TestPresenceMessagesWaitForTheDisk(t *testing.T) {
+	b := batcher{Queue: &Queue{session: uncommitted{}}}
+	for name, want := range map[string]error{"a": nil, store.PresenceTopic("lamp"): context.Canceled} {
+		some := make([]held, 2)
+		some[0].Topic = name
+		if err := b.awaitCommit(t.Context(), some); err != want {
+			t.Errorf("%s: got %v, want %v", name, err, want)
+		}
+	}
+}
 
 // A forward collects presence messages until it is removed, and has none itself.
 func TestAForwardQueuesPresenceMessages(t *testing.T) {
