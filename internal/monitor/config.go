@@ -57,6 +57,8 @@ type Config struct {
 	grouping    alert.Grouping  // of notifiers that have none of their own
 	toAll       map[string]bool // the rules that name no notifiers
 	store       Store           // nil: there is none
+
+	together bool // see RunTogether
 }
 
 // Keep sets how long results, failed results, events, and statistics by minute and by hour are stored. The defaults
@@ -126,6 +128,7 @@ type entry struct {
 	ready    *probe.Probe
 	run      func(context.Context, probe.Occasion) probe.Result // ready.Run
 	schedule schedule
+	together bool // see Config.RunTogether
 }
 
 // window is a maintenance window. Failures in it do not count for the adjusted availability and cause no alerts.

@@ -19,6 +19,7 @@ import (
 // Monitor runs probes on a schedule. Create it with New and start it with Run.
 type Monitor struct {
 	clock     *clock.Clock
+	began     time.Time
 	store     *series.Store
 	log       *slog.Logger
 	failures  failures
@@ -55,6 +56,7 @@ type job struct {
 func New(c *Config, store *series.Store, log *slog.Logger, listeners ...func([]probe.Result)) *Monitor {
 	m := &Monitor{
 		clock:     clock.New(),
+		began:     time.Now(),
 		store:     store,
 		log:       log,
 		listeners: listeners,
@@ -87,6 +89,9 @@ func (m *Monitor) SetConfig(c *Config) {
 			continue
 		}
 		j := &job{entry: e}
+		if e.together {
+			e.schedule.shift = time.Duration(m.began.Add(time.Second).UnixNano()).Truncate(time.Microsecond) % e.Interval
+		}
 		if e.runsAt(c.Location) {
 			j.due = e.schedule.next(now)
 		}

@@ -66,6 +66,20 @@ func succeedAfter(e *entry, d time.Duration, runs *atomic.Int64) {
 	}
 }
 
+// Results that arrive together cost a disk one write.
+func TestProbesRunTogether(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := read(t, two)
+		c.RunTogether()
+		c, _ = c.with(Stored{Own: []OwnProbe{{Kind: "forward", Part: "history"}}}, Broker{})
+		for name, j := range New(c, store(t), quiet()).allJobs() {
+			if got := time.Until(j.due); got != time.Second {
+				t.Errorf("%s begins after %v, want a second", name, got)
+			}
+		}
+	})
+}
+
 const two = `
 location: cellar
 probes:

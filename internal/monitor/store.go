@@ -41,6 +41,7 @@ func (c *Config) ownProbe(p OwnProbe) *entry {
 	e := &entry{
 		Check:  probe.Check{Name: name, Kind: p.Kind, Target: p.Target, Timeout: defaultTimeout},
 		timing: timing{Interval: defaultInterval}, schedule: newSchedule(name, defaultInterval, nil, 0), text: fmt.Sprintf("%#v", p),
+		together: c.together,
 	}
 	if c.Agents != nil { // they have only the file
 		e.Locations = []string{c.Location}

@@ -82,10 +82,10 @@ func compare(name, now string) error {
 // write writes the note in place, so that it keeps its owner. If that fails, the next Verify reports too much or
 // nothing.
 func write(name, note string) {
-	f, err := os.OpenFile(noteOf(name), os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	f, err := os.OpenFile(noteOf(name), os.O_WRONLY|os.O_CREATE, 0o600) // O_TRUNC would free and allocate a block
 	if err != nil {
 		return
 	}
 	_, err = f.WriteString(note)
-	_ = errors.Join(err, f.Sync(), f.Close())
+	_ = errors.Join(err, f.Truncate(int64(len(note))), f.Sync(), f.Close())
 }

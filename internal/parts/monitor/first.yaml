@@ -1,3 +1,4 @@
-# Send a message through each listener every 10 s.
+# Send a message through each listener, and alert if that fails.
 monitor:
   self: true
+  self_interval: 1m     # the default of 10s finds a fault sooner, and writes more to an SD card

@@ -4,6 +4,7 @@ import (
 	_ "embed"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/monitor"
@@ -42,11 +43,13 @@ type Settings struct {
 	// File with probes that this program runs besides the broker, as `myelin monitor` does, see docs/monitoring.md. It
 	// is read again at SIGHUP. Empty: none.
 	Config string `key:"config,file"`
-	// Whether the broker monitors itself: every 10 s it sends a message through each of its listeners that accept
-	// clients without credentials. With `identity.enabled` it logs in by itself, and also probes the others, unless
-	// they require a certificate. `monitor.config` replaces these probes. Either way, each forward has a probe, see
+	// Whether the broker monitors itself: it sends a message through each of its listeners that accept clients
+	// without credentials. With `identity.enabled` it logs in by itself, and also probes the others, unless they
+	// require a certificate. `monitor.config` replaces these probes. Either way, each forward has a probe, see
 	// docs/forwards.md.
 	Self bool `key:"self"`
+	// Time between the probes of `self`. Each time writes to the disk, so a longer one spares an SD card.
+	SelfInterval time.Duration `key:"self_interval" default:"10s" range:"1s..1h"`
 }
 
 func checkFile(c config.Config, env []string, log *slog.Logger) error {

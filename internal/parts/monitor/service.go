@@ -48,10 +48,10 @@ func newService(h *part.Host) part.Service {
 		x.Shared = func() map[string]string {
 			return map[string]string{"monitor.config": cluster.HashFile(s.settings.Config)}
 		}
-	}
-	if h.Started.Node == "" { // in a cluster, nodes copy it from each other
-		name := filepath.Join("monitor", series.File)
-		x.Files = []part.File{{Name: name, Effect: "the history of the probes begins anew", Database: true}}
+		if h.Started.Node == "" { // in a cluster, nodes copy it from each other
+			name := filepath.Join("monitor", series.File)
+			x.Files = []part.File{{Name: name, Effect: "the history of the probes begins anew", Database: true}}
+		}
 	}
 	return x
 }
@@ -152,9 +152,10 @@ func (s *service) runMonitor(ctx context.Context, what *monitor.Config, password
 			m.Env = slices.Concat(s.Env, []string{selfPassword + "=" + password})
 			login = ", username: " + selfUser + ", password_env: " + selfPassword
 		}
-		if what, err = m.parse(selfProbes(open, names, login)); err != nil {
+		if what, err = m.parse(selfProbes(open, names, s.settings.SelfInterval, login)); err != nil {
 			return err
 		}
+		what.RunTogether()
 	}
 	if s.group != nil {
 		return m.serveInCluster(ctx, s.group, what, s.Log)
@@ -181,8 +182,8 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 
 // selfProbes returns the file with which a broker monitors itself: a round trip through each of its listeners. login
 // has further defaults.
-func selfProbes(listeners, names []string, login string) []byte {
-	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: 10s, insecure: true" + login + "}\nprobes:\n")
+func selfProbes(listeners, names []string, every time.Duration, login string) []byte {
+	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: " + every.String() + ", insecure: true" + login + "}\nprobes:\n")
 	for i, u := range listeners {
 		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+names[i], fromHere(u))
 	}

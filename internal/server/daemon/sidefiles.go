@@ -32,6 +32,7 @@ func (d *daemon) verifySideFiles() (stop func(), err error) {
 	for _, s := range d.Services {
 		for _, f := range s.Files {
 			if f.Database {
+				_ = os.MkdirAll(filepath.Dir(filepath.Join(d.Started.Data, f.Name)), 0o700) // for its note; its part reports an error
 				databases = append(databases, f)
 			} else {
 				d.verifyFile(intact.Verify, f.Name, f.Effect, fromBackup)
