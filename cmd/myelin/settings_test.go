@@ -62,6 +62,14 @@ func TestDocsAreUpToDate(t *testing.T) {
 	golden(t, "../../docs/reference/configuration.md", settingsReference())
 }
 
+func TestDocsChartHasTheFileOfInit(t *testing.T) {
+	text, err := config.First{Key: "rsa", Names: []string{"broker.example"}}.Text(sections()...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	golden(t, "../../deploy/helm/myelin/first.yaml", text)
+}
+
 func TestNothingGivenIsTheDefault(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const empty, bare = "empty.yaml", "sections.yaml"

@@ -87,9 +87,7 @@ func render(t *testing.T, values string, flags ...string) map[string]object {
 func TestChartRuns(t *testing.T) {
 	isolate(t, func() {
 		k := newKubelet(t)
-		first := t.TempDir() + "/myelin.yaml"
-		execute(t, "myelin", "init", "--config", first, "--name", "myelin", "--key", "ecdsa")
-		k.apply(render(t, "replicas=1,service.page=true", "--set-file", "configFile="+first))
+		k.apply(render(t, "replicas=1,service.page=true,init=myelin"))
 		if got := k.objects["Service/myelin"].Spec.Ports; len(got) != 4 {
 			t.Errorf("the Service has the ports %v, want three for MQTT and one for the page", got)
 		}
@@ -117,6 +115,8 @@ func TestChartRuns(t *testing.T) {
 		secret, err := os.ReadFile(file)
 		must(t, err)
 		k.secrets["keys"] = map[string]string{"cluster.secret": string(secret)}
+		first := t.TempDir() + "/myelin.yaml"
+		execute(t, "myelin", "init", "--config", first, "--name", "myelin")
 		objects := render(t, "replicas=3,secret=keys", "--set-file", "configFile="+first)
 		if got := objects["PodDisruptionBudget/myelin"].Spec.MaxUnavailable; got != 1 {
 			t.Errorf("the disruption budget is %d pods, want 1", got)

@@ -11,10 +11,13 @@ secret: ""
 # Further files beside the configuration, such as rules.yaml, by name.
 files: {}
 
-# The text of myelin.yaml, such as `myelin init` writes it: --set-file configFile=myelin.yaml. It replaces config.
+# The name under which clients reach the Service. With it, first.yaml, which is the file of `myelin init`, replaces config.
+init: ""
+
+# The text of myelin.yaml: --set-file configFile=myelin.yaml. It replaces init and config.
 configFile: ""
 
-# The content of myelin.yaml, as values. In both forms the chart sets data, http.listen and the section cluster.
+# The content of myelin.yaml, as values. In all forms the chart sets data, http.listen and the section cluster.
 config:
   # Each becomes a port of the Service.
   listeners: ["tcp://:1883", "ws://:8083/mqtt"]

@@ -15,7 +15,8 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 
 {{/* The text of myelin.yaml. */}}
 {{- define "myelin.config" -}}
-{{ .Values.configFile | default (toYaml .Values.config) }}
+{{- $first := .Files.Get "first.yaml" | replace "\"broker.example\"" (quote .Values.init) }}
+{{- .Values.configFile | default (empty .Values.init | ternary (toYaml .Values.config) $first) }}
 {{- end }}
 
 {{/* The ports of config.listeners, by name, as YAML. */}}

@@ -63,7 +63,7 @@ spec:
             # The image's value would override config.listeners.
             - {name: MYELIN_LISTEN, value: ""}
             - {name: MYELIN_HTTP_LISTEN, value: ":8090"}
-            {{- if .Values.configFile }}
+            {{- if or .Values.configFile .Values.init }}
             # The probes need health.
             - {name: MYELIN_HTTP_OPEN, value: {{ $http.open | default list | toStrings | concat (list "health") | uniq | join "," | quote }}}
             {{- end }}
