@@ -183,7 +183,7 @@ func splitByAuthentication(c config.Config, addresses []string) (open, closed []
 // selfProbes returns the file with which a broker monitors itself: a round trip through each of its listeners. login
 // has further defaults.
 func selfProbes(listeners, names []string, every time.Duration, login string) []byte {
-	b := []byte("location: this machine\ndata: monitor\ndefaults: {interval: " + every.String() + ", insecure: true" + login + "}\nprobes:\n")
+	b := fmt.Appendf(nil, "location: this machine\ndata: monitor\ndefaults: {interval: %v, insecure: true%s}\nprobes:\n", every, login)
 	for i, u := range listeners {
 		b = fmt.Appendf(b, "  - {name: %q, target: %q}\n", "round trip by "+names[i], fromHere(u))
 	}
