@@ -39,8 +39,8 @@ func TestSinkTables(t *testing.T) {
 		"fatal":   "columns: {n: payload.n}",
 		"picky":   "columns: {n: payload.n}",
 	} {
-		settings += fmt.Sprintf("  - {name: %s, topics: ['t/{id}', '%[1]s/{id}'], postgres: {url: 'postgres://myelin@%[2]s/postgres', "+
-			"password: hunter2, table: %[1]s, %[3]s}}\n", table, db.tcp, keys)
+		settings += fmt.Sprintf("  - {name: %s, topics: ['t/{id}', '%[1]s/{id}'], time: payload.at, "+
+			"postgres: {url: 'postgres://myelin@%[2]s/postgres', password: hunter2, table: %[1]s, %[3]s}}\n", table, db.tcp, keys)
 	}
 	settings += "  - {name: elements, topics: [t/+], each: payload.list, postgres: {url: 'postgres://myelin@" + db.tcp +
 		"/postgres', password: hunter2, table: elements, columns: {n: item}}}\n"
@@ -65,6 +65,9 @@ func TestSinkTables(t *testing.T) {
 	b.ctl("forward", "retry", "latest")
 	m.send("latest/c", `{"n":5}`)
 	expect("a|3 b|4 c|5", "SELECT id, n FROM latest ORDER BY id")
+	m.send("latest/b", `{"n":6,"at":"2020-01-01T00:00:00Z"}`)
+	m.send("latest/c", `{"n":7,"at":"2200-01-01T00:00:00Z"}`, fmt.Sprintf(`{"n":8,"at":%d}`, time.Now().Unix()))
+	expect("a|3 b|4 c|8", "SELECT id, n FROM latest ORDER BY id") // neither an old reading nor a wrong clock wins
 
 	awaitText(t, "P0001", func() string { return b.ctl("forwards", "--json") })
 	if got := b.ctl("forward", "rejected", "picky"); strings.Contains(got, "P0001") {

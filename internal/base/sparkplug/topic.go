@@ -41,12 +41,20 @@ func ParseTopic(name string) (Topic, bool) {
 // IsBirth reports whether the type is NBIRTH or DBIRTH.
 func (t Topic) IsBirth() bool { return t.Type == "NBIRTH" || t.Type == "DBIRTH" }
 
+// IsDeath reports whether the type is NDEATH or DDEATH.
+func (t Topic) IsDeath() bool { return t.Type == "NDEATH" || t.Type == "DDEATH" }
+
 // Birth returns the topic of the birth of the same node or device.
-func (t Topic) Birth() string {
+func (t Topic) Birth() string { return t.sibling("BIRTH") }
+
+// Data returns the topic of the data of the same node or device.
+func (t Topic) Data() string { return t.sibling("DATA") }
+
+func (t Topic) sibling(kind string) string {
 	if strings.HasPrefix(t.Type, "D") {
-		return namespace + t.Group + "/DBIRTH/" + t.Node + "/" + t.Device
+		return namespace + t.Group + "/D" + kind + "/" + t.Node + "/" + t.Device
 	}
-	return namespace + t.Group + "/NBIRTH/" + t.Node
+	return namespace + t.Group + "/N" + kind + "/" + t.Node
 }
 
 // IsBirth reports whether a topic is that of a birth, and not of its copy. It is quick for other topics.

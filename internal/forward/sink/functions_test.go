@@ -105,3 +105,10 @@ func TestFunctionsOfTheGuide(t *testing.T) {
 		}
 	}
 }
+
+func TestPairsHaveElements(t *testing.T) {
+	got := evaluate(t, `map(toPairs(payload), [#[0], #[1], #[-1], #[2]])`, `{"t":50}`)
+	if want := `[["t",50,50,null]]`; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}

@@ -151,7 +151,7 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 	for _, name := range w.tags {
 		value, _ := r.level(name)
 		if name == "topic" {
-			value = r.Topic
+			value = r.seriesTopic()
 		} else if i := slices.Index(w.own, name); i >= 0 {
 			value = r.tags[i]
 		}

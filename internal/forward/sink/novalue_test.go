@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -93,5 +94,49 @@ func TestRetainedStatesAreThereAtTheStart(t *testing.T) {
 	s.apply("[]")
 	if len(s.scrape()) != 0 {
 		t.Error("a sink that has stopped still has series")
+	}
+}
+
+func TestAnOlderReadingReplacesNoNewerOne(t *testing.T) {
+	t.Parallel()
+	s := start(t, "- {name: s, topics: [a], time: payload.at, data: payload.v, prometheus: {}}")
+	for _, step := range []struct {
+		ahead       time.Duration
+		value, want string
+	}{
+		{0, "1", "map[a value:1]"},
+		{-10 * time.Minute, "2", "map[a value:1]"},
+		{-10 * time.Minute, `"unavailable"`, "map[a value:1]"},
+		{24 * time.Hour, "3", "map[a value:3]"},
+		{0, "4", "map[a value:4]"}, // a wrong clock must not hold the series
+	} {
+		s.publish("a", fmt.Sprintf(`{"at":%d,"v":%s}`, time.Now().Add(step.ahead).UnixMilli(), step.value))
+		s.drained()
+		got := fmt.Sprint(s.scrape())
+		if got != step.want {
+			t.Errorf("after %s, %v ahead: got %s, want %s", step.value, step.ahead, got, step.want)
+		}
+	}
+}
+
+func TestASparkplugMetricIsOneSeries(t *testing.T) {
+	t.Parallel()
+	s := start(t, "- {name: s, topics: ['spBv1.0/#'], prometheus: {}}")
+	const node, device, other = "spBv1.0/g/NDATA/n t:", "spBv1.0/g/DDATA/n/d t:", "spBv1.0/g/DDATA/n2/d t:"
+	for i, step := range [][2]string{
+		{"NBIRTH/n", node + "0"},
+		{"NDATA/n", node + "1"},
+		{"DBIRTH/n/d", device + "2 " + node + "1"},
+		{"DDEATH/n/d", node + "1"},
+		{"DBIRTH/n/d", device + "4 " + node + "1"},
+		{"DBIRTH/n2/d", device + "4 " + other + "5 " + node + "1"},
+		{"NDEATH/n", other + "5"},
+	} {
+		s.publish("spBv1.0/g/"+step[0], metrics(0, metric("t", 0, 0, float64(i))))
+		s.drained()
+		got := fmt.Sprint(s.scrape())
+		if want := "map[" + step[1] + "]"; got != want {
+			t.Errorf("after %s: got %s, want %s", step[0], got, want)
+		}
 	}
 }

@@ -218,9 +218,6 @@ func (p *postgres) insert(ctx context.Context, all []*record, raw, rehearsal boo
 		if err != nil {
 			return err
 		}
-		if p.ordered {
-			row = append(row, strconv.AppendBool(nil, r.Time.UnixMilli() < r.Mark.Millis))
-		}
 		rows = append(rows, row)
 		for _, value := range row {
 			size += len(value)

@@ -13,6 +13,7 @@ import (
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/reading"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 )
 
@@ -36,9 +37,12 @@ type Values struct {
 // series has a field, and the labels of its topic and its tags as the text format writes them.
 type series struct{ labels, field string }
 
+// topicLabel returns the label for a topic, without the quote that ends it.
+func topicLabel(name string) string { return `topic="` + labelEscapes.Replace(name) }
+
 // labels returns them for a record. A tag that is null is left out.
 func labels(r *record, tags []string) string {
-	text := `topic="` + labelEscapes.Replace(r.Topic) + `"`
+	text := topicLabel(r.seriesTopic()) + `"`
 	for i, value := range r.tags {
 		if value != "" {
 			text += "," + tags[i] + `="` + labelEscapes.Replace(strings.ToValidUTF8(value, "\uFFFD")) + `"`
@@ -48,10 +52,11 @@ func labels(r *record, tags []string) string {
 }
 
 type sample struct {
-	value float64
-	path  string // see reading.Field
-	at    time.Time
-	from  *gauges
+	value    float64
+	path     string    // see reading.Field
+	at       time.Time // of its message
+	measured time.Time // of its record
+	from     *gauges
 }
 
 // ServeHTTP answers in the text format of Prometheus.
@@ -197,20 +202,16 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 	}
 	key := labels(r, g.tags)
 	if len(skipped) > 0 {
-		g.remove(key, withdrawnBy(skipped))
-	}
-	if len(g.tags) > 0 && r.Message == r.original && len(skipped) == 1 && skipped[0].Depth == 0 { // it has no values for tags
-		prefix := labels(&record{Message: r.Message}, nil)
-		for other := range g.topics {
-			if strings.HasPrefix(other, prefix) {
-				g.remove(other, withdrawnBy(skipped))
-			}
-		}
+		g.withdraw(r, key, skipped)
 	}
 	fit = true
 	samples := g.topics[key]
 	for _, f := range numbers {
-		if _, known := samples[f.Name]; !known {
+		old, known := samples[f.Name]
+		if known && old.outranks(r) {
+			continue
+		}
+		if !known {
 			if g.count == maxSeries {
 				fit = false
 				continue
@@ -221,13 +222,41 @@ func (g *gauges) set(r *record, numbers, skipped []reading.Field) (fit bool) {
 			samples = map[string]sample{}
 			g.topics[key] = samples
 		}
-		samples[f.Name] = sample{f.Number, f.Path, r.Time, g}
+		samples[f.Name] = sample{f.Number, f.Path, r.Time, r.at, g}
 	}
 	return fit
 }
 
-// withdrawnBy returns a test for the samples that are at or below one of the fields.
-func withdrawnBy(skipped []reading.Field) func(sample) bool {
+// outranks reports whether a sample is newer than a record that comes after it.
+func (x sample) outranks(r *record) bool {
+	limit, yields := r.yieldsUntil()
+	return yields && x.measured.After(r.at) && !x.measured.After(limit)
+}
+
+// withdraw removes the series of the fields that a record has no number for. The caller holds mu.
+func (g *gauges) withdraw(r *record, key string, skipped []reading.Field) {
+	gone := withdrawnBy(r, skipped)
+	g.remove(key, gone)
+	var prefixes []string
+	if len(g.tags) > 0 && r.Message == r.original && len(skipped) == 1 && skipped[0].Depth == 0 { // it has no values for tags
+		prefixes = append(prefixes, topicLabel(r.seriesTopic())+`"`)
+	}
+	t, _ := sparkplug.ParseTopic(r.Topic)
+	if r.sparkplug && t.Type == "NDEATH" { // the devices of a node die with it
+		t.Type = "DDEATH"
+		prefixes = append(prefixes, topicLabel(t.Data()))
+	}
+	for _, prefix := range prefixes {
+		for other := range g.topics {
+			if strings.HasPrefix(other, prefix) {
+				g.remove(other, gone)
+			}
+		}
+	}
+}
+
+// withdrawnBy returns a test for the samples that are at or below one of the fields of a record.
+func withdrawnBy(r *record, skipped []reading.Field) func(sample) bool {
 	paths := make(map[string]bool, len(skipped))
 	for _, f := range skipped {
 		paths[f.Path] = true
@@ -237,6 +266,6 @@ func withdrawnBy(skipped []reading.Field) func(sample) bool {
 		for path != "" && !paths[path] {
 			path = path[:max(0, strings.LastIndexByte(path, '.'))]
 		}
-		return paths[path]
+		return paths[path] && !x.outranks(r)
 	}
 }

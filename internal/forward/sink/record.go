@@ -30,10 +30,11 @@ type record struct {
 
 // source is what the expressions know about a message. Its records share it.
 type source struct {
-	original *forward.Message
-	names    []string       // of all named levels of the sink
-	places   map[string]int // of those in the first filter that matches; after a reload there may be none
-	vars     map[string]any // see facts
+	original  *forward.Message
+	sparkplug bool           // it is decoded as Sparkplug B
+	names     []string       // of all named levels of the sink
+	places    map[string]int // of those in the first filter that matches; after a reload there may be none
+	vars      map[string]any // see facts
 }
 
 // Limits of what a message can give. Each record can repeat the whole payload.
@@ -49,8 +50,11 @@ var errUnwanted = reject("the message does not fulfil where")
 
 // records returns the records of a message. Its errors are rejections.
 func (s *sink) records(m *forward.Message) (all []*record, _ error) {
-	if s.withdraws && len(m.Payload) == 0 { // no setting can tell which series it ends
-		return []*record{{Message: m, source: &source{original: m}, at: m.Time}}, nil
+	decodes := s.isSparkplug(m)
+	if s.withdraws && (len(m.Payload) == 0 || decodes && isDeath(m.Topic)) { // no setting can tell which series it ends
+		m = new(*m)
+		m.Payload = nil
+		return []*record{{Message: m, source: &source{original: m, sparkplug: decodes}, at: m.Time}}, nil
 	}
 	parts, err := s.parts(m)
 	if err != nil {
@@ -62,7 +66,8 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	}
 	size, unwanted := 0, false
 	for _, part := range parts {
-		whole := record{Message: part.Message, source: &source{original: part.Message, names: s.names, places: places}, at: part.at}
+		from := &source{original: part.Message, sparkplug: decodes, names: s.names, places: places}
+		whole := record{Message: part.Message, source: from, at: part.at}
 		items := []any{nil}
 		if s.each != nil {
 			items, err = s.items(&whole)
@@ -92,6 +97,17 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 		return nil, errUnwanted
 	}
 	return all, nil
+}
+
+// clockSlack is how far the clock of a device may be ahead, and still be believed.
+const clockSlack = time.Minute
+
+// yieldsUntil serves destinations that keep only the latest value. The record does not replace one whose time is later
+// than its own, and at most the result. A time beyond that comes from a wrong clock, and must not hold the value for
+// ever. It returns false for a record without a time of its own that comes in its turn, because that one is the latest.
+func (r *record) yieldsUntil() (time.Time, bool) {
+	queued := time.UnixMilli(max(r.Time.UnixMilli(), r.Mark.Millis)) // a retry queues it again
+	return queued.Add(clockSlack), !r.at.Equal(r.Time) || queued.After(r.Time)
 }
 
 // ofOneMessage reports whether the records of a write are those of a single message.
@@ -129,7 +145,7 @@ func (s *sink) items(r *record) ([]any, error) {
 		return nil, err
 	}
 	list := reflect.ValueOf(v)
-	if list.Kind() != reflect.Slice {
+	if !isList(list) {
 		return []any{v}, nil // devices leave out the brackets around a single element
 	}
 	if list.Len() > maxRecords {

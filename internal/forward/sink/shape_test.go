@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/client"
@@ -195,4 +196,25 @@ func TestSparkplugAliasesOutlastARestart(t *testing.T) {
 		want = append(want, `/ application/json {"at":`+rest+"}")
 	}
 	web.expect(t, want...)
+}
+
+func TestABirthThatTheQueueHasDroppedStillCounts(t *testing.T) {
+	t.Parallel()
+	const birth, data = "spBv1.0/g/NBIRTH/n", "spBv1.0/g/NDATA/n"
+	n, _ := inprocess.Piped(t, broker.Options{Sparkplug: true})
+	node, err := client.Dial(t.Context(), "mqtt://127.0.0.1", client.Options{NoReconnect: true, Dial: n.Pipes.Dial})
+	must(t, err)
+	defer node.Close()
+	_, err = node.Publish(t.Context(), &client.Message{Topic: birth, Payload: []byte(metrics(2000, metric("New", 1, 0, 2))), QoS: 1})
+	must(t, err)
+
+	s := one(t, "topics: ['spBv1.0/#'], prometheus: {}")
+	s.births.begin(n.Broker)
+	before, after := message(birth, metrics(1000, metric("Old", 1, 0, 1))), message(data, metrics(3000, metric("", 1, 0, 3)))
+	before.Time, after.Time = time.Now().Add(-time.Minute), time.Now().Add(time.Minute)
+	s.resolveAliases(before)
+	s.resolveAliases(after)
+	if got := string(after.Payload); !strings.Contains(got, `{"New":3}`) {
+		t.Errorf("got %s, want the name of the later birth", got)
+	}
 }

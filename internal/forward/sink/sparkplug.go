@@ -29,13 +29,15 @@ type sampled struct {
 
 // births is what a sink knows of aliases.
 type births struct {
-	table  *sparkplug.Table // of the worker
-	broker atomic.Pointer[broker.Broker]
+	table   *sparkplug.Table     // of the worker
+	learned map[string]time.Time // by the topic of a birth: table has the one that held at this time
+	broker  atomic.Pointer[broker.Broker]
 }
 
 // begin forgets the births, because the queue may repeat messages from before them.
 func (b *births) begin(of *broker.Broker) {
 	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
+	b.learned = map[string]time.Time{}
 	b.broker.Store(of)
 }
 
@@ -54,6 +56,23 @@ func (s *sink) isSparkplug(m *forward.Message) bool {
 	return ok && (m.ContentType == momentsType || !json.Valid(m.Payload))
 }
 
+func isDeath(name string) bool {
+	t, _ := sparkplug.ParseTopic(name)
+	return t.IsDeath()
+}
+
+// seriesTopic returns the topic that tells series apart. The birth and the data of a metric are one series.
+func (r *record) seriesTopic() string {
+	if !r.sparkplug {
+		return r.Topic
+	}
+	t, _ := sparkplug.ParseTopic(r.Topic)
+	if t.IsBirth() || t.IsDeath() {
+		return t.Data()
+	}
+	return r.Topic
+}
+
 // resolveAliases replaces the payload of a Sparkplug message. If that fails, parts rejects it later.
 func (s *sink) resolveAliases(m *forward.Message) {
 	if !s.isSparkplug(m) || m.ContentType == momentsType {
@@ -63,6 +82,8 @@ func (s *sink) resolveAliases(m *forward.Message) {
 	table := s.births.table
 	if table == nil || !slices.ContainsFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, t.Birth()) }) {
 		table = new(sparkplug.Table) // the sink would not learn of the next birth
+	} else {
+		s.births.catchUp(t, m)
 	}
 	moments, err := s.births.decode(table, m)
 	if err != nil {
@@ -102,7 +123,7 @@ func (s *sink) parts(m *forward.Message) (all []part, err error) {
 func (b *births) decode(table *sparkplug.Table, m *forward.Message) (all []sampled, _ error) {
 	decoded, err := table.Decode(m.Topic, m.Payload)
 	if err == nil && slices.ContainsFunc(decoded.Metrics, needsBirth) {
-		b.recall(table, m, decoded.Time)
+		b.recall(table, m, time.Time{})
 		decoded, err = table.Decode(m.Topic, m.Payload)
 	}
 	if err != nil {
@@ -128,21 +149,39 @@ func needsBirth(x sparkplug.Metric) bool {
 	return x.Skipped == sparkplug.NoBirth || x.Skipped == sparkplug.NoType
 }
 
-// recall teaches a table the birth that the broker retains, unless it is newer than a message. sent is the timestamp in
-// the message, which is finer than the second that the broker knows of the birth.
-func (b *births) recall(table *sparkplug.Table, m *forward.Message, sent time.Time) {
+// maxLearned limits births.learned. What it forgets is recalled again.
+const maxLearned = 10_000
+
+// catchUp teaches the worker's table a birth that has not reached the sink, because a full queue has dropped it.
+func (b *births) catchUp(t sparkplug.Topic, m *forward.Message) {
+	if t.IsBirth() || b.recall(b.table, m, b.learned[t.Birth()]) {
+		if len(b.learned) == maxLearned {
+			clear(b.learned)
+		}
+		b.learned[t.Birth()] = m.Time
+	}
+}
+
+// recall teaches a table the birth that the broker retains, if it came after a time and before a message.
+func (b *births) recall(table *sparkplug.Table, m *forward.Message, after time.Time) (found bool) {
 	t, _ := sparkplug.ParseTopic(m.Topic)
 	from := b.broker.Load()
 	if from == nil || t.IsBirth() {
-		return
+		return false
 	}
 	_ = from.Retained(sparkplug.Certificates+t.Birth(), "", func(info broker.RetainedInfo) bool { // a name is a valid filter
+		if !info.Since.After(after) || info.Since.Sub(m.Time) > time.Second {
+			return false
+		}
+		// The timestamps in the payloads are finer than the second that the broker knows of the birth.
 		payload := info.Message().Payload
 		birth, err := new(sparkplug.Table).Decode(t.Birth(), payload)
-		newer := info.Since.Sub(m.Time) > time.Second || !sent.IsZero() && birth.Time.After(sent)
-		if err == nil && !newer {
+		sent, _ := new(sparkplug.Table).Decode(m.Topic, m.Payload) // the caller reports its error
+		found = err == nil && (sent.Time.IsZero() || !birth.Time.After(sent.Time))
+		if found {
 			_, _ = table.Decode(t.Birth(), payload) // it has just been decoded
 		}
 		return false
 	})
+	return found
 }

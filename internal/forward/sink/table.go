@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
@@ -18,7 +19,7 @@ type table struct {
 	name            string
 	quoted, columns string // for SQL
 	update          string // the clause that updates a row by its key, or ""
-	ordered         bool   // update has a last parameter: the message is late, so a row with a later time stays
+	ordered         bool   // update has a last parameter, for record.yieldsUntil
 	mapping         mapping
 }
 
@@ -57,7 +58,7 @@ func newTable(s *sink) table {
 		t.update = " ON CONFLICT (" + quote("postgres.update_by", c.Unique, ", ") + ") DO UPDATE SET " + strings.Join(set, ", ")
 		if i := slices.IndexFunc(t.names(), func(name string) bool { return c.Columns[name] == "time" }); i >= 0 {
 			column := quote("postgres.columns", t.names()[i:i+1], "")
-			t.update += fmt.Sprintf(" WHERE ($%d AND stored.%s > EXCLUDED.%[2]s) IS NOT TRUE", len(t.names())+1, column)
+			t.update += fmt.Sprintf(" WHERE (stored.%s > EXCLUDED.%[1]s AND stored.%[1]s <= $%d) IS NOT TRUE", column, len(t.names())+1)
 			t.ordered = true
 		}
 	}
@@ -134,6 +135,13 @@ func (t table) row(r *record, types []columnType, raw bool) ([][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
+	}
+	if t.ordered {
+		var text []byte
+		if limit, yields := r.yieldsUntil(); yields {
+			text = limit.UTC().AppendFormat(nil, time.RFC3339Nano)
+		}
+		row = append(row, text)
 	}
 	return row, nil
 }

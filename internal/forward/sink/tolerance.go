@@ -184,12 +184,15 @@ func member(a ...any) (any, error) {
 		}
 	default:
 		list := reflect.ValueOf(from)
-		if i, ok := a[1].(int); ok && list.Kind() == reflect.Slice && -list.Len() <= i && i < list.Len() {
+		if i, ok := a[1].(int); ok && isList(list) && -list.Len() <= i && i < list.Len() {
 			return list.Index((i + list.Len()) % list.Len()).Interface(), nil
 		}
 	}
 	return nil, nil
 }
+
+// isList reports whether a value is a list. The pairs of toPairs are arrays.
+func isList(v reflect.Value) bool { return v.Kind() == reflect.Slice || v.Kind() == reflect.Array }
 
 // operate applies the operator a[0]. A calculation with null gives null. A comparison is false for null, and between a
 // number and what is none, such as "unavailable".
