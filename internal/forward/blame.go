@@ -50,6 +50,7 @@ type evidence struct {
 	guilty   map[string]int // by topic: how many of its last messages were set aside
 	control  *Message       // a later message whose rehearsal has succeeded; an old one proves nothing about new ones
 	ahead    map[Mark]bool  // the messages beyond the window that are done; see peek.go
+	peeked   uint64         // counts the looks beyond the window, apart from those at the newest message
 }
 
 // doubt is the evidence about one message.

@@ -2,7 +2,6 @@ package forward
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -14,9 +13,11 @@ import (
 const (
 	// peekAfter is the number of pauses, of about half a minute together, after which an outage does not seem short.
 	peekAfter = 7
-	// maxPeeks limits the messages that a round looks at: the newest, and others by chance among the next peekRange.
+	// maxPeeks limits the messages that a round looks at: the newest, and others among the next peekRange.
 	maxPeeks  = 8
 	peekRange = 1 << 16
+	// peekStride is a large prime. Its multiples scatter over the range, and reach each message before one comes again.
+	peekStride = 2654435761
 )
 
 func (b *batcher) mayPeek(x *round) bool {
@@ -27,7 +28,9 @@ func (b *batcher) mayPeek(x *round) bool {
 func (b *batcher) peek(ctx context.Context, x *round) error {
 	index := store.Newest
 	if x.peeks > 0 {
-		index = rand.IntN(min(max(b.Status().Backlog-len(b.batch), 1), peekRange))
+		beyond := min(max(b.Status().Backlog-len(b.batch), 1), peekRange)
+		b.peeked++
+		index = int(b.peeked * peekStride % uint64(beyond))
 	}
 	x.peeks++
 	found, ok := b.reader.Peek(index)
