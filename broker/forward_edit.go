@@ -125,7 +125,7 @@ func (p forProgram) ForwardNotes(id string) string {
 	return p.Forward(id).connection().Notes
 }
 
-// SetForwardNotes is an edit that replaces them in one step. It fails until all nodes of a cluster can read them.
+// SetForwardNotes replaces the notes of a forward in one edit. It fails until all nodes of a cluster can read notes.
 func (p forProgram) SetForwardNotes(ctx context.Context, id, notes string) error {
 	if p.b.cluster != nil && !p.b.cluster.KeepsNotes() {
 		return errors.ErrUnsupported

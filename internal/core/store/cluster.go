@@ -29,7 +29,7 @@ type Cluster interface {
 	ID() string
 	// AllowForwards returns an error unless all nodes can read the format that forwards need. It blocks.
 	AllowForwards(ctx context.Context) error
-	// KeepsNotes reports whether they can read Connection.Notes.
+	// KeepsNotes reports whether all nodes can read Connection.Notes.
 	KeepsNotes() bool
 	// Rules returns the rules of the cluster, and those that this node wants.
 	Rules() (inForce, own Rules)

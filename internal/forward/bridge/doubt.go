@@ -85,8 +85,12 @@ func (d *doubt) holdsBack(out *flow, t *transfer) bool {
 }
 
 func (d *doubt) awaitsWitness(out *flow, t *transfer) bool {
-	return d.needsWitness && d.suspect == t.key() && !out.flowed && out.hearing.waited < witnessTime && d.crowd == 0 ||
-		!d.heedsPrecedents(out.now) && d.precedents.bar(t, out.now) != nil
+	suspected := d.needsWitness && d.suspect == t.key()
+	hearingGoesOn := !out.flowed && out.hearing.waited < witnessTime && d.crowd == 0
+	if suspected && hearingGoesOn {
+		return true
+	}
+	return !d.heedsPrecedents(out.now) && d.precedents.bar(t, out.now) != nil
 }
 
 // heedsPrecedents reports whether the far end seems to work, or whether only a verdict can make room for a witness.

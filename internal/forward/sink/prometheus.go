@@ -238,7 +238,8 @@ func (g *gauges) withdraw(r *record, key string, skipped []reading.Field) {
 	gone := withdrawnBy(r, skipped)
 	g.remove(key, gone)
 	var prefixes []string
-	if len(g.tags) > 0 && r.Message == r.original && len(skipped) == 1 && skipped[0].Depth == 0 { // it has no values for tags
+	wholePayload := r.Message == r.original && len(skipped) == 1 && skipped[0].Depth == 0
+	if wholePayload && len(g.tags) > 0 { // it has no values for tags
 		prefixes = append(prefixes, topicLabel(r.seriesTopic())+`"`)
 	}
 	t, _ := sparkplug.ParseTopic(r.Topic)

@@ -102,10 +102,10 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 // clockSlack is how far the clock of a device may be ahead, and still be believed.
 const clockSlack = time.Minute
 
-// yieldsUntil serves destinations that keep only the latest value. The record does not replace one whose time is later
-// than its own, and at most the result. A time beyond that comes from a wrong clock, and must not hold the value for
-// ever. It returns false for a record without a time of its own that comes in its turn, because that one is the latest.
-func (r *record) yieldsUntil() (time.Time, bool) {
+// yieldsUntil is for destinations that keep only the latest value. A record yields to a newer value, unless the time of
+// that value is after limit, and so comes from a wrong clock. A record never yields if it comes in its turn and has no
+// time of its own.
+func (r *record) yieldsUntil() (limit time.Time, yields bool) {
 	queued := time.UnixMilli(max(r.Time.UnixMilli(), r.Mark.Millis)) // a retry queues it again
 	return queued.Add(clockSlack), !r.at.Equal(r.Time) || queued.After(r.Time)
 }

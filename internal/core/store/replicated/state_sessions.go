@@ -121,7 +121,8 @@ func (st *state) claim(r *store.ClaimRequest, mode claimMode, seen uint64) error
 	}
 	s.user = cmp.Or(r.User, s.user)
 	s.expiry, s.since, s.will, s.willWithheld = r.Expiry, st.now, r.Will, false // [MQTT-3.1.3-9]
-	notes := cmp.Or(s.connection.Notes, r.Connection.Notes)                     // the node may not have known the latest ones
+	// The claiming node may not know the latest notes.
+	notes := cmp.Or(s.connection.Notes, r.Connection.Notes)
 	s.epoch, s.claimed, s.node, s.connection, s.reader = epoch, epoch, st.writer, r.Connection, nil
 	s.connection.Notes = notes
 	if st.now-s.leftBacklog >= store.AwayLimit.Milliseconds() { // no publisher has waited for it
