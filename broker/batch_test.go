@@ -152,9 +152,10 @@ func TestLargeReadsMakeNoSubscriberSlow(t *testing.T) {
 	read := slices.Repeat(message("a", strings.Repeat("x", 256), 0, 0).Append(nil, packet.V5), n)
 	for range attempts {
 		r := start(t, Options{IO: "goroutine", SysInterval: -1, MaxOutboundBytes: 96 << 10})
-		s, _ := r.client("s"), r.client("p")
+		s, p := r.client("s"), r.client("p")
 		s.subscribe("a", 0)
 		r.waitUntilLoopIdle(s)
+		r.waitUntilLoopIdle(p)
 		turn := r.net.Borrow()
 		used, err := (&handler{r.Broker}).Feed(turn, r.online("p"), read)
 		r.net.Return(turn)

@@ -314,14 +314,14 @@ func pub(m packet.Message, id uint16) *packet.Publish {
 	return x.(*packet.Publish)
 }
 
-// waitUntilLoopIdle waits until the loop of the only client has nothing more to do for it, so that a test can
-// play the loop.
+// waitUntilLoopIdle waits until the loop of a client has nothing more to do for it, so that a test can play the loop.
 func (r *running) waitUntilLoopIdle(p *peer) {
 	p.t.Helper()
 	wait.Until(p.t, "quiet", r.quiet)
-	before := r.Stats().PacketsIn
+	pings := func() uint64 { return r.Stats().TypesIn[packet.PINGREQ] } // counted at the end of a turn
+	before := pings()
 	p.quiet() // behind everything else on the loop
-	wait.Until(p.t, "its own goroutine is through", func() bool { return r.Stats().PacketsIn > before })
+	wait.Until(p.t, "its own goroutine is through", func() bool { return pings() > before })
 }
 
 // quiet reports whether no connection has a pending signal. Loops wake each other, so an answered ping does not prove

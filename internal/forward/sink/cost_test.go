@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/test/need"
 )
 
 const postgresKeys = "postgres: {url: 'postgres://h/d'}"
@@ -53,6 +54,7 @@ func BenchmarkEncode(b *testing.B) {
 
 // TestLargePayloadsTakeAFewTimesTheirSize counts all that is allocated, so it cannot run beside other tests.
 func TestLargePayloadsTakeAFewTimesTheirSize(t *testing.T) {
+	need.NoRace(t)
 	const size, webKeys = 1 << 19, "http: {url: 'http://h'}"
 	long, binary := strings.Repeat("a", size), strings.Repeat("\x01\xff", size/2)
 	image, wide := `{"n":1,"image":"`+long+`"}`, "["+strings.Repeat("1,", size/2)+"1]"
