@@ -341,12 +341,18 @@ func TestTableSyncFails(t *testing.T) {
 			break
 		}
 	}
-	if !errors.Is(err, ErrFailed) {
+	// The database repeats the sync at once. If that fails first, the store also counts as blocked.
+	if !errors.Is(err, ErrFailed) && !errors.Is(err, store.ErrBlocked) {
 		t.Errorf("publish: %v", err)
 	}
+	e.awaitState(t, store.Failed)
 	mu.Lock()
 	broken = false
 	mu.Unlock()
+	err = e.push(t, message(t, "t", "later", 1, false), a.s)
+	if err == nil {
+		t.Error("the store has acknowledged a message after it failed")
+	}
 }
 
 // syncFS makes the syncs of some files fail.
