@@ -77,3 +77,24 @@ func TestSinkTables(t *testing.T) {
 	expect("2 3 4", "SELECT n FROM picky ORDER BY id")
 	awaitText(t, "not 1", func() string { return b.ctl("forward", "rejected", "picky") })
 }
+
+// TestSinksCreateTheirTablesTogether holds the first CREATE TABLE open until the other sink waits for it.
+func TestSinksCreateTheirTablesTogether(t *testing.T) {
+	t.Parallel()
+	db := startPostgres(t)
+	db.sql(`GRANT CREATE ON SCHEMA public TO myelin;
+		CREATE FUNCTION linger() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+			WHILE to_regclass('mqtt_messages') IS NULL AND NOT EXISTS (SELECT FROM pg_locks WHERE NOT granted) LOOP
+				PERFORM pg_sleep(0.01);
+			END LOOP;
+		END $$;
+		CREATE EVENT TRIGGER linger ON ddl_command_end EXECUTE FUNCTION linger()`)
+	keys := "topics: [t], postgres: {url: 'postgres://myelin@" + db.tcp + "/postgres', password: hunter2}}\n"
+	b := newSinkBroker(t, noWeb+"sinks:\n  - {name: one, "+keys+"  - {name: two, "+keys)
+	b.start()
+	connectMeter(t, b).send("t", "1")
+	awaitText(t, "<2>", func() string { return fmt.Sprintf("<%d>", strings.Count(b.ctl("forwards"), " up ")) })
+	if got := b.ctl("forwards", "--json"); strings.Contains(got, "last_error") {
+		t.Errorf("a sink has failed:\n%s", got)
+	}
+}

@@ -188,12 +188,23 @@ func (p *postgres) survey(ctx context.Context) error {
 	return r.Err
 }
 
-// create creates a table. It looks first, because IF NOT EXISTS needs the right to create one.
+// create creates a table, unless it exists. IF NOT EXISTS would need the right to create one, and still fails while
+// another sink creates the table.
 func (p *postgres) create(ctx context.Context, name, columns string) error {
-	if r := p.exec(ctx, "SELECT 1 WHERE to_regclass($1) IS NULL", name); r.Err != nil || len(r.Rows) == 0 {
-		return r.Err
+	const find = "SELECT 1 WHERE to_regclass($1) IS NOT NULL"
+	found := p.exec(ctx, find, name)
+	if found.Err != nil || len(found.Rows) > 0 {
+		return found.Err
 	}
-	return p.exec(ctx, "CREATE TABLE IF NOT EXISTS "+name+" ("+columns+")").Err
+	err := p.exec(ctx, "CREATE TABLE "+name+" ("+columns+")").Err
+	if err == nil {
+		return nil
+	}
+	found = p.exec(ctx, find, name)
+	if len(found.Rows) > 0 {
+		return nil
+	}
+	return err
 }
 
 // begin starts a transaction that survives a crash of the server. A writer that hangs loses its lock on the mark.
