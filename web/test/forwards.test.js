@@ -19,7 +19,12 @@ test('the view Forwards', async (t) => {
   t.after(() => service.close().closeAllConnections())
   const config = join(folder, 'myelin.yaml')
   const sinks = [
-    { name: 'hook', topics: ['home/{thing}'], http: { url: `http://127.0.0.1:${port}/{thing}` } },
+    {
+      name: 'hook',
+      topics: ['home/{thing}'],
+      data: 'text == "none" ? nil : text',
+      http: { url: `http://127.0.0.1:${port}/{thing}` },
+    },
   ]
   await writeFile(config, JSON.stringify({ listeners: [`tcp://127.0.0.1:${await freePort()}`], sinks }))
   const program = await Program.start(undefined, ['--config', config])
@@ -45,5 +50,10 @@ test('the view Forwards', async (t) => {
     status = 200
     await click(page, 'button', 'Send them again')
     await showsAll(page, 'The forward works', 'No message is set aside.')
+  })
+
+  await t.test('does not warn of a message without a value', async () => {
+    await program.ctl('publish', 'home/well', 'none')
+    await showsAll(page, '1 left out: no value')
   })
 })

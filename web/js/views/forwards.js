@@ -14,6 +14,8 @@ import { view } from '../view.js'
 /** @typedef {Answer<'/forwards/{forward}/rejected'>} Rejected */
 
 const mostShown = 100
+/** The reasons for drops that are no loss. */
+const onPurpose = ['no_value', 'loop']
 
 export default view({
   title: 'Forwards',
@@ -90,7 +92,9 @@ function row(it, page) {
           h('a', { href: page.link('forwards', { rejected: it.name }) }, `${count(it.rejected)} rejected`),
         ),
       Object.entries(it.drops ?? {}).map(([why, n]) =>
-        h('p', state('warning', `${count(n)} dropped: ${why.replaceAll('_', ' ')}`)),
+        onPurpose.includes(why)
+          ? h('p.soft', `${count(n)} left out: ${why.replaceAll('_', ' ')}`)
+          : h('p', state('warning', `${count(n)} dropped: ${why.replaceAll('_', ' ')}`)),
       ),
     ),
     h(
