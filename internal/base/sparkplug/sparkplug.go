@@ -8,6 +8,7 @@ package sparkplug
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -31,6 +32,18 @@ var (
 type Message struct {
 	Time    time.Time // zero if it has none
 	Metrics []Metric  // in the order of the payload; a name can occur several times
+}
+
+// Moments returns a message for each time that its metrics have, the oldest first.
+func (m Message) Moments() (all []Message) {
+	for _, x := range slices.SortedStableFunc(slices.Values(m.Metrics), func(a, b Metric) int { return a.Time.Compare(b.Time) }) {
+		if len(all) == 0 || !all[len(all)-1].Time.Equal(x.Time) {
+			all = append(all, Message{Time: x.Time})
+		}
+		last := &all[len(all)-1]
+		last.Metrics = append(last.Metrics, x)
+	}
+	return all
 }
 
 // Metric is one value of a message.

@@ -194,10 +194,15 @@ func (a *API) exportMessages(ctx context.Context, _ *api.Server, in *exportMessa
 		err := h.Read(ctx, q, func(r *recorder.Record) bool {
 			if asJSON {
 				failed = lines.Encode(recordedOf(r))
-			} else {
-				failed = rows.Write(columns.row(r))
+				return failed == nil
 			}
-			return failed == nil
+			for row := range columns.rows(r) {
+				failed = rows.Write(row)
+				if failed != nil {
+					return false
+				}
+			}
+			return true
 		})
 		return cmp.Or(failed, err, w.Flush()) // rows writes straight to w, because it is a bufio.Writer
 	})

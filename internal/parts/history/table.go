@@ -7,6 +7,7 @@ import (
 	"iter"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
@@ -43,25 +44,54 @@ func survey(ctx context.Context, h *recorder.Store, q recorder.Query) (*table, e
 func newTable() *table { return &table{places: map[string]int{}, births: new(sparkplug.Table)} }
 
 func (t *table) addColumns(r *recorder.Record) {
-	for title := range t.values(r) {
-		if len(t.titles) == maxColumns {
-			return
-		}
-		if _, known := t.places[title]; !known {
-			t.places[title] = len(t.titles)
-			t.titles = append(t.titles, title)
+	for _, s := range t.samples(r) {
+		for title := range values(s.payload) {
+			if len(t.titles) == maxColumns {
+				return
+			}
+			if _, known := t.places[title]; !known {
+				t.places[title] = len(t.titles)
+				t.titles = append(t.titles, title)
+			}
 		}
 	}
 }
 
-// values yields the numbers in a payload with the titles of their columns.
-func (t *table) values(r *recorder.Record) iter.Seq2[string, float64] {
-	return func(yield func(string, float64) bool) {
-		payload := r.Payload
-		m, err := t.births.Decode(r.Topic, payload)
-		if err == nil && len(m.Metrics) > 0 {
-			payload = m.JSON()
+// sample has the values of one row.
+type sample struct {
+	payload []byte
+	at      time.Time // zero: that of the message
+}
+
+// samples returns one sample, or one for each timestamp of a Sparkplug message that has a metric several times.
+func (t *table) samples(r *recorder.Record) (all []sample) {
+	m, err := t.births.Decode(r.Topic, r.Payload)
+	if err != nil || len(m.Metrics) == 0 {
+		return []sample{{payload: r.Payload}}
+	}
+	if !repeatsAMetric(m) {
+		return []sample{{payload: m.JSON()}}
+	}
+	for _, x := range m.Moments() {
+		all = append(all, sample{x.JSON(), x.Time})
+	}
+	return all
+}
+
+func repeatsAMetric(m sparkplug.Message) bool {
+	seen := map[string]bool{}
+	for _, x := range m.Metrics {
+		if seen[x.Name] && x.Skipped == "" {
+			return true
 		}
+		seen[x.Name] = true
+	}
+	return false
+}
+
+// values yields the numbers in a payload with the titles of their columns.
+func values(payload []byte) iter.Seq2[string, float64] {
+	return func(yield func(string, float64) bool) {
 		fields, err := reading.Fields(payload)
 		if err != nil {
 			return // the row still has the payload
@@ -86,18 +116,36 @@ func (t *table) header() []string {
 	return append([]string{"at", "topic", "client_id", "qos", "retain", "payload", "payload_base64"}, t.titles...)
 }
 
-func (t *table) row(r *recorder.Record) []string {
-	if len(t.titles) == 0 {
-		return messageCells(r)
+// rows yields the rows of a message. Only the first has its payload.
+func (t *table) rows(r *recorder.Record) iter.Seq[[]string] {
+	return func(yield func([]string) bool) {
+		if len(t.titles) == 0 {
+			yield(messageCells(r))
+			return
+		}
+		shown := *r
+		for _, s := range t.samples(r) {
+			row := messageCells(&shown)
+			if !s.at.IsZero() {
+				row[0] = s.at.In(r.Time().Location()).Format(recorder.TimeLayout)
+			}
+			if !yield(append(row, t.valueCells(s.payload)...)) {
+				return
+			}
+			shown.Payload = nil
+		}
 	}
+}
+
+func (t *table) valueCells(payload []byte) []string {
 	cells := make([]string, len(t.titles))
-	for title, number := range t.values(r) {
+	for title, number := range values(payload) {
 		if i, known := t.places[title]; known {
 			text, _ := json.Marshal(number) // it is finite; only very large and small numbers get an exponent
 			cells[i] = string(text)
 		}
 	}
-	return append(messageCells(r), cells...)
+	return cells
 }
 
 // messageCells returns the cells of a message. A payload that could control a terminal is in base64.

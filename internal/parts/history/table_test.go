@@ -1,6 +1,7 @@
 package history
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -19,7 +20,9 @@ func valuesOf(pairs ...string) []string {
 	}
 	lines := []string{strings.Join(t.header()[7:], ",")}
 	for _, r := range records {
-		lines = append(lines, strings.Join(t.row(r)[7:], ","))
+		for row := range t.rows(r) {
+			lines = append(lines, strings.Join(row[7:], ","))
+		}
 	}
 	return lines
 }
@@ -34,6 +37,22 @@ func TestAColumnForEachValue(t *testing.T) {
 	)
 	want := "value.n.0,value.state,value.topic,value.=x?,value,value.t 1700000000000,1,-1.5,,, ,,,37.8,, ,,,,21.5, ,,,,,2 ,,,,,-1"
 	if strings.Join(got, " ") != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestARowForEachSampleOfSparkplug(t *testing.T) {
+	metric := func(name, millis, value string) string {
+		return "\x12\x09\x0a\x01" + name + "\x18" + millis + "\x20\x05\x50" + value
+	}
+	r, columns := new(recorder.Record), newTable()
+	r.Topic, r.Payload = "spBv1.0/g/NDATA/n", []byte(metric("t", "\x09", "\x02")+metric("t", "\x07", "\x01")+metric("u", "\x09", "\x03"))
+	columns.addColumns(r)
+	var got []string
+	for row := range columns.rows(r) {
+		got = append(got, fmt.Sprint(row[0], " ", row[6] != "", " ", row[7:]))
+	}
+	if want := "1970-01-01T00:00:00.007Z true [1 ], 1970-01-01T00:00:00.009Z false [2 3]"; strings.Join(got, ", ") != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
