@@ -16,19 +16,24 @@ var ErrDamaged = errors.New("damaged record")
 // ParseMessage decodes what Publish.Bytes has returned, followed by the Publish.Note. It copies stored.
 func ParseMessage(stored []byte, v packet.Version) (*packet.Publish, error) {
 	n, hdr, err := packet.Frame(stored, math.MaxInt32)
-	b, note := bytes.Clone(stored[:n]), stored[n:]
+	b, note := stored[:n], stored[n:]
 	switch {
 	case err != nil:
 		return nil, fmt.Errorf("damaged message: %w", err)
 	case n == 0 || len(note) > 0 && !isStamp(note) || packet.FrameType(b) != packet.PUBLISH:
 		return nil, ErrDamaged
 	}
-	if i := hdr + 2; b[0]&6 != 0 && len(b) >= i {
+	i := hdr + 2
+	if len(b) >= i {
 		i += int(binary.BigEndian.Uint16(b[hdr:]))
-		if len(b) >= i+2 {
-			// Messages that were never sent have packet identifier 0, which Parse rejects.
-			binary.BigEndian.PutUint16(b[i:], max(1, binary.BigEndian.Uint16(b[i:])))
-		}
+	}
+	// Messages that were never sent have packet identifier 0, which Parse rejects.
+	unsent := b[0]&6 != 0 && len(b) >= i+2 && binary.BigEndian.Uint16(b[i:]) == 0
+	if unsent || len(note) == 0 { // KeepWithNote copies the others
+		b = bytes.Clone(b)
+	}
+	if unsent {
+		binary.BigEndian.PutUint16(b[i:], 1)
 	}
 	m := new(packet.Publish)
 	if err := m.Parse(b, hdr, v); err != nil {
