@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -35,7 +34,7 @@ const (
 	dropRejected = "rejected"
 )
 
-// Rejected is a message that is set aside, and in JSON its stored form.
+// Rejected is a message that is set aside. Its JSON is stored; see encode.
 type Rejected struct {
 	Message packet.Message `json:"message"`
 	Time    time.Time      `json:"time"`
@@ -88,23 +87,30 @@ func rejected(m *Message, reason string) Rejected {
 	return Rejected{m.Message, m.Time, m.Client, reason, time.Now()}
 }
 
-// encode is json.Marshal, which would copy a large payload several times.
-func encode(r Rejected) ([]byte, error) {
-	const key = `"Payload":"`
-	payload := r.Message.Payload
-	r.Message.Payload = []byte{}
-	frame, err := json.Marshal(r)
-	before, after, found := bytes.Cut(frame, []byte(key))
-	if !found {
-		return nil, cmp.Or(err, errors.New("the record has no payload"))
+// encode returns the record of a message: a line of JSON, and then the payload as it is. Before data directory 6 and
+// cluster 7, which came with the notes, the payload was in the JSON.
+func (q *Queue) encode(r Rejected) ([]byte, error) {
+	if hidden.Get(q.Broker).ForwardNotes(q.id) == "" {
+		return json.Marshal(r)
 	}
-	b := make([]byte, 0, len(frame)+base64.StdEncoding.EncodedLen(len(payload)))
-	b = base64.StdEncoding.AppendEncode(append(append(b, before...), key...), payload)
-	return append(b, after...), nil
+	payload := r.Message.Payload
+	r.Message.Payload = nil
+	line, err := json.Marshal(r)
+	return slices.Concat(line, []byte("\n"), payload), err
+}
+
+// decode reads both forms of a record. The payload may share its memory.
+func decode(record []byte) (r Rejected, _ error) {
+	line, payload, follows := bytes.Cut(record, []byte("\n"))
+	err := json.Unmarshal(line, &r)
+	if follows {
+		r.Message.Payload = payload
+	}
+	return r, err
 }
 
 func (q *Queue) setAside(ctx context.Context, m Rejected) error {
-	record, err := encode(m)
+	record, err := q.encode(m)
 	if err != nil {
 		return err
 	}
@@ -196,8 +202,8 @@ func (q *Queue) Rejected(ctx context.Context) (all []Rejected, err error) {
 	size := 0
 	err = q.readAside(ctx, maxListed, func(records [][]byte) (int, error) {
 		for ; len(records) > 0 && size < maxListedBytes; records = records[1:] {
-			var r Rejected
-			if json.Unmarshal(records[0], &r) != nil {
+			r, err := decode(bytes.Clone(records[0])) // the caller may change it
+			if err != nil {
 				r.Reason = "the record is damaged"
 			}
 			all, size = append(all, r), size+len(records[0])
@@ -250,7 +256,7 @@ func (q *Queue) fitting(records [][]byte) int {
 
 // restore decodes a record that Retry has published. The message keeps its time and its publisher, and does not expire.
 func restore(record []byte) (r Rejected, ok bool) {
-	err := json.Unmarshal(record, &r)
+	r, err := decode(record)
 	m, millis := &r.Message, r.Time.UnixMilli()
 	m.User = slices.DeleteFunc(m.User, func(u packet.UserProperty) bool { return u.Key == TimeProperty })
 	m.User = append(m.User, packet.UserProperty{Key: TimeProperty, Value: strconv.FormatInt(millis, 10)})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/test/inprocess"
 	"github.com/myelin-mqtt/myelin/test/need"
 	"github.com/myelin-mqtt/myelin/test/wait"
@@ -73,6 +74,30 @@ func fillThePile(t *testing.T, policy broker.QueuePolicy, clustered bool) {
 	if y := s.status(); !errors.Is(err, ErrRefused) || n == 0 || y.Rejected != x.Rejected-n || y.Drops["queue_full"] > 0 {
 		t.Errorf("a retry into a full queue gives %d, %v: %+v", n, err, y)
 	}
+}
+
+func TestBothFormsOfARecordAreRead(t *testing.T) {
+	inprocess.Bubble(t, func(t *testing.T) {
+		d, payload := new(destination), strings.Repeat("\x00\xff", 3000)
+		d.rejects.Store(payload)
+		s := start(t, broker.Options{}, d.spec("a/#"))
+		s.send("a/1", payload)
+		wait.Until(t, "the rejection", func() bool { return s.status().Rejected == 1 })
+		q := s.runners()[0]
+		if aside, _ := q.Broker.Session(q.asideID()); int(aside.Bytes) > len(payload)+500 {
+			t.Errorf("%d bytes are stored as %d", len(payload), aside.Bytes)
+		}
+		const old = `{"message":{"Topic":"a/2","Payload":"b2xk","QoS":1},"time":"2000-01-01T00:00:00Z","reason":"a\nb"}`
+		must(t, hidden.Get(q.Broker).Requeue(t.Context(), q.asideID(), []byte(old)))
+		listed, err := q.Rejected(t.Context())
+		must(t, err)
+		if len(listed) != 2 || string(listed[0].Message.Payload) != payload || string(listed[1].Message.Payload) != "old" {
+			t.Fatalf("%.300s", fmt.Sprint(listed))
+		}
+		d.rejects.Store("")
+		s.retry()
+		d.expect(t, payload+" old")
+	})
 }
 
 func TestARestartEndsAStreakAndLosesNothing(t *testing.T) {
