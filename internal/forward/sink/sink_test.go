@@ -85,6 +85,28 @@ func TestHTTP(t *testing.T) {
 	}
 }
 
+// TestNoAnswerBlamesTheServerAlone has answers that also come when the URL is wrong.
+func TestNoAnswerBlamesTheServerAlone(t *testing.T) {
+	t.Parallel()
+	for _, status := range []int{http.StatusBadRequest, http.StatusNotFound, http.StatusConflict} {
+		t.Run(fmt.Sprint(status), func(t *testing.T) {
+			t.Parallel()
+			web := serve(t, func(w http.ResponseWriter, _ *http.Request, body string) bool {
+				if body == "1" {
+					return false
+				}
+				http.Error(w, "cannot take "+body, status)
+				return true
+			})
+			s := start(t, "- {name: s, topics: [a], http: {url: '"+web.URL+"'}}")
+			s.publish("a", "Client sent an HTTP request to an HTTPS server", "1", "1", "1")
+			if got := s.drained(); got.Rejected != 1 || got.Forwarded != 3 {
+				t.Errorf("%+v", got)
+			}
+		})
+	}
+}
+
 func TestBatchesWaitThroughAReload(t *testing.T) {
 	t.Parallel()
 	away, err := port.Free()
