@@ -92,6 +92,19 @@ func (p forProgram) Requeue(ctx context.Context, topic string, payloads ...[]byt
 	return p.b.publishAndWait(ctx, store.Inbound{Redelivery: true}, all...)
 }
 
+// RetainOwn retains a payload on topics below ForwardPrefix. An empty one removes their messages.
+func (p forProgram) RetainOwn(ctx context.Context, payload []byte, topics ...string) (err error) {
+	all := make([]*packet.Publish, len(topics))
+	for i, topic := range topics {
+		m := &Message{Topic: topic, Payload: payload, QoS: packet.AtLeastOnce, Retain: true}
+		all[i], err = packet.NewPublish(m, uint32(p.b.now()/1e9))
+		if err != nil {
+			return err
+		}
+	}
+	return p.b.publishAndWait(ctx, store.Inbound{}, all...)
+}
+
 // QueuePolicy returns what a full queue does. In a cluster it may differ from the options.
 func (p forProgram) QueuePolicy() sess.Policy { return p.b.storeRules().Queue.Policy }
 

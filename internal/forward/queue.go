@@ -189,7 +189,7 @@ func (q *Queue) retire(ctx context.Context) error {
 	return q.session.Subscribe(ctx, asFilters(subscribedNotes(q.Broker, q.id)))
 }
 
-// Delete deletes the session and the rejected messages. It returns broker.ErrConnected while a worker runs.
+// Delete deletes the session, the rejected messages and the memos. It returns broker.ErrConnected while a worker runs.
 func (q *Queue) Delete() error {
 	q.session.Leave()
 	for _, id := range []string{q.id, q.asideID()} {
@@ -202,5 +202,7 @@ func (q *Queue) Delete() error {
 			return err
 		}
 	}
-	return nil
+	ctx, cancel := context.WithTimeout(context.Background(), editTime)
+	defer cancel()
+	return q.RemoveMemos(ctx, q.Memos("#"))
 }

@@ -112,6 +112,18 @@ func TestBirthsNameAliasesAndTypes(t *testing.T) {
 	wantJSON(t, decode(t, &table, ndata, data), `{"b":255}`)
 }
 
+func TestExportAndImport(t *testing.T) {
+	var from, to Table
+	decode(t, &from, nbirth, named("a", 2, num(2, 0)), named("b\xff", 1))
+	to.Import(nbirth, from.Export(nbirth))
+	data := slices.Concat(sub(2, num(2, 0), num(10, 0xfffe)), sub(2, text(1, "b\xff"), num(10, 0xff)))
+	wantJSON(t, decode(t, &to, ndata, data), `{"a":-2,"b\ufffd":-1}`)
+	to.Import(nbirth, new(Table).Export(nbirth))
+	if to.Knows(nbirth) || to.size != 0 {
+		t.Errorf("an unknown birth leaves %d bytes", to.size)
+	}
+}
+
 func TestTemplates(t *testing.T) {
 	var table Table
 	definition := named("Motor", 19, sub(18, named("rpm", 2), num(5, 1)))

@@ -3,6 +3,9 @@ package sparkplug
 import (
 	"cmp"
 	"container/list"
+	"encoding/json"
+	"maps"
+	"slices"
 )
 
 // MaxTable is about how many bytes a Table takes at most. That is enough for 200,000 metrics with names of 40 bytes.
@@ -59,22 +62,78 @@ func (t *Table) Decode(topic string, payload []byte) (Message, error) {
 	return d.message(payload)
 }
 
+// Knows reports whether the table has the birth with a topic.
+func (t *Table) Knows(topic string) bool { return t.births[topic] != nil }
+
+// exported is the stored form of a birth. Names are bytes, because they need not be UTF-8.
+type exported struct {
+	Name    []byte   `json:"name"`
+	Type    dataType `json:"type"`
+	Aliases []uint64 `json:"aliases,omitempty"`
+}
+
+// Export returns what the table knows of the birth with a topic, for Import. Births with the same names, aliases and
+// types give the same bytes. The result is never empty.
+func (t *Table) Export(topic string) []byte {
+	var all []exported
+	if e := t.births[topic]; e != nil {
+		b, aliases := e.Value.(*birth), map[string][]uint64{}
+		for _, alias := range slices.Sorted(maps.Keys(b.names)) {
+			aliases[b.names[alias]] = append(aliases[b.names[alias]], alias)
+		}
+		for _, name := range slices.Sorted(maps.Keys(b.types)) {
+			all = append(all, exported{[]byte(name), b.types[name], aliases[name]})
+		}
+	}
+	text, _ := json.Marshal(all) // all its types have a form in JSON
+	return text
+}
+
+// Import replaces what the table knows of a birth with the result of Export. After other bytes it knows nothing of it.
+func (t *Table) Import(topic string, text []byte) {
+	t.forget(topic)
+	var all []exported
+	err := json.Unmarshal(text, &all)
+	if err != nil {
+		return
+	}
+	b := newBirth(topic)
+	for _, x := range all {
+		name := string(x.Name)
+		b.learn(Metric{Name: name}, x.Type, false)
+		for _, alias := range x.Aliases {
+			b.names[alias] = name
+		}
+	}
+	t.add(b)
+}
+
+func newBirth(topic string) *birth {
+	return &birth{topic: topic, names: map[uint64]string{}, types: map[string]dataType{}, size: birthCost + len(topic)}
+}
+
 func (t *Table) learn(topic string, payload []byte) (Message, error) {
 	t.forget(topic)
-	b := &birth{topic: topic, names: map[uint64]string{}, types: map[string]dataType{}, size: birthCost + len(topic)}
+	b := newBirth(topic)
 	m, err := (&decoder{birth: b, learning: true}).message(payload)
-	if err != nil || len(b.types) == 0 {
-		return m, err
+	if err == nil {
+		t.add(b)
+	}
+	return m, err
+}
+
+func (t *Table) add(b *birth) {
+	if len(b.types) == 0 {
+		return
 	}
 	if t.births == nil {
 		t.births = map[string]*list.Element{}
 	}
-	t.births[topic] = t.recent.PushBack(b)
+	t.births[b.topic] = t.recent.PushBack(b)
 	t.size += b.size
 	for t.size > cmp.Or(t.MaxBytes, MaxTable) {
 		t.forget(t.recent.Front().Value.(*birth).topic)
 	}
-	return m, nil
 }
 
 func (t *Table) forget(topic string) {

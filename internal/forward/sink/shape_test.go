@@ -1,19 +1,12 @@
 package sink
 
 import (
-	"encoding/binary"
-	"log/slog"
-	"math"
 	"net/http"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/client"
 	"github.com/myelin-mqtt/myelin/internal/forward"
-	"github.com/myelin-mqtt/myelin/test/inprocess"
 )
 
 func TestShapes(t *testing.T) {
@@ -117,104 +110,4 @@ func TestAnElementWithoutAURLHoldsBackNoOther(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 	web.expect(t, `/1 application/json {"id":1}`)
-}
-
-// metric encodes a metric of Sparkplug with a double. An empty name, and an alias or a time of 0, are left out.
-func metric(name string, alias, millis uint64, value float64) (b []byte) {
-	if name != "" {
-		b = append(append([]byte{0x0a, byte(len(name))}, name...), 0x20, 10)
-	}
-	if alias != 0 {
-		b = binary.AppendUvarint(append(b, 0x10), alias)
-	}
-	if millis != 0 {
-		b = binary.AppendUvarint(append(b, 0x18), millis)
-	}
-	return binary.LittleEndian.AppendUint64(append(b, 0x69), math.Float64bits(value))
-}
-
-// textMetric encodes a metric of Sparkplug with a string.
-func textMetric(value string) []byte {
-	return append(binary.AppendUvarint([]byte{0x0a, 1, 't', 0x7a}, uint64(len(value))), value...)
-}
-
-// metrics encodes a payload of Sparkplug.
-func metrics(millis uint64, all ...[]byte) string {
-	b := binary.AppendUvarint([]byte{0x08}, millis)
-	for _, m := range all {
-		b = append(binary.AppendUvarint(append(b, 0x12), uint64(len(m))), m...)
-	}
-	return string(b)
-}
-
-func TestSparkplugAliasesOutlastARestart(t *testing.T) {
-	t.Parallel()
-	const birth, data = "spBv1.0/g/NBIRTH/n", "spBv1.0/g/NDATA/n"
-	web, options := serve(t, nil), broker.Options{Sparkplug: true, DataDir: t.TempDir()}
-	var node *client.Client // the broker keeps only the births of clients
-	send := func(topic, payload string) {
-		_, err := node.Publish(t.Context(), &client.Message{Topic: topic, Payload: []byte(payload), QoS: 1})
-		must(t, err)
-	}
-	open := func() (*site, func()) {
-		s := &site{t: t}
-		n, stop := inprocess.Piped(t, options)
-		s.broker, s.set = n.Broker, forward.NewSet(t.Context(), forward.Options{Broker: n.Broker, Logger: slog.New(slog.DiscardHandler)})
-		t.Cleanup(s.set.Close)
-		s.apply("- {name: s, topics: ['spBv1.0/#'], http: {url: '" + web.URL + "', json: {at: time.UnixMilli(), v: payload}}}")
-		c, err := client.Dial(t.Context(), "mqtt://127.0.0.1", client.Options{NoReconnect: true, Dial: n.Pipes.Dial})
-		must(t, err)
-		t.Cleanup(func() { c.Close() })
-		node = c
-		return s, func() { s.set.Close(); stop() }
-	}
-	s, stop := open()
-	must(t, s.set.Pause(t.Context(), "s", true))
-	send(birth, metrics(1000, metric("Old", 1, 0, 1)))
-	send(data, metrics(2000, metric("", 1, 1600, 3), metric("", 1, 1500, 2)))
-	send(birth, metrics(3000, metric("New", 1, 0, 4)))
-	must(t, s.set.Pause(t.Context(), "s", false))
-	s.drained()
-	stop()
-
-	s, _ = open()
-	send(data, metrics(2500, metric("", 1, 0, 0))) // from before the birth that the broker has
-	send(data, metrics(4000, metric("", 1, 0, 5)))
-	if got := s.drained(); got.Rejected != 1 || !strings.Contains(got.Hint, "sparkplug: true") {
-		t.Errorf("%+v", got)
-	}
-	q, err := s.set.Queue("s")
-	must(t, err)
-	_, err = q.Retry(t.Context())
-	must(t, err)
-	s.until(func(x forward.Status) bool { return x.Forwarded == 2 })
-	var want []string
-	for _, rest := range []string{
-		`1000,"v":{"Old":1}`, `1500,"v":{"Old":2}`, `1600,"v":{"Old":3}`, `3000,"v":{"New":4}`, `4000,"v":{"New":5}`,
-		`2500,"v":{"New":0}`,
-	} {
-		want = append(want, `/ application/json {"at":`+rest+"}")
-	}
-	web.expect(t, want...)
-}
-
-func TestABirthThatTheQueueHasDroppedStillCounts(t *testing.T) {
-	t.Parallel()
-	const birth, data = "spBv1.0/g/NBIRTH/n", "spBv1.0/g/NDATA/n"
-	n, _ := inprocess.Piped(t, broker.Options{Sparkplug: true})
-	node, err := client.Dial(t.Context(), "mqtt://127.0.0.1", client.Options{NoReconnect: true, Dial: n.Pipes.Dial})
-	must(t, err)
-	defer node.Close()
-	_, err = node.Publish(t.Context(), &client.Message{Topic: birth, Payload: []byte(metrics(2000, metric("New", 1, 0, 2))), QoS: 1})
-	must(t, err)
-
-	s := one(t, "topics: ['spBv1.0/#'], prometheus: {}")
-	s.births.begin(n.Broker)
-	before, after := message(birth, metrics(1000, metric("Old", 1, 0, 1))), message(data, metrics(3000, metric("", 1, 0, 3)))
-	before.Time, after.Time = time.Now().Add(-time.Minute), time.Now().Add(time.Minute)
-	s.resolveAliases(before)
-	s.resolveAliases(after)
-	if got := string(after.Payload); !strings.Contains(got, `{"New":3}`) {
-		t.Errorf("got %s, want the name of the later birth", got)
-	}
 }

@@ -2,13 +2,9 @@ package sink
 
 import (
 	"encoding/json"
-	"maps"
 	"slices"
-	"sync/atomic"
 	"time"
 
-	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
 	"github.com/myelin-mqtt/myelin/internal/forward"
@@ -25,20 +21,6 @@ const momentsType = "application/vnd.myelin.sparkplug+json"
 type sampled struct {
 	Millis  int64           `json:"time"` // 0: unknown
 	Metrics json.RawMessage `json:"metrics"`
-}
-
-// births is what a sink knows of aliases.
-type births struct {
-	table   *sparkplug.Table     // of the worker
-	learned map[string]time.Time // by the topic of a birth: table has the one that held at this time
-	broker  atomic.Pointer[broker.Broker]
-}
-
-// begin forgets the births, because the queue may repeat messages from before them.
-func (b *births) begin(of *broker.Broker) {
-	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
-	b.learned = map[string]time.Time{}
-	b.broker.Store(of)
 }
 
 // part is a message, or a moment of one.
@@ -83,7 +65,7 @@ func (s *sink) resolveAliases(m *forward.Message) {
 	if table == nil || !slices.ContainsFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, t.Birth()) }) {
 		table = new(sparkplug.Table) // the sink would not learn of the next birth
 	} else {
-		s.births.catchUp(t, m)
+		s.births.follow(t, m)
 	}
 	moments, err := s.births.decode(table, m)
 	if err != nil {
@@ -129,59 +111,18 @@ func (b *births) decode(table *sparkplug.Table, m *forward.Message) (all []sampl
 	if err != nil {
 		return nil, err
 	}
-	byTime := map[int64][]sparkplug.Metric{}
-	for _, x := range decoded.Metrics {
-		if needsBirth(x) {
-			return nil, fault.New("Sparkplug: "+fault.Quote(x.Name)+": "+string(x.Skipped),
-				"let topics match the births, and set `sparkplug: true`, so that the broker keeps them through a restart; "+
-					"`myelin ctl forward retry` reads the message with the latest birth that the sink has seen")
-		}
-		millis := max(x.Time.UnixMilli(), 0)
-		byTime[millis] = append(byTime[millis], x)
+	if i := slices.IndexFunc(decoded.Metrics, needsBirth); i >= 0 {
+		x := decoded.Metrics[i]
+		return nil, fault.New("Sparkplug: "+fault.Quote(x.Name)+": "+string(x.Skipped),
+			"let topics match the births, and set `sparkplug: true`, so that the broker keeps them through a restart; "+
+				"`myelin ctl forward retry` reads the message with the latest birth that the sink has seen")
 	}
-	for _, millis := range slices.Sorted(maps.Keys(byTime)) {
-		all = append(all, sampled{millis, sparkplug.Message{Metrics: byTime[millis]}.JSON()})
+	for _, x := range decoded.Moments() {
+		all = append(all, sampled{max(x.Time.UnixMilli(), 0), x.JSON()})
 	}
 	return all, nil
 }
 
 func needsBirth(x sparkplug.Metric) bool {
 	return x.Skipped == sparkplug.NoBirth || x.Skipped == sparkplug.NoType
-}
-
-// maxLearned limits births.learned. What it forgets is recalled again.
-const maxLearned = 10_000
-
-// catchUp teaches the worker's table a birth that has not reached the sink, because a full queue has dropped it.
-func (b *births) catchUp(t sparkplug.Topic, m *forward.Message) {
-	if t.IsBirth() || b.recall(b.table, m, b.learned[t.Birth()]) {
-		if len(b.learned) == maxLearned {
-			clear(b.learned)
-		}
-		b.learned[t.Birth()] = m.Time
-	}
-}
-
-// recall teaches a table the birth that the broker retains, if it came after a time and before a message.
-func (b *births) recall(table *sparkplug.Table, m *forward.Message, after time.Time) (found bool) {
-	t, _ := sparkplug.ParseTopic(m.Topic)
-	from := b.broker.Load()
-	if from == nil || t.IsBirth() {
-		return false
-	}
-	_ = from.Retained(sparkplug.Certificates+t.Birth(), "", func(info broker.RetainedInfo) bool { // a name is a valid filter
-		if !info.Since.After(after) || info.Since.Sub(m.Time) > time.Second {
-			return false
-		}
-		// The timestamps in the payloads are finer than the second that the broker knows of the birth.
-		payload := info.Message().Payload
-		birth, err := new(sparkplug.Table).Decode(t.Birth(), payload)
-		sent, _ := new(sparkplug.Table).Decode(m.Topic, m.Payload) // the caller reports its error
-		found = err == nil && (sent.Time.IsZero() || !birth.Time.After(sent.Time))
-		if found {
-			_, _ = table.Decode(t.Birth(), payload) // it has just been decoded
-		}
-		return false
-	})
-	return found
 }

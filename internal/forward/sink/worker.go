@@ -26,7 +26,7 @@ type worker struct {
 // work is forward.Spec.Work.
 func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) error {
 	s.discard = q.Discarded
-	s.births.begin(q.Broker)
+	s.births.begin(ctx, q)
 	if s.begin != nil {
 		end := s.begin(q)
 		defer end()

@@ -1,0 +1,164 @@
+package sink
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/budget"
+	"github.com/myelin-mqtt/myelin/internal/base/sparkplug"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+)
+
+// A sink learns the aliases of Sparkplug from the births in its queue. After a restart it has the last birth, which the
+// broker retains. But devices send a new one when they reconnect, so messages that have waited need an earlier one.
+// For these the sink keeps memos, whose key is the topic of a birth and the place in the queue from which it holds.
+
+const (
+	// maxLearned limits births.learned. What it forgets is recalled again.
+	maxLearned = 10_000
+	// maxMemos limits the memos about one node or device.
+	maxMemos = 16
+)
+
+// births is what a sink knows of aliases. Only broker is used outside its worker.
+type births struct {
+	table   *sparkplug.Table
+	learned map[string]lesson // by the topic of a birth
+	broker  atomic.Pointer[broker.Broker]
+	queue   *forward.Queue
+	work    context.Context // ends with the worker
+}
+
+// lesson says that the table has the birth that held at a time, and at a place in the queue.
+type lesson struct {
+	at    time.Time
+	place string
+}
+
+// placeOf returns a mark as a text that sorts in the order of the queue.
+func placeOf(m forward.Mark) string { return fmt.Sprintf("%015d-%020d", m.Millis, m.Position) }
+
+func birthOf(m forward.Memo) string { return strings.TrimSuffix(m.Key, "/"+path.Base(m.Key)) }
+
+// begin forgets the births, because the queue may repeat messages from before them. It also removes the memos about
+// those whose copy an operator has cleared.
+func (b *births) begin(ctx context.Context, q *forward.Queue) {
+	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
+	b.learned, b.queue, b.work = map[string]lesson{}, q, ctx
+	b.broker.Store(q.Broker)
+	b.forget(slices.DeleteFunc(q.Memos("#"), func(m forward.Memo) bool { return b.hasCopy(birthOf(m)) }))
+}
+
+// follow teaches the table the birth that holds for the next message of the queue. That birth need not have reached
+// this worker: a full queue may have dropped it, or an earlier worker has taken it.
+func (b *births) follow(t sparkplug.Topic, m *forward.Message) {
+	birth := t.Birth()
+	switch {
+	case t.IsBirth():
+		_, _ = b.table.Decode(m.Topic, m.Payload) // the write reports its error
+	case !b.recall(b.table, m, b.learned[birth].at):
+		b.recallMemo(birth, m.Mark)
+		return
+	}
+	b.learn(birth, lesson{m.Time, placeOf(m.Mark)})
+	b.remember(birth, m.Mark)
+}
+
+func (b *births) learn(birth string, l lesson) {
+	if len(b.learned) == maxLearned {
+		clear(b.learned)
+	}
+	b.learned[birth] = l
+}
+
+// recall teaches a table the birth that the broker retains, if it came after a time and before a message.
+func (b *births) recall(table *sparkplug.Table, m *forward.Message, after time.Time) (found bool) {
+	t, _ := sparkplug.ParseTopic(m.Topic)
+	from := b.broker.Load()
+	if from == nil || t.IsBirth() {
+		return false
+	}
+	_ = from.Retained(sparkplug.Certificates+t.Birth(), "", func(info broker.RetainedInfo) bool { // a name is a valid filter
+		if !info.Since.After(after) || info.Since.Sub(m.Time) > time.Second {
+			return false
+		}
+		// The timestamps in the payloads are finer than the second that the broker knows of the birth.
+		payload := info.Message().Payload
+		birth, err := new(sparkplug.Table).Decode(t.Birth(), payload)
+		sent, _ := new(sparkplug.Table).Decode(m.Topic, m.Payload) // the caller reports its error
+		found = err == nil && (sent.Time.IsZero() || !birth.Time.After(sent.Time))
+		if found {
+			_, _ = table.Decode(t.Birth(), payload) // it has just been decoded
+		}
+		return false
+	})
+	return found
+}
+
+// hasCopy reports whether the broker retains a birth. Otherwise nothing would show that the sink has missed one, so its
+// memos could be outdated.
+func (b *births) hasCopy(birth string) bool {
+	return b.queue.Broker.RetainedLevel(sparkplug.Certificates+birth).Message != nil
+}
+
+// holding returns the index of the memo that holds at a place, or -1.
+func holding(all []forward.Memo, place string) int {
+	i := len(all) - 1
+	for i >= 0 && path.Base(all[i].Key) > place {
+		i--
+	}
+	return i
+}
+
+// recallMemo teaches the table the memo that holds at a mark, unless the table has that birth or a later one.
+func (b *births) recallMemo(birth string, at forward.Mark) {
+	all := b.queue.Memos(birth + "/+")
+	i := holding(all, placeOf(at))
+	if i < 0 {
+		return
+	}
+	known := b.learned[birth]
+	place := path.Base(all[i].Key)
+	if (place > known.place || !b.table.Knows(birth)) && b.hasCopy(birth) {
+		b.table.Import(birth, all[i].Value())
+		b.learn(birth, lesson{known.at, place})
+	}
+}
+
+// remember stores what the table knows of a birth from a mark on, if that has changed. It removes the memos that no
+// waiting message needs. If it cannot store the new one, it removes all, because they would give wrong names.
+func (b *births) remember(birth string, from forward.Mark) {
+	q, place := b.queue, placeOf(from)
+	all := q.Memos(birth + "/+")
+	outdated := len(all)
+	if from.Millis != 0 && b.hasCopy(birth) {
+		now := b.table.Export(birth)
+		if i := holding(all, place); i >= 0 && bytes.Equal(all[i].Value(), now) {
+			return
+		}
+		err := q.AddMemo(b.work, birth+"/"+place, now)
+		if err == nil {
+			oldest := placeOf(forward.Mark{Millis: max(q.Status().Oldest.Add(-time.Second).UnixMilli(), 0)})
+			outdated = max(holding(all, oldest), len(all)+1-maxMemos, 0)
+		}
+	}
+	b.forget(all[:outdated])
+}
+
+// forget removes memos, unless the worker has ended. Then the birth stays in the queue for the next one.
+func (b *births) forget(some []forward.Memo) {
+	if len(some) == 0 || b.work.Err() != nil {
+		return
+	}
+	err := b.queue.RemoveMemos(b.work, some)
+	if err != nil {
+		b.queue.Trouble(fmt.Errorf("forget the earlier births of a Sparkplug node: %w", err))
+	}
+}
