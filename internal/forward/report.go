@@ -44,6 +44,7 @@ type Status struct {
 	Rejected                int       // messages that are set aside
 	Forwarded, Received     uint64    // to the destination, and from it
 	Retries                 uint64
+	UnsetClocks             uint64            // readings that were written with the time of their arrival
 	Drops                   map[string]uint64 // by reason
 	DroppedAt               time.Time         // of the last drop that was not on purpose
 	Warning                 fault.Fault       // what does not work although it is up
@@ -141,6 +142,15 @@ func (r *report) Dropped(reason, topic string) {
 
 // Discarded counts a message that is dropped on purpose. It writes no log line.
 func (r *report) Discarded(reason string) { r.update(func(s *Status) { s.Drops[reason]++ }) }
+
+// ReplacedTime counts a reading that is written with the time of its arrival, because its clock is not set.
+func (r *report) ReplacedTime(topic string) {
+	r.update(func(s *Status) { s.UnsetClocks++ })
+	if r.due("unset clock", time.Hour) {
+		r.log.Warn("forward writes a reading with the time of its arrival, because the clock of the device is not set",
+			"topic", phrase.Shorten(topic, 200), "hint", "give the device a time server")
+	}
+}
 
 // SetWarning sets Status.Warning.
 func (r *report) SetWarning(f fault.Fault) { r.update(func(s *Status) { s.Warning = f }) }

@@ -180,7 +180,7 @@ func (w lineWriter) append(b []byte, r *record) ([]byte, error) {
 	ns := r.at.UnixNano()
 	if ns%1e6 == 0 { // so that the points of one millisecond do not overwrite each other
 		place := r.Mark.Position
-		if w.several {
+		if w.several || r.unsetClock {
 			place = place*placeStep + uint64(r.index)
 		}
 		ns += int64(place % 1e6)

@@ -75,6 +75,7 @@ func TestChoice(t *testing.T) {
 }
 
 func TestTime(t *testing.T) {
+	const unset = "2026-01-01T00:00:00Z\n# takes the time of arrival, because the clock of the device is not set"
 	for _, x := range [][2]string{
 		{`1700000000`, "2023-11-14T22:13:20Z"},
 		{`1700000000.25`, "2023-11-14T22:13:20.25Z"},
@@ -84,6 +85,12 @@ func TestTime(t *testing.T) {
 		{`"2024-05-01T12:00:00+02:00"`, "2024-05-01T10:00:00Z"},
 		{`"2024-05-01 12:00:00.5+0200"`, "2024-05-01T10:00:00.5Z"},
 		{`null`, "2026-01-01T00:00:00Z"},
+		{`0`, unset},
+		{`86400000`, unset},
+		{`"946684812.5"`, unset},
+		{`"1970-01-01T00:00:12"`, unset},
+		{`"1970-01-01T00:00:12+08:00"`, unset},
+		{`"1985-01-01T00:00:00Z"`, "1985-01-01T00:00:00Z"},
 		{`"soon"`, rejected},
 		{`-1`, rejected},
 		{`1e30`, rejected},

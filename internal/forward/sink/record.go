@@ -23,6 +23,7 @@ type record struct {
 	*forward.Message // its payload is the result of data, or the item
 	*source
 	at          time.Time // Message.Time, or the result of the setting time
+	unsetClock  bool      // the time in the payload is from a clock that is not set, so at is Message.Time
 	item        any       // the element of each
 	index       int       // among the records of its message
 	tags, texts []string  // in the order of their names; "" for null
@@ -67,7 +68,8 @@ func (s *sink) records(m *forward.Message) (all []*record, _ error) {
 	size, unwanted := 0, false
 	for _, part := range parts {
 		from := &source{original: part.Message, sparkplug: decodes, names: s.names, places: places}
-		whole := record{Message: part.Message, source: from, at: part.at}
+		whole := record{Message: part.Message, source: from}
+		whole.setTime(part.at, !part.at.Equal(m.Time) && isClockUnset(part.at))
 		items := []any{nil}
 		if s.each != nil {
 			items, err = s.items(&whole)
@@ -172,7 +174,7 @@ func (s *sink) complete(r *record) (err error) {
 	if s.when != nil {
 		v, err := s.when.of(r)
 		if err == nil && v != nil {
-			r.at, err = moment(v)
+			err = r.readTime(v)
 		}
 		if err != nil {
 			return err
@@ -261,10 +263,34 @@ func number(v any) (float64, bool) {
 	return 0, false
 }
 
-// moment returns the time that a value stands for. A number counts seconds, or a thousandth, millionth or billionth of
-// them, whichever gives a year before 2262. A text without a time zone has that of this machine, as Tasmota sends it.
-func moment(v any) (at time.Time, _ error) {
+// readTime gives a record the time that a value stands for.
+func (r *record) readTime(v any) error {
 	text, _ := asText(v)
+	at, err := moment(text)
+	count, notNumber := strconv.ParseFloat(text, 64)
+	r.setTime(at, isClockUnset(at) || notNumber == nil && count < leastTimestamp)
+	return err
+}
+
+// setTime gives a record a time, or that of its message in place of one from a clock that is not set.
+func (r *record) setTime(at time.Time, unsetClock bool) {
+	r.at, r.unsetClock = at, unsetClock
+	if unsetClock {
+		r.at = r.Time
+	}
+}
+
+// leastTimestamp is in September 2001. A smaller number counts from the start of a device, or from 2000.
+const leastTimestamp = 1e9
+
+// isClockUnset reports whether a time is in 1970, or in the hours before it that a time zone can account for.
+func isClockUnset(at time.Time) bool {
+	return at.UTC().Year() == 1970 || at.UTC().Add(14*time.Hour).Year() == 1970
+}
+
+// moment returns the time that a text stands for. A number counts seconds, or a thousandth, millionth or billionth of
+// them, whichever gives a year before 2262. A text without a time zone has that of this machine, as Tasmota sends it.
+func moment(text string) (at time.Time, _ error) {
 	if x, err := strconv.ParseFloat(text, 64); err == nil && x >= 0 {
 		for unit := int64(1e9); unit >= 1 && at.IsZero(); unit /= 1000 {
 			if x*float64(unit) >= math.MaxInt64 {

@@ -259,6 +259,9 @@ func (s *sink) describe(m *forward.Message) (string, error) {
 	if len(all) > maxPreviews {
 		lines = append(lines, fmt.Sprintf("# and %d more", len(all)-maxPreviews))
 	}
+	if len(lines) > 0 && slices.ContainsFunc(all, func(r *record) bool { return r.unsetClock }) {
+		lines = append(lines, "# takes the time of arrival, because the clock of the device is not set")
+	}
 	if len(lines) == 0 && (s.numeric || len(all) == 0) {
 		lines = append(lines, "# sends nothing, and counts the message as "+noValue)
 	}

@@ -189,3 +189,18 @@ func TestABirthThatTheQueueHasDroppedStillCounts(t *testing.T) {
 		t.Errorf("got %s, want the name of the later birth", got)
 	}
 }
+
+func TestSamplesFromAnUnsetClockAllStay(t *testing.T) {
+	t.Parallel()
+	payload := metrics(2000, metric("t", 0, 1000, 1), metric("t", 0, 2000, 2))
+	got, err := one(t, "topics: ['spBv1.0/#'], "+influxKeys).describe(message(dataTopic, payload))
+	must(t, err)
+	if !strings.Contains(got, " t=1 1767225600000070049\n") || !strings.Contains(got, " t=2 1767225600000070050\n# takes") {
+		t.Errorf("got %s", got)
+	}
+	p := startPlant(t, broker.Options{}, serve(t, nil).URL)
+	p.publish(dataTopic, payload)
+	if n := p.drained().UnsetClocks; n != 2 {
+		t.Errorf("%d are counted", n)
+	}
+}

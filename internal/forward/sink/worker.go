@@ -50,8 +50,22 @@ func (s *sink) work(ctx context.Context, q *forward.Queue, place secret.Place) e
 		}
 	}
 	return q.Batches(ctx, o, func(ctx context.Context, messages []forward.Message) error {
-		return w.use(ctx, messages, func(ctx context.Context, all []*record) error { return w.writer.write(ctx, q, all) })
+		return w.use(ctx, messages, func(ctx context.Context, all []*record) error { return w.write(ctx, q, all) })
 	})
+}
+
+// write writes records, and reports those whose time it has replaced.
+func (w *worker) write(ctx context.Context, q *forward.Queue, all []*record) error {
+	err := w.writer.write(ctx, q, all)
+	if err != nil {
+		return err
+	}
+	for _, r := range all {
+		if r.unsetClock {
+			q.ReplacedTime(r.Topic)
+		}
+	}
+	return nil
 }
 
 // use calls f with the records of messages, while the writer is open.

@@ -58,6 +58,8 @@ func AddMetrics(s *metrics.Scrape, all []forward.Status) {
 	each("rejected_messages", "Messages that the destination has rejected, and that are set aside.",
 		func(f *forward.Status) float64 { return float64(f.Rejected) })
 	each("retries_total", "Failures after which messages were sent again.", func(f *forward.Status) float64 { return float64(f.Retries) })
+	each("unset_clocks_total", "Readings that a sink has written with the time of their arrival, because the device's clock is not set.",
+		func(f *forward.Status) float64 { return float64(f.UnsetClocks) })
 	passed := s.Metric("forward_messages_total", "Messages that a destination has taken (out), or a bridge has brought (in).",
 		"forward", "direction")
 	dropped := s.Metric("forward_messages_dropped_total",
