@@ -160,7 +160,7 @@ func TestManyRefusedMessagesStopNothing(t *testing.T) {
 		for _, payload := range []string{"2", "3"} {
 			time.Sleep(20 * time.Second)
 			s.send("a/known", payload)
-			d.await(t, 10*time.Second, payload)
+			d.await(t, longestPause, payload) // it may have to wait for the end of a pause
 		}
 		wait.Until(t, "an empty queue", func() bool { return s.status().Backlog == 0 })
 		d.mu.Lock()
