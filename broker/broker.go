@@ -55,6 +55,7 @@ type Broker struct {
 	absent       absentSessions // in a cluster
 	handovers    handovers
 	expirer      expirer
+	withheld     withheldPresence
 	deniedWills  deniedWills    // in a cluster
 	checkUsers   chan struct{}  // wakes runOrphans; buffered, for one wake-up
 	forwards     store.Forwards // those that are reserved, or have a session here

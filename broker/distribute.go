@@ -98,16 +98,16 @@ func (w *worker) distribute(m *publication) (outcome, error) {
 		}
 	}
 
-	matched := p.Retain() || len(w.targets) > 0
-	for i := range m.entry.Subs {
+	matched, direct := p.Retain() || len(w.targets) > 0, !m.inbound.Presence // see deliverWithheld
+	for i := 0; direct && i < len(m.entry.Subs); i++ {
 		if w.deliverToSubscriber(&m.entry.Subs[i], m) {
 			matched = true
 		}
 	}
 	if outdated {
-		w.deliverToNewcomers(m)
+		w.deliverToNewcomers(m, direct)
 	}
-	if len(w.picked) > 0 {
+	if direct && len(w.picked) > 0 {
 		taken := w.deliverToMembers(m)
 		matched = matched || taken
 	}
@@ -161,8 +161,9 @@ func (w *worker) storeMessage(m *publication) (done, bypass bool, err error) {
 }
 
 // deliverToNewcomers delivers a retained message to those who have subscribed while it was stored. They would otherwise
-// miss it: they came too late for the first search, and too early to find the message retained.
-func (w *worker) deliverToNewcomers(m *publication) {
+// miss it: they came too late for the first search, and too early to find the message retained. Without direct it
+// serves only those who get it from the store.
+func (w *worker) deliverToNewcomers(m *publication, direct bool) {
 	served := make(map[*session]bool, len(m.entry.Subs))
 	for _, sub := range m.entry.Subs {
 		served[sub.To] = true
@@ -170,8 +171,12 @@ func (w *worker) deliverToNewcomers(m *publication) {
 	bypass := m.bypass
 	m.entry, m.bypass, w.targets = w.find(m.msg.Topic()), false, w.targets[:0]
 	for i := range m.entry.Subs {
-		if sub := &m.entry.Subs[i]; !served[sub.To] {
-			w.addTarget(sub, m)
+		sub := &m.entry.Subs[i]
+		if served[sub.To] {
+			continue
+		}
+		w.addTarget(sub, m)
+		if direct {
 			w.deliverToSubscriber(sub, m)
 		}
 	}

@@ -238,6 +238,10 @@ func (l *Subscription) deliverFrom(c *route.Cursor[*packet.Publish], f func(*Mes
 	for more, alive := true, true; more && alive; {
 		more = c.Next(1024, func(_ string, p *packet.Publish) bool {
 			alive = l.lasts()
+			p, _ = b.withheld.visible(p)
+			if p == nil {
+				return alive
+			}
 			if left, expired := p.Left(uint32(b.now() / 1e9)); alive && !expired {
 				m := p.Message()
 				m.Expiry = left

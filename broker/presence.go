@@ -53,10 +53,10 @@ func (w *worker) sayOffline(last *packet.Publish, reason string) {
 // publishPresence publishes like a will, which neither a full queue nor a full disk refuses.
 func (w *worker) publishPresence(p *packet.Publish) {
 	p.At, p.Nano = w.now, w.nowFraction()
-	m := publication{msg: p, copies: copies{kept: p}, entry: w.find(p.Topic()), kind: sess.Irreplaceable, completer: ignoreResult{}}
+	m := publication{msg: p, copies: copies{kept: p}, entry: w.find(p.Topic()), kind: sess.Irreplaceable}
 	// An "offline" that is only retained may wait for another write to the disk, because a crash has the same result.
 	m.inbound = store.Inbound{Presence: true, Unawaited: !store.SaysOnline(p) && m.entry.Durable == 0 && len(m.entry.Groups) == 0}
-	_, _ = w.distribute(&m) // it delivers what the store cannot take
+	w.withholdPresence(m)
 }
 
 // recoverPresence ends the connections of a single broker that a crash or a backup has left online.

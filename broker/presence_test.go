@@ -8,10 +8,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
+	"github.com/cockroachdb/pebble/v2/vfs/errorfs"
 
 	"github.com/myelin-mqtt/myelin/internal/base/probeid"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
@@ -183,6 +186,102 @@ func TestPresenceAfterCrash(t *testing.T) {
 	})
 }
 
+// No "offline" would follow an "online" that a crash has taken back.
+func TestPresenceWaitsForItsCommit(t *testing.T) {
+	t.Parallel()
+	for _, queueQoS0 := range []bool{false, true} {
+		eachSite(t, []int{1}, func(t *testing.T, x *site) {
+			var slow atomic.Bool
+			synced := make(chan struct{})
+			x.disks[0] = errorfs.Wrap(x.disks[0], errorfs.InjectorFunc(func(op errorfs.Op) error {
+				if op.Kind == errorfs.OpFileSyncData && strings.HasSuffix(op.Path, ".log") && slow.Load() {
+					<-synced
+				}
+				return nil
+			}))
+			x.o.SysClients, x.o.Queue.QoS0 = true, queueQoS0
+			x.start()
+			finish := sync.OnceFunc(func() { close(synced) })
+			defer finish()
+			x.drop(x.connect(0, packet.Connect{ClientID: "lamp"}))
+			var watchers []*peer
+			watch := func(expiry uint32, filter string, o packet.SubOptions) {
+				c := unseen(len(watchers), "")
+				c.SessionExpiry = expiry
+				p := x.connect(0, c)
+				p.subscribe(filter, o)
+				x.collect(p)
+				watchers = append(watchers, p)
+			}
+			for i, expiry := range []uint32{0, 100} {
+				watch(expiry, store.AllPresence, 0)
+				watch(expiry, store.AllPresence, 1)
+				watch(expiry, fmt.Sprint("$share/", i, "/", store.AllPresence), 1)
+			}
+			slow.Store(true)
+			x.drop(x.connect(0, packet.Connect{ClientID: "lamp"}))
+			x.connect(0, packet.Connect{ClientID: "lamp"})
+			for _, p := range watchers {
+				expectSaid(t, x.collect(p))
+			}
+			newcomer := x.connect(0, packet.Connect{ClientID: unseen(9, "").ClientID})
+			newcomer.subscribe(store.AllPresence, 1)
+			expectSaid(t, x.collect(newcomer), "lamp offline connection lost")
+			heard := x.listen(0)
+			x.settle()
+			expectSaid(t, heard(), "lamp offline connection lost")
+			finish()
+			for _, p := range append(watchers, newcomer) {
+				expectSaid(t, x.collect(p), "lamp online", "lamp offline connection lost", "lamp online")
+			}
+			expectSaid(t, heard()[1:], "lamp online", "lamp offline connection lost", "lamp online")
+		})
+	}
+}
+
+// A subscription within the process ends before the store has made its last commit.
+func TestPresenceOfShutdownWithinProcess(t *testing.T) {
+	t.Parallel()
+	eachSite(t, []int{1}, func(t *testing.T, x *site) {
+		var slow atomic.Bool
+		x.disks[0] = errorfs.Wrap(x.disks[0], errorfs.InjectorFunc(func(op errorfs.Op) error {
+			if op.Kind == errorfs.OpFileSyncData && slow.Swap(false) {
+				time.Sleep(100 * time.Millisecond)
+			}
+			return nil
+		}))
+		x.o.SysClients = true
+		x.start()
+		x.leaveWatcher(unseen(1, ""))
+		heard := x.listen(0)
+		x.connect(0, packet.Connect{ClientID: "lamp"})
+		x.settle()
+		slow.Store(true)
+		x.restart()
+		x.settle()
+		expectSaid(t, heard(), "lamp online", "lamp offline broker stopped")
+	})
+}
+
+// listen subscribes within the process of a node. heard returns the presence messages so far.
+func (x *site) listen(node int) (heard func() []said) {
+	var mu sync.Mutex
+	var all []said
+	_, err := x.nodes[node].Subscribe(store.AllPresence, SubscribeOptions{}, func(m *Message) {
+		mu.Lock()
+		defer mu.Unlock()
+		all = append(all, parseSaid(x.t, m.Payload))
+	})
+	if err != nil {
+		x.t.Fatal(err)
+	}
+	return func() []said {
+		mu.Lock()
+		defer mu.Unlock()
+		return slices.Clone(all)
+	}
+}
+
 // A full disk takes no further connections into the queue of an absent subscriber, but the ends of those that it has.
 func TestPresenceOnFullDisk(t *testing.T) {
 	t.Parallel()
@@ -232,7 +331,7 @@ func TestPresenceOfClientsThatNeverReturnIsRemoved(t *testing.T) {
 }
 
 // Clients take their sessions from node to node while nodes are killed. In the end each client's messages alternate,
-// and the last one agrees with the sessions.
+// and the last one agrees with the sessions. No node has delivered a message that the cluster has not kept.
 func TestPresenceUnderTakeoversAndKills(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(need.Sample(20)) {
@@ -241,12 +340,19 @@ func TestPresenceUnderTakeoversAndKills(t *testing.T) {
 				x.o.SysClients = true
 				x.start()
 				x.leaveWatcher(unseen(1, ""))
+				listeners := []func() []said{x.listen(0), x.listen(1), x.listen(2)}
 				x.log.Disturb(seed + 1)
 				x.churn(rand.New(rand.NewPCG(seed, 0)))
 				x.log.Disturb(0)
 				time.Sleep(12 * time.Second) // longer than the lease of a node
 				last := map[string]said{}
-				for _, s := range x.collect(x.connect(0, unseen(1, ""))) {
+				kept := x.collect(x.connect(0, unseen(1, "")))
+				for i, heard := range listeners {
+					if got := heard(); len(got) == 0 || slices.ContainsFunc(got, func(s said) bool { return !slices.Contains(kept, s) }) {
+						t.Errorf("node %d has delivered %q, and the cluster has kept %q", i, got, kept)
+					}
+				}
+				for _, s := range kept {
 					before, known := last[s.Client]
 					if s.State == before.State || !known && s.State != "online" || s.Counter <= before.Counter {
 						t.Fatalf("%#v follows %#v", s, before)

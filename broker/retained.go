@@ -248,7 +248,7 @@ func (w *worker) hasRetainedRoom(s *session, j *retainedJob, q packet.QoS, size 
 func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	s := c.s
 	s.mu.Lock()
-	m, stored := c.b.currentRetained(name)
+	m, queued := w.retainedFor(s, j, name)
 	if m != nil {
 		w.beginReadCheck(m.Topic())
 	}
@@ -269,7 +269,7 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	if s.held != nil {
 		s.held.brought = true
 	}
-	if s.durable() && min(j.qos, m.QoS()) > 0 && stored {
+	if queued {
 		if s.held != nil {
 			s.held.replays++
 		}
@@ -288,6 +288,17 @@ func (c *conn) sendRetained(w *worker, j *retainedJob, name string) bool {
 	}
 	w.unlock(s)
 	return true
+}
+
+// retainedFor returns the retained message that a job sends for a topic or nil, and whether it goes through the store.
+func (w *worker) retainedFor(s *session, j *retainedJob, name string) (m *packet.Publish, queued bool) {
+	m, stored := w.b.currentRetained(name)
+	visible, withheld := w.b.withheld.visible(m)
+	// A subscriber that gets all new messages from the store would miss one that is withheld.
+	if m != nil && stored && s.durable() && (min(j.qos, m.QoS()) > 0 || withheld && w.opts.Queue.QoS0) {
+		return m, true
+	}
+	return visible, false
 }
 
 // hasOlderValues reports whether new messages wait in a queue, where a retained one with QoS 0 would overtake them. The

@@ -72,28 +72,13 @@ func (x *reservation) refresh(written uint64) {
 	}
 }
 
-// awaitsReservation reports whether a message must not be sent yet, because a crash could give its identifier to
-// another one. The connection's Ready is then called after the commit.
-func (q *queue) awaitsReservation(lsn uint64) bool {
-	e := q.e
-	if q.w == nil || q.w.ids.safe >= 0 || lsn <= e.written || e.err != nil {
+// lacksReservation reports whether a crash could give the identifier of an uncommitted message to another one.
+func (q *queue) lacksReservation() bool {
+	if q.w == nil || q.w.ids.safe >= 0 {
 		return false
 	}
-	q.w.ids.refresh(e.written)
-	return q.w.ids.safe < 0 && e.requestCommit((*reservationWaiter)(q), 0)
-}
-
-// reservationWaiter is a session that waits for the commit of its reservation.
-type reservationWaiter queue
-
-// Done implements store.Completer. It takes the lock itself.
-func (x *reservationWaiter) Done(uint64, error) {
-	x.e.mu.Lock()
-	sink := (*queue)(x).sink()
-	x.e.mu.Unlock()
-	if sink != nil {
-		sink.Ready()
-	}
+	q.w.ids.refresh(q.e.written)
+	return q.w.ids.safe < 0
 }
 
 // numbering returns what the record of the session has to say.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // Claim implements store.Engine.
@@ -139,13 +140,14 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	e := q.e
 	var bad []fetched
 	e.mu.Lock()
-	missing, unreserved := false, false
+	missing, uncommitted := false, false
 	for n < len(buf) && q.n() > 0 {
 		lsn := q.waiting()
-		if unreserved = q.awaitsReservation(lsn); unreserved {
+		m := e.inMemory(lsn)
+		uncommitted = q.awaitsCommit(lsn, m)
+		if uncommitted {
 			break
 		}
-		m := e.inMemory(lsn)
 		if m == nil && q.w != nil {
 			if r := q.w.fetched(lsn); r != nil {
 				if m = r.m; m == nil { // it stays unfinished, and is tried again after a restart
@@ -173,7 +175,7 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 	if q.w != nil {
 		q.w.ready = q.n() > 0
 	}
-	more = q.n() > 0 && !missing && !unreserved
+	more = q.n() > 0 && !missing && !uncommitted
 	if missing { // Ready is called when they have been read
 		q.ask(len(buf) - n)
 	}
@@ -182,6 +184,33 @@ func (q *queue) Next(buf []store.Delivery, now uint32) (n int, more bool) {
 		q.unreadable(r.lsn, r.err)
 	}
 	return n, more
+}
+
+// awaitsCommit reports whether a message must not be sent before its commit. The connection's Ready is then called
+// after that. m is nil if it is not in memory. The caller holds mu.
+func (q *queue) awaitsCommit(lsn uint64, m *packet.Publish) bool {
+	e := q.e
+	if lsn <= e.written || e.err != nil {
+		return false
+	}
+	// No "offline" would follow an "online" that a crash has taken back.
+	if !q.lacksReservation() && (m == nil || !store.IsPresence(m.Topic())) {
+		return false
+	}
+	return e.requestCommit((*commitWaiter)(q), 0)
+}
+
+// commitWaiter is a session whose next message waits for a commit.
+type commitWaiter queue
+
+// Done implements store.Completer. It takes the lock itself.
+func (x *commitWaiter) Done(uint64, error) {
+	x.e.mu.Lock()
+	sink := (*queue)(x).sink()
+	x.e.mu.Unlock()
+	if sink != nil {
+		sink.Ready()
+	}
 }
 
 // QueueRetained implements store.Session.
