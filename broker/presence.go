@@ -15,7 +15,7 @@ import (
 
 // hasPresence reports whether a connection with a session gets presence messages. The program's own clients do not.
 func (c *conn) hasPresence(w *worker, s *session) bool {
-	return w.opts.SysClients && !c.isForward() && !probeid.Is(s.ClientID())
+	return w.opts.SysClients && !isPrivate(c.io.Listener().URL()) && !probeid.Is(s.ClientID())
 }
 
 // endReason returns the reason of an "offline" message.

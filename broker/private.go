@@ -17,7 +17,7 @@ func isPrivate(listener string) bool {
 }
 
 // DialCtl returns a connection for a client that the API has admitted. It has no user name, and may use all topics.
-// In all else it is a client like others.
+// It has no presence message. In all else it is a client like others.
 func (p forProgram) DialCtl() (net.Conn, error) { return p.b.dialPrivate(p.b.ctlListener) }
 
 // dialPrivate returns a connection to a private listener, unless the broker is closed.
