@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -87,17 +88,30 @@ func (d *dataDir) config() (config.Config, error) {
 	if d.data != "" {
 		d.flags = append(d.flags, config.Flag{Name: "data", Value: d.data})
 	}
-	c, err := d.load()
+	c, err := d.loadToFind()
 	if err != nil || d.file != "" || c.Data != config.Default().Data || exists(c.Data) {
 		return c, err
 	}
 	switch _, err := os.Stat(d.service); {
 	case err == nil:
 		d.file = d.service
-		return d.load()
+		return d.loadToFind()
 	case errors.Is(err, fs.ErrPermission):
 		return c, withHint(fmt.Errorf("there is no directory %s, and the service's configuration cannot be read: %w", c.Data, err),
 			"run this with sudo, or name a data directory with --data")
+	}
+	return c, nil
+}
+
+// loadToFind is load without the faults in settings from the environment. The broker may share that environment, as in
+// a container, and complete it with flags or a file that this command does not know.
+func (d *dataDir) loadToFind() (config.Config, error) {
+	c, err := d.load()
+	faults, _ := errors.AsType[config.Faults](err)
+	isSetting := Process{Parts: d.parts}.brokerSettings()
+	faults = slices.DeleteFunc(faults, func(f config.Fault) bool { return isSetting(f.Where) })
+	if len(faults) > 0 {
+		return c, faults
 	}
 	return c, nil
 }

@@ -34,10 +34,14 @@ func TestServiceFound(t *testing.T) {
 		{dataDir{service: file + "x"}, usual},
 		{dataDir{service: file, data: "/mine"}, "/mine"},
 		{dataDir{service: file, settings: settings{env: []string{"MYELIN_DATA=/mine"}}}, "/mine"},
+		{dataDir{service: file, settings: settings{env: []string{"MYELIN_LISTEN=tls://:8883"}}}, "/served"},
 	} {
 		if got, err := x.d.find(nil); err != nil || got != x.want {
 			t.Errorf("%+v: %s %v, want %s", x.d, got, err, x.want)
 		}
+	}
+	if got, err := (&dataDir{settings: settings{env: []string{"MYELIN_DATUM=/mine"}}}).find(nil); err == nil {
+		t.Errorf("a misspelled variable leads to %s", got)
 	}
 	if err := os.Mkdir(usual, 0o700); err != nil {
 		t.Fatal(err)
