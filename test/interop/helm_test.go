@@ -6,10 +6,15 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -64,7 +69,11 @@ func TestChartValues(t *testing.T) {
 
 // render returns the objects of the chart by their kind and name, such as "Service/myelin".
 func render(t *testing.T, values string, flags ...string) map[string]object {
-	args := []string{"template", "myelin", chart, "--namespace", namespace, "--set", "image=myelin," + values}
+	return renderChart(t, chart, values, flags...)
+}
+
+func renderChart(t *testing.T, dir, values string, flags ...string) map[string]object {
+	args := []string{"template", "myelin", dir, "--namespace", namespace, "--set", "image=myelin," + values}
 	text := outputOf(t, helmCommand(append(args, flags...)...))
 	objects := map[string]object{}
 	for decoder := yaml.NewDecoder(strings.NewReader(text)); ; {
@@ -79,6 +88,75 @@ func render(t *testing.T, values string, flags ...string) map[string]object {
 		var o object
 		must(t, json.Unmarshal(asJSON, &o))
 		objects[o.Kind+"/"+o.Metadata.Name] = o
+	}
+}
+
+// TestChartUpgradeKeepsSettings upgrades a release to a chart with another first.yaml.
+func TestChartUpgradeKeepsSettings(t *testing.T) {
+	t.Parallel()
+	newer := t.TempDir()
+	must(t, os.CopyFS(newer, os.DirFS(chart)))
+	must(t, os.WriteFile(filepath.Join(newer, "first.yaml"), []byte(`listeners: ["tcp://:1999"]`), 0o600))
+	const config = "ConfigMap/myelin"
+	if got := renderChart(t, newer, "init=old", serveAPI(t, nil)...)[config].Data["myelin.yaml"]; !strings.Contains(got, "1999") {
+		t.Errorf("a new release has %q, want the file of its chart", got)
+	}
+	before := render(t, "init=old")
+	upgrade := serveAPI(t, before[config].Metadata.Annotations)
+	if after := renderChart(t, newer, "init=old", upgrade...); !reflect.DeepEqual(after, before) {
+		t.Errorf("the upgrade makes %+v of %+v", after, before)
+	}
+	want := strings.Replace(before[config].Data["myelin.yaml"], `["old"]`, `["new"]`, 1)
+	if got := renderChart(t, newer, "init=new", upgrade...)[config].Data["myelin.yaml"]; got != want {
+		t.Errorf("with another name the file is %q, want %q", got, want)
+	}
+}
+
+// serveAPI plays the API of Kubernetes, and returns the flags that lead Helm to it. Unless annotations is nil, it has
+// the ConfigMap of a release.
+func serveAPI(t *testing.T, annotations map[string]string) (flags []string) {
+	type tree = map[string]any
+	group := func(name string) tree {
+		return tree{"name": name, "versions": []tree{{"groupVersion": name + "/v1", "version": "v1"}}}
+	}
+	kinds := func(version string, names ...string) tree {
+		var resources []tree
+		for _, name := range names {
+			resources = append(resources, tree{"name": strings.ToLower(name) + "s", "kind": name, "namespaced": true})
+		}
+		return tree{"groupVersion": version, "resources": resources}
+	}
+	answers := map[string]tree{
+		"/version": {"major": "1", "minor": "34", "gitVersion": "v1.34.0"},
+		"/api":     {"versions": []string{"v1"}},
+		"/apis":    {"groups": []tree{group("apps"), group("policy")}},
+
+		"/api/v1":         kinds("v1", "ConfigMap", "Service"),
+		"/apis/apps/v1":   kinds("apps/v1", "StatefulSet"),
+		"/apis/policy/v1": kinds("policy/v1", "PodDisruptionBudget"),
+	}
+	if annotations != nil {
+		answers["/api/v1/namespaces/"+namespace+"/configmaps/myelin"] = tree{
+			"apiVersion": "v1", "kind": "ConfigMap", "metadata": tree{"name": "myelin", "annotations": annotations},
+		}
+	}
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		answer, found := answers[r.URL.Path]
+		if !found {
+			w.WriteHeader(http.StatusNotFound)
+		}
+		_ = json.NewEncoder(w).Encode(answer)
+	}))
+	t.Cleanup(server.Close)
+	file := filepath.Join(t.TempDir(), "kubeconfig")
+	must(t, os.WriteFile(file, []byte(`
+clusters: [{name: test, cluster: {server: "`+server.URL+`"}}]
+contexts: [{name: test, context: {cluster: test}}]
+`), 0o600))
+	return []string{
+		"--dry-run=server", "--disable-openapi-validation", fmt.Sprint("--is-upgrade=", annotations != nil),
+		"--kubeconfig", file, "--kube-context", "test", "--kube-apiserver", server.URL,
 	}
 }
 

@@ -24,9 +24,12 @@ import (
 // object has those fields of all kinds of Kubernetes objects that kubelet reads.
 type object struct {
 	Kind     string
-	Metadata struct{ Name string }
-	Data     map[string]string
-	Spec     struct {
+	Metadata struct {
+		Name        string
+		Annotations map[string]string
+	}
+	Data map[string]string
+	Spec struct {
 		Replicas, MaxUnavailable         int
 		ServiceName, PodManagementPolicy string
 		ClusterIP                        string

@@ -12,6 +12,7 @@ secret: ""
 files: {}
 
 # The name under which clients reach the Service. With it, first.yaml, which is the file of `myelin init`, replaces config.
+# Upgrades keep the first.yaml that the release began with.
 init: ""
 
 # The text of myelin.yaml: --set-file configFile=myelin.yaml. It replaces init and config.

@@ -13,10 +13,21 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{ include "myelin.name" . }}-nodes.{{ .Release.Namespace }}.svc
 {{- end }}
 
+{{/* The first.yaml that the release began with. Its ConfigMap keeps it, so that a newer chart changes no setting. */}}
+{{- define "myelin.first" -}}
+{{- $installed := lookup "v1" "ConfigMap" .Release.Namespace (include "myelin.name" .) }}
+{{- dig "metadata" "annotations" "myelin/first" (.Files.Get "first.yaml") $installed }}
+{{- end }}
+
 {{/* The text of myelin.yaml. */}}
 {{- define "myelin.config" -}}
-{{- $first := .Files.Get "first.yaml" | replace "\"broker.example\"" (quote .Values.init) }}
-{{- .Values.configFile | default (empty .Values.init | ternary (toYaml .Values.config) $first) }}
+{{- if .Values.configFile }}
+{{- .Values.configFile }}
+{{- else if .Values.init }}
+{{- include "myelin.first" . | replace "\"broker.example\"" (quote .Values.init) }}
+{{- else }}
+{{- toYaml .Values.config }}
+{{- end }}
 {{- end }}
 
 {{/* The ports of config.listeners, by name, as YAML. */}}

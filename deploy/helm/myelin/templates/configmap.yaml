@@ -6,4 +6,8 @@ kind: ConfigMap
 metadata:
   name: {{ include "myelin.name" . }}
   labels: {{- include "myelin.labels" . | nindent 4 }}
+  {{- if .Values.init }}
+  annotations:
+    myelin/first: {{ include "myelin.first" . | quote }}
+  {{- end }}
 data: {{- merge (dict "myelin.yaml" (include "myelin.config" .)) .Values.files | toYaml | nindent 2 }}
