@@ -124,7 +124,7 @@ func (s serviceSetup) adopt(ctx context.Context, from string) (err error) {
 	if sameFile(cfg.Data, serviceData) {
 		return s.configure(ctx, next, func() error { return copyCache(ctx, cache) })
 	}
-	view, err := disk.OpenView(cfg.Data, disk.Foreign()) // its lock keeps that broker from starting
+	view, err := disk.OpenView(cfg.Data, nil) // its lock keeps that broker from starting
 	if _, runs := errors.AsType[*disk.InUseError](err); runs {
 		return withHint(fmt.Errorf("the broker in %s still runs", cfg.Data), "stop it, and repeat the command")
 	} else if err != nil {

@@ -113,8 +113,9 @@ var globalState = map[string]string{
 	"internal/server/cluster/mesh/timers.go": "NATS keeps its election timers in variables of its package",
 	"internal/core/transport/sys_linux_race.go": "descriptors belong to the process, and so does the check of " +
 		"who owns each; built for tests only",
-	"internal/core/store/storetest/run.go": "tokens that no two calls of one process share; imported by tests only",
-	"test/program/program.go":              "the tests of a package share one build",
+	"internal/core/store/disk/lock_unix.go": "locks of files belong to the process, which must not take one twice",
+	"internal/core/store/storetest/run.go":  "tokens that no two calls of one process share; imported by tests only",
+	"test/program/program.go":               "the tests of a package share one build",
 }
 
 // TestNoGlobalState checks that no function changes a package variable, that no such variable has a mutable type, and

@@ -12,7 +12,6 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/sstable"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
@@ -117,7 +116,7 @@ func (c *checker) closed(ctx context.Context, dir string, in FS, err error) erro
 		return fmt.Errorf("open data directory %s: %w", dir, err)
 	}
 	if in == nil {
-		in = vfs.Default
+		in = SystemFS()
 	}
 	c.View = &View{dir: dir, fs: in}
 	c.damaged(err)

@@ -209,7 +209,7 @@ const cachedBlocks = 8 << 20
 // Open opens the store and reads everything except the messages.
 func Open(o Options) (*Engine, error) {
 	if o.FS == nil {
-		o.FS = systemFS()
+		o.FS = engineFS()
 	}
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)

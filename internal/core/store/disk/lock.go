@@ -27,15 +27,14 @@ func (e *InUseError) Error() string {
 }
 
 // Lock keeps other processes from opening the store in a directory, until the result is closed.
-func Lock(dir string) (io.Closer, error) { return lock(dir, vfs.Default) }
+func Lock(dir string) (io.Closer, error) { return lock(dir, SystemFS()) }
 
 // LockForReading is Lock for a directory that may not be writable.
-func LockForReading(dir string) (io.Closer, error) { return lockView(dir, vfs.Default) }
+func LockForReading(dir string) (io.Closer, error) { return lockView(dir, SystemFS()) }
 
 // lock locks the directory for this process.
 func lock(dir string, in FS) (*pebble.Lock, error) {
 	if name := in.PathJoin(dir, lockName); vfs.Root(in) == vfs.Default {
-		// Locking truncates the file, and root may be locking the directory of another user.
 		if fi, err := os.Lstat(name); err == nil && !fi.Mode().IsRegular() {
 			return nil, fmt.Errorf("lock directory: %s is a link or a special file", name)
 		}

@@ -7,11 +7,11 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
 
-// systemFS returns the file system of the operating system, with a faster allocation of logs. Pebble allocates space
+// engineFS returns the file system of the operating system, with a faster allocation of logs. Pebble allocates space
 // for its log in large pieces, but without changing the size of the file, so that each sync must also write the new
 // size. Here, the size grows with each piece. The zeros after the last record mean the end of the log to Pebble, like
 // the old data in a log that it reuses. This saves a quarter of the time for a small commit.
-func systemFS() FS { return sizedLogs{vfs.Default} }
+func engineFS() FS { return sizedLogs{SystemFS()} }
 
 // sizedLogs is a file system in which the size of logs grows piece by piece.
 type sizedLogs struct{ vfs.FS }

@@ -2,7 +2,5 @@
 
 package disk
 
-import "github.com/cockroachdb/pebble/v2/vfs"
-
-// systemFS returns the file system of the operating system.
-func systemFS() FS { return vfs.Default }
+// engineFS returns the file system of an Engine.
+func engineFS() FS { return SystemFS() }

@@ -18,7 +18,7 @@ import (
 // a backup, the copy has the folders of all parts, shares no file with the original, and belongs to the owner of dir.
 // What dir had moves to its new folder kept. The caller holds the lock of from.
 func Replace(ctx context.Context, dir, from string) (kept string, err error) {
-	l, err := lock(dir, Foreign())
+	l, err := Lock(dir)
 	if err != nil {
 		return "", err
 	}

@@ -2,14 +2,21 @@ package disk
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store/storetest"
 )
 
-// Root locks the directories of other users, and locking truncates the file.
+// Root locks the directories of other users, who can replace the lock file by a link.
 func TestLockFollowsNoLink(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("it has no root")
+	}
 	dir, target := t.TempDir(), filepath.Join(t.TempDir(), "target")
 	if err := os.Symlink(target, filepath.Join(dir, lockName)); err != nil {
 		t.Skip("no links:", err)
@@ -27,20 +34,38 @@ func TestLockFollowsNoLink(t *testing.T) {
 			t.Errorf("got %v, want a refusal of the link", err)
 		}
 	}
-	// No check before the lock sees a hard link, or a link that arrives later.
+	// No check before the lock sees a link that arrives later, or a hard link.
+	if l, err := SystemFS().Lock(filepath.Join(dir, lockName)); err == nil {
+		_ = l.Close()
+		t.Error("the lock has followed the link")
+	}
+	if f, err := SystemFS().OpenReadWrite(filepath.Join(dir, lockName), ""); err == nil {
+		_ = f.Close()
+		t.Error("the target of the link can be written")
+	}
 	if err := errors.Join(os.Remove(filepath.Join(dir, lockName)), os.Link(target, filepath.Join(dir, lockName))); err != nil {
 		t.Fatal(err)
 	}
-	if l, err = lockView(dir, Foreign()); err != nil {
-		t.Fatal(err)
+	kept := func(by string, err error) {
+		t.Helper()
+		if text, _ := os.ReadFile(target); err != nil || string(text) != "kept" {
+			t.Fatalf("%s: got %v, and the target has %q, want kept", by, err, text)
+		}
 	}
-	_ = l.Close()
-	if _, err := Replace(t.Context(), dir, t.TempDir()); err != nil {
-		t.Fatal(err)
+	for _, lock := range []func(string) (io.Closer, error){Lock, LockForReading} {
+		l, err = lock(dir)
+		kept("a lock", err)
+		_ = l.Close()
 	}
-	if text, _ := os.ReadFile(target); string(text) != "kept" {
-		t.Errorf("the target has %q, want kept", text)
-	}
+	shut(open(t, Options{Dir: dir}, storetest.Limits{}))
+	kept("Open", nil)
+	v, err := OpenView(dir, nil)
+	kept("OpenView", err)
+	_ = v.Close()
+	_, err = Check(t.Context(), dir, nil, func(Fault) {})
+	kept("Check", err)
+	_, err = Replace(t.Context(), dir, t.TempDir())
+	kept("Replace", err)
 }
 
 func TestReplaceCopiesFoldersButNoLinks(t *testing.T) {

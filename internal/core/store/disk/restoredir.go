@@ -33,8 +33,12 @@ func inNewDir(dir string, f func() error) (err error) {
 		}
 	}()
 	sign := filepath.Join(dir, restoringName)
-	note := []byte("`myelin store restore` or `import` has not finished writing this directory.\n")
-	if err := os.WriteFile(sign, note, 0o600); err != nil {
+	note, err := os.OpenFile(sign, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600) // a link that has arrived meanwhile fails
+	if err != nil {
+		return err
+	}
+	_, err = note.WriteString("`myelin store restore` or `import` has not finished writing this directory.\n")
+	if err := errors.Join(err, note.Close()); err != nil {
 		return err
 	}
 	if err := syncDir(vfs.Default, dir); err != nil {

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store/catalogdb"
 )
@@ -70,7 +69,7 @@ func openKnown(dir string, in FS, damaged bool) (*View, error) {
 
 func openView(dir string, in FS, damaged bool) (v *View, err error) {
 	if in == nil {
-		in = vfs.Default
+		in = SystemFS()
 	}
 	switch fi, err := in.Stat(dir); {
 	case errors.Is(err, fs.ErrNotExist):

@@ -8,31 +8,18 @@ import (
 
 	"github.com/cockroachdb/pebble/v2"
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/myelin-mqtt/myelin/internal/base/control"
 )
 
-// lockView locks a directory for reading. The lock file belongs to the owner of the directory, so that a broker can
-// lock it later, regardless of who reads the store now. If the file cannot be written, the lock is shared with other
-// readers.
+// lockView locks a directory for reading. If the lock file cannot be written, the lock is shared with other readers.
 func lockView(dir string, in FS) (*pebble.Lock, error) {
-	name := in.PathJoin(dir, lockName)
-	_, missing := in.Stat(name)
 	l, err := lock(dir, in)
 	if errors.Is(err, fs.ErrPermission) || errors.Is(err, syscall.EROFS) {
 		return lock(dir, sharedLocks{in})
-	}
-	if err == nil && missing != nil && vfs.Root(in) == vfs.Default {
-		control.MatchOwner(name, dir)
 	}
 	return l, err
 }
 
 const lockName = "LOCK"
-
-// Foreign is for root in the directory of another user, who can replace the lock file by a link at any moment. Its lock
-// only reads that file, whereas the usual one truncates it.
-func Foreign() FS { return sharedLocks{vfs.Default} }
 
 // sharedLocks is a read-only file system whose locks exclude writers, but not other readers.
 type sharedLocks struct{ vfs.FS }

@@ -11,7 +11,6 @@ import (
 	"log/slog"
 
 	"github.com/cockroachdb/pebble/v2"
-	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 )
@@ -47,7 +46,7 @@ func (e *Engine) openDatabase() (err error) {
 
 func databaseOptions(from Options, log pebbleLog) *pebble.Options {
 	o := &pebble.Options{
-		FS:           disk.SkipDamagedOptions(cmp.Or(from.FS, vfs.Default), from.Dir, log.log),
+		FS:           disk.SkipDamagedOptions(cmp.Or(from.FS, disk.SystemFS()), from.Dir, log.log),
 		MemTableSize: uint64(from.Memory.Share(8 << 20)), CacheSize: from.Memory.Share(8 << 20),
 		MemTableStopWritesThreshold: 4, MaxOpenFiles: 128,
 		FormatMajorVersion: pebble.FormatValueSeparation, Logger: log,

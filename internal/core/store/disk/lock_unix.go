@@ -1,0 +1,122 @@
+//go:build unix && !aix
+
+package disk
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"syscall"
+
+	"github.com/cockroachdb/pebble/v2/vfs"
+)
+
+// SystemFS returns the file system of the operating system. Unlike Pebble's, it writes through no symbolic link, and
+// its locks truncate no file. Root opens the directories of other users, who can replace a file by a link at any time.
+func SystemFS() FS { return noLinks{vfs.Default} }
+
+type noLinks struct{ vfs.FS }
+
+// directly has the flags that open no link, and wait for no pipe.
+const directly = os.O_RDWR | syscall.O_NOFOLLOW | syscall.O_NONBLOCK
+
+// lockedFiles has the names of the files that this process has locked. The system would grant it a lock twice, and
+// release both when either file is closed.
+var lockedFiles sync.Map
+
+// Unwrap implements vfs.FS.
+func (s noLinks) Unwrap() vfs.FS { return s.FS }
+
+// OpenReadWrite implements vfs.FS.
+func (s noLinks) OpenReadWrite(name string, c vfs.DiskWriteCategory, opts ...vfs.OpenOption) (vfs.File, error) {
+	direct, err := os.OpenFile(name, directly|os.O_CREATE, 0o666)
+	if err != nil {
+		return nil, err
+	}
+	defer direct.Close() //nolint:errcheck // nothing was written
+	f, err := s.FS.OpenReadWrite(name, c, opts...)
+	if err != nil {
+		return nil, err
+	}
+	var want, got syscall.Stat_t
+	err = errors.Join(syscall.Fstat(int(direct.Fd()), &want), syscall.Fstat(int(f.Fd()), &got))
+	if err == nil && (got.Dev != want.Dev || got.Ino != want.Ino) {
+		err = fmt.Errorf("%s was replaced while it was opened", name)
+	}
+	if err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return f, nil
+}
+
+// ReuseForWrite implements vfs.FS.
+func (s noLinks) ReuseForWrite(old, name string, c vfs.DiskWriteCategory) (vfs.File, error) {
+	if err := s.Rename(old, name); err != nil {
+		return nil, err
+	}
+	return s.OpenReadWrite(name, c)
+}
+
+// Lock implements vfs.FS.
+func (noLinks) Lock(name string) (io.Closer, error) {
+	_, held := lockedFiles.LoadOrStore(name, true)
+	if held {
+		return nil, errors.New("this process has the lock")
+	}
+	f, err := openLock(name)
+	if err != nil {
+		lockedFiles.Delete(name)
+		return nil, err
+	}
+	if err := syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart}); err != nil {
+		return nil, errors.Join(err, lockFile{f}.Close())
+	}
+	return lockFile{f}, nil
+}
+
+// openLock opens a lock file. A new one gets the owner of its directory, so that a broker can lock it later.
+func openLock(name string) (*os.File, error) {
+	f, err := os.OpenFile(name, directly|os.O_CREATE|os.O_EXCL, 0o666)
+	if errors.Is(err, fs.ErrExist) {
+		return os.OpenFile(name, directly, 0)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if dir, err := os.Stat(filepath.Dir(name)); err == nil {
+		owner := dir.Sys().(*syscall.Stat_t)
+		_ = f.Chown(int(owner.Uid), int(owner.Gid)) // only root is allowed to, and only root needs to
+	}
+	return f, nil
+}
+
+type lockFile struct{ f *os.File }
+
+func (l lockFile) Close() error {
+	defer lockedFiles.Delete(l.f.Name())
+	return l.f.Close()
+}
+
+// holder returns the process that has locked a file, or 0 if there is none or it is unknown. It must not be called for
+// a file that this process has locked, as that would release the lock.
+func holder(file string) int {
+	f, err := os.Open(file)
+	if err != nil {
+		return 0
+	}
+	defer f.Close() //nolint:errcheck // it was only read
+	l := syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart}
+	if err := syscall.FcntlFlock(f.Fd(), syscall.F_GETLK, &l); err != nil || l.Type == syscall.F_UNLCK {
+		return 0
+	}
+	return int(l.Pid)
+}
+
+// shareLock locks an open file for reading.
+func shareLock(file uintptr) error {
+	return syscall.FcntlFlock(file, syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_RDLCK, Whence: io.SeekStart})
+}
