@@ -130,7 +130,8 @@ func storeHint(err error, dir string) error {
 	switch {
 	case errors.As(err, &used):
 		hint = "a program uses the directory, and this user cannot ask it " +
-			"through " + control.SocketName + ": run this as the user that the broker runs as, or stop it first"
+			"through " + control.SocketName + ": run this as the user that the broker runs as, or stop it first; " +
+			"if a broker is just starting, repeat the command"
 	case errors.As(err, &format):
 		hint = format.Hint()
 	case errors.As(err, &damage):

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"sync"
 	"syscall"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 )
@@ -72,10 +73,25 @@ func (noLinks) Lock(name string) (io.Closer, error) {
 		lockedFiles.Delete(name)
 		return nil, err
 	}
-	if err := syscall.FcntlFlock(f.Fd(), syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart}); err != nil {
+	if err := awaitLock(f.Fd()); err != nil {
 		return nil, errors.Join(err, lockFile{f}.Close())
 	}
 	return lockFile{f}, nil
+}
+
+// lockWait is how long another process may keep a lock before it counts as in use. A command such as `store dump` may
+// have it just when a broker starts.
+const lockWait = 2 * time.Second
+
+// awaitLock locks an open file for writing.
+func awaitLock(file uintptr) error {
+	for end := time.Now().Add(lockWait); ; time.Sleep(20 * time.Millisecond) {
+		err := syscall.FcntlFlock(file, syscall.F_SETLK, &syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart})
+		taken := errors.Is(err, syscall.EAGAIN) || errors.Is(err, syscall.EACCES)
+		if !taken || time.Now().After(end) {
+			return err
+		}
+	}
 }
 
 // openLock opens a lock file. A new one gets the owner of its directory, so that a broker can lock it later.
