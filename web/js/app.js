@@ -1,5 +1,6 @@
 // The frame: it reads the address, shows the view that the address names, and keeps its data current.
 import { address, explain, now, problem, send, token } from './api.js'
+import { destinations, viewAt } from './destinations.js'
 import { draw, h } from './dom.js'
 import { age, clock } from './format.js'
 import { connect } from './live.js'
@@ -7,42 +8,12 @@ import { button, linkButton, onSubmit } from './parts/controls.js'
 import { logo } from './parts/logo.js'
 import { mark } from './parts/state.js'
 import { theme } from './parts/theme.js'
+import { rail, tabs } from './rail.js'
 
 /** @import { Answer, Problem, Query } from './api.js' */
 /** @import { Event } from './feed.js' */
 /** @import { Page, View } from './view.js' */
 
-/**
- * The views. `of` says what must be in the program, and `under` which entry of the rail a view without one belongs to.
- *
- * @type {Record<string, { label?: string, of?: 'broker' | 'monitor' | 'cluster', under?: string, apart?: boolean }>}
- */
-const views = {
-  now: { label: 'Now' },
-  alerts: { label: 'Alerts', of: 'monitor' },
-  devices: { label: 'Devices', of: 'monitor' },
-  locations: { label: 'Locations', of: 'monitor' },
-  clients: { label: 'Clients', of: 'broker', apart: true },
-  topics: { label: 'Topics', of: 'broker' },
-  topology: { label: 'Topology', of: 'broker' },
-  wire: { label: 'Packets', of: 'broker' },
-  forwards: { label: 'Forwards', of: 'broker' },
-  access: { label: 'Access', of: 'broker' },
-  cluster: { label: 'Cluster', of: 'cluster' },
-  probe: { under: 'now' },
-  run: { under: 'now' },
-  test: { under: 'now' },
-  'add-probe': { under: 'now' },
-  receivers: { under: 'alerts' },
-  compare: { under: 'now' },
-  client: { under: 'clients' },
-  add: { under: 'access' },
-  users: { under: 'access' },
-  user: { under: 'access' },
-  roles: { under: 'access' },
-  tokens: { under: 'access' },
-  audit: { under: 'access' },
-}
 const roles = ['open', 'read', 'operate', 'admin']
 const problemsPath = '/monitor/problems'
 /** Characters of a path. A device may choose a name of 64 KB, and the server would refuse the whole stream. */
@@ -93,7 +64,8 @@ function schedule() {
 
 async function open() {
   const [path, query] = location.hash.replace(/^#\/?/, '').split('?')
-  const wanted = Object.hasOwn(views, path) ? path : 'now'
+  const wanted = viewAt(path)
+  if (path && path !== wanted) history.replaceState(null, '', `#/${wanted}${query ? `?${query}` : ''}`)
   const same = shown?.name === wanted
   const first = !shown
   if (!same) {
@@ -171,14 +143,16 @@ function render() {
   if (!shown) return
   const problems = answers.get(problemsPath)?.body?.items?.length ?? 0
   document.title = `${problems ? `(${problems}) ` : ''}${shown.view.title} · Myelin`
+  const entries = destinations(visitor, shown.name)
   draw(
     document.body,
-    rail(problems),
+    rail(entries, problems, foot(visitor)),
     h(
       'main',
       { key: `view-${shown.name}`, id: 'main', tabIndex: -1, class: shown.name },
       lostAt && lost(lostAt),
-      h('div.view', { class: lostAt ? 'old' : '' }, content(shown)),
+      tabs(entries, shown.name),
+      h('div.view', { key: 'view', class: lostAt ? 'old' : '' }, content(shown)),
     ),
   )
   showNotice()
@@ -222,6 +196,7 @@ function page() {
       history.replaceState(null, '', `#${address(`/${shown?.name}`, changed)}`)
       open()
     },
+    has: (what) => Boolean(visitor?.[what]),
     may: (role) => roles.indexOf(visitor?.role ?? 'open') >= roles.indexOf(role),
     draw() {
       follow()
@@ -255,47 +230,13 @@ function say(text, bad = false) {
   schedule()
 }
 
-/** @param {number} problems */
-function rail(problems) {
-  const current = shown && (views[shown.name].under ?? shown.name)
-  const entries = Object.entries(views).filter(([, { label, of }]) => label && (!of || visitor?.[of]))
-  return h(
-    'nav.rail',
-    { ariaLabel: 'Views', key: 'rail' },
-    h('a.skip', { href: '#main', click: skip }, 'Skip to the view'),
-    h('a.brand', { href: '#/now' }, logo(), 'Myelin'),
-    h(
-      'ul',
-      entries.map(([name, { label, apart }]) =>
-        h(
-          'li',
-          { key: name, class: apart ? 'apart' : '' },
-          h(
-            'a',
-            { href: `#/${name}`, 'aria-current': current === name ? 'page' : undefined },
-            label,
-            name === 'now' &&
-              problems > 0 &&
-              h('span.count', String(problems), h('span.unseen', problems === 1 ? ' problem' : ' problems')),
-          ),
-        ),
-      ),
-    ),
-    h(
-      'div.foot',
-      visitor?.status_page && h('a', { href: 'status' }, 'Status page'),
-      theme(schedule),
-      visitor?.version && h('p', visitor.version),
-      token.get() && linkButton('Log out', logOut),
-    ),
-  )
-}
-
-/** @param {globalThis.Event} event */
-function skip(event) {
-  event.preventDefault()
-  document.getElementById('main')?.focus()
-}
+/** The end of the rail. @param {Answer<'/session'>} who */
+const foot = (who) => [
+  who.status_page && h('a', { href: 'status' }, 'Status page'),
+  theme(schedule),
+  who.version && h('p', who.version),
+  token.get() && linkButton('Log out', logOut),
+]
 
 /** @param {string} text */
 const waitingFor = (text) => h('div.waiting', { role: 'status' }, logo(), h('p', text))

@@ -404,9 +404,9 @@ test('the page', async (t) => {
   )
 
   await t.test('the keyboard is enough', async () => {
-    await open('now')
+    await open('probes')
     await page.reload()
-    await page.waitForSelector('main.now tbody a')
+    await page.waitForSelector('main.probes tbody a')
     assert.equal(await tab(), 'Skip to the view')
     await page.keyboard.press('Enter')
     assert.equal(await page.evaluate(() => document.activeElement?.id), 'main')

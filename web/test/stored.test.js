@@ -72,7 +72,7 @@ test('stored probes and receivers', async (t) => {
   })
 
   await t.test('a probe is tested, saved, replaced and removed', async () => {
-    await openView(page, 'now')
+    await openView(page, 'probes')
     await click(page, 'a', 'Add a probe')
     await removeFirst('There is none yet')
     await fill({ name: 'a/<b>', target: `mqtt://127.0.0.1:${program.mqtt}` })

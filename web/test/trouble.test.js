@@ -59,6 +59,7 @@ test('a broker without a monitor', async (t) => {
   })
 
   await t.test('tests an address', async () => {
+    await openView(page, 'probes')
     await click(page, 'a', 'Test an address now')
     await page.locator('input[name=target]').fill(`mqtt://127.0.0.1:${port}`)
     await click(page, 'button', 'Test')

@@ -39,7 +39,8 @@ const expected = {
   devices: { path: '/monitor/devices', shows: ({ items }) => [items[0].device, items[1].device] },
   forwards: { path: '/forwards', shows: () => ['No bridges or sinks'] },
   locations: { path: '/monitor/agents', shows: ({ items }) => [items[0].location, 'sensors'] },
-  now: { path: '/history', shows: (it) => [`Clients ${count(it.clients.now)}`] },
+  probes: { path: '/monitor/probes', shows: ({ items }) => items.map((/** @type {any} */ it) => it.probe) },
+  settings: { path: '/history', shows: (it) => [`Clients ${count(it.clients.now)}`] },
   topics: {
     params: 'topic=sensors/heater/state',
     path: '/topics?filter=sensors/heater/state',

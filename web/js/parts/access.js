@@ -1,30 +1,8 @@
-// What the views under Access have in common.
+// What the views of users, roles and tokens have in common.
 import { h } from '../dom.js'
-import { button } from './controls.js'
 import { dialog } from './dialog.js'
-import { head } from './head.js'
 
-/** @import { Content } from '../dom.js' */
 /** @import { Page } from '../view.js' */
-
-const tabs = { access: 'Rules', users: 'Users', roles: 'Roles', tokens: 'Tokens', audit: 'Audit trail' }
-
-/** The top of a view, with links to the others. @param {keyof typeof tabs} current @param {Page} page @param {Content} [lead] */
-export const accessHead = (current, page, lead) => [
-  head('Access', {
-    lead,
-    actions:
-      page.may('admin') &&
-      button('Add a device', () => (location.hash = page.link('add')), { class: 'main' }),
-  }),
-  h(
-    'nav.subviews',
-    { ariaLabel: 'Access' },
-    Object.entries(tabs).map(([view, label]) =>
-      h('a', { href: page.link(view), 'aria-current': view === current ? 'page' : undefined }, label),
-    ),
-  ),
-]
 
 /** Why a view has no data, and what to do about it. @param {Page} page */
 export const unavailable = (page) =>

@@ -1,14 +1,26 @@
 import { h } from '../dom.js'
 
 /** @import { Content } from '../dom.js' */
+/** @typedef {{ path?: [string, string][], lead?: Content, actions?: Content }} More path: links to the views above */
 
 /**
  * The top of a view: where one is, its name, what can be done, and one line about it.
  *
  * @param {Content} title
- * @param {{ path?: [string, string][], lead?: Content, actions?: Content }} [more] path: links to the views above
+ * @param {More} [more]
  */
-export const head = (title, { path, lead, actions } = {}) =>
+export const head = (title, more) => header(h('h1.name', title), more)
+
+/**
+ * The top of a view that is a tab. The frame has drawn the title of the destination above it.
+ *
+ * @param {Content} sentence how things are; it may be empty
+ * @param {More} [more]
+ */
+export const tabHead = (sentence, more) => header(sentence && h('h2.name', sentence), more)
+
+/** @param {Content} title @param {More} [more] */
+const header = (title, { path, lead, actions } = {}) =>
   h(
     'header.head',
     path &&
@@ -17,7 +29,7 @@ export const head = (title, { path, lead, actions } = {}) =>
         { ariaLabel: 'Where this is' },
         path.map(([text, href]) => h('a', { href }, text)),
       ),
-    h('h1.name', title),
+    title,
     actions && h('div.actions', actions),
     lead && h('p.lead', lead),
   )

@@ -7,5 +7,9 @@ import { name } from '../format.js'
 export const probeLink = (page, probe, most) =>
   h('a.name', { href: page.link('probe', { probe }) }, name(probe, most))
 
+/** The first step of the path above a probe. @param {Page} page @returns {[string, string]} */
+export const toProbes = (page) =>
+  page.has('broker') ? ['Probes', page.link('probes')] : ['Now', page.link('now')]
+
 /** @param {Page} page @param {string} id */
 export const clientLink = (page, id) => h('a.name', { href: page.link('client', { id }) }, name(id, 60))

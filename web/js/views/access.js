@@ -1,8 +1,9 @@
 import { address, get, ifAvailable } from '../api.js'
 import { h } from '../dom.js'
 import { name, plural } from '../format.js'
-import { accessHead, unavailable } from '../parts/access.js'
+import { unavailable } from '../parts/access.js'
 import { addressField, checkbox, field, select } from '../parts/controls.js'
+import { tabHead } from '../parts/head.js'
 import { options, section } from '../parts/head.js'
 import { answered, ask, onAsk, unanswered } from '../parts/question.js'
 import { state } from '../parts/state.js'
@@ -22,10 +23,10 @@ export default view({
     rules: ifAvailable(get('/access/rules')),
   }),
   draw({ rules }, page) {
-    if (!rules) return [accessHead('access', page), unavailable(page)]
+    if (!rules) return unavailable(page)
     const answer = explanation(rules, page)
     return [
-      accessHead('access', page, summary(rules)),
+      tabHead('', { lead: summary(rules) }),
       question(page),
       answer && verdict(answer, rules, page),
       h('h2', rules.file ? plural(rules.items.length, 'rule') : 'Rules'),

@@ -3,7 +3,7 @@ import { h } from '../dom.js'
 import { name, span } from '../format.js'
 import { checkbox, field, select } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
-import { probeLink } from '../parts/links.js'
+import { probeLink, toProbes } from '../parts/links.js'
 import { ifStored, input, notStored, removeProbe, secretInput, testedForm } from '../parts/stored.js'
 import { table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
@@ -27,7 +27,7 @@ export default view({
   needs: () => ({ probes: ifStored(get('/monitor/stored-probes')) }),
   draw({ probes }, page) {
     const top = head('Add a probe', {
-      path: [['Now', page.link('now')]],
+      path: [toProbes(page)],
       lead: 'A probe uses an MQTT server as a client does, again and again, and alerts when that fails.',
     })
     if (!probes) return [top, notStored(page)]

@@ -21,10 +21,7 @@ export default view({
   draw(/** @type {any} */ answers, page) {
     const { added } = page.memory
     const top = head('Add a device', {
-      path: [
-        ['Access', page.link('access')],
-        ['Users', page.link('users')],
-      ],
+      path: [['Users', page.link('users')]],
       actions: added && button('Add another', () => page.remember({ added: undefined })),
     })
     if (!answers.kinds) return [top, unavailable(page)]

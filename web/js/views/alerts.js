@@ -2,7 +2,7 @@ import { get } from '../api.js'
 import { h } from '../dom.js'
 import { age, count, day, moment, name, percent, plural, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
-import { head, section } from '../parts/head.js'
+import { section, tabHead } from '../parts/head.js'
 import { probeLink } from '../parts/links.js'
 import { silence } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
@@ -36,12 +36,9 @@ export default view({
   draw({ alerts, objectives, past, deliveries, silences, maintenance }, page) {
     const firing = alerts.items.filter((it) => it.state === 'firing' && !it.quiet)
     return [
-      head(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
+      tabHead(firing.length ? plural(firing.length, 'alert fires', 'alerts fire') : 'No alert fires', {
         lead: others(alerts.items),
-        actions: page.may('operate') && [
-          page.may('admin') && button('Receivers', () => (location.hash = page.link('receivers'))),
-          button('Silence…', () => silence(page)),
-        ],
+        actions: page.may('operate') && button('Silence…', () => silence(page)),
       }),
       alerts.items.length > 0 && alertTable(alerts.items, page),
       objectives.items.length > 0 &&

@@ -1,7 +1,7 @@
 import { get, ifAvailable } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
-import { accessHead, unavailable } from '../parts/access.js'
+import { unavailable } from '../parts/access.js'
 import { onSubmit } from '../parts/controls.js'
 import { searchField } from '../parts/search.js'
 import { table, tableRow } from '../parts/table.js'
@@ -18,10 +18,9 @@ export default view({
     audit: ifAvailable(get('/access/audit', { user: at.get('user'), cursor: at.get('cursor'), limit: 50 })),
   }),
   draw({ audit }, page) {
-    if (!audit) return [accessHead('audit', page), unavailable(page)]
+    if (!audit) return unavailable(page)
     const user = page.at.get('user')
     return [
-      accessHead('audit', page),
       h(
         'form.search',
         { role: 'search', submit: onSubmit() },

@@ -4,7 +4,7 @@ import { age, brief, bytes, count, name, plural, rate } from '../format.js'
 import { openListeners } from '../parts/broker-faults.js'
 import { button, choice, field, linkButton, onSubmit, select } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
-import { head, options } from '../parts/head.js'
+import { options, tabHead } from '../parts/head.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
@@ -51,13 +51,13 @@ export default view({
     const away = Math.max(0, stats.sessions - stats.connected)
     if (!stats.sessions && !stats.connected)
       return [
-        head('No client is connected'),
+        tabHead('No client is connected'),
         attention(troubles?.items ?? [], page),
         first(listeners, page),
         whyAnyClient(page),
       ]
     return [
-      head(plural(stats.connected + away, 'client'), {
+      tabHead(plural(stats.connected + away, 'client'), {
         lead: [h('span', `${count(stats.connected)} connected`), h('span', `${count(away)} away`)],
         actions: page.may('operate') && away > 0 && button('End old sessions…', () => purge(page)),
       }),

@@ -1,7 +1,7 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
-import { head } from '../parts/head.js'
+import { tabHead } from '../parts/head.js'
 import { state } from '../parts/state.js'
 import { scrolling, table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
@@ -15,7 +15,7 @@ export default view({
   title: 'Cluster',
   needs: () => ({ nodes: get('/cluster') }),
   draw: ({ nodes: { items } }) => [
-    head(title(items), {
+    tabHead(title(items), {
       lead: items.some((it) => it.role === 'leader' && it.state !== 'unreachable')
         ? 'Sessions, queues and retained messages belong to the cluster. Traffic in other views is that of this node.'
         : 'This node reaches no leader. It acknowledges no message until a majority of the nodes is back.',

@@ -4,7 +4,7 @@ import { h } from '../dom.js'
 import { age, count, name, plural, secondsSince, span } from '../format.js'
 import { linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
-import { head } from '../parts/head.js'
+import { tabHead } from '../parts/head.js'
 import { clientLink, probeLink } from '../parts/links.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
@@ -32,7 +32,7 @@ export default view({
     const clients = publishers && !page.at.has('probe') && publishing(publishers, page)
     if (!late.devices && !filtered)
       return [
-        head('Devices', {
+        tabHead('', {
           lead: 'No probe has found a device here. Other locations report only missing ones.',
         }),
         first(),
@@ -40,7 +40,7 @@ export default view({
         clients,
       ]
     return [
-      head(title(late.devices, late.silent), {
+      tabHead(title(late.devices, late.silent), {
         lead: late.devices > 0 && [
           late.spread ? 'Columns count devices' : 'Each dot is a device',
           ': the further right, the longer it has been silent.',

@@ -2,7 +2,7 @@ import { address, get, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
 import { button } from '../parts/controls.js'
-import { head, section } from '../parts/head.js'
+import { section, tabHead } from '../parts/head.js'
 import { state } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
@@ -28,7 +28,7 @@ export default view({
     }
   },
   draw: ({ all: { items }, rejected }, page) => [
-    head(title(items), {
+    tabHead(title(items), {
       lead: items.length
         ? 'A message waits on this broker until its destination has it.'
         : 'Bridges and sinks pass messages on to other brokers and to databases. Add the section bridges or sinks to the configuration, and reload.',

@@ -1,7 +1,7 @@
 import { get } from '../api.js'
 import { h } from '../dom.js'
 import { age, count, ms, name, percent } from '../format.js'
-import { head } from '../parts/head.js'
+import { tabHead } from '../parts/head.js'
 import { probeLink } from '../parts/links.js'
 import { mark, state, stateOf } from '../parts/state.js'
 import { column, scrolling, tableHead, tableRow } from '../parts/table.js'
@@ -30,7 +30,7 @@ export default view({
       (a, b) => Number(silent.includes(b)) - Number(silent.includes(a)) || bad(b) - bad(a),
     )
     return [
-      head(title(agents.items, silent), {
+      tabHead(title(agents.items, silent), {
         lead:
           agents.items.length === 1 &&
           'Run myelin monitor with --agent elsewhere to see the same services from there.',

@@ -12,6 +12,7 @@ import { button, checkbox, linkButton } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { head, options, section } from '../parts/head.js'
+import { toProbes } from '../parts/links.js'
 import { runNow, works } from '../parts/run-now.js'
 import { silence } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
@@ -76,7 +77,7 @@ export default view({
     const compare = () => page.choose({ compare: page.at.has('compare') ? undefined : 1 })
     return [
       head(name(it.probe), {
-        path: [['Now', page.link('now')]],
+        path: [toProbes(page)],
         lead: lead(it, page),
         actions: actions(it, page),
       }),

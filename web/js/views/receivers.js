@@ -2,7 +2,7 @@ import { address, get } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
 import { field, select } from '../parts/controls.js'
-import { head, section } from '../parts/head.js'
+import { section, tabHead } from '../parts/head.js'
 import { state } from '../parts/state.js'
 import { ifStored, input, notStored, removeButton, secretInput, testedForm } from '../parts/stored.js'
 import { table, tableRow } from '../parts/table.js'
@@ -27,8 +27,7 @@ export default view({
   style: ['test'],
   needs: () => ({ receivers: ifStored(get('/monitor/receivers')) }),
   draw({ receivers }, page) {
-    const top = head('Add a receiver', {
-      path: [['Alerts', page.link('alerts')]],
+    const top = tabHead('Add a receiver', {
       lead: 'A receiver is told when an alert begins and ends. The test sends it a message.',
     })
     if (!receivers) return [top, notStored(page)]

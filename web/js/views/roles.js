@@ -1,7 +1,7 @@
 import { address, get, ifAvailable } from '../api.js'
 import { h } from '../dom.js'
 import { count, name, plural } from '../format.js'
-import { accessHead, nameInput, remove, unavailable } from '../parts/access.js'
+import { nameInput, remove, unavailable } from '../parts/access.js'
 import { button, field, onSubmit } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { visible } from '../parts/payload.js'
@@ -22,10 +22,9 @@ export default view({
   style: ['access'],
   needs: () => ({ roles: ifAvailable(get('/access/roles', { limit: most })) }),
   draw({ roles }, page) {
-    if (!roles) return [accessHead('roles', page), unavailable(page)]
+    if (!roles) return unavailable(page)
     const shown = roles.items.filter((it) => it.name.includes(page.at.get('match') ?? ''))
     return [
-      accessHead('roles', page),
       h(
         'form.search',
         { role: 'search', submit: onSubmit() },

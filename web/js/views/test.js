@@ -2,6 +2,7 @@ import { h } from '../dom.js'
 import { name } from '../format.js'
 import { checkbox, field, onSubmit, select } from '../parts/controls.js'
 import { head } from '../parts/head.js'
+import { toProbes } from '../parts/links.js'
 import { view } from '../view.js'
 import { outcome, runDetails } from './run.js'
 
@@ -30,7 +31,7 @@ export default view({
     const elapsed = memory.begun && Date.now() - memory.begun
     return [
       head('Test an address', {
-        path: [['Now', page.link('now')]],
+        path: [toProbes(page)],
         lead: 'Myelin connects from its own machine, as a client does, and shows each phase and packet. Nothing is stored.',
       }),
       page.may('operate')

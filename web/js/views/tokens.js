@@ -1,7 +1,7 @@
 import { address, get, ifAvailable } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
-import { accessHead, nameInput, remove, unavailable } from '../parts/access.js'
+import { nameInput, remove, unavailable } from '../parts/access.js'
 import { button, field, onSubmit, select } from '../parts/controls.js'
 import { section } from '../parts/head.js'
 import { secret } from '../parts/secret.js'
@@ -22,10 +22,9 @@ export default view({
   style: ['access'],
   needs: () => ({ tokens: ifAvailable(get('/access/tokens')) }),
   draw({ tokens }, page) {
-    if (!tokens) return [accessHead('tokens', page), unavailable(page)]
+    if (!tokens) return unavailable(page)
     const { added } = page.memory
     return [
-      accessHead('tokens', page),
       h(
         'form.question.panel',
         { submit: onSubmit((values) => add(values, page)) },

@@ -3,7 +3,7 @@ import { h } from '../dom.js'
 import { devices, fromBase64, possible, update } from '../encryption.js'
 import { bytes, count, name, parseJSON, plural, rate, secondsSince, span } from '../format.js'
 import { button, linkButton } from '../parts/controls.js'
-import { head } from '../parts/head.js'
+import { tabHead } from '../parts/head.js'
 import { encrypted, keys } from '../parts/keys.js'
 import { publish } from '../parts/publish.js'
 import { searchField } from '../parts/search.js'
@@ -108,7 +108,7 @@ export function charts(at) {
 
 /** @param {List} top @param {Page} page */
 const heading = (top, page) =>
-  head('Topics', {
+  tabHead('', {
     lead: [
       h(
         'span',

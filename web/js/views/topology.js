@@ -3,7 +3,7 @@ import { h } from '../dom.js'
 import { bytes, count, name, rate, secondsSince } from '../format.js'
 import { checkbox, choice } from '../parts/controls.js'
 import { flow } from '../parts/flow.js'
-import { head } from '../parts/head.js'
+import { tabHead } from '../parts/head.js'
 import { view } from '../view.js'
 
 /** @import { Page } from '../view.js' */
@@ -20,7 +20,7 @@ export default view({
     const opened = page.at.get('open')
     const row = page.at.get('row') ?? ''
     return [
-      head(opened ? (row ? name(row, 80) : `other ${opened}`) : 'Who sends what to whom', {
+      tabHead(opened ? (row ? name(row, 80) : `other ${opened}`) : 'Who sends what to whom', {
         path: opened ? [['All traffic', page.link('topology', kept(page))]] : undefined,
         lead: lead(flows, by),
         actions: [

@@ -22,10 +22,7 @@ export default view({
   },
   draw(answers, page) {
     const wanted = page.at.get('name') ?? ''
-    const path = /** @type {[string, string][]} */ ([
-      ['Access', page.link('access')],
-      ['Users', page.link('users')],
-    ])
+    const path = /** @type {[string, string][]} */ ([['Users', page.link('users')]])
     const user = answers.users?.items.find((it) => it.name === wanted)
     if (!user)
       return [

@@ -1,8 +1,9 @@
 import { get, ifAvailable } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
-import { accessHead, unavailable } from '../parts/access.js'
-import { onSubmit } from '../parts/controls.js'
+import { unavailable } from '../parts/access.js'
+import { button, onSubmit } from '../parts/controls.js'
+import { tabHead } from '../parts/head.js'
 import { searchField } from '../parts/search.js'
 import { state } from '../parts/state.js'
 import { table, tableRow } from '../parts/table.js'
@@ -22,7 +23,10 @@ export default view({
     kinds: ifAvailable(get('/access/kinds')),
   }),
   draw: ({ users, kinds }, page) => [
-    accessHead('users', page),
+    page.may('admin') &&
+      tabHead('', {
+        actions: button('Add a device', () => (location.hash = page.link('add')), { class: 'main' }),
+      }),
     users &&
       (users.items.length || page.at.get('match')
         ? list(users, page)

@@ -3,7 +3,7 @@ import { h } from '../dom.js'
 import { clock, count, name, plural } from '../format.js'
 import { addressField, button, checkbox, linkButton, onSubmit } from '../parts/controls.js'
 import { save } from '../parts/download.js'
-import { head } from '../parts/head.js'
+import { tabHead } from '../parts/head.js'
 import { bytesOf, payload } from '../parts/payload.js'
 import { tableRow } from '../parts/table.js'
 import { readPieces } from '../stream.js'
@@ -37,13 +37,12 @@ export default view({
   draw(_, page) {
     if (!page.may('admin'))
       return [
-        head('Packets'),
         h('p.empty', 'Packets are shown to administrators only. Log in with a token of the role admin.'),
       ]
     /** @type {Watch} */
     const watch = (page.memory.watch ??= new Watch(page.draw))
     return [
-      head('Packets', {
+      tabHead('', {
         lead: 'What clients and broker send each other, as it happens. Passwords and tokens are hidden.',
       }),
       question(page, watch),
