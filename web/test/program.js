@@ -9,8 +9,8 @@ import { promisify } from 'node:util'
 
 export const binary = new URL('../../bin/myelin', import.meta.url).pathname
 
-/** Milliseconds until a test gives up waiting. Only a test that fails waits so long. */
-export const patience = 120_000
+/** Milliseconds until a test gives up waiting. Only a test that fails waits so long; PATIENCE shortens that. */
+export const patience = Number(process.env.PATIENCE ?? 120_000)
 
 /** @type {Set<number>} */
 const triedPorts = new Set()
