@@ -159,12 +159,9 @@ func (r *report) SetWarning(f fault.Fault) { r.update(func(s *Status) { s.Warnin
 func (q *Queue) Status() (s Status) {
 	main, _ := q.Broker.Session(q.id)
 	aside, _ := q.Broker.Session(q.asideID())
-	drops, lost := q.brokerDrops()
+	drops := q.noticeDrops()
 	var moved time.Time
 	q.update(func(now *Status) {
-		if lost > q.lost {
-			q.lost, now.DroppedAt = lost, time.Now()
-		}
 		s, moved = *now, q.moved
 		s.Drops = maps.Clone(now.Drops)
 	})
@@ -185,6 +182,24 @@ func (q *Queue) Status() (s Status) {
 		}
 	}
 	return s
+}
+
+// DroppedAt returns Status.DroppedAt, without reading the queue.
+func (q *Queue) DroppedAt() (at time.Time) {
+	q.noticeDrops()
+	q.update(func(s *Status) { at = s.DroppedAt })
+	return at
+}
+
+// noticeDrops returns the broker's drops by reason, and sets Status.DroppedAt if there are new ones.
+func (q *Queue) noticeDrops() map[string]uint64 {
+	drops, lost := q.brokerDrops()
+	q.update(func(s *Status) {
+		if lost > q.lost {
+			q.lost, s.DroppedAt = lost, time.Now()
+		}
+	})
+	return drops
 }
 
 // stallAfter is how long a forward may have a backlog without progress before it says so.

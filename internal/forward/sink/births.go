@@ -34,12 +34,17 @@ type births struct {
 	broker  atomic.Pointer[broker.Broker]
 	queue   *forward.Queue
 	work    context.Context // ends with the worker
+	// wasFull says that the queue was nearly full when the worker began. Drops before a restart are not counted.
+	wasFull bool
 }
 
 // lesson says that the table has the birth that held at a time, and at a place in the queue.
 type lesson struct {
 	at    time.Time
 	place string
+
+	compared time.Time // when the broker got the copy that the birth was last compared with
+	changed  bool      // that copy has other aliases
 }
 
 // placeOf returns a mark as a text that sorts in the order of the queue.
@@ -53,22 +58,46 @@ func (b *births) begin(ctx context.Context, q *forward.Queue) {
 	b.table = &sparkplug.Table{MaxBytes: int(budget.OfProgram().Share(sparkplug.MaxTable))}
 	b.learned, b.queue, b.work = map[string]lesson{}, q, ctx
 	b.broker.Store(q.Broker)
+	status := q.Status()
+	b.wasFull = status.BacklogBytes > status.MaxQueued/10*9
 	b.forget(slices.DeleteFunc(q.Memos("#"), func(m forward.Memo) bool { return b.hasCopy(birthOf(m)) }))
 }
 
 // follow teaches the table the birth that holds for the next message of the queue. That birth need not have reached
-// this worker: a full queue may have dropped it, or an earlier worker has taken it.
-func (b *births) follow(t sparkplug.Topic, m *forward.Message) {
+// this worker: a full queue may have dropped it, or an earlier worker has taken it. It returns false if the
+// table may have the wrong one.
+func (b *births) follow(t sparkplug.Topic, m *forward.Message) bool {
 	birth := t.Birth()
 	switch {
 	case t.IsBirth():
 		_, _ = b.table.Decode(m.Topic, m.Payload) // the write reports its error
 	case !b.recall(b.table, m, b.learned[birth].at):
 		b.recallMemo(birth, m.Mark)
-		return
+		return !b.mayHaveMissed(birth)
 	}
-	b.learn(birth, lesson{m.Time, placeOf(m.Mark)})
+	b.learn(birth, lesson{at: m.Time, place: placeOf(m.Mark)})
 	b.remember(birth, m.Mark)
+	return true
+}
+
+// mayHaveMissed reports whether the aliases may have changed with a birth that the queue has dropped. That is so if it
+// has dropped any message since the birth in the table, and the broker's copy has other aliases than that birth.
+func (b *births) mayHaveMissed(birth string) bool {
+	known := b.learned[birth]
+	if !b.wasFull && !b.queue.DroppedAt().After(known.at) {
+		return false
+	}
+	_ = b.queue.Broker.Retained(sparkplug.Certificates+birth, "", func(info broker.RetainedInfo) bool { // a name is a valid filter
+		if !info.Since.Equal(known.compared) {
+			var latest sparkplug.Table
+			_, _ = latest.Decode(birth, info.Message().Payload) // an invalid birth has no aliases
+			known.compared = info.Since
+			known.changed = !bytes.Equal(latest.Export(birth), b.table.Export(birth))
+			b.learn(birth, known)
+		}
+		return false
+	})
+	return known.changed
 }
 
 func (b *births) learn(birth string, l lesson) {
@@ -128,7 +157,7 @@ func (b *births) recallMemo(birth string, at forward.Mark) {
 	place := path.Base(all[i].Key)
 	if (place > known.place || !b.table.Knows(birth)) && b.hasCopy(birth) {
 		b.table.Import(birth, all[i].Value())
-		b.learn(birth, lesson{known.at, place})
+		b.learn(birth, lesson{at: known.at, place: place})
 	}
 }
 

@@ -62,10 +62,12 @@ func (s *sink) resolveAliases(m *forward.Message) {
 	}
 	t, _ := sparkplug.ParseTopic(m.Topic)
 	table := s.births.table
-	if table == nil || !slices.ContainsFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, t.Birth()) }) {
-		table = new(sparkplug.Table) // the sink would not learn of the next birth
-	} else {
-		s.births.follow(t, m)
+	known := table != nil && slices.ContainsFunc(s.filters, func(f filter) bool { return topic.Match(f.plain, t.Birth()) })
+	if known {
+		known = s.births.follow(t, m)
+	}
+	if !known {
+		table = new(sparkplug.Table) // the sink would not learn of the next birth, or may have missed one
 	}
 	moments, err := s.births.decode(table, m)
 	if err != nil {

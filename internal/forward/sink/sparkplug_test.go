@@ -190,6 +190,28 @@ func TestABirthThatTheQueueHasDroppedStillCounts(t *testing.T) {
 	}
 }
 
+func TestDataBetweenADroppedBirthAndALaterOneIsNotMisread(t *testing.T) {
+	t.Parallel()
+	for later, wantNamed := range map[string]bool{"New": false, "Old": true} {
+		web := serve(t, nil)
+		o := broker.Options{Sparkplug: true}
+		o.Queue.TotalMessages = 2
+		p := startPlant(t, o, web.URL)
+		p.send(birthTopic, 1000, metric("Old", 1, 0, 1))
+		p.drained()
+		p.pause(true)
+		p.send(birthTopic, 2000, metric(later, 1, 0, 2))
+		p.send(dataTopic, 3000, metric("", 1, 0, 3))
+		p.send(birthTopic, 4000, metric(later, 1, 0, 4))
+		p.until(func(s forward.Status) bool { return !s.DroppedAt.IsZero() })
+		p.pause(false)
+		got := p.drained()
+		if named := got.Rejected == 0; named != wantNamed {
+			t.Errorf("with the later name %s: %+v", later, got)
+		}
+	}
+}
+
 func TestSamplesFromAnUnsetClockAllStay(t *testing.T) {
 	t.Parallel()
 	payload := metrics(2000, metric("t", 0, 1000, 1), metric("t", 0, 2000, 2))
