@@ -1,0 +1,108 @@
+// The topics that a device was denied, and the dialog that allows them.
+import { address } from '../api.js'
+import { h } from '../dom.js'
+import { name, plural } from '../format.js'
+import { dialog } from './dialog.js'
+
+/** @import { Page } from '../view.js' */
+/** @typedef {{ action: string, topic: string, rule?: string, will?: boolean }} Topic */
+/** @typedef {{ messages?: number, topics?: Topic[], suggestions?: { action: string, filter: string }[] }} Denied */
+/** @typedef {{ name: string, user?: string, stored?: boolean, denied?: Denied }} Device */
+
+/** A new rule helps only where no other one decides. @param {Topic} it */
+export const withoutRule = (it) => !it.rule || it.rule === 'no rule'
+
+/** The order stays while the device repeats them. @param {Topic[]} all */
+export const inOrder = (all) =>
+  all.toSorted((a, b) => a.topic.localeCompare(b.topic) || a.action.localeCompare(b.action))
+
+/** A topic, and what the device wants with it. @param {Topic} it */
+export const topicUse = ({ action, topic, will }) => [
+  h('code.name', name(topic)),
+  ' ',
+  h('small.soft', will ? 'as its last will' : action === 'publish' ? 'to send' : 'to read'),
+]
+
+/** Offers rules for what a device was denied, and saves those that the visitor chooses. @param {Page} page @param {string} id */
+export async function allowDenied(page, id) {
+  /** @type {Device | undefined} */
+  const device = await page.act('GET', address('/devices/{device}', { device: id }))
+  if (!device) return
+  const { user, stored, denied } = device
+  if (!user || !stored) return page.say('It has no stored user. Its rules are in the file of access rules.')
+  const exact = inOrder(denied?.topics?.filter(withoutRule) ?? [])
+  if (!exact.length)
+    return page.say('No topic waits to be allowed. The page of the device says what was denied.')
+  const wide = denied?.suggestions?.map(({ action, filter }) => ({ action, topic: filter })) ?? []
+  let how = wide.length ? 'wide' : 'exact'
+
+  /** @param {string} value @param {string} title @param {() => void} redraw */
+  const pick = (value, title, redraw) =>
+    h(
+      'label',
+      h('input', { type: 'radio', name: 'how', checked: how === value, change: () => choose(value, redraw) }),
+      h('b', title),
+    )
+  /** @param {string} value @param {() => void} redraw */
+  function choose(value, redraw) {
+    how = value
+    redraw()
+  }
+  /** @param {Topic} it @param {number} i @param {() => void} redraw */
+  const oneOfMany = (it, i, redraw) =>
+    h(
+      'label',
+      h('input', {
+        type: 'checkbox',
+        name: 'topic',
+        value: i,
+        checked: true,
+        change: () => choose('exact', redraw),
+      }),
+      h('span', topicUse(it)),
+    )
+
+  dialog({
+    title: `Allow topics for ${name(user, 60)}`,
+    action: 'Allow',
+    content: (redraw) => [
+      h(
+        'p',
+        exact.some((it) => it.will)
+          ? 'It was refused, because the topic of its last will is not allowed.'
+          : `It tried ${plural(exact.length, 'topic')} that it may not use.`,
+      ),
+      wide.length > 0 &&
+        h(
+          'div.pick',
+          pick('wide', 'All topics that begin like this', redraw),
+          wide.map((it) => h('p', topicUse(it))),
+          h('p.soft', 'Suggested. No other device sends there.'),
+        ),
+      h(
+        'div.pick',
+        pick('exact', 'Only what was denied', redraw),
+        exact.map((it, i) => (exact.length > 1 ? oneOfMany(it, i, redraw) : h('p', topicUse(it)))),
+      ),
+      h(
+        'p.soft',
+        `The new rule is only for ${user === device.name ? '' : 'the clients of '}${name(user, 60)}.`,
+        exact.some((it) => it.action === 'subscribe') &&
+          ' It must subscribe again. Most do when they reconnect.',
+      ),
+    ],
+    async run(form) {
+      const checked = exact.filter((_, i) => exact.length === 1 || form.getAll('topic').includes(String(i)))
+      const chosen = how === 'wide' ? wide : checked
+      for (const { action, topic } of chosen) {
+        const saved = await page.act('POST', address('/access/users/{user}/allow', { user }), {
+          action,
+          topic,
+        })
+        if (!saved) return false
+      }
+      page.say(chosen.length ? 'It is allowed now.' : 'No topic was chosen, so nothing has changed.')
+      return true
+    },
+  })
+}
