@@ -56,6 +56,7 @@ type Broker struct {
 	handovers    handovers
 	expirer      expirer
 	withheld     withheldPresence
+	own          ownClients
 	deniedWills  deniedWills    // in a cluster
 	checkUsers   chan struct{}  // wakes runOrphans; buffered, for one wake-up
 	forwards     store.Forwards // those that are reserved, or have a session here

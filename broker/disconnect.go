@@ -55,6 +55,7 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	s := c.s
 	s.mu.Lock()
 	s.io, s.aliases = nil, nil
+	sent := s.messages
 	if s.store != nil {
 		s.retainedJobs = c.retainedJobs
 	}
@@ -78,7 +79,7 @@ func (c *conn) detach(w *worker, err error, waiter store.Completer) bool {
 	done, ended := c.b.shape.leave(w, s, reason, waiter)
 	c.s, c.retainedJobs = nil, nil
 	c.b.registry.release(s, ended)
-	c.countDisconnected()
+	c.countDisconnected(w, sent)
 	return done
 }
 

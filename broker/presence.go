@@ -3,7 +3,7 @@ package broker
 import (
 	"errors"
 
-	"github.com/myelin-mqtt/myelin/internal/base/probeid"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 	"github.com/myelin-mqtt/myelin/packet"
@@ -15,7 +15,7 @@ import (
 
 // hasPresence reports whether a connection with a session gets presence messages. The program's own clients do not.
 func (c *conn) hasPresence(w *worker, s *session) bool {
-	return w.opts.SysClients && !isPrivate(c.io.Listener().URL()) && !probeid.Is(s.ClientID())
+	return w.opts.SysClients && !isPrivate(c.io.Listener().URL()) && !ownclient.Is(s.ClientID())
 }
 
 // endReason returns the reason of an "offline" message.

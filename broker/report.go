@@ -30,7 +30,7 @@ func (c *conn) reportAdmitted(w *worker, resumed bool) {
 func (c *conn) reportConnected(w *worker, resumed bool) {
 	stateOf(c.io.Listener()).connected.Add(1)
 	if !c.isForward() { // it is no client
-		c.b.stats.Connect()
+		c.b.own.connect(c)
 	}
 	e := c.event(event.Connected)
 	e.Connect.Resumed = resumed
@@ -64,11 +64,11 @@ func endText(err error) string {
 	return ""
 }
 
-// countDisconnected counts a connection that has released its session.
-func (c *conn) countDisconnected() {
+// countDisconnected counts a connection that has released its session, and was sent so many messages.
+func (c *conn) countDisconnected(w *worker, sent uint64) {
 	stateOf(c.io.Listener()).connected.Add(-1)
 	if !c.isForward() {
-		c.b.stats.Connected.Add(-1)
+		c.b.own.disconnect(c, c.messages.Load()+w.counts.messages, sent)
 	}
 }
 

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -13,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/myelin-mqtt/myelin/client"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
@@ -55,7 +55,7 @@ func (f *clientFlags) setTunnel(o *client.Options) error {
 	if err != nil {
 		return err
 	}
-	o.Servers, o.ClientID = []string{"unix:///ctl"}, "ctl-"+rand.Text()[:16]
+	o.Servers, o.ClientID = []string{"unix:///ctl"}, ownclient.NewCtl()
 	o.Dial = func(ctx context.Context, _, _ string) (net.Conn, error) {
 		conn, err := caller.DialMQTT(ctx)
 		return conn, CtlFailed(err)

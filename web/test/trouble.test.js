@@ -84,7 +84,7 @@ test('a broker that probes itself', async (t) => {
     await showsAll(page, 'warmth')
     assert.doesNotMatch(await textOf(page), /myelin-probe/)
     await looksRight(page, 'topology')
-    await click(page, 'label', 'Show probes')
+    await click(page, 'label', 'Show Myelin’s own clients')
     await showsAll(page, 'warmth', 'myelin-probe')
   })
 

@@ -8,6 +8,8 @@ import (
 
 const (
 	prefix = "mp"
+	// Mark is the first level of the topics that probes choose, and the name of the user property of their packets.
+	Mark = "myelin-probe"
 	// NonceLength is the length of a run's nonce, which is lower-case base32.
 	NonceLength = 12
 )

@@ -18,13 +18,7 @@ import (
 )
 
 // mark is the name of the user property that marks all packets of a probe. Its value is the nonce.
-const mark = "myelin-probe"
-
-// IsOwn reports whether a probe has chosen this client identifier or this topic. It does not recognize those that the
-// probe's settings name.
-func IsOwn(clientID, topic string) bool {
-	return probeid.Is(clientID) || strings.HasPrefix(topic, mark+"/")
-}
+const mark = probeid.Mark
 
 func (r *Run) marks() []packet.UserProperty {
 	all := []packet.UserProperty{{Key: mark, Value: r.nonce}}

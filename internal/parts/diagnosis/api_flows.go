@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
-	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -49,7 +49,7 @@ type flowsIn struct {
 	Open string `query:"open" def:"none" enum:"none,publishers,topics,subscribers" doc:"Show what is in one row of this column."`
 	Row  string `query:"row" doc:"Name of this row. Empty: the others."`
 
-	HideProbes bool `query:"hide_probes" doc:"Leave out the clients and topics that probes have chosen for themselves."`
+	HideProbes bool `query:"hide_probes" def:"true" doc:"Leave out Myelin's own clients: probes, the history, sinks, bridges and ctl."`
 }
 
 func (a *API) flows(_ context.Context, s *api.Server, in *flowsIn) (Flows, error) {
@@ -58,7 +58,7 @@ func (a *API) flows(_ context.Context, s *api.Server, in *flowsIn) (Flows, error
 	var out Flows
 	var hide func(client, topic string) bool
 	if in.HideProbes {
-		hide = probe.IsOwn
+		hide = func(client, topic string) bool { return ownclient.Is(client) || ownclient.IsTopic(topic) }
 	}
 	out.Sample = a.traffic.collected(func(now time.Time, c *traffic.Collector) {
 		if at := slices.Index(columns, in.Open); at >= 0 {

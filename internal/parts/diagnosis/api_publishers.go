@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 )
@@ -57,7 +58,8 @@ func publisherPage(all []traffic.Publisher, match string, from api.ListCursor, l
 		return api.ListCursor{ID: p.Client}
 	}
 	all = slices.DeleteFunc(all, func(p traffic.Publisher) bool {
-		return !strings.Contains(strings.ToLower(p.Client), match) || from.ID != "" && place(p).Compare(from) <= 0
+		return ownclient.Is(p.Client) || !strings.Contains(strings.ToLower(p.Client), match) ||
+			from.ID != "" && place(p).Compare(from) <= 0
 	})
 	slices.SortFunc(all, func(a, b traffic.Publisher) int { return place(a).Compare(place(b)) })
 	if len(all) > limit {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/topic"
@@ -115,6 +116,9 @@ func (t *topicLister) merge(
 	var rows []topicRow
 	known := map[string]bool{}
 	for i := range busy {
+		if t.hides(busy[i].Name) {
+			continue
+		}
 		x := topicRow{seen: &busy[i], kept: t.b.RetainedLevel(busy[i].Name)}
 		x.ID = x.kept.Place()
 		if t.in.Sort == "rate" {
@@ -130,7 +134,7 @@ func (t *topicLister) merge(
 		after = t.from.ID
 	}
 	quiet(after, func(l broker.RetainedLevel) bool {
-		if !known[l.Topic] {
+		if !known[l.Topic] && !t.hides(l.Topic) {
 			rows = append(rows, topicRow{ListCursor: api.ListCursor{ID: l.Place()}, kept: l})
 			n++
 		}
@@ -145,6 +149,11 @@ func (t *topicLister) merge(
 		page.Items = append(page.Items, t.describe(c, &rows[i]))
 	}
 	return page
+}
+
+// hides reports whether a topic is one of Myelin's own, and the request does not name those.
+func (t *topicLister) hides(name string) bool {
+	return ownclient.IsTopic(name) && !ownclient.IsTopic(t.in.Below+t.in.Filter)
 }
 
 // below yields the levels below one that have retained messages.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/clock"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/internal/observe/trends"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
@@ -53,10 +54,11 @@ func (s *service) start(context.Context) (stop func(), err error) {
 			s.Log.Warn("the broker's figures are not stored", "err", err)
 		}
 	}
+	figures := hidden.Get(s.Broker).StatsOfDevices
 	return background.Start(context.Background(), func(ctx context.Context) {
-		warn(k.Take(s.Broker.Stats(), time.Now()))
+		warn(k.Take(figures(), time.Now()))
 		for range clock.Ticks(ctx.Done(), trendStep) {
-			warn(k.Take(s.Broker.Stats(), time.Now()))
+			warn(k.Take(figures(), time.Now()))
 		}
 		warn(k.Close())
 	}), nil

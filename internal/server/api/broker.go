@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -70,11 +71,28 @@ type Listener struct {
 	Connections int64  `json:"connections"`
 }
 
-func listeners(_ context.Context, s *Server, _ *None) (page Page[Listener], err error) {
+// Reach is the address that devices connect to.
+type Reach struct {
+	Hosts     []string `json:"hosts" doc:"IP addresses of the broker, and then its names."`
+	TLSPort   int      `json:"tls_port,omitempty" doc:"The port with TLS. Absent: there is none."`
+	PlainPort int      `json:"plain_port,omitempty" doc:"The port without TLS. Absent: there is none."`
+	Authority bool     `json:"authority" doc:"Devices need the certificate that authority prints."`
+}
+
+// Listeners are the listeners for MQTT clients.
+type Listeners struct {
+	Page[Listener]
+	Reach *Reach `json:"reach,omitempty" doc:"Where devices connect. Absent: there is no listener for TCP or TLS."`
+}
+
+func listeners(_ context.Context, s *Server, _ *None) (all Listeners, err error) {
 	for _, l := range s.o.Broker.Listeners() {
-		page.Items = append(page.Items, Listener(l))
+		all.Items = append(all.Items, Listener(l))
 	}
-	return page, nil
+	if s.o.Reach != nil {
+		all.Reach = s.o.Reach()
+	}
+	return all, nil
 }
 
 // Limit is a limit for all clients together.
@@ -132,7 +150,7 @@ func memory(ctx context.Context, s *Server, _ *None) (Page[Memory], error) {
 	}, top.Sorted()...)}, ctx.Err()
 }
 
-// Stats are counters and the state of the broker.
+// Stats are counters and the state of the broker. Myelin's own clients count only in the bytes and the losses.
 type Stats struct {
 	Uptime              int64             `json:"uptime" unit:"seconds" doc:"Seconds."`
 	Connected           int64             `json:"connected"`
@@ -163,7 +181,7 @@ type Stats struct {
 }
 
 func stats(_ context.Context, s *Server, _ *None) (Stats, error) {
-	t := s.o.Broker.Stats()
+	t := hidden.Get(s.o.Broker).StatsOfDevices()
 	return Stats{
 		Uptime:              Seconds(time.Since(s.started)),
 		Connected:           t.Connected,
@@ -271,7 +289,7 @@ type State struct {
 }
 
 func state(_ context.Context, s *Server, _ *None) (State, error) {
-	st := s.o.Broker.Stats()
+	st := hidden.Get(s.o.Broker).StatsOfDevices()
 	return State{
 		PID:           os.Getpid(),
 		Version:       s.o.Version,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
@@ -86,7 +87,11 @@ type clientsIn struct {
 func clients(ctx context.Context, s *Server, in *clientsIn) (page Page[Client], err error) {
 	now := time.Now()
 	rates := s.rates.look(s.o.Broker, now)
+	searched := in.Match != "" || in.User != ""
 	meant := func(i *broker.SessionInfo) bool {
+		if !searched && ownclient.Is(i.ClientID) {
+			return false
+		}
 		return (in.State == "all" || i.Connected == (in.State == "connected")) && in.selects(i, now)
 	}
 	if in.Sort != "none" {

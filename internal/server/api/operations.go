@@ -29,7 +29,8 @@ func Operations() []Operation {
 			"End all logins that links from open have given. Tokens stay valid.", endLogins).With(Standalone),
 		Op("stream", get, "/stream", Read,
 			"Send the answers of other operations as server-sent events, again whenever they change.", stream).With(Standalone),
-		Op("clients", get, "/clients", Read, "List connected clients, and the sessions of absent ones.", clients),
+		Op("clients", get, "/clients", Read,
+			"List connected clients, and the sessions of absent ones. Only a search finds Myelin's own clients.", clients),
 		Op("client", get, "/clients/{client_id}", Read, "Show everything about one client, and why its last connections ended.", client),
 		Op("traffic", get, "/clients/{client_id}/traffic", Read,
 			"Show a client's messages per second in the last 15 minutes. "+

@@ -42,6 +42,8 @@ type Options struct {
 	ReloadNow func(context.Context) (Reloaded, error)
 	// Authority returns the certificate of the broker's own authority as PEM, or "". It may be nil.
 	Authority func() string
+	// Reach returns where devices connect, or nil. It may be nil.
+	Reach func() *Reach
 	// Access knows the users and the access rules. nil: there are none.
 	Access *Access
 	Hooks

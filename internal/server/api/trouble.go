@@ -11,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
 )
 
 // Trouble is why a client needs attention.
@@ -54,6 +55,9 @@ func trouble(_ context.Context, s *Server, in *troubleIn) (Page[Trouble], error)
 func troubleOf(b *broker.Broker, id string, period time.Duration) []Trouble {
 	from := time.Now().Add(-period)
 	all := append(lossesOf(b, id, from), failuresOf(b, id, from)...)
+	if id == "" { // probes and forwards report their own trouble
+		all = slices.DeleteFunc(all, func(x Trouble) bool { return ownclient.Is(x.ClientID) })
+	}
 	order := []string{"lost", "refused", "unstable", "rejected"}
 	slices.SortStableFunc(all, func(a, b Trouble) int {
 		return cmp.Or(cmp.Compare(slices.Index(order, a.Kind), slices.Index(order, b.Kind)), b.Last.Compare(a.Last))

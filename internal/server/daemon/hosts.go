@@ -11,6 +11,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/access/certs"
 	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 )
 
@@ -113,4 +114,13 @@ func (d *daemon) reach() (r accounts.Reach) {
 		}
 	}
 	return r
+}
+
+// publicAddress is reach for the API.
+func (d *daemon) publicAddress() *api.Reach {
+	r := d.reach()
+	if len(r.Hosts) == 0 {
+		return nil
+	}
+	return &api.Reach{Hosts: r.Hosts, TLSPort: r.TLSPort, PlainPort: r.PlainPort, Authority: r.CA != ""}
 }

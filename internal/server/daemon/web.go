@@ -56,6 +56,7 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		Reload:     d.lastReload,
 		ReloadNow:  d.reloadOnRequest,
 		Authority:  d.authorityPEM,
+		Reach:      d.publicAddress,
 		MaxConns:   webConns(transport.MaxFiles()),
 		Access:     d.access(),
 	}, extend...)

@@ -1,7 +1,7 @@
 // A state is a shape, a word and a colour, in this order.
 import { h, svg } from '../dom.js'
 
-/** @typedef {'ok' | 'failing' | 'warning' | 'silent' | 'maintenance'} State */
+/** @typedef {'ok' | 'failing' | 'warning' | 'silent' | 'offline' | 'maintenance'} State */
 
 /** Drawn with lines, so that one rule of CSS colours them. @type {Record<State, { word: string, path: string, filled?: boolean }>} */
 const states = {
@@ -12,6 +12,7 @@ const states = {
     word: 'silent',
     path: 'M8 2a6 6 0 0 1 5.2 3M14 8a6 6 0 0 1-3 5.2M8 14a6 6 0 0 1-5.2-3M2 8a6 6 0 0 1 3-5.2',
   },
+  offline: { word: 'offline', path: 'M8 4.8a3.2 3.2 0 1 0 0 6.4a3.2 3.2 0 1 0 0-6.4z' },
   maintenance: { word: 'maintenance', path: 'M5.5 3.5v9M10.5 3.5v9' },
 }
 

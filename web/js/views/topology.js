@@ -25,7 +25,7 @@ export default view({
         lead: lead(flows, by),
         actions: [
           checkbox(
-            'Show probes',
+            'Show Myelin’s own clients',
             {
               checked: Boolean(page.at.get('probes')),
               change: () => page.choose({ probes: page.at.get('probes') ? '' : 1 }),

@@ -1,0 +1,104 @@
+package broker
+
+import (
+	"maps"
+	"sync"
+
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+)
+
+// ownClients follows the connections of probes and of ctl, so that their share can be taken out of Stats. It reads the
+// counters that each connection has anyway, and so costs a message nothing.
+type ownClients struct {
+	mu        sync.Mutex
+	connected map[*conn]*session
+	ended     ownShare // of the connections that have ended
+	othersMax int64    // the most other clients at any time
+}
+
+// ownShare is what own clients have added to the counters.
+type ownShare struct{ connects, in, out uint64 }
+
+// add counts the messages of a connection. Stats has none of a private listener.
+func (x *ownShare) add(c *conn, in, out uint64) {
+	x.connects++
+	if !isPrivate(c.io.Listener().URL()) {
+		x.in += in
+		x.out += out
+	}
+}
+
+// connect notes a client that Counters.Connected includes.
+func (o *ownClients) connect(c *conn) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if ownclient.Is(c.s.ClientID()) {
+		if o.connected == nil {
+			o.connected = map[*conn]*session{}
+		}
+		o.connected[c] = c.s
+	}
+	c.b.stats.Connect()
+	o.othersMax = max(o.othersMax, c.b.stats.Connected.Load()-int64(len(o.connected)))
+}
+
+// disconnect notes the end of a connection that has sent and received so many messages.
+func (o *ownClients) disconnect(c *conn, in, out uint64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.connected[c] != nil {
+		delete(o.connected, c)
+		o.ended.add(c, in, out)
+	}
+	c.b.stats.Connected.Add(-1)
+}
+
+// sentMessages returns the messages to a client since it connected.
+func (s *session) sentMessages() uint64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.liveState == nil {
+		return 0
+	}
+	return s.messages
+}
+
+// StatsOfDevices is Stats without Myelin's own clients in the numbers of clients, sessions, subscriptions and messages.
+// Bytes on the network, packets and losses still include them.
+func (p forProgram) StatsOfDevices() Stats {
+	b, o := p.b, &p.b.own
+	st := b.Stats()
+	o.mu.Lock()
+	share, connected := o.ended, maps.Clone(o.connected)
+	st.Connected, st.ConnectedMax = b.stats.Connected.Load()-int64(len(connected)), o.othersMax
+	o.mu.Unlock()
+	for c, s := range connected {
+		share.add(c, c.messages.Load(), s.sentMessages())
+		b.subtractSession(&st, s.ClientID())
+	}
+	for id := range b.forwardByID.Range {
+		b.subtractSession(&st, id.(string))
+	}
+	for qos := range st.Own.In {
+		share.in += st.Own.In[qos]
+		share.out += st.Own.Out[qos]
+	}
+	st.Connects -= min(st.Connects, share.connects)
+	st.PublishIn -= min(st.PublishIn, share.in)
+	st.PublishOut -= min(st.PublishOut, share.out)
+	return st
+}
+
+// subtractSession takes a session out of figures that are a moment older.
+func (b *Broker) subtractSession(st *Stats, clientID string) {
+	i, ok := b.Session(clientID)
+	if !ok {
+		return
+	}
+	st.Sessions = max(0, st.Sessions-1)
+	st.Subscriptions = max(0, st.Subscriptions-i.Subscriptions)
+	if i.Expiry > 0 { // only the store's queues are counted
+		st.Queued = max(0, st.Queued-i.Queued-i.Inflight)
+		st.QueuedBytes = max(0, st.QueuedBytes-i.Bytes)
+	}
+}

@@ -1,0 +1,30 @@
+package ownclient
+
+import (
+	"testing"
+
+	"github.com/myelin-mqtt/myelin/internal/base/probeid"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+func TestIs(t *testing.T) {
+	for id, want := range map[string]bool{
+		store.HistoryID: true, probeid.New("abcdefgh2345", 1): true, NewCtl(): true,
+		"": false, "lamp": false, "ctl-panel": false, "ctl-boiler-room-left": false, "forward/a": false, "mpd": false,
+	} {
+		if got := Is(id); got != want {
+			t.Errorf("Is(%q) = %v, want %v", id, got, want)
+		}
+	}
+}
+
+func TestIsTopic(t *testing.T) {
+	for topic, want := range map[string]bool{
+		"myelin-probe": true, "myelin-probe/abc": true, "$forward/a/retry": true,
+		"": false, "myelin-probes/a": false, "home/myelin-probe/a": false, "$SYS/clients/a": false,
+	} {
+		if got := IsTopic(topic); got != want {
+			t.Errorf("IsTopic(%q) = %v, want %v", topic, got, want)
+		}
+	}
+}
