@@ -79,6 +79,11 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	}
 	r := &reader{c: c}
 	e = r.compile(&yaml.Node{}, e, o, fmt.Sprintf("%#v", p))
+	for i, f := range r.faults { // a fault begins with its setting; only a file needs the name of the probe
+		if rest, ok := strings.CutPrefix(f.What, p.Name+": interval: "); ok {
+			r.faults[i].What = "interval: " + rest
+		}
+	}
 	return e, r.faults.Err()
 }
 

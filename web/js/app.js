@@ -5,6 +5,7 @@ import { draw, h } from './dom.js'
 import { age, clock } from './format.js'
 import { connect } from './live.js'
 import { button, linkButton, onSubmit } from './parts/controls.js'
+import { formInUse, showAtField } from './parts/field-error.js'
 import { logo } from './parts/logo.js'
 import { mark } from './parts/state.js'
 import { theme } from './parts/theme.js'
@@ -207,10 +208,12 @@ function page() {
       it.draw()
     },
     async act(method, path, body, grows) {
+      const form = formInUse()
       try {
         return (await send(method, path, body, grows)) ?? {}
       } catch (error) {
-        say(explain(/** @type {Problem} */ (error)), true)
+        const wrong = /** @type {Problem} */ (error)
+        if (!showAtField(form, wrong)) say(explain(wrong), true)
         return undefined
       }
     },

@@ -35,11 +35,13 @@ export const launch = () =>
 /** Returns a function that sends a request as the visitor of the page. @param {Page} page */
 export const asker =
   (page) =>
-  (/** @type {string} */ path, method = 'GET') =>
+  (/** @type {string} */ path, method = 'GET', /** @type {unknown} */ body = undefined) =>
     page.evaluate(
-      async (method, path) => (await import(new URL('js/api.js', document.baseURI).href)).send(method, path),
+      async (method, path, body) =>
+        (await import(new URL('js/api.js', document.baseURI).href)).send(method, path, body),
       method,
       path,
+      body,
     )
 
 /** Opens a tab. It records notices, since they disappear after some seconds. @param {Browser | BrowserContext} browser */

@@ -53,7 +53,8 @@ test('stored probes and receivers', async (t) => {
     t.after(() => hook.close().closeAllConnections())
 
     await click(page, 'a', 'Add a receiver')
-    await showsAll(page, 'There is none yet')
+    await showsAll(page, 'There is no receiver yet')
+    await looksRight(page, 'receivers-empty')
     await fill({ name: '<b>phone', url: `http://127.0.0.1:${port}/wrong` })
     await click(page, 'button', 'Test')
     await notified(page, '404 Not Found')
@@ -68,7 +69,7 @@ test('stored probes and receivers', async (t) => {
     await fill({ kind: 'email' })
     await showsAll(page, 'From')
     await looksRight(page, 'receivers')
-    await removeFirst('There is none yet')
+    await removeFirst('There is no receiver yet')
   })
 
   await t.test('a probe is tested, saved, replaced and removed', async () => {

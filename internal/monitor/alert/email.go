@@ -63,14 +63,17 @@ func (m Email) Open(p secret.Place) (Notifier, error) {
 	if len(m.To) == 0 {
 		return nil, errors.New("to: at least one recipient is required")
 	}
-	for _, s := range append([]string{m.From}, m.To...) {
+	m.sender, err = mail.ParseAddress(m.From)
+	if err != nil {
+		return nil, fmt.Errorf("from: %q is not an e-mail address: %w", m.From, err)
+	}
+	for _, s := range m.To {
 		a, err := mail.ParseAddress(s)
 		if err != nil {
-			return nil, fmt.Errorf("%q is not an e-mail address: %w", s, err)
+			return nil, fmt.Errorf("to: %q is not an e-mail address: %w", s, err)
 		}
 		m.recipients = append(m.recipients, a)
 	}
-	m.sender, m.recipients = m.recipients[0], m.recipients[1:]
 	m.delivered = map[string][]messageID{}
 	return &m, p.Resolve("password", &m.Password)
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -68,9 +69,13 @@ func watchlistOp[In, Out any](a *API, name, method, path, doc string, f func(con
 // unfit returns the problem for a probe or receiver that the monitor refuses.
 func unfit(err error) api.Problem {
 	if errors.Is(err, monitor.ErrInFile) {
-		return api.Problem{Status: http.StatusConflict, Detail: err.Error(), Hint: "choose another name, or change it there"}
+		return api.Problem{Status: http.StatusConflict, Detail: err.Error(), Hint: "choose another name, or change it there", Field: "name"}
 	}
 	first := fault.Of(err)[0]
+	key, rest, _ := strings.Cut(first.String(), ": ")
+	if parameter := map[string]string{"message": "payload", "server": "url", "key": "secret"}[key]; parameter != "" {
+		return api.BadRequest(parameter+": "+rest, first.Hint) // the file has another name for it
+	}
 	return api.BadRequest(first.String(), first.Hint)
 }
 
@@ -85,23 +90,35 @@ func duration(name, text string) (time.Duration, error) {
 
 // StoredProbe is a probe in the store, without its password and its message.
 type StoredProbe struct {
-	Probe     string  `json:"probe"`
-	Kind      string  `json:"kind"`
-	Target    string  `json:"target,omitempty" doc:"Absent: this broker."`
-	Interval  float64 `json:"interval_ms" doc:"Time between two runs, in milliseconds."`
-	Publish   string  `json:"publish,omitempty" wide:"1"`
-	Subscribe string  `json:"subscribe,omitempty"`
-	Silent    float64 `json:"silent_ms,omitempty" wide:"1" doc:"How long a device may be silent or offline."`
-	Device    string  `json:"device,omitempty" wide:"1" doc:"The user whose device it watches."`
-	Username  string  `json:"username,omitempty" wide:"1"`
-	Unused    string  `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
+	Probe     string   `json:"probe"`
+	Kind      string   `json:"kind"`
+	Target    string   `json:"target,omitempty" doc:"Absent: this broker."`
+	Interval  float64  `json:"interval_ms" doc:"Time between two runs, in milliseconds."`
+	Publish   string   `json:"publish,omitempty" wide:"1"`
+	Subscribe string   `json:"subscribe,omitempty"`
+	Silent    float64  `json:"silent_ms,omitempty" wide:"1" doc:"How long a device may be silent or offline."`
+	Device    string   `json:"device,omitempty" wide:"1" doc:"The user whose device it watches."`
+	Username  string   `json:"username,omitempty" wide:"1"`
+	Retained  bool     `json:"retained,omitempty" wide:"1"`
+	Insecure  bool     `json:"insecure,omitempty" wide:"1"`
+	Secrets   []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
+	Unused    string   `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
 }
 
 func storedProbeOf(p monitor.StoredProbe, unused error) StoredProbe {
+	target := serverURL(p.Target).String()
 	return StoredProbe{
-		p.Name, p.Kind, serverURL(p.Target).String(), api.Milliseconds(p.Interval), p.Publish, p.Subscribe, api.Milliseconds(p.Silent),
-		p.Device, p.Username, api.ProblemOf(unused).Detail,
+		Probe: p.Name, Kind: p.Kind, Target: target, Interval: api.Milliseconds(p.Interval), Publish: p.Publish, Subscribe: p.Subscribe,
+		Silent: api.Milliseconds(p.Silent), Device: p.Device, Username: p.Username, Retained: p.Retained, Insecure: p.Insecure,
+		Secrets: namesOf(map[string]bool{"target": target != p.Target, "payload": p.Message != "", "password": p.Password != ""}),
+		Unused:  api.ProblemOf(unused).Detail,
 	}
+}
+
+// namesOf returns the sorted keys whose value is true.
+func namesOf(set map[string]bool) []string {
+	maps.DeleteFunc(set, func(_ string, member bool) bool { return !member })
+	return slices.Sorted(maps.Keys(set))
 }
 
 func storedProbes(_ context.Context, w watcher, _ *api.None) (page api.Page[StoredProbe], _ error) {
@@ -122,6 +139,7 @@ type newProbeIn struct {
 	Payload   string          `json:"payload,omitempty" doc:"The message to publish."`
 	Retained  bool            `json:"retained,omitempty" doc:"For the kind subscribe: take the retained message."`
 	Silent    string          `json:"silent,omitempty" doc:"For the kinds silence and online: how long a device may be silent or offline, such as 10m."`
+	Device    string          `json:"device,omitempty" doc:"For the kinds silence and online: all topics belong to this one device."`
 	Username  string          `json:"username,omitempty" doc:"User name. Empty: none, or at this broker that of its monitor."`
 	Password  api.SecretParam `json:"password,omitempty" doc:"Password."`
 	Insecure  bool            `json:"insecure,omitempty" doc:"Accept any certificate."`
@@ -132,7 +150,7 @@ func (in *newProbeIn) probe() (monitor.StoredProbe, error) {
 	silent, err2 := duration("silent", in.Silent)
 	return monitor.StoredProbe{
 		Name: in.Name, Kind: in.Kind, Target: string(in.Target), Interval: cmp.Or(interval, time.Minute), Publish: in.Publish,
-		Subscribe: in.Subscribe, Message: in.Payload, Retained: in.Retained, Silent: silent,
+		Subscribe: in.Subscribe, Message: in.Payload, Retained: in.Retained, Silent: silent, Device: in.Device,
 		Username: in.Username, Password: string(in.Password), Insecure: in.Insecure,
 	}, cmp.Or(err, err2)
 }
@@ -207,6 +225,10 @@ type Receiver struct {
 	Stored   bool     `json:"stored" doc:"It is in the store. Otherwise it is in the monitor's file, and has no kind and server here."`
 	Kind     string   `json:"kind,omitempty"`
 	Server   string   `json:"server,omitempty" doc:"Host and port. The rest of its URL is not shown."`
+	Username string   `json:"username,omitempty" wide:"1"`
+	From     string   `json:"from,omitempty" wide:"1"`
+	To       []string `json:"to,omitempty" wide:"1"`
+	Secrets  []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
 	Rules    []string `json:"rules,omitempty" doc:"The rules whose alerts it gets."`
 	Unused   string   `json:"unused,omitempty" doc:"Why it is not in effect. Absent: it is."`
 }
@@ -214,7 +236,11 @@ type Receiver struct {
 func receivers(_ context.Context, w watcher, _ *api.None) (page api.Page[Receiver], _ error) {
 	unused, rules := w.monitor.Refresh().Receivers, w.monitor.Monitor.Notifiers()
 	for _, x := range w.Receivers.All() {
-		r := Receiver{Receiver: x.Name, Stored: true, Kind: x.Kind, Server: x.Server(), Unused: api.ProblemOf(unused[x.Name]).Detail}
+		r := Receiver{
+			Receiver: x.Name, Stored: true, Kind: x.Kind, Server: x.Server(), Username: x.Username, From: x.From, To: x.To,
+			Secrets: namesOf(map[string]bool{"url": x.URL != x.Server(), "secret": x.Secret != ""}),
+			Unused:  api.ProblemOf(unused[x.Name]).Detail,
+		}
 		if r.Unused == "" {
 			r.Rules = rules[x.Name]
 			delete(rules, x.Name)

@@ -122,3 +122,27 @@ alerts: [{name: bad, when: failed(5) > 2, to: [ops]}, {name: expiry, when: certi
 	}
 	w.Tried(ofWatchlist)
 }
+
+func TestProblemNamesTheWrongField(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	w.part.Watchlist = w.storeProbes(`notify: [{name: ops, slack: {url: "http://127.0.0.1:1"}}]`)
+	for _, c := range []struct {
+		operation, field string
+		in               params
+	}{
+		{"add-probe", "name", params{"name": "a*"}},
+		{"add-probe", "interval", params{"name": "kind", "interval": "1ms"}},
+		{"add-probe", "publish", params{"name": "a", "publish": "a/#"}},
+		{"add-probe", "", params{"name": "large", "payload": strings.Repeat("x", 16<<10)}},
+		{"add-receiver", "name", params{"name": "ops", "kind": "slack", "url": "http://127.0.0.1:1"}},
+		{"add-receiver", "secret", params{"name": "a", "kind": "pagerduty"}},
+		{"add-receiver", "url", params{"name": "a", "kind": "email", "url": "localhost"}},
+		{"add-receiver", "to", params{"name": "a", "kind": "email", "url": "localhost:25", "from": "a@b.example", "to": []string{"c"}}},
+	} {
+		_, err := apitest.Call[any](w.World, c.operation, c.in)
+		if p := api.ProblemOf(err); err == nil || p.Field != c.field {
+			t.Errorf("%s: got the field %q, want %q: %v", c.operation, p.Field, c.field, err)
+		}
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
+	"slices"
 	"strings"
 	"syscall"
 
@@ -19,8 +20,9 @@ import (
 type Problem struct {
 	Title  string `json:"title"` // text of the status
 	Status int    `json:"status"`
-	Detail string `json:"detail"`         // what went wrong
-	Hint   string `json:"hint,omitempty"` // what to do
+	Detail string `json:"detail"`          // what went wrong
+	Hint   string `json:"hint,omitempty"`  // what to do
+	Field  string `json:"field,omitempty"` // the parameter that is wrong
 }
 
 // Error implements error.
@@ -36,7 +38,21 @@ func Refuse(w http.ResponseWriter, p Problem) {
 	_ = json.NewEncoder(w).Encode(p) // fails only if the client is gone
 }
 
-// BadRequest returns the problem for an invalid request.
+// wrongField returns the parameter that a problem is about, or "". Unless the problem names it, it is the first word of
+// the detail, as in "qos: 3 is not 0, 1 or 2".
+func (o Operation) wrongField(p Problem) string {
+	if p.Field != "" || p.Status != http.StatusBadRequest && p.Status != http.StatusConflict {
+		return p.Field
+	}
+	word, _, _ := strings.Cut(p.Detail, " ")
+	word = strings.TrimSuffix(word, ":")
+	if slices.ContainsFunc(o.Params, func(x Param) bool { return x.Name == word }) {
+		return word
+	}
+	return ""
+}
+
+// BadRequest returns the problem for an invalid request. If one parameter is wrong, begin with its name.
 func BadRequest(what, hint string) Problem {
 	return Problem{Status: http.StatusBadRequest, Detail: what, Hint: hint}
 }

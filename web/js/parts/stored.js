@@ -1,6 +1,6 @@
 // What the views of stored probes and receivers have in common: a form that tests before it saves, and a list.
 import { address, get, later } from '../api.js'
-import { h } from '../dom.js'
+import { Description, h } from '../dom.js'
 import { name, span } from '../format.js'
 import { change, remove } from './access.js'
 import { button, field, onSubmit } from './controls.js'
@@ -23,13 +23,11 @@ export const ifStored = (query) => ({ ...query, harmless: [403, 404, 409] })
 export const notStored = (page) =>
   page.may('admin')
     ? h(
-        'div.empty',
-        h(
-          'p',
-          'This needs a broker with a data directory and a monitor. Add this to its configuration, and restart it:',
-        ),
-        h('pre', 'monitor:\n  self: true'),
-        h('p', 'A monitor without a broker takes its probes and receivers from its file.'),
+        'p.empty',
+        'Only a broker with a data directory and a monitor stores probes and receivers. ',
+        page.has('monitor')
+          ? 'This monitor takes them from its file.'
+          : ['Start the broker with ', h('code', '--monitor-self'), ' to give it a monitor.'],
       )
     : h('p.empty', 'Only administrators add probes and receivers. Log in with a token of the role admin.')
 
@@ -45,60 +43,140 @@ export const secretInput = (key, label, props) =>
   input(key, label, { type: 'password', autocomplete: 'new-password', ...props })
 
 /**
+ * A stored entry that a form edits.
+ *
+ * @typedef {object} Edit
+ * @property {{ name: string } & Record<string, unknown>} values the parameters that would store it again, without secrets
+ * @property {string[]} [secrets] the parameters whose values the API does not show; the form needs a field for each
+ */
+
+/**
  * A form that offers to save exactly the values that were tested. Each change needs a new test.
+ *
+ * With `edit` it fills the fields, asks for the secrets again, and replaces the entry. Values that have no field stay as
+ * they are, unless the kind is changed.
  *
  * @param {Page} page
  * @param {object} it
- * @param {string} it.what probe or receiver
+ * @param {string} it.what such as probe or receiver
  * @param {string} it.path
  * @param {string[]} it.taken names of the stored ones
- * @param {Content} it.fields
+ * @param {Edit} [it.edit]
+ * @param {Content} it.fields each is named like its parameter
  * @param {(values: FormData) => Record<string, unknown>} it.body
  * @param {(answer: any) => boolean} it.passed
  * @param {(answer: any) => Content} it.result
+ * @param {() => void} [it.then] is called after saving, and after an edit is cancelled
  */
-export function testedForm(page, { what, path, taken, fields, body, passed, result }) {
-  const { trial, saved = 0 } = page.memory
+export function testedForm(page, { what, path, taken, edit, fields, body, passed, result, then }) {
+  const { saved = 0 } = page.memory
+  const key = JSON.stringify([saved, edit?.values.name])
+  const trial = page.memory.trial?.key === key ? page.memory.trial : undefined
   const replace = taken.includes(trial?.body.name)
+  /** @type {Set<string>} */
+  const shown = new Set()
+  const content = edit ? filled(fields, edit, shown) : fields
   /** @param {FormData} values */
   async function test(values) {
-    const own = { body: body(values), answer: undefined }
+    const typed = body(values)
+    const same = edit && (typed.kind ?? edit.values.kind) === edit.values.kind
+    const kept = Object.entries(same ? edit.values : {}).filter(([name]) => !shown.has(name))
+    const own = { key, body: { ...Object.fromEntries(kept), ...typed }, answer: undefined }
     page.remember({ trial: own })
     own.answer = await page.act('POST', `${path}/test`, own.body)
     if (page.memory.trial === own) page.remember({ trial: own.answer && own })
   }
+  function leave() {
+    page.remember({ trial: undefined, saved: saved + 1, kind: undefined })
+    if (edit) page.choose({ edit: undefined })
+    then?.()
+  }
   async function save() {
     page.remember({ trial: undefined }) // a double click acts once
     const done = await change(page, `The ${what} is saved.`, 'POST', path, { ...trial.body, replace })
-    page.remember(done ? { saved: saved + 1, kind: undefined } : { trial })
+    if (done) leave()
+    else page.remember({ trial })
   }
+  const saving = replace && !edit ? `Replace the stored ${what}` : 'Save'
   return h(
     'div.test',
     h(
       'form',
       {
-        key: saved,
-        ariaLabel: `Add a ${what}`,
+        key,
+        ariaLabel: edit ? `Edit the ${what}` : `Add a ${what}`,
+        made: edit && focusFirstField,
         submit: onSubmit(test),
         input: () => page.memory.trial && page.remember({ trial: undefined }),
       },
-      fields,
+      content,
       h(
         'div.wide.buttons',
         { key: 'buttons' },
         h('button', { class: trial ? '' : 'main', disabled: Boolean(trial && !trial.answer) }, 'Test'),
-        trial?.answer
-          ? button(
-              `${replace ? `Replace the stored ${what}` : 'Save'}${passed(trial.answer) ? '' : ' anyway'}`,
-              save,
-              { class: 'main' },
-            )
-          : h('span.soft', { role: 'status' }, trial ? 'Testing…' : 'You can save it after a test.'),
+        trial?.answer &&
+          button(`${saving}${passed(trial.answer) ? '' : ' anyway'}`, save, { key: 'save', class: 'main' }),
+        edit && button('Cancel', leave, { key: 'cancel' }),
+        !trial?.answer &&
+          h('span.soft', { role: 'status' }, trial ? 'Testing…' : 'You can save it after a test.'),
       ),
     ),
     trial?.answer && result(trial.answer),
   )
 }
+
+/** @param {HTMLFormElement} form is not in the document yet */
+const focusFirstField = (form) =>
+  queueMicrotask(() => {
+    const first = form.querySelector('select, input:not([readonly])')
+    if (first instanceof HTMLElement) first.focus()
+  })
+
+/**
+ * Returns the fields with the values of an entry.
+ *
+ * @param {Content} content
+ * @param {Edit} edit
+ * @param {Set<string>} shown gets the names of the fields
+ * @returns {Content}
+ */
+function filled(content, edit, shown) {
+  if (Array.isArray(content)) return content.map((it) => filled(it, edit, shown))
+  if (!(content instanceof Description)) return content
+  const { tag, props } = content
+  if (typeof props.name !== 'string') {
+    const inner = content.content.map((it) => filled(it, edit, shown))
+    return new Description(tag, props, inner, content.svg)
+  }
+  shown.add(props.name)
+  const value = edit.values[props.name]
+  if (edit.secrets?.includes(props.name)) {
+    const note = `The stored one is not shown. Enter it again${props.required ? '' : ', or it is removed'}.`
+    return [content, h('small.soft', note)]
+  }
+  if (value === undefined) return content
+  const text = Array.isArray(value) ? value.join(tag === 'textarea' ? '\n' : ', ') : String(value)
+  const preset =
+    props.type === 'checkbox' || props.type === 'radio'
+      ? { checked: props.type === 'radio' ? props.value === text : Boolean(value) }
+      : { value: props.value ?? text, readOnly: props.name === 'name' || props.readOnly }
+  return new Description(tag, { ...props, ...preset }, content.content, false)
+}
+
+/** A duration as the API takes it. @param {number | undefined} ms */
+export function durationParam(ms) {
+  if (!ms) return undefined
+  const units = { h: 3600_000, m: 60_000, s: 1000 }
+  const [unit, size] = Object.entries(units).find(([, size]) => ms % size === 0) ?? ['ms', 1]
+  return `${ms / size}${unit}`
+}
+
+/** Puts a stored entry into the form of this view: the parameter edit names it. @param {Page} page @param {string} entry */
+export const editButton = (page, entry) =>
+  button('Edit', () => {
+    page.remember({ kind: undefined })
+    page.choose({ edit: entry })
+  })
 
 /** @param {Page} page @param {string} what @param {string} effect @param {string} path */
 export const removeButton = (page, what, effect, path) =>

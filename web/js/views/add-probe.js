@@ -4,7 +4,16 @@ import { name, span } from '../format.js'
 import { checkbox, field, select } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
 import { probeLink, toProbes } from '../parts/links.js'
-import { ifStored, input, notStored, removeProbe, secretInput, testedForm } from '../parts/stored.js'
+import {
+  durationParam,
+  editButton,
+  ifStored,
+  input,
+  notStored,
+  removeProbe,
+  secretInput,
+  testedForm,
+} from '../parts/stored.js'
 import { table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
 import { outcome, runDetails } from './run.js'
@@ -12,6 +21,7 @@ import { addressKinds } from './test.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/monitor/stored-probes'>['items'][number]} Probe */
 
 const kinds = {
   ...addressKinds,
@@ -26,18 +36,24 @@ export default view({
   style: ['run', 'test'],
   needs: () => ({ probes: ifStored(get('/monitor/stored-probes')) }),
   draw({ probes }, page) {
-    const top = head('Add a probe', {
+    const wanted = page.at.get('edit')
+    const edited = probes?.items.find((it) => it.probe === wanted)
+    const top = head(edited ? `Edit ${name(edited.probe)}` : 'Add a probe', {
       path: [toProbes(page)],
       lead: 'A probe uses an MQTT server as a client does, again and again, and alerts when that fails.',
     })
     if (!probes) return [top, notStored(page)]
     return [
       top,
+      wanted &&
+        !edited &&
+        h('p.reason.name', `${name(wanted)} is not a stored probe, so it cannot be edited here.`),
       testedForm(page, {
         what: 'probe',
         path: '/monitor/stored-probes',
         taken: probes.items.map((it) => it.probe),
-        fields: fields(page.memory.kind ?? 'roundtrip', page),
+        edit: edited && editOf(edited),
+        fields: fields(page.memory.kind ?? edited?.kind ?? 'roundtrip', edited, page),
         body: (values) => ({
           ...Object.fromEntries(values),
           name: String(values.get('name')).trim(),
@@ -54,23 +70,35 @@ export default view({
         'Stored probes',
         probes.items.length
           ? table('stacked stored', ['Probe', 'What it does', h('td')], probes.items, (it) => row(it, page))
-          : h('p.soft', 'There is none yet. The probes of the monitor’s file are not listed here.'),
+          : h('p.soft', 'There is none yet.'),
+        h('p.soft', 'Probes that are set in the monitor’s file are not listed here. Edit them in that file.'),
       ),
     ]
   },
 })
 
-/** @param {string} kind @param {Page} page */
-function fields(kind, page) {
+/** @param {Probe} it */
+const editOf = ({ probe, interval_ms, silent_ms, secrets, unused: _, ...same }) => ({
+  values: { ...same, name: probe, interval: durationParam(interval_ms), silent: durationParam(silent_ms) },
+  secrets,
+})
+
+/** @param {string} kind @param {Probe | undefined} edited @param {Page} page */
+function fields(kind, edited, page) {
+  const choices = edited ? { [edited.kind]: edited.kind, ...kinds } : kinds // the API has more
+  const secret = (/** @type {string} */ key) => edited?.secrets?.includes(key)
   const devices = kind === 'silence' || kind === 'online'
   const example = { online: 'tele/+/LWT', silence: 'sensors/+/temperature' }[kind] ?? 'heater/state'
   return [
     input('name', 'Name', { required: true, maxLength: 100, placeholder: 'cloud' }),
     field(
       'What to test',
-      select(kinds, { name: 'kind' }, (value) => page.remember({ kind: value })),
+      select(choices, { name: 'kind' }, (value) => page.remember({ kind: value })),
     ),
-    input('target', 'Address', { placeholder: 'this broker, or mqtts://broker.example' }),
+    input('target', 'Address', {
+      required: secret('target'),
+      placeholder: 'this broker, or mqtts://broker.example',
+    }),
     input('interval', 'Time between runs', { placeholder: '1m' }),
     input('username', 'User name'),
     secretInput('password', 'Password'),
@@ -85,6 +113,7 @@ function fields(kind, page) {
         : !devices &&
             !['connect', 'tls'].includes(kind) &&
             input('publish', 'Topic', { placeholder: 'its own' }),
+      kind !== 'request' && secret('payload') && input('payload', 'Message'),
       (devices || kind === 'request') &&
         input('subscribe', devices ? 'Topic filter of the devices' : 'Topic of the answer', {
           required: true,
@@ -100,7 +129,7 @@ function fields(kind, page) {
   ]
 }
 
-/** @param {Answer<'/monitor/stored-probes'>['items'][number]} it @param {Page} page */
+/** @param {Probe} it @param {Page} page */
 const row = (it, page) =>
   tableRow(
     { key: it.probe },
@@ -112,5 +141,5 @@ const row = (it, page) =>
       it.subscribe && [', ', h('code.name', name(it.subscribe))],
       it.unused && h('p.name', h('b', 'It does not run: '), name(it.unused, 300)),
     ),
-    h('td.number', removeProbe(page, it.probe)),
+    h('td.number', editButton(page, it.probe), removeProbe(page, it.probe)),
   )

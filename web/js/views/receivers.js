@@ -1,15 +1,24 @@
 import { address, get } from '../api.js'
 import { h } from '../dom.js'
-import { name } from '../format.js'
+import { name, plural } from '../format.js'
 import { field, select } from '../parts/controls.js'
 import { section, tabHead } from '../parts/head.js'
 import { state } from '../parts/state.js'
-import { ifStored, input, notStored, removeButton, secretInput, testedForm } from '../parts/stored.js'
+import {
+  editButton,
+  ifStored,
+  input,
+  notStored,
+  removeButton,
+  secretInput,
+  testedForm,
+} from '../parts/stored.js'
 import { table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/monitor/receivers'>['items'][number]} Receiver */
 
 /** For each kind: its title, an example of its address, and the name of its secret. @type {Record<string, string[]>} */
 const kinds = {
@@ -27,41 +36,52 @@ export default view({
   style: ['test'],
   needs: () => ({ receivers: ifStored(get('/monitor/receivers')) }),
   draw({ receivers }, page) {
-    const top = tabHead('Add a receiver', {
-      lead: 'A receiver is told when an alert begins and ends. The test sends it a message.',
-    })
-    if (!receivers) return [top, notStored(page)]
+    if (!receivers) return notStored(page)
+    const all = receivers.items
+    const edited = all.find((it) => it.stored && it.receiver === page.at.get('edit'))
     return [
-      top,
-      testedForm(page, {
-        what: 'receiver',
-        path: '/monitor/receivers',
-        taken: receivers.items.filter((it) => it.stored).map((it) => it.receiver),
-        fields: fields(page.memory.kind ?? 'ntfy', page),
-        body: (values) => ({
-          ...Object.fromEntries(values),
-          name: String(values.get('name')).trim(),
-          url: String(values.get('url')).trim(),
-          to: String(values.get('to') ?? '').match(/[^,;\s]+/g) ?? [],
-        }),
-        passed: () => true, // a test that fails is an error
-        result: () => h('p.outcome', { role: 'status' }, state('ok', 'The test message was delivered.')),
+      tabHead(all.length ? plural(all.length, 'receiver') : 'Nobody is told of alerts', {
+        lead: all.length
+          ? 'A receiver is told when an alert begins and ends.'
+          : 'There is no receiver yet, so alerts appear only on this page.',
       }),
+      all.length > 0 &&
+        table('stacked stored', ['Receiver', 'What it gets', h('td')], all, (it) => row(it, page)),
       section(
-        'Receivers',
-        receivers.items.length
-          ? table('stacked stored', ['Receiver', 'What it gets', h('td')], receivers.items, (it) =>
-              row(it, page),
-            )
-          : h('p.soft', 'There is none yet, so alerts appear only on this page.'),
+        edited ? h('span.name', `Edit ${name(edited.receiver)}`) : 'Add a receiver',
+        testedForm(page, {
+          what: 'receiver',
+          path: '/monitor/receivers',
+          taken: all.filter((it) => it.stored).map((it) => it.receiver),
+          edit: edited && editOf(edited),
+          fields: fields(page.memory.kind ?? edited?.kind ?? 'ntfy', page),
+          body: (values) => ({
+            ...Object.fromEntries(values),
+            name: String(values.get('name')).trim(),
+            url: String(values.get('url')).trim(),
+            ...(values.has('to') && {
+              to: String(values.get('to'))
+                .split(',')
+                .map((it) => it.trim()),
+            }),
+          }),
+          passed: () => true, // a test that fails is an error
+          result: () => h('p.outcome', { role: 'status' }, state('ok', 'The test message was delivered.')),
+        }),
       ),
     ]
   },
 })
 
+/** @param {Receiver} it */
+const editOf = ({ receiver, kind, server, username, from, to, secrets }) => ({
+  values: { name: receiver, kind, url: kind === 'email' ? server : undefined, username, from, to },
+  secrets,
+})
+
 /** @param {string} kind @param {Page} page */
 function fields(kind, page) {
-  const [, example, secret] = kinds[kind]
+  const [, example, secret] = kinds[kind] ?? []
   const titles = Object.fromEntries(Object.entries(kinds).map(([key, [title]]) => [key, title]))
   return [
     input('name', 'Name', { required: true, maxLength: 100, placeholder: 'phone' }),
@@ -77,8 +97,8 @@ function fields(kind, page) {
         placeholder: example,
       }),
       kind === 'email' && [
-        input('from', 'From', { required: true, type: 'email' }),
-        input('to', 'To', { required: true, type: 'email', multiple: true }),
+        input('from', 'From', { required: true, inputMode: 'email' }),
+        input('to', 'To', { required: true, inputMode: 'email' }),
       ],
       ['email', 'mqtt'].includes(kind) && input('username', 'User name'),
       secret && secretInput('secret', secret, { required: kind === 'pagerduty' }),
@@ -86,7 +106,7 @@ function fields(kind, page) {
   ]
 }
 
-/** @param {Answer<'/monitor/receivers'>['items'][number]} it @param {Page} page */
+/** @param {Receiver} it @param {Page} page */
 const row = (it, page) =>
   tableRow(
     { key: `${it.stored} ${it.receiver}` },
@@ -105,12 +125,15 @@ const row = (it, page) =>
     h(
       'td.number',
       it.stored
-        ? removeButton(
-            page,
-            `the receiver ${name(it.receiver)}`,
-            'It gets no further alerts.',
-            address('/monitor/receivers/{receiver}', { receiver: it.receiver }),
-          )
-        : h('span.soft', 'in the monitor’s file'),
+        ? [
+            editButton(page, it.receiver),
+            removeButton(
+              page,
+              `the receiver ${name(it.receiver)}`,
+              'It gets no further alerts.',
+              address('/monitor/receivers/{receiver}', { receiver: it.receiver }),
+            ),
+          ]
+        : h('span.soft', 'set in the monitor’s file'),
     ),
   )

@@ -1,0 +1,95 @@
+// Edits stored probes and receivers in Chromium, and makes mistakes in their fields.
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { createServer } from 'node:http'
+import { test } from 'node:test'
+import { asker, click, looksRight, notified, openView, showsAll, visit } from './browser.js'
+import { freePort, Program } from './program.js'
+
+test('editing what is stored', async (t) => {
+  const program = await Program.start(undefined, ['--monitor-self'])
+  const page = await visit(t, program)
+  const ask = asker(page)
+  /** @param {Record<string, string>} values */
+  async function fill(values) {
+    for (const [name, value] of Object.entries(values)) await page.locator(`[name=${name}]`).fill(value)
+  }
+  const form = () =>
+    page.$eval('.test form', (it) => Object.fromEntries(new FormData(/** @type {any} */ (it))))
+  /** @param {string} field */
+  async function errorAt(field) {
+    const error = await page.waitForSelector(`label:has([name=${field}][aria-invalid]:focus) .field-error`)
+    assert.equal(await page.$('.notices .bad'), null)
+    return error?.evaluate((it) => it.textContent)
+  }
+
+  await t.test('the error of a field stands under it, until something is typed', async () => {
+    await openView(page, 'add-probe')
+    await fill({ name: 'first', interval: '<b>soon' })
+    await click(page, 'button', 'Test')
+    assert.equal(await errorAt('interval'), '"<b>soon" is not a duration. For example 30s, 10m or 24h.')
+    await looksRight(page, 'field-error')
+    await fill({ interval: '5ms' })
+    assert.equal(await page.$('.field-error, [aria-invalid]'), null)
+    await click(page, 'button', 'Test')
+    assert.equal(await errorAt('interval'), '5ms is less than a second.')
+  })
+
+  await t.test('a dialog shows it in the same way', async () => {
+    await openView(page, 'alerts')
+    await click(page, 'button', 'Silence…')
+    await page.$eval('dialog form', (it) => {
+      const control = /** @type {HTMLSelectElement} */ (it.querySelector('[name=for]'))
+      control.selectedOptions[0].value = 'ever'
+    })
+    await page.$eval('dialog form', (it) => /** @type {HTMLFormElement} */ (it).requestSubmit())
+    assert.match((await errorAt('for')) ?? '', /ever/)
+    await click(page, 'dialog button', 'Cancel')
+  })
+
+  await t.test('a probe keeps what the form does not show', async () => {
+    const probe = { name: 'lamp', kind: 'silence', subscribe: 'lamp/#', silent: '90m', device: 'lamp' }
+    await ask('/monitor/stored-probes', 'POST', { ...probe, insecure: true })
+    const [before] = (await ask('/monitor/stored-probes')).items
+    await openView(page, 'add-probe')
+    await click(page, 'button', 'Edit')
+    await showsAll(page, 'Edit lamp')
+    const { kind, silent, insecure } = await form()
+    assert.deepEqual([kind, silent, insecure], ['silence', '90m', 'on'])
+    await fill({ interval: '2m' })
+    await click(page, 'button', 'Test')
+    await click(page, 'button', 'Save')
+    await showsAll(page, 'Add a probe', 'silence every 2 min')
+    assert.deepEqual((await ask('/monitor/stored-probes')).items, [{ ...before, interval_ms: 120_000 }])
+    assert.equal((await form()).name, '')
+  })
+
+  await t.test('a receiver needs its secrets again, and the old ones go nowhere', async (t) => {
+    /** @type {string[]} */
+    const posted = []
+    const hook = createServer((request, answer) => {
+      posted.push(`${request.url} ${request.headers.authorization}`)
+      answer.end()
+    })
+    const port = await freePort()
+    await once(hook.listen(port, '127.0.0.1'), 'listening')
+    t.after(() => hook.close().closeAllConnections())
+    const url = `http://127.0.0.1:${port}`
+    await ask('/monitor/receivers', 'POST', { name: 'phone', kind: 'ntfy', url: `${url}/old`, secret: 'old' })
+
+    await openView(page, 'receivers')
+    await click(page, 'button', 'Edit')
+    await showsAll(page, 'Edit phone', 'Enter it again.', 'Enter it again, or it is removed.')
+    assert.deepEqual(await form(), { name: 'phone', kind: 'ntfy', url: '', secret: '' })
+    await looksRight(page, 'receivers-edit')
+    await fill({ url: 'ntfy.example' })
+    await click(page, 'button', 'Test')
+    assert.match((await errorAt('url')) ?? '', /^Use http/)
+    await fill({ url: `${url}/new` })
+    await click(page, 'button', 'Test')
+    await click(page, 'button', 'Save')
+    await notified(page, 'The receiver is saved.')
+    assert.deepEqual(posted, ['/new undefined'])
+    assert.deepEqual((await ask('/monitor/receivers')).items[0].secrets, ['url'])
+  })
+})
