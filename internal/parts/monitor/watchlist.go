@@ -33,8 +33,8 @@ const (
 // openWatchlist reads the catalog, and follows it.
 func openWatchlist(catalog store.Catalog, log *slog.Logger) (*Watchlist, error) {
 	w := &Watchlist{
-		Probes:    accounts.Shelf[monitor.StoredProbe]{Kind: "probe", Limit: maxStoredProbes, Describe: auditProbe},
-		Receivers: accounts.Shelf[monitor.Receiver]{Kind: "receiver", Limit: maxStoredReceivers, Describe: auditReceiver},
+		Probes:    accounts.Shelf[monitor.StoredProbe]{Owner: "monitor", Kind: "probe", Limit: maxStoredProbes, Describe: auditProbe},
+		Receivers: accounts.Shelf[monitor.Receiver]{Owner: "monitor", Kind: "receiver", Limit: maxStoredReceivers, Describe: auditReceiver},
 		changed:   make(chan struct{}, 1),
 	}
 	if err := errors.Join(w.Probes.Follow(catalog, w.changed, log), w.Receivers.Follow(catalog, w.changed, log)); err != nil {

@@ -21,7 +21,7 @@ type Entry struct {
 
 // Change describes a user, role or token before and after a change. A text is empty if it did not exist.
 type Change struct {
-	Of     string `json:"of"` // user, role, token, probe or receiver
+	Of     string `json:"of"` // user, role, token, probe, receiver or forward
 	Name   string `json:"name"`
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`

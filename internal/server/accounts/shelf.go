@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,14 +16,16 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
-// maxShelved limits a record of a Shelf, in bytes.
+// maxShelved is the default of Shelf.MaxBytes.
 const maxShelved = 16 << 10
 
-// Shelf keeps the monitor's records of one kind in the catalog, by name, and writes their changes to the audit trail.
+// Shelf keeps records of one kind in the catalog, by name, and writes their changes to the audit trail.
 // Set the exported fields, and call Follow. Its methods are then safe for concurrent use.
 type Shelf[T any] struct {
+	Owner    string // monitor or broker: whose file can have such items, too; in keys and hints
 	Kind     string // in keys, errors and the audit trail
 	Limit    int
+	MaxBytes int            // of a record
 	Describe func(T) string // without secrets
 
 	catalog store.Catalog
@@ -35,7 +38,7 @@ type shelved[T any] struct {
 	version uint64
 }
 
-func (s *Shelf[T]) prefix() string { return "monitor/" + s.Kind + "/" }
+func (s *Shelf[T]) prefix() string { return s.Owner + "/" + s.Kind + "/" }
 
 // Follow reads the records in a catalog. changed gets a value after each change.
 func (s *Shelf[T]) Follow(catalog store.Catalog, changed chan<- struct{}, log *slog.Logger) error {
@@ -50,7 +53,7 @@ func (s *Shelf[T]) Follow(catalog store.Catalog, changed chan<- struct{}, log *s
 				continue
 			}
 			if err := json.Unmarshal(r.Value, &x.item); err != nil { // it stays, so that it can be removed
-				log.Error("a stored probe or receiver cannot be read", "key", r.Key, "err", err)
+				log.Error("a stored record cannot be read", "key", r.Key, "err", err)
 			}
 			s.all[name] = x
 		}
@@ -71,6 +74,17 @@ func (s *Shelf[T]) All() (items []T) {
 	return items
 }
 
+// ByName returns the items by the names of their records.
+func (s *Shelf[T]) ByName() map[string]T {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	items := map[string]T{}
+	for name, x := range s.all {
+		items[name] = x.item
+	}
+	return items
+}
+
 // find returns a record, whose version is 0 if there is none, and the number of all.
 func (s *Shelf[T]) find(name string) (x shelved[T], count int) {
 	s.mu.Lock()
@@ -82,15 +96,16 @@ func (s *Shelf[T]) find(name string) (x shelved[T], count int) {
 func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, replace bool) error {
 	value, err := json.Marshal(item)
 	old, count := s.find(name)
+	maxBytes, toFile := cmp.Or(s.MaxBytes, maxShelved), "write it into the "+s.Owner+"'s file"
 	switch {
 	case err != nil:
 		return err
-	case len(value) > maxShelved:
-		return refuse(ErrInvalid, "write it into the monitor's file", "the %s is larger than %d bytes", s.Kind, maxShelved)
+	case len(value) > maxBytes:
+		return refuse(ErrInvalid, toFile, "the %s is larger than %d bytes", s.Kind, maxBytes)
 	case old.version != 0 && !replace:
 		return refuse(ErrConflict, "choose another name, or replace it", "a %s %q already exists", s.Kind, name)
 	case old.version == 0 && count >= s.Limit:
-		return refuse(ErrConflict, "remove one, or write it into the monitor's file", "there are %d stored %ss already", count, s.Kind)
+		return refuse(ErrConflict, "remove one, or "+toFile, "there are %d stored %ss already", count, s.Kind)
 	}
 	return s.write(ctx, by, name, old, value, s.Describe(item))
 }
@@ -99,7 +114,8 @@ func (s *Shelf[T]) Put(ctx context.Context, by Actor, name string, item T, repla
 func (s *Shelf[T]) Remove(ctx context.Context, by Actor, name string) error {
 	old, _ := s.find(name)
 	if old.version == 0 {
-		return refuse(ErrNotFound, "if it is in the monitor's file, remove it there", "there is no stored %s %s", s.Kind, fault.Quote(name))
+		hint := "if it is in the " + s.Owner + "'s file, remove it there"
+		return refuse(ErrNotFound, hint, "there is no stored %s %s", s.Kind, fault.Quote(name))
 	}
 	return s.write(ctx, by, name, old, nil, "")
 }
