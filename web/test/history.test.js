@@ -16,7 +16,8 @@ test('the history in the view Topics', async (t) => {
 
   await t.test('shows a silent thermometer as a chart', async () => {
     await openView(page, 'topics')
-    await click(page, '.row .label', 'home/<b>attic')
+    await click(page, '.row.soft.closed .label', 'home')
+    await click(page, '.row.soft .label', '<b>attic')
     await showsAll(page, 'temperature 21.25 lowest 19.5, highest 23', '3 messages in the last month')
     await looksRight(page, 'history')
     await page.select('.recorded select', 'battery')
@@ -80,7 +81,8 @@ test('a gap of the history', async (t) => {
   }
   const page = await visit(t, program)
   await openView(page, 'topics')
-  await click(page, '.row .label', 'home/attic')
+  await click(page, '.row .label', 'home')
+  await click(page, '.row .label', 'attic')
   await showsAll(page, '5 messages in the last month', 'disk full. The history lacks at least 4 messages')
   assert.match(await page.$eval('.recorded m-lines', (it) => it.ariaLabel ?? ''), /with 1 gap$/)
   await looksRight(page, 'history-gap')

@@ -1,11 +1,12 @@
 import { h } from '../dom.js'
 import { name } from '../format.js'
+import { probeTitle } from './probe-name.js'
 
 /** @import { Page } from '../view.js' */
 
 /** @param {Page} page @param {string} probe @param {number} [most] characters of the name that are shown */
 export const probeLink = (page, probe, most) =>
-  h('a.name', { href: page.link('probe', { probe }) }, name(probe, most))
+  h('a.name', { href: page.link('probe', { probe }) }, probeTitle(probe, most))
 
 /** The first step of the path above a probe. @param {Page} page @returns {[string, string]} */
 export const toProbes = (page) =>

@@ -6,6 +6,7 @@ import { h } from '../dom.js'
 import { clock, ms, name, percent, plural } from '../format.js'
 import { button } from './controls.js'
 import { probeLink } from './links.js'
+import { isBell, probeTitle } from './probe-name.js'
 import { mark, stateOf } from './state.js'
 import { column, tableHead, tableRow } from './table.js'
 
@@ -45,6 +46,9 @@ export function join(items, day, figures) {
     p95: times.get(probe) ?? 0,
   }))
 }
+
+/** The probes without those that are a device's bell. @param {Probe[]} all @param {Page} page */
+export const listed = (all, page) => all.filter((it) => !page.has('broker') || !isBell(it.places[0]))
 
 /** @param {Probe[]} all @param {Page} page */
 export const probeList = (all, page) => (all.length ? probeTable(all, page) : empty(page))
@@ -153,7 +157,7 @@ const row = (probe, page) =>
       probeLink(page, probe.name),
       h('small', probe.places[0].kind),
     ],
-    cells([probe], probe.name),
+    cells([probe], probeTitle(probe.name)),
   )
 
 /** The worst values of some probes. @param {Probe[]} probes @param {string} label */
@@ -190,10 +194,8 @@ const empty = (page) =>
     page.may('operate') &&
       h(
         'p',
+        page.has('broker') &&
+          page.may('admin') && [h('a', { href: page.link('add-probe') }, 'Add a probe'), ' · '],
         h('a', { href: page.link('test') }, 'Test an address now'),
-        page.may('admin') && [', ', h('a', { href: page.link('add-probe') }, 'add a probe')],
-        ', or write it into a file:',
       ),
-    h('pre', 'probes:\n  - name: house\n    target: mqtt://localhost:1883\n    interval: 1m'),
-    h('p', h('code', 'myelin serve --monitor-config monitor.yaml'), ' runs it.'),
   )

@@ -4,6 +4,7 @@ import { h } from '../dom.js'
 import { age, name } from '../format.js'
 import { button } from './controls.js'
 import { probeLink } from './links.js'
+import { probeTitle } from './probe-name.js'
 import { runNow, works } from './run-now.js'
 import { silence } from './silence.js'
 import { mark, shape, stateOf } from './state.js'
@@ -131,7 +132,7 @@ function told(it, page) {
 
 /** Runs the probe where it has the problem. @param {Problem} it @param {Page} page */
 async function run(it, page) {
-  page.say(`${name(it.probe)} runs at ${whereOf(it.locations)}…`)
+  page.say(`${probeTitle(it.probe)} runs at ${whereOf(it.locations)}…`)
   const all = await runNow(it.probe, it.locations)
   page.say(summary(it.probe, all))
 }
@@ -149,7 +150,7 @@ export function summary(probe, all) {
   const good = all.filter(works)
   const why = bad[0]?.run?.message ?? bad[0]?.problem?.detail ?? ''
   return [
-    name(probe),
+    probeTitle(probe),
     bad.length > 0 && ` still fails at ${whereOf(bad.map((it) => it.location))}: ${name(why, 300)}`,
     bad.length > 0 && good.length > 0 && '. It',
     good.length > 0 && ` works now at ${whereOf(good.map((it) => it.location))}.`,

@@ -13,12 +13,14 @@ import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
 import { head, options, section } from '../parts/head.js'
 import { toProbes } from '../parts/links.js'
+import { probeTitle, watchesDevices } from '../parts/probe-name.js'
 import { runNow, works } from '../parts/run-now.js'
 import { silence } from '../parts/silence.js'
 import { mark, state, stateOf } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
 import { view } from '../view.js'
+import { lateDevices, lateQuery } from './probe-late.js'
 import { failureOf, outcome, reason, runDetails } from './run.js'
 
 /** @import { Answer } from '../api.js' */
@@ -55,7 +57,7 @@ function periodOf(at) {
 export default view({
   title: 'Probe',
   style: ['run', 'probe'],
-  needs(at) {
+  needs(at, memory) {
     const probe = at.get('probe') ?? ''
     const { long, limits, before } = periodOf(at)
     const step = stepFor(long)
@@ -66,25 +68,31 @@ export default view({
       places: get('/monitor/timeline', { probe, ...limits, step, by: 'location', durations: true }),
       runs: maybe(get('/monitor/runs', { probe, limit: 8 })),
       events: maybe(get('/monitor/events', { probe, limit: 6 })),
+      ...(memory.hasDevices === true && { late: lateQuery(probe, at) }),
       ...(at.has('compare') && {
         past: maybe(get('/monitor/timeline', { probe, ...before, step, durations: true })),
       }),
     }
   },
-  draw({ it, summary, all, places, runs, events, past }, page) {
+  draw({ it, summary, all, places, runs, events, past, late }, page) {
+    const hasDevices = watchesDevices(it.kind)
+    if (hasDevices !== Boolean(page.memory.hasDevices)) page.remember({ hasDevices })
     const { chosen } = periodOf(page.at)
     const bad = it.places.find((place) => place.state === 'failing')
     const compare = () => page.choose({ compare: page.at.has('compare') ? undefined : 1 })
     return [
-      head(name(it.probe), {
+      head(probeTitle(it.probe), {
         path: [toProbes(page)],
         lead: lead(it, page),
         actions: actions(it, page),
       }),
+      probeTitle(it.probe) !== name(it.probe) &&
+        h('p.soft', 'Alerts and commands call it ', h('code.name', name(it.probe)), '.'),
       it.description && h('p.name', name(it.description, 500)),
       bad && reason({ class: 'failed', message: causeOf(bad.message), hint: bad.hint }),
       page.memory.ran?.probe === it.probe && justRan(page),
       figures(summary?.items ?? []),
+      lateDevices(late, page),
       h(
         'div.bar',
         h('h2', 'What happened'),

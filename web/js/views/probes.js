@@ -1,9 +1,10 @@
-import { join, probeList, probeQueries } from '../parts/probe-list.js'
+import { join, listed, probeList, probeQueries } from '../parts/probe-list.js'
 import { view } from '../view.js'
 
 export default view({
   title: 'Probes',
   style: true,
   needs: probeQueries,
-  draw: ({ probes, day, figures }, page) => probeList(join(probes?.items ?? [], day, figures), page),
+  draw: ({ probes, day, figures }, page) =>
+    probeList(listed(join(probes?.items ?? [], day, figures), page), page),
 })

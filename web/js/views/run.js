@@ -5,6 +5,7 @@ import { bytes, ms, name, plural } from '../format.js'
 import { button } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
 import { toProbes } from '../parts/links.js'
+import { probeTitle } from '../parts/probe-name.js'
 import { mark, state } from '../parts/state.js'
 import { plainTable, tableRow } from '../parts/table.js'
 import { exact, time } from '../parts/time.js'
@@ -37,7 +38,7 @@ export default view({
     const step = (key, text) => button(text, () => key && page.choose({ key }), { disabled: !key })
     return [
       head([exact(at), run.location && ` at ${name(run.location)}`], {
-        path: [toProbes(page), [name(run.probe), page.link('probe', { probe: run.probe })]],
+        path: [toProbes(page), [probeTitle(run.probe), page.link('probe', { probe: run.probe })]],
         lead: [
           outcome(run),
           h('code.name', name(run.target)),

@@ -1,4 +1,4 @@
-// What the broker's history has: its topics, and the chosen topic as a chart, with export and replay.
+// What the broker's history has of the chosen topic: a chart, with export and replay.
 import { address, explain, send } from '../api.js'
 import { number, valueAt } from '../charts/lines.js'
 import { h } from '../dom.js'
@@ -6,7 +6,7 @@ import { moment, name, plural, span } from '../format.js'
 import { button, choice, field } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { download } from '../parts/download.js'
-import { options, section } from '../parts/head.js'
+import { options } from '../parts/head.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Line, LinePoint } from '../charts/lines.js' */
@@ -20,44 +20,6 @@ import { options, section } from '../parts/head.js'
 const periods = { hour: '1h', day: '24h', week: '7d', month: '30d', year: '365d' }
 const freshFor = 60_000 // milliseconds
 const listedGaps = 3
-
-/**
- * The topics of the history. The tree lacks those that are silent and not retained.
- *
- * @param {Answer<'/messages/topics'> | undefined} list
- * @param {(topic: string) => boolean} canOpen
- * @param {() => void} reveal brings the chosen topic into view
- * @param {Page} page
- */
-export function recordedTopics(list, canOpen, reveal, page) {
-  if (!list?.items.length) return false
-  /** @param {string} topic */
-  const open = (topic) => {
-    page.choose({ topic })
-    setTimeout(reveal, 100)
-  }
-  return section(
-    'In the history',
-    h(
-      'ul',
-      list.items.map(({ topic }) =>
-        h(
-          'li',
-          { key: topic },
-          button(h('span.label.name', name(topic, 120)), () => open(topic), {
-            class: 'row whole',
-            '--depth': 0,
-            'aria-current': page.at.get('topic') === topic ? 'true' : undefined,
-            disabled: !canOpen(topic),
-          }),
-        ),
-      ),
-    ),
-    !page.at.get('filter')
-      ? h('p.soft.none', `${list.next ? 'Some topics' : 'Topics'} of the last day. A search covers a month.`)
-      : list.next && h('p.soft.none', 'There are more. Add a word to the search.'),
-  )
-}
 
 /** @param {string} topic @param {string | undefined} usual the number to show unless one is chosen @param {Page} page */
 export function recorded(topic, usual, page) {

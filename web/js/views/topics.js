@@ -9,12 +9,12 @@ import { publish } from '../parts/publish.js'
 import { searchField } from '../parts/search.js'
 import { view } from '../view.js'
 import { message } from './topics-message.js'
-import { recordedTopics } from './topics-recorded.js'
 
 /** @import { Answer, Query } from '../api.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/topics'>} List */
-/** @typedef {List['items'][number]} Topic */
+/** @typedef {Answer<'/messages/topics'>} Recorded */
+/** @typedef {List['items'][number] & { past?: boolean, deeper?: boolean }} Topic past: only the history has it; deeper: the history has topics below it */
 
 const perLevel = 100
 const mostOpen = 12 // levels, since each is watched
@@ -50,7 +50,7 @@ export default view({
     for (const { name } of devices())
       all[`keys ${name}`] = later(get('/retained', { filter: `myelin/keys/${name}`, payload: 65536 }))
     const among = isFilter(filter) ? { filter } : { filter: '#', search: filter }
-    all.recorded = later(get('/messages/topics', { ...among, since: filter ? '30d' : '24h' }))
+    all.recorded = later(get('/messages/topics', { ...among, since: filter ? '30d' : '24h', limit: 1000 }))
     if (filter)
       all.found = later(
         get('/topics', { [isFilter(filter) ? 'filter' : 'search']: filter, limit: limit('found') }),
@@ -74,11 +74,11 @@ export default view({
     takeKeys(answers, page)
     /** @type {List} */
     const top = answers.top
-    if (!top.items.length && !page.at.get('filter') && !answers.recorded?.items.length)
-      return [heading(top, page), first()]
+    const filter = page.at.get('filter')
+    const tree = withRecorded(top, answers.recorded, '')
     const topic = page.at.get('topic') ?? ''
     return [
-      heading(top, page),
+      heading(filter ? top : tree, page),
       h(
         'div.explorer',
         h(
@@ -90,10 +90,10 @@ export default view({
             filter: 'filter',
             mono: true,
           }),
-          page.at.get('filter') ? results(answers.found, page) : level('', top, 0, answers, page),
-          recordedTopics(answers.recorded, short, reveal, page),
+          filter ? results(answers.found, answers.recorded, page) : level('', top, 0, answers, page),
+          answers.recorded?.items.length > 0 && aboutGrey(answers.recorded, page),
         ),
-        topic ? message(topic, answers, page) : h('p.empty', 'Choose a topic to see its last message.'),
+        topic ? message(topic, answers, page) : advice(filter || tree.items.some(ofDevices)),
       ),
     ]
   },
@@ -106,6 +106,9 @@ export function charts(at) {
   return all.filter((it) => typeof it?.of === 'string' && typeof it?.field === 'string').slice(0, 3)
 }
 
+/** The broker's own figures do not count as topics. @param {Topic} it */
+const ofDevices = (it) => it.topic !== '$SYS'
+
 /** @param {List} top @param {Page} page */
 const heading = (top, page) =>
   tabHead('', {
@@ -113,14 +116,14 @@ const heading = (top, page) =>
       h(
         'span',
         plural(
-          top.items.reduce((sum, it) => sum + it.topics, 0),
+          top.items.filter(ofDevices).reduce((sum, it) => sum + it.topics, 0),
           'topic',
         ),
         top.next && ' and more',
       ),
       h(
         'span',
-        `${rate(top.items.reduce((sum, it) => sum + it.rate, top.others_rate))}, average of the last minute`,
+        `${rate(top.items.filter(ofDevices).reduce((sum, it) => sum + it.rate, top.others_rate))}, average of the last minute`,
       ),
       top.sampled > 1 && h('span', `estimated from one of ${count(top.sampled)} messages`),
     ],
@@ -142,20 +145,62 @@ function takeKeys(answers, page) {
   }
 }
 
-const first = () =>
+/** What to do while no topic is chosen. @param {unknown} hasTopics */
+const advice = (hasTopics) =>
+  hasTopics
+    ? h('p.empty', 'Choose a topic to see its last message.')
+    : h(
+        'div.empty',
+        h('p', 'No message is retained, and none has come since this page was opened. This publishes one:'),
+        h('pre', 'myelin ctl pub -t home/kitchen -m 21.5 --retain'),
+      )
+
+/**
+ * Adds the topics that only the history has to a list. It adds none to a part of a list, which may lack them only for
+ * want of room.
+ *
+ * @param {List} list
+ * @param {Recorded | undefined} recorded
+ * @param {string} [place] the levels above the list; undefined: it has whole topics
+ * @returns {List & { items: Topic[] }}
+ */
+export function withRecorded(list, recorded, place) {
+  /** @param {string} topic */
+  const rowOf = (topic) => (place === undefined ? topic : place + topic.slice(place.length).split('/', 1)[0])
+  const names = (recorded?.items ?? []).map((it) => it.topic).filter((it) => it.startsWith(place ?? ''))
+  /** @type {Topic[]} */
+  const items = [...list.items]
+  for (const [topic, own] of Map.groupBy(names, rowOf)) {
+    const deeper = own.some((it) => it !== topic)
+    const known = items.findIndex((it) => it.topic === topic)
+    if (known >= 0)
+      items[known] = { ...items[known], topics: Math.max(items[known].topics, own.length), deeper }
+    else if (!list.next) {
+      const next = items.findIndex((it) => it.topic > topic)
+      const row = { topic, topics: own.length, rate: 0, retained: false, qos: 0, size: 0, past: true, deeper }
+      items.splice(next < 0 ? items.length : next, 0, row)
+    }
+  }
+  return { ...list, items }
+}
+
+/** @param {Recorded} recorded @param {Page} page */
+const aboutGrey = ({ next }, page) =>
   h(
-    'div.empty',
-    h('p', 'No message is retained, and none has come since this page was opened. This publishes one:'),
-    h('pre', 'myelin pub -t home/kitchen -m 21.5 --retain'),
+    'p.soft.none.small',
+    'Grey topics are only in the history',
+    page.at.get('filter') ? ' of the last month.' : ' of the last day. A search covers a month.',
+    next && ' It has more than are shown.',
   )
 
-/** @param {List | undefined} found @param {Page} page */
-function results(found, page) {
-  if (!found)
+/** @param {List | undefined} live @param {Recorded | undefined} recorded @param {Page} page */
+function results(live, recorded, page) {
+  if (!live)
     return h(
       'p.soft.none',
       'No answer yet. In a topic filter, + stands for one level and a final # for all below.',
     )
+  const found = withRecorded(live, recorded)
   if (!found.items.length) return h('p.soft.none', 'No topic matches.')
   return h(
     'ul',
@@ -177,11 +222,11 @@ function level(place, list, depth, answers, page) {
     return h('p.soft.none', { '--depth': depth }, short(place) ? '…' : 'The name is too long to open.')
   return h(
     'ul',
-    list.items.map((it) => {
+    withRecorded(list, answers.recorded, place).items.map((/** @type {Topic} */ it) => {
       const below = `${it.topic}/`
       const open = opened(page.memory).includes(below)
       const own = it.since !== undefined // a topic, and not only a level
-      const branch = it.topics > (own ? 1 : 0)
+      const branch = Boolean(it.deeper) || (!it.past && it.topics > (own ? 1 : 0))
       return h(
         'li',
         { key: it.topic },
@@ -224,7 +269,7 @@ function row(it, label, depth, branch, page) {
     {
       ariaExpanded: branch ? String(open) : undefined,
       'aria-current': page.at.get('topic') === it.topic ? 'true' : undefined,
-      class: branch ? (open ? 'open' : 'closed') : '',
+      class: `${branch ? (open ? 'open' : 'closed') : ''} ${it.past ? 'soft' : ''}`,
       '--depth': depth,
       disabled: !short(it.topic),
       click() {
@@ -236,7 +281,7 @@ function row(it, label, depth, branch, page) {
     },
     h('span.label.name', label === '' ? h('i', 'empty') : name(label, 80)),
     age === undefined
-      ? h('span.last.soft', plural(it.topics, 'topic'))
+      ? h('span.last.soft', it.past && !branch ? 'in the history' : plural(it.topics, 'topic'))
       : h('code.last.name', { class: age > 3600 ? 'soft' : '' }, glimpse(it)),
     h('span.rate.soft', it.rate > 0 ? rate(it.rate) : age === undefined ? '' : span(age)),
   )

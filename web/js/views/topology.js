@@ -93,7 +93,7 @@ function target(column, row, page) {
   if (row.members === 1 && row.name)
     return column === 'topics'
       ? { href: page.link('topics', { topic: row.name }), title: 'Show the topic' }
-      : { href: page.link('client', { id: row.name }), title: 'Show the client' }
+      : { href: page.link('client', { id: row.name }), title: 'Show the device' }
   // What the others are depends on what is shown.
   if (!row.name && page.at.get('open')) return undefined
   return {
@@ -114,7 +114,6 @@ function nothing(flows, page) {
         ? 'Waiting for messages. They are counted only while this view is open.'
         : 'No message has passed in the last minute.',
     ),
-    h('p', 'Connect a device, or publish a message on the machine of the broker:'),
-    h('pre', 'myelin pub -t home/kitchen -m 21.5'),
+    h('p', 'Devices appear here as soon as they send or get one.'),
   )
 }

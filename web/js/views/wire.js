@@ -165,7 +165,7 @@ function question(page, watch) {
   return h(
     'form.question',
     { key: 'choice', submit },
-    addressField(page, 'client', 'Client identifier', 'all'),
+    addressField(page, 'client', 'Client ID', 'all'),
     addressField(page, 'user', 'User', 'all'),
     addressField(page, 'address', 'Address or network', '10.0.0.0/8'),
     addressField(page, 'topic', 'Topic filter', 'all'),
