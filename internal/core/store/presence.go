@@ -42,8 +42,8 @@ const (
 	presenceTime    = "2006-01-02T15:04:05.000Z"
 )
 
-// presence is the payload of a presence message.
-type presence struct {
+// Presence is the payload of a presence message.
+type Presence struct {
 	State       string    `json:"state"`
 	Client      string    `json:"client"`
 	User        string    `json:"user"`
@@ -110,15 +110,26 @@ func Offline(last *packet.Publish, reason string, now time.Time) *packet.Publish
 }
 
 // parsePresence returns false unless m is a presence message.
-func parsePresence(m *packet.Publish) (p presence, ok bool) {
-	if m == nil || !IsPresence(m.Topic()) || json.Unmarshal(m.Payload(), &p) != nil || p.Counter <= 0 {
-		return presence{}, false
+func parsePresence(m *packet.Publish) (p Presence, ok bool) {
+	if m == nil || !IsPresence(m.Topic()) {
+		return p, false
+	}
+	return ReadPresence(m.Payload())
+}
+
+// ReadPresence returns false unless a payload is that of a presence message.
+func ReadPresence(payload []byte) (p Presence, ok bool) {
+	if json.Unmarshal(payload, &p) != nil || p.Counter <= 0 {
+		return Presence{}, false
 	}
 	return p, p.State == online || p.State == offline
 }
 
+// IsOnline reports whether the client has connected.
+func (p *Presence) IsOnline() bool { return p.State == online }
+
 // publish does not use package json, whose output may change with the version of Go.
-func (p *presence) publish(name string, now time.Time) *packet.Publish {
+func (p *Presence) publish(name string, now time.Time) *packet.Publish {
 	b := appendText(append(make([]byte, 0, 320), `{"state":`...), p.State)
 	b = appendText(append(b, `,"client":`...), p.Client)
 	b = appendText(append(b, `,"user":`...), p.User)

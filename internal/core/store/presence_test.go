@@ -78,7 +78,7 @@ func TestPresenceIsBounded(t *testing.T) {
 	if n := r.roster.messages.Len(); n != 2 {
 		t.Errorf("%d messages are left after a day, want 2", n)
 	}
-	if got := set(arrive("new", "", noon.Add(keepOffline))); !slices.Equal(got, []string{PresenceTopic("device")}) {
+	if got := set(arrive("new", "", noon.Add(KeepOffline))); !slices.Equal(got, []string{PresenceTopic("device")}) {
 		t.Errorf("after a month %q are removed", got)
 	}
 }

@@ -13,10 +13,11 @@ import (
 const (
 	maxOffline      = 10_000
 	maxOfflineBytes = 4 << 20
-	keepOffline     = 30 * 24 * time.Hour
-	// keepVisitor is for a client whose only connection was shorter than visit. Scripts with random identifiers are
-	// such clients, and must not displace devices.
-	keepVisitor, visit = 24 * time.Hour, time.Minute
+	// KeepOffline is how long a client is remembered after its connection.
+	KeepOffline = 30 * 24 * time.Hour
+	// keepVisitor is for a client whose only connection was shorter than ShortVisit. Scripts with random identifiers
+	// are such clients, and must not displace devices.
+	keepVisitor, ShortVisit = 24 * time.Hour, time.Minute
 )
 
 // roster has the retained presence messages. They have limits of their own, so that they and other retained messages
@@ -34,7 +35,7 @@ type roster struct {
 // tieBits of a deadline come from the topic, below the milliseconds.
 const tieBits = 20
 
-func (r *roster) set(name string, m *packet.Publish, p *presence) {
+func (r *roster) set(name string, m *packet.Publish, p *Presence) {
 	if old, replaces := r.messages.Set(name, m); replaces {
 		r.uncount(name, old)
 	}
@@ -42,8 +43,8 @@ func (r *roster) set(name string, m *packet.Publish, p *presence) {
 	if SaysOnline(m) {
 		return
 	}
-	keep := keepOffline
-	if p.Connections == 1 && p.Time.Sub(p.OnlineSince) < visit {
+	keep := KeepOffline
+	if p.Connections == 1 && p.Time.Sub(p.OnlineSince) < ShortVisit {
 		keep = keepVisitor
 	}
 	r.due.Set(name, p.Time.Add(keep).UnixMilli()<<tieBits|int64(crc32.ChecksumIEEE(m.Topic()))&(1<<tieBits-1))

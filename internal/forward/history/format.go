@@ -14,13 +14,14 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A file has blocks, an index and a trailer. Its messages are sorted by topic, so that they compress well and a topic
+// A file has blocks, a summary, an index and a trailer. Its messages are sorted by topic, so that they compress well and a topic
 // is in few blocks. Numbers are varints, and a text follows its length. Each zstd frame has a checksum.
 //
 //	block    a frame for each column; a column is a text with one value for each message
+//	summary  see summary.go; older files have none
 //	index    a frame: incarnation, mark, number of blocks; for each block its packed and plain size, and its runs
 //	run      topic, number of messages
-//	trailer  packed and plain size of the index in 4 bytes each, big-endian; magic; version
+//	trailer  size of summary and index, plain size of the index (4 bytes each, big-endian); magic; version
 const (
 	magic       = "myelinH"
 	version     = 1
@@ -112,6 +113,7 @@ func encode(all []*Record, p progress) ([]byte, error) {
 	slices.SortFunc(all, func(a, b *Record) int { return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Number, b.Number)) })
 	var file, list, text []byte
 	var column [columns][]byte
+	var keys summary
 	blocks := uint64(0)
 	for ; len(all) > 0; blocks++ {
 		var runs []run
@@ -124,6 +126,7 @@ func encode(all []*Record, p progress) ([]byte, error) {
 				runs = append(runs, run{topic: r.Topic})
 			}
 			runs[len(runs)-1].count++
+			keys.add(r, blocks)
 			column[numbers] = binary.AppendVarint(column[numbers], int64(r.Number-last.Number))
 			column[times] = binary.AppendVarint(column[times], r.Millis-last.Millis)
 			column[details], column[payloads] = appendDetails(column[details], r), appendText(column[payloads], r.Payload)
@@ -143,7 +146,7 @@ func encode(all []*Record, p progress) ([]byte, error) {
 	text = binary.AppendVarint(binary.AppendUvarint(appendText(text[:0], p.incarnation), p.mark.Position), p.mark.Millis)
 	text = append(binary.AppendUvarint(text, blocks), list...)
 	offset := len(file)
-	file = z.EncodeAll(text, file)
+	file = z.EncodeAll(text, keys.appendTo(file))
 	file = binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32(file, uint32(len(file)-offset)), uint32(len(text)))
 	return append(append(file, magic...), version), z.Close()
 }
@@ -235,26 +238,38 @@ func (d *decoder) unpack(f io.ReaderAt, b block) ([]byte, error) {
 	return plain, err
 }
 
-func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
+// findIndex reads the trailer, and returns the place of the summary and the index.
+func findIndex(f io.ReaderAt, size int64) (block, error) {
 	var t [trailerSize]byte
 	size -= int64(trailerSize)
 	if size < 0 {
-		return index{}, errDamaged
+		return block{}, errDamaged
 	}
 	if _, err := f.ReadAt(t[:], size); err != nil {
-		return index{}, err
+		return block{}, err
 	}
 	b := block{packed: int64(binary.BigEndian.Uint32(t[:])), plain: int64(binary.BigEndian.Uint32(t[4:]))}
 	switch b.offset = size - b.packed; {
 	case string(t[8:8+len(magic)]) != magic:
-		return index{}, errDamaged
+		return block{}, errDamaged
 	case t[trailerSize-1] != version:
-		return index{}, fmt.Errorf("it has format %d, and this version of Myelin reads format %d", t[trailerSize-1], version)
+		return block{}, fmt.Errorf("it has format %d, and this version of Myelin reads format %d", t[trailerSize-1], version)
 	case b.offset < 0 || max(b.packed, b.plain) > maxIndex:
-		return index{}, errDamaged
+		return block{}, errDamaged
+	}
+	return b, nil
+}
+
+func (d *decoder) index(f io.ReaderAt, size int64) (index, error) {
+	b, err := findIndex(f, size)
+	if err != nil {
+		return index{}, err
 	}
 	plain, err := d.unpack(f, b)
 	if err != nil {
+		return index{}, err
+	}
+	if _, _, err := cutSummary(d.packed); err != nil {
 		return index{}, err
 	}
 	return parseIndex(plain, b.offset)
@@ -289,13 +304,13 @@ func parseBlock(all []Record, plain []byte, runs []run, q *Query) ([]Record, err
 	before := len(all)
 	var r Record
 	for _, run := range runs {
-		wanted := q.matches(run.topic)
+		wanted := q.senders != nil || q.matches(run.topic)
 		for r.Topic = run.topic; run.count > 0; run.count-- {
 			r.Number += uint64(column[numbers].signed())
 			r.Millis += column[times].signed()
 			column[details].details(&r)
 			r.Payload = column[payloads].text()
-			if wanted && q.covers(&r) {
+			if wanted && q.covers(&r) && (q.senders == nil || q.senders.has(&r)) {
 				all = append(all, r)
 			}
 		}

@@ -15,6 +15,8 @@ type Query struct {
 	Filter   string
 	From, To int64  // in Unix milliseconds; both belong to the period
 	After    uint64 // only messages with a higher Number
+
+	senders *Senders // if set, it selects in place of Filter
 }
 
 func (q *Query) matches(name string) bool { return topic.Match(q.Filter, name) }
@@ -31,6 +33,11 @@ func (q *Query) touches(f *file) bool {
 // visit calls inFile for each file that may have selected messages, and then inMemory for each selected message that is
 // in no file, until one of them returns false. It does not see messages that arrive meanwhile.
 func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder) (bool, error), inMemory func(*Record) bool) error {
+	return s.query(ctx, func(files []file, recent []*Record) error { return q.visit(ctx, files, recent, inFile, inMemory) })
+}
+
+// query calls read with what the history has now, when the other queries leave room for it.
+func (s *Store) query(ctx context.Context, read func([]file, []*Record) error) error {
 	select {
 	case s.readers <- struct{}{}: // each holds up to a file in memory
 		defer func() { <-s.readers }()
@@ -43,6 +50,12 @@ func (s *Store) visit(ctx context.Context, q *Query, inFile func(*file, *decoder
 	s.mu.Lock()
 	files, recent := s.files, s.recent
 	s.mu.Unlock()
+	return read(files, recent)
+}
+
+func (q *Query) visit(
+	ctx context.Context, files []file, recent []*Record, inFile func(*file, *decoder) (bool, error), inMemory func(*Record) bool,
+) error {
 	d := newDecoder()
 	for i := range files {
 		f := &files[i]
@@ -71,15 +84,8 @@ func (s *Store) Read(ctx context.Context, q Query, yield func(*Record) bool) err
 		found, order = found[:0], order[:0]
 		err := s.open(f, d, func(content *os.File, x *index) {
 			for _, b := range x.blocks {
-				if !slices.ContainsFunc(b.runs, func(r run) bool { return q.matches(r.topic) }) {
-					continue
-				}
-				plain, err := d.unpack(content, b)
-				if err == nil {
-					found, err = parseBlock(found, plain, b.runs, &q)
-				}
-				if err != nil {
-					s.report(f, err)
+				if slices.ContainsFunc(b.runs, func(r run) bool { return q.matches(r.topic) }) {
+					found = s.readBlock(found, f, content, d, b, &q)
 				}
 			}
 		})
@@ -89,6 +95,18 @@ func (s *Store) Read(ctx context.Context, q Query, yield func(*Record) bool) err
 		slices.SortFunc(order, func(a, b *Record) int { return cmp.Compare(a.Number, b.Number) })
 		return !slices.ContainsFunc(order, func(r *Record) bool { return !yield(r) }), err
 	}, yield)
+}
+
+// readBlock appends the selected messages of a block. It skips a damaged one.
+func (s *Store) readBlock(found []Record, f *file, content *os.File, d *decoder, b block, q *Query) []Record {
+	plain, err := d.unpack(content, b)
+	if err == nil {
+		found, err = parseBlock(found, plain, b.runs, q)
+	}
+	if err != nil {
+		s.report(f, err)
+	}
+	return found
 }
 
 // Topics calls yield at least once for each selected topic. It reads only the indexes, so it also finds topics of the

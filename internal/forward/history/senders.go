@@ -1,0 +1,123 @@
+package history
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// Senders select the messages of some devices. A message has to be in one of the sets.
+type Senders struct {
+	Clients map[string]bool // messages that these clients have published
+	Topics  map[string]bool // messages with these topics, which may be those of presence messages
+	Users   map[string]bool // presence messages of these users
+}
+
+func (x *Senders) has(r *Record) bool {
+	return x.Clients[r.Client] || x.Topics[r.Topic] ||
+		len(x.Users) > 0 && strings.HasPrefix(r.Topic, store.PresencePrefix) && x.Users[userOf(r)]
+}
+
+// hashes returns those of their keys in a summary, and whether they have topics that no summary knows.
+func (x *Senders) hashes() (all []uint32, otherTopics bool) {
+	for _, set := range []map[string]bool{x.Clients, x.Users} {
+		for key := range set {
+			all = append(all, hashOf(key))
+		}
+	}
+	for name := range x.Topics {
+		if strings.HasPrefix(name, store.PresencePrefix) {
+			all = append(all, hashOf(name))
+		} else {
+			otherTopics = true
+		}
+	}
+	slices.Sort(all)
+	return all, otherTopics
+}
+
+// mayBeIn reports whether a block may have their messages, as far as its topics tell.
+func (x *Senders) mayBeIn(b block, summarized bool) bool {
+	return !summarized && len(x.Clients) > 0 || slices.ContainsFunc(b.runs, func(r run) bool {
+		return x.Topics[r.topic] || !summarized && len(x.Users) > 0 && strings.HasPrefix(r.topic, store.PresencePrefix)
+	})
+}
+
+// Period limits ReadBack.
+type Period struct {
+	From, To      time.Time
+	After, Before uint64 // only messages with a Number in between; 0: no limit
+}
+
+// ReadBack calls yield for the messages of some senders, newest first, until it returns false. yield must not change
+// the Record, and may keep only a copy of it. It may remove senders that it has seen enough of.
+func (s *Store) ReadBack(ctx context.Context, p Period, of *Senders, yield func(*Record) bool) error {
+	q := Query{From: p.From.UnixMilli(), To: p.To.UnixMilli(), After: p.After, senders: of}
+	offer := func(r *Record) bool {
+		return p.Before != 0 && r.Number >= p.Before || !q.covers(r) || !of.has(r) || yield(r)
+	}
+	return s.query(ctx, func(files []file, recent []*Record) error {
+		for _, r := range slices.Backward(recent) {
+			if !offer(r) {
+				return nil
+			}
+		}
+		d := newDecoder()
+		for i := len(files) - 1; i >= 0 && ctx.Err() == nil; i-- {
+			if !q.touches(&files[i]) || p.Before != 0 && i > 0 && files[i-1].end+1 >= p.Before {
+				continue
+			}
+			found, err := s.readSenders(&files[i], d, &q)
+			if err != nil {
+				return err
+			}
+			slices.SortFunc(found, func(a, b Record) int { return cmp.Compare(b.Number, a.Number) })
+			for k := range found {
+				if !offer(&found[k]) {
+					return nil
+				}
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// readSenders returns the messages of a file that the senders of a query have.
+func (s *Store) readSenders(f *file, d *decoder, q *Query) (found []Record, _ error) {
+	hashes, otherTopics := q.senders.hashes()
+	var blocks map[uint64]bool
+	summarized := false
+	if content, err := os.Open(s.path(f)); err == nil { // open deals with an error
+		blocks, summarized = d.blocksWith(content, f.size, hashes)
+		_ = content.Close() // it was only read
+	}
+	if summarized && len(blocks) == 0 && !otherTopics {
+		return nil, nil
+	}
+	err := s.open(f, d, func(content *os.File, x *index) {
+		for i, b := range x.blocks {
+			if blocks[uint64(i)] || q.senders.mayBeIn(b, summarized) {
+				found = s.readBlock(found, f, content, d, b, q)
+			}
+		}
+	})
+	return found, err
+}
+
+// Begin returns the time of the oldest message, or zero if there is none.
+func (s *Store) Begin() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	switch {
+	case len(s.files) > 0:
+		return s.files[0].from
+	case len(s.recent) > 0:
+		return s.recent[0].Time()
+	}
+	return time.Time{}
+}

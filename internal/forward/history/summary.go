@@ -1,0 +1,103 @@
+package history
+
+import (
+	"bytes"
+	"encoding/binary"
+	"hash/crc32"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// The summary of a file says which blocks have messages of a client, so that a query for a device unpacks few. It is a
+// frame that zstd skips, directly before the index. So versions that know no summary read the file, too.
+//
+//	summary  summaryMagic; size of the rest in 4 bytes, little-endian; CRC-32 of the entries, likewise; entries
+//	entry    difference of a key's hash from the one before, number of a block
+//
+// The keys of a message are the identifier of its publisher. Those of a presence message are its topic and its user.
+const (
+	summaryMagic = "\x5b\x2a\x4d\x18"
+	zstdMagic    = "\x28\xb5\x2f\xfd"
+	summaryHead  = len(summaryMagic) + 4 + 4
+)
+
+// hashOf returns the 24 bits that stand for a key. Keys of different kinds may be equal; that only costs time.
+func hashOf(key string) uint32 { return crc32.ChecksumIEEE([]byte(key)) >> 8 }
+
+// summary collects the entries for a new file: a hash in the upper half, and a block in the lower.
+type summary []uint64
+
+func (s *summary) add(r *Record, block uint64) {
+	keys := [2]string{r.Client}
+	if strings.HasPrefix(r.Topic, store.PresencePrefix) {
+		keys = [2]string{r.Topic, userOf(r)}
+	}
+	for _, key := range keys {
+		if key != "" {
+			*s = append(*s, uint64(hashOf(key))<<32|block)
+		}
+	}
+}
+
+// userOf returns the user in a presence message, or "".
+func userOf(r *Record) string {
+	p, _ := store.ReadPresence(r.Payload)
+	return p.User
+}
+
+func (s summary) appendTo(file []byte) []byte {
+	slices.Sort(s)
+	var entries []byte
+	last := uint64(0)
+	for _, x := range slices.Compact(s) {
+		entries = binary.AppendUvarint(binary.AppendUvarint(entries, x>>32-last), uint64(uint32(x)))
+		last = x >> 32
+	}
+	file = binary.LittleEndian.AppendUint32(append(file, summaryMagic...), uint32(4+len(entries)))
+	return append(binary.LittleEndian.AppendUint32(file, crc32.ChecksumIEEE(entries)), entries...)
+}
+
+// cutSummary returns the entries at the beginning of what findIndex has found, and whether there is a summary.
+func cutSummary(b []byte) (entries []byte, found bool, _ error) {
+	if bytes.HasPrefix(b, []byte(zstdMagic)) {
+		return nil, false, nil
+	}
+	if len(b) < summaryHead || !bytes.HasPrefix(b, []byte(summaryMagic)) {
+		return nil, false, errDamaged
+	}
+	end := int64(summaryHead) - 4 + int64(binary.LittleEndian.Uint32(b[4:]))
+	if end < int64(summaryHead) || end > int64(len(b)) || crc32.ChecksumIEEE(b[summaryHead:end]) != binary.LittleEndian.Uint32(b[8:]) {
+		return nil, false, errDamaged
+	}
+	return b[summaryHead:end], true, nil
+}
+
+// blocksWith returns the numbers of the blocks that may have keys with these hashes, which are sorted. known is false
+// if the file has no summary that can be read.
+func (d *decoder) blocksWith(f io.ReaderAt, size int64, hashes []uint32) (blocks map[uint64]bool, known bool) {
+	b, err := findIndex(f, size)
+	if err != nil {
+		return nil, false
+	}
+	d.packed = slices.Grow(d.packed[:0], int(b.packed))[:b.packed]
+	if _, err := f.ReadAt(d.packed, b.offset); err != nil {
+		return nil, false
+	}
+	entries, known, _ := cutSummary(d.packed) // reading the index reports the damage
+	blocks = map[uint64]bool{}
+	s, hash := scanner{rest: entries}, uint64(0)
+	for len(s.rest) > 0 && len(hashes) > 0 {
+		hash += s.unsigned()
+		block := s.unsigned()
+		for len(hashes) > 0 && uint64(hashes[0]) < hash {
+			hashes = hashes[1:]
+		}
+		if len(hashes) > 0 && uint64(hashes[0]) == hash {
+			blocks[block] = true
+		}
+	}
+	return blocks, known && !s.bad
+}
