@@ -51,6 +51,9 @@ func trouble(_ context.Context, s *Server, in *troubleIn) (Page[Trouble], error)
 	return Page[Trouble]{Items: all[:min(len(all), max(0, in.Limit))]}, nil
 }
 
+// Trouble returns what needs attention about the clients of this node, the worst first.
+func (s *Server) Trouble() []Trouble { return troubleOf(s.o.Broker, "", troublePeriod) }
+
 // troubleOf returns the trouble of a client, or of all if id is empty, the worst first.
 func troubleOf(b *broker.Broker, id string, period time.Duration) []Trouble {
 	from := time.Now().Add(-period)
@@ -132,8 +135,10 @@ func failuresOf(b *broker.Broker, id string, from time.Time) (all []Trouble) {
 			}
 			all = append(all, x)
 		}
-		all[n].Count++
-		all[n].Since = f.At
+		if f.Refused == (all[n].Kind == "refused") { // refusals that are over do not make a client unstable
+			all[n].Count++
+			all[n].Since = f.At
+		}
 	}
 	return slices.DeleteFunc(all, func(x Trouble) bool { return x.Kind == "unstable" && x.Count <= fewBreaks })
 }
