@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/internal/core/transport"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -196,7 +197,7 @@ func (c *conn) checkConnect(w *worker, u *pendingConnect) (packet.Reason, string
 		return packet.ClientIdentifierNotValid, "client identifier is empty without clean session"
 	default: // [MQTT-3.1.3-6], [MQTT-3.2.2-16]
 		u.assigned = true
-		u.id = "auto-" + rand.Text()[:16] // random, so that nobody can guess it and take the session
+		u.id = snapshot.AssignedPrefix + rand.Text()[:16] // random, so that nobody can guess it and take the session
 	}
 	switch {
 	case !c.mayUseID(u.id):

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	sess "github.com/myelin-mqtt/myelin/internal/core/session"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -17,6 +18,8 @@ type directory interface {
 	walk(from SessionCursor, f func(SessionInfo) bool) (next SessionCursor)
 	walkSubscriptions(from SessionCursor, f subscriptionsVisitor) (next SessionCursor)
 	eachQueue(f func(SessionQueue))
+	eachClient(f func(*snapshot.Client))
+	waiting(clientID string, limit int) []*packet.Publish
 	session(clientID string) (SessionInfo, bool)
 	// subscriptions returns those of a session, ordered by filter, and whether the session exists.
 	subscriptions(clientID string) ([]sess.Subscription, bool)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/myelin-mqtt/myelin/internal/cli"
 	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices"
 	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
@@ -34,6 +35,7 @@ func features() []part.Part {
 		diagnosis.Part(),
 		trends.Part(),
 		monitor.Part(),
+		devices.Part(),
 	}
 }
 

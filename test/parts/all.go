@@ -4,6 +4,7 @@ package parts
 
 import (
 	"github.com/myelin-mqtt/myelin/internal/parts/cluster"
+	"github.com/myelin-mqtt/myelin/internal/parts/devices"
 	"github.com/myelin-mqtt/myelin/internal/parts/diagnosis"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/parts/history"
@@ -23,5 +24,6 @@ func All() []part.Part {
 		diagnosis.Part(),
 		trends.Part(),
 		monitor.Part(),
+		devices.Part(),
 	}
 }

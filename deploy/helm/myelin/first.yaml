@@ -23,9 +23,9 @@ identity:
   enabled: true
   plain: marked         # only users that are marked `plain` may log in without TLS
 
-# Keep a month of messages, for the charts on the page and `myelin ctl messages`.
+# Keep a month of messages and connections, for the charts on the page and `myelin ctl messages`.
 history:
-  topics: ["#"]
+  topics: ["#", "$SYS/clients/#"]
   except:
     - myelin-probe/#
     # Pictures, lists and logs would push the readings out, and wear an SD card.

@@ -89,6 +89,17 @@ func (t *Table) Users(yield func(*User) bool) {
 	}
 }
 
+// CountUsers returns the number of users.
+func (t *Table) CountUsers() (n int) {
+	for i := range t.shards {
+		s := &t.shards[i]
+		s.mu.RLock()
+		n += s.count
+		s.mu.RUnlock()
+	}
+	return n
+}
+
 // Roles yields all roles, in no particular order.
 func (t *Table) Roles() iter.Seq[*Role] { return all[Role](&t.roles) }
 

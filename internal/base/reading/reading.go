@@ -55,6 +55,20 @@ func briefText(text []byte) string {
 // Fields returns the fields of a payload in JSON, CBOR or plain text, ordered by keys and indices. It fails for a
 // payload beyond the limits.
 func Fields(payload []byte) (iter.Seq[Field], error) {
+	value, err := decodeAny(payload)
+	if err != nil {
+		return nil, err
+	}
+	return func(yield func(Field) bool) { walk(Field{}, value, func(f Field, _ any) bool { return yield(f) }) }, nil
+}
+
+// Values is Fields with the decoded value of each.
+func Values(payload []byte) (iter.Seq2[Field, any], error) {
+	value, err := decodeAny(payload)
+	return func(yield func(Field, any) bool) { walk(Field{}, value, yield) }, err
+}
+
+func decodeAny(payload []byte) (any, error) {
 	value, err := decodeCBOR(payload)
 	if errors.Is(err, errSyntax) {
 		value, err = decodeJSON(payload, true)
@@ -62,10 +76,7 @@ func Fields(payload []byte) (iter.Seq[Field], error) {
 	if errors.Is(err, errSyntax) {
 		value, err = briefText(payload), nil
 	}
-	if err != nil {
-		return nil, err
-	}
-	return func(yield func(Field) bool) { walk(Field{}, value, yield) }, nil
+	return value, err
 }
 
 // LacksNumbers reports whether a payload is within the limits, and has no number. It decodes only unusual payloads.
@@ -88,10 +99,10 @@ func LacksNumbers(payload []byte) bool {
 }
 
 // walk yields the fields in a value, which is at the place of f. It returns false when yield does.
-func walk(f Field, value any, yield func(Field) bool) bool {
+func walk(f Field, value any, yield func(Field, any) bool) bool {
 	if len(f.Name) > MaxName {
 		f.Skipped = LongName
-		return yield(f)
+		return yield(f, nil)
 	}
 	switch value := value.(type) {
 	case map[string]any:
@@ -113,7 +124,7 @@ func walk(f Field, value any, yield func(Field) bool) bool {
 		}
 	default:
 		f.Number, f.Skipped = Number(value)
-		return yield(f)
+		return yield(f, value)
 	}
 	return true
 }

@@ -175,6 +175,21 @@ func (m *Memory) addToClient(clientID string, x activity) {
 	m.add(&a.clients, a.clients.find(id), func() string { return id }, x, ActivitiesPerClient)
 }
 
+// LastStart returns when a client last connected, or zero, and whether it asked for a clean start then.
+func (m *Memory) LastStart(clientID string) (at time.Time, clean bool) {
+	a := &m.activities
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if list := a.clients.find(cut(clientID)); list != nil {
+		for _, x := range slices.Backward(*list) {
+			if x.kind == ClientConnected {
+				return m.o.Wall(x.at), x.cleanStart
+			}
+		}
+	}
+	return time.Time{}, false
+}
+
 // addToTopic remembers a message.
 func (m *Memory) addToTopic(e *event.Event) {
 	p := e.Message

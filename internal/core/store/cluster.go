@@ -41,6 +41,8 @@ type Cluster interface {
 	Session(clientID string) (SessionInfo, bool)
 	// Subscriptions returns those of a client, ordered by filter.
 	Subscriptions(clientID string) []Sub
+	// Waiting returns the first messages in the queue of a client. It may read from the disk.
+	Waiting(clientID string, limit int) []*packet.Publish
 	// Subscribers returns how many subscriptions match a topic.
 	Subscribers(topic []byte) int
 	// SubscribersElsewhere calls f for the subscribers of a message that are not connected to this node, until f

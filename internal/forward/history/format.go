@@ -14,8 +14,8 @@ import (
 	"github.com/myelin-mqtt/myelin/packet"
 )
 
-// A file has blocks, a summary, an index and a trailer. Its messages are sorted by topic, so that they compress well and a topic
-// is in few blocks. Numbers are varints, and a text follows its length. Each zstd frame has a checksum.
+// A file has blocks, a summary, an index and a trailer. Its messages are sorted by topic, so that they compress well
+// and a topic is in few blocks. Numbers are varints, and a text follows its length. Each zstd frame has a checksum.
 //
 //	block    a frame for each column; a column is a text with one value for each message
 //	summary  see summary.go; older files have none

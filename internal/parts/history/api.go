@@ -27,6 +27,8 @@ import (
 type API struct {
 	// Messages returns the history. It can be nil, or return nil.
 	Messages func() *recorder.Store
+	// Keeps reports whether the history records a topic. It is nil if Messages is.
+	Keeps func(topic string) bool
 	// Forwards has the queue of the history. It may be nil.
 	Forwards *forward.Set
 }

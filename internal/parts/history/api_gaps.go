@@ -48,6 +48,12 @@ func (a *API) gaps(h *recorder.Store, q recorder.Query) (all []RecordedGap, inco
 	return all, strings.Join(why, "; ")
 }
 
+// Incomplete says why the history may lack messages of a period, or returns "".
+func (a *API) Incomplete(h *recorder.Store, from, to time.Time) string {
+	_, why := a.gaps(h, recorder.Query{From: from.UnixMilli(), To: to.UnixMilli()})
+	return why
+}
+
 // describeGaps sums up gaps that are in order.
 func describeGaps(all []RecordedGap) string {
 	sum := all[0]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"sync"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
@@ -19,6 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 type service struct {
@@ -32,7 +34,7 @@ type service struct {
 func newService(h *part.Host) part.Service {
 	s := &service{Host: h}
 	return part.Service{
-		Name: "the history", Options: s.prepare, Start: s.start, Extend: s.extend,
+		Name: "the history", State: &s.API, Options: s.prepare, Start: s.start, Extend: s.extend,
 		Reloaded: func(c config.Config) { forwards.Warn(h.Log, warnings(c)) },
 		Shared:   func() map[string]string { return h.Values(section) },
 		Closing:  func() { s.closeLedger() },
@@ -43,6 +45,7 @@ func (s *service) settings() Settings { return config.Of[Settings](*s.Current.Lo
 
 func (s *service) extend(o *api.Options) {
 	s.Messages, s.Forwards = s.active, part.Find[forwards.Service](s.Host).Set
+	s.Keeps = s.keeps
 	s.Extend(o)
 }
 
@@ -96,6 +99,11 @@ func (s *service) countGap(clientID, topic string, why broker.DropReason) {
 	if s.store != nil && (store.IsHistoryOfNode(clientID) || clientID == store.HistoryID && s.active() != nil) {
 		s.store.Dropped(clientID, topic, why, s.settings().Except)
 	}
+}
+
+func (s *service) keeps(name string) bool {
+	c, matches := s.settings(), func(filter string) bool { return topic.Match(filter, name) }
+	return slices.ContainsFunc(c.Topics, matches) && !slices.ContainsFunc(c.Except, matches)
 }
 
 // active returns the history, or nil while the configuration has none.

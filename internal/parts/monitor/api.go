@@ -44,10 +44,11 @@ func (a *API) Extend(o *api.Options) {
 	a.standalone, a.published = o.Broker == nil, slices.Contains(o.Public, StatusPath)
 	known := knownErrors()
 	for _, x := range slices.Concat(a.operations(), a.watchlistOperations()) {
-		x.Node, x.Errors = a.nodeOf, known
+		x.Node, x.Errors = a.NodeOf, known
 		o.Operations = append(o.Operations, x.With(api.Standalone))
 	}
 	o.Routes, o.Introduce, o.Embeddable = append(o.Routes, a.routes), append(o.Introduce, a.introduce), a.isBadge
+	o.Offers = append(o.Offers, a)
 	if a.standalone && o.Ready == nil {
 		o.Ready = func() error {
 			_, err := a.monitoring()
@@ -64,7 +65,7 @@ func (a *API) routes(s *api.Server) {
 		a.serveStatusData(s, w, r)
 	}))
 	if a.Running != nil {
-		s.HandleAt("GET /probe", api.Open, a.nodeOf, prober(a.Running, s.Logger()))
+		s.HandleAt("GET /probe", api.Open, a.NodeOf, prober(a.Running, s.Logger()))
 	}
 }
 
@@ -82,7 +83,8 @@ func (a *API) runner(ctx context.Context, s *api.Server) string {
 	return s.OtherNode(ctx, a.Placement.Elsewhere())
 }
 
-func (a *API) nodeOf(s *api.Server, r *http.Request) string { return a.runner(r.Context(), s) }
+// NodeOf is api.Operation.Node for what needs the monitor.
+func (a *API) NodeOf(s *api.Server, r *http.Request) string { return a.runner(r.Context(), s) }
 
 // Monitoring is the monitor in this program.
 type Monitoring struct {

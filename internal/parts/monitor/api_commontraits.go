@@ -41,7 +41,7 @@ type traits struct {
 
 // commonTraits returns what most of the silent devices have in common and the others have not.
 func commonTraits(silent, others []traits) (all []CommonTrait) {
-	for _, kind := range []string{"location", "broker", "topic", "network", "user"} {
+	for _, kind := range []string{"location", "broker", "topic", "attribute", "role", "network", "user"} {
 		have, known := countTraits(silent, kind)
 		otherHave, otherKnown := countTraits(others, kind)
 		if otherKnown == 0 {
@@ -59,6 +59,30 @@ func commonTraits(silent, others []traits) (all []CommonTrait) {
 		}
 	}
 	return append(all, commonMoment(silent)...)
+}
+
+// Common is commonTraits for devices of another part. Each has its values by their kinds.
+func Common(some, others []map[string][]string) []CommonTrait {
+	var both [2][]traits
+	for i, devices := range [][]map[string][]string{some, others} {
+		for _, of := range devices {
+			both[i] = append(both[i], traits{devices: 1, of: of})
+		}
+	}
+	return commonTraits(both[0], both[1])
+}
+
+// NetworkOf returns the network of an address with a port, or "".
+func NetworkOf(address string) string {
+	a, err := netip.ParseAddrPort(address)
+	if err != nil {
+		return ""
+	}
+	ip, bits := a.Addr().Unmap().WithZone(""), 24
+	if ip.Is6() {
+		bits = 64
+	}
+	return netip.PrefixFrom(ip, bits).Masked().String()
 }
 
 // countTraits counts the devices that have each value, and those of which it is known.
@@ -159,14 +183,8 @@ func (x *traits) addClient(b *broker.Broker, device string, ends map[string]stri
 		if i.Username != "" {
 			x.of["user"] = []string{i.Username}
 		}
-		if a, err := netip.ParseAddrPort(cmp.Or(i.Address, ends[id])); err == nil {
-			bits := 24
-			if a.Addr().Unmap().Is6() {
-				bits = 64
-			}
-			if network, err := a.Addr().Unmap().WithZone("").Prefix(bits); err == nil {
-				x.of["network"] = []string{network.String()}
-			}
+		if network := NetworkOf(cmp.Or(i.Address, ends[id])); network != "" {
+			x.of["network"] = []string{network}
 			return
 		}
 	}

@@ -67,6 +67,15 @@ func auditReceiver(x monitor.Receiver) string {
 	return strings.TrimSuffix(x.Kind+" at "+x.Server(), " at ")
 }
 
+// CanWatch reports whether watch-device knows the topics of a stored user.
+func (a *API) CanWatch(user string) bool {
+	if a.Accounts == nil {
+		return false
+	}
+	_, err := deviceProbe(a.Accounts.Table(), user)
+	return err == nil
+}
+
 // deviceProbe returns the probe that fails when a user's device is offline, or silent if its kind announces no state.
 func deviceProbe(users *identity.Table, user string) (monitor.StoredProbe, error) {
 	u := users.User(user)

@@ -51,6 +51,11 @@ func (l DeviceLogin) Text() string {
 	return text
 }
 
+// Login returns the settings of a stored user, without its password.
+func (a *API) Login(name string) (DeviceLogin, error) {
+	return editor{Service: a.Accounts, reach: a.Reach}.login(name, "")
+}
+
 // login returns the settings of a user.
 func (e editor) login(name, password string) (DeviceLogin, error) {
 	u := e.Table().User(name)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -154,6 +155,9 @@ type End struct {
 	Reason   string    `json:"reason" doc:"Name of the code."`
 	Text     string    `json:"text"`
 }
+
+// Ends returns the last refused and broken connections of a client, or of all if id is empty, newest first.
+func (s *Server) Ends(id string) []End { return endsOf(s.o.Broker, id, math.MaxInt) }
 
 func endsOf(b *broker.Broker, id string, most int) []End {
 	all := []End{}

@@ -24,6 +24,12 @@ type deniedIn struct {
 // maxDenied is how many topics are listed.
 const maxDenied = 100
 
+// Denied returns what a user has lately tried at this node, and may still not do.
+func (s *Server) Denied(ctx context.Context, user string) []Denied {
+	page, _ := denied(ctx, s, &deniedIn{user}) // without access rules nothing is denied
+	return page.Items
+}
+
 func denied(ctx context.Context, s *Server, in *deniedIn) (page Page[Denied], err error) {
 	if s.o.Access == nil {
 		return page, errNoAccess

@@ -57,6 +57,8 @@ type Hooks struct {
 	Routes []func(*Server)
 	// Introduce add to the answer of whoami.
 	Introduce []func(context.Context, *Visitor)
+	// Offers are what parts have for the parts after them, also in a program without a broker.
+	Offers []any
 	// OnClose run after the last request.
 	OnClose []func()
 

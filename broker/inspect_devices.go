@@ -1,0 +1,151 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// The list of devices needs little of each session, but of all at once, and it knows clients that have left.
+
+// EachClient calls f for each session, in no order. It allocates far less than Sessions, and knows the user of an
+// absent client. f must not keep its argument.
+func (p forProgram) EachClient(f func(*snapshot.Client)) { p.b.directory.eachClient(f) }
+
+// CountSessions returns the number of sessions.
+func (p forProgram) CountSessions() int { return p.b.directory.count() }
+
+func (d localSessions) eachClient(f func(*snapshot.Client)) {
+	type found struct {
+		s    *session
+		c    *conn
+		user string
+	}
+	var some []found
+	var x snapshot.Client
+	for i := range d.b.registry.shards {
+		sh := &d.b.registry.shards[i]
+		some = some[:0]
+		sh.mu.Lock()
+		for s := range sh.sessions.All() {
+			if s.owner == nil {
+				some = append(some, found{s, nil, sh.users[s].name})
+			} else {
+				some = append(some, found{s: s, c: s.owner})
+			}
+		}
+		sh.mu.Unlock()
+		for _, m := range some {
+			x = snapshot.Client{ID: m.s.ClientID(), User: m.user}
+			if d.b.outline(&x, m.s, m.c) {
+				f(&x)
+			}
+		}
+	}
+}
+
+// outline completes x from a session that c owns. c may be nil. It returns false for a session that has only just
+// begun, or that is ending with its connection.
+func (b *Broker) outline(x *snapshot.Client, s *session, c *conn) bool {
+	since := s.awaySince.Load()
+	s.mu.Lock()
+	io, stored := s.connection(), s.store != nil
+	x.Connected = s.reachable()
+	if x.Connected {
+		since = s.since
+	}
+	queued, inflight, _ := s.backlog()
+	s.mu.Unlock()
+	x.Since, x.Waiting = b.wallSecond(since).Unix(), queued+inflight
+	if since == 0 {
+		x.Since = 0
+	}
+	if !x.Connected || io == nil || c == nil || c.io != io {
+		if c != nil {
+			x.User = b.registry.user(s).name
+		}
+		return x.Connected || stored
+	}
+	x.Messages = c.messages.Load()
+	if who := c.client.Load(); who != nil {
+		x.User, x.Address = who.Username, who.Address
+	} else {
+		x.Address = io.RemoteAddr()
+	}
+	return true
+}
+
+func (d clusterSessions) eachClient(f func(*snapshot.Client)) {
+	var x snapshot.Client
+	d.walkStore(0, func(s store.SessionInfo) bool {
+		x = snapshot.Client{
+			ID: s.ClientID, User: s.LastConnection.Username, Address: s.LastConnection.Address, Connected: s.Node != "",
+			Since: d.b.wallSecond(uint32(s.Since / 1e9)).Unix(), Waiting: s.Queued + s.Inflight,
+		}
+		f(&x)
+		return true
+	})
+}
+
+// LastStart is recent.Memory.LastStart.
+func (p forProgram) LastStart(clientID string) (at time.Time, clean bool) {
+	return p.b.recent.LastStart(clientID)
+}
+
+// WatchVisits calls f when a client of this broker connects, and when it leaves, until stop is called. f must return
+// immediately, and must not call the broker.
+func (p forProgram) WatchVisits(f func(snapshot.Visit)) (stop func()) {
+	b := p.b
+	return b.events.Read(func(e event.Event) {
+		c, now := e.Conn.Data.(*conn), b.wall(b.now())
+		if isPrivate(c.io.Listener().URL()) {
+			return
+		}
+		v := snapshot.Visit{ClientID: e.ClientID, User: e.Username, Address: e.Address, Began: now, Durable: e.Expiry > 0}
+		if e.Kind == event.Admitted {
+			v.Will = e.Topic
+		} else {
+			v.Began, v.Ended, v.Reason = b.wallSecond(c.s.since), now, c.endReason(e.Err) // c still owns the session
+		}
+		f(v)
+	}, event.Admitted, event.Disconnected)
+}
+
+// Waiting returns the first messages in the stored queue of a client. It may read from the disk.
+func (p forProgram) Waiting(clientID string, limit int) (all []snapshot.Waiting) {
+	b := p.b
+	b.apiCalls.RLock()
+	defer b.apiCalls.RUnlock()
+	if b.isClosed() {
+		return nil
+	}
+	for _, m := range b.directory.waiting(clientID, limit) {
+		all = append(all, snapshot.Waiting{Message: m.Message(), At: b.wallSecond(m.At)})
+	}
+	return all
+}
+
+func (d localSessions) waiting(clientID string, limit int) (all []*packet.Publish) {
+	s := d.b.registry.lookup(clientID)
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	queue, can := s.store.(store.Previewer)
+	s.mu.Unlock()
+	for can && len(all) < limit {
+		m, _ := queue.Preview(len(all))
+		if m == nil {
+			break
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+func (d clusterSessions) waiting(clientID string, limit int) []*packet.Publish {
+	return d.b.cluster.Waiting(clientID, limit)
+}

@@ -1,0 +1,196 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+type activityIn struct {
+	deviceIn
+	Show string `query:"show" def:"all" enum:"all,messages,connections" doc:"Only messages, or only connections and refusals."`
+	api.Paging
+}
+
+// DeviceEvent is a message of a device or for it, or a change of its connection.
+type DeviceEvent struct {
+	At       time.Time `json:"at"`
+	Kind     string    `json:"kind" doc:"message, connected, disconnected or refused."`
+	ClientID string    `json:"client_id,omitempty" wide:"1"`
+	Topic    string    `json:"topic,omitempty"`
+	Text     string    `json:"text,omitempty" doc:"The beginning of a payload that is text, where it connected from, or why it left or was refused."`
+
+	Payload *string `json:"payload,omitempty" show:"json" doc:"The first 1024 bytes of the payload, if it is UTF-8."`
+	Base64  string  `json:"payload_base64,omitempty" show:"json" doc:"The same in base64, if it is not."`
+	Size    int     `json:"size,omitempty" unit:"bytes" wide:"1"`
+	QoS     int     `json:"qos,omitempty" wide:"1"`
+	Retain  bool    `json:"retain,omitempty" wide:"1"`
+
+	Address    string `json:"address,omitempty" wide:"1"`
+	OfflineFor int64  `json:"offline_for,omitempty" unit:"seconds" wide:"1" doc:"Seconds for which it was offline before it connected, if that is known."`
+	Cause      string `json:"cause,omitempty" wide:"1" doc:"Why it went offline."`
+	Broken     bool   `json:"broken,omitempty" wide:"1" doc:"It did not say goodbye."`
+	Reason     string `json:"reason,omitempty" wide:"1" doc:"The name of the MQTT 5 reason code of a refusal."`
+	Count      int    `json:"count,omitempty" wide:"1" doc:"How often it was refused in a row. The time is that of the last."`
+
+	number uint64 // in the history
+}
+
+// DeviceActivity is a page of the events of a device.
+type DeviceActivity struct {
+	api.Page[DeviceEvent]
+	History    bool   `json:"history" doc:"The broker keeps a history. Otherwise there are only its last connection, and the messages since the last request."`
+	Incomplete string `json:"incomplete,omitempty" doc:"Why something may be missing."`
+}
+
+// Note returns a remark about the list, or "".
+func (l DeviceActivity) Note() string { return l.Incomplete }
+
+// activityCursor is where a page has ended.
+type activityCursor struct {
+	Number uint64 // the history continues below it
+	Millis int64  // other events continue before it
+}
+
+const shownPayload = 1024
+
+func messageEvent(at time.Time, client string, m *packet.Message) DeviceEvent {
+	x := DeviceEvent{
+		At: at.UTC(), Kind: "message", ClientID: api.Shorten(client), Topic: api.Shorten(m.Topic), Size: len(m.Payload), QoS: int(m.QoS),
+		Retain: m.Retain,
+	}
+	x.Payload, x.Base64 = api.TextOrBase64(m.Payload[:min(x.Size, shownPayload)], x.Size)
+	if x.Payload != nil {
+		x.Text = phrase.Shorten(*x.Payload, maxValueBytes)
+	}
+	return x
+}
+
+func connectionEvent(at time.Time, client string, connected bool, address, cause string) DeviceEvent {
+	if connected {
+		return DeviceEvent{At: at.UTC(), Kind: "connected", ClientID: client, Address: address, Text: address}
+	}
+	return DeviceEvent{At: at.UTC(), Kind: "disconnected", ClientID: client, Cause: cause, Text: cause, Broken: isBroken(cause)}
+}
+
+// eventOf describes a message of the history.
+func (x *subject) eventOf(m *recorder.Record) (e DeviceEvent) {
+	switch {
+	case strings.HasPrefix(m.Topic, store.PresencePrefix):
+		p, _ := store.ReadPresence(m.Payload) // only the broker publishes there
+		e = connectionEvent(m.Time(), p.Client, p.IsOnline(), p.Address, p.Reason)
+	case x.source == fromZigbee && m.Topic != x.topic:
+		e = connectionEvent(m.Time(), "", saysOnline(m.Payload), "", "")
+	default:
+		e = messageEvent(m.Time(), m.Client, &m.Message)
+	}
+	e.number = m.Number
+	return e
+}
+
+func (a *API) activity(request context.Context, s *api.Server, in *activityIn) (page DeviceActivity, _ error) {
+	from, wrong := api.ParseCursor[activityCursor](in.Cursor)
+	r, e, err := a.find(request, s, in.Device)
+	if err := cmp.Or(wrong, err); err != nil || s.Broker() == nil {
+		return page, err
+	}
+	x := r.subject(e)
+	if e.source == fromProbe {
+		row := r.row(e, false)
+		a.describeWatched([]*DeviceRow{&row})
+		x = r.valueSubject(e, row.Topic)
+	}
+	var recorded, others []DeviceEvent
+	if h := a.recorded(); h != nil {
+		page.History = true
+		recorded, err = a.readActivity(request, h, x, in, from.Number)
+		page.Incomplete, err = tooSlow(request, err)
+	} else if in.Show != "connections" {
+		for _, m := range a.live.follow(s.Broker(), x) {
+			others = append(others, messageEvent(m.Time(), m.Client, &m.Message))
+		}
+	}
+	if in.Show != "messages" {
+		others = append(others, refusalEvents(a.deviceReport(request, s, r, e).Refusals)...)
+		if !a.recordsPresence() && e.ID != "" && cmp.Or(e.began, e.lastSeen) != 0 {
+			others = append(others, connectionEvent(timeOf(cmp.Or(e.began, e.lastSeen)), e.ID, e.Connected, e.Address, e.cause))
+		}
+	}
+	page.Page = mergeEvents(recorded, others, from, in.Limit)
+	return page, err
+}
+
+// readActivity returns one event more than a page has, if there is one.
+func (a *API) readActivity(ctx context.Context, h *recorder.Store, x *subject, in *activityIn, before uint64) (all []DeviceEvent, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, longRead)
+	defer cancel()
+	now := time.Now()
+	if x.source == fromUser { // it may have had other client identifiers
+		if err := a.trace(ctx, []*subject{x}, now.Add(-latestWithin)); err != nil {
+			return nil, err
+		}
+	}
+	of := newSenders()
+	if in.Show != "connections" {
+		x.addMessages(of)
+	}
+	if in.Show != "messages" {
+		x.addPresence(of)
+	}
+	if len(of.Clients)+len(of.Topics)+len(of.Users) == 0 {
+		return nil, nil
+	}
+	err := h.ReadBack(ctx, recorder.Period{From: time.Unix(0, 0), To: now.Add(day), Before: before}, of, func(m *recorder.Record) bool {
+		all = append(all, x.eventOf(m))
+		return len(all) <= in.Limit
+	})
+	for i := 0; i+1 < len(all); i++ {
+		if all[i].Kind == "connected" && all[i+1].Kind == "disconnected" {
+			all[i].OfflineFor = api.Seconds(all[i].At.Sub(all[i+1].At))
+		}
+	}
+	return all, err
+}
+
+// refusalEvents joins refusals that follow each other for the same reason. They come newest first.
+func refusalEvents(refusals []api.End) (all []DeviceEvent) {
+	var older time.Time
+	for _, x := range refusals {
+		text, _ := refusalText(x.Reason, x.Text)
+		if len(all) == 0 || all[len(all)-1].Text != text || older.Sub(x.At) > refusalCounts {
+			all = append(all, DeviceEvent{
+				At: x.At.UTC(), Kind: "refused", ClientID: x.ClientID, Address: x.Address, Text: text, Reason: x.Reason,
+			})
+		}
+		all[len(all)-1].Count++
+		older = x.At
+	}
+	return all
+}
+
+// mergeEvents returns a page of events of the history, which keep their order, and of others.
+func mergeEvents(recorded, others []DeviceEvent, from activityCursor, limit int) (page api.Page[DeviceEvent]) {
+	others = slices.DeleteFunc(others, func(e DeviceEvent) bool { return from.Millis != 0 && e.At.UnixMilli() >= from.Millis })
+	slices.SortStableFunc(others, func(a, b DeviceEvent) int { return b.At.Compare(a.At) })
+	for len(page.Items) < limit && len(recorded)+len(others) > 0 {
+		if len(others) == 0 || len(recorded) > 0 && !others[0].At.After(recorded[0].At) {
+			from.Number = recorded[0].number
+			page.Items, recorded = append(page.Items, recorded[0]), recorded[1:]
+		} else {
+			from.Millis = others[0].At.UnixMilli()
+			page.Items, others = append(page.Items, others[0]), others[1:]
+		}
+	}
+	if len(recorded)+len(others) > 0 {
+		page.Next = api.FormatCursor(from)
+	}
+	return page
+}

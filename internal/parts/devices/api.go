@@ -1,0 +1,59 @@
+package devices
+
+import (
+	"context"
+	"net/http"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/parts/history"
+	"github.com/myelin-mqtt/myelin/internal/parts/monitor"
+	"github.com/myelin-mqtt/myelin/internal/parts/users"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// API answers the part's operations. The zero value knows the devices of probes, and the sessions of a broker.
+type API struct {
+	// Each of these may be nil.
+	monitor *monitor.API
+	users   *users.API
+	history *history.API
+	table   *identity.Table
+	visits  *visits
+	reach   func() accounts.Reach
+
+	presence bool // the broker publishes presence messages
+
+	joined joined
+	live   live
+}
+
+// Extend adds the part to an HTTP server.
+func (a *API) Extend(o *api.Options) {
+	for _, x := range o.Offers {
+		if m, ok := x.(*monitor.API); ok {
+			a.monitor = m
+		}
+	}
+	const get = http.MethodGet
+	for _, x := range []api.Operation{
+		api.Op("device-list", get, "/devices", api.Read,
+			"List the devices, those with problems first. "+
+				"They are stored users, other clients, and what is behind zigbee2mqtt or heard by a probe.", a.list),
+		api.Op("device", get, "/devices/{device}", api.Read,
+			"Show one device: its state, its clients, what waits for it, and what it may do.", a.device),
+		api.Op("device-timeline", get, "/devices/{device}/timeline", api.Read,
+			"Show when a device was offline, and up to six of its values over time.", a.timeline),
+		api.Op("device-activity", get, "/devices/{device}/activity", api.Read,
+			"List the messages and connections of a device, newest first.", a.activity),
+	} {
+		if a.monitor != nil { // only its node knows what the probes hear
+			x.Node = a.monitor.NodeOf
+		}
+		o.Operations = append(o.Operations, x.With(api.Standalone))
+	}
+	o.Routes, o.OnClose = append(o.Routes, a.routeForNodes), append(o.OnClose, a.joined.forget, a.live.end)
+}
+
+// isAdmin reports whether the caller may see the stored users, their rights and the stored probes.
+func isAdmin(ctx context.Context) bool { return api.SenderOf(ctx).Role == api.Admin }

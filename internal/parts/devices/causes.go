@@ -1,0 +1,97 @@
+package devices
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// DeviceCause stands for the devices that need attention for one reason. For an alert, that is their gateway, the
+// outage or their probe.
+type DeviceCause struct {
+	Attention string        `json:"attention"`
+	Reason    string        `json:"reason,omitempty" doc:"That of their problem, unless attention is alert."`
+	Count     int           `json:"count"`
+	Since     time.Time     `json:"since,omitzero" doc:"When it began for the first of them."`
+	First     DeviceRow     `json:"first" doc:"That device, or their gateway."`
+	Names     []string      `json:"names" doc:"Of the first three."`
+	Probes    []string      `json:"probes,omitempty" doc:"The probes that miss them, at most 20."`
+	Common    *DevicesAlike `json:"common,omitempty" doc:"What they have in common, if they are at least 3."`
+}
+
+// cause is what devices share a DeviceCause for.
+type cause struct {
+	attention attention
+	reason    string // of the problem, or the name of the probe
+	gateway   int32  // as entry.parent
+	outage    bool
+}
+
+// causeOf returns that of a device that needs attention. outage is in ascending order.
+func (r *roster) causeOf(i int32, outage []int32) cause {
+	e := &r.all[i]
+	_, inOutage := slices.BinarySearch(outage, i)
+	switch {
+	case e.attention != alerted:
+		return cause{attention: e.attention, reason: e.rare.problem.Reason}
+	case e.rare != nil && e.rare.gateway:
+		return cause{attention: alerted, gateway: i + 1}
+	case e.rare != nil && e.rare.cutOff && e.parent != 0:
+		return cause{attention: alerted, gateway: e.parent}
+	case inOutage:
+		return cause{attention: alerted, outage: true}
+	}
+	return cause{attention: alerted, reason: e.probe.Probe}
+}
+
+// causes groups the troubled among all devices, the worst first. All lists are in ascending order.
+func (r *roster) causes(troubled, outage, all []int32, admin bool) (found []DeviceCause) {
+	groups := map[cause][]int32{}
+	for _, i := range troubled {
+		c := r.causeOf(i, outage)
+		groups[c] = append(groups[c], i)
+	}
+	worst := slices.SortedFunc(maps.Keys(groups), func(a, b cause) int {
+		return cmp.Or(cmp.Compare(b.attention, a.attention), len(groups[b])-len(groups[a]), cmp.Compare(a.reason, b.reason),
+			cmp.Compare(b.gateway, a.gateway))
+	})
+	for _, c := range worst[:min(len(worst), maxCounted)] {
+		x := r.describeCause(c, groups[c], admin)
+		if x.Count >= fewestAlike {
+			x.Common = r.compare(groups[c], all, admin)
+		}
+		found = append(found, x)
+	}
+	return found
+}
+
+func (r *roster) describeCause(c cause, some []int32, admin bool) DeviceCause {
+	began := func(e *entry) int64 {
+		if e.attention != alerted {
+			return e.rare.problem.Since.Unix()
+		}
+		return e.Since
+	}
+	first := r.first(some, 3, func(e *entry) int64 { return -cmp.Or(began(e), r.at.Unix()) })
+	x := DeviceCause{
+		Attention: attentionNames[c.attention], Count: len(some), Since: timeOf(began(first[0])), First: r.row(first[0], admin),
+		Names: each(first, func(e *entry) string { return api.Shorten(e.name) }),
+	}
+	if c.gateway != 0 && r.all[c.gateway-1].visibleTo(admin) {
+		x.First = r.row(&r.all[c.gateway-1], admin)
+		x.Since = cmp.Or(x.First.Since, x.Since)
+	}
+	if c.attention != alerted {
+		x.Reason = c.reason
+		return x
+	}
+	probes := map[string]bool{}
+	for _, i := range some {
+		probes[r.all[i].probe.Probe] = true
+	}
+	x.Probes = slices.Sorted(maps.Keys(probes))[:min(len(probes), maxCounted)]
+	return x
+}

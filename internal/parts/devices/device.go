@@ -1,0 +1,244 @@
+package devices
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/parts/users"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+type deviceIn struct {
+	Device string `path:"device" json:"-" doc:"Its name, or its id if others have the same name: user:NAME, client:ID, zigbee:NAME or heard:NAME."`
+}
+
+// DeviceDetail is everything that is known about a device now.
+type DeviceDetail struct {
+	DeviceRow
+	Clients       []DeviceClient       `json:"clients" doc:"Its sessions, at most 20."`
+	Subscriptions []DeviceSubscription `json:"subscriptions" doc:"At most 100."`
+	Queue         []DeviceEvent        `json:"queue,omitempty" doc:"The first ten messages that wait for it. It needs the role operate."`
+	Discards      bool                 `json:"discards,omitempty" doc:"Messages do not wait for it, or it discards them when it connects."`
+
+	// The rest is for administrators.
+	Stored     bool               `json:"stored,omitempty" doc:"Its user is stored. This and the fields below are only for administrators."`
+	Roles      []string           `json:"roles,omitempty"`
+	Attributes map[string]string  `json:"attributes,omitempty"`
+	Settings   *users.DeviceLogin `json:"settings,omitempty" doc:"What it needs to connect, without the password, and what it may do."`
+	Denied     *DeviceDenials     `json:"denied,omitempty"`
+	Alert      *DeviceAlert       `json:"alert,omitempty" doc:"The stored probe that watches only this device."`
+	Watch      *DeviceWatch       `json:"watch,omitempty" doc:"The parameters of add-probe for such a probe, where watch-device does not apply."`
+	CanWatch   bool               `json:"can_watch,omitempty" doc:"Such a probe can be stored."`
+}
+
+// DeviceClient is a session of a device.
+type DeviceClient struct {
+	ClientID  string    `json:"client_id"`
+	Connected bool      `json:"connected"`
+	Since     time.Time `json:"since"`
+	Address   string    `json:"address,omitempty"`
+	Listener  string    `json:"listener,omitempty"`
+	Node      string    `json:"node,omitempty"`
+	Version   string    `json:"version,omitempty"`
+	Expiry    uint32    `json:"session_expiry" doc:"Seconds that the session is kept after the connection ends. 4294967295: forever."`
+	Queued    int       `json:"queued,omitempty"`
+	Discards  bool      `json:"discards,omitempty"`
+}
+
+// DeviceSubscription is a subscription of one of its clients.
+type DeviceSubscription struct {
+	ClientID string `json:"client_id"`
+	Filter   string `json:"filter"`
+	QoS      int    `json:"qos"`
+}
+
+const (
+	maxClients       = 20
+	maxSubscriptions = 100
+	maxWaiting       = 10
+)
+
+func errNoDevice(name string) error {
+	return api.NotFound("there is no device "+fault.Quote(name), "`myelin ctl device-list` lists them")
+}
+
+// find returns a device, and the roster that has it.
+func (a *API) find(ctx context.Context, s *api.Server, text string) (*roster, *entry, error) {
+	for _, fresh := range []bool{false, true} {
+		r, err := a.roster(ctx, s, fresh)
+		if err != nil {
+			return nil, nil, err
+		}
+		if e := r.find(text, isAdmin(ctx)); e != nil {
+			return r, e, nil
+		}
+		if !a.isNew(s.Broker(), r, text) {
+			break
+		}
+	}
+	return nil, nil, errNoDevice(text)
+}
+
+// isNew reports whether there is a user or a session that a roster lacks.
+func (a *API) isNew(b *broker.Broker, r *roster, text string) bool {
+	_, name, _ := strings.Cut(text, ":")
+	for _, name := range []string{name, text} {
+		if _, known := r.users[name]; !known && storedUser(a.table, name) != nil {
+			return true
+		}
+		if b == nil {
+			continue
+		}
+		if i, ok := b.Session(name); ok && i.Since.After(r.at.Add(-time.Second)) {
+			return true
+		}
+	}
+	return false
+}
+
+// members returns the device itself, or the first clients of a group.
+func (r *roster) members(e *entry) []*entry {
+	if e.group {
+		return r.first(e.children(), maxClients, sortKey("problems", false))
+	}
+	return []*entry{e}
+}
+
+func (a *API) device(ctx context.Context, s *api.Server, in *deviceIn) (DeviceDetail, error) {
+	r, e, err := a.find(ctx, s, in.Device)
+	if err != nil {
+		return DeviceDetail{}, err
+	}
+	role := api.SenderOf(ctx).Role
+	d := DeviceDetail{DeviceRow: r.row(e, role == api.Admin), Clients: []DeviceClient{}, Subscriptions: []DeviceSubscription{}}
+	a.describeWatched([]*DeviceRow{&d.DeviceRow})
+	d.Discards = e.ID != "" && !e.session
+	report := a.deviceReport(ctx, s, r, e)
+	for _, m := range r.members(e) {
+		if m.session {
+			d.addClient(s.Broker(), m.ID, report.Starts[m.ID].Clean, role >= api.Operate)
+		}
+	}
+	past := a.glance(ctx, r, e)
+	if d.Usual == 0 {
+		d.Usual = api.Seconds(past.usual.Round(time.Second))
+	}
+	if role != api.Admin {
+		return d, nil
+	}
+	if e.user != nil && a.users != nil {
+		if u := a.table.User(e.user.Name); u != nil { // the roster may be some seconds old
+			d.Stored, d.Roles, d.Attributes = true, u.Roles, accounts.Attributes(u)
+		}
+		if login, err := a.users.Login(e.user.Name); err == nil { // it may just have been removed
+			d.Settings = &login
+		}
+	}
+	d.Denied = a.denials(ctx, s, r, e, report)
+	a.addAlert(&d, e, past.topic)
+	return d, nil
+}
+
+func (d *DeviceDetail) addClient(b *broker.Broker, id string, startsClean, withQueue bool) {
+	i, ok := b.Session(id)
+	if !ok {
+		return
+	}
+	c := DeviceClient{
+		ClientID: id, Connected: i.Connected, Since: i.Since.UTC(), Address: i.Address, Listener: i.Listener, Node: i.Node,
+		Expiry: i.Expiry, Queued: i.Queued + i.Inflight, Discards: i.Expiry == 0 || startsClean,
+	}
+	if i.Connected {
+		c.Version = i.Version.String()
+	}
+	d.Discards = c.Discards && (d.Discards || len(d.Clients) == 0)
+	d.Clients = append(d.Clients, c)
+	_ = b.SubscriptionsOf(id, func(x broker.SubscriptionInfo) bool { // it fails if the session has just ended
+		if len(d.Subscriptions) < maxSubscriptions {
+			d.Subscriptions = append(d.Subscriptions, DeviceSubscription{id, api.Shorten(x.Filter), int(x.Options.QoS())})
+		}
+		return len(d.Subscriptions) < maxSubscriptions
+	})
+	if withQueue && i.Queued > 0 {
+		for _, m := range hidden.Get(b).Waiting(id, maxWaiting-len(d.Queue)) {
+			d.Queue = append(d.Queue, messageEvent(m.At, id, m.Message))
+		}
+	}
+}
+
+// Text returns the answer for a terminal.
+func (d DeviceDetail) Text() string {
+	var text strings.Builder
+	field := func(name string, values ...string) {
+		for _, value := range values {
+			if value != "" {
+				fmt.Fprintf(&text, "%-15s%s\n", name, phrase.Printable(value))
+				name = ""
+			}
+		}
+	}
+	at := func(word string, t time.Time) string {
+		if t.IsZero() {
+			return ""
+		}
+		return word + t.UTC().Format(time.RFC3339)
+	}
+	field("device", d.ID)
+	field("state", d.State+at(" since ", d.Since))
+	field("cause", d.Cause)
+	field("last seen", at("", d.LastSeen))
+	if d.Problem != nil {
+		field("problem", d.Problem.Text, d.Problem.Topic)
+	}
+	field("parent", d.Parent)
+	if d.Children > 0 {
+		field("children", fmt.Sprintf("%d of %d online", d.ChildrenOnline, d.Children))
+	}
+	field("user", d.User)
+	field("roles", strings.Join(d.Roles, ", "))
+	field("address", d.Address)
+	field("topic", d.Topic)
+	field("probe", d.Probe)
+	if d.Usual > 0 {
+		field("usual period", (time.Duration(d.Usual) * time.Second).String())
+	}
+	field("clients", each(d.Clients, func(c DeviceClient) string { return c.ClientID })...)
+	field("subscriptions", each(d.Subscriptions, func(x DeviceSubscription) string { return x.Filter })...)
+	if d.Discards {
+		field("waiting", "messages do not wait for it")
+	} else if d.Waiting > 0 {
+		field("waiting", phrase.Count(d.Waiting, "message"))
+	}
+	field("", each(d.Queue, func(m DeviceEvent) string { return at("", m.At) + "  " + m.Topic + "  " + m.Text })...)
+	if d.Settings != nil {
+		field("may publish", d.Settings.Publish...)
+		field("may subscribe", d.Settings.Subscribe...)
+		field("except", d.Settings.Except...)
+	}
+	if d.Denied != nil {
+		field("denied", each(d.Denied.Topics, func(x DeviceDenial) string { return x.Action + " " + x.Topic })...)
+	}
+	if d.Denied != nil && d.Stored {
+		field("to allow", each(d.Denied.Suggestions, func(x DeviceSuggestion) string {
+			return "myelin ctl user allow " + phrase.ShellWord(d.User) + " " + x.Action + " " + phrase.ShellWord(x.Filter)
+		})...)
+	}
+	if d.Settings != nil && d.Settings.Settings != "" {
+		text.WriteString("\n" + d.Settings.Settings)
+	}
+	return text.String()
+}
+
+func each[T any](all []T, text func(T) string) (texts []string) {
+	for _, x := range all {
+		texts = append(texts, text(x))
+	}
+	return texts
+}

@@ -1,0 +1,40 @@
+package devices
+
+import "github.com/myelin-mqtt/myelin/internal/server/api"
+
+// DeviceAlert is the stored probe of a device.
+type DeviceAlert struct {
+	Probe  string `json:"probe"`
+	Kind   string `json:"kind" doc:"online or silence."`
+	Silent int64  `json:"silent,omitempty" doc:"How long the device may be offline or silent, in seconds."`
+}
+
+// DeviceWatch has parameters of add-probe.
+type DeviceWatch struct {
+	Name      string `json:"name"`
+	Kind      string `json:"kind"`
+	Subscribe string `json:"subscribe"`
+	Device    string `json:"device"`
+}
+
+// addAlert adds the stored probe of a device, and how one is stored. topic is where the device sends most often, or "".
+func (a *API) addAlert(d *DeviceDetail, e *entry, topic string) {
+	if a.monitor == nil || a.monitor.Watchlist == nil || a.runningMonitor() == nil || e.source == fromProbe {
+		return
+	}
+	for _, p := range a.monitor.Watchlist.Probes.All() {
+		if p.Name == probeName(e) {
+			d.Alert = &DeviceAlert{p.Name, p.Kind, api.Seconds(p.Silent)}
+		}
+	}
+	if e.source == fromUser && a.monitor.CanWatch(e.name) {
+		d.CanWatch = true
+		return
+	}
+	if e.source == fromZigbee {
+		topic = e.rare.topic
+	}
+	if topic != "" && topic[0] != '$' {
+		d.Watch, d.CanWatch = &DeviceWatch{probeName(e), "silence", topic, e.name}, true
+	}
+}

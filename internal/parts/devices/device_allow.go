@@ -1,0 +1,151 @@
+package devices
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// DeviceDenials are what a device has tried lately, and what the access rules still forbid.
+type DeviceDenials struct {
+	Messages    uint64             `json:"messages,omitempty" doc:"The number of its messages that were denied lately."`
+	Topics      []DeviceDenial     `json:"topics"`
+	Suggestions []DeviceSuggestion `json:"suggestions,omitempty" doc:"Filters that cover the topics of an action, and none where another device sends."`
+}
+
+// DeviceDenial is a topic that was denied.
+type DeviceDenial struct {
+	api.Denied
+	Will bool `json:"will,omitempty" doc:"It is the topic of its last will, so the device cannot connect."`
+}
+
+// DeviceSuggestion has parameters for user-allow.
+type DeviceSuggestion struct {
+	Action string `json:"action"`
+	Filter string `json:"filter"`
+}
+
+// denials returns nil if nothing is denied.
+func (a *API) denials(ctx context.Context, s *api.Server, r *roster, e *entry, report deviceReport) *DeviceDenials {
+	d, wills := new(DeviceDenials), map[string]bool{}
+	for _, x := range report.Refusals {
+		_, will := refusalText(x.Reason, x.Text)
+		wills[will] = true
+	}
+	own, open := map[string]bool{}, map[string][]string{} // client identifiers; topics that no rule denies, by action
+	for _, x := range report.Denied {
+		own[x.ClientID] = true
+		if slices.ContainsFunc(d.Topics, func(o DeviceDenial) bool { return o.Action == x.Action && o.Topic == x.Topic }) {
+			continue
+		}
+		d.Topics = append(d.Topics, DeviceDenial{x, x.Action == "publish" && wills[x.Topic]})
+		if x.Rule == "no rule" {
+			open[x.Action] = append(open[x.Action], x.Topic)
+		}
+	}
+	if d.Topics == nil {
+		return nil
+	}
+	for _, m := range r.members(e) {
+		own[m.ID] = true
+		if m.rare != nil && m.rare.problem != nil && m.rare.problem.Reason == broker.DropDenied.String() {
+			d.Messages += m.rare.problem.Count
+		}
+	}
+	for _, action := range []string{"publish", "subscribe"} {
+		filter := branchOf(open[action], func(level string) bool { return level == e.name || own[level] })
+		if filter != "" && !a.othersSend(ctx, s.Broker(), r, e, own, filter) {
+			d.Suggestions = append(d.Suggestions, DeviceSuggestion{action, filter})
+		}
+	}
+	return d
+}
+
+// branchOf returns a filter for the common levels of several topics. For a single topic it has the levels up to the one
+// that names the device. It returns "" if there are no such levels.
+func branchOf(topics []string, isName func(level string) bool) string {
+	if len(topics) == 0 {
+		return ""
+	}
+	levels := strings.Split(topics[0], "/")
+	for _, t := range topics[1:] {
+		other, n := strings.Split(t, "/"), 0
+		for n < min(len(levels), len(other)) && levels[n] == other[n] {
+			n++
+		}
+		levels = levels[:n]
+	}
+	if i := slices.IndexFunc(levels, topic.HasWildcard); i >= 0 {
+		levels = levels[:i]
+	}
+	if len(topics) == 1 {
+		levels = levels[:slices.IndexFunc(levels, func(l string) bool { return l != "" && isName(l) })+1]
+	}
+	// A rule reads % as the beginning of a placeholder.
+	branch := strings.Join(levels, "/")
+	if strings.Trim(branch, "/") == "" || branch[0] == '$' || strings.Contains(branch, "%") {
+		return ""
+	}
+	return branch + "/#"
+}
+
+const (
+	// othersPast is how far back the history is asked who sends to a branch.
+	othersPast = 7 * 24 * time.Hour
+	// maxAskedUsers limits the users of each role whose rights are compared with a branch.
+	maxAskedUsers = 200
+)
+
+// othersSend reports whether other clients than own send to a branch, or other users have their topics there. If it
+// cannot find out, it says that they do.
+func (a *API) othersSend(ctx context.Context, b *broker.Broker, r *roster, e *entry, own map[string]bool, filter string) bool {
+	for _, x := range b.RecentActivity().Activities {
+		if x.Kind == broker.MessagePublished && x.ClientID != "" && !own[x.ClientID] && topic.Match(filter, x.Topic) {
+			return true
+		}
+	}
+	if a.othersOwn(r, e, filter) {
+		return true
+	}
+	h, now, found := a.recorded(), time.Now(), false
+	if h == nil {
+		return false
+	}
+	ctx, cancel := context.WithTimeout(ctx, shortRead)
+	defer cancel()
+	q := recorder.Query{Filter: filter, From: now.Add(-othersPast).UnixMilli(), To: now.UnixMilli()}
+	err := h.Read(ctx, q, func(m *recorder.Record) bool {
+		found = m.Client != "" && !own[m.Client]
+		return !found
+	})
+	return found || err != nil
+}
+
+// othersOwn reports whether the rules give another user topics in a branch. Those that may publish anywhere do not
+// count.
+func (a *API) othersOwn(r *roster, e *entry, filter string) bool {
+	if a.users == nil || a.users.Accounts == nil {
+		return false
+	}
+	levels, asked := strings.Split(filter, "/"), map[string]int{}
+	for i := range r.all {
+		o := &r.all[i]
+		if o.source != fromUser || o.name == e.User || o.name == e.name ||
+			asked[o.role()] >= maxAskedUsers && !slices.Contains(levels, o.name) {
+			continue
+		}
+		asked[o.role()]++
+		for _, f := range a.users.Accounts.TopicsOf(o.user).Publish {
+			if f != "#" && topic.Overlap(f, filter) {
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,419 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// source says what a device is.
+type source uint8
+
+const (
+	fromUser source = iota
+	fromClient
+	fromZigbee
+	fromProbe
+	dropped // an earlier client identifier of a user
+)
+
+var sourceNames = [...]string{"user", "client", "zigbee", "heard", ""}
+
+type state uint8
+
+const (
+	offline state = iota
+	online
+	heard
+	silent
+	refused
+	never
+	unknown
+)
+
+var stateNames = [...]string{"offline", "online", "heard", "silent", "refused", "never", "unknown"}
+
+// attention is why a device needs it. The higher one counts.
+type attention uint8
+
+const (
+	denied attention = iota + 1
+	unstable
+	lost
+	cannotConnect
+	alerted
+)
+
+var attentionNames = [...]string{"", "denied", "unstable", "lost", "refused", "alert"}
+
+// entry is a device, or a group of clients. There may be a million, so what few of them have is in rare.
+type entry struct {
+	snapshot.Client // its session or its last connection; Since is when its state began
+
+	name     string
+	cause    string         // why it went offline
+	user     *identity.User // nil unless it is stored
+	probe    *watcher       // nil: none watches it
+	rare     *rare          // see more
+	lastSeen int64          // in Unix seconds
+	began    int64          // its connection, if it has one
+	parent   int32          // its index, plus 1
+
+	source    source
+	state     state
+	attention attention
+	worst     attention // of it and its children
+	group     bool
+	session   bool
+}
+
+type rare struct {
+	problem  *DeviceProblem
+	topic    string
+	children []int32
+	gateway  bool
+	cutOff   bool // its gateway is offline
+}
+
+func (e *entry) more() *rare {
+	if e.rare == nil {
+		e.rare = new(rare)
+	}
+	return e.rare
+}
+
+func (e *entry) children() []int32 {
+	if e.rare == nil {
+		return nil
+	}
+	return e.rare.children
+}
+
+func (e *entry) id() string { return sourceNames[e.source] + ":" + e.name }
+
+func (e *entry) isOnline() bool { return e.state == online || e.state == heard }
+
+// visibleTo reports whether a caller may know of the device. Only administrators can list the stored users.
+func (e *entry) visibleTo(admin bool) bool {
+	return e.source != dropped && (admin || e.source != fromUser || e.group || e.ID != "" || e.probe != nil)
+}
+
+// roster has all devices at one moment. It does not change after join has returned it.
+type roster struct {
+	at         time.Time
+	all        []entry
+	users      map[string]int32 // indices, by name
+	others     map[string]int32 // of the devices behind zigbee2mqtt, and of those that only probes know, by id
+	clients    map[string]int32 // by client identifier; nil until client needs it
+	incomplete string           // why it may lack something
+
+	summaries [2]func() summary // for others, and for administrators
+}
+
+func (r *roster) add(e entry) int32 {
+	r.all = append(r.all, e)
+	return int32(len(r.all) - 1)
+}
+
+func (r *roster) adopt(parent, child int32) {
+	x := r.all[parent].more()
+	x.children, r.all[child].parent = append(x.children, child), parent+1
+}
+
+// client returns the index of the device that has a client identifier, or -1. Only join may call it.
+func (r *roster) client(id string) int32 {
+	if r.clients == nil {
+		r.clients = make(map[string]int32, len(r.all))
+		for i := range r.all {
+			if e := &r.all[i]; e.ID != "" && e.source != dropped {
+				r.clients[e.ID] = int32(i)
+			}
+		}
+	}
+	if i, ok := r.clients[id]; ok {
+		return i
+	}
+	return -1
+}
+
+// find returns the device with an id, or else with a name. The identifier of a client finds its user, and the name of a
+// user that is not stored finds one of its clients.
+func (r *roster) find(text string, admin bool) *entry {
+	kind, name, _ := strings.Cut(text, ":")
+	for _, x := range [][2]string{{kind, name}, {"user", text}, {"client", text}, {"zigbee", text}, {"heard", text}} {
+		if i := r.lookUp(x[0], x[1]); i >= 0 && r.all[i].visibleTo(admin) {
+			return &r.all[i]
+		}
+	}
+	return nil
+}
+
+func (r *roster) lookUp(kind, name string) int32 {
+	if i, ok := r.others[kind+":"+name]; ok {
+		return i
+	}
+	if i, ok := r.users[name]; ok && kind == "user" {
+		return i
+	}
+	for i := 0; i < len(r.all) && name != "" && (kind == "client" || kind == "user"); i++ {
+		switch e := &r.all[i]; {
+		case kind == "client" && e.ID == name && e.source == dropped:
+			return r.users[e.User]
+		case kind == "client" && e.ID == name, kind == "user" && e.User == name:
+			return int32(i)
+		}
+	}
+	return -1
+}
+
+// joined shares a roster among requests. The zero value is ready.
+type joined struct {
+	mu     sync.Mutex // held while a roster is made; guards the fields below
+	roster *roster
+	until  time.Time
+	timer  *time.Timer // frees the memory
+	zigbee zigbeeMemory
+	nodes  map[string]*otherNode
+}
+
+// A large roster is used for restOfRoster times as long as it took to make, so that any number of open pages takes
+// little of the broker's time.
+const (
+	smallRoster  = 2000
+	restOfRoster = 50
+	lifeOfRoster = 30 * time.Second
+)
+
+func (j *joined) forget() {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.roster, j.zigbee = nil, zigbeeMemory{}
+	if j.timer != nil {
+		j.timer.Stop()
+	}
+}
+
+// roster returns all devices. Unless it has to be fresh, a large one may be some seconds old.
+func (a *API) roster(ctx context.Context, s *api.Server, fresh bool) (*roster, error) {
+	if a.visits != nil {
+		select {
+		case <-a.visits.loaded:
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+	j := &a.joined
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.timer == nil {
+		j.timer = time.AfterFunc(lifeOfRoster, j.forget)
+	}
+	defer j.timer.Reset(lifeOfRoster)
+	if fresh || j.roster == nil || len(j.roster.all) < smallRoster || time.Now().After(j.until) {
+		ctx := context.WithoutCancel(ctx) // others wait for it, too
+		reports, incomplete := a.reports(ctx, s)
+		begun := time.Now()
+		j.roster = nil // its memory can be used again
+		j.roster = a.join(ctx, s, reports)
+		j.roster.incomplete, j.until = incomplete, time.Now().Add(min(restOfRoster*time.Since(begun), lifeOfRoster))
+	}
+	return j.roster, nil
+}
+
+// join makes a roster. The order of its steps matters: each adds to what those before it know.
+func (a *API) join(ctx context.Context, s *api.Server, reports []nodeReport) *roster {
+	r := &roster{at: time.Now(), others: map[string]int32{}}
+	if s.Broker() != nil {
+		gateway := a.addClients(r, s)
+		addReports(r, reports)
+		a.addZigbee(ctx, r, s.Broker(), gateway)
+	}
+	a.addProbes(r, s.Broker())
+	for i := range r.all {
+		e := &r.all[i]
+		e.worst = max(e.worst, e.attention)
+		if e.parent != 0 {
+			r.all[e.parent-1].worst = max(r.all[e.parent-1].worst, e.attention)
+		}
+	}
+	r.clients = nil
+	for i := range r.summaries {
+		r.summaries[i] = sync.OnceValue(func() summary { return r.summarize(i == 1) })
+	}
+	return r
+}
+
+// addClients adds the sessions, the clients that have left, and the stored users. It returns the client identifier of
+// zigbee2mqtt, if that is known.
+func (a *API) addClients(r *roster, s *api.Server) (gateway string) {
+	var left map[string]*visit
+	if a.visits != nil {
+		left = a.visits.copy()
+	}
+	var lastGateway *visit
+	size := hidden.Get(s.Broker()).CountSessions()
+	for _, v := range left {
+		if v.Gateway && v.follows(lastGateway) {
+			lastGateway, gateway = v, v.Client
+		}
+		if v.Ended != 0 {
+			size++
+		}
+	}
+	users := 0
+	if a.table != nil {
+		users = a.table.CountUsers()
+	}
+	r.all, r.users = make([]entry, 0, max(size, users)+size/64+64), make(map[string]int32, users)
+	j := clientJoin{roster: r, table: a.table, several: map[string][]int32{}, visits: map[int32]*visit{}}
+	hidden.Get(s.Broker()).EachClient(func(c *snapshot.Client) {
+		if v := left[c.ID]; v != nil {
+			delete(left, c.ID)
+			j.addSession(c, v)
+		} else if !ownclient.Is(c.ID) {
+			j.addSession(c, nil)
+		}
+	})
+	for _, v := range left {
+		j.addVisit(v)
+	}
+	for name, some := range j.several {
+		j.settle(name, some)
+	}
+	if len(r.users) < users {
+		for u := range a.table.Users {
+			if _, has := r.users[u.Name]; !has {
+				r.users[u.Name] = r.add(entry{name: u.Name, user: u, state: never})
+			}
+		}
+	}
+	return gateway
+}
+
+// clientJoin gives clients to their users.
+type clientJoin struct {
+	*roster
+	table   *identity.Table
+	several map[string][]int32 // the clients of the users that have more than one
+	visits  map[int32]*visit   // of the entries that have no session
+}
+
+// addSession adds a session. last may be nil.
+func (j *clientJoin) addSession(c *snapshot.Client, last *visit) {
+	e := entry{Client: *c, session: true}
+	switch {
+	case c.Connected:
+		e.state, e.began = online, c.Since
+	case last != nil && last.Ended != 0:
+		e.User, e.Address, e.Since, e.cause = cmp.Or(c.User, last.User), last.Address, last.Ended/1000, last.Cause
+	}
+	if !c.Connected {
+		e.lastSeen = e.Since
+	}
+	j.addClient(e, storedUser(j.table, e.User))
+}
+
+// addVisit adds a client that has no session.
+func (j *clientJoin) addVisit(v *visit) {
+	u := storedUser(j.table, v.User)
+	switch {
+	case v.Ended == 0, v.UserID != 0 && (u == nil || u.ID != v.UserID):
+		return
+	case u == nil && !v.Gateway && !j.staysListed(v):
+		return
+	}
+	c := snapshot.Client{ID: v.Client, User: v.User, Address: v.Address, Since: v.Ended / 1000}
+	j.visits[j.addClient(entry{Client: c, cause: v.Cause, lastSeen: c.Since}, u)] = v
+}
+
+// staysListed reports whether a client without a session is a device by itself.
+func (j *clientJoin) staysListed(v *visit) bool {
+	return v.Steady && j.at.Sub(time.UnixMilli(v.Ended)) < store.KeepOffline
+}
+
+func (j *clientJoin) addClient(e entry, u *identity.User) int32 {
+	if u == nil {
+		e.name, e.source = e.ID, fromClient
+		return j.add(e)
+	}
+	e.name, e.user = u.Name, u
+	i := j.add(e)
+	first, has := j.users[u.Name]
+	switch {
+	case !has:
+		j.users[u.Name] = i
+	case j.several[u.Name] == nil:
+		j.several[u.Name] = []int32{first, i}
+	default:
+		j.several[u.Name] = append(j.several[u.Name], i)
+	}
+	return i
+}
+
+// A device that changes its client identifier has two connections until the broker notices the end of the first. So a
+// client that has left only counts as a further device if it was there for long beside another, or if the user has
+// many.
+const (
+	longOverlap  = 10 * time.Minute
+	manySessions = 3
+)
+
+// settle makes one device of the clients of a user, or a group.
+func (j *clientJoin) settle(user string, some []int32) {
+	span := func(i int32) (from, to int64) {
+		if v := j.visits[i]; v != nil {
+			return v.Began, v.Ended
+		} else if j.all[i].Connected {
+			return j.all[i].Since * 1000, j.at.UnixMilli() + 1
+		}
+		return j.all[i].Since * 1000, j.all[i].Since * 1000
+	}
+	sessions, latest := 0, some[0]
+	for _, i := range some {
+		if j.all[i].session {
+			sessions++
+		}
+		from, to := span(i)
+		if bestFrom, bestTo := span(latest); cmp.Or(cmp.Compare(to, bestTo), cmp.Compare(bestFrom, from)) > 0 {
+			latest = i
+		}
+	}
+	latestFrom, _ := span(latest)
+	some = slices.DeleteFunc(some, func(i int32) bool {
+		v := j.visits[i]
+		if v == nil || i == latest && sessions == 0 {
+			return false
+		}
+		beside := i != latest && v.Ended-max(v.Began, latestFrom) >= longOverlap.Milliseconds()
+		if j.staysListed(v) && (beside || sessions >= manySessions) {
+			return false
+		}
+		j.all[i].source = dropped
+		return true
+	})
+	if len(some) == 1 {
+		j.users[user] = some[0]
+		return
+	}
+	group := j.add(entry{name: user, user: j.all[latest].user, group: true})
+	j.users[user] = group
+	for _, i := range some {
+		j.adopt(group, i)
+		g, e := &j.all[group], &j.all[i]
+		e.name, e.source = e.ID, fromClient
+		g.User, g.Waiting, g.Messages, g.lastSeen = user, g.Waiting+e.Waiting, g.Messages+e.Messages, max(g.lastSeen, e.lastSeen)
+		if e.Connected {
+			g.state = online
+		}
+	}
+}

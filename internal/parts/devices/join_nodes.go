@@ -1,0 +1,198 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/hidden"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// All nodes of a cluster have the same sessions and users. Each knows only its own visits, refusals and losses, and the
+// node that answers asks the others for theirs.
+
+// nodeReport is what only one node knows. It travels as JSON, so the names of its fields must stay.
+type nodeReport struct {
+	Trouble  []api.Trouble
+	Messages map[string]uint64 // of its busiest clients; only in a cluster
+	Visits   []*visit
+	Noted    int64 // the cursor for further visits
+}
+
+// deviceReport is the same for the page of one device.
+type deviceReport struct {
+	Denied   []api.Denied
+	Refusals []api.End
+	Starts   map[string]start // by client identifier
+}
+
+// start is the last CONNECT of a client.
+type start struct {
+	At    time.Time
+	Clean bool
+}
+
+// otherNode is what this node remembers of another.
+type otherNode struct {
+	noted int64
+	retry time.Time // it has not answered, and is not asked until then
+}
+
+const (
+	nodePath, devicePath = "/devices/of-node", "/devices/at-node"
+
+	nodeWait, nodeRest = 2 * time.Second, 10 * time.Second
+	visitsAtOnce       = 20_000
+	busiestClients     = 1000
+)
+
+func (a *API) routeForNodes(s *api.Server) {
+	if s.Broker() == nil {
+		return
+	}
+	s.HandleForNodes("GET "+nodePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		x := ownReport(s)
+		x.Noted, _ = strconv.ParseInt(r.FormValue("after"), 10, 64) // 0 asks for all
+		if a.visits != nil {
+			x.Visits = a.visits.endedAfter(x.Noted, visitsAtOnce)
+		}
+		if len(x.Visits) > 0 {
+			x.Noted = x.Visits[len(x.Visits)-1].noted
+		}
+		api.SendJSON(w, r, x)
+	}))
+	s.HandleForNodes("GET "+devicePath, api.Read, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		api.SendJSON(w, r, ownDeviceReport(r.Context(), s, r.URL.Query()))
+	}))
+}
+
+func ownReport(s *api.Server) (x nodeReport) {
+	x.Trouble = slices.DeleteFunc(s.Trouble(), func(t api.Trouble) bool { // the rules may have changed since
+		return isDenial(t) && s.Explain(api.AccessQuestion{Publish: true, Topic: t.Text, User: t.User, ClientID: t.ClientID}).Allowed
+	})
+	if len(s.OtherNodes()) == 0 {
+		return x
+	}
+	top := api.TopN[api.ListCursor]{N: busiestClients, Compare: api.ListCursor.Compare}
+	s.Broker().ClientMessages(func(id string, in, _ uint64) { top.Add(api.ListCursor{Key: int64(in), ID: id}) })
+	x.Messages = map[string]uint64{}
+	for _, c := range top.Sorted() {
+		x.Messages[c.ID] = uint64(c.Key)
+	}
+	return x
+}
+
+// reports returns those of all nodes, and takes over their visits. The caller holds joined.mu.
+func (a *API) reports(ctx context.Context, s *api.Server) (all []nodeReport, incomplete string) {
+	if s.Broker() == nil {
+		return nil, ""
+	}
+	names := s.OtherNodes()
+	all = make([]nodeReport, len(names))
+	if a.joined.nodes == nil {
+		a.joined.nodes = map[string]*otherNode{}
+	}
+	var wg sync.WaitGroup
+	var missing []string
+	failed := make([]bool, len(names))
+	for i, name := range names {
+		n := cmp.Or(a.joined.nodes[name], new(otherNode))
+		a.joined.nodes[name] = n
+		if time.Now().After(n.retry) {
+			wg.Go(func() { all[i], failed[i] = a.askNode(ctx, s, name, n) })
+		} else {
+			missing = append(missing, name)
+		}
+	}
+	wg.Wait()
+	for i, name := range names {
+		if failed[i] {
+			missing = append(missing, name)
+		}
+	}
+	if slices.Contains(failed, true) && a.visits != nil {
+		a.visits.readPresence(s.Broker())
+	}
+	if missing != nil {
+		slices.Sort(missing)
+		incomplete = "there is no answer from " + strings.Join(missing, ", ") + ", so problems of the devices there may be missing"
+	}
+	return append(all, ownReport(s)), incomplete
+}
+
+func (a *API) askNode(ctx context.Context, s *api.Server, name string, n *otherNode) (_ nodeReport, failed bool) {
+	for {
+		var x nodeReport
+		if s.AskNode(ctx, name, fmt.Sprint(nodePath, "?after=", n.noted), nodeWait, &x) != nil {
+			n.retry = time.Now().Add(nodeRest)
+			return nodeReport{}, true
+		}
+		if a.visits != nil {
+			a.visits.learn(x.Visits, false)
+		}
+		n.noted = x.Noted
+		if len(x.Visits) < visitsAtOnce {
+			return x, false
+		}
+	}
+}
+
+// ownDeviceReport describes a user, or only one of its clients, and some sessions.
+func ownDeviceReport(ctx context.Context, s *api.Server, question url.Values) deviceReport {
+	x, user, client := deviceReport{Starts: map[string]start{}}, question.Get("user"), question.Get("client")
+	for _, id := range question["session"] {
+		at, clean := hidden.Get(s.Broker()).LastStart(id)
+		x.Starts[id] = start{at, clean}
+	}
+	if isAdmin(ctx) && user != "" {
+		x.Denied = slices.DeleteFunc(s.Denied(ctx, user), func(d api.Denied) bool { return client != "" && d.ClientID != client })
+	}
+	x.Refusals = slices.DeleteFunc(s.Ends(client), func(e api.End) bool { return !e.Refused || client == "" && e.User != user })
+	return x
+}
+
+// deviceReport joins those of all nodes that answer.
+func (a *API) deviceReport(ctx context.Context, s *api.Server, r *roster, e *entry) deviceReport {
+	if e.source != fromUser && e.source != fromClient {
+		return deviceReport{}
+	}
+	question := url.Values{"user": {e.name}}
+	if e.source == fromClient {
+		question = url.Values{"user": {e.User}, "client": {e.name}}
+	}
+	for _, m := range r.members(e) {
+		question.Add("session", m.ID)
+	}
+	path := devicePath + "?" + question.Encode()
+	a.joined.mu.Lock()
+	names := slices.DeleteFunc(slices.Clone(s.OtherNodes()), func(name string) bool {
+		return a.joined.nodes[name] != nil && time.Now().Before(a.joined.nodes[name].retry)
+	})
+	a.joined.mu.Unlock()
+	others := make([]deviceReport, len(names))
+	var wg sync.WaitGroup
+	for i, name := range names {
+		wg.Go(func() { _ = s.AskNode(ctx, name, path, nodeWait, &others[i]) }) // the list says which node is missing
+	}
+	wg.Wait()
+	all := ownDeviceReport(ctx, s, question)
+	for _, x := range others {
+		for id, last := range x.Starts {
+			if last.At.After(all.Starts[id].At) {
+				all.Starts[id] = last
+			}
+		}
+		all.Denied, all.Refusals = append(all.Denied, x.Denied...), append(all.Refusals, x.Refusals...)
+	}
+	slices.SortFunc(all.Denied, func(a, b api.Denied) int { return cmp.Or(b.Last.Compare(a.Last), cmp.Compare(a.Topic, b.Topic)) })
+	slices.SortFunc(all.Refusals, func(a, b api.End) int { return b.At.Compare(a.At) })
+	return all
+}

@@ -1,0 +1,302 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"math"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+type listIn struct {
+	Match  string `query:"match" doc:"Only those with this text in their name, client identifier, user, address, role or an attribute such as site=north, ignoring case."`
+	Show   string `query:"show" def:"all" enum:"all,attention,online,offline" doc:"Only those that need attention, are online or heard, or are neither."`
+	Sort   string `query:"sort" def:"problems" enum:"problems,name,last_seen,waiting,messages" doc:"Order. Times and numbers are sorted from the highest."`
+	Parent string `query:"parent" doc:"Only the clients of this user, or the devices behind this gateway."`
+	Role   string `query:"role" doc:"Only those with this role. It needs the role admin."`
+	Probe  string `query:"probe" doc:"Only those that this probe watches; * matches any part of a name."`
+	From   string `query:"from" doc:"Only those that have gone offline or silent at this time or later, such as 2026-12-20T08:00:00Z."`
+	To     string `query:"to" doc:"Only those that have done so at this time or earlier."`
+	Flat   bool   `query:"flat" doc:"List each device by itself. Otherwise, unless devices are selected, up to three children follow their parent."`
+	Values bool   `query:"values" doc:"Add the latest values and the last 24 hours of each device. This reads the history."`
+	Limit  int    `query:"limit" def:"50" doc:"Maximum number, 1 to 1000."`
+	Offset int    `query:"offset" doc:"Number of rows to skip. A cursor replaces it."`
+	Cursor string `query:"cursor" doc:"Start of the page: the value of next in the previous page."`
+}
+
+// Check implements the check of api.Op.
+func (in *listIn) Check() error {
+	if in.Offset < 0 {
+		return api.BadRequest("offset: must not be negative", "")
+	}
+	return api.Paging{Limit: in.Limit}.Check()
+}
+
+// DeviceList is a page of the list of devices.
+type DeviceList struct {
+	api.Page[DeviceRow]
+	Offset int          `json:"offset" doc:"Number of rows before this page."`
+	Total  int          `json:"total" doc:"Number of rows of all pages, without children that follow their parents."`
+	Counts DeviceCounts `json:"counts" doc:"Of the selected devices, whatever show is."`
+	summary
+	Incomplete string `json:"incomplete,omitempty" doc:"Why something may be missing."`
+}
+
+// DeviceCounts are numbers of devices.
+type DeviceCounts struct {
+	All       int `json:"all"`
+	Attention int `json:"attention"`
+	Online    int `json:"online" doc:"With those that are heard."`
+	Offline   int `json:"offline" doc:"All others."`
+}
+
+func (c *DeviceCounts) add(e *entry) {
+	c.All++
+	if e.attention != 0 {
+		c.Attention++
+	}
+	if e.isOnline() {
+		c.Online++
+	} else {
+		c.Offline++
+	}
+}
+
+// Note returns a remark about the list, or "".
+func (l DeviceList) Note() string {
+	if l.Outage == nil {
+		return l.Incomplete
+	}
+	return strings.TrimSuffix(l.Outage.sentence()+"; "+l.Incomplete, "; ")
+}
+
+// place is the position of a device in a sorted list, and in JSON a cursor.
+type place struct {
+	Key    int64  `json:"k"` // descending
+	Name   string `json:"n"`
+	Source source `json:"s"`
+	index  int32
+}
+
+func (p place) compare(o place) int {
+	if p.Key != o.Key {
+		return cmp.Compare(o.Key, p.Key)
+	}
+	return cmp.Or(strings.Compare(p.Name, o.Name), cmp.Compare(p.Source, o.Source))
+}
+
+// sortKey returns the function for place.Key. In a nested list a parent has the problems of its children.
+func sortKey(order string, nested bool) func(*entry) int64 {
+	switch order {
+	case "name":
+		return func(*entry) int64 { return 0 }
+	case "waiting":
+		return func(e *entry) int64 { return int64(e.Waiting) }
+	case "messages":
+		return func(e *entry) int64 { return int64(e.Messages) }
+	case "last_seen":
+		return func(e *entry) int64 {
+			if e.state == online {
+				return math.MaxInt32 << 8
+			}
+			return e.lastSeen
+		}
+	}
+	return func(e *entry) int64 {
+		why := e.attention
+		if nested {
+			why = e.worst
+		}
+		if e.isOnline() {
+			return 2 * int64(why)
+		}
+		return 2*int64(why) + 1
+	}
+}
+
+// selection is what the parameters of a list select, apart from show.
+type selection struct {
+	*listIn
+	admin    bool
+	match    string // in lower case
+	parent   int32  // as in entry
+	from, to int64
+}
+
+func (in *listIn) selection(r *roster, admin bool) (selection, error) {
+	from, err1 := api.ReadTime("from", in.From, time.Unix(0, 0))
+	to, err2 := api.ReadTime("to", in.To, time.Unix(math.MaxInt32<<4, 0))
+	s := selection{listIn: in, admin: admin, match: strings.ToLower(in.Match), from: from.Unix(), to: to.Unix()}
+	if in.Role != "" && !admin {
+		return s, api.Problem{Status: http.StatusForbidden, Detail: "role: only administrators see the roles of devices"}
+	}
+	if in.Parent != "" {
+		e := r.find(in.Parent, admin)
+		if e == nil {
+			return s, errNoDevice(in.Parent)
+		}
+		s.parent = -1
+		if children := e.children(); children != nil {
+			s.parent = r.all[children[0]].parent
+		}
+	}
+	return s, cmp.Or(err1, err2)
+}
+
+// selectsAll reports whether no parameter selects devices.
+func (in *listIn) selectsAll() bool { return in.Match+in.Parent+in.Role+in.Probe+in.From+in.To == "" }
+
+func (s *selection) has(e *entry) bool {
+	return (s.parent == 0 || e.parent == s.parent) &&
+		(s.From == "" && s.To == "" || e.hasLeft() && s.from <= e.Since && e.Since <= s.to) &&
+		(s.Role == "" || e.user != nil && slices.Contains(e.user.Roles, s.Role)) &&
+		(s.Probe == "" || e.probe != nil && alert.Like(s.Probe, e.probe.Probe)) &&
+		(s.match == "" || s.matches(e))
+}
+
+// hasLeft reports whether Since is when the device went offline or silent.
+func (e *entry) hasLeft() bool { return (e.state == offline || e.state == silent) && e.Since != 0 }
+
+func (s *selection) matches(e *entry) bool {
+	has := func(text string) bool { return containsLower(text, s.match) }
+	if has(e.name) || e.source == fromUser && has(e.ID) || e.source == fromClient && has(e.User) || has(e.Address) {
+		return true
+	}
+	if e.user == nil || !s.admin {
+		return false
+	}
+	name, value, isPair := strings.Cut(s.match, "=")
+	for _, x := range e.user.Attributes {
+		if isPair && strings.EqualFold(x.Name, name) && strings.EqualFold(x.Value, value) || !isPair && has(x.Value) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(e.user.Roles, has)
+}
+
+// containsLower reports whether a text in lower case contains part. It copies only texts beyond ASCII.
+func containsLower(text, part string) bool {
+	var lower [64]byte
+	if len(text) > len(lower) {
+		return strings.Contains(strings.ToLower(text), part)
+	}
+	for i := range len(text) {
+		c := text[i]
+		if c >= utf8.RuneSelf {
+			return strings.Contains(strings.ToLower(text), part)
+		} else if 'A' <= c && c <= 'Z' {
+			c += 'a' - 'A'
+		}
+		lower[i] = c
+	}
+	return strings.Contains(string(lower[:len(text)]), part)
+}
+
+func (in *listIn) shows(e *entry) bool {
+	switch in.Show {
+	case "attention":
+		return e.attention != 0
+	case "online":
+		return e.isOnline()
+	case "offline":
+		return !e.isOnline()
+	}
+	return true
+}
+
+// shownChildren is how many children follow their parent.
+const shownChildren = 3
+
+func (a *API) list(ctx context.Context, s *api.Server, in *listIn) (DeviceList, error) {
+	r, err := a.roster(ctx, s, false)
+	if err != nil {
+		return DeviceList{}, err
+	}
+	admin := isAdmin(ctx)
+	list, entries, err := r.list(in, admin)
+	if err != nil {
+		return list, err
+	}
+	var watched []*DeviceRow
+	for i, e := range entries {
+		if e.source == fromProbe {
+			watched = append(watched, &list.Items[i])
+		}
+	}
+	a.describeWatched(watched)
+	if in.Values {
+		var why string
+		why, err = a.addValues(ctx, s, r, entries, list.Items)
+		list.Incomplete = cmp.Or(list.Incomplete, why)
+	}
+	return list, err
+}
+
+// list returns a page, and the entries of its rows.
+func (r *roster) list(in *listIn, admin bool) (list DeviceList, entries []*entry, _ error) {
+	chosen, err := in.selection(r, admin)
+	behind, wrong := api.ParseCursor[place](in.Cursor)
+	if err := cmp.Or(err, wrong); err != nil {
+		return list, nil, err
+	}
+	all, skip := in.selectsAll(), min(in.Offset, len(r.all))
+	if in.Cursor != "" {
+		skip = 0
+	}
+	nested := all && in.Show == "all" && !in.Flat
+	key, top := sortKey(in.Sort, nested), api.TopN[place]{N: skip + in.Limit, Compare: place.compare}
+	for i := range r.all {
+		e := &r.all[i]
+		if !e.visibleTo(admin) || !all && !chosen.has(e) {
+			continue
+		}
+		if !e.group {
+			list.Counts.add(e)
+		}
+		if nested && e.parent != 0 || !nested && (e.group || !in.shows(e)) {
+			continue
+		}
+		list.Total++
+		if p := (place{key(e), e.name, e.source, int32(i)}); in.Cursor == "" || p.compare(behind) > 0 {
+			top.Add(p)
+		} else {
+			list.Offset++
+		}
+	}
+	page := top.Sorted()
+	skip = min(skip, len(page))
+	page, list.Offset = page[skip:], list.Offset+skip
+	if list.Offset+len(page) < list.Total {
+		list.Next = api.FormatCursor(page[len(page)-1])
+	}
+	add := func(e *entry) { entries, list.Items = append(entries, e), append(list.Items, r.row(e, admin)) }
+	for _, p := range page {
+		add(&r.all[p.index])
+		if children := r.all[p.index].children(); nested && children != nil {
+			for _, c := range r.first(children, shownChildren, key) {
+				add(c)
+			}
+			list.Items[len(list.Items)-1].More = max(0, len(children)-shownChildren)
+		}
+	}
+	list.summary, list.Incomplete = r.summary(admin), r.incomplete
+	return list, entries, nil
+}
+
+// first returns the first n of some devices.
+func (r *roster) first(some []int32, n int, key func(*entry) int64) (all []*entry) {
+	top := api.TopN[place]{N: n, Compare: place.compare}
+	for _, i := range some {
+		top.Add(place{key(&r.all[i]), r.all[i].name, r.all[i].source, i})
+	}
+	for _, p := range top.Sorted() {
+		all = append(all, &r.all[p.index])
+	}
+	return all
+}

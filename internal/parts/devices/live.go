@@ -1,0 +1,145 @@
+package devices
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/packet"
+)
+
+// Without a history, the values of a device come from its retained messages, and from those that it sends while its
+// page is open.
+
+const (
+	liveFor      = 2 * time.Minute // after the last request
+	liveDevices  = 32              // client identifiers and topics
+	liveMessages = 50              // of each
+	liveBytes    = 4 << 10         // of each message
+	maxRetained  = 50              // messages of a device
+)
+
+// live keeps the latest messages of a few devices. The zero value is ready, and does not observe the broker.
+type live struct {
+	wanted atomic.Pointer[liveKeys] // the observer reads it without the lock
+
+	mu    sync.Mutex // guards the fields below, and each liveFeed
+	stop  func()     // nil: it does not observe
+	timer *time.Timer
+}
+
+type liveKeys struct{ clients, topics map[string]*liveFeed }
+
+type liveFeed struct {
+	asked    time.Time
+	messages []recorder.Record // the oldest first
+}
+
+// follow returns the messages of a device since it was first followed, newest first.
+func (l *live) follow(b *broker.Broker, x *subject) (all []recorder.Record) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	now, keys := time.Now(), liveKeys{map[string]*liveFeed{}, map[string]*liveFeed{}}
+	if old := l.wanted.Load(); old != nil {
+		keys = liveKeys{maps.Clone(old.clients), maps.Clone(old.topics)}
+	}
+	feeds, names := keys.clients, slices.Collect(maps.Keys(x.clients))
+	if x.topic != "" {
+		feeds, names = keys.topics, []string{x.topic}
+	}
+	maps.DeleteFunc(feeds, func(_ string, f *liveFeed) bool { return now.Sub(f.asked) > liveFor })
+	for _, name := range names {
+		if feeds[name] == nil && len(feeds) < liveDevices {
+			feeds[name] = new(liveFeed)
+		}
+		if f := feeds[name]; f != nil {
+			f.asked, all = now, append(all, f.messages...)
+		}
+	}
+	l.wanted.Store(&keys)
+	if l.stop == nil {
+		l.stop, l.timer = b.Observe(l.observe), time.AfterFunc(liveFor, l.end)
+	}
+	l.timer.Reset(liveFor)
+	slices.Reverse(all)
+	slices.SortStableFunc(all, func(a, b recorder.Record) int { return int(b.Millis - a.Millis) })
+	return all
+}
+
+func (l *live) observe(o broker.Observation) {
+	keys := l.wanted.Load()
+	if o.Kind != broker.Published || keys == nil {
+		return
+	}
+	for _, f := range [...]*liveFeed{keys.clients[o.ClientID], keys.topics[string(o.Message.Topic())]} {
+		if f == nil || len(o.Message.Topic())+len(o.Message.Payload()) > liveBytes {
+			continue
+		}
+		m := packet.Message{
+			Topic: string(o.Message.Topic()), Payload: bytes.Clone(o.Message.Payload()), QoS: o.Message.QoS(), Retain: o.Message.Retain(),
+		}
+		l.mu.Lock()
+		kept := f.messages[max(0, len(f.messages)+1-liveMessages):]
+		f.messages = append(kept, recorder.Record{Message: m, Client: o.ClientID, Millis: time.Now().UnixMilli()})
+		l.mu.Unlock()
+	}
+}
+
+// end stops observing, and frees the messages.
+func (l *live) end() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.stop != nil {
+		l.stop()
+		l.timer.Stop()
+	}
+	l.stop = nil
+	l.wanted.Store(nil)
+}
+
+// recentTopics returns a function for the topics to which a client has lately published retained messages.
+func (a *API) recentTopics(b *broker.Broker) func() map[string][]string {
+	return sync.OnceValue(func() map[string][]string {
+		all := map[string][]string{}
+		for _, x := range b.RecentActivity().Activities {
+			if x.Kind == broker.MessagePublished && x.Retain && len(all[x.ClientID]) < maxRetained {
+				all[x.ClientID] = append(all[x.ClientID], x.Topic)
+			}
+		}
+		return all
+	})
+}
+
+// addRetained adds the retained messages of a device: those that it has published lately, and those on the topics that
+// the rules name after its user.
+func (a *API) addRetained(b *broker.Broker, x *subject, c *chart, recent func() map[string][]string) {
+	var filters []string
+	if x.topic != "" {
+		filters = []string{x.topic}
+	} else if x.source == fromUser && a.users != nil && len(x.clients) > 0 {
+		filters = slices.DeleteFunc(a.users.Accounts.TopicsOf(x.user).Publish, func(f string) bool {
+			return !slices.Contains(strings.Split(f, "/"), x.name) || strings.HasPrefix(f, "cmnd/")
+		})
+	}
+	for id := range x.clients {
+		if x.topic == "" {
+			filters = append(filters, recent()[id]...)
+		}
+	}
+	seen := map[string]bool{}
+	for _, filter := range filters {
+		_ = b.Retained(filter, "", func(m broker.RetainedInfo) bool { // a topic that was cut is no filter
+			if !seen[m.Topic] && !strings.HasSuffix(m.Topic, "/set") && !strings.HasSuffix(m.Topic, "/command") {
+				c.add(&recorder.Record{Message: *m.Message(), Millis: m.Since.UnixMilli()})
+			}
+			seen[m.Topic] = true
+			return len(seen) < maxRetained
+		})
+	}
+}

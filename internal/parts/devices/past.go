@@ -1,0 +1,301 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+)
+
+// Reading the history ends after these times, and the answer says so.
+const (
+	shortRead = 2 * time.Second
+	longRead  = 15 * time.Second
+)
+
+const (
+	day = 24 * time.Hour
+	// latestWithin is how far back the latest messages of a device are sought.
+	latestWithin = 31 * day
+	// maxIdentifiers limits the client identifiers that a device may have had.
+	maxIdentifiers = 10_000
+)
+
+// recorded returns the history, or nil.
+func (a *API) recorded() *recorder.Store {
+	if a.history == nil || a.history.Messages == nil {
+		return nil
+	}
+	return a.history.Messages()
+}
+
+// recordsPresence reports whether the history has the connections.
+func (a *API) recordsPresence() bool {
+	return a.presence && a.recorded() != nil && a.history.Keeps(store.PresenceTopic("device"))
+}
+
+// stay is a time in which a device was online, in Unix milliseconds.
+type stay struct {
+	from, to int64
+	cause    string // of its end
+}
+
+// subject is a device whose past is read.
+type subject struct {
+	*entry
+	clients map[string]bool // that it has had
+	topic   string          // of its messages, if they are not those of its clients
+	stays   []stay
+	traced  bool  // its stays are known
+	known   int64 // since when
+}
+
+func (r *roster) subject(e *entry) *subject {
+	x := &subject{entry: e, clients: map[string]bool{}}
+	for _, m := range r.members(e) {
+		if m.ID != "" {
+			x.clients[m.ID] = true
+		}
+		if m.Connected {
+			x.stays = append(x.stays, stay{from: m.began * 1000, to: time.Now().Add(day).UnixMilli()})
+		}
+	}
+	if e.source == fromZigbee {
+		x.topic = e.rare.topic
+	}
+	return x
+}
+
+// addPresence adds what selects its connections.
+func (x *subject) addPresence(to *recorder.Senders) (key string) {
+	switch x.source {
+	case fromUser:
+		to.Users[x.name] = true
+		return "\x00" + x.name
+	case fromClient:
+		key = store.PresenceTopic(x.name)
+	case fromZigbee:
+		key = x.topic + availability
+	default:
+		return ""
+	}
+	to.Topics[key] = true
+	return key
+}
+
+// addMessages adds what selects its messages.
+func (x *subject) addMessages(to *recorder.Senders) {
+	if x.topic != "" {
+		to.Topics[x.topic] = true
+	} else {
+		maps.Copy(to.Clients, x.clients)
+	}
+}
+
+func (x *subject) removeMessages(from *recorder.Senders) {
+	delete(from.Topics, x.topic)
+	if x.topic == "" {
+		maps.DeleteFunc(from.Clients, func(id string, _ bool) bool { return x.clients[id] })
+	}
+}
+
+func newSenders() *recorder.Senders {
+	return &recorder.Senders{Clients: map[string]bool{}, Topics: map[string]bool{}, Users: map[string]bool{}}
+}
+
+// trace reads the connections of some devices since a time, with the client identifiers that they have had.
+func (a *API) trace(ctx context.Context, some []*subject, from time.Time) error {
+	h := a.recorded()
+	if h == nil {
+		return nil
+	}
+	of, byKey := newSenders(), map[string]*subject{}
+	var zigbee []*subject
+	for _, x := range some {
+		if x.source == fromZigbee {
+			zigbee = append(zigbee, x)
+		} else if x.source != fromProbe && a.recordsPresence() {
+			byKey[x.addPresence(of)], x.traced = x, true
+		}
+	}
+	if len(byKey) > 0 {
+		err := h.ReadBack(ctx, recorder.Period{From: from, To: time.Now()}, of, func(m *recorder.Record) bool {
+			if p, ok := store.ReadPresence(m.Payload); ok {
+				byKey[m.Topic].addConnection(&p)
+				byKey["\x00"+p.User].addConnection(&p)
+			}
+			return true
+		})
+		begin := cmp.Or(h.Begin(), time.Now()).UnixMilli()
+		for _, x := range byKey {
+			x.known, x.traced = begin, err == nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return traceZigbee(ctx, h, zigbee, from)
+}
+
+// addConnection takes a presence message. x may be nil.
+func (x *subject) addConnection(p *store.Presence) {
+	if x == nil {
+		return
+	}
+	if len(x.clients) < maxIdentifiers {
+		x.clients[p.Client] = true
+	}
+	if !p.IsOnline() {
+		x.stays = append(x.stays, stay{p.OnlineSince.UnixMilli(), p.Time.UnixMilli(), p.Reason})
+	}
+}
+
+// traceZigbee reads the availability of some devices, back to the last message before a time.
+func traceZigbee(ctx context.Context, h *recorder.Store, some []*subject, from time.Time) error {
+	of, byTopic, now := newSenders(), map[string]*subject{}, time.Now()
+	change := func(x *subject, at int64, isOnline bool) { // they come newest first
+		if isOnline && at < x.known {
+			x.stays = append(x.stays, stay{from: at, to: x.known})
+		}
+		x.known, x.traced = min(x.known, at), true
+	}
+	for _, x := range some {
+		x.known = now.Add(day).UnixMilli()
+		if x.state == online || x.state == offline {
+			change(x, x.Since*1000, x.state == online)
+		}
+		if x.known > from.UnixMilli() && x.state != heard {
+			byTopic[x.addPresence(of)] = x
+		}
+	}
+	if len(byTopic) == 0 {
+		return nil
+	}
+	return h.ReadBack(ctx, recorder.Period{From: from.Add(-latestWithin), To: now}, of, func(m *recorder.Record) bool {
+		change(byTopic[m.Topic], m.Millis, saysOnline(m.Payload))
+		if m.Millis < from.UnixMilli() {
+			delete(of.Topics, m.Topic)
+		}
+		return len(of.Topics) > 0
+	})
+}
+
+// tooSlow turns the end of the time for reading into a remark. ctx is that of the request.
+func tooSlow(ctx context.Context, err error) (incomplete string, _ error) {
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return "reading the history took too long, so older messages are missing", nil
+	}
+	return "", err
+}
+
+// DeviceLine says when a device was offline.
+type DeviceLine struct {
+	From   time.Time   `json:"from"`
+	To     time.Time   `json:"to"`
+	Online float64     `json:"online_percent" doc:"Of the time that is known."`
+	Gaps   []DeviceGap `json:"gaps" doc:"In order. Of very many, those that are close to each other are joined."`
+}
+
+// DeviceGap is a time in which a device was offline.
+type DeviceGap struct {
+	From    time.Time `json:"from"`
+	To      time.Time `json:"to"`
+	Cause   string    `json:"cause,omitempty"`
+	Broken  bool      `json:"broken,omitempty" doc:"The device did not say goodbye."`
+	Unknown bool      `json:"unknown,omitempty" doc:"The history does not reach this time."`
+}
+
+// maxGaps limits the gaps of a line.
+const maxGaps = 100
+
+// isBroken reports whether a connection has ended without the will of the client or of the broker.
+func isBroken(cause string) bool {
+	return cause == store.ConnectionLost || cause == "keep alive timeout" || strings.HasPrefix(cause, "closed by")
+}
+
+// line returns nil if the connections are not known.
+func (x *subject) line(from, to time.Time) *DeviceLine {
+	if !x.traced {
+		return nil
+	}
+	l := &DeviceLine{From: from, To: to, Gaps: []DeviceGap{}}
+	at, end, cause := from.UnixMilli(), to.UnixMilli(), ""
+	var up, down int64
+	gap := func(until int64) {
+		if known := min(x.known, until); at < known && (cause == "" || x.source == fromZigbee) && !(x.hasLeft() && x.Since*1000 <= at) {
+			l.Gaps, at = append(l.Gaps, DeviceGap{From: time.UnixMilli(at).UTC(), To: time.UnixMilli(known).UTC(), Unknown: true}), known
+		}
+		if at < until {
+			l.Gaps = append(l.Gaps, DeviceGap{time.UnixMilli(at).UTC(), time.UnixMilli(until).UTC(), cause, isBroken(cause), false})
+			down, at = down+until-at, until
+		}
+	}
+	slices.SortFunc(x.stays, func(a, b stay) int { return cmp.Compare(a.from, b.from) })
+	for _, s := range x.stays {
+		gap(min(s.from, end))
+		if until := min(s.to, end); until > at {
+			up, at, cause = up+until-at, until, s.cause
+		}
+	}
+	gap(end)
+	l.Online = float64(up*1000/max(up+down, 1)) / 10
+	for near := to.Sub(from) / 1000; len(l.Gaps) > maxGaps; near *= 2 {
+		l.Gaps = joinGaps(l.Gaps, near)
+	}
+	return l
+}
+
+// joinGaps joins the gaps that are near each other.
+func joinGaps(all []DeviceGap, near time.Duration) []DeviceGap {
+	kept := all[:1]
+	for _, g := range all[1:] {
+		if last := &kept[len(kept)-1]; !last.Unknown && g.From.Sub(last.To) < near {
+			last.To, last.Broken = g.To, last.Broken || g.Broken
+		} else {
+			kept = append(kept, g)
+		}
+	}
+	return kept
+}
+
+// habit is what the latest messages of a device say about it.
+type habit struct {
+	topic string        // where it sends most often
+	usual time.Duration // between two messages there
+}
+
+// glance reads a few of the latest messages of a device.
+func (a *API) glance(ctx context.Context, r *roster, e *entry) (found habit) {
+	const messages, fewest = 100, 4
+	h, of, now := a.recorded(), newSenders(), time.Now()
+	r.subject(e).addMessages(of)
+	if h == nil || len(of.Clients)+len(of.Topics) == 0 {
+		return found
+	}
+	ctx, cancel := context.WithTimeout(ctx, shortRead/4)
+	defer cancel()
+	times, n := map[string][]int64{}, 0
+	_ = h.ReadBack(ctx, recorder.Period{From: now.Add(-7 * day), To: now}, of, func(m *recorder.Record) bool { // it uses what it gets
+		times[m.Topic] = append(times[m.Topic], m.Millis)
+		if len(times[m.Topic]) > len(times[found.topic]) {
+			found.topic = m.Topic
+		}
+		n++
+		return n < messages
+	})
+	if all := times[found.topic]; len(all) >= fewest {
+		for i := range all[1:] {
+			all[i] -= all[i+1]
+		}
+		all = all[:len(all)-1]
+		slices.Sort(all)
+		found.usual = time.Duration(all[len(all)/2]) * time.Millisecond
+	}
+	return found
+}

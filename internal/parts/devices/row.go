@@ -1,0 +1,107 @@
+package devices
+
+import (
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// DeviceRow is a device in the list. Only administrators get what comes from the stored users.
+type DeviceRow struct {
+	ID    string `json:"id" wide:"1" doc:"Its type, a colon and its name. Names alone need not be unique."`
+	Name  string `json:"name"`
+	Type  string `json:"type" doc:"user: a stored user; client: a client identifier; zigbee: behind zigbee2mqtt; heard: only a probe knows it."`
+	State string `json:"state" doc:"online, offline, heard (only its messages are known), silent (a probe finds it overdue), refused, never (it has not connected yet), unknown, or disabled."`
+
+	Since     time.Time      `json:"since,omitzero" doc:"When that state began. For heard and silent: its last message."`
+	LastSeen  time.Time      `json:"last_seen,omitzero" wide:"1" doc:"When it was last connected or heard. Absent while it is online."`
+	Attention string         `json:"attention,omitempty" doc:"Why it needs attention: alert (a probe misses it), refused, lost, unstable or denied."`
+	Problem   *DeviceProblem `json:"problem,omitempty" show:"json"`
+	Cause     string         `json:"cause,omitempty" doc:"Why it went offline, as in a presence message."`
+
+	Kind      string `json:"kind,omitempty" wide:"1"`
+	KindTitle string `json:"kind_title,omitempty" show:"json"`
+	Role      string `json:"role,omitempty" doc:"The first role of its user."`
+	User      string `json:"user,omitempty" wide:"1"`
+	ClientID  string `json:"client_id,omitempty" wide:"1" doc:"Of its last connection."`
+	Address   string `json:"address,omitempty" doc:"Of its last connection."`
+
+	Parent         string `json:"parent,omitempty" wide:"1" doc:"The id of the user that it shares with others, or of its gateway."`
+	ParentName     string `json:"parent_name,omitempty" show:"json"`
+	Group          bool   `json:"group,omitempty" wide:"1" doc:"It is a user with several clients. They count as devices, and it does not."`
+	Children       int    `json:"children,omitempty" wide:"1"`
+	ChildrenOnline int    `json:"children_online,omitempty" wide:"1"`
+	More           int    `json:"more,omitempty" show:"json" doc:"How many further children of its parent the list leaves out."`
+
+	Bell  bool   `json:"bell,omitempty" wide:"1" doc:"A probe watches it."`
+	Probe string `json:"probe,omitempty" wide:"1"`
+	Limit int64  `json:"limit,omitempty" unit:"seconds" wide:"1" doc:"How long the probe lets it be silent or offline, in seconds."`
+	Usual int64  `json:"usual_period,omitempty" unit:"seconds" wide:"1" doc:"The usual time between its messages in seconds, if it is known."`
+	Topic string `json:"topic,omitempty" wide:"1" doc:"Where zigbee2mqtt sends its messages, or where the probe hears it."`
+
+	Waiting  int    `json:"waiting,omitempty" doc:"Messages that wait for it."`
+	Messages uint64 `json:"messages,omitempty" wide:"1" doc:"Messages from it since it connected. A cluster knows this of the 1000 busiest clients of each node."`
+
+	Latest []DeviceValue `json:"latest,omitempty" below:"1" doc:"Up to three of its latest values, if values is set."`
+	Day    *DeviceLine   `json:"day,omitempty" show:"json" doc:"Its last 24 hours, if values is set and the history has its connections."`
+}
+
+func timeOf(unix int64) time.Time {
+	if unix == 0 {
+		return time.Time{}
+	}
+	return time.Unix(unix, 0).UTC()
+}
+
+// role returns the first role of its user, or "".
+func (e *entry) role() string {
+	if e.user == nil || len(e.user.Roles) == 0 {
+		return ""
+	}
+	return e.user.Roles[0]
+}
+
+func (r *roster) row(e *entry, admin bool) DeviceRow {
+	x := DeviceRow{
+		ID: e.id(), Name: e.name, Type: sourceNames[e.source], State: stateNames[e.state], Since: timeOf(e.Since),
+		Attention: attentionNames[e.attention], Cause: e.cause, User: api.Shorten(e.User), ClientID: e.ID, Address: e.Address,
+		Group: e.group, Children: len(e.children()), Waiting: e.Waiting, Messages: e.Messages,
+	}
+	if e.state != online {
+		x.LastSeen = timeOf(e.lastSeen)
+	}
+	if e.rare != nil {
+		x.Problem, x.Topic = e.rare.problem, e.rare.topic
+	}
+	if x.Problem == nil && e.attention == alerted {
+		x.Problem = &DeviceProblem{Text: "It is offline", Since: x.Since}
+		if e.state == silent {
+			x.Problem.Text = "It is silent"
+		} else if e.state == unknown {
+			x.Problem.Text = "Its gateway is offline"
+		}
+	}
+	if e.parent != 0 {
+		x.Parent, x.ParentName = r.all[e.parent-1].id(), r.all[e.parent-1].name
+	}
+	for _, i := range e.children() {
+		if r.all[i].isOnline() {
+			x.ChildrenOnline++
+		}
+	}
+	if e.probe != nil {
+		x.Bell, x.Probe, x.Limit = true, e.probe.Probe, api.Seconds(e.probe.limit)
+	}
+	if e.user == nil || !admin {
+		return x
+	}
+	x.User, x.Kind, x.Role = e.user.Name, e.user.Kind, e.role()
+	if k, err := accounts.FindKind(x.Kind); err == nil && k.Name != "other" && k.Name != "app" {
+		x.KindTitle = k.Title
+	}
+	if e.user.Disabled && !e.Connected {
+		x.State = "disabled"
+	}
+	return x
+}

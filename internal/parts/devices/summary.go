@@ -1,0 +1,232 @@
+package devices
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/parts/monitor"
+)
+
+// summary describes all devices, whichever a list selects.
+type summary struct {
+	Roles  []DeviceRole  `json:"roles,omitempty" doc:"The 20 most frequent first roles. Only for administrators."`
+	Causes []DeviceCause `json:"causes,omitempty" doc:"Why devices need attention, the worst first; at most 20."`
+	Common *DevicesAlike `json:"common,omitempty" doc:"What the devices that need attention have in common, if there are at least 3."`
+	Outage *DevicesAlike `json:"outage,omitempty" doc:"The most devices that went offline together in the last 24 hours, and still are."`
+}
+
+// DeviceRole counts the devices of a role.
+type DeviceRole struct {
+	Role string `json:"role" doc:"Empty: the devices without one."`
+	DeviceCounts
+}
+
+// DevicesAlike says what some devices have in common.
+type DevicesAlike struct {
+	Count  int           `json:"count"`
+	From   time.Time     `json:"from,omitzero" doc:"When the first of them went offline. Absent if they did not go together."`
+	To     time.Time     `json:"to,omitzero" doc:"When the last of them did."`
+	Cause  string        `json:"cause,omitempty" doc:"Why most of them went offline."`
+	Role   string        `json:"role,omitempty" doc:"The role of most of them. Only for administrators."`
+	Traits []DeviceTrait `json:"traits,omitempty" doc:"What most of them have, and few of the others."`
+}
+
+// DeviceTrait is something that sets some devices apart.
+type DeviceTrait struct {
+	Kind    string  `json:"kind" doc:"attribute, role, network, user, or location (of the probe)."`
+	Value   string  `json:"value"`
+	Percent float64 `json:"percent" doc:"Of these devices."`
+	Others  float64 `json:"others_percent" doc:"Of the other devices."`
+}
+
+func (x *DevicesAlike) sentence() string {
+	var traits []string
+	for _, t := range x.Traits {
+		traits = append(traits, t.Kind+" "+t.Value)
+	}
+	text := phrase.Count(x.Count, "device") + " went offline together"
+	if traits != nil {
+		text += ", most of them with " + strings.Join(traits, " and ")
+	}
+	return fmt.Sprintf("%s; --from %s --to %s lists them", text, x.From.Format(time.RFC3339), x.To.Format(time.RFC3339))
+}
+
+const (
+	maxCounted   = 20   // roles, and causes
+	fewestAlike  = 3    // fewer devices are not compared
+	smallOutage  = 10   // fewer devices are an outage only if they are half of all
+	maxCompared  = 1000 // devices, and as many others
+	most         = 0.75
+	outageWithin = 24 * time.Hour
+	// Devices that lose their network together are missed one by one, within their keep alive. If that goes on for
+	// longer than this, it is their habit.
+	longestOutage = 10 // minutes
+)
+
+func (r *roster) summary(admin bool) summary {
+	if admin {
+		return r.summaries[1]()
+	}
+	return r.summaries[0]()
+}
+
+func (r *roster) summarize(admin bool) (s summary) {
+	var devices, troubled, left []int32
+	role := new(DeviceRole)
+	roles := map[string]*DeviceRole{"": role}
+	for i := range r.all {
+		e := &r.all[i]
+		if e.group || !e.visibleTo(admin) {
+			continue
+		}
+		devices = append(devices, int32(i))
+		if e.attention != 0 {
+			troubled = append(troubled, int32(i))
+		}
+		if e.hasLeft() && e.Since > r.at.Add(-outageWithin).Unix() {
+			left = append(left, int32(i))
+		}
+		if name := e.role(); admin && name != role.Role {
+			if roles[name] == nil {
+				roles[name] = &DeviceRole{Role: name}
+			}
+			role = roles[name]
+		}
+		role.add(e)
+	}
+	for _, x := range roles {
+		if admin && x.All > 0 {
+			s.Roles = append(s.Roles, *x)
+		}
+	}
+	slices.SortFunc(s.Roles, func(a, b DeviceRole) int { return cmp.Or(b.All-a.All, cmp.Compare(a.Role, b.Role)) })
+	s.Roles = s.Roles[:min(len(s.Roles), maxCounted)]
+	if len(troubled) >= fewestAlike {
+		s.Common = r.compare(troubled, devices, admin)
+	}
+	outage := r.together(left)
+	if len(outage) >= smallOutage || len(outage) >= fewestAlike && 2*len(outage) >= len(devices) {
+		s.Outage = r.compare(outage, devices, admin)
+	} else {
+		outage = nil
+	}
+	s.Causes = r.causes(troubled, outage, devices, admin)
+	return s
+}
+
+// together returns those of some devices that left in the busiest minute, and in the busy ones around it.
+func (r *roster) together(some []int32) []int32 {
+	minutes := map[int64]int{}
+	var peak int64
+	for _, i := range some {
+		if e := &r.all[i]; e.hasLeft() {
+			minutes[e.Since/60]++
+		}
+	}
+	for m, n := range minutes {
+		if cmp.Or(cmp.Compare(n, minutes[peak]), cmp.Compare(m, peak)) > 0 {
+			peak = m
+		}
+	}
+	busy := func(m int64) bool { return 10*minutes[m] >= max(minutes[peak], 1) }
+	from, to := peak, peak
+	for busy(from - 1) {
+		from--
+	}
+	for busy(to + 1) {
+		to++
+	}
+	if to-from >= longestOutage {
+		return nil
+	}
+	// The first and the last of them may be a moment on the other side of a minute.
+	const edge = 15
+	return slices.DeleteFunc(slices.Clone(some), func(i int32) bool {
+		e := &r.all[i]
+		return !e.hasLeft() || e.Since < from*60-edge || e.Since >= (to+1)*60+edge
+	})
+}
+
+// compare returns what some of all devices have in common. Both lists are in ascending order.
+func (r *roster) compare(some, all []int32, admin bool) *DevicesAlike {
+	x := &DevicesAlike{Count: len(some)}
+	if together := r.together(some); float64(len(together)) >= most*float64(len(some)) {
+		from, to := r.all[together[0]].Since, int64(0)
+		for _, i := range together {
+			from, to = min(from, r.all[i].Since), max(to, r.all[i].Since)
+		}
+		x.From, x.To = timeOf(from), timeOf(to)
+	}
+	x.Cause = r.ofMost(some, func(e *entry) string { return e.cause })
+	if admin {
+		x.Role = r.ofMost(some, (*entry).role)
+	}
+	others, rest := make([]int32, 0, len(all)-len(some)), some
+	for _, i := range all {
+		if len(rest) > 0 && rest[0] == i {
+			rest = rest[1:]
+		} else {
+			others = append(others, i)
+		}
+	}
+	for _, t := range monitor.Common(r.sample(some, admin), r.sample(others, admin)) {
+		x.Traits = append(x.Traits, DeviceTrait{t.Kind, t.Value, t.Silent, t.Others})
+	}
+	return x
+}
+
+// ofMost returns the value that most of some devices have, or "".
+func (r *roster) ofMost(some []int32, value func(*entry) string) string {
+	have := map[string]int{}
+	for _, i := range some {
+		have[value(&r.all[i])]++
+	}
+	maps.DeleteFunc(have, func(_ string, n int) bool { return float64(n) < most*float64(len(some)) })
+	for x := range have {
+		return x
+	}
+	return ""
+}
+
+// sample returns the traits of some of the devices. The choice depends on their names, so that all nodes make the same.
+func (r *roster) sample(some []int32, admin bool) (all []map[string][]string) {
+	step := uint32(len(some)/maxCompared + 1)
+	for _, i := range some {
+		e := &r.all[i]
+		if step > 1 && hashOf(e.name)%step != 0 {
+			continue
+		}
+		of := map[string][]string{}
+		if network := monitor.NetworkOf(e.Address); network != "" {
+			of["network"] = []string{network}
+		}
+		if e.source == fromClient && e.User != "" {
+			of["user"] = []string{e.User}
+		}
+		if e.probe != nil {
+			of["location"] = []string{e.probe.Location}
+		}
+		if e.user != nil && admin {
+			of["role"], of["attribute"] = e.user.Roles, []string{}
+			for _, x := range e.user.Attributes {
+				of["attribute"] = append(of["attribute"], x.Name+"="+x.Value)
+			}
+		}
+		all = append(all, of)
+	}
+	return all
+}
+
+// hashOf is FNV-1a, without the low bits, which follow the last digit of a name.
+func hashOf(name string) uint32 {
+	h := uint32(2166136261)
+	for i := range len(name) {
+		h = (h ^ uint32(name[i])) * 16777619
+	}
+	return h >> 8
+}

@@ -1,0 +1,275 @@
+package devices
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/base/reading"
+	recorder "github.com/myelin-mqtt/myelin/internal/forward/history"
+	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// DeviceValue is the latest value of a field in the messages of a device.
+type DeviceValue struct {
+	Name  string    `json:"name" doc:"The field, or for a payload that is only a value a level of its topic."`
+	Value string    `json:"value"`
+	Topic string    `json:"topic"`
+	At    time.Time `json:"at"`
+}
+
+// DeviceSeries is such a field over time.
+type DeviceSeries struct {
+	DeviceValue
+	Numeric bool        `json:"numeric,omitempty"`
+	Min     *float64    `json:"min,omitempty"`
+	Max     *float64    `json:"max,omitempty"`
+	Points  [][]float64 `json:"points,omitempty" show:"json" doc:"Of a number: up to about 300 pairs of Unix milliseconds and the value, in order."`
+	Changes []int64     `json:"changes,omitempty" show:"json" doc:"Of a text: up to about 300 times at which it changed, in Unix milliseconds."`
+
+	field string // the path in the payload
+	count int
+	older string // the text of the oldest message so far
+	last  int64  // the time of that
+}
+
+const (
+	maxSeries     = 200 // of a device
+	maxPoints     = 300
+	maxValueBytes = 100
+)
+
+// chart collects the fields of a device. It takes the messages of each topic newest first.
+type chart struct {
+	step     int64 // between two points, in milliseconds; 0: only the latest values are kept
+	series   map[[2]string]*DeviceSeries
+	messages int
+}
+
+// isAnnouncement reports whether a topic has a description or a log of a device.
+func isAnnouncement(topic string) bool {
+	return strings.HasPrefix(topic, "homeassistant/") && strings.HasSuffix(topic, "/config") || strings.HasSuffix(topic, "/debug") ||
+		strings.Contains(topic, "/discover") || strings.HasSuffix(topic, "/announce")
+}
+
+// isHousekeeping reports whether a value is about the device itself, and not about what it measures.
+func isHousekeeping(s *DeviceSeries) bool {
+	const names = " time timestamp ts last_seen uptime uptimesec heap sleep sleepmode loadavg mqttcount linkquality lwt status online " +
+		"availability id totalstarttime tempunit update_available "
+	first, _, _ := strings.Cut(strings.ToLower(s.field), ".")
+	return strings.Contains(names, " "+strings.ToLower(s.Name)+" ") ||
+		slices.Contains([]string{"wifi", "berry", "update", "info1", "info2", "info3"}, first)
+}
+
+func (c *chart) add(m *recorder.Record) {
+	c.messages++
+	if len(m.Payload) == 0 || len(m.Payload) > traffic.MaxJSON || isAnnouncement(m.Topic) {
+		return
+	}
+	fields, err := reading.Values(m.Payload)
+	if err != nil {
+		return
+	}
+	for f, value := range fields {
+		text, numeric := textOf(f, value)
+		if text == "" {
+			continue
+		}
+		s := c.series[[2]string{m.Topic, f.Path}]
+		if s == nil && len(c.series) < maxSeries {
+			latest := DeviceValue{nameOf(m.Topic, f.Path), text, m.Topic, m.Time()}
+			s = &DeviceSeries{DeviceValue: latest, Numeric: numeric, field: f.Path, older: text}
+			if c.series == nil {
+				c.series = map[[2]string]*DeviceSeries{}
+			}
+			c.series[[2]string{m.Topic, f.Path}] = s
+		}
+		if s != nil {
+			s.count++
+		}
+		if s != nil && c.step > 0 && numeric == s.Numeric {
+			s.add(m.Millis, c.step, text, f.Number)
+		}
+	}
+}
+
+// textOf returns a field as people read it, or "" if they cannot.
+func textOf(f reading.Field, value any) (text string, numeric bool) {
+	switch v := value.(type) {
+	case nil:
+		return "", false
+	case bool:
+		return strconv.FormatBool(v), false
+	case json.Number:
+		return phrase.Shorten(string(v), maxValueBytes), f.Skipped == ""
+	case string:
+		v = strings.TrimSpace(v)
+		if !utf8.ValidString(v) || len(v) > reading.MaxName {
+			return "", false
+		}
+		_, err := strconv.ParseFloat(v, 64) // ON and OFF stand for numbers, too
+		return phrase.Shorten(v, maxValueBytes), f.Skipped == "" && err == nil
+	}
+	return phrase.Shorten(strconv.FormatFloat(f.Number, 'f', -1, 64), maxValueBytes), f.Skipped == ""
+}
+
+// nameOf returns the end of the path of a field, or else the last level of the topic that says something.
+func nameOf(topic, path string) string {
+	if path != "" {
+		last := path[strings.LastIndexByte(path, '.')+1:]
+		if _, err := strconv.Atoi(last); err == nil {
+			return path
+		}
+		return last
+	}
+	levels := strings.Split(topic, "/")
+	last := len(levels) - 1
+	if last > 1 && (levels[last] == "state" || levels[last] == "value") {
+		last--
+	}
+	return phrase.Shorten(cmp.Or(levels[last], topic), maxValueBytes)
+}
+
+func (s *DeviceSeries) add(at, step int64, text string, number float64) {
+	switch n := len(s.Points); {
+	case !s.Numeric:
+		if text != s.older && (len(s.Changes) == 0 || s.Changes[len(s.Changes)-1]-s.last >= step) {
+			s.Changes = append(s.Changes, s.last)
+		}
+		s.older, s.last = text, at
+	case n == 0:
+		s.Points, s.Min, s.Max = [][]float64{{float64(at), number}}, new(number), new(number)
+	default:
+		*s.Min, *s.Max = min(*s.Min, number), max(*s.Max, number)
+		if n < maxPoints/10 || int64(s.Points[n-1][0])-at >= step { // a new device has a chart at once
+			s.Points = append(s.Points, []float64{float64(at), number})
+		}
+	}
+}
+
+// best returns the n fields that say the most, each name once.
+func (c *chart) best(n int) []DeviceSeries {
+	all := []DeviceSeries{}
+	for _, s := range c.series {
+		slices.Reverse(s.Points)
+		slices.Reverse(s.Changes)
+		all = append(all, *s)
+	}
+	rank := func(s *DeviceSeries) (rank int) {
+		if isHousekeeping(s) {
+			rank += 2
+		}
+		if !s.Numeric && !strings.EqualFold(s.Name, "state") && !strings.EqualFold(s.Name, "power") {
+			rank++
+		}
+		return rank
+	}
+	slices.SortFunc(all, func(a, b DeviceSeries) int { return cmp.Or(b.At.Compare(a.At), cmp.Compare(a.Topic, b.Topic)) })
+	seen := map[[2]string]bool{}
+	all = slices.DeleteFunc(all, func(s DeviceSeries) bool { // Tasmota sends POWER on three topics
+		twice := seen[[2]string{s.Name, strings.TrimSuffix(s.field, s.Name)}] && !s.Numeric
+		seen[[2]string{s.Name, strings.TrimSuffix(s.field, s.Name)}] = true
+		return twice
+	})
+	slices.SortFunc(all, func(a, b DeviceSeries) int {
+		return cmp.Or(rank(&a)-rank(&b), min(b.count, 3)-min(a.count, 3), cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.field, b.field))
+	})
+	if i := slices.IndexFunc(all, func(s DeviceSeries) bool { return isHousekeeping(&s) }); i > 0 {
+		all = all[:i]
+	}
+	return all[:min(len(all), n)]
+}
+
+// valueSubject is roster.subject for values. Those of zigbee2mqtt's devices are not its own.
+func (r *roster) valueSubject(e *entry, topic string) *subject {
+	x := r.subject(e)
+	if e.rare != nil && e.rare.gateway {
+		x.topic = gatewayState
+	} else if e.source == fromProbe && e.probe.local {
+		x.topic = topic
+	}
+	return x
+}
+
+// readLatest gives each chart a few of the latest messages of its device that are older than a time.
+func (a *API) readLatest(ctx context.Context, charts map[*subject]*chart, before time.Time) error {
+	const enough = 30
+	h, of := a.recorded(), newSenders()
+	byClient, byTopic := map[string]*subject{}, map[string]*subject{}
+	for x := range charts {
+		x.addMessages(of)
+		if x.topic != "" {
+			byTopic[x.topic] = x
+			continue
+		}
+		for id := range x.clients {
+			byClient[id] = x
+		}
+	}
+	if h == nil || len(of.Clients)+len(of.Topics) == 0 {
+		return nil
+	}
+	return h.ReadBack(ctx, recorder.Period{From: before.Add(-latestWithin), To: before}, of, func(m *recorder.Record) bool {
+		for _, x := range []*subject{byClient[m.Client], byTopic[m.Topic]} {
+			if c := charts[x]; c != nil && c.messages < enough {
+				c.add(m)
+				// Messages that are much older than its latest are not worth further files.
+				if c.messages == enough || len(c.series) > 0 && c.messages > 1 && c.spans(m) > time.Hour {
+					x.removeMessages(of)
+				}
+			}
+		}
+		return len(of.Clients)+len(of.Topics) > 0
+	})
+}
+
+// spans returns the time from a message to the latest one.
+func (c *chart) spans(m *recorder.Record) (d time.Duration) {
+	for _, s := range c.series {
+		d = max(d, s.At.Sub(m.Time()))
+	}
+	return d
+}
+
+// addValues adds the latest values and the last day to the rows of a page.
+func (a *API) addValues(request context.Context, s *api.Server, r *roster, entries []*entry, rows []DeviceRow) (string, error) {
+	if s.Broker() == nil {
+		return "", nil
+	}
+	now := time.Now().UTC()
+	subjects, charts := make([]*subject, len(entries)), map[*subject]*chart{}
+	var all []*subject
+	for i, e := range entries {
+		if !e.group {
+			subjects[i] = r.valueSubject(e, rows[i].Topic)
+			charts[subjects[i]], all = new(chart), append(all, subjects[i])
+		}
+	}
+	ctx, cancel := context.WithTimeout(request, shortRead)
+	defer cancel()
+	traced := a.trace(ctx, all, now.Add(-day))
+	ctx, cancel = context.WithTimeout(request, shortRead)
+	defer cancel()
+	incomplete, err := tooSlow(request, cmp.Or(a.readLatest(ctx, charts, now), traced))
+	recent := a.recentTopics(s.Broker())
+	for i, x := range subjects {
+		if x == nil {
+			continue
+		}
+		if len(charts[x].series) == 0 {
+			a.addRetained(s.Broker(), x, charts[x], recent)
+		}
+		for _, v := range charts[x].best(3) {
+			rows[i].Latest = append(rows[i].Latest, v.DeviceValue)
+		}
+		rows[i].Day = x.line(now.Add(-day), now)
+	}
+	return incomplete, err
+}

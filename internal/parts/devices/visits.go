@@ -1,0 +1,256 @@
+package devices
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/ownclient"
+	"github.com/myelin-mqtt/myelin/internal/core/snapshot"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
+)
+
+// visit is the last connection of a client. It never changes. Its JSON is the format of the file, and of the answer to
+// other nodes.
+type visit struct {
+	Client  string `json:"c"`
+	User    string `json:"u,omitempty"`
+	UserID  uint64 `json:"i,omitempty"` // of a stored user
+	Address string `json:"a,omitempty"`
+	Began   int64  `json:"b"`           // in Unix milliseconds
+	Ended   int64  `json:"e,omitempty"` // 0: it lasts
+	Cause   string `json:"r,omitempty"`
+	// Steady means that the client has chosen its identifier, and has been connected for a minute.
+	Steady bool `json:"s,omitempty"`
+	// Passing means that only its stored user is worth remembering, because the identifier may never return.
+	Passing bool `json:"p,omitempty"`
+	Gateway bool `json:"g,omitempty"` // it is zigbee2mqtt
+
+	noted int64 // when this node has learned of it; 0: from another node
+}
+
+// key returns the place of the visit. No client identifier has a NUL.
+func (v *visit) key() string {
+	if v.Passing {
+		return "\x00" + v.User
+	}
+	return v.Client
+}
+
+// follows reports whether v is later than another visit, which may be nil.
+func (v *visit) follows(o *visit) bool {
+	return o == nil || max(v.Began, v.Ended) > max(o.Began, o.Ended)
+}
+
+// maxText is the length of the longest client identifier and user name that a visit has.
+const maxText = 256
+
+// visits remembers when clients have left. Of those that are connected it keeps only the ones that have not been saved
+// yet, so a fleet that is online takes no memory. It is safe for concurrent use.
+type visits struct {
+	table  *identity.Table // nil: there are no stored users
+	limit  int
+	loaded chan struct{} // closed when it has what the last run has left
+
+	mu      sync.Mutex
+	all     map[string]*visit // by key
+	unsaved map[string]bool   // keys
+	noted   int64             // the last visit.noted
+	shrunk  int               // the length of all after the last call of shrink
+}
+
+func newVisits(table *identity.Table, limit int) *visits {
+	return &visits{table: table, limit: limit, loaded: make(chan struct{}), all: map[string]*visit{}, unsaved: map[string]bool{}}
+}
+
+func storedUser(table *identity.Table, name string) *identity.User {
+	if table == nil || name == "" {
+		return nil
+	}
+	return table.User(name)
+}
+
+func isAssigned(clientID string) bool { return strings.HasPrefix(clientID, snapshot.AssignedPrefix) }
+
+// note takes the beginning or the end of a connection.
+func (s *visits) note(x snapshot.Visit) {
+	if ownclient.Is(x.ClientID) {
+		return
+	}
+	v := s.visitOf(x)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	old := s.all[v.Client]
+	if old != nil && old.UserID == v.UserID {
+		v.Steady, v.Gateway = v.Steady || old.Steady, v.Gateway || old.Gateway && v.Ended != 0
+		v.User = cmp.Or(v.User, old.User) // the broker keeps no name that nothing has checked
+	}
+	if v.Ended != 0 && !v.Steady && !x.Durable && !v.Gateway {
+		delete(s.all, v.Client)
+		delete(s.unsaved, v.Client)
+		v.Passing = true
+	}
+	if isAssigned(x.ClientID) && !v.Gateway || len(x.ClientID) > maxText {
+		v.Passing = true
+	}
+	if !v.Passing || v.UserID != 0 {
+		s.put(v, true)
+	}
+}
+
+func (s *visits) visitOf(x snapshot.Visit) *visit {
+	v := &visit{
+		Client: strings.Clone(phrase.Cut(x.ClientID, maxText)), User: strings.Clone(phrase.Cut(x.User, maxText)), Address: x.Address,
+		Began: x.Began.UnixMilli(), Cause: phrase.Cut(x.Reason, maxText), Gateway: x.Will == gatewayState,
+	}
+	if !x.Ended.IsZero() {
+		v.Ended, v.Steady = x.Ended.UnixMilli(), !isAssigned(x.ClientID) && x.Ended.Sub(x.Began) >= store.ShortVisit
+	}
+	if u := storedUser(s.table, x.User); u != nil {
+		v.User, v.UserID = u.Name, u.ID
+	}
+	return v
+}
+
+// put stores a visit. own says that other nodes are told of it. The caller holds mu.
+func (s *visits) put(v *visit, own bool) {
+	if own {
+		s.noted = max(s.noted+1, time.Now().UnixNano())
+		v.noted = s.noted
+	}
+	s.all[v.key()], s.unsaved[v.key()] = v, true
+	if len(s.all) > max(s.limit, s.shrunk)+s.limit/4 {
+		s.shrink(time.Now())
+	}
+}
+
+// learn takes visits that have ended, unless it knows later ones.
+func (s *visits) learn(some []*visit, own bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, v := range some {
+		if v.follows(s.all[v.key()]) {
+			s.put(v, own)
+		}
+	}
+}
+
+// readPresence learns from the presence messages. They know what a crash or a failed node has taken along.
+func (s *visits) readPresence(b *broker.Broker) {
+	var found []*visit
+	_ = b.Retained(store.AllPresence, "", func(m broker.RetainedInfo) bool { // the filter is valid
+		p, ok := store.ReadPresence(m.Message().Payload)
+		if !ok || p.IsOnline() || ownclient.Is(p.Client) || s.table != nil && s.table.Removal(p.User) != nil {
+			return true
+		}
+		v := s.visitOf(snapshot.Visit{
+			ClientID: p.Client, User: p.User, Address: p.Address, Began: p.OnlineSince, Ended: p.Time, Reason: p.Reason,
+		})
+		if _, durable := b.Session(p.Client); !v.Steady && !durable {
+			v.Passing = true
+		}
+		if !v.Passing || v.UserID != 0 {
+			found = append(found, v)
+		}
+		return true
+	})
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	const rounding = 1000 // the same end may have another time in its message
+	for _, v := range found {
+		old := s.all[v.key()]
+		if old != nil {
+			v.Steady, v.Gateway = v.Steady || old.Steady, old.Gateway
+		}
+		if old == nil || v.Ended > max(old.Began, old.Ended)+rounding {
+			s.put(v, true)
+		}
+	}
+}
+
+// copy returns all visits by their keys.
+func (s *visits) copy() map[string]*visit {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return maps.Clone(s.all)
+}
+
+// endedAfter returns up to limit visits that this node has noted after a time, in that order. Of those that last it
+// only has gateways.
+func (s *visits) endedAfter(noted int64, limit int) (some []*visit) {
+	s.mu.Lock()
+	for _, v := range s.all {
+		if v.noted > noted && (v.Ended != 0 || v.Gateway) {
+			some = append(some, v)
+		}
+	}
+	s.mu.Unlock()
+	slices.SortFunc(some, func(a, b *visit) int { return cmp.Compare(a.noted, b.noted) })
+	return some[:min(len(some), limit)]
+}
+
+// takeUnsaved returns the visits that have changed, and forgets those among them that last.
+func (s *visits) takeUnsaved(now time.Time) (some []*visit) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	young := map[string]bool{}
+	for key := range s.unsaved {
+		switch v := s.all[key]; {
+		case v == nil:
+		case v.Ended != 0:
+			some = append(some, v)
+		case now.Sub(time.UnixMilli(v.Began)) < store.ShortVisit+time.Second: // its end will not say that it is steady
+			young[key] = true
+		default:
+			steady := *v
+			steady.Steady = !v.Passing
+			some = append(some, &steady)
+			if !v.Gateway {
+				delete(s.all, key)
+			}
+		}
+	}
+	s.unsaved = young
+	s.shrink(now)
+	return some
+}
+
+// shrink forgets what is no longer needed. The caller holds mu.
+func (s *visits) shrink(now time.Time) {
+	s.all = s.worthKeeping(s.all, now)
+	s.shrunk = len(s.all)
+}
+
+// worthKeeping returns a new map without the visits of removed users, those that are too old, and the oldest of too
+// many. A stored user always keeps its last one.
+func (s *visits) worthKeeping(all map[string]*visit, now time.Time) map[string]*visit {
+	var ends []int64
+	for _, v := range all {
+		if v.Ended != 0 && !v.Passing {
+			ends = append(ends, v.Ended)
+		}
+	}
+	oldest := now.Add(-store.KeepOffline).UnixMilli()
+	if len(ends) > s.limit {
+		slices.Sort(ends)
+		oldest = max(oldest, ends[len(ends)-s.limit-1]+1)
+	}
+	kept := map[string]*visit{}
+	for _, v := range all {
+		if v.Ended != 0 && v.Ended < oldest && !v.Passing {
+			last := *v
+			last.Passing, last.Steady, v = true, false, &last
+		}
+		removed := v.UserID != 0 && s.table != nil && s.table.Removed(v.User, v.UserID)
+		if !removed && (!v.Passing || v.UserID != 0) && v.follows(kept[v.key()]) {
+			kept[v.key()] = v
+		}
+	}
+	return kept
+}
