@@ -70,7 +70,7 @@ func New(t *testing.T, parts ...func(*api.Options)) *World {
 	}}
 	t.Cleanup(w.HTTP.CloseIdleConnections)
 	w.URL = Listen(t, w.Server, "127.0.0.1:0")
-	w.Server.SetAddress(func() string { return "http://" + w.URL })
+	w.Server.SetAddress(func(bool) string { return "http://" + w.URL })
 
 	_, text := Ask(t, http.MethodGet, "http://"+w.URL+api.Prefix+"/openapi.json")
 	doc, err := jsonschema.UnmarshalJSON(strings.NewReader(text))

@@ -61,7 +61,7 @@ var folders = []folder{
 	{"web", "the web page", "", ""},
 	{
 		"internal/server", "`myelin serve`: the broker with its services", "core broker access web",
-		pebble + `/vfs github.com/klauspost/compress github.com/minio/highwayhash
+		pebble + `/vfs github.com/boombuler/barcode github.com/klauspost/compress github.com/minio/highwayhash
 		github.com/nats-io/nats-server/v2 github.com/nats-io/nats.go
 		github.com/prometheus/client_golang github.com/prometheus/client_model
 		github.com/spf13/cobra go.yaml.in/yaml/v3 golang.org/x/sys`,

@@ -187,6 +187,7 @@ func TestOperations(t *testing.T) {
 	if _, err := call[api.Backup](w, "backup", map[string]any{"dir": to}); apitest.Status(err) != http.StatusConflict {
 		t.Errorf("backup again: %v", err)
 	}
+	must[api.BackupLink](w, "backup-link", nil)
 	w.Tried(func(o api.Operation) bool {
 		return !o.Is(api.Standalone) && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o) && !ofMessages(o)
 	})

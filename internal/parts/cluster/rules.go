@@ -17,7 +17,7 @@ func (s *Service) settingsInForce() (all, overruled []api.Setting) {
 	all = s.Settings()
 	inForce, overruled := differences(s.Node.Rules())
 	for _, setting := range inForce {
-		all[slices.IndexFunc(all, func(x api.Setting) bool { return x.Key == setting.Key })] = setting
+		all[slices.IndexFunc(all, func(x api.Setting) bool { return x.Key == setting.Key })].Value = setting.Value
 	}
 	return all, overruled
 }

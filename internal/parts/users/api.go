@@ -24,7 +24,7 @@ type API struct {
 // Extend adds the part to an HTTP server.
 func (a *API) Extend(o *api.Options) {
 	o.Operations = append(o.Operations, a.operations()...)
-	o.StoredToken, o.StoredUsers = a.storedToken, a.storedUsers
+	o.StoredToken, o.StoredUsers, o.Downloaded = a.storedToken, a.storedUsers, a.downloaded
 }
 
 func (a *API) operations() []api.Operation {

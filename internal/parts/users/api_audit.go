@@ -21,11 +21,19 @@ type AuditEntry struct {
 	Time    time.Time `json:"time"`
 	Who     string    `json:"who" doc:"The token that made the change, or the control socket."`
 	Address string    `json:"address,omitempty"`
-	Of      string    `json:"of" doc:"user, role, token, probe or receiver; import for the rest of a large one."`
+	Of      string    `json:"of" doc:"user, role, token, probe or receiver; backup for a download; import for the rest of a large one."`
 	Name    string    `json:"name"`
 	Before  string    `json:"before,omitempty" doc:"Absent: it was added."`
 	After   string    `json:"after,omitempty" doc:"Absent: it was removed."`
 	Version uint64    `json:"version" wide:"1" doc:"Changes that were made together have the same version."`
+}
+
+// downloaded is api.Hooks.Downloaded. Without stored users there is no audit trail.
+func (a *API) downloaded(ctx context.Context, who api.Sender, file string) error {
+	if a.Accounts == nil {
+		return nil
+	}
+	return a.Accounts.Downloaded(ctx, accounts.Actor{Name: who.Name, Address: who.Address}, file)
 }
 
 // audit ends a page between two versions, so an import can make it longer than the limit.

@@ -1,12 +1,14 @@
 package accounts
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/internal/access/identity"
+	"github.com/myelin-mqtt/myelin/internal/core/store"
 )
 
 // Entry is an entry of the audit trail, and in JSON its stored form. It has no secrets.
@@ -73,6 +75,16 @@ func describeToken(x *identity.Token) string {
 		return "role " + x.Role
 	}
 	return fmt.Sprintf("role %s, users %v, grants %v", x.Role, x.Scope.Users, x.Scope.Grants)
+}
+
+// Downloaded adds the download of a backup to the audit trail, even while the disk is full.
+func (s *Service) Downloaded(ctx context.Context, by Actor, file string) error {
+	describe := func() Change { return Change{Of: "backup", Name: file, After: "downloaded"} }
+	entry, err := json.Marshal(newEntry(time.Now(), by, []step{{describe: describe}}))
+	if err == nil {
+		_, err = s.catalog.Change(ctx, store.Change{Audit: entry, Revokes: true})
+	}
+	return err
 }
 
 // Audit calls f for the entries before a version, newest first, until f returns false. 0 begins with the newest.

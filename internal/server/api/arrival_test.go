@@ -47,7 +47,7 @@ func TestPublicURL(t *testing.T) {
 			t.Errorf("with %s: got %s, want %d", header, a.Status, want)
 		}
 	}
-	s.SetAddress(func() string { return "http://" + at })
+	s.SetAddress(func(bool) string { return "http://" + at })
 	if link := s.LoginLink(); !strings.HasPrefix(link, "https://MQTT.example.test:443/broker/#code=") {
 		t.Errorf("the link is %s, want the public URL", link)
 	}
@@ -72,7 +72,7 @@ func TestProxyWithAPassword(t *testing.T) {
 	const basic = "Authorization: Basic dTpw"
 	s := withMetrics(t, api.Options{PublicURL: "https://mqtt.example.test"})
 	at := "http://" + apitest.Listen(t, s, "127.0.0.1:0")
-	s.SetAddress(func() string { return at })
+	s.SetAddress(func(bool) string { return at })
 	_, code, _ := strings.Cut(s.LoginLink(), "#code=")
 	var login api.Login
 	a, err := http.Post(at+api.Prefix+"/session", "application/json", strings.NewReader(`{"code":"`+code+`"}`))

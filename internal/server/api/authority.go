@@ -4,7 +4,8 @@ import "context"
 
 // Authority is the broker's own certificate authority.
 type Authority struct {
-	CA string `json:"ca" doc:"Its certificate, as PEM."`
+	CA          string `json:"ca" doc:"Its certificate, as PEM."`
+	Fingerprint string `json:"server_fingerprint,omitempty" doc:"SHA-256 of the certificate that it has issued to the broker, as browsers show it."`
 }
 
 // Text returns the certificate alone, so that it can go into a file.
@@ -17,6 +18,9 @@ func authority(_ context.Context, s *Server, _ *None) (a Authority, err error) {
 	if a.CA == "" {
 		return a, NotFound("the broker has no authority of its own",
 			"devices trust the authority that has signed `tls.cert`; `tls.authority: true` gives the broker its own")
+	}
+	if s.o.Fingerprint != nil {
+		a.Fingerprint = s.o.Fingerprint()
 	}
 	return a, nil
 }

@@ -69,6 +69,9 @@ func endSession(ctx context.Context, s *Server, in *endSessionIn) (Done, error) 
 type Listener struct {
 	URL         string `json:"url"`
 	Connections int64  `json:"connections"`
+
+	CertificateEnd   time.Time `json:"certificate_end,omitzero" wide:"1" doc:"When the first of its certificates expires. Absent: it has none."`
+	CertificateFault bool      `json:"certificate_fault,omitempty" wide:"1" doc:"The certificate files have an error, so it uses their previous content."`
 }
 
 // Reach is the address that devices connect to.
@@ -86,8 +89,15 @@ type Listeners struct {
 }
 
 func listeners(_ context.Context, s *Server, _ *None) (all Listeners, err error) {
+	stats := s.o.Broker.Stats()
 	for _, l := range s.o.Broker.Listeners() {
-		all.Items = append(all.Items, Listener(l))
+		x := Listener{URL: l.URL, Connections: l.Connections}
+		for _, of := range stats.Listeners {
+			if of.URL == l.URL {
+				x.CertificateEnd, x.CertificateFault = of.CertificateEnd, of.CertificateFault
+			}
+		}
+		all.Items = append(all.Items, x)
 	}
 	if s.o.Reach != nil {
 		all.Reach = s.o.Reach()
@@ -214,8 +224,9 @@ func stats(_ context.Context, s *Server, _ *None) (Stats, error) {
 
 // Setting is a setting of the configuration.
 type Setting struct {
-	Key   string `json:"key"`
-	Value string `json:"value" doc:"Secrets are hidden."`
+	Key     string `json:"key"`
+	Value   string `json:"value" doc:"Secrets are hidden."`
+	Default string `json:"default,omitempty" wide:"1" doc:"Its value if nothing sets it. Absent: that is empty."`
 }
 
 // JoinSettings returns settings as one line of text.
@@ -232,6 +243,9 @@ type Reload struct {
 	Since  time.Time `json:"configuration_since" doc:"When the current configuration took effect."`
 	Failed time.Time `json:"reload_failed,omitzero" doc:"When a reload failed after that. Absent: none has failed."`
 	Faults []string  `json:"reload_faults,omitempty" doc:"Errors of that reload."`
+
+	File         string   `json:"configuration_file,omitempty" show:"json" doc:"Absent: the broker has started without one."`
+	NeedsRestart []string `json:"needs_restart,omitempty" show:"json" doc:"The settings whose new values take effect at the next start."`
 }
 
 // Settings are the settings in effect.
@@ -358,8 +372,12 @@ func backup(ctx context.Context, s *Server, in *backupIn) (Backup, error) {
 	if !filepath.IsAbs(in.Dir) {
 		return Backup{}, BadRequest("dir: must be an absolute path", "")
 	}
+	return Backup(*in), s.backUp(ctx, in.Dir)
+}
+
+func (s *Server) backUp(ctx context.Context, dir string) error {
 	if s.o.Backup != nil {
-		return Backup(*in), s.o.Backup(ctx, in.Dir)
+		return s.o.Backup(ctx, dir)
 	}
-	return Backup(*in), s.o.Broker.Backup(ctx, in.Dir)
+	return s.o.Broker.Backup(ctx, dir)
 }

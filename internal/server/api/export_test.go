@@ -18,3 +18,10 @@ var Health = health
 
 func (s *Server) ServeOperation(o Operation) http.Handler { return s.serveOperation(o) }
 func (s *Server) SetPublic(paths ...string)               { s.o.Public = paths }
+
+// ExpireDownload lets the time of the link to a backup run out.
+func (s *Server) ExpireDownload() {
+	s.downloads.mu.Lock()
+	defer s.downloads.mu.Unlock()
+	s.downloads.waiting.expiry.Reset(0)
+}

@@ -148,49 +148,6 @@ func (l *logins) sum(text []byte) ([]byte, error) {
 	return h.Sum(nil), nil
 }
 
-// LoginLink is a link that logs in once.
-type LoginLink struct {
-	URL     string    `json:"url"`
-	Expires time.Time `json:"expires"`
-}
-
-func openPage(ctx context.Context, s *Server, _ *None) (LoginLink, error) {
-	now := time.Now()
-	link := LoginLink{Expires: now.Add(codeTime).UTC().Truncate(time.Second)}
-	if c, hasToken := ctx.Value(credentialKey{}).(credential); hasToken {
-		who := SenderOf(ctx)
-		if x, _, isSession := s.logins.verify(c.token); isSession { // both browsers share it, so one logout ends both
-			link.URL = who.origin + codePath + s.logins.codeFor(x, now)
-		} else {
-			link.URL = who.origin + codePath + s.logins.newCode(who, now)
-		}
-		return link, nil
-	}
-	if s.page.Load() == nil {
-		return LoginLink{}, Problem{
-			Status: http.StatusConflict,
-			Detail: "the HTTP server has no listener",
-			Hint:   "set `listen` in section http",
-		}
-	}
-	link.URL = s.LoginLink()
-	return link, nil
-}
-
-// LoginLink returns a link to the page that logs the owner in, once and within 10 minutes. It returns "" if no address
-// was set with SetAddress.
-func (s *Server) LoginLink() string {
-	address := s.page.Load()
-	if address == nil {
-		return ""
-	}
-	base := (*address)()
-	if s.proxy != nil {
-		base = s.proxy.base
-	}
-	return base + codePath + s.logins.newCode(Sender{Name: "owner", Role: Admin}, time.Now())
-}
-
 type logInIn struct {
 	Code SecretParam `json:"code" use:"req" doc:"Code of a link from open. It works once, for 10 minutes."`
 }
@@ -207,7 +164,7 @@ func logIn(ctx context.Context, s *Server, in *logInIn) (Login, error) {
 		return Login{}, Problem{
 			Status: http.StatusUnauthorized,
 			Detail: "this link was used before, or is older than 10 minutes",
-			Hint:   "run `myelin ctl open` for a new one",
+			Hint:   "get a new one from `myelin ctl open`, or from the settings in a browser that is logged in",
 		}
 	}
 	if err := s.logins.share(ctx, nil); err != nil { // the page is needed most when the store is in trouble

@@ -209,7 +209,7 @@ func TestLoginLinkAtStart(t *testing.T) {
 	if link := s.LoginLink(); link != "" {
 		t.Errorf("without an address there is the link %s", link)
 	}
-	s.SetAddress(func() string { return "http://" + at })
+	s.SetAddress(func(bool) string { return "http://" + at })
 	_, code, _ := strings.Cut(s.LoginLink(), "#code=")
 	var login api.Login
 	if got := request(t, "POST", "http://"+at+api.Prefix+"/session", "", `{"code":"`+code+`"}`, &login); got != http.StatusOK ||

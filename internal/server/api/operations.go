@@ -72,5 +72,8 @@ func Operations() []Operation {
 		Op("state", get, "/store", Read, "Show what the broker stores, and where.", state),
 		Op("queues", get, "/store/queues", Read, "List the sessions with the largest queues.", queues),
 		Op("backup", post, "/store/backup", Admin, "Copy the data directory while the broker runs.", backup).With(Slow),
+		Op("backup-link", post, "/store/backup/link", Admin,
+			"Make a backup, and create a link that downloads it as a ZIP archive. The link needs no token, and works once, for a minute.",
+			backupLink).With(Slow),
 	}
 }

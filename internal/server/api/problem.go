@@ -65,6 +65,11 @@ func NotFound(what, hint string) Problem {
 const hintNotWritable = "choose a directory that the broker's user and service can write to, " +
 	"or use `myelin store backup`, which writes the copy as you"
 
+// isDiskFull reports whether a file or a store could not be written for lack of room.
+func isDiskFull(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || errors.Is(err, broker.ErrQuota)
+}
+
 // KnownError gives the status and the hint for an error.
 type KnownError struct {
 	Err    error

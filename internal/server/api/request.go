@@ -128,6 +128,11 @@ func (s *Server) audit(r *http.Request, o Operation, in reflect.Value, p Problem
 			about = append(about, x.Name, fmt.Sprint(reflect.Indirect(v)))
 		}
 	}
+	s.logAudit(p, about...)
+}
+
+// logAudit logs an action with its result.
+func (s *Server) logAudit(p Problem, about ...any) {
 	outcome := "ok"
 	if p.Status != 0 {
 		outcome = p.Detail

@@ -42,6 +42,8 @@ type Options struct {
 	ReloadNow func(context.Context) (Reloaded, error)
 	// Authority returns the certificate of the broker's own authority as PEM, or "". It may be nil.
 	Authority func() string
+	// Fingerprint returns that of the certificate which the broker has from that authority. It may be nil.
+	Fingerprint func() string
 	// Reach returns where devices connect, or nil. It may be nil.
 	Reach func() *Reach
 	// Access knows the users and the access rules. nil: there are none.
@@ -68,6 +70,8 @@ type Hooks struct {
 	Waiting func() error
 	// Backup replaces the broker's backup.
 	Backup func(ctx context.Context, dir string) error
+	// Downloaded adds the download of a backup to the audit trail.
+	Downloaded func(ctx context.Context, who Sender, file string) error
 	// Nodes reaches the servers of the other nodes.
 	Nodes *Nodes
 	// StoredToken finds a token that is not in the file, by its hash.
@@ -81,20 +85,21 @@ type Hooks struct {
 // Server is an HTTP server with any number of listeners. Create it with New, add handlers with Handle, then call
 // Serve for each listener.
 type Server struct {
-	o       Options
-	tokens  tokens
-	logins  logins
-	rates   clientRates
-	lists   clientLists
-	watched watchedClients
-	started time.Time
-	mux     *http.ServeMux
+	o         Options
+	tokens    tokens
+	logins    logins
+	rates     clientRates
+	lists     clientLists
+	watched   watchedClients
+	downloads downloads
+	started   time.Time
+	mux       *http.ServeMux
 	// operations are those with the method GET, for requests that stream makes.
 	operations *http.ServeMux
-	maxBodies  map[string]func() int64       // by path; see Operation.MaxBody
-	forNodes   http.ServeMux                 // what other nodes may relay
-	page       atomic.Pointer[func() string] // nil: SetAddress was not called
-	proxy      *proxy                        // nil without Options.PublicURL
+	maxBodies  map[string]func() int64                  // by path; see Operation.MaxBody
+	forNodes   http.ServeMux                            // what other nodes may relay
+	page       atomic.Pointer[func(remote bool) string] // nil: SetAddress was not called
+	proxy      *proxy                                   // nil without Options.PublicURL
 	http       http.Server
 	run        sync.WaitGroup
 	stop       context.CancelFunc
@@ -162,6 +167,10 @@ func New(o Options, parts ...func(*Options)) *Server {
 	s.Handle("GET "+Prefix+"/openapi.json", Open, serveDescription(all, o.Broker != nil || o.Waiting != nil))
 	s.handleOperations(all)
 	s.Handle("POST "+tunnelPath, Operate, http.HandlerFunc(s.serveTunnel))
+	if o.Broker != nil && o.Data != "" && o.Durability != "memory" {
+		s.downloads.open(o.Data)
+		s.HandleUnguarded("GET "+downloadPath, s.serveDownload)
+	}
 	for _, route := range o.Routes {
 		route(s)
 	}
@@ -225,8 +234,8 @@ func (s *Server) FileTokens() (file string, all []Token) { return s.tokens.file,
 func (s *Server) ShareLogins(c store.Catalog) error { return s.logins.follow(c) }
 
 // SetAddress sets the function that returns the URL of the web page. Each login link calls it, because the address of
-// the machine may change.
-func (s *Server) SetAddress(url func() string) { s.page.Store(&url) }
+// the machine may change. remote asks for a URL that other machines reach, if there is one.
+func (s *Server) SetAddress(url func(remote bool) string) { s.page.Store(&url) }
 
 // Serve answers requests on a listener until Close is called or the listener is closed. The server owns the
 // listener.
@@ -265,6 +274,7 @@ func (s *Server) Close() {
 		for _, f := range s.o.OnClose {
 			f()
 		}
+		s.downloads.end()
 		s.rates.forget()
 		s.lists.forget()
 	})

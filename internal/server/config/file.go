@@ -16,14 +16,29 @@ import (
 // maxFile is the largest size of a configuration file, in MiB.
 const maxFile = 1
 
-// readFile reads the settings of the YAML file.
-func (l *loader) readFile(getenv func(string) string) {
-	l.cfg.Source.File = l.file
+// Defaults returns what c would be if its file were empty, and nothing else set a value.
+func (c Config) Defaults() Config {
+	if c.Source.File == "" {
+		return Default(c.Source.Parts...)
+	}
+	l := newLoader(c.Source.File, c.Source.Parts...)
+	l.placeDefaults()
+	return l.cfg
+}
+
+// placeDefaults puts the default files and directories beside the configuration file.
+func (l *loader) placeDefaults() {
 	for _, k := range l.keys {
 		if k.Has("file") && k.Default != "" {
 			k.Set(l.cfg.holder(k), filepath.Join(filepath.Dir(l.file), k.Default))
 		}
 	}
+}
+
+// readFile reads the settings of the YAML file.
+func (l *loader) readFile(getenv func(string) string) {
+	l.cfg.Source.File = l.file
+	l.placeDefaults()
 	root := l.document()
 	if root == nil {
 		l.cfg.Source.EmptyFile = l.file

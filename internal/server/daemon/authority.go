@@ -88,6 +88,15 @@ func (d *daemon) authorityPEM() string {
 	return root
 }
 
+// ownFingerprint is api.Options.Fingerprint.
+func (d *daemon) ownFingerprint() string {
+	own, _ := d.ownCertificate()
+	if own == nil {
+		return ""
+	}
+	return fingerprint(own)
+}
+
 // authorityRecords are the records of the authority in the catalog.
 type authorityRecords struct{ catalog store.Catalog }
 

@@ -76,6 +76,16 @@ func deviceHosts(c config.Config, machine []string) []string {
 	return append(slices.DeleteFunc(hosts, func(h string) bool { return !isAddress(h) }), names...)
 }
 
+// remoteHost returns a host under which other machines reach a server on all addresses, or else localhost.
+func remoteHost(c config.Config, machine []string) string {
+	for _, h := range slices.Concat(deviceHosts(c, machine), machine) {
+		if h != "localhost" && !net.ParseIP(h).IsLoopback() {
+			return h
+		}
+	}
+	return "localhost"
+}
+
 // usable returns the names that a certificate can have, each once and in its usual spelling.
 func usable(names []string) (all []string) {
 	for _, n := range names {

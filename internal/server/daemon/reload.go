@@ -217,7 +217,7 @@ func (d *daemon) report(u *update) api.Reloaded {
 	d.Log.Info("configuration reloaded", "changed", result.Changed, "needs_restart", result.NeedsRestart)
 	d.Current.Store(&u.next)
 	d.stops.grace.Store(int64(u.next.Broker.ShutdownGrace))
-	d.reloads.succeeded(time.Now())
+	d.reloads.succeeded(time.Now(), result.NeedsRestart...)
 	return result
 }
 
@@ -285,12 +285,14 @@ type reloadState struct {
 	since  time.Time    // when it took effect
 	tried  time.Time    // when a reload was last rejected; zero: not since then
 	faults fault.Faults // of that
+
+	needsRestart []string // see api.Reloaded
 }
 
-func (r *reloads) succeeded(now time.Time) {
+func (r *reloads) succeeded(now time.Time, needsRestart ...string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.now = reloadState{since: now}
+	r.now = reloadState{since: now, needsRestart: needsRestart}
 }
 
 func (r *reloads) refused(now time.Time, why fault.Faults) {

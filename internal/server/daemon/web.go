@@ -43,22 +43,23 @@ func (d *daemon) openWeb(ctx context.Context) (stop func(), err error) {
 		}
 	}
 	s := api.New(api.Options{
-		Broker:     d.Broker,
-		Logger:     d.Log,
-		Tokens:     TokenFile(c),
-		Logins:     loginFile(c),
-		Public:     publicPaths(c.HTTP.Open),
-		PublicURL:  c.HTTP.PublicURL,
-		Version:    d.Version,
-		Data:       dir,
-		Durability: c.Durability,
-		Settings:   func() (inEffect, overruled []api.Setting) { return d.Settings(), nil },
-		Reload:     d.lastReload,
-		ReloadNow:  d.reloadOnRequest,
-		Authority:  d.authorityPEM,
-		Reach:      d.publicAddress,
-		MaxConns:   webConns(transport.MaxFiles()),
-		Access:     d.access(),
+		Broker:      d.Broker,
+		Logger:      d.Log,
+		Tokens:      TokenFile(c),
+		Logins:      loginFile(c),
+		Public:      publicPaths(c.HTTP.Open),
+		PublicURL:   c.HTTP.PublicURL,
+		Version:     d.Version,
+		Data:        dir,
+		Durability:  c.Durability,
+		Settings:    func() (inEffect, overruled []api.Setting) { return d.Settings(), nil },
+		Reload:      d.lastReload,
+		ReloadNow:   d.reloadOnRequest,
+		Authority:   d.authorityPEM,
+		Fingerprint: d.ownFingerprint,
+		Reach:       d.publicAddress,
+		MaxConns:    webConns(transport.MaxFiles()),
+		Access:      d.access(),
 	}, extend...)
 	if d.Identities != nil {
 		if err := s.ShareLogins(d.Catalog); err != nil {
@@ -145,7 +146,7 @@ func (e httpEndpoints) open(ctx context.Context, s *api.Server) error {
 			"hint", "give `cert` and `key` in section http")
 	}
 	e.log.Info("serving HTTP", "url", scheme+"://"+ln.Addr().String())
-	s.SetAddress(func() string { return e.pageURL(scheme, ln.Addr()) })
+	s.SetAddress(func(remote bool) string { return e.pageURL(scheme, ln.Addr(), remote) })
 	if e.certs != nil {
 		s.ServeTLS(ln, e.certs.Config())
 	} else {
@@ -155,8 +156,8 @@ func (e httpEndpoints) open(ctx context.Context, s *api.Server) error {
 }
 
 // pageURL returns the URL of the web page, for a browser on this machine. With the broker's own authority it has
-// the host that devices are told, so that it works on other machines, too.
-func (e httpEndpoints) pageURL(scheme string, a net.Addr) string {
+// the host that devices are told, so that it works on other machines, too. remote asks for such a host in any case.
+func (e httpEndpoints) pageURL(scheme string, a net.Addr, remote bool) string {
 	at, ok := a.(*net.TCPAddr)
 	if !ok {
 		return scheme + "://" + a.String()
@@ -164,7 +165,9 @@ func (e httpEndpoints) pageURL(scheme string, a net.Addr) string {
 	host := at.IP.String()
 	if at.IP.IsUnspecified() {
 		host = "localhost"
-		if e.HTTP.Authority && e.HTTP.Cert == "" {
+		if remote {
+			host = remoteHost(e.Config, e.machine())
+		} else if e.HTTP.Authority && e.HTTP.Cert == "" {
 			host = deviceHosts(e.Config, e.machine())[0]
 		}
 	}
@@ -203,6 +206,7 @@ func TokenFile(c config.Config) string {
 func (d *daemon) lastReload() api.Reload {
 	now, _ := d.reloads.state()
 	r := api.Reload{Since: now.since.UTC().Truncate(time.Second), Failed: now.tried.UTC().Truncate(time.Second)}
+	r.File, r.NeedsRestart = d.Started.Source.File, now.needsRestart
 	for _, f := range now.faults {
 		r.Faults = append(r.Faults, f.String())
 	}

@@ -38,10 +38,15 @@ func Welcome(c config.Config, addresses []string, own *x509.Certificate) string 
 		b.WriteString("\nOther machines cannot reach this address. Connect this machine to a network before you add devices.\n")
 	}
 	if own != nil {
-		sum := strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(own.Raw)), " ", ":")
+		sum := fingerprint(own)
 		fmt.Fprintf(&b, "\nBrowsers do not know its certificate, and warn. Accept it if it has this SHA-256 fingerprint:\n\n  %s\n", sum)
 	}
 	return b.String()
+}
+
+// fingerprint returns the SHA-256 of a certificate as browsers show it.
+func fingerprint(c *x509.Certificate) string {
+	return strings.ReplaceAll(fmt.Sprintf("% X", sha256.Sum256(c.Raw)), " ", ":")
 }
 
 // LinkText returns the text that offers a login link.

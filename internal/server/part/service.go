@@ -97,6 +97,7 @@ type Host struct {
 
 	listKeys sync.Once
 	allKeys  []config.Key
+	defaults config.Config // see keys
 }
 
 // Find returns the State of another part. If the program lacks that part, it returns a zero value.
@@ -113,7 +114,7 @@ func Find[T any](h *Host) *T {
 func (h *Host) Settings() []api.Setting {
 	all := []api.Setting{}
 	for _, k := range h.keys() {
-		all = append(all, api.Setting{Key: k.Name, Value: h.shown(k)})
+		all = append(all, api.Setting{Key: k.Name, Value: h.shown(k), Default: k.Shown(h.defaults)})
 	}
 	return all
 }
@@ -132,7 +133,7 @@ func (h *Host) Values(sections ...string) map[string]string {
 
 // keys lists the settings only once, because the nodes of a cluster ask each other for their values every second.
 func (h *Host) keys() []config.Key {
-	h.listKeys.Do(func() { h.allKeys = config.Keys(h.Started.Source.Parts...) })
+	h.listKeys.Do(func() { h.allKeys, h.defaults = config.Keys(h.Started.Source.Parts...), h.Started.Defaults() })
 	return h.allKeys
 }
 

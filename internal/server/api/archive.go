@@ -1,0 +1,75 @@
+package api
+
+import (
+	"archive/zip"
+	"io"
+	"io/fs"
+	"os"
+	"path"
+
+	"github.com/klauspost/compress/flate"
+)
+
+// writeArchive writes a directory as a ZIP archive, in which it has another name. ZIP has its table of contents at the
+// end, so no tool unpacks a part of it without an error.
+func writeArchive(to io.Writer, dir, name string) error {
+	archive, files := zip.NewWriter(to), os.DirFS(dir)
+	compressor, err := flate.NewWriter(nil, flate.BestSpeed)
+	if err != nil {
+		return err
+	}
+	archive.RegisterCompressor(zip.Deflate, func(w io.Writer) (io.WriteCloser, error) {
+		compressor.Reset(w)
+		return compressor, nil
+	})
+	err = fs.WalkDir(files, ".", func(file string, entry fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		content, err := addEntry(archive, path.Join(name, file), entry)
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		f, err := files.Open(file)
+		if err != nil {
+			return err
+		}
+		defer f.Close() //nolint:errcheck // it was only read
+		_, err = io.Copy(content, f)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return archive.Close()
+}
+
+// addEntry begins a file or a folder, which only the user who unpacks it may read.
+func addEntry(archive *zip.Writer, name string, entry fs.DirEntry) (io.Writer, error) {
+	info, err := entry.Info()
+	if err != nil {
+		return nil, err
+	}
+	header := &zip.FileHeader{Name: name, Method: zip.Deflate, Modified: info.ModTime()}
+	header.SetMode(0o600)
+	if entry.IsDir() {
+		header.Name += "/"
+		header.SetMode(fs.ModeDir | 0o700)
+	}
+	return archive.CreateHeader(header)
+}
+
+// folderSize returns the bytes of all files in a directory and below it.
+func folderSize(dir string) (size int64, err error) {
+	err = fs.WalkDir(os.DirFS(dir), ".", func(_ string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		info, err := entry.Info()
+		if err == nil {
+			size += info.Size()
+		}
+		return err
+	})
+	return size, err
+}

@@ -1,0 +1,212 @@
+package api
+
+import (
+	"bufio"
+	"context"
+	"crypto/rand"
+	"crypto/subtle"
+	"errors"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+)
+
+// A download has two steps, because a browser writes an answer straight to its disk only if it follows a link, and then
+// it sends no token. The first request makes a backup in the data directory, and reports what goes wrong. Its answer is
+// a link that works once. The backup is removed when the link has been used, or has expired.
+const (
+	downloadPath = Prefix + "/store/download"
+	downloadDir  = ".download" // in the data directory
+	downloadTime = time.Minute // for which a link works
+)
+
+// BackupLink is a link that downloads a backup once.
+type BackupLink struct {
+	URL     string    `json:"url"`
+	Expires time.Time `json:"expires"`
+	File    string    `json:"file" doc:"The name of the ZIP archive. Its only folder is the data directory."`
+	Bytes   int64     `json:"bytes" unit:"bytes" doc:"The size of that folder. The archive is usually smaller."`
+}
+
+func backupLink(ctx context.Context, s *Server, _ *None) (BackupLink, error) {
+	if s.downloads.dir == "" {
+		return BackupLink{}, broker.ErrInMemory
+	}
+	base, err := s.pageOf(ctx)
+	if err != nil {
+		return BackupLink{}, err
+	}
+	if !s.downloads.begin() {
+		return BackupLink{}, Problem{
+			Status: http.StatusConflict, Detail: "another backup is being made or downloaded", Hint: "try again when it is done",
+		}
+	}
+	c, _ := ctx.Value(credentialKey{}).(credential)
+	now := time.Now().UTC().Truncate(time.Second)
+	x := &download{code: rand.Text(), name: now.Format("myelin-backup-2006-01-02-150405"), who: SenderOf(ctx), token: c.token}
+	size, err := s.backUpForDownload(ctx)
+	if err != nil {
+		s.downloads.end()
+		return BackupLink{}, err
+	}
+	s.downloads.offer(x)
+	expires := time.Now().Add(downloadTime).UTC().Truncate(time.Second)
+	return BackupLink{URL: base + downloadPath + "?code=" + x.code, Expires: expires, File: x.file(), Bytes: size}, nil
+}
+
+// backUpForDownload writes the backup, and returns its size.
+func (s *Server) backUpForDownload(ctx context.Context) (int64, error) {
+	err := s.backUp(ctx, s.downloads.backup())
+	if isDiskFull(err) {
+		return 0, Problem{
+			Status: http.StatusInsufficientStorage, Detail: "the broker's disk has no room to prepare the backup",
+			Hint: "make room, or write the backup to another disk with `myelin store backup`",
+		}
+	}
+	if err != nil {
+		return 0, err
+	}
+	size, err := folderSize(s.downloads.backup())
+	return size, errors.Join(err, ctx.Err())
+}
+
+// serveDownload sends the backup of a link. It stops if the token or the login that has asked for the link ends.
+func (s *Server) serveDownload(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodGet { // HEAD must not use the link up
+		w.Header().Set("Allow", http.MethodGet)
+		Refuse(w, Problem{Status: http.StatusMethodNotAllowed, Detail: "only GET downloads a backup"})
+		return
+	}
+	x := s.downloads.take(r.URL.Query().Get("code"))
+	if x == nil {
+		s.o.Logger.Warn("http request refused", "address", r.RemoteAddr, "err", "unknown link to a backup")
+		Refuse(w, NotFound("this link was used before, is older than a minute, or belongs to another node", "ask for the backup again"))
+		return
+	}
+	defer s.downloads.end()
+	ctx, who := r.Context(), x.who
+	who.Address = r.RemoteAddr
+	if x.token != "" {
+		var done func()
+		ctx, done = s.withCredential(ctx, who, x.token)
+		defer done()
+	}
+	if err := checkCredential(ctx); err != nil {
+		Refuse(w, ProblemOf(err))
+		return
+	}
+	s.recordDownload(ctx, who, x.file())
+	Stream{
+		Type: "application/zip", Header: map[string]string{"Content-Disposition": "attachment; filename=" + x.file()},
+		Write: func(to io.Writer) error {
+			buffered := bufio.NewWriterSize(to, 64<<10) // the credential is checked for each piece
+			err := writeArchive(buffered, s.downloads.backup(), x.name)
+			if err == nil {
+				err = buffered.Flush()
+			}
+			s.logAudit(ProblemOf(err), "who", who.Name, "address", who.Address, "operation", "download", "file", x.file())
+			return err
+		},
+	}.serve(ctx, w)
+}
+
+// recordDownload adds a download to the audit trail. If the store cannot take that, a backup is needed all the more.
+func (s *Server) recordDownload(ctx context.Context, who Sender, file string) {
+	if s.o.Downloaded == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), shareTime)
+	defer cancel()
+	if err := s.o.Downloaded(ctx, who, file); err != nil {
+		s.o.Logger.Warn("the audit trail may lack the download of a backup", "who", who.Name, "file", file, "err", err)
+	}
+}
+
+// download is a backup that waits for its link to be used.
+type download struct {
+	code   string
+	name   string // of the folder in the archive
+	who    Sender
+	token  string // of who; empty at the control socket
+	expiry *time.Timer
+}
+
+func (x *download) file() string { return x.name + ".zip" }
+
+// downloads owns the folder in which one backup at a time waits.
+type downloads struct {
+	dir string // "": there is no data directory
+
+	mu      sync.Mutex
+	busy    bool      // a request writes or reads the backup
+	waiting *download // nil: none
+}
+
+// open removes what a crash has left.
+func (d *downloads) open(data string) {
+	d.dir = filepath.Join(data, downloadDir)
+	d.end()
+}
+
+func (d *downloads) backup() string { return filepath.Join(d.dir, "backup") }
+
+// begin reserves the folder for a new backup, unless a request uses it. An unused link ends. Call offer or end next.
+func (d *downloads) begin() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.busy {
+		return false
+	}
+	d.remove()
+	d.busy = true
+	return true
+}
+
+// offer keeps the backup until its link is used or expires.
+func (d *downloads) offer(x *download) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.busy, d.waiting = false, x
+	x.expiry = time.AfterFunc(downloadTime, func() {
+		if d.take(x.code) != nil {
+			d.end()
+		}
+	})
+}
+
+// take returns the download of a code once, or nil. Call end after it.
+func (d *downloads) take(code string) *download {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	x := d.waiting
+	if x == nil || subtle.ConstantTimeCompare([]byte(code), []byte(x.code)) != 1 {
+		return nil
+	}
+	x.expiry.Stop()
+	d.busy, d.waiting = true, nil
+	return x
+}
+
+// end removes the backup, and frees the folder for the next one.
+func (d *downloads) end() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.remove()
+	d.busy = false
+}
+
+// remove removes the backup with its link. The caller holds mu.
+func (d *downloads) remove() {
+	if d.waiting != nil {
+		d.waiting.expiry.Stop()
+		d.waiting = nil
+	}
+	if d.dir != "" {
+		_ = os.RemoveAll(d.dir) // the next backup reports what is in its way
+	}
+}
