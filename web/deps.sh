@@ -1,6 +1,7 @@
 #!/bin/sh
-# Installs what checks and tests the page: Node.js, npm and Chromium (Debian or Ubuntu), and the packages of package.json.
-# It may be run again at any time, and asks nothing. The program itself needs none of it.
+# Installs what checks and tests the page: Node.js, npm, Chromium, unzip and a scanner of QR codes (Debian or
+# Ubuntu), and the packages of package.json. It may be run again at any time, and asks nothing.
+# The program itself needs none of it.
 set -eu
 cd "$(dirname "$0")"
 
@@ -11,6 +12,8 @@ missing=
 command -v node >/dev/null || missing="$missing nodejs"
 command -v npm >/dev/null || missing="$missing npm"
 command -v chromium >/dev/null || missing="$missing chromium"
+command -v unzip >/dev/null || missing="$missing unzip"
+command -v zbarimg >/dev/null || missing="$missing zbar-tools"
 if [ -n "$missing" ]; then
 	command -v apt-get >/dev/null || {
 		echo "deps.sh: these programs are missing and there is no apt-get to install them:$missing" >&2

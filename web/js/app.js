@@ -236,6 +236,7 @@ function say(text, bad = false) {
 /** The end of the rail. @param {Answer<'/session'>} who */
 const foot = (who) => [
   who.status_page && h('a', { href: 'status' }, 'Status page'),
+  !who.broker && who.role === 'admin' && h('a', { href: '#/settings' }, 'Another browser'),
   theme(schedule),
   who.version && h('p', who.version),
   token.get() && linkButton('Log out', logOut),

@@ -53,7 +53,6 @@ const ofBroker = [
     tabs: {
       settings: 'Broker',
       access: 'Access',
-      roles: 'Roles',
       tokens: 'Tokens',
       audit: 'Audit trail',
       cluster: 'Cluster',
@@ -90,14 +89,15 @@ const shownTo = {
   receivers: (it) => it.monitor && it.broker && isAdmin(it),
   locations: (it) => it.monitor,
   access: isAdmin,
-  roles: isAdmin,
   tokens: isAdmin,
   audit: isAdmin,
   cluster: (it) => it.cluster,
 }
 
 /** Addresses of earlier releases, and the views that have their content now. @type {Record<string, string>} */
-const moved = {}
+const moved = {
+  roles: 'access',
+}
 
 /** @param {Destination} it */
 const viewsOf = ({ view, tabs = {}, below = [] }) => [...(view ? [view] : []), ...Object.keys(tabs), ...below]

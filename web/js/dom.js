@@ -54,6 +54,9 @@ export function h(tag, ...rest) {
  */
 export const svg = (tag, attributes = {}, ...content) => new Description(tag, attributes, content, true)
 
+/** As `made`, it scrolls a new element into view. @param {Element} element */
+export const reveal = (element) => requestAnimationFrame(() => element.scrollIntoView({ block: 'nearest' }))
+
 /** @typedef {{ node: Element | Text, from: Description | string }} Drawn */
 /** @type {WeakMap<Element, Drawn[]>} */
 const drawnIn = new WeakMap()

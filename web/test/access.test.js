@@ -30,7 +30,7 @@ test('stored users', async (t) => {
   let password = ''
 
   await t.test('a device is added, and the page says why it does not connect', async () => {
-    await openView(page, 'access')
+    await openView(page, 'users')
     await click(page, 'button', 'Add a device')
     await click(page, 'label', 'Tasmota')
     await fill('user', 'no lamp')
@@ -77,7 +77,7 @@ test('stored users', async (t) => {
   })
 
   await t.test('a role is added, edited and given to the user', async () => {
-    await openView(page, 'roles')
+    await openView(page, 'access')
     await click(page, 'button', 'Add a role…')
     await fill('role', 'sensor')
     await fill('rules', '[{allow: publish, topics: ["sites/%{site}/#"], qos: 1}]')
@@ -124,7 +124,7 @@ test('stored users', async (t) => {
     await confirm('Remove')
     await showsAll(page, 'There are no users yet.')
 
-    await openView(page, 'roles')
+    await openView(page, 'access')
     await click(page, 'tr:has(a[href$=sensor]) button', 'Remove…')
     await confirm('Remove')
     await page.waitForSelector('a[href$=sensor]', { hidden: true })

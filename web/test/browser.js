@@ -11,7 +11,7 @@ import { patience, until } from './program.js'
 const axe = await readFile(new URL('../node_modules/axe-core/axe.min.js', import.meta.url), 'utf8')
 
 /**
- * Starts a browser that reaches nothing but this machine.
+ * Starts a browser that reaches nothing but this machine. It also knows that under the name mqtt.test.
  *
  * Chromium comes from the path, or from CHROMIUM.
  */
@@ -19,7 +19,7 @@ export const launch = () =>
   puppeteer.launch({
     executablePath: process.env.CHROMIUM ?? '/usr/bin/chromium',
     args: [
-      '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
+      '--host-resolver-rules=MAP mqtt.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1',
       '--disable-background-networking',
       '--disable-component-update',
       '--disable-quic',

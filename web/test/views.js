@@ -50,8 +50,8 @@ const expected = {
       'temperature',
     ],
   },
-  add: { path: '/session', shows: () => ['identity: enabled: true'] },
-  users: { path: '/access/users', shows: () => ['ada operator', 'identity: enabled: true'] },
+  add: { path: '/session', shows: () => ['identity.enabled'] },
+  users: { path: '/access/users', shows: () => ['ada operator', 'identity.enabled'] },
   user: { params: 'name=ada', path: '/access/users', shows: () => ['Roles operator', 'Not connected yet.'] },
   topology: {
     path: '/flows',

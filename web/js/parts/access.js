@@ -9,16 +9,12 @@ export const unavailable = (page) =>
   page.may('admin')
     ? h(
         'div.empty',
+        h('p', 'This broker stores no users, so it has no roles, tokens or audit trail to manage here.'),
         h(
           'p',
-          'This broker stores no users. To manage devices, roles and tokens here, add this to its configuration and restart it:',
-        ),
-        h('pre', 'identity:\n  enabled: true'),
-        h(
-          'p',
-          'The flag ',
-          h('code', '--identity-enabled'),
-          ' does the same. From then on, whatever no rule allows is denied, so read docs/users.md first.',
+          'To store them, restart it with the setting ',
+          h('code', 'identity.enabled'),
+          '. From then on, whatever no rule allows is denied, so read docs/users.md first.',
         ),
       )
     : h(

@@ -3,12 +3,12 @@ import { h } from '../dom.js'
 import { name, plural } from '../format.js'
 import { unavailable } from '../parts/access.js'
 import { addressField, checkbox, field, select } from '../parts/controls.js'
-import { tabHead } from '../parts/head.js'
-import { options, section } from '../parts/head.js'
+import { options, section, tabHead } from '../parts/head.js'
 import { answered, ask, onAsk, unanswered } from '../parts/question.js'
 import { state } from '../parts/state.js'
 import { plainTable, table, tableRow } from '../parts/table.js'
 import { view } from '../view.js'
+import { rolesQuery, storedRoles } from './access-roles.js'
 
 /** @import { Answer, Problem } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -21,33 +21,17 @@ export default view({
   style: true,
   needs: () => ({
     rules: ifAvailable(get('/access/rules')),
+    roles: ifAvailable(rolesQuery),
   }),
-  draw({ rules }, page) {
+  draw({ rules, roles }, page) {
     if (!rules) return unavailable(page)
     const answer = explanation(rules, page)
     return [
       tabHead('', { lead: summary(rules) }),
       question(page),
       answer && verdict(answer, rules, page),
-      h('h2', rules.file ? plural(rules.items.length, 'rule') : 'Rules'),
-      rules.items.length
-        ? [
-            h(
-              'p.soft',
-              'The first rule that matches decides. ',
-              rules.stored && ['The ', rolesLink(page), ' of the user follow these rules. '],
-              'What no rule allows is denied.',
-            ),
-            ruleTable(rules.items, answer),
-          ]
-        : h(
-            'p.soft',
-            rules.stored
-              ? ['No file has rules, so only the ', rolesLink(page), ' of each user decide.']
-              : rules.file
-                ? 'There are none, so everything is denied.'
-                : 'There is no file of rules, so every client may publish and subscribe to all topics.',
-          ),
+      (rules.file || !roles) && fileRules(rules, answer),
+      roles ? storedRoles(roles, page) : section('Roles', unavailable(page)),
       authentication(rules),
     ]
   },
@@ -58,11 +42,32 @@ const summary = (rules) =>
   rules.file
     ? [h('span', 'Rules from ', h('code.name', name(rules.file)))]
     : rules.stored
-      ? 'What no rule allows is denied.'
+      ? 'The roles of a device decide what it may do. What no rule allows is denied.'
       : state('warning', 'Without rules, every client may publish and subscribe to all topics.')
 
-/** @param {Page} page */
-const rolesLink = (page) => h('a', { href: page.link('roles') }, 'roles')
+/** @param {Rules} rules @param {Explanation | Problem | undefined} answer */
+const fileRules = (rules, answer) =>
+  section(
+    rules.file ? plural(rules.items.length, 'rule') : 'Rules',
+    rules.items.length
+      ? [
+          h(
+            'p.soft',
+            'The first rule that matches decides. ',
+            rules.stored && 'The roles of the user follow these rules. ',
+            'What no rule allows is denied.',
+          ),
+          ruleTable(rules.items, answer),
+        ]
+      : h(
+          'p.soft',
+          rules.stored
+            ? 'The file has no rules, so only the roles of each user decide.'
+            : rules.file
+              ? 'There are none, so everything is denied.'
+              : 'There is no file of rules, so every client may publish and subscribe to all topics.',
+        ),
+  )
 
 const asked = ['action', 'topic', 'client', 'user', 'qos', 'retain']
 
@@ -108,7 +113,7 @@ function question(page) {
       action === 'publish' ? 'home/kitchen' : 'home/#',
       { required: true },
     ),
-    addressField(page, 'client', 'Client identifier', 'any'),
+    addressField(page, 'client', 'Client ID', 'any'),
     addressField(page, 'user', 'User', 'that of the client'),
     field('QoS', select(['0', '1', '2'], { name: 'qos', value: page.at.get('qos') ?? '0' }), 'qos'),
     action === 'publish' &&
@@ -204,7 +209,7 @@ const methods = {
 /** @param {Rules} rules */
 const authentication = (rules) =>
   section(
-    'How clients prove who they are',
+    'Login methods',
     plainTable(rules.authentication, (it) =>
       tableRow(
         { key: it.listener },
@@ -213,7 +218,7 @@ const authentication = (rules) =>
           'td',
           it.methods.some((method) => method !== 'none')
             ? it.methods.map((method) => methods[method] ?? method).join(', or ')
-            : state('warning', 'not at all: any user name is accepted'),
+            : state('warning', 'none: any user name is accepted'),
         ),
       ),
     ),

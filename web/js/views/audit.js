@@ -39,7 +39,7 @@ export default view({
             'p.empty',
             user
               ? 'No change of this user is recorded.'
-              : 'Nothing was changed yet. Each change of a user, a role, a token, a probe or a receiver is listed here.',
+              : 'Nothing was changed yet. Each change of a user, a role, a token, a probe, a receiver or a forward is listed here, and each download of a backup.',
           ),
       h(
         'p.after',
@@ -57,7 +57,13 @@ const row = (it, page) =>
     [
       `${it.of} `,
       h('b.name', name(it.name, 80)),
-      it.before ? (it.after ? ' changed' : ' removed') : it.after && ' added',
+      it.of === 'backup'
+        ? ' downloaded'
+        : it.before
+          ? it.after
+            ? ' changed'
+            : ' removed'
+          : it.after && ' added',
     ],
     h(
       'td',
@@ -66,7 +72,7 @@ const row = (it, page) =>
       h('span.name', name(it.who)),
       it.address && h('p.small.soft.name', name(it.address)),
     ),
-    h('td.values', value('before', it.before), value('after', it.after)),
+    h('td.values', it.of !== 'backup' && [value('before', it.before), value('after', it.after)]),
   )
 
 /** @param {string} label @param {string | undefined} text */

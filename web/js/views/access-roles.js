@@ -1,14 +1,14 @@
-import { address, get, ifAvailable } from '../api.js'
-import { h } from '../dom.js'
+// The stored roles, with the dialogs that change them.
+import { address, get } from '../api.js'
+import { h, reveal } from '../dom.js'
 import { count, name, plural } from '../format.js'
-import { nameInput, remove, unavailable } from '../parts/access.js'
+import { nameInput, remove } from '../parts/access.js'
 import { button, field, onSubmit } from '../parts/controls.js'
 import { dialog } from '../parts/dialog.js'
 import { visible } from '../parts/payload.js'
 import { rulesText } from '../parts/rules.js'
 import { searchField } from '../parts/search.js'
 import { table, tableRow } from '../parts/table.js'
-import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -17,36 +17,37 @@ import { view } from '../view.js'
 const most = 1000 // roles
 const example = '- allow: both\n  topics: [devices/%u/#]\n'
 
-export default view({
-  title: 'Roles',
-  style: ['access'],
-  needs: () => ({ roles: ifAvailable(get('/access/roles', { limit: most })) }),
-  draw({ roles }, page) {
-    if (!roles) return unavailable(page)
-    const shown = roles.items.filter((it) => it.name.includes(page.at.get('match') ?? ''))
-    return [
-      h(
-        'form.search',
-        { role: 'search', submit: onSubmit() },
-        searchField(page, { label: 'Search roles' }),
-        button('Add a role…', () => edit(undefined, page, roles.items)),
-      ),
-      shown.length
-        ? table('stacked listed', ['Role', 'Rules, in their order', h('td')], shown, (it) => row(it, page))
-        : h(
-            'p.empty',
-            page.at.get('match')
-              ? 'No stored role has such a name. Those of the file are under Rules.'
-              : 'A role is a list of rules that users share. Adding a device creates the role of its kind.',
-          ),
-      roles.next &&
-        h(
-          'p.soft.after',
-          `Only the first ${count(most)} are searched. The command myelin ctl role list shows all.`,
+export const rolesQuery = get('/access/roles', { limit: most })
+
+/** @param {Answer<'/access/roles'>} roles @param {Page} page */
+export function storedRoles(roles, page) {
+  const match = page.at.get('match') ?? ''
+  const shown = roles.items.filter((it) => it.name.includes(match))
+  return h(
+    'section.roles',
+    { key: 'roles', made: match ? reveal : undefined }, // a link to a role leads past the rules of the file
+    h('h2', 'Roles'),
+    h(
+      'form.search.after',
+      { role: 'search', submit: onSubmit() },
+      searchField(page, { label: 'Search roles' }),
+      button('Add a role…', () => edit(undefined, page, roles.items)),
+    ),
+    shown.length
+      ? table('stacked listed', ['Role', 'Rules, in their order', h('td')], shown, (it) => row(it, page))
+      : h(
+          'p.soft',
+          match
+            ? 'No stored role has such a name.'
+            : 'A role is a list of rules that devices share. Adding a device creates the role of its kind.',
         ),
-    ]
-  },
-})
+    roles.next &&
+      h(
+        'p.soft.after',
+        `Only the first ${count(most)} are searched. The command myelin ctl role list shows all.`,
+      ),
+  )
+}
 
 /** @param {string} role */
 const pathOf = (role) => address('/access/roles/{role}', { role })

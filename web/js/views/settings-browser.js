@@ -1,0 +1,81 @@
+// A link and a QR code that log another browser in.
+import { explain, send, token } from '../api.js'
+import { h, reveal, svg } from '../dom.js'
+import { clock } from '../format.js'
+import { button } from '../parts/controls.js'
+import { section } from '../parts/head.js'
+import { state } from '../parts/state.js'
+
+/** @import { Problem } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {{ url: string, expires: string, qr: string[] }} Link */
+
+/** @param {string | undefined} fingerprint of the broker's own certificate @param {Page} page */
+export function anotherBrowser(fingerprint, page) {
+  /** @type {{ link?: Link, problem?: string }} */
+  const { link, problem } = page.memory.browser ?? {}
+  const valid = link && new Date(link.expires) > page.now ? link : undefined
+  return section(
+    'Another browser',
+    h('p.soft', 'Log a phone or another computer in as an administrator, with a link that works once.'),
+    valid
+      ? button('Hide the link', () => page.remember({ browser: undefined }))
+      : button('Show a link', () => ask(page)),
+    valid && offer(valid, fingerprint),
+    link && !valid && h('p', { role: 'status' }, 'The link has expired.'),
+    problem && h('p.fail.name', { role: 'alert' }, `There is no link: ${problem}`),
+  )
+}
+
+/** @param {Page} page */
+async function ask(page) {
+  try {
+    page.remember({ browser: { link: await send('POST', '/session/link?remote=true') } })
+  } catch (error) {
+    page.remember({ browser: { problem: explain(/** @type {Problem} */ (error)) } })
+  }
+}
+
+/** @param {Link} link @param {string | undefined} fingerprint */
+const offer = ({ url, expires, qr }, fingerprint) =>
+  h(
+    'div.offer',
+    { made: reveal },
+    qrCode(qr),
+    h('p.name.mono.link', url),
+    h(
+      'p.soft',
+      `Scan or open it before ${clock(new Date(expires))}. `,
+      token.get().startsWith('session_')
+        ? 'Both browsers then share this login: logging out in one logs out both.'
+        : 'That login ends when your token is removed.',
+    ),
+    url.startsWith('http:')
+      ? h('p', state('warning', 'The page has no certificate, so others in the network can read the login.'))
+      : fingerprint && [
+          h(
+            'p.soft',
+            'If the browser warns, accept the certificate only if it has this SHA-256 fingerprint:',
+          ),
+          h('p.name.mono.small', fingerprint),
+        ],
+  )
+
+/** Scanners need four light modules around a code. */
+const margin = 4
+
+/** It is black on white in both themes, because some scanners read no other. @param {string[]} rows */
+function qrCode(rows) {
+  const size = rows.length + 2 * margin
+  const dark = rows.flatMap((row, y) =>
+    [...row.matchAll(/1+/g)].map(
+      ({ index, 0: run }) => `M${margin + index} ${margin + y}h${run.length}v1h-${run.length}z`,
+    ),
+  )
+  return svg(
+    'svg',
+    { class: 'qr', viewBox: `0 0 ${size} ${size}`, role: 'img', ariaLabel: 'QR code of the link' },
+    svg('rect', { width: size, height: size, fill: '#fff' }),
+    svg('path', { d: dark.join(''), fill: '#000' }),
+  )
+}
