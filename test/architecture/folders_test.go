@@ -46,7 +46,7 @@ var folders = []folder{
 	},
 	{
 		"internal/monitor", "probes, their history and alerts", "dial client encryption",
-		"github.com/expr-lang/expr github.com/klauspost/compress github.com/robfig/cron/v3 go.etcd.io/bbolt go.yaml.in/yaml/v3",
+		"github.com/klauspost/compress github.com/robfig/cron/v3 go.etcd.io/bbolt go.yaml.in/yaml/v3",
 	},
 	{
 		"internal/forward", "bridges, sinks and history", "core broker dial",

@@ -9,12 +9,12 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"unicode/utf8"
 
 	"github.com/expr-lang/expr"
 	"github.com/expr-lang/expr/ast"
 	"github.com/expr-lang/expr/file"
-	"github.com/expr-lang/expr/parser"
 	"github.com/expr-lang/expr/vm"
 )
 
@@ -30,6 +30,7 @@ type Condition struct {
 	source  string
 	program *vm.Program
 	names   []string // of its variables and functions
+	parts   func() *parts
 }
 
 // Call is a function call in a condition. Arguments contains constants, and nil for other expressions.
@@ -46,7 +47,7 @@ func NewCondition(source string, facts any, check func(Call) error) (*Condition,
 	if err = cmp.Or(err, v.err); err != nil {
 		return nil, err
 	}
-	return &Condition{source, program, v.names}, nil
+	return &Condition{source, program, v.names, sync.OnceValue(func() *parts { return partsOf(source, facts) })}, nil
 }
 
 // Compile compiles an expression of any type, with the syntax and the limits of conditions.
@@ -111,21 +112,6 @@ func (c *Condition) String() string { return c.source }
 
 // Names returns the variables and functions that the condition uses.
 func (c *Condition) Names() []string { return c.names }
-
-// Left returns the left side of a comparison, as a text and compiled. The program is nil for other conditions.
-func (c *Condition) Left(facts any) (source string, program *vm.Program) {
-	operators := []string{"==", "!=", "<", "<=", ">", ">=", "matches", "contains", "startsWith", "endsWith", "in"}
-	text, _ := durations(c.source)
-	tree, err := parser.Parse(text) // as it was written, because the compiler rewrites comparisons
-	if err != nil {
-		return "", nil
-	}
-	if b, ok := tree.Node.(*ast.BinaryNode); ok && slices.Contains(operators, b.Operator) {
-		source = b.Left.String()
-		program, _ = compileComparing(source, facts)
-	}
-	return source, program
-}
 
 // Holds evaluates the condition. facts must have the type given to NewCondition.
 func (c *Condition) Holds(facts any) (bool, error) {

@@ -1,14 +1,11 @@
 package probe
 
 import (
-	"encoding/json"
+	"cmp"
 	"fmt"
 	"time"
 
-	"github.com/expr-lang/expr/vm"
-
 	"github.com/myelin-mqtt/myelin/internal/base/expression"
-	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 )
 
 // Facts contains the variables for assertions: the duration of each phase and the received data. `payload` is the
@@ -51,8 +48,7 @@ type Facts struct {
 // assertion is a condition that a run must fulfil.
 type assertion struct {
 	*expression.Condition
-	left *vm.Program // left side of a comparison, nil for other expressions
-	what string      // source of left
+	discreet bool // its failures show no values
 }
 
 // newAssertion compiles a condition and checks names and types.
@@ -61,12 +57,10 @@ func newAssertion(source string) (*assertion, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &assertion{Condition: c}
-	a.what, a.left = c.Left(Facts{})
-	return a, nil
+	return &assertion{Condition: c}, nil
 }
 
-// check evaluates the condition. The error contains the actual value.
+// check evaluates the condition. The error contains the actual values.
 func (a *assertion) check(f *Facts, there func(name string) bool) error {
 	for _, n := range a.Names() {
 		if !there(n) {
@@ -74,34 +68,15 @@ func (a *assertion) check(f *Facts, there func(name string) bool) error {
 		}
 	}
 	holds, err := a.Holds(f)
-	if err != nil {
-		return fmt.Errorf("%s: %w", a.String(), err)
-	}
-	if holds {
+	switch {
+	case holds:
 		return nil
+	case a.discreet && err != nil: // the error may quote a value
+		return fmt.Errorf("%s: the payload lacks a value, or has one of another type", a.String())
+	case a.discreet:
+		return fmt.Errorf("%s: not fulfilled", a.String())
+	case err != nil:
+		return fmt.Errorf("%s: %s", a.String(), a.Explain(err, f))
 	}
-	if a.left != nil {
-		if got, err := expression.Evaluate(a.left, f); err == nil {
-			return fmt.Errorf("%s: %s is %s", a.String(), a.what, brief(got))
-		}
-	}
-	return fmt.Errorf("%s: not fulfilled", a.String())
-}
-
-// brief formats a value for a message.
-func brief(v any) string {
-	var s string
-	switch v := v.(type) {
-	case time.Duration:
-		return v.Round(time.Microsecond).String()
-	case string:
-		s = fmt.Sprintf("%q", v)
-	default:
-		b, err := json.Marshal(v)
-		s = string(b)
-		if err != nil {
-			s = fmt.Sprint(v)
-		}
-	}
-	return phrase.Shorten(s, 80)
+	return fmt.Errorf("%s: %s", a.String(), cmp.Or(a.Values(f), "not fulfilled"))
 }

@@ -24,7 +24,15 @@ func TestAssertions(t *testing.T) {
 		{"delivery < 300ms", "", ""},
 		{"delivery < 100ms", "", "delivery < 100ms: delivery is 200ms"},
 		{"delivery * 2 < total && granted_qos == 1", "", ""},
-		{"delivery > 1h || total > 1.5s", "", "delivery > 1h || total > 1.5s: not fulfilled"},
+		{"delivery > 1h || total > 1.5s", "", "delivery > 1h || total > 1.5s: delivery is 200ms, total is 1s"},
+		{"size > -30 && size < -15", "", "size > -30 && size < -15: size is 0"},
+		{"total < delivery", "", "total < delivery: total is 1s, delivery is 200ms"},
+		{`payload.state not in ["on"]`, "", `payload.state not in ["on"]: payload.state is "on"`},
+		{"all(payload.rooms, .t > 25)", "", `all(payload.rooms, .t > 25): payload.rooms is [{"t":21.5}]`},
+		{"1 > 2", "", "1 > 2: not fulfilled"},
+		{"payload.state.a", "", `payload.state.a: expected a JSON object for payload.state.a, but payload.state is the text "on"`},
+		{"payload.a[0] == 1", "", "payload.a[0] == 1: expected a JSON list for payload.a[0], but payload.a is missing"},
+		{"payload.state > 1", "", `payload.state > 1: expected a number, but payload.state is "on"; float() makes a number of a text`},
 		{"payload.rooms[0].t > 15", "", ""},
 		{"payload.rooms[0].t > 25", "", "payload.rooms[0].t > 25: payload.rooms[0].t is 21.5"},
 		{`payload.state in ["off", "idle"]`, "", `payload.state in ["off", "idle"]: payload.state is "on"`},
@@ -32,7 +40,7 @@ func TestAssertions(t *testing.T) {
 		{`topic startsWith "home/" && "300ms" != "4s"`, "", ""},
 		{`user.unit == "F"`, "", `user.unit == "F": user.unit is "C"`},
 		{"all(payload.rooms, .t > 15)", "", ""},
-		{"payload.missing > 15", "", "payload.missing > 15: invalid operation: <nil> > int (1:17)"},
+		{"payload.missing > 15", "", "payload.missing > 15: expected a value, but payload.missing is missing"},
 		{"response < 1s", "", "response < 1s: response was not measured in this run"},
 
 		{"delivery < 300ms && delivry > 1ms", "unknown name delivry, at character 21", ""},
@@ -52,6 +60,24 @@ func TestAssertions(t *testing.T) {
 		err = a.check(f, func(name string) bool { return name != "response" })
 		if got := errorText(err); got != x.failed {
 			t.Errorf("%s: got %q, want %q", x.source, got, x.failed)
+		}
+	}
+}
+
+func TestFieldOfPlainText(t *testing.T) {
+	const source, want = `payload.state == "offline"`, `expected a JSON object for payload.state, but payload is the text "offline"`
+	a, err := newAssertion(source)
+	if err != nil {
+		t.Fatal(err)
+	}
+	offline, err := expression.NewCondition(source, state{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, unclear := (&Probe{offline: offline}).saysOffline("offline")
+	for _, err := range []error{a.check(&Facts{Payload: "offline"}, func(string) bool { return true }), unclear} {
+		if !strings.Contains(errorText(err), want) {
+			t.Errorf("got %v", err)
 		}
 	}
 }

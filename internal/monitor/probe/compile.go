@@ -426,9 +426,7 @@ func (b *builder) conditions() {
 				b.fault(field, "", "%s: the kind %s does not provide %s", source, p.Kind, n)
 			}
 		}
-		if p.Keys != "" { // failures do not show what was encrypted
-			a.left = nil
-		}
+		a.discreet = p.Keys != "" // failures do not show what was encrypted
 		p.assertions = append(p.assertions, a)
 	}
 }

@@ -130,7 +130,7 @@ func (p *Probe) saysOffline(text string) (bool, error) {
 	if p.offline != nil {
 		offline, err := p.offline.Holds(state{v, text})
 		if err != nil {
-			err = fmt.Errorf("%.40q: %w", text, err)
+			err = fmt.Errorf("%.40q (%s)", text, p.offline.Explain(err, state{v, text}))
 		}
 		return offline, err
 	}

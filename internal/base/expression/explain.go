@@ -1,0 +1,176 @@
+package expression
+
+import (
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/expr-lang/expr/ast"
+	"github.com/expr-lang/expr/parser"
+	"github.com/expr-lang/expr/vm"
+
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+)
+
+// maxValues is how many values the explanation of a condition names.
+const maxValues = 6
+
+// part is a part of a condition that has a value of its own.
+type part struct {
+	source  string
+	program *vm.Program
+}
+
+// lookup is a part such as payload.state, which takes something out of another.
+type lookup struct {
+	source string
+	from   part
+	index  bool // it takes an element of a list
+}
+
+// parts contains what explains a condition.
+type parts struct {
+	facts    any
+	operands []part
+	lookups  []lookup // inner ones first
+}
+
+// partsOf divides a condition that compiles. It takes it as it was written, because the compiler rewrites comparisons.
+func partsOf(source string, facts any) *parts {
+	p := &parts{facts: facts}
+	text, _ := durations(source)
+	tree, err := parser.Parse(text)
+	if err == nil {
+		p.divide(tree.Node)
+		ast.Walk(&tree.Node, p)
+	}
+	return p
+}
+
+// divide finds the operands that a condition tests. maxNodes limits its depth.
+func (p *parts) divide(node ast.Node) {
+	switch n := node.(type) {
+	case *ast.UnaryNode:
+		p.divide(n.Node)
+	case *ast.BinaryNode:
+		next := p.addOperand
+		if slices.Contains([]string{"&&", "||", "and", "or"}, n.Operator) {
+			next = p.divide
+		}
+		next(n.Left)
+		next(n.Right)
+	case *ast.BuiltinNode: // such as all(payload.rooms, .t > 15)
+		for _, argument := range n.Arguments {
+			p.addOperand(argument)
+		}
+	default:
+		p.addOperand(n)
+	}
+}
+
+// addOperand leaves out constants and repetitions.
+func (p *parts) addOperand(n ast.Node) {
+	isName := func(n ast.Node) bool { _, ok := n.(*ast.IdentifierNode); return ok }
+	if ast.Find(n, isName) == nil || slices.ContainsFunc(p.operands, func(x part) bool { return x.source == n.String() }) {
+		return
+	}
+	x, ok := p.compile(n)
+	if ok {
+		p.operands = append(p.operands, x)
+	}
+}
+
+// compile fails for a node that has no value outside of its predicate.
+func (p *parts) compile(n ast.Node) (part, bool) {
+	program, err := compileComparing(n.String(), p.facts)
+	return part{n.String(), program}, err == nil
+}
+
+// Visit implements ast.Visitor.
+func (p *parts) Visit(node *ast.Node) {
+	n, ok := (*node).(*ast.MemberNode)
+	if !ok {
+		return
+	}
+	from, ok := p.compile(n.Node)
+	if ok {
+		_, named := n.Property.(*ast.StringNode)
+		p.lookups = append(p.lookups, lookup{n.String(), from, !named})
+	}
+}
+
+// Values says what the condition has tested, such as `payload.t is -7.4`. It is empty if there are only constants.
+func (c *Condition) Values(facts any) string {
+	var all []string
+	for _, x := range c.parts().operands {
+		v, err := Evaluate(x.program, facts)
+		switch {
+		case err != nil || len(all) == maxValues:
+		case v == nil:
+			all = append(all, x.source+" is missing")
+		default:
+			all = append(all, x.source+" is "+brief(v))
+		}
+	}
+	return strings.Join(all, ", ")
+}
+
+// Explain returns, for an error of Holds, what the condition expected and what it got.
+func (c *Condition) Explain(err error, facts any) string {
+	for _, x := range c.parts().lookups {
+		if mismatch := x.mismatch(facts); mismatch != "" {
+			return mismatch
+		}
+	}
+	values := c.Values(facts)
+	switch {
+	case values == "":
+		return err.Error()
+	case NeedsFloat(err) && strings.HasPrefix(err.Error(), "invalid operation"):
+		return "expected a number, but " + values + "; " + useFloat
+	case strings.Contains(err.Error(), "<nil>"):
+		return "expected a value, but " + values
+	}
+	return values + ": " + err.Error()
+}
+
+// mismatch says why nothing can be taken out of a value, or returns "".
+func (x lookup) mismatch(facts any) string {
+	v, err := Evaluate(x.from.program, facts)
+	kind, expected := reflect.ValueOf(v).Kind(), "a JSON object"
+	if err != nil || kind == reflect.Map || kind == reflect.Struct || kind == reflect.Slice && x.index {
+		return ""
+	}
+	if x.index {
+		expected = "a JSON list"
+	}
+	got := brief(v)
+	switch kind {
+	case reflect.Invalid:
+		got = "missing"
+	case reflect.String:
+		got = "the text " + got
+	}
+	return fmt.Sprintf("expected %s for %s, but %s is %s", expected, x.source, x.from.source, got)
+}
+
+// brief formats a value for a message.
+func brief(v any) string {
+	var s string
+	switch v := v.(type) {
+	case time.Duration:
+		return v.Round(time.Microsecond).String()
+	case string:
+		s = fmt.Sprintf("%q", v)
+	default:
+		b, err := json.Marshal(v)
+		s = string(b)
+		if err != nil {
+			s = fmt.Sprint(v)
+		}
+	}
+	return phrase.Shorten(s, 80)
+}
