@@ -54,8 +54,8 @@ type Config struct {
 	around      probe.Options      // options for compiling probes
 	maintenance []window
 	plan        alert.Plan
-	grouping    alert.Grouping  // of notifiers that have none of their own
-	toAll       map[string]bool // the rules that name no notifiers
+	grouping    alert.Grouping  // of receivers that have none of their own
+	toAll       map[string]bool // the rules that name no receivers
 	store       Store           // nil: there is none
 
 	together bool // see RunTogether
@@ -155,7 +155,7 @@ type Options struct {
 	// ReadHTTP parses the section http, which belongs to the server that shows the monitor. If it is nil, the section
 	// is skipped.
 	ReadHTTP func(*yaml.Node) (any, fault.Faults)
-	// Store has further probes and notifiers, which a Service adds to those of the file. It may be nil.
+	// Store has further probes and receivers, which a Service adds to those of the file. It may be nil.
 	Store Store
 }
 
@@ -237,7 +237,7 @@ type sections struct {
 	Objectives []yaml.Node `key:"objectives"`
 	Silences   []yaml.Node `key:"silences"`
 
-	alert.Grouping // default for all notifiers
+	alert.Grouping // default for all receivers
 }
 
 func (r *reader) top(n *yaml.Node) {

@@ -26,22 +26,24 @@ func (c *Config) runsAt(name, location string) bool {
 	return taken && slices.ContainsFunc(c.probes, func(e *entry) bool { return e.Name == name && e.runsAt(location) })
 }
 
-// notifierConfig is the section of a notifier. Open validates it and returns the notifier.
+// notifierConfig is the section of a receiver. Open validates it.
 type notifierConfig interface {
 	Open(secret.Place) (alert.Notifier, error)
 }
 
-// notifierKinds returns an empty section for each kind of notifier, by its key.
+// notifierKinds returns an empty section for each kind of receiver, by its key.
 func notifierKinds() map[string]notifierConfig {
 	return map[string]notifierConfig{
-		"webhook":      &alert.Webhook{},
-		"slack":        &alert.Slack{},
-		"ntfy":         &alert.Ntfy{},
-		"pagerduty":    &alert.PagerDuty{},
-		"alertmanager": &alert.Alertmanager{},
-		"email":        &alert.Email{},
-		"mqtt":         &alert.MQTT{},
-		"command":      &alert.Command{},
+		"webhook":        &alert.Webhook{},
+		"slack":          &alert.Slack{},
+		"ntfy":           &alert.Ntfy{},
+		"telegram":       &alert.Telegram{},
+		"home_assistant": &alert.HomeAssistant{},
+		"pagerduty":      &alert.PagerDuty{},
+		"alertmanager":   &alert.Alertmanager{},
+		"email":          &alert.Email{},
+		"mqtt":           &alert.MQTT{},
+		"command":        &alert.Command{},
 	}
 }
 
@@ -61,7 +63,7 @@ type objective struct {
 	To            []string `key:"to"`
 }
 
-// planOfProbes returns a plan without rules and notifiers.
+// planOfProbes returns a plan without rules and receivers.
 func (c *Config) planOfProbes() alert.Plan {
 	p := alert.Plan{
 		Notifiers: map[string]alert.Route{},
@@ -90,7 +92,7 @@ func defaultRule() *alert.Rule {
 	return &alert.Rule{Name: "down", When: "failed(3) >= 2", KeepFiringFor: time.Minute}
 }
 
-// alerts parses alerts, objectives and silences. If there are only notifiers, it adds a default rule that fires
+// alerts parses alerts, objectives and silences. If there are only receivers, it adds a default rule that fires
 // when two of three runs fail.
 func (r *reader) alerts(s *sections) {
 	p := r.c.planOfProbes()
@@ -166,8 +168,8 @@ func (r *reader) rule(n *yaml.Node, x *alert.Rule, p *alert.Plan) {
 	}
 	for _, to := range x.To {
 		if !slices.Contains(r.notifiers, to) {
-			r.fault(n, fault.Suggest(to, r.notifiers, "the section `notify` defines the notifiers"),
-				"%s: to: there is no notifier %.100q", x.Name, to)
+			r.fault(n, fault.Suggest(to, r.notifiers, "the section `notify` defines the receivers"),
+				"%s: to: there is no receiver %.100q", x.Name, to)
 		}
 	}
 	if len(x.To) == 0 {
@@ -181,7 +183,7 @@ func (r *reader) rule(n *yaml.Node, x *alert.Rule, p *alert.Plan) {
 	p.Rules = append(p.Rules, x)
 }
 
-// notifier parses a notifier: its name, one key for its kind, and optional settings for grouping.
+// notifier parses a receiver: its name, one key for its kind, and optional settings for grouping.
 func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]alert.Route) {
 	kinds := notifierKinds()
 	names := slices.Sorted(maps.Keys(kinds))
@@ -203,7 +205,7 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 		}
 		kind := kinds[key.Value]
 		if kind == nil || made != nil {
-			r.fault(key, "a notifier has a name and one of "+strings.Join(names, ", "), "notify: unexpected key %.100q", key.Value)
+			r.fault(key, "a receiver has a name and one of "+strings.Join(names, ", "), "notify: unexpected key %.100q", key.Value)
 			return
 		}
 		if !r.fill(val, kind) {
@@ -220,11 +222,11 @@ func (r *reader) notifier(n *yaml.Node, usual alert.Grouping, to map[string]aler
 	_, twice := to[x.Name]
 	switch {
 	case x.Name == "":
-		r.fault(n, "write `name: ...`: alerts refer to it with `to`", "notify: a notifier has no name")
+		r.fault(n, "write `name: ...`: alerts refer to it with `to`", "notify: a receiver has no name")
 	case made == nil:
-		r.fault(n, "add one of "+strings.Join(names, ", "), "notify: the kind of the notifier %.100q is missing", x.Name)
+		r.fault(n, "add one of "+strings.Join(names, ", "), "notify: the kind of the receiver %.100q is missing", x.Name)
 	case twice:
-		r.fault(n, "", "notify: two notifiers have the name %.100q", x.Name)
+		r.fault(n, "", "notify: two receivers have the name %.100q", x.Name)
 	default:
 		to[x.Name] = alert.Route{Way: made, Grouping: x.Grouping}
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// inbox is a notifier that accepts everything.
+// inbox is a receiver that accepts everything.
 type inbox struct{}
 
 func (inbox) Send(context.Context, []alert.Message) error { return nil }

@@ -196,7 +196,7 @@ func (s *Service) CheckReceiver(x Receiver) (test func(context.Context) error, e
 	return route.Test, err
 }
 
-// Notifiers returns, for each notifier in effect, the names of the rules that send to it.
+// Notifiers returns, for each receiver in effect, the names of the rules that send to it.
 func (m *Monitor) Notifiers() map[string][]string {
 	p, all := m.config().plan, map[string][]string{}
 	for name := range p.Notifiers {

@@ -14,7 +14,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/alert"
 )
 
-// oneForward is a Store with one probe of its own, and a notifier that keeps the texts.
+// oneForward is a Store with one probe of its own, and a receiver that keeps the texts.
 type oneForward struct {
 	broken atomic.Bool
 	told   chan string

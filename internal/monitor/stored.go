@@ -87,7 +87,7 @@ func (c *Config) storedProbe(p StoredProbe, own Broker) (*entry, error) {
 	return e, r.faults.Err()
 }
 
-// Receiver is a notifier that comes from the API, and in JSON its stored form. Like StoredProbe it has only settings
+// Receiver comes from the API, and in JSON it is the stored form. Like StoredProbe it has only settings
 // that are safe. Which of them apply depends on the kind.
 type Receiver struct {
 	Name     string   `json:"name"`
@@ -97,6 +97,7 @@ type Receiver struct {
 	Username string   `json:"username,omitempty"`
 	From     string   `json:"from,omitempty"`
 	To       []string `json:"to,omitempty"`
+	Chat     string   `json:"chat,omitempty"`
 }
 
 // Server returns the host and port to which the receiver sends. The rest of its URL may be secret.
@@ -125,6 +126,10 @@ func (c *Config) receiver(x Receiver) (alert.Route, error) {
 		kind = alert.Slack{URL: address}
 	case "ntfy":
 		kind = alert.Ntfy{URL: address, Token: password}
+	case "telegram":
+		kind = alert.Telegram{URL: x.URL, Token: password, Chat: x.Chat}
+	case "home_assistant":
+		kind = alert.HomeAssistant{URL: address, Token: password}
 	case "pagerduty":
 		kind = alert.PagerDuty{URL: x.URL, Key: password}
 	case "alertmanager":

@@ -13,7 +13,7 @@ import (
 )
 
 // TestUpgrade continues with the folder of a monitor of commit 1b3d19d that was killed while two probes failed. Its
-// notifier had accepted the message about heater, and was not reachable for the one about lamp.
+// receiver had accepted the message about heater, and was not reachable for the one about lamp.
 func TestUpgrade(t *testing.T) {
 	dir := t.TempDir()
 	if err := os.CopyFS(dir, os.DirFS("testdata/1b3d19d")); err != nil {

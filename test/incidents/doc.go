@@ -1,5 +1,5 @@
 // Package incidents plays incidents from end to end with the real program: a broker that fails, a monitor that watches
-// it, and a receiver for each kind of notifier. The notifications are compared, line by line, with the expected ones in
+// it, and receivers of the various kinds. The notifications are compared, line by line, with the expected ones in
 // testdata. `make test` plays two of them, and `make test-long` all.
 //
 // It has tests only. Read testdata/broker_stopped.txt first, then stage_linux_test.go.

@@ -91,5 +91,29 @@ test('editing what is stored', async (t) => {
     await notified(page, 'The receiver is saved.')
     assert.deepEqual(posted, ['/new undefined'])
     assert.deepEqual((await ask('/monitor/receivers')).items[0].secrets, ['url'])
+
+    await fill({ name: 'bot', kind: 'telegram', url, secret: '1:a', chat: 'me' })
+    await click(page, 'button', 'Test')
+    assert.match((await errorAt('chat')) ?? '', /number of the chat/)
+    await looksRight(page, 'receivers-telegram')
+    await fill({ chat: '-5' })
+    await click(page, 'button', 'Test')
+    await click(page, 'button', 'Save')
+    await showsAll(page, `bot telegram at 127.0.0.1:${port}`)
+    await fill({
+      name: 'home',
+      kind: 'home_assistant',
+      url: `${url}/api/services/notify/notify`,
+      secret: 'ha',
+    })
+    await click(page, 'button', 'Test')
+    await showsAll(page, 'The test message was delivered.')
+    assert.deepEqual(posted.slice(1), [
+      '/bot1:a/sendMessage undefined',
+      '/api/services/notify/notify Bearer ha',
+    ])
+    await click(page, 'button', 'Edit')
+    await showsAll(page, 'Edit bot')
+    assert.deepEqual(await form(), { name: 'bot', kind: 'telegram', url: '', secret: '', chat: '-5' })
   })
 })

@@ -145,7 +145,7 @@ func TestConditions(t *testing.T) {
 	}
 }
 
-// fakeNotifier is a notifier that records its messages.
+// fakeNotifier is a receiver that records its messages.
 type fakeNotifier struct {
 	mu    sync.Mutex
 	fail  int // the number of attempts that fail

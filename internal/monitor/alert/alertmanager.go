@@ -61,7 +61,8 @@ func (a *Alertmanager) Send(ctx context.Context, ms []Message) error {
 			put(m, m.Severity, now.Add(unrepeated))
 		}
 	}
-	if err := postJSON(ctx, strings.TrimSuffix(a.URL.Text, "/")+"/api/v2/alerts", slices.Collect(maps.Values(all))); err != nil {
+	err := postJSON(ctx, strings.TrimSuffix(a.URL.Text, "/")+"/api/v2/alerts", slices.Collect(maps.Values(all)), nil)
+	if err != nil {
 		return err
 	}
 	maps.DeleteFunc(all, func(_ string, x postedAlert) bool { return x.EndsAt.After(now) })

@@ -98,7 +98,7 @@ func TestAlertmanager(t *testing.T) {
 	}
 }
 
-// repeated is a notifier whose alerts must be resent regularly.
+// repeated is a receiver whose alerts must be resent regularly.
 type repeated struct {
 	summaryNotifier
 	stand []string

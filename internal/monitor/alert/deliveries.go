@@ -35,7 +35,7 @@ func (e *Engine) Deliveries() []Delivery {
 	return slices.Clone(e.senders.done)
 }
 
-// Sent counts the notifications for a notifier since the start, by result. Each failed attempt counts.
+// Sent counts the notifications for a receiver since the start, by result. Each failed attempt counts.
 type Sent struct {
 	Delivered uint64
 	Again     uint64 // failed and tried again
@@ -56,7 +56,7 @@ func (s *senders) count(d *Delivery) {
 	s.sent[d.Way] = x
 }
 
-// Sent returns the counts by notifier. Every configured notifier is included.
+// Sent returns the counts by receiver. Every configured receiver is included.
 func (e *Engine) Sent() map[string]Sent {
 	e.senders.mu.Lock()
 	defer e.senders.mu.Unlock()
@@ -65,26 +65,5 @@ func (e *Engine) Sent() map[string]Sent {
 		all[name] = Sent{}
 	}
 	maps.Copy(all, e.senders.sent)
-	return all
-}
-
-// Undelivered returns, for each firing alert, the notifiers that lack its last notification: it waits, fails, or was
-// given up in one of the deliveries that are remembered.
-func (e *Engine) Undelivered() map[Key][]string {
-	alerts, all := e.Alerts(), map[Key][]string{}
-	waiting, done := e.senders.waiting(), e.Deliveries()
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	for _, a := range alerts {
-		for _, way := range a.To {
-			group := e.plan.Notifiers[way].of(&Message{Alert: a, Labels: e.plan.Probes[a.Probe]})
-			first := slices.IndexFunc(done, func(d Delivery) bool { return d.Way == way && d.Group == group && !d.At.Before(a.Told) })
-			remembered := first >= 0 && (len(done) < maxDeliveries || done[0].At.Before(a.Told))
-			givenUp := remembered && done[first].Error != "" && !done[first].Again
-			if givenUp || slices.ContainsFunc(waiting[way], func(m Message) bool { return m.Key == a.Key }) {
-				all[a.Key] = append(all[a.Key], way)
-			}
-		}
-	}
 	return all
 }

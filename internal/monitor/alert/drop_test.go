@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-// hanging is a notifier that does not answer.
+// hanging is a receiver that does not answer.
 type hanging struct{}
 
 func (hanging) Send(ctx context.Context, _ []Message) error {
@@ -58,7 +58,7 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 			expectGivenUp(t, &d, w, 2, 2)
 		})
 	})
-	t.Run("a removed notifier hangs", func(t *testing.T) {
+	t.Run("a removed receiver hangs", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var d eventLog
 			w := start(t, &d, Plan{
@@ -74,7 +74,7 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 			expectGivenUp(t, &d, w, 6, 3) // that it fires, and that it was removed, in one notification for each probe
 		})
 	})
-	t.Run("a notifier is removed before the engine runs", func(t *testing.T) {
+	t.Run("a receiver is removed before the engine runs", func(t *testing.T) {
 		var d eventLog
 		w := &world{
 			t: t, plan: Plan{
@@ -92,7 +92,7 @@ func TestDroppedMessagesAreRecorded(t *testing.T) {
 		w.e.SetPlan(Plan{})
 		expectGivenUp(t, &d, w, 2, 1)
 	})
-	t.Run("the notifier was removed while the monitor was stopped", func(t *testing.T) {
+	t.Run("the receiver was removed while the monitor was stopped", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var d eventLog
 			w := newWorld(t, t.TempDir(), Plan{

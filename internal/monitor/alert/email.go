@@ -104,7 +104,7 @@ func (m *Email) Send(ctx context.Context, ms []Message) error {
 		return err
 	}
 	clear(m.delivered)
-	return Permanent(err)
+	return Partly(Permanent(err), len(ms)) // the others have it, and must not get it again
 }
 
 // connect returns a connection that is ready to send mail.
@@ -216,6 +216,10 @@ func (m *Email) letters(ms []Message) []letter {
 		lacks := slices.DeleteFunc(slices.Clone(ms), func(x Message) bool { return slices.Contains(m.delivered[to.Address], idOf(&x)) })
 		if !slices.ContainsFunc(lacks, func(x Message) bool { return x.State != Standing }) {
 			continue
+		}
+		for i := range lacks {
+			heard := slices.ContainsFunc(m.delivered[to.Address], func(id messageID) bool { return id.Key == lacks[i].Key })
+			lacks[i].Missed = lacks[i].Missed && !heard
 		}
 		same := func(l letter) bool {
 			return slices.EqualFunc(l.ms, lacks, func(a, b Message) bool { return idOf(&a) == idOf(&b) })

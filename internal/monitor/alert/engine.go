@@ -77,20 +77,22 @@ func New(p Plan, o Options) (*Engine, error) {
 	}
 	e := &Engine{o: o, alerts: alertStates{}, subjects: map[string]*subject{}}
 	e.senders = senders{engine: e, log: o.Logger, ways: map[string]*sender{}, sent: map[string]Sent{}}
-	waiting, err := e.load()
+	stored, err := e.load()
 	if err != nil {
 		return nil, fmt.Errorf("read the state of the alerts: %w", err)
+	}
+	e.senders.set(p.Notifiers)
+	e.senders.restore(&stored)
+	for way, ms := range stored.Waiting { // they are older than the ends that the plan causes
+		for _, m := range ms {
+			m.to = []string{way}
+			e.senders.enqueue(m)
+		}
 	}
 	e.SetPlan(p)
 	for i := range e.senders.done {
 		if _, there := p.Notifiers[e.senders.done[i].Way]; !there {
 			e.senders.done[i].Again = false
-		}
-	}
-	for way, ms := range waiting {
-		for _, m := range ms {
-			m.to = []string{way}
-			e.senders.enqueue(m)
 		}
 	}
 	return e, nil
@@ -104,7 +106,7 @@ func (e *Engine) Prime(rs []probe.Result) {
 	e.add(rs)
 }
 
-// Evaluate adds new results and evaluates the rules for them. It does not wait for notifiers.
+// Evaluate adds new results and evaluates the rules for them. It does not wait for receivers.
 func (e *Engine) Evaluate(rs []probe.Result) {
 	now := time.Now()
 	e.mu.Lock()
@@ -163,6 +165,7 @@ func (e *Engine) ages(r *Rule, s *subject) bool {
 
 // evaluateSome evaluates, for all probes, the rules selected by which. which is called with mu held.
 func (e *Engine) evaluateSome(now time.Time, which func(*Rule, *subject) bool) {
+	e.senders.offerEnds(now)
 	e.mu.Lock()
 	e.expire(now)
 	all := slices.Collect(maps.Values(e.subjects))
@@ -229,19 +232,11 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 		if first := s.firstFailure(r.witness(s, false)); x.Since.Equal(now) && first != nil {
 			x.Began = first.Start
 		}
-		if last := s.newest(); x.Firing() && !quiet && last != nil && last.Silent != nil && !slices.Equal(last.Silent, x.Silent) {
-			if state == "" && x.Silent != nil {
-				state, x.Told = Changed, now
-			}
-			x.Silent = last.Silent
-		}
-		if state != "" {
-			x.ToldSeverity, x.ToldCause, x.To = v.severity, x.Cause, r.To
-		} else if late := without(r.To, x.To); x.Firing() && !quiet && len(late) > 0 {
-			state, to, x.To = Firing, late, r.To
+		if x.Firing() && !quiet {
+			state, to = e.news(now, r, x, r.failedRun(s), state)
 		}
 		a = *x
-		a.Severity = cmp.Or(x.ToldSeverity, x.Severity) // a new notifier gets what the others have reported
+		a.Severity = cmp.Or(x.ToldSeverity, x.Severity) // a new receiver gets what the others have reported
 	}
 	if state == Resolved && s.newest() == nil {
 		state = Unmeasured
@@ -254,7 +249,27 @@ func (e *Engine) apply(now time.Time, r *Rule, s *subject, v verdict) {
 	}
 }
 
-// send logs a message and passes it to its notifiers.
+// news returns the state of the message that is due for a firing alert, or "", and its receivers. state is what the
+// rule asks for; mu is held.
+func (e *Engine) news(now time.Time, r *Rule, a *Alert, failed *probe.Result, state string) (_ string, to []string) {
+	changed := a.changed(failed)
+	if changed {
+		state, a.Told = cmp.Or(state, Changed), now
+	}
+	if state != "" {
+		a.ToldSeverity, a.ToldCause, a.To = a.Severity, a.Cause, r.To
+		a.told(failed)
+		return state, r.To
+	}
+	late := append(without(r.To, a.To), e.senders.owed(a, now)...)
+	if len(late) == 0 {
+		return "", nil
+	}
+	a.To = r.To
+	return Firing, late
+}
+
+// send logs a message and passes it to its receivers.
 func (e *Engine) send(m Message) {
 	e.o.Logger.Warn("alert "+m.State, "alert", m.Rule, "probe", m.Probe, "severity", m.Severity, "since", m.Since,
 		"to", strings.Join(m.to, ","))
@@ -294,7 +309,7 @@ func (e *Engine) message(now time.Time, r *Rule, s *subject, state string, a Ale
 	return m
 }
 
-// standing returns the firing alerts of a group that a notifier has reported, oldest first.
+// standing returns the firing alerts of a group that a receiver has reported, oldest first.
 func (e *Engine) standing(way string, g Grouping, group string) (all []Message) {
 	for _, m := range e.firing(way) {
 		if g.of(&m) == group && len(all) < maxWaiting && !e.Quiet(m.Key) {
@@ -305,7 +320,7 @@ func (e *Engine) standing(way string, g Grouping, group string) (all []Message) 
 	return all
 }
 
-// firing returns all firing alerts that a notifier has reported, oldest first. They may be muted by now.
+// firing returns all firing alerts that a receiver has reported, oldest first. They may be muted by now.
 func (e *Engine) firing(way string) (all []Message) {
 	now := time.Now()
 	for _, a := range e.Alerts() {

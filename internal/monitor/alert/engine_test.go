@@ -15,7 +15,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/series"
 )
 
-// summaryNotifier is a notifier that records each message as "state probe, ...".
+// summaryNotifier is a receiver that records each message as "state probe, ...".
 type summaryNotifier struct {
 	mu   sync.Mutex
 	down bool

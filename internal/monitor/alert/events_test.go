@@ -75,7 +75,7 @@ func TestEventsOfAlerts(t *testing.T) {
 		w.plan.Rules, w.plan.Notifiers = nil, nil
 		w.e.SetPlan(w.plan)
 		time.Sleep(time.Minute)
-		d.expect(t, "without the rule and the notifier",
+		d.expect(t, "without the rule and the receiver",
 			"alert removed|down|b1|cellar|ops|b1 (down); it lasted 1m0s",
 			"delivery given up|down|b1|cellar|ops|removed: b1 (down): the line is down")
 	})

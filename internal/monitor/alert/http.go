@@ -15,12 +15,28 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 )
 
+// rejection is the error for an answer whose status is no success. Its body may contain secrets.
+type rejection struct {
+	error
+	code int
+	body []byte
+}
+
+// withToken adds a token, if there is one, to a header.
+func withToken(header map[string]string, token secret.Value) map[string]string {
+	if token.Text != "" {
+		header["Authorization"] = "Bearer " + token.Text
+	}
+	return header
+}
+
 // post sends an HTTP POST request. Rejections that a retry cannot solve are marked with Permanent, and a
 // Retry-After header with retry.After. Errors never contain the path of the URL, which may be a secret.
 func post(ctx context.Context, to, kind string, body []byte, header map[string]string) error {
 	a, err := poster.Send(ctx, &http.Client{CheckRedirect: poster.SameServer}, poster.Request{
 		URL: to, ContentType: kind, Agent: "myelin-monitor", Header: header, Body: body, MaxAnswer: 300,
 	})
+	whole := a.Body
 	discreet, _ := ctx.Value(discreetKey{}).(bool)
 	switch {
 	case errors.Is(err, poster.ErrURL):
@@ -35,7 +51,7 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 		a.Status, a.Body = fmt.Sprint(a.Code, " ", http.StatusText(a.Code)), nil
 	}
 	answer := append([]string{a.Status + ":"}, strings.Fields(string(a.Body))...)
-	err = fmt.Errorf("%s answered %s", a.Host, strings.TrimSuffix(strings.Join(answer, " "), ":"))
+	err = rejection{fmt.Errorf("%s answered %s", a.Host, strings.TrimSuffix(strings.Join(answer, " "), ":")), a.Code, whole}
 	passing := []int{http.StatusRequestTimeout, http.StatusTooEarly, http.StatusTooManyRequests}
 	if a.Code/100 == 4 && !slices.Contains(passing, a.Code) {
 		return Permanent(err)
@@ -44,12 +60,12 @@ func post(ctx context.Context, to, kind string, body []byte, header map[string]s
 }
 
 // postJSON posts a value as JSON.
-func postJSON(ctx context.Context, to string, v any) error {
+func postJSON(ctx context.Context, to string, v any, header map[string]string) error {
 	body, err := json.Marshal(v)
 	if err != nil {
 		return Permanent(err)
 	}
-	return post(ctx, to, "application/json", body, nil)
+	return post(ctx, to, "application/json", body, header)
 }
 
 // resolveURL is like Place.Resolve for the setting url, and validates it.

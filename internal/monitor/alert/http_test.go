@@ -20,7 +20,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// opener is the configuration of a notifier.
+// opener is the configuration of a receiver.
 type opener interface {
 	Open(secret.Place) (Notifier, error)
 }
@@ -134,7 +134,7 @@ func TestAnswersOfAServer(t *testing.T) {
 	}
 }
 
-// busy is a notifier that demands a pause between attempts.
+// busy is a receiver that demands a pause between attempts.
 type busy struct {
 	summaryNotifier
 	rest time.Duration // of the first attempt
@@ -286,7 +286,7 @@ func TestPagerDutyLimits(t *testing.T) {
 	}
 }
 
-// slow delivers three messages in each attempt, like a notifier that needs a request for each.
+// slow delivers three messages in each attempt, like a receiver that needs a request for each.
 type slow struct{ summaryNotifier }
 
 func (s *slow) Send(ctx context.Context, ms []Message) error {

@@ -29,16 +29,13 @@ func (n *Ntfy) Send(ctx context.Context, ms []Message) error {
 	state, severity := worst(ms)
 	header := map[string]string{"Title": Title(ms), "Tags": "warning", "Priority": "default"}
 	switch {
-	case state == Resolved && slices.ContainsFunc(ms, func(m Message) bool { return m.State != Resolved }):
+	case state == Resolved && slices.ContainsFunc(latest(ms), func(m Message) bool { return m.State != Resolved }):
 		header["Tags"] = "grey_question" // it is unknown whether the problem is solved
 	case state == Resolved:
 		header["Tags"] = "white_check_mark"
 	case severity == "critical":
 		header["Tags"], header["Priority"] = "rotating_light", "urgent"
 	}
-	if n.Token.Text != "" {
-		header["Authorization"] = "Bearer " + n.Token.Text
-	}
 	text := bodyWithin(ms, maxNtfy, func(s string) int { return len(s) })
-	return post(ctx, n.URL.Text, "text/plain; charset=utf-8", []byte(strings.ToValidUTF8(text, "?")), header)
+	return post(ctx, n.URL.Text, "text/plain; charset=utf-8", []byte(strings.ToValidUTF8(text, "?")), withToken(header, n.Token))
 }

@@ -35,7 +35,7 @@ func (d PagerDuty) Open(p secret.Place) (Notifier, error) {
 
 // Send implements Notifier. Each alert is a separate event.
 func (d *PagerDuty) Send(ctx context.Context, ms []Message) error {
-	return sendEach(ms, func(m Message) error { return postJSON(ctx, d.URL, d.event(m)) })
+	return sendEach(ms, func(m Message) error { return postJSON(ctx, d.URL, d.event(m), nil) })
 }
 
 // event returns the event for a single message.

@@ -10,7 +10,7 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
-// Plan is the configuration of an Engine: rules, notifiers and probes.
+// Plan is the configuration of an Engine: rules, receivers and probes.
 type Plan struct {
 	Rules     []*Rule
 	Notifiers map[string]Route
@@ -42,13 +42,13 @@ func (p *Plan) rule(name string) *Rule {
 }
 
 // SetPlan replaces the configuration. Alerts whose rule or probe is gone end with the state Removed, and their
-// notifiers are informed.
+// receivers are informed.
 func (e *Engine) SetPlan(p Plan) {
 	now := time.Now()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	removed := append(e.remove(now, &p), e.leave(now, &p)...)
-	both := map[string]Route{} // removed notifiers must be informed too
+	both := map[string]Route{} // removed receivers must be informed too
 	maps.Copy(both, e.plan.Notifiers)
 	maps.Copy(both, p.Notifiers)
 	e.senders.set(both)
@@ -70,12 +70,12 @@ func (e *Engine) SetPlan(p Plan) {
 	e.senders.set(p.Notifiers)
 }
 
-// remove deletes the alerts that do not exist in the next plan. It returns messages for the notifiers that have
+// remove deletes the alerts that do not exist in the next plan. It returns messages for the receivers that have
 // reported them; mu is held.
 func (e *Engine) remove(now time.Time, next *Plan) (all []Message) {
 	for k, a := range e.alerts {
 		labels, there := next.Probes[k.Probe]
-		var to []string // notifiers that remain responsible
+		var to []string // receivers that remain responsible
 		r := next.rule(k.Rule)
 		stands := r != nil && there && r.Matches(k.Probe, labels)
 		if a.To == nil && r != nil { // stored by a release that did not record it
@@ -164,7 +164,7 @@ type About struct {
 	Objective bool
 	// When and Severity are empty for an objective, whose severity depends on how fast the error budget is spent.
 	When, Severity string
-	To             []string // names of the notifiers
+	To             []string // names of the receivers
 }
 
 // RulesFor returns the rules and objectives that apply to a probe, in the order of the configuration.

@@ -48,7 +48,7 @@ func TestRemovedAlertsAreClosed(t *testing.T) {
 		w.plan.Rules = []*Rule{compiled(&Rule{Name: "down", When: "!ok", Probes: []string{"b*"}, To: []string{"ops"}})}
 		w.plan.Notifiers = map[string]Route{"ops": {Way: ops}}
 		w.e.SetPlan(w.plan)
-		expect("without the notifier", "", "removed b1, removed b2")
+		expect("without the receiver", "", "removed b1, removed b2")
 		if n := len(w.e.Alerts()); n != 2 {
 			t.Errorf("%d alerts stand", n)
 		}
@@ -83,7 +83,7 @@ func TestRemovedIsNotResolved(t *testing.T) {
 	}
 }
 
-// A new or renamed notifier gets the alerts that already fire.
+// A new or renamed receiver gets the alerts that already fire.
 func TestNewNotifiersGetFiringAlerts(t *testing.T) {
 	dir := t.TempDir()
 	synctest.Test(t, func(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Route is a notifier with its grouping.
+// Route is a receiver with its grouping.
 type Route struct {
 	Way Notifier
 	Grouping
@@ -19,7 +19,7 @@ type Route struct {
 // discreetKey is the context key for Route.Discreet.
 type discreetKey struct{}
 
-// sending returns the context for a call of the notifier.
+// sending returns the context for a call of the receiver.
 func (r Route) sending(ctx context.Context) context.Context {
 	return context.WithValue(ctx, discreetKey{}, r.Discreet)
 }

@@ -32,7 +32,7 @@ type Rule struct {
 	Severity string `key:"severity"`
 	// Remind is the interval for repeating the notification while the alert is firing; 0 means never.
 	Remind time.Duration `key:"remind"`
-	// To lists the names of the notifiers.
+	// To lists the names of the receivers.
 	To []string `key:"to"`
 	// Unless lists rules that explain this alert. It is muted while one of them fires for the same probe or, if
 	// that rule does not apply to the probe, for any probe.

@@ -41,30 +41,39 @@ func Permanent(err error) error { return permanent{err} }
 type partly struct {
 	error
 	delivered int
+	rejected  []int // those among them that were rejected for good
 }
 
 func (p partly) Unwrap() error { return p.error }
 
 // Partly marks an error that occurred after the first messages had been delivered. Only the others are sent again.
-func Partly(err error, delivered int) error { return partly{err, delivered} }
+func Partly(err error, delivered int) error { return partly{error: err, delivered: delivered} }
 
 // sendEach sends messages one by one to a receiver that tracks each alert, and therefore needs no standing ones. A
 // permanently rejected message does not block the others.
-func sendEach(ms []Message, send func(Message) error) (refused error) {
+func sendEach(ms []Message, send func(Message) error) error {
+	var refused error
+	var rejected []int
 	for i, m := range ms {
 		if m.State == Standing {
 			continue
 		}
 		err := send(m)
-		if _, never := errors.AsType[permanent](err); err != nil && !never {
+		if err == nil {
+			continue
+		}
+		if _, never := errors.AsType[permanent](err); !never {
 			if refused != nil {
 				err = fmt.Errorf("%w; permanently rejected: %v", err, refused)
 			}
-			return Partly(err, i)
+			return partly{err, i, rejected}
 		}
-		refused = cmp.Or(refused, err)
+		refused, rejected = cmp.Or(refused, err), append(rejected, i)
 	}
-	return refused
+	if refused == nil {
+		return nil
+	}
+	return partly{refused, len(ms), rejected}
 }
 
 // deliveredOf returns the number of messages delivered before an error.
@@ -74,7 +83,7 @@ func deliveredOf(err error) int {
 }
 
 const (
-	maxWaiting    = 1000             // messages for one notifier; further ones are dropped and logged
+	maxWaiting    = 1000             // messages for one receiver; further ones are dropped and logged
 	maxDeliveries = 200              // remembered deliveries
 	sendTime      = 30 * time.Second // timeout of an attempt
 	giveUp        = 6 * time.Hour    // age at which a message is dropped
@@ -85,7 +94,7 @@ const (
 // pauses are the delays between attempts; the last one is repeated.
 var pauses = [...]time.Duration{time.Second, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 10 * time.Minute}
 
-// senders runs a goroutine for each notifier, so that a slow one does not delay the others.
+// senders runs a goroutine for each receiver, so that a slow one does not delay the others.
 type senders struct {
 	log    *slog.Logger
 	engine *Engine // its methods must not be called while mu is held
@@ -95,19 +104,21 @@ type senders struct {
 	ctx  context.Context // context of run, nil before it starts
 	over sync.WaitGroup
 	done []Delivery
-	sent map[string]Sent // by notifier
+	sent map[string]Sent // by receiver
 }
 
-// sender is a notifier with its pending messages.
+// sender is a receiver with its pending messages.
 type sender struct {
-	name   string
-	route  Route
-	groups map[string]*group
-	resume time.Time     // the receiver accepts nothing before this time
-	repeat time.Time     // time of the next call of Repeater.Repeat
-	failed bool          // the last Repeat failed
-	gone   bool          // removed from the configuration
-	wake   chan struct{} // signals new work
+	name     string
+	route    Route
+	stamp    string // stampOf the route's settings
+	groups   map[string]*group
+	receipts map[episode]*receipt
+	resume   time.Time     // the receiver accepts nothing before this time
+	repeat   time.Time     // time of the next call of Repeater.Repeat
+	failed   bool          // the last Repeat failed
+	gone     bool          // removed from the configuration
+	wake     chan struct{} // signals new work
 }
 
 // group contains the alerts that are sent together.
@@ -119,7 +130,7 @@ type group struct {
 }
 
 // set replaces the routes. Failed messages are tried again at once, because the new configuration may have solved
-// the problem. A removed notifier gets one last attempt for its pending messages.
+// the problem. A removed receiver gets one last attempt for its pending messages.
 func (s *senders) set(routes map[string]Route) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -127,13 +138,14 @@ func (s *senders) set(routes map[string]Route) {
 		r.Grouping = r.withDefaults()
 		x := s.ways[name]
 		if x == nil {
-			x = &sender{name: name, groups: map[string]*group{}, wake: make(chan struct{}, 1)}
+			x = &sender{name: name, groups: map[string]*group{}, receipts: map[episode]*receipt{}, wake: make(chan struct{}, 1)}
 			s.ways[name] = x
 			if s.ctx != nil {
 				s.start(x)
 			}
 		}
-		x.route, x.resume = r, time.Time{}
+		x.route, x.stamp, x.resume = r, stampOf(r.Way), time.Time{}
+		x.reconsider(time.Now())
 		for _, g := range x.groups {
 			if g.failed > 0 {
 				g.due = time.Time{}
@@ -177,39 +189,50 @@ func (s *senders) run(ctx context.Context) {
 	}
 }
 
-// enqueue passes a message to its notifiers without waiting for them.
+// enqueue passes a message to its receivers without waiting for them.
 func (s *senders) enqueue(m Message) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, name := range m.to {
 		x := s.ways[name]
 		if x == nil {
-			s.drop(name, "the notifier no longer exists", m)
+			s.drop(name, "the receiver no longer exists", m)
 			continue // the configuration has just changed
 		}
-		waiting := 0
-		for _, g := range x.groups {
-			waiting += len(g.news)
-		}
-		if waiting >= maxWaiting {
-			s.drop(name, "too many messages are waiting", m)
-			continue
-		}
-		m.Group = x.route.of(&m)
-		g := x.groups[m.Group]
-		if g == nil {
-			g = &group{}
-			x.groups[m.Group] = g
-		}
-		if len(g.news) == 0 {
-			g.due = time.Now().Add(x.route.Wait)
-			if next := g.notified.Add(x.route.Interval); !g.notified.IsZero() && next.After(g.due) {
-				g.due = next
-			}
-		}
-		g.news = append(g.news, m)
-		x.notify()
+		s.queue(x, m)
 	}
+}
+
+// queue adds a message to those that wait for a receiver; mu is held.
+func (s *senders) queue(x *sender, m Message) {
+	x.expect(&m)
+	if x.queued() >= maxWaiting {
+		s.drop(x.name, "too many messages are waiting", m)
+		x.lost(m, time.Now()) // it follows when there is room
+		return
+	}
+	m.Group = x.route.of(&m)
+	g := x.groups[m.Group]
+	if g == nil {
+		g = &group{}
+		x.groups[m.Group] = g
+	}
+	if len(g.news) == 0 {
+		g.due = time.Now().Add(x.route.Wait)
+		if next := g.notified.Add(x.route.Interval); !g.notified.IsZero() && next.After(g.due) {
+			g.due = next
+		}
+	}
+	g.news = append(g.news, m)
+	x.notify()
+}
+
+// queued returns the number of waiting messages; mu is held.
+func (x *sender) queued() (n int) {
+	for _, g := range x.groups {
+		n += len(g.news)
+	}
+	return n
 }
 
 // drop gives up the messages of one notification without an attempt to deliver it; mu is held.
@@ -225,14 +248,14 @@ func (s *senders) drop(name, why string, ms ...Message) {
 	s.count(&Delivery{Way: name, Error: why})
 }
 
-// dropGroups drops what a removed notifier did not get; mu is held.
+// dropGroups drops what a removed receiver did not get; mu is held.
 func (s *senders) dropGroups(x *sender, keys []string) {
 	for _, key := range keys {
-		s.drop(x.name, "the notifier was removed before it was delivered", x.groups[key].news...)
+		s.drop(x.name, "the receiver was removed before it was delivered", x.groups[key].news...)
 	}
 }
 
-// waiting returns the undelivered messages by notifier.
+// waiting returns the undelivered messages by receiver.
 func (s *senders) waiting() map[string][]Message {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -247,7 +270,7 @@ func (s *senders) waiting() map[string][]Message {
 	return all
 }
 
-// serve delivers messages until ctx ends or the notifier is removed. It then tries once more to deliver what is
+// serve delivers messages until ctx ends or the receiver is removed. It then tries once more to deliver what is
 // left.
 func (s *senders) serve(ctx context.Context, x *sender) {
 	for {
@@ -326,8 +349,11 @@ func (s *senders) repeat(ctx context.Context, x *sender, way Repeater) {
 // deliver makes one attempt to send the new messages of a group, and schedules the next.
 func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time.Duration) {
 	s.mu.Lock()
-	g, route := x.groups[key], x.route
+	g, route, stamp := x.groups[key], x.route, x.stamp
 	news := slices.Clone(g.news)
+	for i := range news {
+		news[i].Missed = news[i].over() && x.receipt(&news[i].Alert).Arrived.IsZero()
+	}
 	s.mu.Unlock()
 	if len(news) == 0 {
 		return
@@ -351,7 +377,7 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	_, never := errors.AsType[permanent](err)
 	now := time.Now()
 	old := func(m Message) bool { return now.Sub(m.At) >= giveUp }
-	s.noteAttempt(x, news, err, func(m Message) bool { return never || x.gone || old(m) })
+	s.noteAttempt(x, stamp, news, err, func(m Message) bool { return never || x.gone || old(m) })
 	g.failed++
 	d := Delivery{Way: x.name, Group: key, At: now, Messages: len(all), Attempts: g.failed}
 	if err != nil && !never {
@@ -386,14 +412,22 @@ func (s *senders) deliver(ctx context.Context, x *sender, key string, limit time
 	s.note(d)
 }
 
-// noteAttempt records the result as events: a message was delivered or dropped, or failed for the first time; mu is
-// held.
-func (s *senders) noteAttempt(x *sender, news []Message, err error, over func(Message) bool) {
+// noteAttempt records the result in receipts and as events: a message was delivered or dropped, or failed for the first
+// time. stamp is that of the settings in the attempt; mu is held.
+func (s *senders) noteAttempt(x *sender, stamp string, news []Message, err error, over func(Message) bool) {
+	p, _ := errors.AsType[partly](err)
+	now := time.Now()
+	again := now.Add(offerAgain)
+	if stamp != x.stamp { // it may have been mended meanwhile
+		again = now
+	}
 	for i := range news {
-		switch m := &news[i]; {
-		case err == nil || i < deliveredOf(err):
+		switch m, rejected := &news[i], slices.Contains(p.rejected, i); {
+		case err == nil || i < p.delivered && !rejected:
+			x.arrived(m, stamp, now)
 			s.engine.o.noteDelivery(x.name, m, series.Delivered, "")
-		case over(*m):
+		case rejected || over(*m):
+			x.lost(*m, again)
 			s.engine.o.noteDelivery(x.name, m, series.GivenUp, err.Error())
 		case !m.tried:
 			m.tried = true

@@ -11,14 +11,14 @@ func SendTest(ctx context.Context, w Notifier) error {
 	defer cancel()
 	now := time.Now()
 	m := Message{
-		State: Firing, At: now, Summary: "this is a test of the notifier, there is no problem",
+		State: Firing, At: now, Summary: "this is a test of the receiver, there is no problem",
 		Alert: Alert{Key: Key{Rule: "test", Probe: "monitor"}, Severity: "warning", Since: now, Fired: now, Told: now},
 	}
 	if err := w.Send(ctx, []Message{m}); err != nil {
 		return err
 	}
 	switch w.(type) {
-	case *Slack, *Ntfy, *Email: // the receiver does not track alerts
+	case *Slack, *Ntfy, *Email, *Telegram, *HomeAssistant: // the receiver does not track alerts
 		return nil
 	case *Alertmanager: // Alertmanager notifies only about alerts that last for a while, and they expire
 		return nil

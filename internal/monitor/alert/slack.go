@@ -28,5 +28,5 @@ func (s *Slack) Send(ctx context.Context, ms []Message) error {
 	escape := strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;").Replace
 	title := "*" + escape(shorten(Title(ms), 250)) + "*\n"
 	text := bodyWithin(ms, maxSlack-utf8.RuneCountInString(title), func(s string) int { return utf8.RuneCountInString(escape(s)) })
-	return postJSON(ctx, s.URL.Text, map[string]string{"text": title + escape(text)})
+	return postJSON(ctx, s.URL.Text, map[string]string{"text": title + escape(text)}, nil)
 }

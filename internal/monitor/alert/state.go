@@ -17,7 +17,9 @@ type state struct {
 	Silences []Silence `json:"silences,omitempty"`
 	// Configured contains the silences of the configuration whose beginning was recorded as an event.
 	Configured []Silence            `json:"configured,omitempty"`
-	Waiting    map[string][]Message `json:"waiting,omitempty"` // undelivered messages by notifier
+	Waiting    map[string][]Message `json:"waiting,omitempty"` // undelivered messages by receiver
+	// Receipts says, by receiver, what has arrived. Earlier releases did not store it.
+	Receipts map[string][]receipt `json:"receipts"`
 	// Deliveries contains the latest deliveries, newest last.
 	Deliveries []Delivery `json:"deliveries,omitempty"`
 }
@@ -26,30 +28,30 @@ type state struct {
 const maxState = 512 << 20
 
 // load reads the state. It ignores a damaged file, because sending alerts twice is better than not at all.
-func (e *Engine) load() (waiting map[string][]Message, err error) {
+func (e *Engine) load() (state, error) {
 	if e.o.File == "" {
-		return nil, nil
+		return state{}, nil
 	}
 	b, err := readable.File(e.o.File, maxState)
 	if os.IsNotExist(err) {
-		return nil, nil
+		return state{}, nil
 	}
 	var s state
 	if err == nil {
 		err = json.Unmarshal(b, &s)
 	} else if !errors.Is(err, readable.TooLarge(maxState)) {
-		return nil, err
+		return state{}, err
 	}
 	if err != nil {
 		e.o.Logger.Error("the stored state of the alerts is damaged: alerts may be sent again, and silences are lost",
 			"file", e.o.File, "err", err)
-		return nil, nil
+		return state{}, nil
 	}
 	for i := range s.Alerts {
 		e.alerts[s.Alerts[i].Key] = &s.Alerts[i]
 	}
 	e.silences, e.configured, e.senders.done, e.kept = s.Silences, s.Configured, s.Deliveries, b
-	return s.Waiting, nil
+	return s, nil
 }
 
 // trySave saves the state and logs errors.
@@ -72,6 +74,7 @@ func (e *Engine) save() error {
 	s.Silences, s.Configured = slices.Clone(e.silences), slices.Clone(e.configured)
 	e.mu.Unlock()
 	s.Waiting, s.Deliveries = e.senders.waiting(), e.Deliveries()
+	s.Receipts = e.senders.receipts()
 	b, err := json.Marshal(s)
 	if err != nil || bytes.Equal(b, e.kept) {
 		return err

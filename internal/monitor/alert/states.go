@@ -23,7 +23,8 @@ type Alert struct {
 	Began time.Time `json:"began,omitzero"`
 	Fired time.Time `json:"fired,omitzero"`
 	Told  time.Time `json:"told,omitzero"`
-	// ToldSeverity is the severity in the last message. To lists the notifiers that have received one.
+	// ToldSeverity is the severity in the last message. To lists the receivers that it was meant for. Engine.Arrived
+	// knows which of them have it.
 	ToldSeverity string   `json:"told_severity,omitempty"`
 	To           []string `json:"to,omitempty"`
 	// Clear is when the condition became false, zero while it is true.
@@ -36,6 +37,11 @@ type Alert struct {
 	Location string `json:"location,omitempty"`
 	// Silent lists the silent devices in the last message.
 	Silent []string `json:"silent,omitempty"`
+	// ToldFailures has failureOf the runs in the last messages, newest last.
+	ToldFailures []string `json:"told_failures,omitempty"`
+
+	failure      string    // failureOf the last failed run
+	failureSince time.Time // start of the first run in a row that had it
 }
 
 // Firing reports whether the alert has been sent and has not ended.
@@ -46,7 +52,7 @@ const (
 	Firing   = "firing"
 	Reminder = "reminder"
 	Resolved = "resolved"
-	// Changed: the alert is still firing, but the silent devices have changed.
+	// Changed: the alert is still firing, but its cause or the silent devices have changed.
 	Changed = "changed"
 	// Unmeasured: the alert has ended because the probe no longer runs.
 	Unmeasured = "no longer measured"
@@ -62,6 +68,8 @@ type Message struct {
 	Alert
 	// SeverityBefore is the severity in the previous message about the alert, if any.
 	SeverityBefore string `json:"severity_before,omitempty"`
+	// Missed is set in the end of an alert if no earlier message about it has reached the receiver.
+	Missed bool `json:"missed,omitempty"`
 	// Group describes what the alerts in one notification have in common, such as "house=1", or is empty.
 	Group   string            `json:"group,omitempty"`
 	At      time.Time         `json:"at"`

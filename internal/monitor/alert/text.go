@@ -13,10 +13,27 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
 )
 
+// lastOfEach returns the last of the messages that have the same key.
+func lastOfEach[K comparable](ms []Message, key func(*Message) K) (last []Message) {
+	at := map[K]int{}
+	for i := range ms {
+		at[key(&ms[i])] = i
+	}
+	for i := range ms {
+		if at[key(&ms[i])] == i {
+			last = append(last, ms[i])
+		}
+	}
+	return last
+}
+
+// latest returns the present state of each alert. Messages that have waited may be outdated by later ones.
+func latest(ms []Message) []Message { return lastOfEach(ms, func(m *Message) Key { return m.Key }) }
+
 // worst returns the state and severity of a group. Firing alerts take precedence.
 func worst(ms []Message) (state, severity string) {
 	state, severity = Resolved, "warning"
-	for _, m := range ms {
+	for _, m := range latest(ms) {
 		if state == Resolved && !m.over() {
 			state, severity = Firing, "warning"
 		}
@@ -34,7 +51,7 @@ func Title(ms []Message) string {
 			return ' '
 		}
 		return r
-	}, title(ms))
+	}, title(latest(ms)))
 }
 
 func title(ms []Message) string {
@@ -57,8 +74,10 @@ func title(ms []Message) string {
 		also = fmt.Sprintf(", %d of them over", len(over))
 	case slices.ContainsFunc(over, func(m *Message) bool { return m.State != ms[0].State }):
 		word = "over"
-	default:
+	case slices.ContainsFunc(over, func(m *Message) bool { return !m.Missed }):
 		word = ms[0].State
+	default:
+		word = ms[0].word()
 	}
 	group := ms[0].Group
 	if group != "" {
@@ -72,6 +91,8 @@ func title(ms []Message) string {
 func (m *Message) word() string {
 	word := m.Severity
 	switch {
+	case m.Missed:
+		word = "missed and " + m.State
 	case m.over():
 		word = m.State
 	case m.State == Reminder, m.State == Standing:
@@ -146,6 +167,9 @@ func (m *Message) Text() string {
 	}
 	if m.Description != "" {
 		say("%s: %s", m.Probe, m.Description)
+	}
+	if m.Missed {
+		say("it began and ended before a message reached you")
 	}
 	switch since := m.began().UTC().Format(inUTC); m.State {
 	case Resolved:
@@ -225,6 +249,7 @@ func Body(ms []Message) string {
 
 // bodyWithin returns Body cut to limit, measured with size. It states how much was omitted.
 func bodyWithin(ms []Message, limit int, size func(string) int) string {
+	ms = lastOfEach(ms, (*Message).episode)
 	var texts []string
 	for i := range ms[:min(len(ms), maxTexts)] {
 		texts = append(texts, ms[i].Text())

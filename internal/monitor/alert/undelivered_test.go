@@ -22,8 +22,13 @@ func TestUndelivered(t *testing.T) {
 		defer w.stop()
 		after := func(d time.Duration, want ...string) {
 			time.Sleep(d)
-			if got := w.e.Undelivered()[Key{"down", "a1"}]; !slices.Equal(got, want) {
+			alerts, undelivered := w.e.Arrived()
+			if got := undelivered[Key{"down", "a1"}]; !slices.Equal(got, want) {
 				t.Errorf("after %v: %v, want %v", d, got, want)
+			}
+			reached := without([]string{"good", "late", "never"}, want)
+			if a := alerts[0]; !slices.Equal(a.To, reached) || a.Told.IsZero() != (len(reached) == 0) {
+				t.Errorf("after %v: %v were told at %v", d, a.To, a.Told)
 			}
 		}
 		w.fails("a1")
@@ -31,5 +36,8 @@ func TestUndelivered(t *testing.T) {
 		after(20*time.Second, "late", "never")
 		late.setDown(false)
 		after(time.Minute, "never")
+		w.stop()
+		w.start()
+		after(0, "never")
 	})
 }

@@ -28,7 +28,7 @@ type Event struct {
 	Location string `json:"location,omitempty"`
 	Alert    string `json:"alert,omitempty"`
 	Severity string `json:"severity,omitempty"`
-	// Notifiers lists the notifiers involved.
+	// Notifiers lists the receivers involved.
 	Notifiers []string `json:"notifiers,omitempty"`
 	// Who is the person who began or ended a silence.
 	Who  string `json:"who,omitempty"`

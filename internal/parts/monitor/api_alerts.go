@@ -21,12 +21,12 @@ type AlertInfo struct {
 	Severity    string    `json:"severity"`
 	State       string    `json:"state" doc:"pending or firing."`
 	Since       time.Time `json:"since"`
-	Told        time.Time `json:"told,omitzero" doc:"Time of the last notification."`
+	Told        time.Time `json:"told,omitzero" doc:"When a notification last arrived."`
 	Quiet       bool      `json:"quiet" doc:"No notifications are sent, because it is silenced, its probe is in maintenance, or another alert explains it."`
 	Cause       string    `json:"cause,omitempty" doc:"Why it fires."`
 	Fires       time.Time `json:"fires_at,omitzero" wide:"1" doc:"When a pending alert fires, if its condition stays true."`
-	Notified    []string  `json:"notified,omitempty" wide:"1" doc:"Names of the notifiers that reported it. deliveries shows the results."`
-	Undelivered []string  `json:"undelivered,omitempty" wide:"1" doc:"Those of notified that lack the last notification: it waits, fails or was given up."`
+	Notified    []string  `json:"notified,omitempty" wide:"1" doc:"The receivers at which its last notification has arrived."`
+	Undelivered []string  `json:"undelivered,omitempty" wide:"1" doc:"The receivers that lack it: it waits, fails or was given up. deliveries says why."`
 	// The reason for Quiet.
 	Reason string    `json:"quiet_reason,omitempty" wide:"1" doc:"Why no notifications are sent: silence, maintenance or alert (another one explains it)."`
 	Until  time.Time `json:"quiet_until,omitzero" wide:"1" doc:"End of the silence."`
@@ -34,8 +34,8 @@ type AlertInfo struct {
 }
 
 func alerts(_ context.Context, m Monitoring, _ *api.None) (page api.Page[AlertInfo], err error) {
-	undelivered := m.Alerts.Undelivered()
-	for _, a := range m.Alerts.Alerts() {
+	all, undelivered := m.Alerts.Arrived()
+	for _, a := range all {
 		why := m.Alerts.Muted(a.Key)
 		x := AlertInfo{
 			Rule:     a.Rule,
@@ -99,7 +99,7 @@ func objectives(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Obj
 type DeliveryInfo struct {
 	At       time.Time `json:"at"`
 	Way      string    `json:"way"`
-	Group    string    `json:"group,omitempty" doc:"What the alerts have in common, if the notifier groups them."`
+	Group    string    `json:"group,omitempty" doc:"What the alerts have in common, if the receiver groups them."`
 	Messages int       `json:"messages"`
 	Attempts int       `json:"attempts"`
 	Again    bool      `json:"again" doc:"Another attempt follows."`

@@ -20,7 +20,7 @@ type EventInfo struct {
 	Location  string    `json:"location,omitempty"`
 	Alert     string    `json:"alert,omitempty"`
 	Severity  string    `json:"severity,omitempty" wide:"1"`
-	Notifiers []string  `json:"notifiers,omitempty" doc:"Names of its notifiers."`
+	Notifiers []string  `json:"notifiers,omitempty" doc:"Names of its receivers."`
 	Who       string    `json:"who,omitempty" wide:"1" doc:"Who created or ended the silence."`
 	Text      string    `json:"text" doc:"The cause or other details."`
 }

@@ -39,7 +39,7 @@ type RuleInfo struct {
 	Objective bool     `json:"objective"`
 	When      string   `json:"when,omitempty" doc:"Its condition. An objective has none."`
 	Severity  string   `json:"severity,omitempty" doc:"Absent: it depends on how fast the error budget is spent."`
-	Notify    []string `json:"notify,omitempty" doc:"Names of the notifiers."`
+	Notify    []string `json:"notify,omitempty" doc:"Names of the receivers."`
 }
 
 // PlaceInfo is the state of a probe at a location, with its last run.

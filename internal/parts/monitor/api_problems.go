@@ -25,9 +25,9 @@ type ProblemInfo struct {
 	Phase       string            `json:"phase,omitempty" wide:"1"`
 	Cause       string            `json:"cause"`
 	Hint        string            `json:"hint,omitempty" wide:"1" doc:"What to do."`
-	Notified    []string          `json:"notified,omitempty" doc:"Names of the notifiers that reported it. deliveries shows the results."`
-	Undelivered []string          `json:"undelivered,omitempty" doc:"Those of notified that lack the last notification: it waits, fails or was given up."`
-	At          time.Time         `json:"notified_at,omitzero" wide:"1" doc:"Time of the last notification."`
+	Notified    []string          `json:"notified,omitempty" doc:"The receivers at which its last notification has arrived."`
+	Undelivered []string          `json:"undelivered,omitempty" doc:"The receivers that lack it: it waits, fails or was given up. deliveries says why."`
+	At          time.Time         `json:"notified_at,omitzero" wide:"1" doc:"When a notification last arrived."`
 	Quiet       bool              `json:"quiet" wide:"1" doc:"No notifications are sent, because the probe is in maintenance, or each of its alerts is silenced or explained by another one."`
 	Alerts      []string          `json:"alerts,omitempty" wide:"1" doc:"Names of the firing alerts."`
 }
@@ -39,12 +39,13 @@ const (
 
 func problems(_ context.Context, m Monitoring, _ *api.None) (page api.Page[ProblemInfo], err error) {
 	firing := map[string][]alert.Alert{}
-	for _, a := range m.Alerts.Alerts() {
+	all, undelivered := m.Alerts.Arrived()
+	for _, a := range all {
 		if a.Firing() {
 			firing[a.Probe] = append(firing[a.Probe], a)
 		}
 	}
-	now, undelivered := time.Now(), m.Alerts.Undelivered()
+	now := time.Now()
 	for _, x := range m.Monitor.States() {
 		if p, is := problemWith(&x, firing[x.Probe], now, m.Alerts.Quiet); is {
 			for _, a := range firing[x.Probe] {
@@ -52,6 +53,7 @@ func problems(_ context.Context, m Monitoring, _ *api.None) (page api.Page[Probl
 			}
 			slices.Sort(p.Undelivered)
 			p.Undelivered = slices.Compact(p.Undelivered)
+			p.Notified = slices.DeleteFunc(p.Notified, func(way string) bool { return slices.Contains(p.Undelivered, way) })
 			page.Items = append(page.Items, p)
 		}
 	}

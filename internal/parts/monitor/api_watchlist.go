@@ -73,7 +73,7 @@ func unfit(err error) api.Problem {
 	}
 	first := fault.Of(err)[0]
 	key, rest, _ := strings.Cut(first.String(), ": ")
-	if parameter := map[string]string{"message": "payload", "server": "url", "key": "secret"}[key]; parameter != "" {
+	if parameter := map[string]string{"message": "payload", "server": "url", "key": "secret", "token": "secret"}[key]; parameter != "" {
 		return api.BadRequest(parameter+": "+rest, first.Hint) // the file has another name for it
 	}
 	return api.BadRequest(first.String(), first.Hint)
@@ -228,6 +228,7 @@ type Receiver struct {
 	Username string   `json:"username,omitempty" wide:"1"`
 	From     string   `json:"from,omitempty" wide:"1"`
 	To       []string `json:"to,omitempty" wide:"1"`
+	Chat     string   `json:"chat,omitempty" wide:"1"`
 	Secrets  []string `json:"secrets,omitempty" wide:"1" doc:"The parameters whose stored values are not shown, or only in part."`
 	Rules    []string `json:"rules,omitempty" doc:"The rules whose alerts it gets."`
 	Unused   string   `json:"unused,omitempty" doc:"Why it is not in effect. Absent: it is."`
@@ -237,7 +238,7 @@ func receivers(_ context.Context, w watcher, _ *api.None) (page api.Page[Receive
 	unused, rules := w.monitor.Refresh().Receivers, w.monitor.Monitor.Notifiers()
 	for _, x := range w.Receivers.All() {
 		r := Receiver{
-			Receiver: x.Name, Stored: true, Kind: x.Kind, Server: x.Server(), Username: x.Username, From: x.From, To: x.To,
+			Receiver: x.Name, Stored: true, Kind: x.Kind, Server: x.Server(), Username: x.Username, From: x.From, To: x.To, Chat: x.Chat,
 			Secrets: namesOf(map[string]bool{"url": x.URL != x.Server(), "secret": x.Secret != ""}),
 			Unused:  api.ProblemOf(unused[x.Name]).Detail,
 		}
@@ -256,17 +257,19 @@ func receivers(_ context.Context, w watcher, _ *api.None) (page api.Page[Receive
 
 type newReceiverIn struct {
 	Name     string          `json:"name" use:"argreq" doc:"Name of the receiver."`
-	Kind     string          `json:"kind" use:"req" enum:"ntfy,slack,email,webhook,pagerduty,alertmanager,mqtt" doc:"How it gets alerts."`
-	URL      api.SecretParam `json:"url,omitempty" doc:"Its URL, which is often a secret. For email: host:port of the SMTP server. For pagerduty it may be empty."`
-	Secret   api.SecretParam `json:"secret,omitempty" doc:"The token for ntfy, the key for pagerduty, the password for email and mqtt, or what signs a webhook."`
+	Kind     string          `json:"kind" use:"req" enum:"ntfy,telegram,home_assistant,slack,email,webhook,pagerduty,alertmanager,mqtt" doc:"How it gets alerts."`
+	URL      api.SecretParam `json:"url,omitempty" doc:"Its URL, which is often a secret. For email: host:port of the SMTP server. For pagerduty and telegram it may be empty."`
+	Secret   api.SecretParam `json:"secret,omitempty" doc:"The token for ntfy, telegram and home_assistant, the key for pagerduty, the password for email and mqtt, or what signs a webhook."`
 	Username string          `json:"username,omitempty" doc:"User name, for email and mqtt."`
 	From     string          `json:"from,omitempty" doc:"Sender, for email."`
 	To       []string        `json:"to,omitempty" doc:"Recipient, for email."`
+	Chat     string          `json:"chat,omitempty" doc:"Number of the chat, or @name of the channel, for telegram."`
 }
 
 func (in *newReceiverIn) receiver() monitor.Receiver {
 	return monitor.Receiver{
 		Name: in.Name, Kind: in.Kind, URL: string(in.URL), Secret: string(in.Secret), Username: in.Username, From: in.From, To: in.To,
+		Chat: in.Chat,
 	}
 }
 

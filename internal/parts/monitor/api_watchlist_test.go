@@ -137,6 +137,8 @@ func TestProblemNamesTheWrongField(t *testing.T) {
 		{"add-probe", "", params{"name": "large", "payload": strings.Repeat("x", 16<<10)}},
 		{"add-receiver", "name", params{"name": "ops", "kind": "slack", "url": "http://127.0.0.1:1"}},
 		{"add-receiver", "secret", params{"name": "a", "kind": "pagerduty"}},
+		{"add-receiver", "secret", params{"name": "a", "kind": "telegram", "chat": "1"}},
+		{"add-receiver", "chat", params{"name": "a", "kind": "telegram", "secret": "1:a"}},
 		{"add-receiver", "url", params{"name": "a", "kind": "email", "url": "localhost"}},
 		{"add-receiver", "to", params{"name": "a", "kind": "email", "url": "localhost:25", "from": "a@b.example", "to": []string{"c"}}},
 	} {

@@ -14,14 +14,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/server/part"
 )
 
-// testNotifyCommand sends a test message to a notifier from the monitor's file. The monitor need not run.
+// testNotifyCommand sends a test message to a receiver from the monitor's file. The monitor need not run.
 func testNotifyCommand(p part.Program) *cobra.Command {
 	file := "monitor.yaml"
 	c := &cobra.Command{
 		Use:   "test-notify NAME",
-		Short: "Send a test message to a notifier",
-		Long: "Send a test message to a notifier from `notify` in the monitor's file. It is tried once. Exit code 0: it was accepted.\n" +
-			"Receivers that keep alerts, such as PagerDuty, are also told that it has ended.",
+		Short: "Send a test message to a receiver",
+		Long: "Send a test message to a receiver from `notify` in the monitor's file. It is tried once. Exit code 0: it was accepted.\n" +
+			"Those that keep alerts, such as PagerDuty, are also told that it has ended.",
 		Example: "  myelin monitor test-notify ops --config monitor.yaml",
 		Args:    cobra.ArbitraryArgs,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -36,11 +36,11 @@ func testNotifyCommand(p part.Program) *cobra.Command {
 				hint = "there are " + strings.Join(names, ", ")
 			}
 			if len(args) != 1 {
-				return cli.Usage("test-notify needs the name of one notifier", hint)
+				return cli.Usage("test-notify needs the name of one receiver", hint)
 			}
 			r, ok := ways[args[0]]
 			if !ok {
-				return cli.Usage(fmt.Sprintf("there is no notifier %q", args[0]), fault.Suggest(args[0], names, hint))
+				return cli.Usage(fmt.Sprintf("there is no receiver %q", args[0]), fault.Suggest(args[0], names, hint))
 			}
 			if err := alert.SendTest(c.Context(), r.Way); err != nil {
 				return fault.WithHint(fmt.Errorf("send a test message to %s: %w", args[0], err), "")

@@ -107,7 +107,7 @@ func addAlerts(s *metrics.Scrape, all []alert.Alert, sent map[string]alert.Sent)
 		alerts.Add(float64(n), labels[:]...)
 	}
 	deliveries := s.Metric("monitor_deliveries_total",
-		"Notifications, by notifier and result: delivered, again if it will be repeated, or lost.", "way", "result")
+		"Notifications, by receiver and result: delivered, again if it will be repeated, or lost.", "way", "result")
 	for way, n := range sent {
 		deliveries.Add(float64(n.Delivered), way, "delivered")
 		deliveries.Add(float64(n.Again), way, "again")

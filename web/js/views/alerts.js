@@ -4,6 +4,7 @@ import { age, count, day, moment, name, percent, plural, span } from '../format.
 import { button, linkButton } from '../parts/controls.js'
 import { section, tabHead } from '../parts/head.js'
 import { probeLink } from '../parts/links.js'
+import { probeTitle } from '../parts/probe-name.js'
 import { silence } from '../parts/silence.js'
 import { mark, state } from '../parts/state.js'
 import { tableHead, tableRow } from '../parts/table.js'
@@ -47,7 +48,7 @@ export default view({
           h('h2', 'Objectives'),
           h('ul', some('objectives', objectives.items.toSorted(worst), 9, page, objective)),
         ),
-      alerts.items.length + objectives.items.length + past.items.length === 0 && first(),
+      alerts.items.length + objectives.items.length + past.items.length === 0 && first(page),
       week(past.items, alerts.items, page),
       h(
         'div.beside',
@@ -59,14 +60,13 @@ export default view({
   },
 })
 
-const first = () =>
+/** @param {Page} page */
+const first = (page) =>
   h(
-    'div.empty',
-    h(
-      'p',
-      'Alerts are rules in the file of the monitor. This one fires when three of the last five runs of a probe have failed:',
-    ),
-    h('pre', 'alerts:\n  - name: down\n    when: failed(5) >= 3'),
+    'p.empty',
+    'An alert fires when a probe keeps failing, or by a rule in the monitor’s file. ',
+    page.may('admin') &&
+      page.has('broker') && [h('a', { href: page.link('receivers') }, 'Receivers'), ' are told of it.'],
   )
 
 /** @param {Alert[]} all */
@@ -117,8 +117,7 @@ const row = (it, page) =>
 
 /** Who was notified, and why notifications stopped or have not begun. @param {Alert} it @param {Page} page */
 function who(it, page) {
-  const reached = it.notified?.filter((way) => !it.undelivered?.includes(way))
-  const names = reached?.length ? h('span.name', name(reached.join(', '))) : 'nobody'
+  const names = it.notified ? h('span.name', name(it.notified.join(', '))) : 'nobody'
   const why =
     it.quiet_reason === 'silence'
       ? ['silenced until ', time(it.quiet_until ?? page.now, page.now)]
@@ -128,7 +127,7 @@ function who(it, page) {
           ? ['explained by ', h('span.name', name(it.quiet_alert ?? ''))]
           : it.fires_at
             ? ['fires at ', time(it.fires_at, page.now), ' if it lasts']
-            : !it.notified?.length && 'no notifier is configured'
+            : !it.notified && !it.undelivered && 'there is no receiver'
   return [
     names,
     it.undelivered && h('small.soft', 'not delivered so far: ', name(it.undelivered.join(', '))),
@@ -151,7 +150,7 @@ function objective(it) {
     h('h3.name', name(it.objective)),
     h(
       'small.soft.name',
-      name(it.probe),
+      probeTitle(it.probe),
       it.within_ms ? `, ${it.phase} within ${count(it.within_ms)} ms` : undefined,
     ),
     h('p.good', h('b', percent(it.good)), ` of ${it.goal} % in ${span(it.window)}`),
@@ -385,7 +384,7 @@ const planned = (it, page) =>
     mark('maintenance'),
     h(
       'span',
-      h('span.name', it.all ? 'all probes' : name(it.probes.join(', '))),
+      h('span.name', it.all ? 'all probes' : name(it.probes.map((probe) => probeTitle(probe)).join(', '))),
       h(
         'small.soft',
         `for ${span((Date.parse(it.to) - Date.parse(it.from)) / 1000)}`,

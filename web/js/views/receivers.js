@@ -23,12 +23,29 @@ import { view } from '../view.js'
 /** For each kind: its title, an example of its address, and the name of its secret. @type {Record<string, string[]>} */
 const kinds = {
   ntfy: ['ntfy', 'https://ntfy.sh/your-topic', 'Token, if needed'],
+  telegram: ['Telegram', 'that of Telegram', 'Token of the bot'],
+  home_assistant: [
+    'Home Assistant',
+    'http://homeassistant.local:8123/api/services/notify/notify',
+    'Long-lived access token',
+  ],
   slack: ['Slack or Mattermost', 'https://hooks.slack.com/services/…'],
   email: ['E-mail', 'mail.example:587', 'Password'],
   webhook: ['Webhook', 'https://example.org/alerts', 'Secret for the signature, if needed'],
   pagerduty: ['PagerDuty', 'that of PagerDuty', 'Integration key'],
   alertmanager: ['Alertmanager', 'http://alertmanager:9093'],
   mqtt: ['MQTT', 'mqtts://broker.example', 'Password'],
+}
+
+/** The kinds that have a usual address, and always need their secret. */
+const services = ['pagerduty', 'telegram']
+
+/** Where to get what the fields ask for. @type {Record<string, string>} */
+const advice = {
+  telegram:
+    'In Telegram, @BotFather makes a bot and gives you its token. Send the bot a message; getUpdates of the Bot API then shows the number of your chat.',
+  home_assistant:
+    'End the URL in /api/services/notify/NAME, and make a token in your profile in Home Assistant. A URL that ends in /api/webhook/ID needs no token.',
 }
 
 export default view({
@@ -74,8 +91,8 @@ export default view({
 })
 
 /** @param {Receiver} it */
-const editOf = ({ receiver, kind, server, username, from, to, secrets }) => ({
-  values: { name: receiver, kind, url: kind === 'email' ? server : undefined, username, from, to },
+const editOf = ({ receiver, kind, server, username, from, to, chat, secrets }) => ({
+  values: { name: receiver, kind, url: kind === 'email' ? server : undefined, username, from, to, chat },
   secrets,
 })
 
@@ -93,7 +110,7 @@ function fields(kind, page) {
       'div.more',
       { key: kind },
       input('url', kind === 'email' ? 'Server' : 'URL', {
-        required: kind !== 'pagerduty',
+        required: !services.includes(kind),
         placeholder: example,
       }),
       kind === 'email' && [
@@ -101,7 +118,9 @@ function fields(kind, page) {
         input('to', 'To', { required: true, inputMode: 'email' }),
       ],
       ['email', 'mqtt'].includes(kind) && input('username', 'User name'),
-      secret && secretInput('secret', secret, { required: kind === 'pagerduty' }),
+      secret && secretInput('secret', secret, { required: services.includes(kind) }),
+      kind === 'telegram' && input('chat', 'Chat', { required: true, placeholder: '123456789, or @channel' }),
+      advice[kind] && h('p.wide.soft', advice[kind]),
     ),
   ]
 }

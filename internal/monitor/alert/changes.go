@@ -1,0 +1,83 @@
+package alert
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/monitor/probe"
+)
+
+const (
+	// maxFailures is how many of the failures in its messages an alert remembers.
+	maxFailures = 16
+	// settled is how long a failure that comes and goes must last before it is sent once more.
+	settled = 30 * time.Minute
+)
+
+var wordWithDigit = regexp.MustCompile(`\S*\d\S*`)
+
+// failureOf returns a text that is the same for runs that fail in the same way, whatever they have measured.
+func failureOf(r *probe.Result) string {
+	parts := r.Silent
+	if len(parts) == 0 {
+		parts = []string{r.Class.String(), r.Phase.String(), fmt.Sprint(r.Code), wordWithDigit.ReplaceAllString(r.Hint, "")}
+		condition, _, _ := strings.Cut(r.Message, ": ")
+		if r.Class == probe.FailAssertion && r.Hint == "" { // it says which condition is false
+			parts = append(parts, condition)
+		}
+	}
+	return fmt.Sprintf("%.6x", sha256.Sum256([]byte(strings.Join(parts, "\x00"))))
+}
+
+// failedRun returns the run whose failure is the cause of the rule's alert, or nil if the rule is about something else.
+func (r *Rule) failedRun(s *subject) *probe.Result {
+	if last := s.newest(); last != nil && len(last.Silent) > 0 {
+		return last
+	}
+	if x := r.witness(s, false); x != nil && x.Class != probe.OK && namesFailure.MatchString(r.When) {
+		return x
+	}
+	return nil
+}
+
+// changed follows the failed runs of a firing alert, and reports whether its receivers need to hear of another cause.
+// Other devices count at once, and another failure from its second run in a row. A cause that was sent twice flaps, and
+// counts only when it has settled.
+func (a *Alert) changed(run *probe.Result) bool {
+	if run == nil {
+		return false
+	}
+	if failure := failureOf(run); failure != a.failure {
+		a.failure, a.failureSince = failure, run.Start
+	}
+	if len(a.ToldFailures) == 0 && len(a.Silent) > 0 { // stored by a release that knew only these
+		a.ToldFailures = []string{failureOf(&probe.Result{Silent: a.Silent})}
+	}
+	if len(a.ToldFailures) == 0 {
+		a.told(run)
+	}
+	others := len(without(a.ToldFailures, []string{a.failure}))
+	switch lasted := run.Start.Sub(a.failureSince); {
+	case a.ToldFailures[len(a.ToldFailures)-1] == a.failure:
+		return false
+	case len(a.ToldFailures)-others >= 2:
+		return lasted >= settled
+	default:
+		return lasted > 0 || len(run.Silent) > 0
+	}
+}
+
+// told records that a message names the failure of the run that changed has seen last.
+func (a *Alert) told(run *probe.Result) {
+	if run == nil {
+		return
+	}
+	a.Silent = run.Silent
+	if n := len(a.ToldFailures); n == 0 || a.ToldFailures[n-1] != a.failure {
+		a.ToldFailures = slices.Concat(a.ToldFailures[max(0, n+1-maxFailures):], []string{a.failure})
+	}
+}
