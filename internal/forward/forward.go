@@ -72,6 +72,14 @@ func CheckName(name string) error {
 	return nil
 }
 
+// Reached returns the sentence for the first step of a test.
+func Reached(server string, withTLS bool) string {
+	if withTLS {
+		return "Reached " + server + ", with TLS"
+	}
+	return "Reached " + server
+}
+
 // Message is a message of a queue. Its QoS and Retain are those of its publisher.
 type Message struct {
 	packet.Message

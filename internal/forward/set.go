@@ -222,10 +222,13 @@ var (
 	errEmpty   = fmt.Errorf("%w: no message waits", ErrRefused)
 )
 
-// Statuses describes all forwards, in the order of their names.
+// Statuses describes all forwards, in the order of their names. It leaves out those that another node has deleted.
 func (s *Set) Statuses() (all []Status) {
 	for _, r := range s.runners() {
-		all = append(all, r.Status())
+		status := r.Status()
+		if _, exists := s.o.Broker.Session(r.id); exists || status.State != Removed || status.Rejected > 0 {
+			all = append(all, status)
+		}
 	}
 	return all
 }
@@ -292,7 +295,8 @@ func (s *Set) Delete(name string) error {
 		return err
 	}
 	if r.spec.Work != nil {
-		return fault.WithHint(fmt.Errorf("%w: the configuration has this forward", ErrRefused), "remove it there, and reload")
+		return fault.WithHint(fmt.Errorf("%w: the configuration has this forward", ErrRefused),
+			"remove it from the file and reload, or run `myelin ctl forward remove` for a stored one")
 	}
 	if err := r.Delete(); errors.Is(err, broker.ErrConnected) {
 		return fault.WithHint(fmt.Errorf("%w: another node runs this forward", ErrRefused), "remove it from the configuration of each node")
@@ -316,14 +320,23 @@ type Preview struct {
 // Preview says what each forward whose filters match would send for a message. Nothing is sent.
 func (s *Set) Preview(m *Message) (all []Preview) {
 	for _, r := range s.runners() {
-		if !slices.ContainsFunc(r.spec.Filters, func(f store.ForwardFilter) bool { return topic.Match(f.Filter, m.Topic) }) {
-			continue
+		if r.spec.Matches(m.Topic) {
+			all = append(all, r.spec.Describe(m))
 		}
-		p := Preview{Name: r.Name(), Kind: r.spec.Kind, Sends: "the message as it is"}
-		if r.spec.Preview != nil {
-			p.Sends, p.Err = r.spec.Preview(m)
-		}
-		all = append(all, p)
 	}
 	return all
+}
+
+// Matches reports whether one of the filters matches a topic.
+func (s *Spec) Matches(name string) bool {
+	return slices.ContainsFunc(s.Filters, func(f store.ForwardFilter) bool { return topic.Match(f.Filter, name) })
+}
+
+// Describe says what the forward would send for a message that it matches.
+func (s *Spec) Describe(m *Message) Preview {
+	p := Preview{Name: s.Name, Kind: s.Kind, Sends: "the message as it is"}
+	if s.Preview != nil {
+		p.Sends, p.Err = s.Preview(m)
+	}
+	return p
 }

@@ -189,7 +189,8 @@ func TestOperations(t *testing.T) {
 	}
 	must[api.BackupLink](w, "backup-link", nil)
 	w.Tried(func(o api.Operation) bool {
-		return !o.Is(api.Standalone) && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o) && !ofMessages(o)
+		return !o.Is(api.Standalone) && !ofCluster(o) && o.Name != "leaf" && !ofIdentity(o) && !ofForwards(o) && !ofMessages(o) &&
+			!strings.HasPrefix(o.Path, "/stored-forwards") // test/serve has them
 	})
 }
 

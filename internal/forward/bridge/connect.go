@@ -123,7 +123,7 @@ func (l *Link) try(ctx context.Context, server dial.Target, id string, s step) (
 	}
 	p := newPeer(l.farEnd, s.version(), reader(conn, s.version(), maxPacket), conn, func() { _ = conn.Close() })
 	// Only the CONNACK tells of a lost session. If it does not arrive, the subscriptions are no longer certain.
-	notes := l.q.Notes()
+	notes := l.notes()
 	err = l.save(ctx, without(notes, hasNote))
 	var answer packet.Packet
 	p.interval, p.heard = l.KeepAlive, time.Now()

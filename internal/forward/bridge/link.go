@@ -149,9 +149,8 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 		return false, err
 	}
 	defer remote.close()
-	if remote.brokerID == hidden.Get(l.q.Broker).Identity() && l.leaf == nil {
-		return false, fault.New("the far end is this broker itself",
-			"a sink with `publish` copies messages within a broker. If its data directory is a copy, delete the file broker-id there")
+	if l.isItself(remote) {
+		return false, errItself
 	}
 	began := time.Now()
 	paired, err := l.pair(ctx, remote, notes)
@@ -187,6 +186,13 @@ func (l *Link) serve(ctx context.Context, server dial.Target) (useful bool, err 
 	l.doubt.begin(out)
 	err = exchange(ctx, out, in)
 	return l.doubt.end(out, err) || out.flowed || in.flowed, err
+}
+
+var errItself = fault.New("the far end is this broker itself",
+	"a sink with `publish` copies messages within a broker. If its data directory is a copy, delete the file broker-id there")
+
+func (l *Link) isItself(remote *line) bool {
+	return remote.brokerID == hidden.Get(l.Broker).Identity() && l.leaf == nil
 }
 
 // connectLocal also proves that this node of a cluster still runs the bridge.

@@ -36,10 +36,18 @@ func without(notes []string, prefix string) []string {
 	return slices.DeleteFunc(slices.Clone(notes), func(note string) bool { return strings.HasPrefix(note, prefix) })
 }
 
+// notes returns the notes. Try has no queue, and so none.
+func (l *Link) notes() []string {
+	if l.q == nil {
+		return nil
+	}
+	return l.q.Notes()
+}
+
 // save replaces the notes.
 func (l *Link) save(ctx context.Context, notes []string) error {
 	notes = slices.Compact(slices.Sorted(slices.Values(notes)))
-	if slices.Equal(notes, slices.Sorted(slices.Values(l.q.Notes()))) {
+	if slices.Equal(notes, slices.Sorted(slices.Values(l.notes()))) {
 		return nil
 	}
 	if err := l.q.SetNotes(ctx, notes); err != nil {

@@ -14,6 +14,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/base/secret"
 	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
@@ -22,8 +23,10 @@ import (
 // Config is an entry of the section sinks.
 type Config struct {
 	settings
-	file  string
-	lines map[string]int // by paths such as postgres.columns.watts and topics.0; "" is the entry itself
+	stored bool           // see ReadStored
+	broker *broker.Broker // the same
+	file   string
+	lines  map[string]int // by paths such as postgres.columns.watts and topics.0; "" is the entry itself
 }
 
 // settings are described in docs/sinks.md.
@@ -73,21 +76,27 @@ func Read(file string, list *yaml.Node) (all []Config, faults fault.Faults) {
 		if faults.Enough() {
 			break
 		}
-		c := Config{file: file, lines: map[string]int{"": n.Line}}
-		c.Publish.QoS = 1
-		wrong := c.survey(n)
+		s, wrong := Config{file: file}.read(&filler, n)
 		if wrong == nil {
-			wrong = filler.Fill(file, n, &c.settings)
-		}
-		if wrong == nil {
-			s := compile(c, nil)
-			if wrong = s.faults; wrong == nil {
-				all, sinks = append(all, c), append(sinks, s)
-			}
+			all, sinks = append(all, s.Config), append(sinks, s)
 		}
 		faults = append(faults, wrong...)
 	}
 	return all, append(faults, loops(sinks)...)
+}
+
+// read fills a copy of c from an entry, and compiles it.
+func (c Config) read(filler *yamlfile.Filler, entry *yaml.Node) (*sink, fault.Faults) {
+	c.lines, c.Publish.QoS = map[string]int{"": entry.Line}, 1
+	wrong := c.survey(entry)
+	if wrong == nil {
+		wrong = filler.Fill(c.file, entry, &c.settings)
+	}
+	if wrong != nil {
+		return nil, wrong
+	}
+	s := compile(c, nil)
+	return s, s.faults
 }
 
 const hashHint = `an unquoted # starts a comment in YAML: write "#" with its quotes`
@@ -143,6 +152,9 @@ func (c *Config) fault(path, what, hint string) fault.Fault {
 	}
 	if list, _, _ := strings.Cut(path, "."); list == "topics" || list == "except" {
 		key = list
+	}
+	if c.stored {
+		return fault.Fault{What: strings.TrimPrefix(key+": "+what, ": "), Hint: strings.TrimSuffix(hint, "; "+hashHint)}
 	}
 	if key != "" {
 		who += ": " + key

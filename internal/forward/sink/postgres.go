@@ -39,13 +39,18 @@ func newPostgres(s *sink) destination {
 		s.wrong("postgres.url", "expected a URL with postgres://", "for example postgres://myelin@db.example/home")
 		return destination{}
 	}
+	if err := checkStoredURL(u); err != nil && s.stored {
+		s.wrong("postgres.url", err.Error(), fault.Of(err)[0].Hint)
+		return destination{}
+	}
 	query, err := url.ParseQuery(u.RawQuery)
 	if _, has := u.User.Password(); has || err != nil || query.Has("password") || query.Has("sslpassword") {
 		s.wrong("postgres.url", "it has a password, or an invalid query", "write `password: {file: NAME}` or `password: {env: NAME}`")
 	}
 	if !query.Has("sslmode") {
 		query.Set("sslmode", "verify-full")
-		if host := cmp.Or(query.Get("host"), u.Hostname()); isLocal(host) && !strings.Contains(u.Host+host, ",") && c.CA == "" {
+		hasCA := c.CA != "" || s.stored && c.pasted.RootCAs != nil
+		if host := cmp.Or(query.Get("host"), u.Hostname()); isLocal(host) && !strings.Contains(u.Host+host, ",") && !hasCA {
 			query.Set("sslmode", "prefer")
 		}
 	}
@@ -58,6 +63,10 @@ func newPostgres(s *sink) destination {
 			return w.(*postgres).store(ctx, q, all, true)
 		},
 		open: func(p secret.Place) (writer, error) {
+			if s.stored {
+				config, err := c.storedConfig(u, query.Get("sslmode"))
+				return &postgres{table: t, config: config}, err
+			}
 			config, err := c.config(p, *u, query.Encode())
 			return &postgres{table: t, config: config}, err
 		},
@@ -139,7 +148,6 @@ func (p *postgres) exec(ctx context.Context, sql string, arguments ...string) *p
 
 const markColumns = "broker text, sink text, position bigint NOT NULL, millis bigint NOT NULL, PRIMARY KEY (broker, sink)"
 
-// connect creates the tables that are missing, and reads the mark.
 func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
 	if p.key = []string{q.Incarnation(), q.Name()}; p.key[0] == "" {
 		return errors.New("the queue has been deleted")
@@ -147,7 +155,12 @@ func (p *postgres) connect(ctx context.Context, q *forward.Queue) (err error) {
 	if p.conn, err = pgconn.ConnectConfig(ctx, p.config); err != nil {
 		return err
 	}
-	err = p.create(ctx, "myelin_marks", markColumns)
+	return p.prepare(ctx)
+}
+
+// prepare creates the tables that are missing, and reads the mark.
+func (p *postgres) prepare(ctx context.Context) error {
+	err := p.create(ctx, "myelin_marks", markColumns)
 	if err == nil && p.own() {
 		err = p.create(ctx, p.quoted, ownColumns)
 	}

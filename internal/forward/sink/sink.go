@@ -49,6 +49,7 @@ type destination struct {
 // writer writes to a destination. After a failure it may be closed, and another is opened.
 type writer interface {
 	write(ctx context.Context, q *forward.Queue, all []*record) error
+	try(context.Context) (passed []string, _ error) // see Try
 	close()
 }
 
@@ -81,6 +82,7 @@ func (s *sink) wrong(path, what, hint string) { s.faults = append(s.faults, s.fa
 
 func compile(c Config, values *Values) *sink {
 	s := &sink{Config: c, values: values}
+	s.births.broker.Store(c.broker)
 	if err := forward.CheckName(c.Name); c.Name == "" {
 		s.wrong("", "name is missing", "the sink keeps its queue by that name")
 	} else if err != nil {

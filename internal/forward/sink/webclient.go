@@ -32,12 +32,25 @@ type certificates struct {
 	CA   string `key:"ca"`
 	Cert string `key:"cert"`
 	Key  string `key:"key"`
+
+	pasted *tls.Config // of a stored sink, which has no files
 }
 
 type webTLS struct {
 	certificates
 	ServerName string `key:"server_name"`
 	Insecure   bool   `key:"insecure"`
+}
+
+func (c webTLS) load(p secret.Place) (*tls.Config, error) {
+	if c.pasted != nil {
+		return c.pasted.Clone(), nil
+	}
+	files := dial.TLSFiles{Cert: p.Path(c.Cert), Key: p.Path(c.Key), ServerName: c.ServerName, Insecure: c.Insecure}
+	if c.CA != "" {
+		files.CAs = []string{p.Path(c.CA)}
+	}
+	return dial.LoadTLS(files)
 }
 
 // webURL parses the URL of a web server. Its errors do not quote it.
@@ -67,11 +80,7 @@ func newWebClient(p secret.Place, c webTLS, header map[string]string, hints map[
 			return nil, fault.New("a header has a line break, or another character that it cannot have", "a secret has one line")
 		}
 	}
-	files := dial.TLSFiles{Cert: p.Path(c.Cert), Key: p.Path(c.Key), ServerName: c.ServerName, Insecure: c.Insecure}
-	if c.CA != "" {
-		files.CAs = []string{p.Path(c.CA)}
-	}
-	config, err := dial.LoadTLS(files)
+	config, err := c.load(p)
 	if err != nil {
 		return nil, err
 	}
@@ -106,14 +115,20 @@ func (p *webClient) post(ctx context.Context, to, contentType, key string, body 
 	text := phrase.Shorten(strings.Join(strings.Fields(p.secrets.hide(string(a.Body))), " "), 300)
 	text = fmt.Sprintf("%s answered %d %s: %s", a.Host, a.Code, http.StatusText(a.Code), phrase.Printable(text))
 	hint := p.hints[a.Code]
-	if a.Scheme == "http" && a.Code == http.StatusBadRequest && plainToTLS.Match(a.Body) {
-		hint = "this port uses TLS: write https://"
+	if needsTLS(a) {
+		hint = useTLS
 	}
 	return forward.Refusal(retry.After(fault.New(strings.TrimSuffix(text, ": "), hint), a.RetryAfter))
 }
 
 // plainToTLS matches the answers of Go and nginx to a request without TLS.
 var plainToTLS = regexp.MustCompile(`HTTP request (to an|was sent to) HTTPS`)
+
+const useTLS = "this port uses TLS: write https://"
+
+func needsTLS(a poster.Answer) bool {
+	return a.Scheme == "http" && a.Code == http.StatusBadRequest && plainToTLS.Match(a.Body)
+}
 
 // networkHint suggests what to do about an error of a connection. The hints of package dial speak of MQTT brokers.
 func networkHint(err error) string {
@@ -122,7 +137,7 @@ func networkHint(err error) string {
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case certificate:
-		return "`ca` names the file of the server's authority; the certificate must be valid today, and for the host in url"
+		return "give the server's authority as `ca`; the certificate must be valid today, and for the host in url"
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return "this port does not use TLS: write http://"
 	case name:

@@ -42,7 +42,7 @@ func (a *API) whyForward(ctx context.Context, s *api.Server, in diagnose.Questio
 		if subs.Nearest != "" {
 			text += "; the nearest is " + subs.Nearest + ", but " + subs.Wrong
 		}
-		d.Add(diagnose.No, reason{Reason: "no subscription", Text: text, Hint: "add the topic to it in the configuration, and reload"})
+		d.Add(diagnose.No, reason{Reason: "no subscription", Text: text, Hint: "add the topic to it, on the page or in the file"})
 	case except >= 0:
 		d.Add(diagnose.No, reason{Reason: "excepted", Text: "its `except` has the filter " + q.Except()[except]})
 	case f.State != string(forward.Up) && f.State != string(forward.Idle):

@@ -1,12 +1,17 @@
 package diagnosis
 
 import (
+	"context"
 	_ "embed"
+	"time"
 
+	"github.com/myelin-mqtt/myelin/internal/observe/traffic"
 	"github.com/myelin-mqtt/myelin/internal/parts/forwards"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
+	"github.com/myelin-mqtt/myelin/packet"
+	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // Part returns the part for the list in main.
@@ -44,5 +49,17 @@ func newService(h *part.Host) part.Service {
 
 func (s *service) extend(o *api.Options) {
 	s.Forwards = part.Find[forwards.Service](s.Host).Set
+	part.Find[forwards.Service](s.Host).AddSource(s.lastMessages)
 	s.Extend(o)
+}
+
+// lastMessages is a forwards.Source. The traffic is collected from its first call on.
+func (s *service) lastMessages(_ context.Context, filter string, offer forwards.Offer) {
+	s.traffic.collected(func(now time.Time, c *traffic.Collector) {
+		for _, t := range c.All(now, func(name string) bool { return topic.Match(filter, name) }) {
+			if v := t.Last; len(v.Payload) == v.Size {
+				offer(&packet.Message{Topic: t.Name, Payload: v.Payload, QoS: packet.QoS(v.QoS)}, v.Client, v.At)
+			}
+		}
+	})
 }

@@ -18,13 +18,14 @@ import (
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
-	"github.com/myelin-mqtt/myelin/topic"
 )
 
 // API answers the part's operations. The zero value answers for a part that is switched off.
 type API struct {
 	Set  *forward.Set // the bridges, sinks and the history
 	Leaf *bridge.Link // nil: the broker is not a leaf
+
+	service *Service // nil: it has no configuration, and stores nothing
 }
 
 // Extend adds the part to an HTTP server.
@@ -53,8 +54,9 @@ func (a *API) operations() []api.Operation {
 		api.Op("forward-test", post, forwardsPath+"/test", api.Admin,
 			"Show what each forward would send for a message. Nothing is sent.", a.testForwards),
 	}
+	all = append(all, a.storedOperations()...)
 	for i := range all {
-		all[i].Traits, all[i].Node = api.Grouped, a.nodeOf
+		all[i].Traits, all[i].Node = all[i].Traits|api.Grouped, a.nodeOf
 	}
 	return append(all, api.Op("leaf", get, "/leaf", api.Read,
 		"Show the line from this leaf to its cluster, and how many messages wait.", a.leafStatus))
@@ -85,6 +87,8 @@ type Forward struct {
 	Drops        map[string]uint64 `json:"drops,omitempty" wide:"1" doc:"Lost messages by reason."`
 	LastDropAt   time.Time         `json:"last_drop_at,omitzero" wide:"1" doc:"When it last lost a message. The end of a loop is no loss."`
 	Session      string            `json:"session" wide:"1" doc:"The client identifier of its queue, for why and trace."`
+	Stored       bool              `json:"stored,omitempty" wide:"1" doc:"It is in the store, and the API can change it."`
+	File         string            `json:"file,omitempty" wide:"1" doc:"Otherwise the name of the configuration file, if there is one."`
 }
 
 func describeForward(s *forward.Status) Forward {
@@ -117,7 +121,11 @@ func describeForward(s *forward.Status) Forward {
 }
 
 func (a *API) forwards(ctx context.Context, s *api.Server, _ *api.None) (api.Page[Forward], error) {
-	return api.Page[Forward]{Items: List(ctx, s, a.Set)}, nil
+	all := List(ctx, s, a.Set)
+	if a.service != nil {
+		a.service.addOrigins(all)
+	}
+	return api.Page[Forward]{Items: all}, nil
 }
 
 // List describes the forwards of a set, which may be nil. Only the node that runs one knows its state, so the other
@@ -314,29 +322,33 @@ type ForwardPreviews struct {
 func (p ForwardPreviews) Text() string {
 	var b strings.Builder
 	for _, f := range p.Forwards {
-		text := cmp.Or(f.Sends, "nothing: its conditions leave the message out")
-		if f.Error != "" {
-			text = "rejected: " + f.Error
-		}
-		fmt.Fprintf(&b, "%s (%s)\n", f.Name, f.Kind)
-		for line := range strings.Lines(text) {
-			fmt.Fprintf(&b, "  %s\n", phrase.Printable(strings.TrimSuffix(line, "\n")))
-		}
+		fmt.Fprintf(&b, "%s (%s)\n%s", f.Name, f.Kind, indented(f.Sends, f.Error))
 	}
 	return cmp.Or(b.String(), "no forward has a filter for this topic\n")
 }
 
+// indented returns what a forward would send, or why it would reject the message, for a terminal.
+func indented(sends, rejection string) string {
+	text := cmp.Or(sends, "nothing: its conditions leave the message out")
+	if rejection != "" {
+		text = "rejected: " + rejection
+	}
+	var b strings.Builder
+	for line := range strings.Lines(text) {
+		fmt.Fprintf(&b, "  %s\n", phrase.Printable(strings.TrimSuffix(line, "\n")))
+	}
+	return b.String()
+}
+
 func (a *API) testForwards(_ context.Context, _ *api.Server, in *testForwardsIn) (ForwardPreviews, error) {
 	answer := ForwardPreviews{[]ForwardPreview{}}
-	if err := topic.CheckName(in.Topic); err != nil {
-		return answer, api.BadRequest("topic: "+err.Error(), "write a topic name, such as home/kitchen")
+	if err := checkTopic(in.Topic); err != nil {
+		return answer, err
 	}
 	if a.Set == nil {
 		return answer, nil
 	}
-	m := &forward.Message{Message: broker.Message{Topic: in.Topic, Payload: []byte(in.Payload)}, Time: time.Now()}
-	m.Mark.Millis = m.Time.UnixMilli()
-	for _, p := range a.Set.Preview(m) {
+	for _, p := range a.Set.Preview(newMessage(broker.Message{Topic: in.Topic, Payload: []byte(in.Payload)}, "", time.Now())) {
 		x := ForwardPreview{Name: p.Name, Kind: p.Kind, Sends: p.Sends}
 		if p.Err != nil {
 			x.Error = p.Err.Error()

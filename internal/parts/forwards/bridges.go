@@ -29,8 +29,8 @@ func bridgeSpecs(s *Service, c config.Config) (all []forward.Spec, _ error) {
 		env := bridgeEnvironment(s, c, func() ([]byte, *tls.Config, error) { return bridgeCredentials(b) })
 		_, _, err := env.Credentials()
 		hasTLS := len(b.CA)+len(b.ALPN) > 0 || b.Cert+b.PKCS12+b.ServerName != "" || b.Insecure
-		if t, found := withoutTLS(b.URLs); found && hasTLS {
-			err = errors.Join(err, fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has settings for it", t), "write mqtts://"))
+		if hasTLS {
+			err = errors.Join(err, checkUsesTLS(b.URLs))
 		}
 		for _, f := range fault.Of(err) {
 			faults = append(faults, b.At.With("bridge "+b.Name+": "+f.What, f.Hint))
@@ -77,6 +77,14 @@ func hostName() string {
 		return name
 	}
 	return "myelin"
+}
+
+// checkUsesTLS checks the addresses of a bridge that has settings for TLS.
+func checkUsesTLS(urls []string) error {
+	if t, found := withoutTLS(urls); found {
+		return fault.New(fmt.Sprintf("%s does not use TLS, but the bridge has settings for it", t), "write mqtts://")
+	}
+	return nil
 }
 
 // withoutTLS returns the first of the valid addresses that does not use TLS.

@@ -5,13 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
+	"sync/atomic"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
+	"github.com/myelin-mqtt/myelin/internal/base/background"
 	"github.com/myelin-mqtt/myelin/internal/base/budget"
 	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/forward"
 	"github.com/myelin-mqtt/myelin/internal/forward/sink"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
 	"github.com/myelin-mqtt/myelin/internal/server/config"
 	"github.com/myelin-mqtt/myelin/internal/server/part"
@@ -21,17 +25,28 @@ import (
 type Service struct {
 	*part.Host
 	API
-	values sink.Values
-	added  []func(config.Config) ([]forward.Spec, error) // by other parts
+	values  sink.Values
+	added   []func(config.Config) ([]forward.Spec, error) // by other parts
+	shelf   *accounts.Shelf[record]                       // nil: the store has no catalog
+	shelved chan struct{}                                 // gets a value after each change of the shelf
+
+	mu        sync.Mutex // held while the forwards change
+	inFile    []forward.Spec
+	fileSinks []sink.Config
+	watchers  []func()
+	sources   []Source
+	states    atomic.Pointer[map[string]error] // see storedStates
 }
 
 // idFile is the file with the identity of a single broker, in the data directory.
 const idFile = "broker-id"
 
 func newService(h *part.Host) part.Service {
-	s := &Service{Host: h}
+	s := &Service{Host: h, shelved: make(chan struct{}, 1)}
+	s.service = s
 	return part.Service{
-		Name: "the forwards", State: s, Start: s.start, Extend: s.extend, Metrics: s.Metrics, Reloaded: s.reload, Shared: s.shared,
+		Name: "the forwards", State: s, UseCatalog: s.openShelf, Start: s.start, Extend: s.extend, Metrics: s.Metrics,
+		Reloaded: s.reload, Shared: s.shared,
 		Files: []part.File{{Name: idFile, Effect: "bridges see a new identity of this broker"}},
 	}
 }
@@ -43,6 +58,13 @@ func (s *Service) Add(specs func(config.Config) ([]forward.Spec, error)) error {
 	}
 	s.added = append(s.added, specs)
 	return nil
+}
+
+// Watch makes the service call f whenever a stored forward has come, changed or gone.
+func (s *Service) Watch(f func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.watchers = append(s.watchers, f)
 }
 
 func (s *Service) extend(o *api.Options) {
@@ -135,11 +157,23 @@ func (s *Service) start(ctx context.Context) (stop func(), err error) {
 		o.MaxQueued = min(o.MaxQueued, int64(disk.TotalBytes/4))
 	}
 	s.Set = forward.NewSet(ctx, o)
-	if err := s.Set.Apply(specs); err != nil {
+	if err := s.applyFile(c, specs); err != nil {
 		s.Set.Close()
 		return nil, err
 	}
-	return s.Set.Close, nil
+	stopFollowing := background.Start(ctx, s.followShelf)
+	return func() {
+		stopFollowing()
+		s.Set.Close()
+	}, nil
+}
+
+// applyFile runs the forwards of a configuration, and the stored ones beside them.
+func (s *Service) applyFile(c config.Config, specs []forward.Spec) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inFile, s.fileSinks = specs, config.Of[[]sink.Config](c)
+	return s.Set.Apply(slices.Concat(s.inFile, s.storedSpecs()))
 }
 
 // reload puts the forwards of a checked configuration into effect.
@@ -147,7 +181,7 @@ func (s *Service) reload(c config.Config) {
 	Warn(s.Log, warnings(c))
 	specs, err := s.allSpecs(c)
 	if err == nil {
-		err = s.Set.Apply(specs)
+		err = s.applyFile(c, specs)
 	}
 	for _, f := range fault.Of(err) {
 		s.Log.Error("a forward was not reloaded", "err", f.String(), "hint", f.Hint)

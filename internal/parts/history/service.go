@@ -3,9 +3,11 @@ package history
 import (
 	"context"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 
@@ -46,7 +48,28 @@ func (s *service) settings() Settings { return config.Of[Settings](*s.Current.Lo
 func (s *service) extend(o *api.Options) {
 	s.Messages, s.Forwards = s.active, part.Find[forwards.Service](s.Host).Set
 	s.Keeps = s.keeps
+	part.Find[forwards.Service](s.Host).AddSource(s.lastMessages)
 	s.Extend(o)
+}
+
+// lastMessages is a forwards.Source. The history is read forwards, so it goes back in steps, and ends when it has read
+// enough.
+func (s *service) lastMessages(ctx context.Context, filter string, offer forwards.Offer) {
+	const enough, atMost = 100, 20_000
+	h, now, read := s.active(), time.Now(), 0
+	to := int64(math.MaxInt64)
+	for _, back := range []time.Duration{time.Second, time.Minute, time.Hour, 24 * time.Hour} {
+		if h == nil || read >= enough {
+			return
+		}
+		from := now.Add(-back).UnixMilli()
+		_ = h.Read(ctx, recorder.Query{Filter: filter, From: from, To: to}, func(r *recorder.Record) bool { // others may have messages
+			offer(&r.Message, r.Client, r.Time())
+			read++
+			return read < atMost
+		})
+		to = from - 1
+	}
 }
 
 // specs returns the forward of the history, if the configuration has one.

@@ -36,7 +36,7 @@ type monitorStore struct {
 	login auth.Own // zero without stored users
 }
 
-// Stored returns the watchlist, and a probe for each forward of the configuration.
+// Stored returns the watchlist, and a probe for each forward that is not removed.
 func (s monitorStore) Stored() (all monitor.Stored) {
 	if s.Watchlist != nil {
 		all = s.Watchlist.Stored()
@@ -52,7 +52,7 @@ func (s monitorStore) Stored() (all monitor.Stored) {
 	return all
 }
 
-// Changed reports changes of the watchlist. A reload reports those of the forwards.
+// Changed reports changes of the watchlist. The forwards report their own.
 func (s monitorStore) Changed() <-chan struct{} {
 	if s.Watchlist == nil {
 		return nil

@@ -70,6 +70,7 @@ func (s *service) useCatalog() (err error) {
 
 func (s *service) extend(o *api.Options) {
 	s.forwards = part.Find[forwards.Service](s.Host).Set
+	part.Find[forwards.Service](s.Host).Watch(s.runner.refresh)
 	s.Running, s.Accounts = s.runner.seen.Load, part.Find[users.Service](s.Host).Accounts
 	if node := part.Find[cluster.Service](s.Host).Node; node != nil {
 		s.group, s.Placement = node.Monitor, node.Monitor

@@ -21,7 +21,7 @@ type AuditEntry struct {
 	Time    time.Time `json:"time"`
 	Who     string    `json:"who" doc:"The token that made the change, or the control socket."`
 	Address string    `json:"address,omitempty"`
-	Of      string    `json:"of" doc:"user, role, token, probe or receiver; backup for a download; import for the rest of a large one."`
+	Of      string    `json:"of" doc:"user, role, token, probe, receiver or forward; backup for a download; import for the rest of a large one."`
 	Name    string    `json:"name"`
 	Before  string    `json:"before,omitempty" doc:"Absent: it was added."`
 	After   string    `json:"after,omitempty" doc:"Absent: it was removed."`

@@ -46,6 +46,7 @@ const (
 	Slow                         // it may take an hour
 	Tapping                      // it shows what clients send, while they do, until the caller has seen enough
 	Grouped                      // its name up to the first dash is a command of `myelin ctl` with others below it
+	Unlogged                     // it only reads, although its method is not GET
 )
 
 // With returns the operation with further traits.

@@ -44,7 +44,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 		}
 		p := ProblemOf(err, o.Errors...)
 		p.Field = o.wrongField(p)
-		if o.Method != http.MethodGet || o.Streams() && o.Need == Admin {
+		if o.Method != http.MethodGet && !o.Is(Unlogged) || o.Streams() && o.Need == Admin {
 			s.audit(r, o, in.Elem(), p)
 		}
 		if lines.sent != nil {

@@ -1,0 +1,99 @@
+package sink
+
+import (
+	"cmp"
+	"crypto/tls"
+	"errors"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/jackc/pgx/v5/pgconn"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/yamlfile"
+)
+
+// ReadStored reads a sink that comes from the API. The entry must have only texts for secrets, and no key that names a
+// file. pasted takes the place of the keys for TLS, and is not nil. A fault begins with the path of its key.
+// The broker may be nil; it lets a preview find Sparkplug births before the sink runs.
+func ReadStored(entry *yaml.Node, pasted *tls.Config, b *broker.Broker) (Config, error) {
+	c := Config{stored: true, broker: b}
+	c.InfluxDB.pasted, c.HTTP.pasted, c.Postgres.pasted = pasted, pasted, pasted
+	s, faults := c.read(new(yamlfile.Filler), entry)
+	if faults != nil {
+		return c, faults
+	}
+	return s.Config, Check([]Config{s.Config}, nil)
+}
+
+// Loop returns an error if the copies of one of the sinks could come back to it.
+func Loop(all []Config) error {
+	var sinks []*sink
+	for _, c := range all {
+		if c.Kind == "publish" {
+			sinks = append(sinks, compile(c, nil))
+		}
+	}
+	return loops(sinks).Err()
+}
+
+// checkStoredURL refuses what would make PostgreSQL's driver read a file, use a Unix socket, or log in as the user
+// of this process.
+func checkStoredURL(u *url.URL) error {
+	const such = "for example postgres://myelin@db.example/home?sslmode=require"
+	query, err := url.ParseQuery(u.RawQuery)
+	modes := query["sslmode"]
+	query.Del("sslmode")
+	_, hasPassword := u.User.Password()
+	_, wrongPort := strconv.ParseUint(cmp.Or(u.Port(), "0"), 10, 16)
+	switch {
+	case hasPassword:
+		return fault.New("the address must not contain a password", "give the password separately")
+	case err != nil || len(query) > 0:
+		return fault.New("a stored sink has no other parameter than sslmode", "paste the certificates, or write the sink into the file")
+	case len(modes) > 1 || len(modes) == 1 && !slices.Contains([]string{"disable", "prefer", "require", "verify-full"}, modes[0]):
+		return fault.New("sslmode is none of disable, prefer, require and verify-full", such)
+	case u.Hostname() == "" || strings.ContainsAny(u.Host, `,/\`) || wrongPort != nil:
+		return fault.New("it must name one host on the network", such)
+	case u.User.Username() == "":
+		return fault.New("the user is missing", such)
+	}
+	return nil
+}
+
+// withoutDefaults has each key with which the driver would open a file, or fail for a variable. The driver has no way
+// to make a configuration without a look at the environment.
+const withoutDefaults = "host=localhost port=5432 user=none password=none sslmode=disable sslcertmode=allow sslrootcert='' sslcert='' " +
+	"sslkey='' sslnegotiation=postgres connect_timeout=15 target_session_attrs=any min_protocol_version=3.0 max_protocol_version=3.0 " +
+	"channel_binding=prefer require_auth='' krbsrvname='' krbspn=''"
+
+// storedConfig returns a configuration that has nothing from PG* variables and from the files of PostgreSQL's clients.
+// The URL has passed checkStoredURL.
+func (c postgresSettings) storedConfig(u *url.URL, sslmode string) (*pgconn.Config, error) {
+	config, err := pgconn.ParseConfig(withoutDefaults)
+	if err != nil {
+		return nil, errors.New("PGSERVICE names a service that does not exist; remove it from the broker's environment")
+	}
+	port, _ := strconv.ParseUint(cmp.Or(u.Port(), "5432"), 10, 16)
+	config.Host, config.Port, config.Database = u.Hostname(), uint16(port), strings.TrimPrefix(u.Path, "/")
+	config.User, config.Password = u.User.Username(), c.Password.Text
+	config.RuntimeParams = map[string]string{"client_encoding": "UTF8", "application_name": "myelin"}
+	if sslmode == "disable" {
+		return config, nil
+	}
+	t := c.pasted.Clone()
+	t.ServerName = cmp.Or(t.ServerName, config.Host)
+	t.InsecureSkipVerify = t.InsecureSkipVerify || sslmode != "verify-full" && t.RootCAs == nil
+	config.TLSConfig = t
+	if sslmode == "prefer" {
+		config.Fallbacks = []*pgconn.FallbackConfig{{Host: config.Host, Port: config.Port}}
+	}
+	return config, nil
+}
+
+func serverOf(c *pgconn.Config) string { return net.JoinHostPort(c.Host, strconv.Itoa(int(c.Port))) }

@@ -1,0 +1,91 @@
+package sink
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"net/http"
+	"regexp"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/poster"
+	"github.com/myelin-mqtt/myelin/internal/base/secret"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+)
+
+// Try connects a sink from ReadStored to its destination, and logs in. It delivers nothing. passed has a sentence for
+// each step that has worked.
+func Try(ctx context.Context, c Config) (passed []string, _ error) {
+	w, err := compile(c, new(Values)).open(secret.Place{})
+	if err != nil {
+		return nil, err
+	}
+	defer w.close()
+	return w.try(ctx)
+}
+
+func (*gauges) try(context.Context) ([]string, error) {
+	return []string{"Values will be at " + ValuesPath}, nil
+}
+
+func (*publisher) try(context.Context) ([]string, error) {
+	return []string{"The copies cannot form a loop"}, nil
+}
+
+// noPoints matches how some versions of InfluxDB refuse an empty write, after they have checked the rights.
+var noPoints = regexp.MustCompile(`answered 400 .*(requires points|write was empty)`)
+
+// try writes no points, for which the server still checks the login and the database.
+func (x *influx) try(ctx context.Context) ([]string, error) {
+	err := x.post(ctx, x.url, "text/plain; charset=utf-8", "", nil)
+	u, _ := webURL(x.url) // newInflux has made it
+	reached := forward.Reached(u.Host, u.Scheme == "https")
+	switch {
+	case err == nil, noPoints.MatchString(err.Error()):
+		return []string{reached, "May write to " + u.Query().Get("db") + u.Query().Get("bucket")}, nil
+	case forward.IsRefusal(err):
+		return []string{reached}, err
+	}
+	return nil, err
+}
+
+// try asks only for the options of the server, because any request to the URL itself might trigger something.
+func (w *webhook) try(ctx context.Context) ([]string, error) {
+	a, err := poster.Send(ctx, w.client, poster.Request{Method: http.MethodOptions, URL: w.to.server, Agent: "myelin", MaxAnswer: 1000})
+	switch {
+	case err != nil:
+		return nil, fault.New("connect to "+a.Host+": "+err.Error(), networkHint(err))
+	case needsTLS(a):
+		return nil, fault.New(a.Host+" refuses a request without TLS", useTLS)
+	}
+	return []string{forward.Reached(a.Host, a.Scheme == "https")}, nil
+}
+
+// try prepares the tables in a transaction that it never commits, and lets the server plan a row.
+func (p *postgres) try(ctx context.Context) (passed []string, err error) {
+	p.conn, err = pgconn.ConnectConfig(ctx, p.config)
+	if err != nil {
+		return nil, p.explain(err)
+	}
+	_, secure := p.conn.Conn().(*tls.Conn)
+	passed = []string{forward.Reached(serverOf(p.config), secure), "Logged in as " + p.config.User}
+	p.key = []string{"test", "test"}
+	err = p.conn.Exec(ctx, begin).Close()
+	if err == nil {
+		err = p.prepare(ctx)
+	}
+	if err == nil {
+		nulls := make([][]byte, len(p.names()))
+		if p.ordered {
+			nulls = append(nulls, nil)
+		}
+		err = p.conn.ExecParams(ctx, "EXPLAIN "+p.insertSQL(), nulls, nil, nil, nil).Read().Err
+	}
+	const notNull = "23502" // of a domain, which says nothing about real rows
+	if e, _ := errors.AsType[*pgconn.PgError](err); err != nil && (e == nil || e.Code != notNull) {
+		return passed, p.explain(err)
+	}
+	return append(passed, "May insert into "+p.name), nil
+}

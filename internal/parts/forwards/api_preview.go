@@ -1,0 +1,166 @@
+package forwards
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Source offers recent messages that match a filter, in any order. It may give up when ctx ends.
+type Source func(ctx context.Context, filter string, offer Offer)
+
+// Offer takes a message with its publisher and its time. It does not keep m.
+type Offer func(m *broker.Message, client string, at time.Time)
+
+// AddSource lets previews use the messages of another part. It must precede the first request.
+func (s *Service) AddSource(source Source) { s.sources = append(s.sources, source) }
+
+// Limits of a preview.
+const (
+	maxSamples     = 10
+	maxSampleBytes = 256 << 10
+	maxShownBytes  = 4000
+	maxRetained    = 10_000 // that are looked at for each filter
+	searchTime     = 2 * time.Second
+)
+
+type previewIn struct {
+	Settings
+	Webhook api.SecretParam `json:"webhook,omitempty" doc:"For http: the URL, with placeholders such as {room}."`
+	Topic   string          `json:"topic,omitempty" doc:"Topic of a message to use instead of real ones."`
+	Payload string          `json:"payload,omitempty" doc:"Its payload as text."`
+}
+
+// PreviewedMessage is a message, and what a forward would make of it. Long texts are cut.
+type PreviewedMessage struct {
+	Topic   string    `json:"topic"`
+	Payload *string   `json:"payload,omitempty" doc:"Absent: it is not text."`
+	Size    int       `json:"size" doc:"Of the payload."`
+	At      time.Time `json:"at" doc:"When it was published."`
+	Sends   string    `json:"sends,omitempty" doc:"Absent: nothing."`
+	Error   string    `json:"error,omitempty" doc:"Why it would reject the message."`
+}
+
+// PreviewedMessages has the newest message of up to 10 topics.
+type PreviewedMessages struct {
+	Messages []PreviewedMessage `json:"messages" doc:"Newest first."`
+}
+
+// Text returns the newest message for a terminal.
+func (p PreviewedMessages) Text() string {
+	if len(p.Messages) == 0 {
+		return "no recent or retained message matches; give one with --topic and --payload\n"
+	}
+	m := p.Messages[0]
+	payload := fmt.Sprint(m.Size, " bytes")
+	if m.Payload != nil {
+		payload = *m.Payload
+	}
+	return phrase.Printable(m.Topic+" "+payload) + "\nwould become\n" + indented(m.Sends, m.Error)
+}
+
+func (s *Service) preview(ctx context.Context, in *previewIn) (PreviewedMessages, error) {
+	answer := PreviewedMessages{[]PreviewedMessage{}}
+	c, err := s.compile(forPreview(Entry{Settings: in.Settings, Secrets: Secrets{Webhook: in.Webhook}}))
+	if err != nil {
+		return answer, unfit(err)
+	}
+	messages, err := s.messagesFor(ctx, &c.spec, in)
+	for _, m := range messages {
+		p := c.spec.Describe(m)
+		x := PreviewedMessage{
+			Topic: api.Shorten(m.Topic), Size: len(m.Payload), At: m.Time.UTC(), Sends: phrase.Shorten(p.Sends, maxShownBytes),
+		}
+		if text, _ := api.TextOrBase64(m.Payload, x.Size); text != nil {
+			x.Payload = new(phrase.Shorten(*text, maxShownBytes))
+		}
+		if p.Err != nil {
+			x.Error = api.Shorten(p.Err.Error())
+		}
+		answer.Messages = append(answer.Messages, x)
+	}
+	return answer, err
+}
+
+// messagesFor returns the message of a request, or else the newest real ones.
+func (s *Service) messagesFor(ctx context.Context, spec *forward.Spec, in *previewIn) ([]*forward.Message, error) {
+	if in.Topic != "" {
+		if err := checkTopic(in.Topic); err != nil {
+			return nil, err
+		}
+		if !spec.Matches(in.Topic) {
+			return nil, api.BadRequest("topic: none of the filters matches it", "")
+		}
+		return []*forward.Message{newMessage(broker.Message{Topic: in.Topic, Payload: []byte(in.Payload)}, "", time.Now())}, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchTime)
+	defer cancel()
+	found := newest{except: append([]string{"myelin-probe/#"}, spec.Except...)}
+	for _, source := range append([]Source{s.retained}, s.sources...) {
+		for _, f := range spec.Filters {
+			source(ctx, f.Filter, found.offer)
+		}
+	}
+	return found.messages, nil
+}
+
+// retained is a Source.
+func (s *Service) retained(ctx context.Context, filter string, offer Offer) {
+	seen := 0
+	_ = s.Broker.Retained(filter, "", func(r broker.RetainedInfo) bool { // the filter is valid
+		if r.Size <= maxSampleBytes {
+			offer(r.Message(), "", r.Since)
+		}
+		seen++
+		return seen < maxRetained && ctx.Err() == nil
+	})
+}
+
+// newest keeps the last message of the topics that have had one most recently.
+type newest struct {
+	except   []string
+	messages []*forward.Message // newest first
+}
+
+func (n *newest) offer(m *broker.Message, client string, at time.Time) {
+	if len(m.Payload) > maxSampleBytes || slices.ContainsFunc(n.except, func(f string) bool { return topic.Match(f, m.Topic) }) {
+		return
+	}
+	place := 0
+	for ; place < len(n.messages) && n.messages[place].Time.After(at); place++ {
+		if n.messages[place].Topic == m.Topic {
+			return
+		}
+	}
+	if place == maxSamples {
+		return
+	}
+	own := broker.Message{
+		Topic: strings.Clone(m.Topic), Payload: bytes.Clone(m.Payload), QoS: m.QoS, Retain: m.Retain, User: slices.Clone(m.User),
+	}
+	others := slices.DeleteFunc(n.messages, func(x *forward.Message) bool { return x.Topic == m.Topic })
+	n.messages = slices.Insert(others, place, newMessage(own, client, at))
+	n.messages = n.messages[:min(len(n.messages), maxSamples)]
+}
+
+// newMessage returns a message as a queue would have it.
+func newMessage(m broker.Message, client string, at time.Time) *forward.Message {
+	at = at.Truncate(time.Millisecond)
+	return &forward.Message{Message: m, Time: at, Client: client, Mark: forward.Mark{Millis: at.UnixMilli()}}
+}
+
+func checkTopic(name string) error {
+	if err := topic.CheckName(name); err != nil {
+		return api.BadRequest("topic: "+err.Error(), "write a topic name, such as home/kitchen")
+	}
+	return nil
+}

@@ -1,0 +1,188 @@
+package forwards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/parts/users"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+func (a *API) storedOperations() []api.Operation {
+	const get, post, del, path = http.MethodGet, http.MethodPost, http.MethodDelete, "/stored-forwards"
+	return []api.Operation{
+		storedOp(a, "forward-stored", get, path, "List the bridges and sinks that are stored beside the file's.", (*Service).listStored),
+		storedOp(a, "forward-preview", post, path+"/preview",
+			"Show what a bridge or sink would send, without storing it. It takes the newest messages that match, or a given one.",
+			(*Service).preview).With(api.Unlogged),
+		storedOp(a, "forward-check", post, path+"/test",
+			"Connect a bridge or sink to its destination, and log in. Nothing is delivered or stored.", (*Service).tryEntry),
+		storedOp(a, "forward-add", post, path, "Store a bridge or sink. It starts at once.", (*Service).addEntry),
+		storedOp(a, "forward-remove", del, path+"/{forward}",
+			"Remove a stored bridge or sink. Messages that wait for it stay until you delete them.", (*Service).removeEntry),
+	}
+}
+
+// storedOp is api.Op for a function that needs the shelf.
+func storedOp[In, Out any](a *API, name, method, path, doc string, f func(*Service, context.Context, *In) (Out, error)) api.Operation {
+	return api.Op(name, method, path, api.Admin, doc, func(ctx context.Context, _ *api.Server, in *In) (out Out, err error) {
+		if a.service == nil || a.service.shelf == nil {
+			return out, api.Problem{
+				Status: http.StatusConflict, Detail: "only a broker with a data directory can store bridges and sinks",
+				Hint: "write them into the broker's file, and reload",
+			}
+		}
+		out, err = f(a.service, ctx, in)
+		return out, users.ProblemOf(err)
+	})
+}
+
+func actorOf(ctx context.Context) accounts.Actor {
+	who := api.SenderOf(ctx)
+	return accounts.Actor{Name: who.Name, Address: who.Address}
+}
+
+// unfit returns the problem for an entry that does not compile.
+func unfit(err error) api.Problem {
+	p := api.BadRequest(err.Error(), fault.Of(err)[0].Hint)
+	if errors.Is(err, errInFile) {
+		p.Status = http.StatusConflict
+	}
+	return p
+}
+
+// StoredForward is a bridge or sink in the store, without its secrets.
+type StoredForward struct {
+	Name string `json:"name"`
+	Settings
+	Secrets []string `json:"secrets,omitempty" doc:"The names of the secrets that it has. An edit must give them again."`
+	Unused  string   `json:"unused,omitempty" doc:"Why it does not run. Absent: it runs."`
+}
+
+func (s *Service) listStored(context.Context, *api.None) (page api.Page[StoredForward], _ error) {
+	records, states := s.shelf.ByName(), s.storedStates()
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		r := records[name]
+		x := StoredForward{Name: name, Settings: r.Settings, Secrets: slices.Sorted(maps.Keys(fieldsOf(r.Secrets)))}
+		if err := states[name]; err != nil {
+			x.Unused = strings.TrimPrefix(err.Error(), "name: ")
+		}
+		page.Items = append(page.Items, x)
+	}
+	return page, nil
+}
+
+// Trial is the result of a test of the connection.
+type Trial struct {
+	Passed  []string `json:"passed" doc:"The steps that have worked."`
+	Problem string   `json:"problem,omitempty" doc:"Why the next step has failed. Absent: all have worked."`
+	Hint    string   `json:"hint,omitempty" doc:"What to do."`
+}
+
+// Text returns the answer for a terminal.
+func (t Trial) Text() string {
+	lines := slices.Clone(t.Passed)
+	if t.Problem != "" {
+		lines = append(lines, "Failed: "+t.Problem)
+	}
+	if t.Hint != "" {
+		lines = append(lines, "Hint: "+t.Hint)
+	}
+	for i := range lines {
+		lines[i] = phrase.Printable(lines[i]) + "\n"
+	}
+	return strings.Join(lines, "")
+}
+
+// trialTime limits a test of the connection.
+const trialTime = 20 * time.Second
+
+func (s *Service) tryEntry(ctx context.Context, e *Entry) (Trial, error) {
+	c, err := s.check(e)
+	if err != nil {
+		return Trial{}, unfit(err)
+	}
+	ctx, cancel := context.WithTimeout(ctx, trialTime)
+	defer cancel()
+	passed, err := c.try(ctx)
+	t := Trial{Passed: append([]string{}, passed...)}
+	if err != nil {
+		t.Problem, t.Hint = api.Shorten(err.Error()), fault.Of(err)[0].Hint
+	}
+	return t, nil
+}
+
+type addIn struct {
+	Entry
+	Replace bool `json:"replace,omitempty" doc:"Replace a stored one of this name. Its queue stays, but none of its settings and secrets."`
+}
+
+func (s *Service) addEntry(ctx context.Context, in *addIn) (api.Done, error) {
+	if _, err := s.check(&in.Entry); err != nil {
+		return api.Done{}, unfit(err)
+	}
+	if err := s.shelf.Put(ctx, actorOf(ctx), in.Name, record{Entry: in.Entry}, in.Replace); err != nil {
+		return api.Done{}, err
+	}
+	s.applyShelf()
+	return api.Done{Done: true}, nil
+}
+
+type removeIn struct {
+	Forward string `path:"forward" doc:"Name of the stored bridge or sink."`
+	Discard bool   `query:"discard" doc:"Delete its waiting and rejected messages, too."`
+}
+
+// RemovedEntry is a stored forward that was removed.
+type RemovedEntry struct {
+	Removed string `json:"removed"`
+	Kept    int    `json:"kept" doc:"Waiting and rejected messages that stay. A new forward of the same name gets them."`
+	Deleted int    `json:"deleted" doc:"Such messages that were deleted."`
+}
+
+// Text returns the answer for a terminal.
+func (r RemovedEntry) Text() string {
+	text := "removed " + phrase.Printable(r.Removed)
+	switch {
+	case r.Kept > 0:
+		return fmt.Sprintf("%s; messages that stay: %d\nadd it again to pass them on, or run `myelin ctl forward delete %s`\n",
+			text, r.Kept, phrase.ShellWord(r.Removed))
+	case r.Deleted > 0:
+		return fmt.Sprintf("%s; messages that were deleted: %d\n", text, r.Deleted)
+	}
+	return text + "; no message was waiting for it\n"
+}
+
+// removeEntry runs on the node that has the forward, so the forward has stopped when its queue is deleted.
+func (s *Service) removeEntry(ctx context.Context, in *removeIn) (RemovedEntry, error) {
+	r := RemovedEntry{Removed: in.Forward}
+	if err := s.shelf.Remove(ctx, actorOf(ctx), in.Forward); err != nil {
+		return r, err
+	}
+	s.applyShelf()
+	q, _ := s.Set.Queue(in.Forward)
+	if q == nil || q.Status().State != forward.Removed { // the queue is that of a forward in the file
+		return r, nil
+	}
+	status := q.Status()
+	r.Kept = status.Backlog + status.Rejected
+	if r.Kept > 0 && !in.Discard {
+		return r, nil
+	}
+	if err := s.Set.Delete(in.Forward); err != nil {
+		s.Log.Warn("the queue of a removed forward stays", "forward", in.Forward, "err", err)
+		return r, nil
+	}
+	r.Kept, r.Deleted = 0, r.Kept
+	return r, nil
+}

@@ -1,0 +1,121 @@
+package forwards
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/myelin-mqtt/myelin/internal/server/api"
+)
+
+// Entry is a bridge or sink that comes from the API, and in JSON its stored form. It has only settings that read no
+// file and no environment variable, so a new key of the file stays closed until it is added here and in keysOf.
+type Entry struct {
+	Name string `json:"name" use:"argreq" doc:"Name of the bridge or sink. It keeps its queue by that name."`
+	Settings
+	Secrets
+}
+
+// Settings are those of an Entry that an administrator may see again.
+type Settings struct {
+	Kind    string   `json:"kind" use:"req" enum:"bridge,influxdb,postgres,http,prometheus,publish" doc:"Where the messages go."`
+	Address address  `json:"address,omitempty" doc:"URL of the server, for bridge, influxdb and postgres."`
+	Topics  []string `json:"topics,omitempty" doc:"Topic filter of the messages to pass on. In a sink, {room} is a + with a name."`
+	Except  []string `json:"except,omitempty" wide:"1" doc:"Topic filter of messages to leave out."`
+
+	Username string   `json:"username,omitempty" wide:"1" doc:"User name, for bridge and for InfluxDB 1."`
+	Fetch    []string `json:"fetch,omitempty" wide:"1" doc:"For bridge: topic filter of the messages to fetch."`
+	Prefix   string   `json:"prefix,omitempty" wide:"1" doc:"For bridge: what precedes all topics at the far end, such as sites/oslo/."`
+	ClientID string   `json:"client_id,omitempty" wide:"1" doc:"For bridge: its client identifier. Empty: HOST.NAME."`
+	Version  string   `json:"version,omitempty" wide:"1" doc:"For bridge: 5.0 or 3.1.1. Empty: the best one that works."`
+	QoS      string   `json:"qos,omitempty" wide:"1" doc:"0, 1 or 2: the maximum for bridge, and that of the copies for publish."`
+	Retain   *bool    `json:"retain,omitempty" wide:"1" doc:"Whether messages are retained. By default bridge keeps the flag, and publish sets none."`
+
+	Org         string   `json:"org,omitempty" wide:"1" doc:"Organization, for InfluxDB 2."`
+	Bucket      string   `json:"bucket,omitempty" wide:"1" doc:"Bucket, for InfluxDB 2."`
+	Database    string   `json:"database,omitempty" wide:"1" doc:"Database, for InfluxDB 1 and VictoriaMetrics."`
+	Measurement string   `json:"measurement,omitempty" wide:"1" doc:"For influxdb. Empty: mqtt."`
+	Table       string   `json:"table,omitempty" wide:"1" doc:"For postgres. Empty: mqtt_messages."`
+	Columns     []string `json:"columns,omitempty" wide:"1" doc:"For postgres: NAME=EXPRESSION for a column."`
+	UpdateBy    []string `json:"update_by,omitempty" wide:"1" doc:"For postgres: a column of the key by which a message replaces a row."`
+	Fields      []string `json:"fields,omitempty" wide:"1" doc:"For http: NAME=EXPRESSION for a field of the object that it posts."`
+	Batch       bool     `json:"batch,omitempty" wide:"1" doc:"For http: post arrays of messages."`
+	NewTopic    string   `json:"new_topic,omitempty" wide:"1" doc:"For publish: the topic of the copies, with placeholders such as {room}."`
+
+	Where   string   `json:"where,omitempty" wide:"1" doc:"For sinks: a condition that a message must fulfil."`
+	Time    string   `json:"time,omitempty" wide:"1" doc:"For sinks: an expression for the time of a message."`
+	Each    string   `json:"each,omitempty" wide:"1" doc:"For sinks: an expression for a list, whose elements are sent one by one."`
+	Content string   `json:"content,omitempty" wide:"1" doc:"For sinks: an expression for what is sent in place of the payload."`
+	Tags    []string `json:"tags,omitempty" wide:"1" doc:"For influxdb and prometheus: NAME=EXPRESSION for a tag."`
+	Texts   []string `json:"texts,omitempty" wide:"1" doc:"For influxdb: NAME=EXPRESSION for a text field."`
+
+	MaxAge     string          `json:"max_age,omitempty" wide:"1" doc:"Age from which a waiting message is dropped, such as 1h."`
+	MaxQueued  string          `json:"max_queued,omitempty" wide:"1" doc:"Size of the queue, such as 100MiB."`
+	CA         api.SecretParam `json:"ca,omitempty" wide:"1" doc:"The authorities to trust, as PEM. Empty: those of the system."`
+	Cert       api.SecretParam `json:"cert,omitempty" wide:"1" doc:"The client certificate, as PEM."`
+	ServerName string          `json:"server_name,omitempty" wide:"1" doc:"The name in the server's certificate. Empty: its host."`
+	Insecure   bool            `json:"insecure,omitempty" wide:"1" doc:"Accept any certificate."`
+}
+
+// Secrets are the settings of an Entry that are never shown.
+type Secrets struct {
+	Password      api.SecretParam `json:"password,omitempty" doc:"The password, or the token for InfluxDB 2."`
+	Webhook       api.SecretParam `json:"webhook,omitempty" doc:"For http: the URL, with placeholders such as {room}."`
+	Authorization api.SecretParam `json:"authorization,omitempty" doc:"For http: the value of the header Authorization."`
+	Headers       api.SecretParam `json:"headers,omitempty" doc:"For http: further headers, as lines of NAME: VALUE."`
+	Key           api.SecretParam `json:"key,omitempty" doc:"The key of the client certificate, as PEM without a password."`
+}
+
+// address is a URL. One that is refused may have a password.
+type address string
+
+// String returns the part that the log can have.
+func (a address) String() string {
+	u, err := url.Parse(string(a))
+	if err != nil || u.Host == "" || strings.Contains(u.Path+u.RawQuery+u.Fragment, "@") {
+		return "..."
+	}
+	return u.Scheme + "://" + u.Host
+}
+
+// fieldsOf returns the fields of Settings or Secrets that are set, by their names in the API.
+func fieldsOf(v any) (all map[string]any) {
+	text, _ := json.Marshal(v) // they are plain values
+	_ = json.Unmarshal(text, &all)
+	return all
+}
+
+// record is an Entry on the shelf.
+type record struct {
+	Entry
+	unreadable error
+}
+
+// UnmarshalJSON implements json.Unmarshaler. An entry with a field of a later release must not run without that field.
+func (r *record) UnmarshalJSON(text []byte) error {
+	d := json.NewDecoder(bytes.NewReader(text))
+	d.DisallowUnknownFields()
+	r.unreadable = d.Decode(&r.Entry)
+	return nil
+}
+
+// describe describes an entry for the audit trail.
+func describe(r record) string {
+	text := r.Kind
+	if r.Address != "" {
+		text += " at " + string(r.Address)
+	}
+	if r.Webhook != "" {
+		text += " at " + address(r.Webhook).String()
+	}
+	if r.NewTopic != "" {
+		text += fmt.Sprintf(" to %q", r.NewTopic)
+	}
+	text += fmt.Sprintf(", topics %q", r.Topics)
+	if len(r.Fetch) > 0 {
+		text += fmt.Sprintf(", fetch %q", r.Fetch)
+	}
+	return text
+}

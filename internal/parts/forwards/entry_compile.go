@@ -1,0 +1,280 @@
+package forwards
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/dial"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/bridge"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
+)
+
+// compiled is an Entry that has passed the checks of the file's entries, and the stricter ones of stored entries.
+type compiled struct {
+	spec  forward.Spec
+	sinks []sink.Config // itself, unless it is a bridge
+	try   func(context.Context) (passed []string, _ error)
+}
+
+// keysOf returns the fields that an entry can have, with their keys in the file. "" marks one that is handled apart.
+func keysOf(e *Entry) map[string]string {
+	const (
+		all     = "name=name kind except=except max_age=max_age max_queued=max_queued "
+		sinks   = "topics=topics where=where time=time each=each content=data "
+		withTLS = "ca cert key server_name insecure "
+	)
+	own := map[string]string{
+		"bridge": withTLS + "address=url username=username client_id=client_id version=version retain=retain " +
+			"password topics fetch prefix qos",
+		"influxdb": sinks + withTLS + "tags=tags texts=texts address=.url org=.org bucket=.bucket database=.database " +
+			"measurement=.measurement username=.username password=.password",
+		"postgres":   sinks + withTLS + "address=.url password=.password table=.table columns=.columns update_by=.update_by",
+		"http":       sinks + withTLS + "webhook=.url fields=.json batch=.batch authorization headers",
+		"prometheus": sinks + "tags=tags",
+		"publish":    sinks + "new_topic=.topic qos=.qos retain=.retain",
+	}[e.Kind]
+	keys := map[string]string{}
+	for pair := range strings.FieldsSeq(all + strings.ReplaceAll(own, "=.", "="+e.Kind+".")) {
+		field, key, _ := strings.Cut(pair, "=")
+		keys[field] = key
+	}
+	if e.Kind == "influxdb" && e.Org+e.Bucket != "" {
+		keys["password"] = "influxdb.token"
+	}
+	return keys
+}
+
+// compile checks an entry, and opens nothing. An error begins with the field that is wrong, if one is.
+func (s *Service) compile(e *Entry) (c compiled, _ error) {
+	keys := keysOf(e)
+	document, err := asInFile(e, keys)
+	if err != nil {
+		return c, err
+	}
+	pasted, err := e.pastedTLS()
+	if err != nil {
+		return c, err
+	}
+	if e.Kind == "bridge" {
+		c, err = s.compileBridge(e, document, pasted)
+	} else {
+		c, err = s.compileSink(e, document, pasted)
+	}
+	if err != nil {
+		return c, byField(fault.Of(err)[0], keys)
+	}
+	c.spec.Settings = *e
+	return c, nil
+}
+
+// asInFile returns the keys and values that the entry would have in the file.
+func asInFile(e *Entry, keys map[string]string) (map[string]any, error) {
+	fields, document, section := fieldsOf(e), map[string]any{}, map[string]any{}
+	for _, field := range slices.Sorted(maps.Keys(fields)) {
+		value := fields[field]
+		key, known := keys[field]
+		if !known {
+			return nil, fmt.Errorf("%s: the kind %s does not have this setting", field, fault.Quote(e.Kind))
+		}
+		if lines, has := map[string][]string{"tags": e.Tags, "texts": e.Texts, "columns": e.Columns, "fields": e.Fields}[field]; has {
+			named, ok := splitAll(lines, "=")
+			if !ok {
+				return nil, fault.New(field+": expected NAME=EXPRESSION, and each name once", "for example watts=payload.power")
+			}
+			value = named
+		}
+		if inner, found := strings.CutPrefix(key, e.Kind+"."); found {
+			section[inner] = value
+		} else if key != "" {
+			document[key] = value
+		}
+	}
+	if e.Kind != "bridge" {
+		document[e.Kind] = section
+	}
+	return document, nil
+}
+
+// splitAll returns the values of lines by their names. It fails if a line lacks one of them, or repeats a name.
+func splitAll(lines []string, separator string) (_ map[string]string, ok bool) {
+	all := map[string]string{}
+	for _, line := range lines {
+		name, value, _ := strings.Cut(line, separator)
+		name, value = strings.TrimSpace(name), strings.TrimSpace(value)
+		if name == "" || value == "" || all[name] != "" {
+			return nil, false
+		}
+		all[name] = value
+	}
+	return all, true
+}
+
+// byField returns a fault that begins with a key of the file as one that begins with its field.
+func byField(f fault.Fault, keys map[string]string) error {
+	path, what, _ := strings.Cut(f.What, ": ")
+	fields := map[string]string{"out": "topics", "both": "topics", "in": "fetch"}
+	for field, key := range keys {
+		fields[key] = field
+	}
+	for key, field := range fields {
+		if inner, found := strings.CutPrefix(path, key+"."); found && key != "" {
+			return fault.New(field+": "+inner+": "+what, f.Hint)
+		}
+	}
+	if path != "" && fields[path] != "" {
+		return fault.New(fields[path]+": "+what, f.Hint)
+	}
+	return fault.New(f.What, f.Hint)
+}
+
+// pastedTLS returns the configuration for the certificates of an entry. Its errors quote none of them.
+func (e *Entry) pastedTLS() (*tls.Config, error) {
+	const hint = "paste the text from -----BEGIN to the end of the file"
+	c := &tls.Config{ServerName: e.ServerName, InsecureSkipVerify: e.Insecure, MinVersion: tls.VersionTLS12}
+	if strings.Contains(string(e.CA+e.Cert), "PRIVATE KEY") { // these two are shown
+		return nil, fault.New("key: a certificate has a private key in its text", "give the key separately")
+	}
+	if e.CA != "" {
+		c.RootCAs = x509.NewCertPool()
+		ok := c.RootCAs.AppendCertsFromPEM([]byte(e.CA))
+		if !ok {
+			return nil, fault.New("ca: it has no certificate", hint)
+		}
+	}
+	switch {
+	case e.Cert == "" && e.Key == "":
+		return c, nil
+	case !strings.Contains(string(e.Cert), "-----BEGIN CERTIFICATE-----"):
+		return nil, fault.New("cert: it has no certificate", hint)
+	}
+	own, err := tls.X509KeyPair([]byte(e.Cert), []byte(e.Key))
+	if err != nil {
+		return nil, fault.New("key: it is not the unencrypted key of the certificate", hint)
+	}
+	c.Certificates = []tls.Certificate{own}
+	return c, nil
+}
+
+func (s *Service) compileSink(e *Entry, document map[string]any, pasted *tls.Config) (compiled, error) {
+	lines := slices.DeleteFunc(strings.Split(string(e.Headers), "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
+	if e.Authorization != "" {
+		lines = append(lines, "Authorization: "+string(e.Authorization))
+	}
+	header, ok := splitAll(lines, ":")
+	if !ok {
+		return compiled{}, fault.New("headers: expected lines of NAME: VALUE, and each name once", "for example X-Api-Key: 1234")
+	}
+	if section, _ := document["http"].(map[string]any); section != nil {
+		section["header"] = header
+	}
+	var entry yaml.Node
+	if err := entry.Encode(document); err != nil {
+		return compiled{}, errUnwritable
+	}
+	c, err := sink.ReadStored(&entry, pasted, s.Broker)
+	if err != nil {
+		return compiled{}, err
+	}
+	sinks := []sink.Config{c}
+	try := func(ctx context.Context) ([]string, error) { return sink.Try(ctx, c) }
+	return compiled{sink.Specs(sinks, nil, &s.values)[0], sinks, try}, nil
+}
+
+var errUnwritable = errors.New("a setting has a text that YAML cannot hold")
+
+func (s *Service) compileBridge(e *Entry, document map[string]any, pasted *tls.Config) (compiled, error) {
+	if err := checkBridge(e); err != nil {
+		return compiled{}, err
+	}
+	maps.Copy(document, rulesOf(e))
+	var list yaml.Node
+	if err := list.Encode([]any{document}); err != nil {
+		return compiled{}, errUnwritable
+	}
+	var reader bridgeReader
+	reader.read(&list)
+	if reader.faults != nil {
+		return compiled{}, reader.faults
+	}
+	var password []byte
+	if e.Password != "" {
+		password = []byte(e.Password)
+	}
+	settings := reader.bridges[0].Settings
+	env := bridgeEnvironment(s, s.Started, func() ([]byte, *tls.Config, error) { return password, pasted, nil })
+	try := func(ctx context.Context) ([]string, error) { return bridge.Try(ctx, settings, env) }
+	return compiled{spec: bridge.New(settings, env).Spec(), try: try}, nil
+}
+
+// checkBridge finds what only a stored bridge cannot have, and what the reader of the file would explain by its keys.
+func checkBridge(e *Entry) error {
+	const such = "for example mqtts://broker.example"
+	t, err := dial.Parse(string(e.Address))
+	switch {
+	case strings.ContainsAny(string(e.Address), "@?"): // first, so that no error quotes a secret
+		return fault.New("address: it must contain neither a login nor a query", "give the user name and the password separately")
+	case err != nil:
+		return fault.New("address: "+err.Error(), such)
+	case t.Scheme == "unix":
+		return fault.New("address: a Unix socket is possible only in the broker's file", such)
+	case len(e.Topics)+len(e.Fetch) == 0:
+		return fault.New("topics: the bridge has nothing to send, and nothing to fetch", "name a filter, such as home/#")
+	case strings.ContainsAny(e.Prefix, "+#"):
+		return fault.New("prefix: it has a wildcard", "for example sites/oslo/")
+	case len(e.Password) > 65535:
+		return errors.New("password: it is longer than 65,535 bytes")
+	case e.CA+e.Cert == "" && e.ServerName == "" && !e.Insecure:
+		return nil
+	}
+	if err := checkUsesTLS([]string{string(e.Address)}); err != nil {
+		return fmt.Errorf("address: %w", err)
+	}
+	return nil
+}
+
+// rulesOf returns the lists out, in and both of a bridge.
+func rulesOf(e *Entry) map[string]any {
+	lists := map[string]any{}
+	add := func(key, filter string) {
+		rule := map[string]string{"local": filter, "remote": e.Prefix + filter}
+		if e.QoS != "" {
+			rule["qos"] = e.QoS
+		}
+		rules, _ := lists[key].([]any)
+		lists[key] = append(rules, rule)
+	}
+	for _, filter := range e.Topics {
+		add(map[bool]string{false: "out", true: "both"}[slices.Contains(e.Fetch, filter)], filter)
+	}
+	for _, filter := range e.Fetch {
+		if !slices.Contains(e.Topics, filter) {
+			add("in", filter)
+		}
+	}
+	return lists
+}
+
+// forPreview returns an entry whose name and login need not be complete yet, because they change no message.
+func forPreview(e Entry) *Entry {
+	e.Name, e.Secrets, e.Username = "preview", Secrets{Webhook: e.Webhook}, ""
+	e.CA, e.Cert, e.ServerName, e.Insecure = "", "", "", false
+	e.Address = map[string]address{"bridge": "mqtt://server", "influxdb": "http://server", "postgres": "postgres://user@server"}[e.Kind]
+	switch e.Kind {
+	case "influxdb":
+		e.Org, e.Bucket, e.Database = "", "", "preview"
+	case "http":
+		e.Webhook = cmp.Or(e.Webhook, "https://webhook.example")
+	}
+	return &e
+}

@@ -1,0 +1,171 @@
+package forwards
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"path/filepath"
+	"regexp"
+	"slices"
+
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
+	"github.com/myelin-mqtt/myelin/internal/forward"
+	"github.com/myelin-mqtt/myelin/internal/forward/sink"
+	"github.com/myelin-mqtt/myelin/internal/server/accounts"
+	"github.com/myelin-mqtt/myelin/topic"
+)
+
+// Limits of stored forwards.
+const (
+	maxStored      = 100
+	maxStoredBytes = 64 << 10 // with the certificates
+)
+
+// errInFile refuses a stored forward whose name is taken.
+var errInFile = errors.New("the name belongs to the broker's configuration")
+
+func (s *Service) openShelf() error {
+	if s.Catalog == nil {
+		return nil
+	}
+	s.shelf = &accounts.Shelf[record]{Owner: "broker", Kind: "forward", Limit: maxStored, MaxBytes: maxStoredBytes, Describe: describe}
+	if err := s.shelf.Follow(s.Catalog, s.shelved, s.Log); err != nil {
+		return fmt.Errorf("read the stored forwards: %w", err)
+	}
+	return nil
+}
+
+// followShelf applies the changes that other nodes make, until ctx ends.
+func (s *Service) followShelf(ctx context.Context) {
+	for {
+		select {
+		case <-s.shelved:
+			s.applyShelf()
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// applyShelf puts the present stored forwards into effect.
+func (s *Service) applyShelf() {
+	s.mu.Lock()
+	err := s.Set.Apply(slices.Concat(s.inFile, s.storedSpecs()))
+	watchers := s.watchers
+	s.mu.Unlock()
+	for _, f := range fault.Of(err) {
+		s.Log.Error("a forward has not started", "err", f.String(), "hint", f.Hint)
+	}
+	for _, f := range watchers {
+		f()
+	}
+}
+
+// storedSpecs returns the stored forwards, and records their states. The caller holds mu.
+func (s *Service) storedSpecs() (specs []forward.Spec) {
+	if s.shelf == nil {
+		return nil
+	}
+	records, before, states := s.shelf.ByName(), s.storedStates(), map[string]error{}
+	all, sinks := map[string]compiled{}, slices.Clone(s.fileSinks)
+	for name, r := range records {
+		c, err := s.compileRecord(name, r)
+		all[name], states[name], sinks = c, err, append(sinks, c.sinks...)
+	}
+	looping := sink.Loop(sinks) != nil // after a change of the file, or two changes at once
+	sinks = slices.Clone(s.fileSinks)
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		c, err := all[name], states[name]
+		if err == nil && looping {
+			err = sink.Loop(slices.Concat(c.sinks, sinks))
+		}
+		switch {
+		case err == nil:
+			specs, sinks = append(specs, c.spec), append(sinks, c.sinks...)
+		case !errors.Is(err, errInFile):
+			specs = append(specs, collecting(name, records[name], err))
+		}
+		if err != nil && before[name] == nil {
+			s.Log.Warn("a stored forward passes nothing on", "forward", name, "err", err)
+		}
+		states[name] = err
+	}
+	s.states.Store(&states)
+	return specs
+}
+
+// storedStates returns why each stored forward passes nothing on, or nil for one that runs.
+func (s *Service) storedStates() map[string]error {
+	if states := s.states.Load(); states != nil {
+		return *states
+	}
+	return nil
+}
+
+// compileRecord is compile for what the shelf has, or is to get. The caller holds mu.
+func (s *Service) compileRecord(name string, r record) (compiled, error) {
+	if name == "history" || name == "leaf" || slices.ContainsFunc(s.inFile, func(x forward.Spec) bool { return x.Name == name }) {
+		return compiled{}, fault.WithHint(fmt.Errorf("name: %w", errInFile), "choose another name, or change it there")
+	}
+	if r.unreadable != nil {
+		return compiled{}, fmt.Errorf("this version cannot read it: %w", r.unreadable)
+	}
+	r.Name = name
+	return s.compile(&r.Entry)
+}
+
+// check compiles an entry as it would run beside the others. It would replace the stored one of its name.
+func (s *Service) check(e *Entry) (compiled, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c, err := s.compileRecord(e.Name, record{Entry: *e})
+	if err != nil || e.Kind != "publish" {
+		return c, err
+	}
+	sinks, states := slices.Concat(c.sinks, s.fileSinks), s.storedStates()
+	for name, r := range s.shelf.ByName() {
+		if name != e.Name && states[name] == nil {
+			other, _ := s.compileRecord(name, r) // it runs
+			sinks = append(sinks, other.sinks...)
+		}
+	}
+	if err := sink.Loop(sinks); err != nil {
+		return c, byField(fault.Of(err)[0], keysOf(e))
+	}
+	return c, nil
+}
+
+var namedLevel = regexp.MustCompile(`\{\w+\}`)
+
+// collecting returns a forward for an entry that cannot run. It keeps its messages, and says why it waits.
+func collecting(name string, r record, cause error) forward.Spec {
+	var filters []string
+	for _, f := range r.Topics {
+		if r.Kind != "bridge" {
+			f = namedLevel.ReplaceAllString(f, "+")
+		}
+		if parsed, err := topic.ParseFilter(f); err == nil && !parsed.Shared() && !slices.Contains(filters, f) {
+			filters = append(filters, f)
+		}
+	}
+	err := fault.New("its stored settings are not valid: "+cause.Error(), "edit it, or remove it")
+	return forward.Spec{
+		Name: name, Kind: r.Kind, Filters: forward.Patient(filters), Settings: [2]any{r.Entry, err.Error()},
+		Work:    func(context.Context, *forward.Queue) error { return err },
+		Preview: func(*forward.Message) (string, error) { return "", err },
+	}
+}
+
+// addOrigins says of each forward where it is set.
+func (s *Service) addOrigins(all []Forward) {
+	states, file := s.storedStates(), s.Started.Source.File
+	for i := range all {
+		f := &all[i]
+		unused, stored := states[f.Name]
+		f.Stored, f.File = stored && !errors.Is(unused, errInFile), ""
+		if !f.Stored && f.State != string(forward.Removed) && file != "" {
+			f.File = filepath.Base(file)
+		}
+	}
+}
