@@ -1,10 +1,11 @@
 // Follows a sink through an outage and a rejection, in Chromium.
+import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { click, looksRight, openView, showsAll, visit } from './browser.js'
+import { click, looksRight, openView, showsAll, textOf, visit } from './browser.js'
 import { freePort, Program } from './program.js'
 
 test('the view Forwards', async (t) => {
@@ -34,9 +35,10 @@ test('the view Forwards', async (t) => {
     await program.ctl('publish', 'home/<b>door', 'open')
     await showsAll(page, 'hook cannot pass messages on', '401', 'Messages that wait: 1.')
     await openView(page, 'forwards')
-    await showsAll(page, '1 of 1 forwards passes nothing on', '401')
+    await showsAll(page, 'hook cannot reach its webhook', '401', 'set in myelin.yaml')
+    assert.doesNotMatch(await textOf(page), /Edit|Remove/)
     await click(page, 'button', 'Pause')
-    await showsAll(page, 'paused')
+    await showsAll(page, 'hook is paused')
   })
 
   await t.test('shows a rejected message, and sends it again', async () => {
@@ -49,7 +51,7 @@ test('the view Forwards', async (t) => {
     await looksRight(page, 'forwards')
     status = 200
     await click(page, 'button', 'Send them again')
-    await showsAll(page, 'The forward works', 'No message is set aside.')
+    await showsAll(page, 'Up to date', 'No message is set aside.')
   })
 
   await t.test('does not warn of a message without a value', async () => {

@@ -37,6 +37,7 @@ const expected = {
   client: { params: 'id=recorder', path: '/clients/recorder', shows: (it) => [it.client_id, 'sensors/#'] },
   clients: { path: '/clients?limit=10', shows: () => ['heater', 'kitchen', 'recorder'] },
   devices: { path: '/monitor/devices', shows: ({ items }) => [items[0].device, items[1].device] },
+  'add-forward': { path: '/stored-forwards', shows: () => ['Send to', 'Which messages'] },
   forwards: { path: '/forwards', shows: () => ['No bridges or sinks'] },
   locations: { path: '/monitor/agents', shows: ({ items }) => [items[0].location, 'sensors'] },
   probes: { path: '/monitor/probes', shows: ({ items }) => items.map((/** @type {any} */ it) => it.probe) },

@@ -1,14 +1,19 @@
-import { address, get, maybe } from '../api.js'
+import { address, get, ifAvailable, maybe } from '../api.js'
 import { h } from '../dom.js'
 import { count, name } from '../format.js'
-import { button } from '../parts/controls.js'
+import { change, remove } from '../parts/access.js'
+import { button, checkbox } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
+import { forwardKinds, forwardTrouble } from '../parts/forward.js'
 import { section, tabHead } from '../parts/head.js'
 import { state } from '../parts/state.js'
+import { removeButton } from '../parts/stored.js'
 import { table, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
 import { view } from '../view.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { State } from '../parts/state.js' */
 /** @import { Page } from '../view.js' */
 /** @typedef {Answer<'/forwards'>['items'][number]} Forward */
 /** @typedef {Answer<'/forwards/{forward}/rejected'>} Rejected */
@@ -16,41 +21,73 @@ import { view } from '../view.js'
 const mostShown = 100
 /** The reasons for drops that are no loss. */
 const onPurpose = ['no_value', 'loop']
+/** A message that has waited for longer means that its forward is behind, in milliseconds. */
+const lateAfter = 10_000
 
 export default view({
   title: 'Forwards',
-  style: ['access'],
+  style: ['access', 'forwards'],
   needs(at) {
     const forward = at.get('rejected')
     return {
       all: get('/forwards'),
+      stored: ifAvailable(get('/stored-forwards')),
       ...(forward ? { rejected: maybe(get('/forwards/{forward}/rejected', { forward })) } : {}),
     }
   },
-  draw: ({ all: { items }, rejected }, page) => [
-    tabHead(title(items), {
-      lead: items.length
+  draw: ({ all: { items }, stored, rejected }, page) => [
+    tabHead(title(items, page.now), {
+      lead: items.some(isBridgeOrSink)
         ? 'A message waits on this broker until its destination has it.'
-        : 'Bridges and sinks pass messages on to other brokers and to databases. Add the section bridges or sinks to the configuration, and reload.',
+        : 'A bridge exchanges messages with another broker. A sink writes them to a database or a web service.',
+      actions: stored && button('Add a bridge or sink', () => openForm(page), { class: 'main' }),
     }),
     items.length > 0 &&
-      table('stacked', ['Forward', 'State', 'Queue', 'Messages', 'Notes', h('td')], items, (it) =>
+      table('stacked', ['Forward', 'State', 'Queue size', 'Messages', 'Notes', h('td')], items, (it) =>
         row(it, page),
       ),
+    stored && overruled(stored.items, items, page),
     rejected && rejections(page.at.get('rejected') ?? '', rejected, page),
   ],
 })
 
-/** @param {Forward} it */
-const works = (it) => it.state === 'up' || it.state === 'idle'
+/** @param {Page} page @param {string} [edit] name of a stored forward */
+const openForm = (page, edit) => (location.hash = page.link('add-forward', { edit }))
 
-/** @param {Forward[]} all */
-function title(all) {
-  const troubled = all.filter((it) => !works(it)).length
-  if (!all.length) return 'No bridges or sinks'
-  if (!troubled) return all.length === 1 ? 'The forward works' : `All ${count(all.length)} forwards work`
-  return `${count(troubled)} of ${count(all.length)} forwards ${troubled === 1 ? 'passes' : 'pass'} nothing on`
+/** @param {Forward} it */
+const isBridgeOrSink = (it) => it.kind !== 'history'
+
+/** @param {Forward} it @param {Date} now */
+const isBehind = (it, now) => !it.holds && it.oldest && now.getTime() - Date.parse(it.oldest) > lateAfter
+
+/** @param {Forward[]} all @param {Date} now */
+function title(all, now) {
+  const troubled = all.filter((it) => it.problem)
+  const more = troubled.length - 1
+  if (more > 0)
+    return `${forwardTrouble(troubled[0])}, and ${count(more)} more ${more === 1 ? 'has a problem' : 'have problems'}`
+  if (troubled.length) return forwardTrouble(troubled[0])
+  const other = all.find((it) => !['up', 'idle'].includes(it.state) || isBehind(it, now))
+  if (other) return `${name(other.name)} is ${stateOf(other, now)[1].toLowerCase()}`
+  return all.some(isBridgeOrSink) ? 'Up to date' : 'No bridges or sinks'
 }
+
+/** @type {Record<string, [State, string]>} */
+const states = {
+  up: ['ok', 'Up to date'],
+  idle: ['offline', 'No message yet'],
+  starting: ['offline', 'Starting'],
+  waiting: ['failing', 'Waiting'],
+  paused: ['maintenance', 'Paused'],
+  removed: ['offline', 'Removed'],
+  elsewhere: ['warning', 'On a node that does not answer'],
+}
+
+/** @param {Forward} it @param {Date} now @returns {[State, string]} */
+const stateOf = (it, now) =>
+  ['up', 'idle'].includes(it.state) && isBehind(it, now)
+    ? ['warning', 'Behind']
+    : (states[it.state] ?? ['offline', it.state])
 
 /** @param {Page} page @param {string} forward @param {'pause' | 'resume' | 'skip' | 'retry'} verb @param {string} label */
 const command = (page, forward, verb, label) =>
@@ -59,19 +96,15 @@ const command = (page, forward, verb, label) =>
 
 /** @param {Forward} it @param {Page} page */
 function row(it, page) {
-  const shape = works(it) ? 'ok' : it.state === 'waiting' ? 'failing' : 'maintenance'
+  const [shape, word] = stateOf(it, page.now)
   return tableRow(
     { key: it.name, class: shape === 'failing' ? 'failing' : '' },
     [
       h('b.name', name(it.name, 80)),
-      h(
-        'p.small.soft.name',
-        it.kind,
-        it.destination && ` to ${name(it.destination)}`,
-        it.node && `, on ${name(it.node)}`,
-      ),
+      h('p.small.soft.name', destination(it), it.node && `, on ${name(it.node)}`),
+      it.file && h('p.small.soft.name', `set in ${name(it.file)}`),
     ],
-    h('td', state(shape, it.state)),
+    h('td', state(shape, word)),
     h(
       'td',
       `${count(it.backlog)} waiting`,
@@ -85,7 +118,7 @@ function row(it, page) {
     h(
       'td',
       it.problem && [h('p.name', name(it.problem, 400)), it.hint && h('p.soft.name', name(it.hint, 400))],
-      it.state === 'removed' && h('p', 'The configuration no longer has it.'),
+      it.state === 'removed' && h('p', 'It collects nothing. A new forward of this name gets its messages.'),
       it.rejected > 0 &&
         h(
           'p',
@@ -99,9 +132,96 @@ function row(it, page) {
     ),
     h(
       'td.number',
-      it.state === 'paused' && command(page, it.name, 'resume', 'Resume'),
-      ['up', 'idle', 'waiting'].includes(it.state) && command(page, it.name, 'pause', 'Pause'),
+      h(
+        'div.commands',
+        it.state === 'paused' && command(page, it.name, 'resume', 'Resume'),
+        ['up', 'idle', 'waiting'].includes(it.state) && command(page, it.name, 'pause', 'Pause'),
+        page.may('admin') && [
+          it.stored && button('Edit', () => openForm(page, it.name), { key: 'edit' }),
+          it.stored && button('Remove…', () => askToRemove(it, page), { key: 'remove', class: 'danger' }),
+          it.state === 'removed' &&
+            button('Delete…', () => deleteQueue(it, page), { key: 'delete', class: 'danger' }),
+        ],
+      ),
     ),
+  )
+}
+
+/** @param {Forward} it */
+function destination({ kind = '', destination }) {
+  const to = name(destination ?? '')
+  if (!to) return forwardKinds[kind] ?? kind
+  if (kind === 'publish') return `Copies to ${to}`
+  if (kind === 'history') return `Messages in ${to}`
+  if (kind === 'bridge') return `Bridge to ${to}`
+  return Object.hasOwn(forwardKinds, kind) ? `${forwardKinds[kind]} at ${to}` : `${kind} to ${to}`
+}
+
+/** @param {Forward} it @param {Page} page */
+function askToRemove({ name: forward, backlog, rejected }, page) {
+  dialog({
+    title: `Remove ${name(forward)}?`,
+    action: 'Remove',
+    danger: true,
+    content: () => [
+      h('p', 'It stops, and its settings are deleted. You cannot undo this.'),
+      backlog + rejected > 0
+        ? [
+            h(
+              'p',
+              `Messages that wait or were rejected: ${count(backlog + rejected)}. They stay, and a new forward of this name gets them.`,
+            ),
+            checkbox('Delete these messages, too', { name: 'discard' }),
+          ]
+        : h('p', 'No message waits for it.'),
+    ],
+    run(values) {
+      const path = address('/stored-forwards/{forward}', { forward, discard: values.has('discard') })
+      return change(page, `Removed ${name(forward)}.`, 'DELETE', path)
+    },
+  })
+}
+
+/** @param {Forward} it @param {Page} page */
+const deleteQueue = ({ name: forward, backlog, rejected }, page) =>
+  remove(page, {
+    what: `the queue of ${name(forward)}`,
+    effect: `Messages that are deleted with it: ${count(backlog + rejected)}.`,
+    path: address('/forwards/{forward}', { forward }),
+  })
+
+/**
+ * The stored forwards whose names the file has taken.
+ *
+ * @param {Answer<'/stored-forwards'>['items']} stored
+ * @param {Forward[]} running
+ * @param {Page} page
+ */
+function overruled(stored, running, page) {
+  const all = stored.filter(
+    (it) => it.unused && !running.some((other) => other.stored && other.name === it.name),
+  )
+  return (
+    all.length > 0 &&
+    section(
+      'Stored, but not in use',
+      table('stacked', ['Forward', 'Why', h('td')], all, ({ name: forward, unused = '' }) =>
+        tableRow(
+          { key: forward },
+          h('b.name', name(forward)),
+          h('td.name', name(unused, 300)),
+          h(
+            'td.number',
+            removeButton(
+              page,
+              `the stored ${name(forward)}`,
+              'The forward in the file goes on.',
+              address('/stored-forwards/{forward}', { forward }),
+            ),
+          ),
+        ),
+      ),
+    )
   )
 }
 

@@ -1,0 +1,169 @@
+import { get, ifAvailable } from '../api.js'
+import { h } from '../dom.js'
+import { name } from '../format.js'
+import { linkButton } from '../parts/controls.js'
+import { forwardKinds } from '../parts/forward.js'
+import { head } from '../parts/head.js'
+import { mark } from '../parts/state.js'
+import { testedForm } from '../parts/stored.js'
+import { view } from '../view.js'
+import { destinationFields, moreFields, parameters, text, topicFields } from './add-forward-fields.js'
+import { preview, updatePreview } from './add-forward-preview.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { components } from '../openapi.d.ts' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/stored-forwards'>['items'][number]} Stored */
+
+export default view({
+  title: 'Add a bridge or sink',
+  style: true,
+  needs: () => ({ stored: ifAvailable(get('/stored-forwards')) }),
+  draw({ stored }, page) {
+    const edited = stored?.items.find((it) => it.name === page.at.get('edit'))
+    const top = head(edited ? `Edit ${name(edited.name)}` : 'Add a bridge or sink', {
+      path: [
+        ['Messages', page.link('topics')],
+        ['Forwards', page.link('forwards')],
+      ],
+      lead: edited
+        ? 'Messages that wait stay in its queue, and go to the new destination.'
+        : 'If the destination is down, messages wait here until it is back.',
+    })
+    if (!stored) return [top, notStored(page)]
+    const kind = edited?.kind ?? page.memory.kind ?? 'influxdb'
+    return [
+      top,
+      testedForm(page, {
+        what: 'forward',
+        path: '/stored-forwards',
+        taken: stored.items.map((it) => it.name),
+        edit: edited && editOf(edited),
+        fields: [settings(kind, edited, page), preview(kind, page)],
+        body: parameters,
+        passed: (trial) => !trial.problem,
+        result: (trial) => connection(trial, kind),
+        then: () => (location.hash = page.link('forwards')),
+      }),
+    ]
+  },
+})
+
+/** @param {Page} page */
+const notStored = (page) =>
+  h(
+    'p.empty',
+    page.may('admin')
+      ? 'Only a broker with a data directory stores bridges and sinks.'
+      : 'Only administrators add bridges and sinks. Log in with a token of the role admin.',
+  )
+
+/** @param {Stored} it */
+function editOf(it) {
+  const values = { ...it }
+  delete values.secrets
+  delete values.unused
+  return { values, secrets: it.secrets }
+}
+
+/** @param {string} kind @param {Stored | undefined} edited @param {Page} page */
+function settings(kind, edited, page) {
+  const withDatabase = page.memory.withDatabase ?? Boolean(edited?.database)
+  const switchVersion = () => page.remember({ withDatabase: !withDatabase, trial: undefined })
+  return h(
+    'div.choices',
+    {
+      key: 'settings',
+      made: (/** @type {Element} */ it) => updatePreview(page, it, 0),
+      input: (/** @type {Event} */ event) =>
+        updatePreview(page, /** @type {Element} */ (event.currentTarget)),
+    },
+    kindChoice(kind, Boolean(edited), page),
+    h(
+      'div.fields',
+      text('name', 'Name', {
+        required: true,
+        maxLength: 64,
+        placeholder: kind === 'bridge' ? 'cabin' : 'graphs',
+      }),
+      h('div.of-kind', { key: kind }, destinationFields(kind, withDatabase)),
+    ),
+    kind === 'influxdb' &&
+      h(
+        'p.small.soft',
+        withDatabase ? 'InfluxDB 2? ' : 'InfluxDB 1 or VictoriaMetrics? ',
+        linkButton(
+          withDatabase ? 'Use a bucket and a token' : 'Use a database and a password',
+          switchVersion,
+        ),
+      ),
+    h('h2', 'Which messages'),
+    h('div.fields', { key: 'topics' }, topicFields(kind)),
+    h(
+      'details',
+      { key: kind, open: Boolean(edited && hasMore(edited)) },
+      h(
+        'summary',
+        'More options',
+        h(
+          'span.soft',
+          kind === 'bridge' ? 'Exceptions, a prefix, TLS, limits' : 'Exceptions, a condition, TLS, limits',
+        ),
+      ),
+      h('div.fields', moreFields(kind)),
+    ),
+  )
+}
+
+/** The parameters that have their fields outside of "More options", or only a default there. */
+const basic =
+  'name kind address topics fetch username org bucket database table new_topic retain secrets unused'
+
+/** @param {Stored} it */
+const hasMore = (it) =>
+  Object.keys(it).some((key) => !basic.split(' ').includes(key)) || it.secrets?.includes('headers')
+
+/** @param {string} chosen @param {boolean} fixed @param {Page} page */
+const kindChoice = (chosen, fixed, page) =>
+  h(
+    'fieldset',
+    h('legend', h('h2', 'Send to')),
+    h(
+      'div.kinds',
+      Object.entries(forwardKinds).map(([kind, label]) =>
+        h(
+          'label',
+          h('input', {
+            type: 'radio',
+            name: 'kind',
+            value: kind,
+            checked: kind === chosen,
+            disabled: fixed && kind !== chosen,
+            change: () => page.remember({ kind, preview: undefined }),
+          }),
+          label,
+        ),
+      ),
+    ),
+  )
+
+/** @param {components['schemas']['Trial']} trial @param {string} kind */
+const connection = ({ passed, problem, hint }, kind) =>
+  h(
+    'section.connection',
+    { role: 'status' },
+    h('header', h('h2', 'Connection'), h('small.soft', 'Tested. Nothing was delivered.')),
+    h(
+      'ul',
+      passed.map((step) => h('li', mark('ok'), h('span.name', name(step, 300)))),
+      problem &&
+        h(
+          'li',
+          mark('failing'),
+          h('div', h('p.name', name(problem, 600)), hint && h('p.soft.name', name(hint, 400))),
+        ),
+    ),
+    kind === 'http' &&
+      !problem &&
+      h('p.small.soft', 'Only the first message can test the path and the headers.'),
+  )
