@@ -25,8 +25,8 @@ const now = {
 const devices = {
   label: 'Devices',
   icon: 'M4 4h8v8H4zM6.5 1.5V4M9.5 1.5V4M6.5 12v2.5M9.5 12v2.5M1.5 6.5H4M1.5 9.5H4M12 6.5h2.5M12 9.5h2.5',
-  tabs: { clients: 'Clients', users: 'Users', devices: 'Heard by probes' },
-  below: ['client', 'user', 'add'],
+  view: 'devices',
+  below: ['device', 'add'],
 }
 
 const belowProbes = ['probe', 'run', 'test', 'compare', 'add-probe']
@@ -81,9 +81,6 @@ const isAdmin = (it) => it.role === 'admin'
 
 /** Who sees a tab, if not everybody does. Its address works for the others, and says why it is empty. @type {Record<string, (it: Visitor) => unknown>} */
 const shownTo = {
-  clients: (it) => it.broker,
-  users: (it) => it.broker && isAdmin(it),
-  devices: (it) => it.monitor,
   wire: isAdmin,
   alerts: (it) => it.monitor,
   receivers: (it) => it.monitor && it.broker && isAdmin(it),
@@ -95,9 +92,7 @@ const shownTo = {
 }
 
 /** Addresses of earlier releases, and the views that have their content now. @type {Record<string, string>} */
-const moved = {
-  roles: 'access',
-}
+const moved = { clients: 'devices', users: 'devices', client: 'device', user: 'device', roles: 'access' }
 
 /** @param {Destination} it */
 const viewsOf = ({ view, tabs = {}, below = [] }) => [...(view ? [view] : []), ...Object.keys(tabs), ...below]

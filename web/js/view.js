@@ -22,7 +22,7 @@
 
 /**
  * @template {Record<string, Query<any>>} Q
- * @typedef {{ [K in keyof Q]: Q[K] extends Query<infer T> ? T : never }} Answers
+ * @typedef {{ [K in keyof Q]: NonNullable<Q[K]> extends Query<infer T> ? T : never }} Answers
  */
 
 /**

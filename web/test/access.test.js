@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { test } from 'node:test'
-import { asker, click, looksRight, notified, openView, showsAll, visit } from './browser.js'
+import { asker, click, looksRight, more, notified, openView, showsAll, visit } from './browser.js'
 import { connect } from './mqtt.js'
 import { Program, until } from './program.js'
 
@@ -30,7 +30,7 @@ test('stored users', async (t) => {
   let password = ''
 
   await t.test('a device is added, and the page says why it does not connect', async () => {
-    await openView(page, 'users')
+    await openView(page, 'devices')
     await click(page, 'button', 'Add a device')
     await click(page, 'label', 'Tasmota')
     await fill('user', 'no lamp')
@@ -41,12 +41,12 @@ test('stored users', async (t) => {
     await looksRight(page, 'add')
     await click(page, 'button', 'Add')
     password = await shownPassword()
-    await showsAll(page, 'Not connected yet.', `Port ${program.mqtt} (no TLS)`, `Password ${password}`)
-    await showsAll(page, 'User lamp', 'May publish to tele/lamp/#')
+    await showsAll(page, 'Not connected yet.', `Port ${program.mqtt} without TLS`, `Password ${password}`)
+    await showsAll(page, 'User lamp', 'May send tele/lamp/#')
     await page
       .browserContext()
       .overridePermissions(new URL(page.url()).origin, ['clipboard-read', 'clipboard-sanitized-write'])
-    await click(page, 'button', 'Copy')
+    await click(page, '.secret button', 'Copy')
     await notified(page, 'Copied.')
     assert.equal(await page.evaluate(() => navigator.clipboard.readText()), await shownSecret())
 
@@ -60,18 +60,18 @@ test('stored users', async (t) => {
     const device = await lamp(password)
     t.after(() => device.end())
     device.publish('hall/<b>light', 'on', true)
-    await showsAll(page, 'Connected for', 'publish hall/<b>light')
+    await showsAll(page, 'Online for', 'hall/<b>light to send')
     await looksRight(page, 'added')
     await click(page, 'button', 'Allow…')
-    await showsAll(page, 'allow: publish', '"hall/<b>light"')
+    await showsAll(page, 'Only what was denied hall/<b>light')
     assert.equal(
       (await ask('/access/denied?user=lamp')).items.length,
       1,
       'nothing is saved before the confirmation',
     )
     await looksRight(page, 'allow')
-    await confirm('Save the rule')
-    await page.waitForFunction(() => !document.body.innerText.includes('Denied topics'))
+    await confirm('Allow')
+    await page.waitForFunction(() => !document.body.innerText.includes('Denied:'))
     device.publish('hall/<b>light', 'on', true)
     await until('the message is retained', async () => (await ask('/retained?filter=hall/%23')).items.length)
   })
@@ -91,15 +91,14 @@ test('stored users', async (t) => {
     await confirm('Save')
     assert.equal(await rules(), before, 'the text in the editor means the same rules')
 
-    await openView(page, 'users')
-    await looksRight(page, 'users')
+    await openView(page, 'devices')
     await click(page, 'a', 'lamp')
-    await click(page, 'button', 'Roles…')
+    await more(page, 'Roles…')
     await fill('roles', 'sensor, tasmota')
     await fill('attributes', 'site=oslo\nfloor=2')
     await confirm('Save')
     await showsAll(page, 'Roles sensor, tasmota', 'floor=2, site=oslo')
-    await click(page, 'button', 'Roles…')
+    await more(page, 'Roles…')
     await fill('attributes', 'site=oslo')
     await confirm('Save')
     await showsAll(page, 'Attributes site=oslo')
@@ -107,22 +106,22 @@ test('stored users', async (t) => {
   })
 
   await t.test('the user gets a new password, and is disabled, enabled and removed', async () => {
-    await click(page, 'button', 'New password…')
+    await more(page, 'New password…')
     await click(page, '[name=revoke]')
     await confirm('Create it')
     await assert.rejects(lamp(password))
     password = await shownPassword()
     const closed = once((await lamp(password)).socket, 'close')
     await looksRight(page, 'user')
-    await click(page, 'button', 'Disable…')
+    await more(page, 'Disable…')
     await confirm('Disable')
     await closed
-    await click(page, 'button', 'Enable')
+    await more(page, 'Enable')
     await notified(page, 'lamp may connect again.')
     await (await lamp(password)).end()
-    await click(page, 'button', 'Remove…')
+    await more(page, 'Remove…')
     await confirm('Remove')
-    await showsAll(page, 'There are no users yet.')
+    await showsAll(page, 'No device has connected yet.')
 
     await openView(page, 'access')
     await click(page, 'tr:has(a[href$=sensor]) button', 'Remove…')

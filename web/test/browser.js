@@ -95,6 +95,12 @@ export const click = (page, selector, label) =>
     ),
   )
 
+/** Chooses an entry of the menu More. @param {Page} page @param {string} label */
+export async function more(page, label) {
+  await click(page, '.menu:not([open]) summary')
+  await click(page, '.menu button', label)
+}
+
 /** What the page shows, with single spaces. @param {Page} page */
 export const textOf = (page) => page.$eval('body', (body) => body.innerText.replace(/\s+/g, ' '))
 

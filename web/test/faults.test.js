@@ -6,15 +6,20 @@ import { after, before, test } from 'node:test'
 import { launch, newPage, notified } from './browser.js'
 
 const types = { js: 'text/javascript', css: 'text/css', svg: 'image/svg+xml', html: 'text/html' }
-const client = { client_id: 'x', connected: false, subscriptions: 0, queued: 0 }
+const lamp = { id: 'client:lamp', name: 'lamp', type: 'client', state: 'offline' }
+const counts = { all: 25, attention: 5, online: 20, offline: 5 }
+const traits = [
+  { kind: 'topic', value: 'home/hall/', percent: 80, others_percent: 5 },
+  { kind: 'network', value: '10.0.7.0/24', percent: 100 },
+]
 
 /** Answers of the API by path. @type {Record<string, [number, unknown]>} */
 const answers = {
   '/ends': [200, { items: [] }],
-  '/clients/broken': [500, { detail: 'The disk cannot be read.', hint: 'Look into the log.' }],
-  '/clients/gone': [404, { detail: 'there is no client "gone"' }],
+  '/devices/client%3Abroken': [500, { detail: 'The disk cannot be read.', hint: 'Look into the log.' }],
+  '/devices/client%3Agone': [404, { detail: 'there is no device "gone"' }],
   '/stats': [200, { sessions: 1, connected: 0 }],
-  '/clients': [200, { items: [{ ...client, since: '2026-12-22T12:00:00Z' }] }],
+  '/devices': [200, { items: [lamp], offset: 0, total: 1, counts, common: { count: 5, traits } }],
 }
 /** Many locations, of which each probe runs at one. */
 const places = Array.from({ length: 8 }, (_, i) => `location-${i}`)
@@ -25,19 +30,6 @@ answers['/monitor/agents'] = [
 answers['/monitor/probes'] = [
   200,
   { items: places.map((location) => ({ location, probe: `at ${location}`, state: 'ok' })) },
-]
-
-answers['/monitor/devices/late'] = [
-  200,
-  {
-    devices: 25,
-    silent: 5,
-    latest: [],
-    shared: [
-      { kind: 'topic', value: 'home/hall/', silent_percent: 80, others_percent: 5 },
-      { kind: 'network', value: '10.0.7.0/24', silent_percent: 100, others_percent: 0 },
-    ],
-  },
 ]
 
 /** Stylesheets that do not load. @type {Set<string>} */
@@ -96,14 +88,13 @@ test('the view of a client tells an error from a client that is not there', asyn
   await page.goto(`${address}#/client?id=broken`)
   await shows('The disk cannot be read. Look into the log.')
   await page.evaluate(() => void (location.hash = '#/client?id=gone'))
-  await shows('not connected, and without a session')
+  await shows('Offline, and without a session')
 })
 
 test('the view of the devices says what the silent ones have in common', async () => {
   await page.goto(`${address}#/devices`)
-  await shows('4 of 5 publish below home/hall/')
-  await shows('and 1 of 20 others')
-  await shows('All 5 are in the network 10.0.7.0/24')
+  await shows('Of the 5 that need attention, 4 publish below home/hall/ (like 5 % of the others)')
+  await shows('and all are in the network 10.0.7.0/24')
 })
 
 test('many locations scroll within the view, and one without runs is not measured', async () => {
@@ -118,25 +109,33 @@ test('many locations scroll within the view, and one without runs is not measure
 })
 
 test('a view opens without its stylesheet, says so, and loads it the next time', async () => {
-  lost.add('/css/clients.css')
-  await page.evaluate(() => void (location.hash = '#/clients'))
-  await page.waitForSelector('main.clients table')
+  await page.reload()
+  lost.add('/css/devices.css')
+  await page.evaluate(() => void (location.hash = '#/devices'))
+  await page.waitForSelector('main.devices table')
   await notified(page, 'The style of this view did not load.')
   lost.clear()
   await page.evaluate(() => void (location.hash = '#/client?id=gone'))
-  await page.waitForSelector('main.client h1')
-  await page.evaluate(() => void (location.hash = '#/clients'))
-  await page.waitForSelector('main.clients table')
-  assert.equal(await page.$$eval('link[href="css/clients.css"]', (all) => all.length), 1)
+  await page.waitForSelector('main.device h1')
+  await page.evaluate(() => void (location.hash = '#/devices'))
+  await page.waitForSelector('main.devices table')
+  assert.equal(await page.$$eval('link[href="css/devices.css"]', (all) => all.length), 1)
 })
 
 test('an operator forgets a silent device', async () => {
-  const lamp = { device: 'hall/lamp', probe: 'my home', state: 'silent', topic: 'home/hall/lamp' }
-  answers['/monitor/devices/late'] = [200, { devices: 1, silent: 1, latest: [lamp] }]
+  const silent = {
+    id: 'heard:hall/lamp',
+    name: 'hall/lamp',
+    type: 'heard',
+    probe: 'my home',
+    state: 'silent',
+    topic: 'home/hall/lamp',
+  }
+  answers['/devices'] = [200, { items: [silent], offset: 0, total: 1, counts }]
   role = 'operate'
   await page.goto('about:blank')
   await page.goto(`${address}#/devices`)
-  await page.locator('tr.failing button').click()
+  await page.locator('.listing button').click()
   const sent = page.waitForRequest((request) => request.method() === 'DELETE')
   await page.locator('dialog button.main').click()
   assert.equal((await sent).url(), `${address}api/v1/monitor/probes/my%20home/devices?device=hall%2Flamp`)

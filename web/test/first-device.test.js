@@ -16,12 +16,12 @@ test('the first device', async (t) => {
   await showsAll(page, 'Everything works.')
   await looksRight(page, 'first')
 
-  await openView(page, 'access')
+  await openView(page, 'devices')
   await click(page, 'button', 'Add a device')
   await click(page, 'label', 'ESPHome')
   await page.locator('[name=user]').fill('porch')
   await click(page, 'button', 'Add')
-  await click(page, 'button', 'Download the certificate')
+  await click(page, 'button', 'Download')
   const ca = await until('the certificate is saved', () =>
     readFile(join(program.folder, 'myelin-ca.pem'), 'utf8'),
   )
@@ -35,7 +35,7 @@ test('the first device', async (t) => {
 
   const device = await connect(program.mqtt, 'porch', { user: 'porch', password, ca })
   await device.subscribe('$share/lights/garden/#')
-  await showsAll(page, 'Connected for', 'subscribe garden/#')
+  await showsAll(page, 'Online for', 'garden/# to read')
   await device.end()
 })
 
@@ -44,9 +44,9 @@ test('the page stays live with a certificate that the user has only accepted', a
   const program = await Program.init()
   const page = await visit(t, program)
   for (let round = 0; round < 8; round++) {
-    await openView(page, 'clients')
+    await openView(page, 'topics')
     await program.ctl('user', 'add', `lamp-${round}`)
-    await openView(page, 'users')
+    await openView(page, 'devices')
     await showsAll(page, `lamp-${round}`)
   }
 

@@ -11,7 +11,7 @@ const perSecond = Math.ceil(sessions / 100)
 const seconds = Number(process.env.PERIOD ?? 30)
 const limit = 200 // milliseconds
 /** Parameters that lead views to what has traffic here. @type {Record<string, string>} */
-const busy = { client: 'id=house-0/sensor-0', topics: 'topic=houses/0/0/state' }
+const busy = { device: 'id=house-0/sensor-0', topics: 'topic=houses/0/0/state' }
 
 const program = await Program.start(
   (mqtt) => `location: cellar

@@ -9,6 +9,7 @@ import {
   click,
   launch,
   looksRight,
+  more,
   newPage,
   openView,
   showsAll,
@@ -25,7 +26,7 @@ const hostile = [
   'L'.repeat(65_535),
 ]
 /** Buttons that need the role operate. */
-const forbidden = /^(Run now|Silence|Exclude|Disconnect|End|Publish|Delete|Add a|Remove|Test$)/
+const forbidden = /^(Run now|Silence|Exclude|Disconnect|End|Publish|Delete|Add a|Remove|Send a|Forget|Test$)/
 
 /** @type {Program} */
 let program
@@ -241,10 +242,10 @@ test('the page', async (t) => {
 
   await t.test('a name that is too long for a request does not disturb other tabs', async () => {
     const other = await newPage(browser)
-    await other.goto(`http://127.0.0.1:${program.http}/#/clients`)
-    await other.waitForSelector('main.clients tbody tr')
+    await other.goto(`http://127.0.0.1:${program.http}/#/devices`)
+    await other.waitForSelector('main.devices tbody tr')
     await page.bringToFront() // a browser does not draw a tab behind another one
-    await open('client', `id=${hostile.at(-1)}`)
+    await open('device', `id=${hostile.at(-1)}`)
     await shows('The name is too long for the page.')
     await other.bringToFront()
     await other.evaluate(() => void (location.hash = '#/topics'))
@@ -253,9 +254,14 @@ test('the page', async (t) => {
     await page.bringToFront()
   })
 
-  await t.test('a client that publishes is among the devices', async () => {
+  await t.test('a client that a probe hears is one device, and a user from a file has a page', async () => {
+    await open('devices', 'match=heater')
+    await until('it has one row', async () => (await page.$$('.listing tbody tr')).length === 1)
+    await click(page, '.listing a', 'heater')
+    await shows('Online for', 'Heard by', 'Probe sensors', 'sensors/heater/state')
     await open('devices')
-    await page.waitForSelector('.publishers a[href$=heater]')
+    await click(page, '.from-files a', 'ada')
+    await shows('Roles operator', 'Not connected yet.', 'edit the password file')
   })
 
   await t.test('a number of a CBOR payload becomes a chart', async (t) => {
@@ -288,11 +294,11 @@ test('the page', async (t) => {
     assert.deepEqual(await accessibility(visitor), [])
   })
 
-  await t.test('a search for clients is undone', async () => {
-    await open('clients')
+  await t.test('a search for devices is undone', async () => {
+    await open('devices')
     await page.type('input[type=search]', 'unknown')
     await page.waitForFunction(() => location.hash.includes('match=unknown'))
-    await shows('No client matches.')
+    await shows('No device matches.')
     await press('Show all')
     await shows('heater')
     assert.equal(await page.$eval('input[type=search]', (input) => input.value), '')
@@ -300,13 +306,13 @@ test('the page', async (t) => {
 
   await t.test('it says why a client gets nothing, and a topic stays as it was typed', async (t) => {
     const [id, topic] = [' late', '<img src=x>/a  b ']
-    await open('clients', 'match=late')
-    await shows('No client matches.')
+    await open('devices', 'match=late')
+    await shows('No device matches.')
     assert.equal(await page.$eval('input[name=id]', (input) => input.value), 'late')
     await page.locator('input[name=id]').fill(id)
     await page.type('input[name=topic]', topic)
-    await press('Ask')
-    await page.waitForSelector('main.client .answer.no .cause')
+    await press('Check')
+    await page.waitForSelector('main.device .answer.no .cause')
     await shows('without a session')
 
     const late = await connect(program.mqtt, id)
@@ -328,7 +334,7 @@ test('the page', async (t) => {
     await late.subscribe(topic)
     late.publish(topic, 'on')
     await until('the answer is another one', async () => {
-      await press('Ask')
+      await press('Check')
       return page.$('.answer:not(.no)')
     })
     assert.deepEqual(faults, [])
@@ -344,25 +350,25 @@ test('the page', async (t) => {
 
   await t.test('a client is disconnected', async () => {
     assert.equal((await ask('/clients/recorder')).connected, true)
-    await open('client', 'id=recorder')
-    await press('Disconnect')
+    await open('device', 'id=recorder')
+    await more(page, 'Disconnect')
     await until('it is gone', async () => (await ask('/clients/recorder')).connected === false)
   })
 
   await t.test('a session is ended', async () => {
-    await press('End session…')
+    await more(page, 'End its session…')
     await press('End session', 'dialog ')
-    await page.waitForSelector('main.clients')
+    await page.waitForSelector('main.devices')
     await until('it is gone', async () => (await ask('/clients?match=recorder')).items.length === 0)
   })
 
   await t.test('a client whose name means a folder is disconnected', async () => {
     const dots = await connect(program.mqtt, '..', { keep: 3600 })
     clients.push(dots)
-    await open('client', 'id=..')
+    await open('device', 'id=..')
     await page.waitForFunction(() => document.querySelector('h1')?.textContent === '..')
-    await shows('connected for')
-    await press('Disconnect')
+    await shows('Online for')
+    await more(page, 'Disconnect')
     await until('it is gone', async () =>
       (await ask('/clients?match=..')).items.every((/** @type {any} */ it) => !it.connected),
     )
@@ -389,12 +395,12 @@ test('the page', async (t) => {
         const at = typeof params === 'function' ? await params(ask) : params
         await reader.evaluate((hash) => void (location.hash = hash), `#/${name}?${at ?? ''}`)
         await reader.waitForSelector(`main.${name} .view > :not(.waiting)`)
-        const buttons = await reader.$$eval('main button', (all) => all.map((it) => it.innerText))
+        const buttons = await reader.$$eval('main button', (all) => all.map((it) => it.textContent))
         wrong.push(...buttons.filter((text) => forbidden.test(text)).map((text) => `${name}: ${text}`))
       }
-      await openView(reader, 'clients')
+      await openView(reader, 'devices', 'match=nobody')
       assert.equal(await reader.$('.why'), null)
-      await openView(reader, 'client', 'id=heater&topic=a')
+      await openView(reader, 'device', 'id=heater&topic=a')
       await showsAll(reader, 'Only an administrator')
       assert.equal(await reader.$('.why'), null)
       assert.deepEqual(wrong, [])

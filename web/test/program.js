@@ -37,6 +37,7 @@ export class Program {
   /** @type {import('node:child_process').ChildProcess | undefined} */
   #process
   #log = ''
+  #monitorFile = ''
   folder = ''
   /** @type {string[]} */
   flags = []
@@ -79,6 +80,16 @@ export class Program {
     return it
   }
 
+  /** Starts a monitor without a broker. @param {string} probes the rest of its file */
+  static async monitor(probes) {
+    const it = await Program.#prepare()
+    it.#monitorFile = join(it.folder, 'monitor.yaml')
+    const own = `data: ${join(it.folder, 'data')}\nhttp: {listen: "127.0.0.1:${it.http}"}\n`
+    await writeFile(it.#monitorFile, own + probes)
+    await it.run()
+    return it
+  }
+
   static async #prepare() {
     const it = new Program()
     it.folder = await mkdtemp(join(tmpdir(), 'myelin-web-'))
@@ -90,16 +101,18 @@ export class Program {
   async run() {
     const child = spawn(
       binary,
-      [
-        ...[
-          'serve',
-          '--data',
-          join(this.folder, 'data'),
-          ...(this.flags.includes('--config') ? [] : ['--listen', `tcp://127.0.0.1:${this.mqtt}`]),
-        ],
-        ...['--http-listen', `127.0.0.1:${this.http}`],
-        ...this.flags,
-      ],
+      this.#monitorFile
+        ? ['monitor', '--config', this.#monitorFile]
+        : [
+            ...[
+              'serve',
+              '--data',
+              join(this.folder, 'data'),
+              ...(this.flags.includes('--config') ? [] : ['--listen', `tcp://127.0.0.1:${this.mqtt}`]),
+            ],
+            ...['--http-listen', `127.0.0.1:${this.http}`],
+            ...this.flags,
+          ],
       { stdio: ['ignore', 'ignore', 'pipe'] },
     )
     this.#process = child

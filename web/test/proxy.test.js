@@ -33,7 +33,7 @@ test('behind basic authentication', async (t) => {
   await page.authenticate({ username: 'family', password: 'secret' })
 
   await logIn(page, program)
-  await openView(page, 'clients')
+  await openView(page, 'devices')
   const lamp = await connect(program.mqtt, 'hall-lamp')
   t.after(() => lamp.end())
   await showsAll(page, 'hall-lamp')

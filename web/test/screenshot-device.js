@@ -17,7 +17,7 @@ try {
   const password = (await textOf(page)).match(/MqttPassword (\w+)/)?.[1]
   const lamp = await connect(program.mqtt, 'lamp', { user: 'lamp', password })
   lamp.publish('hall/light', 'on')
-  await showsAll(page, 'Connected', 'hall/light')
+  await showsAll(page, 'Online', 'hall/light')
   const picture = await page.screenshot({ type: 'webp', quality: 80 })
   await writeFile(new URL('../../docs/images/add-device.webp', import.meta.url), picture)
   await lamp.end()

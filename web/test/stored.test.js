@@ -36,8 +36,11 @@ test('stored probes and receivers', async (t) => {
     await (await connect(program.mqtt, 'brief', { user: 'meter', password })).end()
     await showsAll(page, 'It connected', 'as brief', 'and has disconnected')
 
-    await click(page, 'button', 'Watch this device')
-    await showsAll(page, 'The probe device meter alerts when devices/meter/# is silent for', 'Add a receiver')
+    await click(page, 'a', 'Open the page of meter')
+    await click(page, '#alert')
+    await click(page, 'dialog button', 'Cancel')
+    await showsAll(page, 'Add a receiver to be told.')
+    assert.equal((await ask('/monitor/stored-probes')).items[0].subscribe, 'devices/meter/#')
     assert.equal((await ask('/monitor/probes/device meter/run', 'POST')).class, 'ok')
   })
 

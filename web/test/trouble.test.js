@@ -31,13 +31,10 @@ test('a broker without a monitor', async (t) => {
   await t.test('shows the first device with a wrong password', async () => {
     await assert.rejects(connect(port, 'plug', { user: '<b>lamp', password: 'wrong' }))
     await showsAll(page, '1 client needs attention.', 'plug cannot connect as <b>lamp')
-    await openView(page, 'clients')
-    await showsAll(
-      page,
-      'No client is connected',
-      'plug cannot connect as <b>lamp',
-      `tcp://127.0.0.1:${port}`,
-    )
+    await openView(page, 'devices')
+    await showsAll(page, 'No device has connected yet.', `tcp://127.0.0.1:${port}`)
+    await openView(page, 'device', 'id=plug')
+    await showsAll(page, 'Offline, and without a session', 'Refused: ')
     await looksRight(page, 'refused')
   })
 

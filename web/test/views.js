@@ -34,9 +34,15 @@ const expected = {
     path: '/monitor/probes/broker',
     shows: (it) => [it.target, 'Phases and packets', 'delivery'],
   },
-  client: { params: 'id=recorder', path: '/clients/recorder', shows: (it) => [it.client_id, 'sensors/#'] },
-  clients: { path: '/clients?limit=10', shows: () => ['heater', 'kitchen', 'recorder'] },
-  devices: { path: '/monitor/devices', shows: ({ items }) => [items[0].device, items[1].device] },
+  device: {
+    params: 'id=recorder',
+    path: '/clients/recorder',
+    shows: (it) => [it.client_id, 'sensors/#', 'What it uses'],
+  },
+  devices: {
+    path: '/devices',
+    shows: (it) => ['heater', 'kitchen', 'recorder', `All ${it.counts.all}`, 'ada operator'],
+  },
   'add-forward': { path: '/stored-forwards', shows: () => ['Send to', 'Which messages'] },
   forwards: { path: '/forwards', shows: () => ['No bridges or sinks'] },
   locations: { path: '/monitor/agents', shows: ({ items }) => [items[0].location, 'sensors'] },
@@ -52,8 +58,6 @@ const expected = {
     ],
   },
   add: { path: '/session', shows: () => ['identity.enabled'] },
-  users: { path: '/access/users', shows: () => ['ada operator', 'identity.enabled'] },
-  user: { params: 'name=ada', path: '/access/users', shows: () => ['Roles operator', 'Not connected yet.'] },
   topology: {
     path: '/flows',
     shows: (it) => [it.publishers[0].name, it.topics[0].name, 'recorder'],

@@ -2,26 +2,63 @@
 import { address } from '../api.js'
 import { h } from '../dom.js'
 import { name, plural } from '../format.js'
+import { button } from './controls.js'
 import { dialog } from './dialog.js'
+import { shape } from './state.js'
+import { ago } from './time.js'
 
 /** @import { Page } from '../view.js' */
-/** @typedef {{ action: string, topic: string, rule?: string, will?: boolean }} Topic */
+/** @typedef {{ action: string, topic: string, rule?: string, will?: boolean, last?: string }} Topic */
 /** @typedef {{ messages?: number, topics?: Topic[], suggestions?: { action: string, filter: string }[] }} Denied */
-/** @typedef {{ name: string, user?: string, stored?: boolean, denied?: Denied }} Device */
+/** @typedef {{ id: string, name: string, user?: string, stored?: boolean, denied?: Denied }} Device */
 
 /** A new rule helps only where no other one decides. @param {Topic} it */
-export const withoutRule = (it) => !it.rule || it.rule === 'no rule'
+const withoutRule = (it) => !it.rule || it.rule === 'no rule'
 
 /** The order stays while the device repeats them. @param {Topic[]} all */
-export const inOrder = (all) =>
+const inOrder = (all) =>
   all.toSorted((a, b) => a.topic.localeCompare(b.topic) || a.action.localeCompare(b.action))
 
 /** A topic, and what the device wants with it. @param {Topic} it */
-export const topicUse = ({ action, topic, will }) => [
+const topicUse = ({ action, topic, will }) => [
   h('code.name', name(topic)),
   ' ',
   h('small.soft', will ? 'as its last will' : action === 'publish' ? 'to send' : 'to read'),
 ]
+
+/** @param {Device} it @param {Page} page */
+export const allowButton = (it, page) =>
+  it.stored && it.denied?.topics?.some(withoutRule) && button('Allow…', () => allowDenied(page, it.id))
+
+/** @param {Device} it @param {Page} page */
+export function deniedTopics(it, page) {
+  const { topics = [], messages } = it.denied ?? {}
+  /** @param {Topic} one */
+  const line = (one) =>
+    h(
+      'li',
+      topicUse(one),
+      h(
+        'small.soft.name',
+        one.last && [', ', ago(one.last, page.now)],
+        !withoutRule(one) && `, by ${name(one.rule ?? '')}`,
+      ),
+    )
+  return (
+    topics.length > 0 &&
+    h(
+      'div.caution',
+      { key: 'denied' },
+      h(
+        'h3.warn',
+        shape('warning'),
+        ` Denied: ${messages ? plural(messages, 'message') : plural(topics.length, 'topic')}`,
+      ),
+      h('ul', inOrder(topics).map(line)),
+      allowButton(it, page),
+    )
+  )
+}
 
 /** Offers rules for what a device was denied, and saves those that the visitor chooses. @param {Page} page @param {string} id */
 export async function allowDenied(page, id) {

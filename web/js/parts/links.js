@@ -12,11 +12,11 @@ export const probeLink = (page, probe, most) =>
 export const toProbes = (page) =>
   page.has('broker') ? ['Probes', page.link('probes')] : ['Now', page.link('now')]
 
-/** @param {Page} page @param {string} id */
-export const clientLink = (page, id) => h('a.name', { href: page.link('client', { id }) }, name(id, 60))
-
 /** @param {Page} page @param {string} id of a device, as the API has it */
 export const deviceAddress = (page, id) => page.link('device', { name: id })
 
 /** @param {Page} page @param {{ id: string, name: string }} it */
 export const deviceLink = (page, it) => h('a.name', { href: deviceAddress(page, it.id) }, name(it.name, 60))
+
+/** Leads to the device that has this client ID. @param {Page} page @param {string} id */
+export const clientLink = (page, id) => deviceLink(page, { id: `client:${id}`, name: id })

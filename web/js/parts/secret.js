@@ -1,24 +1,24 @@
 // Passwords, tokens and settings that the broker shows only once.
 import { h } from '../dom.js'
 import { name } from '../format.js'
-import { button } from './controls.js'
+import { linkButton } from './controls.js'
 import { save } from './download.js'
 
-/** @import { Content } from '../dom.js' */
+/** @import { Content, Props } from '../dom.js' */
 /** @import { Page } from '../view.js' */
 
-/** A text with a button that copies it. @param {string} text @param {Page} page @param {Content} [more] further buttons */
-export const secret = (text, page, more) =>
+/** A text with a button that copies it. @param {string} text @param {Page} page */
+export const secret = (text, page) =>
   h(
     'div.secret',
     h('p.soft', 'Copy this now. Myelin does not show it again.'),
     h('pre', { tabIndex: 0 }, text),
-    h(
-      'div.buttons',
-      button('Copy', () => copy(text, page)),
-      more,
-    ),
+    h('div.buttons', h('button', { type: 'button', click: copy(text, page) }, 'Copy')),
   )
+
+/** A link that copies a text, which stands near it in `pre` or `code`. @param {string} text @param {Page} page @param {string} label @param {Props} [props] */
+export const copyButton = (text, page, label, props) =>
+  h('button.link', { type: 'button', click: copy(text, page), ...props }, label)
 
 /**
  * @typedef {object} Login
@@ -35,49 +35,74 @@ export const secret = (text, page, more) =>
  * @property {string[]} notes
  */
 
-/** What a device needs to connect. @param {Login} it @param {Page} page */
+/** What a device needs to connect, with its new password. @param {Login} it @param {Page} page */
 export const deviceSettings = (it, page) => [
-  fields(it),
-  secret(
-    it.settings || (it.password ?? ''),
-    page,
-    it.ca && button('Download the certificate', () => save(new Blob([it.ca ?? '']), 'myelin-ca.pem')),
-  ),
+  h('div.device-fields', loginFields(it, page), topics(it)),
+  secret(it.settings || (it.password ?? ''), page),
+  notes(it),
+]
+
+/** The text for the device, where its password is not known. @param {Login} it */
+export const pasteText = (it) => [h('div.secret', h('pre', { tabIndex: 0 }, it.settings)), notes(it)]
+
+/** @param {Login} it */
+const notes = (it) =>
   h(
     'ul.notes',
     it.notes.map((note) => h('li', note)),
-  ),
-]
+  )
 
-/** The values for a form of the device, and the topics that it may use. @param {Login} it */
-function fields({ host, port, tls, user, password, publish, subscribe, except }) {
-  /** @param {string[]} filters */
-  const topics = (filters) => filters.map((filter) => name(filter, 1000)).join(', ') || 'no topic'
-  const rows = [
-    ['Host', host],
-    ['Port', port && `${port} (${tls ? 'TLS' : 'no TLS'})`],
-    ['User', name(user, 256)],
-    ['Password', password],
-    ['May publish to', topics(publish)],
-    ['May subscribe to', topics(subscribe)],
-    ['Except', except && topics(except)],
-  ]
+/** The values for a form of the device. @param {Login} it @param {Page} page @param {Content} [replace] a button for a password that is not known */
+export function loginFields({ host, port, tls, user, password, ca }, page, replace) {
+  /** @param {string} label @param {Content} value @param {Content} action */
+  const row = (label, value, action) =>
+    h('div', { key: label }, h('dt', label), h('dd.name', value), h('dd', action))
+  /** @param {string} label @param {string} text @param {string} [more] */
+  const copyable = (label, text, more) =>
+    row(
+      label,
+      [h('code', name(text, 256)), more && h('span.soft', ` ${more}`)],
+      copyButton(text, page, 'Copy', { ariaLabel: `Copy: ${label}` }),
+    )
   return h(
-    'dl.facts.device-fields',
-    rows
-      .filter(([, value]) => value)
-      .map(([label, value]) => h('div', { key: label }, h('dt', label), h('dd.name', value))),
+    'dl.facts.copyable',
+    host && copyable('Address', host),
+    port ? copyable('Port', String(port), tls ? 'with TLS' : 'without TLS') : null,
+    copyable('User', user),
+    password
+      ? copyable('Password', password)
+      : replace && row('Password', h('span.soft', 'Shown only once'), replace),
+    ca &&
+      row(
+        'Certificate',
+        h('code', 'myelin-ca.pem'),
+        linkButton('Download', () => save(new Blob([ca]), 'myelin-ca.pem')),
+      ),
   )
 }
 
+/** The topics that it may use. @param {Login} it */
+function topics({ publish, subscribe, except }) {
+  /** @param {string} label @param {string[]} filters */
+  const row = (label, filters) =>
+    h(
+      'div',
+      h('dt', label),
+      h('dd.name', filters.map((filter) => name(filter, 1000)).join(', ') || 'no topic'),
+    )
+  return h('dl.facts', row('May send', publish), row('May read', subscribe), except && row('Except', except))
+}
+
 /** @param {string} text @param {Page} page */
-async function copy(text, page) {
+const copy = (text, page) => async (/** @type {Event} */ event) => {
+  const near = /** @type {Element} */ (event.target).closest('.secret, dl > div, section')
   try {
     await navigator.clipboard.writeText(text)
     page.say('Copied.')
   } catch {
     // Browsers give the clipboard only to pages with HTTPS or on localhost.
-    const shown = document.querySelector('.secret pre')
+    const shown = near?.querySelector('pre') ?? near?.querySelector('code')
+    shown?.closest('details')?.setAttribute('open', '')
     if (shown) getSelection()?.selectAllChildren(shown)
     page.say('This browser does not let the page copy. The text is selected, so that you can.')
   }

@@ -1,14 +1,13 @@
 // What the views of stored probes and receivers have in common: a form that tests before it saves, and a list.
-import { address, get, later } from '../api.js'
+import { address } from '../api.js'
 import { Description, h } from '../dom.js'
-import { name, span } from '../format.js'
+import { name } from '../format.js'
 import { change, remove } from './access.js'
 import { button, field, onSubmit } from './controls.js'
-import { probeLink } from './links.js'
 
 /** @import { Content, Props } from '../dom.js' */
 /** @import { Query } from '../api.js' */
-/** @import { Answers, Page } from '../view.js' */
+/** @import { Page } from '../view.js' */
 
 /**
  * A query that only an administrator of a broker with a monitor and a store gets an answer to.
@@ -190,41 +189,3 @@ export const removeProbe = (page, probe) =>
     'It stops, and its alerts end. Its history stays.',
     address('/monitor/stored-probes/{probe}', { probe }),
   )
-
-/** The queries whose answers watching takes. */
-export const watchingNeeds = () => ({
-  storedProbes: later(get('/monitor/stored-probes')),
-  receivers: later(get('/monitor/receivers')),
-})
-
-/**
- * The probe that watches the device of a stored user, or a button that adds it.
- *
- * @param {string} user
- * @param {Partial<Answers<ReturnType<typeof watchingNeeds>>>} answers
- * @param {Page} page
- */
-export function watching(user, { storedProbes, receivers }, page) {
-  if (!storedProbes) return undefined
-  const it = storedProbes.items.find(({ device }) => device === user)
-  const watch = () =>
-    change(page, `${name(user)} is watched.`, 'POST', '/monitor/stored-probes/device', { user })
-  if (!it) return h('p.after', button('Watch this device', watch))
-  return h(
-    'p.after',
-    'The probe ',
-    probeLink(page, it.probe),
-    it.unused
-      ? [' does not run: ', h('span.name', name(it.unused, 300))]
-      : [
-          it.kind === 'online' ? ' alerts unless a retained message on ' : ' alerts when ',
-          h('code.name', name(it.subscribe ?? '')),
-          it.kind === 'online' ? ' says online' : ` is silent for ${span((it.silent_ms ?? 0) / 1000)}`,
-        ],
-    '. ',
-    receivers?.items.length === 0 && [
-      h('a', { href: page.link('receivers') }, 'Add a receiver'),
-      ' to be told.',
-    ],
-  )
-}

@@ -31,13 +31,13 @@ export function whyThisClient(client, filters, page) {
   )
 }
 
-/** The form for any identifier, since a client that never connected is in no list. It opens the view of that client. @param {Page} page */
+/** The form for any identifier, since a client that never connected is in no list. It opens the page of that client. @param {Page} page */
 export function whyAnyClient(page) {
   if (!page.may('admin')) return null
-  const submit = onSubmit((form) => (location.hash = page.link('client', values(form))))
+  const submit = onSubmit((form) => (location.hash = page.link('device', values(form))))
   const value = page.at.get('match') ?? ''
-  const client = addressField(page, 'id', 'Client identifier', 'listed or not', { required: true, value })
-  return h('section.why', { key: 'why' }, form('Why does a client get nothing?', submit, page, { client }))
+  const client = addressField(page, 'id', 'Client ID', 'listed or not', { required: true, value })
+  return h('section.why', { key: 'why' }, form('Why does it get nothing?', submit, page, { client }))
 }
 
 /** The values are not trimmed, because a blank may be the cause. @param {FormData} form */
@@ -61,8 +61,8 @@ const form = (title, submit, page, { client, topics = [] }) =>
       { id: 'topics' },
       topics.map((value) => h('option', { value })),
     ),
-    addressField(page, 'publisher', 'Identifier of the publisher', 'any'),
-    h('button.main', 'Ask'),
+    addressField(page, 'publisher', 'Sender', 'any'),
+    h('button.main', 'Check'),
   )
 
 /** @type {Record<string, string>} */

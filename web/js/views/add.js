@@ -1,12 +1,15 @@
-import { get, ifAvailable } from '../api.js'
+import { get, ifAvailable, later } from '../api.js'
 import { h } from '../dom.js'
 import { name } from '../format.js'
 import { nameInput, unavailable } from '../parts/access.js'
+import { deniedTopics } from '../parts/allow.js'
 import { arrival, arrivalNeeds } from '../parts/arrival.js'
 import { button, checkbox, field, onSubmit } from '../parts/controls.js'
 import { head, section } from '../parts/head.js'
+import { deviceAddress } from '../parts/links.js'
 import { deviceSettings } from '../parts/secret.js'
 import { view } from '../view.js'
+import { importList } from './add-list.js'
 
 /** @import { Answer } from '../api.js' */
 /** @import { Page } from '../view.js' */
@@ -16,26 +19,44 @@ export default view({
   style: ['access'],
   needs: (_, { added }) => ({
     kinds: ifAvailable(get('/access/kinds')),
-    ...(added && arrivalNeeds(added.user)),
+    ...(added && {
+      ...arrivalNeeds(added.user),
+      device: later(get('/devices/{device}', { device: `user:${added.user}` })),
+    }),
   }),
   draw(/** @type {any} */ answers, page) {
     const { added } = page.memory
-    const top = head('Add a device', {
-      path: [['Users', page.link('users')]],
-      actions: added && button('Add another', () => page.remember({ added: undefined })),
+    const list = page.at.has('import')
+    const top = head(list ? 'Import a list' : 'Add a device', {
+      path: [['Devices', page.link('devices')]],
+      actions:
+        answers.kinds &&
+        !list &&
+        (added
+          ? button('Add another', () => page.remember({ added: undefined }))
+          : h('a', { href: page.link('add', { import: 1 }) }, 'Import a list')),
     })
     if (!answers.kinds) return [top, unavailable(page)]
+    if (list) return [top, importList(page)]
     if (!added) return [top, section('1. Choose the kind and a name', form(answers.kinds, page))]
     return [
       top,
-      h(
-        'p',
-        'The user ',
-        h('a.name', { href: page.link('user', { name: added.user }) }, name(added.user)),
-        ' was added.',
+      section('2. Enter these on the device', deviceSettings(added, page)),
+      section(
+        '3. Watch it connect',
+        arrival(added.user, answers, page),
+        answers.device && deniedTopics(answers.device, page),
+        h(
+          'p.after',
+          { key: 'open' },
+          h(
+            'a.name',
+            { href: deviceAddress(page, `user:${added.user}`) },
+            `Open the page of ${name(added.user, 60)}`,
+          ),
+          ' for its values and its alert, when you have copied the password.',
+        ),
       ),
-      section('2. Copy the settings to the device', deviceSettings(added, page)),
-      section('3. Watch it connect', arrival(added.user, answers, page, true)),
     ]
   },
 })
@@ -43,7 +64,7 @@ export default view({
 /** @param {Answer<'/access/kinds'>} kinds @param {Page} page */
 const form = (kinds, page) =>
   h(
-    'form.device',
+    'form.new-device',
     { submit: onSubmit((values) => add(values, page)) },
     h(
       'fieldset.kinds',

@@ -1,252 +1,389 @@
-import '../charts/late.js'
-import { get, later } from '../api.js'
-import { h } from '../dom.js'
-import { age, count, name, plural, secondsSince, span } from '../format.js'
-import { linkButton } from '../parts/controls.js'
-import { dialog } from '../parts/dialog.js'
-import { tabHead } from '../parts/head.js'
-import { clientLink, probeLink } from '../parts/links.js'
+// The list of all devices: stored users, clients, those behind a gateway, and those that only a probe hears.
+import { address, get, later } from '../api.js'
+import { h, svg } from '../dom.js'
+import { count, name, plural, span } from '../format.js'
+import { openListeners } from '../parts/broker-faults.js'
+import { button, linkButton, onSubmit, select } from '../parts/controls.js'
+import { fibre, host, isOnline, shortState } from '../parts/device.js'
+import { forgetButton } from '../parts/heard.js'
+import { head } from '../parts/head.js'
+import { deviceAddress, deviceLink, probeLink } from '../parts/links.js'
+import { ask, every } from '../parts/question.js'
 import { searchField } from '../parts/search.js'
-import { state } from '../parts/state.js'
 import { column, table, tableRow } from '../parts/table.js'
-import { ago, time } from '../parts/time.js'
+import { whyAnyClient } from '../parts/why.js'
 import { view } from '../view.js'
+import { inCommon, when } from './devices-common.js'
+import { ranking, rankingNames, rankingQuery } from './devices-ranking.js'
+import { endOldSessions } from './devices-sessions.js'
 
 /** @import { Answer } from '../api.js' */
+/** @import { Content } from '../dom.js' */
+/** @import { Row } from '../parts/device.js' */
 /** @import { Page } from '../view.js' */
-/** @typedef {Answer<'/monitor/devices/late'>['latest'][number]} Device */
+/** @typedef {Answer<'/devices'>} List */
+
+const perPage = 50
+const shows = { all: 'All', attention: 'Attention', online: 'Online', offline: 'Offline' }
+const orders = {
+  problems: 'Problems first',
+  name: 'Name',
+  last_seen: 'Last seen',
+  waiting: 'Most waiting',
+  messages: 'Most messages',
+}
+
+/** Values in the addresses of earlier releases. @type {Record<string, string>} */
+const earlier = {
+  connected: 'online',
+  away: 'offline',
+  client_id: 'name',
+  newest: 'last_seen',
+  queued: 'waiting',
+}
+
+/** What removes all filters from the address. */
+const unfiltered = { match: '', show: '', state: '', parent: '', probe: '', role: '', from: '', to: '' }
+
+/** @template {string} K @param {Record<K, string>} all @param {string | null} wanted @returns {K} the first, if there is no such one */
+function oneOf(all, wanted) {
+  const keys = /** @type {K[]} */ (Object.keys(all))
+  return keys.find((it) => it === wanted || it === earlier[wanted ?? '']) ?? keys[0]
+}
+
+/** The parameters of the list. @param {URLSearchParams} at */
+function selection(at) {
+  const period = at.has('to') // without it, `from` is the first row in an address of an earlier release
+  return {
+    match: at.get('match'),
+    show: oneOf(shows, at.get('show') ?? at.get('state')),
+    sort: oneOf(orders, at.get('sort')),
+    parent: at.get('parent'),
+    probe: at.get('probe'),
+    role: at.get('role'),
+    from: period ? at.get('from') : null,
+    to: at.get('to'),
+    offset: Math.max(0, parseInt(at.get('offset') ?? (period ? '' : (at.get('from') ?? ''))) || 0),
+    limit: at.has('all') ? 1000 : perPage,
+  }
+}
+
+/** @param {URLSearchParams} at */
+const isRanking = (at) => Object.hasOwn(rankingNames, at.get('sort') ?? '')
+
+/** What leads to the first page. @param {Page} page */
+const firstPage = (page) => ({ offset: '', cursor: '', ...(!page.at.has('to') && { from: '' }) })
+
+/** @param {Page} page @param {Record<string, string>} params */
+const narrow = (page, params) => page.choose({ ...firstPage(page), ...params })
 
 export default view({
   title: 'Devices',
-  style: true,
+  style: ['devices', 'fibre'],
   needs: (at) => ({
-    late: get('/monitor/devices/late', {
-      match: at.get('match'),
-      probe: at.get('probe'),
-      limit: at.get('all') ? 1000 : 50,
-    }),
-    publishers: later(get('/publishers', { match: at.get('match'), limit: 50 })),
+    list: get('/devices', selection(at)),
+    ...(isRanking(at) && { clients: rankingQuery(selection(at), at) }),
+    stats: later(get('/stats')),
+    listeners: later(get('/listeners')),
   }),
-  draw({ late, publishers }, page) {
-    const filtered = page.at.has('match') || page.at.has('probe')
-    const clients = publishers && !page.at.has('probe') && publishing(publishers, page)
-    if (!late.devices && !filtered)
-      return [
-        tabHead('', {
-          lead: 'No probe has found a device here. Other locations report only missing ones.',
-        }),
-        first(),
-        h('div.search', { key: 'search' }, clients && searchField(page, { label: 'Search devices' })),
-        clients,
-      ]
+  draw({ list, clients, stats, listeners }, page) {
+    const filtered = Object.keys(unfiltered).some((key) => page.at.has(key))
+    const top = head('Devices', {
+      actions: page.has('broker') && [
+        page.may('operate') &&
+          stats &&
+          stats.sessions > stats.connected &&
+          button('End old sessions…', () => endOldSessions(page), { key: 'end' }),
+        page.may('admin') &&
+          button('Add a device', () => (location.hash = page.link('add')), { class: 'main', key: 'add' }),
+      ],
+    })
+    const below = page.has('broker') && [fileUsers(list, page), !list.items.length && whyAnyClient(page)]
+    if (!list.counts.all && !filtered) return [top, first(listeners, page), below]
+    if (clients) return [top, search(list, page), ranking(clients, page)]
     return [
-      tabHead(title(late.devices, late.silent), {
-        lead: late.devices > 0 && [
-          late.spread ? 'Columns count devices' : 'Each dot is a device',
-          ': the further right, the longer it has been silent.',
-        ],
-      }),
-      shared(late, page),
-      late.devices > 0 &&
-        h('m-late', {
-          ariaLabel: `${count(late.silent)} of ${plural(late.devices, 'device')} silent for longer than allowed`,
-          data: {
-            late: late.silent,
-            all: late.devices,
-            columns: late.spread,
-            dots: late.latest.map((it) => ({ name: name(it.device, 24), share: share(it, page) })),
-          },
-        }),
-      h(
-        'div.search',
-        { key: 'search' },
-        searchField(page, { label: 'Search devices' }),
-        page.at.get('probe') && [
-          h('span', 'Only those of ', h('span.name', name(page.at.get('probe') ?? ''))),
-          linkButton('Show all', () => page.choose({ probe: undefined })),
-        ],
-      ),
-      late.devices > 0 ? deviceTable(late.latest, page) : h('p.empty', 'No device has such a name.'),
-      late.devices > late.latest.length &&
-        h(
-          'p.rest.soft',
-          `${count(late.devices - late.latest.length)} more. `,
-          !page.at.get('all') && linkButton('Show up to 1,000', () => page.choose({ all: 1 })),
-        ),
-      clients,
+      top,
+      search(list, page),
+      only(list, page),
+      inCommon(list, page, (params) => narrow(page, { ...unfiltered, ...params })),
+      list.items.length
+        ? deviceTable(list, page)
+        : h(
+            'p.empty',
+            'No device matches. ',
+            linkButton('Show all', () => narrow(page, unfiltered)),
+          ),
+      pages(list, page),
+      list.incomplete && h('p.pages', name(list.incomplete, 300)),
+      below,
     ]
   },
 })
 
-/** @param {number} devices @param {number} silent */
-function title(devices, silent) {
-  if (!devices) return 'No device found'
-  if (!silent)
-    return devices === 1 ? 'The device is in contact' : `All ${count(devices)} devices are in contact`
-  return `${count(silent)} of ${plural(devices, 'device')} ${silent === 1 ? 'is' : 'are'} silent`
-}
-
-/** What the silent devices have in common, to follow "they". @type {Record<string, string>} */
-const traits = {
-  location: 'are heard at',
-  broker: 'use',
-  topic: 'publish below',
-  network: 'are in the network',
-  user: 'log in as',
-  since: 'fell silent together at',
-}
-
-/** A part of some devices. @param {number} part percent @param {number} all */
-const some = (part, all) =>
-  part === 100 ? `All ${count(all)}` : `${count(Math.round((part / 100) * all))} of ${count(all)}`
-
-/** Hints at a common cause. @param {Answer<'/monitor/devices/late'>} late @param {Page} page */
-const shared = ({ shared, silent, devices }, page) =>
-  shared?.length &&
-  h(
-    'section.shared',
-    { key: 'shared' },
-    h('h2', 'What the silent devices have in common'),
-    h(
-      'ul',
-      shared.map((it) =>
+/** @param {Answer<'/listeners'> | undefined} listeners @param {Page} page */
+const first = (listeners, page) =>
+  page.has('broker')
+    ? h('div.empty', h('p', 'No device has connected yet.'), listeners && h('p', openListeners(listeners)))
+    : h(
+        'div.empty',
+        h('p', 'No probe has found a device here. Other locations report only missing ones.'),
         h(
-          'li',
-          { key: it.kind },
-          h(
-            'span',
-            `${some(it.silent_percent, silent)} ${traits[it.kind] ?? it.kind} `,
-            it.kind === 'since' ? h('b', time(it.value, page.now)) : h('b.name', name(it.value, 100)),
-          ),
-          it.kind !== 'since' &&
-            h(
-              'small.soft',
-              it.others_percent > 0
-                ? `and ${some(it.others_percent, devices - silent)} others`
-                : 'and none of the others',
-            ),
+          'p',
+          'Probes of the kinds silence and online find devices by their topics. Add one to the file of the monitor.',
         ),
-      ),
+      )
+
+/** @param {List} list @param {Page} page */
+function search({ counts }, page) {
+  const { show, sort } = selection(page.at)
+  /** @param {keyof typeof shows} value */
+  const option = (value) =>
+    h(
+      'label',
+      { key: value },
+      h('input', {
+        type: 'radio',
+        name: 'show',
+        value,
+        checked: value === show,
+        change: () =>
+          narrow(page, {
+            show: value === 'all' ? '' : value,
+            state: '',
+            ...(value === 'attention' && isRanking(page.at) && { sort: '' }),
+          }),
+      }),
+      `${shows[value]} `,
+      h('small', count(counts[value])),
+    )
+  const { problems, name, last_seen } = orders
+  return h(
+    'form.search',
+    { role: 'search', key: 'search', submit: onSubmit() },
+    searchField(page, {
+      label: 'Search devices',
+      placeholder: !page.has('broker')
+        ? 'Name'
+        : `Name, client ID${page.may('admin') ? ', address or role' : ' or address'}`,
+      also: firstPage(page),
+    }),
+    h(
+      'fieldset.options',
+      h('legend.unseen', 'Show'),
+      /** @type {(keyof typeof shows)[]} */ (Object.keys(shows)).map(option),
+    ),
+    select(
+      page.has('broker') ? { ...orders, ...rankingNames } : { problems, name, last_seen },
+      { value: isRanking(page.at) ? page.at.get('sort') : sort, ariaLabel: 'Sort by' },
+      (order) =>
+        narrow(page, {
+          sort: order === 'problems' ? '' : order,
+          ...(order in rankingNames && show === 'attention' && { show: '' }),
+        }),
     ),
   )
-
-/** @param {Device} it */
-const missing = (it) => it.state === 'silent' || it.state === 'offline'
-
-/** Missing devices stay as they come, the most overdue first. The others would change places with each message. */
-const order = (/** @type {Device} */ a, /** @type {Device} */ b) =>
-  Number(missing(b)) - Number(missing(a)) || (missing(a) ? 0 : a.device < b.device ? -1 : 1)
-
-/** How long a device has been silent, divided by how long it may be. @param {Device} it @param {Page} page */
-function share(it, page) {
-  if (it.state === 'online') return 0
-  const since = it.state === 'offline' ? it.offline_since : it.heard
-  const long = since && it.limit ? secondsSince(since, page.now) / it.limit : Infinity
-  return missing(it) ? Math.max(1.01, long) : Math.min(1, long)
 }
 
-const columns = [
-  'Device',
-  'Last heard',
-  column('Usually every', 'number roomy'),
-  column('May be silent for', 'number roomy'),
-  column('Probe', 'roomy'),
-  column('Topic', 'roomy'),
+/** The filters that a link has set. @param {List} list @param {Page} page */
+function only({ items }, page) {
+  const { parent, probe, role, from, to } = selection(page.at)
+  /** @param {string} text */
+  const named = (text) => h('b.name', name(text, 60))
+  const timed = from && to && Date.parse(from) && Date.parse(to)
+  const all = [
+    parent && [' below ', named(items[0]?.parent_name ?? parent)],
+    probe && [' of the probe ', named(probe)],
+    role && [' with the role ', named(role)],
+    timed && [' that went offline ', when({ from, to }, page)],
+  ].filter(Boolean)
+  return (
+    all.length > 0 &&
+    h(
+      'p.only',
+      { key: 'only' },
+      'Only those',
+      all,
+      '. ',
+      linkButton('Show all', () => narrow(page, unfiltered)),
+    )
+  )
+}
+
+/**
+ * The same rows with their values and their day, by their ids. The broker reads its history for them, so the page asks
+ * seldom if there are many.
+ *
+ * @param {List} list
+ * @param {Page} page
+ */
+function withValues({ items, total }, page) {
+  const basis =
+    total <= perPage
+      ? JSON.stringify([every(10, page), items.map((it) => [it.id, it.state, Boolean(it.messages)])])
+      : every(30, page)
+  const path = address('/devices', { ...selection(page.at), limit: perPage, values: true })
+  /** @type {Row[]} */
+  const rows = ask(page, path, basis, 'values').answer?.items ?? []
+  return new Map(rows.map((it) => [it.id, it]))
+}
+
+/** @param {List} list @param {Page} page */
+function deviceTable(list, page) {
+  if (!page.has('broker')) {
+    const columns = [
+      'Device',
+      'State',
+      'Topic',
+      column('Usually every', 'number'),
+      column('May be silent for', 'number'),
+    ]
+    return table('listing heard', columns, list.items, (it) => row(it, page, heardCells(it, page)))
+  }
+  const values = withValues(list, page)
+  const days = [...values.values()].some((it) => it.day)
+  const messages = selection(page.at).sort === 'messages'
+  const columns = [
+    'Device',
+    'State',
+    'Latest',
+    days && column('Last 24 hours', 'day'),
+    column(messages ? 'Messages' : 'Waiting', 'number'),
+  ]
+  return table('listing', columns, list.items, (it) => {
+    const more = values.get(it.id)
+    const number = messages ? it.messages : it.waiting
+    const cells = [
+      h('td.latest', { class: isOnline(it) ? '' : 'soft' }, latest(it, more, page)),
+      days && h('td.day', more?.day && fibre(more.day, it.attention === 'alert')),
+      h('td.number', number ? count(number) : ''),
+    ]
+    return [
+      row(it, page, cells),
+      it.parent && it.more ? rest(it.parent, it.more, cells.filter(Boolean).length + 2, page) : null,
+    ]
+  })
+}
+
+/** @param {Row} it @param {Page} page @param {Content} cells */
+function row(it, page, cells) {
+  const { match, show, parent, probe, role, to } = selection(page.at)
+  const nested = it.parent && show === 'all' && !(match || parent || probe || role || to)
+  return tableRow(
+    { key: it.id, class: nested ? 'child' : '' },
+    [
+      deviceLink(page, it),
+      it.bell && page.has('broker') && bell,
+      ' ',
+      h('small.soft.name', about(it, Boolean(nested), page)),
+    ],
+    h(
+      'td.how',
+      shortState(it, page.now),
+      it.type === 'heard' && [' ', forgetButton({ ...it, device: it.name }, page)],
+    ),
+    cells,
+  )
+}
+
+const bell = svg(
+  'svg',
+  { viewBox: '0 0 16 16', class: 'shape bell', role: 'img', ariaLabel: 'Alert is on' },
+  svg('path', { d: 'M2.5 12h11L12 9.5V6a4 4 0 0 0-8 0v3.5zM6.5 14.5h3' }),
+)
+
+/** What it is, in a few words. @param {Row} it @param {boolean} nested @param {Page} page */
+function about(it, nested, page) {
+  if (it.group) return `shared by ${plural(it.children ?? 0, 'client')}`
+  if (it.children) return [it.kind_title, plural(it.children, 'device')].filter(Boolean).join(', ')
+  if (it.parent_name) return nested ? '' : name(it.parent_name, 40)
+  if (it.type === 'heard') return it.probe && ['heard by ', probeLink(page, it.probe, 40)]
+  return name(it.kind_title ?? it.role ?? (it.user !== it.name && it.user ? it.user : host(it.address)), 40)
+}
+
+/** @param {Row} it @param {Row | undefined} more the same with its values @param {Page} page */
+function latest(it, more, page) {
+  if (it.attention && it.problem && isOnline(it)) return h('span.name.warn', name(it.problem.text, 200))
+  if (it.type === 'heard' && !more?.latest) return topicLink(it, page)
+  if (!more || it.group) return ''
+  // Without a history, the messages of earlier connections are not known.
+  const none =
+    it.state === 'never' || (!it.messages && (more.day ? it.state !== 'offline' : it.state === 'refused'))
+  if (!more.latest) return none && h('span.soft', 'No message yet')
+  return more.latest.map((value, i) => [
+    i > 0 && ' · ',
+    h('span.soft.name', name(value.name, 40)),
+    ' ',
+    h('span.name', name(value.value ?? '', 40)),
+  ])
+}
+
+/** @param {Row} it @param {Page} page */
+const topicLink = ({ topic }, page) =>
+  topic &&
+  (page.has('broker')
+    ? h('a.name.mono', { href: page.link('topics', { topic }) }, name(topic, 60))
+    : h('span.name.mono', name(topic, 60)))
+
+/** @param {Row} it @param {Page} page */
+const heardCells = (it, page) => [
+  h('td.latest', topicLink(it, page)),
+  h('td.number', it.usual_period ? span(it.usual_period) : ''),
+  h('td.number', it.limit ? span(it.limit) : ''),
 ]
 
-/** @param {Device[]} all @param {Page} page */
-const deviceTable = (all, page) =>
-  table('devices', columns, all.toSorted(order), (it) =>
-    tableRow(
-      { key: JSON.stringify([it.probe, it.location, it.device]), class: missing(it) ? 'failing' : '' },
-      h(missing(it) ? 'b.name' : 'span.name', name(it.device, 60)),
-      h(
-        'td',
-        heard(it, page),
-        // A device without a topic is known only to an agent.
-        missing(it) && it.topic && page.may('operate') && [' ', linkButton('Forget', () => forget(it, page))],
-      ),
-      h('td.number.roomy', it.usual_period ? span(it.usual_period) : ''),
-      h('td.number.roomy', it.limit ? span(it.limit) : ''),
-      h('td.roomy', probeLink(page, it.probe, 60)),
-      h(
-        'td.roomy',
-        it.topic && h('a.name.mono', { href: page.link('topics', { topic: it.topic }) }, name(it.topic, 60)),
-      ),
-    ),
+/** @param {string} parent @param {number} more @param {number} colSpan @param {Page} page */
+const rest = (parent, more, colSpan, page) =>
+  h(
+    'tr.child',
+    { key: `more ${parent}` },
+    h('td.more', { colSpan }, h('a', { href: page.link('devices', { parent }) }, `Show ${count(more)} more`)),
   )
 
-/** @param {Device} it @param {Page} page */
-const forget = (it, page) =>
-  dialog({
-    title: `Forget ${name(it.device, 60)}?`,
-    action: 'Forget',
-    content: () => h('p', 'The probe no longer reports this device. It counts again if it returns.'),
-    async run() {
-      const query = new URLSearchParams({ device: it.device })
-      const done = await page.act(
-        'DELETE',
-        `/monitor/probes/${encodeURIComponent(it.probe)}/devices?${query}`,
-      )
-      if (done) page.say('The device is forgotten.')
-      return done !== undefined
-    },
-  })
-
-/** @param {Device} it @param {Page} page */
-function heard(it, page) {
-  const since = it.state === 'offline' ? it.offline_since : it.heard
-  const long = since && age(since, page.now)
-  if (it.state === 'online') return state('ok', 'online')
-  if (it.state === 'heard') return long ? state('ok', `${long} ago`) : state('silent', 'not heard yet')
-  if (!since) return state('failing', it.state === 'offline' ? 'offline' : 'never heard')
-  return [
-    state('failing', it.state === 'offline' ? `offline for ${long}` : `${long} ago`),
-    h('small.soft', 'since ', time(since, page.now)),
-  ]
+/** @param {List} list @param {Page} page */
+function pages({ offset, total }, page) {
+  const { limit } = selection(page.at)
+  if (!offset && total <= limit) return null
+  /** @param {string} text @param {number} to @param {boolean} possible */
+  const turn = (text, to, possible) =>
+    button(text, () => page.choose({ ...firstPage(page), offset: to || '' }), {
+      disabled: !possible,
+    })
+  return h(
+    'p.pages',
+    { key: 'pages' },
+    offset < total &&
+      h('span', `${count(offset + 1)} to ${count(Math.min(total, offset + limit))} of ${count(total)}`),
+    turn('Previous', Math.max(0, Math.min(offset, total) - limit), offset > 0),
+    turn('Next', offset + limit, offset + limit < total),
+  )
 }
 
-/** What the broker itself sees, without a probe. @param {Answer<'/publishers'>} all @param {Page} page */
-const publishing = (all, page) =>
-  h(
-    'section.publishers',
-    { key: 'publishers' },
-    h('h2', 'Clients that publish'),
+/** A user of the password file or of the access rules is no device, but its clients are. @param {List} list @param {Page} page */
+function fileUsers({ counts }, page) {
+  if (!page.may('admin') || counts.all > 1000) return null // a search finds them
+  const path = address('/access/users', { match: page.at.get('match'), limit: 100 })
+  /** @type {Answer<'/access/users'> | undefined} */
+  const answer = ask(page, path, every(60, page), 'users').answer
+  const users = answer?.items?.filter((it) => !it.stored) ?? []
+  return (
+    users.length > 0 &&
     h(
-      'p.soft',
-      all.sampled > 1
-        ? 'There are too many messages to follow each client.'
-        : [
-            'Those that have published repeatedly since ',
-            time(all.collected_since, page.now),
-            '. They are followed only while this view is open.',
-          ],
-    ),
-    all.items.length > 0 &&
-      table('', ['Client', 'Last heard', column('Usually every', 'number')], all.items, (it) =>
-        tableRow(
-          { key: it.client_id },
-          clientLink(page, it.client_id),
+      'section.from-files',
+      { key: 'files' },
+      h('h2', 'Users from files'),
+      h(
+        'ul',
+        users.map((it) =>
           h(
-            'td',
-            it.silent ? state('warning', `silent for ${age(it.heard, page.now)}`) : ago(it.heard, page.now),
+            'li',
+            { key: it.name },
+            h('a.name', { href: deviceAddress(page, `user:${it.name}`) }, name(it.name, 64)),
+            ' ',
+            h('small.soft.name', name(it.roles?.join(', ') ?? '', 200)),
           ),
-          h('td.number', it.usual_period <= 1 ? '1 s or less' : span(it.usual_period)),
         ),
       ),
-    all.next && h('p.rest.soft', 'There are more. Search to find them.'),
+      answer?.next && h('p.soft', 'Search for others.'),
+    )
   )
-
-/** What to do when nothing is watched. */
-const first = () =>
-  h(
-    'div.empty',
-    h(
-      'p',
-      'Probes of the kinds silence and online watch devices: whether each sends something in time, and what its state message says. Add one to the file of the monitor:',
-    ),
-    h(
-      'pre',
-      'probes:\n  - name: sensors\n    kind: silence\n    target: mqtt://localhost:1883\n    subscribe: sensors/+/state\n    silent: 10m',
-    ),
-  )
+}

@@ -2,10 +2,9 @@
 import '../charts/late.js'
 import { get, later } from '../api.js'
 import { h } from '../dom.js'
-import { age, count, name, plural, secondsSince, span } from '../format.js'
+import { count, name, plural, secondsSince, span } from '../format.js'
 import { linkButton } from '../parts/controls.js'
-import { dialog } from '../parts/dialog.js'
-import { state } from '../parts/state.js'
+import { forgetButton, lastHeard, missing } from '../parts/heard.js'
 import { column, table, tableRow } from '../parts/table.js'
 import { time } from '../parts/time.js'
 
@@ -103,9 +102,6 @@ const shared = ({ shared, silent, devices }, page) =>
     ),
   )
 
-/** @param {Device} it */
-const missing = (it) => it.state === 'silent' || it.state === 'offline'
-
 /** Missing devices stay as they come, the most overdue first. The others would change places with each message. */
 const order = (/** @type {Device} */ a, /** @type {Device} */ b) =>
   Number(missing(b)) - Number(missing(a)) || (missing(a) ? 0 : a.device < b.device ? -1 : 1)
@@ -132,12 +128,7 @@ const deviceTable = (all, page) =>
     tableRow(
       { key: JSON.stringify([it.probe, it.location, it.device]), class: missing(it) ? 'failing' : '' },
       h(missing(it) ? 'b.name' : 'span.name', name(it.device, 60)),
-      h(
-        'td',
-        heard(it, page),
-        // A device without a topic is known only to an agent.
-        missing(it) && it.topic && page.may('operate') && [' ', linkButton('Forget', () => forget(it, page))],
-      ),
+      h('td', lastHeard(it, page), ' ', forgetButton(it, page)),
       h('td.number.roomy', it.usual_period ? span(it.usual_period) : ''),
       h('td.number.roomy', it.limit ? span(it.limit) : ''),
       h(
@@ -146,33 +137,3 @@ const deviceTable = (all, page) =>
       ),
     ),
   )
-
-/** @param {Device} it @param {Page} page */
-const forget = (it, page) =>
-  dialog({
-    title: `Forget ${name(it.device, 60)}?`,
-    action: 'Forget',
-    content: () => h('p', 'The probe no longer reports this device. It counts again if it returns.'),
-    async run() {
-      const query = new URLSearchParams({ device: it.device })
-      const done = await page.act(
-        'DELETE',
-        `/monitor/probes/${encodeURIComponent(it.probe)}/devices?${query}`,
-      )
-      if (done) page.say('The device is forgotten.')
-      return done !== undefined
-    },
-  })
-
-/** @param {Device} it @param {Page} page */
-function heard(it, page) {
-  const since = it.state === 'offline' ? it.offline_since : it.heard
-  const long = since && age(since, page.now)
-  if (it.state === 'online') return state('ok', 'Online')
-  if (it.state === 'heard') return long ? state('ok', `${long} ago`) : state('silent', 'Not heard yet')
-  if (!since) return state('failing', it.state === 'offline' ? 'Offline' : 'Never heard')
-  return [
-    state('failing', it.state === 'offline' ? `Offline for ${long}` : `${long} ago`),
-    h('small.soft', 'since ', time(since, page.now)),
-  ]
-}

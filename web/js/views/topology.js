@@ -93,7 +93,7 @@ function target(column, row, page) {
   if (row.members === 1 && row.name)
     return column === 'topics'
       ? { href: page.link('topics', { topic: row.name }), title: 'Show the topic' }
-      : { href: page.link('client', { id: row.name }), title: 'Show the device' }
+      : { href: page.link('device', { name: `client:${row.name}` }), title: 'Show the device' }
   // What the others are depends on what is shown.
   if (!row.name && page.at.get('open')) return undefined
   return {

@@ -5,6 +5,7 @@ import { stepFor, ticks, times } from '../../js/charts/scale.js'
 import { parts } from '../../js/charts/canvas.js'
 import { pile } from '../../js/charts/series.js'
 import { describe, endOf, rowsOf } from '../../js/charts/waterfall.js'
+import { runs } from '../../js/charts/trace.js'
 import { equal } from './equal.js'
 
 const hour = 3600e3
@@ -20,6 +21,19 @@ const silent = {
 }
 
 export default {
+  'the line of a value does not cross a gap'() {
+    const points = [1, 2, 5, 6, 9].map((at) => [at, 0])
+    const cut = runs(points, [
+      { from: 2, to: 4 },
+      { from: 7, to: 8 },
+      { from: 8.2, to: 8.5 },
+    ])
+    equal(
+      cut.map((run) => run.map(([at]) => at)),
+      [[1, 2], [5, 6], [9]],
+    )
+  },
+
   'a scale has round numbers'() {
     equal(ticks(100, 4), [50])
     equal(ticks(108, 4), [50, 100])

@@ -1,0 +1,64 @@
+import { tintedLine } from './canvas.js'
+import { Pointed } from './pointed.js'
+
+/** @import { Surface } from './canvas.js' */
+/** @typedef {{ from: number, to: number }} Gap */
+
+/**
+ * One value of a device over time, without a scale: a line for a number, and a mark for each change of a text. Several of
+ * them stand below each other, and share their axis and their cursor.
+ *
+ * @typedef {object} TraceData
+ * @property {number} from
+ * @property {number} to
+ * @property {number[][]} points time and value
+ * @property {number} low
+ * @property {number} high
+ * @property {number[]} [changes] times; it is a text if they are set
+ * @property {Gap[]} gaps in order
+ * @property {number} [cursor]
+ * @property {(at: number | undefined) => void} read
+ *
+ * @extends {Pointed<TraceData>}
+ */
+class Trace extends Pointed {
+  /** @param {TraceData} data @param {Surface} surface */
+  draw({ from, to, points, low, high, changes, gaps, cursor }, surface) {
+    const { pen, width, height, color } = surface
+    const x = (/** @type {number} */ at) => ((at - from) / (to - from)) * (width - 3)
+    const y = (/** @type {number} */ value) =>
+      3 + (high > low ? (high - value) / (high - low) : 0.5) * (height - 8)
+    for (const run of runs(points, gaps)) {
+      const line = run.map(([at, value]) => [x(at), y(value)])
+      tintedLine(surface, 'data', line)
+      const [left, top] = line[line.length - 1]
+      if (left - line[0][0] < 3) pen.fillRect(left - 1.5, top - 1.5, 3, 3) // too short to be seen as a line
+    }
+    if (changes) {
+      pen.fillStyle = color('line')
+      pen.fillRect(0, Math.round(height / 2), width, 1)
+      for (const gap of gaps) pen.clearRect(x(gap.from), 0, x(gap.to) - x(gap.from), height)
+      pen.fillStyle = color('data')
+      for (const at of changes) pen.fillRect(x(at), height / 2 - 7, 1.5, 14)
+    }
+    if (cursor === undefined) return
+    pen.fillStyle = color('ink')
+    pen.fillRect(Math.round(x(cursor)), 0, 1, height)
+  }
+}
+
+/** Cuts points where a gap lies between two of them. @param {number[][]} points @param {Gap[]} gaps in order */
+export function runs(points, gaps) {
+  /** @type {number[][][]} */
+  const all = []
+  let passed = 0 // gaps that begin before the point
+  for (const point of points) {
+    const before = passed
+    while (passed < gaps.length && gaps[passed].from < point[0]) passed++
+    if (passed > before || !all.length) all.push([])
+    all[all.length - 1].push(point)
+  }
+  return all
+}
+
+customElements.define('m-trace', Trace)

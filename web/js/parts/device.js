@@ -1,0 +1,92 @@
+// A device in words and shapes, as its row and its page show it.
+import { h, svg } from '../dom.js'
+import { age, count, percent } from '../format.js'
+import { state } from './state.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { State } from './state.js' */
+/** @typedef {Answer<'/devices'>['items'][number]} Row */
+/** @typedef {Partial<Row> & { state: string }} Condition what decides the words for its state */
+/** @typedef {NonNullable<Row['day']>} Line */
+
+/** @type {Record<string, string>} */
+const words = {
+  online: 'Online',
+  offline: 'Offline',
+  heard: 'Heard',
+  silent: 'Silent',
+  refused: 'Cannot connect',
+  never: 'Never online',
+  unknown: 'Unknown',
+  disabled: 'Disabled',
+}
+
+/** @param {Condition} it */
+export const isOnline = (it) => it.state === 'online' || it.state === 'heard'
+
+/** Offline is grey unless an alert was asked for, because many devices sleep. @param {Condition} it @returns {State} */
+function shapeOf(it) {
+  if (it.attention) return it.attention === 'alert' ? 'failing' : 'warning'
+  if (it.state === 'disabled') return 'maintenance'
+  return isOnline(it) ? 'ok' : 'offline'
+}
+
+/** @param {Condition} it */
+const wordOf = (it) =>
+  it.group
+    ? `${count(it.children_online ?? 0)} of ${count(it.children ?? 0)} online`
+    : (words[it.state] ?? it.state)
+
+/** How long the state has lasted, if that says something. @param {Condition} it @param {Date} now */
+function lasts(it, now) {
+  if (!it.since || it.group || it.state === 'never' || it.state === 'disabled') return ''
+  return it.state === 'heard' ? `${age(it.since, now)} ago` : age(it.since, now)
+}
+
+/** The state in a row: "Offline", and "42 min" beside it. @param {Condition} it @param {Date} now */
+export const shortState = (it, now) => [state(shapeOf(it), wordOf(it)), ' ', h('span.soft', lasts(it, now))]
+
+/** "Offline for 42 min". @param {Condition} it @param {Date} now */
+export function longState(it, now) {
+  const time = it.state === 'refused' ? '' : lasts(it, now)
+  return state(shapeOf(it), [wordOf(it), time].filter(Boolean).join(it.state === 'heard' ? ' ' : ' for '))
+}
+
+/** An address without its port, which says nothing. @param {string} [address] */
+export const host = (address = '') => address.replace(/:\d+$/, '').replace(/^\[(.*)\]$/, '$1')
+
+/** @param {Line} line */
+export const gapsOf = (line) =>
+  (line.gaps ?? []).map((it) => ({ ...it, from: Date.parse(it.from), to: Date.parse(it.to) }))
+
+/**
+ * Connections over time, as a nerve fibre: a sheath while online, the bare line while offline, and a tall mark where a
+ * connection broke. The line is dotted where the history does not reach.
+ *
+ * @param {Line} line
+ * @param {boolean} alert whether the last gap has caused one
+ */
+export function fibre(line, alert) {
+  const [from, to] = [Date.parse(line.from), Date.parse(line.to)]
+  /** @param {number} at */
+  const x = (at) => `${(100 * Math.min(1, Math.max(0, (at - from) / (to - from)))).toFixed(2)}%`
+  /** @param {string} kind @param {number} begin @param {number} end */
+  const piece = (kind, begin, end) =>
+    svg('line', { class: kind, x1: x(begin), x2: x(end), y1: '50%', y2: '50%' })
+  const gaps = gapsOf(line)
+  const begins = [from, ...gaps.map((it) => it.to)]
+  const ends = [...gaps.map((it) => it.from), to]
+  const shortest = (to - from) / 250 // a brief connection must be visible
+  return svg(
+    'svg',
+    { class: 'fibre', role: 'img', ariaLabel: `Time online: ${percent(line.online_percent ?? 0)}` },
+    gaps.map((it) => piece(it.unknown ? 'unknown' : 'offline', it.from, it.to)),
+    begins.map(
+      (begin, i) => begin < ends[i] && piece('online', Math.min(begin, ends[i] - shortest), ends[i]),
+    ),
+    gaps.map((it, i) => {
+      const kind = alert && i === gaps.length - 1 && it.to >= to ? 'alert' : it.broken && 'broken'
+      return kind && svg('line', { class: kind, x1: x(it.from), x2: x(it.from), y1: 0, y2: '100%' })
+    }),
+  )
+}

@@ -1,0 +1,54 @@
+// A device as a probe hears it.
+import { address } from '../api.js'
+import { h } from '../dom.js'
+import { age, name } from '../format.js'
+import { change } from './access.js'
+import { linkButton } from './controls.js'
+import { dialog } from './dialog.js'
+import { state } from './state.js'
+import { time } from './time.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/monitor/devices/late'>['latest'][number]} Heard */
+
+/** @param {{ state: string }} it */
+export const missing = (it) => it.state === 'silent' || it.state === 'offline'
+
+/** @param {Heard} it @param {Page} page */
+export function lastHeard(it, page) {
+  const since = it.state === 'offline' ? it.offline_since : it.heard
+  const long = since && age(since, page.now)
+  if (it.state === 'online') return state('ok', 'Online')
+  if (it.state === 'heard') return long ? state('ok', `${long} ago`) : state('silent', 'Not heard yet')
+  if (!since) return state('failing', it.state === 'offline' ? 'Offline' : 'Never heard')
+  return [
+    state('failing', it.state === 'offline' ? `Offline for ${long}` : `${long} ago`),
+    h('small.soft', ' since ', time(since, page.now)),
+  ]
+}
+
+/**
+ * A button that makes a probe forget a missing device. One without a topic is known only to an agent.
+ *
+ * @param {{ device: string, state: string, probe?: string, topic?: string }} it
+ * @param {Page} page
+ */
+export const forgetButton = ({ device, state, probe, topic }, page) =>
+  missing({ state }) &&
+  topic &&
+  page.may('operate') &&
+  linkButton('Forget', () =>
+    dialog({
+      title: `Forget ${name(device, 60)}?`,
+      action: 'Forget',
+      content: () => h('p', 'The probe no longer reports this device. It counts again if it returns.'),
+      run: () =>
+        change(
+          page,
+          'The device is forgotten.',
+          'DELETE',
+          address('/monitor/probes/{probe}/devices', { probe, device }),
+        ),
+    }),
+  )

@@ -1,0 +1,122 @@
+// Adds many devices from a list, as `myelin ctl access import` does. It says first what would change.
+import { explain, send } from '../api.js'
+import { h } from '../dom.js'
+import { count, name, plural } from '../format.js'
+import { button, field, onSubmit } from '../parts/controls.js'
+import { save } from '../parts/download.js'
+
+/** @import { Problem } from '../api.js' */
+/** @import { Page } from '../view.js' */
+
+/**
+ * @typedef {object} Result
+ * @property {boolean} stored
+ * @property {number} added
+ * @property {number} changed
+ * @property {number} unchanged
+ * @property {{ user: string, password: string }[]} passwords
+ * @property {string[]} [left_out]
+ * @property {string[]} [reopened]
+ * @property {string[]} [warnings]
+ */
+
+/** @param {Page} page */
+export function importList(page) {
+  /** @type {{ file?: string, result?: Result, fault?: string }} */
+  const { file, result, fault } = page.memory.list ?? {}
+  if (result?.stored)
+    return h(
+      'div.new-device',
+      summary(result),
+      passwords(result),
+      h('a', { href: page.link('devices') }, 'Show the devices'),
+    )
+  const running = file !== undefined && !result && !fault
+  return h(
+    'form.new-device',
+    {
+      key: 'list',
+      submit: onSubmit((form) => check(form, page)),
+      input: () => page.remember({ list: undefined }),
+    },
+    h(
+      'p.soft',
+      'The list is CSV with titles in its first row, a password file, or an export. Devices without a password get one.',
+    ),
+    field('A file', h('input', { type: 'file', name: 'file' })),
+    field(
+      'Or its text',
+      h('textarea.mono', {
+        name: 'text',
+        rows: 6,
+        spellcheck: false,
+        placeholder: 'user,kind\nkitchen-lamp,tasmota\ngreenhouse,esphome',
+        ariaInvalid: fault ? 'true' : undefined,
+      }),
+    ),
+    fault &&
+      h(
+        'p.fail.name.lines',
+        { role: 'alert' },
+        fault.split('\n').map((line) => `${name(line, 500)}\n`),
+      ),
+    result && file !== undefined
+      ? [summary(result), button('Import', () => run(file, false, page), { class: 'main', key: 'go' })]
+      : h('button.main', { key: 'go', type: 'submit', disabled: running }, 'Check'),
+  )
+}
+
+/** @param {FormData} form @param {Page} page */
+async function check(form, page) {
+  const chosen = form.get('file')
+  const text = chosen instanceof File && chosen.name ? await chosen.text() : String(form.get('text'))
+  await run(text, true, page)
+}
+
+/** @param {string} file @param {boolean} dry @param {Page} page */
+async function run(file, dry, page) {
+  const own = { file }
+  page.remember({ list: own })
+  const outcome = await send('POST', '/access/import', { file, dry_run: dry }).then(
+    (result) => ({ result }),
+    (/** @type {Problem} */ problem) => ({ fault: explain(problem) }),
+  )
+  // New passwords must be shown, also if the form has changed meanwhile.
+  if (!dry || page.memory.list === own) page.remember({ list: { file, ...outcome } })
+}
+
+/** @param {Result} it */
+const summary = ({ stored, added, changed, unchanged, left_out: left = [], reopened = [], warnings = [] }) =>
+  h(
+    'div',
+    { role: 'status' },
+    h(
+      'p',
+      h(
+        'b',
+        `${stored ? 'Imported' : 'This would import'} ${plural(added, 'new user or role', 'new users and roles')}.`,
+      ),
+      ` Changed: ${count(changed)}. Unchanged: ${count(unchanged)}.`,
+    ),
+    left.length > 0 && h('p.name', `Left out, because they were removed: ${name(left.join(', '), 1000)}`),
+    reopened.length > 0 &&
+      h(
+        'p.name.warn',
+        `The list undoes a disabled user or a revoked login: ${name(reopened.join(', '), 1000)}`,
+      ),
+    warnings.map((text) => h('p.name.warn', name(text, 500))),
+  )
+
+/** @param {Result} it */
+function passwords({ passwords: all }) {
+  /** @param {string} text */
+  const cell = (text) => (/[",\n]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text)
+  const csv = () =>
+    new Blob(['user,password\n', ...all.map((it) => `${cell(it.user)},${cell(it.password)}\n`)])
+  return (
+    all.length > 0 && [
+      h('p', `Save the ${plural(all.length, 'new password')} now. Myelin does not show them again.`),
+      button('Download the passwords', () => save(csv(), 'myelin-passwords.csv'), { class: 'main' }),
+    ]
+  )
+}

@@ -1,0 +1,191 @@
+// What can be done with a device: with its client, and with its stored user.
+import { address } from '../api.js'
+import { h } from '../dom.js'
+import { bytes, name, plural } from '../format.js'
+import { change, remove } from '../parts/access.js'
+import { button, checkbox, field } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
+import { menu } from '../parts/menu.js'
+import { publish } from '../parts/publish.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @import { Device, User } from './device.js' */
+
+/**
+ * @param {object} it
+ * @param {Device} [it.device]
+ * @param {{ client_id: string, connected?: boolean }} [it.client] if it is connected or has a session
+ * @param {string} [it.id] its client ID, also otherwise
+ * @param {User} [it.user]
+ * @param {Page} page
+ */
+export function actions({ device, client, id, user }, page) {
+  const operate = page.may('operate')
+  const watched = device?.type === 'user' ? { user: device.name } : id !== undefined && { client: id }
+  return [
+    operate &&
+      device &&
+      button('Send a message…', () => publish(page, commandTopic(device)), { key: 'send' }),
+    menu('More', [
+      device && id !== undefined && ['Connection details', () => page.choose({ details: 1 })],
+      page.may('admin') &&
+        watched && ['Watch its packets', () => (location.hash = page.link('wire', watched))],
+      operate && client?.connected && ['Disconnect', () => disconnect(client.client_id, page)],
+      operate && client && ['End its session…', () => end(client.client_id, page)],
+      ...(user?.stored ? ofUser(user, page) : []),
+    ]),
+  ]
+}
+
+/** A topic on which the device listens, or the beginning of one. @param {Device} it */
+function commandTopic(it) {
+  if (it.type === 'zigbee') return `${it.topic}/set`
+  const filter = it.subscriptions[0]?.filter ?? it.settings?.subscribe?.[0] ?? `${it.name}/`
+  return filter.replace(/^\$share\/[^/]+\//, '').replace(/[+#].*/s, '')
+}
+
+/** @param {string} id @param {Page} page */
+const disconnect = (id, page) =>
+  change(
+    page,
+    'Disconnected. It may connect again.',
+    'POST',
+    address('/clients/{client_id}/disconnect', { client_id: id }),
+    {},
+  )
+
+/** @param {string} id @param {Page} page */
+async function end(id, page) {
+  /** @type {Answer<'/clients/{client_id}'> | undefined} */
+  const it = await page.act('GET', address('/clients/{client_id}', { client_id: id }))
+  if (!it) return
+  const held = it.queued + it.inflight
+  dialog({
+    title: 'End this session?',
+    action: 'End session',
+    danger: true,
+    content: () => [
+      h('p.name.mono', name(id)),
+      h(
+        'p',
+        'This deletes ',
+        h(
+          'b',
+          held > 0
+            ? `${plural(held, 'message')} (${bytes(it.bytes)}) that it has not received`
+            : 'no messages',
+        ),
+        ', and ',
+        h('b', plural(it.subscriptions, 'subscription')),
+        '. You cannot undo this.',
+      ),
+      it.connected && h('p', 'The client is disconnected. If it connects again, it begins a new session.'),
+    ],
+    async run() {
+      const path = address('/sessions/{client_id}', { client_id: id, disconnect: it.connected })
+      const done = await change(page, 'The session has ended.', 'DELETE', path)
+      if (done) location.hash = page.link('devices')
+      return done
+    },
+  })
+}
+
+/** @param {User} it @param {string} [operation] */
+const pathOf = (it, operation = '') => address(`/access/users/{user}${operation}`, { user: it.name })
+
+/** @param {User} it */
+export const attributesOf = (it) =>
+  Object.entries(it.attributes ?? {}).map(([key, value]) => `${key}=${value}`)
+
+/** @param {User} it @param {Page} page @returns {[string, () => unknown][]} */
+const ofUser = (it, page) => [
+  ['Roles…', () => editRoles(it, page)],
+  ['New password…', () => renewPassword(it, page)],
+  it.disabled
+    ? ['Enable', () => change(page, `${name(it.name)} may connect again.`, 'POST', pathOf(it, '/enable'))]
+    : ['Disable…', () => disable(it, page)],
+  [
+    'Remove…',
+    () =>
+      remove(page, {
+        what: `the user ${name(it.name)}`,
+        effect: 'Its connections end, and its sessions and waiting messages are deleted.',
+        path: pathOf(it),
+        then: () => (location.hash = page.link('devices')),
+      }),
+  ],
+]
+
+/** @param {User} it @param {Page} page */
+const disable = (it, page) =>
+  dialog({
+    title: `Disable ${name(it.name)}?`,
+    action: 'Disable',
+    content: () =>
+      h('p', 'Its connections end, and it cannot connect until you enable it. Its sessions stay.'),
+    run: () => change(page, `${name(it.name)} is disabled.`, 'POST', pathOf(it, '/disable')),
+  })
+
+/** @param {User} it @param {Page} page */
+export const renewPassword = (it, page) =>
+  dialog({
+    title: `New password for ${name(it.name)}`,
+    action: 'Create it',
+    content: () => [
+      h('p', 'The old password works until the device first uses the new one.'),
+      checkbox('Revoke the old password now, and end its connections', { name: 'revoke' }),
+    ],
+    async run(form) {
+      const answer = await page.act('POST', pathOf(it, '/password'), { revoke: form.has('revoke') })
+      if (!answer) return false
+      page.remember({ renewed: { ...answer, user: it.name } })
+      setTimeout(() => scrollTo(0, 0)) // after the dialog has returned the focus
+      return true
+    },
+  })
+
+/** @param {User} it @param {Page} page */
+export const editRoles = (it, page) =>
+  dialog({
+    title: `Roles of ${name(it.name)}`,
+    action: 'Save',
+    content: () => [
+      field(
+        'Roles',
+        h('input', {
+          name: 'roles',
+          value: it.roles?.join(', ') ?? '',
+          autocomplete: 'off',
+          spellcheck: false,
+        }),
+      ),
+      h('p.soft', 'Separate them by commas. Their rules are checked in this order.'),
+      field(
+        'Attributes',
+        h('textarea.mono', {
+          name: 'attributes',
+          value: attributesOf(it).join('\n'),
+          placeholder: 'site=oslo',
+          spellcheck: false,
+        }),
+      ),
+      h('p.soft', 'One in each line. A rule can use them in its topics, as in sites/%{site}/#.'),
+    ],
+    run(form) {
+      /** @param {string} key @param {RegExp} separator */
+      const items = (key, separator) =>
+        String(form.get(key))
+          .split(separator)
+          .map((text) => text.trim())
+          .filter(Boolean)
+      // An attribute without a value is removed, unless a later one sets it again.
+      const removed = Object.keys(it.attributes ?? {}).map((key) => `${key}=`)
+      const body = {
+        role: items('roles', /,/),
+        attribute: [...removed, ...items('attributes', /\n/)],
+        version: it.version,
+      }
+      return change(page, 'Saved.', 'POST', pathOf(it), body)
+    },
+  })

@@ -1,0 +1,161 @@
+// The messages and the connections of a device, the newest first.
+import { address, explain } from '../api.js'
+import { h, svg } from '../dom.js'
+import { bytes, name, plural, span } from '../format.js'
+import { field, linkButton, select } from '../parts/controls.js'
+import { host } from '../parts/device.js'
+import { dialog } from '../parts/dialog.js'
+import { download } from '../parts/download.js'
+import { options } from '../parts/head.js'
+import { ask, every } from '../parts/question.js'
+import { shape } from '../parts/state.js'
+import { time } from '../parts/time.js'
+import { block } from './device-block.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @import { Device } from './device.js' */
+/** @typedef {Answer<'/devices/{device}/activity'>} Activity */
+/** @typedef {Activity['items'][number]} Entry */
+
+const kinds = ['All', 'Messages', 'Connections']
+const few = 10
+const most = 200 // entries on the page
+
+/** @param {Device} it @param {Page} page */
+export function activity(it, page) {
+  const kind = kinds.find((one) => one.toLowerCase() === page.at.get('activity')) ?? 'All'
+  const list = address('/devices/{device}/activity', { device: it.id, show: kind.toLowerCase() })
+  if (page.memory.listed?.list !== list) page.memory.listed = { list, limit: few, cursor: '' }
+  /** @type {{ limit: number, cursor: string, last?: Activity }} the last answer stays while a longer one is on its way */
+  const listed = page.memory.listed
+  const path = `${list}&${new URLSearchParams({ limit: String(listed.limit), ...(listed.cursor && { cursor: listed.cursor }) })}`
+  const basis = JSON.stringify([
+    every(10, page),
+    it.state,
+    it.since,
+    it.problem?.count,
+    listed.limit === few && it.messages,
+  ])
+  const { answer } = ask(page, path, basis, 'activity')
+  if (answer?.items) listed.last = answer
+  const { items, next, history, incomplete } = listed.last ?? {}
+  /** @param {Partial<typeof listed>} change */
+  const turn = (change) => page.remember({ listed: { ...listed, ...change } })
+  const older = () =>
+    turn(listed.limit < most ? { limit: Math.min(most, listed.limit * 4) } : { cursor: next })
+  return block(
+    'activity',
+    'Activity',
+    options('Activity', kind, kinds, (one) => page.choose({ activity: one.toLowerCase() })),
+    items &&
+      h(
+        'ol',
+        items.map((entry) => h('li', time(entry.at, page.now), line(entry, it, page))),
+      ),
+    answer?.detail
+      ? h('p.note', explain(answer))
+      : !items?.length && h('p.note', items ? 'Nothing has happened lately.' : '…'),
+    h(
+      'p.note.links',
+      { key: 'links' },
+      next && linkButton('Show older', older, { key: 'older' }),
+      listed.cursor &&
+        linkButton('Show the newest', () => turn({ limit: few, cursor: '' }), { key: 'newest' }),
+      history && linkButton('Export…', () => exportMessages(it, items ?? [], page), { key: 'export' }),
+      incomplete && h('span', name(incomplete, 300)),
+      history === false && h('span', 'Without a history, earlier messages are not known.'),
+    ),
+  )
+}
+
+/** The history is exported by topic, so it suggests the levels that the shown messages share. @param {Device} it @param {Entry[]} shown @param {Page} page */
+function exportMessages(it, shown, page) {
+  const [first = [it.topic ?? it.name], ...others] = shown.flatMap(({ topic }) =>
+    topic ? [topic.split('/')] : [],
+  )
+  const levels = first.map((level, i) => (others.every((other) => other[i] === level) ? level : '+'))
+  const filter = [
+    ...levels.slice(0, Math.min(first.length, ...others.map((other) => other.length))),
+    '#',
+  ].join('/')
+  dialog({
+    title: 'Export messages',
+    action: 'Export',
+    content: () => [
+      field(
+        'Topics',
+        h('input.mono', { name: 'filter', defaultValue: filter, required: true, spellcheck: false }),
+      ),
+      h('p.soft', 'The file has all messages of these topics, whoever sent them.'),
+      field('Of the last', select({ '24h': 'day', '7d': 'week', '31d': 'month' }, { name: 'since' })),
+      field('As', select({ csv: 'CSV', jsonl: 'JSON lines' }, { name: 'format' })),
+    ],
+    run(form) {
+      const params = Object.fromEntries([...form].map(([key, value]) => [key, String(value)]))
+      return download(page, address('/messages/export', params), `messages.${params.format}`)
+    },
+  })
+}
+
+const sent = svg(
+  'svg',
+  { viewBox: '0 0 16 16', class: 'shape soft', role: 'img', ariaLabel: 'Sent' },
+  svg('path', { d: 'M8 13V3M4.5 6.5L8 3l3.5 3.5' }),
+)
+
+/** The start of a payload in one line. @param {{ payload?: string, payload_base64?: string, size?: number }} it */
+export const payloadLine = ({ payload, payload_base64: binary, size = 0 }) =>
+  payload
+    ? h('code.name', name(payload.replace(/\s+/g, ' '), 200))
+    : h('span.soft', binary ? `${bytes(size)}, not text` : 'empty')
+
+/** @param {Entry} it @param {Device} device @param {Page} page */
+function line(it, device, page) {
+  if (it.kind === 'message')
+    return [
+      sent,
+      h(
+        'p.sent',
+        h('a.mono.soft.name', { href: page.link('topics', { topic: it.topic }) }, name(it.topic ?? '', 120)),
+        ' ',
+        payloadLine(it),
+      ),
+    ]
+  const from = it.address && [' from ', h('span.name', name(host(it.address)))]
+  const as = it.client_id && it.client_id !== device.name && [' as ', h('span.name', name(it.client_id, 60))]
+  if (it.kind === 'connected')
+    return [
+      shape('ok'),
+      h(
+        'p',
+        h('b', 'Connected'),
+        as,
+        from,
+        it.offline_for ? `, after ${span(it.offline_for)} offline.` : '.',
+      ),
+    ]
+  if (it.kind === 'disconnected')
+    return [
+      shape(it.broken ? 'warning' : 'offline'),
+      h(
+        'p',
+        h('b', 'Went offline'),
+        device.group && as,
+        it.cause && [': ', h('span.name', name(it.cause, 300))],
+        '.',
+      ),
+    ]
+  return [
+    shape('warning'),
+    h(
+      'p',
+      h('b', 'Refused', (it.count ?? 1) > 1 && ` ${plural(it.count ?? 0, 'time')}`),
+      from,
+      '. ',
+      h('span.name', name(it.text ?? '', 300)),
+      ' ',
+      h('small.soft', it.reason),
+    ),
+  ]
+}

@@ -1,0 +1,222 @@
+// The connection of a device in detail: its rates, its limits, its subscriptions, and why connections ended.
+import '../charts/rates.js'
+import { address, get, later } from '../api.js'
+import { h } from '../dom.js'
+import { brief, bytes, clock, count, name, plural, rate } from '../format.js'
+import { remove } from '../parts/access.js'
+import { linkButton } from '../parts/controls.js'
+import { host } from '../parts/device.js'
+import { section } from '../parts/head.js'
+import { mark } from '../parts/state.js'
+import { plainTable, tableRow } from '../parts/table.js'
+import { ago, time } from '../parts/time.js'
+import { extent, troubleState, verb, why } from '../parts/trouble.js'
+import { block } from './device-block.js'
+import { howLong } from './device-waiting.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Answers, Page } from '../view.js' */
+/** @typedef {Answer<'/clients/{client_id}'>} Client */
+/** @typedef {Answer<'/clients/{client_id}/traffic'>} Traffic */
+/** @typedef {Answer<'/ends'>['items'][number]} End */
+
+const fewSubscriptions = 20
+const shortest = 60_000 // ms that the charts show at least
+
+/** The address of a client opens them, unless it asks a question. @param {URLSearchParams} at */
+export const showsDetails = (at) =>
+  at.has('details') ? at.get('details') === '1' : at.has('id') && !at.has('topic')
+
+/** @param {string} client @param {URLSearchParams} at */
+export const detailsNeeds = (client, at) => ({
+  client: later(get('/clients/{client_id}', { client_id: client })),
+  traffic: later(get('/clients/{client_id}/traffic', { client_id: client })),
+  subscriptions: later(get('/subscriptions', { client, limit: at.has('all') ? 1000 : fewSubscriptions })),
+  ownEnds: later(get('/ends', { client, limit: 20 })),
+})
+
+/** @param {Partial<Answers<ReturnType<typeof detailsNeeds>>>} answers @param {Page} page @param {boolean} closable */
+export const details = ({ client, traffic, subscriptions, ownEnds }, page, closable) =>
+  block(
+    'details',
+    'Connection details',
+    closable && linkButton('Close', () => page.choose({ details: 0 })),
+    client && [h('p.note.links', about(client)), client.trouble.map((it) => trouble(it, page))],
+    client && traffic && charts(client, traffic, page),
+    h(
+      'div.beside',
+      client && [
+        section(
+          plural(client.subscriptions, 'subscription'),
+          subscriptions && filters(subscriptions, client, page),
+        ),
+        section('What it uses', uses(client)),
+      ],
+      section('Why connections ended', ownEnds && ending(ownEnds.items, page)),
+    ),
+  )
+
+/** @param {Client} it */
+const about = (it) => [
+  h('span', 'Client ID ', h('code.name', name(it.client_id, 100))),
+  it.user ? h('span', 'User ', h('span.name', name(it.user, 60))) : it.connected && h('span', 'No user name'),
+  it.address && h('code.name', name(it.address)),
+  it.node && h('span', 'Node ', h('span.name', name(it.node))),
+  it.version && h('span', `MQTT ${it.version}`),
+  h('span', howLong(it.session_expiry)),
+]
+
+/** @param {Client['trouble'][number]} it @param {Page} page */
+const trouble = (it, page) =>
+  h(
+    'p.note',
+    { key: `${it.kind} ${it.reason}` },
+    mark(troubleState(it, page.now)),
+    h('b', `It ${verb(it, page.now)}.`),
+    ' ',
+    h('span.name', name(why(it), 300)),
+    ' ',
+    extent(it, page.now),
+    it.text &&
+      it.kind !== 'refused' &&
+      it.kind !== 'unstable' && [', the last one to ', h('code.name', name(it.text, 100))],
+  )
+
+/** @param {Client} it @param {Traffic} traffic @param {Page} page */
+function charts(it, traffic, page) {
+  const from = new Date(traffic.from).getTime()
+  const at = traffic.seconds.map((seconds) => from + seconds * 1000)
+  const to = Math.max(at.at(-1) ?? from, from + shortest)
+  const limit = it.limits.find(({ name }) => name === 'queue.max_messages')?.limit
+  /** @param {string} label @param {string} now @param {string | false | undefined} total @param {number[]} values @param {object} [more] */
+  const chart = (label, now, total, values, more) =>
+    h(
+      'div.chart',
+      { key: label },
+      h('p', h('span.soft', label), h('b', now), total && h('small.soft', total)),
+      h('m-rates', {
+        ariaLabel: `${label}, ${now}. The arrow keys read the values.`,
+        data: {
+          from,
+          to,
+          at,
+          values,
+          time: (/** @type {number} */ time) => clock(new Date(time), true),
+          format: (/** @type {number} */ value) => `${brief(value)}/s`,
+          ...more,
+        },
+      }),
+    )
+  return h(
+    'section.traffic',
+    { key: 'traffic' },
+    h(
+      'div.bar',
+      h('h2', 'Messages'),
+      h('p.soft', at.length ? ['measured since ', time(traffic.from, page.now)] : 'Measuring…'),
+    ),
+    it.connected && [
+      chart(
+        'From it',
+        rate(traffic.in.at(-1) ?? it.rate_in ?? 0),
+        `${count(it.publish_in)} since it connected, ${bytes(it.payload_in)}`,
+        traffic.in,
+      ),
+      chart(
+        'To it',
+        rate(traffic.out.at(-1) ?? it.rate_out ?? 0),
+        `${count(it.publish_out)} since it connected, ${bytes(it.payload_out)}`,
+        traffic.out,
+      ),
+    ],
+    chart('Waiting', count(it.queued), limit !== undefined && `of ${count(limit)} at most`, traffic.queued, {
+      format: brief,
+      limit,
+      color: limit !== undefined && it.queued >= limit ? 'fail' : 'data',
+    }),
+    h('p.times', h('span', clock(new Date(from), true)), h('span', clock(new Date(to), true))),
+  )
+}
+
+/** @param {string} filter @param {Client} client @param {Page} page */
+const unsubscribe = (filter, { client_id }, page) =>
+  remove(page, {
+    what: `the subscription to ${name(filter, 60)}`,
+    effect: 'The device gets no more of these messages, unless it subscribes again.',
+    path: address('/clients/{client_id}/subscriptions', { client_id, filter }),
+  })
+
+/** @param {Answer<'/subscriptions'>} all @param {Client} client @param {Page} page */
+const filters = (all, client, page) =>
+  all.items.length
+    ? [
+        plainTable(all.items, (it) =>
+          tableRow(
+            { key: it.filter },
+            h('span.name.mono', name(it.filter, 120)),
+            h('td.soft.number', `QoS ${it.qos}`),
+            page.may('operate') &&
+              client.session_expiry > 0 &&
+              h(
+                'td.number',
+                linkButton('Remove…', () => unsubscribe(it.filter, client, page)),
+              ),
+          ),
+        ),
+        all.next &&
+          (page.at.has('all')
+            ? h('p.soft', 'Only the first 1,000 are shown.')
+            : linkButton('Show all', () => page.choose({ all: 1 }))),
+      ]
+    : h('p.soft', 'It gets no messages.')
+
+/** @param {Client} it */
+function uses(it) {
+  const limits = new Map(it.limits.map(({ name, limit }) => [name, limit]))
+  /** @type {[string, number, string, (n: number) => string][]} */
+  const all = [
+    ['Waiting messages', it.queued, 'queue.max_messages', count],
+    ['Queue size', it.bytes, 'queue.max_bytes', bytes],
+    ['Unacknowledged messages', it.inflight, 'max_inflight', count],
+    ['Subscriptions', it.subscriptions, 'max_subscriptions', count],
+    ['Not yet written to its socket', it.outbound, '', bytes],
+  ]
+  return h(
+    'dl.uses',
+    all.map(([what, used, limit, format]) => {
+      const most = limits.get(limit)
+      return h(
+        'div',
+        { key: what },
+        h('dt', what),
+        h('dd', most === undefined ? format(used) : `${format(used)} of ${format(most)}`),
+        most !== undefined &&
+          h('dd', h('meter', { class: used >= most ? 'fail' : '', max: most, value: used, ariaLabel: what })),
+      )
+    }),
+  )
+}
+
+/** Reason codes of connections that were ended on purpose. */
+const wanted = [139, 152, 156, 157]
+
+/** @param {End[]} all @param {Page} page */
+const ending = (all, page) =>
+  all.length
+    ? h(
+        'ol.ends',
+        all.map((it, i) =>
+          h(
+            'li',
+            { key: `${it.at} ${i}` },
+            mark(wanted.includes(it.code) ? 'maintenance' : 'warning'),
+            h(
+              'div',
+              h('p', it.refused ? `Refused: ${it.reason}` : it.reason),
+              it.text && it.text !== it.reason && h('p.small.soft.name', name(it.text, 300)),
+            ),
+            h('p.small.soft', ago(it.at, page.now), h('br'), h('span.mono', host(it.address))),
+          ),
+        ),
+      )
+    : h('p.soft', 'None was refused or broke lately.')

@@ -1,0 +1,116 @@
+// The connections of a device and its values, on one axis of time.
+import '../charts/trace.js'
+import { address, explain } from '../api.js'
+import { number } from '../charts/lines.js'
+import { times } from '../charts/scale.js'
+import { h } from '../dom.js'
+import { moment, name, percent } from '../format.js'
+import { fibre, gapsOf, isOnline } from '../parts/device.js'
+import { options } from '../parts/head.js'
+import { ask, every } from '../parts/question.js'
+import { time } from '../parts/time.js'
+import { block } from './device-block.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @import { Device } from './device.js' */
+/** @typedef {Answer<'/devices/{device}/timeline'>} Timeline */
+
+/** @type {Record<string, string>} */
+const periods = { Day: '24h', Week: '168h', Month: '744h' }
+const shortest = 5 * 60_000 // ms on the axis
+
+/** @param {Device} it @param {Page} page */
+export function values(it, page) {
+  const period = Object.keys(periods).find((one) => one.toLowerCase() === page.at.get('period')) ?? 'Day'
+  const path = address('/devices/{device}/timeline', { device: it.id, period: periods[period] })
+  const basis = `${every(period === 'Day' ? 10 : 60, page)} ${it.state} ${Boolean(it.messages)}`
+  const { answer } = ask(page, path, basis, 'timeline')
+  /** @type {Timeline | undefined} */
+  const timeline = answer?.values && answer
+  const newest = Math.max(0, ...(timeline?.values.map((value) => Date.parse(value.at)) ?? []))
+  const { cursor } = page.memory
+  const when = cursor
+    ? `at ${moment(new Date(cursor), page.now)}`
+    : !isOnline(it) && newest > 0 && ['as of ', time(new Date(newest), page.now)]
+  return block(
+    'values',
+    ['Latest values ', h('small.soft', when)],
+    timeline?.history !== false &&
+      options('Period', period, Object.keys(periods), (one) => page.choose({ period: one.toLowerCase() })),
+    timeline ? charts(it, timeline, page) : h('p.note', answer ? explain(answer) : '…'),
+  )
+}
+
+/** @param {Device} it @param {Timeline} timeline @param {Page} page */
+function charts(it, timeline, page) {
+  const { line, values, history, incomplete } = timeline
+  const [from, to] = [beginning(timeline), Date.parse(timeline.to)]
+  const gaps = line ? gapsOf(line).filter((gap) => !gap.unknown) : []
+  /** @type {number | undefined} */
+  const cursor = page.memory.cursor
+  const axis = {
+    from,
+    to,
+    gaps,
+    cursor,
+    read: (/** @type {number | undefined} */ at) => page.remember({ cursor: at }),
+  }
+  /** @param {Timeline['values'][number]} value */
+  const row = ({ name: label, topic, value = '', numeric, min = 0, max = 0, points = [], changes = [] }) =>
+    h(
+      'div.value',
+      { key: JSON.stringify([topic, label]) },
+      h(
+        'p',
+        h('a.small.soft.name', { href: page.link('topics', { topic }) }, name(label, 40)),
+        h(
+          'b.name',
+          { class: `${isOnline(it) ? '' : 'soft'} ${value.length > 7 ? 'long' : ''}` },
+          cursor && numeric ? number(points.findLast(([at]) => at <= cursor)?.[1]) || '–' : name(value, 40),
+        ),
+      ),
+      h('p.range.soft', numeric && max > min && [h('span', short(max)), h('span', short(min))]),
+      history &&
+        h('m-trace', {
+          ariaLabel: `${name(label, 40)} over time${numeric ? '. The arrow keys read the values.' : ''}`,
+          data: { ...axis, points, low: min, high: max, changes: numeric ? undefined : changes },
+        }),
+    )
+  return [
+    line &&
+      h(
+        'div.value',
+        { key: 'online' },
+        h('p', h('small.soft', 'Time online'), h('b', percent(line.online_percent ?? 0))),
+        h('p.range'),
+        fibre({ ...line, from: new Date(from).toISOString() }, it.attention === 'alert'),
+      ),
+    values.map(row),
+    history &&
+      (line || values.length > 0) &&
+      h(
+        'p.axis',
+        { key: 'axis' },
+        times(from, to, 5)
+          .filter(({ share }) => share > 0.05 && share < 0.85)
+          .map(({ share, text }) => h('span', { '--at': `${share * 100}%` }, text)),
+        h('span.end', 'now'),
+      ),
+    !values.length &&
+      h('p.note', history ? 'It has sent no value in this period.' : 'It has sent no value yet.'),
+    !history && h('p.note', 'The broker keeps no history, so only live values appear.'),
+    incomplete && h('p.note', name(incomplete, 300)),
+  ]
+}
+
+/** The axis leaves out what the history does not reach, so that the first hour has a chart, too. @param {Timeline} timeline */
+function beginning({ from, to, line, values }) {
+  const [first] = line ? gapsOf(line) : []
+  if (!first?.unknown || first.from > Date.parse(from)) return Date.parse(from)
+  const earliest = values.flatMap((it) => it.points?.[0]?.[0] ?? it.changes?.[0] ?? [])
+  return Math.max(Date.parse(from), Math.min(first.to, Date.parse(to) - shortest, ...earliest))
+}
+
+/** An end of a scale. @param {number} value */
+const short = (value) => String(+value.toPrecision(3))

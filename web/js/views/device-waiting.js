@@ -1,0 +1,100 @@
+// The messages that wait for a device, and the subscriptions that make them wait.
+import { address } from '../api.js'
+import { h } from '../dom.js'
+import { count, name, plural, span } from '../format.js'
+import { change } from '../parts/access.js'
+import { field, linkButton } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
+import { time } from '../parts/time.js'
+import { payloadLine } from './device-activity.js'
+import { block } from './device-block.js'
+
+/** @import { Page } from '../view.js' */
+/** @import { Device } from './device.js' */
+
+const forever = 4294967295
+const fewFilters = 3
+
+/** How long messages wait for a client that is offline. @param {number} expiry of its session, in seconds */
+export const howLong = (expiry) =>
+  expiry === 0
+    ? 'Messages do not wait for it'
+    : expiry === forever
+      ? 'Messages wait without an end'
+      : `Messages wait up to ${span(expiry)}`
+
+/** @param {Device} it @param {Page} page */
+export function waiting(it, page) {
+  const { waiting = 0, queue = [], clients } = it
+  const [client] = clients
+  const filters = [...new Set(it.subscriptions.map(({ filter }) => filter))]
+  const expiry = client?.session_expiry ?? 0
+  const durable = client ? expiry > 0 : it.type === 'user'
+  return block(
+    'queue',
+    waiting ? `${plural(waiting, 'message is', 'messages are')} waiting` : 'Nothing is waiting',
+    '',
+    h(
+      'ol',
+      queue.map((message) =>
+        h(
+          'li',
+          h('p', h('code.soft.name', name(message.topic ?? '', 120)), ' ', payloadLine(message)),
+          message.at && h('small.soft', time(message.at, page.now)),
+        ),
+      ),
+    ),
+    h(
+      'p.note',
+      filters.length > 0 && [
+        'It subscribes to ',
+        filters.slice(0, fewFilters).map((filter, i) => [i > 0 && ', ', h('code.name', name(filter, 120))]),
+        filters.length > fewFilters && ` and ${count(filters.length - fewFilters)} more`,
+        '. ',
+      ],
+      client && !filters.length && 'It subscribes to nothing. ',
+      !client
+        ? 'It has no session. '
+        : it.discards && expiry > 0
+          ? 'It discards its queue when it connects. '
+          : `${howLong(expiry)}. `,
+      durable && page.may('operate') && linkButton('Add a topic…', () => addTopic(it, page)),
+    ),
+  )
+}
+
+/** Subscribes on behalf of the device. @param {Device} it @param {Page} page */
+function addTopic(it, page) {
+  const [client] = it.clients
+  const text = { required: true, autocomplete: 'off', autocapitalize: 'none', spellcheck: false }
+  dialog({
+    title: `Add a topic for ${name(it.name, 60)}`,
+    action: 'Add',
+    content: () => [
+      h(
+        'p',
+        'Myelin subscribes for the device. Messages with QoS 1 or 2 then wait for it while it is offline.',
+      ),
+      field(
+        'Topic or filter',
+        h('input.mono', { ...text, name: 'filter', placeholder: it.settings?.subscribe?.[0] }),
+      ),
+      !client &&
+        field(
+          'The client ID that it will use',
+          h('input.mono', { ...text, name: 'client', defaultValue: it.client_id ?? it.name }),
+        ),
+    ],
+    run(form) {
+      const path = address('/clients/{client_id}/subscriptions', {
+        client_id: client?.client_id ?? String(form.get('client')),
+      })
+      const session = client ? {} : { create: true, user: it.name }
+      return change(page, 'The topic is added.', 'POST', path, {
+        filter: form.get('filter'),
+        qos: 1,
+        ...session,
+      })
+    },
+  })
+}

@@ -1,0 +1,60 @@
+// The orders of the list that compare connections and sessions: who sends, gets or holds the most.
+import { get } from '../api.js'
+import { h } from '../dom.js'
+import { age, bytes, count, name, rate } from '../format.js'
+import { button } from '../parts/controls.js'
+import { host, shortState } from '../parts/device.js'
+import { clientLink } from '../parts/links.js'
+import { column, table, tableRow } from '../parts/table.js'
+
+/** @import { Answer } from '../api.js' */
+/** @import { Page } from '../view.js' */
+/** @typedef {Answer<'/clients'>['items'][number]} Client */
+
+/** The name of each order, the title of its column, and its number. @type {Record<string, [string, string, (it: Client, now: Date) => string]>} */
+const rankings = {
+  rate_in: ['Sends fastest', 'From it', (it) => rate(it.rate_in ?? 0)],
+  rate_out: ['Receives fastest', 'To it', (it) => rate(it.rate_out ?? 0)],
+  inflight: ['Most unacknowledged', 'Unacknowledged', (it) => count(it.inflight)],
+  bytes: ['Queue size', 'Queue size', (it) => bytes(it.bytes)],
+  subscriptions: ['Most subscriptions', 'Subscriptions', (it) => count(it.subscriptions)],
+  oldest: ['Longest unchanged', 'Since', (it, now) => age(it.since, now)],
+}
+
+export const rankingNames = Object.fromEntries(
+  Object.entries(rankings).map(([order, [text]]) => [order, text]),
+)
+
+/** @param {{ match: string | null, show: string, limit: number }} selection @param {URLSearchParams} at */
+export const rankingQuery = ({ match, show, limit }, at) =>
+  get('/clients', {
+    match,
+    state: { online: 'connected', offline: 'away' }[show],
+    sort: at.get('sort'),
+    cursor: at.get('cursor'),
+    limit,
+  })
+
+/** @param {Answer<'/clients'>} clients @param {Page} page */
+export function ranking({ items, next }, page) {
+  const [, title, number] = rankings[page.at.get('sort') ?? '']
+  /** @param {Client} it */
+  const row = (it) =>
+    tableRow(
+      { key: it.client_id },
+      clientLink(page, it.client_id),
+      h('td.how', shortState({ state: it.connected ? 'online' : 'offline', since: it.since }, page.now)),
+      h('td.latest.soft.name', name([it.user, host(it.address)].filter(Boolean).join(' · '), 100)),
+      h('td.number', number(it, page.now)),
+    )
+  return [
+    h('p.only.soft', 'This order lists each client that is connected or has a session.'),
+    table('listing ranking', ['Client ID', 'State', 'User and address', column(title, 'number')], items, row),
+    h(
+      'p.pages',
+      { key: 'pages' },
+      page.at.has('cursor') && button('First page', () => page.choose({ cursor: '' }), { key: 'first' }),
+      next && button('Next', () => page.choose({ cursor: next }), { key: 'next' }),
+    ),
+  ]
+}

@@ -1,0 +1,63 @@
+// Ends the sessions of devices that have been offline for long.
+import { h } from '../dom.js'
+import { bytes, plural } from '../format.js'
+import { field, select } from '../parts/controls.js'
+import { dialog } from '../parts/dialog.js'
+
+/** @import { Page } from '../view.js' */
+
+const ages = { '2160h': '90 days', '720h': '30 days', '168h': '7 days', '24h': '1 day' }
+
+/** It counts them first. @param {Page} page */
+export function endOldSessions(page) {
+  let age = '720h'
+  /** @type {{ count: number, bytes: number } | undefined} */
+  let gone
+  const look = async (/** @type {() => void} */ redraw) => {
+    gone = undefined
+    const asked = age
+    const answer = await page.act('DELETE', `/sessions?away_for=${age}&dry_run=true`)
+    if (asked === age) gone = answer
+    redraw()
+  }
+  let asked = false
+  dialog({
+    title: 'End old sessions',
+    action: 'End them',
+    danger: true,
+    content(redraw) {
+      if (!asked) {
+        asked = true
+        look(redraw)
+      }
+      return [
+        field(
+          'Of clients that have been offline for',
+          select(ages, { value: age }, (value) => {
+            age = value
+            look(redraw)
+          }),
+        ),
+        h(
+          'p',
+          { role: 'status' },
+          !gone
+            ? 'Counting…'
+            : gone.count
+              ? [
+                  h('b', `${plural(gone.count, 'session')} with ${bytes(gone.bytes)} of waiting messages`),
+                  ' will be deleted, with their subscriptions. You cannot undo this.',
+                ]
+              : 'There are none.',
+        ),
+      ]
+    },
+    async run() {
+      if (!gone) return false // it still counts
+      if (!gone.count) return true
+      const done = await page.act('DELETE', `/sessions?away_for=${age}`)
+      if (done) page.say(`${plural(done.count, 'session')} ended.`)
+      return done !== undefined
+    },
+  })
+}
