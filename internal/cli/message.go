@@ -20,7 +20,7 @@ func (g FlagGroup) messageProperties(m *packet.Message, prefix string) {
 		d, err := wholeSeconds(math.MaxUint32)(s)
 		m.Expiry, m.HasExpiry = uint32(d/time.Second), true
 		return err
-	}}, prefix+"message-expiry", "", "how long the server keeps the message for absent clients")
+	}}, prefix+"message-expiry", "", "how long the server keeps the message for offline clients")
 	g.add(wordValue(&m.PayloadFormat, parsePayloadFormat, "text", "bytes"), prefix+"payload-format", "", "text: the payload is UTF-8")
 	List(g, &m.User, "NAME=VALUE", parseUser, prefix+"user-property", "", "user property; can be repeated")
 }

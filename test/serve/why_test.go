@@ -67,7 +67,7 @@ func aMissedMessageIsExplained(t *testing.T, s *site) {
 	if err := c.Disconnect(s.ctx); err != nil {
 		t.Fatal(err)
 	}
-	await("the trace", func() bool { publish(); return strings.Contains(steps.String(), "to sleeper: it is not connected") })
+	await("the trace", func() bool { publish(); return strings.Contains(steps.String(), "to sleeper: it is offline") })
 	await("the missed message", says("no", "qos 0", "absent"))
 
 	wrong := client.Options{ClientID: "sleeper", Username: "unknown", Password: []byte("x"), NoReconnect: true}
@@ -75,7 +75,7 @@ func aMissedMessageIsExplained(t *testing.T, s *site) {
 		if _, err := client.Dial(s.ctx, s.nodes[0].url, wrong); err == nil {
 			t.Fatal("an unknown user is connected")
 		}
-		return says("no", "connection refused", "qos 0", "absent")() && !strings.Contains(d.Reasons[0].Text, "or password is wrong")
+		return says("no", "connection refused", "qos 0", "absent")() && strings.Contains(d.Reasons[0].Text, "wrong user name or password (")
 	})
 
 	question = values{"client": "bell", "topic": "ring"}

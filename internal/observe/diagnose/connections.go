@@ -6,12 +6,14 @@ import (
 	"maps"
 	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
 	"github.com/myelin-mqtt/myelin/internal/core/event"
+	"github.com/myelin-mqtt/myelin/internal/core/refusal"
 	"github.com/myelin-mqtt/myelin/packet"
 	"github.com/myelin-mqtt/myelin/topic"
 )
@@ -98,10 +100,19 @@ func refusedConnection(h *clientPast, who string) (DeliveryReason, bool) {
 	if f.Username != "" {
 		from += ", as the user " + quote(f.Username)
 	}
-	return DeliveryReason{
-		Text: fmt.Sprintf("%s cannot connect from %s: %s", who, from, codeAndText(f.Code, cmp.Or(f.Detail, f.Text))),
-		Hint: endHint(f.Code), Count: len(h.refusals), Last: f.At,
-	}, true
+	detail, hint := cmp.Or(f.Detail, f.Text), endHint(f.Code)
+	why, will := refusal.Text(f.Code.String(), detail)
+	if will != "" {
+		why += ": " + quote(will)
+		hint = "allow the client to publish to that topic, or change its last will"
+		if rule, ok := strings.CutPrefix(detail, "will to "+strconv.Quote(will)+", by "); ok {
+			why += "; " + decidedBy(rule)
+		}
+	} else if f.Code == packet.BadUserNameOrPassword && f.Detail != "" {
+		why += " (" + f.Detail + ")"
+	}
+	text := fmt.Sprintf("%s cannot connect from %s: %s", who, from, why)
+	return DeliveryReason{Text: text, Hint: hint, Count: len(h.refusals), Last: f.At}, true
 }
 
 // thrownOut describes the connections of a client that the broker has ended. There is at least one.
@@ -134,10 +145,10 @@ func endHint(code packet.Reason) string {
 
 // noSession describes a subscriber that has no session.
 func (x *inquiry) noSession() DeliveryReason {
-	r := DeliveryReason{Reason: "no session", Text: "no client with this identifier is connected, and none has left a session"}
+	r := DeliveryReason{Reason: "no session", Text: "no client with this identifier is online, and none has left a session"}
 	if end := x.subscriber.last().end; end != nil {
 		r.Text += "; its last connection " + howEnded(end)
-		r.Hint, r.Last = "a client gets messages only while it is connected, or has a persistent session", end.At
+		r.Hint, r.Last = "a client gets messages only while it is online, or has a persistent session", end.At
 	} else if len(x.subscriber.refusals) == 0 {
 		r.Text += "; " + x.neverSeen(x.Client)
 		r.Hint = "check the address of the broker in the client; `myelin ctl clients` lists the identifiers"
@@ -180,7 +191,7 @@ func (x *inquiry) sessionEnded(existed time.Time, lost string) DeliveryReason {
 			r.Hint = "set a session expiry interval: without one, MQTT 5 keeps no session, even without clean start"
 		}
 	case last != nil && last.At.Add(seconds(last.Expiry)).Before(until):
-		r.Text = fmt.Sprintf("its session expired, because it was away for more than %v", seconds(last.Expiry))
+		r.Text = fmt.Sprintf("its session expired, because it was offline for more than %v", seconds(last.Expiry))
 		r.Hint, r.Last = "use a longer session expiry interval", last.At.Add(seconds(last.Expiry))
 	case next != nil && (next.Replaced || last != nil && next.CleanStart):
 		r.Reason, r.Text = "session replaced", "it connected from "+host(next.Address)+" with clean start, which discarded its session"
@@ -215,7 +226,7 @@ func (x *inquiry) disconnectedBefore() {
 		return
 	}
 	r := thrownOut(x.subscriber, "disconnected", "it")
-	r.Text += "; it is connected again"
+	r.Text += "; it is online again"
 	if len(ends) == 1 {
 		x.Add(remark, r)
 		return
@@ -247,7 +258,7 @@ func (x *inquiry) cameBack(h *clientPast, reason, who string, f func(*broker.Act
 	last := ends[len(ends)-1]
 	r := DeliveryReason{
 		Reason: reason, Count: len(ends), Last: last.At,
-		Text: fmt.Sprintf("%s is connected again, but was disconnected %s within the last hour; the last connection %s",
+		Text: fmt.Sprintf("%s is online again, but was disconnected %s within the last hour; the last connection %s",
 			who, times(len(ends)), howEnded(last)),
 	}
 	if last.Code == packet.UnspecifiedError {
@@ -260,11 +271,11 @@ func (x *inquiry) cameBack(h *clientPast, reason, who string, f func(*broker.Act
 func (x *inquiry) absent() {
 	r := DeliveryReason{
 		Reason: "absent", Count: x.session.Queued, Last: x.session.Since,
-		Text: "the client is not connected, and its queue has " + phrase.Count(x.session.Queued, "message") + " of all topics",
+		Text: "the client is offline, and its queue has " + phrase.Count(x.session.Queued, "message") + " of all topics",
 		Hint: "it must connect with the same identifier and without clean start",
 	}
 	if x.subs.highestQoS() == 0 && !x.QueuesQoS0 {
-		r.Text = "the client is not connected, and messages to a subscription with QoS 0 do not wait"
+		r.Text = "the client is offline, and messages to a subscription with QoS 0 do not wait"
 		r.Hint = "subscribe with QoS 1 or 2"
 	}
 	if end := x.subscriber.last().end; end != nil {

@@ -67,7 +67,7 @@ func (x *inquiry) earlierDelivery() {
 	case !hadSubscribed || m.At.After(c.end.At):
 		return
 	case m.At.After(later(asked.At, c.begin.At)) && x.unhindered(&m):
-		r.Text, r.Last = "the last message came while it was still connected and subscribed", m.At
+		r.Text, r.Last = "the last message came while it was still online and subscribed", m.At
 	case x.retained != nil && (m.Topic == "" || m.Retain) && asked.At.After(c.begin.At) && x.unhindered(&asked):
 		r.Text, r.Last = "the topic had its retained message when the client subscribed", asked.At
 	default:

@@ -95,7 +95,7 @@ func (x *inquiry) conclude() {
 		return
 	}
 	s := x.subs.Matching[0]
-	text := fmt.Sprintf("it is connected, and subscribes to %s with QoS %d", quote(s.Filter), s.Options.QoS())
+	text := fmt.Sprintf("it is online, and subscribes to %s with QoS %d", quote(s.Filter), s.Options.QoS())
 	if x.subs.allNoLocal() {
 		text += ", without its own messages (No Local)"
 	}

@@ -75,7 +75,7 @@ func (x *inquiry) missedQoS0() {
 	m := all[len(all)-1]
 	r := DeliveryReason{
 		Reason: "qos 0", Count: len(all), Last: m.At,
-		Text: "it has missed " + phrase.Count(len(all), "message") + " while it was not connected, because ",
+		Text: "it has missed " + phrase.Count(len(all), "message") + " while it was offline, because ",
 		Hint: "publish and subscribe with QoS 1 or 2, or set queue.qos0",
 	}
 	if m.QoS == 0 {

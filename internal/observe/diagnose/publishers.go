@@ -94,7 +94,7 @@ func (x *inquiry) publisher() {
 	published := slices.ContainsFunc(x.messages, func(m broker.Activity) bool { return same(m.ClientID, id) })
 	if len(h.connections) == 0 && !session.Connected && !published {
 		x.Add(No, DeliveryReason{
-			Reason: "publisher absent", Text: "the publisher " + id + " is not connected; " + x.neverSeen(id),
+			Reason: "publisher absent", Text: "the publisher " + id + " is offline; " + x.neverSeen(id),
 			Hint: "check the address and the port of the broker in the publisher; `myelin ctl clients` lists the identifiers",
 		})
 	}
@@ -128,7 +128,7 @@ func (x *inquiry) wills() {
 			x.endedWill(all[n], nil)
 			return
 		}
-		r := DeliveryReason{Reason: "will pending", Text: quote(a.Topic) + " has the will of " + a.ClientID + ", which is still connected"}
+		r := DeliveryReason{Reason: "will pending", Text: quote(a.Topic) + " has the will of " + a.ClientID + ", which is still online"}
 		r.Hint = "without a keep alive, the broker does not notice that a device is gone; set one"
 		if a.KeepAlive > 0 {
 			r.Hint = fmt.Sprintf("the broker publishes it when the client has been silent for %v, one and a half times its keep alive",
@@ -180,7 +180,7 @@ func (x *inquiry) explainWill(r *DeliveryReason, m *broker.Activity) {
 	for _, a := range slices.Backward(x.Activities) {
 		between := a.At.After(old.begin.At) && a.At.Before(m.At)
 		if a.Kind == broker.ClientConnected && a.Topic == m.Topic && between && pastOf(a.ClientID, x.Facts).last().end == nil {
-			r.Text += ", and came after " + a.ClientID + " had connected with a will for the same topic; that one is still connected"
+			r.Text += ", and came after " + a.ClientID + " had connected with a will for the same topic; that one is still online"
 			r.Hint = "if both are one device, give it a fixed client identifier: its new connection then ends the old one at once"
 			return
 		}
@@ -288,7 +288,7 @@ func (x *inquiry) nothingPublished() DeliveryReason {
 		r.Text += "; the last connection of " + x.Publisher + " " + howEnded(end) + " before it had published anything"
 		r.Hint, r.Last = "its program must wait for the CONNACK, and run the network loop until the message has left", end.At
 	case end == nil:
-		r.Text += "; " + x.Publisher + " is connected"
+		r.Text += "; " + x.Publisher + " is online"
 	}
 	return r
 }

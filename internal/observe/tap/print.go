@@ -50,7 +50,7 @@ func (s *Step) text() string {
 			names = append(names, fmt.Sprintf("%d more", n))
 		}
 		for _, r := range s.Elsewhere {
-			where := "away, queued"
+			where := "offline, queued"
 			if r.Node != "" {
 				where = "at node " + r.Node
 			} else if strings.HasPrefix(r.Name, "$share/") {

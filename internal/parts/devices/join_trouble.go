@@ -2,16 +2,14 @@ package devices
 
 import (
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/myelin-mqtt/myelin/broker"
 	"github.com/myelin-mqtt/myelin/internal/base/phrase"
+	"github.com/myelin-mqtt/myelin/internal/core/refusal"
 	"github.com/myelin-mqtt/myelin/internal/server/api"
-	"github.com/myelin-mqtt/myelin/packet"
 )
 
 // DeviceProblem says why a device needs attention.
@@ -102,19 +100,9 @@ func (r *roster) countRefusal(all map[int32]*DeviceProblem, t api.Trouble, clien
 
 // refusalText says why a connection was refused. will is the topic of its last will, if that is the reason.
 func refusalText(reason, detail string) (text, will string) {
-	if rest, ok := strings.CutPrefix(detail, "will to \""); ok {
-		quoted, _ := strconv.QuotedPrefix("\"" + rest) // a long one was cut, and stays unknown
-		will, _ = strconv.Unquote(quoted)
-		return "The topic of its last will is not allowed", will
-	}
-	if reason == packet.BadUserNameOrPassword.String() {
-		return "Wrong user name or password", ""
-	}
-	if detail == "" {
-		return reason, ""
-	}
-	first, size := utf8.DecodeRuneInString(detail)
-	return string(unicode.ToUpper(first)) + detail[size:], ""
+	text, will = refusal.Text(reason, detail)
+	first, size := utf8.DecodeRuneInString(text)
+	return string(unicode.ToUpper(first)) + text[size:], will
 }
 
 // addTrouble adds trouble other than a refusal.

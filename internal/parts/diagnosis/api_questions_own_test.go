@@ -53,7 +53,7 @@ var ownQuestions = []question{
 	},
 	{
 		name: "unknown publisher", play: publishToWildcard, ask: whyIn{Client: "sub", Topic: "a/b", Publisher: "other"},
-		gets: "no", reason: "publisher absent", fact: `other is not connected`,
+		gets: "no", reason: "publisher absent", fact: `other is offline`,
 	},
 	{
 		name: "identifier in another case", play: publishToWildcard, ask: whyIn{Client: "Sub", Topic: "a/b"},
@@ -204,7 +204,7 @@ var ownQuestions = []question{
 			old.drop()
 			sub.wants(2)
 		},
-		ask: whyIn{Client: "sub", Topic: "state"}, gets: "yes", reason: "delivered", fact: `will of ESP-1a2b.*ESP-9f3c.*still connected`,
+		ask: whyIn{Client: "sub", Topic: "state"}, gets: "yes", reason: "delivered", fact: `will of ESP-1a2b.*ESP-9f3c.*still online`,
 	},
 	{
 		name: "loss that is forgotten among many", options: broker.Options{Queue: broker.QueueOptions{MaxMessages: 5}},

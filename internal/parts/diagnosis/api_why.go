@@ -17,7 +17,7 @@ import (
 type whyIn struct {
 	Client    string `query:"client" use:"req" doc:"Client identifier of the subscriber, or the name of a bridge or sink."`
 	Topic     string `query:"topic" use:"req" doc:"The topic, as the publisher or the subscriber writes it."`
-	Publisher string `query:"publisher" doc:"Client identifier of the publisher."`
+	Publisher string `query:"publisher" doc:"Client identifier of the sender."`
 }
 
 // factsPath is where a node tells another what it knows about a question.

@@ -25,7 +25,7 @@ type AccessRules struct {
 	File           string        `json:"file,omitempty" doc:"File of the rules. Absent: there is none, and without stored roles all clients may publish and subscribe to all topics."`
 	Stored         bool          `json:"stored,omitempty" doc:"The rules of stored roles follow, and whatever no rule allows is denied."`
 	Subscribe      string        `json:"subscribe" doc:"refuse: subscriptions that no rule allows are refused. filter: they are granted, and the client gets only messages that it may read."`
-	Authentication []AccessCheck `json:"authentication" doc:"How clients prove who they are."`
+	Authentication []AccessCheck `json:"authentication" doc:"The login methods of each listener."`
 }
 
 // AccessCheck is how the clients of a listener prove who they are.

@@ -19,7 +19,7 @@ import (
 type Client struct {
 	ClientID      string    `json:"client_id"`
 	Connected     bool      `json:"connected"`
-	Since         time.Time `json:"since" doc:"When it connected, or, if it is absent, when it disconnected."`
+	Since         time.Time `json:"since" doc:"When it connected, or, if it is offline, when it disconnected."`
 	User          string    `json:"user,omitempty"`
 	Address       string    `json:"address,omitempty"`
 	Node          string    `json:"node,omitempty" wide:"1" doc:"In a cluster: the node that it is connected to. Only that one knows its traffic."`
@@ -62,8 +62,8 @@ func clientOf(i broker.SessionInfo, rates *rates) Client {
 type sessionFilter struct {
 	Match   string        `query:"match" doc:"Only those with this text in their client identifier, user name or address."`
 	User    string        `query:"user" doc:"Only those of the user with exactly this name."`
-	AwayFor time.Duration `query:"away_for" doc:"Only those that have been absent for this time, such as 30d."`
-	Holds   int64         `query:"holds" unit:"bytes" doc:"Only those whose queues have at least this many bytes."`
+	AwayFor time.Duration `query:"away_for" doc:"Only those that have been offline for this time, such as 30d."`
+	Holds   int64         `query:"holds" unit:"bytes" doc:"Only those with a queue size of at least this many bytes."`
 }
 
 func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
@@ -80,7 +80,7 @@ func (c *sessionFilter) selects(i *broker.SessionInfo, now time.Time) bool {
 
 type clientsIn struct {
 	sessionFilter
-	State string `query:"state" def:"all" enum:"all,connected,away" doc:"Only connected or only absent clients."`
+	State string `query:"state" def:"all" enum:"all,connected,away" doc:"Only clients that are online (connected) or offline (away)."`
 	Sort  string `query:"sort" def:"none" enum:"none,client_id,bytes,queued,inflight,outbound,subscriptions,publish_in,publish_out,payload_in,payload_out,rate_in,rate_out,newest,oldest" doc:"Order. Numbers are sorted from the highest. none is fast. Any other order reads all sessions, and is up to some seconds old if there are very many."`
 	Paging
 }
