@@ -58,7 +58,7 @@ const row = (it, page) =>
     { key: it.name },
     h(
       'a.name',
-      { href: page.link('devices', { match: it.name }), title: 'Show its users' },
+      { href: page.link('devices', { role: it.name }), title: 'Show its devices' },
       h('b', name(it.name)),
     ),
     h('td.mono.name.lines', visible(rulesText(it.rules))),
