@@ -56,7 +56,9 @@ test('editing what is stored', async (t) => {
     await showsAll(page, 'Edit lamp')
     const { kind, silent, insecure } = await form()
     assert.deepEqual([kind, silent, insecure], ['silence', '90m', 'on'])
-    await fill({ interval: '2m' })
+    await fill({ kind: 'online' })
+    await showsAll(page, 'Saving removes these settings: device.')
+    await fill({ kind: 'silence', interval: '2m' })
     await click(page, 'button', 'Test')
     await click(page, 'button', 'Save')
     await showsAll(page, 'Add a probe', 'silence every 2 min')
@@ -116,4 +118,35 @@ test('editing what is stored', async (t) => {
     await showsAll(page, 'Edit bot')
     assert.deepEqual(await form(), { name: 'bot', kind: 'telegram', url: '', secret: '', chat: '-5' })
   })
+})
+
+test('an alert counts as told when it has arrived', async (t) => {
+  const hook = createServer((request, answer) => answer.writeHead(request.url === '/right' ? 200 : 404).end())
+  const [port, closed] = [await freePort(), await freePort()]
+  await once(hook.listen(port, '127.0.0.1'), 'listening')
+  t.after(() => hook.close().closeAllConnections())
+  const url = `http://127.0.0.1:${port}`
+  const program = await Program.start(
+    () => `group_wait: 10ms
+probes: [{name: cellar, target: "mqtt://127.0.0.1:${closed}", interval: 1s}]
+notify: [{name: filed, slack: {url: "${url}/wrong"}}]`,
+  )
+  const page = await visit(t, program)
+  const ask = asker(page)
+  await ask('/monitor/receivers', 'POST', { name: 'phone', kind: 'ntfy', url: `${url}/wrong` })
+  await openView(page, 'alerts')
+  await showsAll(page, 'nobody not delivered so far: filed, phone', 'phone: 1 message', '404 Not Found')
+  assert.equal((await ask('/monitor/problems')).items[0].notified, undefined)
+  await looksRight(page, 'alerts-undelivered')
+
+  await openView(page, 'receivers')
+  await showsAll(page, 'filed Alerts of the rule down set in the monitor’s file')
+  await click(page, 'button', 'Edit')
+  await showsAll(page, 'Edit phone')
+  await page.locator('[name=url]').fill(`${url}/right`)
+  await click(page, 'button', 'Test')
+  await click(page, 'button', 'Save')
+  await notified(page, 'The receiver is saved.')
+  await openView(page, 'alerts')
+  await showsAll(page, 'phone not delivered so far: filed')
 })

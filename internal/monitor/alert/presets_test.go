@@ -71,8 +71,8 @@ func TestTelegramErrors(t *testing.T) {
 		final        bool
 	}{
 		{429, `{"ok":false,"error_code":429,"parameters":{"retry_after":7}}`, "429 Too Many Requests", 7 * time.Second, false},
-		{401, `{"ok":false}`, "is the token of the bot correct?", 0, true},
-		{400, `{"ok":false,"description":"Bad Request: chat not found"}`, "is the chat correct", 0, true},
+		{401, `{"ok":false}`, "check the token of the bot", 0, true},
+		{400, `{"ok":false,"description":"Bad Request: chat not found"}`, "check the chat", 0, true},
 		{502, "a proxy cannot reach PATH", "502 Bad Gateway", 0, false},
 	} {
 		address, _ := jsonServer(t, x.status, x.answer)

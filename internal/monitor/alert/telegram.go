@@ -69,9 +69,9 @@ func (t *Telegram) Send(ctx context.Context, ms []Message) error {
 func explainTelegram(err error, answer rejection) error {
 	switch answer.code {
 	case http.StatusUnauthorized, http.StatusNotFound:
-		return fmt.Errorf("%w: is the token of the bot correct?", err)
+		return fmt.Errorf("%w: check the token of the bot", err)
 	case http.StatusBadRequest, http.StatusForbidden:
-		return fmt.Errorf("%w: is the chat correct, and have you started the bot or added it to the group?", err)
+		return fmt.Errorf("%w: check the chat, and start the bot or add it to the group", err)
 	}
 	var body struct {
 		Parameters struct {

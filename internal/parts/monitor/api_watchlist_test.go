@@ -127,10 +127,12 @@ func TestProblemNamesTheWrongField(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	w.part.Watchlist = w.storeProbes(`notify: [{name: ops, slack: {url: "http://127.0.0.1:1"}}]`)
+	must[users.DeviceLogin](w, "user-add", params{"user": "lamp"})
 	for _, c := range []struct {
 		operation, field string
 		in               params
 	}{
+		{"user-add", "user", params{"user": "lamp"}},
 		{"add-probe", "name", params{"name": "a*"}},
 		{"add-probe", "interval", params{"name": "kind", "interval": "1ms"}},
 		{"add-probe", "publish", params{"name": "a", "publish": "a/#"}},

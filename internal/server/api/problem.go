@@ -7,11 +7,12 @@ import (
 	"io"
 	"io/fs"
 	"net/http"
-	"slices"
+	"reflect"
 	"strings"
 	"syscall"
 
 	"github.com/myelin-mqtt/myelin/broker"
+	"github.com/myelin-mqtt/myelin/internal/base/fault"
 	"github.com/myelin-mqtt/myelin/internal/core/store/disk"
 	"github.com/myelin-mqtt/myelin/packet"
 )
@@ -39,17 +40,26 @@ func Refuse(w http.ResponseWriter, p Problem) {
 }
 
 // wrongField returns the parameter that a problem is about, or "". Unless the problem names it, it is the first word of
-// the detail, as in "qos: 3 is not 0, 1 or 2".
-func (o Operation) wrongField(p Problem) string {
+// the detail, as in "qos: 3 is not 0, 1 or 2", or else the only one whose value in the request the detail quotes.
+func (o Operation) wrongField(p Problem, in reflect.Value) string {
 	if p.Field != "" || p.Status != http.StatusBadRequest && p.Status != http.StatusConflict {
 		return p.Field
 	}
 	word, _, _ := strings.Cut(p.Detail, " ")
-	word = strings.TrimSuffix(word, ":")
-	if slices.ContainsFunc(o.Params, func(x Param) bool { return x.Name == word }) {
-		return word
+	var quoted []string
+	for _, x := range o.Params {
+		if x.Name == strings.TrimSuffix(word, ":") {
+			return x.Name
+		}
+		v := in.FieldByIndex(x.index)
+		if v.Kind() == reflect.String && v.Len() > 0 && strings.Contains(p.Detail, fault.Quote(v.String())) {
+			quoted = append(quoted, x.Name)
+		}
 	}
-	return ""
+	if len(quoted) != 1 {
+		return ""
+	}
+	return quoted[0]
 }
 
 // BadRequest returns the problem for an invalid request. If one parameter is wrong, begin with its name.

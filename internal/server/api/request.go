@@ -43,7 +43,7 @@ func (s *Server) serveOperation(o Operation) http.Handler {
 			out, err = o.run(ctx, s, in.Interface())
 		}
 		p := ProblemOf(err, o.Errors...)
-		p.Field = o.wrongField(p)
+		p.Field = o.wrongField(p, in.Elem())
 		if o.Method != http.MethodGet && !o.Is(Unlogged) || o.Streams() && o.Need == Admin {
 			s.audit(r, o, in.Elem(), p)
 		}

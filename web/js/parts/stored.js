@@ -46,14 +46,14 @@ export const secretInput = (key, label, props) =>
  *
  * @typedef {object} Edit
  * @property {{ name: string } & Record<string, unknown>} values the parameters that would store it again, without secrets
- * @property {string[]} [secrets] the parameters whose values the API does not show; the form needs a field for each
+ * @property {string[]} [secrets] the parameters whose values the API does not show; a form should have a field for each
  */
 
 /**
  * A form that offers to save exactly the values that were tested. Each change needs a new test.
  *
  * With `edit` it fills the fields, asks for the secrets again, and replaces the entry. Values that have no field stay as
- * they are, unless the kind is changed.
+ * they are, unless another kind is chosen in page.memory.kind; the form then says that they go.
  *
  * @param {Page} page
  * @param {object} it
@@ -75,12 +75,17 @@ export function testedForm(page, { what, path, taken, edit, fields, body, passed
   /** @type {Set<string>} */
   const shown = new Set()
   const content = edit ? filled(fields, edit, shown) : fields
+  const unshown = Object.entries(edit?.values ?? {}).filter(
+    ([name, value]) => value !== undefined && !shown.has(name),
+  )
+  const sameKind = (page.memory.kind ?? edit?.values.kind) === edit?.values.kind
+  const lost = [...(sameKind ? [] : unshown.map(([name]) => name)), ...(edit?.secrets ?? [])].filter(
+    (name) => !shown.has(name),
+  )
   /** @param {FormData} values */
   async function test(values) {
-    const typed = body(values)
-    const same = edit && (typed.kind ?? edit.values.kind) === edit.values.kind
-    const kept = Object.entries(same ? edit.values : {}).filter(([name]) => !shown.has(name))
-    const own = { key, body: { ...Object.fromEntries(kept), ...typed }, answer: undefined }
+    const kept = sameKind && Object.fromEntries(unshown)
+    const own = { key, body: { ...kept, ...body(values) }, answer: undefined }
     page.remember({ trial: own })
     own.answer = await page.act('POST', `${path}/test`, own.body)
     if (page.memory.trial === own) page.remember({ trial: own.answer && own })
@@ -109,6 +114,8 @@ export function testedForm(page, { what, path, taken, edit, fields, body, passed
         input: () => page.memory.trial && page.remember({ trial: undefined }),
       },
       content,
+      lost.length > 0 &&
+        h('p.wide.warn', { key: 'lost' }, `Saving removes these settings: ${lost.join(', ')}.`),
       h(
         'div.wide.buttons',
         { key: 'buttons' },

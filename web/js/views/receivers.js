@@ -23,7 +23,7 @@ import { view } from '../view.js'
 /** For each kind: its title, an example of its address, and the name of its secret. @type {Record<string, string[]>} */
 const kinds = {
   ntfy: ['ntfy', 'https://ntfy.sh/your-topic', 'Token, if needed'],
-  telegram: ['Telegram', 'that of Telegram', 'Token of the bot'],
+  telegram: ['Telegram', 'https://api.telegram.org', 'Token of the bot'],
   home_assistant: [
     'Home Assistant',
     'http://homeassistant.local:8123/api/services/notify/notify',
@@ -32,7 +32,7 @@ const kinds = {
   slack: ['Slack or Mattermost', 'https://hooks.slack.com/services/…'],
   email: ['E-mail', 'mail.example:587', 'Password'],
   webhook: ['Webhook', 'https://example.org/alerts', 'Secret for the signature, if needed'],
-  pagerduty: ['PagerDuty', 'that of PagerDuty', 'Integration key'],
+  pagerduty: ['PagerDuty', 'https://events.pagerduty.com/v2/enqueue', 'Integration key'],
   alertmanager: ['Alertmanager', 'http://alertmanager:9093'],
   mqtt: ['MQTT', 'mqtts://broker.example', 'Password'],
 }
@@ -99,6 +99,7 @@ const editOf = ({ receiver, kind, server, username, from, to, chat, secrets }) =
 /** @param {string} kind @param {Page} page */
 function fields(kind, page) {
   const [, example, secret] = kinds[kind] ?? []
+  const service = services.includes(kind)
   const titles = Object.fromEntries(Object.entries(kinds).map(([key, [title]]) => [key, title]))
   return [
     input('name', 'Name', { required: true, maxLength: 100, placeholder: 'phone' }),
@@ -109,17 +110,15 @@ function fields(kind, page) {
     h(
       'div.more',
       { key: kind },
-      input('url', kind === 'email' ? 'Server' : 'URL', {
-        required: !services.includes(kind),
-        placeholder: example,
-      }),
+      !service && input('url', kind === 'email' ? 'Server' : 'URL', { required: true, placeholder: example }),
       kind === 'email' && [
         input('from', 'From', { required: true, inputMode: 'email' }),
         input('to', 'To', { required: true, inputMode: 'email' }),
       ],
       ['email', 'mqtt'].includes(kind) && input('username', 'User name'),
-      secret && secretInput('secret', secret, { required: services.includes(kind) }),
+      secret && secretInput('secret', secret, { required: service }),
       kind === 'telegram' && input('chat', 'Chat', { required: true, placeholder: '123456789, or @channel' }),
+      service && input('url', 'URL, if it is not the usual one', { placeholder: example }),
       advice[kind] && h('p.wide.soft', advice[kind]),
     ),
   ]
