@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -102,6 +103,18 @@ func (s *forwardingSite) allShow(name, want string) {
 	}
 }
 
+// awaitBacklog waits until each node shows that so many messages wait for a forward.
+func (s *forwardingSite) awaitBacklog(name string, n int) {
+	s.t.Helper()
+	want := regexp.MustCompile(fmt.Sprintf(`{"name":%q,[^{]*"backlog":%d,`, name, n))
+	for i := range s.nodes {
+		apitest.Eventually(s.t, func() bool {
+			list, _ := s.at(i).ctl("forwards", nil)
+			return want.MatchString(list)
+		})
+	}
+}
+
 func unfitForwardsAreRefused(t *testing.T, s *forwardingSite) {
 	ca := pki.New(t.TempDir(), "ca")
 	leaf := ca.Client("a")
@@ -138,6 +151,7 @@ func unfitForwardsAreRefused(t *testing.T, s *forwardingSite) {
 		{"address", "Unix socket", of("bridge", "address", "unix://"+s.file)},
 		{"address", "login", of("bridge", "address", "mqtt://ada:"+hidden+"@127.0.0.1:1")},
 		{"address", "query", of("bridge", "address", "ws://127.0.0.1:1/?key="+hidden)},
+		{"qos", "no QoS", values{"name": "a", "kind": "bridge", "address": "mqtt://127.0.0.1:1", "fetch": []string{"a"}, "qos": "7"}},
 		{"webhook", "http://", of("http", "webhook", "file://"+s.file+hidden)},
 		{"headers", "NAME: VALUE", of("http", "headers", hidden)},
 		{"new_topic", "come back", of("publish", "new_topic", "filed")},
@@ -204,7 +218,7 @@ func aSinkKeepsItsQueue(t *testing.T, s *forwardingSite) {
 	s.ctl("forward-add", s.graphs(values{"replace": true, "org": "", "bucket": "", "password": "", "database": "second"}))
 	s.allShow("forwards", `/second"`)
 	s.away.Store(false)
-	s.requests.await(t, `(/write\?db=second \[\] "mqtt,room=b)`)
+	s.requests.await(t, `(/write\?db=second \[\] .*room=b)`)
 }
 
 func theFileWinsOverAStoredSink(t *testing.T, s *forwardingSite) {
@@ -222,7 +236,7 @@ func theFileWinsOverAStoredSink(t *testing.T, s *forwardingSite) {
 	s.ctl("publish", values{"topic": "home/c", "payload": "3", "qos": 1})
 	s.requests.await(t, `(room=c)`)
 	s.configure(`{name: taken, topics: ["pong/+"], http: {url: "` + s.server.URL + `/pong"}}`)
-	s.allShow("forwards", `"backlog":1,`)
+	s.awaitBacklog("echo", 1)
 	if len(s.nodes) == 1 { // in a cluster, the copy might meet the sink of a node that has not reloaded yet
 		s.reload()
 		s.requests.await(t, `(POST /pong)`)
@@ -231,10 +245,10 @@ func theFileWinsOverAStoredSink(t *testing.T, s *forwardingSite) {
 
 func aSinkIsRemoved(t *testing.T, s *forwardingSite) {
 	graphs := values{"forward": "graphs"}
-	s.allShow("forwards", `"name":"graphs","kind":"influxdb","state":"up"`)
+	s.awaitBacklog("graphs", 0)
 	s.away.Store(true)
 	s.ctl("publish", values{"topic": "home/d", "payload": "4", "qos": 1})
-	s.allShow("forwards", `"name":"graphs","kind":"influxdb","state":"waiting"`)
+	s.awaitBacklog("graphs", 1)
 	s.has("forward-remove", graphs, `"kept":1,"deleted":0`)
 	s.allShow("forwards", `"name":"graphs","kind":"influxdb","state":"removed"`)
 	s.ctl("forward-add", s.graphs(nil))

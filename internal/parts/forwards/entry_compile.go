@@ -232,6 +232,8 @@ func checkBridge(e *Entry) error {
 		return fault.New("topics: the bridge has nothing to send, and nothing to fetch", "name a filter, such as home/#")
 	case strings.ContainsAny(e.Prefix, "+#"):
 		return fault.New("prefix: it has a wildcard", "for example sites/oslo/")
+	case !slices.Contains([]string{"", "0", "1", "2"}, e.QoS):
+		return fault.New("qos: "+fault.Quote(e.QoS)+" is no QoS", "write 0, 1 or 2")
 	case len(e.Password) > 65535:
 		return errors.New("password: it is longer than 65,535 bytes")
 	case e.CA+e.Cert == "" && e.ServerName == "" && !e.Insecure:

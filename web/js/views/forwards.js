@@ -101,17 +101,17 @@ function row(it, page) {
     { key: it.name, class: shape === 'failing' ? 'failing' : '' },
     [
       h('b.name', name(it.name, 80)),
-      h('p.small.soft.name', destination(it), it.node && `, on ${name(it.node)}`),
+      h('p.small.soft.name.goes-to', destination(it), it.node && `, on ${name(it.node)}`),
       it.file && h('p.small.soft.name', `set in ${name(it.file)}`),
     ],
     h('td', state(shape, word)),
     h(
-      'td',
-      `${count(it.backlog)} waiting`,
+      'td.amount',
+      `${count(it.backlog)} ${it.holds ? 'collected' : 'waiting'}`,
       it.oldest && h('p.small.soft', 'since ', time(it.oldest, page.now)),
     ),
     h(
-      'td',
+      'td.amount',
       `${count(it.forwarded)} passed on`,
       it.received > 0 && h('p.small.soft', `${count(it.received)} received`),
     ),
